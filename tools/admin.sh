@@ -1,5 +1,5 @@
 #!/bin/bash
-# admin.sh DIR SEED SEQUENCES SHARDS REPLAY [FLAG...] - runs $ADMIN_TEST from DIR/cluster.test, for make admin and make hostile.
+# admin.sh DIR SEED SEQUENCES SHARDS REPLAY [FLAG...] - runs $ADMIN_TEST from DIR/cluster.test, for make admin, hostile and remedies.
 set -euo pipefail
 dir=$1 seed=$2 sequences=$3 shards=$4 replay=$5
 shift 5

@@ -29,6 +29,7 @@ func guestActions() map[string]action {
 		api.KindGuestSet:        {2, (*administrator).setGuest},
 		api.KindGuestReboot:     {1, (*administrator).rebootGuest},
 		api.KindGuestAttach:     {6, (*administrator).attach},
+		api.KindGuestAddDisk:    {2, (*administrator).addDisk},
 		api.KindGuestDetach:     {3, (*administrator).detach},
 		api.KindGuestRegister:   {2, func(a *administrator) { a.register(a.anyGuest()) }},
 		api.KindGuestUnregister: {2, func(a *administrator) { a.unregister(a.unprotectedGuest()) }},
@@ -239,11 +240,16 @@ func (a *administrator) moved(g *guest, host string) {
 func (a *administrator) moveGuest() {
 	g := a.reachableGuest()
 	_, d := a.anyDisk(g)
-	args := api.GuestMoveArgs{Guest: g.name, ToVG: a.otherVG(d.top.Volume), Thin: a.chance(20)}
+	args := api.GuestMoveArgs{Guest: g.name, ToVG: a.otherVG(d.top.Volume), Thin: a.chance(20), DeleteSource: a.failed == "" && a.chance(30)}
 	if a.chance(25) {
 		args = api.GuestMoveArgs{Guest: g.name, ToHost: a.otherHost(g.home)}
 	}
-	command(a, api.KindGuestMove, args, func(_ api.MoveResult, c api.Command) {
+	command(a, api.KindGuestMove, args, func(r api.MoveResult, c api.Command) {
+		for _, moved := range r.Disks {
+			if args.DeleteSource && a.state.Volumes[moved.From] == nil {
+				delete(a.kept, moved.From)
+			}
+		}
 		if a.rehome(g, c); args.ToHost != "" && a.definition(args.ToHost, g) != nil {
 			a.moved(g, args.ToHost)
 		}
@@ -252,9 +258,15 @@ func (a *administrator) moveGuest() {
 
 func (a *administrator) cloneGuest() {
 	g := a.reachableGuest()
-	a.stop(g)
 	args := api.CloneArgs{Guest: g.name, Name: a.newName("g"), Thin: a.chance(30)}
-	command(a, api.KindGuestClone, args, func(r api.CloneResult, _ api.Command) { a.addGuest(r.UUID, r.Host, g.contents()) })
+	want := g.contents()
+	if len(g.snapshots) > 0 && a.chance(60) {
+		args.Snapshot = pick(a, keys(g.snapshots))
+		want = g.snapshots[args.Snapshot].contents
+	} else {
+		a.stop(g)
+	}
+	command(a, api.KindGuestClone, args, func(r api.CloneResult, _ api.Command) { a.addGuest(r.UUID, r.Host, want) })
 	a.trim()
 }
 
@@ -286,6 +298,18 @@ func (a *administrator) attach() {
 		a.rehome(g, c)
 		a.attached(g, args.Target, d)
 		d.noSnapshot = false
+	})
+}
+
+func (a *administrator) addDisk() {
+	g := a.awakeGuest()
+	if len(g.disks) >= maxDisks {
+		return
+	}
+	args := api.AddDiskArgs{Guest: g.name, Size: extent, Target: g.freeTarget(), VG: pick(a, []string{"", a.VGs[1]})}
+	command(a, api.KindGuestAddDisk, args, func(r api.DiskResult, c api.Command) {
+		a.rehome(g, c)
+		a.attached(g, args.Target, &disk{top: Layer{r.Volume, "qcow2"}, content: zeros(extent)})
 	})
 }
 

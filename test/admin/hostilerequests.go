@@ -19,12 +19,16 @@ func isCommand(action string) bool {
 // intercepted is the panic that ends an action before it submits its own command.
 type intercepted struct{ args any }
 
-// submit is Driver.Submit, unless the command is wanted for a hostile round.
+// submit is Driver.Submit, unless the command is wanted for a hostile round, or its refusal for its remedies.
 func (a *administrator) submit(host, kind string, args any) api.Command {
 	if kind == a.wanted {
 		panic(intercepted{args})
 	}
-	return a.driver.Submit(host, kind, args)
+	c := a.driver.Submit(host, kind, args)
+	if a.seeksRefusal && len(commandsIn(c.Error)) > 0 {
+		panic(refused{Request{Host: host, Kind: kind, Args: args}, c.Error})
+	}
+	return c
 }
 
 // request lets an action prepare its command for a guest, and returns that command, if it gets that far.
@@ -36,7 +40,7 @@ func (d day) request(kind string, g *guest) (requests []Request) {
 		case nil:
 		case intercepted:
 			requests = []Request{{d.anyHost(), kind, d.vary(p.args, g), g}}
-			if strings.HasPrefix(kind, "vg.") || strings.HasPrefix(kind, "host.") || strings.HasPrefix(kind, "cluster.") || strings.HasPrefix(kind, "backup.policy") || kind == api.KindVolumeDelete {
+			if concernsNoGuest(kind) {
 				requests[0].guest = nil
 			}
 			for _, name := range volumeName.FindAllString(fmt.Sprint(requests[0].Args), -1) {
@@ -67,6 +71,11 @@ func (d day) request(kind string, g *guest) (requests []Request) {
 	}
 	actions()[kind].run(d.administrator)
 	return nil
+}
+
+func concernsNoGuest(kind string) bool {
+	prefixes := []string{"vg.", "host.", "cluster.", "backup.policy", api.KindVolumeDelete, api.KindVolumePrune}
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(kind, prefix) })
 }
 
 // vary adds the options that the model of an ordinary day cannot follow.
@@ -127,7 +136,8 @@ func affects(requests []Request, g *guest, has func(Request) bool) bool {
 
 // stops reports whether a guest may stay down after a command.
 func stops(r Request) bool {
-	return slices.Contains([]string{api.KindGuestStop, api.KindClusterShutdown, api.KindHADisable, api.KindGuestUnregister}, r.Kind)
+	kinds := []string{api.KindGuestStop, api.KindSnapshotRollback, api.KindClusterShutdown, api.KindHADisable, api.KindGuestUnregister}
+	return slices.Contains(kinds, r.Kind)
 }
 
 // destroys reports whether a stopped guest may be unusable after an interrupted command, as its administrator asked.
@@ -138,7 +148,8 @@ func destroys(r Request) bool {
 
 // rewrites reports whether a command may change the data of a stopped guest.
 func rewrites(r Request) bool {
-	return destroys(r) || r.Kind == api.KindSnapshotRevert || r.Kind == api.KindBackupRestore || r.Kind == api.KindBackupUndo
+	kinds := []string{api.KindSnapshotRevert, api.KindSnapshotRollback, api.KindBackupRestore, api.KindBackupUndo}
+	return destroys(r) || slices.Contains(kinds, r.Kind)
 }
 
 var volumeName = regexp.MustCompile(`\w+/` + Prefix + `-[\w-]+`)

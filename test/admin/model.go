@@ -18,6 +18,7 @@ type disk struct {
 	content    content
 	noSnapshot bool
 	template   bool
+	isLeftover bool // a relocation has left it beside its copy
 	// owner is the guest that had the disk. Outdated definitions may still name it, so no other guest gets it.
 	owner *guest
 }
@@ -78,6 +79,7 @@ type administrator struct {
 
 	hostile            bool
 	wanted             string // the command type that submit intercepts
+	seeksRefusal       bool   // submit ends the sequence at a refusal that names a command
 	scheduled, drained bool   // a backup policy runs; a host may be out of placement
 	lostHost           bool   // a host has lost power, possibly with a guest that only it knew
 }

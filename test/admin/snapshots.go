@@ -9,8 +9,9 @@ import (
 
 func snapshotActions() map[string]action {
 	return map[string]action{
-		api.KindSnapshotCreate: {14, func(a *administrator) { a.createSnapshot(a.reachableGuest()) }},
-		api.KindSnapshotRevert: {9, (*administrator).revert},
+		api.KindSnapshotCreate:   {14, func(a *administrator) { a.createSnapshot(a.reachableGuest()) }},
+		api.KindSnapshotRevert:   {9, (*administrator).revert},
+		api.KindSnapshotRollback: {2, (*administrator).rollback},
 		api.KindSnapshotDelete: {7, func(a *administrator) {
 			if g := a.anyGuest(); a.ensureSnapshot(g) {
 				a.deleteSnapshot(g, pick(a, keys(g.snapshots)))
@@ -26,16 +27,21 @@ func (a *administrator) createSnapshot(g *guest) {
 	name := a.newName("s")
 	command(a, api.KindSnapshotCreate, api.SnapshotCreateArgs{Guest: g.name, Name: name}, func(_ struct{}, c api.Command) {
 		a.rehome(g, c)
-		s := snapshot{g.contents(), map[string]*disk{}}
-		for target, d := range g.disks {
-			if d.noSnapshot {
-				delete(s.contents, target)
-				s.excluded[target] = d
-			}
-		}
-		g.snapshots[name] = s
+		g.snapshots[name] = g.presentState()
 	})
 	a.checkSnapshots(g)
+}
+
+// presentState returns what a snapshot would now contain.
+func (g *guest) presentState() snapshot {
+	s := snapshot{g.contents(), map[string]*disk{}}
+	for target, d := range g.disks {
+		if d.noSnapshot {
+			delete(s.contents, target)
+			s.excluded[target] = d
+		}
+	}
+	return s
 }
 
 func (a *administrator) ensureSnapshot(g *guest) bool {
@@ -52,13 +58,43 @@ func (a *administrator) revert() {
 	}
 	name := pick(a, keys(g.snapshots))
 	command(a, api.KindSnapshotRevert, api.GuestSnapshotArgs{Guest: g.name, Name: name}, func(_ struct{}, c api.Command) {
-		a.rehome(g, c)
-		a.reverted(g, g.snapshots[name])
-		for _, overlay := range superseded.FindAllStringSubmatch(c.Outcome, -1) {
-			delete(a.spare, overlay[1])
-		}
+		a.revertedBy(c, g, name)
 	})
 	a.checkSnapshots(g)
+}
+
+// rollback reverts a guest in any state, and often keeps that state as a snapshot.
+func (a *administrator) rollback() {
+	g := a.reachableGuest()
+	if !a.ensureSnapshot(g) {
+		return
+	}
+	args := api.RollbackArgs{Guest: g.name, Name: pick(a, keys(g.snapshots)), Force: true, Start: a.failed == "" && a.chance(50)}
+	if a.chance(60) {
+		args.KeepAs = a.newName("s")
+	}
+	present := g.presentState()
+	command(a, api.KindSnapshotRollback, args, func(_ struct{}, c api.Command) {
+		if args.KeepAs != "" {
+			g.snapshots[args.KeepAs] = present
+		}
+		for _, host := range a.liveHosts() {
+			if find(a.state.Hosts[host].Running, g.uuid) != nil {
+				g.home = host
+			}
+		}
+		a.revertedBy(c, g, args.Name)
+	})
+	a.checkSnapshots(g)
+}
+
+// revertedBy updates the model after a command has reverted a guest.
+func (a *administrator) revertedBy(c api.Command, g *guest, snapshot string) {
+	a.rehome(g, c)
+	a.reverted(g, g.snapshots[snapshot])
+	for _, overlay := range superseded.FindAllStringSubmatch(c.Outcome, -1) {
+		delete(a.spare, overlay[1])
+	}
 }
 
 // superseded matches the note about an overlay that virsh added. The volume stays, but its content is discarded.

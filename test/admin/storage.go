@@ -82,6 +82,7 @@ func (a *administrator) relocate(kind string, args any, vg string) bool {
 			}
 			if d := a.spare[name]; d != nil && before.Volumes[twin] == nil {
 				a.spare[name], a.spare[twin] = new(*d), d
+				a.spare[name].isLeftover = true
 				d.top.Volume = twin
 			}
 			if a.state.Volumes[name] == nil {

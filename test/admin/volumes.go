@@ -21,6 +21,7 @@ func volumeActions() map[string]action {
 		api.KindVolumeSnapshot: {1, (*administrator).snapshotVolume},
 		api.KindVolumeExport:   {1, (*administrator).export},
 		api.KindVolumeImport:   {1, (*administrator).importFile},
+		api.KindVolumePrune:    {2, (*administrator).pruneVolumes},
 		api.KindVolumeErase:    {1, (*administrator).erase},
 		api.KindVolumeDelete:   {3, func(a *administrator) { a.deleteVolume(pick(a, a.ownVolumes())) }},
 	}
@@ -202,6 +203,27 @@ func (a *administrator) deleteVolume(name string) bool {
 		}
 		delete(a.kept, name)
 		delete(a.spare, name)
+	})
+}
+
+// pruneVolumes deletes the leftovers. The checks that follow find any volume that a disk or a snapshot still needed.
+func (a *administrator) pruneVolumes() {
+	a.recoverHost()
+	if a.chance(50) {
+		a.moveVolume()
+	}
+	args := api.PruneArgs{VG: pick(a, []string{"", "", a.VGs[0]})}
+	command(a, api.KindVolumePrune, args, func(r api.PruneResult, _ api.Command) {
+		for _, name := range r.Deleted {
+			if a.state.Volumes[name] != nil {
+				violated("volume.prune succeeded, but a volume exists: %s", name)
+			}
+			if d := a.spare[name]; d != nil && !d.isLeftover && !a.hostile {
+				violated("volume.prune deleted an unattached disk: %s", name)
+			}
+			delete(a.kept, name)
+			delete(a.spare, name)
+		}
 	})
 }
 

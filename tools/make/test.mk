@@ -50,10 +50,11 @@ sim: test-tools
 # SEQUENCES sequences from SEED on, in SHARDS processes. REPLAY=SEQUENCE runs one that a failure has printed.
 SEQUENCES ?= 1000
 SHARDS ?= $(shell nproc)
-.PHONY: admin hostile
+.PHONY: admin hostile remedies
 admin: export ADMIN_TEST = TestAdministrator
 hostile: export ADMIN_TEST = TestHostileDay
-admin hostile: test-tools
+remedies: export ADMIN_TEST = TestRemedies
+admin hostile remedies: test-tools
 	$(GO) test -vet=off -c -o $(BUILD)/admin/cluster.test ./test/cluster/random
 	@tools/admin.sh '$(abspath $(BUILD))/admin' '$(or $(SEED),1)' '$(SEQUENCES)' '$(SHARDS)' '$(REPLAY)' $(SIMFLAGS)
 

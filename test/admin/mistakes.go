@@ -1,0 +1,82 @@
+package admin
+
+import (
+	"math/rand/v2"
+	"regexp"
+	"strings"
+)
+
+// mistake is a command that people type although the guest's state does not allow it. $G is the guest, $V the volume that its
+// first disk had at the beginning, $H its host, $O another host and $VG the other VG.
+type mistake struct {
+	before []string // command lines that must succeed
+	line   string
+}
+
+const (
+	register = "guest register $G"
+	protect  = "ha enable $G"
+	start    = "guest start $G --on $H"
+	base     = "volume create $VG/base --size 4M"
+	snap     = "snapshot create $G one"
+)
+
+var mistakes = map[string]mistake{
+	"grow an old layer":              {[]string{snap, start}, "volume resize $V --size 12M"},
+	"delete an old layer":            {[]string{snap}, "volume delete $V"},
+	"grow a leftover":                {[]string{"guest move $G --to-vg $VG"}, "volume resize $V --size 12M"},
+	"attach a leftover":              {[]string{"guest move $G --to-vg $VG"}, "guest attach $G $V --config"},
+	"move back over a leftover":      {[]string{"volume move $V --to-vg $VG"}, "volume move $G:vda --to-vg vg_san"},
+	"delete the disk of a guest":     {nil, "volume delete $V"},
+	"clone a running guest":          {[]string{start}, "guest clone $G twin"},
+	"clone an unknown snapshot":      {[]string{snap}, "guest clone $G twin --snapshot two"},
+	"delete a running guest":         {[]string{register, protect, start}, "guest delete $G"},
+	"rename a running guest":         {[]string{start}, "guest rename $G other"},
+	"protect an unregistered guest":  {nil, protect},
+	"unregister a protected guest":   {[]string{register, protect}, "guest unregister $G"},
+	"flatten a disk with snapshots":  {[]string{snap}, "volume flatten $G:vda"},
+	"start on a drained host":        {[]string{"host drain $H"}, start},
+	"migrate a stopped guest":        {nil, "guest migrate $G --to $O"},
+	"reboot a stopped guest":         {nil, "guest reboot $G"},
+	"name an unknown guest":          {nil, "guest start nobody"},
+	"create in an evacuated VG":      {[]string{"vg evacuate $VG --to-vg vg_san"}, "volume create $VG/new --size 4M"},
+	"remove a VG that has volumes":   {nil, "vg remove vg_san"},
+	"delete a template":              {[]string{base, "volume template $VG/base"}, "volume delete $VG/base"},
+	"resize a template":              {[]string{base, "volume template $VG/base"}, "volume resize $VG/base --size 8M"},
+	"make an overlay on a mere disk": {[]string{base}, "guest create new --image $VG/base --linked --network none"},
+}
+
+var currentDisk = regexp.MustCompile(`for the current disk, specify (\S+)`)
+
+// Mistakes returns the names of the usual mistakes.
+func Mistakes() []string { return keys(mistakes) }
+
+// MakeMistake makes a usual mistake, and follows the remedies of its refusal and of the alarms. It returns that refusal.
+func MakeMistake(driver RemedyDriver, site Site, name string, found *Remedies) (refusal string, err error) {
+	d := remedyDay{newAdministrator(driver, site, Tally{}), driver, found}
+	d.random = rand.New(rand.NewPCG(1, 2))
+	d.VGs[1] = site.VGs[0] // the guest begins in the first VG
+	err = attempt(func() {
+		d.newGuest()
+		d.VGs = site.VGs
+		g := d.latest
+		names := strings.NewReplacer("$G", g.name, "$VG", d.VGs[1], "$V", g.disks["vda"].top.Volume, "$H", g.home,
+			"$O", d.otherHost(g.home), "$DIR", d.Dir)
+		run := func(line string) string { return d.failureOf(g.home, strings.Fields(names.Replace(line))) }
+		for _, line := range mistakes[name].before {
+			if failure := run(line); failure != "" {
+				violated("%s: %s", line, failure)
+			}
+		}
+		refusal = run(mistakes[name].line)
+		if current := currentDisk.FindStringSubmatch(refusal); current != nil {
+			found.Ran = append(found.Ran, current[1])
+			if failure := run("volume resize " + current[1] + " --size +4M"); failure != "" {
+				d.blame(current[1], refusal, failure)
+			}
+		}
+		d.follow(g.home, refusal, func() string { return run(mistakes[name].line) }, 0)
+		d.followAlarms()
+	})
+	return refusal, err
+}
