@@ -285,12 +285,21 @@ test("storage shows the paths of each host, and is extended, grown, reduced, eva
     "/v1/status": status({
       vgs: vgs.map((vg) => ({ ...vg, in_scope: true, lockspace: "started", held: 0, reserve: 0, overcommit: 0.4 })),
     }),
-    "/v1/volumes": [volume("old/a", { size: 8 * GiB, reclaimable: 3 * GiB }), volume("old/b")],
+    "/v1/space": [
+      {
+        ...{ vg: "old", size: 200 * GiB, free: 120 * GiB, reserve: 0, disks: 50 * GiB, snapshots: 0, templates: 0 },
+        ...{ leftovers: 30 * GiB, unattached: 0, other: 0 },
+        gains: [
+          { kind: "prune", bytes: 30 * GiB, what: "deleting 2 leftovers", command: "virtlvm volume prune --vg old" },
+          { kind: "compact", bytes: 3 * GiB, volume: "old/a", what: "compacting old/a", command: "virtlvm volume compact old/a" },
+        ],
+      },
+    ],
   };
   daemon.respond(responses);
   await visit(page, "Storage");
   await row(page, "36002").getByText("offline").waitFor();
-  await page.getByText("Compaction would return about 3 GiB").waitFor();
+  await row(page, "compacting old/a").getByText("3 GiB").waitFor();
   await inspect(page, "multipath");
   daemon.posted.length = 0;
   await act(page, "Create volume group", { Name: "third", LUN: "36004" });
@@ -310,6 +319,7 @@ test("storage shows the paths of each host, and is extended, grown, reduced, eva
   await act(page, "Evacuate", { Destination: "new" }, "old");
   await act(section(page, "new"), "Remove", undefined, "new");
   await act(page, "Compact");
+  await act(page, "Prune", undefined, "old");
   await visit(page, "Guests", "vm1");
   await act(page, "Move disks", { Destination: "new" });
   assert.deepEqual(
@@ -323,6 +333,7 @@ test("storage shows the paths of each host, and is extended, grown, reduced, eva
       { kind: "vg.evacuate", args: { vg: "old", to_vg: "new" } },
       { kind: "vg.remove", args: { vg: "new" } },
       { kind: "volume.compact", args: { volume: "old/a" } },
+      { kind: "volume.prune", args: { vg: "old" } },
       { kind: "guest.move", args: { guest: "vm1", to_vg: "new" } },
     ],
   );

@@ -33,13 +33,19 @@ async function planAll(client: Client, requests: CommandRequest[], signal: Abort
   return { planned, refused };
 }
 
+/** Makes a deletion fail if it would now take other volumes than the user has seen. */
+function boundToPlan(request: CommandRequest, confirmed?: string): CommandRequest {
+  if (request.kind === "guest.delete") return { ...request, args: { ...request.args, confirmed } };
+  if (request.kind === "volume.prune") return { ...request, args: { ...request.args, confirmed } };
+  return request;
+}
+
 /** The keys are the same for all attempts: if a response is lost, a second click runs no command twice. */
 async function submitAll(client: Client, planned: Planned[], key: string) {
   const submitted: Submission[] = [];
   for (const [i, { request, plan }] of planned.entries()) {
     const guest = guestOf(request);
-    const confirmed =
-      request.kind === "guest.delete" ? { ...request, args: { ...request.args, confirmed: plan.digest } } : request;
+    const confirmed = boundToPlan(request, plan.digest);
     try {
       submitted.push({ guest, id: (await client.post("/v1/commands", confirmed, { key: `${key}-${i}` })).id });
     } catch (error) {

@@ -1,6 +1,6 @@
 // Actions for the drives of a guest. A change applies to the running guest and to its definition.
 import { isOff, type Drive, type Guest } from "../api/types";
-import type { Action } from "./action";
+import { checkbox, ifSet, type Action } from "./action";
 import { createVolume, volumeName } from "./volumes";
 
 const both = (guest: Guest) => ({ guest: guest.name, live: !isOff(guest), config: true });
@@ -44,6 +44,12 @@ export const detach = (guest: Guest, { target, device }: Drive): Action => ({
 export const moveDisks = ({ name: guest }: Guest): Action => ({
   verb: "Move disks",
   title: `Move the disks of ${guest} to another volume group`,
-  fields: [{ name: "to-vg", label: "Destination", type: "vg" }],
-  request: (value) => ({ kind: "guest.move", args: { guest, to_vg: value("to-vg") } }),
+  fields: [
+    { name: "to-vg", label: "Destination", type: "vg" },
+    checkbox("delete-source", "Delete the old volumes", { help: "Only after the copies have been verified." }),
+  ],
+  request: (value) => ({
+    kind: "guest.move",
+    args: { guest, to_vg: value("to-vg"), delete_source: ifSet(value("delete-source"), Boolean) },
+  }),
 });

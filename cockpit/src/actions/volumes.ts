@@ -63,13 +63,20 @@ export const toggleTemplate = (volume: Volume): Action => ({
   request: () => ({ kind: "volume.template", args: { volume: volume.name, undo: volume.template } }),
 });
 
-export const compact = ({ name: volume }: Volume): Action => ({
+export const compact = (volume: string): Action => ({
   verb: "Compact",
   title: `Return the unused space of ${volume}`,
   request: () => ({ kind: "volume.compact", args: { volume } }),
 });
 
-export const deleteVolume = ({ name: volume }: Volume): Action => ({
+export const prune = (vg: string): Action => ({
+  verb: "Prune",
+  title: `Delete the leftovers in ${vg}`,
+  destroys: { name: vg, warning: "The old data that moves and restores have left is lost. Unattached disks are kept." },
+  request: () => ({ kind: "volume.prune", args: { vg } }),
+});
+
+export const deleteVolume = (volume: string): Action => ({
   verb: "Delete",
   title: `Delete ${volume}`,
   destroys: { name: volume, warning: "All data on the volume is lost." },

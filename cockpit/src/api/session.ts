@@ -45,6 +45,7 @@ const intervals: Partial<Record<GetRoute, number>> = {
   "/v1/cluster/resources": 30,
   "/v1/notify": 10,
   "/v1/vgs": 30,
+  "/v1/space": 30,
   "/v1/commands/{id}": 1,
   "/v1/volumes": 30,
   "/v1/volumes/show": 30,

@@ -1,17 +1,16 @@
 import { ActionButton, ActionButtons } from "../actions/ActionButton";
 import { createGroup, evacuate, extend, grow, reduce, removeGroup, reopen } from "../actions/groups";
-import { compact } from "../actions/volumes";
 import { useLive } from "../api/session";
-import type { Schemas, Volume } from "../api/types";
+import type { Schemas } from "../api/types";
 import { formatSize } from "../format";
 import { Capacity } from "../widgets/Capacity";
-import { Link } from "../widgets/Link";
-import { Listing, Rows } from "../widgets/Listing";
+import { Rows } from "../widgets/Listing";
 import { current, Loaded } from "../widgets/Loaded";
 import { Meter } from "../widgets/Meter";
 import { Section } from "../widgets/Section";
 import { State } from "../widgets/State";
 import { Warning } from "../widgets/Warning";
+import { Space } from "./Space";
 
 function Paths({ host, device, paths = [], problem }: Schemas["HostLUN"]) {
   return (
@@ -69,29 +68,6 @@ function Group({ group: { name, luns, evacuating, volumes, size, free } }: { gro
   );
 }
 
-const gain = (volume: Volume) => volume.reclaimable ?? 0;
-
-function Reclaimable({ volumes }: { volumes: Volume[] }) {
-  if (volumes.length === 0) return <p className="subtle">Compaction would return no space.</p>;
-  return (
-    <>
-      <p>Compaction would return about {formatSize(volumes.reduce((sum, volume) => sum + gain(volume), 0))}.</p>
-      <Listing
-        what="volumes"
-        rows={volumes}
-        id={(volume) => volume.uuid}
-        text={(volume) => [volume.name]}
-        columns={{
-          Volume: (volume) => <Link view="volumes" name={volume.name} />,
-          Allocated: (volume) => formatSize(volume.size),
-          Reclaimable: (volume) => formatSize(gain(volume)),
-          Actions: (volume) => <ActionButton inline action={compact(volume)} />,
-        }}
-      />
-    </>
-  );
-}
-
 export function Storage() {
   return (
     <>
@@ -99,11 +75,7 @@ export function Storage() {
       <Loaded query={useLive("/v1/vgs")} what="the volume groups">
         {(groups) => groups.map((group) => <Group key={group.uuid} group={group} />)}
       </Loaded>
-      <Section title="Reclaimable space">
-        <Loaded query={useLive("/v1/volumes")} what="the volumes">
-          {(volumes) => <Reclaimable volumes={volumes.filter(gain).sort((a, b) => gain(b) - gain(a))} />}
-        </Loaded>
-      </Section>
+      <Space />
     </>
   );
 }

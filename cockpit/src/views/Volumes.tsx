@@ -100,7 +100,7 @@ export function VolumeDetails({ name }: { name: string }) {
           <Section
             title={volume.name}
             actions={
-              <ActionButtons of={[resize(volume.name, volume.virtual_size), toggleTemplate(volume), deleteVolume(volume)]} />
+              <ActionButtons of={[resize(volume.name, volume.virtual_size), toggleTemplate(volume), deleteVolume(volume.name)]} />
             }
           >
             {volume.note && <Alert variant="info" isInline title={<Message text={volume.note} />} />}

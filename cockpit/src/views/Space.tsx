@@ -1,0 +1,75 @@
+// What the volume groups hold, and what can be freed.
+import { ActionButton } from "../actions/ActionButton";
+import { compact, deleteVolume, prune } from "../actions/volumes";
+import { useLive } from "../api/session";
+import type { Schemas } from "../api/types";
+import { formatSize } from "../format";
+import { Link } from "../widgets/Link";
+import { Rows } from "../widgets/Listing";
+import { Loaded } from "../widgets/Loaded";
+import { Section } from "../widgets/Section";
+import { Warning } from "../widgets/Warning";
+
+type Gain = Schemas["SpaceGain"] & { vg: string };
+
+function Remedy({ kind, vg, volume, guest }: Gain) {
+  if (kind === "prune") return <ActionButton inline action={prune(vg)} />;
+  if (kind === "compact" && volume) return <ActionButton inline action={compact(volume)} />;
+  if (kind === "delete" && volume) return <ActionButton inline action={{ ...deleteVolume(volume), destination: undefined }} />;
+  return guest ? <Link view="guests" name={guest} /> : null;
+}
+
+function Gains({ gains }: { gains: Gain[] }) {
+  if (gains.length === 0) return <p className="subtle">Nothing can be freed.</p>;
+  return (
+    <Rows
+      what="ways to free space"
+      rows={gains}
+      id={(gain) => `${gain.vg} ${gain.command}`}
+      columns={{
+        "Can be freed": (gain) => formatSize(gain.bytes),
+        In: (gain) => gain.vg,
+        By: (gain) => <span className="message">{gain.what}</span>,
+        Actions: (gain) => <Remedy {...gain} />,
+      }}
+    />
+  );
+}
+
+function Breakdown({ groups }: { groups: Schemas["VGSpace"][] }) {
+  const gains = groups.flatMap(({ vg, gains }) => gains.map((gain) => ({ ...gain, vg })));
+  gains.sort((a, b) => b.bytes - a.bytes);
+  return (
+    <>
+      <Rows
+        what="volume groups"
+        rows={groups}
+        id={(group) => group.vg}
+        columns={{
+          "Volume group": (group) => group.vg,
+          Free: (group) => formatSize(group.free),
+          Disks: (group) => formatSize(group.disks),
+          Snapshots: (group) => formatSize(group.snapshots),
+          Templates: (group) => formatSize(group.templates),
+          Leftovers: (group) => formatSize(group.leftovers),
+          Unattached: (group) => formatSize(group.unattached),
+          Other: (group) => formatSize(group.other),
+        }}
+      />
+      {groups.map((group) => (
+        <Warning key={group.vg} text={group.problem && `${group.vg}: ${group.problem}`} />
+      ))}
+      <Gains gains={gains} />
+    </>
+  );
+}
+
+export function Space() {
+  return (
+    <Section title="Space">
+      <Loaded query={useLive("/v1/space")} what="the use of the space">
+        {(groups) => <Breakdown groups={groups} />}
+      </Loaded>
+    </Section>
+  );
+}
