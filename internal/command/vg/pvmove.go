@@ -3,6 +3,7 @@ package vg
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"virtlvm/internal/api"
@@ -55,11 +56,20 @@ func (k extentMover) observe(ctx context.Context, a api.PVMoveArgs) (v model.Vol
 	if v, err = k.Engine.Lookup(ctx, a.Volume); err == nil {
 		pv, err = k.FindPV(ctx, a.PV)
 	}
+	if errors.Is(err, deps.ErrNoPV) && k.wasRemoved(ctx, a.PV) {
+		return v, lun.PV{Name: a.PV}, false, nil
+	}
 	if err != nil || pv.VG != v.VG {
 		return v, pv, false, err
 	}
 	names, err := k.LUNs.Residents(ctx, pv)
 	return v, pv, v.Moving || slices.Contains(names, v.LV), err
+}
+
+// wasRemoved reports whether no VG has a physical volume, as after another vg reduce. LVM still lists one that is merely missing.
+func (k extentMover) wasRemoved(ctx context.Context, uuid string) bool {
+	all, err := k.LUNs.PVs(ctx)
+	return err == nil && !slices.ContainsFunc(all, func(pv lun.PV) bool { return pv.UUID == uuid })
 }
 
 func (k extentMover) Start(ctx context.Context, c command.Command, p extentPlan) error {

@@ -113,6 +113,22 @@ func TestReduceKeepsNames(t *testing.T) {
 	})
 }
 
+func TestPVMoveEndsIfAnotherCommandHasRemovedTheLUN(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		s.AddGuest(1)
+		s.Must(api.KindVGExtend, rig.ExtendSAN)
+		args, err := json.Marshal(api.PVMoveArgs{Volume: "vg_san/vm1", PV: s.LUN(rig.SpareLUN).PV.UUID})
+		require.NoError(t, err)
+		s.Must(api.KindVGReduce, rig.ExtendSAN)
+
+		verdict, err := s.Kind(s.A, api.KindVolumePVMove).Investigate(ctx, command.Command{Args: args})
+
+		require.NoError(t, err)
+		assert.Equal(t, command.Done, verdict.Outcome)
+	})
+}
+
 func TestReduceKeepsWhatAMoveHasLeft(t *testing.T) {
 	suite.Ordinary(t)
 	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {

@@ -383,14 +383,14 @@ func TestVolumeMoveRefuses(t *testing.T) {
 		{
 			r.A,
 			api.MoveArgs{Volume: "vg_san/top", ToVG: "vg_two", Format: "raw"},
-			"vg_san/top has the backing image /dev/vg_san/base; keep its format, or flatten it first with 'virtlvm volume flatten' (for a file, " +
-				"'virsh blockpull')",
+			"vg_san/top has the backing image /dev/vg_san/base; keep its format, or flatten it first with " +
+				"'virtlvm volume flatten vg_san/top' (for a file, 'virsh blockpull')",
 		},
 		{
 			r.A,
 			api.MoveArgs{Volume: "vg_san/base", ToVG: "vg_two"},
-			"vg_san/base is a backing image of disk vdb of guest vm1, which is defined on kvm-a; flatten that disk ('virtlvm volume flatten', " +
-				"or 'virsh blockpull' for a file) or remove it from the guest first",
+			"vg_san/base is a backing image of disk vdb of guest vm1, which is defined on kvm-a; first make each disk independent with " +
+				"'virtlvm volume flatten vm1:vdb' (for a file, 'virsh blockpull'), or remove it from its guest",
 		},
 		{r.A, api.MoveArgs{Volume: "vg_san/cd", ToVG: "vg_two"}, "disk vdc of guest vm1 (vg_san/cd) cannot be moved: it is readonly"},
 	} {
