@@ -263,7 +263,7 @@ func (a *administrator) remove(g *guest) {
 	if g.registered && !a.unregister(g) {
 		violated("a guest cannot be unregistered: %s", g.name)
 	}
-	if slices.ContainsFunc(a.ownVolumes(), func(name string) bool { return strings.HasSuffix(name, g.uuid) }) {
+	if a.hasRecord(g) {
 		// The record lists layers that an outdated definition kept from being removed.
 		a.neutral(api.KindGuestResolve, api.ResolveEditArgs{Guest: g.name, Keep: g.home})
 		a.neutral(api.KindSnapshotRepair, api.SnapshotRepairArgs{Guest: g.name})
@@ -279,6 +279,13 @@ func (a *administrator) remove(g *guest) {
 	}
 	a.guests = slices.DeleteFunc(a.guests, func(other *guest) bool { return other == g })
 	a.observe()
+	if a.hasRecord(g) { // it has what a restore has replaced
+		a.neutral(api.KindSnapshotRepair, api.SnapshotRepairArgs{Guest: g.uuid})
+	}
+}
+
+func (a *administrator) hasRecord(g *guest) bool {
+	return slices.ContainsFunc(a.ownVolumes(), func(name string) bool { return strings.HasSuffix(name, g.uuid) })
 }
 
 func (a *administrator) ownVolumes() []string {

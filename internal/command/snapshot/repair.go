@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/definition"
 	"virtlvm/internal/command/shared/deps"
@@ -65,11 +66,20 @@ func (k repair) run(ctx context.Context, key string, plan switchPlan) (string, e
 	}
 
 	publishErr := k.publish(ctx, guest)
+	if k.isGone(guest) { // its last restore cannot be undone, and must not keep the record alive
+		delete(guest.record.Sections, model.SectionPrevious.Name)
+	}
 	note, tidyErr := k.tidyUp(ctx, guest)
 	if publishErr != nil {
 		return "", publishErr
 	}
 	return note, tidyErr
+}
+
+// isGone reports whether nothing but its record is left of a guest, as after virsh undefine.
+func (k repair) isGone(guest *subject) bool {
+	mayBeDefined := guest.dom != nil || len(guest.current.Copies) > 0 || guest.current.Hosts.Err() != nil
+	return !mayBeDefined && len(guest.Snapshots) == 0 && !k.Registered(guest.UUID)
 }
 
 // publish updates the definitions from the guest on this host if that is current, and otherwise from the record.

@@ -100,6 +100,6 @@ func deleteNamingSnapshot(v Volume) string {
 
 func removeRecord(v Volume) string {
 	uuid, _ := v.HasTagOf(model.TagRecord)
-	return "it is removed by itself once that guest has no snapshots and is not registered; " +
-		"if that is so already, run 'virtlvm snapshot repair " + uuid + "'"
+	return "it is removed by itself once that guest has no snapshots, no restore to undo and no registration; " +
+		"if the guest is gone, run 'virtlvm snapshot repair " + uuid + "'"
 }

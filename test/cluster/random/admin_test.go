@@ -161,3 +161,12 @@ func TestOutdatedDefinitionIsNotRegistered(t *testing.T) {
 	require.NoError(t, err, story)
 	assert.Contains(t, story, "cannot register adm-g3: its definition on kvm-b")
 }
+
+func TestRecordOfARestoredAndUndefinedGuestCanBeRemoved(t *testing.T) {
+	suite.Ordinary(t)
+	s, err := admin.ParseSequence("978,backup.restore:378")
+	require.NoError(t, err)
+	story, err := administer(t, s, admin.Tally{})
+	require.NoError(t, err, story)
+	assert.Contains(t, story, `snapshot.repair {"guest":"`+admin.UUIDPrefix)
+}
