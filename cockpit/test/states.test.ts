@@ -290,8 +290,14 @@ test("storage shows the paths of each host, and is extended, grown, reduced, eva
         ...{ vg: "old", size: 200 * GiB, free: 120 * GiB, reserve: 0, disks: 50 * GiB, snapshots: 0, templates: 0 },
         ...{ leftovers: 30 * GiB, unattached: 0, other: 0 },
         gains: [
-          { kind: "prune", bytes: 30 * GiB, what: "deleting 2 leftovers", command: "virtlvm volume prune --vg old" },
-          { kind: "compact", bytes: 3 * GiB, volume: "old/a", what: "compacting old/a", command: "virtlvm volume compact old/a" },
+          { kind: "prune" as const, bytes: 30 * GiB, what: "deleting 2 leftovers", command: "virtlvm volume prune --vg old" },
+          {
+            kind: "compact" as const,
+            bytes: 3 * GiB,
+            volume: "old/a",
+            what: "compacting old/a",
+            command: "virtlvm volume compact old/a",
+          },
         ],
       },
     ],
