@@ -56,6 +56,8 @@ func (p *program) main(ctx context.Context, words []string, stderr io.Writer) in
 	case typed.enabled("help"), typed.isUnknown():
 		err = p.help(typed)
 	default:
+		// The flag is added after the scan, so that a command does not accept it.
+		app.Flags = append(app.Flags, &cli.BoolFlag{Name: "version", Aliases: []string{"v"}, Hidden: true})
 		err = app.RunContext(ctx, append([]string{app.Name}, typed.ordered()...))
 	}
 	if slices.Equal(typed.path, []string{"alarm", "list"}) {
@@ -85,6 +87,7 @@ func (p *program) app(stderr io.Writer) *cli.App {
 		},
 		Commands:       p.commands(),
 		HideHelp:       true,
+		HideVersion:    true, // the library's flag is a global variable, which each run writes
 		Before:         func(c *cli.Context) error { return resolveFlag(c, "timeout", "DURATION") },
 		Action:         p.noCommand,
 		OnUsageError:   onUsageError,

@@ -29,6 +29,9 @@ func disableBuiltinHelp(commands []*cli.Command) {
 func (p *program) noCommand(c *cli.Context) error {
 	words := c.Args().Slice()
 	switch {
+	case c.Bool("version"):
+		p.printf("%s version %s\n", c.App.Name, c.App.Version)
+		return nil
 	case len(words) == 0:
 		p.printOverview(c.App.Commands)
 		return usageError("no command specified")
