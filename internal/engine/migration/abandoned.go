@@ -82,6 +82,10 @@ func (dst *Destination) checkIncoming(ctx context.Context, uuid string) {
 	if err != nil && dst.UptimeMillis()-max(held.Attempt.AnsweredMillis, dst.confirmedAt(uuid)) < incomingTimeout.Milliseconds() {
 		return
 	}
+	// A daemon that has restarted may not know of the prepare hook, and a migration that has succeeded has ended too.
+	if snap, err := dst.Guests.Observe(); err != nil || snap.Liveness(uuid, held.Guest) != running.Gone {
+		return
+	}
 	dst.Log.Info("released the volumes of an abandoned migration",
 		"guest", held.Guest, "from", held.Grant.Peer, "source_reason", answer.Reason, "err", err)
 	why := "libvirt did not continue the migration: " + answer.Reason

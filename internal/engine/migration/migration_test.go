@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/libvirt/running"
 )
 
 func newObserver(h *enginetest.Host) *inventory.Observer {
@@ -38,11 +39,39 @@ func TestIncomingVolumeIsNotShareable(t *testing.T) {
 	}
 }
 
+// someGuests has the guests whose QEMU exists, by UUID.
+type someGuests struct {
+	env.Guests
+	byUUID map[string]running.Guest
+}
+
+func (s someGuests) Observe() (running.Snapshot, error) {
+	return running.Snapshot{ByUUID: s.byUUID}, nil
+}
+
+// After a restart of the daemon, the holds of a guest that has arrived look like a reservation until the next pass.
+func TestReservationOutlastsItsMigrationIfTheGuestHasArrived(t *testing.T) {
+	for alive, want := range map[running.Liveness]hold.State{
+		running.Alive: hold.IncomingReserved, running.Unknown: hold.IncomingReserved, running.Gone: hold.Releasing,
+	} {
+		h, reserved := enginetest.NewHost(), enginetest.Hold("vm1", "a", model.PhaseIncoming)
+		reserved.Attempt.Seen = false
+		h.Answer = func(string, any) error { return nil } // the source knows of no migration
+		dst := NewDestination(DestinationDeps{
+			Env: h.Env, Signals: env.NewSignals(), Holds: h.Holds(reserved),
+			Guests: someGuests{byUUID: map[string]running.Guest{"vm1": {Alive: alive}}},
+			Remote: &executor.Remote{Env: h.Env, Peers: h}, History: handoff.NewHistory(handoff.HistoryDeps{Env: h.Env}),
+		})
+		dst.checkIncoming(t.Context(), "vm1")
+		assert.Equal(t, want, hold.StateOf(dst.Holds.HoldsBy("vm1")[0]), alive)
+	}
+}
+
 func TestReservationExpiresWithoutConfirmation(t *testing.T) {
 	h, reserved := enginetest.NewHost(), enginetest.Hold("vm1", "a", model.PhaseIncoming)
 	reserved.Attempt.Seen = false
 	dst := NewDestination(DestinationDeps{
-		Env: h.Env, Signals: env.NewSignals(), Holds: h.Holds(reserved),
+		Env: h.Env, Signals: env.NewSignals(), Holds: h.Holds(reserved), Guests: someGuests{},
 		Remote: &executor.Remote{Env: h.Env, Peers: h}, History: handoff.NewHistory(handoff.HistoryDeps{Env: h.Env}),
 	})
 	after := func(d time.Duration) hold.State {
