@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"virtlvm/internal/base/memo"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/libvirt/domain"
@@ -25,6 +26,7 @@ type files struct {
 	saved    string // directory of managed-save images
 	resolver *domain.Resolver
 	host     string
+	outlines memo.Cache[domain.Outline]
 
 	mu      sync.Mutex
 	watched map[string][]string // by guest UUID: the paths of its definition, managed-save image and state
@@ -54,7 +56,7 @@ func (f *files) read(uuid, name string) (localCopy, error) {
 	}
 
 	local.state = gueststate.Locations(local.domain, f.resolver)
-	outline, _ := domain.ReadOutline([]byte(local.definition.XML)) //nolint:errcheck // it has been parsed before
+	outline, _ := f.outlines.Parse([]byte(local.definition.XML), domain.ReadOutline) //nolint:errcheck // it has been parsed before
 	if !outline.UEFI {
 		local.state = slices.DeleteFunc(local.state, func(l gueststate.Location) bool { return l.Implicit })
 	}
@@ -112,7 +114,7 @@ func (f *files) readFile(name string) (localCopy, error) {
 	if stat, ok := info.Sys().(*syscall.Stat_t); ok {
 		local.changed = time.Unix(stat.Ctim.Unix())
 	}
-	local.domain, err = domain.Parse(text)
+	local.domain, err = domain.ParseCached(text)
 	return local, err
 }
 

@@ -220,6 +220,6 @@ func (l Local) definition(g Guest) (text []byte, _ *parsed, err error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("cannot read the guest's definition: %w", err)
 	}
-	p, err := l.Parsed.parse(text)
+	p, err := l.Parsed.Parse(text, parse)
 	return text, p, err
 }

@@ -1,0 +1,21 @@
+package domain
+
+import (
+	"slices"
+
+	"virtlvm/internal/base/memo"
+)
+
+var parsedDefinitions memo.Cache[*Domain]
+
+// ParseCached is Parse for a definition that is read often. The caller may change the fields and the list of disks of the
+// result, but not the images of the disks.
+func ParseCached(doc []byte) (*Domain, error) {
+	shared, err := parsedDefinitions.Parse(doc, Parse)
+	if err != nil {
+		return shared, err
+	}
+	dom := *shared
+	dom.Disks = slices.Clone(dom.Disks)
+	return &dom, nil
+}
