@@ -36,7 +36,7 @@ type Space struct {
 // Daemon runs `sanlock client status -D` (print_state_daemon and print_state_lockspace in sanlock's cmd.c). A stopped
 // daemon is not an error.
 func (r *Reader) Daemon(ctx context.Context) (Daemon, error) {
-	out, err := r.sanlock(ctx, "client", "status", "-D")
+	out, err := r.status(ctx, "status", "-D")
 	if _, ok := errors.AsType[*run.ExitError](err); ok {
 		return Daemon{}, nil
 	}

@@ -39,8 +39,9 @@ const (
 	defaultIO       = 10
 )
 
-// Hosts lists the hosts in a VG's lockspace by host ID, using `sanlock client host_status -D` and `sanlock client gets
-// -h 1`. Right after the lockspace starts, names and generations that sanlock lacks are read from disk. sanlock's
+// Hosts lists the hosts in a VG's lockspace by host ID, using `sanlock client host_status -D` and, unless nothing has changed,
+// `sanlock client gets -h 1`.
+// Right after the lockspace starts, names and generations that sanlock lacks are read from disk. sanlock's
 // in-memory table may lag by one renewal (2 x io_timeout).
 //
 // It returns an error of kind locking if the lockspace is not started or sanlock is not running.
@@ -62,6 +63,7 @@ func (r *Reader) sharedHosts(ctx context.Context, vg string) (map[int]Host, erro
 	defer r.mu.Unlock()
 	if err != nil {
 		delete(r.known, vg)
+		delete(r.verdicts, vg)
 	} else if at >= r.known[vg].at {
 		r.known[vg] = knownHosts{maps.Clone(hosts), at}
 	}
@@ -92,9 +94,11 @@ func (r *Reader) status(ctx context.Context, args ...string) (string, error) {
 		reader *Reader
 		action string
 	}
-	return view.Read(ctx, key{r, args[0]}, view.Stamp{At: r.monotonic()}, func() (string, error) {
-		return r.sanlock(ctx, append([]string{"client"}, args...)...)
-	})
+	query := func() (string, error) { return r.sanlock(ctx, append([]string{"client"}, args...)...) }
+	if view.Of(ctx) == nil { // as in the CLI, whose readers have no clock
+		return query()
+	}
+	return view.Read(ctx, key{r, args[0]}, view.Stamp{At: r.monotonic()}, query)
 }
 
 func (r *Reader) readHosts(ctx context.Context, vg string) (map[int]Host, error) {
@@ -106,10 +110,7 @@ func (r *Reader) readHosts(ctx context.Context, vg string) (map[int]Host, error)
 	if err != nil {
 		return nil, err
 	}
-	if out, err = r.status(ctx, "gets", "-h", "1"); err != nil {
-		return nil, err
-	}
-	seen, err := parseGets(out, lockspacePrefix+vg)
+	seen, err := r.states(ctx, vg, table)
 	if err != nil {
 		return nil, err
 	}
@@ -122,6 +123,20 @@ func (r *Reader) readHosts(ctx context.Context, vg string) (map[int]Host, error)
 		return nil, err
 	}
 	return hosts, nil
+}
+
+// states returns sanlock's judgement of the hosts in a table.
+func (r *Reader) states(ctx context.Context, vg string, table []hostStatus) (gets, error) {
+	if seen, stands := r.standingVerdict(vg, table); stands {
+		return seen, nil
+	}
+	out, err := r.status(ctx, "gets", "-h", "1")
+	if err != nil {
+		return gets{}, err
+	}
+	seen, err := parseGets(out, lockspacePrefix+vg)
+	r.keepVerdict(vg, table, seen)
+	return seen, err
 }
 
 // FireTimeout returns the seconds within which sanlock expects a watchdog to reset its host.

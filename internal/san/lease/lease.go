@@ -31,13 +31,15 @@ type Reader struct {
 	// infoLock serializes lvmlockctl, which binds a fixed socket name and fails if run concurrently.
 	infoLock chan struct{}
 
-	mu    sync.Mutex
-	known map[string]knownHosts // latest host table of each VG
+	mu       sync.Mutex
+	known    map[string]knownHosts // latest host table of each VG
+	verdicts map[string]verdict    // by VG
 }
 
 // New returns a Reader. devRoot is "/dev" on a real host, and monotonic reads CLOCK_MONOTONIC, which sanlock uses.
 func New(r run.Runner, devRoot string, monotonic func() time.Duration) *Reader {
 	reader := &Reader{runner: r, devRoot: devRoot, monotonic: monotonic, infoLock: make(chan struct{}, 1), known: map[string]knownHosts{}}
+	reader.verdicts = map[string]verdict{}
 	reader.Mapper = reader.mapper
 	return reader
 }
