@@ -8,6 +8,9 @@ const RouteAudit = "/v1/audit" // GET ?guest=NAME&user=NAME&since=TIME&until=TIM
 // HeaderOrigin has the USER@HOST of a remote client, for AuditEntry.Origin.
 const HeaderOrigin = "Virtlvm-Origin"
 
+// HeaderDisplay has a random token. The queries with the same token make up one display, and share what the daemon reads.
+const HeaderDisplay = "Virtlvm-Display"
+
 // Values of AuditEntry.Result, besides Unknown.
 const (
 	AuditRunning   = "running"

@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/client"
 	"virtlvm/internal/config/parse"
 )
 
@@ -133,8 +134,11 @@ func fileOrVolume(c *cli.Context, text string) (string, error) {
 		}
 	}
 	if name, ok := parse.Volume(text); ok && !strings.HasPrefix(text, ".") {
-		_, err := askCluster(c, getVolume(name))
-		switch _, missing := os.Stat(text); {
+		_, missing := os.Stat(text)
+		if missing != nil && !strings.HasPrefix(text, "/") && isInManagedVG(c, name) { // the command reports a missing volume
+			return name, nil
+		}
+		switch _, err := askCluster(c, getVolume(name)); {
 		case err == nil:
 			return name, nil
 		case missing != nil && !strings.HasPrefix(text, "/"):
@@ -142,6 +146,13 @@ func fileOrVolume(c *cli.Context, text string) (string, error) {
 		}
 	}
 	return absoluteFile(c, text)
+}
+
+// isInManagedVG is much cheaper than a query for the volume, which finds all its users.
+func isInManagedVG(c *cli.Context, volume string) bool {
+	status, err := askCluster(c, (*client.Client).Status)
+	vg, _, _ := strings.Cut(volume, "/")
+	return err == nil && slices.ContainsFunc(status.VGs, func(g api.VG) bool { return g.Name == vg && g.InScope })
 }
 
 func readCloudInit(c *cli.Context, a *api.GuestCreateArgs) (err error) {

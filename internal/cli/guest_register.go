@@ -52,7 +52,7 @@ func (p *program) submitForGuests(kind string, registered bool) func(*cli.Contex
 		case len(args) > 0:
 			return p.submit(c, kind, api.RegisterArgs{Guest: args[0], Renew: c.Bool("renew")})
 		}
-		job := guestJob{kind: kind, parallel: parallelCommands}
+		job := guestJob{kind: kind, parallel: parallelRemovals}
 		job.arguments = func(_ *cli.Context, guest, _ string) (any, error) { return api.RegisterArgs{Guest: guest}, nil }
 		return p.runForSelection(c, job, func(all api.ClusterGuests) (runs []*guestRun, _ error) {
 			if !c.Bool("json") {

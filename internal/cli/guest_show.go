@@ -25,6 +25,7 @@ func (p *program) guestShowCommand() *cli.Command {
 		example: "virtlvm guest show vm1",
 		run: func(c *cli.Context, args []string) error {
 			return request(p, c, quick, func(d *client.Client, ctx context.Context) (guestDetails, error) {
+				ctx = client.ForDisplay(ctx)
 				g, err := findGuest(ctx, d, args[0])
 				if err == nil {
 					g.complete(ctx, d)

@@ -62,6 +62,7 @@ func (p *program) listGuests(c *cli.Context, patterns []string) error {
 	}
 	defer done()
 
+	c.Context = client.ForDisplay(c.Context)
 	var resources []api.GuestResources
 	var backups backupRecords
 	var details sync.WaitGroup

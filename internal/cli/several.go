@@ -33,6 +33,8 @@ type guestJob struct {
 // Defaults of guestJob.parallel.
 const (
 	parallelCommands = 8
+	// parallelRemovals is higher, because the daemon combines their calls of LVM.
+	parallelRemovals = 16
 	parallelCopies   = api.DefaultParallelMigrations
 )
 

@@ -143,6 +143,9 @@ func (d *pool) newRequest(ctx context.Context, method, route string, query url.V
 	if d.origin != "" {
 		req.Header.Set(api.HeaderOrigin, d.origin)
 	}
+	if token := displayOf(ctx); token != "" {
+		req.Header.Set(api.HeaderDisplay, token)
+	}
 	if body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}

@@ -14,7 +14,7 @@ func (d *Daemon) surveySpace() task.Pass {
 	const shortestPause = 5 * time.Second
 	warned := map[string]bool{}
 	return func(ctx context.Context) time.Duration {
-		d.Engine.Reporter.SurveySpace(ctx)
+		d.Engine.Reporter.SurveySpace(task.TickView(ctx))
 		for _, g := range d.Engine.Reporter.Spaces() {
 			p := cmp.Or(g.Problem(), g.Metadata.Problem(g.Name))
 			if p != nil && !warned[g.Name] {
@@ -22,7 +22,7 @@ func (d *Daemon) surveySpace() task.Pass {
 			}
 			warned[g.Name] = p != nil
 		}
-		return max(shortestPause, d.Config().Reconcile.Interval)
+		return task.UntilTick(ctx, max(shortestPause, d.Config().Reconcile.Interval))
 	}
 }
 

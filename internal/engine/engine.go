@@ -308,7 +308,7 @@ func (e *Engine) wireGuests(d Deps) {
 	e.Inspector = &volume.Inspector{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Executor: e.Executor, Remote: e.Remote,
 		Cluster: e.Cluster, Catalog: e.Catalog, Commands: e.Commands, LVM: d.LVM, Guests: d.Guests,
-		Disks: d.Disks, Definitions: d.Definitions, Records: d.Records,
+		Disks: d.Disks, Definitions: d.Definitions, Records: d.Records, Searches: &volume.Searches{},
 	}
 	e.JobGuard = lifecycle.NewJobGuard(lifecycle.JobGuardDeps{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Executor: e.Executor,

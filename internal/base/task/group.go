@@ -15,11 +15,13 @@ type Group struct {
 
 	mu    sync.Mutex
 	tasks []*tracked
+	clock *clock
 }
 
 type tracked struct {
 	Task
-	done chan struct{}
+	clock *clock
+	done  chan struct{}
 
 	mu     sync.Mutex
 	open   map[*time.Time]bool // the beginnings of the passes in progress
@@ -33,8 +35,11 @@ type trackedKey struct{}
 func (g *Group) Start(ctx context.Context, tasks ...Task) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if g.clock == nil {
+		g.clock = &clock{origin: time.Now()}
+	}
 	for _, declared := range tasks {
-		t := &tracked{Task: declared, done: make(chan struct{}), open: map[*time.Time]bool{}}
+		t := &tracked{Task: declared, clock: g.clock, done: make(chan struct{}), open: map[*time.Time]bool{}}
 		g.tasks = append(g.tasks, t)
 		go func() {
 			defer close(t.done)

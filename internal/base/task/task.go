@@ -47,12 +47,13 @@ func Repeat(pass Pass, wake <-chan struct{}) func(context.Context) {
 	}
 }
 
-// Every returns a Task.Run that makes a pass after each pause.
-func Every(pause time.Duration, pass func(context.Context)) func(context.Context) {
-	return Delay(pause, Repeat(func(ctx context.Context) time.Duration {
-		pass(ctx)
-		return pause
-	}, nil))
+// Every returns a Task.Run that makes a pass at each tick of a period; see UntilTick.
+func Every(period time.Duration, pass func(context.Context)) func(context.Context) {
+	return func(ctx context.Context) {
+		for wait.Sleep(ctx, UntilTick(ctx, period)) {
+			Do(ctx, func() { pass(ctx) })
+		}
+	}
 }
 
 // Delay postpones a Task.Run.

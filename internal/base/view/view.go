@@ -4,6 +4,7 @@ package view
 
 import (
 	"context"
+	"math"
 	"sync"
 	"time"
 )
@@ -13,9 +14,11 @@ const maxAge = 15 * time.Second
 
 // View contains the results of one operation. The zero value is empty, and it is safe for concurrent use.
 type View struct {
+	// Display is set if the results are only shown. They can then be read without the lock of a VG.
+	Display bool
+
 	mu      sync.Mutex
-	results map[any]result
-	epoch   int // counts the calls of Refresh
+	results map[any]*result
 }
 
 // Stamp identifies the state in which a read started.
@@ -24,9 +27,19 @@ type Stamp struct {
 	At      time.Duration // uptime
 }
 
+// AnyVersion lets Peek return the last result, whatever has changed since.
+const AnyVersion = math.MaxUint64
+
+// serves reports whether a read that started in this state is good for a later caller.
+func (s Stamp) serves(now Stamp) bool {
+	return (s.Version == now.Version || now.Version == AnyVersion) && now.At-s.At < maxAge
+}
+
 type result struct {
 	Stamp
+	ended chan struct{} // closed when the read has ended; the other fields are then final
 	value any
+	valid bool
 }
 
 type contextKey struct{}
@@ -53,38 +66,121 @@ func Ensure(ctx context.Context) context.Context {
 	return New(ctx)
 }
 
+// IsDisplay reports whether the view of a context serves a display.
+func IsDisplay(ctx context.Context) bool {
+	v := Of(ctx)
+	return v != nil && v.Display
+}
+
+// ForDecision replaces the view of a display with an empty one, and keeps any other.
+func ForDecision(ctx context.Context) context.Context {
+	if IsDisplay(ctx) {
+		return New(ctx)
+	}
+	return ctx
+}
+
 // Refresh empties the view of a context, including the reads that are in progress.
 func Refresh(ctx context.Context) {
 	if v := Of(ctx); v != nil {
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		v.results = nil
-		v.epoch++
 	}
 }
 
-// Read returns the result for a comparable key, and calls read unless the view has a recent one of the same version.
-// Errors are not kept. Callers must not modify a result.
-func Read[T any](ctx context.Context, key any, now Stamp, read func() (T, error)) (T, error) {
+// Read returns the result for a comparable key, and calls read unless the view has a recent one of the same version. It
+// waits for such a read that is in progress, so read must not ask for the same key. Errors are not kept. Callers must not
+// modify a result.
+func Read[T any](ctx context.Context, key any, now Stamp, read func() (T, error)) (value T, err error) {
 	v := Of(ctx)
 	if v == nil {
 		return read()
 	}
-	v.mu.Lock()
-	last, found := v.results[key]
-	epoch := v.epoch
-	v.mu.Unlock()
-	if found && last.Version == now.Version && now.At-last.At < maxAge {
-		return last.value.(T), nil
+	r, isNew := v.claim(key, now)
+	if !isNew {
+		if r.await(ctx) {
+			return r.value.(T), nil
+		}
+		return read()
 	}
-	value, err := read()
+	defer v.end(key, r)
+	value, err = read()
+	r.value = value
+	r.valid = err == nil
+	return value, err
+}
+
+// Peek returns the result that Read would return without a read or a wait, and when its read started.
+func Peek[T any](ctx context.Context, key any, now Stamp) (value T, at Stamp, found bool) {
+	v := Of(ctx)
+	if v == nil {
+		return value, at, false
+	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if err == nil && epoch == v.epoch {
-		if v.results == nil {
-			v.results = map[any]result{}
-		}
-		v.results[key] = result{now, value}
+	r := v.results[key]
+	if r == nil || !r.serves(now) || !r.hasEnded() {
+		return value, at, false
 	}
-	return value, err
+	return r.value.(T), r.Stamp, true
+}
+
+// Offer gives a view the result of a read that started at a stamp, unless it has one that is as good.
+func Offer(ctx context.Context, key any, at Stamp, value any) {
+	v := Of(ctx)
+	if v == nil {
+		return
+	}
+	if r, isNew := v.claim(key, at); isNew {
+		r.value = value
+		r.valid = true
+		v.end(key, r)
+	}
+}
+
+// claim returns the result that serves a caller, or else a new one, which the caller must end.
+func (v *View) claim(key any, now Stamp) (r *result, isNew bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if last := v.results[key]; last != nil && last.serves(now) {
+		return last, false
+	}
+	if v.results == nil {
+		v.results = map[any]*result{}
+	}
+	r = &result{Stamp: now, ended: make(chan struct{})}
+	v.results[key] = r
+	return r, true
+}
+
+func (v *View) end(key any, r *result) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if !r.valid && v.results[key] == r {
+		delete(v.results, key)
+	}
+	close(r.ended)
+}
+
+// await reports whether a read has succeeded. A finished one counts even if ctx has ended.
+func (r *result) await(ctx context.Context) bool {
+	if r.hasEnded() {
+		return r.valid
+	}
+	select {
+	case <-r.ended:
+		return r.valid
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func (r *result) hasEnded() bool {
+	select {
+	case <-r.ended:
+		return true
+	default:
+		return false
+	}
 }

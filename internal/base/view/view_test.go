@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -34,4 +35,47 @@ func TestRead(t *testing.T) {
 
 	_, _ = Read(ctx, "d", Stamp{}, func() (int, error) { Refresh(ctx); return 0, nil })
 	assert.Equal(t, 10, read(ctx, "d", Stamp{}), "the read started before the refresh")
+}
+
+func TestSimultaneousCallersShareOneRead(t *testing.T) {
+	for _, first := range []error{nil, errors.New("failed")} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx := New(t.Context())
+			go func() {
+				_, _ = Read(ctx, "a", Stamp{}, func() (string, error) { time.Sleep(time.Second); return "first", first })
+			}()
+			synctest.Wait()
+			_, _, found := Peek[string](ctx, "a", Stamp{})
+			assert.False(t, found, "Peek does not wait")
+
+			got, err := Read(ctx, "a", Stamp{}, func() (string, error) { return "second", nil })
+			assert.NoError(t, err)
+			assert.Equal(t, first == nil, got == "first", "only a success is shared")
+		})
+	}
+}
+
+func TestOfferKeepsItsAge(t *testing.T) {
+	ctx := New(t.Context())
+	Offer(ctx, "a", Stamp{Version: 1}, "offered")
+	Offer(ctx, "a", Stamp{Version: 1, At: time.Second}, "superfluous")
+	got, at, found := Peek[string](ctx, "a", Stamp{Version: 1, At: maxAge - 1})
+	assert.True(t, found)
+	assert.Equal(t, "offered", got)
+	assert.Zero(t, at.At)
+
+	for _, now := range []Stamp{{Version: 2}, {Version: 1, At: maxAge}} {
+		_, _, found = Peek[string](ctx, "a", now)
+		assert.False(t, found, now)
+	}
+}
+
+func TestDecisionLeavesADisplay(t *testing.T) {
+	display := With(t.Context(), &View{Display: true})
+	Offer(display, "a", Stamp{}, "unlocked")
+	decision := ForDecision(display)
+	assert.False(t, IsDisplay(decision))
+	_, _, found := Peek[string](decision, "a", Stamp{})
+	assert.False(t, found)
+	assert.Same(t, Of(decision), Of(ForDecision(decision)))
 }

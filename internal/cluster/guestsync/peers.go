@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/libvirt/running"
@@ -71,6 +72,7 @@ func (r *Registry) answerSync(ctx context.Context, peer string, request syncRequ
 		return api.None{}, nil
 	}
 
+	ctx = view.New(ctx)
 	listed, _ := r.engine.Catalog.CachedRecord(request.UUID)
 	peerOverruled := listed.HasTag(model.TagOverruled + peer) // its edits count again once it has removed the tag
 	if request.Scan || peerOverruled || r.memory(request.UUID).entry.Guest == nil {

@@ -9,16 +9,18 @@ import (
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine/inventory"
 )
 
 // Scan lists the records in VGs and reads those that have changed. It reports whether it could list them all.
 func (r *Registry) Scan(ctx context.Context, vgs ...string) (complete bool) {
+	ctx = inventory.Exactly(ctx)
 	complete = true
 	for _, vg := range vgs {
 		known := r.knownIn(vg)
-		err := r.scan(ctx, vg, known)
+		err := r.scan(view.Ensure(ctx), vg, known)
 		if err != nil {
 			complete = false
 		}
@@ -93,6 +95,7 @@ func (r *Registry) listLocked(ctx context.Context, vg string, known []string) (*
 		if err := r.Rejoin(ctx, vg); err != nil {
 			return nil, err
 		}
+		view.Refresh(ctx)
 		listing, err = r.engine.Catalog.List(ctx, vg)
 		if err != nil {
 			return nil, err
@@ -232,6 +235,7 @@ func (r *Registry) reread(ctx context.Context, uuid string) {
 
 // Rescan reads all records again, and applies the notices and the ended registrations that this host has missed.
 func (r *Registry) Rescan(ctx context.Context) {
+	ctx = inventory.Exactly(ctx)
 	r.complete.Store(r.Scan(ctx, r.engine.Scope.KnownVGs()...))
 	r.followNotices(ctx)
 	r.followEndings(ctx)

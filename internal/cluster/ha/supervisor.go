@@ -19,6 +19,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/lazy"
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine/env"
@@ -100,7 +101,7 @@ func (s *Supervisor) Pass(ctx context.Context) time.Duration {
 	guests, began := s.watch.tables.guests(entries), s.Uptime()
 	s.publish(entries, guests)
 	lowest, order := s.sequence.lowest(guests, began), lazy.Value(func() map[string][]string { return orders(guests) })
-	next, turns, problems := idlePause, map[string]turn{}, map[string]*alarm.Problem{}
+	next, turns, problems := task.UntilTick(ctx, idlePause), map[string]turn{}, map[string]*alarm.Problem{}
 	var ready, soon []guest
 	for _, g := range guests {
 		switch g.condition {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/san/lease"
@@ -78,7 +79,7 @@ func (w *watch) read(ctx context.Context, e *env.Env, r Registry) []registration
 	w.tables = tables{}
 	reread := false
 	for vg, uuids := range changing {
-		table, err := r.Hosts(ctx, vg)
+		table, err := r.Hosts(task.TickView(ctx), vg)
 		same := maps.EqualFunc(table, before[vg], func(a, b lease.Host) bool { return a.Gen == b.Gen })
 		if !same {
 			w.joinedAt = e.Uptime()

@@ -8,7 +8,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/task"
-	"virtlvm/internal/base/view"
 	"virtlvm/internal/san/lease"
 )
 
@@ -33,7 +32,7 @@ func (l *Locks) WatchHosts(ctx context.Context) {
 		if l.pollHosts(ctx, seen) {
 			pause = watchPauseBusy
 		}
-		if l.pause(ctx, pause) != nil {
+		if l.pause(ctx, task.UntilTick(ctx, pause)) != nil {
 			return
 		}
 	}
@@ -42,7 +41,7 @@ func (l *Locks) WatchHosts(ctx context.Context) {
 // pollHosts compares the hosts with the previous poll and reports whether one is failing.
 func (l *Locks) pollHosts(ctx context.Context, seen map[hostKey]lease.Host) (silent bool) {
 	defer task.Begin(ctx)()
-	ctx = view.New(ctx) // one report of sanlock lists all lockspaces
+	ctx = task.TickView(ctx) // one report of sanlock lists all lockspaces
 	for _, vg := range l.Scope.KnownVGs() {
 		hosts, err := l.Leases.Hosts(ctx, vg)
 		if err != nil {

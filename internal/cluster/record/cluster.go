@@ -24,8 +24,7 @@ var ErrNoPlace = errors.New("cannot create the record of the cluster")
 // takes it, and an empty one is removed afterwards. The error is of kind unknown if others keep the lock beyond timeout.
 func (s Store) WithCluster(ctx context.Context, w activation.Work, vgs []string, timeout time.Duration, use func(*Writer) error) error {
 	wr, err := s.lockCluster(ctx, w, vgs, timeout)
-	if err == nil {
-		view.Refresh(ctx)
+	if err == nil { // the lock has emptied the view
 		err = use(wr)
 		// An empty record is harmless, and its next user removes it.
 		tolerate.Log(ctx, "remove the empty record of the cluster", wr.RemoveIfEmpty(ctx))

@@ -35,8 +35,11 @@ func (r readOnlyEngine) ExtentSize(ctx context.Context, vg string) (extent, free
 	return r.catalog.ExtentSize(ctx, vg)
 }
 
-// Search finds the references to each of vols in the records among all volumes. live returns the hosts that are up.
-func Search(ctx context.Context, catalog *inventory.Catalog, s *storage.Scanner, all, vols []model.Volume, live func() []string) []storage.Records {
+// Search finds the references to each of vols in the records among all volumes. owners is nil, or has for each of vols the
+// guest whose record does not count. live returns the hosts that are up.
+func Search(
+	ctx context.Context, catalog *inventory.Catalog, s *storage.Scanner, all, vols []model.Volume, owners []string, live func() []string,
+) []storage.Records {
 	found := make([]storage.Records, len(vols))
 	store := Store{Engine: readOnlyEngine{catalog: catalog}, Root: s.Resolver.Root}
 	segments := map[string]map[string][]lvm.Extent{}
@@ -51,14 +54,16 @@ func Search(ctx context.Context, catalog *inventory.Catalog, s *storage.Scanner,
 			tolerate.Log(ctx, "locate the volumes of a volume group", failure) // ReadChanged tries again
 		}
 		r, unread := store.ReadChanged(ctx, lv, segments[lv.VG][lv.LV], 0)
-		definitions := parser{}
 		for i, v := range vols {
+			if owners != nil && owners[i] == uuid {
+				continue
+			}
 			out, err := &found[i], unread
 			if r.Protected() {
 				out.Protected = append(out.Protected, uuid)
 			}
 			if err == nil {
-				err = errors.Join(searchRegistration(ctx, s, r, definitions, v, live(), out), searchSnapshots(ctx, s, r, definitions, v, out))
+				err = errors.Join(searchRegistration(ctx, s, r, v, live(), out), searchSnapshots(ctx, s, r, v, out))
 			}
 			switch {
 			case err == nil, errors.Is(err, ErrNone):
@@ -73,23 +78,7 @@ func Search(ctx context.Context, catalog *inventory.Catalog, s *storage.Scanner,
 	return found
 }
 
-// parser parses each definition of a record once, however many volumes are searched for.
-type parser map[string]*domain.Domain
-
-// parse returns a copy whose fields and list of disks the caller may change.
-func (p parser) parse(xml string) (_ *domain.Domain, err error) {
-	if p[xml] == nil {
-		if p[xml], err = domain.Parse([]byte(xml)); err != nil {
-			delete(p, xml)
-			return nil, err
-		}
-	}
-	dom := *p[xml]
-	dom.Disks = slices.Clone(dom.Disks)
-	return &dom, nil
-}
-
-func searchRegistration(ctx context.Context, s *storage.Scanner, r Record, definitions parser, v model.Volume, live []string, out *storage.Records) error {
+func searchRegistration(ctx context.Context, s *storage.Scanner, r Record, v model.Volume, live []string, out *storage.Records) error {
 	if !r.Volume.HasTag(model.TagRegistered) {
 		return nil
 	}
@@ -101,7 +90,7 @@ func searchRegistration(ctx context.Context, s *storage.Scanner, r Record, defin
 		return nil //nolint:nilerr // it contains no definition
 	}
 	for _, d := range append(g.Conflicts, g.Definition) {
-		dom, err := definitions.parse(d.XML)
+		dom, err := domain.ParseCached([]byte(d.XML))
 		if err != nil {
 			return api.NewError(api.KindUnknown, r.Volume.Name()+": "+err.Error())
 		}
@@ -111,7 +100,7 @@ func searchRegistration(ctx context.Context, s *storage.Scanner, r Record, defin
 	return nil
 }
 
-func searchSnapshots(ctx context.Context, s *storage.Scanner, r Record, definitions parser, v model.Volume, out *storage.Records) error {
+func searchSnapshots(ctx context.Context, s *storage.Scanner, r Record, v model.Volume, out *storage.Records) error {
 	tree, err := Snapshots.Read(r)
 	intent, unread := Intents.Read(r)
 	if err := cmp.Or(err, unread); err != nil {
@@ -135,7 +124,7 @@ func searchSnapshots(ctx context.Context, s *storage.Scanner, r Record, definiti
 		for _, top := range snapshot.Disks {
 			out.InSnapshot = out.InSnapshot || slices.ContainsFunc(tree.Chain(top), func(l chain.Layer) bool { return l.ID == v.ID })
 		}
-		dom, err := definitions.parse(snapshot.Definition)
+		dom, err := domain.ParseCached([]byte(snapshot.Definition))
 		if err != nil {
 			continue // the guest cannot be reverted to it
 		}

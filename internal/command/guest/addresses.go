@@ -14,7 +14,7 @@ var callAddresses = api.PeerCall[api.GuestQuery, []api.GuestAddress]{Path: "/v1/
 // Addresses returns the handler of api.RouteGuestAddresses.
 func Addresses(d deps.Deps) func(ctx context.Context, guest string) ([]api.GuestAddress, error) {
 	return func(ctx context.Context, guest string) (all []api.GuestAddress, _ error) {
-		g, err := d.Lookup().Resolve(view.New(ctx), guest)
+		g, err := d.Lookup().Resolve(view.Ensure(ctx), guest)
 		switch {
 		case err != nil:
 		case !g.Running():

@@ -23,7 +23,7 @@ func Lister(d deps.Deps) func(ctx context.Context, guest string) ([]api.GuestSna
 
 // list describes the snapshots of a guest, or without a name those of all guests.
 func (k base) list(ctx context.Context, name string) ([]api.GuestSnapshot, error) {
-	ctx = view.New(ctx)
+	ctx = view.Ensure(ctx)
 	if name == "" {
 		return k.listAll(ctx)
 	}

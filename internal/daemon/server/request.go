@@ -52,6 +52,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, need Access, hand
 			return err
 		}
 	}
+	r = s.displays.attach(r)
 	var result any
 	var err error
 	compute, send := func() { result, err = handle(r) }, func() { s.respond(w, r, result, err) }

@@ -112,6 +112,7 @@ type Server struct {
 	stop     func()        // closes stopping
 	conns    peerConns
 	refusals refusals
+	displays displays
 }
 
 // route is a row of the access table.

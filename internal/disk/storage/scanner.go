@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -34,6 +35,15 @@ type Scanner struct {
 	extents map[string]map[string]lvm.Extent
 	headers map[api.Image]Header
 	volumes map[string]domain.Ref // by path
+}
+
+// Clone returns a Scanner that knows what s has read, for use in another goroutine.
+func (s *Scanner) Clone() *Scanner {
+	clone := *s
+	clone.extents = maps.Clone(s.extents)
+	clone.headers = maps.Clone(s.headers)
+	clone.volumes = maps.Clone(s.volumes)
+	return &clone
 }
 
 func (s *Scanner) initCaches() {

@@ -126,13 +126,16 @@ func (co *Commands) Acquire(ctx context.Context, w Work, name string, role model
 	if err := co.CatchUp(ctx, w); err != nil {
 		return model.Volume{}, err
 	}
-	ctx = w.Context(ctx)
+	ctx = w.Context(view.ForDecision(ctx))
 	v, err := co.Catalog.Lookup(ctx, name)
 	if err != nil {
 		return v, err
 	}
 	if err := co.Layers.CheckDecided(v); err != nil {
 		return v, err
+	}
+	if co.hasJustAcquired(ctx, w, v, role) {
+		return co.lookupAcquired(ctx, w, name, role)
 	}
 	held := slices.ContainsFunc(co.Holds.HoldsOf(v.ID), func(h model.Hold) bool {
 		return h.Phase == model.PhaseHeld && h.Mode == model.ModeEX
@@ -144,13 +147,44 @@ func (co *Commands) Acquire(ctx context.Context, w Work, name string, role model
 	if err != nil {
 		return v, err
 	}
+	co.NoteAcquired(ctx, w, v)
 	return co.lookupAcquired(ctx, w, name, role)
+}
+
+// acquisition is the key under which a view notes that a command's lock has been read back.
+type acquisition struct {
+	owner  string
+	volume model.VolumeID
+}
+
+// NoteAcquired notes in the context's view that the locks of a command have just been read back.
+func (co *Commands) NoteAcquired(ctx context.Context, w Work, vols ...model.Volume) {
+	for _, v := range vols {
+		view.Offer(ctx, acquisition{w.Owner(), v.ID}, view.Stamp{At: co.Catalog.Uptime()}, true)
+	}
+}
+
+// hasJustAcquired reports whether a command still has the exclusive hold that the same step has acquired. A lease outlasts
+// a view by far, so it need not be confirmed again.
+func (co *Commands) hasJustAcquired(ctx context.Context, w Work, v model.Volume, role model.Role) bool {
+	_, _, noted := view.Peek[bool](ctx, acquisition{w.Owner(), v.ID}, view.Stamp{At: co.Catalog.Uptime()})
+	return noted && slices.ContainsFunc(co.Holds.HoldsOf(v.ID), func(h model.Hold) bool {
+		return h.Owner == w.Owner() && h.Phase == model.PhaseHeld && h.Mode == model.ModeEX && h.Role == role
+	})
 }
 
 // AcquireAll acquires volumes exclusively, with one activation per VG. It is idempotent. The caller must list them again,
 // because they may have changed before they were locked.
 func (co *Commands) AcquireAll(ctx context.Context, w Work, vols []model.Volume) error {
-	defer view.Refresh(ctx)
+	err := co.acquireEachVG(ctx, w, vols)
+	view.Refresh(ctx)
+	if err == nil {
+		co.NoteAcquired(ctx, w, vols...)
+	}
+	return err
+}
+
+func (co *Commands) acquireEachVG(ctx context.Context, w Work, vols []model.Volume) error {
 	needs := map[string][]model.Need{}
 	for _, v := range vols {
 		needs[v.VG] = append(needs[v.VG], model.Need{Volume: v, Role: model.RoleMirror})

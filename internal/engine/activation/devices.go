@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/batch"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
@@ -87,7 +88,7 @@ func (vf *Verifier) openUnheld(ctx context.Context, owner string, needs []model.
 // MustBeClosed fails if a volume is open. It retries briefly, because udev opens a device after each change.
 func (vf *Verifier) MustBeClosed(ctx context.Context, vols ...model.Volume) error {
 	for try := 0; ; try++ {
-		open, err := vf.LVM.OpenCounts(ctx)
+		open, err := batch.Read(ctx, vf.Resumed, &vf.openReaders, "dmsetup", vf.LVM.OpenCounts)
 		if err != nil {
 			return api.Errorf(executor.KindOf(err), "cannot determine whether %s is open on %s: %v", vols[0].Name(), vf.Host, err)
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/batch"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
@@ -24,6 +25,8 @@ type Verifier struct {
 	Locks    *locking.Locks
 	Observer *inventory.Observer
 	LVM      env.LVM
+
+	openReaders batch.Queue[*map[string]int]
 }
 
 // verify checks the volumes after a command and journals its result. The exit code is not reliable in either direction.

@@ -51,6 +51,8 @@ type LVM interface {
 	DeviceSize(lvm.Device) (int64, error)
 	Placement(ctx context.Context, vols []model.Volume) (lvm.Placement, error)
 	AllVolumes(ctx context.Context) (vols []model.Volume, unlocked lvm.Unlocked, err error)
+	VGsWithoutLock(context.Context) ([]lvm.VG, error)
+	AllVolumesWithoutLock(context.Context) ([]model.Volume, error)
 	OpenCounts(context.Context) (map[string]int, error)
 	Table(ctx context.Context, device string) (lvm.Table, error)
 }

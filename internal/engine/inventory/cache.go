@@ -81,7 +81,7 @@ func devicesOf(uuid string, devices map[string]lvm.Device) []string {
 
 // remember caches a listing. devices must have been read before it.
 func (ct *Catalog) remember(inv *Listing, devices map[string]lvm.Device) {
-	if inv == nil || inv.Unlocked {
+	if inv == nil || inv.Unlocked || inv.forDisplay {
 		return
 	}
 	for _, v := range inv.ByName {

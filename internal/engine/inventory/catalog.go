@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/base/batch"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/health"
@@ -26,8 +27,9 @@ import (
 type Catalog struct {
 	CatalogDeps
 
-	readers batch.Queue[**Listing]
-	implied sync.Map // by VG name; see Imply
+	readers    batch.Queue[**Listing]
+	allReaders batch.Queue[*map[string]*Listing]
+	implied    sync.Map // by VG name; see Imply
 
 	mu      sync.Mutex
 	listed  map[string]*Listing // latest listing of each VG
@@ -55,11 +57,12 @@ func NewCatalog(d CatalogDeps) *Catalog {
 
 // Listing contains the volumes of one VG.
 type Listing struct {
-	VG       string
-	ByName   map[string]model.Volume // by LV name
-	lockType string                  // of the VG
-	Unlocked bool                    // read without a lock, so possibly out of date
-	Holder   string                  // describes the other host that has kept the lock, if that is the reason
+	VG         string
+	ByName     map[string]model.Volume // by LV name
+	lockType   string                  // of the VG
+	Unlocked   bool                    // read without a lock, so possibly out of date
+	Holder     string                  // describes the other host that has kept the lock, if that is the reason
+	forDisplay bool                    // read without asking for the lock
 	// active restricts a cached listing to the volumes of these devices. It is nil in a fresh listing.
 	active map[string]lvm.Device
 }
@@ -98,12 +101,16 @@ func (inv *Listing) Unshareable(v model.Volume) string {
 
 // List reads the volumes of a VG. It returns nil if LVM does not see the VG.
 func (ct *Catalog) List(ctx context.Context, vg string) (*Listing, error) {
+	if inv, found := ct.viewed(ctx, vg, ct.stamp(vg).Version); found {
+		return inv, nil
+	}
 	return shared(ctx, ct, "volumes", vg, func() (*Listing, error) {
-		if ctx.Value(togetherKey{}) != nil {
+		if ctx.Value(togetherKey{}) != nil || view.IsDisplay(ctx) {
 			if inv := ct.listAll(ctx)[vg]; inv != nil {
 				return inv, nil
 			}
 		}
+		ctx := view.ForDecision(ctx) // others may share the result
 		return batch.Read(ctx, ct.Resumed, &ct.readers, vg, func(ctx context.Context) (*Listing, error) { return ct.list(ctx, vg) })
 	})
 }
@@ -145,14 +152,21 @@ func (ct *Catalog) list(ctx context.Context, vg string) (*Listing, error) {
 
 // register makes volumes the latest listing of their VG. header has its other fields.
 func (ct *Catalog) register(header Listing, vols []model.Volume) *Listing {
-	vg := header.VG
+	inv := newListing(header, vols)
+	ct.Scope.SetLockType(inv.VG, inv.lockType)
+	ct.Scope.SetVolumeCount(inv.VG, len(inv.ByName))
+	ct.mu.Lock()
+	defer ct.mu.Unlock()
+	ct.listed[inv.VG] = inv
+	return inv
+}
+
+func newListing(header Listing, vols []model.Volume) *Listing {
 	inv := &header
 	inv.ByName = map[string]model.Volume{}
 	for _, v := range vols {
 		inv.ByName[v.LV] = v
 	}
-	ct.Scope.SetLockType(vg, inv.lockType)
-	ct.Scope.SetVolumeCount(vg, len(inv.ByName))
 	for name, v := range inv.ByName {
 		v.LockLV = v.ID.LV
 		// A thin volume is protected by its pool's lock, a snapshot by its origin's.
@@ -163,30 +177,60 @@ func (ct *Catalog) register(header Listing, vols []model.Volume) *Listing {
 		}
 		inv.ByName[name] = v
 	}
-	ct.mu.Lock()
-	defer ct.mu.Unlock()
-	ct.listed[vg] = inv
 	return inv
 }
 
-// Forget takes a removed volume out of the latest listing of its VG, and gives that to the context's view.
-func (ct *Catalog) Forget(ctx context.Context, gone model.Volume) {
-	inv := ct.LastListing(gone.VG)
-	if inv.ByName[gone.LV].ID != gone.ID {
+// BeforeRemoval returns the function to call once LVM has reported the removal of some volumes of one VG. It takes them out
+// of the latest listing, and out of the one that the context's view had before.
+func (ct *Catalog) BeforeRemoval(ctx context.Context, vols []model.Volume) (forget func()) {
+	vg := vols[0].VG
+	key := report{ct, "volumes", vg}
+	viewed, read, _ := view.Peek[*Listing](ctx, key, ct.stamp(vg))
+	return func() {
+		if latest, ok := ct.cached(vg).without(vols); ok {
+			ct.register(*latest, latest.volumes())
+		}
+		if rest, ok := viewed.without(vols); ok {
+			view.Offer(ctx, key, view.Stamp{Version: ct.stamp(vg).Version, At: read.At}, rest)
+		} else {
+			view.Refresh(ctx)
+		}
+	}
+}
+
+// without returns a copy of a listing that lacks some volumes, or false unless it has all of them.
+func (inv *Listing) without(gone []model.Volume) (*Listing, bool) {
+	if inv == nil {
+		return nil, false
+	}
+	rest := inv.volumes()
+	for _, v := range gone {
+		if inv.ByName[v.LV].ID != v.ID {
+			return nil, false
+		}
+		rest = slices.DeleteFunc(rest, func(other model.Volume) bool { return other.ID == v.ID })
+		for i := range rest {
+			rest[i].VGFree += v.Size
+		}
+	}
+	return newListing(*inv, rest), true
+}
+
+// Pass gives another view the current listing of a VG. If the context's view has none, the other one is emptied.
+func (ct *Catalog) Pass(ctx context.Context, to *view.View, vg string) {
+	key := report{ct, "volumes", vg}
+	inv, at, found := view.Peek[*Listing](ctx, key, ct.stamp(vg))
+	if !found {
+		view.Refresh(view.With(ctx, to))
 		return
 	}
-	rest := slices.DeleteFunc(inv.volumes(), func(v model.Volume) bool { return v.ID == gone.ID })
-	for i := range rest {
-		rest[i].VGFree += gone.Size
-	}
-	ct.register(*inv, rest)
-	ct.Reuse(ctx, inv.VG)
+	view.Offer(view.With(ctx, to), key, at, inv)
 }
 
 // Reuse gives the latest listing of a VG to the context's view, unless that has one.
 func (ct *Catalog) Reuse(ctx context.Context, vg string) {
 	if inv := ct.cached(vg); inv != nil {
-		_, _ = shared(ctx, ct, "volumes", vg, func() (*Listing, error) { return inv, nil }) //nolint:errcheck // the function returns no error
+		view.Offer(ctx, report{ct, "volumes", vg}, ct.stamp(vg), inv)
 	}
 }
 
@@ -266,7 +310,7 @@ func (ct *Catalog) FindByID(ctx context.Context, name, vgUUID, lvUUID string) (m
 
 // FindLocked finds a volume in metadata that was read under LVM's lock.
 func (ct *Catalog) FindLocked(ctx context.Context, vg, lv string) (model.Volume, bool, error) {
-	inv, err := ct.List(ctx, vg)
+	inv, err := ct.List(Exactly(ctx), vg)
 	if err != nil {
 		return model.Volume{}, false, err
 	}

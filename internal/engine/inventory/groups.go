@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/san/lvm"
 )
@@ -43,6 +44,11 @@ func (ct *Catalog) setHungListing(timeout *run.TimeoutError) {
 func (ct *Catalog) groups(ctx context.Context) ([]lvm.VG, error) {
 	if hung := ct.hungListing(); hung != nil {
 		return nil, hung
+	}
+	if view.IsDisplay(ctx) {
+		all, err := ct.LVM.VGsWithoutLock(ctx)
+		ct.noteIfHung(err)
+		return all, err
 	}
 	all, err := ct.LVM.VGs(ctx)
 	err = ct.noteLocks(ctx, all, err)

@@ -15,7 +15,7 @@ func (rp *Reporter) ListGuests(ctx context.Context) ([]api.Guest, error) {
 	if err != nil {
 		return nil, api.Errorf(api.KindInternal, "cannot read the state of the guests: %v", err)
 	}
-	now, observeErr := rp.Observer.Observe(ctx)
+	now, observeErr := forDisplay(ctx, rp, "locks", rp.Observer.Observe)
 	byUUID := map[string]*api.Guest{}
 	for uuid, g := range snap.ByUUID {
 		v := &api.Guest{Name: g.Name, UUID: uuid, State: g.State, PID: g.PID, Job: g.Job.Async, Volumes: []api.GuestDisk{}, Note: g.Note}

@@ -15,19 +15,9 @@ import (
 
 // LocksHere lists the local locks, devices and users in a VG. Unlisted volumes are inactive.
 func (rp *Reporter) LocksHere(ctx context.Context, q api.LocksQuery) (api.LocksAnswer, error) {
-	if err := rp.Signals.AwaitReady(ctx); err != nil {
-		return api.LocksAnswer{}, err
-	}
-	vgUUID, err := rp.Catalog.UUIDOf(ctx, q.VG)
+	vgUUID, now, err := rp.observeVG(ctx, q.VG)
 	if err != nil {
 		return api.LocksAnswer{}, err
-	}
-	now, err := rp.Observer.Observe(ctx)
-	if err != nil {
-		return api.LocksAnswer{}, err
-	}
-	if now.Locks.SanlockDown && !now.Claimed[q.VG] {
-		return api.LocksAnswer{}, api.Errorf(api.KindLocking, "neither lvmlockd nor sanlock is responding on %s, so its locks cannot be determined", rp.Host)
 	}
 	open, err := rp.LVM.OpenCounts(ctx)
 	if err != nil {
@@ -46,6 +36,28 @@ func (rp *Reporter) LocksHere(ctx context.Context, q api.LocksQuery) (api.LocksA
 		}
 	}
 	return answer, nil
+}
+
+// LockspaceStarted reports whether this host can lock the volumes of a managed VG.
+func (rp *Reporter) LockspaceStarted(ctx context.Context, vg string) (bool, error) {
+	_, now, err := rp.observeVG(ctx, vg)
+	return err == nil && now.Started(vg), err
+}
+
+// observeVG fails unless the locks of a managed VG can be determined.
+func (rp *Reporter) observeVG(ctx context.Context, vg string) (uuid string, now inventory.Observation, err error) {
+	if err := rp.Signals.AwaitReady(ctx); err != nil {
+		return "", now, err
+	}
+	uuid, err = rp.Catalog.UUIDOf(ctx, vg)
+	if err != nil {
+		return "", now, err
+	}
+	now, err = rp.Observer.Observe(ctx)
+	if err == nil && now.Locks.SanlockDown && !now.Claimed[vg] {
+		err = api.Errorf(api.KindLocking, "neither lvmlockd nor sanlock is responding on %s, so its locks cannot be determined", rp.Host)
+	}
+	return uuid, now, err
 }
 
 // PeerLocks is LocksHere for another host.

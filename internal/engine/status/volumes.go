@@ -17,7 +17,8 @@ import (
 
 // Volumes lists the volumes of one or all managed VGs with their holders.
 func (rp *Reporter) Volumes(ctx context.Context, vg string) ([]api.Volume, error) {
-	vgs, err := rp.Catalog.ScopedVGs(ctx, vg)
+	ctx = view.Ensure(ctx)
+	vgs, err := rp.listedVGs(ctx, vg)
 	if err != nil {
 		return nil, err
 	}
@@ -35,16 +36,40 @@ func (rp *Reporter) Volumes(ctx context.Context, vg string) ([]api.Volume, error
 	return link(all), nil
 }
 
+func (rp *Reporter) listedVGs(ctx context.Context, only string) ([]string, error) {
+	if only == "" {
+		return rp.Catalog.VGsWithVolumes(ctx)
+	}
+	return rp.Catalog.ScopedVGs(ctx, only)
+}
+
+// forDisplay calls read once for all requests of a display, and each time for any other caller.
+func forDisplay[T any](ctx context.Context, rp *Reporter, what string, read func(context.Context) (T, error)) (T, error) {
+	if !view.IsDisplay(ctx) {
+		return read(ctx)
+	}
+	type key struct {
+		reporter *Reporter
+		what     string
+	}
+	return view.Read(ctx, key{rp, what}, view.Stamp{At: rp.Uptime()}, func() (T, error) { return read(ctx) })
+}
+
 func (rp *Reporter) volumesOf(ctx context.Context, vg string) ([]api.Volume, error) {
+	all, err := forDisplay(ctx, rp, "volumes of "+vg, func(ctx context.Context) ([]api.Volume, error) { return rp.readVolumes(ctx, vg) })
+	return slices.Clone(all), err
+}
+
+func (rp *Reporter) readVolumes(ctx context.Context, vg string) ([]api.Volume, error) {
 	inv, err := rp.Catalog.List(ctx, vg)
 	if err != nil {
 		return nil, err
 	}
-	now, err := rp.Observer.Observe(ctx)
+	now, err := forDisplay(ctx, rp, "locks", rp.Observer.Observe)
 	if err != nil {
 		return nil, err
 	}
-	open, err := rp.LVM.OpenCounts(ctx)
+	open, err := forDisplay(ctx, rp, "open devices", rp.LVM.OpenCounts)
 	if err != nil {
 		return nil, api.Errorf(executor.KindOf(err), "cannot determine which volumes are open: %v", err)
 	}
@@ -53,7 +78,6 @@ func (rp *Reporter) volumesOf(ctx context.Context, vg string) ([]api.Volume, err
 		return all, nil
 	}
 	holders, holdersErr := rp.Locks.HoldersAll(ctx, vg, slices.Collect(maps.Values(inv.ByName)))
-	ctx = view.Ensure(ctx)
 	rp.measure(ctx, inv)
 	reclaimable := rp.reclaimable(ctx, inv)
 	known := rp.Locks.For(vg).Capabilities().Source
@@ -114,6 +138,7 @@ func (rp *Reporter) addHolds(view *api.Volume, v model.Volume, a model.Actual) {
 
 // ShowVolume returns one volume with its storage model.
 func (rp *Reporter) ShowVolume(ctx context.Context, name string) (api.Volume, error) {
+	ctx = view.Ensure(ctx)
 	v, err := rp.Catalog.ResolveName(ctx, name)
 	if err != nil {
 		return api.Volume{}, err

@@ -1,12 +1,9 @@
 package volume
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -42,76 +39,13 @@ func (ed *Editor) lockForChange(ctx context.Context, v model.Volume) (now model.
 func (ed *Editor) reread(ctx context.Context, v model.Volume) (model.Volume, error) {
 	now, found, err := ed.Catalog.FindLocked(ctx, v.VG, v.LV)
 	if err == nil && (!found || now.ID != v.ID) {
-		err = api.Errorf(api.KindNotFound, "volume %s (UUID %s) no longer exists", v.Name(), v.ID.LV)
+		err = noLongerExists(v)
 	}
 	return now, err
 }
 
-// Retag adds and deletes tags of a volume. It is idempotent.
-func (ed *Editor) Retag(ctx context.Context, w activation.Work, v model.Volume, add, del []string) error {
-	return ed.ChangeTags(w.Context(ctx), v, add, del)
-}
-
-// ChangeTags is Retag outside of a command.
-func (ed *Editor) ChangeTags(ctx context.Context, v model.Volume, add, del []string) error {
-	return ed.changeTags(ctx, []model.Volume{v}, add, del)
-}
-
-// ChangeTagsInVG is ChangeTags for one or more volumes of a VG.
-func (ed *Editor) ChangeTagsInVG(ctx context.Context, vols []model.Volume, add, del []string) error {
-	return ed.changeTags(ctx, vols, add, del)
-}
-
-// RetagAll is Retag for many volumes, with one lvchange per VG. After an error, some of them may be tagged.
-func (ed *Editor) RetagAll(ctx context.Context, w activation.Work, vols []model.Volume, add, del []string) error {
-	for _, group := range byVG(vols) {
-		if err := ed.changeTags(w.Context(ctx), group, add, del); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// changeTags tags volumes of one VG.
-func (ed *Editor) changeTags(ctx context.Context, vols []model.Volume, add, del []string) error {
-	ctx = view.Ensure(ctx)
-	_, unlock, err := ed.lockForChange(ctx, vols[0])
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	ctx = context.WithoutCancel(ctx)
-	var state []string
-	// untagged returns the volumes that still need the change.
-	untagged := func() (rest []model.Volume, _ error) {
-		state = nil
-		for _, v := range vols {
-			now, err := ed.reread(ctx, v)
-			if err != nil {
-				return nil, err
-			}
-			state = append(state, strings.TrimSpace(v.Name()+" tagged "+strings.Join(now.Tags, ",")))
-			if slices.ContainsFunc(add, func(tag string) bool { return !now.HasTag(tag) }) || slices.ContainsFunc(del, now.HasTag) {
-				rest = append(rest, v)
-			}
-		}
-		return rest, nil
-	}
-	if vols, err = untagged(); len(vols) == 0 {
-		return err
-	}
-	e, err := ed.Executor.Begin(ctx, "tag", lvm.TagAllCmd(model.Names(vols), add, del), vols, journal.HoldChange{}, executor.Journalled)
-	if err != nil {
-		return err
-	}
-	rest, err := untagged()
-	done := err == nil && len(rest) == 0
-	ed.Executor.Finish(ctx, e, done, strings.Join(state, "; "))
-	if done {
-		return nil
-	}
-	err = cmp.Or(e.Err, err, errors.New("LVM reported success, but the tags were not updated"))
-	return api.WrapError(executor.KindOf(err), fmt.Sprintf("cannot tag %s: %v", strings.Join(model.Names(vols), ", "), err), err)
+func noLongerExists(v model.Volume) error {
+	return api.Errorf(api.KindNotFound, "volume %s (UUID %s) no longer exists", v.Name(), v.ID.LV)
 }
 
 // Resize sets the size of a volume that the command or a guest holds exclusively. Shrinking requires that only the

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/batch"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
@@ -32,6 +33,9 @@ type Editor struct {
 	Verifier  *activation.Verifier
 	Commands  *activation.Commands
 	Inspector *Inspector
+
+	taggings batch.Queue[*tagging]
+	removals batch.Queue[*removal]
 }
 
 // Create creates a volume that is tagged as incomplete and held exclusively by the command. It reuses a volume that the
@@ -60,8 +64,12 @@ func (ed *Editor) CreateComplete(ctx context.Context, w activation.Work, name st
 	if err == nil && v.Size != size && (created || v.Size < size && !v.Thin()) { // an existing one may have been extended, or sized for other free space
 		err = api.Errorf(api.KindInternal, "%s was created with the wrong size: expected %d bytes, found %d", name, size, v.Size)
 	}
-	if err != nil || created {
+	if err != nil {
 		return v, err
+	}
+	if created {
+		ed.Commands.NoteAcquired(ctx, w, v)
+		return v, nil
 	}
 	return ed.Commands.Acquire(ctx, w, name, model.RoleMirror)
 }

@@ -40,10 +40,13 @@ type Inspector struct {
 	Disks       *domain.Walker
 	Definitions func() ([]*domain.Domain, error)
 	Records     RecordSearch
+	Searches    *Searches
 }
 
-// RecordSearch finds the references to each of vols in the guest records among all volumes. live returns the hosts that are up.
-type RecordSearch func(ctx context.Context, c *inventory.Catalog, s *storage.Scanner, all, vols []model.Volume, live func() []string) []storage.Records
+// RecordSearch is record.Search.
+type RecordSearch func(
+	ctx context.Context, c *inventory.Catalog, s *storage.Scanner, all, vols []model.Volume, owners []string, live func() []string,
+) []storage.Records
 
 // Describe returns the storage model of a volume: its content, and its dependents on all live hosts. format is the
 // administrator's --format, if any. What cannot be determined is recorded in the result; see storage.Volume.Check.
@@ -109,7 +112,14 @@ func (ins *Inspector) withRecords(ctx context.Context, v model.Volume) (storage.
 func (ins *Inspector) records(
 	ctx context.Context, s *storage.Scanner, all []model.Volume, silent error, vols ...model.Volume,
 ) []storage.Records {
-	return ins.Records(ctx, ins.Catalog, s, all, vols, lazy.Value(func() []string {
+	return ins.recordsExcept(ctx, s, all, silent, vols, nil)
+}
+
+// recordsExcept is records without the record of each volume's owner.
+func (ins *Inspector) recordsExcept(
+	ctx context.Context, s *storage.Scanner, all []model.Volume, silent error, vols []model.Volume, owners []string,
+) []storage.Records {
+	return ins.Records(ctx, ins.Catalog, s, all, vols, owners, lazy.Value(func() []string {
 		if silent != nil {
 			return []string{ins.Host}
 		}
@@ -337,20 +347,23 @@ func (ins *Inspector) Expendable(ctx context.Context, v model.Volume, removed bo
 	if removed && err == nil {
 		err = ins.checkDownHosts(ctx, v)
 	}
-	if removed {
-		_ = ins.onceExpendable(ctx, v, func() error { return err }) //nolint:errcheck // it returns err
+	if removed && err == nil {
+		view.Offer(ctx, expendableKey{v.ID, v.VGSequence}, view.Stamp{At: ins.Uptime()}, struct{}{})
 	}
 	return err
+}
+
+// expendableKey is the key of a successful Expendable in a view.
+type expendableKey struct {
+	id       model.VolumeID
+	sequence int64
 }
 
 // onceExpendable runs a check unless one has succeeded in the view for the same state of the volume's VG. That suffices
 // only for a removal on condition of the sequence number, which each new reference changes; see decision 71.
 func (ins *Inspector) onceExpendable(ctx context.Context, v model.Volume, check func() error) error {
-	type key struct {
-		id       model.VolumeID
-		sequence int64
-	}
-	_, err := view.Read(ctx, key{v.ID, v.VGSequence}, view.Stamp{At: ins.Uptime()}, func() (struct{}, error) { return struct{}{}, check() })
+	key := expendableKey{v.ID, v.VGSequence}
+	_, err := view.Read(ctx, key, view.Stamp{At: ins.Uptime()}, func() (struct{}, error) { return struct{}{}, check() })
 	return err
 }
 
@@ -360,7 +373,7 @@ func (ins *Inspector) protected(ctx context.Context, v model.Volume) (why string
 		return fmt.Sprintf("is a template or cluster disk and may be in use on another host; if it is unused, run "+
 			"'virtlvm volume template --undo %s'", v.Name()), nil
 	}
-	inv, err := ins.Catalog.List(ctx, v.VG)
+	inv, err := ins.Catalog.List(view.ForDecision(ctx), v.VG)
 	switch {
 	case err != nil:
 		return "", err

@@ -34,7 +34,7 @@ func (ins *Inspector) Blank(ctx context.Context, source domain.Source) bool {
 // ChangeAllTags is RetagAll outside of a command.
 func (ed *Editor) ChangeAllTags(ctx context.Context, vols []model.Volume, add, del []string) error {
 	for _, group := range byVG(vols) {
-		if err := ed.changeTags(ctx, group, add, del); err != nil {
+		if err := ed.ChangeTagsInVG(ctx, group, add, del); err != nil {
 			return err
 		}
 	}

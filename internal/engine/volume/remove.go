@@ -1,21 +1,15 @@
 package volume
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"slices"
-	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/base/run"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
-	"virtlvm/internal/journal"
 	"virtlvm/internal/san/lvm"
 )
 
@@ -72,14 +66,16 @@ func (ed *Editor) RemoveIdle(ctx context.Context, w activation.Work, v model.Vol
 	if _, active := devices[v.ID.DMUUID()]; err != nil || active || len(ed.Holds.HoldsOf(v.ID)) > 0 {
 		return false, err
 	}
-	remains, err := ed.lvremove(context.WithoutCancel(ctx), v, lvm.RemoveUnchangedCmd(v.Name(), v.VGSequence))
-	if remains {
+	vols := []model.Volume{v}
+	result := ed.lvremove(context.WithoutCancel(ctx), vols, lvm.RemoveUnchangedCmd(v.Name(), v.VGSequence))
+	if result.notRun != nil || result.unread != nil {
+		return false, result.errorFor(vols)
+	}
+	if len(result.left) > 0 {
 		return false, nil
 	}
-	if err == nil {
-		ed.Log.Info("removed a volume", "volume", v.Name(), "uuid", v.ID.LV, "command", w.Key)
-	}
-	return err == nil, err
+	ed.Log.Info("removed a volume", "volume", v.Name(), "uuid", v.ID.LV, "command", w.Key)
+	return true, nil
 }
 
 // RemoveIncomplete removes an incomplete volume that the command created, if it exists. The volume must carry the command's
@@ -166,79 +162,14 @@ func (ed *Editor) removed(ctx context.Context, w activation.Work) error {
 
 // remove removes an exclusively held volume if it still satisfies may.
 func (ed *Editor) remove(ctx context.Context, w activation.Work, v model.Volume, may func(model.Volume) bool) error {
-	if err := ed.Scope.CheckMutable(v.VG); err != nil {
-		return err
-	}
-	unlock, err := ed.lockAfterRegistry(ctx, w, v)
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	now, found, err := ed.Catalog.FindLocked(ctx, v.VG, v.LV)
-	if err != nil || !found {
-		return err
-	}
-	if now.ID != v.ID || !may(now) {
-		return api.Errorf(api.KindInUse, "%s changed during the operation and was not removed", v.Name())
-	}
-	if err := ed.SoleUser(ctx, w, v); err != nil {
-		return err
-	}
-	_, err = ed.lvremove(ctx, v, lvm.RemoveCmd(v.Name()))
+	_, err := ed.removeHeld(ctx, w, []model.Volume{v}, func(_, now model.Volume) (bool, error) {
+		if now.LV == "" {
+			return false, nil
+		}
+		if now.ID != v.ID || !may(now) {
+			return false, changedMeanwhile(v)
+		}
+		return true, nil
+	})
 	return err
-}
-
-// lockAfterRegistry locks the VG of a volume, if possible at a moment when the daemon does not hold that volume itself. It
-// may update a record at any time, also beside the command that removes it.
-func (ed *Editor) lockAfterRegistry(ctx context.Context, w activation.Work, v model.Volume) (unlock func(), err error) {
-	const (
-		pause = 250 * time.Millisecond
-		limit = 30 * time.Second
-	)
-	updating := func(h model.Hold) bool { return model.IsRegistry(h.Owner) && h.Owner != w.Owner() }
-	for waited := time.Duration(0); ; waited += pause {
-		unlock, err = ed.Queues.Lock(ctx, v.VG)
-		if err != nil {
-			return nil, err
-		}
-		if waited >= limit || !slices.ContainsFunc(ed.Holds.HoldsOf(v.ID), updating) {
-			return unlock, nil
-		}
-		unlock()
-		<-ed.After(pause)
-	}
-}
-
-// lvremove runs cmd, and reads the VG again unless LVM names the volume as removed. remains is set if it certainly
-// still exists. The caller holds the VG lock.
-func (ed *Editor) lvremove(ctx context.Context, v model.Volume, cmd run.Cmd) (remains bool, _ error) {
-	e, err := ed.Executor.Begin(ctx, "remove", cmd, []model.Volume{v}, journal.HoldChange{}, executor.Journalled)
-	if err != nil {
-		return false, err
-	}
-	if e.Err == nil && lvm.ReportsRemoval(e.Res, v.LV) {
-		ed.Catalog.Forget(ctx, v)
-	} else {
-		_, remains, err = ed.Catalog.FindLocked(ctx, v.VG, v.LV)
-	}
-	ed.Executor.Finish(ctx, e, err == nil && !remains, outcome(v.Name(), remains))
-	if remains {
-		err = cmp.Or(e.Err, errors.New("LVM reported success, but the volume still exists"))
-	}
-	if err != nil {
-		err = api.Errorf(executor.KindOf(err), "cannot remove %s: %v", v.Name(), err)
-	}
-	return remains, err
-}
-
-// SoleUser returns nil if only the command holds the volumes and nothing has them open.
-func (ed *Editor) SoleUser(ctx context.Context, w activation.Work, vols ...model.Volume) error {
-	for _, v := range vols {
-		for _, h := range ed.Holds.HoldsOf(v.ID) {
-			if h.Owner != w.Owner() {
-				return api.Errorf(api.KindInUse, "%s is also held on this host by %s and was not removed", v.Name(), h.Subject())
-			}
-		}
-	}
-	return ed.Verifier.MustBeClosed(ctx, vols...)
 }

@@ -66,7 +66,7 @@ func (h Host) checkPool(ctx context.Context, n Need) error {
 		return fmt.Errorf("it does not refer to %s; correct it with 'virsh pool-edit'", n.Target)
 	}
 	if vg := h.Resolver.PoolVG(n.Name); vg != "" {
-		if locks, err := h.LocksHere(ctx, api.LocksQuery{VG: vg}); err == nil && locks.Started {
+		if started, err := h.LockspaceStarted(ctx, vg); err == nil && started {
 			return nil // the hook activates a pool on a managed VG
 		}
 	}
@@ -85,8 +85,8 @@ func (h Host) checkVolume(ctx context.Context, n Need) error {
 }
 
 func (h Host) checkLockspace(ctx context.Context, vg string) error {
-	locks, err := h.LocksHere(ctx, api.LocksQuery{VG: vg})
-	if err == nil && !locks.Started {
+	started, err := h.LockspaceStarted(ctx, vg)
+	if err == nil && !started {
 		return fmt.Errorf("its lockspace is not started; run 'vgchange --lockstart %s'", vg)
 	}
 	return err

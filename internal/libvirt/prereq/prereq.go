@@ -73,7 +73,7 @@ type Libvirt interface {
 // Engine is the part of the activation engine that the checks use.
 type Engine interface {
 	Lookup(ctx context.Context, volume string) (model.Volume, error)
-	LocksHere(context.Context, api.LocksQuery) (api.LocksAnswer, error)
+	LockspaceStarted(ctx context.Context, vg string) (bool, error)
 	Sources(context.Context, domain.Disk) ([]domain.Source, error)
 }
 

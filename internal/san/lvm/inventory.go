@@ -43,7 +43,20 @@ const (
 // VGs lists the given volume groups, or all visible ones, with one vgs call. LVM acquires its global lock only if no
 // names are given.
 func (l *LVM) VGs(ctx context.Context, names ...string) ([]VG, error) {
-	cmd := reportCmd("vgs", vgFields, names...)
+	return l.groups(ctx, reportCmd("vgs", vgFields, names...), names)
+}
+
+// VGsWithoutLock is VGs for a display of all of them. It neither takes nor awaits a lock.
+func (l *LVM) VGsWithoutLock(ctx context.Context) ([]VG, error) {
+	return l.groups(ctx, withoutLock(reportCmd("vgs", vgFields)), nil)
+}
+
+func withoutLock(report run.Cmd) run.Cmd {
+	report.Args = append(report.Args, "--nolocking")
+	return report
+}
+
+func (l *LVM) groups(ctx context.Context, cmd run.Cmd, names []string) ([]VG, error) {
 	res, err := l.runner.Run(ctx, cmd)
 	res = withLog(res)
 	missing, err := absent(Classify(cmd, res, err))
@@ -92,7 +105,17 @@ func (l *LVM) Inventory(ctx context.Context, vgs ...string) (vols []model.Volume
 
 // AllVolumes reads every visible VG with one lvs call, for which LVM acquires its global lock.
 func (l *LVM) AllVolumes(ctx context.Context) (vols []model.Volume, unlocked Unlocked, err error) {
-	cmd := reportCmd("lvs", lvFields+",vg_seqno")
+	return l.allVolumes(ctx, reportCmd("lvs", lvFields+",vg_seqno"))
+}
+
+// AllVolumesWithoutLock is AllVolumes for a display. It neither takes nor awaits a lock, and so omits the sequence numbers,
+// on which a removal can depend.
+func (l *LVM) AllVolumesWithoutLock(ctx context.Context) ([]model.Volume, error) {
+	vols, _, err := l.allVolumes(ctx, withoutLock(reportCmd("lvs", lvFields)))
+	return vols, err
+}
+
+func (l *LVM) allVolumes(ctx context.Context, cmd run.Cmd) (vols []model.Volume, unlocked Unlocked, err error) {
 	res, err := l.runner.Run(ctx, cmd)
 	res = withLog(res)
 	if err = Classify(cmd, res, err); err == nil {

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"virtlvm/internal/base/model"
@@ -78,6 +79,22 @@ func (s *Sources) gatherJournal(ctx context.Context, f *Facts) {
 	f.Damage = got(j.Damage(ctx))
 }
 
+// lastWdmd is where findWdmd looks first, because an idle host would otherwise read the names of all processes.
+var lastWdmd atomic.Int64
+
+// findWdmd returns the pid of wdmd, or 0.
+func findWdmd(proc fs.FS) (int, error) {
+	if pid := lastWdmd.Load(); pid != 0 && line(proc, fmt.Sprint(pid, "/comm")) == "wdmd" {
+		return int(pid), nil
+	}
+	running, err := processes(proc, "wdmd")
+	if err != nil || len(running) == 0 {
+		return 0, err
+	}
+	lastWdmd.Store(int64(running[0].PID))
+	return running[0].PID, nil
+}
+
 // gatherWatchdog inspects wdmd and the devices (watchdog-sysfs in the kernel documentation). It must
 // not open a device, because that would arm it.
 func (s *Sources) gatherWatchdog(_ context.Context, f *Facts) {
@@ -85,12 +102,10 @@ func (s *Sources) gatherWatchdog(_ context.Context, f *Facts) {
 	if w.Devices, f.Watchdog.Err = wdmd.Devices(s.Sys); f.Watchdog.Err != nil {
 		return
 	}
-	running, err := processes(s.Proc, "wdmd")
-	if err != nil || len(running) == 0 {
-		f.Watchdog.Err = err
+	w.Daemon, f.Watchdog.Err = findWdmd(s.Proc)
+	if w.Daemon == 0 {
 		return
 	}
-	w.Daemon = running[0].PID
 	dir := fmt.Sprintf("%d/fd", w.Daemon)
 	fds, err := fs.ReadDir(s.Proc, dir)
 	if err != nil {

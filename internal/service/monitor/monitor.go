@@ -14,7 +14,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/task"
-	"virtlvm/internal/base/view"
 )
 
 // Pauses between two passes of a source.
@@ -61,7 +60,7 @@ func (m *Monitor) Pass(ctx context.Context, sources ...Source) {
 	ctx, cancel := context.WithTimeout(ctx, passTimeout)
 	defer cancel()
 	for _, s := range sources {
-		problems, err := s.Find(view.New(ctx))
+		problems, err := s.Find(task.TickView(ctx))
 		if err == nil {
 			err = ctx.Err()
 		}

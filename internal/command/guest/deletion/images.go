@@ -17,8 +17,8 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
-// inventory collects the images of a guest.
-type inventory struct {
+// collection has the images of a guest.
+type collection struct {
 	uuid     string
 	volumes  map[string]model.Volume // all managed ones, by name
 	images   []image
@@ -29,7 +29,7 @@ type inventory struct {
 func (k deleter) images(
 	ctx context.Context, g lookup.Guest, dom *domain.Domain, rec record.Record, all []model.Volume, s scope,
 ) ([]image, error) {
-	inv := &inventory{uuid: g.UUID, volumes: map[string]model.Volume{}, overlays: map[string][]string{}}
+	inv := &collection{uuid: g.UUID, volumes: map[string]model.Volume{}, overlays: map[string][]string{}}
 	for _, v := range all {
 		inv.volumes[v.Name()] = v
 	}
@@ -59,7 +59,7 @@ func (k deleter) images(
 }
 
 // decideOwn keeps the volumes that something else needs. The others are the guest's own.
-func (k deleter) decideOwn(ctx context.Context, inv *inventory, keep bool) error {
+func (k deleter) decideOwn(ctx context.Context, inv *collection, keep bool) error {
 	var candidates []model.Volume
 	for _, im := range inv.images {
 		if isDoomed(im) {
@@ -91,7 +91,7 @@ func (k deleter) decideOwn(ctx context.Context, inv *inventory, keep bool) error
 }
 
 // add notes an image. A reason to keep it prevails, whichever of its uses gives it.
-func (inv *inventory) add(im image) {
+func (inv *collection) add(im image) {
 	v, managed := inv.volumes[im.Name]
 	if managed {
 		im.ID = v.ID
@@ -113,22 +113,22 @@ func (inv *inventory) add(im image) {
 	inv.images = append(inv.images, im)
 }
 
-func (inv *inventory) index(name string) int {
+func (inv *collection) index(name string) int {
 	return slices.IndexFunc(inv.images, func(im image) bool { return im.Name == name })
 }
 
 // isMarked reports whether an interrupted deletion of the guest has marked a volume.
-func (inv *inventory) isMarked(name string) bool {
+func (inv *collection) isMarked(name string) bool {
 	key, marked := inv.volumes[name].HasTagOf(model.TagDeleting + inv.uuid + ":")
 	return marked && inv.volumes[name].HasTag(model.TagIncomplete+key)
 }
 
-func (inv *inventory) link(below, above string) {
+func (inv *collection) link(below, above string) {
 	inv.overlays[below] = append(inv.overlays[below], above)
 }
 
 // addDisk adds the backing chain of a disk or another device.
-func (k deleter) addDisk(ctx context.Context, inv *inventory, g lookup.Guest, d domain.Disk, tree *chain.Tree, keep bool) error {
+func (k deleter) addDisk(ctx context.Context, inv *collection, g lookup.Guest, d domain.Disk, tree *chain.Tree, keep bool) error {
 	topName := k.Local().ImageName(d.Source)
 	top, managed := inv.volumes[topName]
 	if !d.Drive() && !managed { // firmware, a kernel or a state file
@@ -215,7 +215,7 @@ func topStays(g lookup.Guest, d domain.Disk, v model.Volume) string {
 }
 
 // addLeftovers adds what moves, restores and snapshot commands have kept, unless it has been made usable again.
-func (inv *inventory) addLeftovers(all []model.Volume) {
+func (inv *collection) addLeftovers(all []model.Volume) {
 	for _, v := range all {
 		if what := v.Leftover(inv.uuid); what != "" {
 			inv.add(image{Name: v.Name(), What: what})
@@ -224,7 +224,7 @@ func (inv *inventory) addLeftovers(all []model.Volume) {
 }
 
 // exists reports whether a layer of the snapshot tree is still the volume of its name. One that was only planned has no ID.
-func (inv *inventory) exists(l chain.Layer) bool {
+func (inv *collection) exists(l chain.Layer) bool {
 	v, found := inv.volumes[l.Volume]
 	if !found {
 		return false
@@ -236,7 +236,7 @@ func (inv *inventory) exists(l chain.Layer) bool {
 }
 
 // addSnapshots adds the layers of other branches and of detached disks. defined is set if the guest has a definition.
-func (inv *inventory) addSnapshots(tree *chain.Tree, defined bool) {
+func (inv *collection) addSnapshots(tree *chain.Tree, defined bool) {
 	for _, path := range slices.Sorted(maps.Keys(tree.Layers)) {
 		l := tree.Layers[path]
 		if l.Foreign || !inv.exists(l) {
@@ -261,7 +261,7 @@ func (inv *inventory) addSnapshots(tree *chain.Tree, defined bool) {
 }
 
 // addUnusedLayers adds what unfinished snapshot commands have left.
-func (inv *inventory) addUnusedLayers(tree *chain.Tree) {
+func (inv *collection) addUnusedLayers(tree *chain.Tree) {
 	unused := slices.DeleteFunc(slices.Clone(tree.Garbage), func(l chain.Layer) bool { return !inv.volumes[l.Volume].Retired() })
 	if tree.Pending != nil {
 		unused = slices.AppendSeq(unused, maps.Values(tree.Pending.Overlays))
@@ -275,7 +275,7 @@ func (inv *inventory) addUnusedLayers(tree *chain.Tree) {
 }
 
 // addRemainder adds what only a tag or an outdated definition connects with the guest.
-func (inv *inventory) addRemainder(g lookup.Guest, all []model.Volume) {
+func (inv *collection) addRemainder(g lookup.Guest, all []model.Volume) {
 	for _, v := range all {
 		switch {
 		case inv.index(v.Name()) >= 0:

@@ -20,7 +20,7 @@ const (
 )
 
 // addSelected adds all volumes of the disks that the request selects, provided that something connects them with the guest.
-func (inv *inventory) addSelected(disks model.Disks, selected []string) {
+func (inv *collection) addSelected(disks model.Disks, selected []string) {
 	for _, id := range selected {
 		volumes := disks.Volumes(id)
 		isConnected := func(v model.Volume) bool { return inv.index(v.Name()) >= 0 || disks.Of(v).Owner == inv.uuid }
@@ -44,7 +44,7 @@ func (inv *inventory) addSelected(disks model.Disks, selected []string) {
 }
 
 // addOwned lists the guest's disks that nothing else connects with it, as after 'virsh detach-disk'.
-func (inv *inventory) addOwned(disks model.Disks, all []model.Volume) {
+func (inv *collection) addOwned(disks model.Disks, all []model.Volume) {
 	for _, v := range all {
 		if disks.Of(v).Owner == inv.uuid && inv.index(v.Name()) < 0 {
 			inv.add(image{Name: v.Name(), Stays: staysDetached})
@@ -53,7 +53,7 @@ func (inv *inventory) addOwned(disks model.Disks, all []model.Volume) {
 }
 
 // spare keeps the volumes of the disks that are not the guest's, or that the request does not select.
-func (inv *inventory) spare(disks model.Disks, selected []string) {
+func (inv *collection) spare(disks model.Disks, selected []string) {
 	for i := range inv.images {
 		im := &inv.images[i]
 		v := inv.volumes[im.Name]

@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/engine/inventory"
 )
 
 // Types declares the command types of this package.
@@ -94,7 +95,7 @@ func (p plan) digest() string {
 
 // Place implements deps.Command.
 func (k deleter) Place(ctx context.Context, a api.GuestDeleteArgs) (string, error) {
-	host, err := k.HostOf(ctx, a.Guest)
+	host, err := k.HostOf(lookup.Once(ctx), a.Guest)
 	if err != nil {
 		return host, err
 	}
@@ -112,7 +113,7 @@ func (k deleter) Plan(ctx context.Context, a api.GuestDeleteArgs) (command.Plan,
 	if a.Discard && a.KeepVolumes {
 		return command.Plan{}, deps.BadRequest("--discard and --keep-volumes cannot be used together")
 	}
-	p, err := k.survey(ctx, lookup.Query{Name: a.Guest}, scope{Keep: a.KeepVolumes, Disks: a.Disks})
+	p, err := k.survey(lookup.Once(inventory.AmongOthers(ctx)), lookup.Query{Name: a.Guest}, scope{Keep: a.KeepVolumes, Disks: a.Disks})
 	if err != nil {
 		return command.Plan{}, err
 	}

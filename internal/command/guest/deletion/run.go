@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/inventory"
 )
 
 // Steps:
@@ -52,6 +53,7 @@ func (k deleter) existing(ctx context.Context, p plan, selected func(image) bool
 
 // Start implements deps.Command.
 func (k deleter) Start(ctx context.Context, c command.Command, p plan) error {
+	ctx = inventory.AmongOthers(ctx)
 	w := activation.Work{Key: c.Key}
 	if err := k.lockAndCompare(ctx, w, p); err != nil {
 		return err
@@ -176,6 +178,7 @@ func (k deleter) progressByRecord(ctx context.Context, key string, p plan, start
 
 // Finish implements deps.Command.
 func (k deleter) Finish(ctx context.Context, c command.Command, p plan, s command.Status) (command.Verdict, error) {
+	ctx = inventory.AmongOthers(ctx)
 	remaining, err := k.existing(ctx, p, isDoomed)
 	if err != nil {
 		return command.Verdict{}, err

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/membership"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/inventory"
 )
 
 // unregister implements guest.unregister. Finish does all the work.
@@ -102,7 +103,7 @@ func (k unregister) Finish(ctx context.Context, cmd command.Command, plan member
 }
 
 func (k unregister) apply(ctx context.Context, cmd command.Command, plan membership.Plan) error {
-	err := k.Registry.Unregister(ctx, activation.Work{Key: cmd.Key, Guest: plan.UUID}, plan.UUID, plan.Record)
+	err := k.Registry.Unregister(inventory.AmongOthers(ctx), activation.Work{Key: cmd.Key, Guest: plan.UUID}, plan.UUID, plan.Record)
 	if err != nil && !deps.IsNotFound(err) { // an earlier attempt may have removed the record
 		return err
 	}

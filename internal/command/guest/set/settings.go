@@ -22,7 +22,7 @@ func PeerRoute(d deps.Deps) api.PeerRoute {
 // Settings returns the handler of api.RouteGuestSettings.
 func Settings(d deps.Deps) func(ctx context.Context, guest string) (api.GuestSettings, error) {
 	return func(ctx context.Context, guest string) (s api.GuestSettings, _ error) {
-		ctx = view.New(ctx)
+		ctx = view.Ensure(ctx)
 		g, err := d.Lookup().Resolve(ctx, guest)
 		switch q := (api.GuestQuery{Name: g.Name, UUID: g.UUID}); {
 		case err != nil:
