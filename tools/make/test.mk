@@ -70,7 +70,7 @@ FUZZTIME ?= 2m
 fuzz: setup
 	tools/fuzz.sh '$(GO)' '$(FUZZTIME)' '$(FUZZ)'
 
-# Takes about 20 minutes, because each mutant is a separate build.
+# One build contains all mutants, and each run selects one.
 .PHONY: mutants
 mutants: setup
 	$(GO) test -count=1 -timeout 2h -run '^Test(Admin)?Mutants$$' -v ./test/cluster/random -mutants 200

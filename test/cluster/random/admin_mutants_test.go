@@ -1,7 +1,6 @@
 package random
 
 import (
-	"os/exec"
 	"regexp"
 	"testing"
 
@@ -23,35 +22,41 @@ var adminFaults = []adminFault{
 	{"stale-delete-commit", "differs from its model|older data|cannot start|lost a disk", []mutant{
 		{
 			"trusts the local definition", "../cluster/lookup/lookup.go", "case len(local) > 0 && local[0].Running():",
-			"case len(local) > 0 && (local[0].Running() || !l.isRegistered(local[0].UUID)):",
+			"case len(local) > 0 && (local[0].Running() || ON && !l.isRegistered(local[0].UUID)):",
 		},
 		{
 			"ignores the tags of a pivot", "../command/snapshot/follow.go", "if found && !volume.HasTag(model.TagSuperseded) {",
-			"if found {",
+			"if found && (ON || !volume.HasTag(model.TagSuperseded)) {",
 		},
 		{
 			"commits into a newer base", "../command/snapshot/delete_check.go", "case baseMayBeNewer(top, below, switching):",
-			"case false:",
+			"case !ON && baseMayBeNewer(top, below, switching):",
 		},
 	}},
 	{"revert-delete-data-disk", "vanished unasked", []mutant{
-		{"removes a data volume", "../command/snapshot/garbage.go", "case isLowestLayer:", "case isLowestLayer && false:"},
-		{"removes any layer", "../command/snapshot/garbage.go", "case !isSnapshotOverlay:", "case !isSnapshotOverlay && false:"},
+		{"removes a data volume", "../command/snapshot/garbage.go", "case isLowestLayer:", "case isLowestLayer && !ON:"},
+		{"removes any layer", "../command/snapshot/garbage.go", "case !isSnapshotOverlay:", "case !isSnapshotOverlay && !ON:"},
 	}},
 	{"snapshot-no", "differs from its model|snapshot attribute|replaced a disk with snapshot='no'", []mutant{
-		{"ignores snapshot='no'", "../libvirt/domain/disk.go", `x.get("@snapshot") == "no"`, "false"},
+		{"ignores snapshot='no'", "../libvirt/domain/disk.go", `x.get("@snapshot") == "no"`, `!ON && x.get("@snapshot") == "no"`},
 	}},
 	{"backup-stale-definition", "silently omitted a disk", []mutant{
-		{"backs up where it is submitted", "../command/backup/create/create.go", ":= k.HostOf(ctx, a.Guest)", `:= "", error(nil)`},
+		{
+			"backs up where it is submitted", "../command/backup/create/create.go", ":= k.HostOf(ctx, a.Guest)",
+			":= k.HostOf(ctx, a.Guest)\nif ON {\nhost, err = \"\", nil\n}",
+		},
 		{
 			"accepts an outdated definition", "../command/backup/create/create.go", "g.CheckCurrent(), g.CheckNotSavedElsewhere()",
-			"g.CheckNotSavedElsewhere()",
+			"map[bool]error{false: g.CheckCurrent()}[ON], g.CheckNotSavedElsewhere()",
 		},
-		{"does not name the differences", "../command/backup/create/create.go", "api.WarnAll(ctx, api.WarnNotChecked, g.Caveats())", ""},
+		{
+			"does not name the differences", "../command/backup/create/create.go", "api.WarnAll(ctx, api.WarnNotChecked, g.Caveats())",
+			"if !ON {\napi.WarnAll(ctx, api.WarnNotChecked, g.Caveats())\n}",
+		},
 	}},
 }
 
-// TestAdminMutants builds the product once for each fault, so only make mutants runs it.
+// TestAdminMutants needs a build of its own, so only make mutants runs it.
 func TestAdminMutants(t *testing.T) {
 	suite.Ordinary(t)
 	if *withMutants == "" {
@@ -59,13 +64,11 @@ func TestAdminMutants(t *testing.T) {
 	}
 	for _, fault := range adminFaults {
 		t.Run(fault.name, func(t *testing.T) {
-			out, _ := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-vet=off", "-timeout=30m", "-failfast", overlayOf(t,
-				fault.mutants...),
-				"-run=^TestAdministrator$", ".", "-admin.sequences=1000").CombinedOutput()
-			found := regexp.MustCompile(`(?s)FAIL: TestAdministrator/(seed=\d+).*(replay: [^\n]*).*violation: ([^\n]*)`).FindSubmatch(out)
+			out, _ := testWith(t, fault.mutants, "-timeout=30m", "-run=^TestAdministrator$", ".", "-admin.sequences=1000")
+			found := regexp.MustCompile(`(?s)FAIL: TestAdministrator/(seed=\d+).*(replay: [^\n]*).*violation: ([^\n]*)`).FindStringSubmatch(out)
 			require.NotNil(t, found, "nothing notices: %s", out)
 			t.Logf("%s: %s\n%s", found[1], found[3], found[2])
-			require.Regexp(t, fault.violation, string(found[3]))
+			require.Regexp(t, fault.violation, found[3])
 		})
 	}
 }
