@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"virtlvm/internal/base/model"
 )
 
 // device describes the file that a path resolves to.
@@ -24,7 +26,11 @@ func (r *Resolver) lookUp(path string) (device, error) {
 		return device{}, err
 	}
 	if kernel, ok := dmNode(end); ok {
-		return r.dmDevice("/sys/block/" + kernel)
+		d, err := r.dmDevice("/sys/block/" + kernel)
+		if model.DeviceIsInTransition(err) {
+			return device{}, nil
+		}
+		return d, err
 	}
 	return r.node(end)
 }

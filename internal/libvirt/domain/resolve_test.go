@@ -198,6 +198,17 @@ func TestResolveDevices(t *testing.T) {
 	}
 }
 
+func TestResolveVolumeThatIsBeingDeactivated(t *testing.T) {
+	h := newHost(t)
+	h.file("/dev/dm-8", "")
+	h.link("/dev/vg_san/lv1", "../dm-8")
+	h.link("/sys/block/dm-8/dm/uuid", "/proc/self/ns/mnt") // a read fails with EINVAL
+	ref, ok, err := h.resolver().Resolve(Source{Path: "/dev/vg_san/lv1"})
+	require.NoError(t, err)
+	assert.True(t, ok)
+	assert.Equal(t, "vg_san/lv1", ref.VG+"/"+ref.LV)
+}
+
 func TestResolveRefuses(t *testing.T) {
 	h := newHost(t)
 	h.dm("dm-5", "vg_san-base-real", base+"-real")

@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 )
 
@@ -63,10 +64,10 @@ func readDevice(block, kernel string) (Device, error) {
 }
 
 // isAbsent reports whether a device was removed after the directory listing, or is being created and has no table yet.
-// Both count as absent. sysfs returns ENODEV during removal.
+// Both count as absent.
 func isAbsent(dir string, err error) bool {
 	_, statErr := os.Stat(filepath.Join(dir, "dm"))
-	return errors.Is(statErr, os.ErrNotExist) || errors.Is(err, syscall.ENODEV)
+	return errors.Is(statErr, os.ErrNotExist) || model.DeviceIsInTransition(err)
 }
 
 // attribute reads a sysfs attribute with a single read. os.ReadFile takes twice as long, and this runs for every

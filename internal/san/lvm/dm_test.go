@@ -69,6 +69,20 @@ func TestDevicesUnknown(t *testing.T) {
 	assert.Empty(t, devices)
 }
 
+func TestDevicesOmitsThoseInTransition(t *testing.T) {
+	// Reading these files fails with EIO and EINVAL, as reading the attributes of such a device does.
+	for _, failing := range []string{"/proc/self/mem", "/proc/self/ns/mnt"} {
+		root := sysfs(t, map[string]map[string]string{
+			"dm-0": {"name": "vg_san-lv1\n", "uuid": lv1UUID + "\n"},
+			"dm-1": {"name": "vg_san-lv2\n"},
+		})
+		require.NoError(t, os.Symlink(failing, filepath.Join(root, "block", "dm-1", "dm", "uuid")))
+		devices, err := lvm.New(runtest.New(t), root).Devices()
+		require.NoError(t, err, failing)
+		assert.Equal(t, map[string]lvm.Device{lv1UUID: {Name: "vg_san-lv1", UUID: lv1UUID, Kernel: "dm-0"}}, devices)
+	}
+}
+
 func TestOpenCounts(t *testing.T) {
 	const line = "dmsetup info -c --noheadings --separator : -o open,uuid"
 	tests := map[string]struct {
