@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
@@ -110,6 +112,7 @@ type Node struct {
 	Uplinks  *uplink.Reader
 	LUNWatch *lunwatch.Watch
 	parsed   placement.Cache
+	naming   *semaphore.Weighted
 	Peers    holders.Peers
 	Reserve  *reserve.Reserve
 
@@ -134,7 +137,8 @@ type Node struct {
 
 // New assembles a host. Call Engine.Load and Commands().Resume before it takes requests.
 func New(s System) (*Node, error) {
-	n, paths := &Node{System: s}, s.Config().Paths
+	n := &Node{System: s, naming: semaphore.NewWeighted(1)}
+	paths := s.Config().Paths
 	timeout := func() time.Duration { return s.Config().LVM.Timeout }
 	n.Looks = executor.Recorder{Runner: s.Runner, Now: s.Now, BootID: s.BootID, Timeout: timeout}
 	n.LVM = lvm.New(n.Looks, paths.Sys)

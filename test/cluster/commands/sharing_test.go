@@ -3,6 +3,7 @@ package commands
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -85,6 +86,26 @@ func TestManyGuestsShareTheirPrograms(t *testing.T) {
 			assert.Len(s, s.sim.Volumes(), left, line)
 		})
 	}
+}
+
+func TestSimultaneousCreationsDoNotCompete(t *testing.T) {
+	suite.Ordinary(t)
+	const guests = 6
+	inShell(t, func(s shell) {
+		s.createStopped(0)
+		create := func(name string) { s.typeOnly("guest create " + name + " --image vg_san/base --linked --memory 48M --network none") }
+		began := time.Now()
+		create("first")
+		one := time.Since(began) // in simulated time
+
+		began = time.Now()
+		var all sync.WaitGroup
+		for i := range guests {
+			all.Go(func() { create(fmt.Sprint("many", i)) })
+		}
+		all.Wait()
+		assert.LessOrEqual(s, time.Since(began), guests*one)
+	})
 }
 
 func TestDeletionsOfOneBatchEndSeparately(t *testing.T) {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
@@ -191,6 +193,8 @@ type Deps struct {
 	BootID      string
 	Dirs        Dirs
 	Virsh       run.Runner // runs virsh commands that are too short for a job
+	// NamingTurn admits one command of this host at a time to WithNames.
+	NamingTurn *semaphore.Weighted
 	// URI is libvirt's address of another host.
 	URI func(ctx context.Context, host string) (string, error)
 	// TestPorts tests the migration ports between hosts.

@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/engine/activation"
@@ -41,13 +42,33 @@ func (d Deps) OpenVGs(ctx context.Context) ([]string, error) {
 	return nil, errors.Join(err, Unsupported("%s has no shared volume group through which it could reach the other hosts; see 'virtlvm status'", d.Host))
 }
 
+// namesTimeout bounds the wait for each of the local turn and the record of the cluster.
+const namesTimeout = time.Minute
+
+// awaitNamingTurn queues the commands of this host, which would otherwise compete for the record of the cluster with LVM
+// calls and pauses. Only that record's lock is needed for safety, so a command that gets no turn in time goes on without.
+func (d Deps) awaitNamingTurn(ctx context.Context) (end func()) {
+	if d.NamingTurn.TryAcquire(1) {
+		return func() { d.NamingTurn.Release(1) }
+	}
+	defer api.WaitingFor(ctx, "the record of the cluster")()
+	defer view.Refresh(ctx) // its predecessors create and remove that record
+	limited, cancel := context.WithTimeout(ctx, namesTimeout)
+	defer cancel()
+	if d.NamingTurn.Acquire(limited, 1) != nil {
+		return func() {}
+	}
+	return func() { d.NamingTurn.Release(1) }
+}
+
 // WithNames calls publish, which checks a guest's name and then defines the guest, while no other command in the cluster
 // does so. An error of kind unknown means that the caller must try again.
 func (d Deps) WithNames(ctx context.Context, w activation.Work, publish func() error) error {
+	defer d.awaitNamingTurn(ctx)()
 	vgs, unread := d.OpenVGs(ctx)
 	tolerate.Log(ctx, "list the volume groups", unread) // the record may exist regardless
 	called := false
-	err := d.Records().WithCluster(ctx, w, vgs, time.Minute, func(*record.Writer) error {
+	err := d.Records().WithCluster(ctx, w, vgs, namesTimeout, func(*record.Writer) error {
 		called = true
 		return publish()
 	})
