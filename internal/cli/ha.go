@@ -103,7 +103,7 @@ func (p *program) haSetCommand() *cli.Command {
 		name:    "ha set",
 		needs:   "--network-failover SWITCH",
 		summary: "Change the settings of the cluster for automatic restarts",
-		text: "With network failover, a protected guest whose network has had no uplink for a minute moves to a host that confirms " +
+		text: "With network failover, an HA guest whose network has had no uplink for a minute moves to a host that confirms " +
 			"through the shared storage that the network works there. It is migrated if possible, and otherwise restarted.",
 		example: "virtlvm ha set --network-failover on",
 		flags:   backgroundFlags(valueFlag("network-failover", "Turn network failover on or off, as `SWITCH` says", "")),

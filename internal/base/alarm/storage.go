@@ -54,7 +54,7 @@ var (
 	})
 	DiskFailed = declare(Type{
 		Key: "problem/{host}/disk-of-{guest}", Cause: "disk-failed", Severity: critical,
-		Title:  "volume {volume} of protected guest {guest} has failed on {host}, but the guest stays there",
+		Title:  "volume {volume} of HA guest {guest} has failed on {host}, but the guest stays there",
 		Remedy: "restore the LUN on this host, or let another host run the guest",
 	})
 	LUNSlow = declare(Type{

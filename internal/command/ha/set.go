@@ -39,7 +39,7 @@ func (k settings) Plan(ctx context.Context, args api.HASetArgs) (command.Plan, e
 
 	failover := *args.NetworkFailover
 	if board.Network && !failover {
-		api.Warn(ctx, api.WarnProtection, "", "protected guests now stay on a host that has lost their network")
+		api.Warn(ctx, api.WarnProtection, "", "HA guests now stay on a host that has lost their network")
 	}
 	live, err := k.Engine.LiveHosts(ctx)
 	tolerate.Warn(ctx, "check the releases of the other hosts", err)

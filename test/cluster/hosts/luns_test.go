@@ -79,7 +79,7 @@ func TestGuestStaysUnlessARestartGivesItItsDisk(t *testing.T) {
 
 		setLUN(f, san.LUNFails, f.Hosts...)
 		untouched("no host has the LUN")
-		assert.Contains(t, rig.ProblemsOf(f.A), "volume vg_san/db of protected guest db has failed on kvm-a")
+		assert.Contains(t, rig.ProblemsOf(f.A), "volume vg_san/db of HA guest db has failed on kvm-a")
 	})
 }
 
