@@ -36,6 +36,16 @@ func (v *Virt) release(l *libvirt.Libvirt, conn net.Conn) {
 	}()
 }
 
+// releaseWhen lets a query end whose answer nobody awaits, as when its guest has just left. An abort would log an I/O error.
+func (v *Virt) releaseWhen(done <-chan struct{}, l *libvirt.Libvirt, conn net.Conn) {
+	select {
+	case <-done:
+		v.release(l, conn)
+	case <-time.After(v.o.Timeout):
+		_ = conn.Close()
+	}
+}
+
 // hangUp announces the end of a connection, because libvirt otherwise logs an I/O error.
 func hangUp(l *libvirt.Libvirt, conn net.Conn) {
 	abort := time.AfterFunc(closeTimeout, func() { _ = conn.Close() })

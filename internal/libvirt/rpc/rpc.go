@@ -14,6 +14,7 @@ import (
 	"io/fs"
 	"net"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -94,20 +95,25 @@ func call[T any](ctx context.Context, v *Virt, what string, sockets []string, do
 		return none, api.WrapError(api.KindUnreachable, fmt.Sprintf("cannot %s: libvirt cannot be reached: %v", what, err), err)
 	}
 	l := newClient(conn)
-	done := make(chan answer, 1)
+	var a answer
+	done := make(chan struct{})
 	go func() {
-		var a answer
+		defer close(done)
 		if a.err = l.ConnectToURI(cmp.Or(v.o.uri, libvirt.QEMUSystem)); a.err == nil {
 			a.value, a.err = do(l)
 		}
-		done <- a
 	}()
 	select {
-	case a := <-done:
+	case <-done:
 		v.release(l, conn)
 		return a.value, explain(what, a.err)
 	case <-ctx.Done():
-		_ = conn.Close() // this aborts the call, because the library has no deadlines
+		isNeedlessQuery := errors.Is(ctx.Err(), context.Canceled) && slices.Equal(sockets, readSockets)
+		if isNeedlessQuery {
+			go v.releaseWhen(done, l, conn)
+		} else {
+			_ = conn.Close() // this aborts the call, because the library has no deadlines
+		}
 		var none T
 		return none, explain(what, ctx.Err())
 	}

@@ -81,8 +81,9 @@ func (v *Virt) listen(ctx context.Context, ids []libvirt.DomainEventID, worth fu
 	var readers sync.WaitGroup
 	defer readers.Wait()
 	defer func() { _ = conn.Close() }() // ends all streams
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	keepOpen := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	l, err := v.subscribe(conn, ids, &readers, handle)
+	keepOpen()
 	if err != nil {
 		return err
 	}
@@ -92,6 +93,9 @@ func (v *Virt) listen(ctx context.Context, ids []libvirt.DomainEventID, worth fu
 	for {
 		select {
 		case <-l.Disconnected():
+			return nil
+		case <-ctx.Done():
+			hangUp(l, conn)
 			return nil
 		case <-ticks.C:
 			if !worth() {
