@@ -2,7 +2,9 @@ package command
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -26,4 +28,31 @@ func TestAwaitEnd(t *testing.T) {
 			assert.True(t, ends(), "already ended")
 		}, "a", "b")
 	}
+}
+
+func TestTheEndOfAJobEndsThePause(t *testing.T) {
+	simulate(t, func(s *sim) {
+		a := s.hosts["a"]
+		jobEnd := make(chan struct{})
+		var reported atomic.Int32
+		a.m().AwaitJob = func(ctx context.Context, _ string) bool {
+			select {
+			case <-jobEnd:
+				reported.Add(1)
+				return true
+			case <-ctx.Done():
+				return false
+			}
+		}
+		first := a.run(copyOf("v1", ""))
+		synctest.Wait()
+		s.w.finish(true)
+		close(jobEnd)
+		synctest.Wait() // no time passes
+		assert.Equal(t, "COMPLETED", a.get(first.ID).State)
+
+		a.run(copyOf("v2", "")) // this one goes on after its job
+		time.Sleep(time.Minute)
+		assert.EqualValues(t, 2, reported.Load())
+	}, "a")
 }

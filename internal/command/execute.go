@@ -192,11 +192,32 @@ func (m *Manager) goesOn(ctx context.Context, e journal.Entry, s Status) (time.D
 	if s.Busy {
 		return 0, true
 	}
-	if m.overdue(e) {
-		return m.Interval, true
-	}
 	age := m.Now().Sub(e.Created)
-	return min(longestLook, max(lookPause, age/60)), true
+	pause := min(longestLook, max(lookPause, age/60))
+	if m.overdue(e) {
+		pause = m.Interval
+	}
+	m.hintAtJobEnd(ctx, e, pause)
+	return pause, true
+}
+
+// hintAtJobEnd makes a command due as soon as its job ends within a pause. It does so once, because some commands go on
+// after their job.
+func (m *Manager) hintAtJobEnd(ctx context.Context, e journal.Entry, pause time.Duration) {
+	m.mu.Lock()
+	t := m.tasks[e.ID]
+	m.mu.Unlock()
+	if m.AwaitJob == nil || t == nil || t.jobEnded.Load() {
+		return
+	}
+	m.work.Go(func() {
+		ctx, cancel := context.WithTimeout(ctx, pause)
+		defer cancel()
+		if m.AwaitJob(ctx, keyOf(e)) {
+			t.jobEnded.Store(true)
+			m.hint(e.ID)
+		}
+	})
 }
 
 // cannotTell: neither running nor ended for sure.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"virtlvm/internal/api"
@@ -56,6 +57,8 @@ type Options struct {
 	Crashes func(context.Context, Command) []api.Warning
 	// Reserve precedes the first journal write for a command of a type, and can make room for it. It may be nil.
 	Reserve func(ctx context.Context, kind string)
+	// AwaitJob reports whether the job of the command with a key has ended before ctx does. It may be nil.
+	AwaitJob func(ctx context.Context, key string) bool
 	// Interval is how often an origin asks for its open commands.
 	Interval time.Duration
 }
@@ -117,6 +120,8 @@ type task struct {
 	// When its origin has last said that it waits for what becomes of it here, see api.PeerCommand.
 	awaited time.Time
 	carried carried // until the command starts
+	// jobEnded is set when AwaitJob has reported that.
+	jobEnded atomic.Bool
 }
 
 // New makes a manager. Resume must be called before anything else.

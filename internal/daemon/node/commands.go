@@ -30,7 +30,8 @@ func (n *Node) RenewCommands(change func(*command.Options)) {
 	o := command.Options{
 		Journal: n.Store, Peers: n.Peers, Hosts: lockspaces{n.Engine.Cluster}, Kinds: all.All(d),
 		Holds: deps.Holds{Engine: d.Engine, Jobs: d.Jobs}, Crashes: n.crashes().During, Reserve: n.reserveForCommand,
-		Host: n.Host, BootID: n.BootID, Log: n.Log, Now: n.Now, Interval: n.Config().Reconcile.Interval,
+		AwaitJob: deps.JobAwaiter(d.Jobs),
+		Host:     n.Host, BootID: n.BootID, Log: n.Log, Now: n.Now, Interval: n.Config().Reconcile.Interval,
 	}
 	change(&o)
 	n.commands.Store(command.New(o))

@@ -18,12 +18,5 @@ func (k backupCreate) Status(ctx context.Context, c command.Command, p createPla
 	if s.Where == command.Running && livecopy.Printed(k.Jobs, c.Key, step.FailedWord) {
 		s.Where = command.Ended
 	}
-	s.Busy = deps.CanAwait(k.Jobs)
 	return s, nil
-}
-
-// Tend implements command.Tender.
-func (k backupCreate) Tend(ctx context.Context, c command.Command, _ command.Status) error {
-	deps.AwaitJob(ctx, k.Jobs, c.Key)
-	return nil
 }

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -41,24 +40,15 @@ func JobStatus(ctx context.Context, jobs Jobs, key string) (command.Status, job.
 	return s, r
 }
 
-// awaiter is job.Jobs.
-type awaiter interface {
-	Await(ctx context.Context, id string)
-}
-
-// CanAwait reports whether AwaitJob waits, so that a Status can be Busy.
-func CanAwait(jobs Jobs) bool {
-	_, ok := jobs.(awaiter)
-	return ok
-}
-
-// AwaitJob waits briefly for the end of a job. The pause between two polls would be a large part of a short one.
-func AwaitJob(ctx context.Context, jobs Jobs, key string) {
-	if jobs, ok := jobs.(awaiter); ok {
-		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-		defer cancel()
-		jobs.Await(ctx, key)
+// JobAwaiter returns command.Options.AwaitJob, or nil for simulated jobs, which are only polled.
+func JobAwaiter(jobs Jobs) func(ctx context.Context, key string) bool {
+	awaiter, ok := jobs.(interface {
+		Await(ctx context.Context, id string) bool
+	})
+	if !ok {
+		return nil
 	}
+	return awaiter.Await
 }
 
 // JobResult ensures that a job can no longer run, and returns how it ended.

@@ -225,17 +225,22 @@ func (j *Jobs) Output(id string) (stdout, stderr string, err error) {
 	return stdout, stderr, nil
 }
 
-// Await returns shortly after a job has written its exit record, or when ctx ends.
-func (j *Jobs) Await(ctx context.Context, id string) {
-	d, invalid := j.directory(id)
-	for {
-		if !wait.Sleep(ctx, 50*time.Millisecond) {
-			return
-		}
-		if _, err := os.Stat(d.path("end")); err == nil || invalid != nil {
-			return
+// Await returns true shortly after a job has written its exit record. It returns false when ctx ends, and at once if there
+// is no such job.
+func (j *Jobs) Await(ctx context.Context, id string) bool {
+	d, err := j.directory(id)
+	if err != nil {
+		return false
+	}
+	if _, err := os.Stat(d.path(".")); err != nil {
+		return false
+	}
+	for wait.Sleep(ctx, 20*time.Millisecond) {
+		if _, err := os.Stat(d.path("end")); err == nil {
+			return true
 		}
 	}
+	return false
 }
 
 // Stop signals a job without waiting for it; poll with Status.

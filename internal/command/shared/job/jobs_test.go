@@ -135,6 +135,20 @@ func TestAdoptedByTheNextDaemon(t *testing.T) {
 	assert.Equal(t, "done\n", out, "never twice")
 }
 
+func TestAwait(t *testing.T) {
+	b := newBench(t)
+	assert.False(t, b.jobs().Await(ctx, "1"), "there is no job")
+	gate := filepath.Join(t.TempDir(), "gate")
+	b.program("wait", "until [ -e "+gate+" ]; do sleep 0.01; done")
+	b.start([]string{"wait"})
+	brief, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+	defer cancel()
+	assert.False(t, b.jobs().Await(brief, "1"), "it is running")
+	require.NoError(t, os.WriteFile(gate, nil, 0o600))
+	assert.True(t, b.jobs().Await(ctx, "1"))
+	assert.True(t, b.look().OK())
+}
+
 func TestNeverTwiceEvenIfTheUnitIsForgotten(t *testing.T) {
 	b := newBench(t)
 	ran := filepath.Join(t.TempDir(), "ran")

@@ -79,14 +79,7 @@ func (k sequence[A, P]) Status(ctx context.Context, c command.Command, p P) (com
 		return command.Status{Where: command.Ended}, nil
 	}
 	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
-	s.Busy = s.Where == command.Running && deps.CanAwait(k.Jobs)
 	return s, nil
-}
-
-// Tend implements command.Tender.
-func (k sequence[A, P]) Tend(ctx context.Context, c command.Command, _ command.Status) error {
-	deps.AwaitJob(ctx, k.Jobs, c.Key)
-	return nil
 }
 
 func (k sequence[A, P]) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
