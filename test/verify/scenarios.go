@@ -44,7 +44,7 @@ func platforms() []platform {
 }
 
 // ownCluster matches the suites that need other hosts than the rest, or that leave theirs changed.
-var ownCluster = regexp.MustCompile(`^Test(HA|Linux|Files|BackupTimes|Differential|Loss|Many|Package|Phases|Shapes|Soak|Sweep)`)
+var ownCluster = regexp.MustCompile(`^Test(HA|Linux|Files|Guides|BackupTimes|Differential|Loss|Many|Package|Phases|Shapes|Soak|Sweep)`)
 
 // buildAndRun builds the packages only once for each commit.
 const buildAndRun = `flock "$E2E_PACKAGES.lock" sh -c 'test -s "$E2E_PACKAGES/new.rpm" || test/e2e/new-package.sh "$E2E_PACKAGES"' &&
