@@ -93,7 +93,9 @@ func TestSimultaneousCreationsDoNotCompete(t *testing.T) {
 	const guests = 6
 	inShell(t, func(s shell) {
 		s.createStopped(0)
-		create := func(name string) { s.typeOnly("guest create " + name + " --image vg_san/base --linked --memory 48M --network none") }
+		create := func(name string) {
+			s.typeOnly("guest create " + name + " --image vg_san/base --linked --memory 48M --network none")
+		}
 		began := time.Now()
 		create("first")
 		one := time.Since(began) // in simulated time
