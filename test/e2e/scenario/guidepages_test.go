@@ -106,8 +106,8 @@ volume vm4-new; virsh dumpxml vm4 | sed s/vm4-vdb/vm4-new/ | virsh -q define /de
 		needsSecond: true,
 		given:       "data_disk; backup; backup",
 		before: map[string]string{
-			"! virtlvm backup verify": `f=/mnt/backup/vm1/$(latest_backup vm1).vda.qcow2; cp -p $f /root/intact; echo damage >>$f`,
-			"backup test":             `cp -p /root/intact /mnt/backup/vm1/$(latest_backup vm1).vda.qcow2; rm /root/intact; virtlvm backup verify vm1`,
+			"! virtlvm backup verify": `f=$(latest_image); cp -p $f /root/intact; echo damage >>$f`,
+			"backup test":             `cp -p /root/intact $(latest_image); rm /root/intact; virtlvm backup verify vm1`,
 			"--to-vg vg_two":          "virtlvm guest delete vm1-test",
 			"backup restore vm1\n":    "off vm1",
 			"--undo":                  "virtlvm guest detach vm1 vdd --persistent",

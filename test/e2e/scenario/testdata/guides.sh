@@ -31,6 +31,7 @@ restore_host() {
 
 on_both() {
     eval "$1"
+    # shellcheck disable=SC2029 # the other host gets this one's functions
     ssh kvm-b "$(declare -f); $1" </dev/null
 }
 
@@ -77,6 +78,10 @@ backup() { virtlvm backup create vm1 --to-dir /mnt/backup "$@"; }
 
 latest_backup() {
     find "/mnt/backup/$1/" -name '*.xml' -printf '%T@ %f\n' | sort -n | sed -n '$s/.* \(.*\)\.xml/\1/p'
+}
+
+latest_image() {
+    echo "/mnt/backup/vm1/$(latest_backup vm1).vda.qcow2"
 }
 
 end_of_tutorial() {
