@@ -5049,7 +5049,7 @@ components:
           description: Whether it migrates its guests when it shuts down. It is false unless the host is ready.
           type: boolean
         no_uplink:
-          description: The networks of protected guests that have lost their uplink there.
+          description: The networks of HA guests that have lost their uplink there.
           type: array
           items: {type: string}
         returning:
@@ -5065,7 +5065,7 @@ components:
       additionalProperties: false
       properties:
         network_failover:
-          description: Move a protected guest whose network has had no uplink for a minute, if it has one on another host.
+          description: Move an HA guest whose network has had no uplink for a minute, if it has one on another host.
           type: boolean
     HASetRequest:
       description: Submits ha.set. The type of the result is HASetResult.

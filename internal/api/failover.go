@@ -25,7 +25,7 @@ type HASetResult struct {
 
 // HASetArgs changes the settings of the cluster for automatic restarts.
 type HASetArgs struct {
-	// Move a protected guest whose network has had no uplink for a minute, if it has one on another host.
+	// Move an HA guest whose network has had no uplink for a minute, if it has one on another host.
 	NetworkFailover *bool `json:"network_failover,omitempty"`
 }
 
@@ -49,7 +49,7 @@ type HAHost struct {
 	// "ready", "unreachable", "degraded" if its libvirt does not answer or it cannot use a LUN, or "outdated" if its
 	// release has none of these functions.
 	State string `json:"state"`
-	// The networks of protected guests that have lost their uplink there.
+	// The networks of HA guests that have lost their uplink there.
 	NoUplink []string `json:"no_uplink,omitempty"`
 	// Whether it migrates its guests when it shuts down. It is false unless the host is ready.
 	MigratesAtShutdown bool `json:"migrates_at_shutdown"`
