@@ -158,11 +158,10 @@ func (r *Registry) forgetAndPurgeState(query purgeQuery) (localCopy, error) {
 		return localCopy{}, err
 	}
 
-	// Neither a cached listing nor a scan that has already begun may bring the guest back.
+	// A cached listing must not bring the guest back.
 	if volume, cached := r.engine.Catalog.CachedRecord(uuid); cached {
 		r.engine.Catalog.ForgetRecord(volume.VG, uuid)
 	}
-	r.withGuest(uuid, func(g *guestMemory) { g.purged = r.purges.Add(1) })
 	r.forget(uuid)
 
 	stateErr := r.purgeState(uuid, local, query.shared)

@@ -117,7 +117,7 @@ type Registry struct {
 
 	observed atomic.Pointer[running.Snapshot] // the guests of the engine's last pass
 	scans    atomic.Uint64                    // counts the calls of Scan
-	purges   atomic.Uint64                    // counts the guests that were purged here
+	forgets  atomic.Uint64                    // counts the calls of forget
 	complete atomic.Bool                      // the latest Rescan could list every VG
 
 	ownMoves sync.Map // times of MovingState, by UUID
@@ -137,7 +137,7 @@ type guestMemory struct {
 	announce   bool          // other hosts should read the record
 	since      time.Time     // start of the run on this host
 	prepared   time.Duration // uptime of a prepare hook that no started hook has followed, or 0
-	purged     uint64        // the value of Registry.purges after its purge
+	forgotten  uint64        // the value of Registry.forgets when it was last forgotten
 	unfinished bool          // its record names an unfinished command
 	restart    *restart      // an automatic restart in progress
 }

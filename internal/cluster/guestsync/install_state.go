@@ -57,7 +57,7 @@ func (r *Registry) readKnownGeneration(ctx context.Context, known guestMemory) (
 	}
 
 	if rec.Generation != entry.Generation {
-		if err := r.adopt(entry.UUID, rec); err != nil {
+		if err := r.adoptUnlessForgotten(entry.UUID, rec, known.forgotten); err != nil {
 			return nil, err
 		}
 		return nil, errLater

@@ -55,7 +55,7 @@ func (r *Registry) knownIn(vg string) []string {
 
 // scan lists and reads the records in a VG. Of the known guests, it follows those whose records have left the VG.
 func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
-	purgesBefore := r.purges.Load()
+	forgetsBefore := r.forgets.Load()
 	listing, err := r.listLocked(ctx, vg, known)
 	if err != nil {
 		return err
@@ -72,7 +72,7 @@ func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
 	}
 
 	if len(found) > 0 {
-		if err := r.rememberRecords(ctx, vg, found, purgesBefore); err != nil {
+		if err := r.rememberRecords(ctx, vg, found, forgetsBefore); err != nil {
 			return err
 		}
 		if err := r.Reread(ctx, vg); err != nil {
@@ -144,9 +144,9 @@ func (r *Registry) followMissing(ctx context.Context, vg string, known []string,
 	return nil
 }
 
-// rememberRecords puts the records that a listing has found into the guests' memory. purgesBefore is the value of
-// Registry.purges before that listing.
-func (r *Registry) rememberRecords(ctx context.Context, vg string, found map[string]model.Volume, purgesBefore uint64) error {
+// rememberRecords puts the records that a listing has found into the guests' memory. forgetsBefore is the value of
+// Registry.forgets before that listing.
+func (r *Registry) rememberRecords(ctx context.Context, vg string, found map[string]model.Volume, forgetsBefore uint64) error {
 	segments, err := r.engine.Catalog.Segments(ctx, vg)
 	if err != nil {
 		return err
@@ -160,9 +160,9 @@ func (r *Registry) rememberRecords(ctx context.Context, vg string, found map[str
 
 	for uuid, volume := range found {
 		r.withGuest(uuid, func(g *guestMemory) {
-			predatesDeletion := g.purged > purgesBefore
+			predatesEnding := g.forgotten > forgetsBefore
 			predatesMove := g.entry.Volume.CopyOf(volume)
-			if predatesDeletion || predatesMove {
+			if predatesEnding || predatesMove {
 				return
 			}
 
@@ -224,7 +224,7 @@ func (r *Registry) reread(ctx context.Context, uuid string) {
 	err = r.explainUnread(ctx, uuid, err)
 	hasChanged := err == nil && rec.Sections != nil
 	if hasChanged {
-		err = r.adopt(uuid, rec)
+		err = r.adoptUnlessForgotten(uuid, rec, known.forgotten)
 	}
 
 	r.withGuest(uuid, func(g *guestMemory) {

@@ -233,6 +233,12 @@ func decode(uuid string, rec record.Record) (*recordDraft, error) {
 
 // adopt makes a generation of a record the known one, unless a newer one is known.
 func (r *Registry) adopt(uuid string, rec record.Record) error {
+	return r.adoptUnlessForgotten(uuid, rec, r.memory(uuid).forgotten)
+}
+
+// adoptUnlessForgotten is adopt for a record that was read without its lock. forgottenBefore is the value of
+// guestMemory.forgotten before that read.
+func (r *Registry) adoptUnlessForgotten(uuid string, rec record.Record, forgottenBefore uint64) error {
 	draft, err := decode(uuid, rec)
 	if err != nil {
 		return err
@@ -240,9 +246,10 @@ func (r *Registry) adopt(uuid string, rec record.Record) error {
 	intent, _ := rec.Unfinished() //nolint:errcheck // a recovery reports the error
 
 	r.withGuest(uuid, func(g *guestMemory) {
+		predatesEnding := g.forgotten > forgottenBefore
 		predatesMove := g.entry.Volume.CopyOf(rec.Volume)
 		olderGeneration := g.entry.Volume.ID == rec.Volume.ID && rec.Generation < g.entry.Generation
-		if predatesMove || olderGeneration {
+		if predatesEnding || predatesMove || olderGeneration {
 			return
 		}
 		g.entry = registration.Entry{UUID: uuid, Name: rec.Name, Volume: rec.Volume, Generation: rec.Generation, Guest: draft.Guest}
@@ -263,7 +270,11 @@ func (r *Registry) adopt(uuid string, rec record.Record) error {
 func (r *Registry) retag(ctx context.Context, entry registration.Entry, add, del []string) error {
 	err := r.engine.Editor.Retag(ctx, registryWork(entry.UUID), entry.Volume, add, del)
 	if volume, listed := r.engine.Catalog.CachedRecord(entry.UUID); listed {
-		r.withGuest(entry.UUID, func(g *guestMemory) { g.entry.Volume = volume })
+		r.withGuest(entry.UUID, func(g *guestMemory) {
+			if isListed(g.entry) { // it may have been unregistered meanwhile
+				g.entry.Volume = volume
+			}
+		})
 	}
 	return err
 }

@@ -31,8 +31,10 @@ type endingQuery struct {
 }
 
 // forget drops what this host knows about a guest that is no longer registered. Its note becomes the former one.
+// A listing or a read of the record that has already begun does not bring the guest back.
 func (r *Registry) forget(uuid string) {
 	r.withGuest(uuid, func(g *guestMemory) {
+		g.forgotten = r.forgets.Add(1)
 		g.entry = registration.Entry{UUID: uuid}
 		g.segments = nil
 	})
