@@ -219,10 +219,16 @@ func (q qemuHost) snapshot(guest, target, device string) error {
 }
 
 func (q qemuHost) defineCheckpoint(uuid, target, name string) (bool, error) {
+	if err := checkRunning(q.h, NameOf(q.h, uuid)); err != nil {
+		return false, err
+	}
 	return slices.Contains(q.s.BitmapsIn(q.layers(NameOf(q.h, uuid), target)[0]), name), nil
 }
 
 func (q qemuHost) removeBitmap(uuid, target, name string) error {
+	if err := checkRunning(q.h, NameOf(q.h, uuid)); err != nil {
+		return err
+	}
 	for _, l := range q.layers(NameOf(q.h, uuid), target) {
 		if slices.Contains(q.s.BitmapsIn(l), name) {
 			q.editBitmap(l, name, "--remove")
@@ -351,11 +357,17 @@ func (l qemuSteps) BeginBackup(_ context.Context, uuid, doc string) error {
 }
 
 func (l qemuSteps) AddBitmap(_ context.Context, uuid, target, name string) error {
+	if err := checkRunning(l.h, NameOf(l.h, uuid)); err != nil {
+		return err
+	}
 	l.q.editBitmap(l.q.layers(NameOf(l.h, uuid), target)[0], name, "--add")
 	return nil
 }
 
 func (l qemuSteps) CopyBitmap(_ context.Context, uuid, target, from, to string) error {
+	if err := checkRunning(l.h, NameOf(l.h, uuid)); err != nil {
+		return err
+	}
 	l.q.editBitmap(l.q.layers(NameOf(l.h, uuid), target)[0], to, "--merge", from)
 	return nil
 }
