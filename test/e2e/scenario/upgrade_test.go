@@ -5,6 +5,7 @@ package scenario
 import (
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/stretchr/testify/require"
@@ -109,15 +110,19 @@ virtlvm backup policy set up --dir `+dir+` --guests up-linked --schedule minutel
 	}
 }
 
-// upgradeSaved: memory that the old release has saved resumes once, with a warning.
+// upgradeSaved: memory that the old release has saved resumes once, with a warning if that release did not stamp it.
 func upgradeSaved(e *env) {
 	upgrade := e.installOld()
 	defer upgrade()
+	var old api.Status
+	require.NoError(e, e.a.Ask(e.ctx, &old, "status"))
+	stamps := slices.Contains(old.Version.Features, api.FeatureSavedMemory)
 	savedScenario("", func(e *env) {
 		e.inImageDir(e.a, "virsh -q start image && virsh -q save image old")
 		upgrade()
 		e.inImageDir(e.a, "virsh -q restore old")
-		require.Contains(e, e.must(e.a, "virtlvm status --json"), "cannot be verified")
+		status := e.must(e.a, "virtlvm status --json")
+		require.Equal(e, !stamps, strings.Contains(status, "cannot be verified"), status)
 		e.must(e.a, "virsh -q destroy image")
 		e.refusesMemory(e.a, "old")
 	})(e)
