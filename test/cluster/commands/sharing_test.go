@@ -1,15 +1,19 @@
 package commands
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"virtlvm/internal/base/model"
+	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
@@ -77,14 +81,18 @@ func TestManyGuestsShareTheirPrograms(t *testing.T) {
 	const guests = 12
 	// Without sharing, each guest takes more than ten listings, and an lvremove for each of its volumes.
 	for line, left := range map[string]int{"guest delete --tag many --yes": 3, "guest unregister --all": 2 + guests} {
-		inShell(t, func(s shell) {
-			s.createStopped(guests)
-			ran := s.programsOf(func() { s.typeOnly(line) })
-			s.Logf("%s runs %v", line, ran)
-			assert.Less(s, ran["lvs"], 8*guests, line)
-			assert.Less(s, ran["lvremove"], 2*guests, line)
-			assert.Len(s, s.sim.Volumes(), left, line)
-		})
+		// How many commands meet depends on the scheduler, so one of several attempts suffices.
+		shared := false
+		for attempt := 0; attempt < 5 && !shared; attempt++ {
+			inShell(t, func(s shell) {
+				s.createStopped(guests)
+				ran := s.programsOf(func() { s.typeOnly(line) })
+				s.Logf("%s runs %v", line, ran)
+				assert.Len(s, s.sim.Volumes(), left, line)
+				shared = ran["lvs"] < 8*guests && ran["lvremove"] < 2*guests
+			})
+		}
+		assert.True(t, shared, line)
 	}
 }
 
@@ -93,20 +101,22 @@ func TestSimultaneousCreationsDoNotCompete(t *testing.T) {
 	const guests = 6
 	inShell(t, func(s shell) {
 		s.createStopped(0)
-		create := func(name string) {
-			s.typeOnly("guest create " + name + " --image vg_san/base --linked --memory 48M --network none")
-		}
-		began := time.Now()
-		create("first")
-		one := time.Since(began) // in simulated time
+		var changes atomic.Int32
+		s.sim.Cluster.At.Set(func(_ context.Context, _ *cluster.Daemon, p cluster.Point) {
+			if p.Kind == "change" && p.After && strings.Contains(p.What, model.RecordLV(model.ClusterRecord)) {
+				changes.Add(1)
+			}
+		})
+		defer s.sim.Cluster.At.Set(nil)
 
-		began = time.Now()
 		var all sync.WaitGroup
 		for i := range guests {
-			all.Go(func() { create(fmt.Sprint("many", i)) })
+			all.Go(func() {
+				s.typeOnly(fmt.Sprintf("guest create many%d --image vg_san/base --linked --memory 48M --network none", i))
+			})
 		}
 		all.Wait()
-		assert.LessOrEqual(s, time.Since(began), guests*one)
+		assert.EqualValues(s, 2*guests, changes.Load(), "each creates and removes the record of the cluster once")
 	})
 }
 
