@@ -178,6 +178,14 @@ test("the theme follows the system and Cockpit's setting", async () => {
   await page.emulateMedia({ colorScheme: "light" });
 });
 
+test("a record is listed only if it needs attention", async () => {
+  const tags = ["virtlvm.record=1"];
+  daemon.respond({ "/v1/volumes": [volume("vg/quiet", { tags }), volume("vg/noted", { tags, note: "retained, not in use" })] });
+  await visit(page, "Volumes");
+  await row(page, "vg/noted").waitFor();
+  assert.equal(await row(page, "vg/quiet").count(), 0);
+});
+
 test("unknown holders are not shown as free, and a failed listing hides old data", async () => {
   daemon.respond({ "/v1/volumes": [volume("vg/a"), volume("vg/b", { known: "unknown" })] });
   await visit(page, "Volumes");
@@ -298,6 +306,13 @@ test("storage shows the paths of each host, and is extended, grown, reduced, eva
             what: "compacting old/a",
             command: "virtlvm volume compact old/a",
           },
+          {
+            kind: "delete" as const,
+            bytes: GiB,
+            volume: "old/b",
+            what: "unattached volume",
+            command: "virtlvm volume delete old/b",
+          },
         ],
       },
     ],
@@ -306,6 +321,7 @@ test("storage shows the paths of each host, and is extended, grown, reduced, eva
   await visit(page, "Storage");
   await row(page, "36002").getByText("offline").waitFor();
   await row(page, "compacting old/a").getByText("3 GiB").waitFor();
+  await row(page, "1 GiB").getByText("old/b: unattached volume").waitFor();
   await inspect(page, "multipath");
   daemon.posted.length = 0;
   await act(page, "Create volume group", { Name: "third", LUN: "36004" });

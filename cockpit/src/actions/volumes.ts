@@ -15,9 +15,11 @@ export const volumeName = (value: Value) => `${value("vg")}/${value("name")}`;
 
 export const isTemplate = (volume: Volume) => Boolean(volume.template) && !volume.tags?.includes("virtlvm.medium");
 
+export const isRecord = (volume: Volume) => Boolean(volume.tags?.some((tag) => tag.startsWith("virtlvm.record=")));
+
 /** Excludes what is certainly refused. The daemon checks the rest. */
-export const isAttachable = ({ holders, children, tags }: Volume) =>
-  !children && !holders.some(({ mode }) => mode === "ex") && !tags?.some((tag) => tag.startsWith("virtlvm.record="));
+export const isAttachable = (volume: Volume) =>
+  !volume.children && !volume.holders.some(({ mode }) => mode === "ex") && !isRecord(volume);
 
 export const createVolume = (vg?: string, name?: string): Action => ({
   verb: "Create volume",

@@ -12,6 +12,19 @@ import { Warning } from "../widgets/Warning";
 
 type Gain = Schemas["SpaceGain"] & { vg: string };
 
+function Means({ kind, what, volume }: Gain) {
+  return (
+    <span className="message">
+      {kind === "delete" && volume && (
+        <>
+          <Link view="volumes" name={volume} />:{" "}
+        </>
+      )}
+      {what}
+    </span>
+  );
+}
+
 function Remedy({ kind, vg, volume, guest }: Gain) {
   if (kind === "prune") return <ActionButton inline action={prune(vg)} />;
   if (kind === "compact" && volume) return <ActionButton inline action={compact(volume)} />;
@@ -29,7 +42,7 @@ function Gains({ gains }: { gains: Gain[] }) {
       columns={{
         "Can be freed": (gain) => formatSize(gain.bytes),
         In: (gain) => gain.vg,
-        By: (gain) => <span className="message">{gain.what}</span>,
+        By: (gain) => <Means {...gain} />,
         Actions: (gain) => <Remedy {...gain} />,
       }}
     />

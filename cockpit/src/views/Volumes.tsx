@@ -1,7 +1,7 @@
 import { Alert } from "@patternfly/react-core";
 import { useMemo } from "react";
 import { ActionButtons } from "../actions/ActionButton";
-import { createVolume, deleteVolume, importVolume, isTemplate, resize, toggleTemplate } from "../actions/volumes";
+import { createVolume, deleteVolume, importVolume, isRecord, isTemplate, resize, toggleTemplate } from "../actions/volumes";
 import { useLive } from "../api/session";
 import type { Lock, Volume } from "../api/types";
 import { contains, forest } from "../forest";
@@ -40,7 +40,7 @@ export function Volumes() {
         {(volumes) => (
           <Listing
             what="volumes"
-            rows={volumes}
+            rows={volumes.filter((volume) => !isRecord(volume) || volume.note)}
             id={(volume) => volume.uuid}
             text={(volume) => [
               volume.name,
