@@ -82,7 +82,7 @@ func (co *Commands) StartNeeds(ctx context.Context, dom *domain.Domain) ([]model
 		if _, leaving := n.Volume.Leaving(); leaving { // the guest is migrating, or its start begins with a recovery
 			continue
 		}
-		if err := checkContent(n.Volume, n.Role); err != nil {
+		if err := checkContent(n.Volume, n.Role, dom.Name); err != nil {
 			return nil, err
 		}
 	}

@@ -1,6 +1,7 @@
 package activation
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -12,18 +13,20 @@ import (
 	"virtlvm/internal/engine/message"
 )
 
-const afterHostFailure = " (if a host failed during a command, 'virtlvm guest start' completes or undoes that first)"
-
 // checkContent refuses to start a guest from an incomplete or outdated volume. A test compares it with model.Tags.
-func checkContent(v model.Volume, role model.Role) error {
+// guestName goes into the remedies, and is empty if the user of the volume is not a guest.
+func checkContent(v model.Volume, role model.Role, guestName string) error {
+	named := message.Quote(cmp.Or(guestName, "GUEST"))
+	afterHostFailure := " (if a host failed during a command, 'virtlvm guest start " + named + "' completes or undoes that first)"
+
 	if guest, ok := v.HasTagOf(model.TagRecord); ok && role != model.RoleMirror {
 		return api.Errorf(api.KindUnsupported, "%s contains the record of guest %s and cannot be used as a disk", v.Name(), guest)
 	}
 	if v.Frozen() && (role == model.RoleWritable || role == model.RoleShareable) {
 		return api.Errorf(api.KindHeld,
-			"%s is an outdated layer: a snapshot froze it, and newer data is in an overlay; run 'virtlvm snapshot repair' for the guest or, "+
+			"%s is an outdated layer: a snapshot froze it, and newer data is in an overlay; run 'virtlvm snapshot repair %s' or, "+
 				"if virsh took the snapshot, copy the definition from the host that took it%s",
-			v.Name(), afterHostFailure)
+			v.Name(), named, afterHostFailure)
 	}
 	if v.HasTag(model.TagCompacting) {
 		return api.Errorf(api.KindHeld, "%s is being compacted; if that was interrupted, run 'virtlvm volume compact %[1]s'", v.Name())
@@ -51,8 +54,8 @@ func checkContent(v model.Volume, role model.Role) error {
 const listingMaxAge = 5 * time.Second
 
 // recheckContent repeats checkContent, because the previous holder may have moved the content.
-func (aq *Acquirer) recheckContent(ctx context.Context, vg string, needs []model.Need) error {
-	return aq.recheck(ctx, vg, needs, func(n model.Need, now model.Volume) error { return checkContent(now, n.Role) })
+func (aq *Acquirer) recheckContent(ctx context.Context, guestName, vg string, needs []model.Need) error {
+	return aq.recheck(ctx, vg, needs, func(n model.Need, now model.Volume) error { return checkContent(now, n.Role, guestName) })
 }
 
 // recheckIdentity fails if a name now refers to another volume. LVM commands take names, not UUIDs.

@@ -19,7 +19,7 @@ func TestTagsRefuseAStartAsTheCatalogueSays(t *testing.T) {
 		v := model.Volume{VG: "vg", LV: "lv", Tags: []string{tag.Name + tag.Value}}
 		var actual []model.Role
 		for _, role := range roles {
-			if checkContent(v, role) != nil {
+			if checkContent(v, role, "vm1") != nil {
 				actual = append(actual, role)
 			}
 		}

@@ -34,7 +34,7 @@ func (aq *Acquirer) acquireContended(ctx context.Context, t Request, vg string, 
 	}
 	unchecked := slices.ContainsFunc(got, func(a Acquired) bool { return !a.rechecked })
 	if err == nil && unchecked && (model.IsGuest(t.Owner) || model.IsProcess(t.Owner)) && (contended || aq.Now().Sub(t.listed) > listingMaxAge) {
-		err = aq.recheckContent(ctx, vg, needs)
+		err = aq.recheckContent(ctx, t.Guest, vg, needs)
 	}
 	return got, err
 }

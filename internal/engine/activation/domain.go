@@ -102,7 +102,7 @@ func (aq *Acquirer) acquireMissing(ctx context.Context, t Request, needs []model
 		if done[n.Volume.ID] {
 			continue
 		}
-		if err := checkContent(n.Volume, n.Role); err != nil {
+		if err := checkContent(n.Volume, n.Role, t.Guest); err != nil {
 			return nil, err
 		}
 		byVG[n.Volume.VG] = append(byVG[n.Volume.VG], n)

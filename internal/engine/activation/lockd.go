@@ -84,7 +84,7 @@ func (lp *LockdProtocol) acquireBatch(ctx context.Context, vg string, members []
 func (lp *LockdProtocol) recheckBatch(ctx context.Context, vg string, members []*member) {
 	each(view.New(ctx), members, func(ctx context.Context, m *member) error {
 		due := !m.listed.IsZero() && lp.Now().Sub(m.listed) > listingMaxAge
-		if due && lp.Acquirer.recheckContent(ctx, vg, m.needs) == nil {
+		if due && lp.Acquirer.recheckContent(ctx, "", vg, m.needs) == nil {
 			for i := range m.acquired {
 				m.acquired[i].rechecked = true
 			}
