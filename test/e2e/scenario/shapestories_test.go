@@ -61,7 +61,12 @@ func quiet(s matrixStep) matrixStep {
 // allStories adds a story for each command type that takes a guest and occurs in no other.
 func allStories(e *env) []story {
 	stories := []story{
-		{"power", powerSteps()}, {"settings", settingSteps()}, {"disks", diskSteps()}, {"snapshots", snapshotSteps()}, {"backups", backupSteps()},
+		{"power", powerSteps()},
+		{"settings", settingSteps()},
+		{"disks", diskSteps()},
+		{"snapshots", snapshotSteps()},
+		{"backups", backupSteps()},
+		{"new_disk", []matrixStep{addDisk()}},
 	}
 	kinds, err := shapes.GuestCommands("../../docs/openapi.yaml")
 	require.NoError(e, err)
@@ -191,11 +196,7 @@ func diskSteps() []matrixStep {
 				g.must(g.a, fmt.Sprintf("lvcreate -qq -y -aey -L %db -n %s-extra %s && dd if=%s of=/dev/%s conv=fsync,sparse bs=1M && lvchange -an %[5]s",
 					shapeDiskSize, g.prefix, cluster.VG, g.reference("extra", nil), extra(g)))
 				g.released[extra(g)] = true
-				args := api.AttachArgs{Guest: g.name, Volume: extra(g), Live: g.up, Config: true}
-				if bus := g.settings["devices/disk["+g.ownDisks()[0]+"]/target/@bus"]; g.up && (bus == "ide" || bus == "sata") {
-					args.Bus = "virtio" // those have no hot-plugging
-				}
-				return args
+				return api.AttachArgs{Guest: g.name, Volume: extra(g), Live: g.up, Config: true, Bus: g.busOfNewDisk()}
 			},
 			then: func(g *shapeGuest, c api.Command) { g.data[result[api.DiskResult](g, c).Target] = blocks{} },
 		},
@@ -217,6 +218,28 @@ func diskSteps() []matrixStep {
 			},
 		},
 		move(api.GuestMoveArgs{ToDir: "moved", Format: "qcow2"}),
+	}
+}
+
+// busOfNewDisk returns "" for the default, unless the guest is running and that bus has no hot-plugging.
+func (g *shapeGuest) busOfNewDisk() string {
+	bus := g.settings["devices/disk["+g.ownDisks()[0]+"]/target/@bus"]
+	if g.up && (bus == "ide" || bus == "sata") {
+		return "virtio"
+	}
+	return ""
+}
+
+func addDisk() matrixStep {
+	return matrixStep{
+		kind: api.KindGuestAddDisk, concerns: anyOf(`\+devices/disk`, controllers),
+		args: func(g *shapeGuest) any {
+			return api.AddDiskArgs{Guest: g.name, Size: shapeDiskSize, VG: cluster.VG, Bus: g.busOfNewDisk()}
+		},
+		then: func(g *shapeGuest, c api.Command) {
+			withoutBootSector := blocks{0: 0}
+			g.data[result[api.DiskResult](g, c).Target] = withoutBootSector
+		},
 	}
 }
 
@@ -265,6 +288,14 @@ func snapshotSteps() []matrixStep {
 			kind: api.KindSnapshotRevert, args: one, concerns: anyOf(layers, `.genid`), offline: true,
 			then: func(g *shapeGuest, _ api.Command) { g.restoreData("one") },
 		},
+		{
+			kind: api.KindSnapshotRollback, concerns: anyOf(layers, `.genid`),
+			args: func(g *shapeGuest) any { return api.RollbackArgs{Guest: g.name, Force: true} },
+			then: func(g *shapeGuest, _ api.Command) {
+				g.up = false
+				g.restoreData("one")
+			},
+		},
 		quiet(named(api.KindSnapshotRepair)),
 		{kind: api.KindSnapshotDelete, args: one, concerns: layers},
 	}
@@ -294,6 +325,8 @@ func backupSteps() []matrixStep {
 			return api.BackupExcludeArgs{Guest: g.name, Disks: g.ownDisks()[:1], Undo: undo}
 		}}
 	}
+	const beforeRestore = "before the restore"
+	restored := anyOf(sources, formats, tuning, threads, `.genid`)
 	return []matrixStep{
 		create, again,
 		inDir(api.KindBackupList, nil),
@@ -311,22 +344,34 @@ func backupSteps() []matrixStep {
 		inDir(api.KindBackupPrune, map[string]any{"keep": 1}),
 		exclude(false), exclude(true),
 		{
-			kind: api.KindBackupPolicySet, quiet: true,
-			args: func(g *shapeGuest) any {
-				return api.BackupPolicySetArgs{Name: g.prefix, Guests: []string{g.name}, Dir: dir(g), Schedule: api.Never}
-			},
-			then: func(g *shapeGuest, _ api.Command) {
-				require.Empty(g, g.command(g.a, api.KindBackupPolicyDelete, api.BackupPolicyDeleteArgs{Name: g.prefix}).Error)
+			kind: api.KindBackupRestore, offline: true, essential: true, concerns: restored,
+			args: func(g *shapeGuest) any { return api.BackupRestoreArgs{Guest: g.name, Dir: dir(g), ToVG: cluster.VG} },
+			then: func(g *shapeGuest, c api.Command) {
+				g.saved[beforeRestore] = g.ownData(false)
+				g.restoreData(g.backups[1])
+				keptOriginals(g, c)
 			},
 		},
 		{
-			kind: api.KindBackupRestore, offline: true, concerns: anyOf(sources, formats, tuning, threads, `.genid`),
-			args: func(g *shapeGuest) any { return api.BackupRestoreArgs{Guest: g.name, Dir: dir(g), ToVG: cluster.VG} },
-			then: func(g *shapeGuest, c api.Command) { g.restoreData(g.backups[1]); keptOriginals(g, c) },
+			kind: api.KindBackupUndo, offline: true, concerns: restored,
+			args: named(api.KindBackupUndo).args,
+			then: func(g *shapeGuest, _ api.Command) { g.restoreData(beforeRestore) },
 		},
 		{kind: api.KindBackupDelete, quiet: true, args: func(g *shapeGuest) any {
 			return api.BackupDeleteArgs{Guest: g.name, Dir: dir(g), Backup: g.backups[1]}
 		}},
+		{kind: api.KindBackupPolicySet, quiet: true, essential: true, args: func(g *shapeGuest) any {
+			return api.BackupPolicySetArgs{Name: g.prefix, Guests: []string{g.name}, Dir: dir(g), Schedule: api.Never}
+		}},
+		{
+			kind: api.KindBackupPolicyRun, quiet: true,
+			args: func(g *shapeGuest) any { return api.BackupPolicyRunArgs{Name: g.prefix} },
+			then: func(g *shapeGuest, _ api.Command) {
+				g.await(g.a, "virtlvm --json backup status "+g.name+" | grep last_success")
+				require.Empty(g, g.command(g.a, api.KindBackupPolicyDelete, api.BackupPolicyDeleteArgs{Name: g.prefix}).Error)
+			},
+		},
+		inDir(api.KindBackupVerify, nil),
 	}
 }
 
