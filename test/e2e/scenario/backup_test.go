@@ -46,10 +46,10 @@ func backupChain(e *env) {
 	backup("incremental")
 	write(3)
 	alternate(nbdBackup(guest) + " -l inc -o " + third + " && virtnbdrestore -i " + third + " -o " + third + "/restored && qemu-io -r " + third + "/restored/saved*" + reads)
-	// Its first bitmap is in the snapshot's layer, which the gate lets no other program write.
+	// Its first bitmap is in the snapshot's layer. The gate admits the removal, which changes no data.
 	const deletion = "virsh -q checkpoint-delete saved virtnbdbackup.0"
 	alternate(deletion + " --children-only")
-	alternate(deletion + " 2>&1 | grep 'is part of a snapshot' && " + deletion + " --metadata")
+	alternate(deletion)
 	e.destroy(e.a, guest)
 	backup("incremental")
 }
