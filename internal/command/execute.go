@@ -312,6 +312,7 @@ var errMoved = errors.New("the command's state changed concurrently")
 
 // move writes one transition, if the state is still the one that was seen.
 func (m *Manager) move(ctx context.Context, e journal.Entry, to model.CommandState, why string, with func(*journal.Entry)) (journal.Entry, error) {
+	why = strings.ReplaceAll(why, resolveTemplate, m.resolveCommand(e.ID))
 	moved, err := m.Journal.Change(ctx, e.ID, func(now *journal.Entry) error {
 		if now.State != e.State {
 			return errMoved

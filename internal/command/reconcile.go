@@ -162,8 +162,15 @@ func (m *Manager) giveUp(ctx context.Context, e journal.Entry, why string) (time
 	if err != nil {
 		return lookPause, true
 	}
-	m.Log.Error("cannot determine a command's outcome; use 'virtlvm command resolve'", "command_id", e.ID, "kind", e.Kind, "why", e.Why)
+	m.Log.Error("cannot determine a command's outcome", "command_id", e.ID, "kind", e.Kind, "why", e.Why, "remedy", m.resolveCommand(e.ID))
 	return longestPause, e.Side == model.SideOrigin
+}
+
+// resolveTemplate is how a verdict asks for a decision. The verdict may be shown on another host, where the ID differs.
+const resolveTemplate = "'virtlvm command resolve ID'"
+
+func (m *Manager) resolveCommand(id int64) string {
+	return fmt.Sprintf("'virtlvm command resolve %d --host %s --as RESULT --reason TEXT'", id, m.Host)
 }
 
 // dead reports whether another host is dead since it had that generation.

@@ -100,7 +100,7 @@ func (d *Daemon) newChecker(alone bool) *check.Checker {
 		Ignored: lun.Host{Runner: d.Looks, Root: cfg.Paths.Root}.Ignored,
 		InScope: func(vg string) bool { return d.Config().Scope.Includes(vg) },
 		Spool:   d.CountSpool, Ports: d.Ports().Test,
-		Untuned: func(ctx context.Context) []string { return guestset.Untuned(view.New(ctx), d.Deps()) },
+		Untuned: func(ctx context.Context) check.GuestFindings { return guestset.Untuned(view.New(ctx), d.Deps()) },
 		Transport: func(at time.Time) error {
 			m := d.Config().Migration
 			_, err := prereq.Transport{Network: m.Network, TLS: m.TLS}.Check(os.DirFS(cfg.Paths.Root+"/"), d.Host, at)

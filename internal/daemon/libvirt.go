@@ -34,7 +34,7 @@ func (d *Daemon) watchGuests(ctx context.Context) {
 // followSwitches reads every version of the status files.
 func (d *Daemon) followSwitches(ctx context.Context) {
 	if err := d.switches.Follow(ctx); ctx.Err() == nil {
-		d.Log.Warn("cannot follow block jobs; a guest that stops during one may need 'virtlvm guest resolve'", "err", err)
+		d.Log.Warn("cannot follow block jobs; a guest that stops during one may have differing definitions", "err", err)
 	}
 }
 

@@ -123,6 +123,13 @@ func (d remedyDay) paste(host, line, message string, depth int) bool {
 	}
 	run := func() string { return d.failureOf(host, words) }
 	for failure := run(); failure != ""; depth++ {
+		if d.discardSavedState(failure) {
+			failure = run()
+			continue
+		}
+		if manualEdit.MatchString(failure) && len(commandsIn(failure)) == 0 {
+			return false
+		}
 		leadsOn := slices.ContainsFunc(commandsIn(failure), func(next string) bool { return !onlyShows(next) })
 		if failure == message || !leadsOn || depth == longestLead {
 			d.blame(line, message, failure)
@@ -135,6 +142,23 @@ func (d remedyDay) paste(host, line, message string, depth int) bool {
 		}
 	}
 	return true
+}
+
+var (
+	// manualEdit ends a lead: only a person can tell which volume an edit with virsh has made the current one.
+	manualEdit = regexp.MustCompile(`'virsh edit [^']+'`)
+	savedState = regexp.MustCompile(`managed-save image on (\S+) .*'virsh managedsave-remove ([^']+)' there`)
+)
+
+// discardSavedState follows the advice of a message to remove a managed-save image, and reports whether it has.
+func (d remedyDay) discardSavedState(message string) bool {
+	match := savedState.FindStringSubmatch(message)
+	if match == nil {
+		return false
+	}
+	host, guest := match[1], match[2]
+	d.found.Ran = append(d.found.Ran, "virsh managedsave-remove "+guest)
+	return d.run(host, "", "virsh", "managedsave-remove", guest)
 }
 
 // failureOf runs a command line, and returns its output if it fails.
@@ -183,12 +207,15 @@ func onlyShows(line string) bool {
 
 // offersSubstitute reports whether a command line creates something to use in place of the refused object.
 func offersSubstitute(line string) bool {
-	return strings.HasPrefix(line, "volume copy ") || strings.HasPrefix(line, "snapshot create ")
+	creators := []string{"volume copy ", "volume snapshot ", "snapshot create "}
+	return slices.ContainsFunc(creators, func(command string) bool { return strings.HasPrefix(line, command) })
 }
 
 // undoes reports whether a command line takes back what a failed command has done, and so is no way to its success.
 func undoes(line, message string) bool {
-	return strings.HasPrefix(line, "host restore ") && strings.Contains(message, "is out of placement")
+	restoresHost := strings.HasPrefix(line, "host restore ") && strings.Contains(message, "is out of placement")
+	reopensVG := strings.HasSuffix(line, " --reopen") && strings.Contains(message, "is not empty")
+	return restoresHost || reopensVG
 }
 
 func (d remedyDay) blame(line, message, why string) {

@@ -17,6 +17,35 @@ var (
 	option  = regexp.MustCompile(`--[a-z-]+`)
 )
 
+// cliReference has a section for each command, which begins with the command's name.
+type cliReference []string
+
+func readCLIReference(t *testing.T) cliReference {
+	content, err := os.ReadFile("../../docs/reference/cli.md")
+	require.NoError(t, err)
+	return strings.Split(string(content), "\n### virtlvm ")[1:]
+}
+
+// find returns the command with which a line begins, or "" if there is none.
+func (r cliReference) find(line string) (name, section string) {
+	for _, section := range r {
+		if name, _, _ := strings.Cut(section, "\n"); strings.HasPrefix(line+" ", name+" ") {
+			return name, section
+		}
+	}
+	return "", ""
+}
+
+func optionsIn(section string) []string {
+	return append(option.FindAllString(section, -1), "--json", "--host", "--socket", "--timeout", "--help")
+}
+
+// ownOptions omits the options after "--", which belong to another program.
+func ownOptions(line string) []string {
+	own, _, _ := strings.Cut(line, " -- ")
+	return option.FindAllString(own, -1)
+}
+
 // The reference is generated from the CLI and omits aliases, so this also finds outdated spellings.
 func TestExamplesMatchTheCLI(t *testing.T) {
 	tree := os.DirFS("../..")
@@ -25,15 +54,7 @@ func TestExamplesMatchTheCLI(t *testing.T) {
 		require.NoError(t, err)
 		return string(content)
 	}
-	sections := strings.Split(read("docs/reference/cli.md"), "\n### virtlvm ")[1:]
-	optionsOf := func(line string) []string {
-		for _, section := range sections {
-			if name, body, _ := strings.Cut(section, "\n"); strings.HasPrefix(line+" ", name+" ") {
-				return append(option.FindAllString(body, -1), "--json", "--host", "--socket", "--timeout", "--help")
-			}
-		}
-		return nil
-	}
+	reference := readCLIReference(t)
 	for _, pattern := range []string{"README.md", "docs/*.md", "docs/*/*.md"} {
 		pages, err := fs.Glob(tree, pattern)
 		require.NoError(t, err)
@@ -42,9 +63,8 @@ func TestExamplesMatchTheCLI(t *testing.T) {
 			text := fencedCode.ReplaceAllStringFunc(read(page), strings.NewReplacer("\n", "\n    ").Replace)
 			for _, m := range example.FindAllStringSubmatch(text, -1) {
 				examples++
-				if known := optionsOf(m[1]); assert.NotNil(t, known, "%s: unknown subcommand in %q", page, m[1]) {
-					own, _, _ := strings.Cut(m[1], " -- ") // the rest belongs to another program
-					assert.Subset(t, known, option.FindAllString(own, -1), "%s: unknown option in %q", page, m[1])
+				if name, section := reference.find(m[1]); assert.NotEmpty(t, name, "%s: unknown subcommand in %q", page, m[1]) {
+					assert.Subset(t, optionsIn(section), ownOptions(m[1]), "%s: unknown option in %q", page, m[1])
 				}
 			}
 		}

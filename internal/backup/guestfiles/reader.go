@@ -152,7 +152,7 @@ func (r *Reader) encryptedDevices(seen map[string]bool) ([]string, error) {
 // unreadable describes the failure of a call for a path.
 func unreadable(path string, err error) error {
 	if errors.Is(err, syscall.ENOENT) || errors.Is(err, syscall.ENOTDIR) {
-		return api.Errorf(api.KindNotFound, "%q does not exist; see 'virtlvm backup files', or select another backup", path)
+		return api.Errorf(api.KindNotFound, "%q does not exist; list its directory, or select another backup", path)
 	}
 	return api.Errorf(api.KindUnsupported, "cannot read %q: %v; select other files or another backup", path, err)
 }

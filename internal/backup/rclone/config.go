@@ -138,7 +138,8 @@ func (c Config) Clean(remote string) (string, error) {
 	case !remotePath.MatchString(remote):
 		return "", refuse("invalid remote; specify NAME:PATH with a name from 'virtlvm backup remote list', or an absolute path")
 	case c[name] == nil:
-		return "", api.Errorf(api.KindNotFound, "the rclone configuration has no remote %s; see 'virtlvm backup remote set'", name)
+		return "", api.Errorf(api.KindNotFound, "the rclone configuration has no remote %s; "+
+			"add it with 'virtlvm backup remote set --config FILE'", name)
 	case path.Clean(dir) == ".":
 		return name + ":", nil
 	}

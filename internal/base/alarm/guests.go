@@ -52,7 +52,7 @@ var (
 	DisksChange = declare(Type{
 		Key: "problem/{host}", Cause: "disks-change", Severity: warning,
 		Title:  "the disks of guest {guest} change at its next start",
-		Remedy: "align them with 'virtlvm guest attach' or 'virtlvm guest detach'",
+		Remedy: "align them with 'virtlvm guest attach {guest} VOLUME' or 'virtlvm guest detach {guest} DISK'",
 	})
 	OldSnapshot = declare(Type{
 		Key: "snapshot/{guest}", Cause: "old-snapshot", Severity: warning, Kind: "guest", Shared: true,

@@ -75,7 +75,7 @@ var (
 	CommandUnresolved = declare(Type{
 		Key: "command/{host}/{name}", Cause: "command-unresolved", Severity: critical,
 		Title:  "the outcome of command {name} could not be determined",
-		Remedy: "inspect its targets, then run 'virtlvm command resolve {name} --as completed|failed --reason ...'",
+		Remedy: "inspect its targets, then run 'virtlvm command resolve {name} --host {host} --as RESULT --reason TEXT'",
 	})
 	MoreUnresolved = declare(Type{
 		Key: "problem/{host}", Cause: "commands-unresolved", Severity: critical,

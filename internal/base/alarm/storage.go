@@ -83,7 +83,7 @@ var (
 	})
 	ManualMove = declare(Type{
 		Key: "problem/{host}/pvmove", Cause: "pvmove", Severity: critical,
-		Title: "pvmove is moving {volume}", Remedy: "run 'pvmove --abort' on the source device, and use 'virtlvm vg reduce'",
+		Title: "pvmove is moving {volume}", Remedy: "run 'pvmove --abort' on the source device, and use 'virtlvm vg reduce {vg} DEVICE'",
 	})
 	SpaceLow = declare(Type{
 		Key: "space/{vg}", Cause: "space-low", Severity: warning, Shared: true,

@@ -37,7 +37,8 @@ func (q *Queue[R]) Do(ctx context.Context, resumed func(context.Context), key st
 	}
 	first := q.join(key, w)
 	if !first && !q.await(ctx, key, w) {
-		return api.NewError(api.KindUnknown, key+" is busy: earlier operations have not completed in time; see 'virtlvm commands' and try again")
+		return api.NewError(api.KindUnknown, key+" is busy: earlier operations have not completed in time; "+
+			"see 'virtlvm command list' and try again")
 	}
 	if !w.taken {
 		err = api.NewError(api.KindUnknown, "an operation on "+key+" was interrupted") // if serve does not return

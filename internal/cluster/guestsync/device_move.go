@@ -46,8 +46,8 @@ func (r *Registry) checkNotLeavingDevice(ctx context.Context, uuid string, image
 		r.scheduleRecovery(uuid)
 		key, _ := volume.HasTagOf(model.TagCommand)
 		return api.Errorf(api.KindHeld, "command %s is switching its disk from a block device to %s, or was interrupted; "+
-			"'virtlvm guest start' completes or undoes that; to give up whatever the guest has written to that volume, "+
-			"run 'lvchange --deltag %s %[2]s'", key, volume.Name(), strings.Join(tags, " --deltag "))
+			"'virtlvm guest start %s' completes or undoes that; to give up whatever the guest has written to that volume, "+
+			"run 'lvchange --deltag %s %[2]s'", key, volume.Name(), uuid, strings.Join(tags, " --deltag "))
 	}
 	return nil
 }

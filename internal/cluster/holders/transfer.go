@@ -224,7 +224,8 @@ func (l *Locks) move(ctx context.Context, v model.Volume, req api.TransferReques
 func transferable(v model.Volume) error {
 	switch {
 	case v.LockType == "none":
-		return api.Errorf(api.KindUnsupported, "%s is in a volume group without lvmlockd, and claims cannot be transferred; migrate the guest, or run 'virtlvm volume deactivate %s' on one host and 'virtlvm volume activate' on the other", v.Name(), v.Name())
+		return api.Errorf(api.KindUnsupported, "%s is in a volume group without lvmlockd, and claims cannot be transferred; migrate the guest, "+
+			"or run 'virtlvm volume deactivate %[1]s' on one host and 'virtlvm volume activate %[1]s' on the other", v.Name())
 	case v.LockLV != v.ID.LV || !v.HasLock():
 		return api.Errorf(api.KindUnsupported, "%s has no lock of its own (type %s) and is protected by the lock of its pool or origin", v.Name(), v.SegType)
 	case v.HasTag(model.TagShared):

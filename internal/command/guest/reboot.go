@@ -258,7 +258,12 @@ func (k reboot) busy(ctx context.Context, uuid string) bool {
 }
 
 func (reboot) Investigate(_ context.Context, c command.Command) (command.Verdict, error) {
-	return deps.NotDone("%s failed during the reboot; unless the guest restarts automatically, run 'virtlvm guest start'", c.Executor), nil
+	var p rebootPlan
+	if err := deps.DecodePlanOrArgs(c, &p, &p.StopArgs); err != nil {
+		return command.Verdict{}, err
+	}
+	return deps.NotDone("%s failed during the reboot; unless the guest restarts automatically, run 'virtlvm guest start %s'",
+		c.Executor, api.Quote(p.Guest)), nil
 }
 
 func (reboot) Result(_ context.Context, c command.Command, p rebootPlan) any {

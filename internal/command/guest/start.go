@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/command/shared/recovery"
+	"virtlvm/internal/engine/message"
 )
 
 // start implements guest.start by running virsh in a job. The hook locks the volumes as in any start.
@@ -303,7 +304,9 @@ func (k start) Finish(ctx context.Context, c command.Command, p startPlan, s com
 			if r.Step > 0 { // a cancellation does not end an attempt, so it is not the cause
 				c.Cancelled = ""
 			}
-			return deps.NotDone("cannot start guest %s on %s: %s", p.Guest, p.Host, deps.FailureReason(k.Jobs, c, r, s.Began)), nil
+			reason := deps.FailureReason(k.Jobs, c, r, s.Began)
+			reason = strings.ReplaceAll(reason, message.AfterHostFailure(p.Guest), "")
+			return deps.NotDone("cannot start guest %s on %s: %s", p.Guest, p.Host, reason), nil
 		}
 	}
 	v := deps.Done("guest %s was started on %s", p.Guest, p.Host)

@@ -130,7 +130,8 @@ func places(live, config bool) string {
 // checked there.
 func gone(ctx context.Context, d deps.Deps, c command.Command, guest string, liveOnly bool) (command.Verdict, error) {
 	if !liveOnly || !d.Engine.Off(ctx, c.Executor) {
-		return deps.NotYet("the result can be determined only on %s; check guest %s there with 'virsh dumpxml', then run 'virtlvm command resolve'", c.Executor, guest), nil
+		return deps.NotYet("the result can be determined only on %s; check guest %s there with 'virsh dumpxml', "+
+			"then run 'virtlvm command resolve ID'", c.Executor, guest), nil
 	}
 	return deps.NotDone("%s is powered off, so guest %s has stopped", c.Executor, guest), nil
 }

@@ -226,7 +226,7 @@ func (k evacuate) failure(ctx context.Context, c command.Command, g evacuee, d *
 	if refused := k.refusals.of(c, g); child.Status == command.ChildAbsent && refused.reason != "" {
 		return "it is stopped: " + refused.reason
 	}
-	return "it is stopped; start it with 'virtlvm guest start'"
+	return "it is stopped; start it with 'virtlvm guest start " + api.Quote(g.Guest) + "'"
 }
 
 func (k evacuate) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {

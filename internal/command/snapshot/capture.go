@@ -104,7 +104,7 @@ func obstacle(uuid string, disk domain.Disk, content storage.Volume) string {
 	case owned && owner != uuid:
 		return "belongs to the snapshots of guest " + owner + "; delete those first"
 	case !isPlainVolume || content.Origin != "":
-		return "is of a type that LVM cannot lock in shared mode; move it with 'virtlvm volume move'"
+		return "is of a type that LVM cannot lock in shared mode; move it with 'virtlvm volume move " + content.Name() + " --to-vg VG'"
 	case content.Image.Header.Snapshots > 0:
 		return "has internal snapshots; delete them with 'virsh snapshot-delete' first"
 	case content.Image.Encrypted() && content.Image.Encryption.Format == "":

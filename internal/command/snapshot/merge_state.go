@@ -91,7 +91,7 @@ func (m *merger) store(ctx context.Context) error {
 	return nil
 }
 
-const partlyDeleted = "it is partly deleted (finish with 'virtlvm snapshot delete')"
+const partlyDeleted = "it is partly deleted (repeat the deletion to finish it)"
 
 // invalidate stores the state and marks the snapshot as damaged. It precedes any write to its layers.
 func (m *merger) invalidate(ctx context.Context) error {

@@ -96,8 +96,8 @@ func (k repair) publish(ctx context.Context, guest *subject) error {
 		return err
 	}
 	if !current {
-		return deps.InUse("its current layers are not recorded, and no reachable host has a valid definition; " +
-			"start the host on which it last ran, revert to a snapshot, or correct its disks with 'virsh edit'")
+		return deps.InUse("its current layers are not recorded, and no reachable host has a valid definition; "+
+			"start the host on which it last ran, revert to a snapshot, or correct its disks with 'virsh edit %s'", api.Quote(guest.Guest))
 	}
 
 	if guest.dom == nil {

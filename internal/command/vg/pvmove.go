@@ -125,7 +125,7 @@ func (k extentMover) Investigate(ctx context.Context, c command.Command) (comman
 	}
 	_, pv, there, err := k.observe(ctx, a)
 	if there || deps.IsNotFound(err) {
-		return deps.NotDone("%s became unavailable before %s had moved; repeat 'virtlvm vg reduce'", c.Executor, a.Volume), nil
+		return deps.NotDone("%s became unavailable before %s had moved; repeat the command", c.Executor, a.Volume), nil
 	}
 	return deps.Done("moved %s off %s", a.Volume, pv.Name), err
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"virtlvm/internal/api"
@@ -60,7 +61,8 @@ func (k reducer) removable(ctx context.Context, p plan) (found lun.PV, free int6
 		return found, 0, cmp.Or(err, deps.BadRequest("%s is not a LUN of volume group %s; see 'virtlvm vg show %[2]s'", label(p.LUN), p.VG))
 	}
 	names, err := k.LUNs.Residents(ctx, found)
-	const instead = "move everything to another volume group with 'virtlvm vg evacuate', then run 'virtlvm vg remove'"
+	instead := fmt.Sprintf("move everything to another volume group with 'virtlvm vg evacuate %s --to-vg VG', "+
+		"then run 'virtlvm vg remove %[1]s'", p.VG)
 	switch {
 	case slices.Contains(names, lun.LeaseVolume):
 		err = deps.InUse("%s holds the leases of volume group %s, which cannot move; %s", label(p.LUN), p.VG, instead)

@@ -80,7 +80,8 @@ func (k remover) successor(ctx context.Context, vg string) (string, error) {
 			}
 		}
 	}
-	return "", cmp.Or(err, deps.InUse("%s is the last shared volume group that is not being evacuated, and the cluster needs one; run 'virtlvm vg create' first", vg))
+	return "", cmp.Or(err, deps.InUse("%s is the last shared volume group that is not being evacuated, and the cluster needs one; "+
+		"first run 'virtlvm vg create NAME DEVICE'", vg))
 }
 
 func (k remover) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {

@@ -61,7 +61,7 @@ func ManualMoves(ctx context.Context, d deps.Deps) (problems []*alarm.Problem) {
 		}
 		for _, h := range holds {
 			if model.IsGuest(h.Owner) {
-				about := alarm.About{Guest: h.Guest, Volume: v.Name(), Detail: fmt.Sprintf("guest %s %s until that ends", h.Guest, effect)}
+				about := alarm.About{Guest: h.Guest, VG: v.VG, Volume: v.Name(), Detail: fmt.Sprintf("guest %s %s until that ends", h.Guest, effect)}
 				problems = append(problems, alarm.ManualMove.Raise(about))
 			}
 		}

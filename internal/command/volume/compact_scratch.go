@@ -95,7 +95,7 @@ func creatorTags(key string) []string {
 
 // resumeNote tells the administrator how a volume with a pending scratch volume becomes usable again.
 func resumeNote(original model.Volume) string {
-	return fmt.Sprintf("; its data is safe in %s, and 'virtlvm guest start' or 'virtlvm volume compact %s' on any host copies it back",
+	return fmt.Sprintf("; its data is safe in %s, and 'virtlvm volume compact %s' or a start with virtlvm on any host copies it back",
 		scratchName(original), original.Name())
 }
 

@@ -194,7 +194,7 @@ func (k volumeErase) Investigate(ctx context.Context, cmd command.Command) (comm
 	}
 	// The volume lacks the incomplete tag both before and after an erase.
 	return deps.NotYet("%s is unavailable, and it cannot be determined whether %s was zeroed; "+
-		"check or erase it again, then run 'virtlvm command resolve'", cmd.Executor, plan.Volume), nil
+		"check or erase it again, then run 'virtlvm command resolve ID'", cmd.Executor, plan.Volume), nil
 }
 
 // planOrArgs returns the stored plan, or the arguments if the executor never replied.

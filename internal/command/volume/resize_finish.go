@@ -149,7 +149,7 @@ func (k volumeResize) judgeBySize(
 	}
 	if zeroing {
 		return deps.NotDone("cannot resize %s: %s went down while the added space was being zeroed; the guest's data is intact, "+
-			"but the added space may contain data of deleted volumes; start its guest with 'virtlvm guest start', or repeat the command",
+			"but the added space may contain data of deleted volumes; start its guest with 'virtlvm guest start GUEST', or repeat the command",
 			name, cmd.Executor)
 	}
 
@@ -158,7 +158,7 @@ func (k volumeResize) judgeBySize(
 		return deps.NotDone("cannot resize %s: its size is still %s, and %s is unavailable", name, size, cmd.Executor)
 	}
 	return deps.NotYet("%s is unavailable, and the virtual size of the image on %s (%s allocated) cannot be determined; "+
-		"check it, then run 'virtlvm command resolve'", cmd.Executor, name, size)
+		"check it, then run 'virtlvm command resolve ID'", cmd.Executor, name, size)
 }
 
 func (volumeResize) Result(_ context.Context, _ command.Command, plan resizePlan) any {

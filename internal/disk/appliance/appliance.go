@@ -209,7 +209,7 @@ func (g *Guest) complete() error {
 	case g.Memory < minMemory || g.Memory > maxMemory:
 		return fmt.Errorf("states %d bytes of memory; correct it", g.Memory)
 	case len(g.Disks) == 0:
-		return errors.New("describes no hard disk; use 'virtlvm guest create' for such a guest")
+		return errors.New("describes no hard disk; create such a guest with 'virtlvm guest create NAME --pxe'")
 	case len(g.Disks) > maxDisks || len(g.NICs) > maxNICs:
 		return fmt.Errorf("has more than %d disks or %d network interfaces; remove some", maxDisks, maxNICs)
 	case len(g.Dropped) > maxDropped:

@@ -189,7 +189,8 @@ func (g *Guest) addDomainDisk(root, n node) error {
 	case file == "" || cmp.Or(n.attr("device"), "disk") != "disk":
 		return fmt.Errorf("has the disk %s, which is not an image in a file or block device; copy it to a file, and correct its source", target)
 	case n.at(".//encryption").exists():
-		return fmt.Errorf("has the encrypted disk %s; remove it, and add it later with 'virtlvm volume import' and 'virtlvm guest attach --secret'", target)
+		return fmt.Errorf("has the encrypted disk %s; remove it, and add it later with 'virtlvm volume import FILE VG/LV' and "+
+			"'virtlvm guest attach GUEST VG/LV --secret UUID'", target)
 	case n.at("backingStore/source").exists() || source.at("dataStore").exists() || source.at("slices").exists() || n.at("mirror").exists():
 		return fmt.Errorf("has the disk %s, which consists of several files or a part of one; make it self-contained with 'qemu-img convert'", target)
 	}

@@ -24,7 +24,8 @@ func (h *FS) Idle(ctx context.Context, f File) error {
 		err := h.withOpen(f, flags, func(open *os.File) error {
 			lock := unix.Flock_t{Type: unix.F_WRLCK, Start: qemuWriteLock, Len: 1}
 			if unix.FcntlFlock(open.Fd(), unix.F_OFD_GETLK, &lock) == nil && lock.Type != unix.F_UNLCK {
-				return api.NewError(api.KindInUse, f.Path+" is in use by a guest or another program; stop it, or move the disk of a running guest with 'virtlvm guest move'")
+				return api.NewError(api.KindInUse, f.Path+" is in use by a guest or another program; stop it, "+
+					"or move the disk of a running guest with 'virtlvm guest move GUEST --to-vg VG'")
 			}
 			return nil
 		})

@@ -22,7 +22,7 @@ type UnflushedError struct {
 
 func (e *UnflushedError) Error() string {
 	return fmt.Sprintf("%s still needs its backing image %s, because a block job was interrupted as it ended; "+
-		"'virtlvm guest start' or 'virtlvm volume flatten %[1]s' repairs that", e.Volume, e.Link.Path)
+		"'virtlvm volume flatten %[1]s' or a start with virtlvm repairs that", e.Volume, e.Link.Path)
 }
 
 // HeaderPath returns the path of the image whose header must name Link.

@@ -99,6 +99,9 @@ func deleteNamingSnapshot(v Volume) string {
 }
 
 func removeRecord(v Volume) string {
+	if v.HasTag(model.TagRegistered) {
+		return "that guest is registered, and cannot start without it; it is removed with the guest"
+	}
 	uuid, _ := v.HasTagOf(model.TagRecord)
 	return "it is removed by itself once that guest has no snapshots, no restore to undo and no registration; " +
 		"if the guest is gone, run 'virtlvm snapshot repair " + uuid + "'"

@@ -17,7 +17,7 @@ import (
 // guestName goes into the remedies, and is empty if the user of the volume is not a guest.
 func checkContent(v model.Volume, role model.Role, guestName string) error {
 	named := message.Quote(cmp.Or(guestName, "GUEST"))
-	afterHostFailure := " (if a host failed during a command, 'virtlvm guest start " + named + "' completes or undoes that first)"
+	afterHostFailure := message.AfterHostFailure(cmp.Or(guestName, "GUEST"))
 
 	if guest, ok := v.HasTagOf(model.TagRecord); ok && role != model.RoleMirror {
 		return api.Errorf(api.KindUnsupported, "%s contains the record of guest %s and cannot be used as a disk", v.Name(), guest)
@@ -38,14 +38,15 @@ func checkContent(v model.Volume, role model.Role, guestName string) error {
 	}
 	if l, leaving := v.Leaving(); leaving && role != model.RoleReadOnly {
 		return api.Errorf(api.KindHeld,
-			"%s may be out of date: command %s is moving its guest to %s or was interrupted; 'virtlvm guest start' finds out while that host "+
+			"%s may be out of date: command %s is moving its guest to %s or was interrupted; 'virtlvm guest start %s' finds out while that host "+
 				"is up; to give up whatever the guest has written there, run 'lvchange --deltag %s --deltag %s %[1]s'",
-			v.Name(), l.Command, l.To, model.TagSuperseded, l.Tag())
+			v.Name(), l.Command, l.To, named, model.TagSuperseded, l.Tag())
 	}
 	if v.HasTag(model.TagSuperseded) && role != model.RoleReadOnly { // an administrator may recover files from it
 		return api.Errorf(api.KindHeld,
-			"%s is tagged %s: its data was moved to another volume and this copy is out of date; update the disk in the guest definition%s",
-			v.Name(), model.TagSuperseded, afterHostFailure)
+			"%s is tagged %s: its data was moved to another volume and this copy is out of date; "+
+				"update the disk with 'virsh edit %s'%s",
+			v.Name(), model.TagSuperseded, named, afterHostFailure)
 	}
 	return nil
 }

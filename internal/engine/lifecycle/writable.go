@@ -35,7 +35,7 @@ func (ad *Adopter) checkWritable(ctx context.Context, im newImage) error {
 		}
 	}
 	if err := ad.JobGuard.noOtherOverlays(ctx, im.guest.UUID, disk, im.Need.Volume); err != nil {
-		return fmt.Errorf("%w; write to another volume, or flatten the overlays with 'virtlvm volume flatten'%s",
+		return fmt.Errorf("%w; write to another volume, or flatten each overlay with 'virtlvm volume flatten OVERLAY'%s",
 			err, shallowerCommit(im, disk, depth))
 	}
 	return nil
@@ -82,7 +82,7 @@ func shallowerCommit(im newImage, disk domain.Disk, refused int) string {
 // checkUnshared refuses a backing image that is a template, or part of a snapshot.
 func (ad *Adopter) checkUnshared(ctx context.Context, v model.Volume) error {
 	if v.Template() {
-		return fmt.Errorf("%s is a template; to make the disk independent of it, run 'virtlvm volume flatten'", v.Name())
+		return fmt.Errorf("%s is a template; to make the disk independent of it, run 'virtlvm volume flatten GUEST:TARGET'", v.Name())
 	}
 	return ad.CheckNotInSnapshot(ctx, v)
 }

@@ -28,7 +28,8 @@ func (ins *Inspector) lastUsedOnDownHost(ctx context.Context, v model.Volume) (w
 	if err != nil || !slices.Contains(down, host) {
 		return "", err
 	}
-	return fmt.Sprintf("was last used on %s, which is down and may have an unregistered guest that needs it", host), nil
+	return fmt.Sprintf("was last used on %s, which is down and may have an unregistered guest that needs it; "+
+		"wait for that host, or remove it with 'virtlvm host remove %[1]s'", host), nil
 }
 
 // downHosts lists the hosts of a VG that are alive in no lockspace, unless they were removed. The VG may be new since the last pass.
@@ -51,13 +52,12 @@ func (ins *Inspector) downHosts(ctx context.Context, vg string) (down []string, 
 func (ins *Inspector) checkDownHosts(ctx context.Context, v model.Volume) error {
 	if l, leaving := v.Leaving(); leaving {
 		return api.Errorf(api.KindInUse, "%s may be the only complete copy of a disk that command %s was moving to %s; start its guest with "+
-			"'virtlvm guest start' or, to give it up, run 'lvchange --deltag %s %[1]s'", v.Name(), l.Command, l.To, l.Tag())
+			"'virtlvm guest start GUEST' or, to give it up, run 'lvchange --deltag %s %[1]s'", v.Name(), l.Command, l.To, l.Tag())
 	}
 	why, err := ins.lastUsedOnDownHost(ctx, v)
 	if err != nil || why == "" {
 		return err
 	}
-	return api.Errorf(api.KindInUse, "%s %s; wait for that host, or remove it with 'virtlvm host remove HOST'; if you "+
-		"know that the volume is "+
-		"unused, first run 'virtlvm volume activate %[1]s' and 'virtlvm volume deactivate %[1]s'", v.Name(), why)
+	return api.Errorf(api.KindInUse, "%s %s; if you know that the volume is unused, "+
+		"first run 'virtlvm volume activate %[1]s' and 'virtlvm volume deactivate %[1]s'", v.Name(), why)
 }

@@ -12,7 +12,8 @@ import (
 
 // CheckNotInSnapshot fails if a snapshot of a guest relies on the content of a volume, or may do so.
 func (ins *Inspector) CheckNotInSnapshot(ctx context.Context, v model.Volume) error {
-	if _, owned := v.OwningGuest(); !owned {
+	guest, owned := v.OwningGuest()
+	if !owned {
 		return nil
 	}
 	all, err := ins.Catalog.ManagedVolumes(ctx)
@@ -20,7 +21,7 @@ func (ins *Inspector) CheckNotInSnapshot(ctx context.Context, v model.Volume) er
 		return err
 	}
 	if ins.records(ctx, ins.scanner(true), all, nil, v)[0].InSnapshot {
-		return fmt.Errorf("%s is part of a snapshot; to merge its layers, run 'virtlvm snapshot delete'", v.Name())
+		return fmt.Errorf("%s is part of a snapshot; to merge its layers, delete the snapshots in 'virtlvm snapshot list %s'", v.Name(), guest)
 	}
 	return nil
 }

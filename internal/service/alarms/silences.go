@@ -43,7 +43,7 @@ func (s *Service) Silence(ctx context.Context, q api.SilenceRequest) (api.Replic
 	}
 	return s.change(ctx, "", func(d *document, now time.Time) error {
 		if len(d.silences(now)) >= maxSilences && d.silenceOf(q.Key, now).IsZero() {
-			return refuse(fmt.Sprintf("%d alarms are silenced already; end some with 'virtlvm alarm unsilence'", maxSilences))
+			return refuse(fmt.Sprintf("%d alarms are silenced already; end some with 'virtlvm alarm unsilence KEY'", maxSilences))
 		}
 		d.Silences.put(q.Key, new(now.Add(time.Duration(q.Seconds)*time.Second).UTC()), s.Host, now)
 		return nil

@@ -8,6 +8,7 @@ package check
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -115,6 +116,18 @@ type findings struct {
 func (f *findings) warn(fix, format string, args ...any) {
 	f.state = cmp.Or(f.state, api.CheckWarn)
 	f.add(fix, format, args...)
+}
+
+// GuestFindings describes what is wrong with guests, by their names.
+type GuestFindings map[string][]string
+
+// warnAboutGuests fills the name of each guest into the format fix.
+func (f *findings) warnAboutGuests(fix string, found GuestFindings) {
+	for _, guest := range slices.Sorted(maps.Keys(found)) {
+		for _, text := range found[guest] {
+			f.warn(fmt.Sprintf(fix, api.Quote(guest)), "%s", text)
+		}
+	}
 }
 
 func (f *findings) fail(fix, format string, args ...any) {

@@ -8,16 +8,15 @@ import (
 
 func (s *Sources) gatherDiffering(ctx context.Context, f *Facts) {
 	if s.Differing != nil {
+		f.Differing = GuestFindings{}
 		for _, p := range s.Differing(ctx) {
-			f.Differing = append(f.Differing, alarm.Text(p.On(s.Host)))
+			f.Differing[p.Guest] = append(f.Differing[p.Guest], alarm.Text(p.On(s.Host)))
 		}
 	}
 }
 
 func checkDiffering(f *Facts) Result {
 	var found findings
-	for _, problem := range f.Differing {
-		found.warn("run 'virtlvm guest resolve GUEST --keep HOST', or register the guest", "%s", problem)
-	}
+	found.warnAboutGuests("run 'virtlvm guest resolve %s --keep HOST', or register the guest", f.Differing)
 	return found.result("the hosts that answer agree")
 }

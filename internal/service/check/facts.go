@@ -61,7 +61,7 @@ type Facts struct {
 	Watchdog    Got[Watchdog]
 	Registered  Registered
 	Ties        placement.Ties
-	Differing   []string // guests whose disks differ between hosts
+	Differing   GuestFindings // disks that differ between hosts
 	Load        Load
 	AIO         AIO
 	DLM         DLM

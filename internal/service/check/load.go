@@ -4,7 +4,7 @@ import "context"
 
 // Load contains what matters to busy guests.
 type Load struct {
-	Untuned []string
+	Untuned GuestFindings
 	// Transport is the problem of a migration today, and Expiry that in a month.
 	Transport, Expiry error
 }
@@ -33,8 +33,6 @@ func checkTransport(f *Facts) Result {
 
 func checkTuning(f *Facts) Result {
 	var found findings
-	for _, text := range f.Load.Untuned {
-		found.warn("run 'virtlvm guest set GUEST --tune-disks', and then 'virtlvm guest reboot GUEST'", "%s", text)
-	}
+	found.warnAboutGuests("run 'virtlvm guest set %s --tune-disks', and then 'virtlvm guest reboot %[1]s'", f.Load.Untuned)
 	return found.result("")
 }

@@ -105,7 +105,7 @@ func moreRows() []row {
 		{"guests.migratable", "nobody's", func(f *Facts) { f.vm2().Unshareable = "of type raid1" }, p, "", ""},
 		{"guests.migratable", "unlisted", func(f *Facts) { f.VGs.Err = errBroken }, s, "", ""},
 
-		{"guests.disk_speed", "untuned", func(f *Facts) { f.Load.Untuned = []string{"lacks: discard"} }, w, "lacks: discard", "--tune-disks"},
+		{"guests.disk_speed", "untuned", func(f *Facts) { f.Load.Untuned = GuestFindings{"db": {"lacks it"}} }, w, "lacks it", "set db --tune"},
 		{"guests.migration_transport", "unusable", func(f *Facts) { f.Load.Transport = errBroken }, f, "broken in two lines", "no guest can migrate"},
 		{"guests.migration_transport", "expiring", func(f *Facts) { f.Load.Expiry = errBroken }, w, "within a month", "renew"},
 		{portsID, "blocked", func(f *Facts) { f.Ports.Blocked = []ports.Blocked{{To: "kvm-a", Problem: "shut", Fix: "open"}} }, f, "shut", "open"},
@@ -135,7 +135,7 @@ func moreRows() []row {
 		{"guests.twice", "unlisted", func(f *Facts) { f.VGs.Err = errBroken }, s, "", ""},
 
 		{"guests.block_jobs", "into a shared one", job(model.Actual{Lock: model.ModeSH, Active: true}), f, "guest vm1: the commit job on vda writes to vg_san/vm2 without an exclusive lock (sh)", "--abort"},
-		{"guests.disks_agree", "differing", func(f *Facts) { f.Differing = []string{"kvm-b lacks disk vdb"} }, w, "kvm-b lacks disk vdb", "guest resolve"},
+		{"guests.disks_agree", "differing", func(f *Facts) { f.Differing = GuestFindings{"db": {"no vdb"}} }, w, "no vdb", "guest resolve db"},
 		{"guests.hardware", "tied", func(f *Facts) { f.Ties.Warnings = []string{"vm1 cannot run on kvm-b"} }, w, "vm1 cannot run on kvm-b", "CPU model is Nehalem"},
 		{"guests.registered", "no room", func(f *Facts) { f.Registered.Warnings = []string{"if kvm-a fails, no host can restart vm1"} }, w, "no host can restart vm1", "free memory"},
 		{"guests.block_jobs", "into one of its own", job(model.Actual{Lock: model.ModeEX, Active: true}), p, "", ""},

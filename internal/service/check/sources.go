@@ -118,7 +118,7 @@ type Sources struct {
 	// Differing describes the guests whose disks differ between hosts. It is optional.
 	Differing func(context.Context) []*alarm.Problem
 	// Untuned describes the disks that lack settings, and Transport checks the section [migration]. They are optional.
-	Untuned   func(context.Context) []string
+	Untuned   func(context.Context) GuestFindings
 	Transport func(at time.Time) error
 	// Ignored finds the storage whose driver LVM does not know, and InScope selects the VGs that virtlvm manages. They are optional.
 	Ignored func(context.Context) (lun.Ignored, error)

@@ -31,7 +31,7 @@ func (v *survey) steps() []api.RecoveryStep {
 		return slices.Concat(v.checkSilentHosts(), v.repairInPlace())
 	}
 	if stops := v.stopGuests(); len(stops) > 0 {
-		return append(stops, v.here("When they have stopped, repeat 'virtlvm vg recover' for the remaining steps."))
+		return append(stops, v.here("When they have stopped, repeat this command for the remaining steps."))
 	}
 	return slices.Concat(v.powerOffSilentHosts(), v.rebuild())
 }

@@ -159,7 +159,7 @@ func TestRecordVGRemoved(t *testing.T) {
 	r.B.StartDaemon()
 	r.Sync()
 	assert.Contains(t, rig.ProblemsOf(r.A), "volume group vg_retired, which was not found")
-	require.ErrorContains(t, r.A.Virt.Start(ctx, "vm1"), "run 'virtlvm guest unregister'")
+	require.ErrorContains(t, r.A.Virt.Start(ctx, "vm1"), "run 'virtlvm guest unregister "+cluster.UUID(1))
 
 	v := r.MustAsk(r.A, api.KindGuestUnregister, rig.VM1Args).End()
 	assert.Contains(t, v.Reason, "is no longer registered")

@@ -111,7 +111,7 @@ func Decode(s Sections) (*Guest, error) {
 	}
 	if guestErr != nil || guest.Version < 1 || guest.Definition.XML == "" {
 		return nil, api.NewError(api.KindInternal,
-			"it contains no valid registration; run 'virtlvm guest unregister' and register the guest again")
+			"it contains no valid registration; run 'virtlvm guest unregister GUEST' and register the guest again")
 	}
 
 	// The placement is optional, and may be left from an earlier registration.

@@ -252,7 +252,7 @@ func (k backupCreate) holdSource(ctx context.Context, w activation.Work, p creat
 		for _, v := range d.volumes {
 			held, err := k.Engine.Acquire(ctx, w, v.Name(), v.role)
 			if err == nil && v.role == model.RoleWritable {
-				err = k.prepareTop(ctx, w, held, d)
+				err = k.prepareTop(ctx, w, p.Guest, held, d)
 			}
 			if err != nil {
 				return src, err
@@ -263,10 +263,10 @@ func (k backupCreate) holdSource(ctx context.Context, w activation.Work, p creat
 }
 
 // prepareTop checks the top layer of a stopped guest's disk, and extends it if its bitmaps might not fit.
-func (k backupCreate) prepareTop(ctx context.Context, w activation.Work, v model.Volume, d sourceDisk) error {
+func (k backupCreate) prepareTop(ctx context.Context, w activation.Work, guest string, v model.Volume, d sourceDisk) error {
 	if v.Frozen() {
 		return deps.InUse("%s is an outdated snapshot layer, but the definition on %s still uses it as disk %s; "+
-			"run 'virtlvm snapshot repair' for the guest", v.Name(), k.Host, d.Target)
+			"run 'virtlvm snapshot repair %s'", v.Name(), k.Host, d.Target, api.Quote(guest))
 	}
 	if err := deps.CheckCurrent(v); err != nil || d.chain[0].Format != deps.FormatQcow2 {
 		return err

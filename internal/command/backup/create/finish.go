@@ -147,7 +147,7 @@ func (k backupCreate) Investigate(ctx context.Context, c command.Command) (comma
 		return k.done(p, m, "")
 	}
 	return deps.NotYet("%s is unavailable; the backup of guest %s is complete if 'virtlvm backup list' shows it in %s there: "+
-		"check that, then run 'virtlvm command resolve'",
+		"check that, then run 'virtlvm command resolve ID'",
 		c.Executor, p.Guest, p.Dir), nil
 }
 

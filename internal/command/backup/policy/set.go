@@ -137,7 +137,7 @@ func timing(p api.BackupPolicy) string {
 // resuming adds the schedules that a policy had before cluster.restore, and has its directory checked.
 func resuming(p api.BackupPolicy, a api.BackupPolicySetArgs) (api.BackupPolicySetArgs, error) {
 	if p.Resume == nil {
-		return a, deps.BadRequest("policy %s was not suspended by 'virtlvm cluster restore'; specify its --schedule instead", a.Name)
+		return a, deps.BadRequest("policy %s was not suspended by a restore of the cluster; specify its --schedule instead", a.Name)
 	}
 	a.Schedule, a.Verify, a.Test = cmp.Or(a.Schedule, p.Resume.Schedule), cmp.Or(a.Verify, p.Resume.Verify), cmp.Or(a.Test, p.Resume.Test)
 	if a.Dir = cmp.Or(a.Dir, p.Dir); p.CopyTo != "" {

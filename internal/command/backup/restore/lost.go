@@ -45,7 +45,7 @@ func (k restorer) planLoss(ctx context.Context, a api.BackupRestoreArgs, p *plan
 		p.GuestTags = new(append([]string{}, g.Tags...))
 	}
 	if _, err := k.Policies().ReadIfListed(ctx); err != nil {
-		api.Warn(ctx, api.WarnProtection, "", "%v; if they are lost, 'virtlvm cluster restore' brings them back", err)
+		api.Warn(ctx, api.WarnProtection, "", "%v; if they are lost, 'virtlvm cluster restore --from DIR' brings them back", err)
 	}
 	return g, nil
 }

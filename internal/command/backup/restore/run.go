@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command/shared/deps"
@@ -86,8 +87,8 @@ func (k restorer) lockRecord(ctx context.Context, w activation.Work, p plan) err
 		return err
 	}
 	if tree.Pending != nil && !p.losesSnapshots(tree) {
-		return deps.InUse("'virtlvm snapshot %s' of %q was interrupted; repeat it first, or restore to a new guest with --name",
-			tree.Pending.Op, tree.Pending.Snapshot)
+		return deps.InUse("a command on snapshot %q was interrupted; first repeat 'virtlvm snapshot %s %s %s', "+
+			"or restore to a new guest with --name", tree.Pending.Snapshot, tree.Pending.Op, api.Quote(p.Name), api.Quote(tree.Pending.Snapshot))
 	}
 	return nil
 }

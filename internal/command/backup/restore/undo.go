@@ -224,7 +224,7 @@ func recoverUndo(ctx context.Context, d deps.Deps, w activation.Work, intent *re
 
 func (k undoer) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	if len(c.Plan) == 0 {
-		return deps.NeverAcknowledged(c, "'virtlvm guest show'"), nil
+		return deps.NeverAcknowledged(c, "the disks of the guest"), nil
 	}
 	var p undoPlan
 	if err := deps.DecodePlan(c, &p); err != nil {

@@ -96,7 +96,8 @@ func checkCreateArgs(a api.GuestCreateArgs) error {
 	case a.Image == "" && a.CDROM == "" && !a.PXE:
 		return deps.BadRequest("specify the content of the disk with --image, or an installation medium with --cdrom, or --pxe")
 	case a.Linked && !isVolume(a.Image):
-		return deps.BadRequest("--linked requires a template as --image; create one with 'virtlvm volume import' and 'virtlvm volume template'")
+		return deps.BadRequest("--linked requires a template as --image; " +
+			"create one with 'virtlvm volume import FILE VG/LV' and 'virtlvm volume template VG/LV'")
 	case !isVolume(a.Image) && strings.EqualFold(filepath.Ext(a.Image), ".iso"):
 		return deps.BadRequest("%s is an installation medium; specify it with --cdrom", a.Image)
 	case !isVolume(a.Image) && slices.Contains([]string{".ova", ".ovf", ".vmx"}, strings.ToLower(filepath.Ext(a.Image))):
@@ -145,8 +146,8 @@ func (k guestCreate) addSystemDisk(ctx context.Context, d *provision.Draft, a ap
 		return err
 	}
 	if p.Encrypted {
-		return deps.Unsupported("%s is encrypted; copy it with 'virtlvm volume import', and attach it with 'virtlvm guest attach --secret'",
-			a.Image)
+		return deps.Unsupported("%s is encrypted; copy it with 'virtlvm volume import %s VG/LV', and attach it with "+
+			"'virtlvm guest attach GUEST VG/LV --secret UUID'", a.Image, api.Quote(a.Image))
 	}
 	p.Bandwidth = a.Bandwidth
 	d.AddDisk(provision.Disk{Target: target, Plan: p}, bus).Boot = &libvirtxml.DomainDeviceBoot{Order: 1}

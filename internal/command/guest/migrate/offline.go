@@ -217,10 +217,10 @@ func verdictWithoutSource(cmd command.Command, plan MigrationPlan, definedThere 
 			plan.Guest, plan.To, source, plan.To)
 	case mayBeOlder:
 		return deps.NotYet("%s is unavailable; guest %s is defined on %s, but that definition may be an older one: "+
-			"compare it with the one on %s, then run 'virtlvm command resolve'", source, plan.Guest, plan.To, source)
+			"compare it with the one on %s, then run 'virtlvm command resolve ID'", source, plan.Guest, plan.To, source)
 	case len(plan.State) > 0:
 		return deps.NotYet("%s is down; guest %s is defined on %s, but its TPM or NVRAM state may not have arrived: "+
-			"wait for %s, or check the state and run 'virtlvm command resolve'", source, plan.Guest, plan.To, source)
+			"wait for %s, or check the state and run 'virtlvm command resolve ID'", source, plan.Guest, plan.To, source)
 	}
 	return deps.Done("guest %s is defined on %s; %s is unavailable, and its locks expire if it is down", plan.Guest, plan.To, source)
 }

@@ -72,7 +72,8 @@ func (k renamer) Plan(ctx context.Context, a api.GuestRenameArgs) (command.Plan,
 	d, unread := k.Policies().ReadIfListed(ctx)
 	tolerate.Warn(ctx, "check the effect on scheduled backups", unread)
 	if d.Protects(p.UUID, p.From, g.Tags) && !d.Protects(p.UUID, p.To, g.Tags) {
-		api.Warn(ctx, api.WarnProtection, "", "no backup policy selects the name %s, so the guest is no longer backed up; see 'virtlvm backup policy set'", p.To)
+		api.Warn(ctx, api.WarnProtection, "", "no backup policy selects the name %s, so the guest is no longer backed up; "+
+			"see 'virtlvm backup policy list'", p.To)
 	}
 	out := command.Plan{
 		Targets: []command.Target{deps.GuestTarget(p.UUID, p.From), deps.GuestTarget("name "+p.To, p.To)},

@@ -131,7 +131,7 @@ func changeInterface(d *provision.Draft, now []api.GuestInterface, name, text st
 				return i, nil
 			}
 		}
-		return i, deps.BadRequest("it has no interface %q; see 'virtlvm guest show'", name)
+		return i, deps.BadRequest("it has no interface %q; see 'virtlvm guest show %s'", name, api.Quote(d.Domain.Name))
 	}
 	if i, err = d.ResolveInterface(now[n], text); err != nil {
 		return i, err

@@ -49,7 +49,7 @@ func (k guestSet) planReseed(ctx context.Context, p *setPlan, g lookup.Guest, ch
 func (k guestSet) seedVolume(ctx context.Context, dom *domain.Domain) (model.Volume, error) {
 	i := slices.IndexFunc(dom.Disks, func(d domain.Disk) bool { return d.Serial == seed.Serial })
 	if i < 0 {
-		return model.Volume{}, deps.Unsupported("it has no cloud-init seed; only 'virtlvm guest create' adds one")
+		return model.Volume{}, deps.Unsupported("it has no cloud-init seed; only a new guest gets one")
 	}
 	d := dom.Disks[i]
 	v, managed, err := k.VolumeOf(ctx, dom, d)
@@ -57,8 +57,9 @@ func (k guestSet) seedVolume(ctx context.Context, dom *domain.Domain) (model.Vol
 		return v, err
 	}
 	if !managed || deps.FormatOf(d.Source) != deps.FormatRaw || d.Source.Encryption != nil || v.Template() {
-		return v, deps.Unsupported("its seed is not a raw volume of its own; move it with 'virtlvm guest move --disk %s --format raw'",
-			d.Target)
+		return v, deps.Unsupported("its seed is not a raw volume of its own; "+
+			"move it with 'virtlvm guest move %s --disk %s --to-vg VG --to-format raw'",
+			api.Quote(dom.Name), d.Target)
 	}
 	content, err := k.Describe(ctx, v, deps.FormatRaw, storage.Write|storage.Attach)
 	if err != nil {

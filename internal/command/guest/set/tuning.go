@@ -42,7 +42,8 @@ func tuning(ctx context.Context, d deps.Deps, dom *domain.Domain, host platform.
 
 // Untuned describes the disks on this host that would gain from tuning. Of a guest that is not registered, only the metadata
 // cache counts. Other checks report what cannot be read.
-func Untuned(ctx context.Context, d deps.Deps) (all []string) {
+func Untuned(ctx context.Context, d deps.Deps) map[string][]string {
+	byGuest := map[string][]string{}
 	defined, _ := d.Definitions() //nolint:errcheck // other checks report what is unreadable
 	var host platform.Host
 	if slices.ContainsFunc(defined, func(dom *domain.Domain) bool { return d.Registered(dom.UUID) }) {
@@ -56,8 +57,9 @@ func Untuned(ctx context.Context, d deps.Deps) (all []string) {
 		doc, _ := d.Lookup().Document(dom.Name) //nolint:errcheck // other checks report what is unreadable
 		_, added, _ := derive.Tuned(doc, t)     //nolint:errcheck // other checks report what is unreadable
 		for _, target := range slices.Sorted(maps.Keys(added)) {
-			all = append(all, fmt.Sprintf("guest %s: disk %s lacks: %s", message.Quote(dom.Name), target, strings.Join(added[target], ", ")))
+			text := fmt.Sprintf("guest %s: disk %s lacks: %s", message.Quote(dom.Name), target, strings.Join(added[target], ", "))
+			byGuest[dom.Name] = append(byGuest[dom.Name], text)
 		}
 	}
-	return all
+	return byGuest
 }

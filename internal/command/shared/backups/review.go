@@ -55,7 +55,7 @@ func (f Finding) Report(ctx context.Context, d deps.Deps) {
 	}
 	var damage string
 	if found != nil {
-		damage = found.Error() + "; see 'virtlvm backup delete'"
+		damage = fmt.Sprintf("%v; see 'virtlvm backup list %s --dir %s'", found, api.Quote(filepath.Base(f.Path)), api.Quote(dir))
 	}
 	update(ctx, d, known, func(stored policy.Document) bool { return stored.SetDamage(uuid, owner.Guest, dir, damage, f.Deleted) })
 }

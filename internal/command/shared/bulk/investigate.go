@@ -14,7 +14,7 @@ func (k Batch) WhereNow(ctx context.Context, c command.Command) (moves []Move, h
 	var p Plan
 	if len(c.Plan) == 0 || deps.DecodePlan(c, &p) != nil || len(p.Moves) == 0 {
 		return nil, nil, deps.Undetermined("the result can be determined only on %s; "+
-			"check 'virtlvm host list', then run 'virtlvm command resolve'", c.Executor)
+			"check 'virtlvm host list', then run 'virtlvm command resolve ID'", c.Executor)
 	}
 	for _, m := range p.Moves {
 		w := k.Locate(ctx, locate.Query(m.Guest, m.UUID))

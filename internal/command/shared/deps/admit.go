@@ -95,5 +95,6 @@ func StillAdmitted(chain []storage.Layer, admitted []api.Image) error {
 	}) {
 		return nil
 	}
-	return InUse("the backing chain of %s changed after the command was submitted, or contains a symbolic link; check it with 'virtlvm volume show'", chain[0].Path)
+	return InUse("the backing chain of %s changed after the command was submitted, or contains a symbolic link; "+
+		"check it with 'qemu-img info --backing-chain -U %s'", chain[0].Path, api.Quote(chain[0].Path))
 }

@@ -83,5 +83,5 @@ func (d Deps) policiesWereDeleted(ctx context.Context, home policyHome) (bool, e
 		return true, nil
 	}
 	return false, fmt.Errorf("the backup policies were in volume group %s, which is missing or was created again; "+
-		"check its storage paths or, if it is lost, bring them back with 'virtlvm cluster restore' or set them again", home.Name)
+		"check its storage paths or, if it is lost, bring them back with 'virtlvm cluster restore --from DIR' or set them again", home.Name)
 }

@@ -24,5 +24,6 @@ func NotYet(format string, args ...any) command.Verdict {
 
 // NeverAcknowledged is the verdict when an unavailable executor may have accepted a command that left no evidence.
 func NeverAcknowledged(c command.Command, about string) command.Verdict {
-	return NotYet("%s did not acknowledge the command, and the result cannot be determined from this host; check %s, then run 'virtlvm command resolve'", c.Executor, about)
+	return NotYet("%s did not acknowledge the command, and the result cannot be determined from this host; "+
+		"check %s, then run 'virtlvm command resolve ID'", c.Executor, about)
 }

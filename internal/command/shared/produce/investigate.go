@@ -2,6 +2,7 @@ package produce
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -55,7 +56,8 @@ func (p Product) Investigate(ctx context.Context, d deps.Deps, c command.Command
 	complete, left := outputs.in(dest.Complete), outputs.in(dest.Incomplete)
 	switch unknown := outputs.in(dest.Unknown); {
 	case len(unknown) > 0:
-		return deps.NotYet("%s is unavailable, so it cannot be determined whether %s was written; check it, then run 'virtlvm command resolve'", c.Executor, unknown), nil
+		return deps.NotYet("%s is unavailable, so it cannot be determined whether %s was written; "+
+			"check it, then run 'virtlvm command resolve ID'", c.Executor, unknown), nil
 	case len(complete) > 0 && len(left) > 0:
 		return deps.NotYet("the guest is defined on %s, which completes the command when it returns", c.Executor), nil
 	case len(complete) > 0:
@@ -68,5 +70,6 @@ func (p Product) Investigate(ctx context.Context, d deps.Deps, c command.Command
 	if err := d.LeftByExecutor(ctx, c, left[0].volume); err != nil {
 		return deps.NotYet("the command may still be running: %v", err), nil
 	}
-	return p.failed(c.Executor + " is unavailable, and these volumes are incomplete: " + left.String() + "; unless it returns, overwrite them or remove them with 'virtlvm volume delete'"), nil
+	return p.failed(fmt.Sprintf("%s is unavailable, and these volumes are incomplete: %s; unless it returns, overwrite them, "+
+		"or remove each as in 'virtlvm volume delete %s'", c.Executor, left, left[0].volume.Name())), nil
 }

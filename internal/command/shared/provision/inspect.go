@@ -53,7 +53,8 @@ func (k Base) InspectHosts(ctx context.Context, hosts []string, q HostQuery) (la
 		for _, mac := range q.MACs {
 			if owner, taken := r.Owners[mac]; taken {
 				return nil, deps.InUse("guest %s on %s already has the MAC address %s; "+
-					"for a second copy use 'virtlvm guest clone', otherwise change one of the addresses", owner, hosts[i], mac)
+					"for a second copy use 'virtlvm guest clone %s NAME', otherwise change one of the addresses",
+					owner, hosts[i], mac, api.Quote(owner))
 			}
 		}
 		if r.err != nil {

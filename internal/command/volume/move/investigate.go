@@ -88,7 +88,7 @@ func (k mover) investigateLive(
 		return awaitingStart(cmd, plan), nil
 	}
 	return deps.NotYet("%s became unavailable during the pivot, so it cannot be determined whether %s or %s has the current data; "+
-		"check both, then run 'virtlvm command resolve'", cmd.Executor, disk.Volume, disk.Dest), nil
+		"check both, then run 'virtlvm command resolve ID'", cmd.Executor, disk.Volume, disk.Dest), nil
 }
 
 // investigateOffline judges a disk of an offline move whose destination volume was created by an unavailable executor.
@@ -133,7 +133,7 @@ func (k mover) investigateDecided(ctx context.Context, cmd command.Command, plan
 		return awaitingStart(cmd, plan), nil
 	}
 	return deps.NotYet("%s became unavailable while it switched to %s, and completes the move when it returns; "+
-		"until then, %s has the same data for 'virtlvm volume copy'", cmd.Executor, disk.Dest, disk.Volume), nil
+		"until then, %s has the same data for 'virtlvm volume copy %[3]s VG/LV'", cmd.Executor, disk.Dest, disk.Volume), nil
 }
 
 // investigateFile judges a move to a file whose executor is unavailable. Only a source volume holds evidence.
@@ -192,7 +192,7 @@ func mayBeCopying(held error) command.Verdict {
 // undetermined is the verdict for a disk whose evidence only the executor can see.
 func undetermined(cmd command.Command, disk moveDisk) command.Verdict {
 	return deps.NotYet("%s is unavailable, so it cannot be determined whether %s or %s has the current data; "+
-		"wait for that host, or check both and run 'virtlvm command resolve'", cmd.Executor, disk.Volume, disk.Dest)
+		"wait for that host, or check both and run 'virtlvm command resolve ID'", cmd.Executor, disk.Volume, disk.Dest)
 }
 
 // awaitingStart is the verdict for a switch that Recover will decide.

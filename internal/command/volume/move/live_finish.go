@@ -112,7 +112,7 @@ func (k mover) settleDisks(
 		switch outcome {
 		case arrivalUnknown:
 			return deps.NotYet("%s, and it cannot be determined whether %s or %s has the current data; "+
-				"check both and the guest's definition, then run 'virtlvm command resolve'", disk.location, disk.Volume, disk.Dest), nil
+				"check both and the guest's definition, then run 'virtlvm command resolve ID'", disk.location, disk.Volume, disk.Dest), nil
 
 		case arrived:
 			wait, err := k.completeLive(ctx, cmd, plan, disk, &result.defined)

@@ -79,7 +79,7 @@ func anyComplete(disks []offlineDisk) bool {
 
 // missingVerdict is the verdict for a committed move whose destination file cannot be found.
 func (d moveDisk) missingVerdict() command.Verdict {
-	return deps.NotYet("%s, the copy of %s, is missing; mount its file system, or check both and run 'virtlvm command resolve'",
+	return deps.NotYet("%s, the copy of %s, is missing; mount its file system, or check both and run 'virtlvm command resolve ID'",
 		d.Dest, d.Volume)
 }
 
@@ -197,7 +197,7 @@ func (k mover) followDecided(ctx context.Context, cmd command.Command, plan move
 	}
 	if reason != "" {
 		return deps.NotYet("only some of the disks have moved, and %s; "+
-			"check all volumes and the guest definitions, then run 'virtlvm command resolve'", reason), nil
+			"check all volumes and the guest definitions, then run 'virtlvm command resolve ID'", reason), nil
 	}
 	return k.commitOffline(ctx, cmd, plan, disks)
 }

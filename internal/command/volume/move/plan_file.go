@@ -27,7 +27,8 @@ func (k mover) planFileSource(ctx context.Context, plan *movePlan, disk *moveDis
 	format := deps.FormatOf(from.Source)
 	switch {
 	case format != deps.FormatRaw && format != deps.FormatQcow2:
-		return deps.Unsupported("%s is not a raw or qcow2 image; shut down the guest and copy it with 'virtlvm volume import'", disk.Volume)
+		return deps.Unsupported("%s is not a raw or qcow2 image; shut down the guest and copy it with 'virtlvm volume import %s VG/LV'",
+			disk.Volume, api.Quote(disk.Volume))
 	case file.Size == 0:
 		return deps.BadRequest("%s is empty; check the image", disk.Volume)
 	}
@@ -57,7 +58,8 @@ func (k mover) planFileSource(ctx context.Context, plan *movePlan, disk *moveDis
 // checkRenamable refuses a source file that could not be superseded.
 func (k mover) checkRenamable(ctx context.Context, disk moveDisk, from guestDisk) error {
 	if from.onDevice() {
-		return deps.Unsupported("%s is not a block device; shut down the guest and copy it with 'virtlvm volume import'", disk.Volume)
+		return deps.Unsupported("%s is not a block device; shut down the guest and copy it with 'virtlvm volume import %s VG/LV'",
+			disk.Volume, api.Quote(disk.Volume))
 	}
 	if len(filepath.Base(disk.File.Path)) > longestFileName {
 		return deps.Unsupported("the name of %s is longer than %d bytes; rename it first", disk.Volume, longestFileName)
@@ -190,7 +192,7 @@ func (d moveDisk) fileNote(content storage.Volume) string {
 		note = fmt.Sprintf("; the disk grows by %s to a whole number of extents", api.FormatSize(growth))
 	}
 	if len(content.Backing) > 0 && d.involvesFile() {
-		note += fmt.Sprintf("; %s still needs the backing image %s, until 'virtlvm volume flatten' or 'virsh blockpull' copies it in",
+		note += fmt.Sprintf("; %s still needs the backing image %s, until it is flattened, as by 'virsh blockpull'",
 			d.Dest, content.Backing[0].Path)
 	}
 	return note

@@ -118,7 +118,7 @@ func (k mover) checkNoLaterRun(ctx context.Context, plan movePlan, disk moveDisk
 		return err
 	}
 	return deps.Undetermined("guest %s has run on %s since, so %s may be newer than %s, which its definition on %s has; "+
-		"correct that definition with 'virsh edit', then run 'virtlvm command resolve'", plan.Guest, host, disk.Volume, disk.Dest, k.Host)
+		"correct that definition with 'virsh edit', then run 'virtlvm command resolve ID'", plan.Guest, host, disk.Volume, disk.Dest, k.Host)
 }
 
 // recoverOwn settles the executor's own intent if the guest has stopped during a live move, or the host has restarted.

@@ -42,7 +42,7 @@ func PlanPort(definition []byte, to Destination) (p Port, changes []string, _ er
 		changes = append(changes, fmt.Sprintf("the machine type %s instead of %s", p.Machine, machine))
 	}
 	if p.Firmware = missing(at(root, "os/loader[@type='pflash']").Text()); p.Firmware {
-		changes = append(changes, "the UEFI firmware of this host (if it rejects the saved variables, run 'virtlvm guest reset-state')")
+		changes = append(changes, "the UEFI firmware of this host (if it rejects the saved variables, run 'virtlvm guest reset-state GUEST')")
 	}
 	if p.VNC = root.FindElement("devices/graphics[@type='spice']") != nil && lacks(to.Graphics, "spice"); p.VNC {
 		changes = append(changes, "VNC on a local socket instead of SPICE")

@@ -94,7 +94,7 @@ func (k Mover) checkFiles(ctx context.Context, cmd command.Command, plan Plan) e
 		err := k.recheckFile(ctx, cmd, img)
 		if deps.Retryable(ctx, err) {
 			return deps.Undetermined("cannot determine whether %s was written after it was copied to %s: %v; "+
-				"make it available again, or check both and run 'virtlvm command resolve'", img.name(), plan.To, err)
+				"make it available again, or check both and run 'virtlvm command resolve ID'", img.name(), plan.To, err)
 		}
 		if err != nil {
 			return err

@@ -179,7 +179,7 @@ func (k Mover) judge(ctx context.Context, cmd command.Command, plan Plan, status
 // Investigate implements deps.Command. Only the source can complete a migration whose guest has arrived.
 func (k Mover) Investigate(ctx context.Context, cmd command.Command, plan Plan) (command.Verdict, error) {
 	waitForSource := deps.NotYet("guest %s has reached %s, but its copies there remain marked as incomplete until %s finishes the command; "+
-		"wait for that host, or check the guest and run 'virtlvm command resolve'", plan.Guest, plan.To, plan.From)
+		"wait for that host, or check the guest and run 'virtlvm command resolve ID'", plan.Guest, plan.To, plan.From)
 	there, err := k.askUsage(ctx, cmd, plan)
 	if err != nil {
 		return waitForSource, err

@@ -66,7 +66,7 @@ func (s *verifyBackups) run(ctx context.Context, h Host) error {
 		}
 		problems = append(problems, err.Error())
 		if !errors.As(err, new(vanishedError)) {
-			remedy = "; replace the files from a copy, or remove those backups with 'virtlvm backup delete'"
+			remedy = "; replace the files from a copy, or remove those backups with 'virtlvm backup delete GUEST BACKUP --dir DIR'"
 		}
 	}
 	switch {
