@@ -127,7 +127,7 @@ func (d remedyDay) paste(host, line, message string, depth int) bool {
 			failure = run()
 			continue
 		}
-		if manualEdit.MatchString(failure) && len(commandsIn(failure)) == 0 {
+		if manualStep.MatchString(failure) && len(commandsIn(failure)) == 0 {
 			return false
 		}
 		leadsOn := slices.ContainsFunc(commandsIn(failure), func(next string) bool { return !onlyShows(next) })
@@ -145,8 +145,8 @@ func (d remedyDay) paste(host, line, message string, depth int) bool {
 }
 
 var (
-	// manualEdit ends a lead: only a person can tell which volume an edit with virsh has made the current one.
-	manualEdit = regexp.MustCompile(`'virsh edit [^']+'`)
+	// manualStep ends a lead after virsh has changed a disk or the name of a guest on one host.
+	manualStep = regexp.MustCompile(`'virsh edit [^']+'|has its newest definition; use that name`)
 	savedState = regexp.MustCompile(`managed-save image on (\S+) .*'virsh managedsave-remove ([^']+)' there`)
 )
 

@@ -61,6 +61,14 @@ func quoted(format string, arguments []string) string {
 	return text
 }
 
+// detach names the volume, not the target. If the definition is outdated, the target stands for another volume by now.
+func detach(v Volume) string {
+	if v.Retired() {
+		return sayFor(isDisk, "that definition is outdated, so first run 'virtlvm snapshot repair {guest}'")(v)
+	}
+	return sayFor(isDisk, "first detach it with 'virtlvm guest detach {guest} {volume} --persistent', or delete the whole guest")(v)
+}
+
 // flattenDependents frees a backing image. It names disks where it can, because the top layer is what must be flattened.
 func flattenDependents(v Volume) string {
 	if v.Frozen() && v.InSnapshots() {

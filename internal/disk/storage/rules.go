@@ -50,7 +50,6 @@ type rule struct {
 // rules is the table in docs/reference/storage.md. The first refusal is reported.
 func rules() []rule {
 	const inUse, unsupported = api.KindInUse, api.KindUnsupported
-	detach := sayFor(isDisk, "first detach it with 'virtlvm guest detach {guest} {target} --persistent', or delete the whole guest")
 	resume := sayFor(isSaved, "start the guest with 'virtlvm guest start {guest}', and add --discard-saved to give up its saved memory")
 	unprotect := sayFor(isProtected, "first turn that off with 'virtlvm guest set {guest} --unprotect'")
 	return []rule{

@@ -582,7 +582,7 @@ func TestSafetyRemoveAsksTheHostsOfTheVolume(t *testing.T) {
 	require.NoError(t, err)
 	err = a.Engine().Remove(ctx, activation.Work{Key: "kvm-a-1"}, v)
 	require.EqualError(t, err, "vg_san/disk is a disk of guest vm1, which is defined on kvm-b; first detach it with "+
-		"'virtlvm guest detach vm1 vda --persistent', or delete the whole guest")
+		"'virtlvm guest detach vm1 vg_san/disk --persistent', or delete the whole guest")
 	_, err = a.Engine().Lookup(ctx, "vg_san/disk")
 	assert.NoError(t, err)
 }

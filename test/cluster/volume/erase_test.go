@@ -408,7 +408,7 @@ func TestVolumeEraseRefuses(t *testing.T) {
 	// A guest that is off keeps its volume, erased or not; with its memory saved not even erased.
 	_, err = r.Ask(r.A, api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/vm1"})
 	require.EqualError(t, err, "vg_san/vm1 is a disk of guest vm1, which is defined on kvm-a; "+
-		"first detach it with 'virtlvm guest detach vm1 vda --persistent', or delete the whole guest")
+		"first detach it with 'virtlvm guest detach vm1 vg_san/vm1 --persistent', or delete the whole guest")
 	for _, h := range []*cluster.Host{r.A, r.B} {
 		require.NoError(t, os.MkdirAll(h.SavedDir(), 0o755))
 		image := filepath.Join(h.SavedDir(), "vm1.save")
@@ -447,7 +447,7 @@ func TestVolumeDeleteIsOvertaken(t *testing.T) {
 			_, err := r.B.Virt.Define(ctx, cluster.XML("vm9", cluster.UUID(9), cluster.Disk{Path: "/dev/vg_san/old"}))
 			return err
 		}, "cannot delete vg_san/old: vg_san/old is a disk of guest vm9, which is defined on kvm-b; " +
-			"first detach it with 'virtlvm guest detach vm9 vda --persistent', or delete the whole guest; " +
+			"first detach it with 'virtlvm guest detach vm9 vg_san/old --persistent', or delete the whole guest; " +
 			"the volume was zeroed but still exists", 0},
 		"it grows": {func(r *rig.Rig) error {
 			_, err := r.A.Run("lvextend", "-L", "+4M", "vg_san/old")

@@ -63,13 +63,13 @@ func (k Migration) stoppedGuest(plan MigrationPlan) (*domain.Domain, error) {
 	switch {
 	case running:
 		return nil, deps.InUse("guest %s is running on %s; shut it down, or omit --offline", plan.Guest, k.Host)
+	case dom.Saved:
+		return nil, deps.SavedImage(plan.Guest, "its disks")
 	case k.Registered(dom.UUID):
 		return nil, deps.BadRequest("guest %s is registered, so %s already has its definition and state; "+
 			"run 'virtlvm guest start %[1]s --on %[2]s', or unregister it first", plan.Guest, plan.To)
 	case dom.Err != nil:
 		return nil, deps.Unsupported("cannot migrate %s: %v", plan.Guest, dom.Err)
-	case dom.Saved:
-		return nil, deps.SavedImage(plan.Guest, "its disks")
 	case plan.AutoConverge:
 		return nil, deps.BadRequest("guest %s is shut off; --auto-converge applies only to live migration", plan.Guest)
 	}

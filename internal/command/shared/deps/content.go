@@ -74,11 +74,15 @@ func Convertible(src storage.Volume, flatten bool) error {
 	if err := src.Check(storage.Convert); err != nil {
 		return err
 	}
-	if len(src.Backing) > 0 && (!flatten || !Openable(src.Backing)) {
-		return Unsupported("%s has the backing image %s; keep its format, or flatten it first with 'virtlvm volume flatten %[1]s' "+
-			"(for a file, 'virsh blockpull')", src.Name(), src.Backing[0].Path)
+	canFlatten := flatten && Openable(src.Backing)
+	if len(src.Backing) == 0 || canFlatten {
+		return nil
 	}
-	return nil
+	remedy := "flatten it first with 'virtlvm volume flatten " + src.Name() + "' (for a file, 'virsh blockpull')"
+	if src.InSnapshots() {
+		remedy = "first delete the snapshots of its guest"
+	}
+	return Unsupported("%s has the backing image %s; keep its format, or %s", src.Name(), src.Backing[0].Path, remedy)
 }
 
 // Openable reports whether qemu-img can be given a backing chain: plain images on volumes, and nothing else that a
