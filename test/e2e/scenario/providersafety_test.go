@@ -3,11 +3,14 @@
 package scenario
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/test/e2e/cluster"
 )
 
@@ -133,9 +136,12 @@ func providerEarlierRelease(e *env) {
 	t.apply()
 	e.step(e.a, "virtlvm snapshot create tf-db")
 	t.pattern("write", "vdc", "qcow2", 1)
-	// The daemon of that release has stored no identities.
-	e.must(e.a, `lvs --noheadings -o lv_full_name,lv_tags | sed -nE 's/^ *(\S+tf-\S+) .*(virtlvm-disk=[^, ]*).*/--deltag \2 \1/p' |
+	oldProgram, err := os.ReadFile(os.Getenv("E2E_OLD_PROVIDER"))
+	require.NoError(e, err)
+	if !bytes.Contains(oldProgram, []byte(model.TagDisk)) { // the daemon of that release has stored no identities
+		e.must(e.a, `lvs --noheadings -o lv_full_name,lv_tags | sed -nE 's/^ *(\S+tf-\S+) .*(virtlvm-disk=[^, ]*).*/--deltag \2 \1/p' |
 xargs -L1 lvchange`)
+	}
 	t.settled()
 
 	e.must(e.b, "mv /root/provider "+program+" && rm /root/tofu/.terraform.lock.hcl")
