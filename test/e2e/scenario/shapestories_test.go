@@ -42,6 +42,7 @@ const (
 	sources     = `.devices/disk\[\w+]/(source( |/@|/seclabel)|@type)`
 	formats     = `~devices/disk\[\w+]/driver/@type|[-+]devices/disk\[\w+]/driver/(@discard_no_unref|metadata_cache)`
 	tuning      = `\+devices/disk\[\w+]/driver/(@cache|@io|@discard|metadata_cache)`
+	untuning    = `-devices/disk\[\w+]/driver/(@cache|@io|@discard|metadata_cache)`
 	threads     = `\+iothreads|\+devices/(disk|controller)\[\w+]/driver( |/@iothread)`
 	identity    = `~name|~uuid|.genid|~devices/interface(\[\d])?/mac|~sysinfo/system/entry|.os/nvram|.devices/(serial|console)/log`
 	bootOrder   = `.os/boot|.devices/[^/]+/boot`
@@ -353,7 +354,7 @@ func backupSteps() []matrixStep {
 			},
 		},
 		{
-			kind: api.KindBackupUndo, offline: true, concerns: restored,
+			kind: api.KindBackupUndo, offline: true, concerns: anyOf(restored, untuning),
 			args: named(api.KindBackupUndo).args,
 			then: func(g *shapeGuest, _ api.Command) { g.restoreData(beforeRestore) },
 		},
