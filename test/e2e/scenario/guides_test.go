@@ -60,6 +60,8 @@ var (
 	exampleLine   = regexp.MustCompile(`^(?: *# | {4,})((?:virtlvm|virsh|kill|curl) .*?)(?: {2,}# .*)?$`)
 	failureOutput = regexp.MustCompile(`^ *(virtlvm:|VIRTLVM CRITICAL)`)
 	backupID      = regexp.MustCompile(`\d{8}T\d{6}Z-[0-9a-f]{6}`)
+
+	pressesPowerButton = regexp.MustCompile(`guest (stop|reboot)|cluster shutdown|revert .*--start`)
 )
 
 func examplesOf(page string) (all []example) {
@@ -121,6 +123,9 @@ func (g guide) follow(e *env) {
 		}
 		for _, script := range valuesFor(g.before, x) {
 			e.prepare(e.a, script)
+		}
+		if pressesPowerButton.MatchString(x.command) {
+			e.prepare(e.a, "on_both await_boot")
 		}
 		e.typeExample(x)
 	}

@@ -12,6 +12,15 @@ boot_sector() {
     printf '\x55\xaa'
 }
 
+# await_boot waits until the running guests of this host obey the power button. A press during the firmware's start is lost.
+await_boot() {
+    for guest in $(virsh -q list --state-running --name); do
+        until virsh qemu-monitor-command "$guest" --hmp 'i /h 0x602' | grep '= 0x0100'; do
+            sleep 1
+        done
+    done
+}
+
 # network NAME [XML] starts an isolated libvirt network.
 network() {
     virsh -q net-create /dev/stdin <<<"<network><name>$1</name>${2:-}</network>"
