@@ -2225,6 +2225,9 @@ components:
           type: object
           additionalProperties:
             type: string
+        only_if_lost:
+          description: OnlyIfLost refuses to replace a guest that exists, unless it has lost storage.
+          type: boolean
         remote:
           description: '"NAME:PATH" in the rclone configuration, or an absolute path'
           type: string

@@ -34,7 +34,7 @@ const (
 	FeatureStorageFaults = "storage-faults"     // copies of VG metadata, and hosts that miss a LUN
 	FeatureRetraction    = "retraction"         // the destination of a failed migration retracts its takeover
 	FeatureCompression   = "compressed-backups" // also backup policy run, single files, and the undoing of a restore
-	FeatureEveryday      = "everyday-commands"  // volume prune, new disks, clones of snapshots, and the options of a revert
+	FeatureEveryday      = "everyday-commands"  // volume prune, new disks, clones of snapshots, options of revert and restore
 )
 
 // Features returns those of this release, oldest first.

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -64,6 +65,38 @@ func TestClusterRestoreInStagesAccountsForEveryGuest(t *testing.T) {
 		assert.Equal(t, map[string]string{
 			cluster.UUID(1): "present " + urgent, cluster.UUID(2): "restored " + other, cluster.UUID(3): "missing", cluster.UUID(4): "deleted",
 		}, got)
+	})
+}
+
+func TestClusterRestoreSparesAGuestThatWasRestoredMeanwhile(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		for n, guest := range []string{"vm1", "vm2", "vm3"} {
+			s.AddGuest(n + 1)
+			saveGuest(s, guest)
+		}
+		loseGuests(s, "vm1", "vm2", "vm3")
+		var slow atomic.Bool
+		slow.Store(true)
+		for _, jobs := range s.Jobs {
+			jobs.Gate = func(string, int) {
+				if slow.Load() {
+					time.Sleep(5 * time.Minute)
+				}
+			}
+		}
+		ended := make(chan api.Command, 1)
+		go func() { ended <- s.Submit("kvm-a", api.KindClusterRestore, api.ClusterRestoreArgs{From: s.Dir, Parallel: 1}) }()
+		time.Sleep(time.Minute)
+		slow.Store(false)
+		var urgent api.BackupRestoreResult
+		byHand := s.Must(api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm3", Dir: s.Dir, ToVG: "vg_san"})
+		require.NoError(t, json.Unmarshal(byHand.Answer, &urgent))
+
+		assert.Regexp(t, "guests restored: 2.*guest vm3 exists, and has lost no storage", (<-ended).Error)
+		assert.Contains(t, cluster.HostFile(s.A, "/etc/libvirt/qemu/vm3.xml"), urgent.Disks[0].To)
+		_, repeated := accounts(s, api.ClusterRestoreArgs{From: s.Dir})
+		assert.Contains(t, repeated.Outcome, "already present: 3")
 	})
 }
 
