@@ -42,12 +42,16 @@ const (
 	sources     = `.devices/disk\[\w+]/(source( |/@|/seclabel)|@type)`
 	formats     = `~devices/disk\[\w+]/driver/@type|[-+]devices/disk\[\w+]/driver/(@discard_no_unref|metadata_cache)`
 	tuning      = `\+devices/disk\[\w+]/driver/(@cache|@io|@discard|metadata_cache)`
-	untuning    = `-devices/disk\[\w+]/driver/(@cache|@io|@discard|metadata_cache)`
 	threads     = `\+iothreads|\+devices/(disk|controller)\[\w+]/driver( |/@iothread)`
 	identity    = `~name|~uuid|.genid|~devices/interface(\[\d])?/mac|~sysinfo/system/entry|.os/nvram|.devices/(serial|console)/log`
 	bootOrder   = `.os/boot|.devices/[^/]+/boot`
 	controllers = `\+devices/controller`
 )
+
+// removalOf turns a group of added settings into the group of their removals.
+func removalOf(additions string) string {
+	return regexp.MustCompile(`(^|\|)\\\+`).ReplaceAllString(additions, "$1-")
+}
 
 // named returns a step whose only argument is the guest.
 func named(kind string) matrixStep {
@@ -348,13 +352,14 @@ func backupSteps() []matrixStep {
 			kind: api.KindBackupRestore, offline: true, essential: true, concerns: restored,
 			args: func(g *shapeGuest) any { return api.BackupRestoreArgs{Guest: g.name, Dir: dir(g), ToVG: cluster.VG} },
 			then: func(g *shapeGuest, c api.Command) {
+				require.NotContains(g, c.Outcome, "warning: cannot")
 				g.saved[beforeRestore] = g.ownData(false)
 				g.restoreData(g.backups[1])
 				keptOriginals(g, c)
 			},
 		},
 		{
-			kind: api.KindBackupUndo, offline: true, concerns: anyOf(restored, untuning),
+			kind: api.KindBackupUndo, offline: true, concerns: anyOf(restored, removalOf(tuning), removalOf(threads)),
 			args: named(api.KindBackupUndo).args,
 			then: func(g *shapeGuest, _ api.Command) { g.restoreData(beforeRestore) },
 		},

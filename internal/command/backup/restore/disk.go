@@ -193,6 +193,9 @@ func (k restorer) replaced(ctx context.Context, p plan, c backupdir.Chain) model
 			}
 		}
 	}
+	if wasFile := deps.VGOf(c.Source) == ""; wasFile {
+		return model.Volume{}
+	}
 	v, err := k.Engine.Lookup(ctx, c.Source)
 	tolerate.Warn(ctx, "read the properties of the replaced volume", err)
 	return v
