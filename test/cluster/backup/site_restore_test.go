@@ -86,7 +86,9 @@ func TestClusterRestoreSparesAGuestThatWasRestoredMeanwhile(t *testing.T) {
 			}
 		}
 		ended := make(chan api.Command, 1)
-		go func() { ended <- s.Submit("kvm-a", api.KindClusterRestore, api.ClusterRestoreArgs{From: s.Dir, Parallel: 1}) }()
+		go func() {
+			ended <- s.Submit("kvm-a", api.KindClusterRestore, api.ClusterRestoreArgs{From: s.Dir, Parallel: 1})
+		}()
 		time.Sleep(time.Minute)
 		slow.Store(false)
 		var urgent api.BackupRestoreResult
