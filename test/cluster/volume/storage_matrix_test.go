@@ -177,7 +177,12 @@ func (c cell) unchanged() {
 	if c.driver == "raw" {
 		from = 4096 // the fake guest writes there
 	}
-	assert.True(c.T, bytes.Equal(c.image[from:], c.Content("vg_san/vm1")[from:]), "the volume has changed")
+	content := c.Content("vg_san/vm1")
+	if c.driver == "qcow2" { // a start sets the run mark of an overlay
+		const compatibleFeatures, end = 80, 88
+		copy(content[compatibleFeatures:end], c.image[compatibleFeatures:end])
+	}
+	assert.True(c.T, bytes.Equal(c.image[from:], content[from:]), "the volume has changed")
 }
 
 func (c cell) resized(size int64) {
