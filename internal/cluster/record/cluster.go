@@ -54,7 +54,9 @@ func (s Store) tryCluster(ctx context.Context, w activation.Work, vgs []string) 
 	v, err := s.locate(ctx, model.ClusterRecord, "")
 	if err == nil {
 		wr, err = s.Open(ctx, w, model.ClusterRecord, "", "")
-		return wr, err != nil && (Locked(err) || errors.Is(err, ErrMoved) || vanished(err) || s.gone(ctx, v)), err
+		wasRemoved := errors.Is(err, ErrNone) || vanished(err)
+		isContended := Locked(err) || errors.Is(err, ErrMoved) || wasRemoved
+		return wr, err != nil && (isContended || s.gone(ctx, v)), err
 	}
 	if !errors.Is(err, ErrNone) || len(vgs) == 0 {
 		return nil, Locked(err), err
