@@ -139,7 +139,7 @@ func (c Config) Clean(remote string) (string, error) {
 		return "", refuse("invalid remote; specify NAME:PATH with a name from 'virtlvm backup remote list', or an absolute path")
 	case c[name] == nil:
 		return "", api.Errorf(api.KindNotFound, "the rclone configuration has no remote %s; "+
-			"add it with 'virtlvm backup remote set --config FILE'", name)
+			"pass a file with this and all other remotes to 'virtlvm backup remote set --config FILE'", name)
 	case path.Clean(dir) == ".":
 		return name + ":", nil
 	}
