@@ -105,7 +105,7 @@ func (all catalog) named(name string) (catalog, error) {
 		if len(ids) > 1 {
 			return nil, fmt.Errorf("%s can mean %s or %s, which are different disks; move one to another name, or change its label with "+
 				"'virtlvm volume assign VOLUME --label NAME', adding its present --guest or --independent",
-			name, all.disk(ids[0]).newest().Name, all.disk(ids[1]).newest().Name)
+				name, all.disk(ids[0]).newest().Name, all.disk(ids[1]).newest().Name)
 		}
 	}
 	return nil, errGone
