@@ -139,6 +139,23 @@ func Offer(ctx context.Context, key any, at Stamp, value any) {
 	}
 }
 
+// Supersede is Offer, but also replaces a result of the same version whose read did not start later. Otherwise, a caller
+// that has seen the new result could get the earlier one next.
+func Supersede(ctx context.Context, key any, at Stamp, value any) {
+	if v := Of(ctx); v != nil {
+		v.dropUnlessLater(key, at)
+	}
+	Offer(ctx, key, at, value)
+}
+
+func (v *View) dropUnlessLater(key any, than Stamp) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if last := v.results[key]; last != nil && last.At <= than.At {
+		delete(v.results, key)
+	}
+}
+
 // claim returns the result that serves a caller, or else a new one, which the caller must end.
 func (v *View) claim(key any, now Stamp) (r *result, isNew bool) {
 	v.mu.Lock()

@@ -70,6 +70,16 @@ func TestOfferKeepsItsAge(t *testing.T) {
 	}
 }
 
+func TestSupersedeKeepsTheLatestRead(t *testing.T) {
+	ctx := New(t.Context())
+	Offer(ctx, "a", Stamp{}, "first")
+	Supersede(ctx, "a", Stamp{At: 2 * time.Second}, "latest")
+	Supersede(ctx, "a", Stamp{At: time.Second}, "slow")
+	got, _, found := Peek[string](ctx, "a", Stamp{At: 3 * time.Second})
+	assert.True(t, found)
+	assert.Equal(t, "latest", got)
+}
+
 func TestDecisionLeavesADisplay(t *testing.T) {
 	display := With(t.Context(), &View{Display: true})
 	Offer(display, "a", Stamp{}, "unlocked")

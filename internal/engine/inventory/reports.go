@@ -86,10 +86,10 @@ func (ct *Catalog) listAll(ctx context.Context) map[string]*Listing {
 		}
 		all, _ := batch.Read(ctx, ct.Resumed, &ct.allReaders, "the volume groups", ct.readAll) //nolint:errcheck // the view keeps nil too
 		for vg, inv := range all {
-			view.Offer(ctx, report{ct, "volumes", vg}, view.Stamp{Version: changes[vg], At: now.At}, inv)
+			view.Supersede(ctx, report{ct, "volumes", vg}, view.Stamp{Version: changes[vg], At: now.At}, inv)
 		}
 		if all != nil {
-			view.Offer(ctx, report{ct, "first of all", ""}, view.Stamp{At: now.At}, allListings{all, changes})
+			view.Supersede(ctx, report{ct, "first of all", ""}, view.Stamp{At: now.At}, allListings{all, changes})
 		}
 		return all, nil
 	})
