@@ -10,6 +10,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/klauspost/compress/zstd"
 )
 
 // A disk has one block under test in each MiB. It lies behind the place where a simulated guest writes by itself.
@@ -108,10 +110,10 @@ func (i image) block(offset int64, into []byte) (found bool, err error) {
 			}
 			subcluster := binary.BigEndian.Uint64(word[8:]) >> (offset >> (i.ClusterBits - 5) % 32)
 			switch entry = binary.BigEndian.Uint64(word[:]); {
+			case entry&compressedFlag != 0:
+				return true, i.decompress(entry, offset, into)
 			case level == 1 && words == 2 && subcluster&1 == 0:
 				return subcluster>>32&1 != 0, nil
-			case entry&compressedFlag != 0:
-				return false, errors.New("compressed clusters are not supported")
 			case entry&zeroFlag != 0:
 				return true, nil
 			case entry&offsetMask == 0:
@@ -122,6 +124,23 @@ func (i image) block(offset int64, into []byte) (found bool, err error) {
 	}
 	_, err = i.ReadAt(into, offset)
 	return true, err
+}
+
+// decompress reads the block at a virtual offset from the compressed cluster of an L2 entry. Backups use only zstd.
+func (i image) decompress(entry uint64, offset int64, into []byte) error {
+	offsetBits := 62 - (i.ClusterBits - 8)
+	start := int64(entry & (1<<offsetBits - 1))
+	clusterSize := int64(1) << i.ClusterBits
+	cluster, err := zstd.NewReader(io.NewSectionReader(i, start, 2*clusterSize), zstd.WithDecoderConcurrency(1))
+	if err != nil {
+		return err
+	}
+	defer cluster.Close()
+	if _, err := io.CopyN(io.Discard, cluster, offset%clusterSize); err != nil {
+		return err
+	}
+	_, err = io.ReadFull(cluster, into)
+	return err
 }
 
 // images opens a disk as libvirt does: by its XML, and where that ends by the headers.
