@@ -244,5 +244,9 @@ func writeFile(path string, data []byte) error {
 	if err := os.WriteFile(path+".new", data, 0o600); err != nil {
 		return err
 	}
+	// The daemon compares this time with its own clock, which in a simulation is not that of the file system.
+	if err := os.Chtimes(path+".new", time.Time{}, time.Now()); err != nil {
+		return err
+	}
 	return os.Rename(path+".new", path)
 }

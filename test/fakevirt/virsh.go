@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"time"
 
 	"libvirt.org/go/libvirtxml"
 )
@@ -29,9 +28,6 @@ func (h *Host) ManagedSave(ctx context.Context, name string) error {
 		}
 		if err == nil {
 			err = writeFile(h.savePath(name), h.xmlOf(s.Domain))
-		}
-		if err == nil { // the daemon compares this time with its own clock, which a simulation advances
-			err = os.Chtimes(h.savePath(name), time.Time{}, time.Now())
 		}
 		if err != nil {
 			return err
