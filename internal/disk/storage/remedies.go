@@ -44,6 +44,10 @@ func isDisk(_ Volume, u api.VolumeUse) bool    { return u.Part == api.PartDisk }
 func isBacking(_ Volume, u api.VolumeUse) bool { return u.Part == api.PartBacking }
 func isSaved(_ Volume, u api.VolumeUse) bool   { return u.Saved && u.Part != api.PartUnreadableChain }
 
+func isWrittenDisk(v Volume, u api.VolumeUse) bool {
+	return isDisk(v, u) && model.Role(u.Role).Writes()
+}
+
 func isProtected(v Volume, u api.VolumeUse) bool {
 	return u.Problem == "" && slices.Contains(v.records().Protected, u.UUID)
 }
@@ -62,9 +66,10 @@ func quoted(format string, arguments []string) string {
 }
 
 // detach names the volume, not the target. If the definition is outdated, the target stands for another volume by now.
+// A retired volume can be attached on purpose, but only read-only.
 func detach(v Volume) string {
-	if v.Retired() {
-		return sayFor(isDisk, "that definition is outdated, so first run 'virtlvm snapshot repair {guest}'")(v)
+	if v.Retired() && len(v.allUses(isWrittenDisk)) > 0 {
+		return sayFor(isWrittenDisk, "that definition is outdated, so first run 'virtlvm snapshot repair {guest}'")(v)
 	}
 	return sayFor(isDisk, "first detach it with 'virtlvm guest detach {guest} {volume} --persistent', or delete the whole guest")(v)
 }

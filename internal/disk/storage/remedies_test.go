@@ -23,3 +23,11 @@ func TestRemedyNeverDetachesAnotherVolume(t *testing.T) {
 		assert.NotContains(t, detach(v), "detach", tag)
 	}
 }
+
+func TestPreviousVolumeThatIsAttachedReadOnlyIsDetached(t *testing.T) {
+	v := Volume{
+		Volume: model.Volume{VG: "vg", LV: "old", Tags: []string{model.TagSuperseded}},
+		Uses:   []api.VolumeUse{{Guest: "web1", Host: "kvm-a", Target: "vdc", Part: api.PartDisk, Role: string(model.RoleReadOnly)}},
+	}
+	assert.Contains(t, detach(v), "'virtlvm guest detach web1 vg/old --persistent'")
+}
