@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
@@ -96,7 +97,7 @@ func (k guestDetach) Plan(ctx context.Context, a api.DetachArgs) (command.Plan, 
 	case drive.Device == deviceCDROM:
 		p.Target = p.Disk // the medium is a file, or its volume no longer exists
 	default:
-		return command.Plan{}, err
+		return command.Plan{}, k.explainAbsence(err, p, s)
 	}
 	p.Eject = driveOf(doc, p.Target).Device == deviceCDROM
 	if err := k.planBoth(ctx, &p, s); err != nil {
@@ -108,10 +109,29 @@ func (k guestDetach) Plan(ctx context.Context, a api.DetachArgs) (command.Plan, 
 	p.Spare = !p.Config && !p.Eject && s.defined != nil && k.has(ctx, p, s.defined)
 	d, unread := k.Policies().ReadIfListed(ctx)
 	tolerate.Warn(ctx, "check the effect on scheduled backups", unread)
-	if !p.Eject && d.Protects(p.UUID, p.Guest, doc.Tags) {
+	isBackedUp := slices.ContainsFunc(doc.Disks, func(disk domain.Disk) bool {
+		return disk.Target == p.Target && disk.Role == model.RoleWritable
+	})
+	if !p.Eject && isBackedUp && d.Protects(p.UUID, p.Guest, doc.Tags) {
 		api.Warn(ctx, api.WarnProtection, "", "the backups of guest %s no longer include %s, and the earlier ones expire", p.Guest, p.Volume)
 	}
 	return command.Plan{Targets: targets, Record: p}, nil
+}
+
+// explainAbsence adds a remedy to the refusal for a disk that only the definition on another host has.
+func (k guestDetach) explainAbsence(refusal error, p detachPlan, s subject) error {
+	isWanted := func(d lookup.Disk) bool { return d.Target == p.Disk || d.Top() == strings.TrimPrefix(p.Disk, "/dev/") }
+	isAbsent := api.KindOf(refusal) == api.KindNotFound && !slices.ContainsFunc(s.current.Disks, isWanted)
+	if !isAbsent || s.current.Registered {
+		return refusal
+	}
+	for _, other := range s.current.Copies {
+		if other.Host != k.Host && slices.ContainsFunc(other.Disks, isWanted) {
+			return api.Errorf(api.KindNotFound, "%v, but its definition on %s has; to replace that definition, "+
+				"run 'virtlvm guest resolve %s --keep %s'", refusal, other.Host, api.Quote(p.Guest), k.Host)
+		}
+	}
+	return refusal
 }
 
 // planBoth finds the disk in the definition, if it is also detached from the running guest. The two can differ.
