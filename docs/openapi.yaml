@@ -2226,7 +2226,7 @@ components:
           additionalProperties:
             type: string
         only_if_lost:
-          description: OnlyIfLost refuses to replace a guest that exists, unless it has lost storage.
+          description: OnlyIfLost refuses to replace a guest that exists, unless it has lost a disk.
           type: boolean
         remote:
           description: '"NAME:PATH" in the rclone configuration, or an absolute path'

@@ -167,7 +167,7 @@ type BackupRestoreArgs struct {
 	Network string `json:"network,omitempty"`
 	// AllowDamaged restores all that is readable of a backup. The warnings list the rest.
 	AllowDamaged bool `json:"allow_damaged,omitempty"`
-	// OnlyIfLost refuses to replace a guest that exists, unless it has lost storage.
+	// OnlyIfLost refuses to replace a guest that exists, unless it has lost a disk.
 	OnlyIfLost bool `json:"only_if_lost,omitempty"`
 	FromRemote
 	RestoreMaps

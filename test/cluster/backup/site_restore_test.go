@@ -3,6 +3,7 @@ package backup
 import (
 	"encoding/json"
 	"os"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/command"
 	"virtlvm/test/backupfixture"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
@@ -95,10 +97,80 @@ func TestClusterRestoreSparesAGuestThatWasRestoredMeanwhile(t *testing.T) {
 		byHand := s.Must(api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm3", Dir: s.Dir, ToVG: "vg_san"})
 		require.NoError(t, json.Unmarshal(byHand.Answer, &urgent))
 
-		assert.Regexp(t, "guests restored: 2.*guest vm3 exists, and has lost no storage", (<-ended).Error)
+		c := <-ended
+		assert.Contains(t, c.Outcome, "guests restored: 2, started: 0, already present: 1", c.Error)
+		var result api.ClusterRestoreResult
+		require.NoError(t, json.Unmarshal(c.Answer, &result))
+		assert.Equal(t, api.AccountPresent, result.Guests[2].State)
 		assert.Contains(t, cluster.HostFile(s.A, "/etc/libvirt/qemu/vm3.xml"), urgent.Disks[0].To)
 		_, repeated := accounts(s, api.ClusterRestoreArgs{From: s.Dir})
 		assert.Contains(t, repeated.Outcome, "already present: 3")
+	})
+}
+
+func TestOnlyIfLostSparesARunningGuest(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		s.AddGuest(1)
+		saveGuest(s, "vm1")
+		s.StartOn(s.A)
+		c := s.Submit("kvm-b", api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm1", Dir: s.Dir, OnlyIfLost: true})
+		assert.Contains(t, c.Error, "guest vm1 exists, and has lost no disk")
+	})
+}
+
+// pretendRelease040 makes the hosts tell each other that they have only the features of 0.4.0.
+func pretendRelease040(s *rig.BackupSim) {
+	s.Cluster.Tamper.Set(func(_ string, answer any) (any, error) {
+		hello, isHello := answer.(api.Hello)
+		if !isHello {
+			return answer, nil
+		}
+		features := api.Features()
+		hello.Version.Features = features[:slices.Index(features, api.FeatureDisks)+1]
+		return hello, nil
+	})
+}
+
+func planClusterRestore(s *rig.BackupSim) command.Plan {
+	s.T.Helper()
+	args, err := json.Marshal(api.ClusterRestoreArgs{From: s.Dir})
+	require.NoError(s.T, err)
+	plan, err := s.Kind(s.A, api.KindClusterRestore).Plan(command.WithRoot(ctx, true), args)
+	require.NoError(s.T, err)
+	return plan
+}
+
+func TestOlderHostRestoresNoCompressedBackup(t *testing.T) {
+	suite.Ordinary(t)
+	for compress, want := range map[bool][]string{false: {"kvm-a", "kvm-b"}, true: {"kvm-a", "kvm-a"}} {
+		rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+			for n, guest := range []string{"vm1", "vm2"} {
+				s.AddGuest(n + 1)
+				s.Must(api.KindBackupCreate, api.BackupCreateArgs{Guest: guest, Dir: s.Dir, Compress: compress})
+			}
+			loseGuests(s, "vm1", "vm2")
+			pretendRelease040(s)
+			rows := planClusterRestore(s).Guests
+			require.Len(t, rows, 2)
+			assert.ElementsMatch(t, want, []string{rows[0].To, rows[1].To})
+		})
+	}
+}
+
+func TestPlanNamesAGuestThatMayHaveLostStorage(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		guestInTwoVGs(s)
+		loseVG(s, "vg_two")
+		notice(s)
+		s.Cluster.Tamper.Set(func(path string, answer any) (any, error) {
+			if strings.HasSuffix(path, "/storage/loss") {
+				return nil, api.NewError(api.KindInternal, "cannot list the LUNs")
+			}
+			return answer, nil
+		})
+		assert.Contains(t, planClusterRestore(s).Guests[0].Reason, "it may have lost storage")
 	})
 }
 

@@ -17,6 +17,23 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
+// Spared ends the refusal of a request with OnlyIfLost for a guest that does not need its backup.
+const Spared = "exists, and has lost no disk, so it is left as it is"
+
+// checkLost refuses a guest that has all its volumes. A lost record alone does not justify replacing them.
+func (k restorer) checkLost(ctx context.Context, g lookup.Guest, p plan) error {
+	lacks, err := loss.Observe(ctx, k.Deps, p.UUID, loss.VolumesOf(g.Disks))
+	if err != nil {
+		return api.Errorf(api.KindOf(err), "cannot restore guest %s: %v", p.Name, err)
+	}
+	hasItsVolumes := (g.Defined || g.Running()) && len(lacks.Volumes) == 0
+	isIntactInRecord := k.Registered(p.UUID) && !lacks.Any()
+	if hasItsVolumes || isIntactInRecord {
+		return deps.InUse("guest %s %s", p.Name, Spared)
+	}
+	return nil
+}
+
 // planLoss finds the original guest, which may be deleted, and determines which of its storage is lost.
 func (k restorer) planLoss(ctx context.Context, a api.BackupRestoreArgs, p *plan) (lookup.Guest, error) {
 	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: p.Name, UUID: p.UUID})
@@ -25,6 +42,11 @@ func (k restorer) planLoss(ctx context.Context, a api.BackupRestoreArgs, p *plan
 	}
 	if a.Guest == p.UUID && g.Defined {
 		p.Name = g.Name
+	}
+	if a.OnlyIfLost {
+		if err := k.checkLost(ctx, g, *p); err != nil {
+			return g, err
+		}
 	}
 	if g.Running() { // checkHosts refuses it
 		return g, nil

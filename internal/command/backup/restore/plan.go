@@ -255,10 +255,6 @@ func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *pla
 	}
 	isDefined := present != nil || len(p.Elsewhere) > 0
 	wasDeleted := !p.New && !isDefined && !k.Registered(p.UUID)
-	isIntact := !p.New && !wasDeleted && !p.Lost.Any()
-	if isIntact && a.OnlyIfLost {
-		return deps.InUse("guest %s exists, and has lost no storage, so it is left as it is", p.Name)
-	}
 	if wasDeleted {
 		p.Settings = SettingsOf(ctx, k.Deps, b.Manifest)
 	} else if !p.New {

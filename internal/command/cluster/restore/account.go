@@ -37,6 +37,9 @@ func (p *planner) accountPresent(g saved) api.GuestAccount {
 // settle corrects the planned account by the restores that have failed.
 func (t tally) settle(planned []api.GuestAccount) (all []api.GuestAccount) {
 	for _, g := range planned {
+		if g.State == api.AccountRestored && slices.Contains(t.spared, g.Guest) {
+			g = api.GuestAccount{Guest: g.Guest, UUID: g.UUID, State: api.AccountPresent}
+		}
 		if g.State == api.AccountRestored && !slices.Contains(t.restored, g.Guest) {
 			g = api.GuestAccount{Guest: g.Guest, UUID: g.UUID, State: api.AccountMissing, Reason: t.lost[g.Guest]}
 		}

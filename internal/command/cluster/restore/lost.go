@@ -86,6 +86,9 @@ func (p *planner) addDamaged(ctx context.Context, g *saved, row *api.PlannedGues
 		return true
 	}
 	row.Reason = p.addPresent(ctx, *g)
+	if problem := p.plan.Impossible[g.name]; problem != "" {
+		row.Reason += "; " + problem
+	}
 	return true
 }
 

@@ -72,7 +72,11 @@ func (k restorer) Finish(ctx context.Context, c command.Command, p plan, s comma
 		return command.Verdict{}, err
 	}
 	t := tallyOf(p, report)
-	result, failed := api.ClusterRestoreResult{Restored: t.restored, Existing: p.Existing, Started: t.started}, t.failed
+	for _, guest := range t.spared {
+		api.Warn(ctx, api.WarnOther, "", "guest %s is left as it is, because another command has restored it meanwhile", guest)
+	}
+	result := api.ClusterRestoreResult{Restored: t.restored, Existing: slices.Concat(p.Existing, t.spared), Started: t.started}
+	failed := t.failed
 	switch result.Policies, err = k.addPolicies(ctx, c, p.Policies); {
 	case deps.Retryable(ctx, err) && (c.Cancelled == "" || ctx.Err() != nil):
 		return command.Verdict{}, err
@@ -83,7 +87,7 @@ func (k restorer) Finish(ctx context.Context, c command.Command, p plan, s comma
 		failed = append(failed, fmt.Sprintf("%s (%s)", guest, p.Impossible[guest]))
 	}
 	k.scheduler.Forget(c)
-	summary := fmt.Sprintf("guests restored: %d, started: %d, already present: %d", len(t.restored), len(t.started), len(p.Existing))
+	summary := fmt.Sprintf("guests restored: %d, started: %d, already present: %d", len(t.restored), len(t.started), len(result.Existing))
 	result.Guests = t.settle(p.Guests)
 	summary += describeAccounts(result.Guests)
 	if len(result.Policies) > 0 {

@@ -2,13 +2,17 @@ package restore
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
+	backuprestore "virtlvm/internal/command/backup/restore"
 	"virtlvm/internal/command/shared/schedule"
 )
 
 // tally has the results of the tasks that have ended.
 type tally struct {
 	restored, started []string          // guests
+	spared            []string          // guests that another command has restored since the plan
 	failed            []string          // each with its reason
 	lost              map[string]string // why the restore of a guest has failed
 }
@@ -18,7 +22,8 @@ func tallyOf(p plan, report schedule.Report) tally {
 	for i, attempt := range report {
 		switch attempt.State {
 		case schedule.Waiting, schedule.Ready, schedule.Running:
-		case schedule.Skipped: // the failure that caused this is reported
+		case schedule.Skipped:
+			t.addSkipped(p.Tasks[i])
 		case schedule.Done:
 			t.addSuccess(p.Tasks[i])
 		case schedule.Cancelled:
@@ -39,7 +44,18 @@ func (t *tally) addSuccess(task task) {
 	}
 }
 
+// addSkipped reports a task only if no failure has caused that.
+func (t *tally) addSkipped(task task) {
+	if slices.Contains(t.spared, task.Guest) {
+		t.addFailure(task, "another command has restored the guest meanwhile")
+	}
+}
+
 func (t *tally) addFailure(task task, reason string) {
+	if task.restores() && strings.Contains(reason, backuprestore.Spared) {
+		t.spared = append(t.spared, task.Guest)
+		return
+	}
 	if task.restores() {
 		t.lost[task.Guest] = reason
 	}
