@@ -70,6 +70,30 @@ func TestClusterRestoreInStagesAccountsForEveryGuest(t *testing.T) {
 	})
 }
 
+// overtakeClusterRestore restores a guest by itself while it waits for its turn in a cluster restore, and returns both results.
+func overtakeClusterRestore(s *rig.BackupSim, a api.ClusterRestoreArgs, guest string) (api.Command, api.BackupRestoreResult) {
+	s.T.Helper()
+	var slow atomic.Bool
+	slow.Store(true)
+	for _, jobs := range s.Jobs {
+		jobs.Gate = func(string, int) {
+			if slow.Load() {
+				time.Sleep(5 * time.Minute)
+			}
+		}
+	}
+	a.Parallel = 1
+	ended := make(chan api.Command, 1)
+	go func() { ended <- s.Submit("kvm-a", api.KindClusterRestore, a) }()
+	time.Sleep(time.Minute)
+	slow.Store(false)
+
+	var urgent api.BackupRestoreResult
+	byHand := s.Must(api.KindBackupRestore, api.BackupRestoreArgs{Guest: guest, Dir: s.Dir, ToVG: "vg_san"})
+	require.NoError(s.T, json.Unmarshal(byHand.Answer, &urgent))
+	return <-ended, urgent
+}
+
 func TestClusterRestoreSparesAGuestThatWasRestoredMeanwhile(t *testing.T) {
 	suite.Ordinary(t)
 	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
@@ -78,26 +102,7 @@ func TestClusterRestoreSparesAGuestThatWasRestoredMeanwhile(t *testing.T) {
 			saveGuest(s, guest)
 		}
 		loseGuests(s, "vm1", "vm2", "vm3")
-		var slow atomic.Bool
-		slow.Store(true)
-		for _, jobs := range s.Jobs {
-			jobs.Gate = func(string, int) {
-				if slow.Load() {
-					time.Sleep(5 * time.Minute)
-				}
-			}
-		}
-		ended := make(chan api.Command, 1)
-		go func() {
-			ended <- s.Submit("kvm-a", api.KindClusterRestore, api.ClusterRestoreArgs{From: s.Dir, Parallel: 1})
-		}()
-		time.Sleep(time.Minute)
-		slow.Store(false)
-		var urgent api.BackupRestoreResult
-		byHand := s.Must(api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm3", Dir: s.Dir, ToVG: "vg_san"})
-		require.NoError(t, json.Unmarshal(byHand.Answer, &urgent))
-
-		c := <-ended
+		c, urgent := overtakeClusterRestore(s, api.ClusterRestoreArgs{From: s.Dir}, "vm3")
 		assert.Contains(t, c.Outcome, "guests restored: 2, started: 0, already present: 1", c.Error)
 		var result api.ClusterRestoreResult
 		require.NoError(t, json.Unmarshal(c.Answer, &result))
@@ -105,6 +110,44 @@ func TestClusterRestoreSparesAGuestThatWasRestoredMeanwhile(t *testing.T) {
 		assert.Contains(t, cluster.HostFile(s.A, "/etc/libvirt/qemu/vm3.xml"), urgent.Disks[0].To)
 		_, repeated := accounts(s, api.ClusterRestoreArgs{From: s.Dir})
 		assert.Contains(t, repeated.Outcome, "already present: 3")
+	})
+}
+
+func TestRepeatedClusterRestoreStartsASparedGuest(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		for n, guest := range []string{"vm1", "vm2", "vm3"} {
+			s.AddGuest(n + 1)
+			s.Must(api.KindGuestStart, api.StartArgs{Guest: guest})
+			saveGuest(s, guest)
+			s.Must(api.KindGuestStop, api.StopArgs{Guest: guest, Force: true})
+		}
+		loseGuests(s, "vm1", "vm2", "vm3")
+		args := api.ClusterRestoreArgs{From: s.Dir, Start: true}
+
+		first, _ := overtakeClusterRestore(s, args, "vm3")
+		assert.Regexp(t, "started: 2.*guest.start of vm3 .another command has restored the guest meanwhile.*repeat", first.Error)
+		_, repeated := accounts(s, args)
+		assert.Contains(t, repeated.Outcome, "guests restored: 0, started: 1", repeated.Error)
+	})
+}
+
+func TestClusterRestoreLeavesOutADrainedHost(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		guests := []string{"vm1", "vm2"}
+		for n, guest := range guests {
+			s.AddGuest(n + 1)
+			saveGuest(s, guest)
+		}
+		loseGuests(s, guests...)
+		s.Must(api.KindHostDrain, api.DrainArgs{Host: "kvm-a"})
+
+		_, c := accounts(s, api.ClusterRestoreArgs{From: s.Dir})
+		require.Contains(t, c.Outcome, "guests restored: 2", c.Error)
+		for _, guest := range guests {
+			assert.Contains(t, cluster.HostFile(s.B, "/etc/libvirt/qemu/"+guest+".xml"), "<name>"+guest+"</name>")
+		}
 	})
 }
 
