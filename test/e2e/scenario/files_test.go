@@ -111,7 +111,7 @@ func filesOfDataDisk(e *env) {
 
 // encryptedDisks creates a system whose root is a logical volume inside LUKS, on a disk that QEMU encrypts as well. Its /srv is
 // a second disk with another passphrase.
-const encryptedDisks = `truncate -s 96M plain vdb
+var encryptedDisks = `truncate -s 96M plain vdb
 format() { printf %s "$2" | cryptsetup luksFormat -q --pbkdf pbkdf2 --pbkdf-force-iterations 1000 $1 -; }
 format plain 'first phrase'; format vdb 'second phrase'
 cat >script <<END
@@ -137,10 +137,8 @@ write /srv/data "on the second disk\n"
 END
 printf '%s phrase\n' first second >keys
 LIBGUESTFS_BACKEND=direct guestfish --keys-from-stdin --format=raw -a plain -a vdb <script
-for _ in $(seq 20); do # qemu-img fails if its measurement of the processor's speed is too short
-	qemu-img convert -f raw -O qcow2 --object secret,id=key,data=word -o encrypt.format=luks,encrypt.key-secret=key,encrypt.iter-time=10 \
-		plain vda && break
-done`
+` + untilCalibrated(`qemu-img convert -f raw -O qcow2 --object secret,id=key,data=word \
+	-o encrypt.format=luks,encrypt.key-secret=key,encrypt.iter-time=10 plain vda`)
 
 func filesOfEncryptedDisks(e *env) {
 	const secret = "f11e5000-0000-4000-8000-000000000001"

@@ -107,9 +107,8 @@ func incrementEncrypted(e *env) {
 	defer e.removeGuests("increments")
 	e.must(e.a, fmt.Sprintf(`echo '<secret><uuid>%s</uuid></secret>' | virsh secret-define /dev/stdin &&
 		virsh secret-set-value %[1]s --base64 "$(printf word | base64)" && mkdir -m 755 %s`, secret, incrementsDir))
-	// qemu-img fails if its measurement of the processor's speed is too short.
 	create := "qemu-img create -f qcow2 -o encrypt.format=luks,encrypt.key-secret=key,encrypt.iter-time=10" + key + file + " 32M"
-	e.must(e.a, "for _ in $(seq 20); do "+create+" && break; done; qemu-io -c 'write -P 1 20M 1M'"+image)
+	e.must(e.a, untilCalibrated(create)+"; qemu-io -c 'write -P 1 20M 1M'"+image)
 	e.defineWith(e.a, "increments", "", fmt.Sprintf(`<disk type='file'><driver type='qcow2'/><source file='%s'>
 		<encryption format='luks'><secret type='passphrase' uuid='%s'/></encryption></source><target dev='vda'/></disk>`, file, secret))
 	e.step(e.a, incrementsBackup)

@@ -159,7 +159,7 @@ func moveDeviceFormats(e *env) {
 			from: "qcow2", to: "qcow2", reads: "-c 'read -P 0x42 4M 1M'",
 		},
 		{
-			name: "luks", format: "raw", create: "qemu-img create -q " + key + "-f luks -o key-secret=s,iter-time=10 $d 16M",
+			name: "luks", format: "raw", create: untilCalibrated("qemu-img create -q " + key + "-f luks -o key-secret=s,iter-time=10 $d 16M"),
 			edit: encryption, from: "luks,key-secret=s", to: "luks,key-secret=s",
 		},
 	} {

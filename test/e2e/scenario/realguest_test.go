@@ -32,12 +32,14 @@ func (e *env) defineRealGuest(guest string, base, top cluster.Volume) {
 	for _, h := range e.hosts {
 		e.must(h, fmt.Sprintf(`echo "<secret private='yes'><uuid>%[1]s</uuid></secret>" | virsh -q 'secret-define /dev/stdin; secret-set-value %[1]s --base64 dGVzdA=='`, realSecret))
 	}
+	createTop := fmt.Sprintf("qemu-img create -q %s -f qcow2 -b %s -F qcow2 "+
+		"-o encrypt.format=luks,encrypt.key-secret=key,encrypt.iter-time=10 %s 32M", realKey, base.Path(), top.Path())
 	e.must(e.a, fmt.Sprintf(`set -e; lvchange -aey %[1]s %[2]s
 		qemu-img create -q -f qcow2 %[1]s 16M
 		qemu-io -f qcow2 -c 'write -P 0x42 4M 1M' %[1]s
-		qemu-img create -q %[3]s -f qcow2 -b %[1]s -F qcow2 -o encrypt.format=luks,encrypt.key-secret=key,encrypt.iter-time=10 %[2]s 32M
+		%[3]s
 		lvchange -an %[1]s %[2]s
-		lvchange --addtag virtlvm.shared %[1]s`, base.Path(), top.Path(), realKey))
+		lvchange --addtag virtlvm.shared %[1]s`, base.Path(), top.Path(), untilCalibrated(createTop)))
 	e.defineWith(e.a, guest,
 		`<loader readonly='yes' type='pflash'>/usr/share/OVMF/OVMF_CODE_4M.fd</loader>
 		<nvram template='/usr/share/OVMF/OVMF_VARS_4M.fd'>`+realNVRAM+`</nvram>`,

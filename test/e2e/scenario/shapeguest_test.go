@@ -125,10 +125,11 @@ func (g *shapeGuest) createDisk(d *libvirtxml.DomainDisk) string {
 		options += " -c"
 	}
 	convert := "qemu-img convert " + shapeKey + " -f raw " + g.reference(target, g.data[target])
-	fill := fmt.Sprintf("%s -O %s%s %s\n", convert, format, options, top)
-	if strings.Contains(options, "luks") { // before QEMU 10, the PBKDF benchmark fails at random
-		fill = fmt.Sprintf("attempt=1; until %sdo [ $((attempt += 1)) -le 20 ]; done\n", fill)
+	fill := fmt.Sprintf("%s -O %s%s %s", convert, format, options, top)
+	if strings.Contains(options, "luks") {
+		fill = untilCalibrated(fill)
 	}
+	fill += "\n"
 	if image.Backing != "" {
 		var source libvirtxml.DomainDiskSource
 		if d.Source.Block != nil {

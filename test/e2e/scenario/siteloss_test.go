@@ -90,13 +90,14 @@ func (e *env) defineSiteSecret() {
 
 // siteGuests creates five guests. Three run: a Linux guest, an encrypted one, and one on the second host.
 func (e *env) siteGuests() *linuxGuest {
+	const createKeys = `virtlvm run vg_san/keys -- qemu-img create -q --object secret,id=key,data=paper -f qcow2 \
+	-o encrypt.format=luks,encrypt.key-secret=key,encrypt.iter-time=10 /dev/vg_san/keys 16M`
 	e.defineSiteSecret()
 	e.step(e.a, "virtlvm guest create db --image "+e.cloudFile(e.a, "debian.qcow2")+" --vg vg_san --memory 512M --ssh-key "+linuxKey)
 	e.step(e.a, `set -e; head -c 4M /dev/urandom >/srv/small.raw
 for g in vault web idle spare; do virtlvm guest create $g --image /srv/small.raw --vg vg_san --memory 64M --network none; done
 virtlvm volume create vg_san/keys --size 32M
-virtlvm run vg_san/keys -- qemu-img create -q --object secret,id=key,data=paper -f qcow2 \
-	-o encrypt.format=luks,encrypt.key-secret=key,encrypt.iter-time=10 /dev/vg_san/keys 16M
+`+untilCalibrated(createKeys)+`
 virtlvm guest attach vault vg_san/keys --format qcow2 --secret `+siteSecret+` --target vdb
 virtlvm volume create vg_san/cache --size 8M; virtlvm guest attach web vg_san/cache --target vdb; virtlvm backup exclude web vdb
 virtlvm ha enable db --priority 10 --hosts old-a,old-b; virtlvm ha enable web
