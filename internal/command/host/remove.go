@@ -64,19 +64,9 @@ func without(hosts []string, host string) []string {
 	return slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return h == host })
 }
 
-// currentHosts is Engine.Hosts, but includes the VGs that have appeared since the last periodic survey.
-func (k remove) currentHosts(ctx context.Context) (map[string]map[string]lease.Host, error) {
-	ctx = view.Ensure(ctx) // Survey reports no error, so it must use this listing
-	if _, err := k.Engine.Groups(ctx); err != nil {
-		return nil, err
-	}
-	k.Lockspaces.Survey(ctx)
-	return k.Engine.Hosts(ctx)
-}
-
 // lockspacesOf returns the entries of a host by VG. It fails unless the host is dead in all of them.
 func (k remove) lockspacesOf(ctx context.Context, host string) (map[string]lease.Host, error) {
-	all, err := k.currentHosts(ctx)
+	all, err := k.CurrentHosts(ctx)
 	switch {
 	case host == k.Host:
 		return nil, deps.InUse("it is this host; drain it, power it off, and run the command on another host")

@@ -189,8 +189,8 @@ type cluster struct {
 
 // hostsOf returns the hosts that have ever joined a VG or, for "", any VG.
 func (s san) hostsOf(ctx context.Context, vg string) (cluster, error) {
+	joined, unread := s.HostsIncluding(ctx, vg)
 	live, down, err := s.Engine.Membership(ctx)
-	joined, unread := s.Engine.Hosts(ctx)
 	c := cluster{s, []string{s.Host}, down}
 	for _, host := range live {
 		switch h, member := joined[host][vg]; {

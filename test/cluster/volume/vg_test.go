@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/vg"
+	"virtlvm/internal/san/lvm"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
@@ -70,6 +71,35 @@ func TestLUNMustBeTheSameOnAllHosts(t *testing.T) {
 		refused(api.KindVGEvacuate, rig.EvacuateSAN, "lacks the feature")
 		refused(api.KindVGRemove, api.VGArgs{VG: "vg_two"}, "lacks the feature")
 	})
+}
+
+func TestVGThatWasNotSurveyedHasItsHosts(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		s.Array.Edit(rig.SpareLUN, func(l *rig.ArrayLUN) { l.Unmapped = "kvm-b" })
+		omitFromSurvey(s, "vg_two")
+		extension := s.Submit("kvm-a", api.KindVGExtend, api.VGDeviceArgs{VG: "vg_two", Device: rig.SpareLUN})
+		assert.Contains(t, extension.Error, "kvm-b: there is no block device")
+
+		s.B.Release.Set(cluster.FirstRelease)
+		omitFromSurvey(s, "vg_two")
+		evacuation := s.Submit("kvm-a", api.KindVGEvacuate, api.VGEvacuateArgs{VG: "vg_two", ToVG: "vg_san"})
+		assert.Contains(t, evacuation.Error, "lacks the feature")
+	})
+}
+
+func TestVGThatWasNotSurveyedIsRemovedOnAllHosts(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		omitFromSurvey(s, "vg_two")
+		assert.Contains(t, s.Must(api.KindVGRemove, api.VGArgs{VG: "vg_two"}).Outcome, "removed volume group vg_two on kvm-a, kvm-b")
+	})
+}
+
+// omitFromSurvey leaves kvm-a as if the LUN of a VG had just returned, or LVM had just created the VG.
+func omitFromSurvey(s *rig.BackupSim, name string) {
+	scope := s.A.Engine().Scope
+	scope.SetVGs(slices.DeleteFunc(slices.Clone(scope.VGs()), func(g lvm.VG) bool { return g.Name == name }))
 }
 
 func TestReturningHostReportsAMissingLUN(t *testing.T) {

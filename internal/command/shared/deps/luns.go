@@ -60,7 +60,7 @@ func Retry(ctx context.Context, attempts int, try func() error, texts ...string)
 
 // CheckAllFollow verifies that every live host of one VG also has another, and knows that records can move.
 func (d Deps) CheckAllFollow(ctx context.Context, from, to string) error {
-	hosts, err := d.Engine.Hosts(ctx)
+	hosts, err := d.HostsIncluding(ctx, from, to)
 	for _, host := range slices.Sorted(maps.Keys(hosts)) {
 		in := func(vg string) bool { h, joined := hosts[host][vg]; return joined && h.State != model.HostDead }
 		if in(from) && !in(to) {

@@ -174,7 +174,7 @@ func (r *redefinition) verdict(moved string) command.Verdict {
 
 // checkRedefinable refuses a move that a definition on another host could not follow.
 func (k mover) checkRedefinable(ctx context.Context, src storage.Volume, toVG string) error {
-	hosts, err := k.Engine.Hosts(ctx)
+	hosts, err := k.HostsIncluding(ctx, toVG)
 	tolerate.Warn(ctx, "check that all hosts of the guest have the destination", err)
 
 	for _, use := range src.Uses {
