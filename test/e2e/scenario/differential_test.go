@@ -43,7 +43,7 @@ func diffFixed(e *env) {
 		for _, step := range pair.plain {
 			isUnsupported := strings.Contains(step.output, "not supported yet")
 			if isUnsupported {
-				continue
+				break // the later steps depend on it
 			}
 			assert.NotEqual(e, diffFailed, step.outcome, "%s fails on plain libvirt in %s: %s", step.name, pair.sequence, step.output)
 		}
