@@ -189,7 +189,7 @@ type cluster struct {
 
 // hostsOf returns the hosts that have ever joined a VG or, for "", any VG.
 func (s san) hostsOf(ctx context.Context, vg string) (cluster, error) {
-	joined, unread := s.HostsIncluding(ctx, vg)
+	joined, unread := s.HostsIncluding(ctx, vg) // first, because Membership needs its survey too
 	live, down, err := s.Engine.Membership(ctx)
 	c := cluster{s, []string{s.Host}, down}
 	for _, host := range live {
