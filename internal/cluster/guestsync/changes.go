@@ -49,6 +49,9 @@ type changesQuery struct {
 type copyReading struct {
 	local localCopy
 	noted note
+	// entry is the known record at the same moment. Compared with an earlier one, an edit that has just been stored would
+	// seem outdated.
+	entry registration.Entry
 	// saveErr is set if the note could not be saved. The reading is still valid, because the note is updated in memory.
 	saveErr error
 }
@@ -64,6 +67,7 @@ func (r *Registry) readCopy(uuid, name string) (reading copyReading, readErr err
 			n.observeCopy(reading.local)
 		}
 		reading.noted = *n
+		reading.entry = r.memory(uuid).entry
 	})
 	reading.saveErr = saveErr
 	return reading, readErr

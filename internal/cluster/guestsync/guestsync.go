@@ -23,10 +23,12 @@
 //
 // The locks of this package are acquired in this order:
 //
-//  1. A guest's turn (Registry.inTurn) serializes the changes to its record and its local state. It spans LVM and peer
+//  1. guestMemory.installing serializes the installations of a guest's definition. It spans calls to libvirt, so no hook
+//     waits for it.
+//  2. A guest's turn (Registry.inTurn) serializes the changes to its record and its local state. It spans LVM and peer
 //     calls, but no call to libvirt.
-//  2. The mutex of the notes, and then that of the former notes. They span access to local files.
-//  3. Registry.mu, and then files.mu. They guard memory only, as does hosts.mu.
+//  3. The mutex of the notes, and then that of the former notes. They span access to local files.
+//  4. Registry.mu, and then files.mu. They guard memory only, as does hosts.mu.
 package guestsync
 
 import (
@@ -128,9 +130,10 @@ type Registry struct {
 
 // guestMemory is what the registry remembers of a registered guest. Registry.mu guards the fields.
 type guestMemory struct {
-	turn     chan struct{} // serializes changes to the record and to the local state
-	entry    registration.Entry
-	segments []lvm.Extent // of the record, so that it can be read without LVM
+	turn       chan struct{} // serializes changes to the record and to the local state
+	installing chan struct{} // serializes installations of the definition
+	entry      registration.Entry
+	segments   []lvm.Extent // of the record, so that it can be read without LVM
 
 	checked    situation     // at the last reconciliation; zero requests one
 	retryAt    time.Time     // of a reconciliation that has failed
@@ -188,7 +191,7 @@ func (r *Registry) withGuest(uuid string, f func(*guestMemory)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.guests[uuid] == nil {
-		r.guests[uuid] = &guestMemory{turn: make(chan struct{}, 1), entry: registration.Entry{UUID: uuid}}
+		r.guests[uuid] = &guestMemory{turn: make(chan struct{}, 1), installing: make(chan struct{}, 1), entry: registration.Entry{UUID: uuid}}
 	}
 	f(r.guests[uuid])
 }

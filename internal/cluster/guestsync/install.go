@@ -13,6 +13,9 @@ import (
 
 // The installation of a stored definition on this host.
 //
+// Reconciliations of a guest can overlap, but its installations take turns. Otherwise libvirt could receive an older
+// definition after a newer one, and the result would count as an edit.
+//
 // Steps:
 //  1. Keep a copy of the definition that is about to be replaced.
 //  2. If the stored definition has another name, note that name as Renaming and the paths of the state as Vacated, and
@@ -31,9 +34,22 @@ import (
 
 // installDefinition replaces this host's definition by the stored one, if that loses nothing. It must be called
 // without the guest's turn.
-func (r *Registry) installDefinition(ctx context.Context, entry registration.Entry) error {
-	if err := r.replaceDefinition(ctx, entry); err != nil {
+func (r *Registry) installDefinition(ctx context.Context, uuid string) error {
+	var installing chan struct{}
+	r.withGuest(uuid, func(g *guestMemory) { installing = g.installing })
+	select {
+	case installing <- struct{}{}:
+		defer func() { <-installing }()
+	case <-ctx.Done():
+		return undetermined("timed out waiting for libvirt to accept an earlier definition of the guest; try again")
+	}
+
+	if err := r.replaceDefinition(ctx, uuid); err != nil {
 		return err
+	}
+	entry := r.memory(uuid).entry
+	if entry.Guest == nil { // unregistered meanwhile
+		return nil
 	}
 
 	// What an interrupted rename has left must not keep the guest from starting, so a failure is not returned.
@@ -45,13 +61,17 @@ func (r *Registry) installDefinition(ctx context.Context, entry registration.Ent
 }
 
 // replaceDefinition is installDefinition without the completion of an earlier rename.
-func (r *Registry) replaceDefinition(ctx context.Context, entry registration.Entry) error {
-	changes, local, err := r.localChanges(entry.UUID, entry.Name, false)
-	if err != nil {
+func (r *Registry) replaceDefinition(ctx context.Context, uuid string) error {
+	reading, readErr := r.readCopy(uuid, r.memory(uuid).entry.Name)
+	entry, local := reading.entry, reading.local
+	if entry.Guest == nil { // unregistered meanwhile
+		return nil
+	}
+	if err := errors.Join(readErr, reading.saveErr); err != nil {
 		return err
 	}
 
-	switch changes.relationTo(entry.Guest) {
+	switch reading.changes().relationTo(entry.Guest) {
 	case registration.Current, registration.Edited, registration.Diverged:
 		return nil
 	case registration.Unrelated:
@@ -80,7 +100,7 @@ func (r *Registry) replaceDefinition(ctx context.Context, entry registration.Ent
 // be called without the guest's turn.
 func (r *Registry) updateDefinition(ctx context.Context, entry registration.Entry) error {
 	imageErr := r.dropOutdatedImage(ctx, entry)
-	definitionErr := r.installDefinition(ctx, entry)
+	definitionErr := r.installDefinition(ctx, entry.UUID)
 	return errors.Join(imageErr, definitionErr)
 }
 
@@ -179,7 +199,7 @@ func (r *Registry) installRenamed(ctx context.Context, entry registration.Entry,
 		return errLater
 	}
 
-	if err := r.replaceDefinition(ctx, entry); err != nil {
+	if err := r.replaceDefinition(ctx, entry.UUID); err != nil {
 		return err
 	}
 	return r.removeFormerState(entry)

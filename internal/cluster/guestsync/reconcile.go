@@ -48,7 +48,7 @@ func (r *Registry) reconcile(ctx context.Context, uuid string) error {
 	// From the record to this host.
 	conflictsErr := r.keepConflicts(entry)
 	imageErr := r.dropOutdatedImage(ctx, entry)
-	definitionErr := r.installDefinition(ctx, entry)
+	definitionErr := r.installDefinition(ctx, uuid)
 	stateErr := r.fetchState(ctx, uuid)
 
 	// Only the first error in this order is reported.
