@@ -245,10 +245,11 @@ func TestGuestMigrateCancelled(t *testing.T) {
 }
 
 // virsh is killed between the switch and its confirmation: the guest runs on the
-// destination and is paused on the source. Nothing is decided until somebody ends that.
+// destination and is paused on the source. Unless the source is isolated, nothing is decided until somebody ends that.
 func TestGuestMigrateLeavesBoth(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)
+	r.A.ReportLeftover.Store(true)
 	r.StartVM1()
 	r.Step = func(s fakevirt.Step) error {
 		if s == fakevirt.StepSwitched {

@@ -1,6 +1,7 @@
 package move
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
@@ -397,7 +398,10 @@ func TestVolumeMoveRefuses(t *testing.T) {
 		_, err := r.Ask(tt.h, api.KindVolumeMove, tt.args)
 		require.EqualError(t, err, tt.want)
 	}
-	r.Cluster.WithoutGate() // it would refuse this destination
+
+	// The gate would refuse this destination, and the daemon cancels the job as soon as it notices it.
+	r.Cluster.WithoutGate()
+	r.A.AbortBlockJob.Set(func(context.Context, string, string) error { return nil })
 	require.NoError(t, r.A.Virt.BlockCopy(ctx, "vm1", "vda", "/dev/vg_san/cd", "raw"))
 	_, err = r.Ask(r.A, api.KindVolumeMove, rig.MoveArgs)
 	require.ErrorContains(t, err, "guest vm1 has an active block job")
