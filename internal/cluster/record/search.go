@@ -117,6 +117,9 @@ func searchSnapshots(ctx context.Context, s *storage.Scanner, r Record, v model.
 			out.Layer = r.Name
 		}
 	}
+	if slices.ContainsFunc(tree.Garbage, func(l chain.Layer) bool { return l.ID == v.ID }) {
+		out.UnusedBy = r.Name
+	}
 	for _, snapshot := range tree.Snapshots {
 		if out.Layer == r.Name && v.HasTag(model.TagLayer+r.UUID) {
 			out.Snapshots = append(out.Snapshots, snapshot.Name)

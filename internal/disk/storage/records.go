@@ -14,6 +14,8 @@ type Records struct {
 	Registered []api.VolumeUse
 	// Layer is the guest whose snapshots consist of the volume, if any.
 	Layer string
+	// UnusedBy is the guest whose snapshots have dropped the volume, but have not removed it yet.
+	UnusedBy string
 	// Snapshots are the names of the snapshots of that guest, if its record is readable.
 	Snapshots []string
 	// InSnapshot is set if a snapshot reads the volume, or if the record that could tell is unreadable.

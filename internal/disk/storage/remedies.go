@@ -106,6 +106,10 @@ func deleteSnapshots(v Volume) string {
 	return "first delete them with " + quoted("virtlvm snapshot delete %s", arguments)
 }
 
+func repairSnapshots(v Volume) string {
+	return "remove it with 'virtlvm snapshot repair " + api.Quote(v.records().UnusedBy) + "'"
+}
+
 func deleteNamingSnapshot(v Volume) string {
 	r := v.records()
 	return fmt.Sprintf("first delete that snapshot with 'virtlvm snapshot delete %s %s'", api.Quote(r.SnapshotGuest), api.Quote(r.Snapshot))

@@ -65,6 +65,7 @@ func rules() []rule {
 		{Delete | Overwrite | Shrink, inUse, ofProtectedGuest, unprotect},
 		{Delete, inUse, unlessReplaced(snapshotLayer), deleteSnapshots},
 		{invalidate&^Delete | MoveLive | Protect | Flatten, inUse, snapshotLayer, deleteSnapshots},
+		{Move, inUse, unusedLayer, repairSnapshots},
 		{invalidate | Grow | MoveLive | Write | Flatten, inUse, overlaid, flattenDependents},
 		{invalidate | Grow | MoveLive | Write | Flatten, inUse, usedAs(api.PartBacking), flattenDependents},
 		{
@@ -192,6 +193,12 @@ func snapshotLayer(v Volume) string {
 	}
 	guest, _ := v.HasTagOf(model.TagLayer)
 	return "belongs to the snapshots of guest " + cmp.Or(v.records().Layer, guest)
+}
+
+// unusedLayer keeps a layer where its record will find it. No record would list a copy.
+func unusedLayer(v Volume) string {
+	guest := v.records().UnusedBy
+	return when(guest != "", "is an unused layer that a snapshot command of guest %s has left", guest)
 }
 
 // leftoverLayer is a separate step, because the record may be in a volume group that this host lacks.

@@ -306,3 +306,26 @@ func TestCancelledMovesCanBeRepeated(t *testing.T) {
 		checkPopulation(s, "vg_two")
 	})
 }
+
+// No record would list the copy of such a layer, so nothing would remove it, nor the copies of the layers below it.
+func TestEvacuationDoesNotCopyAnUnusedLayer(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		populate(s)
+		s.Must(api.KindGuestStop, api.StopArgs{Guest: "vm1", Force: true})
+		unused := s.Declared(s.A)[0][0]
+		s.B.Isolate()
+		reverted := s.Submit("kvm-a", api.KindSnapshotRevert, rig.SnapshotOfVM1("two"))
+		require.Contains(t, reverted.Outcome, "the unused layer "+unused+" remains", reverted.Error)
+		s.Cluster.Cut.Set(nil)
+
+		assert.Regexp(t, unused+" is an unused layer [^)]*'virtlvm snapshot repair vm1'", s.Submit("kvm-a", api.KindVGEvacuate, rig.EvacuateSAN).Error)
+		for name := range s.Volumes() {
+			assert.NotContains(t, name, "vg_two/vm1")
+		}
+
+		s.Must(api.KindSnapshotRepair, rig.RepairArgs)
+		s.Must(api.KindVGEvacuate, rig.EvacuateSAN)
+		assert.NotContains(t, s.Volumes(), "vg_two/"+path.Base(unused))
+	})
+}
