@@ -249,7 +249,8 @@ func (a *administrator) remove(g *guest) {
 		if !progress && len(g.snapshots) > 0 { // an overlay outside of the snapshots depends on them
 			progress = a.deleteUnused()
 		}
-		if !progress && !repaired && len(g.snapshots) > 0 { // a host missed what virsh did to the chain
+		if !progress && !repaired && len(g.snapshots) > 0 { // a host missed what virsh did to the disks or their chains
+			a.neutral(api.KindGuestResolve, api.ResolveEditArgs{Guest: g.name, Keep: g.home})
 			a.neutral(api.KindSnapshotRepair, api.SnapshotRepairArgs{Guest: g.name})
 			progress, repaired = true, true
 		}

@@ -3,6 +3,7 @@ package snapshot
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"path/filepath"
 
 	"virtlvm/internal/api"
@@ -188,8 +189,8 @@ func (k deletion) describePrivate(ctx context.Context, guest *subject, layer cha
 // checkUnrecordedOverlay refuses a top layer of the tree that is tagged as frozen, if its overlay may still be in use.
 func (s *subject) checkUnrecordedOverlay(layer chain.Layer, content storage.Volume) error {
 	if use, isBacking := content.Use(api.PartBacking); isBacking {
-		return deps.InUse("%s %s, through an overlay that is not among the recorded layers; run 'virtlvm snapshot repair %s' first",
-			layer.Volume, storage.Describe(use), s.Guest)
+		return deps.InUse("%s %s, through an overlay that is not among the recorded layers; %s",
+			layer.Volume, storage.Describe(use), s.unrecordedOverlayRemedy(use))
 	}
 	if down, mayBeThere := s.downHost(); mayBeThere {
 		return deps.InUse("virsh has added an overlay above %s, which the guest may use on %s; "+
@@ -197,6 +198,19 @@ func (s *subject) checkUnrecordedOverlay(layer chain.Layer, content storage.Volu
 			layer.Volume, down, model.TagFrozen, model.TagShared)
 	}
 	return nil
+}
+
+// unrecordedOverlayRemedy says how to end a use of a layer through an overlay that the tree lacks. A repair records only the
+// chains of the current definition.
+func (s *subject) unrecordedOverlayRemedy(use api.VolumeUse) string {
+	switch {
+	case !s.isUser(use):
+		return "remove that dependency first"
+	case s.hasCurrentDefinition() && use.Host != s.current.Host && !s.current.Registered:
+		return fmt.Sprintf("the definition on %s no longer has that disk, so first run 'virtlvm guest resolve %s --keep %[1]s'",
+			s.current.Host, api.Quote(s.Guest))
+	}
+	return fmt.Sprintf("run 'virtlvm snapshot repair %s' first", api.Quote(s.Guest))
 }
 
 // checkDependents refuses a layer that anything but the guest's writable disks uses, or that has an overlay outside the record.

@@ -152,6 +152,29 @@ func pushOwnOverlay(m *rig.DiskModel) {
 	m.DefineOn(m.A, cluster.XML("vm1", cluster.UUID(1), cluster.Disk{Path: "own", Format: storage.Qcow2}))
 }
 
+// The guest loses the disk before any command has recorded the overlay, so a repair cannot record it either.
+func TestUnrecordedOverlayInAnOutdatedDefinition(t *testing.T) {
+	suite.Ordinary(t)
+	m := rig.NewDiskModel(rig.New(t), "raw")
+	m.Snapshot("one")
+	pushOwnOverlay(m)
+	m.SetPower(false)
+	m.DefineOn(m.B, cluster.XML("vm1", cluster.UUID(1), cluster.Disk{Path: "own", Format: storage.Qcow2}))
+	m.AddVolume("vg_san", "other", rig.Size)
+	m.DefineOn(m.A, cluster.XML("vm1", cluster.UUID(1), cluster.Disk{Path: "other"}))
+	require.NoError(t, m.A.Virt.Start(ctx, "vm1"))
+
+	_, err := m.Ask(m.A, api.KindSnapshotDelete, rig.SnapshotOfVM1("one"))
+	require.ErrorContains(t, err, "'virtlvm guest resolve vm1 --keep kvm-a'")
+
+	m.Completes(api.KindGuestResolve, api.ResolveEditArgs{Guest: "vm1", Keep: "kvm-a"})
+	_, err = m.Ask(m.A, api.KindSnapshotDelete, rig.SnapshotOfVM1("one"))
+	require.ErrorContains(t, err, "vg_san/own, which belongs to no snapshot; delete or flatten that volume first")
+
+	m.Completes(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/own"})
+	m.Completes(api.KindSnapshotDelete, rig.SnapshotOfVM1("one"))
+}
+
 func TestOwnOverlayProtectsItsBackingImage(t *testing.T) {
 	suite.Ordinary(t)
 	m := rig.NewDiskModel(rig.New(t), "raw")
