@@ -143,6 +143,9 @@ type guestMemory struct {
 	forgotten  uint64        // the value of Registry.forgets when it was last forgotten
 	unfinished bool          // its record names an unfinished command
 	restart    *restart      // an automatic restart in progress
+
+	// defineAnswered is closed once libvirt has answered the latest definition. It is nil before the first.
+	defineAnswered chan struct{}
 }
 
 // New creates the registry of a host. It is one of the engine's Collaborators.

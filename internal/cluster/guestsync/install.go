@@ -14,7 +14,8 @@ import (
 // The installation of a stored definition on this host.
 //
 // Reconciliations of a guest can overlap, but its installations take turns. Otherwise libvirt could receive an older
-// definition after a newer one, and the result would count as an edit.
+// definition after a newer one, and the result would count as an edit. For the same reason, an installation waits for
+// libvirt's answer to an earlier one that has given up.
 //
 // Steps:
 //  1. Keep a copy of the definition that is about to be replaced.
@@ -32,6 +33,8 @@ import (
 // step 5, so that the file is not taken for an edit. Renaming does the same for step 2. Vacated stays in the note until an
 // installation has removed that state. A new guest that has taken such a path meanwhile keeps the file.
 
+var errUnanswered = undetermined("timed out waiting for libvirt to accept a definition of the guest; check that it responds")
+
 // installDefinition replaces this host's definition by the stored one, if that loses nothing. It must be called
 // without the guest's turn.
 func (r *Registry) installDefinition(ctx context.Context, uuid string) error {
@@ -41,7 +44,14 @@ func (r *Registry) installDefinition(ctx context.Context, uuid string) error {
 	case installing <- struct{}{}:
 		defer func() { <-installing }()
 	case <-ctx.Done():
-		return undetermined("timed out waiting for libvirt to accept an earlier definition of the guest; try again")
+		return errUnanswered
+	}
+	if answered := r.memory(uuid).defineAnswered; answered != nil {
+		select {
+		case <-answered:
+		case <-ctx.Done():
+			return errUnanswered
+		}
 	}
 
 	if err := r.replaceDefinition(ctx, uuid); err != nil {
@@ -137,7 +147,7 @@ func (r *Registry) defineStored(ctx context.Context, entry registration.Entry, l
 		return err
 	}
 
-	defineErr := r.define(ctx, []byte(stored.XML))
+	defineErr := r.define(ctx, entry.UUID, []byte(stored.XML))
 	if api.KindOf(defineErr) == api.KindUnknown {
 		return defineErr // it may still take effect
 	}
@@ -162,7 +172,8 @@ func (r *Registry) defineStored(ctx context.Context, entry registration.Entry, l
 }
 
 // define gives libvirt a definition. It finishes it first, because an earlier release may have stored one that libvirt refuses.
-func (r *Registry) define(ctx context.Context, doc []byte) error {
+// If the context ends, the call continues in the background, as it does in libvirt.
+func (r *Registry) define(ctx context.Context, uuid string, doc []byte) error {
 	if r.Finish != nil {
 		finished, err := r.Finish(ctx, doc)
 		if err != nil {
@@ -170,7 +181,21 @@ func (r *Registry) define(ctx context.Context, doc []byte) error {
 		}
 		doc = finished
 	}
-	return r.Libvirt.Define(ctx, string(doc))
+
+	answered := make(chan struct{})
+	r.withGuest(uuid, func(g *guestMemory) { g.defineAnswered = answered })
+	answer := errUnanswered
+	go func() {
+		defer close(answered)
+		answer = r.Libvirt.Define(context.WithoutCancel(ctx), string(doc))
+	}()
+
+	select {
+	case <-answered:
+		return answer
+	case <-ctx.Done():
+		return errUnanswered
+	}
 }
 
 // installRenamed installs a stored definition that has another name. libvirt cannot rename a guest by defining it.

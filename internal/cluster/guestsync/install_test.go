@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine"
@@ -22,16 +23,22 @@ import (
 
 const installedUUID = "11111111-2222-4333-8444-000000000001"
 
-// slowLibvirt writes a definition after the delay that belongs to it.
+// slowLibvirt writes a definition after the delay that belongs to it, even if the caller has stopped waiting.
 type slowLibvirt struct {
 	Libvirt
 	path   string
 	delays map[string]time.Duration
 }
 
-func (l slowLibvirt) Define(_ context.Context, xml string) error {
-	time.Sleep(l.delays[xml])
-	return os.WriteFile(l.path, []byte(xml), 0o600)
+func (l slowLibvirt) Define(ctx context.Context, xml string) error {
+	written := make(chan error, 1)
+	time.AfterFunc(l.delays[xml], func() { written <- os.WriteFile(l.path, []byte(xml), 0o600) })
+	select {
+	case err := <-written:
+		return err
+	case <-ctx.Done():
+		return undetermined("libvirt has not answered")
+	}
 }
 
 func definitionTitled(title string) registration.Definition {
@@ -83,6 +90,27 @@ func TestOverlappingInstallationsLeaveTheNewestDefinition(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, newest.XML, changes.Definition.XML)
 		assert.False(t, changes.hasEdit(r.memory(installedUUID).entry.Guest))
+	})
+}
+
+func TestInstallationWaitsForADefinitionThatWasGivenUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slow, newest := definitionTitled("slow"), definitionTitled("newest")
+		r := registryWithDelays(t, map[string]time.Duration{slow.XML: time.Minute})
+		learn(r, slow)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		began := time.Now()
+		require.Equal(t, api.KindUnknown, api.KindOf(r.installDefinition(ctx, installedUUID)))
+		assert.Equal(t, time.Second, time.Since(began))
+
+		learn(r, newest)
+		require.NoError(t, r.installDefinition(t.Context(), installedUUID))
+		time.Sleep(time.Hour)
+
+		changes, _, err := r.localChanges(installedUUID, "vm1", false)
+		require.NoError(t, err)
+		assert.Equal(t, newest.XML, changes.Definition.XML)
 	})
 }
 

@@ -296,5 +296,5 @@ func (r *Registry) defineWithNewPath(ctx context.Context, local localCopy, to st
 	if err != nil {
 		return err
 	}
-	return r.define(ctx, withFormerName)
+	return r.define(ctx, local.domain.UUID, withFormerName)
 }
