@@ -28,6 +28,9 @@ type Records struct {
 	Err error
 }
 
+// UnusedBy returns Records.UnusedBy.
+func (v Volume) UnusedBy() string { return v.records().UnusedBy }
+
 func (v Volume) records() Records {
 	if v.Records == nil {
 		return Records{}

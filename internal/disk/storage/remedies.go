@@ -106,8 +106,12 @@ func deleteSnapshots(v Volume) string {
 	return "first delete them with " + quoted("virtlvm snapshot delete %s", arguments)
 }
 
-func repairSnapshots(v Volume) string {
-	return "remove it with 'virtlvm snapshot repair " + api.Quote(v.records().UnusedBy) + "'"
+// releaseLayer is for a layer that no snapshot reads.
+func releaseLayer(v Volume) string {
+	if guest := v.UnusedBy(); guest != "" {
+		return "remove it with 'virtlvm snapshot repair " + api.Quote(guest) + "'"
+	}
+	return "to make it an ordinary volume, run 'virtlvm volume flatten " + v.Name() + "'"
 }
 
 func deleteNamingSnapshot(v Volume) string {

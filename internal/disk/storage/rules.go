@@ -65,13 +65,10 @@ func rules() []rule {
 		{Delete | Overwrite | Shrink, inUse, ofProtectedGuest, unprotect},
 		{Delete, inUse, unlessReplaced(snapshotLayer), deleteSnapshots},
 		{invalidate&^Delete | MoveLive | Protect | Flatten, inUse, snapshotLayer, deleteSnapshots},
-		{Move, inUse, unusedLayer, repairSnapshots},
+		{Move, inUse, unusedLayer, releaseLayer},
 		{invalidate | Grow | MoveLive | Write | Flatten, inUse, overlaid, flattenDependents},
 		{invalidate | Grow | MoveLive | Write | Flatten, inUse, usedAs(api.PartBacking), flattenDependents},
-		{
-			invalidate | MoveLive | Protect, inUse, unlessReplaced(leftoverLayer),
-			say("to make it an ordinary volume, run 'virtlvm volume flatten {volume}'"),
-		},
+		{invalidate | MoveLive | Protect, inUse, unlessReplaced(leftoverLayer), releaseLayer},
 		{
 			invalidate | Grow | MoveLive | Write | SnapshotLive | Protect | Flatten, inUse, usedAs(api.PartData, api.PartDevice),
 			say("remove that device from the guest first"),
@@ -197,7 +194,7 @@ func snapshotLayer(v Volume) string {
 
 // unusedLayer keeps a layer where its record will find it. No record would list a copy.
 func unusedLayer(v Volume) string {
-	guest := v.records().UnusedBy
+	guest := v.UnusedBy()
 	return when(guest != "", "is an unused layer that a snapshot command of guest %s has left", guest)
 }
 

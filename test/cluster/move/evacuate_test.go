@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -319,7 +320,18 @@ func TestEvacuationDoesNotCopyAnUnusedLayer(t *testing.T) {
 		require.Contains(t, reverted.Outcome, "the unused layer "+unused+" remains", reverted.Error)
 		s.Cluster.Cut.Set(nil)
 
-		assert.Regexp(t, unused+" is an unused layer [^)]*'virtlvm snapshot repair vm1'", s.Submit("kvm-a", api.KindVGEvacuate, rig.EvacuateSAN).Error)
+		const remedy = "'virtlvm snapshot repair vm1'"
+		assert.Contains(t, s.Submit("kvm-a", api.KindVolumeDelete, api.DeleteArgs{Volume: unused}).Error, remedy)
+		args, err := json.Marshal(rig.EvacuateSAN)
+		require.NoError(t, err)
+		plan, _, err := command.Prepare(command.WithRoot(ctx, true), s.Kind(s.A, api.KindVGEvacuate), args)
+		require.NoError(t, err)
+		for _, volume := range []string{unused, "vg_san/vm1", s.Declared(s.A)[0][0]} {
+			row := plan.Volumes[slices.IndexFunc(plan.Volumes, func(row api.PlannedVolume) bool { return row.Volume == volume })]
+			assert.Equal(t, api.TierStays, row.Tier, volume)
+			assert.Contains(t, row.Reason, remedy)
+		}
+		assert.Regexp(t, unused+" is an unused layer [^)]*"+remedy, s.Submit("kvm-a", api.KindVGEvacuate, rig.EvacuateSAN).Error)
 		for name := range s.Volumes() {
 			assert.NotContains(t, name, "vg_two/vm1")
 		}

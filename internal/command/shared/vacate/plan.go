@@ -18,12 +18,14 @@ import (
 // Describe returns the plan, and the space that the pending volumes need.
 func (s Survey) Describe(ctx context.Context) (plan []api.PlannedVolume, need int64) {
 	pinned := s.pinned(ctx)
-	for _, content := range s.Engine.DescribeAll(ctx, s.Pending) {
+	pending := s.Engine.DescribeAll(ctx, s.Pending)
+	unrepaired := withUnusedLayers(pending)
+	for _, content := range pending {
 		v := content.Volume
 		row := api.PlannedVolume{Volume: v.Name(), Guest: strings.Join(Guests(content), ", "), Tier: api.TierFull, To: cmp.Or(s.ToVG, s.VG), Bytes: v.Size}
 		err := pinned[v.Name()]
 		if err == nil {
-			err = s.obstacle(content)
+			err = cmp.Or(s.obstacle(content), awaitsRepair(content, unrepaired))
 		}
 		switch {
 		case s.PV != "" && deps.PVMoveObstacle(content) == nil:
@@ -43,6 +45,26 @@ func (s Survey) Describe(ctx context.Context) (plan []api.PlannedVolume, need in
 		plan = append(plan, api.PlannedVolume{Volume: v.Name(), Tier: api.TierDelete, Reason: "an earlier move has left it"})
 	}
 	return plan, need
+}
+
+// withUnusedLayers returns the guests whose snapshots have yet to remove one of some volumes.
+func withUnusedLayers(volumes []storage.Volume) (guests []string) {
+	for _, v := range volumes {
+		if guest := v.UnusedBy(); guest != "" {
+			guests = append(guests, guest)
+		}
+	}
+	return guests
+}
+
+// awaitsRepair predicts the refusal of an unused layer, and of the other volumes of its guest.
+func awaitsRepair(v storage.Volume, unrepaired []string) error {
+	for _, guest := range append(Guests(v), v.UnusedBy()) {
+		if slices.Contains(unrepaired, guest) {
+			return deps.InUse("guest %s has an unused layer; remove it with 'virtlvm snapshot repair %s'", guest, api.Quote(guest))
+		}
+	}
+	return nil
 }
 
 // obstacle predicts the refusals that no other step will remove.
