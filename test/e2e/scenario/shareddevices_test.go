@@ -240,9 +240,18 @@ X
 	chmod +x /usr/local/bin/$tool
 done`
 
-const cephStorage = `set -e; osd=7d0f5c1e-6b7a-4f0e-8a53-2c9e1b4d6a10
-ceph osd new $osd; ceph-osd -i 0 --mkfs --osd-uuid $osd; systemd-run -qG -u e2e-ceph-osd ceph-osd -i 0 -f
-ceph osd pool create vms 1; rbd create --size 512M vms/lun1; rbd create --size 4M vms/other`
+// startCeph starts the daemons on the first host, and creates two images. Without authentication, the ceph command and
+// the OSD can send a request before they have learned the cluster's ID. The monitor refuses it, so both are run again.
+func (e *env) startCeph() {
+	const osd = "7d0f5c1e-6b7a-4f0e-8a53-2c9e1b4d6a10"
+	e.afterwards(e.a, "systemctl stop 'e2e-ceph-*'")
+	e.must(e.a, "ceph-mon -i a --mkfs && systemd-run -qG -u e2e-ceph-mon ceph-mon -i a -f")
+	e.await(e.a, "ceph osd new "+osd)
+	e.must(e.a, "ceph-osd -i 0 --mkfs --osd-uuid "+osd)
+	e.must(e.a, "systemd-run -qG -u e2e-ceph-osd -p Restart=on-failure -p StartLimitIntervalSec=0 ceph-osd -i 0 -f")
+	e.await(e.a, "ceph osd pool create vms 1")
+	e.step(e.a, "rbd create --size 512M vms/lun1 && rbd create --size 4M vms/other")
+}
 
 // rbdImages uses the kernel's driver and a real Ceph cluster on the first host. It pastes the remedies.
 func rbdImages(e *env) {
@@ -258,10 +267,7 @@ func rbdImages(e *env) {
 		e.afterwards(h, "rm -rf "+cephRoot+" /usr/local/bin/{rbd,ceph,ceph-mon,ceph-osd}")
 		e.must(h, cephTools)
 	}
-	e.afterwards(e.a, "systemctl stop 'e2e-ceph-*'")
-	e.must(e.a, "ceph-mon -i a --mkfs && systemd-run -qG -u e2e-ceph-mon ceph-mon -i a -f")
-	e.await(e.a, "ceph health")
-	e.step(e.a, cephStorage)
+	e.startCeph()
 	for _, h := range e.hosts {
 		e.afterwards(h, "udevadm settle; for device in $(ls /sys/bus/rbd/devices); do rbd device unmap /dev/rbd$device; done")
 	}
