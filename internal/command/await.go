@@ -103,6 +103,20 @@ func (m *Manager) CancelSelected(ctx context.Context, why string, selected func(
 	return all
 }
 
+// AwaitSelected checks some of the commands of Executing at once, and returns when they have ended, or when ctx ends.
+func (m *Manager) AwaitSelected(ctx context.Context, selected func(Command) bool) {
+	var ids []int64
+	for _, c := range m.Executing(ctx) {
+		if selected(c) {
+			m.hint(c.ID)
+			ids = append(ids, c.ID)
+		}
+	}
+	for _, id := range ids {
+		m.AwaitEnd(ctx, id)
+	}
+}
+
 // Interrupt cancels the selected commands that this host executes, waits for their end, and reports whether there were any.
 func (m *Manager) Interrupt(ctx context.Context, why string, selected func(Command) bool) bool {
 	var ids []int64

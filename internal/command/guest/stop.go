@@ -24,6 +24,9 @@ type stop struct{ locate.Locator }
 // stopMargin is how long the request for a stop outlasts its timeout, unless the command withdraws it.
 const stopMargin = time.Minute
 
+// copyPatience is how long a stop waits for the commands that were copying the guest's disks.
+const copyPatience = 10 * time.Second
+
 // stopPlan has no Host if the guest was not running. Unless the stop is forced, a guest that libvirt is launching counts as that.
 type stopPlan struct {
 	instance
@@ -233,6 +236,9 @@ func (k stop) Finish(ctx context.Context, c command.Command, p stopPlan, s comma
 	if there.Running() && !p.Reboot {
 		tolerate.Log(ctx, "record that a guest keeps running", k.Registry.WithdrawStop(ctx, c.Key, p.UUID)) // the registry repeats it
 	}
+	if p.Host == k.Host && answered && !there.Running() {
+		k.awaitCopies(ctx, p.UUID)
+	}
 	switch running := w.Running(); {
 	case there.Running() && p.Obstacle != "" && k.Now().Sub(c.Created) >= p.Timeout:
 		return deps.NotDone("guest %s did not shut down within %s and is still running on %s: %s; power it off with --force",
@@ -257,6 +263,16 @@ func (k stop) Finish(ctx context.Context, c command.Command, p stopPlan, s comma
 		return command.Verdict{}, err
 	}
 	return k.keepStopped(ctx, c, p, k.SavedOn(ctx, p.Guest, w), w.Defined())
+}
+
+// awaitCopies lets the copies that have lost their QEMU end. Until then, they keep other commands from the guest, even a start.
+func (k stop) awaitCopies(ctx context.Context, uuid string) {
+	if k.Commands() == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, copyPatience)
+	defer cancel()
+	k.Commands().AwaitSelected(ctx, func(c command.Command) bool { return deps.CopiesDisksOf(c, uuid) })
 }
 
 // keepStopped cancels the automatic restart of a guest that has stopped for another reason, such as a host failure.

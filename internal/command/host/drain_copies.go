@@ -26,27 +26,10 @@ const copyEndTime = 30 * time.Second
 
 const cancelledForShutdown = "the host is shutting down, and the guest must migrate"
 
-// copyKinds are the commands that can work on a running guest for long.
-var copyKinds = []string{
-	api.KindBackupCreate, api.KindGuestClone, api.KindGuestMove, api.KindSnapshotDelete, api.KindVolumeExport, api.KindVolumeFlatten,
-	api.KindVolumeMove, api.KindVolumePVMove, api.KindVolumeRelocate, api.KindVolumeSnapshot,
-}
-
-// copies reports whether a command copies the disks of a guest that stays on this host. A move to another host takes it away.
-func copies(c command.Command, uuid string) bool {
-	var args api.GuestMoveArgs
-	changesHost := json.Unmarshal(c.Args, &args) == nil && args.ToHost != "" && args.ToHost != c.Executor
-	return slices.Contains(copyKinds, c.Kind) && !changesHost && worksOn(c, uuid)
-}
-
-func worksOn(c command.Command, uuid string) bool {
-	return slices.ContainsFunc(c.Targets, func(t command.Target) bool { return t.Volume == deps.GuestTarget(uuid, "").Volume })
-}
-
 // hasForeignJob reports whether virsh or another tool runs a block job or a backup on a guest.
 func hasForeignJob(g running.Guest, commands []command.Command) bool {
 	hasJob := g.BlockJobs || g.Job.Async == domain.JobBackup
-	hasCommand := slices.ContainsFunc(commands, func(c command.Command) bool { return worksOn(c, g.UUID) })
+	hasCommand := slices.ContainsFunc(commands, func(c command.Command) bool { return deps.TargetsGuest(c, g.UUID) })
 	return hasJob && !hasCommand && g.Job.Async != running.JobOut
 }
 
@@ -99,7 +82,8 @@ func (k drain) cancelCopies(ctx context.Context, encoded json.RawMessage) {
 
 	var cancelled []command.Command
 	for _, g := range guests {
-		selected := k.Commands().CancelSelected(ctx, cancelledForShutdown, func(c command.Command) bool { return copies(c, g.UUID) })
+		copiesGuest := func(c command.Command) bool { return deps.CopiesDisksOf(c, g.UUID) }
+		selected := k.Commands().CancelSelected(ctx, cancelledForShutdown, copiesGuest)
 		for _, c := range selected {
 			api.Warn(ctx, api.WarnOther, k.Host, "cancelled command %d (%s) of guest %s, so that the guest can migrate; repeat it later",
 				c.ID, c.Kind, g.Name)
@@ -124,7 +108,8 @@ func (k drain) heldByCopies(ctx context.Context) (guests []running.Guest) {
 	tolerate.Log(ctx, "observe the guests", err) // Plan reports it
 	commands := k.Commands().Executing(ctx)
 	for uuid, g := range now.ByUUID {
-		hasCopy := hasForeignJob(g, commands) || slices.ContainsFunc(commands, func(c command.Command) bool { return copies(c, uuid) })
+		copiesGuest := func(c command.Command) bool { return deps.CopiesDisksOf(c, uuid) }
+		hasCopy := hasForeignJob(g, commands) || slices.ContainsFunc(commands, copiesGuest)
 		if !hasCopy || g.Alive != running.Alive {
 			continue
 		}
@@ -147,7 +132,7 @@ func (k drain) endingCopies(ctx context.Context, guests map[string]string) map[s
 	reasons := map[string]string{}
 	for _, c := range k.Commands().Executing(ctx) {
 		for _, uuid := range guests {
-			if c.Cancelled != "" && copies(c, uuid) {
+			if c.Cancelled != "" && deps.CopiesDisksOf(c, uuid) {
 				reasons[uuid] = fmt.Sprintf("command %d (%s) was cancelled, and has not ended yet", c.ID, c.Kind)
 			}
 		}
