@@ -121,8 +121,7 @@ func (mo *Monitor) settleGuest(ctx context.Context, uuid string, changed time.Ti
 
 // settleDeparture opens the gate for the source of a failed migration once it has evidence and exclusive locks, and resumes it.
 func (mo *Monitor) settleDeparture(ctx context.Context, g running.Guest, d *gate.Departure) (pending bool, err error) {
-	grant := model.Grant{ID: d.Grant, Peer: d.Peer}
-	if handoff.Granted(grant, g.Job) {
+	if handoff.Granted(grantOf(d), g.Job) {
 		return false, nil
 	}
 	if d.Survived(g) {
@@ -131,8 +130,7 @@ func (mo *Monitor) settleDeparture(ctx context.Context, g running.Guest, d *gate
 		}
 	}
 	if handoff.Halted(g.State) && !cleared(d) {
-		mo.restoreGrant(ctx, g.UUID, grant)
-		return false, nil // checkStaleSource looks for evidence
+		return false, mo.restoreGrant(ctx, g.UUID) // checkStaleSource looks for evidence
 	}
 	exclusive, err := mo.exclusive(ctx, g.UUID)
 	if err != nil {
@@ -165,6 +163,8 @@ func (mo *Monitor) settleDeparture(ctx context.Context, g running.Guest, d *gate
 	return cleared(d), nil
 }
 
+func grantOf(d *gate.Departure) model.Grant { return model.Grant{ID: d.Grant, Peer: d.Peer} }
+
 // cleared reports whether the source's copy is known to be the current one. d may be nil.
 func cleared(d *gate.Departure) bool {
 	if d == nil || d.Outcome == gate.TakenOver {
@@ -182,13 +182,25 @@ func (mo *Monitor) resume(ctx context.Context, g running.Guest, d *gate.Departur
 }
 
 // restoreGrant shares the holds of an undecided source again, after the loss of the journal.
-func (mo *Monitor) restoreGrant(ctx context.Context, uuid string, grant model.Grant) {
-	for _, h := range exclusiveOf(mo.Holds.HoldsBy(uuid)) {
-		if h.Phase == model.PhaseHeld && mo.regrant(ctx, h, grant, mo.History.AttemptOf(uuid)) {
+// It reads the holds first: they also lose their grant when a migration ends, but only after the evidence for that exists.
+func (mo *Monitor) restoreGrant(ctx context.Context, uuid string) error {
+	holds := exclusiveOf(mo.Holds.HoldsBy(uuid))
+	d, g, err := mo.endedDeparture(uuid)
+	if err != nil {
+		return err
+	}
+	isUndecided := d != nil && handoff.Halted(g.State) && !cleared(d)
+	if !isUndecided {
+		return nil
+	}
+
+	for _, h := range holds {
+		if h.Phase == model.PhaseHeld && mo.regrant(ctx, h, grantOf(d), mo.History.AttemptOf(uuid)) {
 			mo.Signals.Kick()
-			return
+			break
 		}
 	}
+	return nil
 }
 
 // settleArrival frees the first resume of a guest that has arrived paused from the announcement, once the source has let go.

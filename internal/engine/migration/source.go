@@ -76,12 +76,8 @@ func (src *Source) Share(ctx context.Context, peer string, req api.LendRequest) 
 // left a stale source domain.
 func (src *Source) settlePrevious(ctx context.Context, uuid, peer string) error {
 	src.Tracker.Sync(ctx, uuid) // it may just have ended
-	previous, g, err := src.Monitor.endedDeparture(uuid)
-	if err != nil {
+	if err := src.Monitor.restoreGrant(ctx, uuid); err != nil {
 		return err
-	}
-	if previous != nil && handoff.Halted(g.State) && !cleared(previous) {
-		src.Monitor.restoreGrant(ctx, uuid, model.Grant{ID: previous.Grant, Peer: previous.Peer})
 	}
 	for _, h := range src.Holds.HoldsBy(uuid) {
 		if h.Phase != model.PhaseLent {
