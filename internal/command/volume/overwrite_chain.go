@@ -115,7 +115,7 @@ func (d redeclared) Commit(ctx context.Context) (lost string, err error) {
 	}
 
 	if state == dest.Incomplete {
-		stale, err := d.Redeclare(ctx, volume, d.backing)
+		stale, err := d.LockAndRedeclare(ctx, d.Work.Key, volume, d.backing)
 		if deps.Retryable(ctx, err) {
 			return "", err
 		}

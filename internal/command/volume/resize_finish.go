@@ -42,7 +42,7 @@ func (k volumeResize) Finish(ctx context.Context, cmd command.Command, plan resi
 		return deps.NotDone("%s%s%s%s", prefix, reason, k.extendedNote(ctx, plan), heldNote), nil
 	}
 	if plan.Format == deps.FormatQcow2 {
-		k.FitCache(ctx, plan.Volume)
+		k.FitCache(ctx, cmd.Key, plan.Volume)
 	}
 	return deps.Done("%s%s", summary, heldNote), nil
 }

@@ -2,8 +2,10 @@ package deps
 
 import (
 	"context"
+	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command/shared/definition"
 	"virtlvm/internal/engine/activation"
@@ -38,6 +40,28 @@ func (d Deps) LockDefinition(ctx context.Context, key, uuid string) error {
 		return err
 	}
 	return d.Registry.Refresh(ctx, uuid)
+}
+
+// lockIfStopped is LockDefinition for a command on a volume, whose guest may be anywhere. It updates this host's copy in any case.
+func (d Deps) lockIfStopped(ctx context.Context, key, uuid string) error {
+	if err := d.Registry.Refresh(ctx, uuid); err != nil {
+		return err
+	}
+	entry, registered := d.Registry.Lookup(uuid)
+	if !registered || entry.Guest == nil {
+		return nil
+	}
+
+	// The host of a running guest fetches the edit, and the lock would refuse an automatic restart.
+	mayRun := entry.Guest.Run.Open || entry.Guest.Run.Wanted
+	// Another command on this host edits the same copy.
+	isLockedHere := slices.ContainsFunc(d.Engine.HoldsOf(entry.Volume.ID), func(h model.Hold) bool {
+		return h.Phase == model.PhaseHeld && !model.IsRegistry(h.Owner)
+	})
+	if mayRun || isLockedHere {
+		return nil
+	}
+	return d.LockDefinition(ctx, key, uuid)
 }
 
 // SpreadDrive is definition.Updater.SpreadDrive for a command that has succeeded on this host, so a failure is a warning.

@@ -76,7 +76,7 @@ func (k mover) Finish(ctx context.Context, cmd command.Command, plan movePlan, s
 		return verdict, err
 	}
 	if verdict.Outcome == command.Done {
-		k.fitCaches(ctx, plan)
+		k.fitCaches(ctx, cmd.Key, plan)
 	}
 	return verdict, nil
 }
@@ -95,13 +95,13 @@ func (k mover) finishDisks(ctx context.Context, cmd command.Command, plan movePl
 }
 
 // fitCaches sizes the metadata cache of the qcow2 disks that were raw, or files, before the move.
-func (k mover) fitCaches(ctx context.Context, plan movePlan) {
+func (k mover) fitCaches(ctx context.Context, key string, plan movePlan) {
 	for _, disk := range plan.Disks {
 		if disk.ToFormat != deps.FormatQcow2 {
 			continue
 		}
 		if disk.changesFormat() || disk.fromFile() {
-			k.FitCache(ctx, disk.Dest)
+			k.FitCache(ctx, key, disk.Dest)
 		}
 	}
 }
