@@ -76,6 +76,8 @@ type Deps struct {
 	AbortBlockJob func(ctx context.Context, uuid, target string) error
 	// AwaitOperation returns once libvirt has finished its current synchronous operation on a guest.
 	AwaitOperation func(ctx context.Context, uuid string) error
+	// PingQEMU fails unless the QEMU of a guest answers.
+	PingQEMU func(ctx context.Context, uuid string) error
 	// Checkpointed returns the disks of a guest for which virtlvm has defined a checkpoint in libvirt.
 	Checkpointed func(guest string) ([]string, error)
 	// AllowWrites lets a confined guest write one of its backing images. It is optional.
@@ -227,7 +229,7 @@ func (e *Engine) wireInventory(d Deps) {
 	}
 	e.Layers = &layers.Guard{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Resolver: e.Resolver,
-		Guests: d.Guests, Definitions: d.Definitions, MayBeSwitching: d.MayBeSwitching,
+		Guests: d.Guests, Definitions: d.Definitions, MayBeSwitching: d.MayBeSwitching, PingQEMU: d.PingQEMU,
 	}
 	e.History = handoff.NewHistory(handoff.HistoryDeps{
 		Env: e.Env, Holds: e.Holds, Executor: e.Executor, Remote: e.Remote, Observer: e.Observer,

@@ -138,6 +138,8 @@ type Host struct {
 	DiskFull atomic.Bool
 	// Frozen has the time at which each hung QEMU has stopped answering, by UUID.
 	Frozen sync.Map
+	// UnansweredPings counts the pings of these QEMUs.
+	UnansweredPings atomic.Int32
 	// Ungated is set if its libvirt has no lock driver.
 	Ungated atomic.Bool
 	// OutdatedStatusDir, if set, has the status files that the gate reads, as if libvirt had failed to replace them.

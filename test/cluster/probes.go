@@ -23,6 +23,14 @@ func (probeVirt) PingAgent(context.Context, string) error { return nil }
 
 func (v probeVirt) Ping(context.Context) error { return v.h.LibvirtFault.Get() }
 
+func (v probeVirt) PingQEMU(ctx context.Context, uuid string) error {
+	if _, frozen := v.h.Frozen.Load(uuid); frozen {
+		v.h.UnansweredPings.Add(1)
+		return ErrLibvirtHangs
+	}
+	return v.Ping(ctx)
+}
+
 func (v probeVirt) Unanswered(ctx context.Context, uuids []string) (map[string]time.Duration, error) {
 	waits := map[string]time.Duration{}
 	for _, uuid := range uuids {

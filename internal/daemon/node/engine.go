@@ -36,6 +36,7 @@ func (n *Node) engineDeps() engine.Deps {
 		Disks:          &domain.Walker{Resolver: n.Resolver, Inspector: &domain.Inspector{Runner: n.Looks}},
 		Saved:          func(guest string) (bool, error) { return domain.IsSaved(paths.ManagedSave, guest) },
 		AwaitOperation: n.Virt.AwaitOperation,
+		PingQEMU:       n.Probes.PingQEMU,
 		Checkpointed: func(guest string) ([]string, error) {
 			return domain.CheckpointedDisks(filepath.Join(paths.ManagedSave, "../checkpoint"), guest, storage.BitmapPrefix)
 		},

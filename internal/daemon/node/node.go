@@ -98,6 +98,7 @@ type Probes interface {
 	failover.Libvirt
 	monitor.Libvirt
 	Ping(context.Context) error
+	PingQEMU(ctx context.Context, uuid string) error
 }
 
 // Node contains the components of a host.

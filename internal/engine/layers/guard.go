@@ -38,6 +38,8 @@ type Guard struct {
 	Blank func(context.Context, domain.Source) bool
 	// MayBeSwitching is switches.History.MayBeSwitching. It is optional.
 	MayBeSwitching func(guest string) bool
+	// PingQEMU is that of engine.Deps.
+	PingQEMU func(ctx context.Context, uuid string) error
 	// StoreDefinition writes the definition of a running guest to its record, if it is registered.
 	StoreDefinition func(ctx context.Context, uuid string) error
 

@@ -3,6 +3,7 @@ package layers
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"virtlvm/internal/base/model"
@@ -44,28 +45,52 @@ func (gu *Guard) Settle(ctx context.Context, d *domain.Domain, finished func() b
 	if !gu.unsettled(d) {
 		return false, nil
 	}
-	err = gu.serialized(ctx, d.UUID, func() error {
-		known := changing
-		if finished != nil && finished() {
-			known = idle
-		}
-		now, err := gu.Guests.Observe()
-		if err != nil || now.ByUUID[d.UUID].Alive != running.Alive {
+
+	var confirmed []model.ImageName
+	for {
+		var unconfirmed []model.ImageName
+		err = gu.serialized(ctx, d.UUID, func() (err error) {
+			waiting, unconfirmed, err = gu.settleRunning(ctx, d.UUID, finished, confirmed)
 			return err
+		})
+		if err != nil || len(unconfirmed) == 0 {
+			return waiting, err
 		}
-		current, err := domain.ParseStatus(now.ByUUID[d.UUID].XML)
-		if err != nil {
-			return err
+
+		// This is outside the guest's turn, because libvirt's next operation may wait for that turn, and the query for the operation.
+		if err := gu.PingQEMU(ctx, d.UUID); err != nil {
+			return false, fmt.Errorf("cannot determine whether QEMU has written %s: %w", unconfirmed[0], err)
 		}
-		if known == idle {
-			if err := gu.compareWithQEMU(view.New(ctx), current, now.ByUUID[d.UUID].PID); err != nil {
-				return err
-			}
+		confirmed = unconfirmed
+	}
+}
+
+// settleRunning is one attempt of Settle, in the guest's turn. It changes nothing if compareWithQEMU returns unconfirmed images.
+func (gu *Guard) settleRunning(
+	ctx context.Context, uuid string, finished func() bool, confirmed []model.ImageName,
+) (waiting bool, unconfirmed []model.ImageName, _ error) {
+	known := changing
+	if finished != nil && finished() {
+		known = idle
+	}
+	now, err := gu.Guests.Observe()
+	guest := now.ByUUID[uuid]
+	if err != nil || guest.Alive != running.Alive {
+		return false, nil, err
+	}
+	current, err := domain.ParseStatus(guest.XML)
+	if err != nil {
+		return false, nil, err
+	}
+
+	if known == idle {
+		unconfirmed, err = gu.compareWithQEMU(view.New(ctx), current, guest.PID, confirmed)
+		if err != nil || len(unconfirmed) > 0 {
+			return false, unconfirmed, err
 		}
-		waiting, err = gu.settle(ctx, current, known)
-		return err
-	})
-	return waiting, err
+	}
+	waiting, err = gu.settle(ctx, current, known)
+	return waiting, nil, err
 }
 
 // unsettled reports whether a guest has switches that this host can judge. Neither side of a migration can, because it

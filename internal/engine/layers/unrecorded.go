@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
@@ -37,23 +38,33 @@ func (gu *Guard) ForgetUnrecorded() {
 }
 
 // compareWithQEMU raises or clears the alarm for a guest on which libvirt has finished all operations, and fails while it is raised.
-func (gu *Guard) compareWithQEMU(ctx context.Context, d *domain.Domain, pid int) error {
+//
+// QEMU releases its locks before it exits, so the absence of a lock counts only if QEMU answers afterwards. Unless it has done so
+// for all images, which confirmed lists, the alarm stays as it is and the images are returned.
+func (gu *Guard) compareWithQEMU(
+	ctx context.Context, d *domain.Domain, pid int, confirmed []model.ImageName,
+) (unconfirmed []model.ImageName, _ error) {
 	images, err := gu.abandoned(ctx, d)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, image := range images {
 		written, err := gu.isWriteLocked(pid, image)
 		if err != nil {
-			return fmt.Errorf("cannot determine whether QEMU writes %s: %w", image, err)
+			return nil, fmt.Errorf("cannot determine whether QEMU writes %s: %w", image, err)
 		}
 		if written {
 			gu.Health.Set(unrecordedTopic(d.UUID), alarm.UnrecordedImage.Raise(alarm.About{Guest: d.Name, UUID: d.UUID, Name: image.String()}))
-			return gu.CheckRecorded(d.UUID)
+			return nil, gu.CheckRecorded(d.UUID)
 		}
 	}
+
+	isNew := func(image model.ImageName) bool { return !slices.Contains(confirmed, image) }
+	if slices.ContainsFunc(images, isNew) {
+		return images, nil
+	}
 	gu.Health.Set(unrecordedTopic(d.UUID))
-	return nil
+	return nil, nil
 }
 
 // abandoned returns the announced images that are in none of the disks and jobs of a guest.

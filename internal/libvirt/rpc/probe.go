@@ -61,7 +61,18 @@ func (v *Virt) Unanswered(ctx context.Context, uuids []string) (map[string]time.
 	return waits, err
 }
 
-// probe sends a query that involves no disk and does not taint a guest.
+// PingQEMU fails unless the QEMU of a guest answers. One that has begun to exit does not.
+func (v *Virt) PingQEMU(ctx context.Context, uuid string) error {
+	return tell(ctx, v, "query QEMU", uuid, queryQEMU)
+}
+
+// queryQEMU involves no disk and does not taint a guest.
+func queryQEMU(l *libvirt.Libvirt, dom libvirt.Domain) error {
+	_, _, err := l.DomainGetIothreadInfo(dom, libvirt.DomainAffectLive)
+	return err
+}
+
+// probe queries the QEMUs of some guests, and leaves those waiting that do not answer.
 func probe(l *libvirt.Libvirt, guests []libvirt.Domain, blocked int) {
 	end := time.Now().Add(DefaultTimeout / 2)
 	for _, i := range rand.Perm(len(guests)) { //nolint:gosec // if the time runs out, the next call reaches others
@@ -71,7 +82,7 @@ func probe(l *libvirt.Libvirt, guests []libvirt.Domain, blocked int) {
 		answered := make(chan struct{})
 		go func() {
 			defer close(answered)
-			_, _, _ = l.DomainGetIothreadInfo(guests[i], libvirt.DomainAffectLive) //nolint:errcheck // only the lack of an answer matters
+			_ = queryQEMU(l, guests[i]) //nolint:errcheck // only the lack of an answer matters
 		}()
 		select {
 		case <-answered:

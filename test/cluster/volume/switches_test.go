@@ -86,6 +86,16 @@ func TestSwitchOfACopy(t *testing.T) {
 			awaitSwitchSettled(r)
 			assert.Empty(t, outdated(t, r.B))
 		},
+		// An exiting QEMU has released its image locks, so it looks like one that has never used the copy.
+		"aborted while QEMU does not answer": func(t *testing.T, r *rig.Rig) {
+			r.A.Frozen.Store(cluster.UUID(1), time.Now())
+			require.NoError(t, r.A.Virt.AbortCopy(ctx, "vm1", "vda"))
+			r.Until("the daemon has retried or given up", func() bool { return r.A.UnansweredPings.Load() > 1 || !switching(r) })
+			require.True(t, switching(r))
+			r.A.Frozen.Clear()
+			awaitSwitchSettled(r)
+			assert.Empty(t, outdated(t, r.B))
+		},
 		"the guest stops": func(t *testing.T, r *rig.Rig) {
 			require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
 			r.StartOn(r.B)
