@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -34,7 +35,11 @@ func (k Mover) commit(ctx context.Context, cmd command.Command, plan Plan, verdi
 			plan.Guest, plan.To, sources.usable[0].Name(), plan.leftovers()), nil
 	}
 
-	if err := k.undefine(ctx, plan); err != nil {
+	err = k.undefine(ctx, plan)
+	if err != nil && slices.ContainsFunc(k.Engine.HoldsBy(plan.UUID), handoff.Stale) {
+		return deps.NotYet("%s", verdict.Reason), nil // it says how to end the stale source domain
+	}
+	if err != nil {
 		return verdict, err
 	}
 	for _, img := range plan.Images {
