@@ -68,6 +68,7 @@ func (gu *Guard) Announce(ctx context.Context, d *domain.Domain, path string, sn
 		carriers[s.Tag()] = append(carriers[s.Tag()], v)
 	}
 	return gu.serialized(ctx, d.UUID, func() error {
+		gu.noteFollowed(d.UUID, s.To)
 		for _, tag := range slices.Sorted(maps.Keys(carriers)) {
 			gu.remember(d.UUID, append(gu.remembered(d.UUID), carriers[tag]...))
 			if err := gu.Retag(ctx, carriers[tag], []string{tag}, nil); err != nil {

@@ -48,7 +48,8 @@ type Guard struct {
 	mu sync.Mutex
 	// pending contains the owners whose release waits for Flush.
 	pending   map[string]ending
-	announced map[string][]model.Volume // see remember
+	announced map[string][]model.Volume    // see remember
+	followed  map[string][]model.ImageName // see noteFollowed
 }
 
 // ending is the end of an owner's holds.
@@ -113,7 +114,7 @@ func (gu *Guard) Ending(owner string, live *domain.Domain) bool {
 		if gu.MayBeSwitching != nil && !gu.MayBeSwitching(live.Name) {
 			end.known = watched
 		}
-		if gu.CheckRecorded(owner) != nil {
+		if gu.checkNoAlarm(owner) != nil || gu.endedUnexamined(live) {
 			end.known = misled
 		}
 	}

@@ -25,9 +25,11 @@ const (
 	idle                     // it runs, and libvirt has finished the operations that have asked for images
 	stopped                  // it has stopped, and libvirt believes that it had these disks
 	watched                  // as stopped, and every version of its status file shows that no switch was under way
-	misled                   // it has stopped, and QEMU wrote an image that libvirt did not know
+	misled                   // it has stopped, and QEMU may have written an image that libvirt did not know
 	chosen                   // an administrator has declared them current
 )
+
+func (e evidence) runs() bool { return e == changing || e == idle }
 
 // outcome is what has become of a switch.
 type outcome int
@@ -144,6 +146,9 @@ func (gu *Guard) settle(ctx context.Context, d *domain.Domain, known evidence) (
 			if s.Guest != d.UUID {
 				continue
 			}
+			if known.runs() && gu.Writes(d, s.To) {
+				gu.noteFollowed(d.UUID, s.To)
+			}
 			result, disk := gu.judge(d, v, s, known)
 			if result == open || result == awaited {
 				waiting = waiting || result == awaited
@@ -172,8 +177,7 @@ func (gu *Guard) settle(ctx context.Context, d *domain.Domain, known evidence) (
 // storeDefinition precedes the removal of a switch, which is all that leads another host to the new image until then. Without
 // either, a start is still refused.
 func (gu *Guard) storeDefinition(ctx context.Context, d *domain.Domain, known evidence) {
-	runs := known == changing || known == idle
-	if runs {
+	if known.runs() {
 		tolerate.Log(ctx, "store the definition of a guest that has switched images", gu.StoreDefinition(ctx, d.UUID))
 	}
 }

@@ -20,8 +20,19 @@ import (
 
 func unrecordedTopic(uuid string) string { return "images of " + uuid }
 
-// CheckRecorded fails if a running guest was found to write an image that libvirt does not know.
+func unrecordedAlarm(d *domain.Domain, image model.ImageName) *alarm.Problem {
+	return alarm.UnrecordedImage.Raise(alarm.About{Guest: d.Name, UUID: d.UUID, Name: image.String()})
+}
+
+// CheckRecorded fails if a running guest writes an image that libvirt does not know.
 func (gu *Guard) CheckRecorded(uuid string) error {
+	if err := gu.checkNoAlarm(uuid); err != nil {
+		return err
+	}
+	return gu.checkInherited(uuid)
+}
+
+func (gu *Guard) checkNoAlarm(uuid string) error {
 	if problem := gu.Health.Problem(unrecordedTopic(uuid)); problem != "" {
 		return api.NewError(api.KindHeld, problem)
 	}
@@ -35,6 +46,7 @@ func (gu *Guard) ForgetUnrecorded() {
 		keep[unrecordedTopic(h.Owner)] = true
 	}
 	gu.Health.ClearExcept(unrecordedTopic(""), keep)
+	gu.forgetFollowed()
 }
 
 // compareWithQEMU raises or clears the alarm for a guest on which libvirt has finished all operations, and fails while it is raised.
@@ -48,15 +60,13 @@ func (gu *Guard) compareWithQEMU(
 	if err != nil {
 		return nil, err
 	}
-	for _, image := range images {
-		written, err := gu.isWriteLocked(pid, image)
-		if err != nil {
-			return nil, fmt.Errorf("cannot determine whether QEMU writes %s: %w", image, err)
-		}
-		if written {
-			gu.Health.Set(unrecordedTopic(d.UUID), alarm.UnrecordedImage.Raise(alarm.About{Guest: d.Name, UUID: d.UUID, Name: image.String()}))
-			return nil, gu.CheckRecorded(d.UUID)
-		}
+	written, found, err := gu.findWritten(pid, images)
+	if err != nil {
+		return nil, err
+	}
+	if found {
+		gu.Health.Set(unrecordedTopic(d.UUID), unrecordedAlarm(d, written))
+		return nil, gu.checkNoAlarm(d.UUID)
 	}
 
 	isNew := func(image model.ImageName) bool { return !slices.Contains(confirmed, image) }
@@ -78,13 +88,32 @@ func (gu *Guard) abandoned(ctx context.Context, d *domain.Domain) (images []mode
 			return nil, err
 		}
 		for _, s := range carrier.Switches() {
-			_, depth := gu.DiskWith(d, s.To)
-			if s.Guest == d.UUID && depth < 0 && !gu.Writes(d, s.To) {
+			if s.Guest == d.UUID && !gu.uses(d, s.To) {
 				images = append(images, s.To)
 			}
 		}
 	}
 	return images, nil
+}
+
+// uses reports whether an image is in one of the disks or jobs of a guest.
+func (gu *Guard) uses(d *domain.Domain, image model.ImageName) bool {
+	_, depth := gu.DiskWith(d, image)
+	return depth >= 0 || gu.Writes(d, image)
+}
+
+// findWritten returns the first of some images that a QEMU process has locked for writing.
+func (gu *Guard) findWritten(pid int, images []model.ImageName) (_ model.ImageName, found bool, _ error) {
+	for _, image := range images {
+		written, err := gu.isWriteLocked(pid, image)
+		if err != nil {
+			return "", false, fmt.Errorf("cannot determine whether QEMU writes %s: %w", image, err)
+		}
+		if written {
+			return image, true, nil
+		}
+	}
+	return "", false, nil
 }
 
 func (gu *Guard) isWriteLocked(pid int, image model.ImageName) (bool, error) {

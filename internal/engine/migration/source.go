@@ -112,9 +112,6 @@ func (src *Source) share(ctx context.Context, peer string, req api.LendRequest) 
 			return api.LendAnswer{}, api.NewError(api.KindUnsupported, why)
 		}
 	}
-	if err := src.Preflight.Layers.CheckRecorded(req.UUID); err != nil {
-		return api.LendAnswer{}, err
-	}
 	ignoreFlushes, err := src.admitCacheModes(*g)
 	if err != nil {
 		return api.LendAnswer{}, err
@@ -126,6 +123,9 @@ func (src *Source) share(ctx context.Context, peer string, req api.LendRequest) 
 	}
 	seen, err := src.awaitShareable(ctx, s, *g, timeout)
 	if err != nil {
+		return api.LendAnswer{}, err
+	}
+	if err := src.Preflight.Layers.CheckRecorded(req.UUID); err != nil { // it needs the tags, which have been read by now
 		return api.LendAnswer{}, err
 	}
 	prefix, err := src.admitCopy(ctx, *g, req)

@@ -213,6 +213,21 @@ func TestSwitchOfASnapshotAtARestart(t *testing.T) {
 	}
 }
 
+// libvirt takes the snapshot for failed. Only QEMU can confirm that, and the new daemon cannot know what the last one has found.
+func TestSwitchThatANewDaemonHasNotExamined(t *testing.T) {
+	suite.Ordinary(t)
+	r := switchRig(t)
+	r.A.Frozen.Store(cluster.UUID(1), time.Now())
+	require.NoError(t, r.A.Virt.AskForImage(ctx, "vm1", nextDevice, true, func() {
+		cluster.MakeOverlay(t, r.Cluster, "next", "/dev/vg_san/vm1", "raw")
+		r.A.StopDaemon()
+	}))
+	r.A.StartDaemon()
+
+	require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
+	require.ErrorContains(t, r.A.Virt.Start(ctx, "vm1"), inDoubt)
+}
+
 // Between the two, a host failure would leave nothing that names the new image.
 func TestSwitchEndsAfterTheDefinitionIsStored(t *testing.T) {
 	suite.Ordinary(t)

@@ -16,7 +16,8 @@ func TestLossJobs(t *testing.T) {
 	run(t,
 		scenario{"shutdown_in_job", shutdownInJob, true},
 		scenario{"checkpoint_below_snapshot", checkpointBelowSnapshot, true},
-		scenario{"unrecorded_pivot", unrecordedPivot, true},
+		scenario{"unrecorded_pivot", func(e *env) { unrecordedPivot(e, "") }, true},
+		scenario{"unrecorded_pivot_new_daemon", func(e *env) { unrecordedPivot(e, withNewDaemon) }, true},
 		scenario{"quiet_log", quietLog, true},
 		scenario{"reused_name", reusedName, true},
 		scenario{"revert", revertExternal, true},
@@ -29,6 +30,8 @@ const (
 	jobFiles = "/var/lib/libvirt/images/jobs"
 	// jobsPowerOff enters the ACPI state S5, as the guest's system would.
 	jobsPowerOff = "virsh qemu-monitor-command jobs --hmp 'o /h 0x604 0x2000'"
+	// withNewDaemon precedes a command that is to start virtlvmd through its socket.
+	withNewDaemon = "systemctl reset-failed virtlvmd && systemctl stop virtlvmd && "
 )
 
 // startJobs starts a registered guest on kvm-a.
@@ -72,10 +75,16 @@ func shutdownInJob(e *env) {
 		e.start(e.a, "jobs")
 		e.jobsHas("7")
 	}
+
+	// A daemon that has not seen the beginning of the job. The list waits for its first scan.
+	e.must(e.a, "virsh blockcommit jobs vda --active --bytes --bandwidth 65536 && "+withNewDaemon+"virtlvm lock list && "+jobsPowerOff)
+	e.succeeds(e.a, "virsh -q domstate jobs | grep 'shut off'")
+	e.start(e.a, "jobs")
 }
 
 // unrecordedPivot: QEMU completes a copy without libvirt's knowledge, which is what a crash of libvirt during the pivot leaves.
-func unrecordedPivot(e *env) {
+// prefix precedes each command that must know of it.
+func unrecordedPivot(e *env, prefix string) {
 	defer e.startJobs()()
 	e.must(e.a, "virsh blockcopy jobs vda "+jobFiles+".copy --transient-job --wait")
 	job := e.must(e.a, "grep -o 'copy-vda-[a-z0-9-]*' /run/libvirt/qemu/jobs.xml")
@@ -86,10 +95,10 @@ func unrecordedPivot(e *env) {
 	for _, refused := range []string{
 		"virsh migrate --live jobs qemu+ssh://kvm-b/system", "virtlvm snapshot create jobs late", "virtlvm backup create jobs --to-dir /srv",
 	} {
-		require.Contains(e, e.must(e.a, "! "+refused+" 2>&1"), "has not recorded")
+		require.Contains(e, e.must(e.a, prefix+"! "+refused+" 2>&1"), "has not recorded")
 	}
 	require.Contains(e, e.must(e.a, "virsh qemu-monitor-command jobs --hmp info block"), jobFiles+".copy")
-	e.must(e.a, "virtlvm guest stop jobs --force")
+	e.must(e.a, prefix+"virtlvm guest stop jobs --force")
 	require.Contains(e, e.must(e.a, "! virsh start jobs 2>&1"), jobFiles+".copy")
 
 	e.must(e.a, "virt-xml jobs --edit target=vda --disk type=file,path="+jobFiles+".copy && virtlvm guest resolve jobs --keep kvm-a")
