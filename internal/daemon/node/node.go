@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/batch"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/base/task"
@@ -114,6 +115,7 @@ type Node struct {
 	LUNWatch *lunwatch.Watch
 	parsed   placement.Cache
 	naming   *semaphore.Weighted
+	defining batch.Queue[struct{}]
 	Peers    holders.Peers
 	Reserve  *reserve.Reserve
 

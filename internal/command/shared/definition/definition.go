@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/batch"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record/registration"
@@ -95,7 +96,9 @@ type Updater struct {
 	Registry Registry
 	// VolumeOf returns the managed volume of a disk's top image, if it has one.
 	VolumeOf func(context.Context, *domain.Domain, domain.Disk) (model.Volume, bool, error)
-	Log      *slog.Logger
+	// Turns admits one edit of a guest at a time on this host, because libvirt replaces a definition unconditionally.
+	Turns *batch.Queue[struct{}]
+	Log   *slog.Logger
 }
 
 // Apply makes a change on this host and then on the others. It can be repeated. The error is that of this host or of
@@ -169,18 +172,33 @@ func (u Updater) edit(ctx context.Context, dom *domain.Domain, change func([]byt
 
 // rewrite starts again if the definition has been replaced while change was reading images.
 func (u Updater) rewrite(ctx context.Context, dom *domain.Domain, change func([]byte) ([]byte, error)) (changed bool, _ error) {
-	before, err := u.Lookup.Document(dom.Name)
-	for err == nil {
-		var after, now []byte
-		if after, err = change(before); err != nil || slices.Equal(before, after) {
-			break
+	for {
+		before, err := u.Lookup.Document(dom.Name)
+		if err != nil {
+			return false, err
 		}
-		if now, err = u.Lookup.Document(dom.Name); err == nil && slices.Equal(before, now) {
-			return true, u.Libvirt.Define(ctx, string(after))
+		after, err := change(before)
+		if err != nil || slices.Equal(before, after) {
+			return false, err
 		}
-		before = now
+		current, err := u.defineIfCurrent(ctx, dom.Name, before, after)
+		if current || err != nil {
+			return current, err
+		}
 	}
-	return false, err
+}
+
+// defineIfCurrent replaces the definition of a guest with after, unless it is no longer before.
+func (u Updater) defineIfCurrent(ctx context.Context, guest string, before, after []byte) (current bool, err error) {
+	err = u.Turns.Do(ctx, nil, "guest "+guest, struct{}{}, func(batch.Take[struct{}]) error {
+		now, err := u.Lookup.Document(guest)
+		current = err == nil && slices.Equal(before, now)
+		if !current {
+			return err
+		}
+		return u.Libvirt.Define(ctx, string(after))
+	})
+	return current, err
 }
 
 func inUse(format string, args ...any) error { return api.Errorf(api.KindInUse, format, args...) }

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/batch"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/cluster/lookup"
@@ -195,6 +196,8 @@ type Deps struct {
 	Virsh       run.Runner // runs virsh commands that are too short for a job
 	// NamingTurn admits one command of this host at a time to WithNames.
 	NamingTurn *semaphore.Weighted
+	// DefinitionTurns is definition.Updater.Turns.
+	DefinitionTurns *batch.Queue[struct{}]
 	// URI is libvirt's address of another host.
 	URI func(ctx context.Context, host string) (string, error)
 	// TestPorts tests the migration ports between hosts.

@@ -3,10 +3,14 @@ package deps
 import (
 	"context"
 	"slices"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
+	"virtlvm/internal/base/wait"
 	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command/shared/definition"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/running"
@@ -26,7 +30,9 @@ func (d Deps) Lookup() lookup.Lookup {
 
 // Updater changes the definitions of guests on all hosts.
 func (d Deps) Updater() definition.Updater {
-	return definition.Updater{Lookup: d.Lookup(), Libvirt: d.Virt, Registry: d.Registry, VolumeOf: d.VolumeOf, Storage: d.Engine, Log: d.Log}
+	return definition.Updater{
+		Lookup: d.Lookup(), Libvirt: d.Virt, Registry: d.Registry, VolumeOf: d.VolumeOf, Storage: d.Engine, Turns: d.DefinitionTurns, Log: d.Log,
+	}
 }
 
 // LockDefinition precedes an edit of the definition. It locks the record of a registered guest and updates this host's copy,
@@ -42,8 +48,29 @@ func (d Deps) LockDefinition(ctx context.Context, key, uuid string) error {
 	return d.Registry.Refresh(ctx, uuid)
 }
 
+// recordPatience is how long a command that has done its work on a volume waits for the record of the guest.
+const recordPatience = 30 * time.Second
+
 // lockIfStopped is LockDefinition for a command on a volume, whose guest may be anywhere. It updates this host's copy in any case.
 func (d Deps) lockIfStopped(ctx context.Context, key, uuid string) error {
+	err := d.tryLockIfStopped(ctx, key, uuid)
+	if !record.Locked(err) {
+		return err
+	}
+
+	defer api.WaitingFor(ctx, "the record of the guest")()
+	deadline := time.Now().Add(recordPatience)
+	for record.Locked(err) && time.Now().Before(deadline) {
+		if !wait.Sleep(ctx, time.Second) {
+			return ctx.Err()
+		}
+		view.Refresh(ctx)
+		err = d.tryLockIfStopped(ctx, key, uuid)
+	}
+	return err
+}
+
+func (d Deps) tryLockIfStopped(ctx context.Context, key, uuid string) error {
 	if err := d.Registry.Refresh(ctx, uuid); err != nil {
 		return err
 	}
