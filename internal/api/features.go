@@ -35,6 +35,7 @@ const (
 	FeatureRetraction    = "retraction"         // the destination of a failed migration retracts its takeover
 	FeatureCompression   = "compressed-backups" // also backup policy run, single files, and the undoing of a restore
 	FeatureEveryday      = "everyday-commands"  // volume prune, new disks, clones of snapshots, options of revert and restore
+	FeatureSafeDefaults  = "safe-defaults"      // the peer calls and arguments that are newer than 0.5.0
 )
 
 // Features returns those of this release, oldest first.
@@ -43,7 +44,7 @@ func Features() []string {
 		FeatureThin, FeatureRegistry, FeaturePolicies, FeatureLifecycle, FeatureRecovery, FeatureNames, FeaturePersistent, FeatureWarnings,
 		FeatureBackupTests, FeatureConvergence, FeatureSettings, FeatureNotifications, FeatureBuses, FeatureSelftest, FeatureAlarmCauses,
 		FeatureFailover, FeatureOffsite, FeatureTags, FeatureSavedMemory, FeatureGate, FeatureComparisons, FeatureDisks,
-		FeatureStorageFaults, FeatureRetraction, FeatureCompression, FeatureEveryday,
+		FeatureStorageFaults, FeatureRetraction, FeatureCompression, FeatureEveryday, FeatureSafeDefaults,
 	}
 }
 

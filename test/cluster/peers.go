@@ -125,6 +125,8 @@ func (h *Host) Serve(ctx context.Context, from, path string, body []byte) ([]byt
 const (
 	FirstRelease  = "553d5dd"
 	SecondRelease = "5282abb"
+	// PreviousRelease is 0.5.0, from which a rolling upgrade must work.
+	PreviousRelease = "ffe1012d"
 )
 
 // handle passes a request to its route, unless the host's release lacks it.
@@ -134,6 +136,10 @@ func (d *Daemon) handle(ctx context.Context, from, path string, body []byte) (an
 		routes = d.Node.PeerRoutes()
 	}
 	earlier := api.Version{Commit: release, Host: d.Host.Name, Extends: release != FirstRelease}
+	if release == PreviousRelease {
+		features := api.Features()
+		earlier.Features = features[:slices.Index(features, api.FeatureSafeDefaults)]
+	}
 	i := slices.IndexFunc(routes, func(r api.PeerRoute) bool { return r.Path == path })
 	if i < 0 || release != "" && routes[i].Feature != "" && !earlier.Has(routes[i].Feature) {
 		return nil, api.NewError(api.KindNotFound, "no route "+path)

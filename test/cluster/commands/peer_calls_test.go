@@ -27,7 +27,8 @@ func TestPeerProtocolIsKept(t *testing.T) {
 		{Commit: "24c8fcac", Features: features[:slices.Index(features, api.FeatureBuses)]},
 		{Commit: "0.3.0", Features: features[:slices.Index(features, api.FeatureTags)+1]},
 		{Commit: "0.4.0", Features: features[:slices.Index(features, api.FeatureDisks)+1]},
-		{Commit: "0.5.0", Features: features},
+		{Commit: "0.5.0", Features: features[:slices.Index(features, api.FeatureEveryday)+1]},
+		{Commit: "0.6.0", Features: features},
 	}
 	var served []string
 	for _, route := range cluster.New(t, "kvm-a").Hosts["kvm-a"].Node().PeerRoutes() {
