@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
@@ -16,12 +17,18 @@ type Job struct {
 	Total, Done, Remaining int64  // bytes: memory, and disks where they are copied
 	// Speed is the transfer rate in bytes per second, or 0 if unknown.
 	Speed int64
-	// Iteration counts the passes over dirty memory, starting at 0.
+	// Empty is the memory, in bytes, that was found to be zero. It has left Remaining without adding to Done.
+	Empty int64
+	// Iteration counts how often QEMU has looked for dirty memory, starting at 0. That happens after each pass over the
+	// memory, and since QEMU 9.2 also every 5 seconds if it may throttle the guest.
 	Iteration int64
 	// Downtime is the pause of a migration: QEMU's estimate while it runs, and the actual one afterwards.
 	Downtime, Elapsed time.Duration
 	Throttle          int64 // percentage of the time for which QEMU stops the guest's CPUs
 }
+
+// UnknownDowntime is the Downtime of a migration that QEMU cannot estimate, because nothing is being sent.
+const UnknownDowntime = time.Duration(math.MaxInt64)
 
 // JobStats returns the progress of a guest's job (virDomainGetJobStats).
 func (v *Virt) JobStats(ctx context.Context, uuid string) (Job, error) {
@@ -78,8 +85,17 @@ func jobOf(kind libvirt.DomainJobType, params []libvirt.TypedParam) Job {
 		Total: n[libvirt.DomainJobDataTotal], Done: n[libvirt.DomainJobDataProcessed], Remaining: n[libvirt.DomainJobDataRemaining],
 		Speed:     n[libvirt.DomainJobMemoryBps] + n[libvirt.DomainJobDiskBps],
 		Iteration: n[libvirt.DomainJobMemoryIteration], Throttle: n[libvirt.DomainJobAutoConvergeThrottle],
-		Downtime: time.Duration(n[libvirt.DomainJobDowntime]) * time.Millisecond, Elapsed: time.Duration(n[libvirt.DomainJobTimeElapsed]) * time.Millisecond,
+		Empty:    n[libvirt.DomainJobMemoryConstant] * n[libvirt.DomainJobMemoryPageSize],
+		Downtime: downtimeOf(n[libvirt.DomainJobDowntime]), Elapsed: time.Duration(n[libvirt.DomainJobTimeElapsed]) * time.Millisecond,
 	}
+}
+
+// downtimeOf converts milliseconds without an overflow. QEMU 11.1 reports the highest integer if it has no estimate.
+func downtimeOf(milliseconds int64) time.Duration {
+	if milliseconds < 0 || milliseconds > UnknownDowntime.Milliseconds() {
+		return UnknownDowntime
+	}
+	return time.Duration(milliseconds) * time.Millisecond
 }
 
 // SetMaxDowntime sets the pause within which the current or next migration of a guest must be able to complete.

@@ -31,6 +31,12 @@ func TestJobStats(t *testing.T) {
 	assert.Equal(t, "libvirt-sock-ro", f.last(procJobStats).socket)
 	assert.Equal(t, xdr([16]byte{1, 2, 3}), f.last(procLookupUUID).args)
 
+	f.set(procJobStats, xdr(uint32(2), uint32(3),
+		ullong("downtime", 1<<63-1), ullong("memory_constant", 2), ullong("memory_page_size", 4096)))
+	j, err = v.JobStats(ctx, uuid)
+	require.NoError(t, err)
+	assert.Equal(t, Job{Active: true, Empty: 8192, Downtime: UnknownDowntime}, j)
+
 	// A backup reports only disk statistics.
 	f.set(procJobStats, xdr(uint32(2), uint32(3), ullong("disk_total", 100), ullong("disk_processed", 40), ullong("disk_remaining", 60)))
 	j, err = v.JobStats(ctx, uuid)

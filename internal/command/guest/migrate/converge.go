@@ -33,7 +33,9 @@ const (
 // convergence follows the progress of one migration. It is kept in a file, so that a restarted daemon continues.
 type convergence struct {
 	Version   int           `json:"version"`
-	Pass      int64         `json:"pass"`              // the latest pass over the memory that was evaluated
+	Pass      int64         `json:"pass"`              // QEMU's iteration at the latest pass that was evaluated
+	PassEnd   int64         `json:"pass_end"`          // the bytes that will have been processed when that pass ends
+	Passes    int           `json:"passes"`            // how many were evaluated
 	Best      time.Duration `json:"best"`              // the lowest expected downtime
 	Stalled   int           `json:"stalled"`           // passes since Best last improved
 	Throttled int           `json:"throttled"`         // those of them at full throttle
@@ -49,11 +51,16 @@ func (c *convergence) observe(stats rpc.Job, limit time.Duration) {
 	c.observeTransfer(stats)
 	c.Throttle = max(c.Throttle, stats.Throttle)
 
-	isNewPass := stats.Iteration > max(c.Pass, 1) // the first pass sends all memory, and does not count
-	if isNewPass {
+	// QEMU also iterates in the middle of a pass, so a pass ends only once as much was processed as remained at its start.
+	hasIterated := stats.Iteration > max(c.Pass, 1) // the first pass sends all memory, and does not count
+	isNewPass := hasIterated && processed(stats) >= c.PassEnd
+	if isNewPass && stats.Downtime != rpc.UnknownDowntime {
 		c.observePass(stats, limit)
 	}
 }
+
+// processed returns the bytes that a migration has sent or found empty.
+func processed(stats rpc.Job) int64 { return stats.Done + stats.Empty }
 
 // observeTransfer aborts a migration whose data has stopped flowing.
 func (c *convergence) observeTransfer(stats rpc.Job) {
@@ -72,6 +79,8 @@ func (c *convergence) observeTransfer(stats rpc.Job) {
 func (c *convergence) observePass(stats rpc.Job, limit time.Duration) {
 	isFirst := c.Pass == 0
 	c.Pass = stats.Iteration
+	c.PassEnd = processed(stats) + stats.Remaining
+	c.Passes++
 
 	hasImproved := stats.Downtime < c.Best/20*19 // by more than 5%
 	if isFirst || hasImproved {
@@ -88,7 +97,7 @@ func (c *convergence) observePass(stats rpc.Job, limit time.Duration) {
 	}
 	if c.Throttled >= throttledPasses || c.Stalled >= stalledPasses {
 		c.Aborted = fmt.Sprintf("the guest changes memory too fast: after %d passes and %d%% throttling it needs a pause of about %s, "+
-			"but the limit is %s; raise --max-downtime or the bandwidth", stats.Iteration, c.Throttle, stats.Downtime, limit)
+			"but the limit is %s; raise --max-downtime or the bandwidth", c.Passes, c.Throttle, stats.Downtime, limit)
 	}
 }
 

@@ -36,6 +36,47 @@ func TestProgressingMigrationIsLeftAlone(t *testing.T) {
 	assert.Empty(t, s.Aborted)
 }
 
+// migrateLargeGuest plays a migration at 1 Gbit/s and full throttle, in which QEMU iterates every 5 seconds. The guest dirties a
+// share of what is sent. It returns when the migration is complete or aborted.
+func migrateLargeGuest(dirtied float64) (c convergence) {
+	const perSecond = 125_000_000
+	const perIteration = 5 * perSecond
+	stats := rpc.Job{Iteration: 1, Done: 1 << 40, Remaining: 200 << 30, Throttle: fullThrottle}
+	for c.Aborted == "" && stats.Remaining > perIteration {
+		stats.Iteration++
+		stats.Elapsed += 5 * time.Second
+		stats.Done += perIteration
+		stats.Remaining -= int64(perIteration * (1 - dirtied))
+		stats.Downtime = time.Duration(stats.Remaining/perSecond) * time.Second
+		c.observe(stats, 2*time.Second)
+	}
+	return c
+}
+
+func TestIterationsWithinAPassDoNotCount(t *testing.T) {
+	converging := migrateLargeGuest(0.5)
+	assert.Empty(t, converging.Aborted)
+	assert.Zero(t, converging.Step)
+
+	assert.Contains(t, migrateLargeGuest(1).Aborted, "after 6 passes")
+}
+
+func TestEmptyPagesCompleteAPass(t *testing.T) {
+	var c convergence
+	c.observe(rpc.Job{Iteration: 2, Done: 10, Remaining: 1000, Downtime: time.Minute}, time.Second)
+	c.observe(rpc.Job{Iteration: 3, Done: 20, Empty: 990, Remaining: 1000, Downtime: time.Minute}, time.Second)
+	assert.Equal(t, 1, c.Stalled)
+}
+
+func TestPassWithoutAnEstimateWaitsForOne(t *testing.T) {
+	var c convergence
+	c.observe(rpc.Job{Iteration: 2, Done: 1, Downtime: time.Minute}, time.Second)
+	c.observe(rpc.Job{Iteration: 3, Done: 2, Downtime: rpc.UnknownDowntime}, time.Second)
+	c.observe(rpc.Job{Iteration: 3, Done: 3, Downtime: 30 * time.Second}, time.Second)
+	assert.Zero(t, c.Step)
+	assert.Equal(t, 30*time.Second, c.Best)
+}
+
 func TestSilentMigrationIsAborted(t *testing.T) {
 	var s convergence
 	s.observe(rpc.Job{Elapsed: time.Hour}, time.Second)
