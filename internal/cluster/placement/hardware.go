@@ -59,9 +59,9 @@ func (l Local) has(d platform.Device) bool {
 	})
 }
 
-// Live describes a guest that runs here, by its live definition, for the evaluation of other hosts. A CPU that is passed
-// through needs all that this host's has. A CPU that fails the comparison even here cannot be judged by it.
-func (l Local) Live(ctx context.Context, name string, definition []byte) Guest {
+// liveNeeds returns the hardware of a guest that runs here. A CPU that is passed through needs all that this host's has.
+// A CPU that fails the comparison even here cannot be judged by it.
+func (l Local) liveNeeds(ctx context.Context, definition []byte) platform.Needs {
 	n := platform.NeedsOf(definition)
 	if n.Passthrough {
 		host, unread := l.Hypervisor.Platform(ctx)
@@ -71,6 +71,12 @@ func (l Local) Live(ctx context.Context, name string, definition []byte) Guest {
 	if n.CPU != "" && l.Hypervisor.Provides(ctx, n.Virtual) != nil {
 		n.CPU = ""
 	}
+	return n
+}
+
+// Live describes a guest that runs here, by its live definition, for the evaluation of other hosts.
+func (l Local) Live(ctx context.Context, name string, definition []byte) Guest {
+	n := l.liveNeeds(ctx, definition)
 	dom, err := domain.Parse(definition)
 	g := Guest{Name: name, Definition: definition, CPU: &n.CPU, Connected: err == nil && len(l.Uplinks.Down(ctx, dom.Links)) == 0}
 	if n.Type == "kvm" {

@@ -10,35 +10,60 @@ import (
 	"virtlvm/internal/libvirt/platform"
 )
 
-// CheckLiveCPU refuses a live migration that libvirt would fail because of the hosts' QEMU releases, and warns about one between
-// processors of different vendors. What cannot be determined is left to libvirt.
+// CheckLiveCPU refuses a live migration to a host that lacks the guest's CPU, by the comparison of a drain. libvirt does not
+// verify a CPU that is passed through. It also refuses a migration that libvirt would fail because of the hosts' QEMU releases, and
+// warns about one between processors of different vendors.
 func (l Local) CheckLiveCPU(ctx context.Context, peers api.Caller, to string, definition []byte) error {
-	needs := platform.NeedsOf(definition)
-	cpu, err := platform.MultiCoreCPU(definition)
-	if err != nil || (cpu == "" && needs.Type != "kvm") {
+	needs := l.liveNeeds(ctx, definition)
+	multiCore, err := platform.MultiCoreCPU(definition)
+	if err != nil {
 		return err
 	}
-	both := l.AskHardware(ctx, peers, []string{l.Name, to}, nil)
-	here := both[0].Offers
-	there := both[1].Offers
-	if here.Type == "" || there.Type == "" {
+	if needs.CPU == "" && multiCore == "" && needs.Type != "kvm" {
 		return nil
 	}
-	if risk := vendorRisk(here.Vendor(), there.Vendor()); risk != "" && needs.Type == "kvm" {
+
+	there, err := callHardware.Do(ctx, peers, to, []platform.Needs{{Virtual: needs.Virtual}})
+	if err != nil && needs.CPU != "" {
+		return api.Errorf(api.KindUnknown, "cannot determine whether %s has the guest's CPU: %v", to, err)
+	}
+	tolerate.Log(ctx, "query the hardware of a host", err) // libvirt checks the rest
+	here, err := l.Hypervisor.Platform(ctx)
+	tolerate.Log(ctx, "query the hardware of a host", err)
+
+	areBothKnown := here.Type != "" && there.Offers.Type != ""
+	if areBothKnown && multiCore != "" && here.ReportsHT() != there.Offers.ReportsHT() {
+		if err := l.tryMultiCore(ctx, peers, to, needs, multiCore); err != nil {
+			return err
+		}
+	}
+	if lack := there.firstLack(); lack != "" {
+		return fmt.Errorf("%s; choose another host, or stop the guest and start it there", lack)
+	}
+	if risk := vendorRisk(here.Vendor(), there.Offers.Vendor()); risk != "" && needs.Type == "kvm" {
 		api.Warn(ctx, api.WarnPlacement, to, "%s", risk)
 	}
-	if cpu == "" || here.ReportsHT() == there.ReportsHT() {
-		return nil
-	}
-	// Distributions patch libvirt, so only a trial can tell.
+	return nil
+}
+
+// tryMultiCore has a host start QEMU with a CPU of several cores. Distributions patch libvirt, so only a trial can tell.
+func (l Local) tryMultiCore(ctx context.Context, peers api.Caller, host string, needs platform.Needs, cpu string) error {
 	trial := platform.Needs{Virtual: needs.Bare(), TrialCPU: cpu}
 	trial.CPUs = needs.CPUs
-	answer := l.AskHardware(ctx, peers, []string{to}, []platform.Needs{trial})[0]
-	if len(answer.Lacks) == 0 || len(answer.Lacks[0]) == 0 {
+	lack := l.AskHardware(ctx, peers, []string{host}, []platform.Needs{trial})[0].firstLack()
+	if lack == "" {
 		return nil
 	}
 	return fmt.Errorf("it needs a shutdown, because it has several cores and only one of the hosts has QEMU 10 or later (%s); "+
-		"stop it, and start it there", answer.Lacks[0][0])
+		"stop it, and start it there", lack)
+}
+
+// firstLack returns what a host lacks for the only guest of a query, or "".
+func (h Hardware) firstLack() string {
+	if len(h.Lacks) == 0 || len(h.Lacks[0]) == 0 {
+		return ""
+	}
+	return h.Lacks[0][0]
 }
 
 // vendorRisk describes a migration between the processors of two vendors, unless they are the same or unknown.

@@ -51,6 +51,42 @@ func TestLiveCPU(t *testing.T) {
 	}
 }
 
+// processor is a hypervisor whose CPU has the features of all older generations.
+type processor struct {
+	release
+	generation int
+}
+
+func (p processor) Platform(context.Context) (platform.Host, error) {
+	return platform.Host{Type: "kvm", CPU: fmt.Sprintf("<cpu><model>%d</model></cpu>", p.generation)}, nil
+}
+
+func (p processor) Provides(_ context.Context, needs platform.Virtual) error {
+	var generation int
+	_, _ = fmt.Sscanf(needs.CPU, "<cpu><model>%d<", &generation)
+	if generation > p.generation {
+		return errors.New("it lacks the feature avx2")
+	}
+	return nil
+}
+
+func TestPassedThroughCPUNeedsItsFeatures(t *testing.T) {
+	guest := []byte("<domain type='kvm'><cpu mode='host-passthrough'/></domain>")
+	source := Local{Name: "a", Hypervisor: processor{generation: 2}}
+	migrateTo := func(generation int, silence error) error {
+		peers := api.CallerFunc(func(ctx context.Context, _, _ string, in, out any) (err error) {
+			*out.(*Hardware), err = Local{Hypervisor: processor{generation: generation}}.Hardware(ctx, "a", in.([]platform.Needs))
+			return errors.Join(err, silence)
+		})
+		return source.CheckLiveCPU(t.Context(), peers, "b", guest)
+	}
+
+	assert.ErrorContains(t, migrateTo(1, nil), "it lacks the feature avx2; choose another host")
+	assert.NoError(t, migrateTo(2, nil))
+	assert.NoError(t, migrateTo(3, nil))
+	assert.ErrorContains(t, migrateTo(2, errors.New("timeout")), "cannot determine whether b has the guest's CPU")
+}
+
 func TestHostOfTheSameVendorIsPreferred(t *testing.T) {
 	other := &Candidate{Host: "amd", Fits: []Fit{{Free: 100, Risk: vendorRisk("Intel", "AMD")}}}
 	same := &Candidate{Host: "intel", Fits: []Fit{{Free: 1}}}
