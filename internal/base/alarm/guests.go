@@ -59,6 +59,10 @@ var (
 		Title:  "guest {guest} has snapshots that are older than {name}: {objects}",
 		Remedy: "delete them, or raise alarms.snapshot_age in virtlvm.toml",
 	})
+	DeepChain = declare(Type{
+		Key: "chain/{guest}", Cause: "deep-chain", Severity: warning, Kind: "guest", Shared: true,
+		Title: "guest {guest} may be unable to start or migrate, because the backing chains of these disks are too long: {objects}",
+	})
 	RestartGivenUp = declare(Type{
 		Key: "restart/{guest}", Cause: "restart-given-up", Severity: critical, Shared: true,
 		Title: "guest {guest} is not restarted",

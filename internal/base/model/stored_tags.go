@@ -194,6 +194,10 @@ var (
 		Name: "virtlvm.restoring-rate=", Value: "RATE", On: OnVolume, Since: release0_2,
 		Meaning: "The limit of that copy, in MiB/s.",
 	})
+	TagRestoringBackup = declareTag(Tag{
+		Name: "virtlvm.restoring-backup=", Value: "ID", On: OnVolume, Since: release0_6,
+		Meaning: "The backup that is being restored, if the overlay has the newest images of its chain and so names an earlier one.",
+	})
 	TagScratch = declareTag(Tag{
 		Name: "virtlvm.scratch", On: OnVolume, Since: release0_2,
 		Meaning: "It serves a running backup or backup test, and is worthless once the command that has created it no longer holds it. " +
