@@ -30,6 +30,16 @@ var (
 		Name: "registry/renames/", In: InStateDir, Since: release0_4, Version: 1,
 		Meaning: "The former paths of the NVRAM of each unregistered guest that is being renamed.",
 	})
+	DirStateNotes = declare(Document{
+		Name: "registry/states/", In: InStateDir, Since: release0_6, Version: 1,
+		Meaning: "For each unregistered guest with NVRAM or TPM state: its paths on this host, and the hosts that may have " +
+			"[newer state](../explanation/current-guest.md#nvram-and-tpm-state).",
+		AtStart: "Refused while such a host does not answer",
+	})
+	DirKeptState = declare(Document{
+		Name: "kept-state/", In: InStateDir, Since: release0_6, Format: "Those of swtpm and QEMU",
+		Meaning: "`NAME-UUID/` has the TPM state and NVRAM of a deleted guest whose disks were kept. virtlvm never removes it.",
+	})
 	DirRuns = declare(Document{
 		Name: "runs/", In: InStateDir, Since: dev1070, Version: 1,
 		Meaning: "When each guest last ran on this host, and how that run has ended.",
