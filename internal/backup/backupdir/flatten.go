@@ -13,7 +13,6 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/backup/nbdserver"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
@@ -52,13 +51,18 @@ func (c Chain) node(format string, file, backing qemuimg.Node) qemuimg.Node {
 	return n
 }
 
-// nameWith returns the name that opens the chain, given the protocol node of each image.
-func (c Chain) nameWith(file func(i int) qemuimg.Node) string {
+// nodeWith describes the chain, given the protocol node of each image.
+func (c Chain) nodeWith(file func(i int) qemuimg.Node) qemuimg.Node {
 	var top qemuimg.Node
 	for i := range slices.Backward(c.Images) {
 		top = c.node(storage.Qcow2, file(i), top)
 	}
-	return qemuimg.JSONName(top)
+	return top
+}
+
+// nameWith returns the name that opens that node.
+func (c Chain) nameWith(file func(i int) qemuimg.Node) string {
+	return qemuimg.JSONName(c.nodeWith(file))
 }
 
 // name returns the name that opens the files of the chain.
@@ -105,7 +109,7 @@ func (r Reader) CopyToDevice(ctx context.Context, from Source, device, format st
 	c := from.Chain
 	qemuimg.Announce(r.Progress, "copying "+c.Target, c.VirtualSize)
 	return from.Serve(ctx, func(ctx context.Context, socket string) error {
-		name := c.nameWith(func(i int) qemuimg.Node { return nbdserver.Node(socket, i) })
+		name := c.Served(socket)
 		to := c.node(format, qemuimg.Node{"filename": device, "cache.direct": true}, nil)
 		return r.run(ctx, c, r.Progress, qemuimg.Copy{
 			From:  qemuimg.Image{Name: name, Format: storage.Qcow2},

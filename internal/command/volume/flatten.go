@@ -52,6 +52,8 @@ type flattenPlan struct {
 	PID    int        `json:"pid,omitempty"`   // of its QEMU
 	// Link is the backing image as the header names it. A header that has lost it too early is repaired with it.
 	Link api.Image `json:"link,omitzero"`
+	// Backup is the ID of the backup that is being restored, if the backing image has another.
+	Backup string `json:"backup,omitempty"`
 	// Protected is set if a tag keeps the backing image from being deleted.
 	Protected bool `json:"protected,omitempty"`
 	// Recorded is set if the pull begins only with a storage.Link, which then replaces Link and Protected.
@@ -108,6 +110,7 @@ func (k volumeFlatten) Plan(ctx context.Context, args api.FlattenArgs) (command.
 		Protected:   len(backingTags(volume)) > 0,
 		Recorded:    true,
 	}
+	plan.Backup, _ = volume.HasTagOf(model.TagRestoringBackup)
 	content, err := k.flattenable(ctx, plan, volume)
 	if err != nil {
 		return command.Plan{}, err

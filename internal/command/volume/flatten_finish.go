@@ -254,7 +254,7 @@ func (k volumeFlatten) unpinBackup(ctx context.Context, plan flattenPlan, volume
 		return
 	}
 	repo := backupdir.Repo{FS: k.Files, Path: filepath.Dir(nearest)}
-	tolerate.Log(ctx, "remove the pin of a backup", repo.Unpin(ctx, backupdir.Pin{ID: id, Volume: volume.ID}))
+	tolerate.Log(ctx, "remove the pin of a backup", repo.Unpin(ctx, backupdir.Pin{ID: cmp.Or(plan.Backup, id), Volume: volume.ID}))
 }
 
 func (p flattenPlan) failed(reason string) command.Verdict {
@@ -272,7 +272,7 @@ func (p flattenPlan) summary() string {
 		return p.Volume + " has no backing image"
 	}
 	if id := backupdir.IDOf(former[0]); id != "" {
-		return fmt.Sprintf("%s is completely restored, and no longer depends on backup %s", p.Volume, id)
+		return fmt.Sprintf("%s is completely restored, and no longer depends on backup %s", p.Volume, cmp.Or(p.Backup, id))
 	}
 	return fmt.Sprintf("flattened %s; it no longer depends on %s", p.Volume, strings.Join(former, ", "))
 }

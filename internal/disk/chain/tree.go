@@ -12,9 +12,6 @@ import (
 	"virtlvm/internal/libvirt/gueststate"
 )
 
-// MaxDepth is the largest number of images in the backing chain of a disk, including the writable one.
-const MaxDepth = 32
-
 // Tree is the snapshot record of one guest. Layers are identified by their paths, such as /dev/VG/LV.
 type Tree struct {
 	Guest  string           `json:"guest"`

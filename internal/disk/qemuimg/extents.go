@@ -10,6 +10,7 @@ type Extent struct {
 	Start, Length int64
 	Depth         int
 	Data, Zero    bool
+	Present       bool   // the image at Depth has allocated it
 	Offset        *int64 // in the file, unless the data is compressed or encrypted
 }
 

@@ -139,7 +139,7 @@ func (r *Restores) copy(ctx context.Context, g *restore, v model.Volume) error {
 	if err != nil {
 		return err
 	}
-	if id, dir := backupdir.IDOf(image), filepath.Dir(image); id != "" && id != g.verified {
+	if id, dir := backupdir.RestoredID(v, image), filepath.Dir(image); id != "" && id != g.verified {
 		if err := run(api.KindBackupVerify, api.BackupVerifyArgs{Dir: filepath.Dir(dir), Guest: filepath.Base(dir), Backup: id, Bandwidth: v.RestoringRate()}); err != nil {
 			return err
 		}

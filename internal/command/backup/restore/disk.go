@@ -34,6 +34,8 @@ type disk struct {
 	Need       int64          `json:"need"` // size of the volume in bytes; for a thin one, without its data
 	// Overlay means that the backup is its backing chain until the guest runs. Need then includes the data.
 	Overlay bool `json:"overlay,omitempty"`
+	// Base, if set, is the ID of the backing image of an overlay whose backup has too long a chain. The job copies the later images.
+	Base string `json:"base,omitempty"`
 	// Tags and Properties are those that the administrator gave the volume that this one replaces.
 	Tags       []string         `json:"tags,omitempty"`
 	Properties model.Properties `json:"properties,omitzero"`
@@ -140,11 +142,7 @@ func PresentVG(ctx context.Context, k deps.Deps, now []lookup.Disk, b backupdir.
 
 // mostData returns an upper bound for an image with the content of a chain, without reading its tables.
 func (k restorer) mostData(ctx context.Context, c backupdir.Chain) (int64, error) {
-	var files int64
-	for _, image := range c.Images {
-		files += image.DataSize()
-	}
-	return k.Sizer().ImageSize(ctx, c.VirtualSize, files, nil)
+	return k.Sizer().ImageSize(ctx, c.VirtualSize, backupdir.DataSize(c.Images), nil)
 }
 
 // measure returns the size of an image with the content of a chain, or an upper bound.
@@ -164,10 +162,7 @@ func (k restorer) measure(ctx context.Context, p plan, c backupdir.Chain) (int64
 // amountToCopy returns the bytes of data in a chain. If a few seconds do not suffice to measure it, data that an increment has
 // overwritten counts too.
 func (k restorer) amountToCopy(ctx context.Context, p plan, c backupdir.Chain) int64 {
-	var amount int64
-	for _, image := range c.Images {
-		amount += image.DataSize()
-	}
+	amount := backupdir.DataSize(c.Images)
 	if len(c.Images) > 1 && p.Origin == nil && !p.Start {
 		limited, cancel := context.WithTimeout(ctx, 3*time.Second)
 		defer cancel()
@@ -212,6 +207,9 @@ func (k restorer) planDisk(ctx context.Context, a api.BackupRestoreArgs, c backu
 	if d.Thin {
 		d.Format = deps.FormatQcow2
 		d.Overlay = a.Start
+	}
+	if d.Overlay {
+		d.Base = baseOf(c)
 	}
 	if c.Encrypted() {
 		d.Encryption.UUID, err = k.Virt.SecretUUID(ctx, c.Encryption)
@@ -260,8 +258,7 @@ func (k restorer) createImage(ctx context.Context, out dest.Dest, d disk, c back
 	if d.Format == deps.FormatQcow2 {
 		image := c.Spec()
 		if d.Overlay {
-			image.Backing = d.From
-			image.BackingFormat = deps.FormatQcow2
+			image = overlaySpec(c, d.Base)
 		}
 		if err := k.Images.Create(ctx, to.Path(), image); err != nil {
 			return model.Volume{}, err
@@ -281,6 +278,9 @@ func (k restorer) volumeSpec(ctx context.Context, d disk, c backupdir.Chain, p p
 	if d.Overlay {
 		if p.Bandwidth > 0 {
 			spec.Tags = append(spec.Tags, fmt.Sprint(model.TagRestoringRate, p.Bandwidth))
+		}
+		if d.Base != "" {
+			spec.Tags = append(spec.Tags, model.TagRestoringBackup+p.Backup)
 		}
 		spec.Tags = append(spec.Tags, model.TagRestoring)
 		return spec, nil

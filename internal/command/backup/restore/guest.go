@@ -97,7 +97,11 @@ func (k restorer) withBackupChains(ctx context.Context, p plan, doc []byte) ([]b
 	for _, d := range p.Disks {
 		c := b.Chain(d.Target)
 		chains[d.Target] = []api.Image{{Path: deps.Device(d.To), Format: d.Format, Encryption: c.Encryption}}
-		for _, l := range c.Images {
+		_, backing, err := c.Split(d.Base)
+		if err != nil {
+			return nil, err
+		}
+		for _, l := range backing {
 			chains[d.Target] = append(chains[d.Target], api.Image{Path: l.File.Path, Format: deps.FormatQcow2, Encryption: c.Encryption})
 		}
 	}

@@ -38,6 +38,9 @@ func (k restorer) Prepare(ctx context.Context, w activation.Work, p plan, output
 		if err != nil {
 			return nil, err
 		}
+		if d.Base != "" {
+			restore.Overlays = append(restore.Overlays, step.NewBackupOverlay(d.Target, d.Base, v))
+		}
 		if d.Overlay {
 			restore.Pins = append(restore.Pins, v.ID)
 		} else {

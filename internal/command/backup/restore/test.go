@@ -130,7 +130,12 @@ func (k tester) planOverlays(ctx context.Context, p *testPlan, b backupdir.Backu
 		if c.Target == gueststate.NVRAM {
 			return deps.Unsupported("its NVRAM is on a volume, which cannot have an overlay; restore it with --name and --network none instead")
 		}
-		vg, _, err := k.Scratch().ScratchSpace(ctx, deps.VGOf(c.Source), deps.ScratchImage{ImageSpec: c.Spec()})
+		base := baseOf(c)
+		image, err := k.scratchImage(ctx, c, base)
+		if err != nil {
+			return err
+		}
+		vg, _, err := k.Scratch().ScratchSpace(ctx, deps.VGOf(c.Source), image)
 		if err != nil {
 			return err
 		}
@@ -141,6 +146,7 @@ func (k tester) planOverlays(ctx context.Context, p *testPlan, b backupdir.Backu
 		}
 		p.Disks = append(p.Disks, disk{
 			ClonedDisk: api.ClonedDisk{Target: c.Target, To: deps.ScratchName(vg, "", c.Target), Format: deps.FormatQcow2},
+			Base:       base,
 		})
 	}
 	return nil

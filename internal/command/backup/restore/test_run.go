@@ -36,10 +36,15 @@ func (k tester) Start(ctx context.Context, c command.Command, p testPlan) error 
 		return err
 	}
 	w := activation.Work{Key: c.Key, Guest: p.UUID}
+	var unfilled []step.BackupOverlay
 	for i, d := range p.Disks {
-		p.Disks[i].To, err = k.createOverlay(ctx, w, deps.VGOf(d.To), b.Chain(d.Target))
+		v, err := k.createOverlay(ctx, w, d, b.Chain(d.Target))
 		if err != nil {
 			return err
+		}
+		p.Disks[i].To = v.Name()
+		if d.Base != "" {
+			unfilled = append(unfilled, step.NewBackupOverlay(d.Target, d.Base, v))
 		}
 	}
 	if err := k.writeGuest(ctx, c.Key, p); err != nil {
@@ -49,6 +54,7 @@ func (k tester) Start(ctx context.Context, c command.Command, p testPlan) error 
 	boot := step.BootBackup{
 		Dir:        p.Dir,
 		ID:         p.Backup,
+		Overlays:   unfilled,
 		Definition: k.definitionFile(p),
 		Timeout:    p.Timeout,
 		Agent:      p.Agent,
@@ -77,22 +83,23 @@ func (k tester) writeGuest(ctx context.Context, key string, p testPlan) error {
 	return os.WriteFile(k.definitionFile(p), xml, 0o600)
 }
 
-func (k tester) createOverlay(ctx context.Context, w activation.Work, vg string, c backupdir.Chain) (string, error) {
+func (k tester) createOverlay(ctx context.Context, w activation.Work, d disk, c backupdir.Chain) (model.Volume, error) {
 	if len(c.Images) == 0 {
-		return "", deps.InUse("the backup changed after the command was submitted; repeat the command")
+		return model.Volume{}, deps.InUse("the backup changed after the command was submitted; repeat the command")
 	}
-	image := c.Spec()
-	image.Backing = c.Images[0].File.Path
-	image.BackingFormat = deps.FormatQcow2
-	v, err := k.Scratch().CreateScratch(ctx, w, vg, c.Target, deps.ScratchImage{ImageSpec: image})
+	image, err := k.scratchImage(ctx, c, d.Base)
 	if err != nil {
-		return "", err
+		return model.Volume{}, err
+	}
+	v, err := k.Scratch().CreateScratch(ctx, w, deps.VGOf(d.To), c.Target, image)
+	if err != nil {
+		return model.Volume{}, err
 	}
 	device := deps.Device(v.Name())
-	if err := k.Images.Create(ctx, device, image); err != nil {
-		return "", err
+	if err := k.Images.Create(ctx, device, image.ImageSpec); err != nil {
+		return model.Volume{}, err
 	}
-	return v.Name(), restorer(k).reader().CopyKeys(ctx, c, k.Resolver.Root+device, deps.FormatQcow2)
+	return v, restorer(k).reader().CopyKeys(ctx, c, k.Resolver.Root+device, deps.FormatQcow2)
 }
 
 func (k tester) Status(ctx context.Context, c command.Command, _ testPlan) (command.Status, error) {

@@ -144,8 +144,10 @@ type RestoreBackup struct {
 	ID    string         `json:"id"`
 	Disks []restoredDisk `json:"disks"`
 	// Pins are the volumes that have the backup as their backing chain instead.
-	Pins      []model.VolumeID `json:"pins,omitempty"`
-	Bandwidth int64            `json:"bandwidth,omitempty"` // MiB/s
+	Pins []model.VolumeID `json:"pins,omitempty"`
+	// Overlays are those of them that need the newest images of their chain.
+	Overlays  []BackupOverlay `json:"overlays,omitempty"`
+	Bandwidth int64           `json:"bandwidth,omitempty"` // MiB/s
 	// Unverified selects backupdir.Repo.Salvage. The last line of output is then a Salvaged.
 	Unverified bool `json:"unverified,omitempty"`
 	// Origin, if set, has the images. Dir is then their outline.
@@ -179,6 +181,10 @@ func (s *RestoreBackup) run(ctx context.Context, h Host) error {
 		if err := r.Pin(ctx, backupdir.Pin{ID: s.ID, Volume: v}); err != nil && !errors.Is(err, syscall.EROFS) {
 			return err
 		}
+	}
+	asGuestsRead := backupdir.Source{Repo: backupdir.Repo{FS: h.Files, Path: s.Dir}, Unverified: s.Unverified}
+	if err := h.fillOverlays(ctx, asGuestsRead, s.ID, s.Overlays); err != nil {
+		return err
 	}
 	for _, d := range s.Disks {
 		b, err := r.Checker(backupdir.Structure).OpenDisk(ctx, s.ID, d.Target)

@@ -19,6 +19,8 @@ import (
 type BootBackup struct {
 	Dir string `json:"dir"`
 	ID  string `json:"id"`
+	// Overlays are the disks of the test guest that need the newest images of their chain.
+	Overlays []BackupOverlay `json:"overlays,omitempty"`
 	// Definition is the path of the test guest's XML.
 	Definition string        `json:"definition"`
 	Timeout    time.Duration `json:"timeout"`
@@ -63,6 +65,9 @@ func (s *BootBackup) run(ctx context.Context, h Host) error {
 		_, err = r.Checker(backupdir.Headers).Open(ctx, s.ID)
 	}
 	if err != nil {
+		return err
+	}
+	if err := h.fillOverlays(ctx, backupdir.Source{Repo: r}, s.ID, s.Overlays); err != nil {
 		return err
 	}
 	qemuimg.Announce(h.Stdout, "booting", 0)

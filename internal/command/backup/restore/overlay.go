@@ -1,0 +1,34 @@
+package restore
+
+import (
+	"context"
+
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/disk/chain"
+	"virtlvm/internal/disk/qemuimg"
+)
+
+// baseOf returns disk.Base for an overlay that every host can run.
+func baseOf(c backupdir.Chain) string { return c.BaseWithin(chain.PortableDepth - 1) }
+
+// overlaySpec describes an overlay on a chain. With a disk.Base, the job names the backing image once it has filled the overlay.
+func overlaySpec(c backupdir.Chain, base string) qemuimg.ImageSpec {
+	image := c.Spec()
+	if base == "" {
+		image.Backing = c.Images[0].File.Path
+		image.BackingFormat = deps.FormatQcow2
+	}
+	return image
+}
+
+// scratchImage describes the overlay of a test, with room for the images that the job copies into it.
+func (k tester) scratchImage(ctx context.Context, c backupdir.Chain, base string) (deps.ScratchImage, error) {
+	image := deps.ScratchImage{ImageSpec: overlaySpec(c, base)}
+	above, _, err := c.Split(base)
+	if err != nil || len(above) == 0 {
+		return image, err
+	}
+	image.Content, err = k.Sizer().ImageSize(ctx, c.VirtualSize, backupdir.DataSize(above), nil)
+	return image, err
+}
