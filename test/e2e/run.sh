@@ -3,8 +3,8 @@
 # A NAME is a test, such as TestLossGate, or a scenario, such as TestLossGate/lost_reply. One that matches nothing fails the run.
 #
 # Suites: smoke, regression, sweep, platform, shapes, migrate, locks, commands, volumes, adopt, thin, guests, package, reboot, times, handoff,
-# everyday, guides, speed, conformance, provider, storage, stock, scale, many, livedin, soak, loss, phases, releases, differential, files;
-# paths, hardware, dlm, rhel and selinux, which need their profiles; and setup, readme, ha, san and linux, which must each run alone.
+# everyday, guides, speed, conformance, provider, storage, stock, scale, many, livedin, soak, loss, phases, releases, differential, files,
+# maxima; paths, hardware, dlm, rhel and selinux, which need their profiles; and setup, readme, ha, san and linux, which must each run alone.
 # ha boots three hosts with watchdogs, san and linux two User-Mode Linux hosts with watchdogs, and
 # the others two. Run as root on a Debian machine with Go. The script builds the host
 # image if needed, builds the packages, boots the hosts, installs the .deb, runs the scenarios and
@@ -39,7 +39,7 @@ export E2E_NAMES=
 minutes=$((35 * $# + 15))
 for suite; do
     case $suite in
-    smoke | everyday | guides | speed | provider | alarms | platform | migrate | commands | volumes | guests | messages | package | reboot | handoff | conformance | stock | scale | paths | dlm | rhel | selinux) tests+=${tests:+|}${suite^} ;;
+    smoke | everyday | guides | speed | provider | maxima | alarms | platform | migrate | commands | volumes | guests | messages | package | reboot | handoff | conformance | stock | scale | paths | dlm | rhel | selinux) tests+=${tests:+|}${suite^} ;;
     adopt | loss | outages | thin) tests+="${tests:+|}${suite^}.*" minutes=$((minutes + 20)) ;; # several test functions
     releases) tests+=${tests:+|}Releases ;;
     hardware) tests+=${tests:+|}Hardware minutes=$((minutes + 30)) ;;

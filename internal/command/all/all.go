@@ -110,6 +110,7 @@ func PeerRoutes(d deps.Deps) []api.PeerRoute {
 		migrate.PeerRoutes(d), withvolumes.PeerRoutes(d), move.PeerRoutes(d),
 		[]api.PeerRoute{backupcreate.PeerRoute(d), backuppolicy.PeerRoute(d), backups.PeerRoute(d), restore.PeerRoute(d)},
 		[]api.PeerRoute{d.Lookup().PeerRoute(), guestset.PeerRoute(d), vg.PeerRoute(d), loss.PeerRoute(d), restore.CopyRoute(d)},
+		[]api.PeerRoute{deps.DepthsOf(d).PeerRoute()},
 	)
 	for i, route := range routes {
 		routes[i].Handle = func(ctx context.Context, peer string, decode func(any) error) (any, error) {

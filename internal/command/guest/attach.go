@@ -127,6 +127,10 @@ func (k guestAttach) planVolume(ctx context.Context, p *attachPlan, v model.Volu
 	if err != nil {
 		return err
 	}
+	remedy := fmt.Sprintf("first run 'virtlvm volume flatten %s'", v.Name())
+	if err := deps.DepthsOf(k.Deps).Check(ctx, "the disk", len(content.Layers()), remedy); err != nil {
+		return err
+	}
 	if !content.Declared && !p.CDROM {
 		k.warnUndeclared(ctx, v)
 	}

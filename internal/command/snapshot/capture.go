@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -79,6 +80,9 @@ func (k base) captureDisk(ctx context.Context, guest *subject, disk domain.Disk)
 		return deps.BadRequest("disk %s of guest %s has reached the maximum chain depth of %d images; "+
 			"delete one of those that 'virtlvm snapshot list %s' shows", disk.Target, guest.Guest, chain.MaxDepth, api.Quote(guest.Guest))
 	}
+	if err := k.checkDepth(ctx, guest, disk.Target, len(images)+1); err != nil {
+		return err
+	}
 
 	layers, err := k.layersOf(ctx, disk)
 	if err != nil {
@@ -86,6 +90,12 @@ func (k base) captureDisk(ctx context.Context, guest *subject, disk domain.Disk)
 	}
 	guest.Observe(disk.Target, layers)
 	return nil
+}
+
+// checkDepth refuses to give a disk a chain with a number of images, unless all hosts can run it.
+func (k base) checkDepth(ctx context.Context, guest *subject, target string, images int) error {
+	remedy := fmt.Sprintf("delete one of the snapshots that 'virtlvm snapshot list %s' shows", api.Quote(guest.Guest))
+	return deps.DepthsOf(k.Deps).Check(ctx, fmt.Sprintf("disk %s of guest %s", target, guest.Guest), images, remedy)
 }
 
 // obstacle says why a disk of the guest with a UUID cannot become a backing image, or returns "".

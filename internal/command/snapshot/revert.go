@@ -129,7 +129,21 @@ func (k reversion) check(ctx context.Context, guest *subject, name string) (*cha
 		return nil, deps.BadRequest("snapshot %q of guest %s is damaged: %s; revert to another snapshot, or restore a backup",
 			name, guest.Guest, damage)
 	}
-	return snap, nil
+	return snap, k.checkDepths(ctx, guest, snap)
+}
+
+// checkDepths refuses a revert that makes a chain too long. It allows one that leaves a long chain no longer than it is.
+func (k reversion) checkDepths(ctx context.Context, guest *subject, snap *chain.Snapshot) error {
+	for target, layer := range k.revertedDisks(guest, snap) {
+		images := len(guest.Chain(layer)) + 1
+		if images <= len(guest.Chain(guest.Active[target])) {
+			continue
+		}
+		if err := k.checkDepth(ctx, guest, target, images); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (k reversion) Start(ctx context.Context, cmd command.Command, plan switchPlan) error {

@@ -138,6 +138,9 @@ func (k volumeCreate) planTemplate(ctx context.Context, plan *createPlan) (model
 	if err != nil {
 		return model.Volume{}, err
 	}
+	if err := deps.DepthsOf(k.Deps).CheckOverlay(ctx, template.Name(), len(content.Layers())); err != nil {
+		return model.Volume{}, err
+	}
 	plan.Backing = template.Name()
 	plan.BackingFormat = content.Image.Format
 	return template, nil

@@ -27,6 +27,7 @@ func (s *Sources) gatherDefinitions(f *Facts) {
 		}
 		known[d.UUID] = true
 		f.Guests = append(f.Guests, Guest{d.Name, d.UUID, s.disks(f, d)})
+		noteDeepChains(f, d)
 	}
 	entries, err := fs.ReadDir(s.Root, guestsDefined)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -214,6 +214,10 @@ func All() []Check {
 				"dropping the host's page cache.",
 			"Set `cache='none'` in the disk's `<driver>`.", withVGs(checkCache),
 		}, {
+			"guests.chains", groupGuests, "length of backing chains",
+			"WARN: a disk has more than 20 images. libvirt 10.8 to 11.10, as in Debian 13, can fail to start, migrate or back up its guest.",
+			"Delete snapshots or flatten the disk, also before you upgrade a host to such a libvirt.", withVGs(checkChains),
+		}, {
 			"guests.disk_speed", groupGuests, "disk settings",
 			"A large qcow2 disk needs a larger metadata cache than QEMU's default. The disks of registered guests are also checked for " +
 				"native I/O, discard and an I/O thread.",

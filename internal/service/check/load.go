@@ -5,6 +5,8 @@ import "context"
 // Load contains what matters to busy guests.
 type Load struct {
 	Untuned GuestFindings
+	// DeepChains describes the disks that have more than chain.PortableDepth images.
+	DeepChains GuestFindings
 	// Transport is the problem of a migration today, and Expiry that in a month.
 	Transport, Expiry error
 }

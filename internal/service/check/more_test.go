@@ -105,6 +105,7 @@ func moreRows() []row {
 		{"guests.migratable", "nobody's", func(f *Facts) { f.vm2().Unshareable = "of type raid1" }, p, "", ""},
 		{"guests.migratable", "unlisted", func(f *Facts) { f.VGs.Err = errBroken }, s, "", ""},
 
+		{"guests.chains", "deep", func(f *Facts) { f.Load.DeepChains = GuestFindings{"db": {"25 images"}} }, w, "25 images", "snapshot list db"},
 		{"guests.disk_speed", "untuned", func(f *Facts) { f.Load.Untuned = GuestFindings{"db": {"lacks it"}} }, w, "lacks it", "set db --tune"},
 		{"guests.migration_transport", "unusable", func(f *Facts) { f.Load.Transport = errBroken }, f, "broken in two lines", "no guest can migrate"},
 		{"guests.migration_transport", "expiring", func(f *Facts) { f.Load.Expiry = errBroken }, w, "within a month", "renew"},

@@ -56,6 +56,7 @@ func (g Guests) Sources() []Source {
 		{"agents", Rarely, (&agents{Guests: g}).find},
 		{"hangs", Rarely, (&hangs{Guests: g}).find},
 		{"snapshots", Rarely, g.snapshots},
+		{"chains", Rarely, g.chains},
 		{"takeover", Rarely, g.takeover},
 	}
 }

@@ -186,7 +186,12 @@ func (virtOf) EditLive(context.Context, string, derive.Edit) error { return nil 
 
 func (v virtOf) Validate(_ context.Context, xml string) error { return v.h.Virt.Validate([]byte(xml)) }
 
-func (virtOf) LibraryVersion(context.Context) (uint64, error) { return 11_003_000, nil }
+func (v virtOf) LibraryVersion(context.Context) (uint64, error) {
+	if version, isSet := v.r.Libvirts.Load(v.h.Name); isSet {
+		return version.(uint64), nil
+	}
+	return 11_003_000, nil
+}
 
 func (virtOf) Network(context.Context, string) (string, error) {
 	return "<network><portgroup name='dmz'/></network>", nil

@@ -43,6 +43,8 @@ type Rig struct {
 	Step func(fakevirt.Step) error
 	// Images, if set, is the real qemu-img in place of the fake one and of QEMU's block jobs.
 	Images *RealImages
+	// Libvirts has the version of libvirt, as a uint64, by the name of a host. The default is that of Debian 13.
+	Libvirts sync.Map
 	// Grown is how much BlockResize has added to the disk of a running guest.
 	Grown int64
 	// Copies counts the block copies that were begun.

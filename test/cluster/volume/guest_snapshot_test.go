@@ -2,7 +2,6 @@ package volume
 
 import (
 	"bytes"
-	"fmt"
 	"os"
 	"testing"
 
@@ -16,7 +15,6 @@ import (
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
-	"virtlvm/test/san"
 )
 
 func TestGuestSnapshotRevertKeepsNewerOnes(t *testing.T) {
@@ -90,14 +88,9 @@ func TestGuestSnapshotRefusals(t *testing.T) {
 	r.RedefineVM1(cluster.Disk{Path: "vm1"}, cluster.Disk{Path: "/srv/disk.img"})
 	r.Rejects(api.KindSnapshotCreate, rig.SnapshotOfVM1("one"), "disk vdb of guest vm1 is not on a managed volume")
 
-	top, format := "vm1", "raw"
-	for i := 2; i < chain.MaxDepth; i++ {
-		header := san.Qcow2Image(rig.Size, "/dev/vg_san/"+top, format)
-		top, format = fmt.Sprint("layer", i), "qcow2"
-		r.AddVolume("vg_san", top, rig.Size)
-		require.NoError(t, os.WriteFile(r.Data("vg_san/"+top), header, 0o600))
-	}
-	r.RedefineVM1(cluster.Disk{Path: top, Format: format})
+	useLibvirt(r, debian12, r.A, r.B)
+	top := stack(r, chain.MaxDepth-1)
+	r.RedefineVM1(cluster.Disk{Path: top, Format: "qcow2"})
 	rig.WithSnapshot(r)
 	r.Rejects(api.KindSnapshotCreate, rig.SnapshotOfVM1("two"), "maximum chain depth")
 	_, err := r.A.Run("lvchange", "--deltag", model.TagFrozen, "vg_san/"+top)

@@ -180,6 +180,9 @@ func (k guestClone) planOverlay(ctx context.Context, d *disk, content storage.Vo
 	if err := content.Check(storage.Clone); err != nil {
 		return api.NewError(api.KindOf(err), err.Error()+", or omit --linked")
 	}
+	if err := deps.DepthsOf(k.Deps).CheckOverlay(ctx, d.From, len(content.Layers())); err != nil {
+		return err
+	}
 	d.Copy.Format, d.Copy.Tags = d.Format, []string{model.TagFormat + deps.FormatQcow2, model.TagBacking + content.ID.LV}
 	d.Format, d.Backing, d.Virtual = deps.FormatQcow2, deps.Device(d.From), content.VirtualSize()
 	if thin {

@@ -27,6 +27,9 @@ func (k Planner) Template(ctx context.Context, from model.Volume, volume string,
 		err = k.planSpace(ctx, &p, content.VirtualSize(), imagefile.Description{})
 		return p, err
 	}
+	if err := deps.DepthsOf(k.Deps).CheckOverlay(ctx, from.Name(), len(content.Layers())); err != nil {
+		return p, err
+	}
 	p.Tags = append(p.Tags, model.TagBacking+from.ID.LV)
 	err = p.setSize(content.VirtualSize())
 	if err == nil {

@@ -1,0 +1,85 @@
+package deps
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/disk/chain"
+	"virtlvm/internal/engine/env"
+)
+
+// callLibvirtVersion answers with Virt.LibraryVersion.
+var callLibvirtVersion = api.PeerCall[api.None, uint64]{Path: "/v1/peer/libvirt-version", Feature: api.FeatureSafeDefaults}
+
+// Depths finds out whether all hosts can run a long backing chain.
+type Depths struct{ d Deps }
+
+// DepthsOf returns the Depths of a host.
+func DepthsOf(d Deps) Depths { return Depths{d} }
+
+// PeerRoute answers the other hosts.
+func (k Depths) PeerRoute() api.PeerRoute {
+	return callLibvirtVersion.Handle(func(ctx context.Context, _ string, _ api.None) (uint64, error) {
+		return k.d.Virt.LibraryVersion(ctx)
+	})
+}
+
+// Check refuses a chain with a number of images unless every host is known to be able to run it. It asks the hosts only
+// about a chain that is longer than chain.PortableDepth.
+func (k Depths) Check(ctx context.Context, subject string, images int, remedy string) error {
+	if images <= chain.PortableDepth {
+		return nil
+	}
+	limit, err := k.Limit(ctx)
+	if limit != "" {
+		return BadRequest("%s would have a backing chain of %d images, but %s; %s", subject, images, limit, remedy)
+	}
+	if err != nil {
+		return InUse("%s would have a backing chain of %d images, and some releases of libvirt support only %d: %v; %s",
+			subject, images, chain.PortableDepth, err, remedy)
+	}
+	return nil
+}
+
+// Limit describes a host that needs chain.PortableDepth. If it finds none, the error names a host that might.
+func (k Depths) Limit(ctx context.Context) (limit string, unknown error) {
+	live, down, unknown := k.d.Engine.Membership(ctx)
+	if len(down) > 0 {
+		unknown = fmt.Errorf("%s is down, so its release is unknown", down[0])
+	}
+	others := slices.DeleteFunc(slices.Sorted(slices.Values(live)), func(host string) bool { return host == k.d.Host })
+	hosts := append([]string{k.d.Host}, others...)
+
+	type answer struct {
+		version uint64
+		err     error
+	}
+	answers := env.Map(hosts, func(host string) (a answer) {
+		a.version, a.err = k.version(ctx, host)
+		return a
+	})
+	for i, a := range answers {
+		if a.err != nil {
+			unknown = fmt.Errorf("cannot read the release of %s: %w", hosts[i], a.err)
+		} else if chain.LimitsDepth(a.version) {
+			major := a.version / 1_000_000
+			minor := a.version / 1_000 % 1_000
+			return fmt.Sprintf("libvirt %d.%d on %s supports only %d", major, minor, hosts[i], chain.PortableDepth), nil
+		}
+	}
+	return "", unknown
+}
+
+func (k Depths) version(ctx context.Context, host string) (uint64, error) {
+	if host == k.d.Host {
+		return k.d.Virt.LibraryVersion(ctx)
+	}
+	return callLibvirtVersion.Do(ctx, k.d.Peers, host, api.None{})
+}
+
+// CheckOverlay is Check for a new overlay on a template that has a chain of some images.
+func (k Depths) CheckOverlay(ctx context.Context, template string, images int) error {
+	return k.Check(ctx, "an overlay on "+template, images+1, "make a full copy instead, and use that as the template")
+}
