@@ -44,6 +44,26 @@ func TestUpgradeRestartsTheGate(t *testing.T) {
 	}
 }
 
+func TestPackageEnablesTheGate(t *testing.T) {
+	const enable = "hook virtlvm setup --default-gate" // after the hook, so that the restarted libvirt finds it
+	for name, m := range managers() {
+		h := newHost(t)
+		for _, scripts := range [][][]string{m.install, m.upgrade} {
+			h.do(scripts)
+			assert.Contains(t, h.calls(), enable, name)
+		}
+
+		h.write("broken", "", 0o644)
+		h.write("etc/lvm/lvm.conf", "use_lvmlockd = 1\n", 0o644)
+		assert.Contains(t, h.do(m.upgrade), "the gate is not enabled", "a refusal does not fail the %s", name)
+		assert.Contains(t, h.calls(), enable, name)
+
+		require.NoError(t, os.RemoveAll(h.path("run/systemd")))
+		h.do(m.install)
+		assert.NotContains(t, h.calls(), enable, "%s without systemd", name)
+	}
+}
+
 func TestGateGoesWithItsProgram(t *testing.T) {
 	for name, scripts := range map[string][][]string{
 		"deb removal":   managers()["deb"].remove,

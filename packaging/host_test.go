@@ -43,7 +43,7 @@ case "$name $*" in
 'systemctl show '*) cat "$ROOT/show" ;;
 'journalctl '*) cat "$ROOT/journal" ;;
 'deb-systemd-helper --quiet was-enabled '*) [ ! -e "$ROOT/disabled" ] ;;
-'deb-systemd-invoke restart '* | 'systemctl start '*) [ ! -e "$ROOT/broken" ] ;;
+'deb-systemd-invoke restart '* | 'systemctl start '* | 'virtlvm '*) [ ! -e "$ROOT/broken" ] ;;
 'systemd-tmpfiles '*) mkdir -p "$ROOT/var/lib/virtlvm/spool" ;;
 esac
 `
@@ -83,6 +83,7 @@ func newHost(t *testing.T) *host {
 	for _, program := range []string{"libvirtd", "lvm", "lvmlockd", "sanlock", "qemu-img"} {
 		h.write("usr/sbin/"+program, "", 0o755)
 	}
+	h.write("usr/bin/virtlvm", standIn, 0o755)
 	h.write("usr/sbin/ldconfig", "#!/bin/sh\necho libnbd.so.0\n", 0o755)
 	h.write("run/systemd/system/x", "", 0o644)
 	h.write("active", "virtlvmd.service\n", 0o644)

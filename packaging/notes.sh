@@ -69,7 +69,8 @@ reload() {
 	done
 }
 
-# gate reminds a configured host of the gate. rpm/preun of other versions looks for the word virtlvm-gate in this file.
+# gate reminds a configured host of a gate that the package has not enabled.
+# rpm/preun of other versions looks for the word virtlvm-gate in this file.
 gate() {
 	[ -L "$root/etc/systemd/system/virtlockd.service.d/50-virtlvm-gate.conf" ] && return
 	[ -e "$root/etc/virtlvm/no-gate" ] && return

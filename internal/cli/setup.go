@@ -45,6 +45,7 @@ func (p *program) setupCommand(open hostOpener) *cli.Command {
 			yesFlag(),
 			&cli.StringFlag{Name: setup.ExchangeFlag, Hidden: true},
 			&cli.StringFlag{Name: setup.ForgetFlag, Hidden: true},
+			&cli.BoolFlag{Name: setup.DefaultGateFlag, Hidden: true},
 		},
 		local:   true,
 		prepare: checkSetupUsage,
@@ -137,6 +138,9 @@ func (p *program) runSetup(c *cli.Context, host *setup.Host) (err error) {
 	if c.IsSet(setup.ForgetFlag) {
 		return host.Forget(c.String(setup.ForgetFlag))
 	}
+	if c.Bool(setup.DefaultGateFlag) {
+		return enableGateByDefault(c.Context, host)
+	}
 	report.Plan, err = planSetup(c, host)
 	if err != nil {
 		return err
@@ -166,6 +170,16 @@ func (p *program) runSetup(c *cli.Context, host *setup.Host) (err error) {
 		return err
 	}
 	return problemsFound{}
+}
+
+// enableGateByDefault prints its steps among the other messages of the package.
+func enableGateByDefault(ctx context.Context, host *setup.Host) error {
+	log := host.Log
+	host.Log = func(message string) { log("virtlvm: " + message) }
+	if err := host.EnableGateByDefault(ctx); err != nil {
+		return fmt.Errorf("cannot enable the gate: %w; afterwards, run 'virtlvm setup --gate on'", err)
+	}
+	return nil
 }
 
 func planSetup(c *cli.Context, host *setup.Host) (setup.Plan, error) {

@@ -42,21 +42,35 @@ func (h *Host) PlanGate(ctx context.Context, on bool) (Plan, error) {
 // planGate enables the gate where that overrules nobody. The rest of the setup does not depend on it.
 func (p *planner) planGate(ctx context.Context) error {
 	g, err := p.inspectGate(ctx)
-	switch {
-	case err != nil:
-	case p.exists(gateDeclined):
-		err = errors.New("it was turned off")
-	case g.Other() != "":
-		err = fmt.Errorf("libvirt already uses %s", g.Other())
-	case len(g.Overrides) > 0:
-		err = fmt.Errorf("%s sets %s", lockdriver.LockdConf, strings.Join(g.Overrides, ", "))
-	default:
-		err = p.planGateOn(g)
-	}
 	if err != nil {
-		p.warn("The gate is not enabled: %v. Without it, %s. To enable it, run 'virtlvm setup --gate on'.", err, withoutGate)
+		p.warnOfNoGate(err.Error())
+		return nil
+	}
+	if choice := p.choiceAgainstGate(g); choice != "" {
+		p.warnOfNoGate(choice)
+		return nil
+	}
+	if err := p.planGateOn(g); err != nil {
+		p.warnOfNoGate(err.Error())
 	}
 	return nil
+}
+
+func (p *planner) warnOfNoGate(reason string) {
+	p.warn("The gate is not enabled: %s. Without it, %s. To enable it, run 'virtlvm setup --gate on'.", reason, withoutGate)
+}
+
+// choiceAgainstGate returns the administrator's decision that the gate would overrule, or "".
+func (h *Host) choiceAgainstGate(g gateState) string {
+	switch {
+	case h.exists(gateDeclined):
+		return "it was turned off"
+	case g.Other() != "":
+		return "libvirt already uses " + g.Other()
+	case len(g.Overrides) > 0:
+		return lockdriver.LockdConf + " sets " + strings.Join(g.Overrides, ", ")
+	}
+	return ""
 }
 
 // planGateOn starts the gate before libvirt learns of it, so that an interruption leaves a libvirt that works.

@@ -137,3 +137,49 @@ func TestLockListedTwiceCountsOnce(t *testing.T) {
 	_, err := f.PlanGate(t.Context(), true)
 	require.NoError(t, err, "that is the lock of its PID file")
 }
+
+func TestPackageEnablesTheGateOnce(t *testing.T) {
+	t.Parallel()
+	f := creating(t)
+	f.runGuest("none")
+	require.NoError(t, f.EnableGateByDefault(t.Context()))
+	require.True(t, f.gated())
+
+	f.Changes = nil
+	f.runGuest("migration out")
+	f.Write(lockdriver.QEMUConf+".dpkg-new", "")
+	require.NoError(t, f.EnableGateByDefault(t.Context()))
+	assert.Empty(t, f.Changes)
+}
+
+func TestPackageLeavesTheGateOff(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		prepare func(*fixture)
+		refusal string
+	}{
+		"turned off":      {prepare: func(f *fixture) { f.Write("/etc/virtlvm/no-gate", "") }},
+		"virtlockd":       {prepare: func(f *fixture) { f.useDriver("lockd") }},
+		"sanlock":         {prepare: func(f *fixture) { f.useDriver("sanlock") }},
+		"own lockspace":   {prepare: func(f *fixture) { f.Write(lockdriver.LockdConf, "file_lockspace_dir = \"/mnt/locks\"\n") }},
+		"no libvirt":      {prepare: func(f *fixture) { require.NoError(t, os.Remove(f.Root+lockdriver.QEMUConf)) }},
+		"guest leaving":   {func(f *fixture) { f.runGuest("migration out") }, "would interrupt the job"},
+		"guest arriving":  {func(f *fixture) { f.runGuest("migration in") }, "would interrupt the job"},
+		"libvirt upgrade": {func(f *fixture) { f.Write(lockdriver.QEMUConf+".dpkg-new", "") }, "not configured yet"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := creating(t)
+			tt.prepare(f)
+			before := f.Files()
+
+			err := f.EnableGateByDefault(t.Context())
+			if tt.refusal == "" {
+				require.NoError(t, err)
+			} else {
+				require.ErrorContains(t, err, tt.refusal)
+			}
+			assert.Equal(t, before, f.Files())
+			assert.Empty(t, f.Changes)
+		})
+	}
+}

@@ -26,13 +26,14 @@ func (c *Cluster) Install(ctx context.Context, deb string) error {
 		if h.InstallLog, err = h.InstallDeb(ctx, deb); err != nil {
 			return err
 		}
-		// libvirtd looks for a hook in a folder that was empty only then; the package says so.
-		if !strings.Contains(h.InstallLog, "systemctl reload "+h.Libvirt()) {
-			return fmt.Errorf("the package does not say on %s that libvirt must be reloaded: %s", h.Name, h.InstallLog)
+		// libvirtd finds its first hook only at a start or reload. The package restarts it for the gate, or asks for a reload.
+		isRestarted := strings.Contains(h.InstallLog, "Restart libvirt")
+		if !isRestarted && !strings.Contains(h.InstallLog, "systemctl reload "+h.Libvirt()) {
+			return fmt.Errorf("the package neither restarts libvirt on %s nor asks for a reload: %s", h.Name, h.InstallLog)
 		}
 		// An ssh log-in between two emulated hosts can take ten seconds.
 		if _, err := h.Must(ctx, `printf '[peers]\nconnect_timeout = "20s"\n' >/etc/virtlvm/virtlvm.toml
-systemctl stop e2e-client; systemctl reload virtlvmd `+h.Libvirt()); err != nil {
+systemctl stop e2e-client; systemctl reset-failed e2e-client 2>/dev/null; systemctl reload virtlvmd `+h.Libvirt()); err != nil {
 			return err
 		}
 		if err := h.EnableGate(ctx); err != nil {
@@ -42,9 +43,9 @@ systemctl stop e2e-client; systemctl reload virtlvmd `+h.Libvirt()); err != nil 
 	})
 }
 
-// EnableGate turns the gate on, if the installed release has one.
+// EnableGate turns the gate on, also where it was turned off.
 func (h *Host) EnableGate(ctx context.Context) error {
-	_, err := h.Must(ctx, "test ! -e /usr/sbin/virtlvm-gate || virtlvm setup --gate on --yes")
+	_, err := h.Must(ctx, "virtlvm setup --gate on --yes")
 	return err
 }
 

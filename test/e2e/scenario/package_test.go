@@ -26,11 +26,12 @@ func TestPackage(t *testing.T) {
 	}
 	defer func() {
 		if suite.ctx.Err() == nil {
-			require.NoError(t, suite.cluster.A.EnableGate(suite.ctx)) // a removal or downgrade turns it off
+			require.NoError(t, suite.cluster.A.EnableGate(suite.ctx)) // a failed scenario can leave it off
 		}
 	}()
 	run(t,
 		scenario{"gate_follows_package", gateFollowsPackage, false},
+		scenario{"gate_awaits_migration", gateAwaitsMigration, true},
 		scenario{"install_adopts", installAdopts, false},
 		scenario{"upgrade_running", upgradeRunning, false},
 		scenario{"upgrade_commands", upgradeCommands, false},
@@ -44,7 +45,7 @@ func TestPackage(t *testing.T) {
 	)
 }
 
-// unchanged are what an installation or upgrade may not disturb.
+// unchanged are what an upgrade may not disturb. Only the enabling of the gate restarts libvirt.
 type unchanged struct{ qemu, libvirtd string }
 
 func (e *env) processes(guest string) unchanged {
@@ -90,10 +91,10 @@ func installAdopts(e *env) {
 	was := e.processes("earlier")
 
 	e.install(suite.debs.New)
-	require.Equal(e, was, e.processes("earlier"))
+	require.Equal(e, was.qemu, e.processes("earlier").qemu)
+	e.judged(e.a, "libvirt.gate", api.CheckPass, "")
+	e.pausesAndResumes("earlier")
 	e.keeps(v, "earlier")
-	// libvirtd has known a hook before the purge; whether it must be told of the new one is
-	// for the package to say. That it is called is proved here.
 	require.NoError(e, e.a.ProveHook(e.ctx))
 	e.destroy(e.a, "earlier")
 	e.released(v)
@@ -107,7 +108,6 @@ const oldVersion = "0.0.1"
 func (e *env) installOld() (upgrade func()) {
 	e.Helper()
 	const units = "virtlvmd.service virtlvmd.socket virtlvmd-ro.socket virtlvmd-peer.socket"
-	// Install first, as the manual says: the removal of the gate restarts libvirt, whose hook starts the new daemon again.
 	e.install(suite.debs.Old)
 	e.must(e.a, "systemctl stop "+units+" && rm -f /var/lib/virtlvm/virtlvm.db*")
 	e.must(e.a, "systemctl start "+units)
@@ -170,7 +170,12 @@ func upgradeRunning(e *env) {
 	e.released(v)
 }
 
-// gateFollowsPackage: an upgrade restarts the gate, and a release without a gate gets a libvirt that does not ask for one.
+// removeGate leaves kvm-a like a host on which nobody has enabled the gate or turned it off.
+func (e *env) removeGate() { e.must(e.a, "/usr/lib/virtlvm/remove-gate && virsh uri") }
+
+const gateAlarm = "virtlvm alarm list | grep check/kvm-a/libvirt.gate"
+
+// gateFollowsPackage: an upgrade restarts the gate, or enables it unless it was turned off. A downgrade keeps it.
 func gateFollowsPackage(e *env) {
 	const guest, gatePID = "gated", "systemctl show -p MainPID --value virtlockd"
 	require.NoError(e, e.a.EnableGate(e.ctx))
@@ -186,17 +191,48 @@ func gateFollowsPackage(e *env) {
 
 	upgrade := e.installOld()
 	defer upgrade()
-	require.Equal(e, was.qemu, e.processes(guest).qemu)
-	e.pausesAndResumes(guest)
-	e.destroy(e.a, guest)
-	e.start(e.a, guest)
-	require.Equal(e, "0", e.must(e.a, gatePID))
+	require.Equal(e, was, e.processes(guest))
+	e.judged(e.a, "libvirt.gate", api.CheckPass, "")
+	e.removeGate()
 
 	upgrade()
-	e.judged(e.a, "libvirt.gate", api.CheckWarn, "not enabled")
-	require.NoError(e, e.a.EnableGate(e.ctx))
+	e.judged(e.a, "libvirt.gate", api.CheckPass, "")
 	e.pausesAndResumes(guest)
+
+	e.must(e.a, "systemctl reset-failed; "+setupGateOff)
+	e.install(suite.debs.New)
+	e.judged(e.a, "libvirt.gate", api.CheckWarn, "not enabled")
+	e.await(e.a, gateAlarm)
+	require.NoError(e, e.a.EnableGate(e.ctx))
+	e.await(e.a, "! "+gateAlarm)
+	require.Equal(e, was.qemu, e.processes(guest).qemu)
 	e.keeps(e.one, guest)
+}
+
+// gateAwaitsMigration: the package does not restart libvirt during a migration, and says how to enable the gate afterwards.
+func gateAwaitsMigration(e *env) {
+	const guest = "leaving"
+	e.removeGate()
+	e.define(disk(guest, e.one), e.a, e.b)
+	e.start(e.a, guest)
+	was := e.processes(guest)
+	qemu := strings.TrimSpace(was.qemu)
+	// The migration cannot advance while the source's QEMU is stopped.
+	e.must(e.a, "systemd-run --quiet --collect --unit e2e-leaving virsh migrate --live --bandwidth 1 "+guest+" qemu+ssh://kvm-b/system")
+	e.must(e.a, "timeout 120 sh -c \"until grep -q 'async=.migration out' /run/libvirt/qemu/"+guest+".xml; do sleep .05; done\" && "+
+		"kill -STOP "+qemu)
+
+	out, err := e.a.InstallDeb(e.ctx, suite.debs.New)
+	during := e.processes(guest)
+	e.must(e.a, "kill -CONT "+qemu)
+	require.NoError(e, err)
+	require.Contains(e, out, "would interrupt the job 'migration out'")
+	require.Equal(e, was, during)
+	e.await(e.a, "! systemctl is-active --quiet e2e-leaving")
+	e.alone(e.b, e.one)
+
+	e.install(suite.debs.New)
+	e.judged(e.a, "libvirt.gate", api.CheckPass, "")
 }
 
 // twoVersions: hosts are upgraded one after the other, and guests migrate between them meanwhile.
