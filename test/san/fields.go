@@ -59,6 +59,8 @@ func vgFields() map[string]field {
 		"pv_uuid":             text("PV UUID", row.pvUUID),
 		"pv_attr":             text("Attr", row.pvAttr),
 		"pe_start":            size("1st PE", func(row) int64 { return 0 }),
+		"pv_size":             size("PSize", func(r row) int64 { return r.vg.Size }),
+		"dev_size":            size("DevSize", func(r row) int64 { return r.vg.Size }),
 		"pv_count":            count("#PV", func(r row) int { return r.vg.pvCount() }),
 		"lv_count":            count("#LV", func(r row) int { return len(r.vg.visible()) }),
 		"snap_count":          count("#SN", func(r row) int { return len(r.vg.where((*lvState).isSnapshot)) }),

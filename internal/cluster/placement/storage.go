@@ -40,7 +40,7 @@ func (l Local) checkStorage(ctx context.Context, f *Fit, g Guest, dom *domain.Do
 			f.Problems = append(slices.Clip(f.Problems), err.Error())
 			return
 		}
-		for _, lun := range l.LUNs.Unusable() {
+		for _, lun := range l.LUNs.Degraded() {
 			if lun.VG == v.VG {
 				f.IncompleteVG = lun.String()
 			}

@@ -36,6 +36,9 @@ func (l LUN) Symptom() string {
 
 // String says what the host lacks.
 func (l LUN) String() string {
+	if !l.Unusable() && l.IsShort() {
+		return fmt.Sprintf("it cannot use the end of LUN %s of volume group %s (%s)", l.Name(), l.VG, l.Shortfall())
+	}
 	return fmt.Sprintf("it cannot use LUN %s of volume group %s (%s)", l.Name(), l.VG, l.Symptom())
 }
 
@@ -55,7 +58,7 @@ func (w *Watch) CheckVolume(v model.Volume, writes bool) error {
 	if _, partial := lvm.OffsetOn(v, ""); partial {
 		return fmt.Errorf("it misses a LUN of volume group %s, which has %s", v.VG, v.Name())
 	}
-	return nil
+	return w.checkSizes(v)
 }
 
 // HasFailed reports whether I/O to an active volume fails because of its LUN. That needs evidence: a device outlives the
@@ -107,6 +110,8 @@ func (w *Watch) Problems(host string) (problems []*alarm.Problem) {
 			about.Detail = l.Symptom()
 			about.Remedy = l.remedy()
 			problems = append(problems, alarm.LUN.Raise(about))
+		case l.IsShort():
+			problems = append(problems, l.shortProblem())
 		case l.Condition == Slow:
 			problems = append(problems, alarm.LUNSlow.Raise(about))
 		}

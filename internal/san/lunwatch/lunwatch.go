@@ -4,6 +4,7 @@
 package lunwatch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -40,7 +41,8 @@ const (
 // LUN is a physical volume and its condition.
 type LUN struct {
 	lvm.Member
-	VG string
+	VG         string
+	ExtentSize int64 // bytes
 	// LastDevice is its device when this host last saw it, or "".
 	LastDevice string
 	Condition  Condition
@@ -90,7 +92,7 @@ func (w *Watch) Pass(ctx context.Context) time.Duration {
 			g = &group{}
 		}
 		groups[vg.UUID] = g
-		if g.listedAs != shapeOf(vg) || slices.ContainsFunc(g.luns, (*watched).needsListing) {
+		if g.listedAs != shapeOf(vg) || slices.ContainsFunc(g.luns, w.needsListing) {
 			tolerate.Log(ctx, "list the physical volumes", w.list(ctx, vg, g)) // the next pass tries again
 		}
 	}
@@ -125,6 +127,10 @@ func (w *Watch) list(ctx context.Context, vg lvm.VG, g *group) error {
 	if w.mayHang() {
 		return nil
 	}
+	sizes := map[*watched]string{} // before the listing, so that a change during it causes another
+	for _, l := range g.luns {
+		sizes[l] = w.attribute(l.LastDevice, "size")
+	}
 	members, err := w.Members(ctx, vg.Name)
 	w.hung, _ = errors.AsType[*run.TimeoutError](err)
 	if err != nil {
@@ -145,7 +151,8 @@ func (w *Watch) list(ctx context.Context, vg lvm.VG, g *group) error {
 		if i := slices.IndexFunc(known, func(k *watched) bool { return k.UUID == member.UUID }); i >= 0 {
 			l = known[i]
 		}
-		l.update(vg.Name, member)
+		l.update(vg, member)
+		l.listedSize = cmp.Or(sizes[l], w.attribute(l.LastDevice, "size"))
 		g.luns = append(g.luns, l)
 	}
 	return nil

@@ -2,6 +2,7 @@ package lunwatch
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/san/lvm"
 )
@@ -111,4 +113,36 @@ func TestHangingLUNIsNoFailureAndRunsNoLVM(t *testing.T) {
 	assert.Equal(t, 1, h.listings)
 	require.Error(t, h.CheckVolume(volumeOn("/dev/sdb"), false))
 	assert.False(t, h.HasFailed(t.Context(), volumeOn("/dev/sdb"), true))
+}
+
+func TestMissedGrowthAffectsOnlyVolumesBeyondTheEnd(t *testing.T) {
+	const extent = 4 << 20
+	h := newHost(t)
+	h.VGs = func() []lvm.VG { return []lvm.VG{{Name: "vg", UUID: "id", ExtentSize: extent}} }
+	resize := func(extents int64) {
+		h.member.PVSize = lvm.PVSize{Start: extent, End: 200 * extent, DeviceSize: extents * extent}
+		h.write("/sys/class/block/sdb/size", fmt.Sprintln(extents*extent/512))
+		h.pass()
+	}
+	volume := func(devices string, extents int64) model.Volume {
+		return model.Volume{VG: "vg", LV: "lv", Segments: []model.Segment{{Devices: devices, Size: extents * extent}}}
+	}
+
+	resize(100)
+	problems := h.Problems("kvm-a")
+	require.Len(t, problems, 1)
+	assert.Regexp(t, `old size of LUN /dev/sdb .* smaller .*'virtlvm vg grow vg'`, alarm.Text(problems[0].On("kvm-a")))
+	assert.Len(t, h.Degraded(), 1)
+	assert.Empty(t, h.Unusable())
+	require.NoError(t, h.CheckVolume(volume("/dev/sdb(89)", 10), true))
+	require.NoError(t, h.CheckVolume(volume("/dev/sdc(150),/dev/sdb(89)", 20), true))
+	require.ErrorContains(t, h.CheckVolume(volume("/dev/sdb(90)", 10), false), "vg grow vg")
+
+	listings := h.listings
+	h.pass()
+	assert.Equal(t, listings, h.listings)
+
+	resize(200)
+	assert.Empty(t, h.Problems("kvm-a"))
+	require.NoError(t, h.CheckVolume(volume("/dev/sdb(90)", 10), false))
 }

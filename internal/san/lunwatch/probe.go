@@ -17,6 +17,8 @@ type watched struct {
 	LUN
 	pending   *probe // at most one, because a hanging read cannot be cancelled
 	lateReads int    // in a row
+	// listedSize is the kernel's size of the device at the last listing.
+	listedSize string
 }
 
 // probe is one read. Its results are valid once done is closed.
@@ -27,15 +29,19 @@ type probe struct {
 	err   error
 }
 
-func (l *watched) needsListing() bool { return l.Device == "" || l.Flagged || l.ReadErr != nil }
+func (w *Watch) needsListing(l *watched) bool {
+	isFaulty := l.Device == "" || l.Flagged || l.ReadErr != nil
+	return isFaulty || w.attribute(l.Device, "size") != l.listedSize
+}
 
 // update takes over a listing. LVM has just read the device that it names, so an error on another one is obsolete.
-func (l *watched) update(vg string, member lvm.Member) {
+func (l *watched) update(vg lvm.VG, member lvm.Member) {
 	if member.Device != "" {
 		l.LastDevice = member.Device
 		l.ReadErr = nil
 	}
-	l.VG = vg
+	l.VG = vg.Name
+	l.ExtentSize = vg.ExtentSize
 	l.Member = member
 }
 
@@ -100,7 +106,7 @@ func (w *Watch) conditionOf(l *watched) Condition {
 		return Hanging
 	case l.Device == "", l.ReadErr != nil:
 		return Missing
-	case w.isReadOnly(l.Device):
+	case w.attribute(l.Device, "ro") == "1":
 		return ReadOnly
 	case l.lateReads >= slowReads:
 		return Slow
@@ -108,13 +114,17 @@ func (w *Watch) conditionOf(l *watched) Condition {
 	return Works
 }
 
-func (w *Watch) isReadOnly(device string) bool {
+// attribute returns a sysfs attribute of a device, or "" if it cannot be read.
+func (w *Watch) attribute(device, name string) string {
 	node, err := filepath.EvalSymlinks(filepath.Join(w.Root, device))
 	if err != nil {
-		return false
+		return ""
 	}
-	flag, err := os.ReadFile(filepath.Join(w.Sys, "class/block", filepath.Base(node), "ro"))
-	return err == nil && strings.TrimSpace(string(flag)) == "1"
+	value, err := os.ReadFile(filepath.Join(w.Sys, "class/block", filepath.Base(node), name))
+	if err != nil {
+		return ""
+	}
+	return strings.TrimSpace(string(value))
 }
 
 // readBlock bypasses the page cache.

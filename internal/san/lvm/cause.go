@@ -20,8 +20,12 @@ var partialLV = regexp.MustCompile(`(?:Refusing \w+ of partial|Aborting\. +) ?LV
 
 // cause reads messages that point to the host's configuration or storage. LVM often follows
 // them with a generic line that would otherwise be reported in their place.
-func (r *reader) cause(line string) bool {
+func (r *reader) cause(cmd run.Cmd, line string) bool {
 	if r.missing.read(line) {
+		return true
+	}
+	if match := shortDevice.FindStringSubmatch(line); match != nil {
+		r.short = match[1]
 		return true
 	}
 	f := Failure{Kind: Other, Stderr: line}
@@ -31,6 +35,9 @@ func (r *reader) cause(line string) bool {
 		f.Volume, f.Reason = partial[1], r.missing.reason()
 	case has(" while PVs are missing"):
 		f.Reason = r.missing.reason()
+	case r.short != "" && has(" reload ioctl on "):
+		vg, _, _ := strings.Cut(targets(cmd.Argv()), "/")
+		f.Reason = "LUN " + r.short + " is smaller on this host than LVM expects, as after a growth that it has missed; " + RescanRemedy(vg)
 	case has("Test mode is not yet supported"):
 		f.Reason = testMode
 	case has(" that requires lvmlockd.") && slices.ContainsFunc(r.failures, func(f Failure) bool { return f.Reason == testMode }):

@@ -78,11 +78,12 @@ type Member struct {
 	// Flagged is set if the PV is visible, but the metadata was written on a host that missed it. LVM then treats it as
 	// missing on all hosts.
 	Flagged bool
+	PVSize
 }
 
 // Members lists the PVs of a VG, or nothing if LVM does not see the VG. It takes no lock, so it never waits for another command.
 func (l *LVM) Members(ctx context.Context, vg string) ([]Member, error) {
-	rows, err := l.reportRows(ctx, "vgs", "pv_uuid,pv_name,pv_attr", vg, "--nolocking", "--shared")
+	rows, err := l.reportRows(ctx, "vgs", "pv_uuid,pv_name,pv_attr,"+pvSizeFields, vg, "--nolocking", "--shared")
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +93,7 @@ func (l *LVM) Members(ctx context.Context, vg string) ([]Member, error) {
 		if err != nil {
 			return nil, badRow("vgs", err)
 		}
-		member := Member{UUID: uuid, Flagged: isFlagged(r)}
+		member := Member{UUID: uuid, Flagged: isFlagged(r), PVSize: pvSizeOf(r)}
 		if name := r.text("pv_name"); name != unknownDevice {
 			member.Device = name
 		}

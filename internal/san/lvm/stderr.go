@@ -14,8 +14,9 @@ type reader struct {
 	down     bool              // lvmlockd is not running
 	reasons  map[string]string // why the lock of a VG failed, by VG
 	missing  missingPVs
-	pending  bool // the last failure still needs its volume
-	last     int  // index of the most recent failure
+	short    string // a device that is smaller than its PV
+	pending  bool   // the last failure still needs its volume
+	last     int    // index of the most recent failure
 }
 
 // parseStderr reads LVM's messages. The texts are in lib/locking/lvmlockd.c,
@@ -27,7 +28,7 @@ func parseStderr(cmd run.Cmd, stderr string) []Failure {
 		if line == "" {
 			continue
 		}
-		if !r.cause(line) && !r.lock(line) && !r.volume(cmd, line) && !r.group(line) {
+		if !r.cause(cmd, line) && !r.lock(line) && !r.volume(cmd, line) && !r.group(line) {
 			r.unknown(cmd, line)
 		}
 	}

@@ -33,11 +33,12 @@ type PV struct {
 	// Missing is set if the VG lists the PV, but no device has it.
 	Missing bool
 	Flagged bool // see Member
+	PVSize
 }
 
 // PVs lists the physical volumes that this host sees, with one pvs.
 func (l *LVM) PVs(ctx context.Context) ([]PV, error) {
-	cmd := reportCmd("pvs", "pv_name,vg_name,pv_attr")
+	cmd := reportCmd("pvs", "pv_name,vg_name,pv_attr,"+pvSizeFields)
 	res, err := l.runner.Run(ctx, cmd)
 	res = withLog(res)
 	if err := Classify(cmd, res, err); err != nil {
@@ -54,7 +55,7 @@ func (l *LVM) PVs(ctx context.Context) ([]PV, error) {
 			if err != nil {
 				return nil, badRow("pvs", err)
 			}
-			pvs = append(pvs, PV{Name: name, VG: r.text("vg_name"), Missing: name == unknownDevice, Flagged: isFlagged(r)})
+			pvs = append(pvs, PV{Name: name, VG: r.text("vg_name"), Missing: name == unknownDevice, Flagged: isFlagged(r), PVSize: pvSizeOf(r)})
 		}
 	}
 	return pvs, nil

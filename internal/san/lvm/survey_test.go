@@ -35,7 +35,7 @@ filter=["a|^/dev/vd[b-z]$|","r|.*|"]
 
 func TestPVs(t *testing.T) {
 	f := runtest.New(t)
-	const line = "pvs --reportformat json --units b --nosuffix -o pv_name,vg_name,pv_attr"
+	const line = "pvs --reportformat json --units b --nosuffix -o pv_name,vg_name,pv_attr,pe_start,pv_size,dev_size"
 	f.ExpectLine(line).Stdout(`  {
       "report": [
           {

@@ -37,9 +37,9 @@ func (h Local) describe(ctx context.Context) api.HAHost {
 	if err := h.Ping(asking); err != nil && api.KindOf(err) != api.KindBusy {
 		s = api.HAHost{Host: h.Host, State: api.HAHostDegraded, Detail: err.Error()}
 	}
-	if unusable := k.LUNWatch.Unusable(); len(unusable) > 0 && s.State == api.HAHostReady {
+	if degraded := k.LUNWatch.Degraded(); len(degraded) > 0 && s.State == api.HAHostReady {
 		s.State = api.HAHostDegraded
-		s.Detail = unusable[0].String()
+		s.Detail = degraded[0].String()
 	}
 	links := map[domain.Link]bool{}
 	for _, e := range k.Registry.Entries() {
