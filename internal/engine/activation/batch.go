@@ -96,6 +96,9 @@ func each(ctx context.Context, members []*member, step func(context.Context, *me
 // lvchange brings the volumes that the members want in a mode to that mode, with one command. LVM continues after a
 // volume that it refuses, so only the members that need that volume fail.
 func (lp *LockdProtocol) lvchange(ctx context.Context, kind string, mode model.LockMode, members []*member) {
+	if len(members) > 1 { // the executor would refuse all of them for the sake of one
+		each(ctx, members, func(ctx context.Context, m *member) error { return lp.Executor.MayLock(ctx, mode, m.wanting[mode]) })
+	}
 	members = slices.DeleteFunc(slices.Clone(members), func(m *member) bool { return m.err != nil || len(m.wanting[mode]) == 0 })
 	if len(members) == 0 {
 		return

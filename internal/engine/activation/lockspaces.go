@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
@@ -64,7 +65,7 @@ func (ls *Lockspaces) startLockspace(ctx context.Context, vg, cause string) erro
 	if now.Started(vg) {
 		return nil
 	}
-	if !now.Locks.LockdRunning {
+	if !now.Locks.LockdRunning || slices.Contains(now.Locks.Forgotten, vg) {
 		return now.Usable(vg)
 	}
 	e, err := ls.Executor.Begin(ctx, "lockstart", lvm.LockStartCmd(vg), []model.Volume{{VG: vg}}, journal.HoldChange{}, executor.BestEffort)

@@ -105,7 +105,8 @@ func (vf *Verifier) explainFailure(ctx context.Context, v model.Volume, f lvm.Fa
 	case lvm.SharedNotPossible:
 		return cannotShare(v.Name(), f.Type)
 	case lvm.LockdDown:
-		return api.Errorf(api.KindLocking, "%s: lvmlockd is not running on this host; start it, with '--adopt 1' if it left orphaned locks", v.Name())
+		return api.Errorf(api.KindLocking,
+			"%s: lvmlockd is not running on this host; run 'systemctl start lvmlockd' and 'virtlvm check --fix'", v.Name())
 	default:
 	}
 	return api.NewError(le.Kind(), le.Error())

@@ -44,6 +44,8 @@ type Deps struct {
 	Find     func(argv []string) []run.Process
 	// Explain is locking.Contention.Explain.
 	Explain func(ctx context.Context, vg string, err error) error
+	// CheckExpiry is expiry.Guard.Check. It is optional.
+	CheckExpiry func(ctx context.Context, mode model.LockMode, vols []model.Volume) error
 }
 
 // NewExecutor returns an initialized Executor.
@@ -74,9 +76,20 @@ const (
 // volumesPerTimeout is the number of volumes for which a command is given one more command timeout.
 const volumesPerTimeout = 16
 
+// MayLock fails if LVM could grant a lock on volumes of one VG that this host must not take yet.
+func (ex *Executor) MayLock(ctx context.Context, mode model.LockMode, vols []model.Volume) error {
+	if ex.CheckExpiry == nil || mode == model.ModeOff || len(vols) == 0 {
+		return nil
+	}
+	return ex.CheckExpiry(ctx, mode, vols)
+}
+
 // Begin journals the intent together with change, runs the command and classifies its output. The caller verifies the
 // result and calls Finish. An error means that nothing was run.
 func (ex *Executor) Begin(ctx context.Context, kind string, cmd run.Cmd, targets []model.Volume, change journal.HoldChange, need Journalling) (*Effect, error) {
+	if err := ex.MayLock(ctx, lvm.RequestedLock(cmd), targets); err != nil {
+		return nil, err
+	}
 	c := CauseOf(ctx)
 	e := &Effect{Kind: kind, cause: c.Text, targets: targets}
 	if len(targets) > 0 {

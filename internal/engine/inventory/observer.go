@@ -94,9 +94,13 @@ func (l Observation) UsableOn(host, vg string) error {
 	if !l.Locks.LockdRunning {
 		advice := "start lvmlockd"
 		if len(l.Locks.Orphans) > 0 {
-			advice = "its orphaned locks still protect their volumes: restart it with 'lvmlockd --adopt 1', or reboot " + host
+			advice = "its orphaned locks still protect their volumes: run 'systemctl start lvmlockd', then " + lease.AdoptionRemedy
 		}
 		return api.Errorf(api.KindLocking, "lvmlockd is not running on %s; %s", host, advice)
+	}
+	if slices.Contains(l.Locks.Forgotten, vg) {
+		return api.Errorf(api.KindLocking, "lvmlockd was restarted on %s, and has lost track of its locks in %s, which stay in force; %s",
+			host, vg, lease.AdoptionRemedy)
 	}
 	if g, ok := l.Locks.VGs[vg]; !ok || !g.Started {
 		return api.Errorf(api.KindLocking, "the lockspace of %s is not started on %s; run 'vgchange --lockstart %s' and check for 'lvm_%s' in 'lvmlockctl --info'", vg, host, vg, vg)

@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/san/lease"
 )
 
 // HoldersOf returns the holders of volumes of one VG, by LockLV. It fails unless all of them are known.
@@ -68,7 +69,7 @@ func (lk *Locks) HeldBy(v model.Volume, holders []model.Holder) error {
 		}
 	}
 	if len(others) == 0 && len(holders) > 0 {
-		return api.Errorf(api.KindLocking, "%s has an orphaned lease from a previous lvmlockd process on this host; start lvmlockd with '--adopt 1', or reboot this host", v.Name())
+		return api.Errorf(api.KindLocking, "%s has an orphaned lease from a previous lvmlockd process on this host; %s", v.Name(), lease.AdoptionRemedy)
 	}
 	if len(others) == 0 {
 		return api.WrapError(api.KindHeld, fmt.Sprintf("%s was locked by another host a moment ago, but is now free; try again", v.Name()), ErrUnsettled)

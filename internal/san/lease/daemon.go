@@ -183,6 +183,8 @@ type Lockspace struct {
 	GlobalLock bool
 	// Killed is set if access to the leases was lost, so this host can no longer lock anything in the VG.
 	Killed bool
+	// Changing is set while lvmlockd is joining or leaving it.
+	Changing bool
 }
 
 // Lockspaces runs `lvmlockctl --info --dump` (print_lockspace in lvmlockd-core.c). down is set if lvmlockd is not
@@ -213,6 +215,10 @@ func (r *Reader) Lockspaces(ctx context.Context) (all []Lockspace, down bool, er
 				l.HostID = int(id)
 			case "kill_vg":
 				l.Killed = value != "0"
+			case "create_done":
+				l.Changing = l.Changing || value == "0"
+			case "thread_stop":
+				l.Changing = l.Changing || value != "0"
 			case "sanlock_gl_enabled":
 				l.GlobalLock = value == "1"
 			}

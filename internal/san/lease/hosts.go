@@ -6,9 +6,7 @@ import (
 	"maps"
 	"time"
 
-	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 )
 
@@ -19,24 +17,26 @@ type Host struct {
 	// It is empty if unknown.
 	Name string
 	Gen  int64 // generation; incremented each time the host joins
-	// State is sanlock's state, with two differences: a host that left cleanly is dead (it holds nothing), and one
-	// that missed more than one renewal is failing before sanlock reports it.
+	// State is sanlock's state, with three differences: a host that left cleanly is dead (it holds nothing), one
+	// that missed more than one renewal is failing before sanlock reports it, and it is failing until its own watchdog has
+	// fired, even if this host has a shorter timeout.
 	State     model.HostState
 	LastLive  int // last observed renewal, in seconds of the local CLOCK_MONOTONIC; 0 if never
 	IOTimeout int // its io_timeout, seconds
 	// FreeIn is the time until a failing host's leases expire, in seconds and at least 1. It is 0 for other hosts,
 	// and for one whose leases never expire by time.
 	FreeIn int
-	Self   bool // this host
+	// NoTimeout is set if its leases never expire, so that only fencing frees them.
+	NoTimeout bool
+	Self      bool // this host
 }
 
 // sanlock timing (timeouts.c). A host renews every 2 x io_timeout, and is dead once deadFactor x io_timeout plus its
 // watchdog timeout have passed since the last renewal.
 const (
-	deadFactor      = 8
-	watchdogSeconds = 60 // the default of watchdog_fire_timeout
-	silentFactor    = 3  // more than one renewal missed, with room for jitter
-	defaultIO       = 10
+	deadFactor   = 8
+	silentFactor = 3 // more than one renewal missed, with room for jitter
+	defaultIO    = 10
 )
 
 // Hosts lists the hosts in a VG's lockspace by host ID, using `sanlock client host_status -D` and, unless nothing has changed,
@@ -115,7 +115,7 @@ func (r *Reader) readHosts(ctx context.Context, vg string) (map[int]Host, error)
 		return nil, err
 	}
 	hosts := merge(table, seen)
-	r.applyWatchdogTimeout(ctx, hosts)
+	r.applyWatchdogTimeouts(ctx, vg, table, hosts)
 	if complete(hosts) && seen.ready {
 		return hosts, nil
 	}
@@ -139,22 +139,6 @@ func (r *Reader) states(ctx context.Context, vg string, table []hostStatus) (get
 	return seen, err
 }
 
-// FireTimeout returns the seconds within which sanlock expects a watchdog to reset its host.
-func (d *Daemon) FireTimeout() int { return cmp.Or(d.WatchdogTimeout, watchdogSeconds) }
-
-// applyWatchdogTimeout completes FreeIn. It queries sanlock only if a host is failing.
-func (r *Reader) applyWatchdogTimeout(ctx context.Context, hosts map[int]Host) {
-	daemon := lazy.Values(func() (Daemon, error) { return r.Daemon(ctx) })
-	for id, h := range hosts {
-		if h.FreeIn > 0 {
-			d, err := daemon()
-			tolerate.Log(ctx, "query sanlock", err) // the default applies
-			h.FreeIn = max(1, h.LastLive+deadFactor*h.IOTimeout+d.FireTimeout()-int(r.monotonic()/time.Second))
-			hosts[id] = h
-		}
-	}
-}
-
 // merge combines the output of both commands. They ran at different times, so the newer generation wins and a state
 // applies only to its own generation.
 func merge(table []hostStatus, seen gets) map[int]Host {
@@ -162,7 +146,7 @@ func merge(table []hostStatus, seen gets) map[int]Host {
 	for _, s := range table {
 		h := Host{
 			ID: int(s.id), Name: s.name, Gen: s.gen, State: model.HostUnknown,
-			LastLive: int(s.lastLive), IOTimeout: int(s.ioTimeout), Self: int(s.id) == seen.self,
+			LastLive: int(s.lastLive), IOTimeout: int(s.ioTimeout), Self: int(s.id) == seen.self, NoTimeout: s.noTimeout != 0,
 		}
 		h.IOTimeout = cmp.Or(h.IOTimeout, defaultIO)
 		other, ok := seen.hosts[h.ID]
@@ -196,7 +180,7 @@ func (h *Host) checkRenewal(s hostStatus) {
 	if h.State == model.HostLive && s.lastCheck-s.lastLive > silentFactor*int64(h.IOTimeout) {
 		h.State = model.HostFail
 	}
-	if h.State == model.HostFail && h.LastLive > 0 && s.noTimeout == 0 {
+	if h.State == model.HostFail && h.LastLive > 0 && !h.NoTimeout {
 		h.FreeIn = 1 // at least
 	}
 }

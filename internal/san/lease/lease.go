@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"virtlvm/internal/api"
@@ -23,6 +24,9 @@ import (
 type Reader struct {
 	// Mapper lists the local device-mapper names. By default it reads udev's directory. Set it before use.
 	Mapper func() ([]string, error)
+	// WatchdogOf returns the watchdog timeout of another host in seconds. Without it, all hosts are taken to have that of this
+	// one. Set it before use.
+	WatchdogOf func(vg string, h Host) int
 
 	runner    run.Runner
 	devRoot   string
@@ -30,6 +34,9 @@ type Reader struct {
 
 	// infoLock serializes lvmlockctl, which binds a fixed socket name and fails if run concurrently.
 	infoLock chan struct{}
+
+	// hasOrphans is set while the last query has found orphans, which outlast the adoption of their lockspace.
+	hasOrphans atomic.Bool
 
 	mu       sync.Mutex
 	known    map[string]knownHosts // latest host table of each VG

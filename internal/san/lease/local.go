@@ -18,12 +18,17 @@ type Local struct {
 	LockdRunning bool
 	VGs          map[string]LocalVG // by VG name
 	// Orphans are leases that can no longer be released but still protect their volumes. They are queried only if
-	// lvmlockd is down or has not started a VG whose lease volume is active.
+	// lvmlockd is down or has not started a VG whose lease volume is active, and from then on until none is left.
 	Orphans []Orphan
+	// Forgotten lists the VGs whose lockspaces sanlock keeps for a previous lvmlockd. A plain lockstart cannot join them.
+	Forgotten []string
 	// SanlockDown is set if sanlock did not respond to the orphan query, so orphans may exist.
 	SanlockDown bool
 	Metadata    []MetadataLock
 }
+
+// AdoptionRemedy is the remedy for the locks of a previous lvmlockd.
+const AdoptionRemedy = "run 'virtlvm check --fix' on that host to adopt them or, with LVM before 2.03.25, shut its guests down and reboot it"
 
 // LocalVG is a VG as lvmlockd knows it.
 type LocalVG struct {
@@ -49,7 +54,7 @@ func (r *Reader) Local(ctx context.Context) (Local, error) {
 	if err != nil {
 		return Local{}, wrapError(err, "cannot read this host's locks")
 	}
-	if !r.mayHaveOrphans(local) {
+	if !r.hasOrphans.Load() && !r.mayHaveOrphans(local) {
 		return local, nil
 	}
 	out, err := r.sanlock(ctx, "client", "status")
@@ -68,7 +73,27 @@ func (r *Reader) Local(ctx context.Context) (Local, error) {
 	if local.Orphans, err = parseOrphans(out, local.VGs); err != nil {
 		return Local{}, wrapError(err, "cannot read this host's orphaned locks")
 	}
+	r.hasOrphans.Store(len(local.Orphans) > 0)
+	local.Forgotten = parseForgotten(out, local.VGs)
 	return local, nil
+}
+
+// parseForgotten finds the lockspaces in `sanlock client status` that lvmlockd has not listed as started. The line of one that is
+// being joined or left has a further word.
+//
+//	s lvm_VG:HOST-ID:PATH:OFFSET
+func parseForgotten(out string, listed map[string]LocalVG) (vgs []string) {
+	for line := range strings.Lines(out) {
+		f := strings.Fields(line)
+		if len(f) != 2 || f[0] != "s" {
+			continue
+		}
+		name, _, _ := strings.Cut(f[1], ":")
+		if vg, ours := strings.CutPrefix(name, lockspacePrefix); ours && !listed[vg].Started {
+			vgs = append(vgs, vg)
+		}
+	}
+	return vgs
 }
 
 func (r *Reader) info(ctx context.Context) (Local, error) {

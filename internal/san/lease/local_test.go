@@ -63,6 +63,7 @@ func TestLocalLockdKilled(t *testing.T) {
 			{VG: "vg_san", LV: "zn2CXq-tXWo-FOYe-mifD-AVXr-95rd-6b0dPH", Mode: model.ModeSH},
 			{VG: "vg_san", LV: "L6M1FO-7qS2-DoTg-Nopo-27Lb-n9i4-zFOKfr", Mode: model.ModeEX},
 		},
+		Forgotten: []string{"vg_san"},
 	}, local)
 }
 
@@ -99,7 +100,10 @@ func TestLocalStates(t *testing.T) {
 		},
 		"restarted, nothing started": {
 			info: "\n", status: "daemon kvm-b\ns lvm_vg_san:2:/dev/mapper/vg_san-lvmlock:0\nr lvm_vg_san:" + lv1 + ":/dev/mapper/vg_san-lvmlock:70254592:3 p 236 ORPHAN\n",
-			want: lease.Local{LockdRunning: true, VGs: map[string]lease.LocalVG{}, Orphans: []lease.Orphan{{VG: "vg_san", LV: lv1, Mode: model.ModeEX}}},
+			want: lease.Local{
+				LockdRunning: true, VGs: map[string]lease.LocalVG{}, Forgotten: []string{"vg_san"},
+				Orphans: []lease.Orphan{{VG: "vg_san", LV: lv1, Mode: model.ModeEX}},
+			},
 		},
 		"one of two VGs not started": {
 			info: startedVG, devices: []string{"vg_san-lvmlock", "vg--b-lvmlock"},

@@ -16,6 +16,10 @@ const (
 	leaderVersion = 0x00060004 // the newest known; the lower 16 bits are the minor version
 	checksummed   = 168        // bytes at the start of the leader record
 
+	// knownFlags of a leader record are LFL_SHORT_HOLD and the alignments. Any other may select another protocol, such as
+	// the one with COMPARE AND WRITE of sanlock 5.
+	knownFlags = 0x000000f1
+
 	atFlags      = 52 // in a host's sector
 	flagReleased = 1
 	atMode       = 128 // in a host's sector: flags, then the generation at +8
@@ -53,6 +57,9 @@ func readLeader(read blockReader) (l leader, err error) {
 	if _, err := binary.Decode(b, binary.LittleEndian, &l); err != nil || l.Magic != leaderMagic || l.Checksum != sum ||
 		l.Version>>16 != leaderVersion>>16 || l.Version > leaderVersion || l.SectorSize != 512 && l.SectorSize != block ||
 		l.Hosts > maxHosts || l.Owner > l.Hosts || l.Timestamp != 0 && l.Owner == 0 || max(l.Timestamp, l.Generation) > math.MaxInt64 {
+		return leader{}, errUnknownLease
+	}
+	if l.Flags&^knownFlags != 0 {
 		return leader{}, errUnknownLease
 	}
 	return l, nil

@@ -210,3 +210,20 @@ func FuzzDaemonOutput(f *testing.F) {
 		}
 	})
 }
+
+// sanlock may mark the leases of another protocol by a flag alone.
+func TestLeaseWithAnUnknownFlagIsLeftToSanlock(t *testing.T) {
+	const atLeaderFlags = 8
+	leases, _ := recorded(t, "512")
+	withFlags := func(flags uint32) error {
+		record := leases[0]
+		binary.LittleEndian.PutUint32(record[atLeaderFlags:], flags)
+		binary.LittleEndian.PutUint32(record[checksummed:], ^crc32.Update(1, crc32.MakeTable(crc32.Castagnoli), record[:checksummed]))
+		_, err := readLeader(blocksOf(record, new(int)))
+		return err
+	}
+	require.NoError(t, withFlags(0x11))
+	for _, flag := range []uint32{0x2, 0x4, 0x8, 0x100, 1 << 31} {
+		require.ErrorIs(t, withFlags(0x10|flag), errUnknownLease, "flag %#x", flag)
+	}
+}

@@ -132,15 +132,15 @@ func TestClassify(t *testing.T) {
 		},
 		"lockspace not started": {
 			[]Failure{{Kind: VGLockFailed, VG: "vg_san"}},
-			api.KindLocking, "cannot activate vg_san/m8: volume group vg_san: locking the metadata failed; if the lockspace is not started, run 'vgchange --lockstart vg_san'",
+			api.KindLocking, "cannot activate vg_san/m8: volume group vg_san: locking the metadata failed; if the lockspace is not started, run 'virtlvm check --fix'",
 		},
 		"lockspace starting": {
 			[]Failure{{Kind: VGLockFailed, VG: "vg_san", Reason: "lock start in progress"}},
-			api.KindLocking, "cannot activate vg_san/m8: volume group vg_san: locking the metadata failed (lock start in progress); if the lockspace is not started, run 'vgchange --lockstart vg_san'",
+			api.KindLocking, "cannot activate vg_san/m8: volume group vg_san: locking the metadata failed (lock start in progress); if the lockspace is not started, run 'virtlvm check --fix'",
 		},
 		"sanlock killed": {
 			[]Failure{{Kind: VGLockFailed, VG: "vg_san", Reason: "error -221"}},
-			api.KindLocking, "cannot activate (shared) vg_san/m1: volume group vg_san: locking the metadata failed (error -221); if the lockspace is not started, run 'vgchange --lockstart vg_san'",
+			api.KindLocking, "cannot activate (shared) vg_san/m1: volume group vg_san: locking the metadata failed (error -221); if the lockspace is not started, run 'virtlvm check --fix'",
 		},
 		"lvmlockd killed, activate": {
 			[]Failure{{Kind: LockdDown, VG: "vg_san"}},
@@ -197,7 +197,8 @@ func TestClassify(t *testing.T) {
 		},
 		"global lock failed": {
 			[]Failure{{Kind: GlobalLockFailed, Reason: "check that global lockspace is started"}},
-			api.KindLocking, "cannot read vg_san: the LVM global lock could not be acquired (check that global lockspace is started)",
+			api.KindLocking, "cannot read vg_san: the LVM global lock could not be acquired (check that global lockspace is started); " +
+				"'virtlvm check' shows whether it is lost",
 		},
 		"partial volume beside a held one": {
 			[]Failure{

@@ -92,7 +92,7 @@ func (f Failure) text() string {
 		if f.contended() {
 			return cmp.Or(f.Holder, f.holder()+" holds the lock of the volume group; try again")
 		}
-		return "locking the metadata failed" + f.because() + "; if the lockspace is not started, run 'vgchange --lockstart " + f.VG + "'"
+		return "locking the metadata failed" + f.because() + "; if the lockspace is not started, run 'virtlvm check --fix'"
 	case LockFailed:
 		return "locking failed" + f.because()
 	case UnlockFailed:
@@ -102,7 +102,7 @@ func (f Failure) text() string {
 	case GlobalLockHeld:
 		return f.holder() + " holds the LVM global lock; try again"
 	case GlobalLockFailed:
-		return "the LVM global lock could not be acquired" + f.because()
+		return "the LVM global lock could not be acquired" + f.because() + "; 'virtlvm check' shows whether it is lost"
 	case MissingPV, Other:
 	}
 	return f.Reason

@@ -76,7 +76,7 @@ func rows() []row {
 		{"lvm.lvmlockd", "down", func(f *Facts) { f.Local.Value.LockdRunning = false }, f, "not running", "enable --now lvmlockd"},
 		{"lvm.lvmlockd", "down with orphans", func(f *Facts) {
 			f.Local.Value = lease.Local{Orphans: []lease.Orphan{{VG: "vg_san", LV: lv1UUID, Mode: model.ModeEX}}}
-		}, f, "not running, and its locks are orphaned", "--adopt 1"},
+		}, f, "not running, and its locks are orphaned", "check --fix"},
 		{"lvm.lvmlockd", "no answer", func(f *Facts) { f.Local.Err = errBroken }, f, "broken", ""},
 
 		{"lvm.managed", "unlisted", func(f *Facts) { f.VGs.Err = errBroken }, f, "broken", "vgs"},
@@ -229,7 +229,7 @@ func rows() []row {
 
 		{"sanlock.orphans", "some", func(f *Facts) {
 			f.Local.Value.Orphans = []lease.Orphan{{VG: "vg_san", LV: lv1UUID, Mode: model.ModeEX}}
-		}, f, "vg_san/vm1 (ex) is locked by a terminated lvmlockd", "--adopt 1"},
+		}, f, "vg_san/vm1 (ex) is locked by a terminated lvmlockd", "check --fix"},
 		{"sanlock.orphans", "of an unknown volume", func(f *Facts) { f.Local.Value.Orphans = []lease.Orphan{{VG: "vg_x", LV: "u", Mode: model.ModeSH}} }, f, "vg_x, volume u (sh)", ""},
 		{"sanlock.orphans", "unreadable", func(f *Facts) { f.Local.Err = errBroken }, s, "", ""},
 		{"sanlock.orphans", "sanlock down", func(f *Facts) { f.Local.Value.SanlockDown = true }, s, "sanlock is not running", ""},

@@ -65,6 +65,8 @@ type Facts struct {
 	Load        Load
 	AIO         AIO
 	DLM         DLM
+	Timeouts    Got[Timeouts]
+	QEMU        Got[uint64] // version, as libvirt encodes it; 0 if it was not asked
 	Paths       Paths
 	Ignored     Got[lun.Ignored] // only the physical volumes that this host should use
 

@@ -19,7 +19,7 @@ type peersAsked struct {
 // gather collects all facts concurrently. Failures are stored in the affected facts.
 func (s *Sources) gather(ctx context.Context, ask peersAsked) *Facts {
 	f := s.gatherLocal(ctx, s.gatherSelf, s.gatherClaims, s.gatherRegistered, s.gatherTies, s.gatherDiffering, s.gatherUntuned,
-		func(ctx context.Context, f *Facts) { s.gatherPeers(ctx, f, ask) })
+		s.gatherTimeouts, s.gatherQEMU, func(ctx context.Context, f *Facts) { s.gatherPeers(ctx, f, ask) })
 	s.gatherJobs(f)
 	s.gatherJournal(ctx, f)
 	return f
@@ -114,9 +114,7 @@ func (s *Sources) killFound(command string) bool {
 
 func (s *Sources) gatherLeases(ctx context.Context, f *Facts) {
 	f.Local = got(s.Leases.Local(ctx))
-	spaces, down, err := s.Leases.Lockspaces(ctx)
-	f.Lockspaces, f.LockdDown = got(spaces, err), down
-	f.Sanlock = got(s.Leases.Daemon(ctx))
+	s.gatherLockspaces(ctx, f)
 	f.Renewals = map[string]Got[[]lease.Renewal]{}
 	for vg := range f.Sanlock.Value.Spaces {
 		f.Renewals[vg] = got(s.Leases.Renewals(ctx, vg))

@@ -163,57 +163,6 @@ func checkClaims(f *Facts) Result {
 	return found.result("%s", join(names, "; "))
 }
 
-func checkLockspaces(f *Facts) Result {
-	var found findings
-	for _, c := range f.managed() {
-		if c.Started {
-			continue
-		}
-		found.fail("run 'vgchange --lockstart "+c.VG.Name+"'", "the lockspace of %s is not started; its guests cannot start on this host", c.VG.Name)
-		if f.Local.Err == nil && f.Local.Value.LockdRunning && (f.Sanlock.Value.Running || c.VG.LockType == model.LockDLM) && !c.Stuck {
-			found.repair(Repair{c.VG.Name, activation.Repair{Cmd: lvm.LockStartCmd(c.VG.Name), Target: model.Volume{VG: c.VG.Name, ID: model.VolumeID{VG: c.VG.UUID}}}})
-		}
-	}
-	return found.result("")
-}
-
-func checkGlobalLock(f *Facts) Result {
-	if f.VGs.Err != nil || f.Lockspaces.Err != nil || f.LockdDown {
-		return skip("the lockspaces cannot be listed")
-	}
-	started := map[string]bool{}
-	var with []string
-	for _, l := range f.Lockspaces.Value {
-		started[l.VG] = true
-		if l.GlobalLock {
-			with = append(with, l.VG)
-		}
-	}
-	var sanlock, stopped []string
-	for _, c := range f.VGs.Value {
-		if c.VG.LockType != model.LockSanlock {
-			continue
-		}
-		sanlock = append(sanlock, c.VG.Name)
-		if !started[c.VG.Name] {
-			stopped = append(stopped, c.VG.Name)
-		}
-	}
-	var found findings
-	switch {
-	case len(sanlock) == 0:
-		return skip("no volume group uses sanlock")
-	case len(with) > 1:
-		found.fail("on one host, run 'lvmlockctl --gl-disable VG' for all but one of them", "%s each have a global lock; hosts may "+
-			"use different ones", strings.Join(with, " and "))
-	case len(with) == 0 && len(stopped) > 0:
-		return skip("it may be in a lockspace that is not started: %s", join(stopped, ", "))
-	case len(with) == 0:
-		found.fail("on one host, run 'lvmlockctl --gl-enable "+sanlock[0]+"'", "not found in %s; volume groups cannot be created or removed", join(sanlock, ", "))
-	}
-	return found.result("in %s", strings.Join(with, ""))
-}
-
 func checkAutoactivation(f *Facts) Result {
 	var found findings
 	for _, c := range f.managed() {

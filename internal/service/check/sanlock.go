@@ -16,7 +16,7 @@ func checkLvmlockd(f *Facts) Result {
 	case f.Local.Err != nil:
 		found.fail("see 'lvmlockctl --info'", "%s", f.Local.Err)
 	case !f.Local.Value.LockdRunning && len(f.Local.Value.Orphans) > 0:
-		found.fail("run 'lvmlockd --adopt 1', or reboot this host", "not running, and its locks are orphaned")
+		found.fail(f.adoptionRemedy(), "not running, and its locks are orphaned")
 	case !f.Local.Value.LockdRunning:
 		found.fail("run 'virtlvm setup' or 'systemctl enable --now lvmlockd'", "not running; volumes cannot be locked")
 	}
@@ -131,34 +131,6 @@ func checkHostName(f *Facts) Result {
 		found.warn("run 'systemctl restart virtlvmd'", "virtlvmd uses the name %s, but sanlock uses %s", f.Host, want)
 	}
 	return f.lockless(found.result("%s", want))
-}
-
-// checkOrphans: reports the leases of a terminated lvmlockd. They remain in force and cannot be
-// released through LVM.
-func checkOrphans(f *Facts) Result {
-	if f.Local.Err != nil {
-		return skip("the locks cannot be read")
-	}
-	if f.Local.Value.SanlockDown {
-		return skip("sanlock is not running")
-	}
-	names := map[string]string{}
-	for _, c := range f.VGs.Value {
-		for _, v := range c.Volumes {
-			names[v.ID.LV] = v.Name()
-		}
-	}
-	var found findings
-	for _, o := range f.Local.Value.Orphans {
-		name := names[o.LV]
-		if name == "" {
-			name = o.VG + ", volume " + o.LV
-		}
-		found.fail("run 'lvmlockd --adopt 1' if the previous instance used that option, or reboot; never drop the lock while a "+
-			"guest may use the volume",
-			"%s (%s) is locked by a terminated lvmlockd", name, o.Mode)
-	}
-	return found.result("")
 }
 
 // checkNames reports hosts whose leases can be identified only by number.

@@ -125,6 +125,9 @@ type Sources struct {
 	InScope func(vg string) bool
 	// Ports tests the migration ports between hosts. It is optional.
 	Ports func(ctx context.Context, hosts []string) ports.Result
+	// Timeouts compares the watchdog timeouts of the hosts, and QEMUVersion asks libvirt. They are optional.
+	Timeouts    func(context.Context) (Timeouts, error)
+	QEMUVersion func(context.Context) (uint64, error)
 	// Ties compares the hardware of the hosts. It is optional.
 	Ties func(context.Context) placement.Ties
 	// Registered audits the registered guests. It is optional.

@@ -218,7 +218,7 @@ func TestLockdDown(t *testing.T) {
 	assert.Equal(t, "lvmlockd is not running", s.Lockd)
 	require.Len(t, s.Pending, 1)
 	assert.Contains(t, s.Pending[0].Actual, "orphaned lock")
-	assert.Contains(t, s.Pending[0].Reason, "--adopt 1")
+	assert.Contains(t, s.Pending[0].Reason, "virtlvm check --fix")
 	require.NoError(t, h.LVM.StartLvmlockd(true))
 	cluster.AwaitSettled(t, h)
 	assert.Equal(t, "un", h.Mode("vm1"))
