@@ -19,6 +19,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/lazy"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/task"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
@@ -75,6 +76,9 @@ type Supervisor struct {
 	// MakeRoom, if set, ends the backup tests on this host, and reports whether there were any.
 	MakeRoom func(context.Context) bool
 
+	// RequestLock requests the exclusive lock of a volume, and releases it if that succeeds.
+	RequestLock func(context.Context, model.Volume) error
+
 	// Restarted and Failed count this host's attempts. Any goroutine may read them, and call States.
 	Restarted, Failed atomic.Uint64
 	states            atomic.Value
@@ -84,6 +88,7 @@ type Supervisor struct {
 	fitAt    time.Duration            // uptime
 	watch    watch
 	sequence sequence
+	fencedAt map[string]time.Duration // uptime of the last request for fencing, by VG and host
 }
 
 // turn is when this host tries to restart a guest after one particular failure.
@@ -107,6 +112,11 @@ func (s *Supervisor) Pass(ctx context.Context) time.Duration {
 		switch g.condition {
 		case registration.Waiting:
 			host, _ := g.Guest.Run.Host.In(g.table)
+			if host.NoTimeout {
+				s.requestFencing(ctx, g)
+				next = min(next, 2*time.Second)
+				continue
+			}
 			left := max(time.Duration(host.FreeIn)*time.Second, time.Second)
 			if next = min(next, left); left <= fitLead {
 				soon = append(soon, g)

@@ -126,6 +126,9 @@ func (g guest) detail(order []string) string {
 	switch g.condition {
 	case registration.Waiting:
 		host, _ := run.Host.In(g.table)
+		if host.NoTimeout {
+			return run.Host.Name + " has stopped renewing its leases, which do not expire; they are free once it is fenced, or has rebooted"
+		}
 		return fmt.Sprintf("%s has stopped renewing its leases, which expire in about %s", run.Host.Name, time.Duration(host.FreeIn)*time.Second)
 	case registration.Due:
 		if len(order) > 0 {
