@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"virtlvm/internal/base/task"
+	"virtlvm/internal/cluster/reported"
 	"virtlvm/internal/engine/inventory"
 )
 
@@ -31,6 +32,7 @@ func (d *Daemon) tasks() []task.Task {
 		{Name: "jobs", Deadline: task.Slow, Run: task.Repeat(d.sweepJobs, nil)},
 
 		{Name: "peers", Deadline: task.Slow, Run: d.connectPeers},
+		{Name: "definition-reports", Deadline: task.Slow, AfterScan: true, Run: task.Every(reported.Pause, d.DefinitionReporter().Pass)},
 		{Name: "boot-window", Deadline: task.Quick, Run: task.Delay(inventory.BootWindow-uptime(), d.endBootWindow)},
 		{Name: "textfile", Deadline: task.Quick, Run: task.Repeat(d.updateTextfile(), nil)},
 		{Name: "keep-alive", Deadline: task.Quick, Run: d.watchdog},

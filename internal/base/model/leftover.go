@@ -125,10 +125,13 @@ func (disks Disks) Irreplaceable(v Volume) string {
 	return ""
 }
 
-// Prunable returns the leftovers of a VG that nothing needs, as far as the tags show.
+// Prunable returns the leftovers of a VG that nothing needs, as far as the listings show.
 func (disks Disks) Prunable(vg string) (prunable []Volume) {
 	stays := func(v Volume) bool {
-		return v.LeftoverKind() == "" || disks.Undecided(v) != "" || disks.Irreplaceable(v) != ""
+		if v.LeftoverKind() == "" || disks.Undecided(v) != "" {
+			return true
+		}
+		return disks.Irreplaceable(v) != "" || disks.CheckSuccessors(v, Volume.CheckPresent) != nil
 	}
 	needed := map[string]bool{}
 	for _, v := range disks {

@@ -51,9 +51,11 @@ func (k pruner) Plan(ctx context.Context, a api.BackupPruneArgs) (command.Plan, 
 		UUID: r.UUID, Policy: a.Policy, Since: a.Since, Disks: found.Disks,
 	}
 	stored, err := k.Policies().ReadIfListed(ctx)
-	if keep.Copies = copiesOf(stored, r); err != nil { // freeing space comes first
-		api.Warn(ctx, api.WarnNotChecked, "", "backups that wait for their upload may be removed: %v", err)
+	if err != nil {
+		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot determine which backups wait for their upload: %v; "+
+			"to free space meanwhile, delete single backups, which 'virtlvm backup list %s' shows", err, api.Quote(a.Guest))
 	}
+	keep.Copies = copiesOf(stored, r)
 	out, err := k.planRemoval(ctx, r, a.Guest, keep, a.Bandwidth)
 	for _, b := range out.Backups {
 		if !b.Keep && b.Policy != a.Policy {

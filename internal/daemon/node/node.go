@@ -154,6 +154,7 @@ func New(s System) (*Node, error) {
 
 	ports := n.engineDeps()
 	n.Engine = engine.New(ports)
+	n.Engine.Inspector.Reported = n.reportedDefinitions().Read
 	n.Background.AwaitScan = n.Engine.Signals.AwaitReady
 	n.LUNWatch = n.newLUNWatch()
 	n.Locks = n.newLocks()

@@ -154,6 +154,11 @@ func (v Volume) Check(op Operation) error {
 	case v.HeaderErr != nil && op&interpret != 0:
 		return api.Errorf(api.KindBadRequest, "%s: %v; check the image and its declared format", v.Name(), v.HeaderErr)
 	}
+	if op&(Delete|Overwrite) != 0 && v.Dispensable != nil {
+		if err := v.Dispensable(); err != nil {
+			return err
+		}
+	}
 	return v.checkLink(op)
 }
 

@@ -28,6 +28,9 @@ type Volume struct {
 	Incomplete error
 	// Records reads the guest records when it is first called. It may be nil.
 	Records func() Records
+	// Dispensable fails if the data may be needed although nothing that can be asked refers to it, as by a host that is down.
+	// It may be nil.
+	Dispensable func() error
 
 	Image   Layer    // on the volume itself; raw unless Declared
 	Backing []Layer  // nearest first

@@ -7,29 +7,138 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/libvirt/domain"
 )
 
-// lastUsedOnDownHost completes the sentence "VOLUME ..." if a host that is down was the last to lock a volume. That host cannot
-// be asked about its unregistered guests, and the lease is the only trace that they leave on the storage.
-func (ins *Inspector) lastUsedOnDownHost(ctx context.Context, v model.Volume) (why string, _ error) {
-	history, known := ins.Commands.Locks.For(v.VG).(locking.OwnerHistory)
+// A host that is down cannot be asked about its unregistered guests. Three things show that one of them may need a volume: the
+// definitions that the host last reported, an owner that nobody else knows, and a lock that the host held last.
+
+// ReportedGuest is a definition that another host has reported. It is sent between hosts, and stored.
+type ReportedGuest struct {
+	Name    string   `json:"name"`
+	UUID    string   `json:"uuid"`
+	Volumes []string `json:"volumes,omitempty"` // "vg/lv"
+}
+
+// doomed is a volume whose data is to be destroyed.
+type doomed struct {
+	model.Volume
+	all []model.Volume // of the managed VGs
+	// users are the UUIDs of the guests that the caller knows to have the volume.
+	users []string
+	// isExplained is set if one of them accounts for the volume's last lock.
+	isExplained bool
+}
+
+// neededOnDownHost completes the sentence "VOLUME ..." if a guest that only a host which is down defines may need a volume.
+func (ins *Inspector) neededOnDownHost(ctx context.Context, v doomed) (why string, _ error) {
 	_, incomplete := v.HasTagOf(model.TagIncomplete)
 	_, record := v.HasTagOf(model.TagRecord)
 	unusable := incomplete || record || v.HasTag(model.TagSuperseded) || v.HasTag(model.TagScratch)
-	if !known || unusable {
+	if unusable || !ins.Commands.Locks.For(v.VG).Capabilities().Lockd {
 		return "", nil
 	}
 	down, err := ins.downHosts(ctx, v.VG)
 	if err != nil || len(down) == 0 {
 		return "", err
 	}
+	slices.Sort(down)
+
+	for _, host := range down {
+		if why := ins.reportedBy(host, v); why != "" {
+			return why + "; " + awaitOrRemove(host), nil
+		}
+	}
+	why, err = ins.ofUnknownOwner(ctx, v, down[0])
+	if err != nil || why != "" || v.isExplained {
+		return why, err
+	}
+	return ins.lastLockedBy(ctx, v.Volume, down)
+}
+
+func awaitOrRemove(host string) string {
+	return fmt.Sprintf("wait for that host, or remove it with 'virtlvm host remove %s'", host)
+}
+
+// reportedBy completes the sentence "VOLUME ..." if it is in a definition that a host has reported, and that still counts.
+func (ins *Inspector) reportedBy(host string, v doomed) string {
+	if ins.Reported == nil {
+		return ""
+	}
+	guests, err := ins.Reported(host)
+	if err != nil {
+		return fmt.Sprintf("may be used by a guest on %s, which is down (%v)", host, err)
+	}
+	for _, guest := range guests {
+		if slices.Contains(guest.Volumes, v.Name()) && !v.isAccountedFor(guest.UUID, host) {
+			return fmt.Sprintf("is used by guest %s on %s, which is down", guest.Name, host)
+		}
+	}
+	return ""
+}
+
+// isAccountedFor reports whether a host's definition of a guest adds nothing: the caller knows of that use, the guest's record
+// has its definition, or the guest has been deleted.
+func (v doomed) isAccountedFor(uuid, host string) bool {
+	return slices.Contains(v.users, uuid) || slices.ContainsFunc(v.all, func(record model.Volume) bool {
+		return record.HasTag(model.TagRecord+uuid) && (record.HasTag(model.TagRegistered) || record.HasTag(model.TagDeleted+host))
+	})
+}
+
+// ofUnknownOwner completes the sentence "VOLUME ..." if it belongs to a guest that no record and no live host knows.
+func (ins *Inspector) ofUnknownOwner(ctx context.Context, v doomed, downHost string) (why string, _ error) {
+	owner := model.DisksOf(v.all).Of(v.Volume).Owner
+	if owner == "" || owner == model.DiskIndependent || v.isAccountedFor(owner, downHost) {
+		return "", nil
+	}
+	isDefined, err := ins.isDefinedOnLiveHost(ctx, owner, v.VG)
+	if err != nil || isDefined {
+		return "", err
+	}
+	return fmt.Sprintf("belongs to guest %s, which may be defined on a host that is down (%s); %s; if you know that the guest is gone, "+
+		"first run 'virtlvm volume assign %s --independent'", owner, downHost, awaitOrRemove(downHost), v.Name()), nil
+}
+
+func (ins *Inspector) isDefinedOnLiveHost(ctx context.Context, uuid, vg string) (bool, error) {
+	defined, err := ins.Definitions()
+	if err != nil {
+		return false, api.Errorf(api.KindUnknown, "cannot read the guest definitions on %s: %v", ins.Host, err)
+	}
+	if slices.ContainsFunc(defined, func(d *domain.Domain) bool { return d.UUID == uuid }) {
+		return true, nil
+	}
+
+	hosts, err := ins.Cluster.HostsWith(ctx, vg)
+	if err != nil {
+		return false, err
+	}
+	for _, host := range hosts {
+		there, err := api.CallGuest.Do(ctx, ins.Remote, host, api.GuestQuery{UUID: uuid})
+		if err != nil {
+			return false, api.Errorf(api.KindUnknown, "cannot determine whether %s defines guest %s: %v", host, uuid, err)
+		}
+		if there.Defined {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// lastLockedBy completes the sentence "VOLUME ..." if one of the hosts that are down was the last to lock it.
+func (ins *Inspector) lastLockedBy(ctx context.Context, v model.Volume, down []string) (why string, _ error) {
+	history, hasHistory := ins.Commands.Locks.For(v.VG).(locking.OwnerHistory)
+	if !hasHistory {
+		return "", nil
+	}
 	host, _, err := history.LastOwner(ctx, v)
 	if err != nil || !slices.Contains(down, host) {
 		return "", err
 	}
-	return fmt.Sprintf("was last used on %s, which is down and may have an unregistered guest that needs it; "+
-		"wait for that host, or remove it with 'virtlvm host remove %[1]s'", host), nil
+	return fmt.Sprintf("was last used on %s, which is down and may have an unregistered guest that needs it; %s; "+
+		"if you know that the volume is unused, first run 'virtlvm volume activate %[3]s' and 'virtlvm volume deactivate %[3]s'",
+		host, awaitOrRemove(host), v.Name()), nil
 }
 
 // downHosts lists the hosts of a VG that are alive in no lockspace, unless they were removed. The VG may be new since the last pass.
@@ -48,16 +157,26 @@ func (ins *Inspector) downHosts(ctx context.Context, vg string) (down []string, 
 	return down, err
 }
 
-// checkDownHosts refuses to delete a volume that a host may need when it returns.
-func (ins *Inspector) checkDownHosts(ctx context.Context, v model.Volume) error {
+// checkDispensable refuses to destroy the data of a volume that a host may need when it returns, or whose successor cannot be read.
+func (ins *Inspector) checkDispensable(ctx context.Context, v storage.Volume, all []model.Volume) error {
 	if l, leaving := v.Leaving(); leaving {
 		return api.Errorf(api.KindInUse, "%s may be the only complete copy of a disk that command %s was moving to %s; start its guest with "+
 			"'virtlvm guest start GUEST' or, to give it up, run 'lvchange --deltag %s %[1]s'", v.Name(), l.Command, l.To, l.Tag())
 	}
-	why, err := ins.lastUsedOnDownHost(ctx, v)
+	if why := ins.lastReadableCopy(ctx, v.Volume, all); why != "" {
+		return api.NewError(api.KindInUse, v.Name()+" "+why)
+	}
+
+	candidate := doomed{Volume: v.Volume, all: all}
+	for _, use := range slices.Concat(v.Uses, v.Records().Registered) {
+		if use.Part == api.PartDisk {
+			candidate.users = append(candidate.users, use.UUID)
+			candidate.isExplained = true
+		}
+	}
+	why, err := ins.neededOnDownHost(ctx, candidate)
 	if err != nil || why == "" {
 		return err
 	}
-	return api.Errorf(api.KindInUse, "%s %s; if you know that the volume is unused, "+
-		"first run 'virtlvm volume activate %[1]s' and 'virtlvm volume deactivate %[1]s'", v.Name(), why)
+	return api.NewError(api.KindInUse, v.Name()+" "+why)
 }

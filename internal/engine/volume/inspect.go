@@ -41,6 +41,8 @@ type Inspector struct {
 	Definitions func() ([]*domain.Domain, error)
 	Records     RecordSearch
 	Searches    *Searches
+	// Reported returns the definitions that another host has last reported. It is optional.
+	Reported func(host string) ([]ReportedGuest, error)
 }
 
 // RecordSearch is record.Search.
@@ -80,6 +82,7 @@ func (ins *Inspector) inspect(ctx context.Context, format string, passive bool, 
 		out.Bitmaps = storage.ReadBitmaps(ins.Catalog.Readers(ctx, s.Resolver.Root, v.VG)(v.LV), out.Image.Header)
 		if out.Overlays = s.Overlays(ctx, all, v); err == nil {
 			out.Records = func() storage.Records { return records()[i] }
+			out.Dispensable = func() error { return ins.checkDispensable(ctx, out, all) }
 		} else if out.Incomplete == nil {
 			out.Incomplete = api.Errorf(api.KindOf(err), "cannot determine which volumes depend on %s: %v", v.Name(), err)
 		}
@@ -344,9 +347,6 @@ func (ins *Inspector) Expendable(ctx context.Context, v model.Volume, removed bo
 		op = storage.Delete
 	}
 	err := ins.Describe(ctx, v, "").Check(op)
-	if removed && err == nil {
-		err = ins.checkDownHosts(ctx, v)
-	}
 	if removed && err == nil {
 		view.Offer(ctx, expendableKey{v.ID, v.VGSequence}, view.Stamp{At: ins.Uptime()}, struct{}{})
 	}

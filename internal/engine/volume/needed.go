@@ -109,7 +109,7 @@ func (ins *Inspector) judge(ctx context.Context, q *neededQuery) (map[string]str
 	needed := map[string]string{}
 	names := model.Names(q.vols)
 	isRecord := func(v model.Volume) bool { return v.HasTag(model.TagRecord + q.guest) }
-	// The record of a registered guest proves that its volumes are still its own, whichever host is down.
+	// The record of a registered guest explains the locks of its volumes, whichever host is down.
 	registered := slices.ContainsFunc(q.found.all, func(v model.Volume) bool { return isRecord(v) && v.HasTag(model.TagRegistered) })
 	isOwn := func(v model.Volume) bool { return isRecord(v) || slices.Contains(names, v.Name()) }
 	others := slices.DeleteFunc(slices.Clone(q.found.all), isOwn)
@@ -120,10 +120,13 @@ func (ins *Inspector) judge(ctx context.Context, q *neededQuery) (map[string]str
 		v.Overlays = q.found.scanner.Overlays(ctx, others, v.Volume)
 		why, err := ins.protected(ctx, v.Volume)
 		if err == nil && why == "" {
+			why = ins.lastReadableCopy(ctx, v.Volume, q.found.all)
+		}
+		if err == nil && why == "" {
 			why, err = v.Obstacle(storage.Delete)
 		}
-		if err == nil && why == "" && !registered {
-			why, err = ins.lastUsedOnDownHost(ctx, v.Volume)
+		if err == nil && why == "" {
+			why, err = ins.neededOnDownHost(ctx, doomed{Volume: q.vols[i], all: q.found.all, users: []string{q.guest}, isExplained: registered})
 		}
 		if err != nil {
 			return nil, err

@@ -14,16 +14,20 @@ import (
 
 // Space answers api.RouteSpace.
 func (c *Cluster) Space(ctx context.Context) ([]api.VGSpace, error) {
-	volumes, missing, err := c.withPurposes(view.Ensure(ctx), "")
+	ctx = view.Ensure(ctx)
+	volumes, missing, err := c.withPurposes(ctx, "")
 	if err != nil {
 		return nil, err
 	}
-	disks := model.Disks{}
+	listed, err := c.Deps.Engine.ManagedVolumes(ctx) // only these say which LUNs a volume needs
+	if err != nil {
+		return nil, err
+	}
+	disks := model.DisksOf(listed)
 	byVG := map[string][]api.Volume{}
 	for _, v := range volumes {
-		tags := tagsOf(v)
-		disks[v.UUID] = tags
-		byVG[tags.VG] = append(byVG[tags.VG], v)
+		vg := tagsOf(v).VG
+		byVG[vg] = append(byVG[vg], v)
 	}
 	all := []api.VGSpace{}
 	for _, g := range c.Groups() {
@@ -68,6 +72,7 @@ func gains(g capacity.Group, volumes []api.Volume, disks model.Disks) []api.Spac
 		case v.Purpose == api.PurposeUnattached:
 			deletion.What = "unattached volume"
 			all = append(all, deletion)
+		case disks.CheckSuccessors(tags, model.Volume.CheckPresent) != nil: // its deletion would be refused
 		case v.Purpose == api.PurposeLeftover && disks.Undecided(tags) == "" && disks.Irreplaceable(tags) != "":
 			deletion.What = "leftover, but " + disks.Irreplaceable(tags)
 			all = append(all, deletion)

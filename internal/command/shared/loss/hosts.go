@@ -10,8 +10,10 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/cluster/reported"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/volume"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -99,7 +101,7 @@ func (l Loss) askHosts(ctx context.Context, d deps.Deps, uuid string) error {
 		if slices.Contains(live, host) {
 			return l.ask(ctx, d, host, uuid)
 		}
-		return l.askDown(ctx, d, host, uuid, host == lastRun)
+		return l.askDown(ctx, d, host, uuid, host == lastRun || l.mayRunUnseen(ctx, d, host, uuid))
 	}) {
 		if api.KindOf(err) == api.KindUnknown {
 			unknown = err
@@ -108,6 +110,16 @@ func (l Loss) askHosts(ctx context.Context, d deps.Deps, uuid string) error {
 		}
 	}
 	return unknown
+}
+
+// mayRunUnseen reports whether a host has defined a guest with lost volumes, whose runs no record shows.
+func (l Loss) mayRunUnseen(ctx context.Context, d deps.Deps, host, uuid string) bool {
+	if entry, _ := d.Registry.Lookup(uuid); entry.Guest != nil || len(l.Volumes) == 0 {
+		return false
+	}
+	guests, err := reported.In(d.Dirs.State).Read(host)
+	tolerate.Log(ctx, "read the definitions of a host", err) // it may then have any guest
+	return err != nil || slices.ContainsFunc(guests, func(g volume.ReportedGuest) bool { return g.UUID == uuid })
 }
 
 // ask returns the objection of a host. The error is of kind unknown if it does not answer.
@@ -127,7 +139,7 @@ func (l Loss) ask(ctx context.Context, d deps.Deps, host, uuid string) error {
 	return nil
 }
 
-// askDown accepts the silence of a host without leases, unless the guest was last known to run there.
+// askDown accepts the silence of a host without leases, unless the guest may be running there.
 func (l Loss) askDown(ctx context.Context, d deps.Deps, host, uuid string, ranGuest bool) error {
 	limited, cancel := context.WithTimeout(ctx, downTimeout)
 	defer cancel()

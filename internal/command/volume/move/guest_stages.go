@@ -3,6 +3,7 @@ package move
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -135,10 +136,40 @@ func (k guestMove) finishStages(ctx context.Context, cmd command.Command, plan g
 	if cmd.Rebooted && next.Kind == api.KindVolumePrune { // somebody may have come to rely on the sources since
 		return stageFailed(k.Host+" was restarted, so the sources were kept; delete them with 'virtlvm volume prune'", texts), nil
 	}
+	if next.Kind == api.KindVolumePrune && plan.Stages[0].ToHost == "" { // another host's storage may be invisible here
+		if err := k.checkMoved(ctx, result.Disks); err != nil {
+			return stageFailed(fmt.Sprintf("the sources were kept, because %v", err), texts), ctx.Err()
+		}
+	}
 	if err := k.stages().Submit(ctx, cmd, done, next); err != nil {
 		return stageFailed(err.Error(), texts), ctx.Err()
 	}
 	return sequence.Submitted(), nil
+}
+
+// checkMoved fails if a disk's new file cannot be read, or its new volume is missing. The prune knows of neither; it
+// reads the volumes that it finds.
+func (k guestMove) checkMoved(ctx context.Context, disks []api.MovedDisk) error {
+	for _, disk := range disks {
+		if err := k.checkImage(ctx, disk.To); err != nil {
+			return fmt.Errorf("%s cannot be read: %w", disk.To, err)
+		}
+	}
+	return nil
+}
+
+func (k guestMove) checkImage(ctx context.Context, name string) error {
+	if !filepath.IsAbs(name) {
+		_, err := k.Engine.Lookup(ctx, name)
+		return err
+	}
+	file, err := k.Files.StatResolved(ctx, name)
+	if err != nil {
+		return err
+	}
+	const block = 4096
+	_, err = k.Files.Read(ctx, file, 0, block)
+	return err
 }
 
 // withoutPruned removes from a result what the move has said about its sources, because the prune reports on each.

@@ -1,0 +1,105 @@
+package reported
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/task"
+	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/volume"
+)
+
+const (
+	// Pause is the time between two passes. Most of them only look at the directory of the definitions.
+	Pause = 5 * time.Second
+	// retryPause is the time after which a pass looks for hosts that lack the report, although no definition has changed.
+	retryPause = time.Minute
+	// sendTimeout keeps a host that does not answer from delaying the next report to the others.
+	sendTimeout = 10 * time.Second
+)
+
+// Reporter sends this host's report to each live host that lacks it. Only one goroutine may use it.
+type Reporter struct {
+	Host      string
+	Dir       string // libvirt's definitions, which it replaces by renaming
+	Peers     api.Caller
+	Uptime    func() time.Duration
+	LiveHosts func(ctx context.Context, vgs ...string) ([]string, error)
+	Copies    func() ([]lookup.Copy, error)
+
+	modified time.Time     // of Dir, at the last report
+	retryAt  time.Duration // uptime
+	guests   []volume.ReportedGuest
+	informed []string // the live hosts that have taken the current report
+}
+
+// Pass reports after a change of the definitions, and otherwise once a minute to the hosts that have missed one.
+func (r *Reporter) Pass(ctx context.Context) {
+	var modified time.Time
+	if info, err := os.Stat(r.Dir); err == nil {
+		modified = info.ModTime()
+	}
+	if modified.Equal(r.modified) && r.Uptime() < r.retryAt {
+		return
+	}
+	r.modified = modified
+	r.retryAt = r.Uptime() + retryPause
+	tolerate.Log(ctx, "report the definitions to the other hosts", r.report(task.TickView(ctx))) // a later pass tries again
+}
+
+func (r *Reporter) report(ctx context.Context) error {
+	copies, err := r.Copies()
+	if err != nil {
+		return err
+	}
+	if guests := guestsOf(copies); !reflect.DeepEqual(guests, r.guests) {
+		r.guests = guests
+		r.informed = nil
+	}
+
+	live, unlisted := r.LiveHosts(ctx) // with an error, it has the hosts of the readable lockspaces
+	hasReport := env.Map(live, func(host string) bool {
+		return host == r.Host || slices.Contains(r.informed, host) || r.send(ctx, host)
+	})
+	r.informed = nil
+	for i, host := range live {
+		if hasReport[i] {
+			r.informed = append(r.informed, host)
+		}
+	}
+	return unlisted
+}
+
+// send reports whether a host has taken the report.
+func (r *Reporter) send(ctx context.Context, host string) bool {
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+	defer cancel()
+	err := callReport.Send(ctx, r.Peers, host, r.guests)
+	if !api.Outdated(err) {
+		tolerate.Log(ctx, "report the definitions to another host", err) // a later pass tries again
+	}
+	return err == nil
+}
+
+// guestsOf returns the defined guests with the volumes that their definitions name.
+func guestsOf(copies []lookup.Copy) []volume.ReportedGuest {
+	guests := []volume.ReportedGuest{}
+	for _, c := range copies {
+		if !c.Defined {
+			continue
+		}
+		guest := volume.ReportedGuest{Name: c.Name, UUID: c.UUID}
+		for _, disk := range c.Disks {
+			guest.Volumes = append(guest.Volumes, slices.DeleteFunc(slices.Clone(disk.Layers), filepath.IsAbs)...)
+		}
+		guests = append(guests, guest)
+	}
+	return guests
+}

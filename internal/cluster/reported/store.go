@@ -1,0 +1,45 @@
+// Package reported lets each host know the volumes of the other hosts' guests. 'virsh define' leaves no trace on the storage, so
+// nothing else shows what a host that is down needs. A report only ever keeps data; it never allows a deletion.
+package reported
+
+import (
+	"context"
+	"path/filepath"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/jsondoc"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/engine/volume"
+)
+
+// callReport replaces the caller's previous report.
+var callReport = api.PeerCall[[]volume.ReportedGuest, api.None]{Path: "/v1/peer/definitions/report", Feature: api.FeatureSafeDefaults}
+
+// report is the file of one host.
+type report struct {
+	Version int                    `json:"version"`
+	Guests  []volume.ReportedGuest `json:"guests"`
+}
+
+// Store is the directory with the latest report of each other host.
+type Store string
+
+// In returns the Store of a state directory.
+func In(stateDir string) Store { return Store(model.DirReported.Path(stateDir)) }
+
+func (s Store) file(host string) jsondoc.File[report] {
+	return jsondoc.File[report]{Path: filepath.Join(string(s), filepath.Base(host+".json")), Version: model.DirReported.Version}
+}
+
+// Read returns the guests of a host, or none if it has never reported.
+func (s Store) Read(host string) ([]volume.ReportedGuest, error) {
+	stored, _, err := s.file(host).Read()
+	return stored.Guests, err
+}
+
+// PeerRoute takes the reports of the other hosts.
+func (s Store) PeerRoute() api.PeerRoute {
+	return callReport.Handle(func(_ context.Context, host string, guests []volume.ReportedGuest) (api.None, error) {
+		return api.None{}, s.file(host).Write(report{Version: model.DirReported.Version, Guests: guests})
+	})
+}

@@ -1,0 +1,80 @@
+package volume
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/san/lvm"
+)
+
+// lastReadableCopy completes the sentence "VOLUME ..." if a volume is superseded by one that this host cannot read.
+// all are the volumes of the managed VGs.
+func (ins *Inspector) lastReadableCopy(ctx context.Context, v model.Volume, all []model.Volume) string {
+	if !v.HasTag(model.TagSuperseded) {
+		return ""
+	}
+	disks := model.DisksOf(all)
+	ins.addVanished(ctx, disks, v)
+	err := disks.CheckSuccessors(v, func(successor model.Volume) error { return ins.probe(ctx, successor) })
+	if err == nil {
+		return ""
+	}
+	return fmt.Sprintf("may be the only readable copy of its disk, because %v; restore that storage or, "+
+		"to make the older data an ordinary volume, run 'lvchange --deltag %s %s'", err, model.TagSuperseded, v.Name())
+}
+
+// addVanished adds the successors of a volume that were last seen in a VG which is missing now.
+func (ins *Inspector) addVanished(ctx context.Context, disks model.Disks, v model.Volume) {
+	remembered := slices.Concat(ins.Catalog.CachedTagged(disks.Of(v).Tag()), ins.Catalog.CachedTagged(model.TagCopyOf+v.ID.LV))
+	for _, other := range remembered {
+		if _, isListed := disks[other.ID.LV]; isListed {
+			continue
+		}
+		if _, err := ins.Catalog.ResolveName(ctx, other.Name()); inventory.IsMissingVG(err) {
+			disks[other.ID.LV] = other
+		}
+	}
+}
+
+// probe reads the first block of each area of a volume from its LUN. It needs no lock, so a guest may be running elsewhere.
+func (ins *Inspector) probe(ctx context.Context, v model.Volume) error {
+	now, err := ins.Catalog.ResolveName(ctx, v.Name())
+	if inventory.IsMissingVG(err) {
+		return fmt.Errorf("volume group %s is missing", v.VG)
+	}
+	if err != nil {
+		return err
+	}
+	if err := now.CheckPresent(); err != nil {
+		return err
+	}
+	areas, err := ins.areasOf(ctx, now)
+	if err != nil {
+		return err
+	}
+
+	const block = 4096
+	for _, area := range areas {
+		if _, err := storage.Read(ctx, ins.Disks.Resolver.Root+area.Device, storage.Range{Offset: area.Offset, Length: block}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// areasOf locates all areas of a linear volume, the first of a striped one, and none of the other types.
+func (ins *Inspector) areasOf(ctx context.Context, v model.Volume) ([]lvm.Extent, error) {
+	segments, err := ins.Catalog.Segments(ctx, v.VG)
+	if err != nil || len(segments[v.LV]) > 0 {
+		return segments[v.LV], err
+	}
+	first, err := ins.Catalog.FirstExtents(ctx, v.VG)
+	if err != nil || first[v.LV].Device == "" {
+		return nil, err
+	}
+	return []lvm.Extent{first[v.LV]}, nil
+}
