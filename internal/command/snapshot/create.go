@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/rpc"
 )
 
 // creation is snapshot.create. It freezes the active layers of a guest, and gives it an empty overlay above each.
@@ -247,12 +248,9 @@ func (k creation) switchLive(ctx context.Context, guest *subject) error {
 	}
 
 	pending := guest.Pending
+	var freezeErr error
 	if pending.Thaw {
-		err := k.Virt.Freeze(ctx, guest.UUID)
-		if err != nil {
-			k.Log.Warn("taking a crash-consistent snapshot", "guest", guest.Guest, "err", err)
-		}
-		pending.New.Quiesced = err == nil
+		freezeErr = k.Virt.Freeze(ctx, guest.UUID)
 	}
 
 	switchErr := k.captureAndSwitch(ctx, guest)
@@ -260,7 +258,14 @@ func (k creation) switchLive(ctx context.Context, guest *subject) error {
 	// Thaw whatever has failed, even in a cancelled command. If that fails too, the flag stays, and settle tries again.
 	if pending.Thaw {
 		thawErr := k.Virt.Thaw(context.WithoutCancel(ctx), guest.UUID)
-		pending.Thaw = thawErr != nil
+		pending.Thaw = !rpc.IsThawed(thawErr)
+
+		// A switch that has not been answered can still take place after the thaw.
+		doubt := cmp.Or(freezeErr, thawErr)
+		pending.New.Quiesced = doubt == nil && switchErr == nil
+		if doubt != nil && switchErr == nil {
+			api.Warn(ctx, api.WarnOther, "", "the snapshot is only crash-consistent: %v", doubt)
+		}
 	}
 	if switchErr != nil {
 		return switchErr

@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/rpc"
 )
 
 // settle completes or undoes the pending create or revert, which any host may have begun. It returns a note for the result.
@@ -67,7 +68,7 @@ func (k base) awaitGuest(ctx context.Context, guest *subject) error {
 		if deps.Retryable(ctx, err) {
 			return err
 		}
-		if err != nil {
+		if !rpc.IsThawed(err) {
 			api.Warn(ctx, api.WarnOther, "", "%v; if they are frozen, run 'virsh domfsthaw %s'", err, guest.Guest)
 		}
 	}

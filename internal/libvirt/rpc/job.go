@@ -119,22 +119,6 @@ func (v *Virt) BeginBackup(ctx context.Context, uuid, doc string) error {
 	})
 }
 
-// Freeze freezes all file systems of a guest through the guest agent.
-func (v *Virt) Freeze(ctx context.Context, uuid string) error {
-	return tell(ctx, v, "freeze the file systems of the guest", uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
-		_, err := l.DomainFsfreeze(dom, nil, 0)
-		return err
-	})
-}
-
-// Thaw thaws a guest's file systems through the guest agent. It does nothing if none is frozen.
-func (v *Virt) Thaw(ctx context.Context, uuid string) error {
-	return tell(ctx, v, "thaw the file systems of the guest", uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
-		_, err := l.DomainFsthaw(dom, nil, 0)
-		return err
-	})
-}
-
 // State summarizes virDomainState.
 type State struct {
 	Running bool // its CPUs run

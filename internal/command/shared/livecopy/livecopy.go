@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -35,21 +36,21 @@ func Thaw(ctx context.Context, k deps.Deps, c command.Command, r job.Report, uui
 		return "", nil // and libvirt need not be asked
 	}
 	err = k.Virt.Thaw(ctx, uuid)
+	if rpc.IsThawed(err) {
+		return "", nil
+	}
 	// An agent that cannot freeze also rejects every thaw.
 	mayPass := deps.OutcomeUnknown(ctx, err) || api.KindOf(err) == api.KindUnreachable || Printed(k.Jobs, c.Key, step.FrozenWord)
-	if err != nil && mayPass && (ctx.Err() != nil || k.Now().Sub(ended) < thawTimeout) {
+	if mayPass && (ctx.Err() != nil || k.Now().Sub(ended) < thawTimeout) {
 		return "", err
 	}
-	if err != nil {
-		k.Log.Warn("cannot confirm that the guest's file systems are thawed", "guest", guest, "err", err)
-		note = fmt.Sprintf("; its file systems may still be frozen: run 'virsh domfsthaw %s' (%s)", guest, api.OneLine(err.Error()))
-	}
-	return note, nil
+	k.Log.Warn("cannot confirm that the guest's file systems are thawed", "guest", guest, "err", err)
+	return fmt.Sprintf("; its file systems may still be frozen: run 'virsh domfsthaw %s' (%s)", guest, api.OneLine(err.Error())), nil
 }
 
-// WasFrozen reports whether the guest's file systems were frozen when the job's backup started.
+// WasFrozen reports whether the guest's file systems were frozen when the job's backup started. Only the thaw confirms that.
 func WasFrozen(jobs deps.Jobs, key string) bool {
-	return Printed(jobs, key, step.FrozenWord) && !Printed(jobs, key, step.ExpiredWord)
+	return Printed(jobs, key, step.FrozenWord) && Printed(jobs, key, step.ThawedWord) && !Printed(jobs, key, step.ExpiredWord)
 }
 
 // Printed reports whether the job has printed a word on a line of its own.

@@ -13,14 +13,14 @@ import (
 
 // Lines that the backup step prints.
 const (
-	FrozenWord  = "frozen"  // the guest's file systems were frozen when the backup started
+	FrozenWord  = "frozen"  // the guest's file systems were frozen before the backup started
 	ThawedWord  = "thawed"  // they are no longer frozen
-	ExpiredWord = "expired" // they were thawed before the backup had started
+	ExpiredWord = "expired" // they may have been thawed before the backup had started
 	FailedWord  = "failed"  // the step has given up and released the guest, but a hung file system may keep it from exiting
 )
 
 const (
-	callTimeout    = time.Minute
+	callTimeout    = rpc.FreezeTimeout
 	freezeLimit    = 30 * time.Second
 	pollInterval   = time.Second
 	shortestPoll   = 20 * time.Millisecond
@@ -85,8 +85,7 @@ func (b *backup) start(ctx context.Context, h Host) (err error) {
 	select {
 	case <-begun:
 	case <-time.After(freezeLimit):
-		b.frozen = false
-		h.report(ExpiredWord)
+		b.expire(h)
 	}
 	thawErr := b.thaw(ctx, h)
 	for n := 1; thawErr != nil && n < thawAttempts; n++ {
@@ -115,13 +114,28 @@ func (b *backup) thaw(ctx context.Context, h Host) error {
 	if !b.needsThaw {
 		return nil
 	}
-	if err := b.call(ctx, h.Libvirt.Thaw); err != nil {
+	err := b.call(ctx, h.Libvirt.Thaw)
+	if !rpc.IsThawed(err) {
 		return err
+	}
+	if err != nil {
+		b.expire(h)
 	}
 	b.needsThaw = false
 	h.report(ThawedWord)
 	return nil
 }
+
+// expire records that a freeze has not lasted until the start of the backup.
+func (b *backup) expire(h Host) {
+	if b.frozen {
+		b.frozen = false
+		h.report(ExpiredWord)
+	}
+}
+
+// wasFrozen reports whether the thaw has confirmed that the backup started with the file systems frozen.
+func (b *backup) wasFrozen() bool { return b.frozen && !b.needsThaw }
 
 // wait polls until the backup has ended, even if the step is stopped.
 func (b *backup) wait(ctx context.Context, h Host) error {

@@ -50,6 +50,7 @@ func (l *scriptedLibvirt) query(ctx context.Context, call string) (rpc.Job, erro
 		"migrating": {Active: true}, "migrated": {Completed: true},
 	}
 	errs := map[string]error{"error": errInjected, "hang": ctx.Err(), "off": libvirt.Error{Code: uint32(libvirt.ErrOperationInvalid)}}
+	errs["none"] = rpc.ErrNotFrozen
 	return jobs[reply], errs[reply]
 }
 
@@ -89,6 +90,9 @@ func TestBackup(t *testing.T) {
 		"frozen":                     {"freeze begin thaw" + done, 0, both, ""},
 		"late thaw":                  {"freeze begin " + strings.Repeat("thaw:error ", 5) + "poll:running thaw:hang poll:running thaw poll:running" + done, 0, both, "virsh domfsthaw UUID"},
 		"freeze fails":               {"freeze:error begin thaw" + done, 0, "thawed\n", "injected"},
+		"VSS gives up":               {"freeze begin thaw:error thaw:none" + done, 0, "frozen\nexpired\nthawed\n", ""},
+		"thawed by somebody else":    {"freeze begin thaw:none" + done, 0, "frozen\nexpired\nthawed\n", ""},
+		"nothing to freeze":          {"freeze:error begin thaw:none" + done, 0, "thawed\n", "injected"},
 		"freeze hangs":               {"freeze:hang begin thaw" + done, 0, "thawed\n", "deadline"},
 		"begin fails":                {"freeze begin:error thaw:error thaw", 1, both, "injected"},
 		"libvirtd restarts":          {"begin" + outage + "poll:running" + outage + done, 0, "", ""},

@@ -33,7 +33,7 @@ func (s *GuestBackup) run(ctx context.Context, h Host) error {
 		} else if err = b.start(ctx, h); err == nil {
 			err = b.pull(ctx, h, read)
 		}
-		return b.frozen, err
+		return b.wasFrozen(), err
 	}
 	err := diskbackup.Job{Request: s.Request, Files: h.Files, Libvirt: h.Libvirt, Backup: run, Progress: h.Stdout, Warn: h.log}.Run(ctx)
 	if err == nil {
