@@ -9,11 +9,9 @@ import (
 	"virtlvm/internal/backup/guestfs"
 )
 
-// libguestfs takes /dev/vdb in a guest's fstab for its second drive. That is another disk if an earlier one is not in the backup, or
-// is on another bus.
-
-// kernelDevice matches a disk or partition that is named by its position. The groups are the driver and the letters.
-var kernelDevice = regexp.MustCompile(`^/dev/(hd|sd|vd|xvd)([a-z]+)[0-9]*$`)
+// kernelDevice matches a disk or partition that is named by its position. The groups are the driver, the letters and the
+// number.
+var kernelDevice = regexp.MustCompile(`^/dev/(hd|sd|vd|xvd)([a-z]{1,3})([0-9]*)$`)
 
 // Position returns where Linux puts the disk with a target, among those with all the targets.
 func Position(target string, all []string) guestfs.Position {
@@ -29,19 +27,21 @@ func Position(target string, all []string) guestfs.Position {
 
 func isVirtio(name string) bool { return strings.HasPrefix(name, "vd") }
 
-// mistakes reports whether libguestfs would take another disk for a source in the guest's fstab.
-func (r *Reader) mistakes(source string) bool {
-	match := kernelDevice.FindStringSubmatch(source)
-	if match == nil {
-		return false
-	}
-	const letters = 26
-	index := -1
+const letters = 26
+
+// byPosition returns the appliance's name for a disk or partition that matches kernelDevice, or "" if that disk is not open.
+func (r *Reader) byPosition(match []string) string {
+	wanted := guestfs.Position{Virtio: isVirtio(match[1]), Index: -1}
 	for _, letter := range match[2] {
-		index = (index+1)*letters + int(letter-'a')
-		if index >= len(r.Drives) {
-			return true
-		}
+		wanted.Index = (wanted.Index+1)*letters + int(letter-'a')
 	}
-	return r.Drives[index].Position != guestfs.Position{Virtio: isVirtio(match[1]), Index: index}
+	drive := slices.IndexFunc(r.Drives, func(d guestfs.Drive) bool { return d.Position == wanted })
+	if drive < 0 {
+		return ""
+	}
+	var name string
+	for ; drive >= 0; drive = drive/letters - 1 {
+		name = string(rune('a'+drive%letters)) + name
+	}
+	return "/dev/sd" + name + match[3]
 }

@@ -29,6 +29,9 @@ func (r *Reader) extract(q api.FilesExtractRequest, to io.Writer) error {
 	if err != nil {
 		return err
 	}
+	if f, err = t.asInGuest(f); err != nil {
+		return err
+	}
 	if f.kind() != api.FileRegular {
 		return api.Errorf(api.KindBadRequest, "%q is not a regular file; write a tar archive with --to-file", q.Paths[0])
 	}
@@ -102,6 +105,10 @@ func (a archive) addAll(files []file) error {
 }
 
 func (a archive) add(f file) error {
+	f, err := a.asInGuest(f)
+	if err != nil {
+		return err
+	}
 	if f.Mode&syscall.S_IFMT == syscall.S_IFSOCK { // tar has no such type
 		return nil
 	}

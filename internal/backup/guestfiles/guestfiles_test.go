@@ -29,13 +29,11 @@ type directory struct {
 	short   string   // a file whose last byte is lost
 }
 
-func (*directory) Launch([]guestfs.Drive, int) error { return nil }
-func (*directory) Devices() ([]string, error)        { return nil, nil }
-func (*directory) Label(string) (string, error)      { return "", nil }
-func (*directory) UnmountAll() error                 { return nil }
-func (*directory) Mountpoints(string) (map[string]string, error) {
-	return map[string]string{"/": "/dev/sda"}, nil
-}
+func (*directory) Launch([]guestfs.Drive, int) error      { return nil }
+func (*directory) Devices() ([]string, error)             { return nil, nil }
+func (*directory) Label(string) (string, error)           { return "", nil }
+func (*directory) UnmountAll() error                      { return nil }
+func (*directory) Tags(string) (map[string]string, error) { return map[string]string{}, nil }
 
 func (*directory) Attributes(string) (map[string]string, error) {
 	return map[string]string{"user.a=b": "\x00\xff"}, nil
@@ -159,7 +157,7 @@ func TestMembersAreUniqueAndNeverBelowALink(t *testing.T) {
 }
 
 func TestRefusalsWriteNothing(t *testing.T) {
-	files := map[string]string{"/etc/fstab": "UUID=1 /srv/db xfs\ntmpfs /tmp tmpfs\n/dev/sr0 /tmp udf noauto", "/srv/db/x": "", "/tmp/a": ""}
+	files := map[string]string{"/etc/fstab": "UUID=1 /srv/db xfs\ntmpfs /tmp tmpfs\n/dev/sr0 /tmp/cd udf noauto", "/srv/db/x": "", "/tmp/a": ""}
 	for _, test := range []struct {
 		path            api.GuestPath
 		filesystem      string

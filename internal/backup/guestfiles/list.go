@@ -51,9 +51,12 @@ func (t *tree) find(requested api.GuestPath, follow bool) (file, error) {
 		dir = whole
 		name = ""
 	}
+	if err := t.gapAround(path.Clean(whole)); err != nil { // a link that the mount would hide can lead out of it
+		return file{}, err
+	}
 	resolved, err := t.Resolve(dir)
 	if err != nil {
-		return file{}, cmp.Or(t.gapAround(path.Clean(whole)), unreadable(whole, err))
+		return file{}, cmp.Or(t.explainMissing(path.Clean(whole)), unreadable(whole, err))
 	}
 	f := file{path: path.Join("/", resolved, name)}
 	if err := t.gapAround(f.path); err != nil {

@@ -23,6 +23,8 @@ type tree struct {
 	// gaps are the directories on which the guest mounts something that is not available, with the error for each. They would
 	// otherwise pass for empty ones.
 	gaps map[string]error
+	// types are those of the mounted file systems, by their directories.
+	types map[string]string
 }
 
 // mount returns the tree of a file system or, without one, that of the operating system.
@@ -42,9 +44,9 @@ func (r *Reader) mount(filesystem string) (*tree, error) {
 		return nil, api.Errorf(api.KindUnsupported, "cannot mount %s: %s; restore the disk with 'virtlvm backup restore --disk' instead",
 			root, api.OneLine(err.Error()))
 	}
-	t := &tree{Appliance: r.Appliance, filesystem: filesystem, gaps: map[string]error{}}
+	t := &tree{Appliance: r.Appliance, filesystem: filesystem, gaps: map[string]error{}, types: map[string]string{"/": r.typeOf(root)}}
 	if isSystem {
-		if err := r.mountOthers(t, root); err != nil {
+		if err := r.mountOthers(t); err != nil {
 			return nil, err
 		}
 	}
@@ -83,6 +85,16 @@ func (r *Reader) devices(locked bool) (devices []string) {
 	return devices
 }
 
+// typeOf returns the type of a file system, or "".
+func (r *Reader) typeOf(device string) string {
+	for _, f := range r.filesystems {
+		if f.Device == device {
+			return f.Type
+		}
+	}
+	return ""
+}
+
 // remedy says how to reach the file systems.
 func (r *Reader) remedy() string {
 	var ways []string
@@ -96,70 +108,87 @@ func (r *Reader) remedy() string {
 }
 
 // mountOthers mounts what the operating system has below its root, and records the gaps.
-func (r *Reader) mountOthers(t *tree, root string) error {
-	found, err := t.Mountpoints(root)
+func (r *Reader) mountOthers(t *tree) error {
+	entries, err := t.storedMounts()
 	if err != nil {
 		return err
 	}
-	sources, required, err := t.storedMounts()
+	sources, err := r.newResolver(t)
 	if err != nil {
 		return err
 	}
-	aliases, err := t.mapperAliases()
-	if err != nil {
-		return err
-	}
-	devices := maps.Clone(required)
-	for dir, device := range found {
-		devices[path.Clean(dir)] = device
-	}
-	delete(devices, "/")
-
-	for _, dir := range slices.Sorted(maps.Keys(devices)) { // a parent comes first
+	for _, dir := range slices.Sorted(maps.Keys(entries)) { // a parent comes first
+		entry := entries[dir]
 		resolved, err := t.Resolve(dir)
 		if err != nil {
 			resolved = dir // the mount fails too
 		}
-		isMounted := !r.mistakes(sources[dir]) && t.Mount(cmp.Or(aliases[devices[dir]], devices[dir]), resolved) == nil
-		if !isMounted && required[dir] != "" {
-			t.gaps[resolved] = api.Errorf(api.KindBadRequest, "the guest mounts %q from %q, which is absent, locked or unreadable; %s",
-				dir, required[dir], r.remedy())
+		if entry.isManual() && t.hasEntries(resolved) {
+			t.gaps[resolved] = api.Errorf(api.KindBadRequest, "it is unknown whether the guest had mounted %q over the files in %q; %s",
+				entry.source, dir, r.remedy())
+			continue
+		}
+
+		device := sources.mountable(entry)
+		if device != "" && t.Mount(device, resolved) == nil {
+			t.types[resolved] = r.typeOf(device)
+		} else if !entry.isManual() {
+			t.gaps[resolved] = api.Errorf(api.KindBadRequest, "the guest mounts %q from %q, which is absent, locked or unreadable, "+
+				"or is not identified by that name; %s", dir, entry.source, r.remedy())
 		}
 	}
 	return nil
 }
 
-// storedMounts returns the sources of stored data by their directories, and those that the guest mounts at boot. See fstab(5).
-func (t *tree) storedMounts() (sources, required map[string]string, _ error) {
-	rows, err := t.readTable("/etc/fstab")
-	sources = map[string]string{}
-	required = map[string]string{}
-	for _, row := range rows {
-		isStored := strings.ContainsAny(row[0], "/=") // unlike proc and tmpfs
-		isManual := len(row) > 3 && slices.Contains(strings.Split(row[3], ","), "noauto")
-		if !isStored || !path.IsAbs(row[1]) {
-			continue
-		}
-		dir := path.Clean(strings.ReplaceAll(row[1], `\040`, " "))
-		sources[dir] = row[0]
-		if !isManual {
-			required[dir] = row[0]
-		}
-	}
-	return sources, required, err
+func (t *tree) hasEntries(dir string) bool {
+	names, err := t.Names(dir)
+	return err == nil && len(names) > 0
 }
 
-// mapperAliases returns the appliance's names of open LUKS devices by the guest's names. See crypttab(5).
-func (t *tree) mapperAliases() (map[string]string, error) {
-	const mapper = "/dev/mapper/"
-	rows, err := t.readTable("/etc/crypttab")
-	aliases := map[string]string{}
-	for _, row := range rows {
-		if uuid, found := strings.CutPrefix(row[1], "UUID="); found {
-			aliases[mapper+row[0]] = mapper + mapperName(strings.Trim(uuid, `"`))
+// mountEntry is a line of fstab(5).
+type mountEntry struct {
+	source, kind string
+	options      []string
+}
+
+// isStored is false for proc, tmpfs and the like.
+func (e mountEntry) isStored() bool {
+	namedFreely := slices.Contains([]string{"overlay", "virtiofs", "9p", "zfs", "ceph"}, e.kind) || strings.HasPrefix(e.kind, "fuse")
+	return namedFreely || strings.ContainsAny(e.source, "/=")
+}
+
+// isManual reports whether the guest mounts it only on request.
+func (e mountEntry) isManual() bool {
+	return slices.Contains(e.options, "noauto") && !slices.Contains(e.options, "x-systemd.automount")
+}
+
+// option returns the value of the last option with a name.
+func (e mountEntry) option(name string) (value string, found bool) {
+	for _, option := range slices.Backward(e.options) {
+		if value, found := strings.CutPrefix(option, name+"="); found {
+			return value, true
 		}
 	}
-	return aliases, err
+	return "", false
+}
+
+// storedMounts returns the mounts of stored data below the root, by their directories. Of several, the guest sees the last.
+func (t *tree) storedMounts() (map[string]mountEntry, error) {
+	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace
+	rows, err := t.readTable("/etc/fstab")
+	entries := map[string]mountEntry{}
+	for _, row := range rows {
+		row = append(row, "", "") // the type and the options can be missing
+		entry := mountEntry{source: unescape(row[0]), kind: row[2], options: strings.Split(unescape(row[3]), ",")}
+		dir := path.Clean(unescape(row[1]))
+		_, isRepeated := entries[dir]
+		isAlternative := isRepeated && entry.isManual()
+		isBelowRoot := path.IsAbs(dir) && dir != "/"
+		if entry.isStored() && isBelowRoot && !isAlternative {
+			entries[dir] = entry
+		}
+	}
+	return entries, err
 }
 
 // readTable returns the lines of an optional file that have at least two fields.
@@ -208,6 +237,16 @@ func (t *tree) firstGap(matches func(dir string) bool) error {
 		}
 	}
 	return nil
+}
+
+// typeAt returns the type of the file system that has a resolved path.
+func (t *tree) typeAt(name string) string {
+	for _, dir := range slices.Backward(slices.Sorted(maps.Keys(t.types))) {
+		if contains(dir, name) {
+			return t.types[dir]
+		}
+	}
+	return ""
 }
 
 // contains reports whether a clean path is dir or below it.

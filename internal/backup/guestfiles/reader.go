@@ -38,7 +38,8 @@ type Appliance interface {
 	ScanLVM() error
 	Filesystems() (map[string]string, error)
 	Systems() ([]string, error)
-	Mountpoints(root string) (map[string]string, error)
+	Tags(device string) (map[string]string, error)
+	ArrayUUID(device string) (string, error)
 	Mount(device, dir string) error
 	UnmountAll() error
 

@@ -71,9 +71,14 @@ func (a *Appliance) Filesystems() (map[string]string, error) { return a.table("l
 // Systems returns the root device of each operating system. It unmounts everything.
 func (a *Appliance) Systems() ([]string, error) { return a.list("inspect_os") }
 
-// Mountpoints returns the devices of one of the Systems by their directories. It can omit those that are absent.
-func (a *Appliance) Mountpoints(root string) (map[string]string, error) {
-	return a.table("inspect_get_mountpoints", root)
+// Tags returns what blkid knows of a device, such as its UUID, LABEL, PART_ENTRY_UUID and PART_ENTRY_NAME. The values have
+// the escapes of a shell.
+func (a *Appliance) Tags(device string) (map[string]string, error) { return a.table("blkid", device) }
+
+// ArrayUUID returns that of a RAID array.
+func (a *Appliance) ArrayUUID(device string) (string, error) {
+	details, err := a.table("md_detail", device)
+	return details["uuid"], err
 }
 
 // Mount mounts a file system read-only.
