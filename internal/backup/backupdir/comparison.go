@@ -9,11 +9,14 @@ type Identity struct {
 	Inode  uint64 `json:"inode,omitempty"`
 	// Modified is the modification time of a backing file, in nanoseconds.
 	Modified int64 `json:"modified,omitempty"`
+	// Exposed changes whenever a program other than QEMU gets write access to the LV; see model.TagExposed.
+	Exposed string `json:"exposed,omitempty"`
 }
 
 // Same reports whether both are one image, although it may have been modified.
 func (i Identity) Same(other Identity) bool {
 	other.Modified = i.Modified
+	other.Exposed = i.Exposed
 	return i == other
 }
 

@@ -37,7 +37,8 @@ func (j Job) compareDisk(ctx context.Context, d *disk, from source) error {
 		d.dropParent(fmt.Sprintf("the previous backup is unusable: %v", err))
 		return j.writeImage(ctx, d, source{data: from.data})
 	}
-	if d.Comparison.Reason != replacedImage { // no bitmap is meant to record that
+	isExpected := d.Comparison.Reason == replacedImage || d.Comparison.Reason == exposedImage // no bitmap is meant to record that
+	if !isExpected {
 		d.missed = differing
 	}
 	return err

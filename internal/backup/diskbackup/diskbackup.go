@@ -49,6 +49,8 @@ type Layer struct {
 	Volume string         `json:"volume,omitempty"` // UUID of a managed volume
 	File   *hostfile.File `json:"file,omitempty"`   // nil for a managed volume
 	Size   int64          `json:"size,omitempty"`   // virtual size of a qcow2 image, in bytes
+	// Exposed is that of backupdir.Identity.
+	Exposed string `json:"exposed,omitempty"`
 	// Keys is the location of the LUKS header.
 	Keys storage.Range `json:"keys,omitzero"`
 	// Shared means that other guests may use the image, so it must not be written.

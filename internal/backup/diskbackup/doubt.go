@@ -19,12 +19,13 @@ const (
 	Suspected     = "a comparison in another directory has found missed changes"
 	unidentified  = "an earlier release wrote the previous backup"
 	replacedImage = "one of its images was moved, merged, flattened or replaced"
+	exposedImage  = "'virtlvm run' or 'volume activate' has given write access to it"
 	changedEnd    = "its data has changed without a write, as when a disk is shrunk and grown again"
 )
 
 func (l Layer) identity(backing bool) backupdir.Identity {
 	if l.File == nil {
-		return backupdir.Identity{Volume: l.Volume}
+		return backupdir.Identity{Volume: l.Volume, Exposed: l.Exposed}
 	}
 	id := backupdir.Identity{Path: l.File.Path}
 	if l.File.Device == 0 { // a device node is created anew at each boot
@@ -48,11 +49,28 @@ func (j Job) doubt(d *disk, parent backupdir.Disk, created time.Time) string {
 	if len(parent.Identities) == 0 {
 		return unidentified
 	}
+	if wasExposed(d.Identities, parent.Identities) {
+		return exposedImage
+	}
 	origin := slices.IndexFunc(parent.Identities, d.Identities[d.depth-1].Same)
 	if origin < 0 || !slices.Equal(parent.Identities[origin+1:], d.Identities[d.depth:]) {
 		return replacedImage
 	}
 	return ""
+}
+
+// wasExposed reports whether a program that need not mark its writes has had one of the images since an earlier backup.
+func wasExposed(images, earlier []backupdir.Identity) bool {
+	for _, image := range images {
+		var seen string
+		if i := slices.IndexFunc(earlier, image.Same); i >= 0 {
+			seen = earlier[i].Exposed
+		}
+		if image.Exposed != seen {
+			return true
+		}
+	}
+	return false
 }
 
 // reliesOnBitmap reports whether only the marked blocks of a disk are read.

@@ -32,6 +32,11 @@ var (
 		Name: "virtlvm.size=", Value: "BYTES", On: OnVolume, Since: dev921,
 		Meaning: "The virtual size of a thin volume, for capacity planning. The header of the image is authoritative.",
 	})
+	TagExposed = declareTag(Tag{
+		Name: "virtlvm.exposed=", Value: "TIME", On: OnVolume, Since: release0_6,
+		Meaning: "`virtlvm run` or `volume activate` last gave write access to this image of a backed-up disk at `TIME`, in Unix " +
+			"nanoseconds. A backup whose parent has seen another value [compares](increments.md#comparisons) the disk.",
+	})
 	TagMemory = declareTag(Tag{
 		Name: "virtlvm.memory=", Value: "MARK", On: OnVolume, Since: release0_4,
 		Meaning: "Which [saved memory](saved-guests.md#stamps-and-marks) may resume on the volume.",

@@ -142,9 +142,15 @@ func (li *Links) relink(ctx context.Context, v model.Volume, unflushed *storage.
 // Entrust prepares the volumes that an administrator or a process holds for writing. Their programs read only headers, which
 // must therefore be right, and may replace the images, to which no chain must then be added.
 func (li *Links) Entrust(ctx context.Context, owner string) error {
+	_, _, isCommand := model.CommandOf(owner)
 	for _, h := range li.Holds.HoldsBy(owner) {
 		if h.Role != model.RoleWritable || h.Phase != model.PhaseHeld || li.usedByGuest(h.Volume) {
 			continue
+		}
+		if !isCommand {
+			if err := li.expose(ctx, h.Target()); err != nil {
+				return err
+			}
 		}
 		if v, listed := li.Resolver.Catalog.LastListed(h.Target()); listed && len(v.TagsWith(model.TagLink)) == 0 {
 			continue

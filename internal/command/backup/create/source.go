@@ -3,6 +3,7 @@ package create
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -140,6 +141,7 @@ func (k backupCreate) addLayer(ctx context.Context, s source, d *sourceDisk, l s
 	name := l.Path
 	if managed {
 		layer.Volume = v.ID.LV
+		layer.Exposed = k.exposure(v)
 		role := model.RoleBacking
 		if top && !layer.Shared {
 			role = model.RoleWritable
@@ -161,6 +163,16 @@ func (k backupCreate) addLayer(ctx context.Context, s source, d *sourceDisk, l s
 		d.own, d.Format, d.Thin = len(d.chain), l.Format, content.Thin()
 	}
 	return nil
+}
+
+// exposure returns backupdir.Identity.Exposed. A program that has started the guest keeps its access, so each call differs then.
+func (k backupCreate) exposure(v model.Volume) string {
+	last, _ := v.HasTagOf(model.TagExposed)
+	isProgram := func(h model.Hold) bool { return model.IsProcess(h.Owner) && h.Role == model.RoleWritable }
+	if slices.ContainsFunc(k.Engine.HoldsOf(v.ID), isProgram) {
+		return fmt.Sprint(last, "+", k.Now().UnixNano())
+	}
+	return last
 }
 
 func checkLayer(l storage.Layer) error {
