@@ -40,6 +40,7 @@ type policy struct {
 	Bandwidth     types.Int64  `tfsdk:"bandwidth"`
 	Compress      types.Bool   `tfsdk:"compress"`
 	CopyTo        types.String `tfsdk:"copy_to"`
+	Unencrypted   types.Bool   `tfsdk:"unencrypted"`
 	CopyBandwidth types.Int64  `tfsdk:"copy_bandwidth"`
 	ChainDays     types.Int64  `tfsdk:"chain_days"`
 
@@ -76,6 +77,7 @@ func (policies) schema() schema.Schema {
 		"copy_to": schema.StringAttribute{
 			Optional: true, Validators: matching(`[^/]$`, "a remote without a final slash"), Description: "The remote.",
 		},
+		"unencrypted":    schema.BoolAttribute{Optional: true, Description: "Allows a new remote that is neither a path nor of type crypt."},
 		"copy_bandwidth": schema.Int64Attribute{Optional: true, Validators: between(1, most), Description: "MiB/s for each upload."},
 		"chain_days": schema.Int64Attribute{
 			Optional: true, Validators: between(1, 3650), Description: "The age at which a remote chain ends.",
@@ -108,6 +110,7 @@ func (m policy) args() api.BackupPolicySetArgs {
 		a.Guests = []string{"*"}
 	}
 	if !m.CopyTo.IsNull() {
+		a.Unencrypted = m.Unencrypted.ValueBool()
 		a.CopyBandwidth, a.ChainDays = new(m.CopyBandwidth.ValueInt64()), new(cmp.Or(intOf(m.ChainDays), api.DefaultChainDays))
 	}
 	return a

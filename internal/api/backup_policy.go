@@ -48,6 +48,8 @@ type PolicyCopy struct {
 	CopyBandwidth int64     `json:"copy_bandwidth,omitempty"` // MiB/s for each upload; by default the policy's bandwidth
 	ChainDays     int       `json:"chain_days,omitempty"`     // the age at which a remote chain ends; 30 by default
 	CopySince     time.Time `json:"copy_since,omitzero"`      // when the remote was set
+	// CopyPrivate means that the remote was a path or encrypted at that time. Uploads fail while it is neither.
+	CopyPrivate bool `json:"copy_private,omitempty"`
 }
 
 // Schedules are the calendar events of a policy.
@@ -83,6 +85,7 @@ type BackupPolicySetArgs struct {
 	CopyTo        *string   `json:"copy_to,omitempty"`        // a remote as for backup.copy; empty to end the copies
 	CopyBandwidth *int64    `json:"copy_bandwidth,omitempty"` // MiB/s for each upload; 0 for the policy's bandwidth
 	ChainDays     *int      `json:"chain_days,omitempty"`     // the age at which a remote chain ends; 30 by default
+	Unencrypted   bool      `json:"unencrypted,omitempty"`    // allow a copy_to that is neither a path nor encrypted
 	Resume        bool      `json:"resume,omitempty"`         // give a restored policy its schedules back
 	Compress      *bool     `json:"compress,omitempty"`       // for a new policy, true by default if all hosts support it
 }

@@ -55,6 +55,8 @@ type BackupCopyArgs struct {
 	Remote    string `json:"remote"`              // "NAME:PATH" in the rclone configuration, or an absolute path
 	Bandwidth int64  `json:"bandwidth,omitempty"` // MiB/s to the remote; 0 for no limit
 	NewChain  bool   `json:"new_chain,omitempty"` // upload the next backup in full
+	// Unencrypted allows a remote that is neither a path nor encrypted. That of one of the guest's policies does not need it.
+	Unencrypted bool `json:"unencrypted,omitempty"`
 }
 
 // BackupCopyResult is the result of backup.copy.
@@ -93,6 +95,8 @@ type BackupCopyStatus struct {
 type ClusterRestoreArgs struct {
 	From string    `json:"from"`           // a backup directory, or a remote as for backup.copy
 	AsOf time.Time `json:"as_of,omitzero"` // ignore later backups
+	// Cluster is the ID of the cluster whose uploads are restored. It is required if several have uploaded a guest, as after a drill.
+	Cluster string `json:"cluster,omitempty"`
 	// Guests and Except are names and shell patterns; by default all guests are restored.
 	Guests []string `json:"guests,omitempty"`
 	Except []string `json:"except,omitempty"`

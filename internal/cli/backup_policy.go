@@ -25,7 +25,7 @@ func (p *program) policySetCommand() *cli.Command {
 		args:    "POLICY",
 		summary: "Create or change a backup policy",
 		text: "The policy is stored on the shared storage. At each scheduled time, every selected guest is backed up on its " +
-			"host, and the policy's own backups are pruned. A new policy needs --dir, which must be mounted at the same path on all hosts. " +
+			"host, and the policy's own backups are pruned. A new policy needs --dir, which must be the same share on all hosts. " +
 			"An existing one keeps the settings that are not specified, except that --guests, --tag and --all together replace its selection.\n\n" +
 			"CALENDAR is a calendar event as in systemd.time(7), or never. N is a number or unlimited; without any " +
 			"rule, all backups are kept. Only root can set a policy.",
@@ -43,6 +43,7 @@ func (p *program) policySetCommand() *cli.Command {
 			boolFlag("no-compress", "Write uncompressed backups"),
 			bandwidthFlag("each run"),
 			valueFlag("copy-to", "Upload each backup to `REMOTE`; an empty one ends that", ""),
+			unencryptedFlag(),
 			valueFlag("copy-bandwidth", "Limit each upload to `RATE`", "as for --bandwidth"),
 			valueFlag("chain-days", "Begin a new chain in the remote after `NUMBER` days", strconv.Itoa(api.DefaultChainDays)),
 			boolFlag("resume", "Give the policy its schedules back after a cluster restore"),
@@ -81,6 +82,7 @@ func (p *program) setPolicy(c *cli.Context, args []string) error {
 	case c.IsSet("no-compress"):
 		a.Compress = new(!c.Bool("no-compress"))
 	}
+	a.Unencrypted = c.Bool("unencrypted")
 	if c.IsSet("copy-to") {
 		a.CopyTo = new(c.String("copy-to"))
 	}

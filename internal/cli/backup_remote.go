@@ -146,13 +146,19 @@ func (p *program) backupCopyCommand() *cli.Command {
 			backupDirFlag(),
 			valueFlag("remote", "Upload to `REMOTE`", "", "copy-to"),
 			boolFlag("new-chain", "Upload the next backup in full, or the latest again"),
+			unencryptedFlag(),
 			bandwidthFlag("the upload"),
 		),
 		prepare: func(c *cli.Context) error { return cmp.Or(prepareBackupDir("dir")(c), required(c, "remote")) },
 		run: func(c *cli.Context, args []string) error {
 			return p.submit(c, api.KindBackupCopy, api.BackupCopyArgs{
 				Guest: args[0], Dir: c.String("dir"), Remote: c.String("remote"), NewChain: c.Bool("new-chain"), Bandwidth: c.Int64("bandwidth"),
+				Unencrypted: c.Bool("unencrypted"),
 			})
 		},
 	}.command()
+}
+
+func unencryptedFlag() cli.Flag {
+	return boolFlag("unencrypted", "Allow a remote that is neither a path nor of type crypt, where others can read the guests' data")
 }

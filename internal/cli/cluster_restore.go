@@ -24,6 +24,7 @@ func (p *program) clusterRestoreCommand() *cli.Command {
 		flags: backgroundFlags(
 			valueFlag("from", "The backup directory or the remote `SOURCE`", "", "dir", "remote"),
 			valueFlag("as-of", "Restore the guests that existed at `TIME`, such as '2027-03-01 06:00', from their last backups until then", "now"),
+			valueFlag("cluster", "Restore only what the cluster `ID` has uploaded, if the remote also has a drill's backups", ""),
 			&cli.StringSliceFlag{
 				Name: "guests", Aliases: []string{"guest"}, Usage: "Restore only the guests in `LIST`, by name or pattern, and no policy",
 				DefaultText: "all",
@@ -51,7 +52,7 @@ func (p *program) clusterRestoreCommand() *cli.Command {
 
 func (p *program) restoreCluster(c *cli.Context, _ []string) error {
 	a := api.ClusterRestoreArgs{
-		From: c.String("from"), Guests: listOption(c, "guests"), Except: listOption(c, "except"),
+		From: c.String("from"), Cluster: c.String("cluster"), Guests: listOption(c, "guests"), Except: listOption(c, "except"),
 		ToVG: c.String("to-vg"), Start: c.Bool("start"), Bandwidth: c.Int64("bandwidth"),
 	}
 	var errs [3]error

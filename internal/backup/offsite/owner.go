@@ -10,8 +10,6 @@ import (
 	"strconv"
 	"strings"
 
-	"virtlvm/internal/api"
-	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/backup/rclone"
 )
 
@@ -104,21 +102,6 @@ func (g Guest) foreign(cluster string) []Chain {
 	}
 	return chains
 }
-
-// WarnRivals warns if another cluster than that of a selected backup has also uploaded the guest, as after a drill.
-func (g Guest) WarnRivals(ctx context.Context, selected backupdir.Entry) {
-	owner := g.Chain(selected).Owner
-	rivals := g
-	rivals.Chains = slices.DeleteFunc(g.foreign(owner), Chain.hasExpired)
-
-	if other, found := rivals.Listed().Find(""); found {
-		api.Warn(ctx, api.WarnOther, "", "several clusters have uploaded guest %s: backup %s of host %s is used, and another cluster's "+
-			"latest is %s", selected.Guest, selected.ID, selected.Host, other.ID)
-	}
-}
-
-// hasExpired reports whether only old versions of the chain's files are left.
-func (c Chain) hasExpired() bool { return !slices.ContainsFunc(c.names(), c.has) }
 
 // claim makes a cluster the owner of a chain, in the remote and in its listing.
 func (r Remote) claim(ctx context.Context, chain *Chain, cluster string) error {

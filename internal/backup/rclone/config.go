@@ -8,7 +8,6 @@ import (
 	"path"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -85,38 +84,6 @@ func (c Config) Remotes() []api.BackupRemote {
 		all = append(all, api.BackupRemote{Name: name, Type: c[name]["type"], Encrypted: c.Encrypted(name + ":")})
 	}
 	return all
-}
-
-// Encrypted reports whether a path is on a crypt remote, or on one that wraps such a remote.
-func (c Config) Encrypted(path string) bool {
-	for range len(c) {
-		name, _, _ := strings.Cut(path, ":")
-		plain, unset := strconv.ParseBool(c[name]["no_data_encryption"])
-		if c[name]["type"] == "crypt" && (unset != nil || !plain) {
-			return true
-		}
-		path = c[name]["remote"]
-	}
-	return false
-}
-
-// localPath returns a directory of this host that contains a remote, or "".
-func (c Config) localPath(remote string) string {
-	for range len(c) + 1 {
-		remote = strings.TrimPrefix(remote, localPrefix)
-		name, dir, _ := strings.Cut(remote, ":")
-		switch {
-		case path.IsAbs(remote):
-			return remote
-		case c[name]["type"] == "local":
-			return path.Join("/", dir)
-		case c[name]["type"] == "alias":
-			remote = path.Join(c[name]["remote"], dir)
-		default: // crypt changes the names below its own remote
-			remote = c[name]["remote"]
-		}
-	}
-	return ""
 }
 
 // IsRemote reports whether a path has the form NAME:PATH.

@@ -121,11 +121,16 @@ func (r Remote) Flush() error {
 	if err != nil {
 		return err
 	}
-	local := config.localPath(r.Path)
-	if local == "" {
-		return nil
+	for _, local := range config.LocalPaths(r.Path) {
+		if err := flushFilesystem(r.Root + local); err != nil {
+			return err
+		}
 	}
-	dir, err := os.Open(r.Root + local)
+	return nil
+}
+
+func flushFilesystem(local string) error {
+	dir, err := os.Open(local)
 	if err != nil {
 		return err
 	}

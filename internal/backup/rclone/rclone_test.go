@@ -83,14 +83,6 @@ func TestRefreshedTokensAreKept(t *testing.T) {
 	assert.Equal(t, stored, KeepTokens(stored, stored, "damaged"))
 }
 
-func TestLocalPath(t *testing.T) {
-	c, err := ParseConfig(sample + "[disk]\ntype = local\n[usb]\ntype = crypt\nremote = disk:/mnt/usb\n")
-	require.NoError(t, err)
-	for remote, want := range map[string]string{"/srv": "/srv", "usb:site": "/mnt/usb", "short:x": "", "loop:": ""} {
-		assert.Equal(t, want, c.localPath(remote), remote)
-	}
-}
-
 func TestUnusedSessionStaysOpen(t *testing.T) {
 	t.Parallel()
 	s, err := Remote{Path: t.TempDir(), Config: os.DevNull}.Open(t.Context())

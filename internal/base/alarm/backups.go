@@ -6,6 +6,10 @@ var (
 		Key: "backup/{name}", Cause: "backup-directory", Severity: critical, Shared: true,
 		Title: "backup policy {name} cannot use its directory for {objects}", Remedy: "see 'virtlvm backup status'",
 	})
+	BackupUnshared = declare(Type{
+		Key: "backup/{name}", Cause: "backup-unshared", Severity: critical, Shared: true,
+		Title: "the hosts do not share the directory of backup policy {name}", Remedy: "mount the same share there on all hosts",
+	})
 	BackupFailed = declare(Type{
 		Key: "backup/{name}", Cause: "backup-failed", Severity: critical, Shared: true,
 		Title: "backup policy {name} has failed for {objects}", Remedy: "see 'virtlvm backup status'",
@@ -53,6 +57,10 @@ var (
 		Key: "backup-copy/{name}", Cause: "copy-replaced", Severity: warning, Shared: true,
 		Title:  "the remote of backup policy {name} has damaged or lost backups of {objects}, but has the latest one",
 		Remedy: "check the remote; 'virtlvm backup list --remote' shows which backups are affected",
+	})
+	CopyUnshared = declare(Type{
+		Key: "backup-copy/{name}", Cause: "copy-unshared", Severity: warning, Shared: true,
+		Title: "the hosts do not share the remote of backup policy {name}", Remedy: "mount the same share there on all hosts",
 	})
 	CopyFailed = declare(Type{
 		Key: "backup-copy/{name}", Cause: "copy-failed", Severity: warning, Shared: true,

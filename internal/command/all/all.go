@@ -107,8 +107,8 @@ func PeerRoutes(d deps.Deps) []api.PeerRoute {
 	routes := slices.Concat(
 		d.Placement().PeerRoutes(), d.Updater().PeerRoutes(),
 		locate.PeerRoutes(d), host.PeerRoutes(d), provision.PeerRoutes(d), guest.PeerRoutes(d),
-		migrate.PeerRoutes(d), withvolumes.PeerRoutes(d), move.PeerRoutes(d),
-		[]api.PeerRoute{backupcreate.PeerRoute(d), backuppolicy.PeerRoute(d), backups.PeerRoute(d), restore.PeerRoute(d)},
+		migrate.PeerRoutes(d), withvolumes.PeerRoutes(d), move.PeerRoutes(d), backups.PeerRoutes(d),
+		[]api.PeerRoute{backupcreate.PeerRoute(d), backuppolicy.PeerRoute(d), restore.PeerRoute(d)},
 		[]api.PeerRoute{d.Lookup().PeerRoute(), guestset.PeerRoute(d), vg.PeerRoute(d), loss.PeerRoute(d), restore.CopyRoute(d)},
 		[]api.PeerRoute{deps.DepthsOf(d).PeerRoute()},
 	)

@@ -55,6 +55,11 @@ func (k copier) Plan(ctx context.Context, a api.BackupCopyArgs) (command.Plan, e
 	settings.Recovered = k.mayBeRecovered(ctx, a.Guest, settings.Disks)
 
 	usedByPolicy := applyPolicies(&settings, stored, repo)
+	if !a.Unencrypted {
+		if err := k.checkEncrypted(remote.Path, stored, settings.Copying); err != nil {
+			return command.Plan{}, err
+		}
+	}
 	if !usedByPolicy { // otherwise 'backup policy set' has warned
 		k.Remotes().WarnUnencrypted(ctx, remote.Path)
 	}
@@ -62,6 +67,21 @@ func (k copier) Plan(ctx context.Context, a api.BackupCopyArgs) (command.Plan, e
 
 	upload := &step.CopyBackups{Dir: repo.Path, Settings: settings}
 	return directoryPlan{Dirs: []string{repo.Path}, UUID: repo.UUID, Remote: remote.Path, Copy: upload}.encode(a.Dir, a.Guest)
+}
+
+// checkEncrypted refuses an upload in clear text, unless one of the policies that copy the guest there was set up for that.
+func (k copier) checkEncrypted(remote string, stored policy.Document, copying []string) error {
+	exposes, err := k.Remotes().Exposes(remote)
+	if err != nil || !exposes {
+		return err
+	}
+	if len(copying) == 0 {
+		return deps.InClear(remote, "add --unencrypted")
+	}
+	if slices.ContainsFunc(copying, func(name string) bool { return !stored.Policies[name].CopyPrivate }) {
+		return nil
+	}
+	return deps.InClear(remote, fmt.Sprintf("run 'virtlvm backup policy set %s --copy-to %s --unencrypted'", copying[0], api.Quote(remote)))
 }
 
 // mayBeRecovered reports whether a restore has brought a guest with these disks to a cluster that lacked it. If that cannot be

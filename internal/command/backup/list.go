@@ -126,6 +126,10 @@ func listRemote(ctx context.Context, d deps.Deps, path string, selected offsite.
 		guests, err := r.Find(ctx, selected, "")
 		for _, guest := range guests {
 			catalog := r.Catalog(ctx, guest)
+			latest, _ := catalog.Find("")
+			if rivals := guest.Rivals(latest, catalog); rivals != "" {
+				api.Warn(ctx, api.WarnOther, "", "several clusters have uploaded guest %s: %s", cmp.Or(catalog.Name(), guest.Label), rivals)
+			}
 			for _, entry := range catalog {
 				view := entry.View(cmp.Or(catalog.Name(), guest.Label))
 				view.UUID = guest.UUID

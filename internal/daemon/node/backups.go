@@ -5,6 +5,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/calendar"
+	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/service/autobackup"
 )
 
@@ -18,6 +19,11 @@ func (n *Node) RenewBackups() {
 	n.backups.Store(autobackup.New(autobackup.Options{
 		Env: &clock, Health: n.Engine.Health, Store: d.Policies(), Calendar: &calendar.Calendar{Runner: d.Files.Runner()},
 		Commands: n.Commands(), Lookup: d.Lookup(), Guests: n.ClusterGuests, Track: d.TrackPolicies,
+		Sharing: &autobackup.Sharing{
+			Now:          d.Now,
+			Prove:        func(ctx context.Context, p backups.Place) map[string]error { return p.Prove(ctx, d) },
+			RemotePlaces: func(ctx context.Context, p api.BackupPolicy) []backups.Place { return backups.RemotePlaces(ctx, d, p) },
+		},
 		CheckDirectory: func(ctx context.Context, p api.BackupPolicy) error {
 			_, _, err := d.BackupRoots().BackupMount(ctx, p.Dir, p.Mount)
 			return err

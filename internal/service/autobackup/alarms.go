@@ -28,8 +28,8 @@ type progress map[string]bool
 
 // report publishes one alarm for each policy, because a broken share affects all of its guests. slow tells whether an
 // overdue backup is on its way.
-func (s *Scheduler) report(d policy.Document, status []api.BackupStatus, slow func(uuid string) bool) {
-	sortStatus(status)
+func (s *Scheduler) report(d policy.Document, status []api.BackupStatus, findings map[string]unshared, slow func(uuid string) bool) {
+	sortStatus(markUnshared(status, findings))
 	problems, affected := map[string][]*alarm.Problem{}, map[string]int{}
 	for _, g := range status {
 		if g.Problem != "" || g.Copy != nil && g.Copy.Problem != "" {
@@ -41,6 +41,11 @@ func (s *Scheduler) report(d policy.Document, status []api.BackupStatus, slow fu
 			} else {
 				problems[g.Policy] = append(problems[g.Policy], p)
 			}
+		}
+	}
+	for name, found := range findings {
+		if raised := found.alarms(name); len(raised) > 0 {
+			problems[name] = append(problems[name], raised...)
 		}
 	}
 	topics := map[string]bool{}

@@ -25,7 +25,7 @@ func TestAPolicyRaisesOneAlarmWithEveryCause(t *testing.T) {
 		status = append(status, api.BackupStatus{Guest: guest, UUID: guest, Policy: "daily", Problem: "any", Overdue: overdue})
 	}
 	report := func() api.Alarm {
-		New(Options{Health: board}).report(d, status, func(uuid string) bool { return uuid == "slow" })
+		New(Options{Health: board}).report(d, status, nil, func(uuid string) bool { return uuid == "slow" })
 		alarms := alarm.MergeByKey(board.Alarms())
 		require.Len(t, alarms, 1)
 		assert.Equal(t, "backup/daily", alarms[0].Key)

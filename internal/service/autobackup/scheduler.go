@@ -42,6 +42,7 @@ type Options struct {
 	Calendar policy.Calendar
 	Commands command.Submitter
 	Lookup   lookup.Lookup
+	Sharing  *Sharing
 	// CheckDirectory returns why this host cannot use the directory of a policy.
 	CheckDirectory func(context.Context, api.BackupPolicy) error
 	// Track notes the policies on this host, and fails if they have disappeared with their VG.
@@ -120,7 +121,8 @@ func (s *Scheduler) pass(background context.Context) (time.Duration, error) {
 		next, unstored = contentionPause*time.Duration(64+int(spread(s.Host, now)[0]))/64, nil
 	}
 	runs, err := d.Runs(ctx, s.Calendar, now)
-	s.report(d, d.Status(runs, now), s.slowGuests(ctx, cluster))
+	s.renewProofs(background, d)
+	s.report(d, d.Status(runs, now), s.Sharing.findings(ctx, d), s.slowGuests(ctx, cluster))
 	var ready []policy.Run
 	for _, r := range runs {
 		if r.Ready(now) {

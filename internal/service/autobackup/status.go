@@ -52,7 +52,7 @@ func (s *Scheduler) Status(ctx context.Context) ([]api.BackupStatus, error) {
 		}
 	}
 	runs, err := d.Runs(ctx, s.Calendar, now)
-	all = append(all, d.Status(runs, now)...)
+	all = append(all, markUnshared(d.Status(runs, now), s.Sharing.findings(ctx, d))...)
 	sortStatus(all)
 	return all, err
 }

@@ -62,6 +62,9 @@ func (k setter) Plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Pl
 		return command.Plan{}, err
 	}
 	p := setPlan{Old: d.Policies[a.Name]}
+	if err := checkResumedCopy(p.Old, a, d); err != nil {
+		return command.Plan{}, err
+	}
 	if a.Resume {
 		if a, err = resuming(p.Old, a); err != nil {
 			return command.Plan{}, err

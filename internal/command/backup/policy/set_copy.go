@@ -28,7 +28,10 @@ func (k setter) planCopy(ctx context.Context, p *setPlan, a api.BackupPolicySetA
 		}
 	}
 
+	namesRemote := a.CopyTo != nil && *a.CopyTo != ""
 	switch {
+	case a.Unencrypted && !namesRemote:
+		return deps.BadRequest("--unencrypted applies to a remote; specify that with --copy-to")
 	case a.CopyTo == nil:
 		tunesCopy := a.CopyBandwidth != nil || a.ChainDays != nil
 		if tunesCopy && p.New.CopyTo == "" {
@@ -38,7 +41,7 @@ func (k setter) planCopy(ctx context.Context, p *setPlan, a api.BackupPolicySetA
 		p.New.PolicyCopy = api.PolicyCopy{}
 		warnCopiesEnd(ctx, stored, p.Old)
 	default:
-		if err := k.planRemote(ctx, p, *a.CopyTo, stored); err != nil {
+		if err := k.planRemote(ctx, p, a, stored); err != nil {
 			return err
 		}
 	}
@@ -47,6 +50,17 @@ func (k setter) planCopy(ctx context.Context, p *setPlan, a api.BackupPolicySetA
 		return err
 	}
 	return deps.CheckBandwidth(p.New.CopyBandwidth)
+}
+
+// checkResumedCopy keeps a restored policy from uploading to the remote of the previous cluster, unless the request names that.
+func checkResumedCopy(old api.BackupPolicy, a api.BackupPolicySetArgs, stored policy.Document) error {
+	resumes := old.Resume != nil && (a.Resume || a.Schedule != "")
+	isForeign := old.CopyTo != "" && len(stored.Remotes[old.CopyTo].IDs) == 0
+	if !resumes || !isForeign || a.CopyTo != nil {
+		return nil
+	}
+	return deps.BadRequest("policy %s would upload to %s, which has the backups of the previous cluster; "+
+		"add --copy-to '' in a drill, or --copy-to %s if this cluster replaces that one", old.Name, old.CopyTo, api.Quote(old.CopyTo))
 }
 
 // warnCopiesEnd says what becomes of the off-site copies of a policy that stops making them.
@@ -81,8 +95,8 @@ func checkRemoteNotShared(stored policy.Document, name string, wanted api.Backup
 }
 
 // planRemote accepts a remote that is down, because uploads wait for it.
-func (k setter) planRemote(ctx context.Context, p *setPlan, name string, stored policy.Document) error {
-	remote, err := k.Remotes().Open(ctx, name)
+func (k setter) planRemote(ctx context.Context, p *setPlan, a api.BackupPolicySetArgs, stored policy.Document) error {
+	remote, err := k.Remotes().Open(ctx, *a.CopyTo)
 	if err != nil {
 		return err
 	}
@@ -90,7 +104,20 @@ func (k setter) planRemote(ctx context.Context, p *setPlan, name string, stored 
 		return deps.BadRequest("%s is in the backup directory itself; specify another remote", remote.Path)
 	}
 
+	exposes, err := k.Remotes().Exposes(remote.Path)
+	if err != nil {
+		return err
+	}
+	wasAllowed := remote.Path == p.Old.CopyTo && !p.Old.CopyPrivate
+	if exposes && !a.Unencrypted && !wasAllowed {
+		return deps.InClear(remote.Path, "add --unencrypted")
+	}
+
 	p.New.CopyTo = remote.Path
+	p.New.CopyPrivate = !exposes
+	if err := k.requireShared(ctx, backups.RemotePlaces(ctx, k.Deps, p.New)...); err != nil {
+		return err
+	}
 	if p.New.CopyTo != p.Old.CopyTo {
 		p.New.CopySince = k.Now().UTC()
 	}

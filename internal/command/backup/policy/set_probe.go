@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/hostfile"
 )
@@ -43,7 +44,8 @@ func (p probe) run(ctx context.Context, d deps.Deps) (problem string) {
 	return ""
 }
 
-// tryEverywhere fails if this host cannot use a policy's directory, and warns about the others.
+// tryEverywhere fails if this host cannot use a policy's directory, or another has a different one there. It warns about the
+// hosts that cannot use it, or cannot tell.
 func (k setter) tryEverywhere(ctx context.Context, p api.BackupPolicy) error {
 	q := probe{p.Dir, p.Mount}
 	problems := k.Updater().Each(ctx, func(host string) error {
@@ -56,15 +58,36 @@ func (k setter) tryEverywhere(ctx context.Context, p api.BackupPolicy) error {
 	if problem := q.run(ctx, k.Deps); problem != "" {
 		return deps.BadRequest("%s cannot write backups: %s", k.Host, problem)
 	}
+	if err := k.requireShared(ctx, backups.Place{Dir: p.Dir, Mount: p.Mount}); err != nil {
+		return err
+	}
 	for _, host := range slices.Sorted(maps.Keys(problems)) {
 		switch err := problems[host]; {
 		case api.Outdated(err):
 			api.Warn(ctx, api.WarnOutdated, host, "%s runs an older release, which ignores --test and --bandwidth, "+
 				"and prunes all backups of a guest in the directory; upgrade it", host)
 		case api.KindOf(err) == api.KindBadRequest:
-			api.Warn(ctx, api.WarnProtection, host, "backups on %s will fail: %v", host, err)
+			api.Warn(ctx, api.WarnProtection, host, "backups on %s will fail, and the policy has an alarm until that is corrected: %v",
+				host, err)
 		default:
 			api.Warn(ctx, api.WarnNotChecked, host, "%s was not tried on %s: %v", p.Dir, host, err)
+		}
+	}
+	return nil
+}
+
+// requireShared fails if another host has a directory of its own in one of the places. Other probes report the hosts that
+// cannot use them at all.
+func (k setter) requireShared(ctx context.Context, places ...backups.Place) error {
+	for _, place := range places {
+		problems := place.Prove(ctx, k.Deps)
+		for _, host := range slices.Sorted(maps.Keys(problems)) {
+			switch err := problems[host]; {
+			case errors.Is(err, backups.ErrUnshared):
+				return deps.BadRequest("%v, so backups would be lost with their host; mount the same share there on all hosts", err)
+			case api.Outdated(err):
+				api.Warn(ctx, api.WarnOutdated, host, "%s runs an older release, which cannot confirm that it has the same %s", host, place.Dir)
+			}
 		}
 	}
 	return nil

@@ -68,12 +68,15 @@ func (k restorer) Plan(ctx context.Context, a api.ClusterRestoreArgs) (_ command
 		return command.Plan{}, err
 	}
 	var all []saved
-	if p.source, all, err = (reader{k.Deps, a.AsOf, p.recoveries()}).read(ctx, a.From); err != nil {
+	if p.source, all, err = (reader{k.Deps, a.AsOf, a.Cluster, p.recoveries()}).read(ctx, a.From); err != nil {
 		return command.Plan{}, err
 	}
 	if !slices.ContainsFunc(all, func(g saved) bool { return len(g.inTime) > 0 }) {
 		return command.Plan{}, api.Errorf(api.KindNotFound,
 			"%s has no backup, or none from before --as-of; check the path, the time, and the passwords of a crypt remote", a.From)
+	}
+	if err := checkRivals(a, all); err != nil {
+		return command.Plan{}, err
 	}
 	h := historyOf(all, p.recoveries(), k.Now())
 	guests, err := p.selectGuests(ctx, all, h)

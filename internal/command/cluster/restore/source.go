@@ -36,6 +36,8 @@ type saved struct {
 	namesake bool
 	// damage is set if the guest exists, and is restored because it has lost a disk.
 	damage damage
+	// rivals is that of offsite.Guest.Rivals.
+	rivals string
 	// warnings apply if it is restored.
 	warnings []api.Warning
 	// recent are the last of its backups, and inTime those of them that the request allows.
@@ -47,6 +49,8 @@ type saved struct {
 type reader struct {
 	deps.Deps
 	asOf time.Time
+	// cluster, if set, is the only one whose uploads count.
+	cluster string
 	// recoveries are those of history.
 	recoveries []time.Time
 }
@@ -55,6 +59,9 @@ func (k reader) read(ctx context.Context, from string) (_ source, all []saved, _
 	isRemote, err := k.isRemote(ctx, from)
 	if err != nil {
 		return source{}, nil, deps.Refusal(err)
+	}
+	if !isRemote && k.cluster != "" {
+		return source{}, nil, deps.BadRequest("%s is a backup directory, and only a remote records clusters; omit --cluster", from)
 	}
 	if !isRemote {
 		all, err := k.readDirectory(ctx, from)
@@ -70,10 +77,38 @@ func (k reader) read(ctx context.Context, from string) (_ source, all []saved, _
 		if err != nil {
 			return err
 		}
+		if k.cluster != "" {
+			guests = uploadedBy(guests, k.cluster)
+			if len(guests) == 0 {
+				return api.Errorf(api.KindNotFound, "%s has no backup from a cluster %q; omit --cluster to see the choices", r.Path, k.cluster)
+			}
+		}
 		all, err = collect(guests, func(g offsite.Guest) (saved, error) { return k.readCopy(ctx, r, g), ctx.Err() })
 		return err
 	})
 	return source{remote: api.FromRemote{Remote: remote.Path}}, all, err
+}
+
+// uploadedBy returns the guests that a cluster has uploaded, with only its chains.
+func uploadedBy(guests []offsite.Guest, cluster string) (own []offsite.Guest) {
+	for _, guest := range guests {
+		if guest := guest.UploadedBy(cluster); len(guest.Chains) > 0 {
+			own = append(own, guest)
+		}
+	}
+	return own
+}
+
+// checkRivals refuses to choose among the clusters that have uploaded one of the requested guests.
+func checkRivals(a api.ClusterRestoreArgs, all []saved) error {
+	for _, g := range all {
+		isRequested := (len(a.Guests) == 0 || g.matches(a.Guests)) && !g.matches(a.Except)
+		if isRequested && g.rivals != "" {
+			return deps.BadRequest("several clusters have uploaded guest %s to %s, as after a drill: %s; specify one with --cluster",
+				g.name, a.From, g.rivals)
+		}
+	}
+	return nil
 }
 
 func (k reader) isRemote(ctx context.Context, from string) (bool, error) {
@@ -211,6 +246,6 @@ func (k reader) readCopy(ctx context.Context, r offsite.Remote, listed offsite.G
 	if filepath.IsAbs(r.Path) {
 		g.file = filepath.Join(r.Path, listed.Chain(g.Entry).ManifestPath(g.ID))
 	}
-	listed.WarnRivals(api.WithWarnings(ctx, func(w api.Warning) { g.warnings = append(g.warnings, w) }), g.Entry)
+	g.rivals = listed.Rivals(g.Entry, listed.Listed().Until(k.asOf, k.Now()))
 	return g
 }

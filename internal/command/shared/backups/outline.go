@@ -86,8 +86,22 @@ func remoteID(ctx context.Context, d deps.Deps, r offsite.Remote, selected offsi
 	if err != nil {
 		return "", err
 	}
-	entry, err := atDate(r.Catalog(ctx, guest), a, d.Now())
-	return entry.ID, err
+	all := r.Catalog(ctx, guest)
+	entry, err := atDate(all, a, d.Now())
+	if err != nil {
+		return "", err
+	}
+	period, _ := api.ParsePeriod(a.Backup)
+	return entry.ID, checkRivals(r, a, guest.Rivals(entry, all.Until(period.End, d.Now())))
+}
+
+// checkRivals refuses to select a backup by its time if it has any offsite.Guest.Rivals.
+func checkRivals(r offsite.Remote, a Request, rivals string) error {
+	if rivals == "" {
+		return nil
+	}
+	return deps.BadRequest("several clusters have uploaded guest %s to %s, as after a drill: %s; specify the ID of a backup",
+		a.Guest, r.Path, rivals)
 }
 
 // outline describes the selected backup of a remote in a directory. It also returns the name that its guest has now, or had
@@ -105,12 +119,14 @@ func outline(ctx context.Context, d deps.Deps, r offsite.Remote, a Request, dir 
 	}
 
 	entry := r.Backup(ctx, guest, a.Backup)
+	if a.Backup == "" {
+		if err := checkRivals(r, a, guest.Rivals(entry, guest.Listed())); err != nil {
+			return backupdir.Entry{}, "", err
+		}
+	}
 	canSalvage := a.Salvage && !entry.Unknown()
 	if !entry.Readable() && !canSalvage {
 		return entry, "", unusableCopy(entry, r.Path, entry.Problem)
-	}
-	if a.Backup == "" {
-		guest.WarnRivals(ctx, entry)
 	}
 
 	err = r.Reader(guest.Chain(entry)).Outline(ctx, dir, entry.ID, a.Disk)

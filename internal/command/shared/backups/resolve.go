@@ -22,40 +22,80 @@ type Found struct {
 }
 
 // Search looks for the backups of a guest, or of all guests, in dir. If that is empty, it looks in the directories of the policies
-// and of this host's manual backups. The error is then about one that should have some, and the others are returned with it.
-func Search(ctx context.Context, d deps.Deps, dir, guest string) (all []Found, failed error) {
+// and of the manual backups of all hosts. The error is then about one that should have some, or about a host that has not
+// answered, and the others are returned with it.
+func Search(ctx context.Context, d deps.Deps, dir, guest string) ([]Found, error) {
+	result, err := search(ctx, d, dir, guest)
+	warned := map[string]bool{}
+	for _, other := range result.distant {
+		if !warned[other.dir] {
+			warned[other.dir] = true
+			api.Warn(ctx, api.WarnNotChecked, other.host, "%s has backups in %s that %s cannot read; repeat the command there",
+				other.host, other.dir, d.Host)
+		}
+	}
+	return result.found, err
+}
+
+type searchResult struct {
+	found   []Found
+	distant []distant
+	uuid    string // of the guest that has the name now
+}
+
+func search(ctx context.Context, d deps.Deps, dir, guest string) (result searchResult, failed error) {
 	if dir != "" {
 		found, err := d.BackupRoots().BackupDirs(ctx, dir, guest)
 		if err != nil {
-			return nil, err
+			return result, err
 		}
 		reviewAbsent(ctx, d, Found{dir, found}, guest)
-		return []Found{{dir, found}}, nil
+		return searchResult{found: []Found{{dir, found}}}, nil
 	}
 
 	known, err := knownDirs(ctx, d, guest)
 	if err != nil {
-		return nil, err
+		return result, err
 	}
+	if guest != "" {
+		present, _ := d.Lookup().Resolve(ctx, guest) //nolint:errcheck // a recovery must not depend on the cluster
+		result.uuid = present.UUID
+	}
+	others, failed := askOthers(ctx, d, knownQuery{Guest: guest, UUID: result.uuid})
+	addOthers(known, others)
+	if len(known) == 0 && failed == nil {
+		return result, deps.BadRequest("there is no backup policy, and no host has made a manual backup; specify the directory with --dir")
+	}
+
 	for _, dir := range slices.Sorted(maps.Keys(known)) {
 		found, err := searchMounted(ctx, d, dir, known[dir].mount, guest)
 		switch {
 		case err == nil:
 			reviewAbsent(ctx, d, Found{dir, found}, guest)
-			all = append(all, Found{dir, found})
+			result.found = append(result.found, Found{dir, found})
 		case known[dir].expected:
 			failed = api.WrapError(api.KindOf(err), err.Error()+", or select another directory with --dir", err)
-		default:
+		case !known[dir].readElsewhere:
 			api.Warn(ctx, api.WarnNotChecked, "", "cannot search %s: %v", dir, err)
 		}
 	}
 	// The backups of an earlier guest with the name must not compete with those of the present one.
-	if slices.ContainsFunc(all, func(f Found) bool { return len(f.Own) > 0 }) {
-		for i := range all {
-			all[i].HasOwnElsewhere = true
+	if slices.ContainsFunc(result.found, func(f Found) bool { return len(f.Own) > 0 }) {
+		for i := range result.found {
+			result.found[i].HasOwnElsewhere = true
 		}
 	}
-	return all, failed
+	result.distant = beyond(ctx, others, result.found)
+	return result, failed
+}
+
+// addOthers adds the directories of the other hosts to those of this one.
+func addOthers(known map[string]knownDir, others []knownBackups) {
+	for _, other := range others {
+		dir := known[other.Dir]
+		dir.readElsewhere = dir.readElsewhere || other.Problem == ""
+		known[other.Dir] = dir
+	}
 }
 
 func searchMounted(ctx context.Context, d deps.Deps, dir, mount, guest string) (deps.Backups, error) {
@@ -68,6 +108,8 @@ func searchMounted(ctx context.Context, d deps.Deps, dir, mount, guest string) (
 type knownDir struct {
 	mount    string
 	expected bool // a policy writes the guest's backups there
+	// readElsewhere means that another host has told what it has there.
+	readElsewhere bool
 }
 
 func knownDirs(ctx context.Context, d deps.Deps, guest string) (map[string]knownDir, error) {
@@ -93,9 +135,6 @@ func knownDirs(ctx context.Context, d deps.Deps, guest string) (map[string]known
 		expected := guest == "" || known[p.Dir].expected || stored.Selects(p.Name, guest)
 		known[p.Dir] = knownDir{mount: p.Mount, expected: expected}
 	}
-	if len(known) == 0 {
-		return nil, deps.BadRequest("there is no backup policy, and %s has made no manual backup; specify the directory with --dir", d.Host)
-	}
 	return known, nil
 }
 
@@ -117,22 +156,38 @@ func Resolve(ctx context.Context, d deps.Deps, a Request) (Request, error) {
 	if !isDate(a.Backup) {
 		id = a.Backup
 	}
-	searched, incomplete := Search(ctx, d, a.Dir, a.Guest)
+	searched, incomplete := search(ctx, d, a.Dir, a.Guest)
 	if incomplete != nil && id == "" { // an older backup would be taken for the latest
 		return a, incomplete
 	}
-	all, err := candidates(ctx, d, searched, a.Guest, id)
+	all, err := candidates(ctx, d, searched.found, a.Guest, id)
 	if err != nil {
-		return a, cmp.Or(incomplete, err)
+		return a, cmp.Or(searched.refuseDistant(d, a, backupdir.Entry{}), incomplete, err)
 	}
 
 	entry, _ := all.Find(id)
 	if isDate(a.Backup) {
 		entry, err = atDate(all, a, d.Now())
 	}
+	if refusal := searched.refuseDistant(d, a, entry); refusal != nil {
+		return a, refusal
+	}
 	a.Dir = filepath.Dir(entry.Dir)
 	a.Backup = entry.ID
 	return a, err
+}
+
+// refuseDistant fails if another host would select a backup that this one cannot read. entry is what this one would select.
+func (r searchResult) refuseDistant(d deps.Deps, a Request, entry backupdir.Entry) error {
+	other, found := outranking(r.distant, a, r.uuid, entry.ID)
+	if !found && !slices.ContainsFunc(r.found, func(f Found) bool { return len(f.Own) > 0 }) {
+		other, found = outranking(r.distant, a, "", entry.ID) // that of an earlier guest with the name
+	}
+	if !found {
+		return nil
+	}
+	return deps.BadRequest("backup %s of guest %s is in %s on %s, which %s cannot read; run the command there, or specify another "+
+		"from 'virtlvm backup list'", other.id, a.Guest, other.dir, other.host, d.Host)
 }
 
 // candidates lists the backups of the one guest that a name, and perhaps an ID, select.

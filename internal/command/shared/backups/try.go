@@ -25,9 +25,18 @@ func TryElsewhere(ctx context.Context, d deps.Deps, remote string) {
 // callTry has a host read a remote.
 var callTry = api.PeerCall[string, api.None]{Path: "/v1/peer/backup/remote", Feature: api.FeatureOffsite}
 
-// PeerRoute answers the TryElsewhere of another host.
-func PeerRoute(d deps.Deps) api.PeerRoute {
-	return callTry.Handle(func(ctx context.Context, _, remote string) (api.None, error) {
-		return api.None{}, d.CheckRemote(command.WithRoot(ctx, true), remote) // only root sets a policy
-	})
+// PeerRoutes answers the questions of other hosts about remotes and backup directories. They ask for root, who has set a
+// policy, or only for the IDs of backups.
+func PeerRoutes(d deps.Deps) []api.PeerRoute {
+	return []api.PeerRoute{
+		callTry.Handle(func(ctx context.Context, _, remote string) (api.None, error) {
+			return api.None{}, d.CheckRemote(command.WithRoot(ctx, true), remote)
+		}),
+		callToken.Handle(func(ctx context.Context, _ string, t token) (sighting, error) {
+			return t.look(command.WithRoot(ctx, true), d)
+		}),
+		callKnown.Handle(func(ctx context.Context, _ string, q knownQuery) ([]knownBackups, error) {
+			return q.answer(command.WithRoot(ctx, true), d)
+		}),
+	}
 }

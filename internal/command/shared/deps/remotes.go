@@ -76,6 +76,18 @@ func (r Remotes) WarnUnencrypted(ctx context.Context, path string) {
 	}
 }
 
+// Exposes reports whether an upload to a path would leave this host without encryption.
+func (r Remotes) Exposes(path string) (bool, error) {
+	config, err := r.Config()
+	return config.Exposes(path), err
+}
+
+// InClear returns the refusal of such an upload. remedy says how to allow it.
+func InClear(path, remedy string) error {
+	return BadRequest("%s is not encrypted, so whoever can read it would have the guests' data; use a remote of type crypt, or %s",
+		path, remedy)
+}
+
 // Outlines returns the private directory for outlines of remote backups. It removes those that no command can need any more.
 func (r Remotes) Outlines(ctx context.Context) (string, error) {
 	const longestCommand = 30 * 24 * time.Hour

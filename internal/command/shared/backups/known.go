@@ -1,0 +1,153 @@
+package backups
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/engine/env"
+)
+
+// listingTimeout keeps a directory that hangs from delaying an answer beyond the patience of the host that has asked.
+const listingTimeout = 8 * time.Second
+
+// callKnown asks a host for the directories that it would search, and for what it finds there.
+var callKnown = api.PeerCall[knownQuery, []knownBackups]{
+	Path: "/v1/peer/backup/known", Feature: api.FeatureSafeDefaults, MaxBody: api.MaxSmallRequest,
+}
+
+// knownQuery selects a guest as Search does.
+type knownQuery struct {
+	Guest string `json:"guest,omitempty"`
+	UUID  string `json:"uuid,omitempty"` // of the guest that has the name now
+}
+
+// knownBackups describes one directory of a host.
+type knownBackups struct {
+	Dir string `json:"dir"`
+	// IDs are those of the backups, by the UUID of their guest.
+	IDs map[string][]string `json:"ids,omitempty"`
+	// Problem is why the host cannot read the directory.
+	Problem string `json:"problem,omitempty"`
+
+	host string
+}
+
+func (q knownQuery) answer(ctx context.Context, d deps.Deps) ([]knownBackups, error) {
+	known, err := knownDirs(ctx, d, q.Guest)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, listingTimeout)
+	defer cancel()
+	return env.Map(slices.Sorted(maps.Keys(known)), func(dir string) knownBackups {
+		ids, err := q.list(ctx, d, dir, known[dir].mount)
+		if err != nil {
+			return knownBackups{Dir: dir, Problem: err.Error()}
+		}
+		return knownBackups{Dir: dir, IDs: ids}
+	}), nil
+}
+
+func (q knownQuery) list(ctx context.Context, d deps.Deps, dir, mount string) (map[string][]string, error) {
+	found, err := searchMounted(ctx, d, dir, mount, "")
+	if err != nil {
+		return nil, err
+	}
+	byGuest := map[string][]string{}
+	for _, repo := range found.All() {
+		isOwn := repo.Original && repo.UUID == q.UUID
+		if q.Guest != "" && !isOwn && !repo.Answers(q.Guest) {
+			continue
+		}
+		ids, err := repo.IDs(ctx)
+		if err != nil {
+			return nil, err
+		}
+		byGuest[repo.UUID] = append(byGuest[repo.UUID], ids...)
+	}
+	return byGuest, nil
+}
+
+// askOthers returns the directories of the other hosts. The error names a host that has not answered.
+func askOthers(ctx context.Context, d deps.Deps, q knownQuery) (all []knownBackups, silent error) {
+	var mu sync.Mutex
+	answers := map[string][]knownBackups{}
+	problems := d.Updater().Each(ctx, func(host string) error {
+		answer, err := callKnown.Do(ctx, d.Peers, host, q)
+		mu.Lock()
+		defer mu.Unlock()
+		answers[host] = answer
+		return err
+	})
+	for _, host := range slices.Sorted(maps.Keys(answers)) {
+		for _, one := range answers[host] {
+			one.host = host
+			all = append(all, one)
+		}
+	}
+	for _, host := range slices.Sorted(maps.Keys(problems)) {
+		if api.Outdated(problems[host]) {
+			api.Warn(ctx, api.WarnOutdated, host, "%s runs an older release, and may know a later backup; see 'virtlvm backup list' there", host)
+			continue
+		}
+		silent = api.Errorf(api.KindUnreachable, "%s may know a later backup, and cannot be asked: %v; specify the directory with --dir",
+			host, problems[host])
+	}
+	return all, silent
+}
+
+// distant is a backup that another host has, and that a search on this one has not found.
+type distant struct{ host, dir, uuid, id string }
+
+// beyond returns the backups of the other hosts that a search lacks.
+func beyond(ctx context.Context, others []knownBackups, searched []Found) (all []distant) {
+	if len(others) == 0 {
+		return nil
+	}
+	seen := map[string]bool{}
+	for _, found := range searched {
+		for _, repo := range found.All() {
+			ids, err := repo.IDs(ctx)
+			tolerate.Log(ctx, "list the backups", err) // the command fails for that
+			for _, id := range ids {
+				seen[id] = true
+			}
+		}
+	}
+	for _, other := range others {
+		for _, uuid := range slices.Sorted(maps.Keys(other.IDs)) {
+			for _, id := range other.IDs[uuid] {
+				if !seen[id] {
+					all = append(all, distant{other.host, other.Dir, uuid, id})
+				}
+			}
+		}
+	}
+	return all
+}
+
+// outranking returns the latest of some distant backups that a request would select in place of the one with an ID, which may be
+// empty. uuid is that of the guest, if known.
+func outranking(all []distant, a Request, uuid, id string) (best distant, found bool) {
+	period, _ := api.ParsePeriod(a.Backup)
+	for _, other := range all {
+		isBetter := other.id > max(id, best.id) && (uuid == "" || other.uuid == uuid)
+		switch {
+		case isDate(a.Backup):
+			isBetter = isBetter && !backupdir.TimeOf(other.id).After(period.End)
+		case a.Backup != "":
+			isBetter = id == "" && other.id == a.Backup
+		}
+		if isBetter {
+			best = other
+		}
+	}
+	return best, best.id != ""
+}
