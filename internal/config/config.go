@@ -164,7 +164,7 @@ type Migration struct {
 	// MaxDowntime is the longest pause that a busy guest is given to complete its migration.
 	MaxDowntime time.Duration
 	Network     netip.Prefix // carries memory and disks; the zero value leaves the address to libvirt
-	Connections int
+	Connections int          // 0 selects the default
 	TLS         bool
 	// ShutdownDeadline is how long a host that shuts down migrates its guests.
 	ShutdownDeadline time.Duration

@@ -101,10 +101,12 @@ func (d *Daemon) newChecker(alone bool) *check.Checker {
 		InScope: func(vg string) bool { return d.Config().Scope.Includes(vg) },
 		Spool:   d.CountSpool, Ports: d.Ports().Test,
 		Untuned: func(ctx context.Context) check.GuestFindings { return guestset.Untuned(view.New(ctx), d.Deps()) },
-		Transport: func(at time.Time) error {
-			m := d.Config().Migration
-			_, err := prereq.Transport{Network: m.Network, TLS: m.TLS}.Check(os.DirFS(cfg.Paths.Root+"/"), d.Host, at)
-			return err
+		Transport: func(ctx context.Context) check.Transport {
+			_, err := prereq.AddressIn(d.Config().Migration.Network, d.Host)
+			if alone {
+				return check.Transport{Network: err, TLS: d.Trust.Observe()}
+			}
+			return check.Transport{Network: err, TLS: d.Trust.Status(ctx)}
 		},
 	}
 	if !alone { // the registry and the peers need the daemon

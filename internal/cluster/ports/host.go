@@ -59,7 +59,7 @@ type offer struct {
 // listen opens the lowest and the highest free port. A test never connects to another port, where QEMU may be waiting.
 func (h Host) listen(ctx context.Context, _ string, q listenRequest) (offer, error) {
 	o := offer{Name: h.Name, Migration: firewall.ReadMigration(h.Root), Firewall: firewall.Detect(h.Root)}
-	address, err := prereq.Transport{Network: h.Network()}.Check(h.Root, h.Name, time.Time{})
+	address, err := prereq.AddressIn(h.Network(), h.Name)
 	if err != nil {
 		return o, api.NewError(api.KindUnsupported, err.Error())
 	}

@@ -20,6 +20,7 @@ import (
 	"virtlvm/internal/cluster/holders"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/savedmemory"
+	"virtlvm/internal/cluster/trust"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/config"
@@ -123,6 +124,7 @@ type Node struct {
 	Locks      *holders.Locks
 	Registry   *guestsync.Registry
 	Memory     *savedmemory.Guard
+	Trust      *trust.Keeper
 	Supervisor *ha.Supervisor
 	Failover   *failover.Agent
 	Alarms     *alarms.Service
@@ -158,6 +160,7 @@ func New(s System) (*Node, error) {
 	n.Background.AwaitScan = n.Engine.Signals.AwaitReady
 	n.LUNWatch = n.newLUNWatch()
 	n.Locks = n.newLocks()
+	n.Trust = n.newTrust()
 	n.Monitor, n.Mishaps = &monitor.Monitor{Host: n.Host, Log: n.Log}, &monitor.Mishaps{Now: n.Now, Crash: n.crashes().Since}
 	n.Alarms = n.newAlarms()
 	n.Registry = n.newRegistry(ports.Guests)

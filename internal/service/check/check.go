@@ -32,6 +32,8 @@ type Result struct {
 	Detail  string // one line
 	Fix     string // one line
 	Repairs []Repair
+	// expected is set for a warning that follows from a choice, or that another host reports. It is no alarm.
+	expected bool
 }
 
 // Repair is a safe command that corrects a finding. Key, such as a VG name, identifies it within its

@@ -107,8 +107,7 @@ func moreRows() []row {
 
 		{"guests.chains", "deep", func(f *Facts) { f.Load.DeepChains = GuestFindings{"db": {"25 images"}} }, w, "25 images", "snapshot list db"},
 		{"guests.disk_speed", "untuned", func(f *Facts) { f.Load.Untuned = GuestFindings{"db": {"lacks it"}} }, w, "lacks it", "set db --tune"},
-		{"guests.migration_transport", "unusable", func(f *Facts) { f.Load.Transport = errBroken }, f, "broken in two lines", "no guest can migrate"},
-		{"guests.migration_transport", "expiring", func(f *Facts) { f.Load.Expiry = errBroken }, w, "within a month", "renew"},
+		{"guests.migration_transport", "no address", func(f *Facts) { f.Load.Transport.Network = errBroken }, f, "broken in two", "no guest"},
 		{portsID, "blocked", func(f *Facts) { f.Ports.Blocked = []ports.Blocked{{To: "kvm-a", Problem: "shut", Fix: "open"}} }, f, "shut", "open"},
 		{portsID, "untested", func(f *Facts) { f.Ports = ports.Result{} }, s, "--cluster", ""},
 		{"virtlvm.aio", "default", func(f *Facts) { f.AIO = AIO{Used: 4096, Max: 65536} }, w, "room for 30 more guests", "sysctl --system"},

@@ -119,7 +119,7 @@ type Sources struct {
 	Differing func(context.Context) []*alarm.Problem
 	// Untuned describes the disks that lack settings, and Transport checks the section [migration]. They are optional.
 	Untuned   func(context.Context) GuestFindings
-	Transport func(at time.Time) error
+	Transport func(context.Context) Transport
 	// Ignored finds the storage whose driver LVM does not know, and InScope selects the VGs that virtlvm manages. They are optional.
 	Ignored func(context.Context) (lun.Ignored, error)
 	InScope func(vg string) bool

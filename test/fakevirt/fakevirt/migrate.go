@@ -27,10 +27,12 @@ func (c *cli) migrate(ctx context.Context, args []string) error {
 		flags.BoolVar(option, name, false, "")
 	}
 	// Every migration is live, and prints no progress.
-	for _, name := range []string{"live", "verbose", "auto-converge"} {
+	for _, name := range []string{"live", "verbose", "auto-converge", "tls", "parallel"} {
 		flags.Bool(name, false, "")
 	}
 	flags.Int("auto-converge-initial", 0, "")
+	flags.Int("parallel-connections", 0, "")
+	flags.String("tls-destination", "", "")
 	var names []string
 	for rest := args; ; {
 		if err := flags.Parse(rest); err != nil {

@@ -1,9 +1,10 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
-	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -12,55 +13,107 @@ import (
 	"virtlvm/internal/libvirt/prereq"
 )
 
-// callTransport answers a prereq.Transport with the address on which QEMU is to listen.
-var callTransport = api.PeerCall[prereq.Transport, netip.Addr]{Path: "/v1/peer/migration/transport", Feature: api.FeatureConvergence}
+// The parallel connections of an encrypted migration. Each encrypts on one processor. With a single one, QEMU would send and
+// receive in one TLS session, and can then crash when GnuTLS renews its key (https://gitlab.com/qemu-project/qemu/-/issues/1937).
+const (
+	defaultTLSConnections = 4
+	minTLSConnections     = 2
+)
 
-// answerTransport answers callTransport.
-func (k Migration) answerTransport(_ context.Context, _ string, transport prereq.Transport) (netip.Addr, error) {
-	return k.checkTransportHere(transport)
+// transport is what the data connections of a migration need on its destination.
+type transport struct {
+	Network netip.Prefix `json:"network,omitzero"`
+	// TLS asks for certificates of the administrator, when one of the hosts has release 0.5.0.
+	TLS bool `json:"tls,omitempty"`
 }
 
-// checkTransportHere fails if this host cannot use a transport. It returns this host's address in the migration network, if
-// the transport names one.
-func (k Migration) checkTransportHere(transport prereq.Transport) (netip.Addr, error) {
-	address, err := transport.Check(os.DirFS(k.Resolver.Root+"/"), k.Host, k.Now())
+// callTransport answers with the address on which QEMU is to listen, if there is a migration network.
+var callTransport = api.PeerCall[transport, netip.Addr]{Path: "/v1/peer/migration/transport", Feature: api.FeatureConvergence}
+
+// answerTransport answers callTransport.
+func (k Migration) answerTransport(_ context.Context, source string, needs transport) (netip.Addr, error) {
+	if needs.TLS {
+		provided, err := k.Trust.Provided()
+		if err != nil {
+			return netip.Addr{}, err
+		}
+		if !provided {
+			return netip.Addr{}, deps.Unsupported("migration.tls is set on %s, whose release cannot use the certificates that "+
+				"virtlvm has created on %s; upgrade %[1]s, or install your own on %[2]s too", source, k.Host)
+		}
+	}
+	return k.addressHere(needs.Network)
+}
+
+func (k Migration) addressHere(network netip.Prefix) (netip.Addr, error) {
+	address, err := prereq.AddressIn(network, k.Host)
 	if err != nil {
 		return address, deps.Unsupported("%v", err)
 	}
 	return address, nil
 }
 
-// checkTransport checks a transport on this host and then on the destination, whose address it returns.
-func (k Migration) checkTransport(ctx context.Context, to string, transport prereq.Transport) (netip.Addr, error) {
-	if _, err := k.checkTransportHere(transport); err != nil {
-		return netip.Addr{}, err
+// transportOptions returns the options of virsh for the data connections. No failure makes it fall back to another network or
+// to clear text.
+func (k Migration) transportOptions(ctx context.Context, plan MigrationPlan) ([]string, error) {
+	network, err := k.networkOptions(ctx, plan.To)
+	if err != nil {
+		return nil, plan.refusal(err)
 	}
-	return callTransport.Do(ctx, k.Peers, to, transport)
+	name, err := k.tlsName(ctx, plan)
+	if err != nil {
+		return nil, plan.refusal(err)
+	}
+
+	connections := k.MigrationSettings().Connections
+	if name == "" {
+		return slices.Concat(parallelOptions(connections), network), nil
+	}
+	connections = max(cmp.Or(connections, defaultTLSConnections), minTLSConnections)
+	return slices.Concat(parallelOptions(connections), network, []string{"--tls", "--tls-destination", name}), nil
 }
 
-// transportOptions returns the options of virsh for the configured data connections. It never falls back to another
-// network or to plain text.
-func (k Migration) transportOptions(ctx context.Context, plan MigrationPlan) ([]string, error) {
-	settings := k.MigrationSettings()
-	var options []string
-	if settings.Connections > 1 {
-		options = []string{"--parallel", "--parallel-connections", strconv.Itoa(settings.Connections)}
+func parallelOptions(connections int) []string {
+	if connections <= 1 {
+		return nil
 	}
-	if !settings.TLS && !settings.Network.IsValid() {
-		return options, nil
-	}
+	return []string{"--parallel", "--parallel-connections", strconv.Itoa(connections)}
+}
 
-	address, err := k.checkTransport(ctx, plan.To, prereq.Transport{Network: settings.Network, TLS: settings.TLS})
+func (k Migration) networkOptions(ctx context.Context, to string) ([]string, error) {
+	network := k.MigrationSettings().Network
+	if !network.IsValid() {
+		return nil, nil
+	}
+	if _, err := k.addressHere(network); err != nil {
+		return nil, err
+	}
+	address, err := callTransport.Do(ctx, k.Peers, to, transport{Network: network})
 	if err != nil {
-		return nil, api.Errorf(api.KindOf(err), "cannot migrate %s to %s: %v", plan.Guest, plan.To, err)
+		return nil, err
+	}
+	host := strings.TrimSuffix(netip.AddrPortFrom(address, 0).String(), ":0") // puts an IPv6 address in brackets
+	return []string{"--migrateuri", "tcp://" + host, "--listen-address", address.String()}, nil
+}
+
+// tlsName prepares both hosts for TLS. It returns the name in the destination's certificate, or "" for clear text.
+func (k Migration) tlsName(ctx context.Context, plan MigrationPlan) (string, error) {
+	if !k.MigrationSettings().TLS {
+		return "", nil
+	}
+	name, err := k.Trust.Prepare(ctx, plan.To)
+	if !api.Outdated(err) {
+		return name, err
 	}
 
-	if address.IsValid() {
-		host := strings.TrimSuffix(netip.AddrPortFrom(address, 0).String(), ":0") // puts an IPv6 address in brackets
-		options = append(options, "--migrateuri", "tcp://"+host, "--listen-address", address.String())
+	provided, err := k.Trust.Provided()
+	if err != nil {
+		return "", err
 	}
-	if settings.TLS {
-		options = append(options, "--tls", "--tls-destination", plan.To)
+	if provided {
+		return plan.To, callTransport.Send(ctx, k.Peers, plan.To, transport{TLS: true})
 	}
-	return options, nil
+	api.Warn(ctx, api.WarnOutdated, plan.To, "guest %s migrates in clear text, because %s runs an older release; upgrade it",
+		plan.Guest, plan.To)
+	return "", nil
 }

@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/ports"
 	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/cluster/trust"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/definition"
 	"virtlvm/internal/command/shared/job"
@@ -210,6 +211,8 @@ type Deps struct {
 	GoingDown func() bool
 	// ForgetPeer deletes the keys of a removed host.
 	ForgetPeer func(ctx context.Context, host string) error
+	// Trust keeps the certificates for migrations.
+	Trust *trust.Keeper
 	// MigrationSettings returns the section [migration] of the configuration.
 	MigrationSettings func() config.Migration
 	// ZeroFirst reports whether volumes of a volume group are zeroed before they are removed.
