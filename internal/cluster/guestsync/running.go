@@ -38,6 +38,9 @@ func (r *Registry) storeRunning(ctx context.Context, uuid string, pull bool) err
 	}
 
 	process := snapshot.ByUUID[uuid]
+	if held && guestHold.Phase == model.PhaseLent {
+		return cmp.Or(r.storeDeparting(ctx, uuid, guestHold), errLater)
+	}
 	holdsRecord := held && guestHold.Phase == model.PhaseHeld
 	hasStarted := process.Alive == running.Alive && process.Job.Async != "start"
 	if known.entry.Guest == nil || !holdsRecord || !hasStarted {

@@ -21,6 +21,8 @@ const InitialSize = 4 << 20
 // Writer is a record that a command holds exclusively. It is valid until the command releases its holds.
 type Writer struct {
 	Record
+	// Shared is set by the only writer among the hosts that share the lock. The volume must not grow then.
+	Shared bool
 
 	store   Store
 	work    activation.Work
@@ -128,6 +130,7 @@ func (wr *Writer) merge(ctx context.Context) bool {
 		}
 	}
 	now.Name = wr.Name
+	now.Shared = wr.Shared
 	*wr = now
 	return true
 }
@@ -170,6 +173,9 @@ func (wr *Writer) write(ctx context.Context, change func(d device, slot int64) e
 func (wr *Writer) grow(ctx context.Context, need int64) error {
 	if need <= wr.Volume.Size {
 		return nil
+	}
+	if wr.Shared {
+		return api.NewError(api.KindInUse, "it is full, and cannot grow until the migration has ended")
 	}
 	size := roundUp(need+need/2, wr.Volume.VGExtentSize)
 	if err := wr.store.Engine.Resize(ctx, wr.work, wr.Volume, size); err != nil {
