@@ -23,6 +23,8 @@ type GuestDeleteResult struct {
 	UUID    string      `json:"uuid"`
 	Deleted []string    `json:"deleted,omitempty"` // "vg/lv"
 	Kept    []KeptImage `json:"kept,omitempty"`
+	// The directory with the TPM state that may unlock what is kept, on the executor and the other hosts that defined the guest.
+	KeptState string `json:"kept_state,omitempty"`
 	// Hosts that were not reached. They remove their copies of the guest when they return.
 	NotReached []string `json:"not_reached,omitempty"`
 }

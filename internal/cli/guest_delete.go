@@ -19,7 +19,8 @@ func (p *program) guestDeleteCommand() *cli.Command {
 		text: "Removes the definition, NVRAM, TPM state and managed-save image on every host, the registration, the snapshots " +
 			"and the volumes that only this guest uses, including those that its moves and restores have left. Backups, " +
 			"detached and independent disks, those of other guests, templates, shareable and read-only volumes, files, and whatever " +
-			"another guest or overlay needs are kept, and the result says why. A host that is down removes its copy when it returns.\n\n" +
+			"another guest or overlay needs are kept, and the result says why. If a disk is kept, so is the TPM state " +
+			"that may unlock it, in /var/lib/virtlvm/kept-state. A host that is down removes its copy when it returns.\n\n" +
 			"In a terminal, the command lists the volumes and the last backup, and asks first. " +
 			"Several guests are always listed first. If `zero_on_delete` in virtlvm.toml(5) applies, they " +
 			"are erased before they are removed.",

@@ -177,6 +177,13 @@ func (r *Registry) purgeState(uuid string, local localCopy, shared bool) error {
 		return err
 	}
 
+	if local.domain == nil { // it may have run here without a definition
+		local.state, err = r.states.leftovers(uuid)
+		if err != nil {
+			return err
+		}
+	}
+
 	atEarlierPaths := maps.Clone(r.former.get(uuid).Files)
 	for _, location := range local.state {
 		delete(atEarlierPaths, location.Path)
@@ -187,7 +194,7 @@ func (r *Registry) purgeState(uuid string, local localCopy, shared bool) error {
 			continue
 		}
 		if _, err := gueststate.Capture(file); err != nil { // too large or too unusual for state
-			name := local.domain.Name
+			name := r.nameOf(uuid)
 			r.engine.Health.Event(api.EventGuest, name, fmt.Sprintf("kept %s of the deleted guest %s: %v", location.Path, name, err))
 			continue
 		}
@@ -203,6 +210,7 @@ func (r *Registry) purgeFiles(uuid string) error {
 	paths := []string{
 		filepath.Join(r.Dir, "kept", "earlier", uuid),
 		r.nvramMoveFile(uuid).Path,
+		r.states.file(uuid).Path,
 		filepath.Join(model.DirBitmaps.Path(r.State), uuid),
 		filepath.Join(model.DirStateReceipts.Path(r.State), uuid+".json"),
 	}

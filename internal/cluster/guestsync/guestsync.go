@@ -15,11 +15,13 @@
 //	start.go         the start of a guest, with the installation of its state
 //	install.go       the installation of a definition
 //	arrival.go       the arrival of a migrating guest
+//	departure.go     the state of a guest that is migrating away
 //	end.go           the end of a run
 //	stop_request.go  the request to stop a guest
 //	move.go          the move of a record
 //	rename.go        the rename of a guest that is not registered
 //	delete.go        deletion
+//	states.go        the start of a guest that is not registered, with its newest state
 //
 // The locks of this package are acquired in this order:
 //
@@ -27,7 +29,7 @@
 //     waits for it.
 //  2. A guest's turn (Registry.inTurn) serializes the changes to its record and its local state. It spans LVM and peer
 //     calls, but no call to libvirt.
-//  3. The mutex of the notes, and then that of the former notes. They span access to local files.
+//  3. The mutex of the notes, and then that of the former notes; or States.mu. They span access to local files.
 //  4. Registry.mu, and then files.mu. They guard memory only, as does hosts.mu.
 package guestsync
 
@@ -92,6 +94,8 @@ type Options struct {
 	Reserve func(context.Context)
 	// CheckVolume is lunwatch.Watch.CheckVolume.
 	CheckVolume func(v model.Volume, writes bool) error
+	// LibvirtVersion is rpc.Virt.LibraryVersion.
+	LibvirtVersion func(context.Context) (uint64, error)
 	// GoingDown reports whether this host is shutting down.
 	GoingDown func() bool
 	// Restarted, if set, is called for each automatic restart on this host.
@@ -109,6 +113,7 @@ type Registry struct {
 	notes   *notes
 	former  *notes // of registrations that have ended
 	files   *files
+	states  *States
 	hosts   *hosts
 	kicked  env.Flag      // wakes Run
 	refused chan string   // UUIDs of guests whose disks an interrupted command may have blocked
@@ -172,6 +177,7 @@ func New(e *engine.Engine, o Options) *Registry {
 		notices: make(chan struct{}, 1),
 		guests:  map[string]*guestMemory{},
 	}
+	r.states = &States{registry: r, dir: model.DirStateNotes.Path(o.State)}
 	return r
 }
 

@@ -108,7 +108,11 @@ func (h *hosts) self(ctx context.Context, vg string) (registration.Host, error) 
 func (h *hosts) others(ctx context.Context, vg string, age time.Duration) []string {
 	table, err := h.table(ctx, vg, age)
 	tolerate.Log(ctx, "read the hosts of a lockspace", err) // without the storage, nothing can be stored or started
+	return renewingOthers(table)
+}
 
+// renewingOthers is hosts.others for a table.
+func renewingOthers(table map[int]lease.Host) []string {
 	var names []string
 	for _, host := range table {
 		mayRenew := host.State != model.HostDead && host.State != model.HostFail

@@ -133,6 +133,8 @@ func (r *Registry) PeerRoutes() []api.PeerRoute {
 		callSaved.Handle(r.answerSaved),
 		callDiscard.Handle(r.answerDiscard),
 		callTPM.Handle(r.answerTPM),
+		callOffer.Handle(r.states.answerOffer),
+		callKeep.Handle(r.states.answerKeep),
 		callReset.Handle(r.answerReset),
 		callEnding.Handle(r.answerEnding),
 		callPurge.Handle(r.answerPurge),

@@ -109,5 +109,10 @@ func (r *Registry) resetFiles(query resetQuery) error {
 			return fmt.Errorf("cannot remove %s on %s: %w", location.Path, r.engine.Host, err)
 		}
 	}
-	return nil
+	if slices.Contains(query.State, gueststate.TPM) {
+		if err := r.purgeKeptTPM(query.UUID); err != nil {
+			return err
+		}
+	}
+	return r.states.Replaced(query.UUID, query.State...)
 }

@@ -137,6 +137,7 @@ func (r *Registry) Preparing(ctx context.Context, dom *domain.Domain, images []i
 
 	var guest *registration.Guest // nil unless it is registered
 	var disks []model.Volume      // that it writes
+	registered := false           // even if its record is unreadable
 	for _, image := range images {
 		volume := image.Need.Volume
 		if !image.Managed || volume.VG == "" {
@@ -144,6 +145,7 @@ func (r *Registry) Preparing(ctx context.Context, dom *domain.Domain, images []i
 		}
 		if volume.LV == model.RecordLV(dom.UUID) {
 			guest = r.readRegistration(ctx, dom.UUID, volume.VG)
+			registered = true
 		} else if image.Need.Role == model.RoleWritable {
 			disks = append(disks, volume)
 		}
@@ -158,11 +160,13 @@ func (r *Registry) Preparing(ctx context.Context, dom *domain.Domain, images []i
 		return nil
 	}
 
-	hosts := r.lastUsers(ctx, disks)
-	if err := r.recallTPM(ctx, dom, hosts); err != nil {
+	if err := r.checkImagesOn(ctx, append(r.lastUsers(ctx, disks), r.engine.Host), dom, disks); err != nil {
 		return err
 	}
-	return r.checkImagesOn(ctx, append(hosts, r.engine.Host), dom, disks)
+	if registered {
+		return nil
+	}
+	return r.states.preparing(ctx, dom, disks)
 }
 
 // readRegistration reads the record of a guest in a VG, which it scans if necessary. It returns nil if the record has never

@@ -9,7 +9,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
-	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/libvirt/running"
@@ -17,7 +16,8 @@ import (
 
 // libvirt deletes the newest TPM state of a guest in two cases: on the source of 'virsh migrate --offline --undefinesource',
 // and on a host to which the guest has migrated without its definition, when it stops. A registered guest has the state in
-// its record. That of any other guest is copied here.
+// its record. For any other, the migrate hook prevents the loss (tpm_migration.go). The copy that is made here at a stop
+// serves a guest that an earlier release has received, and a start on a host with that release.
 
 // Labels of state that is kept next to a guest's own.
 const (
@@ -108,85 +108,34 @@ func (r *Registry) answerTPM(_ context.Context, _ string, query tpmQuery) (tpmAn
 	return readTPM(path)
 }
 
-// newestTPM returns the newest state that hosts have. If one of them has failed to answer, it returns an error together
-// with the newest state of the others. A host that reports the state as safe overrides both.
-func (r *Registry) newestTPM(ctx context.Context, hosts []string, query tpmQuery) (newest tpmAnswer, failed error) {
+// askSafe reports whether a live host says that the state of a guest needs no copy. It also returns the errors of the hosts.
+func (r *Registry) askSafe(ctx context.Context, dom *domain.Domain) (safe bool, silent map[string]error) {
 	type result struct {
 		answer tpmAnswer
 		err    error
 	}
 
+	hosts := r.otherHosts(ctx)
 	ctx, cancel := context.WithTimeout(ctx, savedTimeout)
 	defer cancel()
 	results := env.Map(hosts, func(host string) result {
-		answer, err := callTPM.Do(r.engine.Branch(ctx, "TPM state of "+host), r.engine.Remote, host, query)
+		answer, err := callTPM.Do(r.engine.Branch(ctx, "TPM state of "+host), r.engine.Remote, host, tpmQuery{UUID: dom.UUID, Name: dom.Name})
 		return result{answer, err}
 	})
 
+	silent = map[string]error{}
 	for i, result := range results {
-		switch {
-		case api.Outdated(result.err): // its release cannot be asked
-		case result.err != nil:
-			failed = fmt.Errorf("cannot read its TPM state on %s: %s", hosts[i], executor.PeerMessage(result.err))
-		case result.answer.Safe:
-			return result.answer, nil
-		case result.answer.Modified.After(newest.Modified):
-			newest = result.answer
+		safe = safe || result.answer.Safe
+		if result.err != nil && !api.Outdated(result.err) {
+			silent[hosts[i]] = result.err
 		}
 	}
-	return newest, failed
-}
-
-// installTPM writes state if it is newer than this host's, which is then set aside.
-func (r *Registry) installTPM(dom *domain.Domain, offered tpmAnswer) error {
-	if !offered.State.Exists() {
-		return nil
-	}
-	path := r.tpmPath(dom)
-	local, err := readTPM(path)
-	if err != nil {
-		return err
-	}
-	if local.State.Digest == offered.State.Digest || local.Modified.After(offered.Modified) {
-		return nil
-	}
-
-	defined, err := r.Defined()
-	if err != nil {
-		return err
-	}
-	withoutRoot := path[len(r.Resolver.Root):]
-	if other := gueststate.OtherUser(withoutRoot, dom.UUID, defined, r.Resolver); other != "" {
-		return inUse("cannot write its TPM state to %s, which guest %s uses on %s; give one of them another path",
-			path, other, r.engine.Host)
-	}
-
-	if err := gueststate.Restore(path, offered.State, labelOlder); err != nil {
-		return err
-	}
-	r.engine.Health.Event(api.EventGuest, dom.Name, "copied the newest TPM state of guest "+dom.Name+" to this host")
-	return nil
-}
-
-// Migrating implements lifecycle.Registry. In an offline migration, it fetches the TPM state before the source can delete it.
-func (r *Registry) Migrating(ctx context.Context, dom *domain.Domain) error {
-	if r.tpmPath(dom) == "" || !r.engine.Remote.Configured() {
-		return nil
-	}
-	isLiveMigration := len(r.engine.Holds.HoldsBy(dom.UUID)) > 0
-	if isLiveMigration || r.liveness(dom.UUID) != running.Gone || !r.engine.Resolver.UsesManaged(ctx, dom) {
-		return nil
-	}
-
-	newest, err := r.newestTPM(ctx, r.otherHosts(ctx), tpmQuery{UUID: dom.UUID, Name: dom.Name})
-	if err != nil {
-		return undetermined("%v; libvirt does not copy that state, so try again, or use 'virtlvm guest move --to-host'", err)
-	}
-	return r.installTPM(dom, newest)
+	return safe, silent
 }
 
 // Releasing implements lifecycle.Registry. It keeps the TPM state of a guest that has migrated here without its definition.
 func (r *Registry) Releasing(call api.HookCall) {
+	r.logFailure(call.UUID, r.states.releasing(call))
 	if err := r.keepTPM(call); err != nil {
 		r.engine.Health.Event(api.EventGuest, call.Guest, fmt.Sprintf("cannot keep the TPM state of guest %s: %v", call.Guest, err))
 	}
@@ -257,32 +206,6 @@ func (r *Registry) transientTPM(xml []byte) (*domain.Domain, gueststate.Item, er
 
 	state, err := gueststate.Capture(path)
 	return dom, state, err
-}
-
-// recallTPM updates the TPM state of a starting guest that last ran without a definition on one of the hosts. Missing
-// state stays missing, because that is how a TPM is reset.
-func (r *Registry) recallTPM(ctx context.Context, dom *domain.Domain, hosts []string) error {
-	path := r.tpmPath(dom)
-	if path == "" || len(hosts) == 0 {
-		return nil
-	}
-
-	newest, err := r.newestTPM(ctx, hosts, tpmQuery{UUID: dom.UUID, Transient: true})
-	if err != nil { // a failed host must not keep its guests from starting
-		r.engine.Log.Warn("a guest may start with outdated TPM state", "guest", dom.Name, "err", err)
-	}
-	if !newest.State.Exists() {
-		return nil
-	}
-
-	local, err := gueststate.Capture(path)
-	if err != nil {
-		return err
-	}
-	if !local.Exists() {
-		return nil
-	}
-	return r.installTPM(dom, newest)
 }
 
 // purgeKeptTPM removes the copies of a deleted guest.

@@ -115,7 +115,7 @@ func (l Lookup) Ask(ctx context.Context, host string, q Query) ([]Copy, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	skew := clockSkew(asked, a.Now, time.Now())
+	skew := ClockSkew(asked, a.Now, time.Now())
 	for i := range a.Copies {
 		c := &a.Copies[i]
 		c.Host = host
@@ -128,9 +128,9 @@ func (l Lookup) Ask(ctx context.Context, host string, q Query) ([]Copy, error) {
 	return a.Copies, nil
 }
 
-// clockSkew returns how far this host's clock is ahead of one that showed remote between a request and its reply. If the
+// ClockSkew returns how far this host's clock is ahead of one that showed remote between a request and its reply. If the
 // clocks may agree, it assumes so: otherwise the delay of a reply would make that host's copy seem more recent.
-func clockSkew(asked, remote, answered time.Time) time.Duration {
+func ClockSkew(asked, remote, answered time.Time) time.Duration {
 	if remote.Before(asked) || remote.After(answered) {
 		return answered.Sub(remote)
 	}

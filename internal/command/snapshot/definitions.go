@@ -43,6 +43,9 @@ func (k base) pendingChange(ctx context.Context, guest *subject) (definition.Cha
 	}
 
 	snap := cmp.Or(guest.Pending.New, guest.Find(guest.Pending.Snapshot))
+	if err := k.keepTPM(ctx, guest, snap); err != nil {
+		return definition.Change{}, err
+	}
 	return definition.Change{
 		Guest:      guest.Guest,
 		UUID:       guest.UUID,

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -89,7 +90,9 @@ func (n *Node) PruneRuns() error {
 	if err != nil {
 		return err
 	}
-	return here.Runs.Prune(func(uuid string) bool {
-		return slices.ContainsFunc(copies, func(c lookup.Copy) bool { return c.UUID == uuid || c.UUID == "" })
-	})
+	states := n.Registry.States()
+	exists := func(uuid string) bool {
+		return slices.ContainsFunc(copies, func(c lookup.Copy) bool { return c.UUID == uuid || c.UUID == "" }) || states.Remains(uuid)
+	}
+	return errors.Join(here.Runs.Prune(exists), states.Prune(exists))
 }

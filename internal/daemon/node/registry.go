@@ -46,6 +46,7 @@ func (n *Node) newRegistry(guests env.Guests) *guestsync.Registry {
 		RequireWatchdog: rule.Check,
 		Reserve:         n.Reserve.Open,
 		CheckVolume:     n.LUNWatch.CheckVolume,
+		LibvirtVersion:  func(ctx context.Context) (uint64, error) { return n.Virt.LibraryVersion(ctx) },
 		GoingDown:       n.GoingDown,
 		Restarted:       n.Alarms.Restarted,
 	})

@@ -18,7 +18,10 @@ type Registry interface {
 	Starting(ctx context.Context, d *domain.Domain) error
 	Started(ctx context.Context, uuid string)
 	// Migrating can refuse the migrate hook of any guest, after the volumes of a live migration have been reserved.
-	Migrating(ctx context.Context, d *domain.Domain) error
+	// granted is the domain with the grant of that migration, or nil. Migrating returns it, with any changes of its own.
+	Migrating(ctx context.Context, d *domain.Domain, granted []byte) ([]byte, error)
+	// Restoring announces that the next start of a guest resumes from an image.
+	Restoring(uuid string)
 	// Releasing receives the release hook of any guest, after which libvirt deletes the state of a transient one.
 	Releasing(call api.HookCall)
 	// Ended is called with libvirt's reason before the volumes are released. If late, they may be released already.

@@ -121,7 +121,11 @@ func (hk *Hooks) decide(ctx context.Context, call api.HookCall, d *domain.Domain
 	case api.OpMigrate:
 		return hk.migrate(ctx, call, d)
 	case api.OpRestore: // the prepare hook follows
-		return nil, hk.Memory.Restoring(ctx, call, d)
+		if err := hk.Memory.Restoring(ctx, call, d); err != nil {
+			return nil, err
+		}
+		hk.Registry.Restoring(d.UUID)
+		return nil, nil
 	case api.OpPrepare:
 		return nil, hk.prepare(ctx, call, d)
 	case api.OpStart:

@@ -30,15 +30,15 @@ type Migrations interface {
 
 // migrate decides the first hook of an incoming migration, live or offline. For a live one, the hooks of a start follow.
 //
-// It needs no rollback of its own: Incoming leaves nothing if it fails, and the registry refuses only an offline migration,
-// which has acquired nothing.
+// Incoming leaves nothing if it fails. It returns XML only if it has acquired volumes, which a refusal by the registry releases.
 func (hk *Hooks) migrate(ctx context.Context, call api.HookCall, d *domain.Domain) (xml []byte, _ error) {
-	xml, err := hk.Migrations.Incoming(ctx, requestFor(call), call, d)
+	granted, err := hk.Migrations.Incoming(ctx, requestFor(call), call, d)
 	if err != nil {
 		return nil, err
 	}
-	if err := hk.Registry.Migrating(ctx, d); err != nil {
-		return nil, err
+	xml, err = hk.Registry.Migrating(ctx, d, granted)
+	if err != nil && granted != nil {
+		hk.Tracker.Abandon(context.WithoutCancel(ctx), d.UUID)
 	}
-	return xml, nil
+	return xml, err
 }

@@ -5,6 +5,7 @@ package locking
 import (
 	"context"
 	"maps"
+	"sync"
 	"time"
 
 	"virtlvm/internal/base/model"
@@ -56,6 +57,8 @@ type Locks struct {
 	ClaimBackend *ClaimBackend
 	Sanlock      *Sanlock
 	DLM          *DLM
+
+	lastHosts sync.Map // the latest result of Hosts, by VG
 }
 
 // For returns the backend of a VG.
@@ -79,7 +82,17 @@ func (lk *Locks) Hosts(ctx context.Context, vg string) (map[int]lease.Host, erro
 		vg    string
 	}
 	hosts, err := view.Read(ctx, key{lk, vg}, view.Stamp{At: lk.Uptime()}, func() (map[int]lease.Host, error) { return lk.For(vg).Hosts(ctx, vg) })
+	if err == nil {
+		lk.lastHosts.Store(vg, hosts)
+	}
 	return maps.Clone(hosts), err
+}
+
+// LastHosts returns what Hosts has last read, as the survey of the VGs does periodically. It runs no program.
+func (lk *Locks) LastHosts(vg string) (hosts map[int]lease.Host, known bool) {
+	last, known := lk.lastHosts.Load(vg)
+	hosts, _ = last.(map[int]lease.Host)
+	return maps.Clone(hosts), known
 }
 
 // Holders returns the hosts that hold the lock of a volume.

@@ -144,6 +144,9 @@ func (pf *Preflight) libvirtBlockers(g running.Guest) []string {
 		return []string{err.Error()}
 	}
 	why := slices.Concat(doc.Domain.MigrationBlockers, pf.unsafeDisks(g, doc.Domain))
+	if tpm := pf.Disks.Resolver.TPMBlocker(doc.Domain); tpm != "" {
+		why = append(why, tpm)
+	}
 	switch n, err := pf.Snapshots(g.Name); {
 	case err != nil:
 		why = append(why, err.Error())

@@ -112,6 +112,9 @@ func (src *Source) share(ctx context.Context, peer string, req api.LendRequest) 
 			return api.LendAnswer{}, api.NewError(api.KindUnsupported, why)
 		}
 	}
+	if err := src.admitTPM(*g); err != nil {
+		return api.LendAnswer{}, err
+	}
 	ignoreFlushes, err := src.admitCacheModes(*g)
 	if err != nil {
 		return api.LendAnswer{}, err

@@ -64,6 +64,8 @@ func (k backupCreate) Plan(ctx context.Context, a api.BackupCreateArgs) (command
 	if a.Full && a.Compare {
 		return command.Plan{}, deps.BadRequest("a full backup is not compared with an earlier one; specify either --full or --compare")
 	}
+	// A backup of the disks with older state is better than none.
+	tolerate.Warn(ctx, "fetch the newest NVRAM and TPM state", k.Registry.States().Fetch(ctx, a.Guest))
 	g, err := k.Lookup().Resolve(ctx, a.Guest)
 	if err := cmp.Or(deps.CheckBandwidth(a.Bandwidth), err); err != nil {
 		return command.Plan{}, err

@@ -157,7 +157,18 @@ func (k restorer) restoreState(ctx context.Context, key string, p plan) error {
 			return err
 		}
 	}
-	return nil
+
+	dom, err := k.defined(p)
+	if err != nil || dom == nil {
+		return err
+	}
+	var restored []string
+	for _, l := range gueststate.Locations(dom, k.Resolver) {
+		if g.state[l.Path].Exists() {
+			restored = append(restored, l.Name)
+		}
+	}
+	return k.Registry.States().Replaced(p.UUID, restored...)
 }
 
 // spread gives the restored definition and state to the other hosts that define the guest.

@@ -83,6 +83,11 @@ func checkShutOff(guest, host string, running, saved bool) error {
 // checkHosts verifies on all live hosts that this host has the current copy of the source, that it is shut off, and that
 // no guest has the new name. It reports an unreachable host, as api.KindUnknown, only if no other host objects.
 func (k guestClone) checkHosts(ctx context.Context, p plan) (lookup.Guest, error) {
+	if p.Snapshot == "" {
+		if err := k.Registry.States().Fetch(ctx, p.Guest); err != nil {
+			return lookup.Guest{}, err
+		}
+	}
 	g, err := k.Lookup().Resolve(ctx, p.Guest)
 	if err == nil && p.Snapshot == "" { // a snapshot is the same on every host, and whatever its guest does
 		err = cmp.Or(checkShutOff(p.Guest, cmp.Or(g.SavedOn, g.Host), g.Running(), g.SavedOn != ""), g.CheckCurrent())

@@ -36,6 +36,8 @@ type plan struct {
 	Notes   []string  `json:"notes,omitempty"`
 	Discard bool      `json:"discard,omitempty"`
 	Planned time.Time `json:"planned"`
+	// KeptState is the directory that receives the TPM state, if that may unlock an image that stays.
+	KeptState string `json:"kept_state,omitempty"`
 	scope
 
 	record model.Volume // zero if there is none
@@ -132,6 +134,9 @@ func (p plan) describe() command.Plan {
 	what := "its record is deleted; no live host defines it"
 	if len(p.Hosts) > 0 {
 		what = "its definition, snapshots, NVRAM and TPM state are deleted on " + strings.Join(p.Hosts, ", ")
+	}
+	if len(p.Hosts) > 0 && p.KeptState != "" {
+		what = "its definition and snapshots are deleted on " + strings.Join(p.Hosts, ", ")
 	}
 	out := command.Plan{
 		Record:  p,

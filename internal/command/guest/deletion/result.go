@@ -13,7 +13,7 @@ import (
 func (deleter) Result(_ context.Context, _ command.Command, p plan) any { return p.result() }
 
 func (p plan) result() api.GuestDeleteResult {
-	r := api.GuestDeleteResult{Guest: p.Guest, UUID: p.UUID}
+	r := api.GuestDeleteResult{Guest: p.Guest, UUID: p.UUID, KeptState: p.KeptState}
 	for _, im := range p.Images {
 		if isDoomed(im) {
 			r.Deleted = append(r.Deleted, im.Name)

@@ -39,6 +39,9 @@ func (k deleter) rollForward(ctx context.Context, c command.Command, p plan, rem
 	if err := k.disown(ctx, w, p); err != nil {
 		return nil, err
 	}
+	if err := k.keepState(ctx, p); err != nil {
+		return nil, err
+	}
 	return k.Registry.Delete(ctx, w, p.UUID, p.Guest, p.VG)
 }
 

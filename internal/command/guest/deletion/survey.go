@@ -50,6 +50,14 @@ func (k deleter) survey(ctx context.Context, q lookup.Query, s scope) (plan, err
 		return plan{}, api.WrapError(api.KindOf(err), fmt.Sprintf("cannot delete guest %s: %v", p.Guest, err), err)
 	}
 
+	p.KeptState, err = k.planKeptState(ctx, p, dom)
+	if err != nil {
+		return plan{}, err
+	}
+	if p.KeptState != "" {
+		p.Notes = append(p.Notes, keptStateNote(p.KeptState, k.Host))
+	}
+
 	var names []string
 	for _, im := range p.Images {
 		names = append(names, im.Name)

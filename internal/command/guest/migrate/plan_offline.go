@@ -37,6 +37,9 @@ func (k Migration) planOffline(ctx context.Context, plan MigrationPlan) (command
 	if err := guest.CheckNotStale(); err != nil {
 		return command.Plan{}, err
 	}
+	if err := k.Registry.States().Fetch(ctx, plan.Guest); err != nil {
+		return command.Plan{}, err
+	}
 	stateRows, err := k.preflight(ctx, &plan, dom)
 	if err != nil {
 		return command.Plan{}, err

@@ -105,6 +105,9 @@ func (k register) checkCurrentCopy(ctx context.Context, name string, guest looku
 	if guest.Running() {
 		return nil
 	}
+	if err := k.Registry.States().Fetch(ctx, name); err != nil {
+		return err
+	}
 
 	outdated, err := k.Lookup().Outdated(ctx, guest.Copy)
 	if err != nil {

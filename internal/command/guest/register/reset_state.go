@@ -19,7 +19,7 @@ import (
 // reset implements guest.reset-state, which discards the NVRAM or the TPM state of a guest. Finish does all the work.
 //
 // Steps:
-//  1. Check again that the guest is shut off and not saved.
+//  1. Check again that the guest is shut off and not saved, and set a copy of the TPM state aside on this host.
 //  2. If the guest is registered, delete the state from its record.
 //  3. Delete the state on this host, and then on each other host that has answered. The rest cause warnings.
 //
@@ -132,8 +132,11 @@ func (k reset) checkStoppedByLock(ctx context.Context, plan membership.Plan, sil
 }
 
 func (k reset) Finish(ctx context.Context, cmd command.Command, plan membership.Plan, _ command.Status) (command.Verdict, error) {
-	notReached, err := k.apply(ctx, plan)
+	notReached, note, err := k.apply(ctx, cmd.Key, plan)
 	done := deps.Done("the %s state of guest %s was reset", strings.Join(plan.State, " and "), plan.Guest)
+	if note != "" {
+		done.Reason += "; " + note
+	}
 	verdict, err := k.ConcludeWork(ctx, cmd, "reset the state of "+plan.Guest, done, err)
 	if err != nil || verdict.Outcome != command.Done {
 		return verdict, err
@@ -141,12 +144,22 @@ func (k reset) Finish(ctx context.Context, cmd command.Command, plan membership.
 	return deps.WithResult(verdict, api.ResetStateResult{Guest: plan.Guest, UUID: plan.UUID, NotReached: notReached})
 }
 
-// apply resets the state, and returns the hosts on which it could not. It warns of them even if the reset fails.
-func (k reset) apply(ctx context.Context, plan membership.Plan) (notReached []string, err error) {
+// apply resets the state, and returns the hosts on which it could not. It warns of them even if the reset fails. The note
+// says where the TPM state is kept, which may be the only key to the guest's disks.
+func (k reset) apply(ctx context.Context, key string, plan membership.Plan) (notReached []string, note string, err error) {
 	hosts, err := k.checkStopped(ctx, plan)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
+	if slices.Contains(plan.State, gueststate.TPM) {
+		states := k.Registry.States()
+		tolerate.Log(ctx, "fetch the newest state of a guest", states.Fetch(ctx, plan.Guest)) // a host that is missed sets its own aside
+		note, err = states.KeepTPM(plan.UUID, plan.Guest, key, gueststate.Item{})
+		if err != nil {
+			return nil, "", err
+		}
+	}
+
 	reasons := unreachedHosts(hosts)
 	failed, resetErr := k.Registry.ResetState(ctx, plan.UUID, plan.State, hosts.Answered)
 	maps.Copy(reasons, failed)
@@ -159,7 +172,7 @@ func (k reset) apply(ctx context.Context, plan membership.Plan) (notReached []st
 	for _, host := range notReached {
 		api.Warn(ctx, api.WarnNotUpdated, host, "%s was not reset (%s): %s", host, reasons[host], consequence)
 	}
-	return notReached, resetErr
+	return notReached, note, resetErr
 }
 
 // unreachedHosts returns, for each host that has not answered, the reason.

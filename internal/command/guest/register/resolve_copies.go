@@ -60,8 +60,12 @@ func (k resolve) finishCopies(ctx context.Context, cmd command.Command, plan mem
 	return k.ConcludeWork(ctx, cmd, "resolve the definitions of "+plan.Guest, done, err)
 }
 
-// spreadCopy makes the disks of this host's copy those of the guest on every host.
+// spreadCopy makes the disks of this host's copy those of the guest on every host. That copy keeps its own NVRAM and TPM state
+// only if no newer one can be had.
 func (k resolve) spreadCopy(ctx context.Context, key string, plan membership.Plan) error {
+	if err := k.Registry.States().Choose(ctx, plan.Guest, plan.UUID); err != nil {
+		return err
+	}
 	if plan.Switches {
 		if err := k.chooseDisks(ctx, key, plan); err != nil {
 			return err

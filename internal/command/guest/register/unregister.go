@@ -107,6 +107,9 @@ func (k unregister) apply(ctx context.Context, cmd command.Command, plan members
 	if err != nil && !deps.IsNotFound(err) { // an earlier attempt may have removed the record
 		return err
 	}
+	if err := k.Registry.States().Vouch(plan.UUID); err != nil {
+		return err
+	}
 	return k.Local().Runs.Mark(plan.UUID) // a host that was down may have run it with an older definition
 }
 

@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/batch"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/guestsync"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/disk/storage"
@@ -81,6 +82,7 @@ type Registry interface {
 	lookup.Registry
 	Change(ctx context.Context, uuid string, change func(*registration.Guest) error) error
 	Publish(ctx context.Context, uuid string, withState bool) error
+	States() *guestsync.States
 }
 
 // Storage reads the images of a disk, top first.
@@ -142,7 +144,7 @@ func (u Updater) apply(ctx context.Context, c Change, create bool) error {
 	case c.Edit != nil:
 		return u.edit(ctx, dom, c.Edit.Apply)
 	case c.Claim:
-		return u.Lookup.Runs.Mark(dom.UUID)
+		return u.claim(dom.UUID)
 	case len(c.Drives) > 0, c.AllDisks:
 		return u.setDrives(ctx, c, dom)
 	case c.Definition == "", len(c.OnlyWith) > 0 && !dom.HasImage(c.OnlyWith...):
@@ -156,6 +158,14 @@ func (u Updater) apply(ctx context.Context, c Change, create bool) error {
 		}
 	}
 	return u.replace(ctx, c, dom.Name)
+}
+
+// claim makes this host's copy of a guest the current one, with its state.
+func (u Updater) claim(uuid string) error {
+	if err := u.Lookup.Runs.Mark(uuid); err != nil {
+		return err
+	}
+	return u.Registry.States().Vouch(uuid)
 }
 
 // edit defines the guest with a modified and finished version of this host's definition.

@@ -41,7 +41,25 @@ func (u Updater) replace(ctx context.Context, c Change, name string) error {
 			return fmt.Errorf("%w; the previous NVRAM and TPM state of guest %s could not be put back either: %w", err, name, undone)
 		}
 	}
-	return err
+	if err != nil || len(c.OnlyWith) > 0 { // a repair does not supersede the state on other hosts
+		return err
+	}
+	return u.Registry.States().Replaced(dom.UUID, u.replacedState(dom, c)...)
+}
+
+// replacedState returns the names of the state that installState has written or removed for a change.
+func (u Updater) replacedState(dom *domain.Domain, c Change) (names []string) {
+	for _, l := range gueststate.Locations(dom, u.Lookup.Resolver) {
+		if !staysAsItIs(l, c.State[l.Name], c.KeepState) {
+			names = append(names, l.Name)
+		}
+	}
+	return names
+}
+
+// staysAsItIs reports whether installState leaves a location alone.
+func staysAsItIs(l gueststate.Location, item gueststate.Item, label string) bool {
+	return !item.Exists() && (l.Implicit || label != "")
 }
 
 // replacedLabel names the files that are set aside until their replacement has succeeded.
@@ -57,7 +75,7 @@ func (u Updater) installState(dom *domain.Domain, bundle gueststate.Bundle, labe
 	resolver := u.Lookup.Resolver
 	for _, l := range gueststate.Locations(dom, resolver) {
 		item := bundle[l.Name]
-		if !item.Exists() && (l.Implicit || label != "") {
+		if staysAsItIs(l, item, label) {
 			continue
 		}
 		if other := gueststate.OtherUser(l.Path, dom.UUID, all, resolver); other != "" {

@@ -96,6 +96,9 @@ func (k Locator) Examine(ctx context.Context, host, name string) (live LiveGuest
 	if len(dom.MigrationBlockers) > 0 {
 		return live, errors.New(strings.Join(dom.MigrationBlockers, "; "))
 	}
+	if why := k.Resolver.TPMBlocker(dom); why != "" {
+		return live, errors.New(why)
+	}
 	n, unread := domain.CountSnapshots(filepath.Join(k.Dirs.Metadata, "snapshot"), name)
 	if unread != nil {
 		return live, unread

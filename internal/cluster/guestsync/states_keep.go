@@ -1,0 +1,134 @@
+package guestsync
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/libvirt/gueststate"
+)
+
+// A TPM can hold the only key to a disk. A command that keeps the disk therefore keeps a copy of the TPM state that it discards.
+
+var callKeep = api.PeerCall[keepRequest, api.None]{Path: "/v1/peer/registry/keep", Feature: api.FeatureSafeDefaults}
+
+// keepRequest is the request of callKeep. It is secret.
+type keepRequest struct {
+	UUID  string            `json:"uuid"`
+	Name  string            `json:"name"`
+	State gueststate.Bundle `json:"state"` // by file name
+}
+
+// KeptDir returns the directory in which KeepDeleted stores the state of a guest.
+func (s *States) KeptDir(uuid, name string) string {
+	return filepath.Join(model.DirKeptState.Path(s.registry.State), filepath.Base(name+"-"+uuid))
+}
+
+// Unlocking returns what may unlock the disks of a guest that is defined here: its TPM state, the copies of it that were set
+// aside, and its UEFI variables, which the TPM measures. It is empty for a guest without TPM state.
+func (s *States) Unlocking(uuid, name string) (gueststate.Bundle, error) {
+	r := s.registry
+	local, err := r.files.read(uuid, name)
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(local.state, func(l gueststate.Location) bool { return l.Name == gueststate.TPM })
+	if i < 0 {
+		return nil, nil
+	}
+
+	tpm := r.Resolver.Root + local.state[i].Path
+	setAside, err := gueststate.AllReplaced(tpm)
+	if err != nil {
+		return nil, err
+	}
+	paths := map[string]string{}
+	for _, path := range setAside {
+		paths[gueststate.TPM+strings.TrimPrefix(path, tpm)] = path
+	}
+	if _, err := os.Lstat(tpm); os.IsNotExist(err) && len(setAside) == 0 {
+		return nil, nil
+	}
+	for _, location := range local.state {
+		paths[location.Name] = r.Resolver.Root + location.Path
+	}
+
+	bundle := gueststate.Bundle{}
+	for file, path := range paths {
+		item, err := gueststate.Capture(path)
+		if err != nil {
+			return nil, err
+		}
+		if item.Exists() {
+			bundle[file] = item
+		}
+	}
+	return bundle, nil
+}
+
+// KeepDeleted stores the state of a guest that is being deleted in KeptDir, on this host and on some others. It can be
+// repeated. It returns the errors of the other hosts.
+func (s *States) KeepDeleted(ctx context.Context, uuid, name string, state gueststate.Bundle, hosts []string) (map[string]error, error) {
+	r := s.registry
+	request := keepRequest{UUID: uuid, Name: name, State: state}
+	if _, err := s.answerKeep(ctx, r.engine.Host, request); err != nil {
+		return nil, err
+	}
+	others := slices.DeleteFunc(slices.Clone(hosts), func(host string) bool { return host == r.engine.Host })
+	return tell(ctx, r, others, callKeep, uuid, request), nil
+}
+
+func (s *States) answerKeep(_ context.Context, _ string, request keepRequest) (api.None, error) {
+	if err := checkUUID(request.UUID); err != nil {
+		return api.None{}, err
+	}
+	dir := s.KeptDir(request.UUID, request.Name)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return api.None{}, fmt.Errorf("cannot keep its TPM state: %w", err)
+	}
+
+	for file, item := range request.State {
+		if !filepath.IsLocal(file) || filepath.Base(file) != file {
+			return api.None{}, api.Errorf(api.KindBadRequest, "%q is not the name of a file", file)
+		}
+		if err := gueststate.Restore(filepath.Join(dir, file), item, labelOlder); err != nil {
+			return api.None{}, fmt.Errorf("cannot keep its TPM state: %w", err)
+		}
+	}
+	return api.None{}, nil
+}
+
+// KeepTPM sets a copy of a guest's TPM state aside before the command with a key replaces it with next, which may be zero. The
+// copy goes with the guest. KeepTPM can be repeated, and returns a note on how to use the copy, or "" if none is needed.
+func (s *States) KeepTPM(uuid, name, key string, next gueststate.Item) (string, error) {
+	r := s.registry
+	local, err := r.files.read(uuid, name)
+	if err != nil {
+		return "", err
+	}
+	i := slices.IndexFunc(local.state, func(l gueststate.Location) bool { return l.Name == gueststate.TPM })
+	if i < 0 {
+		return "", nil
+	}
+	path := local.state[i].Path
+	kept := gueststate.KeptPath(path, filepath.Base(key))
+	note := fmt.Sprintf("its previous TPM state is kept on %s as %s; to use it again, put it in place of %s there while the guest is shut off",
+		r.engine.Host, kept, path)
+	if _, err := os.Lstat(r.Resolver.Root + kept); err == nil {
+		return note, nil
+	}
+
+	item, err := gueststate.Capture(r.Resolver.Root + path)
+	if err != nil {
+		return "", err
+	}
+	if !item.Exists() || item.Digest == next.Digest {
+		return "", nil
+	}
+	return note, gueststate.Restore(r.Resolver.Root+kept, item, labelOlder)
+}

@@ -1,0 +1,263 @@
+package guestsync
+
+import (
+	"context"
+	"os"
+	"syscall"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/libvirt/gueststate"
+	"virtlvm/internal/libvirt/running"
+)
+
+var callOffer = api.PeerCall[offerQuery, stateOffer]{Path: "/v1/peer/registry/state", Feature: api.FeatureSafeDefaults}
+
+// offerQuery is the request of callOffer.
+type offerQuery struct {
+	UUID string `json:"uuid"`
+	Name string `json:"name"`
+	// Digests has those of the caller's state, by name. The digest of missing state is empty.
+	Digests map[string]string `json:"digests"`
+	// Starting is set if the caller has locked the guest's disks in order to run it.
+	Starting bool `json:"starting,omitempty"`
+}
+
+// stateOffer is what one host has of the state of an unregistered guest. It is secret.
+type stateOffer struct {
+	Now     time.Time             `json:"now"` // by the clock that the other times refer to
+	Running bool                  `json:"running,omitempty"`
+	Pieces  map[string]statePiece `json:"pieces,omitempty"` // by gueststate.Location.Name
+	Loader  string                `json:"loader,omitempty"`
+	Later   map[string]time.Time  `json:"later,omitempty"`
+	Vouched bool                  `json:"vouched,omitempty"`
+	// RunUnreadable says why the times of the pieces are only upper bounds.
+	RunUnreadable string `json:"run_unreadable,omitempty"`
+
+	host string
+}
+
+// statePiece is a host's copy of one piece of state.
+type statePiece struct {
+	// Digest is empty if the state was reset, and digestUnreadable if it cannot be read.
+	Digest   string    `json:"digest,omitempty"`
+	Time     time.Time `json:"time,omitzero"` // of the run that has left it, or of its replacement
+	Modified time.Time `json:"modified,omitzero"`
+	// Item is omitted if the caller has the same.
+	Item gueststate.Item `json:"item,omitzero"`
+}
+
+const digestUnreadable = "unreadable"
+
+// answerOffer returns this host's state of a guest.
+func (s *States) answerOffer(_ context.Context, peer string, query offerQuery) (stateOffer, error) {
+	r := s.registry
+	if err := checkUUID(query.UUID); err != nil {
+		return stateOffer{}, err
+	}
+	switch r.liveness(query.UUID) {
+	case running.Alive:
+		return stateOffer{Running: true}, nil
+	case running.Unknown:
+		return stateOffer{}, undetermined("cannot determine whether the guest is running there")
+	case running.Gone:
+	}
+
+	locations, loader, err := s.locate(query.UUID, query.Name)
+	if err != nil {
+		return stateOffer{}, err
+	}
+	offer := s.offer(query, locations)
+	offer.Loader = loader
+	if query.Starting && len(locations) > 0 {
+		r.logFailure(query.UUID, s.update(query.UUID, func(n *stateNote) { n.suspect(peer) }))
+	}
+	return offer, nil
+}
+
+// locate returns where this host has state of a guest, which need not be defined here, and the firmware that belongs to it.
+func (s *States) locate(uuid, name string) (locations []gueststate.Location, loader string, _ error) {
+	local, err := s.registry.files.search(uuid, name)
+	if err != nil {
+		return nil, "", err
+	}
+	if local.domain != nil {
+		return s.locations(local.domain), loaderOf(local.domain), nil
+	}
+
+	noted := s.note(uuid)
+	if _, err := os.Lstat(s.registry.keptTPMPath(uuid, labelTransient)); err == nil && noted.Files == nil { // kept by an earlier release
+		return []gueststate.Location{{Name: gueststate.TPM, Path: gueststate.LibvirtDir + "/swtpm/" + uuid}}, "", nil
+	}
+	locations, err = s.leftovers(uuid)
+	return locations, noted.Loader, err
+}
+
+// offer describes the state at some locations that a query asks for. It omits what a migration has not written, and what is
+// missing without having been reset, as after 'virsh undefine'.
+func (s *States) offer(query offerQuery, locations []gueststate.Location) stateOffer {
+	noted := s.note(query.UUID)
+	run := running.RunsIn(s.registry.State).Read(query.UUID)
+	offer := stateOffer{
+		Pieces: map[string]statePiece{}, Later: noted.Later, Vouched: noted.Vouched, RunUnreadable: run.Unreadable,
+		host: s.registry.engine.Host,
+	}
+
+	for _, location := range locations {
+		known, wanted := query.Digests[location.Name]
+		if !wanted {
+			continue
+		}
+		since := noted.Since[location.Name]
+		replacedSinceRun := since.After(run.Time)
+		if !replacedSinceRun && !s.hasArrived(query.UUID, noted, location) {
+			continue
+		}
+
+		piece := statePiece{Time: run.Time}
+		if replacedSinceRun {
+			piece.Time = since
+		}
+		path, found := s.source(query.UUID, location, piece.Time)
+		if found {
+			piece.read(s.registry.Resolver.Root+path, known)
+			piece.Modified = s.modified(path)
+		}
+		if found || replacedSinceRun {
+			offer.Pieces[location.Name] = piece
+		}
+	}
+	offer.Now = time.Now()
+	return offer
+}
+
+// read captures the state at a path, and keeps it unless it has a known digest.
+func (p *statePiece) read(path, known string) {
+	item, err := gueststate.Capture(path)
+	if err != nil {
+		p.Digest = digestUnreadable
+		return
+	}
+	p.Digest = item.Digest
+	if item.Digest != known {
+		p.Item = item
+	}
+}
+
+// hasArrived reports whether a piece of state belongs to the latest run here. QEMU writes the TPM state when it has received a
+// guest, and the NVRAM only when it resumes it.
+func (s *States) hasArrived(uuid string, noted stateNote, location gueststate.Location) bool {
+	if noted.Arrival == nil {
+		return true
+	}
+	for _, file := range noted.Files {
+		launched, wasLaunched := noted.Arrival.Launched[file.Name]
+		path, found := s.source(uuid, file, time.Time{})
+		written := wasLaunched && found && s.modified(path).UnixNano() != launched
+		if written && (file.Name == location.Name || location.Name != gueststate.NVRAM) {
+			return true
+		}
+	}
+	return false
+}
+
+// source returns the path of a piece of state. If libvirt has deleted the TPM state at the end of a transient run, that is the
+// copy which keepTPM has made, unless the guest has run or was reset here after that.
+func (s *States) source(uuid string, location gueststate.Location, since time.Time) (path string, found bool) {
+	const slack = time.Second // file systems take their times from a coarse clock
+	root := s.registry.Resolver.Root
+	if _, err := os.Lstat(root + location.Path); !os.IsNotExist(err) {
+		return location.Path, true
+	}
+	if location.Name != gueststate.TPM {
+		return "", false
+	}
+
+	kept := s.registry.keptTPMPath(uuid, labelTransient)
+	var stat syscall.Stat_t
+	if syscall.Lstat(kept, &stat) != nil || time.Unix(stat.Ctim.Unix()).Add(slack).Before(since) {
+		return "", false
+	}
+	return kept[len(root):], true
+}
+
+// ask returns the offer of another host, with times by this host's clock.
+func (s *States) ask(ctx context.Context, host string, subject stateSubject, query offerQuery) (stateOffer, error) {
+	engine := s.registry.engine
+	ctx, cancel := context.WithTimeout(engine.Branch(ctx, "state of "+host), pullTimeout)
+	defer cancel()
+
+	asked := time.Now()
+	offer, err := callOffer.Do(ctx, engine.Remote.Impatient(), host, query)
+	if api.Outdated(err) {
+		return s.askEarlier(ctx, host, subject, query)
+	}
+	if err != nil {
+		return stateOffer{}, err
+	}
+
+	offer.host = host
+	skew := lookup.ClockSkew(asked, offer.Now, time.Now())
+	for name, piece := range offer.Pieces {
+		if !piece.Time.IsZero() {
+			piece.Time = piece.Time.Add(skew)
+		}
+		offer.Pieces[name] = piece
+	}
+	for later, at := range offer.Later {
+		offer.Later[later] = at.Add(skew)
+	}
+	return offer, nil
+}
+
+// callDefinedState is the call with which a restore reads the guest that it replaces.
+var callDefinedState = api.PeerCall[api.GuestQuery, definedState]{Path: "/v1/peer/restore/previous", Feature: api.FeatureCompression}
+
+// definedState is the part of the answer to callDefinedState that matters here.
+type definedState struct {
+	State gueststate.Bundle `json:"state"`
+}
+
+// askEarlier is ask for a host with release 0.5.0.
+func (s *States) askEarlier(ctx context.Context, host string, subject stateSubject, query offerQuery) (stateOffer, error) {
+	engine := s.registry.engine
+	finder := lookup.Lookup{Host: lookup.Host{Name: engine.Host}, Peers: engine.Remote}
+	copies, err := finder.Ask(ctx, host, lookup.Query{UUID: query.UUID})
+	if err != nil {
+		return stateOffer{}, err
+	}
+	if len(copies) == 0 {
+		return s.askEarlierTransient(ctx, host, subject)
+	}
+	if copies[0].Running() {
+		return stateOffer{Running: true, host: host}, nil
+	}
+
+	there, err := callDefinedState.Do(ctx, engine.Remote, host, api.GuestQuery{UUID: query.UUID})
+	if err != nil {
+		return stateOffer{}, err
+	}
+	offer := stateOffer{Pieces: map[string]statePiece{}, RunUnreadable: copies[0].RunUnreadable, host: host}
+	for name, item := range there.State {
+		offer.Pieces[name] = statePiece{Digest: item.Digest, Time: copies[0].LastRun, Item: item}
+	}
+	return offer, nil
+}
+
+// askEarlierTransient is askEarlier for a host that does not define the guest. Of a run there, it can only give the TPM state.
+func (s *States) askEarlierTransient(ctx context.Context, host string, subject stateSubject) (stateOffer, error) {
+	for _, location := range subject.locations {
+		if location.Name != gueststate.TPM {
+			return stateOffer{}, undetermined("its release cannot send the NVRAM of a guest that it does not define")
+		}
+	}
+	kept, err := callTPM.Do(ctx, s.registry.engine.Remote, host, tpmQuery{UUID: subject.dom.UUID, Transient: true})
+	if err != nil || !kept.State.Exists() {
+		return stateOffer{host: host}, err
+	}
+
+	// That release does not tell when the run was. The one that has changed the state had begun by then.
+	piece := statePiece{Digest: kept.State.Digest, Time: kept.Modified, Modified: kept.Modified, Item: kept.State}
+	return stateOffer{Pieces: map[string]statePiece{gueststate.TPM: piece}, host: host}, nil
+}

@@ -1,0 +1,34 @@
+package snapshot
+
+import (
+	"context"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/disk/chain"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/gueststate"
+)
+
+// keepTPM keeps the TPM state that the pending revert to snap replaces, if a disk keeps its data: the snapshot's TPM may lack the key
+// to it. It can be repeated.
+func (k base) keepTPM(ctx context.Context, guest *subject, snap *chain.Snapshot) error {
+	if guest.dom == nil || len(guest.dom.TPMs) == 0 {
+		return nil
+	}
+	keepsDisk := len(guest.Pending.Dropped) > 0 || slices.ContainsFunc(guest.dom.Disks, func(disk domain.Disk) bool {
+		return disk.Drive() && disk.Role.Writes() && snap.Disks[disk.Target] == ""
+	})
+	if !keepsDisk {
+		return nil
+	}
+
+	states := k.Registry.States()
+	tolerate.Log(ctx, "fetch the newest state of a guest", states.Fetch(ctx, guest.Guest)) // a host that is missed sets its own aside
+	note, err := states.KeepTPM(guest.UUID, guest.Guest, guest.Pending.Command, snap.State[gueststate.TPM])
+	if note != "" && err == nil {
+		api.Warn(ctx, api.WarnState, k.Host, "a disk of guest %s is not reverted, so %s", guest.Guest, note)
+	}
+	return err
+}
