@@ -16,6 +16,7 @@ type activation struct {
 	on         bool
 	mode       string
 	ignoreSkip bool
+	selected   selection
 }
 
 func parseActivation(s string) (activation, bool) {
@@ -52,6 +53,7 @@ func (c *call) lvchange() int {
 			return exitUsage
 		}
 		a.ignoreSkip = o.has("ignoreactivationskip")
+		a.selected = selected
 		access := vgRead
 		if a.on {
 			access = vgShared
@@ -96,6 +98,9 @@ func (l *lvCall) on(a activation, last bool) (lockResult, int) {
 	var res lockResult
 	fresh := false
 	code := l.update(func(st *state, hs *hostState, vg *vgState, lv *lvState) int {
+		if !a.selected.matches(hs, vg) {
+			return exitOK
+		}
 		if lv.Attr != "" {
 			l.warn("Operation not permitted on hidden LV %s.", l.full())
 			return exitFailed

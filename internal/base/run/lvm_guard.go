@@ -49,6 +49,9 @@ func (c Cmd) needsGuard() bool {
 
 // guardArgs returns the selection of a command that needs one. It includes the command's own, because LVM uses only the last.
 func (c Cmd) guardArgs() []string {
+	if c.LVMCondition != "" && !c.needsGuard() {
+		return []string{"--select", c.LVMCondition}
+	}
 	if !c.needsGuard() {
 		return nil
 	}

@@ -17,6 +17,8 @@ type Cmd struct {
 	InstalledIn string
 	// LVMSettings, in the syntax of lvm.conf, join those of ImpliedArgs, because LVM accepts only one --config.
 	LVMSettings string
+	// LVMCondition is the selection of an activation, and joins ImpliedArgs. Without a match, LVM does nothing and exits with 0.
+	LVMCondition string
 	// Timeout bounds the run; after it the program gets SIGTERM. 0: DefaultTimeout.
 	Timeout time.Duration
 	// OnStart is called once the process exists, with its pid and its start time in

@@ -6,7 +6,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -48,8 +47,9 @@ type Request struct {
 	Observed      *inventory.Observation // an earlier observation, or nil
 	Circumstances layers.Circumstances
 	// Check, if set, can refuse a guest by its top images before AcquireDomain locks any of them.
-	Check  func(context.Context, []inventory.Image) error
-	listed time.Time // when the volumes were read from LVM
+	Check func(context.Context, []inventory.Image) error
+	// ListsAgain is set if the caller lists the volumes after the acquisition, and decides only by that listing.
+	ListsAgain bool
 }
 
 // Acquired records what an acquisition changed on one volume, for rollback.
@@ -64,12 +64,10 @@ type Acquired struct {
 	replaced []model.Hold
 	// coHeld is set if other local owners held the volume. They may since have left its release to this hold.
 	coHeld bool
-	// rechecked is set if checkContent has passed on metadata that was read after the activation.
-	rechecked bool
 }
 
 // Acquire creates holds for needs in one VG and brings their volumes to the wanted mode. On failure it rolls back
-// its changes; the caller rolls back those in other VGs.
+// its changes; the caller rolls back those in other VGs. It fails if a volume has changed since the caller has listed it.
 func (aq *Acquirer) Acquire(ctx context.Context, t Request, vg string, needs []model.Need) ([]Acquired, error) {
 	return aq.Protocols.For(vg).acquire(ctx, t, vg, needs)
 }

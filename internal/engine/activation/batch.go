@@ -93,22 +93,35 @@ func each(ctx context.Context, members []*member, step func(context.Context, *me
 	}
 }
 
+// lockChange is an activation or a conversion.
+type lockChange struct {
+	kind     string // for the journal
+	mode     model.LockMode
+	sequence int64 // see lvm.IfUnchanged
+}
+
 // lvchange brings the volumes that the members want in a mode to that mode, with one command. LVM continues after a
-// volume that it refuses, so only the members that need that volume fail.
-func (lp *LockdProtocol) lvchange(ctx context.Context, kind string, mode model.LockMode, members []*member) {
+// volume that it refuses, so only the members that need that volume fail. It reports whether LVM has skipped any volume
+// because of the sequence number, which fails no member.
+func (lp *LockdProtocol) lvchange(ctx context.Context, c lockChange, members []*member) (skipped bool) {
+	mode := c.mode
 	if len(members) > 1 { // the executor would refuse all of them for the sake of one
 		each(ctx, members, func(ctx context.Context, m *member) error { return lp.Executor.MayLock(ctx, mode, m.wanting[mode]) })
 	}
 	members = slices.DeleteFunc(slices.Clone(members), func(m *member) bool { return m.err != nil || len(m.wanting[mode]) == 0 })
 	if len(members) == 0 {
-		return
+		return false
 	}
 	vols, change := combine(members, mode)
 	ctx = executor.WithCause(ctx, members[0].cause)
 	var after *inventory.Observation
-	e, err := lp.Executor.Begin(batchCause(ctx, members), kind, lvm.ActivateCmd(mode, model.Names(vols)...), vols, change, executor.Journalled)
+	cmd := lvm.IfUnchanged(lvm.ActivateCmd(mode, model.Names(vols)...), c.sequence)
+	e, err := lp.Executor.Begin(batchCause(ctx, members), c.kind, cmd, vols, change, executor.Journalled)
 	if err == nil {
-		after, _, err = lp.Verifier.compare(ctx, e, mode, vols)
+		after, skipped, err = lp.readBack(ctx, e, c, vols)
+	}
+	if skipped {
+		return true
 	}
 	each(ctx, members, func(ctx context.Context, m *member) error {
 		if err != nil {
@@ -122,9 +135,32 @@ func (lp *LockdProtocol) lvchange(ctx context.Context, kind string, mode model.L
 			return lp.Verifier.explain(ctx, e, wrong, *after)
 		}
 		// The error may be about another member's volume.
-		lp.lvchange(ctx, kind, mode, []*member{m})
+		skipped = lp.lvchange(ctx, c, []*member{m}) || skipped
 		return m.err
 	})
+	return skipped
+}
+
+// readBack is Verifier.compare, except that a condition which has not held is no failure.
+func (lp *LockdProtocol) readBack(
+	ctx context.Context, e *executor.Effect, c lockChange, vols []model.Volume,
+) (after *inventory.Observation, skipped bool, err error) {
+	if c.sequence == 0 || e.Err != nil {
+		after, _, err = lp.Verifier.compare(ctx, e, c.mode, vols)
+		return after, false, err
+	}
+	now, err := lp.Observer.Observe(ctx)
+	if err != nil {
+		lp.Executor.Finish(ctx, e, false, "cannot verify the result: "+err.Error())
+		return nil, false, err
+	}
+	outcome := now.Describe(vols)
+	skipped = slices.ContainsFunc(vols, func(v model.Volume) bool { return !now.OfVolume(v).Is(c.mode) })
+	if skipped {
+		outcome += "; the volume group is listed again, because it may have changed"
+	}
+	lp.Executor.Finish(ctx, e, true, outcome)
+	return &now, skipped, nil
 }
 
 // combine collects the members' volumes, each once, and takes over their journal changes.

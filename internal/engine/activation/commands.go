@@ -127,6 +127,10 @@ func (co *Commands) Acquire(ctx context.Context, w Work, name string, role model
 		return model.Volume{}, err
 	}
 	ctx = w.Context(view.ForDecision(ctx))
+	return untilUnchanged(ctx, func() (model.Volume, error) { return co.lookupAndAcquire(ctx, w, name, role) })
+}
+
+func (co *Commands) lookupAndAcquire(ctx context.Context, w Work, name string, role model.Role) (model.Volume, error) {
 	v, err := co.Catalog.Lookup(ctx, name)
 	if err != nil {
 		return v, err
@@ -140,8 +144,9 @@ func (co *Commands) Acquire(ctx context.Context, w Work, name string, role model
 	held := slices.ContainsFunc(co.Holds.HoldsOf(v.ID), func(h model.Hold) bool {
 		return h.Phase == model.PhaseHeld && h.Mode == model.ModeEX
 	})
-	err = co.Acquirer.acquireOne(ctx, Request{Owner: w.Owner()}, v, role)
-	if !held && role.Mode() == model.ModeEX {
+	request := Request{Owner: w.Owner(), ListsAgain: !held && role.Mode() == model.ModeEX}
+	err = co.Acquirer.acquireOne(ctx, request, v, role)
+	if request.ListsAgain {
 		view.Refresh(ctx)
 	}
 	if err != nil {
@@ -190,7 +195,7 @@ func (co *Commands) acquireEachVG(ctx context.Context, w Work, vols []model.Volu
 		needs[v.VG] = append(needs[v.VG], model.Need{Volume: v, Role: model.RoleMirror})
 	}
 	for _, vg := range slices.Sorted(maps.Keys(needs)) {
-		if _, err := co.Acquirer.acquireContended(w.Context(ctx), Request{Owner: w.Owner()}, vg, needs[vg]); err != nil {
+		if _, err := co.Acquirer.acquireContended(w.Context(ctx), Request{Owner: w.Owner(), ListsAgain: true}, vg, needs[vg]); err != nil {
 			return err
 		}
 	}

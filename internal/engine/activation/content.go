@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/engine/message"
 )
@@ -47,41 +45,6 @@ func checkContent(v model.Volume, role model.Role, guestName string) error {
 			"%s is tagged %s: its data was moved to another volume and this copy is out of date; "+
 				"update the disk with 'virsh edit %s'%s",
 			v.Name(), model.TagSuperseded, named, afterHostFailure)
-	}
-	return nil
-}
-
-// listingMaxAge is how long a start trusts the metadata of a volume that is not locked here.
-const listingMaxAge = 5 * time.Second
-
-// recheckContent repeats checkContent, because the previous holder may have moved the content.
-func (aq *Acquirer) recheckContent(ctx context.Context, guestName, vg string, needs []model.Need) error {
-	return aq.recheck(ctx, vg, needs, func(n model.Need, now model.Volume) error { return checkContent(now, n.Role, guestName) })
-}
-
-// recheckIdentity fails if a name now refers to another volume. LVM commands take names, not UUIDs.
-func (aq *Acquirer) recheckIdentity(ctx context.Context, vg string, needs []model.Need) error {
-	return aq.recheck(ctx, vg, needs, func(n model.Need, now model.Volume) error {
-		if was := n.Volume; now.ID != was.ID {
-			return api.Errorf(api.KindInUse, "%s was replaced or removed while the guest was starting; try again", was.Name())
-		}
-		return nil
-	})
-}
-
-// recheck compares volumes with the current metadata of the same names.
-func (aq *Acquirer) recheck(ctx context.Context, vg string, needs []model.Need, same func(n model.Need, now model.Volume) error) error {
-	inv, err := aq.Catalog.List(ctx, vg)
-	if err != nil {
-		return err
-	}
-	if inv == nil {
-		return inventory.MissingVG(vg)
-	}
-	for _, n := range needs {
-		if err := same(n, inv.ByName[n.Volume.LV]); err != nil {
-			return err
-		}
 	}
 	return nil
 }

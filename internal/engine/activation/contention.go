@@ -32,10 +32,6 @@ func (aq *Acquirer) acquireContended(ctx context.Context, t Request, vg string, 
 		}
 		got, err = aq.Acquire(ctx, t, vg, needs)
 	}
-	unchecked := slices.ContainsFunc(got, func(a Acquired) bool { return !a.rechecked })
-	if err == nil && unchecked && (model.IsGuest(t.Owner) || model.IsProcess(t.Owner)) && (contended || aq.Now().Sub(t.listed) > listingMaxAge) {
-		err = aq.recheckContent(ctx, t.Guest, vg, needs)
-	}
 	return got, err
 }
 

@@ -11,12 +11,15 @@ import (
 
 // AcquireDomain acquires all volumes of a guest or none, and returns the images that it found.
 func (aq *Acquirer) AcquireDomain(ctx context.Context, t Request, walks []inventory.Walk) ([]inventory.Image, error) {
-	images, acquired, err := aq.acquireChains(ctx, t, walks)
-	if err != nil {
-		aq.Rollback(context.WithoutCancel(ctx), acquired)
-		return nil, err
-	}
-	return images, nil
+	return untilUnchanged(ctx, func() ([]inventory.Image, error) {
+		images, acquired, err := aq.acquireChains(ctx, t, walks)
+		if err != nil {
+			aq.Rollback(context.WithoutCancel(ctx), acquired)
+			walks = aq.Resolver.Rewound(walks)
+			return nil, err
+		}
+		return images, nil
+	})
 }
 
 // acquireChains proceeds one level of the backing chains at a time, because a header can be read only once its volume is
@@ -50,7 +53,24 @@ func (aq *Acquirer) acquireChains(ctx context.Context, t Request, walks []invent
 			return nil, acquired, err
 		}
 	}
+	if err := aq.checkRecordHeld(t, images); err != nil {
+		return nil, acquired, err
+	}
 	return images, acquired, aq.checkSwitches(t, images, true) // again, with the whole chains and the tags that are now known
+}
+
+// checkRecordHeld fails if the guest was registered between its listing and its locks.
+func (aq *Acquirer) checkRecordHeld(t Request, images []inventory.Image) error {
+	record, registered := aq.Catalog.CachedRecord(t.Owner)
+	if !registered || record.Retired() || !aq.Settings().Scope(record.VG) {
+		return nil
+	}
+	besideDisks := slices.ContainsFunc(images, func(im inventory.Image) bool { return im.Managed && im.Ref.VG == record.VG })
+	held := slices.ContainsFunc(images, func(im inventory.Image) bool { return im.Ref.LV == record.LV })
+	if besideDisks && !held {
+		return changed(record)
+	}
+	return nil
 }
 
 // topLevel returns the top images of a guest and, if it is registered, its record. It makes the checks that need no lock.
@@ -88,7 +108,6 @@ func (aq *Acquirer) nextLevel(ctx context.Context, walks []inventory.Walk) ([]in
 
 // acquireMissing acquires the needs that are not in have, one VG at a time.
 func (aq *Acquirer) acquireMissing(ctx context.Context, t Request, needs []model.Need, have []Acquired) ([]Acquired, error) {
-	t.listed = aq.Now()
 	done := map[model.VolumeID]bool{}
 	for _, h := range have {
 		done[h.volume.ID] = true

@@ -54,7 +54,7 @@ func (lp *LockdProtocol) acquireBatch(ctx context.Context, vg string, members []
 	each(view.New(ctx), members, func(ctx context.Context, m *member) error { return lp.admit(ctx, vg, m, before) })
 	lp.confirmActive(ctx, members)
 	for _, mode := range []model.LockMode{model.ModeEX, model.ModeSH} {
-		lp.lvchange(ctx, "activate", mode, members)
+		lp.activate(ctx, vg, mode, members)
 		// Another host may have changed a volume that was active without its lock, and LVM does not reload an existing
 		// device.
 		each(ctx, members, func(ctx context.Context, m *member) error {
@@ -74,23 +74,6 @@ func (lp *LockdProtocol) acquireBatch(ctx context.Context, vg string, members []
 	if len(failed) > 0 {
 		lp.Acquirer.undo(ctx, vg, failed)
 	}
-	if len(members) > 1 {
-		lp.recheckBatch(ctx, vg, members)
-	}
-}
-
-// recheckBatch does the content check of acquireContended for all members with one listing. A member that does not pass
-// is refused there.
-func (lp *LockdProtocol) recheckBatch(ctx context.Context, vg string, members []*member) {
-	each(view.New(ctx), members, func(ctx context.Context, m *member) error {
-		due := !m.listed.IsZero() && lp.Now().Sub(m.listed) > listingMaxAge
-		if due && lp.Acquirer.recheckContent(ctx, "", vg, m.needs) == nil {
-			for i := range m.acquired {
-				m.acquired[i].rechecked = true
-			}
-		}
-		return nil
-	})
 }
 
 // admit checks a member, creates its holds and determines which of its volumes need an lvchange.
@@ -98,11 +81,8 @@ func (lp *LockdProtocol) admit(ctx context.Context, vg string, m *member, before
 	if err := before.Usable(vg); err != nil {
 		return err
 	}
-	// An incoming volume is open on the source and keeps its name.
-	if model.IsGuest(m.Owner) && !m.Incoming && lp.Now().Sub(m.listed) > listingMaxAge {
-		if err := lp.Acquirer.recheckIdentity(ctx, vg, m.needs); err != nil {
-			return err
-		}
+	if err := lp.checkLatest(ctx, vg, m); err != nil {
+		return err
 	}
 	if m.Saved {
 		if err := lp.Acquirer.checkUnchangedSinceSave(ctx, m.Request, m.needs); err != nil {
@@ -218,5 +198,5 @@ func (lp *LockdProtocol) shareBatch(ctx context.Context, vg string, members []*m
 		}
 		return nil
 	})
-	lp.lvchange(ctx, "convert", model.ModeSH, members)
+	lp.lvchange(ctx, lockChange{kind: "convert", mode: model.ModeSH}, members)
 }

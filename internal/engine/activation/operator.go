@@ -39,6 +39,10 @@ type Operator struct {
 
 // Activate holds and activates a volume for an operator and returns the journal row of the request. It is idempotent.
 func (op *Operator) Activate(ctx context.Context, req api.VolumeRequest, by string) (api.Command, error) {
+	return untilUnchanged(ctx, func() (api.Command, error) { return op.activate(ctx, req, by) })
+}
+
+func (op *Operator) activate(ctx context.Context, req api.VolumeRequest, by string) (api.Command, error) {
 	mode := model.ModeEX
 	switch req.Mode {
 	case "", string(model.ModeEX):

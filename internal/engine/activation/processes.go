@@ -62,6 +62,10 @@ func (ps *Processes) HoldForProcess(ctx context.Context, caller run.Process, req
 	if err := ps.Signals.AwaitReady(ctx); err != nil {
 		return api.Command{}, err
 	}
+	return untilUnchanged(ctx, func() (api.Command, error) { return ps.selectAndHold(ctx, caller, req, by) })
+}
+
+func (ps *Processes) selectAndHold(ctx context.Context, caller run.Process, req api.ProcessHoldRequest, by string) (api.Command, error) {
 	disks, err := ps.Selector.SelectDisks(ctx, req)
 	if err != nil {
 		return api.Command{}, err

@@ -143,6 +143,11 @@ func (tf *Transfers) Retain(ctx context.Context, peer string, req api.RetainRequ
 
 // Keep acquires a volume as retained, or for the operator who held it before a failed transfer. It is idempotent.
 func (tf *Transfers) Keep(ctx context.Context, req api.RetainRequest) error {
+	_, err := untilUnchanged(ctx, func() (api.None, error) { return api.None{}, tf.findAndKeep(ctx, req) })
+	return err
+}
+
+func (tf *Transfers) findAndKeep(ctx context.Context, req api.RetainRequest) error {
 	v, err := tf.Catalog.FindByID(ctx, req.Volume, req.VGUUID, req.LVUUID)
 	if err != nil {
 		return err

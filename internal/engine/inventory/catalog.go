@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/batch"
@@ -29,7 +30,8 @@ type Catalog struct {
 
 	readers    batch.Queue[**Listing]
 	allReaders batch.Queue[*map[string]*Listing]
-	implied    sync.Map // by VG name; see Imply
+	implied    sync.Map      // by VG name; see Imply
+	reports    atomic.Uint64 // counts the reports that have begun
 
 	mu      sync.Mutex
 	listed  map[string]*Listing // latest listing of each VG
@@ -63,6 +65,8 @@ type Listing struct {
 	Unlocked   bool                    // read without a lock, so possibly out of date
 	Holder     string                  // describes the other host that has kept the lock, if that is the reason
 	forDisplay bool                    // read without asking for the lock
+	Sequence   int64                   // of the VG's metadata; 0 if it is unknown
+	report     uint64                  // its number in Catalog.reports
 	// active restricts a cached listing to the volumes of these devices. It is nil in a fresh listing.
 	active map[string]lvm.Device
 }
@@ -129,6 +133,7 @@ func (ct *Catalog) list(ctx context.Context, vg string) (*Listing, error) {
 		return nil, err
 	}
 	began := ct.Now()
+	header := Listing{VG: vg, report: ct.reports.Add(1)}
 	vols, missing, unlocked, err := ct.LVM.Inventory(ctx, vg)
 	if te, ok := errors.AsType[*run.TimeoutError](err); ok {
 		ct.Queues.MarkStuck(vg, te, began)
@@ -137,27 +142,34 @@ func (ct *Catalog) list(ctx context.Context, vg string) (*Listing, error) {
 		err = ct.Contention.Explain(ctx, vg, err)
 		return nil, api.Errorf(executor.KindOf(err), "cannot read volume group %s: %v", vg, err)
 	}
-	holder := ct.noteLock(ctx, vg, len(unlocked.Contended) > 0)
+	header.Holder = ct.noteLock(ctx, vg, len(unlocked.Contended) > 0)
+	header.Unlocked = len(unlocked.VGs) > 0
 	if len(missing) > 0 {
 		return nil, nil //nolint:nilnil // no such VG is an answer, not an error
 	}
-	var lockType string
 	if len(vols) > 0 {
-		lockType = vols[0].LockType
-	} else if lockType, err = ct.lockTypeOf(ctx, vg); err != nil { // lvs prints nothing for an empty VG
+		header.lockType = vols[0].LockType
+		header.Sequence = vols[0].VGSequence
+	} else if header.lockType, err = ct.lockTypeOf(ctx, vg); err != nil { // lvs prints nothing for an empty VG
 		return nil, err
 	}
-	return ct.register(Listing{VG: vg, lockType: lockType, Unlocked: len(unlocked.VGs) > 0, Holder: holder}, vols), nil
+	for i := range vols {
+		vols[i].VGSequence = 0 // a removal may depend only on a report that also shows the overlays in other VGs
+	}
+	return ct.register(header, vols), nil
 }
 
-// register makes volumes the latest listing of their VG. header has its other fields.
+// register makes volumes the latest listing of their VG, unless a report that began later has overtaken theirs.
+// header has its other fields.
 func (ct *Catalog) register(header Listing, vols []model.Volume) *Listing {
 	inv := newListing(header, vols)
 	ct.Scope.SetLockType(inv.VG, inv.lockType)
 	ct.Scope.SetVolumeCount(inv.VG, len(inv.ByName))
 	ct.mu.Lock()
 	defer ct.mu.Unlock()
-	ct.listed[inv.VG] = inv
+	if latest := ct.listed[inv.VG]; latest == nil || latest.report <= inv.report {
+		ct.listed[inv.VG] = inv
+	}
 	return inv
 }
 

@@ -128,6 +128,7 @@ func (ct *Catalog) readAll(ctx context.Context) (map[string]*Listing, error) {
 	if hung := ct.hungListing(); hung != nil {
 		return nil, hung
 	}
+	number := ct.reports.Add(1)
 	vols, unlocked, err := ct.LVM.AllVolumes(ctx)
 	if err != nil {
 		ct.noteIfHung(err)
@@ -136,6 +137,8 @@ func (ct *Catalog) readAll(ctx context.Context) (map[string]*Listing, error) {
 	all := map[string]*Listing{}
 	for vg, vols := range ct.byManagedVG(vols) {
 		header := Listing{VG: vg, lockType: vols[0].LockType, Unlocked: slices.Contains(unlocked.VGs, vg)}
+		header.Sequence = vols[0].VGSequence
+		header.report = number
 		header.Holder = ct.noteLock(ctx, vg, slices.Contains(unlocked.Contended, vg))
 		all[vg] = ct.register(header, vols)
 	}

@@ -43,6 +43,7 @@ type Image struct {
 type Walk struct {
 	Disk string
 	*domain.Walk
+	of domain.Disk
 }
 
 // Walks starts a Walk for each disk of a domain.
@@ -51,9 +52,18 @@ func (rs *Resolver) Walks(d *domain.Domain) []Walk {
 	for _, disk := range d.Disks {
 		w := rs.Disks.Start(disk)
 		w.Managed = rs.inManagedVG
-		all = append(all, Walk{disk.Target, w})
+		all = append(all, Walk{disk.Target, w, disk})
 	}
 	return all
+}
+
+// Rewound starts new walks of the same disks.
+func (rs *Resolver) Rewound(walks []Walk) []Walk {
+	var d domain.Domain
+	for _, w := range walks {
+		d.Disks = append(d.Disks, w.of)
+	}
+	return rs.Walks(&d)
 }
 
 // Next returns the next level of each chain, with its volumes.

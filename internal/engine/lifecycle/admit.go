@@ -206,12 +206,17 @@ func (ad *Adopter) holdImage(ctx context.Context, im newImage) error {
 	awaited := awaitedImage{name: im.name, volume: need.Volume.ID, borrowed: before.Active && len(ad.Holds.HoldsOf(need.Volume.ID)) == 0}
 	ad.Tracker.update(uuid, func(r *guestRecord) { r.awaited = append(slices.Clip(r.awaited), awaited) })
 	request := activation.Request{Owner: uuid, Guest: im.guest.Name, Attempt: model.Attempt{Seen: true, AnsweredMillis: ad.UptimeMillis()}}
-	if _, err := ad.Acquirer.Acquire(ctx, request, need.Volume.VG, []model.Need{need}); err != nil || before.Is(need.Mode()) {
+	request.ListsAgain = true
+	if _, err := ad.Acquirer.Acquire(ctx, request, need.Volume.VG, []model.Need{need}); err != nil {
 		return err
+	}
+	if before.Is(need.Mode()) && ad.Resolver.Catalog.AsLastListed(need.Volume) {
+		return nil
 	}
 	// Another host may have changed the volume before it was locked.
 	view.Refresh(ctx)
-	if im.Need.Volume, err = ad.Resolver.Catalog.ResolveName(ctx, need.Volume.Name()); err != nil {
+	im.Need.Volume, err = ad.Resolver.Catalog.FindByID(ctx, need.Volume.Name(), need.Volume.ID.VG, need.Volume.ID.LV)
+	if err != nil {
 		return err
 	}
 	return ad.checkWritable(ctx, im)

@@ -2,6 +2,7 @@ package lvm
 
 import (
 	"bytes"
+	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -21,6 +22,15 @@ func ActivateCmd(mode model.LockMode, names ...string) run.Cmd {
 	cmd := onVolumes("-aey", names)
 	cmd.Err = api.Errorf(api.KindBadRequest, "cannot activate a volume in mode %q; use ex or sh", mode)
 	return cmd
+}
+
+// IfUnchanged makes an activation depend on a sequence number of the VG's metadata, unless that is 0. LVM tests it under the
+// VG's lock, which it keeps until it has locked the volumes. Otherwise it exits with 0 and locks nothing.
+func IfUnchanged(activation run.Cmd, sequence int64) run.Cmd {
+	if sequence != 0 {
+		activation.LVMCondition = fmt.Sprint("vg_seqno=", sequence)
+	}
+	return activation
 }
 
 // ActivateLocalCmd is the lvchange that activates volumes of a VG without lvmlockd: no

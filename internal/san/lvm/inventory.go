@@ -88,7 +88,7 @@ func (l *LVM) Inventory(ctx context.Context, vgs ...string) (vols []model.Volume
 	if len(vgs) == 0 {
 		return nil, nil, unlocked, nil
 	}
-	cmd := reportCmd("lvs", lvFields, vgs...)
+	cmd := reportCmd("lvs", lvFields+",vg_seqno", vgs...)
 	res, runErr := l.runner.Run(ctx, cmd)
 	res = withLog(res)
 	missing, err = absent(Classify(cmd, res, runErr))

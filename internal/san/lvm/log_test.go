@@ -16,7 +16,7 @@ import (
 // LVM 2.03.31 puts its messages into the report, and nothing on stderr.
 func TestMessagesInTheReport(t *testing.T) {
 	fake := runtest.New(t)
-	fake.Expect(reportCmd("lvs", lvFields, "nosuch", "vg_san").Argv()...).Stdout(`
+	fake.Expect(reportCmd("lvs", lvFields+",vg_seqno", "nosuch", "vg_san").Argv()...).Stdout(`
   {
       "report": [ { "lv": [ ] } ]
       ,

@@ -69,8 +69,12 @@ func (r *runner) step(ctx context.Context, s step) error {
 
 var offsetVar = regexp.MustCompile(`\{offset ([a-z0-9]+)\}`)
 
-// expand replaces {offset LV} with the offset of the lease.
+// expand replaces {offset LV} with the offset of the lease, and {seqno} with the sequence number of the VG.
 func (r *runner) expand(ctx context.Context, host, cmd string) (string, error) {
+	if strings.Contains(cmd, "{seqno}") {
+		out, _, _, err := r.run(ctx, host, "lvs --noheadings -o vg_seqno vg_san/conf1")
+		return strings.Replace(cmd, "{seqno}", strings.TrimSpace(out), 1), err
+	}
 	m := offsetVar.FindStringSubmatch(cmd)
 	if m == nil {
 		return cmd, nil
