@@ -120,6 +120,22 @@ func (li *Links) Update(ctx context.Context, g running.Guest) {
 	li.Health.Set(topicLinks+g.UUID, alarm.Links.If(err, alarm.About{UUID: g.UUID, Guest: g.Name}))
 }
 
+// UnsafePulls returns a guest's block pulls into images that have no link in force, because Update has failed. It runs no program.
+func (li *Links) UnsafePulls(d *domain.Domain) (jobs []domain.Job) {
+	if li.Health.Problem(topicLinks+d.UUID) == "" {
+		return nil
+	}
+	for _, top := range li.topImages(d) {
+		v, _ := li.Resolver.Catalog.LastListed(top.volume)
+		link, found, err := storage.LinkOf(v)
+		inForce := err == nil && found && (!link.Entrusted || li.knownMarked(d.UUID, v))
+		if top.disk.Job.Type == "pull" && !inForce {
+			jobs = append(jobs, top.disk.Job)
+		}
+	}
+	return jobs
+}
+
 var errStopped = api.NewError(api.KindInUse, "the guest has stopped")
 
 // FollowLinks flushes a running guest that has completed a block pull, and then updates its links.

@@ -4,16 +4,42 @@ import (
 	"context"
 	"slices"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/message"
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
 )
 
 // updateLinks follows an adoption. A flush waits for QEMU, so it gets a worker of its own.
 func (ad *Adopter) updateLinks(ctx context.Context, workers *env.Workers, g running.Guest, doc Document) {
-	if ad.Links.Due(doc.Domain) {
-		workers.Go(ctx, "links "+g.UUID, func(ctx context.Context) { ad.Links.Update(ctx, g) })
+	if !ad.Links.Due(doc.Domain) {
+		return
+	}
+	ad.cancelUnsafePulls(ctx, workers, g, doc.Domain) // Update may wait for the lock of the VG
+	workers.Go(ctx, "links "+g.UUID, func(ctx context.Context) {
+		ad.Links.Update(ctx, g)
+		ad.cancelUnsafePulls(ctx, workers, g, doc.Domain)
+	})
+}
+
+// cancelUnsafePulls cancels the block pulls whose end could not be undone after a failure. What they have copied is kept.
+func (ad *Adopter) cancelUnsafePulls(ctx context.Context, workers *env.Workers, g running.Guest, d *domain.Domain) {
+	for _, job := range ad.Links.UnsafePulls(d) {
+		workers.Go(ctx, "cancel "+job.String()+" of "+g.UUID, func(ctx context.Context) {
+			if !ad.JobGuard.jobRunning(g.UUID, job) {
+				return
+			}
+			reason := "its backing image is not recorded, so a failure at its end would lose data"
+			subject := "the " + job.String() + " of guest " + message.Quote(g.Name)
+			if err := ad.JobGuard.abortBlockJob(ctx, g, job, reason); err != nil {
+				ad.Log.Error("cannot cancel an unsafe block pull", "guest", g.Name, "disk", job.Disk, "err", err)
+				return
+			}
+			ad.Health.Event(api.EventUnsafeJob, g.Name, "cancelled "+subject+": "+reason+"; repeat it once the alarm link-unrecorded has ended")
+		})
 	}
 }
 
