@@ -57,6 +57,9 @@ func (l ImageLocks) ImagesActive(guest gate.Guest) (bool, error) {
 // KeepInactive implements gate.QEMU.
 func (ImageLocks) KeepInactive(gate.Guest) (release func(), _ error) { return nil, nil }
 
+// SleepingCPUs implements gate.QEMU. The guests have no threads, and their status files are always true.
+func (ImageLocks) SleepingCPUs(gate.Guest) (string, error) { return "asleep", nil }
+
 // lock calls the lock driver, if the host has one.
 func (h *Host) lock(ctx context.Context, s *status, call LockCall) error {
 	if h.o.LockDriver == nil {

@@ -12,6 +12,7 @@
  *   MARK_FIRST   the source reads the mark before the lease
  *   NO_RESUME    virtlvmd leaves a cleared source paused
  *   NO_EVIDENCE  the destination retracts whenever its QEMU is gone
+ *   NO_PROOF     its gate takes a status file that still shows the pause for a resume that has failed
  *   NO_END       it retracts while its QEMU can still be resumed
  *   NO_RETRACT   it never retracts
  */
@@ -29,6 +30,7 @@ mtype outcome = undecided;               /* the source's Departure */
 bool promised, open, retracted;
 bool arrival = true;                     /* the destination has its Arrival, which ends with a boot */
 bool resumed;                            /* the destination's gate has passed, and has not seen the resume fail */
+bool showsPause = true;                  /* the destination's status file, which libvirt may fail to write */
 bool mark;                               /* the VG tag */
 bool firstRead;                          /* the source is between its two reads of the SAN */
 
@@ -63,6 +65,12 @@ bool srcRanSince, dstRan;                /* since then */
 #define neverRanThere false
 #else
 #define neverRanThere (dstGated && arrival && !resumed && dstQEMU == none)
+#endif
+
+#ifdef NO_PROOF
+#define resumeFailed showsPause
+#else
+#define resumeFailed (showsPause && !dstRan) /* the kernel shows whether a vCPU has woken */
 #endif
 
 #ifdef MARK_FIRST
@@ -119,10 +127,15 @@ active proctype cluster() {
   :: atomic { arriving && (resumed || !dstGated) ->
        dstQEMU = running;
        dstRan = true;
+       if
+       :: showsPause = false
+       :: faults < 4 -> faults++ /* /run is full */
+       fi;
        assert(!srcRanSince && dstLock != none) }
 
-  /* The resume fails, and the gate sees that. QEMU can also end without a word; see below. */
-  :: atomic { arriving && resumed -> resumed = false; dstQEMU = none }
+  /* The resume fails, or the guest is paused and destroyed later. The gate gets the same call for both. QEMU can also end without
+     a word; see below. */
+  :: atomic { dstQEMU != none && switched && resumed -> resumed = !resumeFailed; dstQEMU = none }
   /* The tag is set, but LVM reports a failure, so the gate refuses. */
   :: atomic { arriving && dstGated && !resumed && faults < 4 -> faults++; mark = true }
 

@@ -48,6 +48,7 @@ func TestEachRuleIsNeeded(t *testing.T) {
 		"MARK_FIRST":  twoWriters,
 		"NO_RESUME":   needlessOutage,
 		"NO_EVIDENCE": twoWriters,
+		"NO_PROOF":    twoWriters,
 		"NO_END":      twoWriters,
 		"NO_RETRACT":  needlessOutage,
 	} {

@@ -175,8 +175,13 @@ func (hs *History) RanSince(ctx context.Context, q api.GuestQuery) api.Ran {
 	if s.has(model.StepSwitched) {
 		return api.RanThere
 	}
-	calls, err := hs.Journal.HookCalls(ctx, 100, s.Guest) // newest first
+	const recent = 100
+	calls, err := hs.Journal.HookCalls(ctx, recent, s.Guest) // newest first
 	if confirmed < 0 {
+		omitsLaterCalls := len(calls) == recent && calls[recent-1].Received.UnixMilli() >= s.steps[0].AtMillis
+		if omitsLaterCalls {
+			return api.RanUnknown
+		}
 		// The verdict on its prepare hook may not have been journalled.
 		if err != nil || slices.ContainsFunc(calls, func(c api.HookRecord) bool {
 			mayHaveStarted := c.UUID == q.UUID && c.Op == api.OpPrepare && c.Verdict != journal.VerdictRefused

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/libvirt/running"
@@ -36,11 +34,12 @@ func (g *Gate) admitArrival(ctx context.Context, guest Guest, a *Arrival) error 
 	return g.noteResumed(guest)
 }
 
-// noteFailedResume follows a Release, which libvirt also sends if QEMU has refused or never got the command to resume. The guest
-// is then still paused for its migration: QEMU reports a resume before it starts the CPUs, and libvirt stores that at once.
+// noteFailedResume follows a Release, which libvirt also sends if QEMU has refused or never got the command to resume. The status
+// file shows that no such command is under way, but libvirt continues if it cannot write that. The proof that the guest has not
+// run is therefore the kernel's: no vCPU has woken since the resume was admitted.
 func (g *Gate) noteFailedResume(guest Guest) error {
 	state, err := g.Store.Read(guest.UUID)
-	if err != nil || state.Arrival == nil || !state.Arrival.Resumed {
+	if err != nil || state.Arrival == nil || !state.Arrival.Resumed || state.Arrival.CPUs == "" {
 		return err
 	}
 	status, err := running.ReadSummary(g.StatusDir, guest.Name)
@@ -48,34 +47,33 @@ func (g *Gate) noteFailedResume(guest Guest) error {
 		return err
 	}
 	finishing := status.Job.Async == running.JobIn && status.Job.Phase == "finish3"
-	neverResumed := status.State == "paused" && status.Reason == "migration"
-	if !finishing || !neverResumed {
+	stillPaused := status.State == "paused" && status.Reason == "migration"
+	if !finishing || !stillPaused {
 		return nil
 	}
-	if err := checkRoom(g.StatusDir, len(status.XML)); err != nil {
+	cpus, err := g.QEMU.SleepingCPUs(guest)
+	if err != nil || cpus != state.Arrival.CPUs {
 		return err
 	}
 	return g.Store.UpdateArrival(guest.UUID, func(a *Arrival) { a.Resumed = false })
 }
 
-// checkRoom fails if libvirt could not replace a status file of that size, which may therefore be outdated.
-func checkRoom(dir string, size int) error {
-	var fs unix.Statfs_t
-	if err := unix.Statfs(dir, &fs); err != nil {
-		return fmt.Errorf("cannot examine %s: %w", dir, err)
-	}
-	// A later phase makes the file longer.
-	const growth = 2
-	lacksBlocks := fs.Blocks > 0 && int64(fs.Bavail)*fs.Bsize < growth*int64(size) //nolint:gosec // none has 2^63 blocks
-	lacksInodes := fs.Files > 0 && fs.Ffree == 0
-	if lacksBlocks || lacksInodes {
-		return fmt.Errorf("the file system of %s is full", dir)
-	}
-	return nil
-}
-
+// noteResumed precedes the first resume. It refuses that of a QEMU which has exited, because nothing could prove afterwards that
+// it has not run.
 func (g *Gate) noteResumed(guest Guest) error {
-	return g.Store.UpdateArrival(guest.UUID, func(a *Arrival) { a.Resumed = true })
+	cpus, err := g.QEMU.SleepingCPUs(guest)
+	if errors.Is(err, ErrExited) {
+		return fmt.Errorf("cannot resume guest %s: %w", guest.Name, err)
+	}
+	if err != nil {
+		g.Log.Warn("the source of a migration will stay paused if the resume fails", "guest", guest.Name, "err", err)
+	}
+	return g.Store.UpdateArrival(guest.UUID, func(a *Arrival) {
+		if !a.Resumed {
+			a.CPUs = cpus
+		}
+		a.Resumed = true
+	})
 }
 
 // announce prefers the daemons, which need milliseconds, to a change of the VG's metadata.

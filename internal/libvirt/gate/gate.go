@@ -76,11 +76,17 @@ func (g *Gate) Release(guest Guest) {
 	if err := errors.Join(g.noteSurvival(guest), g.noteFailedResume(guest)); err != nil {
 		g.Log.Warn("cannot check a pause against the guest's last migration", "guest", guest.Name, "err", err)
 	}
+	if err := g.Store.notePause(guest.UUID); err != nil {
+		g.Log.Warn("cannot note the pause of a guest", "guest", guest.Name, "err", err)
+	}
 }
 
 // Acquire decides a resume or a new image; libvirt's driver does not say which it is. The error is the refusal.
 func (g *Gate) Acquire(ctx context.Context, guest Guest, image Image) error {
 	g.endRestraint(guest)
+	if err := g.noteEndOfPause(guest); err != nil {
+		g.Log.Warn("cannot note the resume of a guest", "guest", guest.Name, "err", err)
+	}
 	if g.BreakGlass() {
 		g.bypass(ctx, guest)
 		return nil
@@ -99,9 +105,19 @@ func (g *Gate) bypass(ctx context.Context, guest Guest) {
 		err = g.admitArrival(ctx, guest, state.Arrival)
 	}
 	if err != nil {
-		err = errors.Join(err, g.noteResumed(guest))
+		err = errors.Join(err, g.noteUnannounced(guest, state.Arrival))
 	}
 	g.Log.Warn("BREAK GLASS: guest allowed without protection", "guest", guest.Name, "err", err)
+}
+
+// noteUnannounced removes an Arrival that it cannot update, as in a full /run, because that would prove that the guest never ran.
+// a may be nil.
+func (g *Gate) noteUnannounced(guest Guest, a *Arrival) error {
+	err := g.noteResumed(guest)
+	if err != nil && a != nil {
+		return errors.Join(err, g.Store.Forget(guest.UUID))
+	}
+	return err
 }
 
 func (g *Gate) decide(ctx context.Context, guest Guest, image Image) error {

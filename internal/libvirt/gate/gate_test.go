@@ -38,7 +38,7 @@ func newGate(t *testing.T, disk, job string) *Gate {
 		Store:      StoreIn(dir),
 		StatusDir:  dir,
 		Resolver:   &domain.Resolver{Root: dir},
-		QEMU:       &fakeQEMU{},
+		QEMU:       &fakeQEMU{cpus: "asleep"},
 		BreakGlass: func() bool { return false },
 		Log:        slog.New(slog.DiscardHandler),
 		Ask: func(context.Context, api.HookCall) (api.HookVerdict, error) {
@@ -114,7 +114,13 @@ func TestResumeBeforeTheSwitchoverIsRecordedOrRefused(t *testing.T) {
 }
 
 // fakeQEMU holds no lock.
-type fakeQEMU struct{ inactive bool }
+type fakeQEMU struct {
+	inactive bool
+	cpus     string
+	cpusErr  error
+}
+
+func (q *fakeQEMU) SleepingCPUs(Guest) (string, error) { return q.cpus, q.cpusErr }
 
 func (q *fakeQEMU) ImagesActive(Guest) (bool, error) { return !q.inactive, nil }
 func (*fakeQEMU) KeepInactive(Guest) (func(), error) { return nil, nil }

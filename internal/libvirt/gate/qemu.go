@@ -19,6 +19,9 @@ type QEMU interface {
 	ImagesActive(Guest) (bool, error)
 	// KeepInactive makes an activation fail without harm, until release is called. That is nil if nothing is held.
 	KeepInactive(Guest) (release func(), err error)
+	// SleepingCPUs describes the vCPUs of a paused guest. Two results are equal only if none has run in between. It fails if one
+	// is awake, and with ErrExited if the process has ended.
+	SleepingCPUs(Guest) (string, error)
 }
 
 // ImageLocks implements QEMU with the byte-range locks by which QEMU excludes other local users of an image.

@@ -3,6 +3,7 @@ package gate
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -54,9 +55,95 @@ func TestOnlyAFailedResumeProvesThatAnArrivalNeverRan(t *testing.T) {
 	}
 }
 
-func TestAFullFileSystemIsRecognized(t *testing.T) {
-	require.NoError(t, checkRoom(t.TempDir(), 1))
-	require.ErrorContains(t, checkRoom(t.TempDir(), 1<<60), "is full")
+// libvirt could not write the status file, so that still shows the pause for the migration.
+func TestAnUnchangedStatusFileProvesNothing(t *testing.T) {
+	asleep := fakeQEMU{cpus: "asleep"}
+	for name, tc := range map[string]struct{ atResume, atRelease fakeQEMU }{
+		"a vCPU has run":          {asleep, fakeQEMU{cpus: "asleep again"}},
+		"a vCPU is running":       {asleep, fakeQEMU{cpusErr: errors.New("awake")}},
+		"QEMU has exited since":   {asleep, fakeQEMU{cpusErr: ErrExited}},
+		"the vCPUs are not known": {fakeQEMU{cpusErr: errors.New("unnamed")}, fakeQEMU{}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := newArrival(t)
+			g.QEMU = &tc.atResume
+			require.NoError(t, g.Acquire(t.Context(), vm1, Image{Path: volume}))
+			g.QEMU = &tc.atRelease
+			g.Release(vm1)
+			assert.False(t, neverRan(t, g))
+
+			require.NoError(t, g.Acquire(t.Context(), vm1, Image{Path: volume}))
+			g.Release(vm1)
+			assert.False(t, neverRan(t, g), "a later resume has failed")
+		})
+	}
+}
+
+func TestAQEMUThatHasExitedNeverRuns(t *testing.T) {
+	g := newArrival(t)
+	g.QEMU = &fakeQEMU{cpusErr: ErrExited}
+	require.ErrorIs(t, g.Acquire(t.Context(), vm1, Image{Path: volume}), ErrExited)
+	assert.True(t, neverRan(t, g))
+}
+
+func TestBreakGlassLeavesNoFalseProof(t *testing.T) {
+	g := newArrival(t)
+	g.BreakGlass = func() bool { return true }
+	other, err := g.Store.lock() // so that no update succeeds
+	require.NoError(t, err)
+	defer other.Close()
+	require.NoError(t, g.Acquire(t.Context(), vm1, Image{Path: volume}))
+	assert.False(t, neverRan(t, g))
+}
+
+// newArrival returns a gate at which vm1 is about to resume after its migration.
+func newArrival(t *testing.T) *Gate {
+	t.Helper()
+	g := newGate(t, volume, `<job type='none' async='migration in' phase='finish3'/>`)
+	editStatus(t, g, "reason='user'", "reason='migration'")
+	_, err := g.Store.Update(vm1.UUID, func(s *State) { s.Arrival = &Arrival{Gated: true} })
+	require.NoError(t, err)
+	return g
+}
+
+func neverRan(t *testing.T, g *Gate) bool {
+	t.Helper()
+	state, err := g.Store.Read(vm1.UUID)
+	require.NoError(t, err)
+	return state.Arrival.NeverRan()
+}
+
+func TestSleepingCPUs(t *testing.T) {
+	qemu := ImageLocks{Proc: t.TempDir()}
+	setThread := func(id, name, state string, switches int) {
+		dir := filepath.Join(qemu.Proc, "700/task", id)
+		require.NoError(t, os.MkdirAll(dir, 0o700))
+		status := fmt.Sprintf("Name:\t%s\nState:\t%s\nvoluntary_ctxt_switches:\t%d\nnonvoluntary_ctxt_switches:\t2\n", name, state, switches)
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "status"), []byte(status), 0o600))
+	}
+	sleeping := func() string {
+		cpus, err := qemu.SleepingCPUs(vm1)
+		require.NoError(t, err)
+		return cpus
+	}
+
+	_, err := qemu.SleepingCPUs(vm1)
+	require.ErrorIs(t, err, ErrExited)
+	setThread("700", "qemu-system-x86", "R (running)", 1)
+	_, err = qemu.SleepingCPUs(vm1)
+	require.ErrorContains(t, err, "no thread")
+
+	setThread("701", "CPU 0/KVM", "S (sleeping)", 5)
+	setThread("702", "CPU 1/KVM", "S (sleeping)", 5)
+	before := sleeping()
+	setThread("700", "qemu-system-x86", "S (sleeping)", 9)
+	assert.Equal(t, before, sleeping())
+
+	setThread("702", "CPU 1/KVM", "R (running)", 5)
+	_, err = qemu.SleepingCPUs(vm1)
+	require.ErrorContains(t, err, "not asleep")
+	setThread("702", "CPU 1/KVM", "S (sleeping)", 6)
+	assert.NotEqual(t, before, sleeping())
 }
 
 // staleSource has the one device of a source.

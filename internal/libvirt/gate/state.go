@@ -95,6 +95,8 @@ type Arrival struct {
 	Announced bool `json:"announced,omitempty"`
 	// Resumed is set before the guest first runs, and cleared if that resume fails.
 	Resumed bool `json:"resumed,omitempty"`
+	// CPUs is the result of QEMU.SleepingCPUs as Resumed was set. Without it, nothing can prove that the resume has failed.
+	CPUs string `json:"cpus,omitempty"`
 }
 
 // NeverRan reports whether the guest is known not to have run here so far. a may be nil.
