@@ -8,9 +8,11 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/gate"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -81,6 +83,8 @@ func (g *Guard) Launched(ctx context.Context, uuid string) error {
 // Ended implements lifecycle.Memory. It marks the volumes of a guest that has been saved.
 func (g *Guard) Ended(ctx context.Context, uuid string, call api.HookCall) {
 	g.takeRestore(uuid)
+	pauses, err := g.Gate.TakePauses(uuid)
+	tolerate.Log(ctx, "read the pauses of a guest", err) // a host without the gate has none either
 	var ended run
 	g.updateRun(uuid, func(r *run) {
 		ended = *r
@@ -91,7 +95,7 @@ func (g *Guard) Ended(ctx context.Context, uuid string, call api.HookCall) {
 	}
 	ctx, cancel := context.WithTimeout(view.New(context.WithoutCancel(ctx)), markTimeout)
 	defer cancel()
-	if err := g.markSaved(ctx, uuid, ended, call.XML); err != nil {
+	if err := g.markSaved(ctx, uuid, ended, pauses, call.XML); err != nil {
 		g.e.Health.Event(api.EventGuest, call.Guest, fmt.Sprintf("cannot record the save of guest %s on its volumes, so "+
 			"'virsh restore' may refuse the image: %v; see %s", call.Guest, err, manual))
 	}
@@ -106,7 +110,7 @@ func (g *Guard) ReasonOf(release api.HookCall) string {
 }
 
 // markSaved marks the volumes that a saved guest still has locked. live is its last XML, which a spooled call lacks.
-func (g *Guard) markSaved(ctx context.Context, uuid string, ended run, live []byte) error {
+func (g *Guard) markSaved(ctx context.Context, uuid string, ended run, pauses gate.Pauses, live []byte) error {
 	m := mark{state: stateSaved, guest: uuid, stamp: ended.Stamp, since: ended.Since, at: time.Now().UnixMilli()}
 	stamp, err := domain.StampOf(live)
 	if err != nil {
@@ -114,6 +118,12 @@ func (g *Guard) markSaved(ctx context.Context, uuid string, ended run, live []by
 	}
 	if runOf(stamp) == ended.ID {
 		m.stamp = stamp
+	}
+	m.since = max(m.since, pauses.Paused.UnixMilli())
+	// A pause that has ended since the guest got its stamp may have been that of a memory snapshot.
+	mayShareStamp := pauses.Resumed.UnixMilli() > ended.Since
+	if mayShareStamp {
+		m.stamp = ended.ID
 	}
 	if g.liveness(uuid) == running.Alive {
 		return api.NewError(api.KindInUse, "the guest is running again")
@@ -132,11 +142,12 @@ func (g *Guard) markSaved(ctx context.Context, uuid string, ended run, live []by
 	if err != nil {
 		return err
 	}
+	savedBefore := slices.ContainsFunc(vols, func(v model.Volume) bool { return markOf(v).state != "" })
+	m.first = !savedBefore && !mayShareStamp
 	return g.setMarks(ctx, vols, func(mark) mark { return m })
 }
 
-// Adopted implements lifecycle.Memory. It covers guests and disks that no hook has announced, and a mark that was set
-// between the listing of a start and its lock.
+// Adopted implements lifecycle.Memory. It covers guests and disks that no hook has announced.
 func (g *Guard) Adopted(ctx context.Context, uuid string) error {
 	holds := g.writerHolds(uuid)
 	if len(holds) == 0 {

@@ -7,9 +7,10 @@ type verdict int
 
 const (
 	matching   verdict = iota // the volume is as the image left it
-	unverified                // nothing shows otherwise
+	unverified                // no stamp proves that, but all else suggests it
 	outdated                  // a writer has had the volume since
 	unrecorded                // no save has left the volume, although this release was running the guest
+	ambiguous                 // it may be from the save that has left the volume, or a copy of an earlier image
 )
 
 // clockSlack allows for the coarse clock of a file system.
@@ -25,7 +26,16 @@ type image struct {
 
 // precedes reports whether the image is known to be older than a time. A copy can look newer than it is, but not older.
 func (im image) precedes(millis int64) bool {
-	return !im.modified.IsZero() && im.modified.Add(clockSlack).UnixMilli() < millis
+	slack := clockSlack
+	if im.modified.Nanosecond() == 0 { // scp and some file systems drop the fraction
+		slack += time.Second
+	}
+	return !im.modified.IsZero() && im.modified.Add(slack).UnixMilli() < millis
+}
+
+// writtenDuring reports whether the file dates from the save of a mark.
+func (im image) writtenDuring(m mark) bool {
+	return !im.modified.IsZero() && !im.precedes(m.since) && im.modified.UnixMilli() <= m.at
 }
 
 // judge compares an image with the mark of a volume. ranAt is the guest's run.Since on this host.
@@ -51,27 +61,30 @@ func judgeSaved(im image, m mark) verdict {
 		return matching
 	case im.precedes(m.since):
 		return outdated
-	case im.stamp == "" || m.stamp == "":
-		return unverified
 	}
-	// 'virsh save --xml' can store an earlier stamp of the same run.
-	writtenBySave := im.modified.UnixMilli() > m.since && im.modified.UnixMilli() <= m.at
-	if writtenBySave && runOf(im.stamp) == runOf(m.stamp) {
+
+	// 'virsh save --xml' can store an earlier stamp of the same run, and a save can precede the run's first stamp.
+	ofAnotherRun := im.stamp != "" && m.stamp != "" && runOf(im.stamp) != runOf(m.stamp)
+	switch {
+	case ofAnotherRun:
+		return outdated
+	case im.writtenDuring(m):
+		return unverified
+	case im.stamp == "" && m.first:
+		return unverified
+	case im.stamp != "" && m.stamp != runOf(m.stamp): // the save had another stamp
+		return outdated
+	}
+	return ambiguous
+}
+
+// judgeWritten accepts only what may be a later managed save whose host could not set the marks. Its time proves nothing, so
+// Guard.checkLatestRun must confirm that save.
+func judgeWritten(im image, m mark) verdict {
+	later := im.modified.UnixMilli() > m.at
+	voidedByMark := im.stamp != "" && im.stamp == m.stamp
+	if im.managed && later && !voidedByMark {
 		return unverified
 	}
 	return outdated
-}
-
-// judgeWritten accepts only what may be a later save that left no mark, such as one under an earlier release.
-func judgeWritten(im image, m mark) verdict {
-	later := im.modified.UnixMilli() > m.at
-	switch {
-	case !later, im.stamp != "" && im.stamp == m.stamp:
-		return outdated
-	case im.managed:
-		return unverified
-	case im.stamp != "", m.stamp == "": // the latter may be a copy of the image whose mark was voided
-		return outdated
-	}
-	return unverified
 }

@@ -25,23 +25,35 @@ const (
 
 const markVersion = "1"
 
+// tagFirst accompanies the mark of a volume's first save. It sorts after that mark, so release 0.5.0 ignores it.
+var tagFirst = model.TagMemory + "first"
+
 // mark is the tag virtlvm.memory=VERSION:STATE:GUEST:STAMP:SINCE:AT, with times in Unix milliseconds.
 type mark struct {
 	state string // empty if the volume has no mark
 	guest string // UUID
-	stamp string // empty if the guest had none of its own at the save
-	since int64  // run.Since
+	stamp string // empty if the guest had none of its own at the save; only the run's ID if a memory snapshot may share it
+	since int64  // no later than the beginning of the save
 	at    int64  // when the volume entered the state
+	first bool   // no earlier image is known; stored as tagFirst
 }
 
 func (m mark) tag() string {
 	return fmt.Sprintf("%s%s:%s:%s:%s:%d:%d", model.TagMemory, markVersion, m.state, m.guest, m.stamp, m.since, m.at)
 }
 
+func (m mark) tags() []string {
+	if m.first {
+		return []string{m.tag(), tagFirst}
+	}
+	return []string{m.tag()}
+}
+
 // voided returns the mark for a volume that is about to be written.
 func (m mark) voided(now time.Time) mark {
 	m.state = stateWritten
 	m.at = now.UnixMilli()
+	m.first = false
 	return m
 }
 
@@ -62,8 +74,12 @@ func parseMark(tag string) mark {
 // markOf returns the mark of a volume. Of several, it returns one that a writer has to void.
 func markOf(v model.Volume) (m mark) {
 	for _, tag := range v.TagsWith(model.TagMemory) {
+		if tag == tagFirst {
+			continue
+		}
 		m = parseMark(tag)
 		if m.state == stateSaved {
+			m.first = v.HasTag(tagFirst)
 			break
 		}
 	}
@@ -73,18 +89,21 @@ func markOf(v model.Volume) (m mark) {
 // setMarks replaces the marks of volumes, with one lvchange for those of a VG that get the same. It skips VGs whose
 // metadata must not be changed.
 func (g *Guard) setMarks(ctx context.Context, vols []model.Volume, next func(mark) mark) error {
-	type change struct{ vg, tag string }
+	type change struct {
+		vg string
+		to mark
+	}
 	groups := map[change][]model.Volume{}
 	for _, v := range vols {
 		if g.taggable(v) {
-			c := change{v.VG, next(markOf(v)).tag()}
+			c := change{v.VG, next(markOf(v))}
 			groups[c] = append(groups[c], v)
 		}
 	}
-	inOrder := func(a, b change) int { return cmp.Compare(a.vg+a.tag, b.vg+b.tag) }
+	inOrder := func(a, b change) int { return cmp.Compare(a.vg+a.to.tag(), b.vg+b.to.tag()) }
 	for _, c := range slices.SortedFunc(maps.Keys(groups), inOrder) {
-		err := g.replaceMarks(ctx, groups[c], c.tag)
-		if lvm.LacksPV(err) && g.delegateMarks(ctx, groups[c], c.tag) {
+		err := g.replaceMarks(ctx, groups[c], c.to.tags()...)
+		if lvm.LacksPV(err) && g.delegateMarks(ctx, groups[c], c.to.tag()) {
 			continue
 		}
 		if err != nil {
@@ -94,15 +113,15 @@ func (g *Guard) setMarks(ctx context.Context, vols []model.Volume, next func(mar
 	return nil
 }
 
-// replaceMarks makes tag the only mark of some volumes of one VG.
-func (g *Guard) replaceMarks(ctx context.Context, vols []model.Volume, tag string) error {
+// replaceMarks makes tags the only marks of some volumes of one VG.
+func (g *Guard) replaceMarks(ctx context.Context, vols []model.Volume, tags ...string) error {
 	var old []string
 	for _, v := range vols {
 		old = append(old, v.TagsWith(model.TagMemory)...)
 	}
 	slices.Sort(old)
-	old = slices.DeleteFunc(slices.Compact(old), func(other string) bool { return other == tag })
-	return g.e.Editor.ChangeTagsInVG(ctx, vols, []string{tag}, old)
+	old = slices.DeleteFunc(slices.Compact(old), func(other string) bool { return slices.Contains(tags, other) })
+	return g.e.Editor.ChangeTagsInVG(ctx, vols, tags, old)
 }
 
 func (g *Guard) taggable(v model.Volume) bool { return g.e.Locks.For(v.VG).Capabilities().Lockd }

@@ -142,14 +142,14 @@ func (g *Guard) check(d *domain.Domain, images []image, v model.Volume) (verifie
 	}
 	verified = true
 	for _, im := range images {
-		advice := "restore the image of the latest save, or start the guest without one"
-		if im.managed {
-			advice = fmt.Sprintf("run 'virsh managedsave-remove %s' and start the guest again", message.Quote(d.Name))
-		}
+		advice := adviceFor(im, d.Name)
 		result := judge(im, markOf(v), g.runs.get(d.UUID).Since)
 		if result == outdated {
-			return false, api.Errorf(api.KindInUse, "its saved memory is outdated: %s has been open for writing since, and resuming "+
-				"would corrupt it; %s (see %s)", v.Name(), advice, manual)
+			return false, outdatedOn(v, advice)
+		}
+		if result == ambiguous {
+			return false, api.Errorf(api.KindInUse, "its saved memory may be outdated: the image has neither the stamp nor the file "+
+				"time of the save that left %s; %s (see %s)", v.Name(), advice, manual)
 		}
 		if result == unrecorded && g.taggable(v) {
 			return false, api.Errorf(api.KindInUse, "its saved memory may be outdated: no save has left %s, so it is another volume, "+
@@ -158,6 +158,18 @@ func (g *Guard) check(d *domain.Domain, images []image, v model.Volume) (verifie
 		verified = verified && result == matching
 	}
 	return verified, nil
+}
+
+func adviceFor(im image, guest string) string {
+	if im.managed {
+		return fmt.Sprintf("run 'virsh managedsave-remove %s' and start the guest again", message.Quote(guest))
+	}
+	return "restore the image of the latest save or a copy by 'cp -p', or start the guest without one"
+}
+
+func outdatedOn(v model.Volume, advice string) error {
+	return api.Errorf(api.KindInUse, "its saved memory is outdated: %s has been open for writing since, and resuming "+
+		"would corrupt it; %s (see %s)", v.Name(), advice, manual)
 }
 
 func (g *Guard) takeRestore(uuid string) (restore, bool) {
@@ -220,6 +232,9 @@ func (g *Guard) checkLocked(ctx context.Context, d *domain.Domain, images []imag
 		if !verified {
 			doubtful = append(doubtful, v.Name())
 		}
+	}
+	if err := g.checkLatestRun(ctx, d, images, vols); err != nil {
+		return err
 	}
 	if len(doubtful) > 0 {
 		g.e.Health.Event(api.EventGuest, d.Name, fmt.Sprintf("warning: guest %s resumes from saved memory that cannot be verified "+

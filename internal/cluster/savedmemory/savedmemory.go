@@ -14,11 +14,15 @@ import (
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/journal"
+	"virtlvm/internal/libvirt/gate"
+	"virtlvm/internal/libvirt/running"
 )
 
 // Options are the dependencies of a Guard.
 type Options struct {
 	Guests      env.Guests
+	Gate        gate.Store
+	Runs        running.Runs
 	Dir         string // for the runs; it must outlive the daemon, but not the host's boot
 	Proc        string // mount point of procfs
 	ManagedSave string // libvirt's directory

@@ -94,7 +94,7 @@ func (g *Guard) stampRun(ctx context.Context, uuid, id string, stamp StampFunc) 
 		}
 		pause = min(2*pause, longestPause)
 		if pause == longestPause {
-			g.e.Log.Warn("cannot stamp a guest, so a saved image would be judged by its time; will retry", "guest", holds[0].Guest, "err", err)
+			g.e.Log.Warn("cannot stamp a guest, so a copy of a saved image may be refused; will retry", "guest", holds[0].Guest, "err", err)
 		}
 	}
 }

@@ -8,12 +8,16 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/journal"
+	"virtlvm/internal/libvirt/gate"
+	"virtlvm/internal/libvirt/running"
 )
 
 func (n *Node) newMemory(guests env.Guests) *savedmemory.Guard {
 	paths := n.Config().Paths
 	return savedmemory.New(n.Engine, savedmemory.Options{
 		Guests:      guests,
+		Gate:        gate.StoreIn(paths.RunDir),
+		Runs:        running.RunsIn(paths.StateDir),
 		Dir:         model.DirStamps.Path(paths.RunDir),
 		Proc:        paths.Proc,
 		ManagedSave: paths.ManagedSave,

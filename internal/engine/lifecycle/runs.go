@@ -32,6 +32,7 @@ func (hk *Hooks) closeRun(uuid string, call api.HookCall) (reason string) {
 			return
 		}
 		run.Boot = ""
+		run.End = hk.Memory.ReasonOf(call)
 		reason, run.Failure = hk.Ending(uuid, call)
 	})
 	if err != nil {

@@ -25,6 +25,8 @@ type Run struct {
 	Time    time.Time `json:"time"` // of the latest Mark
 	// Boot is the ID of the host's boot until the end of the run has been seen. Releases before 0.3.0 omit it and Failure.
 	Boot string `json:"boot,omitempty"`
+	// End is libvirt's reason for the end, such as "saved". Releases before 0.6.0 omit it.
+	End string `json:"end,omitempty"`
 	// Failure describes an end that nobody asked for.
 	Failure string `json:"failure,omitempty"`
 	// Unreadable is the error from reading the file. With it, Time is only the latest time at which the guest can have run.

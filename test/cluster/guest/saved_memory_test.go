@@ -252,3 +252,41 @@ func TestResumeDuringAStampRenewsIt(t *testing.T) {
 	require.Len(t, stamps, 2)
 	assert.NotEqual(t, stamps[0], stamps[1])
 }
+
+// These images have no stamp, as after 'virsh save --xml', and no known file time.
+func TestUnstampedMemoryResumesOnlyFromTheFirstSave(t *testing.T) {
+	suite.Ordinary(t)
+	r := rig.New(t)
+	r.StartOn(r.A)
+	require.NoError(t, r.A.Virt.Save(ctx, "vm1"))
+	require.NoError(t, r.B.Virt.Restore(ctx, "vm1"))
+	imageOfVM1(r, r.B)
+	require.ErrorContains(t, r.A.Virt.Restore(ctx, "vm1"), "neither the stamp nor the file time")
+	r.RunOnce(r.A)
+	require.ErrorContains(t, r.A.Virt.Restore(ctx, "vm1"), outdatedMemory)
+}
+
+func TestUnmarkedMemoryIsOutdatedByARunOnAnyHost(t *testing.T) {
+	suite.Ordinary(t)
+	r := rig.New(t)
+	r.RunOnce(r.B)
+	require.ErrorContains(t, r.B.Virt.Restore(ctx, "vm1"), outdatedMemory)
+	require.ErrorContains(t, r.A.Virt.Restore(ctx, "vm1"), outdatedMemory)
+}
+
+func TestSavedMemoryOfASnapshotWithoutADaemonIsRefused(t *testing.T) {
+	suite.Ordinary(t)
+	r := rig.New(t)
+	r.StartOn(r.A)
+	stampVM1(r, r.A)
+	r.A.StopDaemon()
+	time.Sleep(2 * time.Millisecond) // the times are in milliseconds
+	require.NoError(t, r.A.Virt.Suspend(ctx, "vm1"))
+	snapshot, err := r.A.Virt.SnapshotMemory(ctx, "vm1")
+	require.NoError(t, err)
+	require.NoError(t, r.A.Virt.Resume(ctx, "vm1"))
+	require.NoError(t, r.A.Virt.Save(ctx, "vm1"))
+	r.A.StartDaemon()
+	cluster.AwaitMode(t, r.A, "un")
+	require.ErrorContains(t, r.A.Virt.RestoreImage(ctx, snapshot), "its saved memory may be outdated")
+}

@@ -15,6 +15,7 @@ func TestLossSavedMemory(t *testing.T) {
 	run(t,
 		scenario{"only_the_latest_image", savedScenario("", onlyTheLatestImage), true},
 		scenario{"failed_restore_and_xml", savedScenario("", failedRestoreAndXML), true},
+		scenario{"copies_without_a_stamp", savedScenario("", copiesWithoutAStamp), true},
 		scenario{"migration_and_stopped_daemon", savedScenario("", saveAfterMigration), true},
 		scenario{"readers_and_writers", savedScenario("", savedReadersAndWriters), true},
 		scenario{"memory_snapshot", savedScenario("", memorySnapshot), true},
@@ -72,6 +73,24 @@ func failedRestoreAndXML(e *env) {
 	assert.Contains(e, e.must(e.a, "virtlvm status --json"), "cannot be verified")
 	e.must(e.a, "virsh -q destroy image")
 	e.refusesMemory(e.a, "three")
+}
+
+func copiesWithoutAStamp(e *env) {
+	e.inImageDir(e.a, "virsh dumpxml --migratable image >plain.xml && virsh -q start image && virsh -q save image one --xml plain.xml")
+	e.inImageDir(e.a, "cp one first && virsh -q restore first && cp one during && virsh -q save image two --xml plain.xml && cp one after")
+	for _, copied := range []string{"one", "during", "after"} {
+		e.refusesMemory(e.a, copied)
+	}
+	e.inImageDir(e.a, "scp -qp two kvm-b:"+imageDir)
+	e.inImageDir(e.b, "virsh -q restore two && virsh -q destroy image")
+	e.inImageDir(e.a, "touch two")
+	e.refusesMemory(e.a, "two")
+
+	e.inImageDir(e.a, "virsh -q start image && virsh -q managedsave image && virsh -q managedsave-define image plain.xml")
+	e.inImageDir(e.a, "virtlvm volume activate vg_san/image-a && virtlvm volume deactivate vg_san/image-a")
+	e.inImageDir(e.a, "touch /var/lib/libvirt/qemu/save/image.save")
+	assert.Contains(e, e.must(e.a, "! virsh start image 2>&1"), "its saved memory is outdated")
+	e.must(e.a, "virsh -q managedsave-remove image")
 }
 
 func saveAfterMigration(e *env) {
