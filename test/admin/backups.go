@@ -176,6 +176,7 @@ func (a *administrator) acceptRemote() {
 func (a *administrator) copyBackups(b *backup) {
 	ids := a.backupIDs(b.of)
 	args := api.BackupCopyArgs{Guest: a.subject(b), Dir: a.Dir, Remote: a.remote(), NewChain: a.chance(30)}
+	args.Unencrypted = args.NewChain // it changes nothing for a path
 	copied := command(a, api.KindBackupCopy, args, func(r api.BackupCopyResult, _ api.Command) {
 		if r.Latest != ids[len(ids)-1] {
 			violated("the remote lacks the latest backup: it has %s instead of %s", r.Latest, ids[len(ids)-1])

@@ -179,7 +179,8 @@ rclone delete offsite: --exclude 'vault.*/**'; rclone cleanup s3:locked || true;
 virtlvm run vg_new/$v -- qemu-io --object secret,id=key,data=paper -c 'read -P 10 0 1M' \
 	--image-opts driver=qcow2,encrypt.key-secret=key,file.filename=/dev/vg_new/$v`)
 	assert.Contains(e, e.step(e.b, "virtlvm cluster restore --from offsite:"), "guests restored: 0, started: 0, already present: 5")
-	e.step(e.b, "virtlvm backup policy set nightly --dir /srv --schedule never && virtlvm backup restore idle --remote offsite: --name idle2")
+	e.step(e.b, "virtlvm backup policy set nightly --dir "+cluster.SharedDir+" --schedule never --copy-to '' && "+
+		"virtlvm backup restore idle --remote offsite: --name idle2")
 }
 
 // replicatedLUN follows the manual's procedure for a LUN that an array has replicated while its guests ran.
@@ -191,7 +192,7 @@ func replicatedLUN(first *env) {
 for g in protected plain; do
 	virtlvm guest create $g --image /srv/small.raw --vg vg_san --memory 64M --network none; virtlvm guest start $g
 done
-virtlvm ha enable protected; virtlvm backup policy set nightly --dir /srv`)
+virtlvm ha enable protected; mkdir /srv/nightly; virtlvm backup policy set nightly --dir /srv/nightly`)
 	second := first.otherSite("new")
 	for _, h := range second.hosts {
 		second.step(h, fmt.Sprintf("virtlvm setup --host-id %d --yes", 10+h.ID))

@@ -71,7 +71,8 @@ func upgradeCommands(e *env) {
 
 // upgradeGuests upgrades a host with a linked guest and a backup policy that the old release has created.
 func upgradeGuests(e *env) {
-	const dir, backups = "/srv/up", "ls /srv/up/up-linked/*.manifest.json"
+	const dir = cluster.SharedDir + "/up"
+	const backups = "ls " + dir + "/up-linked/*.manifest.json"
 	defer e.removeGuests("up-")
 	defer e.must(e.a, "rm -rf /root/up.raw /root/up.old "+dir)
 	upgrade := e.installOld()
@@ -80,7 +81,7 @@ func upgradeGuests(e *env) {
 		e.Skip("the old release has neither policies nor linked guests")
 	}
 	require.NoError(e, e.a.WriteFile(e.ctx, "/root/up.raw", cluster.BootSector()))
-	e.step(e.a, `set -e; mkdir `+dir+`; truncate -s 16M /root/up.raw; qemu-io -f raw -c 'write -q -P 7 8M 1M' /root/up.raw
+	e.step(e.a, `set -e; mkdir -p `+dir+`; truncate -s 16M /root/up.raw; qemu-io -f raw -c 'write -q -P 7 8M 1M' /root/up.raw
 virtlvm volume import /root/up.raw vg_san/up-base --format raw --thin; virtlvm volume template vg_san/up-base
 virtlvm guest create up-linked --linked --memory 64M --network none --image vg_san/up-base
 virtlvm backup policy set up --dir `+dir+` --guests up-linked --schedule minutely`)
