@@ -19,7 +19,7 @@ func TestStock(t *testing.T) {
 	defer withoutSecond(t)
 	run(t, scenario{"foreign_backing_file", foreignBackingFile, false})
 	appArmor.run(t, scenario{"confined_chains", confinedChains, true}, scenario{"confined_moves", confinedMoves, true},
-		scenario{"confined_checkpoint", confinedCheckpoint, true})
+		scenario{"confined_checkpoint", confinedCheckpoint, true}, scenario{"confined_encryption", confinedEncryption, true})
 	realLVM.run(t, scenario{"metadata_full", metadataFull, true}, scenario{"terabyte_growth", terabyteGrowth, false})
 }
 

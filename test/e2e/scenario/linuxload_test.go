@@ -99,29 +99,17 @@ for n in range(1 << 60):
     for _ in range(200):
         os.pwrite(disk, block, random.randrange(8192) * 4096)`
 
-// migrationTLS follows docs/how-to/tune-migration.md.
-const migrationTLS = `set -e; cd $(mktemp -d)
-openssl req -x509 -newkey rsa:3072 -noenc -days 3650 -subj /CN=migration -addext keyUsage=keyCertSign -keyout ca-key.pem -out ca-cert.pem
-for host in kvm-a kvm-b; do
-	openssl req -x509 -newkey rsa:3072 -noenc -days 3650 -subj /CN=$host -CA ca-cert.pem -CAkey ca-key.pem \
-		-addext subjectAltName=DNS:$host -addext basicConstraints=CA:FALSE -keyout server-key.pem -out server-cert.pem
-	cp server-key.pem client-key.pem; cp server-cert.pem client-cert.pem
-	tar -c ca-cert.pem server-* client-* | ssh $host 'mkdir -p /etc/pki/qemu && tar -xC /etc/pki/qemu && chown -R libvirt-qemu /etc/pki/qemu'
-done`
-
 func busyGuest(e *env) {
 	const name, config = "busy", "/etc/virtlvm/virtlvm.toml"
 	for i, h := range e.hosts {
 		e.must(h, fmt.Sprintf(`ip address add 10.79.0.%d/24 dev eth1; sed -i.before '/^\[migration\]/d' %s
 printf '[migration]\nnetwork = "10.79.0.0/24"\nconnections = 2\ntls = true\n' >>%[2]s; systemctl reload-or-restart virtlvmd`, i+1, config))
-		defer e.must(h, "mv "+config+".before "+config+"; systemctl reload virtlvmd; rm -rf /etc/pki/qemu; ip address flush dev eth1 to 10.79.0.0/24")
+		defer e.must(h, "mv "+config+".before "+config+"; systemctl reload virtlvmd; ip address flush dev eth1 to 10.79.0.0/24")
 	}
 	require.NoError(e, e.c.MakeSecond(e.ctx))
 	defer e.removeLinux(name)
 	pid := e.newLinux(name).startLoad()
-	assert.Equal(e, api.CheckFail, e.results(e.a)["guests.migration_transport"].State)
-	assert.Contains(e, e.step(e.a, "! virtlvm guest migrate busy kvm-b 2>&1"), "ca-cert.pem is missing")
-	e.must(e.a, migrationTLS)
+	e.transportIs(e.a, api.CheckPass, "encrypted")
 
 	out := e.step(e.a, "timeout 600 sh -c 'until ss -Htn dst 10.79.0.2 | grep -q .; do sleep 1; done; sleep 5; ss -Htn dst 10.79.0.2' & "+
 		"virtlvm host drain kvm-a --bandwidth 8 2>&1")

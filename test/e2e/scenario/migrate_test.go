@@ -26,6 +26,10 @@ func TestMigrate(t *testing.T) {
 		scenario{"aborted_during_transfer", migrateAbortedDuringTransfer, true},
 		scenario{"mixed_disks", migrateMixedDisks, true},
 		scenario{"repeated_hook_calls", migrateRepeatedHookCalls, true},
+		scenario{"encrypted_memory", encryptedMemory, true},
+		scenario{"encrypted_storage", encryptedStorage, true},
+		scenario{"encrypted_and_interrupted", encryptedAndInterrupted, true},
+		scenario{"changing_certificates", changingCertificates, true},
 		scenario{"own_keys", ownKeys, true},
 		scenario{"saved_and_run_elsewhere", savedAndRunElsewhere, true},
 	)

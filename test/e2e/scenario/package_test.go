@@ -74,6 +74,7 @@ func (e *env) purge() {
 	e.Helper()
 	e.Logf("dpkg --purge:\n%s", e.must(e.a, "dpkg --purge virtlvm 2>&1"))
 	require.Empty(e, e.must(e.a, "ls -d /etc/libvirt/hooks/qemu.d /var/lib/virtlvm /etc/virtlvm /run/virtlvm 2>/dev/null; grep -rl virtlvm/hooks /etc/libvirt/hooks || true"))
+	require.Empty(e, e.must(e.a, "find /etc/pki -name '*.pem' -o -name virtlvm -o -name libvirt-migrate"))
 	require.Empty(e, e.must(e.a, "pgrep -x virtlvmd || true"))
 	e.define(cluster.Guest{Name: "bare"}, e.a)
 	e.start(e.a, "bare")
@@ -248,6 +249,12 @@ func twoVersions(e *env) {
 	e.Logf("virtlvm hosts on kvm-b:\n%s", e.must(e.b, "virtlvm hosts"))
 	require.Regexp(e, `(?m)^kvm-a .* 0\.0\.1 `, e.must(e.b, "virtlvm hosts"))
 	require.Zero(e, e.migrate(e.b, e.a, guest).Exit)
+
+	e.step(e.a, "virtlvm guest migrate "+guest+" --to-host kvm-b")
+	require.Contains(e, e.step(e.b, "virtlvm guest migrate "+guest+" --to-host kvm-a 2>&1"), "in clear text")
+	e.transportIs(e.b, api.CheckWarn, "older release on kvm-a")
+	upgrade()
+	e.transportIs(e.b, api.CheckPass, "encrypted")
 	e.over(e.a, guest, v)
 }
 

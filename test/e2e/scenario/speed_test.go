@@ -15,7 +15,7 @@ import (
 
 // TestSpeed measures the headline ratios of docs/performance.md. It needs idle processors.
 func TestSpeed(t *testing.T) {
-	run(t, scenario{"start_and_migrate", speedOfMainJob, true})
+	run(t, scenario{"start_and_migrate", speedOfMainJob, true}, scenario{"encryption", speedOfEncryption, true})
 	realLVM.run(t,
 		scenario{"commands", speedOfCommands, true},
 		scenario{"fifty_guests", speedOfFiftyGuests, true},
