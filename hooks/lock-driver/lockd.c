@@ -28,7 +28,7 @@ enum { KNOWN_VERSION = 1000000, REGISTER_ONLY_AND_RESTRICT = 3 };
 
 // The protocol, and the IDs that name an operation. internal/libvirt/gate/protocol.go has the other side.
 enum { PROGRAM = 0xEA7BEEF, PROC_REGISTER = 1, PROC_RESTRICT = 2, HEADER_WORDS = 7 };
-enum { ID_RESUME = 0x766c7601, ID_CHECKPOINT_DELETE = 0x766c7602 };
+enum { ID_RESUME = 0x766c7601, ID_CHECKPOINT_DELETE = 0x766c7602, ID_COMMIT = 0x766c7603 };
 
 struct param {
 	int type;
@@ -102,6 +102,8 @@ static int new_lock(void *lock, unsigned type, size_t count, struct param *param
 		id->number = ID_RESUME;
 	else if (in_job("remoteDispatchDomainCheckpointDelete"))
 		id->number = ID_CHECKPOINT_DELETE;
+	else if (in_job("remoteDispatchDomainBlockCommit") || in_job("remoteDispatchDomainSnapshotDelete"))
+		id->number = ID_COMMIT;
 	return stock.new(lock, type, count, params, flags);
 }
 

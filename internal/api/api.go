@@ -117,6 +117,8 @@ const (
 	SubOpShared = "shared"
 	// SubOpBitmap accompanies OpImage if libvirt only removes a dirty bitmap from the image.
 	SubOpBitmap = "bitmap"
+	// SubOpCommit accompanies OpImage if the image is known to be for a block commit.
+	SubOpCommit = "commit"
 	// OpArrive asks the daemon to tell the source of a migration that the guest is about to run here.
 	OpArrive = "arrive"
 )

@@ -20,6 +20,7 @@ type imageRequest struct {
 	path   string
 	role   model.Role
 	bitmap bool // libvirt only removes a dirty bitmap from it
+	commit bool // it is known to be for a block commit
 }
 
 // newImage is an image that libvirt is about to let a running guest write.
@@ -56,8 +57,10 @@ func (ad *Adopter) admit(ctx context.Context, uuid string, request imageRequest)
 	if err != nil || ad.needsNoAdmission(im) {
 		return err
 	}
-	if removes, err := ad.removesBitmap(im); err != nil || removes {
-		return err
+	if !request.commit {
+		if removes, err := ad.removesBitmap(im); err != nil || removes {
+			return err
+		}
 	}
 	// The holds and tags must reflect the previous operation first.
 	ad.Tracker.syncWith(ctx, s, uuid)

@@ -13,5 +13,6 @@ func (hk *Hooks) admitImage(ctx context.Context, call api.HookCall) error {
 	if call.SubOp == api.SubOpShared {
 		role = model.RoleShareable
 	}
-	return hk.Adopter.admit(ctx, call.UUID, imageRequest{path: call.Extra, role: role, bitmap: call.SubOp == api.SubOpBitmap})
+	request := imageRequest{path: call.Extra, role: role, bitmap: call.SubOp == api.SubOpBitmap, commit: call.SubOp == api.SubOpCommit}
+	return hk.Adopter.admit(ctx, call.UUID, request)
 }

@@ -58,6 +58,8 @@ type Image struct {
 	Shared bool   // the disk is shareable
 	// Bitmap is set if libvirt is known to write only a dirty bitmap. Only virtlvm's wrapper of the driver tells that.
 	Bitmap bool
+	// Commit is set if the wrapper tells that the image is for a block commit.
+	Commit bool
 }
 
 // Launched notes that libvirt is about to execute a guest's QEMU, and so uses the gate.

@@ -66,6 +66,9 @@ func (g *Gate) admitImage(ctx context.Context, guest Guest, live *domain.Domain,
 	if image.Bitmap {
 		call.SubOp = api.SubOpBitmap
 	}
+	if image.Commit && !image.Shared {
+		call.SubOp = api.SubOpCommit
+	}
 	ctx, cancel := context.WithTimeout(ctx, imageTimeout)
 	defer cancel()
 	verdict, err := g.Ask(ctx, call)

@@ -31,6 +31,7 @@ const (
 	// The wrapper of the driver (hooks/lock-driver) names these operations in place of the domain's ID.
 	idResume           = 0x766c7601
 	idCheckpointDelete = 0x766c7602
+	idCommit           = 0x766c7603
 
 	typeReply   = 1
 	statusError = 1

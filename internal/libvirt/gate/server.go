@@ -101,6 +101,7 @@ func (op *operation) acquire(ctx context.Context, body []byte) error {
 		return err
 	}
 	image.Bitmap = op.domainID == idCheckpointDelete
+	image.Commit = op.domainID == idCommit
 	if op.domainID == idResume {
 		image.Path = ""
 	}

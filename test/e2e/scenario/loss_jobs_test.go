@@ -124,6 +124,11 @@ func checkpointBelowSnapshot(e *env) {
 	require.Contains(e, e.must(e.a, "! virsh blockcommit jobs vda --active 2>&1"), "is part of a snapshot")
 	e.must(e.a, "virsh checkpoint-delete jobs theirs && virsh checkpoint-create-as jobs theirs && virsh checkpoint-delete jobs theirs")
 
+	// A backup's own checkpoint does not make a commit pass for the removal of its bitmap.
+	e.must(e.a, "virsh checkpoint-create-as jobs virtlvm-backup")
+	require.Contains(e, e.must(e.a, "! virsh blockcommit jobs vda --active 2>&1"), "is part of a snapshot")
+	e.must(e.a, "virsh checkpoint-delete jobs virtlvm-backup")
+
 	e.must(e.a, addOverlay(".1"))
 	refusal := e.must(e.a, "! virsh blockcommit jobs vda --active 2>&1")
 	_, advice, found := strings.Cut(refusal, "above it, run '")

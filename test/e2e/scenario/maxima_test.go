@@ -74,7 +74,7 @@ func longestTexts(e *env) {
 	e.step(e.a, "virtlvm snapshot create "+guest+" "+snapshot)
 	e.exercise(guest)
 	e.step(e.a, "virtlvm guest clone "+guest+" "+other+" --snapshot "+snapshot+" && virtlvm guest start "+other)
-	e.step(e.a, "virtlvm snapshot revert "+guest+" --start --yes")
+	e.step(e.a, "virtlvm snapshot revert "+guest+" --start --force --yes")
 	e.step(e.a, "virtlvm backup test "+guest+" --dir "+maximaDir+" --boot-timeout 2s")
 	e.step(e.a, "virtlvm guest stop "+guest+" --force && virtlvm backup restore "+guest+" --dir "+maximaDir+" --yes")
 	e.step(e.a, "virtlvm guest start "+guest)
