@@ -36,12 +36,11 @@ func (c *call) discard() int {
 	if !o.has("zeroout") {
 		return exitOK
 	}
-	buf := make([]byte, pieceSize)
-	for end := min(size, from+n); from < end; from += pieceSize {
-		if c.ctx.Err() != nil {
-			return exitTerm
-		}
-		if _, err := f.WriteAt(buf[:min(pieceSize, end-from)], from); err != nil {
+	if c.ctx.Err() != nil {
+		return exitTerm
+	}
+	if length := min(n, size-from); length > 0 {
+		if err := punch(f, from, length); err != nil {
 			return c.broken(err)
 		}
 	}

@@ -104,6 +104,9 @@ func (vg *vgState) takeLease(uuid string) int64 {
 func (s *SAN) removeLV(vg *vgState, lv *lvState) error {
 	gone := append(vg.parts(lv), lv)
 	for _, g := range gone {
+		if err := s.release(vg, g, 0); err != nil {
+			return err
+		}
 		if err := os.Remove(s.dataPath(vg, g)); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}

@@ -144,6 +144,14 @@ func (c *call) createOne(st *state, hs *hostState, vg *vgState, n newLV, spec LV
 		undo()
 		return exitFailed
 	}
+	if err := c.san.reuse(vg, lv, 0); err != nil {
+		return c.broken(err)
+	}
+	if n.zero {
+		if err := c.san.wipeStart(vg, lv); err != nil {
+			return c.broken(err)
+		}
+	}
 	lv.ReadOnly, lv.NoAutoactivation = n.readOnly, n.noAuto
 	if !lv.isSnapshot() && n.act.on {
 		if code := c.activateNew(st, hs, vg, lv, n.act); code != exitOK {

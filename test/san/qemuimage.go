@@ -166,6 +166,9 @@ func (c *call) qemuCreate(args []string) int {
 			return c.qemuError(err)
 		}
 	}
+	if err := punch(im.File, 0, flatData+size); err != nil { // the tables of a real image hide what the volume had
+		return c.broken(err)
+	}
 	if _, err := im.WriteAt(Qcow2Image(size, o.last("b"), o.last("F")), 0); err != nil {
 		return c.broken(err)
 	}

@@ -9,6 +9,7 @@
 //	san.lock, san.state.*     the state, which processes share under flock;
 //	                          absent with Options.Alone
 //	luns/VG/LVUUID            a volume's data, a sparse regular file
+//	luns/VG/free              the data that removed volumes have left
 //	hosts/HOST/sys/block/...  dm-N/dm/{name,uuid} as the kernel shows them
 //	hosts/HOST/dev/...        dm-N -> data; VG/LV, mapper/NAME, disk/by-id/... -> dm-N
 //	hosts/HOST/open/NAME/PID  process PID has the device NAME open
@@ -59,10 +60,8 @@ type Options struct {
 
 // SAN is a process's handle on the directory. Set its fields before use. Its methods are safe for concurrent use.
 type SAN struct {
-	// OldData is found at the end of newly allocated space.
+	// OldData is found at the end of newly allocated space, besides the data of removed LVs at its start.
 	OldData string
-	// OffloadsZeroing makes devices advertise WRITE SAME.
-	OffloadsZeroing bool
 	// Now is the clock for leases and liveness. The default is real time, scaled by Options.TimeScale.
 	Now func() time.Time
 	// DelayScale multiplies the delays measured on real hosts; 0 answers at once.

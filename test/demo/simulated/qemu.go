@@ -67,7 +67,7 @@ func (q *qemu) BeginBackup(ctx context.Context, uuid, doc string) error {
 	switch {
 	case backup.Push != nil:
 		d := backup.Push.Disks.Disks[0]
-		_, err = q.image(ctx, uuid, d.Name, "convert", "-n", "--target-is-zero", "-O", d.Driver.Type, disk, fakevirt.Path(d.Target))
+		_, err = q.image(ctx, uuid, d.Name, "convert", "-n", "-O", d.Driver.Type, disk, fakevirt.Path(d.Target))
 	case backup.Pull != nil:
 		q.endExport, err = fakevirt.Export(ctx, q.root, backup.Pull, "unused", func(target string) (all []fakevirt.ExportLayer) {
 			for _, l := range q.layers(uuid, target) {
