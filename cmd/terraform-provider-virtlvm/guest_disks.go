@@ -25,6 +25,8 @@ type disk struct {
 	Target types.String `tfsdk:"target"`
 	LV     types.String `tfsdk:"lv"`
 	ID     types.String `tfsdk:"id"`
+
+	Unencrypted types.Bool `tfsdk:"unencrypted"`
 }
 
 func disksAttribute() schema.MapNestedAttribute {
@@ -40,6 +42,10 @@ func disksAttribute() schema.MapNestedAttribute {
 			"target": schema.StringAttribute{Computed: true, Description: "Such as vdc; null while it is detached."},
 			"id":     schema.StringAttribute{Computed: true, Description: "Its identity, which survives snapshots, moves and restores."},
 			"lv":     schema.StringAttribute{Computed: true, Description: "The name of the volume with which it began."},
+
+			"unencrypted": schema.BoolAttribute{
+				Optional: true, Description: "Create it unencrypted although the guest has an encrypted disk. A later change has no effect.",
+			},
 		}},
 	}
 }
@@ -251,6 +257,7 @@ func (u *updater) obtain(ctx context.Context, label string, d disk) (api.Volume,
 	a := d.creation(all, cmp.Or(u.next.VG.ValueString(), vgName(u.drive(u.next.DiskTarget).Source)), u.Name, label)
 	a.Owner = u.UUID
 	a.Label = label
+	a.Unencrypted = d.Unencrypted.ValueBool()
 	if err := u.run(ctx, api.KindVolumeCreate, a.Volume, a); err != nil {
 		return api.Volume{}, err
 	}

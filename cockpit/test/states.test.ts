@@ -209,7 +209,7 @@ test("a chain is a tree, and a volume is resized", async () => {
   await page.getByLabel("New size").fill("1.5G");
   await page.keyboard.press("Enter");
   await confirm(page, "Resize");
-  assert.deepEqual(submitted(), { kind: "volume.resize", args: { volume: "vg/a", size: 1.5 * GiB, zero: false } });
+  assert.deepEqual(submitted(), { kind: "volume.resize", args: { volume: "vg/a", size: 1.5 * GiB, no_zero: false } });
 });
 
 test("snapshots are a tree, and a revert needs the guest's name", async () => {

@@ -26,12 +26,19 @@ type CreateArgs struct {
 	Owner         string `json:"owner,omitempty"`          // the UUID of a guest, or "none"; see DiskIdentity
 	Label         string `json:"label,omitempty"`          // what the owner calls the disk
 	Zeroing
+	Encrypting
 }
 
-// Zeroing controls whether new space of a raw volume is zeroed. By default it is if the storage offloads zeroing.
+// Encrypting controls whether a new disk is encrypted. By default it is if its guest has an encrypted disk, with the same secret.
+type Encrypting struct {
+	Secret      string `json:"secret,omitempty"`      // encrypt the new qcow2 image with the libvirt secret that has this UUID
+	Unencrypted bool   `json:"unencrypted,omitempty"` // do not encrypt it, although its guest has an encrypted disk
+}
+
+// Zeroing controls whether new space of a raw volume is zeroed. By default it is.
 type Zeroing struct {
-	Zero   bool `json:"zero,omitempty"`    // zero the new space of a raw volume even if the storage cannot offload it
-	NoZero bool `json:"no_zero,omitempty"` // never zero the new space
+	Zero   bool `json:"zero,omitempty"`    // zero the new space of a raw volume, which is the default
+	NoZero bool `json:"no_zero,omitempty"` // do not zero the new space; a guest can then read data of deleted volumes
 }
 
 // ResizeArgs resizes a volume, which a running guest may be using.
@@ -92,6 +99,7 @@ type AddDiskArgs struct {
 	Target string `json:"target,omitempty"` // as in AttachArgs
 	Bus    string `json:"bus,omitempty"`    // as in AttachArgs
 	Config bool   `json:"config,omitempty"` // change only the definition
+	Encrypting
 }
 
 // DetachArgs detaches a disk from a guest.

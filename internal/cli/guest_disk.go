@@ -23,7 +23,8 @@ func (p *program) guestAttachCommand() *cli.Command {
 		name:    "guest attach",
 		args:    "GUEST [VOLUME]",
 		summary: "Add a new disk to a guest, or attach a volume as a disk or CD medium",
-		text: "With --size, creates a thin volume such as `GUEST-vdc`, and adds it to the guest for good. It is deleted with the guest.\n\n" +
+		text: "With --size, creates a thin volume such as `GUEST-vdc`, and adds it to the guest for good. It is deleted with the guest. " +
+			"If the guest has an encrypted disk, the new one is encrypted with the same secret.\n\n" +
 			"With a VOLUME, locks and activates the volume on the guest's host, then attaches it through libvirt. If a step fails, all " +
 			"changes are reverted. Use this command instead of `virsh attach-disk`, which does not activate volumes.\n\n" +
 			"Unless --host is specified, the command runs on the host where the guest is running or defined. If --target " +
@@ -36,14 +37,15 @@ func (p *program) guestAttachCommand() *cli.Command {
 			valueFlag("bus", "`BUS` of the disk: virtio, scsi, sata, ide or usb", "that of the guest's other disks"),
 			boolFlag("cdrom", "Insert the volume into the first empty CD drive, or into --target"),
 			formatFlag("format", "the volume", declaredFormat),
-			valueFlag("secret", "`UUID` of the libvirt secret of a LUKS-encrypted volume", "as declared by a tag or guest definition"),
+			valueFlag("secret", "`UUID` of the libvirt secret of an encrypted volume or new disk", "as in a tag or guest definition"),
+			boolFlag("unencrypted", "With --size, do not encrypt the disk although the guest has an encrypted one"),
 			boolFlag("read-only", "Attach the volume read-only, with a shared lock"),
 		),
 		run: func(c *cli.Context, args []string) error {
 			if c.IsSet("size") {
 				return p.addDisk(c, args)
 			}
-			if len(args) < 2 || c.IsSet("vg") {
+			if len(args) < 2 || c.IsSet("vg") || c.IsSet("unencrypted") {
 				return misuse(c, "specify either a VOLUME, or --size for a new disk")
 			}
 			return p.submit(c, api.KindGuestAttach, api.AttachArgs{
@@ -56,8 +58,8 @@ func (p *program) guestAttachCommand() *cli.Command {
 }
 
 func (p *program) addDisk(c *cli.Context, args []string) error {
-	if len(args) > 1 || slices.ContainsFunc([]string{"live", "cdrom", "format", "secret", "read-only"}, c.IsSet) {
-		return misuse(c, "--size creates a new disk, so it takes no VOLUME, --live, --cdrom, --format, --secret or --read-only")
+	if len(args) > 1 || slices.ContainsFunc([]string{"live", "cdrom", "format", "read-only"}, c.IsSet) {
+		return misuse(c, "--size creates a new disk, so it takes no VOLUME, --live, --cdrom, --format or --read-only")
 	}
 	size, err := sizeOption(c)
 	if err != nil {
@@ -69,6 +71,7 @@ func (p *program) addDisk(c *cli.Context, args []string) error {
 	return p.submit(c, api.KindGuestAddDisk, api.AddDiskArgs{
 		Guest: args[0], Size: size.Bytes, VG: c.String("vg"), Target: strings.TrimPrefix(c.String("target"), "/dev/"),
 		Bus: strings.ToLower(c.String("bus")), Config: c.Bool("config") && !c.Bool("persistent"),
+		Encrypting: api.Encrypting{Secret: c.String("secret"), Unencrypted: c.Bool("unencrypted")},
 	})
 }
 

@@ -11,7 +11,7 @@ func (p *program) volumeCopyCommand() *cli.Command {
 		name:    "volume copy",
 		args:    "VOLUME",
 		summary: "Copy a volume that is not in use",
-		text: "Copies a volume with `qemu-img convert` and verifies the copy. No guest can start from either volume in the " +
+		text: "Copies a volume and verifies the copy. No guest can start from either volume in the " +
 			"meantime. The destination is created, and is removed again if the copy fails.\n\n" +
 			"With --overwrite, the contents of an existing destination are replaced. It keeps its declared format unless " +
 			"a format is specified.",

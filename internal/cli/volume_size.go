@@ -12,7 +12,7 @@ import (
 // allocationFlags adds the options of commands that allocate space.
 func allocationFlags(flags ...cli.Flag) []cli.Flag {
 	return backgroundFlags(append(flags,
-		boolFlag("zero", "Zero the new space of a raw volume even if the storage does not offload zeroing"),
+		boolFlag("zero", "Zero the new space of a raw volume (the default)"),
 		boolFlag("no-zero", "Do not zero the new space; a guest can then read data of deleted volumes"),
 	)...)
 }
@@ -40,21 +40,23 @@ func (p *program) volumeCreateCommand() *cli.Command {
 		summary: "Create a volume",
 		text: "Creates a logical volume with autoactivation disabled. The creating host retains the " +
 			"lock until a guest on any host needs the volume. If creation fails, the incomplete volume is removed.\n\n" +
-			"By default, a raw volume is zeroed only if the storage offloads zeroing. Otherwise only its beginning is " +
-			"wiped, and the result includes a warning.\n\n" +
+			"A raw volume is zeroed, which takes as long as writing it unless the storage offloads zeroing. A qcow2 volume " +
+			"needs no zeroing.\n\n" +
 			"A raw volume is rounded up to whole extents. A qcow2 volume is large enough for the fully allocated image, " +
 			"unless it is thin. A template is a volume that was marked with `virtlvm volume template`.",
 		example: "virtlvm volume create vg_san/vm1 --size 20G",
 		needs:   "--size SIZE",
 		flags: allocationFlags(
 			valueFlag("size", "Virtual `SIZE`, such as 20G", "with --backing, the size of the template"),
-			formatFlag("format", "the volume", "raw, or qcow2 with --backing or --thin"),
+			formatFlag("format", "the volume", "raw, or qcow2 with --backing, --secret or --thin"),
 			thinFlag(),
 			valueFlag("backing", "Use the template `VOLUME` as the backing image", ""),
 			formatFlag("backing-format", "the template", "as tagged, otherwise qcow2"),
+			valueFlag("secret", "Encrypt the volume with the libvirt secret `UUID`", ""),
 		),
 		run: func(c *cli.Context, args []string) error {
 			create := api.CreateArgs{Volume: args[0], Format: c.String("format"), Backing: c.String("backing"), BackingFormat: c.String("backing-format"), Thin: c.Bool("thin"), Zeroing: zeroing(c)}
+			create.Secret = c.String("secret")
 			if c.String("size") != "" || create.Backing == "" {
 				size, err := sizeOption(c)
 				if err != nil {
@@ -75,8 +77,9 @@ func (p *program) volumeResizeCommand() *cli.Command {
 		name:    "volume resize",
 		args:    "VOLUME",
 		summary: "Grow or shrink a volume",
-		text: "Changes the virtual size of a volume. A running guest sees the new size immediately; its partitions and file " +
-			"systems are not resized. Unless --host is specified, the command runs on the host that holds the volume.\n\n" +
+		text: "Changes the virtual size of a volume. New raw space is zeroed first. A running guest then sees the new size; its " +
+			"partitions and file systems are not resized. Unless --host is specified, the command runs on the host that holds " +
+			"the volume.\n\n" +
 			"Shrinking requires --shrink and a guest that is shut off. Data beyond the new size is lost. For qcow2, the " +
 			"image shrinks but the logical volume does not.",
 		example: "virtlvm volume resize vm1:vda --size +10G",

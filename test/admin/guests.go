@@ -307,6 +307,7 @@ func (a *administrator) addDisk() {
 		return
 	}
 	args := api.AddDiskArgs{Guest: g.name, Size: extent, Target: g.freeTarget(), VG: pick(a, []string{"", a.VGs[1]})}
+	args.Unencrypted = len(g.disks) > 1
 	command(a, api.KindGuestAddDisk, args, func(r api.DiskResult, c api.Command) {
 		a.rehome(g, c)
 		a.attached(g, args.Target, &disk{top: Layer{r.Volume, "qcow2"}, content: zeros(extent)})

@@ -51,7 +51,7 @@ func (a *administrator) lvcreate(host, volume string, size int64) {
 // createVolume creates a raw, thick or thin volume.
 func (a *administrator) createVolume() (d *disk) {
 	args := api.CreateArgs{Volume: a.newVolume(), Size: extent, Format: a.anyFormat()}
-	args.Zero, args.Thin = args.Format == "raw", args.Format == "qcow2" && a.chance(50)
+	args.Thin = args.Format == "qcow2" && a.chance(50)
 	command(a, api.KindVolumeCreate, args, func(r api.VolumeResult, _ api.Command) { d = a.addSpare(Layer{r.Volume, r.Format}, zeros(extent)) })
 	return d
 }
@@ -98,7 +98,7 @@ func (a *administrator) resize() {
 	if args.Shrink = d.content.size() > extent && a.chance(50); args.Shrink {
 		want = d.content[:len(d.content)-extent/mib]
 	}
-	args.Size, args.Zero = want.size(), !args.Shrink && d.top.Format == "raw"
+	args.Size = want.size()
 	command(a, api.KindVolumeResize, args, func(api.VolumeResult, api.Command) { d.content = want })
 }
 
@@ -164,6 +164,9 @@ func (a *administrator) export() {
 	args := api.ExportArgs{Volume: d.top.Volume, Format: d.top.Format, File: path.Join(a.Dir, a.newName("f")), ToFormat: a.anyFormat()}
 	command(a, api.KindVolumeExport, args, func(api.SnapshotResult, api.Command) {
 		a.files = append(a.files, file{args.File, args.ToFormat, d.content})
+		if args.ToFormat == "qcow2" {
+			checkOnlyImage(args.File)
+		}
 	})
 }
 

@@ -18,8 +18,17 @@ export const attach = (guest: Guest, volume?: string): Action => ({
 export function addDisk(guest: Guest, drives: Drive[]): Action {
   const vg = drives.map(volumeOf).find(Boolean)?.split("/")[0];
   const letter = Array.from("abcdefghijklmnopqrstuvwxyz").find((last) => !drives.some(({ target }) => target === `vd${last}`));
+  const create = createVolume(vg, `${guest.name.replace(/[^\w.+-]/g, "_")}-vd${letter ?? ""}`, (value) => ({
+    owner: guest.uuid,
+    unencrypted: Boolean(value("unencrypted")),
+  }));
+  const unencrypted = checkbox("unencrypted", "Do not encrypt", {
+    help: "Otherwise the disk is encrypted if another disk of the guest is.",
+    advanced: true,
+  });
   return {
-    ...createVolume(vg, `${guest.name.replace(/[^\w.+-]/g, "_")}-vd${letter ?? ""}`),
+    ...create,
+    fields: [...(create.fields ?? []), unencrypted],
     verb: "Add disk",
     title: `Add a disk to ${guest.name}`,
     explanation: "This step creates the volume, and the next one attaches it.",

@@ -3,7 +3,10 @@ import { formatSize, parseSize } from "../format";
 import { href } from "../route";
 import { checkbox, sizeHelp, type Action, type Field, type Value } from "./action";
 
-const zero = checkbox("zero", "Zero the new space", { help: "For a raw volume, even if that is slow." });
+const noZero = checkbox("no-zero", "Skip zeroing", {
+  help: "Faster for a raw volume, but its guest can then read data of deleted volumes.",
+  advanced: true,
+});
 const thin = checkbox("thin", "Thin", { initial: "on", help: "A qcow2 volume that grows on demand." });
 
 const naming = (vg?: string, name?: string): Field[] => [
@@ -21,14 +24,14 @@ export const isRecord = (volume: Volume) => Boolean(volume.tags?.some((tag) => t
 export const isAttachable = (volume: Volume) =>
   !volume.children && !volume.holders.some(({ mode }) => mode === "ex") && !isRecord(volume);
 
-export const createVolume = (vg?: string, name?: string): Action => ({
+export const createVolume = (vg?: string, name?: string, more?: (value: Value) => object): Action => ({
   verb: "Create volume",
   title: "Create a volume",
   fields: [
     ...naming(vg, name),
     { name: "size", label: "Size", help: sizeHelp },
     thin,
-    { ...zero, shownIf: (value) => !value("thin") },
+    { ...noZero, shownIf: (value) => !value("thin") },
   ],
   request: (value) => ({
     kind: "volume.create",
@@ -36,7 +39,8 @@ export const createVolume = (vg?: string, name?: string): Action => ({
       volume: volumeName(value),
       size: parseSize(value("size")),
       thin: Boolean(value("thin")),
-      zero: Boolean(value("zero")),
+      no_zero: Boolean(value("no-zero")),
+      ...more?.(value),
     },
   }),
 });
@@ -55,8 +59,11 @@ export const importVolume: Action = {
 export const resize = (volume: string, size?: number): Action => ({
   verb: "Resize",
   title: `Resize ${volume}`,
-  fields: [{ name: "size", label: "New size", help: (size ? `At least ${formatSize(size)}. ` : "") + sizeHelp }, zero],
-  request: (value) => ({ kind: "volume.resize", args: { volume, size: parseSize(value("size")), zero: Boolean(value("zero")) } }),
+  fields: [{ name: "size", label: "New size", help: (size ? `At least ${formatSize(size)}. ` : "") + sizeHelp }, noZero],
+  request: (value) => ({
+    kind: "volume.resize",
+    args: { volume, size: parseSize(value("size")), no_zero: Boolean(value("no-zero")) },
+  }),
 });
 
 export const toggleTemplate = (volume: Volume): Action => ({

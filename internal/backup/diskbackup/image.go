@@ -29,6 +29,7 @@ func (d *disk) readKeys(ctx context.Context, root string) error {
 		if err != nil {
 			return fmt.Errorf("cannot read the LUKS header of %s: %w", l.Path, err)
 		}
+		storage.ClearUnusedSlots(keys)
 		d.keys = append(keys, make([]byte, keysSize-len(keys))...)
 		d.Encryption, d.Keys = l.Encryption, fmt.Sprintf("%x", sha256.Sum256(d.keys[:withoutSlots]))
 		break

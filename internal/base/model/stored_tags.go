@@ -152,6 +152,10 @@ var (
 		Name: "virtlvm.extending=", Value: "KEY", On: OnVolume, Since: release0_2,
 		Meaning: "Only the space that this command adds is incomplete.",
 	})
+	TagExtendedFrom = declareTag(Tag{
+		Name: "virtlvm.extended-from=", Value: "KEY:BYTES", On: OnVolume, Since: release0_6,
+		Meaning: "The size before that command added space, to which a recovery returns. Ignored without its `virtlvm.extending`.",
+	})
 	TagDeleting = declareTag(Tag{
 		Name: "virtlvm.deleting=", Value: "UUID:KEY", On: OnVolume, Since: dev1070,
 		Meaning: "That command is deleting the volume together with that guest. On a disk, it is ignored without the matching " +

@@ -3,7 +3,6 @@ package guest
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
@@ -15,7 +14,7 @@ import (
 // addDisk implements guest.add-disk.
 //
 // Steps:
-//  1. volume.create creates a thin volume that belongs to the guest.
+//  1. volume.create creates a thin volume that belongs to the guest, and is encrypted if the guest is.
 //  2. guest.attach adds it to the definition, and to the guest if that is running.
 //  3. If that has failed, volume.delete removes the volume, unless the guest has it after all.
 //
@@ -35,6 +34,9 @@ func (k addDisk) Place(ctx context.Context, a api.AddDiskArgs) (string, error) {
 	host, err := k.HostOf(ctx, a.Guest)
 	if err != nil {
 		return "", err
+	}
+	if a.Encrypting != (api.Encrypting{}) {
+		return host, k.Require(ctx, api.FeatureSafeDefaults, host)
 	}
 	return host, k.Require(ctx, api.FeatureEveryday, host)
 }
@@ -56,16 +58,19 @@ func (k addDisk) Plan(ctx context.Context, a api.AddDiskArgs) (command.Plan, err
 		return command.Plan{}, err
 	}
 
+	secret, err := deps.NewDiskSecret(ctx, k.Deps, a.Encrypting, s.defined, s.running)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	encrypting := api.Encrypting{Secret: secret, Unencrypted: secret == ""}
+
 	volume := k.NewDiskName(ctx, vg, a.Guest, attach.Target)
 	plan := addDiskPlan{
-		Create: api.CreateArgs{Volume: volume, Size: a.Size, Thin: true, Owner: s.uuid},
+		Create: api.CreateArgs{Volume: volume, Size: a.Size, Thin: true, Owner: s.uuid, Encrypting: encrypting},
 		Attach: api.AttachArgs{Guest: a.Guest, Volume: volume, Target: attach.Target, Bus: a.Bus, Config: a.Config, Persistent: !a.Config},
 	}
 	if _, err := k.Commands().Preview(ctx, command.NewRequest(api.KindVolumeCreate, k.Host, plan.Create)); err != nil {
 		return command.Plan{}, err
-	}
-	if slices.ContainsFunc(s.defined.Disks, func(d domain.Disk) bool { return d.Source.Encryption != nil }) {
-		api.Warn(ctx, api.WarnProtection, "", "unlike other disks of guest %s, the new one is not encrypted", a.Guest)
 	}
 
 	if g, err := k.Lookup().Resolve(ctx, a.Guest); err == nil && g.CheckNotSaved() != nil {
@@ -74,6 +79,9 @@ func (k addDisk) Plan(ctx context.Context, a api.AddDiskArgs) (command.Plan, err
 	// The guest itself is a target of step 2.
 	targets := []command.Target{deps.GuestTarget("new disk of "+s.uuid, a.Guest)}
 	note := "guest " + a.Guest + " gets the thin volume " + volume + " of " + api.FormatSize(a.Size) + " as disk " + attach.Target
+	if secret != "" {
+		note += ", encrypted with secret " + secret
+	}
 	return command.Plan{Targets: targets, Record: plan, Notes: []string{note}, Backend: true, Once: true}, nil
 }
 
@@ -110,7 +118,7 @@ func (k addDisk) Finish(ctx context.Context, c command.Command, p addDiskPlan, _
 		if !succeeded {
 			return k.undo(ctx, c, steps, p, last.Result())
 		}
-		return deps.WithResult(deps.Done("%s", last.Result()), last.Answer)
+		return deps.WithResult(deps.Done("%s%s", last.Result(), p.encryptionNote()), last.Answer)
 	default:
 		return p.failed(k.whyUndone(c, steps) + p.remainder(succeeded)), nil
 	}
@@ -153,6 +161,13 @@ func (k addDisk) whyUndone(c command.Command, steps []command.Child) string {
 
 func (p addDiskPlan) failed(why string) command.Verdict {
 	return deps.NotDone("cannot add a disk to guest %s: %s", p.Attach.Guest, why)
+}
+
+func (p addDiskPlan) encryptionNote() string {
+	if p.Create.Secret == "" {
+		return ""
+	}
+	return "; it is encrypted with secret " + p.Create.Secret
 }
 
 func (p addDiskPlan) remainder(deleted bool) string {

@@ -35,6 +35,8 @@ type attachPlan struct {
 	// PreviousDrive is the <disk> element of the CD drive in the definition, restored on failure.
 	PreviousDrive string      `json:",omitempty"`
 	Slot          derive.Slot `json:",omitzero"`
+	// SecretUsage is that of rpc.Disk.
+	SecretUsage string `json:",omitempty"`
 }
 
 func (p attachPlan) work(key string) activation.Work { return activation.Work{Key: key, Guest: p.UUID} }
@@ -42,7 +44,7 @@ func (p attachPlan) work(key string) activation.Work { return activation.Work{Ke
 func (p attachPlan) disk() rpc.Disk {
 	return rpc.Disk{
 		Device: deps.Device(p.Volume), Target: p.Target, Format: p.Format, ReadOnly: p.ReadOnly, Secret: p.Secret,
-		Chain: p.Chain, Cache: p.Cache, Version2: p.Version2, Slot: p.Slot,
+		Chain: p.Chain, Cache: p.Cache, Version2: p.Version2, Slot: p.Slot, SecretUsage: p.SecretUsage,
 	}
 }
 
@@ -74,6 +76,9 @@ func (k guestAttach) Plan(ctx context.Context, a api.AttachArgs) (command.Plan, 
 		return command.Plan{}, err
 	}
 	if err := k.planVolume(ctx, &p, v); err != nil {
+		return command.Plan{}, err
+	}
+	if err := k.matchEncryption(ctx, &p, s); err != nil {
 		return command.Plan{}, err
 	}
 	if err := k.planSlot(&p, s); err != nil {

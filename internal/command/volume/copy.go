@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/job/step"
 	"virtlvm/internal/command/shared/produce"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -22,7 +23,7 @@ import (
 // Steps:
 //  1. Prepare acquires the source, and exclusively a destination that exists. It repeats the checks under these locks.
 //  2. It creates the destination with the incomplete tag, or adds that tag to the existing one.
-//  3. A job copies and verifies the data with qemu-img, while the command holds both volumes.
+//  3. A job copies and verifies the data, while the command holds both volumes.
 //  4. If the copy changes the backing chain of an overwritten volume, the definitions of its guests get the new chain.
 //  5. The destination gets the tags of its new content, and loses the incomplete tag.
 //
@@ -170,8 +171,10 @@ func (k volumeCopy) Prepare(ctx context.Context, work activation.Work, plan deps
 		return nil, err
 	}
 
+	var replaced storage.Volume
 	if !plan.CreatesDestination() {
-		if err := k.acquireDestination(ctx, work, plan, need); err != nil {
+		replaced, err = k.acquireDestination(ctx, work, plan, need)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -179,25 +182,37 @@ func (k volumeCopy) Prepare(ctx context.Context, work activation.Work, plan deps
 	if err != nil {
 		return nil, err
 	}
-	return target.Fill(plan.Copy(), virtualSize), nil
+	steps, err := target.FillFrom(ctx, dest.Image{Deps: k.Deps, Volume: source, Qcow2: plan.KeepsImage}, plan.Copy(), virtualSize)
+	if err != nil {
+		return nil, err
+	}
+
+	// The rest of a volume that had an image was never zeroed, and now becomes part of a raw disk.
+	volume := target.Volume
+	becomesRaw := replaced.Image.Format == deps.FormatQcow2 && model.Volume{Tags: plan.Tags}.Format() != deps.FormatQcow2
+	if becomesRaw && virtualSize < volume.Size {
+		steps = append(steps, step.ZeroSteps(deps.Device(volume.Name()), volume.ID.DMUUID(), virtualSize, volume.Size, 0, false)...)
+	}
+	return steps, nil
 }
 
-// acquireDestination locks the volume that is overwritten with need bytes, and repeats the checks of the plan.
-func (k volumeCopy) acquireDestination(ctx context.Context, work activation.Work, plan deps.CopyPlan, need int64) error {
+// acquireDestination locks the volume that is overwritten with need bytes, repeats the checks of the plan, and describes it.
+func (k volumeCopy) acquireDestination(ctx context.Context, work activation.Work, plan deps.CopyPlan, need int64) (storage.Volume, error) {
 	destination, err := deps.AcquirePlanned(ctx, k.Engine, work, plan.Destination, plan.Existed, model.RoleWritable)
 	if err != nil {
-		return err
+		return storage.Volume{}, err
 	}
 	if destination.HasTag(model.TagShared) {
-		return sharedDestination(destination)
+		return storage.Volume{}, sharedDestination(destination)
 	}
 	if destination.Size < need && !deps.IsThin(plan.Tags) {
-		return tooSmall(destination, need)
+		return storage.Volume{}, tooSmall(destination, need)
 	}
-	if _, err := k.overwritable(ctx, destination); err != nil {
-		return err
+	content, err := k.overwritable(ctx, destination)
+	if err != nil {
+		return storage.Volume{}, err
 	}
-	return k.readmit(ctx, plan)
+	return content, k.readmit(ctx, plan)
 }
 
 func (k volumeCopy) Result(ctx context.Context, _ command.Command, plan deps.CopyPlan) any {

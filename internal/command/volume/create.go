@@ -17,7 +17,7 @@ import (
 // Steps:
 //  1. For an overlay, acquire the template and its backing chain in shared mode.
 //  2. Create the volume with the command's tag and its incomplete tag, and hold it exclusively.
-//  3. Write and verify the qcow2 header, or zero a raw volume if that is wanted.
+//  3. Write and verify the qcow2 header, or zero a raw volume.
 //  4. Remove the incomplete tag.
 //  5. Retain the exclusive lock, and release the other holds.
 //
@@ -40,9 +40,6 @@ type createPlan struct {
 // virtualSize returns the size of the disk in a qcow2 image.
 func (p createPlan) virtualSize() int64 { return deps.RoundUp(p.Size, deps.Sector) }
 
-// Place implements deps.Command. A volume is created on the host that was asked.
-func (volumeCreate) Place(context.Context, api.CreateArgs) (string, error) { return "", nil }
-
 func (k volumeCreate) Plan(ctx context.Context, args api.CreateArgs) (command.Plan, error) {
 	plan := createPlan{CreateArgs: args}
 	if err := deps.CheckZeroing(plan.Zeroing); err != nil {
@@ -52,6 +49,9 @@ func (k volumeCreate) Plan(ctx context.Context, args api.CreateArgs) (command.Pl
 		return command.Plan{}, err
 	}
 	if err := deps.ThinFormat(plan.Thin, &plan.Format); err != nil {
+		return command.Plan{}, err
+	}
+	if err := k.planEncryption(ctx, &plan); err != nil {
 		return command.Plan{}, err
 	}
 
@@ -169,8 +169,11 @@ func (k volumeCreate) describeTemplate(ctx context.Context, template model.Volum
 
 // room returns the size that the volume needs for the planned disk.
 func (k volumeCreate) room(ctx context.Context, plan createPlan, extent int64) (int64, error) {
+	image := plan.image()
 	if plan.Thin {
-		return k.Sizer().ThinSize(ctx, deps.VGOf(plan.Volume), plan.Size, deps.EmptySize(qemuimg.ImageSpec{Size: plan.Size}))
+		empty := qemuimg.ImageSpec{Size: plan.Size, Encrypted: image.Encrypted()}
+		return k.Sizer().ThinSize(ctx, deps.VGOf(plan.Volume), plan.Size, deps.EmptySize(empty))
 	}
-	return k.Sizer().VolumeSize(ctx, plan.Format, plan.Size, extent)
+	size, err := k.Sizer().VolumeSize(ctx, plan.Format, plan.Size, extent)
+	return deps.RoundUp(size+deps.KeySpace(image), extent), err
 }

@@ -27,6 +27,9 @@ func (k volumeCreate) Finish(ctx context.Context, cmd command.Command, plan crea
 	if state == dest.Foreign {
 		failure = deps.InUse("this host went down, and another command has since modified it")
 	}
+	if state == dest.Absent && failure == nil && plan.Format == deps.FormatRaw {
+		failure = k.Zeroer().CheckUnbegun(ctx, cmd.Key)
+	}
 	mayContinue := failure == nil && cmd.Cancelled == ""
 	if state != dest.Complete && mayContinue {
 		failure = k.create(ctx, cmd, plan)
@@ -80,10 +83,11 @@ func (k volumeCreate) complete(ctx context.Context, work activation.Work, plan c
 		return command.Verdict{}, err
 	}
 
-	if plan.Format == deps.FormatRaw {
-		k.Zeroer().WarnUnzeroed(ctx, volume, plan.Zeroing)
+	summary := plan.summary(volume)
+	if plan.Secret != "" {
+		summary += ", encrypted with secret " + plan.Secret
 	}
-	done := deps.Done("%s, locked exclusively on %s%s", plan.summary(volume), k.Host, heldNote)
+	done := deps.Done("%s, locked exclusively on %s%s", summary, k.Host, heldNote)
 	return deps.WithResult(done, plan.result(volume))
 }
 

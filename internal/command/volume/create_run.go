@@ -75,10 +75,7 @@ func (k volumeCreate) acquireTemplate(ctx context.Context, work activation.Work,
 
 // tags returns the tags that describe the new volume. key is the command's key; template is zero unless the volume is an overlay.
 func (p createPlan) tags(key string, template model.Volume) []string {
-	var tags []string
-	if p.Format != deps.FormatRaw {
-		tags = append(tags, model.TagFormat+p.Format)
-	}
+	tags := p.image().Tags()
 	if p.Backing != "" {
 		tags = append(tags, model.TagBacking+template.ID.LV)
 	}
@@ -106,12 +103,12 @@ func (k volumeCreate) unplannedRoom(ctx context.Context, plan createPlan) (int64
 	return k.room(ctx, plan, extent)
 }
 
-// initialize gives the new volume its content: an empty qcow2 image, or zeros if they are wanted.
+// initialize gives the new volume its content: an empty qcow2 image, or zeros.
 func (k volumeCreate) initialize(ctx context.Context, cmd command.Command, plan createPlan, volume model.Volume) error {
 	if plan.Format == deps.FormatQcow2 {
 		return k.createImage(ctx, plan)
 	}
-	if !k.Zeroer().WantsZeros(volume, plan.Zeroing) {
+	if plan.NoZero {
 		return nil
 	}
 	alwaysSafe := func() error { return nil } // no guest has been able to write to an incomplete volume
@@ -126,6 +123,14 @@ func (k volumeCreate) createImage(ctx context.Context, plan createPlan) error {
 	if isOverlay {
 		spec.Backing = deps.Device(plan.Backing)
 		spec.BackingFormat = plan.BackingFormat
+	}
+	if plan.Secret != "" {
+		passphrase, err := k.Virt.Passphrase(ctx, plan.image().Encryption)
+		if err != nil {
+			return err
+		}
+		spec.Encrypted = true
+		spec.Passphrase = append([]byte{}, passphrase...) // nil would select a random one
 	}
 	if err := k.Images.Create(ctx, device, spec); err != nil {
 		return err

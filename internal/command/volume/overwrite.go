@@ -45,6 +45,9 @@ func (k volumeCopy) planOverwrite(
 	if err := checkReplaceable(*plan, source, oldContent); err != nil {
 		return err
 	}
+	if oldContent.Image.Encrypted() && !source.Image.Encrypted() {
+		api.Warn(ctx, api.WarnProtection, "", "%s is encrypted now, but the copy of %s will not be", destination.Name(), source.Name())
+	}
 	return k.admit(ctx, plan, oldContent)
 }
 

@@ -20,7 +20,7 @@ func Interrupted(volume model.Volume) string {
 	return key
 }
 
-// Recover finishes the interrupted extension or compaction of a volume before a guest starts. The work is the same for every guest.
+// Recover undoes the interrupted extension of a volume, or finishes its compaction, before any guest starts.
 func Recover(ctx context.Context, d deps.Deps, _ string, volume model.Volume) error {
 	return finishInterrupted(ctx, d, volume)
 }
@@ -51,9 +51,11 @@ func takeOver(ctx context.Context, d deps.Deps, work activation.Work, name strin
 		return volumeCompact{d}.resumeCopyBack(ctx, work, volume)
 	}
 
-	// The added space is not zeroed now: after a manual 'virsh blockresize', the guest may have data there.
-	api.Warn(ctx, api.WarnNotZeroed, "", "the space that was being added to %s may contain data of deleted volumes", volume.Name())
-	return d.Engine.Retag(ctx, work, volume, nil, extensionTags(work.Key))
+	oldSize, recorded := sizeBefore(volume, work.Key)
+	if !recorded {
+		api.Warn(ctx, api.WarnNotZeroed, "", "the space that was being added to %s may contain data of deleted volumes", volume.Name())
+	}
+	return withdrawAdded(ctx, d, work, volume, oldSize)
 }
 
 // resumeCopyBack restores a partly overwritten volume from its scratch volume, and then removes the scratch volume.

@@ -19,7 +19,7 @@ import (
 // can be repeated.
 //
 // Steps:
-//  1. Start ends an extension that a failed host has left unfinished, and acquires a volume that is to shrink.
+//  1. Start undoes an extension that a failed host has left unfinished, and acquires a volume that is to shrink.
 //  2. Finish acquires the volume unless a running guest holds it, and repeats the checks under that lock.
 //  3. It extends the volume, or reduces a raw one. If added space is to be zeroed, the volume is tagged as incomplete
 //     and as being extended from before the extension until the zeros are written.
@@ -27,12 +27,12 @@ import (
 //  5. It updates the tagged size of a thin volume.
 //
 // Commit point: the change that a guest sees, which is the end of step 3 for an idle raw volume, and otherwise step 4.
-// Only a failure to zero takes an extension back, and only while the command holds the volume.
+// Only a failure to zero takes an extension back, and only if no guest runs with the volume.
 //
 // After a crash: before the commit point the data is intact, and the volume may be larger than its disk. The executor
 // repeats Finish, which does what is missing, unless the command has been cancelled and has changed nothing. If the host
-// fails during the zeroing, the tags keep guests from starting. The executor removes them when it returns, and so does the
-// next 'guest start' (Recover) or resize on any host; each reports that the added space may not be zeroed. A shrink
+// fails during the zeroing, the tags keep guests from starting. The executor frees the added space and removes the tags when
+// it returns, and so does the next 'guest start' (Recover) or resize on any host. A shrink
 // continues only if the command has held the volume without interruption, because another user may have written to its end.
 type volumeResize struct{ deps.Deps }
 
@@ -57,13 +57,18 @@ func (k volumeResize) Plan(ctx context.Context, args api.ResizeArgs) (command.Pl
 		return command.Plan{}, err
 	}
 	args.Volume = volume.Name()
-	plan := resizePlan{ResizeArgs: args, ID: volume.ID, Old: volume.Size}
+	plan := resizePlan{ResizeArgs: args, ID: volume.ID}
 
-	// Start removes the tags of an interrupted extension, so the checks must not see them.
+	// Start undoes an interrupted extension, so the checks must see neither its space nor its tags.
+	var unfinished int64
 	if key := Interrupted(volume); volume.HasTag(model.TagExtending + key) {
 		plan.Resumes = true
-		volume = withoutTags(volume, extensionTags(key))
+		oldSize, _ := sizeBefore(volume, key)
+		volume = withoutTags(volume, extensionTags(key, oldSize))
+		unfinished = max(0, volume.Size-oldSize)
 	}
+	volume.Size -= unfinished
+	plan.Old = volume.Size
 	if err := deps.CheckZeroing(plan.Zeroing); err != nil {
 		return command.Plan{}, err
 	}
@@ -88,7 +93,7 @@ func (k volumeResize) Plan(ctx context.Context, args api.ResizeArgs) (command.Pl
 
 	plan.Format = content.Image.Format
 	plan.Retained = k.retained(volume)
-	if err := k.planSize(ctx, &plan, content, user); err != nil {
+	if err := k.planSize(ctx, &plan, content, user, unfinished); err != nil {
 		return command.Plan{}, err
 	}
 
@@ -150,8 +155,9 @@ func (k volumeResize) checkIdle(ctx context.Context, volume model.Volume, conten
 	return err
 }
 
-// planSize makes the size absolute and checks it. user is nil if no guest runs with the volume.
-func (k volumeResize) planSize(ctx context.Context, plan *resizePlan, content storage.Volume, user *deps.User) error {
+// planSize makes the size absolute and checks it. user is nil if no guest runs with the volume. unfinished is the space
+// of an interrupted extension, which becomes free.
+func (k volumeResize) planSize(ctx context.Context, plan *resizePlan, content storage.Volume, user *deps.User, unfinished int64) error {
 	currentSize := content.VirtualSize()
 	sumTooLarge := plan.Add && plan.Size > deps.MaxSize-currentSize
 	if plan.Size <= 0 || plan.Size > deps.MaxSize || sumTooLarge {
@@ -165,6 +171,7 @@ func (k volumeResize) planSize(ctx context.Context, plan *resizePlan, content st
 	if err != nil {
 		return err
 	}
+	free += unfinished
 
 	if currentSize == plan.Size && user != nil { // an earlier command may have failed to notify the guest
 		if capacity, err := k.Virt.Capacity(ctx, user.UUID, user.Target); err == nil {

@@ -149,7 +149,7 @@ func (k volumeResize) judgeBySize(
 	}
 	if zeroing {
 		return deps.NotDone("cannot resize %s: %s went down while the added space was being zeroed; the guest's data is intact, "+
-			"but the added space may contain data of deleted volumes; start its guest with 'virtlvm guest start GUEST', or repeat the command",
+			"and 'virtlvm guest start GUEST' starts it with the old size; or repeat the command",
 			name, cmd.Executor)
 	}
 

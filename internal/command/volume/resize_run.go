@@ -56,7 +56,8 @@ func (k volumeResize) run(
 // resized reports whether the image has its new size: the daemon may have stopped between that and the verdict.
 func (k volumeResize) resized(ctx context.Context, plan resizePlan, volume model.Volume) bool {
 	if plan.Format == deps.FormatRaw {
-		return volume.Size == cmp.Or(plan.Room, plan.Size) && volume.Size != plan.Old
+		hasNewSize := volume.Size == cmp.Or(plan.Room, plan.Size) && volume.Size != plan.Old
+		return hasNewSize && Interrupted(volume) == ""
 	}
 	return k.Engine.Describe(ctx, volume, plan.Format).VirtualSize() == deps.RoundUp(plan.Size, deps.Sector)
 }

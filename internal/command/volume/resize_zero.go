@@ -1,42 +1,43 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"strconv"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
 )
 
-// extensionTags returns the tags that a volume has while the command with a key zeroes its added space.
-func extensionTags(key string) []string {
-	return []string{model.TagIncomplete + key, model.TagExtending + key}
+// extensionTags returns the tags that a volume of oldSize bytes has while the command with a key zeroes its added space.
+func extensionTags(key string, oldSize int64) []string {
+	return []string{model.TagIncomplete + key, model.TagExtending + key, fmt.Sprintf("%s%s:%d", model.TagExtendedFrom, key, oldSize)}
 }
 
-// extend enlarges the volume, unless it is large enough. For a raw disk it zeroes the added space, or warns that it has not.
+// sizeBefore returns the size that a volume had before the command with a key extended it. Release 0.5.0 did not record it.
+func sizeBefore(volume model.Volume, key string) (size int64, recorded bool) {
+	text, _ := volume.HasTagOf(model.TagExtendedFrom + key + ":")
+	size, err := strconv.ParseInt(text, 10, 64)
+	if err != nil || size <= 0 {
+		return volume.Size, false
+	}
+	return size, true
+}
+
+// extend enlarges the volume, unless it is large enough. For a raw disk it zeroes the added space.
 func (k volumeResize) extend(ctx context.Context, cmd command.Command, plan resizePlan, volume model.Volume) error {
-	addsRawSpace := plan.Format == deps.FormatRaw && plan.Room > plan.Old
-	zero := addsRawSpace && k.Zeroer().WantsZeros(volume, plan.Zeroing)
-
-	var err error
-	switch {
-	case plan.Room <= volume.Size: // large enough
-	case zero:
-		err = k.extendAndZero(ctx, cmd, plan, volume)
-	default:
-		err = k.Engine.Resize(ctx, activation.Work{Key: cmd.Key}, volume, plan.Room)
+	if plan.Room <= volume.Size {
+		return nil
 	}
-	if err != nil {
-		return err
+	if plan.Format == deps.FormatRaw && plan.Room > plan.Old && !plan.NoZero {
+		return k.extendAndZero(ctx, cmd, plan, volume)
 	}
-
-	if addsRawSpace {
-		k.Zeroer().WarnUnzeroed(ctx, volume, plan.Zeroing)
-	}
-	return nil
+	return k.Engine.Resize(ctx, activation.Work{Key: cmd.Key}, volume, plan.Room)
 }
 
 // extendAndZero enlarges a raw volume and zeroes the added space. Until that is done the volume is tagged as incomplete,
@@ -45,8 +46,11 @@ func (k volumeResize) extendAndZero(ctx context.Context, cmd command.Command, pl
 	if volume.Size != plan.Old {
 		return deps.InUse("its size has changed since the command was accepted; repeat the command")
 	}
+	if err := k.Zeroer().CheckUnbegun(ctx, cmd.Key); err != nil {
+		return err
+	}
 	work := activation.Work{Key: cmd.Key}
-	if err := k.Engine.Retag(ctx, work, volume, extensionTags(cmd.Key), nil); err != nil {
+	if err := k.Engine.Retag(ctx, work, volume, extensionTags(cmd.Key, plan.Old), nil); err != nil {
 		return err
 	}
 
@@ -65,37 +69,95 @@ func (k volumeResize) extendAndZero(ctx context.Context, cmd command.Command, pl
 	return resizeErr
 }
 
-// zeroAdded completes what extendAndZero has begun. Unless it is to be retried, it leaves the volume untagged.
+// zeroAdded completes what extendAndZero has begun. It removes the tags only when no guest can get old data from the volume.
 func (k volumeResize) zeroAdded(ctx context.Context, cmd command.Command, plan resizePlan, volume model.Volume) error {
 	work := activation.Work{Key: cmd.Key}
-	var failure error
-	if volume.Size > plan.Old {
-		checkUnused := func() error { return k.checkAddedUnused(ctx, work, plan, volume) }
-		failure = k.Zeroer().ZeroTail(ctx, cmd, volume, plan.Old, checkUnused)
+	if volume.Size <= plan.Old {
+		return k.endExtension(ctx, work, plan, volume)
+	}
+
+	checkUnused := func() error { return k.checkAddedUnused(ctx, work, plan, volume) }
+	failure := k.Zeroer().ZeroTail(ctx, cmd, volume, plan.Old, checkUnused)
+	if failure == nil {
+		return k.endExtension(ctx, work, plan, volume)
 	}
 	if deps.OutcomeUnknown(ctx, failure) {
 		return failure
 	}
-	if failure != nil {
-		if undone := k.undoExtension(ctx, work, plan, volume); !undone {
-			failure = fmt.Errorf("%w; the space after byte %d may contain data of deleted volumes", failure, plan.Old)
-		}
-	}
 
-	if err := k.Engine.Retag(ctx, work, volume, nil, extensionTags(cmd.Key)); err != nil {
+	user, err := k.UserOf(volume)
+	if err != nil {
 		return deps.Undetermined("%v", err)
 	}
-	return failure
+	if user != nil {
+		return k.zeroBesideGuest(ctx, work, plan, volume)
+	}
+	return cmp.Or(k.undoExtension(ctx, work, plan), failure)
 }
 
-// undoExtension reduces the volume to its old size, if the command has held it throughout and it has the planned size.
-func (k volumeResize) undoExtension(ctx context.Context, work activation.Work, plan resizePlan, volume model.Volume) (undone bool) {
-	heldThroughout, err := k.HeldExclusively(ctx, work, volume)
-	tolerate.Log(ctx, "read the lock of a volume", err)
-	if !heldThroughout || volume.Size != plan.Room {
-		return false
+func (k volumeResize) endExtension(ctx context.Context, work activation.Work, plan resizePlan, volume model.Volume) error {
+	if err := k.Engine.Retag(ctx, work, volume, nil, extensionTags(work.Key, plan.Old)); err != nil {
+		return deps.Undetermined("%v", err)
 	}
-	return k.Engine.Resize(ctx, work, volume, plan.Old) == nil
+	return nil
+}
+
+// zeroBesideGuest repeats a failed zeroing until it succeeds, because the volume of a running guest cannot be reduced.
+func (k volumeResize) zeroBesideGuest(ctx context.Context, work activation.Work, plan resizePlan, volume model.Volume) error {
+	unreachable, err := k.addedUnreachable(ctx, work, plan, volume)
+	if err != nil {
+		return deps.Undetermined("%v", err)
+	}
+	if !unreachable {
+		inUse := deps.InUse("the added space was not zeroed because it may be in use by now; "+
+			"the space after byte %d may contain data of deleted volumes", plan.Old)
+		return cmp.Or(k.endExtension(ctx, work, plan, volume), inUse)
+	}
+
+	if err := k.Zeroer().ZeroRange(ctx, volume, plan.Old); err != nil {
+		return deps.Undetermined("%v", err)
+	}
+	return k.endExtension(ctx, work, plan, volume)
+}
+
+// undoExtension takes back the extension of an idle volume, unless another host has. After an error the tags remain.
+func (k volumeResize) undoExtension(ctx context.Context, work activation.Work, plan resizePlan) error {
+	volume, err := deps.AcquirePlanned(ctx, k.Engine, work, plan.Volume, plan.ID, model.RoleWritable)
+	if err != nil || Interrupted(volume) != work.Key {
+		return err
+	}
+	return withdrawAdded(ctx, k.Deps, work, volume, plan.Old)
+}
+
+// withdrawAdded ends an unfinished extension of a volume that the command holds. No guest has started with the added space,
+// so it is freed, which keeps no guest waiting. If that fails, it is zeroed.
+func withdrawAdded(ctx context.Context, d deps.Deps, work activation.Work, volume model.Volume, oldSize int64) error {
+	if volume.Size > oldSize {
+		err := d.Engine.Resize(ctx, work, volume, oldSize)
+		if err != nil && !deps.OutcomeUnknown(ctx, err) {
+			api.Warn(ctx, api.WarnOther, "", "%s keeps its added space, which is zeroed: %v", volume.Name(), err)
+			err = d.Zeroer().ZeroRange(ctx, volume, oldSize)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return d.Engine.Retag(ctx, work, volume, nil, extensionTags(work.Key, oldSize))
+}
+
+// Cancel implements deps.Command. The zeroing continues if a running guest has the volume, which then cannot be reduced again.
+func (k volumeResize) Cancel(ctx context.Context, cmd command.Command) error {
+	var plan resizePlan
+	if err := deps.DecodePlanOrArgs(cmd, &plan, &plan.ResizeArgs); err != nil {
+		return err
+	}
+	hasGuest := slices.ContainsFunc(k.Engine.HoldsOf(plan.ID), func(hold model.Hold) bool {
+		return model.IsGuest(hold.Owner) && hold.Phase == model.PhaseHeld
+	})
+	if hasGuest {
+		return nil
+	}
+	return k.Deps.Cancel(ctx, cmd)
 }
 
 // checkAddedUnused returns nil if it is certain that nobody has been able to write to the added space.
@@ -105,7 +167,7 @@ func (k volumeResize) checkAddedUnused(ctx context.Context, work activation.Work
 		return err
 	}
 	if !unreachable || volume.Size != plan.Room {
-		return deps.InUse("the added space was not zeroed because it may be in use by now")
+		return deps.InUse("the command has lost its lock, or the size of the volume has changed; repeat the command")
 	}
 	return nil
 }

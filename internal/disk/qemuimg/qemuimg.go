@@ -68,6 +68,8 @@ type ImageSpec struct {
 	Options                []string // see storage.Header
 	// Encrypted reserves a LUKS header with a random passphrase, to be replaced by storage.CopyKeys.
 	Encrypted bool
+	// Passphrase, if set, is the lasting passphrase of an Encrypted image instead.
+	Passphrase []byte `json:"-"`
 	// ContinueBitmaps continues the dirty bitmaps of the backing image, which must be closed.
 	ContinueBitmaps bool
 }
@@ -82,9 +84,13 @@ func createArgs(argv, options []string) []string {
 // Create implements deps.Images.
 func (q Tool) Create(ctx context.Context, path string, spec ImageSpec) error {
 	options := slices.Clone(spec.Options)
-	var key []byte
+	key := spec.Passphrase
 	if spec.Encrypted {
-		key, options = []byte(rand.Text()), append(options, "encrypt.format=luks", "encrypt.iter-time=1", "encrypt.key-secret="+keyID)
+		options = append(options, "encrypt.format=luks", "encrypt.key-secret="+keyID)
+	}
+	if spec.Encrypted && key == nil {
+		key = []byte(rand.Text())
+		options = append(options, "encrypt.iter-time=1")
 	}
 	args := createArgs(nil, options)
 	if spec.Backing != "" {

@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -40,6 +41,7 @@ func CopyKeysAs(ctx context.Context, from, fromFormat, to, format string) error 
 	if !bytes.HasPrefix(keys, []byte("LUKS")) {
 		return ErrFormat
 	}
+	ClearUnusedSlots(keys)
 	f, err := os.OpenFile(to, os.O_WRONLY, 0)
 	if err != nil {
 		return err
@@ -47,4 +49,28 @@ func CopyKeysAs(ctx context.Context, from, fromFormat, to, format string) error 
 	// qemu-img does not write unused key slots, so a file may end before its header does.
 	_, err = f.WriteAt(append(keys, make([]byte, int(src.Keys.Length)-len(keys))...), dst.Keys.Offset)
 	return errors.Join(err, f.Sync(), f.Close())
+}
+
+// ClearUnusedSlots zeroes all of a LUKS1 header but its fields and its active keys. qemu-img never writes the rest, so on a
+// volume that can contain the data of deleted volumes. The layout is in the LUKS1 On-Disk Format Specification.
+func ClearUnusedSlots(keys []byte) {
+	const (
+		fields, firstSlot, slotSize = 592, 208, 48
+		sector, active              = 512, 0x00ac71f3
+	)
+	if len(keys) < fields || !bytes.HasPrefix(keys, []byte("LUKS\xba\xbe\x00\x01")) {
+		return
+	}
+	number := func(at int) int64 { return int64(binary.BigEndian.Uint32(keys[at:])) }
+
+	keep := []Range{{Length: fields}}
+	for slot := firstSlot; slot < fields; slot += slotSize {
+		if number(slot) != active {
+			continue
+		}
+		keySize, start, stripes := min(number(108), maxKeys), number(slot+40), number(slot+44)
+		sectors := (keySize*stripes + sector - 1) / sector
+		keep = append(keep, Range{start * sector, sectors * sector})
+	}
+	KeepOnly(keys, 0, joined(keep))
 }

@@ -21,6 +21,8 @@ type Disk struct {
 	Format   string // "raw", "qcow2"
 	ReadOnly bool
 	Secret   string // UUID of the libvirt secret of a LUKS-encrypted image
+	// SecretUsage, if set, names that secret in the XML instead.
+	SecretUsage string
 	// Chain is the image with its backing images. Without it, libvirt reads them from the headers.
 	Chain []api.Image
 	Cache int64 // see derive.MetadataCache
@@ -84,7 +86,11 @@ func BackingStore(chain []api.Image) *libvirtxml.DomainDiskBackingStore {
 func (d Disk) source() *libvirtxml.DomainDiskSource {
 	s := &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: d.Device}}
 	if d.Secret != "" {
-		s.Encryption = &libvirtxml.DomainDiskEncryption{Format: "luks", Secrets: []libvirtxml.DomainDiskSecret{{Type: "passphrase", UUID: d.Secret}}}
+		secret := libvirtxml.DomainDiskSecret{Type: "passphrase", Usage: d.SecretUsage}
+		if d.SecretUsage == "" {
+			secret.UUID = d.Secret
+		}
+		s.Encryption = &libvirtxml.DomainDiskEncryption{Format: "luks", Secrets: []libvirtxml.DomainDiskSecret{secret}}
 	}
 	return s
 }

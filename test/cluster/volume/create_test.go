@@ -36,7 +36,7 @@ func TestVolumeCreate(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)
 	v := r.MustAsk(r.A, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Size: rig.Size}).End()
-	require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "created vg_two/new (8.00 MiB), locked exclusively on kvm-a" + notZeroed},
+	require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "created vg_two/new (8.00 MiB), locked exclusively on kvm-a"},
 		v)
 	leftHere(r, "vg_two/new")
 	assert.Equal(t, []string{"virtlvm.command=kvm-a-7"}, r.Tags("vg_two/new"))
@@ -45,7 +45,7 @@ func TestVolumeCreate(t *testing.T) {
 	assert.NotContains(t, out, "enabled")
 
 	v = r.MustAsk(r.A, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/odd", Size: rig.Size + 1}).End()
-	assert.Equal(t, "created vg_two/odd (12.00 MiB, rounded up from 8.00 MiB to whole extents), locked exclusively on kvm-a"+notZeroed,
+	assert.Equal(t, "created vg_two/odd (12.00 MiB, rounded up from 8.00 MiB to whole extents), locked exclusively on kvm-a",
 		v.Reason)
 
 	// A guest elsewhere that needs it gets it.

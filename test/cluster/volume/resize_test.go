@@ -33,7 +33,7 @@ func TestVolumeResize(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)
 	v := r.MustAsk(r.A, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 4*mib + 1, Add: true}).End()
-	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "resized vg_san/vm1 to 16.00 MiB" + notZeroed}, v)
+	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "resized vg_san/vm1 to 16.00 MiB"}, v)
 	assert.EqualValues(t, 16*mib, r.Size("vg_san/vm1"))
 	assert.Equal(t, "off", r.State(r.A, "vg_san/vm1"), "as before")
 
@@ -50,7 +50,7 @@ func TestVolumeResizeRunning(t *testing.T) {
 	assert.Equal(t, "vm1", w.Command.Targets[1].Name)
 	v := w.End()
 	assert.Equal(t, command.Verdict{
-		Outcome: command.Done, Reason: "resized vg_san/vm1 to 24.00 MiB; guest vm1 sees the new size on disk vda" + notZeroed,
+		Outcome: command.Done, Reason: "resized vg_san/vm1 to 24.00 MiB; guest vm1 sees the new size on disk vda",
 	}, v)
 	assert.EqualValues(t, 3*rig.Size, r.Size("vg_san/vm1"))
 	_, err := r.Ask(r.A, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: rig.Size, Shrink: true})
@@ -114,7 +114,7 @@ func TestVolumeResizeCrashes(t *testing.T) {
 		rig.EachCrash(t, (*rig.Rig).StartVM1, func(t *testing.T, r *rig.Rig) {
 			v := r.MustAsk(r.A, api.KindVolumeResize, grow).End()
 			require.Equal(t, command.Verdict{
-				Outcome: command.Done, Reason: "resized vg_san/vm1 to 16.00 MiB; guest vm1 sees the new size on disk vda" + notZeroed,
+				Outcome: command.Done, Reason: "resized vg_san/vm1 to 16.00 MiB; guest vm1 sees the new size on disk vda",
 			}, v)
 			require.EqualValues(t, 2*rig.Size, r.Size("vg_san/vm1"))
 			require.Equal(t, "ex", r.State(r.A, "vg_san/vm1"))
@@ -204,7 +204,7 @@ func TestVolumeResizeFails(t *testing.T) {
 		r.StartVM1()
 		w := r.MustAsk(r.A, api.KindVolumeResize, grow)
 		require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
-		assert.Equal(t, "resized vg_san/vm1 to 16.00 MiB"+notZeroed, w.End().Reason)
+		assert.Equal(t, "resized vg_san/vm1 to 16.00 MiB", w.End().Reason)
 		assert.Equal(t, "off", r.State(r.A, "vg_san/vm1"))
 	})
 }

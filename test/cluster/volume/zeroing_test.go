@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -18,10 +17,6 @@ import (
 	"virtlvm/test/san"
 )
 
-const notZeroed = "; warning: the new space was not zeroed because the storage does not offload zeroing, " +
-	"so a guest can read data of deleted volumes there" +
-	" (--zero writes the zeros, --no-zero suppresses this warning)"
-
 func hasOldData(r *rig.Rig, name string) bool {
 	return bytes.Contains(r.Content(name), []byte(r.Cluster.SAN.OldData))
 }
@@ -30,19 +25,21 @@ func TestNewSpaceIsZeroed(t *testing.T) {
 	suite.Ordinary(t)
 	for name, tt := range map[string]struct {
 		api.Zeroing
-		offload, old, warning bool
+		old bool
 	}{
-		"offloaded":     {offload: true},
-		"not offloaded": {old: true, warning: true},
-		"--zero":        {Zeroing: api.Zeroing{Zero: true}},
-		"--no-zero":     {Zeroing: api.Zeroing{NoZero: true}, offload: true, old: true},
+		"default":   {},
+		"--zero":    {Zeroing: api.Zeroing{Zero: true}},
+		"--no-zero": {Zeroing: api.Zeroing{NoZero: true}, old: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := rig.New(t)
-			r.Cluster.SAN.OldData, r.Cluster.SAN.OffloadsZeroing = "OLDSECRET", tt.offload
+			r.Cluster.SAN.OldData = "OLDSECRET"
+			deleteGuestData(r, "vg_san")
+			deleteGuestData(r, "vg_two")
 			check := func(volume, result string) {
 				assert.Equal(t, tt.old, hasOldData(r, volume), result)
-				assert.Equal(t, tt.warning, strings.Contains(result, notZeroed), result)
+				assert.Equal(t, tt.old, showsDeleted(r.Content(volume)), result)
+				assert.NotContains(t, result, "warning")
 			}
 			check("vg_two/new", r.Completes(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Size: rig.Size, Zeroing: tt.Zeroing}))
 			grow := api.ResizeArgs{Volume: "vg_san/vm1", Size: rig.Size, Add: true, Zeroing: tt.Zeroing}
@@ -57,7 +54,7 @@ func TestNewSpaceIsZeroed(t *testing.T) {
 	}
 }
 
-var growZeroed = api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rig.Size, Zeroing: api.Zeroing{Zero: true}}
+var growZeroed = api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rig.Size}
 
 // Once the guest has the new size it may write there: no retry zeroes that again.
 func TestVolumeResizeZeroedCrashes(t *testing.T) {
@@ -100,7 +97,7 @@ func TestCancelledZeroingIsUndone(t *testing.T) {
 	large := growZeroed
 	large.Size = 512 << 20
 	for kind, args := range map[string]any{
-		api.KindVolumeResize: large, api.KindVolumeCreate: api.CreateArgs{Volume: "vg_two/new", Size: large.Size, Zeroing: large.Zeroing},
+		api.KindVolumeResize: large, api.KindVolumeCreate: api.CreateArgs{Volume: "vg_two/new", Size: large.Size},
 	} {
 		w := r.MustAsk(r.A, kind, args)
 		w.Once()

@@ -49,15 +49,23 @@ func (k guestClone) Prepare(ctx context.Context, w activation.Work, p plan, outp
 			spec.Copied = d.Virtual
 		}
 		to, err := outputs[i].Create(ctx, spec)
-		switch {
-		case err != nil:
+		if err != nil {
 			return nil, err
-		case d.File != nil:
-			steps = append(steps, job.Step{Argv: step.CheckStep(imagefile.Image{File: *d.File, Format: d.content.Image.Format})})
-			steps = append(steps, to.Fill(d.Copy.Copy(), d.Virtual, *d.File)...)
-		case !d.Overlay && !d.Reseed:
-			steps = append(steps, to.Fill(d.Copy.Copy(), cmp.Or(d.head, d.Virtual))...)
 		}
+		if d.Overlay || d.Reseed {
+			continue
+		}
+
+		source := dest.Image{Deps: k.Deps, Volume: d.content.Volume, Qcow2: d.Copy.KeepsImage}
+		if d.File != nil {
+			source.File = *d.File
+			steps = append(steps, job.Step{Argv: step.CheckStep(imagefile.Image{File: *d.File, Format: d.content.Image.Format})})
+		}
+		filling, err := to.FillFrom(ctx, source, d.Copy.Copy(), cmp.Or(d.head, d.Virtual))
+		if err != nil {
+			return nil, err
+		}
+		steps = append(steps, filling...)
 	}
 	return steps, nil
 }

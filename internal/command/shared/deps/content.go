@@ -24,7 +24,7 @@ func (d Deps) Describe(ctx context.Context, v model.Volume, format string, op st
 }
 
 // PlanContent decides how an idle volume is copied. It replaces the requested formats of p with those that qemu-img
-// is given, where raw to raw means byte for byte, and sets the tags of the copy. dir is the directory of the copy.
+// is given, where raw to raw means without a conversion, and sets the tags of the copy. dir is the directory of the copy.
 func PlanContent(p *CopyPlan, src storage.Volume, dir string) error {
 	rewrite := p.Format != "" || p.ToFormat != ""
 	if rewrite && src.FormatErr != nil {
@@ -37,6 +37,7 @@ func PlanContent(p *CopyPlan, src storage.Volume, dir string) error {
 		return err
 	}
 	p.Format = src.Image.Format
+	p.KeepsImage = false
 	refused := Convertible(src, p.Flatten)
 	// Rewriting a qcow2 image compacts or flattens it, but keeps nothing except the guest's data.
 	rewrite = rewrite && len(src.Image.Header.Options) == 0 || p.Flatten && len(src.Backing) > 0
@@ -48,6 +49,7 @@ func PlanContent(p *CopyPlan, src storage.Volume, dir string) error {
 		return refused
 	}
 	p.Format, p.ToFormat, p.Tags = FormatRaw, FormatRaw, src.ContentTags()
+	p.KeepsImage = src.Image.Format == FormatQcow2
 	if dir != Device(src.VG) {
 		return src.Check(storage.Relocate)
 	}

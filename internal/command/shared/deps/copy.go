@@ -28,6 +28,8 @@ type CopyPlan struct {
 	Size int64    `json:"size"` // of the source, bytes
 	// Tags describe the image on the destination.
 	Tags []string `json:"tags,omitempty"`
+	// KeepsImage is set for a qcow2 image that is copied as raw to raw because a conversion is not wanted or not possible.
+	KeepsImage bool `json:"keeps_image,omitempty"`
 	// Flatten allows a backing chain to be merged into the copy; chain is then the source's chainName.
 	Flatten bool   `json:"-"`
 	Chain   string `json:"-"`

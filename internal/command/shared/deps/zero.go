@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"path/filepath"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -40,19 +38,6 @@ type Zeroer struct {
 // Zeroer zeroes volumes on this host.
 func (d Deps) Zeroer() Zeroer { return Zeroer{d.Jobs, d.Images, d.Resolver} }
 
-// WantsZeros reports whether new raw space on an active volume is to be zeroed.
-func (z Zeroer) WantsZeros(v model.Volume, o api.Zeroing) bool {
-	return !o.NoZero && (o.Zero || z.offloadsZeroing(v))
-}
-
-// WarnUnzeroed warns if new raw space was not zeroed, unless the administrator has asked for that.
-func (z Zeroer) WarnUnzeroed(ctx context.Context, v model.Volume, o api.Zeroing) {
-	if !o.NoZero && !z.WantsZeros(v, o) {
-		api.Warn(ctx, api.WarnNotZeroed, "", "the new space was not zeroed because the storage does not offload zeroing, so a guest can read data of deleted volumes there"+
-			" (--zero writes the zeros, --no-zero suppresses this warning)")
-	}
-}
-
 // CheckZeroing refuses contradictory zeroing options.
 func CheckZeroing(o api.Zeroing) error {
 	if o.Zero && o.NoZero {
@@ -61,14 +46,17 @@ func CheckZeroing(o api.Zeroing) error {
 	return nil
 }
 
-// offloadsZeroing reports whether the storage zeroes a range without being sent the zeros (WRITE SAME, Write Zeroes).
-func (z Zeroer) offloadsZeroing(v model.Volume) bool {
-	node, err := os.Readlink(z.Resolver.Root + Device(v.Name()))
+// CheckUnbegun returns nil unless the command has had its job. A command has only one, whose result says nothing about space
+// that is allocated afterwards.
+func (z Zeroer) CheckUnbegun(ctx context.Context, key string) error {
+	report, err := z.Jobs.Status(ctx, key)
 	if err != nil {
-		return false
+		return Undetermined("%v", err)
 	}
-	limit, err := os.ReadFile(filepath.Join(z.Resolver.Root, "/sys/block", filepath.Base(node), "queue/write_zeroes_max_bytes"))
-	return err == nil && strings.TrimSpace(string(limit)) != "0"
+	if report.Why != job.Missing {
+		return InUse("it was interrupted, and the new space has been freed again; repeat the command")
+	}
+	return nil
 }
 
 // ZeroTail zeroes a volume from an offset to its end. A large range becomes the command's job, which reports progress

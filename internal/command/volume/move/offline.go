@@ -17,7 +17,7 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// An offline move copies disks that no guest is using, with qemu-img in a job. The locks and tags below apply to
+// An offline move copies disks that no guest is using, in a job. The locks and tags below apply to
 // volumes; source_file.go describes what takes their place for files.
 //
 // Steps:
@@ -43,7 +43,7 @@ import (
 // point, the guest cannot start until Recover has completed the move or, if step 5 was unfinished, has undone it.
 // Without a record, only the executor completes the move, and it leaves an unfinished step 5 to the administrator.
 
-// copyPlan returns how a disk is copied: byte for byte, unless the image is converted or rewritten.
+// copyPlan returns how a disk is copied: as it is, unless the image is converted or rewritten.
 func (p movePlan) copyPlan(disk moveDisk) deps.CopyPlan {
 	args := api.CopyArgs{Source: disk.Volume, Destination: disk.Dest, Format: disk.Format, ToFormat: disk.ToFormat, Bandwidth: p.Bandwidth}
 	if !disk.reencodes() {
@@ -136,9 +136,9 @@ func (k mover) prepareCopy(
 		}
 	}
 
-	// A volume can be larger than the file that it receives, so the space behind the copied bytes must be zeroed.
+	// A volume can be larger than the file or raw disk that it receives, so the space behind the copied bytes must be zeroed.
 	var copied int64
-	if disk.fromFile() && plan.ToFormat == deps.FormatRaw {
+	if disk.ToFormat == deps.FormatRaw || (disk.fromFile() && plan.Bytewise()) {
 		copied = length
 	}
 	target, err := k.createDest(ctx, work, disk, content, copied)
@@ -153,6 +153,10 @@ func (k mover) prepareCopy(
 	if disk.fromDevice() {
 		options.From.Direct = true // this host's cache lacks what other hosts have written
 	}
-	steps := job.Steps("", step.SameStep(volumes...))
-	return append(steps, target.Fill(options, length, disk.File)...), target, nil
+	source := dest.Image{Deps: k.Deps, Volume: content.Volume, File: disk.File, Qcow2: content.Image.Format == deps.FormatQcow2}
+	steps, err := target.FillFrom(ctx, source, options, length)
+	if err != nil {
+		return nil, dest.Target{}, err
+	}
+	return append(job.Steps("", step.SameStep(volumes...)), steps...), target, nil
 }

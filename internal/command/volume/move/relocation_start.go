@@ -95,14 +95,17 @@ func (k mover) prepareImage(ctx context.Context, work activation.Work, uuid stri
 		tags = k.withBackingTag(ctx, append(tags, model.TagBacking), img.Backing)
 	}
 	output := dest.Volume{Deps: k.Deps, Work: work, Name: img.Dest, Guest: uuid}
-	target, err := output.Create(ctx, dest.Spec{Size: src.Size, Tags: tags})
+	target, err := output.Create(ctx, dest.Spec{Size: src.Size, Copied: src.Size, Tags: tags})
 	if err != nil {
 		return nil, err
 	}
 
 	rawCopy := qemuimg.Copy{From: rawRange(img.Volume, 0, length), To: qemuimg.Image{Format: deps.FormatRaw}, Bandwidth: bandwidth}
-	steps := job.Steps("", step.SameStep(src, target.Volume))
-	return append(steps, target.Fill(rawCopy, length)...), nil
+	steps, err := target.FillFrom(ctx, dest.Image{Deps: k.Deps, Volume: src, Qcow2: src.Format() == deps.FormatQcow2}, rawCopy, length)
+	if err != nil {
+		return nil, err
+	}
+	return append(job.Steps("", step.SameStep(src, target.Volume)), steps...), nil
 }
 
 // rawRange returns the bytes of a volume from start up to end, as a raw image for qemu-img.
@@ -124,7 +127,20 @@ func (k mover) verifyCopy(ctx context.Context, work activation.Work, img image, 
 		return nil, err
 	}
 
+	original := dest.Image{Deps: k.Deps, Volume: src, Qcow2: img.Format == deps.FormatQcow2}
+	hasTables, err := original.HasTables(ctx)
+	if err != nil {
+		return nil, err
+	}
+
 	head := storage.Range{Length: min(length, deps.Mebibyte) / 2}
+	if hasTables {
+		header, err := storage.ReadHeader(ctx, k.Resolver.Root+deps.Device(src.Name()), deps.FormatQcow2)
+		if err != nil {
+			return nil, err
+		}
+		head.Length = storage.ClusterSize(header.Options)
+	}
 	want, srcErr := k.Sizer().Reader(ctx, src)(head)
 	got, dstErr := k.Sizer().Reader(ctx, dst)(head)
 	if err := cmp.Or(srcErr, dstErr); err != nil {
@@ -139,8 +155,13 @@ func (k mover) verifyCopy(ctx context.Context, work activation.Work, img image, 
 		return nil, deps.InUse("%s is no longer an exact copy of %s; move it to another volume group first", img.Dest, img.Volume)
 	}
 
-	rest := qemuimg.Copy{From: rawRange(img.Volume, head.Length, length), To: rawRange(img.Dest, head.Length, length)}
 	steps := job.Steps("", step.SameStep(src, dst))
+	if hasTables {
+		rest := original.CopyTo(dest.Target{Volume: dst})
+		rest.Start = head.Length
+		return append(steps, rest.Verification(length)), nil
+	}
+	rest := qemuimg.Copy{From: rawRange(img.Volume, head.Length, length), To: rawRange(img.Dest, head.Length, length)}
 	return append(steps, job.Step{Argv: rest.Compare(), Phase: "verifying", Bytes: length}), nil
 }
 

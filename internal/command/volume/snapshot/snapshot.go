@@ -31,7 +31,7 @@ func (k volumeSnapshot) Place(ctx context.Context, a api.SnapshotArgs) (string, 
 }
 
 // volumeSnapshot implements volume.snapshot: a full point-in-time copy to a new volume or file. The disk of a running
-// guest is copied by a libvirt push backup; an idle volume is copied and verified by qemu-img.
+// guest is copied by a libvirt push backup; an idle volume is copied and verified by a job.
 type volumeSnapshot struct{ deps.Deps }
 
 // snapshotPlan is the stored plan.
@@ -48,6 +48,8 @@ type snapshotPlan struct {
 	NoFreeze bool `json:"no_freeze,omitempty"`
 	// Tags describe the image on the snapshot.
 	Tags []string `json:"tags,omitempty"`
+	// KeepsImage is that of deps.CopyPlan.
+	KeepsImage bool `json:"keeps_image,omitempty"`
 	// Note says what the snapshot lacks or depends on.
 	Note string `json:"note,omitempty"`
 	// SharedWith is the UUID of the guest that holds the backup target together with the command.
@@ -151,6 +153,7 @@ func (k volumeSnapshot) planSource(ctx context.Context, p *snapshotPlan, src mod
 	}
 	content, err := k.DescribeSource(ctx, &plan, src, filepath.Dir(p.path("")))
 	p.Format, p.ToFormat, p.Tags = plan.Format, plan.ToFormat, plan.Tags
+	p.KeepsImage = plan.KeepsImage
 	if plan.Bytewise() && len(content.Backing) > 0 {
 		p.Note = "; it needs the backing image " + content.Backing[0].Path
 	}
@@ -259,7 +262,10 @@ func (k volumeSnapshot) prepareIdle(ctx context.Context, w activation.Work, p sn
 		return nil, err
 	}
 	to, err := k.output(w, p).Create(ctx, dest.Spec{Format: p.ToFormat, Size: need})
-	return to.Fill(plan.Copy(), virtual), err
+	if err != nil {
+		return nil, err
+	}
+	return to.FillFrom(ctx, dest.Image{Deps: k.Deps, Volume: src, Qcow2: p.KeepsImage}, plan.Copy(), virtual)
 }
 
 // prepareRunning creates the image that libvirt's backup job writes to, and returns the steps of the job.

@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/prereq"
 )
@@ -101,6 +102,14 @@ type chunk struct {
 	Length int64  `json:"length"`
 	Data   []byte `json:"data,omitempty"` // absent for zeros, and for a comparison
 	Sum    []byte `json:"sum"`            // SHA-256
+	// Part is set for the comparison of a qcow2 image, whose copies differ in the space that it does not use.
+	Part *chunkPart `json:"part,omitempty"`
+}
+
+// chunkPart is the part of a chunk that belongs to its image.
+type chunkPart struct {
+	Ranges []storage.Range `json:"ranges"`
+	Sum    []byte          `json:"sum"` // of the chunk with zeros outside the ranges
 }
 
 func checksum(data []byte) []byte {

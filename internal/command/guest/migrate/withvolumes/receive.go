@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/guest/migrate"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/migration"
 	"virtlvm/internal/libvirt/domain"
 )
@@ -138,7 +139,12 @@ func (r *receiver) write(ctx context.Context, req request) error {
 	if err != nil {
 		return err
 	}
-	if bytes.Equal(checksum(padded(stored, chunk.Length)), chunk.Sum) {
+	stored = padded(stored, chunk.Length)
+	if chunk.Part != nil {
+		storage.KeepOnly(stored, chunk.Offset, chunk.Part.Ranges)
+		chunk.Sum = chunk.Part.Sum
+	}
+	if bytes.Equal(checksum(stored), chunk.Sum) {
 		return nil
 	}
 	if req.Copy.Exists {

@@ -25,6 +25,12 @@ const streams = 4
 // reader returns a range of an image as the destination is to store it.
 type reader func(offset, length int64) ([]byte, error)
 
+// origin is the image that is being sent.
+type origin struct {
+	read reader
+	used *storage.InUse // nil if all of it counts
+}
+
 // send continues the current image for about a second, or seals it once all of it has been sent. It updates the
 // checkpoint with what the destination has confirmed, even if it then fails.
 func (k Mover) send(ctx context.Context, cmd command.Command, plan Plan, progress *checkpoint) error {
@@ -57,9 +63,13 @@ func (k Mover) send(ctx context.Context, cmd command.Command, plan Plan, progres
 	}
 	progress.Created = true
 
+	used, err := k.inUse(ctx, k.workspace(cmd), progress.Image, img)
+	if err != nil {
+		return err
+	}
 	began := k.Now()
 	for progress.Offset < req.Copy.Length && k.Now().Sub(began) < time.Second {
-		if err := k.sendBatch(ctx, plan, req, read, progress); err != nil {
+		if err := k.sendBatch(ctx, plan, req, origin{read, used}, progress); err != nil {
 			return err
 		}
 	}
@@ -123,7 +133,7 @@ func (k Mover) readSource(ctx context.Context, img image, offset, length int64) 
 
 // sendBatch sends the next chunks concurrently, and then waits as long as the bandwidth limit requires. The checkpoint
 // advances only if all of them have arrived.
-func (k Mover) sendBatch(ctx context.Context, plan Plan, req request, read reader, progress *checkpoint) error {
+func (k Mover) sendBatch(ctx context.Context, plan Plan, req request, from origin, progress *checkpoint) error {
 	isLimited := plan.Bandwidth > 0
 	bytesPerSecond := plan.Bandwidth * deps.Mebibyte
 	batchSize := int64(streams)
@@ -141,7 +151,7 @@ func (k Mover) sendBatch(ctx context.Context, plan Plan, req request, read reade
 		part.Chunk = chunk{Offset: offset, Length: min(chunkSize, req.Copy.Length-offset)}
 		offset += part.Chunk.Length
 		senders.Go(func() {
-			errs[i] = k.sendChunk(ctx, plan.To, &part, read)
+			errs[i] = k.sendChunk(ctx, plan.To, &part, from)
 			bytesSent.Add(int64(len(part.Chunk.Data)))
 		})
 	}
@@ -160,10 +170,21 @@ func (k Mover) sendBatch(ctx context.Context, plan Plan, req request, read reade
 
 // sendChunk reads the request's chunk, fills in its data and checksum, and sends it. Zeros, and a chunk that is only
 // compared, are sent without data.
-func (k Mover) sendChunk(ctx context.Context, host string, req *request, read reader) error {
-	data, err := read(req.Chunk.Offset, req.Chunk.Length)
+func (k Mover) sendChunk(ctx context.Context, host string, req *request, from origin) error {
+	data, err := from.read(req.Chunk.Offset, req.Chunk.Length)
 	if err != nil {
 		return err
+	}
+
+	if from.used != nil {
+		ranges := from.used.Within(storage.Range{Offset: req.Chunk.Offset, Length: req.Chunk.Length})
+		if req.Copy.Exists {
+			part := bytes.Clone(data)
+			storage.KeepOnly(part, req.Chunk.Offset, ranges)
+			req.Chunk.Part = &chunkPart{Ranges: ranges, Sum: checksum(part)}
+		} else {
+			storage.KeepOnly(data, req.Chunk.Offset, ranges)
+		}
 	}
 
 	if !req.Copy.Exists {

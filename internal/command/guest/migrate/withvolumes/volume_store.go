@@ -60,13 +60,15 @@ func (s volumeStore) open(ctx context.Context) error {
 		return err
 	}
 
+	spec := dest.Spec{Format: s.Copy.Format, Size: s.Copy.Space}
 	if !s.Create { // a new volume would lack what has already been sent
+		spec.Format = "" // zeroing the end of a raw disk again would erase some of that
 		if _, _, err := s.own(ctx); err != nil {
 			return err
 		}
 	}
 	// An existing volume is accepted only if it is this command's and incomplete.
-	_, err := s.destination().Create(ctx, dest.Spec{Format: s.Copy.Format, Size: s.Copy.Space})
+	_, err := s.destination().Create(ctx, spec)
 	return err
 }
 

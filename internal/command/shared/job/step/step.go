@@ -70,6 +70,7 @@ func parse(args []string) (step, error) {
 		"guest-backup": &GuestBackup{}, "verify-backups": &verifyBackups{}, "prune-backups": &pruneBackups{}, "restore-backup": &RestoreBackup{},
 		"test-backup": &BootBackup{}, "manifest": &checkManifest{}, "v2v": &convertGuest{}, "flatten": &flatten{}, "unpack": &Unpack{},
 		"copy-backups": &CopyBackups{}, "verify-copies": &VerifyCopies{}, "browse-backup": &BrowseBackup{}, "read-files": &readFiles{},
+		"copy-image": &copyImage{}, "compare-image": &compareImage{},
 	}[args[0]]
 	if !ok {
 		return nil, fmt.Errorf("unknown name %q", args[0])
