@@ -178,7 +178,7 @@ func (r *Registry) purgeState(uuid string, local localCopy, shared bool) error {
 	}
 
 	if local.domain == nil { // it may have run here without a definition
-		local.state, err = r.states.leftovers(uuid)
+		local.state, err = r.states.leftovers(uuid, "")
 		if err != nil {
 			return err
 		}

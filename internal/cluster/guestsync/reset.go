@@ -114,5 +114,10 @@ func (r *Registry) resetFiles(query resetQuery) error {
 			return err
 		}
 	}
-	return r.states.Replaced(query.UUID, query.State...)
+
+	removed := gueststate.Bundle{}
+	for _, name := range query.State {
+		removed[name] = gueststate.Item{}
+	}
+	return r.states.Replaced(query.UUID, removed)
 }

@@ -21,6 +21,7 @@ import (
 	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
+	"virtlvm/internal/libvirt/running"
 )
 
 // States makes an unregistered guest continue from its newest NVRAM and TPM state, of which each host has its own copy. The
@@ -53,14 +54,20 @@ type stateNote struct {
 	// Files and Loader describe the latest run here. They locate the state of a guest that has no definition.
 	Files  []gueststate.Location `json:"files,omitempty"`
 	Loader string                `json:"loader,omitempty"`
-	// Since has the time as of which a piece of state counts, by its name, if it was fetched, replaced or reset.
-	Since map[string]time.Time `json:"since,omitempty"`
+	// Received has the pieces of state that were fetched, replaced or reset, by name.
+	Received map[string]stateReceipt `json:"received,omitempty"`
 	// Later has the hosts that may have run the guest, each with the time at which this host learnt of that.
 	Later map[string]time.Time `json:"later,omitempty"`
 	// Arrival is set if the latest run began with a migration, which may have failed.
 	Arrival *stateArrival `json:"arrival,omitempty"`
 	// Vouched is set if this host's state is the newest, whoever held the guest's disks last.
 	Vouched bool `json:"vouched,omitempty"`
+}
+
+// stateReceipt describes a piece of state that no run on this host has left.
+type stateReceipt struct {
+	Time   time.Time `json:"time"`             // as of which it counts
+	Digest string    `json:"digest,omitempty"` // empty after a reset
 }
 
 // stateArrival tells the files that a migration has written from those that it has found.
@@ -81,12 +88,17 @@ func (n *stateNote) suspect(host string) {
 	n.Vouched = false
 }
 
-// countFrom notes the time as of which a piece of state counts.
-func (n *stateNote) countFrom(name string, since time.Time) {
-	if n.Since == nil {
-		n.Since = map[string]time.Time{}
+// receive notes a piece of state with the time as of which it counts.
+func (n *stateNote) receive(name, digest string, at time.Time) {
+	if n.Received == nil {
+		n.Received = map[string]stateReceipt{}
 	}
-	n.Since[name] = since.UTC()
+	n.Received[name] = stateReceipt{Time: at.UTC(), Digest: digest}
+}
+
+// suspectsSince reports whether another host may have run the guest after a time.
+func (n *stateNote) suspectsSince(at time.Time) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(n.Later)), at.Before)
 }
 
 func (s *States) file(uuid string) jsondoc.File[stateNote] {
@@ -107,7 +119,7 @@ func (s *States) update(uuid string, change func(*stateNote)) error {
 
 	before := s.note(uuid)
 	noted := before
-	noted.Since = maps.Clone(before.Since)
+	noted.Received = maps.Clone(before.Received)
 	noted.Later = maps.Clone(before.Later)
 	change(&noted)
 	if reflect.DeepEqual(noted, before) {
@@ -363,22 +375,26 @@ func (s *States) Vouch(uuid string) error {
 	})
 }
 
-// Replaced notes that a command has just replaced or removed pieces of a guest's state. A host that has missed the command
-// then follows this one, even if it ran the guest last.
-func (s *States) Replaced(uuid string, names ...string) error {
+// Replaced notes that a command has just installed pieces of a guest's state. A zero Item stands for one that it has removed.
+// A host that has missed the command then follows this one, even if it ran the guest last.
+func (s *States) Replaced(uuid string, state gueststate.Bundle) error {
 	if s.registry.notes.has(uuid) {
 		return nil
 	}
 	return s.update(uuid, func(n *stateNote) {
-		for _, name := range names {
-			n.countFrom(name, time.Now())
+		for name, item := range state {
+			n.receive(name, item.Digest, time.Now())
 		}
 	})
 }
 
 // leftovers returns the state that a guest without a definition has left here, unless another guest has taken its path.
-func (s *States) leftovers(uuid string) ([]gueststate.Location, error) {
+// name may be empty.
+func (s *States) leftovers(uuid, name string) ([]gueststate.Location, error) {
 	files := s.note(uuid).Files
+	if files == nil {
+		files = s.defaultLeftovers(uuid, name)
+	}
 	if len(files) == 0 {
 		return nil, nil
 	}
@@ -399,9 +415,24 @@ func (s *States) leftovers(uuid string) ([]gueststate.Location, error) {
 	return files, nil
 }
 
+// defaultLeftovers returns the state at libvirt's default paths, for a guest whose run an earlier release has not described.
+func (s *States) defaultLeftovers(uuid, name string) []gueststate.Location {
+	candidates := []gueststate.Location{{Name: gueststate.TPM, Path: gueststate.LibvirtDir + "/swtpm/" + uuid}}
+	if hasRun := !running.RunsIn(s.registry.State).Last(uuid).IsZero(); hasRun && name != "" {
+		for _, suffix := range []string{"_VARS.fd", "_VARS.qcow2"} {
+			path := gueststate.LibvirtDir + "/qemu/nvram/" + filepath.Base(name+suffix)
+			candidates = append(candidates, gueststate.Location{Name: gueststate.NVRAM, Path: path})
+		}
+	}
+	return slices.DeleteFunc(candidates, func(l gueststate.Location) bool {
+		_, found := s.source(uuid, l, time.Time{})
+		return !found
+	})
+}
+
 // Remains reports whether a guest may have left state here, which the time of its last run must outlive.
 func (s *States) Remains(uuid string) bool {
-	locations, err := s.leftovers(uuid)
+	locations, err := s.leftovers(uuid, "")
 	return err != nil || slices.ContainsFunc(locations, func(l gueststate.Location) bool {
 		_, found := s.source(uuid, l, time.Time{})
 		return found

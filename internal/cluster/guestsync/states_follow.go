@@ -7,7 +7,6 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -134,7 +133,9 @@ func (s *States) surveyOf(ctx context.Context, subject stateSubject, hosts []str
 	query := offerQuery{UUID: dom.UUID, Name: dom.Name, Digests: map[string]string{}, Starting: subject.starting}
 	for _, location := range subject.locations {
 		var piece statePiece
-		piece.read(s.registry.Resolver.Root+location.Path, "")
+		if path := s.registry.Resolver.Root + location.Path; hasContent(path) {
+			piece.read(path, "")
+		}
 		query.Digests[location.Name] = piece.Digest
 	}
 	survey := stateSurvey{digests: query.Digests, offers: []stateOffer{s.ownOffer(subject, query)}, silent: map[string]error{}}
@@ -239,12 +240,12 @@ func (s *States) install(subject stateSubject, survey stateSurvey) error {
 
 	// State that no other host has continued from may be the only one of its kind.
 	wasContinued := len(s.note(uuid).Later) > 0
-	times := map[string]time.Time{}
+	received := map[string]statePiece{}
 	for _, location := range subject.locations {
 		best, found := survey.newest(location.Name)
 		piece := best.Pieces[location.Name]
 		if found && best.host != s.registry.engine.Host {
-			times[location.Name] = piece.Time
+			received[location.Name] = piece
 		}
 		if !found || piece.Digest == survey.digests[location.Name] {
 			continue
@@ -257,8 +258,8 @@ func (s *States) install(subject stateSubject, survey stateSurvey) error {
 	}
 
 	err := s.update(uuid, func(n *stateNote) {
-		for name, at := range times {
-			n.countFrom(name, at)
+		for name, piece := range received {
+			n.receive(name, piece.Digest, piece.Time)
 		}
 		if subject.starting {
 			n.Later = nil

@@ -61,7 +61,10 @@ func (s *States) Unlocking(uuid, name string) (gueststate.Bundle, error) {
 	bundle := gueststate.Bundle{}
 	for file, path := range paths {
 		item, err := gueststate.Capture(path)
-		if err != nil {
+		if err != nil && file == gueststate.TPM { // purgeState leaves it in place, with its copies
+			return nil, nil //nolint:nilerr // see above
+		}
+		if err != nil && file != gueststate.NVRAM {
 			return nil, err
 		}
 		if item.Exists() {

@@ -86,16 +86,11 @@ func (s *States) locate(uuid, name string) (locations []gueststate.Location, loa
 		return s.locations(local.domain), loaderOf(local.domain), nil
 	}
 
-	noted := s.note(uuid)
-	if _, err := os.Lstat(s.registry.keptTPMPath(uuid, labelTransient)); err == nil && noted.Files == nil { // kept by an earlier release
-		return []gueststate.Location{{Name: gueststate.TPM, Path: gueststate.LibvirtDir + "/swtpm/" + uuid}}, "", nil
-	}
-	locations, err = s.leftovers(uuid)
-	return locations, noted.Loader, err
+	locations, err = s.leftovers(uuid, name)
+	return locations, s.note(uuid).Loader, err
 }
 
-// offer describes the state at some locations that a query asks for. It omits what a migration has not written, and what is
-// missing without having been reset, as after 'virsh undefine'.
+// offer describes the state at some locations that a query asks for.
 func (s *States) offer(query offerQuery, locations []gueststate.Location) stateOffer {
 	noted := s.note(query.UUID)
 	run := running.RunsIn(s.registry.State).Read(query.UUID)
@@ -109,27 +104,51 @@ func (s *States) offer(query offerQuery, locations []gueststate.Location) stateO
 		if !wanted {
 			continue
 		}
-		since := noted.Since[location.Name]
-		replacedSinceRun := since.After(run.Time)
-		if !replacedSinceRun && !s.hasArrived(query.UUID, noted, location) {
-			continue
-		}
-
-		piece := statePiece{Time: run.Time}
-		if replacedSinceRun {
-			piece.Time = since
-		}
-		path, found := s.source(query.UUID, location, piece.Time)
-		if found {
-			piece.read(s.registry.Resolver.Root+path, known)
-			piece.Modified = s.modified(path)
-		}
-		if found || replacedSinceRun {
+		if piece, offered := s.piece(query.UUID, noted, run.Time, location, known); offered {
 			offer.Pieces[location.Name] = piece
 		}
 	}
 	offer.Now = time.Now()
 	return offer
+}
+
+// piece describes the state at a location. It offers nothing that a migration has not written, nor the absence of state that was
+// not reset, as after 'virsh undefine'. known is the digest of the state that the caller has.
+func (s *States) piece(
+	uuid string, noted stateNote, lastRun time.Time, location gueststate.Location, known string,
+) (piece statePiece, offered bool) {
+	receipt := noted.Received[location.Name]
+	receivedSinceRun := receipt.Time.After(lastRun)
+	piece.Time = lastRun
+	if receivedSinceRun {
+		piece.Time = receipt.Time
+	} else if !s.hasArrived(uuid, noted, location) {
+		return statePiece{}, false
+	}
+
+	path, found := s.source(uuid, location, piece.Time)
+	if !found {
+		return piece, receivedSinceRun && receipt.Digest == ""
+	}
+	piece.read(s.registry.Resolver.Root+path, known)
+	piece.Modified = s.modified(path)
+
+	// A copy that was kept at the end of a run counts from then, and so does a file that replaces the newest state by hand.
+	isKeptCopy := path != location.Path
+	isEdit := receivedSinceRun && piece.Digest != receipt.Digest && !noted.suspectsSince(receipt.Time)
+	if changed := s.changed(path); (isKeptCopy || isEdit) && changed.After(piece.Time) {
+		piece.Time = changed
+	}
+	return piece, true
+}
+
+// changed returns the ctime of a path, or the zero time.
+func (s *States) changed(path string) time.Time {
+	var stat syscall.Stat_t
+	if syscall.Lstat(s.registry.Resolver.Root+path, &stat) != nil {
+		return time.Time{}
+	}
+	return time.Unix(stat.Ctim.Unix())
 }
 
 // read captures the state at a path, and keeps it unless it has a known digest.
@@ -167,19 +186,25 @@ func (s *States) hasArrived(uuid string, noted stateNote, location gueststate.Lo
 func (s *States) source(uuid string, location gueststate.Location, since time.Time) (path string, found bool) {
 	const slack = time.Second // file systems take their times from a coarse clock
 	root := s.registry.Resolver.Root
-	if _, err := os.Lstat(root + location.Path); !os.IsNotExist(err) {
+	if hasContent(root + location.Path) {
 		return location.Path, true
 	}
 	if location.Name != gueststate.TPM {
 		return "", false
 	}
 
-	kept := s.registry.keptTPMPath(uuid, labelTransient)
-	var stat syscall.Stat_t
-	if syscall.Lstat(kept, &stat) != nil || time.Unix(stat.Ctim.Unix()).Add(slack).Before(since) {
-		return "", false
+	kept := s.registry.keptTPMPath(uuid, labelTransient)[len(root):]
+	changed := s.changed(kept)
+	return kept, !changed.IsZero() && !changed.Add(slack).Before(since)
+}
+
+// hasContent reports whether there may be state at a path. libvirt takes an empty directory for none.
+func hasContent(path string) bool {
+	modified, err := gueststate.Modified(path)
+	if err != nil {
+		return !os.IsNotExist(err)
 	}
-	return kept[len(root):], true
+	return !modified.IsZero()
 }
 
 // ask returns the offer of another host, with times by this host's clock.

@@ -77,6 +77,9 @@ func (k creation) Plan(ctx context.Context, args api.SnapshotCreateArgs) (comman
 // findForPlan skips the record of a running guest unless a name must be chosen. Reading the record without its lock takes
 // two LVM reports, and Start repeats all checks under the lock.
 func (k creation) findForPlan(ctx context.Context, args api.SnapshotCreateArgs) (*subject, error) {
+	if err := k.Registry.States().Fetch(ctx, args.Guest); err != nil {
+		return nil, err
+	}
 	guest, err := k.identify(ctx, args.Guest)
 	if err == nil && guest.running && args.Name != "" {
 		return guest, nil
@@ -166,6 +169,9 @@ func (k creation) Start(ctx context.Context, cmd command.Command, plan switchPla
 		return err
 	}
 	pending.New.Command = cmd.Key
+	if err := k.Registry.States().Fetch(ctx, guest.Guest); err != nil { // the guest may have run elsewhere since the plan
+		return err
+	}
 	pending.New.State, err = k.Local().State(guest.dom)
 	if err != nil {
 		return err

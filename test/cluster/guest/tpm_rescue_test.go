@@ -27,7 +27,7 @@ func TestTPMStateFollowsAnOfflineMigrationByVirsh(t *testing.T) {
 
 func TestTPMStateReturnsFromATransientRun(t *testing.T) {
 	suite.Ordinary(t)
-	for want, age := range map[string]time.Duration{"new key": time.Hour, "seed": -time.Hour} {
+	for _, age := range []time.Duration{time.Hour, -time.Hour} { // the order of the runs decides, not the times of the files
 		r := rig.NewWithGuestState(t)
 		require.NoError(t, os.Chtimes(r.A.Dir+rig.ColdTPM, time.Time{}, time.Now().Add(-age)))
 		r.StartOn(r.A)
@@ -37,6 +37,6 @@ func TestTPMStateReturnsFromATransientRun(t *testing.T) {
 		require.NoError(t, r.B.Virt.Shutdown(ctx, "vm1"))
 		require.NoError(t, os.RemoveAll(r.B.Dir+rig.ColdTPM)) // as libvirt does
 		r.StartOn(r.A)
-		assert.Equal(t, want, cluster.HostFile(r.A, rig.ColdTPM))
+		assert.Equal(t, "new key", cluster.HostFile(r.A, rig.ColdTPM))
 	}
 }

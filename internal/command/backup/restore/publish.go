@@ -162,13 +162,13 @@ func (k restorer) restoreState(ctx context.Context, key string, p plan) error {
 	if err != nil || dom == nil {
 		return err
 	}
-	var restored []string
+	restored := gueststate.Bundle{}
 	for _, l := range gueststate.Locations(dom, k.Resolver) {
 		if g.state[l.Path].Exists() {
-			restored = append(restored, l.Name)
+			restored[l.Name] = g.state[l.Path]
 		}
 	}
-	return k.Registry.States().Replaced(p.UUID, restored...)
+	return k.Registry.States().Replaced(p.UUID, restored)
 }
 
 // spread gives the restored definition and state to the other hosts that define the guest.

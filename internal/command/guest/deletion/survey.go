@@ -50,6 +50,7 @@ func (k deleter) survey(ctx context.Context, q lookup.Query, s scope) (plan, err
 		return plan{}, api.WrapError(api.KindOf(err), fmt.Sprintf("cannot delete guest %s: %v", p.Guest, err), err)
 	}
 
+	p.spareTPMVolume(dom)
 	p.KeptState, err = k.planKeptState(ctx, p, dom)
 	if err != nil {
 		return plan{}, err

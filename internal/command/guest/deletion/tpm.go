@@ -14,6 +14,9 @@ import (
 
 // keepsData reports whether anything stays that the guest may have encrypted. A template or a medium is not its work.
 func (p plan) keepsData(dom *domain.Domain) bool {
+	if dom != nil && slices.ContainsFunc(dom.Drives, func(d domain.Drive) bool { return isNetworkDisk(dom, d) }) {
+		return true
+	}
 	return slices.ContainsFunc(p.Images, func(im image) bool {
 		if isDoomed(im) {
 			return false
@@ -21,11 +24,23 @@ func (p plan) keepsData(dom *domain.Domain) bool {
 		if im.Disk == "" || dom == nil { // a detached disk, or a snapshot layer
 			return true
 		}
-		i := slices.IndexFunc(dom.Disks, func(d domain.Disk) bool { return d.Target == im.Disk })
-		isWritten := i >= 0 && dom.Disks[i].Role.Writes()
-		isTop := im.What != "snapshot layer"
-		return isWritten && isTop
+		return im.What == "disk" && slices.ContainsFunc(dom.Disks, func(d domain.Disk) bool { return d.Target == im.Disk && d.Drive() })
 	})
+}
+
+// isNetworkDisk reports whether a drive is a disk without an image on this host.
+func isNetworkDisk(dom *domain.Domain, drive domain.Drive) bool {
+	hasImage := slices.ContainsFunc(dom.Disks, func(d domain.Disk) bool { return d.Target == drive.Target })
+	return drive.Device != "cdrom" && !drive.Empty && !hasImage
+}
+
+// spareTPMVolume keeps a volume with TPM state if that may unlock a disk that stays.
+func (p plan) spareTPMVolume(dom *domain.Domain) {
+	i := slices.IndexFunc(p.Images, func(im image) bool { return im.Disk == gueststate.TPM && isDoomed(im) })
+	if i >= 0 && p.keepsData(dom) {
+		p.Images[i].Stays = "it has the TPM state, which may unlock the disks that stay"
+		p.Images[i].Zero = false
+	}
 }
 
 // planKeptState returns the directory for the TPM state that may unlock what a deletion keeps, or "" if there is none.

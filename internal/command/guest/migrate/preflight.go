@@ -87,6 +87,9 @@ func (k Migration) collectNeeds(ctx context.Context, collector *prereq.Collector
 		return k.collectDefinitionNeeds(ctx, collector, plan, guest)
 	}
 
+	if why := k.Resolver.TPMBlocker(guest); why != "" {
+		return api.NewError(api.KindUnsupported, why)
+	}
 	if running, err := k.Local().Running(plan.Guest); err == nil {
 		collector.Interfaces(running.XML)
 	}

@@ -44,17 +44,18 @@ func (u Updater) replace(ctx context.Context, c Change, name string) error {
 	if err != nil || len(c.OnlyWith) > 0 { // a repair does not supersede the state on other hosts
 		return err
 	}
-	return u.Registry.States().Replaced(dom.UUID, u.replacedState(dom, c)...)
+	return u.Registry.States().Replaced(dom.UUID, u.replacedState(dom, c))
 }
 
-// replacedState returns the names of the state that installState has written or removed for a change.
-func (u Updater) replacedState(dom *domain.Domain, c Change) (names []string) {
+// replacedState returns the state that installState has written for a change, and a zero Item for each that it has removed.
+func (u Updater) replacedState(dom *domain.Domain, c Change) gueststate.Bundle {
+	replaced := gueststate.Bundle{}
 	for _, l := range gueststate.Locations(dom, u.Lookup.Resolver) {
 		if !staysAsItIs(l, c.State[l.Name], c.KeepState) {
-			names = append(names, l.Name)
+			replaced[l.Name] = c.State[l.Name]
 		}
 	}
-	return names
+	return replaced
 }
 
 // staysAsItIs reports whether installState leaves a location alone.
