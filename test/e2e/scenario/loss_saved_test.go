@@ -140,7 +140,9 @@ func tpmSurvivesVirsh(e *env) {
 	}
 	e.must(e.a, "virsh -q start image && virsh -q migrate --live image qemu+ssh://kvm-b/system")
 	e.await(e.b, "virtlvm lock show vg_san/image-a | grep 'kvm-b.* ex '")
-	e.must(e.b, "echo key >"+state+"/tpm2/sealed && virsh -q destroy image && test ! -e "+state+"/tpm2")
+	const units = " virtlvmd.socket virtlvmd-peer.socket virtlvmd-ro.socket virtlvmd"
+	e.must(e.b, "echo key >"+state+"/tpm2/sealed && systemctl stop"+units+" && virsh -q destroy image; systemctl start"+units)
+	e.await(e.b, "test ! -e /dev/vg_san/image-a")
 	e.must(e.a, "virsh -q start image && grep key "+state+"/tpm2/sealed && virsh -q destroy image")
 	e.must(e.a, "virsh -q migrate --offline --persistent --undefinesource image qemu+ssh://kvm-b/system")
 	e.must(e.b, "grep key "+state+"/tpm2/sealed && virsh -q start image")
