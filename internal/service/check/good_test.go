@@ -45,6 +45,8 @@ func good() *Facts {
 	libvirtd := Process{Name: "libvirtd", PID: 300, Start: 6000, Began: boot.Add(time.Minute)}
 	return &Facts{
 		Registered: Registered{Guests: 1},
+		QEMU:       Got[uint64]{Value: 10_000_013},
+		Timeouts:   Got[Timeouts]{Value: Timeouts{Own: 60, Others: map[string]int{"kvm-b": 60}}},
 		AIO:        AIO{Used: 4096, Max: 1 << 20},
 		Ports:      ports.Result{Hosts: []string{"kvm-a", "kvm-b"}},
 		Ties:       placement.Ties{Model: "Nehalem", Compared: []string{"kvm-a"}},

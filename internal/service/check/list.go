@@ -41,7 +41,7 @@ func All() []Check {
 		}, {
 			"lvm.lvmlockd", groupLVM, "lvmlockd service",
 			"lvmlockd acquires locks for LVM commands.",
-			"Run `virtlvm setup`. If lvmlockd crashed and left locks, run `lvmlockd --adopt 1` or reboot.", checkLvmlockd,
+			"Run `virtlvm setup`. If lvmlockd crashed and left locks, see `sanlock.orphans`.", checkLvmlockd,
 		}, {
 			"lvm.managed", groupLVM, "managed volume groups",
 			"The shared volume groups in the configured scope. FAIL: one is unreadable or has a stuck LVM command. WARN: there " +
@@ -62,12 +62,13 @@ func All() []Check {
 		}, {
 			"lvm.lockspaces", groupLVM, "lockspaces",
 			"Guests cannot start until this host has joined the lockspace. The distribution's lvmlocks.service is known to fail at boot.",
-			"Run `vgchange --lockstart VG`, or use `--fix` if lvmlockd and sanlock are running.", withVGs(checkLockspaces),
+			"Use `--fix` if lvmlockd and sanlock are running. After a restart of lvmlockd, see `sanlock.orphans`.", withVGs(checkLockspaces),
 		}, {
 			"lvm.global_lock", groupLVM, "global lock",
 			"Exactly one sanlock volume group must contain LVM's global lock. With two, hosts may use different ones. With none, " +
-				"volume groups cannot be created or removed.",
-			"On one host, run `lvmlockctl --gl-disable VG` or `--gl-enable VG`.", checkGlobalLock,
+				"or if its storage has failed, volume groups cannot be created, extended or removed.",
+			"On one host, run `lvmlockctl --gl-disable VG` or `--gl-enable VG`. If its volume group is lost, " +
+				"[move it](../how-to/recover-lost-storage.md#move-the-global-lock).", checkGlobalLock,
 		}, {
 			"lvm.autoactivation", groupLVM, "autoactivation",
 			"Must be disabled. Otherwise a booting host can activate every unlocked volume exclusively and block guests on other hosts.",
@@ -104,6 +105,10 @@ func All() []Check {
 			"FAIL: this host does not see a physical volume of a managed volume group, or LVM bypasses multipath. WARN: a " +
 				"physical volume on iSCSI or Fibre Channel has a failed path or only one.",
 			"Check the zoning, the LUN mapping and the LVM devices file. Enable multipathd.", withVGs(checkPaths),
+		}, {
+			"lvm.sizes", groupLVM, "sizes of LUNs",
+			"A host that has missed the growth of a LUN cannot use the volumes beyond its old end.",
+			"Run `virtlvm vg grow VG`, which rescans the LUNs on all hosts.", withVGs(checkLUNSizes),
 		}, {
 			"lvm.queueing", groupLVM, "multipath queueing",
 			"When all paths fail, multipath, NVMe or RBD should queue I/O for as long as sanlock waits, which is " +
@@ -142,6 +147,11 @@ func All() []Check {
 			"Run `virtlvm setup`. Alternatively, load a watchdog driver, enable wdmd, set `use_watchdog = 1` in sanlock.conf and " +
 				"remove `-w 0` (the Debian 12 default) from /etc/default/sanlock.", withSanlock(checkWatchdog),
 		}, {
+			"sanlock.timeouts", groupSanlock, "watchdog timeouts of the hosts",
+			"sanlock frees a failed host's leases after this host's `watchdog_fire_timeout`, so it must be the same everywhere. virtlvm " +
+				"waits for the longer one, but LVM's own commands do not. WARN: this host's is not the default, and another's is unknown.",
+			"Set the same value in sanlock.conf on all hosts, then drain and reboot the changed ones.", withSanlock(checkTimeouts),
+		}, {
 			"sanlock.host_name", groupSanlock, "our_host_name in sanlock.conf",
 			"Other hosts identify and reach this host by this name. Without it, sanlock generates a name at each start, and after " +
 				"a power failure guests wait almost three minutes for the old leases to expire.",
@@ -156,10 +166,15 @@ func All() []Check {
 				"than half of `io_timeout`.",
 			"Check the storage and its paths.", checkRenewal,
 		}, {
+			"sanlock.abandoned", groupSanlock, "abandoned lockspaces",
+			"sanlock leaves a lockspace whose storage has failed. If this host had no lock there, lvmlockd still lists it.",
+			"When the storage is back, run `vgchange --lockstop VG; vgchange --lockstart VG`. Otherwise see " +
+				"[Recover guests](../how-to/recover-lost-storage.md).", withSanlock(checkAbandoned),
+		}, {
 			"sanlock.orphans", groupSanlock, "orphaned locks",
-			"The leases of a terminated lvmlockd still protect their volumes but cannot be released through LVM.",
-			"Run `lvmlockd --adopt 1` if the previous instance used that option; otherwise reboot. Never drop a lock while a guest " +
-				"may use the volume.", checkOrphans,
+			"The leases of a terminated lvmlockd still protect their volumes but their guests cannot migrate.",
+			"Start lvmlockd, and use `--fix` to adopt them. With LVM before 2.03.25, shut down the guests and reboot. Never drop a lock " +
+				"while a guest may use the volume.", checkOrphans,
 		}, {
 			"dlm.fencing", groupDLM, "fencing",
 			"dlm_controld must be running, and must wait until a failed host is fenced before it frees that host's locks.",
@@ -191,6 +206,11 @@ func All() []Check {
 			"libvirt must ask the gate before it resumes a guest or opens a writable image. WARN: the gate is off, libvirt has another " +
 				"lock driver or needs a restart, or qemu-lockd.conf hides images. FAIL: the driver is missing, or the gate does not answer.",
 			"Run `virtlvm setup --gate on`. It restarts libvirt, but no guest.", checkGate,
+		}, {
+			"libvirt.qemu", groupLibvirt, "QEMU version",
+			"WARN: the installed QEMU is a release of 10.0 before 10.0.11, which can corrupt disks. Earlier series have no release with " +
+				"that fix; PASS then names the limitation.",
+			"Upgrade QEMU, then migrate or restart the guests.", checkQEMU,
 		}, {
 			"libvirt.confinement", groupLibvirt, "AppArmor and SELinux",
 			"If the policy denies the hook, no guest can start. Passes once the running libvirt has called the hook.",

@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
+	"virtlvm/internal/libvirt/lockdriver"
 	"virtlvm/internal/san/lun"
 )
 
@@ -33,13 +35,14 @@ func coverages() map[string]coverage {
 		"lvm.lease_area": shared, "lvm.capacity": by(alarm.SpaceLow), "lvm.metadata": by(alarm.MetadataLow), "lvm.devices": full,
 		"lvm.paths": {repeated: true, by: alarm.PathFailed}, "lvm.queueing": full, "lvm.kill_command": full,
 		"lvm.drivers": full, "lvm.drbd": full, "lvm.rbd": full,
-		"lvm.missing_flag": by(alarm.Frozen),
+		"lvm.missing_flag": by(alarm.Frozen), "lvm.sizes": by(alarm.LUNShort),
 
 		"sanlock.daemon": quick, "sanlock.watchdog": quick, "sanlock.host_name": full, "sanlock.names": none,
 		"sanlock.renewal": by(alarm.RenewalFailed), "sanlock.orphans": full, "dlm.fencing": full, "dlm.names": full,
+		"sanlock.timeouts": {repeated: true, quick: true, shared: true}, "sanlock.abandoned": full,
 
 		"libvirt.daemon": full, "libvirt.hook": full, "libvirt.hook_current": none, "libvirt.hook_seen": by(alarm.Unprotected),
-		"libvirt.confinement": none, "libvirt.pools": full, "libvirt.gate": full,
+		"libvirt.confinement": none, "libvirt.pools": full, gateID: {repeated: true, warnings: true}, "libvirt.qemu": none,
 
 		"guests.definitions": by(alarm.CannotStart), "guests.migratable": none, "guests.cache": none, "guests.disk_speed": none,
 		"guests.migration_transport": {repeated: true, warnings: true}, "guests.twice": by(alarm.CannotStart),
@@ -57,6 +60,8 @@ func coverages() map[string]coverage {
 		"virtlvm.shutdown": none,
 	}
 }
+
+const gateID = "libvirt.gate"
 
 // The longest time between two full passes, which run about a dozen programs: without and with a finding.
 const (
@@ -76,12 +81,16 @@ type Watcher struct {
 	paths   map[string]int // the most that each PV has had, because the kernel removes a path after a while
 }
 
-// Find is a monitor.Source. A full pass follows a change to the volumes, LVM's configuration or the hook.
+// Find is a monitor.Source. A full pass follows a change to the volumes, the lockspaces, LVM's configuration, the hook or
+// the lock driver.
 func (w *Watcher) Find(ctx context.Context) ([]*alarm.Problem, error) {
 	s := &w.sources
-	trigger := fmt.Sprint(w.Changed(), versions(s.Root, "etc/lvm/lvm.conf", "etc/lvm/lvmlocal.conf", hookMain, hookExtra))
+	sanlock := got(s.Leases.Daemon(ctx))
+	driver, unread := lockdriver.Read(s.Root)
+	trigger := fmt.Sprint(w.Changed(), versions(s.Root, "etc/lvm/lvm.conf", "etc/lvm/lvmlocal.conf", hookMain, hookExtra),
+		slices.Sorted(maps.Keys(sanlock.Value.Spaces)), driver.Config, driver.NeedsRestart(), unread)
 	pause := fullPause
-	if len(w.found) > 0 {
+	if slices.ContainsFunc(w.found, needsRecheck) {
 		pause = recheckPause
 	}
 	if w.slow == nil || trigger != w.trigger || s.Now().Sub(w.slow.Now).Abs() > pause {
@@ -89,13 +98,18 @@ func (w *Watcher) Find(ctx context.Context) ([]*alarm.Problem, error) {
 		w.found = alarmsOf(w.slow, false)
 	}
 	f := *w.slow
-	f.Sanlock, f.Watchdog = got(s.Leases.Daemon(ctx)), Got[Watchdog]{}
+	f.Sanlock = sanlock
+	f.Watchdog = Got[Watchdog]{}
+	s.gatherTimeouts(ctx, &f)
 	s.gatherWatchdog(ctx, &f)
 	s.gatherState(&f)
 	s.gatherLimits(ctx, &f)
 	s.gatherPaths(ctx, &f)
 	return slices.Concat(w.found, alarmsOf(&f, true), w.failedPaths(&f)), nil
 }
+
+// needsRecheck is false for a gate that is off. That can last for years, and its end triggers a full pass.
+func needsRecheck(p *alarm.Problem) bool { return p.Type != alarm.CheckWarns || p.Name != gateID }
 
 // versions changes if one of the files does.
 func versions(root fs.FS, paths ...string) (all string) {
