@@ -67,6 +67,11 @@ var (
 		Meaning: "The host was first installed with release 0.4.0 or later.",
 		AtStart: "Refused without a watchdog, unless `sanlock.conf` disables it",
 	})
+	FileWatchdogTimeouts = declare(Document{
+		Name: "watchdog-timeouts.json", In: InStateDir, Since: release0_6, Version: 1,
+		Meaning: "sanlock's watchdog timeout on each host, as that host has last reported it.",
+		AtStart: "Refused until the watchdog of a failed holder has fired",
+	})
 	FileAlarms = declare(Document{
 		Name: "alarms.json", In: InStateDir, Since: release0_2, Version: 1,
 		Meaning: "Alarms, silences, notification targets, undelivered messages and secrets.",
