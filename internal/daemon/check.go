@@ -111,6 +111,8 @@ func (d *Daemon) newChecker(alone bool) *check.Checker {
 	}
 	if !alone { // the registry and the peers need the daemon
 		sources.Registered, sources.Ties, sources.Differing = d.AuditRegistered, d.HardwareTies, d.DifferingDefinitions
+		sources.Timeouts = d.Timeouts.Survey
+		sources.QEMUVersion = d.virt.QEMUVersion
 	}
 	return check.New(sources, d.peers)
 }

@@ -33,6 +33,7 @@ func (d *Daemon) tasks() []task.Task {
 
 		{Name: "peers", Deadline: task.Slow, Run: d.connectPeers},
 		{Name: "definition-reports", Deadline: task.Slow, AfterScan: true, Run: task.Every(reported.Pause, d.DefinitionReporter().Pass)},
+		{Name: "watchdog-timeouts", Deadline: task.Slow, Run: task.Repeat(d.Timeouts.Pass, nil)},
 		{Name: "boot-window", Deadline: task.Quick, Run: task.Delay(inventory.BootWindow-uptime(), d.endBootWindow)},
 		{Name: "textfile", Deadline: task.Quick, Run: task.Repeat(d.updateTextfile(), nil)},
 		{Name: "keep-alive", Deadline: task.Quick, Run: d.watchdog},

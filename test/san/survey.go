@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Set changes a setting of the host: one of lvm.conf or lvmlocal.conf by its lvmconfig name, or "use_watchdog" of
-// sanlock.conf. "" restores the default.
+// Set changes a setting of the host: one of lvm.conf or lvmlocal.conf by its lvmconfig name, or "use_watchdog" or
+// "watchdog_fire_timeout" of sanlock.conf. The latter is only reported, and changes no expiry. "" restores the default.
 func (h *Host) Set(name, value string) error {
 	return h.change("set "+name, func(_ *state, hs *hostState) error {
 		if hs.Conf == nil {
@@ -105,6 +105,9 @@ func (c *call) statusDetails(st *state, hs *hostState) {
 	b := &c.out
 	fmt.Fprintf(b, "daemon %s\n    our_host_name=%s\n    use_watchdog=%s\n    monotime=%d\n    version_str=3.9.5\n",
 		hs.Name, hs.Name, watchdog, vgUptime(hs, now.UnixNano()))
+	if seconds, isSet := hs.setting("watchdog_fire_timeout"); isSet {
+		fmt.Fprintf(b, "    watchdog_fire_timeout=%s\n", seconds)
+	}
 	fmt.Fprint(b, "p -1 helper\n    ci=0\np -1 status\n    ci=2\n")
 	for _, vg := range st.spaces(hs) {
 		d := vg.Deltas[hs.ID]

@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/base/task"
+	"virtlvm/internal/cluster/expiry"
 	"virtlvm/internal/cluster/guestsync"
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/holders"
@@ -122,6 +123,7 @@ type Node struct {
 
 	Engine     *engine.Engine
 	Locks      *holders.Locks
+	Timeouts   *expiry.Timeouts
 	Registry   *guestsync.Registry
 	Memory     *savedmemory.Guard
 	Trust      *trust.Keeper
@@ -160,6 +162,7 @@ func New(s System) (*Node, error) {
 	n.Background.AwaitScan = n.Engine.Signals.AwaitReady
 	n.LUNWatch = n.newLUNWatch()
 	n.Locks = n.newLocks()
+	n.Timeouts = n.newTimeouts()
 	n.Trust = n.newTrust()
 	n.Monitor, n.Mishaps = &monitor.Monitor{Host: n.Host, Log: n.Log}, &monitor.Mishaps{Now: n.Now, Crash: n.crashes().Since}
 	n.Alarms = n.newAlarms()

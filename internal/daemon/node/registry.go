@@ -54,7 +54,7 @@ func (n *Node) newRegistry(guests env.Guests) *guestsync.Registry {
 
 func (n *Node) newSupervisor() *ha.Supervisor {
 	return &ha.Supervisor{
-		Env: n.Engine.Env, Health: n.Engine.Health, Registry: n.Registry,
+		Env: n.Engine.Env, Health: n.Engine.Health, Registry: n.Registry, RequestLock: n.requestLock,
 		Evaluate: func(ctx context.Context, guests ...placement.Guest) []placement.Fit {
 			return n.Deps().Placement().Evaluate(ctx, guests...)
 		},

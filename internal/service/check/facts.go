@@ -5,6 +5,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/expiry"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/ports"
 	"virtlvm/internal/engine/status"
@@ -65,7 +66,7 @@ type Facts struct {
 	Load        Load
 	AIO         AIO
 	DLM         DLM
-	Timeouts    Got[Timeouts]
+	Timeouts    Got[expiry.Comparison]
 	QEMU        Got[uint64] // version, as libvirt encodes it; 0 if it was not asked
 	Paths       Paths
 	Ignored     Got[lun.Ignored] // only the physical volumes that this host should use

@@ -6,6 +6,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/expiry"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/ports"
 	"virtlvm/internal/engine/status"
@@ -46,7 +47,7 @@ func good() *Facts {
 	return &Facts{
 		Registered: Registered{Guests: 1},
 		QEMU:       Got[uint64]{Value: 10_000_013},
-		Timeouts:   Got[Timeouts]{Value: Timeouts{Own: 60, Others: map[string]int{"kvm-b": 60}}},
+		Timeouts:   Got[expiry.Comparison]{Value: expiry.Comparison{Own: 60, Others: map[string]int{"kvm-b": 60}}},
 		AIO:        AIO{Used: 4096, Max: 1 << 20},
 		Ports:      ports.Result{Hosts: []string{"kvm-a", "kvm-b"}},
 		Ties:       placement.Ties{Model: "Nehalem", Compared: []string{"kvm-a"}},

@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/cluster/expiry"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/ports"
 	"virtlvm/internal/engine/activation"
@@ -126,7 +127,7 @@ type Sources struct {
 	// Ports tests the migration ports between hosts. It is optional.
 	Ports func(ctx context.Context, hosts []string) ports.Result
 	// Timeouts compares the watchdog timeouts of the hosts, and QEMUVersion asks libvirt. They are optional.
-	Timeouts    func(context.Context) (Timeouts, error)
+	Timeouts    func(context.Context) (expiry.Comparison, error)
 	QEMUVersion func(context.Context) (uint64, error)
 	// Ties compares the hardware of the hosts. It is optional.
 	Ties func(context.Context) placement.Ties

@@ -9,13 +9,6 @@ import (
 	"virtlvm/internal/san/lease"
 )
 
-// Timeouts are the watchdog timeouts of the hosts, in seconds.
-type Timeouts struct {
-	Own int // 0 if unknown
-	// Others has those of the living hosts by name, with 0 for a host that has not told its own.
-	Others map[string]int
-}
-
 func (s *Sources) gatherTimeouts(ctx context.Context, f *Facts) {
 	if s.Timeouts != nil {
 		f.Timeouts = got(s.Timeouts(ctx))

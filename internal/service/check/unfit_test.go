@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/expiry"
 	"virtlvm/internal/san/lease"
 	"virtlvm/internal/san/lvm"
 )
@@ -28,7 +29,7 @@ func restartLvmlockd(f *Facts) {
 func unfitRows() []row {
 	const pass, warn, fail, skip = api.CheckPass, api.CheckWarn, api.CheckFail, api.CheckSkip
 	timeouts := func(own, other int) func(*Facts) {
-		return func(f *Facts) { f.Timeouts.Value = Timeouts{Own: own, Others: map[string]int{"kvm-b": other}} }
+		return func(f *Facts) { f.Timeouts.Value = expiry.Comparison{Own: own, Others: map[string]int{"kvm-b": other}} }
 	}
 	qemu := func(version uint64) func(*Facts) { return func(f *Facts) { f.QEMU.Value = version } }
 	device := func(size int64) func(*Facts) {
