@@ -48,6 +48,7 @@ func (n *Node) PeerRoutes() []api.PeerRoute {
 			api.CallHello.Handle(n.hello), api.CallGuestDirectory.Handle(n.localGuests), api.CallReport.Handle(report),
 			n.crashes().PeerRoute(), n.Deps().Lookup().SettleRoute(), n.Failover.PeerRoute(), n.Audit.PeerRoute(), n.Audit.Log.PeerRoute(),
 			n.VGRecovery().PeerRoute(), n.Memory.PeerRoute(), n.Memory.RunRoute(), n.Trust.PeerRoute(), n.reportedDefinitions().PeerRoute(),
+			n.Timeouts.PeerRoute(),
 		},
 	)
 }

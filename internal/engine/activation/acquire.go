@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/engine/layers"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/journal"
+	"virtlvm/internal/san/lease"
 )
 
 // Acquirer creates holds and activates their volumes, all or nothing.
@@ -128,7 +129,7 @@ func addHolds(tx *hold.Tx, t Request, vg string, needs []model.Need, before inve
 		}
 		if a.Orphan {
 			return nil, api.Errorf(api.KindLocking,
-				"the lock of %s is orphaned on this host (lvmlockd exited while holding it); start lvmlockd with '--adopt 1', or reboot this host", n.Volume.Name())
+				"the lock of %s is orphaned on this host (lvmlockd exited while holding it); %s", n.Volume.Name(), lease.AdoptionRemedy)
 		}
 	}
 	all := make([]Acquired, 0, len(needs))
