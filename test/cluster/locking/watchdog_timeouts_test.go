@@ -19,6 +19,16 @@ const (
 	longTimeout       = 1200 // seconds
 )
 
+// failPastDefaultExpiry cuts the power of a host. It also restarts the survivor's daemon, which must remember the timeouts.
+func failPastDefaultExpiry(c *cluster.Cluster, failed, survivor *cluster.Host) {
+	clock := survivor.Node().Monotonic
+	failed.PowerCut()
+	survivor.StopDaemon()
+	c.SAN.Monotonic = clock // sanlock and the daemon share it
+	survivor.StartDaemon()
+	c.Advance(pastDefaultExpiry)
+}
+
 func TestLockOfASlowerHostIsNotTakenEarly(t *testing.T) {
 	suite.Ordinary(t)
 	c, a, b := two(t)
@@ -29,10 +39,7 @@ func TestLockOfASlowerHostIsNotTakenEarly(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, expiry.Comparison{Own: 60, Others: map[string]int{"kvm-a": longTimeout}}, found)
 
-	a.PowerCut()
-	b.StopDaemon()
-	b.StartDaemon()
-	c.Advance(pastDefaultExpiry)
+	failPastDefaultExpiry(c, a, b)
 	hosts, err := b.Engine().Cluster.Hosts(ctx)
 	require.NoError(t, err)
 	assert.Equal(t, model.HostFail, hosts["kvm-a"]["vg_san"].State, "automatic restart waits for this")
@@ -53,8 +60,7 @@ func TestEqualTimeoutsDelayNothing(t *testing.T) {
 	_, err := b.Node().Timeouts.Survey(ctx)
 	require.NoError(t, err)
 
-	a.PowerCut()
-	c.Advance(pastDefaultExpiry)
+	failPastDefaultExpiry(c, a, b)
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
 }
 
