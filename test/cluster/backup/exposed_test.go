@@ -1,0 +1,50 @@
+package backup
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/test/cluster"
+	"virtlvm/test/cluster/rig"
+	"virtlvm/test/cluster/suite"
+)
+
+func TestBackupAfterAProgramHasTheWritesThatNoBitmapMarks(t *testing.T) {
+	suite.Ordinary(t)
+	volume := api.VolumeRequest{Volume: "vg_san/vm1"}
+	for name, access := range map[string]func(*rig.BackupSim, func()){
+		"run": func(s *rig.BackupSim, write func()) {
+			require.NoError(s.T, cluster.StartTool(s.B, cluster.FirstTool, api.ProcessHoldRequest{Volumes: []string{volume.Volume}}))
+			write()
+			require.Empty(s.T, cluster.ExitTool(s.T, s.B, cluster.FirstTool))
+		},
+		"activate": func(s *rig.BackupSim, write func()) {
+			_, err := s.B.Engine().Operator.Activate(ctx, volume, "operator uid 0")
+			require.NoError(s.T, err)
+			write()
+			_, err = s.B.Engine().Operator.Deactivate(ctx, volume, "operator uid 0")
+			require.NoError(s.T, err)
+		},
+	} {
+		rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+			s.AddGuest(1)
+			access(s, func() {})
+			v, err := s.B.Node().Deps().Engine.Lookup(ctx, volume.Volume)
+			require.NoError(t, err)
+			assert.Empty(t, v.TagsWith(model.TagExposed), "no backup relies on it")
+
+			takeBackup(s)
+			for _, write := range []func(){func() {}, func() { writeUnrecorded(s) }} {
+				access(s, write)
+				assert.True(t, takeBackup(s).Disks[0].Compared, name)
+				rig.QEMUTool(t, "qemu-img", "compare", s.Data(volume.Volume), latestBackup(s).Disks[0].File)
+				assert.False(t, takeBackup(s).Disks[0].Compared, name)
+			}
+			assert.NotContains(t, problemsAfterPass(s), missedAlarm, "no backup is wrong")
+		})
+	}
+}

@@ -1,0 +1,197 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"os"
+	"regexp"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/test/cluster"
+	"virtlvm/test/cluster/rig"
+	"virtlvm/test/cluster/suite"
+)
+
+// ownDisks gives the hosts different directories at one path, as far as their questions to each other are concerned.
+type ownDisks struct {
+	path, other string
+	active      atomic.Bool
+}
+
+func (o *ownDisks) adapt(_ *cluster.Host, d *deps.Deps) {
+	peers := d.Peers
+	d.Peers = api.CallerFunc(func(ctx context.Context, host, path string, in, out any) error {
+		if o.active.Load() && path == "/v1/peer/backup/token" {
+			request, _ := json.Marshal(in)
+			in = json.RawMessage(bytes.ReplaceAll(request, []byte(o.path), []byte(o.other)))
+		}
+		return peers.Call(ctx, host, path, in, out)
+	})
+}
+
+// unmount keeps a host from using a directory.
+func unmount(t *testing.T, h *cluster.Host, dir string) {
+	require.NoError(t, os.MkdirAll(h.Dir+"/etc", 0o700))
+	require.NoError(t, os.WriteFile(h.Dir+"/etc/fstab", []byte("nas:/backup "+dir+" nfs\n"), 0o600))
+}
+
+func TestPolicyNeedsTheSameDirectoriesOnAllHosts(t *testing.T) {
+	suite.Ordinary(t)
+	for _, name := range []string{"directory", "remote"} {
+		disks := &ownDisks{path: t.TempDir(), other: t.TempDir()}
+		rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+			args := api.BackupPolicySetArgs{Name: "nightly", Dir: disks.path}
+			state := func() string { return s.Status()["vm1"].State }
+			if name == "remote" {
+				args = api.BackupPolicySetArgs{Name: "nightly", Dir: s.Dir, CopyTo: new(disks.path)}
+				state = func() string { return s.Status()["vm1"].Copy.State }
+			}
+			s.AddGuest(1)
+			disks.active.Store(true)
+			assert.Contains(t, s.Submit("kvm-a", api.KindBackupPolicySet, args).Error, "is not the same directory on kvm-a and kvm-b")
+
+			s.B.Release.Set(cluster.PreviousRelease)
+			assert.Contains(t, s.SetPolicy(args), "cannot confirm")
+			s.After(oneDay)
+			s.After(0)
+			assert.Equal(t, "ok", state(), "a rolling upgrade raises no alarm")
+
+			s.B.Release.Set("")
+			s.NewScheduler(s.A)
+			assert.Equal(t, "failed", state(), "even before the first pass")
+			s.After(time.Minute)
+			assert.Contains(t, healthProblems(s), "the hosts do not share the "+name)
+
+			disks.active.Store(false)
+			s.After(time.Minute)
+			assert.Equal(t, "ok", state())
+			assert.Equal(t, "[]", healthProblems(s))
+
+			unmount(t, s.B, disks.path)
+			s.After(time.Minute)
+			assert.Equal(t, "failed", state())
+			assert.Contains(t, problemsAfterPass(s), "kvm-b cannot use "+disks.path)
+		}, disks.adapt)
+	}
+}
+
+func TestLatestBackupIsTheSameFromEveryHost(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		ask := func(kind string, args any) string {
+			c := s.Submit("kvm-b", kind, args)
+			return c.Outcome + c.Error
+		}
+		restore := func(id string) string {
+			return ask(api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm1", Backup: id, Disk: "vda"})
+		}
+		s.AddGuest(1)
+		first := takeBackup(s)
+		s.After(time.Hour)
+		s.Dir = t.TempDir()
+		second := takeBackup(s)
+
+		assert.Contains(t, restore(""), "from backup "+second.ID)
+		assert.Contains(t, ask(api.KindBackupList, api.BackupListArgs{}), "found: 2")
+		assert.Contains(t, ask(api.KindBackupVerify, api.BackupVerifyArgs{Guest: "vm1"}), "verified: 2")
+
+		unmount(t, s.B, s.Dir)
+		for _, selection := range []string{"", second.ID, "2027-01-01 23:00 UTC"} {
+			assert.Contains(t, restore(selection), "backup "+second.ID+" of guest vm1 is in "+s.Dir+" on kvm-a")
+		}
+		assert.Contains(t, restore(first.ID), "from backup "+first.ID)
+		assert.Contains(t, restore("2027-01-01 12:30 UTC"), "from backup "+first.ID)
+		assert.Contains(t, ask(api.KindBackupList, api.BackupListArgs{}), "kvm-a has backups in "+s.Dir)
+	})
+}
+
+func TestSilentHostMayKnowALaterBackup(t *testing.T) {
+	suite.Ordinary(t)
+	withNightly(t, api.BackupPolicySetArgs{}, func(t *testing.T, s *rig.BackupSim) {
+		restore := api.BackupRestoreArgs{Guest: "vm1", Disk: "vda"}
+		s.B.Release.Set(cluster.PreviousRelease)
+		assert.Contains(t, s.Must(api.KindBackupRestore, restore).Outcome, "kvm-b runs an older release, and may know a later backup")
+
+		s.B.Release.Set("")
+		s.Fail("kvm-b")
+		assert.Contains(t, s.Submit("kvm-a", api.KindBackupRestore, restore).Error, "kvm-b may know a later backup")
+		assert.Contains(t, s.Must(api.KindBackupList, api.BackupListArgs{}).Outcome, "the list is incomplete")
+		restore.Backup = latestBackup(s).ID
+		s.Must(api.KindBackupRestore, restore)
+	})
+}
+
+func TestDrillNeverBecomesTheLatest(t *testing.T) {
+	suite.Ordinary(t)
+	remote := t.TempDir()
+	withNightly(t, api.BackupPolicySetArgs{CopyTo: &remote}, func(t *testing.T, s *rig.BackupSim) {
+		loseSite := func() {
+			s.After(0)
+			s.Must(api.KindBackupPolicyDelete, rig.DeleteNightly)
+			s.Must(api.KindBackupRemoteAccept, api.BackupRemoteAcceptArgs{Remote: remote, Undo: true})
+			s.Must(api.KindGuestDelete, api.GuestDeleteArgs{Guest: "vm1"})
+			s.Dir = t.TempDir()
+		}
+		production := latestBackup(s)
+		loseSite()
+		restoreCluster(s, api.ClusterRestoreArgs{From: remote})
+		for _, resume := range []api.BackupPolicySetArgs{{Name: "nightly", Resume: true}, {Name: "nightly", Schedule: "daily"}} {
+			assert.Contains(t, s.Submit("kvm-a", api.KindBackupPolicySet, resume).Error, "add --copy-to '' in a drill")
+		}
+		s.SetPolicy(api.BackupPolicySetArgs{Resume: true, CopyTo: &remote})
+		s.After(oneDay)
+		loseSite()
+
+		for _, selection := range []string{"", "2027-01-09 00:00 UTC"} {
+			args := api.BackupRestoreArgs{Guest: "vm1", Backup: selection, FromRemote: api.FromRemote{Remote: remote}}
+			assert.Contains(t, s.Submit("kvm-a", api.KindBackupRestore, args).Error, "several clusters have uploaded")
+		}
+		refusal := s.Submit("kvm-a", api.KindClusterRestore, api.ClusterRestoreArgs{From: remote}).Error
+		choice := regexp.MustCompile(`cluster (\w+) from [^,]* up to backup ` + production.ID).FindStringSubmatch(refusal)
+		require.NotNil(t, choice, refusal)
+
+		for _, args := range []api.ClusterRestoreArgs{{From: remote, Cluster: choice[1]}, {From: remote, AsOf: production.Created.Add(time.Hour)}} {
+			var result api.ClusterRestoreResult
+			require.NoError(t, json.Unmarshal(s.Must(api.KindClusterRestore, args).Answer, &result))
+			assert.Equal(t, production.ID, result.Guests[0].Backup)
+		}
+	})
+}
+
+func TestUploadInClearTextNeedsConsent(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		configure := func(settings string) {
+			_, err := s.A.Node().Alarms.SetRemotes(ctx, api.BackupRemotesRequest{Config: "[plain]\ntype = memory\n[far]\n" + settings + "\n"})
+			require.NoError(t, err)
+		}
+		upload := api.BackupCopyArgs{Guest: "vm1", Dir: s.Dir, Remote: "far:site"}
+		set := api.BackupPolicySetArgs{Name: "nightly", Dir: s.Dir, CopyTo: &upload.Remote}
+		s.AddGuest(1)
+		takeBackup(s)
+
+		configure("type = alias\nremote = plain:")
+		assert.Contains(t, s.Submit("kvm-a", api.KindBackupCopy, upload).Error, "add --unencrypted")
+		assert.Contains(t, s.Submit("kvm-a", api.KindBackupPolicySet, set).Error, "add --unencrypted")
+
+		configure("type = alias\nremote = " + t.TempDir())
+		s.SetPolicy(set)
+		configure("type = alias\nremote = plain:")
+		assert.Contains(t, s.Submit("kvm-a", api.KindBackupCopy, upload).Error, "policy set nightly --copy-to far:site --unencrypted")
+		assert.Contains(t, s.Submit("kvm-a", api.KindBackupPolicySet, set).Error, "add --unencrypted")
+
+		set.Unencrypted = true
+		s.SetPolicy(set)
+		set.Unencrypted = false
+		s.SetPolicy(set) // it is now stored as by 0.5.0
+		assert.NotContains(t, s.Submit("kvm-a", api.KindBackupCopy, upload).Error, "--unencrypted")
+	})
+}
