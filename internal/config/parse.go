@@ -12,6 +12,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/limit"
 	"virtlvm/internal/config/parse"
 )
 
@@ -19,6 +20,9 @@ import (
 // problems, or with only the first syntax error.
 func Parse(name string, data []byte) (*Config, error) {
 	data, err := parse.Text(data)
+	if err == nil {
+		err = checkParts(data)
+	}
 	if err != nil {
 		return nil, newError([]Problem{{File: name, Line: 1, Message: err.Error()}})
 	}
@@ -35,6 +39,19 @@ func Parse(name string, data []byte) (*Config, error) {
 		return nil, newError(p.problems)
 	}
 	return p.cfg, nil
+}
+
+// checkParts counts what can begin a key or value, wherever it stands. The cost of the TOML library is quadratic in them.
+func checkParts(data []byte) error {
+	const maxParts = 5000
+	parts := 0
+	for _, separator := range []byte("=,.[{") {
+		parts += bytes.Count(data, []byte{separator})
+	}
+	if err := limit.Check(parts, maxParts, "keys and values"); err != nil {
+		return fmt.Errorf("the file %w; remove the unused ones, also from comments", err)
+	}
+	return nil
 }
 
 // parser collects problems while it fills a Config from a decoded document.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/limit"
 	"virtlvm/internal/disk/storage"
 )
 
@@ -261,6 +262,9 @@ var errNewer = errors.New("requires a newer virtlvm")
 
 // Decode verifies the content of a manifest's file.
 func Decode(id string, data []byte) (m Manifest, err error) {
+	if err := limit.JSON(data); err != nil {
+		return m, fmt.Errorf("it is damaged: it %w", err)
+	}
 	switch err := json.Unmarshal(data, &m); {
 	case m.Version > Version:
 		return m, fmt.Errorf("it has version %d, which %w", m.Version, errNewer)

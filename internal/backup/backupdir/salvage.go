@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/limit"
 	"virtlvm/internal/disk/qcow2"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/gueststate"
@@ -85,7 +86,7 @@ func (r Repo) deriveManifest(ctx context.Context, id string, names []string, dam
 	}
 	var own Manifest
 	data, err := r.read(ctx, ManifestName(id), MaxManifest)
-	if err == nil && json.Unmarshal(data, &own) == nil {
+	if err == nil && limit.JSON(data) == nil && json.Unmarshal(data, &own) == nil {
 		models = append(models, own)
 	}
 	if len(models) == 0 || own.Matches(data) { // an intact one is that of a later release, or of another backup

@@ -22,6 +22,9 @@ var ConfigName = model.FileRclone.Name
 // MaxConfig is the size limit of a configuration, in bytes.
 const MaxConfig = 48 << 10
 
+// maxRemotes bounds the work of following the remotes that wrap each other.
+const maxRemotes = 500
+
 var (
 	sectionLine = regexp.MustCompile(`^\[([\w.][\w.+@ -]*)\]$`)
 	backendName = regexp.MustCompile(`^[\w ]+$`)
@@ -50,6 +53,8 @@ func ParseConfig(text string) (Config, error) {
 		case line == "" || line[0] == '#' || line[0] == ';':
 		case name != nil && config[name[1]] != nil:
 			return nil, refuse("the rclone configuration has two remotes named %s; rename or remove one", name[1])
+		case name != nil && len(config) == maxRemotes:
+			return nil, refuse("the rclone configuration exceeds the limit of %d remotes; remove the unused ones", maxRemotes)
 		case name != nil:
 			section = map[string]string{}
 			config[name[1]] = section

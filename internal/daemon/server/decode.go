@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/limit"
 )
 
 // isStrict reports whether unknown input is an error. A client's request must be understood in full,
@@ -18,9 +19,13 @@ func isStrict(r *http.Request) bool {
 }
 
 // decode reads the JSON body of a request.
-func decode(r *http.Request, limit int64, into any) error {
+func decode(r *http.Request, maxBytes int64, into any) error {
 	strict := isStrict(r)
-	dec := json.NewDecoder(http.MaxBytesReader(nil, r.Body, limit))
+	var body io.Reader = http.MaxBytesReader(nil, r.Body, maxBytes)
+	if strict { // peers and the hook are root, and describe a thousand guests at once
+		body = limit.JSONReader(body)
+	}
+	dec := json.NewDecoder(body)
 	if strict {
 		dec.DisallowUnknownFields()
 	}
@@ -33,7 +38,9 @@ func decode(r *http.Request, limit int64, into any) error {
 	var tooBig *http.MaxBytesError
 	switch {
 	case errors.As(err, &tooBig):
-		return badRequest("the request is larger than %d bytes", limit)
+		return badRequest("the request is larger than %d bytes", maxBytes)
+	case errors.As(err, new(*limit.Error)):
+		return badRequest("the request %v; nothing was changed", err)
 	case errors.Is(err, io.EOF):
 		return badRequest("cannot read the request: the body is empty; send a JSON object")
 	case errors.Is(err, os.ErrDeadlineExceeded):

@@ -58,6 +58,8 @@ type Guest struct {
 	Descriptor hostfile.File
 	// Digests are the entries of the manifest that remain to be verified.
 	Digests []Digest
+
+	unread int // bytes in the keys that were matched against rules, until complete
 }
 
 // Controller is a type of disk controller, by the name that users see.
@@ -201,6 +203,11 @@ func (g *Guest) drop(format string, args ...any) {
 
 // complete checks and normalizes what a parser has found. Like theirs, its errors follow the name of the descriptor.
 func (g *Guest) complete() error {
+	if err := atMost(g.unread, maxUnread, "bytes in the names of settings that are not imported"); err != nil {
+		return err
+	}
+	g.unread = 0
+
 	switch {
 	case g.CPUs < 1 || g.CPUs > maxCPUs:
 		return fmt.Errorf("states %d CPUs; correct it", g.CPUs)

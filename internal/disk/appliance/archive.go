@@ -25,7 +25,7 @@ func openArchive(f hostfile.File, r io.ReaderAt) (sourceDirectory, error) {
 		}
 		return hostfile.File{}, api.NewError(api.KindNotFound, f.Path+" has no member "+name)
 	}}
-	content := io.NewSectionReader(r, 0, f.Size)
+	content := io.NewSectionReader(&headerReader{from: r, path: f.Path}, 0, f.Size)
 	archive := tar.NewReader(content)
 	for count := range maxMembers {
 		h, err := archive.Next()
@@ -72,4 +72,19 @@ func checkMember(f hostfile.File, h *tar.Header, offset int64) error {
 		return invalid("%s is truncated: it ends within %q; copy it again from its origin", f.Path, h.Name)
 	}
 	return nil
+}
+
+// headerReader limits what is read to list an archive. Extended headers can have 1 MiB each, and belong to no member.
+type headerReader struct {
+	from io.ReaderAt
+	path string
+	read int
+}
+
+func (h *headerReader) ReadAt(p []byte, offset int64) (int, error) {
+	h.read += len(p)
+	if err := atMost(h.read, maxArchiveHeaders, "bytes of tar headers"); err != nil {
+		return 0, invalid("%s %v", h.path, err)
+	}
+	return h.from.ReadAt(p, offset)
 }

@@ -104,7 +104,7 @@ func libvirtUnit(unit string) int64 {
 
 func (g *Guest) addDomainDevices(root node) error {
 	devices := root.at("devices")
-	if len(devices.e.ChildElements()) > maxMembers {
+	if len(root.e.FindElements("devices/*")) > maxMembers {
 		return fmt.Errorf("has more than %d devices; check it", maxMembers)
 	}
 	g.dropOthers(devices, "", "emulator disk interface controller tpm input video console serial channel memballoon graphics")
@@ -213,7 +213,7 @@ func domainController(root, disk node) Controller {
 		return cmp.Or(map[string]Controller{"ide": IDE, "sata": SATA, "virtio": Virtio, "nvme": NVMe}[bus], Controller(printable(bus)), IDE)
 	}
 	model := "lsilogic"
-	for _, c := range root.all("devices/controller[@type='scsi']") {
+	for _, c := range root.visit(disk.e.Parent()).all("controller[@type='scsi']") {
 		if number(c.attr("index")) == number(disk.at("address").attr("controller")) {
 			model = cmp.Or(c.attr("model"), model)
 		}

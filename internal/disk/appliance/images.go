@@ -12,6 +12,7 @@ import (
 
 // inspect sets the image of each disk.
 func (s *reading) inspect(ctx context.Context, find func(name string) (hostfile.File, error)) error {
+	files := 0
 	for i, d := range s.Disks {
 		if d.Blank() {
 			continue
@@ -24,6 +25,10 @@ func (s *reading) inspect(ctx context.Context, find func(name string) (hostfile.
 		}
 		if err != nil {
 			return err
+		}
+		files += len(s.Disks[i].Image.Files())
+		if err := atMost(files, maxFiles, "disk files"); err != nil {
+			return invalid("%s %v", s.Descriptor.Name(), err)
 		}
 	}
 	return nil

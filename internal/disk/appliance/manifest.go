@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"strings"
 
+	"virtlvm/internal/base/limit"
 	"virtlvm/internal/disk/hostfile"
 )
 
@@ -29,6 +30,9 @@ type Digest struct {
 }
 
 func parseManifest(text string) (digests []Digest, err error) {
+	if err := limit.Lines(text, maxLines); err != nil {
+		return nil, exceeded(err)
+	}
 	for i, line := range strings.Split(text, "\n") {
 		if line = strings.TrimSpace(line); line == "" {
 			continue

@@ -2,8 +2,6 @@ package appliance
 
 import (
 	"cmp"
-	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -28,25 +26,14 @@ const (
 	partAll      = "*" // including the elements below it
 )
 
-// parseXML returns the root element.
-func parseXML(text string) (node, error) {
-	doc := etree.NewDocument()
-	doc.ReadSettings.CharsetReader = func(_ string, decoded io.Reader) (io.Reader, error) { return decoded, nil }
-	err := doc.ReadFromString(text)
-	if err == nil && doc.Root() == nil {
-		err = io.ErrUnexpectedEOF
-	}
-	if err != nil {
-		return node{}, fmt.Errorf("is truncated or damaged (%s); copy it again from its origin", printable(err.Error()))
-	}
-	return node{read: map[part]bool{}}.visit(doc.Root()), nil
-}
-
 func (n node) visit(e *etree.Element) node {
-	for above := e; above != nil; above = above.Parent() {
+	for above := e; above != nil && !n.read[part{above, partPresence}]; above = above.Parent() {
 		n.read[part{above, partPresence}] = true
 	}
-	return node{cmp.Or(e, etree.NewElement("")), n.read}
+	if e == nil {
+		e = etree.NewElement("")
+	}
+	return node{e, n.read}
 }
 
 func (n node) at(path string) node { return n.visit(n.e.FindElement(path)) }
@@ -91,7 +78,7 @@ func (g *Guest) dropUnread(root node, rules ...rule) { g.dropBelow(root, "", "",
 
 // dropBelow is given the path of an element, and that of the outermost element around it that was never visited, if any.
 func (g *Guest) dropBelow(n node, path, unvisited string, rules []rule) {
-	if n.read[part{n.e, partAll}] {
+	if n.read[part{n.e, partAll}] || g.unread > maxUnread {
 		return
 	}
 	if unvisited == "" && !n.read[part{n.e, partPresence}] {

@@ -21,6 +21,7 @@ type ovfParser struct {
 	items                      []item // of the default configuration
 	// The IDs of the files and disks that drives refer to.
 	usedFiles, usedDisks []string
+	properties           map[string]string // default values by ${KEY}, once expand needs them
 }
 
 var ovfRules = []rule{
@@ -278,6 +279,9 @@ func (p *ovfParser) dropRest() {
 	for _, other := range p.system.all("VirtualHardwareSection")[1:] {
 		p.drop("the hardware sections after the first")
 		other.skip()
+	}
+	for _, translations := range p.envelope.all("Strings") { // there can be thousands
+		translations.skip()
 	}
 	p.dropUnread(p.envelope, ovfRules...)
 }

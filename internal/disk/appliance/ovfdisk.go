@@ -21,14 +21,19 @@ func (p *ovfParser) addDisks() error {
 	var disks []placed
 	var buses []string
 	boot := p.system.at("BootOrderSection[@type='disk']").attr("instanceId")
-	controllers := map[string]item{}
+	type controller struct {
+		kind        Controller
+		bus         string
+		address, id int
+	}
+	controllers := map[string]controller{}
 	for _, it := range slices.Backward(p.items) {
-		if it.controller() != "" {
-			controllers[it.get("InstanceID")] = it
+		if kind, id := it.controller(), it.get("InstanceID"); kind != "" {
+			controllers[id] = controller{kind, it.get("ResourceType"), number(it.get("Address")), number(id)}
 		}
 	}
 	for _, it := range p.items {
-		if !it.isDisk() {
+		if !it.isDisk() || len(disks) > maxDisks { // complete refuses the latter
 			continue
 		}
 		if !p.itemFlag(it, "IsPlugged", true) {
@@ -40,14 +45,13 @@ func (p *ovfParser) addDisks() error {
 			return err
 		}
 		parent := controllers[it.get("Parent")]
-		d.Controller, d.Boot = cmp.Or(d.Controller, parent.controller(), IDE), d.Boot || boot != "" && boot == it.get("InstanceID")
+		d.Controller, d.Boot = cmp.Or(d.Controller, parent.kind, IDE), d.Boot || boot != "" && boot == it.get("InstanceID")
 		if d.ReadOnly = p.itemFlag(it, "IsReadOnly", false); d.Boot {
 			it.get("BootOrder") // oVirt repeats it
 		}
-		bus := parent.get("ResourceType")
-		buses = append(buses, bus)
-		address, id, unit := number(parent.get("Address")), number(parent.get("InstanceID")), number(it.get("AddressOnParent"))
-		disks = append(disks, placed{d, []int{slices.Index(buses, bus), address, id, unit}})
+		buses = append(buses, parent.bus)
+		unit := number(it.get("AddressOnParent"))
+		disks = append(disks, placed{d, []int{slices.Index(buses, parent.bus), parent.address, parent.id, unit}})
 	}
 	slices.SortStableFunc(disks, func(a, b placed) int { return slices.Compare(a.position, b.position) })
 	for _, d := range disks {
@@ -105,15 +109,24 @@ func (p *ovfParser) expand(text string) string {
 	if !strings.HasPrefix(text, "${") {
 		return text
 	}
-	for _, product := range p.envelope.all(".//ProductSection") {
-		for _, property := range product.all("Property") {
-			key := strings.Trim(product.attr("class")+"."+property.attr("key")+"."+product.attr("instance"), ".")
-			if text == "${"+key+"}" {
-				return property.attr("value")
-			}
-		}
+	if p.properties == nil {
+		p.properties = p.readProperties()
+	}
+	if value, found := p.properties[text]; found {
+		return value
 	}
 	return text
+}
+
+func (p *ovfParser) readProperties() map[string]string {
+	values := map[string]string{}
+	for _, product := range slices.Backward(p.envelope.all(".//ProductSection")) { // the first of a key counts
+		class, instance := clip(product.attr("class"), longestName), clip(product.attr("instance"), longestName)
+		for _, property := range slices.Backward(product.all("Property")) {
+			values["${"+strings.Trim(class+"."+property.attr("key")+"."+instance, ".")+"}"] = property.attr("value")
+		}
+	}
+	return values
 }
 
 // reference finds a file by its ID. formatURL identifies the specification of its format.

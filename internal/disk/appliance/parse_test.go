@@ -8,10 +8,12 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/japanese"
 	utf "golang.org/x/text/encoding/unicode"
+	"virtlvm/internal/base/limit/limittest"
 )
 
 var parsers = map[string]func(string) (Guest, error){".ovf": parseOVF, ".vmx": parseVMX, ".xml": parseDomain, ".conf": parseProxmox}
@@ -178,7 +180,9 @@ func fuzzParser(f *testing.F, ext string) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, content string) {
-		g, err := parse(ext, content)
+		var g Guest
+		var err error
+		limittest.Linear(t, len(content), func() { g, err = parse(ext, content) })
 		if err != nil {
 			require.False(t, strings.ContainsFunc(err.Error(), unicode.IsControl), "%q", err)
 			return
@@ -201,7 +205,8 @@ func FuzzDomain(f *testing.F)  { fuzzParser(f, ".xml") }
 func FuzzManifest(f *testing.F) {
 	f.Add("SHA1 (a (1).vmdk) = " + strings.Repeat("A0", 20) + "\nSHA2-256(b)= " + strings.Repeat("0", 64))
 	f.Fuzz(func(t *testing.T, content string) {
-		digests, _ := parseManifest(decodeText([]byte(content)))
+		var digests []Digest
+		limittest.Linear(t, len(content), func() { digests, _ = parseManifest(decodeText([]byte(content))) })
 		for _, d := range digests {
 			require.Len(t, d.Sum, 2*hashes[d.Algorithm]().Size())
 			require.NotEmpty(t, d.name)

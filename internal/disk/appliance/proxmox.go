@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"virtlvm/internal/base/limit"
 	"virtlvm/internal/disk/imagefile"
 	"virtlvm/internal/disk/storage"
 )
@@ -48,8 +49,18 @@ func (c proxmoxConfig) options(key string) settings {
 
 func (g *Guest) readProxmoxLines(text string) (proxmoxConfig, error) {
 	c := proxmoxConfig{g.newSettings("")}
+	if err := limit.Lines(text, maxLines); err != nil {
+		return c, exceeded(err)
+	}
+	options := 0
 	for i, line := range strings.Split(text, "\n") {
 		line = strings.TrimSpace(line)
+		if !strings.HasPrefix(line, "#") {
+			options += strings.Count(line, ",") + strings.Count(line, ";")
+			if err := cmp.Or(atMost(len(line), maxLine, "bytes in a line"), atMost(options, maxOptions, "options")); err != nil {
+				return c, err
+			}
+		}
 		switch m := proxmoxLine.FindStringSubmatch(line); {
 		case line == "":
 		case line[0] == '#':
@@ -202,7 +213,12 @@ func (c proxmoxConfig) bootOrder(devices []string) (order []string) {
 		listed = legacy
 	}
 	afterDisk := false
+	seen := map[string]bool{}
 	for _, key := range listed {
+		if seen[key] {
+			continue
+		}
+		seen[key] = true
 		switch network := strings.HasPrefix(key, "net"); {
 		case !slices.Contains(devices, key):
 			g.drop("the boot device %s", printable(key))

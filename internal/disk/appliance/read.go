@@ -13,12 +13,11 @@ import (
 	"virtlvm/internal/disk/hostfile"
 )
 
-// maxText limits the size of a descriptor or manifest, in bytes.
-const maxText = 16 << 20
-
 // Reader reads sources.
 type Reader struct {
 	Files *hostfile.FS
+	// Stat, if set, replaces Files.StatResolved, to check that the caller may read each file of the source.
+	Stat func(ctx context.Context, path string) (hostfile.File, error)
 	// External, if set, opens a disk that a libvirt definition names outside its directory. It is called only if
 	// nobody but root can have written the definition.
 	External func(path string) (hostfile.File, error)
@@ -26,7 +25,7 @@ type Reader struct {
 	Storages map[string]string
 }
 
-// Read describes the source at a resolved path, whose directory the caller may read. It inspects the headers of the
+// Read describes the source at a resolved path, which the caller may read. It inspects the headers of the
 // images, but neither checks their content nor verifies their digests.
 func (r Reader) Read(ctx context.Context, source string) (Guest, error) {
 	dir, descriptor, err := r.locate(ctx, source)
@@ -61,7 +60,7 @@ func (r Reader) locate(ctx context.Context, source string) (dir sourceDirectory,
 	} else if !slices.Contains(sourceExtensions, extension(name)) {
 		return dir, descriptor, invalid("%s is not an .ova, .ovf, .vmx, .xml or .conf file; for a disk image, use 'virtlvm guest create --image'", source)
 	}
-	if dir, err = openDirectory(ctx, r.Files, parent); err == nil && isDir {
+	if dir, err = r.openDirectory(ctx, parent); err == nil && isDir {
 		wanted := sourceExtensions
 		if others := wanted[:len(wanted)-1]; len(dir.withExtension(others...)) > 0 { // many programs have a .conf file
 			wanted = others
@@ -120,7 +119,8 @@ type reading struct {
 
 func (s *reading) content(ctx context.Context, f hostfile.File) ([]byte, error) {
 	if f.Size > maxText {
-		return nil, invalid("%s has %d bytes, which is too large for a descriptor or manifest; check the file", f.Name(), f.Size)
+		return nil, invalid("%s has %d bytes, which is too large for a descriptor or manifest: the limit is %s; check the file",
+			f.Name(), f.Size, api.FormatSize(maxText))
 	}
 	return s.Files.Read(ctx, f, 0, f.Size)
 }
@@ -151,6 +151,9 @@ func (s *reading) readOVF(ctx context.Context) error {
 	manifests := s.dir.companions(s.Descriptor, ".mf")
 	if s.Descriptor.IsMember() {
 		manifests = s.dir.withExtension(".mf")
+	}
+	if err := atMost(len(manifests), maxManifests, "manifests"); err != nil {
+		return invalid("%s %v", s.dir.path, err)
 	}
 	for _, name := range manifests {
 		if err := s.readManifest(ctx, name, content); err != nil {
@@ -192,16 +195,18 @@ func (s *reading) readManifest(ctx context.Context, name string, descriptor []by
 	if len(digests) > maxMembers {
 		return invalid("%s lists more than %d files; check it", manifest.Name(), maxMembers)
 	}
+	verified := map[string]bool{} // the sums of the descriptor
 	for _, d := range digests {
 		switch d.File, err = s.findURL(manifest, d.name); {
 		case err != nil:
 			return err
 		case d.File != s.Descriptor:
 			s.Digests = append(s.Digests, d)
-		default:
+		case !verified[d.Sum]:
 			if err := d.verifyContent(descriptor); err != nil {
 				return err
 			}
+			verified[d.Sum] = true
 		}
 	}
 	return nil

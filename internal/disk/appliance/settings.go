@@ -28,6 +28,7 @@ func (g *Guest) newSettings(of string) settings {
 
 // add stores a setting, unless its key already has another value.
 func (s settings) add(name, value string) (added bool) {
+	name = clip(name, longestName)
 	key := strings.ToLower(name)
 	if earlier := s.entries[key]; earlier != nil && earlier.value != "" {
 		return strings.EqualFold(earlier.value, value)
@@ -119,8 +120,9 @@ func (s settings) isSkipped(key string) bool {
 // dropUnread names the unread keys, but not their values, which can be passwords.
 func (s settings) dropUnread(rules ...rule) {
 	for _, key := range s.keys() {
+		flat := strings.ReplaceAll(printable(key), "/", "_") // a rule would take it for a path
 		switch e := s.entries[key]; {
-		case e.read, s.isSkipped(key), s.guest.dropByRule(rules, printable(key), s.peek(key)):
+		case e.read, s.isSkipped(key), s.guest.dropByRule(rules, flat, s.peek(key)):
 		case s.of == "" || key == "":
 			s.guest.drop("the setting %s", printable(s.label(key)))
 		default:

@@ -22,8 +22,12 @@ type sourceDirectory struct {
 }
 
 // openDirectory lists a resolved path.
-func openDirectory(ctx context.Context, files *hostfile.FS, dir string) (sourceDirectory, error) {
-	entries, err := files.List(ctx, dir)
+func (r Reader) openDirectory(ctx context.Context, dir string) (sourceDirectory, error) {
+	stat := r.Stat
+	if stat == nil {
+		stat = r.Files.StatResolved
+	}
+	entries, err := r.Files.List(ctx, dir)
 	f := sourceDirectory{path: dir}
 	for _, e := range entries {
 		f.names = append(f.names, e.Name())
@@ -32,7 +36,7 @@ func openDirectory(ctx context.Context, files *hostfile.FS, dir string) (sourceD
 		if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == name && e.Type() == fs.ModeSymlink }) {
 			return hostfile.File{}, invalid("%s is a symbolic link, which could lead out of the source; replace it with the file", path.Join(dir, name))
 		}
-		file, err := files.StatResolved(ctx, path.Join(dir, name))
+		file, err := stat(ctx, path.Join(dir, name))
 		if file.Device != 0 {
 			return hostfile.File{}, invalid("%s is a block device; replace it with a file", file.Path)
 		}

@@ -25,7 +25,7 @@ func decodeText(data []byte) string {
 	case bytes.HasPrefix(data, []byte("\xfe\xff")), len(data) > 1 && data[0] == 0:
 		from = unicode.UTF16(unicode.BigEndian, unicode.UseBOM)
 	case utf8.Valid(data):
-		from = unicode.UTF8BOM
+		return withUnixLines(strings.TrimPrefix(string(data), "\ufeff"))
 	default:
 		from = charmap.Windows1252
 		if m := declaredEncoding.FindSubmatch(data); m != nil && !bytes.HasPrefix(bytes.ToLower(m[1]), []byte("utf")) {
@@ -35,5 +35,9 @@ func decodeText(data []byte) string {
 		}
 	}
 	text, _ := from.NewDecoder().Bytes(data) //nolint:errcheck // decoders replace what is invalid
-	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimRight(string(text), "\x00\x1a"))
+	return withUnixLines(string(text))
+}
+
+func withUnixLines(text string) string {
+	return strings.ReplaceAll(strings.ReplaceAll(strings.TrimRight(text, "\x00\x1a"), "\r\n", "\n"), "\r", "\n")
 }

@@ -33,6 +33,10 @@ func harmless(patterns string) rule { return lost("", patterns) }
 
 // dropByRule applies the first rule that matches an unread key, and reports whether there is one.
 func (g *Guest) dropByRule(rules []rule, key, value string) bool {
+	const perKey = 16                                        // the cost of a match apart from the key
+	if g.unread += perKey + len(key); g.unread > maxUnread { // complete refuses it
+		return true
+	}
 	line := key + "\n" + printable(value)
 	i := slices.IndexFunc(rules, func(r rule) bool { return r.match.MatchString(line) })
 	if i >= 0 && rules[i].what != "" {

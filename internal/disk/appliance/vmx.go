@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"virtlvm/internal/base/limit"
 	"virtlvm/internal/disk/imagefile"
 )
 
@@ -26,6 +27,9 @@ var (
 // parseSettings reads a .vmx or .vmsd file.
 func (g *Guest) parseSettings(text string) (settings, error) {
 	s := g.newSettings("")
+	if err := limit.Lines(text, maxLines); err != nil {
+		return s, exceeded(err)
+	}
 	for i, line := range strings.Split(text, "\n") {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
@@ -35,7 +39,7 @@ func (g *Guest) parseSettings(text string) (settings, error) {
 			return s, fmt.Errorf(`is truncated or damaged: line %d is not of the form key = "value"; correct it`, i+1)
 		}
 		value, _, _ := strings.Cut(m[2]+m[3], `"`) // a comment may contain quotes; a value escapes them
-		value = escapedByte.ReplaceAllStringFunc(value, func(escape string) string {
+		value = escapedByte.ReplaceAllStringFunc(clip(value, longestValue), func(escape string) string {
 			b, _ := strconv.ParseUint(escape[1:], 16, 8) //nolint:errcheck // the pattern admits only digits
 			return string([]byte{byte(b)})
 		})
@@ -74,6 +78,9 @@ func parseVMX(text string) (g Guest, err error) {
 		if err := s.addDevice(device); err != nil {
 			return g, err
 		}
+		if len(g.Disks) > maxDisks { // complete refuses it
+			break
+		}
 	}
 	s.dropBootOrder(devices)
 	s.dropUnread(vmwareRules...)
@@ -110,13 +117,14 @@ func (s vmxConfig) devices() (names []string) {
 			s.skip(name)
 		}
 	}
-	position := func(name string) string {
+	position := map[string]string{}
+	for _, name := range names {
+		position[name] = fmt.Sprintf("9 %4d %s", len(name), name)
 		if m := driveName.FindStringSubmatch(name); m != nil {
-			return fmt.Sprintf("%d %3s %3s", slices.Index([]string{"scsi", "nvme", "sata", "ide"}, m[1]), m[2], m[3])
+			position[name] = fmt.Sprintf("%d %3s %3s", slices.Index([]string{"scsi", "nvme", "sata", "ide"}, m[1]), m[2], m[3])
 		}
-		return fmt.Sprintf("9 %4d %s", len(name), name)
 	}
-	slices.SortFunc(names, func(a, b string) int { return strings.Compare(position(a), position(b)) })
+	slices.SortFunc(names, func(a, b string) int { return strings.Compare(position[a], position[b]) })
 	return names
 }
 

@@ -83,16 +83,18 @@ func (i Image) checkMap(ctx context.Context, fs *hostfile.FS) error {
 // is that of QEMU's docs/interop/qcow2.rst.
 func checkEncrypted(ctx context.Context, fs *hostfile.FS, f hostfile.File, start []byte, h storage.Header) error {
 	const offsetMask, maxL1Size = 1<<56 - 512, 32 << 20
+	const maxTables = 16 << 30 // bytes; those of 128 TiB with the default clusters
 	be := binary.BigEndian
 	offsetIn := func(b []byte) int64 { return int64(be.Uint64(b) & offsetMask) }
 	eachEntry := func(table, length int64, entrySize int, visit func(offset int64) error) error {
-		entries, err := fs.Read(ctx, f, table, length)
-		if err == nil {
-			err = reaches(f, table+length)
-		}
-		for ; err == nil && len(entries) >= entrySize; entries = entries[entrySize:] {
-			if offset := offsetIn(entries); offset != 0 {
-				err = visit(offset)
+		err := reaches(f, table+length)
+		for done := int64(0); err == nil && done < length; done += maxHeader {
+			var entries []byte
+			entries, err = fs.Read(ctx, f, table+done, min(length-done, maxHeader))
+			for ; err == nil && len(entries) >= entrySize; entries = entries[entrySize:] {
+				if offset := offsetIn(entries); offset != 0 {
+					err = visit(offset)
+				}
 			}
 		}
 		return err
@@ -102,7 +104,18 @@ func checkEncrypted(ctx context.Context, fs *hostfile.FS, f hostfile.File, start
 	if slices.Contains(h.Options, storage.OptionSubclusters) {
 		entrySize, written = 16, cluster/32
 	}
-	return eachEntry(offsetIn(start[40:]), min(int64(be.Uint32(start[36:]))*8, maxL1Size), 8, func(l2 int64) error {
+	l1, l1Size := offsetIn(start[40:]), min(int64(be.Uint32(start[36:]))*8, maxL1Size)
+	var tables int64 // bytes
+	if err := eachEntry(l1, l1Size, 8, func(int64) error { tables += cluster; return nil }); err != nil {
+		return err
+	}
+	if tables > maxTables {
+		return invalid(f, "exceeds the limit of %d GiB of cluster tables; convert it to a larger cluster size", maxTables>>30)
+	}
+	if tables > f.Size { // entries that repeat one table could keep this check busy for hours
+		return damaged(f, "its cluster tables are larger than the file")
+	}
+	return eachEntry(l1, l1Size, 8, func(l2 int64) error {
 		return eachEntry(l2, cluster, entrySize, func(data int64) error { return reaches(f, data+min(written, cmp.Or(h.Size%cluster, cluster))) })
 	})
 }

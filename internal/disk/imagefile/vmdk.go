@@ -8,10 +8,15 @@ import (
 	"strconv"
 	"strings"
 
+	"virtlvm/internal/base/limit"
 	"virtlvm/internal/disk/hostfile"
 )
 
-const vmdkMagic = "KDMV"
+const (
+	vmdkMagic = "KDMV"
+	// maxExtents suffices for 8 TiB in files of 2 GiB.
+	maxExtents = 4096
+)
 
 // sparseHeader starts a sparse extent. Sizes and offsets are in sectors.
 type sparseHeader struct {
@@ -55,7 +60,10 @@ func (d *Description) parseVMDK(start []byte, open Opener) error {
 	} else if m := parentID.FindStringSubmatch(descriptor); m != nil && !strings.EqualFold(m[1], "ffffffff") {
 		return invalid(d.File, "depends on a parent image that it does not name; consolidate its snapshots first")
 	}
-	extents := extentLine.FindAllString(descriptor, -1)
+	extents := extentLine.FindAllString(descriptor, maxExtents+1)
+	if err := limit.Check(len(extents), maxExtents, "extents"); err != nil {
+		return invalid(d.File, "%v; convert it to a single file first", err)
+	}
 	switch {
 	case len(extents) == 0 || sparse && len(extents) > 1:
 		return invalid(d.File, "is truncated, or only one extent of a VMDK image; check the file, or specify the descriptor file")
@@ -76,7 +84,7 @@ func (d *Description) parseVMDK(start []byte, open Opener) error {
 func (d *Description) addExtent(line string, open Opener) error {
 	m := usableExtent.FindStringSubmatch(line)
 	if m == nil {
-		return invalid(d.File, "has the unsupported extent %q; convert it to a single file first", line)
+		return invalid(d.File, "has the unsupported extent %.200q; convert it to a single file first", line)
 	}
 	f, err := open("extent", m[3])
 	if err != nil {

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"virtlvm/internal/base/limit"
 )
 
 // cloud-init reads YAML with PyYAML's SafeLoader, which differs from Go's parser in tabs, tags and duplicate keys.
@@ -26,9 +28,17 @@ const safeTags = "! !!null !!bool !!int !!float !!binary !!timestamp !!omap !!pa
 
 // mapping parses a YAML document whose top level is a mapping or empty. The node is never nil.
 func mapping(text string) (*yaml.Node, error) {
+	if err := checkParts(text); err != nil {
+		return &yaml.Node{}, err
+	}
 	root, err := parseYAML(text)
-	if _, other := parseYAML(strings.ReplaceAll(text, "\t", " ")); err != nil && other != nil {
-		return root, err
+	if syntax, isSyntax := errors.AsType[syntaxError](err); isSyntax {
+		err = fmt.Errorf("it is not a valid YAML mapping near line %s; check the indentation and quotes", lineOf(text, syntax))
+	}
+	if err != nil {
+		if _, withoutTabs := parseYAML(strings.ReplaceAll(text, "\t", " ")); withoutTabs != nil {
+			return root, err
+		}
 	}
 	// The search finds the first tab that is not text.
 	tabs := strings.Count(text, "\t")
@@ -42,6 +52,23 @@ func mapping(text string) (*yaml.Node, error) {
 	return root, eachNode(root, checkNode)
 }
 
+// checkParts counts what can begin an entry, wherever it stands. The YAML library also takes Unicode's line breaks.
+func checkParts(text string) error {
+	const maxParts = 30_000
+	parts := 0
+	for _, separator := range []string{"\n", "\u0085", "\u2028", "\u2029", ",", "[", "{", "- ", "-\t", "? ", "?\t"} {
+		parts += strings.Count(text, separator)
+	}
+	parts += strings.Count(text, "\r") - strings.Count(text, "\r\n")
+	if err := limit.Check(parts, maxParts, "lines and list items"); err != nil {
+		return fmt.Errorf("it %w; let the guest download large files", err)
+	}
+	return nil
+}
+
+// syntaxError is an error of the YAML library. It can quote the text, and finding its line can take further passes.
+type syntaxError struct{ error }
+
 func parseYAML(text string) (*yaml.Node, error) {
 	root, dec := &yaml.Node{}, yaml.NewDecoder(strings.NewReader(text))
 	for {
@@ -50,7 +77,7 @@ func parseYAML(text string) (*yaml.Node, error) {
 		case errors.Is(err, io.EOF):
 			return root, nil
 		case err != nil:
-			return root, fmt.Errorf("it is not a valid YAML mapping near line %s; check the indentation and quotes", lineOf(text, err))
+			return root, syntaxError{err}
 		case root.Kind != 0:
 			return root, fmt.Errorf("a second YAML document begins in line %d; remove the ---", doc.Line)
 		}

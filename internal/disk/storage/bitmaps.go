@@ -19,12 +19,12 @@ func (b Bitmap) Own() bool { return strings.HasPrefix(b.Name, BitmapPrefix) }
 
 // ReadBitmaps lists the bitmaps of an image. The list is shorter than Header.Bitmaps if it cannot be read.
 func ReadBitmaps(read Reader, h Header) (all []Bitmap) {
-	const fixed, maxDirectory = 24, 64 << 20
+	const fixed, maxDirectory, maxBitmaps = 24, 64 << 20, 65535 // QEMU's limits
 	if h.Bitmaps == 0 || h.BitmapDirectory.Length > maxDirectory {
 		return nil
 	}
 	b, _ := read(h.BitmapDirectory) //nolint:errcheck // the list is then incomplete
-	for len(b) >= fixed {
+	for len(b) >= fixed && len(all) < maxBitmaps {
 		start := fixed + int(binary.BigEndian.Uint32(b[20:]))
 		end := start + int(binary.BigEndian.Uint16(b[18:]))
 		if end > len(b) {

@@ -9,12 +9,15 @@ import (
 	"unicode/utf8"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/limit"
 )
 
 // Document limits, which bound memory and stack use. Domains with hundreds of disks stay far below them.
 const (
-	maxBytes   = 32 << 20
-	maxNesting = 512
+	maxBytes      = 32 << 20
+	maxNesting    = 512
+	maxElements   = 200_000
+	maxAttributes = 400_000
 )
 
 // document reads one XML document. Libvirt writes UTF-8 without a document type; a
@@ -33,6 +36,9 @@ func newDocument(doc []byte) (*document, error) {
 		return nil, errors.New("the document is empty")
 	case !utf8.Valid(doc):
 		return nil, errors.New("the document is not valid UTF-8")
+	}
+	if err := limit.XML(doc, maxElements, maxAttributes); err != nil {
+		return nil, fmt.Errorf("the document %w", err)
 	}
 	d := &document{raw: xml.NewDecoder(bytes.NewReader(doc))}
 	d.dec = xml.NewTokenDecoder(d)

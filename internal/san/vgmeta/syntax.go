@@ -1,14 +1,47 @@
 package vgmeta
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
 	"strings"
+
+	"virtlvm/internal/base/limit"
 )
 
 // maxDepth bounds the nesting of sections. LVM uses five levels.
 const maxDepth = 16
+
+// Limits that the metadata of 10,000 volumes with 40 segments each stays below.
+const (
+	maxSections = 500_000
+	maxWords    = 10_000_000
+)
+
+// checkParts counts the parts of a text before any of them takes memory. It leaves errors of syntax to the parser.
+func checkParts(text string) error {
+	s := scanner{text: text}
+	var sections, words int
+	for s.peek() != 0 && sections <= maxSections && words <= maxWords {
+		switch s.peek() {
+		case '{':
+			sections++
+			s.at++
+		case '}', '=', '[', ']', ',':
+			s.at++
+		default:
+			if _, err := s.word(); err != nil {
+				s.at = len(text)
+			}
+			words++
+		}
+	}
+	if err := cmp.Or(limit.Check(sections, maxSections, "sections"), limit.Check(words, maxWords, "names and values")); err != nil {
+		return fmt.Errorf("it %w", err)
+	}
+	return nil
+}
 
 // section is a node of the syntax that lvm.conf(5) describes. A single value is stored as a list of one.
 type section struct {
@@ -60,7 +93,7 @@ func (s *scanner) peek() byte {
 	for ; s.at < len(s.text); s.at++ {
 		c := s.text[s.at]
 		inComment = c == '#' || (inComment && c != '\n')
-		if !inComment && !strings.ContainsRune(" \t\r\n", rune(c)) {
+		if !inComment && c != ' ' && c != '\t' && c != '\r' && c != '\n' {
 			return c
 		}
 	}

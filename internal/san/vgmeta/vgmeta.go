@@ -85,6 +85,9 @@ var uuidPattern = regexp.MustCompile(`^[0-9A-Za-z]{6}(-[0-9A-Za-z]{4}){5}-[0-9A-
 
 // Parse reads a backup file, or the text on a LUN. The names and UUIDs of the VG and its PVs are safe in a shell.
 func Parse(text string) (*Metadata, error) {
+	if err := checkParts(text); err != nil {
+		return nil, err
+	}
 	root, err := (&scanner{text: text}).body(0)
 	if err != nil {
 		return nil, err
