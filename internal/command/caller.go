@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"strings"
 )
 
 type rootKey struct{}
@@ -19,10 +20,17 @@ func WithRoot(ctx context.Context, root bool) context.Context {
 	return context.WithValue(ctx, rootKey{}, root)
 }
 
-// WithCause derives ByRoot from the cause of a command. The origin's server builds the cause from the credentials of
+// WithCause derives ByRoot and MemberOf from the cause of a command. The origin's server builds the cause from the credentials of
 // the socket, and every release stores and forwards it. The user of an unprivileged daemon counts as root.
 func WithCause(ctx context.Context, cause string) context.Context {
 	var uid int
 	_, err := fmt.Sscanf(cause, "operator uid %d", &uid)
-	return WithRoot(ctx, err == nil && (uid == 0 || uid == os.Geteuid()))
+	isRoot := err == nil && (uid == 0 || uid == os.Geteuid())
+	if strings.HasPrefix(cause, "operator") && !isRoot {
+		ctx = WithMember(ctx, memberIn(cause))
+	}
+	return WithRoot(ctx, isRoot)
 }
+
+// causeFrom returns the cause of a command that another host has forwarded.
+func causeFrom(peer, cause string) string { return cause + " on " + peer }

@@ -34,12 +34,13 @@ func redact(ctx context.Context, req *api.CommandRequest) context.Context {
 	for name, raw := range args {
 		canonical, confidential := api.ConfidentialArg(name)
 		var text string
+		found = found || confidential // encoding the arguments again drops the earlier value of a repeated name
 		if err := json.Unmarshal(raw, &text); !confidential || err == nil && text == "" {
 			continue
 		} else if err == nil {
 			values[canonical] = text
 		}
-		args[name], found = json.RawMessage(`"`+api.Redacted+`"`), true
+		args[name] = json.RawMessage(`"` + api.Redacted + `"`)
 	}
 	if found {
 		req.Args, _ = json.Marshal(args) // it was decoded from JSON

@@ -76,9 +76,10 @@ func (m *Manager) Preview(ctx context.Context, req api.CommandRequest) (api.Comm
 // PeerPlan answers another host that asks what a command would do here.
 func (m *Manager) PeerPlan(ctx context.Context, peer string, q api.PeerPlan) (api.CommandPlan, error) {
 	began := m.Now()
+	q.Cause = causeFrom(peer, q.Cause)
 	answer, err := m.plan(ctx, q)
 	noted := answer
-	noted.Definition = "" // any local user can read the journal
+	noted.Definition = "" // it can contain passwords
 	m.notePeer(ctx, peer, []string{"plan", q.Kind, string(q.Args)}, began, fmt.Sprintf("%+v", noted), err)
 	return answer, err
 }

@@ -53,7 +53,7 @@ func (m *Manager) peerRun(ctx context.Context, peer string, q api.PeerCommand) (
 	}
 	ctx = view.New(WithConfidential(ctx, q.Confidential))
 	var warnings []api.Warning
-	plan, record, err := Prepare(api.CollectWarnings(WithCause(ctx, q.Cause), &warnings), kind, q.Args)
+	plan, record, err := Prepare(api.CollectWarnings(WithCause(ctx, causeFrom(peer, q.Cause)), &warnings), kind, q.Args)
 	if err != nil {
 		if !refused(err) { // the origin repeats the request
 			m.unplanned.Store(key, true)
@@ -135,7 +135,7 @@ func (m *Manager) peerEntry(ctx context.Context, peer string, q api.PeerCommand)
 	}
 	e := journal.Entry{
 		Side: model.SideExecutor, Kind: q.Kind, Args: q.Args, Origin: peer, Sequence: q.Sequence, Executor: m.Host,
-		Cause: fmt.Sprintf("%s on %s", q.Cause, peer), BootID: m.BootID, Deadline: m.Now().Add(timeout), OnDisconnect: model.Disconnect(q.OnDisconnect),
+		Cause: causeFrom(peer, q.Cause), BootID: m.BootID, Deadline: m.Now().Add(timeout), OnDisconnect: model.Disconnect(q.OnDisconnect),
 	}
 	if m.Hosts != nil {
 		e.PeerGeneration = m.Hosts.Generation(ctx, peer)

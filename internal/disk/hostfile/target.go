@@ -162,7 +162,7 @@ func (h *FS) publish(dir *node, t Target, part File) error {
 		return err
 	}
 	defer n.close()
-	if err := errors.Join(h.use(n, os.O_RDONLY, (*os.File).Sync), h.writeReceipt(part, n.Ino)); err != nil {
+	if err := errors.Join(h.use(n, os.O_RDONLY, (*os.File).Sync), h.writeReceipt(part, n.Ino), h.noteWritten(n)); err != nil {
 		return err
 	}
 	link := os.Link

@@ -21,6 +21,8 @@ func TestAdoptImport(t *testing.T) {
 func importExportNFS(e *env) {
 	const source, result, operator = "'/tmp/in, a:b.vmdk'", "/root/e2e-out.raw", "runuser -u nobody -g virtlvm -- "
 	share := e.nfsShare(e.b, e.a)
+	e.must(e.a, "virsh pool-define-as e2e-share dir --target "+share) // the operator cannot write there without it
+	defer e.must(e.a, "virsh pool-undefine e2e-share")
 	defer e.unmake("imported", "restored")
 	defer e.must(e.a, "rm -f "+source+" "+result)
 	e.must(e.a, fmt.Sprintf("qemu-img create -q -f vmdk %s 16M && qemu-io -c 'write -q -P 7 1M 1M' %[1]s", source))

@@ -131,7 +131,7 @@ func (k guestImport) read(ctx context.Context, a api.GuestImportArgs) (appliance
 	if err != nil {
 		return appliance.Guest{}, err
 	}
-	r := appliance.Reader{Files: k.Files, Storages: map[string]string{}}
+	r := appliance.Reader{Files: k.Files, Stat: k.UserFiles().StatSource, Storages: map[string]string{}}
 	for _, mapping := range a.Storages {
 		switch name, dir, _ := strings.Cut(mapping, "="); {
 		case !command.ByRoot(ctx):

@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/disk/hostfile"
 )
 
 // backupRoot is an existing backup directory that the caller of Plan may use.
@@ -34,6 +35,9 @@ func (br BackupRoots) openBackupRoot(ctx context.Context, dir string) (r backupR
 	}
 	if r.path, err = br.Files.Resolve(ctx, dir); err == nil {
 		_, err = br.authorize(ctx, r.path+"/", dir)
+	}
+	if err == nil {
+		err = br.permitBackups(ctx, r.path)
 	}
 	if err == nil {
 		r.entries, err = br.Files.List(ctx, r.path)
@@ -101,6 +105,9 @@ func (br BackupRoots) BackupDir(ctx context.Context, dir, guest, uuid string) (b
 	if err != nil {
 		return backupdir.Repo{}, err
 	}
+	if err := br.permit(ctx, hostfile.File{Path: root.path}, hostfile.Write); err != nil {
+		return backupdir.Repo{}, err
+	}
 	own, found, err := br.ownDir(ctx, root, guest, uuid)
 	if err != nil || found {
 		return own.Repo, Refusal(err)
@@ -116,6 +123,10 @@ func (br BackupRoots) BackupDir(ctx context.Context, dir, guest, uuid string) (b
 	}
 	if present.UUID != "" && present.UUID != uuid {
 		repo.Path = filepath.Join(root.path, backupdir.NamesakeDir(guest, uuid))
+	}
+	// A member chooses the names of guests. Everybody can search a subdirectory that virtlvm has created.
+	if err := br.permit(ctx, hostfile.File{Path: repo.Path}, hostfile.Search); err != nil && !IsNotFound(err) {
+		return repo, err
 	}
 	return repo, nil
 }

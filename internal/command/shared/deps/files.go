@@ -9,6 +9,8 @@ import (
 	"unicode"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/qemuimg"
@@ -32,10 +34,15 @@ type UserFiles struct {
 	Files    *hostfile.FS
 	FileDirs func() []string
 	Resolver *domain.Resolver
+
+	Policies         func() policy.Store
+	RecentBackupDirs backupdir.Recent
 }
 
 // UserFiles checks paths on this host.
-func (d Deps) UserFiles() UserFiles { return UserFiles{d.Host, d.Files, d.FileDirs, d.Resolver} }
+func (d Deps) UserFiles() UserFiles {
+	return UserFiles{d.Host, d.Files, d.FileDirs, d.Resolver, d.Policies, d.RecentBackupDirs()}
+}
 
 // authorize returns the allowed directory that contains a resolved path. A guest controls the content of its disk,
 // so a user who could export it to /etc/cron.d, or import /etc/shadow, would gain root access.
@@ -49,15 +56,15 @@ func (u UserFiles) authorize(ctx context.Context, resolved, requested string) (s
 		return filepath.Clean(allowed[i]), nil
 	}
 	for _, top := range allowed {
-		if top, err := u.Files.Resolve(ctx, top+"/"); err == nil && contains(top) {
-			return top, nil
+		if linked, err := u.Files.Resolve(ctx, top+"/"); err == nil && contains(linked) && u.hasProtectedAncestors(ctx, top) {
+			return linked, nil
 		}
 	}
 	return "", RootOnly("use %s, which is outside volumes.snapshot_dirs and libvirt's directory pools on %s %q", requested, u.Host, allowed)
 }
 
-// SourcePath resolves a path that the caller of Plan wants to read, and checks that it may read the directory that contains it.
-func (u UserFiles) SourcePath(ctx context.Context, path string) (string, error) {
+// resolveSource resolves a path that the caller of Plan wants to read, and checks that it is in an allowed directory.
+func (u UserFiles) resolveSource(ctx context.Context, path string) (string, error) {
 	if !validPath(path) {
 		return "", BadRequest("invalid source %q: specify the absolute path of a file or block device", path)
 	}
@@ -68,17 +75,51 @@ func (u UserFiles) SourcePath(ctx context.Context, path string) (string, error) 
 	return resolved, Refusal(err)
 }
 
+// SourcePath resolves a file or directory that the caller of Plan may read. Open the files in or beside it with StatSource.
+func (u UserFiles) SourcePath(ctx context.Context, path string) (string, error) {
+	resolved, err := u.resolveSource(ctx, path)
+	if err != nil {
+		return "", err
+	}
+	isDir, err := u.Files.IsDirectory(ctx, resolved)
+	if api.KindOf(err) == api.KindUnknown {
+		return "", Refusal(err)
+	}
+	if isDir {
+		return resolved, u.permit(ctx, hostfile.File{Path: resolved}, hostfile.Read)
+	}
+	_, err = u.StatSource(ctx, resolved)
+	return resolved, err
+}
+
 // SourceFile is SourcePath for a file or block device.
 func (u UserFiles) SourceFile(ctx context.Context, path string) (hostfile.File, error) {
-	resolved, err := u.SourcePath(ctx, path)
+	resolved, err := u.resolveSource(ctx, path)
 	if err != nil {
 		return hostfile.File{}, err
 	}
+	return u.StatSource(ctx, resolved)
+}
+
+// StatSource returns the file at a resolved path in an allowed directory, if the caller of Plan may read it.
+func (u UserFiles) StatSource(ctx context.Context, resolved string) (hostfile.File, error) {
 	f, err := u.Files.StatResolved(ctx, resolved)
-	if f.Device != 0 && !command.ByRoot(ctx) {
-		return hostfile.File{}, RootOnly("read the block device %s", path)
+	if api.KindOf(err) == api.KindUnknown {
+		return hostfile.File{}, Refusal(err)
 	}
-	return f, Refusal(err)
+	if f.Device != 0 && !command.ByRoot(ctx) {
+		return hostfile.File{}, RootOnly("read the block device %s", resolved)
+	}
+
+	f.Path = resolved
+	denied := u.permit(ctx, f, hostfile.Read)
+	if err == nil || api.KindOf(denied) == api.KindForbidden { // which must not reveal whether the file exists
+		err = denied
+	}
+	if err != nil {
+		return hostfile.File{}, err
+	}
+	return f, nil
 }
 
 // PlanFile checks that the caller of Plan may create a file, that its name is unused, and that need bytes are free.
@@ -97,9 +138,13 @@ func (u UserFiles) PlanFile(ctx context.Context, path string, need int64, forQEM
 		return t, invalid
 	}
 	top, err := u.authorize(ctx, resolved, path)
-	if err == nil {
-		t, err = u.Files.Plan(ctx, resolved, need, forQEMU)
+	if err != nil {
+		return t, err
 	}
+	if err := u.permit(ctx, hostfile.File{Path: dir}, hostfile.Write); err != nil {
+		return t, err
+	}
+	t, err = u.Files.Plan(ctx, resolved, need, forQEMU)
 	if err == nil && forQEMU && !command.ByRoot(ctx) {
 		err = u.Files.Protected(ctx, top, dir)
 	}
