@@ -5,7 +5,8 @@ info:
   description: |
     The client API of virtlvmd: JSON over HTTP/1.1 on Unix sockets. `/run/virtlvm/virtlvm.sock` is open to
     root and the group `virtlvm`, and `/run/virtlvm/virtlvm-ro.sock` to every user. `x-access` states what an
-    operation requires: `read` (either socket), `write` (the first socket) or `root` (the first socket, as root).
+    operation requires: `read` (either socket), `history` (either socket, as root or a member of the group),
+    `write` (the first socket) or `root` (the first socket, as root).
 
     Unknown request fields and query parameters are errors. Clients must accept new response fields and
     enumeration values. The routes that only the libvirt hook and peer daemons use are internal.
@@ -599,7 +600,7 @@ paths:
       summary: List the commands of all live hosts
       description: >-
         A command that both its origin and its executor would list appears only for the executor.
-      x-access: read
+      x-access: history
       parameters:
         - name: limit
           in: query
@@ -620,7 +621,7 @@ paths:
       operationId: listAuditEntries
       tags: [command]
       summary: List what people have done on all hosts
-      x-access: read
+      x-access: history
       parameters:
         - name: guest
           in: query
@@ -835,7 +836,7 @@ paths:
       operationId: getHandoff
       tags: [guest]
       summary: Show a guest's recent live migrations
-      x-access: read
+      x-access: history
       parameters:
         - name: guest
           in: query
@@ -853,7 +854,7 @@ paths:
       operationId: listHookCalls
       tags: [guest]
       summary: List libvirt hook calls
-      x-access: read
+      x-access: history
       parameters:
         - $ref: "#/components/parameters/Limit"
         - name: guest
@@ -954,7 +955,7 @@ paths:
       operationId: listCommands
       tags: [command]
       summary: List the journal
-      x-access: read
+      x-access: history
       parameters:
         - $ref: "#/components/parameters/Limit"
         - name: before
@@ -1023,7 +1024,7 @@ paths:
       operationId: getCommand
       tags: [command]
       summary: Show a command or wait for it to end
-      x-access: read
+      x-access: history
       parameters:
         - $ref: "#/components/parameters/CommandID"
         - name: wait
@@ -1081,7 +1082,7 @@ paths:
       operationId: listEvents
       tags: [command]
       summary: List or stream command events
-      x-access: read
+      x-access: history
       parameters:
         - name: after
           in: query

@@ -13,9 +13,11 @@ import { Notifications } from "./views/Notifications";
 import { Overview } from "./views/Overview";
 import { Storage } from "./views/Storage";
 import { VolumeDetails, Volumes } from "./views/Volumes";
+import { WithheldHistory } from "./widgets/WithheldHistory";
 
 function Content({ view, name, at, only }: ReturnType<typeof useRoute>) {
-  useEvents(useClient());
+  const client = useClient();
+  useEvents(client);
   useLoadPolling();
   switch (view) {
     case "overview":
@@ -34,6 +36,7 @@ function Content({ view, name, at, only }: ReturnType<typeof useRoute>) {
     case "notifications":
       return <Notifications />;
     case "commands":
+      if (!client.writable) return <WithheldHistory title="Commands" />;
       return name ? <CommandDetails id={Number(name)} host={at} /> : <Commands />;
   }
 }

@@ -383,6 +383,8 @@ test("a user without access to the read-write socket cannot act", async () => {
   }
   await visit(viewer, "Notifications");
   await viewer.getByText("Listing the targets needs administrative access").waitFor();
+  await visit(viewer, "Commands");
+  await viewer.getByText("Only root and the group virtlvm may read this history").waitFor();
   await viewer.close();
 });
 

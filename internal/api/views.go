@@ -22,6 +22,8 @@ type Status struct {
 	Alarms     []Alarm        `json:"alarms,omitempty"` // the problems, and what the other fields imply
 	Spool      SpoolSummary   `json:"spool"`
 	Commands   CommandSummary `json:"commands"`
+	// The number of events that are left out, because only root and the group virtlvm may read them.
+	EventsWithheld int `json:"events_withheld,omitempty"`
 }
 
 // EventUnsafeJob is the kind of incident in which a block job or backup wrote a volume without exclusive access.

@@ -121,6 +121,9 @@ func (p *program) status(s api.Status, otherAlarms []string, verbose bool) error
 	if hidden := len(s.Events) - len(events); hidden > 0 {
 		p.field("events", fmt.Sprintf("%d not shown; see `virtlvm status --verbose`", hidden))
 	}
+	if s.EventsWithheld > 0 {
+		p.field("events", fmt.Sprintf("%d not shown; only root and the group virtlvm may read them", s.EventsWithheld))
+	}
 	p.printf("\n")
 	if err := p.groups(s.VGs); err != nil {
 		return err

@@ -119,10 +119,11 @@ function refresher(cache: QueryClient): () => void {
   };
 }
 
-/** Reloads the live queries whenever the daemon reports an event. */
+/** Reloads the live queries whenever the daemon reports an event. A read-only session may not read events, and only polls. */
 export function useEvents(client: Client) {
   const cache = useQueryClient();
   useEffect(() => {
+    if (!client.writable) return undefined;
     const refresh = refresher(cache);
     let mounted = true;
     const follow = () => client.follow(refresh, () => setTimeout(reconnect, 2000));

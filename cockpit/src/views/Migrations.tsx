@@ -1,7 +1,7 @@
 import { ExpandableSection } from "@patternfly/react-core";
 import { Table, Tbody, Td, Th, Thead, Tr } from "@patternfly/react-table";
 import { ApiError } from "../api/client";
-import { useLive } from "../api/session";
+import { useClient, useLive } from "../api/session";
 import type { Schemas } from "../api/types";
 import { formatTime } from "../format";
 import { Loaded } from "../widgets/Loaded";
@@ -9,6 +9,7 @@ import { Message } from "../widgets/Message";
 import { Section } from "../widgets/Section";
 import { State } from "../widgets/State";
 import { Warning } from "../widgets/Warning";
+import { WithheldHistory } from "../widgets/WithheldHistory";
 
 /** The steps of both hosts in one sequence, corrected for the offset of each host's clock. */
 const stepsOf = ({ source, destination }: Schemas["Migration"]) =>
@@ -75,6 +76,10 @@ function Migration({ migration }: { migration: Schemas["Migration"] }) {
 }
 
 export function Migrations({ guest }: { guest: string }) {
+  return useClient().writable ? <Recorded guest={guest} /> : <WithheldHistory title="Live migrations" />;
+}
+
+function Recorded({ guest }: { guest: string }) {
   const handoff = useLive("/v1/handoff", { guest });
   return (
     <Section title="Live migrations">

@@ -37,7 +37,7 @@ type Host struct {
 type source func(context.Context) string
 
 func (h Host) sources() map[string]source {
-	// The read-only socket shows nothing confidential.
+	// The read-only socket shows no definition or secret. Root may read the history there.
 	query := func(args string) source { return h.query(api.ReadOnlySocketPath, args) }
 	log := func(args string) source {
 		return h.program(strings.Fields("journalctl --no-pager --output=short-iso-precise --since=-7d --lines=20000 " + args)...)

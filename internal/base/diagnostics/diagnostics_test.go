@@ -50,6 +50,18 @@ func TestRedact(t *testing.T) {
 	assert.Equal(t, harmless, redact(harmless))
 }
 
+func TestDescriptionsAreRedactedInCommands(t *testing.T) {
+	args, err := json.Marshal(map[string]string{"description": "a \"b\"\n\\ <hunter2>\\", "guest": "vm1"})
+	require.NoError(t, err)
+	command, err := json.MarshalIndent(map[string]any{"args": json.RawMessage(args), "argv": []string{string(args)}}, "", "  ")
+	require.NoError(t, err)
+
+	text := redact(string(command))
+	assert.NotContains(t, text, "hunter2")
+	assert.Equal(t, 2, strings.Count(text, "vm1"))
+	assert.True(t, json.Valid([]byte(text)), text)
+}
+
 func TestGuestsAreRedacted(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{

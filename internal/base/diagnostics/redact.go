@@ -17,6 +17,9 @@ var credentials = []*regexp.Regexp{
 	regexp.MustCompile(`(?i)((?:passw(?:or)?d|passphrase|token)\\*["']?[ \t]*[=:][ \t]*\\+")[^\\\n]+`), // within a JSON string
 	regexp.MustCompile(`(?i)(passw(?:or)?d(?:=|: )|passphrase=|token=)[^\s"'\\]+`),
 	regexp.MustCompile(`(\bsecret\b\S*\bdata\\*"?[=:]\\*"?)[^\s,"'\\]+`), // QEMU's secret object
+	// redactXML omits the description of a guest, which the arguments of a command repeat: in JSON, or in JSON within a string.
+	regexp.MustCompile(`(?i)("description":[ \t]*")(?:[^"\\\n]|\\.)+`),
+	regexp.MustCompile(`(?i)(\\"description\\":[ \t]*\\")(?:[^"\\\n]|\\[^"\\]|\\\\(?:[^"\\\n]|\\.))+`),
 	regexp.MustCompile(`(://[^\s/:@"]*:)[^\s/@"]+@`),
 	regexp.MustCompile(`(https?://[^\s?"'\\]*\?)[^\s"'\\]+`),
 }
@@ -27,7 +30,8 @@ func redact(text string) string {
 	var out strings.Builder
 	for line := range strings.Lines(privateKey.ReplaceAllString(text, "${1}"+redacted)) {
 		// The patterns take about a second per MiB, and each needs one of these words.
-		if lower := strings.ToLower(line); slices.ContainsFunc([]string{"pass", "token", "secret", "://"}, func(word string) bool { return strings.Contains(lower, word) }) {
+		words := []string{"pass", "token", "secret", "://", "description"}
+		if lower := strings.ToLower(line); slices.ContainsFunc(words, func(word string) bool { return strings.Contains(lower, word) }) {
 			for _, pattern := range credentials {
 				line = pattern.ReplaceAllString(line, "${1}"+redacted)
 			}

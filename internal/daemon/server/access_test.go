@@ -20,6 +20,14 @@ func TestAccessTable(t *testing.T) {
 		"POST /v1/vgs/recovery": AccessRoot,  // it reads the devices that the caller names
 		"POST /v1/hosts/fenced": AccessRoot,  // nothing can prove it
 
+		"GET /v1/audit":            AccessHistory,
+		"GET /v1/commands":         AccessHistory,
+		"GET /v1/commands/{id}":    AccessHistory,
+		"GET /v1/cluster/commands": AccessHistory,
+		"GET /v1/events":           AccessHistory,
+		"GET /v1/hooks":            AccessHistory,
+		"GET /v1/handoff":          AccessHistory,
+
 		"GET /v1/notify":         AccessWrite, // it shows addresses
 		"POST /v1/notify/set":    AccessRoot,  // the daemon connects to what the caller names
 		"POST /v1/notify/delete": AccessRoot,

@@ -2,15 +2,20 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"net"
+	"net/http"
 	"os"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/account"
+	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/command"
 )
 
 // caller identifies the process at the other end of a connection (SO_PEERCRED, unix(7)).
@@ -18,6 +23,8 @@ type caller struct {
 	known    bool
 	uid      uint32
 	pid      int
+	groups   []uint32  // of the process, including the primary one
+	member   bool      // one of the groups may use the read-write socket
 	writable bool      // connected to the read-write socket, whose file mode controls access
 	peer     *peerConn // set on the peer socket
 	limits   *limits   // nil for peers, and for root on the read-write socket
@@ -27,11 +34,13 @@ type caller struct {
 type callerKey struct{}
 
 func identify(conn net.Conn) caller {
-	cred, err := peerCredentials(conn)
+	cred, groups, err := peerCredentials(conn)
 	if err != nil {
 		return caller{uid: math.MaxUint32}
 	}
-	return caller{known: true, uid: cred.Uid, pid: int(cred.Pid)}
+	c := caller{known: true, uid: cred.Uid, pid: int(cred.Pid), groups: append(groups, cred.Gid)}
+	c.member = !c.isRoot() && opensReadWriteSocket(conn, c.groups)
+	return c
 }
 
 func callerOf(ctx context.Context) caller {
@@ -39,23 +48,23 @@ func callerOf(ctx context.Context) caller {
 	return c
 }
 
-func peerCredentials(conn net.Conn) (*unix.Ucred, error) {
+func peerCredentials(conn net.Conn) (cred *unix.Ucred, groups []uint32, _ error) {
 	uc, ok := conn.(syscall.Conn)
 	if !ok {
-		return nil, fmt.Errorf("cannot identify the caller on %s", conn.RemoteAddr().Network())
+		return nil, nil, fmt.Errorf("cannot identify the caller on %s", conn.RemoteAddr().Network())
 	}
 	raw, err := uc.SyscallConn()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	var cred *unix.Ucred
-	var credErr error
+	var credErr, groupsErr error
 	if err := raw.Control(func(fd uintptr) {
 		cred, credErr = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
+		groups, groupsErr = peerGroups(fd)
 	}); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return cred, credErr
+	return cred, groups, errors.Join(credErr, groupsErr)
 }
 
 // may returns an error unless the caller has the required access.
@@ -63,6 +72,11 @@ func (c caller) may(need Access) error {
 	switch {
 	case need == AccessAny, need == AccessRead:
 		return nil
+	case need == AccessHistory && c.readsHistory():
+		return nil
+	case need == AccessHistory:
+		return api.NewError(api.KindForbidden, "permission denied: only root and the group virtlvm may read the history "+
+			"(the audit log, commands, events, hook calls and migrations); use sudo, or join that group")
 	case need == AccessPeer:
 		return api.NewError(api.KindForbidden, "this route is only available to peers, through "+api.PeerSocketPath)
 	case !c.writable:
@@ -73,6 +87,23 @@ func (c caller) may(need Access) error {
 		return api.Errorf(api.KindForbidden, "permission denied for uid %d: this operation requires root", c.uid)
 	}
 	return nil
+}
+
+// readsHistory reports whether the caller may see what others have done.
+func (c caller) readsHistory() bool { return c.writable || c.member || c.isRoot() }
+
+// submitter returns the context and the cause for a request that can name files. Both identify a member to the host that opens them.
+func submitter(r *http.Request) (ctx context.Context, cause string) {
+	ctx = r.Context()
+	c := callerOf(ctx)
+	if !c.known || c.isRoot() {
+		return ctx, c.String()
+	}
+	user, err := account.ByUID(ctx, c.uid)
+	if !errors.Is(err, account.ErrUnknown) {
+		tolerate.Log(ctx, "name the caller for other hosts", err)
+	}
+	return command.WithGroups(ctx, c.groups), command.UserCause(c.uid, user.Name)
 }
 
 // isRoot reports whether the caller is root or, for an unprivileged daemon, the daemon's own user.

@@ -12,6 +12,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
+	"virtlvm/internal/command"
 )
 
 // Commands manages background commands and lists the journal.
@@ -122,7 +123,8 @@ func (s *Server) runCommand(r *http.Request) (any, error) {
 		return nil, err
 	}
 	req.IdempotencyKey = key
-	c, err := s.Commands.Request(r.Context(), req, callerOf(r.Context()).String())
+	ctx, cause := submitter(r)
+	c, err := s.Commands.Request(ctx, req, cause)
 	return accepted(c), err
 }
 
@@ -131,8 +133,9 @@ func (s *Server) planCommand(r *http.Request) (any, error) {
 	if err := decode(r, api.MaxCommandRequest, &req); err != nil {
 		return nil, err
 	}
-	req.Cause = callerOf(r.Context()).String()
-	return s.Commands.Preview(r.Context(), req)
+	ctx, cause := submitter(r)
+	req.Cause = cause
+	return s.Commands.Preview(command.WithCause(ctx, cause), req)
 }
 
 func (s *Server) cancelCommand(r *http.Request) (any, error) {

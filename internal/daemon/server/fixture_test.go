@@ -20,6 +20,9 @@ import (
 // user is the first of the unprivileged user IDs in tests.
 const user uint32 = 1 << 20
 
+// outsider is the only user who is not in the group.
+const outsider = user - 1
+
 // fixture serves both client sockets over unbuffered pipes, so that tests can choose the
 // caller's user ID and use synctest's clock.
 type fixture struct {
@@ -67,7 +70,10 @@ func newFixture(t *testing.T) *fixture {
 		Engine: f.engine, Commands: &fakeCommands{}, Locks: &fakeLocks{}, Checker: &fakeChecker{},
 		Journal: &fakeJournal{events: []api.Event{{ID: 1}, {ID: 2}}}, Log: slog.New(slog.DiscardHandler),
 	})
-	f.server.identify = func(c net.Conn) caller { return caller{known: true, uid: c.(userConn).uid} }
+	f.server.identify = func(c net.Conn) caller {
+		uid := c.(userConn).uid
+		return caller{known: true, uid: uid, member: uid != outsider}
+	}
 	serve := func(writable bool) *pipeSocket {
 		p := &pipeSocket{f.server.HTTP(writable), make(chan net.Conn)}
 		go func() { _ = p.http.Serve(p) }()

@@ -17,7 +17,12 @@ func (s *Server) version(r *http.Request) (any, error) {
 }
 
 func (s *Server) status(r *http.Request) (any, error) {
-	return s.CompleteStatus(r.Context(), s.Engine.Status(r.Context())), nil
+	st := s.CompleteStatus(r.Context(), s.Engine.Status(r.Context()))
+	if !callerOf(r.Context()).readsHistory() {
+		st.EventsWithheld = len(st.Events)
+		st.Events = nil
+	}
+	return st, nil
 }
 
 // CompleteStatus adds to the status of the engine what the rest of the daemon knows.

@@ -24,7 +24,7 @@ func TestRoutesMatchTheSpecification(t *testing.T) {
 			documented[method+" "+path] = op
 		}
 	}
-	access := map[Access]string{AccessAny: "read", AccessRead: "read", AccessWrite: "write", AccessRoot: "root"}
+	access := map[Access]string{AccessAny: "read", AccessRead: "read", AccessHistory: "history", AccessWrite: "write", AccessRoot: "root"}
 	for _, r := range f.server.routes() {
 		if r.access == AccessPeer || r.pattern == "POST "+api.RouteHook {
 			continue

@@ -39,9 +39,10 @@ func (s *Server) overviewRoutes() []route {
 		}},
 		{"GET " + api.RouteSpace, AccessRead, func(r *http.Request) (any, error) { return o.Space(r.Context()) }},
 		{"GET " + api.RouteBackups, AccessWrite, func(r *http.Request) (any, error) {
-			return o.Backups(r.Context(), r.URL.Query().Get("uuid"), r.URL.Query().Get("dir"), callerOf(r.Context()).String()), nil
+			ctx, cause := submitter(r)
+			return o.Backups(ctx, r.URL.Query().Get("uuid"), r.URL.Query().Get("dir"), cause), nil
 		}},
-		{"GET " + api.RouteClusterCommands, AccessRead, s.clusterCommands},
+		{"GET " + api.RouteClusterCommands, AccessHistory, s.clusterCommands},
 	}
 }
 

@@ -96,11 +96,12 @@ type Access int
 
 // Access levels, weakest first.
 const (
-	AccessAny   Access = iota // anyone who reaches a socket, other hosts as well
-	AccessRead                // anyone on this host
-	AccessWrite               // root or the group virtlvm, on the read-write socket
-	AccessRoot                // uid 0, on the read-write socket
-	AccessPeer                // another host, on the peer socket
+	AccessAny     Access = iota // anyone who reaches a socket, other hosts as well
+	AccessRead                  // anyone on this host
+	AccessHistory               // root or the group virtlvm, on either socket
+	AccessWrite                 // root or the group virtlvm, on the read-write socket
+	AccessRoot                  // uid 0, on the read-write socket
+	AccessPeer                  // another host, on the peer socket
 )
 
 // Server creates the HTTP servers of the sockets.
@@ -158,16 +159,16 @@ func (s *Server) routes() []route {
 		{"GET " + api.RouteSelftest, AccessRead, func(*http.Request) (any, error) { return s.Selftest() }},
 		{"POST " + api.RouteReport, AccessRoot, s.report},
 		{"POST " + api.RouteVGRecovery, AccessRoot, s.vgRecovery},
-		{"GET " + api.RouteHandoff, AccessRead, s.handoff},
-		{"GET " + api.RouteCommands, AccessRead, s.commands},
-		{"GET " + api.RouteCommand, AccessRead, s.command},
+		{"GET " + api.RouteHandoff, AccessHistory, s.handoff},
+		{"GET " + api.RouteCommands, AccessHistory, s.commands},
+		{"GET " + api.RouteCommand, AccessHistory, s.command},
 		{"POST " + api.RouteCommands, AccessWrite, s.runCommand},
 		{"POST " + api.RouteCommandPlan, AccessWrite, s.planCommand},
 		{"POST " + api.RouteCommandCancel, AccessWrite, s.cancelCommand},
 		{"POST " + api.RouteCommandResolve, AccessWrite, s.resolveCommand},
-		{"GET " + api.RouteEvents, AccessRead, s.events},
-		{"GET " + api.RouteHooks, AccessRead, s.hooks},
-		{"GET " + api.RouteAudit, AccessRead, s.auditLog},
+		{"GET " + api.RouteEvents, AccessHistory, s.events},
+		{"GET " + api.RouteHooks, AccessHistory, s.hooks},
+		{"GET " + api.RouteAudit, AccessHistory, s.auditLog},
 		{"GET " + api.RouteMetrics, AccessRead, s.metrics},
 		{"GET " + api.RoutePeers, AccessRead, s.peers},
 		{"POST " + api.RouteHook, AccessRoot, s.hook},

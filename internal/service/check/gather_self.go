@@ -25,13 +25,17 @@ func (s *Sources) gatherSelf(ctx context.Context, f *Facts) {
 	s.gatherState(f)
 	f.Spool = s.Spool()
 	f.BreakGlass = s.BreakGlass()
-	for _, want := range []struct{ file, mode string }{{"virtlvm.sock", "0660"}, {"virtlvm-ro.sock", "0666"}, {"peer.sock", "0600"}} {
+	for _, want := range []struct {
+		file string
+		mode fs.FileMode
+	}{{"virtlvm.sock", 0o660}, {"virtlvm-ro.sock", 0o666}, {"peer.sock", 0o600}} {
 		f.Sockets = append(f.Sockets, s.socket(ctx, path.Join(s.RunDir, want.file), want.mode))
 	}
 }
 
-func (s *Sources) socket(ctx context.Context, p, mode string) Socket {
-	socket := Socket{Path: p, Mode: mode}
+// socket accepts any mode that lets nobody else connect than widest does. Connecting takes the permission to write.
+func (s *Sources) socket(ctx context.Context, p string, widest fs.FileMode) Socket {
+	socket := Socket{Path: p, Mode: fmt.Sprintf("%04o", widest)}
 	info, err := s.Stat(p)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -40,8 +44,9 @@ func (s *Sources) socket(ctx context.Context, p, mode string) Socket {
 		socket.Bad = "is not accessible: " + err.Error()
 	case info.Mode()&fs.ModeSocket == 0:
 		socket.Bad = "is not a socket"
-	case fmt.Sprintf("%04o", info.Mode().Perm()) != mode:
-		socket.Bad = fmt.Sprintf("has mode %04o, not %s", info.Mode().Perm(), mode)
+	case info.Mode()&0o022&^widest != 0:
+		socket.Bad = fmt.Sprintf("has mode %04o, which admits more users than %s; remove any SocketMode that overrides it",
+			info.Mode().Perm(), socket.Mode)
 	default:
 		if err := s.Version(ctx, p); err != nil {
 			socket.Bad = "does not respond: " + err.Error()

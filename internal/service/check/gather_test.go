@@ -211,7 +211,8 @@ func TestGather(t *testing.T) {
 	assert.Equal(t, []Peer{
 		{Name: "kvm-b", URL: "ssh://root@kvm-b", Asked: true, Version: h.f.Peers.Value[0].Version}, {Name: "kvm-c", Asked: true, Err: errBroken},
 	}, f.Peers.Value)
-	assert.Equal(t, "has mode 0660, not 0666", f.Sockets[1].Bad)
+	assert.Empty(t, f.Sockets[1].Bad, "a stricter mode is accepted")
+	assert.Contains(t, f.Sockets[2].Bad, "has mode 0660, which admits more users than 0600")
 	assert.Empty(t, f.Sockets[0].Bad)
 
 	// A stopped lockspace is read from disk.
