@@ -16,6 +16,9 @@ import (
 // nobodysID is the user and group of a member without an account. Unlike the user nobody, it owns no files on NFS.
 const nobodysID = math.MaxInt32 - 1
 
+// Nameless stands for a member without an account where a name is required. No account can have a colon in its name.
+const Nameless = ":"
+
 // userCause matches the beginning of a result of UserCause.
 var userCause = regexp.MustCompile(`^operator uid (\d+)(?: \(([^(),]+)\))?(.*)`)
 

@@ -126,8 +126,8 @@ var Sections = []Section{
 		key("snapshot_dirs", `["/srv", "/mnt", "/media", "/var/backups"]`,
 			list(func(c *Config) *[]string { return &c.Volumes.SnapshotDirs }, absolute),
 			"[Directories](../explanation/security.md#allowed-paths) under which users other than root may read and create image files, "+
-				"in addition to libvirt's directory pools. These users control the contents, so never list a directory that contains secrets, "+
-				"programs or configuration.\nSymbolic links are resolved first."),
+				"in addition to libvirt's directory pools, as far as their own permissions allow. The files belong to root, so never "+
+				"list a directory with programs or configuration.\nSymbolic links are resolved first."),
 	}},
 	{"thin", "", []Key{
 		key("min_step", `"512M"`, rule{setStep, "4M to 64G"},

@@ -51,7 +51,7 @@ var (
 	})
 	DirFileReceipts = declare(Document{
 		Name: "files/", In: InStateDir, Since: dev921, Format: "Symbolic links",
-		Meaning: "The inodes of the files that commands have committed, for 60 days.",
+		Meaning: "The inodes of the files that commands have committed, for 60 days; in `written/`, of the last 10,000.",
 	})
 	DirBitmaps = declare(Document{
 		Name: "bitmaps/", In: InStateDir, Since: dev921, Format: "A file for each bitmap",

@@ -60,7 +60,11 @@ func (r *receiver) place(ctx context.Context, _ string, wanted placement) ([]rep
 	if wanted.VG != "" {
 		placeCopies = r.placeVolumes
 	}
-	if err := placeCopies(command.WithRoot(ctx, wanted.ByRoot), wanted); err != nil {
+	ctx = command.WithRoot(ctx, wanted.ByRoot)
+	if wanted.User != "" {
+		ctx = command.WithMember(ctx, command.Member{Name: wanted.User})
+	}
+	if err := placeCopies(ctx, wanted); err != nil {
 		return nil, err
 	}
 

@@ -127,6 +127,9 @@ func (pl *planner) askSeen(ctx context.Context, needs []prereq.Need) ([]bool, er
 // place has the destination check the copies, and links each overlay to the copy of its backing image.
 func (pl *planner) place(ctx context.Context) error {
 	wanted := placement{VG: pl.args.ToVG, Dir: pl.args.ToDir, ByRoot: command.ByRoot(ctx), Copies: pl.plan.copies()}
+	if member, isMember := command.MemberOf(ctx); isMember {
+		wanted.User = cmp.Or(member.Name, command.Nameless)
+	}
 	placed, err := callPlace.Do(ctx, pl.peers(), pl.args.ToHost, wanted)
 	if err != nil {
 		return err
