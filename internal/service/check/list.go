@@ -244,9 +244,9 @@ func All() []Check {
 			"Run `virtlvm guest set GUEST --tune-disks`, and reboot the guest.", withVGs(checkTuning),
 		}, {
 			"guests.migration_transport", groupGuests, "migration network and TLS",
-			"The host needs an address in `migration.network` and, with `migration.tls`, certificates that are valid for its name. " +
-				"WARN: they expire within a month.",
-			"Add the address, or install the certificates.", checkTransport,
+			"The host needs an address in `migration.network` and certificates that the other hosts accept. WARN: they expire " +
+				"within a month or cannot be updated, or QEMU accepts any source. Migrations in clear text warn without an alarm.",
+			"Add the address, or see [Encrypt migrations](../how-to/tune-migration.md#encrypt-migrations).", checkTransport,
 		}, {
 			"guests.twice", groupGuests, "volumes with several writers",
 			"Two writable disks refer to one volume, by any path. FAIL: in one guest, which cannot start. WARN: in two guests, of " +

@@ -45,7 +45,7 @@ func coverages() map[string]coverage {
 		"libvirt.confinement": none, "libvirt.pools": full, gateID: {repeated: true, warnings: true}, "libvirt.qemu": none,
 
 		"guests.definitions": by(alarm.CannotStart), "guests.migratable": none, "guests.cache": none, "guests.disk_speed": none,
-		"guests.migration_transport": {repeated: true, warnings: true}, "guests.twice": by(alarm.CannotStart),
+		"guests.migration_transport": {repeated: true, quick: true, warnings: true}, "guests.twice": by(alarm.CannotStart),
 		"guests.block_jobs": by(alarm.UnsafeJob), "guests.disks_agree": none, "guests.registered": by(alarm.NoTakeover),
 		"guests.hardware": by(alarm.NoTakeover), "guests.chains": by(alarm.DeepChain),
 
@@ -105,6 +105,7 @@ func (w *Watcher) Find(ctx context.Context) ([]*alarm.Problem, error) {
 	s.gatherState(&f)
 	s.gatherLimits(ctx, &f)
 	s.gatherPaths(ctx, &f)
+	s.gatherTransport(ctx, &f)
 	return slices.Concat(w.found, alarmsOf(&f, true), w.failedPaths(&f)), nil
 }
 
@@ -132,7 +133,7 @@ func alarmsOf(f *Facts, quick bool) (all []*alarm.Problem) {
 				all = append(all, alarm.SharedCheckFailed.Raise(about))
 			} else if r.State == api.CheckFail {
 				all = append(all, alarm.CheckFailed.Raise(about))
-			} else if r.State == api.CheckWarn && how.warnings {
+			} else if r.State == api.CheckWarn && how.warnings && !r.expected {
 				all = append(all, alarm.CheckWarns.Raise(about))
 			}
 		}
