@@ -92,11 +92,21 @@ func cannotUse(host, dir string, why error) error {
 // existingPart returns a path, or the closest one above it that is not missing.
 func existingPart(ctx context.Context, d deps.Deps, path string) string {
 	for ; path != "/"; path = filepath.Dir(path) {
-		if _, err := d.Files.Resolve(ctx, path); !deps.IsNotFound(err) {
+		if !deps.IsNotFound(access(ctx, d, path)) {
 			break
 		}
 	}
 	return path
+}
+
+// access fails unless a path exists. It opens nothing, so the permissions of a file do not matter.
+func access(ctx context.Context, d deps.Deps, path string) error {
+	resolved, err := d.Files.Resolve(ctx, path)
+	if err != nil {
+		return err
+	}
+	_, err = d.Files.IsDirectory(ctx, resolved)
+	return err
 }
 
 func (t token) path(ctx context.Context, d deps.Deps) (string, error) {
@@ -118,7 +128,7 @@ func (t token) look(ctx context.Context, d deps.Deps) (sighting, error) {
 	if err != nil {
 		return unusable(err)
 	}
-	_, err = d.Files.Resolve(ctx, path)
+	err = access(ctx, d, path)
 	if err != nil && !deps.IsNotFound(err) {
 		return unusable(err)
 	}
