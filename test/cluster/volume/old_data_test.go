@@ -183,7 +183,7 @@ func TestHostDiesDuringAnExtension(t *testing.T) {
 			assert.Equal(t, tt.size, r.Size("vg_san/vm1"), v.Reason)
 			assert.Equal(t, tt.size > rig.Size, v.Outcome == command.Done, v.Reason)
 			assert.False(t, showsDeleted(r.Content("vg_san/vm1")))
-			assert.True(t, bytes.HasPrefix(r.Content("vg_san/vm1"), rig.Pattern()[:4096]))
+			assert.True(t, bytes.HasPrefix(r.Content("vg_san/vm1")[mib:], rig.Pattern()[mib:])) // a guest writes to its start
 			assert.Empty(t, r.Tags("vg_san/vm1"))
 		})
 	}
