@@ -1162,6 +1162,9 @@ components:
         guest:
           description: name
           type: string
+        secret:
+          description: encrypt the new qcow2 image with the libvirt secret that has this UUID
+          type: string
         size:
           description: virtual size in bytes
           type: integer
@@ -1169,6 +1172,9 @@ components:
         target:
           description: as in AttachArgs
           type: string
+        unencrypted:
+          description: do not encrypt it, although its guest has an encrypted disk
+          type: boolean
         vg:
           description: by default that of the guest's first disk
           type: string
@@ -1424,6 +1430,9 @@ components:
         remote:
           description: '"NAME:PATH" in the rclone configuration, or an absolute path'
           type: string
+        unencrypted:
+          description: Unencrypted allows a remote that is neither a path nor encrypted. That of one of the guest's policies does not need it.
+          type: boolean
     BackupCopyRequest:
       description: Submits backup.copy. The type of the result is BackupCopyResult.
       x-result: BackupCopyResult
@@ -1764,6 +1773,9 @@ components:
           description: MiB/s for each upload; by default the policy's bandwidth
           type: integer
           format: int64
+        copy_private:
+          description: CopyPrivate means that the remote was a path or encrypted at that time. Uploads fail while it is neither.
+          type: boolean
         copy_since:
           description: when the remote was set
           type: string
@@ -1998,6 +2010,9 @@ components:
         time_zone:
           description: by default, that of the host
           type: string
+        unencrypted:
+          description: allow a copy_to that is neither a path nor encrypted
+          type: boolean
         verify:
           description: '"monthly" by default'
           type: string
@@ -2756,6 +2771,9 @@ components:
           description: MiB/s for each restore; 0 for no limit
           type: integer
           format: int64
+        cluster:
+          description: Cluster is the ID of the cluster whose uploads are restored. It is required if several have uploaded a guest, as after a drill.
+          type: string
         except:
           description: Guests and Except are names and shell patterns; by default all guests are restored.
           type: array
@@ -3353,10 +3371,13 @@ components:
           description: what the owner calls the disk
           type: string
         no_zero:
-          description: never zero the new space
+          description: do not zero the new space; a guest can then read data of deleted volumes
           type: boolean
         owner:
           description: the UUID of a guest, or "none"; see DiskIdentity
+          type: string
+        secret:
+          description: encrypt the new qcow2 image with the libvirt secret that has this UUID
           type: string
         size:
           description: Virtual size in bytes, rounded up to whole extents for a raw volume. Required unless there is a backing image.
@@ -3365,11 +3386,14 @@ components:
         thin:
           description: create a qcow2 volume that grows on demand
           type: boolean
+        unencrypted:
+          description: do not encrypt it, although its guest has an encrypted disk
+          type: boolean
         volume:
           description: '"vg/lv"'
           type: string
         zero:
-          description: zero the new space of a raw volume even if the storage cannot offload it
+          description: zero the new space of a raw volume, which is the default
           type: boolean
     DamagedLUN:
       description: DamagedLUN is a physical volume that has lost its label or metadata.
@@ -4083,6 +4107,9 @@ components:
         kept:
           type: array
           items: {$ref: '#/components/schemas/KeptImage'}
+        kept_state:
+          description: The directory with the TPM state that may unlock what is kept, on the executor and the other hosts that defined the guest.
+          type: string
         not_reached:
           description: Hosts that were not reached. They remove their copies of the guest when they return.
           type: array
@@ -6452,7 +6479,7 @@ components:
           type: string
           enum: [raw, qcow2]
         no_zero:
-          description: never zero the new space
+          description: do not zero the new space; a guest can then read data of deleted volumes
           type: boolean
         shrink:
           description: allow a smaller size; data beyond it is lost
@@ -6465,7 +6492,7 @@ components:
           description: '"vg/lv"'
           type: string
         zero:
-          description: zero the new space of a raw volume even if the storage cannot offload it
+          description: zero the new space of a raw volume, which is the default
           type: boolean
     ResolveEditArgs:
       description: ResolveEditArgs ends a conflict between edits of a definition, or gives all hosts one host's disks of an unregistered guest.
@@ -6926,6 +6953,10 @@ components:
           description: recent incidents since the daemon started, newest first
           type: array
           items: {$ref: '#/components/schemas/Incident'}
+        events_withheld:
+          description: The number of events that are left out, because only root and the group virtlvm may read them.
+          type: integer
+          format: int64
         guests:
           description: number of running guests
           type: integer
