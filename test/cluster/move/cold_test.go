@@ -304,7 +304,15 @@ func TestLiveMoveOfPausedGuestCopiesNVRAM(t *testing.T) {
 	assert.Contains(t, r.MustAsk(r.A, api.KindGuestMove, coldMove).EndsAs(command.Done), rig.ColdNVRAM+".replaced-")
 	assert.Equal(t, "variables", cluster.HostFile(r.B, rig.ColdNVRAM))
 	reason := r.MustAsk(r.B, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-a"}).EndsAs(command.Done)
-	assert.Contains(t, reason, "libvirt deletes its current TPM state")
+	assert.NotContains(t, reason, "libvirt deletes its current TPM state")
+}
+
+func TestPreviousReleaseMayLoseTheTPMStateOfATransientGuest(t *testing.T) {
+	suite.Ordinary(t)
+	r := rig.NewWithGuestState(t)
+	r.B.Release.Set(cluster.PreviousRelease)
+	r.StartVM1()
+	assert.Contains(t, r.Completes(api.KindGuestMigrate, rig.MigrateArgs), "libvirt deletes its current TPM state")
 }
 
 func TestColdMoveFollowsImageHeaders(t *testing.T) {

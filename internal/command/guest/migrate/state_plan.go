@@ -46,6 +46,7 @@ type stateFindings struct {
 	readErrors map[string]error  // by the name of the item
 	shared     []string          // paths at which both hosts see the same state
 	outdated   bool              // the destination's release can neither check nor receive state
+	keepsTPM   bool              // the destination's hook has libvirt keep the TPM state of a transient guest
 }
 
 // negotiate presents the collected needs to the destination, together with those of the guest's state, and decides
@@ -74,6 +75,9 @@ func (k Migration) negotiate(
 	}
 	findings.shared = answer.Shared
 	findings.outdated = outdated
+	if len(guest.TPMs) > 0 && !plan.endsUpDefined() && len(k.Engine.HoldsBy(plan.UUID)) > 0 {
+		findings.keepsTPM = k.Require(ctx, api.FeatureSafeDefaults, plan.To) == nil
+	}
 
 	plan.Stateful = len(locations) > 0 || len(guest.TPMs) > 0
 	var rows []api.PlannedVolume
@@ -95,7 +99,7 @@ func planState(plan *MigrationPlan, location gueststate.Location, findings state
 
 	switch {
 	case !plan.mustCopy(location) || onlyQEMUCanCopy:
-		warning := plan.liveWarning(location)
+		warning := plan.liveWarning(location, findings)
 		row.Reason = "QEMU transfers this state with the guest's memory" + warning
 		plan.Warnings += warning
 
@@ -124,8 +128,8 @@ func planState(plan *MigrationPlan, location gueststate.Location, findings state
 }
 
 // liveWarning describes how state that QEMU has transferred can still be lost, or returns "".
-func (p MigrationPlan) liveWarning(location gueststate.Location) string {
-	deletedWithGuest := location.Name == gueststate.TPM && !location.Persistent
+func (p MigrationPlan) liveWarning(location gueststate.Location, findings stateFindings) string {
+	deletedWithGuest := location.Name == gueststate.TPM && !location.Persistent && !findings.keepsTPM
 	if deletedWithGuest && !p.endsUpDefined() {
 		return fmt.Sprintf("; warning: the guest is not defined on %s, so libvirt deletes its current TPM state if it stops there, "+
 			"and only a running virtlvmd keeps a copy", p.To)
