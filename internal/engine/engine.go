@@ -305,7 +305,7 @@ func (e *Engine) wirePools(d Deps) {
 func (e *Engine) wireGuests(d Deps) {
 	e.Tracker = lifecycle.NewTracker(lifecycle.TrackerDeps{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Locks: e.Locks,
-		History: e.History, Reconciler: e.Reconciler, Guests: d.Guests, Alive: d.Alive, Layers: e.Layers,
+		History: e.History, Reconciler: e.Reconciler, Guests: d.Guests, Runs: d.Runs, Alive: d.Alive, Layers: e.Layers,
 	})
 	e.Inspector = &volume.Inspector{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Executor: e.Executor, Remote: e.Remote,
@@ -339,7 +339,7 @@ func (e *Engine) wireGuests(d Deps) {
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Queues: e.Queues,
 		Executor: e.Executor, Remote: e.Remote, Fencing: e.Fencing, Cluster: e.Cluster, Contention: e.Contention, History: e.History,
 		Verifier: e.Verifier, Protocols: e.Protocols, Acquirer: e.Acquirer, Destination: e.Destination, Journal: d.Journal,
-		Guests: d.Guests, AbortJob: d.AbortJob, SetPaused: d.SetPaused,
+		Guests: d.Guests, Runs: d.Runs, AbortJob: d.AbortJob, SetPaused: d.SetPaused,
 		Observer: e.Observer, Catalog: e.Catalog, LVM: d.LVM, Gate: d.Gate, Libvirt: d.Sources,
 	}
 	e.Extender = &growth.Extender{Env: e.Env, Holds: e.Holds, Executor: e.Executor, Remote: e.Remote, Scope: e.Scope, LVM: d.LVM, Guests: d.Guests}

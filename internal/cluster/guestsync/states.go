@@ -58,7 +58,8 @@ type stateNote struct {
 	Received map[string]stateReceipt `json:"received,omitempty"`
 	// Later has the hosts that may have run the guest, each with the time at which this host learnt of that.
 	Later map[string]time.Time `json:"later,omitempty"`
-	// Arrival is set if the latest run began with a migration, which may have failed.
+	// Arrival is set if the latest run may have left no state: it began with a migration, which may have failed, or Choose has
+	// found the guest running on another host.
 	Arrival *stateArrival `json:"arrival,omitempty"`
 	// Vouched is set if this host's state is the newest, whoever held the guest's disks last.
 	Vouched bool `json:"vouched,omitempty"`
@@ -346,7 +347,8 @@ func (s *States) Choose(ctx context.Context, name, uuid string) error {
 	subject.chosen = true
 	survey, err := s.follow(ctx, subject)
 	if survey.runsOn != "" {
-		return nil
+		// The run there has begun earlier than the one that the caller records, and a power failure leaves no later time.
+		return s.update(uuid, func(n *stateNote) { n.Arrival = &stateArrival{} })
 	}
 	host := s.registry.engine.Host
 	if awaited := survey.awaited(subject); awaited != "" {

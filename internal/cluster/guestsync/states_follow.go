@@ -26,6 +26,7 @@ type stateSubject struct {
 	vg        string // of one of its disks
 	holder    string // another host that held its disks last, lookup.UnknownHost if that is unreadable, or ""
 	starting  bool   // it has locked its disks here
+	arriving  bool   // an offline migration is bringing its definition
 	chosen    bool   // the hosts that do not answer are not waited for
 }
 
@@ -162,11 +163,11 @@ func (s *States) surveyOf(ctx context.Context, subject stateSubject, hosts []str
 }
 
 // ownOffer is this host's offer. State that is missing here after the latest run stays missing, because deleting it is how
-// libvirt's users reset it.
+// libvirt's users reset it. That does not apply to a guest that returns: libvirt has deleted its TPM state when it left.
 func (s *States) ownOffer(subject stateSubject, query offerQuery) stateOffer {
 	offer := s.offer(query, subject.locations)
 	lastRun := running.RunsIn(s.registry.State).Last(query.UUID)
-	if lastRun.IsZero() || s.note(query.UUID).Arrival != nil {
+	if subject.arriving || lastRun.IsZero() || s.note(query.UUID).Arrival != nil {
 		return offer
 	}
 	for _, location := range subject.locations {

@@ -64,6 +64,7 @@ func (s *States) receive(ctx context.Context, dom *domain.Domain) error {
 	if err != nil || subject.vg == "" {
 		return err
 	}
+	subject.arriving = true
 	survey, err := s.follow(ctx, subject)
 	if err != nil || survey.runsOn != "" {
 		return err

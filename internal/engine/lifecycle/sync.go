@@ -70,6 +70,13 @@ func (tr *Tracker) syncWith(ctx context.Context, s Snapshot, only string) {
 	})
 	slices.SortFunc(back, func(a, b model.Hold) int { return strings.Compare(a.Owner, b.Owner) })
 	tr.History.NotifyEnded(back, map[model.Grant]bool{}) // the destination may still hold its shared locks
+
+	// The destination has recorded a later start, and a power failure would leave no end of the run here.
+	for _, h := range slices.CompactFunc(slices.Clone(back), func(a, b model.Hold) bool { return a.Owner == b.Owner }) {
+		if err := tr.Runs.Mark(h.Owner); err != nil {
+			tr.Log.Warn("the copy that a failed migration has left on its destination may pass for the current one", "err", err)
+		}
+	}
 }
 
 // assess considers a guest gone only on evidence: its QEMU has exited, libvirt has ended the start, or the start never

@@ -43,6 +43,7 @@ type TrackerDeps struct {
 	Reconciler *activation.Reconciler
 	Layers     *layers.Guard
 	Guests     env.Guests
+	Runs       running.Runs
 	Alive      func(pid int, start uint64) bool
 }
 

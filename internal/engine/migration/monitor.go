@@ -21,6 +21,7 @@ import (
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/journal"
 	"virtlvm/internal/libvirt/gate"
+	"virtlvm/internal/libvirt/running"
 )
 
 // Monitor detects failed migrations, stale source domains and split brain.
@@ -42,6 +43,7 @@ type Monitor struct {
 	Destination *Destination
 	Journal     env.Journal
 	Guests      env.Guests
+	Runs        running.Runs
 	AbortJob    func(ctx context.Context, uuid string) error
 	SetPaused   func(ctx context.Context, uuid string, paused bool) error
 	Observer    *inventory.Observer

@@ -167,6 +167,11 @@ func (mo *Monitor) reclaim(ctx context.Context, h model.Hold, d *gate.Departure)
 		return
 	}
 	mo.Health.Set(topicStaleSource+h.Owner, nil)
+
+	// The destination has recorded a later start, and a power failure would leave no end of this run.
+	if err := mo.Runs.Mark(h.Owner); err != nil {
+		mo.Log.Warn("the copy that a failed migration has left on its destination may pass for the current one", "err", err)
+	}
 	mo.Holds.ApplyWhere(ctx, hold.EndMigration, func(other model.Hold) bool {
 		return other.Owner == h.Owner && other.Phase == model.PhaseLent && other.Grant == h.Grant
 	})

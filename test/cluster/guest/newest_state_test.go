@@ -205,6 +205,74 @@ func TestFailedArrivalHasNoNewerState(t *testing.T) {
 	assertState(r, r.A, "first")
 }
 
+func TestSourceOutranksWhatAFailedMigrationHasWritten(t *testing.T) {
+	suite.Ordinary(t)
+	r := withStateOnBoth(t)
+	r.StartOn(r.A)
+	err := fakevirt.Migrate(ctx, r.A.Virt, r.B.Virt, "vm1", fakevirt.MigrateOptions{Step: func(step fakevirt.Step) error {
+		if step != fakevirt.StepPerforming {
+			return nil
+		}
+		r.PutFile(r.B, rig.ColdTPM, "transferred")
+		require.NoError(t, os.Chtimes(r.B.Dir+rig.ColdTPM, time.Time{}, time.Now().Add(time.Second)))
+		return fakevirt.ErrAborted
+	}})
+	require.Error(t, err)
+	cluster.AwaitMode(t, r.A, "ex")
+	writeState(r, r.A, "second")
+	failHost(r, r.A) // so the end of that run is not recorded
+	returnHost(r, r.A)
+
+	r.StartOn(r.A)
+	assertState(r, r.A, "second")
+}
+
+func TestResolveLeavesTheStateToTheRunningGuest(t *testing.T) {
+	suite.Ordinary(t)
+	r := withStateOnBoth(t)
+	r.StartOn(r.B)
+	writeState(r, r.B, "second")
+	r.Completes(api.KindGuestResolve, keepA)
+	failHost(r, r.B) // so the end of that run is not recorded
+	require.ErrorContains(t, r.A.Virt.Start(ctx, "vm1"), "its newest NVRAM and TPM state may be on kvm-b")
+
+	returnHost(r, r.B)
+	r.StartOn(r.B)
+	assertState(r, r.B, "second")
+}
+
+func TestTPMStateReturnsWithItsDefinition(t *testing.T) {
+	suite.Ordinary(t)
+	r := withStateOnBoth(t)
+	options := fakevirt.MigrateOptions{Offline: true, Persistent: true, UndefineSource: true}
+	require.NoError(t, fakevirt.Migrate(ctx, r.A.Virt, r.B.Virt, "vm1", options))
+	require.NoError(t, os.RemoveAll(r.A.Dir+rig.ColdTPMDir)) // as libvirt does
+
+	// Two comparisons of clocks do not cancel out exactly, so the copy can seem older than the run that has left it.
+	require.NoError(t, r.A.Node().Deps().Local().Runs.Mark(cluster.UUID(1)))
+	require.NoError(t, fakevirt.Migrate(ctx, r.B.Virt, r.A.Virt, "vm1", options))
+	require.NoError(t, os.RemoveAll(r.B.Dir+rig.ColdTPMDir))
+	r.StartOn(r.A)
+	assertState(r, r.A, "first")
+}
+
+func TestUndoBringsBackTheNewestState(t *testing.T) {
+	suite.Ordinary(t)
+	const variables = "/vm1_VARS.fd"
+	r := rig.New(t)
+	series, restore := r.BackupSeries()
+	series.Add(t, 1)
+	r.RemoveDefinition(r.B)
+	migrateToB(r, fakevirt.MigrateOptions{}, "second")
+	r.PutFile(r.B, variables, "second")
+	require.NoError(t, r.B.Virt.Destroy(ctx, "vm1"))
+
+	r.Completes(api.KindBackupRestore, restore)
+	r.Completes(api.KindBackupUndo, api.BackupUndoArgs{Guest: "vm1"})
+	r.StartOn(r.A)
+	assert.Equal(t, "second", cluster.HostFile(r.A, variables))
+}
+
 func TestCommandsReadTheNewestState(t *testing.T) {
 	suite.Ordinary(t)
 	for kind, args := range map[string]any{

@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
@@ -59,10 +60,12 @@ var callCopy = api.PeerCall[api.GuestQuery, hostCopy]{Path: "/v1/peer/restore/pr
 
 // CopyRoute gives a host that restores a guest the definition and state that it is about to replace here.
 func CopyRoute(d deps.Deps) api.PeerRoute {
-	return callCopy.Handle(func(_ context.Context, _ string, q api.GuestQuery) (hostCopy, error) { return localCopy(d, q.UUID) })
+	return callCopy.Handle(func(ctx context.Context, _ string, q api.GuestQuery) (hostCopy, error) {
+		return localCopy(ctx, d, q.UUID)
+	})
 }
 
-func localCopy(d deps.Deps, uuid string) (hostCopy, error) {
+func localCopy(ctx context.Context, d deps.Deps, uuid string) (hostCopy, error) {
 	dom, err := d.Local().Definition("", uuid)
 	if err != nil {
 		return hostCopy{}, err
@@ -74,6 +77,8 @@ func localCopy(d deps.Deps, uuid string) (hostCopy, error) {
 	if err != nil {
 		return hostCopy{}, err
 	}
+	// The host that has the newest state may be the reason for the restore.
+	tolerate.Warn(ctx, "keep the newest NVRAM and TPM state for --undo", d.Registry.States().Fetch(ctx, dom.Name))
 	state, err := d.Local().State(dom)
 	return hostCopy{Definition: string(doc), State: state}, err
 }
@@ -83,7 +88,7 @@ func (k restorer) currentCopy(ctx context.Context, p plan) (hostCopy, error) {
 	if p.Current != k.Host {
 		return callCopy.Do(ctx, k.Peers, p.Current, api.GuestQuery{UUID: p.UUID})
 	}
-	return localCopy(k.Deps, p.UUID)
+	return localCopy(ctx, k.Deps, p.UUID)
 }
 
 // changeHistory updates the history of a guest, if it has a record.
