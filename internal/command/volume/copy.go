@@ -187,10 +187,9 @@ func (k volumeCopy) Prepare(ctx context.Context, work activation.Work, plan deps
 		return nil, err
 	}
 
-	// The rest of a volume that had an image was never zeroed, and now becomes part of a raw disk.
 	volume := target.Volume
-	becomesRaw := replaced.Image.Format == deps.FormatQcow2 && model.Volume{Tags: plan.Tags}.Format() != deps.FormatQcow2
-	if becomesRaw && virtualSize < volume.Size {
+	showsWholeVolume := model.Volume{Tags: plan.Tags}.Format() != deps.FormatQcow2
+	if showsWholeVolume && hasUnzeroedSpace(replaced) && virtualSize < volume.Size {
 		steps = append(steps, step.ZeroSteps(deps.Device(volume.Name()), volume.ID.DMUUID(), virtualSize, volume.Size, 0, false)...)
 	}
 	return steps, nil
@@ -205,12 +204,12 @@ func (k volumeCopy) acquireDestination(ctx context.Context, work activation.Work
 	if destination.HasTag(model.TagShared) {
 		return storage.Volume{}, sharedDestination(destination)
 	}
-	if destination.Size < need && !deps.IsThin(plan.Tags) {
-		return storage.Volume{}, tooSmall(destination, need)
-	}
 	content, err := k.overwritable(ctx, destination)
 	if err != nil {
 		return storage.Volume{}, err
+	}
+	if destination.Size < need && !deps.IsThin(plan.Tags) {
+		return storage.Volume{}, tooSmall(content, need)
 	}
 	return content, k.readmit(ctx, plan)
 }

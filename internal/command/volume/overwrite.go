@@ -2,6 +2,7 @@ package volume
 
 import (
 	"context"
+	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -39,7 +40,7 @@ func (k volumeCopy) planOverwrite(
 	}
 	mayGrow := deps.IsThin(plan.Tags)
 	if plan.Bytewise() && !mayGrow && destination.Size < source.Size {
-		return tooSmall(destination, source.Size)
+		return tooSmall(oldContent, source.Size)
 	}
 
 	if err := checkReplaceable(*plan, source, oldContent); err != nil {
@@ -146,7 +147,18 @@ func sharedDestination(destination model.Volume) error {
 	return deps.Unsupported("%s is a template or cluster disk and cannot be overwritten", destination.Name())
 }
 
-func tooSmall(destination model.Volume, need int64) error {
-	return deps.BadRequest("%s is too small (%s, but %s required); extend it with 'lvextend -L %db %s'",
-		destination.Name(), api.FormatSize(destination.Size), api.FormatSize(need), need, destination.Name())
+// hasUnzeroedSpace reports whether a volume can contain the data of deleted volumes: beside its image, or where its creation or
+// extension was interrupted. If a raw disk is copied over it, the rest is zeroed.
+func hasUnzeroedSpace(volume storage.Volume) bool {
+	_, incomplete := volume.HasTagOf(model.TagIncomplete)
+	return incomplete || volume.Image.Format == deps.FormatQcow2
+}
+
+func tooSmall(destination storage.Volume, need int64) error {
+	remedy := fmt.Sprintf("virtlvm volume resize %s --size %dB", destination.Name(), need)
+	if hasUnzeroedSpace(destination) { // that command would resize the image, or refuse the volume
+		remedy = fmt.Sprintf("lvextend -L %db %s", need, destination.Name())
+	}
+	return deps.BadRequest("%s is too small (%s, but %s required); extend it with '%s'",
+		destination.Name(), api.FormatSize(destination.Size), api.FormatSize(need), remedy)
 }

@@ -203,7 +203,8 @@ func TestVolumeCopyOverwrites(t *testing.T) {
 	t.Run("too small", func(t *testing.T) {
 		r := withDestination(t, rig.Size/2)
 		_, err := r.Ask(r.A, api.KindVolumeCopy, args)
-		require.EqualError(t, err, "vg_san/vm2 is too small (4.00 MiB, but 8.00 MiB required); extend it with 'lvextend -L 8388608b vg_san/vm2'")
+		require.EqualError(t, err, "vg_san/vm2 is too small (4.00 MiB, but 8.00 MiB required); "+
+			"extend it with 'virtlvm volume resize vg_san/vm2 --size 8388608B'")
 	})
 	t.Run("fails half-way", func(t *testing.T) {
 		r := withDestination(t, rig.Size)

@@ -139,6 +139,29 @@ func TestRawDiskOverAnImageHasNoOldData(t *testing.T) {
 	assert.False(t, showsDeleted(r.Content("vg_two/copy")))
 }
 
+func TestRawDiskOverUnfinishedSpaceHasNoOldData(t *testing.T) {
+	suite.Ordinary(t)
+	const key = "kvm-b-99"
+	for name, tags := range map[string][]string{
+		"creation":  {model.TagIncomplete + key},
+		"extension": {model.TagIncomplete + key, model.TagExtending + key, model.TagExtendedFrom + key + ":8388608"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := rig.New(t)
+			r.AddVolume("vg_two", "copy", 2*rig.Size)
+			require.NoError(t, os.WriteFile(r.Data("vg_two/copy"), bytes.Repeat(deletedData(), 2), 0o600))
+			for _, tag := range tags {
+				r.Tag("vg_two/copy", tag)
+			}
+
+			r.Completes(api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_two/copy", Overwrite: true})
+			assert.True(t, bytes.HasPrefix(r.Content("vg_two/copy"), rig.Pattern()))
+			assert.False(t, showsDeleted(r.Content("vg_two/copy")))
+			assert.Empty(t, r.Tags("vg_two/copy"))
+		})
+	}
+}
+
 // growLarge needs a job for its zeroing.
 var growLarge = api.ResizeArgs{Volume: "vg_san/vm1", Size: 272 << 20}
 

@@ -60,7 +60,7 @@ func (d Overwritten) Commit(ctx context.Context) (lost string, err error) {
 	if err != nil {
 		return "", err
 	}
-	stale := append(deps.ContentTags(v), deps.EraseTags(v)...)
+	stale := slices.Concat(deps.ContentTags(v), deps.EraseTags(v), v.TagsWith(model.TagExtending), v.TagsWith(model.TagExtendedFrom))
 	if v.HasTag(model.TagSuperseded) {
 		stale = append(stale, model.TagSuperseded)
 		// Its identity has passed to the volume that replaced it.
