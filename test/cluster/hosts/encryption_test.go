@@ -46,6 +46,9 @@ func TestEncryptionOfMigrations(t *testing.T) {
 			}
 		}
 	}
+	limited := func(bandwidth, connections string) string {
+		return "--bandwidth " + bandwidth + " " + strings.Replace(encrypted, "4", connections, 1)
+	}
 	older := func(r *rig.Rig) { r.B.Release.Set(cluster.PreviousRelease) }
 	ownOnA := func(r *rig.Rig) { adoptCertificates(r.T, r.A) }
 	ownOnBoth := func(r *rig.Rig) { adoptCertificates(r.T, r.B, r.A) }
@@ -57,10 +60,15 @@ func TestEncryptionOfMigrations(t *testing.T) {
 	for name, tt := range map[string]struct {
 		prepare          steps
 		options, refusal string
+		bandwidth        int64
 		warns            bool
 	}{
 		"default":                    {options: encrypted},
 		"one connection":             {prepare: steps{set(true, 1)}, options: "--parallel --parallel-connections 2 --tls --tls-destination kvm-b"},
+		"low limit":                  {bandwidth: 2, options: limited("2", "1")},
+		"limit":                      {bandwidth: 200, options: limited("200", "2")},
+		"high limit":                 {bandwidth: 9000, options: limited("9000", "4")},
+		"limit, set connections":     {prepare: steps{set(true, 8)}, bandwidth: 50, options: limited("50", "8")},
 		"off":                        {prepare: steps{set(false, 0)}},
 		"off, several connections":   {prepare: steps{set(false, 3)}, options: "--parallel --parallel-connections 3"},
 		"older release":              {prepare: steps{older}, warns: true},
@@ -87,7 +95,10 @@ func TestEncryptionOfMigrations(t *testing.T) {
 				return
 			}
 
-			result := r.Submitted(r.A, api.KindGuestMigrate, rig.MigrateArgs)
+			args := rig.MigrateArgs
+			args.Bandwidth = tt.bandwidth
+			result := r.Submitted(r.A, api.KindGuestMigrate, args)
+			assert.Equal(t, tt.bandwidth == 2, strings.Contains(result, "at up to 10 MiB/s"), result)
 			_, options, _ := strings.Cut(virsh, "--auto-converge-initial 1")
 			assert.Equal(t, tt.options, strings.TrimSpace(options))
 			assert.Equal(t, tt.warns, strings.Contains(result, "in clear text"), result)

@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"cmp"
 	"context"
 	"net/netip"
 	"slices"
@@ -13,11 +12,17 @@ import (
 	"virtlvm/internal/libvirt/prereq"
 )
 
-// The parallel connections of an encrypted migration. Each encrypts on one processor. With a single one, QEMU would send and
+// The parallel connections of an encrypted migration. Each encrypts on one processor. Without them, QEMU would send and
 // receive in one TLS session, and can then crash when GnuTLS renews its key (https://gitlab.com/qemu-project/qemu/-/issues/1937).
 const (
 	defaultTLSConnections = 4
 	minTLSConnections     = 2
+)
+
+// QEMU checks a bandwidth limit every 100 ms, and lets each parallel connection exceed it by a packet of 512 KiB. Both are in MiB/s.
+const (
+	bandwidthPerConnection = 100
+	minParallelBandwidth   = 10
 )
 
 // transport is what the data connections of a migration need on its destination.
@@ -66,17 +71,33 @@ func (k Migration) transportOptions(ctx context.Context, plan MigrationPlan) ([]
 	}
 
 	connections := k.MigrationSettings().Connections
+	if name == "" && connections <= 1 {
+		return network, nil
+	}
+	if 0 < plan.Bandwidth && plan.Bandwidth < minParallelBandwidth {
+		api.Warn(ctx, api.WarnOther, "", "QEMU can send the memory of guest %s at up to %d MiB/s, because it cannot keep to a lower "+
+			"limit with TLS or several connections", plan.Guest, minParallelBandwidth)
+	}
 	if name == "" {
 		return slices.Concat(parallelOptions(connections), network), nil
 	}
-	connections = max(cmp.Or(connections, defaultTLSConnections), minTLSConnections)
-	return slices.Concat(parallelOptions(connections), network, []string{"--tls", "--tls-destination", name}), nil
+	parallel := parallelOptions(tlsConnections(connections, plan.Bandwidth))
+	return slices.Concat(parallel, network, []string{"--tls", "--tls-destination", name}), nil
+}
+
+// tlsConnections returns the number of parallel connections. By default, a bandwidth limit gets no more than it needs. Even one
+// is separate from the session in which QEMU receives.
+func tlsConnections(configured int, bandwidth int64) int {
+	switch {
+	case configured > 0:
+		return max(configured, minTLSConnections)
+	case bandwidth > 0:
+		return int(min(1+(bandwidth-1)/bandwidthPerConnection, defaultTLSConnections))
+	}
+	return defaultTLSConnections
 }
 
 func parallelOptions(connections int) []string {
-	if connections <= 1 {
-		return nil
-	}
 	return []string{"--parallel", "--parallel-connections", strconv.Itoa(connections)}
 }
 
