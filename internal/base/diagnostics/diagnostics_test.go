@@ -62,6 +62,15 @@ func TestDescriptionsAreRedactedInCommands(t *testing.T) {
 	assert.True(t, json.Valid([]byte(text)), text)
 }
 
+func TestDescriptionsAreRedactedInResults(t *testing.T) {
+	const result = `changed guest vm1; description: "a \"b\"\nhunter2\\" instead of "hunter2"`
+	command, err := json.Marshal(map[string]string{"outcome": result, "state": "COMPLETED"})
+	require.NoError(t, err)
+
+	assert.JSONEq(t, `{"outcome": "changed guest vm1; description: \"REDACTED", "state": "COMPLETED"}`, redact(string(command)))
+	assert.Equal(t, "changed guest vm1; description: \"REDACTED\nnext", redact(result+"\nnext"))
+}
+
 func TestGuestsAreRedacted(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{

@@ -20,6 +20,9 @@ var credentials = []*regexp.Regexp{
 	// redactXML omits the description of a guest, which the arguments of a command repeat: in JSON, or in JSON within a string.
 	regexp.MustCompile(`(?i)("description":[ \t]*")(?:[^"\\\n]|\\.)+`),
 	regexp.MustCompile(`(?i)(\\"description\\":[ \t]*\\")(?:[^"\\\n]|\\[^"\\]|\\\\(?:[^"\\\n]|\\.))+`),
+	// So does the result of guest.set, with the former one. The rest of the string, or else of the line, is removed.
+	regexp.MustCompile(`(description: \\+")(?:[^"\\\n]|\\.)+`),
+	regexp.MustCompile(`(description: ").+`),
 	regexp.MustCompile(`(://[^\s/:@"]*:)[^\s/@"]+@`),
 	regexp.MustCompile(`(https?://[^\s?"'\\]*\?)[^\s"'\\]+`),
 }
