@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+
+	"virtlvm/test/e2e/cluster"
 )
 
 func TestRegressionAccess(t *testing.T) {
@@ -42,13 +44,15 @@ virtlvm guest create private --image /root/private.raw --vg vg_san --memory 64M 
 // membersReachTheirOwnFiles has a member whose user ID belongs to somebody else on the other host.
 func membersReachTheirOwnFiles(e *env) {
 	const as, dir = "runuser -u e2e-carol -- ", "/srv/e2e-members"
-	const files = `install -d -m 755 ` + dir + `; cd ` + dir + `; install -d -m 700 closed pool policy; install -d -o e2e-carol own
+	const share = cluster.SharedDir + "/e2e-members"
+	const files = `install -d -m 755 ` + dir + `; cd ` + dir + `; install -d -m 700 closed pool ` + share + `; ln -s ` + share + ` policy
+install -d -o e2e-carol own
 for f in root group acl own/mine own/root closed/public pool/root policy/root; do truncate -s 1M $f; chmod 600 $f; done
 chown e2e-carol own/mine; chmod 644 closed/public; chgrp e2e-team group; chmod 640 group; ln -s ../root own/link
 `
 	defer e.must(e.b, "rm -r "+dir+"; userdel e2e-carol; userdel e2e-dave; groupdel e2e-team")
 	defer e.must(e.a, "virtlvm backup policy delete e2e; virtlvm guest delete members --yes; virsh pool-undefine e2e-members; "+
-		"rm -r "+dir+"; userdel e2e-carol; userdel e2e-erin; groupdel e2e-team")
+		"rm -r "+dir+" "+share+"; userdel e2e-carol; userdel e2e-erin; groupdel e2e-team")
 	e.must(e.a, `set -e; groupadd e2e-team; useradd -M -u 4001 -G virtlvm,e2e-team e2e-carol; useradd -M -u 4002 -G virtlvm e2e-erin
 `+files+`virsh pool-define-as e2e-members dir --target $PWD/pool
 virtlvm guest create members --image $PWD/root --vg vg_san --memory 64M --network none`)
@@ -75,7 +79,7 @@ my $v = pack("L(SSl)*", 2, 1, 6, -1, 2, 4, 4001, 4, 0, -1, 16, 4, -1, 32, 0, -1)
 
 	permitted(importing(as, "own/mine", e.b.Name))
 	denied(importing(as, "root", e.b.Name))
-	denied(importing("runuser -u e2e-erin -- ", "own/mine", e.b.Name))
+	assert.Contains(e, e.must(e.a, "! "+importing("runuser -u e2e-erin -- ", "own/mine", e.b.Name)+" 2>&1"), "create that account")
 	permitted("ssh " + e.b.Name + " chmod 644 " + dir + "/own/mine && " + importing("runuser -u e2e-erin -- ", "own/mine", e.b.Name))
 
 	permitted(`printf 'memsize = "64"\nide0:0.present = "true"\nide0:0.fileName = "a.vmdk"\n' >own/a.vmx && chmod 644 own/a.vmx &&
@@ -89,7 +93,8 @@ qemu-img create -q -f vmdk -o subformat=monolithicFlat own/a.vmdk 1M && chmod 64
 	denied(as + "virtlvm volume export vg_san/members-vda new.raw")
 	permitted(as + "virtlvm volume export vg_san/members-vda own/export && " + as + "mv own/export own/renamed")
 	permitted(importing(as, "own/renamed", e.a.Name))
-	denied("cat root >own/renamed && " + importing(as, "own/renamed", e.a.Name))
+	permitted("cat root >own/renamed")
+	denied(importing(as, "own/renamed", e.a.Name))
 
 	denied(as + "virtlvm backup create members --to-dir " + dir)
 	denied(as + "virtlvm backup list --dir " + dir + "/closed")

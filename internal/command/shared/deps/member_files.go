@@ -49,12 +49,14 @@ func (u UserFiles) denial(member command.Member, hasAccount bool, path string, w
 		action = "create files in " + path
 	}
 	who := "you"
-	if member.Name != "" {
+	withoutAccount := "submit the command on that host"
+	if member.Name != "" && member.Name != command.Nameless {
 		who = "the user " + member.Name
+		withoutAccount = "create that account and grant it that access"
 	}
 	why := fmt.Sprintf("%s cannot %s on %s; grant that access", who, action, u.Host)
 	if !hasAccount {
-		why = fmt.Sprintf("%s has no account for %s, and not everybody can %s there; submit the command on that host", u.Host, who, action)
+		why = fmt.Sprintf("%s has no account for %s, and not everybody can %s there; %s", u.Host, who, action, withoutAccount)
 	}
 	return api.NewError(api.KindForbidden, "permission denied: "+why+", use a directory pool of libvirt, or run the command as root")
 }
