@@ -19,6 +19,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine/handoff"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/libvirt/running"
@@ -316,6 +317,9 @@ func (s *States) subjectOf(ctx context.Context, dom *domain.Domain) (stateSubjec
 	}
 	resolver := s.registry.engine.Resolver
 	images, err := resolver.Next(ctx, resolver.Walks(dom))
+	if api.KindOf(err) == api.KindUnsupported {
+		return s.subjectOfTemplate(ctx, dom, images)
+	}
 	if tolerate.Failed(err) {
 		return stateSubject{}, model.Volume{}, err
 	}
@@ -330,6 +334,23 @@ func (s *States) subjectOf(ctx context.Context, dom *domain.Domain) (stateSubjec
 		return stateSubject{}, model.Volume{}, nil
 	}
 	return stateSubject{dom: dom, locations: locations, vg: disks[0].VG, holder: s.lastHolder(ctx, disks)}, disks[0], nil
+}
+
+// subjectOfTemplate is subjectOf for a guest that cannot lock its disks for writing, but can still be cloned. The last holder of a
+// template says nothing about the guest's runs.
+func (s *States) subjectOfTemplate(ctx context.Context, dom *domain.Domain, images []inventory.Image) (stateSubject, model.Volume, error) {
+	for i := range images {
+		images[i].Role = model.RoleBacking
+	}
+	if err := s.registry.engine.Resolver.Locate(ctx, images); tolerate.Failed(err) {
+		return stateSubject{}, model.Volume{}, err
+	}
+	i := slices.IndexFunc(images, func(image inventory.Image) bool { return image.Managed })
+	if i < 0 {
+		return stateSubject{}, model.Volume{}, nil
+	}
+	disk := images[i].Need.Volume
+	return stateSubject{dom: dom, locations: s.locations(dom), vg: disk.VG}, disk, nil
 }
 
 // Choose is for an administrator's choice of this host's copy of a guest. That copy gets the newest state of the hosts that

@@ -30,17 +30,19 @@ func (o *ownDisks) adapt(_ *cluster.Host, d *deps.Deps) {
 	peers := d.Peers
 	d.Peers = api.CallerFunc(func(ctx context.Context, host, path string, in, out any) error {
 		if o.active.Load() && path == "/v1/peer/backup/token" {
-			request, _ := json.Marshal(in)
-			in = json.RawMessage(bytes.ReplaceAll(request, []byte(o.path), []byte(o.other)))
+			in = o.translate(in)
 		}
-		return peers.Call(ctx, host, path, in, out)
+		err := peers.Call(ctx, host, path, in, out)
+		if err == nil && o.active.Load() && path == "/v1/peer/backup/known" {
+			return json.Unmarshal(o.translate(out), out)
+		}
+		return err
 	})
 }
 
-// unmount keeps a host from using a directory.
-func unmount(t *testing.T, h *cluster.Host, dir string) {
-	require.NoError(t, os.MkdirAll(h.Dir+"/etc", 0o700))
-	require.NoError(t, os.WriteFile(h.Dir+"/etc/fstab", []byte("nas:/backup "+dir+" nfs\n"), 0o600))
+func (o *ownDisks) translate(message any) json.RawMessage {
+	text, _ := json.Marshal(message)
+	return bytes.ReplaceAll(text, []byte(o.path), []byte(o.other))
 }
 
 func TestPolicyNeedsTheSameDirectoriesOnAllHosts(t *testing.T) {
@@ -75,7 +77,8 @@ func TestPolicyNeedsTheSameDirectoriesOnAllHosts(t *testing.T) {
 			assert.Equal(t, "ok", state())
 			assert.Equal(t, "[]", healthProblems(s))
 
-			unmount(t, s.B, disks.path)
+			require.NoError(t, os.Remove(disks.other))
+			disks.active.Store(true)
 			s.After(time.Minute)
 			assert.Equal(t, "failed", state())
 			assert.Contains(t, problemsAfterPass(s), "kvm-b cannot use "+disks.path)
@@ -85,6 +88,7 @@ func TestPolicyNeedsTheSameDirectoriesOnAllHosts(t *testing.T) {
 
 func TestLatestBackupIsTheSameFromEveryHost(t *testing.T) {
 	suite.Ordinary(t)
+	disks := &ownDisks{path: t.TempDir(), other: t.TempDir()}
 	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
 		ask := func(kind string, args any) string {
 			c := s.Submit("kvm-b", kind, args)
@@ -96,21 +100,21 @@ func TestLatestBackupIsTheSameFromEveryHost(t *testing.T) {
 		s.AddGuest(1)
 		first := takeBackup(s)
 		s.After(time.Hour)
-		s.Dir = t.TempDir()
+		s.Dir = disks.path
 		second := takeBackup(s)
 
 		assert.Contains(t, restore(""), "from backup "+second.ID)
 		assert.Contains(t, ask(api.KindBackupList, api.BackupListArgs{}), "found: 2")
 		assert.Contains(t, ask(api.KindBackupVerify, api.BackupVerifyArgs{Guest: "vm1"}), "verified: 2")
 
-		unmount(t, s.B, s.Dir)
+		disks.active.Store(true)
 		for _, selection := range []string{"", second.ID, "2027-01-01 23:00 UTC"} {
-			assert.Contains(t, restore(selection), "backup "+second.ID+" of guest vm1 is in "+s.Dir+" on kvm-a")
+			assert.Contains(t, restore(selection), "backup "+second.ID+" of guest vm1 is in "+disks.other+" on kvm-a")
 		}
 		assert.Contains(t, restore(first.ID), "from backup "+first.ID)
 		assert.Contains(t, restore("2027-01-01 12:30 UTC"), "from backup "+first.ID)
-		assert.Contains(t, ask(api.KindBackupList, api.BackupListArgs{}), "kvm-a has backups in "+s.Dir)
-	})
+		assert.Contains(t, ask(api.KindBackupList, api.BackupListArgs{}), "kvm-a has backups in "+disks.other)
+	}, disks.adapt)
 }
 
 func TestSilentHostMayKnowALaterBackup(t *testing.T) {

@@ -25,10 +25,13 @@ import (
 	"virtlvm/test/san"
 )
 
-// traces lists the files of a host that are named after vm1 or its UUID.
+// traces lists the files of a host that are named after vm1 or its UUID, apart from the state that stays with kept disks.
 func traces(h *cluster.Host) (paths []string) {
 	for _, dir := range []string{"etc", "var/lib/libvirt", "state"} {
 		_ = filepath.WalkDir(filepath.Join(h.Dir, dir), func(path string, e fs.DirEntry, err error) error {
+			if path == model.DirKeptState.Path(h.Dir+"/state") {
+				return fs.SkipDir
+			}
 			if err == nil && (strings.Contains(e.Name(), "vm1") || strings.Contains(e.Name(), cluster.UUID(1))) {
 				paths = append(paths, strings.TrimPrefix(path, h.Dir))
 			}
@@ -249,6 +252,7 @@ func TestGuestDeleteKeepsVolumes(t *testing.T) {
 	r.Completes(api.KindGuestDelete, rig.KeepVM1)
 	deleted(r, volumes...)
 	assert.Equal(t, rig.Pattern(), r.Content("vg_san/vm1"))
+	assert.DirExists(t, model.DirKeptState.Path(r.A.Dir+"/state")+"/vm1-"+cluster.UUID(1))
 
 	cluster.Define(t, r.A, "next", 2)
 	r.Completes(api.KindGuestAttach, api.AttachArgs{Guest: "next", Volume: chain[0], Config: true})
