@@ -65,7 +65,8 @@ func TestEncryptionOfMigrations(t *testing.T) {
 	}{
 		"default":                    {options: encrypted},
 		"one connection":             {prepare: steps{set(true, 1)}, options: "--parallel --parallel-connections 2 --tls --tls-destination kvm-b"},
-		"low limit":                  {bandwidth: 2, options: limited("2", "1")},
+		"low limit":                  {bandwidth: 1, options: "--bandwidth 1 --tls --tls-destination kvm-b"},
+		"low limit, set connections": {prepare: steps{set(true, 2)}, bandwidth: 2, options: limited("2", "2")},
 		"limit":                      {bandwidth: 200, options: limited("200", "2")},
 		"high limit":                 {bandwidth: 9000, options: limited("9000", "4")},
 		"limit, set connections":     {prepare: steps{set(true, 8)}, bandwidth: 50, options: limited("50", "8")},
@@ -107,7 +108,7 @@ func TestEncryptionOfMigrations(t *testing.T) {
 }
 
 func TestRemovedHostIsNoLongerTrusted(t *testing.T) {
-	suite.Ordinary(t)
+	suite.Sweep(t)
 	rig.WithFleet(t, func(t *testing.T, f *rig.Fleet) {
 		authorities := func(h *cluster.Host) int {
 			require.NoError(t, h.Node().Trust.Refresh())

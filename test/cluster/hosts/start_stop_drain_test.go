@@ -135,7 +135,8 @@ func TestHostingDrainAndRestore(t *testing.T) {
 	r.B.Release.Set(cluster.FirstRelease)
 	r.SetMemory(r.Third, 0)
 	assert.Regexp(t, `^failed: .*kvm-b \(its virtlvm is too old`, r.Do(r.A, api.KindHostDrain, drain))
-	assert.Equal(t, "kvm-a is drained; migrated vm4 to kvm-b", r.Do(r.A, api.KindHostDrain, api.DrainArgs{Host: "kvm-a", To: "kvm-b"}))
+	assert.Regexp(t, "^kvm-a is drained; migrated vm4 to kvm-b; warning: .* in clear text",
+		r.Do(r.A, api.KindHostDrain, api.DrainArgs{Host: "kvm-a", To: "kvm-b"}))
 	r.B.Release.Set("")
 
 	require.NoError(t, r.B.Virt.Destroy(ctx, "vm4"))

@@ -264,6 +264,10 @@ func TestVolumeDeleteKeepsOthersOut(t *testing.T) {
 		r.Cluster.Cut.Set(func(_, to, path string) bool { return silent.Load() && to == "kvm-b" && path == api.CallNamed.Path })
 		v := comesBack(w, func() {
 			silent.Store(false)
+			for _, mode := range []string{"-aey", "-an"} { // the host that is down must not be the last to have used it
+				_, err := r.B.Run("lvchange", mode, "vg_san/old")
+				require.NoError(t, err)
+			}
 			require.Equal(t, command.Done, r.MustAsk(r.B, api.KindVolumeCopy, over).End().Outcome)
 		})
 		assert.Equal(t, command.NotDone, v.Outcome, v.Reason)

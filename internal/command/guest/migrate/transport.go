@@ -8,8 +8,11 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/prereq"
+	"virtlvm/internal/libvirt/rpc"
 )
 
 // The parallel connections of an encrypted migration. Each encrypts on one processor. Without them, QEMU would send and
@@ -24,6 +27,10 @@ const (
 	bandwidthPerConnection = 100
 	minParallelBandwidth   = 10
 )
+
+// maxSingleSessionMemory is the size of a guest that may use one TLS session, in bytes. Its migration ends or is aborted before it
+// has sent the 32 GiB after which GnuTLS renews the key.
+const maxSingleSessionMemory = 512 << 20
 
 // transport is what the data connections of a migration need on its destination.
 type transport struct {
@@ -74,7 +81,12 @@ func (k Migration) transportOptions(ctx context.Context, plan MigrationPlan) ([]
 	if name == "" && connections <= 1 {
 		return network, nil
 	}
-	if 0 < plan.Bandwidth && plan.Bandwidth < minParallelBandwidth {
+	tls := []string{"--tls", "--tls-destination", name}
+	isSlow := 0 < plan.Bandwidth && plan.Bandwidth < minParallelBandwidth
+	if isSlow && connections <= 1 && k.fitsOneSession(ctx, plan) {
+		return slices.Concat(network, tls), nil
+	}
+	if isSlow {
 		api.Warn(ctx, api.WarnOther, "", "QEMU can send the memory of guest %s at up to %d MiB/s, because it cannot keep to a lower "+
 			"limit with TLS or several connections", plan.Guest, minParallelBandwidth)
 	}
@@ -82,7 +94,19 @@ func (k Migration) transportOptions(ctx context.Context, plan MigrationPlan) ([]
 		return slices.Concat(parallelOptions(connections), network), nil
 	}
 	parallel := parallelOptions(tlsConnections(connections, plan.Bandwidth))
-	return slices.Concat(parallel, network, []string{"--tls", "--tls-destination", name}), nil
+	return slices.Concat(parallel, network, tls), nil
+}
+
+// fitsOneSession reports whether the guest is known to be small enough for a single TLS session, which keeps to any bandwidth limit.
+func (k Migration) fitsOneSession(ctx context.Context, plan MigrationPlan) bool {
+	definition, err := k.Virt.Migratable(ctx, plan.UUID, rpc.InGuest)
+	if err != nil {
+		tolerate.Log(ctx, "read the definition of a running guest", err)
+		return false
+	}
+	size, _, err := placement.RequiredMemory(definition)
+	tolerate.Log(ctx, "read the size of a guest's memory", err)
+	return 0 < size && size <= maxSingleSessionMemory
 }
 
 // tlsConnections returns the number of parallel connections. By default, a bandwidth limit gets no more than it needs. Even one
