@@ -91,7 +91,8 @@ func TestWrapperRegistersAForkWithoutLibvirtsClient(t *testing.T) {
 
 	r.prints("id 0x766c7601\nstock acquire\n", "lockd.so", "remoteDispatchDomainResume")
 	r.prints("id 0x766c7602\nstock acquire\n", "lockd.so", "remoteDispatchDomainCheckpointDelete")
-	r.prints(throughStock, "lockd.so", "remoteDispatchDomainBlockCommit")
+	r.prints("id 0x766c7603\nstock acquire\n", "lockd.so", "remoteDispatchDomainBlockCommit")
+	r.prints(throughStock, "lockd.so", "remoteDispatchDomainBlockCopy")
 }
 
 func TestWrapperPassesOtherDriversOnUnchanged(t *testing.T) {

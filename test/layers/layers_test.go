@@ -94,7 +94,7 @@ var withoutLibraries = []string{"hooks/...", "internal/api", "internal/journal/s
 
 var testSupport = []string{
 	"test/...", "internal/base/run/runtest", "internal/cli/setup/setuptest", "internal/command/shared/job/jobtest",
-	"internal/engine/enginetest",
+	"internal/engine/enginetest", "internal/base/limit/limittest",
 }
 
 // reserved lists the imports that only the given packages or files may use.
