@@ -23,10 +23,10 @@ func TestBackupAfterAProgramHasTheWritesThatNoBitmapMarks(t *testing.T) {
 			require.Empty(s.T, cluster.ExitTool(s.T, s.B, cluster.FirstTool))
 		},
 		"activate": func(s *rig.BackupSim, write func()) {
-			_, err := s.B.Engine().Operator.Activate(ctx, volume, "operator uid 0")
+			_, err := s.B.Engine().Activate(ctx, volume, "operator uid 0")
 			require.NoError(s.T, err)
 			write()
-			_, err = s.B.Engine().Operator.Deactivate(ctx, volume, "operator uid 0")
+			_, err = s.B.Engine().Deactivate(ctx, volume, "operator uid 0")
 			require.NoError(s.T, err)
 		},
 	} {

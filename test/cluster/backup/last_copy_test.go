@@ -73,7 +73,7 @@ func TestLeftoverIsPrunedIfAnotherLUNIsLost(t *testing.T) {
 
 func TestLeftoverIsKeptIfTheVGOfItsSuccessorIsLost(t *testing.T) {
 	suite.Ordinary(t)
-	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+	rig.WithBackupSim(t, func(_ *testing.T, s *rig.BackupSim) {
 		moveToSAN(s)
 		loseVG(s, "vg_san")
 		notice(s)
@@ -86,7 +86,7 @@ func TestLeftoverIsKeptIfTheVGOfItsSuccessorIsLost(t *testing.T) {
 
 func TestPreviousDiskIsKeptWhileTheRestoredOneIsLost(t *testing.T) {
 	suite.Ordinary(t)
-	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+	rig.WithBackupSim(t, func(_ *testing.T, s *rig.BackupSim) {
 		s.AddGuest(1)
 		saveGuest(s, "vm1")
 		s.Restore(api.BackupRestoreArgs{Guest: "vm1", Dir: s.Dir, ToVG: "vg_two"})

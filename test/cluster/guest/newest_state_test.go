@@ -19,8 +19,8 @@ import (
 var keepA = api.ResolveEditArgs{Guest: "vm1", Keep: "kvm-a"}
 
 // withStateOnBoth defines the unregistered vm1 on kvm-a and kvm-b, with the state "first" from a run on kvm-a.
-func withStateOnBoth(t *testing.T, more ...string) *rig.Rig {
-	r := rig.New(t, more...)
+func withStateOnBoth(t *testing.T) *rig.Rig {
+	r := rig.New(t)
 	for _, h := range []*cluster.Host{r.A, r.B} {
 		r.ExtendVM1(h, "<nvram>"+rig.ColdNVRAM+"</nvram>", rig.EmulatedTPM(""))
 		r.PutFile(h, "/usr/bin/swtpm", "")
@@ -48,13 +48,13 @@ func assertState(r *rig.Rig, h *cluster.Host, want string) {
 	assert.Equal(r.T, want, cluster.HostFile(h, rig.ColdTPM), "TPM on %s", h.Name)
 }
 
-// migrateToB migrates vm1 from kvm-a with virsh. It then changes its state there.
-func migrateToB(r *rig.Rig, options fakevirt.MigrateOptions, content string) {
+// migrateToB migrates vm1 from kvm-a with virsh. It then changes its state there to "second".
+func migrateToB(r *rig.Rig, options fakevirt.MigrateOptions) {
 	r.T.Helper()
 	r.StartOn(r.A)
 	require.NoError(r.T, fakevirt.Migrate(ctx, r.A.Virt, r.B.Virt, "vm1", options))
 	cluster.AwaitMode(r.T, r.B, "ex")
-	writeState(r, r.B, content)
+	writeState(r, r.B, "second")
 }
 
 func TestStartFetchesTheNewestState(t *testing.T) {
@@ -62,12 +62,12 @@ func TestStartFetchesTheNewestState(t *testing.T) {
 	for name, before := range map[string]func(*rig.Rig){
 		"started there": func(r *rig.Rig) { runWithState(r, r.B, "second") },
 		"migrated": func(r *rig.Rig) {
-			migrateToB(r, fakevirt.MigrateOptions{Persistent: true}, "second")
+			migrateToB(r, fakevirt.MigrateOptions{Persistent: true})
 			require.NoError(r.T, r.B.Virt.Destroy(ctx, "vm1"))
 		},
 		"migrated without its definition": func(r *rig.Rig) {
 			r.RemoveDefinition(r.B)
-			migrateToB(r, fakevirt.MigrateOptions{}, "second")
+			migrateToB(r, fakevirt.MigrateOptions{})
 			require.NoError(r.T, r.B.Virt.Destroy(ctx, "vm1"))
 		},
 		"a command has locked the disk here since": func(r *rig.Rig) {
@@ -159,7 +159,7 @@ func TestIntactStateStartsWithoutOtherHosts(t *testing.T) {
 	t.Run("it has migrated here", func(t *testing.T) {
 		t.Parallel()
 		r := withStateOnBoth(t)
-		migrateToB(r, fakevirt.MigrateOptions{}, "second")
+		migrateToB(r, fakevirt.MigrateOptions{})
 		failHost(r, r.A)
 		require.NoError(t, r.B.Virt.Destroy(ctx, "vm1"))
 		r.StartOn(r.B)
@@ -263,7 +263,7 @@ func TestUndoBringsBackTheNewestState(t *testing.T) {
 	series, restore := r.BackupSeries()
 	series.Add(t, 1)
 	r.RemoveDefinition(r.B)
-	migrateToB(r, fakevirt.MigrateOptions{}, "second")
+	migrateToB(r, fakevirt.MigrateOptions{})
 	r.PutFile(r.B, variables, "second")
 	require.NoError(t, r.B.Virt.Destroy(ctx, "vm1"))
 
@@ -284,7 +284,7 @@ func TestCommandsReadTheNewestState(t *testing.T) {
 			t.Parallel()
 			r := withStateOnBoth(t)
 			r.RemoveDefinition(r.B)
-			migrateToB(r, fakevirt.MigrateOptions{}, "second")
+			migrateToB(r, fakevirt.MigrateOptions{})
 			require.NoError(t, r.B.Virt.Destroy(ctx, "vm1"))
 			r.Completes(kind, args)
 			assertState(r, r.A, "second")

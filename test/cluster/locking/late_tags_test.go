@@ -17,11 +17,11 @@ import (
 	"virtlvm/test/fakevirt"
 )
 
-// beforeLocks calls do before each activation of a volume on a host, with the number of that attempt.
-func beforeLocks(h *cluster.Host, volume string, do func(attempt int)) {
+// beforeLocks calls do before each activation of vg_san/late on a host, with the number of that attempt.
+func beforeLocks(h *cluster.Host, do func(attempt int)) {
 	attempts := 0
 	h.Cluster.At.Set(func(_ context.Context, d *cluster.Daemon, p cluster.Point) {
-		activates := p.What == "lvchange -aey "+volume || p.What == "lvchange -asy "+volume
+		activates := p.What == "lvchange -aey vg_san/late" || p.What == "lvchange -asy vg_san/late"
 		if d.Host == h && !p.After && activates {
 			attempts++
 			do(attempts)
@@ -74,7 +74,7 @@ func TestATagBetweenTheListingAndTheLockCounts(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			a, b := lateTagHosts(t)
-			beforeLocks(a, "vg_san/late", func(int) { addTag(t, b, tc.tag, "vg_san/late") })
+			beforeLocks(a, func(int) { addTag(t, b, tc.tag, "vg_san/late") })
 			require.ErrorContains(t, tc.lock(t, a), tc.refusal)
 		})
 	}
@@ -84,7 +84,7 @@ func TestACommandReadsTheTagsUnderItsLock(t *testing.T) {
 	suite.Ordinary(t)
 	for _, role := range []model.Role{model.RoleBacking, model.RoleWritable} {
 		a, b := lateTagHosts(t)
-		beforeLocks(a, "vg_san/late", func(int) { addTag(t, b, model.TagSuperseded, "vg_san/late") })
+		beforeLocks(a, func(int) { addTag(t, b, model.TagSuperseded, "vg_san/late") })
 		v, err := a.Engine().Acquire(ctx, activation.Work{Key: "k"}, "vg_san/late", role)
 		require.NoError(t, err)
 		assert.True(t, v.HasTag(model.TagSuperseded), role)
@@ -96,7 +96,7 @@ func TestAStartInABusyVolumeGroup(t *testing.T) {
 	const unconditional = 3
 	for _, frozen := range []bool{false, true} {
 		a, b := lateTagHosts(t)
-		beforeLocks(a, "vg_san/late", func(attempt int) {
+		beforeLocks(a, func(attempt int) {
 			addTag(t, b, fmt.Sprint("change", attempt), "vg_san/other")
 			if frozen && attempt == unconditional {
 				addTag(t, b, model.TagFrozen, "vg_san/late")
@@ -117,7 +117,7 @@ func TestAStartInABusyVolumeGroup(t *testing.T) {
 func TestAStartThatOverlapsASaveVoidsItsMark(t *testing.T) {
 	suite.Ordinary(t)
 	a, b := lateTagHosts(t)
-	beforeLocks(a, "vg_san/late", func(attempt int) {
+	beforeLocks(a, func(attempt int) {
 		if attempt == 1 {
 			addTag(t, b, model.TagMemory+"1:saved:"+cluster.UUID(2)+":A.1:1:2", "vg_san/late")
 		}

@@ -40,7 +40,7 @@ func TestLockOfASlowerHostIsNotTakenEarly(t *testing.T) {
 	assert.Equal(t, expiry.Comparison{Own: 60, Others: map[string]int{"kvm-a": longTimeout}}, found)
 
 	failPastDefaultExpiry(c, a, b)
-	hosts, err := b.Engine().Cluster.Hosts(ctx)
+	hosts, err := b.Engine().Hosts(ctx)
 	require.NoError(t, err)
 	assert.Equal(t, model.HostFail, hosts["kvm-a"]["vg_san"].State, "automatic restart waits for this")
 	refused(t, b, "its watchdog can take 1200 s, and that of this host 60 s")
@@ -73,7 +73,7 @@ func TestTimeoutOfAnOlderReleaseIsUnknown(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, expiry.Comparison{Own: 10, Others: map[string]int{"kvm-a": 0}}, found)
 
-	hosts, err := b.Engine().Cluster.Hosts(ctx)
+	hosts, err := b.Engine().Hosts(ctx)
 	require.NoError(t, err)
 	assert.Equal(t, 60, b.Node().Timeouts.Of("vg_san", hosts["kvm-a"]["vg_san"]), "it is given the default")
 }
