@@ -16,7 +16,8 @@ func (p *program) guestResetStateCommand() *cli.Command {
 		summary: "Delete the UEFI variables or the TPM state of a stopped guest",
 		text: "Deletes the selected state on every host that defines the guest, and in the record of a registered guest. At the " +
 			"next start, libvirt creates the NVRAM from its template and a new TPM. Boot entries and enrolled keys are lost. " +
-			"A copy of the TPM state is kept, because it may unlock the disks; the result says where. The guest must be shut off and have no managed-save " +
+			"A copy of the TPM state is kept, because it may unlock the disks; the result says where. " +
+			"The guest must be shut off and have no managed-save " +
 			"image. The result names the hosts that were not reached.",
 		example: "virtlvm guest reset-state web1 --nvram",
 		flags:   backgroundFlags(boolFlag("nvram", "Reset the UEFI variables"), boolFlag("tpm", "Reset the emulated TPM"), yesFlag()),

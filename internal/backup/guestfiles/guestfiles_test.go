@@ -157,7 +157,9 @@ func TestMembersAreUniqueAndNeverBelowALink(t *testing.T) {
 }
 
 func TestRefusalsWriteNothing(t *testing.T) {
-	files := map[string]string{"/etc/fstab": "UUID=1 /srv/db xfs\ntmpfs /tmp tmpfs\n/dev/sr0 /tmp/cd udf noauto", "/srv/db/x": "", "/tmp/a": ""}
+	files := map[string]string{
+		"/etc/fstab": "UUID=1 /srv/db xfs\ntmpfs /tmp tmpfs\n/dev/sr0 /tmp/cd udf noauto", "/srv/db/x": "", "/tmp/a": "",
+	}
 	for _, test := range []struct {
 		path            api.GuestPath
 		filesystem      string

@@ -69,7 +69,8 @@ func (lk *Locks) HeldBy(v model.Volume, holders []model.Holder) error {
 		}
 	}
 	if len(others) == 0 && len(holders) > 0 {
-		return api.Errorf(api.KindLocking, "%s has an orphaned lease from a previous lvmlockd process on this host; %s", v.Name(), lease.AdoptionRemedy)
+		return api.Errorf(api.KindLocking, "%s has an orphaned lease from a previous lvmlockd process on this host; %s",
+			v.Name(), lease.AdoptionRemedy)
 	}
 	if len(others) == 0 {
 		return api.WrapError(api.KindHeld, fmt.Sprintf("%s was locked by another host a moment ago, but is now free; try again", v.Name()), ErrUnsettled)

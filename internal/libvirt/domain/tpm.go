@@ -24,5 +24,6 @@ func (r *Resolver) TPMBlocker(d *Domain) string {
 
 // TPMOverwritten is the reason of TPMBlocker for the state at a path.
 func TPMOverwritten(path string) string {
-	return fmt.Sprintf("libvirt would overwrite the shared TPM state %s at the start of a live migration; shut down the guest to move it", path)
+	return fmt.Sprintf("libvirt would overwrite the shared TPM state %s at the start of a live migration; "+
+		"shut down the guest to move it", path)
 }

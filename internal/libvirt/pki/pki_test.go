@@ -79,7 +79,9 @@ func TestOwnDirectory(t *testing.T) {
 	assert.True(t, installed.Managed)
 	assert.Equal(t, Link, installed.Dir)
 	assert.Empty(t, f.files(DefaultDir), "consoles would use them")
-	for file, mode := range map[string]os.FileMode{DefaultDir: 0o755, OwnDir: 0o755, Link + "/ca-cert.pem": 0o644, Link + "/server-key.pem": 0o440} {
+	for file, mode := range map[string]os.FileMode{
+		DefaultDir: 0o755, OwnDir: 0o755, Link + "/ca-cert.pem": 0o644, Link + "/server-key.pem": 0o440,
+	} {
 		have, err := accessOf(f.path(file))
 		require.NoError(t, err)
 		assert.Equal(t, mode, have.mode, file)

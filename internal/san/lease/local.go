@@ -28,7 +28,8 @@ type Local struct {
 }
 
 // AdoptionRemedy is the remedy for the locks of a previous lvmlockd.
-const AdoptionRemedy = "run 'virtlvm check --fix' on that host to adopt them or, with LVM before 2.03.25, shut its guests down and reboot it"
+const AdoptionRemedy = "run 'virtlvm check --fix' on that host to adopt them or, " +
+	"with LVM before 2.03.25, shut its guests down and reboot it"
 
 // LocalVG is a VG as lvmlockd knows it.
 type LocalVG struct {

@@ -132,15 +132,18 @@ func TestClassify(t *testing.T) {
 		},
 		"lockspace not started": {
 			[]Failure{{Kind: VGLockFailed, VG: "vg_san"}},
-			api.KindLocking, "cannot activate vg_san/m8: volume group vg_san: locking the metadata failed; if the lockspace is not started, run 'virtlvm check --fix'",
+			api.KindLocking, "cannot activate vg_san/m8: volume group vg_san: locking the metadata failed; " +
+				"if the lockspace is not started, run 'virtlvm check --fix'",
 		},
 		"lockspace starting": {
 			[]Failure{{Kind: VGLockFailed, VG: "vg_san", Reason: "lock start in progress"}},
-			api.KindLocking, "cannot activate vg_san/m8: volume group vg_san: locking the metadata failed (lock start in progress); if the lockspace is not started, run 'virtlvm check --fix'",
+			api.KindLocking, "cannot activate vg_san/m8: volume group vg_san: locking the metadata failed (lock start in progress); " +
+				"if the lockspace is not started, run 'virtlvm check --fix'",
 		},
 		"sanlock killed": {
 			[]Failure{{Kind: VGLockFailed, VG: "vg_san", Reason: "error -221"}},
-			api.KindLocking, "cannot activate (shared) vg_san/m1: volume group vg_san: locking the metadata failed (error -221); if the lockspace is not started, run 'virtlvm check --fix'",
+			api.KindLocking, "cannot activate (shared) vg_san/m1: volume group vg_san: locking the metadata failed (error -221); " +
+				"if the lockspace is not started, run 'virtlvm check --fix'",
 		},
 		"lvmlockd killed, activate": {
 			[]Failure{{Kind: LockdDown, VG: "vg_san"}},

@@ -19,7 +19,9 @@ import (
 const (
 	vgsLine = "vgs --reportformat json --units b --nosuffix -o vg_name,vg_uuid,vg_lock_type,vg_autoactivation," +
 		"vg_extent_size,vg_size,vg_free,vg_attr,vg_tags,lv_count,vg_mda_size,vg_mda_free,pv_count,vg_missing_pv_count"
-	lvsLine = "lvs --reportformat json --units b --nosuffix -o vg_name,vg_uuid,vg_lock_type,lv_name,lv_uuid,lv_lockargs,segtype,lv_tags,origin,pool_lv,lv_size,lv_allocation_locked,vg_extent_size,vg_size,vg_free,seg_start,seg_size,stripe_size,devices,vg_seqno "
+	lvsLine = "lvs --reportformat json --units b --nosuffix -o vg_name,vg_uuid,vg_lock_type,lv_name,lv_uuid,lv_lockargs," +
+		"segtype,lv_tags,origin,pool_lv,lv_size,lv_allocation_locked,vg_extent_size,vg_size,vg_free,seg_start," +
+		"seg_size,stripe_size,devices,vg_seqno "
 	sanUUID = "rzVnFw-xSeB-09td-ZB0l-XEew-JKuz-IwlU8M"
 )
 

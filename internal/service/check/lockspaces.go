@@ -56,7 +56,8 @@ func checkAbandoned(f *Facts) Result {
 		if l.GlobalLock { // after a drop, lvmlockd would ask for it there until it is restarted
 			otherwise = "move the global lock as in " + lostStorageGuide
 		}
-		found.fail(rejoinRemedy(l.VG)+"; if it is gone for good, "+otherwise, "the storage of %s has failed, and sanlock has left its lockspace", l.VG)
+		found.fail(rejoinRemedy(l.VG)+"; if it is gone for good, "+otherwise,
+			"the storage of %s has failed, and sanlock has left its lockspace", l.VG)
 	}
 	return found.result("")
 }

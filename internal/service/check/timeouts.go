@@ -43,7 +43,8 @@ func checkTimeouts(f *Facts) Result {
 	case f.Timeouts.Err != nil:
 		return skip("a lockspace cannot be read")
 	case len(silent) > 0 && own != lease.DefaultWatchdogTimeout:
-		found.warn("upgrade virtlvm there, or see 'virtlvm peer test HOST'", "this host has %d s, but that of %s is unknown", own, join(silent, ", "))
+		found.warn("upgrade virtlvm there, or see 'virtlvm peer test HOST'",
+			"this host has %d s, but that of %s is unknown", own, join(silent, ", "))
 	case len(silent) > 0:
 		return skip("that of %s is unknown", join(silent, ", "))
 	}

@@ -162,7 +162,9 @@ func TestDrillNeverBecomesTheLatest(t *testing.T) {
 		choice := regexp.MustCompile(`cluster (\w+) from [^,]* up to backup ` + production.ID).FindStringSubmatch(refusal)
 		require.NotNil(t, choice, refusal)
 
-		for _, args := range []api.ClusterRestoreArgs{{From: remote, Cluster: choice[1]}, {From: remote, AsOf: production.Created.Add(time.Hour)}} {
+		for _, args := range []api.ClusterRestoreArgs{
+			{From: remote, Cluster: choice[1]}, {From: remote, AsOf: production.Created.Add(time.Hour)},
+		} {
 			var result api.ClusterRestoreResult
 			require.NoError(t, json.Unmarshal(s.Must(api.KindClusterRestore, args).Answer, &result))
 			assert.Equal(t, production.ID, result.Guests[0].Backup)

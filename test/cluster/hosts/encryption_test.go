@@ -64,7 +64,7 @@ func TestEncryptionOfMigrations(t *testing.T) {
 		warns            bool
 	}{
 		"default":                    {options: encrypted},
-		"one connection":             {prepare: steps{set(true, 1)}, options: "--parallel --parallel-connections 2 --tls --tls-destination kvm-b"},
+		"one connection":             {prepare: steps{set(true, 1)}, options: strings.Replace(encrypted, "4", "2", 1)},
 		"low limit":                  {bandwidth: 1, options: "--bandwidth 1 --tls --tls-destination kvm-b"},
 		"low limit, set connections": {prepare: steps{set(true, 2)}, bandwidth: 2, options: limited("2", "2")},
 		"limit":                      {bandwidth: 200, options: limited("200", "2")},
