@@ -43,9 +43,9 @@ systemctl stop e2e-client; systemctl reset-failed e2e-client 2>/dev/null; system
 	})
 }
 
-// EnableGate turns the gate on, also where it was turned off.
+// EnableGate turns the gate on, if the installed release has one.
 func (h *Host) EnableGate(ctx context.Context) error {
-	_, err := h.Must(ctx, "virtlvm setup --gate on --yes")
+	_, err := h.Must(ctx, "test ! -e /usr/sbin/virtlvm-gate || virtlvm setup --gate on --yes")
 	return err
 }
 

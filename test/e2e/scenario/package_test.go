@@ -109,10 +109,13 @@ const oldVersion = "0.0.1"
 func (e *env) installOld() (upgrade func()) {
 	e.Helper()
 	const units = "virtlvmd.service virtlvmd.socket virtlvmd-ro.socket virtlvmd-peer.socket"
+	// Install first, as the manual says: the removal of the gate restarts libvirt, whose hook starts the new daemon again.
 	e.install(suite.debs.Old)
 	e.must(e.a, "systemctl stop "+units+" && rm -f /var/lib/virtlvm/virtlvm.db*")
 	e.must(e.a, "systemctl start "+units)
 	require.Equal(e, oldVersion, e.daemonVersion(e.a))
+	e.must(e.a, "systemctl reset-failed")
+	require.NoError(e, e.a.EnableGate(e.ctx)) // by oldVersion, the package has taken it for a release without one
 	var once sync.Once
 	return func() {
 		once.Do(func() {
@@ -176,7 +179,7 @@ func (e *env) removeGate() { e.must(e.a, "/usr/lib/virtlvm/remove-gate && virsh 
 
 const gateAlarm = "virtlvm alarm list | grep check/kvm-a/libvirt.gate"
 
-// gateFollowsPackage: an upgrade restarts the gate, or enables it unless it was turned off. A downgrade keeps it.
+// gateFollowsPackage: an upgrade restarts the gate, or enables it unless it was turned off.
 func gateFollowsPackage(e *env) {
 	const guest, gatePID = "gated", "systemctl show -p MainPID --value virtlockd"
 	require.NoError(e, e.a.EnableGate(e.ctx))
@@ -192,8 +195,7 @@ func gateFollowsPackage(e *env) {
 
 	upgrade := e.installOld()
 	defer upgrade()
-	require.Equal(e, was, e.processes(guest))
-	e.judged(e.a, "libvirt.gate", api.CheckPass, "")
+	require.Equal(e, was.qemu, e.processes(guest).qemu)
 	e.removeGate()
 
 	upgrade()
