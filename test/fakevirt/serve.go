@@ -125,7 +125,7 @@ func (h *Host) procedure(ctx context.Context, proc uint32, args []byte) ([]byte,
 	case procOpen, procClose:
 		return nil, nil
 	case procVersion, procLibraryVersion:
-		return xdr(0, 10_000_000), nil
+		return xdr(0, 10_000_013), nil
 	case procCapabilities:
 		return xdr(capabilities), nil
 	case procDomainCapabilities:
