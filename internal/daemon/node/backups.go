@@ -21,7 +21,7 @@ func (n *Node) RenewBackups() {
 		Commands: n.Commands(), Lookup: d.Lookup(), Guests: n.ClusterGuests, Track: d.TrackPolicies,
 		Sharing: &autobackup.Sharing{
 			Now:          d.Now,
-			Prove:        func(ctx context.Context, p backups.Place) map[string]error { return p.Prove(ctx, d) },
+			Prove:        func(ctx context.Context, p backups.Place) map[string]error { return p.Prove(ctx, d).ByHost() },
 			RemotePlaces: func(ctx context.Context, p api.BackupPolicy) []backups.Place { return backups.RemotePlaces(ctx, d, p) },
 		},
 		CheckDirectory: func(ctx context.Context, p api.BackupPolicy) error {

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
 )
@@ -50,10 +49,6 @@ func TestComparisonRaisesAnAlarmWithoutAPolicy(t *testing.T) {
 
 		compare.Full = true
 		assert.Contains(t, s.Submit("kvm-a", api.KindBackupCreate, compare).Error, "either --full or --compare")
-		compare.Full = false
-		s.StartOn(s.A)
-		s.A.Release.Set(cluster.SecondRelease)
-		assert.Contains(t, s.Submit("kvm-b", api.KindBackupCreate, compare).Error, api.FeatureComparisons)
 	})
 }
 

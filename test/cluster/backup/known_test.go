@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
 )
@@ -82,15 +81,11 @@ func TestPolicyRunsOnRequest(t *testing.T) {
 	})
 }
 
-func TestOnlyNewPoliciesCompressAndOnlyIfAllHostsCan(t *testing.T) {
+func TestNewPoliciesCompress(t *testing.T) {
 	suite.Ordinary(t)
 	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
 		s.AddGuest(1)
-		s.B.Release.Set(cluster.SecondRelease)
-		manual := api.BackupCreateArgs{Guest: "vm1", Dir: s.Dir, Compress: true}
-		assert.Contains(t, s.Submit("kvm-a", api.KindBackupCreate, manual).Error, api.FeatureCompression)
-		assert.Contains(t, s.SetPolicy(api.BackupPolicySetArgs{}), "does not compress")
-		s.B.Release.Set("")
+		s.SetPolicy(api.BackupPolicySetArgs{Compress: new(false)})
 
 		for _, step := range []struct {
 			args       api.BackupPolicySetArgs

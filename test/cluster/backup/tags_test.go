@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
 )
@@ -104,16 +103,7 @@ func TestPolicySelectsByTag(t *testing.T) {
 	})
 }
 
-func TestOlderHostRefusesTagsInPolicies(t *testing.T) {
-	suite.Ordinary(t)
-	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
-		s.B.Release.Set(cluster.SecondRelease)
-		c := s.Submit("kvm-a", api.KindBackupPolicySet, api.BackupPolicySetArgs{Name: "nightly", Dir: s.Dir, Tags: []string{"prod"}})
-		assert.Contains(t, c.Error, "virtlvm on kvm-b is too old")
-	})
-}
-
-func TestOlderHostRefusesTagsInARestoredPolicy(t *testing.T) {
+func TestPolicyWithTagsIsRestored(t *testing.T) {
 	suite.Ordinary(t)
 	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
 		s.AddGuest(1)
@@ -123,8 +113,5 @@ func TestOlderHostRefusesTagsInARestoredPolicy(t *testing.T) {
 		s.Must(api.KindBackupPolicyDelete, rig.DeleteNightly)
 		result, _ := restoreCluster(s, api.ClusterRestoreArgs{From: s.Dir})
 		assert.Equal(t, []string{"nightly"}, result.Policies)
-		s.B.Release.Set(cluster.SecondRelease)
-		c := s.Submit("kvm-a", api.KindBackupPolicySet, api.BackupPolicySetArgs{Name: "nightly", Resume: true})
-		assert.Contains(t, c.Error, "virtlvm on kvm-b is too old")
 	})
 }

@@ -47,17 +47,7 @@ func (k backupCreate) repo(p createPlan) backupdir.Repo {
 }
 
 func (k backupCreate) Place(ctx context.Context, a api.BackupCreateArgs) (string, error) {
-	host, err := k.HostOf(ctx, a.Guest)
-	if err != nil {
-		return "", err
-	}
-	if a.Compress && a.Scheduled == nil { // a policy was checked when it was set
-		return host, backups.CheckCompression(ctx, k.Deps)
-	}
-	if !a.Compare {
-		return host, nil
-	}
-	return host, k.Require(ctx, api.FeatureComparisons, host)
+	return k.HostOf(ctx, a.Guest)
 }
 
 func (k backupCreate) Plan(ctx context.Context, a api.BackupCreateArgs) (command.Plan, error) {

@@ -13,7 +13,6 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/policyedit"
 )
@@ -81,9 +80,6 @@ func (k runner) Plan(ctx context.Context, a api.BackupPolicyRunArgs) (command.Pl
 	if wanted.Resume != nil {
 		return command.Plan{}, deps.BadRequest("policy %s is suspended since the restore of the cluster; "+
 			"run 'virtlvm backup policy set %[1]s --resume' first", a.Name)
-	}
-	if err := backups.CheckCompression(ctx, k.Deps); err != nil { // an older release would ignore the request
-		return command.Plan{}, err
 	}
 
 	p := runPlan{Name: a.Name, At: k.Now().UTC()}

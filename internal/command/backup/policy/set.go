@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,7 +15,6 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/policyedit"
 )
@@ -79,23 +77,22 @@ func (k setter) Plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Pl
 	if p.Old.Name == "" {
 		p.New.Created = p.New.Since
 	}
-	err = check(p.New)
-	if err == nil && len(p.New.Tags) > 0 && (a.Tags != nil || p.Old.Resume != nil) {
-		err = k.checkTags(ctx, p.New.Tags)
+	if a.Compress != nil {
+		p.New.Compress = *a.Compress
 	}
-	if err == nil {
-		err = k.planSchedules(ctx, &p)
-	}
-	if err == nil {
-		err = k.planDirectory(ctx, &p, a.Dir)
-	}
-	if err == nil {
-		err = k.planCopy(ctx, &p, a, d)
-	}
-	if err != nil {
+	if err := check(p.New); err != nil {
 		return command.Plan{}, err
 	}
-	if err := k.planCompression(ctx, &p, a.Compress); err != nil {
+	if len(p.New.Tags) > 0 && (a.Tags != nil || p.Old.Resume != nil) {
+		k.warnOfUnknownTags(ctx, p.New.Tags)
+	}
+	if err := k.planSchedules(ctx, &p); err != nil {
+		return command.Plan{}, err
+	}
+	if err := k.planDirectory(ctx, &p, a.Dir); err != nil {
+		return command.Plan{}, err
+	}
+	if err := k.planCopy(ctx, &p, a, d); err != nil {
 		return command.Plan{}, err
 	}
 	if p.New.Retention == (api.Retention{}) {
@@ -109,27 +106,6 @@ func (k setter) Plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Pl
 	}
 	k.WarnUnprotected(ctx, d, p)
 	return policyedit.Encode(p, a.Name)
-}
-
-// planCompression turns compression on for a new policy if every host is known to support it.
-func (k setter) planCompression(ctx context.Context, p *setPlan, wanted *bool) error {
-	if wanted != nil {
-		p.New.Compress = *wanted
-		if *wanted && !p.Old.Compress {
-			return backups.CheckCompression(ctx, k.Deps)
-		}
-		return nil
-	}
-	if p.Old.Name != "" {
-		return nil
-	}
-	doubtful := slices.Sorted(maps.Keys(backups.WithoutCompression(ctx, k.Deps)))
-	p.New.Compress = len(doubtful) == 0
-	if !p.New.Compress {
-		api.Warn(ctx, api.WarnOther, "", "it does not compress, because %s may have an older release; once all hosts have this one, run "+
-			"'virtlvm backup policy set %s --compress'", strings.Join(doubtful, " or "), p.New.Name)
-	}
-	return nil
 }
 
 // timing is what decides when a guest is due.
@@ -154,6 +130,7 @@ func merged(p api.BackupPolicy, a api.BackupPolicySetArgs) (api.BackupPolicy, er
 	if p.Name == "" {
 		p = api.BackupPolicy{
 			Name: a.Name, Guests: []string{"*"}, Schedule: "daily", Verify: "monthly", TimeZone: calendar.LocalZone(), Parallel: 2,
+			Compress: true,
 		}
 	}
 	schedule, zone := calendar.Split(cmp.Or(a.Schedule, p.Schedule))
@@ -239,21 +216,12 @@ func (k setter) unknownGuests(ctx context.Context, patterns []string) (warnings 
 	return warnings
 }
 
-// checkTags refuses tags while a host has an older release, which would remove the guests from the policy. It warns about
-// those that may be misspelled.
-func (k setter) checkTags(ctx context.Context, tags []string) error {
-	problems := k.Updater().Each(ctx, func(host string) error { return k.Require(ctx, api.FeatureTags, host) })
-	for _, host := range slices.Sorted(maps.Keys(problems)) {
-		if api.Outdated(problems[host]) {
-			return problems[host]
-		}
-		api.Warn(ctx, api.WarnOutdated, host, "if %s has a release before 0.3.0, upgrade it, or it keeps the policy from running", host)
-	}
+// warnOfUnknownTags warns about the tags that may be misspelled.
+func (k setter) warnOfUnknownTags(ctx context.Context, tags []string) {
 	all, err := k.Lookup().Everywhere(ctx, lookup.Query{})
 	for _, tag := range tags {
 		if err == nil && !slices.ContainsFunc(all.Copies, func(c lookup.Copy) bool { return slices.Contains(c.Tags, tag) }) {
 			api.Warn(ctx, api.WarnOther, "", "no guest has the tag %s yet", tag)
 		}
 	}
-	return nil
 }

@@ -4,15 +4,14 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"maps"
 	"path/filepath"
-	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/peer/hosts"
 )
 
 var callProbe = api.PeerCall[probe, string]{Path: "/v1/peer/backup/probe", Feature: api.FeatureBackupTests}
@@ -48,30 +47,21 @@ func (p probe) run(ctx context.Context, d deps.Deps) (problem string) {
 // hosts that cannot use it, or cannot tell.
 func (k setter) tryEverywhere(ctx context.Context, p api.BackupPolicy) error {
 	q := probe{p.Dir, p.Mount}
-	problems := k.Updater().Each(ctx, func(host string) error {
-		problem, err := callProbe.Do(ctx, k.Peers, host, q)
-		if err != nil || problem == "" {
-			return err
-		}
-		return deps.BadRequest("%s", problem)
-	})
+	problems, missing := hosts.Ask(ctx, hosts.Others(ctx, k.Engine, k.Host), k.Peers, callProbe, nil, q)
 	if problem := q.run(ctx, k.Deps); problem != "" {
 		return deps.BadRequest("%s cannot write backups: %s", k.Host, problem)
 	}
 	if err := k.requireShared(ctx, backups.Place{Dir: p.Dir, Mount: p.Mount}); err != nil {
 		return err
 	}
-	for _, host := range slices.Sorted(maps.Keys(problems)) {
-		switch err := problems[host]; {
-		case api.Outdated(err):
-			api.Warn(ctx, api.WarnOutdated, host, "%s runs an older release, which ignores --test and --bandwidth, "+
-				"and prunes all backups of a guest in the directory; upgrade it", host)
-		case api.KindOf(err) == api.KindBadRequest:
-			api.Warn(ctx, api.WarnProtection, host, "backups on %s will fail, and the policy has an alarm until that is corrected: %v",
-				host, err)
-		default:
-			api.Warn(ctx, api.WarnNotChecked, host, "%s was not tried on %s: %v", p.Dir, host, err)
+	for _, problem := range problems {
+		if problem.Value != "" {
+			api.Warn(ctx, api.WarnProtection, problem.Host,
+				"backups on %s will fail, and the policy has an alarm until that is corrected: %s", problem.Host, problem.Value)
 		}
+	}
+	for _, m := range missing {
+		api.Warn(ctx, api.WarnNotChecked, m.Host, "%s was not tried on %s: %v", p.Dir, m.Host, m.Err)
 	}
 	return nil
 }
@@ -80,13 +70,13 @@ func (k setter) tryEverywhere(ctx context.Context, p api.BackupPolicy) error {
 // cannot use them at all.
 func (k setter) requireShared(ctx context.Context, places ...backups.Place) error {
 	for _, place := range places {
-		problems := place.Prove(ctx, k.Deps)
-		for _, host := range slices.Sorted(maps.Keys(problems)) {
-			switch err := problems[host]; {
-			case errors.Is(err, backups.ErrUnshared):
-				return deps.BadRequest("%v, so backups would be lost with their host; mount the same share there on all hosts", err)
-			case api.Outdated(err):
-				api.Warn(ctx, api.WarnOutdated, host, "%s runs an older release, which cannot confirm that it has the same %s", host, place.Dir)
+		for _, m := range place.Prove(ctx, k.Deps) {
+			if errors.Is(m.Err, backups.ErrUnshared) {
+				return deps.BadRequest("%v, so backups would be lost with their host; mount the same share there on all hosts", m.Err)
+			}
+			if m.Reason == hosts.Outdated {
+				api.Warn(ctx, api.WarnOutdated, m.Host,
+					"%s runs an older release, which cannot confirm that it has the same %s", m.Host, place.Dir)
 			}
 		}
 	}

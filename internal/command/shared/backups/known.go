@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"virtlvm/internal/api"
@@ -12,6 +11,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/env"
+	"virtlvm/internal/peer/hosts"
 )
 
 // listingTimeout keeps a directory that hangs from delaying an answer beyond the patience of the host that has asked.
@@ -77,28 +77,21 @@ func (q knownQuery) list(ctx context.Context, d deps.Deps, dir, mount string) (m
 
 // askOthers returns the directories of the other hosts. The error names a host that has not answered.
 func askOthers(ctx context.Context, d deps.Deps, q knownQuery) (all []knownBackups, silent error) {
-	var mu sync.Mutex
-	answers := map[string][]knownBackups{}
-	problems := d.Updater().Each(ctx, func(host string) error {
-		answer, err := callKnown.Do(ctx, d.Peers, host, q)
-		mu.Lock()
-		defer mu.Unlock()
-		answers[host] = answer
-		return err
-	})
-	for _, host := range slices.Sorted(maps.Keys(answers)) {
-		for _, one := range answers[host] {
-			one.host = host
+	answers, missing := hosts.Ask(ctx, hosts.Others(ctx, d.Engine, d.Host), d.Peers, callKnown, nil, q)
+	for _, answer := range answers {
+		for _, one := range answer.Value {
+			one.host = answer.Host
 			all = append(all, one)
 		}
 	}
-	for _, host := range slices.Sorted(maps.Keys(problems)) {
-		if api.Outdated(problems[host]) {
-			api.Warn(ctx, api.WarnOutdated, host, "%s runs an older release, and may know a later backup; see 'virtlvm backup list' there", host)
+	for _, m := range missing {
+		if m.Reason == hosts.Outdated {
+			api.Warn(ctx, api.WarnOutdated, m.Host,
+				"%s runs an older release, and may know a later backup; see 'virtlvm backup list' there", m.Host)
 			continue
 		}
 		silent = api.Errorf(api.KindUnreachable, "%s may know a later backup, and cannot be asked: %v; specify the directory with --dir",
-			host, problems[host])
+			m.Host, m.Err)
 	}
 	return all, silent
 }

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/peer/hosts"
 )
 
 // ErrUnshared means that two hosts have different directories at one path.
@@ -56,7 +57,7 @@ type sighting struct {
 //
 // It returns the problems by host. One of api.KindBadRequest is certain; any other leaves the question open. If this host
 // cannot create the file, no other is asked.
-func (p Place) Prove(ctx context.Context, d deps.Deps) map[string]error {
+func (p Place) Prove(ctx context.Context, d deps.Deps) hosts.Missing {
 	ctx = command.WithRoot(ctx, true) // only root sets a policy
 	if p.OfRemote {
 		p.Dir = existingPart(ctx, d, p.Dir)
@@ -64,11 +65,11 @@ func (p Place) Prove(ctx context.Context, d deps.Deps) map[string]error {
 	q := token{Place: p, Name: ".virtlvm-probe-" + rand.Text()}
 	file, err := q.create(ctx, d)
 	if err != nil {
-		return map[string]error{d.Host: cannotUse(d.Host, p.Dir, err)}
+		return hosts.Missing{{Host: d.Host, Err: cannotUse(d.Host, p.Dir, err)}}
 	}
 	defer func() { tolerate.Log(ctx, "remove "+file.Path, d.Files.Remove(context.WithoutCancel(ctx), file)) }()
 
-	return d.Updater().Each(ctx, func(host string) error {
+	return hosts.Tell(ctx, hosts.Others(ctx, d.Engine, d.Host), func(ctx context.Context, host string) error {
 		answer, err := callToken.Do(ctx, d.Peers, host, q)
 		switch {
 		case err != nil:

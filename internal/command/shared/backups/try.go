@@ -2,23 +2,18 @@ package backups
 
 import (
 	"context"
-	"maps"
-	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/peer/hosts"
 )
 
 // TryElsewhere warns about the other hosts that do not see the cluster's remote.
 func TryElsewhere(ctx context.Context, d deps.Deps, remote string) {
-	problems := d.Updater().Each(ctx, func(host string) error { return callTry.Send(ctx, d.Peers, host, remote) })
-	for _, host := range slices.Sorted(maps.Keys(problems)) {
-		if api.Outdated(problems[host]) {
-			api.Warn(ctx, api.WarnOutdated, host, "%s runs an older release, whose prunes do not wait for uploads; upgrade it", host)
-		} else {
-			api.Warn(ctx, api.WarnProtection, host, "uploads on %s may fail: %v", host, problems[host])
-		}
+	_, missing := hosts.Ask(ctx, hosts.Others(ctx, d.Engine, d.Host), d.Peers, callTry, nil, remote)
+	for _, m := range missing {
+		api.Warn(ctx, api.WarnProtection, m.Host, "uploads on %s may fail: %v", m.Host, m.Err)
 	}
 }
 
