@@ -32,7 +32,7 @@ type ResolveEditArgs struct {
 type HAArgs struct {
 	Guest       string    `json:"guest"`
 	Priority    *int      `json:"priority,omitempty"`     // higher priorities restart first; default 0
-	Hosts       *[]string `json:"hosts,omitempty"`        // hosts that may restart the guest; empty means all
+	Hosts       *[]string `json:"hosts,omitempty"`        // hosts that may run the guest; empty means all
 	MaxRestarts *int      `json:"max_restarts,omitempty"` // restarts without ten minutes of uptime in between; default 5
 	Apart       *string   `json:"apart,omitempty"`        // keep-apart group, whose members run on different hosts; empty means none
 	Delay       *int64    `json:"delay,omitempty"`        // seconds from its start to that of lower priorities, at most 3600; default 0
@@ -68,6 +68,10 @@ type ClusterGuest struct {
 	HA         *GuestHA `json:"ha,omitempty"`     // absent unless automatic restart is enabled
 	Tags       []string `json:"tags,omitempty"`   // sorted
 	Problem    string   `json:"problem,omitempty"`
+	// Its placement rules; absent if it has none.
+	Rules PlacementRules `json:"rules,omitzero"`
+	// Describes each placement rule that it breaks where it runs now.
+	BrokenRules []string `json:"broken_rules,omitempty"`
 }
 
 // GuestHA is the restart policy and status of a guest.

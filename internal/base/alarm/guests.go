@@ -91,6 +91,14 @@ var (
 		Key: "apart/{name}", Cause: "apart-violated", Severity: warning, Shared: true,
 		Title: "keep-apart group {name} is violated", Remedy: "separate them with 'virtlvm cluster balance'",
 	})
+	Together = declare(Type{
+		Key: "together/{name}", Cause: "together-violated", Severity: warning, Shared: true,
+		Title: "keep-together group {name} is violated", Remedy: "unite them with 'virtlvm cluster balance'",
+	})
+	HostNotAllowed = declare(Type{
+		Key: "allowed-hosts/{guest}", Cause: "host-not-allowed", Severity: warning, Shared: true,
+		Title: "guest {guest} is not on one of its allowed hosts", Remedy: "move it with 'virtlvm cluster balance'",
+	})
 	Unreconciled = declare(Type{
 		Key: "problem/{host}/registered-guest-{uuid}", Cause: "record-not-applied", Severity: warning, Follows: true, Reboot: true,
 		Title: "the record of guest {guest} cannot be applied",

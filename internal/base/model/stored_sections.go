@@ -13,6 +13,12 @@ var (
 		Meaning: "The `id` of the registration, the keep-apart group (`apart`) and the `delay` in seconds.",
 		AtStart: "Guides the choice of a host",
 	})
+	SectionRules = declare(Document{
+		Name: "rules", In: OnRecord, Since: release0_6, Version: 1,
+		Meaning: "The `id` of the registration, and the placement rules from `guest set`: `hosts`, `apart` and `together`. The allowed " +
+			"hosts and the keep-apart group of a restart policy take precedence.",
+		AtStart: "Guides the choice of a host",
+	})
 	SectionState = declare(Document{
 		Name: "state/", In: OnRecord, Since: dev921, Format: "JSON with a compressed tar archive",
 		Meaning: "One section for the NVRAM and one for the TPM state, each followed by its name. `nvram-former` is the NVRAM of the " +

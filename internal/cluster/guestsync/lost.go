@@ -56,6 +56,7 @@ func (r *Registry) LostRegistration(ctx context.Context, uuid string) registrati
 	}
 	return registration.Remembered{
 		Registered: ending == endingUnknown, Unregistered: ending == endingKept, Protected: noted.Protected, HA: noted.HA,
+		Rules: noted.Rules,
 	}
 }
 

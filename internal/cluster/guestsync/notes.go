@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/jsondoc"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record/registration"
@@ -26,6 +27,8 @@ type note struct {
 	Protected bool `json:"protected,omitempty"`
 	// HA is its policy, which outlives a lost record here.
 	HA *registration.Policy `json:"ha,omitempty"`
+	// Rules are the placement rules that do not depend on that policy. They outlive a lost record too.
+	Rules api.PlacementRules `json:"rules,omitzero"`
 
 	// Definition and State are the bases of this host's copy. State is keyed by gueststate.Location.Name.
 	Definition registration.Base            `json:"definition"`
@@ -186,6 +189,7 @@ func (n *note) referTo(entry registration.Entry) {
 	n.Generation = max(n.Generation, entry.Generation)
 	n.Protected = entry.Guest.HA != nil
 	n.HA = entry.Guest.HA
+	n.Rules = entry.Guest.LastingRules()
 	if n.State == nil {
 		n.State = map[string]registration.Base{}
 	}

@@ -206,16 +206,13 @@ func (d *recordDraft) visible() string {
 	}
 
 	host := ""
-	if d.Run.Open && d.HA != nil {
-		keptApart := d.HA.Apart != ""
-		handedOver := d.Run.Host.Boot == ""
-		if keptApart || handedOver {
-			host = d.Run.Host.Name
-		}
+	handedOver := d.HA != nil && d.Run.Host.Boot == ""
+	if d.Run.Open && (handedOver || !d.Rules().IsZero()) {
+		host = d.Run.Host.Name
 	}
 
 	rebooting := d.Run.End == registration.EndRebooting
-	return fmt.Sprint(d.Definition.Digest, d.ConflictHosts(), d.HA, host, state, isInterrupted(d.Run),
+	return fmt.Sprint(d.Definition.Digest, d.ConflictHosts(), d.HA, d.OwnRules, host, state, isInterrupted(d.Run),
 		d.Run.Restarts(), d.Run.Refusals(), d.Run.SavedOn(), rebooting)
 }
 
@@ -256,10 +253,8 @@ func (r *Registry) adoptUnlessForgotten(uuid string, rec record.Record, forgotte
 		g.unfinished = intent.Command != ""
 	})
 
-	if draft.HA == nil {
-		return nil
-	}
-	if isInterrupted(draft.Run) || draft.HA.Apart != "" {
+	needsRestart := draft.HA != nil && isInterrupted(draft.Run)
+	if needsRestart || !draft.Rules().IsZero() {
 		r.Interrupted.Set()
 	}
 	return nil

@@ -1,6 +1,6 @@
 // Package registration is the part of a guest's record that makes the guest belong to the cluster: its definition,
-// NVRAM and TPM state, its current run and its restart policy. It performs no I/O. The format is described in
-// docs/reference/records.md.
+// NVRAM and TPM state, its current run, its placement rules and its restart policy. It performs no I/O. The format is
+// described in docs/reference/records.md.
 package registration
 
 import (
@@ -46,6 +46,8 @@ type Guest struct {
 	FormerFirmware Firmware `json:"former_firmware,omitzero"`
 	Run            Run      `json:"run"`
 	HA             *Policy  `json:"ha,omitempty"`
+	// OwnRules are the placement rules that do not depend on HA. Rules returns those in force.
+	OwnRules api.PlacementRules `json:"-"`
 }
 
 // Policy enables automatic restarts.
@@ -88,6 +90,8 @@ type Remembered struct {
 	// Protected is set if the guest was restarted automatically. HA is then its policy, unless an earlier release has written the note.
 	Protected bool
 	HA        *Policy
+	// Rules are the placement rules that do not depend on HA.
+	Rules api.PlacementRules
 }
 
 // Policy returns the restart policy, which is zero if there is none.
@@ -104,9 +108,10 @@ func Decode(s Sections) (*Guest, error) {
 	var placement storedPlacement
 	guestErr := json.Unmarshal(s[guestSection], &guest)
 	placementErr := json.Unmarshal(s[placementSection], &placement)
+	rules, rulesVersion := decodeRules(s, guest.ID)
 
 	// A newer format need not decode without an error, so the version is checked first.
-	if max(guest.Version, placement.Version) > Version {
+	if max(guest.Version, placement.Version) > Version || rulesVersion > model.SectionRules.Version {
 		return nil, api.NewError(api.KindUnsupported, "it was written by a newer version of virtlvm; upgrade this host")
 	}
 	if guestErr != nil || guest.Version < 1 || guest.Definition.XML == "" {
@@ -119,11 +124,14 @@ func Decode(s Sections) (*Guest, error) {
 	if hasPlacement && guest.HA != nil {
 		guest.HA.Placement = placement.Placement
 	}
+	guest.OwnRules = rules
 	return &guest, nil
 }
 
 // Encode stores the registration in a record.
 func (g *Guest) Encode(s Sections) {
+	g.encodeRules(s)
+
 	withoutPlacement := *g
 	delete(s, placementSection)
 	if g.HA != nil && g.HA.Placement != (Placement{}) {
@@ -140,7 +148,7 @@ func (g *Guest) Encode(s Sections) {
 // Remove deletes the registration and the state from a record.
 func Remove(s Sections) {
 	maps.DeleteFunc(s, func(name string, _ []byte) bool {
-		return name == guestSection || name == placementSection || strings.HasPrefix(name, statePrefix)
+		return name == guestSection || name == placementSection || name == rulesSection || strings.HasPrefix(name, statePrefix)
 	})
 }
 

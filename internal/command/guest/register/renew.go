@@ -60,9 +60,10 @@ func (k register) planRenewal(ctx context.Context, name string) (command.Plan, e
 	if lost.Record {
 		api.Warn(ctx, api.WarnProtection, "", "the new record of guest %s has no snapshots, delete protection or freeze setting", name)
 	}
+	remembered := k.Registry.LostRegistration(ctx, dom.UUID)
 	plan := membership.Plan{
 		Guest: dom.Name, UUID: dom.UUID, Record: record.VolumeName(vg, dom.UUID), Disks: model.Names(disks),
-		Lost: lost, Policy: k.Registry.LostRegistration(ctx, dom.UUID).HA,
+		Lost: lost, Policy: remembered.HA, Rules: remembered.Rules,
 	}
 	return plan.CommandPlan(), nil
 }
@@ -82,13 +83,14 @@ func (k register) lastHost(ctx context.Context, name string) string {
 	return last.Host
 }
 
-// restorePolicy gives a renewed registration the restart policy of the lost one.
+// restorePolicy gives a renewed registration the restart policy and the placement rules of the lost one.
 func (k register) restorePolicy(ctx context.Context, plan membership.Plan) error {
-	if plan.Policy == nil {
+	if plan.Policy == nil && plan.Rules.IsZero() {
 		return nil
 	}
 	return k.Registry.Change(ctx, plan.UUID, func(guest *registration.Guest) error {
 		guest.HA = plan.Policy
+		guest.OwnRules = plan.Rules
 		return nil
 	})
 }

@@ -73,6 +73,9 @@ func (k unregister) Plan(ctx context.Context, args api.RegisterArgs) (command.Pl
 			return command.Plan{}, err
 		}
 	}
+	if !entry.Rules().IsZero() {
+		api.Warn(ctx, api.WarnPlacement, "", "guest %s loses its placement rules", entry.Name)
+	}
 	return membership.PlanFor(entry).CommandPlan(), nil
 }
 

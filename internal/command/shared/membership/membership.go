@@ -35,6 +35,8 @@ type Plan struct {
 	Keep string `json:"keep,omitempty"`
 	// Policy is the policy that ha.enable stores, or that guest.register gives back.
 	Policy *registration.Policy `json:"policy,omitempty"`
+	// Rules are the placement rules that guest.register gives back.
+	Rules api.PlacementRules `json:"rules,omitzero"`
 	// State lists what guest.reset-state discards, by gueststate.Location.Name.
 	State []string `json:"state,omitempty"`
 	// Note is appended to the verdict of guest.resolve.
