@@ -1,4 +1,4 @@
-// The daemon words its messages for the CLI, and older releases do so too.
+// The daemon words its messages for the CLI.
 
 const flag = /(?<=^|[\s('`])--[a-z][a-z-]*/;
 

@@ -174,9 +174,11 @@ test("a guest is created from an image, changed, backed up, deleted and restored
   await confirm(page, "Create guest");
   await section(page, "new").getByText("512 MiB").waitFor();
   await act(page, "Add disk", { Size: "1G" });
-  await confirm(page, "Attach volume");
   await act(row(page, "vg_san/new-vdb"), "Resize", { "New size": "2G" });
   await row(page, "vg_san/new-vdb").getByText("of 2 GiB").waitFor();
+  await act(row(page, "vg_san/new-vdb"), "Detach");
+  await row(page, "vg_san/new-vdb").waitFor({ state: "detached" });
+  await act(page, "Attach volume", { Volume: "vg_san/new-vdb" });
   await act(row(page, "vg_san/new-vdb"), "Detach");
   await row(page, "vg_san/new-vdb").waitFor({ state: "detached" });
   await act(page, "Rename", { "New name": "app" });

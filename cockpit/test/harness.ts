@@ -131,7 +131,7 @@ export async function confirm(page: Page, verb: string, name?: string) {
   await reach(dialog.getByText("Runs on", { exact: true }));
   if (name) await dialog.getByLabel(`Type ${name} to confirm`).fill(name);
   await button(dialog, verb).click();
-  const done = dialog.getByRole("button", { name: /^(Done|Next)$/ });
+  const done = button(dialog, "Done");
   await reach(done);
   await done.click();
 }

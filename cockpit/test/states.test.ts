@@ -331,10 +331,8 @@ test("storage shows the paths of each host, and is extended, grown, reduced, eva
   await button(page, "Evacuate").click();
   assert.equal(await page.getByLabel("Destination").textContent(), "None available");
   await visit(page, "Guests", "vm1");
-  await button(page, "Add disk").click(); // its first disk is in the evacuating VG
-  await page.getByLabel("Size").fill("1G");
-  assert.equal(await page.getByRole("combobox", { name: "Volume group" }).textContent(), "Selectold");
-  await button(page, "Show plan").and(page.locator(":disabled")).waitFor();
+  await button(page, "Add disk").click();
+  assert.equal(await page.getByRole("combobox", { name: "Volume group" }).textContent(), "Automaticold");
   await visit(page, "Storage");
   await act(page, "Reopen");
   daemon.respond({ ...responses, "/v1/vgs": vgs.map((vg) => ({ ...vg, evacuating: false })) });

@@ -12,7 +12,7 @@ export function ActionHost({ children }: { children: ReactNode }) {
   return (
     <Open.Provider value={setAction}>
       {children}
-      {action && <ActionDialog key={action.title} action={action} close={() => setAction(undefined)} open={setAction} />}
+      {action && <ActionDialog key={action.title} action={action} close={() => setAction(undefined)} />}
     </Open.Provider>
   );
 }

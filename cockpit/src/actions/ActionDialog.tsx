@@ -10,21 +10,19 @@ import { Watch } from "./Watch";
 interface Props<Kind> {
   action: Kind;
   close: () => void;
-  open: (next: Action) => void;
 }
 
 /** The three steps of an action: enter its arguments, confirm its plan, and watch the commands. */
-function Steps({ action, close, open }: Props<Action>) {
-  const { fields = [], next, destination } = action;
+function Steps({ action, close }: Props<Action>) {
+  const { fields = [], destination } = action;
   const [form, setForm] = useState({ entered: {}, editing: fields.length > 0 });
   const [submitted, setSubmitted] = useState<Submission[]>();
   const value = reader(fields, form.entered);
   function finish() {
     if (destination) location.hash = destination(value);
-    if (next) open(next(value));
-    else close();
+    close();
   }
-  if (submitted) return <Watch submitted={submitted} close={close} finish={finish} continues={Boolean(next)} />;
+  if (submitted) return <Watch submitted={submitted} close={close} finish={finish} />;
   if (form.editing) {
     return (
       <Arguments action={action} close={close} initial={form.entered} next={(entered) => setForm({ entered, editing: false })} />
@@ -35,14 +33,14 @@ function Steps({ action, close, open }: Props<Action>) {
   );
 }
 
-export function ActionDialog({ action, close, open }: Props<AnyAction>) {
+export function ActionDialog({ action, close }: Props<AnyAction>) {
   const { fields = [] } = action;
   return (
     <Modal isOpen variant="medium" position="top" aria-labelledby="action-title" onClose={close}>
       <ModalHeader labelId="action-title" title={action.title} description={action.explanation} />
       <ModalBody>
         <OptionLabels.Provider value={new Map(fields.map(({ name, label }) => [name, label]))}>
-          {"send" in action ? <Direct action={action} close={close} /> : <Steps action={action} close={close} open={open} />}
+          {"send" in action ? <Direct action={action} close={close} /> : <Steps action={action} close={close} />}
         </OptionLabels.Provider>
       </ModalBody>
     </Modal>

@@ -29,6 +29,7 @@ export function Fields({ fields, entered, setEntered }: Props) {
     <Input
       key={field.name}
       field={field}
+      form={reader(fields, entered)}
       value={entered[field.name] ?? field.initial}
       set={(text) => setEntered((others) => ({ ...others, [field.name]: text }))}
     />

@@ -1,12 +1,14 @@
 import { Checkbox, FormGroup, FormHelperText, FormSelect, FormSelectOption, TextArea, TextInput } from "@patternfly/react-core";
 import { useEffect } from "react";
 import { useLive } from "../api/session";
+import type { Volume } from "../api/types";
 import { Loaded } from "../widgets/Loaded";
-import type { Field } from "./action";
-import { isAttachable, isTemplate } from "./volumes";
+import type { Field, Value } from "./action";
 
 interface Props {
   field: Field;
+  /** Reads the other fields. */
+  form?: Value;
   /** Undefined until the field has had a value. */
   value?: string;
   set: (value: string) => void;
@@ -19,7 +21,7 @@ function useOnly({ field, value, set }: Props, [first, ...others]: string[]) {
   });
 }
 
-function Choice({ names, ...props }: Props & { names: string[] }) {
+function Choice({ names, labels, ...props }: Props & { names: string[]; labels?: Map<string, string> }) {
   const { field, value = "", set } = props;
   const offered = [...new Set(names)].filter((name) => name !== field.except);
   useOnly(props, offered);
@@ -29,7 +31,7 @@ function Choice({ names, ...props }: Props & { names: string[] }) {
         <FormSelectOption value="" label={field.optional ? "Automatic" : offered.length > 0 ? "Select" : "None available"} />
       )}
       {offered.map((name) => (
-        <FormSelectOption key={name} value={name} label={name} />
+        <FormSelectOption key={name} value={name} label={labels?.get(name) ?? name} />
       ))}
     </FormSelect>
   );
@@ -44,15 +46,8 @@ function HostChoice(props: Props) {
 }
 
 function GroupChoice(props: Props) {
-  const query = useLive("/v1/vgs");
-  const { value, set } = props;
-  // The initial value, such as the VG of a guest's other disks, may be one that is not offered.
-  const closed = query.data?.some((vg) => vg.name === value && vg.evacuating);
-  useEffect(() => {
-    if (closed) set("");
-  });
   return (
-    <Loaded query={query} what="the volume groups">
+    <Loaded query={useLive("/v1/vgs")} what="the volume groups">
       {(vgs) => <Choice {...props} names={vgs.flatMap((vg) => (vg.evacuating ? [] : vg.name))} />}
     </Loaded>
   );
@@ -66,11 +61,24 @@ function NetworkChoice(props: Props) {
   );
 }
 
+function labelOf({ name, guest, target, purpose }: Volume) {
+  if (purpose === "template" || !guest) return name;
+  return `${name} (${target ?? "an unattached disk"} of ${guest})`;
+}
+
 function VolumeChoice(props: Props) {
-  const suits = props.field.type === "template" ? isTemplate : isAttachable;
+  const query = useLive("/v1/volumes", { purposes: true });
+  const { field, form = () => "", value, set } = props;
+  const offered = query.data?.filter((volume) => field.suits?.(volume, form)) ?? [];
+  // A selection that the list no longer shows must not be submitted.
+  const isWithdrawn = query.isSuccess && value && !offered.some(({ name }) => name === value);
+  useEffect(() => {
+    if (isWithdrawn) set("");
+  });
+  const labels = new Map(offered.map((volume) => [volume.name, labelOf(volume)]));
   return (
-    <Loaded query={useLive("/v1/volumes")} what="the volumes">
-      {(volumes) => <Choice {...props} names={volumes.filter(suits).map((volume) => volume.name)} />}
+    <Loaded query={query} what="the volumes">
+      {() => <Choice {...props} names={[...labels.keys()]} labels={labels} />}
     </Loaded>
   );
 }
@@ -110,7 +118,6 @@ const controls = {
   host: HostChoice,
   vg: GroupChoice,
   network: NetworkChoice,
-  template: VolumeChoice,
   volume: VolumeChoice,
   directory: Directory,
 };

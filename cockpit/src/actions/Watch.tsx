@@ -20,10 +20,9 @@ interface Props {
   close: () => void;
   /** Replaces `close` once all commands have succeeded. */
   finish: () => void;
-  continues: boolean;
 }
 
-export function Watch({ submitted, close, finish, continues }: Props) {
+export function Watch({ submitted, close, finish }: Props) {
   const accepted = submitted.filter((one) => "id" in one);
   const commands = useCommands(accepted.map(({ id }) => id));
   const succeeded = commands.every(({ data }) => data && resultOf(data) === "succeeded");
@@ -31,7 +30,7 @@ export function Watch({ submitted, close, finish, continues }: Props) {
   const buttons = (
     <>
       <Button type="submit" autoFocus>
-        {!succeeded ? "Close" : continues ? "Next" : "Done"}
+        {succeeded ? "Done" : "Close"}
       </Button>
       <Button variant="link" component="a" href={href("commands", several ? undefined : accepted[0]?.id)} onClick={close}>
         Show history

@@ -1,6 +1,6 @@
 // An action describes a dialog: what it asks for, and the commands that it submits.
 import type { Client } from "../api/client";
-import type { CommandRequest } from "../api/types";
+import type { CommandRequest, Volume } from "../api/types";
 
 /** Returns the text of a field. It is empty for a cleared checkbox and for a field that is not shown. */
 export type Value = (field: string) => string;
@@ -10,7 +10,7 @@ export interface Field {
   name: string;
   label: string;
   /** One line of text by default. The types after "lines" offer the objects of the cluster. */
-  type?: "checkbox" | "password" | "lines" | "host" | "vg" | "network" | "template" | "volume" | "directory";
+  type?: "checkbox" | "password" | "lines" | "host" | "vg" | "network" | "volume" | "directory";
   /** Fixed choices. */
   choices?: string[];
   initial?: string;
@@ -18,6 +18,8 @@ export interface Field {
   help?: string;
   /** A name that is not offered. */
   except?: string;
+  /** Selects the volumes that are offered. */
+  suits?: (volume: Volume, value: Value) => boolean;
   shownIf?: (value: Value) => boolean;
   /** It is listed under "More options". */
   advanced?: boolean;
@@ -32,8 +34,6 @@ export interface Action {
   destroys?: { warning: string; name: string; unless?: (value: Value) => boolean };
   /** Several commands are independent of each other. Throws if a value is invalid. */
   request: (value: Value) => CommandRequest | CommandRequest[];
-  /** The action that follows a success. */
-  next?: (value: Value) => Action;
   /** The address to show after a success. */
   destination?: (value: Value) => string;
 }
@@ -60,6 +60,15 @@ export const checkbox = (name: string, label: string, more?: Partial<Field>): Fi
 
 /** Returns undefined for an empty field, so that the command's default applies. */
 export const ifSet = <T>(text: string, parse: (text: string) => T) => (text ? parse(text) : undefined);
+
+/**
+ * Returns a function that parses a field if the user has changed it. What they have left alone must not be sent, because that
+ * would undo a change that somebody else has made since the dialog opened.
+ */
+export const edits =
+  (fields: Field[], value: Value) =>
+  <T>(name: string, parse: (text: string) => T) =>
+    value(name) === reader(fields, {})(name) ? undefined : parse(value(name));
 
 export const words = (text: string) => text.split(/[\s,]+/).filter(Boolean);
 export const lines = (text: string) =>

@@ -1,10 +1,10 @@
 import type { FoundBackup } from "../api/backups";
-import type { Policy } from "../api/types";
+import type { CommandRequest, Policy } from "../api/types";
 import { formatTime, parseInteger } from "../format";
 import { href } from "../route";
-import { checkbox, ifSet, lines, subject, words, type Action, type Field } from "./action";
+import { checkbox, edits, ifSet, lines, subject, words, type Action, type Field, type Value } from "./action";
 
-const compressHelp = "Encrypted disks are not compressed. All hosts need virtlvm 0.5.0 or later.";
+const compressHelp = "Encrypted disks are not compressed.";
 
 export const backUp = (...guests: { name: string }[]): Action => ({
   verb: "Back up",
@@ -98,7 +98,7 @@ export const periods = ["last", "daily", "weekly", "monthly", "yearly"] as const
 export const formatKeep = (count?: number) => (count === -1 ? "unlimited" : count ? String(count) : "");
 const parseKeep = (text: string) => (text === "unlimited" ? -1 : parseInteger(text || "0", 0));
 
-function policyAction(policy: Partial<Policy>, taken: string[] = []): Pick<Action, "fields" | "request"> {
+function policyFields(policy: Partial<Policy>): Field[] {
   const keep = periods.map((period): Field => ({
     name: `keep-${period}`,
     label: `Keep ${period}`,
@@ -106,75 +106,80 @@ function policyAction(policy: Partial<Policy>, taken: string[] = []): Pick<Actio
     initial: formatKeep(policy[`keep_${period}`]),
     help: period === "yearly" ? "Each is a number, or unlimited. If all are empty, every backup is kept." : undefined,
   }));
-  return {
-    fields: [
-      { name: "name", label: "Name", shownIf: () => !policy.name },
-      { name: "dir", label: "Directory", type: "directory", initial: policy.dir, help: "An absolute path that all hosts share." },
-      {
-        name: "guests",
-        label: "Guests",
-        type: "lines",
-        initial: policy.guests?.join("\n"),
-        optional: true,
-        help: "One name or pattern per line.",
-      },
-      {
-        name: "tags",
-        label: "Tags",
-        initial: policy.tags?.join(", "),
-        optional: true,
-        help: "Also the guests with any of these.",
-      },
-      { name: "except", label: "Except", type: "lines", initial: policy.except?.join("\n"), optional: true },
-      { name: "schedule", label: "Schedule", initial: policy.schedule, help: "Such as daily, 02:00, Sat 22:00 or never." },
-      ...keep,
-      checkbox("compress", "Compress", { initial: policy.compress ? "on" : "", help: compressHelp }),
-      { name: "verify", label: "Verification", initial: policy.verify, advanced: true, help: "A schedule as well." },
-      { name: "test", label: "Boot test", initial: policy.test ?? "never", advanced: true, help: "Likewise." },
-      { name: "bandwidth", label: "Bandwidth in MiB/s", initial: policy.bandwidth?.toString(), optional: true, advanced: true },
-      { name: "time-zone", label: "Time zone", initial: policy.time_zone, optional: true, advanced: true },
-    ],
-    request: (value) => {
-      if (taken.includes(value("name")))
-        throw new Error(`policy ${value("name")} already exists; edit it, or choose another name`);
-      const compress = Boolean(value("compress"));
-      return {
-        kind: "backup.policy-set",
-        args: {
-          name: policy.name ?? value("name"),
-          dir: value("dir"),
-          guests: lines(value("guests")),
-          tags: ifSet(value("tags"), words),
-          except: lines(value("except")),
-          schedule: value("schedule"),
-          verify: value("verify"),
-          test: value("test"),
-          // Without it, a policy keeps its value, and a new one compresses if all hosts can.
-          compress: compress === Boolean(policy.compress) ? undefined : compress,
-          bandwidth: parseInteger(value("bandwidth") || "0", 0),
-          time_zone: value("time-zone") || undefined,
-          ...Object.fromEntries(periods.map((period) => [`keep_${period}`, parseKeep(value(`keep-${period}`))])),
-        },
-      };
+  // Beside a "*", a tag that the user enters would select nothing.
+  const coversAll = policy.guests?.join() === "*" && !policy.tags?.length;
+  return [
+    { name: "dir", label: "Directory", type: "directory", initial: policy.dir, help: "An absolute path that all hosts share." },
+    {
+      name: "guests",
+      label: "Guests",
+      type: "lines",
+      initial: coversAll ? "" : policy.guests?.join("\n"),
+      optional: true,
+      help: "One name or pattern per line. Without guests and tags, the policy covers all guests.",
     },
-  };
+    { name: "tags", label: "Tags", initial: policy.tags?.join(", "), optional: true, help: "The guests with any of these." },
+    { name: "except", label: "Except", type: "lines", initial: policy.except?.join("\n"), optional: true },
+    { name: "schedule", label: "Schedule", initial: policy.schedule, help: "Such as daily, 02:00, Sat 22:00 or never." },
+    ...keep,
+    checkbox("compress", "Compress", { initial: policy.compress ? "on" : "", help: compressHelp }),
+    { name: "verify", label: "Verification", initial: policy.verify, advanced: true, help: "A schedule as well." },
+    { name: "test", label: "Boot test", initial: policy.test ?? "never", advanced: true, help: "Likewise." },
+    { name: "bandwidth", label: "Bandwidth in MiB/s", initial: policy.bandwidth?.toString(), optional: true, advanced: true },
+    { name: "time-zone", label: "Time zone", initial: policy.time_zone, optional: true, advanced: true },
+  ];
 }
+
+/** Guests and tags together replace the selection of a policy. */
+function selectionOf(value: Value) {
+  const guests = lines(value("guests"));
+  const tags = words(value("tags"));
+  if (tags.length > 0) return { guests, tags };
+  return { guests: guests.length > 0 ? guests : ["*"] };
+}
+
+/** `read` returns undefined for the fields that are not to be sent. */
+const setPolicy = (name: string, value: Value, read: ReturnType<typeof edits>): CommandRequest => ({
+  kind: "backup.policy-set",
+  args: {
+    name,
+    dir: read("dir", String),
+    ...(read("guests", () => selectionOf(value)) ?? read("tags", () => selectionOf(value))),
+    except: read("except", lines),
+    schedule: read("schedule", String),
+    verify: read("verify", String),
+    test: read("test", String),
+    compress: read("compress", Boolean),
+    bandwidth: read("bandwidth", (text) => parseInteger(text || "0", 0)),
+    time_zone: read("time-zone", (text) => text || undefined),
+    ...Object.fromEntries(periods.map((period) => [`keep_${period}`, read(`keep-${period}`, parseKeep)])),
+  },
+});
 
 export const createPolicy = (existing: Policy[], guests?: string[]): Action => ({
   verb: guests ? "Create policy for them" : "Create policy",
   title: "Create a backup policy",
-  ...policyAction(
-    { guests: guests ?? ["*"], schedule: "02:00", verify: "monthly", keep_daily: 7, keep_weekly: 4, compress: true },
-    existing.map(({ name }) => name),
-  ),
+  fields: [
+    { name: "name", label: "Name" },
+    ...policyFields({ guests, schedule: "02:00", verify: "monthly", keep_daily: 7, keep_weekly: 4, compress: true }),
+  ],
+  request(value) {
+    const name = value("name");
+    if (existing.some((other) => other.name === name))
+      throw new Error(`policy ${name} already exists; edit it, or choose another name`);
+    return setPolicy(name, value, (field, parse) => parse(value(field)));
+  },
 });
 
-export const editPolicy = (policy: Policy): Action => ({
-  verb: "Edit",
-  title: `Edit backup policy ${policy.name}`,
-  explanation: "If it keeps fewer backups, its next run removes the others.",
-  ...policyAction(policy),
-});
+export function editPolicy(policy: Policy): Action {
+  const fields = policyFields(policy);
+  return {
+    verb: "Edit",
+    title: `Edit backup policy ${policy.name}`,
+    fields,
+    request: (value) => setPolicy(policy.name, value, edits(fields, value)),
+  };
+}
 
 export const runPolicy = ({ name }: Policy): Action => ({
   verb: "Run now",

@@ -2,7 +2,7 @@
 import type { Guest } from "../api/types";
 import { parseInteger } from "../format";
 import { href } from "../route";
-import { checkbox, ifSet, subject, type Action } from "./action";
+import { checkbox, edits, ifSet, subject, type Action, type Field } from "./action";
 
 export const start = (...guests: Guest[]): Action => ({
   verb: "Start",
@@ -11,6 +11,11 @@ export const start = (...guests: Guest[]): Action => ({
     { name: "on", label: "Host", type: "host", optional: true },
     checkbox("discard-saved", "Discard saved memory", { advanced: true, help: "A saved guest boots instead of resuming." }),
   ],
+  destroys: {
+    name: subject(guests),
+    warning: "A saved guest loses all data that it has not written to its disks.",
+    unless: (value) => !value("discard-saved"),
+  },
   request: (value) =>
     guests.map(({ name }) => ({
       kind: "guest.start",
@@ -62,15 +67,21 @@ export const register = ({ name: guest }: Guest): Action => ({
   request: () => ({ kind: "guest.register", args: { guest } }),
 });
 
-export const enableHA = ({ name: guest, ha }: Guest): Action => ({
-  verb: ha ? "Edit HA" : "Enable HA",
-  title: `Restart ${guest} automatically if its host fails`,
-  fields: [
+export function enableHA({ name: guest, ha }: Guest): Action {
+  const fields: Field[] = [
     { name: "priority", label: "Priority", initial: String(ha?.priority ?? 0), help: "Higher priorities restart first." },
     { name: "apart", label: "Keep-apart group", initial: ha?.apart, optional: true, help: "Its members run on different hosts." },
-  ],
-  request: (value) => ({ kind: "ha.enable", args: { guest, priority: parseInteger(value("priority")), apart: value("apart") } }),
-});
+  ];
+  return {
+    verb: ha ? "Edit HA" : "Enable HA",
+    title: `Restart ${guest} automatically if its host fails`,
+    fields,
+    request(value) {
+      const edited = edits(fields, value);
+      return { kind: "ha.enable", args: { guest, priority: edited("priority", parseInteger), apart: edited("apart", String) } };
+    },
+  };
+}
 
 export const disableHA = ({ name: guest }: Guest): Action => ({
   verb: "Disable HA",

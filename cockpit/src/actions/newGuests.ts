@@ -4,6 +4,7 @@ import { parseInteger, parseSize } from "../format";
 import { href } from "../route";
 import { checkbox, ifSet, lines, sizeHelp, type Action, type Field, type Value } from "./action";
 import { networkOf, segmentFields } from "./settings";
+import { isTemplate } from "./volumes";
 
 const [image, template, iso, pxe] = ["Disk image", "Template", "ISO image", "Network boot"];
 const from =
@@ -31,7 +32,7 @@ export const createGuest: Action = {
     { name: "source", label: "Source", choices: [image, template, iso, pxe], initial: image },
     { name: "os", label: "Operating system", choices: ["Linux", "Windows"], initial: "Linux" },
     { name: "image", label: "Image file", shownIf: from(image), help: "An absolute path on the connected host." },
-    { name: "template", label: "Template", type: "template", shownIf: from(template) },
+    { name: "template", label: "Template", type: "volume", suits: isTemplate, shownIf: from(template) },
     checkbox("linked", "Linked", { shownIf: from(template), help: "Use the template as a backing image instead of copying it." }),
     { name: "cdrom", label: "ISO file", shownIf: from(iso), help: "An absolute path on the connected host, or a volume." },
     {

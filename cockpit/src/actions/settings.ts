@@ -1,7 +1,7 @@
 // Actions that change the settings of a guest.
 import type { Schemas } from "../api/types";
 import { parseInteger, parseSize } from "../format";
-import { checkbox, ifSet, sizeHelp, words, type Action, type Field, type Value } from "./action";
+import { checkbox, edits, ifSet, sizeHelp, words, type Action, type Field, type Value } from "./action";
 
 type Settings = Schemas["GuestSettings"];
 type Interface = Schemas["GuestInterface"];
@@ -25,9 +25,7 @@ export function editSettings(guest: string, now: Settings): Action {
     title: `Edit the settings of ${guest}`,
     fields,
     request(value) {
-      // What the user has left alone is not sent, so that it cannot undo the change of somebody else.
-      const edited = <T>(name: string, parse: (text: string) => T) =>
-        value(name) === (fields.find((field) => field.name === name)?.initial ?? "") ? undefined : parse(value(name));
+      const edited = edits(fields, value);
       return set({
         guest,
         cpus: edited("cpus", (text) => parseInteger(text, 1)),
@@ -56,9 +54,9 @@ export const segmentFields = (nic?: Interface): Field[] => [
   { name: "portgroup", label: "Port group", optional: true, advanced: true, initial: nic?.port_group },
 ];
 
-/** Returns the network with its options. An empty field gets the value `unset`, or is omitted. */
-export function networkOf(value: Value, unset = "") {
-  const options = ["vlan", "portgroup"].map((name) => ifSet(value(name) || unset, (text) => `${name}=${text}`));
+/** Returns the network with the options that are not empty. */
+export function networkOf(value: Value) {
+  const options = ["vlan", "portgroup"].map((name) => ifSet(value(name), (text) => `${name}=${text}`));
   return [value("network"), ...options].filter(Boolean).join(",");
 }
 
@@ -69,16 +67,25 @@ export const addInterface = (guest: string): Action => ({
   request: (value) => set({ guest, add_networks: [networkOf(value)] }),
 });
 
-export const changeInterface = (guest: string, nic: Interface): Action => ({
-  verb: "Change",
-  title: `Change interface ${nic.mac} of ${guest}`,
-  fields: [
+export function changeInterface(guest: string, nic: Interface): Action {
+  const fields: Field[] = [
     { name: "network", label: "Network", type: "network", initial: nic.network },
     ...segmentFields(nic),
     { name: "link", label: "Link", choices: ["up", "down"], initial: nic.down ? "down" : "up" },
-  ],
-  request: (value) => set({ guest, interface: nic.mac, network: `${networkOf(value, "none")},link=${value("link")}` }),
-});
+  ];
+  return {
+    verb: "Change",
+    title: `Change interface ${nic.mac} of ${guest}`,
+    fields,
+    request(value) {
+      const edited = edits(fields, value);
+      const options = ["vlan", "portgroup", "link"].map((name) => edited(name, (text) => `${name}=${text || "none"}`));
+      const network = [edited("network", String) ?? "", ...options.filter(Boolean)].join(",");
+      if (!network) throw new Error("nothing was changed");
+      return set({ guest, interface: nic.mac, network });
+    },
+  };
+}
 
 export const removeInterface = (guest: string, { mac }: Interface): Action => ({
   verb: "Remove",

@@ -9,30 +9,23 @@ const noZero = checkbox("no-zero", "Skip zeroing", {
 });
 const thin = checkbox("thin", "Thin", { initial: "on", help: "A qcow2 volume that grows on demand." });
 
-const naming = (vg?: string, name?: string): Field[] => [
-  { name: "vg", label: "Volume group", type: "vg", initial: vg },
-  { name: "name", label: "Name", initial: name },
+const naming: Field[] = [
+  { name: "vg", label: "Volume group", type: "vg" },
+  { name: "name", label: "Name" },
 ];
 
-export const volumeName = (value: Value) => `${value("vg")}/${value("name")}`;
+const volumeName = (value: Value) => `${value("vg")}/${value("name")}`;
 
-export const isTemplate = (volume: Volume) => Boolean(volume.template) && !volume.tags?.includes("virtlvm.medium");
+export const isMedium = (volume: Volume) => Boolean(volume.tags?.includes("virtlvm.medium"));
+
+export const isTemplate = (volume: Volume) => Boolean(volume.template) && !isMedium(volume);
 
 export const isRecord = (volume: Volume) => Boolean(volume.tags?.some((tag) => tag.startsWith("virtlvm.record=")));
 
-/** Excludes what is certainly refused. The daemon checks the rest. */
-export const isAttachable = (volume: Volume) =>
-  !volume.children && !volume.holders.some(({ mode }) => mode === "ex") && !isRecord(volume);
-
-export const createVolume = (vg?: string, name?: string, more?: (value: Value) => object): Action => ({
+export const createVolume: Action = {
   verb: "Create volume",
   title: "Create a volume",
-  fields: [
-    ...naming(vg, name),
-    { name: "size", label: "Size", help: sizeHelp },
-    thin,
-    { ...noZero, shownIf: (value) => !value("thin") },
-  ],
+  fields: [...naming, { name: "size", label: "Size", help: sizeHelp }, thin, { ...noZero, shownIf: (value) => !value("thin") }],
   request: (value) => ({
     kind: "volume.create",
     args: {
@@ -40,15 +33,14 @@ export const createVolume = (vg?: string, name?: string, more?: (value: Value) =
       size: parseSize(value("size")),
       thin: Boolean(value("thin")),
       no_zero: Boolean(value("no-zero")),
-      ...more?.(value),
     },
   }),
-});
+};
 
 export const importVolume: Action = {
   verb: "Import image",
   title: "Copy a disk or ISO image to a new volume",
-  fields: [{ name: "source", label: "File", help: "An absolute path on the connected host." }, ...naming(), thin],
+  fields: [{ name: "source", label: "File", help: "An absolute path on the connected host." }, ...naming, thin],
   request: (value) => ({
     kind: "volume.import",
     args: { source: value("source"), volume: volumeName(value), thin: Boolean(value("thin")) },

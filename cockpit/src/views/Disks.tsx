@@ -20,9 +20,9 @@ export function describeUse(drives: Drive[]): string {
   return drives.some(({ used }) => used) ? `${formatSize(total(({ used }) => used))} of ${formatSize(size)}` : formatSize(size);
 }
 
-function actionsOf(guest: Guest, drive: Drive) {
+function actionsOf(guest: Guest, drive: Drive, drives: Drive[]) {
   const volume = volumeOf(drive);
-  if (drive.device === "cdrom") return [drive.source ? detach(guest, drive) : insert(guest, drive)];
+  if (drive.device === "cdrom") return [drive.source ? detach(guest, drive) : insert(guest, drive, drives)];
   return volume ? [resize(volume, drive.size), detach(guest, drive)] : [];
 }
 
@@ -35,7 +35,7 @@ function Source({ drive }: { drive: Drive }) {
 export function Disks({ guest, drives }: { guest: Guest; drives: Drive[] }) {
   const locks = current(useLive("/v1/locks"));
   return (
-    <Section title="Disks" actions={<ActionButtons of={[addDisk(guest, drives), attach(guest), moveDisks(guest)]} />}>
+    <Section title="Disks" actions={<ActionButtons of={[addDisk(guest), attach(guest, drives), moveDisks(guest)]} />}>
       <Rows
         what="disks"
         rows={drives}
@@ -56,7 +56,7 @@ export function Disks({ guest, drives }: { guest: Guest; drives: Drive[] }) {
             const lock = locks?.find(({ volume }) => volume === source);
             return lock && <Holders holders={lock.hosts} known={lock.known} />;
           },
-          Actions: (drive) => <ActionButtons inline of={actionsOf(guest, drive)} />,
+          Actions: (drive) => <ActionButtons inline of={actionsOf(guest, drive, drives)} />,
         }}
       />
     </Section>

@@ -35,7 +35,7 @@ export function Volumes() {
   const all = current(locks);
   const lockOf = useMemo(() => new Map(all?.map((lock) => [lock.uuid, lock])), [all]);
   return (
-    <Section title="Volumes" actions={<ActionButtons of={[createVolume(), importVolume]} />}>
+    <Section title="Volumes" actions={<ActionButtons of={[createVolume, importVolume]} />}>
       <Loaded query={useLive("/v1/volumes")} what="the volumes">
         {(volumes) => (
           <Listing
