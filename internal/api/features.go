@@ -7,6 +7,9 @@ import (
 	"strings"
 )
 
+// OldestPeer is the earliest release with which this one works in a cluster.
+const OldestPeer = "0.5.0"
+
 // Features are the names under which a daemon lists what it can do. A released name never changes its meaning.
 const (
 	FeatureThin          = "thin-volumes"      // also storage migration, and the transfer of NVRAM and TPM state

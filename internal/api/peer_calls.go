@@ -1,49 +1,55 @@
 package api
 
+// basicCall declares a route that no release lacks, so that its handler can answer with KindNotFound.
+func basicCall[Q, A any](path string, maxBody int64) PeerCall[Q, A] {
+	return PeerCall[Q, A]{Path: path, MaxBody: maxBody, mayNotFind: true}
+}
+
+// CallFeature succeeds if a host has the named feature. It is for a request that an earlier release would accept, and misread.
+var CallFeature = PeerCall[string, None]{Path: "/v1/peer/feature", Feature: FeatureSafeDefaults, MaxBody: MaxSmallRequest}
+
 // The calls of the engine. The calling host is identified by its SSH key. Other calls are declared beside their messages.
 var (
-	CallHello   = PeerCall[None, Hello]{Path: "/v1/peer/hello", MaxBody: MaxSmallRequest}
-	CallGuest   = PeerCall[GuestQuery, GuestAnswer]{Path: "/v1/peer/guest", MaxBody: MaxSmallRequest}
-	CallWriters = PeerCall[WritersQuery, WritersAnswer]{Path: "/v1/peer/writers", MaxBody: MaxSmallRequest}
+	CallHello   = basicCall[None, Hello]("/v1/peer/hello", MaxSmallRequest)
+	CallGuest   = basicCall[GuestQuery, GuestAnswer]("/v1/peer/guest", MaxSmallRequest)
+	CallWriters = basicCall[WritersQuery, WritersAnswer]("/v1/peer/writers", MaxSmallRequest)
 	// CallNamed is CallWriters for the volumes that guest definitions name.
-	CallNamed = PeerCall[WritersQuery, WritersAnswer]{Path: "/v1/peer/named", MaxBody: MaxSmallRequest}
+	CallNamed = basicCall[WritersQuery, WritersAnswer]("/v1/peer/named", MaxSmallRequest)
 )
 
 // The calls of a live migration.
 var (
-	CallLend    = PeerCall[LendRequest, LendAnswer]{Path: "/v1/peer/lend", MaxBody: MaxSmallRequest}
-	CallGrant   = PeerCall[GrantQuery, GrantAnswer]{Path: "/v1/peer/grant", MaxBody: MaxSmallRequest}
-	CallNotice  = PeerCall[PeerNotice, None]{Path: "/v1/peer/notice", MaxBody: MaxSmallRequest}
-	CallHandoff = PeerCall[HandoffQuery, HandoffAnswer]{Path: "/v1/peer/handoff", MaxBody: MaxSmallRequest}
+	CallLend    = basicCall[LendRequest, LendAnswer]("/v1/peer/lend", MaxSmallRequest)
+	CallGrant   = basicCall[GrantQuery, GrantAnswer]("/v1/peer/grant", MaxSmallRequest)
+	CallNotice  = basicCall[PeerNotice, None]("/v1/peer/notice", MaxSmallRequest)
+	CallHandoff = basicCall[HandoffQuery, HandoffAnswer]("/v1/peer/handoff", MaxSmallRequest)
 	// CallExtend asks the destination to extend a volume.
-	CallExtend = PeerCall[ExtendRequest, ExtendAnswer]{Path: "/v1/peer/extend", Feature: FeatureThin}
+	CallExtend = PeerCall[ExtendRequest, ExtendAnswer]{Path: "/v1/peer/extend"}
 )
 
 // The calls of the lock manager. Release and retain affect only free volumes and unused ones that virtlvm activated.
 var (
-	CallLocks   = PeerCall[LocksQuery, LocksAnswer]{Path: "/v1/peer/locks", MaxBody: MaxSmallRequest}
-	CallRelease = PeerCall[ReleaseRequest, ReleaseAnswer]{Path: "/v1/peer/release", MaxBody: MaxSmallRequest}
-	CallRetain  = PeerCall[RetainRequest, None]{Path: "/v1/peer/retain", MaxBody: MaxSmallRequest}
+	CallLocks   = basicCall[LocksQuery, LocksAnswer]("/v1/peer/locks", MaxSmallRequest)
+	CallRelease = basicCall[ReleaseRequest, ReleaseAnswer]("/v1/peer/release", MaxSmallRequest)
+	CallRetain  = basicCall[RetainRequest, None]("/v1/peer/retain", MaxSmallRequest)
 	// CallLockd returns the volume locks that a host's lvmlockd holds in a VG.
-	CallLockd = PeerCall[LockdQuery, LockdAnswer]{Path: "/v1/peer/lockd", Feature: FeatureThin}
+	CallLockd = PeerCall[LockdQuery, LockdAnswer]{Path: "/v1/peer/lockd"}
 	// CallClaims returns a member's claims in a VG without lvmlockd.
-	CallClaims = PeerCall[ClaimsQuery, ClaimsAnswer]{Path: "/v1/peer/claims", MaxBody: MaxSmallRequest}
+	CallClaims = basicCall[ClaimsQuery, ClaimsAnswer]("/v1/peer/claims", MaxSmallRequest)
 )
 
 // The calls between the origin and the executor of a command. CallCommand runs it, CallCommandAsk only returns its
 // status, and CallCommandAck says that the origin has the result.
 var (
-	CallCommand       = PeerCall[PeerCommand, PeerReport]{Path: "/v1/peer/command", MaxBody: MaxCommandRequest}
-	CallCommandPlan   = PeerCall[PeerPlan, CommandPlan]{Path: "/v1/peer/command/plan", MaxBody: MaxCommandRequest}
-	CallCommandAsk    = PeerCall[PeerCommand, PeerReport]{Path: "/v1/peer/command/ask", MaxBody: MaxSmallRequest}
-	CallCommandAck    = PeerCall[PeerAck, None]{Path: "/v1/peer/command/ack", MaxBody: MaxSmallRequest}
-	CallCommandNotice = PeerCall[PeerCommandNotice, PeerCommandNoticeAnswer]{
-		Path: "/v1/peer/command/notice", MaxBody: MaxSmallRequest,
-	}
+	CallCommand       = basicCall[PeerCommand, PeerReport]("/v1/peer/command", MaxCommandRequest)
+	CallCommandPlan   = basicCall[PeerPlan, CommandPlan]("/v1/peer/command/plan", MaxCommandRequest)
+	CallCommandAsk    = basicCall[PeerCommand, PeerReport]("/v1/peer/command/ask", MaxSmallRequest)
+	CallCommandAck    = basicCall[PeerAck, None]("/v1/peer/command/ack", MaxSmallRequest)
+	CallCommandNotice = basicCall[PeerCommandNotice, PeerCommandNoticeAnswer]("/v1/peer/command/notice", MaxSmallRequest)
 )
 
 // The calls behind RouteGuestDirectory and RouteReport.
 var (
-	CallGuestDirectory = PeerCall[None, []GuestEntry]{Path: "/v1/peer/guest-directory", Feature: FeatureRegistry}
-	CallReport         = PeerCall[ReportRequest, ReportPart]{Path: "/v1/peer/report", Feature: FeatureWarnings, MaxBody: 4 << 10}
+	CallGuestDirectory = PeerCall[None, []GuestEntry]{Path: "/v1/peer/guest-directory"}
+	CallReport         = PeerCall[ReportRequest, ReportPart]{Path: "/v1/peer/report", MaxBody: 4 << 10}
 )

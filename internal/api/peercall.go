@@ -9,9 +9,22 @@ import (
 // PeerCall declares a POST route of the peer socket, with its request Q and its answer A, for both of its sides.
 type PeerCall[Q, A any] struct {
 	Path    string
-	Feature string // one that came with the route; empty if every release has the route
+	Feature string // the one that came with the route; empty if OldestPeer has the route
 	MaxBody int64  // size limit of a request in bytes; MaxPeerRequest by default
+
+	fallback   *func(ctx context.Context, host string) (A, error)
+	mayNotFind bool // the handler's errors of KindNotFound keep their kind
 }
+
+// Or returns the call with a function that supplies the answer of a host that lacks its Feature. Without one, a call of such a
+// host fails with an error that names it.
+func (c PeerCall[Q, A]) Or(fallback func(ctx context.Context, host string) (A, error)) PeerCall[Q, A] {
+	c.fallback = &fallback
+	return c
+}
+
+// Nothing is the argument of PeerCall.Or for a call to which the zero answer is true of a host that lacks the feature.
+func Nothing[A any](context.Context, string) (nothing A, _ error) { return nothing, nil }
 
 // Size limits of requests, in bytes.
 const (
@@ -36,14 +49,18 @@ func (f CallerFunc) Call(ctx context.Context, host, path string, in, out any) er
 	return f(ctx, host, path, in, out)
 }
 
-// Do sends the request to a host. If its release lacks the route, Outdated is true of the error.
+// Do sends the request to a host.
 func (c PeerCall[Q, A]) Do(ctx context.Context, via Caller, host string, q Q) (A, error) {
 	var a A
 	err := via.Call(ctx, host, c.Path, q, &a)
-	if c.Feature != "" && KindOf(err) == KindNotFound && Answered(err) {
-		err = lacks(host, c.Feature)
+	lacksFeature := c.Feature != "" && KindOf(err) == KindNotFound && Answered(err)
+	if !lacksFeature {
+		return a, err
 	}
-	return a, err
+	if c.fallback != nil {
+		return (*c.fallback)(ctx, host)
+	}
+	return a, lacks(host, c.Feature)
 }
 
 // Send is Do for a caller that does not need the answer.
@@ -69,7 +86,7 @@ func (c PeerCall[Q, A]) Handle(answer func(ctx context.Context, peer string, q Q
 			return nil, err
 		}
 		a, err := answer(ctx, peer, q)
-		if c.Feature != "" && KindOf(err) == KindNotFound { // every release takes that kind for a missing route
+		if KindOf(err) == KindNotFound && !c.mayNotFind { // the caller would take that kind for a missing route
 			err = NewError(KindInUse, err.Error())
 		}
 		return a, err

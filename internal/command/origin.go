@@ -121,7 +121,7 @@ func (m *Manager) ask(
 	})
 }
 
-func (m *Manager) peers() api.Caller { return api.CallerFunc(m.call) }
+func (m *Manager) peers() api.Caller { return api.CallerFunc(m.callExecutor) }
 
 // call makes one call of another host. One that could not be reached a moment ago is not
 // tried again for every command.

@@ -15,7 +15,7 @@ import (
 
 var callLatestRun = api.PeerCall[runQuery, latestRun]{
 	Path: "/v1/peer/latest-run", Feature: api.FeatureSafeDefaults, MaxBody: api.MaxSmallRequest,
-}
+}.Or(api.Nothing) // 0.5.0 cannot tell
 
 type runQuery struct {
 	UUID string `json:"uuid"`
@@ -89,7 +89,7 @@ func (g *Guard) findLatestRun(ctx context.Context, uuid, vg string) (latestRun, 
 		asking, cancel := context.WithTimeout(ctx, peerTimeout)
 		there, err := callLatestRun.Do(asking, g.e.Remote, host, runQuery{UUID: uuid})
 		cancel()
-		if err != nil && !api.Outdated(err) {
+		if err != nil {
 			return latest, err
 		}
 		if there.Time.After(latest.Time) {

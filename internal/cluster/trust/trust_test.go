@@ -272,8 +272,9 @@ func TestUnwritableStateStopsNoMigration(t *testing.T) {
 func TestStatusShowsWhatAMigrationWouldMeet(t *testing.T) {
 	s, a, b := newSite(t)
 	b.outdated = true
-	_, err := a.Prepare(t.Context(), "kvm-b")
-	require.True(t, api.Outdated(err))
+	name, err := a.Prepare(t.Context(), "kvm-b")
+	require.NoError(t, err)
+	require.Empty(t, name)
 	assert.Equal(t, Status{Clear: []string{"kvm-b"}}, a.Status(t.Context()))
 	b.outdated = false
 	assert.Zero(t, a.Status(t.Context()))

@@ -45,7 +45,6 @@ type stateFindings struct {
 	items      gueststate.Bundle // as they are on the source
 	readErrors map[string]error  // by the name of the item
 	shared     []string          // paths at which both hosts see the same state
-	outdated   bool              // the destination's release can neither check nor receive state
 	keepsTPM   bool              // the destination's hook has libvirt keep the TPM state of a transient guest
 }
 
@@ -69,14 +68,13 @@ func (k Migration) negotiate(
 		}
 	}
 
-	answer, outdated, err := k.presentNeeds(ctx, plan, collector.Needs)
+	answer, err := k.presentNeeds(ctx, plan, collector.Needs)
 	if err != nil {
 		return nil, err
 	}
 	findings.shared = answer.Shared
-	findings.outdated = outdated
 	if len(guest.TPMs) > 0 && !plan.endsUpDefined() && len(k.Engine.HoldsBy(plan.UUID)) > 0 {
-		findings.keepsTPM = k.Require(ctx, api.FeatureSafeDefaults, plan.To) == nil
+		findings.keepsTPM = api.CallFeature.Send(ctx, k.Peers, plan.To, api.FeatureSafeDefaults) == nil
 	}
 
 	plan.Stateful = len(locations) > 0 || len(guest.TPMs) > 0
@@ -95,10 +93,9 @@ func (k Migration) negotiate(
 func planState(plan *MigrationPlan, location gueststate.Location, findings stateFindings) (api.PlannedVolume, error) {
 	item := findings.items[location.Name]
 	row := api.PlannedVolume{Volume: location.Path, Guest: plan.Guest, Disk: location.Name, Tier: api.TierFull, To: plan.To}
-	onlyQEMUCanCopy := findings.outdated && !plan.Offline
 
 	switch {
-	case !plan.mustCopy(location) || onlyQEMUCanCopy:
+	case !plan.mustCopy(location):
 		warning := plan.liveWarning(location, findings)
 		row.Reason = "QEMU transfers this state with the guest's memory" + warning
 		plan.Warnings += warning
@@ -114,10 +111,6 @@ func planState(plan *MigrationPlan, location gueststate.Location, findings state
 		row.Tier = api.TierStays
 		row.Reason = "the guest has not created this state yet"
 		plan.State = append(plan.State, location) // it is copied if it exists by then
-
-	case findings.outdated:
-		return api.PlannedVolume{}, fmt.Errorf("virtlvm on %s is too old to receive the %s state in %s; upgrade it first",
-			plan.To, location.Name, location.Path)
 
 	default:
 		row.Bytes = item.Size
@@ -140,20 +133,15 @@ func (p MigrationPlan) liveWarning(location gueststate.Location, findings stateF
 	return ""
 }
 
-// presentNeeds has the destination check the needs. The destination is outdated if its release cannot do so.
-func (k Migration) presentNeeds(
-	ctx context.Context, plan *MigrationPlan, needs []prereq.Need,
-) (answer prereq.Answer, outdated bool, err error) {
+// presentNeeds has the destination check the needs.
+func (k Migration) presentNeeds(ctx context.Context, plan *MigrationPlan, needs []prereq.Need) (prereq.Answer, error) {
 	if len(needs) == 0 {
-		return prereq.Answer{}, false, nil
+		return prereq.Answer{}, nil
 	}
 
-	answer, err = prereq.Call.Do(ctx, k.Peers, plan.To, prereq.Query{UUID: plan.UUID, Needs: needs})
-	if api.Outdated(err) {
-		return answer, true, nil
-	}
+	answer, err := prereq.Call.Do(ctx, k.Peers, plan.To, prereq.Query{UUID: plan.UUID, Needs: needs})
 	if len(answer.Problems) > 0 {
-		return answer, false, errors.New("on " + plan.To + ", " + strings.Join(answer.Problems, "; also, "))
+		return answer, errors.New("on " + plan.To + ", " + strings.Join(answer.Problems, "; also, "))
 	}
-	return answer, false, err
+	return answer, err
 }

@@ -40,7 +40,7 @@ type transport struct {
 }
 
 // callTransport answers with the address on which QEMU is to listen, if there is a migration network.
-var callTransport = api.PeerCall[transport, netip.Addr]{Path: "/v1/peer/migration/transport", Feature: api.FeatureConvergence}
+var callTransport = api.PeerCall[transport, netip.Addr]{Path: "/v1/peer/migration/transport"}
 
 // answerTransport answers callTransport.
 func (k Migration) answerTransport(_ context.Context, source string, needs transport) (netip.Addr, error) {
@@ -147,7 +147,7 @@ func (k Migration) tlsName(ctx context.Context, plan MigrationPlan) (string, err
 		return "", nil
 	}
 	name, err := k.Trust.Prepare(ctx, plan.To)
-	if !api.Outdated(err) {
+	if err != nil || name != "" {
 		return name, err
 	}
 
