@@ -70,7 +70,7 @@ func (p *program) restoreBackup(c *cli.Context, a api.BackupRestoreArgs) error {
 		return err
 	}
 
-	question := fmt.Sprintf("Replace guest %s with this backup?", a.Guest) // the plan of an earlier release says no more
+	question := fmt.Sprintf("Replace guest %s with this backup?", a.Guest)
 	if len(plan.Backups) > 0 {
 		backup := plan.Backups[0]
 		a.Backup = backup.ID

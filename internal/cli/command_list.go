@@ -36,12 +36,7 @@ func (p *program) commandListCommand() *cli.Command {
 				return err
 			}
 			return requestList(p, c, quick, "commands", func(d *client.Client, ctx context.Context) ([]api.Command, error) {
-				all, err := d.Commands(ctx, filter)
-				if api.KindOf(err) == api.KindBadRequest && filter.Submitted { // an older daemon
-					filter.Submitted = false
-					return d.Commands(ctx, filter)
-				}
-				return all, err
+				return d.Commands(ctx, filter)
 			}, func(commands []api.Command) error {
 				if p.concise(c) && !c.Bool("all") {
 					return p.table("ID|CREATED|STATE|KIND|TARGETS|RESULT", collect(commands, conciseCommandRow))

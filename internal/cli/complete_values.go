@@ -68,7 +68,7 @@ func (c completer) values(ctx context.Context, placeholder string) []string {
 }
 
 func (c completer) guests(ctx context.Context) []api.GuestEntry {
-	return ignoring(guestDirectory(ctx, c.daemon)).Guests
+	return ignoring(c.daemon.GuestDirectory(ctx)).Guests
 }
 
 // volumes offers VG/LV, and GUEST:TARGET once a letter has been typed.

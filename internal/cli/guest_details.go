@@ -41,7 +41,7 @@ type leftover struct {
 }
 
 func findGuest(ctx context.Context, d *client.Client, name string) (guestDetails, error) {
-	directory, err := guestDirectory(ctx, d)
+	directory, err := d.GuestDirectory(ctx)
 	if err != nil {
 		return guestDetails{}, err
 	}

@@ -146,11 +146,13 @@ func (p *program) haStatusCommand() *cli.Command {
 			if err != nil || len(args) > 0 || c.Bool("json") {
 				return err
 			}
-			if hosts, err := ask(c, slow, (*client.Client).HA); err == nil { // an older daemon has no such route
-				p.printf("\n")
-				return p.haHosts(hosts)
+			hosts, err := ask(c, slow, (*client.Client).HA)
+			if err != nil {
+				warn(c, "cannot show the hosts: "+err.Error())
+				return nil
 			}
-			return nil
+			p.printf("\n")
+			return p.haHosts(hosts)
 		},
 	}.command()
 }

@@ -28,7 +28,7 @@ func resolveGuest(c *cli.Context, text string) (string, error) {
 	}
 	defer done()
 	return limited(c, quick, func(ctx context.Context) (string, error) {
-		directory, err := guestDirectory(ctx, conn)
+		directory, err := conn.GuestDirectory(ctx)
 		if err != nil || slices.ContainsFunc(directory.Guests, func(g api.GuestEntry) bool { return g.Name == text }) {
 			return text, err
 		}
@@ -60,8 +60,8 @@ func checkNamesakes(all []api.GuestEntry, guest api.GuestEntry, host string) err
 	return nil
 }
 
-// hidesGuests reports whether a running host, such as one with an older release, is missing from the
-// directory. A number could be the name of one of its guests.
+// hidesGuests reports whether a running host is missing from the directory.
+// A number could be the name of one of its guests.
 func hidesGuests(ctx context.Context, conn *client.Client, directory api.GuestDirectory) bool {
 	if len(directory.Unreachable) == 0 {
 		return false
@@ -70,15 +70,4 @@ func hidesGuests(ctx context.Context, conn *client.Client, directory api.GuestDi
 	return err != nil || slices.ContainsFunc(hosts, func(h api.Host) bool {
 		return h.Daemon != nil && slices.Contains(directory.Unreachable, h.Name)
 	})
-}
-
-// guestDirectory falls back to the running guests if the daemon is of a release without the directory.
-func guestDirectory(ctx context.Context, d *client.Client) (api.GuestDirectory, error) {
-	directory, err := d.GuestDirectory(ctx)
-	if api.KindOf(err) != api.KindNotFound {
-		return directory, err
-	}
-	guests, err := d.Guests(ctx)
-	directory.Guests = collect(guests, func(g api.Guest) api.GuestEntry { return api.GuestEntry{Name: g.Name, UUID: g.UUID, State: g.State} })
-	return directory, err
 }

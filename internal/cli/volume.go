@@ -78,9 +78,6 @@ func (p *program) selectVolumes(ctx context.Context, c *cli.Context, d *client.C
 	if err != nil {
 		return nil, err
 	}
-	if filters && len(all) > 0 && all[0].Purpose == "" {
-		return nil, api.NewError(api.KindUnsupported, "virtlvmd on that host is too old for --guest and --unattached; upgrade it")
-	}
 	if filters && slices.ContainsFunc(all, func(v api.Volume) bool { return v.Purpose == api.Unknown }) {
 		warn(c, "the guests of some volumes are unknown, so the list may be incomplete; see `virtlvm host list`")
 	}

@@ -25,9 +25,6 @@ func (d *Daemon) console(ctx context.Context, q api.ConsoleRequest) (io.ReadWrit
 			return nil, err
 		}
 		if q.Guest = g.Name; g.Running() && g.Host != d.Host {
-			if err := k.Require(ctx, api.FeatureSettings, g.Host); err != nil {
-				return nil, err
-			}
 			return d.peers.Console(ctx, g.Host, q)
 		}
 	}

@@ -168,9 +168,6 @@ type State struct {
 // Encrypted reports whether the image is encrypted.
 func (d Disk) Encrypted() bool { return d.Encryption != api.Encryption{} }
 
-// InCompressedChain reports whether the backup needs a release that reads compressed images.
-func (m Manifest) InCompressedChain() bool { return m.Version > plainVersion }
-
 // Compressed reports whether the image may have compressed clusters.
 func (d Disk) Compressed() bool { return d.Compression.Type != "" }
 

@@ -12,7 +12,7 @@ import (
 )
 
 // callEvaluate answers a Query with one Fit per guest.
-var callEvaluate = api.PeerCall[Query, []Fit]{Path: "/v1/peer/placement", Feature: api.FeatureRegistry}
+var callEvaluate = api.PeerCall[Query, []Fit]{Path: "/v1/peer/placement"}
 
 // Query is the request of callEvaluate.
 type Query struct {
@@ -23,8 +23,6 @@ type Query struct {
 type Candidate struct {
 	Host string
 	Fits []Fit // by guest; a host that did not answer has the reason as its problem
-	// Outdated is set if the host's release cannot evaluate guests. Use it only if the user has named it.
-	Outdated bool
 	// Silent is set if it has not answered.
 	Silent bool
 
@@ -57,8 +55,6 @@ func (c *Candidate) ask(ctx context.Context, peers api.Caller, guests []Guest) {
 	var problem string
 	var err error
 	switch c.Fits, err = callEvaluate.Do(ctx, peers, c.Host, Query{guests}); {
-	case api.Outdated(err):
-		c.Outdated, problem = true, "its virtlvm is too old to be evaluated; upgrade it, or name the host explicitly"
 	case err != nil:
 		c.Silent = true
 		problem = fmt.Sprintf("its state is unknown: %v", err)
@@ -111,9 +107,6 @@ func (s Survey) Choose(guest int, rules Rules) (choice Choice) {
 			v.Reason = "it is not one of the guest's allowed hosts"
 		case v.Reason == "":
 			v.Fit, v.Reason = true, api.FormatSize(free)+" of memory available"
-			if c.Outdated { // the caller has cleared its problem
-				v.Reason = "it was named explicitly, but its virtlvm is too old to be evaluated"
-			}
 			if fit.CPUProblem != "" { // see Trying
 				v.Reason += ", but libvirt may refuse the start (" + fit.CPUProblem + ")"
 			}

@@ -31,14 +31,7 @@ type addDiskPlan struct {
 }
 
 func (k addDisk) Place(ctx context.Context, a api.AddDiskArgs) (string, error) {
-	host, err := k.HostOf(ctx, a.Guest)
-	if err != nil {
-		return "", err
-	}
-	if a.Encrypting != (api.Encrypting{}) {
-		return host, k.Require(ctx, api.FeatureSafeDefaults, host)
-	}
-	return host, k.Require(ctx, api.FeatureEveryday, host)
+	return k.HostOf(ctx, a.Guest)
 }
 
 func (k addDisk) Plan(ctx context.Context, a api.AddDiskArgs) (command.Plan, error) {

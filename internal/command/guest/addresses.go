@@ -9,7 +9,7 @@ import (
 )
 
 // callAddresses answers an api.GuestQuery with the addresses of a guest that runs there.
-var callAddresses = api.PeerCall[api.GuestQuery, []api.GuestAddress]{Path: "/v1/peer/guest/addresses", Feature: api.FeatureLifecycle}
+var callAddresses = api.PeerCall[api.GuestQuery, []api.GuestAddress]{Path: "/v1/peer/guest/addresses"}
 
 // Addresses returns the handler of api.RouteGuestAddresses.
 func Addresses(d deps.Deps) func(ctx context.Context, guest string) ([]api.GuestAddress, error) {
@@ -22,9 +22,7 @@ func Addresses(d deps.Deps) func(ctx context.Context, guest string) ([]api.Guest
 		case g.Host == d.Host:
 			all, err = d.Virt.Addresses(ctx, g.UUID)
 		default:
-			if all, err = callAddresses.Do(ctx, d.Peers, g.Host, api.GuestQuery{UUID: g.UUID}); api.Outdated(err) {
-				err = nil // an older release, or the guest has just stopped
-			}
+			all, err = callAddresses.Do(ctx, d.Peers, g.Host, api.GuestQuery{UUID: g.UUID})
 		}
 		return append([]api.GuestAddress{}, all...), err
 	}

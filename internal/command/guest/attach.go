@@ -363,11 +363,7 @@ func (k guestAttach) Investigate(ctx context.Context, c command.Command) (comman
 }
 
 func (k guestAttach) Place(ctx context.Context, a api.AttachArgs) (string, error) {
-	host, err := placeDisk(ctx, k.Deps, a.Guest, a.Persistent)
-	if err == nil && a.Bus != "" {
-		err = k.Require(ctx, api.FeatureBuses, host)
-	}
-	return host, err
+	return k.HostOf(ctx, a.Guest)
 }
 
 func (guestAttach) Result(_ context.Context, _ command.Command, p attachPlan) any {

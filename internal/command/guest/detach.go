@@ -447,7 +447,7 @@ func (k guestDetach) Investigate(ctx context.Context, c command.Command) (comman
 }
 
 func (k guestDetach) Place(ctx context.Context, a api.DetachArgs) (string, error) {
-	return placeDisk(ctx, k.Deps, a.Guest, a.Persistent)
+	return k.HostOf(ctx, a.Guest)
 }
 
 func (guestDetach) Result(_ context.Context, _ command.Command, p detachPlan) any {

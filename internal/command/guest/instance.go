@@ -11,15 +11,14 @@ import (
 // instance is a guest on one host, as virsh on the executor addresses it.
 type instance struct {
 	Guest string `json:"guest"`
-	UUID  string `json:"uuid,omitempty"` // empty on an outdated host, which does not report it
+	UUID  string `json:"uuid,omitempty"`
 	Host  string `json:"host,omitempty"`
-	URI   string `json:"uri,omitempty"` // of an outdated host, which cannot be the executor
 }
 
 func (i instance) query() lookup.Query { return locate.Query(i.Guest, i.UUID) }
 
 func (i instance) virsh(verb string, options ...string) []string {
-	return append([]string{"virsh", "-c", cmp.Or(i.URI, "qemu:///system"), verb, "--domain", cmp.Or(i.UUID, i.Guest)}, options...)
+	return append([]string{"virsh", "-c", "qemu:///system", verb, "--domain", cmp.Or(i.UUID, i.Guest)}, options...)
 }
 
 // setAction returns the command that changes what libvirt does after an event, until the guest stops.

@@ -60,11 +60,7 @@ func (k stop) interruptReboot(ctx context.Context, uuid string) {
 }
 
 func (k reboot) Place(ctx context.Context, a api.StopArgs) (string, error) {
-	host, err := k.HostOf(ctx, a.Guest)
-	if err != nil {
-		return "", err
-	}
-	return host, k.Require(ctx, api.FeatureSettings, host)
+	return k.HostOf(ctx, a.Guest)
 }
 
 func (k reboot) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {

@@ -34,7 +34,7 @@ func (k start) Place(ctx context.Context, a api.StartArgs) (string, error) {
 		p, err := k.choose(ctx, a, nil, k.startsUnderWay(ctx, a.Guest)...)
 		return p.Host, err
 	}
-	if err := k.LiveHosts(ctx).Check(a.On); err != nil || k.Outdated(ctx, a.On) {
+	if err := k.LiveHosts(ctx).Check(a.On); err != nil {
 		return "", err
 	}
 	return a.On, nil
@@ -49,19 +49,18 @@ func (k start) Plan(ctx context.Context, a api.StartArgs) (command.Plan, error) 
 	if err != nil {
 		return command.Plan{}, err
 	}
-	reason := p.Hosts[0].Reason
-	if p.URI == "" {
-		i := slices.IndexFunc(p.Hosts, func(v api.HostVerdict) bool { return v.Host == k.Host })
-		if i < 0 {
-			return command.Plan{}, deps.BadRequest("cannot start guest %s on %s from a command that runs on %s; omit --host", a.Guest, a.On, k.Host)
-		}
-		if p.Host, reason = k.Host, p.Hosts[i].Reason; !p.Hosts[i].Fit {
-			return command.Plan{}, deps.Unsupported("cannot start guest %s on %s: %s", a.Guest, k.Host, reason)
-		}
+	i := slices.IndexFunc(p.Hosts, func(v api.HostVerdict) bool { return v.Host == k.Host })
+	if i < 0 {
+		return command.Plan{}, deps.BadRequest("cannot start guest %s on %s from a command that runs on %s; omit --host", a.Guest, a.On, k.Host)
+	}
+	p.Host = k.Host
+	reason := p.Hosts[i].Reason
+	if !p.Hosts[i].Fit {
+		return command.Plan{}, deps.Unsupported("cannot start guest %s on %s: %s", a.Guest, k.Host, reason)
 	}
 	dom, unread := k.Local().Defined(a.Guest)
 	tolerate.Warn(ctx, "check the uplinks of the guest", unread)
-	if dom != nil && p.URI == "" {
+	if dom != nil {
 		for _, link := range k.Uplinks.Down(ctx, dom.Links) {
 			api.Warn(ctx, api.WarnPlacement, k.Host, "%s has no uplink on %s, so guest %s is cut off there", link, k.Host, a.Guest)
 		}
@@ -132,12 +131,6 @@ func (k start) choose(ctx context.Context, a api.StartArgs, present []byte, star
 	if present != nil {
 		survey[0].Fits[0] = survey[0].Fits[0].Replacing(present)
 	}
-	if a.On != "" && survey[0].Outdated && w.Answers[a.On].Defined {
-		survey[0].Fits[0] = placement.Fit{}
-		if p.URI, err = k.URI(ctx, a.On); err != nil {
-			return p, err
-		}
-	}
 	if p.UUID, err = k.narrow(ctx, a, survey, w, saved); err != nil {
 		return p, err
 	}
@@ -152,7 +145,7 @@ func (k start) choose(ctx context.Context, a api.StartArgs, present []byte, star
 		}
 		return p, deps.Unsupported("cannot start guest %s on %s", a.Guest, choice)
 	}
-	if !w.Answers[k.Host].Defined && p.Host != k.Host && p.URI == "" {
+	if !w.Answers[k.Host].Defined && p.Host != k.Host {
 		return p, nil // the executor has the definition that checkStopped needs
 	}
 	return p, k.CheckStopped(ctx, a.Guest, w)
@@ -188,7 +181,7 @@ func (k start) chooseBeside(survey placement.Survey, rules placement.Rules, star
 	return survey.ChooseOrTry(0, rules)
 }
 
-// rules returns the guest's placement rules. An outdated host reports no UUID, so the local definition supplies it.
+// rules returns the guest's placement rules. If no host has reported its UUID, the local definition supplies it.
 func (k start) rules(ctx context.Context, i instance) (placement.Rules, error) {
 	if i.UUID == "" {
 		dom, err := k.Local().Defined(i.Guest)
@@ -232,9 +225,6 @@ func (k start) narrow(
 		if e, _ := k.Registry.Lookup(fit.UUID); e.Guest != nil && e.Guest.StateHost() != c.Host {
 			*fit = fit.Installing()
 		}
-		if answer, known := w.Answers[c.Host]; known && !answer.Defined && c.Outdated {
-			fit.Problems = []string{"the guest is not defined there"}
-		}
 		if len(saved) == 1 && saved[0] != c.Host {
 			fit.Problems = []string{"the guest has a managed-save image on " + saved[0]}
 		}
@@ -266,13 +256,11 @@ func (k start) Start(ctx context.Context, c command.Command, p startPlan) error 
 			return err
 		}
 	}
-	if p.URI == "" {
-		if err := k.Registry.Refresh(ctx, p.UUID); err != nil {
-			return err
-		}
-		if _, err := recovery.Guest(ctx, k.Deps, p.UUID); err != nil {
-			api.Warn(ctx, api.WarnOther, "", "%v", err)
-		}
+	if err := k.Registry.Refresh(ctx, p.UUID); err != nil {
+		return err
+	}
+	if _, err := recovery.Guest(ctx, k.Deps, p.UUID); err != nil {
+		api.Warn(ctx, api.WarnOther, "", "%v", err)
 	}
 	step := job.Step{Argv: p.virsh("start"), Phase: "starting", RepeatOn: deps.SilentFork}
 	return deps.StartJob(ctx, k.Jobs, c.Key, "start "+p.Guest, []job.Step{step})
@@ -315,9 +303,6 @@ func (k start) Finish(ctx context.Context, c command.Command, p startPlan, s com
 	}
 	if len(p.Hosts) > 1 {
 		v.Reason += "; considered " + placement.Choice{Hosts: p.Hosts}.String()
-	}
-	if p.URI != "" {
-		api.Warn(ctx, api.WarnOutdated, p.Host, "its virtlvm is too old to check the guest's requirements or to extend thin volumes")
 	}
 	return v, nil
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -85,12 +84,10 @@ func (k stop) Place(ctx context.Context, a api.StopArgs) (string, error) {
 	if len(hosts) == 0 && !w.Answers[k.Host].Defined {
 		hosts = w.Defined()
 	}
-	for _, host := range hosts {
-		if !k.Outdated(ctx, host) {
-			return host, nil
-		}
+	if len(hosts) == 0 {
+		return "", nil
 	}
-	return "", nil
+	return hosts[0], nil
 }
 
 // Plan implements deps.Command. Its target excludes no other command, so that a stop is never refused for one.
@@ -106,10 +103,6 @@ func (k stop) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {
 	i, err := k.find(ctx, a.Guest)
 	if err != nil {
 		return command.Plan{}, err
-	}
-	if _, notID := strconv.Atoi(i.Guest); notID == nil && i.UUID == "" && i.Host != "" {
-		return command.Plan{}, deps.Unsupported("virsh would take the name of guest %s for an ID; stop it with virsh on %s, by its UUID",
-			i.Guest, i.Host)
 	}
 	p := stopPlan{instance: i, Force: a.Force, Timeout: time.Duration(cmp.Or(a.Timeout, api.DefaultShutdownTimeout)) * time.Second}
 	_, rebooting := rebootOf(ctx)
@@ -146,13 +139,10 @@ func (k stop) find(ctx context.Context, name string) (i instance, err error) {
 	switch running := w.Running(); {
 	case slices.Contains(running, k.Host):
 		i.Host = k.Host
+		i.UUID = w.Answers[k.Host].UUID
 		return i, nil
-	case len(running) > 0 && !k.Outdated(ctx, running[0]):
-		return i, deps.InUse("guest %s is running on %s, not on %s; repeat the command without --host", name, running[0], k.Host)
 	case len(running) > 0:
-		i.Host = running[0]
-		i.URI, err = k.URI(ctx, i.Host)
-		return i, err
+		return i, deps.InUse("guest %s is running on %s, not on %s; repeat the command without --host", name, running[0], k.Host)
 	case len(w.Defined()) == 0 && w.Unknown == nil:
 		return i, unknownGuest(name)
 	}

@@ -147,15 +147,6 @@ func (s subject) affected(live, config bool) (docs []*domain.Domain) {
 	return docs
 }
 
-// placeDisk selects the host for an attach or detach.
-func placeDisk(ctx context.Context, d deps.Deps, guest string, persistent bool) (string, error) {
-	host, err := d.HostOf(ctx, guest)
-	if err == nil && persistent {
-		err = d.Require(ctx, api.FeaturePersistent, host)
-	}
-	return host, err
-}
-
 // warnLiveOnly warns about a change that the guest's definition lacks. repeat is the command that adds it.
 func warnLiveOnly(ctx context.Context, d deps.Deps, guest, uuid, repeat string) {
 	dom, err := d.Local().Definition(guest, uuid)

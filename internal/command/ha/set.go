@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/departure"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
@@ -37,25 +36,10 @@ func (k settings) Plan(ctx context.Context, args api.HASetArgs) (command.Plan, e
 		return command.Plan{}, err
 	}
 
-	failover := *args.NetworkFailover
-	if board.Network && !failover {
+	if board.Network && !*args.NetworkFailover {
 		api.Warn(ctx, api.WarnProtection, "", "HA guests now stay on a host that has lost their network")
 	}
-	live, err := k.Engine.LiveHosts(ctx)
-	tolerate.Warn(ctx, "check the releases of the other hosts", err)
-	if failover {
-		k.warnOfOldHosts(ctx, live)
-	}
 	return command.Plan{Targets: []command.Target{deps.GuestTarget("ha settings", "HA settings")}, Record: args}, nil
-}
-
-// warnOfOldHosts warns of each host whose release lacks network failover.
-func (k settings) warnOfOldHosts(ctx context.Context, hosts []string) {
-	for _, host := range hosts {
-		if api.Outdated(k.Require(ctx, api.FeatureFailover, host)) {
-			api.Warn(ctx, api.WarnOutdated, host, "virtlvm on %s neither gives up nor takes guests that have lost their network; upgrade it", host)
-		}
-	}
 }
 
 func (k settings) Finish(ctx context.Context, cmd command.Command, args api.HASetArgs, _ command.Status) (command.Verdict, error) {

@@ -78,7 +78,7 @@ func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) 
 		candidates, asked = append(candidates, c), append(asked, live.Guest)
 	}
 	if len(candidates) > 0 {
-		k.assign(ctx, p, k.Placement().Survey(ctx, k.Peers, hosts, asked...), candidates, a.To != "")
+		k.assign(ctx, p, k.Placement().Survey(ctx, k.Peers, hosts, asked...), candidates)
 	}
 	candidates = append(candidates, delayed...)
 	for _, c := range candidates {
@@ -131,13 +131,11 @@ type candidate struct {
 
 // assign chooses destinations, for the largest guest first, and has guest.migrate check them. A refusal rules out
 // that destination for that guest, and the choice is repeated.
-func (k drain) assign(ctx context.Context, p bulk.Plan, survey placement.Survey, all []*candidate, named bool) {
+func (k drain) assign(ctx context.Context, p bulk.Plan, survey placement.Survey, all []*candidate) {
 	for _, host := range survey {
 		for _, c := range all {
 			c.delayed = c.delayed || host.Silent
-			if c.Memory = max(c.Memory, host.Fits[c.index].Memory); named && host.Outdated {
-				host.Fits[c.index] = placement.Fit{}
-			}
+			c.Memory = max(c.Memory, host.Fits[c.index].Memory)
 		}
 	}
 	slices.SortStableFunc(all, func(a, b *candidate) int { return cmp.Compare(b.Memory, a.Memory) })

@@ -43,10 +43,7 @@ func (k evacuate) Plan(ctx context.Context, a api.EvacuateHostArgs) (command.Pla
 	if _, err := k.OpenVGs(ctx); err != nil {
 		return command.Plan{}, err
 	}
-	switch err := k.Require(ctx, api.FeatureFailover, a.Host); {
-	case api.Outdated(err):
-		return command.Plan{}, err
-	case err == nil:
+	if a.Host == k.Host || api.CallHello.Send(ctx, k.Peers, a.Host, api.None{}) == nil {
 		api.Warn(ctx, api.WarnOther, a.Host, "%s is reachable, so without --restart its guests would migrate instead of rebooting", a.Host)
 	}
 	k.Registry.Rescan(ctx)

@@ -91,7 +91,7 @@ func (k restore) checkFit(ctx context.Context, moves []bulk.Move) {
 			moves[i].To, moves[i].Reason = "", keptApart
 		default:
 			rules.Put(k.Host)
-			live, unknown := k.Examine(ctx, m.From, m.Guest) // for an older release, this host's definition must do
+			live, unknown := k.Examine(ctx, m.From, m.Guest) // if that host does not answer, the definition here must do
 			if _, err := os.Stat(k.Local().Path(m.Guest)); err == nil || unknown == nil {
 				live.Name = m.Guest
 				checked, asked = append(checked, &moves[i]), append(asked, live.Guest)

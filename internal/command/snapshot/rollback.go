@@ -36,11 +36,7 @@ type rollbackPlan struct {
 }
 
 func (k rollback) Place(ctx context.Context, args api.RollbackArgs) (string, error) {
-	host, err := k.HostOf(ctx, args.Guest)
-	if err != nil {
-		return "", err
-	}
-	return host, k.Require(ctx, api.FeatureEveryday, host)
+	return k.HostOf(ctx, args.Guest)
 }
 
 func (k rollback) Plan(ctx context.Context, args api.RollbackArgs) (command.Plan, error) {

@@ -21,8 +21,6 @@ type hosts struct {
 	deps.Deps
 	all      []backuprestore.Readiness
 	promised map[string]int64 // memory by host, in bytes
-	// tooOld are the hosts that cannot read compressed backups. They are determined only if a guest has one.
-	tooOld []string
 }
 
 // outside is what a guest needs besides its backup.
@@ -67,11 +65,7 @@ func survey(ctx context.Context, d deps.Deps, from source, guests []saved) *host
 		}
 	}
 	h := &hosts{Deps: d, all: n.Survey(ctx, d), promised: map[string]int64{}}
-	anyCompressed := slices.ContainsFunc(guests, saved.InCompressedChain)
 	for i, r := range h.all {
-		if anyCompressed && r.Problem == "" && api.Outdated(d.Require(ctx, api.FeatureCompression, r.Host)) {
-			h.tooOld = append(h.tooOld, r.Host)
-		}
 		if r.Problem == "" && from.dir != "" && !slices.ContainsFunc(guests, func(g saved) bool { return !slices.Contains(r.Missing, g.file) }) {
 			h.all[i].Problem = "it does not have the backups in " + from.dir
 		}
@@ -93,8 +87,7 @@ func (h *hosts) choose(ctx context.Context, g saved, mapped map[string]string) (
 	var bestRank []float64
 	problem = "no host can read its backup"
 	for _, r := range h.all {
-		isTooOld := g.InCompressedChain() && slices.Contains(h.tooOld, r.Host)
-		if r.Problem != "" || isTooOld || slices.Contains(r.Missing, g.file) {
+		if r.Problem != "" || slices.Contains(r.Missing, g.file) {
 			continue
 		} else if lacking := r.Lacks(keys); len(lacking) > 0 {
 			problem = "no host has the secret " + strings.Join(lacking, " or ") +

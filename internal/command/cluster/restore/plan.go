@@ -187,7 +187,7 @@ func (p *planner) addRestore(ctx context.Context, g saved) (host, problem string
 	t.Queued = !p.reserve(ctx, need)
 	backuprestore.SettingsOf(ctx, p.Deps, g.Manifest) // for its warnings
 	// Hours can pass until its turn, and another command may restore the guest meanwhile.
-	a.OnlyIfLost = !api.Outdated(p.Require(ctx, api.FeatureEveryday, host))
+	a.OnlyIfLost = true
 	t.Request = command.NewRequest(api.KindBackupRestore, host, a)
 	p.plan.Tasks = append(p.plan.Tasks, t)
 	p.addExcluded(ctx, g, vg, g.damage.intactDisks())

@@ -50,11 +50,7 @@ func (p plan) copies() bool {
 }
 
 func (k guestClone) Place(ctx context.Context, a api.CloneArgs) (string, error) {
-	host, err := k.HostOf(ctx, a.Guest)
-	if err != nil || a.Snapshot == "" {
-		return host, err
-	}
-	return host, k.Require(ctx, api.FeatureEveryday, host)
+	return k.HostOf(ctx, a.Guest)
 }
 
 func (k guestClone) Plan(ctx context.Context, a api.CloneArgs) (command.Plan, error) {

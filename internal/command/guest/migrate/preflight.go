@@ -36,9 +36,6 @@ func (k Migration) preflight(ctx context.Context, plan *MigrationPlan, guest *do
 		return nil, plan.refusal(err)
 	}
 
-	if err := k.checkThin(ctx, plan.To, guest); err != nil {
-		return nil, plan.refusal(err)
-	}
 	if !plan.Offline {
 		if err := k.checkCPU(ctx, plan); err != nil {
 			return nil, plan.refusal(err)

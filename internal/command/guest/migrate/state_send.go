@@ -51,9 +51,6 @@ func (k Migration) sendState(ctx context.Context, cmd command.Command, plan Migr
 	}
 
 	answer, err := callState.Do(ctx, k.Peers, plan.To, stateRequest{UUID: plan.UUID, Command: cmd.Key, Bundle: bundle})
-	if api.Outdated(err) && len(bundle) == 0 {
-		return bundle, answer, nil // an older release, which has nothing to receive
-	}
 	return bundle, answer, err
 }
 

@@ -150,9 +150,6 @@ func (k register) eligibleDisks(ctx context.Context, dom *domain.Domain, running
 			return nil, err
 		}
 	}
-	if err := k.checkOldHosts(ctx, dom, disks[0].VG); err != nil {
-		return nil, err
-	}
 	return disks, nil
 }
 
@@ -174,22 +171,6 @@ func (k register) checkSavedImage(ctx context.Context, dom *domain.Domain, disks
 		if host != "" {
 			return deps.InUse("its managed-save image on %s is outdated, because %s has held %s since; run 'virsh managedsave-remove %s' first",
 				k.Host, host, disk.Name(), dom.Name)
-		}
-	}
-	return nil
-}
-
-// checkOldHosts refuses a guest that is also defined on a host of a VG whose release predates registration. The query for
-// watchdogs reveals such hosts.
-func (k register) checkOldHosts(ctx context.Context, dom *domain.Domain, vg string) error {
-	for host, queryErr := range k.Registry.Watchdogs(ctx, vg) {
-		if !api.Outdated(queryErr) {
-			continue
-		}
-		answer, err := api.CallGuest.Do(ctx, k.Peers, host, api.GuestQuery{UUID: dom.UUID})
-		if err == nil && answer.Defined {
-			return deps.Unsupported("it is also defined on %s, whose virtlvm is too old to keep that definition up to date; "+
-				"upgrade that host, or undefine the guest there", host)
 		}
 	}
 	return nil

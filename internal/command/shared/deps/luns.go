@@ -58,7 +58,7 @@ func Retry(ctx context.Context, attempts int, try func() error, texts ...string)
 	}
 }
 
-// CheckAllFollow verifies that every live host of one VG also has another, and knows that records can move.
+// CheckAllFollow verifies that every live host of one VG also has another, and answers.
 func (d Deps) CheckAllFollow(ctx context.Context, from, to string) error {
 	hosts, err := d.HostsIncluding(ctx, from, to)
 	for _, host := range slices.Sorted(maps.Keys(hosts)) {
@@ -67,7 +67,7 @@ func (d Deps) CheckAllFollow(ctx context.Context, from, to string) error {
 			return InUse("%s uses %s but has not joined %s, so it could no longer run the guests; run 'virtlvm setup --vg %[3]s' there", host, from, to)
 		}
 		if in(from) && host != d.Host {
-			if err := d.Require(ctx, api.FeatureLifecycle, host); err != nil {
+			if err := api.CallHello.Send(ctx, d.Peers, host, api.None{}); err != nil {
 				return InUse("%s: %v", host, err)
 			}
 		}

@@ -17,11 +17,6 @@ func (d Deps) CheckWatchdogs(ctx context.Context, vg string, matters func(host s
 		case !matters(host):
 		case err == nil:
 			able++
-			if err := d.Require(ctx, api.FeatureRecovery, host); api.Outdated(err) {
-				api.Warn(ctx, api.WarnOutdated, host, "%s cannot restart it after an interrupted command: %v", host, err)
-			}
-		case api.Outdated(err):
-			api.Warn(ctx, api.WarnOutdated, host, "%s cannot restart it until its virtlvm is upgraded", host)
 		case api.KindOf(err) == api.KindUnsupported:
 			return Unsupported("%s has no working watchdog (%v), so it could keep writing after its leases have expired; run 'virtlvm setup' there", host, err)
 		default:

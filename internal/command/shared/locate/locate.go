@@ -137,8 +137,3 @@ func (k Locator) CheckStopped(ctx context.Context, name string, w Whereabouts) e
 	}
 	return deps.Undetermined("cannot determine whether guest %s is running: %s; see 'virtlvm host list'", name, api.OneLine(w.Unknown.Error()))
 }
-
-// Outdated reports whether a host's release predates these commands.
-func (k Locator) Outdated(ctx context.Context, host string) bool {
-	return k.Placement().Survey(ctx, k.Peers, []string{host})[0].Outdated
-}

@@ -228,11 +228,7 @@ func (k guestMove) investigateWithoutPlan(ctx context.Context, cmd command.Comma
 
 // Place implements deps.Command.
 func (k guestMove) Place(ctx context.Context, args api.GuestMoveArgs) (string, error) {
-	host, err := k.HostOf(ctx, args.Guest)
-	if err != nil || !args.DeleteSource {
-		return host, err
-	}
-	return host, k.Require(ctx, api.FeatureEveryday, host)
+	return k.HostOf(ctx, args.Guest)
 }
 
 // Result implements deps.Command.
