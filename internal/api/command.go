@@ -119,6 +119,8 @@ type CommandRequest struct {
 	// Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel".
 	// The default is to continue. The client's own connection has no effect.
 	OnDisconnect string `json:"on_disconnect,omitempty"`
+	// For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.
+	Assume []PlannedGuest `json:"assume,omitempty"`
 	// IdempotencyKey is set by the server from HeaderIdempotencyKey and the caller's user ID.
 	IdempotencyKey string `json:"-"`
 	// Cause is set by the server for a preview, from the caller's credentials.

@@ -28,6 +28,7 @@ const (
 	KindOutOfScope  Kind = "out_of_scope" // the volume group is not managed by virtlvm
 	KindBusy        Kind = "busy"         // a limit of the socket was reached; nothing was changed
 	KindKeyReused   Kind = "key_reused"   // the idempotency key belongs to a different request
+	KindPlanChanged Kind = "plan_changed" // the plan is no longer the confirmed one; nothing was changed
 )
 
 // Error is the body of an error response.
@@ -103,7 +104,7 @@ func (k Kind) HTTPStatus() int {
 		return statusForbidden
 	case KindNotFound, KindOutOfScope:
 		return statusNotFound
-	case KindHeld, KindInUse:
+	case KindHeld, KindInUse, KindPlanChanged:
 		return statusConflict
 	case KindBusy:
 		return statusTooManyRequests
@@ -125,7 +126,7 @@ const (
 	ExitError       = 1 // internal error
 	ExitUsage       = 2 // invalid usage or request
 	ExitUnreachable = 3 // the daemon cannot be reached
-	ExitHeld        = 4 // another host or guest holds the volume, or it is in use
+	ExitHeld        = 4 // another host or guest holds the volume, it is in use, or the plan has changed
 	ExitNotFound    = 5 // no such object, or the volume group is out of scope
 	ExitLocking     = 6 // locks, LVM or the database do not work
 	ExitUnknown     = 7 // the outcome is not known yet
@@ -140,7 +141,7 @@ func (k Kind) ExitCode() int {
 		return ExitUsage
 	case KindUnreachable:
 		return ExitUnreachable
-	case KindHeld, KindInUse, KindUnsupported:
+	case KindHeld, KindInUse, KindUnsupported, KindPlanChanged:
 		return ExitHeld
 	case KindNotFound, KindOutOfScope:
 		return ExitNotFound

@@ -77,33 +77,3 @@ const (
 	TierFull        = "full"        // other volume group: its data is copied
 	TierDelete      = "delete"      // not a move: the volume is deleted
 )
-
-// CommandPlan is the result of a dry run.
-type CommandPlan struct {
-	Kind    string          `json:"kind"`
-	Host    string          `json:"host"` // host that would run the command
-	Targets []string        `json:"targets"`
-	Volumes []PlannedVolume `json:"volumes"` // empty if the command type has no per-volume plan
-	// Guests is present for the command types that start, stop, distribute, delete, rename or replace guests.
-	Guests []PlannedGuest `json:"guests,omitempty"`
-	// Backups is present for backup.prune, oldest first. For backup.restore, it has the backup to restore.
-	Backups []PlannedBackup `json:"backups,omitempty"`
-	// Definition is the libvirt XML of the guest, for the command types that create one.
-	Definition string `json:"definition,omitempty"`
-	// Notes are warnings, and what an import would replace or drop.
-	Notes []string `json:"notes,omitempty"`
-	// Digest identifies the guest and the volumes of a deletion. Pass it as the argument "confirmed".
-	Digest   string    `json:"digest,omitempty"`
-	Warnings []Warning `json:"warnings,omitempty"`
-}
-
-// PlannedVolume is what a command would do with one volume.
-type PlannedVolume struct {
-	Volume string `json:"volume"` // "vg/lv", or the path of a file
-	Guest  string `json:"guest,omitempty"`
-	Disk   string `json:"disk,omitempty"` // target device, such as "vda"
-	Tier   string `json:"tier"`           // "stays", "transfer" (lock), "lightweight" (definition), "full" (data copy) or "delete"
-	To     string `json:"to"`             // volume, file, host or pool
-	Bytes  int64  `json:"bytes"`          // bytes to copy
-	Reason string `json:"reason"`         // why this tier applies
-}

@@ -162,7 +162,7 @@ func (m *Manager) planAgain(ctx context.Context, kind Kind, e journal.Entry) (jo
 	if e.Planned {
 		return e, nil
 	}
-	plan, record, err := Prepare(WithCause(ctx, e.Cause), kind, e.Args)
+	plan, record, err := Prepare(WithCause(ctx, e.Cause), kind, confirmationOf(e.Args).args)
 	if err != nil {
 		return e, err
 	}
@@ -389,7 +389,7 @@ func (m *Manager) overdue(e journal.Entry) bool { return !m.Now().Before(e.Deadl
 // command is an entry as its kind sees it.
 func (m *Manager) command(e journal.Entry) Command {
 	return Command{
-		Key: keyOf(e), ID: e.ID, Kind: e.Kind, Args: e.Args, Plan: e.Plan, Targets: e.Targets, State: e.State,
+		Key: keyOf(e), ID: e.ID, Kind: e.Kind, Args: confirmationOf(e.Args).args, Plan: e.Plan, Targets: e.Targets, State: e.State,
 		Origin: e.Origin, Executor: e.Executor, Cause: e.Cause, Created: e.Created, Deadline: e.Deadline,
 		OnDisconnect: e.OnDisconnect, Cancelled: e.Cancelled, Rebooted: e.BootID != m.BootID, Progress: cmp.Or(m.progressOf(e.ID), e.Progress),
 	}

@@ -64,7 +64,7 @@ type Plan struct {
 	Targets []Target
 	// Record contains what the type needs later, such as a guest's UUID. Both hosts store its JSON as Command.Plan.
 	Record any
-	// Volumes, Guests and Backups describe what the command would do, for --plan.
+	// Volumes, Guests and Backups are the tables of a preview. A Describer adds what is lost and what changes.
 	Volumes []api.PlannedVolume
 	Guests  []api.PlannedGuest
 	Backups []api.PlannedBackup
@@ -72,8 +72,6 @@ type Plan struct {
 	Definition string
 	// Notes are what else --plan should show.
 	Notes []string
-	// Digest identifies what the command would destroy, for a caller that asks for confirmation.
-	Digest string
 	// Once means that the plan records the state before the command, so it cannot be made again after a lost journal.
 	Once bool
 	// Backend means that the work continues outside the daemon after Start, and survives a restart.

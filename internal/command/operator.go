@@ -26,12 +26,15 @@ func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest
 	ctx = view.New(ctx)
 	var preempted []api.Warning
 	if p, ok := m.Kinds[req.Kind].(Preempter); ok {
-		p.Preempt(api.CollectWarnings(ctx, &preempted), req.Args)
+		p.Preempt(api.CollectWarnings(ctx, &preempted), confirmationOf(req.Args).args)
 	}
 	if err := m.place(WithCause(ctx, by), &req); err != nil {
 		return api.Command{}, err
 	}
-	e, kind, err := m.newEntry(req, by)
+	if err := m.checkForExecutor(ctx, &req, by); err != nil {
+		return api.Command{}, err
+	}
+	e, err := m.newEntry(req, by)
 	if err != nil {
 		return api.Command{}, err
 	}
@@ -40,7 +43,7 @@ func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest
 		return m.runElsewhere(ctx, e)
 	}
 	e.Warnings = preempted
-	plan, record, err := Prepare(api.CollectWarnings(WithCause(ctx, by), &e.Warnings), kind, e.Args)
+	plan, record, err := m.prepare(WithCause(ctx, by), e.Kind, e.Args, &e.Warnings)
 	if err != nil {
 		return api.Command{}, err
 	}
@@ -57,20 +60,31 @@ func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest
 // Preview tells what a command would do, and does nothing. An error is what would refuse it.
 func (m *Manager) Preview(ctx context.Context, req api.CommandRequest) (api.CommandPlan, error) {
 	ctx = view.New(redact(ctx, &req))
-	if err := m.place(ctx, &req); err != nil {
+	if err := m.place(context.WithValue(ctx, assumedKey{}, req.Assume), &req); err != nil {
 		return api.CommandPlan{}, err
 	}
-	if _, _, err := m.newEntry(req, ""); err != nil {
+	if _, err := m.newEntry(req, ""); err != nil {
 		return api.CommandPlan{}, err
 	}
-	q := api.PeerPlan{Kind: req.Kind, Args: req.Args, Cause: req.Cause, Confidential: confidentialOf(ctx)}
-	if req.Executor == "" || req.Executor == m.Host {
+	return m.planOn(ctx, req.Executor, api.PeerPlan{Kind: req.Kind, Args: req.Args, Cause: req.Cause, Confidential: confidentialOf(ctx)})
+}
+
+// planOn asks a host for a plan; "" means this one.
+func (m *Manager) planOn(ctx context.Context, host string, q api.PeerPlan) (api.CommandPlan, error) {
+	if host == "" || host == m.Host {
 		return m.plan(ctx, q)
 	}
 	if m.Peers == nil {
 		return api.CommandPlan{}, api.NewError(api.KindNotFound, m.Host+" has no peers")
 	}
-	return api.CallCommandPlan.Do(ctx, m.peers(), req.Executor, q)
+	plan, err := api.CallCommandPlan.Do(ctx, m.peers(), host, q)
+	if err != nil {
+		return api.CommandPlan{}, err
+	}
+	if plan.Digest == "" {
+		plan.Digest = digestOfTables(plan)
+	}
+	return plan, nil
 }
 
 // PeerPlan answers another host that asks what a command would do here.
@@ -89,65 +103,65 @@ func (m *Manager) plan(ctx context.Context, q api.PeerPlan) (api.CommandPlan, er
 	if !known {
 		return api.CommandPlan{}, unknownKind(q.Kind, m.Host)
 	}
+	ctx = view.Ensure(WithConfidential(WithCause(ctx, q.Cause), q.Confidential))
+	confirmed := confirmationOf(q.Args)
 	var warnings []api.Warning
-	plan, err := kind.Plan(WithConfidential(WithCause(api.CollectWarnings(ctx, &warnings), q.Cause), q.Confidential), q.Args)
+	plan, err := kind.Plan(api.CollectWarnings(ctx, &warnings), confirmed.args)
 	if err != nil {
 		return api.CommandPlan{}, err
 	}
-	answer := api.CommandPlan{Kind: q.Kind, Host: m.Host, Targets: []string{}, Volumes: plan.Volumes, Guests: plan.Guests, Backups: plan.Backups, Definition: plan.Definition, Notes: plan.Notes, Digest: plan.Digest, Warnings: warnings}
-	for _, t := range plan.Targets {
-		answer.Targets = append(answer.Targets, t.Name)
+	shown, err := m.present(ctx, q.Kind, plan, warnings)
+	if err != nil {
+		return api.CommandPlan{}, err
 	}
-	if answer.Volumes == nil {
-		answer.Volumes = []api.PlannedVolume{}
-	}
-	return answer, nil
+	return shown, confirmed.check(shown)
 }
 
-// place names the host that shall run a request, where its kind can tell and nobody has.
+// place names the host that shall run a request, unless the request does: that of the confirmed plan, or else the kind's choice.
 func (m *Manager) place(ctx context.Context, req *api.CommandRequest) error {
+	confirmed := confirmationOf(req.Args)
+	req.Executor = cmp.Or(req.Executor, confirmed.host())
 	p, ok := m.Kinds[req.Kind].(Placer)
 	if !ok || req.Executor != "" || !isObject(req.Args) {
 		return nil
 	}
-	host, err := p.Place(ctx, req.Args)
+	host, err := p.Place(ctx, confirmed.args)
 	if err == nil {
 		req.Executor = host
 	}
 	return err
 }
 
-func (m *Manager) newEntry(req api.CommandRequest, by string) (journal.Entry, Kind, error) {
-	kind, known := m.Kinds[req.Kind]
-	if !known {
-		return journal.Entry{}, nil, unknownKind(req.Kind, m.Host)
+func (m *Manager) newEntry(req api.CommandRequest, by string) (journal.Entry, error) {
+	if _, known := m.Kinds[req.Kind]; !known {
+		return journal.Entry{}, unknownKind(req.Kind, m.Host)
 	}
 	if len(req.Args) == 0 {
 		req.Args = json.RawMessage(`{}`)
 	}
 	if !isObject(req.Args) {
-		return journal.Entry{}, nil, api.Errorf(api.KindBadRequest, "args must be a JSON object of at most %d bytes", maxArgs)
+		return journal.Entry{}, api.Errorf(api.KindBadRequest, "args must be a JSON object of at most %d bytes", maxArgs)
 	}
 	on, err := disconnect(req.OnDisconnect)
 	if err != nil {
-		return journal.Entry{}, nil, err
+		return journal.Entry{}, err
 	}
 	timeout := DefaultTimeout
 	if req.Timeout != 0 {
 		timeout = time.Duration(req.Timeout) * time.Second
 	}
 	if req.Timeout < 0 || req.Timeout > int64(longestTimeout.Seconds()) {
-		return journal.Entry{}, nil, api.Errorf(api.KindBadRequest, "timeout must be between 0 and %s", longestTimeout)
+		return journal.Entry{}, api.Errorf(api.KindBadRequest, "timeout must be between 0 and %s", longestTimeout)
 	}
 	if !m.resumed() {
-		return journal.Entry{}, nil, api.NewError(api.KindDatabase, "virtlvmd cannot accept commands until it can read its journal; see 'virtlvm status'")
+		return journal.Entry{}, api.NewError(api.KindDatabase, "virtlvmd cannot accept commands until it can read its journal; see 'virtlvm status'")
 	}
 	executor := req.Executor
 	executor = cmp.Or(executor, m.Host)
 	return journal.Entry{
 		Kind: req.Kind, Args: req.Args, Origin: m.Host, Sequence: m.nextSequence(), Executor: executor, Cause: by, BootID: m.BootID,
 		Deadline: m.Now().Add(timeout), OnDisconnect: on,
-	}, kind, nil
+	}, nil
 }
 
 func disconnect(word string) (model.Disconnect, error) {

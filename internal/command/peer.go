@@ -28,8 +28,7 @@ func (m *Manager) PeerRun(ctx context.Context, peer string, q api.PeerCommand) (
 }
 
 func (m *Manager) peerRun(ctx context.Context, peer string, q api.PeerCommand) (api.PeerReport, error) {
-	kind, err := m.checkPeer(q)
-	if err != nil {
+	if err := m.checkPeer(q); err != nil {
 		return api.PeerReport{}, err
 	}
 	if e, found, err := m.Journal.EntryOf(ctx, peer, q.Sequence); err != nil || found {
@@ -53,7 +52,7 @@ func (m *Manager) peerRun(ctx context.Context, peer string, q api.PeerCommand) (
 	}
 	ctx = view.New(WithConfidential(ctx, q.Confidential))
 	var warnings []api.Warning
-	plan, record, err := Prepare(api.CollectWarnings(WithCause(ctx, causeFrom(peer, q.Cause)), &warnings), kind, q.Args)
+	plan, record, err := m.prepare(WithCause(ctx, causeFrom(peer, q.Cause)), q.Kind, q.Args, &warnings)
 	if err != nil {
 		if !refused(err) { // the origin repeats the request
 			m.unplanned.Store(key, true)
@@ -99,7 +98,7 @@ func (m *Manager) notePeer(ctx context.Context, peer string, argv []string, bega
 // had been restarted.
 func (m *Manager) PeerAsk(ctx context.Context, peer string, q api.PeerCommand) (api.PeerReport, error) {
 	m.heardFrom(peer)
-	if _, err := m.checkPeer(q); err != nil {
+	if err := m.checkPeer(q); err != nil {
 		return api.PeerReport{}, err
 	}
 	m.unplanned.Delete(keyFrom(peer, q.Sequence))
@@ -116,16 +115,16 @@ func (m *Manager) PeerAsk(ctx context.Context, peer string, q api.PeerCommand) (
 	return m.accept(ctx, e, q)
 }
 
-func (m *Manager) checkPeer(q api.PeerCommand) (Kind, error) {
-	kind, known := m.Kinds[q.Kind]
+func (m *Manager) checkPeer(q api.PeerCommand) error {
+	_, known := m.Kinds[q.Kind]
 	switch {
 	case !known:
-		return nil, unknownKind(q.Kind, m.Host)
+		return unknownKind(q.Kind, m.Host)
 	case q.Sequence <= 0 || !isObject(q.Args):
-		return nil, api.NewError(api.KindBadRequest, "a command requires a sequence number and arguments")
+		return api.NewError(api.KindBadRequest, "a command requires a sequence number and arguments")
 	}
 	_, err := disconnect(q.OnDisconnect)
-	return kind, err
+	return err
 }
 
 func (m *Manager) peerEntry(ctx context.Context, peer string, q api.PeerCommand) journal.Entry {

@@ -191,6 +191,7 @@ func (g *generator) addCommands() {
 		variant.Properties = maps.Clone(base.Properties)
 		variant.Properties["kind"] = &schema{Type: "string", Enum: []string{kind}}
 		variant.Properties["args"] = g.ref(c.args)
+		g.schemas[c.args].Properties["confirmed"] = &schema{Type: "string", Description: "The digest of a plan, to run that plan or nothing."}
 		g.schemas[c.name+"Request"] = &variant
 		request, result := g.ref(c.name+"Request"), g.ref(c.result)
 		union.OneOf, mapping[kind] = append(union.OneOf, request), request.Ref

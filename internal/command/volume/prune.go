@@ -3,7 +3,6 @@ package volume
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
@@ -38,11 +37,6 @@ type leftover struct {
 	Name string         `json:"name"` // "vg/lv"
 	ID   model.VolumeID `json:"id"`
 	Size int64          `json:"size"`
-}
-
-// digest identifies what is destroyed.
-func (p prunePlan) digest() string {
-	return fmt.Sprintf("%.16x", sha256.Sum256(fmt.Append(nil, p.Doomed)))
 }
 
 // Place implements deps.Command. Each deletion selects its own host.
@@ -80,14 +74,19 @@ func (k volumePrune) Plan(ctx context.Context, args api.PruneArgs) (command.Plan
 			api.Warn(ctx, api.WarnProtection, "", "without %s, the restore that replaced it cannot be undone", v.Name())
 		}
 	}
-	if args.Confirmed != "" && args.Confirmed != plan.digest() {
-		return command.Plan{}, deps.InUse("the leftovers have changed since they were listed; repeat the command")
-	}
 
 	// The volumes themselves are the targets of the steps.
 	target := deps.GuestTarget("leftovers", cmp.Or(args.Guest, args.VG, "leftovers"))
 	target.Shared = true
-	return command.Plan{Targets: []command.Target{target}, Record: plan, Volumes: rows, Digest: plan.digest(), Backend: true, Once: true}, nil
+	return command.Plan{Targets: []command.Target{target}, Record: plan, Volumes: rows, Backend: true, Once: true}, nil
+}
+
+// Describe implements deps.Describer.
+func (volumePrune) Describe(_ context.Context, d *command.Description, plan prunePlan) error {
+	for _, v := range plan.Doomed {
+		d.Lose(command.VolumeObject(v.Name, v.ID), "all its data").Detail = api.FormatSize(v.Size)
+	}
+	return nil
 }
 
 // selectLeftovers returns those that the request selects, each before its backing image.

@@ -329,7 +329,6 @@ func TestGuestDeleteRefuses(t *testing.T) {
 		"silent host":       {func(r *rig.Rig) { r.B.StopDaemon() }, rig.DeleteVM1, "cannot ask kvm-b"},
 		"older host":        {func(r *rig.Rig) { r.B.Release.Set(cluster.FirstRelease) }, rig.DeleteVM1, "older release"},
 		"saved":             {func(r *rig.Rig) { r.StartVM1(); saveVM1(r, r.A) }, rig.KeepVM1, "managed-save image"},
-		"other volumes":     {func(*rig.Rig) {}, api.GuestDeleteArgs{Guest: "vm1", Confirmed: "0"}, "since the deletion was confirmed"},
 		"disputed":          {func(r *rig.Rig) { cluster.Define(r.T, r.B, "vm1", 1) }, rig.DeleteVM1, "virtlvm guest resolve"},
 		"unreadable neighbour": {func(r *rig.Rig) {
 			r.PutFile(r.B, "/etc/libvirt/qemu/broken.xml", "<domain><source dev='/dev/vg_san/vm1'")

@@ -3,8 +3,6 @@ package deletion
 
 import (
 	"context"
-	"crypto/sha256"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -85,14 +83,14 @@ func (p plan) zeroes() bool {
 	return slices.ContainsFunc(p.Images, func(im image) bool { return im.Zero })
 }
 
-// digest identifies what is destroyed.
-func (p plan) digest() string {
+// destroyed identifies the guest and the volumes that are deleted.
+func (p plan) destroyed() []string {
 	parts := []string{p.UUID}
 	for _, im := range p.doomed() {
 		parts = append(parts, im.Name+" "+im.ID.LV)
 	}
 	slices.Sort(parts)
-	return fmt.Sprintf("%.16x", sha256.Sum256([]byte(strings.Join(parts, "\n"))))
+	return parts
 }
 
 // Place implements deps.Command.
@@ -119,14 +117,23 @@ func (k deleter) Plan(ctx context.Context, a api.GuestDeleteArgs) (command.Plan,
 	if err != nil {
 		return command.Plan{}, err
 	}
-	if a.Confirmed != "" && a.Confirmed != p.digest() {
-		return command.Plan{}, deps.InUse(
-			"guest %s or its volumes have changed since the deletion was confirmed, so nothing was deleted; repeat the command", a.Guest)
-	}
 	if a.Discard {
 		p.discardDoomed()
 	}
 	return p.describe(), nil
+}
+
+// Describe implements deps.Describer.
+func (deleter) Describe(_ context.Context, d *command.Description, p plan) error {
+	what := "its definition, snapshots, NVRAM and TPM state"
+	if p.KeptState != "" {
+		what = "its definition and snapshots"
+	}
+	d.Lose(command.GuestObject(p.Guest, p.UUID), what)
+	for _, im := range p.doomed() {
+		d.Lose(command.VolumeObject(im.Name, im.ID), "all its data").Detail = im.describe(p.Guest).Reason
+	}
+	return nil
 }
 
 // describe returns the targets of a plan, and what the user is shown.
@@ -140,7 +147,6 @@ func (p plan) describe() command.Plan {
 	}
 	out := command.Plan{
 		Record:  p,
-		Digest:  p.digest(),
 		Once:    true,
 		Backend: p.zeroes(),
 		Targets: []command.Target{deps.GuestTarget(p.UUID, p.Guest)},

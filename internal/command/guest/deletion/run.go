@@ -95,7 +95,7 @@ func (k deleter) lockAndCompare(ctx context.Context, w activation.Work, p plan) 
 		return err
 	}
 	hasNewRecord := now.record.VG != "" && !k.Holds(w, now.record)
-	if hasNewRecord || now.digest() != p.digest() {
+	if hasNewRecord || !slices.Equal(now.destroyed(), p.destroyed()) {
 		return deps.InUse("its volumes or snapshots changed after the command was submitted; repeat the command")
 	}
 	return nil

@@ -65,6 +65,10 @@ type sequence[A, P any] struct {
 	publisher Publisher[P] // nil if there is none
 }
 
+func (k sequence[A, P]) Describe(ctx context.Context, d *command.Description, p P) error {
+	return deps.Describe(ctx, k.Producer, d, p)
+}
+
 func (k sequence[A, P]) Start(ctx context.Context, c command.Command, p P) error {
 	product := k.Product(c, p)
 	steps, err := k.Prepare(ctx, activation.Work{Key: c.Key}, p, product.Outputs)

@@ -1,0 +1,61 @@
+package command
+
+import (
+	"context"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+)
+
+// Describer is a Kind that says in the user's terms what a plan does. It is asked only for a preview and for a request that
+// confirms one, directly after Plan and with its view.
+type Describer interface {
+	// Describe changes nothing. It takes identities from plan.Record, on which the command will act. Its warnings are those
+	// that the command would give later, and appear only in the preview.
+	Describe(ctx context.Context, d *Description, plan Plan) error
+}
+
+// Description is what a command loses and changes. A confirmation is bound to all of it but the Detail of each entry, so
+// whatever drifts by itself belongs there: free space, the allocation of a disk, ages, and generated names and addresses.
+type Description struct {
+	Losses  []api.PlannedLoss
+	Changes []api.PlannedChange
+}
+
+// Object is something that a command affects.
+type Object struct {
+	Name string // with its noun, such as "guest vm1"
+	ID   string // tells it from a later object with that name; empty for one that the command creates
+}
+
+// GuestObject returns the Object of a guest.
+func GuestObject(name, uuid string) Object { return Object{Name: "guest " + name, ID: uuid} }
+
+// VolumeObject returns the Object of a volume, "vg/lv".
+func VolumeObject(name string, id model.VolumeID) Object {
+	return Object{Name: "volume " + name, ID: id.LV}
+}
+
+// Lose adds a loss. The caller may set the Detail of the result, until it adds another.
+func (d *Description) Lose(o Object, what string) *api.PlannedLoss {
+	d.Losses = append(d.Losses, api.PlannedLoss{Object: o.Name, ID: o.ID, What: what})
+	return &d.Losses[len(d.Losses)-1]
+}
+
+// Change adds a change, unless the values are equal. An empty value means none. The caller may set the Detail of the result,
+// until it adds another.
+func (d *Description) Change(o Object, property, from, to string) *api.PlannedChange {
+	if from == to {
+		return &api.PlannedChange{}
+	}
+	d.Changes = append(d.Changes, api.PlannedChange{Object: o.Name, ID: o.ID, Property: property, From: from, To: to})
+	return &d.Changes[len(d.Changes)-1]
+}
+
+type assumedKey struct{}
+
+// Assumed returns, in the Place of a preview, the guests that the caller's earlier plans put on hosts.
+func Assumed(ctx context.Context) []api.PlannedGuest {
+	guests, _ := ctx.Value(assumedKey{}).([]api.PlannedGuest)
+	return guests
+}
