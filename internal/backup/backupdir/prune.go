@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/disk/hostfile"
 )
 
 // abandonedAfter is the idle time after which the latest uncommitted backup no longer counts as in progress.
@@ -101,7 +102,7 @@ func (r Repo) mergeAll(ctx context.Context, reader Reader, s *selection, policy 
 	for _, images := range s.stretches() {
 		isDeleted := slices.ContainsFunc(images, func(l Link) bool { return slices.Contains(policy.Delete, l.ID) })
 		note, err := r.mergeStretch(ctx, reader, images, isDeleted)
-		if isFull(err) {
+		if hostfile.IsFull(err) {
 			return fmt.Errorf("cannot merge earlier backups into %s, so their files were kept: %w; "+
 				"enlarge the share or free some of its space, and repeat the command", images[0].ID, err)
 		}

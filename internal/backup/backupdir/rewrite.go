@@ -8,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/qcow2"
 	"virtlvm/internal/disk/qemuimg"
@@ -57,15 +55,11 @@ func (r Repo) shorten(ctx context.Context, progress io.Writer, s stretch, forced
 	}
 
 	err := r.rewrite(ctx, progress, s)
-	if !isFull(err) || forced {
+	if !hostfile.IsFull(err) || forced {
 		return "", err
 	}
 	note = fmt.Sprintf("the oldest image of %s keeps its space until there is room to rewrite it: %v", s[0].Target, err)
 	return note, r.postpone(ctx, progress, s, len(s.increments()) > 1)
-}
-
-func isFull(err error) bool {
-	return errors.Is(err, hostfile.ErrNoSpace) || isAny(err, unix.ENOSPC, unix.EDQUOT)
 }
 
 // checkRoom fails if the directory has no room for the new image of a stretch.

@@ -229,3 +229,8 @@ func (h *FS) Protected(ctx context.Context, top, dir string) error {
 
 // ErrNoSpace is the cause of an error of Plan if the file would not fit.
 var ErrNoSpace = errors.New("not enough free space")
+
+// IsFull reports whether an error is due to a lack of space or quota.
+func IsFull(err error) bool {
+	return errors.Is(err, ErrNoSpace) || errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT)
+}

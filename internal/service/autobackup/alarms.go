@@ -35,11 +35,13 @@ func (s *Scheduler) report(d policy.Document, status []api.BackupStatus, finding
 		if g.Problem != "" || g.Copy != nil && g.Copy.Problem != "" {
 			affected[g.Policy]++
 		}
-		for _, p := range problemsOf(g, d.Guests[g.UUID].Runs[g.Policy], slow) {
-			if i := slices.IndexFunc(problems[g.Policy], func(other *alarm.Problem) bool { return other.Type == p.Type }); i >= 0 {
-				problems[g.Policy][i].Objects = append(problems[g.Policy][i].Objects, g.Guest)
-			} else {
+		raised := append(problemsOf(g, d.Guests[g.UUID].Runs[g.Policy], slow), findings[g.Policy].whenFull(g)...)
+		for _, p := range raised {
+			i := slices.IndexFunc(problems[g.Policy], func(other *alarm.Problem) bool { return other.Type == p.Type })
+			if i < 0 {
 				problems[g.Policy] = append(problems[g.Policy], p)
+			} else if known := problems[g.Policy][i]; !slices.Contains(known.Objects, g.Guest) {
+				known.Objects = append(known.Objects, g.Guest)
 			}
 		}
 	}

@@ -1,8 +1,11 @@
 package autobackup
 
 import (
+	"context"
 	"log/slog"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -10,6 +13,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/cluster/policy"
+	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/health"
 )
@@ -45,4 +49,31 @@ func TestAPolicyRaisesOneAlarmWithEveryCause(t *testing.T) {
 		"backup-slow": {"slow"}, "backup-overdue": {"late"}, "backup-failed": {"vm1", "vm2"}, "backup-damaged": {"vm1"},
 		"backup-directory": {"vm3"},
 	}, a.Causes)
+}
+
+func TestAFullShareIsNotCalledUnshared(t *testing.T) {
+	for why, want := range map[error]string{
+		syscall.ENOSPC: "backup-directory", syscall.EDQUOT: "backup-directory", backups.ErrUnshared: "backup-unshared",
+	} {
+		e := &env.Env{}
+		e.Log = slog.New(slog.DiscardHandler)
+		board := health.NewBoard(e)
+		sharing := &Sharing{
+			Now: time.Now,
+			Prove: func(context.Context, backups.Place) map[string]error {
+				return map[string]error{"kvm-a": api.WrapError(api.KindBadRequest, why.Error(), why)}
+			},
+			RemotePlaces: func(context.Context, api.BackupPolicy) []backups.Place { return nil },
+		}
+		d := policy.Document{Policies: map[string]api.BackupPolicy{"daily": {Name: "daily", Dir: "/mnt"}}}
+		status := []api.BackupStatus{{Guest: "vm1", UUID: "vm1", Policy: "daily"}}
+
+		New(Options{Health: board}).report(d, status, sharing.findings(t.Context(), d), nil)
+
+		alarms := alarm.MergeByKey(board.Alarms())
+		require.Len(t, alarms, 1)
+		assert.Len(t, alarms[0].Causes, 1)
+		assert.Contains(t, alarms[0].Causes, want)
+		assert.Equal(t, api.BackupFailed, status[0].State)
+	}
 }

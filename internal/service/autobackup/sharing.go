@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command/shared/backups"
+	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/engine/env"
 )
 
@@ -36,12 +37,19 @@ type Sharing struct {
 // proof is what is known about a place.
 type proof struct {
 	at       time.Time
-	problems map[string]string // by host
+	problems map[string]flaw // by host
 	renewing bool
 }
 
+// flaw is why a proof has failed. It is zero if none has.
+type flaw struct {
+	text string
+	// isFull means that the place had no room for the proof, which says nothing about who shares it.
+	isFull bool
+}
+
 // unshared is what is wrong with the places of a policy.
-type unshared struct{ dir, remote string }
+type unshared struct{ dir, remote flaw }
 
 // places returns those of a policy that has a schedule.
 func (s *Sharing) places(ctx context.Context, p api.BackupPolicy) []backups.Place {
@@ -57,7 +65,7 @@ func (s *Sharing) findings(ctx context.Context, d policy.Document) map[string]un
 	found := env.Map(policies, func(name string) (u unshared) {
 		for _, place := range s.places(ctx, d.Policies[name]) {
 			switch problem := s.problem(ctx, place); {
-			case problem == "":
+			case problem.text == "":
 			case place.OfRemote:
 				u.remote = problem
 			default:
@@ -73,7 +81,7 @@ func (s *Sharing) findings(ctx context.Context, d policy.Document) map[string]un
 	return all
 }
 
-func (s *Sharing) problem(ctx context.Context, place backups.Place) string {
+func (s *Sharing) problem(ctx context.Context, place backups.Place) flaw {
 	s.mu.Lock()
 	known, isKnown := s.proofs[place]
 	s.mu.Unlock()
@@ -83,7 +91,7 @@ func (s *Sharing) problem(ctx context.Context, place backups.Place) string {
 		known, _ = s.prove(ctx, place)
 	}
 	if len(known.problems) == 0 {
-		return ""
+		return flaw{}
 	}
 	return known.problems[slices.Min(slices.Collect(maps.Keys(known.problems)))]
 }
@@ -117,10 +125,10 @@ func (s *Sharing) prove(ctx context.Context, place backups.Place) (_ proof, chan
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := s.proofs[place]
-	now := proof{at: s.Now(), problems: map[string]string{}}
+	now := proof{at: s.Now(), problems: map[string]flaw{}}
 	for host, err := range answers {
 		if api.KindOf(err) == api.KindBadRequest {
-			now.problems[host] = err.Error()
+			now.problems[host] = flaw{text: err.Error(), isFull: hostfile.IsFull(err)}
 		} else if earlier, found := before.problems[host]; found {
 			now.problems[host] = earlier
 		}
@@ -148,24 +156,36 @@ func markUnshared(all []api.BackupStatus, findings map[string]unshared) []api.Ba
 	for i := range all {
 		status := &all[i]
 		found := findings[status.Policy]
-		if found.dir != "" && status.Problem == "" {
+		if found.dir.text != "" && status.Problem == "" {
 			status.State = api.BackupFailed
-			status.Problem = found.dir
+			status.Problem = found.dir.text
 		}
-		if found.remote != "" && status.Copy != nil && status.Copy.Problem == "" {
+		if found.remote.text != "" && status.Copy != nil && status.Copy.Problem == "" {
 			status.Copy.State = api.CopyFailed
-			status.Copy.Problem = found.remote
+			status.Copy.Problem = found.remote.text
 		}
 	}
 	return all
 }
 
+// alarms returns those that concern a policy as a whole.
 func (u unshared) alarms(policy string) (all []*alarm.Problem) {
-	if u.dir != "" {
-		all = append(all, alarm.BackupUnshared.Raise(alarm.About{Name: policy, Detail: u.dir}))
+	if u.dir.text != "" && !u.dir.isFull {
+		all = append(all, alarm.BackupUnshared.Raise(alarm.About{Name: policy, Detail: u.dir.text}))
 	}
-	if u.remote != "" {
-		all = append(all, alarm.CopyUnshared.Raise(alarm.About{Name: policy, Detail: u.remote}))
+	if u.remote.text != "" && !u.remote.isFull {
+		all = append(all, alarm.CopyUnshared.Raise(alarm.About{Name: policy, Detail: u.remote.text}))
+	}
+	return all
+}
+
+// whenFull returns the alarms that a guest has because a place of its policy is full.
+func (u unshared) whenFull(g api.BackupStatus) (all []*alarm.Problem) {
+	if u.dir.isFull {
+		all = append(all, alarm.BackupDirectory.Raise(alarm.About{Name: g.Policy, Objects: []string{g.Guest}, Detail: u.dir.text}))
+	}
+	if u.remote.isFull {
+		all = append(all, alarm.CopyFailed.Raise(alarm.About{Name: g.Policy, Objects: []string{g.Guest}, Detail: u.remote.text}))
 	}
 	return all
 }

@@ -87,7 +87,7 @@ func cannotUse(host, dir string, why error) error {
 	if api.KindOf(why) == api.KindUnknown {
 		return why
 	}
-	return deps.BadRequest("%s cannot use %s: %v", host, dir, why)
+	return api.WrapError(api.KindBadRequest, fmt.Sprintf("%s cannot use %s: %v", host, dir, why), why)
 }
 
 // existingPart returns a path, or the closest one above it that is not missing.
