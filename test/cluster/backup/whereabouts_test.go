@@ -126,7 +126,9 @@ func TestSilentHostMayKnowALaterBackup(t *testing.T) {
 
 		s.B.Release.Set("")
 		s.Fail("kvm-b")
-		assert.Contains(t, s.Submit("kvm-a", api.KindBackupRestore, restore).Error, "kvm-b may know a later backup")
+		refusal := s.Submit("kvm-a", api.KindBackupRestore, restore).Error
+		assert.Contains(t, refusal, "kvm-b may know a later backup")
+		assert.Contains(t, refusal, "the latest that was found is "+latestBackup(s).ID)
 		assert.Contains(t, s.Must(api.KindBackupList, api.BackupListArgs{}).Outcome, "the list is incomplete")
 		restore.Backup = latestBackup(s).ID
 		s.Must(api.KindBackupRestore, restore)

@@ -3,6 +3,7 @@ package backups
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -157,10 +158,10 @@ func Resolve(ctx context.Context, d deps.Deps, a Request) (Request, error) {
 		id = a.Backup
 	}
 	searched, incomplete := search(ctx, d, a.Dir, a.Guest)
-	if incomplete != nil && id == "" { // an older backup would be taken for the latest
-		return a, incomplete
-	}
 	all, err := candidates(ctx, d, searched.found, a.Guest, id)
+	if incomplete != nil && id == "" { // an older backup would be taken for the latest
+		return a, withLatest(incomplete, all, a)
+	}
 	if err != nil {
 		return a, cmp.Or(searched.refuseDistant(d, a, backupdir.Entry{}), incomplete, err)
 	}
@@ -175,6 +176,16 @@ func Resolve(ctx context.Context, d deps.Deps, a Request) (Request, error) {
 	a.Dir = filepath.Dir(entry.Dir)
 	a.Backup = entry.ID
 	return a, err
+}
+
+// withLatest adds the ID of the latest backup that an incomplete search has found to its error. An ID needs no complete search.
+func withLatest(incomplete error, found backupdir.Catalog, a Request) error {
+	latest, exists := found.Find("")
+	if !exists || a.Backup != "" {
+		return incomplete
+	}
+	text := fmt.Sprintf("%v, or add the ID of a backup; the latest that was found is %s", incomplete, latest.ID)
+	return api.WrapError(api.KindOf(incomplete), text, incomplete)
 }
 
 // refuseDistant fails if another host would select a backup that this one cannot read. entry is what this one would select.
