@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lease"
 )
 
@@ -197,13 +198,7 @@ func (t *Timeouts) refresh(ctx context.Context, members []member) {
 	slices.Sort(due)
 	due = slices.Compact(due)
 
-	asking, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	var all sync.WaitGroup
-	for _, host := range due {
-		all.Go(func() { tolerate.Log(ctx, "ask "+host+" for its watchdog timeout", t.ask(asking, host)) })
-	}
-	all.Wait()
+	hosts.Tell(ctx, hosts.Group{Names: due, Timeout: askTimeout}, t.ask).Log(ctx, "ask a host for its watchdog timeout")
 	tolerate.Log(ctx, "store the watchdog timeouts", t.store())
 }
 
@@ -214,10 +209,10 @@ func (t *Timeouts) ask(ctx context.Context, host string) error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	hosts := map[string]report{}
-	maps.Copy(hosts, t.known.Hosts)
-	hosts[host] = answer
-	t.known.Hosts = hosts
+	reports := map[string]report{}
+	maps.Copy(reports, t.known.Hosts)
+	reports[host] = answer
+	t.known.Hosts = reports
 	return nil
 }
 

@@ -2,6 +2,9 @@ package guestsync
 
 import (
 	"context"
+	"maps"
+
+	"virtlvm/internal/peer/hosts"
 )
 
 // Stranded returns the VG in which this host last saw a guest's record, if LVM does not find that VG, and otherwise "".
@@ -34,18 +37,16 @@ func (r *Registry) Abandon(ctx context.Context, uuid, vg string) error {
 	}
 
 	// The first round only asks, so that no host forgets the guest while another can see its record.
-	hosts := r.otherHosts(ctx)
+	group := hosts.Others(ctx, r.engine.Cluster, r.engine.Host)
 	failed := map[string]error{}
 	for _, commit := range []bool{false, true} {
-		for _, host := range hosts {
-			visible, err := callAbandon.Do(ctx, r.engine.Remote, host, abandonQuery{UUID: uuid, VG: vg, Commit: commit})
-			if err != nil {
-				failed[host] = err
-				continue
-			}
-			if visible {
+		query := abandonQuery{UUID: uuid, VG: vg, Commit: commit}
+		visible, missing := hosts.Ask(ctx, group, r.engine.Remote.Branching("abandons on"), callAbandon, nil, query)
+		maps.Copy(failed, missing.Except(hosts.Down).ByHost())
+		for _, answer := range visible {
+			if answer.Value {
 				return inUse("its record is in volume group %s, which %s can access but %s cannot; "+
-					"restore the storage paths, or unregister it with --host %[2]s", vg, host, r.engine.Host)
+					"restore the storage paths, or unregister it with --host %[2]s", vg, answer.Host, r.engine.Host)
 			}
 		}
 	}

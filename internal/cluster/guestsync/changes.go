@@ -8,13 +8,13 @@ import (
 	"slices"
 	"time"
 
-	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record/registration"
-	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/peer/hosts"
 )
 
 // hostChanges is what a host has that the record may lack. It is secret.
@@ -210,25 +210,14 @@ func (r *Registry) answerChanges(_ context.Context, _ string, query changesQuery
 	return changes, nil
 }
 
-// reply is a host's answer to the request for its changes.
-type reply struct {
-	hostChanges
-	host string
-	err  error // api.Outdated if the host's release predates registration
-}
-
 // pullChanges asks other hosts for their changes.
-func (r *Registry) pullChanges(ctx context.Context, uuid, name string, hosts []string, timeout time.Duration) []reply {
-	return r.pullThrough(ctx, r.engine.Remote, changesQuery{UUID: uuid, Name: name}, hosts, timeout)
-}
-
-func (r *Registry) pullThrough(ctx context.Context, remote api.Caller, query changesQuery, hosts []string, timeout time.Duration) []reply {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-
-	return env.Map(hosts, func(host string) reply {
-		changes, err := callChanges.Do(r.engine.Branch(ctx, "changes of "+host), remote, host, query)
-		changes.Definition.Host = host
-		return reply{hostChanges: changes, host: host, err: err}
-	})
+func pullChanges(
+	ctx context.Context, remote *executor.Remote, query changesQuery, others []string, timeout time.Duration,
+) (hosts.Answers[hostChanges], hosts.Missing) {
+	group := hosts.Group{Names: others, Timeout: timeout}
+	answers, missing := hosts.Ask(ctx, group, remote.Branching("changes of"), callChanges, nil, query)
+	for i, answer := range answers {
+		answers[i].Value.Definition.Host = answer.Host
+	}
+	return answers, missing
 }

@@ -63,14 +63,15 @@ func (r *Registry) answerStoreEnd(ctx context.Context, host string, query change
 	}
 
 	r.Reserve(ctx)
-	last := r.pullChanges(ctx, query.UUID, query.Name, []string{host}, pullTimeout)[0]
-	if last.err != nil {
-		return api.None{}, last.err
+	answers, missing := pullChanges(ctx, r.engine.Remote, query, []string{host}, pullTimeout)
+	last, answered := answers.Of(host)
+	if !answered {
+		return api.None{}, missing.Of(host)
 	}
 	return api.None{}, r.inTurn(ctx, query.UUID, func() error {
 		return r.lockedUpdate(ctx, query.UUID, func(draft *recordDraft) error {
 			if last.End.endsRunOf(host, draft.Run) {
-				draft.mergeStopped(last.hostChanges)
+				draft.mergeStopped(last)
 				r.closeRun(ctx, draft, last.End)
 			}
 			return nil

@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/peer/hosts"
 )
 
 // The deletion of a stopped guest's record and copies. It is the last part of the command, which has removed the volumes.
@@ -56,7 +57,8 @@ func (r *Registry) Delete(ctx context.Context, w activation.Work, uuid, name, vg
 		return nil, err
 	}
 
-	failed := tell(ctx, r, live, callPurge, uuid, purgeQuery{UUID: uuid})
+	_, missing := hosts.Ask(ctx, hosts.Group{Names: live}, r.engine.Remote.Branching("tells"), callPurge, nil, purgeQuery{UUID: uuid})
+	failed := reasonsOf(missing)
 	late := r.CheckNotDeleted(uuid) != nil // this host has missed an earlier deletion of the guest
 	if err := r.purge(ctx, purgeQuery{UUID: uuid, shared: !late}); err != nil {
 		failed[r.engine.Host] = err

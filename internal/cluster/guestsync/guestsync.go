@@ -114,7 +114,7 @@ type Registry struct {
 	former  *notes // of registrations that have ended
 	files   *files
 	states  *States
-	hosts   *hosts
+	hosts   *hostTables
 	kicked  env.Flag      // wakes Run
 	refused chan string   // UUIDs of guests whose disks an interrupted command may have blocked
 	slots   chan struct{} // limits the guests that are reconciled at once
@@ -170,7 +170,7 @@ func New(e *engine.Engine, o Options) *Registry {
 			resolver: o.Resolver,
 			host:     e.Host,
 		},
-		hosts:   &hosts{engine: e, watchdog: o.Watchdog},
+		hosts:   &hostTables{engine: e, watchdog: o.Watchdog},
 		kicked:  make(env.Flag, 1),
 		refused: make(chan string, parallel),
 		slots:   make(chan struct{}, parallel),

@@ -27,8 +27,8 @@ type recordEngine struct {
 	*volume.Editor
 }
 
-// hosts caches what sanlock knows about the hosts.
-type hosts struct {
+// hostTables caches what sanlock knows about the hosts.
+type hostTables struct {
 	engine   *engine.Engine
 	watchdog func(context.Context) error
 
@@ -47,7 +47,7 @@ type cached[T any] struct {
 func (c cached[T]) within(age, now time.Duration) bool { return c.at > 0 && now-c.at < age }
 
 // table returns the hosts of a lockspace, read at most age ago.
-func (h *hosts) table(ctx context.Context, vg string, age time.Duration) (map[int]lease.Host, error) {
+func (h *hostTables) table(ctx context.Context, vg string, age time.Duration) (map[int]lease.Host, error) {
 	h.mu.Lock()
 	known := h.tables[vg]
 	h.mu.Unlock()
@@ -71,7 +71,7 @@ func (h *hosts) table(ctx context.Context, vg string, age time.Duration) (map[in
 }
 
 // hasWatchdog reports whether this host has a watchdog, checked at most age ago.
-func (h *hosts) hasWatchdog(ctx context.Context, age time.Duration) bool {
+func (h *hostTables) hasWatchdog(ctx context.Context, age time.Duration) bool {
 	h.mu.Lock()
 	known := h.armed
 	h.mu.Unlock()
@@ -88,7 +88,7 @@ func (h *hosts) hasWatchdog(ctx context.Context, age time.Duration) bool {
 }
 
 // self describes this host for a run. With an error, the description lacks only the ID and the generation.
-func (h *hosts) self(ctx context.Context, vg string) (registration.Host, error) {
+func (h *hostTables) self(ctx context.Context, vg string) (registration.Host, error) {
 	self := registration.Host{Name: h.engine.Host, Boot: h.engine.BootID, Watchdog: h.hasWatchdog(ctx, recent)}
 	table, err := h.table(ctx, vg, recent)
 	if err != nil {
@@ -105,13 +105,13 @@ func (h *hosts) self(ctx context.Context, vg string) (registration.Host, error) 
 }
 
 // others returns the other hosts that renew their leases, or may do so.
-func (h *hosts) others(ctx context.Context, vg string, age time.Duration) []string {
+func (h *hostTables) others(ctx context.Context, vg string, age time.Duration) []string {
 	table, err := h.table(ctx, vg, age)
 	tolerate.Log(ctx, "read the hosts of a lockspace", err) // without the storage, nothing can be stored or started
 	return renewingOthers(table)
 }
 
-// renewingOthers is hosts.others for a table.
+// renewingOthers is hostTables.others for a table.
 func renewingOthers(table map[int]lease.Host) []string {
 	var names []string
 	for _, host := range table {

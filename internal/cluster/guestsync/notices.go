@@ -10,8 +10,8 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/peer/hosts"
 )
 
 // A notice is a tag on a guest's record that tells one host about a deletion or a rename that it has missed. The host
@@ -30,12 +30,12 @@ func (r *Registry) CheckNotDeleted(uuid string) error {
 }
 
 // postNotices leaves a notice for each host. notice is model.TagDeleted or model.TagRenamed. It creates a missing record in vg.
-func (r *Registry) postNotices(ctx context.Context, w activation.Work, uuid, name, vg, notice string, hosts map[string]error) error {
-	if len(hosts) == 0 {
+func (r *Registry) postNotices(ctx context.Context, w activation.Work, uuid, name, vg, notice string, missed map[string]error) error {
+	if len(missed) == 0 {
 		return nil
 	}
 	var tags []string
-	for host := range hosts {
+	for host := range missed {
 		tags = append(tags, notice+host)
 	}
 	slices.Sort(tags)
@@ -69,25 +69,22 @@ func (r *Registry) liveAndDownHosts(ctx context.Context, vg string) (live []stri
 	return live, missed, nil
 }
 
+// reasonsOf returns why each host has missed a change.
+func reasonsOf(missing hosts.Missing) map[string]error {
+	reasons := map[string]error{}
+	for _, m := range missing {
+		reasons[m.Host] = errors.New(executor.PeerMessage(m.Err))
+	}
+	return reasons
+}
+
 // tell sends a request about a guest to some hosts, and returns the errors. A host whose release lacks the route counts
 // only if it defines the guest.
-func tell[Q any](ctx context.Context, r *Registry, hosts []string, call api.PeerCall[Q, api.None], uuid string, query Q) map[string]error {
-	errs := env.Map(hosts, func(host string) error {
-		ctx := r.engine.Branch(ctx, "tells "+host)
-		err := call.Send(ctx, r.engine.Remote, host, query)
-		if api.Outdated(err) && r.lacksGuest(ctx, host, uuid) {
-			return nil
-		}
-		return err
-	})
-
-	failed := map[string]error{}
-	for i, err := range errs {
-		if err != nil {
-			failed[hosts[i]] = errors.New(executor.PeerMessage(err))
-		}
-	}
-	return failed
+func tell[Q any](ctx context.Context, r *Registry, names []string, call api.PeerCall[Q, api.None], uuid string, query Q) map[string]error {
+	_, missing := hosts.Ask(ctx, hosts.Group{Names: names}, r.engine.Remote.Branching("tells"), call, nil, query)
+	return reasonsOf(slices.DeleteFunc(missing, func(m hosts.Failure) bool {
+		return m.Reason == hosts.Outdated && r.lacksGuest(ctx, m.Host, uuid)
+	}))
 }
 
 // lacksGuest reports whether another host confirms that it does not define a guest.

@@ -9,9 +9,9 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
-	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/peer/hosts"
 )
 
 // syncRequest is the request of callSync.
@@ -46,18 +46,9 @@ func (r *Registry) notify(ctx context.Context, vg string, request syncRequest) m
 	defer cancel()
 
 	request.VG = vg
-	hosts := r.hosts.others(ctx, vg, retryPause)
-	errs := env.Map(hosts, func(host string) error {
-		return callSync.Send(r.engine.Branch(ctx, "notifies "+host), r.engine.Remote, host, request)
-	})
-
-	failed := map[string]error{}
-	for i, err := range errs {
-		if err != nil {
-			failed[hosts[i]] = err
-		}
-	}
-	return failed
+	group := hosts.Group{Names: r.hosts.others(ctx, vg, retryPause)}
+	_, missing := hosts.Ask(ctx, group, r.engine.Remote.Branching("notifies"), callSync, nil, request)
+	return missing.ByHost()
 }
 
 // answerSync reads a record that another host has changed, and does what the request asks for before it answers.
@@ -154,30 +145,18 @@ func (r *Registry) answerHost(ctx context.Context, _ string, _ api.None) (api.Re
 }
 
 // Watchdogs asks the live hosts of a VG, including this one, for their watchdogs. The error of a host is nil if it has
-// one, and of kind unsupported if it has none. If its release predates registration, api.Outdated is true for the error.
+// one, and of kind unsupported if it has none.
 func (r *Registry) Watchdogs(ctx context.Context, vg string) map[string]error {
-	hosts := append(r.hosts.others(ctx, vg, 0), r.engine.Host)
-	errs := env.Map(hosts, func(host string) error {
-		answer, err := r.askHost(ctx, host)
-		if answer.NoWatchdog != "" {
-			return api.NewError(api.KindUnsupported, answer.NoWatchdog)
+	group := hosts.Group{Self: r.engine.Host, Names: append(r.hosts.others(ctx, vg, 0), r.engine.Host)}
+	answers, missing := hosts.Ask(ctx, group, r.engine.Remote, callHost, r.answerHost, api.None{})
+	byHost := missing.ByHost()
+	for _, answer := range answers {
+		byHost[answer.Host] = nil
+		if answer.Value.NoWatchdog != "" {
+			byHost[answer.Host] = api.NewError(api.KindUnsupported, answer.Value.NoWatchdog)
 		}
-		return err
-	})
-
-	byHost := map[string]error{}
-	for i, err := range errs {
-		byHost[hosts[i]] = err
 	}
 	return byHost
-}
-
-// askHost asks a host, which may be this one, about its watchdog.
-func (r *Registry) askHost(ctx context.Context, host string) (api.RestartHost, error) {
-	if host == r.engine.Host {
-		return r.answerHost(ctx, host, api.None{})
-	}
-	return callHost.Do(ctx, r.engine.Remote, host, api.None{})
 }
 
 // warnHosts adds a warning for each failed host to the context's command.

@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/peer/hosts"
 )
 
 // The rename of a stopped guest that is not registered. A registered guest is renamed by an update of its record, whose
@@ -62,7 +63,8 @@ func (r *Registry) RenameCopies(ctx context.Context, w activation.Work, uuid, fr
 		return nil, err
 	}
 
-	failed := tell(ctx, r, live, callRename, uuid, query)
+	_, missing := hosts.Ask(ctx, hosts.Group{Names: live}, r.engine.Remote.Branching("tells"), callRename, nil, query)
+	failed := reasonsOf(missing)
 	maps.Copy(missed, failed)
 	interrupted := ctx.Err()
 	postErr := r.postNotices(ctx, w, uuid, to, vg, model.TagRenamed, failed)

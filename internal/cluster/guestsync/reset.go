@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/libvirt/gueststate"
+	"virtlvm/internal/peer/hosts"
 )
 
 // resetQuery is the request of callReset.
@@ -18,7 +19,7 @@ type resetQuery struct {
 
 // ResetState deletes state of a stopped guest from its record, if it has one, and from this host and the given ones.
 // It returns the errors of those other hosts.
-func (r *Registry) ResetState(ctx context.Context, uuid string, state, hosts []string) (failed map[string]string, err error) {
+func (r *Registry) ResetState(ctx context.Context, uuid string, state, names []string) (failed map[string]string, err error) {
 	if _, registered := r.Lookup(uuid); registered {
 		err := r.changeDraft(ctx, uuid, func(draft *recordDraft) error { return r.resetInRecord(ctx, draft, state) })
 		if err != nil {
@@ -31,14 +32,11 @@ func (r *Registry) ResetState(ctx context.Context, uuid string, state, hosts []s
 		return nil, err
 	}
 
+	others := slices.DeleteFunc(slices.Clone(names), func(host string) bool { return host == r.engine.Host })
+	_, missing := hosts.Ask(ctx, hosts.Group{Names: others}, r.engine.Remote.Branching("resets on"), callReset, nil, query)
 	failed = map[string]string{}
-	for _, host := range hosts {
-		if host == r.engine.Host {
-			continue
-		}
-		if err := callReset.Send(ctx, r.engine.Remote, host, query); err != nil {
-			failed[host] = executor.PeerMessage(err)
-		}
+	for _, m := range missing {
+		failed[m.Host] = executor.PeerMessage(m.Err)
 	}
 	return failed, nil
 }

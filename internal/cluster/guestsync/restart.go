@@ -86,7 +86,6 @@ func (r *Registry) handleFailedRestart(ctx context.Context, entry registration.E
 		return
 	}
 	if !counted && r.disksLocked(ctx, entry) {
-		r.logFailure(entry.UUID, r.yieldToOlderRelease(ctx, entry))
 		return
 	}
 
@@ -197,24 +196,4 @@ func (r *Registry) disksLocked(ctx context.Context, entry registration.Entry) bo
 		}
 	}
 	return false
-}
-
-// yieldToOlderRelease cancels the restart of a guest that runs without holding its record, on a host with an older
-// release. That host would not record a deliberate stop.
-func (r *Registry) yieldToOlderRelease(ctx context.Context, entry registration.Entry) error {
-	for host, err := range r.Watchdogs(ctx, entry.Volume.VG) { // only the hosts' releases matter here
-		if !api.Outdated(err) {
-			continue
-		}
-		answer, err := api.CallGuest.Do(ctx, r.engine.Remote, host, api.GuestQuery{UUID: entry.UUID})
-		if err != nil || !answer.Present {
-			continue
-		}
-
-		return r.Change(ctx, entry.UUID, func(guest *registration.Guest) error {
-			guest.Run.Close(registration.EndUnmanaged)
-			return nil
-		})
-	}
-	return nil
 }

@@ -117,8 +117,10 @@ func (c currentRun) storeIn(draft *recordDraft) {
 // pullEdits merges the edits of the other live hosts.
 func (r *Registry) pullEdits(ctx context.Context, draft *recordDraft, name, vg string) {
 	others := r.hosts.others(ctx, vg, 0) // from a fresh table, because the editor may have just returned
-	for _, reply := range r.pullChanges(ctx, draft.uuid, name, others, pullTimeout) {
-		draft.mergeDefinition(reply.hostChanges)
+	answers, missing := pullChanges(ctx, r.engine.Remote, changesQuery{UUID: draft.uuid, Name: name}, others, pullTimeout)
+	missing.Log(ctx, "fetch the edits of a host") // it keeps them, and offers them again
+	for _, answer := range answers {
+		draft.mergeDefinition(answer.Value)
 	}
 }
 

@@ -15,11 +15,11 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record/registration"
-	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/peer/hosts"
 )
 
 // A managed-save image is valid only until somebody else locks the guest's disks. A start is therefore checked before
@@ -181,23 +181,17 @@ func (r *Registry) readRegistration(ctx context.Context, uuid, vg string) *regis
 
 // checkImagesOn refuses a start if one of the hosts has a valid image of the guest, or of another that uses one of its disks.
 // It also does if this host cannot tell.
-func (r *Registry) checkImagesOn(ctx context.Context, hosts []string, dom *domain.Domain, disks []model.Volume) error {
+func (r *Registry) checkImagesOn(ctx context.Context, names []string, dom *domain.Domain, disks []model.Volume) error {
+	group := hosts.Group{Self: r.engine.Host, Names: names, Timeout: savedTimeout}
 	query := savedQuery{UUID: dom.UUID, Volumes: model.Names(disks)}
-	refusals := env.Map(hosts, func(host string) error {
-		answer, err := r.askSaved(ctx, r.engine.Remote.Impatient(), host, dom.Name, query)
-		if err != nil && host == r.engine.Host {
-			return err
-		}
-		tolerate.Log(ctx, "ask a host about managed-save images", err) // a failed host must not keep its guests from starting
-		return answer.refusal(host)
-	})
-
-	for _, refusal := range refusals {
-		if refusal != nil {
+	answers, missing := hosts.Ask(ctx, group, r.engine.Remote.Impatient().Branching("images of"), callSaved, r.answerSaved, query)
+	missing.Log(ctx, "ask a host about managed-save images") // a failed host must not keep its guests from starting
+	for _, answer := range answers {
+		if refusal := answer.Value.refusal(answer.Host); refusal != nil {
 			return refusal
 		}
 	}
-	return nil
+	return missing.Of(r.engine.Host)
 }
 
 // checkImage decides a start by this host's image and by the record, which may be nil. It reports whether the start
@@ -224,7 +218,9 @@ func (r *Registry) checkImage(ctx context.Context, dom *domain.Domain, guest *re
 	if host == "" || host == r.engine.Host {
 		return false, nil
 	}
-	answer, err := r.askSaved(ctx, r.engine.Remote, host, dom.Name, savedQuery{UUID: dom.UUID})
+	ctx, cancel := context.WithTimeout(ctx, savedTimeout)
+	defer cancel()
+	answer, err := callSaved.Do(ctx, r.engine.Remote, host, savedQuery{UUID: dom.UUID})
 	if err != nil {
 		return false, undetermined("it has a managed-save image on %s, which does not respond; start it there when that host is back, "+
 			"or boot it without its saved memory with 'virtlvm guest start %s --discard-saved'", host, dom.Name)
@@ -268,27 +264,6 @@ func (r *Registry) lastUsers(ctx context.Context, disks []model.Volume) []string
 func (r *Registry) remembersHolder(volume model.Volume) bool {
 	_, hasHistory := r.engine.Locks.For(volume.VG).(locking.OwnerHistory)
 	return hasHistory && volume.HasLock() && volume.LockLV == volume.ID.LV
-}
-
-// askSaved asks a host, which may be this one, for an image that a start would invalidate. A host with an older release
-// reports only an image of the guest itself.
-func (r *Registry) askSaved(ctx context.Context, remote api.Caller, host, name string, query savedQuery) (savedAnswer, error) {
-	if host == r.engine.Host {
-		return r.answerSaved(ctx, host, query)
-	}
-
-	ctx, cancel := context.WithTimeout(r.engine.Branch(ctx, "images of "+host), savedTimeout)
-	defer cancel()
-	answer, err := callSaved.Do(ctx, remote, host, query)
-	if !api.Outdated(err) {
-		return answer, err
-	}
-
-	there, err := api.CallGuest.Do(ctx, remote, host, api.GuestQuery{UUID: query.UUID})
-	if there.Saved {
-		answer.Guest = name
-	}
-	return answer, err
 }
 
 // answerSaved looks for a valid image on this host of the guest that starts, or of another that uses one of its volumes.

@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lease"
 )
 
@@ -200,13 +201,15 @@ func (r *Registry) mergeHosts(ctx context.Context, draft *recordDraft, own hostC
 	}
 
 	others := r.hosts.others(ctx, draft.volume.VG, recent)
-	replies := []reply{{hostChanges: own, host: r.engine.Host}}
 	remote := r.engine.Remote
 	if needsNobody := checkHeard(draft, table, []string{r.engine.Host}, name) == nil; needsNobody {
 		remote = remote.Impatient()
 	}
-	replies = append(replies, r.pullThrough(ctx, remote, changesQuery{UUID: draft.uuid, Name: name}, others, timeout)...)
-	heard := r.mergeReplies(ctx, draft, replies)
+	answers, missing := pullChanges(ctx, remote, changesQuery{UUID: draft.uuid, Name: name}, others, timeout)
+	missing.Log(ctx, "fetch the changes of a host") // checkHeard knows whose are needed
+	answers = append(hosts.Answers[hostChanges]{{Host: r.engine.Host, Value: own}}, answers...)
+	r.mergeAnswers(ctx, draft, answers)
+	heard := answers.Hosts()
 
 	if automatic {
 		err = checkRestartDue(draft, table)
@@ -219,26 +222,17 @@ func (r *Registry) mergeHosts(ctx context.Context, draft *recordDraft, own hostC
 	return heard, nil
 }
 
-// mergeReplies merges the changes of several hosts, and returns the hosts that have answered.
-func (r *Registry) mergeReplies(ctx context.Context, draft *recordDraft, replies []reply) []string {
+// mergeAnswers merges the changes of several hosts.
+func (r *Registry) mergeAnswers(ctx context.Context, draft *recordDraft, answers hosts.Answers[hostChanges]) {
 	// The record may lack several migrations in a row. Each round follows at least one of them.
-	for range replies {
-		for _, reply := range replies {
-			r.handOver(ctx, draft, reply.host, reply.End)
+	for range answers {
+		for _, answer := range answers {
+			r.handOver(ctx, draft, answer.Host, answer.Value.End)
 		}
 	}
-
-	var heard []string
-	for _, reply := range replies {
-		switch {
-		case reply.err == nil:
-			draft.mergeStopped(reply.hostChanges)
-			heard = append(heard, reply.host)
-		case api.Outdated(reply.err): // its release keeps no changes
-			heard = append(heard, reply.host)
-		}
+	for _, answer := range answers {
+		draft.mergeStopped(answer.Value)
 	}
-	return heard
 }
 
 // checkRestartDue verifies under the record's lock that an automatic restart is due. It first applies a stop that a host

@@ -8,10 +8,10 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/peer/hosts"
 )
 
 // libvirt deletes the newest TPM state of a guest in two cases: on the source of 'virsh migrate --offline --undefinesource',
@@ -108,29 +108,14 @@ func (r *Registry) answerTPM(_ context.Context, _ string, query tpmQuery) (tpmAn
 	return readTPM(path)
 }
 
-// askSafe reports whether a live host says that the state of a guest needs no copy. It also returns the errors of the hosts.
-func (r *Registry) askSafe(ctx context.Context, dom *domain.Domain) (safe bool, silent map[string]error) {
-	type result struct {
-		answer tpmAnswer
-		err    error
-	}
-
-	hosts := r.otherHosts(ctx)
-	ctx, cancel := context.WithTimeout(ctx, savedTimeout)
-	defer cancel()
-	results := env.Map(hosts, func(host string) result {
-		answer, err := callTPM.Do(r.engine.Branch(ctx, "TPM state of "+host), r.engine.Remote, host, tpmQuery{UUID: dom.UUID, Name: dom.Name})
-		return result{answer, err}
-	})
-
-	silent = map[string]error{}
-	for i, result := range results {
-		safe = safe || result.answer.Safe
-		if result.err != nil && !api.Outdated(result.err) {
-			silent[hosts[i]] = result.err
-		}
-	}
-	return safe, silent
+// askSafe reports whether a live host says that the state of a guest needs no copy. It also returns the hosts that may have it.
+func (r *Registry) askSafe(ctx context.Context, dom *domain.Domain) (safe bool, silent hosts.Missing) {
+	group := hosts.Others(ctx, r.engine.Cluster, r.engine.Host)
+	group.Timeout = savedTimeout
+	query := tpmQuery{UUID: dom.UUID, Name: dom.Name}
+	answers, missing := hosts.Ask(ctx, group, r.engine.Remote.Branching("TPM state of"), callTPM, nil, query)
+	safe = slices.ContainsFunc(answers.Values(), func(answer tpmAnswer) bool { return answer.Safe })
+	return safe, missing.Except(hosts.Down)
 }
 
 // Releasing implements lifecycle.Registry. It keeps the TPM state of a guest that has migrated here without its definition.

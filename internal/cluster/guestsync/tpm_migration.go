@@ -2,7 +2,6 @@ package guestsync
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -45,9 +44,8 @@ func (r *Registry) receiveOffline(ctx context.Context, dom *domain.Domain) error
 	}
 	hasTPM := r.tpmPath(dom) != ""
 	if hasTPM && len(silent) > 0 {
-		host := slices.Min(slices.Collect(maps.Keys(silent)))
 		return undetermined("cannot read its TPM state on %s: %s; libvirt does not copy that state, so try again, "+
-			"or use 'virtlvm guest move --to-host'", host, executor.PeerMessage(silent[host]))
+			"or use 'virtlvm guest move --to-host'", silent[0].Host, executor.PeerMessage(silent[0].Err))
 	}
 
 	err := r.states.receive(ctx, dom)

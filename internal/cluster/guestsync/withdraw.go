@@ -8,10 +8,9 @@ import (
 	"time"
 
 	"virtlvm/internal/base/alarm"
-	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record/registration"
-	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/gueststate"
+	"virtlvm/internal/peer/hosts"
 )
 
 // When a registration disappears, the guest's note moves to the former notes. A host removes its copy only when it
@@ -86,19 +85,14 @@ func (r *Registry) answerEnding(_ context.Context, _ string, query endingQuery) 
 
 // askEnding asks the live hosts how a registration has ended.
 func (r *Registry) askEnding(ctx context.Context, uuid, id string) string {
-	const timeout = 5 * time.Second
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-
-	answers := env.Map(r.otherHosts(ctx), func(host string) string {
-		ending, err := callEnding.Do(r.engine.Branch(ctx, "asks "+host), r.engine.Remote, host, endingQuery{UUID: uuid, ID: id})
-		tolerate.Log(ctx, "ask a host how a registration has ended", err) // the next scan asks again
-		return ending
-	})
-	if len(answers) == 0 {
+	group := hosts.Others(ctx, r.engine.Cluster, r.engine.Host)
+	group.Timeout = 5 * time.Second
+	endings, missing := hosts.Ask(ctx, group, r.engine.Remote.Branching("asks"), callEnding, nil, endingQuery{UUID: uuid, ID: id})
+	missing.Log(ctx, "ask a host how a registration has ended") // the next scan asks again
+	if len(endings) == 0 {
 		return endingUnknown
 	}
-	return slices.Max(answers)
+	return slices.Max(endings.Values())
 }
 
 // followEndings catches up with registrations that have ended without this host being told.

@@ -10,7 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/engine/env"
+	"virtlvm/internal/peer/hosts"
 )
 
 // CallCopies asks a host for its copies.
@@ -39,7 +39,7 @@ type Hosts struct {
 }
 
 // UnknownHost is the name of a host that cannot be identified.
-const UnknownHost = "an unidentified host"
+const UnknownHost = hosts.Unknown
 
 // Err returns the reason why copies on live hosts may be missing.
 func (a Hosts) Err() error {
@@ -72,28 +72,14 @@ func (a Answers) byGuest() map[string][]Copy {
 
 // Everywhere asks all hosts in parallel. It suffices to know the hosts of one of vgs. The error is that of this host.
 func (l Lookup) Everywhere(ctx context.Context, q Query, vgs ...string) (Answers, error) {
-	live, down, err := l.Cluster.Membership(ctx)
-	for i := 0; err != nil && i < len(vgs); i++ {
-		live, down, err = l.Cluster.Membership(ctx, vgs[i])
+	group := hosts.Others(ctx, l.Cluster, l.Name)
+	for i := 0; group.Unlisted != nil && i < len(vgs); i++ {
+		group = hosts.Others(ctx, l.Cluster, l.Name, vgs[i])
 	}
-	all := Answers{Hosts: Hosts{Silent: map[string]error{}, Down: down, Answered: []string{l.Name}}}
-	if err != nil {
-		all.Silent[UnknownHost] = err
-	}
-	type reply struct {
-		copies []Copy
-		err    error
-	}
-	live = slices.DeleteFunc(live, func(host string) bool { return host == l.Name })
-	for i, r := range env.Map(live, func(host string) (r reply) {
-		r.copies, r.err = l.Ask(ctx, host, q)
-		return r
-	}) {
-		if all.Copies = append(all.Copies, r.copies...); r.err != nil {
-			all.Silent[live[i]] = r.err
-		} else {
-			all.Answered = append(all.Answered, live[i])
-		}
+	answers, missing := hosts.Each(ctx, group, func(ctx context.Context, host string) ([]Copy, error) { return l.Ask(ctx, host, q) })
+	all := Answers{
+		Hosts:  Hosts{Answered: append([]string{l.Name}, answers.Hosts()...), Silent: missing.Except(hosts.Down).ByHost(), Down: group.Down},
+		Copies: slices.Concat(answers.Values()...),
 	}
 	here, err := l.answer(ctx, l.Name, q) // last, to see the edits that the others have just stored
 	all.Copies = append(all.Copies, here.Copies...)
@@ -110,9 +96,7 @@ func (l Lookup) Ask(ctx context.Context, host string, q Query) ([]Copy, error) {
 	}
 	asked := time.Now()
 	a, err := CallCopies.Do(ctx, l.Peers, host, q)
-	if api.Outdated(err) {
-		return l.askOlder(ctx, host, q)
-	} else if err != nil {
+	if err != nil {
 		return nil, err
 	}
 	skew := ClockSkew(asked, a.Now, time.Now())
@@ -135,27 +119,6 @@ func ClockSkew(asked, remote, answered time.Time) time.Duration {
 		return answered.Sub(remote)
 	}
 	return 0
-}
-
-// askOlder asks a host whose release predates CallCopies. It reports neither disks nor, for a name, the UUID.
-func (l Lookup) askOlder(ctx context.Context, host string, q Query) ([]Copy, error) {
-	for _, by := range []api.GuestQuery{{UUID: q.UUID}, {Name: q.Name}} {
-		if by == (api.GuestQuery{}) {
-			continue
-		}
-		a, err := api.CallGuest.Do(ctx, l.Peers, host, by)
-		if err != nil {
-			return nil, err
-		}
-		c := Copy{Host: host, Name: q.Name, UUID: by.UUID, Defined: a.Defined, Saved: a.Saved}
-		if a.Present {
-			c.State = a.State
-		}
-		if a.Present || a.Defined {
-			return []Copy{c}, nil
-		}
-	}
-	return nil, nil
 }
 
 // PeerRoute answers the lookups of other hosts.

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/peer/hosts"
 )
 
 // callSettle takes the UUID of a guest.
@@ -13,24 +13,18 @@ var callSettle = api.PeerCall[string, api.None]{Path: "/v1/peer/guest/settle", F
 
 // Settle tells hosts that a guest is meant to be stopped, which ends the alarm about its crash. A host that misses this
 // keeps its alarm.
-func (l Lookup) Settle(ctx context.Context, uuid string, hosts []string) {
-	env.Map(hosts, func(host string) error {
-		if host == l.Name {
-			return l.settle(uuid)
-		}
-		return callSettle.Send(ctx, l.Peers, host, uuid)
-	})
+func (l Lookup) Settle(ctx context.Context, uuid string, names []string) {
+	_, missing := hosts.Ask(ctx, hosts.Group{Self: l.Name, Names: names}, l.Peers, callSettle, l.settle, uuid)
+	missing.Log(ctx, "end the alarm about a crash")
 }
 
-func (l Lookup) settle(uuid string) error {
+func (l Lookup) settle(_ context.Context, _, uuid string) (api.None, error) {
 	now, err := l.Guests.Observe()
 	if err != nil || now.Liveness(uuid, "") != running.Gone {
-		return err
+		return api.None{}, err
 	}
-	return l.Runs.Settle(uuid)
+	return api.None{}, l.Runs.Settle(uuid)
 }
 
 // SettleRoute answers Settle.
-func (l Lookup) SettleRoute() api.PeerRoute {
-	return callSettle.Handle(func(_ context.Context, _, uuid string) (api.None, error) { return api.None{}, l.settle(uuid) })
-}
+func (l Lookup) SettleRoute() api.PeerRoute { return callSettle.Handle(l.settle) }

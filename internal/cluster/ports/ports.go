@@ -7,9 +7,8 @@ import (
 	"fmt"
 	"slices"
 
-	"virtlvm/internal/api"
 	"virtlvm/internal/base/firewall"
-	"virtlvm/internal/engine/env"
+	"virtlvm/internal/peer/hosts"
 )
 
 // Blocked is a destination that a source cannot reach.
@@ -28,50 +27,28 @@ type Result struct {
 }
 
 // Test connects from each of the hosts to each other one.
-func (h Host) Test(ctx context.Context, hosts []string) Result {
-	r := Result{Hosts: hosts, Untested: map[string]error{}}
-	type answer struct {
-		offer    offer
-		attempts []attempt
-		err      error
+func (h Host) Test(ctx context.Context, names []string) Result {
+	offers, deaf := hosts.Ask(ctx, hosts.Group{Self: h.Name, Names: names}, h.Peers, callListen, h.listen, listenRequest{len(names) - 1})
+	destinationsOf := func(host string) []offer {
+		return slices.DeleteFunc(offers.Values(), func(o offer) bool { return o.Name == host })
 	}
-	var offers []offer
-	for i, a := range env.Map(hosts, func(host string) (a answer) {
-		a.offer, a.err = ask(ctx, h, host, callListen, listenRequest{len(hosts) - 1}, h.listen)
-		return a
-	}) {
-		if a.err != nil {
-			r.Untested[hosts[i]] = a.err
-		} else {
-			offers = append(offers, a.offer)
+	attempts, mute := hosts.Each(ctx, hosts.Group{Names: offers.Hosts()}, func(ctx context.Context, host string) ([]attempt, error) {
+		if host == h.Name {
+			return h.dial(ctx, host, destinationsOf(host))
 		}
-	}
-	others := func(own offer) []offer {
-		return slices.DeleteFunc(slices.Clone(offers), func(o offer) bool { return o.Name == own.Name })
-	}
-	for i, a := range env.Map(offers, func(own offer) (a answer) {
-		a.attempts, a.err = ask(ctx, h, own.Name, callDial, others(own), h.dial)
-		return a
-	}) {
-		from, destinations := offers[i].Name, others(offers[i])
-		if a.err != nil {
-			r.Untested[from] = a.err
-		}
-		for j, tried := range a.attempts[:min(len(a.attempts), len(destinations))] {
+		return callDial.Do(ctx, h.Peers, host, destinationsOf(host))
+	})
+
+	r := Result{Hosts: names, Untested: append(deaf, mute...).ByHost()}
+	for _, from := range attempts {
+		destinations := destinationsOf(from.Host)
+		for i, tried := range from.Value[:min(len(from.Value), len(destinations))] {
 			if tried.Reason != "" {
-				r.Blocked = append(r.Blocked, blocked(from, destinations[j], tried))
+				r.Blocked = append(r.Blocked, blocked(from.Host, destinations[i], tried))
 			}
 		}
 	}
 	return r
-}
-
-// ask calls a route of a host, which may be this one.
-func ask[Q, A any](ctx context.Context, h Host, host string, call api.PeerCall[Q, A], q Q, local func(context.Context, string, Q) (A, error)) (A, error) {
-	if host == h.Name {
-		return local(ctx, host, q)
-	}
-	return call.Do(ctx, h.Peers, host, q)
 }
 
 func blocked(from string, to offer, a attempt) Blocked {

@@ -12,8 +12,8 @@ import (
 	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
-	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/volume"
+	"virtlvm/internal/peer/hosts"
 )
 
 const (
@@ -65,27 +65,11 @@ func (r *Reporter) report(ctx context.Context) error {
 	}
 
 	live, unlisted := r.LiveHosts(ctx) // with an error, it has the hosts of the readable lockspaces
-	hasReport := env.Map(live, func(host string) bool {
-		return host == r.Host || slices.Contains(r.informed, host) || r.send(ctx, host)
-	})
-	r.informed = nil
-	for i, host := range live {
-		if hasReport[i] {
-			r.informed = append(r.informed, host)
-		}
-	}
+	due := slices.DeleteFunc(slices.Clone(live), func(host string) bool { return host == r.Host || slices.Contains(r.informed, host) })
+	_, missing := hosts.Ask(ctx, hosts.Group{Names: due, Timeout: sendTimeout}, r.Peers, callReport, nil, r.guests)
+	missing.Except(hosts.Outdated).Log(ctx, "report the definitions to another host") // a later pass tries again
+	r.informed = slices.DeleteFunc(slices.Clone(live), func(host string) bool { return missing.Of(host) != nil })
 	return unlisted
-}
-
-// send reports whether a host has taken the report.
-func (r *Reporter) send(ctx context.Context, host string) bool {
-	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
-	defer cancel()
-	err := callReport.Send(ctx, r.Peers, host, r.guests)
-	if !api.Outdated(err) {
-		tolerate.Log(ctx, "report the definitions to another host", err) // a later pass tries again
-	}
-	return err == nil
 }
 
 // guestsOf returns the defined guests with the volumes that their definitions name.

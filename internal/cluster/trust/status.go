@@ -10,8 +10,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/pki"
+	"virtlvm/internal/peer/hosts"
 )
 
 const (
@@ -46,22 +46,20 @@ type Status struct {
 }
 
 // Pass refreshes the certificates, and makes the exchanges that are due with some hosts. Status reports what has failed.
-func (k *Keeper) Pass(ctx context.Context, hosts []string) {
+func (k *Keeper) Pass(ctx context.Context, names []string) {
 	if !k.Enabled() {
 		tolerate.Log(ctx, "refresh the certificates for migrations", k.Refresh())
 		return
 	}
 	mine, _ := k.meet("", offer{})
 	known := k.knownContacts()
-	due := slices.DeleteFunc(slices.Clone(hosts), func(host string) bool {
+	due := slices.DeleteFunc(slices.Clone(names), func(host string) bool {
 		last := known[host]
 		isCurrent := last.succeeded() && last.shown.showsSame(mine) && k.Uptime()-last.at < exchangePause
 		return isCurrent || k.Removed(host)
 	})
 
-	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
-	defer cancel()
-	env.Map(due, func(host string) error {
+	hosts.Tell(ctx, hosts.Group{Names: due, Timeout: exchangeTimeout}, func(ctx context.Context, host string) error {
 		_, _, err := k.exchange(ctx, host)
 		return err // other alarms report a host that does not answer
 	})

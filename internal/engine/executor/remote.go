@@ -61,6 +61,13 @@ func (rm *Remote) Idempotent() api.Caller {
 	})
 }
 
+// Branching returns a caller for calls to several hosts at once. It labels each with the host; see env.Env.Branch.
+func (rm *Remote) Branching(label string) api.Caller {
+	return api.CallerFunc(func(ctx context.Context, host, path string, in, out any) error {
+		return rm.Call(rm.Branch(ctx, label+" "+host), host, path, in, out)
+	})
+}
+
 // ErrNoPeers is returned for a call on a host without peers.
 var ErrNoPeers = errors.New("no peers are configured; see 'virtlvm peer authorize'")
 

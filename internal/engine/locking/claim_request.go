@@ -10,8 +10,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/peer/hosts"
 )
 
 // claimTimeout bounds the query of one member, including connection setup.
@@ -46,21 +46,18 @@ func (cb *ClaimBackend) queryChunk(ctx context.Context, vg string, lvs []string)
 		return nil, api.Errorf(api.KindLocking, "this host (%s) is not among the members of %s in virtlvm.toml (%s)", cb.Host, vg, strings.Join(members, ", "))
 	}
 	q := api.ClaimsQuery{VG: vg, Members: members, BootID: cb.BootID, LVs: lvs}
-	type answer struct {
-		claims []api.Claim
-		err    error
-	}
-	others := cb.others(members)
-	answers := env.Map(others, func(host string) (a answer) {
-		a.claims, a.err = cb.queryMember(cb.Branch(ctx, "asks "+host+" about "+vg), host, q)
-		return a
+	answers, missing := hosts.Each(ctx, hosts.Group{Names: cb.others(members)}, func(ctx context.Context, host string) ([]api.Claim, error) {
+		return cb.queryMember(cb.Branch(ctx, "asks "+host+" about "+vg), host, q)
 	})
 	replies := map[string][]api.Claim{}
-	for i, a := range answers {
-		if a.err != nil && !errors.Is(a.err, ErrFenced) {
-			return nil, a.err
+	for _, m := range missing {
+		if !errors.Is(m.Err, ErrFenced) {
+			return nil, m.Err
 		}
-		replies[others[i]] = a.claims
+		replies[m.Host] = nil
+	}
+	for _, answer := range answers {
+		replies[answer.Host] = answer.Value
 	}
 	return replies, nil
 }

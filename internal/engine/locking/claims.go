@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lease"
 	"virtlvm/internal/san/lvm"
 )
@@ -154,13 +155,13 @@ func (cb *ClaimBackend) AskMembers(ctx context.Context, vg string) map[string]er
 	members := cb.Settings().Claims[vg]
 	q := api.ClaimsQuery{VG: vg, Members: members, BootID: cb.BootID, LVs: []string{}}
 	others := cb.others(members)
-	errs := env.Map(others, func(host string) error {
+	missing := hosts.Tell(ctx, hosts.Group{Names: others}, func(ctx context.Context, host string) error {
 		_, err := cb.queryMember(cb.Branch(ctx, "asks "+host+" whether it is there"), host, q)
 		return err
 	})
 	answers := map[string]error{}
-	for i, host := range others {
-		answers[host] = errs[i]
+	for _, host := range others {
+		answers[host] = missing.Of(host)
 	}
 	return answers
 }

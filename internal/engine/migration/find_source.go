@@ -13,13 +13,13 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/peer/hosts"
 )
 
 // hostsMaxAge is how long cached host information suffices to guess the source.
@@ -159,29 +159,26 @@ func (dst *Destination) runsElsewhere(ctx context.Context, uuid string, found []
 	}
 	ctx, done := context.WithTimeout(ctx, 10*time.Second)
 	defer done()
-	names := map[string]bool{}
+	var names []string
 	for _, f := range found {
 		if !f.Managed || f.Role.Mode() != model.ModeEX {
 			continue
 		}
-		hosts, err := dst.Cluster.HostsWith(ctx, f.Need.Volume.VG)
+		members, err := dst.Cluster.HostsWith(ctx, f.Need.Volume.VG)
 		if err != nil {
 			dst.Log.Warn("cannot determine whether a guest is running on another host", "guest", uuid, "err", err)
 		}
-		for _, h := range hosts {
-			names[h] = true
-		}
+		names = append(names, members...)
 	}
-	hosts := slices.Sorted(maps.Keys(names))
-	answers := env.Map(hosts, func(host string) api.GuestAnswer {
-		a, err := api.CallGuest.Do(dst.Branch(ctx, "asks "+host), dst.Remote, host, api.GuestQuery{UUID: uuid})
-		if err != nil {
-			dst.Log.Warn("cannot determine whether a guest is running on another host", "guest", uuid, "host", host, "err", err)
+	group := hosts.Group{Names: api.SortedSet(names)}
+	answers, missing := hosts.Ask(ctx, group, dst.Remote.Branching("asks"), api.CallGuest, nil, api.GuestQuery{UUID: uuid})
+	for _, m := range missing {
+		dst.Log.Warn("cannot determine whether a guest is running on another host", "guest", uuid, "host", m.Host, "err", m.Err)
+	}
+	for _, answer := range answers {
+		if answer.Value.Present && answer.Value.State != handoff.StateUnknown {
+			return answer.Host
 		}
-		return a
-	})
-	if i := slices.IndexFunc(answers, func(a api.GuestAnswer) bool { return a.Present && a.State != handoff.StateUnknown }); i >= 0 {
-		return hosts[i]
 	}
 	return ""
 }

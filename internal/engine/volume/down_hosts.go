@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/peer/hosts"
 )
 
 // A host that is down cannot be asked about its unregistered guests. Three things show that one of them may need a volume: the
@@ -110,18 +111,17 @@ func (ins *Inspector) isDefinedOnLiveHost(ctx context.Context, uuid, vg string) 
 		return true, nil
 	}
 
-	hosts, err := ins.Cluster.HostsWith(ctx, vg)
+	others, err := ins.Cluster.HostsWith(ctx, vg)
 	if err != nil {
 		return false, err
 	}
-	for _, host := range hosts {
-		there, err := api.CallGuest.Do(ctx, ins.Remote, host, api.GuestQuery{UUID: uuid})
-		if err != nil {
-			return false, api.Errorf(api.KindUnknown, "cannot determine whether %s defines guest %s: %v", host, uuid, err)
-		}
-		if there.Defined {
-			return true, nil
-		}
+	group := hosts.Group{Names: others}
+	answers, missing := hosts.Ask(ctx, group, ins.Remote.Branching("asks"), api.CallGuest, nil, api.GuestQuery{UUID: uuid})
+	if slices.ContainsFunc(answers.Values(), func(there api.GuestAnswer) bool { return there.Defined }) {
+		return true, nil
+	}
+	if len(missing) > 0 {
+		return false, api.Errorf(api.KindUnknown, "cannot determine whether %s defines guest %s: %v", missing[0].Host, uuid, missing[0].Err)
 	}
 	return false, nil
 }

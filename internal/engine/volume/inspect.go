@@ -23,6 +23,7 @@ import (
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/peer/hosts"
 )
 
 // Inspector determines the content and the dependents of a volume.
@@ -196,69 +197,44 @@ func (ins *Inspector) usesOf(ctx context.Context, s *storage.Scanner, passive bo
 	unknown := func(format string, args ...any) {
 		incomplete = cmp.Or(incomplete, error(api.Errorf(api.KindUnknown, format, args...)))
 	}
-	var hosts []string
+	var others []string
 	for _, group := range byVG(vols) {
 		there, err := ins.Cluster.HostsWith(ctx, group[0].VG)
 		if err != nil {
 			unknown("cannot determine which hosts may have a guest that uses %s: %v", group[0].Name(), err)
 		}
-		hosts = append(hosts, there...)
+		others = append(others, there...)
 	}
-	slices.Sort(hosts)
-	hosts = slices.Compact(hosts)
-	type answer struct {
-		uses []api.VolumeUse
-		err  error
-	}
-	answers := env.Map(append([]string{""}, hosts...), func(host string) (a answer) {
-		if host == "" {
-			a.uses, a.err = ins.localUses(ctx, s, vols)
-		} else {
-			a.uses, a.err = ins.peerUses(ins.Branch(ctx, "uses on "+host), host, passive, vols)
+	others = api.SortedSet(others)
+	group := hosts.Group{Names: append([]string{ins.Host}, others...)}
+	answers, missing := hosts.Each(ctx, group, func(ctx context.Context, host string) ([]api.VolumeUse, error) {
+		if host == ins.Host {
+			return ins.localUses(ctx, s, vols)
 		}
-		return a
+		return ins.peerUses(ins.Branch(ctx, "uses on "+host), host, passive, vols)
 	})
-	uses, incomplete = answers[0].uses, cmp.Or(answers[0].err, incomplete)
-	for i, a := range answers[1:] {
-		if uses = append(uses, a.uses...); a.err != nil {
-			unknown("cannot determine whether a guest on %s uses %s: %s", hosts[i], vols[0].Name(), executor.PeerMessage(a.err))
-		}
+	uses = slices.Concat(answers.Values()...)
+	incomplete = cmp.Or(missing.Of(ins.Host), incomplete)
+	for _, m := range missing {
+		unknown("cannot determine whether a guest on %s uses %s: %s", m.Host, vols[0].Name(), executor.PeerMessage(m.Err))
 	}
 	// Where a guest runs, libvirt has reported the chain that other hosts cannot read.
 	for _, u := range slices.Clone(uses) {
-		if u.Part == api.PartUnreadableChain && ins.runsOnOtherHost(ctx, u, hosts) {
+		if u.Part == api.PartUnreadableChain && ins.runsOnOtherHost(ctx, u, others) {
 			uses = slices.DeleteFunc(uses, func(o api.VolumeUse) bool { return o.Part == u.Part && o.UUID == u.UUID })
 		}
 	}
 	return uses, incomplete
 }
 
-// peerUses asks one host. An older release does not say which volume a use refers to, so it is then asked about each.
-func (ins *Inspector) peerUses(ctx context.Context, host string, passive bool, vols []model.Volume) (uses []api.VolumeUse, _ error) {
+// peerUses asks one host.
+func (ins *Inspector) peerUses(ctx context.Context, host string, passive bool, vols []model.Volume) ([]api.VolumeUse, error) {
 	q := api.WritersQuery{Passive: passive}
 	for _, v := range vols {
 		q.Volumes = append(q.Volumes, api.LentVolume{VGUUID: v.ID.VG, LVUUID: v.ID.LV, Name: v.Name()})
 	}
 	a, err := api.CallNamed.Do(ctx, ins.Remote, host, q)
-	if err != nil {
-		return nil, err
-	}
-	if len(a.Uses) == 0 && a.Guest != "" { // the oldest release reports one guest and no details
-		a.Uses = []api.VolumeUse{{Host: host, Guest: a.Guest, Part: api.PartDisk, Saved: a.Saved, Image: api.Image{Format: a.Format}}}
-	}
-	if len(a.Uses) == 0 || a.Uses[0].Volume != "" {
-		return a.Uses, nil
-	}
-	if len(vols) == 1 {
-		return attributed(a.Uses, vols[0]), nil
-	}
-	for i := range vols {
-		one, err := ins.peerUses(ctx, host, passive, vols[i:i+1])
-		if uses = append(uses, one...); err != nil {
-			return uses, err
-		}
-	}
-	return uses, nil
+	return a.Uses, err
 }
 
 func attributed(uses []api.VolumeUse, v model.Volume) []api.VolumeUse {
@@ -321,11 +297,6 @@ func (ins *Inspector) Named(ctx context.Context, peer string, q api.WritersQuery
 			vols = append(vols, v)
 		}
 		a.Uses, err = ins.localUses(inventory.Together(view.Ensure(ctx)), ins.scanner(q.Passive), vols)
-		for _, u := range a.Uses { // the summary that older releases read
-			if u.Part != api.PartUnreadableChain && (a.Guest == "" || u.Saved) {
-				a.Volume, a.Guest, a.Saved, a.Format = u.Volume, u.Guest, u.Saved, u.Format
-			}
-		}
 		return a, err
 	})
 }
