@@ -7,11 +7,15 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/test/fakevirt"
 )
 
-// registryVirt is guestsync.Libvirt on a fake libvirt.
-type registryVirt struct{ d *Daemon }
+// registryVirt is node.RegistryLibvirt on a fake libvirt.
+type registryVirt struct {
+	definition.Libvirt // the registry makes no device calls
+	d                  *Daemon
+}
 
 func (v registryVirt) do(ctx context.Context, what, uuid string, f func(name string) error) error {
 	if err := v.d.c.FaultOf(ctx, "libvirt "+what); err != nil {

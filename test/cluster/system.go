@@ -31,7 +31,7 @@ func (d *Daemon) system() node.System {
 		Host: h.Name, BootID: h.BootID(), Config: h.config(), Now: h.Now, Uptime: h.uptime, Monotonic: h.uptime,
 		Log:   slog.New(slog.NewTextHandler(h.Log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 		Store: h.openJournal(), Runner: runner{d, "look"}, Transport: peers{d},
-		Virt: engineVirt{h: h}, RegistryVirt: registryVirt{d}, GoingDown: h.GoingDown.Load,
+		Virt: engineVirt{h: h}, RegistryVirt: registryVirt{d: d}, GoingDown: h.GoingDown.Load,
 		WrapEngine: d.injectFaults, Sources: sourceVirt{d}, Probes: probeVirt{h},
 
 		WrapCommands: func(k *deps.Deps) {

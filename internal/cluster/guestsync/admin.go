@@ -48,12 +48,14 @@ func (r *Registry) Publish(ctx context.Context, uuid string, withState bool) err
 	if !registered {
 		return nil
 	}
-	changes, _, err := r.localChanges(uuid, entry.Name, withState)
-	if err != nil {
-		return err
-	}
 
-	err = r.changeDraft(ctx, uuid, func(draft *recordDraft) error {
+	var changes hostChanges
+	err := r.changeDraft(ctx, uuid, func(draft *recordDraft) (err error) {
+		// Read in the guest's turn, or another command of this host could store a newer definition first.
+		changes, _, err = r.localChanges(uuid, entry.Name, withState)
+		if err != nil {
+			return err
+		}
 		draft.mergeDefinition(changes)
 		if withState {
 			draft.replaceAllState(changes)
@@ -61,7 +63,10 @@ func (r *Registry) Publish(ctx context.Context, uuid string, withState bool) err
 		return nil
 	})
 	if record.Locked(err) && !withState { // the guest's host must have the edit before it makes the next one
-		err = r.offerEdit(ctx, uuid, err)
+		if err := r.offerEdit(ctx, uuid, err); err != nil {
+			return err
+		}
+		changes, _, err = r.localChanges(uuid, entry.Name, false)
 	}
 	if err != nil {
 		return err

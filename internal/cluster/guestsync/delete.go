@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/gueststate"
@@ -139,7 +140,7 @@ func (r *Registry) purge(ctx context.Context, query purgeQuery) error {
 	}
 
 	if local.domain != nil {
-		if err := r.Libvirt.Purge(ctx, uuid); err != nil {
+		if err := r.Local.Change(ctx, uuid, func(turn *definition.Turn) error { return turn.Purge(ctx) }); err != nil {
 			return err
 		}
 		name := local.domain.Name

@@ -25,8 +25,8 @@
 //
 // The locks of this package are acquired in this order:
 //
-//  1. guestMemory.installing serializes the installations of a guest's definition. It spans calls to libvirt, so no hook
-//     waits for it.
+//  1. The turn of a guest's definition (definition.Local.Change) serializes all changes to it on this host. It spans calls
+//     to libvirt, so no hook waits for it.
 //  2. A guest's turn (Registry.inTurn) serializes the changes to its record and its local state. It spans LVM and peer
 //     calls, but no call to libvirt.
 //  3. The mutex of the notes, and then that of the former notes; or States.mu. They span access to local files.
@@ -43,6 +43,7 @@ import (
 	"time"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine"
@@ -56,11 +57,6 @@ import (
 // Libvirt is the part of rpc.Virt that the registry uses. It is never called on a hook's path, nor while a guest's
 // turn is taken, because a hook may be waiting for that turn.
 type Libvirt interface {
-	Define(ctx context.Context, xml string) error
-	Undefine(ctx context.Context, uuid string) error
-	// Purge is Undefine that also removes the managed-save image and the snapshot and checkpoint metadata.
-	Purge(ctx context.Context, uuid string) error
-	Rename(ctx context.Context, uuid, name string) error
 	Start(ctx context.Context, uuid string) error
 	RemoveManagedSave(ctx context.Context, uuid string) error
 	// ShutoffReason returns the reason in the words of the release hook, or "" while the guest is active.
@@ -70,6 +66,7 @@ type Libvirt interface {
 // Options are the dependencies of a Registry.
 type Options struct {
 	Libvirt Libvirt
+	Local   definition.Local // changes the definitions
 	Guests  env.Guests
 	// Absent, if set, reports whether Guests would certainly not find a guest. It reads no status file.
 	Absent      func(uuid string) bool
@@ -86,8 +83,8 @@ type Options struct {
 	RequireWatchdog func(context.Context) error
 	// Yield, if set, interrupts the scheduled backup of a stopped guest.
 	Yield func(ctx context.Context, guest string) bool
-	// Finish, if set, adapts a definition to its images as they are now, before libvirt receives it.
-	Finish func(ctx context.Context, definition []byte) ([]byte, error)
+	// Finish adapts a definition to its images as they are now. An earlier release may have stored one that libvirt refuses.
+	Finish func(ctx context.Context, doc []byte) ([]byte, error)
 	// Recover resolves what an interrupted command has left of a guest, and reports whether there was such a command.
 	Recover func(ctx context.Context, uuid string) (found bool, err error)
 	// Reserve makes room for recording the end of a run or for an automatic restart, if the local disk is full.
@@ -135,10 +132,9 @@ type Registry struct {
 
 // guestMemory is what the registry remembers of a registered guest. Registry.mu guards the fields.
 type guestMemory struct {
-	turn       chan struct{} // serializes changes to the record and to the local state
-	installing chan struct{} // serializes installations of the definition
-	entry      registration.Entry
-	segments   []lvm.Extent // of the record, so that it can be read without LVM
+	turn     chan struct{} // serializes changes to the record and to the local state
+	entry    registration.Entry
+	segments []lvm.Extent // of the record, so that it can be read without LVM
 
 	checked    situation     // at the last reconciliation; zero requests one
 	retryAt    time.Time     // of a reconciliation that has failed
@@ -148,9 +144,6 @@ type guestMemory struct {
 	forgotten  uint64        // the value of Registry.forgets when it was last forgotten
 	unfinished bool          // its record names an unfinished command
 	restart    *restart      // an automatic restart in progress
-
-	// defineAnswered is closed once libvirt has answered the latest definition. It is nil before the first.
-	defineAnswered chan struct{}
 }
 
 // New creates the registry of a host. It is one of the engine's Collaborators.
@@ -200,7 +193,7 @@ func (r *Registry) withGuest(uuid string, f func(*guestMemory)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.guests[uuid] == nil {
-		r.guests[uuid] = &guestMemory{turn: make(chan struct{}, 1), installing: make(chan struct{}, 1), entry: registration.Entry{UUID: uuid}}
+		r.guests[uuid] = &guestMemory{turn: make(chan struct{}, 1), entry: registration.Entry{UUID: uuid}}
 	}
 	f(r.guests[uuid])
 }

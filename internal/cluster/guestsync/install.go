@@ -7,15 +7,15 @@ import (
 	"maps"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
 // The installation of a stored definition on this host.
 //
-// Reconciliations of a guest can overlap, but its installations take turns. Otherwise libvirt could receive an older
-// definition after a newer one, and the result would count as an edit. For the same reason, an installation waits for
-// libvirt's answer to an earlier one that has given up.
+// Reconciliations of a guest can overlap, but an installation takes the turn of the definition before it reads the known record.
+// Otherwise libvirt could receive an older definition after a newer one, and the result would count as an edit.
 //
 // Steps:
 //  1. Keep a copy of the definition that is about to be replaced.
@@ -33,28 +33,14 @@ import (
 // step 5, so that the file is not taken for an edit. Renaming does the same for step 2. Vacated stays in the note until an
 // installation has removed that state. A new guest that has taken such a path meanwhile keeps the file.
 
-var errUnanswered = undetermined("timed out waiting for libvirt to accept a definition of the guest; check that it responds")
-
 // installDefinition replaces this host's definition by the stored one, if that loses nothing. It must be called
 // without the guest's turn.
 func (r *Registry) installDefinition(ctx context.Context, uuid string) error {
-	var installing chan struct{}
-	r.withGuest(uuid, func(g *guestMemory) { installing = g.installing })
-	select {
-	case installing <- struct{}{}:
-		defer func() { <-installing }()
-	case <-ctx.Done():
-		return errUnanswered
+	err := r.Local.Change(ctx, uuid, func(turn *definition.Turn) error { return r.replaceDefinition(ctx, turn, uuid) })
+	if errors.Is(err, definition.ErrChanged) { // by virsh, so it is an edit
+		return errLater
 	}
-	if answered := r.memory(uuid).defineAnswered; answered != nil {
-		select {
-		case <-answered:
-		case <-ctx.Done():
-			return errUnanswered
-		}
-	}
-
-	if err := r.replaceDefinition(ctx, uuid); err != nil {
+	if err != nil {
 		return err
 	}
 	entry := r.memory(uuid).entry
@@ -63,7 +49,8 @@ func (r *Registry) installDefinition(ctx context.Context, uuid string) error {
 	}
 
 	// What an interrupted rename has left must not keep the guest from starting, so a failure is not returned.
-	if err := r.removeFormerState(entry); err != nil {
+	err = r.Local.Change(ctx, uuid, func(*definition.Turn) error { return r.removeFormerState(entry) })
+	if err != nil {
 		r.engine.Log.Warn("cannot remove the state that a renamed guest has left; will retry", "guest", entry.Name, "err", err)
 		r.retryAfter(entry.UUID, failurePause)
 	}
@@ -71,7 +58,7 @@ func (r *Registry) installDefinition(ctx context.Context, uuid string) error {
 }
 
 // replaceDefinition is installDefinition without the completion of an earlier rename.
-func (r *Registry) replaceDefinition(ctx context.Context, uuid string) error {
+func (r *Registry) replaceDefinition(ctx context.Context, turn *definition.Turn, uuid string) error {
 	reading, readErr := r.readCopy(uuid, r.memory(uuid).entry.Name)
 	entry, local := reading.entry, reading.local
 	if entry.Guest == nil { // unregistered meanwhile
@@ -101,9 +88,9 @@ func (r *Registry) replaceDefinition(ctx context.Context, uuid string) error {
 			"undefine the other, or unregister this one on another host", other.domain.UUID, r.engine.Host)
 	}
 	if local.domain != nil && local.domain.Name != entry.Name {
-		return r.installRenamed(ctx, entry, local)
+		return r.installRenamed(ctx, turn, entry, local)
 	}
-	return r.defineStored(ctx, entry, local)
+	return r.defineStored(ctx, turn, entry, local)
 }
 
 // updateDefinition removes an outdated managed-save image and, even if that fails, installs the stored definition. It must
@@ -131,10 +118,15 @@ func (r *Registry) keepUnrelated(entry registration.Entry, local localCopy) erro
 }
 
 // defineStored gives libvirt the stored definition in place of this host's, which has the same name or is missing.
-func (r *Registry) defineStored(ctx context.Context, entry registration.Entry, local localCopy) error {
+func (r *Registry) defineStored(ctx context.Context, turn *definition.Turn, entry registration.Entry, local localCopy) error {
 	stored := entry.Guest.Definition
+	finished, err := r.Finish(ctx, []byte(stored.XML))
+	if err != nil {
+		return err
+	}
+
 	var previousBase registration.Base
-	err := r.changeNote(entry.UUID, func(n *note) {
+	err = r.changeNote(entry.UUID, func(n *note) {
 		if local.domain == nil && n.Definition == (registration.Base{}) {
 			n.Created = true
 		}
@@ -147,7 +139,7 @@ func (r *Registry) defineStored(ctx context.Context, entry registration.Entry, l
 		return err
 	}
 
-	defineErr := r.define(ctx, entry.UUID, []byte(stored.XML))
+	defineErr := turn.Replace(ctx, entry.Name, []byte(local.definition.XML), finished)
 	if api.KindOf(defineErr) == api.KindUnknown {
 		return defineErr // it may still take effect
 	}
@@ -171,35 +163,8 @@ func (r *Registry) defineStored(ctx context.Context, entry registration.Entry, l
 	return errors.Join(defineErr, noteErr)
 }
 
-// define gives libvirt a definition. It finishes it first, because an earlier release may have stored one that libvirt refuses.
-// If the context ends, the call continues in the background, as it does in libvirt.
-func (r *Registry) define(ctx context.Context, uuid string, doc []byte) error {
-	if r.Finish != nil {
-		finished, err := r.Finish(ctx, doc)
-		if err != nil {
-			return err
-		}
-		doc = finished
-	}
-
-	answered := make(chan struct{})
-	r.withGuest(uuid, func(g *guestMemory) { g.defineAnswered = answered })
-	answer := errUnanswered
-	go func() {
-		defer close(answered)
-		answer = r.Libvirt.Define(context.WithoutCancel(ctx), string(doc))
-	}()
-
-	select {
-	case <-answered:
-		return answer
-	case <-ctx.Done():
-		return errUnanswered
-	}
-}
-
 // installRenamed installs a stored definition that has another name. libvirt cannot rename a guest by defining it.
-func (r *Registry) installRenamed(ctx context.Context, entry registration.Entry, former localCopy) error {
+func (r *Registry) installRenamed(ctx context.Context, turn *definition.Turn, entry registration.Entry, former localCopy) error {
 	err := r.changeNote(entry.UUID, func(n *note) {
 		n.Renaming = entry.Name
 		vacated := map[string]string{}
@@ -212,7 +177,7 @@ func (r *Registry) installRenamed(ctx context.Context, entry registration.Entry,
 	if err != nil {
 		return err
 	}
-	if err := r.Libvirt.Rename(ctx, entry.UUID, entry.Name); err != nil {
+	if err := turn.Rename(ctx, entry.Name); err != nil {
 		return fmt.Errorf("cannot rename it from %s: %w", former.domain.Name, err)
 	}
 
@@ -224,7 +189,7 @@ func (r *Registry) installRenamed(ctx context.Context, entry registration.Entry,
 		return errLater
 	}
 
-	if err := r.replaceDefinition(ctx, entry.UUID); err != nil {
+	if err := r.replaceDefinition(ctx, turn, entry.UUID); err != nil {
 		return err
 	}
 	return r.removeFormerState(entry)

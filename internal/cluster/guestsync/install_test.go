@@ -15,6 +15,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/env"
@@ -25,7 +26,7 @@ const installedUUID = "11111111-2222-4333-8444-000000000001"
 
 // slowLibvirt writes a definition after the delay that belongs to it, even if the caller has stopped waiting.
 type slowLibvirt struct {
-	Libvirt
+	definition.Libvirt
 	path   string
 	delays map[string]time.Duration
 }
@@ -55,8 +56,10 @@ func registryWithDelays(t *testing.T, delays map[string]time.Duration) *Registry
 		Definitions: t.TempDir(),
 		Defined:     func() ([]*domain.Domain, error) { return nil, nil },
 		Dir:         t.TempDir(),
+		Finish:      func(_ context.Context, doc []byte) ([]byte, error) { return doc, nil },
 	})
-	r.Libvirt = slowLibvirt{path: r.files.path("vm1"), delays: delays}
+	libvirt := slowLibvirt{path: r.files.path("vm1"), delays: delays}
+	r.Local = definition.Local{Libvirt: libvirt, Dir: r.Definitions, Turns: &definition.Turns{}}
 	return r
 }
 

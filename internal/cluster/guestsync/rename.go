@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/jsondoc"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
@@ -122,7 +123,10 @@ func (r *Registry) renameCopy(ctx context.Context, query renameQuery, late bool)
 				return err
 			}
 		}
-		if err := r.renameDefinition(ctx, local, query.To, nvramMoves); err != nil {
+		err := r.Local.Change(ctx, query.UUID, func(turn *definition.Turn) error {
+			return r.renameDefinition(ctx, turn, local, query.To, nvramMoves)
+		})
+		if err != nil {
 			return err
 		}
 	}
@@ -256,7 +260,7 @@ func (r *Registry) checkRenamable(dom *domain.Domain, to, newPath string, define
 }
 
 // renameDefinition copies the NVRAM if it moves, points the definition at the copy, and then changes the name.
-func (r *Registry) renameDefinition(ctx context.Context, local localCopy, to string, nvramMoves bool) error {
+func (r *Registry) renameDefinition(ctx context.Context, turn *definition.Turn, local localCopy, to string, nvramMoves bool) error {
 	for _, location := range local.state {
 		newPath := derive.RenamedNVRAM(location.Path, local.domain.Name, to)
 		if location.Name != gueststate.NVRAM || newPath == location.Path {
@@ -268,11 +272,11 @@ func (r *Registry) renameDefinition(ctx context.Context, local localCopy, to str
 				return fmt.Errorf("cannot move its NVRAM: %w", err)
 			}
 		}
-		if err := r.defineWithNewPath(ctx, local, to); err != nil {
+		if err := r.defineWithNewPath(ctx, turn, local.domain.Name, to); err != nil {
 			return err
 		}
 	}
-	return r.Libvirt.Rename(ctx, local.domain.UUID, to)
+	return turn.Rename(ctx, to)
 }
 
 // copyNVRAM copies NVRAM, if it exists. Different content at the destination is set aside.
@@ -289,14 +293,17 @@ func (r *Registry) copyNVRAM(from, to string) error {
 
 // defineWithNewPath gives a guest the NVRAM path that belongs to its new name. It keeps the former name, because libvirt
 // cannot rename a guest by defining it.
-func (r *Registry) defineWithNewPath(ctx context.Context, local localCopy, to string) error {
-	renamed, err := derive.Renamed([]byte(local.definition.XML), to)
-	if err != nil {
-		return err
-	}
-	withFormerName, err := derive.WithChains(renamed, local.domain.Name, nil)
-	if err != nil {
-		return err
-	}
-	return r.define(ctx, local.domain.UUID, withFormerName)
+func (r *Registry) defineWithNewPath(ctx context.Context, turn *definition.Turn, from, to string) error {
+	_, err := turn.Rewrite(ctx, from, func(present []byte) ([]byte, error) {
+		renamed, err := derive.Renamed(present, to)
+		if err != nil {
+			return nil, err
+		}
+		withFormerName, err := derive.WithChains(renamed, from, nil)
+		if err != nil {
+			return nil, err
+		}
+		return r.Finish(ctx, withFormerName)
+	})
+	return err
 }

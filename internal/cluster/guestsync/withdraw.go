@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"virtlvm/internal/base/alarm"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/peer/hosts"
@@ -194,7 +195,7 @@ func (r *Registry) removeCopy(ctx context.Context, uuid string, local localCopy,
 		if err := r.keepEarlier(uuid, local.definition); err != nil {
 			return err
 		}
-		if err := r.Libvirt.Undefine(ctx, uuid); err != nil {
+		if err := r.Local.Change(ctx, uuid, func(turn *definition.Turn) error { return turn.Undefine(ctx) }); err != nil {
 			return err
 		}
 	}

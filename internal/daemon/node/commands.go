@@ -63,6 +63,7 @@ func (n *Node) UnwrappedDeps() deps.Deps {
 		Uplinks: n.Uplinks, Parsed: &n.parsed, Unready: n.unready, GoingDown: n.GoingDown, BackupsChanged: func() { n.Backups().Wake() },
 		NamingTurn:      n.naming,
 		DefinitionTurns: &n.defining,
+		Turns:           &n.turns,
 		DrainChanged:    func(ctx context.Context) { n.Alarms.AnnounceDrain(ctx) },
 		Dirs: deps.Dirs{
 			Definitions: paths.Definitions,

@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/base/task"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/expiry"
 	"virtlvm/internal/cluster/guestsync"
 	"virtlvm/internal/cluster/ha"
@@ -64,7 +65,7 @@ type System struct {
 	Notify func(context.Context, notify.Target, notify.Message) error
 
 	Virt         deps.Virt
-	RegistryVirt guestsync.Libvirt // has time for a start
+	RegistryVirt RegistryLibvirt // has time for a start
 	Sources      migration.Libvirt
 	Probes       Probes
 	Pools        pool.Libvirt // optional
@@ -96,6 +97,12 @@ type System struct {
 	WrapCommands func(*deps.Deps)
 }
 
+// RegistryLibvirt is the part of rpc.Virt with which the registry starts guests and installs their definitions.
+type RegistryLibvirt interface {
+	guestsync.Libvirt
+	definition.Libvirt
+}
+
 // Probes is the part of rpc.Virt that examines guests which may hang.
 type Probes interface {
 	failover.Libvirt
@@ -118,6 +125,7 @@ type Node struct {
 	parsed   placement.Cache
 	naming   *semaphore.Weighted
 	defining batch.Queue[struct{}]
+	turns    definition.Turns
 	Peers    holders.Peers
 	Reserve  *reserve.Reserve
 

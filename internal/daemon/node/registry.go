@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/guestsync"
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/placement"
@@ -25,6 +26,7 @@ func (n *Node) newRegistry(guests env.Guests) *guestsync.Registry {
 	rule := &watchdog.Rule{Root: paths.Root, StateDir: paths.StateDir, Sanlock: n.Leases.Daemon, Uptime: n.Uptime, InTime: n.WatchdogInTime}
 	return guestsync.New(n.Engine, guestsync.Options{
 		Libvirt:     n.RegistryVirt,
+		Local:       definition.Local{Libvirt: n.RegistryVirt, Dir: paths.Definitions, Turns: &n.turns},
 		Guests:      guests,
 		Absent:      n.Guests.Absent,
 		Resolver:    n.Resolver,
@@ -35,7 +37,7 @@ func (n *Node) newRegistry(guests env.Guests) *guestsync.Registry {
 		Dir:         model.DirRegistry.Path(paths.StateDir),
 		Watchdog:    n.Watchdog,
 		Finish: func(ctx context.Context, doc []byte) ([]byte, error) {
-			return n.Deps().Updater().Finish(ctx, doc)
+			return n.Deps().Editor().Finish(ctx, doc)
 		},
 		Recover: func(ctx context.Context, uuid string) (bool, error) {
 			return recovery.Guest(ctx, n.Deps(), uuid)

@@ -257,6 +257,14 @@ func (f failingVirt) Thaw(ctx context.Context, uuid string) error {
 	return doUnlessFailed(ctx, f.c, "libvirt Thaw", func() error { return f.next.Thaw(ctx, uuid) })
 }
 
+func (f failingVirt) Purge(ctx context.Context, uuid string) error {
+	return doUnlessFailed(ctx, f.c, "libvirt Purge", func() error { return f.next.Purge(ctx, uuid) })
+}
+
+func (f failingVirt) Rename(ctx context.Context, uuid, name string) error {
+	return doUnlessFailed(ctx, f.c, "libvirt Rename", func() error { return f.next.Rename(ctx, uuid, name) })
+}
+
 func (f failingVirt) Undefine(ctx context.Context, uuid string) error {
 	return doUnlessFailed(ctx, f.c, "libvirt Undefine", func() error { return f.next.Undefine(ctx, uuid) })
 }

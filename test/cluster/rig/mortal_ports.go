@@ -255,6 +255,12 @@ func (m mortalVirt) Undefine(ctx context.Context, uuid string) error {
 	})
 }
 
+func (mortalVirt) Rename(context.Context, string, string) error { return errRegistryOnly }
+
+func (mortalVirt) Purge(context.Context, string) error { return errRegistryOnly }
+
+var errRegistryOnly = errors.New("only the registry renames and purges guests")
+
 type mortalPeers struct {
 	api.Caller
 	k *Killer

@@ -14,13 +14,13 @@ import (
 	"virtlvm/internal/base/batch"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/ports"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/trust"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/definition"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/config"
 	"virtlvm/internal/disk/capacity"
@@ -110,11 +110,11 @@ type Jobs interface {
 type Virt interface {
 	prereq.Libvirt
 	definition.Libvirt
+	Validate(ctx context.Context, xml string) error
 	placement.Hypervisor
 	Addresses(ctx context.Context, uuid string) ([]api.GuestAddress, error)
 	EditLive(ctx context.Context, uuid string, e derive.Edit) error
 	Active(ctx context.Context, uuid string) (bool, error)
-	Undefine(ctx context.Context, uuid string) error
 	Migratable(ctx context.Context, uuid string, where rpc.Where) ([]byte, error)
 	JobStats(ctx context.Context, uuid string) (rpc.Job, error)
 	CompletedJob(ctx context.Context, uuid string) (rpc.Job, error)
@@ -146,10 +146,6 @@ type Virt interface {
 	Thaw(ctx context.Context, uuid string) error
 	BlockResize(ctx context.Context, uuid, target string, size int64) error
 	Drive(ctx context.Context, uuid, target string, where rpc.Where) (element string, err error)
-	UpdateDrive(ctx context.Context, uuid, element string, where rpc.Where) error
-	AttachDisk(ctx context.Context, uuid string, disk rpc.Disk, where rpc.Where) error
-	DetachDisk(ctx context.Context, uuid string, disk rpc.Disk, where rpc.Where) error
-	RedefineDisk(ctx context.Context, uuid, target string, from, to rpc.DiskSource) error
 }
 
 // Images provides the image operations that are too short for a job.
@@ -199,6 +195,8 @@ type Deps struct {
 	NamingTurn *semaphore.Weighted
 	// DefinitionTurns is definition.Updater.Turns.
 	DefinitionTurns *batch.Queue[struct{}]
+	// Turns are those of the definitions on this host.
+	Turns *definition.Turns
 	// URI is libvirt's address of another host.
 	URI func(ctx context.Context, host string) (string, error)
 	// TestPorts tests the migration ports between hosts.

@@ -6,10 +6,11 @@ import (
 
 	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/definition"
+	"virtlvm/internal/cluster/guestsync"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
-	"virtlvm/internal/command/shared/definition"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
 )
@@ -18,6 +19,7 @@ import (
 type Registry interface {
 	MovingState(uuid string)
 	definition.Registry
+	States() *guestsync.States
 	Registered(guest string) bool
 	Overrule(ctx context.Context, record model.Volume, host string) error
 	Entries() []registration.Entry

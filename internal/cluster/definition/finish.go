@@ -1,0 +1,152 @@
+package definition
+
+import (
+	"context"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/base/view"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
+)
+
+// define finishes a whole definition and gives it to this host's libvirt. A guest that this host has keeps its tags, because they
+// select its backup policies: a revert or restore must not take them back in time.
+func (e Editor) define(ctx context.Context, t *Turn, doc []byte) error {
+	doc, err := e.Finish(ctx, doc)
+	if err != nil {
+		return err
+	}
+	dom, err := domain.Parse(doc)
+	if err != nil {
+		return err
+	}
+
+	_, err = t.Rewrite(ctx, dom.Name, func([]byte) ([]byte, error) {
+		present, err := e.Lookup.Definition(dom.Name, dom.UUID)
+		tolerate.Warn(ctx, "keep the tags of the guest", err) // an unreadable definition must be replaceable
+		if present == nil {
+			return doc, nil
+		}
+		return derive.WithTags(doc, present.Tags)
+	})
+	return err
+}
+
+// Finish returns derive.Finished for the images as they are now. The settings of an unreadable image are kept.
+func (e Editor) Finish(ctx context.Context, doc []byte) ([]byte, error) {
+	return e.finish(ctx, doc, &images{tune: true})
+}
+
+func (e Editor) finish(ctx context.Context, doc []byte, im *images) (_ []byte, err error) {
+	if im.dom, err = domain.Parse(doc); err != nil {
+		return nil, err
+	}
+	im.Editor = e
+	im.ctx = view.Ensure(ctx)
+	return derive.Finished(doc, im)
+}
+
+// refinish finishes this host's definition of a guest after libvirt has changed it, as it does at a pivot. files are
+// images that the caller has created, which only a volume shows by itself.
+func (e Editor) refinish(ctx context.Context, t *Turn, dom *domain.Domain, files ...string) error {
+	_, err := t.Rewrite(ctx, dom.Name, func(doc []byte) ([]byte, error) { return e.finish(ctx, doc, &images{tune: true, files: files}) })
+	//nolint:errcheck // the XML is returned even with an active job, and a stopped guest has none
+	if g, _ := e.Lookup.Running(dom.Name); derive.Unfit(g.XML) {
+		api.Warn(ctx, api.WarnPending, "", "guest %s is running with a qcow2 setting on a raw disk; "+
+			"run 'virtlvm guest migrate %[2]s HOST' or 'virtlvm guest reboot %[2]s' before you save it, or migrate it with virsh",
+			dom.Name, api.Quote(dom.Name))
+	}
+	return err
+}
+
+// Check returns libvirt's objection to a change of a definition, without making it. What libvirt also objects to before the
+// change does not count.
+func (e Editor) Check(ctx context.Context, before, after []byte) error {
+	try := func(doc []byte) error {
+		doc, err := e.Finish(ctx, doc)
+		if err == nil { // other devices can depend on the state of the host
+			doc, err = derive.Isolated(doc, func(string) bool { return true })
+		}
+		if err != nil {
+			return err
+		}
+		return e.Libvirt.Validate(ctx, string(doc))
+	}
+	if err := try(after); err != nil && try(before) == nil {
+		return err
+	}
+	return ctx.Err()
+}
+
+// images implements derive.Images for one call.
+type images struct {
+	Editor
+	ctx    context.Context
+	dom    *domain.Domain
+	tune   bool     // also enlarge the metadata cache of the volumes that virtlvm has created
+	files  []string // that virtlvm has created
+	unread error    // why an answer is unknown
+}
+
+func (im *images) disk(target string) domain.Disk {
+	i := slices.IndexFunc(im.dom.Disks, func(d domain.Disk) bool { return d.Drive() && d.Target == target })
+	if i < 0 {
+		return domain.Disk{}
+	}
+	return im.dom.Disks[i]
+}
+
+func (im *images) layers(target string) []storage.Layer {
+	layers, err := im.Engine.Chain(im.ctx, im.disk(target))
+	if err != nil {
+		im.unread = err
+	}
+	return layers
+}
+
+// created returns the volume of a disk, or the zero value unless virtlvm has created it.
+func (im *images) created(disk domain.Disk) model.Volume {
+	v, _, err := im.VolumeOf(im.ctx, im.dom, disk)
+	if err != nil {
+		im.unread = err
+	}
+	if _, ours := v.HasTagOf(model.TagCommand); !ours {
+		return model.Volume{}
+	}
+	return v
+}
+
+func (im *images) Version2(target string) bool { return Version2(im.layers(target)...) }
+
+func (im *images) Created(path string) bool {
+	return slices.Contains(im.files, path) || im.created(domain.Disk{Source: domain.Source{Path: path}}).LV != ""
+}
+
+func (im *images) Cache(target string) int64 {
+	if !im.tune || !MayNeedCache(im.created(im.disk(target))) {
+		return 0
+	}
+	return MetadataCache(im.layers(target)...)
+}
+
+// Version2 reports whether any layer of a disk is a qcow2 image of version 2.
+func Version2(layers ...storage.Layer) bool {
+	return slices.ContainsFunc(layers, func(l storage.Layer) bool { return slices.Contains(l.Header.Options, storage.OptionV2) })
+}
+
+// MayNeedCache reports whether a volume is large enough to need more than QEMU's default metadata cache.
+func MayNeedCache(v model.Volume) bool {
+	return max(v.Size, v.TaggedSize()) > derive.DefaultCache*derive.TableRatio/2
+}
+
+// MetadataCache returns the cache that suffices for each layer of a disk, or 0 if QEMU's default does.
+func MetadataCache(layers ...storage.Layer) (size int64) {
+	for _, l := range layers {
+		size = max(size, derive.MetadataCache(l.Header.Tables()))
+	}
+	return size
+}
