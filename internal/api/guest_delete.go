@@ -13,8 +13,6 @@ type GuestDeleteArgs struct {
 	Discard     bool   `json:"discard,omitempty"`      // zero and discard the volumes first, so that a thin LUN reclaims them
 	// The IDs of the disks to delete, also if they are detached. The other disks are kept. By default the guest's attached disks.
 	Disks []string `json:"disks,omitempty"`
-	// The digest of a plan. The command is refused if it would now delete another guest or other volumes.
-	Confirmed string `json:"confirmed,omitempty"`
 }
 
 // GuestDeleteResult is the result of guest.delete.

@@ -43,6 +43,9 @@ type PlannedChange struct {
 	Detail   string `json:"detail,omitempty"` // figures that can drift, such as a size or an age; the digest ignores them
 }
 
+// PropertyState is the property of a guest that says whether and where it runs.
+const PropertyState = "state"
+
 // PlannedVolume is what a command would do with one volume.
 type PlannedVolume struct {
 	Volume string `json:"volume"` // "vg/lv", or the path of a file

@@ -62,8 +62,6 @@ type PruneArgs struct {
 	Guest string `json:"guest,omitempty"` // only those of the guest with this name
 	// Only those among these volumes, "vg/lv". They are deleted even if no other volume has their disk.
 	Volumes []string `json:"volumes,omitempty"`
-	// The digest of a plan. The command is refused if it would now delete other volumes.
-	Confirmed string `json:"confirmed,omitempty"`
 }
 
 // PruneResult is the result of volume.prune.

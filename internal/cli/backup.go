@@ -60,7 +60,7 @@ func prepareBackupDir(option string) func(*cli.Context) error {
 
 func (p *program) backupCreateCommand() *cli.Command {
 	job := guestJob{kind: api.KindBackupCreate, parallel: parallelCopies}
-	job.arguments = func(c *cli.Context, guest, _ string) (any, error) {
+	job.arguments = func(c *cli.Context, guest string) (any, error) {
 		return api.BackupCreateArgs{
 			Guest: guest, Dir: c.String("to-dir"), Full: c.Bool("full"), ExcludeDisks: listOption(c, "exclude-disk"),
 			Bandwidth: c.Int64("bandwidth"), Compare: c.Bool("compare"), Compress: c.Bool("compress"),

@@ -60,30 +60,23 @@ func (p *program) backupRestoreCommand() *cli.Command {
 	}.command()
 }
 
-// restoreBackup asks before it replaces a guest, and then submits the backup that it has named, even if there is a later one by then.
+// restoreBackup asks before it replaces a guest.
 func (p *program) restoreBackup(c *cli.Context, a api.BackupRestoreArgs) error {
-	if !p.mayAsk(c) || a.Name != "" || a.Disk != "" {
+	if a.Name != "" || a.Disk != "" {
 		return p.submit(c, api.KindBackupRestore, a)
 	}
-	plan, err := requestPlan(c, api.KindBackupRestore, a)
-	if err != nil {
-		return err
-	}
+	return p.submitReviewed(c, api.KindBackupRestore, a, review{question: replacementQuestion})
+}
 
-	question := fmt.Sprintf("Replace guest %s with this backup?", a.Guest)
-	if len(plan.Backups) > 0 {
-		backup := plan.Backups[0]
-		a.Backup = backup.ID
-		if len(plan.Guests) == 0 {
-			return p.submit(c, api.KindBackupRestore, a)
-		}
-		question = fmt.Sprintf("Replace guest %s with backup %s of %s UTC?",
-			plan.Guests[0].Guest, backup.ID, backup.Created.UTC().Format(time.DateTime))
+// replacementQuestion asks nothing about the restore of a guest that no longer exists.
+func replacementQuestion(plan api.CommandPlan) question {
+	if len(plan.Guests) == 0 || len(plan.Backups) == 0 {
+		return question{}
 	}
-	if err := p.confirmPlan(c, plan, a.Guest, question); err != nil {
-		return err
-	}
-	return p.submit(c, api.KindBackupRestore, a)
+	guest := plan.Guests[0].Guest
+	backup := plan.Backups[0]
+	text := fmt.Sprintf("Replace guest %s with backup %s of %s UTC?", guest, backup.ID, backup.Created.UTC().Format(time.DateTime))
+	return question{text, guest}
 }
 
 func (p *program) undoRestore(c *cli.Context, args []string) error {
@@ -92,14 +85,5 @@ func (p *program) undoRestore(c *cli.Context, args []string) error {
 		return misuse(c, "--undo takes only a GUEST, without a backup or the options of a restore")
 	}
 	a := api.BackupUndoArgs{Guest: args[0]}
-	if p.mayAsk(c) {
-		plan, err := requestPlan(c, api.KindBackupUndo, a)
-		if err != nil {
-			return err
-		}
-		if err := p.confirmPlan(c, plan, a.Guest, fmt.Sprintf("Undo the restore of guest %s?", a.Guest)); err != nil {
-			return err
-		}
-	}
-	return p.submit(c, api.KindBackupUndo, a)
+	return p.submitLoss(c, api.KindBackupUndo, a, a.Guest, fmt.Sprintf("Undo the restore of guest %s?", a.Guest))
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -71,13 +70,13 @@ func (b batch) run() error {
 		b.planAll()
 		return errors.Join(b.printPlans(), b.report())
 	}
-	if b.job.deletes || (b.job.asks(b.c) && b.p.mayAsk(b.c)) {
-		if err := b.review(); err != nil {
+	if b.p.needsPlan(b.c, b.review()) {
+		if err := b.approve(); err != nil {
 			return err
 		}
 	}
 	var turn sync.Mutex
-	b.each(func(r *guestRun) error {
+	b.each(b.parallel(), func(r *guestRun) error {
 		if err := b.submit(r, &turn); err != nil || b.c.Bool("detach") {
 			return err
 		}
@@ -86,15 +85,24 @@ func (b batch) run() error {
 	return b.report()
 }
 
+func (b batch) parallel() int { return cmp.Or(b.c.Int("parallel"), b.job.parallel) }
+
+// review is that of the guests that are still pending.
+func (b batch) review() review {
+	r := b.job.review(b.c, collect(b.pending(), func(r *guestRun) string { return r.name }))
+	r.isAnnounced = b.job.deletes
+	return r
+}
+
 // each calls work for the pending runs, and shows on a terminal how many have ended.
-func (b batch) each(work func(*guestRun) error) {
+func (b batch) each(parallel int, work func(*guestRun) error) {
 	pending := b.pending()
 	var ended atomic.Int64
 	finished := make(chan struct{})
 	go func() {
 		defer close(finished)
 		var workers errgroup.Group
-		workers.SetLimit(cmp.Or(b.c.Int("parallel"), b.job.parallel))
+		workers.SetLimit(parallel)
 		for _, r := range pending {
 			workers.Go(func() error {
 				r.err = errors.New("it was not begun, because the command was interrupted")
@@ -133,70 +141,62 @@ func (b batch) pending() (runs []*guestRun) {
 }
 
 func (b batch) request(r *guestRun) (api.CommandRequest, error) {
-	arguments, err := b.job.arguments(b.c, r.name, r.plan.Digest)
+	arguments, err := b.job.arguments(b.c, r.name)
 	if err != nil {
 		return api.CommandRequest{}, err
 	}
 	return newRequest(b.c, b.job.kind, arguments, b.executor)
 }
 
+// planAll requests the plans. A guest whose plan is refused is no longer pending.
 func (b batch) planAll() {
-	b.each(func(r *guestRun) error {
+	parallel := b.parallel()
+	if b.job.inTurn {
+		parallel = 1
+	}
+	var placed []api.PlannedGuest
+	b.each(parallel, func(r *guestRun) error {
 		req, err := b.request(r)
 		if err != nil {
 			return err
 		}
-		r.plan, err = limited(b.c, slow, func(ctx context.Context) (api.CommandPlan, error) { return b.conn.Plan(ctx, req) })
-		return err
+		req.Assume = placed
+		r.plan, err = requestPlan(b.c, b.conn, req)
+		if err != nil || !b.job.inTurn {
+			return err
+		}
+		for _, g := range r.plan.Guests {
+			placed = append(placed, api.PlannedGuest{Guest: g.Guest, To: g.To})
+		}
+		return nil
 	})
 }
 
 func (b batch) printPlans() error {
-	if b.c.Bool("json") && (b.c.Bool("plan") || !b.p.mayAsk(b.c)) {
+	pending := b.pending()
+	if b.c.Bool("json") || len(pending) == 0 {
 		return nil
 	}
-	for _, r := range b.pending() {
-		if len(b.runs) > 1 {
-			b.p.field("guest", r.name)
-		}
-		if err := b.p.plan(r.plan); err != nil {
-			return err
-		}
-		b.p.printf("\n")
-	}
-	return b.p.out.Flush()
+	defer b.p.printf("\n")
+	return b.p.reviewedPlan(b.c, b.conn, b.review(), combinedPlan(pending))
 }
 
-// review shows the plans, and asks in a terminal. A guest whose plan is refused is left out.
-func (b batch) review() error {
+// approve reviews the plans together.
+func (b batch) approve() error {
 	b.planAll()
 	pending := b.pending()
 	if len(pending) == 0 {
 		return nil
 	}
-	asks := b.p.mayAsk(b.c)
-	if asks && b.job.annotate != nil {
-		b.job.annotate(b.c, b.conn, pending)
-	}
-	if err := b.printPlans(); err != nil || !asks {
-		return err
-	}
-
-	names := collect(pending, func(r *guestRun) string { return r.name })
-	guests := "guest " + names[0]
-	unchanged := names[0] + " was not changed"
-	if len(names) > 1 {
-		guests = fmt.Sprintf("these %d guests (%s)", len(names), strings.Join(names, ", "))
-		unchanged = "no guest was changed"
-	}
-	if !b.p.confirm(b.c, b.job.question(b.c, guests)) {
-		return errors.New("cancelled; " + unchanged)
-	}
-	return nil
+	return b.p.approve(b.c, b.conn, b.review(), combinedPlan(pending))
 }
 
 func (b batch) submit(r *guestRun, turn *sync.Mutex) error {
 	req, err := b.request(r)
+	if err != nil {
+		return err
+	}
+	req, err = req.Confirm(r.plan.Digest)
 	if err != nil {
 		return err
 	}

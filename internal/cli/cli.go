@@ -42,7 +42,7 @@ type program struct {
 	out   *bufio.Writer
 	width int           // of the terminal; 0 if out is not a terminal
 	pause time.Duration // between polls of a watched command
-	// question is what submit asks in a terminal, once the plan has passed; see destructive.
+	// question is what submit asks in a terminal, once it has shown the plan.
 	question question
 }
 

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -70,15 +69,9 @@ func (p *program) restoreCluster(c *cli.Context, _ []string) error {
 	case parallel != nil:
 		a.Parallel = *parallel
 	}
-	if !c.Bool("plan") && !c.Bool("json") {
-		if err := p.showPlan(c, api.KindClusterRestore, a); err != nil {
-			return err
-		}
-		if p.printf("\n"); p.mayAsk(c) && !p.confirm(c, "Restore these guests?") {
-			return errors.New("cancelled; no guest was restored")
-		}
-	}
-	return p.submit(c, api.KindClusterRestore, a)
+	r := asking(question{text: "Restore these guests?"})
+	r.isAnnounced = !c.Bool("json")
+	return p.submitReviewed(c, api.KindClusterRestore, a, r)
 }
 
 // mapOption returns the values of an option of the form OLD=NEW. A network's own options, such as vlan=5, stay with it.

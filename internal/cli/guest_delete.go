@@ -9,8 +9,8 @@ import (
 
 func (p *program) guestDeleteCommand() *cli.Command {
 	job := guestJob{kind: api.KindGuestDelete, parallel: parallelRemovals, deletes: true, annotate: noteBackups}
-	job.arguments = func(c *cli.Context, guest, digest string) (any, error) {
-		return api.GuestDeleteArgs{Guest: guest, KeepVolumes: c.Bool("keep-volumes"), Discard: c.Bool("discard"), Confirmed: digest}, nil
+	job.arguments = func(c *cli.Context, guest string) (any, error) {
+		return api.GuestDeleteArgs{Guest: guest, KeepVolumes: c.Bool("keep-volumes"), Discard: c.Bool("discard")}, nil
 	}
 	job.question = func(_ *cli.Context, guests string) string { return "Delete " + guests + "? This cannot be undone." }
 	return p.forGuests(spec{
@@ -32,17 +32,19 @@ func (p *program) guestDeleteCommand() *cli.Command {
 	}, job)
 }
 
-// noteBackups adds to the plan of each deletion whether the guest has a backup.
-func noteBackups(c *cli.Context, conn *client.Client, runs []*guestRun) {
+// noteBackups adds to the plan of a deletion whether each guest has a backup.
+func noteBackups(c *cli.Context, conn *client.Client, plan *api.CommandPlan) {
 	all, _ := briefly(c.Context, conn.ClusterGuests)
 	backups := readBackupRecords(c.Context, conn)
-	for _, r := range runs {
+	var annotated []api.PlannedGuest
+	for _, g := range plan.Guests {
 		last := lastBackup{State: api.Unknown}
-		if named := guestsNamed(all, r.name); len(named) == 1 {
+		if named := guestsNamed(all, g.Guest); len(named) == 1 {
 			last = backups.last(named[0].UUID)
 		}
-		r.plan.Guests = append(r.plan.Guests, api.PlannedGuest{Guest: r.name, Reason: last.sentence()})
+		annotated = append(annotated, g, api.PlannedGuest{Guest: g.Guest, Reason: last.sentence()})
 	}
+	plan.Guests = annotated
 }
 
 // guestChangePlan prints the plan of a command that deletes or renames a guest.

@@ -14,7 +14,7 @@ import (
 
 func (p *program) guestMigrateCommand() *cli.Command {
 	job := guestJob{kind: api.KindGuestMigrate, parallel: parallelCopies}
-	job.arguments = func(c *cli.Context, guest, _ string) (any, error) {
+	job.arguments = func(c *cli.Context, guest string) (any, error) {
 		return api.MigrateArgs{
 			Guest: guest, To: c.String("to-host"), URI: c.String("uri"),
 			Persistent: c.Bool("persistent"), UndefineSource: c.Bool("undefine-source"),

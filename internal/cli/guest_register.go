@@ -53,7 +53,7 @@ func (p *program) submitForGuests(kind string, registered bool) func(*cli.Contex
 			return p.submit(c, kind, api.RegisterArgs{Guest: args[0], Renew: c.Bool("renew")})
 		}
 		job := guestJob{kind: kind, parallel: parallelRemovals}
-		job.arguments = func(_ *cli.Context, guest, _ string) (any, error) { return api.RegisterArgs{Guest: guest}, nil }
+		job.arguments = func(_ *cli.Context, guest string) (any, error) { return api.RegisterArgs{Guest: guest}, nil }
 		return p.runForSelection(c, job, func(all api.ClusterGuests) (runs []*guestRun, _ error) {
 			if !c.Bool("json") {
 				p.warnUnreachable(all.Unreachable)

@@ -12,7 +12,7 @@ import (
 
 func (p *program) guestStartCommand() *cli.Command {
 	job := guestJob{kind: api.KindGuestStart, parallel: parallelCommands, inTurn: true}
-	job.arguments = func(c *cli.Context, guest, _ string) (any, error) {
+	job.arguments = func(c *cli.Context, guest string) (any, error) {
 		return api.StartArgs{Guest: guest, On: c.String("on"), DiscardSaved: c.Bool("discard-saved")}, nil
 	}
 	job.needless = func(c *cli.Context, g api.ClusterGuest, _ bool) string {
@@ -57,14 +57,32 @@ func (p *program) stopCommand(kind string, s spec) *cli.Command {
 		shutdownTimeoutFlag(),
 	)
 	job := guestJob{kind: kind, parallel: parallelCommands}
-	job.arguments = func(c *cli.Context, guest, _ string) (any, error) {
+	job.arguments = func(c *cli.Context, guest string) (any, error) {
 		timeout, err := shutdownTimeout(c)
 		return api.StopArgs{Guest: guest, Force: c.Bool("force"), Timeout: timeout}, err
 	}
 	if kind == api.KindGuestReboot {
 		job.needless = unlessShutOff
 	}
+	job.question = func(c *cli.Context, guests string) string { return stopQuestion(c, kind, guests) }
+	s.text += " With --all or --tag, it shows the guests and asks first in a terminal."
 	return p.forGuests(s, job)
+}
+
+// stopQuestion is asked only about guests that the user has not named.
+func stopQuestion(c *cli.Context, kind, guests string) string {
+	isReboot := kind == api.KindGuestReboot
+	switch {
+	case !selectsByOption(c):
+		return ""
+	case isReboot && c.Bool("force"):
+		return "Power off and start " + guests + "? Unsaved data will be lost."
+	case isReboot:
+		return "Reboot " + guests + "?"
+	case c.Bool("force"):
+		return "Power off " + guests + "? Unsaved data will be lost."
+	}
+	return "Shut down " + guests + "?"
 }
 
 func shutdownTimeoutFlag() cli.Flag {

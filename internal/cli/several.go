@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -15,14 +16,14 @@ import (
 // guestJob declares a background command that can run for several guests.
 type guestJob struct {
 	kind string
-	// arguments returns those of the command for one guest. digest is that of the plan which the user has seen, if any.
-	arguments func(c *cli.Context, guest, digest string) (any, error)
+	// arguments returns those of the command for one guest.
+	arguments func(c *cli.Context, guest string) (any, error)
 	// needless returns why there is nothing to do for one of several guests, or "". named is false if a tag has selected it.
 	needless func(c *cli.Context, g api.ClusterGuest, named bool) string
 	// question, if it returns any text, is asked in a terminal. guests is "guest NAME", or "these N guests".
 	question func(c *cli.Context, guests string) string
-	// annotate adds notes to the plans that precede the question.
-	annotate func(c *cli.Context, conn *client.Client, runs []*guestRun)
+	// annotate is that of a review.
+	annotate func(c *cli.Context, conn *client.Client, plan *api.CommandPlan)
 	// deletes is set if the plans of several guests are always shown first. Such a command has no --all.
 	deletes bool
 	// inTurn is set if each submission must see the previous ones, as placement does.
@@ -104,30 +105,25 @@ func (s spec) severalArguments(c *cli.Context) ([]string, error) {
 
 // runForOne submits and watches the command for one guest.
 func (p *program) runForOne(c *cli.Context, job guestJob, guest string) error {
-	if _, err := job.arguments(c, guest, ""); err != nil {
-		return err
-	}
-	run := &guestRun{name: guest}
-	if job.asks(c) && p.mayAsk(c) {
-		conn, executor, done, err := connectOrigin(c)
-		if err != nil {
-			return err
-		}
-		defer done()
-		b := batch{p: p, c: c, job: job, conn: conn, executor: executor, runs: []*guestRun{run}}
-		if err := b.review(); err != nil || run.err != nil {
-			return cmp.Or(err, run.err)
-		}
-	}
-	arguments, err := job.arguments(c, guest, run.plan.Digest)
+	arguments, err := job.arguments(c, guest)
 	if err != nil {
 		return err
 	}
-	return p.submit(c, job.kind, arguments)
+	return p.submitReviewed(c, job.kind, arguments, job.review(c, []string{guest}))
 }
 
-func (job guestJob) asks(c *cli.Context) bool {
-	return job.question != nil && job.question(c, "") != ""
+// review returns that of the command for some guests.
+func (job guestJob) review(c *cli.Context, names []string) review {
+	if job.question == nil || len(names) == 0 {
+		return review{}
+	}
+	r := asking(question{job.question(c, "guest "+names[0]), names[0]})
+	if len(names) > 1 {
+		guests := fmt.Sprintf("these %d guests (%s)", len(names), strings.Join(names, ", "))
+		r = asking(question{text: job.question(c, guests)})
+	}
+	r.annotate = job.annotate
+	return r
 }
 
 // runForSelection runs a command for the guests that a function selects. One guest's failure does not stop the others.
@@ -150,7 +146,7 @@ func (p *program) runForSelection(c *cli.Context, job guestJob, selection func(a
 
 // runForSeveral is runForSelection for a command of forGuests. A selection that may be incomplete is no success.
 func (p *program) runForSeveral(c *cli.Context, s spec, job guestJob, names []string) error {
-	if _, err := job.arguments(c, "", ""); err != nil { // a mistake in the options is reported once
+	if _, err := job.arguments(c, ""); err != nil { // a mistake in the options is reported once
 		return err
 	}
 	var unlisted []string

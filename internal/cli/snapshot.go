@@ -26,7 +26,7 @@ func snapshotName(c *cli.Context, args []string) (string, error) {
 
 func (p *program) snapshotCreateCommand() *cli.Command {
 	job := guestJob{kind: api.KindSnapshotCreate, parallel: parallelCommands}
-	job.arguments = func(c *cli.Context, guest, _ string) (any, error) {
+	job.arguments = func(c *cli.Context, guest string) (any, error) {
 		return api.SnapshotCreateArgs{Guest: guest, Name: c.String("name"), Description: c.String("description")}, nil
 	}
 	return p.forGuests(spec{
@@ -155,7 +155,7 @@ func (p *program) revert(c *cli.Context, args []string) error {
 
 func (p *program) snapshotDeleteCommand() *cli.Command {
 	job := guestJob{kind: api.KindSnapshotDelete, parallel: parallelCopies}
-	job.arguments = func(c *cli.Context, guest, _ string) (any, error) {
+	job.arguments = func(c *cli.Context, guest string) (any, error) {
 		return api.GuestSnapshotArgs{Guest: guest, Name: c.String("name")}, nil
 	}
 	job.question = func(c *cli.Context, guests string) string {

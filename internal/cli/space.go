@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -77,26 +76,22 @@ func (p *program) volumePruneCommand() *cli.Command {
 				return misuse(c, "VG and GUEST must not be empty")
 			}
 			a := api.PruneArgs{VG: optional(args), Guest: c.String("guest")}
-			isForProgram := c.Bool("json") && !p.mayAsk(c)
-			if c.Bool("plan") || isForProgram {
-				return p.submit(c, api.KindVolumePrune, a)
-			}
-			plan, err := requestPlan(c, api.KindVolumePrune, a)
-			if err != nil {
-				return err
-			}
-			doomed := len(slices.DeleteFunc(slices.Clone(plan.Volumes), func(v api.PlannedVolume) bool { return v.Tier != api.TierDelete }))
-			if err := p.plan(plan); err != nil || doomed == 0 {
-				return err
-			}
-			p.printf("\n")
-			if p.mayAsk(c) && !p.confirm(c, fmt.Sprintf("Delete these volumes (%d)? Their old data will be lost.", doomed)) {
-				return errors.New("cancelled; no volume was deleted")
-			}
-			a.Confirmed = plan.Digest
-			return p.submit(c, api.KindVolumePrune, a)
+			return p.submitReviewed(c, api.KindVolumePrune, a, review{
+				isAnnounced: !c.Bool("json"),
+				isNeedless:  func(plan api.CommandPlan) bool { return countDeleted(plan) == 0 },
+				question: func(plan api.CommandPlan) question {
+					if countDeleted(plan) == 0 {
+						return question{}
+					}
+					return question{text: fmt.Sprintf("Delete these volumes (%d)? Their old data will be lost.", countDeleted(plan))}
+				},
+			})
 		},
 	}.command()
+}
+
+func countDeleted(plan api.CommandPlan) int {
+	return len(slices.DeleteFunc(slices.Clone(plan.Volumes), func(v api.PlannedVolume) bool { return v.Tier != api.TierDelete }))
 }
 
 func (p *program) leftoverPlan(plan api.CommandPlan) error {

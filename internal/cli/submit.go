@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/client"
 )
 
 // backgroundFlags adds the options that all background commands have.
@@ -27,12 +27,11 @@ func backgroundFlags(flags ...cli.Flag) []cli.Flag {
 
 // submit starts a background command and watches it, subject to --plan and --detach.
 func (p *program) submit(c *cli.Context, kind string, arguments any) error {
-	if c.Bool("plan") || c.Bool("print-xml") {
-		return p.showPlan(c, kind, arguments)
-	}
-	if err := p.askFirst(c, kind, arguments); err != nil {
-		return err
-	}
+	return p.submitReviewed(c, kind, arguments, asking(p.question))
+}
+
+// submitReviewed is submit after a review of the plan. A command that is refused asks nothing.
+func (p *program) submitReviewed(c *cli.Context, kind string, arguments any, r review) error {
 	req, err := newRequest(c, kind, arguments, "")
 	if err != nil {
 		return err
@@ -43,6 +42,35 @@ func (p *program) submit(c *cli.Context, kind string, arguments any) error {
 	}
 	defer done()
 	req.Executor = executor
+
+	isDryRun := c.Bool("plan") || c.Bool("print-xml")
+	if !isDryRun && !p.needsPlan(c, r) {
+		return p.start(c, conn, req)
+	}
+	plan, err := requestPlan(c, conn, req)
+	if err != nil {
+		return err
+	}
+	if c.Bool("print-xml") {
+		return show(p, c, plan, p.definition)
+	}
+	isNeedless := r.isNeedless != nil && r.isNeedless(plan) && !c.Bool("json")
+	if isDryRun || isNeedless {
+		return show(p, c, plan, func(plan api.CommandPlan) error { return p.reviewedPlan(c, conn, r, plan) })
+	}
+
+	if err := p.approve(c, conn, r, plan); err != nil {
+		return err
+	}
+	req, err = req.Confirm(plan.Digest)
+	if err != nil {
+		return err
+	}
+	return p.start(c, conn, req)
+}
+
+// start submits a request, and watches the command unless --detach is specified.
+func (p *program) start(c *cli.Context, conn *client.Client, req api.CommandRequest) error {
 	command, err := limited(c, slow, func(ctx context.Context) (api.Command, error) { return conn.Run(ctx, req) })
 	switch {
 	case err != nil:
@@ -52,7 +80,7 @@ func (p *program) submit(c *cli.Context, kind string, arguments any) error {
 			p.printf("command %d\n", command.ID)
 			return nil
 		})
-	case executor != "": // the ID belongs to the local journal
+	case req.Executor != "": // the ID belongs to the local journal
 		return p.watch(c, conn, command.ID, "")
 	}
 	return p.watch(c, conn, command.ID, c.String("host"))
@@ -71,75 +99,8 @@ func newRequest(c *cli.Context, kind string, arguments any, executor string) (ap
 }
 
 // requestPlan asks what a command would do.
-func requestPlan(c *cli.Context, kind string, arguments any) (api.CommandPlan, error) {
-	encoded, err := json.Marshal(arguments)
-	if err != nil {
-		return api.CommandPlan{}, err
-	}
-	conn, executor, done, err := connectOrigin(c)
-	if err != nil {
-		return api.CommandPlan{}, err
-	}
-	defer done()
-	req := api.CommandRequest{Kind: kind, Args: encoded, Executor: executor, OnDisconnect: c.String("on-disconnect")}
+func requestPlan(c *cli.Context, conn *client.Client, req api.CommandRequest) (api.CommandPlan, error) {
 	return limited(c, slow, func(ctx context.Context) (api.CommandPlan, error) { return conn.Plan(ctx, req) })
-}
-
-// showPlan prints what a command would do.
-func (p *program) showPlan(c *cli.Context, kind string, arguments any) error {
-	plan, err := requestPlan(c, kind, arguments)
-	if err != nil {
-		return err
-	}
-	if c.Bool("print-xml") {
-		return show(p, c, plan, p.definition)
-	}
-	return show(p, c, plan, p.plan)
-}
-
-func (p *program) plan(plan api.CommandPlan) error {
-	defer p.warnings(slices.DeleteFunc(plan.Warnings, func(w api.Warning) bool { return slices.Contains(plan.Notes, w.Message) }))
-	if plan.Kind == api.KindVolumePrune {
-		return p.leftoverPlan(plan)
-	}
-	p.field("runs on", plan.Host)
-	if plan.Kind == api.KindBackupPrune || plan.Kind == api.KindBackupDelete {
-		return p.prunePlan(plan)
-	}
-	if plan.Kind == api.KindGuestDelete || plan.Kind == api.KindGuestRename || plan.Kind == api.KindGuestSet {
-		return p.guestChangePlan(plan)
-	}
-	batches := []string{
-		api.KindHostDrain, api.KindHostRestore, api.KindClusterBalance, api.KindClusterShutdown, api.KindClusterStart, api.KindClusterRestore,
-	}
-	if (len(plan.Guests) > 0 && plan.Kind != api.KindBackupRestore) || slices.Contains(batches, plan.Kind) {
-		return p.guestPlan(plan)
-	}
-	rows, total := [][]string{}, int64(0)
-	for _, v := range plan.Volumes {
-		total += v.Bytes
-		rows = append(rows, []string{v.Volume, v.Guest, v.Disk, v.Tier, v.To, api.FormatSize(v.Bytes), v.Reason})
-	}
-	copies := len(rows) > 0 || plan.Kind == api.KindGuestMigrate || plan.Kind == api.KindGuestMove
-	if !copies && len(plan.Notes) == 0 {
-		p.field("note", "the command would be accepted")
-	}
-	if copies {
-		p.field("to copy", exactSize(total))
-	}
-	for _, note := range plan.Notes {
-		p.field("note", cell(note))
-	}
-	if !copies {
-		return nil
-	}
-	p.printf("\n")
-	return p.table("VOLUME|GUEST|DISK|TIER|TO|COPY|REASON", rows)
-}
-
-func (p *program) definition(plan api.CommandPlan) error {
-	p.printf("%s\n", plan.Definition)
-	return nil
 }
 
 // outcome prints the result of a finished command.

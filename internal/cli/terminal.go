@@ -6,14 +6,12 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
-	"virtlvm/internal/api"
 	"virtlvm/internal/cli/layout"
 )
 
@@ -40,8 +38,10 @@ func widthOf(out io.Writer) int {
 
 // confirm asks a question. Any answer except "y" or "yes" declines, as do Ctrl-C and Ctrl-D.
 func (p *program) confirm(c *cli.Context, question string) bool {
-	p.printf("%s ", strings.TrimSuffix(layout.Paragraph("", line(question)+" [y/N]", max(p.width-1, 0)), "\n"))
-	if c.Err() != nil || p.out.Flush() != nil {
+	screen, release := p.screen()
+	defer release()
+	screen.printf("%s ", strings.TrimSuffix(layout.Paragraph("", line(question)+" [y/N]", max(screen.width-1, 0)), "\n"))
+	if c.Err() != nil || screen.out.Flush() != nil {
 		return false
 	}
 	answers := make(chan string, 1)
@@ -59,60 +59,34 @@ func (p *program) confirm(c *cli.Context, question string) bool {
 		}
 	case <-c.Done():
 	}
-	p.printf("\n")
+	screen.printf("\n")
 	return false
 }
 
-// mayAsk is false if --yes or --plan is specified, or if input or output is redirected.
+// mayAsk is false if --yes or --plan is specified, or if standard input is not a terminal.
 func (p *program) mayAsk(c *cli.Context) bool {
-	return !c.Bool("yes") && !c.Bool("plan") && p.width > 0 && terminal(p.in)
+	return !c.Bool("yes") && !c.Bool("plan") && terminal(p.in)
 }
 
-// question is asked before something is lost.
-type question struct {
-	text    string
-	subject string // what stays unchanged if the user declines
-}
-
-// askFirst shows the plan of a command and asks the program's question, if it has one. A command that is refused asks nothing.
-func (p *program) askFirst(c *cli.Context, kind string, arguments any) error {
-	if p.question.text == "" || !p.mayAsk(c) {
-		return nil
+// screen returns the program that writes to the user's terminal, wherever the output goes.
+func (p *program) screen() (screen *program, release func()) {
+	if p.width > 0 || !terminal(p.in) {
+		return p, func() {}
 	}
-	plan, err := requestPlan(c, kind, arguments)
+	_ = p.out.Flush() // the last flush reports it
+
+	// Standard input may be open only for reading, but it is all that a process without a controlling terminal has.
+	tty, err := os.OpenFile("/dev/tty", os.O_WRONLY, 0)
 	if err != nil {
-		return err
+		tty = p.in
 	}
-	return p.confirmPlan(c, plan, p.question.subject, p.question.text)
-}
-
-// confirmPlan shows a plan, and returns an error unless the user agrees.
-func (p *program) confirmPlan(c *cli.Context, plan api.CommandPlan, subject, question string) error {
-	if err := p.plan(plan); err != nil {
-		return err
+	screen = &program{in: p.in, out: bufio.NewWriter(tty), width: widthOf(tty)}
+	return screen, func() {
+		_ = screen.out.Flush() // confirm declines if it cannot write
+		if tty != p.in {
+			_ = tty.Close()
+		}
 	}
-	p.printf("\n")
-	if !p.confirm(c, question) {
-		return fmt.Errorf("cancelled; %s was not changed", subject)
-	}
-	return nil
-}
-
-// submitLoss is submit for a command that destroys data of a subject. In a terminal, it asks first.
-func (p *program) submitLoss(c *cli.Context, kind string, arguments any, subject, text string) error {
-	p.question = question{text, subject}
-	return p.submit(c, kind, arguments)
-}
-
-// destructive declares a command that discards data. On a terminal it first asks the question, unless that is empty.
-func (p *program) destructive(text func(c *cli.Context, args []string) string, s spec) *cli.Command {
-	run := s.run
-	s.flags = slices.Insert(s.flags, len(s.flags)-len(backgroundFlags()), yesFlag())
-	s.run = func(c *cli.Context, args []string) error {
-		p.question = question{text(c, args), optional(args)}
-		return run(c, args)
-	}
-	return s.command()
 }
 
 // concise reports whether a view omits what only programs and troubleshooting need.

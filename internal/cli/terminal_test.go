@@ -104,8 +104,69 @@ func TestDestructiveCommandsAsk(t *testing.T) {
 	}
 	ends(onTerminal(t, 80, remove+" -y"), true)
 	ends(onTerminal(t, 80, remove, func(c *exec.Cmd) { c.Stdin = nil }), true)
-	ends(onTerminal(t, 80, remove, func(c *exec.Cmd) { c.Stdout = nil }), true)
 	ends(onTerminal(t, 80, "volume resize vg/a --size +1G --shrink --detach"), true)
+}
+
+func TestQuestionReachesTheTerminalBesideAPipe(t *testing.T) {
+	f := newFakeCluster(t)
+	lost := []api.PlannedLoss{{Object: "volume vg/a", What: "all its data"}}
+	f.respond(api.RouteCommandPlan, api.CommandPlan{Host: "kvm-a", Digest: "kvm-a:1", Losses: lost})
+	for keys, accepted := range map[string]bool{"n\n": false, "y\n": true} {
+		var piped strings.Builder
+		s := onTerminal(t, 80, "volume delete vg/a --detach --json", func(c *exec.Cmd) { c.Stdout = &piped })
+		assert.Regexp(t, `(?s)lost: volume vg/a: all its data.*Delete volume vg/a\?`, s.answer(t, keys))
+		s.wait()
+		assert.Equal(t, accepted, isSubmission(f.lastRequest()))
+		assert.Equal(t, accepted, json.Valid([]byte(piped.String())), piped.String())
+	}
+}
+
+func TestEveryQuestionBindsItsPlan(t *testing.T) {
+	f := newFakeCluster(t)
+	f.respond(api.RouteCommandPlan, api.CommandPlan{
+		Host: "kvm-a", Digest: "kvm-a:1", Guests: []api.PlannedGuest{{Guest: "vm1"}}, Backups: []api.PlannedBackup{{ID: "b1"}},
+		Volumes: []api.PlannedVolume{{Volume: "vg/a", Tier: api.TierDelete}},
+	})
+	for _, command := range []string{
+		"volume delete vg/a", "volume erase vg/a", "volume copy vg/a vg/b --overwrite", "volume resize vg/a --size 1g --shrink",
+		"volume prune", "snapshot revert vm1", "snapshot revert vm1 --start", "snapshot delete vm1 one", "snapshot delete --all --name one",
+		"guest delete vm1", "guest delete vm1 web", "guest start vm1 --discard-saved", "guest reset-state vm1 --tpm",
+		"guest stop --all --force", "guest stop --tag web", "guest reboot --all", "backup restore vm1", "backup restore vm1 --undo",
+		"backup delete vm1 b1 --dir /mnt", "backup prune vm1 --dir /mnt --keep-last 1", "host remove kvm-b", "cluster shutdown",
+		"cluster restore --from /mnt",
+	} {
+		s := onTerminal(t, 200, command+" --detach")
+		s.answer(t, "n\n")
+		s.wait()
+		assert.False(t, isSubmission(f.lastRequest()), command)
+
+		s = onTerminal(t, 200, command+" --detach")
+		s.answer(t, "y\n")
+		s.wait()
+		assert.Contains(t, f.lastRequest(), `"confirmed":"kvm-a:1"`, command)
+	}
+
+	for _, command := range []string{"guest stop --all --force --yes", "guest stop vm1 web", "guest stop vm1 --force"} {
+		_, out := onTerminal(t, 80, command+" --detach").wait()
+		assert.NotContains(t, out, "[y/N]", command)
+		assert.True(t, isSubmission(f.lastRequest()), command)
+	}
+}
+
+func TestQuestionShowsWhatPlanShows(t *testing.T) {
+	f := newFakeCluster(t)
+	f.respond(api.RouteCommandPlan, api.CommandPlan{
+		Kind: api.KindSnapshotRevert, Host: "kvm-a",
+		Changes:  []api.PlannedChange{{Object: "guest vm1", Property: "CPUs", From: "4", To: "2"}},
+		Losses:   []api.PlannedLoss{{Object: "volume vg/a", What: "the latest changes", Detail: "1 GiB"}},
+		Warnings: []api.Warning{{Message: "kvm-b is down"}},
+	})
+	_, planned := onTerminal(t, 80, "snapshot revert vm1 --plan").wait()
+	assert.Regexp(t, `(?s)guest vm1 +CPUs +4 +2.*lost: volume vg/a: the latest changes \(1 GiB\).*warning: kvm-b is down`, planned)
+
+	s := onTerminal(t, 80, "snapshot revert vm1")
+	assert.Contains(t, s.answer(t, "n\n"), planned)
+	s.wait()
 }
 
 func TestRefusedCommandAsksNothing(t *testing.T) {
