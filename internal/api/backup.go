@@ -184,6 +184,10 @@ type BackupRestoreResult struct {
 	Replaced []string `json:"replaced,omitempty"`
 	// Excluded lists the targets of the disks that the backup does not contain.
 	Excluded []string `json:"excluded,omitempty"`
+	// Registered is set if every host defines the guest. Otherwise a warning says why a new guest is not registered.
+	Registered bool `json:"registered,omitempty"`
+	// NotInherited names, in words, the tags and settings of the original that a copy does not get.
+	NotInherited []string `json:"not_inherited,omitempty"`
 }
 
 // BackupPruneArgs removes the old backups of a guest.

@@ -36,6 +36,10 @@ type CloneResult struct {
 	UUID  string       `json:"uuid"`
 	Host  string       `json:"host"` // host on which the new guest is defined
 	Disks []ClonedDisk `json:"disks,omitempty"`
+	// Registered is set if every host defines the guest. Otherwise a warning says why a new guest is not registered.
+	Registered bool `json:"registered,omitempty"`
+	// NotInherited names, in words, the tags and settings of the original that a copy does not get.
+	NotInherited []string `json:"not_inherited,omitempty"`
 }
 
 // ClonedDisk is a volume that was created for a clone.

@@ -30,8 +30,9 @@ func (p *program) guestCloneCommand() *cli.Command {
 		name:    "guest clone",
 		args:    "GUEST NAME",
 		summary: "Clone a guest that is shut off, or a snapshot",
-		text: "Defines the guest NAME on the host of GUEST, with a new UUID, new MAC addresses, an empty TPM and a copy of " +
-			"the UEFI variables. Each writable disk is copied to a new volume, such as `NAME-vda`, and verified. Both guests " +
+		text: "Defines and registers the guest NAME, with a new UUID, new MAC addresses, an empty TPM and a copy of the UEFI " +
+			"variables. It inherits no tags, automatic restart, placement rules or autostart.\n\n" +
+			"Each writable disk is copied to a new volume, such as `NAME-vda`, and verified. Both guests " +
 			"use the same read-only and shareable disks. A cloud-init seed gets a new instance ID and host name. If the command fails, the new volumes are removed.\n\n" +
 			"With --linked, a disk that is a template gets a qcow2 overlay instead of a copy; see `virtlvm volume template`.\n\n" +
 			"With --snapshot, the clone gets the definition, disks and UEFI variables of that snapshot, and GUEST can keep running. " +

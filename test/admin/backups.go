@@ -187,7 +187,9 @@ func (a *administrator) copyBackups(b *backup) {
 		return
 	}
 	from := api.BackupRestoreArgs{Guest: b.of.uuid, Backup: latest.id, Name: a.newName("g"), FromRemote: api.FromRemote{Remote: a.remote()}}
-	command(a, api.KindBackupRestore, from, func(r api.BackupRestoreResult, _ api.Command) { a.addGuest(r.UUID, r.Host, latest.contents) })
+	command(a, api.KindBackupRestore, from, func(r api.BackupRestoreResult, _ api.Command) {
+		a.addCopy(r.UUID, r.Host, r.Registered, latest.contents)
+	})
 	a.trim()
 }
 
@@ -274,10 +276,11 @@ func (a *administrator) restore(b *backup, name string) bool {
 	args := api.BackupRestoreArgs{Guest: a.subject(b), Dir: a.Dir, Backup: b.id, Name: name, Thin: a.chance(30)}
 	return command(a, api.KindBackupRestore, args, func(r api.BackupRestoreResult, _ api.Command) {
 		if b.restored = true; name != "" {
-			a.addGuest(r.UUID, r.Host, b.contents)
+			a.addCopy(r.UUID, r.Host, r.Registered, b.contents)
 			return
 		}
 		b.of.home = r.Host
+		b.of.registered = r.Registered
 		a.replaceDisks(b.of, b.contents)
 	})
 }

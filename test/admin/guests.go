@@ -98,6 +98,12 @@ func (a *administrator) addGuest(uuid, host string, contents map[string]content)
 	a.replaceDisks(g, contents)
 }
 
+// addCopy adds a clone or a restored copy.
+func (a *administrator) addCopy(uuid, host string, registered bool, contents map[string]content) {
+	a.addGuest(uuid, host, contents)
+	a.guests[len(a.guests)-1].registered = registered
+}
+
 // replaceDisks gives a guest new disks with the properties that its definition states.
 func (a *administrator) replaceDisks(g *guest, contents map[string]content) {
 	g.disks = map[string]*disk{}
@@ -266,7 +272,7 @@ func (a *administrator) cloneGuest() {
 	} else {
 		a.stop(g)
 	}
-	command(a, api.KindGuestClone, args, func(r api.CloneResult, _ api.Command) { a.addGuest(r.UUID, r.Host, want) })
+	command(a, api.KindGuestClone, args, func(r api.CloneResult, _ api.Command) { a.addCopy(r.UUID, r.Host, r.Registered, want) })
 	a.trim()
 }
 
@@ -284,15 +290,26 @@ func (a *administrator) spareFor(g *guest) *disk {
 	return a.anySpare(func(d *disk) bool { return !d.template && (d.owner == nil || d.owner == g) })
 }
 
+// scope returns the options with which an attachment or a detachment lasts. They are the default for a registered guest, which
+// is never transient.
+func (a *administrator) scope(g *guest) (live, config bool) {
+	if g.registered {
+		return false, false
+	}
+	return g.running, true
+}
+
 func (a *administrator) attach() {
 	g := a.awakeGuest()
 	if len(g.disks) >= maxDisks {
 		return
 	}
 	d := a.spareFor(g)
-	args := api.AttachArgs{Guest: g.name, Volume: d.top.Volume, Target: g.freeTarget(), Format: d.top.Format, Live: g.running, Config: true}
+	args := api.AttachArgs{Guest: g.name, Volume: d.top.Volume, Target: g.freeTarget(), Format: d.top.Format}
+	args.Live, args.Config = a.scope(g)
 	if a.chance(30) {
 		args.Bus = "virtio"
+		args.AllowInUse = true // it changes nothing for a spare volume
 	}
 	command(a, api.KindGuestAttach, args, func(_ api.DiskResult, c api.Command) {
 		a.rehome(g, c)
@@ -322,7 +339,8 @@ func (a *administrator) detach() {
 	if !a.HotUnplug {
 		a.stop(g)
 	}
-	args := api.DetachArgs{Guest: g.name, Disk: pick(a, keys(g.disks)[1:]), Live: g.running, Config: true}
+	args := api.DetachArgs{Guest: g.name, Disk: pick(a, keys(g.disks)[1:])}
+	args.Live, args.Config = a.scope(g)
 	command(a, api.KindGuestDetach, args, func(_ api.DiskResult, c api.Command) {
 		a.rehome(g, c)
 		a.detached(g, args.Disk)

@@ -124,6 +124,9 @@ func TestCloneIsAllOrNothing(t *testing.T) {
 	}, func(_ *testing.T, r *rig.Rig) {
 		v := r.MustAsk(r.A, api.KindGuestClone, rig.LinkedArgs).End()
 		r.Cloned(v.Outcome == command.Done || r.Kill.Hit == "", "vg_san/new-vda", "vg_two/new-vdb")
+		if v.Outcome == command.Done {
+			assert.Len(r.T, r.A.Engine().CachedTagged(model.TagRegistered), 1, "a clone is complete only with its registration")
+		}
 	})
 }
 

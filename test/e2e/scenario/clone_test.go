@@ -19,7 +19,8 @@ func TestAdoptClone(t *testing.T) {
 func linkedAndFullClones(e *env) {
 	const file, nvram = "/var/lib/libvirt/images/golden.qcow2", "/var/lib/libvirt/qemu/nvram/"
 	defer e.unmake("linked-vda", "linked-vdb", "flat-vda", "flat-vdb", "golden")
-	defer e.must(e.a, `for g in golden linked flat; do virsh -q "destroy $g; undefine $g --nvram"; done; rm -f `+file)
+	defer e.must(e.a, `virtlvm guest unregister --all; for g in golden linked flat; do virsh -q "destroy $g; undefine $g --nvram"; done
+rm -f `+file)
 	golden := e.make(e.a, "golden", "--size 8M")
 	e.must(e.a, fmt.Sprintf("qemu-io -f raw -c 'write -P 0x41 1M 64k' %s && qemu-img create -q -f qcow2 %s 8M && qemu-io -c 'write -P 0x42 1M 64k' %[2]s", golden.Path(), file))
 	e.defineWith(e.a, "golden",
@@ -33,6 +34,7 @@ func linkedAndFullClones(e *env) {
 
 	e.Log(e.must(e.b, "virtlvm volume template "+golden.Full()+" && virtlvm guest clone golden linked --linked && virtlvm guest clone linked flat"))
 	e.must(e.a, "cmp "+nvram+"golden_VARS.fd "+nvram+"flat_VARS.fd")
+	e.must(e.b, "virsh domuuid linked && virsh domuuid flat")
 	require.Contains(e, e.must(e.b, "! virtlvm volume template --undo "+golden.Full()+" 2>&1"), "linked-vda")
 	require.Contains(e, e.must(e.a, "virsh -q 'start --paused linked; dumpxml linked'"), golden.Path())
 	require.NotRegexp(e, "golden|linked|52:54:00:00:00:01", e.must(e.a, "virsh -q 'start --paused flat; dumpxml flat'"))

@@ -42,7 +42,7 @@ func cloneAndBackupWarn(e *env) {
 	e.must(e.a, "virtlvm guest register image")
 	defer e.removeGuests("image2")
 	cloned := e.step(e.a, "virtlvm guest clone image image2 --host kvm-a 2>&1")
-	assert.Contains(e, cloned, "virtlvm guest register image2")
+	assert.Contains(e, cloned, "it is registered")
 	assert.Contains(e, cloned, "listens on port 4555")
 	assert.Contains(e, e.step(e.a, "virtlvm backup create image --host kvm-a --dir "+imageDir+"/to 2>&1"), "virsh snapshot-revert")
 }

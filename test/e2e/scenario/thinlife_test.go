@@ -81,6 +81,6 @@ func (g *growing) contains(h *cluster.Host, guest string, end int) {
 func (g *growing) restores(h *cluster.Host, dir string, b api.Backup, end int) {
 	name := "grow-" + b.Type
 	g.Log(g.must(h, fmt.Sprintf("virtlvm backup restore grow %s --dir %s --name %s", b.ID, dir, name)))
-	defer g.must(h, "virsh undefine "+name)
+	defer g.must(h, "virtlvm guest unregister "+name+" && virsh undefine "+name)
 	g.contains(h, name, end)
 }

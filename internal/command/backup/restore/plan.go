@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/google/uuid"
@@ -25,6 +26,7 @@ import (
 //  2. A job copies the backup into them and verifies it. With --start, they are overlays on the backup instead.
 //  3. Publish renews a lost record, stores the intent and the previous guest in the record, and defines the guest with the new volumes.
 //  4. Install tags the previous volumes as superseded, restores the NVRAM and TPM state, and updates the other hosts.
+//     It registers a guest that no host had.
 //  5. The new volumes lose their incomplete tag, so that the guest can start.
 //
 // Commit point: the definition in step 3. An earlier failure removes the new volumes, and changes nothing else. With --name, there is
@@ -69,6 +71,8 @@ type plan struct {
 	Stranded []string `json:"stranded,omitempty"`
 	// GuestTags, if set, replace those in the backup's definition.
 	GuestTags *[]string `json:"guest_tags,omitempty"`
+	// NotInherited is the result of membership.Withheld.List for a guest with another name.
+	NotInherited []string `json:"not_inherited,omitempty"`
 	// Only is the target of the one disk to restore. New is then set, but no guest is defined.
 	Only  string `json:"only,omitempty"`
 	Start bool   `json:"start,omitempty"`
@@ -170,7 +174,11 @@ func (k restorer) plan(ctx context.Context, a api.BackupRestoreArgs, p plan, b b
 			return command.Plan{}, err
 		}
 		out.Targets = p.guestTargets()
-		out.Notes = append(p.replacements(), omissions(ctx, p, b)...)
+		notes, err := k.newGuestNotes(ctx, p)
+		if err != nil {
+			return command.Plan{}, err
+		}
+		out.Notes = slices.Concat(p.replacements(), omissions(ctx, p, b), notes)
 		if p.Current != "" {
 			out.Guests = []api.PlannedGuest{{Guest: p.Name, Reason: "replaced with backup " + p.Backup}}
 		}
@@ -257,6 +265,7 @@ func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *pla
 	wasDeleted := !p.New && !isDefined && !k.Registered(p.UUID)
 	if wasDeleted {
 		p.Settings = SettingsOf(ctx, k.Deps, b.Manifest)
+		p.Register = false // Install does that
 	} else if !p.New {
 		p.Settings = LostSettings(ctx, k.Deps, b.Manifest, p.Lost)
 	}
@@ -265,10 +274,13 @@ func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *pla
 		return err
 	}
 
-	if !p.New {
-		if err := k.planOld(ctx, p, present, original); err != nil {
-			return err
-		}
+	if p.New {
+		err = k.planCopy(ctx, p, b.Manifest, restored.dom.Tags)
+	} else {
+		err = k.planOld(ctx, p, present, original)
+	}
+	if err != nil {
+		return err
 	}
 	if err := k.planIdentities(ctx, p, b); err != nil {
 		return err

@@ -95,7 +95,7 @@ func (k restorer) Withdraw(ctx context.Context, w activation.Work, p plan) (stri
 }
 
 // Install implements produce.Publisher. It supersedes the old volumes, writes the NVRAM and TPM state, and updates the
-// other hosts.
+// other hosts or registers the guest.
 func (k restorer) Install(ctx context.Context, w activation.Work, p plan) (note string, _ error) {
 	if p.AllowDamaged {
 		backups.WarnSalvaged(ctx, k.Deps, w.Key)
@@ -124,7 +124,14 @@ func (k restorer) Install(ctx context.Context, w activation.Work, p plan) (note 
 		return "", err
 	}
 	note = k.notes(ctx, p, w.Key) + undo
-	return note, k.spread(ctx, w.Key, p)
+	if err := k.spread(ctx, w.Key, p); err != nil {
+		return "", err
+	}
+	if !p.definesNewGuest() {
+		return note, nil
+	}
+	registered, err := k.newGuest(p).RegisterIfPossible(ctx, w)
+	return note + registered, err
 }
 
 // supersedeOld keeps every host from starting the guest from its previous volumes. Those that are certainly its own go with it

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/command/shared/membership"
 	"virtlvm/internal/command/shared/produce"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -80,6 +81,9 @@ func (k restorer) Product(c command.Command, p plan) produce.Product {
 	for _, t := range p.Dropped {
 		out.Success += "; " + droppedNote(t)
 	}
+	if len(p.NotInherited) > 0 {
+		out.Success += "; " + membership.NotInherited(p.NotInherited)
+	}
 	return out
 }
 
@@ -115,8 +119,11 @@ func (k restorer) notes(ctx context.Context, p plan, key string) (text string) {
 }
 
 // Result implements produce.Producer.
-func (restorer) Result(_ context.Context, c command.Command, p plan) any {
-	r := api.BackupRestoreResult{Guest: p.Name, UUID: p.UUID, Host: c.Executor, Backup: p.Backup, Replaced: p.oldNames(), Excluded: p.Excluded}
+func (k restorer) Result(_ context.Context, c command.Command, p plan) any {
+	r := api.BackupRestoreResult{
+		Guest: p.Name, UUID: p.UUID, Host: c.Executor, Backup: p.Backup, Replaced: p.oldNames(), Excluded: p.Excluded,
+		Registered: p.restoresGuest() && k.Registered(p.UUID), NotInherited: p.NotInherited,
+	}
 	for _, d := range p.Disks {
 		r.Disks = append(r.Disks, d.ClonedDisk)
 	}

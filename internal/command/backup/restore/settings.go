@@ -25,8 +25,8 @@ func SettingsOf(ctx context.Context, d deps.Deps, m backupdir.Manifest) Settings
 	wasRegistered := m.Registered != nil && *m.Registered
 	s := Settings{Register: wasRegistered, HA: m.HA, Protect: m.Settings.Protected, NoFreeze: m.Settings.NoFreeze}
 	if m.Registered == nil {
-		api.Warn(ctx, api.WarnProtection, "", "backup %s does not record whether guest %s was registered or restarted automatically; "+
-			"see 'virtlvm guest register %[3]s' and 'virtlvm ha enable %[3]s'", m.ID, m.Guest, api.Quote(m.Guest))
+		api.Warn(ctx, api.WarnProtection, "", "backup %s does not record whether guest %s was restarted automatically; "+
+			"see 'virtlvm ha enable %s'", m.ID, m.Guest, api.Quote(m.Guest))
 	}
 	if m.HA == nil || m.HA.Hosts == nil {
 		return s

@@ -1,5 +1,5 @@
-// Package clone implements guest.clone. The new volumes remain tagged as incomplete until the new guest is defined.
-// That definition is the commit point: an earlier failure removes everything, and a later one is retried.
+// Package clone implements guest.clone. The new volumes remain tagged as incomplete until the new guest is defined and registered.
+// The definition is the commit point: an earlier failure removes everything, and a later one is retried.
 package clone
 
 import (
@@ -16,7 +16,6 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/produce"
-	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 )
@@ -42,11 +41,20 @@ type plan struct {
 	State  []stateFile `json:"state,omitempty"`
 	// Shared lists the targets of the shareable disks, which both guests write.
 	Shared []string `json:"shared,omitempty"`
+	// NotInherited is the result of membership.Withheld.List.
+	NotInherited []string `json:"not_inherited,omitempty"`
 }
 
 // copies reports whether any disk needs a job.
 func (p plan) copies() bool {
 	return slices.ContainsFunc(p.Disks, func(d disk) bool { return !d.Overlay && !d.Reseed })
+}
+
+func (p plan) newVolumes() (names []string) {
+	for _, d := range p.Disks {
+		names = append(names, d.To)
+	}
+	return names
 }
 
 func (k guestClone) Place(ctx context.Context, a api.CloneArgs) (string, error) {
@@ -70,10 +78,11 @@ func (k guestClone) Plan(ctx context.Context, a api.CloneArgs) (command.Plan, er
 		return command.Plan{}, err
 	}
 	p.Digest = src.digest()
+	p.NotInherited = k.withheld(src)
 	if src.snapshot == nil {
 		api.WarnAll(ctx, api.WarnNotChecked, g.Caveats())
 	}
-	k.warn(ctx, src, a.Name)
+	warn(ctx, src)
 	kept, err := k.planDisks(ctx, &p, src.Domain)
 	for i := 0; err == nil && i < len(p.Disks); i++ {
 		err = k.admit(ctx, &p.Disks[i])
@@ -101,17 +110,14 @@ func (k guestClone) Plan(ctx context.Context, a api.CloneArgs) (command.Plan, er
 	}
 	out.Volumes = append(out.Volumes, kept...)
 	out.Record = p
-	return out, nil
+	out.Notes, err = k.newGuest(p).Notes(ctx, p.newVolumes(), p.NotInherited)
+	return out, err
 }
 
 // warn names what the clone lacks, or shares with its source.
-func (k guestClone) warn(ctx context.Context, src source, name string) {
+func warn(ctx context.Context, src source) {
 	if len(src.omitted) > 0 {
 		api.Warn(ctx, api.WarnOther, "", "the clone lacks the disks that are not in the snapshot: %s", strings.Join(src.omitted, ", "))
-	}
-	if k.Registered(src.UUID) {
-		api.Warn(ctx, api.WarnProtection, "", "unlike %s, the clone is defined only on %s; run 'virtlvm guest register %s'",
-			src.Name, k.Host, message.Quote(name))
 	}
 	if o, _ := domain.ReadOutline(src.xml); len(o.Ports) > 0 { //nolint:errcheck // it has just been parsed
 		api.Warn(ctx, api.WarnOther, "", "the clone also listens on port %s, so it cannot run on the same host as %s; "+

@@ -6,6 +6,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/membership"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -54,7 +55,14 @@ func (k guestClone) define(ctx context.Context, w activation.Work, p plan) error
 	return k.Updater().Define(ctx, doc)
 }
 
-func (guestClone) Install(context.Context, activation.Work, plan) (string, error) { return "", nil }
+// Install implements produce.Publisher. It registers the guest.
+func (k guestClone) Install(ctx context.Context, w activation.Work, p plan) (string, error) {
+	return k.newGuest(p).RegisterIfPossible(ctx, w)
+}
+
+func (k guestClone) newGuest(p plan) membership.NewGuest {
+	return membership.NewGuest{Deps: k.Deps, Name: p.Name, UUID: p.UUID}
+}
 
 func (k guestClone) Withdraw(_ context.Context, _ activation.Work, p plan) (note string, _ error) {
 	for _, f := range p.State {

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/membership"
 	"virtlvm/internal/command/shared/produce"
 	"virtlvm/internal/disk/imagefile"
 	"virtlvm/internal/engine/activation"
@@ -34,6 +35,9 @@ func (k guestClone) Product(c command.Command, p plan) produce.Product {
 	}
 	if len(p.Shared) > 0 {
 		out.Success += "; shareable disks that both guests write: " + strings.Join(p.Shared, ", ")
+	}
+	if len(p.NotInherited) > 0 {
+		out.Success += "; " + membership.NotInherited(p.NotInherited)
 	}
 	return out
 }
@@ -109,8 +113,8 @@ func (k guestClone) acquireSources(ctx context.Context, w activation.Work, p pla
 	return now.Disks, nil
 }
 
-func (guestClone) Result(_ context.Context, c command.Command, p plan) any {
-	r := api.CloneResult{Guest: p.Name, UUID: p.UUID, Host: c.Executor}
+func (k guestClone) Result(_ context.Context, c command.Command, p plan) any {
+	r := api.CloneResult{Guest: p.Name, UUID: p.UUID, Host: c.Executor, Registered: k.Registered(p.UUID), NotInherited: p.NotInherited}
 	for _, d := range p.Disks {
 		r.Disks = append(r.Disks, d.ClonedDisk)
 	}

@@ -117,5 +117,11 @@ func (p plan) definition(src source) ([]byte, error) {
 	if err != nil {
 		return nil, deps.Unsupported("cannot clone guest %s: %v", src.Name, err)
 	}
+	if len(src.Tags) > 0 {
+		doc, err = derive.WithTags(doc, nil)
+		if err != nil {
+			return nil, err
+		}
+	}
 	return derive.WithChains(doc, p.Name, chains)
 }

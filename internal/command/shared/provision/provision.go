@@ -17,6 +17,7 @@ import (
 	"virtlvm/internal/command/shared/ingest"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/membership"
 	"virtlvm/internal/command/shared/produce"
 	"virtlvm/internal/disk/imagefile"
 	"virtlvm/internal/engine/activation"
@@ -77,7 +78,7 @@ func (k Base) Product(c command.Command, p Plan) produce.Product {
 		NoJob:   !slices.ContainsFunc(p.Disks, Disk.copied),
 	}
 	if !p.Register {
-		out.Success = fmt.Sprintf("guest %s was created on %s; it is not registered, because %s does not use sanlock", p.Name, c.Executor, p.VG)
+		out.Success = fmt.Sprintf("guest %s was created, and %s", p.Name, membership.NotRegistered(c.Executor, p.VG+" does not use sanlock"))
 	}
 	for _, d := range p.Disks {
 		tags := model.WithDisk(d.Tags, model.NewDisk(p.UUID, c.Key+d.Volume))

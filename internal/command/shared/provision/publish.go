@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/membership"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
 )
@@ -22,11 +23,11 @@ func (k Base) Published(ctx context.Context, p Plan) (bool, error) {
 	if !p.Register {
 		return k.defined(p)
 	}
-	v, err := k.Engine.Lookup(ctx, record.VolumeName(p.VG, p.UUID))
-	if deps.IsNotFound(err) {
-		return false, nil
-	}
-	return v.HasTag(model.TagRegistered), err
+	return k.newGuest(p).IsRegistered(ctx, p.VG)
+}
+
+func (k Base) newGuest(p Plan) membership.NewGuest {
+	return membership.NewGuest{Deps: k.Deps, Name: p.Name, UUID: p.UUID}
 }
 
 func (k Base) defined(p Plan) (bool, error) {
@@ -55,18 +56,7 @@ func (k Base) Publish(ctx context.Context, w activation.Work, p Plan) (note stri
 	if err != nil || !p.Register {
 		return "", err
 	}
-	w.Guest = p.UUID
-	if err = k.Registry.Register(ctx, w, p.UUID, p.Name, p.VG); err == nil || deps.Retryable(ctx, err) {
-		return "", err
-	}
-	switch published, unknown := k.Published(ctx, p); {
-	case unknown != nil:
-		return "", deps.Undetermined("%v", unknown)
-	case published:
-		api.Warn(ctx, api.WarnNotUpdated, "", "the other hosts may not have its definition yet (%v)", err)
-		return "", nil
-	}
-	return "", err
+	return "", k.newGuest(p).Register(ctx, w, p.VG)
 }
 
 // Install implements produce.Publisher. Nothing follows the commit point.

@@ -1,0 +1,55 @@
+package restore
+
+import (
+	"context"
+
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/command/shared/membership"
+)
+
+// definesNewGuest reports whether the restore brings a guest into the cluster. One that it merely replaces stays of its kind.
+func (p plan) definesNewGuest() bool { return p.restoresGuest() && p.Current == "" }
+
+func (k restorer) newGuest(p plan) membership.NewGuest {
+	return membership.NewGuest{Deps: k.Deps, Name: p.Name, UUID: p.UUID}
+}
+
+// planCopy decides what a guest that is restored under another name does not inherit. tags are those in the backup.
+func (k restorer) planCopy(ctx context.Context, p *plan, m backupdir.Manifest, tags []string) error {
+	withheld := membership.Withheld{Restart: m.HA != nil}
+	if m.HA != nil {
+		hasHosts := m.HA.Hosts != nil && len(*m.HA.Hosts) > 0
+		hasGroup := m.HA.Apart != nil && *m.HA.Apart != ""
+		withheld.Rules = hasHosts || hasGroup
+	}
+	if len(tags) > 0 {
+		isBeside, err := k.originalMayExist(ctx, m)
+		if err != nil {
+			return err
+		}
+		if isBeside {
+			withheld.Tags = tags
+			p.GuestTags = &[]string{}
+		}
+	}
+	p.NotInherited = withheld.List()
+	return nil
+}
+
+// originalMayExist is false only if all hosts confirm that no guest has the identity or the name in a backup.
+func (k restorer) originalMayExist(ctx context.Context, m backupdir.Manifest) (bool, error) {
+	if k.Registered(m.UUID) || k.Registered(m.Guest) {
+		return true, nil
+	}
+	all, err := k.Lookup().Everywhere(ctx, lookup.Query{Name: m.Guest, UUID: m.UUID})
+	return len(all.Copies) > 0 || len(all.Silent) > 0 || len(all.Down) > 0, err
+}
+
+// newGuestNotes tells, for a plan, whether a new guest is registered, and what it does not inherit.
+func (k restorer) newGuestNotes(ctx context.Context, p plan) ([]string, error) {
+	if !p.definesNewGuest() {
+		return nil, nil
+	}
+	return k.newGuest(p).Notes(ctx, p.newNames(), p.NotInherited)
+}

@@ -1,0 +1,141 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/san/lvm"
+)
+
+// NewGuest is a guest that a command creates, imports, clones or restores.
+//
+// The command registers it after its definition, and before its volumes lose their incomplete tag. So no host runs it before that,
+// and a command that another host finds complete has also registered it. After a crash in between, the executor continues when it
+// returns.
+type NewGuest struct {
+	deps.Deps
+	Name, UUID string
+}
+
+// Register stores the guest in a record in a VG. It can be repeated. Unless the error is retryable, the guest is not registered.
+func (g NewGuest) Register(ctx context.Context, w activation.Work, vg string) error {
+	w.Guest = g.UUID
+	failure := g.Registry.Register(ctx, w, g.UUID, g.Name, vg)
+	if failure == nil || deps.Retryable(ctx, failure) {
+		return failure
+	}
+
+	isRegistered, err := g.IsRegistered(ctx, vg)
+	if err != nil {
+		return deps.Undetermined("%v", err)
+	}
+	if !isRegistered {
+		return failure
+	}
+	api.Warn(ctx, api.WarnNotUpdated, "", "the other hosts may not have its definition yet (%v)", failure)
+	return nil
+}
+
+// IsRegistered reports whether the guest's record in a VG has passed the commit point of a registration.
+func (g NewGuest) IsRegistered(ctx context.Context, vg string) (bool, error) {
+	v, err := g.Engine.Lookup(ctx, record.VolumeName(vg, g.UUID))
+	if deps.IsNotFound(err) {
+		return false, nil
+	}
+	return v.HasTag(model.TagRegistered), err
+}
+
+// RegisterIfPossible is Register for a guest whose copied disks are worth more than its registration. It warns of one that stays
+// unregistered, and returns only a retryable error. The note continues the command's result.
+func (g NewGuest) RegisterIfPossible(ctx context.Context, w activation.Work) (note string, _ error) {
+	dom, err := g.Local().Definition(g.Name, g.UUID)
+	if err != nil || dom == nil { // it can have been undefined since a crash
+		return "", err
+	}
+
+	vg, err := g.recordVG(ctx, dom)
+	if deps.Retryable(ctx, err) {
+		return "", err
+	}
+	if err != nil {
+		api.Warn(ctx, api.WarnProtection, "", "guest %s %s", g.Name, NotRegistered(g.Host, err.Error()))
+		return "", nil
+	}
+
+	err = g.Register(ctx, w, vg)
+	if deps.Retryable(ctx, err) {
+		return "", err
+	}
+	if err != nil {
+		api.Warn(ctx, api.WarnProtection, "", "guest %s %s; correct that, and run 'virtlvm guest register %s'",
+			g.Name, NotRegistered(g.Host, "its record cannot be written ("+api.OneLine(err.Error())+")"), api.Quote(g.Name))
+		return "", nil
+	}
+	return "; it " + registered, nil
+}
+
+// recordVG returns the VG of the guest's first exclusive disk. The error says why the guest cannot be registered.
+func (g NewGuest) recordVG(ctx context.Context, dom *domain.Domain) (string, error) {
+	if other, found := g.Registry.Lookup(g.Name); found && other.UUID != g.UUID {
+		return "", deps.InUse("another guest with that name has been registered meanwhile")
+	}
+	disks, err := Base{Deps: g.Deps}.ExclusiveDisks(ctx, dom)
+	if err != nil {
+		return "", err
+	}
+	if len(disks) == 0 {
+		return "", deps.Unsupported(noExclusiveDisk)
+	}
+	return disks[0].VG, nil
+}
+
+const (
+	registered      = "is registered, so every host defines it"
+	noExclusiveDisk = "it has no writable disk in a volume group that uses sanlock"
+)
+
+// Notes tell, for a plan, whether the guest is registered if these new volumes are its writable disks, and what it does not inherit.
+func (g NewGuest) Notes(ctx context.Context, volumes, notInherited []string) ([]string, error) {
+	groups, err := g.Engine.Groups(ctx)
+	if err != nil {
+		return nil, err
+	}
+	notes := []string{"guest " + g.Name + " " + registered}
+	if reason := obstacle(groups, volumes); reason != "" {
+		notes[0] = "guest " + g.Name + " " + NotRegistered(g.Host, reason)
+	}
+	if len(notInherited) > 0 {
+		notes = append(notes, NotInherited(notInherited))
+	}
+	return notes, nil
+}
+
+// obstacle predicts the refusal of recordVG for volumes that do not exist yet, or returns "".
+func obstacle(groups []lvm.VG, volumes []string) string {
+	lockTypes := map[string]string{}
+	for _, group := range groups {
+		lockTypes[group.Name] = group.LockType
+	}
+
+	reason := noExclusiveDisk
+	for _, name := range volumes {
+		switch lockTypes[deps.VGOf(name)] {
+		case model.LockDLM:
+			return name + " is locked through dlm"
+		case model.LockSanlock:
+			reason = ""
+		}
+	}
+	return reason
+}
+
+// NotRegistered completes the sentence "guest NAME ..." for a new guest that cannot be registered.
+func NotRegistered(host, reason string) string {
+	return fmt.Sprintf("is defined only on %s; it is not registered, because %s", host, reason)
+}
