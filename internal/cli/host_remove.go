@@ -17,6 +17,7 @@ func (p *program) hostRemoveCommand() *cli.Command {
 		args:    "HOST",
 		summary: "Retire a host that is down",
 		text: "Ends the alarm for HOST, deletes its peer keys and pending notices, and takes it off the guests' allowed hosts. " +
+			"The plan and the result name the guests that only HOST defines, which are lost with it. " +
 			"HOST must be dead in `virtlvm host list`. It can join again with `virtlvm setup`. Requires root.",
 		example: "virtlvm host remove kvm-c",
 		flags:   backgroundFlags(),

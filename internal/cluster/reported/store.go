@@ -4,7 +4,11 @@ package reported
 
 import (
 	"context"
+	"errors"
+	"io/fs"
+	"os"
 	"path/filepath"
+	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/jsondoc"
@@ -31,10 +35,39 @@ func (s Store) file(host string) jsondoc.File[report] {
 	return jsondoc.File[report]{Path: filepath.Join(string(s), filepath.Base(host+".json")), Version: model.DirReported.Version}
 }
 
-// Read returns the guests of a host, or none if it has never reported.
+// Read returns the guests of a host, or nil if it has never reported.
 func (s Store) Read(host string) ([]volume.ReportedGuest, error) {
 	stored, _, err := s.file(host).Read()
 	return stored.Guests, err
+}
+
+// User is a guest in the report of a host.
+type User struct {
+	Host, Name, UUID string
+}
+
+// Users returns the reported guests by the names of their volumes. With an error, it has those of the readable reports.
+func (s Store) Users() (map[string][]User, error) {
+	files, err := os.ReadDir(string(s))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+
+	users := map[string][]User{}
+	for _, file := range files {
+		host, isReport := strings.CutSuffix(file.Name(), ".json")
+		if !isReport {
+			continue
+		}
+		guests, unread := s.Read(host)
+		err = errors.Join(err, unread)
+		for _, guest := range guests {
+			for _, name := range guest.Volumes {
+				users[name] = append(users[name], User{Host: host, Name: guest.Name, UUID: guest.UUID})
+			}
+		}
+	}
+	return users, err
 }
 
 // PeerRoute takes the reports of the other hosts.

@@ -87,6 +87,9 @@ func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) 
 	if err := awaitChance(p, candidates); err != nil {
 		return command.Plan{}, err
 	}
+	if !a.Shutdown { // that has no time to ask the other hosts, and the host returns
+		k.warnSoleGuests(ctx, p.Moves)
+	}
 	return p.CommandPlan()
 }
 

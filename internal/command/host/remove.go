@@ -57,6 +57,7 @@ func (k remove) Plan(ctx context.Context, a api.HostRemoveArgs) (command.Plan, e
 		}
 	}
 	k.warnStranded(ctx, a.Host)
+	k.warnSoleGuests(ctx, a.Host)
 	return command.Plan{Targets: []command.Target{deps.GuestTarget("removal of "+a.Host, a.Host)}, Record: a, Notes: notes, Once: true}, nil
 }
 

@@ -29,10 +29,11 @@ func (c *Cluster) Space(ctx context.Context) ([]api.VGSpace, error) {
 		vg := tagsOf(v).VG
 		byVG[vg] = append(byVG[vg], v)
 	}
+	former := c.formerUsers(ctx)
 	all := []api.VGSpace{}
 	for _, g := range c.Groups() {
 		space := divide(g, byVG[g.Name])
-		space.Gains = gains(g, byVG[g.Name], disks)
+		space.Gains = gains(g, byVG[g.Name], disks, former)
 		space.Problem = missing
 		all = append(all, space)
 	}
@@ -55,7 +56,7 @@ func divide(g capacity.Group, volumes []api.Volume) api.VGSpace {
 }
 
 // gains adds to those of the VG the ones that only the administrator can decide on.
-func gains(g capacity.Group, volumes []api.Volume, disks model.Disks) []api.SpaceGain {
+func gains(g capacity.Group, volumes []api.Volume, disks model.Disks, former formerUsers) []api.SpaceGain {
 	reclaimable := map[string]int64{}
 	snapshots := map[string]int64{}
 	guests := map[string]string{}
@@ -70,7 +71,7 @@ func gains(g capacity.Group, volumes []api.Volume, disks model.Disks) []api.Spac
 		case isLayer && (v.Purpose == api.PurposeSnapshot || v.Purpose == api.PurposeUnattached):
 			snapshots[cmp.Or(v.Guest, owner)] += v.Size
 		case v.Purpose == api.PurposeUnattached:
-			deletion.What = "unattached volume"
+			deletion.What, guests[v.Name] = former.describe(v)
 			all = append(all, deletion)
 		case disks.CheckSuccessors(tags, model.Volume.CheckPresent) != nil: // its deletion would be refused
 		case v.Purpose == api.PurposeLeftover && disks.Undecided(tags) == "" && disks.Irreplaceable(tags) != "":
