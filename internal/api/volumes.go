@@ -78,8 +78,8 @@ type AttachArgs struct {
 	Guest    string `json:"guest"`            // name
 	Volume   string `json:"volume"`           // "vg/lv"
 	Target   string `json:"target,omitempty"` // target device, such as "vdb"; by default the first free one
-	Live     bool   `json:"live,omitempty"`   // change the running guest; the default if it is running
-	Config   bool   `json:"config,omitempty"` // change the definition; the default if the guest is shut off
+	Live     bool   `json:"live,omitempty"`   // change the running guest; alone, only until it stops
+	Config   bool   `json:"config,omitempty"` // change the definition; alone, not the running guest
 	Format   string `json:"format,omitempty"` // one of "raw", "qcow2"; by default the recorded format
 	ReadOnly bool   `json:"read_only,omitempty"`
 	Secret   string `json:"secret,omitempty"` // UUID of the libvirt secret of a LUKS volume; by default the recorded one
@@ -87,8 +87,10 @@ type AttachArgs struct {
 	Bus string `json:"bus,omitempty"`
 	// CDROM inserts the volume into a CD drive: Target, or the first empty one. A Target that is a CD drive implies it.
 	CDROM bool `json:"cdrom,omitempty"`
-	// Persistent changes the definition, and also the guest if it is running.
+	// Persistent changes the definition, and also the guest if it is running. It is the default, unless the guest is transient.
 	Persistent bool `json:"persistent,omitempty"`
+	// AllowInUse attaches a volume although another guest has it as a disk. Only one of the two can then run at a time.
+	AllowInUse bool `json:"allow_in_use,omitempty"`
 }
 
 // AddDiskArgs creates a thin volume, and adds it to the definition of a guest and to the running guest.
@@ -106,8 +108,8 @@ type AddDiskArgs struct {
 type DetachArgs struct {
 	Guest  string `json:"guest"`            // name
 	Disk   string `json:"disk"`             // "vg/lv", or the disk's target
-	Live   bool   `json:"live,omitempty"`   // change the running guest; the default if it is running
-	Config bool   `json:"config,omitempty"` // change the definition; the default if the guest is shut off
-	// Persistent changes the definition, and also the guest if it is running.
+	Live   bool   `json:"live,omitempty"`   // change the running guest; alone, only until it stops
+	Config bool   `json:"config,omitempty"` // change the definition; alone, not the running guest
+	// Persistent changes the definition, and also the guest if it is running. It is the default, unless the guest is transient.
 	Persistent bool `json:"persistent,omitempty"`
 }

@@ -12,9 +12,9 @@ import (
 // diskFlags adds the options that attach and detach share.
 func diskFlags(flags ...cli.Flag) []cli.Flag {
 	return backgroundFlags(append(flags,
-		boolFlag("persistent", "Change the definition, and also the guest if it is running"),
-		boolFlag("live", "Change the running guest, until it stops (the default if it is running)"),
-		boolFlag("config", "Change the persistent definition (the default if the guest is shut off)"),
+		boolFlag("persistent", "Change the definition, and also the guest if it is running (the default, unless it is transient)"),
+		boolFlag("live", "Change the running guest; without --config, only until it stops"),
+		boolFlag("config", "Change the definition; without --live, a running guest stays as it is"),
 	)...)
 }
 
@@ -40,6 +40,7 @@ func (p *program) guestAttachCommand() *cli.Command {
 			valueFlag("secret", "`UUID` of the libvirt secret of an encrypted volume or new disk", "as in a tag or guest definition"),
 			boolFlag("unencrypted", "With --size, do not encrypt the disk although the guest has an encrypted one"),
 			boolFlag("read-only", "Attach the volume read-only, with a shared lock"),
+			boolFlag("allow-in-use", "Attach a disk of another guest; only one of the two can then run at a time"),
 		),
 		run: func(c *cli.Context, args []string) error {
 			if c.IsSet("size") {
@@ -51,15 +52,15 @@ func (p *program) guestAttachCommand() *cli.Command {
 			return p.submit(c, api.KindGuestAttach, api.AttachArgs{
 				Guest: args[0], Volume: args[1], Target: strings.TrimPrefix(c.String("target"), "/dev/"), Live: c.Bool("live"), Config: c.Bool("config"), Persistent: c.Bool("persistent"),
 				Format: c.String("format"), ReadOnly: c.Bool("read-only"), CDROM: c.Bool("cdrom"), Secret: c.String("secret"),
-				Bus: strings.ToLower(c.String("bus")),
+				Bus: strings.ToLower(c.String("bus")), AllowInUse: c.Bool("allow-in-use"),
 			})
 		},
 	}.command()
 }
 
 func (p *program) addDisk(c *cli.Context, args []string) error {
-	if len(args) > 1 || slices.ContainsFunc([]string{"live", "cdrom", "format", "read-only"}, c.IsSet) {
-		return misuse(c, "--size creates a new disk, so it takes no VOLUME, --live, --cdrom, --format or --read-only")
+	if len(args) > 1 || slices.ContainsFunc([]string{"live", "cdrom", "format", "read-only", "allow-in-use"}, c.IsSet) {
+		return misuse(c, "--size creates a new disk, so it takes no VOLUME, --live, --cdrom, --format, --read-only or --allow-in-use")
 	}
 	size, err := sizeOption(c)
 	if err != nil {
@@ -83,7 +84,7 @@ func (p *program) guestDetachCommand() *cli.Command {
 		text: "DISK is a target such as vdb, or a volume. If a running guest does not release the disk within one minute, " +
 			"the command fails without further changes. The lock is released once the disk is detached. For a CD drive, " +
 			"the medium is ejected and the drive remains.",
-		example: "virtlvm guest detach vm1 vdb --persistent",
+		example: "virtlvm guest detach vm1 vdb",
 		flags:   diskFlags(),
 		run: func(c *cli.Context, args []string) error {
 			return p.submit(c, api.KindGuestDetach, api.DetachArgs{Guest: args[0], Disk: args[1], Live: c.Bool("live"), Config: c.Bool("config"), Persistent: c.Bool("persistent")})

@@ -31,6 +31,7 @@ func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest
 	if err := m.place(WithCause(ctx, by), &req); err != nil {
 		return api.Command{}, err
 	}
+	m.spellOut(ctx, &req)
 	if err := m.checkForExecutor(ctx, &req, by); err != nil {
 		return api.Command{}, err
 	}
@@ -63,6 +64,7 @@ func (m *Manager) Preview(ctx context.Context, req api.CommandRequest) (api.Comm
 	if err := m.place(context.WithValue(ctx, assumedKey{}, req.Assume), &req); err != nil {
 		return api.CommandPlan{}, err
 	}
+	m.spellOut(ctx, &req)
 	if _, err := m.newEntry(req, ""); err != nil {
 		return api.CommandPlan{}, err
 	}

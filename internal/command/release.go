@@ -30,6 +30,18 @@ func (m *Manager) callExecutor(ctx context.Context, host, route string, in, out 
 	return err
 }
 
+// spellOut makes the defaults of a request explicit for an executor that may have release 0.5.0.
+func (m *Manager) spellOut(ctx context.Context, req *api.CommandRequest) {
+	explicit := api.SpellOut(req.Kind, req.Args)
+	isRemote := req.Executor != m.Host && api.CheckHostName(req.Executor) == nil && m.Peers != nil
+	if explicit == nil || !isRemote {
+		return
+	}
+	if api.CallFeature.Send(ctx, api.CallerFunc(m.call), req.Executor, api.FeatureSafeDefaults) != nil {
+		req.Args = explicit
+	}
+}
+
 // noveltyOf returns the type of command that a request is about, and its api.Novelty if the request runs or plans it. Release
 // 0.5.0 ignores unknown fields of the request itself, so one that the executor must honour is a novelty too.
 func noveltyOf(route string, request any) (kind, novelty string) {

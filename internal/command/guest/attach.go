@@ -13,7 +13,6 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/rpc"
 )
@@ -37,6 +36,10 @@ type attachPlan struct {
 	Slot          derive.Slot `json:",omitzero"`
 	// SecretUsage is that of rpc.Disk.
 	SecretUsage string `json:",omitempty"`
+
+	// These are only for Describe.
+	isRunning      bool
+	previousMedium string
 }
 
 func (p attachPlan) work(key string) activation.Work { return activation.Work{Key: key, Guest: p.UUID} }
@@ -61,6 +64,11 @@ func (k guestAttach) Plan(ctx context.Context, a api.AttachArgs) (command.Plan, 
 	if err != nil {
 		return command.Plan{}, err
 	}
+	if !a.Live && !a.Config {
+		p.Persistent = true
+		s.warnDefinedElsewhere(ctx)
+	}
+	p.isRunning = s.current.Running()
 	v, err := k.Engine.Lookup(ctx, p.Volume)
 	if err != nil {
 		return command.Plan{}, err
@@ -132,6 +140,9 @@ func (k guestAttach) planVolume(ctx context.Context, p *attachPlan, v model.Volu
 	if err != nil {
 		return err
 	}
+	if err := k.checkOtherGuests(ctx, *p, content); err != nil {
+		return err
+	}
 	remedy := fmt.Sprintf("first run 'virtlvm volume flatten %s'", v.Name())
 	if err := deps.DepthsOf(k.Deps).Check(ctx, "the disk", len(content.Layers()), remedy); err != nil {
 		return err
@@ -163,7 +174,7 @@ func (k guestAttach) attachable(ctx context.Context, p attachPlan, v model.Volum
 	if !p.ReadOnly {
 		op |= storage.Write
 	}
-	content, err := k.Describe(ctx, v, p.Format, op)
+	content, err := k.Deps.Describe(ctx, v, p.Format, op)
 	// No guest writes an outdated layer, so any may read it.
 	harmless := p.ReadOnly && (v.Frozen() || v.HasTag(model.TagSuperseded))
 	if guest, ok := v.HasTagOf(model.TagLayer); ok && guest != p.UUID && !harmless {
@@ -241,14 +252,6 @@ func (k guestAttach) complete(ctx context.Context, c command.Command, p attachPl
 	note, err := deps.ReleaseHolds(ctx, k.Engine, c.Key)
 	if err != nil {
 		return command.Verdict{}, err
-	}
-	//nolint:errcheck // in doubt, it warns
-	if _, defined, _ := observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID); !p.Config && !defined {
-		repeat := fmt.Sprintf("attach %s %s --target %s", message.Quote(p.Guest), p.Volume, p.Target)
-		if p.ReadOnly && !p.CDROM {
-			repeat += " --read-only"
-		}
-		warnLiveOnly(ctx, k.Deps, p.Guest, p.UUID, repeat)
 	}
 	v, unread := k.Engine.Lookup(ctx, p.Volume)
 	tolerate.Warn(ctx, "remove the tag that marks the volume as detached", unread)

@@ -41,6 +41,8 @@ type detachPlan struct {
 	Eject bool `json:",omitempty"`
 	// Defined is set if the definition has the volume at another target than the running guest, or another medium in the drive.
 	Defined *definedDisk `json:",omitempty"`
+
+	isRunning bool // only for Describe
 }
 
 type definedDisk struct {
@@ -82,7 +84,11 @@ func (k guestDetach) Plan(ctx context.Context, a api.DetachArgs) (command.Plan, 
 	if err != nil {
 		return command.Plan{}, err
 	}
+	if !a.Live && !a.Config {
+		s.warnDefinedElsewhere(ctx)
+	}
 	p.UUID = s.uuid
+	p.isRunning = s.current.Running()
 	if p.Live && p.Config && !k.has(ctx, p, s.running) && k.has(ctx, p, s.defined) { // it was detached live before
 		p.Live = false
 	}
@@ -335,9 +341,6 @@ func (k guestDetach) detach(ctx context.Context, c command.Command, p detachPlan
 			return command.Verdict{}, err
 		}
 		k.attribute(ctx, c.Key, p)
-	}
-	if !p.Config && config {
-		warnLiveOnly(ctx, k.Deps, p.Guest, p.UUID, fmt.Sprintf("detach %s %s", message.Quote(p.Guest), p.Target))
 	}
 	return k.detached(ctx, p, note), nil
 }

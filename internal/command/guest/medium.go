@@ -51,6 +51,7 @@ func (k guestAttach) planMedium(ctx context.Context, p *attachPlan, s subject) (
 		return deps.BadRequest("CD drive %s is not in both the running guest %s and its definition; specify either --live or --config", p.Target, p.Guest)
 	}
 	p.CDROM, p.ReadOnly = true, true
+	p.previousMedium = s.mediumIn(p.Target, p.Live, p.Config)
 	if p.Config {
 		p.PreviousDrive, err = k.Virt.Drive(ctx, p.UUID, p.Target, rpc.InDefinition)
 	}

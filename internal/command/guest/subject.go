@@ -5,7 +5,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
@@ -64,11 +63,12 @@ func (s subject) hardware(d deps.Deps) (_ *derive.Hardware, err error) {
 	return derive.ReadHardware(s.status, definition)
 }
 
-// where applies the default of --live and --config, and validates them.
+// where validates --live and --config. Without either, it selects all that this host has of the guest.
 func (s subject) where(name, host string, live, config *bool) error {
 	switch {
 	case !*live && !*config:
-		*live, *config = s.running != nil, s.running == nil
+		*live = s.running != nil
+		*config = s.defined != nil
 	case *live && s.running == nil:
 		return deps.BadRequest("guest %s is not running on %s; specify --config to change its definition", name, host)
 	case *config && s.defined == nil:
@@ -147,12 +147,16 @@ func (s subject) affected(live, config bool) (docs []*domain.Domain) {
 	return docs
 }
 
-// warnLiveOnly warns about a change that the guest's definition lacks. repeat is the command that adds it.
-func warnLiveOnly(ctx context.Context, d deps.Deps, guest, uuid, repeat string) {
-	dom, err := d.Local().Definition(guest, uuid)
-	tolerate.Warn(ctx, "check the definition of the guest", err)
-	if dom != nil {
-		api.Warn(ctx, api.WarnLiveOnly, "", "the definition of guest %s is unchanged, so its next start, even an automatic one, undoes this; "+
-			"to keep the change, run 'virtlvm guest %s --config', and use --persistent in future", guest, repeat)
+// warnDefinedElsewhere warns of a change that was meant to last, if the guest is transient here and only other hosts define it.
+func (s subject) warnDefinedElsewhere(ctx context.Context) {
+	if s.defined != nil {
+		return
+	}
+	for _, c := range s.current.Copies {
+		if c.Defined {
+			api.Warn(ctx, api.WarnLiveOnly, c.Host, "guest %s is transient where it runs, so its definition on %s is unchanged; "+
+				"to keep the change, repeat the command with --config --host %[2]s", c.Name, c.Host)
+			return
+		}
 	}
 }

@@ -194,20 +194,20 @@ func TestLiveOnlyChangesAreReported(t *testing.T) {
 		s.AddVolume("vg_two", "data", rig.Size)
 		s.StartOn(s.B)
 		changes := func() []string { return s.Deps(s.B.Daemon(), s.Kill).Local().DiskChanges()["vm1"] }
-		attach, detach := api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Target: "vdc"}, api.DetachArgs{Guest: "vm1", Disk: "vdc"}
+		attach := api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Target: "vdc", Live: true}
+		detach := api.DetachArgs{Guest: "vm1", Disk: "vdc", Live: true}
 
 		c := s.Must(api.KindGuestAttach, attach)
-		require.Len(t, c.Warnings, 1)
-		assert.Equal(t, api.WarnLiveOnly, c.Warnings[0].Code)
+		assert.Empty(t, c.Warnings)
 		assert.Equal(t, []string{"guest vm1 now uses vg_two/data as disk vdc"}, c.Summary)
 		assert.Equal(t, []string{"vdc (vg_two/data) is attached, but not in the definition"}, changes())
-		attach.Config = true
+		attach.Live, attach.Config = false, true
 		assert.Empty(t, s.Must(api.KindGuestAttach, attach).Warnings)
 		assert.Empty(t, changes())
 
-		assert.Len(t, s.Must(api.KindGuestDetach, detach).Warnings, 1)
+		assert.Empty(t, s.Must(api.KindGuestDetach, detach).Warnings)
 		assert.Equal(t, []string{"vdc (vg_two/data) is in the definition, but not attached"}, changes())
-		attach.Config, attach.Persistent, detach.Persistent = false, true, true
+		attach.Config, detach.Live = false, false
 		assert.Empty(t, s.Must(api.KindGuestDetach, detach).Warnings)
 		assert.Empty(t, s.Must(api.KindGuestAttach, attach).Warnings)
 		assert.Empty(t, changes())
@@ -223,7 +223,7 @@ func TestGuestDeleteSparesADetachedDisk(t *testing.T) {
 			s.Must(api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Target: "vdc", Persistent: true})
 			s.Must(api.KindSnapshotCreate, rig.SnapshotOfVM1("one"))
 			s.StartOn(s.A)
-			s.Must(api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdc", Persistent: persistent})
+			s.Must(api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdc", Live: true, Config: persistent})
 			s.Must(api.KindGuestStop, api.StopArgs{Guest: "vm1", Force: true})
 			assert.Contains(t, s.Must(api.KindGuestDelete, rig.DeleteVM1).Outcome, "it was detached")
 			assert.Regexp(t, `^\[vg_two/data vg_two/data-layer-\w+\]$`, fmt.Sprint(s.VolumeNames()))

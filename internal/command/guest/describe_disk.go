@@ -1,0 +1,70 @@
+package guest
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+)
+
+// Describe implements deps.Describer.
+func (guestAttach) Describe(_ context.Context, d *command.Description, p attachPlan) error {
+	content := p.Volume
+	if p.ReadOnly && !p.CDROM {
+		content += ", read-only"
+	}
+	drive := nameOfDrive(p.Target, p.CDROM) + period(p.Live, p.Config, p.isRunning)
+	d.Change(command.GuestObject(p.Guest, p.UUID), drive, p.previousMedium, content)
+	return nil
+}
+
+// Describe implements deps.Describer.
+func (guestDetach) Describe(_ context.Context, d *command.Description, p detachPlan) error {
+	drive := nameOfDrive(p.Target, p.Eject) + period(p.Live, p.Config, p.isRunning)
+	change := d.Change(command.GuestObject(p.Guest, p.UUID), drive, cmp.Or(p.Volume, "a medium"), "")
+	if p.Volume != "" {
+		change.Detail = "the volume is kept"
+	}
+	return nil
+}
+
+// Describe implements deps.Describer.
+func (addDisk) Describe(_ context.Context, d *command.Description, p addDiskPlan) error {
+	content := "a new thin volume of " + api.FormatSize(p.Create.Size)
+	if p.Create.Secret != "" {
+		content += ", encrypted"
+	}
+	change := d.Change(command.GuestObject(p.Attach.Guest, p.Create.Owner), nameOfDrive(p.Attach.Target, false), "", content)
+	change.Detail = p.Create.Volume
+	return nil
+}
+
+func nameOfDrive(target string, isCD bool) string {
+	if isCD {
+		return "CD drive " + target
+	}
+	return "disk " + target
+}
+
+// period qualifies a change that only the running guest gets, or only its definition.
+func period(live, config, isRunning bool) string {
+	switch {
+	case !config:
+		return ", in the running guest"
+	case !live && isRunning:
+		return ", in the definition"
+	}
+	return ""
+}
+
+// mediumIn returns what is in a CD drive, or "".
+func (s subject) mediumIn(target string, live, config bool) string {
+	for _, disk := range s.affected(live, config)[0].Disks {
+		if disk.Target == target {
+			return cmp.Or(strings.TrimPrefix(disk.Source.Path, "/dev/"), "a medium")
+		}
+	}
+	return ""
+}
