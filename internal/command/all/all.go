@@ -106,7 +106,7 @@ func (k urgent) Preempt(ctx context.Context, args json.RawMessage) {
 // PeerRoutes lists the requests that commands on other hosts send to this one.
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
 	routes := slices.Concat(
-		d.Placement().PeerRoutes(), d.Updater().PeerRoutes(),
+		d.Placement().PeerRoutes(), d.Editor().PeerRoutes(),
 		locate.PeerRoutes(d), host.PeerRoutes(d), provision.PeerRoutes(d), guest.PeerRoutes(d),
 		migrate.PeerRoutes(d), withvolumes.PeerRoutes(d), move.PeerRoutes(d), backups.PeerRoutes(d),
 		[]api.PeerRoute{backupcreate.PeerRoute(d), backuppolicy.PeerRoute(d), restore.PeerRoute(d)},

@@ -5,16 +5,21 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/definition"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/libvirt/domain"
 )
 
+// edit changes the definition of a guest for the command that has locked it. Without one, it is a repair.
+func (k base) edit(ctx context.Context, guest *subject, change definition.Change) error {
+	return k.Editor().Edit(ctx, guest.work.Key, definition.Guest{Name: guest.Guest, UUID: guest.UUID}, change)
+}
+
 // layerChange returns the change that points the definitions at the active layers of a tree. A host that has missed a revert
 // also gets the rest of the definition, and the state of the current snapshot.
-func (k base) layerChange(ctx context.Context, guest *subject, tree *chain.Tree) (definition.Change, error) {
-	change := definition.Change{Guest: tree.Guest, UUID: tree.UUID, Disks: tree.Images()}
+func (k base) layerChange(ctx context.Context, guest *subject, tree *chain.Tree) (definition.Layers, error) {
+	change := definition.Layers{Disks: tree.Images()}
 	snap := tree.Find(tree.Current)
 	if len(tree.Discarded) == 0 || snap == nil {
 		return change, nil
@@ -25,7 +30,7 @@ func (k base) layerChange(ctx context.Context, guest *subject, tree *chain.Tree)
 	if err != nil || guest.dom == nil || guest.dom.HasImage(tree.Discarded...) {
 		doc, err = k.definitionAt(ctx, guest, snap, tree.Active)
 		if err != nil {
-			return definition.Change{}, err
+			return definition.Layers{}, err
 		}
 	}
 
@@ -36,7 +41,7 @@ func (k base) layerChange(ctx context.Context, guest *subject, tree *chain.Tree)
 }
 
 // pendingChange returns the effect of the pending create or revert on the definitions.
-func (k base) pendingChange(ctx context.Context, guest *subject) (definition.Change, error) {
+func (k base) pendingChange(ctx context.Context, guest *subject) (definition.Layers, error) {
 	next := guest.Applied()
 	if guest.Pending.Op != chain.Revert {
 		return k.layerChange(ctx, guest, next)
@@ -44,11 +49,9 @@ func (k base) pendingChange(ctx context.Context, guest *subject) (definition.Cha
 
 	snap := cmp.Or(guest.Pending.New, guest.Find(guest.Pending.Snapshot))
 	if err := k.keepTPM(ctx, guest, snap); err != nil {
-		return definition.Change{}, err
+		return definition.Layers{}, err
 	}
-	return definition.Change{
-		Guest:      guest.Guest,
-		UUID:       guest.UUID,
+	return definition.Layers{
 		Disks:      next.Images(),
 		Definition: snap.Definition,
 		State:      snap.State,
@@ -61,7 +64,7 @@ func (k base) redefine(ctx context.Context, guest *subject, tree *chain.Tree) er
 	if err != nil {
 		return err
 	}
-	return k.Updater().Apply(ctx, change)
+	return k.edit(ctx, guest, definition.Switch(change))
 }
 
 // redefineAll points the definitions on all hosts at the active layers, and at the chains of all usable disks that the guest
@@ -87,7 +90,7 @@ func (k base) redefineAll(ctx context.Context, guest *subject) error {
 			}
 		}
 	}
-	return k.Updater().Apply(ctx, change)
+	return k.edit(ctx, guest, definition.Switch(change))
 }
 
 // declarableChain returns the chain of a disk. It returns nothing if the disk is unusable or not on a managed volume, or if

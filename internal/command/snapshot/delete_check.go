@@ -78,7 +78,7 @@ func (k deletion) checkSteps(ctx context.Context, guest *subject, name string) e
 	if guest.dom == nil {
 		return nil
 	}
-	if err := k.Updater().CheckChains(ctx, guest.dom, merged.Images()); err != nil {
+	if err := k.Editor().CheckChains(ctx, guest.dom, merged.Images()); err != nil {
 		return deps.Unsupported("cannot merge snapshot %q of guest %s: %v", name, guest.Guest, err)
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/qemuimg"
@@ -57,7 +58,7 @@ func (k base) switchStopped(ctx context.Context, guest *subject) error {
 	if err != nil {
 		return k.abort(ctx, guest, err)
 	}
-	if err := k.Updater().Here(ctx, change); err != nil {
+	if err := k.edit(ctx, guest, definition.Switch(change).Tentative()); err != nil {
 		return k.abort(ctx, guest, err)
 	}
 	return nil

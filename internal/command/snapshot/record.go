@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"reflect"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
@@ -91,8 +93,15 @@ func (s *subject) adopt(stored record.Record) error {
 
 // lock acquires the record, which excludes the commands of all hosts, and reads it again.
 func (k base) lock(ctx context.Context, key string, guest *subject) error {
+	return k.lockWith(ctx, k.Records().Open, key, guest)
+}
+
+// opener is record.Store.Open or record.Store.Await.
+type opener func(ctx context.Context, w activation.Work, uuid, name, vg string) (*record.Writer, error)
+
+func (k base) lockWith(ctx context.Context, open opener, key string, guest *subject) error {
 	guest.work = activation.Work{Key: key, Guest: guest.UUID}
-	writer, err := k.Records().Open(ctx, guest.work, guest.UUID, guest.Guest, guest.vg)
+	writer, err := open(ctx, guest.work, guest.UUID, guest.Guest, guest.vg)
 	if err != nil {
 		return err
 	}
@@ -103,6 +112,22 @@ func (k base) lock(ctx context.Context, key string, guest *subject) error {
 		guest.work.Guest = ""
 	}
 	return guest.adopt(writer.Record)
+}
+
+// hasChanged brings the definition of a locked guest up to date, and reports whether it was edited, started or stopped since it
+// was read.
+func (k base) hasChanged(ctx context.Context, guest *subject) (bool, error) {
+	if err := k.Registry.Refresh(ctx, guest.UUID); err != nil {
+		return false, err
+	}
+	dom, running, err := k.Local().Find(guest.Guest)
+	if tolerate.Failed(err) {
+		return false, err
+	}
+	if running && guest.running { // its commands all run on this host, one at a time
+		return false, nil
+	}
+	return running != guest.running || !reflect.DeepEqual(dom, guest.dom), nil
 }
 
 // save stores the tree, or removes it if nothing depends on it.

@@ -7,6 +7,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
@@ -207,5 +208,5 @@ func (k base) redefineHere(ctx context.Context, guest *subject) error {
 	if err != nil {
 		return err
 	}
-	return k.Updater().Here(ctx, change)
+	return k.edit(ctx, guest, definition.Switch(change).Tentative())
 }

@@ -6,8 +6,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/definition"
 	"virtlvm/internal/command/shared/deps"
 )
 
@@ -132,11 +132,6 @@ func (k repair) define(ctx context.Context, guest *subject) error {
 		return err
 	}
 
-	return k.Updater().Here(ctx, definition.Change{
-		Guest:      guest.Guest,
-		UUID:       guest.UUID,
-		Disks:      guest.Images(),
-		Definition: string(doc),
-		State:      snap.State,
-	})
+	layers := definition.Layers{Disks: guest.Images(), Definition: string(doc), State: snap.State}
+	return k.edit(ctx, guest, definition.Switch(layers).Tentative())
 }

@@ -6,6 +6,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/storage"
@@ -165,7 +166,7 @@ func (k base) complete(ctx context.Context, guest *subject, retired []model.Volu
 	if err != nil {
 		return "", err
 	}
-	if err := k.Updater().Apply(ctx, change); err != nil {
+	if err := k.edit(ctx, guest, definition.Switch(change)); err != nil {
 		return "", err
 	}
 	droppedNote, err := k.attributeDropped(ctx, guest)

@@ -108,8 +108,20 @@ func (k base) open(ctx context.Context, key, name string) (*subject, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := k.lock(ctx, key, guest); err != nil {
+	if err := k.lockWith(ctx, k.Records().Await, key, guest); err != nil {
 		return nil, err
+	}
+	changed, err := k.hasChanged(ctx, guest)
+	if err != nil {
+		return nil, err
+	}
+	if changed { // by the previous holder of the lock
+		if guest, err = k.resolve(ctx, name, k.identify); err != nil {
+			return nil, err
+		}
+		if err := k.lock(ctx, key, guest); err != nil {
+			return nil, err
+		}
 	}
 	if guest.Pending == nil || guest.Pending.Op == chain.Delete {
 		return guest, k.observe(ctx, guest)

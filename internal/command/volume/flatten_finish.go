@@ -209,7 +209,7 @@ func (k volumeFlatten) unlink(ctx context.Context, work activation.Work, plan fl
 			return err
 		}
 	}
-	if _, err := k.LockAndRedeclare(ctx, work.Key, volume, nil); err != nil {
+	if _, err := k.Redeclare(ctx, work.Key, volume, nil); err != nil {
 		return err
 	}
 

@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
@@ -50,7 +51,7 @@ func RecoverPull(ctx context.Context, d deps.Deps, volume model.Volume, disk dom
 
 	api.Warn(ctx, api.WarnRecovered, "", "%s gets its backing image %s back, because a block pull was interrupted as it ended",
 		volume.Name(), unflushed.Link.Path)
-	_, err = d.Redeclare(ctx, volume, unflushed.Images())
+	_, err = d.Redeclare(ctx, definition.NoCommand, volume, unflushed.Images())
 	return err
 }
 
@@ -144,7 +145,7 @@ func (k volumeFlatten) restoreChain(ctx context.Context, cmd command.Command, pl
 		if err := storage.Relink(ctx, k.Resolver.Root+unflushed.HeaderPath(), unflushed.Link); err != nil {
 			return false, err
 		}
-		return false, k.declareAgain(ctx, content)
+		return false, k.declareAgain(ctx, cmd.Key, content)
 	}
 	if err := errors.Join(content.FormatErr, content.HeaderErr, content.LinkErr); err != nil {
 		return false, err
@@ -153,12 +154,12 @@ func (k volumeFlatten) restoreChain(ctx context.Context, cmd command.Command, pl
 }
 
 // declareAgain gives the definitions the chain of an unflushed pull, if the volume has had one.
-func (k volumeFlatten) declareAgain(ctx context.Context, content storage.Volume) error {
+func (k volumeFlatten) declareAgain(ctx context.Context, key string, content storage.Volume) error {
 	unflushed, found := errors.AsType[*storage.UnflushedError](content.LinkErr)
 	if !found {
 		return nil
 	}
-	_, err := k.Redeclare(ctx, content.Volume, unflushed.Images())
+	_, err := k.Redeclare(ctx, key, content.Volume, unflushed.Images())
 	return err
 }
 

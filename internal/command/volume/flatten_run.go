@@ -76,7 +76,7 @@ func (k volumeFlatten) startJob(ctx context.Context, work activation.Work, plan 
 
 	// An unflushed pull is undone first, in the definitions and in the header. The header then overrules the link tag,
 	// which is safe because the job changes the header only after the data.
-	if err := k.declareAgain(ctx, content); err != nil {
+	if err := k.declareAgain(ctx, work.Key, content); err != nil {
 		return err
 	}
 	if err := k.Engine.EntrustLinks(ctx, work); err != nil {

@@ -115,7 +115,7 @@ func (d redeclared) Commit(ctx context.Context) (lost string, err error) {
 	}
 
 	if state == dest.Incomplete {
-		stale, err := d.LockAndRedeclare(ctx, d.Work.Key, volume, d.backing)
+		stale, err := d.Redeclare(ctx, d.Work.Key, volume, d.backing)
 		if deps.Retryable(ctx, err) {
 			return "", err
 		}

@@ -4,11 +4,12 @@ import (
 	"context"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/disk/storage"
 )
 
 // redeclare is layers.Links.Redeclare.
 func (n *Node) redeclare(ctx context.Context, v model.Volume, unflushed *storage.UnflushedError) error {
-	_, err := n.Deps().Redeclare(ctx, v, unflushed.Images())
+	_, err := n.Deps().Redeclare(ctx, definition.NoCommand, v, unflushed.Images())
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/base/wait"
+	"virtlvm/internal/cluster/definition"
 )
 
 // repairDefinitions corrects the definitions that an earlier release has left unable to start. It returns when it has
@@ -36,7 +37,8 @@ func (n *Node) repairRemaining(ctx context.Context, done map[string]bool) bool {
 		}
 		if !n.Commands().WorksOn(ctx, model.VolumeID{LV: dom.UUID}) {
 			reporting := api.WithWarnings(ctx, func(w api.Warning) { n.Engine.Health.Event(api.EventGuest, dom.Name, w.Message) })
-			done[dom.UUID] = n.Deps().Updater().Repair(reporting, dom.UUID) == nil // a start reports the error
+			err := n.Deps().Editor().Edit(reporting, definition.NoCommand, definition.Guest{Name: dom.Name, UUID: dom.UUID}, definition.Repair())
+			done[dom.UUID] = err == nil // a start reports the error
 		}
 		complete = complete && done[dom.UUID]
 	}

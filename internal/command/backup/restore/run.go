@@ -78,7 +78,7 @@ func (k restorer) lockRecord(ctx context.Context, w activation.Work, p plan) err
 	if p.Lost.Record {
 		return nil
 	}
-	writer, err := k.Records().Open(ctx, w, p.UUID, "", "")
+	writer, err := k.Records().Await(ctx, w, p.UUID, "", "")
 	if errors.Is(err, record.ErrNone) {
 		return nil
 	}

@@ -76,7 +76,7 @@ func (k tester) writeGuest(ctx context.Context, key string, p testPlan) error {
 			return err
 		}
 	}
-	xml, err := k.Updater().Finish(ctx, g.xml)
+	xml, err := k.Editor().Finish(ctx, g.xml)
 	if err != nil {
 		return err
 	}

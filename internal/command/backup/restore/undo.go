@@ -8,9 +8,9 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/definition"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
 )
@@ -116,7 +116,7 @@ func (p undoPlan) done() command.Verdict {
 }
 
 func (k undoer) run(ctx context.Context, c command.Command, w activation.Work, p undoPlan) error {
-	if _, err := k.Records().Open(ctx, w, p.UUID, "", ""); err != nil {
+	if _, err := k.Records().Await(ctx, w, p.UUID, "", ""); err != nil {
 		return err
 	}
 	state, last, err := k.stateOfUndo(ctx, c.Key, p)
@@ -204,8 +204,8 @@ func (k undoer) install(ctx context.Context, w activation.Work, p undoPlan, last
 	if err := restorer(k).attributeDropped(ctx, w, p.asRestore()); err != nil {
 		return err
 	}
-	change := definition.Change{Guest: p.Name, UUID: p.UUID, Definition: string(doc), State: last.State, KeepState: w.Key}
-	return k.Updater().Apply(ctx, change)
+	previous := definition.Layers{Definition: string(doc), State: last.State, KeepState: w.Key}
+	return k.Editor().Edit(ctx, w.Key, definition.Guest{Name: p.Name, UUID: p.UUID}, definition.Switch(previous))
 }
 
 // recoverUndo completes an undo that has passed its commit point.

@@ -60,7 +60,7 @@ func (k deleter) Start(ctx context.Context, c command.Command, p plan) error {
 	}
 
 	if !p.deletesVolumes() {
-		writer, err := k.Records().Open(ctx, w, p.UUID, p.Guest, p.VG)
+		writer, err := k.Records().Await(ctx, w, p.UUID, p.Guest, p.VG)
 		if err != nil {
 			return err
 		}

@@ -8,8 +8,8 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/definition"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 )
@@ -86,7 +86,7 @@ func (k Migration) finishOffline(
 	}
 
 	// The copies are equal now, so this matters only for later edits.
-	claimErr := k.Updater().Send(ctx, plan.To, definition.Change{Guest: plan.Guest, UUID: plan.UUID, Claim: true})
+	claimErr := k.Editor().HandOver(ctx, definition.Guest{Name: plan.Guest, UUID: plan.UUID}, plan.To)
 	tolerate.Warn(ctx, "make "+plan.To+" the host of guest "+plan.Guest, claimErr)
 
 	return k.transferLocks(ctx, cmd, plan, notes)

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
@@ -188,6 +189,6 @@ func (r *stateReceiver) withdraw(ctx context.Context, _ string, request stateReq
 				return api.None{}, deps.InUse("the guest has changed its %s state there", location.Name)
 			}
 		}
-		return api.None{}, r.Virt.Undefine(ctx, request.UUID)
+		return api.None{}, r.Editor().Edit(ctx, request.Command, definition.Guest{UUID: request.UUID}, definition.Undefine())
 	})
 }

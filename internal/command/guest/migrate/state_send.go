@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
@@ -70,7 +71,7 @@ func (k Migration) moveState(ctx context.Context, cmd command.Command, plan Migr
 		return answer.note(plan.To), err
 	}
 	if plan.UndefineSource {
-		if err := k.Virt.Undefine(ctx, plan.UUID); err != nil {
+		if err := k.Editor().Edit(ctx, cmd.Key, definition.Guest{Name: plan.Guest, UUID: plan.UUID}, definition.Undefine()); err != nil {
 			return answer.note(plan.To), err
 		}
 	}

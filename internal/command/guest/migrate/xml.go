@@ -40,7 +40,7 @@ func (k Migration) writeCorrectedXML(ctx context.Context, plan MigrationPlan, wh
 	if err != nil {
 		return "", err
 	}
-	document, err = k.Updater().Finish(ctx, document)
+	document, err = k.Editor().Finish(ctx, document)
 	if err != nil {
 		return "", err
 	}

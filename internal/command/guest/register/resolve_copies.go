@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/membership"
@@ -71,5 +72,5 @@ func (k resolve) spreadCopy(ctx context.Context, key string, plan membership.Pla
 			return err
 		}
 	}
-	return k.Updater().SpreadDisks(ctx, plan.Guest, plan.UUID)
+	return k.Editor().Edit(ctx, key, definition.Guest{Name: plan.Guest, UUID: plan.UUID}, definition.DisksAsHere())
 }

@@ -212,7 +212,7 @@ func (k renamer) prepare(ctx context.Context, c command.Command, p plan) error {
 		return deps.InUse("%s was restarted during the command; repeat it", k.Host)
 	}
 	w := activation.Work{Key: c.Key}
-	if wr, err := k.Records().Open(ctx, w, p.UUID, "", ""); err == nil {
+	if wr, err := k.Records().Await(ctx, w, p.UUID, "", ""); err == nil {
 		if err := deps.CheckFinished(wr.Record); err != nil {
 			return err
 		}

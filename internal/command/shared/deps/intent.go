@@ -56,10 +56,10 @@ func (in Intents) Intend(ctx context.Context, w activation.Work, g User, kind st
 	if g.UUID == "" {
 		return i, nil
 	}
-	i.writer, err = in.Records.Open(ctx, w, g.UUID, "", "")
+	i.writer, err = in.Records.Await(ctx, w, g.UUID, "", "")
 	if errors.Is(err, record.ErrNone) {
 		for _, name := range volumes {
-			if i.writer, err = in.Records.Open(ctx, w, g.UUID, g.Guest, VGOf(name)); err == nil || Retryable(ctx, err) {
+			if i.writer, err = in.Records.Await(ctx, w, g.UUID, g.Guest, VGOf(name)); err == nil || Retryable(ctx, err) {
 				break
 			}
 		}
@@ -77,6 +77,8 @@ func (in Intents) Intend(ctx context.Context, w activation.Work, g User, kind st
 	case i.Command != "" && kind != api.KindBackupRestore && w.Guest == "" && in.blocked(ctx, g): // otherwise that intent is obsolete
 		return i, CheckFinished(i.writer.Record)
 	}
+	// The command's edits of the definition build on this copy. They report a record that cannot take them.
+	tolerate.Log(ctx, "update a guest from its record", in.Registry.Refresh(ctx, g.UUID))
 	*i.Intent = record.Intent{Version: i.Version, Command: w.Key, Kind: kind, Host: in.Local.Name}
 	if i.Plan, err = json.Marshal(plan); err != nil {
 		return i, err

@@ -2,15 +2,9 @@ package deps
 
 import (
 	"context"
-	"slices"
-	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/model"
-	"virtlvm/internal/base/view"
-	"virtlvm/internal/base/wait"
 	"virtlvm/internal/cluster/lookup"
-	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command/shared/definition"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/running"
@@ -46,49 +40,6 @@ func (d Deps) LockDefinition(ctx context.Context, key, uuid string) error {
 		return err
 	}
 	return d.Registry.Refresh(ctx, uuid)
-}
-
-// recordPatience is how long a command that has done its work on a volume waits for the record of the guest.
-const recordPatience = 30 * time.Second
-
-// lockIfStopped is LockDefinition for a command on a volume, whose guest may be anywhere. It updates this host's copy in any case.
-func (d Deps) lockIfStopped(ctx context.Context, key, uuid string) error {
-	err := d.tryLockIfStopped(ctx, key, uuid)
-	if !record.Locked(err) {
-		return err
-	}
-
-	defer api.WaitingFor(ctx, "the record of the guest")()
-	deadline := time.Now().Add(recordPatience)
-	for record.Locked(err) && time.Now().Before(deadline) {
-		if !wait.Sleep(ctx, time.Second) {
-			return ctx.Err()
-		}
-		view.Refresh(ctx)
-		err = d.tryLockIfStopped(ctx, key, uuid)
-	}
-	return err
-}
-
-func (d Deps) tryLockIfStopped(ctx context.Context, key, uuid string) error {
-	if err := d.Registry.Refresh(ctx, uuid); err != nil {
-		return err
-	}
-	entry, registered := d.Registry.Lookup(uuid)
-	if !registered || entry.Guest == nil {
-		return nil
-	}
-
-	// The host of a running guest fetches the edit, and the lock would refuse an automatic restart.
-	mayRun := entry.Guest.Run.Open || entry.Guest.Run.Wanted
-	// Another command on this host edits the same copy.
-	isLockedHere := slices.ContainsFunc(d.Engine.HoldsOf(entry.Volume.ID), func(h model.Hold) bool {
-		return h.Phase == model.PhaseHeld && !model.IsRegistry(h.Owner)
-	})
-	if mayRun || isLockedHere {
-		return nil
-	}
-	return d.LockDefinition(ctx, key, uuid)
 }
 
 // SpreadDrive is definition.Updater.SpreadDrive for a command that has succeeded on this host, so a failure is a warning.

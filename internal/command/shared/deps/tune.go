@@ -4,15 +4,13 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/command/shared/definition"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/rpc"
 )
 
 // FitCache enlarges the metadata cache in the definitions that have a volume as a disk, after a command has enlarged its
-// image or made it qcow2. Only the guest's speed depends on it, so a failure is a warning. The command with the key must have
-// released its holds.
+// image or made it qcow2. Only the guest's speed depends on it, so a failure is a warning.
 func (d Deps) FitCache(ctx context.Context, key, volume string) {
 	v, err := d.Engine.Lookup(ctx, volume)
 	if err != nil || !definition.MayNeedCache(v) {
@@ -36,20 +34,8 @@ func (d Deps) FitCache(ctx context.Context, key, volume string) {
 		if !lacks(d.Lookup().Document(u.Guest)) {
 			continue
 		}
-		change := definition.Change{Guest: u.Guest, UUID: u.UUID, Edit: &derive.Edit{Tuning: t}}
-		if err := d.applyLocked(ctx, key, change); err != nil {
+		if err := d.Editor().Edit(ctx, key, definition.Guest{Name: u.Guest, UUID: u.UUID}, definition.Caches(t.Caches)); err != nil {
 			api.Warn(ctx, api.WarnOther, "", "cannot enlarge the metadata cache of disk %s: %v; run 'virtlvm guest set %s --tune-disks'", u.Target, err, u.Guest)
 		}
 	}
-}
-
-// applyLocked changes a definition under the lock of its record, and then releases the holds of the command.
-func (d Deps) applyLocked(ctx context.Context, key string, change definition.Change) error {
-	err := d.lockIfStopped(ctx, key, change.UUID)
-	if err == nil {
-		err = d.Updater().Apply(ctx, change)
-	}
-	_, unreleased := ReleaseHolds(ctx, d.Engine, key)
-	tolerate.Log(ctx, "release a guest record", unreleased) // the daemon releases what an ended command still holds
-	return err
 }

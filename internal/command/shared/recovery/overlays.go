@@ -6,7 +6,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/shared/definition"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -31,8 +31,8 @@ func followOverlay(ctx context.Context, d deps.Deps, dom *domain.Domain, disk do
 	if err := d.Engine.Free(ctx, activation.Work{}, v, model.RoleWritable); err != nil {
 		return false, err
 	}
-	change := definition.Change{Guest: dom.Name, UUID: dom.UUID, Disks: map[string][]api.Image{disk.Target: candidates[0]}}
-	if err := d.Updater().Apply(ctx, change); err != nil {
+	change := definition.Switch(definition.Layers{Disks: map[string][]api.Image{disk.Target: candidates[0]}})
+	if err := d.Editor().Edit(ctx, definition.NoCommand, definition.Guest{Name: dom.Name, UUID: dom.UUID}, change); err != nil {
 		return true, err
 	}
 	api.Warn(ctx, api.WarnRecovered, "", "disk %s continues on %s, the overlay of an interrupted snapshot", disk.Target, candidates[0][0].Path)

@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
@@ -34,7 +35,8 @@ func Guest(ctx context.Context, d deps.Deps, uuid string) (found bool, err error
 		case intent.Command == "", intent.Command == last:
 			more, err := volumes(ctx, d, types, uuid)
 			if err == nil {
-				tolerate.Log(ctx, "repair the definition of a guest", d.Updater().Repair(ctx, uuid)) // the start reports what is wrong
+				repairErr := d.Editor().Edit(ctx, definition.NoCommand, definition.Guest{UUID: uuid}, definition.Repair())
+				tolerate.Log(ctx, "repair the definition of a guest", repairErr) // the start reports what is wrong
 			}
 			return found || more, err
 		case finish == nil:

@@ -2,8 +2,6 @@ package move
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -53,23 +51,11 @@ func (k mover) checkDefinitions(ctx context.Context, disk moveDisk) error {
 		}
 
 		after := rpc.ReplaceSources(before, user.Target, diskSource(current), rpc.DiskSource{Path: pathOf(disk.Dest), Format: disk.ToFormat})
-		if err := k.Updater().Check(ctx, before, after); err != nil {
+		if err := k.Editor().Check(ctx, before, after); err != nil {
 			return deps.Unsupported("disk %s of guest %s cannot become the %s image %s: %v", user.Target, user.Guest, disk.ToFormat, disk.Dest, err)
 		}
 	}
 	return nil
-}
-
-// redefineDisk changes a disk in the guest's definition. If libvirt refuses, the note asks the administrator to do so.
-func (k mover) redefineDisk(
-	ctx context.Context, disk moveDisk, user diskUser, from domain.Source, to rpc.DiskSource,
-) (note string, err error) {
-	err = k.Virt.RedefineDisk(ctx, user.UUID, user.Target, diskSource(from), to)
-	if refused, ok := errors.AsType[*api.Error](err); ok && refused.Kind == api.KindInUse {
-		return fmt.Sprintf("; the definition of guest %s still refers to %s: change it with 'virsh edit %s' (%v)",
-			user.Guest, disk.Volume, user.Guest, err), nil
-	}
-	return "", err
 }
 
 // diskSource converts the <source> of a definition to the form in which a redefinition matches it.

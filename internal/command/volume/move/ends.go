@@ -286,7 +286,7 @@ func (k mover) markComplete(
 		return err
 	}
 	if disk.Chain != nil {
-		if err := k.redefineChain(ctx, disk); err != nil {
+		if err := k.redefineChain(ctx, work.Key, disk); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/definition"
+	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
@@ -59,31 +61,38 @@ func (k mover) finishLightweight(ctx context.Context, cmd command.Command, plan 
 
 	var texts []string
 	for _, user := range disk.Users {
-		defined, current, err := k.definedAt(disk, user, model.VolumeID{})
+		guest := definition.Guest{Name: user.Guest, UUID: user.UUID}
+		change := definition.Drive(user.Target, disk.Volume, func(turn *definition.Turn) error {
+			return k.setPool(ctx, cmd, turn, disk, user, wanted)
+		})
+		err := k.Editor().Edit(ctx, cmd.Key, guest, change.WhereverItRuns())
+		if record.Locked(err) {
+			return deps.NotDone("cannot rename disk %s of guest %s: %v", user.Target, user.Guest, err), nil
+		}
 		if err != nil {
 			return command.Verdict{}, err
 		}
-		if defined != onSource {
-			return deps.NotDone("disk %s of guest %s is no longer on %s", user.Target, user.Guest, disk.Volume), nil
-		}
-
-		if current.Pool != wanted.Pool || current.Volume != wanted.Volume {
-			if cmd.Cancelled != "" {
-				return deps.NotDone("cannot rename disk %s of guest %s: it was cancelled: %s", user.Target, user.Guest, cmd.Cancelled), nil
-			}
-			note, err := k.redefineDisk(ctx, disk, user, current, wanted)
-			if err != nil {
-				return command.Verdict{}, err
-			}
-			if note != "" {
-				return deps.NotDone("cannot rename disk %s of guest %s: %s", user.Target, user.Guest, strings.TrimPrefix(note, "; ")), nil
-			}
-		}
-
 		texts = append(texts, fmt.Sprintf("disk %s of guest %s is %s of storage pool %s", user.Target, user.Guest, lv, plan.ToPool))
-		if err := k.SpreadDrive(ctx, user.Guest, user.UUID, user.Target, disk.Volume); err != nil {
-			return command.Verdict{}, err
-		}
 	}
 	return deps.Done("%s", strings.Join(texts, ", ")), nil
+}
+
+// setPool makes this host's definition of a guest refer to a volume by its new pool. A refusal is of kind in_use.
+func (k mover) setPool(
+	ctx context.Context, cmd command.Command, turn *definition.Turn, disk moveDisk, user diskUser, wanted rpc.DiskSource,
+) error {
+	defined, current, err := k.definedAt(disk, user, model.VolumeID{})
+	if err != nil {
+		return err
+	}
+	if defined != onSource {
+		return deps.InUse("it is no longer on %s", disk.Volume)
+	}
+	if current.Pool == wanted.Pool && current.Volume == wanted.Volume {
+		return nil
+	}
+	if cmd.Cancelled != "" {
+		return deps.InUse("it was cancelled: %s", cmd.Cancelled)
+	}
+	return turn.SetSource(ctx, user.Target, diskSource(current), wanted)
 }

@@ -320,7 +320,7 @@ func (k mover) rollBack(ctx context.Context, work activation.Work, disk liveDisk
 			return "", err
 		}
 	}
-	if err := k.undoDefinition(ctx, disk.moveDisk, disk.dst); err != nil {
+	if err := k.undoDefinition(ctx, work.Key, disk.moveDisk, disk.dst); err != nil {
 		return "", err
 	}
 

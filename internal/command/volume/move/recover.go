@@ -7,10 +7,12 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/rpc"
 )
 
@@ -223,7 +225,7 @@ func (k mover) undoSwitch(ctx context.Context, work activation.Work, disk offlin
 func (s destState) undone() bool { return s.incomplete && s.HasTag(model.TagSuperseded) }
 
 // undoDefinition reverses libvirt's change to this host's definition after Recover has undone the pivot.
-func (k mover) undoDefinition(ctx context.Context, disk moveDisk, dst destState) error {
+func (k mover) undoDefinition(ctx context.Context, key string, disk moveDisk, dst destState) error {
 	user := disk.Users[0]
 	if k.Registered(user.UUID) {
 		// A failure is harmless, because a destination that a definition still has is not removed.
@@ -239,7 +241,10 @@ func (k mover) undoDefinition(ctx context.Context, disk moveDisk, dst destState)
 		return nil
 	}
 	original := rpc.DiskSource{Path: pathOf(disk.Volume), Format: disk.Format}
-	return k.Virt.RedefineDisk(ctx, user.UUID, user.Target, diskSource(current), original)
+	moveBack := definition.Moved(func(turn *definition.Turn, _ *domain.Domain) error {
+		return turn.SetSource(ctx, user.Target, diskSource(current), original)
+	})
+	return k.Editor().Edit(ctx, key, definition.Guest{Name: user.Guest, UUID: user.UUID}, moveBack)
 }
 
 // sourceCurrent reports whether the source is a volume or device that is not superseded, which would precede its pivot.

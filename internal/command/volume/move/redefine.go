@@ -3,10 +3,7 @@ package move
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
-	"sync"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -14,6 +11,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/peer/hosts"
 )
 
 // redefinition is the result of updating the definitions of a cluster.
@@ -39,12 +37,9 @@ func (k mover) redefineAll(ctx context.Context, key string, disk moveDisk, resul
 	}
 	result.fail(local.Failed)
 	warnOfDoubts(ctx, k.Host, local)
-	if err := k.publishDefinitions(ctx, local.Updated, disk.Users); err != nil {
-		return err
-	}
 
 	k.redefineOnPeers(ctx, req, disk, result)
-	if err := k.declareBacking(ctx, disk); err != nil {
+	if err := k.declareBacking(ctx, key, disk); err != nil {
 		return err
 	}
 	return ctx.Err()
@@ -55,30 +50,24 @@ func (k mover) redefineAll(ctx context.Context, key string, disk moveDisk, resul
 func (k mover) redefineOnPeers(ctx context.Context, req api.RedefineFileRequest, disk moveDisk, result *redefinition) {
 	registered := len(disk.Users) == 1 && k.Registered(disk.Users[0].UUID)
 
-	var mu sync.Mutex
-	answers := map[string]api.RedefineAnswer{}
-	missed := k.Updater().Each(ctx, func(host string) error {
-		answer, err := k.askToRedefine(ctx, host, req, disk)
-		mu.Lock()
-		defer mu.Unlock()
-		answers[host] = answer
-		return err
+	others := hosts.Others(ctx, k.Engine, k.Host)
+	answers, missing := hosts.Each(ctx, others, func(ctx context.Context, host string) (api.RedefineAnswer, error) {
+		return k.askToRedefine(ctx, host, req, disk)
 	})
 
-	if !registered { // otherwise publishDefinitions has reported these hosts
-		for _, host := range slices.Sorted(maps.Keys(missed)) {
-			api.Warn(ctx, api.WarnNotUpdated, host, "definitions on %s were not updated (%s): "+
+	if !registered { // otherwise the edit of its definition has reported these hosts
+		for _, missed := range missing {
+			api.Warn(ctx, api.WarnNotUpdated, missed.Host, "definitions on %s were not updated (%s): "+
 				"if a guest there uses %s, change it to %s with 'virtlvm guest resolve GUEST --keep %s' or 'virsh edit'",
-				host, api.OneLine(missed[host].Error()), disk.Volume, pathOf(disk.Dest), k.Host)
+				missed.Host, api.OneLine(missed.Err.Error()), disk.Volume, pathOf(disk.Dest), k.Host)
 		}
 	}
-	for _, host := range slices.Sorted(maps.Keys(answers)) {
-		answer := answers[host]
-		if len(answer.Updated) > 0 {
-			result.notes += fmt.Sprintf("; %s is now also in the definition of %s on %s", disk.Dest, strings.Join(answer.Updated, ", "), host)
+	for _, answer := range answers {
+		if updated := answer.Value.Updated; len(updated) > 0 {
+			result.notes += fmt.Sprintf("; %s is now also in the definition of %s on %s", disk.Dest, strings.Join(updated, ", "), answer.Host)
 		}
-		result.fail(answer.Failed)
-		warnOfDoubts(ctx, host, answer)
+		result.fail(answer.Value.Failed)
+		warnOfDoubts(ctx, answer.Host, answer.Value)
 	}
 }
 
@@ -99,7 +88,7 @@ func (k mover) askToRedefine(ctx context.Context, host string, req api.RedefineF
 
 // declareBacking adds the backing chain of a file that has become a volume to the definitions, because AppArmor's helper
 // cannot read the header of a volume. A host that misses this still has a correct definition.
-func (k mover) declareBacking(ctx context.Context, disk moveDisk) error {
+func (k mover) declareBacking(ctx context.Context, key string, disk moveDisk) error {
 	if disk.Declare == nil || disk.toFile() {
 		return nil
 	}
@@ -107,7 +96,7 @@ func (k mover) declareBacking(ctx context.Context, disk moveDisk) error {
 	if err != nil {
 		return ignoreNotFound(err)
 	}
-	_, err = k.Redeclare(ctx, volume, disk.Declare[1:])
+	_, err = k.Redeclare(ctx, key, volume, disk.Declare[1:])
 	return ignoreNotFound(err)
 }
 
@@ -116,26 +105,6 @@ func ignoreNotFound(err error) error {
 		return nil
 	}
 	return err
-}
-
-// publishDefinitions stores the changed definitions of registered guests, which the other hosts then follow. These are
-// the guests with the given names, and the users of the disk.
-func (k mover) publishDefinitions(ctx context.Context, names []string, users []diskUser) error {
-	for _, user := range users {
-		names = append(names, user.Guest)
-	}
-	slices.Sort(names)
-
-	for _, name := range slices.Compact(names) {
-		entry, registered := k.Registry.Lookup(name)
-		if !registered {
-			continue
-		}
-		if err := k.Updater().Publish(ctx, entry.UUID, false); err != nil {
-			api.Warn(ctx, api.WarnNotUpdated, "", "the record of guest %s is not updated yet: %v", name, err)
-		}
-	}
-	return ctx.Err()
 }
 
 // sourceReused reports whether the source, or its name, is in use again, as it may be after a long interruption.
@@ -174,19 +143,15 @@ func (r *redefinition) verdict(moved string) command.Verdict {
 
 // checkRedefinable refuses a move that a definition on another host could not follow.
 func (k mover) checkRedefinable(ctx context.Context, src storage.Volume, toVG string) error {
-	hosts, err := k.HostsIncluding(ctx, toVG)
+	joined, err := k.HostsIncluding(ctx, toVG)
 	tolerate.Warn(ctx, "check that all hosts of the guest have the destination", err)
 
 	for _, use := range src.Uses {
 		if use.Part != api.PartDisk || use.Host == k.Host {
 			continue
 		}
-		if use.UUID == "" {
-			return deps.Unsupported("%s %s; the virtlvm release there cannot update that definition: upgrade it, or undefine the guest there",
-				src.Name(), storage.Describe(use))
-		}
-		_, joinedHere := hosts[k.Host][toVG]
-		_, joinedThere := hosts[use.Host][toVG]
+		_, joinedHere := joined[k.Host][toVG]
+		_, joinedThere := joined[use.Host][toVG]
 		if joinedHere && !joinedThere {
 			return deps.Unsupported("%s %s; that host has not joined %s: run 'vgchange --lockstart %s' there, or undefine the guest there",
 				src.Name(), storage.Describe(use), toVG, toVG)

@@ -11,6 +11,8 @@ import (
 	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/definition"
+	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/libvirt/domain"
@@ -80,17 +82,34 @@ func (k mover) followMove(
 			return onOther, nil
 		}
 		// A pivot or an earlier attempt has changed the disk, but the definition may be unfinished.
-		return onDest, k.Updater().Refinish(ctx, dom, req.To)
+		return onDest, k.repoint(ctx, req, dom, disk, false)
 	}
 
 	if err := verify(); err != nil {
 		return onSource, err
 	}
+	return onSource, k.repoint(ctx, req, dom, disk, true)
+}
+
+// repoint points a disk of a definition at the destination of a move if it isOnSource, and finishes the definition.
+func (k mover) repoint(ctx context.Context, req api.RedefineFileRequest, dom *domain.Domain, disk domain.Disk, isOnSource bool) error {
 	to := rpc.DiskSource{Path: pathOf(req.To), Format: req.Format}
-	if err := k.Virt.RedefineDisk(ctx, dom.UUID, disk.Target, diskSource(disk.Source), to); err != nil {
-		return onSource, err
+	hasArrived := func(d domain.Disk) bool { return d.Target == disk.Target && k.locate(d.Source) == to.Path }
+
+	gotLock := false
+	change := definition.Moved(func(turn *definition.Turn, now *domain.Domain) error {
+		gotLock = true
+		if !isOnSource || slices.ContainsFunc(now.Disks, hasArrived) { // the record may have had it
+			return nil
+		}
+		return turn.SetSource(ctx, disk.Target, diskSource(disk.Source), to)
+	}, req.To)
+
+	err := k.Editor().Edit(ctx, req.Key, definition.Guest{Name: dom.Name, UUID: dom.UUID}, change)
+	if record.Locked(err) && !gotLock { // the data has moved, so the command must not give up
+		return deps.Undetermined("%v", err)
 	}
-	return onSource, k.Updater().Refinish(ctx, dom, req.To)
+	return err
 }
 
 // hasMoved reports whether a disk in the definition of the guest with the given UUID is the source of a move.

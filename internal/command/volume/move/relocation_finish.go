@@ -11,9 +11,9 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/definition"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/disk/chain"
@@ -284,7 +284,7 @@ func (k mover) retire(ctx context.Context, work activation.Work, volume model.Vo
 }
 
 // redefineChain replaces the backing images that the definitions may declare. It tries all guests, and returns the first error.
-func (k mover) redefineChain(ctx context.Context, disk moveDisk) error {
+func (k mover) redefineChain(ctx context.Context, key string, disk moveDisk) error {
 	images := slices.Clone(disk.Chain)
 	images[0].Path = pathOf(disk.Dest)
 
@@ -292,8 +292,7 @@ func (k mover) redefineChain(ctx context.Context, disk moveDisk) error {
 	quiet := api.WithWarnings(ctx, func(api.Warning) {})
 	var firstErr error
 	for _, user := range disk.Users {
-		change := definition.Change{Guest: user.Guest, UUID: user.UUID, Disks: map[string][]api.Image{user.Target: images}, SameTop: true}
-		err := k.Updater().Apply(quiet, change)
+		err := k.Editor().Edit(quiet, key, definition.Guest{Name: user.Guest, UUID: user.UUID}, definition.Backing(user.Target, images))
 		firstErr = cmp.Or(firstErr, err)
 	}
 	return firstErr

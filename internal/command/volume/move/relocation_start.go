@@ -54,11 +54,14 @@ func (k mover) startRelocation(ctx context.Context, cmd command.Command, plan mo
 // lockSnapshots locks the guest's record, if it has one, which excludes snapshot commands. It fails if the snapshots are
 // no longer those of the plan.
 func (k mover) lockSnapshots(ctx context.Context, work activation.Work, reloc *relocation) error {
-	writer, err := k.Records().Open(ctx, work, reloc.UUID, "", "")
+	writer, err := k.Records().Await(ctx, work, reloc.UUID, "", "")
 	if errors.Is(err, record.ErrNone) {
 		return nil
 	}
 	if err != nil {
+		return err
+	}
+	if err := k.Registry.Refresh(ctx, reloc.UUID); err != nil {
 		return err
 	}
 	if treeDigest(writer.Record) != reloc.Tree {

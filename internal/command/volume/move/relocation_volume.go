@@ -40,7 +40,7 @@ func (k mover) replaceVolume(ctx context.Context, work activation.Work, reloc *r
 
 	// The backing chain is declared first, because a repetition finds the guests by the source.
 	if len(reloc.Backing) > 0 {
-		if _, err := k.Redeclare(ctx, src, reloc.Backing); err != nil {
+		if _, err := k.Redeclare(ctx, work.Key, src, reloc.Backing); err != nil {
 			return "", err
 		}
 	}

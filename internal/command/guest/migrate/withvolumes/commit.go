@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/handoff"
@@ -35,7 +36,7 @@ func (k Mover) commit(ctx context.Context, cmd command.Command, plan Plan, verdi
 			plan.Guest, plan.To, sources.usable[0].Name(), plan.leftovers()), nil
 	}
 
-	err = k.undefine(ctx, plan)
+	err = k.undefine(ctx, cmd.Key, plan)
 	if err != nil && slices.ContainsFunc(k.Engine.HoldsBy(plan.UUID), handoff.Stale) {
 		return deps.NotYet("%s", verdict.Reason), nil // it says how to end the stale source domain
 	}
@@ -137,7 +138,7 @@ func (k Mover) recheckFile(ctx context.Context, cmd command.Command, img image) 
 }
 
 // undefine removes the definition with the old disks, which an interrupted virsh leaves behind.
-func (k Mover) undefine(ctx context.Context, plan Plan) error {
+func (k Mover) undefine(ctx context.Context, key string, plan Plan) error {
 	dom, err := k.Local().Defined(plan.Guest)
 	if err != nil {
 		return err
@@ -150,7 +151,7 @@ func (k Mover) undefine(ctx context.Context, plan Plan) error {
 	if !slices.ContainsFunc(dom.Disks, wasCopied) {
 		return nil
 	}
-	return k.Virt.Undefine(ctx, plan.UUID)
+	return k.Editor().Edit(ctx, key, definition.Guest{Name: plan.Guest, UUID: plan.UUID}, definition.Undefine())
 }
 
 // supersede marks a source so that no guest starts from it, and describes what remains.

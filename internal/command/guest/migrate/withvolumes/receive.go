@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command/guest/migrate"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
@@ -246,7 +247,8 @@ func (r *receiver) discard(ctx context.Context, req request) (string, error) {
 		return "", err
 	}
 	if found.Defined {
-		if err := r.Virt.Undefine(ctx, req.UUID); err != nil {
+		guest := definition.Guest{Name: req.Guest, UUID: req.UUID}
+		if err := r.Editor().Edit(ctx, definition.NoCommand, guest, definition.Undefine()); err != nil {
 			return "", err
 		}
 	}
