@@ -15,7 +15,7 @@ import (
 type catalog []api.Volume
 
 func (c *cluster) catalog(ctx context.Context) (catalog, error) {
-	return askUsable(ctx, c, "", host.Volumes)
+	return askAbout(ctx, c, "", host.Volumes)
 }
 
 // lvName returns the second part of "VG/LV", or else the argument.
@@ -136,7 +136,7 @@ func (c *cluster) describe(ctx context.Context, volumes catalog) (api.Volume, er
 	if err != nil {
 		return v, err
 	}
-	return askUsable(ctx, c, v.Name, host.Volume)
+	return askAbout(ctx, c, v.Name, host.Volume)
 }
 
 // deleteVolumes deletes overlays before their backing images, and the current volume as late as possible.

@@ -41,26 +41,14 @@ func askAbout[T any](ctx context.Context, c *cluster, name string, request func(
 	return ask(ctx, c, func(h host, ctx context.Context) (T, error) { return request(h, ctx, name) })
 }
 
-// usableHost returns a host that answers, and whose release knows everything that the provider sends.
+// usableHost returns a host that answers, and whose release is supported.
 func (c *cluster) usableHost(ctx context.Context) (host, error) {
-	return ask(ctx, c, func(h host, ctx context.Context) (host, error) { return h, checkRelease(ctx, h) })
-}
-
-func checkRelease(ctx context.Context, h host) error {
-	v, err := h.Version(ctx)
-	if err == nil && !v.Has(api.FeatureDisks) {
-		return fmt.Errorf("virtlvm %s on %s is too old for this provider; upgrade it", v.Version, v.Host)
-	}
-	return err
-}
-
-// askUsable is askAbout for an answer that lacks the identities of disks in an earlier release.
-func askUsable[T any](ctx context.Context, c *cluster, name string, request func(host, context.Context, string) (T, error)) (T, error) {
-	return ask(ctx, c, func(h host, ctx context.Context) (none T, _ error) {
-		if err := checkRelease(ctx, h); err != nil {
-			return none, err
+	return ask(ctx, c, func(h host, ctx context.Context) (host, error) {
+		v, err := h.Version(ctx)
+		if err != nil {
+			return h, err
 		}
-		return request(h, ctx, name)
+		return h, v.CheckRelease(v.Host)
 	})
 }
 
@@ -70,7 +58,7 @@ func newRequest(kind string, args any) api.CommandRequest {
 
 // preview returns what a command would do now.
 func (c *cluster) preview(ctx context.Context, kind string, args any) (api.CommandPlan, error) {
-	return askUsable(ctx, c, kind, func(h host, ctx context.Context, kind string) (api.CommandPlan, error) {
+	return askAbout(ctx, c, kind, func(h host, ctx context.Context, kind string) (api.CommandPlan, error) {
 		return h.Plan(ctx, newRequest(kind, args))
 	})
 }

@@ -163,7 +163,7 @@ func readVolumeData(ctx context.Context, c *cluster, m *volumeData) error {
 	if err != nil {
 		return err
 	}
-	v, err := askUsable(ctx, c, name, host.Volume)
+	v, err := askAbout(ctx, c, name, host.Volume)
 	if err != nil {
 		return err
 	}

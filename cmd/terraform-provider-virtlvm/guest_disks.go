@@ -119,7 +119,7 @@ func (u *updater) removeDisk(ctx context.Context, d disk) error {
 	if !d.owned() || !u.owns(volumes.newest().Disk) || !volumes.has(isValid) {
 		return nil
 	}
-	v, err := askUsable(ctx, u.cluster, volumes.newest().Name, host.Volume)
+	v, err := askAbout(ctx, u.cluster, volumes.newest().Name, host.Volume)
 	if err != nil {
 		return err
 	}
@@ -197,7 +197,7 @@ func (u *updater) assign(ctx context.Context, now api.GuestDrive, label string, 
 	}
 	u.assigning.Lock()
 	defer u.assigning.Unlock()
-	v, err := askUsable(ctx, u.cluster, now.Source, host.Volume)
+	v, err := askAbout(ctx, u.cluster, now.Source, host.Volume)
 	if err != nil || !u.owns(v.Disk) { // a virtlvm_volume of this run has taken it
 		return err
 	}
@@ -261,5 +261,5 @@ func (u *updater) obtain(ctx context.Context, label string, d disk) (api.Volume,
 	if err := u.run(ctx, api.KindVolumeCreate, a.Volume, a); err != nil {
 		return api.Volume{}, err
 	}
-	return askUsable(ctx, u.cluster, a.Volume, host.Volume)
+	return askAbout(ctx, u.cluster, a.Volume, host.Volume)
 }

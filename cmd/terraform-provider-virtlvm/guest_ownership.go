@@ -171,7 +171,7 @@ func (c *cluster) readDetached(ctx context.Context, o observed, label string, d 
 	other := o.drive(d.Target)
 	succeeded := other.Target != "" && !other.Disk.Assigned
 	if succeeded && volumes.has(isCurrent) {
-		v, err := askUsable(ctx, c, volumes.newest().Name, host.Volume)
+		v, err := askAbout(ctx, c, volumes.newest().Name, host.Volume)
 		if err != nil {
 			return false, err
 		}

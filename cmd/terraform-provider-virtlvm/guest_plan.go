@@ -55,9 +55,6 @@ func (guests) replacements(ctx context.Context, c *cluster, ch change[guest]) ([
 
 // agrees reports whether a guest already has the value of an attribute.
 func (m guest) agrees(attribute string, now api.GuestSettings) bool {
-	if now.Machine == "" { // its host has an earlier release
-		return false
-	}
 	windows := m.OS.ValueString() == "windows"
 	switch attribute {
 	case "uefi":
@@ -78,7 +75,7 @@ func (c *cluster) checkImported(ctx context.Context, ch change[guest]) error {
 		return nil
 	}
 	o, err := c.observe(ctx, ch.prior.ID.ValueString())
-	if err != nil || o.settings.Machine == "" { // its host has an earlier release
+	if err != nil {
 		return err
 	}
 	if slices.ContainsFunc(names, func(name string) bool { return !ch.next.agrees(name, o.settings) }) {

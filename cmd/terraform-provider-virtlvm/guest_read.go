@@ -27,9 +27,6 @@ type observed struct {
 
 // findGuest returns the guest with a UUID or, failing that, a name. It returns errGone only if all hosts have answered.
 func (c *cluster) findGuest(ctx context.Context, id string) (api.ClusterGuest, error) {
-	if _, err := c.usableHost(ctx); err != nil {
-		return api.ClusterGuest{}, err
-	}
 	all, err := ask(ctx, c, host.ClusterGuests)
 	i := slices.IndexFunc(all.Guests, func(g api.ClusterGuest) bool { return g.UUID == id })
 	if i < 0 {
@@ -79,7 +76,7 @@ func (c *cluster) observe(ctx context.Context, id string) (o observed, err error
 	if o.settings, err = askAbout(ctx, c, o.Name, host.GuestSettings); err != nil {
 		return o, err
 	}
-	all, err := askUsable(ctx, c, o.Name, host.GuestResources)
+	all, err := askAbout(ctx, c, o.Name, host.GuestResources)
 	i := slices.IndexFunc(all, func(r api.GuestResources) bool { return r.UUID == o.UUID })
 	switch {
 	case err != nil:

@@ -217,7 +217,7 @@ func (volumes) read(ctx context.Context, c *cluster, m *volume) error {
 	}
 	v := all.newest()
 	if !v.Thin { // only its header or a definition has the size
-		if v, err = askUsable(ctx, c, v.Name, host.Volume); err != nil {
+		if v, err = askAbout(ctx, c, v.Name, host.Volume); err != nil {
 			return err
 		}
 	}

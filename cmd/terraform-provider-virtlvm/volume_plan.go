@@ -212,7 +212,7 @@ func (volumes) planDelete(ctx context.Context, c *cluster, prior volume) error {
 	if err != nil {
 		return unlessGone(err)
 	}
-	v, err := askUsable(ctx, c, all.newest().Name, host.Volume)
+	v, err := askAbout(ctx, c, all.newest().Name, host.Volume)
 	if len(v.UsedBy) > 0 {
 		warn(ctx, "%s %s; unless this plan destroys that guest, apply the volume's removal from it first", v.Name, v.UsedBy[0])
 	}

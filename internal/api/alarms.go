@@ -17,7 +17,7 @@ const (
 
 // Alarm is a condition that needs attention.
 type Alarm struct {
-	// Identifies the condition for as long as it lasts, such as "host/host2". Releases before 0.2.0 omit it.
+	// Identifies the condition for as long as it lasts, such as "host/host2".
 	Key      string   `json:"key,omitempty"`
 	Kind     string   `json:"kind"`     // such as "break-glass", "pending", "problem", "host", "guest", "network" or "check"
 	Severity string   `json:"severity"` // one of "critical", "warning"
@@ -25,7 +25,7 @@ type Alarm struct {
 	Detail   string   `json:"detail,omitempty"`
 	Remedy   string   `json:"remedy,omitempty"` // absent if the detail includes it
 	Hosts    []string `json:"hosts,omitempty"`  // the hosts that report it
-	// The affected objects, such as guests, by the stable name of each cause. Releases before 0.3.0 omit it.
+	// The affected objects, such as guests, by the stable name of each cause.
 	Causes map[string][]string `json:"causes,omitempty"`
 	// The keys under which release 0.2.0 reported the condition on each host. A silence of one of them applies too.
 	FormerKeys []string `json:"former_keys,omitempty"`

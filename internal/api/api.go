@@ -45,8 +45,8 @@ type Version struct {
 	ProtocolMinor int    `json:"protocol_minor"`    // adjacent minor versions are compatible
 	Host          string `json:"host,omitempty"`    // name of the daemon's host in the cluster
 	Peer          string `json:"peer,omitempty"`    // the caller's host name; only on the peer socket
-	Extends       bool   `json:"extends,omitempty"` // the daemon extends thin volumes
-	// Features names what the daemon can do, such as "command-recovery". Earlier releases omit it.
+	Extends       bool   `json:"extends,omitempty"` // always true
+	// Features names what the daemon can do, such as "command-recovery".
 	Features []string `json:"features,omitempty"`
 }
 

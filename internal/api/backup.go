@@ -29,7 +29,7 @@ type BackupCreateArgs struct {
 	Full  bool   `json:"full,omitempty"` // start a new chain
 	// Compare compares each whole disk with the previous backup, stores what its dirty bitmap has missed, and then raises an alarm.
 	Compare bool `json:"compare,omitempty"`
-	// Compress writes zstd clusters, except for encrypted disks. No host may have a release before 0.5.0.
+	// Compress writes zstd clusters, except for encrypted disks.
 	Compress bool `json:"compress,omitempty"`
 	// ExcludeDisks lists the targets of disks to leave out, in addition to those of backup.exclude.
 	ExcludeDisks []string `json:"exclude_disks,omitempty"`

@@ -7,7 +7,7 @@ const RouteGuestDirectory = "/v1/guests/directory" // GET -> GuestDirectory
 type GuestDirectory struct {
 	Host   string       `json:"host"`   // the host that answers
 	Guests []GuestEntry `json:"guests"` // sorted by name and host
-	// Unreachable lists the hosts whose guests are missing: they did not answer, or run an older release.
+	// Unreachable lists the hosts whose guests are missing: they did not answer.
 	Unreachable []string `json:"unreachable,omitempty"`
 	// Down lists the hosts whose leases have expired. They run no guest, but their definitions are missing.
 	Down []string `json:"down,omitempty"`

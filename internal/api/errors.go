@@ -39,7 +39,7 @@ type Error struct {
 	cause   error  // not on the wire; see WrapError
 }
 
-// Usage explains why a host keeps a volume, without naming either. Older releases do not send it.
+// Usage explains why a host keeps a volume, without naming either.
 type Usage struct {
 	State  string `json:"state"`            // predicate of the volume, such as "is used by guest vm1"
 	Advice string `json:"advice,omitempty"` // what an administrator can do

@@ -1,82 +1,64 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
-	"strings"
 )
 
 // OldestPeer is the earliest release with which this one works in a cluster.
 const OldestPeer = "0.5.0"
 
+// HeaderRelease has the version of a daemon that calls a peer. Releases up to OldestPeer omit it.
+const HeaderRelease = "Virtlvm-Release"
+
 // Features are the names under which a daemon lists what it can do. A released name never changes its meaning.
 const (
-	FeatureThin          = "thin-volumes"      // also storage migration, and the transfer of NVRAM and TPM state
-	FeatureRegistry      = "registered-guests" // records, placement and automatic restart
-	FeaturePolicies      = "backup-policies"
-	FeatureLifecycle     = "guest-lifecycle"  // guest create, rename and delete
-	FeatureRecovery      = "command-recovery" // a start finishes the command of a failed host
-	FeatureNames         = "unique-names"
-	FeaturePersistent    = "persistent-attach"
-	FeatureWarnings      = "warnings"
-	FeatureBackupTests   = "backup-tests"          // also bandwidth limits, and policies that prune only their own backups
-	FeatureConvergence   = "migration-convergence" // also the migration network and TLS
-	FeatureSettings      = "guest-settings"        // guest set, reboot and console, VLANs and delete protection
-	FeatureNotifications = "notifications"         // also alarm keys and silences
-	FeatureBuses         = "disk-buses"            // guest attach --bus
-	FeatureSelftest      = "selftest"              // also the test of migration ports, and reports of QEMU crashes
-	FeatureAlarmCauses   = "alarm-causes"          // also alarms about guests, links and checks, and the formats of chat services
-	FeatureFailover      = "failover"              // after a lost network, a panic and a shutdown; also host drain --restart
-	FeatureOffsite       = "off-site-copies"       // also cluster restore, the placement of backup tests, and guest set --freeze
-	FeatureTags          = "tags"                  // also the audit log
-	FeatureSavedMemory   = "saved-memory"          // saves mark volumes, and writers void the marks
-	FeatureGate          = "gate"                  // the destination of a migration announces its takeover
-	FeatureComparisons   = "backup-comparisons"
-	FeatureDisks         = "disk-identities"    // also changes of a cloud-init seed, and guest import --tag
-	FeatureStorageFaults = "storage-faults"     // copies of VG metadata, and hosts that miss a LUN
-	FeatureRetraction    = "retraction"         // the destination of a failed migration retracts its takeover
-	FeatureCompression   = "compressed-backups" // also backup policy run, single files, and the undoing of a restore
-	FeatureEveryday      = "everyday-commands"  // volume prune, new disks, clones of snapshots, options of revert and restore
-	FeatureSafeDefaults  = "safe-defaults"      // the peer calls and arguments that are newer than 0.5.0
+	featureOfOldestPeer = "everyday-commands"
+	FeatureSafeDefaults = "safe-defaults" // the peer calls and arguments that are newer than 0.5.0
 )
 
-// Features returns those of this release, oldest first.
+// Features returns those of this release, oldest first. Release 0.5.0 asks its peers for each of the names that it has.
 func Features() []string {
 	return []string{
-		FeatureThin, FeatureRegistry, FeaturePolicies, FeatureLifecycle, FeatureRecovery, FeatureNames, FeaturePersistent, FeatureWarnings,
-		FeatureBackupTests, FeatureConvergence, FeatureSettings, FeatureNotifications, FeatureBuses, FeatureSelftest, FeatureAlarmCauses,
-		FeatureFailover, FeatureOffsite, FeatureTags, FeatureSavedMemory, FeatureGate, FeatureComparisons, FeatureDisks,
-		FeatureStorageFaults, FeatureRetraction, FeatureCompression, FeatureEveryday, FeatureSafeDefaults,
+		"thin-volumes", "registered-guests", "backup-policies", "guest-lifecycle", "command-recovery", "unique-names",
+		"persistent-attach", "warnings", "backup-tests", "migration-convergence", "guest-settings", "notifications", "disk-buses",
+		"selftest", "alarm-causes", "failover", "off-site-copies", "tags", "saved-memory", "gate", "backup-comparisons",
+		"disk-identities", "storage-faults", "retraction", "compressed-backups", featureOfOldestPeer, FeatureSafeDefaults,
 	}
 }
 
-// Has reports whether a daemon has a feature. It derives those of the releases that list none.
-func (v Version) Has(feature string) bool {
-	switch {
-	case v.Features != nil:
-		return slices.Contains(v.Features, feature)
-	case feature == FeatureThin, feature == FeatureRegistry:
-		return v.Extends
-	case feature == FeaturePolicies, feature == FeatureLifecycle:
-		return v.Extends && !strings.Contains(v.Version+v.Commit, "5282abb")
-	}
-	return false
-}
+// Has reports whether a daemon has a feature.
+func (v Version) Has(feature string) bool { return slices.Contains(v.Features, feature) }
 
 // Lacks returns the features of this release that a daemon does not have.
 func (v Version) Lacks() []string { return slices.DeleteFunc(Features(), v.Has) }
 
-// Require returns an error if a host cannot be asked, or lacks a feature.
-func Require(ctx context.Context, via Caller, host, feature string) error {
-	hello, err := CallHello.Do(ctx, via, host, None{})
-	if err != nil || hello.Version.Has(feature) {
-		return err
+// CheckRelease refuses the daemon of a host if its release is earlier than OldestPeer. The error has KindUnreachable, because
+// nothing can be learned from that host or sent to it, and Answered is true of it, because the host is up.
+func (v Version) CheckRelease(host string) error {
+	if v.Has(featureOfOldestPeer) {
+		return nil
 	}
-	return lacks(host, feature)
+	refused := &RefusedRelease{Host: host, Version: OneLine(cmp.Or(v.Version, Unknown))}
+	return WrapError(KindUnreachable, refused.Error()+"; "+refused.Remedy(), refused)
 }
 
-// Outdated reports whether an error of Require or of a PeerCall means that the host lacks the feature.
+// RefusedRelease is in the chain of an error of CheckRelease.
+type RefusedRelease struct{ Host, Version string }
+
+func (r *RefusedRelease) Error() string {
+	return r.Host + " runs virtlvm " + r.Version + ", but this release needs " + OldestPeer + " or later on every host"
+}
+
+// Remedy says what to do.
+func (r *RefusedRelease) Remedy() string { return "upgrade virtlvm on " + r.Host }
+
+// Answered marks the error as coming from a reachable host.
+func (*RefusedRelease) Answered() {}
+
+// Outdated reports whether the error of a PeerCall means that the host lacks its feature.
 func Outdated(err error) bool { return errors.Is(err, outdatedError{}) }
 
 type outdatedError struct{}
@@ -86,4 +68,43 @@ func (outdatedError) Answered()     {}
 
 func lacks(host, feature string) error {
 	return WrapError(KindUnsupported, "virtlvm on "+host+" is too old: it lacks the feature "+feature+"; upgrade it", outdatedError{})
+}
+
+// The features of OldestPeer.
+const (
+	FeatureThin          = "thin-volumes"
+	FeatureRegistry      = "registered-guests"
+	FeaturePolicies      = "backup-policies"
+	FeatureLifecycle     = "guest-lifecycle"
+	FeatureRecovery      = "command-recovery"
+	FeatureNames         = "unique-names"
+	FeaturePersistent    = "persistent-attach"
+	FeatureWarnings      = "warnings"
+	FeatureBackupTests   = "backup-tests"
+	FeatureConvergence   = "migration-convergence"
+	FeatureSettings      = "guest-settings"
+	FeatureNotifications = "notifications"
+	FeatureBuses         = "disk-buses"
+	FeatureSelftest      = "selftest"
+	FeatureAlarmCauses   = "alarm-causes"
+	FeatureFailover      = "failover"
+	FeatureOffsite       = "off-site-copies"
+	FeatureTags          = "tags"
+	FeatureSavedMemory   = "saved-memory"
+	FeatureGate          = "gate"
+	FeatureComparisons   = "backup-comparisons"
+	FeatureDisks         = "disk-identities"
+	FeatureStorageFaults = "storage-faults"
+	FeatureRetraction    = "retraction"
+	FeatureCompression   = "compressed-backups"
+	FeatureEveryday      = "everyday-commands"
+)
+
+// Require returns an error if a host cannot be asked, or lacks a feature.
+func Require(ctx context.Context, via Caller, host, feature string) error {
+	hello, err := CallHello.Do(ctx, via, host, None{})
+	if err != nil || hello.Version.Has(feature) {
+		return err
+	}
+	return lacks(host, feature)
 }

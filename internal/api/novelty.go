@@ -14,6 +14,11 @@ func Novelty(kind string, args json.RawMessage) string {
 	}
 }
 
+// RefuseNovelty returns the error for a command that a host with release 0.5.0 cannot run.
+func RefuseNovelty(host, kind, novelty string) error {
+	return Errorf(KindUnsupported, "cannot run %s on %s: its release, %s, cannot %s; upgrade virtlvm there", kind, host, OldestPeer, novelty)
+}
+
 func noveltyOf[A any](args json.RawMessage, judge func(A) string) string {
 	var a A
 	if json.Unmarshal(args, &a) != nil {

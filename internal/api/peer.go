@@ -11,10 +11,9 @@ type LendRequest struct {
 	Patience time.Duration `json:"patience,omitempty"` // how long the source may wait, in nanoseconds; 0 selects its default
 	// CopyChecked is set if the migration copies storage only to disks that a command has created for it.
 	CopyChecked bool `json:"copy_checked,omitempty"`
-	// VerifiesCopy is set if the destination refuses to start a storage copy onto a shared volume.
+	// VerifiesCopy and Extends are always set. A source with release 0.5.0 refuses some migrations without them.
 	VerifiesCopy bool `json:"verifies_copy,omitempty"`
-	// Extends is set if the destination can extend thin volumes and keep the records of registered guests.
-	Extends bool `json:"extends,omitempty"`
+	Extends      bool `json:"extends,omitempty"`
 }
 
 // LendAnswer is the source's answer; a refusal is an Error.
@@ -66,7 +65,7 @@ type WritersAnswer struct {
 	Volume string      `json:"volume,omitempty"` // "vg/lv"
 	Guest  string      `json:"guest,omitempty"`
 	Saved  bool        `json:"saved,omitempty"`  // the guest has a managed-save image; such guests are reported first
-	Format string      `json:"format,omitempty"` // image format in the definition; older releases omit it
+	Format string      `json:"format,omitempty"` // image format in the definition
 	Uses   []VolumeUse `json:"uses,omitempty"`   // every dependency
 }
 

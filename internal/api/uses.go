@@ -34,7 +34,7 @@ type VolumeUse struct {
 	Volume  string `json:"volume,omitempty"` // "vg/lv"
 	Host    string `json:"host"`
 	Guest   string `json:"guest"`
-	UUID    string `json:"uuid,omitempty"`   // of the guest; empty if its host runs an older release
+	UUID    string `json:"uuid,omitempty"`   // of the guest
 	Target  string `json:"target,omitempty"` // "vda", "nvram"
 	Part    Part   `json:"part"`
 	Role    string `json:"role,omitempty"`

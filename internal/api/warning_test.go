@@ -1,6 +1,7 @@
 package api
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -19,8 +20,9 @@ func TestSplitWarnings(t *testing.T) {
 }
 
 func TestFeaturesOfEarlierReleases(t *testing.T) {
-	assert.Equal(t, Features(), Version{Commit: "553d5dd"}.Lacks())
-	assert.Equal(t, FeaturePolicies, Version{Commit: "5282abb", Extends: true}.Lacks()[0])
-	assert.Equal(t, FeatureRecovery, Version{Commit: "e2709d5", Extends: true}.Lacks()[0])
+	previous := Version{Features: Features()[:slices.Index(Features(), FeatureSafeDefaults)]}
+	assert.Len(t, previous.Features, 26, "0.5.0 asks for each of its names")
+	assert.Equal(t, []string{FeatureSafeDefaults}, previous.Lacks())
+	assert.NoError(t, previous.CheckRelease("kvm-b"))
 	assert.Empty(t, Version{Features: Features()}.Lacks())
 }

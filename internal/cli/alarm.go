@@ -39,7 +39,7 @@ func (p *program) alarmListCommand() *cli.Command {
 			alarms, err := ask(c, time.Minute, func(d *client.Client, ctx context.Context) ([]api.Alarm, error) {
 				alarms, err := d.Alarms(ctx)
 				if err == nil && !c.Bool("json") {
-					silences, _ = d.Silences(ctx) //nolint:errcheck // an older daemon has none, and any other failure is an alarm
+					silences, _ = d.Silences(ctx) //nolint:errcheck // the failure is an alarm
 				}
 				return alarms, err
 			})
@@ -105,7 +105,7 @@ func (p *program) alarmList(headline string, alarms []api.Alarm, silences []api.
 }
 
 func alarmLabel(a api.Alarm) string {
-	label := strings.TrimPrefix(a.Key+": ", ": ") + a.Severity // an older daemon sends no key
+	label := a.Key + ": " + a.Severity
 	return label + after(" on ", list(a.Hosts)) + after(", silenced until ", stamp(a.SilencedUntil))
 }
 

@@ -62,6 +62,7 @@ func newFakeCluster(t *testing.T) *fakeCluster {
 		api.RouteGuestResources: []api.GuestResources{
 			{Name: "vm1", UUID: vm1UUID, CPUs: 2, Memory: 2 << 30, Drives: []api.GuestDrive{drive}},
 		},
+		api.RouteVersion:           api.Version{Features: api.Features()},
 		api.RouteGuestDisk:         drive,
 		api.RouteSnapshots:         []api.GuestSnapshot{{Guest: "vm1", Name: "before", Created: noon}},
 		api.RouteCommands:          []api.Command{done},

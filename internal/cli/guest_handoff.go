@@ -9,7 +9,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/base/summary"
 	"virtlvm/internal/client"
 	"virtlvm/internal/config/parse"
 )
@@ -38,7 +37,6 @@ func (p *program) guestHandoffCommand() *cli.Command {
 }
 
 func (p *program) handoff(h api.GuestHandoff) error {
-	summary.LabelMigrations(h.Migrations) // an older daemon does not
 	for i, m := range h.Migrations {
 		if i > 0 {
 			p.printf("\n")

@@ -30,7 +30,7 @@ type dialKey struct{}
 
 func localClient(c *cli.Context) *client.Client {
 	dial, _ := c.Context.Value(dialKey{}).(func(context.Context) (net.Conn, error))
-	return client.New(client.Options{Socket: c.String("socket"), Dial: dial})
+	return client.New(client.Options{Socket: c.String("socket"), Dial: dial, CheckRelease: true})
 }
 
 // connect returns a client of the local daemon, or of the one that --host selects. done closes it.

@@ -22,6 +22,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/daemon/server"
 )
 
@@ -96,7 +97,7 @@ func checkExit(ts *testscript.TestScript, want string, got int) {
 }
 
 // startDaemon implements `daemon DIR [PEER_SOCKET]`. It serves each route from the file of that name under DIR
-// and logs to the file `requests`. An api.Error is sent with its status, and invalid JSON unchanged.
+// and logs all but the version to `requests`. An api.Error is sent with its status, and invalid JSON unchanged.
 func startDaemon(ts *testscript.TestScript, _ bool, args []string) {
 	dir := ts.MkAbs(args[0])
 	socket := ts.Getenv("VIRTLVM_SOCKET")
@@ -112,7 +113,7 @@ func startDaemon(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(err)
 	srv := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
-		if err == nil {
+		if err == nil && r.URL.Path != api.RouteVersion {
 			_, err = fmt.Fprintln(requests, strings.TrimSpace(fmt.Sprintf("%s %s %s", r.Method, r.URL, body)))
 		}
 		if err == nil {
@@ -142,6 +143,9 @@ func canned(w http.ResponseWriter, dir, route string) error {
 	if errors.Is(err, syscall.EISDIR) { // the route is also a prefix of others
 		data, err = os.ReadFile(filepath.Join(dir, route, "index"))
 	}
+	if errors.Is(err, fs.ErrNotExist) && route == api.RouteVersion {
+		return send(w, http.StatusOK, api.Version{Features: api.Features()})
+	}
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		http.NotFound(w, nil)
 		return nil
@@ -161,6 +165,9 @@ func canned(w http.ResponseWriter, dir, route string) error {
 	answer := answerOf(route)
 	if err := strict(data, answer); err != nil {
 		return err
+	}
+	if status, ok := answer.(*api.Status); ok { // as the daemon does
+		status.Alarms = append(alarm.OfFields(*status), status.Alarms...)
 	}
 	return send(w, http.StatusOK, answer)
 }

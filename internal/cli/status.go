@@ -56,31 +56,24 @@ func otherAlarms(ctx context.Context, d *client.Client, s api.Status) (texts []s
 	defer cancel()
 	alarms, err := d.Alarms(ctx)
 	switch {
-	case err == nil, api.KindOf(err) == api.KindNotFound: // an older daemon
+	case err == nil:
 	case ctx.Err() != nil:
 		return []string{"unknown, because a host is slow or does not answer; run `virtlvm alarm list`"}
 	default:
 		return []string{"unknown: " + err.Error()}
 	}
 	for _, a := range alarms {
-		if !slices.ContainsFunc(alarmsOf(s), func(own api.Alarm) bool { return own.Key == a.Key && own.Title == a.Title }) {
+		if !slices.ContainsFunc(s.Alarms, func(own api.Alarm) bool { return own.Key == a.Key && own.Title == a.Title }) {
 			texts = append(texts, alarmLabel(a)+": "+alarm.Text(a))
 		}
 	}
 	return texts
 }
 
-func alarmsOf(s api.Status) []api.Alarm {
-	if s.Alarms == nil { // an older daemon sends none
-		return alarm.OfOlderStatus(s)
-	}
-	return s.Alarms
-}
-
-func needsAttention(s api.Status) bool { return len(alarmsOf(s)) > 0 }
+func needsAttention(s api.Status) bool { return len(s.Alarms) > 0 }
 
 func statusProblems(s api.Status) (problems []string) {
-	for _, a := range alarmsOf(s) {
+	for _, a := range s.Alarms {
 		if a.Kind == alarm.KindProblem {
 			problems = append(problems, alarm.Line(a))
 		}
@@ -174,7 +167,7 @@ func (p *program) groups(vgs []api.VG) error {
 	return p.table("VG|LOCK TYPE|IN SCOPE|LOCKSPACE|VOLUMES|HELD|STUCK", rows)
 }
 
-// capacity prints the space of the managed VGs, which an older daemon does not report.
+// capacity prints the space of the managed VGs.
 func (p *program) capacity(vgs []api.VG) error {
 	var rows [][]string
 	for _, vg := range vgs {

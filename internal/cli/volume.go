@@ -103,7 +103,7 @@ func diskOf(v api.Volume) string {
 }
 
 func (p *program) volumePurposes(volumes []api.Volume) error {
-	if volumes[0].Purpose == "" { // an older daemon
+	if volumes[0].Purpose == "" { // with --local
 		return p.volumeList(volumes)
 	}
 	return p.table("VOLUME|GUEST|PURPOSE|SIZE|VIRTUAL|USED|FORMAT|HOLDERS", collect(volumes, func(v api.Volume) []string {

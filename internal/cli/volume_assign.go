@@ -34,9 +34,6 @@ func (p *program) volumeAssignCommand() *cli.Command {
 }
 
 func (p *program) diskIdentity(d api.DiskIdentity) {
-	if d.ID == "" { // the daemon has an earlier release
-		return
-	}
 	p.field("disk", d.ID)
 	p.field("owner", d.Owner)
 	if d.Assigned {

@@ -67,7 +67,11 @@ func watching(t *testing.T, answers ...*api.Command) (socket string, asked *atom
 	socket, asked = filepath.Join(t.TempDir(), "s"), &atomic.Int64{}
 	l, err := net.Listen("unix", socket)
 	require.NoError(t, err)
-	srv := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	srv := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == api.RouteVersion {
+			assert.NoError(t, json.NewEncoder(w).Encode(api.Version{Features: api.Features()}))
+			return
+		}
 		n := int(asked.Add(1)) - 1
 		c := answers[min(n, len(answers)-1)]
 		if c == nil {

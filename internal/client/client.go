@@ -24,6 +24,8 @@ type Options struct {
 	// the host Name. An *api.Error of its own is what a caller gets to see.
 	Dial func(context.Context) (net.Conn, error)
 	Name string
+	// CheckRelease refuses a daemon before api.OldestPeer, at the cost of one request.
+	CheckRelease bool
 }
 
 // Client talks to one daemon. Safe for concurrent use. The deadline of a call is that of
@@ -34,6 +36,13 @@ type Client struct {
 
 // New makes a client. It opens no connection.
 func New(o Options) *Client {
+	c := newClient(o)
+	c.read.unchecked.Store(o.CheckRelease)
+	c.write.unchecked.Store(o.CheckRelease)
+	return c
+}
+
+func newClient(o Options) *Client {
 	if o.Dial != nil {
 		remote := newRemotePool(o.Dial, o.Name)
 		return &Client{read: remote, write: remote}

@@ -348,35 +348,26 @@ func TestFollowRefused(t *testing.T) {
 	assert.Equal(t, api.KindStuck, api.KindOf(c.Follow(t.Context(), -1, nil)))
 }
 
-// A submission is repeated with its key after a broken connection, but only to a daemon that stores keys.
+// A submission is repeated with its key after a broken connection.
 func TestRunIsRepeatedWithItsKey(t *testing.T) {
-	for schema, requests := range map[int]int{7: 1, 9: 2} {
-		rw, _ := sockets(t)
-		keys := make(chan string, 3)
-		serve(t, rw, func(w http.ResponseWriter, r *http.Request) {
-			if r.Method == http.MethodGet {
-				answer(t, w, 200, api.Version{Schema: schema})
-				return
-			}
-			if keys <- r.Header.Get(api.HeaderIdempotencyKey); len(keys) == 1 {
-				panic(http.ErrAbortHandler)
-			}
-			answer(t, w, 202, api.Command{ID: 7})
-		})
-		c := New(Options{Socket: rw})
-		command, err := c.Run(t.Context(), api.CommandRequest{Kind: "volume.create"})
-		require.Len(t, keys, requests)
-		if requests == 1 {
-			assert.Equal(t, api.KindUnknown, api.KindOf(err))
-			continue
+	rw, _ := sockets(t)
+	keys := make(chan string, 3)
+	serve(t, rw, func(w http.ResponseWriter, r *http.Request) {
+		if keys <- r.Header.Get(api.HeaderIdempotencyKey); len(keys) == 1 {
+			panic(http.ErrAbortHandler)
 		}
-		require.NoError(t, err)
-		assert.EqualValues(t, 7, command.ID)
-		_, err = c.Run(t.Context(), api.CommandRequest{Kind: "volume.create"})
-		require.NoError(t, err)
-		first := <-keys
-		assert.NotEmpty(t, first)
-		assert.Equal(t, first, <-keys)
-		assert.NotEqual(t, first, <-keys, "each command has its own key")
-	}
+		answer(t, w, 202, api.Command{ID: 7})
+	})
+	c := New(Options{Socket: rw})
+	command, err := c.Run(t.Context(), api.CommandRequest{Kind: "volume.create"})
+	require.NoError(t, err)
+	require.Len(t, keys, 2)
+	assert.EqualValues(t, 7, command.ID)
+
+	_, err = c.Run(t.Context(), api.CommandRequest{Kind: "volume.create"})
+	require.NoError(t, err)
+	first := <-keys
+	assert.NotEmpty(t, first)
+	assert.Equal(t, first, <-keys)
+	assert.NotEqual(t, first, <-keys, "each command has its own key")
 }

@@ -45,7 +45,7 @@ func NewCluster(addresses []string, socket string) (*Cluster, error) {
 		c.Hosts = append(c.Hosts, Host{address, conn, done})
 	}
 	if len(addresses) == 0 {
-		conn := New(Options{Socket: socket})
+		conn := New(Options{Socket: socket, CheckRelease: true})
 		c.Hosts = []Host{{"", conn, conn.Close}}
 	}
 	return c, nil
@@ -60,6 +60,9 @@ func (c *Cluster) Close() {
 
 // IsAnswer reports whether another host would return the same error.
 func IsAnswer(err error) bool {
+	if _, refused := errors.AsType[*api.RefusedRelease](err); refused {
+		return false
+	}
 	kinds := []api.Kind{api.KindBadRequest, api.KindNotFound, api.KindOutOfScope, api.KindHeld, api.KindInUse, api.KindUnsupported}
 	return err == nil || slices.Contains(kinds, api.KindOf(err))
 }

@@ -49,7 +49,7 @@ func (c *Client) FreshCommand(ctx context.Context, id int64) (api.Command, error
 	return get[api.Command](ctx, c, commandRoute(api.RouteCommand, id), url.Values{"fresh": {"1"}})
 }
 
-// AwaitCommand is FreshCommand after waiting up to a second for the command to end. An older daemon does not wait.
+// AwaitCommand is FreshCommand after waiting up to a second for the command to end.
 func (c *Client) AwaitCommand(ctx context.Context, id int64) (api.Command, error) {
 	return get[api.Command](ctx, c, commandRoute(api.RouteCommand, id), url.Values{"fresh": {"1"}, "wait": {"1"}})
 }
@@ -62,10 +62,13 @@ func (c *Client) Run(ctx context.Context, req api.CommandRequest) (api.Command, 
 
 // RunWithKey is Run with the caller's idempotency key.
 func (c *Client) RunWithKey(ctx context.Context, req api.CommandRequest, key string) (api.Command, error) {
-	// With the canonical name, net/http would repeat the request by itself, even to a daemon that ignores the key.
+	if err := c.checkNovelty(ctx, req); err != nil {
+		return api.Command{}, err
+	}
+	// With the canonical name, net/http would repeat the request by itself, and hide that the first may have arrived.
 	header := http.Header{strings.ToLower(api.HeaderIdempotencyKey): {key}}
 	command, err := roundTrip[api.Command](ctx, c.write, http.MethodPost, api.RouteCommands, nil, header, req)
-	if !errors.Is(err, errBroken) || !c.honoursKeys(ctx) {
+	if !errors.Is(err, errBroken) {
 		return command, err
 	}
 	command, again := roundTrip[api.Command](ctx, c.write, http.MethodPost, api.RouteCommands, nil, header, req)
@@ -75,15 +78,11 @@ func (c *Client) RunWithKey(ctx context.Context, req api.CommandRequest, key str
 	return command, again
 }
 
-// honoursKeys reports whether the daemon responds, and stores idempotency keys.
-func (c *Client) honoursKeys(ctx context.Context) bool {
-	const firstSchema = 9 // that of 0.1.0-dev-921
-	v, err := c.Version(ctx)
-	return err == nil && v.Schema >= firstSchema
-}
-
 // Plan tells what a command would do.
 func (c *Client) Plan(ctx context.Context, req api.CommandRequest) (api.CommandPlan, error) {
+	if err := c.checkNovelty(ctx, req); err != nil {
+		return api.CommandPlan{}, err
+	}
 	return post[api.CommandPlan](ctx, c, api.RouteCommandPlan, req)
 }
 

@@ -12,6 +12,7 @@ import (
 	"net/http/httptrace"
 	"net/url"
 	"strings"
+	"sync/atomic"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/version"
@@ -29,6 +30,8 @@ type pool struct {
 	where   string // "", or " on HOST" where the daemon is another host's
 	origin  string // see api.HeaderOrigin; empty for a local daemon
 	http    *http.Client
+
+	unchecked atomic.Bool // the release of the daemon has yet to be checked
 }
 
 func newPool(sockets []string) *pool {
@@ -94,6 +97,11 @@ func post[T any](ctx context.Context, c *Client, route string, body any) (T, err
 
 func roundTrip[T any](ctx context.Context, d *pool, method, route string, query url.Values, header http.Header, body any) (T, error) {
 	var out T
+	if route != api.RouteVersion {
+		if err := d.checkRelease(ctx); err != nil {
+			return out, err
+		}
+	}
 	req, err := d.newRequest(ctx, method, route, query, body)
 	if err != nil {
 		return out, api.Errorf(api.KindInternal, "cannot build the request: %v", err)

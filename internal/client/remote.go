@@ -26,13 +26,13 @@ const (
 // Reach returns a client of another host's daemon, and the function that closes it.
 func Reach(target api.Target) (conn *Client, done func()) {
 	if target.Socket != "" {
-		conn = New(Options{Socket: target.Socket})
+		conn = New(Options{Socket: target.Socket, CheckRelease: true})
 		return conn, conn.Close
 	}
 	r := &remote{target: target}
 	// A login outlives the request that started it, and ends with the client.
 	ctx, cancel := context.WithCancel(context.Background())
-	conn = New(Options{Dial: func(context.Context) (net.Conn, error) { return r.dial(ctx) }, Name: target.Host})
+	conn = New(Options{Dial: func(context.Context) (net.Conn, error) { return r.dial(ctx) }, Name: target.Host, CheckRelease: true})
 	return conn, func() {
 		conn.Close()
 		cancel()

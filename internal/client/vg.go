@@ -22,15 +22,11 @@ func (c *Client) Space(ctx context.Context) ([]api.VGSpace, error) {
 	return get[[]api.VGSpace](ctx, c, api.RouteSpace, nil)
 }
 
-// VolumesWithPurposes is Volumes with the purpose and the guest of each. An older daemon omits those.
+// VolumesWithPurposes is Volumes with the purpose and the guest of each.
 func (c *Client) VolumesWithPurposes(ctx context.Context, vg string) ([]api.Volume, error) {
 	query := url.Values{"purposes": {"true"}}
 	if vg != "" {
 		query.Set("vg", vg)
 	}
-	all, err := get[[]api.Volume](ctx, c, api.RouteVolumes, query)
-	if api.KindOf(err) == api.KindBadRequest { // an older daemon refuses the parameter
-		return c.Volumes(ctx, vg)
-	}
-	return all, err
+	return get[[]api.Volume](ctx, c, api.RouteVolumes, query)
 }

@@ -75,8 +75,7 @@ func unknownTo(refusal error) string {
 // refuseEarlier fails unless a host has the features of this release.
 func (m *Manager) refuseEarlier(ctx context.Context, executor, kind, novelty string) error {
 	refuse := func(context.Context, string) (api.None, error) {
-		return api.None{}, api.Errorf(api.KindUnsupported, "cannot run %s on %s: its release, %s, cannot %s; upgrade virtlvm there",
-			kind, executor, api.OldestPeer, novelty)
+		return api.None{}, api.RefuseNovelty(executor, kind, novelty)
 	}
 	return api.CallFeature.Or(refuse).Send(ctx, api.CallerFunc(m.call), executor, api.FeatureSafeDefaults)
 }

@@ -179,7 +179,9 @@ func TestAnswersEndADeclaration(t *testing.T) {
 	l, err := net.Listen("unix", filepath.Join(dir, "peer.sock"))
 	require.NoError(t, err)
 	srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		answer := any(api.Version{Host: "kvm-b", Peer: "kvm-a", ProtocolMajor: api.ProtocolMajor, ProtocolMinor: api.ProtocolMinor})
+		answer := any(api.Version{
+			Host: "kvm-b", Peer: "kvm-a", ProtocolMajor: api.ProtocolMajor, ProtocolMinor: api.ProtocolMinor, Features: api.Features(),
+		})
 		if r.URL.Path != api.RouteVersion {
 			w.WriteHeader(http.StatusNotFound)
 			answer = api.NewError(api.KindNotFound, "no such route")

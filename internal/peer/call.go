@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/version"
 	"virtlvm/internal/peer/relay"
 )
 
@@ -59,12 +60,7 @@ func (p *Peers) Do(ctx context.Context, name, method, path string, in, out any) 
 			return api.Errorf(api.KindInternal, "cannot create the request to %s: %v", name, err)
 		}
 	}
-	answer, err := l.once(ctx, method, path, body)
-	if errors.Is(err, errUnsent) && ctx.Err() == nil {
-		// The other idle connections may also be dead.
-		l.transport.CloseIdleConnections()
-		answer, err = l.once(ctx, method, path, body)
-	}
+	answer, err := l.send(ctx, method, path, body)
 	if err != nil {
 		return l.explain(ctx, method, err)
 	}
@@ -84,6 +80,17 @@ var errUnsent = errors.New("not sent")
 type oddError struct{ what string }
 
 func (e *oddError) Error() string { return e.what }
+
+// send is once, repeated if the request was certainly not sent.
+func (l *link) send(ctx context.Context, method, path string, body []byte) ([]byte, error) {
+	answer, err := l.once(ctx, method, path, body)
+	if errors.Is(err, errUnsent) && ctx.Err() == nil {
+		// The other idle connections may also be dead.
+		l.transport.CloseIdleConnections()
+		return l.once(ctx, method, path, body)
+	}
+	return answer, err
+}
 
 // once makes one attempt. The error is errUnsent, *api.Error, *RemoteError, *oddError, or an I/O error
 // after the request was sent.
@@ -106,6 +113,7 @@ func (l *link) once(ctx context.Context, method, path string, body []byte) ([]by
 	}
 	req.ContentLength = int64(len(body))
 	req.Header.Set("Content-Type", "application/json")
+	req.Header.Set(api.HeaderRelease, version.Version)
 	resp, err := l.transport.RoundTrip(req)
 	if err != nil {
 		var typed *api.Error

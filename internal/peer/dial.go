@@ -131,7 +131,7 @@ func (w where) noVersion(ctx context.Context, err error) error {
 	return w.unreachable("virtlvmd is not responding; see 'systemctl status virtlvmd' on that host", err)
 }
 
-// judge compares versions and names.
+// judge compares protocols, names and releases.
 func (w where) judge(v api.Version) error {
 	switch {
 	case !api.Compatible(v.ProtocolMajor, v.ProtocolMinor):
@@ -148,7 +148,7 @@ func (w where) judge(v api.Version) error {
 		return api.Errorf(api.KindForbidden, "%s identifies this host (%s) as %s; correct --peer in its "+
 			"authorized_keys (see 'virtlvm peer authorize')", w.name, w.self, named(v.Peer))
 	}
-	return nil
+	return v.CheckRelease(w.name)
 }
 
 // named formats a host name, quoting it if it is invalid.

@@ -34,7 +34,10 @@ type fakeHost struct {
 }
 
 func goodVersion() api.Version {
-	return api.Version{Version: "1.2.3", ProtocolMajor: api.ProtocolMajor, ProtocolMinor: api.ProtocolMinor, Host: "kvm-b", Peer: "kvm-a"}
+	return api.Version{
+		Version: "1.2.3", ProtocolMajor: api.ProtocolMajor, ProtocolMinor: api.ProtocolMinor, Host: "kvm-b", Peer: "kvm-a",
+		Features: api.Features(),
+	}
 }
 
 // newHost starts a host. serve handles the n-th connection, from 0, after the version.

@@ -4,7 +4,7 @@
 //
 // Errors from a remote daemon are wrapped in *RemoteError. Others are a one-line *api.Error:
 //
-//	unreachable  the request was not sent, or a query received no response
+//	unreachable  the request was not sent, as to a release before api.OldestPeer, or a query received no response
 //	unknown      a modifying request may have been received; query the host again
 //	unsupported  the protocol versions are incompatible
 //	forbidden    the host has an unexpected name, or knows this host by a different name

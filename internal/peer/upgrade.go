@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/duplex"
+	"virtlvm/internal/base/version"
 )
 
 // Console opens the console of a guest that runs on a host. The stream takes a connection of its own, and outlives ctx.
@@ -22,6 +23,7 @@ func (p *Peers) Console(ctx context.Context, name string, q api.ConsoleRequest) 
 	if err != nil {
 		return nil, err
 	}
+	req.Header.Set(api.HeaderRelease, version.Version)
 	stream, status, refusal, err := duplex.Upgrade(l.transport, req, api.ConsoleProtocol)
 	switch {
 	case err != nil:

@@ -162,8 +162,8 @@ func union(lists ...[]string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(lists...))))
 }
 
-// Is reports whether one of the types of an alarm has a property. An alarm of an older release has no causes, so the
-// first part of its key decides.
+// Is reports whether one of the types of an alarm has a property. One that an earlier release has stored has no causes,
+// so the first part of its key decides.
 func Is(a api.Alarm, property func(*Type) bool) bool {
 	class, _, _ := strings.Cut(a.Key, "/")
 	return slices.ContainsFunc(types, func(t *Type) bool {

@@ -71,9 +71,8 @@ func TestNamesStayText(t *testing.T) {
 
 func TestAConditionIsOneAlarm(t *testing.T) {
 	conflict := Conflict.Raise(About{Guest: "vm1", UUID: "1b2c"})
-	older := api.Alarm{Key: "problem/c/registered-guest-1b2c", Severity: critical, Title: "conflicting edits", Hosts: []string{"c"}}
 	all := MergeByKey([]api.Alarm{
-		conflict.On("a"), conflict.On("b"), older,
+		conflict.On("a"), conflict.On("b"), conflict.On("c"),
 		SpaceLow.Raise(About{VG: "vg", Detail: "1 GiB free"}).On("a"), SpaceFull.Raise(About{VG: "vg", Detail: "0 B free"}).On("b"),
 	})
 	require.Len(t, all, 2)
@@ -89,32 +88,6 @@ func TestAFaultThatIsListedRaisesNoSecondAlarm(t *testing.T) {
 	assert.Len(t, OfFields(s), 1)
 	AddProblems(&s, Database.Raise(About{Detail: "disk is full"}).On("a"))
 	assert.Empty(t, OfFields(s))
-}
-
-func TestProblemsOfOlderReleases(t *testing.T) {
-	for text, want := range map[string]string{
-		"backup policy daily, guest vm1: failed: no space; free some": "backup/daily",
-		"volume group vg is low on space: 1 GiB of 9 GiB free":        "space/vg",
-		"volume group vg is full: 0 B of 9 GiB free":                  "space/vg",
-		"the LVM metadata area of volume group vg is 91% full":        "metadata/vg",
-		"guest my vm is not restarted: it has failed":                 "restart/my%20vm",
-		"cannot restart guest vm1 on a: no memory":                    "restart/vm1",
-		"command 7 is stalled":                                        "command/a/7",
-		"timed out after 31s":                                         "problem/a",
-	} {
-		s := api.Status{Host: "a", Ready: true, BreakGlass: true, Lockd: "ok", Database: "ok", Problems: []string{text}}
-		s.Pending = []api.Unwanted{{Volume: "vg/lv"}}
-		alarms := OfOlderStatus(s)
-		assert.Equal(t, want, alarms[2].Key)
-		assert.Equal(t, text, Text(alarms[2]))
-		keyless := slices.Clone(alarms)
-		for i := range keyless {
-			keyless[i].Key = ""
-		}
-		assert.Equal(t, alarms, Complete("a", keyless))
-	}
-	restoring := api.Alarm{Key: "problem/a/restore-vg%2Flv", Title: "vg/lv still depends on the backup from which it was started"}
-	assert.Empty(t, Complete("a", []api.Alarm{restoring}))
 }
 
 // The table of the reference is generated from the declarations.

@@ -27,6 +27,11 @@ var (
 		Key: "host/{host}", Cause: "host-unreachable", Severity: warning, Kind: "host", Shared: true, Reboot: true,
 		Title: "{host} is unreachable", Remedy: "run 'virtlvm peer test {host}'",
 	})
+	HostRefused = declare(Type{
+		Key: "host/{host}", Cause: "release-unsupported", Severity: critical, Kind: "host", Shared: true,
+		Title:  "{host} is refused, because its release is earlier than " + api.OldestPeer,
+		Remedy: "upgrade virtlvm on {host}",
+	})
 	Unwatched = declare(Type{
 		Key: "host/{host}", Cause: "guests-unwatched", Severity: critical, Kind: "host", Shared: true,
 		Title:  "{host} holds its leases but does not answer, so the state of its guests is unknown",

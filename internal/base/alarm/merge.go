@@ -17,31 +17,9 @@ func Merge(alarms []api.Alarm) []api.Alarm {
 	return merge(alarms, func(a api.Alarm) string { return a.Severity + Text(a) })
 }
 
-// MergeByKey leaves one alarm for each key, and puts the critical ones first. An alarm that an older release reports
-// under a former key joins the one that has replaced it.
+// MergeByKey leaves one alarm for each key, and puts the critical ones first.
 func MergeByKey(alarms []api.Alarm) []api.Alarm {
-	successors := map[string]api.Alarm{}
-	for _, a := range alarms {
-		for _, key := range a.FormerKeys {
-			successors[topicOf(key)] = a
-		}
-	}
-	alarms = slices.Clone(alarms)
-	for i, a := range alarms {
-		if successor, replaced := successors[topicOf(a.Key)]; replaced && a.Causes == nil {
-			successor.Hosts, successor.FormerKeys = a.Hosts, []string{a.Key}
-			alarms[i] = successor
-		}
-	}
 	return merge(alarms, func(a api.Alarm) string { return a.Key })
-}
-
-// topicOf returns the part of a key of the form problem/HOST/TOPIC that is the same on all hosts.
-func topicOf(key string) string {
-	if parts := strings.SplitN(key, "/", 3); len(parts) == 3 && parts[0] == KindProblem {
-		return parts[2]
-	}
-	return ""
 }
 
 // merge keeps the most severe of the alarms with one identity. It adds the causes of the others, and the texts of those

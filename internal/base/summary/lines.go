@@ -1,5 +1,4 @@
-// Package summary derives display texts from the responses of the API. The daemon serves them, and the CLI derives them
-// itself only for an older daemon.
+// Package summary derives display texts from the responses of the API. The daemon serves them.
 package summary
 
 import (

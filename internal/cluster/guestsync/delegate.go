@@ -12,7 +12,7 @@ import (
 // A host that has lost the LUN of a record cannot close a run there, and cannot tag its end either. The others would take
 // the guest for running for as long as that host renews its leases. So it asks one of them to store the end.
 
-var callStoreEnd = api.PeerCall[changesQuery, api.None]{Path: "/v1/peer/guest/store-end", Feature: api.FeatureStorageFaults}
+var callStoreEnd = api.PeerCall[changesQuery, api.None]{Path: "/v1/peer/guest/store-end"}
 
 // endsRunOf reports whether an end is the final word of a host on its own open run. A migration continues the run instead.
 func (e *runEnd) endsRunOf(host string, run registration.Run) bool {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/placement"
@@ -61,8 +60,6 @@ func Takeover(ctx context.Context, r Registry, survey Surveyor) (warnings []stri
 		switch err := hosts[host]; {
 		case err == nil:
 			able = append(able, host)
-		case api.Outdated(err):
-			warnings = append(warnings, host+" runs an older release (0.1.0-dev-595), which ignores registered definitions and state")
 		case len(protected) > 0:
 			warnings = append(warnings, fmt.Sprintf("%s cannot restart guests: %v", host, err))
 		}

@@ -195,10 +195,8 @@ func (answers) Call(ctx context.Context, _, _ string, in, out any) error {
 }
 
 func TestAudit(t *testing.T) {
-	firstRelease := api.CallerFunc(func(context.Context, string, string, any, any) error { return nil })
-	outdated := api.Require(t.Context(), firstRelease, "d", api.FeatureRegistry)
 	c := &cluster{watchdogs: map[string]error{
-		"a": nil, "b": nil, "c": api.NewError(api.KindUnsupported, "no watchdog"), "d": outdated,
+		"a": nil, "b": nil, "c": api.NewError(api.KindUnsupported, "no watchdog"),
 	}}
 	c.add("low", 0)
 	c.add("middle", 1)
@@ -209,7 +207,6 @@ func TestAudit(t *testing.T) {
 	assert.Equal(t, 3, n)
 	assert.Equal(t, []string{
 		"c cannot restart guests: no watchdog",
-		"d runs an older release (0.1.0-dev-595), which ignores registered definitions and state",
 		"if a fails, no host can restart low: b (not enough memory: 2.00 GiB required, 1.00 GiB available)",
 	}, warnings)
 }

@@ -32,7 +32,7 @@ func Overview(ctx context.Context, r Registry, directory api.GuestDirectory) api
 		if entry.State != api.GuestShutOff && (g.Host == "" || entry.State == "running") {
 			g.State, g.Host = entry.State, entry.Host
 		}
-		if g.Tags == nil || g.Host == entry.Host && entry.Tags != nil { // an older release lists none
+		if g.Tags == nil || g.Host == entry.Host && entry.Tags != nil {
 			g.Tags = entry.Tags
 		}
 	}

@@ -42,7 +42,7 @@ type Copy struct {
 	Registered bool     `json:"registered,omitempty"`
 	Tags       []string `json:"tags,omitempty"` // of the definition
 
-	// Digest and Disks describe the definition. Digest is empty if that is unreadable, or if the host has an older release.
+	// Digest and Disks describe the definition. Digest is empty if that is unreadable.
 	Digest   string    `json:"digest,omitempty"`
 	Disks    []Disk    `json:"disks,omitempty"`
 	Modified time.Time `json:"modified,omitzero"`

@@ -216,7 +216,7 @@ func (g Guest) Caveats() (all []string) {
 	}
 	for _, c := range g.Copies {
 		if all = append(all, differences(c, local)...); !c.described() && !g.Registered {
-			all = append(all, fmt.Sprintf("the definition on %s was not compared, because it is unreadable or the host has an older release (0.1.0-dev-921 or earlier)", c.Host))
+			all = append(all, fmt.Sprintf("the definition on %s was not compared, because it is unreadable", c.Host))
 		}
 	}
 	for _, host := range slices.Sorted(maps.Keys(g.doubtful().Silent)) {

@@ -21,7 +21,7 @@ var section = record.Section[Document]{
 }
 
 // CallNotice takes a Notice.
-var CallNotice = api.PeerCall[Notice, api.None]{Path: "/v1/peer/backup/notice", Feature: api.FeaturePolicies}
+var CallNotice = api.PeerCall[Notice, api.None]{Path: "/v1/peer/backup/notice"}
 
 // Notice is a hint for another host. An empty one only finds out whether that host runs policies.
 type Notice struct {

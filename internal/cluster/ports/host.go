@@ -20,8 +20,8 @@ import (
 )
 
 var (
-	callListen = api.PeerCall[listenRequest, offer]{Path: "/v1/peer/migration/listen", Feature: api.FeatureSelftest}
-	callDial   = api.PeerCall[[]offer, []attempt]{Path: "/v1/peer/migration/dial", Feature: api.FeatureSelftest}
+	callListen = api.PeerCall[listenRequest, offer]{Path: "/v1/peer/migration/listen"}
+	callDial   = api.PeerCall[[]offer, []attempt]{Path: "/v1/peer/migration/dial"}
 
 	dialTimeout   = 5 * time.Second
 	listenTimeout = 45 * time.Second // allows for a slow answer of another host

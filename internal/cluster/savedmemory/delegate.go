@@ -13,9 +13,7 @@ import (
 // A host that misses a LUN must not write the metadata of its VG, but can still save and resume the guests on other LUNs.
 // A tag needs no lock on its volume, so it asks another host to set the marks while it holds the volumes.
 
-var callSetMarks = api.PeerCall[marksRequest, api.None]{
-	Path: "/v1/peer/memory-marks", Feature: api.FeatureStorageFaults, MaxBody: api.MaxSmallRequest,
-}
+var callSetMarks = api.PeerCall[marksRequest, api.None]{Path: "/v1/peer/memory-marks", MaxBody: api.MaxSmallRequest}
 
 type marksRequest struct {
 	VG      string   `json:"vg"`

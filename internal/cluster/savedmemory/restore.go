@@ -110,29 +110,8 @@ func (g *Guard) checkUnlocked(ctx context.Context, d *domain.Domain, images []im
 			}
 			return err
 		}
-		if err := g.checkLastHolder(ctx, v); err != nil {
-			return err
-		}
 	}
 	return nil
-}
-
-// checkLastHolder refuses a marked volume that a host has held whose release does not void marks.
-func (g *Guard) checkLastHolder(ctx context.Context, v model.Volume) error {
-	if markOf(v).state != stateSaved || v.HasTag(model.TagAnyMemory) {
-		return nil
-	}
-	host, err := g.e.Cluster.LastHolder(ctx, v)
-	if err != nil || host == "" || host == g.e.Host {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
-	defer cancel()
-	if !api.Outdated(api.Require(ctx, g.e.Remote.Impatient(), host, api.FeatureSavedMemory)) { // the saving host may well be down
-		return nil
-	}
-	return api.Errorf(api.KindInUse, "%s has held %s since the save, and its release of virtlvm does not record writes; "+
-		"start the guest without its saved memory, or see %s", host, v.Name(), manual)
 }
 
 // check refuses images that must not resume on a volume, and reports whether they are proven to match it.

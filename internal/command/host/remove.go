@@ -23,7 +23,7 @@ import (
 )
 
 // callForget takes the api.HostRemoveArgs of a host whose VGs have been tagged.
-var callForget = api.PeerCall[api.HostRemoveArgs, api.None]{Path: "/v1/peer/host/forget", Feature: api.FeatureRecovery}
+var callForget = api.PeerCall[api.HostRemoveArgs, api.None]{Path: "/v1/peer/host/forget"}
 
 // remove implements host.remove. It does its work in Finish, which observes first and can be repeated. The VG tags
 // come first, so that no host leaves new notices behind the clean-up.

@@ -123,7 +123,6 @@ func unmetExpectation(disk api.VolumeUse, plan deps.CopyPlan, source storage.Vol
 	formatKnown := source.Declared || !plan.Bytewise()
 
 	expectsEncrypted := disk.Encryption.Format != ""
-	expectsPlain := !expectsEncrypted && disk.UUID != "" // a use without a UUID was reported by an older release
 	expectedSecret := disk.Encryption.UUID
 	sourceSecret := source.Image.Encryption.UUID
 	secretsKnown := expectedSecret != "" && sourceSecret != ""
@@ -131,7 +130,7 @@ func unmetExpectation(disk api.VolumeUse, plan deps.CopyPlan, source storage.Vol
 	switch {
 	case expectsEncrypted && !source.Image.Encrypted():
 		return "an encrypted image"
-	case expectsPlain && source.Image.Encrypted():
+	case !expectsEncrypted && source.Image.Encrypted():
 		return "an unencrypted image"
 	case secretsKnown && expectedSecret != sourceSecret:
 		return "an image for the secret " + expectedSecret

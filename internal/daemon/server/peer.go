@@ -199,6 +199,25 @@ func (s *Server) peerRoutes() (routes []route) {
 	return routes
 }
 
+// ofSupportedRelease makes a route of the peer socket refuse a host before api.OldestPeer. That host still gets the version,
+// and then this answer to each request, so it never takes this one for failed.
+func (s *Server) ofSupportedRelease(r route) route {
+	if s.PeerRelease == nil || r.access != AccessPeer {
+		return r
+	}
+	handle := r.handle
+	r.handle = func(req *http.Request) (any, error) {
+		if req.Header.Get(api.HeaderRelease) != "" {
+			return handle(req)
+		}
+		if err := s.PeerRelease(req.Context(), callerOf(req.Context()).peerName()); err != nil {
+			return nil, err
+		}
+		return handle(req)
+	}
+	return r
+}
+
 // heard wraps a handler so that every request from a peer is first reported. The handler of claims records the contact
 // itself, together with the caller's boot ID.
 func (s *Server) heard(r route) func(*http.Request) (any, error) {

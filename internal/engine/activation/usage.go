@@ -9,8 +9,7 @@ import (
 	"virtlvm/internal/engine/executor"
 )
 
-// usageError refuses to release a volume. Its message has the form "VOLUME VERB on HOST[ DETAIL][; ADVICE]", which
-// callers of older releases parse. Current ones read api.Usage.
+// usageError refuses to release a volume. Other hosts read its api.Usage.
 func usageError(kind api.Kind, v model.Volume, verb, host, detail, advice string) error {
 	err := api.NewError(kind, withAdvice(strings.TrimSpace(fmt.Sprintf("%s %s on %s %s", v.Name(), verb, host, detail)), advice))
 	err.Usage = &api.Usage{State: strings.TrimSpace(verb + " " + detail), Advice: advice}

@@ -18,7 +18,7 @@ import (
 // During a live migration, the source's device must never be larger than the destination's: QEMU would continue there
 // with a truncated image. lvextend grows the local device at once, so the destination runs it.
 
-// ErrDestination means that the destination of a migration is unreachable or too old to extend volumes.
+// ErrDestination means that the destination of a migration is unreachable.
 var ErrDestination = errors.New("the destination of the migration cannot extend it")
 
 const destinationTimeout = 45 * time.Second
@@ -48,7 +48,7 @@ func (x *Extender) extendMigrating(ctx context.Context, h model.Hold, size int64
 		return x.extendHere(ctx, h.Target(), size)
 	case err == nil:
 		return x.run(ctx, "refresh", lvm.RefreshCmd(h.Name), h.Target(), answer.Size)
-	case !api.Answered(err), executor.Unreachable(err), api.Outdated(err):
+	case !api.Answered(err), executor.Unreachable(err):
 		return 0, fmt.Errorf("%w: %w", ErrDestination, err)
 	default:
 		return 0, err

@@ -32,7 +32,7 @@ const (
 	topicContention = "lock of "
 )
 
-var callMetadataLocks = api.PeerCall[api.None, []lease.MetadataLock]{Path: "/v1/peer/metadata-locks", Feature: api.FeatureStorageFaults}
+var callMetadataLocks = api.PeerCall[api.None, []lease.MetadataLock]{Path: "/v1/peer/metadata-locks"}
 
 // Contention finds the program that keeps the lock of a VG. Every listing and activation takes that lock shared, and every
 // change of the metadata exclusively. LVM polls for it for about 23 seconds, and names no holder.

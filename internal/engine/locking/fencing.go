@@ -212,7 +212,7 @@ func (fe *Fencing) sameHost(ctx context.Context, host, bootID string) error {
 	switch {
 	case err != nil:
 		return api.Errorf(api.KindUnknown, "%s cannot connect back to %s to verify that the host name is unique (%s); run 'virtlvm peer test %s' on %s", fe.Host, host, executor.PeerMessage(err), host, fe.Host)
-	case there.BootID != "" && there.BootID != bootID: // older versions send none
+	case there.BootID != bootID:
 		return api.Errorf(api.KindLocking, "two hosts are named %s: the one that contacted %s is not the one reachable under that name; set a unique our_host_name in /etc/sanlock/sanlock.conf on each host", host, fe.Host)
 	}
 	fe.recordBoot(host, bootID)

@@ -37,12 +37,8 @@ type takeoverAnswer struct {
 }
 
 var (
-	callPromise = api.PeerCall[announcement, api.None]{
-		Path: "/v1/peer/handoff-promise", Feature: api.FeatureGate, MaxBody: api.MaxSmallRequest,
-	}
-	callTakeover = api.PeerCall[announcement, takeoverAnswer]{
-		Path: "/v1/peer/handoff-takeover", Feature: api.FeatureGate, MaxBody: api.MaxSmallRequest,
-	}
+	callPromise  = api.PeerCall[announcement, api.None]{Path: "/v1/peer/handoff-promise", MaxBody: api.MaxSmallRequest}
+	callTakeover = api.PeerCall[announcement, takeoverAnswer]{Path: "/v1/peer/handoff-takeover", MaxBody: api.MaxSmallRequest}
 )
 
 // promiseTimeout bounds the delay of the started hook.
@@ -83,9 +79,6 @@ func (dst *Destination) Promise(ctx context.Context, d *domain.Domain) error {
 	ctx, cancel := context.WithTimeout(ctx, promiseTimeout)
 	defer cancel()
 	err = callPromise.Send(ctx, dst.Remote.Idempotent(), arrival.Peer, announcement{UUID: d.UUID, Grant: arrival.Grant, VG: mark.VG})
-	if api.Outdated(err) {
-		return dst.Gate.UpdateArrival(d.UUID, func(a *gate.Arrival) { a.Mark = gate.Mark{} })
-	}
 	if err != nil { // the promise may have arrived, so it binds
 		dst.Log.Warn("the source of a migration may need the network to recover from a failure", "guest", d.Name, "err", err)
 	}

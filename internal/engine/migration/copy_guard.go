@@ -34,9 +34,6 @@ func (src *Source) admitCopy(ctx context.Context, g running.Guest, req api.LendR
 	if g.Job.Flags&flagsCopyDisks == 0 || req.CopyChecked {
 		return "", nil
 	}
-	if !req.VerifiesCopy {
-		return "", refuseCopy(g.Name, "but the destination's release of virtlvm cannot verify which disks are copied")
-	}
 	d, err := domain.ParseStatus(g.XML)
 	if err != nil {
 		return "", err

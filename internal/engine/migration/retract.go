@@ -15,9 +15,7 @@ import (
 // An announcement says that the destination may run, not that it has. The destination retracts it once its QEMU has ended, if its
 // gate has refused the first resume or has seen it fail. A source that misses the retraction gets it with its next query.
 
-var callRetract = api.PeerCall[announcement, api.None]{
-	Path: "/v1/peer/handoff-retract", Feature: api.FeatureRetraction, MaxBody: api.MaxSmallRequest,
-}
+var callRetract = api.PeerCall[announcement, api.None]{Path: "/v1/peer/handoff-retract", MaxBody: api.MaxSmallRequest}
 
 // retractTimeout bounds the delay of the release hook, during which the source is paused.
 const retractTimeout = 2 * time.Second

@@ -135,9 +135,6 @@ func (src *Source) share(ctx context.Context, peer string, req api.LendRequest) 
 	if err != nil {
 		return api.LendAnswer{}, err
 	}
-	if err := src.admitThin(ctx, peer, req); err != nil {
-		return api.LendAnswer{}, err
-	}
 
 	grant := handoff.NewGrant(g.Job, peer)
 	grant.ID = prefix + grant.ID

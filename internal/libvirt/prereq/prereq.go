@@ -47,7 +47,7 @@ type Need struct {
 }
 
 // Call asks another host whether a guest could start there.
-var Call = api.PeerCall[Query, Answer]{Path: "/v1/peer/guest/prerequisites", Feature: api.FeatureThin}
+var Call = api.PeerCall[Query, Answer]{Path: "/v1/peer/guest/prerequisites"}
 
 // Query is the request of api.RoutePeerPrerequisites.
 type Query struct {

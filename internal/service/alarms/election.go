@@ -18,7 +18,7 @@ const (
 type standing struct {
 	Watching bool              `json:"watching,omitempty"` // it has run rounds for some time
 	Failures map[string]string `json:"failures,omitempty"` // why it cannot deliver, by queue
-	Extended bool              `json:"extended,omitempty"` // it understands storedTarget.Extended and the queues of recipients
+	Extended bool              `json:"extended,omitempty"` // always set; release 0.5.0 requires it of a sender
 }
 
 type call struct {
@@ -86,11 +86,7 @@ func first(standings map[string]*standing, target string) (best string) {
 }
 
 // mayDeliver reports whether it is a host's turn. Once all have failed, each retries.
-func mayDeliver(d document, standings map[string]*standing, host, queue string) bool {
-	if stored := d.Targets[queue].Value; stored == nil || stored.Extended != nil {
-		standings = maps.Clone(standings)
-		maps.DeleteFunc(standings, func(_ string, s *standing) bool { return s == nil || !s.Extended })
-	}
+func mayDeliver(standings map[string]*standing, host, queue string) bool {
 	best := first(standings, queue)
 	return best == host || best == ""
 }

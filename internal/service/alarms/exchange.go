@@ -12,11 +12,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 )
 
-var (
-	callAlarms = api.PeerCall[request, response]{Path: api.RoutePeerAlarms, Feature: api.FeatureNotifications}
-	// callLegacy is how a release without api.FeatureNotifications exchanges alarms.
-	callLegacy = api.PeerCall[api.None, []api.Alarm]{Path: "/v1/peer/overview/alarms", Feature: api.FeatureLifecycle}
-)
+var callAlarms = api.PeerCall[request, response]{Path: api.RoutePeerAlarms}
 
 const (
 	peerTimeout = 14 * time.Second
@@ -123,11 +119,6 @@ func (s *Service) ask(ctx context.Context, host string, q request) (response, er
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	a, err := s.call(ctx, host, q)
-	if api.Outdated(err) {
-		a.Report.Settled = true
-		a.Report.Alarms, err = callLegacy.Do(ctx, s.Peers, host, api.None{})
-	}
-	a.Report.Alarms = alarm.Complete(host, a.Report.Alarms)
 	if a.Document != nil {
 		s.store.apply(func(st *state) { st.merge(*a.Document) })
 		if st, err := s.store.read(); err == nil && st.digest() != a.Digest {
@@ -148,18 +139,12 @@ func (s *Service) tell(ctx context.Context, hosts []string, target string, test 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	st, _ := s.store.read() //nolint:errcheck // an empty document changes nothing
-	q, stored := request{Document: &st.document}, st.Targets[target].Value
+	q := request{Document: &st.document}
 	if test {
 		q.Test = target
 	}
 	return each(hosts, func(host string) error {
 		a, err := s.call(ctx, host, q)
-		if stored != nil && stored.Extended != nil && a.Standing != nil && !a.Standing.Extended {
-			return errors.New("its virtlvm is too old for the format, proxy or CA of this target; upgrade it")
-		}
-		if target == allSecrets && a.Standing != nil && !a.Standing.Extended {
-			return errOlder
-		}
 		if a.Problem != "" {
 			return errors.New(a.Problem)
 		}

@@ -18,7 +18,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
-	"virtlvm/internal/peer"
 	"virtlvm/internal/service/notify"
 )
 
@@ -48,7 +47,6 @@ type host struct {
 	stop     func()
 	alarms   []api.Alarm
 	drained  bool
-	older    bool
 }
 
 func simulate(t *testing.T, name string, test func(*testing.T, *world)) {
@@ -87,14 +85,12 @@ func (w *world) start(name string) {
 	})
 	var running sync.WaitGroup
 	w.with(func() {
-		if h := w.hosts[name]; !h.older {
-			w.starts++
-			phase := time.Duration(w.starts) * time.Millisecond // events at the same instant have no fixed order
-			running.Go(func() {
-				time.Sleep(phase)
-				s.Run(ctx)
-			})
-		}
+		w.starts++
+		phase := time.Duration(w.starts) * time.Millisecond // events at the same instant have no fixed order
+		running.Go(func() {
+			time.Sleep(phase)
+			s.Run(ctx)
+		})
 		w.hosts[name].Service, w.hosts[name].stop = s, func() {
 			cancel()
 			running.Wait()
@@ -135,9 +131,6 @@ func (w *world) call(ctx context.Context, from, to, route string, in, out any) e
 	if h.Service == nil {
 		<-ctx.Done()
 		return api.NewError(api.KindUnreachable, "cannot reach "+to)
-	}
-	if h.older && route != callLegacy.Path {
-		return &peer.RemoteError{Peer: to, Err: api.NewError(api.KindNotFound, "unknown route")}
 	}
 	routes := h.PeerRoutes()
 	answer, err := routes[slices.IndexFunc(routes, func(r api.PeerRoute) bool { return r.Path == route })].Handle(ctx, from, func(q any) error { return recode(in, q) })

@@ -57,12 +57,7 @@ func New(o Options) *Service {
 
 // PeerRoutes answers the other hosts.
 func (s *Service) PeerRoutes() []api.PeerRoute {
-	return []api.PeerRoute{
-		callAlarms.Handle(s.answer),
-		callLegacy.Handle(func(ctx context.Context, _ string, _ struct{}) ([]api.Alarm, error) {
-			return append([]api.Alarm{}, s.report(s.reporter.get(ctx, true)).Alarms...), nil
-		}),
-	}
+	return []api.PeerRoute{callAlarms.Handle(s.answer)}
 }
 
 // Run sends notifications until ctx ends.
@@ -112,7 +107,7 @@ func (s *Service) Round(ctx context.Context) {
 	})
 	s.courier.retain(doc)
 	for _, name := range doc.queues() {
-		if events, due := s.courier.begin(doc, name, mayDeliver(doc, standings, s.Host, name)); due {
+		if events, due := s.courier.begin(doc, name, mayDeliver(standings, s.Host, name)); due {
 			s.workers.Go(func() { s.deliver(ctx, doc, name, events, found.answered()) })
 		}
 	}

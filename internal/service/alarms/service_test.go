@@ -171,16 +171,6 @@ func TestSending(t *testing.T) {
 		time.Sleep(time.Hour)
 		assert.Equal(t, []string{"a: raised host/b"}, w.take("ops"))
 	})
-	simulate(t, "an older host is watched, and never sends", func(_ *testing.T, w *world) {
-		w.off("a")
-		w.with(func() { w.hosts["a"].older = true })
-		w.start("a")
-		w.set("ops")
-		w.with(func() {
-			w.hosts["a"].alarms = []api.Alarm{{Kind: "problem", Severity: api.SeverityCritical, Title: "volume group vg is full", Hosts: []string{"a"}}}
-		})
-		w.expect(limit, "b: raised space/vg")
-	})
 	simulate(t, "heartbeats", func(t *testing.T, w *world) {
 		ops := target("ops")
 		ops.HeartbeatSeconds = 600

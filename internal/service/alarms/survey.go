@@ -139,6 +139,7 @@ func (s *Service) survey(ctx context.Context, forUser bool) findings {
 // hostProblem judges a host by its leases, and by the outcome of the call to it.
 func hostProblem(host string, m Membership, err error) *alarm.Problem {
 	about, up := alarm.About{Host: host, Objects: []string{host}}, err == nil || api.Answered(err)
+	refused, isRefused := errors.AsType[*api.RefusedRelease](err)
 	switch {
 	case m.State != "" && up:
 		about.VG = m.VG
@@ -148,6 +149,9 @@ func hostProblem(host string, m Membership, err error) *alarm.Problem {
 		return alarm.HostFailing.Raise(about)
 	case m.State == model.HostDead:
 		return alarm.HostDown.Raise(about)
+	case isRefused:
+		about.Detail = "it runs virtlvm " + refused.Version + ", and the state of its guests is unknown"
+		return alarm.HostRefused.Raise(about)
 	case up:
 		return alarm.Undetermined.If(err, about)
 	}

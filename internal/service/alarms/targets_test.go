@@ -65,6 +65,4 @@ func TestAnOlderReleaseNeitherUsesNorLosesNewSettings(t *testing.T) {
 	for _, d := range []document{current, joined} {
 		assert.Equal(t, chat, d.Targets["chat"].Value.settings())
 	}
-	standings := map[string]*standing{"a": {Watching: true}, "b": {Extended: true}}
-	assert.True(t, mayDeliver(current, standings, "b", "chat"))
 }

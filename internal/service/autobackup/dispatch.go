@@ -88,7 +88,7 @@ func (s *Scheduler) claim(ctx context.Context, r policy.Run, g api.ClusterGuest,
 	case r.Remote():
 		return s.uploads(ctx, r, g, hosts), nil
 	case g.Host != "": // if that host does not answer, the backup becomes overdue
-		return api.KindOf(unable(g.Host)) == api.KindUnsupported, unable(g.Host)
+		return false, unable(g.Host)
 	case g.HA != nil && g.Wanted == "running" && g.HA.State != string(registration.Failed):
 		return false, nil // its locks would delay the restart
 	case assigned:
@@ -109,14 +109,14 @@ func (s *Scheduler) claim(ctx context.Context, r policy.Run, g api.ClusterGuest,
 }
 
 // uploads decides whether this host does the remote work for a guest that does not run here. That needs no lock of the guest,
-// so any host can, if the guest's own does not answer or has an older release.
+// so any host can, if the guest's own does not answer.
 func (s *Scheduler) uploads(ctx context.Context, r policy.Run, g api.ClusterGuest, answers map[string]error) bool {
 	unable := func(host string) bool {
-		key := api.FeatureOffsite + " " + host
+		key := "uploads on " + host
 		if _, asked := answers[key]; !asked && host != s.Host {
 			limited, cancel := context.WithTimeout(ctx, noticeTimeout)
 			defer cancel()
-			answers[key] = api.Require(limited, s.Lookup.Peers, host, api.FeatureOffsite)
+			answers[key] = api.CallHello.Send(limited, s.Lookup.Peers, host, api.None{})
 		}
 		return answers[key] != nil
 	}
@@ -138,11 +138,7 @@ func (s *Scheduler) uploads(ctx context.Context, r policy.Run, g api.ClusterGues
 func (s *Scheduler) notify(ctx context.Context, host string, n policy.Notice) error {
 	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
 	defer cancel()
-	err := policy.CallNotice.Send(ctx, s.Lookup.Peers, host, n)
-	if api.Outdated(err) {
-		return api.Errorf(api.KindUnsupported, "the guest is on %s, whose release does not run backup policies; upgrade that host, or migrate the guest", host)
-	}
-	return err
+	return policy.CallNotice.Send(ctx, s.Lookup.Peers, host, n)
 }
 
 // start makes an attempt in the background, unless its lane has one.

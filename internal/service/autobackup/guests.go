@@ -64,7 +64,7 @@ func (s *Scheduler) deleted(ctx context.Context, d policy.Document, all api.Clus
 }
 
 // agrees reports whether the document is up to date as far as this host's guests show. It is not trusted for long, because
-// a host with an older release does not add its guests.
+// another host may have failed to add its guests.
 func (s *Scheduler) agrees(d policy.Document, local []lookup.Copy) bool {
 	const trustedFor = 15 * time.Minute
 	here := map[string]bool{}

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
@@ -15,15 +16,16 @@ func checkPeers(f *Facts) Result {
 	var found findings
 	var good, silent []string
 	for _, p := range f.Peers.Value {
+		refused, isRefused := errors.AsType[*api.RefusedRelease](p.Err)
 		switch v := p.Version; {
 		case !p.Asked:
 			silent = append(silent, p.Name)
+		case isRefused:
+			found.fail(refused.Remedy(), "%s", refused)
 		case p.Err != nil:
 			found.fail("run 'virtlvm peer test "+p.Name+"'", "%s", p.Err)
 		case v.ProtocolMajor != api.ProtocolMajor || v.ProtocolMinor != api.ProtocolMinor:
 			found.warn("upgrade virtlvm on the older host", "%s uses protocol %d.%d, but this host uses %d.%d", p.Name, v.ProtocolMajor, v.ProtocolMinor, api.ProtocolMajor, api.ProtocolMinor)
-		case !v.Has(api.FeatureThin):
-			found.warn("upgrade virtlvm on "+p.Name, "%s (%s) cannot extend thin volumes; do not start guests with thin volumes or snapshots there", p.Name, v.Version)
 		case len(v.Lacks()) > 0:
 			found.warn("upgrade virtlvm on "+p.Name, "%s (%s) lacks %s", p.Name, v.Version, strings.Join(v.Lacks(), ", "))
 		default:

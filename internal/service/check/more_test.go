@@ -173,7 +173,7 @@ func moreRows() []row {
 		{"volumes.stuck", "no daemon", func(f *Facts) { f.Alone = true }, s, "", ""},
 
 		{"hosts.reach", "not reached", peers(Peer{Name: "kvm-b", Asked: true, Err: errBroken}), f, "broken in two lines", "peer test kvm-b"},
-		{"hosts.reach", "no thin volumes", peers(Peer{Name: "kvm-b", Asked: true, Version: api.Version{Version: "0.1.0", ProtocolMajor: api.ProtocolMajor}}), w, "kvm-b (0.1.0) cannot extend thin volumes", "upgrade"},
+		{"hosts.reach", "refused", peers(Peer{Name: "kvm-b", Asked: true, Err: api.Version{}.CheckRelease("kvm-b")}), f, "kvm-b runs", "upgrade"},
 		{"hosts.reach", "another protocol", peers(Peer{Name: "kvm-b", Asked: true, Version: api.Version{ProtocolMajor: api.ProtocolMajor, ProtocolMinor: api.ProtocolMinor + 1}}), w, "kvm-b uses protocol 1.1, but this host uses 1.0", "upgrade"},
 		{"hosts.reach", "alone", peers(), s, "no other live hosts", ""},
 		{"hosts.reach", "no daemon", func(f *Facts) { f.Alone, f.Peers.Value = true, nil }, s, "virtlvmd is not running", ""},

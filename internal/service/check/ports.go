@@ -27,7 +27,7 @@ func checkPorts(f *Facts) Result {
 	return found.result("open for %s", join(sources, ", "))
 }
 
-// addPorts enters a test of the migration ports into the reports. That of a silent host, or of an earlier release, has no such line.
+// addPorts enters a test of the migration ports into the reports. That of a silent host has no such line.
 func addPorts(reports []api.CheckReport, tested ports.Result) {
 	for _, report := range reports {
 		if i := slices.IndexFunc(report.Results, func(r api.CheckResult) bool { return r.ID == portsID }); i >= 0 {

@@ -17,7 +17,7 @@ import (
 // LogDir is the directory of libvirt's logs of the guests.
 const LogDir = "/var/log/libvirt/qemu"
 
-var callCrash = api.PeerCall[query, string]{Path: "/v1/peer/guest/crash", Feature: api.FeatureSelftest}
+var callCrash = api.PeerCall[query, string]{Path: "/v1/peer/guest/crash"}
 
 const (
 	noticeTimeout = 3 * time.Second // for libvirt to notice that a process has ended
@@ -95,7 +95,7 @@ func (f Finder) remote(ctx context.Context, host string, q query) (line string) 
 	defer cancel()
 	var err error
 	line, err = callCrash.Do(ctx, f.Peers, host, q)
-	tolerate.Log(ctx, "ask a host about a crash", err) // the host may be down, or have an older release
+	tolerate.Log(ctx, "ask a host about a crash", err) // the host may be down
 	return line
 }
 

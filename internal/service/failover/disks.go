@@ -153,7 +153,7 @@ func (d *Disks) giveUp(ctx context.Context, due []*failedDisk) {
 		guests = append(guests, d.describeGuest(failed.entry))
 	}
 	k := d.Deps()
-	survey := k.Placement().Survey(ctx, k.Peers, d.hostsThatWatch(ctx), guests...)
+	survey := k.Placement().Survey(ctx, k.Peers, d.otherHosts(ctx), guests...)
 	for _, candidate := range survey {
 		for i, fit := range candidate.Fits {
 			candidate.Fits[i] = fit.Installing()
@@ -182,14 +182,11 @@ func (d *Disks) describeGuest(entry registration.Entry) placement.Guest {
 	return g
 }
 
-// hostsThatWatch returns the other live hosts, except those whose release would accept a guest without its LUN.
-func (d *Disks) hostsThatWatch(ctx context.Context) []string {
-	k := d.Deps()
-	live, err := k.Engine.LiveHosts(ctx)
+// otherHosts returns the other live hosts.
+func (d *Disks) otherHosts(ctx context.Context) []string {
+	live, err := d.Deps().Engine.LiveHosts(ctx)
 	tolerate.Log(ctx, "list the hosts", err) // the known ones are enough
-	return slices.DeleteFunc(live, func(host string) bool {
-		return host == d.Host || api.Outdated(api.Require(ctx, k.Peers, host, api.FeatureStorageFaults))
-	})
+	return slices.DeleteFunc(live, func(host string) bool { return host == d.Host })
 }
 
 // obstacle returns why a stop would not make the guest run elsewhere, or "".

@@ -76,7 +76,7 @@ func (c *Cluster) command(ctx context.Context, host string, q commandQuery) (api
 	return r.answer, r.err
 }
 
-// localCommand returns the zero value for an unknown ID, because "not found" would mean an older release.
+// localCommand returns the zero value for an unknown ID, because "not found" would mean a missing route.
 func (c *Cluster) localCommand(ctx context.Context, caller string, q commandQuery) (found api.Command, err error) {
 	if q.Cancel == nil {
 		found, err = c.Deps.Commands().View(ctx, q.ID, q.Fresh)

@@ -165,11 +165,6 @@ func TestPolicyProblemsAreReported(t *testing.T) {
 		s.Fail("kvm-a")
 		s.After(oneDay + 7*time.Hour)
 		reported(api.BackupOverdue, "overdue")
-		s.RecoverHost(s.A)
-		s.StartOn(s.A)
-		s.A.Release.Set(cluster.SecondRelease)
-		s.After(0)
-		reported(api.BackupFailed, "upgrade that host")
 	})
 }
 

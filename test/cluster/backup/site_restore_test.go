@@ -3,7 +3,6 @@ package backup
 import (
 	"encoding/json"
 	"os"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -162,19 +161,6 @@ func TestOnlyIfLostSparesARunningGuest(t *testing.T) {
 	})
 }
 
-// pretendRelease040 makes the hosts tell each other that they have only the features of 0.4.0.
-func pretendRelease040(s *rig.BackupSim) {
-	s.Cluster.Tamper.Set(func(_ string, answer any) (any, error) {
-		hello, isHello := answer.(api.Hello)
-		if !isHello {
-			return answer, nil
-		}
-		features := api.Features()
-		hello.Version.Features = features[:slices.Index(features, api.FeatureDisks)+1]
-		return hello, nil
-	})
-}
-
 func planClusterRestore(s *rig.BackupSim) command.Plan {
 	s.T.Helper()
 	args, err := json.Marshal(api.ClusterRestoreArgs{From: s.Dir})
@@ -182,23 +168,6 @@ func planClusterRestore(s *rig.BackupSim) command.Plan {
 	plan, err := s.Kind(s.A, api.KindClusterRestore).Plan(command.WithRoot(ctx, true), args)
 	require.NoError(s.T, err)
 	return plan
-}
-
-func TestOlderHostRestoresNoCompressedBackup(t *testing.T) {
-	suite.Ordinary(t)
-	for compress, want := range map[bool][]string{false: {"kvm-a", "kvm-b"}, true: {"kvm-a", "kvm-a"}} {
-		rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
-			for n, guest := range []string{"vm1", "vm2"} {
-				s.AddGuest(n + 1)
-				s.Must(api.KindBackupCreate, api.BackupCreateArgs{Guest: guest, Dir: s.Dir, Compress: compress})
-			}
-			loseGuests(s, "vm1", "vm2")
-			pretendRelease040(s)
-			rows := planClusterRestore(s).Guests
-			require.Len(t, rows, 2)
-			assert.ElementsMatch(t, want, []string{rows[0].To, rows[1].To})
-		})
-	}
 }
 
 func TestPlanNamesAGuestThatMayHaveLostStorage(t *testing.T) {

@@ -19,22 +19,11 @@ import (
 // Append a new call to it, and never change a line.
 func TestPeerProtocolIsKept(t *testing.T) {
 	suite.Ordinary(t)
-	features := api.Features()
-	releases := []api.Version{
-		{Commit: cluster.FirstRelease},
-		{Commit: cluster.SecondRelease, Extends: true},
-		{Commit: "e2709d5", Extends: true},
-		{Commit: "24c8fcac", Features: features[:slices.Index(features, api.FeatureBuses)]},
-		{Commit: "0.3.0", Features: features[:slices.Index(features, api.FeatureTags)+1]},
-		{Commit: "0.4.0", Features: features[:slices.Index(features, api.FeatureDisks)+1]},
-		{Commit: "0.5.0", Features: features[:slices.Index(features, api.FeatureEveryday)+1]},
-		{Commit: "0.6.0", Features: features},
-	}
+	firstRelease := map[string]string{"": api.OldestPeer, api.FeatureSafeDefaults: "0.6.0"} // by feature
 	var served []string
 	for _, route := range cluster.New(t, "kvm-a").Hosts["kvm-a"].Node().PeerRoutes() {
-		first := slices.IndexFunc(releases, func(v api.Version) bool { return route.Feature == "" || v.Has(route.Feature) })
-		require.GreaterOrEqual(t, first, 0, "%s has an unlisted feature", route.Path)
-		served = append(served, fmt.Sprintln(route.Path, releases[first].Commit, route.MaxBody))
+		require.Contains(t, firstRelease, route.Feature, route.Path)
+		served = append(served, fmt.Sprintln(route.Path, firstRelease[route.Feature], route.MaxBody))
 	}
 	recorded, err := os.ReadFile("testdata/peer-calls.txt")
 	require.NoError(t, err)

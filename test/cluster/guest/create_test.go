@@ -135,7 +135,7 @@ func TestGuestCreateFitsAllHosts(t *testing.T) {
 	assert.Regexp(t, `(?s)machine=.pc-q35-7.2.*>Nehalem<.*network=.default`, doc)
 	assert.NotContains(t, doc, "discard_no_unref")
 
-	r.B.Release.Set(cluster.FirstRelease)
+	r.B.Release.Set(cluster.RefusedRelease)
 	assert.Contains(t, r.Completes(api.KindGuestCreate, rig.CreateArgs(func(a *api.GuestCreateArgs) { a.Name = "next" })),
 		"kvm-b may be unable to run the guest")
 }

@@ -2,13 +2,11 @@ package guest
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -276,30 +274,6 @@ func TestGuestDeleteKeepsTheEncryptionKnown(t *testing.T) {
 	assert.Equal(t, []string{model.TagLUKS + cluster.UUID(7)}, r.Tags("vg_san/vm1"))
 }
 
-// olderUses answers like the releases that do not say which volume a use refers to.
-type olderUses struct{ cluster.Net }
-
-func (n olderUses) Call(ctx context.Context, from, to, path string, body []byte) ([]byte, error) {
-	answer, err := n.Net.Call(ctx, from, to, path, body)
-	if path == api.CallNamed.Path {
-		answer = regexp.MustCompile(`\{"volume":"[^"]*","host"`).ReplaceAll(answer, []byte(`{"host"`))
-	}
-	return answer, err
-}
-
-func TestGuestDeleteAsksAnOlderHostAboutEachVolume(t *testing.T) {
-	suite.Ordinary(t)
-	r := rig.New(t)
-	r.Cluster.Net.Set(olderUses{r.Cluster.Direct()})
-	r.B.Release.Set(cluster.FirstRelease)
-	r.RemoveDefinition(r.B)
-	r.AddVolume("vg_san", "both", rig.Size)
-	cluster.Define(t, r.A, "vm1", 1, cluster.Disk{Path: "vm1"}, cluster.Disk{Path: "both"})
-	cluster.Define(t, r.B, "other", 2, cluster.Disk{Path: "both"})
-	r.Completes(api.KindGuestDelete, rig.DeleteVM1)
-	deleted(r, "vg_san/both")
-}
-
 // A host that cannot apply a notice says so, and tries again.
 func TestNoticeWaitsForARunningGuest(t *testing.T) {
 	suite.Ordinary(t)
@@ -327,7 +301,6 @@ func TestGuestDeleteRefuses(t *testing.T) {
 		"running":           {(*rig.Rig).StartVM1, rig.DeleteVM1, "it is running on kvm-a"},
 		"running elsewhere": {func(r *rig.Rig) { r.StartOn(r.B) }, rig.DeleteVM1, "it is running on kvm-b"},
 		"silent host":       {func(r *rig.Rig) { r.B.StopDaemon() }, rig.DeleteVM1, "cannot ask kvm-b"},
-		"older host":        {func(r *rig.Rig) { r.B.Release.Set(cluster.FirstRelease) }, rig.DeleteVM1, "older release"},
 		"saved":             {func(r *rig.Rig) { r.StartVM1(); saveVM1(r, r.A) }, rig.KeepVM1, "managed-save image"},
 		"disputed":          {func(r *rig.Rig) { cluster.Define(r.T, r.B, "vm1", 1) }, rig.DeleteVM1, "virtlvm guest resolve"},
 		"unreadable neighbour": {func(r *rig.Rig) {

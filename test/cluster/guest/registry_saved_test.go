@@ -39,11 +39,6 @@ func TestSavedGuestStartsNowhereElse(t *testing.T) {
 	for name, prepare := range map[string]func(t *testing.T) *rig.Rig{
 		"registered":   func(t *testing.T) *rig.Rig { r, _ := rig.NewRegistered(t); return r },
 		"unregistered": func(t *testing.T) *rig.Rig { return rig.New(t) },
-		"older release": func(t *testing.T) *rig.Rig {
-			r := rig.New(t)
-			r.A.Release.Set(cluster.FirstRelease)
-			return r
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := prepare(t)

@@ -127,7 +127,6 @@ func TestGuestRenameRefuses(t *testing.T) {
 		"running":     {func(r *rig.Rig) { r.StartOn(r.B) }, "new", "it is running on kvm-b"},
 		"saved":       {func(r *rig.Rig) { r.StartOn(r.B); saveVM1(r, r.B) }, "new", "managed-save image on kvm-b"},
 		"silent host": {func(r *rig.Rig) { r.B.StopDaemon() }, "new", "cannot ask kvm-b"},
-		"older host":  {func(r *rig.Rig) { r.B.Release.Set(cluster.FirstRelease) }, "new", "kvm-b"},
 		"NVRAM in use": {func(r *rig.Rig) {
 			withNVRAM(r)
 			r.DefineOn(r.A, []byte(strings.NewReplacer(">vm1<", ">other<", cluster.UUID(1), cluster.UUID(2), "vm1_VARS",

@@ -179,19 +179,6 @@ func TestSavedMemoryOfAnEarlierRelease(t *testing.T) {
 	require.ErrorContains(t, r.B.Virt.Restore(ctx, "vm1"), outdatedMemory)
 }
 
-func TestSavedMemoryAfterAHostWithAnEarlierRelease(t *testing.T) {
-	suite.Ordinary(t)
-	r := rig.New(t)
-	r.B.Release.Set(cluster.FirstRelease)
-	r.StartOn(r.A)
-	image := imageOfVM1(r, r.A)
-	for _, mode := range []string{"-aey", "-an"} {
-		_, err := r.B.Run("lvchange", mode, "vg_san/vm1")
-		require.NoError(t, err)
-	}
-	require.ErrorContains(t, r.A.Virt.RestoreImage(ctx, image), "kvm-b has held vg_san/vm1 since the save")
-}
-
 func TestSavedMemoryNeedsItsLastHolder(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)

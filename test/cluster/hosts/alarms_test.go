@@ -87,18 +87,3 @@ func TestAlarmsOfAHungSAN(t *testing.T) {
 	}
 	receives(r, in, "raised storage/kvm-a", "raised storage/kvm-b")
 }
-
-func TestAlarmsOfAnOlderHost(t *testing.T) {
-	suite.Ordinary(t)
-	r := rig.New(t)
-	r.B.Release.Set(cluster.FirstRelease)
-	s := r.A.Node().Alarms
-	assert.Equal(t, "status/kvm-b", alarmKeys(s.Alarms(ctx)))
-	stored, err := s.Set(ctx, rig.WebhookTarget)
-	require.NoError(t, err)
-	assert.Equal(t, api.Replication{
-		Hosts: []string{"kvm-a"}, Missed: []api.MissedHost{
-			{Host: "kvm-b", Problem: "virtlvm on kvm-b is too old: it lacks the feature notifications; upgrade it"},
-		},
-	}, stored)
-}

@@ -224,16 +224,6 @@ func TestAShutdownEndsItsMigrationsAtTheDeadline(t *testing.T) {
 	})
 }
 
-func TestOlderHostsAreNamed(t *testing.T) {
-	suite.Sweep(t)
-	rig.WithFleet(t, func(t *testing.T, f *rig.Fleet) {
-		f.A.Release.Set("24c8fcac")
-		assert.Equal(t, api.HAHostOutdated, haStatus(f).Hosts[0].State)
-		assert.Contains(t, f.Must(api.KindHASet, api.HASetArgs{NetworkFailover: new(true)}), "virtlvm on kvm-a neither")
-		assert.Contains(t, f.SubmitOnLast(api.KindHostEvacuate, api.EvacuateHostArgs{Host: "kvm-a"}).Error, "too old")
-	})
-}
-
 func TestAHungGuestIsRestartedWithinItsLimit(t *testing.T) {
 	suite.Sweep(t)
 	rig.WithFleet(t, func(t *testing.T, f *rig.Fleet) {

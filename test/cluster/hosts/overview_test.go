@@ -33,12 +33,12 @@ func TestOverviewOfAnotherHost(t *testing.T) {
 
 	assert.Contains(t, o.Load(ctx)[0].Guests, "kvm-a")
 
-	r.A.Release.Set(cluster.FirstRelease)
-	assert.Contains(t, o.Load(ctx)[0].Problem, "too old")
-	assert.Contains(t, o.Commands(ctx, 10, true)[1].Problem, "too old")
+	r.A.Release.Set(cluster.RefusedRelease)
+	assert.Contains(t, o.Load(ctx)[0].Problem, "upgrade virtlvm on kvm-a")
+	assert.Contains(t, o.Commands(ctx, 10, true)[1].Problem, "upgrade virtlvm on kvm-a")
 	assert.Equal(t, api.Unknown, o.Capacity(ctx)[0].Takeover)
 	_, err := o.Command(ctx, "kvm-a", 1, false)
-	require.ErrorContains(t, err, "too old")
+	require.ErrorContains(t, err, "upgrade virtlvm on kvm-a")
 
 	r.A.StopDaemon()
 	assert.NotEmpty(t, o.Backups(ctx, "", "", "operator uid 0")[0].Problem)

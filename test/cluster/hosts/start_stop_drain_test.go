@@ -88,12 +88,9 @@ func TestHostingStartAndStop(t *testing.T) {
 	assert.Regexp(t, "^refused: .*neither running nor defined", start(api.StartArgs{Guest: "none"}))
 	assert.Regexp(t, "^refused: .*neither running nor defined", stop(api.StopArgs{Guest: "none"}))
 
-	r.B.Release.Set(cluster.FirstRelease)
-	assert.Regexp(t, `^guest vm1 was started on kvm-c.*kvm-b \(its virtlvm is too old`, start(vm1))
+	assert.Regexp(t, "^guest vm1 was started on kvm-c", start(api.StartArgs{Guest: "vm1", On: "kvm-c"}))
 	assert.Equal(t, "guest vm1 was stopped on kvm-c; it was powered off at once, without a shutdown",
 		stop(api.StopArgs{Guest: "vm1", Force: true}))
-	assert.Regexp(t, "^guest vm1 was started on kvm-b; warning", start(api.StartArgs{Guest: "vm1", On: "kvm-b"}))
-	assert.Equal(t, "guest vm1 was stopped on kvm-b", stop(api.StopArgs{Guest: "vm1"}))
 
 	w := r.MustAsk(r.A, api.KindGuestStop, api.StopArgs{Guest: "deaf"}) // its time has long run out
 	assert.Contains(t, w.End().Reason, "did not shut down within 5m0s")
@@ -132,9 +129,8 @@ func TestHostingDrainAndRestore(t *testing.T) {
 		`^failed: kvm-a is out of placement.*vm4 \(no destination: .*not enough memory.*migrated vm1 to kvm-b, vm2 to kvm-c, vm3 to kvm-b;`,
 		r.Do(r.B, api.KindHostDrain, drain))
 	assert.True(t, mark.Drained())
-	r.B.Release.Set(cluster.FirstRelease)
-	r.SetMemory(r.Third, 0)
-	assert.Regexp(t, `^failed: .*kvm-b \(its virtlvm is too old`, r.Do(r.A, api.KindHostDrain, drain))
+	r.B.Release.Set(cluster.PreviousRelease)
+	r.SetMemory(r.B, 8<<10)
 	assert.Regexp(t, "^kvm-a is drained; migrated vm4 to kvm-b; warning: .* in clear text",
 		r.Do(r.A, api.KindHostDrain, api.DrainArgs{Host: "kvm-a", To: "kvm-b"}))
 	r.B.Release.Set("")

@@ -136,24 +136,3 @@ func TestExtensionRequestsOfPeers(t *testing.T) {
 		assert.Equal(t, want, answer)
 	}
 }
-
-func TestExtensionIsRequiredOfADestination(t *testing.T) {
-	suite.Ordinary(t)
-	const refusal = "kvm-b is too old to extend the thin volume vg_san/vm1"
-	r := newExtensionRig(t)
-	require.ErrorContains(t, r.migrateWith(fakevirt.StepBegun, func() error {
-		_, err := r.A.Engine().Share(ctx, "kvm-b", api.LendRequest{UUID: cluster.UUID(1), Guest: "vm1"})
-		return err
-	}), refusal)
-	assert.Equal(t, "ex", r.A.Mode("vm1"))
-
-	r.Cluster.Tamper.Set(func(_ string, answer any) (any, error) {
-		if hello, ok := answer.(api.Hello); ok {
-			hello.Version.Extends, hello.Version.Features = false, nil
-			return hello, nil
-		}
-		return answer, nil
-	})
-	_, err := r.Ask(r.A, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-b"})
-	assert.ErrorContains(t, err, refusal)
-}

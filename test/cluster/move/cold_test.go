@@ -166,18 +166,6 @@ func TestColdMoveCancelledWhileUnreachable(t *testing.T) {
 	assert.False(t, r.IsDefined(r.B))
 }
 
-func TestColdMoveToOlderRelease(t *testing.T) {
-	suite.Ordinary(t)
-	r := rig.NewWithGuestState(t)
-	r.B.Release.Set(cluster.FirstRelease)
-	_, err := r.Ask(r.A, api.KindGuestMove, coldMove)
-	require.ErrorContains(t, err, "virtlvm on kvm-b is too old")
-	require.NoError(t, errors.Join(os.RemoveAll(r.A.Dir+rig.ColdTPMDir), os.Remove(r.A.Dir+rig.ColdNVRAM)))
-	r.MustAsk(r.A, api.KindGuestMove, coldMove).EndsAs(command.Done)
-	assert.True(t, r.IsDefined(r.B))
-	assert.False(t, r.IsDefined(r.A))
-}
-
 func TestColdMovePlannedByOlderRelease(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.NewWithGuestState(t)

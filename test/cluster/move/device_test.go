@@ -223,11 +223,11 @@ func TestMoveDeviceBarsStartsDuringTheSwitch(t *testing.T) {
 	})
 }
 
-func TestMoveDeviceNeedsTheReleaseOnAllHosts(t *testing.T) {
+func TestMoveDeviceNeedsTheAnswersOfAllHosts(t *testing.T) {
 	suite.Ordinary(t)
 	eachDeviceMove(t, func(t *testing.T, running bool) {
 		m := newDeviceMove(rig.New(t), running)
-		m.B.Release.Set(cluster.SecondRelease)
-		m.Rejects(api.KindGuestMove, m.args, "virtlvm on kvm-b is too old")
+		m.B.Release.Set(cluster.RefusedRelease)
+		m.Rejects(api.KindGuestMove, m.args, "upgrade virtlvm on kvm-b")
 	})
 }

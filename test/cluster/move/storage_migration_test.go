@@ -188,12 +188,12 @@ func TestStorageMigrationToDirectory(t *testing.T) {
 func TestStorageMigrationRefusals(t *testing.T) {
 	suite.Ordinary(t)
 	for want, change := range map[string]func(*rig.Rig, *api.GuestMoveArgs){
-		"lacks the feature thin-volumes": func(r *rig.Rig, _ *api.GuestMoveArgs) { r.B.Release.Set(cluster.FirstRelease) },
-		"vg_two/vm1 already exists":      func(r *rig.Rig, _ *api.GuestMoveArgs) { r.AddVolume("vg_two", "vm1", rig.Size) },
-		"vg_san/vm1 already exists":      func(_ *rig.Rig, a *api.GuestMoveArgs) { a.ToVG = "vg_san" },
-		"vg_none":                        func(_ *rig.Rig, a *api.GuestMoveArgs) { a.ToVG, a.Disks = "vg_none", nil },
-		"has no disk vdz":                func(_ *rig.Rig, a *api.GuestMoveArgs) { a.Disks = []string{"vdz"} },
-		"only root":                      func(_ *rig.Rig, a *api.GuestMoveArgs) { a.ToVG, a.ToDir = "", "/srv/images" },
+		"upgrade virtlvm on kvm-b":  func(r *rig.Rig, _ *api.GuestMoveArgs) { r.B.Release.Set(cluster.RefusedRelease) },
+		"vg_two/vm1 already exists": func(r *rig.Rig, _ *api.GuestMoveArgs) { r.AddVolume("vg_two", "vm1", rig.Size) },
+		"vg_san/vm1 already exists": func(_ *rig.Rig, a *api.GuestMoveArgs) { a.ToVG = "vg_san" },
+		"vg_none":                   func(_ *rig.Rig, a *api.GuestMoveArgs) { a.ToVG, a.Disks = "vg_none", nil },
+		"has no disk vdz":           func(_ *rig.Rig, a *api.GuestMoveArgs) { a.Disks = []string{"vdz"} },
+		"only root":                 func(_ *rig.Rig, a *api.GuestMoveArgs) { a.ToVG, a.ToDir = "", "/srv/images" },
 		"is a disk of guest other": func(r *rig.Rig, _ *api.GuestMoveArgs) {
 			_, err := r.B.Virt.Define(ctx, cluster.XML("other", cluster.UUID(2), cluster.Disk{Path: "vm1"}))
 			require.NoError(t, err)

@@ -122,7 +122,7 @@ func newHASim(t *testing.T, seed uint64, counts *tally) *haSim {
 		h := s.Hosts[name]
 		h.SetUplink(true)
 		if i == 2 && s.rand.IntN(3) == 0 {
-			h.Release.Set(cluster.FirstRelease)
+			h.Release.Set(cluster.PreviousRelease)
 		} else {
 			s.hosts = append(s.hosts, h)
 		}

@@ -66,10 +66,10 @@ func TestLUNMustBeTheSameOnAllHosts(t *testing.T) {
 		refused(api.KindVGCreate, api.VGDeviceArgs{VG: "--force", Device: rig.SpareLUN}, "--force")
 		refused(api.KindVGReduce, rig.ExtendSAN, "is not a LUN of")
 		refused(api.KindVGReduce, api.VGDeviceArgs{VG: "vg_san", Device: "vg_san"}, "vg evacuate")
-		s.B.Release.Set(cluster.FirstRelease)
-		refused(api.KindVGExtend, rig.ExtendSAN, "lacks the feature")
-		refused(api.KindVGEvacuate, rig.EvacuateSAN, "lacks the feature")
-		refused(api.KindVGRemove, api.VGArgs{VG: "vg_two"}, "lacks the feature")
+		s.B.Release.Set(cluster.RefusedRelease)
+		refused(api.KindVGExtend, rig.ExtendSAN, "upgrade virtlvm on kvm-b")
+		refused(api.KindVGEvacuate, rig.EvacuateSAN, "upgrade virtlvm on kvm-b")
+		refused(api.KindVGRemove, api.VGArgs{VG: "vg_two"}, "upgrade virtlvm on kvm-b")
 	})
 }
 
@@ -81,10 +81,10 @@ func TestVGThatWasNotSurveyedHasItsHosts(t *testing.T) {
 		extension := s.Submit("kvm-a", api.KindVGExtend, api.VGDeviceArgs{VG: "vg_two", Device: rig.SpareLUN})
 		assert.Contains(t, extension.Error, "kvm-b: there is no block device")
 
-		s.B.Release.Set(cluster.FirstRelease)
+		s.B.Release.Set(cluster.RefusedRelease)
 		omitFromSurvey(s, "vg_two")
 		evacuation := s.Submit("kvm-a", api.KindVGEvacuate, api.VGEvacuateArgs{VG: "vg_two", ToVG: "vg_san"})
-		assert.Contains(t, evacuation.Error, "lacks the feature")
+		assert.Contains(t, evacuation.Error, "upgrade virtlvm on kvm-b")
 	})
 }
 

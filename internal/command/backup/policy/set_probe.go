@@ -14,7 +14,7 @@ import (
 	"virtlvm/internal/peer/hosts"
 )
 
-var callProbe = api.PeerCall[probe, string]{Path: "/v1/peer/backup/probe", Feature: api.FeatureBackupTests}
+var callProbe = api.PeerCall[probe, string]{Path: "/v1/peer/backup/probe"}
 
 // probe asks a host whether it can write backups to a directory.
 type probe struct {

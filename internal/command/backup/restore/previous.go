@@ -56,7 +56,7 @@ type hostCopy struct {
 // String keeps the content out of the journal, which records the answers of other hosts.
 func (hostCopy) String() string { return "definition and state" }
 
-var callCopy = api.PeerCall[api.GuestQuery, hostCopy]{Path: "/v1/peer/restore/previous", Feature: api.FeatureCompression}
+var callCopy = api.PeerCall[api.GuestQuery, hostCopy]{Path: "/v1/peer/restore/previous"}
 
 // CopyRoute gives a host that restores a guest the definition and state that it is about to replace here.
 func CopyRoute(d deps.Deps) api.PeerRoute {

@@ -11,7 +11,7 @@ import (
 
 // callTimes answers an api.GuestQuery with the times of the migration that brought the guest. The
 // source may no longer know the guest.
-var callTimes = api.PeerCall[api.GuestQuery, api.MoveResult]{Path: "/v1/peer/migration/times", Feature: api.FeatureConvergence}
+var callTimes = api.PeerCall[api.GuestQuery, api.MoveResult]{Path: "/v1/peer/migration/times"}
 
 // answerTimes answers callTimes. The times are zero unless the guest's last job was a migration that has completed.
 func (k Migration) answerTimes(ctx context.Context, _ string, query api.GuestQuery) (api.MoveResult, error) {

@@ -27,9 +27,9 @@ func Types(d deps.Deps) []deps.Type {
 // The calls that the source of a migration makes for a guest with NVRAM or TPM state.
 var (
 	// callState has the destination store the state.
-	callState = api.PeerCall[stateRequest, stateAnswer]{Path: "/v1/peer/guest/state", Feature: api.FeatureThin}
+	callState = api.PeerCall[stateRequest, stateAnswer]{Path: "/v1/peer/guest/state"}
 	// callWithdraw has the destination undefine the guest after a failure.
-	callWithdraw = api.PeerCall[stateRequest, api.None]{Path: "/v1/peer/guest/withdraw", Feature: api.FeatureThin}
+	callWithdraw = api.PeerCall[stateRequest, api.None]{Path: "/v1/peer/guest/withdraw"}
 )
 
 // PeerRoutes returns the requests that the destination of a migration answers.

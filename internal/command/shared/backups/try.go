@@ -18,7 +18,7 @@ func TryElsewhere(ctx context.Context, d deps.Deps, remote string) {
 }
 
 // callTry has a host read a remote.
-var callTry = api.PeerCall[string, api.None]{Path: "/v1/peer/backup/remote", Feature: api.FeatureOffsite}
+var callTry = api.PeerCall[string, api.None]{Path: "/v1/peer/backup/remote"}
 
 // PeerRoutes answers the questions of other hosts about remotes and backup directories. They ask for root, who has set a
 // policy, or only for the IDs of backups.

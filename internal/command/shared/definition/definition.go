@@ -20,11 +20,11 @@ import (
 
 // The calls that take a Change. An older release would misread one that it receives through an earlier call.
 var (
-	callLayers     = api.PeerCall[Change, api.None]{Path: "/v1/peer/layers", Feature: api.FeatureThin}
-	callDefinition = api.PeerCall[Change, api.None]{Path: "/v1/peer/guest/definition", Feature: api.FeatureLifecycle}
-	callEdit       = api.PeerCall[Change, api.None]{Path: "/v1/peer/guest/edit", Feature: api.FeatureSettings}
-	callPanic      = api.PeerCall[Change, api.None]{Path: "/v1/peer/guest/panic", Feature: api.FeatureFailover}
-	callTags       = api.PeerCall[Change, api.None]{Path: "/v1/peer/guest/tags", Feature: api.FeatureTags}
+	callLayers     = api.PeerCall[Change, api.None]{Path: "/v1/peer/layers"}
+	callDefinition = api.PeerCall[Change, api.None]{Path: "/v1/peer/guest/definition"}
+	callEdit       = api.PeerCall[Change, api.None]{Path: "/v1/peer/guest/edit"}
+	callPanic      = api.PeerCall[Change, api.None]{Path: "/v1/peer/guest/panic"}
+	callTags       = api.PeerCall[Change, api.None]{Path: "/v1/peer/guest/tags"}
 )
 
 // Change describes what is to be changed, and leaves the rest of each host's definition alone. It is secret.

@@ -23,7 +23,7 @@ func (d Deps) CheckShutOff(g lookup.Guest, verb string) error {
 	}
 	for _, c := range g.Copies {
 		if c.Digest == "" {
-			return Unsupported("cannot %s guest %s: its definition on %s is unreadable, or that host has an older release; repair the definition, or upgrade the host", verb, g.Name, c.Host)
+			return Unsupported("cannot %s guest %s: its definition on %s is unreadable; repair it", verb, g.Name, c.Host)
 		}
 	}
 	return nil

@@ -137,9 +137,6 @@ func checkSoleUser(content storage.Volume, live bool) error {
 		if use.Part != api.PartDisk {
 			continue
 		}
-		if use.UUID == "" {
-			continue // a host with an older release has reported it, which checkRedefinable refuses
-		}
 
 		otherGuest := use.UUID != first.UUID
 		otherDisk := use.Host == first.Host && use.Target != first.Target

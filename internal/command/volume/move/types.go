@@ -39,10 +39,10 @@ func GuestKind(d deps.Deps) command.Kind { return deps.Typed(guestMove{mover{d}}
 
 // The peer calls of a move.
 var (
-	callRedefine     = api.PeerCall[api.RedefineRequest, api.RedefineAnswer]{Path: "/v1/peer/redefine", Feature: api.FeatureThin}
-	callRedefineFile = api.PeerCall[api.RedefineFileRequest, api.RedefineAnswer]{Path: "/v1/peer/redefine-file", Feature: api.FeatureThin}
-	callFileUses     = api.PeerCall[api.FileIdentity, []api.VolumeUse]{Path: "/v1/peer/file-uses", Feature: api.FeatureThin}
-	callDeviceUses   = api.PeerCall[api.DeviceQuery, api.DeviceAnswer]{Path: "/v1/peer/device-uses", Feature: api.FeatureStorageFaults}
+	callRedefine     = api.PeerCall[api.RedefineRequest, api.RedefineAnswer]{Path: "/v1/peer/redefine"}
+	callRedefineFile = api.PeerCall[api.RedefineFileRequest, api.RedefineAnswer]{Path: "/v1/peer/redefine-file"}
+	callFileUses     = api.PeerCall[api.FileIdentity, []api.VolumeUse]{Path: "/v1/peer/file-uses"}
+	callDeviceUses   = api.PeerCall[api.DeviceQuery, api.DeviceAnswer]{Path: "/v1/peer/device-uses"}
 )
 
 // PeerRoutes returns the requests that a move on another host sends to this one.

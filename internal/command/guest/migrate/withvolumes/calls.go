@@ -19,23 +19,23 @@ import (
 // The peer calls, in the order of their use. Every request can be repeated.
 var (
 	// callSees asks which of the guest's images the destination has.
-	callSees = api.PeerCall[prereq.Query, []bool]{Path: "/v1/peer/copy/sees", Feature: api.FeatureThin}
+	callSees = api.PeerCall[prereq.Query, []bool]{Path: "/v1/peer/copy/sees"}
 	// callPlace has the destination check the planned copies and complete their descriptions.
-	callPlace = api.PeerCall[placement, []replica]{Path: "/v1/peer/copy/place", Feature: api.FeatureThin}
+	callPlace = api.PeerCall[placement, []replica]{Path: "/v1/peer/copy/place"}
 	// callOpen prepares a copy for writing, and creates it if the request says so.
-	callOpen = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/open", Feature: api.FeatureThin}
+	callOpen = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/open"}
 	// callWrite stores and verifies one chunk of a copy.
-	callWrite = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/write", Feature: api.FeatureThin}
+	callWrite = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/write"}
 	// callSeal ends the transfer of a copy.
-	callSeal = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/seal", Feature: api.FeatureThin}
+	callSeal = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/seal"}
 	// callExpect announces the live migration to the destination's hooks.
-	callExpect = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/expect", Feature: api.FeatureThin}
+	callExpect = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/expect"}
 	// callUsage asks what the guest has done with the copies.
-	callUsage = api.PeerCall[request, usage]{Path: "/v1/peer/copy/usage", Feature: api.FeatureThin}
+	callUsage = api.PeerCall[request, usage]{Path: "/v1/peer/copy/usage"}
 	// callCommit marks the copies of the disks as complete.
-	callCommit = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/commit", Feature: api.FeatureThin}
+	callCommit = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/commit"}
 	// callDiscard removes the copies, and answers with a note on what remains.
-	callDiscard = api.PeerCall[request, string]{Path: "/v1/peer/copy/discard", Feature: api.FeatureThin}
+	callDiscard = api.PeerCall[request, string]{Path: "/v1/peer/copy/discard"}
 )
 
 // replica is the copy of an image on the destination.

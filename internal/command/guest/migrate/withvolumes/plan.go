@@ -103,7 +103,7 @@ func (pl *planner) planCopies(ctx context.Context) error {
 	return pl.checkDefinition(ctx)
 }
 
-// checkDestination fails if the destination is unknown, unreachable or too old, before any disk is blamed for that.
+// checkDestination fails if the destination is unknown or unreachable, before any disk is blamed for that.
 func (pl *planner) checkDestination(ctx context.Context) error {
 	if _, err := pl.URI(ctx, pl.args.ToHost); err != nil { // reports an unknown host
 		return err
