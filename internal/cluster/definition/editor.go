@@ -91,8 +91,11 @@ func (e Editor) Edit(ctx context.Context, key string, g Guest, change Change) er
 
 // editIn does steps 2 to 4.
 func (e Editor) editIn(ctx context.Context, held custody, g Guest, change Change) error {
-	if err := e.refresh(ctx, held, g, change.needs); err != nil {
-		return err
+	// A command that had the lock before has refreshed the copy then, and may be in the middle of several changes.
+	if held != lockedBefore && held != noLockNeeded {
+		if err := e.refresh(ctx, held, g, change.needs); err != nil {
+			return err
+		}
 	}
 	if held == runsElsewhere && e.delegate(ctx, g, change) {
 		return e.awaitHosts(ctx, g)
@@ -111,16 +114,15 @@ func (e Editor) editIn(ctx context.Context, held custody, g Guest, change Change
 	return err
 }
 
-// refresh does step 2. A command that had the lock before has done it then, and may be in the middle of several changes.
+// refresh does step 2.
 func (e Editor) refresh(ctx context.Context, held custody, g Guest, needs lockNeed) error {
-	if held == lockedBefore || held == noLockNeeded {
-		return nil
-	}
-
 	err := e.Registry.Refresh(ctx, g.UUID)
-	if needs.follows && !isUnsettled(ctx, err) { // step 4 fails if the record cannot take the change
+
+	// Trouble with the record stops neither the work on a running guest, whose copy is the one that counts, nor a change
+	// that must be made. Step 4 reports it.
+	if held == lockedHere || needs.follows {
 		tolerate.Log(ctx, "update a guest from its record", err)
-		return nil
+		return ctx.Err()
 	}
 	return err
 }

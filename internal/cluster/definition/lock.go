@@ -52,10 +52,11 @@ var (
 // Lock does steps 1 and 2 of Edit for a command that needs the lock for more than one edit. It refuses a registered guest that
 // runs on another host. It can be repeated.
 func (e Editor) Lock(ctx context.Context, key string, g Guest) error {
-	if _, err := e.lock(ctx, key, g, exclusive); err != nil {
+	held, err := e.lock(ctx, key, g, exclusive)
+	if err != nil {
 		return err
 	}
-	return e.Registry.Refresh(ctx, g.UUID)
+	return e.refresh(ctx, held, g, exclusive)
 }
 
 // Unlock ends Lock, and removes a record that has existed only for it. It does nothing if the command does not have that lock.

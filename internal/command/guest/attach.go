@@ -8,8 +8,8 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/definition"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -43,6 +43,8 @@ type attachPlan struct {
 }
 
 func (p attachPlan) work(key string) activation.Work { return activation.Work{Key: key, Guest: p.UUID} }
+
+func (p attachPlan) guest() definition.Guest { return definition.Guest{Name: p.Guest, UUID: p.UUID} }
 
 func (p attachPlan) disk() rpc.Disk {
 	return rpc.Disk{
@@ -245,7 +247,7 @@ func (k guestAttach) finishRebooted(ctx context.Context, c command.Command, p at
 // complete ends a command that has attached the disk on this host.
 func (k guestAttach) complete(ctx context.Context, c command.Command, p attachPlan) (command.Verdict, error) {
 	if p.Config {
-		if err := k.SpreadDrive(ctx, p.Guest, p.UUID, p.Target, p.Volume); err != nil {
+		if err := spreadDrive(ctx, k.Deps, c.Key, p.guest(), p.Target, p.Volume); err != nil {
 			return command.Verdict{}, err
 		}
 	}
@@ -275,16 +277,16 @@ func (k guestAttach) attach(ctx context.Context, c command.Command, p attachPlan
 		return fmt.Errorf("it was cancelled: %s", c.Cancelled)
 	}
 	if p.Config && !config {
-		if err := k.LockDefinition(ctx, c.Key, p.UUID); err != nil {
+		if err := k.Editor().Lock(ctx, c.Key, p.guest()); err != nil {
 			return err
 		}
-		if err := k.add(ctx, p, rpc.InDefinition); err != nil {
+		if err := k.addToDefinition(ctx, c.Key, p); err != nil {
 			return err
 		}
 	}
 	if !p.Live {
 		if err := k.ConfirmReference(ctx, p.work(c.Key), p.Volume, p.ID); err != nil {
-			return cmp.Or(k.restoreDefinition(ctx, p), err)
+			return cmp.Or(k.restoreDefinition(ctx, c.Key, p), err)
 		}
 		return nil
 	}
@@ -292,7 +294,7 @@ func (k guestAttach) attach(ctx context.Context, c command.Command, p attachPlan
 		if err := k.take(ctx, c, p); err != nil {
 			return err
 		}
-		if err := k.add(ctx, p, rpc.InGuest); err != nil {
+		if err := k.addToGuest(ctx, p); err != nil {
 			return err
 		}
 	}
@@ -347,12 +349,13 @@ func (k guestAttach) undo(ctx context.Context, c command.Command, p attachPlan, 
 	}
 	note := ""
 	if p.Config && config && !live {
-		if err := k.restoreDefinition(ctx, p); deps.OutcomeUnknown(ctx, err) {
+		if err := k.restoreDefinition(ctx, c.Key, p); deps.OutcomeUnknown(ctx, err) {
 			return command.Verdict{}, err
 		} else if err != nil {
 			note = fmt.Sprintf("; the disk remains in the definition: %v", err)
 		}
 	}
+	k.Editor().Unlock(ctx, c.Key, p.guest())
 	return k.Conclude(ctx, c.Key, deps.NotDone("cannot attach %s to guest %s: %v%s", p.Volume, p.Guest, why, note))
 }
 

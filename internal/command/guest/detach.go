@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
@@ -67,6 +68,8 @@ func (k guestDetach) observe(p detachPlan) (live, config bool, err error) {
 	}
 	return live, config, err
 }
+
+func (p detachPlan) guest() definition.Guest { return definition.Guest{Name: p.Guest, UUID: p.UUID} }
 
 func (p detachPlan) disk() rpc.Disk {
 	return rpc.Disk{Device: deps.Device(p.Volume), Target: p.Target, Format: p.Format}
@@ -244,18 +247,20 @@ func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan
 	if c.Rebooted {
 		return k.finishRebooted(ctx, c, p)
 	}
-	if p.Live {
-		return k.detach(ctx, c, p)
-	}
-	if err := k.LockDefinition(ctx, c.Key, p.UUID); deps.OutcomeUnknown(ctx, err) {
-		return command.Verdict{}, err
-	} else if err != nil {
-		return k.Conclude(ctx, c.Key, deps.NotDone("cannot detach disk %s of guest %s: %v", p.Target, p.Guest, err))
+	if !p.Live { // a running guest has the lock itself
+		err := k.Editor().Lock(ctx, c.Key, p.guest())
+		if deps.OutcomeUnknown(ctx, err) {
+			return command.Verdict{}, err
+		}
+		if err != nil {
+			return k.Conclude(ctx, c.Key, deps.NotDone("cannot detach disk %s of guest %s: %v", p.Target, p.Guest, err))
+		}
 	}
 	v, err := k.detach(ctx, c, p)
-	if err != nil {
+	if err != nil || p.Live {
 		return v, err
 	}
+	k.Editor().Unlock(ctx, c.Key, p.guest())
 	return k.Conclude(ctx, c.Key, v)
 }
 
@@ -273,7 +278,7 @@ func (k guestDetach) finishRebooted(ctx context.Context, c command.Command, p de
 	}
 
 	defined := p.inDefinition()
-	if err := k.SpreadDrive(ctx, p.Guest, p.UUID, defined.Target, defined.Volume); err != nil {
+	if err := spreadDrive(ctx, k.Deps, c.Key, p.guest(), defined.Target, defined.Volume); err != nil {
 		return command.Verdict{}, err
 	}
 	p.Live = false
@@ -308,7 +313,7 @@ func (k guestDetach) detach(ctx context.Context, c command.Command, p detachPlan
 		}
 	}
 	if p.Live && live {
-		err := k.remove(ctx, p, rpc.InGuest)
+		err := k.removeFromGuest(ctx, p)
 		if deps.OutcomeUnknown(ctx, err) {
 			return command.Verdict{}, err
 		}
@@ -325,7 +330,7 @@ func (k guestDetach) detach(ctx context.Context, c command.Command, p detachPlan
 		}
 	}
 	if p.Config && config {
-		if err := k.remove(ctx, p.inDefinition(), rpc.InDefinition); deps.OutcomeUnknown(ctx, err) {
+		if err := k.removeFromDefinition(ctx, c.Key, p.inDefinition()); deps.OutcomeUnknown(ctx, err) {
 			return command.Verdict{}, err
 		} else if err != nil {
 			return deps.NotDone("disk %s is still in the definition of guest %s: %v", p.Target, p.Guest, err), nil
@@ -337,7 +342,7 @@ func (k guestDetach) detach(ctx context.Context, c command.Command, p detachPlan
 		}
 	}
 	if d := p.inDefinition(); p.Config {
-		if err := k.SpreadDrive(ctx, p.Guest, p.UUID, d.Target, d.Volume); err != nil {
+		if err := spreadDrive(ctx, k.Deps, c.Key, p.guest(), d.Target, d.Volume); err != nil {
 			return command.Verdict{}, err
 		}
 		k.attribute(ctx, c.Key, p)

@@ -6,8 +6,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command/shared/backups"
-	"virtlvm/internal/command/shared/definition"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -56,13 +56,13 @@ func (k restorer) Publish(ctx context.Context, w activation.Work, p plan) (strin
 	present, _ := k.defined(p) //nolint:errcheck // in doubt, the names are locked
 	hasItsName := present != nil && present.Name == p.Name
 	if hasItsName {
-		return "", k.define(ctx, p)
+		return "", k.define(ctx, w.Key, p)
 	}
-	return "", k.WithNames(ctx, w, func() error { return k.define(ctx, p) })
+	return "", k.WithNames(ctx, w, func() error { return k.define(ctx, w.Key, p) })
 }
 
 // define repeats the checks of the other hosts, and passes the commit point.
-func (k restorer) define(ctx context.Context, p plan) error {
+func (k restorer) define(ctx context.Context, key string, p plan) error {
 	// Every host answered at planning. One that has failed since must not block the command.
 	elsewhere, err := k.checkHosts(ctx, p)
 	if err != nil && api.KindOf(err) != api.KindUnknown {
@@ -73,15 +73,15 @@ func (k restorer) define(ctx context.Context, p plan) error {
 			return deps.InUse("the guest was defined on %s during the restore", host)
 		}
 	}
-	return k.defineUnchecked(ctx, p)
+	return k.defineUnchecked(ctx, key, p)
 }
 
-func (k restorer) defineUnchecked(ctx context.Context, p plan) error {
+func (k restorer) defineUnchecked(ctx context.Context, key string, p plan) error {
 	g, err := k.readGuest(ctx, p)
 	if err != nil {
 		return err
 	}
-	return k.Updater().Define(ctx, g.xml)
+	return k.Editor().Edit(ctx, key, definition.Guest{Name: p.Name, UUID: p.UUID}, definition.Define(g.xml))
 }
 
 // Withdraw implements produce.Publisher. A failed Publish leaves nothing, but the job may have found damage.
@@ -206,6 +206,6 @@ func (k restorer) spread(ctx context.Context, key string, p plan) error {
 			chains[d.Target] = append(chains[d.Target], scanner.Image(source))
 		}
 	}
-	change := definition.Change{Guest: dom.Name, UUID: p.UUID, Definition: string(doc), Disks: chains, State: state, KeepState: key}
-	return k.Updater().Spread(ctx, change)
+	restored := definition.Layers{Definition: string(doc), Disks: chains, State: state, KeepState: key}
+	return k.Editor().Edit(ctx, key, definition.Guest{Name: dom.Name, UUID: p.UUID}, definition.Switched(restored))
 }

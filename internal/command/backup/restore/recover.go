@@ -96,7 +96,7 @@ func (k restorer) reinstall(ctx context.Context, w activation.Work, p plan) (com
 		if !slices.ContainsFunc(old, model.Volume.Retired) {
 			return false, nil
 		}
-		if err := k.defineUnchecked(ctx, p); err != nil {
+		if err := k.defineUnchecked(ctx, w.Key, p); err != nil {
 			return true, err
 		}
 	}

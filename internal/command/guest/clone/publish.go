@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/membership"
 	"virtlvm/internal/disk/qemuimg"
@@ -52,7 +53,7 @@ func (k guestClone) define(ctx context.Context, w activation.Work, p plan) error
 	if err != nil {
 		return err
 	}
-	return k.Updater().Define(ctx, doc)
+	return k.Editor().Edit(ctx, w.Key, definition.Guest{Name: p.Name, UUID: p.UUID}, definition.Define(doc))
 }
 
 // Install implements produce.Publisher. It registers the guest.

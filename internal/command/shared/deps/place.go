@@ -42,14 +42,6 @@ func (d Deps) LockDefinition(ctx context.Context, key, uuid string) error {
 	return d.Registry.Refresh(ctx, uuid)
 }
 
-// SpreadDrive is definition.Updater.SpreadDrive for a command that has succeeded on this host, so a failure is a warning.
-func (d Deps) SpreadDrive(ctx context.Context, guest, uuid, target, volume string) error {
-	if err := d.Updater().SpreadDrive(ctx, guest, uuid, target, volume); err != nil {
-		api.Warn(ctx, api.WarnNotUpdated, "", "the other hosts were not updated yet: %v", err)
-	}
-	return ctx.Err()
-}
-
 // HostOf returns the host on which a command for a guest runs; "" means this one.
 func (d Deps) HostOf(ctx context.Context, guest string) (string, error) {
 	return d.Lookup().Place(ctx, guest)

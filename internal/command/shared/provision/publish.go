@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
@@ -46,7 +47,7 @@ func (k Base) Publish(ctx context.Context, w activation.Work, p Plan) (note stri
 		if err != nil && api.KindOf(err) != api.KindUnknown {
 			return err
 		}
-		return k.Updater().Define(ctx, []byte(p.Definition))
+		return k.Editor().Edit(ctx, w.Key, definition.Guest{Name: p.Name, UUID: p.UUID}, definition.Define([]byte(p.Definition)))
 	})
 	for _, medium := range []command.Target{p.Medium, p.OtherMedium} {
 		if err == nil && medium.Name != "" {
@@ -74,7 +75,8 @@ func (k Base) Withdraw(ctx context.Context, w activation.Work, p Plan) (note str
 		}
 	}
 	if defined {
-		if err = k.Virt.Undefine(ctx, p.UUID); err != nil && !deps.Retryable(ctx, err) {
+		err = k.Editor().Edit(ctx, w.Key, definition.Guest{Name: p.Name, UUID: p.UUID}, definition.Undefine())
+		if err != nil && !deps.Retryable(ctx, err) {
 			return fmt.Sprintf("%s; its definition remains on %s: %v", note, k.Host, err), nil
 		}
 	}
