@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/client"
 	"virtlvm/internal/peer"
+	"virtlvm/internal/peer/hosts"
 )
 
 // hostKeyDir contains the SSH server's keys; see HostKey in sshd_config(5).
@@ -150,18 +151,15 @@ func probe(ctx context.Context, known api.Peers, urls map[string]string, names [
 		Log: slog.New(slog.DiscardHandler),
 	})
 	defer peers.Close()
-	reports := map[string]peer.Report{}
-	var mu sync.Mutex
-	failed := peers.Each(ctx, names, func(ctx context.Context, name string) error {
-		r, err := peers.Probe(ctx, name)
-		mu.Lock()
-		defer mu.Unlock()
-		reports[name] = r
+	reports := make([]peer.Report, len(names)) // a host that is refused has a version too
+	missing := hosts.Tell(ctx, peers.Group(api.SortedSet(names)), func(ctx context.Context, name string) (err error) {
+		reports[slices.Index(names, name)], err = peers.Probe(ctx, name)
 		return err
 	})
 	results := make([]peerResult, len(names))
 	for i, name := range names {
-		r, err := reports[name], failed[name]
+		r := reports[i]
+		err := missing.Of(name)
 		results[i] = peerResult{Name: name, URL: urls[name], OK: err == nil, Connect: r.Connect, Latency: r.Latency}
 		if r.Version.ProtocolMajor != 0 {
 			results[i].Version = &r.Version

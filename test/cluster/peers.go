@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"sync"
 	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/peer"
+	"virtlvm/internal/peer/hosts"
 )
 
 // Net transports a peer request and its response. The error is an *api.Error.
@@ -177,19 +177,5 @@ func (p peers) Names(context.Context) ([]string, error) {
 	return names, nil
 }
 
-// Each implements holders.Peers.
-func (p peers) Each(ctx context.Context, names []string, fn func(context.Context, string) error) map[string]error {
-	results := map[string]error{}
-	var mu sync.Mutex
-	var all sync.WaitGroup
-	for _, name := range names {
-		all.Go(func() {
-			err := fn(ctx, name)
-			mu.Lock()
-			defer mu.Unlock()
-			results[name] = err
-		})
-	}
-	all.Wait()
-	return results
-}
+// Group implements holders.Peers.
+func (p peers) Group(names []string) hosts.Group { return hosts.Group{Names: names} }

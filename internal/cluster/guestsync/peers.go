@@ -103,16 +103,16 @@ func (r *Registry) applySync(ctx context.Context, request syncRequest) error {
 
 // The calls between the registries of the hosts.
 var (
-	callChanges = api.PeerCall[changesQuery, hostChanges]{Path: "/v1/peer/registry/changes", Feature: api.FeatureRegistry}
-	callSync    = api.PeerCall[syncRequest, api.None]{Path: "/v1/peer/registry/sync", Feature: api.FeatureRegistry}
-	callHost    = api.PeerCall[api.None, api.RestartHost]{Path: "/v1/peer/registry/host", Feature: api.FeatureRegistry}
-	callSaved   = api.PeerCall[savedQuery, savedAnswer]{Path: "/v1/peer/registry/saved", Feature: api.FeatureLifecycle}
-	callDiscard = api.PeerCall[savedQuery, api.None]{Path: "/v1/peer/registry/discard", Feature: api.FeatureLifecycle}
-	callReset   = api.PeerCall[resetQuery, api.None]{Path: "/v1/peer/registry/reset", Feature: api.FeatureLifecycle}
-	callEnding  = api.PeerCall[endingQuery, string]{Path: "/v1/peer/registry/ending", Feature: api.FeatureLifecycle}
-	callPurge   = api.PeerCall[purgeQuery, api.None]{Path: "/v1/peer/registry/purge", Feature: api.FeatureLifecycle}
-	callRename  = api.PeerCall[renameQuery, api.None]{Path: "/v1/peer/registry/rename", Feature: api.FeatureLifecycle}
-	callAbandon = api.PeerCall[abandonQuery, bool]{Path: "/v1/peer/registry/abandon", Feature: api.FeatureLifecycle}
+	callChanges = api.PeerCall[changesQuery, hostChanges]{Path: "/v1/peer/registry/changes"}
+	callSync    = api.PeerCall[syncRequest, api.None]{Path: "/v1/peer/registry/sync"}
+	callHost    = api.PeerCall[api.None, api.RestartHost]{Path: "/v1/peer/registry/host"}
+	callSaved   = api.PeerCall[savedQuery, savedAnswer]{Path: "/v1/peer/registry/saved"}
+	callDiscard = api.PeerCall[savedQuery, api.None]{Path: "/v1/peer/registry/discard"}
+	callReset   = api.PeerCall[resetQuery, api.None]{Path: "/v1/peer/registry/reset"}
+	callEnding  = api.PeerCall[endingQuery, string]{Path: "/v1/peer/registry/ending"}
+	callPurge   = api.PeerCall[purgeQuery, api.None]{Path: "/v1/peer/registry/purge"}
+	callRename  = api.PeerCall[renameQuery, api.None]{Path: "/v1/peer/registry/rename"}
+	callAbandon = api.PeerCall[abandonQuery, bool]{Path: "/v1/peer/registry/abandon"}
 )
 
 // PeerRoutes returns the requests that the registries of other hosts send.

@@ -29,7 +29,7 @@ const (
 // ownMoveLife is how long virsh may take to reach the destination's hook after MovingState.
 const ownMoveLife = 2 * time.Minute
 
-var callTPM = api.PeerCall[tpmQuery, tpmAnswer]{Path: "/v1/peer/registry/tpm", Feature: api.FeatureSavedMemory}
+var callTPM = api.PeerCall[tpmQuery, tpmAnswer]{Path: "/v1/peer/registry/tpm"}
 
 // tpmQuery is the request of callTPM.
 type tpmQuery struct {
@@ -111,9 +111,13 @@ func (r *Registry) answerTPM(_ context.Context, _ string, query tpmQuery) (tpmAn
 // askSafe reports whether a live host says that the state of a guest needs no copy. It also returns the hosts that may have it.
 func (r *Registry) askSafe(ctx context.Context, dom *domain.Domain) (safe bool, silent hosts.Missing) {
 	group := hosts.Others(ctx, r.engine.Cluster, r.engine.Host)
-	group.Timeout = savedTimeout
+	if group.Unlisted != nil { // the source of the guest has joined its VG, so that lockspace is enough
+		if subject, _, err := r.states.subjectOf(ctx, dom); err == nil && subject.vg != "" {
+			group = hosts.Others(ctx, r.engine.Cluster, r.engine.Host, subject.vg)
+		}
+	}
 	query := tpmQuery{UUID: dom.UUID, Name: dom.Name}
-	answers, missing := hosts.Ask(ctx, group, r.engine.Remote.Branching("TPM state of"), callTPM, nil, query)
+	answers, missing := hosts.Ask(ctx, group.Within(savedTimeout), r.engine.Remote.Branching("TPM state of"), callTPM, nil, query)
 	safe = slices.ContainsFunc(answers.Values(), func(answer tpmAnswer) bool { return answer.Safe })
 	return safe, missing.Except(hosts.Down)
 }

@@ -86,8 +86,7 @@ func (r *Registry) answerEnding(_ context.Context, _ string, query endingQuery) 
 
 // askEnding asks the live hosts how a registration has ended.
 func (r *Registry) askEnding(ctx context.Context, uuid, id string) string {
-	group := hosts.Others(ctx, r.engine.Cluster, r.engine.Host)
-	group.Timeout = 5 * time.Second
+	group := hosts.Others(ctx, r.engine.Cluster, r.engine.Host).Within(5 * time.Second)
 	endings, missing := hosts.Ask(ctx, group, r.engine.Remote.Branching("asks"), callEnding, nil, endingQuery{UUID: uuid, ID: id})
 	missing.Log(ctx, "ask a host how a registration has ended") // the next scan asks again
 	if len(endings) == 0 {

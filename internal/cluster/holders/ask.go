@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lease"
 )
 
@@ -105,20 +105,13 @@ func (l *Locks) askEach(ctx context.Context, vg string, names []string) map[stri
 		}
 		return all
 	}
-	var mu sync.Mutex
-	failed := l.Peers.Each(ctx, names, func(ctx context.Context, name string) error {
-		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
-		defer cancel()
-		answer, err := api.CallLocks.Do(ctx, l.Peers, name, api.LocksQuery{VG: vg})
-		mu.Lock()
-		defer mu.Unlock()
-		all[name] = index(answer, err)
-		return err
-	})
-	for name, err := range failed {
-		if _, answered := all[name]; !answered { // the query never started
-			all[name] = reply{err: errors.Join(err, ctx.Err())}
-		}
+	group := l.Peers.Group(names).Within(queryTimeout)
+	answers, missing := hosts.Ask(ctx, group, l.Peers, api.CallLocks, nil, api.LocksQuery{VG: vg})
+	for _, answer := range answers {
+		all[answer.Host] = index(answer.Value, nil)
+	}
+	for _, m := range missing {
+		all[m.Host] = reply{err: m.Err}
 	}
 	return all
 }

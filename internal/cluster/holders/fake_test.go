@@ -13,6 +13,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lease"
 )
 
@@ -158,24 +159,7 @@ func (w *world) Call(ctx context.Context, host, path string, _, out any) error {
 	return nil
 }
 
-func (w *world) Each(ctx context.Context, names []string, fn func(context.Context, string) error) map[string]error {
-	results := map[string]error{}
-	turns := make(chan struct{}, 64)
-	var mu sync.Mutex
-	var all sync.WaitGroup
-	for _, name := range names {
-		all.Go(func() {
-			turns <- struct{}{}
-			err := fn(ctx, name)
-			<-turns
-			mu.Lock()
-			defer mu.Unlock()
-			results[name] = err
-		})
-	}
-	all.Wait()
-	return results
-}
+func (w *world) Group(names []string) hosts.Group { return hosts.Group{Names: names} }
 
 func (w *world) LockHints(_ context.Context, vg string) ([]model.LockHint, error) {
 	var all []model.LockHint

@@ -17,6 +17,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lease"
 )
 
@@ -66,8 +67,8 @@ type Peers interface {
 	api.Caller
 	// Names lists the other hosts. On error, the list is partial.
 	Names(context.Context) ([]string, error)
-	// Each calls fn for all names with bounded concurrency and a separate deadline for each.
-	Each(ctx context.Context, names []string, fn func(ctx context.Context, name string) error) map[string]error
+	// Group adds the limits on concurrency and on the time for each host.
+	Group(names []string) hosts.Group
 }
 
 // Hints stores the last known holders of volumes.

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lease"
 )
 
@@ -244,35 +244,28 @@ func clashes(all []api.Host) {
 
 // helloAll queries the daemon of every host that may be up.
 func (l *Locks) helloAll(ctx context.Context, all []api.Host) {
-	var mu sync.Mutex
-	heard := map[string]*api.HostDaemon{}
 	var names []string
-	for i := range all {
-		h := &all[i]
-		switch {
-		case h.Self:
-			heard[h.Name] = &api.HostDaemon{Version: l.Version, Drained: l.Drained != nil && l.Drained()}
-		case h.State != string(model.HostDead) && api.CheckHostName(h.Name) == nil && !slices.Contains(names, h.Name):
+	for _, h := range all {
+		if !h.Self && h.State != string(model.HostDead) && api.CheckHostName(h.Name) == nil {
 			names = append(names, h.Name)
 		}
 	}
-	failed := map[string]error{}
+	var group hosts.Group
 	if l.Peers != nil {
-		failed = l.Peers.Each(ctx, names, func(ctx context.Context, name string) error {
-			d, err := l.hello(ctx, name)
-			mu.Lock()
-			defer mu.Unlock()
-			heard[name] = d
-			return err
-		})
+		group = l.Peers.Group(api.SortedSet(names)).Within(2 * queryTimeout)
 	}
+	heard, missing := hosts.Each(ctx, group, l.hello)
+
 	for i := range all {
 		h := &all[i]
 		if h.State == string(model.HostDead) {
 			continue
 		}
-		h.Daemon = heard[h.Name]
-		if err := failed[h.Name]; err != nil && h.Problem == "" {
+		h.Daemon, _ = heard.Of(h.Name)
+		if h.Self {
+			h.Daemon = &api.HostDaemon{Version: l.Version, Drained: l.Drained != nil && l.Drained()}
+		}
+		if err := missing.Of(h.Name); err != nil && h.Problem == "" {
 			h.Problem = err.Error()
 		}
 	}
@@ -280,8 +273,6 @@ func (l *Locks) helloAll(ctx context.Context, all []api.Host) {
 
 // hello sends two requests, because the first may include connection setup.
 func (l *Locks) hello(ctx context.Context, name string) (*api.HostDaemon, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*queryTimeout)
-	defer cancel()
 	var d *api.HostDaemon
 	for range 2 {
 		began := l.Now()

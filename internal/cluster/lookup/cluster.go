@@ -14,7 +14,7 @@ import (
 )
 
 // CallCopies asks a host for its copies.
-var CallCopies = api.PeerCall[Query, answer]{Path: "/v1/peer/guest/copies", Feature: api.FeatureLifecycle}
+var CallCopies = api.PeerCall[Query, answer]{Path: "/v1/peer/guest/copies"}
 
 // answer is the response of CallCopies.
 type answer struct {

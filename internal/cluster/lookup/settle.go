@@ -9,7 +9,7 @@ import (
 )
 
 // callSettle takes the UUID of a guest.
-var callSettle = api.PeerCall[string, api.None]{Path: "/v1/peer/guest/settle", Feature: api.FeatureAlarmCauses}
+var callSettle = api.PeerCall[string, api.None]{Path: "/v1/peer/guest/settle"}
 
 // Settle tells hosts that a guest is meant to be stopped, which ends the alarm about its crash. A host that misses this
 // keeps its alarm.

@@ -50,7 +50,12 @@ func (l Local) CheckLiveCPU(ctx context.Context, peers api.Caller, to string, de
 func (l Local) tryMultiCore(ctx context.Context, peers api.Caller, host string, needs platform.Needs, cpu string) error {
 	trial := platform.Needs{Virtual: needs.Bare(), TrialCPU: cpu}
 	trial.CPUs = needs.CPUs
-	lack := l.AskHardware(ctx, peers, []string{host}, []platform.Needs{trial})[0].firstLack()
+	answers, missing := l.AskHardware(ctx, peers, []string{host}, []platform.Needs{trial})
+	there, answered := answers.Of(host)
+	if !answered {
+		return api.Errorf(api.KindUnknown, "cannot determine whether %s can receive a guest with several cores: %v", host, missing.Of(host))
+	}
+	lack := there.firstLack()
 	if lack == "" {
 		return nil
 	}

@@ -51,6 +51,20 @@ func TestLiveCPU(t *testing.T) {
 	}
 }
 
+func TestUnansweredTrialIsNoSuccess(t *testing.T) {
+	guest := []byte("<domain type='kvm'><vcpu>2</vcpu><cpu check='full'><topology sockets='1' cores='2' threads='1'/></cpu></domain>")
+	peers := api.CallerFunc(func(ctx context.Context, _, _ string, in, out any) (err error) {
+		needs := in.([]platform.Needs)
+		if needs[0].TrialCPU != "" {
+			return errors.New("timeout")
+		}
+		*out.(*Hardware), err = Local{Hypervisor: release{qemu: 10, vendor: "Intel"}}.Hardware(ctx, "a", needs)
+		return err
+	})
+	source := Local{Name: "a", Hypervisor: release{qemu: 7, vendor: "Intel"}}
+	assert.ErrorContains(t, source.CheckLiveCPU(t.Context(), peers, "b", guest), "cannot determine whether b can receive")
+}
+
 // processor is a hypervisor whose CPU has the features of all older generations.
 type processor struct {
 	release

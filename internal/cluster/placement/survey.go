@@ -6,9 +6,9 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"sync"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/peer/hosts"
 )
 
 // callEvaluate answers a Query with one Fit per guest.
@@ -33,37 +33,24 @@ type Candidate struct {
 type Survey []*Candidate
 
 // Survey asks the hosts, usually the live ones, in parallel. They may include this one.
-func (l Local) Survey(ctx context.Context, peers api.Caller, hosts []string, guests ...Guest) Survey {
-	var s Survey
-	var asked sync.WaitGroup
-	for _, host := range hosts {
-		c := &Candidate{Host: host, Fits: make([]Fit, len(guests)), promised: map[bool]int64{}}
-		s = append(s, c)
-		asked.Go(func() {
-			if host == l.Name {
-				c.Fits = l.Evaluate(ctx, guests...)
-			} else {
-				c.ask(ctx, peers, guests)
-			}
-		})
+func (l Local) Survey(ctx context.Context, peers api.Caller, names []string, guests ...Guest) Survey {
+	evaluate := func(ctx context.Context, _ string, q Query) ([]Fit, error) { return l.Evaluate(ctx, q.Guests...), nil }
+	answers, missing := hosts.Ask(ctx, hosts.Group{Self: l.Name, Names: names}, peers, callEvaluate, evaluate, Query{guests})
+	unknown := func(why string) []Fit {
+		return slices.Repeat([]Fit{{Problems: []string{"its state is unknown: " + why}}}, len(guests))
 	}
-	asked.Wait()
-	return s
-}
 
-func (c *Candidate) ask(ctx context.Context, peers api.Caller, guests []Guest) {
-	var problem string
-	var err error
-	switch c.Fits, err = callEvaluate.Do(ctx, peers, c.Host, Query{guests}); {
-	case err != nil:
-		c.Silent = true
-		problem = fmt.Sprintf("its state is unknown: %v", err)
-	case len(c.Fits) != len(guests):
-		problem = "its state is unknown: its answer is incomplete"
-	default:
-		return
+	var s Survey
+	for _, host := range names {
+		fits, answered := answers.Of(host)
+		if !answered {
+			fits = unknown(missing.Of(host).Error())
+		} else if len(fits) != len(guests) {
+			fits = unknown("its answer is incomplete")
+		}
+		s = append(s, &Candidate{Host: host, Fits: fits, Silent: !answered, promised: map[bool]int64{}})
 	}
-	c.Fits = slices.Repeat([]Fit{{Problems: []string{problem}}}, len(guests))
+	return s
 }
 
 // Choice is the result of a placement.

@@ -7,13 +7,12 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/platform"
+	"virtlvm/internal/peer/hosts"
 )
 
 // callHardware answers a list of platform.Needs with Hardware.
-var callHardware = api.PeerCall[[]platform.Needs, Hardware]{Path: "/v1/peer/placement/hardware", Feature: api.FeatureLifecycle}
+var callHardware = api.PeerCall[[]platform.Needs, Hardware]{Path: "/v1/peer/placement/hardware"}
 
 // Hardware is what a host offers, and what it lacks for each guest of a query.
 type Hardware struct {
@@ -33,20 +32,11 @@ func (l Local) Hardware(ctx context.Context, _ string, needs []platform.Needs) (
 	return h, nil
 }
 
-// AskHardware returns the Hardware of each host. It is zero for one that does not answer.
-func (l Local) AskHardware(ctx context.Context, peers api.Caller, hosts []string, needs []platform.Needs) []Hardware {
-	return env.Map(hosts, func(host string) (h Hardware) {
-		if host == l.Name {
-			var unread error
-			h, unread = l.Hardware(ctx, host, needs)
-			tolerate.Log(ctx, "query the hardware of a host", unread)
-		} else {
-			var err error
-			h, err = callHardware.Do(ctx, peers, host, needs)
-			tolerate.Log(ctx, "query the hardware of a host", err)
-		}
-		return h
-	})
+// AskHardware asks some hosts, which may include this one, for their Hardware.
+func (l Local) AskHardware(
+	ctx context.Context, peers api.Caller, names []string, needs []platform.Needs,
+) (hosts.Answers[Hardware], hosts.Missing) {
+	return hosts.Ask(ctx, hosts.Group{Self: l.Name, Names: names}, peers, callHardware, l.Hardware, needs)
 }
 
 // Ties is the comparison of the hosts' hardware.
@@ -60,7 +50,7 @@ type Ties struct {
 }
 
 // Ties finds the guests that are defined here and that some of their allowed hosts cannot run.
-func (l Local) Ties(ctx context.Context, peers api.Caller, hosts []string, rules func(uuid string) Rules) (t Ties) {
+func (l Local) Ties(ctx context.Context, peers api.Caller, names []string, rules func(uuid string) Rules) (t Ties) {
 	defined, _ := l.Host.Definitions() //nolint:errcheck // another check reports unreadable definitions
 	needs := make([]platform.Needs, len(defined))
 	for i, d := range defined {
@@ -69,12 +59,17 @@ func (l Local) Ties(ctx context.Context, peers api.Caller, hosts []string, rules
 	}
 	answers := map[string]Hardware{}
 	var offers []platform.Host
-	for i, h := range l.AskHardware(ctx, peers, hosts, needs) {
-		if h.Offers.Type == "" || len(h.Lacks) != len(needs) {
-			t.Unchecked = append(t.Unchecked, hosts[i])
+	all, missing := l.AskHardware(ctx, peers, names, needs)
+	missing.Log(ctx, "query the hardware of a host")
+	for _, host := range names {
+		h, answered := all.Of(host)
+		if !answered || h.Offers.Type == "" || len(h.Lacks) != len(needs) {
+			t.Unchecked = append(t.Unchecked, host)
 			continue
 		}
-		answers[hosts[i]], offers, t.Compared = h, append(offers, h.Offers), append(t.Compared, hosts[i])
+		answers[host] = h
+		offers = append(offers, h.Offers)
+		t.Compared = append(t.Compared, host)
 	}
 	t.Model = platform.BestModel(offers)
 	t.Differences = differences(offers)

@@ -162,7 +162,7 @@ func (k stop) Start(ctx context.Context, c command.Command, p stopPlan) error {
 		return nil
 	}
 	if !p.Reboot {
-		_, err := k.cancelStartsHere(ctx, p.instance)
+		_, err := k.cancelStartsHere(ctx, k.Host, p.instance)
 		tolerate.Log(ctx, "observe a guest", err) // only the cancellation matters here
 		k.interruptReboot(ctx, p.UUID)
 	}

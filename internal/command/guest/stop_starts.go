@@ -14,9 +14,9 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
-	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/peer/hosts"
 )
 
 // The stop of a guest that is being started. libvirt cannot abandon a start that waits for a hook, so the stop outlasts it.
@@ -57,16 +57,14 @@ const (
 )
 
 // callCancelStarts is step 1 on one host.
-var callCancelStarts = api.PeerCall[instance, startPhase]{Path: "/v1/peer/guest/cancel-starts", Feature: api.FeatureStorageFaults}
+var callCancelStarts = api.PeerCall[instance, startPhase]{Path: "/v1/peer/guest/cancel-starts"}
 
 func cancelStartsRoute(k stop) api.PeerRoute {
-	return callCancelStarts.Handle(func(ctx context.Context, _ string, guest instance) (startPhase, error) {
-		return k.cancelStartsHere(ctx, guest)
-	})
+	return callCancelStarts.Handle(k.cancelStartsHere)
 }
 
 // cancelStartsHere observes the guest last, because a start becomes visible there before its other traces end.
-func (k stop) cancelStartsHere(ctx context.Context, guest instance) (startPhase, error) {
+func (k stop) cancelStartsHere(ctx context.Context, _ string, guest instance) (startPhase, error) {
 	isPreparing := k.Registry.CancelRestart(guest.UUID) || slices.ContainsFunc(k.Engine.HoldsBy(guest.UUID), awaitsQEMU)
 	if m := k.Commands(); m != nil && len(m.CancelSelected(ctx, stoppingReason, guest.isStartedBy)) > 0 {
 		isPreparing = true
@@ -125,23 +123,15 @@ func (all hostPhases) hostIn(phases ...startPhase) string {
 
 // cancelStarts is step 1. Finish judges by the locks whether a host that does not answer may have the guest.
 func (k stop) cancelStarts(ctx context.Context, guest instance) hostPhases {
-	hosts := k.LiveHosts(ctx).Names
+	group := hosts.All(ctx, k.Engine, k.Host)
 	ctx, cancel := context.WithTimeout(ctx, startAnswerTime)
 	defer cancel()
 
-	phases := env.Map(hosts, func(host string) (phase startPhase) {
-		var err error
-		if host == k.Host {
-			phase, err = k.cancelStartsHere(ctx, guest)
-		} else {
-			phase, err = callCancelStarts.Do(ctx, k.Peers, host, guest)
-		}
-		tolerate.Log(ctx, "cancel the starts of a guest", err)
-		return phase
-	})
+	phases, missing := hosts.Ask(ctx, group, k.Peers, callCancelStarts, k.cancelStartsHere, guest)
+	missing.Log(ctx, "cancel the starts of a guest")
 	all := hostPhases{}
-	for i, host := range hosts {
-		all[host] = phases[i]
+	for _, phase := range phases {
+		all[phase.Host] = phase.Value
 	}
 	return all
 }

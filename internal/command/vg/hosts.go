@@ -14,11 +14,11 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/engine/env"
+	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lun"
 )
 
-var callStorage = api.PeerCall[request, answer]{Path: "/v1/peer/storage", Feature: api.FeatureLifecycle}
+var callStorage = api.PeerCall[request, answer]{Path: "/v1/peer/storage"}
 
 // request is an operation on VGs or LUNs. Every operation can be repeated.
 type request struct {
@@ -48,39 +48,25 @@ type answer struct {
 // PeerRoute serves the commands of other hosts.
 func PeerRoute(d deps.Deps) api.PeerRoute {
 	return callStorage.Handle(func(ctx context.Context, _ string, q request) (answer, error) {
-		return newSAN(d).ask(ctx, d.Host, q), nil
+		return newSAN(d).ask(ctx, d.Host, q)
 	})
 }
 
-func (s san) ask(ctx context.Context, host string, q request) (a answer) {
+func (s san) ask(ctx context.Context, host string, q request) (answer, error) {
 	timeout := 10 * time.Minute // for the start of a lockspace
 	if q.Op == opList || q.Op == opSurvey || q.Op == "" {
 		timeout = 30 * time.Second
 	}
 	ctx, cancel := context.WithTimeout(view.New(ctx), timeout)
 	defer cancel()
-	var err error
-	if host == s.Host {
-		a.PVs, err = s.serve(ctx, q)
-	} else {
-		a, err = callStorage.Do(ctx, s.Peers, host, s.adapt(ctx, host, q))
+	if host != s.Host {
+		return callStorage.Do(ctx, s.Peers, host, q)
 	}
+	pvs, err := s.serve(ctx, q)
 	if err != nil {
-		a.Problem = api.OneLine(err.Error())
+		return answer{PVs: pvs, Problem: api.OneLine(err.Error())}, nil
 	}
-	return a
-}
-
-// adapt omits a WWID by which the release of a host cannot find the LUN. That host then finds it by its label.
-func (s san) adapt(ctx context.Context, host string, q request) request {
-	if !q.LUN.HasVendorWWID() || !api.Outdated(s.Require(ctx, api.FeatureStorageFaults, host)) {
-		return q
-	}
-	if q.Op == opProbe {
-		return request{}
-	}
-	q.LUN.WWID = ""
-	return q
+	return answer{PVs: pvs}, nil
 }
 
 func (s san) serve(ctx context.Context, q request) (_ []lun.PV, err error) {
@@ -210,12 +196,20 @@ func (s san) hostsOf(ctx context.Context, vg string) (cluster, error) {
 // askAll sends a request to all live hosts at once. The answers are in their order, this host's first.
 func (c cluster) askAll(ctx context.Context, q request) ([]answer, error) {
 	defer view.Refresh(ctx)
+	heard, missing := hosts.Each(ctx, hosts.Group{Names: c.live}, func(ctx context.Context, host string) (answer, error) {
+		return c.ask(ctx, host, q)
+	})
+	var answers []answer
 	var problems []string
-	answers := env.Map(c.live, func(host string) answer { return c.ask(ctx, host, q) })
-	for i, a := range answers {
-		if a.Problem != "" {
-			problems = append(problems, c.live[i]+": "+a.Problem)
+	for _, host := range c.live {
+		a, answered := heard.Of(host)
+		if !answered {
+			a.Problem = api.OneLine(missing.Of(host).Error())
 		}
+		if a.Problem != "" {
+			problems = append(problems, host+": "+a.Problem)
+		}
+		answers = append(answers, a)
 	}
 	if len(problems) > 0 {
 		return answers, deps.InUse("%s", strings.Join(problems, "; "))

@@ -16,7 +16,7 @@ func (n *Node) newAudit() *audit.Libvirt {
 	paths := n.Config().Paths
 	log := audit.New(audit.Options{
 		Host: n.Host, Dir: model.DirAudit.Path(paths.StateDir), Proc: paths.Proc, Peers: n.Peers, Now: n.Now, Log: n.Log,
-		Membership: n.Engine.Cluster.Membership, Publish: n.PublishAudit, Users: n.volumeUsers,
+		Cluster: n.Engine.Cluster, Publish: n.PublishAudit, Users: n.volumeUsers,
 		Keep:     func() time.Duration { return n.Config().Journal.KeepAudit },
 		Commands: func() audit.Commands { return n.Commands() },
 	})

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"virtlvm/internal/api"
@@ -15,6 +14,7 @@ import (
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/peer/hosts"
 )
 
 // directoryTimeout limits the wait for each peer. Shell completion waits for the directory.
@@ -27,25 +27,14 @@ func (n *Node) guestDirectory(ctx context.Context) (api.GuestDirectory, error) {
 	if err != nil {
 		return api.GuestDirectory{}, err
 	}
-	directory := api.GuestDirectory{Host: n.Host, Guests: local}
-	var mu sync.Mutex
 	names, err := n.Peers.Names(ctx)
 	if err != nil {
 		n.Log.Warn("the peer list is incomplete", "err", err)
 	}
-	failed := n.Peers.Each(ctx, names, func(ctx context.Context, name string) error {
-		ctx, cancel := context.WithTimeout(ctx, directoryTimeout)
-		defer cancel()
-		entries, err := api.CallGuestDirectory.Do(ctx, n.Peers, name, api.None{})
-		if err != nil {
-			return err
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		directory.Guests = append(directory.Guests, entries...)
-		return nil
-	})
-	directory.Unreachable = slices.DeleteFunc(names, func(name string) bool { return failed[name] == nil })
+	group := n.Peers.Group(names).Within(directoryTimeout)
+	answers, missing := hosts.Ask(ctx, group, n.Peers, api.CallGuestDirectory, nil, api.None{})
+	directory := api.GuestDirectory{Host: n.Host, Guests: append(local, slices.Concat(answers.Values()...)...)}
+	directory.Unreachable = slices.DeleteFunc(names, func(name string) bool { return missing.Of(name) == nil })
 	_, down, unread := n.Engine.Cluster.Membership(ctx)
 	tolerate.Log(ctx, "read the lockspaces", unread) // the peer list has the same problem
 	directory.Down = slices.DeleteFunc(down, func(name string) bool { return slices.Contains(directory.Unreachable, name) })

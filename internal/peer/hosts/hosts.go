@@ -44,6 +44,12 @@ type Group struct {
 	Parallel int
 }
 
+// Within returns the group with a Timeout of at most limit.
+func (g Group) Within(limit time.Duration) Group {
+	g.Timeout = min(cmp.Or(g.Timeout, limit), limit)
+	return g
+}
+
 // Lister knows the hosts from the lockspaces of some VGs, or of all. With an error, live may be incomplete.
 type Lister interface {
 	Membership(ctx context.Context, vgs ...string) (live, down []string, err error)

@@ -75,6 +75,10 @@ func TestGroups(t *testing.T) {
 	assert.Equal(t, []string{"a", "c"}, hosts.Others(t.Context(), cluster, "b").Names)
 	assert.Equal(t, []string{"b", "a", "c"}, hosts.All(t.Context(), cluster, "b").Names)
 	assert.Equal(t, []string{"b"}, hosts.All(t.Context(), lockspaces{}, "b").Names, "without a lockspace")
+
+	for before, want := range map[time.Duration]time.Duration{0: time.Minute, time.Second: time.Second, time.Hour: time.Minute} {
+		assert.Equal(t, want, hosts.Group{Timeout: before}.Within(time.Minute).Timeout)
+	}
 }
 
 func TestHostThatIsAskedIsNotDown(t *testing.T) {

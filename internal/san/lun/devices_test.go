@@ -185,7 +185,6 @@ func TestPowerFlex(t *testing.T) {
 	d, err := r.Find(t.Context(), id)
 	require.NoError(t, err)
 	assert.Equal(t, "/dev/scinib", d.Path)
-	assert.True(t, d.HasVendorWWID())
 	assert.Equal(t, id, r.wwidOf("/dev/scinib"))
 
 	stack, err := r.Stack("kvm-a")

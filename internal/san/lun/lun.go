@@ -35,16 +35,11 @@ type Host struct {
 // Device is a LUN as this host sees it.
 type Device struct {
 	Path  string        `json:"path"`
-	WWID  string        `json:"wwid"` // as multipath writes it; the serial number of a virtio disk; or see HasVendorWWID
+	WWID  string        `json:"wwid"` // as multipath writes it, or the ID of a virtio disk, PowerFlex volume or RBD image
 	Size  int64         `json:"size"`
 	Paths []api.LUNPath `json:"paths"`
 	// Multipath is set for a map of multipathd.
 	Multipath bool `json:"multipath,omitempty"`
-}
-
-// HasVendorWWID reports whether it is a PowerFlex volume or an RBD image, which releases up to 0.4.0 cannot find by WWID.
-func (d Device) HasVendorWWID() bool {
-	return isPowerFlex(d.WWID) || strings.HasPrefix(d.WWID, rbdPrefix)
 }
 
 // blockDevice is a row of lsblk. Depending on its version, it lists only one parent of a device.

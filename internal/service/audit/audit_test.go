@@ -45,7 +45,7 @@ func newFixture(t *testing.T) *fixture {
 	f.Log = New(Options{
 		Host: "kvm-a", Dir: t.TempDir(), Proc: t.TempDir(), Now: time.Now, Log: slog.New(slog.DiscardHandler),
 		Keep: func() time.Duration { return 48 * time.Hour }, Commands: func() Commands { return f },
-		Membership: func(context.Context, ...string) (live, down []string, _ error) { return []string{"kvm-a"}, nil, nil },
+		Cluster: members{live: []string{"kvm-a"}},
 		Publish: func(e api.AuditEntry) {
 			f.mu.Lock()
 			defer f.mu.Unlock()
@@ -161,9 +161,7 @@ func TestQueryCombinesHostsAndFilters(t *testing.T) {
 	assert.Equal(t, []string{"bob c 1 ok"}, f.lines(api.AuditFilter{Guest: "bob-vm"}))
 	assert.Equal(t, []string{"bob c 1 ok"}, f.lines(api.AuditFilter{Since: day(1).Add(time.Second), Until: day(5).Add(-time.Second)}))
 
-	f.Membership = func(context.Context, ...string) (live, down []string, _ error) {
-		return []string{"kvm-b", "kvm-old"}, []string{"kvm-down"}, nil
-	}
+	f.Cluster = members{live: []string{"kvm-b", "kvm-old"}, down: []string{"kvm-down"}}
 	f.Peers = api.CallerFunc(func(_ context.Context, host, _ string, _, out any) error {
 		if host == "kvm-old" {
 			return errors.New("too old")
@@ -226,4 +224,10 @@ func TestHookCallsBecomeEntries(t *testing.T) {
 		}
 		assert.Equal(t, c.want, f.lines(api.AuditFilter{}), name)
 	}
+}
+
+type members struct{ live, down []string }
+
+func (m members) Membership(context.Context, ...string) (live, down []string, _ error) {
+	return m.live, m.down, nil
 }

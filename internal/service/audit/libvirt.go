@@ -10,8 +10,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/peer/hosts"
 )
 
 // The commands of the entries that stem from the hook.
@@ -42,7 +42,7 @@ type actor struct {
 	User  string `json:"user,omitempty"`
 }
 
-var callActor = api.PeerCall[action, actor]{Path: "/v1/peer/audit/actor", Feature: api.FeatureTags}
+var callActor = api.PeerCall[action, actor]{Path: "/v1/peer/audit/actor"}
 
 // Libvirt derives entries from the calls of libvirt's hook. The destination records a migration.
 type Libvirt struct {
@@ -161,16 +161,9 @@ func (v *Libvirt) findActor(ctx context.Context, a action) actor {
 	if a.Command != libvirtMigrate || here != (actor{}) {
 		return here
 	}
-	live, _, unread := v.Log.Membership(ctx)
-	tolerate.Log(ctx, "list the hosts", unread) // the user may remain unknown
-	return cmp.Or(env.Map(live, func(host string) (there actor) {
-		if host != v.Log.Host {
-			var err error
-			there, err = callActor.Do(ctx, v.Log.Peers, host, a)
-			tolerate.Log(ctx, "ask a host who has migrated a guest", err)
-		}
-		return there
-	})...)
+	actors, missing := hosts.Ask(ctx, hosts.Others(ctx, v.Log.Cluster, v.Log.Host), v.Log.Peers, callActor, nil, a)
+	missing.Log(ctx, "ask a host who has migrated a guest") // the user may remain unknown
+	return cmp.Or(actors.Values()...)
 }
 
 func (v *Libvirt) localActor(ctx context.Context, a action) (found actor) {

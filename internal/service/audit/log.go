@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/wait"
+	"virtlvm/internal/peer/hosts"
 )
 
 // Commands is the part of the command manager that the audit log reads.
@@ -31,9 +32,9 @@ type Options struct {
 	Keep     func() time.Duration // retention
 	Commands func() Commands
 	// Publish, if set, receives each entry once, with its result.
-	Publish    func(api.AuditEntry)
-	Peers      api.Caller
-	Membership func(ctx context.Context, vgs ...string) (live, down []string, err error)
+	Publish func(api.AuditEntry)
+	Peers   api.Caller
+	Cluster hosts.Lister
 	// Users, if set, returns the names of the guests that have any of the volumes as a disk.
 	Users func(ctx context.Context, volumes []string) ([]string, error)
 	Now   func() time.Time

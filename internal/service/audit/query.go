@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/engine/env"
+	"virtlvm/internal/peer/hosts"
 )
 
-var callEntries = api.PeerCall[api.AuditFilter, []api.AuditEntry]{Path: "/v1/peer/audit", Feature: api.FeatureTags}
+var callEntries = api.PeerCall[api.AuditFilter, []api.AuditEntry]{Path: "/v1/peer/audit"}
 
 const peerTimeout = 15 * time.Second
 
@@ -30,33 +30,16 @@ func (l *Log) local(_ context.Context, _ string, f api.AuditFilter) (entries []a
 
 // Query answers api.RouteAudit.
 func (l *Log) Query(ctx context.Context, f api.AuditFilter) api.AuditLog {
-	type reply struct {
-		entries []api.AuditEntry
-		err     error
-	}
-	all, limit := api.AuditLog{Entries: []api.AuditEntry{}}, f.Limit
+	limit := f.Limit
 	f.Limit++ // to know whether there are more
-	live, down, err := l.Membership(ctx)
-	if err != nil {
-		all.Missed = append(all.Missed, api.MissedHost{Host: "other hosts", Problem: api.OneLine(err.Error())})
-	}
-	live = api.SortedSet(append([]string{l.Host}, live...))
+	group := hosts.All(ctx, l.Cluster, l.Host)
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	for i, r := range env.Map(live, func(host string) (r reply) {
-		if host == l.Host {
-			r.entries, r.err = l.local(ctx, host, f)
-		} else {
-			r.entries, r.err = callEntries.Do(ctx, l.Peers, host, f)
-		}
-		return r
-	}) {
-		if all.Entries = append(all.Entries, r.entries...); r.err != nil {
-			all.Missed = append(all.Missed, api.MissedHost{Host: live[i], Problem: api.OneLine(r.err.Error())})
-		}
-	}
-	for _, host := range down {
-		all.Missed = append(all.Missed, api.MissedHost{Host: host, Problem: "the host is down"})
+	answers, missing := hosts.Ask(ctx, group, l.Peers, callEntries, l.local, f)
+
+	all := api.AuditLog{Entries: append([]api.AuditEntry{}, slices.Concat(answers.Values()...)...)}
+	for _, m := range missing {
+		all.Missed = append(all.Missed, api.MissedHost{Host: m.Host, Problem: api.OneLine(m.Err.Error())})
 	}
 	slices.SortStableFunc(all.Entries, func(a, b api.AuditEntry) int { return b.Time.Compare(a.Time) })
 	if all.More = len(all.Entries) > limit; all.More {

@@ -8,9 +8,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
-	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/policy"
-	"virtlvm/internal/engine/env"
+	"virtlvm/internal/peer/hosts"
 )
 
 const (
@@ -21,7 +20,7 @@ const (
 	standstill = 10 * time.Minute
 )
 
-var callProgress = api.PeerCall[api.None, progress]{Path: "/v1/peer/backup/progress", Feature: api.FeatureAlarmCauses}
+var callProgress = api.PeerCall[api.None, progress]{Path: "/v1/peer/backup/progress"}
 
 // progress tells whether each attempt of a host advances, by the UUID of its guest.
 type progress map[string]bool
@@ -114,15 +113,16 @@ func (s *Scheduler) slowGuests(ctx context.Context, cluster func() (api.ClusterG
 		if i < 0 {
 			return false
 		}
-		hosts := all.Guests[i].DefinedOn
+		names := all.Guests[i].DefinedOn
 		if host := all.Guests[i].Host; host != "" {
-			hosts = []string{host}
+			names = []string{host}
 		}
-		unasked := slices.DeleteFunc(slices.Clone(hosts), func(host string) bool { _, asked := answers[host]; return asked })
-		for i, answer := range env.Map(unasked, func(host string) progress { return s.progressOn(ctx, host) }) {
-			answers[unasked[i]] = answer
+		unasked := slices.DeleteFunc(slices.Clone(names), func(host string) bool { _, asked := answers[host]; return asked })
+		heard := s.progressOn(ctx, unasked)
+		for _, host := range unasked {
+			answers[host], _ = heard.Of(host)
 		}
-		for _, host := range hosts {
+		for _, host := range names {
 			if advances, attempted := answers[host][uuid]; attempted {
 				return advances
 			}
@@ -134,15 +134,13 @@ func (s *Scheduler) slowGuests(ctx context.Context, cluster func() (api.ClusterG
 	}
 }
 
-func (s *Scheduler) progressOn(ctx context.Context, host string) progress {
-	if host == s.Host {
-		return s.progress(ctx)
-	}
-	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
-	defer cancel()
-	p, err := callProgress.Do(ctx, s.Lookup.Peers, host, api.None{})
-	tolerate.Log(ctx, "ask a host about its backups", err) // without an answer, the backup is simply overdue
-	return p
+// progressOn asks some hosts about their backups. Without an answer, a backup is simply overdue.
+func (s *Scheduler) progressOn(ctx context.Context, names []string) hosts.Answers[progress] {
+	local := func(ctx context.Context, _ string, _ api.None) (progress, error) { return s.progress(ctx), nil }
+	group := hosts.Group{Self: s.Host, Names: names, Timeout: noticeTimeout}
+	answers, missing := hosts.Ask(ctx, group, s.Lookup.Peers, callProgress, local, api.None{})
+	missing.Log(ctx, "ask a host about its backups")
+	return answers
 }
 
 func (s *Scheduler) progress(ctx context.Context) progress {

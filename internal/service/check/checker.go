@@ -3,12 +3,12 @@ package check
 import (
 	"context"
 	"net/http"
-	"sync"
 	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/version"
+	"virtlvm/internal/peer/hosts"
 )
 
 // hostTime is the timeout for a remote host's checks. Several LVM commands in sequence may each hang
@@ -18,7 +18,7 @@ const hostTime = 90 * time.Second
 // Caller sends requests to other hosts.
 type Caller interface {
 	Do(ctx context.Context, name, method, path string, in, out any) error
-	EachWithin(ctx context.Context, limit time.Duration, names []string, fn func(ctx context.Context, name string) error) map[string]error
+	Group(names []string) hosts.Group
 }
 
 // Checker runs the checks of one host. Safe for concurrent use: one run at a time, since
@@ -69,42 +69,37 @@ func (c *Checker) Cluster(ctx context.Context) ([]api.CheckReport, error) {
 	// The local report covers an incomplete peer list.
 	peers, unread := c.sources.Peers.List(ctx)
 	tolerate.Log(ctx, "list the hosts", unread)
-	names := make([]string, len(peers))
-	at := map[string]int{}
-	for i, p := range peers {
-		names[i], at[p.Name] = p.Name, i+1
+	self := c.sources.Host
+	names := []string{self}
+	for _, p := range peers {
+		names = append(names, p.Name)
 	}
-	reports := make([]api.CheckReport, len(peers)+1)
-	var here error
-	var all sync.WaitGroup
-	all.Go(func() { reports[0], here = c.Check(ctx) })
-	var mu sync.Mutex
-	failed := c.calls.EachWithin(ctx, hostTime, names, func(ctx context.Context, name string) error {
-		var r api.CheckReport
-		if err := c.calls.Do(ctx, name, http.MethodGet, api.RoutePeerCheck, nil, &r); err != nil {
-			return err
+	group := c.calls.Group(names)
+	group.Self = self
+	group.Timeout = hostTime
+	answers, missing := hosts.Each(ctx, group, func(ctx context.Context, name string) (r api.CheckReport, _ error) {
+		if name == self {
+			return c.Check(ctx)
 		}
-		mu.Lock()
-		defer mu.Unlock()
+		err := c.calls.Do(ctx, name, http.MethodGet, api.RoutePeerCheck, nil, &r)
 		r.Host = name // ignore the name that the peer reports
-		reports[at[name]] = r
-		return nil
+		return r, err
 	})
-	all.Wait()
-	if here != nil {
-		return nil, here
+	if err := missing.Of(self); err != nil {
+		return nil, err
 	}
-	answering := []string{c.sources.Host}
+
+	var reports []api.CheckReport
 	for _, name := range names {
-		if err := failed[name]; err != nil {
-			reports[at[name]] = Silent(name, err)
-		} else {
-			answering = append(answering, name)
+		report, answered := answers.Of(name)
+		if !answered {
+			report = Silent(name, missing.Of(name))
 		}
+		reports = append(reports, report)
 	}
 	Compare(reports)
-	if c.sources.Ports != nil && len(answering) > 1 {
-		addPorts(reports, c.sources.Ports(ctx, answering))
+	if c.sources.Ports != nil && len(answers) > 1 {
+		addPorts(reports, c.sources.Ports(ctx, answers.Hosts()))
 	}
 	return reports, nil
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lease"
 	"virtlvm/internal/san/lvm"
 )
@@ -161,15 +162,12 @@ func (s *Sources) gatherPeers(ctx context.Context, f *Facts, ask peersAsked) {
 			names = append(names, p.Name)
 		}
 	}
-	var mu sync.Mutex
-	failed := s.Peers.Each(ctx, names, func(ctx context.Context, name string) error {
+	missing := hosts.Tell(ctx, s.Peers.Group(names), func(ctx context.Context, name string) error {
 		report, err := s.Peers.Probe(ctx, name)
-		mu.Lock()
-		defer mu.Unlock()
-		f.Peers.Value[at[name]].Version = report.Version
+		f.Peers.Value[at[name]].Version = report.Version // a host that is refused has one too
 		return err
 	})
-	for name, err := range failed {
-		f.Peers.Value[at[name]].Err = err
+	for _, m := range missing {
+		f.Peers.Value[at[m.Host]].Err = m.Err
 	}
 }

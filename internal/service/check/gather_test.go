@@ -22,6 +22,7 @@ import (
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/peer"
+	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lease"
 	"virtlvm/internal/san/lvm"
 	"virtlvm/internal/san/wdmd"
@@ -138,17 +139,7 @@ func (h *host) Probe(_ context.Context, name string) (peer.Report, error) {
 	return peer.Report{Version: h.f.Peers.Value[0].Version}, nil
 }
 
-func (h *host) Each(ctx context.Context, names []string, fn func(context.Context, string) error) map[string]error {
-	failed := map[string]error{}
-	for _, name := range names {
-		failed[name] = fn(ctx, name)
-	}
-	return failed
-}
-
-func (h *host) EachWithin(ctx context.Context, _ time.Duration, names []string, fn func(context.Context, string) error) map[string]error {
-	return h.Each(ctx, names, fn)
-}
+func (h *host) Group(names []string) hosts.Group { return hosts.Group{Names: names, Parallel: 1} }
 
 func (h *host) Do(_ context.Context, name, method, path string, _, out any) error {
 	if name == "kvm-c" {

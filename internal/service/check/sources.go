@@ -17,6 +17,7 @@ import (
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/peer"
+	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lease"
 	"virtlvm/internal/san/lun"
 	"virtlvm/internal/san/lvm"
@@ -64,7 +65,7 @@ type Resolver interface {
 type Peers interface {
 	List(context.Context) ([]api.Peer, error)
 	Probe(ctx context.Context, name string) (peer.Report, error)
-	Each(ctx context.Context, names []string, fn func(ctx context.Context, name string) error) map[string]error
+	Group(names []string) hosts.Group
 }
 
 // Journal reads the database concurrently with its writer.

@@ -9,8 +9,8 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/departure"
 	"virtlvm/internal/cluster/record/registration"
-	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/peer/hosts"
 )
 
 const (
@@ -108,12 +108,12 @@ func (a *Agent) begin(ctx context.Context, d *departure.Departure) error {
 	})
 }
 
-func (a *Agent) reach(ctx context.Context, hosts []string) map[string]bool {
-	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
-	defer cancel()
+func (a *Agent) reach(ctx context.Context, names []string) map[string]bool {
+	group := hosts.Group{Names: names, Timeout: reachTimeout}
+	_, missing := hosts.Ask(ctx, group, a.Deps().Peers, api.CallHello, nil, api.None{})
 	reachable := map[string]bool{}
-	for i, err := range env.Map(hosts, func(host string) error { return api.CallHello.Send(ctx, a.Deps().Peers, host, api.None{}) }) {
-		reachable[hosts[i]] = err == nil
+	for _, host := range names {
+		reachable[host] = missing.Of(host) == nil
 	}
 	return reachable
 }

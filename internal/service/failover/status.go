@@ -11,8 +11,8 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/departure"
-	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/peer/hosts"
 )
 
 // shutdownDir exists while virtlvm-shutdown.service is active.
@@ -21,11 +21,15 @@ const shutdownDir = "/run/virtlvm-shutdown"
 // pingTimeout lets an idle libvirt start, and ends before the call of another host does.
 const pingTimeout = 8 * time.Second
 
-var callStatus = api.PeerCall[api.None, api.HAHost]{Path: "/v1/peer/failover", Feature: api.FeatureFailover}
+var callStatus = api.PeerCall[api.None, api.HAHost]{Path: "/v1/peer/failover"}
 
 // PeerRoute returns the route through which other hosts ask for this one's part of the Status.
 func (h Local) PeerRoute() api.PeerRoute {
-	return callStatus.Handle(func(ctx context.Context, _ string, _ api.None) (api.HAHost, error) { return h.describe(ctx), nil })
+	return callStatus.Handle(h.answerStatus)
+}
+
+func (h Local) answerStatus(ctx context.Context, _ string, _ api.None) (api.HAHost, error) {
+	return h.describe(ctx), nil
 }
 
 func (h Local) describe(ctx context.Context) api.HAHost {
@@ -70,29 +74,22 @@ func (h Local) Status(ctx context.Context) (api.HAStatus, error) {
 	}
 	live, unread := k.Engine.LiveHosts(ctx)
 	tolerate.Log(ctx, "list the hosts", unread) // 'virtlvm host list' reports that
-	live = slices.Compact(slices.Sorted(slices.Values(append(live, h.Host))))
-	hosts := env.Map(live, func(host string) api.HAHost {
-		s := h.askHost(ctx, host)
+	group := hosts.Group{Self: h.Host, Names: api.SortedSet(append(live, h.Host))}
+	answers, missing := hosts.Ask(ctx, group, k.Peers, callStatus, h.answerStatus, api.None{})
+	missing.Log(ctx, "ask a host about its failover")
+
+	status := api.HAStatus{NetworkFailover: b.Network}
+	for _, host := range group.Names {
+		s, answered := answers.Of(host)
+		if !answered {
+			s = api.HAHost{Host: host, State: api.HAHostUnreachable, Detail: h.whySilent(ctx, host)}
+		}
 		if d := b.Departures[host]; d != nil && d.Phase != departure.Ended {
 			describeDeparture(&s, d)
 		}
-		return s
-	})
-	return api.HAStatus{NetworkFailover: b.Network, Hosts: hosts}, nil
-}
-
-func (h Local) askHost(ctx context.Context, host string) api.HAHost {
-	if host == h.Host {
-		return h.describe(ctx)
+		status.Hosts = append(status.Hosts, s)
 	}
-	switch s, err := callStatus.Do(ctx, h.Deps().Peers, host, api.None{}); {
-	case api.Outdated(err):
-		return api.HAHost{Host: host, State: api.HAHostOutdated, Detail: "its virtlvm lacks the feature " + api.FeatureFailover + "; upgrade it"}
-	case err != nil:
-		return api.HAHost{Host: host, State: api.HAHostUnreachable, Detail: h.whySilent(ctx, host)}
-	default:
-		return s
-	}
+	return status, nil
 }
 
 // whySilent tells a host that has lost only the network from one that is failing.

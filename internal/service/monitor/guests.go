@@ -51,7 +51,7 @@ func (g Guests) Sources() []Source {
 		{"uplinks", Often, g.uplinks},
 		{"stopped-guests", 2 * Often, g.down},
 		{"wanted-guests", 2 * Often, (&wanted{Guests: g}).find},
-		{"hosts", Rarely, (&hosts{Guests: g}).find},
+		{"hosts", Rarely, (&otherHosts{Guests: g}).find},
 		{"definitions", Rarely, (&definitions{Guests: g}).find},
 		{"agents", Rarely, (&agents{Guests: g}).find},
 		{"hangs", Rarely, (&hangs{Guests: g}).find},

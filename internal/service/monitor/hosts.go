@@ -9,7 +9,7 @@ import (
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/engine/env"
+	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lease"
 )
 
@@ -21,34 +21,27 @@ const (
 	silencePatience = 100 * time.Second
 )
 
-// hosts reports what a call to each other live host reveals.
-type hosts struct {
+// otherHosts reports what a call to each other live host reveals.
+type otherHosts struct {
 	Guests
 	silent lasting // by host
 }
 
-type greeting struct {
-	answered bool
-	offset   time.Duration // the least by which the clocks differ
-}
-
-func (h *hosts) find(ctx context.Context) (all []*alarm.Problem, _ error) {
+func (h *otherHosts) find(ctx context.Context) (all []*alarm.Problem, _ error) {
 	live, err := h.LiveHosts(ctx)
 	if err != nil && len(live) == 0 {
 		return nil, err
 	}
 	others := slices.DeleteFunc(slices.Clone(live), func(host string) bool { return host == h.Host })
 	began := h.Uptime()
-	var silent []string
-	for i, g := range env.Map(others, func(host string) greeting { return h.greet(ctx, host) }) {
-		if !g.answered {
-			silent = append(silent, others[i])
-		}
-		if g.offset > maxOffset {
-			detail := "by about " + g.offset.Round(time.Second).String()
-			all = append(all, alarm.Clocks.Raise(alarm.About{Objects: []string{h.Host, others[i]}, Detail: detail}))
+	offsets, missing := hosts.Each(ctx, hosts.Group{Names: others, Timeout: helloTimeout}, h.clockOffset)
+	for _, offset := range offsets {
+		if offset.Value > maxOffset {
+			detail := "by about " + offset.Value.Round(time.Second).String()
+			all = append(all, alarm.Clocks.Raise(alarm.About{Objects: []string{h.Host, offset.Host}, Detail: detail}))
 		}
 	}
+	silent := slices.DeleteFunc(missing, func(m hosts.Failure) bool { return api.Answered(m.Err) }).Hosts()
 	h.silent = h.silent.keep(began, silent...)
 	for _, host := range silent {
 		if h.Uptime()-h.silent[host] < silencePatience {
@@ -61,19 +54,15 @@ func (h *hosts) find(ctx context.Context) (all []*alarm.Problem, _ error) {
 	return all, nil
 }
 
-func (h *hosts) greet(ctx context.Context, host string) greeting {
-	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
-	defer cancel()
+// clockOffset returns the least by which the clock of a host differs from this one.
+func (h *otherHosts) clockOffset(ctx context.Context, host string) (time.Duration, error) {
 	sent := h.Now()
 	hello, err := api.CallHello.Do(ctx, h.Peers, host, api.None{})
-	if err != nil {
-		return greeting{answered: api.Answered(err)}
-	}
-	return greeting{answered: true, offset: max(sent.Sub(hello.Now), hello.Now.Sub(h.Now()))}
+	return max(sent.Sub(hello.Now), hello.Now.Sub(h.Now())), err
 }
 
 // wantedOn names the registered guests that should be running on a host that renews its leases. Any other has an alarm already.
-func (h *hosts) wantedOn(ctx context.Context, host string) (guests []string) {
+func (h *otherHosts) wantedOn(ctx context.Context, host string) (guests []string) {
 	tables := map[string]map[int]lease.Host{}
 	for _, e := range h.Registry.Entries() {
 		if e.Guest == nil || e.Guest.Run.Host.Name != host {

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/backup"
 	"virtlvm/internal/engine/env"
+	"virtlvm/internal/peer/hosts"
 )
 
 type backupsQuery struct {
@@ -35,10 +36,10 @@ func (c *Cluster) Backups(ctx context.Context, uuid, dir, by string) []api.Backu
 	if all = append(all, c.read(ctx, q, q.Shared)...); dir != "" && !slices.Contains(q.Shared, dir) {
 		all = append(all, c.read(ctx, q, []string{dir})...)
 	}
-	for _, r := range askAll(ctx, c.Deps, c.liveHosts(ctx), callBackups, c.localBackups, q) {
-		if all = append(all, r.answer...); r.err != nil {
-			all = append(all, api.BackupDirectory{Host: r.host, Problem: problem(r.err)})
-		}
+	answers, missing := hosts.Ask(ctx, c.liveHosts(ctx), c.Deps.Peers, callBackups, c.localBackups, q)
+	all = append(all, slices.Concat(answers.Values()...)...)
+	for _, m := range missing {
+		all = append(all, api.BackupDirectory{Host: m.Host, Problem: problem(m.Err)})
 	}
 	listed := map[[3]string]bool{}
 	for i, d := range all {

@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/peer/hosts"
 )
 
 // maxOpen bounds the unfinished commands of one host.
@@ -23,19 +24,22 @@ type commandsQuery struct {
 // unless the origin waits for an operator.
 func (c *Cluster) Commands(ctx context.Context, limit int, submitted bool) (all []api.HostCommands) {
 	key := func(c api.Command) string { return fmt.Sprint(c.Origin, " ", c.Sequence) }
-	replies, executed := askAll(ctx, c.Deps, c.liveHosts(ctx), callCommands, c.localCommands, commandsQuery{limit, submitted}), map[string]bool{}
-	for _, r := range replies {
-		for _, command := range r.answer {
+	group := c.liveHosts(ctx)
+	answers, missing := hosts.Ask(ctx, group, c.Deps.Peers, callCommands, c.localCommands, commandsQuery{limit, submitted})
+	executed := map[string]bool{}
+	for _, answer := range answers {
+		for _, command := range answer.Value {
 			if command.Side == string(model.SideExecutor) {
 				executed[key(command)] = true
 			}
 		}
 	}
-	for _, r := range replies {
-		own := slices.DeleteFunc(r.answer, func(c api.Command) bool {
+	for _, host := range group.Names {
+		listed, _ := answers.Of(host)
+		own := slices.DeleteFunc(listed, func(c api.Command) bool {
 			return c.Side == string(model.SideOrigin) && executed[key(c)] && c.State != string(model.StateReconcileSkip)
 		})
-		all = append(all, api.HostCommands{Host: r.host, Commands: append([]api.Command{}, own...), Problem: problem(r.err)})
+		all = append(all, api.HostCommands{Host: host, Commands: append([]api.Command{}, own...), Problem: problem(missing.Of(host))})
 	}
 	return all
 }
@@ -66,14 +70,15 @@ func (c *Cluster) Cancel(ctx context.Context, host string, id int64, req api.Can
 }
 
 func (c *Cluster) command(ctx context.Context, host string, q commandQuery) (api.Command, error) {
-	if host != c.Deps.Host && !slices.Contains(c.liveHosts(ctx), host) { // a user must not make the daemon connect elsewhere
+	if host != c.Deps.Host && !slices.Contains(c.liveHosts(ctx).Names, host) { // a user must not make the daemon connect elsewhere
 		return api.Command{}, api.Errorf(api.KindNotFound, "%q is not a live host; see 'virtlvm host list'", host)
 	}
-	r := ask(ctx, c.Deps, host, callCommand, c.localCommand, q)
-	if r.err == nil && r.answer.ID == 0 {
-		r.err = api.Errorf(api.KindNotFound, "the journal of %s has no command %d", host, q.ID)
+	answers, missing := hosts.Ask(ctx, c.group([]string{host}), c.Deps.Peers, callCommand, c.localCommand, q)
+	found, answered := answers.Of(host)
+	if answered && found.ID == 0 {
+		return found, api.Errorf(api.KindNotFound, "the journal of %s has no command %d", host, q.ID)
 	}
-	return r.answer, r.err
+	return found, missing.Of(host)
 }
 
 // localCommand returns the zero value for an unknown ID, because "not found" would mean a missing route.

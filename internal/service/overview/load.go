@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"os"
-	"slices"
 	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/peer/hosts"
 )
 
 // Clients poll the load every few seconds, so a slow host leaves a gap instead of delaying the others.
@@ -31,12 +31,17 @@ type Meters struct {
 func (c *Cluster) Load(ctx context.Context) (all []api.HostLoad) {
 	live, unread := c.Meters.Hosts(ctx)
 	tolerate.Log(ctx, "list the hosts", unread) // an unreadable lockspace is an alarm
-	hosts := slices.Compact(slices.Sorted(slices.Values(append([]string{c.Deps.Host}, live...))))
+	group := c.group(api.SortedSet(append([]string{c.Deps.Host}, live...)))
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
-	for _, r := range askAll(ctx, c.Deps, hosts, callLoad, c.localLoad, struct{}{}) {
-		r.answer.Host, r.answer.Problem = r.host, cmp.Or(problem(r.err), r.answer.Problem)
-		all = append(all, r.answer)
+	answers, missing := hosts.Ask(ctx, group, c.Deps.Peers, callLoad, c.localLoad, api.None{})
+	for _, host := range group.Names {
+		load, answered := answers.Of(host)
+		if !answered {
+			load.Problem = problem(missing.Of(host))
+		}
+		load.Host = host
+		all = append(all, load)
 	}
 	return all
 }

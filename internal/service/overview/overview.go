@@ -4,7 +4,6 @@ package overview
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"virtlvm/internal/api"
@@ -14,17 +13,15 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/disk/capacity"
-	"virtlvm/internal/engine/env"
+	"virtlvm/internal/peer/hosts"
 )
 
 var (
-	callResources = api.PeerCall[resourcesQuery, map[string]api.GuestResources]{
-		Path: "/v1/peer/overview/resources", Feature: api.FeatureLifecycle,
-	}
-	callBackups  = api.PeerCall[backupsQuery, []api.BackupDirectory]{Path: "/v1/peer/overview/backups", Feature: api.FeaturePolicies}
-	callCommands = api.PeerCall[commandsQuery, []api.Command]{Path: "/v1/peer/overview/commands", Feature: api.FeatureLifecycle}
-	callCommand  = api.PeerCall[commandQuery, api.Command]{Path: "/v1/peer/overview/command", Feature: api.FeatureLifecycle}
-	callLoad     = api.PeerCall[api.None, api.HostLoad]{Path: "/v1/peer/overview/load", Feature: api.FeatureSettings}
+	callResources = api.PeerCall[resourcesQuery, map[string]api.GuestResources]{Path: "/v1/peer/overview/resources"}
+	callBackups   = api.PeerCall[backupsQuery, []api.BackupDirectory]{Path: "/v1/peer/overview/backups"}
+	callCommands  = api.PeerCall[commandsQuery, []api.Command]{Path: "/v1/peer/overview/commands"}
+	callCommand   = api.PeerCall[commandQuery, api.Command]{Path: "/v1/peer/overview/command"}
+	callLoad      = api.PeerCall[api.None, api.HostLoad]{Path: "/v1/peer/overview/load"}
 
 	peerTimeout = 15 * time.Second
 )
@@ -50,41 +47,18 @@ func (c *Cluster) PeerRoutes() []api.PeerRoute {
 
 // Networks answers api.RouteNetworks.
 func (c *Cluster) Networks(ctx context.Context) ([]string, error) {
-	return provision.Networks(view.Ensure(ctx), c.Deps, c.liveHosts(ctx))
+	return provision.Networks(view.Ensure(ctx), c.Deps, c.liveHosts(ctx).Names)
 }
 
 // liveHosts returns this host, followed by the others.
-func (c *Cluster) liveHosts(ctx context.Context) []string {
-	live, _, err := c.Deps.Engine.Membership(ctx)
-	tolerate.Log(ctx, "list the hosts", err) // an unreadable lockspace is an alarm
-	others := slices.DeleteFunc(slices.Sorted(slices.Values(live)), func(host string) bool { return host == c.Deps.Host })
-	return append([]string{c.Deps.Host}, others...)
+func (c *Cluster) liveHosts(ctx context.Context) hosts.Group {
+	all := hosts.All(ctx, c.Deps.Engine, c.Deps.Host)
+	tolerate.Log(ctx, "list the hosts", all.Unlisted) // an unreadable lockspace is an alarm
+	return c.group(all.Names)
 }
 
-type reply[A any] struct {
-	host   string
-	answer A
-	err    error
-}
-
-// handler answers a query on this host.
-type handler[Q, A any] func(ctx context.Context, caller string, q Q) (A, error)
-
-// ask sends a query to one host, which may be this one.
-func ask[Q, A any](ctx context.Context, d deps.Deps, host string, call api.PeerCall[Q, A], local handler[Q, A], q Q) (r reply[A]) {
-	if r.host = host; host == d.Host {
-		r.answer, r.err = local(ctx, host, q)
-		return r
-	}
-	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
-	defer cancel()
-	r.answer, r.err = call.Do(ctx, d.Peers, host, q)
-	return r
-}
-
-// askAll sends a query to several hosts in parallel.
-func askAll[Q, A any](ctx context.Context, d deps.Deps, hosts []string, call api.PeerCall[Q, A], local handler[Q, A], q Q) []reply[A] {
-	return env.Map(hosts, func(host string) reply[A] { return ask(ctx, d, host, call, local, q) })
+func (c *Cluster) group(names []string) hosts.Group {
+	return hosts.Group{Self: c.Deps.Host, Names: names, Timeout: peerTimeout}
 }
 
 func problem(err error) string {

@@ -16,9 +16,9 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/disk/storage"
-	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/peer/hosts"
 )
 
 // A guest agent that hangs must neither delay the listing nor occupy all of libvirt's workers.
@@ -62,20 +62,23 @@ func (c *Cluster) describeAll(ctx context.Context, copies []lookup.Copy, brief b
 	for _, g := range copies {
 		names[g.Host] = append(names[g.Host], g.Name)
 	}
-	replies := map[string]reply[map[string]api.GuestResources]{}
-	for _, r := range env.Map(slices.Collect(maps.Keys(names)), func(host string) reply[map[string]api.GuestResources] {
-		return ask(ctx, c.Deps, host, callResources, c.localResources, resourcesQuery{names[host], brief})
-	}) {
-		replies[r.host] = r
-	}
+	group := c.group(slices.Collect(maps.Keys(names)))
+	answers, missing := hosts.Each(ctx, group, func(ctx context.Context, host string) (map[string]api.GuestResources, error) {
+		q := resourcesQuery{names[host], brief}
+		if host == c.Deps.Host {
+			return c.localResources(ctx, host, q)
+		}
+		return callResources.Do(ctx, c.Deps.Peers, host, q)
+	})
 
 	all := []api.GuestResources{}
 	for _, g := range copies {
-		r := replies[g.Host].answer[g.Name]
+		described, answered := answers.Of(g.Host)
+		r := described[g.Name]
 		r.Name = g.Name
 		r.UUID = g.UUID
-		if err := replies[g.Host].err; err != nil {
-			r.Problem = fmt.Sprintf("cannot ask %s: %s", g.Host, problem(err))
+		if !answered {
+			r.Problem = fmt.Sprintf("cannot ask %s: %s", g.Host, problem(missing.Of(g.Host)))
 		}
 		all = append(all, r)
 	}

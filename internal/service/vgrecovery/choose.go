@@ -78,14 +78,7 @@ func (v *survey) silence() string {
 	if len(v.silent) == 0 {
 		return ""
 	}
-	return ", but " + strings.Join(v.silentNames(), ", ") + " could not be asked"
-}
-
-func (v *survey) silentNames() (names []string) {
-	for _, host := range v.silent {
-		names = append(names, host.name)
-	}
-	return names
+	return ", but " + strings.Join(v.silent.Hosts(), ", ") + " could not be asked"
 }
 
 // versions returns the copies of the VG that is being recovered.
@@ -152,7 +145,7 @@ func (v *survey) judge() (freshness string, doubts []string) {
 		doubts = append(doubts, v.Host+" knows no other host; if the cluster has any, list them under [peers] hosts in virtlvm.toml")
 	}
 	for _, host := range v.silent {
-		doubts = append(doubts, fmt.Sprintf("%s may have a newer copy, but cannot be asked: %s", host.name, api.OneLine(host.why.Error())))
+		doubts = append(doubts, fmt.Sprintf("%s may have a newer copy, but cannot be asked: %s", host.Host, api.OneLine(host.Err.Error())))
 	}
 
 	switch {

@@ -12,14 +12,14 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/parallel"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lvm"
 	"virtlvm/internal/san/vgmeta"
 )
 
 var callMetadata = api.PeerCall[hostRequest, hostState]{
-	Path: api.RoutePeerMetadata, Feature: api.FeatureStorageFaults, MaxBody: api.MaxSmallRequest,
+	Path: api.RoutePeerMetadata, MaxBody: api.MaxSmallRequest,
 }
 
 const (
@@ -51,12 +51,6 @@ type hostState struct {
 type file struct {
 	Path    string `json:"path"`
 	Content []byte `json:"content"` // compressed with gzip, to fit a peer's answer
-}
-
-// silentHost is one whose state is unknown.
-type silentHost struct {
-	name string
-	why  error
 }
 
 // PeerRoute serves the requests of other hosts.
@@ -139,28 +133,19 @@ func (f *file) parse() (*vgmeta.Metadata, error) {
 
 // askHosts collects the states and files of all hosts.
 func (v *survey) askHosts(ctx context.Context) error {
-	names := slices.Concat([]string{v.Host}, v.Others(ctx))
-	states := make([]hostState, len(names))
-	failures := make([]error, len(names))
+	group := hosts.Group{Self: v.Host, Names: slices.Concat([]string{v.Host}, v.Others(ctx))}
 	ctx, cancel := context.WithTimeout(ctx, hostTimeout)
 	defer cancel()
-	parallel.Do(len(names), func(i int) {
-		if i == 0 {
-			states[i], failures[i] = v.observe(ctx, v.request.VG)
-			return
-		}
-		states[i], failures[i] = callMetadata.Do(ctx, v.Peers, names[i], hostRequest{VG: v.request.VG})
-	})
-	if failures[0] != nil {
-		return failures[0]
+	observe := func(ctx context.Context, _ string, q hostRequest) (hostState, error) { return v.observe(ctx, q.VG) }
+	answers, missing := hosts.Ask(ctx, group, v.Peers, callMetadata, observe, hostRequest{VG: v.request.VG})
+	if err := missing.Of(v.Host); err != nil {
+		return err
 	}
 
-	for i, state := range states {
-		if failures[i] != nil {
-			v.silent = append(v.silent, silentHost{names[i], failures[i]})
-			continue
-		}
-		state.name = names[i]
+	v.silent = missing
+	for _, answer := range answers {
+		state := answer.Value
+		state.name = answer.Host
 		v.addFile(&state, state.Backup, backupFile)
 		v.addFile(&state, state.Archive, archiveFile)
 		v.hosts = append(v.hosts, state)

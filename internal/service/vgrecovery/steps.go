@@ -65,7 +65,7 @@ func (v *survey) checkSilentHosts() []api.RecoveryStep {
 		return nil
 	}
 	text := fmt.Sprintf("Power off the host, unless its LVM backup of %s has at most seqno %d.", v.chosen.Name, v.chosen.Seqno)
-	return []api.RecoveryStep{{Text: text, Hosts: v.silentNames()}}
+	return []api.RecoveryStep{{Text: text, Hosts: v.silent.Hosts()}}
 }
 
 func (v *survey) powerOffSilentHosts() []api.RecoveryStep {
@@ -76,7 +76,7 @@ func (v *survey) powerOffSilentHosts() []api.RecoveryStep {
 		return nil
 	}
 	text := "Power off the host, because it may still write to the volumes. Boot it only after the last step."
-	return []api.RecoveryStep{{Text: text, Hosts: v.silentNames()}}
+	return []api.RecoveryStep{{Text: text, Hosts: v.silent.Hosts()}}
 }
 
 func (v *survey) repairInPlace() []api.RecoveryStep {

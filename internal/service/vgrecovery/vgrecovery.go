@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/base/atomicfile"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lease"
 	"virtlvm/internal/san/lun"
 	"virtlvm/internal/san/lvm"
@@ -43,7 +44,7 @@ type survey struct {
 	result  api.VGRecovery
 
 	hosts  []hostState // that have answered, this one first
-	silent []silentHost
+	silent hosts.Missing
 	copies []version
 	given  *vgmeta.Metadata // the copy in the request, or nil
 	chosen version

@@ -2,6 +2,7 @@ package guest
 
 import (
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -21,6 +22,27 @@ func TestTPMStateFollowsAnOfflineMigrationByVirsh(t *testing.T) {
 	r.A.StopDaemon()
 	require.ErrorContains(t, fakevirt.Migrate(ctx, r.A.Virt, r.B.Virt, "vm1", options), "cannot read its TPM state on kvm-a")
 	r.A.StartDaemon()
+	require.NoError(t, fakevirt.Migrate(ctx, r.A.Virt, r.B.Virt, "vm1", options))
+	assert.Equal(t, "seed", cluster.HostFile(r.B, rig.ColdTPM))
+}
+
+func TestOfflineMigrationNeedsTheHostsOfTheGuestsVG(t *testing.T) {
+	suite.Ordinary(t)
+	r := rig.NewWithGuestState(t)
+	options := fakevirt.MigrateOptions{Offline: true, Persistent: true, UndefineSource: true}
+	r.Cluster.Advance(61 * time.Second) // a look at everything is due
+	require.Eventually(t, func() bool {
+		r.B.Engine().Kick()
+		return slices.Contains(r.B.Engine().KnownVGs(), "vg_two")
+	}, cluster.Patience, 10*time.Millisecond)
+	for _, vg := range []string{"vg_san", "vg_two"} {
+		_, err := r.B.Run("vgchange", "--lockstop", vg)
+		require.NoError(t, err)
+	}
+	require.ErrorContains(t, fakevirt.Migrate(ctx, r.A.Virt, r.B.Virt, "vm1", options), "cannot read its TPM state on an unidentified host")
+	assert.Equal(t, "seed", cluster.HostFile(r.A, rig.ColdTPM))
+
+	require.NoError(t, r.B.LVM.LockStart("vg_san"))
 	require.NoError(t, fakevirt.Migrate(ctx, r.A.Virt, r.B.Virt, "vm1", options))
 	assert.Equal(t, "seed", cluster.HostFile(r.B, rig.ColdTPM))
 }

@@ -17,6 +17,7 @@ import (
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/peer"
+	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lvm"
 	"virtlvm/internal/service/check"
 	"virtlvm/test/cluster"
@@ -106,9 +107,7 @@ func (noPeers) Probe(context.Context, string) (peer.Report, error) {
 	return peer.Report{}, nil
 }
 
-func (noPeers) Each(context.Context, []string, func(context.Context, string) error) map[string]error {
-	return nil
-}
+func (noPeers) Group(names []string) hosts.Group { return hosts.Group{Names: names} }
 
 // systemd answers `systemctl show` for a host where all is enabled.
 type systemd struct{}

@@ -8,17 +8,16 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/engine/env"
+	"virtlvm/internal/peer/hosts"
 )
 
 // Interruption begins the reason for which Yield cancels a command.
 const Interruption = "interrupted for a guest"
 
-var callYield = api.PeerCall[Claim, bool]{Path: "/v1/peer/backup/yield", Feature: api.FeatureBackupTests}
+var callYield = api.PeerCall[Claim, bool]{Path: "/v1/peer/backup/yield"}
 
 // yieldTimeout bounds the wait for the interrupted commands.
 const yieldTimeout = time.Minute
@@ -34,7 +33,11 @@ type Claim struct {
 
 // PeerRoute answers the Yield of another host.
 func PeerRoute(d deps.Deps) api.PeerRoute {
-	return callYield.Handle(func(ctx context.Context, _ string, c Claim) (bool, error) { return c.interrupt(ctx, d), nil })
+	return callYield.Handle(answerYield(d))
+}
+
+func answerYield(d deps.Deps) hosts.Handler[Claim, bool] {
+	return func(ctx context.Context, _ string, c Claim) (bool, error) { return c.interrupt(ctx, d), nil }
 }
 
 // Yield interrupts commands, waits for their end, and reports whether there were any. Their policies repeat them. If a
@@ -48,19 +51,13 @@ func Yield(ctx context.Context, d deps.Deps, c Claim) bool {
 	if _, running, _ := d.Local().Find(c.Guest); running && c.Guest != "" { //nolint:errcheck // all hosts are then asked
 		c.Host = d.Host
 	}
-	hosts := []string{c.Host}
+	group := hosts.Group{Self: d.Host, Names: []string{c.Host}}
 	if c.Host == "" {
-		var unread error
-		hosts, _, unread = d.Engine.Membership(ctx)
-		tolerate.Log(ctx, "list the hosts", unread)
+		group = hosts.All(ctx, d.Engine, d.Host)
 	}
-	interrupted := slices.Contains(env.Map(hosts, func(host string) bool {
-		if host == d.Host {
-			return c.interrupt(ctx, d)
-		}
-		found, err := callYield.Do(ctx, d.Peers, host, c)
-		return err == nil && found
-	}), true)
+	found, missing := hosts.Ask(ctx, group, d.Peers, callYield, answerYield(d), c)
+	missing.Log(ctx, "interrupt the scheduled commands of a host")
+	interrupted := slices.Contains(found.Values(), true)
 	if interrupted {
 		view.Refresh(ctx)
 	}

@@ -14,11 +14,11 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/provision"
-	"virtlvm/internal/engine/env"
+	"virtlvm/internal/peer/hosts"
 )
 
 // callReadiness asks a host whether it can use backups.
-var callReadiness = api.PeerCall[Needs, Readiness]{Path: "/v1/peer/backup/readiness", Feature: api.FeatureOffsite}
+var callReadiness = api.PeerCall[Needs, Readiness]{Path: "/v1/peer/backup/readiness"}
 
 // Needs are what restores or tests need on a host.
 type Needs struct {
@@ -46,21 +46,20 @@ func PeerRoute(d deps.Deps) api.PeerRoute {
 }
 
 // Survey asks all live hosts, and returns this one first.
-func (n Needs) Survey(ctx context.Context, d deps.Deps) []Readiness {
-	live, _, unread := d.Engine.Membership(ctx)
-	tolerate.Log(ctx, "list the hosts", unread) // this host can still do the work
-	others := slices.DeleteFunc(slices.Sorted(slices.Values(live)), func(host string) bool { return host == d.Host })
-	return env.Map(append([]string{d.Host}, others...), func(host string) Readiness {
-		if host == d.Host {
-			return n.check(ctx, d)
+func (n Needs) Survey(ctx context.Context, d deps.Deps) (all []Readiness) {
+	group := hosts.All(ctx, d.Engine, d.Host)
+	tolerate.Log(ctx, "list the hosts", group.Unlisted) // this host can still do the work
+	check := func(ctx context.Context, _ string, n Needs) (Readiness, error) { return n.check(ctx, d), nil }
+	answers, missing := hosts.Ask(ctx, group, d.Peers, callReadiness, check, n)
+	for _, host := range group.Names {
+		r, answered := answers.Of(host)
+		if !answered {
+			r.Problem = missing.Of(host).Error()
 		}
-		r, err := callReadiness.Do(ctx, d.Peers, host, n)
 		r.Host = host
-		if err != nil {
-			r.Problem = err.Error()
-		}
-		return r
-	})
+		all = append(all, r)
+	}
+	return all
 }
 
 // check answers for this host.

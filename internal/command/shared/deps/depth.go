@@ -3,11 +3,10 @@ package deps
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/disk/chain"
-	"virtlvm/internal/engine/env"
+	"virtlvm/internal/peer/hosts"
 )
 
 // callLibvirtVersion answers with Virt.LibraryVersion.
@@ -45,38 +44,23 @@ func (k Depths) Check(ctx context.Context, subject string, images int, remedy st
 
 // Limit describes a host that needs chain.PortableDepth. If it finds none, the error names a host that might.
 func (k Depths) Limit(ctx context.Context) (limit string, unknown error) {
-	live, down, unknown := k.d.Engine.Membership(ctx)
-	if len(down) > 0 {
-		unknown = fmt.Errorf("%s is down, so its release is unknown", down[0])
-	}
-	others := slices.DeleteFunc(slices.Sorted(slices.Values(live)), func(host string) bool { return host == k.d.Host })
-	hosts := append([]string{k.d.Host}, others...)
-
-	type answer struct {
-		version uint64
-		err     error
-	}
-	answers := env.Map(hosts, func(host string) (a answer) {
-		a.version, a.err = k.version(ctx, host)
-		return a
-	})
-	for i, a := range answers {
-		if a.err != nil {
-			unknown = fmt.Errorf("cannot read the release of %s: %w", hosts[i], a.err)
-		} else if chain.LimitsDepth(a.version) {
-			major := a.version / 1_000_000
-			minor := a.version / 1_000 % 1_000
-			return fmt.Sprintf("libvirt %d.%d on %s supports only %d", major, minor, hosts[i], chain.PortableDepth), nil
+	local := func(ctx context.Context, _ string, _ api.None) (uint64, error) { return k.d.Virt.LibraryVersion(ctx) }
+	versions, missing := hosts.Ask(ctx, hosts.All(ctx, k.d.Engine, k.d.Host), k.d.Peers, callLibvirtVersion, local, api.None{})
+	for _, version := range versions {
+		if chain.LimitsDepth(version.Value) {
+			major := version.Value / 1_000_000
+			minor := version.Value / 1_000 % 1_000
+			return fmt.Sprintf("libvirt %d.%d on %s supports only %d", major, minor, version.Host, chain.PortableDepth), nil
 		}
 	}
-	return "", unknown
-}
-
-func (k Depths) version(ctx context.Context, host string) (uint64, error) {
-	if host == k.d.Host {
-		return k.d.Virt.LibraryVersion(ctx)
+	if len(missing) == 0 {
+		return "", nil
 	}
-	return callLibvirtVersion.Do(ctx, k.d.Peers, host, api.None{})
+	first := missing[0]
+	if first.Reason == hosts.Down {
+		return "", fmt.Errorf("%s is down, so its release is unknown", first.Host)
+	}
+	return "", fmt.Errorf("cannot read the release of %s: %w", first.Host, first.Err)
 }
 
 // CheckOverlay is Check for a new overlay on a template that has a chain of some images.

@@ -9,57 +9,44 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/parallel"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/peer/hosts"
 )
 
 // Peer calls that describe the guests that a host runs.
 var (
-	CallLoad = api.PeerCall[api.None, placement.Load]{Path: "/v1/peer/placement/load", Feature: api.FeatureLifecycle}
-	callLive = api.PeerCall[placement.Guest, LiveGuest]{Path: "/v1/peer/placement/live", Feature: api.FeatureLifecycle}
+	CallLoad = api.PeerCall[api.None, placement.Load]{Path: "/v1/peer/placement/load"}
+	callLive = api.PeerCall[placement.Guest, LiveGuest]{Path: "/v1/peer/placement/live"}
 )
 
 // PeerRoutes lists the requests with which other hosts ask about the guests that run here.
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
 	k := Locator{Deps: d}
 	return []api.PeerRoute{
-		CallLoad.Handle(func(context.Context, string, struct{}) (placement.Load, error) { return k.load() }),
+		CallLoad.Handle(k.load),
 		callLive.Handle(func(ctx context.Context, _ string, g placement.Guest) (LiveGuest, error) {
 			return k.Examine(ctx, k.Host, g.Name)
 		}),
-		callStopped.Handle(func(ctx context.Context, _ string, query stopQuery) (bool, error) {
-			return k.hasAcceptedStop(ctx, query)
-		}),
+		callStopped.Handle(k.hasAcceptedStop),
 	}
 }
 
 // Loads asks the live hosts for their memory and their running guests. missing has the error of each that does not answer.
 func Loads(ctx context.Context, d deps.Deps) (loads []placement.Load, missing map[string]error) {
 	k := Locator{Deps: d}
-	hosts := slices.Sorted(slices.Values(k.LiveHosts(ctx).Names))
-	answers, errs := make([]placement.Load, len(hosts)), make([]error, len(hosts))
-	parallel.Do(len(hosts), func(i int) {
-		if hosts[i] == k.Host {
-			answers[i], errs[i] = k.load()
-		} else {
-			answers[i], errs[i] = CallLoad.Do(ctx, k.Peers, hosts[i], api.None{})
-		}
-	})
-	missing = map[string]error{}
-	for i, host := range hosts {
-		if answers[i].Host = host; errs[i] == nil {
-			loads = append(loads, answers[i])
-		} else {
-			missing[host] = errs[i]
-		}
+	group := hosts.Group{Self: k.Host, Names: api.SortedSet(k.LiveHosts(ctx).Names)}
+	answers, silent := hosts.Ask(ctx, group, k.Peers, CallLoad, k.load, api.None{})
+	for _, answer := range answers {
+		answer.Value.Host = answer.Host
+		loads = append(loads, answer.Value)
 	}
-	return loads, missing
+	return loads, silent.ByHost()
 }
 
-func (k Locator) load() (placement.Load, error) {
+func (k Locator) load(context.Context, string, api.None) (placement.Load, error) {
 	memory, unread := k.Placement().Memory()
 	snap, err := k.Guests.Observe()
 	l := placement.Load{Memory: memory, Drained: k.Placement().Mark.Drained() || k.GoingDown()}

@@ -7,9 +7,8 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
-	"virtlvm/internal/engine/env"
+	"virtlvm/internal/peer/hosts"
 )
 
 // stopQuery has a period instead of a time, because the clocks of the hosts may differ.
@@ -18,32 +17,24 @@ type stopQuery struct {
 	Within time.Duration `json:"within"`
 }
 
-var callStopped = api.PeerCall[stopQuery, bool]{Path: "/v1/peer/guest/stopped", Feature: api.FeatureStorageFaults}
+var callStopped = api.PeerCall[stopQuery, bool]{Path: "/v1/peer/guest/stopped"}
 
 // StoppedDuring reports whether an administrator has asked any host to stop a guest since this host has accepted a command, which
 // must then not start it. A host that does not answer counts as not asked.
 func (k Locator) StoppedDuring(ctx context.Context, c command.Command, guest string) bool {
 	const answerTime = 5 * time.Second
-	hosts := k.LiveHosts(ctx).Names
+	group := hosts.All(ctx, k.Engine, k.Host)
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
 
 	query := stopQuery{Guest: guest, Within: k.Now().Sub(c.Created)}
-	answers := env.Map(hosts, func(host string) (stopped bool) {
-		var err error
-		if host == k.Host {
-			stopped, err = k.hasAcceptedStop(ctx, query)
-		} else {
-			stopped, err = callStopped.Do(ctx, k.Peers, host, query)
-		}
-		tolerate.Log(ctx, "ask whether a guest was stopped", err)
-		return stopped
-	})
-	return slices.Contains(answers, true)
+	stopped, missing := hosts.Ask(ctx, group, k.Peers, callStopped, k.hasAcceptedStop, query)
+	missing.Log(ctx, "ask whether a guest was stopped")
+	return slices.Contains(stopped.Values(), true)
 }
 
 // hasAcceptedStop searches this host's journal. It ignores the stops that are part of a restart, and those that were cancelled.
-func (k Locator) hasAcceptedStop(ctx context.Context, query stopQuery) (bool, error) {
+func (k Locator) hasAcceptedStop(ctx context.Context, _ string, query stopQuery) (bool, error) {
 	m := k.Commands()
 	if m == nil {
 		return false, nil

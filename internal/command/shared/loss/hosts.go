@@ -12,9 +12,9 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/reported"
 	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/volume"
 	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/peer/hosts"
 )
 
 // downTimeout bounds the question to a host whose leases have expired.
@@ -35,7 +35,7 @@ type evidence struct {
 	Runs bool   `json:"runs,omitempty"` // it may be running the guest
 }
 
-var callLoss = api.PeerCall[query, evidence]{Path: "/v1/peer/storage/loss", Feature: api.FeatureCompression}
+var callLoss = api.PeerCall[query, evidence]{Path: "/v1/peer/storage/loss"}
 
 // PeerRoute tells other hosts whether this one has what they lack.
 func PeerRoute(d deps.Deps) api.PeerRoute {
@@ -92,22 +92,22 @@ func (l Loss) askHosts(ctx context.Context, d deps.Deps, uuid string) error {
 	if entry, _ := d.Registry.Lookup(uuid); entry.Guest != nil && entry.Guest.Run.Open && l.Record {
 		lastRun = entry.Guest.Run.Host.Name
 	}
-	hosts := slices.DeleteFunc(api.SortedSet(slices.Concat(live, down, []string{lastRun})), func(host string) bool {
+	names := slices.DeleteFunc(api.SortedSet(slices.Concat(live, down, []string{lastRun})), func(host string) bool {
 		return host == "" || host == d.Host || d.Engine.Removed(host)
 	})
 
-	var unknown error
-	for _, err := range env.Map(hosts, func(host string) error {
+	objections := hosts.Tell(ctx, hosts.Group{Names: names}, func(ctx context.Context, host string) error {
 		if slices.Contains(live, host) {
 			return l.ask(ctx, d, host, uuid)
 		}
 		return l.askDown(ctx, d, host, uuid, host == lastRun || l.mayRunUnseen(ctx, d, host, uuid))
-	}) {
-		if api.KindOf(err) == api.KindUnknown {
-			unknown = err
-		} else if err != nil {
-			return err
+	})
+	var unknown error
+	for _, objection := range objections {
+		if api.KindOf(objection.Err) != api.KindUnknown {
+			return objection.Err
 		}
+		unknown = objection.Err
 	}
 	return unknown
 }

@@ -11,21 +11,19 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/platform"
+	"virtlvm/internal/peer/hosts"
 )
 
 // callPlatform answers with a platform.Host.
-var callPlatform = api.PeerCall[api.None, platform.Host]{Path: "/v1/peer/platform", Feature: api.FeatureLifecycle}
+var callPlatform = api.PeerCall[api.None, platform.Host]{Path: "/v1/peer/platform"}
 
 // PeerRoutes lists the requests that this package answers for other hosts.
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
-	return []api.PeerRoute{callPlatform.Handle(func(ctx context.Context, _ string, _ struct{}) (platform.Host, error) {
-		return Base{d}.platform(ctx)
-	}), callImport.Handle(Base{d}.answerImport)}
+	return []api.PeerRoute{callPlatform.Handle(Base{d}.platform), callImport.Handle(Base{d}.answerImport)}
 }
 
-func (k Base) platform(ctx context.Context) (h platform.Host, err error) {
+func (k Base) platform(ctx context.Context, _ string, _ api.None) (h platform.Host, err error) {
 	if h, err = k.Virt.Platform(ctx); err != nil {
 		return h, err
 	}
@@ -56,38 +54,31 @@ const WithoutKVM = " has no KVM, so the guest is emulated and slow"
 
 // Survey asks all hosts what they offer.
 func (k Base) Survey(ctx context.Context, live, down []string) (c Cluster, _ error) {
-	type reply struct {
-		platform.Host
-		err error
-	}
 	live = slices.Insert(slices.DeleteFunc(live, func(host string) bool { return host == k.Host }), 0, k.Host)
-	replies := env.Map(live, func(host string) (r reply) {
-		if host == k.Host {
-			r.Host, r.err = k.platform(ctx)
-		} else {
-			r.Host, r.err = callPlatform.Do(ctx, k.Peers, host, api.None{})
-		}
-		return r
-	})
+	answers, missing := hosts.Ask(ctx, hosts.Group{Self: k.Host, Names: live}, k.Peers, callPlatform, k.platform, api.None{})
+	here, answered := answers.Of(k.Host)
+	if !answered {
+		return c, deps.Refusal(missing.Of(k.Host))
+	}
+
 	leftOut := func(host, why string) {
 		c.Warnings = append(c.Warnings, fmt.Sprintf("%s may be unable to run the guest: %s", host, why))
 	}
-	for i, r := range replies {
-		switch {
-		case r.err != nil && i == 0:
-			return c, deps.Refusal(r.err)
-		case r.err != nil:
-			leftOut(live[i], api.OneLine(r.err.Error()))
-		case r.Type != "kvm" && replies[0].Type == "kvm":
-			leftOut(live[i], "it has no KVM")
-		default:
-			c.Names, c.Hosts = append(c.Names, live[i]), append(c.Hosts, r.Host)
+	for _, answer := range answers {
+		if answer.Value.Type != "kvm" && here.Type == "kvm" {
+			leftOut(answer.Host, "it has no KVM")
+			continue
 		}
+		c.Names = append(c.Names, answer.Host)
+		c.Hosts = append(c.Hosts, answer.Value)
+	}
+	for _, m := range missing {
+		leftOut(m.Host, api.OneLine(m.Err.Error()))
 	}
 	for _, host := range down {
 		leftOut(host, "it is down, so it was not checked")
 	}
-	if replies[0].Type != "kvm" {
+	if here.Type != "kvm" {
 		c.Warnings = append(c.Warnings, k.Host+WithoutKVM)
 	}
 	return c, nil

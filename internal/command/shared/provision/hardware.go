@@ -8,6 +8,7 @@ import (
 
 	"libvirt.org/go/libvirtxml"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/platform"
 )
@@ -63,11 +64,15 @@ func (k Base) CheckHardware(ctx context.Context, d *Draft) error {
 		needs[0].TrialCPU = needs[0].CPU
 	}
 	needs[0].CPU = "" // each host has listed the model as usable, which is more accurate than a comparison
-	for i, h := range k.Placement().AskHardware(ctx, k.Peers, d.Names, needs) {
-		if len(h.Lacks) > 0 && len(h.Lacks[0]) > 0 {
+	answers, missing := k.Placement().AskHardware(ctx, k.Peers, d.Names, needs)
+	for _, answer := range answers {
+		if lacks := answer.Value.Lacks; len(lacks) > 0 && len(lacks[0]) > 0 {
 			return deps.Unsupported("%s could not run guest %s: %s; specify other hardware, or another --machine",
-				d.Names[i], d.Name, strings.Join(h.Lacks[0], "; "))
+				answer.Host, d.Name, strings.Join(lacks[0], "; "))
 		}
+	}
+	for _, m := range missing {
+		api.Warn(ctx, api.WarnNotChecked, m.Host, "%s may be unable to run the guest: %s", m.Host, api.OneLine(m.Err.Error()))
 	}
 	return nil
 }

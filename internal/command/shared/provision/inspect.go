@@ -1,7 +1,6 @@
 package provision
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -12,11 +11,11 @@ import (
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/engine/env"
+	"virtlvm/internal/peer/hosts"
 )
 
 // callImport answers a HostQuery with a hostAnswer.
-var callImport = api.PeerCall[HostQuery, hostAnswer]{Path: "/v1/peer/import-check", Feature: api.FeatureLifecycle}
+var callImport = api.PeerCall[HostQuery, hostAnswer]{Path: "/v1/peer/import-check"}
 
 // HostQuery asks whether an imported guest fits on a host.
 type HostQuery struct {
@@ -32,37 +31,25 @@ type hostAnswer struct {
 }
 
 // InspectHosts refuses a MAC address that is in use, and returns the devices that the QEMU of some host lacks.
-func (k Base) InspectHosts(ctx context.Context, hosts []string, q HostQuery) (lacking []string, _ error) {
+func (k Base) InspectHosts(ctx context.Context, names []string, q HostQuery) (lacking []string, _ error) {
 	if len(q.MACs)+len(q.Devices) == 0 {
 		return nil, nil
 	}
-	type reply struct {
-		hostAnswer
-		err error
-	}
-	hosts = slices.Compact(slices.Sorted(slices.Values(hosts)))
-	var failure error
-	for i, r := range env.Map(hosts, func(host string) (r reply) {
-		if host == k.Host {
-			r.hostAnswer, r.err = k.answerImport(ctx, "", q)
-		} else {
-			r.hostAnswer, r.err = callImport.Do(ctx, k.Peers, host, q)
-		}
-		return r
-	}) {
+	answers, missing := hosts.Ask(ctx, hosts.Group{Self: k.Host, Names: api.SortedSet(names)}, k.Peers, callImport, k.answerImport, q)
+	for _, answer := range answers {
 		for _, mac := range q.MACs {
-			if owner, taken := r.Owners[mac]; taken {
+			if owner, taken := answer.Value.Owners[mac]; taken {
 				return nil, deps.InUse("guest %s on %s already has the MAC address %s; "+
 					"for a second copy use 'virtlvm guest clone %s NAME', otherwise change one of the addresses",
-					owner, hosts[i], mac, api.Quote(owner))
+					owner, answer.Host, mac, api.Quote(owner))
 			}
 		}
-		if r.err != nil {
-			failure = cmp.Or(failure, deps.Undetermined("cannot check the MAC addresses and devices on %s: %v", hosts[i], r.err))
-		}
-		lacking = append(lacking, r.Lacking...)
+		lacking = append(lacking, answer.Value.Lacking...)
 	}
-	return lacking, failure
+	if len(missing) > 0 {
+		return lacking, deps.Undetermined("cannot check the MAC addresses and devices on %s: %v", missing[0].Host, missing[0].Err)
+	}
+	return lacking, nil
 }
 
 func (k Base) answerImport(ctx context.Context, _ string, q HostQuery) (a hostAnswer, err error) {

@@ -10,10 +10,10 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/libvirt/prereq"
+	"virtlvm/internal/peer/hosts"
 )
 
 // NoNetwork is the name with which a user asks for no interface.
@@ -141,18 +141,19 @@ func (k Base) CheckInterfaces(ctx context.Context, c Cluster, uuid string, all [
 	if _, err := k.InspectHosts(ctx, c.Names, HostQuery{UUID: uuid, MACs: macs}); err != nil || len(q.Needs) == 0 {
 		return err
 	}
-	return cmp.Or(env.Map(c.Names, func(host string) (err error) {
-		var a prereq.Answer
-		if host == k.Host {
-			a = prereq.Host{Resolver: k.Resolver, Libvirt: k.Virt}.Check(ctx, q)
-		} else if err = k.Require(ctx, api.FeatureSettings, host); err == nil {
-			a, err = prereq.Call.Do(ctx, k.Peers, host, q)
+	check := func(ctx context.Context, _ string, q prereq.Query) (prereq.Answer, error) {
+		return prereq.Host{Resolver: k.Resolver, Libvirt: k.Virt}.Check(ctx, q), nil
+	}
+	answers, missing := hosts.Ask(ctx, hosts.Group{Self: k.Host, Names: c.Names}, k.Peers, prereq.Call, check, q)
+	for _, answer := range answers {
+		if problems := answer.Value.Problems; len(problems) > 0 {
+			return deps.Unsupported("on %s, %s", answer.Host, strings.Join(problems, "; also, "))
 		}
-		if len(a.Problems) > 0 {
-			return deps.Unsupported("on %s, %s", host, strings.Join(a.Problems, "; also, "))
-		}
-		return err
-	})...)
+	}
+	if len(missing) > 0 {
+		return missing[0].Err
+	}
+	return nil
 }
 
 // Connection returns an <interface> for a network or bridge of this host.

@@ -10,11 +10,11 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/directio"
-	"virtlvm/internal/base/parallel"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lun"
 )
 
@@ -26,7 +26,7 @@ type deviceSurvey struct {
 	uses     []api.VolumeUse
 	activity map[string]string // by host; see api.DeviceAnswer
 	activeOn string            // a host on which the guest is starting or running
-	// refusal is set if a host uses the device itself, or has a release that could start the guest during the switch.
+	// refusal is set if a host uses the device itself.
 	refusal error
 	// incomplete says why a host has not answered.
 	incomplete error
@@ -36,25 +36,14 @@ type deviceSurvey struct {
 func (k mover) surveyDevice(ctx context.Context, query api.DeviceQuery) deviceSurvey {
 	path := query.Device.Path
 	survey := deviceSurvey{activity: map[string]string{}}
-	live, err := k.Engine.LiveHosts(ctx)
-	if err != nil {
-		survey.incomplete = deps.InUse("cannot determine which hosts may use %s: %v", path, err)
+	answers, missing := hosts.Ask(ctx, hosts.All(ctx, k.Engine, k.Host), k.Peers, callDeviceUses, k.answerDeviceUses, query)
+	for _, m := range missing.Except(hosts.Down) {
+		survey.incomplete = deps.InUse("cannot determine whether %s uses %s: %v", m.Host, path, m.Err)
 	}
-
-	hosts := append([]string{k.Host}, slices.DeleteFunc(slices.Clone(live), func(host string) bool { return host == k.Host })...)
-	answers := make([]api.DeviceAnswer, len(hosts))
-	errs := make([]error, len(hosts))
-	answers[0], errs[0] = k.answerDeviceUses(ctx, k.Host, query)
-	parallel.Do(len(hosts)-1, func(i int) { answers[i+1], errs[i+1] = callDeviceUses.Do(ctx, k.Peers, hosts[i+1], query) })
-
-	for i, host := range hosts {
-		answer := answers[i]
-		switch {
-		case api.Outdated(errs[i]):
-			survey.refusal = deps.Unsupported("cannot move a disk from the block device %s: %v", path, errs[i])
-		case errs[i] != nil:
-			survey.incomplete = deps.InUse("cannot determine whether %s uses %s: %v", host, path, errs[i])
-		case answer.Claim != "":
+	for _, one := range answers {
+		host := one.Host
+		answer := one.Value
+		if answer.Claim != "" {
 			survey.refusal = cmp.Or(survey.refusal,
 				deps.InUse("%s %s on %s; find it with 'lsblk' there, and unmount or deactivate it", path, answer.Claim, host))
 		}

@@ -12,13 +12,13 @@ import (
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/peer/hosts"
 )
 
 // fileUses lists the guests on all live hosts that depend on a file. written means that a running guest is writing to it,
 // so that its modification time cannot identify it.
 //
-// The list is valid even with an error, which says why it may be incomplete. A host with an older release cannot answer;
-// the result of the move warns about its definitions.
+// The list is valid even with an error, which says why it may be incomplete.
 func (k mover) fileUses(ctx context.Context, file hostfile.File, written bool) (uses []api.VolumeUse, incomplete error) {
 	uses, incomplete = k.fileUsesHere(ctx, func(other hostfile.File) bool { return other.Path == file.Path })
 
@@ -26,21 +26,11 @@ func (k mover) fileUses(ctx context.Context, file hostfile.File, written bool) (
 	if !written {
 		identity.Modified = file.Modified
 	}
-	hosts, err := k.Engine.LiveHosts(ctx)
-	if err != nil {
-		incomplete = deps.InUse("cannot determine which hosts may have a guest that uses %s: %v", file.Path, err)
+	answers, missing := hosts.Ask(ctx, hosts.Others(ctx, k.Engine, k.Host), k.Peers, callFileUses, nil, identity)
+	for _, m := range missing.Except(hosts.Down) {
+		incomplete = deps.InUse("cannot determine whether a guest on %s uses %s: %v", m.Host, file.Path, m.Err)
 	}
-	for _, host := range hosts {
-		if host == k.Host {
-			continue
-		}
-		usesThere, err := callFileUses.Do(ctx, k.Peers, host, identity)
-		if err != nil && !api.Outdated(err) {
-			incomplete = deps.InUse("cannot determine whether a guest on %s uses %s: %v", host, file.Path, err)
-		}
-		uses = append(uses, usesThere...)
-	}
-	return uses, incomplete
+	return append(uses, slices.Concat(answers.Values()...)...), incomplete
 }
 
 // answerFileUses lists the guests of this host that depend on a peer's file, whose directory may have another path here.

@@ -142,8 +142,9 @@ func (k Mover) withSafeThreads(ctx context.Context, plan Plan, document []byte) 
 		return document, nil
 	}
 
-	destination := k.Placement().AskHardware(ctx, k.Peers, []string{plan.To}, nil)[0]
-	if destination.Offers.ThreadSafeNBD() {
+	answers, missing := k.Placement().AskHardware(ctx, k.Peers, []string{plan.To}, nil)
+	missing.Log(ctx, "query the hardware of a host") // every QEMU is safe without the threads
+	if destination, answered := answers.Of(plan.To); answered && destination.Offers.ThreadSafeNBD() {
 		return document, nil
 	}
 	api.Warn(ctx, api.WarnPending, plan.To, "on %s, the SCSI controllers of guest %s have no I/O thread until it is restarted, "+
