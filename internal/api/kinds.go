@@ -26,6 +26,8 @@ type MigrateArgs struct {
 	Persistent     bool   `json:"persistent,omitempty"`      // define the guest on the destination
 	UndefineSource bool   `json:"undefine_source,omitempty"` // undefine the guest on the source
 	Offline        bool   `json:"offline,omitempty"`         // migrate the definition of a guest that is shut off
+	// Members of its keep-together group that the caller migrates too. The migration is refused if it leaves the others.
+	With []string `json:"with,omitempty"`
 	MigrationOptions
 }
 
@@ -66,6 +68,8 @@ type GuestMoveArgs struct {
 	Backing bool     `json:"backing,omitempty"` // with to_vg, also copy the templates and other backing images
 	// Delete the volumes that the move has superseded, unless something needs them.
 	DeleteSource bool `json:"delete_source,omitempty"`
+	// With to_host, the members of its keep-together group that the caller moves too.
+	With []string `json:"with,omitempty"`
 	MigrationOptions
 }
 

@@ -3,8 +3,10 @@ package guestsync
 import (
 	"context"
 
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/san/lease"
 )
 
 // Lookup returns a registered guest by name or UUID, as it was last read. Of several guests with the same name, it
@@ -42,19 +44,23 @@ func (r *Registry) Registered(guest string) bool {
 	return listed || r.notes.has(guest)
 }
 
-// Members reads the records of the guests in keep-apart groups again, and returns the hosts that run them, by group.
-func (r *Registry) Members(ctx context.Context) placement.Groups {
-	groups := placement.Groups{}
+// Members reads the records of the guests in groups again, and returns where the guests with placement rules run.
+func (r *Registry) Members(ctx context.Context) placement.Layout {
+	tables := map[string]map[int]lease.Host{}
 	for _, known := range r.Entries() {
-		if known.Policy().Apart == "" {
+		if !known.Rules().HasGroup() {
 			continue
 		}
-
 		r.reread(ctx, known.UUID)
-		entry := r.memory(known.UUID).entry
-		if entry.Guest != nil && entry.Guest.Run.Open {
-			groups.Put(entry.Policy().Apart, entry.Name, entry.Guest.Run.Host.Name)
+
+		vg := known.Volume.VG
+		if _, isRead := tables[vg]; !isRead {
+			table, err := r.Hosts(ctx, vg)
+			tolerate.Log(ctx, "read the hosts of a lockspace", err) // no host then counts as failed
+			tables[vg] = table
 		}
 	}
-	return groups
+	return placement.LayoutOf(r.Entries(), func(e registration.Entry) string {
+		return placement.SurvivingHost(e.Guest.Run, tables[e.Volume.VG])
+	})
 }

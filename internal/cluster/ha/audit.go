@@ -91,7 +91,7 @@ func stranded(failed string, protected []guest, answers placement.Survey) []Stra
 		if g.Guest.Run.Host.Name != failed {
 			continue
 		}
-		choice := survivors.Choose(i, placement.Rules{Allowed: g.Guest.HA.Hosts})
+		choice := survivors.Choose(i, g.among(placement.Layout{}))
 		if survivors.Promise(i, choice.Host); choice.Host == "" {
 			all = append(all, Stranded{g.Name, choice})
 		}

@@ -14,7 +14,7 @@ func (s *Supervisor) requestFencing(ctx context.Context, g guest) {
 	key := g.Volume.VG + "/" + g.Guest.Run.Host.Name
 	last, hasAsked := s.fencedAt[key]
 	isDue := !hasAsked || s.Uptime()-last >= idlePause
-	if !isDue || !g.Guest.HA.Allows(s.Host) {
+	if !isDue || !g.Rules().Allows(s.Host) {
 		return
 	}
 	tolerate.Log(ctx, "request the record of "+g.Name, s.RequestLock(ctx, g.Volume))

@@ -87,7 +87,7 @@ func (c *cluster) supervisor() (*Supervisor, func(time.Duration)) {
 
 func (c *cluster) orders() map[string][]string {
 	table, _ := c.Hosts(context.Background(), "")
-	return orders(tables{"": table}.guests(c.entries))
+	return orders(tables{"": table}.guests(c.entries), tables{"": table}.layout(c.entries))
 }
 
 // fits gives each guest 2 GiB, on a host with 5.

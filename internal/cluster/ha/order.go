@@ -14,7 +14,7 @@ import (
 // candidates returns the allowed hosts that may be alive.
 func (g guest) candidates() (hosts []string) {
 	for _, h := range g.table {
-		if h.State != model.HostDead && h.State != model.HostFail && g.Guest.HA.Allows(h.Name) {
+		if h.State != model.HostDead && h.State != model.HostFail && g.Rules().Allows(h.Name) {
 			hosts = append(hosts, h.Name)
 		}
 	}
@@ -38,28 +38,46 @@ func byPriority(guests []guest) []guest {
 	return guests
 }
 
-// running returns the hosts of the members of keep-apart groups that are not to be restarted.
-func running(guests []guest) placement.Groups {
-	groups := placement.Groups{}
-	for _, g := range guests {
-		if g.Guest.HA.Apart != "" && g.stage() >= starting {
-			groups.Put(g.Guest.HA.Apart, g.Name, g.Guest.Run.Host.Name)
+// among returns the placement rules of the guest.
+func (g guest) among(layout placement.Layout) placement.Rules {
+	return placement.Rules{Member: placement.MemberOf(*g.Entry), Layout: layout}
+}
+
+// betterHosts counts the hosts that the guest's groups prefer to one. A host that has given the guest up does not count.
+func (g guest) betterHosts(layout placement.Layout, than string, hosts []string) (count int) {
+	rules := g.among(layout)
+	for _, host := range hosts {
+		hasGivenUp := g.Guest.Run.End == registration.EndEvacuated && host == g.Guest.Run.Host.Name
+		if !hasGivenUp && rules.Judge(host).BetterThan(rules.Judge(than)) {
+			count++
 		}
 	}
-	return groups
+	return count
+}
+
+// layout returns the hosts of the guests with placement rules that are known to run, with or without automatic restart.
+func (t tables) layout(entries []registration.Entry) placement.Layout {
+	return placement.LayoutOf(entries, func(e registration.Entry) string {
+		table := t[e.Volume.VG]
+		host, _ := e.Guest.Run.Host.In(table)
+		if e.Err != nil || table == nil || host.State == model.HostUnknown {
+			return ""
+		}
+		return placement.SurvivingHost(e.Guest.Run, table)
+	})
 }
 
 // spread assigns guests to hosts, one after the other.
 type spread struct {
-	groups placement.Groups
+	layout placement.Layout
 	load   map[string]int // guests by host
 	total  int
 }
 
 // orders returns, by UUID, the order in which the hosts try to restart each guest. Every host computes the same from the
 // shared storage, even if some restarts have happened meanwhile: such a guest counts only from its place in the sequence.
-func orders(guests []guest) map[string][]string {
-	s := spread{groups: running(guests), load: map[string]int{}}
+func orders(guests []guest, layout placement.Layout) map[string][]string {
+	s := spread{layout: layout.Clone(), load: map[string]int{}}
 	var affected []guest
 	for _, g := range guests {
 		switch stage := g.stage(); {
@@ -78,14 +96,14 @@ func orders(guests []guest) map[string][]string {
 		if g.stage() < starting {
 			all[g.UUID] = s.order(g)
 			host = cmp.Or(all[g.UUID]...)
-			s.groups.Put(g.Guest.HA.Apart, g.Name, host)
+			s.layout.Put(g.UUID, host)
 		}
 		s.load[host]++
 	}
 	return all
 }
 
-// order prefers the hosts that have not failed at the guest, then those without members of its group, then its last
+// order prefers the hosts that have not failed at the guest, then those that are best for its groups, then its last
 // host, and then those with the fewest guests. After its own failure, the last host takes only its share. A host that
 // has given the guest up comes after all that have not failed. Those that have failed take turns.
 func (s spread) order(g guest) []string {
@@ -102,7 +120,7 @@ func (s spread) order(g guest) []string {
 		}
 		stays := host == run.Host.Name && (crashed || s.load[host]*len(hosts) < s.total)
 		keys[host] = fmt.Sprintf("%04d %t %04d %04d %t %06d %x", failed, evacuated && host == run.Host.Name,
-			len(s.groups.Beside(g.Guest.HA.Apart, g.Name, host)), tried, !stays, s.load[host], sha256.Sum256([]byte(g.UUID+host)))
+			g.betterHosts(s.layout, host, hosts), tried, !stays, s.load[host], sha256.Sum256([]byte(g.UUID+host)))
 	}
 	slices.SortFunc(hosts, func(a, b string) int { return cmp.Compare(keys[a], keys[b]) })
 	return hosts

@@ -6,6 +6,7 @@
 package ha
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -36,8 +37,10 @@ const (
 	// For joinWindow after a host has joined a lockspace, joinStagger applies, because hosts notice that at different times.
 	joinWindow  = 3 * time.Minute
 	joinStagger = 40 * time.Second
-	// apartWait is added to the last turn before a host runs a second member of a keep-apart group that others could take.
-	apartWait = time.Minute
+	// groupWait is added to the last turn before a host runs a guest whose groups prefer another host.
+	groupWait = time.Minute
+	// splitPatience is how long a keep-together group is on several hosts before that is an alarm. Its members migrate one by one.
+	splitPatience = 30 * time.Second
 	// uplinkWait is added to that before a host runs a guest whose network has no uplink there, or whose VG lacks a LUN.
 	uplinkWait = time.Minute
 	// backoff is added for each restart since the guest last ran stably.
@@ -88,6 +91,7 @@ type Supervisor struct {
 	fitAt    time.Duration            // uptime
 	watch    watch
 	sequence sequence
+	splitAt  map[string]time.Duration // uptime since which a keep-together group is on several hosts
 	fencedAt map[string]time.Duration // uptime of the last request for fencing, by VG and host
 }
 
@@ -95,7 +99,7 @@ type Supervisor struct {
 type turn struct {
 	failure    string
 	at         time.Duration  // uptime
-	crowded    time.Duration  // replaces at while this host has more members of its group than another
+	crowded    time.Duration  // replaces at while the groups of the guest prefer another host
 	lastResort time.Duration  // from then on, every host that fits has had its turn
 	problem    *alarm.Problem // of this host's last attempt
 }
@@ -105,7 +109,8 @@ func (s *Supervisor) Pass(ctx context.Context) time.Duration {
 	entries := s.watch.read(ctx, s.Env, s.Registry)
 	guests, began := s.watch.tables.guests(entries), s.Uptime()
 	s.publish(entries, guests)
-	lowest, order := s.sequence.lowest(guests, began), lazy.Value(func() map[string][]string { return orders(guests) })
+	layout := s.watch.tables.layout(entries)
+	lowest, order := s.sequence.lowest(guests, began), lazy.Value(func() map[string][]string { return orders(guests, layout) })
 	next, turns, problems := task.UntilTick(ctx, idlePause), map[string]turn{}, map[string]*alarm.Problem{}
 	var ready, soon []guest
 	for _, g := range guests {
@@ -127,7 +132,7 @@ func (s *Supervisor) Pass(ctx context.Context) time.Duration {
 			}
 			if g.Guest.HA.Priority < lowest {
 				next = min(next, 2*time.Second)
-			} else if g.Guest.HA.Allows(s.Host) {
+			} else if g.Rules().Allows(s.Host) {
 				ready, turns[g.UUID] = append(ready, g), s.turnOf(g, order)
 			}
 		case registration.Failed:
@@ -138,16 +143,15 @@ func (s *Supervisor) Pass(ctx context.Context) time.Duration {
 		}
 	}
 	s.turns = turns
-	groups := running(guests)
-	for _, violation := range groups.Violations() {
-		problems["group "+violation.Name] = violation
+	for _, violation := range s.violations(layout) {
+		problems[violation.Type.Cause+" "+violation.Name+violation.Guest] = violation
 	}
 	due := slices.ContainsFunc(ready, func(g guest) bool { return s.Uptime() >= s.turns[g.UUID].at })
 	if due && s.MakeRoom != nil && s.MakeRoom(ctx) {
 		s.fits = nil
 	}
 	s.evaluate(ctx, append(soon, ready...))
-	if s.restart(ctx, ready, groups) {
+	if s.restart(ctx, ready, layout) {
 		next = 0 // the next priority may be waiting
 	}
 	next -= s.Uptime() - began
@@ -156,6 +160,24 @@ func (s *Supervisor) Pass(ctx context.Context) time.Duration {
 	}
 	s.report(problems)
 	return max(next, 200*time.Millisecond)
+}
+
+// violations returns the broken placement rules that deserve an alarm.
+func (s *Supervisor) violations(layout placement.Layout) []*alarm.Problem {
+	earlier := s.splitAt
+	s.splitAt = map[string]time.Duration{}
+	var lasting []*alarm.Problem
+	for _, violation := range layout.Violations() {
+		if violation.Type == alarm.Together {
+			since := cmp.Or(earlier[violation.Name], s.Uptime())
+			s.splitAt[violation.Name] = since
+			if s.Uptime()-since < splitPatience {
+				continue
+			}
+		}
+		lasting = append(lasting, violation)
+	}
+	return lasting
 }
 
 func (s *Supervisor) publish(entries []registration.Entry, guests []guest) {
@@ -215,7 +237,7 @@ func (s *Supervisor) turnOf(g guest, orders func() map[string][]string) turn {
 		problem:    problem,
 		failure:    failure,
 		at:         first + time.Duration(max(0, slices.Index(order, s.Host)))*step,
-		crowded:    lastResort + apartWait,
+		crowded:    lastResort + groupWait,
 		lastResort: lastResort,
 	}
 }
@@ -247,14 +269,11 @@ func placementGuests(entries []guest) (all []placement.Guest) {
 }
 
 // restart starts the guests whose turn has come, and reports whether there were any. Higher priorities get the memory first.
-func (s *Supervisor) restart(ctx context.Context, ready []guest, groups placement.Groups) bool {
+func (s *Supervisor) restart(ctx context.Context, ready []guest, layout placement.Layout) bool {
 	promised := map[bool]int64{}
 	var batch []guest
 	for _, g := range byPriority(ready) {
-		fit, t, group := s.fits[g.Guest.Definition.Digest], s.turns[g.UUID], g.Guest.HA.Apart
-		better := func(host string) bool {
-			return len(groups.Beside(group, g.Name, host)) < len(groups.Beside(group, g.Name, s.Host))
-		}
+		fit, t := s.fits[g.Guest.Definition.Digest], s.turns[g.UUID]
 		if s.Uptime() >= t.lastResort && g.mayTry(s.Host) {
 			fit = fit.Trying()
 		}
@@ -262,14 +281,14 @@ func (s *Supervisor) restart(ctx context.Context, ready []guest, groups placemen
 		case s.Uptime() < t.at:
 		case against != "":
 			s.failed(g, errors.New(against))
-		case s.Uptime() < t.crowded && slices.ContainsFunc(g.alternatives(s.Host), better),
+		case s.Uptime() < t.crowded && g.betterHosts(layout, s.Host, g.alternatives(s.Host)) > 0,
 			s.Uptime() < t.crowded+uplinkWait && fit.Impaired() && len(g.alternatives(s.Host)) > 0:
 			t.at = s.Uptime() + backoff
 			s.turns[g.UUID] = t
 		default:
 			batch = append(batch, g)
 			promised[fit.Huge] += fit.Memory
-			groups.Put(group, g.Name, s.Host)
+			layout.Put(g.UUID, s.Host)
 		}
 	}
 	if len(batch) > 0 {

@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/san/lease"
@@ -54,7 +55,7 @@ func Overview(ctx context.Context, r Registry, directory api.GuestDirectory) api
 		}
 	}
 	entries := r.Entries()
-	order := orders(tables.guests(entries))
+	order := orders(tables.guests(entries), tables.layout(entries))
 	for _, e := range entries {
 		g := guest(e.UUID, e.Name)
 		g.Registered, g.Problem = true, r.Problem(e.UUID)
@@ -65,12 +66,30 @@ func Overview(ctx context.Context, r Registry, directory api.GuestDirectory) api
 			describe(g, e, tables[e.Volume.VG], order[e.UUID])
 		}
 	}
+	addRules(guests, entries)
 	all := api.ClusterGuests{Host: directory.Host, Guests: []api.ClusterGuest{}, Unreachable: directory.Unreachable, Down: directory.Down}
 	for _, key := range slices.Sorted(maps.Keys(guests)) {
 		all.Guests = append(all.Guests, *guests[key])
 	}
 	slices.SortStableFunc(all.Guests, func(a, b api.ClusterGuest) int { return cmp.Compare(a.Name, b.Name) })
 	return all
+}
+
+// addRules adds the placement rules to guests, which are keyed by UUID. It judges the rules by the hosts that report the guests.
+func addRules(guests map[string]*api.ClusterGuest, entries []registration.Entry) {
+	layout := placement.LayoutOf(entries, func(e registration.Entry) string {
+		if guests[e.UUID].State == api.Unknown {
+			return ""
+		}
+		return guests[e.UUID].Host
+	})
+	for _, e := range entries {
+		g := guests[e.UUID]
+		g.Rules = e.Rules()
+		if host := layout.Host(e.UUID); host != "" {
+			g.BrokenRules = placement.Rules{Member: placement.MemberOf(e), Layout: layout}.Judge(host).Breaches()
+		}
+	}
 }
 
 // describe adds what the record says about a guest.
@@ -97,8 +116,8 @@ func describe(g *api.ClusterGuest, e registration.Entry, table map[int]lease.Hos
 		return
 	}
 	g.HA = &api.GuestHA{
-		State: string(condition), Detail: guest{&e, table, condition}.detail(order), Apart: p.Apart, Delay: p.Delay,
-		Priority: p.Priority, Hosts: p.Hosts, Restarts: run.Restarts(), MaxRestarts: p.MaxRestarts,
+		State: string(condition), Detail: guest{&e, table, condition}.detail(order), Apart: e.Rules().Apart, Delay: p.Delay,
+		Priority: p.Priority, Hosts: e.Rules().Hosts, Restarts: run.Restarts(), MaxRestarts: p.MaxRestarts,
 	}
 	if unreadable == nil {
 		g.HA.NoPanicDevice = !dom.Panic.Device

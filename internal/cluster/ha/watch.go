@@ -71,8 +71,8 @@ type watch struct {
 	due      map[string]bool          // UUIDs, at the last read
 }
 
-// read refreshes the host tables, and then the records, of the VGs with protected guests. The order matters: a record
-// that is read after its host's death contains the last thing that host did.
+// read refreshes the host tables, and then the records, of the VGs with protected guests or placement rules. The
+// order matters: a record that is read after its host's death contains the last thing that host did.
 func (w *watch) read(ctx context.Context, e *env.Env, r Registry) []registration.Entry {
 	entries, before := r.Entries(), w.tables
 	changing, failure := w.changing(entries)
@@ -104,15 +104,16 @@ func (w *watch) read(ctx context.Context, e *env.Env, r Registry) []registration
 	return entries
 }
 
-// changing returns the records that are expected to change, for each VG with protected guests. It also reports whether a
-// guest has failed since the last read, whose placement depends on where all others run.
+// changing returns the records that are expected to change, for each VG with protected guests or placement rules. It also
+// reports whether a guest has failed since the last read, whose placement depends on where all others run.
 func (w *watch) changing(entries []registration.Entry) (byVG map[string][]string, failure bool) {
 	byVG = map[string][]string{}
 	known := w.due
 	w.due = map[string]bool{}
 	for i := range entries {
 		e := &entries[i]
-		if e.Guest == nil || e.Guest.HA == nil {
+		isProtected := e.Guest != nil && e.Guest.HA != nil
+		if !isProtected && e.Rules().IsZero() {
 			continue
 		}
 		uuids, isDue := byVG[e.Volume.VG], e.Guest.Condition(w.tables[e.Volume.VG]) == registration.Due
@@ -130,7 +131,10 @@ func (w *watch) changing(entries []registration.Entry) (byVG map[string][]string
 // the guests.
 func (w *watch) rejoin(ctx context.Context, e *env.Env, r Registry, vg string) {
 	readable := slices.ContainsFunc(r.Entries(), func(e registration.Entry) bool { return e.Volume.VG == vg && e.Err == nil })
-	if !readable || e.Uptime() < w.rejoinAt[vg] {
+	isNeeded := slices.ContainsFunc(r.Entries(), func(e registration.Entry) bool {
+		return e.Volume.VG == vg && e.Guest != nil && e.Guest.HA != nil
+	})
+	if !readable || !isNeeded || e.Uptime() < w.rejoinAt[vg] {
 		return
 	}
 	if err := r.Rejoin(ctx, vg); err != nil {

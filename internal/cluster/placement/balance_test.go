@@ -2,9 +2,13 @@ package placement
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+
+	"virtlvm/internal/api"
 )
 
 func TestBalance(t *testing.T) {
@@ -33,12 +37,11 @@ func TestBalance(t *testing.T) {
 		"no room":              {loads: []Load{host("a", 64, 8, 8), host("b", 4)}, group: map[string]string{"a0": "a", "a1": "a"}},
 	} {
 		var got []string
-		rules := func(uuid string) Rules {
-			if tt.group[uuid] == "" {
-				return Rules{}
-			}
-			return Rules{Guest: uuid, Group: "g", Groups: Groups{"g": tt.group}}
+		var members []Member
+		for _, uuid := range slices.Sorted(maps.Keys(tt.group)) {
+			members = append(members, member(uuid, api.PlacementRules{Apart: "g"}))
 		}
+		rules := rulesIn(placed(tt.group, members...))
 		for _, m := range Balance(tt.loads, rules, func(uuid, _ string) bool { return uuid != tt.pinned }) {
 			got = append(got, m.Name+" "+m.To)
 		}

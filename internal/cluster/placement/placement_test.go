@@ -58,7 +58,7 @@ func (p freeMemory) Call(_ context.Context, host, _ string, _, out any) error {
 func TestChoose(t *testing.T) {
 	s := Local{}.Survey(t.Context(), freeMemory{"a": 4, "b": 5}, []string{"a", "b", "old", "silent"}, Guest{}, Guest{})
 	assert.Equal(t, "b", s.Choose(0, Rules{}).Host)
-	assert.Equal(t, "a", s.Choose(0, Rules{Allowed: []string{"a", "old"}}).Host)
+	assert.Equal(t, "a", s.Choose(0, Rules{Member: Member{PlacementRules: api.PlacementRules{Hosts: []string{"a", "old"}}}}).Host)
 	s.Promise(0, "b")
 	assert.Equal(t, "a", s.Choose(1, Rules{}).Host)
 	s.Promise(0, "a")

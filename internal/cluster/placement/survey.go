@@ -82,25 +82,27 @@ func (c Choice) Reason() string {
 }
 
 // Choose selects, for the guest with the given index, the fit host with the fewest lost uplinks, then with all LUNs,
-// then without a risk, then with the fewest members of its group, and then with the most available memory.
-func (s Survey) Choose(guest int, rules Rules) (choice Choice) {
+// then without a risk, then the best for its groups, and then with the most available memory.
+func (s Survey) Choose(guest int, rules Rules) Choice { return s.choose(guest, rules, nil) }
+
+// choose is Choose for a guest that the followers, which are of its keep-together group, are to join.
+func (s Survey) choose(guest int, rules Rules, followers []Request) (choice Choice) {
 	var best []int64 // the lowest rank so far
 	for _, c := range s {
 		fit := c.Fits[guest]
 		free := fit.Free - c.promised[fit.Huge]
 		v := api.HostVerdict{Host: c.Host, Reason: fit.Against(c.promised[fit.Huge])}
+		verdict := rules.Judge(c.Host)
+		verdict.cramped = verdict.cramped || !c.takesAll(guest, followers)
 		switch {
-		case !rules.Allows(c.Host):
+		case verdict.Forbidden:
 			v.Reason = "it is not one of the guest's allowed hosts"
 		case v.Reason == "":
 			v.Fit, v.Reason = true, api.FormatSize(free)+" of memory available"
 			if fit.CPUProblem != "" { // see Trying
 				v.Reason += ", but libvirt may refuse the start (" + fit.CPUProblem + ")"
 			}
-			others := rules.Beside(c.Host)
-			if len(others) > 0 {
-				v.Reason += fmt.Sprintf(", but it has %s of keep-apart group %s", strings.Join(others, " and "), rules.Group)
-			}
+			v.Reason += verdict.remarks()
 			if c.Host == rules.Preferred {
 				free = math.MaxInt64
 			}
@@ -117,7 +119,7 @@ func (s Survey) Choose(guest int, rules Rules) (choice Choice) {
 				risks++
 				v.Reason += ", but " + fit.Risk
 			}
-			rank := []int64{int64(len(fit.NoUplink)), incomplete, risks, int64(len(others)), -free}
+			rank := slices.Concat([]int64{int64(len(fit.NoUplink)), incomplete, risks}, verdict.Rank(), []int64{-free})
 			if best == nil || slices.Compare(rank, best) < 0 {
 				best, choice.Host = rank, c.Host
 			}

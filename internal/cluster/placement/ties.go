@@ -84,7 +84,7 @@ func (l Local) Ties(ctx context.Context, peers api.Caller, names []string, rules
 		switch n := needs[i]; {
 		case len(lacking) > 0:
 			t.Warnings = append(t.Warnings, fmt.Sprintf("%s cannot run on %s", d.Name, strings.Join(lacking, ", ")))
-		case len(n.Devices) > 0 && r.Allowed == nil && len(cpus) > 1:
+		case len(n.Devices) > 0 && len(r.Hosts) == 0 && len(cpus) > 1:
 			t.Warnings = append(t.Warnings, fmt.Sprintf("%s uses %s, which may be a different device on another host", d.Name, n.Devices[0].Name))
 		case (n.Passthrough || n.HostModel) && len(slices.Compact(cpus)) > 1:
 			t.Warnings = append(t.Warnings, d.Name+" takes its host's CPU, and the hosts' CPUs differ, so it cannot migrate between all of them")

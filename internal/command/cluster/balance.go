@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/command/shared/bulk"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
+	"virtlvm/internal/command/shared/rules"
 )
 
 // balance implements cluster.balance.
@@ -39,7 +40,7 @@ func (k balance) Plan(ctx context.Context, a api.BalanceArgs) (command.Plan, err
 	for host, err := range missing {
 		p.Notes = append(p.Notes, fmt.Sprintf("%s is left out: %s", host, api.OneLine(err.Error())))
 	}
-	known, current := map[string]*mobility{}, placement.Groups{}
+	known, current := map[string]*mobility{}, k.Registry.Members(ctx)
 	var hosts []string
 	for _, l := range loads {
 		hosts = append(hosts, l.Host)
@@ -48,20 +49,21 @@ func (k balance) Plan(ctx context.Context, a api.BalanceArgs) (command.Plan, err
 				return command.Plan{}, deps.InUse("cannot balance the cluster while guest %s is migrating; repeat the command afterwards", g.Name)
 			}
 			known[g.UUID] = &mobility{}
-			k.Rules(g.UUID, func() placement.Groups { return current }).Put(l.Host)
+			current.Put(g.UUID, l.Host)
 		}
 	}
-	loads = slices.DeleteFunc(loads, func(l placement.Load) bool { return l.Drained })
 	for ctx.Err() == nil {
-		groups := current.Clone()
-		moves := placement.Balance(loads,
-			func(uuid string) placement.Rules { return k.Rules(uuid, func() placement.Groups { return groups }) },
-			func(uuid, to string) bool { return known[uuid].against[to] == "" })
+		layout := current.Clone()
+		rulesOf := func(uuid string) placement.Rules { return k.Rules(uuid, func() placement.Layout { return layout }) }
+		moves := placement.Balance(loads, rulesOf, func(uuid, to string) bool { return known[uuid].against[to] == "" })
 		p.Moves = make([]bulk.Move, len(moves)) // one stays empty if the simulation kills the daemon during its check
-		parallel.Do(len(moves), func(i int) { p.Moves[i] = k.check(ctx, p, moves[i], hosts, known[moves[i].UUID]) })
+		parallel.Do(len(moves), func(i int) {
+			with := rules.Companions(ctx, k.Deps, rulesOf(moves[i].UUID), moves[i].From)
+			p.Moves[i] = k.check(ctx, p, moves[i], with, hosts, known[moves[i].UUID])
+		})
 		if !slices.ContainsFunc(p.Moves, func(m bulk.Move) bool { return m.To != "" && known[m.UUID].accepted != m.To }) {
-			for _, violation := range groups.Violations() {
-				p.Notes = append(p.Notes, violation.Condition()+", and no other host can take one of them")
+			for _, violation := range layout.Violations() {
+				p.Notes = append(p.Notes, violation.Condition()+", and no migration can correct that")
 			}
 			p.Notes = append(p.Notes, refusals(known)...)
 			slices.Sort(p.Notes)
@@ -72,7 +74,7 @@ func (k balance) Plan(ctx context.Context, a api.BalanceArgs) (command.Plan, err
 }
 
 // check has the hosts evaluate a move, and notes their answers.
-func (k balance) check(ctx context.Context, p bulk.Plan, wanted placement.Move, hosts []string, g *mobility) bulk.Move {
+func (k balance) check(ctx context.Context, p bulk.Plan, wanted placement.Move, with, hosts []string, g *mobility) bulk.Move {
 	if g.against == nil {
 		var err error
 		g.live, err = k.Examine(ctx, wanted.From, wanted.Name)
@@ -86,7 +88,7 @@ func (k balance) check(ctx context.Context, p bulk.Plan, wanted placement.Move, 
 	}
 	m := bulk.Move{
 		PlannedGuest: api.PlannedGuest{Guest: wanted.Name, From: wanted.From, To: wanted.To, Reason: wanted.Reason},
-		UUID:         wanted.UUID, Memory: wanted.Memory, Persistent: g.live.Persistent,
+		UUID:         wanted.UUID, Memory: wanted.Memory, Persistent: g.live.Persistent, With: with,
 	}
 	if g.accepted != m.To && g.against[m.To] == "" {
 		if err := k.Preview(ctx, p, m); err != nil {

@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/command/shared/bulk"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
+	"virtlvm/internal/command/shared/rules"
 )
 
 // start implements cluster.start.
@@ -30,6 +31,9 @@ func newStart(c locate.Locator) start {
 	return start{bulk.New(c, bulk.Action{
 		Noun: "start", Verb: "start", Ongoing: "starting", Past: "started",
 		Request: func(_ bulk.Plan, m bulk.Move) api.CommandRequest {
+			if m.Retry > 0 && len(m.With) > 0 { // its keep-together group may have started on another host than planned
+				m.To = ""
+			}
 			return command.NewRequest(api.KindGuestStart, "", api.StartArgs{Guest: m.Guest, On: m.To})
 		},
 		Check: func(ctx context.Context, parent command.Command, _ bulk.Plan, m bulk.Move) error {
@@ -65,20 +69,25 @@ func (k start) Plan(ctx context.Context, _ api.ClusterStartArgs) (command.Plan, 
 	for i, m := range p.Moves {
 		asked[i].Name = m.Guest
 	}
-	survey, groups := k.Placement().Survey(ctx, k.Peers, all.Answered, asked...), k.Members(ctx)
-	for i := range p.Moves {
-		m, g := &p.Moves[i], stopped.Guests[p.Moves[i].UUID]
+	layout := k.Members(ctx)
+	var requests []placement.Request
+	for i, m := range p.Moves {
 		if m.Reason != "" {
 			continue
 		}
-		rules, hosts := k.Rules(m.UUID, groups), survey
-		if rules.Preferred = g.Host; m.To != "" {
-			hosts = slices.DeleteFunc(slices.Clone(survey), func(c *placement.Candidate) bool { return c.Host != m.To })
-		}
-		if m.Choose(hosts, i, rules); m.Planned() {
-			m.Reason = fmt.Sprintf("priority %d; stopped at %s", -m.Stage, g.Time.Local().Format(time.DateTime))
-		}
+		request := placement.Request{Index: i, Rules: k.Rules(m.UUID, layout), Only: m.To, Try: true}
+		request.Preferred = stopped.Guests[m.UUID].Host
+		requests = append(requests, request)
+	}
+	for i, choice := range k.Placement().Survey(ctx, k.Peers, all.Answered, asked...).ChooseAll(requests) {
+		m := &p.Moves[requests[i].Index]
+		m.Take(choice)
 		m.Hosts = nil // too many to store
+		m.With = requests[i].MateNames()
+		if m.Planned() {
+			m.Reason = fmt.Sprintf("priority %d; stopped at %s", -m.Stage, stopped.Guests[m.UUID].Time.Local().Format(time.DateTime))
+		}
+		rules.WarnOfSplit(ctx, requests[i].Rules)
 	}
 	return p.CommandPlan()
 }

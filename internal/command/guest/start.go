@@ -3,6 +3,7 @@ package guest
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -15,6 +16,7 @@ import (
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/command/shared/recovery"
+	"virtlvm/internal/command/shared/rules"
 	"virtlvm/internal/engine/message"
 )
 
@@ -58,6 +60,7 @@ func (k start) Plan(ctx context.Context, a api.StartArgs) (command.Plan, error) 
 	if !p.Hosts[i].Fit {
 		return command.Plan{}, deps.Unsupported("cannot start guest %s on %s: %s", a.Guest, k.Host, reason)
 	}
+	rules.Warn(ctx, rules.Of(ctx, k.Deps, p.UUID, nil), k.Host)
 	dom, unread := k.Local().Defined(a.Guest)
 	tolerate.Warn(ctx, "check the uplinks of the guest", unread)
 	if dom != nil {
@@ -134,16 +137,24 @@ func (k start) choose(ctx context.Context, a api.StartArgs, present []byte, star
 	if p.UUID, err = k.narrow(ctx, a, survey, w, saved); err != nil {
 		return p, err
 	}
-	rules, err := k.rules(ctx, p.instance)
-	if err != nil {
-		return p, err
+	var inForce placement.Rules
+	if present == nil { // a reboot moves nothing, so it cannot break a rule
+		inForce, err = k.rules(ctx, p.instance)
+		if err != nil {
+			return p, err
+		}
 	}
-	choice := k.chooseBeside(survey, rules, starting)
+	choice := k.chooseBeside(survey, inForce, starting)
 	if p.Host, p.Hosts = choice.Host, choice.Hosts; p.Host == "" {
 		if len(saved) > 0 {
 			return p, deps.Unsupported("cannot resume guest %s on %s; %s", a.Guest, choice, discardAdvice)
 		}
 		return p, deps.Unsupported("cannot start guest %s on %s", a.Guest, choice)
+	}
+	if a.On != "" && len(saved) == 0 {
+		if err := k.checkTogether(ctx, a, inForce); err != nil {
+			return p, err
+		}
 	}
 	if !w.Answers[k.Host].Defined && p.Host != k.Host {
 		return p, nil // the executor has the definition that checkStopped needs
@@ -151,8 +162,8 @@ func (k start) choose(ctx context.Context, a api.StartArgs, present []byte, star
 	return p, k.CheckStopped(ctx, a.Guest, w)
 }
 
-// startsUnderWay returns the other guests that this host has submitted or accepted an unfinished start for. Without them, guests
-// that are started together would all choose the same host.
+// startsUnderWay returns the other guests that this host has submitted or accepted an unfinished start for, and those whose plans
+// the client has seen. Without them, guests that are started together would all choose the same host.
 func (k start) startsUnderWay(ctx context.Context, except string) (starting []instance) {
 	open, err := k.Commands().List(ctx, api.CommandFilter{States: []string{api.StateOpen}, Submitted: true, Limit: 200})
 	tolerate.Log(ctx, "list the unfinished starts", err) // placement is only advice
@@ -161,20 +172,24 @@ func (k start) startsUnderWay(ctx context.Context, except string) (starting []in
 			starting = append(starting, instance{Guest: guest, Host: c.Executor})
 		}
 	}
+	for _, planned := range command.Assumed(ctx) {
+		if planned.Guest != except && planned.To != "" {
+			starting = append(starting, instance{Guest: planned.Guest, Host: planned.To})
+		}
+	}
 	return starting
 }
 
 // chooseBeside selects the host for the first guest of a survey, whose other guests are those in starting. They only influence
 // the choice, because their memory may be counted twice.
 func (k start) chooseBeside(survey placement.Survey, rules placement.Rules, starting []instance) placement.Choice {
-	groups := rules.Groups.Clone()
+	rules.Layout = rules.Layout.Clone()
 	for i, other := range starting {
 		survey.Promise(i+1, other.Host)
 		entry, _ := k.Registry.Lookup(other.Guest)
-		groups.Put(entry.Policy().Apart, other.Guest, other.Host)
+		rules.Layout.Put(entry.UUID, other.Host)
 	}
-	rules.Groups = groups
-	if choice := survey.Choose(0, rules); choice.Host != "" {
+	if choice := survey.Choose(0, rules); choice.Host != "" && !rules.Judge(choice.Host).Separates() {
 		return choice
 	}
 	survey.Reset()
@@ -190,7 +205,28 @@ func (k start) rules(ctx context.Context, i instance) (placement.Rules, error) {
 		}
 		i.UUID = dom.UUID
 	}
+	if entry, isRegistered := k.Registry.Lookup(i.UUID); isRegistered { // this host may have missed a change
+		tolerate.Log(ctx, "read a guest record again", k.Registry.Reread(ctx, entry.Volume.VG, i.UUID)) // Start refuses an unreadable one
+	}
 	return k.Rules(i.UUID, k.Members(ctx)), nil
+}
+
+// checkTogether refuses a named host if the guest could run with its keep-together group on another.
+func (k start) checkTogether(ctx context.Context, a api.StartArgs, inForce placement.Rules) error {
+	verdict := inForce.Judge(a.On)
+	if !verdict.Separates() {
+		return nil
+	}
+	survey := k.Placement().Survey(ctx, k.Peers, slices.Sorted(maps.Keys(verdict.Away)), placement.Guest{Name: a.Guest})
+	for _, c := range survey {
+		c.Fits[0] = c.Fits[0].Installing()
+	}
+	host := survey.Choose(0, inForce).Host
+	if host == "" {
+		return nil
+	}
+	return deps.Unsupported("cannot start guest %s on %s: %s; run 'virtlvm guest start %s --on %s'",
+		a.Guest, a.On, verdict.Separation(), api.Quote(a.Guest), host)
 }
 
 const discardAdvice = "to boot it without its saved memory, add --discard-saved"
@@ -297,6 +333,7 @@ func (k start) Finish(ctx context.Context, c command.Command, p startPlan, s com
 			return deps.NotDone("cannot start guest %s on %s: %s", p.Guest, p.Host, reason), nil
 		}
 	}
+	rules.Warn(ctx, rules.Of(ctx, k.Deps, p.UUID, nil), p.Host) // another command may have placed a member meanwhile
 	v := deps.Done("guest %s was started on %s", p.Guest, p.Host)
 	if len(p.Images) > 0 {
 		v.Reason += "; discarded its managed-save image on " + strings.Join(p.Images, ", ")

@@ -2,6 +2,7 @@ package ha
 
 import (
 	"context"
+	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/record/registration"
@@ -24,13 +25,31 @@ func (k disable) Plan(ctx context.Context, args api.RegisterArgs) (command.Plan,
 	}
 	if entry.Guest.HA != nil {
 		api.Warn(ctx, api.WarnProtection, "", "guest %s stays down if its host fails", entry.Name)
+		warnOfEndingRules(ctx, entry)
 	}
 	return membership.PlanFor(entry).CommandPlan(), nil
 }
 
+// warnOfEndingRules names the placement rules that only ha.enable has set, and which therefore end with it.
+func warnOfEndingRules(ctx context.Context, entry registration.Entry) {
+	before := entry.Rules()
+	after := entry.Guest.LastingRules()
+	var options string
+	if len(before.Hosts) != len(after.Hosts) {
+		options += " --hosts " + strings.Join(before.Hosts, ",")
+	}
+	if before.Apart != after.Apart {
+		options += " --apart " + before.Apart
+	}
+	if options != "" {
+		api.Warn(ctx, api.WarnPlacement, "", "the placement rules from 'ha enable' end too; to keep them, run 'virtlvm guest set %s%s'",
+			api.Quote(entry.Name), options)
+	}
+}
+
 func (k disable) Finish(ctx context.Context, cmd command.Command, plan membership.Plan, _ command.Status) (command.Verdict, error) {
 	err := k.Registry.Change(ctx, plan.UUID, func(guest *registration.Guest) error {
-		guest.HA = nil
+		guest.SetPolicy(nil)
 		guest.Run.Attempts = nil
 		return nil
 	})

@@ -3,7 +3,6 @@ package ha
 import (
 	"context"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -15,6 +14,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/membership"
+	"virtlvm/internal/command/shared/rules"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 )
@@ -25,14 +25,12 @@ const (
 	maxDelay        = 3600 // seconds
 )
 
-// validGroup matches the name of a keep-apart group, or "" for none.
-var validGroup = regexp.MustCompile(`^(\w[\w.-]{0,63})?$`)
-
 // enable implements ha.enable.
 //
 // Steps:
 //  1. Plan computes the new policy, and checks that other hosts can restart the guest.
-//  2. Finish stores the policy in the guest's record, and clears the restart attempts. The other hosts are told.
+//  2. Finish applies the arguments to the policy that the record has under its lock, and clears the restart attempts. The other
+//     hosts are told.
 //
 // Commit point: the write of the record.
 //
@@ -59,7 +57,6 @@ func (k enable) Plan(ctx context.Context, args api.HAArgs) (command.Plan, error)
 	if err != nil {
 		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot enable automatic restart of %s: %v", entry.Name, err)
 	}
-	k.warnIfNotApart(ctx, entry, plan.Policy.Apart)
 	return plan.CommandPlan(), nil
 }
 
@@ -78,14 +75,12 @@ func (k enable) registrationObstacle(ctx context.Context, guest string) error {
 
 // checkedPolicy returns the new policy of a guest, or why the guest could not be restarted under it.
 func (k enable) checkedPolicy(ctx context.Context, args api.HAArgs, entry registration.Entry) (*registration.Policy, error) {
-	policy := updatedPolicy(entry.Guest.HA, args)
+	policy := updatedPolicy(entry.Guest, args)
 	if err := checkLimits(policy); err != nil {
 		return nil, err
 	}
-	if args.Hosts != nil {
-		if err := k.checkHostsKnown(ctx, policy.Hosts); err != nil {
-			return nil, err
-		}
+	if _, err := rules.Check(ctx, k.Deps, entry, ruleChange(args)); err != nil {
+		return nil, err
 	}
 
 	if err := k.checkDisks(ctx, entry); err != nil {
@@ -100,27 +95,28 @@ func (k enable) checkedPolicy(ctx context.Context, args api.HAArgs, entry regist
 	return policy, nil
 }
 
-// updatedPolicy applies the arguments to a copy of the current policy, or to the default policy if current is nil.
-func updatedPolicy(current *registration.Policy, args api.HAArgs) *registration.Policy {
+func ruleChange(args api.HAArgs) api.RuleChange {
+	return api.RuleChange{Hosts: args.Hosts, Apart: args.Apart}
+}
+
+// updatedPolicy applies the arguments to a copy of a guest's policy, or to the default policy, with the guest's placement rules.
+func updatedPolicy(guest *registration.Guest, args api.HAArgs) *registration.Policy {
 	policy := registration.Policy{MaxRestarts: defaultRestarts}
-	if current != nil {
-		policy = *current
+	if guest.HA != nil {
+		policy = *guest.HA
 	}
 
+	changed := guest.Rules().Changed(ruleChange(args))
+	policy.Hosts = changed.Hosts
+	policy.Apart = changed.Apart
 	if args.Priority != nil {
 		policy.Priority = *args.Priority
 	}
 	if args.MaxRestarts != nil {
 		policy.MaxRestarts = *args.MaxRestarts
 	}
-	if args.Apart != nil {
-		policy.Apart = *args.Apart
-	}
 	if args.Delay != nil {
 		policy.Delay = *args.Delay
-	}
-	if args.Hosts != nil {
-		policy.Hosts = slices.Compact(slices.Sorted(slices.Values(*args.Hosts)))
 	}
 	return &policy
 }
@@ -129,26 +125,8 @@ func checkLimits(policy *registration.Policy) error {
 	switch {
 	case policy.MaxRestarts < 1 || policy.MaxRestarts > maxRestarts:
 		return deps.BadRequest("invalid number of restarts %d; specify 1 to %d", policy.MaxRestarts, maxRestarts)
-	case !validGroup.MatchString(policy.Apart):
-		return deps.BadRequest("invalid keep-apart group %q; specify one name of up to 64 letters, digits, dots, dashes and underscores",
-			policy.Apart)
 	case policy.Delay < 0 || policy.Delay > maxDelay:
 		return deps.BadRequest("invalid delay of %d seconds; specify at most one hour", policy.Delay)
-	}
-	return nil
-}
-
-// checkHostsKnown refuses a name that is not that of a host. An incomplete list of hosts matters only if it lacks a name.
-func (k enable) checkHostsKnown(ctx context.Context, hosts []string) error {
-	known, listErr := k.Engine.Hosts(ctx)
-	for _, host := range hosts {
-		if known[host] != nil {
-			continue
-		}
-		if listErr != nil {
-			return listErr
-		}
-		return deps.BadRequest("unknown host %q; see 'virtlvm host list'", host)
 	}
 	return nil
 }
@@ -198,27 +176,19 @@ func (k enable) checkHostWatchdogs(ctx context.Context, entry registration.Entry
 	})
 }
 
-// warnIfNotApart warns if a running guest shares its host with other members of a keep-apart group.
-func (k enable) warnIfNotApart(ctx context.Context, entry registration.Entry, group string) {
-	run := entry.Guest.Run
-	if group == "" || !run.Open {
-		return
-	}
-	host := run.Host.Name
-	if others := k.Registry.Members(ctx).Beside(group, entry.Name, host); len(others) > 0 {
-		api.Warn(ctx, api.WarnPlacement, host, "it shares %s with %s; separate them with 'virtlvm cluster balance'",
-			host, strings.Join(others, " and "))
-	}
-}
-
 func (k enable) Finish(ctx context.Context, cmd command.Command, plan membership.Plan, _ command.Status) (command.Verdict, error) {
+	var args api.HAArgs
+	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
+		return command.Verdict{}, err
+	}
+
 	done := k.successVerdict(ctx, cmd, plan)
 	err := k.Registry.Change(ctx, plan.UUID, func(guest *registration.Guest) error {
 		// A guest that has failed is restarted, because its alarm ends. Any other one that is shut off stays so.
 		if guest.HA == nil && !guest.Run.Open && !guest.Run.HasFailed() {
 			guest.Run.Wanted = false
 		}
-		guest.HA = plan.Policy
+		guest.SetPolicy(updatedPolicy(guest, args))
 		guest.Run.Attempts = nil
 		return nil
 	})
@@ -250,7 +220,11 @@ func (k enable) successVerdict(ctx context.Context, cmd command.Command, plan me
 }
 
 func (k enable) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	return k.InvestigateRecord(ctx, cmd, func(entry registration.Entry, plan membership.Plan) bool {
-		return entry.Guest != nil && reflect.DeepEqual(entry.Guest.HA, plan.Policy)
+	var args api.HAArgs
+	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
+		return command.Verdict{}, err
+	}
+	return k.InvestigateRecord(ctx, cmd, func(entry registration.Entry, _ membership.Plan) bool {
+		return entry.Guest != nil && reflect.DeepEqual(entry.Guest.HA, updatedPolicy(entry.Guest, args))
 	})
 }

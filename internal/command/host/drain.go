@@ -17,6 +17,7 @@ import (
 	"virtlvm/internal/command/shared/bulk"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
+	"virtlvm/internal/command/shared/rules"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -145,14 +146,24 @@ func (k drain) assign(ctx context.Context, p bulk.Plan, survey placement.Survey,
 	members := k.Members(ctx)
 	for {
 		survey.Reset()
-		groups := lazy.Value(func() placement.Groups { return members().Clone() })
-		var unchecked []*candidate
+		layout := lazy.Value(func() placement.Layout { return members().Clone() })
+		var requests []placement.Request
 		for _, c := range all {
-			if c.Choose(survey, c.index, k.Rules(c.UUID, groups)); c.To != "" && c.To != c.accepted {
+			requests = append(requests, placement.Request{Index: c.index, Rules: k.Rules(c.UUID, layout), Try: true})
+		}
+		var unchecked []*candidate
+		for i, choice := range survey.ChooseAll(requests) {
+			c := all[i]
+			c.Take(choice)
+			c.With = requests[i].MateNames()
+			if c.To != "" && c.To != c.accepted {
 				unchecked = append(unchecked, c)
 			}
 		}
 		if len(unchecked) == 0 {
+			for _, request := range requests {
+				rules.WarnOfSplit(ctx, request.Rules)
+			}
 			return
 		}
 		parallel.Do(len(unchecked), func(i int) {

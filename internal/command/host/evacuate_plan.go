@@ -6,11 +6,11 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/rules"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -66,8 +66,8 @@ func (k evacuate) destinations(ctx context.Context, entries []registration.Entry
 	for _, e := range entries {
 		asked = append(asked, placement.Guest{Name: e.Name, Definition: []byte(e.Guest.Definition.XML), Prove: true})
 	}
-	survey, members, watchdogs := k.Placement().Survey(ctx, k.Peers, hosts, asked...), k.Members(ctx), map[string]map[string]error{}
-	groups := lazy.Value(func() placement.Groups { return members().Clone() })
+	survey, layout, watchdogs := k.Placement().Survey(ctx, k.Peers, hosts, asked...), k.Members(ctx), map[string]map[string]error{}
+	var requests []placement.Request
 	for i, e := range entries {
 		if vg := e.Volume.VG; e.Guest.HA != nil && watchdogs[vg] == nil {
 			watchdogs[vg] = k.Registry.Watchdogs(ctx, vg)
@@ -80,13 +80,16 @@ func (k evacuate) destinations(ctx context.Context, entries []registration.Entry
 		}
 		g := evacuee{api.PlannedGuest{Guest: e.Name, From: e.Guest.Run.Host.Name, Reason: k.obstacle(e)}, e.UUID, e.Guest.Run.Serial}
 		if g.Reason == "" {
-			rules := k.Rules(e.UUID, groups)
-			choice := survey.Choose(i, rules)
-			survey.Promise(i, choice.Host)
-			rules.Put(choice.Host)
-			g.To, g.Hosts, g.Reason = choice.Host, choice.Hosts, choice.Reason()
+			requests = append(requests, placement.Request{Index: i, Rules: k.Rules(e.UUID, layout)})
 		}
 		all = append(all, g)
+	}
+	for i, choice := range survey.ChooseAll(requests) {
+		g := &all[requests[i].Index]
+		g.To = choice.Host
+		g.Hosts = choice.Hosts
+		g.Reason = choice.Reason()
+		rules.WarnOfSplit(ctx, requests[i].Rules)
 	}
 	return all
 }

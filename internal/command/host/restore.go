@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/command/shared/bulk"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
+	"virtlvm/internal/command/shared/rules"
 )
 
 // restore implements host.restore on the host that returns to service.
@@ -22,9 +23,14 @@ type restore struct{ bulk.Batch }
 
 // Reasons for which a guest does not return, and which are not failures.
 const (
-	notRunning = "it is no longer running"
-	keptApart  = "it would share the host with its keep-apart group"
+	notRunning   = "it is no longer running"
+	keptApart    = "it would share the host with its keep-apart group"
+	keptTogether = "it would leave its keep-together group"
 )
+
+func isExcuse(reason string) bool {
+	return reason == notRunning || reason == keptApart || reason == keptTogether
+}
 
 func (restore) Place(_ context.Context, a api.HostRestoreArgs) (string, error) {
 	return placeOn(a.Host)
@@ -41,20 +47,22 @@ func (k restore) Plan(ctx context.Context, a api.HostRestoreArgs) (command.Plan,
 		return command.Plan{}, deps.Unsupported("%v", err)
 	}
 	moves := make([]bulk.Move, len(mark.Guests))
+	layout := k.Members(ctx)
 	parallel.Do(len(moves), func(i int) {
 		g, m := mark.Guests[i], &moves[i]
 		m.Guest, m.UUID = g.Name, g.UUID
-		if err := k.planReturn(ctx, p, g, m); err != nil {
+		if err := k.planReturn(ctx, p, g, m, k.Rules(g.UUID, layout)); err != nil {
 			m.To, m.Reason = "", api.OneLine(err.Error())
 		}
 	})
 	p.Moves = slices.DeleteFunc(moves, func(m bulk.Move) bool { return m.From == k.Host })
-	k.checkFit(ctx, p.Moves)
+	k.checkFit(ctx, p.Moves, layout)
+	k.keepTogether(p.Moves, layout)
 	return p.CommandPlan()
 }
 
 // planReturn finds a guest and has its current host check the migration.
-func (k restore) planReturn(ctx context.Context, p bulk.Plan, g placement.Moved, m *bulk.Move) error {
+func (k restore) planReturn(ctx context.Context, p bulk.Plan, g placement.Moved, m *bulk.Move, inForce placement.Rules) error {
 	w := k.Locate(ctx, locate.Query(g.Name, g.UUID))
 	running := w.Running()
 	if len(running) == 0 {
@@ -69,6 +77,7 @@ func (k restore) planReturn(ctx context.Context, p bulk.Plan, g placement.Moved,
 	if m.From, m.To, m.Reason = running[0], k.Host, "it ran here before the drain"; m.From == k.Host {
 		return nil
 	}
+	m.With = rules.Companions(ctx, k.Deps, inForce, m.From)
 	m.Persistent = w.Answers[m.From].Defined
 	if m.Undefine = m.Persistent && g.Temporary && g.To == m.From && !k.Registered(g.UUID); m.Undefine && k.Preview(ctx, p, *m) == nil {
 		return nil
@@ -78,19 +87,19 @@ func (k restore) planReturn(ctx context.Context, p bulk.Plan, g placement.Moved,
 }
 
 // checkFit keeps away the guests that their rules exclude from this host, or for which it lacks memory or anything else.
-func (k restore) checkFit(ctx context.Context, moves []bulk.Move) {
+func (k restore) checkFit(ctx context.Context, moves []bulk.Move, layout func() placement.Layout) {
 	var checked []*bulk.Move
 	var asked []placement.Guest
-	groups := k.Members(ctx)
 	for i, m := range moves {
-		switch rules := k.Rules(m.UUID, groups); {
+		inForce := k.Rules(m.UUID, layout)
+		switch here := inForce.Judge(k.Host); {
 		case m.To == "":
-		case !rules.Allows(k.Host):
+		case here.Forbidden:
 			moves[i].To, moves[i].Reason = "", k.Host+" is not one of its allowed hosts"
-		case len(rules.Beside(k.Host)) > len(rules.Beside(m.From)):
+		case len(here.Beside) > len(inForce.Judge(m.From).Beside):
 			moves[i].To, moves[i].Reason = "", keptApart
 		default:
-			rules.Put(k.Host)
+			inForce.Put(k.Host)
 			live, unknown := k.Examine(ctx, m.From, m.Guest) // if that host does not answer, the definition here must do
 			if _, err := os.Stat(k.Local().Path(m.Guest)); err == nil || unknown == nil {
 				live.Name = m.Guest
@@ -104,10 +113,21 @@ func (k restore) checkFit(ctx context.Context, moves []bulk.Move) {
 	for i, fit := range local.Evaluate(ctx, asked...) {
 		if against := fit.Against(promised[fit.Huge]); against != "" {
 			checked[i].To, checked[i].Reason = "", against
+			k.Rules(checked[i].UUID, layout).Put(checked[i].From)
 			continue
 		}
 		checked[i].Memory = fit.Memory
 		promised[fit.Huge] += fit.Memory
+	}
+}
+
+// keepTogether leaves a guest where it is if a member of its keep-together group stays there. The layout has the planned moves.
+func (k restore) keepTogether(moves []bulk.Move, layout func() placement.Layout) {
+	for i, m := range moves {
+		if m.To != "" && len(k.Rules(m.UUID, layout).Judge(m.From).Joined) > 0 {
+			moves[i].To = ""
+			moves[i].Reason = keptTogether
+		}
 	}
 }
 
@@ -127,7 +147,7 @@ func (k restore) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ c
 		moved = append(moved, m.Guest+" from "+m.From)
 	}
 	for _, m := range p.Moves {
-		if m.Reason == notRunning || m.Reason == keptApart {
+		if isExcuse(m.Reason) {
 			excused[m.Reason] = append(excused[m.Reason], m.Guest)
 			delete(t.Failed, p.Label(m.Guest, m.UUID))
 		}
@@ -142,7 +162,8 @@ func (k restore) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ c
 		return deps.NotDone("cannot restore %s: %v", p.Host, err), nil
 	}
 	notes := bulk.List("; migrated ", moved) + bulk.List("; no longer running: ", excused[notRunning]) +
-		bulk.List("; kept apart from their groups: ", excused[keptApart])
+		bulk.List("; kept apart from their groups: ", excused[keptApart]) +
+		bulk.List("; kept together with their groups: ", excused[keptTogether])
 	if len(t.Failed) > 0 {
 		return deps.NotDone("%s is in service, but these guests did not return: %s%s; "+
 			"leave them where they are, or correct the cause and repeat the command", p.Host, t.Failures(), notes), nil
@@ -154,7 +175,7 @@ func (k restore) Investigate(ctx context.Context, c command.Command) (command.Ve
 	moves, hosts, err := k.WhereNow(ctx, c)
 	var away []string
 	for i, m := range moves {
-		if hosts[i] != c.Executor && m.Reason != notRunning && m.Reason != keptApart {
+		if hosts[i] != c.Executor && !isExcuse(m.Reason) {
 			away = append(away, m.Guest)
 		}
 	}

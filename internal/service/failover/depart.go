@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/departure"
+	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/peer/hosts"
@@ -122,14 +123,16 @@ func (a *Agent) reach(ctx context.Context, names []string) map[string]bool {
 func (a *Agent) assign(b *departure.Board, d *departure.Departure, reachable map[string]bool) map[string]*departure.Guest {
 	stranded, chosen, migrations := a.stranded(b), map[string]*departure.Guest{}, 0
 	entries := byPriority(a.Deps().Registry.Entries())
+	layout := recordedLayout(entries)
 	for _, e := range entries {
 		g, asked := stranded[e.UUID], d.Guests[e.UUID]
 		if g == nil || asked == nil || g.Serial != asked.Serial || !slices.Equal(g.Links, asked.Links) {
 			continue
 		}
-		var best []int
+		rules := placement.Rules{Member: placement.MemberOf(e), Layout: layout}
+		var best []int64
 		for _, host := range slices.Sorted(maps.Keys(d.Offers)) {
-			rank := []int{map[bool]int{false: 1}[reachable[host]], beside(e, host, entries, chosen)}
+			rank := append([]int64{map[bool]int64{false: 1}[reachable[host]]}, rules.Judge(host).Rank()...)
 			if slices.Contains(d.Offers[host], e.UUID) && (best == nil || slices.Compare(rank, best) < 0) {
 				best, g.To = rank, host
 			}
@@ -139,6 +142,7 @@ func (a *Agent) assign(b *departure.Board, d *departure.Departure, reachable map
 		}
 		if g.To != "" && (!g.Migrates || migrations <= api.DefaultParallelMigrations) {
 			chosen[e.UUID] = g
+			rules.Put(g.To)
 			b.Leave(departure.Left{UUID: e.UUID, Host: a.Host, Time: a.Now().UTC()})
 		}
 	}
@@ -155,15 +159,7 @@ func (a *Agent) recentFailures(r run) []time.Duration {
 	return all
 }
 
-// beside counts the members of a guest's keep-apart group that run on a host, or are about to.
-func beside(e registration.Entry, host string, entries []registration.Entry, chosen map[string]*departure.Guest) (n int) {
-	for _, other := range entries {
-		if group := e.Policy().Apart; group == "" || other.Policy().Apart != group {
-			continue
-		}
-		if g := chosen[other.UUID]; g != nil && g.To == host || other.Guest.Run.Open && other.Guest.Run.Host.Name == host {
-			n++
-		}
-	}
-	return n
+// recordedLayout returns the hosts of the guests with placement rules, without reading the storage.
+func recordedLayout(entries []registration.Entry) placement.Layout {
+	return placement.LayoutOf(entries, func(e registration.Entry) string { return e.Guest.Run.RunsOn() })
 }

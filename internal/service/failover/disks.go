@@ -161,7 +161,7 @@ func (d *Disks) giveUp(ctx context.Context, due []*failedDisk) {
 	}
 
 	for i, failed := range due {
-		choice := survey.Choose(i, placement.Rules{Allowed: failed.entry.Policy().Hosts})
+		choice := survey.Choose(i, placement.Rules{Member: placement.MemberOf(failed.entry)})
 		failed.obstacle = d.obstacle(failed.entry, choice)
 		if failed.obstacle != "" {
 			continue

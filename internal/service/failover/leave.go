@@ -100,7 +100,10 @@ func (r round) submit(ctx context.Context, key string, allowed bool, kind string
 }
 
 func (r round) migrate(ctx context.Context, uuid string, g *departure.Guest) outcome {
-	args := api.MigrateArgs{Guest: g.Name, To: g.To, Persistent: true}
+	k := r.Deps()
+	rules := k.Rules(uuid, func() placement.Layout { return recordedLayout(k.Registry.Entries()) })
+	// A guest that is cut off leaves even if the rest of its keep-together group stays.
+	args := api.MigrateArgs{Guest: g.Name, To: g.To, Persistent: true, With: rules.MateNames()}
 	child, failure := r.submit(ctx, r.key(uuid, "migrate"), r.within(r.Stamp, stampLife), api.KindGuestMigrate, args)
 	return outcome{child.Status == command.ChildRunning, failure}
 }

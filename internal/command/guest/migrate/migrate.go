@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/rules"
 	"virtlvm/internal/libvirt/rpc"
 )
 
@@ -41,7 +42,11 @@ type Migration struct{ deps.Deps }
 
 // Place implements deps.Command.
 func (k Migration) Place(ctx context.Context, args api.MigrateArgs) (string, error) {
-	return k.HostOf(ctx, args.Guest)
+	host, err := k.HostOf(ctx, args.Guest)
+	if err != nil {
+		return "", err
+	}
+	return host, rules.CheckForOlder(ctx, k.Deps, host, args.Guest, args.To)
 }
 
 // Start implements deps.Command.
@@ -188,6 +193,7 @@ func (k Migration) finishLive(
 
 	verdict.Reason += k.concludeLiveState(ctx, cmd, plan, verdict.Outcome)
 	if verdict.Outcome == command.Done {
+		rules.ConcludeMigration(ctx, k.Deps, plan.UUID, plan.To, plan.With)
 		return k.withTimes(ctx, cmd, plan, verdict)
 	}
 	return verdict, nil

@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/rules"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 )
@@ -141,6 +142,9 @@ func (k Migration) planLive(ctx context.Context, plan MigrationPlan) (command.Pl
 	plan.Defined, err = k.checkDestination(ctx, plan)
 	if err != nil {
 		return command.Plan{}, err
+	}
+	if err := rules.CheckMigration(ctx, rules.Of(ctx, k.Deps, plan.UUID, plan.With), plan.To); err != nil {
+		return command.Plan{}, plan.refusal(err)
 	}
 	plan.URI, err = k.destinationURI(ctx, plan)
 	if err != nil {

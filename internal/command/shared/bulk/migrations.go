@@ -33,7 +33,8 @@ func Migrations(c locate.Locator, record func(*placement.Mark, Plan, time.Time))
 		Noun: "migration", Verb: "move", Ongoing: "migrating", Past: "migrated",
 		Request: func(p Plan, m Move) api.CommandRequest {
 			return command.NewRequest(api.KindGuestMigrate, m.From, api.MigrateArgs{
-				Guest: m.Guest, To: m.To, Persistent: m.Persistent, UndefineSource: m.Undefine, MigrationOptions: p.MigrationOptions,
+				Guest: m.Guest, To: m.To, Persistent: m.Persistent, UndefineSource: m.Undefine, With: m.With,
+				MigrationOptions: p.MigrationOptions,
 			})
 		},
 		Check: func(ctx context.Context, _ command.Command, p Plan, m Move) error {

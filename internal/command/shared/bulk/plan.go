@@ -34,6 +34,8 @@ type Move struct {
 	Temporary bool `json:"temporary,omitempty"`
 	Undefine  bool `json:"undefine,omitempty"`
 	Stops     bool `json:"stops,omitempty"`
+	// With names the other members of its keep-together group, whose rule the plan has applied.
+	With []string `json:"with,omitempty"`
 	// A stage begins when those before it have ended, and the Delay in seconds after each of their guests has passed.
 	Stage int   `json:"stage,omitempty"`
 	Delay int64 `json:"delay,omitempty"`
@@ -45,12 +47,11 @@ type Move struct {
 // Planned reports whether the batch does anything with the guest.
 func (m Move) Planned() bool { return m.To != "" || m.Stops }
 
-// Choose selects the destination of the guest with an index in the survey.
-func (m *Move) Choose(survey placement.Survey, index int, rules placement.Rules) {
-	choice := survey.ChooseOrTry(index, rules)
-	survey.Promise(index, choice.Host)
-	rules.Put(choice.Host)
-	m.To, m.Hosts, m.Reason = choice.Host, choice.Hosts, choice.Reason()
+// Take makes the result of a placement the guest's destination.
+func (m *Move) Take(choice placement.Choice) {
+	m.To = choice.Host
+	m.Hosts = choice.Hosts
+	m.Reason = choice.Reason()
 }
 
 // CommandPlan has the host as its target, so that its batches exclude each other.

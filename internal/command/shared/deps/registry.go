@@ -23,7 +23,7 @@ type Registry interface {
 	Registered(guest string) bool
 	Overrule(ctx context.Context, record model.Volume, host string) error
 	Entries() []registration.Entry
-	Members(context.Context) placement.Groups
+	Members(context.Context) placement.Layout
 	BeginReboot(uuid string) error
 	EndReboot(ctx context.Context, uuid, reason string) error
 	BeginLeaving(uuid, reason string, within time.Duration) error
@@ -56,17 +56,17 @@ type Registry interface {
 // Registered reports whether a guest's definition and state are kept on the shared storage.
 func (d Deps) Registered(guest string) bool { return d.Registry.Registered(guest) }
 
-// Rules returns what the policy of a guest says about its host. groups is called only for a member of a group.
-func (d Deps) Rules(uuid string, groups func() placement.Groups) placement.Rules {
+// Rules returns the placement rules of a guest. layout is called only for a member of a group.
+func (d Deps) Rules(uuid string, layout func() placement.Layout) placement.Rules {
 	e, _ := d.Registry.Lookup(uuid)
-	r := placement.Rules{Allowed: e.Policy().Hosts, Guest: e.Name, Group: e.Policy().Apart}
-	if r.Group != "" {
-		r.Groups = groups()
+	r := placement.Rules{Member: placement.MemberOf(e)}
+	if r.HasGroup() {
+		r.Layout = layout()
 	}
 	return r
 }
 
-// Members returns a function that reads the hosts of the keep-apart groups when they are first needed.
-func (d Deps) Members(ctx context.Context) func() placement.Groups {
-	return lazy.Value(func() placement.Groups { return d.Registry.Members(ctx) })
+// Members returns a function that reads the hosts of the members of groups when they are first needed.
+func (d Deps) Members(ctx context.Context) func() placement.Layout {
+	return lazy.Value(func() placement.Layout { return d.Registry.Members(ctx) })
 }

@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/command/guest/migrate"
 	"virtlvm/internal/command/guest/migrate/withvolumes"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/rules"
 )
 
 // guestMove implements guest.move: it moves a guest's disks to a VG or directory, all or none, or migrates the guest.
@@ -117,6 +118,7 @@ func (k guestMove) planToHost(ctx context.Context, args api.GuestMoveArgs) (comm
 		Persistent:       true,
 		UndefineSource:   true,
 		Offline:          !isRunning,
+		With:             args.With,
 		MigrationOptions: args.MigrationOptions,
 	})
 	plan.Record = map[string]any{"migration": plan.Record} // decoded as guestMovePlan.Migration
@@ -228,7 +230,11 @@ func (k guestMove) investigateWithoutPlan(ctx context.Context, cmd command.Comma
 
 // Place implements deps.Command.
 func (k guestMove) Place(ctx context.Context, args api.GuestMoveArgs) (string, error) {
-	return k.HostOf(ctx, args.Guest)
+	host, err := k.HostOf(ctx, args.Guest)
+	if err != nil {
+		return "", err
+	}
+	return host, rules.CheckForOlder(ctx, k.Deps, host, args.Guest, args.ToHost)
 }
 
 // Result implements deps.Command.

@@ -189,6 +189,7 @@ func (pl *planner) planMigration(ctx context.Context) (command.Plan, error) {
 		Persistent:       true,
 		UndefineSource:   true,
 		Offline:          !pl.live,
+		With:             pl.args.With,
 		MigrationOptions: options,
 	}
 	whole, err := pl.migration().PlanWithout(ctx, args, copiedPaths)

@@ -1,0 +1,116 @@
+package rules
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/wait"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/command/shared/deps"
+)
+
+// Warn names the rules that a guest breaks on a host.
+func Warn(ctx context.Context, rules placement.Rules, host string) {
+	for _, breach := range rules.Judge(host).Breaches() {
+		api.Warn(ctx, api.WarnPlacement, host, "%s", breach)
+	}
+}
+
+// Of returns the rules of a guest among the others as their records show them now. The members of its keep-together group that are
+// named in with count as not running, because the caller takes care of them.
+func Of(ctx context.Context, d deps.Deps, uuid string, with []string) placement.Rules {
+	rules := d.Rules(uuid, d.Members(ctx))
+	for _, mate := range rules.Mates() {
+		if slices.Contains(with, mate.Name) {
+			rules.Layout.Put(mate.UUID, "")
+		}
+	}
+	return rules
+}
+
+// CheckMigration refuses to move a guest to a host that is not allowed, or away from its keep-together group. It warns of the other
+// rules that the guest breaks there.
+func CheckMigration(ctx context.Context, rules placement.Rules, to string) error {
+	verdict := rules.Judge(to)
+	if verdict.Forbidden {
+		allowed := strings.Join(rules.Hosts, ",")
+		return deps.Unsupported("that is not one of its allowed hosts (%s); choose one of those, or run 'virtlvm guest set %s --hosts %s,%s'",
+			strings.Join(rules.Hosts, ", "), api.Quote(rules.Name), allowed, to)
+	}
+	if verdict.Separates() {
+		return deps.Unsupported("%s; %s", verdict.Separation(), groupRemedy(rules, verdict, to))
+	}
+	Warn(ctx, rules, to)
+	return nil
+}
+
+// groupRemedy says how a guest can get to a host without breaking the rule of its keep-together group.
+func groupRemedy(rules placement.Rules, verdict placement.Verdict, to string) string {
+	for _, mate := range rules.Mates() {
+		if rules.Layout.Host(mate.UUID) != "" && !mate.Allows(to) {
+			return fmt.Sprintf("%s is not allowed on %s, so choose another host, or leave the group with 'virtlvm guest set %s --together \"\"'",
+				mate.Name, to, api.Quote(rules.Name))
+		}
+	}
+
+	names := []string{api.Quote(rules.Name)}
+	for _, host := range slices.Sorted(maps.Keys(verdict.Away)) {
+		for _, name := range verdict.Away[host] {
+			names = append(names, api.Quote(name))
+		}
+	}
+	return fmt.Sprintf("move them together with 'virtlvm guest migrate %s --to-host %s'", strings.Join(names, " "), to)
+}
+
+// Companions returns api.MigrateArgs.With for a command that has applied the rules of the keep-together groups itself, and migrates
+// a guest from a host.
+func Companions(ctx context.Context, d deps.Deps, rules placement.Rules, from string) []string {
+	names := rules.MateNames()
+	if len(names) == 0 || IsOlder(ctx, d, from) {
+		return nil
+	}
+	return names
+}
+
+// WarnOfSplit warns if a plan leaves the keep-together group of a guest on several hosts. The layout is that after the plan.
+func WarnOfSplit(ctx context.Context, rules placement.Rules) {
+	host := rules.Layout.Host(rules.UUID)
+	if host != "" && len(rules.Judge(host).Away) > 0 {
+		api.Warn(ctx, api.WarnPlacement, "", "no host can take all of keep-together group %s; "+
+			"when one can, unite them with 'virtlvm cluster balance'", rules.Together)
+	}
+}
+
+// recordPatience bounds the wait for the destination of a migration to name itself in the guest's record.
+const recordPatience = 5 * time.Second
+
+// ConcludeMigration waits until the record of a group's member shows its new host, so that the next command places the other members
+// by that. It then warns of broken rules, because another command may have placed one of them meanwhile.
+func ConcludeMigration(ctx context.Context, d deps.Deps, uuid, to string, with []string) {
+	const pause = 200 * time.Millisecond
+	rules := Of(ctx, d, uuid, with)
+	for waited := time.Duration(0); waited < recordPatience; waited += pause {
+		isLagging := rules.HasGroup() && rules.Layout.Host(uuid) == d.Host
+		if !isLagging || !wait.Sleep(ctx, pause) {
+			break
+		}
+		rules = Of(ctx, d, uuid, with)
+	}
+	Warn(ctx, rules, to)
+}
+
+// CheckForOlder applies the allowed hosts of a guest on behalf of an executor with release 0.5.0, whose migrations ignore them.
+func CheckForOlder(ctx context.Context, d deps.Deps, executor, guest, to string) error {
+	entry, _ := d.Registry.Lookup(guest)
+	isForbidden := to != "" && !entry.Rules().Allows(to)
+	if !isForbidden || executor == "" || !IsOlder(ctx, d, executor) {
+		return nil
+	}
+	err := CheckMigration(ctx, placement.Rules{Member: placement.MemberOf(entry)}, to)
+	return api.Errorf(api.KindOf(err), "cannot migrate %s to %s: %v", guest, to, err)
+}
