@@ -89,7 +89,8 @@ func TestWrapperRegistersAForkWithoutLibvirtsClient(t *testing.T) {
 	require.NoError(t, err)
 	assert.True(t, state.Arrival.Launched)
 
-	r.prints("id 0x766c7601\nstock acquire\n", "lockd.so", "remoteDispatchDomainResume")
+	r.prints("id 0x766c7604\nstock acquire\n", "lockd.so", "resume")
+	r.prints("id 0x766c7605\nstock acquire\n", "lockd.so", "pause")
 	r.prints("id 0x766c7602\nstock acquire\n", "lockd.so", "remoteDispatchDomainCheckpointDelete")
 	r.prints("id 0x766c7603\nstock acquire\n", "lockd.so", "remoteDispatchDomainBlockCommit")
 	r.prints(throughStock, "lockd.so", "remoteDispatchDomainBlockCopy")

@@ -2,7 +2,7 @@
 //
 //   - The process that becomes QEMU registers with plain socket calls. libvirt's client takes locks of GLib between fork and
 //     exec, and deadlocks if another thread held one at the fork.
-//   - The gate learns of two operations that it cannot recognize by their images.
+//   - The gate learns of the operations that it cannot recognize by their images, or for which libvirt names no image.
 //
 // The interface is private to libvirt (src/locking/lock_driver.h). A driver with another version or size is therefore passed
 // on unchanged. See docs/explanation/gate.md.
@@ -10,6 +10,7 @@
 #include <arpa/inet.h>
 #include <dlfcn.h>
 #include <elf.h>
+#include <execinfo.h>
 #include <libgen.h>
 #include <limits.h>
 #include <link.h>
@@ -28,7 +29,7 @@ enum { KNOWN_VERSION = 1000000, REGISTER_ONLY_AND_RESTRICT = 3 };
 
 // The protocol, and the IDs that name an operation. internal/libvirt/gate/protocol.go has the other side.
 enum { PROGRAM = 0xEA7BEEF, PROC_REGISTER = 1, PROC_RESTRICT = 2, HEADER_WORDS = 7 };
-enum { ID_RESUME = 0x766c7601, ID_CHECKPOINT_DELETE = 0x766c7602, ID_COMMIT = 0x766c7603 };
+enum { ID_CHECKPOINT_DELETE = 0x766c7602, ID_COMMIT = 0x766c7603, ID_RESUME = 0x766c7604, ID_PAUSE = 0x766c7605 };
 
 struct param {
 	int type;
@@ -89,6 +90,19 @@ static bool in_job(const char *name) {
 	return job && strcmp(job, name) == 0;
 }
 
+// called_by reports whether a function that libvirt exports is among the nearest callers. A fork must not ask, because the
+// answer takes locks of the dynamic linker.
+static bool called_by(const char *function) {
+	void *frames[8];
+	int count = backtrace(frames, sizeof frames / sizeof *frames);
+	for (int i = 0; i < count; i++) {
+		Dl_info caller;
+		if (dladdr(frames[i], &caller) && caller.dli_sname && strcmp(caller.dli_sname, function) == 0)
+			return true;
+	}
+	return false;
+}
+
 // new_lock names the operation in place of the domain's ID, which neither virtlockd nor the gate otherwise uses.
 static int new_lock(void *lock, unsigned type, size_t count, struct param *params, unsigned flags) {
 	struct param *uuid = find(params, count, "uuid"), *name = find(params, count, "name");
@@ -98,8 +112,10 @@ static int new_lock(void *lock, unsigned type, size_t count, struct param *param
 
 	if (pid->number == getpid())
 		encode_registration(uuid->uuid, name->text, id->number);
-	else if (in_job("remoteDispatchDomainResume"))
+	else if (called_by("virDomainLockProcessResume"))
 		id->number = ID_RESUME;
+	else if (called_by("virDomainLockProcessPause"))
+		id->number = ID_PAUSE;
 	else if (in_job("remoteDispatchDomainCheckpointDelete"))
 		id->number = ID_CHECKPOINT_DELETE;
 	else if (in_job("remoteDispatchDomainBlockCommit") || in_job("remoteDispatchDomainSnapshotDelete"))

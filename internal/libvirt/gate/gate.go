@@ -83,7 +83,7 @@ func (g *Gate) Release(guest Guest) {
 	}
 }
 
-// Acquire decides a resume or a new image; libvirt's driver does not say which it is. The error is the refusal.
+// Acquire decides a resume or a new image; only the wrapper says which it is. The error is the refusal.
 func (g *Gate) Acquire(ctx context.Context, guest Guest, image Image) error {
 	g.endRestraint(guest)
 	if err := g.noteEndOfPause(guest); err != nil {

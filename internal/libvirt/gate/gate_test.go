@@ -168,9 +168,11 @@ func TestUnreadableStateIsNeitherIgnoredNorOverwritten(t *testing.T) {
 	}
 }
 
-func registration() []byte {
+func registration() []byte { return registrationFor(3) }
+
+func registrationFor(domainID uint32) []byte {
 	id := uuid.MustParse(vm1.UUID)
-	return appendNumbers(appendString(id[:], vm1.Name), 3, 700, 0)
+	return appendNumbers(appendString(id[:], vm1.Name), domainID, 700, 0)
 }
 
 func acquisition() []byte { return appendNumbers(appendString(appendString(nil, ""), volume), 0) }
@@ -211,6 +213,8 @@ func TestServeSpeaksTheLockProtocol(t *testing.T) {
 	require.NoError(t, g.Store.Bar(vm1.UUID, "its disks are being switched"))
 	assert.Equal(t, "virtlvm: its disks are being switched", refusal(procAcquire, acquisition()))
 	assert.Empty(t, refusal(procRelease, acquisition()), "a pause is never refused")
+	assert.Equal(t, "virtlvm: its disks are being switched", refusal(procRegister, registrationFor(idResume)), "no image may follow")
+	assert.Empty(t, refusal(procRegister, registrationFor(idPause)))
 
 	// An operation that has begun outlasts the listener.
 	require.NoError(t, listener.Close())

@@ -29,9 +29,10 @@ const (
 	flagShared = 1
 
 	// The wrapper of the driver (hooks/lock-driver) names these operations in place of the domain's ID.
-	idResume           = 0x766c7601
 	idCheckpointDelete = 0x766c7602
 	idCommit           = 0x766c7603
+	idResume           = 0x766c7604
+	idPause            = 0x766c7605
 
 	typeReply   = 1
 	statusError = 1

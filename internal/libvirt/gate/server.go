@@ -65,7 +65,7 @@ type operation struct {
 	released bool
 }
 
-func (op *operation) answer(ctx context.Context, call header, body []byte) (err error) {
+func (op *operation) answer(ctx context.Context, call header, body []byte) error {
 	if call.Program != lockProgram || call.Version != lockVersion {
 		return fmt.Errorf("the gate does not support version %d of libvirt's program %#x; upgrade virtlvm", call.Version, call.Program)
 	}
@@ -73,22 +73,42 @@ func (op *operation) answer(ctx context.Context, call header, body []byte) (err 
 	case procProbe, procCreateLockspace: // libvirt would not start without its configured lockspaces
 		return nil
 	case procRegister:
-		*op = operation{gate: op.gate}
-		op.guest, op.domainID, err = decodeGuest(body)
-		return err
+		return op.register(ctx, body)
 	case procRestrict:
 		op.gate.Launched(op.guest)
 		return nil
 	case procAcquire:
 		return op.acquire(ctx, body)
 	case procRelease:
-		if !op.released {
-			op.gate.Release(op.guest)
-		}
-		op.released = true
+		op.release()
 		return nil
 	}
 	return fmt.Errorf("the gate does not support procedure %d of libvirt's lock driver; upgrade virtlvm", call.Procedure)
+}
+
+// register already decides a resume or pause that the wrapper names. No further call follows for a guest without a writable
+// local disk, although that can have its NVRAM or another device on a volume.
+func (op *operation) register(ctx context.Context, body []byte) error {
+	guest, domainID, err := decodeGuest(body)
+	*op = operation{gate: op.gate, guest: guest, domainID: domainID}
+	if err != nil {
+		return err
+	}
+
+	switch domainID {
+	case idResume:
+		return op.admit(ctx, Image{})
+	case idPause:
+		op.release()
+	}
+	return nil
+}
+
+func (op *operation) release() {
+	if !op.released {
+		op.gate.Release(op.guest)
+	}
+	op.released = true
 }
 
 // acquire decides only the first image. Further ones are the other disks of the same resume.
@@ -102,10 +122,11 @@ func (op *operation) acquire(ctx context.Context, body []byte) error {
 	}
 	image.Bitmap = op.domainID == idCheckpointDelete
 	image.Commit = op.domainID == idCommit
-	if op.domainID == idResume {
-		image.Path = ""
-	}
-	err = op.gate.Acquire(ctx, op.guest, image)
+	return op.admit(ctx, image)
+}
+
+func (op *operation) admit(ctx context.Context, image Image) error {
+	err := op.gate.Acquire(ctx, op.guest, image)
 	op.acquired = err == nil
 	return err
 }

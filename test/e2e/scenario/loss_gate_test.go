@@ -18,6 +18,7 @@ func TestLossGate(t *testing.T) {
 	run(t,
 		scenario{"lost_reply", lostReply, true},
 		scenario{"lost_reply_suspended", lostReplySuspended, true},
+		scenario{"lost_reply_without_disk", lostReplyWithoutDisk, true},
 		scenario{"full_run", lostReplyWithFullRun, true},
 		scenario{"full_run_cancelled", cancelledWithFullRun, true},
 		scenario{"unsafe_cache", unsafeCache, true},
@@ -57,6 +58,32 @@ func lostReply(e *env) {
 	e.succeeds(e.a, "vgs -o vg_tags "+cluster.VG+" >/tmp/tags && ! grep virtlvm.resumed /tmp/tags")
 	e.destroy(e.a, guest)
 	e.over(e.b, guest, v)
+}
+
+// lostReplyWithoutDisk is lostReply for a guest that has only an NVDIMM on a volume, so that libvirt names no image to the gate.
+func lostReplyWithoutDisk(e *env) {
+	const guest = "vm1"
+	nvdimm := "<memory model='nvdimm' access='shared'><source><path>/dev/" + cluster.VG + "/" + e.one.Name + "</path></source>" +
+		"<target><size unit='MiB'>2</size><node>0</node></target></memory>"
+	numa := "<maxMemory slots='1' unit='GiB'>1</maxMemory>" +
+		"<cpu><numa><cell cpus='0' memory='48' unit='MiB'/></numa></cpu>"
+	e.define(cluster.Guest{Name: guest}, e.a)
+	e.must(e.a, "virsh dumpxml "+guest+` | sed -e '/<cpu /,/<\/cpu>/d' `+
+		`-e "s|<devices>|`+numa+"&"+nvdimm+`|" | virsh define /dev/stdin`)
+	e.start(e.a, guest)
+	e.holds(e.a, e.one, cluster.ModeEX)
+
+	defer e.comeBack()
+	e.loseFinishAfter(guest, "$ssh", func() { e.must(e.a, "systemctl mask --now -q "+units) })
+	require.Equal(e, "paused", e.must(e.a, "virsh -q domstate "+guest))
+	require.Contains(e, e.must(e.a, "! virsh resume "+guest+" 2>&1"), "may have run on kvm-b")
+
+	e.comeBack()
+	e.succeeds(e.a, "virtlvm status | grep 'virsh destroy "+guest+"'")
+	e.destroy(e.a, guest)
+	e.alone(e.b, e.one)
+	e.destroy(e.b, guest)
+	e.released(e.one)
 }
 
 // lostReplySuspended: the SAN alone shows that the copy of 'virsh migrate --suspend' never ran, and the source continues.
