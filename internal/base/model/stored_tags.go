@@ -67,6 +67,11 @@ var (
 		Name: "virtlvm.detached=", Value: "UUID", On: OnVolume, Since: release0_2,
 		Meaning: "A disk that was detached from that running guest, but not from its definition. `guest delete` keeps it.",
 	})
+	TagStarted = declareTag(Tag{
+		Name: "virtlvm.started=", Value: "1:UUID:TIME:HOST", On: OnVolume, Since: release0_6, Inherited: true,
+		Meaning: "`HOST` has started that unregistered guest, which has NVRAM or TPM state, while another host did not answer.",
+		AtStart: "Refused while only `HOST` can have the newest state, and does not answer",
+	})
 	TagLayer = declareTag(Tag{
 		Name: "virtlvm.layer=", Value: "UUID", On: OnVolume, Since: dev921,
 		Meaning: "The snapshots of that guest refer to the volume, which can also be a current top layer.",

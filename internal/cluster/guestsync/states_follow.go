@@ -23,11 +23,21 @@ import (
 type stateSubject struct {
 	dom       *domain.Domain
 	locations []gueststate.Location
-	vg        string // of one of its disks
-	holder    string // another host that held its disks last, lookup.UnknownHost if that is unreadable, or ""
-	starting  bool   // it has locked its disks here
-	arriving  bool   // an offline migration is bringing its definition
-	chosen    bool   // the hosts that do not answer are not waited for
+	vg        string   // of one of its disks
+	holder    string   // another host that held its disks last, lookup.UnknownHost if that is unreadable, or ""
+	missed    []string // the tags of starts that some host has missed
+	starting  bool     // it has locked its disks here
+	arriving  bool     // an offline migration is bringing its definition
+	chosen    bool     // the hosts that do not answer are not waited for
+}
+
+// subjectOn describes a guest that writes one or more volumes.
+func subjectOn(dom *domain.Domain, locations []gueststate.Location, disks []model.Volume) stateSubject {
+	subject := stateSubject{dom: dom, locations: locations, vg: disks[0].VG}
+	for _, disk := range disks {
+		subject.missed = append(subject.missed, disk.TagsWith(missedPrefix(dom.UUID))...)
+	}
+	return subject
 }
 
 // stateSurvey has the answers of the hosts about the state of one guest.
@@ -204,6 +214,7 @@ func (v stateSurvey) awaited(subject stateSubject) string {
 	if subject.holder == lookup.UnknownHost {
 		holders = slices.Sorted(maps.Keys(v.silent))
 	}
+	holders = append(holders, v.unheededStarters(subject)...)
 
 	for _, location := range subject.locations {
 		best, _ := v.newest(location.Name)
@@ -262,6 +273,7 @@ func (s *States) install(subject stateSubject, survey stateSurvey) error {
 		for name, piece := range received {
 			n.receive(name, piece.Digest, piece.Time)
 		}
+		n.Heeded = subject.missed
 		if subject.starting {
 			n.Later = nil
 		}

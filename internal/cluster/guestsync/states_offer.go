@@ -31,6 +31,7 @@ type stateOffer struct {
 	Pieces  map[string]statePiece `json:"pieces,omitempty"` // by gueststate.Location.Name
 	Loader  string                `json:"loader,omitempty"`
 	Later   map[string]time.Time  `json:"later,omitempty"`
+	Heeded  []string              `json:"heeded,omitempty"`
 	Vouched bool                  `json:"vouched,omitempty"`
 	// RunUnreadable says why the times of the pieces are only upper bounds.
 	RunUnreadable string `json:"run_unreadable,omitempty"`
@@ -95,8 +96,8 @@ func (s *States) offer(query offerQuery, locations []gueststate.Location) stateO
 	noted := s.note(query.UUID)
 	run := running.RunsIn(s.registry.State).Read(query.UUID)
 	offer := stateOffer{
-		Pieces: map[string]statePiece{}, Later: noted.Later, Vouched: noted.Vouched, RunUnreadable: run.Unreadable,
-		host: s.registry.engine.Host,
+		Pieces: map[string]statePiece{}, Later: noted.Later, Heeded: noted.Heeded, Vouched: noted.Vouched,
+		RunUnreadable: run.Unreadable, host: s.registry.engine.Host,
 	}
 
 	for _, location := range locations {

@@ -145,6 +145,39 @@ func TestStartWaitsForTheHostWithTheNewestState(t *testing.T) {
 	}
 }
 
+// missStart lets vm1 run on kvm-b while kvm-a is down.
+func missStart(r *rig.Rig) {
+	r.T.Helper()
+	failHost(r, r.A)
+	runWithState(r, r.B, "second")
+	returnHost(r, r.A)
+}
+
+func TestStartLearnsOfAMissedStartFromTheDisk(t *testing.T) {
+	suite.Ordinary(t)
+	t.Run("the lease no longer tells", func(t *testing.T) {
+		t.Parallel()
+		r := withStateOnBoth(t)
+		missStart(r)
+		failHost(r, r.B)
+		lockOnce(r, r.A)
+		require.ErrorContains(t, r.A.Virt.Start(ctx, "vm1"), "its newest NVRAM and TPM state may be on kvm-b")
+
+		r.Completes(api.KindGuestResolve, keepA)
+		runWithState(r, r.A, "third")
+		r.StartOn(r.A)
+	})
+	t.Run("the state was fetched since", func(t *testing.T) {
+		t.Parallel()
+		r := withStateOnBoth(t)
+		missStart(r)
+		runWithState(r, r.A, "third")
+		failHost(r, r.B)
+		r.StartOn(r.A)
+		assertState(r, r.A, "third")
+	})
+}
+
 func TestIntactStateStartsWithoutOtherHosts(t *testing.T) {
 	suite.Ordinary(t)
 	t.Run("it ran here last", func(t *testing.T) {
