@@ -6,11 +6,11 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/plaintext"
 	"virtlvm/internal/client"
 	"virtlvm/internal/config/parse"
 )
@@ -214,16 +214,15 @@ func readText(c *cli.Context, option, path string) (string, error) {
 	if len(data) > limit {
 		err = fmt.Errorf("the file is larger than %d KiB", limit>>10)
 	}
-	if err == nil {
-		data, err = parse.Text(data)
-	}
-	switch {
-	case err != nil:
+	if err != nil {
 		return "", usageError("--%s: cannot read %s: %v", option, path, err)
-	case !utf8.Valid(data):
-		return "", usageError("--%s: %s is not UTF-8 text; convert it with iconv", option, path)
-	case strings.TrimSpace(string(data)) == "":
+	}
+	text, err := plaintext.Decode(data)
+	if err != nil {
+		return "", usageError("--%s: cannot read %s: %v", option, path, err)
+	}
+	if strings.TrimSpace(text) == "" {
 		return "", usageError("--%s: %s is empty", option, path)
 	}
-	return string(data), nil
+	return text, nil
 }

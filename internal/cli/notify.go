@@ -9,11 +9,11 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/plaintext"
 	"virtlvm/internal/client"
 )
 
@@ -182,11 +182,15 @@ func (p *program) secretLines(c *cli.Context, option string) ([]string, error) {
 	if err != nil {
 		return nil, usageError("--%s: %v", option, err)
 	}
-	if len(data) > maxSecret || !utf8.Valid(data) || slices.Contains(data, 0) {
-		return nil, usageError("--%s: %s is not UTF-8 text of at most %d bytes", option, path, maxSecret)
+	if len(data) > maxSecret {
+		return nil, usageError("--%s: %s is larger than %d bytes", option, path, maxSecret)
 	}
-	lines := strings.FieldsFunc(strings.TrimPrefix(string(data), "\uFEFF"), func(r rune) bool { return r == '\n' || r == '\r' })
-	if lines = slices.DeleteFunc(lines, func(s string) bool { return strings.TrimSpace(s) == "" }); len(lines) == 0 {
+	text, err := plaintext.Decode(data)
+	if err != nil {
+		return nil, usageError("--%s: cannot read %s: %v", option, path, err)
+	}
+	lines := slices.DeleteFunc(strings.Split(text, "\n"), func(s string) bool { return strings.TrimSpace(s) == "" })
+	if len(lines) == 0 {
 		return nil, usageError("--%s: %s is empty", option, path)
 	}
 	return lines, nil

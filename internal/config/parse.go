@@ -13,13 +13,14 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/limit"
-	"virtlvm/internal/config/parse"
+	"virtlvm/internal/base/plaintext"
 )
 
 // Parse parses a configuration; name identifies it in messages. The error is an *Error with all
 // problems, or with only the first syntax error.
 func Parse(name string, data []byte) (*Config, error) {
-	data, err := parse.Text(data)
+	text, err := plaintext.Decode(data)
+	data = []byte(text)
 	if err == nil {
 		err = checkParts(data)
 	}

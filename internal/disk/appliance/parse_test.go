@@ -30,7 +30,11 @@ func fixture(t testing.TB, name string, edits ...string) string {
 }
 
 func parse(name, content string) (Guest, error) {
-	g, err := parsers[extension(name)](decodeText([]byte(content)))
+	text, err := decodeText([]byte(content))
+	if err != nil {
+		return Guest{}, err
+	}
+	g, err := parsers[extension(name)](text)
 	if err == nil {
 		err = g.complete()
 	}
@@ -106,8 +110,8 @@ var described = map[string]Guest{
 func TestParse(t *testing.T) {
 	for name, want := range described {
 		for variant, e := range map[string]encoding.Encoding{
-			"UTF-8": utf.UTF8, "BOM": utf.UTF8BOM, "windows-1252": charmap.Windows1252,
-			"UTF-16LE": utf.UTF16(utf.LittleEndian, utf.UseBOM), "UTF-16BE without a BOM": utf.UTF16(utf.BigEndian, utf.IgnoreBOM),
+			"UTF-8": utf.UTF8, "BOM": utf.UTF8BOM,
+			"UTF-16LE": utf.UTF16(utf.LittleEndian, utf.UseBOM), "UTF-16BE": utf.UTF16(utf.BigEndian, utf.UseBOM),
 		} {
 			for _, lineEnd := range []string{"\n", "\r\n"} {
 				content, err := e.NewEncoder().String(fixture(t, name, "\n", lineEnd))
@@ -126,6 +130,18 @@ func TestDeclaredEncoding(t *testing.T) {
 	g, err := parse("mail.vmx", content)
 	require.NoError(t, err)
 	assert.Equal(t, "メール", g.Name)
+
+	for declared, want := range map[string]string{"windows-1252": "", "UTF-8": "is not UTF-8 text", "EBCDIC-XY": "EBCDIC-XY is unknown"} {
+		content, err := charmap.Windows1252.NewEncoder().String(fixture(t, "mail.vmx", "UTF-8", declared))
+		require.NoError(t, err)
+		g, err := parse("mail.vmx", content)
+		if want != "" {
+			require.ErrorContains(t, err, want)
+			continue
+		}
+		require.NoError(t, err)
+		assert.Equal(t, described["mail.vmx"], g)
+	}
 }
 
 func TestParseRefuses(t *testing.T) {
@@ -206,7 +222,7 @@ func FuzzManifest(f *testing.F) {
 	f.Add("SHA1 (a (1).vmdk) = " + strings.Repeat("A0", 20) + "\nSHA2-256(b)= " + strings.Repeat("0", 64))
 	f.Fuzz(func(t *testing.T, content string) {
 		var digests []Digest
-		limittest.Linear(t, len(content), func() { digests, _ = parseManifest(decodeText([]byte(content))) })
+		limittest.Linear(t, len(content), func() { digests, _ = parseManifest(content) })
 		for _, d := range digests {
 			require.Len(t, d.Sum, 2*hashes[d.Algorithm]().Size())
 			require.NotEmpty(t, d.name)

@@ -127,7 +127,10 @@ func (s *reading) content(ctx context.Context, f hostfile.File) ([]byte, error) 
 
 // parse sets the guest from the content of the descriptor.
 func (s *reading) parse(content []byte, parser func(text string) (Guest, error)) error {
-	text := decodeText(content)
+	text, err := decodeText(content)
+	if err != nil {
+		return invalid("cannot read %s: %v", s.Descriptor.Name(), err)
+	}
 	if strings.TrimSpace(text) == "" {
 		return invalid("%s is empty; copy it again from its origin", s.Descriptor.Name())
 	}
@@ -188,7 +191,11 @@ func (s *reading) readManifest(ctx context.Context, name string, descriptor []by
 	if err != nil {
 		return err
 	}
-	digests, err := parseManifest(decodeText(content))
+	text, err := decodeText(content)
+	if err != nil {
+		return invalid("cannot read %s: %v", manifest.Name(), err)
+	}
+	digests, err := parseManifest(text)
 	if err != nil {
 		return invalid("%s %v", manifest.Name(), err)
 	}

@@ -51,7 +51,11 @@ func (s *reading) checkNoSnapshots(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		list, err := new(Guest).parseSettings(decodeText(content))
+		text, err := decodeText(content)
+		if err != nil {
+			return invalid("cannot read %s: %v", f.Path, err)
+		}
+		list, err := new(Guest).parseSettings(text)
 		if err != nil {
 			return invalid("%s %v", f.Path, err)
 		}
