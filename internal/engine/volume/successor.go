@@ -57,6 +57,10 @@ func (ins *Inspector) probe(ctx context.Context, v model.Volume) error {
 		return err
 	}
 
+	if len(areas) == 0 {
+		return ins.checkComplete(ctx, v.VG)
+	}
+
 	const block = 4096
 	for _, area := range areas {
 		if _, err := storage.Read(ctx, ins.Disks.Resolver.Root+area.Device, storage.Range{Offset: area.Offset, Length: block}); err != nil {
@@ -77,4 +81,16 @@ func (ins *Inspector) areasOf(ctx context.Context, v model.Volume) ([]lvm.Extent
 		return nil, err
 	}
 	return []lvm.Extent{first[v.LV]}, nil
+}
+
+// checkComplete stands in for the probe of a thin or RAID volume, whose listing does not show its LUNs.
+func (ins *Inspector) checkComplete(ctx context.Context, vg string) error {
+	groups, err := ins.Catalog.Groups(ctx)
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(groups, func(g lvm.VG) bool { return g.Name == vg && g.MissingPVs == 0 }) {
+		return fmt.Errorf("a LUN of volume group %s is missing", vg)
+	}
+	return nil
 }
