@@ -170,6 +170,9 @@ func New(d Deps) *Engine {
 	if d.AllowWrites == nil {
 		d.AllowWrites = func(context.Context, string, string) error { return nil }
 	}
+	if d.Alone == nil {
+		d.Alone = func(context.Context) string { return "" }
+	}
 	if d.MakeRoom == nil {
 		d.MakeRoom = func(context.Context) {}
 	}
@@ -263,7 +266,8 @@ func (e *Engine) wireActivation(d Deps) {
 		Locks: e.Locks, Observer: e.Observer, Catalog: e.Catalog, Verifier: e.Verifier, Reconciler: e.Reconciler,
 		Acquirer: e.Acquirer,
 	}
-	e.Protocols.Lockd, e.Protocols.Claims = e.LockdProtocol, e.ClaimProtocol
+	e.Protocols.Lockd = e.LockdProtocol
+	e.Protocols.Claims = e.ClaimProtocol
 	e.Commands = &activation.Commands{
 		Signals: e.Signals, Holds: e.Holds, Locks: e.Locks, Observer: e.Observer, Catalog: e.Catalog,
 		Verifier: e.Verifier, Reconciler: e.Reconciler, Acquirer: e.Acquirer, Layers: e.Layers,
@@ -365,9 +369,12 @@ func (e *Engine) wireVolumes(d Deps) {
 		Scope: e.Scope, Observer: e.Observer, Catalog: e.Catalog, Verifier: e.Verifier, Commands: e.Commands,
 		Inspector: e.Inspector,
 	}
-	e.Operator.CheckLockable, e.Transfers.CheckLockable = e.Inspector.CheckLockable, e.Inspector.CheckLockable
+	// These components are below the Inspector and the Editor, which use them in turn.
+	e.Transfers.CheckLockable = e.Inspector.CheckLockable
+	e.Operator.CheckLockable = e.Inspector.CheckLockable
 	e.Operator.Outdated = e.Inspector.Outdated
-	e.Layers.Sources, e.Layers.Retag = e.Inspector.PassiveSources, e.Editor.ChangeAllTags
+	e.Layers.Sources = e.Inspector.PassiveSources
+	e.Layers.Retag = e.Editor.ChangeAllTags
 	e.Layers.Blank = e.Inspector.Blank
 	e.Monitor.SetTags = e.Editor.ChangeTags
 	e.Destination.RemoveMark = e.Monitor.RemoveMark

@@ -95,9 +95,10 @@ func (e *Engine) wait(ctx context.Context, workers *env.Workers, nextFull time.T
 	var timer <-chan time.Time
 	for {
 		workers.Finished.Clear()
-		if now := len(e.Health.Pending()) > 0 || e.Tracker.InTransition() || len(e.Layers.Pending()) > 0 || e.Monitor.Undecided(); timer == nil || now != pending {
+		if now := e.hasPendingWork(); timer == nil || now != pending {
 			pause := max(0, nextFull.Sub(e.Now()))
-			if pending = now; pending {
+			pending = now
+			if pending {
 				pause = min(pause, retry)
 			}
 			e.Health.SetNextPass(e.Now().Add(pause))
@@ -222,4 +223,10 @@ func (e *Engine) prune(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// hasPendingWork reports whether something awaits a change that no event announces.
+func (e *Engine) hasPendingWork() bool {
+	hasUnsettledVolumes := len(e.Health.Pending()) > 0 || len(e.Layers.Pending()) > 0
+	return hasUnsettledVolumes || e.Tracker.InTransition() || e.Monitor.Undecided()
 }

@@ -107,10 +107,11 @@ func (aq *Acquirer) undoHolds(ctx context.Context, all []Acquired) {
 					tx.Apply(hold.Rollback, h)
 				}
 			}
+			lackedItsLock := activeWithoutLock(t.before) && aq.Locks.For(t.vg).Capabilities().Lockd
 			switch {
 			case t.oldHold != nil:
 				tx.Apply(hold.Rollback, *t.oldHold)
-			case t.before.Is(model.ModeOff) || t.coHeld || activeWithoutLock(t.before) && aq.Locks.For(t.vg).Capabilities().Lockd:
+			case t.before.Is(model.ModeOff) || t.coHeld || lackedItsLock:
 				// Reconciliation deactivates the volume, and retries if that fails.
 				tx.Apply(hold.Release, tx.Apply(hold.Rollback, t.hold))
 			default:

@@ -81,7 +81,9 @@ func contend(a, b model.Need, before inventory.Observation) bool {
 		return false
 	}
 	state := before.OfVolume(a.Volume)
-	return a.Mode() != model.ModeSH || b.Mode() != model.ModeSH || !state.Is(model.ModeOff) && !state.Is(model.ModeSH)
+	bothShare := a.Mode() == model.ModeSH && b.Mode() == model.ModeSH
+	needsNoConversion := state.Is(model.ModeOff) || state.Is(model.ModeSH)
+	return !bothShare || !needsNoConversion
 }
 
 // each applies a step to the members that have not failed, on behalf of each one's cause.

@@ -171,7 +171,8 @@ func (cm *ClaimProtocol) recordClaims(asked []model.Hold) (change journal.HoldCh
 	change = cm.Holds.Update(func(tx *hold.Tx) {
 		for _, h := range asked {
 			now, ok := tx.Get(h.Owner, h.Volume)
-			if !ok || now.Phase != h.Phase || now.Since != h.Since || now.Wanted() != h.Wanted() {
+			isUnchanged := now.Phase == h.Phase && now.Since == h.Since && now.Wanted() == h.Wanted()
+			if !ok || !isUnchanged {
 				err = api.Errorf(api.KindInUse, "%s was released on this host while its claim was pending; try again", h.Name)
 				return
 			}
@@ -266,7 +267,8 @@ func (cm *ClaimProtocol) Negotiate(ctx context.Context, vg string) {
 	var due []target
 	var intents []locking.Intent
 	for _, j := range cm.Reconciler.targets(vg, now) {
-		if j.want != model.ModeOff && j.due() && !j.have.Lock.Covers(j.want) && !cm.beingClaimed(j.holds) {
+		lacksClaim := j.want != model.ModeOff && !j.have.Lock.Covers(j.want)
+		if lacksClaim && j.due() && !cm.beingClaimed(j.holds) {
 			due = append(due, j)
 			intents = append(intents, locking.Intent{Volume: j.volume, Mode: j.want})
 		}

@@ -174,7 +174,8 @@ func (co *Commands) NoteAcquired(ctx context.Context, w Work, vols ...model.Volu
 func (co *Commands) hasJustAcquired(ctx context.Context, w Work, v model.Volume, role model.Role) bool {
 	_, _, noted := view.Peek[bool](ctx, acquisition{w.Owner(), v.ID}, view.Stamp{At: co.Catalog.Uptime()})
 	return noted && slices.ContainsFunc(co.Holds.HoldsOf(v.ID), func(h model.Hold) bool {
-		return h.Owner == w.Owner() && h.Phase == model.PhaseHeld && h.Mode == model.ModeEX && h.Role == role
+		isExclusive := h.Phase == model.PhaseHeld && h.Mode == model.ModeEX
+		return h.Owner == w.Owner() && isExclusive && h.Role == role
 	})
 }
 
@@ -253,7 +254,8 @@ func (co *Commands) RetainVolume(ctx context.Context, w Work, v model.Volume) {
 	co.Links.Prepare(w.Context(ctx), w.Key, co.Holds.Where(func(h model.Hold) bool { return h.Owner == w.Owner() && h.Volume == v.ID }))
 	co.Holds.Commit(ctx, func(tx *hold.Tx) {
 		h, ok := tx.Get(w.Owner(), v.ID)
-		if ok && h.Phase == model.PhaseHeld && h.Mode == model.ModeEX && !co.Signals.ShuttingDown.Load() {
+		isExclusive := ok && h.Phase == model.PhaseHeld && h.Mode == model.ModeEX
+		if isExclusive && !co.Signals.ShuttingDown.Load() {
 			tx.Retain(h)
 		}
 	})

@@ -56,7 +56,9 @@ func (aq *Acquirer) checkUnchangedSinceSave(ctx context.Context, t Request, need
 	for _, n := range needs {
 		v := n.Volume
 		history, ok := aq.Locks.For(v.VG).(locking.OwnerHistory)
-		if !ok || n.Role != model.RoleWritable || !v.HasLock() || v.LockLV != v.ID.LV || v.HasTag(model.TagAnyMemory) {
+		hasOwnLock := v.HasLock() && v.LockLV == v.ID.LV
+		mustBeUnchanged := n.Role == model.RoleWritable && !v.HasTag(model.TagAnyMemory)
+		if !ok || !hasOwnLock || !mustBeUnchanged {
 			continue
 		}
 		last, self, err := history.LastOwner(ctx, v)

@@ -45,7 +45,8 @@ func (aq *Acquirer) requestRelease(ctx context.Context, needs []model.Need, refu
 			return refused
 		}
 		for _, h := range holders {
-			if h.Self || n.Role.Mode() == model.ModeSH && h.Mode == model.ModeSH {
+			bothShare := n.Role.Mode() == model.ModeSH && h.Mode == model.ModeSH
+			if h.Self || bothShare {
 				continue
 			}
 			if h.State != model.HostLive || h.Host == "" {

@@ -30,7 +30,8 @@ func (vf *Verifier) usedBy(v model.Volume) string {
 func (vf *Verifier) refuseReadOnly(ctx context.Context, vols []model.Volume, now inventory.Observation) error {
 	written := map[model.VolumeID]bool{}
 	for h := range vf.Holds.All() {
-		if model.IsGuest(h.Owner) && h.Phase != model.PhaseEnding && (h.Role == model.RoleWritable || h.Role == model.RoleShareable) {
+		isWrittenDisk := h.Role == model.RoleWritable || h.Role == model.RoleShareable
+		if model.IsGuest(h.Owner) && h.Phase != model.PhaseEnding && isWrittenDisk {
 			written[h.Volume] = true
 		}
 	}
@@ -67,7 +68,8 @@ func (vf *Verifier) openUnheld(ctx context.Context, owner string, needs []model.
 		// Retained and releasing holds have no legitimate user. The opener may be a QEMU that libvirt has lost track
 		// of.
 		used := func(h model.Hold) bool {
-			return h.Volume == n.Volume.ID && h.Owner != model.OwnerRetained && h.Phase != model.PhaseEnding && !hold.Yields(h, owner, n)
+			hasUser := h.Owner != model.OwnerRetained && h.Phase != model.PhaseEnding
+			return h.Volume == n.Volume.ID && hasUser && !hold.Yields(h, owner, n)
 		}
 		if !before.OfVolume(n.Volume).Active || vf.Holds.Any(used) {
 			continue

@@ -158,7 +158,8 @@ func (lp *LockdProtocol) restoreModes(ctx context.Context, all []Acquired) {
 	}
 	for _, t := range all {
 		back := t.before.Lock
-		if !t.before.Active || t.before.Orphan || back == model.ModeOff || now.OfVolume(t.volume) == t.before {
+		wasLocked := t.before.Active && !t.before.Orphan && back != model.ModeOff
+		if !wasLocked || now.OfVolume(t.volume) == t.before {
 			continue
 		}
 		vols := []model.Volume{t.volume}

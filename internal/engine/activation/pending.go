@@ -37,7 +37,9 @@ func (rc *Reconciler) pendingSince(j target) time.Time {
 	since := rc.Now()
 	for _, h := range j.holds {
 		ended := h.Phase == model.PhaseHeld && j.have.Is(model.ModeSH) && rc.History.Reached(h.Owner, model.StepSwitched, model.StepTakenBack)
-		if at := time.UnixMilli(h.Since); h.Since > 0 && at.Before(since) && (ended || j.want == model.ModeOff) {
+		at := time.UnixMilli(h.Since)
+		isEarlier := h.Since > 0 && at.Before(since)
+		if isEarlier && (ended || j.want == model.ModeOff) {
 			since = at
 		}
 	}

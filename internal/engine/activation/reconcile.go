@@ -108,22 +108,29 @@ func (rc *Reconciler) reconcileLocked(ctx context.Context, vg string) {
 	rc.Health.SetVG(vg, nil)
 	notified := map[model.Grant]bool{}
 	rc.settle(ctx, targets, notified)
-	// Under the VG lock, the latest observation stays valid. nil means that there is none.
-	last := rc.deactivate(ctx, due[model.ModeOff], &now, notified)
-	last = rc.Protocols.For(vg).converge(ctx, model.ModeEX, due[model.ModeEX], last)
-	last = rc.Protocols.For(vg).converge(ctx, model.ModeSH, due[model.ModeSH], last)
-	if last == nil {
-		if now, err = rc.Observer.Observe(ctx); err != nil {
-			rc.Health.SetVG(vg, err)
-			return
-		}
-		last = &now
+
+	after, err := rc.change(ctx, vg, due, now, notified)
+	if err != nil {
+		rc.Health.SetVG(vg, err)
+		return
 	}
-	now = *last
-	rc.Observer.Store(vg, now)
-	targets = rc.targets(vg, now)
-	rc.settle(ctx, targets, notified)
-	rc.reportPending(rc.targets(vg, now), nil)
+	rc.Observer.Store(vg, after)
+	rc.settle(ctx, rc.targets(vg, after), notified)
+	rc.reportPending(rc.targets(vg, after), nil)
+}
+
+// change brings volumes to the modes that are due, and returns the state of the host afterwards. Under the VG lock, an
+// observation stays valid until the next change. Each step therefore passes on its last one, or nil if it could not make one.
+func (rc *Reconciler) change(
+	ctx context.Context, vg string, due map[model.LockMode][]target, before inventory.Observation, notified map[model.Grant]bool,
+) (inventory.Observation, error) {
+	afterReleases := rc.deactivate(ctx, due[model.ModeOff], &before, notified)
+	afterExclusive := rc.Protocols.For(vg).converge(ctx, model.ModeEX, due[model.ModeEX], afterReleases)
+	afterShared := rc.Protocols.For(vg).converge(ctx, model.ModeSH, due[model.ModeSH], afterExclusive)
+	if afterShared == nil {
+		return rc.Observer.Observe(ctx)
+	}
+	return *afterShared, nil
 }
 
 // dropInactive drops holds in a VG that has no lockspace and no active volumes. Operator holds are dropped only if the

@@ -73,7 +73,8 @@ func (rv *Recovery) resolve(ctx context.Context, c journal.OpenCommand, now inve
 			c.Targets[i].LockLV = rv.lockOf(v)
 			a := now.OfVolume(c.Targets[i])
 			// Without lvmlockd, only the device shows the result.
-			done = done && (a.Is(want) || local && a.Active)
+			hasReached := a.Is(want) || (local && a.Active)
+			done = done && hasReached
 		}
 		r.Outcome = "state after recovery: " + now.Describe(c.Targets)
 		if done {

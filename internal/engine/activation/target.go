@@ -77,5 +77,7 @@ func (j target) due() bool {
 // lost reports whether a command's volume was deactivated or lost its lock. Others may have written it since, so it
 // must not be reacquired silently.
 func (j target) lost(h model.Hold) bool {
-	return hold.IsCommand(h) && h.Phase == model.PhaseHeld && j.lockd && (j.have.Is(model.ModeOff) || activeWithoutLock(j.have))
+	isHeldByCommand := hold.IsCommand(h) && h.Phase == model.PhaseHeld
+	hasNoLock := j.have.Is(model.ModeOff) || activeWithoutLock(j.have)
+	return isHeldByCommand && j.lockd && hasNoLock
 }

@@ -72,7 +72,8 @@ func (tf *Transfers) ReleaseIdle(ctx context.Context, req api.ReleaseRequest) (a
 	held, err := tf.releasable(v, was, req.Transfer)
 	// Retained volumes in the same thin pool would keep the common lock.
 	given := func(h model.Hold) bool {
-		return h.Volume == v.ID && hold.Idle(h) || h.Owner == model.OwnerRetained && h.LockLV == v.LockLV
+		keepsCommonLock := h.Owner == model.OwnerRetained && h.LockLV == v.LockLV
+		return keepsCommonLock || (h.Volume == v.ID && hold.Idle(h))
 	}
 	if err == nil && was.Is(model.ModeOff) && v.LockLV != v.ID.LV {
 		tf.Holds.ApplyWhere(ctx, hold.Release, given)

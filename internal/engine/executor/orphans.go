@@ -18,7 +18,8 @@ func (ex *Executor) AwaitOrphans(ctx context.Context, only string) {
 	}
 	deadline := ex.Now().Add(ex.Settings().CommandTimeout)
 	for _, c := range open {
-		if c.BootID != ex.BootID || only != "" && (len(c.Targets) == 0 || c.Targets[0].VG != only) {
+		isSelected := only == "" || (len(c.Targets) > 0 && c.Targets[0].VG == only)
+		if c.BootID != ex.BootID || !isSelected {
 			continue
 		}
 		if c.PID == 0 { // the daemon may have died before it journalled the PID

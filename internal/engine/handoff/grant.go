@@ -28,7 +28,8 @@ func Stale(h model.Hold) bool {
 // of a post-copy migration, but the recovery phases identify it.
 func Granted(g model.Grant, job running.Job) bool {
 	recovering := job.Phase == "postcopy_failed" || strings.HasSuffix(job.Phase, "_resume")
-	return job.Async == running.JobOut && !Cancelled(job) && (recovering || strings.HasSuffix(g.ID, startOf(job)))
+	isMigrating := job.Async == running.JobOut && !Cancelled(job)
+	return isMigrating && (recovering || strings.HasSuffix(g.ID, startOf(job)))
 }
 
 // Cancelled reports whether libvirt has given up a migration, and only has to resume the source. A post-copy migration
@@ -59,7 +60,8 @@ func MigrationOver(h model.Hold, g running.Guest) bool {
 	case model.PhaseIncoming:
 		// libvirt removes the job before it destroys the guest of a failed migration. A guest that has arrived runs, or
 		// is paused for another reason.
-		ends := g.State == "shutdown" || g.State == "paused" && (g.Reason == "migration" || g.Reason == "starting up")
+		hasNotArrived := g.State == "paused" && (g.Reason == "migration" || g.Reason == "starting up")
+		ends := g.State == "shutdown" || hasNotArrived
 		return g.Job.Async != running.JobIn && h.Attempt.Seen && !ends
 	case model.PhaseHeld, model.PhaseEnding:
 	}

@@ -112,7 +112,11 @@ func (hs *History) AddStep(ctx context.Context, uuid string, step model.Step, de
 func (hs *History) addStepAt(ctx context.Context, uuid, attempt string, step model.Step, detail string, at int64) {
 	hs.mu.Lock()
 	s := hs.open[uuid]
-	if s == nil || s.has(step) || attempt != "" && (s.Attempt != attempt || s.busy) {
+	if s == nil || s.has(step) {
+		hs.mu.Unlock()
+		return
+	}
+	if isOutdated := attempt != "" && (s.Attempt != attempt || s.busy); isOutdated {
 		hs.mu.Unlock()
 		return
 	}

@@ -89,14 +89,16 @@ func Yields(h model.Hold, owner string, n model.Need) bool {
 	case model.IsProcess(h.Owner):
 		return model.IsGuest(owner) && h.Role.Mode() == model.ModeEX
 	}
-	return h.Owner == model.OwnerOperator && (model.IsGuest(owner) || model.IsProcess(owner)) && exclusive(h, n)
+	isGuestOrProcess := model.IsGuest(owner) || model.IsProcess(owner)
+	return h.Owner == model.OwnerOperator && isGuestOrProcess && exclusive(h, n)
 }
 
 // TakeOver deletes and returns the operator's hold that a guest's need replaces. That hold would otherwise block the
 // guest's migration, and its next start on another host. A block job only borrows its target.
 func (tx *Tx) TakeOver(owner string, n model.Need) (model.Hold, bool) {
 	h, ok := tx.Get(model.OwnerOperator, n.Volume.ID)
-	if !ok || !model.IsGuest(owner) || n.Role == model.RoleMirror || !exclusive(h, n) {
+	isGuestsDisk := model.IsGuest(owner) && n.Role != model.RoleMirror
+	if !ok || !isGuestsDisk || !exclusive(h, n) {
 		return model.Hold{}, false
 	}
 	tx.Delete(h)

@@ -116,7 +116,9 @@ func (l Observation) Started(vg string) bool { return l.Usable(vg) == nil }
 func (l Observation) actual(vg string, id model.VolumeID, lockLV string) model.Actual {
 	a := model.Actual{Lock: model.ModeOff}
 	_, a.Active = l.Devices[id.DMUUID()]
-	if mode, ok := l.Locks.VGs[vg].Locks[lockLV]; ok && (lockLV == id.LV || a.Active || !l.inUse(model.VolumeID{VG: id.VG, LV: lockLV})) {
+	mode, isLocked := l.Locks.VGs[vg].Locks[lockLV]
+	usesLock := lockLV == id.LV || a.Active
+	if isLocked && (usesLock || !l.inUse(model.VolumeID{VG: id.VG, LV: lockLV})) {
 		a.Lock = mode
 	}
 	for _, o := range l.Locks.Orphans {
@@ -197,7 +199,8 @@ const recentMaxAge = 2 * time.Second
 func (ob *Observer) Recent(ctx context.Context) (Observation, error) {
 	ob.mu.Lock()
 	newest := ob.newest
-	good := newest != nil && len(newest.Claimed) == 0 && ob.Uptime()-newest.At < recentMaxAge && maps.Equal(newest.versions, ob.Queues.Versions())
+	isRecent := newest != nil && ob.Uptime()-newest.At < recentMaxAge
+	good := isRecent && len(newest.Claimed) == 0 && maps.Equal(newest.versions, ob.Queues.Versions())
 	ob.mu.Unlock()
 	if good {
 		return *newest, nil

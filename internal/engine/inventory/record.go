@@ -16,8 +16,11 @@ func (ct *Catalog) CachedRecord(uuid string) (record model.Volume, found bool) {
 	defer ct.mu.Unlock()
 	for _, inv := range ct.listed {
 		v := inv.ByName[model.RecordLV(uuid)]
-		if v.HasTag(model.TagRegistered) && !ct.displaced(v) && (!found || record.Retired() || v.CopyOf(record)) {
-			record, found = v, true
+		isInForce := v.HasTag(model.TagRegistered) && !ct.displaced(v)
+		outranks := !found || record.Retired() || v.CopyOf(record)
+		if isInForce && outranks {
+			record = v
+			found = true
 		}
 	}
 	return record, found
@@ -48,7 +51,8 @@ func (ct *Catalog) CachedRenewals() []model.Volume {
 func (ct *Catalog) MovedRecord(ctx context.Context, uuid, from string) (_ model.Volume, found bool, _ error) {
 	all, err := ct.ManagedVolumes(ctx)
 	for _, v := range all {
-		if v.VG != from && v.LV == model.RecordLV(uuid) && v.HasTag(model.TagRegistered) && !v.Retired() {
+		isCurrentRecord := v.LV == model.RecordLV(uuid) && v.HasTag(model.TagRegistered) && !v.Retired()
+		if isCurrentRecord && v.VG != from {
 			return v, true, nil
 		}
 	}

@@ -163,7 +163,9 @@ func (rs *Resolver) needFor(inv *Listing, im *Image) (model.Need, bool, error) {
 	}
 	v, ok := inv.ByName[ref.LV]
 	// Only current metadata proves absence, and libvirt would open a stale device.
-	if im.Absent = !ok && im.Droppable && !inv.Unlocked && !rs.mayBeActive(ref); im.Absent {
+	isProvenMissing := !ok && !inv.Unlocked
+	im.Absent = isProvenMissing && im.Droppable && !rs.mayBeActive(ref)
+	if im.Absent {
 		return model.Need{}, false, nil
 	}
 	if !ok {

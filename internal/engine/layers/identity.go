@@ -11,7 +11,8 @@ import (
 // that, so a failure is only logged.
 func (gu *Guard) passIdentity(ctx context.Context, c change, chain []layer, e edit) {
 	retires := slices.Contains(e.add, model.TagSuperseded) || slices.Contains(e.add, model.TagFrozen)
-	if !retires || len(chain) == 0 || chain[0].depth != 0 || chain[0].Template() {
+	hasOwnTopVolume := len(chain) > 0 && chain[0].depth == 0 && !chain[0].Template()
+	if !retires || !hasOwnTopVolume {
 		return
 	}
 	former, err := gu.Resolver.Catalog.ResolveName(ctx, e.volume.Name())

@@ -128,7 +128,8 @@ func (li *Links) UnsafePulls(d *domain.Domain) (jobs []domain.Job) {
 	for _, top := range li.topImages(d) {
 		v, _ := li.Resolver.Catalog.LastListed(top.volume)
 		link, found, err := storage.LinkOf(v)
-		inForce := err == nil && found && (!link.Entrusted || li.knownMarked(d.UUID, v))
+		hasLink := err == nil && found
+		inForce := hasLink && (!link.Entrusted || li.knownMarked(d.UUID, v))
 		if top.disk.Job.Type == "pull" && !inForce {
 			jobs = append(jobs, top.disk.Job)
 		}

@@ -78,7 +78,10 @@ func (li *Links) Prepare(ctx context.Context, key string, holds []model.Hold) {
 		v, listed := li.Resolver.Catalog.LastListed(h.Target())
 		isNewImage := listed && v.HasTag(model.TagCommand+key) && v.Format() == storage.Qcow2
 		isIdle := h.Phase == model.PhaseHeld && h.Mode == model.ModeEX && !li.usedByGuest(h.Volume)
-		if isNewImage && isIdle && storage.CanHaveLink(v) && !v.HasTag(model.TagScratch) && li.taggable(v) {
+		if !isNewImage || !isIdle {
+			continue
+		}
+		if storage.CanHaveLink(v) && !v.HasTag(model.TagScratch) && li.taggable(v) {
 			tolerate.Warn(ctx, "record the backing image of "+v.Name(), li.prepare(view.New(ctx), v))
 		}
 	}

@@ -27,7 +27,8 @@ func guarded(disk domain.Disk) bool {
 func (gu *Guard) changes(owner string, live *domain.Domain) (all []change) {
 	holds := gu.Holds.Where(func(h model.Hold) bool {
 		arriving := h.Phase == model.PhaseIncoming && !h.Attempt.Seen
-		return h.Owner == owner && h.Position.Disk != "" && h.Phase != model.PhaseEnding && !arriving
+		isInUse := h.Phase != model.PhaseEnding && !arriving
+		return h.Owner == owner && h.Position.Disk != "" && isInUse
 	})
 	if len(holds) == 0 {
 		return nil

@@ -48,7 +48,8 @@ func (s Start) currentBelow(rs *inventory.Resolver, disk string, outdated []mode
 		isOutdated := isAmong(outdated, Name(rs, im.Source))
 		if im.Managed {
 			v := rs.Catalog.Latest(im.Need.Volume)
-			return im, !isOutdated && !v.Retired() && !v.Template() && !v.HasSwitchOf(s.UUID)
+			wasLeft := isOutdated || v.Retired() || v.HasSwitchOf(s.UUID)
+			return im, !wasLeft && !v.Template()
 		}
 		if !isOutdated {
 			return im, true

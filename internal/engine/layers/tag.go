@@ -56,8 +56,11 @@ func (gu *Guard) tag(ctx context.Context, c change) error {
 func (gu *Guard) commanded(uuid string, holds []model.Hold) bool {
 	return gu.Holds.Any(func(h model.Hold) bool {
 		_, guest, _ := model.CommandOf(h.Owner)
-		return guest == uuid && h.Phase != model.PhaseEnding && !model.IsRegistry(h.Owner) &&
-			(h.Target().LV == model.RecordLV(uuid) || slices.ContainsFunc(holds, func(o model.Hold) bool { return o.Volume == h.Volume }))
+		worksOnGuest := guest == uuid && h.Phase != model.PhaseEnding && !model.IsRegistry(h.Owner)
+		if !worksOnGuest {
+			return false
+		}
+		return h.Target().LV == model.RecordLV(uuid) || slices.ContainsFunc(holds, func(o model.Hold) bool { return o.Volume == h.Volume })
 	})
 }
 
@@ -103,7 +106,8 @@ type edit struct {
 // edits lists the tag changes for a disk. Those that forbid a start come before those that allow one.
 func edits(c change, chain []layer) (all []edit) {
 	// A definition whose top layer was the target of a commit during this run records a pivot.
-	c.live = c.live || c.pivotedDown(chain) && chain[0].HasTag(model.TagModified) && !chain[0].HasTag(model.TagSuperseded)
+	recordsPivot := c.pivotedDown(chain) && chain[0].HasTag(model.TagModified) && !chain[0].HasTag(model.TagSuperseded)
+	c.live = c.live || recordsPivot
 	if !c.live && slices.ContainsFunc(chain, func(l layer) bool { return l.HasTag(model.TagSuperseded) }) {
 		return nil // the definition is out of date
 	}

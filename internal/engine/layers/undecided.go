@@ -56,7 +56,8 @@ type Circumstances struct {
 func (s Start) writes(rs *inventory.Resolver, name model.ImageName, disk string) bool {
 	return slices.ContainsFunc(s.Images, func(im inventory.Image) bool {
 		writable := im.Role == model.RoleWritable || im.Role == model.RoleShareable
-		return writable && (disk == "" || im.Disk == disk) && Name(rs, im.Source) == name
+		isOfDisk := disk == "" || im.Disk == disk
+		return writable && isOfDisk && Name(rs, im.Source) == name
 	})
 }
 

@@ -167,8 +167,10 @@ func (ad *Adopter) needsNoAdmission(im newImage) bool {
 	}
 	return ad.Holds.Any(func(h model.Hold) bool {
 		_, guest, isCommand := model.CommandOf(h.Owner)
-		forGuest := guest == im.guest.UUID && h.Target().LV != model.RecordLV(guest) || guest == "" && preparesBackup(im.guest)
-		return isCommand && forGuest && model.NameImage(h.Name) == im.name && h.Wanted().Covers(im.Need.Role.Mode())
+		isForGuest := guest == im.guest.UUID && h.Target().LV != model.RecordLV(guest)
+		isForBackup := guest == "" && preparesBackup(im.guest)
+		holdsImage := isCommand && model.NameImage(h.Name) == im.name && h.Wanted().Covers(im.Need.Role.Mode())
+		return holdsImage && (isForGuest || isForBackup)
 	})
 }
 

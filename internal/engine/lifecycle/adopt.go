@@ -102,7 +102,11 @@ func (ad *Adopter) due(g running.Guest, always bool) (Document, bool) {
 		return doc, false
 	}
 	r := ad.Tracker.guest(g.UUID)
-	return doc, always || r.recheck || r.adopted == nil || *r.adopted != doc.key || ad.JobGuard.jobs.due(g.UUID, doc.key, doc.Domain.HasJobs())
+	hasChanged := r.adopted == nil || *r.adopted != doc.key
+	if always || r.recheck || hasChanged {
+		return doc, true
+	}
+	return doc, ad.JobGuard.jobs.due(g.UUID, doc.key, doc.Domain.HasJobs())
 }
 
 // vgsOf returns the managed VGs that a guest's disks name, without running LVM.

@@ -224,9 +224,13 @@ func (ad *Adopter) addMissing(tx *hold.Tx, a *adoption, missing []model.Need) (f
 // releaseUnused releases the holds that a running guest no longer needs.
 func (ad *Adopter) releaseUnused(tx *hold.Tx, a *adoption, needs []model.Need) {
 	for h := range tx.All() {
-		needed := slices.ContainsFunc(needs, func(n model.Need) bool { return n.Volume.ID == h.Volume }) ||
-			a.unresolved && slices.ContainsFunc(a.open, func(o model.Hold) bool { return o.Volume == h.Volume })
-		if h.Owner != a.guest.UUID || needed || a.awaits(h.Volume) || hold.StateOf(h) != hold.Active || !ad.Settings().Scope(h.VG()) {
+		isOwnActiveHold := h.Owner == a.guest.UUID && hold.StateOf(h) == hold.Active && ad.Settings().Scope(h.VG())
+		if !isOwnActiveHold {
+			continue
+		}
+		isNamed := slices.ContainsFunc(needs, func(n model.Need) bool { return n.Volume.ID == h.Volume })
+		mayBeUnresolvedDisk := a.unresolved && slices.ContainsFunc(a.open, func(o model.Hold) bool { return o.Volume == h.Volume })
+		if isNamed || mayBeUnresolvedDisk || a.awaits(h.Volume) {
 			continue
 		}
 		ad.Log.Info("running guest no longer uses a volume", "guest", h.Guest, "volume", h.Name)
@@ -237,10 +241,14 @@ func (ad *Adopter) releaseUnused(tx *hold.Tx, a *adoption, needs []model.Need) {
 // recoverGrant reconstructs a grant that the journal has lost: the guest is paused by a migration and shares a writable
 // volume with another host. That host is then queried before the volume becomes exclusive again.
 func (ad *Adopter) recoverGrant(ctx context.Context, g running.Guest, needs []model.Need, now inventory.Observation) (model.Grant, error) {
+	isPausedByMigration := g.State == "paused" && slices.Contains([]string{"migration", "post-copy", "post-copy failed"}, g.Reason)
+	if !isPausedByMigration || !quiet(g) {
+		return model.Grant{}, nil
+	}
 	shared := map[string][]model.Volume{}
-	byMigration := g.State == "paused" && slices.Contains([]string{"migration", "post-copy", "post-copy failed"}, g.Reason)
 	for _, n := range needs {
-		if v := n.Volume; byMigration && quiet(g) && n.Mode() == model.ModeEX && !now.Claimed[v.VG] && now.OfVolume(v).Lock == model.ModeSH {
+		v := n.Volume
+		if n.Mode() == model.ModeEX && !now.Claimed[v.VG] && now.OfVolume(v).Lock == model.ModeSH {
 			shared[v.VG] = append(shared[v.VG], v)
 		}
 	}
@@ -265,7 +273,8 @@ func (ad *Adopter) openUnnamed(ctx context.Context, g running.Guest, needs []mod
 	admitted := ad.Tracker.guest(g.UUID).admissions
 	left := slices.DeleteFunc(ad.Holds.HoldsBy(g.UUID), func(h model.Hold) bool {
 		named := slices.ContainsFunc(needs, func(n model.Need) bool { return n.Volume.ID == h.Volume })
-		return named || admitted.awaits(h.Volume) || h.Phase == model.PhaseEnding || !h.Attempt.Seen || !ad.Settings().Scope(h.VG())
+		wasInUse := h.Phase != model.PhaseEnding && h.Attempt.Seen && ad.Settings().Scope(h.VG())
+		return named || admitted.awaits(h.Volume) || !wasInUse
 	})
 	if len(left) == 0 {
 		return nil, nil
@@ -276,7 +285,8 @@ func (ad *Adopter) openUnnamed(ctx context.Context, g running.Guest, needs []mod
 
 // quiet reports whether no libvirt job could be changing a guest's disks.
 func quiet(g running.Guest) bool {
-	return (g.Job.Async == "" || g.Job.Async == "none") && (g.Job.Type == "" || g.Job.Type == "none") && !g.BlockJobs
+	isNone := func(job string) bool { return job == "" || job == "none" }
+	return isNone(g.Job.Async) && isNone(g.Job.Type) && !g.BlockJobs
 }
 
 // restoreRoles gives the targets of finished jobs their new role, so that the base of a commit becomes shared again.
@@ -284,10 +294,12 @@ func restoreRoles(tx *hold.Tx, a *adoption, needs []model.Need) {
 	uuid := a.guest.UUID
 	for _, n := range needs {
 		h, _ := tx.Get(uuid, n.Volume.ID)
-		if h.Phase != model.PhaseHeld || h.Role != model.RoleMirror || n.Role == h.Role || a.awaits(h.Volume) {
+		wasJobTarget := h.Phase == model.PhaseHeld && h.Role == model.RoleMirror
+		if !wasJobTarget || n.Role == h.Role || a.awaits(h.Volume) {
 			continue
 		}
-		h.Role, h.Mode = n.Role, n.Mode()
+		h.Role = n.Role
+		h.Mode = n.Mode()
 		tx.Amend(h)
 		tx.TakeOver(uuid, n) // the target of a pivot
 	}
@@ -306,11 +318,14 @@ func restorePositions(tx *hold.Tx, uuid string, needs []model.Need) {
 // adoption. A volume with other owners is open anyway and proves nothing.
 func renamedUnder(holds hold.Set, n model.Need, open []model.Hold, same bool) error {
 	for _, h := range open {
-		others := false
+		hasOtherOwner := false
 		for o := range holds.All() {
-			others = others || o.Volume == h.Volume && o.Owner != h.Owner && o.Phase != model.PhaseEnding
+			if o.Volume == h.Volume && o.Owner != h.Owner && o.Phase != model.PhaseEnding {
+				hasOtherOwner = true
+			}
 		}
-		if !others && h.Volume.VG == n.Volume.ID.VG && (same || h.Name == n.Volume.Name()) {
+		tookItsPlace := h.Volume.VG == n.Volume.ID.VG && (same || h.Name == n.Volume.Name())
+		if tookItsPlace && !hasOtherOwner {
 			return api.Errorf(api.KindLocking, "%s is not the volume that the guest was started with (UUID %s), which has been renamed; "+
 				"restore the original name, or shut down the guest", n.Volume.Name(), h.Volume.LV)
 		}
@@ -322,7 +337,9 @@ func renamedUnder(holds hold.Set, n model.Need, open []model.Hold, same bool) er
 func lacking(holds hold.Set, owner string, needs []model.Need) (missing []model.Need) {
 	for _, n := range needs {
 		h, ok := holds.Get(owner, n.Volume.ID)
-		if !ok || h.Phase == model.PhaseEnding || !h.Mode.Covers(n.Mode()) || !h.Role.Mode().Covers(n.Role.Mode()) {
+		isHeld := ok && h.Phase != model.PhaseEnding
+		suffices := h.Mode.Covers(n.Mode()) && h.Role.Mode().Covers(n.Role.Mode())
+		if !isHeld || !suffices {
 			missing = append(missing, n)
 		}
 	}

@@ -35,7 +35,9 @@ func (t *jobTracker) due(uuid, key string, hasJobs bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	last, tracked := t.verified[uuid]
-	if last == key && hasJobs || !tracked && !hasJobs {
+	areVerified := hasJobs && last == key
+	hasHadNone := !hasJobs && !tracked
+	if areVerified || hasHadNone {
 		return false
 	}
 	t.verified[uuid] = ""

@@ -117,8 +117,9 @@ func (jg *JobGuard) jobTargets(uuid string, disk domain.Disk) []inventory.Image 
 func (jg *JobGuard) commandTarget(uuid string, job domain.Job, ref domain.Ref) bool {
 	return len(jg.Holds.Where(func(h model.Hold) bool {
 		_, guest, isCommand := model.CommandOf(h.Owner)
-		return isCommand && h.Name == ref.VG+"/"+ref.LV && h.Wanted() == model.ModeEX &&
-			(guest == uuid || guest == "" && job.Type == domain.JobBackup)
+		holdsTarget := h.Name == ref.VG+"/"+ref.LV && h.Wanted() == model.ModeEX
+		isForGuest := guest == uuid || (guest == "" && job.Type == domain.JobBackup)
+		return isCommand && holdsTarget && isForGuest
 	})) > 0
 }
 

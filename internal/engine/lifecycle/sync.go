@@ -43,7 +43,8 @@ func (tr *Tracker) syncWith(ctx context.Context, s Snapshot, only string) {
 	var back []model.Hold
 	tr.Holds.Commit(ctx, func(tx *hold.Tx) {
 		for h := range tx.All() {
-			if !model.IsGuest(h.Owner) || h.Phase == model.PhaseEnding || only != "" && h.Owner != only {
+			isSelected := only == "" || h.Owner == only
+			if !model.IsGuest(h.Owner) || h.Phase == model.PhaseEnding || !isSelected {
 				continue
 			}
 			r := tr.recordOf(tx.Set, h.Owner)
@@ -133,7 +134,9 @@ func (tr *Tracker) assess(h model.Hold, r *guestRecord, snap running.Snapshot) a
 // retain keeps the exclusive lock of a stopped guest if retention is configured and possible, and reports whether it
 // did.
 func (tr *Tracker) retain(tx *hold.Tx, h model.Hold) bool {
-	if !tr.Settings().Retain || !tr.Locks.For(h.VG()).Capabilities().Retention || tr.Signals.ShuttingDown.Load() || hold.StateOf(h) != hold.Active || h.Role != model.RoleWritable || h.Mode != model.ModeEX {
+	hostRetains := tr.Settings().Retain && tr.Locks.For(h.VG()).Capabilities().Retention && !tr.Signals.ShuttingDown.Load()
+	isOwnDisk := hold.StateOf(h) == hold.Active && h.Role == model.RoleWritable && h.Mode == model.ModeEX
+	if !hostRetains || !isOwnDisk {
 		return false
 	}
 	tx.Retain(h)

@@ -101,10 +101,12 @@ func (tr *Tracker) Stopping(uuid string) bool { return !tr.guest(uuid).stoppedAt
 func (tr *Tracker) InTransition() (busy bool) {
 	tr.Holds.View(func(holds hold.Set) {
 		for _, r := range tr.records {
-			busy = busy || !r.stoppedAt.IsZero() || !r.exitedAt.IsZero() || r.unconcluded
+			isStopping := !r.stoppedAt.IsZero() || !r.exitedAt.IsZero() || r.unconcluded
+			busy = busy || isStopping
 		}
 		for h := range holds.All() {
-			busy = busy || h.Phase == model.PhaseEnding || model.IsGuest(h.Owner) && !h.Attempt.Seen
+			isStarting := model.IsGuest(h.Owner) && !h.Attempt.Seen
+			busy = busy || isStarting || h.Phase == model.PhaseEnding
 		}
 	})
 	return busy
@@ -157,8 +159,9 @@ func (tr *Tracker) Prune(s Snapshot) {
 			if !r.newerThan(s) {
 				r.forgetImages()
 			}
-			starting := r.starts > 0 || len(r.unmanaged) > 0 && tr.Now().Sub(r.calledAt) < StartGrace
-			if !owners[uuid] && !starting && r.stoppedAt.IsZero() && !r.newerThan(s) {
+			starting := r.starts > 0 || (len(r.unmanaged) > 0 && tr.Now().Sub(r.calledAt) < StartGrace)
+			inTransition := starting || !r.stoppedAt.IsZero()
+			if !owners[uuid] && !inTransition && !r.newerThan(s) {
 				tr.pruned = max(tr.pruned, r.lastCall)
 				delete(tr.records, uuid)
 			}
@@ -213,7 +216,8 @@ func (tr *Tracker) endDecision(uuid string, allowed bool) journal.HoldChange {
 func (tr *Tracker) setUnmanaged(uuid string, placed []inventory.Image) {
 	var names []string
 	for _, im := range placed {
-		if im.LV && !im.Managed && !im.Absent && im.Ref.VG != "" {
+		isExistingVolume := im.LV && !im.Absent && im.Ref.VG != ""
+		if isExistingVolume && !im.Managed {
 			names = append(names, im.Ref.VG+"/"+im.Ref.LV)
 		}
 	}

@@ -22,7 +22,8 @@ func (ad *Adopter) checkWritable(ctx context.Context, im newImage) error {
 		uses := slices.ContainsFunc(other.Images(), func(o domain.Image) bool {
 			return layers.Name(ad.Resolver, o.Source) == im.name && o.Role != model.RoleShareable
 		})
-		if im.Managed && uses && (other.Target != disk.Target || depth == 0) {
+		isOwnLowerLayer := other.Target == disk.Target && depth != 0
+		if im.Managed && uses && !isOwnLowerLayer {
 			return fmt.Errorf("disk %s of the guest already uses it; choose another volume", other.Target)
 		}
 	}

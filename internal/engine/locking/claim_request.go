@@ -174,7 +174,9 @@ func onlyIntent(c api.Claim) bool { return c.Claimed == string(model.ModeOff) &&
 // compatible reports whether both hosts want only shared access, and the other has claimed what it uses.
 func compatible(mode model.LockMode, c api.Claim) bool {
 	ex := string(model.ModeEX)
-	return mode == model.ModeSH && c.Wanted != ex && c.Claimed != ex && (!c.Active || c.Claimed == string(model.ModeSH))
+	otherOnlyReads := c.Wanted != ex && c.Claimed != ex
+	hasClaimedItsUse := !c.Active || c.Claimed == string(model.ModeSH)
+	return mode == model.ModeSH && otherOnlyReads && hasClaimedItsUse
 }
 
 func claimRefusal(v model.Volume, host string, c api.Claim) error {

@@ -29,7 +29,8 @@ type Arrival struct {
 // provides reports whether an image is one of the prepared volumes.
 func (a Arrival) provides(im inventory.Image) bool {
 	path := "/dev/" + im.Need.Volume.Name()
-	return im.Managed && (slices.Contains(a.Templates, path) || slices.Contains(a.Disks, path) && im.Need.Volume.HasTag(model.TagCommand+a.Command))
+	isNewDisk := slices.Contains(a.Disks, path) && im.Need.Volume.HasTag(model.TagCommand+a.Command)
+	return im.Managed && (isNewDisk || slices.Contains(a.Templates, path))
 }
 
 // Arrivals holds the announced migrations. A restart forgets them, so that the hooks refuse those migrations.

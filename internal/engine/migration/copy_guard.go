@@ -68,7 +68,9 @@ func exportable(ctx context.Context, path string, s domain.Source) bool {
 		return s.Format == storage.Raw || s.Format == ""
 	}
 	h, err := storage.ReadHeader(ctx, path, s.Format)
-	return err == nil && !s.Sliced && h.Unrecognised == "" && h.Bitmaps == 0 && !slices.Contains(h.Options, "lazy_refcounts=on")
+	isUnderstood := err == nil && !s.Sliced && h.Unrecognised == ""
+	isWrittenAtOpen := h.Bitmaps > 0 || slices.Contains(h.Options, "lazy_refcounts=on")
+	return isUnderstood && !isWrittenAtOpen
 }
 
 // CheckCopiedDisks refuses, in the started hook, a migration that would copy a shared volume onto itself.

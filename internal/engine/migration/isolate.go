@@ -62,7 +62,8 @@ func (mo *Monitor) awaitsGate(stale model.Hold) bool {
 	snap, err := mo.Guests.Observe()
 	g := snap.ByUUID[stale.Owner]
 	isRecent := mo.Now().Sub(time.UnixMilli(stale.Since)).Abs() < gate.RestraintLimit
-	return err == nil && g.State == "paused" && handoff.Cancelled(g.Job) && isRecent
+	isBeingResumed := err == nil && g.State == "paused" && handoff.Cancelled(g.Job) // in doubt, isolate
+	return isBeingResumed && isRecent
 }
 
 // isolateOne loads an error table into the device of a hold. The table outlives the daemon and disappears on
@@ -76,7 +77,11 @@ func (mo *Monitor) isolateOne(ctx context.Context, h model.Hold) error {
 	defer unlock()
 	ctx = context.WithoutCancel(ctx)
 	// The state may have changed since the destination was queried.
-	if !mo.mayBeStale(h) || !mo.Holds.Unchanged(h) {
+	suspect, err := mo.mayBeStale(h)
+	if err != nil {
+		return err
+	}
+	if !suspect || !mo.Holds.Unchanged(h) {
 		return nil
 	}
 	table, name, err := mo.Verifier.TableOf(ctx, h)

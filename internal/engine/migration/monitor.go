@@ -86,8 +86,11 @@ func (mo *Monitor) checkAll(ctx context.Context) {
 			incoming[h.Owner] = true
 		case h.Phase == model.PhaseLent:
 			shared[h.Owner] = h
-		case h.Phase == model.PhaseHeld && h.Mode == model.ModeEX && (h.Claim == model.ModeSH || mo.Health.Volume(h.Volume).Conflict.State == model.HostLive):
-			contested[h.Owner] = h
+		case h.Phase == model.PhaseHeld && h.Mode == model.ModeEX:
+			isStillShared := h.Claim == model.ModeSH || mo.Health.Volume(h.Volume).Conflict.State == model.HostLive
+			if isStillShared {
+				contested[h.Owner] = h
+			}
 		}
 	}
 	mo.Destination.pruneConfirmed(incoming)

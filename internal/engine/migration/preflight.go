@@ -68,7 +68,7 @@ func (pf *Preflight) Blockers(ctx context.Context, g running.Guest, now inventor
 	}
 	why = append(why, fixed...)
 	why = append(why, pf.libvirtBlockers(g)...)
-	if exclusive && pf.Alone != nil {
+	if exclusive {
 		if reason := pf.Alone(ctx); reason != "" {
 			why = append(why, reason)
 		}

@@ -98,8 +98,13 @@ func (re *Responder) ranSince(ctx context.Context, q api.GuestQuery, present boo
 // defined returns the local definition of a guest, or nil if none can be found.
 func (re *Responder) defined(q api.GuestQuery) *domain.Domain {
 	all, err := re.Definitions()
+	if err != nil {
+		return nil
+	}
 	for _, d := range all {
-		if err == nil && (q.UUID != "" && d.UUID == q.UUID || (q.UUID == "" || d.Err != nil) && d.Name == q.Name) {
+		hasUUID := q.UUID != "" && d.UUID == q.UUID
+		onlyNameCanTell := q.UUID == "" || d.Err != nil
+		if hasUUID || (onlyNameCanTell && d.Name == q.Name) {
 			return d
 		}
 	}

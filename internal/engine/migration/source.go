@@ -83,7 +83,11 @@ func (src *Source) settlePrevious(ctx context.Context, uuid, peer string) error 
 		if h.Phase != model.PhaseLent {
 			continue
 		}
-		if src.Monitor.mayBeStale(h) {
+		suspect, err := src.Monitor.mayBeStale(h)
+		if err != nil {
+			return err
+		}
+		if suspect {
 			src.Monitor.checkStaleSource(ctx, uuid, h)
 			if src.Holds.Unchanged(h) || len(src.Monitor.staleHolds(uuid)) > 0 {
 				return api.Errorf(api.KindHeld, "guest %s was left paused on %s by its migration to %s; run 'virtlvm status' on the source host for instructions", message.Quote(h.Guest), src.Host, h.Grant.Peer)
@@ -166,7 +170,8 @@ func (src *Source) migratingOut(ctx context.Context, req api.LendRequest) (*runn
 			return nil, api.Errorf(api.KindUnknown, "cannot determine whether guest %s is migrating: its status file cannot be parsed", message.Quote(req.Guest))
 		case running.Alive:
 		}
-		if !listed || g.Job.Async != running.JobOut || g.Job.Flags&flagOffline != 0 || handoff.Cancelled(g.Job) {
+		isMigratingLive := g.Job.Async == running.JobOut && g.Job.Flags&flagOffline == 0 && !handoff.Cancelled(g.Job)
+		if !listed || !isMigratingLive {
 			return nil, nil //nolint:nilnil // as above
 		}
 		if g.Job.Phase != "" {

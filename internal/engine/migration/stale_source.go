@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/handoff"
+	"virtlvm/internal/engine/message"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/libvirt/gate"
 	"virtlvm/internal/libvirt/running"
@@ -55,7 +56,12 @@ func (mo *Monitor) stateOfSource(ctx context.Context, h model.Hold, d *gate.Depa
 // again. Otherwise nothing changes.
 func (mo *Monitor) checkStaleSource(ctx context.Context, uuid string, h model.Hold) {
 	topic := topicStaleSource + uuid
-	if !mo.mayBeStale(h) {
+	suspect, err := mo.mayBeStale(h)
+	if err != nil { // the volumes stay shared, and an alarm stays raised
+		mo.Log.Warn("cannot check the source of a migration", "err", err)
+		return
+	}
+	if !suspect {
 		mo.refreshStatus(ctx, h)
 		postCopy := mo.failedPostCopy(h)
 		aborted := mo.abortIfDestinationFailed(ctx, h)
@@ -268,7 +274,8 @@ func (mo *Monitor) regrant(ctx context.Context, asked model.Hold, grant model.Gr
 		for h := range tx.All() {
 			if h.Owner == asked.Owner && h.Mode == model.ModeEX {
 				holds = append(holds, h)
-				same = same || h.Volume == asked.Volume && h.Phase == asked.Phase && h.Grant == asked.Grant && h.Since == asked.Since
+				isUnchanged := h.Phase == asked.Phase && h.Grant == asked.Grant && h.Since == asked.Since
+				same = same || (h.Volume == asked.Volume && isUnchanged)
 			}
 		}
 		if !same || mo.History.AttemptOf(asked.Owner) != attempt {
@@ -306,17 +313,27 @@ func (mo *Monitor) reportStale(ctx context.Context, h model.Hold, peer string, t
 
 // mayBeStale reports whether a guest is known to be stale, or is paused here although the migration of its hold has
 // ended.
-func (mo *Monitor) mayBeStale(h model.Hold) bool {
+func (mo *Monitor) mayBeStale(h model.Hold) (bool, error) {
 	snap, err := mo.Guests.Observe()
+	if err != nil {
+		return false, fmt.Errorf("cannot determine the state of guest %s: %w", message.Quote(h.Guest), err)
+	}
 	g, listed := snap.ByUUID[h.Owner]
-	return err == nil && listed && g.Alive == running.Alive && (handoff.Stale(h) || handoff.Halted(g.State) && !handoff.Granted(h.Grant, g.Job))
+	if !listed || g.Alive != running.Alive {
+		return false, nil
+	}
+	wasLeftPaused := handoff.Halted(g.State) && !handoff.Granted(h.Grant, g.Job)
+	return handoff.Stale(h) || wasLeftPaused, nil
 }
 
 // Undecided reports whether a paused source awaits its destination's answer or locks. No local event announces that.
 func (mo *Monitor) Undecided() bool {
 	lent := mo.Holds.Where(func(h model.Hold) bool { return h.Phase == model.PhaseLent })
 	return mo.gateWaiting.Load() || slices.ContainsFunc(lent, func(h model.Hold) bool {
-		settled := handoff.Stale(h) && !mo.Restarts(h.Owner)
-		return !settled && mo.mayBeStale(h)
+		if isSettled := handoff.Stale(h) && !mo.Restarts(h.Owner); isSettled {
+			return false
+		}
+		suspect, err := mo.mayBeStale(h)
+		return suspect || err != nil // another pass may be able to tell
 	})
 }

@@ -53,7 +53,9 @@ func (c *Collector) Collect(ctx context.Context, cmd Command) error {
 	activated := func(v model.Volume) bool {
 		_, was := before[v.ID.DMUUID()]
 		_, is := after[v.ID.DMUUID()]
-		return is && !was && (cmd.LV == "" || cmd.LV == v.LV) && c.Scope.IsManaged(v.VG)
+		isOfCommand := cmd.LV == "" || cmd.LV == v.LV
+		isNew := is && !was
+		return isNew && isOfCommand && c.Scope.IsManaged(v.VG)
 	}
 	ctx = executor.WithCause(ctx, &executor.Cause{Text: "libvirt storage pool on " + cmd.VG})
 	var adopted []model.Volume

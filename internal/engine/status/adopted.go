@@ -29,7 +29,9 @@ func (rp *Reporter) identify(ctx context.Context, inv *inventory.Listing) {
 	for _, v := range inv.ByName {
 		_, incomplete := v.HasTagOf(model.TagIncomplete)
 		unattached := implied[v.ID] == nil && v.Format() == storage.Qcow2
-		if v.Thin() || v.Retired() || v.Template() || incomplete || !written[v.LV] && !unattached {
+		neverGrows := v.Retired() || v.Template() || incomplete
+		isTopImage := written[v.LV] || unattached
+		if v.Thin() || neverGrows || !isTopImage {
 			continue
 		}
 		start, _ := open(v.LV)(storage.Range{Length: 4096})                  //nolint:errcheck // an unreadable image counts as thick

@@ -43,7 +43,8 @@ func (rp *Reporter) unopened(ctx context.Context) []api.Incident {
 	var found []api.Incident
 	for _, u := range all {
 		ref, isLV, err := rp.Disks.Resolver.Resolve(domain.Source{Path: u.Path})
-		if err != nil || !isLV || ref.VG == "" || !rp.Scope.IsManaged(ref.VG) || reported[lvm.MapperName(ref.VG, ref.LV)] {
+		namesVolume := err == nil && isLV && ref.VG != ""
+		if !namesVolume || !rp.Scope.IsManaged(ref.VG) || reported[lvm.MapperName(ref.VG, ref.LV)] {
 			continue
 		}
 		reported[lvm.MapperName(ref.VG, ref.LV)] = true

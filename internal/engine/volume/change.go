@@ -105,7 +105,8 @@ func (ed *Editor) resizable(ctx context.Context, w activation.Work, v model.Volu
 	holds := ed.Holds.HoldsOf(v.ID)
 	ours := func(h model.Hold) bool { return h.Owner == w.Owner() }
 	users := func(h model.Hold) bool {
-		return ours(h) || model.IsGuest(h.Owner) && h.Phase == model.PhaseHeld && h.Mode == model.ModeEX
+		isWritingGuest := model.IsGuest(h.Owner) && h.Phase == model.PhaseHeld && h.Mode == model.ModeEX
+		return ours(h) || isWritingGuest
 	}
 	if !slices.ContainsFunc(holds, users) {
 		return api.Errorf(api.KindInUse, "cannot resize %s: it is not held by command %s or by a guest on this host", v.Name(), w.Key)

@@ -61,11 +61,13 @@ func (ed *Editor) CreateComplete(ctx context.Context, w activation.Work, name st
 		return model.Volume{}, err
 	}
 	v, created, err := ed.create(ctx, w, vg, lv, size, tags)
-	if err == nil && v.Size != size && (created || v.Size < size && !v.Thin()) { // an existing one may have been extended, or sized for other free space
-		err = api.Errorf(api.KindInternal, "%s was created with the wrong size: expected %d bytes, found %d", name, size, v.Size)
-	}
 	if err != nil {
 		return v, err
+	}
+	// An existing volume may have been extended, and a thin one may have been sized for other free space.
+	isTooSmall := v.Size < size && !v.Thin()
+	if isTooSmall || (created && v.Size != size) {
+		return v, api.Errorf(api.KindInternal, "%s was created with the wrong size: expected %d bytes, found %d", name, size, v.Size)
 	}
 	if created {
 		ed.Commands.NoteAcquired(ctx, w, v)

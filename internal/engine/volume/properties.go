@@ -36,7 +36,8 @@ func (ed *Editor) Inherit(ctx context.Context, w activation.Work, v model.Volume
 		return nil
 	}
 	err := ed.setProperties(w.Context(ctx), v, want)
-	if kind := api.KindOf(err); err == nil || ctx.Err() != nil || kind == api.KindUnknown || kind == api.KindStuck {
+	needsRetry := ctx.Err() != nil || api.KindOf(err) == api.KindUnknown || api.KindOf(err) == api.KindStuck
+	if err == nil || needsRetry {
 		return err
 	}
 	ed.Log.Warn("cannot give a volume the properties of its predecessor; set them with lvchange", "volume", v.Name(), "properties", want, "err", err)
