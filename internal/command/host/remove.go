@@ -12,13 +12,12 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
-	"virtlvm/internal/engine/env"
+	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lease"
 )
 
@@ -174,25 +173,16 @@ func (k remove) tag(ctx context.Context, host string) error {
 
 // tellAll has the live hosts forget the removed one.
 func (k remove) tellAll(ctx context.Context, p api.HostRemoveArgs) {
-	live := k.LiveHosts(ctx).Names
-	for i, err := range env.Map(live, func(host string) (err error) {
-		if host == k.Host {
-			_, err = k.answerForget(ctx, host, p)
-			return err
+	_, missing := hosts.Ask(ctx, hosts.All(ctx, k.Engine, k.Host), k.Peers, callForget, k.answerForget, p)
+	for _, m := range missing {
+		switch {
+		case m.Host == p.Host:
+		case m.Reason == hosts.Down:
+			api.Warn(ctx, api.WarnNotUpdated, m.Host,
+				"%s is down and keeps the keys of %s; repeat the command when it is back", m.Host, p.Host)
+		default:
+			api.Warn(ctx, api.WarnNotUpdated, m.Host, "on %s: %s; then repeat the command", m.Host, api.OneLine(m.Err.Error()))
 		}
-		return callForget.Send(ctx, k.Peers, host, p)
-	}) {
-		if api.Outdated(err) {
-			api.Warn(ctx, api.WarnOutdated, live[i], "%s runs an older release, which still lists %s and keeps its keys; "+
-				"upgrade it, and repeat the command", live[i], p.Host)
-		} else if err != nil {
-			api.Warn(ctx, api.WarnNotUpdated, live[i], "on %s: %s; then repeat the command", live[i], api.OneLine(err.Error()))
-		}
-	}
-	_, down, unread := k.Engine.Membership(ctx)
-	tolerate.Warn(ctx, "determine which hosts are down and keep the keys", unread)
-	for _, host := range without(down, p.Host) {
-		api.Warn(ctx, api.WarnNotUpdated, host, "%s is down and keeps the keys of %s; repeat the command when it is back", host, p.Host)
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
-	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/peer/hosts"
 )
 
 // drainState is what a host says about its own drain.
@@ -21,14 +21,11 @@ type drainState struct {
 func (s *Service) AnnounceDrain(ctx context.Context) {
 	const patience = 3 * time.Second
 	o := s.reporter.get(ctx, true)
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	for _, err := range each(s.otherHosts(o), func(host string) error {
+	missing := hosts.Tell(ctx, atOnce(s.otherHosts(o)).Within(patience), func(ctx context.Context, host string) error {
 		_, err := s.call(ctx, host, request{Drain: &o.drainState})
 		return err
-	}) {
-		tolerate.Log(ctx, "tell a host about a drain", err) // its next survey asks
-	}
+	})
+	missing.Log(ctx, "tell a host about a drain") // its next survey asks
 }
 
 // WasDrained reports whether another host was drained when it last answered.

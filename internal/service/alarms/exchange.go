@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/peer/hosts"
 )
 
 var callAlarms = api.PeerCall[request, response]{Path: api.RoutePeerAlarms}
@@ -130,35 +130,19 @@ func (s *Service) ask(ctx context.Context, host string, q request) (response, er
 }
 
 // push sends the document to hosts. One that misses it catches up at the next survey.
-func (s *Service) push(ctx context.Context, hosts []string) {
-	s.tell(ctx, hosts, "", false, peerTimeout)
+func (s *Service) push(ctx context.Context, names []string) hosts.Missing {
+	return hosts.Tell(ctx, atOnce(names).Within(peerTimeout), func(ctx context.Context, host string) error { return s.tell(ctx, host, "") })
 }
 
-// tell is push for a change to a target, or with test for its test message. It returns the outcome for each host.
-func (s *Service) tell(ctx context.Context, hosts []string, target string, test bool, timeout time.Duration) []error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
+// tell sends the document to a host, which also tries the target with the name test, if that is set.
+func (s *Service) tell(ctx context.Context, host, test string) error {
 	st, _ := s.store.read() //nolint:errcheck // an empty document changes nothing
-	q := request{Document: &st.document}
-	if test {
-		q.Test = target
+	a, err := s.call(ctx, host, request{Document: &st.document, Test: test})
+	if a.Problem != "" {
+		return errors.New(a.Problem)
 	}
-	return each(hosts, func(host string) error {
-		a, err := s.call(ctx, host, q)
-		if a.Problem != "" {
-			return errors.New(a.Problem)
-		}
-		return err
-	})
+	return err
 }
 
-// each calls f for all hosts at once, so that one timeout covers any number of them.
-func each[R any](hosts []string, f func(host string) R) []R {
-	results := make([]R, len(hosts))
-	var wg sync.WaitGroup
-	for i, host := range hosts {
-		wg.Go(func() { results[i] = f(host) })
-	}
-	wg.Wait()
-	return results
-}
+// atOnce returns a group without a limit on concurrency, so that one timeout covers any number of hosts.
+func atOnce(names []string) hosts.Group { return hosts.Group{Names: names, Parallel: len(names)} }

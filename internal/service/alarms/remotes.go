@@ -16,9 +16,6 @@ import (
 
 // The rclone configuration is replicated like the notification targets, because it is as secret, and needed on every host.
 
-// allSecrets takes the place of a target in a change to document.Secrets. No target can have that name.
-const allSecrets = "all secrets"
-
 // exportRemotes keeps the file that rclone reads up to date. rclone may add refreshed tokens to it.
 func (s *store) exportRemotes() error {
 	path, stored := filepath.Join(filepath.Dir(s.path), rclone.ConfigName), s.state.Secrets[rclone.ConfigName]
@@ -65,7 +62,7 @@ func (s *Service) SetRemotes(ctx context.Context, q api.BackupRemotesRequest) (a
 	case len(config) == 0:
 		return api.Replication{}, api.NewError(api.KindBadRequest, "the rclone configuration has no remote; create one with 'rclone config'")
 	}
-	return s.change(ctx, allSecrets, func(d *document, now time.Time) error {
+	return s.change(ctx, func(d *document, now time.Time) error {
 		d.Secrets.put(rclone.ConfigName, value, s.Host, now)
 		return nil
 	})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/service/notify"
 )
 
@@ -41,7 +42,7 @@ func (s *Service) Set(ctx context.Context, t api.NotifySetRequest) (api.Replicat
 	if err := notify.Check(t); err != nil {
 		return api.Replication{}, err
 	}
-	return s.change(ctx, t.Name, func(d *document, now time.Time) error {
+	return s.change(ctx, func(d *document, now time.Time) error {
 		if d.Targets[t.Name].Value == nil {
 			if len(d.Targets.keys()) >= maxTargets {
 				return api.Errorf(api.KindBadRequest, "cannot set the notification target %s: there are %d already; delete one first", t.Name, maxTargets)
@@ -60,7 +61,7 @@ func (s *Service) Set(ctx context.Context, t api.NotifySetRequest) (api.Replicat
 
 // Delete answers api.RouteNotifyDelete.
 func (s *Service) Delete(ctx context.Context, q api.NotifyNameRequest) (api.Replication, error) {
-	return s.change(ctx, q.Name, func(d *document, now time.Time) error {
+	return s.change(ctx, func(d *document, now time.Time) error {
 		if _, err := d.target(q.Name); err != nil {
 			return err
 		}
@@ -85,19 +86,22 @@ func (s *Service) Test(ctx context.Context, q api.NotifyNameRequest) ([]api.Noti
 	if err != nil {
 		return nil, err
 	}
-	hosts := append([]string{s.Host}, s.otherHosts(s.reporter.get(ctx, true))...)
-	return each(hosts, func(host string) api.NotifyTest {
-		var err error
+	group := atOnce(append([]string{s.Host}, s.otherHosts(s.reporter.get(ctx, true))...)).Within(testTimeout)
+	group.Self = s.Host
+	missing := hosts.Tell(ctx, group, func(ctx context.Context, host string) error {
 		if host == s.Host {
-			err = s.test(ctx, q.Name)
-		} else {
-			err = s.tell(ctx, []string{host}, q.Name, true, testTimeout)[0]
+			return s.test(ctx, q.Name)
 		}
-		if err != nil {
-			return api.NotifyTest{Host: host, Problem: err.Error()}
+		return s.tell(ctx, host, q.Name)
+	})
+	tests := make([]api.NotifyTest, len(group.Names))
+	for i, host := range group.Names {
+		tests[i].Host = host
+		if err := missing.Of(host); err != nil {
+			tests[i].Problem = err.Error()
 		}
-		return api.NotifyTest{Host: host}
-	}), nil
+	}
+	return tests, nil
 }
 
 func (s *Service) test(ctx context.Context, name string) error {
@@ -120,17 +124,18 @@ func (d document) target(name string) (notify.Target, error) {
 	return notify.Target{}, api.Errorf(api.KindNotFound, "notification target %q not found; known targets: %s", name, known)
 }
 
-// change edits the document, and sends it to all hosts. target is the one that it concerns, if any.
-func (s *Service) change(ctx context.Context, target string, edit func(*document, time.Time) error) (api.Replication, error) {
+// change edits the document, and sends it to all hosts.
+func (s *Service) change(ctx context.Context, edit func(*document, time.Time) error) (api.Replication, error) {
 	if err := s.store.update(func(st *state) error { return edit(&st.document, s.Now()) }); err != nil {
 		return api.Replication{}, err
 	}
 	others := s.otherHosts(s.reporter.get(ctx, true))
-	outcomes := append([]error{s.store.problem()}, s.tell(ctx, others, target, false, peerTimeout)...)
+	failed := s.push(ctx, others).ByHost()
+	failed[s.Host] = s.store.problem()
 	r := api.Replication{Hosts: []string{}}
-	for i, host := range append([]string{s.Host}, others...) {
-		if outcomes[i] != nil {
-			r.Missed = append(r.Missed, api.MissedHost{Host: host, Problem: outcomes[i].Error()})
+	for _, host := range append([]string{s.Host}, others...) {
+		if err := failed[host]; err != nil {
+			r.Missed = append(r.Missed, api.MissedHost{Host: host, Problem: err.Error()})
 		} else {
 			r.Hosts = append(r.Hosts, host)
 		}

@@ -41,7 +41,7 @@ func (s *Service) Silence(ctx context.Context, q api.SilenceRequest) (api.Replic
 	case q.Seconds < 1 || q.Seconds > int64(maxSilence/time.Second):
 		return api.Replication{}, refuse("the duration must be between 1 second and 366 days")
 	}
-	return s.change(ctx, "", func(d *document, now time.Time) error {
+	return s.change(ctx, func(d *document, now time.Time) error {
 		if len(d.silences(now)) >= maxSilences && d.silenceOf(q.Key, now).IsZero() {
 			return refuse(fmt.Sprintf("%d alarms are silenced already; end some with 'virtlvm alarm unsilence KEY'", maxSilences))
 		}
@@ -52,7 +52,7 @@ func (s *Service) Silence(ctx context.Context, q api.SilenceRequest) (api.Replic
 
 // Unsilence answers api.RouteUnsilence.
 func (s *Service) Unsilence(ctx context.Context, q api.UnsilenceRequest) (api.Replication, error) {
-	return s.change(ctx, "", func(d *document, now time.Time) error {
+	return s.change(ctx, func(d *document, now time.Time) error {
 		if d.silenceOf(q.Key, now).IsZero() {
 			return api.Errorf(api.KindNotFound, "the alarm %q is not silenced; see 'virtlvm alarm list'", q.Key)
 		}

@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/peer"
+	"virtlvm/internal/peer/hosts"
 )
 
 // findings are the result of a survey.
@@ -89,33 +90,28 @@ func (s *Service) survey(ctx context.Context, forUser bool) findings {
 	if !forUser {
 		q.Standing = s.standing()
 	}
-	type result struct {
-		response
-		err error
-	}
-	results := each(names, func(host string) (r result) {
+	responses, missing := hosts.Each(ctx, atOnce(names), func(ctx context.Context, host string) (response, error) {
 		if m := o.Hosts[host]; forUser && m.State != "" && !m.Live && !s.election.hasCalled(host) {
-			return result{err: errors.New("it was not asked")}
+			return response{}, errors.New("it was not asked")
 		}
-		r.response, r.err = s.ask(ctx, host, q)
-		return r
+		return s.ask(ctx, host, q)
 	})
 	f.reports[s.Host], f.hosts[s.Host], f.complete = s.report(o), knownHost{drainState: o.drainState}, o.Complete
-	for i, host := range names {
-		r := results[i]
-		p := hostProblem(host, o.Hosts[host], r.err)
+	for _, host := range names {
+		r, answered := responses.Of(host)
+		p := hostProblem(host, o.Hosts[host], missing.Of(host))
 		if p != nil && p.Type == alarm.Undetermined {
 			f.alarms = append(f.alarms, p.On(host)) // only that host can report the end
 		} else if p != nil {
 			f.alarms = append(f.alarms, p.On(""))
 		}
 		f.hosts[host] = st.Hosts[host]
-		if r.err == nil {
+		if answered {
 			f.reports[host] = r.Report
 		}
 		if p != nil {
 			f.hosts[host] = st.Hosts[host].afterAbsence(f.began)
-		} else if r.err == nil {
+		} else if answered {
 			f.hosts[host] = st.Hosts[host].afterAnswer(r.Report)
 		}
 		if r.Standing != nil {
