@@ -130,7 +130,7 @@ func TestHostingDrainAndRestore(t *testing.T) {
 		r.Do(r.B, api.KindHostDrain, drain))
 	assert.True(t, mark.Drained())
 	r.B.Release.Set(cluster.PreviousRelease)
-	r.SetMemory(r.B, 8<<10)
+	r.SetMemory(r.B, 1000)
 	assert.Regexp(t, "^kvm-a is drained; migrated vm4 to kvm-b; warning: .* in clear text",
 		r.Do(r.A, api.KindHostDrain, api.DrainArgs{Host: "kvm-a", To: "kvm-b"}))
 	r.B.Release.Set("")
