@@ -72,8 +72,7 @@ func findGuest(ctx context.Context, d *client.Client, name string) (guestDetails
 	return g, nil
 }
 
-// tolerate ignores errors, so that the rest is still shown: libvirt, the storage or a host may be unresponsive, and an older
-// daemon lacks the route.
+// tolerate ignores errors, so that the rest is still shown: libvirt, the storage or a host may be unresponsive.
 func tolerate[T any](ctx context.Context, g *guestDetails, part string, query func(context.Context) (T, error)) T {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()

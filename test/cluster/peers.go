@@ -34,6 +34,9 @@ func (p peers) Call(ctx context.Context, host, path string, in, out any) error {
 	if p.d.c.FaultOf(ctx, "peer "+path) != nil {
 		return Unreachable(host)
 	}
+	if err := p.checkReleases(host); err != nil {
+		return err
+	}
 	var answer []byte
 	err = Around(ctx, p.d, "call", host+" "+path, func() error {
 		answer, err = p.d.c.net().Call(ctx, p.d.Host.Name, host, path, body)
@@ -121,13 +124,8 @@ func (h *Host) Serve(ctx context.Context, from, path string, body []byte) ([]byt
 	return nil, BrokenOff(h.Name)
 }
 
-// Values of Host.release.
-const (
-	FirstRelease  = "553d5dd"
-	SecondRelease = "5282abb"
-	// PreviousRelease is 0.5.0, from which a rolling upgrade must work.
-	PreviousRelease = "ffe1012d"
-)
+// PreviousRelease is the value of Host.Release for 0.5.0, from which a rolling upgrade must work.
+const PreviousRelease = "ffe1012d"
 
 // handle passes a request to its route, unless the host's release lacks it.
 func (d *Daemon) handle(ctx context.Context, from, path string, body []byte) (any, error) {
@@ -135,10 +133,9 @@ func (d *Daemon) handle(ctx context.Context, from, path string, body []byte) (an
 	if d.c.Commands.Get() != nil { // a test changes their dependencies at any time
 		routes = d.Node.PeerRoutes()
 	}
-	earlier := api.Version{Commit: release, Host: d.Host.Name, Extends: release != FirstRelease}
-	if release == PreviousRelease {
-		features := api.Features()
-		earlier.Features = features[:slices.Index(features, api.FeatureSafeDefaults)]
+	features := api.Features()
+	earlier := api.Version{
+		Commit: release, Host: d.Host.Name, Extends: true, Features: features[:slices.Index(features, api.FeatureSafeDefaults)],
 	}
 	i := slices.IndexFunc(routes, func(r api.PeerRoute) bool { return r.Path == path })
 	if i < 0 || release != "" && routes[i].Feature != "" && !earlier.Has(routes[i].Feature) {

@@ -187,8 +187,8 @@ func (k evacuate) judge(ctx context.Context, c command.Command, p evacuatePlan, 
 	case !answered && (c.Cancelled != "" || c.Rebooted):
 		return deps.NotDone("the request to %s was withdrawn", p.Host)
 	case !answered:
-		return deps.NotDone("%s has not answered through the shared storage within %s: its virtlvmd is not running, or lacks the feature %s; "+
-			"stop its guests on its console, or power it off", p.Host, answerTime, api.FeatureFailover)
+		return deps.NotDone("%s has not answered through the shared storage within %s: its virtlvmd is not running; "+
+			"stop its guests on its console, or power it off", p.Host, answerTime)
 	}
 	for name, reason := range d.Remaining {
 		t.Failed[name] = cmp.Or(reason, "it has started there meanwhile")

@@ -263,9 +263,9 @@ func All() []Check {
 			"Run `virtlvm guest resolve GUEST --keep HOST`, or register the guest.", withDaemon(checkDiffering),
 		}, {
 			"guests.registered", groupGuests, "registered guests",
-			"WARN: a host runs a release that ignores registrations, a host cannot restart guests because it has no watchdog, or " +
+			"WARN: a host cannot restart guests because it has no watchdog, or " +
 				"the survivors of a host failure lack the memory, volume groups, networks or secrets for its guests.",
-			"Upgrade the host, run `virtlvm setup` on it, or make room for the guests.", checkRegistered,
+			"Run `virtlvm setup` on the host, or make room for the guests.", checkRegistered,
 		}, {
 			"guests.hardware", groupGuests, "guests tied to hosts",
 			"WARN: a host lacks the CPU features, machine type, firmware or host devices of a guest, or a guest takes its host's CPU " +
@@ -298,8 +298,8 @@ func All() []Check {
 			"Check the storage, sanlock and lvmlockd. virtlvm resumes automatically.", withDaemon(checkStuck),
 		}, {
 			"hosts.reach", groupHosts, "peer connections",
-			"Live migration needs non-interactive SSH access and a compatible protocol. With `--cluster`, remote hosts test only " +
-				"their connection to the requesting host.",
+			"Live migration needs non-interactive SSH access and release 0.5.0 or later. With `--cluster`, remote hosts test " +
+				"only their connection to the requesting host.",
 			"Run `virtlvm peer test HOST` for a diagnosis, or `virtlvm setup` to exchange keys.", checkPeers,
 		}, {
 			portsID, groupHosts, "migration ports",

@@ -302,18 +302,6 @@ func TestRegisteredSnapshotRevertsEverywhere(t *testing.T) {
 	assert.Empty(t, r.Registration(r.A).Conflicts)
 }
 
-func TestRegisteredGuestStaysOffOlderHosts(t *testing.T) {
-	suite.Ordinary(t)
-	r, _ := rig.NewRegistered(t)
-	r.StartOn(r.A)
-	require.ErrorContains(t, fakevirt.Migrate(ctx, r.A.Virt, r.B.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) (err error) {
-		if s == fakevirt.StepBegun {
-			_, err = r.A.Engine().Share(ctx, "kvm-b", api.LendRequest{UUID: cluster.UUID(1), Guest: "vm1"})
-		}
-		return err
-	}}), "too old to keep the record of a registered guest")
-}
-
 // The record tells any host what became of a command whose executor is lost.
 func TestRegistrationInvestigated(t *testing.T) {
 	suite.Ordinary(t)
