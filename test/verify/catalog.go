@@ -57,6 +57,9 @@ func longSteps() []group {
 		byCommandType("powercuts", "TestPowerCuts", "-cuts.variants=3"),
 		step("systemd", "test/systemd/run.sh"),
 		step("packages", "make build && test/packages/run.sh build go"),
+		// 0.4.0 is refused as a peer, but what it has stored must open.
+		step("refused-release", "E2E_OLD=e7d4ad82 PROFILE=container test/e2e/run.sh TestPackage/two_versions TestPackage/upgrade_running "+
+			"TestPackage/upgrade_commands TestPackage/upgrade_saved TestPackage/upgrade_guests"),
 	}
 	for _, target := range strings.Fields("sim mutants fuzz") {
 		steps = append(steps, step(target, "make "+target))

@@ -59,11 +59,16 @@ func (e *env) processes(guest string) unchanged {
 // install installs a package on A and returns what it printed.
 func (e *env) install(deb string) string {
 	e.Helper()
-	out, err := e.a.InstallDeb(e.ctx, deb)
+	return e.installOn(e.a, deb)
+}
+
+func (e *env) installOn(h *cluster.Host, deb string) string {
+	e.Helper()
+	out, err := h.InstallDeb(e.ctx, deb)
 	require.NoError(e, err)
-	e.Logf("dpkg -i:\n%s", out)
-	if strings.Contains(out, "Run: systemctl reload "+e.a.Libvirt()) { // an idle libvirtd exits, and may have restarted without a hook
-		e.must(e.a, "systemctl reload "+e.a.Libvirt())
+	e.Logf("dpkg -i on %s:\n%s", h.Name, out)
+	if strings.Contains(out, "Run: systemctl reload "+h.Libvirt()) { // an idle libvirtd exits, and may have restarted without a hook
+		e.must(h, "systemctl reload "+h.Libvirt())
 	}
 	return out
 }
@@ -104,33 +109,53 @@ func installAdopts(e *env) {
 // oldVersion is the version that old-package.sh gives the old release.
 const oldVersion = "0.0.1"
 
-// installOld gives A the old release with a journal that this release has created. The
-// returned function upgrades A again, once; defer it so that a failure also ends on the new build.
+// installOld gives A the old release, and B too if this one would refuse A. The returned function upgrades them again, once;
+// defer it so that a failure also ends on the new build.
 func (e *env) installOld() (upgrade func()) {
+	e.Helper()
+	upgradeA := e.installOldOn(e.a)
+	if !e.isRefused(e.a) {
+		return upgradeA
+	}
+	upgradeB := e.installOldOn(e.b)
+	return func() {
+		upgradeB()
+		upgradeA()
+	}
+}
+
+// installOldOn gives one host the old release, with a journal that this release has created.
+func (e *env) installOldOn(h *cluster.Host) (upgrade func()) {
 	e.Helper()
 	const units = "virtlvmd.service virtlvmd.socket virtlvmd-ro.socket virtlvmd-peer.socket"
 	// Install first, as the manual says: the removal of the gate restarts libvirt, whose hook starts the new daemon again.
-	e.install(suite.debs.Old)
-	e.must(e.a, "systemctl stop "+units+" && rm -f /var/lib/virtlvm/virtlvm.db*")
-	e.must(e.a, "systemctl start "+units)
-	require.Equal(e, oldVersion, e.daemonVersion(e.a))
-	e.must(e.a, "systemctl reset-failed")
-	require.NoError(e, e.a.EnableGate(e.ctx)) // by oldVersion, the package has taken it for a release without one
+	e.installOn(h, suite.debs.Old)
+	e.must(h, "systemctl stop "+units+" && rm -f /var/lib/virtlvm/virtlvm.db*")
+	e.must(h, "systemctl start "+units)
+	require.Equal(e, oldVersion, e.daemonVersion(h).Version)
+	e.must(h, "systemctl reset-failed")
+	require.NoError(e, h.EnableGate(e.ctx)) // by oldVersion, the package has taken it for a release without one
 	var once sync.Once
 	return func() {
 		once.Do(func() {
-			e.install(suite.debs.New)
-			require.NotEqual(e, oldVersion, e.daemonVersion(e.a))
+			e.installOn(h, suite.debs.New)
+			require.NotEqual(e, oldVersion, e.daemonVersion(h).Version)
 		})
 	}
 }
 
-func (e *env) daemonVersion(h *cluster.Host) string {
+func (e *env) daemonVersion(h *cluster.Host) api.Version {
 	e.Helper()
 	var status api.Status
 	require.NoError(e, h.Ask(e.ctx, &status, "status"))
 	require.NotEmpty(e, status.Version.Version)
-	return status.Version.Version
+	return status.Version
+}
+
+// isRefused reports whether a host has a release before api.OldestPeer.
+func (e *env) isRefused(h *cluster.Host) bool {
+	e.Helper()
+	return e.daemonVersion(h).CheckRelease(h.Name) != nil
 }
 
 // history returns a guest's hook calls on A, and the commands that changed its volume there.
@@ -241,11 +266,15 @@ func gateAwaitsMigration(e *env) {
 // twoVersions: hosts are upgraded one after the other, and guests migrate between them meanwhile.
 func twoVersions(e *env) {
 	guest, v := "mixed", e.one
-	upgrade := e.installOld()
+	upgrade := e.installOldOn(e.a)
 	defer upgrade()
-	require.NotEqual(e, oldVersion, e.daemonVersion(e.b))
+	require.NotEqual(e, oldVersion, e.daemonVersion(e.b).Version)
 	e.define(disk(guest, v), e.a, e.b)
 	e.start(e.a, guest)
+	if e.isRefused(e.a) {
+		refusedUntil(e, upgrade, guest, v)
+		return
+	}
 	require.Zero(e, e.migrate(e.a, e.b, guest).Exit)
 	e.alone(e.b, v)
 	e.Logf("virtlvm hosts on kvm-b:\n%s", e.must(e.b, "virtlvm hosts"))
@@ -258,6 +287,27 @@ func twoVersions(e *env) {
 	upgrade()
 	e.transportIs(e.b, api.CheckPass, "encrypted")
 	e.over(e.a, guest, v)
+}
+
+// refusedUntil: a host before 0.5.0 is refused in both directions and named, and its guest runs until it is upgraded.
+func refusedUntil(e *env, upgrade func(), guest string, v cluster.Volume) {
+	const refusal = "kvm-a runs virtlvm " + oldVersion + ", but this release needs 0.5.0 or later on every host"
+	const alarmed = "virtlvm alarm list | grep 'kvm-a is refused'"
+	was := e.processes(guest)
+	e.judged(e.b, "hosts.reach", api.CheckFail, refusal)
+	e.await(e.b, alarmed)
+	require.Contains(e, e.step(e.b, "! virtlvm guest delete "+guest+" --yes 2>&1"), refusal)
+	require.Contains(e, e.step(e.b, "! virtlvm --host root@kvm-a volume list 2>&1"), refusal)
+	require.Contains(e, e.step(e.a, "! virtlvm guest migrate "+guest+" --to-host kvm-b 2>&1"), refusal)
+	require.NotZero(e, e.migrate(e.a, e.b, guest).Exit)
+	require.Equal(e, was.qemu, e.processes(guest).qemu)
+	e.alone(e.a, v)
+
+	upgrade()
+	e.judged(e.b, "hosts.reach", api.CheckPass, "kvm-a")
+	e.await(e.b, "! "+alarmed)
+	require.Zero(e, e.migrate(e.a, e.b, guest).Exit)
+	e.over(e.b, guest, v)
 }
 
 // removeRunning: the package goes, the guest and its lock stay; when the package is back it

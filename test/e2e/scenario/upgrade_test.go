@@ -5,7 +5,7 @@ package scenario
 import (
 	"fmt"
 	"path"
-	"slices"
+	"regexp"
 	"strings"
 
 	"github.com/stretchr/testify/require"
@@ -88,21 +88,29 @@ virtlvm backup policy set up --dir `+dir+` --guests up-linked --schedule minutel
 	defer e.must(e.a, "virtlvm backup policy delete up || true")
 	first := strings.TrimSuffix(path.Base(strings.Fields(e.await(e.a, "sleep 5; "+backups))[0]), ".manifest.json")
 	require.NotContains(e, e.step(e.b, "virtlvm alarm list || true"), "host/kvm-a", "an older peer is not a failed one")
-	require.Contains(e, e.step(e.b, "! virtlvm backup policy set up --compress 2>&1"), "too old")
+	compresses := e.daemonVersion(e.a).Has("compressed-backups")
+	compression := "compress: +none"
+	if compresses {
+		compression = regexp.MustCompile(`compress: +\S+`).FindString(e.must(e.a, "virtlvm backup policy show up"))
+		compression = strings.Join(strings.Fields(compression), " +")
+		require.NotEmpty(e, compression)
+	}
 	e.must(e.a, "cp /proc/$(systemctl show -P MainPID virtlvmd)/exe /root/up.old")
 
 	upgrade()
-	require.Regexp(e, `(?s)`+dir+`.*compress: +none`, e.step(e.a, "virtlvm backup policy show up"))
+	require.Regexp(e, `(?s)`+dir+`.*`+compression, e.step(e.a, "virtlvm backup policy show up"))
 	before := len(strings.Fields(e.must(e.a, backups)))
 	e.await(e.a, fmt.Sprintf("sleep 5; test $(%s | wc -l) -gt %d", backups, before))
 	e.step(e.a, "virtlvm backup policy delete up && virtlvm guest start up-linked --on kvm-a && virtlvm guest migrate up-linked kvm-b && virtlvm guest stop up-linked --force")
 
-	// The chain continues with a compressed increment, and the old release's prune then leaves all of it alone.
+	// The chain continues with a compressed increment, and the prune of a release that cannot read it leaves all of it alone.
 	e.must(e.a, "virtlvm guest start up-linked --on kvm-a && virtlvm guest stop up-linked --force")
 	require.Contains(e, e.step(e.a, "virtlvm backup create up-linked --compress --to-dir "+dir), "incremental")
-	latest := e.must(e.a, "virtlvm backup create up-linked --full --to-dir "+dir+" >/dev/null && "+backups+" | tail -n 1")
-	e.step(e.a, `/root/up.old -job-step prune-backups '{"dir": "`+dir+`/up-linked", "keep": 1}'`)
-	e.must(e.a, "virtlvm backup delete up-linked --dir "+dir+" "+strings.TrimSuffix(path.Base(latest), ".manifest.json"))
+	if !compresses {
+		latest := e.must(e.a, "virtlvm backup create up-linked --full --to-dir "+dir+" >/dev/null && "+backups+" | tail -n 1")
+		e.step(e.a, `/root/up.old -job-step prune-backups '{"dir": "`+dir+`/up-linked", "keep": 1}'`)
+		e.must(e.a, "virtlvm backup delete up-linked --dir "+dir+" "+strings.TrimSuffix(path.Base(latest), ".manifest.json"))
+	}
 
 	e.step(e.a, "virtlvm backup verify --dir "+dir+" && virtlvm backup restore up-linked "+first+" --dir "+dir+" --name up-restored")
 	e.step(e.a, "virtlvm backup prune up-linked --keep-last 1 --dir "+dir+" && virtlvm backup restore up-linked --name up-merged")
@@ -115,9 +123,7 @@ virtlvm backup policy set up --dir `+dir+` --guests up-linked --schedule minutel
 func upgradeSaved(e *env) {
 	upgrade := e.installOld()
 	defer upgrade()
-	var old api.Status
-	require.NoError(e, e.a.Ask(e.ctx, &old, "status"))
-	stamps := slices.Contains(old.Version.Features, api.FeatureSavedMemory)
+	stamps := e.daemonVersion(e.a).Has("saved-memory")
 	savedScenario("", func(e *env) {
 		e.inImageDir(e.a, "virsh -q start image && virsh -q save image old")
 		upgrade()
