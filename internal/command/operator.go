@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -43,16 +44,22 @@ func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest
 	if e.Executor != m.Host {
 		return m.runElsewhere(ctx, e)
 	}
-	e.Warnings = preempted
-	plan, record, err := m.prepare(WithCause(ctx, by), e.Kind, e.Args, &e.Warnings)
+	var added journal.Entry
+	err = m.admitAfterBrief(ctx, localPatience, func() ([]Target, error) {
+		e.Warnings = slices.Clone(preempted)
+		plan, record, err := m.prepare(WithCause(ctx, by), e.Kind, e.Args, &e.Warnings)
+		if err != nil {
+			return nil, err
+		}
+		e.Side, e.State, e.Why, e.Acknowledged = model.SideLocal, model.StateStarted, "accepted", true
+		e.Planned, e.Plan, e.Targets, e.Backend = true, record, plan.Targets, plan.Backend
+		added, _, err = m.Journal.AddEntry(ctx, e)
+		return plan.Targets, err
+	})
 	if err != nil {
 		return api.Command{}, err
 	}
-	e.Side, e.State, e.Why, e.Acknowledged = model.SideLocal, model.StateStarted, "accepted", true
-	e.Planned, e.Plan, e.Targets, e.Backend = true, record, plan.Targets, plan.Backend
-	if e, _, err = m.Journal.AddEntry(ctx, e); err != nil {
-		return api.Command{}, err
-	}
+	e = added
 	m.Log.Info("accepted a command", "command_id", e.ID, "kind", e.Kind, "cause", by)
 	m.adoptWith(e, carriedBy(ctx))
 	return m.Journal.Command(ctx, e.ID)

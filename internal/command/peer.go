@@ -51,13 +51,23 @@ func (m *Manager) peerRun(ctx context.Context, peer string, q api.PeerCommand) (
 		return api.PeerReport{}, api.NewError(api.KindBadRequest, "cancelled before it started: "+q.Cancelled)
 	}
 	ctx = view.New(WithConfidential(ctx, q.Confidential))
+	var report api.PeerReport
+	err := m.admitAfterBrief(ctx, peerPatience, func() (targets []Target, err error) {
+		report, targets, err = m.planAndAccept(ctx, peer, q)
+		return targets, err
+	})
+	return report, err
+}
+
+// planAndAccept is the admission of a command that another host has requested.
+func (m *Manager) planAndAccept(ctx context.Context, peer string, q api.PeerCommand) (api.PeerReport, []Target, error) {
 	var warnings []api.Warning
 	plan, record, err := m.prepare(WithCause(ctx, causeFrom(peer, q.Cause)), q.Kind, q.Args, &warnings)
 	if err != nil {
 		if !refused(err) { // the origin repeats the request
-			m.unplanned.Store(key, true)
+			m.unplanned.Store(keyFrom(peer, q.Sequence), true)
 		}
-		return api.PeerReport{}, err
+		return api.PeerReport{}, nil, err
 	}
 	e := m.peerEntry(ctx, peer, q)
 	e.State, e.Why, e.Warnings = model.StateStarted, "accepted", warnings
@@ -66,7 +76,7 @@ func (m *Manager) peerRun(ctx context.Context, peer string, q api.PeerCommand) (
 	if api.KindOf(err) == api.KindDatabase && !q.Waits {
 		err = m.refuseUnjournalled(ctx, e, err)
 	}
-	return report, err
+	return report, plan.Targets, err
 }
 
 // refuseUnjournalled turns the failure to store a command into a refusal, if it certainly has no row. Otherwise the origin

@@ -167,7 +167,7 @@ func (pl *planner) checkDefinition(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := pl.Updater().Check(ctx, before, after); err != nil {
+	if err := pl.Editor().Check(ctx, before, after); err != nil {
 		return deps.Unsupported("%v", err)
 	}
 	return nil

@@ -1,0 +1,85 @@
+package command
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/view"
+	waitrule "virtlvm/internal/base/wait"
+	"virtlvm/internal/journal"
+)
+
+// How long a request waits for brief commands in all.
+const (
+	localPatience = waitrule.TotalPatience
+	peerPatience  = waitrule.Patience // its origin must get an answer within acceptTimeout
+)
+
+// isBrief reports whether the commands of a type usually end within seconds, so that it is worth waiting for one.
+func isBrief(kind string) bool {
+	switch kind {
+	case api.KindGuestSet, api.KindGuestAttach, api.KindGuestDetach, api.KindGuestAddDisk, api.KindGuestRename,
+		api.KindGuestRegister, api.KindGuestUnregister, api.KindGuestResolve, api.KindHAEnable, api.KindHADisable,
+		api.KindSnapshotCreate, api.KindSnapshotRevert, api.KindVolumeResize:
+		return true
+	}
+	return false
+}
+
+// admission plans a command and journals it. It returns the targets if it has got as far as the journal.
+type admission func() (targets []Target, err error)
+
+// admitAfterBrief repeats an admission that a brief command of this host has refused, once that has ended. The new plan then
+// builds on its result. It waits by the rule of package wait, but for no longer than limit in all.
+func (m *Manager) admitAfterBrief(ctx context.Context, limit time.Duration, admit admission) error {
+	waiting, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+
+	hasMissedHolder := false
+	for {
+		targets, err := admit()
+		if len(targets) == 0 || api.KindOf(err) != api.KindInUse {
+			return err
+		}
+
+		holder, found := m.holderOf(ctx, targets)
+		if found && !m.outlast(waiting, holder) {
+			return err
+		}
+		if !found && hasMissedHolder { // not one that has just ended, but one that another host executes
+			return err
+		}
+		hasMissedHolder = !found
+		view.Refresh(ctx)
+	}
+}
+
+// holderOf returns a command that this host executes with one of the targets.
+func (m *Manager) holderOf(ctx context.Context, targets []Target) (holder journal.Entry, found bool) {
+	excludes := func(held Target) bool {
+		return slices.ContainsFunc(targets, func(t Target) bool { return t.Volume == held.Volume && (!t.Shared || !held.Shared) })
+	}
+	for _, e := range m.executing(ctx) {
+		if slices.ContainsFunc(m.command(e).Targets, excludes) {
+			return e, true
+		}
+	}
+	return journal.Entry{}, false
+}
+
+// outlast waits for the end of a brief command, and reports whether it has come.
+func (m *Manager) outlast(ctx context.Context, holder journal.Entry) bool {
+	if !isBrief(holder.Kind) || lost(holder.State) {
+		return false
+	}
+
+	defer api.WaitingFor(ctx, "the end of another command")()
+	ctx, cancel := context.WithTimeout(ctx, waitrule.Patience)
+	defer cancel()
+	m.AwaitEnd(ctx, holder.ID)
+
+	now, err := m.Journal.Entry(ctx, holder.ID)
+	return err == nil && ctx.Err() == nil && now.State.Final()
+}
