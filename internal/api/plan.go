@@ -43,8 +43,11 @@ type PlannedChange struct {
 	Detail   string `json:"detail,omitempty"` // figures that can drift, such as a size or an age; the digest ignores them
 }
 
-// PropertyState is the property of a guest that says whether and where it runs.
-const PropertyState = "state"
+// The properties whose changes CommandPlan.Guests and CommandPlan.Volumes can repeat.
+const (
+	PropertyState    = "state"    // whether and where a guest runs
+	PropertyLocation = "location" // where a volume moves
+)
 
 // PlannedVolume is what a command would do with one volume.
 type PlannedVolume struct {

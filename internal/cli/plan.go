@@ -44,8 +44,11 @@ func withDetail(text, detail string) string {
 	return text + " (" + detail + ")"
 }
 
-// isChangeInTable reports whether the table of guests says where a guest runs afterwards.
+// isChangeInTable reports whether the table already says where a guest or volume is afterwards.
 func isChangeInTable(plan api.CommandPlan, change api.PlannedChange) bool {
+	if change.Property == api.PropertyLocation {
+		return len(plan.Volumes) > 0 && !hasGuestTable(plan)
+	}
 	return change.Property == api.PropertyState && hasGuestTable(plan) && hasGuestRow(plan, change.Object)
 }
 

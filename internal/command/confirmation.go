@@ -94,7 +94,7 @@ func (m *Manager) present(ctx context.Context, name string, plan Plan, warnings 
 		shown.Targets = append(shown.Targets, t.Name)
 	}
 	if describer, ok := m.Kinds[name].(Describer); ok {
-		var d Description
+		d := Description{plan: plan}
 		if err := describer.Describe(api.CollectWarnings(ctx, &shown.Warnings), &d, plan); err != nil {
 			return api.CommandPlan{}, err
 		}

@@ -2,6 +2,8 @@ package command
 
 import (
 	"context"
+	"path/filepath"
+	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -20,6 +22,8 @@ type Describer interface {
 type Description struct {
 	Losses  []api.PlannedLoss
 	Changes []api.PlannedChange
+
+	plan Plan
 }
 
 // Object is something that a command affects.
@@ -36,6 +40,17 @@ func VolumeObject(name string, id model.VolumeID) Object {
 	return Object{Name: "volume " + name, ID: id.LV}
 }
 
+// NewVolumeObject returns the Object of a volume that the command creates.
+func NewVolumeObject(name string) Object { return Object{Name: "volume " + name} }
+
+// StateOn returns the api.PropertyState of a guest that runs on a host, or on none.
+func StateOn(host string) string {
+	if host == "" {
+		return "shut off"
+	}
+	return "running on " + host
+}
+
 // Lose adds a loss. The caller may set the Detail of the result, until it adds another.
 func (d *Description) Lose(o Object, what string) *api.PlannedLoss {
 	d.Losses = append(d.Losses, api.PlannedLoss{Object: o.Name, ID: o.ID, What: what})
@@ -50,6 +65,27 @@ func (d *Description) Change(o Object, property, from, to string) *api.PlannedCh
 	}
 	d.Changes = append(d.Changes, api.PlannedChange{Object: o.Name, ID: o.ID, Property: property, From: from, To: to})
 	return &d.Changes[len(d.Changes)-1]
+}
+
+// AddVolumeTable adds the moves and deletions in Plan.Volumes. The volumes that are targets have their identities.
+func (d *Description) AddVolumeTable() {
+	for _, row := range d.plan.Volumes {
+		volume := Object{Name: "volume " + row.Volume}
+		if filepath.IsAbs(row.Volume) {
+			volume.Name = "file " + row.Volume
+		}
+		if i := slices.IndexFunc(d.plan.Targets, func(t Target) bool { return t.Name == row.Volume }); i >= 0 {
+			volume.ID = d.plan.Targets[i].Volume.LV
+		}
+
+		switch row.Tier {
+		case api.TierStays:
+		case api.TierDelete:
+			d.Lose(volume, "all its data").Detail = row.Reason
+		default:
+			d.Change(volume, api.PropertyLocation, "", row.To)
+		}
+	}
 }
 
 type assumedKey struct{}

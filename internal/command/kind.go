@@ -123,6 +123,8 @@ type Command struct {
 	Cancelled string
 	// Aborted is set by a type that cancels its own work, with the failure in Cancelled.
 	Aborted bool
+	// Confirmed is set if the request is bound to a plan that its caller has seen.
+	Confirmed bool
 	// Rebooted is set if this host was restarted after it had accepted the command.
 	Rebooted bool
 	// Disowned is set for Investigate if the executor is up, but has no plan of the command: the request never arrived, or the

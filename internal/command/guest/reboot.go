@@ -83,7 +83,7 @@ func (k reboot) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) 
 	}
 	out.Targets = []command.Target{rebootTarget(g.UUID, g.Name)}
 	out.Guests[0].To = k.Host
-	out.Guests[0].Reason += ", and started again"
+	out.Guests[0].Reason += ", and then started again"
 	out.Record = rebootPlan{a, g.UUID}
 	return out, nil
 }

@@ -110,16 +110,16 @@ func (k stop) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {
 	if p.Host == k.Host && !p.Force {
 		k.observePower(&p)
 	}
-	row := api.PlannedGuest{Guest: p.Guest, From: p.Host, Reason: "it is asked to shut down within " + p.Timeout.String()}
+	row := api.PlannedGuest{Guest: p.Guest, From: p.Host, Reason: "it will be asked to shut down within " + p.Timeout.String()}
 	switch {
 	case p.Host == "":
 		row.Reason = "it is not running"
 	case p.Force:
-		row.Reason = "it is powered off"
+		row.Reason = "it will be powered off"
 	case p.Obstacle != "":
 		row.Reason += ", but " + p.Obstacle
 	case p.Restarts:
-		row.Reason += ", and its on_poweroff setting is overridden until then"
+		row.Reason += ", and its on_poweroff setting will be overridden until then"
 	}
 	target := deps.GuestTarget("stop "+p.Guest, p.Guest)
 	target.Shared = true

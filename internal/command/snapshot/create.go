@@ -43,12 +43,15 @@ type creation struct {
 	settled *sync.Map
 }
 
+// defaultNameLayout formats the time after which a snapshot is named by default.
+const defaultNameLayout = "20060102T150405Z"
+
 func (k creation) Place(ctx context.Context, args api.SnapshotCreateArgs) (string, error) {
 	return k.place(ctx, args.Guest)
 }
 
 func (k creation) Plan(ctx context.Context, args api.SnapshotCreateArgs) (command.Plan, error) {
-	timestamp := k.Now().UTC().Format("20060102T150405Z")
+	timestamp := k.Now().UTC().Format(defaultNameLayout)
 	if err := chain.CheckText(cmp.Or(args.Name, timestamp), args.Description); err != nil {
 		return command.Plan{}, deps.BadRequest("%v", err)
 	}

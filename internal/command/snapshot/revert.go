@@ -55,6 +55,7 @@ func (k reversion) Plan(ctx context.Context, args api.GuestSnapshotArgs) (comman
 	if err != nil {
 		return command.Plan{}, err
 	}
+	plan.Subjects = guest.revertSubjects(plan.Name)
 	snap := &chain.Snapshot{Name: plan.Name}
 	if guest.Pending == nil { // otherwise Start checks the settled state
 		snap, err = k.check(ctx, guest, plan.Name)
@@ -150,6 +151,14 @@ func (k reversion) Start(ctx context.Context, cmd command.Command, plan switchPl
 	guest, done, err := k.openPlanned(ctx, cmd.Key, plan)
 	if err != nil || done {
 		return err
+	}
+	if err := plan.Subjects.checkSnapshot(guest, plan.Name); err != nil {
+		return err
+	}
+	if cmd.Confirmed {
+		if err := plan.Subjects.checkChanges(guest, plan.Name); err != nil {
+			return err
+		}
 	}
 	snap, err := k.check(ctx, guest, plan.Name)
 	if err != nil {

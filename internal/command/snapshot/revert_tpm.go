@@ -14,13 +14,10 @@ import (
 // keepTPM keeps the TPM state that the pending revert to snap replaces, if a disk keeps its data: the snapshot's TPM may lack the key
 // to it. It can be repeated.
 func (k base) keepTPM(ctx context.Context, guest *subject, snap *chain.Snapshot) error {
-	if guest.dom == nil || len(guest.dom.TPMs) == 0 {
+	if !hasTPM(guest.dom) {
 		return nil
 	}
-	keepsDisk := len(guest.Pending.Dropped) > 0 || slices.ContainsFunc(guest.dom.Disks, func(disk domain.Disk) bool {
-		return disk.Drive() && disk.Role.Writes() && snap.Disks[disk.Target] == ""
-	})
-	if !keepsDisk {
+	if len(guest.Pending.Dropped) == 0 && !keepsDisk(guest.dom, snap) {
 		return nil
 	}
 
@@ -31,4 +28,13 @@ func (k base) keepTPM(ctx context.Context, guest *subject, snap *chain.Snapshot)
 		api.Warn(ctx, api.WarnState, k.Host, "a disk of guest %s is not reverted, so %s", guest.Guest, note)
 	}
 	return err
+}
+
+func hasTPM(dom *domain.Domain) bool { return dom != nil && len(dom.TPMs) > 0 }
+
+// keepsDisk reports whether a guest writes a disk that is not in a snapshot.
+func keepsDisk(dom *domain.Domain, snap *chain.Snapshot) bool {
+	return slices.ContainsFunc(dom.Disks, func(disk domain.Disk) bool {
+		return disk.Drive() && disk.Role.Writes() && snap.Disks[disk.Target] == ""
+	})
 }

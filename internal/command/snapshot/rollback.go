@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/sequence"
@@ -33,6 +34,10 @@ type rollback struct {
 type rollbackPlan struct {
 	api.RollbackArgs
 	Running bool `json:"running,omitempty"`
+	// Subjects are those of step 3.
+	Subjects *revertSubjects `json:"subjects,omitempty"`
+
+	subject *subject // as planned; not stored
 }
 
 func (k rollback) Place(ctx context.Context, args api.RollbackArgs) (string, error) {
@@ -45,11 +50,12 @@ func (k rollback) Plan(ctx context.Context, args api.RollbackArgs) (command.Plan
 	if err != nil {
 		return command.Plan{}, err
 	}
-	plan := rollbackPlan{RollbackArgs: args, Running: guest.running}
+	plan := rollbackPlan{RollbackArgs: args, Running: guest.running, subject: guest}
 	plan.Name, err = guest.revertTarget(args.Name) // step 2 changes the current snapshot
 	if err != nil {
 		return command.Plan{}, err
 	}
+	plan.Subjects = guest.revertSubjects(plan.Name)
 	if err := guest.checkNoDeletion(); err != nil {
 		return command.Plan{}, err
 	}
@@ -135,7 +141,7 @@ func (k rollback) Finish(ctx context.Context, cmd command.Command, plan rollback
 	obstacle := k.Halted(cmd)
 	mayContinue := len(steps) == 0 || last.Status == command.ChildDone
 	if obstacle == "" && mayContinue && len(steps) < len(requests) {
-		err := k.Submit(ctx, cmd, steps, requests[len(steps)])
+		err := k.submitStep(ctx, cmd, steps, plan, requests[len(steps)])
 		if err == nil {
 			return sequence.Submitted(), nil
 		}
@@ -158,6 +164,39 @@ func (k rollback) Finish(ctx context.Context, cmd command.Command, plan rollback
 		return plan.verdict(steps, err.Error()), ctx.Err()
 	}
 	return sequence.Submitted(), nil
+}
+
+// submitStep binds the revert of a confirmed command to what that has shown, because the shutdown can take minutes.
+func (k rollback) submitStep(
+	ctx context.Context, cmd command.Command, done []command.Child, plan rollbackPlan, step api.CommandRequest,
+) error {
+	if step.Kind != api.KindSnapshotRevert || !cmd.Confirmed {
+		return k.Submit(ctx, cmd, done, step)
+	}
+
+	// If the subjects are still the same after the preview, its digest stands for them.
+	step.Cause = cmd.Cause
+	preview, err := k.Commands().Preview(ctx, step)
+	if err != nil {
+		return err
+	}
+	guest, err := base{k.Deps}.find(view.New(ctx), plan.Guest)
+	if err != nil {
+		return err
+	}
+	if err := plan.Subjects.checkSnapshot(guest, plan.Name); err != nil {
+		return err
+	}
+	if plan.KeepAs == "" {
+		if err := plan.Subjects.checkChanges(guest, plan.Name); err != nil {
+			return err
+		}
+	}
+	step, err = step.Confirm(preview.Digest)
+	if err != nil {
+		return err
+	}
+	return k.Submit(ctx, cmd, done, step)
 }
 
 // start prefers the host on which the guest was running.

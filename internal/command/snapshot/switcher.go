@@ -26,6 +26,10 @@ type switchPlan struct {
 	VG   string          `json:"vg"` // the VG of the record
 	Op   chain.Operation `json:"op,omitempty"`
 	Note string          `json:"note,omitempty"` // appended to the result
+	// Subjects is set for a revert.
+	Subjects *revertSubjects `json:"subjects,omitempty"`
+
+	subject *subject // as planned; not stored
 }
 
 // accept completes a plan with the identity of the guest, unless that has an unfinished deletion.
@@ -37,6 +41,7 @@ func (k switcher) accept(guest *subject, plan switchPlan) (command.Plan, error) 
 	plan.Guest = guest.Guest
 	plan.UUID = guest.UUID
 	plan.VG = guest.vg
+	plan.subject = guest
 	return command.Plan{Targets: guest.targets(), Record: plan, Once: true}, nil
 }
 

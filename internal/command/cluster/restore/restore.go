@@ -90,10 +90,7 @@ func (k restorer) Finish(ctx context.Context, c command.Command, p plan, s comma
 	summary := fmt.Sprintf("guests restored: %d, started: %d, already present: %d", len(t.restored), len(t.started), len(result.Existing))
 	result.Guests = t.settle(p.Guests)
 	summary += describeAccounts(result.Guests)
-	if len(result.Policies) > 0 {
-		api.Warn(ctx, api.WarnProtection, "", "these backup policies are suspended: %s; resume each with 'virtlvm backup policy "+
-			"set NAME --resume'", strings.Join(result.Policies, ", "))
-	}
+	warnSuspended(ctx, result.Policies)
 	v := deps.NotDone("%s; not completed: %s; correct that, and repeat the command", summary, strings.Join(failed, ", "))
 	if len(failed) == 0 {
 		v = deps.Done("%s", summary)

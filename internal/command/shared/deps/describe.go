@@ -22,6 +22,11 @@ type Describer[P any] interface {
 
 // Describe asks a command type, if it is a Describer.
 func Describe[P any](ctx context.Context, kind any, d *command.Description, p P) error {
+	if explainer, ok := kind.(interface {
+		Explain(context.Context, *command.Description, P) error
+	}); ok {
+		return explainer.Explain(ctx, d, p)
+	}
 	if describer, ok := kind.(Describer[P]); ok {
 		return describer.Describe(ctx, d, p)
 	}

@@ -1,0 +1,34 @@
+package clone
+
+import (
+	"context"
+
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/deps"
+)
+
+func (k guestClone) Explain(ctx context.Context, d *command.Description, p plan) error {
+	src, err := k.readSource(ctx, p.CloneArgs)
+	if err != nil {
+		return err
+	}
+	definition, err := p.definition(src)
+	if err != nil {
+		return err
+	}
+
+	original := "guest " + src.Name
+	identity := src.UUID
+	if src.snapshot != nil {
+		original = "snapshot " + src.snapshot.Name + " of " + original
+		identity = src.snapshot.Command
+	}
+	d.Change(command.GuestObject(p.Name, ""), "origin", "", original).ID = identity
+	if err := deps.DescribeNewGuest(d, p.Name, definition); err != nil {
+		return err
+	}
+	for _, disk := range p.Disks {
+		d.Change(command.GuestObject(p.Name, ""), "disk "+disk.Target, "", disk.To+", from "+disk.From)
+	}
+	return nil
+}

@@ -1,0 +1,41 @@
+package host
+
+import (
+	"context"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/bulk"
+)
+
+func hostObject(name string) command.Object { return command.Object{Name: "host " + name} }
+
+func (k drain) Explain(ctx context.Context, d *command.Description, p bulk.Plan) error {
+	d.Change(hostObject(p.Host), "takes guests", "", api.No)
+	k.warnSaved(ctx)
+	return k.Batch.Explain(ctx, d, p)
+}
+
+func (k restore) Explain(ctx context.Context, d *command.Description, p bulk.Plan) error {
+	d.Change(hostObject(p.Host), "takes guests", "", api.Yes)
+	return k.Batch.Explain(ctx, d, p)
+}
+
+func (evacuate) Explain(_ context.Context, d *command.Description, p evacuatePlan) error {
+	d.Change(hostObject(p.Host), "takes guests", "", api.No)
+	for _, g := range p.Guests {
+		if g.To == "" {
+			continue
+		}
+		guest := command.GuestObject(g.Guest, g.UUID)
+		d.Change(guest, api.PropertyState, command.StateOn(p.Host), "restarted on "+g.To)
+		d.Lose(guest, "its unwritten data, if it does not shut down in time")
+	}
+	return nil
+}
+
+func (remove) Explain(_ context.Context, d *command.Description, args api.HostRemoveArgs) error {
+	d.Change(hostObject(args.Host), "member of the cluster", api.Yes, api.No)
+	d.Lose(hostObject(args.Host), "its peer keys, and the notices that wait for it")
+	return nil
+}

@@ -1,0 +1,28 @@
+package provision
+
+import (
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/deps"
+)
+
+// Explain adds the new guest to a description.
+func (p Plan) Explain(d *command.Description) error {
+	if err := deps.DescribeNewGuest(d, p.Name, []byte(p.Definition)); err != nil {
+		return err
+	}
+	guest := command.GuestObject(p.Name, "")
+	for _, disk := range p.Disks {
+		change := d.Change(guest, "disk "+disk.Target, "", disk.Volume+", "+disk.method())
+		change.Detail = api.FormatSize(disk.Size)
+	}
+	if p.HA {
+		d.Change(guest, "automatic restart", "", "on")
+	}
+	state := command.StateOn("")
+	if p.Start {
+		state = "running"
+	}
+	d.Change(guest, api.PropertyState, "", state)
+	return nil
+}
