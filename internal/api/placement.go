@@ -78,7 +78,7 @@ type HostRemoveArgs struct {
 	Host string `json:"host"`
 }
 
-// BalanceArgs separates the members of keep-apart groups and evens out the memory of the hosts.
+// BalanceArgs mends broken placement rules and evens out the memory of the hosts.
 type BalanceArgs struct {
 	Parallel int `json:"parallel,omitempty"` // number of simultaneous migrations, at most 64; 4 by default
 	MigrationOptions

@@ -58,9 +58,9 @@ func (p *program) clusterStartCommand() *cli.Command {
 func (p *program) clusterBalanceCommand() *cli.Command {
 	return spec{
 		name:    "cluster balance",
-		summary: "Even out memory and separate keep-apart groups",
-		text: "Migrates as few guests as it can, until the members of keep-apart groups run on different hosts and guests have " +
-			"a similar share of each host's memory. Drained hosts are left out. virtlvm never balances by itself.",
+		summary: "Mend broken placement rules and even out memory",
+		text: "Migrates as few guests as it can, until all guests obey their placement rules and have " +
+			"a similar share of each host's memory. Drained hosts receive no guest. virtlvm never balances by itself.",
 		example: "virtlvm cluster balance --plan",
 		flags:   batchFlags(),
 		run: func(c *cli.Context, _ []string) error {

@@ -27,6 +27,10 @@ type guestDetails struct {
 	LastBackup time.Time           `json:"last_backup,omitzero"`
 	Backups    []api.BackupStatus  `json:"backup_status,omitempty"`
 	Problems   []string            `json:"problems,omitempty"`
+
+	Rules       api.PlacementRules `json:"rules,omitzero"`
+	BrokenRules []string           `json:"broken_rules,omitempty"`
+
 	// unknown names the parts that the daemon has not reported.
 	unknown map[string]bool
 
@@ -92,6 +96,8 @@ func (g *guestDetails) complete(ctx context.Context, d *client.Client) {
 	for _, c := range tolerate(ctx, g, "HA", d.ClusterGuests).Guests {
 		if c.UUID == g.UUID {
 			g.Registered, g.HA, g.Problems = c.Registered, c.HA, append(g.Problems, c.Problem)
+			g.Rules = c.Rules
+			g.BrokenRules = c.BrokenRules
 		}
 	}
 	for _, r := range tolerate(ctx, g, "disks", with(g.Name, d.GuestResources)) {

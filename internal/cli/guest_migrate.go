@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,11 +15,13 @@ import (
 
 func (p *program) guestMigrateCommand() *cli.Command {
 	job := guestJob{kind: api.KindGuestMigrate, parallel: parallelCopies}
+	var selected []api.ClusterGuest
+	job.selected = func(guests []api.ClusterGuest) { selected = guests }
 	job.arguments = func(c *cli.Context, guest string) (any, error) {
 		return api.MigrateArgs{
 			Guest: guest, To: c.String("to-host"), URI: c.String("uri"),
 			Persistent: c.Bool("persistent"), UndefineSource: c.Bool("undefine-source"),
-			Offline: c.Bool("offline"), MigrationOptions: migrationOptions(c),
+			Offline: c.Bool("offline"), With: companions(selected, guest, c.String("to-host")), MigrationOptions: migrationOptions(c),
 		}, nil
 	}
 	job.needless = func(c *cli.Context, g api.ClusterGuest, named bool) string {
@@ -38,6 +41,8 @@ func (p *program) guestMigrateCommand() *cli.Command {
 			"log in to the destination as root over SSH without a password. The migration is refused if the destination " +
 			"lacks something that the guest requires. A busy guest is given a longer downtime, and is then throttled; if that does not " +
 			"suffice, the migration is aborted.\n\n" +
+			"The destination must be one of the guest's allowed hosts. To migrate a member of a keep-together group, select all " +
+			"members that are running.\n\n" +
 			"Without --persistent, an unregistered guest is transient on the destination. To relocate a guest permanently, running " +
 			"or not, use `virtlvm guest move --to-host`.\n\n" +
 			"With --offline, transfers the definition, NVRAM, TPM state and retained locks of a guest that is shut off. " +
@@ -58,6 +63,21 @@ func (p *program) guestMigrateCommand() *cli.Command {
 			return nil
 		},
 	}, job)
+}
+
+// companions returns the other selected members of a guest's keep-together group that may follow it to a host.
+func companions(selected []api.ClusterGuest, guest, to string) []string {
+	i := slices.IndexFunc(selected, func(g api.ClusterGuest) bool { return g.Name == guest })
+	if i < 0 || selected[i].Rules.Together == "" {
+		return nil
+	}
+	var names []string
+	for _, other := range selected {
+		if other.Name != guest && other.Rules.Together == selected[i].Rules.Together && other.Rules.Allows(to) {
+			names = append(names, other.Name)
+		}
+	}
+	return names
 }
 
 func (p *program) guestMoveCommand() *cli.Command {

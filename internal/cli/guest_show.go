@@ -52,6 +52,7 @@ func (p *program) guest(g guestDetails) error {
 	if g.Settings != nil {
 		p.settings(*g.Settings)
 	}
+	p.rules(g)
 	p.protection(g)
 	if g.Job != "" && g.Job != "none" {
 		p.field("job", g.Job)
@@ -93,6 +94,22 @@ func (p *program) guest(g guestDetails) error {
 	}))
 }
 
+// rules prints the placement rules of a guest, and those that it breaks.
+func (p *program) rules(g guestDetails) {
+	if len(g.Rules.Hosts) > 0 {
+		p.field("allowed", strings.Join(g.Rules.Hosts, ", "))
+	}
+	if g.Rules.Apart != "" {
+		p.field("apart", g.Rules.Apart)
+	}
+	if g.Rules.Together != "" {
+		p.field("together", g.Rules.Together)
+	}
+	for _, breach := range g.BrokenRules {
+		p.field("problem", breach)
+	}
+}
+
 // protection prints what protects a guest against the loss of its host or its data.
 func (p *program) protection(g guestDetails) {
 	field := func(part, value, otherwise string) {
@@ -103,7 +120,7 @@ func (p *program) protection(g guestDetails) {
 	}
 	switch ha := g.HA; {
 	case ha != nil:
-		p.field("HA", fmt.Sprint(ha.State, ", priority ", ha.Priority, after(", keep-apart group ", ha.Apart), after("; ", ha.Detail)))
+		p.field("HA", fmt.Sprint(ha.State, ", priority ", ha.Priority, after("; ", ha.Detail)))
 	case g.Registered:
 		p.field("HA", "off")
 	default:

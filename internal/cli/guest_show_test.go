@@ -21,16 +21,18 @@ func TestGuestShowAnswersWhatProtectsAGuest(t *testing.T) {
 
 	taken := time.Date(2026, 1, 2, 3, 4, 5, 0, time.Local)
 	ha := &api.GuestHA{State: "protected", Priority: 5, Apart: "db"}
+	rules := api.PlacementRules{Hosts: []string{"kvm-a", "kvm-b"}, Apart: "db", Together: "shop"}
 	drive := api.GuestDrive{Target: "vda", Device: "disk", Source: "vg/a", Format: "qcow2", Size: 8 << 40, Allocated: 1 << 30}
 	damaged := api.Backup{Created: taken.Add(time.Hour), Problem: "damaged"}
-	f.respond(api.RouteClusterGuests, api.ClusterGuests{Guests: []api.ClusterGuest{{UUID: vm1UUID, Registered: true, HA: ha}}})
+	f.respond(api.RouteClusterGuests, api.ClusterGuests{Guests: []api.ClusterGuest{{UUID: vm1UUID, Registered: true, HA: ha, Rules: rules}}})
 	f.respond(api.RouteGuestResources, []api.GuestResources{{UUID: vm1UUID, Drives: []api.GuestDrive{drive}}})
 	f.respond(api.RouteSnapshots, []api.GuestSnapshot{{Name: "before"}, {Name: "after"}})
 	f.respond(api.RouteBackups, []api.BackupDirectory{{Backups: []api.Backup{{Created: taken}, damaged}}})
 	f.respond(api.RouteBackupStatus, []api.BackupStatus{{UUID: vm1UUID, Policy: "nightly", State: api.BackupFailed, Problem: "no space"}})
 	out := succeed(t, "guest show vm1")
 	for _, want := range []string{
-		`HA: +protected, priority 5, keep-apart group db`, `snapshots: +before after`, `backup: +2026-01-02 03:04:05`,
+		`HA: +protected, priority 5`, `allowed: +kvm-a, kvm-b`, `apart: +db`, `together: +shop`,
+		`snapshots: +before after`, `backup: +2026-01-02 03:04:05`,
 		`policy: +nightly is failed: no space`, `vda +disk +vg/a +qcow2 +8.00 TiB +1.00 GiB`,
 	} {
 		assert.Regexp(t, want, out)

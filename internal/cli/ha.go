@@ -32,7 +32,7 @@ func (p *program) haEnableCommand() *cli.Command {
 		example: "virtlvm ha enable db1 --priority 10 --delay 30s --apart databases",
 		flags: backgroundFlags(
 			valueFlag("priority", "Restart guests with a higher `NUMBER` first", "0"),
-			valueFlag("hosts", "Restart the guest only on the hosts in the comma-separated `LIST`; an empty one means all", "all"),
+			valueFlag("hosts", "Run the guest only on the hosts in the comma-separated `LIST`; an empty one means all", "all"),
 			valueFlag("apart", "Keep the guest on another host than the other members of `GROUP`, where possible; an empty name leaves the group", "none"),
 			valueFlag("delay", "After starting the guest, wait `DURATION` before starting lower priorities", "0s"),
 			valueFlag("max-restarts", "Give up after `NUMBER` restarts without ten minutes of uptime in between", "5"),
@@ -48,9 +48,7 @@ func (p *program) haEnableCommand() *cli.Command {
 			if a.Hosts, err = optionalHosts(c, "hosts"); err != nil {
 				return err
 			}
-			if c.IsSet("apart") {
-				a.Apart = new(strings.TrimSpace(c.String("apart")))
-			}
+			a.Apart = optionalGroup(c, "apart")
 			if c.IsSet("delay") {
 				a.Delay = new(int64(math.Ceil(c.Duration("delay").Seconds())))
 			}
@@ -68,6 +66,13 @@ func optionalNumber(c *cli.Context, flag string) (number *int, err error) {
 		number = &n
 	}
 	return number, nil
+}
+
+func optionalGroup(c *cli.Context, flag string) *string {
+	if !c.IsSet(flag) {
+		return nil
+	}
+	return new(strings.TrimSpace(c.String(flag)))
 }
 
 func optionalHosts(c *cli.Context, flag string) (hosts *[]string, err error) {
@@ -89,7 +94,8 @@ func (p *program) haDisableCommand() *cli.Command {
 		name:    "ha disable",
 		args:    "GUEST",
 		summary: "Stop restarting a guest automatically",
-		text:    "The guest keeps running and remains registered.",
+		text: "The guest keeps running and remains registered. It keeps the placement rules from `virtlvm guest set`, but not " +
+			"those that only `virtlvm ha enable` has set.",
 		example: "virtlvm ha disable db1",
 		flags:   backgroundFlags(),
 		run: func(c *cli.Context, args []string) error {
@@ -177,8 +183,9 @@ func (p *program) haGuests(guests []api.ClusterGuest) error {
 		headings += "APART|DELAY|"
 	}
 	return p.table(headings+"DETAIL", collect(guests, func(g api.ClusterGuest) []string {
+		broken := strings.Join(g.BrokenRules, "; ")
 		if g.HA == nil { // the one guest that was asked for
-			return []string{g.Name, g.State, g.Host, "disabled", "", "", "", g.Problem}
+			return []string{g.Name, g.State, g.Host, "disabled", "", "", strings.Join(g.Rules.Hosts, ","), cmp.Or(g.Problem, broken)}
 		}
 		row := []string{
 			g.Name, g.State, g.Host, g.HA.State, strconv.Itoa(g.HA.Priority), fmt.Sprintf("%d of %d", g.HA.Restarts, g.HA.MaxRestarts),
@@ -187,6 +194,10 @@ func (p *program) haGuests(guests []api.ClusterGuest) error {
 		if related {
 			row = append(row, g.HA.Apart, fmt.Sprint(g.HA.Delay, "s"))
 		}
-		return append(row, cmp.Or(g.HA.Detail, g.Problem, map[bool]string{true: "it has no panic device"}[g.HA.NoPanicDevice]))
+		detail := cmp.Or(g.HA.Detail, g.Problem)
+		if detail != "" {
+			detail += after("; ", broken)
+		}
+		return append(row, cmp.Or(detail, broken, map[bool]string{true: "it has no panic device"}[g.HA.NoPanicDevice]))
 	}))
 }

@@ -31,7 +31,8 @@ func (p *program) guestStartCommand() *cli.Command {
 		name:    "guest start",
 		summary: "Start guests on suitable hosts",
 		text: "Starts the guest on the host with the most available memory, among those that define it, are not drained, " +
-			"and have its hardware, volume groups, networks and secrets. Hosts without other members of its keep-apart group come first. The result gives the verdict on each host. A guest that " +
+			"and have its hardware, volume groups, networks and secrets. " +
+			"It applies the guest's placement rules; see `virtlvm guest set`. The result gives the verdict on each host. A guest that " +
 			"is already running on any host is refused. A guest with a managed-save image resumes on the host that has it. You can submit the command on any host.",
 		example: "virtlvm guest start vm1 --on kvm-b",
 		flags: backgroundFlags(

@@ -20,6 +20,8 @@ type guestJob struct {
 	arguments func(c *cli.Context, guest string) (any, error)
 	// needless returns why there is nothing to do for one of several guests, or "". named is false if a tag has selected it.
 	needless func(c *cli.Context, g api.ClusterGuest, named bool) string
+	// selected, if set, learns all selected guests before arguments is called for any of them.
+	selected func([]api.ClusterGuest)
 	// question, if it returns any text, is asked in a terminal. guests is "guest NAME", or "these N guests".
 	question func(c *cli.Context, guests string) string
 	// annotate is that of a review.
@@ -179,6 +181,10 @@ func selectGuests(c *cli.Context, s spec, job guestJob, all api.ClusterGuests, n
 	if len(names) == 0 {
 		which := cmp.Or(after("no guest has the tags ", strings.Join(listOption(c, "tag"), ", ")), "there are no guests")
 		return nil, notFound("%s%s; see `virtlvm list`", which, after(", but those of these hosts cannot be listed: ", list(all.Unreachable)))
+	}
+
+	if job.selected != nil {
+		job.selected(slices.DeleteFunc(slices.Clone(all.Guests), func(g api.ClusterGuest) bool { return !slices.Contains(names, g.Name) }))
 	}
 
 	var runs []*guestRun

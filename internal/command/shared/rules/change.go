@@ -13,15 +13,27 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 )
 
 // validGroup matches the name of a group, or "" for none.
 var validGroup = regexp.MustCompile(`^(\w[\w.-]{0,63})?$`)
 
-// Plan checks a change for guest.set, and describes each rule that it changes. It warns of the rules that the guest then breaks.
-func Plan(ctx context.Context, d deps.Deps, uuid, name string, change api.RuleChange) (changes []string, _ error) {
-	d.Registry.Rescan(ctx)
+// Plan is a change of the rules by guest.set.
+type Plan struct {
+	Change api.RuleChange     `json:"change"`
+	From   api.PlacementRules `json:"from"`
+	To     api.PlacementRules `json:"to"`
+}
+
+// Prepare checks a change, and warns of the rules that the guest then breaks. It returns nil if there is nothing to store.
+func Prepare(ctx context.Context, d deps.Deps, uuid, name string, change api.RuleChange) (*Plan, error) {
+	if known, isKnown := d.Registry.Lookup(uuid); isKnown {
+		tolerate.Log(ctx, "read a guest record again", d.Registry.Reread(ctx, known.Volume.VG, uuid)) // the entry has the error too
+	} else {
+		d.Registry.Rescan(ctx)
+	}
 	entry, isRegistered := d.Registry.Lookup(uuid)
 	onlyRemoves := api.PlacementRules{}.Changed(change).IsZero()
 	switch {
@@ -47,11 +59,39 @@ func Plan(ctx context.Context, d deps.Deps, uuid, name string, change api.RuleCh
 
 	changed := *entry.Guest
 	changed.ChangeRules(change)
-	changes = differences(entry.Rules(), changed.Rules())
-	if len(changes) == 0 && !changed.LastingRules().Equal(entry.Guest.LastingRules()) {
-		changes = []string{"placement rules: no longer end with its automatic restart"}
+	isUnchanged := changed.Rules().Equal(entry.Rules()) && changed.LastingRules().Equal(entry.Guest.LastingRules())
+	if isUnchanged {
+		return nil, nil
 	}
-	return changes, nil
+	return &Plan{Change: change, From: entry.Rules(), To: changed.Rules()}, nil
+}
+
+// compare calls report for each rule that changes.
+func (p Plan) compare(report func(rule, from, to string)) {
+	if p.From.Equal(p.To) {
+		report("placement rules", "ending with automatic restart", "lasting")
+		return
+	}
+	one := func(rule, from, to, absent string) {
+		if from != to {
+			report(rule, cmp.Or(from, absent), cmp.Or(to, absent))
+		}
+	}
+	one("allowed hosts", strings.Join(p.From.Hosts, ", "), strings.Join(p.To.Hosts, ", "), "all")
+	one("keep-apart group", p.From.Apart, p.To.Apart, "none")
+	one("keep-together group", p.From.Together, p.To.Together, "none")
+}
+
+// Changes returns a line of the result for each rule that changes.
+func (p Plan) Changes() []string {
+	var changes []string
+	p.compare(func(rule, _, to string) { changes = append(changes, rule+": "+to) })
+	return changes
+}
+
+// Describe adds the rules that change to the description of a command.
+func (p Plan) Describe(d *command.Description, guest command.Object) {
+	p.compare(func(rule, from, to string) { d.Change(guest, rule, from, to) })
 }
 
 // Check refuses an invalid or contradictory change, and returns the rules after it. It warns of those that the guest then breaks.
@@ -71,12 +111,7 @@ func Check(ctx context.Context, d deps.Deps, entry registration.Entry, change ap
 
 // Apply changes the rules that the guest's record has under its lock. The guest runs here or nowhere. It can be repeated.
 func Apply(ctx context.Context, d deps.Deps, uuid string, change api.RuleChange) error {
-	entry, isRegistered := d.Registry.Lookup(uuid)
-	onlyRemoves := api.PlacementRules{}.Changed(change).IsZero()
-	if !isRegistered && onlyRemoves {
-		return nil
-	}
-
+	entry, _ := d.Registry.Lookup(uuid)
 	layout := d.Registry.Members(ctx)
 	err := d.Registry.Change(ctx, uuid, func(guest *registration.Guest) error {
 		current := placement.Member{Name: entry.Name, UUID: uuid, PlacementRules: guest.Rules()}
@@ -142,19 +177,6 @@ func checkValues(ctx context.Context, d deps.Deps, change api.RuleChange) error 
 		}
 	}
 	return nil
-}
-
-func differences(before, after api.PlacementRules) []string {
-	var changes []string
-	compare := func(rule, old, now, absent string) {
-		if old != now {
-			changes = append(changes, rule+": "+cmp.Or(now, absent)+" instead of "+cmp.Or(old, absent))
-		}
-	}
-	compare("allowed hosts", strings.Join(before.Hosts, ", "), strings.Join(after.Hosts, ", "), "all")
-	compare("keep-apart group", before.Apart, after.Apart, "none")
-	compare("keep-together group", before.Together, after.Together, "none")
-	return changes
 }
 
 // warnOfOlderHosts names the hosts that would ignore new rules. Release 0.5.0 knows only those in a restart policy.
