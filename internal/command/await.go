@@ -34,6 +34,7 @@ func (m *Manager) announceEnd() {
 	defer m.mu.Unlock()
 	close(m.ended)
 	m.ended = make(chan struct{})
+	m.wakeQueues()
 }
 
 // executing returns the unfinished commands of this host, or none without the journal.

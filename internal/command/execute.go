@@ -23,6 +23,7 @@ func (m *Manager) execute(ctx context.Context, e journal.Entry) (pause time.Dura
 	}
 	defer leave()
 	ctx = m.trackWaits(ctx, e)
+	ctx = WithPlanner(ctx, journalled{m, e})
 	wasDown := e.BootID != m.BootID // this host, since the command was accepted
 	switch {
 	case e.State == model.StateStarted && wasDown:
@@ -50,20 +51,27 @@ func (m *Manager) execute(ctx context.Context, e journal.Entry) (pause time.Dura
 // then on leaves a command that is looked at, not one that is begun a second time.
 func (m *Manager) begin(ctx context.Context, e journal.Entry) (time.Duration, bool) {
 	kind, known := m.Kinds[e.Kind]
+	position, err := m.position(ctx, e)
+	if err != nil {
+		m.Log.Error("cannot read the queue of a command; will retry", "command_id", e.ID, "err", err)
+		return lookPause, true
+	}
 	now := m.Now()
 	switch {
 	case !known:
 		return m.end(ctx, e, Verdict{Outcome: NotDone, Reason: "this virtlvmd does not support the command type " + e.Kind + "; nothing was changed"})
 	case e.Cancelled != "":
 		return m.end(ctx, e, Verdict{Outcome: NotDone, Reason: "the command had not started"})
-	case now.Sub(e.Created) > beginWithin || m.overdue(e):
+	case position.waits():
+		return m.waitInQueue(ctx, e, position)
+	case now.Sub(position.moved) > beginWithin || m.overdue(e):
 		return m.end(ctx, e, Verdict{Outcome: NotDone, Reason: "the command expired before it started because virtlvmd was not running; nothing was changed"})
 	}
 	next := model.StateProcessing
 	if e.Backend {
 		next = model.StateBackend
 	}
-	e, err := m.move(ctx, e, next, "started", nil)
+	e, err = m.move(ctx, e, next, "started", nil)
 	if err != nil {
 		return lookPause, true
 	}
@@ -84,6 +92,12 @@ func (m *Manager) begin(ctx context.Context, e journal.Entry) (time.Duration, bo
 	if err != nil {
 		m.Log.Warn("cannot start a command", "command_id", e.ID, "kind", e.Kind, "err", err)
 	}
+	stored, unread := m.Journal.Entry(ctx, e.ID)
+	if unread != nil {
+		m.Log.Error("cannot read a command; will retry", "command_id", e.ID, "err", unread)
+		return lookPause, true
+	}
+	e.Plan = stored.Plan // Start may have amended it
 	return m.lookAfter(ctx, e, err)
 }
 

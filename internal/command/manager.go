@@ -25,6 +25,7 @@ type Journal interface {
 	EntryOf(ctx context.Context, origin string, sequence int64) (e journal.Entry, found bool, err error)
 	EntryByKey(ctx context.Context, key string) (e journal.Entry, found bool, err error)
 	Tasks(context.Context) ([]journal.Task, error)
+	QueueHead(context.Context, journal.Entry) (journal.Task, error)
 	Disconnectable(context.Context) ([]journal.Entry, error)
 	Age(context.Context) (time.Duration, error)
 	LastSequence(ctx context.Context, origin string) (int64, error)
@@ -120,6 +121,8 @@ type task struct {
 	// When its origin has last said that it waits for what becomes of it here, see api.PeerCommand.
 	awaited time.Time
 	carried carried // until the command starts
+	// position is zero until the command has looked at its queue.
+	position queuePosition
 	// jobEnded is set when AwaitJob has reported that.
 	jobEnded atomic.Bool
 }

@@ -204,6 +204,9 @@ func (m *Manager) heard(ctx context.Context, e journal.Entry, r api.PeerReport) 
 		if !e.Planned && hasPlan(r) {
 			e.Planned, e.Plan, e.Targets = true, r.Plan, targetsOf(r.Targets)
 		}
+		if len(r.Plan) > 0 { // see Amend
+			e.Plan = r.Plan
+		}
 		if !r.Final {
 			return nil
 		}

@@ -201,7 +201,8 @@ func setTargets(ctx context.Context, tx *sql.Tx, id int64, targets []model.Targe
 }
 
 // taken is an error if another command that has not ended has one of the targets. A start disregards the commands
-// whose executor is another host and has failed, because it completes or undoes them.
+// whose executor is another host and has failed, because it completes or undoes them. A queued target disregards the
+// commands of its own type that are under way; see QueueHead.
 func taken(ctx context.Context, tx *sql.Tx, e Entry) error {
 	for _, t := range e.Targets {
 		var id int64
@@ -209,7 +210,8 @@ func taken(ctx context.Context, tx *sql.Tx, e Entry) error {
 		err := tx.QueryRowContext(ctx, `SELECT c.id, c.kind, c.state FROM command c JOIN command_target t ON t.command = c.id
 			WHERE c.state <> 'COMPLETED' AND c.state IN (`+openStates+`) AND c.side <> 'step' AND t.vg_uuid = ? AND t.lv_uuid = ? AND NOT (t.shared AND ?)
 			AND NOT (? AND c.side = 'origin' AND c.state <> 'CREATED')
-			ORDER BY c.id LIMIT 1`, t.Volume.VG, t.Volume.LV, t.Shared, e.Kind == api.KindGuestStart).Scan(&id, &kind, &state)
+			AND NOT (? AND c.kind = ? AND c.state IN ('CREATED', 'STARTED', 'PROCESSING'))
+			ORDER BY c.id LIMIT 1`, t.Volume.VG, t.Volume.LV, t.Shared, e.Kind == api.KindGuestStart, t.Queued, e.Kind).Scan(&id, &kind, &state)
 		if errors.Is(err, sql.ErrNoRows) {
 			continue
 		}

@@ -88,6 +88,9 @@ type Target struct {
 	Volume VolumeID
 	Name   string // "vg/lv", or the guest's name
 	Shared bool   // it is only read: other commands may do so as well
+	// Queued lets a command be accepted behind others of its type, and start when they have ended. Its type must apply the
+	// request to what it finds then, not to what its plan has read. It is not stored.
+	Queued bool `json:"-"`
 }
 
 // Progress is a sample of a command's progress. The zero value means unknown.

@@ -1,6 +1,7 @@
 package rig
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -109,7 +110,7 @@ func (w *Work) Once() (v command.Verdict, s command.Status) {
 		}
 	}()
 	k := w.Rig.Kind(w.Host, w.Kind)
-	ctx := api.CollectWarnings(ctx, &w.warnings)
+	ctx := command.WithPlanner(api.CollectWarnings(ctx, &w.warnings), w)
 	var began error
 	if !w.Begun {
 		w.Begun = true
@@ -128,6 +129,20 @@ func (w *Work) Once() (v command.Verdict, s command.Status) {
 		v = command.Verdict{Outcome: command.NotYet, Reason: err.Error()}
 	}
 	return v, s
+}
+
+// Replan implements command.Planner.
+func (w *Work) Replan(ctx context.Context) (json.RawMessage, error) {
+	_, record, err := command.Prepare(command.WithRoot(ctx, needsRoot(w.Kind)), w.Rig.Kind(w.Host, w.Kind), w.current().Args)
+	return record, err
+}
+
+// Store implements command.Planner.
+func (w *Work) Store(_ context.Context, record json.RawMessage) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.Command.Plan = record
+	return nil
 }
 
 func (w *Work) current() command.Command {
