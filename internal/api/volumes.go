@@ -48,6 +48,8 @@ type ResizeArgs struct {
 	Add    bool   `json:"add,omitempty"`    // add `size` to the current size
 	Shrink bool   `json:"shrink,omitempty"` // allow a smaller size; data beyond it is lost
 	Format string `json:"format,omitempty"` // current format, one of "raw", "qcow2"; by default the recorded format
+	// Subtract `size` from the current size; requires `shrink`.
+	Subtract bool `json:"subtract,omitempty"`
 	Zeroing
 }
 

@@ -51,7 +51,7 @@ func TestEquivalentSpellings(t *testing.T) {
 		"volume snapshot vg/a --to-volume vg/b --detach":                         {"volume snapshot vg/a --to /dev/vg/b --detach"},
 		"volume snapshot vg/a --to-file /srv/b --detach":                         {"volume snapshot vg/a --to /srv/b --detach", "volume snapshot vg/a --to-file srv/b --detach"},
 		"volume erase vg/a --bandwidth 1GiB/s --deadline 7d --detach":            {"volume erase vg/a --throttle 1024 --deadline 168h --detach"},
-		"volume resize vg/a --size 2GiB --shrink --detach":                       {"volume resize vg/a --size -1g --shrink --detach"},
+		"volume resize vg/a --size=-1GiB --shrink --detach":                      {"volume resize vg/a --size -1g --shrink --detach"},
 	} {
 		output, request := succeed(t, canonical), f.lastRequest()
 		for _, other := range others {
@@ -65,22 +65,20 @@ func TestRefusedInput(t *testing.T) {
 	f := newFakeCluster(t)
 	clone := model.VolumeID{VG: lvUUID, LV: lvUUID}.DMUUID()
 	for command, want := range map[string]string{
-		"volume delete data":                                    "such as vg/data",
-		"volume delete /dev/null":                               "invalid volume",
-		"volume delete " + clone:                                "no managed volume",
-		"volume delete vg/a --host":                             "--host requires a value",
-		"volume create vg/a --size":                             "--size requires a value",
-		"volume erase vg/a --bandwidth=":                        "invalid rate",
-		"volume resize vg/a --size 2GB --shrink":                "power of 1000",
-		"volume resize vg/a --size -3G --shrink":                "its size is 3.00 GiB",
-		"volume resize vg/a --size -1G --shrink --format qcow2": "specify an absolute --size",
-		"volume copy vg/a vg/b --to-volume vg/c":                "specified twice",
-		"volume snapshot vg/a --to-file /dev/vg/b":              "use --to-volume",
-		"volume snapshot vg/a --to-file b --host kvm-b":         "absolute path",
-		"host show kvm-c":                                       "known hosts: kvm-a kvm-b",
-		"guest show 9":                                          "not found",
-		"status --bogus":                                        "unknown option",
-		"bogus":                                                 "unknown command",
+		"volume delete data":                            "such as vg/data",
+		"volume delete /dev/null":                       "invalid volume",
+		"volume delete " + clone:                        "no managed volume",
+		"volume delete vg/a --host":                     "--host requires a value",
+		"volume create vg/a --size":                     "--size requires a value",
+		"volume erase vg/a --bandwidth=":                "invalid rate",
+		"volume resize vg/a --size 2GB --shrink":        "power of 1000",
+		"volume copy vg/a vg/b --to-volume vg/c":        "specified twice",
+		"volume snapshot vg/a --to-file /dev/vg/b":      "use --to-volume",
+		"volume snapshot vg/a --to-file b --host kvm-b": "absolute path",
+		"host show kvm-c":                               "known hosts: kvm-a kvm-b",
+		"guest show 9":                                  "not found",
+		"status --bogus":                                "unknown option",
+		"bogus":                                         "unknown command",
 	} {
 		code, out := execute("--json " + command)
 		var refusal api.Error

@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"cmp"
-
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
@@ -81,7 +79,9 @@ func (p *program) volumeResizeCommand() *cli.Command {
 			"partitions and file systems are not resized. Unless --host is specified, the command runs on the host that holds " +
 			"the volume.\n\n" +
 			"Shrinking requires --shrink and a guest that is shut off. Data beyond the new size is lost. For qcow2, the " +
-			"image shrinks but the logical volume does not.",
+			"image shrinks but the logical volume does not.\n\n" +
+			"An amount with a sign applies to the size that the volume has once it is locked. A shrink is refused if another " +
+			"command has resized the volume in the meantime.",
 		example: "virtlvm volume resize vm1:vda --size +10G",
 		needs:   "--size [+|-]SIZE",
 		flags: allocationFlags(
@@ -95,40 +95,38 @@ func (p *program) volumeResizeCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			if size.Sign < 0 || size.Sign == 0 && c.Bool("shrink") {
-				if size.Bytes, err = shrunkSize(c, args[0], size); err != nil {
+			shrink := c.Bool("shrink")
+			if size.Sign < 0 || (size.Sign == 0 && shrink) {
+				if err := checkShrink(c, args[0], size); err != nil {
 					return err
 				}
-				text := "Shrink volume " + args[0] + " to " + api.FormatSize(size.Bytes) + "? Data beyond that size will be lost."
-				p.question = question{text, args[0]}
+				p.question = question{shrinkQuestion(args[0], size), args[0]}
 			}
 			return p.submit(c, api.KindVolumeResize, api.ResizeArgs{
-				Volume: args[0], Size: size.Bytes, Add: size.Sign > 0, Shrink: c.Bool("shrink"), Format: c.String("format"), Zeroing: zeroing(c),
+				Volume: args[0], Size: size.Bytes, Add: size.Sign > 0, Subtract: size.Sign < 0, Shrink: shrink,
+				Format: c.String("format"), Zeroing: zeroing(c),
 			})
 		},
 	}.command()
 }
 
-// shrunkSize returns the absolute size after shrinking. It refuses sizes that mean something else to lvreduce.
-func shrunkSize(c *cli.Context, volume string, size parse.Amount) (int64, error) {
+func shrinkQuestion(volume string, size parse.Amount) string {
+	if size.Sign < 0 {
+		return "Shrink volume " + volume + " by " + api.FormatSize(size.Bytes) + "? The data at its end will be lost."
+	}
+	return "Shrink volume " + volume + " to " + api.FormatSize(size.Bytes) + "? Data beyond that size will be lost."
+}
+
+// checkShrink refuses a shrink without --shrink, and sizes that mean something else to lvreduce.
+func checkShrink(c *cli.Context, volume string, size parse.Amount) error {
 	switch {
 	case !c.Bool("shrink"):
-		return 0, usageError("a negative size discards data at the end of %s; specify --shrink to allow this", volume)
+		return usageError("a negative size discards data at the end of %s; specify --shrink to allow this", volume)
 	case size.Unitless && size.Bytes < 1<<20:
-		return 0, usageError("refusing to shrink %s: --size has no unit; specify one, such as %[2]sM or %[2]sG", volume, c.String("size"))
+		return usageError("refusing to shrink %s: --size has no unit; specify one, such as %[2]sM or %[2]sG", volume, c.String("size"))
 	case size.Sign == 0 && size.Decimal:
-		return 0, usageError("refusing to shrink %s to %s: virsh reads this unit as a power of 1000, and LVM as a power of 1024; specify a unit such as MiB or GiB, or %dB", volume, c.String("size"), size.Bytes)
-	case size.Sign == 0:
-		return size.Bytes, nil
+		return usageError("refusing to shrink %s to %s: virsh reads this unit as a power of 1000, and LVM as a power of 1024; "+
+			"specify a unit such as MiB or GiB, or %dB", volume, c.String("size"), size.Bytes)
 	}
-	v, err := askCluster(c, getVolume(volume))
-	switch {
-	case err != nil:
-		return 0, err
-	case v.VirtualSize == 0 || cmp.Or(c.String("format"), format(v)) != format(v):
-		return 0, usageError("cannot determine the virtual size of %s; specify an absolute --size", volume)
-	case size.Bytes >= v.VirtualSize:
-		return 0, usageError("cannot shrink %s by %s: its size is %s", volume, api.FormatSize(size.Bytes), api.FormatSize(v.VirtualSize))
-	}
-	return v.VirtualSize - size.Bytes, nil
+	return nil
 }

@@ -99,6 +99,11 @@ func (a *administrator) resize() {
 		want = d.content[:len(d.content)-extent/mib]
 	}
 	args.Size = want.size()
+	if len(want)%3 == 0 { // by an amount, without another draw that would change the fixed sequences
+		args.Size = extent
+		args.Add = !args.Shrink
+		args.Subtract = args.Shrink
+	}
 	command(a, api.KindVolumeResize, args, func(api.VolumeResult, api.Command) { d.content = want })
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -20,7 +21,8 @@ import (
 //
 // Steps:
 //  1. Start undoes an extension that a failed host has left unfinished, and acquires a volume that is to shrink.
-//  2. Finish acquires the volume unless a running guest holds it, and repeats the checks under that lock.
+//  2. Finish acquires the volume unless a running guest holds it, and repeats the checks under that lock. It applies the
+//     request to the size that it finds there, and stores the result as the final plan.
 //  3. It extends the volume, or reduces a raw one. If added space is to be zeroed, the volume is tagged as incomplete
 //     and as being extended from before the extension until the zeros are written.
 //  4. It resizes the disk of a running guest through libvirt, or an idle qcow2 image with qemu-img.
@@ -38,26 +40,46 @@ type volumeResize struct{ deps.Deps }
 
 // resizePlan is the stored plan.
 type resizePlan struct {
-	api.ResizeArgs // Size is the absolute virtual size in bytes; Add is resolved
+	api.ResizeArgs // Size is the absolute virtual size in bytes; Add and Subtract are resolved
 	ID             model.VolumeID
 	Old            int64 // size of the volume before
 	Room           int64 // size that the volume needs; 0 in the plans of older releases
 	Retained       bool  // this host retained the lock without a user
 	// Resumes is set if a failed host has left an extension of the volume unfinished.
 	Resumes bool `json:"resumes,omitempty"`
+	// From is the virtual size before; 0 in the plans of older releases.
+	From int64 `json:"from,omitempty"`
+	// Relative is set if the request names an amount to add or subtract.
+	Relative bool `json:"relative,omitempty"`
+	// Provisional is set until the plan has been checked under the lock. The command has changed no size until then.
+	Provisional bool `json:"provisional,omitempty"`
+
+	lossDetail string // for Explain
 }
 
 func (k volumeResize) Place(ctx context.Context, args api.ResizeArgs) (string, error) {
 	return k.HomeOf(ctx, args.Volume), nil // that host has the guest's secrets and backing files
 }
 
-func (k volumeResize) Plan(ctx context.Context, args api.ResizeArgs) (command.Plan, error) {
+func (k volumeResize) Plan(ctx context.Context, args api.ResizeArgs) (plan command.Plan, err error) {
+	if args.Subtract && (args.Add || !args.Shrink) {
+		return command.Plan{}, deps.BadRequest("subtract requires shrink, and cannot be combined with add")
+	}
+	err = k.afterOthers(ctx, "", args.Volume, func() error {
+		plan, err = k.planNow(ctx, args)
+		return err
+	})
+	return plan, err
+}
+
+// planNow plans for the present size of the volume.
+func (k volumeResize) planNow(ctx context.Context, args api.ResizeArgs) (command.Plan, error) {
 	volume, err := k.Engine.Lookup(ctx, args.Volume)
 	if err != nil {
 		return command.Plan{}, err
 	}
 	args.Volume = volume.Name()
-	plan := resizePlan{ResizeArgs: args, ID: volume.ID}
+	plan := resizePlan{ResizeArgs: args, ID: volume.ID, Relative: args.Add || args.Subtract, Provisional: true}
 
 	// Start undoes an interrupted extension, so the checks must see neither its space nor its tags.
 	var unfinished int64
@@ -92,6 +114,7 @@ func (k volumeResize) Plan(ctx context.Context, args api.ResizeArgs) (command.Pl
 	}
 
 	plan.Format = content.Image.Format
+	plan.From = content.VirtualSize()
 	plan.Retained = k.retained(volume)
 	if err := k.planSize(ctx, &plan, content, user, unfinished); err != nil {
 		return command.Plan{}, err
@@ -99,9 +122,28 @@ func (k volumeResize) Plan(ctx context.Context, args api.ResizeArgs) (command.Pl
 
 	note := fmt.Sprintf("the disk on %s gets a size of %s", plan.Volume, api.FormatSize(plan.Size))
 	if plan.Shrink {
-		note += ", and any data beyond that is lost" + k.describeLoss(ctx, plan, content)
+		loss := k.describeLoss(ctx, plan, content)
+		note += ", and any data beyond that is lost" + loss
+		plan.lossDetail = strings.TrimPrefix(loss, "; ")
 	}
 	return command.Plan{Targets: targets, Record: plan, Once: true, Notes: []string{note}}, nil
+}
+
+// Explain implements deps.Command. A confirmed extension by an amount holds for any size.
+func (volumeResize) Explain(_ context.Context, d *command.Description, plan resizePlan) error {
+	volume := command.VolumeObject(plan.Volume, plan.ID)
+	from := api.FormatSize(plan.From)
+	to := api.FormatSize(plan.Size)
+	if plan.Relative && !plan.Shrink {
+		d.Change(volume, "size", "its present size", api.FormatSize(plan.Size-plan.From)+" more").Detail = "from " + from + " to " + to
+		return nil
+	}
+
+	d.Change(volume, "size", from, to)
+	if plan.Shrink {
+		d.Lose(volume, "the data beyond "+to).Detail = plan.lossDetail
+	}
+	return nil
 }
 
 // describeLoss names the guest of a disk that shrinks, and says how much data its qcow2 image has beyond the new size.
@@ -166,6 +208,13 @@ func (k volumeResize) planSize(ctx context.Context, plan *resizePlan, content st
 	if plan.Add {
 		plan.Size += currentSize
 		plan.Add = false
+	}
+	if plan.Subtract {
+		if plan.Size >= currentSize {
+			return deps.BadRequest("cannot shrink %s by %s: its size is %s", content.Name(), api.FormatSize(plan.Size), api.FormatSize(currentSize))
+		}
+		plan.Size = currentSize - plan.Size
+		plan.Subtract = false
 	}
 	free, err := k.planRoom(ctx, plan, content)
 	if err != nil {
@@ -263,7 +312,7 @@ func (k volumeResize) Start(ctx context.Context, cmd command.Command, plan resiz
 	if !plan.Shrink {
 		return nil
 	}
-	_, err := k.Engine.Acquire(ctx, activation.Work{Key: cmd.Key}, plan.Volume, model.RoleWritable)
+	_, err := k.acquire(ctx, cmd.Key, plan)
 	return err
 }
 

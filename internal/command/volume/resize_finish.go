@@ -22,7 +22,7 @@ func (k volumeResize) Finish(ctx context.Context, cmd command.Command, plan resi
 	var summary string
 	failure := err // a missing volume fails the command
 	if failure == nil {
-		summary, failure = k.run(ctx, cmd, plan, volume, status.Began)
+		summary, failure = k.run(ctx, cmd, &plan, volume, status.Began)
 	}
 	if deps.OutcomeUnknown(ctx, failure) {
 		return command.Verdict{}, failure
@@ -44,7 +44,7 @@ func (k volumeResize) Finish(ctx context.Context, cmd command.Command, plan resi
 	if plan.Format == deps.FormatQcow2 {
 		k.FitCache(ctx, cmd.Key, plan.Volume)
 	}
-	return deps.Done("%s%s", summary, heldNote), nil
+	return deps.WithResult(deps.Done("%s%s", summary, heldNote), k.Result(ctx, cmd, plan))
 }
 
 // extendedNote returns a note if a failed command has extended the volume, but not its image or its guest's disk.
@@ -53,7 +53,7 @@ func (k volumeResize) extendedNote(ctx context.Context, plan resizePlan) string 
 	if err != nil || volume.ID != plan.ID {
 		return ""
 	}
-	if plan.Shrink || volume.Size == plan.Old {
+	if plan.Shrink || plan.Provisional || volume.Size == plan.Old {
 		return ""
 	}
 	return fmt.Sprintf("; the volume itself was extended to %s, and its data is intact: "+
@@ -88,7 +88,7 @@ func (k volumeResize) Investigate(ctx context.Context, cmd command.Command) (com
 	if deps.IsNotFound(err) || replaced {
 		return deps.NotDone("cannot resize %s: it was removed or replaced", plan.Volume), nil
 	}
-	if plan.Add { // only the plan has the absolute size
+	if plan.Add || plan.Subtract { // only the plan has the absolute size
 		return deps.NeverAcknowledged(cmd, volume.Name()), nil
 	}
 

@@ -15,20 +15,21 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// run runs the steps that remain, and describes the result. startErr is the error of Start.
+// run runs the steps that remain, and describes the result. It makes a provisional plan final. startErr is the error of Start.
 func (k volumeResize) run(
-	ctx context.Context, cmd command.Command, plan resizePlan, volume model.Volume, startErr error,
+	ctx context.Context, cmd command.Command, plan *resizePlan, volume model.Volume, startErr error,
 ) (summary string, err error) {
 	if volume.ID != plan.ID {
 		return "", deps.InUse("%s was replaced by another volume after the command was submitted; repeat the command", plan.Volume)
 	}
 	if volume.HasTag(model.TagIncomplete + cmd.Key) { // an earlier attempt has begun an extension with zeroing
-		if err := k.zeroAdded(ctx, cmd, plan, volume); err != nil {
+		if err := k.zeroAdded(ctx, cmd, *plan, volume); err != nil {
 			return "", err
 		}
 	}
 	// A cancellation takes effect only while nothing has changed.
-	if cmd.Cancelled != "" && volume.Size == plan.Old && !k.resized(ctx, plan, volume) {
+	mayBeUntouched := plan.Provisional || volume.Size == plan.Old
+	if cmd.Cancelled != "" && mayBeUntouched && !k.resized(ctx, *plan, volume) {
 		return "", fmt.Errorf("it was cancelled: %s", cmd.Cancelled)
 	}
 
@@ -53,8 +54,11 @@ func (k volumeResize) run(
 	return summary, nil
 }
 
-// resized reports whether the image has its new size: the daemon may have stopped between that and the verdict.
+// resized reports whether the command has given the image its new size: the daemon may have stopped between that and the verdict.
 func (k volumeResize) resized(ctx context.Context, plan resizePlan, volume model.Volume) bool {
+	if plan.Provisional && plan.Relative { // any change is that of another command
+		return false
+	}
 	if plan.Format == deps.FormatRaw {
 		hasNewSize := volume.Size == cmp.Or(plan.Room, plan.Size) && volume.Size != plan.Old
 		return hasNewSize && Interrupted(volume) == ""
@@ -64,23 +68,23 @@ func (k volumeResize) resized(ctx context.Context, plan resizePlan, volume model
 
 // resizeIdle acquires and resizes a volume that no guest runs with on this host.
 func (k volumeResize) resizeIdle(
-	ctx context.Context, cmd command.Command, plan resizePlan, volume model.Volume, startErr error,
+	ctx context.Context, cmd command.Command, plan *resizePlan, volume model.Volume, startErr error,
 ) (summary string, err error) {
-	if plan.Format == deps.FormatRaw && k.resized(ctx, plan, volume) {
+	if plan.Format == deps.FormatRaw && k.resized(ctx, *plan, volume) {
 		return plan.summary(nil, volume.Size), nil // done before a crash; another host may hold it now
 	}
 
 	work := activation.Work{Key: cmd.Key}
 	if plan.Shrink {
 		if err := k.checkHeldThroughout(ctx, work, volume, startErr); err != nil {
-			if !deps.OutcomeUnknown(ctx, err) && k.resized(ctx, plan, volume) {
+			if !deps.OutcomeUnknown(ctx, err) && k.resized(ctx, *plan, volume) {
 				return plan.summary(nil, volume.Size), nil // done before the lock was lost
 			}
 			return "", err
 		}
 	}
 
-	volume, err = deps.AcquirePlanned(ctx, k.Engine, work, plan.Volume, plan.ID, model.RoleWritable)
+	volume, err = k.acquire(ctx, cmd.Key, *plan)
 	if err != nil {
 		return "", err
 	}
@@ -109,23 +113,28 @@ func (k volumeResize) checkHeldThroughout(ctx context.Context, work activation.W
 // resizeHeld resizes a volume that its running guest holds, or the command itself if user is nil. It repeats the checks
 // of Plan under that lock.
 func (k volumeResize) resizeHeld(
-	ctx context.Context, cmd command.Command, plan resizePlan, volume model.Volume, user *deps.User,
+	ctx context.Context, cmd command.Command, plan *resizePlan, volume model.Volume, user *deps.User,
 ) (summary string, err error) {
 	content, err := k.resizable(ctx, volume, plan.Format)
 	if err != nil {
 		return "", err
 	}
+	if plan.Provisional {
+		if err := k.settle(ctx, cmd, plan, content, user); err != nil {
+			return "", err
+		}
+	}
 	if plan.Room == 0 { // an older release has made the plan
-		if _, err := k.planRoom(ctx, &plan, content); err != nil {
+		if _, err := k.planRoom(ctx, plan, content); err != nil {
 			return "", err
 		}
 	}
 
 	shrinks := plan.Size < content.VirtualSize()
-	if shrinks && content.Size != plan.Old && content.Size != plan.Room {
+	if shrinks && content.Size != plan.Old && content.Size != plan.Room { // the only check of a plan of an older release
 		return "", deps.InUse("it was resized by another command")
 	}
-	if err := checkDirection(plan, content, user); err != nil {
+	if err := checkDirection(*plan, content, user); err != nil {
 		return "", err
 	}
 
@@ -142,10 +151,10 @@ func (k volumeResize) resizeHeld(
 	if err != nil {
 		return "", err
 	}
-	if err := k.extend(ctx, cmd, plan, content.Volume); err != nil {
+	if err := k.extend(ctx, cmd, *plan, content.Volume); err != nil {
 		return "", err
 	}
-	if err := k.resizeDisk(ctx, plan, content, user); err != nil {
+	if err := k.resizeDisk(ctx, *plan, content, user); err != nil {
 		return "", err
 	}
 	return plan.summary(user, max(plan.Room, content.Size)), nil
