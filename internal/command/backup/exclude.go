@@ -33,11 +33,27 @@ type excludePlan struct {
 	// Tag and Untag are the volumes that get and lose model.TagExcluded.
 	Tag   []command.Target `json:"tag,omitempty"`
 	Untag []command.Target `json:"untag,omitempty"`
+	// Old is what the plan was computed from; nil in the plans of older releases.
+	Old *exclusions `json:"old,omitempty"`
+}
+
+// exclusions is the part of a policy.Guest that the command replaces.
+type exclusions struct {
+	Excluded []string `json:"excluded,omitempty"`
+	Sources  []string `json:"sources,omitempty"`
+}
+
+func (e exclusions) matches(g policy.Guest) bool {
+	return slices.Equal(e.Excluded, g.Excluded) && slices.Equal(e.Sources, g.Sources)
 }
 
 // Apply implements policyedit.Edit.
 func (p excludePlan) Apply(d policy.Document) error {
 	g := d.Guests[p.UUID]
+	isApplied := exclusions{Excluded: p.Excluded, Sources: p.Sources}.matches(g)
+	if p.Old != nil && !p.Old.matches(g) && !isApplied {
+		return policyedit.ErrOutdated
+	}
 	g.Name, g.Host, g.Excluded = p.Guest, cmp.Or(g.Host, p.Host), p.Excluded
 	g.ByDisk, g.Sources = p.ByDisk, p.Sources
 	d.Put(p.UUID, g)
@@ -94,6 +110,7 @@ func (k excluder) Plan(ctx context.Context, a api.BackupExcludeArgs) (command.Pl
 		wanted[target] = !a.Undo
 	}
 	p := excludePlan{UUID: g.UUID, Host: k.Host, Sources: slices.Clone(stored.Sources)}
+	p.Old = &exclusions{Excluded: stored.Excluded, Sources: stored.Sources}
 	for _, target := range slices.Sorted(maps.Keys(wanted)) {
 		if i := slices.IndexFunc(doms, func(dom *domain.Domain) bool {
 			return slices.ContainsFunc(dom.Drives, func(d domain.Drive) bool { return d.Target == target })
@@ -123,8 +140,11 @@ func (p *excludePlan) set(target string, excluded bool, volumes []model.Volume, 
 	}
 	if p.Excluded = append(p.Excluded, target); source != "" {
 		p.Sources = append(p.Sources, source)
-	} else {
-		p.Tag = append(p.Tag, deps.VolumeTarget(volumes[len(volumes)-1], true))
+		return
+	}
+	// Setting the tag again could undo another command that includes the disk meanwhile.
+	if lowest := volumes[len(volumes)-1]; !lowest.HasTag(model.TagExcluded + p.UUID) {
+		p.Tag = append(p.Tag, deps.VolumeTarget(lowest, true))
 	}
 }
 

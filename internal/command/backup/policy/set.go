@@ -35,7 +35,7 @@ type setPlan struct {
 // Apply implements policyedit.Edit.
 func (p setPlan) Apply(d policy.Document) error {
 	if now := policyedit.AsJSON(d.Policies[p.New.Name]); now != policyedit.AsJSON(p.Old) && now != policyedit.AsJSON(p.New) {
-		return deps.InUse("policy %s was changed after the command was submitted; repeat the command", p.New.Name)
+		return policyedit.ErrOutdated
 	}
 	d.Set(p.New)
 	return nil

@@ -4,6 +4,7 @@ package policyedit
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -24,6 +25,10 @@ type Edit interface {
 	Summary() string
 	Result() any
 }
+
+// ErrOutdated is returned by Edit.Apply if another command has changed what the plan was computed from. The command is then
+// planned again, so that both take effect.
+var ErrOutdated = errors.New("another command has changed the same settings")
 
 // Editor implements deps.Command, except for Plan. It does its work in Finish, which can be repeated.
 type Editor[A any, P Edit] struct{ deps.Deps }
@@ -68,6 +73,12 @@ func (k Editor[A, P]) Finish(ctx context.Context, c command.Command, p P, _ comm
 	if err == nil {
 		_, err = k.Policies().Update(ctx, activation.Work{Key: c.Key}, vgs, p.Apply)
 	}
+	if errors.Is(err, ErrOutdated) {
+		err = planAgain[P](ctx)
+		if err == nil {
+			return command.Again(), nil
+		}
+	}
 	switch {
 	case deps.Retryable(ctx, err) && (c.Cancelled == "" || ctx.Err() != nil):
 		return command.Verdict{}, err
@@ -77,6 +88,14 @@ func (k Editor[A, P]) Finish(ctx context.Context, c command.Command, p P, _ comm
 	k.BackupsChanged()
 	k.announce(ctx)
 	return k.Conclude(ctx, c.Key, deps.Done("%s", p.Summary()))
+}
+
+func planAgain[P Edit](ctx context.Context) error {
+	plan, err := command.Replan[P](ctx)
+	if err != nil {
+		return err
+	}
+	return command.Amend(ctx, plan)
 }
 
 // announce makes the other hosts read the document now instead of within a minute or two.
