@@ -8,7 +8,7 @@ import (
 )
 
 // MaxTags is the number of tags that a guest can have.
-const MaxTags = 64
+const MaxTags = 128
 
 // validTag uses no regular expression, because the hook links this package.
 func validTag(tag string) bool {

@@ -72,7 +72,7 @@ func TestInvalidTagsChangeNothing(t *testing.T) {
 			`invalid tag "<b>"`:      {AddTags: []string{"good", "<b>"}},
 			`invalid tag ""`:         {AddTags: []string{""}},
 			"both added and removed": {AddTags: []string{"a"}, RemoveTags: []string{"a"}},
-			"at most 64 tags":        {AddTags: many},
+			"at most 128 tags":       {AddTags: many},
 		} {
 			a.Guest = "vm1"
 			assert.Contains(t, s.Submit("kvm-b", api.KindGuestSet, a).Error, want)

@@ -63,7 +63,7 @@ func longestTexts(e *env) {
 	guest := cluster.Quote(name)
 	options := " --uefi --tpm"
 	for i := range api.MaxTags {
-		options += fmt.Sprintf(" --tag %02d%s", i, strings.Repeat("語", 62))
+		options += fmt.Sprintf(" --tag %03d%s", i, strings.Repeat("語", 61))
 	}
 	for file, start := range map[string]string{"user-data": "#cloud-config", "network-config": "version: 2"} {
 		e.must(e.a, fmt.Sprintf("{ echo '%s'; yes '# a comment'; } | head -c %d >%s/%s", start, seed.MaxText, maximaDir, file))

@@ -15,150 +15,246 @@ import (
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
-// selectInterface returns the index of the interface with a MAC address or network, of the only one, or -1.
+// interfacePlanner applies the arguments about interfaces, one after the other. An interface leaves its lists once it is removed or
+// accounts for an addition, so that no later argument selects it.
+type interfacePlanner struct {
+	draft    *provision.Draft
+	defined  []api.GuestInterface
+	liveOnly []api.GuestInterface // those that only the running guest has
+	// paired has the interfaces of the running guest by their address in the definition, which can differ.
+	paired  map[string]api.GuestInterface
+	model   string // of a new interface
+	changes []derive.Interface
+}
+
+// changeInterfaces returns the wanted state of each interface that the arguments concern. defined are those of the definition. The
+// arguments can also select one that only the running guest has, and any by the MAC address that it has there.
+func changeInterfaces(
+	draft *provision.Draft, defined []api.GuestInterface, hardware *derive.Hardware, args request,
+) ([]derive.Interface, error) {
+	paired, liveOnly := hardware.LiveInterfaces()
+	p := interfacePlanner{draft: draft, defined: defined, liveOnly: liveOnly, paired: paired, model: hardware.InterfaceModel()}
+	for _, name := range args.RemoveNetworks {
+		if err := p.remove(name); err != nil {
+			return nil, err
+		}
+	}
+	if args.Network != "" || args.Interface != "" {
+		if err := p.connect(args.Interface, args.Network); err != nil {
+			return nil, err
+		}
+	}
+	for _, network := range args.AddNetworks {
+		if err := p.add(network); err != nil {
+			return nil, err
+		}
+	}
+
+	for i, change := range p.changes {
+		if !change.Remove {
+			p.changes[i].Address = hardware.PCIAddress(cmp.Or(change.Was, change.MAC), change.Model)
+		}
+	}
+	return p.changes, nil
+}
+
+func (p *interfacePlanner) remove(name string) error {
+	if name == "" {
+		return deps.BadRequest("--remove-network requires a MAC address or a network")
+	}
+	all := slices.Concat(p.defined, p.liveOnly)
+	index, err := selectInterface(all, p.definedName(name))
+	if err != nil {
+		return err
+	}
+	if index < 0 {
+		p.draft.Warnings = append(p.draft.Warnings, fmt.Sprintf("the guest has no interface %q to remove", name))
+		return nil
+	}
+
+	mac := all[index].MAC
+	p.changes = append(p.changes, derive.Interface{GuestInterface: api.GuestInterface{MAC: mac}, Remove: true})
+	p.drop(mac)
+	return nil
+}
+
+// connect moves the interface with a name, or the only one, to a network. A guest without interfaces gets one.
+func (p *interfacePlanner) connect(name, network string) error {
+	hasNone := len(p.defined) == 0 && len(p.liveOnly) == 0
+	if name == "" && hasNone {
+		return p.add(network)
+	}
+
+	name = p.definedName(name)
+	index, err := p.selectPreferringDefined(name)
+	if err != nil {
+		return err
+	}
+	if network == "" || network == provision.NoNetwork {
+		return deps.BadRequest("specify the new network with --network, or use --remove-network")
+	}
+	if index < 0 {
+		return p.confirmConnected(name, network)
+	}
+
+	present := p.defined[index]
+	wanted, err := p.draft.ResolveInterface(present, network)
+	if err != nil {
+		return err
+	}
+	if wanted.MAC != present.MAC && slices.ContainsFunc(p.defined, hasMAC(wanted.MAC)) {
+		return duplicateMAC(wanted.MAC)
+	}
+	wanted.Was = present.MAC
+	p.defined[index] = wanted.GuestInterface
+	p.changes = append(p.changes, wanted)
+	return nil
+}
+
+// selectPreferringDefined returns an index of p.defined. If none of these matches, it first adds those of the running guest.
+func (p *interfacePlanner) selectPreferringDefined(name string) (int, error) {
+	index, err := selectInterface(p.defined, name)
+	if err != nil || index >= 0 {
+		return index, err
+	}
+	p.defined = slices.Concat(p.defined, p.liveOnly)
+	p.liveOnly = nil
+	return selectInterface(p.defined, name)
+}
+
+// confirmConnected accepts a name that selects nothing if an interface has the new settings, as after a repeated command.
+func (p *interfacePlanner) confirmConnected(name, network string) error {
+	for _, present := range p.defined {
+		wanted, err := p.draft.ResolveInterface(present, network)
+		isUnchanged := err == nil && wanted.MAC == present.MAC && wanted.String() == present.String()
+		if !isUnchanged {
+			continue
+		}
+		warning := fmt.Sprintf("the guest has no interface %q, and %s already has these settings", name, present.MAC)
+		p.draft.Warnings = append(p.draft.Warnings, warning)
+		p.changes = append(p.changes, wanted)
+		return nil
+	}
+	return deps.BadRequest("it has no interface %q; see 'virtlvm guest show %s'", name, api.Quote(p.draft.Domain.Name))
+}
+
+func (p *interfacePlanner) add(network string) error {
+	wanted, err := p.draft.ResolveInterface(api.GuestInterface{}, network)
+	if err != nil {
+		return err
+	}
+	wanted.GuestInterface, err = p.existingOrNew(wanted.GuestInterface)
+	if err != nil {
+		return err
+	}
+	p.changes = append(p.changes, wanted)
+	p.drop(wanted.MAC)
+	return nil
+}
+
+// existingOrNew returns an existing interface if it matches, so that a repeated command adds none.
+func (p *interfacePlanner) existingOrNew(wanted api.GuestInterface) (api.GuestInterface, error) {
+	for index, present := range slices.Concat(p.defined, p.liveOnly) {
+		if satisfies(present, wanted) {
+			return present, nil
+		}
+		isDefined := index < len(p.defined)
+		if isDefined && present.MAC == wanted.MAC {
+			return api.GuestInterface{}, duplicateMAC(wanted.MAC)
+		}
+	}
+
+	generated := net.HardwareAddr{0x52, 0x54, 0, 0, 0, 0} // libvirt would generate another one on each host
+	if _, err := rand.Read(generated[3:]); err != nil {
+		return api.GuestInterface{}, err
+	}
+	wanted.MAC = cmp.Or(wanted.MAC, generated.String())
+	wanted.Model = cmp.Or(wanted.Model, p.model)
+	return wanted, nil
+}
+
+// satisfies reports whether an interface is on the wanted network, with the address and the model if those are specified.
+func satisfies(present, wanted api.GuestInterface) bool {
+	hasNetwork := present.Network+present.Segment() == wanted.Network+wanted.Segment()
+	hasAddress := wanted.MAC == "" || wanted.MAC == present.MAC
+	hasModel := wanted.Model == "" || wanted.Model == present.Model
+	return hasNetwork && hasAddress && hasModel
+}
+
+// definedName translates the address of an interface in the running guest to that in the definition. It keeps any other name.
+func (p *interfacePlanner) definedName(name string) string {
+	for mac, live := range p.paired {
+		if strings.EqualFold(live.MAC, name) {
+			return mac
+		}
+	}
+	return name
+}
+
+func (p *interfacePlanner) drop(mac string) {
+	p.defined = slices.DeleteFunc(p.defined, hasMAC(mac))
+	p.liveOnly = slices.DeleteFunc(p.liveOnly, hasMAC(mac))
+}
+
+func hasMAC(mac string) func(api.GuestInterface) bool {
+	return func(nic api.GuestInterface) bool { return nic.MAC == mac }
+}
+
+func duplicateMAC(mac string) error {
+	return deps.InUse("another of its interfaces has the MAC address %s", mac)
+}
+
+// selectInterface returns the index of the interface with a MAC address or network, of the only one if name is empty, or -1.
 func selectInterface(all []api.GuestInterface, name string) (int, error) {
 	if mac, err := net.ParseMAC(name); err == nil {
 		name = mac.String()
 	}
-	found, macs := -1, []string{}
-	for n, i := range all {
-		if slices.Contains([]string{"", i.MAC, i.Network, i.Network + i.Segment()}, name) {
-			found, macs = n, append(macs, i.MAC+" on "+i.Network+i.Segment())
+
+	found := -1
+	var matches []string
+	for index, nic := range all {
+		network := nic.Network + nic.Segment()
+		if slices.Contains([]string{"", nic.MAC, nic.Network, network}, name) {
+			found = index
+			matches = append(matches, nic.MAC+" on "+network)
 		}
 	}
-	if len(macs) > 1 {
+	if len(matches) > 1 {
 		return 0, deps.BadRequest("it has several such interfaces (%s); select one by its MAC address, for --network with --interface",
-			strings.Join(macs, "; "))
+			strings.Join(matches, "; "))
 	}
 	return found, nil
 }
 
-// changeInterfaces returns the wanted state of each interface that the arguments concern. now are those of the definition. The arguments
-// can also select one that only the running guest has, and any by the MAC address that it has there.
-func changeInterfaces(
-	d *provision.Draft, now []api.GuestInterface, h *derive.Hardware, a api.GuestSetArgs,
-) (changes []derive.Interface, _ error) {
-	paired, liveOnly := h.LiveInterfaces()
-	definedName := func(name string) string {
-		for mac, live := range paired {
-			if strings.EqualFold(live.MAC, name) {
-				return mac
-			}
-		}
-		return name
-	}
-	account := func(mac string) { // no later argument selects it
-		has := func(o api.GuestInterface) bool { return o.MAC == mac }
-		now, liveOnly = slices.DeleteFunc(now, has), slices.DeleteFunc(liveOnly, has)
-	}
-	for _, name := range a.RemoveNetworks {
-		all := slices.Concat(now, liveOnly)
-		switch n, err := selectInterface(all, definedName(name)); {
-		case name == "":
-			return nil, deps.BadRequest("--remove-network requires a MAC address or a network")
-		case err != nil:
-			return nil, err
-		case n < 0:
-			d.Warnings = append(d.Warnings, fmt.Sprintf("the guest has no interface %q to remove", name))
-		default:
-			changes = append(changes, derive.Interface{GuestInterface: api.GuestInterface{MAC: all[n].MAC}, Remove: true})
-			account(all[n].MAC)
-		}
-	}
-	if a.Network != "" && a.Interface == "" && len(now)+len(liveOnly) == 0 {
-		a.AddNetworks = append([]string{a.Network}, a.AddNetworks...)
-	} else if a.Network+a.Interface != "" {
-		if n, err := selectInterface(now, definedName(a.Interface)); err == nil && n < 0 {
-			now, liveOnly = slices.Concat(now, liveOnly), nil
-		}
-		i, err := changeInterface(d, now, definedName(a.Interface), a.Network)
-		if err != nil {
-			return nil, err
-		}
-		changes = append(changes, i)
-	}
-	for _, text := range a.AddNetworks {
-		i, err := newInterface(d, now, liveOnly, h.InterfaceModel(), text)
-		if err != nil {
-			return nil, err
-		}
-		changes = append(changes, i)
-		account(i.MAC)
-	}
-	for n, i := range changes {
-		if !i.Remove {
-			changes[n].Address = h.PCIAddress(cmp.Or(i.Was, i.MAC), i.Model)
-		}
-	}
-	return changes, nil
-}
-
 // liveInterfaces translates changes of the definition for the running guest, whose interfaces keep their MAC addresses and models.
-func liveInterfaces(ctx context.Context, h *derive.Hardware, changes []derive.Interface) (all []derive.Interface) {
-	present, liveOnly := h.LiveInterfaces()
-	for _, i := range liveOnly {
-		present[i.MAC] = i
+func liveInterfaces(ctx context.Context, hardware *derive.Hardware, changes []derive.Interface) []derive.Interface {
+	present, liveOnly := hardware.LiveInterfaces()
+	for _, nic := range liveOnly {
+		present[nic.MAC] = nic
 	}
-	for _, i := range changes {
-		switch live := cmp.Or(present[i.Was].MAC, present[i.MAC].MAC); {
-		case live != "":
-			i.MAC, i.Model, i.Was = live, cmp.Or(present[i.Was].Model, present[i.MAC].Model), ""
-		case i.Remove:
+
+	var translated []derive.Interface
+	for _, change := range changes {
+		live, exists := present[change.Was]
+		if !exists {
+			live, exists = present[change.MAC]
+		}
+		if exists {
+			change.MAC = live.MAC
+			change.Model = live.Model
+			change.Was = ""
+			translated = append(translated, change)
 			continue
-		default:
-			if err := h.CheckPCIHotplug(i.Model); err != nil {
-				api.Warn(ctx, api.WarnPending, "", "the running guest cannot get interface %s: %v", i.MAC, err)
-				continue
-			}
 		}
-		all = append(all, i)
-	}
-	return all
-}
 
-// changeInterface also updates the element of now.
-func changeInterface(d *provision.Draft, now []api.GuestInterface, name, text string) (i derive.Interface, _ error) {
-	n, err := selectInterface(now, name)
-	switch {
-	case err != nil:
-		return i, err
-	case text == "" || text == provision.NoNetwork:
-		return i, deps.BadRequest("specify the new network with --network, or use --remove-network")
-	case n < 0: // a repeated command has already moved it
-		for _, o := range now {
-			if i, err := d.ResolveInterface(o, text); err == nil && i.MAC == o.MAC && i.String() == o.String() {
-				d.Warnings = append(d.Warnings, fmt.Sprintf("the guest has no interface %q, and %s already has these settings", name, o.MAC))
-				return i, nil
-			}
+		if change.Remove {
+			continue
 		}
-		return i, deps.BadRequest("it has no interface %q; see 'virtlvm guest show %s'", name, api.Quote(d.Domain.Name))
-	}
-	if i, err = d.ResolveInterface(now[n], text); err != nil {
-		return i, err
-	}
-	if i.MAC != now[n].MAC && slices.ContainsFunc(now, func(o api.GuestInterface) bool { return o.MAC == i.MAC }) {
-		return i, deps.InUse("another of its interfaces has the MAC address %s", i.MAC)
-	}
-	i.Was, now[n] = now[n].MAC, i.GuestInterface
-	return i, nil
-}
-
-// newInterface returns an existing interface if it matches, so that a repeated command adds none.
-func newInterface(d *provision.Draft, now, liveOnly []api.GuestInterface, model, text string) (derive.Interface, error) {
-	i, err := d.ResolveInterface(api.GuestInterface{}, text)
-	if err != nil {
-		return i, err
-	}
-	for n, o := range slices.Concat(now, liveOnly) {
-		if o.Network+o.Segment() == i.Network+i.Segment() && cmp.Or(i.MAC, o.MAC) == o.MAC && cmp.Or(i.Model, o.Model) == o.Model {
-			i.GuestInterface = o
-			return i, nil
-		} else if o.MAC == i.MAC && n < len(now) {
-			return i, deps.InUse("another of its interfaces has the MAC address %s", i.MAC)
+		if err := hardware.CheckPCIHotplug(change.Model); err != nil {
+			api.Warn(ctx, api.WarnPending, "", "the running guest cannot get interface %s: %v", change.MAC, err)
+			continue
 		}
+		translated = append(translated, change)
 	}
-	mac := net.HardwareAddr{0x52, 0x54, 0, 0, 0, 0} // every host must get the same one
-	_, err = rand.Read(mac[3:])
-	i.MAC, i.Model = cmp.Or(i.MAC, mac.String()), cmp.Or(i.Model, model)
-	return i, err
+	return translated
 }

@@ -4,260 +4,224 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"reflect"
 	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
-	"virtlvm/internal/libvirt/platform"
 )
 
-func (k guestSet) Place(ctx context.Context, a api.GuestSetArgs) (string, error) {
-	host, err := k.HostOf(ctx, a.Guest)
-	if err != nil {
-		return "", err
-	}
-	if a.SeedChange != (api.SeedChange{}) {
-		return host, k.Require(ctx, api.FeatureDisks, host)
-	}
-	if len(a.AddTags)+len(a.RemoveTags) > 0 {
-		return host, k.Require(ctx, api.FeatureTags, host)
-	}
-	if a.Freeze != nil {
-		return host, k.Require(ctx, api.FeatureOffsite, host)
-	}
-	if a.PanicDevice != nil {
-		return host, k.Require(ctx, api.FeatureFailover, host)
-	}
-	return host, k.Require(ctx, api.FeatureSettings, host)
+// Place implements deps.Command.
+func (k guestSet) Place(ctx context.Context, args api.GuestSetArgs) (string, error) {
+	return k.HostOf(lookup.Once(ctx), args.Guest)
 }
 
-func (k guestSet) Plan(ctx context.Context, a api.GuestSetArgs) (out command.Plan, _ error) {
-	if reflect.DeepEqual(a, api.GuestSetArgs{Guest: a.Guest}) {
-		return out, deps.BadRequest("no setting of guest %s is specified", a.Guest)
+// Plan implements deps.Command. It runs a second time under the lock.
+func (k guestSet) Plan(ctx context.Context, arguments api.GuestSetArgs) (command.Plan, error) {
+	args := request(arguments)
+	if args.isEmpty() {
+		return command.Plan{}, deps.BadRequest("no setting of guest %s is specified", args.Guest)
 	}
-	g, err := k.Lookup().Resolve(ctx, a.Guest)
+	guest, err := k.Lookup().Resolve(lookup.Once(ctx), args.Guest)
 	if err != nil {
-		return out, err
+		return command.Plan{}, err
 	}
-	p := setPlan{Guest: g.Name, UUID: g.UUID}
-	if !reflect.DeepEqual(a, api.GuestSetArgs{Guest: a.Guest, Protect: a.Protect, Freeze: a.Freeze, SeedChange: a.SeedChange}) {
-		err = k.planEdit(ctx, &p, g, a)
+
+	plan := setPlan{Guest: guest.Name, UUID: guest.UUID, Provisional: true}
+	if err := k.planSettings(ctx, &plan, guest, args); err != nil {
+		return command.Plan{}, refusal(args.Guest, err)
 	}
-	if err == nil && a.SeedChange != (api.SeedChange{}) {
-		err = k.planReseed(ctx, &p, g, a.SeedChange)
+	return command.Plan{Targets: targetsOf(plan, args), Guests: rowsOf(plan), Record: plan}, nil
+}
+
+func (k guestSet) planSettings(ctx context.Context, plan *setPlan, guest lookup.Guest, args request) error {
+	if args.changesDefinition() {
+		if err := k.planEdit(ctx, plan, guest, args); err != nil {
+			return err
+		}
 	}
-	if err == nil && a.Protect != nil {
-		err = k.planProtection(ctx, &p, g, *a.Protect)
+	if args.changesSeed() {
+		if err := k.planReseed(ctx, plan, guest, args.SeedChange); err != nil {
+			return err
+		}
 	}
-	if err == nil && a.Freeze != nil && *a.Freeze == deps.NoFreeze(ctx, k.Deps, p.UUID) {
-		p.Freeze = a.Freeze
-		err = k.planRecorded(ctx, &p, g, "freezing of file systems", *a.Freeze)
-		k.warnIgnored(ctx, !*a.Freeze, api.FeatureOffsite, "that setting")
+	return k.planRecorded(ctx, plan, guest, args)
+}
+
+func targetsOf(plan setPlan, args request) []command.Target {
+	guest := deps.GuestTarget(plan.UUID, plan.Guest)
+	guest.Queued = !args.changesSeed() // whether the seed is a target depends on the commands ahead
+	if plan.Seed == nil {
+		return []command.Target{guest}
 	}
-	if err != nil {
-		return out, api.Errorf(api.KindOf(err), "cannot change guest %s: %v", a.Guest, err)
+	return []command.Target{guest, plan.Seed.Volume}
+}
+
+func rowsOf(plan setPlan) []api.PlannedGuest {
+	if len(plan.Changes) == 0 {
+		return []api.PlannedGuest{{Guest: plan.Guest, Reason: "its definition already has these settings"}}
 	}
-	out = command.Plan{Targets: []command.Target{deps.GuestTarget(p.UUID, p.Guest)}}
-	if p.Seed != nil {
-		out.Targets = append(out.Targets, p.Seed.Volume)
+	var rows []api.PlannedGuest
+	for _, change := range plan.Changes {
+		rows = append(rows, api.PlannedGuest{Guest: plan.Guest, Reason: change})
 	}
-	for _, change := range p.Changes {
-		out.Guests = append(out.Guests, api.PlannedGuest{Guest: p.Guest, Reason: change})
-	}
-	if len(out.Guests) == 0 {
-		out.Guests = []api.PlannedGuest{{Guest: p.Guest, Reason: "its definition already has these settings"}}
-	}
-	out.Record = p
-	return out, nil
+	return rows
 }
 
 // editable returns this host's definition of a guest, if it is the current one and can change now.
-func (k guestSet) editable(g lookup.Guest, onlyTags bool) (*domain.Domain, []byte, error) {
-	if err := cmp.Or(g.CheckHere(), g.CheckCurrent()); err != nil {
-		return nil, nil, err
+func (k guestSet) editable(guest lookup.Guest, allowsSaved bool) (definition.Current, error) {
+	if err := guest.CheckCurrent(); err != nil {
+		return definition.Current{}, err
 	}
-	if err := g.CheckNotSaved(); err != nil && !onlyTags {
-		return nil, nil, err
+	if err := guest.CheckNotSaved(); err != nil && !allowsSaved {
+		return definition.Current{}, err
 	}
-	if _, err := k.Local().Running(g.Name); g.Running() && err != nil {
-		return nil, nil, err
+	if _, err := k.Local().Running(guest.Name); err != nil && guest.Running() {
+		return definition.Current{}, err
 	}
-	dom, err := k.Local().Definition(g.Name, g.UUID)
+
+	dom, err := k.Local().Definition(guest.Name, guest.UUID)
+	if err != nil {
+		return definition.Current{}, err
+	}
 	if dom == nil {
-		return nil, nil, cmp.Or(err, deps.InUse("it is not defined on %s; register it, or define it there", k.Host))
+		return definition.Current{}, deps.InUse("it is not defined on %s; register it, or define it there", k.Host)
 	}
-	doc, err := k.Lookup().Document(dom.Name)
-	return dom, doc, err
+	xml, err := k.Lookup().Document(dom.Name)
+	if err != nil {
+		return definition.Current{}, err
+	}
+	return definition.Current{Domain: dom, XML: xml}, nil
 }
 
-func (k guestSet) planEdit(ctx context.Context, p *setPlan, g lookup.Guest, a api.GuestSetArgs) error {
-	tags := api.GuestSetArgs{Guest: a.Guest, Protect: a.Protect, Freeze: a.Freeze, AddTags: a.AddTags, RemoveTags: a.RemoveTags}
-	p.OnlyTags = reflect.DeepEqual(a, tags)
-	dom, before, err := k.editable(g, p.OnlyTags)
-	if err = cmp.Or(provision.CheckSize(cmp.Or(a.Memory, provision.DefaultMemory), cmp.Or(a.CPUs, 1)),
-		checkDescription(a.Description), err); err != nil {
+// planEdit plans the changes of the definition and of the running guest.
+func (k guestSet) planEdit(ctx context.Context, plan *setPlan, guest lookup.Guest, args request) error {
+	if err := checkValues(args); err != nil {
 		return err
 	}
-	p.Edit = &derive.Edit{CPUs: a.CPUs, Memory: deps.RoundUp(a.Memory, deps.Mebibyte), Description: a.Description, Panic: a.PanicDevice}
-	if a.PanicDevice != nil && !*a.PanicDevice && dom.Panic.Managed {
-		api.Warn(ctx, api.WarnProtection, "", "a crash of the operating system of guest %s is no longer noticed", g.Name)
-	}
-	if p.Edit.Tags, err = k.planTags(ctx, dom, a); err != nil {
-		return err
-	}
-	if g.Running() {
-		p.Live = &derive.Edit{Description: a.Description, Tags: p.Edit.Tags}
-	}
-	for _, name := range a.Boot {
-		name = strings.ToLower(strings.TrimSpace(name))
-		p.Edit.Boot = append(p.Edit.Boot, cmp.Or(map[string]string{"hd": "disk", "cd": "cdrom", "net": "network", "pxe": "network"}[name], name))
-	}
-	now, _ := k.Local().Running(g.Name) //nolint:errcheck // editable has checked it
-	h, err := derive.ReadHardware(now.XML, before)
-	if err == nil && a.AddCDROM {
-		err = planCDDrive(p.Edit, g, dom, h)
-	}
-	if err == nil && a.TuneDisks {
-		host, unread := k.Virt.Platform(ctx)
-		tolerate.Warn(ctx, "determine whether QEMU supports I/O threads", unread)
-		p.Edit.Tuning, err = tuning(ctx, k.Deps, dom, host)
-	}
-	if err == nil && (a.CPUs != 0 || a.Memory != 0 || a.CPU+a.Network+a.Interface != "" || len(a.AddNetworks)+len(a.RemoveNetworks) > 0) {
-		err = k.planHardware(ctx, p, before, h, a)
-	}
-	after, invalid := p.Edit.Apply(before)
-	if err = cmp.Or(err, invalid); err == nil {
-		after, err = k.Updater().Finish(ctx, after)
-	}
+	plan.OnlyTags = !args.conflictsWithSavedImage()
+	now, err := k.editable(guest, plan.OnlyTags)
 	if err != nil {
 		return err
 	}
-	p.Changes, err = derive.Differences(before, after)
-	if tags := p.Edit.Tags; tags != nil && !slices.Equal(*tags, dom.Tags) {
-		p.Changes = append(p.Changes, "tags: "+cmp.Or(strings.Join(*tags, ", "), "none"))
+	plan.before = now.XML
+
+	tags, err := k.planTags(ctx, now.Domain, args)
+	if err != nil {
+		return err
 	}
-	if len(p.Changes) == 0 && !bytes.Equal(before, after) {
-		p.Changes = []string{"settings of its devices"}
+	plan.Edit = &derive.Edit{
+		CPUs: args.CPUs, Memory: deps.RoundUp(args.Memory, deps.Mebibyte), Boot: bootOrder(args.Boot),
+		Description: args.Description, Panic: args.PanicDevice, Tags: tags,
 	}
-	return err
+	if guest.Running() {
+		plan.Live = &derive.Edit{Description: args.Description, Tags: tags}
+	}
+	removesPanicDevice := args.PanicDevice != nil && !*args.PanicDevice && now.Domain.Panic.Managed
+	if removesPanicDevice {
+		api.Warn(ctx, api.WarnProtection, "", "a crash of the operating system of guest %s is no longer noticed", guest.Name)
+	}
+
+	if err := k.planDevices(ctx, plan, guest, now.Domain, args); err != nil {
+		return err
+	}
+	return k.listChanges(ctx, plan, now.Domain)
 }
 
-func checkDescription(text *string) error {
-	if text == nil {
+func checkValues(args request) error {
+	if err := provision.CheckSize(cmp.Or(args.Memory, provision.DefaultMemory), cmp.Or(args.CPUs, 1)); err != nil {
+		return err
+	}
+	if args.Description == nil {
 		return nil
 	}
-	return api.CheckDescription(*text)
+	return api.CheckDescription(*args.Description)
 }
 
-// planCDDrive adds a CD drive, unless the definition has an empty one.
-func planCDDrive(e *derive.Edit, g lookup.Guest, dom *domain.Domain, h *derive.Hardware) (err error) {
-	if i := slices.IndexFunc(dom.Drives, func(d domain.Drive) bool { return d.Device == "cdrom" && d.Empty }); i >= 0 {
-		e.CDDrive = dom.Drives[i].Target
-		return nil
+// bootOrder translates the names that libvirt and other programs have for boot devices.
+func bootOrder(names []string) []string {
+	synonyms := map[string]string{"hd": "disk", "cd": "cdrom", "net": "network", "pxe": "network"}
+	var order []string
+	for _, name := range names {
+		name = strings.ToLower(strings.TrimSpace(name))
+		order = append(order, cmp.Or(synonyms[name], name))
 	}
-	bus := h.CDBus()
-	e.CDDrive = derive.FreeTarget(bus, func(name string) bool { return g.HasTarget(name) || h.HasDrive(name) })
-	if e.CDSlot, err = h.Place(e.CDDrive, bus); err != nil {
-		return deps.Unsupported("%v; add the CD drive with 'virsh edit'", err)
-	}
-	return nil
+	return order
 }
 
-// planHardware plans what depends on the hosts that may run the guest.
-func (k guestSet) planHardware(ctx context.Context, p *setPlan, before []byte, h *derive.Hardware, a api.GuestSetArgs) (err error) {
-	live, down, unread := k.Engine.Membership(ctx)
-	tolerate.Warn(ctx, "check the change against all hosts", unread)
-	if e, _ := k.Registry.Lookup(p.UUID); e.Guest != nil {
-		live = slices.DeleteFunc(live, func(host string) bool { return !e.Guest.HA.Allows(host) })
-	}
-	d := &provision.Draft{Plan: provision.Plan{Name: p.Guest}}
-	if d.Cluster, err = k.Survey(ctx, live, down); err != nil {
+// planDevices plans what depends on the devices that the guest has.
+func (k guestSet) planDevices(ctx context.Context, plan *setPlan, guest lookup.Guest, dom *domain.Domain, args request) error {
+	live, _ := k.Local().Running(guest.Name) //nolint:errcheck // editable has checked it
+	hardware, err := derive.ReadHardware(live.XML, plan.before)
+	if err != nil {
 		return err
 	}
-	d.Warnings = slices.DeleteFunc(d.Warnings, func(text string) bool { return strings.HasSuffix(text, provision.WithoutKVM) })
-	if err := d.Check(provision.Spec{CPUs: a.CPUs}); err != nil {
-		return err
-	}
-	if err := checkTotalMemory(d, a.Memory); err != nil {
-		return err
-	}
-	if a.CPU != "" {
-		cpu, err := d.ChooseCPU(provision.Spec{CPU: strings.TrimPrefix(a.CPU, "best")})
-		if err == nil {
-			p.Edit.CPU, err = cpu.Marshal()
+
+	if args.AddCDROM {
+		if err := planCDDrive(plan.Edit, guest, dom, hardware); err != nil {
+			return err
 		}
+	}
+	if args.TuneDisks {
+		host, unread := k.Virt.Platform(ctx)
+		tolerate.Warn(ctx, "determine whether QEMU supports I/O threads", unread)
+		plan.Edit.Tuning, err = tuning(ctx, k.Deps, dom, host)
 		if err != nil {
 			return err
 		}
 	}
-	now, err := derive.Settings(before)
-	if err == nil {
-		p.Edit.Interfaces, err = changeInterfaces(d, now.Interfaces, h, a)
+	if !args.dependsOnHosts() {
+		return nil
 	}
-	if err != nil {
-		return err
-	}
-	if p.Live != nil {
-		p.Live.Interfaces = liveInterfaces(ctx, h, p.Edit.Interfaces)
-	}
-	api.WarnAll(ctx, api.WarnPlacement, d.Warnings)
-	after, err := p.Edit.Apply(before)
-	if d.Definition = string(after); err == nil && a.CPUs > now.CPUs { // the limit depends on the machine type
-		err = k.CheckHardware(ctx, d)
-	}
-	if err != nil {
-		return err
-	}
-	return k.CheckInterfaces(ctx, d.Cluster, p.UUID, p.Edit.Interfaces)
+	return k.planHardware(ctx, plan, hardware, args)
 }
 
-func checkTotalMemory(d *provision.Draft, memory int64) error {
-	fits := func(h platform.Host) bool { return h.Memory == 0 || memory < h.Memory }
-	if !slices.ContainsFunc(d.Hosts, fits) {
-		largest := slices.MaxFunc(d.Hosts, func(a, b platform.Host) int { return cmp.Compare(a.Memory, b.Memory) })
-		return deps.Unsupported("no host has more than %s of memory; specify less than that", api.FormatSize(largest.Memory))
+// planCDDrive adds a CD drive, unless the definition has an empty one.
+func planCDDrive(edit *derive.Edit, guest lookup.Guest, dom *domain.Domain, hardware *derive.Hardware) error {
+	for _, drive := range dom.Drives {
+		if drive.Device == "cdrom" && drive.Empty {
+			edit.CDDrive = drive.Target
+			return nil
+		}
 	}
-	if hosts := d.Lacking(fits); hosts != "" {
-		d.Warnings = append(d.Warnings, "the guest no longer fits into the memory of "+hosts+", not even for an automatic restart")
+
+	bus := hardware.CDBus()
+	edit.CDDrive = derive.FreeTarget(bus, func(name string) bool { return guest.HasTarget(name) || hardware.HasDrive(name) })
+	slot, err := hardware.Place(edit.CDDrive, bus)
+	if err != nil {
+		return deps.Unsupported("%v; add the CD drive with 'virsh edit'", err)
 	}
+	edit.CDSlot = slot
 	return nil
 }
 
-func (k guestSet) planProtection(ctx context.Context, p *setPlan, g lookup.Guest, wanted bool) error {
-	if now, err := k.Protected(ctx, p.UUID); err != nil || now == wanted {
+// listChanges tries the edit on the definition, and describes its effect.
+func (k guestSet) listChanges(ctx context.Context, plan *setPlan, dom *domain.Domain) error {
+	edited, err := plan.Edit.Apply(plan.before)
+	if err != nil {
 		return err
 	}
-	p.Protect = &wanted
-	k.warnIgnored(ctx, wanted, api.FeatureSettings, "delete protection")
-	return k.planRecorded(ctx, p, g, "delete protection", wanted)
-}
-
-// planRecorded plans the change of a setting in the guest's record.
-func (k guestSet) planRecorded(ctx context.Context, p *setPlan, g lookup.Guest, setting string, on bool) (err error) {
-	var images []string
-	for _, d := range g.Disks {
-		images = append(images, d.Top())
+	plan.after, err = k.Editor().Finish(ctx, edited)
+	if err != nil {
+		return err
 	}
-	p.Changes = append(p.Changes, setting+": "+map[bool]string{true: "on", false: "off"}[on])
-	p.VG, err = k.RecordVG(ctx, images)
-	return err
-}
-
-// warnIgnored names the hosts that lack a feature which a setting needs.
-func (k guestSet) warnIgnored(ctx context.Context, needed bool, feature, setting string) {
-	live, _, err := k.Engine.Membership(ctx)
-	tolerate.Warn(ctx, "check the releases of the other hosts", err)
-	for _, host := range live {
-		if needed && api.Outdated(k.Require(ctx, feature, host)) {
-			api.Warn(ctx, api.WarnOutdated, host, "virtlvm on %s ignores %s; upgrade it", host, setting)
-		}
+	plan.Changes, err = derive.Differences(plan.before, plan.after)
+	if err != nil {
+		return err
 	}
+
+	if tags := plan.Edit.Tags; tags != nil && !slices.Equal(*tags, dom.Tags) {
+		plan.Changes = append(plan.Changes, "tags: "+cmp.Or(strings.Join(*tags, ", "), "none"))
+	}
+	if len(plan.Changes) == 0 && !bytes.Equal(plan.before, plan.after) {
+		plan.Changes = []string{"settings of its devices"}
+	}
+	return nil
 }

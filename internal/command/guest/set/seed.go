@@ -27,54 +27,57 @@ type reseedPlan struct {
 }
 
 // planReseed plans nothing if the seed already has the content.
-func (k guestSet) planReseed(ctx context.Context, p *setPlan, g lookup.Guest, change api.SeedChange) error {
-	dom, _, err := k.editable(g, false)
+func (k guestSet) planReseed(ctx context.Context, plan *setPlan, guest lookup.Guest, change api.SeedChange) error {
+	now, err := k.editable(guest, false)
 	if err != nil {
 		return err
 	}
-	v, err := k.seedVolume(ctx, dom)
+	volume, err := k.seedVolume(ctx, now.Domain)
 	if err != nil {
 		return err
 	}
-	_, changed, err := k.changedSeed(ctx, v, change)
-	if err != nil || !changed {
+	_, differs, err := k.changedSeed(ctx, volume, change)
+	if err != nil || !differs {
 		return err
 	}
-	p.Seed = &reseedPlan{SeedChange: change, Volume: deps.VolumeTarget(v, false), Instance: uuid.NewString()}
-	p.Changes = append(p.Changes, "cloud-init seed: "+api.SeedEffect)
+
+	plan.Seed = &reseedPlan{SeedChange: change, Volume: deps.VolumeTarget(volume, false), Instance: uuid.NewString()}
+	plan.Changes = append(plan.Changes, "cloud-init seed: "+api.SeedEffect)
 	return nil
 }
 
 // seedVolume returns the seed of a guest, if it can be overwritten. Only a raw image has no metadata that QEMU caches.
 func (k guestSet) seedVolume(ctx context.Context, dom *domain.Domain) (model.Volume, error) {
-	i := slices.IndexFunc(dom.Disks, func(d domain.Disk) bool { return d.Serial == seed.Serial })
-	if i < 0 {
+	index := slices.IndexFunc(dom.Disks, func(disk domain.Disk) bool { return disk.Serial == seed.Serial })
+	if index < 0 {
 		return model.Volume{}, deps.Unsupported("it has no cloud-init seed; only a new guest gets one")
 	}
-	d := dom.Disks[i]
-	v, managed, err := k.VolumeOf(ctx, dom, d)
+	disk := dom.Disks[index]
+	volume, managed, err := k.VolumeOf(ctx, dom, disk)
 	if err != nil {
-		return v, err
+		return model.Volume{}, err
 	}
-	if !managed || deps.FormatOf(d.Source) != deps.FormatRaw || d.Source.Encryption != nil || v.Template() {
-		return v, deps.Unsupported("its seed is not a raw volume of its own; "+
-			"move it with 'virtlvm guest move %s --disk %s --to-vg VG --to-format raw'",
-			api.Quote(dom.Name), d.Target)
+	isPlainRaw := deps.FormatOf(disk.Source) == deps.FormatRaw && disk.Source.Encryption == nil
+	if !managed || !isPlainRaw || volume.Template() {
+		return model.Volume{}, deps.Unsupported("its seed is not a raw volume of its own; "+
+			"move it with 'virtlvm guest move %s --disk %s --to-vg VG --to-format raw'", api.Quote(dom.Name), disk.Target)
 	}
-	content, err := k.Describe(ctx, v, deps.FormatRaw, storage.Write|storage.Attach)
+
+	content, err := k.Describe(ctx, volume, deps.FormatRaw, storage.Write|storage.Attach)
 	if err != nil {
-		return v, err
+		return model.Volume{}, err
 	}
-	for _, u := range content.Uses {
-		if u.UUID != dom.UUID && u.Part == api.PartDisk {
-			return v, deps.InUse("its seed %s %s; detach it there first", v.Name(), storage.Describe(u))
+	for _, use := range content.Uses {
+		if use.UUID != dom.UUID && use.Part == api.PartDisk {
+			return model.Volume{}, deps.InUse("its seed %s %s; detach it there first", volume.Name(), storage.Describe(use))
 		}
 	}
-	return v, deps.CheckCurrent(v)
+	return volume, deps.CheckCurrent(volume)
 }
 
-func (k guestSet) readSeed(ctx context.Context, v model.Volume) (seed.Content, error) {
-	image, err := k.Engine.Readers(ctx, k.Resolver.Root, v.VG)(v.LV)(storage.Range{Length: seed.Size})
+func (k guestSet) readSeed(ctx context.Context, volume model.Volume) (seed.Content, error) {
+	read := k.Engine.Readers(ctx, k.Resolver.Root, volume.VG)(volume.LV)
+	image, err := read(storage.Range{Length: seed.Size})
 	if err != nil {
 		return seed.Content{}, err
 	}
@@ -82,30 +85,41 @@ func (k guestSet) readSeed(ctx context.Context, v model.Volume) (seed.Content, e
 }
 
 // changedSeed returns the content of a seed after a change. It refuses a volume on which the guest has stored something else.
-func (k guestSet) changedSeed(ctx context.Context, v model.Volume, change api.SeedChange) (c seed.Content, changed bool, _ error) {
-	before, err := k.readSeed(ctx, v)
+func (k guestSet) changedSeed(ctx context.Context, volume model.Volume, change api.SeedChange) (_ seed.Content, differs bool, _ error) {
+	before, err := k.readSeed(ctx, volume)
+	isDamaged := errors.Is(err, seed.ErrDamaged)
+	if err != nil && !isDamaged {
+		return seed.Content{}, false, deps.BadRequest("cannot read %s: %v", volume.Name(), err)
+	}
 	replacesAll := change.SSHKeys != nil && change.UserData != nil && change.NetworkConfig != nil
-	damaged := errors.Is(err, seed.ErrDamaged)
-	if damaged && !replacesAll {
-		return c, false, deps.BadRequest("%s: %v; specify all of --ssh-key, --user-data and --network-config", v.Name(), err)
+	if isDamaged && !replacesAll {
+		return seed.Content{}, false, deps.BadRequest("%s: %v; specify all of --ssh-key, --user-data and --network-config", volume.Name(), err)
 	}
-	if err != nil && !damaged {
-		return c, false, deps.BadRequest("cannot read %s: %v", v.Name(), err)
+
+	after, err := withChange(ctx, before, change)
+	if err != nil {
+		return seed.Content{}, false, err
 	}
-	c = before
+	return after, isDamaged || !after.SameData(before), nil
+}
+
+func withChange(ctx context.Context, content seed.Content, change api.SeedChange) (seed.Content, error) {
 	if change.SSHKeys != nil {
-		c.SSHKeys = *change.SSHKeys
+		content.SSHKeys = *change.SSHKeys
 	}
-	if c.UserData, err = changedText(ctx, api.ArgUserData, before.UserData, change.UserData); err != nil {
-		return c, false, err
+	var err error
+	content.UserData, err = changedText(ctx, api.ArgUserData, content.UserData, change.UserData)
+	if err != nil {
+		return seed.Content{}, err
 	}
-	if c.NetworkConfig, err = changedText(ctx, api.ArgNetworkConfig, before.NetworkConfig, change.NetworkConfig); err != nil {
-		return c, false, err
+	content.NetworkConfig, err = changedText(ctx, api.ArgNetworkConfig, content.NetworkConfig, change.NetworkConfig)
+	if err != nil {
+		return seed.Content{}, err
 	}
-	if err := c.Check(); err != nil {
-		return c, false, deps.BadRequest("%v", err)
+	if err := content.Check(); err != nil {
+		return seed.Content{}, deps.BadRequest("%v", err)
 	}
-	return c, damaged || !c.SameData(before), nil
+	return content, nil
 }
 
 // changedText returns the value of a confidential argument, or the present text if it is omitted.
@@ -120,47 +134,48 @@ func changedText(ctx context.Context, name, present string, redacted *string) (s
 	return text, nil
 }
 
-// Start implements deps.Command. It writes the seed, because Finish lacks the confidential arguments.
-func (k guestSet) Start(ctx context.Context, c command.Command, p setPlan) error {
-	if p.Seed == nil || c.Rebooted {
+// writeSeed applies the change to what the seed contains once its volume is locked.
+func (k guestSet) writeSeed(ctx context.Context, cmd command.Command, plan setPlan) error {
+	if plan.Seed == nil {
 		return nil
 	}
-	v, err := k.Engine.Acquire(ctx, activation.Work{Key: c.Key, Guest: p.UUID}, p.Seed.Volume.Name, model.RoleWritable)
+	work := activation.Work{Key: cmd.Key, Guest: plan.UUID}
+	volume, err := deps.AcquirePlanned(ctx, k.Engine, work, plan.Seed.Volume.Name, plan.Seed.Volume.Volume, model.RoleWritable)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(deps.Unreplaced(v, p.Seed.Volume.Volume), deps.CheckCurrent(v)); err != nil {
+	if err := deps.CheckCurrent(volume); err != nil {
 		return err
 	}
-	content, _, err := k.changedSeed(ctx, v, p.Seed.SeedChange)
+
+	content, _, err := k.changedSeed(ctx, volume, plan.Seed.SeedChange)
 	if err != nil {
 		return err
 	}
-	content.Identity = seed.Identity{UUID: p.Seed.Instance, Name: p.Guest}
-	return seed.Write(ctx, k.Resolver.Root+deps.Device(v.Name()), content)
+	content.Identity = seed.Identity{UUID: plan.Seed.Instance, Name: plan.Guest}
+	return seed.Write(ctx, k.Resolver.Root+deps.Device(volume.Name()), content)
 }
 
-// confirmReseed verifies that Start has written the seed, if the plan has one. began is the error of Start, if that is known.
-func (k guestSet) confirmReseed(ctx context.Context, p setPlan, began error) error {
-	if p.Seed == nil {
+// confirmSeed verifies that Start has written the seed, if the plan has one.
+func (k guestSet) confirmSeed(ctx context.Context, plan setPlan) error {
+	if plan.Seed == nil {
 		return nil
 	}
-	if began != nil {
-		return began
-	}
-	v, err := deps.LookupPlanned(ctx, k.Engine, p.Seed.Volume.Name, p.Seed.Volume.Volume)
+	volume, err := deps.LookupPlanned(ctx, k.Engine, plan.Seed.Volume.Name, plan.Seed.Volume.Volume)
 	if err != nil {
 		return err
 	}
-	content, err := k.readSeed(ctx, v)
-	if err == nil && content.UUID != p.Seed.Instance {
+	content, err := k.readSeed(ctx, volume)
+	if err != nil {
+		return err
+	}
+	if content.UUID != plan.Seed.Instance {
 		return errors.New("the command was interrupted; repeat it")
 	}
-	return err
+	return nil
 }
 
-func (guestSet) Status(context.Context, command.Command, setPlan) (command.Status, error) {
-	return command.Status{Where: command.Ended}, nil
+// seedError drops the kind of an error, because Finish could not write the seed if it were repeated.
+func seedError(guest string, err error) error {
+	return errors.New("cannot write its cloud-init seed: " + withoutPrefix(guest, err))
 }
-
-func (guestSet) Cancel(context.Context, command.Command) error { return nil }

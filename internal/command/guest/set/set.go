@@ -1,5 +1,8 @@
 // Package set implements guest.set, which changes the hardware and other settings of a guest. It also answers the queries for
 // the present settings, and for the disks that would gain from tuning.
+//
+// To add a setting, name its argument in request.go, plan it in plan.go, and list it in explain.go. A setting of the definition
+// is then part of the plan's Edit. Any other one also needs a step in apply.
 package set
 
 import (
@@ -10,13 +13,12 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/base/view"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/lookup"
-	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/definition"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/provision"
-	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain/derive"
 )
@@ -31,8 +33,20 @@ func Types(d deps.Deps) []deps.Type {
 	}
 }
 
-// guestSet implements guest.set. It changes the definitions first and then the running guest, so an interruption leaves at
-// worst a pending change.
+// guestSet implements guest.set.
+//
+// Steps:
+//  1. Plan checks the request against the present settings. That plan is provisional: it is made without a lock, and earlier
+//     commands for the guest may still be queued.
+//  2. The command locks the guest, plans the request again, and stores that plan as the final one.
+//  3. It writes the cloud-init seed.
+//  4. It changes the definition on all hosts, and then the running guest as far as libvirt can.
+//  5. It stores the settings that belong to the guest's record.
+//
+// Commit point: each of steps 3 to 5 takes effect by itself.
+//
+// After a crash: a restarted daemon still has the lock, and repeats steps 4 and 5 of the final plan. At worst, a change stays pending
+// until the guest is rebooted. After a restart of the host the command fails, because others may have changed the guest since.
 type guestSet struct{ provision.Base }
 
 // setPlan is the stored plan.
@@ -41,109 +55,215 @@ type setPlan struct {
 	UUID  string       `json:"uuid"`
 	Edit  *derive.Edit `json:"edit,omitempty"`
 	// Live is the part of Edit that the running guest can take, in terms of its own devices. Earlier releases used Edit itself.
-	Live     *derive.Edit `json:"live,omitempty"`
-	Protect  *bool        `json:"protect,omitempty"`
-	Freeze   *bool        `json:"freeze,omitempty"`
-	OnlyTags bool         `json:"only_tags,omitempty"` // Edit is harmless for a saved guest
-	VG       string       `json:"vg,omitempty"`        // for a new record
-	Changes  []string     `json:"changes,omitempty"`
-	Seed     *reseedPlan  `json:"seed,omitempty"`
+	Live *derive.Edit `json:"live,omitempty"`
+	// Protect and Freeze are set only if they change.
+	Protect  *bool       `json:"protect,omitempty"`
+	Freeze   *bool       `json:"freeze,omitempty"`
+	OnlyTags bool        `json:"only_tags,omitempty"` // Edit is harmless for a saved guest
+	VG       string      `json:"vg,omitempty"`        // for a new record
+	Changes  []string    `json:"changes,omitempty"`
+	Seed     *reseedPlan `json:"seed,omitempty"`
+	// Provisional is set until step 2. The command has changed nothing until then.
+	Provisional bool `json:"provisional,omitempty"`
+
+	before, after []byte // the definition without and with Edit, for Explain
 }
 
-func (k guestSet) Finish(ctx context.Context, c command.Command, p setPlan, s command.Status) (command.Verdict, error) {
-	if c.Rebooted { // the guest may have been changed again on another host
-		v, err := k.Investigate(ctx, c)
-		if err != nil {
-			return v, err
+func (p setPlan) subject() definition.Guest { return definition.Guest{Name: p.Guest, UUID: p.UUID} }
+
+// Start implements deps.Command. It does steps 2 and 3 if a seed is requested, because Finish lacks the confidential arguments.
+func (k guestSet) Start(ctx context.Context, cmd command.Command, plan setPlan) error {
+	var args request
+	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
+		return err
+	}
+	if !args.changesSeed() || cmd.Rebooted {
+		return nil
+	}
+
+	if plan.Provisional {
+		if err := k.settle(ctx, cmd, &plan); err != nil {
+			return err
 		}
-		return k.Conclude(ctx, c.Key, v)
 	}
-	if err := k.confirmReseed(ctx, p, s.Began); err != nil {
-		return k.Conclude(ctx, c.Key, deps.NotDone("cannot change the cloud-init seed of guest %s: %v", p.Guest, err))
+	return k.writeSeed(ctx, cmd, plan)
+}
+
+// Status implements deps.Command.
+func (guestSet) Status(context.Context, command.Command, setPlan) (command.Status, error) {
+	return command.Status{Where: command.Ended}, nil
+}
+
+// Cancel implements deps.Command.
+func (guestSet) Cancel(context.Context, command.Command) error { return nil }
+
+// settle does step 2.
+func (k guestSet) settle(ctx context.Context, cmd command.Command, plan *setPlan) error {
+	if cmd.Cancelled != "" {
+		return deps.BadRequest("%s", cmd.Cancellation())
 	}
-	switch err := k.apply(ctx, c, &p); {
-	case deps.OutcomeUnknown(ctx, err) && (c.Cancelled == "" || ctx.Err() != nil):
+	if err := k.Editor().Lock(ctx, cmd.Key, plan.subject()); err != nil {
+		return err
+	}
+
+	final, err := command.Replan[setPlan](view.New(ctx))
+	if err != nil {
+		return err
+	}
+	final.Provisional = false
+	if err := command.Amend(ctx, final); err != nil {
+		return err
+	}
+	*plan = final
+	return nil
+}
+
+// Finish implements deps.Command.
+func (k guestSet) Finish(ctx context.Context, cmd command.Command, plan setPlan, status command.Status) (command.Verdict, error) {
+	if cmd.Rebooted {
+		return k.Conclude(ctx, cmd.Key, interrupted(cmd))
+	}
+
+	failure := k.apply(ctx, cmd, &plan, status.Began)
+	if ctx.Err() != nil {
+		return command.Verdict{}, ctx.Err()
+	}
+	if deps.OutcomeUnknown(ctx, failure) && cmd.Cancelled == "" {
+		return command.Verdict{}, failure
+	}
+
+	k.Editor().Unlock(ctx, cmd.Key, plan.subject())
+	if failure != nil {
+		return k.Conclude(ctx, cmd.Key, deps.NotDone("%v", refusal(plan.Guest, failure)))
+	}
+	verdict, err := k.successVerdict(ctx, plan)
+	if err != nil {
 		return command.Verdict{}, err
-	case err != nil:
-		return k.Conclude(ctx, c.Key, deps.NotDone("cannot change guest %s: %v", p.Guest, err))
 	}
-	if pending := k.pending(ctx, p); len(pending) > 0 {
-		api.Warn(ctx, api.WarnPending, "", "pending until 'virtlvm guest reboot %s': %s", message.Quote(p.Guest), strings.Join(pending, ", "))
-	}
-	if len(p.Changes) == 0 {
-		return k.Conclude(ctx, c.Key, deps.Done("nothing changed: guest %s already has these settings", p.Guest))
-	}
-	v, err := deps.WithResult(deps.Done("changed guest %s; %s", p.Guest, strings.Join(p.Changes, "; ")), k.Result(ctx, c, p))
-	if err != nil {
-		return v, err
-	}
-	return k.Conclude(ctx, c.Key, v)
+	return k.Conclude(ctx, cmd.Key, verdict)
 }
 
-func (k guestSet) pending(ctx context.Context, p setPlan) []string {
-	s, err := k.localSettings(ctx, "", api.GuestQuery{Name: p.Guest, UUID: p.UUID})
-	tolerate.Warn(ctx, "determine which changes need a restart", err)
-	return s.Pending
+// apply does the steps that remain. startErr is the error of Start, if that is known.
+func (k guestSet) apply(ctx context.Context, cmd command.Command, plan *setPlan, startErr error) error {
+	if startErr != nil {
+		return seedError(plan.Guest, startErr)
+	}
+	isFresh := plan.Provisional
+	if isFresh {
+		if err := k.settle(ctx, cmd, plan); err != nil {
+			return err
+		}
+	}
+	if err := k.confirmSeed(ctx, *plan); err != nil {
+		return seedError(plan.Guest, err)
+	}
+
+	if plan.Edit != nil {
+		if !isFresh { // the guest may have been saved or started since the plan was made
+			if err := k.checkStillEditable(ctx, *plan); err != nil {
+				return err
+			}
+		}
+		if err := k.editDefinition(ctx, cmd, plan); err != nil {
+			return err
+		}
+		k.editLive(ctx, plan)
+	}
+	return k.storeRecorded(ctx, cmd, *plan)
 }
 
-func (k guestSet) apply(ctx context.Context, c command.Command, p *setPlan) error {
-	if err := k.LockDefinition(ctx, c.Key, p.UUID); err != nil {
+// editDefinition derives the tags once more, because the plan has the whole list. A command that is repeated after it has unlocked
+// the guest would otherwise remove those that others have added since.
+func (k guestSet) editDefinition(ctx context.Context, cmd command.Command, plan *setPlan) error {
+	var args request
+	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
 		return err
 	}
-	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: p.Guest, UUID: p.UUID})
-	if err == nil && p.Edit != nil {
-		if _, _, err = k.editable(g, p.OnlyTags); err == nil {
-			err = k.Updater().Apply(ctx, definition.Change{Guest: p.Guest, UUID: p.UUID, Edit: p.Edit})
+	return k.Editor().Edit(ctx, cmd.Key, plan.subject(), definition.Settings(func(now definition.Current) (*derive.Edit, error) {
+		if plan.Edit.Tags == nil {
+			return plan.Edit, nil
 		}
-	}
-	if err != nil {
-		return err
-	}
-	if k.applyLive(ctx, p); p.Protect == nil && p.Freeze == nil || ctx.Err() != nil {
-		return ctx.Err()
-	}
-	wr, err := k.Records().Open(ctx, activation.Work{Key: c.Key, Guest: p.UUID}, p.UUID, p.Guest, p.VG)
-	if err != nil {
-		return err
-	}
-	protection, err := record.Protections.Read(wr.Record)
-	if p.Protect != nil {
-		if protection.Delete, err = *p.Protect, nil; !*p.Protect {
-			api.Warn(ctx, api.WarnProtection, "", "guest %s and its volumes can now be deleted", p.Guest)
+		tags, err := changedTags(now.Domain.Tags, args)
+		if err != nil {
+			return nil, err
 		}
-	}
-	if err == nil && p.Freeze != nil {
-		if !*p.Freeze {
-			api.Warn(ctx, api.WarnProtection, "", "backups and snapshots of guest %s are now only crash-consistent while it runs", p.Guest)
+		plan.Edit.Tags = &tags
+		if plan.Live != nil {
+			plan.Live.Tags = &tags
 		}
-		err = record.Freezings.Put(wr, &record.Freezing{Version: record.Freezings.Version, Off: !*p.Freeze})
-	}
-	if err != nil {
-		return err
-	}
-	return record.Protections.Save(ctx, wr, protection)
+		return plan.Edit, nil
+	}))
 }
 
-// applyLive changes the running guest. If the definition already had the settings, it adds what the guest lacked to p.Changes.
-func (k guestSet) applyLive(ctx context.Context, p *setPlan) {
-	live, before := cmp.Or(p.Live, p.Edit), k.pending(ctx, *p)
-	if live == nil || len(before) == 0 && (p.Live == nil || live.Tags == nil) { // tags are never pending
+func (k guestSet) checkStillEditable(ctx context.Context, plan setPlan) error {
+	guest, err := k.Lookup().Identify(ctx, lookup.Query{Name: plan.Guest, UUID: plan.UUID})
+	if err != nil {
+		return err
+	}
+	_, err = k.editable(guest, plan.OnlyTags)
+	return err
+}
+
+// editLive changes the running guest. If the definition already had the settings, it adds what the guest lacked to plan.Changes.
+func (k guestSet) editLive(ctx context.Context, plan *setPlan) {
+	pendingBefore := k.pending(ctx, *plan)
+	setsLiveTags := plan.Live != nil && plan.Live.Tags != nil // tags are never listed as pending
+	if len(pendingBefore) == 0 && !setsLiveTags {
 		return
 	}
-	if err := k.Virt.EditLive(ctx, p.UUID, *live); err != nil && ctx.Err() == nil {
+
+	err := k.Virt.EditLive(ctx, plan.UUID, *cmp.Or(plan.Live, plan.Edit))
+	if err != nil && ctx.Err() == nil {
 		api.Warn(ctx, api.WarnPending, "", "%v", err)
 	}
-	if len(p.Changes) == 0 {
-		after := k.pending(ctx, *p)
-		p.Changes = slices.DeleteFunc(before, func(change string) bool { return slices.Contains(after, change) })
+	if len(plan.Changes) == 0 {
+		pendingAfter := k.pending(ctx, *plan)
+		plan.Changes = slices.DeleteFunc(pendingBefore, func(change string) bool { return slices.Contains(pendingAfter, change) })
 	}
 }
 
-func (guestSet) Investigate(_ context.Context, c command.Command) (command.Verdict, error) {
-	return deps.NotDone("%s failed before it had confirmed the change; repeat the command, which changes only what is missing",
-		c.Executor), nil
+// pending describes what the running guest lacks of its definition.
+func (k guestSet) pending(ctx context.Context, plan setPlan) []string {
+	settings, err := k.localSettings(ctx, "", api.GuestQuery{Name: plan.Guest, UUID: plan.UUID})
+	tolerate.Warn(ctx, "determine which changes need a restart", err)
+	return settings.Pending
 }
 
-func (k guestSet) Result(ctx context.Context, _ command.Command, p setPlan) any {
-	return api.GuestSetResult{Guest: p.Guest, Changes: p.Changes, Pending: k.pending(ctx, p)}
+func (k guestSet) successVerdict(ctx context.Context, plan setPlan) (command.Verdict, error) {
+	pending := k.pending(ctx, plan)
+	if len(pending) > 0 {
+		api.Warn(ctx, api.WarnPending, "", "pending until 'virtlvm guest reboot %s': %s", message.Quote(plan.Guest), strings.Join(pending, ", "))
+	}
+
+	verdict := deps.Done("changed guest %s; %s", plan.Guest, strings.Join(plan.Changes, "; "))
+	if len(plan.Changes) == 0 {
+		verdict = deps.Done("nothing changed: guest %s already has these settings", plan.Guest)
+	}
+	return deps.WithResult(verdict, api.GuestSetResult{Guest: plan.Guest, Changes: plan.Changes, Pending: pending})
+}
+
+// refusal names the guest in an error.
+func refusal(guest string, err error) error {
+	return api.NewError(api.KindOf(err), prefixFor(guest)+withoutPrefix(guest, err))
+}
+
+func prefixFor(guest string) string { return "cannot change guest " + guest + ": " }
+
+// withoutPrefix returns the bare reason of an error, which may be the refusal of the second plan.
+func withoutPrefix(guest string, err error) string {
+	return strings.TrimPrefix(err.Error(), prefixFor(guest))
+}
+
+// Investigate implements deps.Command.
+func (guestSet) Investigate(_ context.Context, cmd command.Command) (command.Verdict, error) {
+	return interrupted(cmd), nil
+}
+
+func interrupted(cmd command.Command) command.Verdict {
+	return deps.NotDone("%s failed before it had confirmed the change; repeat the command, which changes only what is missing", cmd.Executor)
+}
+
+// Result implements deps.Command. Finish attaches the result itself, because it knows the final plan.
+func (guestSet) Result(_ context.Context, _ command.Command, plan setPlan) any {
+	return api.GuestSetResult{Guest: plan.Guest, Changes: plan.Changes}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // callSettings answers an api.GuestQuery with the settings of that host's copy.
-var callSettings = api.PeerCall[api.GuestQuery, api.GuestSettings]{Path: "/v1/peer/guest/settings", Feature: api.FeatureSettings}
+var callSettings = api.PeerCall[api.GuestQuery, api.GuestSettings]{Path: "/v1/peer/guest/settings"}
 
 // PeerRoute answers the Settings of another host.
 func PeerRoute(d deps.Deps) api.PeerRoute {
@@ -21,40 +21,52 @@ func PeerRoute(d deps.Deps) api.PeerRoute {
 
 // Settings returns the handler of api.RouteGuestSettings.
 func Settings(d deps.Deps) func(ctx context.Context, guest string) (api.GuestSettings, error) {
-	return func(ctx context.Context, guest string) (s api.GuestSettings, _ error) {
-		ctx = view.Ensure(ctx)
-		g, err := d.Lookup().Resolve(ctx, guest)
-		switch q := (api.GuestQuery{Name: g.Name, UUID: g.UUID}); {
-		case err != nil:
-		case g.Host == d.Host || g.Host == "":
-			s, err = guestSet{provision.Base{Deps: d}}.localSettings(ctx, "", q)
-		default:
-			s, err = callSettings.Do(ctx, d.Peers, g.Host, q)
-		}
-		if err == nil {
-			s.NoFreeze = deps.NoFreeze(ctx, d, g.UUID)
-			s.Protected, err = d.Protected(ctx, g.UUID)
-		}
-		return s, err
-	}
+	return guestSet{provision.Base{Deps: d}}.settings
 }
 
-func (k guestSet) localSettings(_ context.Context, _ string, q api.GuestQuery) (s api.GuestSettings, _ error) {
-	snap, err := k.Guests.Observe()
+func (k guestSet) settings(ctx context.Context, name string) (api.GuestSettings, error) {
+	ctx = view.Ensure(ctx)
+	guest, err := k.Lookup().Resolve(ctx, name)
 	if err != nil {
-		return s, err
+		return api.GuestSettings{}, err
 	}
-	g, listed := snap.ByUUID[q.UUID]
-	runs := listed && g.Alive == running.Alive
-	doc, err := k.Lookup().Document(q.Name)
+	settings, err := k.settingsOn(ctx, guest.Host, api.GuestQuery{Name: guest.Name, UUID: guest.UUID})
+	if err != nil {
+		return api.GuestSettings{}, err
+	}
+
+	settings.NoFreeze = deps.NoFreeze(ctx, k.Deps, guest.UUID)
+	settings.Protected, err = k.Protected(ctx, guest.UUID)
+	return settings, err
+}
+
+func (k guestSet) settingsOn(ctx context.Context, host string, query api.GuestQuery) (api.GuestSettings, error) {
+	if host == k.Host || host == "" {
+		return k.localSettings(ctx, "", query)
+	}
+	return callSettings.Do(ctx, k.Peers, host, query)
+}
+
+// localSettings returns the settings in this host's definition, and what the running guest lacks of them.
+func (k guestSet) localSettings(_ context.Context, _ string, query api.GuestQuery) (api.GuestSettings, error) {
+	observed, err := k.Guests.Observe()
+	if err != nil {
+		return api.GuestSettings{}, err
+	}
+	live, listed := observed.ByUUID[query.UUID]
+	runs := listed && live.Alive == running.Alive
+
+	xml, err := k.Lookup().Document(query.Name)
 	if err != nil && runs { // it is transient
-		return derive.Settings(g.XML)
+		return derive.Settings(live.XML)
 	}
-	if err == nil {
-		s, err = derive.Settings(doc)
+	if err != nil {
+		return api.GuestSettings{}, err
 	}
-	if err == nil && runs {
-		s.Pending, err = derive.Differences(g.XML, doc)
+	settings, err := derive.Settings(xml)
+	if err != nil || !runs {
+		return settings, err
 	}
-	return s, err
+	settings.Pending, err = derive.Differences(live.XML, xml)
+	return settings, err
 }

@@ -12,24 +12,39 @@ import (
 )
 
 // planTags returns all tags that the guest is to have, or nil if the arguments concern none.
-func (k guestSet) planTags(ctx context.Context, dom *domain.Domain, a api.GuestSetArgs) (*[]string, error) {
-	if len(a.AddTags)+len(a.RemoveTags) == 0 {
+func (k guestSet) planTags(ctx context.Context, dom *domain.Domain, args request) (*[]string, error) {
+	if len(args.AddTags) == 0 && len(args.RemoveTags) == 0 {
 		return nil, nil //nolint:nilnil // no change
 	}
-	for _, tag := range a.RemoveTags {
-		if slices.Contains(a.AddTags, tag) {
+	for _, tag := range args.RemoveTags {
+		if slices.Contains(args.AddTags, tag) {
 			return nil, deps.BadRequest("the tag %q cannot be both added and removed", tag)
 		}
 		if !slices.Contains(dom.Tags, tag) {
 			api.Warn(ctx, api.WarnOther, "", "guest %s has no tag %q to remove", dom.Name, tag)
 		}
 	}
-	removed := func(tag string) bool { return slices.Contains(a.RemoveTags, tag) }
-	tags, err := provision.GuestTags(slices.DeleteFunc(slices.Concat(dom.Tags, a.AddTags), removed))
-	d, unread := k.Policies().ReadIfListed(ctx)
+
+	tags, err := changedTags(dom.Tags, args)
+	if err != nil {
+		return nil, err
+	}
+	if len(args.RemoveTags) > 0 { // a further tag can only add policies
+		k.warnIfUnprotected(ctx, dom, tags)
+	}
+	return &tags, nil
+}
+
+func changedTags(present []string, args request) ([]string, error) {
+	isRemoved := func(tag string) bool { return slices.Contains(args.RemoveTags, tag) }
+	return provision.GuestTags(slices.DeleteFunc(slices.Concat(present, args.AddTags), isRemoved))
+}
+
+// warnIfUnprotected warns if new tags end the scheduled backups of a guest.
+func (k guestSet) warnIfUnprotected(ctx context.Context, dom *domain.Domain, tags []string) {
+	policies, unread := k.Policies().ReadIfListed(ctx)
 	tolerate.Warn(ctx, "check the effect on scheduled backups", unread)
-	if err == nil && d.Protects(dom.UUID, dom.Name, dom.Tags) && !d.Protects(dom.UUID, dom.Name, tags) {
+	if policies.Protects(dom.UUID, dom.Name, dom.Tags) && !policies.Protects(dom.UUID, dom.Name, tags) {
 		api.Warn(ctx, api.WarnProtection, "", "no backup policy selects guest %s any more; see 'virtlvm backup policy list'", dom.Name)
 	}
-	return &tags, err
 }

@@ -8,9 +8,8 @@ import (
 	"strings"
 
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/command/shared/definition"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
@@ -19,25 +18,29 @@ import (
 
 // tuning returns all settings for the disks of a guest that are on managed volumes. host is this one.
 func tuning(ctx context.Context, d deps.Deps, dom *domain.Domain, host platform.Host) (derive.Tuning, error) {
-	t := derive.Tuning{Caches: map[string]int64{}, Thread: host.ThreadSafeNBD()}
+	wanted := derive.Tuning{Caches: map[string]int64{}, Thread: host.ThreadSafeNBD()}
 	for _, disk := range dom.Disks {
 		if !disk.Drive() || disk.Device == "cdrom" {
 			continue
 		}
-		_, ours, err := d.VolumeOf(ctx, dom, disk)
-		if ours {
-			var layers []storage.Layer
-			layers, err = d.Engine.Chain(ctx, disk)
-			t.Caches[disk.Target] = definition.MetadataCache(layers...)
-			if definition.Version2(layers...) {
-				t.Version2 = append(t.Version2, disk.Target)
-			}
-		}
+		_, managed, err := d.VolumeOf(ctx, dom, disk)
 		if err != nil {
-			return t, deps.Refusal(err)
+			return wanted, deps.Refusal(err)
+		}
+		if !managed {
+			continue
+		}
+
+		layers, err := d.Engine.Chain(ctx, disk)
+		if err != nil {
+			return wanted, deps.Refusal(err)
+		}
+		wanted.Caches[disk.Target] = definition.MetadataCache(layers...)
+		if definition.Version2(layers...) {
+			wanted.Version2 = append(wanted.Version2, disk.Target)
 		}
 	}
-	return t, nil
+	return wanted, nil
 }
 
 // Untuned describes the disks on this host that would gain from tuning. Of a guest that is not registered, only the metadata

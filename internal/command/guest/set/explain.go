@@ -1,0 +1,80 @@
+package set
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/libvirt/domain/derive"
+)
+
+// Explain implements deps.Command.
+func (guestSet) Explain(ctx context.Context, d *command.Description, plan setPlan) error {
+	guest := command.GuestObject(plan.Guest, plan.UUID)
+	if plan.Edit != nil {
+		if err := describeEdit(d, guest, plan); err != nil {
+			return err
+		}
+	}
+	if plan.Seed != nil {
+		d.Change(guest, "cloud-init seed", "the present one", "a new one").Detail = api.SeedEffect
+	}
+	if plan.Protect != nil {
+		d.Change(guest, "delete protection", onOff(!*plan.Protect), onOff(*plan.Protect))
+	}
+	if plan.Freeze != nil {
+		d.Change(guest, "freezing of file systems", onOff(!*plan.Freeze), onOff(*plan.Freeze))
+	}
+	warnOfLostProtection(ctx, plan)
+	return nil
+}
+
+// describeEdit leaves out the addresses of new interfaces, because each plan generates others.
+func describeEdit(d *command.Description, guest command.Object, plan setPlan) error {
+	const newInterface = "new interface"
+	from, err := derive.Settings(plan.before)
+	if err != nil {
+		return err
+	}
+	to, err := derive.Settings(plan.after)
+	if err != nil {
+		return err
+	}
+
+	var added []api.GuestInterface
+	for _, change := range plan.Edit.Interfaces {
+		isNew := !change.Remove && change.Was == "" && !slices.ContainsFunc(from.Interfaces, hasMAC(change.MAC))
+		if !isNew {
+			continue
+		}
+		added = append(added, change.GuestInterface)
+		to.Interfaces = slices.DeleteFunc(to.Interfaces, hasMAC(change.MAC))
+		if position := slices.Index(to.Boot, change.MAC); position >= 0 {
+			to.Boot[position] = newInterface
+		}
+	}
+
+	deps.DescribeSettings(d, guest, from, to)
+	for _, nic := range added {
+		d.Change(guest, newInterface, "", nic.String())
+	}
+	return describeTuning(d, guest, plan)
+}
+
+func describeTuning(d *command.Description, guest command.Object, plan setPlan) error {
+	if len(plan.Edit.Tuning.Caches) == 0 {
+		return nil
+	}
+	_, added, err := derive.Tuned(plan.before, plan.Edit.Tuning)
+	if err != nil {
+		return err
+	}
+	for _, target := range slices.Sorted(maps.Keys(added)) {
+		d.Change(guest, "settings of disk "+target, "", strings.Join(added[target], ", "))
+	}
+	return nil
+}
