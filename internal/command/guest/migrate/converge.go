@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"virtlvm/internal/base/jsondoc"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/config"
@@ -19,8 +21,10 @@ import (
 // throttle at every second pass. It therefore begins at 1%, so that the guest feels it only after the last downtime step.
 const (
 	initialDowntime = 300 * time.Millisecond // QEMU's default
-	downtimeSteps   = 3                      // from initialDowntime to the limit
-	fullThrottle    = 99                     // percent
+	// encryptedDowntime takes its place with TLS, where the pause exceeds QEMU's estimate by more than in clear text.
+	encryptedDowntime = 200 * time.Millisecond
+	downtimeSteps     = 3  // from initialDowntime to the limit
+	fullThrottle      = 99 // percent
 )
 
 // A migration is aborted when it reaches one of these limits.
@@ -112,6 +116,20 @@ func (c *convergence) downtime(limit time.Duration) time.Duration {
 // maxDowntime returns the limit of the command, or else the configured one.
 func (k Migration) maxDowntime(plan MigrationPlan) time.Duration {
 	return cmp.Or(time.Duration(plan.MaxDowntime)*time.Millisecond, k.MigrationSettings().MaxDowntime)
+}
+
+// setFirstDowntime sets the pause that a guest is allowed before the first step, unless that is QEMU's default.
+func (k Migration) setFirstDowntime(ctx context.Context, plan MigrationPlan) error {
+	limit := k.maxDowntime(plan)
+	if slices.Contains(plan.Transport, "--tls") && limit >= initialDowntime {
+		err := k.Virt.SetMaxDowntime(ctx, plan.UUID, encryptedDowntime)
+		tolerate.Log(ctx, "shorten the pause of a migration", err) // QEMU's default is within the limit too
+		return nil
+	}
+	if limit < initialDowntime {
+		return k.Virt.SetMaxDowntime(ctx, plan.UUID, limit)
+	}
+	return nil
 }
 
 func (k Migration) convergenceFile(cmd command.Command) jsondoc.File[convergence] {

@@ -73,10 +73,8 @@ func (k Migration) startLive(ctx context.Context, cmd command.Command, plan Migr
 		plan.Options = options
 	}
 
-	if limit := k.maxDowntime(plan); limit < initialDowntime {
-		if err := k.Virt.SetMaxDowntime(ctx, plan.UUID, limit); err != nil {
-			return err
-		}
+	if err := k.setFirstDowntime(ctx, plan); err != nil {
+		return err
 	}
 	return k.startJob(ctx, cmd, plan, liveCommandLine(plan))
 }
