@@ -63,6 +63,9 @@ func (k setter) Plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Pl
 	if err := checkResumedCopy(p.Old, a, d); err != nil {
 		return command.Plan{}, err
 	}
+	if err := k.checkResumedDirectory(ctx, p.Old, a); err != nil {
+		return command.Plan{}, err
+	}
 	if a.Resume {
 		if a, err = resuming(p.Old, a); err != nil {
 			return command.Plan{}, err
