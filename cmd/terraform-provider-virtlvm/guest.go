@@ -39,6 +39,7 @@ type guest struct {
 	Tags        types.Set    `tfsdk:"tags"`
 	Protect     types.Bool   `tfsdk:"protect"`
 	HA          types.Object `tfsdk:"ha"`
+	Placement   types.Object `tfsdk:"placement"`
 	Interfaces  types.List   `tfsdk:"interfaces"`
 
 	VG         types.String `tfsdk:"vg"`
@@ -119,6 +120,7 @@ func (guests) schema() schema.Schema {
 		"tags":        setAttribute("All its tags.", check(checkTag)),
 		"protect":     flagAttribute(false, "Refuse the deletion of the guest and its disks."),
 		"ha":          haAttribute(),
+		"placement":   placementAttribute(),
 		"interfaces":  interfacesAttribute(),
 
 		"vg": schema.StringAttribute{
@@ -147,11 +149,8 @@ func haAttribute() schema.SingleNestedAttribute {
 			"priority":     numberAttribute(0, -most, most, "Higher priorities restart first."),
 			"hosts":        setAttribute("The hosts that may restart it; by default all.", check(api.CheckHostName)),
 			"max_restarts": numberAttribute(5, 1, most, "Restarts without ten minutes of uptime in between."),
-			"apart": schema.StringAttribute{
-				Optional: true, Description: "Its keep-apart group.",
-				Validators: matching(`^(\w[\w.-]{0,63})?$`, "a name of up to 64 letters, digits and any of _.-"),
-			},
-			"delay": numberAttribute(0, 0, 3600, "Seconds from its start to that of lower priorities."),
+			"apart":        groupAttribute("Its keep-apart group."),
+			"delay":        numberAttribute(0, 0, 3600, "Seconds from its start to that of lower priorities."),
 		},
 	}
 }
@@ -187,8 +186,13 @@ func (m guest) createArgs() api.GuestCreateArgs {
 
 func (m guest) haArgs(name string) api.HAArgs {
 	p := fields[restartPolicy](m.HA)
-	return api.HAArgs{
+	args := api.HAArgs{
 		Guest: name, Priority: new(intOf(p.Priority)), Hosts: new(append([]string{}, api.SortedSet(elements[string](p.Hosts))...)),
 		MaxRestarts: new(intOf(p.MaxRestarts)), Apart: new(p.Apart.ValueString()), Delay: new(p.Delay.ValueInt64()),
 	}
+	if !m.Placement.IsNull() {
+		args.Hosts = nil
+		args.Apart = nil
+	}
+	return args
 }

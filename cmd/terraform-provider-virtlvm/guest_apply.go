@@ -35,6 +35,7 @@ func (k guests) create(ctx context.Context, c *cluster, m *guest) (err error) {
 	m.ID = types.StringValue(uuid)
 	next := *m
 	m.Disks, m.HA, m.Protect = mapOfDisks(nil), readHA(m.HA, nil), types.BoolValue(false)
+	m.Placement = types.ObjectNull(placementType().AttrTypes)
 	if err := k.update(ctx, c, m, next); err != nil {
 		return incomplete{err}
 	}
@@ -70,7 +71,8 @@ func (guests) update(ctx context.Context, c *cluster, reached *guest, next guest
 	u.next.DiskLV = filled(next.DiskLV, reached.DiskLV.ValueString())
 	// The protection comes last, so that a guest whose creation has failed can be replaced.
 	for _, step := range []func(context.Context) error{
-		u.checkName, u.unprotect, u.stop, u.rename, u.set, u.removeDisks, u.changeDisks, u.reseed, u.setHA, u.start, u.protect, u.finish,
+		u.checkName, u.unprotect, u.stop, u.rename, u.set, u.removeDisks, u.changeDisks, u.reseed,
+		u.setPlacement, u.setHA, u.start, u.protect, u.finish,
 	} {
 		if err := step(ctx); err != nil {
 			return err
@@ -189,7 +191,7 @@ func (u *updater) set(ctx context.Context) error {
 }
 
 func (u *updater) setHA(ctx context.Context) error {
-	switch present := (guest{HA: readHA(u.next.HA, u.HA)}); {
+	switch present := (guest{HA: readHA(u.next.HA, u.next.policyIn(u.observed))}); {
 	case u.next.HA.Equal(present.HA):
 		return nil
 	case u.next.HA.IsNull():

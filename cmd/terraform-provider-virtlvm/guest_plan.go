@@ -103,14 +103,24 @@ func (c *cluster) checkVG(ctx context.Context, before, vg types.String) error {
 
 // checkReferences verifies the names of the hosts and the volume group that are new in the configuration.
 func (c *cluster) checkReferences(ctx context.Context, prior, next guest) error {
-	if err := c.checkVG(ctx, prior.VG, next.VG); err != nil || !known(next.HA) || next.HA.Equal(prior.HA) {
+	if err := c.checkVG(ctx, prior.VG, next.VG); err != nil {
 		return err
+	}
+	var named []string
+	if known(next.HA) && !next.HA.Equal(prior.HA) {
+		named = elements[string](fields[restartPolicy](next.HA).Hosts)
+	}
+	if !next.Placement.Equal(prior.Placement) {
+		named = append(named, next.rules().Hosts...)
+	}
+	if len(named) == 0 {
+		return nil
 	}
 	hosts, err := ask(ctx, c, host.Hosts)
 	if err != nil {
 		return err
 	}
-	for _, name := range *next.haArgs("").Hosts {
+	for _, name := range named {
 		if !slices.ContainsFunc(hosts, func(h api.Host) bool { return h.Name == name }) {
 			return fmt.Errorf("the cluster has no host %s; see 'virtlvm host list'", name)
 		}

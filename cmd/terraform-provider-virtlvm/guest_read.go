@@ -174,7 +174,8 @@ func (guests) read(ctx context.Context, c *cluster, m *guest) error {
 	m.ID, m.Name, m.Running = types.StringValue(o.UUID), types.StringValue(o.Name), types.BoolValue(o.running())
 	m.CPUs, m.Memory = types.Int64Value(int64(o.settings.CPUs)), sizeText(m.Memory, o.settings.Memory, 0)
 	m.Description, m.Protect = text(m.Description, o.settings.Description), types.BoolValue(o.settings.Protected)
-	m.Tags, m.HA = setOf(m.Tags, types.StringType, o.settings.Tags), readHA(m.HA, o.HA)
+	m.Tags, m.HA = setOf(m.Tags, types.StringType, o.settings.Tags), readHA(m.HA, m.policyIn(o))
+	m.Placement = readPlacement(m.Placement, o.Rules)
 	m.Interfaces = readInterfaces(elements[nic](m.Interfaces), o.settings.Interfaces)
 	if now := o.ownAddresses(); len(now) > 0 || m.Addresses.IsNull() { // a guest that is booting has none
 		m.Addresses = listOf(types.StringType, now)

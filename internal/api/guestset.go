@@ -39,6 +39,7 @@ type GuestSetArgs struct {
 	Freeze         *bool    `json:"freeze,omitempty"`          // let backups and snapshots freeze its file systems, as they do by default
 	AddTags        []string `json:"add_tags,omitempty"`
 	RemoveTags     []string `json:"remove_tags,omitempty"`
+	RuleChange
 	SeedChange
 }
 

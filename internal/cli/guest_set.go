@@ -22,6 +22,8 @@ func (p *program) guestSetCommand() *cli.Command {
 			"the running guest. The rest is pending until `virtlvm guest reboot`; `virtlvm guest show` lists it. A repeated command " +
 			"changes nothing.\n\n" +
 			networkHelp + " With --network, what you omit is kept; remove a tag with `,vlan=none`. INTERFACE is a MAC address or a network.\n\n" +
+			"--hosts, --apart and --together are the placement rules of a registered guest, and an empty value removes one. They move " +
+			"no guest; `virtlvm cluster balance` does. A group gives way if a guest would otherwise stay down.\n\n" +
 			"--ssh-key, --user-data and --network-config replace that part of the cloud-init seed, and an empty value removes it. " +
 			"The guest gets a new instance ID, so " + api.SeedEffect + ".",
 		example: "virtlvm guest set web1 --memory 8G --cpus 4 --network br0,vlan=42",
@@ -40,6 +42,9 @@ func (p *program) guestSetCommand() *cli.Command {
 			&cli.StringSliceFlag{Name: "ssh-key", Usage: "Give cloud-init the public keys in `FILE`; can be repeated"},
 			valueFlag("user-data", "Pass `FILE` to cloud-init as user-data", ""),
 			valueFlag("network-config", "Pass `FILE` to cloud-init as the network configuration", ""),
+			valueFlag("hosts", "Run the guest only on the hosts in the comma-separated `LIST`", ""),
+			valueFlag("apart", "Keep the guest on another host than the other members of `GROUP`", ""),
+			valueFlag("together", "Keep the guest on the same host as the other members of `GROUP`", ""),
 			boolFlag("add-cdrom", "Add a CD drive, unless there is an empty one"),
 			boolFlag("tune-disks", "Give the disks the settings of a new guest, as far as they have none"),
 			boolFlag("panic-device", "Let the guest report a crash of its operating system; =false removes the device"),
@@ -70,6 +75,11 @@ func (p *program) guestSetCommand() *cli.Command {
 			}
 			if c.IsSet("description") {
 				a.Description = new(c.String("description"))
+			}
+			a.Apart = optionalGroup(c, "apart")
+			a.Together = optionalGroup(c, "together")
+			if a.Hosts, err = optionalHosts(c, "hosts"); err != nil {
+				return err
 			}
 			if a.SeedChange, err = readSeedChange(c); err != nil {
 				return err

@@ -27,6 +27,7 @@ func guestActions() map[string]action {
 		api.KindGuestDelete:     {2, (*administrator).deleteGuest},
 		api.KindGuestRename:     {2, (*administrator).renameGuest},
 		api.KindGuestSet:        {2, (*administrator).setGuest},
+		"guest.rules":           {2, (*administrator).placeGuests},
 		api.KindGuestReboot:     {1, (*administrator).rebootGuest},
 		api.KindGuestAttach:     {6, (*administrator).attach},
 		api.KindGuestAddDisk:    {2, (*administrator).addDisk},

@@ -43,6 +43,14 @@ export const powerOff = ({ name: guest }: Guest): Action => ({
   request: () => ({ kind: "guest.stop", args: { guest, force: true } }),
 });
 
+/** Returns the other selected members of a guest's keep-together group that may follow it to a host. */
+function companions(guest: Guest, selected: Guest[], to: string) {
+  const group = guest.rules?.together;
+  const mates = selected.filter(({ uuid, rules }) => group && uuid !== guest.uuid && rules?.together === group);
+  const names = mates.filter(({ rules }) => rules?.hosts?.includes(to) ?? true).map(({ name }) => name);
+  return names.length > 0 ? names : undefined;
+}
+
 export const migrate = (...guests: Guest[]): Action => ({
   verb: "Migrate",
   title: `Migrate ${subject(guests)}`,
@@ -58,7 +66,10 @@ export const migrate = (...guests: Guest[]): Action => ({
   request: (value) =>
     guests
       .filter(({ host }) => host !== value("to-host"))
-      .map(({ name }) => ({ kind: "guest.move", args: { guest: name, to_host: value("to-host") } })),
+      .map((guest) => ({
+        kind: "guest.move",
+        args: { guest: guest.name, to_host: value("to-host"), with: companions(guest, guests, value("to-host")) },
+      })),
 });
 
 export const register = ({ name: guest }: Guest): Action => ({
@@ -67,10 +78,10 @@ export const register = ({ name: guest }: Guest): Action => ({
   request: () => ({ kind: "guest.register", args: { guest } }),
 });
 
-export function enableHA({ name: guest, ha }: Guest): Action {
+export function enableHA({ name: guest, ha, rules }: Guest): Action {
   const fields: Field[] = [
     { name: "priority", label: "Priority", initial: String(ha?.priority ?? 0), help: "Higher priorities restart first." },
-    { name: "apart", label: "Keep-apart group", initial: ha?.apart, optional: true, help: "Its members run on different hosts." },
+    { name: "apart", label: "Keep-apart group", initial: rules?.apart, optional: true, help: "Its members run on different hosts." },
   ];
   return {
     verb: ha ? "Edit HA" : "Enable HA",

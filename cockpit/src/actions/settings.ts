@@ -1,5 +1,5 @@
 // Actions that change the settings of a guest.
-import type { Schemas } from "../api/types";
+import type { Guest, Schemas } from "../api/types";
 import { parseInteger, parseSize } from "../format";
 import { checkbox, edits, ifSet, sizeHelp, words, type Action, type Field, type Value } from "./action";
 
@@ -8,13 +8,20 @@ type Interface = Schemas["GuestInterface"];
 
 const set = (args: Schemas["GuestSetArgs"]) => ({ kind: "guest.set" as const, args });
 
-export function editSettings(guest: string, now: Settings): Action {
+const ruleFields = (rules: Schemas["PlacementRules"] = {}): Field[] => [
+  { name: "hosts", label: "Allowed hosts", initial: rules.hosts?.join(", "), optional: true, help: "Leave it empty to allow all." },
+  { name: "apart", label: "Keep-apart group", initial: rules.apart, optional: true, help: "Its members run on different hosts." },
+  { name: "together", label: "Keep-together group", initial: rules.together, optional: true, help: "Its members run on one host." },
+];
+
+export function editSettings({ name: guest, registered, rules }: Guest, now: Settings): Action {
   const fields: Field[] = [
     { name: "cpus", label: "CPUs", initial: String(now.cpus) },
     { name: "memory", label: "Memory", initial: `${now.memory / 2 ** 20}M`, help: sizeHelp },
     { name: "boot", label: "Boot order", initial: now.boot?.join(", "), optional: true, help: "Such as: cdrom, disk, network." },
     { name: "description", label: "Description", type: "lines", initial: now.description, optional: true },
     { name: "tags", label: "Tags", initial: now.tags?.join(", "), optional: true },
+    ...(registered ? ruleFields(rules) : []),
     { name: "cpu", label: "CPU model", initial: now.cpu, optional: true, advanced: true, help: "A model, or best." },
     checkbox("add-cdrom", "Add a CD drive"),
     checkbox("tune-disks", "Tune the disks", { advanced: true, help: "Give them the settings of a new guest." }),
@@ -34,6 +41,9 @@ export function editSettings(guest: string, now: Settings): Action {
         description: edited("description", String),
         add_tags: edited("tags", (text) => words(text).filter((tag) => !now.tags?.includes(tag))),
         remove_tags: edited("tags", (text) => now.tags?.filter((tag) => !words(text).includes(tag))),
+        hosts: edited("hosts", words),
+        apart: edited("apart", String),
+        together: edited("together", String),
         cpu: edited("cpu", String),
         add_cdrom: ifSet(value("add-cdrom"), Boolean),
         tune_disks: ifSet(value("tune-disks"), Boolean),

@@ -54,7 +54,6 @@ function Summary({ guest, resources }: { guest: Guest; resources?: Resources }) 
           HA: (
             <>
               {restartOf(guest)} {ha && `priority ${ha.priority}`}
-              {ha?.apart && `, keep-apart group ${ha.apart}`}
               {ha?.no_panic_device && ", no panic device"}
               {ha?.detail && (
                 <div>

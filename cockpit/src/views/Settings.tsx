@@ -36,16 +36,20 @@ export function Settings({ guest }: { guest: Guest }) {
           title="Settings"
           actions={
             <>
-              <ActionButtons of={[editSettings(name, now), addInterface(name), protect(name, !now.protected)]} />
+              <ActionButtons of={[editSettings(guest, now), addInterface(name), protect(name, !now.protected)]} />
               <MachinesLink guest={guest} />
             </>
           }
         >
           <Warning text={now.pending && `Pending until the next reboot: ${now.pending.join(", ")}`} />
+          <Warning text={guest.broken_rules && `Broken placement rules: ${guest.broken_rules.join(". ")}`} />
           <Facts
             facts={{
               Description: now.description,
               Tags: now.tags?.join(", "),
+              "Allowed hosts": guest.rules?.hosts?.join(", "),
+              "Keep-apart group": guest.rules?.apart,
+              "Keep-together group": guest.rules?.together,
               "CPU model": now.cpu,
               "Boot order": now.boot?.join(", "),
               Interfaces: now.interfaces?.map((nic) => <Interface key={nic.mac} guest={name} nic={nic} />),

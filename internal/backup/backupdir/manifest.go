@@ -69,12 +69,22 @@ type Manifest struct {
 	retired bool
 }
 
-// Settings are those of a guest that are neither in its definition nor in its registration.
+// Settings are those of a guest that are neither in its definition nor in its restart policy.
 type Settings struct {
 	Protected bool `json:"protected,omitempty"` // against deletion
 	NoFreeze  bool `json:"no_freeze,omitempty"`
+	// Rules are the placement rules that do not depend on automatic restart.
+	Rules api.PlacementRules `json:"rules,omitzero"`
 	// Excluded describes the volumes that backup.exclude leaves out.
 	Excluded []ExcludedDisk `json:"excluded,omitempty"`
+}
+
+// Rules returns the placement rules that were in force.
+func (m Manifest) Rules() api.PlacementRules {
+	if m.HA == nil {
+		return m.Settings.Rules
+	}
+	return m.Settings.Rules.Changed(api.RuleChange{Hosts: m.HA.Hosts, Apart: m.HA.Apart})
 }
 
 // ExcludedDisk is enough to give a guest an empty disk in place of an excluded one.

@@ -48,7 +48,7 @@ func warnOfEndingRules(ctx context.Context, entry registration.Entry) {
 }
 
 func (k disable) Finish(ctx context.Context, cmd command.Command, plan membership.Plan, _ command.Status) (command.Verdict, error) {
-	err := k.Registry.Change(ctx, plan.UUID, func(guest *registration.Guest) error {
+	err := changeRegistration(ctx, k.Deps, plan.UUID, func(guest *registration.Guest) error {
 		guest.SetPolicy(nil)
 		guest.Run.Attempts = nil
 		return nil

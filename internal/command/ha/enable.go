@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/base/wait"
 	"virtlvm/internal/cluster/departure"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
@@ -99,6 +100,10 @@ func ruleChange(args api.HAArgs) api.RuleChange {
 	return api.RuleChange{Hosts: args.Hosts, Apart: args.Apart}
 }
 
+func rulesOf(policy *registration.Policy) api.PlacementRules {
+	return api.PlacementRules{Hosts: policy.Hosts, Apart: policy.Apart}
+}
+
 // updatedPolicy applies the arguments to a copy of a guest's policy, or to the default policy, with the guest's placement rules.
 func updatedPolicy(guest *registration.Guest, args api.HAArgs) *registration.Policy {
 	policy := registration.Policy{MaxRestarts: defaultRestarts}
@@ -156,7 +161,7 @@ func (k enable) checkDisks(ctx context.Context, entry registration.Entry) error 
 func (k enable) checkState(ctx context.Context, entry registration.Entry, policy *registration.Policy) error {
 	live, err := k.Engine.LiveHosts(ctx, entry.Volume.VG)
 	tolerate.Warn(ctx, "check that all hosts can install the guest's state", err)
-	allowed := slices.DeleteFunc(live, func(host string) bool { return !policy.Allows(host) })
+	allowed := slices.DeleteFunc(live, func(host string) bool { return !rulesOf(policy).Allows(host) })
 
 	guest := placement.Guest{Name: entry.Name, Definition: []byte(entry.Guest.Definition.XML)}
 	for _, candidate := range k.Placement().Survey(ctx, k.Peers, allowed, guest) {
@@ -172,7 +177,7 @@ func (k enable) checkHostWatchdogs(ctx context.Context, entry registration.Entry
 	run := entry.Guest.Run
 	return k.CheckWatchdogs(ctx, entry.Volume.VG, func(host string) bool {
 		runsThere := run.Open && run.Host.Name == host
-		return policy.Allows(host) || runsThere
+		return rulesOf(policy).Allows(host) || runsThere
 	})
 }
 
@@ -183,7 +188,7 @@ func (k enable) Finish(ctx context.Context, cmd command.Command, plan membership
 	}
 
 	done := k.successVerdict(ctx, cmd, plan)
-	err := k.Registry.Change(ctx, plan.UUID, func(guest *registration.Guest) error {
+	err := changeRegistration(ctx, k.Deps, plan.UUID, func(guest *registration.Guest) error {
 		// A guest that has failed is restarted, because its alarm ends. Any other one that is shut off stays so.
 		if guest.HA == nil && !guest.Run.Open && !guest.Run.HasFailed() {
 			guest.Run.Wanted = false
@@ -193,6 +198,14 @@ func (k enable) Finish(ctx context.Context, cmd command.Command, plan membership
 		return nil
 	})
 	return k.ConcludeWork(ctx, cmd, "enable automatic restart of "+plan.Guest, done, err)
+}
+
+// changeRegistration waits briefly for another command that has the guest's record.
+func changeRegistration(ctx context.Context, d deps.Deps, uuid string, change func(*registration.Guest) error) error {
+	return wait.Briefly(ctx, "the record of the guest", func() (obstacle string, err error) {
+		err = d.Registry.Change(ctx, uuid, change)
+		return d.Records().Obstacle(ctx, uuid, err), err
+	})
 }
 
 // successVerdict returns the verdict on a success. It names the outages that the guest is still exposed to.

@@ -38,7 +38,13 @@ func (k disable) Explain(ctx context.Context, d *command.Description, p membersh
 	if err != nil {
 		return err
 	}
-	d.Change(command.GuestObject(p.Guest, p.UUID), "automatic restart", onOrOff(entry.Guest.HA != nil), onOrOff(false))
+	guest := command.GuestObject(p.Guest, p.UUID)
+	d.Change(guest, "automatic restart", onOrOff(entry.Guest.HA != nil), onOrOff(false))
+
+	from := entry.Rules()
+	to := entry.Guest.LastingRules()
+	d.Change(guest, "allowed hosts", hostList(from.Hosts), hostList(to.Hosts))
+	d.Change(guest, "keep-apart group", from.Apart, to.Apart)
 	return nil
 }
 

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
@@ -49,10 +50,10 @@ func (k remove) Plan(ctx context.Context, a api.HostRemoveArgs) (command.Plan, e
 	notes := []string{fmt.Sprintf("%s is marked as removed in %s, and the other hosts delete its peer keys",
 		a.Host, strings.Join(slices.Sorted(maps.Keys(vgs)), ", "))}
 	for _, e := range restricted {
-		hosts := without(e.Policy().Hosts, a.Host)
+		hosts := without(e.Rules().Hosts, a.Host)
 		if notes = append(notes, fmt.Sprintf("guest %s may then run on %s", e.Name, strings.Join(hosts, ", "))); len(hosts) == 1 {
 			api.Warn(ctx, api.WarnProtection, "", "guest %s may run only on %s, and stays down if that host fails; "+
-				"see 'virtlvm ha enable %s --hosts LIST'", e.Name, hosts[0], api.Quote(e.Name))
+				"see 'virtlvm guest set %s --hosts LIST'", e.Name, hosts[0], api.Quote(e.Name))
 		}
 	}
 	k.warnStranded(ctx, a.Host)
@@ -101,18 +102,42 @@ func (k remove) checkSilent(ctx context.Context, host string) error {
 func (k remove) restricted(ctx context.Context, host string) (guests []registration.Entry, _ error) {
 	k.Registry.Rescan(ctx)
 	for _, e := range k.Registry.Entries() {
-		switch hosts := e.Policy().Hosts; {
+		switch hosts := e.Rules().Hosts; {
 		case e.Err != nil:
 			api.Warn(ctx, api.WarnNotChecked, "", "the allowed hosts of guest %s cannot be determined: %v", cmp.Or(e.Name, e.UUID), e.Err)
 		case !slices.Contains(hosts, host):
 		case len(hosts) == 1:
 			return nil, deps.InUse("it is the only allowed host of guest %s; "+
-				"run 'virtlvm ha enable %[1]s --hosts LIST' or 'virtlvm ha disable %[1]s' first", e.Name)
+				"run 'virtlvm guest set %s --hosts LIST' first", e.Name, api.Quote(e.Name))
 		default:
 			guests = append(guests, e)
 		}
 	}
-	return guests, nil
+	return guests, checkSatisfiable(k.Registry.Entries(), guests, host)
+}
+
+// checkSatisfiable refuses to take a host off the lists of the restricted guests if their groups need it.
+func checkSatisfiable(all, restricted []registration.Entry, host string) error {
+	var members []placement.Member
+	for _, e := range all {
+		member := placement.MemberOf(e)
+		member.Hosts = without(member.Hosts, host)
+		members = append(members, member)
+	}
+	layout := placement.NewLayout(members...)
+
+	for _, e := range restricted {
+		rules := placement.Rules{Member: placement.MemberOf(e), Layout: layout}
+		rules.Hosts = without(rules.Hosts, host)
+		why := rules.Contradiction()
+		if why == "" && e.Guest.HA == nil { // unlike guest.set, ha.enable accepts that
+			why = rules.Confinement()
+		}
+		if why != "" {
+			return deps.InUse("guest %s needs it, because %s; run 'virtlvm guest set %s --hosts LIST' first", e.Name, why, api.Quote(e.Name))
+		}
+	}
+	return nil
 }
 
 // warnStranded names the guests of which only a host has the newest state. They stay blocked until that is given up.
@@ -207,8 +232,15 @@ func (k remove) answerForget(ctx context.Context, _ string, q api.HostRemoveArgs
 // disallow takes a host off the guests' lists. Only the host that runs a guest can change its record.
 func (k remove) disallow(ctx context.Context, c command.Command, host string) error {
 	guests, err := k.restricted(ctx, host)
+	if err != nil {
+		return err
+	}
 	for _, e := range guests {
-		request := command.NewRequest(api.KindHAEnable, "", api.HAArgs{Guest: e.Name, Hosts: new(without(e.Policy().Hosts, host))})
+		hosts := without(e.Rules().Hosts, host)
+		request := command.NewRequest(api.KindGuestSet, "", api.GuestSetArgs{Guest: e.Name, RuleChange: api.RuleChange{Hosts: &hosts}})
+		if e.Guest.HA != nil { // a rule that ends with automatic restart must still do so
+			request = command.NewRequest(api.KindHAEnable, "", api.HAArgs{Guest: e.Name, Hosts: &hosts})
+		}
 		switch child, err := k.Commands().Children(c).Follow(ctx, c, c.Key+"-"+e.UUID, request); {
 		case err != nil:
 			return err
@@ -218,7 +250,7 @@ func (k remove) disallow(ctx context.Context, c command.Command, host string) er
 			return errors.New(child.Result())
 		}
 	}
-	return err
+	return nil
 }
 
 // Investigate implements deps.Command. The keys on the other hosts leave no evidence, so only a repetition is certain.

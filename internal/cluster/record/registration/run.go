@@ -185,11 +185,6 @@ func (g *Guest) Condition(table map[int]lease.Host) Condition {
 	return Due
 }
 
-// Allows reports whether a host may run the guest.
-func (p *Policy) Allows(host string) bool {
-	return p == nil || len(p.Hosts) == 0 || slices.Contains(p.Hosts, host)
-}
-
 // HasFailed reports whether the run has ended although nobody asked for that.
 func (r Run) HasFailed() bool {
 	return r.Wanted && !r.Open && !slices.Contains([]string{EndRebooting, EndMigrated, EndHostShutdown}, r.End)

@@ -35,8 +35,9 @@ func (k backupCreate) newManifest(ctx context.Context, key string, p createPlan,
 	e, registered := k.Registry.Lookup(p.UUID)
 	m.Registered = &registered
 	if ha := e.Policy(); e.Guest != nil && e.Guest.HA != nil {
+		rules := e.Rules()
 		m.HA = &api.HAArgs{
-			Guest: src.Name, Priority: &ha.Priority, Hosts: &ha.Hosts, MaxRestarts: &ha.MaxRestarts, Apart: &ha.Apart, Delay: &ha.Delay,
+			Guest: src.Name, Priority: &ha.Priority, Hosts: &rules.Hosts, MaxRestarts: &ha.MaxRestarts, Apart: &rules.Apart, Delay: &ha.Delay,
 		}
 	}
 	stored, err := k.Policies().ReadIfListed(ctx)
@@ -47,6 +48,9 @@ func (k backupCreate) newManifest(ctx context.Context, key string, p createPlan,
 	tolerate.Warn(ctx, "record the delete protection and the freeze setting in the backup", err)
 	m.Settings = backupdir.Settings{
 		Protected: own.Protected(), NoFreeze: own.NoFreeze(), Excluded: k.excludedVolumes(ctx, src, stored.Guests[p.UUID]),
+	}
+	if e.Guest != nil {
+		m.Settings.Rules = e.Guest.LastingRules()
 	}
 	return m
 }

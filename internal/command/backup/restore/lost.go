@@ -85,6 +85,10 @@ func LostSettings(ctx context.Context, d deps.Deps, m backupdir.Manifest, lost l
 
 	if remembered.Registered || remembered.Unregistered {
 		m.Registered = &remembered.Registered
+		m.Settings.Rules = api.PlacementRules{}
+		if remembered.Registered {
+			m.Settings.Rules = remembered.Rules
+		}
 		if remembered.Unregistered || !remembered.Protected {
 			m.HA = nil
 		} else if ha := remembered.HA; ha != nil {

@@ -269,6 +269,11 @@ func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *pla
 	} else if !p.New {
 		p.Settings = LostSettings(ctx, k.Deps, b.Manifest, p.Lost)
 	}
+	if a.Start && !p.New {
+		if err := p.checkStartHere(k.Deps, p.UUID, p.Name); err != nil {
+			return err
+		}
+	}
 	restored, err := k.readGuest(ctx, *p)
 	if err != nil {
 		return err

@@ -98,7 +98,7 @@ func (h *hosts) choose(ctx context.Context, g saved, mapped map[string]string) (
 			float64(len(r.Lacks(o.secrets)) + len(missingNetworks(r, g, mapped))), 0,
 			float64(h.promised[r.Host]+memory+1) / float64(r.Memory.Free+1),
 		}
-		if g.HA != nil && g.HA.Hosts != nil && !slices.Contains(*g.HA.Hosts, r.Host) {
+		if !g.Rules().Allows(r.Host) {
 			rank[1] = 1
 		}
 		if current := g.damage.current; current.Defined && !current.Registered && current.Host == r.Host {

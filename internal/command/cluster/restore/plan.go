@@ -213,6 +213,9 @@ func (p *planner) complete(ctx context.Context, g saved, copies []lookup.Copy) b
 	if e.Guest != nil && e.Guest.HA != nil {
 		s.HA = nil
 	}
+	if !e.Rules().IsZero() {
+		s.Rules = nil
+	}
 	for _, q := range s.Requests(g.name) {
 		p.plan.Tasks = append(p.plan.Tasks, task{Guest: g.name, Request: q})
 	}

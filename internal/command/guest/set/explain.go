@@ -23,6 +23,9 @@ func (guestSet) Explain(ctx context.Context, d *command.Description, plan setPla
 	if plan.Seed != nil {
 		d.Change(guest, "cloud-init seed", "the present one", "a new one").Detail = api.SeedEffect
 	}
+	if plan.Rules != nil {
+		plan.Rules.Describe(d, guest)
+	}
 	if plan.Protect != nil {
 		d.Change(guest, "delete protection", onOff(!*plan.Protect), onOff(*plan.Protect))
 	}

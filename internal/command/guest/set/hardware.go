@@ -62,7 +62,7 @@ func (k guestSet) surveyHosts(ctx context.Context, plan setPlan) (*provision.Dra
 	live, down, unread := k.Engine.Membership(ctx)
 	tolerate.Warn(ctx, "check the change against all hosts", unread)
 	if entry, _ := k.Registry.Lookup(plan.UUID); entry.Guest != nil {
-		live = slices.DeleteFunc(live, func(host string) bool { return !entry.Guest.HA.Allows(host) })
+		live = slices.DeleteFunc(live, func(host string) bool { return !entry.Rules().Allows(host) })
 	}
 	hosts, err := k.Survey(ctx, live, down)
 	if err != nil {

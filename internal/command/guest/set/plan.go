@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/command/shared/rules"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 )
@@ -52,7 +53,22 @@ func (k guestSet) planSettings(ctx context.Context, plan *setPlan, guest lookup.
 			return err
 		}
 	}
+	if args.changesRules() {
+		if err := k.planRules(ctx, plan, args.RuleChange); err != nil {
+			return err
+		}
+	}
 	return k.planRecorded(ctx, plan, guest, args)
+}
+
+func (k guestSet) planRules(ctx context.Context, plan *setPlan, change api.RuleChange) error {
+	planned, err := rules.Prepare(ctx, k.Deps, plan.UUID, plan.Guest, change)
+	if err != nil || planned == nil {
+		return err
+	}
+	plan.Rules = planned
+	plan.Changes = append(plan.Changes, planned.Changes()...)
+	return nil
 }
 
 func targetsOf(plan setPlan, args request) []command.Target {

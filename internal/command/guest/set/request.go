@@ -30,7 +30,9 @@ func (r request) changesDefinition() bool {
 
 func (r request) changesSeed() bool { return r.SeedChange != api.SeedChange{} }
 
-func (r request) changesRecord() bool { return r.Protect != nil || r.Freeze != nil }
+func (r request) changesRules() bool { return r.RuleChange != api.RuleChange{} }
+
+func (r request) changesRecord() bool { return r.Protect != nil || r.Freeze != nil || r.changesRules() }
 
 func (r request) isEmpty() bool {
 	return !r.changesDefinition() && !r.changesSeed() && !r.changesRecord()

@@ -19,6 +19,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/command/shared/rules"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain/derive"
 )
@@ -63,6 +64,7 @@ type setPlan struct {
 	VG       string      `json:"vg,omitempty"`        // for a new record
 	Changes  []string    `json:"changes,omitempty"`
 	Seed     *reseedPlan `json:"seed,omitempty"`
+	Rules    *rules.Plan `json:"rules,omitempty"`
 	// Provisional is set until step 2. The command has changed nothing until then.
 	Provisional bool `json:"provisional,omitempty"`
 
@@ -168,6 +170,11 @@ func (k guestSet) apply(ctx context.Context, cmd command.Command, plan *setPlan,
 			return err
 		}
 		k.editLive(ctx, plan)
+	}
+	if plan.Rules != nil {
+		if err := rules.Apply(ctx, k.Deps, plan.UUID, plan.Rules.Change); err != nil {
+			return err
+		}
 	}
 	return k.storeRecorded(ctx, cmd, *plan)
 }
