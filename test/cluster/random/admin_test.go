@@ -37,10 +37,13 @@ func sequenceCount(t *testing.T) uint64 {
 	return count
 }
 
-// administer runs a sequence on new hosts, and returns what it did.
+// administer runs a sequence on new hosts, and returns what it did. In every other sequence, each command confirms its plan.
 func administer(t *testing.T, s admin.Sequence, tally admin.Tally) (story string, err error) {
 	return onSimulatedHosts(t, s.Seed, func(sim *rig.AdminSim, site admin.Site) error {
 		site.Logf("%s", s)
+		if s.Seed%2 == 1 {
+			return admin.Run(rig.Confirming{AdminSim: sim}, site, s, tally)
+		}
 		return admin.Run(sim, site, s, tally)
 	})
 }

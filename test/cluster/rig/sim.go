@@ -135,19 +135,10 @@ func (s *AdminSim) Launch(h *cluster.Host) {
 
 // Submit implements admin.Driver.
 func (s *AdminSim) Submit(host, kind string, args any) api.Command {
-	doc, err := json.Marshal(args)
-	require.NoError(s.T, err)
-	m := s.Cluster.Hosts[host].Node().Commands()
-	c, err := m.Request(ctx, api.CommandRequest{Kind: kind, Args: doc}, "operator uid 0")
+	c, err := s.Confirm(host, kind, args, "")
 	if err != nil {
 		return api.Command{Error: err.Error()}
 	}
-	waiting, cancel := context.WithTimeout(ctx, 20*time.Minute)
-	defer cancel()
-	m.AwaitEnd(waiting, c.ID)
-	c, err = m.View(ctx, c.ID, false)
-	require.NoError(s.T, err)
-	CheckSchemas(s.T, args, c)
 	return c
 }
 

@@ -1,0 +1,58 @@
+package rig
+
+import (
+	"context"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+)
+
+// Plan returns what a command would do.
+func (s *AdminSim) Plan(host, kind string, args any, assume ...api.PlannedGuest) (api.CommandPlan, error) {
+	req := command.NewRequest(kind, "", args)
+	req.Cause = "operator uid 0"
+	req.Assume = assume
+	return s.Cluster.Hosts[host].Node().Commands().Preview(command.WithCause(ctx, req.Cause), req)
+}
+
+// Confirm is Submit for a command that is bound to a plan, unless the digest is empty. It returns a refusal as an error.
+func (s *AdminSim) Confirm(host, kind string, args any, digest string) (api.Command, error) {
+	req, err := command.NewRequest(kind, "", args).Confirm(digest)
+	require.NoError(s.T, err)
+	m := s.Cluster.Hosts[host].Node().Commands()
+	c, err := m.Request(ctx, req, "operator uid 0")
+	if err != nil {
+		return api.Command{}, err
+	}
+	waiting, cancel := context.WithTimeout(ctx, 20*time.Minute)
+	defer cancel()
+	m.AwaitEnd(waiting, c.ID)
+	c, err = m.View(ctx, c.ID, false)
+	require.NoError(s.T, err)
+	CheckSchemas(s.T, args, c)
+	return c, nil
+}
+
+// Confirming is an admin.Driver that reviews the plan of each command, and submits that plan.
+type Confirming struct{ *AdminSim }
+
+// Submit implements admin.Driver. A plan can change once or twice through the hosts' own work, such as an automatic restart.
+func (s Confirming) Submit(host, kind string, args any) api.Command {
+	for attempt := 1; ; attempt++ {
+		plan, err := s.Plan(host, kind, args)
+		if err != nil { // the submission itself may interrupt what is in its way
+			return s.AdminSim.Submit(host, kind, args)
+		}
+		c, err := s.Confirm(host, kind, args, plan.Digest)
+		if err == nil {
+			return c
+		}
+		if api.KindOf(err) != api.KindPlanChanged {
+			return api.Command{Error: err.Error()}
+		}
+		require.Less(s.T, attempt, 3, "the plan of %s keeps changing: %+v", kind, plan)
+	}
+}
