@@ -66,6 +66,7 @@ func (c confirmation) check(plan api.CommandPlan) error {
 // prepare is Prepare for a request that may be bound to a plan. It appends the warnings of the plan to a list.
 func (m *Manager) prepare(ctx context.Context, name string, args json.RawMessage, warnings *[]api.Warning) (Plan, json.RawMessage, error) {
 	confirmed := confirmationOf(args)
+	ctx = context.WithValue(ctx, shownKey{}, m.previews.hostsOf(confirmed.digest))
 	var own []api.Warning
 	plan, record, err := Prepare(api.CollectWarnings(ctx, &own), m.Kinds[name], confirmed.args)
 	if err != nil {

@@ -402,9 +402,10 @@ func (m *Manager) overdue(e journal.Entry) bool { return !m.Now().Before(e.Deadl
 
 // command is an entry as its kind sees it.
 func (m *Manager) command(e journal.Entry) Command {
+	confirmed := confirmationOf(e.Args)
 	return Command{
-		Key: keyOf(e), ID: e.ID, Kind: e.Kind, Args: confirmationOf(e.Args).args, Plan: e.Plan, Targets: e.Targets, State: e.State,
-		Origin: e.Origin, Executor: e.Executor, Cause: e.Cause, Created: e.Created, Deadline: e.Deadline,
+		Key: keyOf(e), ID: e.ID, Kind: e.Kind, Args: confirmed.args, Plan: e.Plan, Targets: e.Targets, State: e.State,
+		Origin: e.Origin, Executor: e.Executor, Cause: e.Cause, Created: e.Created, Deadline: e.Deadline, Confirmed: confirmed.digest != "",
 		OnDisconnect: e.OnDisconnect, Cancelled: e.Cancelled, Rebooted: e.BootID != m.BootID, Progress: cmp.Or(m.progressOf(e.ID), e.Progress),
 	}
 }

@@ -90,6 +90,7 @@ type Manager struct {
 	unplanned sync.Map
 
 	submissions keyLocks
+	previews    previews
 	wake        chan struct{}
 	looks, asks chan struct{}      // places for those that do so now
 	watch       chan time.Duration // look after the origins, with this patience

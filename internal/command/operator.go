@@ -123,6 +123,7 @@ func (m *Manager) plan(ctx context.Context, q api.PeerPlan) (api.CommandPlan, er
 	if err != nil {
 		return api.CommandPlan{}, err
 	}
+	m.previews.keep(shown)
 	return shown, confirmed.check(shown)
 }
 

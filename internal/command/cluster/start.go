@@ -76,7 +76,7 @@ func (k start) Plan(ctx context.Context, _ api.ClusterStartArgs) (command.Plan, 
 			continue
 		}
 		request := placement.Request{Index: i, Rules: k.Rules(m.UUID, layout), Only: m.To, Try: true}
-		request.Preferred = stopped.Guests[m.UUID].Host
+		request.Preferred = cmp.Or(command.ShownHost(ctx, m.Guest), stopped.Guests[m.UUID].Host)
 		requests = append(requests, request)
 	}
 	for i, choice := range k.Placement().Survey(ctx, k.Peers, all.Answered, asked...).ChooseAll(requests) {

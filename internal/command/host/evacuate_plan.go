@@ -80,7 +80,9 @@ func (k evacuate) destinations(ctx context.Context, entries []registration.Entry
 		}
 		g := evacuee{api.PlannedGuest{Guest: e.Name, From: e.Guest.Run.Host.Name, Reason: k.obstacle(e)}, e.UUID, e.Guest.Run.Serial}
 		if g.Reason == "" {
-			requests = append(requests, placement.Request{Index: i, Rules: k.Rules(e.UUID, layout)})
+			request := placement.Request{Index: i, Rules: k.Rules(e.UUID, layout)}
+			request.Preferred = command.ShownHost(ctx, e.Name)
+			requests = append(requests, request)
 		}
 		all = append(all, g)
 	}
