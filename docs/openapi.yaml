@@ -1008,7 +1008,8 @@ paths:
     post:
       operationId: planCommand
       tags: [command]
-      summary: Validate a command without running it
+      summary: Say what a command would do, without running it
+      description: To run that plan or nothing, submit the request with the plan's `digest` as the argument `confirmed`.
       x-access: write
       requestBody:
         required: true
@@ -1141,7 +1142,7 @@ components:
     Failure:
       description: >-
         The status follows from `kind`: 400 bad_request; 403 forbidden; 404 not_found, out_of_scope; 409 held,
-        in_use; 422 unsupported, key_reused; 429 busy; 500 internal; 502 unreachable; 503 locking, stuck,
+        in_use, plan_changed; 422 unsupported, key_reused; 429 busy; 500 internal; 502 unreachable; 503 locking, stuck,
         database; 504 unknown. Invalid HTTP (400) and oversized headers (431) are reported as plain text.
       content:
         application/json: {schema: {$ref: "#/components/schemas/Error"}}
