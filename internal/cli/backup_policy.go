@@ -117,7 +117,7 @@ func (p *program) policyListCommand() *cli.Command {
 		run: func(c *cli.Context, _ []string) error {
 			return requestList(p, c, slow, "backup policies", (*client.Client).BackupPolicies, func(all []api.BackupPolicy) error {
 				return p.table("POLICY|GUESTS|DIRECTORY|SCHEDULE|KEEP|COPY TO", collect(all, func(b api.BackupPolicy) []string {
-					return []string{b.Name, policyGuests(b), b.Dir, b.Schedule, retentionText(b.Retention), b.CopyTo}
+					return []string{b.Name, policyGuests(b), b.Dir, b.Schedule, api.FormatRetention(b.Retention), b.CopyTo}
 				}))
 			})
 		},
@@ -133,18 +133,6 @@ func policyGuests(b api.BackupPolicy) string {
 		text += " except " + strings.Join(b.Except, ", ")
 	}
 	return text
-}
-
-func retentionText(r api.Retention) string {
-	var rules []string
-	for i, n := range []int{r.Last, r.Daily, r.Weekly, r.Monthly, r.Yearly} {
-		if name := strings.TrimPrefix(retentionFlags()[i].Names()[0], "keep-"); n == api.KeepUnlimited {
-			rules = append(rules, name+" "+unlimited)
-		} else if n > 0 {
-			rules = append(rules, name+" "+strconv.Itoa(n))
-		}
-	}
-	return cmp.Or(strings.Join(rules, ", "), "all")
 }
 
 func (p *program) policyShowCommand() *cli.Command {
@@ -186,7 +174,7 @@ func (p *program) policy(b api.BackupPolicy) error {
 		{"bandwidth", bandwidth},
 		{"compress", compression},
 		{"time zone", b.TimeZone},
-		{"keep", retentionText(b.Retention)},
+		{"keep", api.FormatRetention(b.Retention)},
 		{"parallel", strconv.Itoa(b.Parallel)},
 	} {
 		p.field(f[0], cell(f[1]))

@@ -217,6 +217,19 @@ func TestPruneSparesForeignFilesAndABackupInProgress(t *testing.T) {
 	assert.NoFileExists(t, s.Image(abandoned.ID, "vda").Path)
 }
 
+func TestPruneRemovesOnlyWhatItsPlanHasListed(t *testing.T) {
+	s := newSeries(t)
+	s.Add(t, 3)
+	planned, err := s.IDs(t.Context())
+	require.NoError(t, err)
+	s.Add(t, 1)
+
+	result, err := s.Prune(t.Context(), backupdir.Retention{Keep: 2, Latest: planned[2]}, backupdir.Reader{}, time.Now())
+	require.NoError(t, err)
+	assert.Equal(t, 1, result.Removed)
+	assert.Len(t, intact(t, s), 3)
+}
+
 func TestPruneWithoutMergingRemovesWholeChains(t *testing.T) {
 	s := newSeries(t)
 	s.Add(t, 2)

@@ -31,6 +31,8 @@ type Retention struct {
 	Disks []string `json:"disks"`
 	// Copies are those of the directory's policies.
 	Copies []Copy `json:"copies,omitempty"`
+	// Latest, if set, is the ID of the latest backup when the prune was planned. A later one causes no further removal.
+	Latest string `json:"latest,omitempty"`
 	// Delete replaces all rules with the IDs of the backups to remove.
 	Delete []string `json:"delete,omitempty"`
 }
@@ -153,6 +155,23 @@ func (s *selection) applyRules(ctx context.Context, policy Retention) error {
 			return err
 		}
 	}
+	return s.spareUnplanned(ctx, rules, policy)
+}
+
+// spareUnplanned keeps the backups that have been added since the plan, and those that they would displace.
+func (s *selection) spareUnplanned(ctx context.Context, rules Rules, policy Retention) error {
+	if policy.Latest == "" {
+		return nil
+	}
+	planned := s.catalog().Where(func(e Entry) bool { return e.ID <= policy.Latest })
+	retained, err := planned.Retain(rules)
+	if err != nil {
+		return err
+	}
+	last := planned.LastCopies(policy.Disks)
+	s.spare(ctx, "the plan did not remove it", func(b Backup) bool {
+		return b.ID > policy.Latest || retained.Reasons[b.ID] != "" || last.Has(b.ID)
+	})
 	return nil
 }
 

@@ -66,7 +66,8 @@ func (k copier) Plan(ctx context.Context, a api.BackupCopyArgs) (command.Plan, e
 	settings.ChainDays = cmp.Or(settings.ChainDays, api.DefaultChainDays)
 
 	upload := &step.CopyBackups{Dir: repo.Path, Settings: settings}
-	return directoryPlan{Dirs: []string{repo.Path}, UUID: repo.UUID, Remote: remote.Path, Copy: upload}.encode(a.Dir, a.Guest)
+	p := directoryPlan{Dirs: []string{repo.Path}, UUID: repo.UUID, Remote: remote.Path, Copy: upload, guest: a.Guest}
+	return p.encode(a.Dir, a.Guest)
 }
 
 // checkEncrypted refuses an upload in clear text, unless one of the policies that copy the guest there was set up for that.

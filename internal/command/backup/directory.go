@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/backup/offsite"
 	"virtlvm/internal/command"
@@ -27,6 +28,10 @@ type directoryPlan struct {
 	Selected offsite.Selection `json:"selected,omitzero"`
 	// Copy takes the place of Step for an upload, which learns the identity of its remote when it starts.
 	Copy *step.CopyBackups `json:"copy,omitempty"`
+
+	// These are only for Describe.
+	guest   string
+	backups []api.PlannedBackup
 }
 
 func (p directoryPlan) hasJob() bool { return p.Step != nil || p.Copy != nil }

@@ -69,13 +69,19 @@ func (k directoryCommand[A]) planRemoval(
 	ctx context.Context, r backupdir.Owned, guest string, keep backupdir.Retention, bandwidth int64,
 ) (command.Plan, error) {
 	keep.Released = k.releasedPins(ctx, r.Repo)
+	planned, err := r.PlanPrune(ctx, keep)
+	if err != nil {
+		return command.Plan{}, deps.Refusal(err)
+	}
+	if len(planned) > 0 {
+		keep.Latest = planned[len(planned)-1].ID
+	}
 	out, err := directoryPlan{
 		Dirs: []string{r.Path}, UUID: r.UUID, Deleted: keep.Delete, Step: step.PruneBackupsStep(r.Repo, keep, bandwidth),
+		guest: guest, backups: planned,
 	}.encode(r.Path, guest)
-	if err == nil {
-		out.Backups, err = r.PlanPrune(ctx, keep)
-	}
-	return out, deps.Refusal(err)
+	out.Backups = planned
+	return out, err
 }
 
 // releasedPins returns the pins whose volumes are known to be deleted or completely restored. A volume is tagged before

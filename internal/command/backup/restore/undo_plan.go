@@ -31,6 +31,8 @@ type undoPlan struct {
 	Dropped []command.Target `json:"dropped,omitempty"`
 	// Drives replaces <disk> elements of the previous definition, by target. An empty one is removed.
 	Drives map[string]string `json:"drives,omitempty"`
+
+	undone []byte // the definition that the guest gets, only for Describe
 }
 
 // asRestore returns the plan for the steps that an undo shares with a restore.
@@ -145,6 +147,7 @@ func (k undoer) planUndo(ctx context.Context, present *domain.Domain, last *prev
 	if err != nil {
 		return p, err
 	}
+	p.undone = doc
 	undone, err := domain.Parse(doc)
 	if err != nil {
 		return p, err

@@ -1,0 +1,51 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/backups"
+)
+
+// Describe implements deps.Describer. It lists the backups that a prune or deletion removes; the other commands have none.
+func (directoryCommand[A]) Describe(_ context.Context, d *command.Description, p directoryPlan) error {
+	for _, b := range p.backups {
+		if !b.Keep {
+			d.Lose(backups.Object(b.ID, p.UUID), fmt.Sprintf("the state of guest %s at %s", p.guest, backups.TimeOf(b.ID)))
+		}
+	}
+	return nil
+}
+
+// Describe implements deps.Describer. Only the job reads the remote, so the plan cannot name the chains that expire.
+func (k copier) Describe(ctx context.Context, d *command.Description, p directoryPlan) error {
+	stored, err := k.Policies().ReadIfListed(ctx)
+	if err != nil {
+		return err
+	}
+	settings := p.Copy.Settings
+	settings.IDs = stored.Remotes[p.Remote].IDs
+	if err := k.respectAliases(ctx, &settings); err != nil {
+		return err
+	}
+
+	guest := command.GuestObject(p.guest, p.UUID)
+	upload := "brought up to date from " + p.Dirs[0]
+	if settings.NewChain {
+		upload += ", with a new chain"
+	}
+	d.Change(guest, "copy in "+p.Remote, "", upload)
+	if len(settings.Keep) > 0 {
+		d.Change(guest, "older chains in "+p.Remote, "", "expire by the rules of policy "+strings.Join(settings.Copying, " and "))
+	}
+	return nil
+}
+
+// Describe implements deps.Describer.
+func (excluder) Describe(_ context.Context, d *command.Description, p excludePlan) error {
+	guest := command.GuestObject(p.Guest, p.UUID)
+	d.Change(guest, "disks that backups leave out", strings.Join(p.Old.Excluded, ", "), strings.Join(p.Excluded, ", "))
+	return nil
+}
