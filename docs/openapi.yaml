@@ -1260,6 +1260,9 @@ components:
       required: [guest, volume]
       additionalProperties: false
       properties:
+        allow_in_use:
+          description: AllowInUse attaches a volume although another guest has it as a disk. Only one of the two can then run at a time.
+          type: boolean
         bus:
           description: One of "virtio", "scsi", "sata", "ide", "usb"; by default the one that suits the target and the guest's other disks.
           type: string
@@ -2307,6 +2310,14 @@ components:
         host:
           description: host on which the guest is defined
           type: string
+        not_inherited:
+          description: NotInherited names, in words, the tags and settings of the original that a copy does not get.
+          items:
+            type: string
+          type: array
+        registered:
+          description: Registered is set if every host defines the guest. Otherwise a warning says why a new guest is not registered.
+          type: boolean
         replaced:
           description: Replaced lists the guest's previous volumes, which are kept.
           type: array
@@ -2661,6 +2672,14 @@ components:
         host:
           description: host on which the new guest is defined
           type: string
+        not_inherited:
+          description: NotInherited names, in words, the tags and settings of the original that a copy does not get.
+          items:
+            type: string
+          type: array
+        registered:
+          description: Registered is set if every host defines the guest. Otherwise a warning says why a new guest is not registered.
+          type: boolean
         uuid:
           type: string
     ClonedDisk:

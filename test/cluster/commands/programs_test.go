@@ -251,6 +251,7 @@ func (r *programRig) programStory() {
 	r.count("guest.move", api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Disks: []string{"vdb"}})
 	r.count("guest.detach", api.DetachArgs{Guest: "vm1", Disk: "vdb"})
 	r.count("guest.clone", rig.CloneArgs)
+	r.submit(api.KindGuestUnregister, api.RegisterArgs{Guest: "new"})
 	r.count("guest.migrate cold", api.MigrateArgs{Guest: "new", To: "kvm-b", Offline: true})
 	r.count("backup.create", api.BackupCreateArgs{Guest: "vm1", Dir: dir})
 	r.count("backup.list", api.BackupListArgs{Dir: dir})
