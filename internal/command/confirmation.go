@@ -94,9 +94,9 @@ func (m *Manager) present(ctx context.Context, name string, plan Plan, warnings 
 	for _, t := range plan.Targets {
 		shown.Targets = append(shown.Targets, t.Name)
 	}
-	if describer, ok := m.Kinds[name].(Describer); ok {
+	if explainer, ok := m.Kinds[name].(Explainer); ok {
 		d := Description{plan: plan}
-		if err := describer.Describe(api.CollectWarnings(ctx, &shown.Warnings), &d, plan); err != nil {
+		if err := explainer.Explain(api.CollectWarnings(ctx, &shown.Warnings), &d, plan); err != nil {
 			return api.CommandPlan{}, err
 		}
 		shown.Losses = d.Losses

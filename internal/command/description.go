@@ -9,12 +9,12 @@ import (
 	"virtlvm/internal/base/model"
 )
 
-// Describer is a Kind that says in the user's terms what a plan does. It is asked only for a preview and for a request that
+// Explainer is a Kind that says in the user's terms what a plan does. It is asked only for a preview and for a request that
 // confirms one, directly after Plan and with its view.
-type Describer interface {
-	// Describe changes nothing. It takes identities from plan.Record, on which the command will act. Its warnings are those
+type Explainer interface {
+	// Explain changes nothing. It takes identities from plan.Record, on which the command will act. Its warnings are those
 	// that the command would give later, and appear only in the preview.
-	Describe(ctx context.Context, d *Description, plan Plan) error
+	Explain(ctx context.Context, d *Description, plan Plan) error
 }
 
 // Description is what a command loses and changes. A confirmation is bound to all of it but the Detail of each entry, so

@@ -64,7 +64,7 @@ type Plan struct {
 	Targets []Target
 	// Record contains what the type needs later, such as a guest's UUID. Both hosts store its JSON as Command.Plan.
 	Record any
-	// Volumes, Guests and Backups are the tables of a preview. A Describer adds what is lost and what changes.
+	// Volumes, Guests and Backups are the tables of a preview. An Explainer adds what is lost and what changes.
 	Volumes []api.PlannedVolume
 	Guests  []api.PlannedGuest
 	Backups []api.PlannedBackup

@@ -176,7 +176,7 @@ func (k guestAttach) attachable(ctx context.Context, p attachPlan, v model.Volum
 	if !p.ReadOnly {
 		op |= storage.Write
 	}
-	content, err := k.Deps.Describe(ctx, v, p.Format, op)
+	content, err := k.Describe(ctx, v, p.Format, op)
 	// No guest writes an outdated layer, so any may read it.
 	harmless := p.ReadOnly && (v.Frozen() || v.HasTag(model.TagSuperseded))
 	if guest, ok := v.HasTagOf(model.TagLayer); ok && guest != p.UUID && !harmless {

@@ -9,8 +9,8 @@ import (
 	"virtlvm/internal/command"
 )
 
-// Describe implements deps.Describer.
-func (guestAttach) Describe(_ context.Context, d *command.Description, p attachPlan) error {
+// Explain implements deps.Command.
+func (guestAttach) Explain(_ context.Context, d *command.Description, p attachPlan) error {
 	content := p.Volume
 	if p.ReadOnly && !p.CDROM {
 		content += ", read-only"
@@ -20,8 +20,8 @@ func (guestAttach) Describe(_ context.Context, d *command.Description, p attachP
 	return nil
 }
 
-// Describe implements deps.Describer.
-func (guestDetach) Describe(_ context.Context, d *command.Description, p detachPlan) error {
+// Explain implements deps.Command.
+func (guestDetach) Explain(_ context.Context, d *command.Description, p detachPlan) error {
 	drive := nameOfDrive(p.Target, p.Eject) + period(p.Live, p.Config, p.isRunning)
 	change := d.Change(command.GuestObject(p.Guest, p.UUID), drive, cmp.Or(p.Volume, "a medium"), "")
 	if p.Volume != "" {
@@ -30,8 +30,8 @@ func (guestDetach) Describe(_ context.Context, d *command.Description, p detachP
 	return nil
 }
 
-// Describe implements deps.Describer.
-func (addDisk) Describe(_ context.Context, d *command.Description, p addDiskPlan) error {
+// Explain implements deps.Command.
+func (addDisk) Explain(_ context.Context, d *command.Description, p addDiskPlan) error {
 	content := "a new thin volume of " + api.FormatSize(p.Create.Size)
 	if p.Create.Secret != "" {
 		content += ", encrypted"

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
@@ -81,9 +82,8 @@ func (k reversion) explain(ctx context.Context, d *command.Description, guest *s
 	if err != nil {
 		return err
 	}
-	if err := k.explainDefinition(d, guest, doc); err != nil {
-		return err
-	}
+	// The revert may be the remedy for a definition that cannot be read.
+	tolerate.Warn(ctx, "compare the definition with that of the snapshot", k.explainDefinition(d, guest, doc))
 	if keepAs == "" {
 		guest.explainLosses(d, snap, next, reverted)
 	}

@@ -81,8 +81,8 @@ func (k volumePrune) Plan(ctx context.Context, args api.PruneArgs) (command.Plan
 	return command.Plan{Targets: []command.Target{target}, Record: plan, Volumes: rows, Backend: true, Once: true}, nil
 }
 
-// Describe implements deps.Describer.
-func (volumePrune) Describe(_ context.Context, d *command.Description, plan prunePlan) error {
+// Explain implements deps.Command.
+func (volumePrune) Explain(_ context.Context, d *command.Description, plan prunePlan) error {
 	for _, v := range plan.Doomed {
 		d.Lose(command.VolumeObject(v.Name, v.ID), "all its data").Detail = api.FormatSize(v.Size)
 	}

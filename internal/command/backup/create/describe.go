@@ -6,8 +6,8 @@ import (
 	"virtlvm/internal/command"
 )
 
-// Describe implements deps.Describer.
-func (backupCreate) Describe(_ context.Context, d *command.Description, p createPlan) error {
+// Explain implements deps.Command.
+func (backupCreate) Explain(_ context.Context, d *command.Description, p createPlan) error {
 	kind := "incremental if possible"
 	if p.Full {
 		kind = "full"

@@ -25,8 +25,8 @@ func objectOf(name string, created time.Time) command.Object {
 	return o
 }
 
-// Describe implements deps.Describer.
-func (k setter) Describe(ctx context.Context, d *command.Description, p setPlan) error {
+// Explain implements deps.Command.
+func (k setter) Explain(ctx context.Context, d *command.Description, p setPlan) error {
 	o := objectOf(p.New.Name, p.Old.Created)
 	if from, to := selectionOf(p.Old), selectionOf(p.New); from != to {
 		covered, err := k.covered(ctx, p.New)
@@ -72,8 +72,8 @@ func (k setter) covered(ctx context.Context, p api.BackupPolicy) ([]string, erro
 	return api.SortedSet(names), nil
 }
 
-// Describe implements deps.Describer.
-func (deleter) Describe(_ context.Context, d *command.Description, p deletePlan) error {
+// Explain implements deps.Command.
+func (deleter) Explain(_ context.Context, d *command.Description, p deletePlan) error {
 	o := objectOf(p.Name, p.Created)
 	d.Lose(o, "its settings and the results of its runs; its backups remain")
 	d.Change(o, "guests", selectionOf(p.BackupPolicy), "")
@@ -83,8 +83,8 @@ func (deleter) Describe(_ context.Context, d *command.Description, p deletePlan)
 	return nil
 }
 
-// Describe implements deps.Describer.
-func (k runner) Describe(ctx context.Context, d *command.Description, p runPlan) error {
+// Explain implements deps.Command.
+func (k runner) Explain(ctx context.Context, d *command.Description, p runPlan) error {
 	stored, err := k.Policies().Read(ctx)
 	if err != nil {
 		return err

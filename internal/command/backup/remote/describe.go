@@ -7,8 +7,8 @@ import (
 	"virtlvm/internal/command"
 )
 
-// Describe implements deps.Describer.
-func (k accepter) Describe(ctx context.Context, d *command.Description, p acceptPlan) error {
+// Explain implements deps.Command.
+func (k accepter) Explain(ctx context.Context, d *command.Description, p acceptPlan) error {
 	stored, err := k.Policies().Read(ctx)
 	if err != nil {
 		return err

@@ -15,8 +15,8 @@ import (
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
-// Describe implements deps.Describer. Each plan generates other names for the new volumes, so those are only details.
-func (k restorer) Describe(ctx context.Context, d *command.Description, p plan) error {
+// Explain implements deps.Command. Each plan generates other names for the new volumes, so those are only details.
+func (k restorer) Explain(ctx context.Context, d *command.Description, p plan) error {
 	source := fmt.Sprintf("backup %s of %s", p.Backup, backups.TimeOf(p.Backup))
 	if !p.restoresGuest() {
 		for _, disk := range p.Disks {
@@ -152,8 +152,8 @@ func (s Settings) describe(d *command.Description, guest command.Object) {
 	}
 }
 
-// Describe implements deps.Describer.
-func (k undoer) Describe(_ context.Context, d *command.Description, p undoPlan) error {
+// Explain implements deps.Command.
+func (k undoer) Explain(_ context.Context, d *command.Description, p undoPlan) error {
 	guest := command.GuestObject(p.Name, p.UUID)
 	d.Lose(guest, "its changes since the restore of backup "+p.Backup+", which remain only in the restored volumes")
 	d.Change(command.Object{Name: "restore of backup " + p.Backup, ID: p.Restore}, "state", "in effect", "undone")
@@ -169,8 +169,8 @@ func (k undoer) Describe(_ context.Context, d *command.Description, p undoPlan) 
 	return deps.DescribeDefinition(d, guest, present, p.undone)
 }
 
-// Describe implements deps.Describer.
-func (k tester) Describe(_ context.Context, d *command.Description, p testPlan) error {
+// Explain implements deps.Command.
+func (k tester) Explain(_ context.Context, d *command.Description, p testPlan) error {
 	d.Change(backups.Object(p.Backup, p.Original.UUID), "test result", "", "that of a boot on "+k.Host)
 	return nil
 }

@@ -123,8 +123,8 @@ func (k deleter) Plan(ctx context.Context, a api.GuestDeleteArgs) (command.Plan,
 	return p.describe(), nil
 }
 
-// Describe implements deps.Describer.
-func (deleter) Describe(_ context.Context, d *command.Description, p plan) error {
+// Explain implements deps.Command.
+func (deleter) Explain(_ context.Context, d *command.Description, p plan) error {
 	what := "its definition, snapshots, NVRAM and TPM state"
 	if p.KeptState != "" {
 		what = "its definition and snapshots"

@@ -2,55 +2,15 @@ package deps
 
 import (
 	"cmp"
-	"context"
-	"encoding/json"
 	"slices"
 	"strconv"
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 )
-
-// Describer is command.Describer with the plan P that Plan has just returned, including its unexported fields.
-type Describer[P any] interface {
-	Describe(ctx context.Context, d *command.Description, p P) error
-}
-
-// Describe asks a command type, if it is a Describer.
-func Describe[P any](ctx context.Context, kind any, d *command.Description, p P) error {
-	if explainer, ok := kind.(interface {
-		Explain(context.Context, *command.Description, P) error
-	}); ok {
-		return explainer.Explain(ctx, d, p)
-	}
-	if describer, ok := kind.(Describer[P]); ok {
-		return describer.Describe(ctx, d, p)
-	}
-	return nil
-}
-
-func (t typed[A, P]) Describe(ctx context.Context, d *command.Description, plan command.Plan) error {
-	p, ok := plan.Record.(P)
-	if !ok { // the record has another type with the same JSON
-		stored, _ := json.Marshal(plan.Record)
-		if err := DecodePlan(command.Command{Plan: stored}, &p); err != nil {
-			return err
-		}
-	}
-	return Describe(view.Ensure(ctx), t.Command, d, p)
-}
-
-func (j jobless[A, P]) Describe(ctx context.Context, d *command.Description, p P) error {
-	return Describe(ctx, j.DirectCommand, d, p)
-}
-
-func (t timely[A, P]) Describe(ctx context.Context, d *command.Description, p P) error {
-	return Describe(ctx, t.concludingCommand, d, p)
-}
 
 // DescribeDefinition adds how one definition of a guest differs from another: its hardware, interfaces, tags, and the disks
 // that come and go. The caller describes what happens to the content of the disks that both have.

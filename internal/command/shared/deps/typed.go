@@ -25,6 +25,8 @@ type Command[A, P any] interface {
 type DirectCommand[A, P any] interface {
 	Place(ctx context.Context, args A) (host string, err error)
 	Plan(ctx context.Context, args A) (command.Plan, error)
+	// Explain is that of command.Explainer. p is what Plan has just returned, including its unexported fields.
+	Explain(ctx context.Context, d *command.Description, p P) error
 	Finish(ctx context.Context, c command.Command, p P, s command.Status) (command.Verdict, error)
 	Investigate(ctx context.Context, c command.Command) (command.Verdict, error)
 	// Result returns the typed result of a command that has succeeded.
@@ -51,6 +53,17 @@ func (t typed[A, P]) Plan(ctx context.Context, args json.RawMessage) (command.Pl
 		return command.Plan{}, err
 	}
 	return t.Command.Plan(view.Ensure(ctx), a)
+}
+
+func (t typed[A, P]) Explain(ctx context.Context, d *command.Description, plan command.Plan) error {
+	p, ok := plan.Record.(P)
+	if !ok { // the record has another type with the same JSON
+		stored, _ := json.Marshal(plan.Record)
+		if err := DecodePlan(command.Command{Plan: stored}, &p); err != nil {
+			return err
+		}
+	}
+	return t.Command.Explain(view.Ensure(ctx), d, p)
 }
 
 func (t typed[A, P]) Start(ctx context.Context, c command.Command) error {

@@ -14,10 +14,11 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// Producer is a command type with arguments A and a stored plan P. Place, Plan and Result are those of deps.Command.
+// Producer is a command type with arguments A and a stored plan P. Place, Plan, Explain and Result are those of deps.Command.
 type Producer[A, P any] interface {
 	Place(ctx context.Context, args A) (host string, err error)
 	Plan(ctx context.Context, args A) (command.Plan, error)
+	Explain(ctx context.Context, d *command.Description, p P) error
 	// Product describes the command without any I/O. If the executor never replied, p is decoded from the arguments.
 	Product(c command.Command, p P) Product
 	// Prepare locks the sources and checks them again, creates the outputs, and returns the steps that fill them.
@@ -63,10 +64,6 @@ type sequence[A, P any] struct {
 	deps.Deps
 	Producer[A, P]
 	publisher Publisher[P] // nil if there is none
-}
-
-func (k sequence[A, P]) Describe(ctx context.Context, d *command.Description, p P) error {
-	return deps.Describe(ctx, k.Producer, d, p)
 }
 
 func (k sequence[A, P]) Start(ctx context.Context, c command.Command, p P) error {
