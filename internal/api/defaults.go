@@ -2,6 +2,9 @@ package api
 
 import "encoding/json"
 
+// A command that release 0.5.0 executes must not silently mean something else. That release refuses unknown arguments and types.
+// A changed default needs a case in SpellOut or, if no arguments give that release the new meaning, in FormerMeaning.
+
 // SpellOut returns the arguments of a request with a default that differs in release 0.5.0, in a form that this release and that
 // one read alike. It returns nil if they rely on no such default.
 func SpellOut(kind string, args json.RawMessage) json.RawMessage {
@@ -19,4 +22,23 @@ func SpellOut(kind string, args json.RawMessage) json.RawMessage {
 	fields["persistent"] = json.RawMessage("true")
 	explicit, _ := json.Marshal(fields)
 	return explicit
+}
+
+// FormerMeaning returns the warning for a request that a host with release 0.5.0 runs differently, if it is one.
+func FormerMeaning(host, kind string, args json.RawMessage) (_ Warning, differs bool) {
+	var a struct{ Name, Owner string }
+	if json.Unmarshal(args, &a) != nil {
+		return Warning{}, false // the executor refuses them
+	}
+
+	var difference string
+	switch {
+	case kind == KindGuestClone, kind == KindBackupRestore && a.Name != "":
+		difference = "gives a copy all tags of its original, and may not register it; see 'virtlvm guest show " + Quote(a.Name) + "'"
+	case kind == KindGuestAddDisk, kind == KindVolumeCreate && a.Owner != "":
+		difference = "does not encrypt a new disk, even if its guest has encrypted ones"
+	default:
+		return Warning{}, false
+	}
+	return Warning{Code: WarnOutdated, Host: host, Message: host + " runs virtlvm " + OldestPeer + ", which " + difference}, true
 }

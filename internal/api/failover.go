@@ -40,14 +40,12 @@ const (
 	HAHostReady       = "ready"
 	HAHostUnreachable = "unreachable"
 	HAHostDegraded    = "degraded"
-	HAHostOutdated    = "outdated"
 )
 
 // HAHost is one host in an HAStatus.
 type HAHost struct {
 	Host string `json:"host"`
-	// "ready", "unreachable", "degraded" if its libvirt does not answer or it cannot use a LUN, or "outdated" if its
-	// release has none of these functions.
+	// "ready", "unreachable", or "degraded" if its libvirt does not answer or it cannot use a LUN.
 	State string `json:"state"`
 	// The networks of HA guests that have lost their uplink there.
 	NoUplink []string `json:"no_uplink,omitempty"`

@@ -2,8 +2,6 @@ package api
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"slices"
 )
 
@@ -58,9 +56,6 @@ func (r *RefusedRelease) Remedy() string { return "upgrade virtlvm on " + r.Host
 // Answered marks the error as coming from a reachable host.
 func (*RefusedRelease) Answered() {}
 
-// Outdated reports whether the error of a PeerCall means that the host lacks its feature.
-func Outdated(err error) bool { return errors.Is(err, outdatedError{}) }
-
 type outdatedError struct{}
 
 func (outdatedError) Error() string { return "the host lacks a feature" }
@@ -68,43 +63,4 @@ func (outdatedError) Answered()     {}
 
 func lacks(host, feature string) error {
 	return WrapError(KindUnsupported, "virtlvm on "+host+" is too old: it lacks the feature "+feature+"; upgrade it", outdatedError{})
-}
-
-// The features of OldestPeer.
-const (
-	FeatureThin          = "thin-volumes"
-	FeatureRegistry      = "registered-guests"
-	FeaturePolicies      = "backup-policies"
-	FeatureLifecycle     = "guest-lifecycle"
-	FeatureRecovery      = "command-recovery"
-	FeatureNames         = "unique-names"
-	FeaturePersistent    = "persistent-attach"
-	FeatureWarnings      = "warnings"
-	FeatureBackupTests   = "backup-tests"
-	FeatureConvergence   = "migration-convergence"
-	FeatureSettings      = "guest-settings"
-	FeatureNotifications = "notifications"
-	FeatureBuses         = "disk-buses"
-	FeatureSelftest      = "selftest"
-	FeatureAlarmCauses   = "alarm-causes"
-	FeatureFailover      = "failover"
-	FeatureOffsite       = "off-site-copies"
-	FeatureTags          = "tags"
-	FeatureSavedMemory   = "saved-memory"
-	FeatureGate          = "gate"
-	FeatureComparisons   = "backup-comparisons"
-	FeatureDisks         = "disk-identities"
-	FeatureStorageFaults = "storage-faults"
-	FeatureRetraction    = "retraction"
-	FeatureCompression   = "compressed-backups"
-	FeatureEveryday      = "everyday-commands"
-)
-
-// Require returns an error if a host cannot be asked, or lacks a feature.
-func Require(ctx context.Context, via Caller, host, feature string) error {
-	hello, err := CallHello.Do(ctx, via, host, None{})
-	if err != nil || hello.Version.Has(feature) {
-		return err
-	}
-	return lacks(host, feature)
 }

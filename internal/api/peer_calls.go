@@ -5,8 +5,8 @@ func basicCall[Q, A any](path string, maxBody int64) PeerCall[Q, A] {
 	return PeerCall[Q, A]{Path: path, MaxBody: maxBody, mayNotFind: true}
 }
 
-// CallFeature succeeds if a host has the named feature. It is for a request that an earlier release would accept, and misread.
-var CallFeature = PeerCall[string, None]{Path: "/v1/peer/feature", Feature: FeatureSafeDefaults, MaxBody: MaxSmallRequest}
+// CallFeature tells whether a host has the named feature. It is for a request that an earlier release would accept, and misread.
+var CallFeature = PeerCall[string, bool]{Path: "/v1/peer/feature", Feature: FeatureSafeDefaults, MaxBody: MaxSmallRequest}.Or(Nothing)
 
 // The calls of the engine. The calling host is identified by its SSH key. Other calls are declared beside their messages.
 var (

@@ -109,11 +109,7 @@ func TestGuestReferences(t *testing.T) {
 	assert.Contains(t, out, "different guests are named vm1")
 	selects("3", "vm1") // kvm-c is down
 	f.respond(api.RouteHosts, []api.Host{{Name: "kvm-c", Daemon: &api.HostDaemon{}}})
-	selects("3", "3") // kvm-c runs an older release
-
-	f.respond(api.RouteGuestDirectory, api.NewError(api.KindNotFound, "unknown route"))
-	f.respond(api.RouteGuests, []api.Guest{{Name: "old", UUID: vm1UUID}})
-	selects(vm1UUID, "old")
+	selects("3", "3") // kvm-c is up, but has not listed its guests
 }
 
 func TestHostOptionKeepsAddresses(t *testing.T) {

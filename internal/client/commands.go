@@ -62,7 +62,7 @@ func (c *Client) Run(ctx context.Context, req api.CommandRequest) (api.Command, 
 
 // RunWithKey is Run with the caller's idempotency key.
 func (c *Client) RunWithKey(ctx context.Context, req api.CommandRequest, key string) (api.Command, error) {
-	if err := c.checkNovelty(ctx, req); err != nil {
+	if err := c.write.adapt(ctx, &req); err != nil {
 		return api.Command{}, err
 	}
 	// With the canonical name, net/http would repeat the request by itself, and hide that the first may have arrived.
@@ -80,7 +80,7 @@ func (c *Client) RunWithKey(ctx context.Context, req api.CommandRequest, key str
 
 // Plan tells what a command would do.
 func (c *Client) Plan(ctx context.Context, req api.CommandRequest) (api.CommandPlan, error) {
-	if err := c.checkNovelty(ctx, req); err != nil {
+	if err := c.write.adapt(ctx, &req); err != nil {
 		return api.CommandPlan{}, err
 	}
 	return post[api.CommandPlan](ctx, c, api.RouteCommandPlan, req)

@@ -31,7 +31,8 @@ type pool struct {
 	origin  string // see api.HeaderOrigin; empty for a local daemon
 	http    *http.Client
 
-	unchecked atomic.Bool // the release of the daemon has yet to be checked
+	unchecked atomic.Bool                 // the release of the daemon has yet to be checked
+	previous  atomic.Pointer[api.Version] // of a daemon that has release 0.5.0
 }
 
 func newPool(sockets []string) *pool {

@@ -5,29 +5,19 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 )
 
-// callExecutor is call, but keeps an executor with release 0.5.0 from running or planning a command with another meaning.
-func (m *Manager) callExecutor(ctx context.Context, host, route string, in, out any) error {
-	kind, novelty := noveltyOf(route, in)
-	if novelty != "" {
-		err := m.refuseEarlier(ctx, host, kind, novelty)
-		if api.KindOf(err) == api.KindUnknown { // only the question was lost
-			return api.Errorf(api.KindUnreachable, "cannot determine the release of %s: %v", host, err)
-		}
-		if err != nil {
-			return err
-		}
-	}
+// isCurrent reports whether an executor has the features of this release.
+func (m *Manager) isCurrent(ctx context.Context, executor string) (bool, error) {
+	return api.CallFeature.Do(ctx, api.CallerFunc(m.call), executor, api.FeatureSafeDefaults)
+}
 
-	err := m.call(ctx, host, route, in, out)
-	if novelty = unknownTo(err); novelty == "" {
-		return err
-	}
-	if refusal := m.refuseEarlier(ctx, host, kind, novelty); api.KindOf(refusal) == api.KindUnsupported {
-		return refusal
-	}
-	return err
+// isPrevious reports whether an executor is known to have release 0.5.0.
+func (m *Manager) isPrevious(ctx context.Context, executor string) bool {
+	current, err := m.isCurrent(ctx, executor)
+	tolerate.Log(ctx, "determine the release of "+executor, err)
+	return err == nil && !current
 }
 
 // spellOut makes the defaults of a request explicit for an executor that may have release 0.5.0.
@@ -37,45 +27,59 @@ func (m *Manager) spellOut(ctx context.Context, req *api.CommandRequest) {
 	if explicit == nil || !isRemote {
 		return
 	}
-	if api.CallFeature.Send(ctx, api.CallerFunc(m.call), req.Executor, api.FeatureSafeDefaults) != nil {
+	if current, err := m.isCurrent(ctx, req.Executor); err != nil || !current {
 		req.Args = explicit
 	}
 }
 
-// noveltyOf returns the type of command that a request is about, and its api.Novelty if the request runs or plans it. Release
-// 0.5.0 ignores unknown fields of the request itself, so one that the executor must honour is a novelty too.
-func noveltyOf(route string, request any) (kind, novelty string) {
-	switch q := request.(type) {
+// callExecutor is call. It completes the answer of an executor with release 0.5.0: a plan or a result gets the warning of
+// api.FormerMeaning, and the refusal of something newer gets its remedy.
+func (m *Manager) callExecutor(ctx context.Context, host, route string, in, out any) error {
+	var request api.PeerPlan
+	switch q := in.(type) {
 	case api.PeerPlan:
-		return q.Kind, api.Novelty(q.Kind, q.Args)
+		request = q
 	case api.PeerCommand:
-		if route != api.CallCommand.Path {
-			return q.Kind, ""
-		}
-		return q.Kind, api.Novelty(q.Kind, q.Args)
-	default:
-		return "", ""
+		request = api.PeerPlan{Kind: q.Kind, Args: q.Args}
 	}
+
+	if err := m.call(ctx, host, route, in, out); err != nil {
+		if unknown := unknownTo(err); unknown != "" && m.isPrevious(ctx, host) {
+			return api.Errorf(api.KindUnsupported, "cannot run %s on %s: its release, %s, lacks %s; upgrade virtlvm there",
+				request.Kind, host, api.OldestPeer, unknown)
+		}
+		return err
+	}
+
+	warnings := warningsOfSuccess(out)
+	warning, differs := api.FormerMeaning(host, request.Kind, request.Args)
+	if warnings != nil && differs && m.isPrevious(ctx, host) {
+		*warnings = append(*warnings, warning)
+	}
+	return nil
 }
 
-// unknownTo returns the novelty for which an executor has refused a request, or "".
+// warningsOfSuccess returns the warnings of a plan or of a completed command, and nil for any other answer.
+func warningsOfSuccess(answer any) *[]api.Warning {
+	if plan, ok := answer.(*api.CommandPlan); ok {
+		return &plan.Warnings
+	}
+	if report, ok := answer.(*api.PeerReport); ok && report.Final && report.Error == "" {
+		return &report.Warnings
+	}
+	return nil
+}
+
+// unknownTo returns what an executor has refused because it does not know it, or "".
 func unknownTo(refusal error) string {
 	if api.KindOf(refusal) != api.KindBadRequest {
 		return ""
 	}
 	if _, field, found := strings.Cut(refusal.Error(), "invalid arguments: json: unknown field "); found {
-		return "take the argument " + field
+		return "the argument " + field
 	}
 	if strings.Contains(refusal.Error(), "does not support the command type") {
-		return "run that type of command"
+		return "that type of command"
 	}
 	return ""
-}
-
-// refuseEarlier fails unless a host has the features of this release.
-func (m *Manager) refuseEarlier(ctx context.Context, executor, kind, novelty string) error {
-	refuse := func(context.Context, string) (api.None, error) {
-		return api.None{}, api.RefuseNovelty(executor, kind, novelty)
-	}
-	return api.CallFeature.Or(refuse).Send(ctx, api.CallerFunc(m.call), executor, api.FeatureSafeDefaults)
 }

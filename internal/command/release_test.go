@@ -17,39 +17,57 @@ type answeredError struct{ error }
 func (answeredError) Answered()       {}
 func (e answeredError) Unwrap() error { return e.error }
 
-// executorStub answers api.CallFeature with one error, and every other call with another.
+// executorStub refuses each command, or completes it at once.
 type executorStub struct {
-	feature, other error
-	received       []string
+	previous bool // it has release 0.5.0
+	refusal  error
 }
 
-func (s *executorStub) Call(_ context.Context, _, path string, _, _ any) error {
-	if path == api.CallFeature.Path {
-		return s.feature
+func (s executorStub) Call(_ context.Context, _, path string, _, out any) error {
+	switch {
+	case path == api.CallFeature.Path && s.previous:
+		return answeredError{api.NewError(api.KindNotFound, "unknown route")}
+	case path == api.CallFeature.Path:
+		return json.Unmarshal([]byte("true"), out)
+	case s.refusal != nil:
+		return answeredError{s.refusal}
 	}
-	s.received = append(s.received, path)
-	return s.other
+	return json.Unmarshal([]byte(`{"final": true, "outcome": "done"}`), out)
 }
 
-func (s *executorStub) send(t *testing.T, call api.PeerCall[api.PeerCommand, api.PeerReport], kind, args string) error {
-	t.Helper()
-	m := New(Options{Host: "kvm-a", Peers: s, Now: time.Now})
-	return call.Send(t.Context(), m.peers(), "kvm-b", api.PeerCommand{Kind: kind, Args: json.RawMessage(args)})
+func (s executorStub) caller() api.Caller {
+	return New(Options{Host: "kvm-a", Peers: s, Now: time.Now}).peers()
 }
-
-func missingRoute() error { return answeredError{api.NewError(api.KindNotFound, "unknown route")} }
 
 func TestRefusalByThePreviousReleaseHasARemedy(t *testing.T) {
-	for novelty, refusal := range map[string]error{
-		`take the argument "later"`: api.NewError(api.KindBadRequest, `invalid arguments: json: unknown field "later"`),
-		"run that type of command":  unknownKind("guest.later", "kvm-b"),
+	request := api.PeerCommand{Kind: "guest.later", Args: json.RawMessage(`{}`)}
+	for unknown, refusal := range map[string]error{
+		`the argument "later"`: api.NewError(api.KindBadRequest, `invalid arguments: json: unknown field "later"`),
+		"that type of command": unknownKind(request.Kind, "kvm-b"),
 	} {
-		previous := &executorStub{feature: missingRoute(), other: answeredError{refusal}}
-		err := previous.send(t, api.CallCommand, "guest.later", `{}`)
-		require.EqualError(t, err, "cannot run guest.later on kvm-b: its release, 0.5.0, cannot "+novelty+"; upgrade virtlvm there")
+		err := api.CallCommand.Send(t.Context(), executorStub{previous: true, refusal: refusal}.caller(), "kvm-b", request)
+		require.EqualError(t, err, "cannot run guest.later on kvm-b: its release, 0.5.0, lacks "+unknown+"; upgrade virtlvm there")
 		assert.True(t, refused(err))
 
-		current := &executorStub{other: answeredError{refusal}}
-		assert.ErrorIs(t, current.send(t, api.CallCommand, "guest.later", `{}`), refusal, "the request is wrong")
+		err = api.CallCommand.Send(t.Context(), executorStub{refusal: refusal}.caller(), "kvm-b", request)
+		assert.ErrorIs(t, err, refusal, "the request is wrong")
+	}
+}
+
+func TestFormerMeaningOfThePreviousReleaseIsNamed(t *testing.T) {
+	args := json.RawMessage(`{"guest": "vm1", "name": "vm2"}`)
+	for _, c := range []struct {
+		previous bool
+		kind     string
+		warnings int
+	}{{true, api.KindGuestClone, 1}, {false, api.KindGuestClone, 0}, {true, api.KindGuestRename, 0}} {
+		via := executorStub{previous: c.previous}.caller()
+		report, err := api.CallCommandAsk.Do(t.Context(), via, "kvm-b", api.PeerCommand{Kind: c.kind, Args: args})
+		require.NoError(t, err)
+		require.Len(t, report.Warnings, c.warnings, c)
+
+		plan, err := api.CallCommandPlan.Do(t.Context(), via, "kvm-b", api.PeerPlan{Kind: c.kind, Args: args})
+		require.NoError(t, err)
+		assert.Equal(t, report.Warnings, plan.Warnings)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 
-	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
@@ -76,21 +75,6 @@ func reasonsOf(missing hosts.Missing) map[string]error {
 		reasons[m.Host] = errors.New(executor.PeerMessage(m.Err))
 	}
 	return reasons
-}
-
-// tell sends a request about a guest to some hosts, and returns the errors. A host whose release lacks the route counts
-// only if it defines the guest.
-func tell[Q any](ctx context.Context, r *Registry, names []string, call api.PeerCall[Q, api.None], uuid string, query Q) map[string]error {
-	_, missing := hosts.Ask(ctx, hosts.Group{Names: names}, r.engine.Remote.Branching("tells"), call, nil, query)
-	return reasonsOf(slices.DeleteFunc(missing, func(m hosts.Failure) bool {
-		return m.Reason == hosts.Outdated && r.lacksGuest(ctx, m.Host, uuid)
-	}))
-}
-
-// lacksGuest reports whether another host confirms that it does not define a guest.
-func (r *Registry) lacksGuest(ctx context.Context, host, uuid string) bool {
-	answer, err := api.CallGuest.Do(ctx, r.engine.Remote, host, api.GuestQuery{UUID: uuid})
-	return err == nil && !answer.Defined
 }
 
 // followNotices applies the notices for this host that the latest listings contain.

@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/libvirt/gueststate"
+	"virtlvm/internal/peer/hosts"
 )
 
 // A TPM can hold the only key to a disk. A command that keeps the disk therefore keeps a copy of the TPM state that it discards.
@@ -76,14 +77,22 @@ func (s *States) Unlocking(uuid, name string) (gueststate.Bundle, error) {
 
 // KeepDeleted stores the state of a guest that is being deleted in KeptDir, on this host and on some others. It can be
 // repeated. It returns the errors of the other hosts.
-func (s *States) KeepDeleted(ctx context.Context, uuid, name string, state gueststate.Bundle, hosts []string) (map[string]error, error) {
+func (s *States) KeepDeleted(ctx context.Context, uuid, name string, state gueststate.Bundle, names []string) (map[string]error, error) {
 	r := s.registry
 	request := keepRequest{UUID: uuid, Name: name, State: state}
 	if _, err := s.answerKeep(ctx, r.engine.Host, request); err != nil {
 		return nil, err
 	}
-	others := slices.DeleteFunc(slices.Clone(hosts), func(host string) bool { return host == r.engine.Host })
-	return tell(ctx, r, others, callKeep, uuid, request), nil
+	others := slices.DeleteFunc(slices.Clone(names), func(host string) bool { return host == r.engine.Host })
+	call := callKeep.Or(func(ctx context.Context, host string) (api.None, error) {
+		there, err := api.CallGuest.Do(ctx, r.engine.Remote, host, api.GuestQuery{UUID: uuid})
+		if err == nil && there.Defined {
+			return api.None{}, api.Errorf(api.KindUnsupported, "virtlvm on %s is too old to keep the state; upgrade it", host)
+		}
+		return api.None{}, err
+	})
+	_, missing := hosts.Ask(ctx, hosts.Group{Names: others}, r.engine.Remote.Branching("tells"), call, nil, request)
+	return reasonsOf(missing), nil
 }
 
 func (s *States) answerKeep(_ context.Context, _ string, request keepRequest) (api.None, error) {

@@ -214,16 +214,19 @@ func (s *States) ask(ctx context.Context, host string, subject stateSubject, que
 	ctx, cancel := context.WithTimeout(engine.Branch(ctx, "state of "+host), pullTimeout)
 	defer cancel()
 
-	asked := time.Now()
-	offer, err := callOffer.Do(ctx, engine.Remote.Impatient(), host, query)
-	if api.Outdated(err) {
+	call := callOffer.Or(func(ctx context.Context, host string) (stateOffer, error) {
 		return s.askEarlier(ctx, host, subject, query)
-	}
+	})
+	asked := time.Now()
+	offer, err := call.Do(ctx, engine.Remote.Impatient(), host, query)
 	if err != nil {
 		return stateOffer{}, err
 	}
 
 	offer.host = host
+	if offer.Now.IsZero() { // it has no times, or they are converted already
+		return offer, nil
+	}
 	skew := lookup.ClockSkew(asked, offer.Now, time.Now())
 	for name, piece := range offer.Pieces {
 		if !piece.Time.IsZero() {
@@ -238,7 +241,7 @@ func (s *States) ask(ctx context.Context, host string, subject stateSubject, que
 }
 
 // callDefinedState is the call with which a restore reads the guest that it replaces.
-var callDefinedState = api.PeerCall[api.GuestQuery, definedState]{Path: "/v1/peer/restore/previous", Feature: api.FeatureCompression}
+var callDefinedState = api.PeerCall[api.GuestQuery, definedState]{Path: "/v1/peer/restore/previous"}
 
 // definedState is the part of the answer to callDefinedState that matters here.
 type definedState struct {

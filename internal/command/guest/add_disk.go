@@ -31,7 +31,11 @@ type addDiskPlan struct {
 }
 
 func (k addDisk) Place(ctx context.Context, a api.AddDiskArgs) (string, error) {
-	return k.HostOf(ctx, a.Guest)
+	host, err := k.HostOf(ctx, a.Guest)
+	if err != nil {
+		return "", err
+	}
+	return host, deps.CheckExecutorEncrypts(ctx, k.Deps, host, a.Guest, "")
 }
 
 func (k addDisk) Plan(ctx context.Context, a api.AddDiskArgs) (command.Plan, error) {

@@ -28,7 +28,10 @@ func (k volumeCreate) Place(ctx context.Context, args api.CreateArgs) (string, e
 	if deps.IsNotFound(err) || guest.Host == k.Host { // a disk can precede its guest
 		return "", nil
 	}
-	return guest.Host, err
+	if err != nil {
+		return "", err
+	}
+	return guest.Host, deps.CheckExecutorEncrypts(ctx, k.Deps, guest.Host, guest.Name, args.Owner)
 }
 
 // planEncryption sets the plan's Secret if the volume is to be encrypted, and the format that this implies.

@@ -46,7 +46,7 @@ func (n *Node) PeerRoutes() []api.PeerRoute {
 		n.Alarms.PeerRoutes(), n.Ports().PeerRoutes(), n.Overview().PeerRoutes(), n.Backups().PeerRoutes(),
 		[]api.PeerRoute{
 			api.CallHello.Handle(n.hello), api.CallGuestDirectory.Handle(n.localGuests), api.CallReport.Handle(report),
-			api.CallFeature.Handle(n.hasFeature),
+			api.CallFeature.Handle(hasFeature),
 			n.crashes().PeerRoute(), n.Deps().Lookup().SettleRoute(), n.Failover.PeerRoute(), n.Audit.PeerRoute(), n.Audit.Log.PeerRoute(),
 			n.VGRecovery().PeerRoute(), n.Memory.PeerRoute(), n.Memory.RunRoute(), n.Trust.PeerRoute(), n.reportedDefinitions().PeerRoute(),
 			n.Timeouts.PeerRoute(),
@@ -70,9 +70,6 @@ func (n *Node) Ports() ports.Host {
 }
 
 // hasFeature answers api.CallFeature.
-func (n *Node) hasFeature(_ context.Context, _, feature string) (api.None, error) {
-	if !slices.Contains(api.Features(), feature) {
-		return api.None{}, api.Errorf(api.KindUnsupported, "virtlvm lacks the feature %q; upgrade it on %s", feature, n.Host)
-	}
-	return api.None{}, nil
+func hasFeature(_ context.Context, _, feature string) (bool, error) {
+	return slices.Contains(api.Features(), feature), nil
 }

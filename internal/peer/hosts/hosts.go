@@ -117,14 +117,11 @@ func Each[A any](ctx context.Context, group Group, ask func(ctx context.Context,
 		missing = append(missing, Failure{Unknown, Silent, group.Unlisted})
 	}
 	for i, host := range group.Names {
-		switch {
-		case errs[i] == nil:
-			answers = append(answers, Answer[A]{host, values[i]})
-		case api.Outdated(errs[i]):
-			missing = append(missing, Failure{host, Outdated, errs[i]})
-		default:
+		if errs[i] != nil {
 			missing = append(missing, Failure{host, Silent, errs[i]})
+			continue
 		}
+		answers = append(answers, Answer[A]{host, values[i]})
 	}
 	for _, host := range group.Down {
 		if !slices.Contains(group.Names, host) {

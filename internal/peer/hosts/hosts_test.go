@@ -65,9 +65,10 @@ func TestEachHostIsInExactlyOnePart(t *testing.T) {
 		assert.Equal(t, want, missing.Of(host) == nil, host)
 	}
 	assert.Equal(t, []string{hosts.Unknown, "old", "silent", "dead"}, missing.Hosts())
-	assert.Equal(t, []string{"old"}, missing.Except(hosts.Silent, hosts.Down).Hosts())
-	assert.Equal(t, map[string]error{hosts.Unknown: errBroken, "silent": errBroken, "dead": hosts.ErrDown},
-		missing.Except(hosts.Outdated).ByHost())
+	assert.Equal(t, map[string]error{"dead": hosts.ErrDown}, missing.Except(hosts.Silent).ByHost())
+	assert.Equal(t, errBroken, missing.Of(hosts.Unknown))
+	assert.Equal(t, errBroken, missing.Of("silent"))
+	assert.ErrorContains(t, missing.Of("old"), "too old")
 }
 
 func TestGroups(t *testing.T) {

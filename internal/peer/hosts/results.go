@@ -48,8 +48,6 @@ type Reason int
 const (
 	// Silent means that the host could not be reached, or has returned an error. It may be running guests.
 	Silent Reason = iota
-	// Outdated means that the host is up, and that its release lacks the call.
-	Outdated
 	// Down means that the host's leases have expired, so it was not asked.
 	Down
 )

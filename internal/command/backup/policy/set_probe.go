@@ -74,10 +74,6 @@ func (k setter) requireShared(ctx context.Context, places ...backups.Place) erro
 			if errors.Is(m.Err, backups.ErrUnshared) {
 				return deps.BadRequest("%v, so backups would be lost with their host; mount the same share there on all hosts", m.Err)
 			}
-			if m.Reason == hosts.Outdated {
-				api.Warn(ctx, api.WarnOutdated, m.Host,
-					"%s runs an older release, which cannot confirm that it has the same %s", m.Host, place.Dir)
-			}
 		}
 	}
 	return nil

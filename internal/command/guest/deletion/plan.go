@@ -95,14 +95,7 @@ func (p plan) destroyed() []string {
 
 // Place implements deps.Command.
 func (k deleter) Place(ctx context.Context, a api.GuestDeleteArgs) (string, error) {
-	host, err := k.HostOf(lookup.Once(ctx), a.Guest)
-	if err != nil {
-		return host, err
-	}
-	if len(a.Disks) > 0 || a.Discard { // an earlier release would ignore these
-		return host, k.Require(ctx, api.FeatureDisks, host)
-	}
-	return host, nil
+	return k.HostOf(lookup.Once(ctx), a.Guest)
 }
 
 // Plan implements deps.Command.

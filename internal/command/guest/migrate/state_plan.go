@@ -74,7 +74,10 @@ func (k Migration) negotiate(
 	}
 	findings.shared = answer.Shared
 	if len(guest.TPMs) > 0 && !plan.endsUpDefined() && len(k.Engine.HoldsBy(plan.UUID)) > 0 {
-		findings.keepsTPM = api.CallFeature.Send(ctx, k.Peers, plan.To, api.FeatureSafeDefaults) == nil
+		findings.keepsTPM, err = api.CallFeature.Do(ctx, k.Peers, plan.To, api.FeatureSafeDefaults)
+		if err != nil {
+			return nil, err
+		}
 	}
 
 	plan.Stateful = len(locations) > 0 || len(guest.TPMs) > 0

@@ -20,7 +20,10 @@ const listingTimeout = 8 * time.Second
 // callKnown asks a host for the directories that it would search, and for what it finds there.
 var callKnown = api.PeerCall[knownQuery, []knownBackups]{
 	Path: "/v1/peer/backup/known", Feature: api.FeatureSafeDefaults, MaxBody: api.MaxSmallRequest,
-}
+}.Or(func(ctx context.Context, host string) ([]knownBackups, error) {
+	api.Warn(ctx, api.WarnOutdated, host, "%s runs an older release, and may know a later backup; see 'virtlvm backup list' there", host)
+	return nil, nil
+})
 
 // knownQuery selects a guest as Search does.
 type knownQuery struct {
@@ -85,11 +88,6 @@ func askOthers(ctx context.Context, d deps.Deps, q knownQuery) (all []knownBacku
 		}
 	}
 	for _, m := range missing {
-		if m.Reason == hosts.Outdated {
-			api.Warn(ctx, api.WarnOutdated, m.Host,
-				"%s runs an older release, and may know a later backup; see 'virtlvm backup list' there", m.Host)
-			continue
-		}
 		silent = api.Errorf(api.KindUnreachable, "%s may know a later backup, and cannot be asked: %v; specify the directory with --dir",
 			m.Host, m.Err)
 	}

@@ -69,8 +69,12 @@ func (p Place) Prove(ctx context.Context, d deps.Deps) hosts.Missing {
 	}
 	defer func() { tolerate.Log(ctx, "remove "+file.Path, d.Files.Remove(context.WithoutCancel(ctx), file)) }()
 
+	call := callToken.Or(func(ctx context.Context, host string) (sighting, error) {
+		api.Warn(ctx, api.WarnOutdated, host, "%s runs an older release, which cannot confirm that it has the same %s", host, p.Dir)
+		return sighting{}, errors.New("its release cannot look for the file")
+	})
 	return hosts.Tell(ctx, hosts.Others(ctx, d.Engine, d.Host), func(ctx context.Context, host string) error {
-		answer, err := callToken.Do(ctx, d.Peers, host, q)
+		answer, err := call.Do(ctx, d.Peers, host, q)
 		switch {
 		case err != nil:
 			return api.WrapError(api.KindUnknown, err.Error(), err)

@@ -32,13 +32,7 @@ func (u Updater) Spread(ctx context.Context, c Change) error {
 
 // Send makes a change on one other host.
 func (u Updater) Send(ctx context.Context, host string, c Change) error {
-	err := c.call().Send(ctx, u.Lookup.Peers, host, c)
-	if api.Outdated(err) {
-		if there, err := api.CallGuest.Do(ctx, u.Lookup.Peers, host, api.GuestQuery{UUID: c.UUID}); err != nil || !there.Defined {
-			return err
-		}
-	}
-	return err
+	return c.call().Send(ctx, u.Lookup.Peers, host, c)
 }
 
 // Each calls update for all other live hosts in parallel. It returns the errors, and one for each host that is down.

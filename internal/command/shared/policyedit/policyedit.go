@@ -16,7 +16,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/engine/env"
+	"virtlvm/internal/peer/hosts"
 )
 
 // Edit is the stored plan of a command. Applying it twice is the same as applying it once.
@@ -102,15 +102,8 @@ func planAgain[P Edit](ctx context.Context) error {
 func (k Editor[A, P]) announce(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	live, _, err := k.Engine.Membership(ctx)
-	tolerate.Warn(ctx, "check the releases of the other hosts", err)
-	for i, old := range env.Map(live, func(host string) bool {
-		return host != k.Host && api.Outdated(policy.CallNotice.Send(ctx, k.Peers, host, policy.Notice{Changed: true}))
-	}) {
-		if old {
-			api.Warn(ctx, api.WarnOutdated, live[i], "%s runs an older release, which ignores policies and excluded disks; upgrade it", live[i])
-		}
-	}
+	_, missing := hosts.Ask(ctx, hosts.Others(ctx, k.Engine, k.Host), k.Peers, policy.CallNotice, nil, policy.Notice{Changed: true})
+	missing.Log(ctx, "announce a change of the backup policies")
 }
 
 // Investigate implements deps.Command. The command has succeeded if it would change nothing.

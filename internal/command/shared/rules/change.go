@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"regexp"
-	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -199,7 +198,7 @@ func IsOlder(ctx context.Context, d deps.Deps, host string) bool {
 	if host == d.Host {
 		return false
 	}
-	hello, err := api.CallHello.Do(ctx, d.Peers, host, api.None{})
+	current, err := api.CallFeature.Do(ctx, d.Peers, host, api.FeatureSafeDefaults)
 	tolerate.Log(ctx, "query the release of a host", err)
-	return err == nil && !slices.Contains(hello.Version.Features, api.FeatureSafeDefaults)
+	return err == nil && !current
 }
