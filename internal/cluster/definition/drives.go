@@ -111,7 +111,8 @@ func (e Editor) setDrives(ctx context.Context, t *Turn, r request, dom *domain.D
 
 // checkDrive refuses a change that would replace another disk, duplicate one, or mean another image on this host.
 func (e Editor) checkDrive(guest string, drive drive, present []lookup.Disk) error {
-	single, err := domain.Parse([]byte("<domain><name>drive</name><uuid>" + guest + "</uuid><devices>" + drive.Element + "</devices></domain>"))
+	doc := "<domain><name>drive</name><uuid>" + guest + "</uuid><devices>" + drive.Element + "</devices></domain>"
+	single, err := domain.Parse([]byte(doc))
 	if err != nil {
 		return err
 	}

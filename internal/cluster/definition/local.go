@@ -36,7 +36,8 @@ type Libvirt interface {
 // ErrChanged means that a definition is no longer the one from which its replacement was derived.
 var ErrChanged = api.NewError(api.KindInUse, "the definition of the guest keeps being changed by another program; try again")
 
-var errUnanswered = api.NewError(api.KindUnknown, "timed out waiting for libvirt to accept a definition of the guest; check that it responds")
+var errUnanswered = api.NewError(api.KindUnknown,
+	"timed out waiting for libvirt to accept a definition of the guest; check that it responds")
 
 // maxAttempts bounds the repetitions after ErrChanged.
 const maxAttempts = 5
