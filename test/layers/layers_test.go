@@ -53,7 +53,6 @@ var layers = []string{
 
 	"command",
 	"command/shared/job/...",
-	"command/shared/definition",
 	"command/shared/deps",
 	"command/shared/...",
 	"command/guest/migrate/...",

@@ -61,10 +61,9 @@ func (n *Node) UnwrappedDeps() deps.Deps {
 		Peers:  n.Peers, URI: n.URI, ForgetPeer: n.forgetPeer, Trust: n.Trust, TestPorts: n.Ports().Test, Types: all.Types,
 		LUNWatch: n.LUNWatch, Scanned: n.scanned, Unable: func(ctx context.Context) error { return n.Supervisor.Unable(ctx) },
 		Uplinks: n.Uplinks, Parsed: &n.parsed, Unready: n.unready, GoingDown: n.GoingDown, BackupsChanged: func() { n.Backups().Wake() },
-		NamingTurn:      n.naming,
-		DefinitionTurns: &n.defining,
-		Turns:           &n.turns,
-		DrainChanged:    func(ctx context.Context) { n.Alarms.AnnounceDrain(ctx) },
+		NamingTurn:   n.naming,
+		Turns:        &n.turns,
+		DrainChanged: func(ctx context.Context) { n.Alarms.AnnounceDrain(ctx) },
 		Dirs: deps.Dirs{
 			Definitions: paths.Definitions,
 			Metadata:    filepath.Join(paths.ManagedSave, ".."),

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/batch"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/base/task"
@@ -124,7 +123,6 @@ type Node struct {
 	LUNWatch *lunwatch.Watch
 	parsed   placement.Cache
 	naming   *semaphore.Weighted
-	defining batch.Queue[struct{}]
 	turns    definition.Turns
 	Peers    holders.Peers
 	Reserve  *reserve.Reserve

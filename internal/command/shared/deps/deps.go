@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/batch"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/cluster/definition"
@@ -193,8 +192,6 @@ type Deps struct {
 	Virsh       run.Runner // runs virsh commands that are too short for a job
 	// NamingTurn admits one command of this host at a time to WithNames.
 	NamingTurn *semaphore.Weighted
-	// DefinitionTurns is definition.Updater.Turns.
-	DefinitionTurns *batch.Queue[struct{}]
 	// Turns are those of the definitions on this host.
 	Turns *definition.Turns
 	// URI is libvirt's address of another host.

@@ -5,8 +5,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/lookup"
-	"virtlvm/internal/command/shared/definition"
-	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -20,26 +18,6 @@ func (d Deps) Local() lookup.Host {
 // Lookup finds guests in the cluster.
 func (d Deps) Lookup() lookup.Lookup {
 	return lookup.Lookup{Host: d.Local(), Cluster: d.Engine, Locks: d.Locks, Peers: d.Peers, Registry: d.Registry}
-}
-
-// Updater changes the definitions of guests on all hosts.
-func (d Deps) Updater() definition.Updater {
-	return definition.Updater{
-		Lookup: d.Lookup(), Libvirt: d.Virt, Registry: d.Registry, VolumeOf: d.VolumeOf, Storage: d.Engine, Turns: d.DefinitionTurns, Log: d.Log,
-	}
-}
-
-// LockDefinition precedes an edit of the definition. It locks the record of a registered guest and updates this host's copy,
-// so that the edit conflicts with none on another host. A guest that runs here holds that lock already.
-func (d Deps) LockDefinition(ctx context.Context, key, uuid string) error {
-	e, registered := d.Registry.Lookup(uuid)
-	if !registered || len(d.Engine.HoldsBy(uuid)) > 0 {
-		return nil
-	}
-	if _, err := d.Records().Open(ctx, activation.Work{Key: key, Guest: uuid}, uuid, e.Name, ""); err != nil {
-		return err
-	}
-	return d.Registry.Refresh(ctx, uuid)
 }
 
 // HostOf returns the host on which a command for a guest runs; "" means this one.

@@ -84,7 +84,7 @@ func (k Mover) writeXML(ctx context.Context, plan Plan, where rpc.Where, file st
 	if err != nil {
 		return err
 	}
-	document, err = k.Updater().Finish(ctx, document) // the copies have the formats of their sources
+	document, err = k.Editor().Finish(ctx, document) // the copies have the formats of their sources
 	if err != nil {
 		return err
 	}
