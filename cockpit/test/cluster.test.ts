@@ -94,7 +94,7 @@ test("a guest is migrated after its plan was shown", async () => {
 test("a guest is stopped and started with the keyboard", async () => {
   await visit(page, "Guests");
   await button(row(page, "web"), "Shut down").press("Enter");
-  await page.getByText("it is asked to shut down").waitFor();
+  await page.getByText("it will be asked to shut down").waitFor();
   await button(page.getByRole("dialog"), "Shut down").press("Enter");
   await page.getByText("The command succeeded").waitFor();
   await page.keyboard.press("Escape");
@@ -261,6 +261,56 @@ test("several guests are started, migrated, backed up and shut down", async () =
   await allShow(/just now|ago/);
   await act(selected, "Shut down");
   await allShow("shut off");
+
+  await button(selected, "Start").click();
+  await enter(page);
+  const planned = page.getByRole("grid", { name: "affected guests" });
+  const hostOf = (name: string) => planned.getByRole("row", { name }).getByRole("gridcell").nth(2).innerText();
+  const hosts = await Promise.all(names.map(hostOf));
+  await confirm(page, "Start");
+  await allShow("running");
+  for (const [i, name] of names.entries()) await cell(name, hosts[i] ?? "").waitFor();
+  await act(selected, "Shut down");
+  await allShow("shut off");
+});
+
+test("a plan that another host has outdated is shown anew", async () => {
+  await visit(page, "Guests", "test");
+  await button(page, "Edit settings").click();
+  await enter(page, { CPUs: "4" });
+  const dialog = page.getByRole("dialog");
+  const changes = dialog.getByRole("grid", { name: "changes" });
+  await changes.getByRole("row", { name: /CPUs 1 4/ }).waitFor();
+  await on("kvm-a", "virtlvm", "guest", "set", "test", "--cpus", "2");
+  await button(dialog, "Edit settings").click();
+  await changes.getByRole("row", { name: /CPUs 2 4/ }).waitFor();
+  await dialog.getByText("Nothing was done").waitFor();
+  await confirm(page, "Edit settings");
+  await section(page, "test")
+    .filter({ hasText: /CPUs\s*4/ })
+    .waitFor();
+});
+
+test("the plans of a detachment, a deletion and a policy say what they affect", async () => {
+  const dialog = page.getByRole("dialog");
+  await visit(page, "Guests", "db");
+  await button(row(page, "vda"), "Detach").click();
+  await dialog.getByText("vda is the boot disk").waitFor();
+  assert.ok(await button(dialog, "Detach").isDisabled());
+  await page.keyboard.press("Escape");
+
+  await button(page, "Delete backup").last().click();
+  await enter(page, { "Also delete the increments that are based on it": true });
+  await dialog.getByText("has no other backup of vda").waitFor();
+  assert.equal(await dialog.getByRole("list", { name: "losses" }).getByRole("listitem").count(), 3);
+  await inspect(page, "losses");
+
+  await on("kvm-a", "virtlvm", "guest", "set", "wiki", "--tag", "docs");
+  await visit(page, "Backups");
+  await button(page, "Create policy").click();
+  await enter(page, { Name: "tagged", Tags: "docs" });
+  await dialog.getByText("at present wiki", { exact: true }).waitFor();
+  await dialog.getByText("daily 7, weekly 4").waitFor();
 });
 
 test("a policy is created for the guests without one, edited and deleted", async () => {

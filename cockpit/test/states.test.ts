@@ -484,7 +484,7 @@ test("the console shows the display, and reconnects when the guest migrates", as
   (await destination).destroy();
 });
 
-test("a policy runs now, and keeps its compression unless that is changed", async () => {
+test("a policy runs now, and an edit sends only what was changed", async () => {
   const policy = {
     name: "old",
     dir: "/mnt",
@@ -500,8 +500,10 @@ test("a policy runs now, and keeps its compression unless that is changed", asyn
   await visit(page, "Backups");
   await act(row(page, "old"), "Run now");
   assert.deepEqual(submitted(), { kind: "backup.policy-run", args: { name: "old" } });
-  await act(row(page, "old"), "Edit", {});
-  assert.equal(compress(), undefined);
+  await act(row(page, "old"), "Edit", { "Keep daily": "3" });
+  assert.deepEqual(submitted(), { kind: "backup.policy-set", args: { name: "old", keep_daily: 3 } });
+  await act(row(page, "old"), "Edit", { Tags: "prod" });
+  assert.deepEqual(submitted(), { kind: "backup.policy-set", args: { name: "old", guests: [], tags: ["prod"] } });
   await act(row(page, "old"), "Edit", { Compress: true });
   assert.equal(compress(), true);
   await act(row(page, "new"), "Edit", { Compress: false });

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer, type ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
 import { json } from "node:stream/consumers";
-import type { Command, GetRoute, Guest, Host, Lock, Result, Schemas, Status, Volume } from "../src/api/types";
+import type { Command, CommandRequest, GetRoute, Guest, Host, Lock, Result, Schemas, Status, Volume } from "../src/api/types";
 
 const now = new Date().toISOString();
 const version = { commit: "", version: "0.1.0", protocol_major: 1, protocol_minor: 0, schema: 7, host: "kvm-a" };
@@ -60,6 +60,10 @@ export class StubDaemon {
   /** The number of submissions whose response is lost. */
   lose = 0;
   hangs = false;
+  /** The requests for plans. */
+  readonly previews: unknown[] = [];
+  /** Completes the plan for a request. A submission that confirms another digest is refused. */
+  plan: (request: CommandRequest) => Partial<Schemas["CommandPlan"]> = () => ({});
   /** Answers to POST requests, by their paths. */
   handlers: Record<string, (body: unknown, response: ServerResponse) => unknown> = {};
   private responses: Responses = {};
@@ -71,7 +75,14 @@ export class StubDaemon {
     if (request.method === "POST") {
       void json(request).then((body) => {
         if (this.handlers[path]) return this.handlers[path](body, response);
-        if (path.endsWith("/plan")) return send({ host: "kvm-a", kind: "", targets: [], volumes: [] });
+        if (path.endsWith("/plan")) {
+          this.previews.push(body);
+          return send({ host: "kvm-a", kind: "", targets: [], volumes: [], ...this.plan(body as CommandRequest) });
+        }
+        if (path === "/v1/commands" && this.isStale(body as CommandRequest)) {
+          response.statusCode = 409;
+          return send({ kind: "plan_changed", message: "the plan has changed" });
+        }
         this.posted.push({ path: request.url ?? "", body, key: request.headers["idempotency-key"] });
         if (path === "/v1/notify/test") return send([{ host: "kvm-a" }, { host: "kvm-b", problem: "connection refused" }]);
         if (!path.startsWith("/v1/commands")) return send({ hosts: ["kvm-a"], missed: [{ host: "kvm-b", problem: "timeout" }] });
@@ -88,6 +99,10 @@ export class StubDaemon {
   });
 
   constructor(private readonly socket: string) {}
+
+  private isStale(request: CommandRequest) {
+    return request.args.confirmed !== this.plan(request).digest;
+  }
 
   /** Answers the next request for a console as a VNC server with a screen of that width. */
   async serveDisplay(width: number) {

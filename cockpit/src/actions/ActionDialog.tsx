@@ -3,8 +3,9 @@ import { useState } from "react";
 import { OptionLabels } from "../widgets/Message";
 import { reader, type Action, type AnyAction } from "./action";
 import { Arguments } from "./Arguments";
-import { Confirm, type Submission } from "./Confirm";
+import { Confirm } from "./Confirm";
 import { Direct } from "./Direct";
+import type { Submission } from "./submission";
 import { Watch } from "./Watch";
 
 interface Props<Kind> {

@@ -1,60 +1,15 @@
 import { Alert, Button } from "@patternfly/react-core";
 import { useMutation, useQuery } from "@tanstack/react-query";
 import { useState } from "react";
-import { ApiError, type Client } from "../api/client";
+import { ApiError } from "../api/client";
 import { useClient } from "../api/session";
-import type { CommandRequest, Schemas } from "../api/types";
+import type { CommandRequest } from "../api/types";
 import { Loaded } from "../widgets/Loaded";
 import type { Action, Value } from "./action";
 import { Input } from "./Input";
 import { Plan } from "./Plan";
 import { Refusal, Step } from "./Step";
-
-/** A command that the daemon has accepted, or its refusal. `guest` tells several apart. */
-export type Submission = { guest: string; id: number } | { guest: string; error: Error };
-
-interface Planned {
-  request: CommandRequest;
-  plan: Schemas["CommandPlan"];
-}
-
-const guestOf = ({ args }: CommandRequest) => ("guest" in args ? (args.guest ?? "") : "");
-
-async function planAll(client: Client, requests: CommandRequest[], signal: AbortSignal) {
-  const planned: Planned[] = [];
-  const refused: { guest: string; error: Error }[] = [];
-  for (const request of requests) {
-    signal.throwIfAborted();
-    await client.post("/v1/commands/plan", request).then(
-      (plan) => planned.push({ request, plan }),
-      (error: unknown) => refused.push({ guest: guestOf(request), error: error as Error }),
-    );
-  }
-  return { planned, refused };
-}
-
-/** Makes a deletion fail if it would now take other volumes than the user has seen. */
-function boundToPlan(request: CommandRequest, confirmed?: string): CommandRequest {
-  if (request.kind === "guest.delete") return { ...request, args: { ...request.args, confirmed } };
-  if (request.kind === "volume.prune") return { ...request, args: { ...request.args, confirmed } };
-  return request;
-}
-
-/** The keys are the same for all attempts: if a response is lost, a second click runs no command twice. */
-async function submitAll(client: Client, planned: Planned[], key: string) {
-  const submitted: Submission[] = [];
-  for (const [i, { request, plan }] of planned.entries()) {
-    const guest = guestOf(request);
-    const confirmed = boundToPlan(request, plan.digest);
-    try {
-      submitted.push({ guest, id: (await client.post("/v1/commands", confirmed, { key: `${key}-${i}` })).id });
-    } catch (error) {
-      if (planned.length === 1 || !(error instanceof ApiError) || !error.answered) throw error;
-      submitted.push({ guest, error });
-    }
-  }
-  return submitted;
-}
+import { planAll, submitAll, type Submission } from "./submission";
 
 interface Props {
   action: Action;
@@ -64,11 +19,30 @@ interface Props {
   close: () => void;
 }
 
-export function Confirm({ action, value, back, next, close }: Props) {
+/** One confirmation. The requests whose plans have changed by the time of their submission get another. */
+interface Round {
+  key: string;
+  requests: CommandRequest[];
+  /** The outcome of the other requests. It is absent in the first round. */
+  earlier?: Submission[];
+}
+
+const newKey = () => crypto.getRandomValues(new Uint32Array(4)).join("-");
+
+function Changed({ accepted }: { accepted: Submission[] }) {
+  return (
+    <Alert variant="warning" role="alert" isInline component="h2" title="The plan has changed">
+      {accepted.length === 0
+        ? "Nothing was done. Review the new plan."
+        : `The command was submitted for ${accepted.map(({ guest }) => guest).join(", ")}. Review the new plan for the others.`}
+    </Alert>
+  );
+}
+
+function Review({ action, value, back, next, close, round, repeat }: Props & { round: Round; repeat: (round: Round) => void }) {
   const client = useClient();
-  const requests = [action.request(value)].flat();
+  const { key, requests, earlier = [] } = round;
   const [typed, setTyped] = useState("");
-  const [key] = useState(() => crypto.getRandomValues(new Uint32Array(4)).join("-"));
   const plans = useQuery({
     queryKey: ["plan", key],
     queryFn: ({ signal }) => planAll(client, requests, signal),
@@ -77,40 +51,70 @@ export function Confirm({ action, value, back, next, close }: Props) {
   const { planned = [], refused = [] } = plans.data ?? {};
   const run = useMutation({
     mutationFn: () => submitAll(client, planned, key),
-    onSuccess: (submitted) => next([...submitted, ...refused]),
+    onSuccess: ({ submitted, stale }) => {
+      const settled = [...earlier, ...submitted, ...refused];
+      if (stale.length === 0) next(settled);
+      else repeat({ key: newKey(), requests: stale, earlier: settled });
+    },
   });
+
+  const accepted = earlier.filter((one) => "id" in one);
+  const isOneOfSeveral = requests.length + earlier.length > 1;
   const destroys = action.destroys?.unless?.(value) ? undefined : action.destroys;
+  const listsLosses = planned.some(({ plan }) => plan.losses?.length);
   const ready = planned.length > 0 && !run.isPending && (!destroys || typed === destroys.name);
+  const isRefused = run.error instanceof ApiError && run.error.answered;
   const buttons = (
     <>
-      <Button type="submit" variant={destroys ? "danger" : "primary"} isDisabled={!ready} isLoading={run.isPending}>
+      <Button
+        type="submit"
+        variant={destroys || listsLosses ? "danger" : "primary"}
+        isDisabled={!ready}
+        isLoading={run.isPending}
+      >
         {action.verb}
       </Button>
-      {action.fields && (
+      {action.fields && accepted.length === 0 && (
         <Button variant="secondary" isDisabled={run.isPending} onClick={back}>
           Back
         </Button>
       )}
-      <Button variant="link" isDisabled={run.isPending} onClick={close}>
-        Cancel
+      <Button
+        variant="link"
+        isDisabled={run.isPending}
+        onClick={accepted.length === 0 ? close : () => next([...earlier, ...refused])}
+      >
+        {accepted.length === 0 ? "Cancel" : "Skip the others"}
       </Button>
     </>
   );
   return (
-    <Step submit={() => run.mutate()} buttons={buttons}>
+    <Step submit={() => ready && run.mutate()} buttons={buttons}>
+      {round.earlier && <Changed accepted={accepted} />}
       {refused.map(({ guest, error }, i) => (
-        <Refusal key={i} title={requests.length > 1 ? `${guest} is skipped` : "The command is refused"} error={error} />
+        <Refusal key={i} title={isOneOfSeveral ? `${guest} is skipped` : "The command is refused"} error={error} />
       ))}
       <Loaded query={plans} what="the plan">
-        {() => planned[0] && <Plan plans={planned.map(({ plan }) => plan)} request={planned[0].request} />}
+        {() => planned.length > 0 && <Plan plans={planned.map(({ plan }) => plan)} />}
       </Loaded>
       {planned.length > 0 && destroys && (
         <>
-          <Alert variant="warning" isInline component="h2" title={destroys.warning} />
+          {!listsLosses && <Alert variant="warning" isInline component="h2" title={destroys.warning} />}
           <Input field={{ name: "confirmation", label: `Type ${destroys.name} to confirm` }} value={typed} set={setTyped} />
         </>
       )}
-      {run.error && <Refusal title="The submission has failed; it is safe to repeat" error={run.error} />}
+      {run.error && (
+        <Refusal
+          title={isRefused ? "The command is refused" : "The submission has failed; it is safe to repeat"}
+          error={run.error}
+        />
+      )}
     </Step>
   );
+}
+
+/** Shows the plans of an action. After the user's confirmation, each command runs as it was shown, or not at all. */
+export function Confirm(props: Props) {
+  const [round, setRound] = useState<Round>(() => ({ key: newKey(), requests: [props.action.request(props.value)].flat() }));
+  return <Review key={round.key} {...props} round={round} repeat={setRound} />;
 }

@@ -1,62 +1,173 @@
-import { Alert } from "@patternfly/react-core";
-import type { CommandRequest, Schemas } from "../api/types";
-import { formatSize } from "../format";
+import { Alert, ExpandableSection, List, ListItem } from "@patternfly/react-core";
+import type { Schemas } from "../api/types";
+import { formatSize, formatTime } from "../format";
 import { Rows } from "../widgets/Listing";
 import { Message } from "../widgets/Message";
 import { Facts } from "../widgets/Section";
+import { Warning } from "../widgets/Warning";
 
 const distinct = (texts: string[]) => [...new Set(texts)];
 
 /** Keeps a host name on one line. */
-const place = (name = "") => <span className={name.includes("/") ? undefined : "nowrap"}>{name}</span>;
+const place = (name = "") => <span className={name.includes("/") ? "message" : "nowrap"}>{name}</span>;
+
+const valueOf = (text?: string) => (text ? <span className="message">{text}</span> : <span className="subtle">none</span>);
+
+const detailOf = (text?: string) => text && <div className="subtle message">{text}</div>;
 
 const effectOf = ({ tier, bytes }: Schemas["PlannedVolume"]) =>
   tier === "delete" ? "deleted" : bytes ? `up to ${formatSize(bytes)} to copy` : tier === "stays" ? "kept" : "nothing to copy";
 
-/** The plans of commands of one type. */
-export function Plan({ plans, request }: { plans: Schemas["CommandPlan"][]; request: CommandRequest }) {
-  const size = "size" in request.args && request.args.size;
-  const wholeCluster = request.kind.startsWith("cluster.");
-  const guests = plans.flatMap((plan) => plan.guests ?? []);
-  const volumes = plans.flatMap((plan) => plan.volumes);
+function Losses({ losses }: { losses: Schemas["PlannedLoss"][] }) {
+  if (losses.length === 0) return null;
+  return (
+    <Alert variant="warning" isInline component="h2" title="This is lost">
+      <List aria-label="losses">
+        {losses.map(({ object, what, detail }, i) => (
+          <ListItem key={i}>
+            <strong>{object}</strong>: {what} {detail && `(${detail})`}
+          </ListItem>
+        ))}
+      </List>
+    </Alert>
+  );
+}
+
+/** Leaves out what the table of guests says. */
+const changesOf = ({ changes, guests = [] }: Schemas["CommandPlan"]) =>
+  changes?.filter(({ object, property }) => property !== "state" || !guests.some(({ guest }) => object === `guest ${guest}`));
+
+function Changes({ changes }: { changes: Schemas["PlannedChange"][] }) {
+  if (changes.length === 0) return null;
+  return (
+    <Rows
+      what="changes"
+      rows={changes}
+      id={(row) => changes.indexOf(row)}
+      columns={{
+        Object: (row) => <span className="message">{row.object}</span>,
+        Property: (row) => <span className="message">{row.property}</span>,
+        From: (row) => valueOf(row.from),
+        To: (row) => (
+          <>
+            {valueOf(row.to)} {detailOf(row.detail)}
+          </>
+        ),
+      }}
+    />
+  );
+}
+
+function Guests({ guests }: { guests: Schemas["PlannedGuest"][] }) {
+  return (
+    <Rows
+      what="affected guests"
+      rows={guests}
+      id={(row) => guests.indexOf(row)}
+      columns={{
+        Guest: (row) => row.guest,
+        From: (row) => place(row.from),
+        To: (row) => place(row.to),
+        Reason: ({ reason, to, hosts = [] }) => (
+          <>
+            <Message text={reason} />
+            {hosts
+              .filter(({ host }) => host !== to)
+              .map((other) => (
+                <div key={other.host} className="subtle">
+                  <Message text={`${other.fit ? "Also possible on" : "Not on"} ${other.host}: ${other.reason}`} />
+                </div>
+              ))}
+          </>
+        ),
+      }}
+    />
+  );
+}
+
+function Volumes({ volumes }: { volumes: Schemas["PlannedVolume"][] }) {
+  if (volumes.length === 0) return null;
+  return (
+    <Rows
+      what="affected volumes"
+      rows={volumes}
+      id={(row) => volumes.indexOf(row)}
+      columns={{
+        Volume: (row) => place(row.volume),
+        Disk: (row) => [row.disk, row.guest].filter(Boolean).join(" of "),
+        To: (row) => place(row.to),
+        Data: effectOf,
+        Reason: (row) => <Message text={row.reason} />,
+      }}
+    />
+  );
+}
+
+function BackupRows({ what, backups }: { what: string; backups: Schemas["PlannedBackup"][] }) {
+  if (backups.length === 0) return null;
+  return (
+    <Rows
+      what={what}
+      rows={backups}
+      id={(row) => backups.indexOf(row)}
+      columns={{
+        Backup: (row) => row.id,
+        Created: (row) => row.created && formatTime(row.created),
+        Policy: (row) => row.policy,
+        Result: (row) => <Message text={row.keep ? ["kept", row.reason].filter(Boolean).join(": ") : "deleted"} />,
+      }}
+    />
+  );
+}
+
+/** The many backups that stay must not bury those that go. */
+function Backups({ backups }: { backups: Schemas["PlannedBackup"][] }) {
+  const deleted = backups.filter(({ keep }) => !keep);
+  const kept = backups.filter(({ keep }) => keep);
+  if (deleted.length === 0 || kept.length === 0) return <BackupRows what="affected backups" backups={backups} />;
+  return (
+    <>
+      <BackupRows what="affected backups" backups={deleted} />
+      <ExpandableSection toggleText={`Backups that are kept: ${kept.length}`}>
+        <BackupRows what="kept backups" backups={kept} />
+      </ExpandableSection>
+    </>
+  );
+}
+
+/** Shows all that the plans of commands of one type say. */
+export function Plan({ plans }: { plans: Schemas["CommandPlan"][] }) {
+  const all = <Entry,>(of: (plan: Schemas["CommandPlan"]) => Entry[] | undefined) => plans.flatMap((plan) => of(plan) ?? []);
+  const kind = plans[0]?.kind ?? "";
+  const wholeCluster = kind.startsWith("cluster.");
+  const guests = all((plan) => plan.guests);
   return (
     <>
       <Facts
         facts={{
-          Command: request.kind,
+          Command: kind,
           "Runs on": distinct(plans.map((plan) => plan.host)).join(", "),
-          Affects: !wholeCluster && distinct(plans.flatMap((plan) => plan.targets)).join(", "),
-          Size: size && formatSize(size),
+          Affects: !wholeCluster && distinct(all((plan) => plan.targets)).join(", "),
         }}
       />
-      {distinct(plans.flatMap((plan) => plan.notes ?? [])).map((note) => (
+      <Losses losses={all((plan) => plan.losses)} />
+      {distinct(all((plan) => plan.warnings).map(({ message }) => message)).map((message) => (
+        <Warning key={message} text={message} />
+      ))}
+      {distinct(all((plan) => plan.notes)).map((note) => (
         <Alert key={note} variant="info" isInline isPlain component="p" title={<Message text={note} />} />
       ))}
-      {(guests.length > 0 || wholeCluster) && (
-        <Rows
-          what="affected guests"
-          rows={guests}
-          id={(row) => guests.indexOf(row)}
-          columns={{
-            Guest: (row) => row.guest,
-            From: (row) => place(row.from),
-            To: (row) => place(row.to),
-            Reason: (row) => <Message text={row.reason} />,
-          }}
-        />
-      )}
-      {volumes.length > 0 && (
-        <Rows
-          what="affected volumes"
-          rows={volumes}
-          id={(row) => volumes.indexOf(row)}
-          columns={{
-            Volume: (row) => row.volume,
-            To: (row) => place(row.to),
-            Data: effectOf,
-            Reason: (row) => <Message text={row.reason} />,
-          }}
-        />
+      <Changes changes={all(changesOf)} />
+      {(guests.length > 0 || wholeCluster) && <Guests guests={guests} />}
+      <Volumes volumes={all((plan) => plan.volumes)} />
+      <Backups backups={all((plan) => plan.backups)} />
+      {plans.map(
+        ({ definition }, i) =>
+          definition && (
+            <ExpandableSection key={i} toggleText="Definition">
+              <pre className="file-name">{definition}</pre>
+            </ExpandableSection>
+          ),
       )}
     </>
   );

@@ -3,8 +3,8 @@ import { useCommands } from "../api/session";
 import { href } from "../route";
 import { CommandProgress, resultOf } from "../widgets/CommandProgress";
 import { Loaded } from "../widgets/Loaded";
-import type { Submission } from "./Confirm";
 import { Refusal, Step } from "./Step";
+import type { Submission } from "./submission";
 
 const alerts = {
   "in progress": { variant: "info", title: "The command continues if you close this dialog" },

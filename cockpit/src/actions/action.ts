@@ -30,7 +30,7 @@ export interface Action {
   title: string;
   explanation?: string;
   fields?: Field[];
-  /** What is lost, and the name that the user must type. */
+  /** The name that the user must type, and what is lost. The losses in a plan take the place of the warning. */
   destroys?: { warning: string; name: string; unless?: (value: Value) => boolean };
   /** Several commands are independent of each other. Throws if a value is invalid. */
   request: (value: Value) => CommandRequest | CommandRequest[];

@@ -81,7 +81,13 @@ export const register = ({ name: guest }: Guest): Action => ({
 export function enableHA({ name: guest, ha, rules }: Guest): Action {
   const fields: Field[] = [
     { name: "priority", label: "Priority", initial: String(ha?.priority ?? 0), help: "Higher priorities restart first." },
-    { name: "apart", label: "Keep-apart group", initial: rules?.apart, optional: true, help: "Its members run on different hosts." },
+    {
+      name: "apart",
+      label: "Keep-apart group",
+      initial: rules?.apart,
+      optional: true,
+      help: "Its members run on different hosts.",
+    },
   ];
   return {
     verb: ha ? "Edit HA" : "Enable HA",

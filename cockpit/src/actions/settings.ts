@@ -9,9 +9,21 @@ type Interface = Schemas["GuestInterface"];
 const set = (args: Schemas["GuestSetArgs"]) => ({ kind: "guest.set" as const, args });
 
 const ruleFields = (rules: Schemas["PlacementRules"] = {}): Field[] => [
-  { name: "hosts", label: "Allowed hosts", initial: rules.hosts?.join(", "), optional: true, help: "Leave it empty to allow all." },
+  {
+    name: "hosts",
+    label: "Allowed hosts",
+    initial: rules.hosts?.join(", "),
+    optional: true,
+    help: "Leave it empty to allow all.",
+  },
   { name: "apart", label: "Keep-apart group", initial: rules.apart, optional: true, help: "Its members run on different hosts." },
-  { name: "together", label: "Keep-together group", initial: rules.together, optional: true, help: "Its members run on one host." },
+  {
+    name: "together",
+    label: "Keep-together group",
+    initial: rules.together,
+    optional: true,
+    help: "Its members run on one host.",
+  },
 ];
 
 export function editSettings({ name: guest, registered, rules }: Guest, now: Settings): Action {
