@@ -68,7 +68,7 @@ func (k guestAttach) Plan(ctx context.Context, a api.AttachArgs) (command.Plan, 
 	}
 	if !a.Live && !a.Config {
 		p.Persistent = true
-		s.warnDefinedElsewhere(ctx)
+		s.warnDefinedElsewhere(ctx, k.Deps)
 	}
 	p.isRunning = s.current.Running()
 	v, err := k.Engine.Lookup(ctx, p.Volume)

@@ -88,7 +88,7 @@ func (k guestDetach) Plan(ctx context.Context, a api.DetachArgs) (command.Plan, 
 		return command.Plan{}, err
 	}
 	if !a.Live && !a.Config {
-		s.warnDefinedElsewhere(ctx)
+		s.warnDefinedElsewhere(ctx, k.Deps)
 	}
 	p.UUID = s.uuid
 	p.isRunning = s.current.Running()

@@ -5,6 +5,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
@@ -148,11 +149,13 @@ func (s subject) affected(live, config bool) (docs []*domain.Domain) {
 }
 
 // warnDefinedElsewhere warns of a change that was meant to last, if the guest is transient here and only other hosts define it.
-func (s subject) warnDefinedElsewhere(ctx context.Context) {
+func (s subject) warnDefinedElsewhere(ctx context.Context, d deps.Deps) {
 	if s.defined != nil {
 		return
 	}
-	for _, c := range s.current.Copies {
+	all, err := d.Lookup().Everywhere(ctx, lookup.Query{UUID: s.uuid})
+	tolerate.Warn(ctx, "look for a definition of the guest on the other hosts", err)
+	for _, c := range all.Copies {
 		if c.Defined {
 			api.Warn(ctx, api.WarnLiveOnly, c.Host, "guest %s is transient where it runs, so its definition on %s is unchanged; "+
 				"to keep the change, repeat the command with --config --host %[2]s", c.Name, c.Host)

@@ -108,7 +108,7 @@ func TestGuestAttachLate(t *testing.T) {
 	r.Slow = true
 	v := r.MustAsk(r.A, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Live: true}).End()
 	require.Equal(t, command.Done, v.Outcome)
-	require.Contains(t, v.Reason, "guest vm1 now uses vg_two/data as disk vdb; warning: the definition of guest vm1 is unchanged")
+	require.Equal(t, "guest vm1 now uses vg_two/data as disk vdb", v.Reason)
 }
 
 // What fails is undone, in the definition as well.

@@ -44,6 +44,7 @@ func TestTemplateAndLinkedClone(t *testing.T) {
 	r.Cloned(true, "vg_san/new-vda")
 	assert.Contains(t, r.Completes(api.KindGuestClone, api.CloneArgs{Guest: "new", Name: "next", Linked: true}), "depends on /dev/vg_san/vm1")
 	for _, name := range []string{"new", "next"} {
+		r.Completes(api.KindGuestUnregister, api.RegisterArgs{Guest: name})
 		require.NoError(t, r.A.Virt.UndefineStopped(ctx, name))
 		r.Rejects(api.KindVolumeTemplate, rig.UndoArgs, "is a backing image of vg_san/"+name+"-vda")
 		r.Completes(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/" + name + "-vda"})

@@ -82,7 +82,7 @@ func TestCloneWithoutARecordStays(t *testing.T) {
 	suite.Ordinary(t)
 	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
 		s.AddGuest(1)
-		_, err := s.Cluster.SAN.AddFault(san.Fault{Kind: san.FaultExit, Tool: "lvcreate", Match: model.TagRecord})
+		_, err := s.Cluster.SAN.AddFault(san.Fault{Kind: san.FaultExit, Tool: "lvcreate", Match: "--addtag " + model.TagShared})
 		require.NoError(t, err)
 
 		c := s.Must(api.KindGuestClone, api.CloneArgs{Guest: "vm1", Name: "clone"})
@@ -135,7 +135,8 @@ func TestRemovalNamesTheGuestsThatItLoses(t *testing.T) {
 	r := reportedDiskOfDownHost(t)
 	r.AddVolume("vg_san", "unrelated", rig.Size)
 	r.AddVolume("vg_san", "orphan", rig.Size)
-	r.Tag("vg_san/orphan", model.NewDisk(cluster.UUID(3), "orphan").Tag())
+	out, err := r.A.Run("lvchange", "--addtag", model.NewDisk(cluster.UUID(3), "orphan").Tag(), "vg_san/orphan")
+	require.NoError(t, err, out)
 	r.Rejects(api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/data"}, "is used by guest other on kvm-b, which is down")
 
 	assert.Contains(t, r.Completes(api.KindHostRemove, api.HostRemoveArgs{Host: "kvm-b"}),
@@ -181,7 +182,6 @@ func TestAttachToATransientGuest(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)
 	r.AddVolume("vg_two", "data", rig.Size)
-	cluster.Define(t, r.A, "vm1", 1, cluster.Disk{Path: "vm1"})
 	require.NoError(t, r.A.Virt.Start(ctx, "vm1"))
 	rig.Undefine(t, r.A)
 

@@ -17,12 +17,7 @@ func (k restorer) newGuest(p plan) membership.NewGuest {
 
 // planCopy decides what a guest that is restored under another name does not inherit. tags are those in the backup.
 func (k restorer) planCopy(ctx context.Context, p *plan, m backupdir.Manifest, tags []string) error {
-	withheld := membership.Withheld{Restart: m.HA != nil}
-	if m.HA != nil {
-		hasHosts := m.HA.Hosts != nil && len(*m.HA.Hosts) > 0
-		hasGroup := m.HA.Apart != nil && *m.HA.Apart != ""
-		withheld.Rules = hasHosts || hasGroup
-	}
+	withheld := membership.Withheld{Restart: m.HA != nil, Rules: !m.Rules().IsZero()}
 	if len(tags) > 0 {
 		isBeside, err := k.originalMayExist(ctx, m)
 		if err != nil {
