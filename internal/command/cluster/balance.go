@@ -9,13 +9,13 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/parallel"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/bulk"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/command/shared/rules"
+	"virtlvm/internal/engine/env"
 )
 
 // balance implements cluster.balance.
@@ -57,7 +57,7 @@ func (k balance) Plan(ctx context.Context, a api.BalanceArgs) (command.Plan, err
 		rulesOf := func(uuid string) placement.Rules { return k.Rules(uuid, func() placement.Layout { return layout }) }
 		moves := placement.Balance(loads, rulesOf, func(uuid, to string) bool { return known[uuid].against[to] == "" })
 		p.Moves = make([]bulk.Move, len(moves)) // one stays empty if the simulation kills the daemon during its check
-		parallel.Do(len(moves), func(i int) {
+		env.Do(env.Few, len(moves), func(i int) {
 			with := rules.Companions(ctx, k.Deps, rulesOf(moves[i].UUID), moves[i].From)
 			p.Moves[i] = k.check(ctx, p, moves[i], with, hosts, known[moves[i].UUID])
 		})

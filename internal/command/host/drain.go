@@ -10,7 +10,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/lazy"
-	"virtlvm/internal/base/parallel"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
@@ -18,6 +17,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/command/shared/rules"
+	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -166,7 +166,7 @@ func (k drain) assign(ctx context.Context, p bulk.Plan, survey placement.Survey,
 			}
 			return
 		}
-		parallel.Do(len(unchecked), func(i int) {
+		env.Do(env.Few, len(unchecked), func(i int) {
 			c := unchecked[i]
 			fit := &survey.Host(c.To).Fits[c.index]
 			before := fit.Problems

@@ -10,7 +10,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/base/parallel"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/departure"
 	"virtlvm/internal/cluster/record/registration"
@@ -18,6 +17,7 @@ import (
 	"virtlvm/internal/command/shared/bulk"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
+	"virtlvm/internal/engine/env"
 )
 
 const (
@@ -90,7 +90,7 @@ func (k evacuate) Tend(ctx context.Context, c command.Command, _ command.Status)
 		return err
 	}
 	if d := p.request(c, b); d != nil && d.Phase != departure.Asked {
-		parallel.Do(len(p.Guests), func(i int) { k.startAgain(ctx, c, p.Guests[i]) })
+		env.Do(env.Few, len(p.Guests), func(i int) { k.startAgain(ctx, c, p.Guests[i]) })
 		return nil
 	}
 	if !k.negotiate(c, p, b) {

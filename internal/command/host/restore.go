@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/parallel"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/bulk"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/command/shared/rules"
+	"virtlvm/internal/engine/env"
 )
 
 // restore implements host.restore on the host that returns to service.
@@ -48,7 +48,7 @@ func (k restore) Plan(ctx context.Context, a api.HostRestoreArgs) (command.Plan,
 	}
 	moves := make([]bulk.Move, len(mark.Guests))
 	layout := k.Members(ctx)
-	parallel.Do(len(moves), func(i int) {
+	env.Do(env.Few, len(moves), func(i int) {
 		g, m := mark.Guests[i], &moves[i]
 		m.Guest, m.UUID = g.Name, g.UUID
 		if err := k.planReturn(ctx, p, g, m, k.Rules(g.UUID, layout)); err != nil {

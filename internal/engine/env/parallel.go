@@ -2,20 +2,29 @@ package env
 
 import "golang.org/x/sync/errgroup"
 
-// maxParallel bounds a fan-out, in which each call may start an ssh process.
-const maxParallel = 64
+const (
+	// Few is the limit for calls that each keep a host busy.
+	Few = 8
+	// many is the limit for calls that mostly wait.
+	many = 64
+)
 
-// Map calls fn concurrently for all items and returns the results in the same order.
-func Map[T, R any](items []T, fn func(T) R) []R {
-	results := make([]R, len(items))
+// Do calls do with 0 to n-1, at most limit at a time.
+func Do(limit, n int, do func(i int)) {
 	var group errgroup.Group
-	group.SetLimit(maxParallel)
-	for i, item := range items {
+	group.SetLimit(limit)
+	for i := range n {
 		group.Go(func() error {
-			results[i] = fn(item)
+			do(i)
 			return nil
 		})
 	}
-	_ = group.Wait() //nolint:errcheck // errors are part of the results
+	_ = group.Wait() //nolint:errcheck // no call returns an error
+}
+
+// Map calls fn concurrently for all items and returns the results in the same order. To ask hosts, use package hosts.
+func Map[T, R any](items []T, fn func(T) R) []R {
+	results := make([]R, len(items))
+	Do(many, len(items), func(i int) { results[i] = fn(items[i]) })
 	return results
 }

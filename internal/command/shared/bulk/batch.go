@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/parallel"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/command/shared/schedule"
+	"virtlvm/internal/engine/env"
 )
 
 // Batch applies an action to several guests, each with a command of its own, which survives failures as any other. An
@@ -136,7 +136,7 @@ func (k Batch) Tend(ctx context.Context, c command.Command, _ command.Status) er
 	if unprepared := k.Start(ctx, c, p); unprepared != nil { // the daemon may have been killed before Start
 		k.scheduler.Refuse(ctx, c, unprepared, due...)
 	} else {
-		k.scheduler.Submit(ctx, c, due, parallel.Few)
+		k.scheduler.Submit(ctx, c, due, env.Few)
 	}
 	return nil
 }

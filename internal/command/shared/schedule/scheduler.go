@@ -5,9 +5,9 @@ import (
 	"errors"
 	"time"
 
-	"virtlvm/internal/base/parallel"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/engine/env"
 )
 
 // Scheduler observes, submits and cancels the tasks of any number of commands. It is safe for concurrent use.
@@ -129,7 +129,7 @@ func (s *Scheduler) pausing(attempt Attempt) bool {
 // Submit submits attempts, with at most atOnce requests under way at a time. It does not wait for their sub-commands. One that is
 // not accepted is Refused in later reports.
 func (s *Scheduler) Submit(ctx context.Context, parent command.Command, attempts []Attempt, atOnce int) {
-	parallel.DoAtMost(atOnce, len(attempts), func(i int) {
+	env.Do(atOnce, len(attempts), func(i int) {
 		if err := s.submit(ctx, parent, attempts[i]); err != nil {
 			s.Refuse(ctx, parent, err, attempts[i])
 		}
