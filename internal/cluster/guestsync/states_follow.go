@@ -12,11 +12,11 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
-	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/peer/hosts"
 )
 
 // stateSubject is a guest whose state this host needs.
@@ -139,7 +139,7 @@ func (s *States) survey(ctx context.Context, subject stateSubject) stateSurvey {
 }
 
 // surveyOf collects the offers of this host and of some others.
-func (s *States) surveyOf(ctx context.Context, subject stateSubject, hosts []string) stateSurvey {
+func (s *States) surveyOf(ctx context.Context, subject stateSubject, names []string) stateSurvey {
 	dom := subject.dom
 	query := offerQuery{UUID: dom.UUID, Name: dom.Name, Digests: map[string]string{}, Starting: subject.starting}
 	for _, location := range subject.locations {
@@ -149,24 +149,16 @@ func (s *States) surveyOf(ctx context.Context, subject stateSubject, hosts []str
 		}
 		query.Digests[location.Name] = piece.Digest
 	}
-	survey := stateSurvey{digests: query.Digests, offers: []stateOffer{s.ownOffer(subject, query)}, silent: map[string]error{}}
+	survey := stateSurvey{digests: query.Digests, offers: []stateOffer{s.ownOffer(subject, query)}}
 
-	type result struct {
-		offer stateOffer
-		err   error
-	}
-	results := env.Map(hosts, func(host string) result {
-		offer, err := s.ask(ctx, host, subject, query)
-		return result{offer, err}
+	offers, missing := hosts.Each(ctx, hosts.Group{Names: names}, func(ctx context.Context, host string) (stateOffer, error) {
+		return s.ask(ctx, host, subject, query)
 	})
-	for i, result := range results {
-		if result.err != nil {
-			survey.silent[hosts[i]] = result.err
-			continue
-		}
-		survey.offers = append(survey.offers, result.offer)
-		if result.offer.Running {
-			survey.runsOn = hosts[i]
+	survey.silent = missing.ByHost()
+	for _, offer := range offers {
+		survey.offers = append(survey.offers, offer.Value)
+		if offer.Value.Running {
+			survey.runsOn = offer.Host
 		}
 	}
 	return survey

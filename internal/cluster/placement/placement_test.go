@@ -11,7 +11,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/peer"
 )
 
 func TestMark(t *testing.T) {
@@ -46,8 +45,6 @@ type freeMemory map[string]int64
 
 func (p freeMemory) Call(_ context.Context, host, _ string, _, out any) error {
 	switch host {
-	case "old":
-		return &peer.RemoteError{Err: api.NewError(api.KindNotFound, "no such route")}
 	case "silent":
 		return api.NewError(api.KindUnreachable, "timed out")
 	}
@@ -56,15 +53,15 @@ func (p freeMemory) Call(_ context.Context, host, _ string, _, out any) error {
 }
 
 func TestChoose(t *testing.T) {
-	s := Local{}.Survey(t.Context(), freeMemory{"a": 4, "b": 5}, []string{"a", "b", "old", "silent"}, Guest{}, Guest{})
+	s := Local{}.Survey(t.Context(), freeMemory{"a": 4, "b": 5}, []string{"a", "b", "silent"}, Guest{}, Guest{})
 	assert.Equal(t, "b", s.Choose(0, Rules{}).Host)
-	assert.Equal(t, "a", s.Choose(0, Rules{Member: Member{PlacementRules: api.PlacementRules{Hosts: []string{"a", "old"}}}}).Host)
+	assert.Equal(t, "a", s.Choose(0, Rules{Member: Member{PlacementRules: api.PlacementRules{Hosts: []string{"a", "silent"}}}}).Host)
 	s.Promise(0, "b")
 	assert.Equal(t, "a", s.Choose(1, Rules{}).Host)
 	s.Promise(0, "a")
 	none := s.Choose(1, Rules{})
 	assert.Empty(t, none.Host)
-	assert.Regexp(t, `^a \(not enough memory.*b \(not enough memory.*old \(.*too old.*silent \(.*unknown: timed out\)$`, none.String())
+	assert.Regexp(t, `^a \(not enough memory.*b \(not enough memory.*silent \(.*unknown: timed out\)$`, none.String())
 }
 
 func TestChoosePrefersAHostWithUplink(t *testing.T) {

@@ -47,10 +47,10 @@ func TestOpenPorts(t *testing.T) {
 	l := loopback{}
 	l.add("b", false)
 	l.add("c", true)
-	r := l.add("a", false).Test(t.Context(), []string{"a", "b", "c", "old"})
+	r := l.add("a", false).Test(t.Context(), []string{"a", "b", "c", "other"})
 	assert.Empty(t, r.Blocked)
 	require.Len(t, r.Untested, 1)
-	assert.ErrorContains(t, r.Untested["old"], "too old")
+	assert.ErrorContains(t, r.Untested["other"], "no such route")
 }
 
 func TestReceivingHostKeepsItsLowestPortFree(t *testing.T) {

@@ -14,12 +14,6 @@ import (
 	"virtlvm/internal/san/vgmeta"
 )
 
-// missingRoute is how a peer of an older release refuses the call.
-type missingRoute struct{}
-
-func (missingRoute) Error() string { return "unknown route" }
-func (missingRoute) Answered()     {}
-
 func TestChoiceAndFreshness(t *testing.T) {
 	for name, c := range map[string]struct {
 		prepare                  func(*world)
@@ -39,10 +33,6 @@ func TestChoiceAndFreshness(t *testing.T) {
 		},
 		"a host is down": {
 			func(w *world) { w.c.down = errors.New("no route") }, "kvm-a 10", api.CopyUncertain, "kvm-c may have a newer copy",
-		},
-		"an older release": {
-			func(w *world) { w.c.down = api.WrapError(api.KindNotFound, "unknown route", missingRoute{}) },
-			"kvm-a 10", api.CopyUncertain, "virtlvm on kvm-c is too old",
 		},
 		"backups are off": {func(w *world) { w.b.backupsOff = true }, "kvm-a 10", api.CopyUncertain, "kvm-b keeps no backup"},
 		"a truncated backup": {

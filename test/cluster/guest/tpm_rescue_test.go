@@ -39,7 +39,7 @@ func TestOfflineMigrationNeedsTheHostsOfTheGuestsVG(t *testing.T) {
 		_, err := r.B.Run("vgchange", "--lockstop", vg)
 		require.NoError(t, err)
 	}
-	require.ErrorContains(t, fakevirt.Migrate(ctx, r.A.Virt, r.B.Virt, "vm1", options), "cannot read its TPM state on an unidentified host")
+	require.ErrorContains(t, fakevirt.Migrate(ctx, r.A.Virt, r.B.Virt, "vm1", options), "cannot read the leases of vg_san")
 	assert.Equal(t, "seed", cluster.HostFile(r.A, rig.ColdTPM))
 
 	require.NoError(t, r.B.LVM.LockStart("vg_san"))

@@ -223,11 +223,9 @@ func TestMoveDeviceBarsStartsDuringTheSwitch(t *testing.T) {
 	})
 }
 
-func TestMoveDeviceNeedsTheAnswersOfAllHosts(t *testing.T) {
+func TestOfflineMoveOfADeviceNeedsTheAnswersOfAllHosts(t *testing.T) {
 	suite.Ordinary(t)
-	eachDeviceMove(t, func(t *testing.T, running bool) {
-		m := newDeviceMove(rig.New(t), running)
-		m.B.Release.Set(cluster.RefusedRelease)
-		m.Rejects(api.KindGuestMove, m.args, "upgrade virtlvm on kvm-b")
-	})
+	m := newDeviceMove(rig.New(t), false)
+	m.B.Release.Set(cluster.RefusedRelease)
+	m.Rejects(api.KindGuestMove, m.args, "upgrade virtlvm on kvm-b")
 }
