@@ -152,6 +152,30 @@ func TestGuestsGoToTheHostsOfTheirPlans(t *testing.T) {
 	})
 }
 
+func TestPlansForTheWholeCluster(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		for i, name := range []string{"vm1", "vm2"} {
+			s.AddGuest(i + 1)
+			s.Must(api.KindGuestRegister, api.RegisterArgs{Guest: name})
+			s.Must(api.KindGuestStart, api.StartArgs{Guest: name, On: "kvm-a"})
+			s.Must(api.KindGuestSet, map[string]any{"guest": name, "apart": "web"})
+		}
+		plan := mustPlan(s, "kvm-a", api.KindClusterBalance, api.BalanceArgs{})
+		assert.Equal(t, "running on kvm-a -> running on kvm-b", changesOf(plan)[api.PropertyState])
+		mustConfirm(s, "kvm-a", api.KindClusterBalance, api.BalanceArgs{}, plan)
+
+		s.Must(api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm1", Dir: s.Dir})
+		s.Must(api.KindGuestStop, api.StopArgs{Guest: "vm1", Force: true})
+		s.Must(api.KindGuestDelete, api.GuestDeleteArgs{Guest: "vm1"})
+		restore := api.ClusterRestoreArgs{From: s.Dir, Guests: []string{"vm1"}}
+		plan = mustPlan(s, "kvm-a", api.KindClusterRestore, restore)
+		assert.Contains(t, changesOf(plan)["content"], "backup ")
+		s.After(90 * time.Second)
+		mustConfirm(s, "kvm-a", api.KindClusterRestore, restore, plan)
+	})
+}
+
 func TestOriginBindsThePlanOfThePreviousRelease(t *testing.T) {
 	suite.Ordinary(t)
 	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {

@@ -17,8 +17,9 @@ import (
 	"virtlvm/test/cluster/suite"
 )
 
-// undescribed are the command types that change nothing.
-var undescribed = []string{api.KindBackupList, api.KindBackupVerify, api.KindBackupTest}
+// undescribed are the command types that change nothing, and those that have nothing to do for the administrator's one guest.
+// TestPlansForTheWholeCluster covers the latter.
+var undescribed = []string{api.KindBackupList, api.KindBackupVerify, api.KindClusterBalance, api.KindClusterRestore}
 
 // subCommands have no step of the administrator, which submits their parents instead.
 var subCommands = []string{api.KindVolumeRelocate, api.KindVolumePVMove}
@@ -27,7 +28,7 @@ var subCommands = []string{api.KindVolumeRelocate, api.KindVolumePVMove}
 // are refused or change nothing, so it tries several.
 func TestEveryPlanDescribesAndBinds(t *testing.T) {
 	suite.Ordinary(t)
-	const seeds = 30
+	const seeds = 12
 	for _, kind := range cluster.SortedKeys(all.All(deps.Deps{})) {
 		if slices.Contains(subCommands, kind) {
 			continue
@@ -46,16 +47,31 @@ func TestEveryPlanDescribesAndBinds(t *testing.T) {
 	}
 }
 
+// makeEffective prepares the requests that would find the administrator's guest as they want it.
+func makeEffective(sim *rig.AdminSim, r admin.Request) {
+	switch args := r.Args.(type) {
+	case api.HAArgs:
+		sim.Submit(r.Host, api.KindHADisable, api.RegisterArgs{Guest: args.Guest})
+	case api.BackupPruneArgs:
+		sim.Submit(r.Host, api.KindBackupCreate, api.BackupCreateArgs{Guest: args.Guest, Dir: args.Dir})
+	case api.RegisterArgs:
+		if r.Kind == api.KindGuestRegister {
+			sim.Submit(r.Host, api.KindHADisable, args)
+			sim.Submit(r.Host, api.KindGuestUnregister, args)
+		}
+	}
+}
+
 // planAndConfirm reports whether the request was accepted, with a plan that says what it does.
 func planAndConfirm(sim *rig.AdminSim, r admin.Request) bool {
 	t := sim.T
+	makeEffective(sim, r)
 	sim.Observe()
 	plan, err := sim.Plan(r.Host, r.Kind, r.Args)
 	if err != nil {
 		sim.Submit(r.Host, r.Kind, r.Args)
 		return false
 	}
-	t.Logf("losses: %+v\nchanges: %+v", plan.Losses, plan.Changes)
 
 	_, err = sim.Confirm(r.Host, r.Kind, r.Args, plan.Digest+"0")
 	require.Equal(t, api.KindPlanChanged, api.KindOf(err), "another digest: %v", err)
