@@ -149,7 +149,9 @@ func (k drain) assign(ctx context.Context, p bulk.Plan, survey placement.Survey,
 		layout := lazy.Value(func() placement.Layout { return members().Clone() })
 		var requests []placement.Request
 		for _, c := range all {
-			requests = append(requests, placement.Request{Index: c.index, Rules: k.Rules(c.UUID, layout), Try: true})
+			request := placement.Request{Index: c.index, Rules: k.Rules(c.UUID, layout), Try: true}
+			request.Preferred = command.ShownHost(ctx, c.Guest)
+			requests = append(requests, request)
 		}
 		var unchecked []*candidate
 		for i, choice := range survey.ChooseAll(requests) {

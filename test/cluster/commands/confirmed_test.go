@@ -2,6 +2,7 @@ package commands
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -149,6 +150,24 @@ func TestGuestsGoToTheHostsOfTheirPlans(t *testing.T) {
 			c := mustConfirm(s, "kvm-a", api.KindGuestStart, api.StartArgs{Guest: placed[i].Guest}, plans[i])
 			assert.Equal(t, placed[i].To, c.Executor)
 		}
+	})
+}
+
+func TestDrainKeepsItsConfirmedDestinations(t *testing.T) {
+	suite.Ordinary(t)
+	synctest.Test(t, func(t *testing.T) {
+		s := &rig.BackupSim{AdminSim: rig.NewAdminSim(t, []string{"kvm-a", "kvm-b", "kvm-c"})}
+		s.AddGuest(1)
+		s.Must(api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-a"})
+		s.SetMemory(s.Cluster.Hosts["kvm-b"], 1000)
+		s.SetMemory(s.Cluster.Hosts["kvm-c"], 999)
+		drain := api.DrainArgs{Host: "kvm-a"}
+		plan := mustPlan(s, "kvm-b", api.KindHostDrain, drain)
+		require.Equal(t, "kvm-b", plan.Guests[0].To)
+
+		s.SetMemory(s.Cluster.Hosts["kvm-c"], 1001)
+		mustConfirm(s, "kvm-b", api.KindHostDrain, drain, plan)
+		assert.Equal(t, "kvm-b", s.RunningHost().Name)
 	})
 }
 
