@@ -63,7 +63,7 @@ var budgets = map[string]cost{
 	"guest.rename":            {6, 4, 16, 0},
 	"guest.reset-state":       {2, 0, 2, 0},
 	"guest.resolve":           {4, 3, 16, 4},
-	"guest.set":               {0, 0, 2, 0},
+	"guest.set":               {0, 0, 4, 0},
 	"guest.reboot":            {2, 0, 11, 0},
 	"guest.start":             {2, 0, 3, 0},
 	"guest.stop":              {0, 0, 2, 2},

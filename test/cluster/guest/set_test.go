@@ -140,7 +140,8 @@ func TestEditsAreRefusedWhileAnotherHostHoldsTheRecord(t *testing.T) {
 			{api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb"}},
 		}
 		for _, edit := range edits {
-			before, w := s.DefinitionOf(s.A, "vm1"), activation.Work{Key: "kvm-b-99"}
+			before := s.DefinitionOf(s.A, "vm1")
+			w := activation.Work{Key: "holder"} // the hold of an unknown command would be released while the edit waits
 			_, err := s.B.Engine().Acquire(ctx, w, "vg_san/"+model.RecordLV(cluster.UUID(1)), model.RoleMirror)
 			require.NoError(t, err)
 			refused := s.Submit("kvm-a", edit.kind, edit.args)

@@ -198,6 +198,8 @@ func withDisk(t *testing.T, test func(t *testing.T, s *rig.BackupSim, size func(
 		t.Run(name, func(t *testing.T) {
 			rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
 				s.Must(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/disk", Size: 16 * oneMiB, Thin: thin})
+				_, err := s.A.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/disk"}, "operator") // so that any host can resize it
+				require.NoError(t, err)
 				test(t, s, func() int64 {
 					engine := s.B.Node().Deps().Engine
 					volume, err := engine.Lookup(ctx, "vg_san/disk")
@@ -235,9 +237,8 @@ func TestResizeAppliesToTheSizeUnderTheLock(t *testing.T) {
 		assert.Equal(t, command.Done, verdict.Outcome, verdict.Reason)
 		assert.EqualValues(t, 40, size())
 
-		shrink.Size = 40 * oneMiB
-		s.Rejects(api.KindVolumeResize, shrink, "cannot shrink vg_san/disk by 40.00 MiB: its size is 40.00 MiB")
-		shrink.Size = 4 * oneMiB
+		all := api.ResizeArgs{Volume: "vg_san/disk", Size: 40 * oneMiB, Subtract: true, Shrink: true}
+		s.Rejects(api.KindVolumeResize, all, "cannot shrink vg_san/disk by 40.00 MiB: its size is 40.00 MiB")
 		s.Rejects(api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/disk", Size: oneMiB, Subtract: true}, "subtract requires shrink")
 	})
 }
@@ -245,8 +246,8 @@ func TestResizeAppliesToTheSizeUnderTheLock(t *testing.T) {
 func TestSimultaneousExtensionsAddUp(t *testing.T) {
 	suite.Ordinary(t)
 	withDisk(t, func(t *testing.T, s *rig.BackupSim, size func() int64) {
-		allAtOnce(s, 2, api.KindVolumeResize, func(int) any { return api.ResizeArgs{Volume: "vg_san/disk", Size: 4 * oneMiB, Add: true} })
-		assert.EqualValues(t, 24, size())
+		allAtOnce(s, 6, api.KindVolumeResize, func(int) any { return api.ResizeArgs{Volume: "vg_san/disk", Size: 4 * oneMiB, Add: true} })
+		assert.EqualValues(t, 40, size())
 	})
 }
 
