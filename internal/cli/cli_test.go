@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 )
 
 func TestReorder(t *testing.T) {
@@ -77,13 +78,14 @@ func TestNeedsAttention(t *testing.T) {
 		"database":     func(s *api.Status) { s.Database = "corrupt" },
 		"locks":        func(s *api.Status) { s.Lockd = "lvmlockd is not running" },
 		"pending":      func(s *api.Status) { s.Pending = []api.Unwanted{{}} },
-		"problem":      func(s *api.Status) { s.Problems = []string{"x"} },
+		"problem":      func(s *api.Status) { s.Alarms = []api.Alarm{{Title: "x"}} },
 		"broken spool": func(s *api.Status) { s.Spool.Broken = 1 },
 		"stuck group":  func(s *api.Status) { s.VGs = []api.VG{{Stuck: "lvchange"}} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := good
 			spoil(&s)
+			s.Alarms = append(alarm.OfFields(s), s.Alarms...) // as the daemon does
 			assert.True(t, needsAttention(s))
 		})
 	}

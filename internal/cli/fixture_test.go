@@ -39,7 +39,10 @@ func newFakeCluster(t *testing.T) *fakeCluster {
 	drive := api.GuestDrive{Target: "vda", Device: "disk", Source: volume.Name, Size: volume.Size}
 	done := api.Command{ID: 7, State: "COMPLETED", Created: noon, Finished: noon, Outcome: long}
 	f := &fakeCluster{responses: map[string]any{
-		api.RouteStatus:  api.Status{VGs: []api.VG{{Name: "vg", UUID: vgUUID, InScope: true}, {Name: "root"}}, Problems: []string{long}},
+		api.RouteStatus: api.Status{
+			VGs:    []api.VG{{Name: "vg", UUID: vgUUID, InScope: true}, {Name: "root"}},
+			Alarms: []api.Alarm{{Kind: "problem", Title: long}},
+		},
 		api.RoutePeers:   api.Peers{Host: "kvm-a", Peers: []api.Peer{{Name: "kvm-b"}}},
 		api.RouteHosts:   []api.Host{{Name: "kvm-a", HostID: 1, Self: true}, {Name: "kvm-b", HostID: 2, Problem: long}},
 		api.RouteVolume:  volume,

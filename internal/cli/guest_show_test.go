@@ -13,10 +13,10 @@ func TestGuestShowAnswersWhatProtectsAGuest(t *testing.T) {
 	f := newFakeCluster(t)
 	f.respond(api.RouteGuests, []api.Guest{{Name: "vm1", UUID: vm1UUID}})
 	for _, route := range []string{api.RouteClusterGuests, api.RouteSnapshots, api.RouteBackups} {
-		f.respond(route, api.NewError(api.KindNotFound, "unknown route"))
+		f.respond(route, api.NewError(api.KindUnreachable, "no answer"))
 	}
 	for _, part := range []string{"HA", "snapshots", "backup"} {
-		assert.Regexp(t, part+`: +unknown`, succeed(t, "guest show vm1"), "the daemon lacks the route")
+		assert.Regexp(t, part+`: +unknown`, succeed(t, "guest show vm1"), "the query has failed")
 	}
 
 	taken := time.Date(2026, 1, 2, 3, 4, 5, 0, time.Local)

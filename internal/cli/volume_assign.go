@@ -34,6 +34,9 @@ func (p *program) volumeAssignCommand() *cli.Command {
 }
 
 func (p *program) diskIdentity(d api.DiskIdentity) {
+	if d.ID == "" {
+		return
+	}
 	p.field("disk", d.ID)
 	p.field("owner", d.Owner)
 	if d.Assigned {

@@ -50,7 +50,7 @@ func (p *planner) planPeers(ctx context.Context) error {
 			continue
 		}
 		p.add("Exchange peer keys with "+name, func(ctx context.Context) error {
-			// A peer that runs an older version must not block the others. The final check tests each connection.
+			// A peer that fails must not block the others. The final check tests each connection.
 			if err := p.exchangeWith(ctx, name); err != nil && ctx.Err() == nil {
 				p.Log(fmt.Sprintf("Warning: cannot exchange keys with %s: %v. Run setup again when this is corrected, or use 'virtlvm peer authorize'.", name, err))
 			}

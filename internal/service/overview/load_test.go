@@ -15,7 +15,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/peer"
 )
 
 func TestHostCountersCountEachTransferOnce(t *testing.T) {
@@ -73,7 +72,7 @@ func (p *loadPeers) Call(ctx context.Context, host, _ string, _, out any) error 
 	p.asked.Store(host, time.Now())
 	switch host {
 	case "old":
-		return &peer.RemoteError{Err: api.NewError(api.KindNotFound, "unknown route")}
+		return api.Version{}.CheckRelease(host)
 	case "well":
 		*out.(*api.HostLoad) = api.HostLoad{CPUs: 8}
 		return nil
@@ -100,7 +99,7 @@ func TestLoadLeavesGapsForHostsThatDoNotAnswer(t *testing.T) {
 		assert.Equal(t, loadTimeout, time.Since(began))
 		require.Len(t, all, 5)
 		assert.Equal(t, api.HostLoad{Host: "dead", Problem: "context deadline exceeded"}, all[0])
-		assert.Equal(t, api.HostLoad{Host: "old", Problem: "virtlvm on old is too old: it lacks the feature guest-settings; upgrade it"}, all[2])
+		assert.Equal(t, api.HostLoad{Host: "old", Problem: api.Version{}.CheckRelease("old").Error()}, all[2])
 		assert.Equal(t, api.HostLoad{Host: "well", CPUs: 8}, all[4])
 		asked, _ := peers.asked.Load("well")
 		assert.Equal(t, began, asked)

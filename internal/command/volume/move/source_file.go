@@ -8,7 +8,7 @@ import (
 )
 
 // A file has neither a lease nor tags, so a move renames its source file. That stops every host from starting a guest
-// with it, including one that is down or runs an older release. The state of a destination file is derived from the
+// with it, including one that is down. The state of a destination file is derived from the
 // source, the guest and the executor's receipts; see dest_file.go. Otherwise the move follows live.go or offline.go.
 //
 // Steps:
