@@ -224,7 +224,8 @@ func TestPruneRemovesOnlyWhatItsPlanHasListed(t *testing.T) {
 	require.NoError(t, err)
 	s.Add(t, 1)
 
-	result, err := s.Prune(t.Context(), backupdir.Retention{Keep: 2, Latest: planned[2]}, backupdir.Reader{}, time.Now())
+	reader := backupdir.Reader{FS: s.FS, Secrets: s, Progress: io.Discard}
+	result, err := s.Prune(t.Context(), backupdir.Retention{Keep: 2, Latest: planned[2]}, reader, time.Now())
 	require.NoError(t, err)
 	assert.Equal(t, 1, result.Removed)
 	assert.Len(t, intact(t, s), 3)

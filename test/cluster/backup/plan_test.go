@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
 )
@@ -18,21 +17,19 @@ import (
 // shownPlan is a plan of kvm-a, which a test can confirm later.
 type shownPlan struct {
 	api.CommandPlan
-	s       *rig.BackupSim
-	request api.CommandRequest
+	s    *rig.BackupSim
+	args any
 }
 
 // showPlan also requires that the digest does not change by itself.
 func showPlan(s *rig.BackupSim, kind string, args any) shownPlan {
 	s.T.Helper()
-	request := command.NewRequest(kind, "", args)
-	request.Cause = "operator uid 0"
-	plan, err := s.A.Node().Commands().Preview(ctx, request)
+	plan, err := s.Plan("kvm-a", kind, args)
 	require.NoError(s.T, err)
-	again, err := s.A.Node().Commands().Preview(ctx, request)
+	again, err := s.Plan("kvm-a", kind, args)
 	require.NoError(s.T, err)
 	require.Equal(s.T, plan.Digest, again.Digest, kind)
-	return shownPlan{plan, s, request}
+	return shownPlan{plan, s, args}
 }
 
 func (p shownPlan) losses() (all []string) {
@@ -52,9 +49,11 @@ func (p shownPlan) changes() (all []string) {
 // confirm returns the error of the command, or "".
 func (p shownPlan) confirm() string {
 	p.s.T.Helper()
-	bound, err := p.request.Confirm(p.Digest)
-	require.NoError(p.s.T, err)
-	return p.s.Submit("kvm-a", bound.Kind, bound.Args).Error
+	c, err := p.s.Confirm("kvm-a", p.Kind, p.args, p.Digest)
+	if err != nil {
+		return err.Error()
+	}
+	return c.Error
 }
 
 const planChanged = "has changed since it was confirmed"
