@@ -44,7 +44,8 @@ func placementType() types.ObjectType { return placementAttribute().GetType().(t
 // rules returns those of the attribute placement.
 func (m guest) rules() api.PlacementRules {
 	p := fields[placementRules](m.Placement)
-	return api.PlacementRules{Hosts: api.SortedSet(elements[string](p.Hosts)), Apart: p.Apart.ValueString(), Together: p.Together.ValueString()}
+	hosts := api.SortedSet(elements[string](p.Hosts))
+	return api.PlacementRules{Hosts: hosts, Apart: p.Apart.ValueString(), Together: p.Together.ValueString()}
 }
 
 // readPlacement leaves the attribute null if it was, because the rules then belong to ha or to the administrator.

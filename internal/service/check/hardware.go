@@ -23,7 +23,7 @@ func checkTies(f *Facts) Result {
 	}
 	var found findings
 	for _, warning := range t.Warnings {
-		found.warn("restrict the guest with 'virtlvm ha enable --hosts', or change its hardware with 'virsh edit'; "+model, "%s", warning)
+		found.warn("restrict the guest with 'virtlvm guest set --hosts', or change its hardware with 'virsh edit'; "+model, "%s", warning)
 	}
 	for _, difference := range t.Differences {
 		found.warn("stop and start guests to move them between such hosts; see 'virtlvm host drain --plan'", "%s", difference)

@@ -270,7 +270,7 @@ func All() []Check {
 			"guests.hardware", groupGuests, "guests tied to hosts",
 			"WARN: a host lacks the CPU features, machine type, firmware or host devices of a guest, or a guest takes its host's CPU " +
 				"and the hosts' CPUs differ. The result names the common CPU model.",
-			"Give the guest the common CPU model or an older machine type, or restrict it with `virtlvm ha enable --hosts`.", checkTies,
+			"Give the guest the common CPU model or an older machine type, or restrict it with `virtlvm guest set --hosts`.", checkTies,
 		}, {
 			"volumes.dm_without_lock", groupVolumes, "active volumes without a lock",
 			"Another host can write to the volume at the same time.",
