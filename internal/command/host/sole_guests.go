@@ -101,7 +101,8 @@ func (k remove) warnSoleGuests(ctx context.Context, host string) {
 			continue
 		}
 		api.Warn(ctx, api.WarnState, host, "guest %s is lost with %s, which alone defines it, but its volumes stay: %s; "+
-			"to keep it, start that host and run 'virtlvm guest register %[4]s' before the removal, or build it again with "+
-			"'virtlvm guest create %[4]s --image VOLUME'", guest.Name, host, strings.Join(guest.Volumes, ", "), name)
+			"to keep it, start that host and run 'virtlvm guest register %[4]s' before the removal, or build it again from its system disk with "+
+			"'virtlvm volume template VOLUME' and 'virtlvm guest create %[4]s --image VOLUME'",
+			guest.Name, host, strings.Join(guest.Volumes, ", "), name)
 	}
 }

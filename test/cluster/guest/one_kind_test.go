@@ -145,6 +145,7 @@ func TestRemovalNamesTheGuestsThatItLoses(t *testing.T) {
 	assert.Equal(t, "disk of guest "+cluster.UUID(3)+", which no host defines", gainOf(r, "vg_san/orphan"))
 	assert.Equal(t, "unattached volume", gainOf(r, "vg_san/unrelated"))
 
+	r.Completes(api.KindVolumeTemplate, api.TemplateArgs{Volume: "vg_san/data"})
 	r.Completes(api.KindGuestCreate, api.GuestCreateArgs{Name: "other", Image: "vg_san/data", VG: "vg_san", Memory: 48 << 20})
 }
 
