@@ -1160,6 +1160,9 @@ components:
         config:
           description: change only the definition
           type: boolean
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         guest:
           description: name
           type: string
@@ -1185,7 +1188,7 @@ components:
       required: [kind, severity, title]
       properties:
         causes:
-          description: The affected objects, such as guests, by the stable name of each cause. Releases before 0.3.0 omit it.
+          description: The affected objects, such as guests, by the stable name of each cause.
           type: object
           additionalProperties:
             type: array
@@ -1205,7 +1208,7 @@ components:
           type: array
           items: {type: string}
         key:
-          description: Identifies the condition for as long as it lasts, such as "host/host2". Releases before 0.2.0 omit it.
+          description: Identifies the condition for as long as it lasts, such as "host/host2".
           type: string
         kind:
           description: such as "break-glass", "pending", "problem", "host", "guest", "network" or "check"
@@ -1229,6 +1232,9 @@ components:
       required: [volume]
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         guest:
           description: name of the owner
           type: string
@@ -1271,8 +1277,11 @@ components:
           description: 'CDROM inserts the volume into a CD drive: Target, or the first empty one. A Target that is a CD drive implies it.'
           type: boolean
         config:
-          description: change the definition; the default if the guest is shut off
+          description: change the definition; alone, not the running guest
           type: boolean
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         format:
           description: one of "raw", "qcow2"; by default the recorded format
           type: string
@@ -1281,10 +1290,10 @@ components:
           description: name
           type: string
         live:
-          description: change the running guest; the default if it is running
+          description: change the running guest; alone, only until it stops
           type: boolean
         persistent:
-          description: Persistent changes the definition, and also the guest if it is running.
+          description: Persistent changes the definition, and also the guest if it is running. It is the default, unless the guest is transient.
           type: boolean
         read_only:
           type: boolean
@@ -1423,6 +1432,9 @@ components:
           description: MiB/s to the remote; 0 for no limit
           type: integer
           format: int64
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         dir:
           description: absolute path of the backup directory
           type: string
@@ -1446,6 +1458,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/BackupCopyArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -1529,8 +1545,11 @@ components:
           description: Compare compares each whole disk with the previous backup, stores what its dirty bitmap has missed, and then raises an alarm.
           type: boolean
         compress:
-          description: Compress writes zstd clusters, except for encrypted disks. No host may have a release before 0.5.0.
+          description: Compress writes zstd clusters, except for encrypted disks.
           type: boolean
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         dir:
           description: absolute path of the backup directory on the guest's host
           type: string
@@ -1555,6 +1574,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/BackupCreateArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -1578,6 +1601,9 @@ components:
         backup:
           description: ID
           type: string
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         dependents:
           description: Dependents also removes the increments that are based on it.
           type: boolean
@@ -1595,6 +1621,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/BackupDeleteArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -1668,6 +1698,9 @@ components:
       required: [guest, disks]
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         disks:
           description: targets, such as "vdb"
           type: array
@@ -1686,6 +1719,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/BackupExcludeArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -1726,6 +1763,9 @@ components:
       required: [dir]
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         dir:
           description: absolute path of the backup directory; if empty, all known ones or the remote
           type: string
@@ -1744,6 +1784,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/BackupListArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -1860,6 +1904,9 @@ components:
       required: [name]
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         name:
           type: string
     BackupPolicyDeleteRequest:
@@ -1871,6 +1918,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/BackupPolicyDeleteArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -1891,6 +1942,9 @@ components:
       required: [name]
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         guests:
           description: names; all of the policy by default
           type: array
@@ -1906,6 +1960,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/BackupPolicyRunArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -1954,6 +2012,9 @@ components:
         compress:
           description: for a new policy, true by default if all hosts support it
           type: boolean
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         copy_bandwidth:
           description: MiB/s for each upload; 0 for the policy's bandwidth
           type: integer
@@ -2029,6 +2090,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/BackupPolicySetArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -2053,6 +2118,9 @@ components:
           description: MiB/s to and from the directory; 0 for no limit
           type: integer
           format: int64
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         dir:
           description: absolute path of the backup directory
           type: string
@@ -2104,6 +2172,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/BackupPruneArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -2157,6 +2229,9 @@ components:
       required: [remote]
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         remote:
           description: as for backup.copy
           type: string
@@ -2175,6 +2250,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/BackupRemoteAcceptArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -2225,6 +2304,9 @@ components:
           description: MiB/s to and from the directory; 0 for no limit
           type: integer
           format: int64
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         dir:
           description: absolute path of the backup directory; if empty, a known one or the remote
           type: string
@@ -2276,6 +2358,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/BackupRestoreArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -2312,9 +2398,8 @@ components:
           type: string
         not_inherited:
           description: NotInherited names, in words, the tags and settings of the original that a copy does not get.
-          items:
-            type: string
           type: array
+          items: {type: string}
         registered:
           description: Registered is set if every host defines the guest. Otherwise a warning says why a new guest is not registered.
           type: boolean
@@ -2389,6 +2474,9 @@ components:
         backup:
           description: ID; the latest by default
           type: string
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         dir:
           description: by default, that of the guest's policy or of this host's manual backups
           type: string
@@ -2407,6 +2495,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/BackupTestArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -2443,6 +2535,9 @@ components:
       required: [guest]
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         guest:
           type: string
     BackupUndoRequest:
@@ -2454,6 +2549,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/BackupUndoArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -2504,6 +2603,9 @@ components:
           description: MiB/s to and from the directory; 0 for no limit
           type: integer
           format: int64
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         dir:
           description: absolute path of the backup directory; if empty, all known ones or the remote
           type: string
@@ -2522,6 +2624,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/BackupVerifyArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -2546,7 +2652,7 @@ components:
           type: integer
           format: int64
     BalanceArgs:
-      description: BalanceArgs separates the members of keep-apart groups and evens out the memory of the hosts.
+      description: BalanceArgs mends broken placement rules and evens out the memory of the hosts.
       type: object
       additionalProperties: false
       properties:
@@ -2557,6 +2663,9 @@ components:
           description: MiB/s for each migration and each disk; unlimited by default.
           type: integer
           format: int64
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         max_downtime_ms:
           description: Longest pause of a busy guest, in milliseconds; migration.max_downtime by default.
           type: integer
@@ -2641,6 +2750,9 @@ components:
           description: MiB/s; unlimited by default
           type: integer
           format: int64
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         guest:
           description: name of the source
           type: string
@@ -2674,9 +2786,8 @@ components:
           type: string
         not_inherited:
           description: NotInherited names, in words, the tags and settings of the original that a copy does not get.
-          items:
-            type: string
           type: array
+          items: {type: string}
         registered:
           description: Registered is set if every host defines the guest. Otherwise a warning says why a new guest is not registered.
           type: boolean
@@ -2710,6 +2821,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/BalanceArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -2729,6 +2844,10 @@ components:
       type: object
       required: [name, uuid, state, defined_on, registered]
       properties:
+        broken_rules:
+          description: Describes each placement rule that it breaks where it runs now.
+          type: array
+          items: {type: string}
         defined_on:
           description: hosts that answered and have the guest
           type: array
@@ -2745,6 +2864,9 @@ components:
           type: string
         registered:
           type: boolean
+        rules:
+          description: Its placement rules; absent if it has none.
+          allOf: [{$ref: '#/components/schemas/PlacementRules'}]
         state:
           description: libvirt's state, "shut off" or "unknown"
           type: string
@@ -2794,6 +2916,9 @@ components:
         cluster:
           description: Cluster is the ID of the cluster whose uploads are restored. It is required if several have uploaded a guest, as after a drill.
           type: string
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         except:
           description: Guests and Except are names and shell patterns; by default all guests are restored.
           type: array
@@ -2833,6 +2958,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/ClusterRestoreArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -2880,6 +3009,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/SelftestArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -2903,6 +3036,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/ShutdownArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -2921,6 +3058,10 @@ components:
       description: ClusterStartArgs starts the guests that cluster.shutdown has stopped, the highest priority first.
       type: object
       additionalProperties: false
+      properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
     ClusterStartRequest:
       description: Submits cluster.start. The type of the result is HostResult.
       x-result: HostResult
@@ -2930,6 +3071,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/ClusterStartArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -3111,11 +3256,15 @@ components:
           description: Backups is present for backup.prune, oldest first. For backup.restore, it has the backup to restore.
           type: array
           items: {$ref: '#/components/schemas/PlannedBackup'}
+        changes:
+          description: Changes is what else would be different afterwards.
+          type: array
+          items: {$ref: '#/components/schemas/PlannedChange'}
         definition:
           description: Definition is the libvirt XML of the guest, for the command types that create one.
           type: string
         digest:
-          description: Digest identifies the guest and the volumes of a deletion. Pass it as the argument "confirmed".
+          description: Digest identifies the host, the losses and the changes. Pass it as the argument "confirmed" to run this plan or nothing.
           type: string
         guests:
           description: Guests is present for the command types that start, stop, distribute, delete, rename or replace guests.
@@ -3126,6 +3275,10 @@ components:
           type: string
         kind:
           type: string
+        losses:
+          description: Losses is what the command would destroy or discard.
+          type: array
+          items: {$ref: '#/components/schemas/PlannedLoss'}
         notes:
           description: Notes are warnings, and what an import would replace or drop.
           type: array
@@ -3319,6 +3472,9 @@ components:
           description: MiB/s; unlimited by default
           type: integer
           format: int64
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         format:
           description: current format, one of "raw", "qcow2"; by default the recorded format
           type: string
@@ -3350,6 +3506,9 @@ components:
           description: MiB/s; unlimited by default
           type: integer
           format: int64
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         destination:
           description: '"vg/lv"'
           type: string
@@ -3383,6 +3542,9 @@ components:
           description: one of "raw", "qcow2"; by default the recorded format
           type: string
           enum: [raw, qcow2]
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         format:
           description: one of "raw", "qcow2"; by default raw, or qcow2 with a backing image
           type: string
@@ -3439,6 +3601,9 @@ components:
       required: [volume]
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         discard:
           description: discard the blocks after erasing
           type: boolean
@@ -3462,8 +3627,11 @@ components:
       additionalProperties: false
       properties:
         config:
-          description: change the definition; the default if the guest is shut off
+          description: change the definition; alone, not the running guest
           type: boolean
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         disk:
           description: '"vg/lv", or the disk''s target'
           type: string
@@ -3471,10 +3639,10 @@ components:
           description: name
           type: string
         live:
-          description: change the running guest; the default if it is running
+          description: change the running guest; alone, only until it stops
           type: boolean
         persistent:
-          description: Persistent changes the definition, and also the guest if it is running.
+          description: Persistent changes the definition, and also the guest if it is running. It is the default, unless the guest is transient.
           type: boolean
     DiskIdentity:
       description: DiskIdentity is what a volume shares with its snapshot layers, and with the volumes that replace it in a move or restore.
@@ -3524,6 +3692,9 @@ components:
           description: MiB/s for each migration and each disk; unlimited by default.
           type: integer
           format: int64
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         elapsed:
           description: The seconds of that deadline which earlier attempts have used.
           type: integer
@@ -3574,6 +3745,9 @@ components:
       required: [volume]
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         discard:
           description: discard the blocks afterwards
           type: boolean
@@ -3618,6 +3792,9 @@ components:
       required: [host]
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         host:
           type: string
         timeout:
@@ -3665,6 +3842,9 @@ components:
           description: MiB/s, if no guest is using the volume; unlimited by default
           type: integer
           format: int64
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         file:
           description: absolute path on the executor
           type: string
@@ -3800,6 +3980,9 @@ components:
           description: MiB/s; unlimited by default
           type: integer
           format: int64
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         format:
           description: current format, one of "raw", "qcow2"; by default the recorded format
           type: string
@@ -3887,6 +4070,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/AddDiskArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -3930,6 +4117,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/AttachArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -3953,6 +4144,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/CloneArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -3979,6 +4174,9 @@ components:
           format: int64
         cdrom:
           description: 'Installation medium: the absolute path of an ISO image on the executor, which is copied, or a volume as "vg/lv".'
+          type: string
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
           type: string
         cpu:
           description: A CPU model, "host-model" or "host-passthrough", then any of ",+FEATURE" and ",-FEATURE". By default the best model of all hosts.
@@ -4054,6 +4252,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/GuestCreateArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -4075,7 +4277,7 @@ components:
       additionalProperties: false
       properties:
         confirmed:
-          description: The digest of a plan. The command is refused if it would now delete another guest or other volumes.
+          description: The digest of a plan, to run that plan or nothing.
           type: string
         discard:
           description: zero and discard the volumes first, so that a thin LUN reclaims them
@@ -4099,6 +4301,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/GuestDeleteArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -4145,6 +4351,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/DetachArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -4176,7 +4386,7 @@ components:
           description: the host that answers
           type: string
         unreachable:
-          description: 'Unreachable lists the hosts whose guests are missing: they did not answer, or run an older release.'
+          description: 'Unreachable lists the hosts whose guests are missing: they did not answer.'
           type: array
           items: {type: string}
     GuestDisk:
@@ -4373,6 +4583,9 @@ components:
           description: MiB/s; unlimited by default
           type: integer
           format: int64
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         convert:
           description: install virtio drivers with virt-v2v; only root may
           type: boolean
@@ -4423,6 +4636,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/GuestImportArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -4470,6 +4687,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/MigrateArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -4500,6 +4721,9 @@ components:
           description: MiB/s for each migration and each disk; unlimited by default.
           type: integer
           format: int64
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         delete_source:
           description: Delete the volumes that the move has superseded, unless something needs them.
           type: boolean
@@ -4533,6 +4757,10 @@ components:
         to_vg:
           description: destination volume group
           type: string
+        with:
+          description: With to_host, the members of its keep-together group that the caller moves too.
+          type: array
+          items: {type: string}
     GuestMoveRequest:
       description: Submits guest.move. The type of the result is MoveResult.
       x-result: MoveResult
@@ -4542,6 +4770,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/GuestMoveArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -4568,6 +4800,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/StopArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -4591,6 +4827,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/RegisterArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -4611,6 +4851,9 @@ components:
       required: [guest, name]
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         guest:
           description: current name
           type: string
@@ -4626,6 +4869,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/GuestRenameArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -4663,6 +4910,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/ResetStateArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -4686,6 +4937,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/ResolveEditArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -4746,10 +5001,16 @@ components:
         add_tags:
           type: array
           items: {type: string}
+        apart:
+          description: its keep-apart group
+          type: string
         boot:
           description: Each is "disk", "cdrom", "network", the target of a drive, or a MAC address.
           type: array
           items: {type: string}
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         cpu:
           description: A CPU model, "best", "host-model" or "host-passthrough", then any of ",+FEATURE" and ",-FEATURE".
           type: string
@@ -4764,6 +5025,10 @@ components:
           type: boolean
         guest:
           type: string
+        hosts:
+          description: all hosts that may run the guest
+          type: array
+          items: {type: string}
         interface:
           description: The MAC address or present network of the interface that `network` changes; by default the only one.
           type: string
@@ -4794,6 +5059,9 @@ components:
           description: all public keys for cloud-init
           type: array
           items: {type: string}
+        together:
+          description: its keep-together group
+          type: string
         tune_disks:
           description: add the disk settings of a new guest
           type: boolean
@@ -4809,6 +5077,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/GuestSetArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -4927,6 +5199,9 @@ components:
       required: [guest]
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         guest:
           type: string
         name:
@@ -4950,6 +5225,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/StartArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -4973,6 +5252,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/StopArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -4996,6 +5279,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/RegisterArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -5019,6 +5306,9 @@ components:
         apart:
           description: keep-apart group, whose members run on different hosts; empty means none
           type: string
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         delay:
           description: seconds from its start to that of lower priorities, at most 3600; default 0
           type: integer
@@ -5026,7 +5316,7 @@ components:
         guest:
           type: string
         hosts:
-          description: hosts that may restart the guest; empty means all
+          description: hosts that may run the guest; empty means all
           type: array
           items: {type: string}
         max_restarts:
@@ -5046,6 +5336,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/RegisterArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -5069,6 +5363,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/HAArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -5108,13 +5406,16 @@ components:
           type: array
           items: {type: string}
         state:
-          description: '"ready", "unreachable", "degraded" if its libvirt does not answer or it cannot use a LUN, or "outdated" if its release has none of these functions.'
+          description: '"ready", "unreachable", or "degraded" if its libvirt does not answer or it cannot use a LUN.'
           type: string
     HASetArgs:
       description: HASetArgs changes the settings of the cluster for automatic restarts.
       type: object
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         network_failover:
           description: Move an HA guest whose network has had no uplink for a minute, if it has one on another host.
           type: boolean
@@ -5127,6 +5428,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/HASetArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -5398,6 +5703,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/DrainArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -5421,6 +5730,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/EvacuateHostArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -5485,6 +5798,9 @@ components:
       required: [host]
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         host:
           type: string
     HostRemoveRequest:
@@ -5496,6 +5812,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/HostRemoveArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -5523,6 +5843,9 @@ components:
           description: MiB/s for each migration and each disk; unlimited by default.
           type: integer
           format: int64
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         host:
           type: string
         max_downtime_ms:
@@ -5542,6 +5865,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/HostRestoreArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -5591,6 +5918,9 @@ components:
           description: MiB/s; unlimited by default
           type: integer
           format: int64
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         format:
           description: source format, one of "raw", "qcow2", "vmdk", "vhdx"; detected by default
           type: string
@@ -5637,7 +5967,7 @@ components:
     Kind:
       description: Kind classifies an error for programs. Each kind has one HTTP status and one exit code; both are stable.
       type: string
-      enum: [internal, bad_request, forbidden, not_found, held, in_use, unsupported, locking, stuck, unknown, database, unreachable, out_of_scope, busy, key_reused]
+      enum: [internal, bad_request, forbidden, not_found, held, in_use, unsupported, locking, stuck, unknown, database, unreachable, out_of_scope, busy, key_reused, plan_changed]
     LUN:
       description: LUN is a physical volume of a VG.
       type: object
@@ -5833,6 +6163,9 @@ components:
           description: MiB/s for each migration and each disk; unlimited by default.
           type: integer
           format: int64
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         guest:
           description: name
           type: string
@@ -5855,6 +6188,10 @@ components:
         uri:
           description: libvirt URI of the destination; qemu+ssh://HOST/system by default
           type: string
+        with:
+          description: Members of its keep-together group that the caller migrates too. The migration is refused if it leaves the others.
+          type: array
+          items: {type: string}
     MigratedGuest:
       description: MigratedGuest is a guest that has changed its host. One that was started has no `from`, and one that was stopped no `to`.
       type: object
@@ -5908,6 +6245,9 @@ components:
           description: MiB/s; unlimited by default
           type: integer
           format: int64
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         format:
           description: new format, one of "raw", "qcow2"; unchanged by default
           type: string
@@ -6100,6 +6440,9 @@ components:
       required: [volume, pv]
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         pv:
           description: UUID of the physical volume
           type: string
@@ -6151,6 +6494,20 @@ components:
         ssh_dir:
           description: directory of the key and the known hosts, see virtlvm.toml(5)
           type: string
+    PlacementRules:
+      description: PlacementRules say where a registered guest may run.
+      type: object
+      properties:
+        apart:
+          description: its keep-apart group, whose members run on different hosts where possible
+          type: string
+        hosts:
+          description: its allowed hosts, sorted; absent means all
+          type: array
+          items: {type: string}
+        together:
+          description: its keep-together group, whose members run on one host where possible
+          type: string
     PlannedBackup:
       description: PlannedBackup is what backup.prune would do with one backup.
       type: object
@@ -6168,6 +6525,29 @@ components:
           type: string
         reason:
           description: why it is kept
+          type: string
+    PlannedChange:
+      description: PlannedChange is a property of an object that a command would change.
+      type: object
+      required: [object, property]
+      properties:
+        detail:
+          description: figures that can drift, such as a size or an age; the digest ignores them
+          type: string
+        from:
+          description: absent if it is new
+          type: string
+        id:
+          description: tells the object from a later one with its name; absent for a new one
+          type: string
+        object:
+          description: such as "guest vm1" or "volume vg/lv"
+          type: string
+        property:
+          description: such as "memory" or "disk vdb"
+          type: string
+        to:
+          description: absent if it is removed
           type: string
     PlannedGuest:
       description: PlannedGuest is what a command would do with one guest.
@@ -6187,6 +6567,23 @@ components:
           type: string
         to:
           description: the host that would run it; absent if it stops or cannot move
+          type: string
+    PlannedLoss:
+      description: PlannedLoss is something that a command would destroy or discard.
+      type: object
+      required: [object, what]
+      properties:
+        detail:
+          description: figures that can drift, such as a size or an age; the digest ignores them
+          type: string
+        id:
+          description: tells the object from a later one with its name
+          type: string
+        object:
+          description: such as "guest vm1" or "volume vg/lv"
+          type: string
+        what:
+          description: what is lost of it, such as "all its data"
           type: string
     PlannedVolume:
       description: PlannedVolume is what a command would do with one volume.
@@ -6293,7 +6690,7 @@ components:
       additionalProperties: false
       properties:
         confirmed:
-          description: The digest of a plan. The command is refused if it would now delete other volumes.
+          description: The digest of a plan, to run that plan or nothing.
           type: string
         guest:
           description: only those of the guest with this name
@@ -6356,6 +6753,9 @@ components:
       required: [guest]
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         guest:
           type: string
         renew:
@@ -6384,6 +6784,9 @@ components:
         compact:
           description: make the copies of disks thin, and as small as possible
           type: boolean
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         from_vg:
           description: selects the images in this VG
           type: string
@@ -6463,6 +6866,9 @@ components:
       required: [guest]
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         guest:
           description: name
           type: string
@@ -6494,6 +6900,9 @@ components:
         add:
           description: add `size` to the current size
           type: boolean
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         format:
           description: current format, one of "raw", "qcow2"; by default the recorded format
           type: string
@@ -6508,6 +6917,9 @@ components:
           description: new virtual size in bytes
           type: integer
           format: int64
+        subtract:
+          description: Subtract `size` from the current size; requires `shrink`.
+          type: boolean
         volume:
           description: '"vg/lv"'
           type: string
@@ -6520,6 +6932,9 @@ components:
       required: [guest, keep]
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         guest:
           type: string
         keep:
@@ -6544,6 +6959,9 @@ components:
       required: [guest]
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         force:
           description: power off a running guest first
           type: boolean
@@ -6594,6 +7012,9 @@ components:
       type: object
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         vg:
           description: volume group of the temporary guest; by default the first shared one
           type: string
@@ -6648,6 +7069,9 @@ components:
       type: object
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         force:
           description: power off a guest that has not shut down by then
           type: boolean
@@ -6687,6 +7111,9 @@ components:
           description: MiB/s, if no guest is using the volume; unlimited by default
           type: integer
           format: int64
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         format:
           description: source format, one of "raw", "qcow2"; by default the recorded format
           type: string
@@ -6707,6 +7134,9 @@ components:
       required: [guest]
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         description:
           type: string
         guest:
@@ -6723,6 +7153,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/SnapshotCreateArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -6746,6 +7180,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/GuestSnapshotArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -6777,6 +7215,9 @@ components:
       required: [guest]
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         guest:
           type: string
     SnapshotRepairRequest:
@@ -6788,6 +7229,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/SnapshotRepairArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -6827,6 +7272,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/GuestSnapshotArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -6850,6 +7299,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/RollbackArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -6925,6 +7378,9 @@ components:
       required: [guest]
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         discard_saved:
           description: Boot the guest even if it has a managed-save image, whose memory is lost.
           type: boolean
@@ -7017,6 +7473,9 @@ components:
       required: [guest]
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         force:
           description: power the guest off instead of asking it to shut down
           type: boolean
@@ -7043,6 +7502,9 @@ components:
       required: [volume]
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         format:
           description: format to record if nothing declares it, one of "raw", "qcow2"
           type: string
@@ -7180,7 +7642,7 @@ components:
           description: '"off", "sh", "ex"'
           type: string
     Usage:
-      description: Usage explains why a host keeps a volume, without naming either. Older releases do not send it.
+      description: Usage explains why a host keeps a volume, without naming either.
       type: object
       required: [state]
       properties:
@@ -7241,6 +7703,9 @@ components:
       required: [vg]
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         vg:
           type: string
     VGCreateRequest:
@@ -7252,6 +7717,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/VGDeviceArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -7272,6 +7741,9 @@ components:
       required: [vg, device]
       additionalProperties: false
       properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         device:
           description: a path on the executor, or a WWID
           type: string
@@ -7287,6 +7759,9 @@ components:
           description: MiB/s per volume; unlimited by default
           type: integer
           format: int64
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
         reopen:
           description: move nothing, and let the VG take new volumes again
           type: boolean
@@ -7303,6 +7778,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/VGEvacuateArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -7326,6 +7805,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/VGDeviceArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -7349,6 +7832,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/VGArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -7436,6 +7923,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/VGDeviceArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -7459,6 +7950,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/VGArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -7547,10 +8042,10 @@ components:
           description: Git commit, or "unknown"
           type: string
         extends:
-          description: the daemon extends thin volumes
+          description: always true
           type: boolean
         features:
-          description: Features names what the daemon can do, such as "command-recovery". Earlier releases omit it.
+          description: Features names what the daemon can do, such as "command-recovery".
           type: array
           items: {type: string}
         host:
@@ -7680,6 +8175,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/AssignArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -7703,6 +8202,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/CompactArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -7726,6 +8229,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/CopyArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -7749,6 +8256,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/CreateArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -7772,6 +8283,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/DeleteArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -7795,6 +8310,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/EraseArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -7818,6 +8337,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/ExportArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -7841,6 +8364,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/FlattenArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -7896,6 +8423,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/ImportArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -7919,6 +8450,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/MoveArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -7942,6 +8477,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/PVMoveArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -7965,6 +8504,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/PruneArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -7988,6 +8531,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/RelocateArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -8024,6 +8571,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/ResizeArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -8071,6 +8622,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/SnapshotArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -8094,6 +8649,10 @@ components:
       properties:
         args:
           $ref: '#/components/schemas/TemplateArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
