@@ -136,8 +136,7 @@ func TestGuestCreateFitsAllHosts(t *testing.T) {
 	assert.NotContains(t, doc, "discard_no_unref")
 
 	r.B.Release.Set(cluster.RefusedRelease)
-	assert.Contains(t, r.Completes(api.KindGuestCreate, rig.CreateArgs(func(a *api.GuestCreateArgs) { a.Name = "next" })),
-		"kvm-b may be unable to run the guest")
+	r.Rejects(api.KindGuestCreate, rig.CreateArgs(func(a *api.GuestCreateArgs) { a.Name = "next" }), "upgrade virtlvm on kvm-b")
 }
 
 func TestNewGuestHardwareChoices(t *testing.T) {
