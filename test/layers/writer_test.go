@@ -50,6 +50,7 @@ func TestOtherWritersAreFound(t *testing.T) {
 		"define := k.Virt.Define":                           true,
 		"k.Virt.DetachDisk(ctx, uuid, d, rpc.InGuest)":      false,
 		"turn.Rename(ctx, name)":                            false,
+		"f.fs.Rename(ctx, from, to)":                        false,
 		"os.Rename(from, to)":                               false,
 		"definition.Define(doc)":                            false,
 	} {
@@ -84,10 +85,12 @@ func isWrite(method *ast.SelectorExpr, call *ast.CallExpr) bool {
 	if arguments == 0 {
 		return false
 	}
+	receiver := strings.ToLower(types.ExprString(method.X))
 	if call == nil {
-		return strings.HasSuffix(strings.ToLower(types.ExprString(method.X)), "virt")
+		return strings.HasSuffix(receiver, "virt")
 	}
-	if len(call.Args) != arguments {
+	renamesFile := strings.HasSuffix(receiver, ".fs") || strings.HasSuffix(receiver, ".files") // hostfile.FS
+	if len(call.Args) != arguments || renamesFile {
 		return false
 	}
 	isLive := deviceCalls[name] > 0 && types.ExprString(call.Args[arguments-1]) == "rpc.InGuest"

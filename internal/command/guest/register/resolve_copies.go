@@ -72,5 +72,10 @@ func (k resolve) spreadCopy(ctx context.Context, key string, plan membership.Pla
 			return err
 		}
 	}
-	return k.Editor().Edit(ctx, key, definition.Guest{Name: plan.Guest, UUID: plan.UUID}, definition.DisksAsHere())
+	guest := definition.Guest{Name: plan.Guest, UUID: plan.UUID}
+	if err := k.Editor().Edit(ctx, key, guest, definition.DisksAsHere()); err != nil {
+		return err
+	}
+	k.Editor().Unlock(ctx, key, guest) // an interrupted attempt may have locked it
+	return nil
 }

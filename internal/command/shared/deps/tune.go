@@ -34,7 +34,10 @@ func (d Deps) FitCache(ctx context.Context, key, volume string) {
 		if !lacks(d.Lookup().Document(u.Guest)) {
 			continue
 		}
-		if err := d.Editor().Edit(ctx, key, definition.Guest{Name: u.Guest, UUID: u.UUID}, definition.Caches(t.Caches)); err != nil {
+		guest := definition.Guest{Name: u.Guest, UUID: u.UUID}
+		err := d.Editor().Edit(ctx, key, guest, definition.Caches(t.Caches))
+		d.Editor().Unlock(ctx, key, guest) // whatever the outcome, the command does not try again
+		if err != nil {
 			api.Warn(ctx, api.WarnOther, "", "cannot enlarge the metadata cache of disk %s: %v; run 'virtlvm guest set %s --tune-disks'", u.Target, err, u.Guest)
 		}
 	}

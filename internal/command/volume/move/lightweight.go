@@ -66,6 +66,10 @@ func (k mover) finishLightweight(ctx context.Context, cmd command.Command, plan 
 			return k.setPool(ctx, cmd, turn, disk, user, wanted)
 		})
 		err := k.Editor().Edit(ctx, cmd.Key, guest, change.WhereverItRuns())
+		if deps.OutcomeUnknown(ctx, err) {
+			return command.Verdict{}, err
+		}
+		k.Editor().Unlock(ctx, cmd.Key, guest) // an interrupted attempt may have locked it
 		if record.Locked(err) {
 			return deps.NotDone("cannot rename disk %s of guest %s: %v", user.Target, user.Guest, err), nil
 		}
