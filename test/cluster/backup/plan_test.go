@@ -69,7 +69,8 @@ func TestPlansOfARestoreAndItsUndo(t *testing.T) {
 		plan := showPlan(s, api.KindBackupRestore, latest)
 		require.Len(t, plan.Losses, 1)
 		assert.Contains(t, plan.losses()[0], "guest vm1: its changes since backup "+first.ID)
-		assert.Subset(t, plan.changes(), []string{"tags: web ->", "purpose: disk -> leftover"})
+		assert.Contains(t, plan.changes(), "purpose: disk -> leftover")
+		assert.NotContains(t, plan.changes(), "tags: web ->", "a restore keeps them")
 
 		s.After(time.Hour)
 		second := takeBackup(s)
@@ -82,7 +83,7 @@ func TestPlansOfARestoreAndItsUndo(t *testing.T) {
 		assert.Contains(t, again.losses(), "guest vm1: the means to undo the earlier restore of backup "+first.ID)
 
 		undo := showPlan(s, api.KindBackupUndo, undoVM1)
-		assert.Subset(t, undo.changes(), []string{"tags:  -> web", "purpose: leftover -> disk", "purpose: disk -> leftover"})
+		assert.Subset(t, undo.changes(), []string{"purpose: leftover -> disk", "purpose: disk -> leftover"})
 		require.Empty(t, again.confirm())
 		assert.Contains(t, undo.confirm(), planChanged)
 		assert.Empty(t, showPlan(s, api.KindBackupUndo, undoVM1).confirm())
