@@ -334,7 +334,7 @@ func TestEditorArtifacts(t *testing.T) {
 
 	for text, want := range map[string]string{
 		"\uFEFF[log]\nother = 1":     "f:2: unknown key",
-		"[log]\n# caf\xe9":           "line 2 is not UTF-8",
+		"[log]\n# caf\xe9":           "f:2: the file is not valid UTF-8",
 		"[\x00l\x00":                 "NUL bytes",
 		"[log]\nlevel =\u00a0'info'": "f:2: unexpected character U+00A0",
 		"[log]\nlevel = “info”":      "f:2: unexpected character U+201C",

@@ -20,6 +20,9 @@ import (
 // problems, or with only the first syntax error.
 func Parse(name string, data []byte) (*Config, error) {
 	text, err := plaintext.Decode(data)
+	if invalid, found := errors.AsType[plaintext.EncodingError](err); found {
+		return nil, newError([]Problem{{File: name, Line: invalid.Line, Message: "the file is not valid UTF-8; convert it with iconv"}})
+	}
 	data = []byte(text)
 	if err == nil {
 		err = checkParts(data)
@@ -129,9 +132,6 @@ func syntaxProblem(name string, data []byte, err error) Problem {
 		} else if m := bareValue.FindSubmatch(lineAt(data, p.Line)); m != nil && toml.Unmarshal(m[0], new(any)) != nil {
 			p.Message = fmt.Sprintf("invalid value %s; strings and durations must be quoted, and booleans are true or false", m[1])
 		}
-	}
-	if !utf8.Valid(data) {
-		p.Message = "the file is not valid UTF-8; convert it with iconv"
 	}
 	// The message can quote the document, but must remain one line.
 	p.Message = api.OneLine(p.Message)

@@ -14,7 +14,14 @@ import (
 )
 
 // lineEnds makes each line end with LF. Concatenated files have a byte order mark at the start of each part.
-var lineEnds = strings.NewReplacer("\r\n\uFEFF", "\n", "\n\uFEFF", "\n", "\r\n", "\n", "\r", "\n")
+var lineEnds = strings.NewReplacer("\r\n\uFEFF", "\n", "\n\uFEFF", "\n", "\r\uFEFF", "\n", "\r\n", "\n", "\r", "\n")
+
+// EncodingError is about the first line of a file that is not UTF-8.
+type EncodingError struct{ Line int }
+
+func (e EncodingError) Error() string {
+	return fmt.Sprintf("line %d is not UTF-8 text; convert the file with iconv", e.Line)
+}
 
 // Decode returns the text of a file in UTF-8 or, with a byte order mark, in UTF-16.
 func Decode(data []byte) (string, error) { return DecodeAs(data, encoding.Nop) }
@@ -36,7 +43,7 @@ func DecodeAs(data []byte, declared encoding.Encoding) (string, error) {
 	for line := range strings.Lines(text) {
 		number++
 		if !utf8.ValidString(line) {
-			return "", fmt.Errorf("line %d is not UTF-8 text; convert the file with iconv", number)
+			return "", EncodingError{Line: number}
 		}
 	}
 	return text, nil

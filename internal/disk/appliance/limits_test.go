@@ -27,6 +27,7 @@ func TestSourcesPastALimitAreRefusedCheaply(t *testing.T) {
 	ovf := func(content string) string {
 		return fixture(t, "vmware.ovf", "</VirtualSystem>", content+"</VirtualSystem>")
 	}
+	inWindows1252 := strings.NewReplacer(`encoding="UTF-8"`, `encoding="windows-1252"`).Replace
 	long := strings.Repeat("x", 200)
 	for _, tt := range []struct{ name, content, limit string }{
 		{"a.ovf", ovf(strings.Repeat("<a/>", 4_000_000)), "the limit is 4"},
@@ -36,7 +37,7 @@ func TestSourcesPastALimitAreRefusedCheaply(t *testing.T) {
 		{"a.ovf", ovf(strings.Repeat("<a>", 40_000)), "64 levels"},
 		{"a.ovf", ovf(strings.Repeat("<a/>", 49_000)), "not imported"},
 		{"a.ovf", ovf(strings.Repeat("<a>", 60) + strings.Repeat("<a/>", 49_000) + strings.Repeat("</a>", 60)), "not imported"},
-		{"a.ovf", ovf("\xe9" + strings.Repeat("\x80", 3<<20) + strings.Repeat("<a/>", 60_000)), "50000 XML elements"},
+		{"a.ovf", inWindows1252(ovf(strings.Repeat("\x80", 3<<20) + strings.Repeat("<a/>", 60_000))), "50000 XML elements"},
 		{"a.xml", fixture(t, "wiki.xml", "<devices>", strings.Repeat("<a/>", 1_000_000)+"<devices>"), "50000 XML elements"},
 		{"a.xml", fixture(t, "wiki.xml", "</devices>", "</devices><devices>"+strings.Repeat("<a/>", 40_000)+"</devices>"), "1024 devices"},
 		{"a.vmx", numbered("k%d=1\n", 300_000), "10000 lines"},
