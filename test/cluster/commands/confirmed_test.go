@@ -157,6 +157,7 @@ func TestDrainKeepsItsConfirmedDestinations(t *testing.T) {
 	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := &rig.BackupSim{AdminSim: rig.NewAdminSim(t, []string{"kvm-a", "kvm-b", "kvm-c"})}
+		s.B = s.Cluster.Hosts["kvm-b"]
 		s.AddGuest(1)
 		s.Must(api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-a"})
 		s.SetMemory(s.Cluster.Hosts["kvm-b"], 1000)

@@ -149,6 +149,7 @@ func TestStartWaitsForTheHostWithTheNewestState(t *testing.T) {
 func missStart(r *rig.Rig) {
 	r.T.Helper()
 	failHost(r, r.A)
+	r.Submitted(r.B, api.KindGuestResolve, api.ResolveEditArgs{Guest: "vm1", Keep: "kvm-b"})
 	runWithState(r, r.B, "second")
 	returnHost(r, r.A)
 }

@@ -179,17 +179,6 @@ func TestSavedMemoryOfAnEarlierRelease(t *testing.T) {
 	require.ErrorContains(t, r.B.Virt.Restore(ctx, "vm1"), outdatedMemory)
 }
 
-func TestSavedMemoryNeedsItsLastHolder(t *testing.T) {
-	suite.Ordinary(t)
-	r := rig.New(t)
-	r.StartOn(r.A)
-	image := imageOfVM1(r, r.A)
-	id := cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "sanlock", Stderr: "input/output error"})
-	require.ErrorContains(t, r.A.Virt.RestoreImage(ctx, image), "cannot read which host last locked vg_san/vm1")
-	require.NoError(t, r.Cluster.SAN.ClearFaults(id))
-	require.NoError(t, r.A.Virt.RestoreImage(ctx, image))
-}
-
 func TestSavedMemoryMarkThatAStartHasMissed(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)

@@ -44,8 +44,8 @@ var mutants = []mutant{
 	},
 	{
 		"lends without a migration under way", "migration/source.go",
-		"if !listed || g.Job.Async != running.JobOut",
-		"if ON && listed && g.Job.Async != running.JobOut {\nreturn &g, nil\n}\nif !listed || g.Job.Async != running.JobOut",
+		"if !listed || !isMigratingLive",
+		"if ON && listed && g.Job.Async != running.JobOut {\nreturn &g, nil\n}\nif !listed || !isMigratingLive",
 	},
 	{
 		"incoming volumes that no prepare follows are kept", "migration/abandoned.go",

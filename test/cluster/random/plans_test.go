@@ -51,7 +51,11 @@ func TestEveryPlanDescribesAndBinds(t *testing.T) {
 func makeEffective(sim *rig.AdminSim, r admin.Request) {
 	switch args := r.Args.(type) {
 	case api.HAArgs:
-		sim.Submit(r.Host, api.KindHADisable, api.RegisterArgs{Guest: args.Guest})
+		opposite := api.KindHADisable
+		if r.Kind == api.KindHADisable {
+			opposite = api.KindHAEnable
+		}
+		sim.Submit(r.Host, opposite, api.RegisterArgs{Guest: args.Guest})
 	case api.BackupPruneArgs:
 		sim.Submit(r.Host, api.KindBackupCreate, api.BackupCreateArgs{Guest: args.Guest, Dir: args.Dir})
 	case api.RegisterArgs:

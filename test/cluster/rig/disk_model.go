@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/qemuimg"
@@ -211,6 +212,8 @@ func (m *DiskModel) VerifyClean() {
 	require.Len(m.T, m.LayerFiles("vm1"), 1)
 	all, err := m.A.Engine().ManagedVolumes(ctx)
 	require.NoError(m.T, err)
+	// The guests that were restored beside vm1 are registered.
+	all = slices.DeleteFunc(all, func(v model.Volume) bool { return v.HasTag(model.TagRegistered) && v.LV != model.RecordLV(cluster.UUID(1)) })
 	require.NotRegexp(m.T, `virtlvm\.(layer|record|frozen|shared|incomplete)`, fmt.Sprint(all))
 }
 
