@@ -12,8 +12,8 @@ import (
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/handoff"
-	"virtlvm/internal/engine/message"
 	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/gate"
 	"virtlvm/internal/libvirt/running"
 )

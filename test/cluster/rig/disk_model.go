@@ -213,7 +213,9 @@ func (m *DiskModel) VerifyClean() {
 	all, err := m.A.Engine().ManagedVolumes(ctx)
 	require.NoError(m.T, err)
 	// The guests that were restored beside vm1 are registered.
-	all = slices.DeleteFunc(all, func(v model.Volume) bool { return v.HasTag(model.TagRegistered) && v.LV != model.RecordLV(cluster.UUID(1)) })
+	all = slices.DeleteFunc(all, func(v model.Volume) bool {
+		return v.HasTag(model.TagRegistered) && v.LV != model.RecordLV(cluster.UUID(1))
+	})
 	require.NotRegexp(m.T, `virtlvm\.(layer|record|frozen|shared|incomplete)`, fmt.Sprint(all))
 }
 
