@@ -230,6 +230,22 @@ func TestHAGivesUpAGuestThatKeepsCrashing(t *testing.T) {
 	assert.Equal(t, "protected", r.HAStatus(c).HA.State)
 }
 
+func TestAllowedHostsOfAnHAGuestNeedWatchdogs(t *testing.T) {
+	suite.Ordinary(t)
+	r := rig.New(t)
+	allow := func(hosts ...string) api.GuestSetArgs {
+		return api.GuestSetArgs{Guest: "vm1", RuleChange: api.RuleChange{Hosts: &hosts}}
+	}
+	r.SucceedsOn(r.A, api.KindGuestRegister, rig.VM1Args)
+	r.B.Unguarded.Store(true)
+	r.SucceedsOn(r.A, api.KindGuestSet, allow("kvm-b"))
+	r.SucceedsOn(r.A, api.KindGuestSet, allow("kvm-a"))
+	r.SucceedsOn(r.A, api.KindHAEnable, api.HAArgs{Guest: "vm1"})
+	r.Rejects(api.KindGuestSet, allow("kvm-a", "kvm-b"), "kvm-b has no working watchdog")
+	r.B.Unguarded.Store(false)
+	r.SucceedsOn(r.A, api.KindGuestSet, allow("kvm-a", "kvm-b"))
+}
+
 func TestHAEnableRefuses(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)

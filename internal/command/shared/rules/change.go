@@ -54,6 +54,11 @@ func Prepare(ctx context.Context, d deps.Deps, uuid, name string, change api.Rul
 	if why := after.Confinement(); why != "" && before.Confinement() == "" {
 		return nil, deps.BadRequest("%s; allow another host, or leave the group with --apart ''", why)
 	}
+	if entry.Guest.HA != nil && change.Hosts != nil {
+		if err := d.CheckWatchdogs(ctx, entry.Volume.VG, after.Allows); err != nil {
+			return nil, err
+		}
+	}
 	warnOfOlderHosts(ctx, d, entry, api.PlacementRules{}.Changed(change))
 
 	changed := *entry.Guest
