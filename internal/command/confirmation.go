@@ -70,7 +70,7 @@ func (m *Manager) prepare(ctx context.Context, name string, args json.RawMessage
 	var own []api.Warning
 	plan, record, err := Prepare(api.CollectWarnings(ctx, &own), m.Kinds[name], confirmed.args)
 	if err != nil {
-		return Plan{}, nil, err
+		return Plan{}, nil, m.explainRefusal(ctx, name, confirmed, err)
 	}
 	if confirmed.digest != "" {
 		shown, err := m.present(ctx, name, plan, own)
@@ -83,6 +83,22 @@ func (m *Manager) prepare(ctx context.Context, name string, args json.RawMessage
 	}
 	*warnings = append(*warnings, own...)
 	return plan, record, nil
+}
+
+// explainRefusal reports a changed plan if a confirmed request is refused because its object has gone to another host. The kind
+// takes this host for the user's choice, and its remedy would not help.
+func (m *Manager) explainRefusal(ctx context.Context, name string, confirmed confirmation, refusal error) error {
+	placer, isPlaced := m.Kinds[name].(Placer)
+	isConflict := api.KindOf(refusal) == api.KindInUse || api.KindOf(refusal) == api.KindHeld
+	if !isPlaced || !isConflict || confirmed.host() == "" {
+		return refusal
+	}
+	host, err := placer.Place(ctx, confirmed.args)
+	if err != nil || host == "" || host == m.Host {
+		return refusal
+	}
+	return api.Errorf(api.KindPlanChanged,
+		"%s would now run on %s instead of %s, so nothing was done; repeat the command to review the new plan", name, host, m.Host)
 }
 
 // present returns a plan as the user sees it.

@@ -80,6 +80,23 @@ func TestStalePlanRunsNothing(t *testing.T) {
 	}
 }
 
+func TestPlanChangesWithTheHostOfItsGuest(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		s.AddGuest(1)
+		s.Must(api.KindGuestRegister, rig.VM1Args)
+		s.Must(api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-a"})
+		stop := api.StopArgs{Guest: "vm1", Force: true}
+		plan := mustPlan(s, "kvm-a", api.KindGuestStop, stop)
+
+		s.Must(api.KindGuestStop, stop)
+		s.Must(api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-b"})
+		_, err := s.Confirm("kvm-a", api.KindGuestStop, stop, plan.Digest)
+		assert.Equal(t, api.KindPlanChanged, api.KindOf(err), err)
+		assert.Equal(t, "kvm-b", s.RunningHost().Name)
+	})
+}
+
 func TestRevertChecksItsPlanUnderTheLock(t *testing.T) {
 	suite.Ordinary(t)
 	for kind, args := range map[string]any{
