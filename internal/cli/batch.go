@@ -188,7 +188,41 @@ func (b batch) approve() error {
 	if len(pending) == 0 {
 		return nil
 	}
-	return b.p.approve(b.c, b.conn, b.review(), combinedPlan(pending))
+	if err := b.p.approve(b.c, b.conn, b.review(), combinedPlan(pending)); err != nil {
+		return err
+	}
+	if len(pending) == 1 || !b.p.mayAsk(b.c) {
+		return nil
+	}
+	return b.checkPlans()
+}
+
+// checkPlans refuses the whole batch if a plan has changed while the user was asked. Each submission is bound only to its own.
+func (b batch) checkPlans() error {
+	var workers errgroup.Group
+	workers.SetLimit(b.parallel())
+	for _, r := range b.pending() {
+		workers.Go(func() error { return b.checkPlan(r) })
+	}
+	return workers.Wait()
+}
+
+func (b batch) checkPlan(r *guestRun) error {
+	req, err := b.request(r)
+	if err != nil {
+		return err
+	}
+	req.Executor = cmp.Or(req.Executor, r.plan.Host)
+	plan, err := requestPlan(b.c, b.conn, req)
+	isConflict := api.KindOf(err) == api.KindInUse || api.KindOf(err) == api.KindHeld
+	if err != nil && !isConflict {
+		return api.Errorf(api.KindOf(err), "nothing was done for any guest, because the plan for %s cannot be confirmed: %v", r.name, err)
+	}
+	if err != nil || plan.Digest != r.plan.Digest {
+		return api.Errorf(api.KindPlanChanged,
+			"the plan for %s has changed since it was confirmed, so nothing was done for any guest; repeat the command to review it", r.name)
+	}
+	return nil
 }
 
 func (b batch) submit(r *guestRun, turn *sync.Mutex) error {

@@ -80,8 +80,15 @@ func companions(selected []api.ClusterGuest, guest, to string) []string {
 	return names
 }
 
+func moveQuestion(c *cli.Context, args []string) string {
+	if !c.Bool("delete-source") {
+		return ""
+	}
+	return "Move guest " + args[0] + ", and delete its old volumes?"
+}
+
 func (p *program) guestMoveCommand() *cli.Command {
-	return spec{
+	return p.destructive(moveQuestion, spec{
 		name:    "guest move",
 		args:    "GUEST",
 		summary: "Move a guest to a volume group, a directory or another host",
@@ -139,7 +146,7 @@ func (p *program) guestMoveCommand() *cli.Command {
 			}
 			return p.submit(c, api.KindGuestMove, move)
 		},
-	}.command()
+	})
 }
 
 func downtimeFlag() cli.Flag {

@@ -104,8 +104,15 @@ func batchFlags(flags ...cli.Flag) []cli.Flag {
 	return migrationFlags("each migration", append(flags, parallel)...)
 }
 
+func drainQuestion(c *cli.Context, args []string) string {
+	if !c.Bool("restart") {
+		return ""
+	}
+	return "Shut down the guests of " + args[0] + ", and start them on other hosts?"
+}
+
 func (p *program) hostDrainCommand() *cli.Command {
-	return spec{
+	return p.destructive(drainQuestion, spec{
 		name:    "host drain",
 		args:    "HOST",
 		summary: "Migrate all guests away from a host",
@@ -114,7 +121,8 @@ func (p *program) hostDrainCommand() *cli.Command {
 			"guests that cannot move. If any guest is left behind, the command names it and fails; HOST remains drained, " +
 			"and you can repeat the command. You can submit it on any host.\n\n" +
 			"--restart is for a host that has lost the network, but not the storage. The request then travels through the shared " +
-			"storage. HOST shuts down each registered guest that another host can run, and the others boot them.",
+			"storage. HOST shuts down each registered guest that another host can run, and the others boot them. " +
+			"In a terminal, it asks first.",
 		example: "virtlvm host drain kvm-a --plan",
 		flags: batchFlags(
 			valueFlag("to-host", "Migrate all guests to `HOST`", "chosen for each guest"),
@@ -132,7 +140,7 @@ func (p *program) hostDrainCommand() *cli.Command {
 				Host: args[0], To: c.String("to-host"), Parallel: c.Int("parallel"), MigrationOptions: migrationOptions(c),
 			})
 		},
-	}.command()
+	})
 }
 
 func (p *program) evacuate(c *cli.Context, host string) error {

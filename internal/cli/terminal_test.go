@@ -133,7 +133,7 @@ func TestEveryQuestionBindsItsPlan(t *testing.T) {
 		"guest delete vm1", "guest delete vm1 web", "guest start vm1 --discard-saved", "guest reset-state vm1 --tpm",
 		"guest stop --all --force", "guest stop --tag web", "guest reboot --all", "backup restore vm1", "backup restore vm1 --undo",
 		"backup delete vm1 b1 --dir /mnt", "backup prune vm1 --dir /mnt --keep-last 1", "host remove kvm-b", "cluster shutdown",
-		"cluster restore --from /mnt",
+		"cluster restore --from /mnt", "host drain kvm-b --restart", "guest move vm1 --to-vg vg --delete-source", "vg remove vg",
 	} {
 		s := onTerminal(t, 200, command+" --detach")
 		s.answer(t, "n\n")
@@ -146,10 +146,29 @@ func TestEveryQuestionBindsItsPlan(t *testing.T) {
 		assert.Contains(t, f.lastRequest(), `"confirmed":"kvm-a:1"`, command)
 	}
 
-	for _, command := range []string{"guest stop --all --force --yes", "guest stop vm1 web", "guest stop vm1 --force"} {
+	for _, command := range []string{
+		"guest stop --all --force --yes", "guest stop vm1 web", "guest stop vm1 --force", "host drain kvm-b", "guest move vm1 --to-vg vg",
+	} {
 		_, out := onTerminal(t, 80, command+" --detach").wait()
 		assert.NotContains(t, out, "[y/N]", command)
 		assert.True(t, isSubmission(f.lastRequest()), command)
+	}
+}
+
+func TestChangedPlanStopsTheWholeBatch(t *testing.T) {
+	f := newFakeCluster(t)
+	for _, later := range []any{api.CommandPlan{Host: "kvm-a", Digest: "kvm-a:2"}, api.NewError(api.KindInUse, "it is running")} {
+		f.respond(api.RouteCommandPlan, api.CommandPlan{Host: "kvm-a", Digest: "kvm-a:1"})
+		s := onTerminal(t, 200, "guest delete vm1 web --detach")
+		s.answer(t, "")
+		f.respond(api.RouteCommandPlan, later)
+		_, err := io.WriteString(s.keyboard, "y\n")
+		require.NoError(t, err)
+
+		code, out := s.wait()
+		assert.Equal(t, api.ExitHeld, code, out)
+		assert.Contains(t, out, "nothing was done for any guest")
+		assert.False(t, isSubmission(f.lastRequest()))
 	}
 }
 

@@ -50,16 +50,24 @@ func (p *program) vgCommand() *cli.Command {
 }
 
 func (p *program) vgRemoveCommand() *cli.Command {
-	return p.vgChangeCommand(api.KindVGRemove, spec{
+	question := func(_ *cli.Context, args []string) string {
+		return "Remove volume group " + args[0] + " from all hosts?"
+	}
+	return p.destructive(question, p.vgChange(api.KindVGRemove, spec{
 		name:    "vg remove",
 		args:    "VG",
 		summary: "Remove an empty volume group from all hosts",
 		text:    "Moves LVM's global lock to another volume group if necessary, and leaves the LUNs blank.",
 		example: "virtlvm vg remove vg_san",
-	})
+	}))
 }
 
 func (p *program) vgChangeCommand(kind string, s spec) *cli.Command {
+	return p.vgChange(kind, s).command()
+}
+
+// vgChange completes the declaration of a command that takes a VG, and perhaps a device.
+func (p *program) vgChange(kind string, s spec) spec {
 	s.text, s.flags = s.text+" Only root can run this command.", backgroundFlags()
 	s.run = func(c *cli.Context, args []string) error {
 		if len(args) == 1 {
@@ -67,7 +75,7 @@ func (p *program) vgChangeCommand(kind string, s spec) *cli.Command {
 		}
 		return p.submit(c, kind, api.VGDeviceArgs{VG: args[0], Device: args[1]})
 	}
-	return s.command()
+	return s
 }
 
 func (p *program) vgEvacuateCommand() *cli.Command {
