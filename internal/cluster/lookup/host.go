@@ -1,6 +1,8 @@
 package lookup
 
 import (
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -116,6 +118,9 @@ func (h Host) Path(name string) string { return filepath.Join(h.Dir, filepath.Ba
 // Document returns the XML of a definition. It can contain passwords.
 func (h Host) Document(name string) ([]byte, error) {
 	doc, err := os.ReadFile(h.Path(name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, undetermined("guest %s is not defined on %s; it may just have been renamed; see 'virtlvm list'", name, h.Name)
+	}
 	if err != nil {
 		return nil, undetermined("cannot read the definition of guest %s on %s: %v", name, h.Name, err)
 	}
