@@ -72,6 +72,20 @@ func TestOffsiteReplacementMustBeAccepted(t *testing.T) {
 	})
 }
 
+func TestOffsiteRemoteIsNotForgottenOnceAPolicyUsesIt(t *testing.T) {
+	suite.Ordinary(t)
+	withCopiedGuest(t, func(t *testing.T, s *rig.BackupSim, remote string) {
+		s.SetPolicy(api.BackupPolicySetArgs{CopyTo: new("")})
+		undo := s.MustAsk(s.B, api.KindBackupRemoteAccept, api.BackupRemoteAcceptArgs{Remote: remote, Undo: true})
+		s.SetPolicy(api.BackupPolicySetArgs{CopyTo: &remote})
+
+		assert.Contains(t, undo.End().Reason, "policy nightly copies to")
+		stored, err := s.A.Node().Deps().Policies().Read(ctx)
+		require.NoError(t, err)
+		assert.Contains(t, stored.Remotes, remote)
+	})
+}
+
 func TestOffsiteConfigurationIsTried(t *testing.T) {
 	suite.Ordinary(t)
 	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {

@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -120,8 +121,7 @@ func (k accepter) Finish(ctx context.Context, c command.Command, p acceptPlan, _
 // apply carries out a plan, and returns the number of chains that it has taken over.
 func (k accepter) apply(ctx context.Context, key string, p acceptPlan) (int, error) {
 	if p.Undo {
-		_, err := k.UpdatePolicies(ctx, key, func(d policy.Document) { delete(d.Remotes, p.Remote) })
-		return 0, err
+		return 0, k.forget(ctx, key, p.Remote)
 	}
 
 	stored, err := k.accept(ctx, key, p.Remote)
@@ -134,6 +134,18 @@ func (k accepter) apply(ctx context.Context, key string, p acceptPlan) (int, err
 		return 0, nil
 	}
 	return k.takeOver(ctx, p, stored.Remotes[p.Remote].Cluster)
+}
+
+// forget removes what the cluster expects at a path, unless a policy has begun to copy there since the plan was made.
+func (k accepter) forget(ctx context.Context, key, remote string) error {
+	var refusal error
+	_, err := k.UpdatePolicies(ctx, key, func(d policy.Document) {
+		refusal = checkUnused(d, remote)
+		if refusal == nil {
+			delete(d.Remotes, remote)
+		}
+	})
+	return cmp.Or(err, refusal)
 }
 
 // accept records the ID of the remote that this host sees at a path, and returns the updated document. If the ID is new, all
