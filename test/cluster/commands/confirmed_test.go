@@ -97,6 +97,17 @@ func TestPlanChangesWithTheHostOfItsGuest(t *testing.T) {
 	})
 }
 
+func TestPlanOfARestoreInventsNoName(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		s.AddGuest(1)
+		s.Must(api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm1", Dir: s.Dir})
+		plan := mustPlan(s, "kvm-a", api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm1", Dir: s.Dir})
+		require.Len(t, plan.Volumes, 1)
+		assert.Equal(t, "vg_san/vm1-vda-rXXXXXX", plan.Volumes[0].To)
+	})
+}
+
 func TestRevertChecksItsPlanUnderTheLock(t *testing.T) {
 	suite.Ordinary(t)
 	for kind, args := range map[string]any{

@@ -21,7 +21,7 @@ func (k restorer) Explain(ctx context.Context, d *command.Description, p plan) e
 	if !p.restoresGuest() {
 		for _, disk := range p.Disks {
 			volume := command.Object{Name: "new volume in " + deps.VGOf(disk.To)}
-			d.Change(volume, "content", "", fmt.Sprintf("disk %s in %s", disk.Target, source)).Detail = disk.To
+			d.Change(volume, "content", "", fmt.Sprintf("disk %s in %s", disk.Target, source)).Detail = p.shownName(disk)
 		}
 		return nil
 	}
@@ -45,7 +45,7 @@ func (k restorer) Explain(ctx context.Context, d *command.Description, p plan) e
 	}
 
 	for _, disk := range p.Disks {
-		d.Change(guest, "content of disk "+disk.Target, "", fmt.Sprintf("%s, in %s", source, deps.VGOf(disk.To))).Detail = disk.To
+		d.Change(guest, "content of disk "+disk.Target, "", fmt.Sprintf("%s, in %s", source, deps.VGOf(disk.To))).Detail = p.shownName(disk)
 		if !disk.attachedTo(restored.dom) {
 			api.Warn(ctx, api.WarnOther, "", "disk %s will not be attached, because it was not in the persistent definition", disk.Target)
 		}
@@ -59,6 +59,14 @@ func (k restorer) Explain(ctx context.Context, d *command.Description, p plan) e
 		api.Warn(ctx, api.WarnOther, "", "AppArmor does not let a guest with this name start")
 	}
 	return nil
+}
+
+// shownName returns the name of a new volume for a preview, without the random part, which the command chooses anew.
+func (p plan) shownName(d disk) string {
+	if p.New && p.restoresGuest() {
+		return d.To
+	}
+	return restoredSuffix.ReplaceAllString(d.To, "-rXXXXXX")
 }
 
 // describeReplacement compares an existing guest with its backup. What cannot be read must not prevent the restore that repairs it.
