@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/reported"
 	"virtlvm/internal/command/shared/deps"
@@ -15,8 +14,7 @@ import (
 
 // checkOtherGuests refuses a disk of another guest, unless the request allows that. The locks would keep one of the two from starting.
 func (k guestAttach) checkOtherGuests(ctx context.Context, p attachPlan, v storage.Volume) error {
-	hasNoWriter := v.Template() || v.Frozen() || v.HasTag(model.TagSuperseded)
-	if p.ReadOnly && hasNoWriter {
+	if p.ReadOnly && v.Immutable() {
 		return nil
 	}
 	tolerate.Warn(ctx, "check that no other guest has "+v.Name(), v.Incomplete)
@@ -37,17 +35,11 @@ func (k guestAttach) checkOtherGuests(ctx context.Context, p attachPlan, v stora
 
 // rivalUse completes the sentence "VOLUME ..." if another guest has it as a disk, and one of the two would write to it.
 func (p attachPlan) rivalUse(v storage.Volume) (use, remedy string) {
-	uses := v.Uses
-	if v.Records != nil {
-		uses = slices.Concat(uses, v.Records().Registered)
+	u, found := v.Rival(p.UUID, p.ReadOnly)
+	if !found {
+		return "", ""
 	}
-	for _, u := range uses {
-		isWritten := !p.ReadOnly || u.Role == string(model.RoleWritable)
-		if u.Part == api.PartDisk && u.UUID != p.UUID && isWritten {
-			return storage.Describe(u), fmt.Sprintf("first run 'virtlvm guest detach %s %s'", api.Quote(u.Guest), u.Target)
-		}
-	}
-	return "", ""
+	return storage.Describe(u), fmt.Sprintf("first run 'virtlvm guest detach %s %s'", api.Quote(u.Guest), u.Target)
 }
 
 // useOnDownHost is rivalUse for the unregistered guests that the hosts which are down have reported.

@@ -218,3 +218,17 @@ func TestDiskOfAnotherGuestNeedsAChoice(t *testing.T) {
 		assert.Empty(t, s.Must(api.KindGuestAttach, api.AttachArgs{Guest: "vm2", Volume: "vg_two/data", ReadOnly: true}).Warnings)
 	})
 }
+
+func TestDiskOfAnotherGuestIsNoInstallationMedium(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		s.AddGuest(1)
+		create := api.GuestCreateArgs{Name: "web", CDROM: "vg_san/vm1", VG: "vg_san"}
+		assert.Contains(t, s.Submit("kvm-a", api.KindGuestCreate, create).Error, "virtlvm guest detach vm1 vda")
+
+		s.Must(api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vda"})
+		plan, err := s.Plan("kvm-a", api.KindGuestCreate, create)
+		require.NoError(t, err)
+		assert.Contains(t, plan.Changes, api.PlannedChange{Object: "guest web", Property: "CD medium", To: "vg_san/vm1"})
+	})
+}

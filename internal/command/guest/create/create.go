@@ -195,6 +195,10 @@ func (k guestCreate) addCDROM(ctx context.Context, d *provision.Draft, medium st
 		if err != nil {
 			return err
 		}
+		if use, isWritten := content.Rival(d.UUID, true); isWritten {
+			return deps.InUse("%s %s, which could not run beside the new guest; use a copy, or first run 'virtlvm guest detach %s %s'",
+				v.Name(), storage.Describe(use), api.Quote(use.Guest), use.Target)
+		}
 		x = d.AddDrive(target, bus, v.Name(), content.Image.Format)
 		x.BackingStore, d.Medium, d.OtherMedium = rpc.BackingStore(chain), deps.VolumeTarget(v, true), d.Medium
 	} else {

@@ -16,6 +16,9 @@ func (p Plan) Explain(d *command.Description) error {
 		change := d.Change(guest, "disk "+disk.Target, "", disk.Volume+", "+disk.method())
 		change.Detail = api.FormatSize(disk.Size)
 	}
+	for _, medium := range []command.Target{p.OtherMedium, p.Medium} {
+		d.Change(guest, "CD medium", "", medium.Name)
+	}
 	if p.HA {
 		d.Change(guest, "automatic restart", "", "on")
 	}
