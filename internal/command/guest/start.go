@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
@@ -17,7 +18,6 @@ import (
 	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/command/shared/recovery"
 	"virtlvm/internal/command/shared/rules"
-	"virtlvm/internal/engine/message"
 )
 
 // start implements guest.start by running virsh in a job. The hook locks the volumes as in any start.
@@ -29,6 +29,9 @@ type startPlan struct {
 	// Discard is set if managed-save images are discarded. Images are the live hosts that have one.
 	Discard bool     `json:"discard,omitempty"`
 	Images  []string `json:"images,omitempty"`
+	// Repeats counts the further jobs after a command of another host has had the guest's record, first at Refused.
+	Repeats int       `json:"repeats,omitempty"`
+	Refused time.Time `json:"refused,omitzero"`
 }
 
 func (k start) Place(ctx context.Context, a api.StartArgs) (string, error) {
@@ -292,30 +295,47 @@ func (k start) Start(ctx context.Context, c command.Command, p startPlan) error 
 			return err
 		}
 	}
+	if err := k.prepare(ctx, p); err != nil {
+		return err
+	}
+	return k.launch(ctx, c, p)
+}
+
+// prepare brings this host's definition up to date, and ends what a failed host has left unfinished.
+func (k start) prepare(ctx context.Context, p startPlan) error {
 	if err := k.Registry.Refresh(ctx, p.UUID); err != nil {
 		return err
 	}
 	if _, err := recovery.Guest(ctx, k.Deps, p.UUID); err != nil {
 		api.Warn(ctx, api.WarnOther, "", "%v", err)
 	}
-	step := job.Step{Argv: p.virsh("start"), Phase: "starting", RepeatOn: deps.SilentFork}
-	return deps.StartJob(ctx, k.Jobs, c.Key, "start "+p.Guest, []job.Step{step})
+	return nil
 }
 
-func (k start) Status(ctx context.Context, c command.Command, _ startPlan) (command.Status, error) {
-	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
+func (k start) launch(ctx context.Context, c command.Command, p startPlan) error {
+	step := job.Step{Argv: p.virsh("start"), Phase: "starting", RepeatOn: deps.SilentFork}
+	return deps.StartJob(ctx, k.Jobs, p.jobOf(c), "start "+p.Guest, []job.Step{step})
+}
+
+func (k start) Status(ctx context.Context, c command.Command, p startPlan) (command.Status, error) {
+	s, _ := deps.JobStatus(ctx, k.Jobs, p.jobOf(c))
 	return s, nil
 }
 
 // Cancel implements deps.Command. libvirt completes a start even if virsh is stopped, so the command awaits the result of
 // the attempt in progress, and only makes no other.
 func (k start) Cancel(_ context.Context, c command.Command) error {
-	_, err := k.Jobs.Revoke(c.Key)
+	var p startPlan
+	var a api.StartArgs
+	if err := deps.DecodePlanOrArgs(c, &p, &a); err != nil {
+		return err
+	}
+	_, err := k.Jobs.Revoke(p.jobOf(c))
 	return err
 }
 
 func (k start) Finish(ctx context.Context, c command.Command, p startPlan, s command.Status) (command.Verdict, error) {
-	r, err := deps.JobResult(ctx, k.Jobs, c.Key)
+	r, err := deps.JobResult(ctx, k.Jobs, p.jobOf(c))
 	if err != nil {
 		return command.Verdict{}, err
 	}
@@ -325,12 +345,7 @@ func (k start) Finish(ctx context.Context, c command.Command, p startPlan, s com
 			return command.Verdict{}, err
 		}
 		if !there.Running() {
-			if r.Step > 0 { // a cancellation does not end an attempt, so it is not the cause
-				c.Cancelled = ""
-			}
-			reason := deps.FailureReason(k.Jobs, c, r, s.Began)
-			reason = strings.ReplaceAll(reason, message.AfterHostFailure(p.Guest), "")
-			return deps.NotDone("cannot start guest %s on %s: %s", p.Guest, p.Host, reason), nil
+			return k.repeatOrFail(ctx, c, p, k.whyFailed(c, p, r, s.Began))
 		}
 	}
 	rules.Warn(ctx, rules.Of(ctx, k.Deps, p.UUID, nil), p.Host) // another command may have placed a member meanwhile

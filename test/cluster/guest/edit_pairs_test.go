@@ -233,6 +233,31 @@ func TestAnEditWaitsForABriefOne(t *testing.T) {
 	}
 }
 
+func TestAStartWaitsForAnEditOnAnotherHost(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		s.AddGuest(1)
+		s.Must(api.KindGuestRegister, rig.VM1Args)
+
+		ended := make(chan api.Command, 1)
+		s.Cluster.At.Set(func(_ context.Context, d *cluster.Daemon, at cluster.Point) {
+			if d.Host == s.A && at.What == "libvirt" {
+				s.Cluster.At.Set(nil)
+				go func() { ended <- s.Submit("kvm-b", api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-b"}) }()
+				time.Sleep(wait.Patience / 2)
+				assert.Empty(t, ended, "the start has not waited")
+			}
+		})
+		s.Must(api.KindGuestSet, api.GuestSetArgs{Guest: "vm1", AddTags: []string{"web"}})
+
+		assert.Empty(t, (<-ended).Error)
+		dom, running, err := s.B.Node().Deps().Local().Find("vm1")
+		require.NoError(t, err)
+		assert.True(t, running)
+		assert.Equal(t, []string{"web"}, dom.Tags)
+	})
+}
+
 // The disk is only in the definition, so its volume can be flattened on a host that cannot lock the guest's record.
 func TestAnEditOfAGuestThatRunsElsewhereCausesNoConflict(t *testing.T) {
 	suite.Sweep(t)

@@ -1,0 +1,59 @@
+package guest
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/base/wait"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/engine/message"
+)
+
+// The hook does not wait for a lock. A start that meets a command of another host, such as guest.set, is therefore repeated.
+
+// jobOf returns the ID of the latest job of a start.
+func (p startPlan) jobOf(c command.Command) string {
+	if p.Repeats == 0 {
+		return c.Key
+	}
+	return command.JobID(c.Key, fmt.Sprint(p.Repeats))
+}
+
+func (k start) whyFailed(c command.Command, p startPlan, r job.Report, began error) string {
+	if r.Step > 0 { // a cancellation does not end an attempt, so it is not the cause
+		c.Cancelled = ""
+	}
+	c.Key = p.jobOf(c)
+	return strings.ReplaceAll(deps.FailureReason(k.Jobs, c, r, began), message.AfterHostFailure(p.Guest), "")
+}
+
+// repeatOrFail deals with a job that has not started the guest.
+func (k start) repeatOrFail(ctx context.Context, c command.Command, p startPlan, reason string) (command.Verdict, error) {
+	if p.Refused.IsZero() {
+		p.Refused = k.Now()
+	}
+	metCommand := strings.Contains(reason, model.RecordLV(p.UUID)+" is held") && strings.Contains(reason, "is used by command")
+	isWanted := c.Cancelled == "" && !c.Rebooted
+	if !metCommand || !isWanted || k.Now().Sub(p.Refused) >= wait.Patience {
+		return p.failed(reason), nil
+	}
+
+	if err := k.prepare(ctx, p); err != nil {
+		return p.failed(err.Error()), ctx.Err()
+	}
+	p.Repeats++
+	if err := command.Amend(ctx, p); err != nil {
+		return command.Verdict{}, err
+	}
+	tolerate.Log(ctx, "repeat the start of a guest", k.launch(ctx, c, p)) // the state of the job decides
+	return command.Again(), nil
+}
+
+func (p startPlan) failed(reason string) command.Verdict {
+	return deps.NotDone("cannot start guest %s on %s: %s", p.Guest, p.Host, reason)
+}
