@@ -13,7 +13,7 @@ import (
 
 // How long a request waits for brief commands in all.
 const (
-	localPatience = waitrule.TotalPatience
+	localPatience = 2 * time.Minute   // clients wait three for the acceptance
 	peerPatience  = waitrule.Patience // its origin must get an answer within acceptTimeout
 )
 
