@@ -3,11 +3,13 @@ package guest
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
@@ -211,13 +213,33 @@ func (k guestAttach) Finish(ctx context.Context, c command.Command, p attachPlan
 		return k.finishRebooted(ctx, c, p)
 	}
 	err := k.attach(ctx, c, p)
+	if errors.Is(err, errTargetTaken) {
+		err = k.attachAtFreeTarget(ctx, c, &p)
+	}
 	if deps.OutcomeUnknown(ctx, err) {
 		return command.Verdict{}, err
 	}
 	if err != nil {
 		return k.undo(ctx, c, p, err)
 	}
-	return k.complete(ctx, c, p)
+	verdict, err := k.complete(ctx, c, p)
+	if err != nil {
+		return verdict, err
+	}
+	return deps.WithResult(verdict, k.Result(ctx, c, p)) // the caller has the plan with the former target
+}
+
+// attachAtFreeTarget plans the command again under the lock. That fails if the user has specified or confirmed the target.
+func (k guestAttach) attachAtFreeTarget(ctx context.Context, c command.Command, p *attachPlan) error {
+	next, err := command.Replan[attachPlan](view.New(ctx))
+	if err != nil {
+		return err
+	}
+	if err := command.Amend(ctx, next); err != nil {
+		return err
+	}
+	*p = next
+	return k.attach(ctx, c, next)
 }
 
 // finishRebooted ends a command whose host has restarted. It may have been reported as failed, and repeated on another

@@ -9,6 +9,8 @@ import (
 	"virtlvm/internal/libvirt/rpc"
 )
 
+var errTargetTaken = deps.InUse("another command has given its target to another disk meanwhile; repeat the command")
+
 // addToGuest attaches the disk to the running guest, or inserts the medium.
 func (k guestAttach) addToGuest(ctx context.Context, p attachPlan) error {
 	if p.CDROM {
@@ -57,7 +59,7 @@ func (k guestAttach) checkPlace(p attachPlan) (isPresent bool, _ error) {
 		case isSame && !p.ReadOnly:
 			return false, deps.InUse("another command has attached it as disk %s meanwhile", disk.Target)
 		case disk.Target == p.Target:
-			return false, deps.InUse("another command has taken the target %s meanwhile; repeat the command", p.Target)
+			return false, errTargetTaken
 		}
 	}
 	return false, nil

@@ -156,6 +156,23 @@ func TestSettingsApplyToWhatIsThereUnderTheLock(t *testing.T) {
 	})
 }
 
+func TestAttachmentsOfTwoHostsGetDifferentTargets(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		s.AddGuest(1)
+		s.Must(api.KindGuestRegister, rig.VM1Args)
+		createThin(s, "vg_san/slow")
+		createThin(s, "vg_san/fast")
+
+		verdict := overtake(s, api.KindGuestAttach,
+			api.AttachArgs{Guest: "vm1", Volume: "vg_san/slow"}, api.AttachArgs{Guest: "vm1", Volume: "vg_san/fast"})
+		require.Equal(t, command.Done, verdict.Outcome, verdict.Reason)
+		assert.Contains(t, verdict.Reason, "vg_san/slow as disk vdc")
+		assert.Contains(t, string(verdict.Answer), `"vdc"`)
+		assert.Len(t, editedOn(s, s.B).dom.Disks, 3)
+	})
+}
+
 func TestRepeatedSettingKeepsLaterTags(t *testing.T) {
 	suite.Ordinary(t)
 	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
