@@ -573,7 +573,9 @@ paths:
       operationId: listLoad
       tags: [host]
       summary: Sample the processor, disk and network counters of all hosts and running guests
-      description: It runs no LVM program, and waits at most 4 seconds for a host. The daemons keep no history.
+      description: >-
+        It runs no LVM program, and the daemons keep no history. It waits at most 4 seconds for a host, and only briefly for one
+        that did not answer the last time. A guest that hangs has a problem instead of counters.
       x-access: read
       responses:
         "200":

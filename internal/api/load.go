@@ -22,6 +22,45 @@ type LoadCounters struct {
 	CPU     *int64   `json:"cpu,omitempty"`     // milliseconds of processor time, summed over all processors
 	Disk    *Traffic `json:"disk,omitempty"`    // absent while a guest is busy with another libvirt operation
 	Network *Traffic `json:"network,omitempty"` // absent for a guest without an interface that libvirt can measure
+
+	// The remaining fields describe a guest. A host with release 0.5.0 omits them.
+	Name       string                  `json:"name,omitempty"`
+	Tags       []string                `json:"tags,omitempty"`       // sorted
+	Time       time.Time               `json:"time,omitzero"`        // at which this guest was read, by the host's clock
+	CPUs       int                     `json:"cpus,omitempty"`       // number of virtual processors
+	CPUWait    *int64                  `json:"cpu_wait,omitempty"`   // milliseconds that they have waited for a processor, summed
+	Memory     *int64                  `json:"memory,omitempty"`     // resident bytes of its QEMU; not cumulative
+	Disks      map[string]DiskCounters `json:"disks,omitempty"`      // by target
+	Interfaces map[string]Traffic      `json:"interfaces,omitempty"` // by MAC address
+	Limits     map[string]LimitCounter `json:"limits,omitempty"`     // by a key that changes with the devices that a limit covers
+	Problem    string                  `json:"problem,omitempty"`    // why counters are missing
+}
+
+// DiskCounters count the completed requests of a guest to one disk.
+type DiskCounters struct {
+	Read  RequestCounters `json:"read"`
+	Write RequestCounters `json:"write"`
+}
+
+// RequestCounters count the requests of one direction.
+type RequestCounters struct {
+	Requests int64 `json:"requests"`
+	Bytes    int64 `json:"bytes"`
+	Time     int64 `json:"time"` // microseconds that they have taken, including the wait for a limit
+}
+
+// The resources of a guest that can have limits.
+const (
+	LimitedCPU     = "cpu"
+	LimitedDisk    = "disk"
+	LimitedNetwork = "network"
+)
+
+// LimitCounter is one limit of a running guest. The guest is at the limit while Used grows by about Rate in each second.
+type LimitCounter struct {
+	Resource string `json:"resource"` // "cpu", "disk" or "network"
+	Rate     int64  `json:"rate"`     // allowed milliseconds of processor time, requests or bytes per second
+	Used     int64  `json:"used"`     // cumulative, in the same unit
 }
 
 // Traffic counts the data that a host or guest has transferred.

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"virtlvm/internal/api"
@@ -65,9 +66,19 @@ const registryTimeout = 5 * time.Minute
 func (d *Daemon) guestLoad() func(context.Context) (map[string]api.LoadCounters, error) {
 	meter := d.virt.LoadMeter(overview.GuestLoadTimeout)
 	return func(ctx context.Context) (map[string]api.LoadCounters, error) {
-		if !d.guestsRun() { // let an idle libvirt exit
-			return nil, nil
+		all, err := meter.Read(ctx, d.Guests)
+		if len(all) == 0 {
+			return nil, err
 		}
-		return meter.Read(ctx)
+
+		// As in the lists of guests, the tags of a definition replace those with which the guest was started.
+		defined, unread := d.Definitions()
+		for _, definition := range defined {
+			if counters, runs := all[definition.UUID]; runs {
+				counters.Tags = definition.Tags
+				all[definition.UUID] = counters
+			}
+		}
+		return all, errors.Join(err, unread)
 	}
 }

@@ -144,8 +144,6 @@ func (h *Host) procedure(ctx context.Context, proc uint32, args []byte) ([]byte,
 		return h.describe(encodeDomain, func(g Guest) bool { return slices.Equal(rawUUID(g), args) })
 	case procGetState:
 		return h.describe(encodeState, named(firstString(args)))
-	case procListGuests:
-		return h.listRunning()
 	case procAllStats:
 		return h.allStats(args)
 	case procCreate:

@@ -6,10 +6,12 @@ import (
 	"time"
 )
 
+const procAllStats = 344
+
+// Types of a virTypedParameter.
 const (
-	procListGuests = 273
-	procAllStats   = 344
-	typeULLong     = 4 // of a virTypedParameter
+	typeULLong = 4
+	typeString = 7
 )
 
 // Counter simulates a cumulative counter. Its rate per second varies around a mean below scale, in a pattern that
@@ -19,18 +21,6 @@ func Counter(name string, scale float64, now time.Time) int64 {
 	t := float64(now.UnixMilli()%(24*time.Hour).Milliseconds()) / 1000
 	slow, fast := 8+8*seed, 2+seed
 	return int64(scale * (0.1 + 0.8*seed) * (t + 0.5*slow*(1+math.Sin(t/slow)) + 0.3*fast*(1+math.Sin(t/fast))))
-}
-
-// listRunning lists the running guests, whatever the flags ask for.
-func (h *Host) listRunning() ([]byte, error) {
-	guests, err := h.List()
-	var running []any
-	for _, g := range guests {
-		if g.State == "running" {
-			running = append(running, encodeDomain(g))
-		}
-	}
-	return xdr(len(running), xdr(running...), len(running)), err
 }
 
 // allStats reports a simulated load for one running guest. The counters name no image.
@@ -45,8 +35,10 @@ func (h *Host) allStats(args []byte) ([]byte, error) {
 		counter := func(name string, scale float64) []byte {
 			return xdr(name, typeULLong, hyper(Counter(name+g.Name, scale, time.Now())))
 		}
-		records = append(records, xdr(encodeDomain(g), 7, counter("cpu.time", 6e8),
-			"block.count", typeULLong, hyper(1), counter("block.0.rd.bytes", 8e6), counter("block.0.wr.bytes", 3e6),
+		records = append(records, xdr(encodeDomain(g), 12, counter("cpu.time", 6e8),
+			"block.count", typeULLong, hyper(1), "block.0.name", typeString, "vda",
+			counter("block.0.rd.bytes", 8e6), counter("block.0.rd.reqs", 400), counter("block.0.rd.times", 2e8),
+			counter("block.0.wr.bytes", 3e6), counter("block.0.wr.reqs", 200), counter("block.0.wr.times", 2e8),
 			"net.count", typeULLong, hyper(1), counter("net.0.rx.bytes", 1e6), counter("net.0.tx.bytes", 2e6)))
 	}
 	return xdr(len(records), xdr(records...)), err

@@ -17,7 +17,12 @@ const (
 	// GuestLoadTimeout bounds the wait for libvirt. It leaves time to report the host's own counters.
 	GuestLoadTimeout = 3 * time.Second
 	loadTimeout      = GuestLoadTimeout + time.Second
+	// silentTimeout replaces loadTimeout for a host whose last query has failed, unless that was longer ago than silentFor.
+	silentTimeout = 250 * time.Millisecond
+	silentFor     = time.Minute
 )
+
+var errSilent = errors.New("the host does not answer")
 
 // Meters are the sources of the load. None runs LVM.
 type Meters struct {
@@ -32,9 +37,7 @@ func (c *Cluster) Load(ctx context.Context) (all []api.HostLoad) {
 	live, unread := c.Meters.Hosts(ctx)
 	tolerate.Log(ctx, "list the hosts", unread) // an unreadable lockspace is an alarm
 	group := c.group(api.SortedSet(append([]string{c.Deps.Host}, live...)))
-	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
-	defer cancel()
-	answers, missing := hosts.Ask(ctx, group, c.Deps.Peers, callLoad, c.localLoad, api.None{})
+	answers, missing := hosts.Each(ctx, group, c.loadOf)
 	for _, host := range group.Names {
 		load, answered := answers.Of(host)
 		if !answered {
@@ -44,6 +47,49 @@ func (c *Cluster) Load(ctx context.Context) (all []api.HostLoad) {
 		all = append(all, load)
 	}
 	return all
+}
+
+// loadOf asks one host. The call outlasts the wait for a silent host, so that a slow answer ends that state too.
+func (c *Cluster) loadOf(ctx context.Context, host string) (api.HostLoad, error) {
+	if host == c.Deps.Host {
+		return c.localLoad(ctx, host, api.None{})
+	}
+	var abandon <-chan time.Time
+	if c.isSilent(host) {
+		abandon = time.After(silentTimeout)
+	}
+
+	var load api.HostLoad
+	ended := make(chan error, 1)
+	go func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), loadTimeout)
+		defer cancel()
+		var err error
+		load, err = callLoad.Do(ctx, c.Deps.Peers, host, api.None{})
+		if err != nil && ctx.Err() != nil {
+			err = errSilent
+		}
+		if err != nil {
+			c.failed.Store(host, time.Now())
+		} else {
+			c.failed.Delete(host)
+		}
+		ended <- err
+	}()
+	select {
+	case err := <-ended:
+		return load, err
+	case <-abandon:
+		return api.HostLoad{}, errSilent
+	case <-ctx.Done():
+		return api.HostLoad{}, ctx.Err()
+	}
+}
+
+func (c *Cluster) isSilent(host string) bool {
+	stored, _ := c.failed.Load(host)
+	failedAt, hasFailed := stored.(time.Time)
+	return hasFailed && time.Since(failedAt) < silentFor
 }
 
 func (c *Cluster) localLoad(ctx context.Context, _ string, _ struct{}) (api.HostLoad, error) {

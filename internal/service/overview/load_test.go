@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/fstest"
 	"testing/synctest"
@@ -98,7 +99,7 @@ func TestLoadLeavesGapsForHostsThatDoNotAnswer(t *testing.T) {
 		all := c.Load(t.Context())
 		assert.Equal(t, loadTimeout, time.Since(began))
 		require.Len(t, all, 5)
-		assert.Equal(t, api.HostLoad{Host: "dead", Problem: "context deadline exceeded"}, all[0])
+		assert.Equal(t, api.HostLoad{Host: "dead", Problem: "the host does not answer"}, all[0])
 		assert.Equal(t, api.HostLoad{Host: "old", Problem: api.Version{}.CheckRelease("old").Error()}, all[2])
 		assert.Equal(t, api.HostLoad{Host: "well", CPUs: 8}, all[4])
 		asked, _ := peers.asked.Load("well")
@@ -107,5 +108,50 @@ func TestLoadLeavesGapsForHostsThatDoNotAnswer(t *testing.T) {
 		assert.Equal(t, began, all[3].Time)
 		assert.Equal(t, guests, all[3].Guests)
 		assert.Contains(t, all[3].Problem, "cannot read the load of the host")
+	})
+}
+
+// slowPeer answers after a delay.
+type slowPeer struct {
+	api.Caller
+	delay atomic.Int64
+}
+
+func (p *slowPeer) Call(ctx context.Context, _, _ string, _, out any) error {
+	select {
+	case <-time.After(time.Duration(p.delay.Load())):
+		*out.(*api.HostLoad) = api.HostLoad{CPUs: 8}
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func TestASilentHostDelaysTheLoadOnce(t *testing.T) {
+	root := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		peer := &slowPeer{}
+		c := &Cluster{
+			Deps: deps.Deps{Host: "self", Peers: peer, Now: time.Now, Resolver: &domain.Resolver{Root: root}},
+			Meters: Meters{
+				Hosts:  func(context.Context) ([]string, error) { return []string{"other"}, nil },
+				Guests: func(context.Context) (map[string]api.LoadCounters, error) { return nil, nil },
+			},
+		}
+		for i, step := range []struct {
+			delay, takes time.Duration
+			problem      string
+		}{
+			{time.Hour, loadTimeout, "the host does not answer"},
+			{time.Hour, silentTimeout, "the host does not answer"},
+			{time.Second, silentTimeout, "the host does not answer"},
+			{time.Second, time.Second, ""},
+		} {
+			peer.delay.Store(int64(step.delay))
+			began := time.Now()
+			assert.Equal(t, step.problem, c.Load(t.Context())[0].Problem, i)
+			assert.Equal(t, step.takes, time.Since(began), i)
+			time.Sleep(2 * loadTimeout)
+		}
 	})
 }

@@ -1,9 +1,10 @@
-// Package overview answers the queries that combine all hosts. It keeps no state. A host that does not answer is
+// Package overview answers the queries that combine all hosts. It stores nothing. A host that does not answer is
 // reported in the result, and delays it only briefly.
 package overview
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"virtlvm/internal/api"
@@ -34,6 +35,8 @@ type Cluster struct {
 	Volumes  func(ctx context.Context, vg string) ([]api.Volume, error)
 	Groups   func() []capacity.Group // as of the last listings
 	Meters   Meters
+
+	failed sync.Map // has the time of the last query for the load of each host, if it has failed
 }
 
 // PeerRoutes answers the same queries of other hosts.
