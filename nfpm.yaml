@@ -144,6 +144,7 @@ contents:
   - {src: "${STAGE}/changelog.gz", dst: /usr/share/doc/virtlvm/changelog.gz, packager: rpm, file_info: {mode: 0644}, expand: true}
   - {src: "${STAGE}/doc/", dst: /usr/share/doc/virtlvm, file_info: {mode: 0644}, expand: true}
   - {src: packaging/prometheus/virtlvm.rules.yml, dst: /usr/share/virtlvm/prometheus/virtlvm.rules.yml, file_info: {mode: 0644}}
+  - {src: packaging/grafana/virtlvm-guests.json, dst: /usr/share/virtlvm/grafana/virtlvm-guests.json, file_info: {mode: 0644}}
   - {src: packaging/ansible/rolling-update.yml, dst: /usr/share/virtlvm/ansible/rolling-update.yml, file_info: {mode: 0644}}
   - {src: packaging/ansible/inventory, dst: /usr/share/virtlvm/ansible/inventory, file_info: {mode: 0755}}
   - {src: packaging/selinux/virtlvm.cil, dst: /usr/share/virtlvm/selinux/virtlvm.cil, packager: rpm, file_info: {mode: 0644}}

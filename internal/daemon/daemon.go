@@ -84,6 +84,8 @@ type Daemon struct {
 	}
 	site    site   // fence_status
 	scratch string // the output of programs goes here where no daemon runs
+
+	scrapedLoad scrapedLoad
 }
 
 // Run runs the daemon until SIGTERM or SIGINT. Errors: a configuration that is refused,

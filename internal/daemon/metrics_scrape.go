@@ -28,7 +28,7 @@ func (s scrape) gauge(name, help string, value float64) {
 	s.gauges(name, help).WithLabelValues().Set(value)
 }
 
-// writeMetrics writes all metrics; it runs no program.
+// writeMetrics writes all metrics; it runs no program, and waits only briefly for libvirt.
 func (d *Daemon) writeMetrics(ctx context.Context, w io.Writer) error {
 	s := scrape{prometheus.NewRegistry()}
 	s.gauges("virtlvm_info", "Version and host name of the daemon.", "version", "host").WithLabelValues(version.Version, validLabel(d.Host)).Set(1)
@@ -51,6 +51,7 @@ func (d *Daemon) writeMetrics(ctx context.Context, w io.Writer) error {
 	s.backups(d.Backups().LastStatus())
 	s.tasks(d.Background.Status())
 	s.restarts(d.Supervisor)
+	s.guests(d.scrapedLoad.read(ctx, d.GuestLoad, d.Guests.Recent))
 	s.gauge("virtlvm_break_glass", "1 while the hook allows every start without lock checks.", flag(d.Engine.Settings().BreakGlass()))
 	passes := newCounter(s, "virtlvm_reconcile_passes_total", "Reconciliation passes by outcome.", "outcome")
 	for outcome, n := range now.Passes {

@@ -57,6 +57,7 @@ install-files:
 	install -D -m 0644 -t $(DESTDIR)$(mandir)/man8 packaging/man/virtlvm.8 packaging/man/virtlvmd.8
 	install -D -m 0644 -t $(DESTDIR)$(mandir)/man5 packaging/man/virtlvm.toml.5
 	install -D -m 0644 -t $(DESTDIR)/usr/share/virtlvm/prometheus packaging/prometheus/virtlvm.rules.yml
+	install -D -m 0644 -t $(DESTDIR)/usr/share/virtlvm/grafana packaging/grafana/virtlvm-guests.json
 	install -D -m 0644 -t $(DESTDIR)/usr/share/virtlvm/ansible packaging/ansible/rolling-update.yml
 	install -D -m 0755 -t $(DESTDIR)/usr/share/virtlvm/ansible packaging/ansible/inventory
 	tools/install-docs.sh $(DESTDIR)$(docdir)
