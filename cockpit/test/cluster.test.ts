@@ -55,6 +55,13 @@ test("the guests show their resources, also while stopped", async () => {
     .filter({ hasText: /\d+%.*B\/s.*B\/s/ })
     .waitFor(); // on the other host
   assert.equal(await row(page, "test").getByRole("img").count(), 0);
+  const heading = page.getByRole("columnheader", { name: "IOPS" });
+  for (const direction of ["descending", "ascending"]) {
+    await heading.getByRole("button").click();
+    await heading.and(page.locator(`[aria-sort=${direction}]`)).waitFor();
+    const names = await page.getByRole("row").getByRole("link").allInnerTexts();
+    assert.ok(names.indexOf("web") < names.indexOf("test"), "a stopped guest has no value, and so comes later");
+  }
   await inspect(page, "guests-load");
 });
 

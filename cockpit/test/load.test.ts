@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Schemas } from "../src/api/types";
-import { advance, historySpan, type History } from "../src/load";
+import { advance, gapsOf, historySpan, type History } from "../src/load";
 
 /** A response in which a host and the guest "vm" have both counted to `count`. */
 function sample(seconds: number, count: number, more: Partial<Schemas["LoadCounters"]> = {}, host = "kvm-a") {
@@ -48,4 +48,35 @@ test("the history is bounded, and forgets a guest that is gone", () => {
   assert.equal(reads(...polls)?.length, kept);
   assert.equal(replay(...polls)?.span, historySpan);
   assert.equal(replay(...polls, ...polls.map(() => []))?.guests.size, 0);
+});
+
+test("a guest has requests, latency and limits, by the time at which it was read", () => {
+  const guest = (seconds: number, requests: number, rate = 100) => {
+    const write = { requests, bytes: 0, time: 4000 * requests };
+    return sample(60 + seconds / 2, 0, {
+      name: "vm",
+      time: new Date(1000 * seconds).toISOString(),
+      cpu_wait: 250 * seconds,
+      memory: 4096,
+      disks: { vda: { read: { requests: 0, bytes: 0, time: 0 }, write } },
+      limits: { requests: { resource: "disk", rate, used: requests } },
+    });
+  };
+  const points = replay(guest(0, 0), guest(2, 190), guest(4, 290), guest(6, 490, 50))?.guests.get("vm")?.points;
+  assert.deepEqual(
+    points?.slice(1).map(({ wait, memory, iops, latency, limit, limited }) => [wait, memory, iops, latency, limit, limited]),
+    [
+      [0.25, 4096, 95, 4, 0.95, ["disk"]],
+      [0.25, 4096, 50, 4, 0.5, []],
+      [0.25, 4096, 100, 4, 0, []],
+    ],
+  );
+});
+
+test("gaps name their guest or host", () => {
+  const guests = { a: { epoch: "1", name: "db", problem: "it hangs" }, b: { epoch: "2", name: "web" } };
+  assert.deepEqual(gapsOf({ host: "kvm-a", guests }), ["The load of db on kvm-a is incomplete: it hangs"]);
+  assert.deepEqual(gapsOf({ host: "kvm-a", guests }, "b"), []);
+  assert.deepEqual(gapsOf({ host: "kvm-b", problem: "timeout" }), ["The load of kvm-b is incomplete: timeout"]);
+  assert.match(gapsOf({ host: "kvm-c", guests: { a: { epoch: "1" } } }).join(), /kvm-c .* 0\.5\.0/);
 });

@@ -5,6 +5,7 @@ import { backUp } from "../actions/backups";
 import { migrate, shutDown, start } from "../actions/guests";
 import { createGuest, importGuest } from "../actions/newGuests";
 import { useLastBackups } from "../api/backups";
+import { useLoad } from "../api/load";
 import { useFacts } from "../api/safety";
 import { useLive } from "../api/session";
 import { isOff, type Guest, type Resources } from "../api/types";
@@ -16,11 +17,12 @@ import { ConsoleButton } from "./Display";
 import { Link } from "../widgets/Link";
 import { Listing } from "../widgets/Listing";
 import { current, Loaded } from "../widgets/Loaded";
+import { guestMeasures } from "../widgets/LoadPlot";
 import { Section } from "../widgets/Section";
 import { State } from "../widgets/State";
 import { Warning } from "../widgets/Warning";
 import { describeUse } from "./Disks";
-import { GuestLoadCell, loadColumns, LoadProblems } from "./Load";
+import { GuestLoadCell, guestLoadValue, loadColumns, LoadProblems } from "./Load";
 
 /** Each action applies to the guests whose state allows it. The daemon decides for a guest on an unreachable host. */
 export function mainActions(...guests: Guest[]) {
@@ -71,9 +73,17 @@ export function Guests({ only }: { only?: { title: string; verdict: (guest: Gues
     Disks: described(({ drives = [] }) => describeUse(drives.filter(({ device }) => device !== "cdrom"))),
     Address: described((found) => <FirstAddress all={addressesOf(found)} />),
   };
-  const plotColumns = loadColumns((guest: Guest, measure) => (
+  const plotColumns = loadColumns(guestMeasures, (guest: Guest, measure) => (
     <GuestLoadCell guest={guest} measure={measure} cpus={byUUID.get(guest.uuid)?.cpus} />
   ));
+  const load = useLoad();
+  const loadValues = loadColumns(guestMeasures, (guest: Guest, measure) =>
+    guestLoadValue(load, guest, measure, byUUID.get(guest.uuid)?.cpus),
+  );
+  const safetyColumns = {
+    HA: restartOf,
+    "Last backup": (guest: Guest) => <BackupAge {...lastBackup(guest.uuid)} />,
+  };
   const actions = (
     <>
       <ToggleGroup isCompact aria-label="Columns">
@@ -102,7 +112,8 @@ export function Guests({ only }: { only?: { title: string; verdict: (guest: Gues
                   <ActionButtons of={[...mainActions(...guests), backUp(...guests)]} />
                 </div>
               )}
-              secondary={showsLoad ? ["HA", "Last backup"] : ["CPUs", "Memory", "Disks", "HA"]}
+              sortable={showsLoad ? loadValues : undefined}
+              secondary={showsLoad ? ["CPU wait", "Resident", "IOPS", "Latency"] : ["CPUs", "Memory", "Disks", "HA"]}
               columns={{
                 Name: (guest) => (
                   <>
@@ -113,9 +124,7 @@ export function Guests({ only }: { only?: { title: string; verdict: (guest: Gues
                 ),
                 State: (guest) => <State state={guest.state} />,
                 Host: (guest) => <span className="nowrap">{guest.host}</span>,
-                ...(showsLoad ? plotColumns : resourceColumns),
-                HA: restartOf,
-                "Last backup": (guest) => <BackupAge {...lastBackup(guest.uuid)} />,
+                ...(showsLoad ? plotColumns : { ...resourceColumns, ...safetyColumns }),
                 Actions: (guest) => (
                   <ActionButtons inline of={mainActions(guest)}>
                     <ConsoleButton inline guest={guest.name} running={Boolean(guest.host)} />

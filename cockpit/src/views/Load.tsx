@@ -3,36 +3,38 @@ import type { ReactNode } from "react";
 import { useLoad, type Load } from "../api/load";
 import { isOff, type Guest } from "../api/types";
 import { formatDuration } from "../format";
+import { gapsOf } from "../load";
 import { Rows } from "../widgets/Listing";
-import { LoadPlot, measures, type Measure } from "../widgets/LoadPlot";
+import { currentValue, guestMeasures, hostMeasures, LoadFigure, LoadPlot, type Measure } from "../widgets/LoadPlot";
 import { Section } from "../widgets/Section";
 import { Warning } from "../widgets/Warning";
 
 /** One table column for each measure. */
-export const loadColumns = <Row,>(cell: (row: Row, measure: Measure) => ReactNode) =>
+export const loadColumns = <Row, Cell>(measures: Measure[], cell: (row: Row, measure: Measure) => Cell) =>
   Object.fromEntries(measures.map((measure) => [measure, (row: Row) => cell(row, measure)]));
 
-/** Explains the gaps of one host, or of all. */
-export function LoadProblems({ host }: { host?: string }) {
+/** Explains the gaps of one guest, or all. */
+export function LoadProblems({ guest }: { guest?: Guest }) {
   const load = useLoad();
+  const hosts = load?.latest.filter(({ host }) => host === (guest?.host ?? host)) ?? [];
   return (
     <>
       <Warning text={load?.problem && `Cannot measure the load: ${load.problem}`} />
-      {load?.latest
-        .filter((other) => other.host === (host ?? other.host))
-        .map(({ host, problem }) => (
-          <Warning key={host} text={problem && `The load of ${host} is incomplete: ${problem}`} />
+      {hosts
+        .flatMap((host) => gapsOf(host, guest?.uuid))
+        .map((gap) => (
+          <Warning key={gap} text={gap} />
         ))}
     </>
   );
 }
 
-function LoadSection({ host, children }: { host?: string; children: (load: Load) => ReactNode }) {
+function LoadSection({ guest, children }: { guest?: Guest; children: (load: Load) => ReactNode }) {
   const load = useLoad();
   return (
     <Section title="Load" actions={load && <span className="subtle">Last {formatDuration(load.span / 1000)}</span>}>
       {load ? children(load) : <Spinner size="md" aria-label="Measuring the load" />}
-      <LoadProblems host={host} />
+      <LoadProblems guest={guest} />
     </Section>
   );
 }
@@ -48,7 +50,7 @@ export function HostsLoad({ hosts }: { hosts: string[] }) {
             id={(host) => host}
             columns={{
               Host: (host) => <strong>{host}</strong>,
-              ...loadColumns((host: string, measure) => (
+              ...loadColumns(hostMeasures, (host: string, measure) => (
                 <LoadPlot measure={measure} span={load.span} {...load.hosts.get(host)} />
               )),
             }}
@@ -62,13 +64,13 @@ export function HostsLoad({ hosts }: { hosts: string[] }) {
 export function GuestLoad({ guest, cpus }: { guest: Guest; cpus?: number }) {
   if (isOff(guest)) return null;
   return (
-    <LoadSection host={guest.host}>
+    <LoadSection guest={guest}>
       {(load) => (
         <div className="tiles small">
-          {measures.map((measure) => (
+          {guestMeasures.map((measure) => (
             <div key={measure} role="group" aria-label={measure}>
               <strong>{measure}</strong>
-              <LoadPlot measure={measure} span={load.span} points={load.guests.get(guest.uuid)?.points} cpus={cpus} />
+              <LoadPlot measure={measure} span={load.span} {...seriesOf(load, guest, cpus)} />
             </div>
           ))}
         </div>
@@ -77,13 +79,20 @@ export function GuestLoad({ guest, cpus }: { guest: Guest; cpus?: number }) {
   );
 }
 
-/** A cell in the list of guests. */
+/** The `cpus` of its definition count if a guest's host does not report the current number. */
+function seriesOf(load: Load | undefined, guest: Guest, cpus?: number) {
+  const series = load?.guests.get(guest.uuid);
+  return { points: series?.points, cpus: series?.cpus ?? cpus };
+}
+
+/** The value by which the list of guests is sorted. */
+export const guestLoadValue = (load: Load | undefined, guest: Guest, measure: Measure, cpus?: number) =>
+  currentValue({ measure, ...seriesOf(load, guest, cpus) });
+
+/** A cell in the list of guests, which has room for only some plots. */
 export function GuestLoadCell({ guest, cpus, measure }: { guest: Guest; cpus?: number; measure: Measure }) {
   const load = useLoad();
-  return (
-    load &&
-    !isOff(guest) && (
-      <LoadPlot compact measure={measure} span={load.span} points={load.guests.get(guest.uuid)?.points} cpus={cpus} />
-    )
-  );
+  if (!load || isOff(guest)) return null;
+  const values = { measure, ...seriesOf(load, guest, cpus) };
+  return hostMeasures.includes(measure) ? <LoadPlot compact span={load.span} {...values} /> : <LoadFigure {...values} />;
 }

@@ -1,5 +1,5 @@
 import { Checkbox, Flex, FlexItem, Pagination, SearchInput } from "@patternfly/react-core";
-import { Table, Tbody, Td, Th, Thead, Tr } from "@patternfly/react-table";
+import { Table, Tbody, Td, Th, Thead, Tr, type ThProps } from "@patternfly/react-table";
 import { useState, type ReactNode } from "react";
 import { useClient } from "../api/session";
 
@@ -11,9 +11,11 @@ interface Props<Row> {
   columns: Record<string, (row: Row) => ReactNode>;
   /** The columns that a narrow window does not get. */
   secondary?: string[];
+  /** Returns the sort control of a column, if it has one. */
+  sortOf?: (title: string, index: number) => ThProps["sort"];
 }
 
-export function Rows<Row>({ what, rows, id, columns, secondary }: Props<Row>) {
+export function Rows<Row>({ what, rows, id, columns, secondary, sortOf }: Props<Row>) {
   const { writable } = useClient();
   const shown = Object.entries(columns).filter(([title]) => writable || title !== "Actions");
   const classOf = (title: string) => (title === "Select" ? "select" : secondary?.includes(title) ? "secondary" : undefined);
@@ -23,8 +25,8 @@ export function Rows<Row>({ what, rows, id, columns, secondary }: Props<Row>) {
       <Table variant="compact" gridBreakPoint="" aria-label={what}>
         <Thead>
           <Tr>
-            {shown.map(([title]) => (
-              <Th key={title} modifier="nowrap" className={classOf(title)}>
+            {shown.map(([title], index) => (
+              <Th key={title} modifier="nowrap" className={classOf(title)} sort={sortOf?.(title, index)}>
                 <span className={title === "Select" ? "pf-v6-screen-reader" : undefined}>{title}</span>
               </Th>
             ))}
@@ -55,16 +57,35 @@ interface ListingProps<Row> extends Props<Row> {
   tags?: (row: Row) => string[] | undefined;
   /** Makes the rows selectable, and renders the actions for those that are selected and match the search. */
   bulk?: (selected: Row[]) => ReactNode;
+  /** The values of the columns by which the user can sort, by title. */
+  sortable?: Record<string, (row: Row) => number | undefined>;
+}
+
+/** Sorts by the column that the user has chosen, at first in descending order. Rows without a value come last. */
+function useSorting<Row>(rows: Row[], sortable: ListingProps<Row>["sortable"]) {
+  const [chosen, choose] = useState<{ title: string; direction: "asc" | "desc" }>();
+  const sortOf = (title: string, index: number): ThProps["sort"] =>
+    sortable?.[title] && {
+      columnIndex: index,
+      sortBy: { defaultDirection: "desc", ...(chosen?.title === title && { index, direction: chosen.direction }) },
+      onSort: (_, __, direction) => choose({ title, direction }),
+    };
+  const valueOf = chosen && sortable?.[chosen.title];
+  if (!valueOf) return { sorted: rows, sortOf };
+  const sign = chosen.direction === "asc" ? 1 : -1;
+  const rank = (row: Row) => sign * (valueOf(row) ?? sign * Number.MAX_SAFE_INTEGER);
+  return { sorted: [...rows].sort((a, b) => rank(a) - rank(b)), sortOf };
 }
 
 /** A table that renders one page of the rows whose `text` contains every search term. */
-export function Listing<Row>({ text, tags, bulk, ...table }: ListingProps<Row>) {
+export function Listing<Row>({ text, tags, bulk, sortable, ...table }: ListingProps<Row>) {
   const selectable = useClient().writable && bulk;
   const [marked, setMarked] = useState<ReadonlySet<string | number>>(new Set());
   const [search, setSearch] = useState("");
   const [wantedPage, setPage] = useState(1);
   const terms = search.toLowerCase().split(/\s+/).filter(Boolean);
-  const found = table.rows.filter((row) => {
+  const { sorted, sortOf } = useSorting(table.rows, sortable);
+  const found = sorted.filter((row) => {
     const own = tags?.(row) ?? [];
     const all = [...text(row), ...own].join(" ").toLowerCase();
     return terms.every((term) => all.includes(term) || own.some((tag) => `tag:${tag.toLowerCase()}` === term));
@@ -123,6 +144,7 @@ export function Listing<Row>({ text, tags, bulk, ...table }: ListingProps<Row>) 
       </Flex>
       <Rows
         {...table}
+        sortOf={sortOf}
         columns={selectable ? { Select, ...table.columns } : table.columns}
         what={terms.length > 0 ? `matching ${table.what}` : table.what}
         rows={found.slice(first, first + pageSize)}

@@ -2,50 +2,85 @@ import { formatSize } from "../format";
 import type { Point, Rates } from "../load";
 import { Plot } from "./Plot";
 
-const rates = {
-  CPU: ["cpu"],
-  Disk: ["read", "written"],
-  Network: ["received", "sent"],
-} satisfies Record<string, (keyof Rates)[]>;
+interface Scale {
+  rates: (keyof Rates)[];
+  format: (value: number) => string;
+  /** Smaller values do not fill a plot, so that an idle guest looks idle. */
+  leastTop: number;
+  /** The values are a share of all processors. */
+  perProcessor?: boolean;
+}
 
-export type Measure = keyof typeof rates;
-export const measures = Object.keys(rates) as Measure[];
+const percentage = { format: (share: number) => `${Math.round(100 * share)}%`, leastTop: 1 };
+const traffic = { format: (bytes: number) => `${formatSize(Math.round(bytes))}/s`, leastTop: 1024 ** 2 };
 
-/** Less traffic does not fill a plot, so that an idle guest looks idle. */
-const leastTop = 1024 ** 2;
+const scales = {
+  CPU: { rates: ["cpu"], ...percentage, perProcessor: true },
+  "CPU wait": { rates: ["wait"], ...percentage, perProcessor: true },
+  Resident: { rates: ["memory"], format: (bytes) => formatSize(bytes), leastTop: 1024 ** 2 },
+  IOPS: { rates: ["iops"], format: (requests) => requests.toFixed(0), leastTop: 100 },
+  Disk: { rates: ["read", "written"], ...traffic },
+  Latency: { rates: ["latency"], format: (ms) => `${ms.toFixed(ms < 10 ? 2 : 0)} ms`, leastTop: 10 },
+  Network: { rates: ["received", "sent"], ...traffic },
+  Limit: { rates: ["limit"], ...percentage },
+} satisfies Record<string, Scale>;
 
-interface Props {
+export type Measure = keyof typeof scales;
+export const guestMeasures = Object.keys(scales) as Measure[];
+export const hostMeasures: Measure[] = ["CPU", "Disk", "Network"];
+
+interface Values {
   measure: Measure;
   points?: Point[];
-  /** The milliseconds that the plot covers. */
-  span: number;
   /** The number of processors that is 100%. */
   cpus?: number;
+}
+
+function valueOf(scale: Scale, point: Point | undefined, summed: (keyof Rates)[], cpus?: number) {
+  const sum = summed.reduce((total, rate) => total + (point?.[rate] ?? NaN), 0);
+  // A guest's time includes the threads of its emulator, so it can exceed that of its processors.
+  const value = scale.perProcessor ? Math.min(sum / (cpus ?? NaN), 1) : sum;
+  return Number.isNaN(value) ? undefined : value;
+}
+
+/** The latest value of a measure, with both directions summed. */
+export const currentValue = ({ measure, points, cpus }: Values) =>
+  valueOf(scales[measure], points?.at(-1), scales[measure].rates, cpus);
+
+/** Formats a value of the latest point. */
+function describe({ measure, points }: Values, value?: number) {
+  if (value === undefined) return "unknown";
+  const limited = points?.at(-1)?.limited ?? [];
+  if (measure === "Limit" && limited.length > 0) return <strong>{limited.join(", ")} limited</strong>;
+  return scales[measure].format(value);
+}
+
+/** The current value of a measure alone. */
+export function LoadFigure(values: Values) {
+  return <span className="legend">{describe(values, currentValue(values))}</span>;
+}
+
+interface Props extends Values {
+  /** The milliseconds that the plot covers. */
+  span: number;
   /** Shows only the sum of both directions, on one line. */
   compact?: boolean;
 }
 
 /** The current value of a measure, and its recent history. */
 export function LoadPlot({ measure, points = [], span, cpus, compact }: Props) {
-  const isCPU = measure === "CPU";
-  const valueOf = (point: Point, summed: (keyof Rates)[]) => {
-    const sum = summed.reduce((total, rate) => total + (point[rate] ?? NaN), 0);
-    // A guest's time includes the threads of its emulator, so it can exceed that of its processors.
-    const value = isCPU ? Math.min((100 * sum) / (cpus ?? NaN), 100) : sum;
-    return Number.isNaN(value) ? undefined : value;
-  };
-  const format = (value: number) => (isCPU ? `${Math.round(value)}%` : `${formatSize(Math.round(value))}/s`);
-  const groups: (keyof Rates)[][] = compact ? [rates[measure]] : rates[measure].map((rate) => [rate]);
-  const lines = groups.map((summed) => points.map((point) => valueOf(point, summed)));
+  const scale: Scale = scales[measure];
+  const groups = compact ? [scale.rates] : scale.rates.map((rate) => [rate]);
+  const lines = groups.map((summed) => points.map((point) => valueOf(scale, point, summed, cpus)));
   const known = lines.flat().filter((value) => value !== undefined);
-  const peak = known.length > 0 ? `peak ${format(Math.max(...known))}` : "no data";
+  const peak = known.length > 0 ? `peak ${scale.format(Math.max(...known))}` : "no data";
   const now = lines.map((values) => values.at(-1));
   return (
     <div className={compact ? "load compact" : "load"} title={peak}>
       <div className="legend">
         {now.map((value, i) => (
           <span key={i} className={lines.length > 1 ? `key line-${i}` : undefined}>
-            {value === undefined ? "unknown" : format(value)} {lines.length > 1 && <span className="subtle">{groups[i]}</span>}
+            {describe({ measure, points }, value)} {lines.length > 1 && <span className="subtle">{groups[i]}</span>}
           </span>
         ))}
       </div>
@@ -54,7 +89,7 @@ export function LoadPlot({ measure, points = [], span, cpus, compact }: Props) {
         times={points.map(({ at }) => at)}
         span={span}
         lines={lines}
-        top={isCPU ? 100 : Math.max(leastTop, ...known)}
+        top={Math.max(scale.leastTop, ...known)}
       />
     </div>
   );
