@@ -103,7 +103,7 @@ const subjectPrograms = "Used by other programs"
 // commands lists the top-level commands in the order of the help.
 func (p *program) commands() []*cli.Command {
 	return slices.Concat(
-		subject("Guests", p.listCommand(), p.guestCommand(), p.snapshotCommand(), p.backupCommand(), p.haCommand()),
+		subject("Guests", p.listCommand(), p.topCommand(), p.guestCommand(), p.snapshotCommand(), p.backupCommand(), p.haCommand()),
 		subject("Volumes", p.volumeCommand(), p.vgCommand(), p.runCommand()),
 		subject("Locks", p.lockCommand()),
 		subject("Hosts", p.hostCommand(), p.clusterCommand(), p.peerCommand()),

@@ -59,6 +59,7 @@ func (c completer) values(ctx context.Context, placeholder string) []string {
 	return map[string][]string{
 		"STATE":     stateNames(),
 		"CONDITION": guestStates(),
+		"FIGURE":    sortKeys(),
 		"FORMAT":    {"raw", "qcow2"},
 		"ACTION":    {string(model.DisconnectContinue), string(model.DisconnectCancel)},
 		"SWITCH":    {"on", "off"},

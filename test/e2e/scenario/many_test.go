@@ -17,7 +17,7 @@ import (
 
 // TestMany needs container hosts, about 16 GiB of memory, and fs.aio-max-nr as the package sets it. GUESTS replaces their number.
 func TestMany(t *testing.T) {
-	minutes.run(t, scenario{"idle_cost", idleCost, true}, scenario{"many_guests", manyGuests, true})
+	minutes.run(t, scenario{"idle_cost", idleCost, true}, scenario{"many_guests", manyGuests, true}, scenario{"top", speedOfTop, true})
 }
 
 // guestCount returns GUESTS, if this machine can run that many.
