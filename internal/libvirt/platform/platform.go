@@ -47,6 +47,9 @@ type Host struct {
 // of running.Guest.NBDUnsafe.
 func (h Host) ThreadSafeNBD() bool { return h.QEMU >= 9_000_000 }
 
+// ReportsFreePages tells whether the host's QEMU has free page reporting, with which a guest returns the memory that it frees.
+func (h Host) ReportsFreePages() bool { return h.QEMU >= 5_001_000 }
+
 // CheckArch refuses the output of `virsh capabilities` on a host of another architecture.
 func CheckArch(capabilities string) error {
 	var doc struct {

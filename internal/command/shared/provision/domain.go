@@ -74,6 +74,9 @@ func (d *Draft) newDomain(s Spec) (dom *libvirtxml.Domain, err error) {
 	if dom.GenID = (&libvirtxml.DomainGenID{Value: uuid.NewString()}); s.Windows {
 		d.enlighten(dom)
 	}
+	if platform.All(d.Hosts, platform.Host.ReportsFreePages) {
+		dom.Devices.MemBalloon.FreePageReporting = "on"
+	}
 	if s.TPM {
 		dom.Devices.TPMs = []libvirtxml.DomainTPM{{
 			Model:   "tpm-crb",
