@@ -78,6 +78,7 @@ func (c Content) format(device *os.File) error {
 	}
 	for _, f := range [][2]string{
 		{"meta-data", string(meta)}, {"user-data", cmp.Or(c.UserData, noUserData)}, {"network-config", c.NetworkConfig},
+		{"vendor-data", vendorData},
 	} {
 		if f[1] == "" {
 			continue
