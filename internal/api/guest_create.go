@@ -22,6 +22,9 @@ type GuestCreateArgs struct {
 	Size   int64  `json:"size,omitempty"`   // of the disk in bytes; by default that of the image, or else 20 GiB
 	Memory int64  `json:"memory,omitempty"` // bytes; 1 GiB by default
 	CPUs   int    `json:"cpus,omitempty"`   // 1 by default
+	// The number of CPUs that the guest can grow to while it runs. By default, Linux gets room that costs at most 2% of its memory.
+	MaxCPUs   int   `json:"max_cpus,omitempty"`
+	MaxMemory int64 `json:"max_memory,omitempty"` // bytes; see max_cpus
 	// A CPU model, "host-model" or "host-passthrough", then any of ",+FEATURE" and ",-FEATURE". By default the best model of all hosts.
 	CPU     string `json:"cpu,omitempty"`
 	Machine string `json:"machine,omitempty"` // "q35", "pc", or one of their versions

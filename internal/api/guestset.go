@@ -21,6 +21,9 @@ type GuestSetArgs struct {
 	Guest  string `json:"guest"`
 	CPUs   int    `json:"cpus,omitempty"`   // number of virtual CPUs
 	Memory int64  `json:"memory,omitempty"` // bytes
+	// The number of CPUs that the guest can grow to while it runs, from its next start on. Its present size leaves no room.
+	MaxCPUs   int   `json:"max_cpus,omitempty"`
+	MaxMemory int64 `json:"max_memory,omitempty"` // bytes; see max_cpus
 	// A CPU model, "best", "host-model" or "host-passthrough", then any of ",+FEATURE" and ",-FEATURE".
 	CPU string `json:"cpu,omitempty"`
 	// Each is "disk", "cdrom", "network", the target of a drive, or a MAC address.
@@ -87,6 +90,11 @@ type GuestSettings struct {
 	Machine     string           `json:"machine,omitempty"`   // such as "pc-q35-7.2"
 	UEFI        bool             `json:"uefi,omitempty"`
 	TPM         bool             `json:"tpm,omitempty"`
+	// The number of CPUs that it can grow to while it runs; absent if it has no room.
+	MaxCPUs   int   `json:"max_cpus,omitempty"`
+	MaxMemory int64 `json:"max_memory,omitempty"` // bytes; see max_cpus
+	// Online is what its operating system uses, according to its agent. It is present only if the guest has grown since its start.
+	Online GuestSize `json:"online,omitzero"`
 	// Pending says in words how the definition differs from the running guest, which gets it at its next start.
 	Pending []string `json:"pending,omitempty"`
 }

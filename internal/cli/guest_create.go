@@ -58,6 +58,8 @@ func (p *program) guestCreateCommand() *cli.Command {
 			valueFlag("size", "`SIZE` of the disk", "that of the image, otherwise 20G"),
 			valueFlag("memory", "`SIZE` of the memory, in MiB or with a unit", "1G"),
 			&cli.IntFlag{Name: "cpus", Aliases: []string{"vcpus"}, Usage: "Number `N` of virtual CPUs", Value: 1},
+			maxCPUsFlag("some room for Linux, unless it is small"),
+			maxMemoryFlag("some room for Linux, unless it is small"),
 			&cli.StringSliceFlag{Name: "network", Usage: "Connect to `NETWORK`, a libvirt network, a bridge or none; can be repeated", DefaultText: "the only network"},
 			valueFlag("vg", "Create the volumes in the volume group `VG`", "that of the template, or the only one", "to-vg"),
 			tagFlag("Give the guest `TAG`"),
@@ -89,12 +91,15 @@ func (p *program) guestCreateCommand() *cli.Command {
 }
 
 func readHardware(c *cli.Context, a *api.GuestCreateArgs) error {
-	if c.IsSet("cpus") {
-		if a.CPUs = c.Int("cpus"); a.CPUs < 1 {
-			return usageError("--cpus must be at least 1")
+	for name, count := range map[string]*int{"cpus": &a.CPUs, "max-cpus": &a.MaxCPUs} {
+		if !c.IsSet(name) {
+			continue
+		}
+		if *count = c.Int(name); *count < 1 {
+			return usageError("--%s must be at least 1", name)
 		}
 	}
-	for name, bytes := range map[string]*int64{"size": &a.Size, "memory": &a.Memory} {
+	for name, bytes := range map[string]*int64{"size": &a.Size, "memory": &a.Memory, "max-memory": &a.MaxMemory} {
 		if !c.IsSet(name) {
 			continue
 		}
@@ -104,7 +109,9 @@ func readHardware(c *cli.Context, a *api.GuestCreateArgs) error {
 			return usageError("--%s: %v", name, err)
 		case size.Sign != 0:
 			return usageError("--%s: specify the size without a sign", name)
-		case size.Unitless && name == "memory" && size.Bytes < 1<<24: // as for virt-install
+		case size.Bytes == 0 && name == "max-memory":
+			return usageError("--max-memory must be at least the memory of the guest")
+		case size.Unitless && name != "size" && size.Bytes < 1<<24: // as for virt-install
 			*bytes <<= 20
 		}
 	}

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"fmt"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -19,8 +18,8 @@ func (p *program) guestSetCommand() *cli.Command {
 		args:    "GUEST",
 		summary: "Change the CPUs, memory, interfaces and other settings of a guest",
 		text: "Changes the definition on all hosts, and leaves the rest of it alone. Interfaces, tags and the description also change in " +
-			"the running guest. The rest is pending until `virtlvm guest reboot`; `virtlvm guest show` lists it. A repeated command " +
-			"changes nothing.\n\n" +
+			"the running guest, and it gets more CPUs and memory as far as it has room. The rest is pending until " +
+			"`virtlvm guest reboot`; `virtlvm guest show` lists it. A repeated command changes nothing.\n\n" +
 			networkHelp + " With --network, what you omit is kept; remove a tag with `,vlan=none`. INTERFACE is a MAC address or a network.\n\n" +
 			"--hosts, --apart and --together are the placement rules of a registered guest, and an empty value removes one. They move " +
 			"no guest; `virtlvm cluster balance` does. A group gives way if a guest would otherwise stay down.\n\n" +
@@ -30,6 +29,8 @@ func (p *program) guestSetCommand() *cli.Command {
 		flags: backgroundFlags(
 			&cli.IntFlag{Name: "cpus", Aliases: []string{"vcpus"}, Usage: "Number `N` of virtual CPUs", DefaultText: "unchanged"},
 			valueFlag("memory", "`SIZE` of the memory, in MiB or with a unit", ""),
+			maxCPUsFlag("unchanged"),
+			maxMemoryFlag("unchanged"),
 			valueFlag("cpu", "CPU `MODEL`, best, host-model or host-passthrough, then any of ,+FEATURE and ,-FEATURE", ""),
 			&cli.StringSliceFlag{Name: "boot", Usage: "Boot from the `DEVICES` in this order: disk, cdrom, network, a target or a MAC address"},
 			valueFlag("description", "`TEXT` that describes the guest; empty to remove it", ""),
@@ -89,6 +90,8 @@ func (p *program) guestSetCommand() *cli.Command {
 				return err
 			}
 			a.CPUs, a.Memory = hardware.CPUs, hardware.Memory
+			a.MaxCPUs = hardware.MaxCPUs
+			a.MaxMemory = hardware.MaxMemory
 			return p.submit(c, api.KindGuestSet, a)
 		},
 	}.command()
@@ -157,8 +160,7 @@ func (p *program) settings(s api.GuestSettings) {
 	if len(s.Tags) > 0 {
 		p.field("tags", cell(strings.Join(s.Tags, ", ")))
 	}
-	p.field("CPUs", fmt.Sprint(s.CPUs, after(", ", s.CPU)))
-	p.field("memory", api.FormatSize(s.Memory))
+	p.sizeFields(s)
 	p.field("boot", strings.Join(s.Boot, ", "))
 	for _, i := range s.Interfaces {
 		p.field("interface", cell(i.MAC+" on "+i.String()))

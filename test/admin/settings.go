@@ -7,6 +7,10 @@ import (
 // setGuest changes settings, none of which may affect a disk, and checks that a repetition changes nothing.
 func (a *administrator) setGuest() {
 	g := a.anyGuest()
+	if a.chance(30) {
+		a.growGuest(g.name)
+		return
+	}
 	args := api.GuestSetArgs{Guest: g.name, Description: new(a.newName("<text> & ")), TuneDisks: a.chance(50)}
 	if a.chance(50) {
 		args.CPUs, args.Boot = 2, []string{"disk"}
@@ -30,6 +34,20 @@ func (a *administrator) setGuest() {
 			violated("a protected guest was deleted: %s", g.name)
 		}
 		a.neutral(api.KindGuestSet, api.GuestSetArgs{Guest: g.name, Protect: new(false)})
+	}
+}
+
+// growGuest gives a guest room, and uses it. The memory is set back, so a running guest keeps a DIMM that its definition lacks.
+func (a *administrator) growGuest(name string) {
+	const small, large = 48 << 20, 176 << 20
+	if !a.neutral(api.KindGuestSet, api.GuestSetArgs{Guest: name, MaxCPUs: 3, MaxMemory: 512 << 20}) {
+		return
+	}
+	if a.chance(50) {
+		a.neutral(api.KindGuestReboot, api.StopArgs{Guest: name, Force: true})
+	}
+	if a.neutral(api.KindGuestSet, api.GuestSetArgs{Guest: name, CPUs: 3, Memory: large}) {
+		a.neutral(api.KindGuestSet, api.GuestSetArgs{Guest: name, Memory: small})
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"strings"
 
 	"libvirt.org/go/libvirtxml"
 )
@@ -68,6 +69,8 @@ func (h *Host) domainProcedure(ctx context.Context, proc uint32, args arguments)
 		return xdr(0), h.Rename(ctx, name, args.text())
 	case procAttach, procDetach, procUpdate:
 		return nil, h.changeDevice(ctx, proc, name, args.text(), args.number()&flagConfig != 0)
+	case procSetCPUs:
+		return nil, h.AddCPUs(ctx, name, uint(args.number()))
 	case procSnapshot:
 		return xdr("snapshot", name, uuid, id), h.snapshot(ctx, name, args.text())
 	case procBlockInfo:
@@ -86,6 +89,9 @@ func (h *Host) domainProcedure(ctx context.Context, proc uint32, args arguments)
 }
 
 func (h *Host) changeDevice(ctx context.Context, proc uint32, name, element string, config bool) error {
+	if proc == procAttach && strings.HasPrefix(element, "<memory ") {
+		return h.AddModule(ctx, name, element)
+	}
 	var d libvirtxml.DomainDisk
 	switch err := d.Unmarshal(element); {
 	case err != nil:

@@ -11,7 +11,7 @@ import (
 // Outline is what a <domain> document says apart from its storage. Unlike Parse, ReadOutline accepts any devices.
 type Outline struct {
 	Name   string
-	Memory int64 // bytes at boot
+	Memory int64 // bytes that are plugged
 	// HugePages is set if huge pages back the memory, and SizedPages if the document specifies their size.
 	HugePages, SizedPages bool
 	UEFI                  bool
@@ -35,9 +35,8 @@ func ReadOutline(doc []byte) (Outline, error) {
 	if err != nil {
 		return Outline{}, fmt.Errorf("cannot read <domain> document: %w", err)
 	}
-	memory, _ := strconv.ParseInt(dom.get("memory"), 10, 64) //nolint:errcheck // an absent value counts as 0
 	o := Outline{
-		Memory:    MemoryBytes(memory, dom.get("memory@unit")),
+		Memory:    pluggedMemory(dom),
 		HugePages: dom.first("memoryBacking/hugepages") != nil, SizedPages: dom.first("memoryBacking/hugepages/page") != nil,
 		UEFI:   dom.get("os@firmware") == "efi" || dom.get("os/loader@type") == "pflash",
 		Loader: dom.get("os/loader"), NVRAMTemplate: cmp.Or(dom.get("os/nvram@template"), dom.get("os/varstore@template")),
@@ -54,4 +53,20 @@ func ReadOutline(doc []byte) (Outline, error) {
 		o.NVRAMFormat = cmp.Or(dom.get("os/nvram@format"), dom.get("os/loader@format"), "raw")
 	}
 	return o, nil
+}
+
+// pluggedMemory leaves out the unrequested part of a virtio-mem device, which <memory> includes.
+func pluggedMemory(dom *element) int64 {
+	memory := bytesAt(dom, "memory")
+	for _, device := range dom.all("devices/memory") {
+		if device.get("@model") == "virtio-mem" {
+			memory -= bytesAt(device, "target/size") - bytesAt(device, "target/requested")
+		}
+	}
+	return max(memory, 0)
+}
+
+func bytesAt(e *element, path string) int64 {
+	size, _ := strconv.ParseInt(e.get(path), 10, 64) //nolint:errcheck // an absent value counts as 0
+	return MemoryBytes(size, e.get(path+"@unit"))
 }

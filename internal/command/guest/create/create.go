@@ -64,9 +64,13 @@ func (k guestCreate) Plan(ctx context.Context, a api.GuestCreateArgs) (command.P
 		return command.Plan{}, err
 	}
 	d, err := k.NewDraft(ctx, s)
-	if err == nil {
-		err = addInterfaces(d, a)
+	if err != nil {
+		return command.Plan{}, err
 	}
+	if err := d.AddRoom(s, api.GuestSize{CPUs: a.MaxCPUs, Memory: a.MaxMemory}); err != nil {
+		return command.Plan{}, err
+	}
+	err = addInterfaces(d, a)
 	if err == nil {
 		err = k.addSystemDisk(ctx, d, a)
 	}

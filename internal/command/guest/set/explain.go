@@ -62,6 +62,7 @@ func describeEdit(d *command.Description, guest command.Object, plan setPlan) er
 	}
 
 	deps.DescribeSettings(d, guest, from, to)
+	markLiveChanges(d, plan)
 	for _, nic := range added {
 		d.Change(guest, newInterface, "", nic.String())
 	}

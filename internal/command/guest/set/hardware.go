@@ -35,6 +35,9 @@ func (k guestSet) planHardware(ctx context.Context, plan *setPlan, hardware *der
 	if err != nil {
 		return err
 	}
+	if err := planRoom(plan, draft, now, args); err != nil {
+		return err
+	}
 	plan.Edit.Interfaces, err = changeInterfaces(draft, now.Interfaces, hardware, args)
 	if err != nil {
 		return err
@@ -49,10 +52,13 @@ func (k guestSet) planHardware(ctx context.Context, plan *setPlan, hardware *der
 		return err
 	}
 	draft.Definition = string(edited)
-	if args.CPUs > now.CPUs { // the limit depends on the machine type
+	if max(plan.Edit.CPUs, plan.Edit.MaxCPUs) > now.Limits().CPUs { // the limit depends on the machine type
 		if err := k.CheckHardware(ctx, draft); err != nil {
 			return err
 		}
+	}
+	if err := k.planGrowth(ctx, plan, draft); err != nil {
+		return err
 	}
 	return k.CheckInterfaces(ctx, draft.Cluster, plan.UUID, plan.Edit.Interfaces)
 }

@@ -14,7 +14,8 @@ func (r request) changesInterfaces() bool {
 // dependsOnHosts is true for what each host that may run the guest must provide.
 func (r request) dependsOnHosts() bool {
 	changesSize := r.CPUs != 0 || r.Memory != 0
-	return changesSize || r.CPU != "" || r.changesInterfaces()
+	changesRoom := r.MaxCPUs != 0 || r.MaxMemory != 0
+	return changesSize || changesRoom || r.CPU != "" || r.changesInterfaces()
 }
 
 // conflictsWithSavedImage is true for what the guest would lose by resuming from a managed-save image.

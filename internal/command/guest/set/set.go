@@ -57,6 +57,8 @@ type setPlan struct {
 	Edit  *derive.Edit `json:"edit,omitempty"`
 	// Live is the part of Edit that the running guest can take, in terms of its own devices. Earlier releases used Edit itself.
 	Live *derive.Edit `json:"live,omitempty"`
+	// Grow is the size that the running guest is to have, as far as it has room.
+	Grow api.GuestSize `json:"grow,omitzero"`
 	// Protect and Freeze are set only if they change.
 	Protect  *bool       `json:"protect,omitempty"`
 	Freeze   *bool       `json:"freeze,omitempty"`
@@ -68,7 +70,8 @@ type setPlan struct {
 	// Provisional is set until step 2. The command has changed nothing until then.
 	Provisional bool `json:"provisional,omitempty"`
 
-	before, after []byte // the definition without and with Edit, for Explain
+	before, after []byte        // the definition without and with Edit, for Explain
+	reached       api.GuestSize // the size of the running guest after Grow, for Explain
 }
 
 func (p setPlan) subject() definition.Guest { return definition.Guest{Name: p.Guest, UUID: p.UUID} }
@@ -223,6 +226,7 @@ func (k guestSet) editLive(ctx context.Context, plan *setPlan) {
 	if err != nil && ctx.Err() == nil {
 		api.Warn(ctx, api.WarnPending, "", "%v", err)
 	}
+	k.grow(ctx, *plan)
 	if len(plan.Changes) == 0 {
 		pendingAfter := k.pending(ctx, *plan)
 		plan.Changes = slices.DeleteFunc(pendingBefore, func(change string) bool { return slices.Contains(pendingAfter, change) })

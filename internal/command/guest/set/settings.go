@@ -48,7 +48,7 @@ func (k guestSet) settingsOn(ctx context.Context, host string, query api.GuestQu
 }
 
 // localSettings returns the settings in this host's definition, and what the running guest lacks of them.
-func (k guestSet) localSettings(_ context.Context, _ string, query api.GuestQuery) (api.GuestSettings, error) {
+func (k guestSet) localSettings(ctx context.Context, _ string, query api.GuestQuery) (api.GuestSettings, error) {
 	observed, err := k.Guests.Observe()
 	if err != nil {
 		return api.GuestSettings{}, err
@@ -68,5 +68,9 @@ func (k guestSet) localSettings(_ context.Context, _ string, query api.GuestQuer
 		return settings, err
 	}
 	settings.Pending, err = derive.Differences(live.XML, xml)
+	if err != nil {
+		return settings, err
+	}
+	err = k.addOnline(ctx, &settings, query.UUID, live.XML)
 	return settings, err
 }

@@ -113,6 +113,8 @@ type Virt interface {
 	placement.Hypervisor
 	Addresses(ctx context.Context, uuid string) ([]api.GuestAddress, error)
 	EditLive(ctx context.Context, uuid string, e derive.Edit) error
+	Grow(ctx context.Context, uuid string, wanted api.GuestSize) error
+	Online(ctx context.Context, uuid string) (api.GuestSize, error)
 	Active(ctx context.Context, uuid string) (bool, error)
 	Migratable(ctx context.Context, uuid string, where rpc.Where) ([]byte, error)
 	JobStats(ctx context.Context, uuid string) (rpc.Job, error)

@@ -98,6 +98,12 @@ func DescribeNewGuest(d *command.Description, name string, definition []byte) er
 func describeHardware(d *command.Description, guest command.Object, from, to api.GuestSettings) {
 	d.Change(guest, "CPUs", unlessZero(from.CPUs, strconv.Itoa), unlessZero(to.CPUs, strconv.Itoa))
 	d.Change(guest, "memory", unlessZero(from.Memory, api.FormatSize), unlessZero(to.Memory, api.FormatSize))
+	if from.MaxCPUs != 0 || to.MaxCPUs != 0 {
+		d.Change(guest, "maximum CPUs", unlessZero(from.Limits().CPUs, strconv.Itoa), strconv.Itoa(to.Limits().CPUs))
+	}
+	if from.MaxMemory != 0 || to.MaxMemory != 0 {
+		d.Change(guest, "maximum memory", unlessZero(from.Limits().Memory, api.FormatSize), api.FormatSize(to.Limits().Memory))
+	}
 	d.Change(guest, "CPU model", from.CPU, to.CPU)
 	d.Change(guest, "machine type", from.Machine, to.Machine)
 	d.Change(guest, "UEFI", present(from.UEFI), present(to.UEFI))

@@ -104,7 +104,7 @@ func (c Cluster) Check(s Spec) error {
 		return deps.Unsupported("libvirt on %s cannot emulate a TPM; install the packages swtpm and swtpm-tools", hosts)
 	}
 	if hosts := c.Lacking(func(h platform.Host) bool { return h.MaxCPUs == 0 || s.CPUs <= h.MaxCPUs }); hosts != "" {
-		return deps.Unsupported("%s cannot run a guest with %d CPUs; specify fewer", hosts, s.CPUs)
+		return deps.Unsupported("%s cannot run a guest with %d CPUs; specify at most %s", hosts, s.CPUs, c.describeMostCPUs())
 	}
 	return nil
 }

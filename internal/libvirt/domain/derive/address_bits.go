@@ -20,9 +20,15 @@ func AddressBits(memory int64, cpuMode string) uint {
 	return uint(bits.Len64(uint64(hole + memory + devices)))
 }
 
-// widenAddresses raises the address width after a change of the memory or the CPU.
+// widenAddresses raises the address width after a change of the memory, its maximum or the CPU.
 func widenAddresses(root *etree.Element) {
-	needed := AddressBits(bytesOf(at(root, "memory"), "k"), attrAt(root, "cpu", "mode"))
+	memory := bytesOf(at(root, "memory"), "k")
+	if limit := root.SelectElement("maxMemory"); limit != nil {
+		// QEMU aligns the range for modules to 1 GiB, and reserves that much for the alignment of each.
+		gaps := int64(number(limit.SelectAttrValue("slots", ""))) + 1
+		memory = bytesOf(limit, "k") + gaps<<30
+	}
+	needed := AddressBits(memory, attrAt(root, "cpu", "mode"))
 	has := number(attrAt(root, "cpu/maxphysaddr", "bits"))
 	if int(needed) <= has || attrAt(root, "cpu/maxphysaddr", "mode") == "passthrough" {
 		return

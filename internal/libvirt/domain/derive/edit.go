@@ -3,7 +3,6 @@ package derive
 import (
 	"bytes"
 	"cmp"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -20,8 +19,10 @@ import (
 type Edit struct {
 	CPUs        int         `json:"cpus,omitempty"`
 	Memory      int64       `json:"memory,omitempty"` // bytes
-	CPU         string      `json:"cpu,omitempty"`    // a <cpu> element with the mode, model and features
-	Boot        []string    `json:"boot,omitempty"`   // see api.GuestSetArgs
+	MaxCPUs     int         `json:"max_cpus,omitempty"`
+	MaxMemory   int64       `json:"max_memory,omitempty"` // bytes
+	CPU         string      `json:"cpu,omitempty"`        // a <cpu> element with the mode, model and features
+	Boot        []string    `json:"boot,omitempty"`       // see api.GuestSetArgs
 	Description *string     `json:"description,omitempty"`
 	Interfaces  []Interface `json:"interfaces,omitempty"`
 	CDDrive     string      `json:"cd_drive,omitempty"` // the target of a drive to add
@@ -30,6 +31,9 @@ type Edit struct {
 	Panic       *bool       `json:"panic,omitempty"` // whether it has virtlvm's panic device
 	Tags        *[]string   `json:"tags,omitempty"`  // all of them, sorted; empty, but not nil, for none
 }
+
+// HasNewSettings reports whether release 0.5.0 would ignore a part of the edit.
+func (e *Edit) HasNewSettings() bool { return e.MaxCPUs != 0 || e.MaxMemory != 0 }
 
 // Apply returns the changed definition, or the argument itself if it has the settings.
 func (e *Edit) Apply(definition []byte) ([]byte, error) {
@@ -53,9 +57,9 @@ func (e *Edit) Apply(definition []byte) ([]byte, error) {
 		return nil, api.NewError(api.KindBadRequest, err.Error())
 	}
 	e.Tuning.apply(root)
-	err = e.setCPUs(root, now.CPUs)
+	err = e.setCPUs(root)
 	if err == nil {
-		err = e.setMemory(root, now.Memory)
+		err = e.setMemory(root)
 	}
 	if err == nil {
 		err = e.setCPU(doc)
@@ -69,7 +73,7 @@ func (e *Edit) Apply(definition []byte) ([]byte, error) {
 	if err != nil {
 		return nil, api.NewError(api.KindBadRequest, err.Error())
 	}
-	if e.Memory != 0 || e.CPU != "" {
+	if e.Memory != 0 || e.MaxMemory != 0 || e.CPU != "" {
 		widenAddresses(root)
 	}
 	after, err := doc.WriteToBytes()
@@ -77,77 +81,6 @@ func (e *Edit) Apply(definition []byte) ([]byte, error) {
 		return definition, nil
 	}
 	return after, err
-}
-
-// setCPUs keeps the sockets and threads if the new number allows it.
-func (e *Edit) setCPUs(root *etree.Element, now int) error {
-	if e.CPUs == 0 || e.CPUs == now {
-		return nil
-	}
-	vcpu := child(root, "vcpu")
-	if vcpu.SelectAttr("current") != nil && e.CPUs <= number(vcpu.Text()) && root.SelectElement("vcpus") == nil {
-		vcpu.CreateAttr("current", strconv.Itoa(e.CPUs))
-		return nil
-	}
-	for _, path := range []string{"vcpus", "cputune/vcpupin", "cputune/vcpusched"} {
-		if found := root.FindElement(path); found != nil {
-			return fmt.Errorf("its <%s> refers to individual CPUs; change both with 'virsh edit'", found.Tag)
-		}
-	}
-	cell, ok := onlyCell(root)
-	if !ok {
-		return errors.New("its <numa> refers to individual CPUs; change both with 'virsh edit'")
-	}
-	cell.CreateAttr("cpus", strings.TrimSuffix(fmt.Sprint("0-", e.CPUs-1), "-0"))
-	vcpu.RemoveAttr("current")
-	vcpu.SetText(strconv.Itoa(e.CPUs))
-	topology, cores := at(root, "cpu/topology"), e.CPUs
-	for _, level := range []string{"threads", "sockets", "dies", "clusters"} {
-		if n := max(1, number(topology.SelectAttrValue(level, ""))); cores%n == 0 {
-			cores /= n
-		} else {
-			topology.CreateAttr(level, "1")
-		}
-	}
-	topology.CreateAttr("cores", strconv.Itoa(cores))
-	return nil
-}
-
-// onlyCell returns the NUMA cell that has all CPUs and memory, or a detached element for a guest without cells.
-func onlyCell(root *etree.Element) (_ *etree.Element, ok bool) {
-	return at(root, "cpu/numa/cell"), root.FindElement("cpu/numa") == nil || len(root.FindElements("cpu/numa/cell")) == 1
-}
-
-// setMemory sets both the maximum and the current allocation.
-func (e *Edit) setMemory(root *etree.Element, now int64) error {
-	kibibytes := strconv.FormatInt(e.Memory>>10, 10)
-	set := func(size *etree.Element) {
-		size.CreateAttr("unit", "KiB")
-		size.SetText(kibibytes)
-	}
-	if e.Memory == 0 {
-		return nil
-	}
-	if currentMemory(root) != e.Memory {
-		set(at(root, "currentMemory"))
-	}
-	if e.Memory == now {
-		return nil
-	}
-	if limit := bytesOf(at(root, "maxMemory"), "k"); limit > 0 && e.Memory >= limit {
-		return fmt.Errorf("its memory must be less than its <maxMemory> of %s; change both with 'virsh edit'", api.FormatSize(limit))
-	}
-	if limit := bytesOf(at(root, "memtune/hard_limit"), "k"); limit > 0 && e.Memory > now {
-		return errors.New("it has a <hard_limit>, beyond which the host would kill it; change both with 'virsh edit'")
-	}
-	cell, ok := onlyCell(root)
-	if !ok || root.FindElement("devices/memory") != nil {
-		return errors.New("its memory consists of several NUMA cells or modules; change them with 'virsh edit'")
-	}
-	cell.CreateAttr("memory", kibibytes)
-	cell.CreateAttr("unit", "KiB")
-	set(child(root, "memory"))
-	return nil
 }
 
 func (e *Edit) setCPU(doc *etree.Document) error {

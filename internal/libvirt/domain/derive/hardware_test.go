@@ -143,7 +143,7 @@ func TestEditOfAGuestWithHeadroom(t *testing.T) {
 	const guest = `<domain><maxMemory unit="MiB">256</maxMemory><memory unit="MiB">64</memory><currentMemory unit="MiB">48</currentMemory>` +
 		`<vcpu current="1">2</vcpu><cpu><numa><cell id="0" cpus="0-1" memory="64" unit="MiB"/></numa></cpu></domain>`
 	for want, e := range map[string]Edit{
-		`current="2">2<`: {CPUs: 2}, `cpus="0-3"`: {CPUs: 4}, `>65536</currentMemory>`: {Memory: 64 << 20}, `memory="98304"`: {Memory: 96 << 20},
+		`<vcpu>2<`: {CPUs: 2}, `cpus="0-3"`: {CPUs: 4}, `>65536</currentMemory>`: {Memory: 64 << 20}, `memory="98304"`: {Memory: 96 << 20},
 	} {
 		doc, err := e.Apply([]byte(guest))
 		require.NoError(t, err)
@@ -152,6 +152,6 @@ func TestEditOfAGuestWithHeadroom(t *testing.T) {
 		require.NoError(t, err)
 		assert.Len(t, pending, 1, want)
 	}
-	_, err := (&Edit{Memory: 256 << 20}).Apply([]byte(guest))
-	require.ErrorContains(t, err, "maxMemory")
+	_, err := (&Edit{Memory: 256 << 20, MaxMemory: 128 << 20}).Apply([]byte(guest))
+	require.ErrorContains(t, err, "at least 256M")
 }

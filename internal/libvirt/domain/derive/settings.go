@@ -40,10 +40,11 @@ func domainOf(doc *etree.Document) *etree.Element {
 }
 
 func settingsOf(root *etree.Element) api.GuestSettings {
+	size := sizeOf(root)
+	room := roomOf(root)
 	s := api.GuestSettings{
-		CPUs:   number(cmp.Or(attrAt(root, "vcpu", "current"), at(root, "vcpu").Text(), "1")),
-		Memory: memoryOf(at(root, "memory")),
-		CPU:    cmp.Or(at(root, "cpu/model").Text(), attrAt(root, "cpu", "mode")), Description: at(root, "description").Text(),
+		CPUs: size.CPUs, Memory: size.Memory, MaxCPUs: room.CPUs, MaxMemory: room.Memory,
+		CPU: cmp.Or(at(root, "cpu/model").Text(), attrAt(root, "cpu", "mode")), Description: at(root, "description").Text(),
 		PanicDevice: hasPanicDevice(root), Tags: tagsOf(root),
 		Machine: attrAt(root, "os/type", "machine"), TPM: root.FindElement("devices/tpm") != nil,
 		UEFI: attrAt(root, "os", "firmware") == "efi" || attrAt(root, "os/loader", "type") == "pflash",
@@ -91,17 +92,6 @@ func topologyOf(root *etree.Element) string {
 	return strings.Join(levels, " of ")
 }
 
-// cellsOf describes the NUMA cells, or returns "".
-func cellsOf(root *etree.Element) string {
-	var cells []string
-	for _, cell := range root.FindElements("cpu/numa/cell") {
-		size := cell.Copy()
-		size.SetText(cell.SelectAttrValue("memory", ""))
-		cells = append(cells, mebibytes(memoryOf(size))+" with CPUs "+cell.SelectAttrValue("cpus", "none"))
-	}
-	return strings.Join(cells, " and ")
-}
-
 // deviceName returns the MAC address of an interface, or the target of a drive.
 func deviceName(e *etree.Element) string {
 	return cmp.Or(strings.ToLower(attrAt(e, "mac", "address")), attrAt(e, "target", "dev"), e.Tag)
@@ -122,20 +112,7 @@ func Differences(earlier, definition []byte) (all []string, _ error) {
 		}
 	}
 	old, wanted := domainOf(before), after.Root()
-	differ("CPUs", strconv.Itoa(from.CPUs), strconv.Itoa(to.CPUs))
-	differ("memory", mebibytes(from.Memory), mebibytes(to.Memory))
-	if from.CPUs == to.CPUs { // otherwise these follow from it
-		differ("maximum CPUs", cmp.Or(at(old, "vcpu").Text(), "1"), cmp.Or(at(wanted, "vcpu").Text(), "1"))
-		differ("CPU topology", topologyOf(old), topologyOf(wanted))
-	}
-	if from.CPUs == to.CPUs && from.Memory == to.Memory {
-		differ("NUMA cells", cellsOf(old), cellsOf(wanted))
-	}
-	// A guest without a balloon driver keeps more than the definition gives it, and a virtio-mem device can hold back some.
-	if from.Memory == to.Memory && currentMemory(old) < currentMemory(wanted) && old.FindElement("devices/memory") == nil {
-		differ("current memory", mebibytes(currentMemory(old)), mebibytes(currentMemory(wanted)))
-	}
-	differ("maximum memory", mebibytes(memoryOf(at(old, "maxMemory"))), mebibytes(memoryOf(at(wanted, "maxMemory"))))
+	compareSizes(old, wanted, differ)
 	if !sameCPU(before, at(after.Root(), "cpu")) {
 		differ("CPU", map[bool]string{false: from.CPU, true: "the same with other features"}[from.CPU == to.CPU], to.CPU)
 	}

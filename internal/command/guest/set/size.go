@@ -1,0 +1,136 @@
+package set
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/command/shared/rules"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
+)
+
+// planRoom plans the maxima of CPUs and memory. A guest that outgrows its room gets that of a new guest of its size.
+func planRoom(plan *setPlan, draft *provision.Draft, now api.GuestSettings, args request) error {
+	if err := draft.CheckRoom(api.GuestSize{CPUs: args.MaxCPUs, Memory: args.MaxMemory}); err != nil {
+		return err
+	}
+	plan.Edit.MaxCPUs = args.MaxCPUs
+	plan.Edit.MaxMemory = deps.RoundUp(args.MaxMemory, deps.Mebibyte)
+	size := api.GuestSize{CPUs: cmp.Or(plan.Edit.CPUs, now.CPUs), Memory: cmp.Or(plan.Edit.Memory, now.Memory)}
+	return plan.Edit.RenewRoom(plan.before, draft.UsualRoom(size))
+}
+
+// planGrowth plans what the running guest gets at once. Its DIMMs never enter the definition, which has only the total. The next
+// start therefore frees their slots, and a guest that is restarted after a failure has either the old or the new size.
+func (k guestSet) planGrowth(ctx context.Context, plan *setPlan, draft *provision.Draft) error {
+	wanted := api.GuestSize{CPUs: plan.Edit.CPUs, Memory: plan.Edit.Memory}
+	if plan.Live == nil || wanted == (api.GuestSize{}) {
+		return nil
+	}
+	live, err := k.Local().Running(plan.Guest)
+	if err != nil {
+		return err
+	}
+	growth, err := derive.GrowthOf(live.XML, wanted)
+	if err != nil {
+		return err
+	}
+	if growth.Module != "" {
+		if err := k.checkFreeMemory(ctx, *plan, draft, growth); err != nil {
+			return err
+		}
+	}
+
+	for _, obstacle := range growth.Obstacles {
+		api.Warn(ctx, api.WarnPending, "", "the running guest %s %s", plan.Guest, obstacle)
+	}
+	plan.Grow = wanted
+	plan.reached = growth.To
+	return nil
+}
+
+// checkFreeMemory refuses a module that this host has no memory for.
+func (k guestSet) checkFreeMemory(ctx context.Context, plan setPlan, draft *provision.Draft, growth derive.Growth) error {
+	size, isHuge, err := placement.RequiredMemory([]byte(draft.Definition))
+	if err != nil || size == 0 { // QEMU itself refuses pages of an explicit size that the host lacks
+		return err
+	}
+	memory, err := k.Placement().Memory()
+	if err != nil {
+		return err
+	}
+	free := memory.Free
+	if isHuge {
+		free = memory.FreeHuge
+	}
+	added := growth.To.Memory - growth.From.Memory
+	if added <= free {
+		return nil
+	}
+
+	most := growth.From.Memory + free - free%growth.Step
+	return deps.InUse("%s lacks the memory: %s more required, %s available; specify at most %dM%s",
+		k.Host, api.FormatSize(added), api.FormatSize(free), most>>20, k.largerHostAdvice(ctx, plan, draft))
+}
+
+// largerHostAdvice completes the refusal with a host that has the memory for the whole guest.
+func (k guestSet) largerHostAdvice(ctx context.Context, plan setPlan, draft *provision.Draft) string {
+	others := slices.DeleteFunc(slices.Clone(draft.Names), func(host string) bool { return host == k.Host })
+	survey := k.Placement().Survey(ctx, k.Peers, others, placement.Guest{Name: plan.Guest, Definition: []byte(draft.Definition)})
+	host := survey.Choose(0, rules.Of(ctx, k.Deps, plan.UUID, nil)).Host
+	if host == "" {
+		return ", because no other host can take the guest either"
+	}
+	return fmt.Sprintf(", or first move the guest to %s, which has enough, with 'virtlvm guest migrate %s --to-host %[1]s'",
+		host, api.Quote(plan.Guest))
+}
+
+// grow adds CPUs and memory to the running guest. What it does not take stays pending.
+func (k guestSet) grow(ctx context.Context, plan setPlan) {
+	if plan.Grow == (api.GuestSize{}) {
+		return
+	}
+	if err := k.Virt.Grow(ctx, plan.UUID, plan.Grow); err != nil && ctx.Err() == nil {
+		api.Warn(ctx, api.WarnPending, "", "%v", err)
+	}
+}
+
+// markLiveChanges notes which of the described changes need no restart.
+func markLiveChanges(d *command.Description, plan setPlan) {
+	isLive := map[string]bool{
+		"CPUs":   plan.Grow.CPUs != 0 && plan.Grow.CPUs == plan.reached.CPUs,
+		"memory": plan.Grow.Memory != 0 && plan.Grow.Memory == plan.reached.Memory,
+	}
+	for i, change := range d.Changes {
+		if isLive[change.Property] {
+			d.Changes[i].Detail = api.DetailLive
+		}
+	}
+}
+
+// addOnline adds what the agent of a guest reports, if the guest has grown since its start. What the operating system has not
+// taken is pending, because it gets that at its next start.
+func (k guestSet) addOnline(ctx context.Context, settings *api.GuestSettings, uuid string, status []byte) error {
+	if !domain.HasAgent(status) {
+		return nil
+	}
+	plugged, err := derive.Plugged(status)
+	if err != nil || plugged == (api.GuestSize{}) {
+		return err
+	}
+	online, unanswered := k.Virt.Online(ctx, uuid)
+	tolerate.Warn(ctx, "determine whether the guest uses its added CPUs and memory", unanswered)
+
+	// The agent counts whole blocks of memory.
+	settings.Online = api.GuestSize{CPUs: min(online.CPUs, plugged.CPUs), Memory: min(online.Memory, plugged.Memory)}
+	settings.Pending = append(settings.Pending, derive.Offline(plugged, online)...)
+	return nil
+}
