@@ -34,6 +34,8 @@ type guest struct {
 
 	CPUs        types.Int64  `tfsdk:"cpus"`
 	Memory      types.String `tfsdk:"memory"`
+	MaxCPUs     types.Int64  `tfsdk:"max_cpus"`
+	MaxMemory   types.String `tfsdk:"max_memory"`
 	CPU         types.String `tfsdk:"cpu"`
 	Description types.String `tfsdk:"description"`
 	Tags        types.Set    `tfsdk:"tags"`
@@ -115,6 +117,8 @@ func (guests) schema() schema.Schema {
 			Optional: true, Computed: true, Validators: between(1, 4096), Description: "Number of virtual CPUs.",
 		},
 		"memory":      sizeAttribute("Such as 2G."),
+		"max_cpus":    maxCPUsAttribute(),
+		"max_memory":  maxMemoryAttribute(),
 		"cpu":         schema.StringAttribute{Optional: true, Description: "The CPU model, as for guest set --cpu."},
 		"description": schema.StringAttribute{Optional: true, Validators: checked(api.CheckDescription), Description: "Any text."},
 		"tags":        setAttribute("All its tags.", check(checkTag)),
@@ -170,6 +174,7 @@ func (m guest) createArgs() api.GuestCreateArgs {
 		Name: m.Name.ValueString(), Image: m.Image.ValueString(), Linked: m.Linked.ValueBool(), CDROM: m.CDROM.ValueString(),
 		PXE: m.PXE.ValueBool(), OS: m.OS.ValueString(), Machine: m.Machine.ValueString(), UEFI: m.UEFI.ValueBool(), TPM: m.TPM.ValueBool(),
 		Size: bytesOf(m.DiskSize), Memory: bytesOf(m.Memory), CPUs: intOf(m.CPUs), CPU: strings.TrimPrefix(m.CPU.ValueString(), "best"),
+		MaxCPUs: intOf(m.MaxCPUs), MaxMemory: bytesOf(m.MaxMemory),
 		VG: m.VG.ValueString(), Tags: elements[string](m.Tags),
 		SSHKeys: *seed.SSHKeys, UserData: *seed.UserData, NetworkConfig: *seed.NetworkConfig,
 	}

@@ -139,13 +139,8 @@ func (u *updater) rename(ctx context.Context) error {
 
 // settingChanges returns the commands that give a guest the settings of next, and its interfaces with their addresses.
 func settingChanges(prior, next guest, now api.GuestSettings, name string) (changes []api.GuestSetArgs, interfaces []nic) {
-	a, tags := api.GuestSetArgs{Guest: name}, elements[string](next.Tags)
-	if known(next.CPUs) && intOf(next.CPUs) != now.CPUs {
-		a.CPUs = intOf(next.CPUs)
-	}
-	if known(next.Memory) && bytesOf(next.Memory) != now.Memory {
-		a.Memory = bytesOf(next.Memory)
-	}
+	a := next.sizeChanges(name, now)
+	tags := elements[string](next.Tags)
 	if !next.CPU.Equal(prior.CPU) {
 		a.CPU = next.CPU.ValueString()
 	}
@@ -221,8 +216,8 @@ func (u *updater) start(ctx context.Context) error {
 // asksForReboot keeps a change of tags, for example, from applying what somebody else has left pending.
 func (u *updater) asksForReboot() bool {
 	prior, next := u.reached, u.next
-	return !prior.AllowReboot.ValueBool() || !next.CPUs.Equal(prior.CPUs) || bytesOf(next.Memory) != bytesOf(prior.Memory) ||
-		!next.CPU.Equal(prior.CPU) || !next.Interfaces.Equal(prior.Interfaces)
+	awaitsSize := next.resizes(*prior) && slices.ContainsFunc(u.settings.Pending, concernsSize)
+	return !prior.AllowReboot.ValueBool() || awaitsSize || !next.CPU.Equal(prior.CPU) || !next.Interfaces.Equal(prior.Interfaces)
 }
 
 // finish fills in what the plan has left unknown.

@@ -163,9 +163,8 @@ func (guests) planUpdate(ctx context.Context, c *cluster, ch change[guest]) (err
 		}
 	}
 	newSeed := c.planSeedRepair(ctx, prior, m) || reseeds(prior, *m)
-	newHardware := !m.CPUs.Equal(prior.CPUs) || !m.Memory.Equal(prior.Memory)
-	reboots := newSeed || newHardware || !m.Name.Equal(prior.Name)
-	if reboots && prior.Running.ValueBool() && mayBe(m.Running) && mayBe(m.AllowReboot) {
+	mayReboot := prior.Running.ValueBool() && mayBe(m.Running) && mayBe(m.AllowReboot)
+	if mayReboot && (newSeed || !m.Name.Equal(prior.Name) || c.resizeNeedsReboot(ctx, prior, *m)) {
 		warn(ctx, "guest %s will be rebooted", prior.Name.ValueString())
 	}
 	return nil
@@ -202,10 +201,9 @@ func (c *cluster) checkRename(ctx context.Context, prior, next guest) error {
 
 // probeSettings has the daemon check the changes of an update.
 func (c *cluster) probeSettings(ctx context.Context, prior, next guest) error {
-	now := api.GuestSettings{
-		CPUs: intOf(prior.CPUs), Memory: bytesOf(prior.Memory), Description: prior.Description.ValueString(),
-		Tags: elements[string](prior.Tags),
-	}
+	now := prior.sizeSettings()
+	now.Description = prior.Description.ValueString()
+	now.Tags = elements[string](prior.Tags)
 	for _, i := range elements[nic](prior.Interfaces) {
 		now.Interfaces = append(now.Interfaces, i.api())
 	}

@@ -3,7 +3,7 @@ import type { Guest } from "../api/types";
 import { parseInteger, parseSize } from "../format";
 import { href } from "../route";
 import { checkbox, ifSet, lines, sizeHelp, type Action, type Field, type Value } from "./action";
-import { networkOf, segmentFields } from "./settings";
+import { networkOf, roomFields, segmentFields } from "./settings";
 import { isTemplate } from "./volumes";
 
 const [image, template, iso, pxe] = ["Disk image", "Template", "ISO image", "Network boot"];
@@ -47,6 +47,7 @@ export const createGuest: Action = {
     { name: "size", label: "Disk size", optional: true, help: "By default that of the image, or else 20G, or 64G for Windows." },
     { name: "ssh-key", label: "SSH public keys", ...cloudInit, help: "For cloud-init, one per line." },
     ...placement,
+    ...roomFields("By default, Linux gets some unless it is small."),
     checkbox("uefi", "UEFI", { advanced: true }),
     checkbox("tpm", "TPM", { advanced: true }),
     { name: "user-data", label: "User data", ...cloudInit, advanced: true, help: "For cloud-init." },
@@ -64,6 +65,8 @@ export const createGuest: Action = {
       os: value("os").toLowerCase(),
       cpus: ifSet(value("cpus"), (text) => parseInteger(text, 1)),
       memory: ifSet(value("memory"), parseSize),
+      max_cpus: ifSet(value("max-cpus"), (text) => parseInteger(text, 1)),
+      max_memory: ifSet(value("max-memory"), parseSize),
       size: ifSet(value("size"), parseSize),
       networks: lines(networkOf(value)),
       uefi: Boolean(value("uefi")),

@@ -26,14 +26,24 @@ const ruleFields = (rules: Schemas["PlacementRules"] = {}): Field[] => [
   },
 ];
 
+/** The fields for what a guest can grow to while it runs. */
+export function roomFields(note: string, now?: Settings): Field[] {
+  const common = { optional: true, advanced: true, help: `The room to grow without a reboot. ${note}` };
+  return [
+    { name: "max-cpus", label: "Maximum CPUs", initial: now && String(now.max_cpus ?? now.cpus), ...common },
+    { name: "max-memory", label: "Maximum memory", initial: now && `${(now.max_memory ?? now.memory) / 2 ** 20}M`, ...common },
+  ];
+}
+
 export function editSettings({ name: guest, registered, rules }: Guest, now: Settings): Action {
   const fields: Field[] = [
-    { name: "cpus", label: "CPUs", initial: String(now.cpus) },
+    { name: "cpus", label: "CPUs", initial: String(now.cpus), help: "More CPUs and memory apply at once if the guest has room." },
     { name: "memory", label: "Memory", initial: `${now.memory / 2 ** 20}M`, help: sizeHelp },
     { name: "boot", label: "Boot order", initial: now.boot?.join(", "), optional: true, help: "Such as: cdrom, disk, network." },
     { name: "description", label: "Description", type: "lines", initial: now.description, optional: true },
     { name: "tags", label: "Tags", initial: now.tags?.join(", "), optional: true },
     ...(registered ? ruleFields(rules) : []),
+    ...roomFields("It applies from the next start.", now),
     { name: "cpu", label: "CPU model", initial: now.cpu, optional: true, advanced: true, help: "A model, or best." },
     checkbox("add-cdrom", "Add a CD drive"),
     checkbox("tune-disks", "Tune the disks", { advanced: true, help: "Give them the settings of a new guest." }),
@@ -49,6 +59,8 @@ export function editSettings({ name: guest, registered, rules }: Guest, now: Set
         guest,
         cpus: edited("cpus", (text) => parseInteger(text, 1)),
         memory: edited("memory", parseSize),
+        max_cpus: edited("max-cpus", (text) => ifSet(text, (number) => parseInteger(number, 1))),
+        max_memory: edited("max-memory", (text) => ifSet(text, parseSize)),
         boot: edited("boot", words),
         description: edited("description", String),
         add_tags: edited("tags", (text) => words(text).filter((tag) => !now.tags?.includes(tag))),

@@ -3,6 +3,7 @@ import { ActionButtons } from "../actions/ActionButton";
 import { addInterface, changeInterface, editSettings, protect, removeInterface } from "../actions/settings";
 import { useLive } from "../api/session";
 import type { Guest, Schemas } from "../api/types";
+import { formatSize } from "../format";
 import { Loaded } from "../widgets/Loaded";
 import { MachinesLink } from "../widgets/MachinesLink";
 import { Facts, Section } from "../widgets/Section";
@@ -25,6 +26,11 @@ function Interface({ guest, nic }: { guest: string; nic: Schemas["GuestInterface
       <ActionButtons inline of={[changeInterface(guest, nic), removeInterface(guest, nic)]} />
     </Flex>
   );
+}
+
+function describeSize(cpus?: number, memory?: number) {
+  const parts = [cpus && (cpus === 1 ? "1 CPU" : `${cpus} CPUs`), memory && formatSize(memory)].filter(Boolean);
+  return parts.length > 0 ? parts.join(", ") : undefined;
 }
 
 export function Settings({ guest }: { guest: Guest }) {
@@ -50,6 +56,8 @@ export function Settings({ guest }: { guest: Guest }) {
               "Allowed hosts": guest.rules?.hosts?.join(", "),
               "Keep-apart group": guest.rules?.apart,
               "Keep-together group": guest.rules?.together,
+              "Room to grow to": describeSize(now.max_cpus, now.max_memory),
+              "Online in the guest": describeSize(now.online?.cpus, now.online?.memory),
               "CPU model": now.cpu,
               "Boot order": now.boot?.join(", "),
               Interfaces: now.interfaces?.map((nic) => <Interface key={nic.mac} guest={name} nic={nic} />),
