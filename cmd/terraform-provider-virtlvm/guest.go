@@ -36,6 +36,8 @@ type guest struct {
 	Memory      types.String `tfsdk:"memory"`
 	MaxCPUs     types.Int64  `tfsdk:"max_cpus"`
 	MaxMemory   types.String `tfsdk:"max_memory"`
+	CPUWeight   types.Int64  `tfsdk:"cpu_weight"`
+	DiskLimit   types.String `tfsdk:"disk_limit"`
 	CPU         types.String `tfsdk:"cpu"`
 	Description types.String `tfsdk:"description"`
 	Tags        types.Set    `tfsdk:"tags"`
@@ -119,6 +121,8 @@ func (guests) schema() schema.Schema {
 		"memory":      sizeAttribute("Such as 2G."),
 		"max_cpus":    maxCPUsAttribute(),
 		"max_memory":  maxMemoryAttribute(),
+		"cpu_weight":  cpuWeightAttribute(),
+		"disk_limit":  diskLimitAttribute(),
 		"cpu":         schema.StringAttribute{Optional: true, Description: "The CPU model, as for guest set --cpu."},
 		"description": schema.StringAttribute{Optional: true, Validators: checked(api.CheckDescription), Description: "Any text."},
 		"tags":        setAttribute("All its tags.", check(checkTag)),
@@ -175,7 +179,8 @@ func (m guest) createArgs() api.GuestCreateArgs {
 		PXE: m.PXE.ValueBool(), OS: m.OS.ValueString(), Machine: m.Machine.ValueString(), UEFI: m.UEFI.ValueBool(), TPM: m.TPM.ValueBool(),
 		Size: bytesOf(m.DiskSize), Memory: bytesOf(m.Memory), CPUs: intOf(m.CPUs), CPU: strings.TrimPrefix(m.CPU.ValueString(), "best"),
 		MaxCPUs: intOf(m.MaxCPUs), MaxMemory: bytesOf(m.MaxMemory),
-		VG: m.VG.ValueString(), Tags: elements[string](m.Tags),
+		LimitChange: limitChange(guest{}, m, api.GuestSettings{}),
+		VG:          m.VG.ValueString(), Tags: elements[string](m.Tags),
 		SSHKeys: *seed.SSHKeys, UserData: *seed.UserData, NetworkConfig: *seed.NetworkConfig,
 	}
 	for _, i := range elements[nic](m.Interfaces) {

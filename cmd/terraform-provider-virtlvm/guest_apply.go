@@ -6,6 +6,7 @@ import (
 	"log"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/terraform-plugin-framework/types"
@@ -140,6 +141,7 @@ func (u *updater) rename(ctx context.Context) error {
 // settingChanges returns the commands that give a guest the settings of next, and its interfaces with their addresses.
 func settingChanges(prior, next guest, now api.GuestSettings, name string) (changes []api.GuestSetArgs, interfaces []nic) {
 	a := next.sizeChanges(name, now)
+	a.LimitChange = limitChange(prior, next, now)
 	tags := elements[string](next.Tags)
 	if !next.CPU.Equal(prior.CPU) {
 		a.CPU = next.CPU.ValueString()
@@ -149,7 +151,7 @@ func settingChanges(prior, next guest, now api.GuestSettings, name string) (chan
 	}
 	a.AddTags, a.RemoveTags = without(tags, now.Tags), without(now.Tags, tags)
 	if known(next.Interfaces) {
-		interfaces, changes = changeInterfaces(elements[nic](next.Interfaces), now.Interfaces, &a)
+		interfaces, changes = changeInterfaces(elements[nic](prior.Interfaces), elements[nic](next.Interfaces), now.Interfaces, &a)
 	}
 	if !reflect.DeepEqual(a, api.GuestSetArgs{Guest: name}) {
 		changes = slices.Insert(changes, 0, a)
@@ -217,8 +219,11 @@ func (u *updater) start(ctx context.Context) error {
 func (u *updater) asksForReboot() bool {
 	prior, next := u.reached, u.next
 	awaitsSize := next.resizes(*prior) && slices.ContainsFunc(u.settings.Pending, concernsSize)
-	return !prior.AllowReboot.ValueBool() || awaitsSize || !next.CPU.Equal(prior.CPU) || !next.Interfaces.Equal(prior.Interfaces)
+	awaitsInterface := !next.Interfaces.Equal(prior.Interfaces) && slices.ContainsFunc(u.settings.Pending, concernsInterface)
+	return !prior.AllowReboot.ValueBool() || awaitsSize || awaitsInterface || !next.CPU.Equal(prior.CPU)
 }
+
+func concernsInterface(pending string) bool { return strings.HasPrefix(pending, "interface ") }
 
 // finish fills in what the plan has left unknown.
 func (u *updater) finish(ctx context.Context) error {

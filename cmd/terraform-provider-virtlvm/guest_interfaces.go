@@ -25,6 +25,7 @@ type nic struct {
 	PortGroup types.String `tfsdk:"port_group"`
 	Model     types.String `tfsdk:"model"`
 	MAC       types.String `tfsdk:"mac"`
+	Limit     types.String `tfsdk:"limit"`
 }
 
 func interfacesAttribute() schema.ListNestedAttribute {
@@ -41,6 +42,7 @@ func interfacesAttribute() schema.ListNestedAttribute {
 				Validators: []validator.Set{setvalidator.ValueInt64sAre(between(1, 4094)...)},
 			},
 			"port_group": schema.StringAttribute{Optional: true, Validators: name, Description: "A port group of the network."},
+			"limit":      networkLimitAttribute(),
 			"model": schema.StringAttribute{
 				Optional: true, Computed: true, Validators: matching(`^[a-z0-9_-]+$`, "a model such as virtio"), Description: "Such as virtio.",
 			},
@@ -58,12 +60,17 @@ func (i nic) api() api.GuestInterface {
 	return api.GuestInterface{
 		MAC: i.MAC.ValueString(), Network: i.Network.ValueString(), Model: i.Model.ValueString(),
 		VLAN: intOf(i.VLAN), Trunk: slices.Sorted(slices.Values(elements[int](i.Trunk))), PortGroup: i.PortGroup.ValueString(),
+		Limit: networkLimitOf(i.Limit),
 	}
 }
 
 // option returns the interface as the API takes it. A change keeps what it omits, so there the absent parts are named.
+// It leaves out the limit.
 func (i nic) option(change bool) string {
 	a := i.api()
+	if change {
+		a.Limit = 0
+	}
 	option := a.String()
 	if a.MAC != "" && !change {
 		option += ",mac=" + a.MAC
@@ -180,7 +187,7 @@ func planInterfaces(config, prior types.List, pinned []string) types.List {
 
 // changeInterfaces adds the additions and removals to a, and returns the wanted interfaces with their addresses, and a command
 // for each one that changes.
-func changeInterfaces(wanted []nic, present []api.GuestInterface, a *api.GuestSetArgs) (_ []nic, changes []api.GuestSetArgs) {
+func changeInterfaces(prior, wanted []nic, present []api.GuestInterface, a *api.GuestSetArgs) (_ []nic, changes []api.GuestSetArgs) {
 	pairs := pair(wanted, present, nil, false)
 	for n, i := range pairs {
 		w := &wanted[n]
@@ -194,8 +201,10 @@ func changeInterfaces(wanted []nic, present []api.GuestInterface, a *api.GuestSe
 			continue
 		}
 		p := present[i]
-		if w.MAC = types.StringValue(p.MAC); segment(w.api()) != segment(p) || cmp.Or(w.Model.ValueString(), p.Model) != p.Model {
-			changes = append(changes, api.GuestSetArgs{Guest: a.Guest, Interface: p.MAC, Network: w.option(true)})
+		w.MAC = types.StringValue(p.MAC)
+		limit := networkLimitOption(prior, *w, p)
+		if limit != "" || segment(w.api()) != segment(p) || cmp.Or(w.Model.ValueString(), p.Model) != p.Model {
+			changes = append(changes, api.GuestSetArgs{Guest: a.Guest, Interface: p.MAC, Network: w.option(true) + limit})
 		}
 	}
 	for i, p := range present {
@@ -218,6 +227,7 @@ func readInterfaces(prior []nic, present []api.GuestInterface) types.List {
 		all = append(all, nic{
 			Network: types.StringValue(p.Network), VLAN: number(was.VLAN, p.VLAN), Trunk: setOf(was.Trunk, types.Int64Type, p.Trunk),
 			PortGroup: text(was.PortGroup, p.PortGroup), Model: text(was.Model, p.Model), MAC: types.StringValue(p.MAC),
+			Limit: readNetworkLimit(was.Limit, p.Limit),
 		})
 	}
 	return listOf(nicType(), all)

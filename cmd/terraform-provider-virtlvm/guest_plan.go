@@ -204,6 +204,8 @@ func (c *cluster) probeSettings(ctx context.Context, prior, next guest) error {
 	now := prior.sizeSettings()
 	now.Description = prior.Description.ValueString()
 	now.Tags = elements[string](prior.Tags)
+	now.DiskLimit = diskLimitOf(prior.DiskLimit)
+	now.CPUWeight = intOf(prior.CPUWeight)
 	for _, i := range elements[nic](prior.Interfaces) {
 		now.Interfaces = append(now.Interfaces, i.api())
 	}

@@ -174,6 +174,7 @@ func (guests) read(ctx context.Context, c *cluster, m *guest) error {
 	m.ID, m.Name, m.Running = types.StringValue(o.UUID), types.StringValue(o.Name), types.BoolValue(o.running())
 	m.CPUs, m.Memory = types.Int64Value(int64(o.settings.CPUs)), sizeText(m.Memory, o.settings.Memory, 0)
 	m.readRoom(o.settings)
+	m.readLimits(o.settings)
 	m.Description, m.Protect = text(m.Description, o.settings.Description), types.BoolValue(o.settings.Protected)
 	m.Tags, m.HA = setOf(m.Tags, types.StringType, o.settings.Tags), readHA(m.HA, m.policyIn(o))
 	m.Placement = readPlacement(m.Placement, o.Rules)

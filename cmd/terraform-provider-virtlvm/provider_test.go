@@ -141,7 +141,7 @@ func TestInterfacesKeepTheirAddresses(t *testing.T) {
 	}
 	apply := func(wanted ...nic) (a api.GuestSetArgs, changes []api.GuestSetArgs) {
 		planned := planInterfaces(listOf(nicType(), wanted), readInterfaces(nil, present), nil)
-		_, changes = changeInterfaces(elements[nic](planned), present, &a)
+		_, changes = changeInterfaces(nil, elements[nic](planned), present, &a)
 		return a, changes
 	}
 	a, changes := apply(on("dmz", 5))

@@ -243,8 +243,12 @@ test("guests are created from a template and from an ISO image, and imported", a
   await visit(page, "Guests");
   await act(page, "Create guest", { Name: "blank", Source: "ISO image", "ISO file": `${work}/setup.iso` });
   await act(page, "Eject");
-  await act(page, "Insert", { Volume: "vg_san/vm2" });
+  await act(row(page, "sda (CD)"), "Insert", { Volume: "vg_san/vm2" });
   await act(row(page, "vg_san/vm2"), "Eject");
+  await act(row(page, "sdz (CD)"), "Copy ISO", { "ISO file": `${work}/setup.iso` });
+  await row(page, "vg_san/blank-sdz").waitFor();
+  await act(page, "Edit settings", { "IOPS limit": "2000", "Throughput limit": "200M" });
+  await page.getByText("2000 IOPS, 200M per second").waitFor();
 
   const disk = `<disk type="file"><driver type="qcow2"/><source file="${work}/linux.qcow2"/><target dev="vda"/></disk>`;
   const machine = `<name>foreign</name><memory unit="MiB">768</memory><os><type>hvm</type></os>`;

@@ -43,6 +43,7 @@ type GuestCreateArgs struct {
 	// Content of cloud-init's network-config. It is confidential too.
 	NetworkConfig string `json:"network_config,omitempty"`
 	Bandwidth     int64  `json:"bandwidth,omitempty"` // MiB/s; unlimited by default
+	LimitChange
 }
 
 // The confidential arguments, and what the journal stores in their place.

@@ -29,19 +29,21 @@ type GuestSetArgs struct {
 	// Each is "disk", "cdrom", "network", the target of a drive, or a MAC address.
 	Boot        []string `json:"boot,omitempty"`
 	Description *string  `json:"description,omitempty"`
-	// The new connection of an interface: "NETWORK", then any of ",vlan=", ",trunk=", ",portgroup=", ",model=", ",mac=" and ",link=".
+	// The new connection of an interface: "NETWORK", then any of ",vlan=", ",trunk=", ",portgroup=", ",model=", ",mac=", ",link="
+	// and ",limit=".
 	Network string `json:"network,omitempty"`
 	// The MAC address or present network of the interface that `network` changes; by default the only one.
 	Interface      string   `json:"interface,omitempty"`
 	AddNetworks    []string `json:"add_networks,omitempty"`    // each like `network`; skipped if the guest has such an interface
 	RemoveNetworks []string `json:"remove_networks,omitempty"` // each like `interface`
-	AddCDROM       bool     `json:"add_cdrom,omitempty"`       // skipped if the guest has an empty CD drive
+	AddCDROM       bool     `json:"add_cdrom,omitempty"`       // skipped if it has an empty CD drive besides that of a new guest
 	TuneDisks      bool     `json:"tune_disks,omitempty"`      // add the disk settings of a new guest
 	Protect        *bool    `json:"protect,omitempty"`         // refuse the deletion of the guest and its volumes
 	PanicDevice    *bool    `json:"panic_device,omitempty"`    // let the guest report a crash of its operating system
 	Freeze         *bool    `json:"freeze,omitempty"`          // let backups and snapshots freeze its file systems, as they do by default
 	AddTags        []string `json:"add_tags,omitempty"`
 	RemoveTags     []string `json:"remove_tags,omitempty"`
+	LimitChange
 	RuleChange
 	SeedChange
 }
@@ -93,6 +95,11 @@ type GuestSettings struct {
 	// The number of CPUs that it can grow to while it runs; absent if it has no room.
 	MaxCPUs   int   `json:"max_cpus,omitempty"`
 	MaxMemory int64 `json:"max_memory,omitempty"` // bytes; see max_cpus
+	// DiskLimit is the budget that its disks share.
+	DiskLimit DiskLimit `json:"disk_limit,omitzero"`
+	CPUWeight int       `json:"cpu_weight,omitempty"` // absent for the default
+	// OtherLimits says in words what only virsh can set, and which disks do not have exactly disk_limit.
+	OtherLimits []string `json:"other_limits,omitempty"`
 	// Online is what its operating system uses, according to its agent. It is present only if the guest has grown since its start.
 	Online GuestSize `json:"online,omitzero"`
 	// Pending says in words how the definition differs from the running guest, which gets it at its next start.
@@ -108,6 +115,7 @@ type GuestInterface struct {
 	Trunk     []int  `json:"trunk,omitempty"` // the VLANs that the guest sees tagged
 	PortGroup string `json:"port_group,omitempty"`
 	Down      bool   `json:"down,omitempty"`
+	Limit     int64  `json:"limit,omitempty"` // bytes per second, in each direction
 }
 
 // Segment returns the options of --network that select a part of the network, each after a comma.
@@ -132,6 +140,9 @@ func (i GuestInterface) String() string {
 	}
 	if i.Down {
 		text += ",link=down"
+	}
+	if i.Limit != 0 {
+		text += ",limit=" + FormatLimit(i.Limit)
 	}
 	return text
 }

@@ -16,6 +16,8 @@ type ImportArgs struct {
 	AllowExternal bool  `json:"allow_external,omitempty"`
 	Bandwidth     int64 `json:"bandwidth,omitempty"` // MiB/s; unlimited by default
 	Thin          bool  `json:"thin,omitempty"`      // create a qcow2 volume that grows on demand
+	// The UUID of a guest for which the volume is a CD medium, and with which it is deleted.
+	MediumOf string `json:"medium_of,omitempty"`
 }
 
 // ExportArgs copies a volume, which a running guest may be using, to a new file.

@@ -17,6 +17,8 @@ func (p *program) guestCommand() *cli.Command {
 		p.guestStartCommand(),
 		p.guestStopCommand(),
 		p.guestRebootCommand(),
+		p.guestPauseCommand(),
+		p.guestResumeCommand(),
 		p.guestConsoleCommand(),
 		p.guestSetCommand(),
 		p.guestMigrateCommand(),

@@ -41,7 +41,7 @@ func (p *program) guestCreateCommand() *cli.Command {
 		needs:   "--image IMAGE|--cdrom ISO|--pxe",
 		summary: "Create a guest from an image or an installation medium",
 		text: "Creates and registers a guest with the thin disk `NAME-vda`, virtio devices, a guest agent channel, a serial " +
-			"console, a private VNC display, and a CPU model and machine type that all hosts can run. The guest can " +
+			"console, a private VNC display, an empty CD drive, and a CPU model and machine type that all hosts can run. The guest can " +
 			"migrate at once. If the command fails, nothing remains, except that a guest which cannot start is kept. Change " +
 			"other properties afterwards with `virtlvm guest set`.\n\n" + networkHelp + "\n\n" +
 			"--os windows implies UEFI with Secure Boot, a TPM, local time and the Hyper-V features of all hosts, and raises the defaults to 2 CPUs, " +
@@ -60,6 +60,8 @@ func (p *program) guestCreateCommand() *cli.Command {
 			&cli.IntFlag{Name: "cpus", Aliases: []string{"vcpus"}, Usage: "Number `N` of virtual CPUs", Value: 1},
 			maxCPUsFlag("some room for Linux, unless it is small"),
 			maxMemoryFlag("some room for Linux, unless it is small"),
+			diskLimitFlag(),
+			cpuWeightFlag(),
 			&cli.StringSliceFlag{Name: "network", Usage: "Connect to `NETWORK`, a libvirt network, a bridge or none; can be repeated", DefaultText: "the only network"},
 			valueFlag("vg", "Create the volumes in the volume group `VG`", "that of the template, or the only one", "to-vg"),
 			tagFlag("Give the guest `TAG`"),
@@ -85,6 +87,11 @@ func (p *program) guestCreateCommand() *cli.Command {
 					return err
 				}
 			}
+			limits, err := readLimits(c)
+			if err != nil {
+				return err
+			}
+			a.LimitChange = limits
 			return p.submit(c, api.KindGuestCreate, a)
 		},
 	}.command()

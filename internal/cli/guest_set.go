@@ -10,17 +10,19 @@ import (
 )
 
 const networkHelp = "NETWORK is a libvirt network or a bridge, followed by any of `,vlan=ID`, `,trunk=ID:ID-ID`, `,portgroup=NAME`, " +
-	"`,model=MODEL`, `,mac=ADDRESS` and `,link=down`. A VLAN or port group is refused unless every host would apply it."
+	"`,model=MODEL`, `,mac=ADDRESS`, `,link=down` and `,limit=SIZE`, in bytes per second for each direction. " +
+	"A VLAN or port group is refused unless every host would apply it."
 
 func (p *program) guestSetCommand() *cli.Command {
 	return spec{
 		name:    "guest set",
 		args:    "GUEST",
 		summary: "Change the CPUs, memory, interfaces and other settings of a guest",
-		text: "Changes the definition on all hosts, and leaves the rest of it alone. Interfaces, tags and the description also change in " +
-			"the running guest, and it gets more CPUs and memory as far as it has room. The rest is pending until " +
+		text: "Changes the definition on all hosts, and leaves the rest of it alone. Limits, interfaces, tags and the description " +
+			"also change in the running guest, and it gets more CPUs and memory as far as it has room. The rest is pending until " +
 			"`virtlvm guest reboot`; `virtlvm guest show` lists it. A repeated command changes nothing.\n\n" +
-			networkHelp + " With --network, what you omit is kept; remove a tag with `,vlan=none`. INTERFACE is a MAC address or a network.\n\n" +
+			networkHelp + " With --network, what you omit is kept; remove a tag with `,vlan=none`, and a limit with `,limit=none`. " +
+			"INTERFACE is a MAC address or a network.\n\n" +
 			"--hosts, --apart and --together are the placement rules of a registered guest, and an empty value removes one. They move " +
 			"no guest; `virtlvm cluster balance` does. A group gives way if a guest would otherwise stay down.\n\n" +
 			"--ssh-key, --user-data and --network-config replace that part of the cloud-init seed, and an empty value removes it. " +
@@ -31,6 +33,8 @@ func (p *program) guestSetCommand() *cli.Command {
 			valueFlag("memory", "`SIZE` of the memory, in MiB or with a unit", ""),
 			maxCPUsFlag("unchanged"),
 			maxMemoryFlag("unchanged"),
+			diskLimitFlag(),
+			cpuWeightFlag(),
 			valueFlag("cpu", "CPU `MODEL`, best, host-model or host-passthrough, then any of ,+FEATURE and ,-FEATURE", ""),
 			&cli.StringSliceFlag{Name: "boot", Usage: "Boot from the `DEVICES` in this order: disk, cdrom, network, a target or a MAC address"},
 			valueFlag("description", "`TEXT` that describes the guest; empty to remove it", ""),
@@ -46,7 +50,7 @@ func (p *program) guestSetCommand() *cli.Command {
 			valueFlag("hosts", "Run the guest only on the hosts in the comma-separated `LIST`", ""),
 			valueFlag("apart", "Keep the guest on another host than the other members of `GROUP`", ""),
 			valueFlag("together", "Keep the guest on the same host as the other members of `GROUP`", ""),
-			boolFlag("add-cdrom", "Add a CD drive, unless there is an empty one"),
+			boolFlag("add-cdrom", "Add a CD drive, unless there is an empty one besides that of a new guest"),
 			boolFlag("tune-disks", "Give the disks the settings of a new guest, as far as they have none"),
 			boolFlag("panic-device", "Let the guest report a crash of its operating system; =false removes the device"),
 			boolFlag("freeze", "Let backups and snapshots freeze the file systems, as they do by default; =false turns that off"),
@@ -83,6 +87,9 @@ func (p *program) guestSetCommand() *cli.Command {
 				return err
 			}
 			if a.SeedChange, err = readSeedChange(c); err != nil {
+				return err
+			}
+			if a.LimitChange, err = readLimits(c); err != nil {
 				return err
 			}
 			var hardware api.GuestCreateArgs
@@ -165,6 +172,7 @@ func (p *program) settings(s api.GuestSettings) {
 	for _, i := range s.Interfaces {
 		p.field("interface", cell(i.MAC+" on "+i.String()))
 	}
+	p.limits(s)
 	if s.Protected {
 		p.field("protected", "against deletion")
 	}

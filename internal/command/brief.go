@@ -22,7 +22,7 @@ func isBrief(kind string) bool {
 	switch kind {
 	case api.KindGuestSet, api.KindGuestAttach, api.KindGuestDetach, api.KindGuestAddDisk, api.KindGuestRename,
 		api.KindGuestRegister, api.KindGuestUnregister, api.KindGuestResolve, api.KindHAEnable, api.KindHADisable,
-		api.KindSnapshotCreate, api.KindSnapshotRevert, api.KindVolumeResize,
+		api.KindSnapshotCreate, api.KindSnapshotRevert, api.KindVolumeResize, api.KindGuestPause,
 		api.KindHASet, api.KindBackupPolicySet, api.KindBackupPolicyDelete, api.KindBackupExclude:
 		return true
 	}

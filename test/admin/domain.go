@@ -18,6 +18,9 @@ type Domain struct {
 	Paused     bool
 }
 
+// spareDrive is the CD drive of a guest that virtlvm has created. The model leaves it out.
+const spareDrive = "sdz"
+
 // Disk is a disk of a Domain.
 type Disk struct {
 	Target     string
@@ -86,6 +89,9 @@ func ParseDomain(doc string) (Domain, error) {
 	}
 	dom := Domain{Name: x.Name, UUID: x.UUID, XML: doc, Paused: paused}
 	for _, d := range x.Disks {
+		if d.Target.Dev == spareDrive {
+			continue
+		}
 		disk := Disk{Target: d.Target.Dev, Bus: d.Target.Bus, Alias: d.Alias.Name, NoSnapshot: d.Snapshot == "no"}
 		for image := &d.imageXML; image != nil; image = image.Backing {
 			if disk.Closed = image.Source.Dev+image.Source.File == ""; !disk.Closed {

@@ -152,6 +152,7 @@ func (d day) round(requests []Request, trouble Disturbance) Aftermath {
 	d.observe()
 	for _, g := range wanted {
 		d.await(func() bool {
+			d.endPause(g)
 			if !g.running {
 				d.restoreHosts()
 			}
@@ -241,6 +242,7 @@ func (d day) start(g *guest, host string) {
 	d.await(func() bool {
 		idle := len(d.driver.Unfinished()) == 0 && !d.scheduled
 		d.restoreHosts()
+		d.endPause(g)
 		return g.running || d.neutral(api.KindGuestStart, api.StartArgs{Guest: g.name, On: host}) || idle
 	})
 	if !g.running {

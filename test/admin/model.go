@@ -34,6 +34,8 @@ type guest struct {
 	// On a hostile day:
 	medium    string // the first volume in its CD drive
 	rewritten bool   // a command may have replaced its data
+	// mayBePaused is set from a request to pause it until a resume has succeeded.
+	mayBePaused bool
 	// missed is set if a host may have missed a change of the unregistered guest while it was down.
 	missed bool
 }

@@ -18,8 +18,9 @@ import (
 type Device struct {
 	Path, Target, Format string
 	Secret               string // UUID, of an encrypted disk
-	ReadOnly             bool
+	ReadOnly, CDROM      bool
 	Backing              *libvirtxml.DomainDiskBackingStore
+	IOTune               *libvirtxml.DomainDiskIOTune
 }
 
 // Attach adds a disk to the running guest or to its definition, like virDomainAttachDeviceFlags. No hook is called. The
@@ -33,6 +34,11 @@ func (h *Host) Attach(ctx context.Context, name string, d Device, config bool) e
 	if d.Secret != "" {
 		disk.Source.Encryption = &libvirtxml.DomainDiskEncryption{Format: "luks", Secrets: []libvirtxml.DomainDiskSecret{{Type: "passphrase", UUID: d.Secret}}}
 	}
+	if d.CDROM {
+		disk.Device = "cdrom"
+		disk.Target.Bus = "scsi"
+	}
+	disk.IOTune = d.IOTune
 	if d.ReadOnly {
 		disk.ReadOnly = &libvirtxml.DomainDiskReadOnly{}
 	}

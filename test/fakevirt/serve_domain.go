@@ -71,6 +71,14 @@ func (h *Host) domainProcedure(ctx context.Context, proc uint32, args arguments)
 		return nil, h.changeDevice(ctx, proc, name, args.text(), args.number()&flagConfig != 0)
 	case procSetCPUs:
 		return nil, h.AddCPUs(ctx, name, uint(args.number()))
+	case procSuspend:
+		return nil, h.Suspend(ctx, name)
+	case procResume:
+		return nil, h.Resume(ctx, name)
+	case procSetScheduler, procSetIOTune, procSetInterface:
+		return nil, h.limitProcedure(ctx, proc, name, args)
+	case procSetMetadata: // the demo reads metadata only from definitions
+		return nil, nil
 	case procSnapshot:
 		return xdr("snapshot", name, uuid, id), h.snapshot(ctx, name, args.text())
 	case procBlockInfo:
@@ -97,7 +105,10 @@ func (h *Host) changeDevice(ctx context.Context, proc uint32, name, element stri
 	case err != nil:
 		return err
 	case proc == procAttach:
-		return h.Attach(ctx, name, Device{Path: Path(d.Source), Target: d.Target.Dev, Format: d.Driver.Type, ReadOnly: d.ReadOnly != nil}, config)
+		return h.Attach(ctx, name, Device{
+			Path: Path(d.Source), Target: d.Target.Dev, Format: d.Driver.Type, ReadOnly: d.ReadOnly != nil,
+			CDROM: d.Device == "cdrom", IOTune: d.IOTune,
+		}, config)
 	case proc == procDetach:
 		return h.Detach(ctx, name, d.Target.Dev, config)
 	}

@@ -67,6 +67,14 @@ export const insert = (guest: Guest, { target }: Drive, drives: Drive[]): Action
   request: (value) => ({ kind: "guest.attach", args: { ...attachment(guest, value), target, cdrom: true } }),
 });
 
+export const insertFile = ({ name: guest }: Guest, { target }: Drive): Action => ({
+  verb: "Copy ISO",
+  title: `Copy an ISO file into drive ${target} of ${guest}`,
+  explanation: "The file is copied to a volume, which is deleted with the guest.",
+  fields: [{ name: "file", label: "ISO file", help: "An absolute path on the connected host." }],
+  request: (value) => ({ kind: "guest.insert", args: { guest, file: value("file"), target } }),
+});
+
 export const detach = (guest: Guest, { target, device }: Drive): Action => ({
   verb: device === "cdrom" ? "Eject" : "Detach",
   title: `${device === "cdrom" ? "Eject the medium from drive" : "Detach disk"} ${target} of ${guest.name}`,

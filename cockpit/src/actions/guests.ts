@@ -36,6 +36,19 @@ export const reboot = ({ name: guest }: Guest): Action => ({
   request: () => ({ kind: "guest.reboot", args: { guest } }),
 });
 
+export const pause = ({ name: guest }: Guest): Action => ({
+  verb: "Pause",
+  title: `Pause ${guest}`,
+  explanation: "Its CPUs halt until you resume it. It keeps its memory.",
+  request: () => ({ kind: "guest.pause", args: { guest } }),
+});
+
+export const resume = (...guests: Guest[]): Action => ({
+  verb: "Resume",
+  title: `Resume ${subject(guests)}`,
+  request: () => guests.map(({ name }) => ({ kind: "guest.resume", args: { guest: name } })),
+});
+
 export const powerOff = ({ name: guest }: Guest): Action => ({
   verb: "Power off",
   title: `Power off ${guest}`,

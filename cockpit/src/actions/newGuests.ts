@@ -3,6 +3,7 @@ import type { Guest } from "../api/types";
 import { parseInteger, parseSize } from "../format";
 import { href } from "../route";
 import { checkbox, ifSet, lines, sizeHelp, type Action, type Field, type Value } from "./action";
+import { editedLimits, limitFields } from "./limits";
 import { networkOf, roomFields, segmentFields } from "./settings";
 import { isTemplate } from "./volumes";
 
@@ -48,6 +49,7 @@ export const createGuest: Action = {
     { name: "ssh-key", label: "SSH public keys", ...cloudInit, help: "For cloud-init, one per line." },
     ...placement,
     ...roomFields("By default, Linux gets some unless it is small."),
+    ...limitFields(),
     checkbox("uefi", "UEFI", { advanced: true }),
     checkbox("tpm", "TPM", { advanced: true }),
     { name: "user-data", label: "User data", ...cloudInit, advanced: true, help: "For cloud-init." },
@@ -67,6 +69,7 @@ export const createGuest: Action = {
       memory: ifSet(value("memory"), parseSize),
       max_cpus: ifSet(value("max-cpus"), (text) => parseInteger(text, 1)),
       max_memory: ifSet(value("max-memory"), parseSize),
+      ...editedLimits(limitFields(), value),
       size: ifSet(value("size"), parseSize),
       networks: lines(networkOf(value)),
       uefi: Boolean(value("uefi")),

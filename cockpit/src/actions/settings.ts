@@ -2,6 +2,7 @@
 import type { Guest, Schemas } from "../api/types";
 import { parseInteger, parseSize } from "../format";
 import { checkbox, edits, ifSet, sizeHelp, words, type Action, type Field, type Value } from "./action";
+import { editedLimits, formatLimit, limitFields } from "./limits";
 
 type Settings = Schemas["GuestSettings"];
 type Interface = Schemas["GuestInterface"];
@@ -44,6 +45,7 @@ export function editSettings({ name: guest, registered, rules }: Guest, now: Set
     { name: "tags", label: "Tags", initial: now.tags?.join(", "), optional: true },
     ...(registered ? ruleFields(rules) : []),
     ...roomFields("It applies from the next start.", now),
+    ...limitFields(now),
     { name: "cpu", label: "CPU model", initial: now.cpu, optional: true, advanced: true, help: "A model, or best." },
     checkbox("add-cdrom", "Add a CD drive"),
     checkbox("tune-disks", "Tune the disks", { advanced: true, help: "Give them the settings of a new guest." }),
@@ -61,6 +63,7 @@ export function editSettings({ name: guest, registered, rules }: Guest, now: Set
         memory: edited("memory", parseSize),
         max_cpus: edited("max-cpus", (text) => ifSet(text, (number) => parseInteger(number, 1))),
         max_memory: edited("max-memory", (text) => ifSet(text, parseSize)),
+        ...editedLimits(fields, value),
         boot: edited("boot", words),
         description: edited("description", String),
         add_tags: edited("tags", (text) => words(text).filter((tag) => !now.tags?.includes(tag))),
@@ -86,11 +89,19 @@ export const protect = (guest: string, on: boolean): Action => ({
 export const segmentFields = (nic?: Interface): Field[] => [
   { name: "vlan", label: "VLAN", optional: true, initial: nic?.vlan?.toString() },
   { name: "portgroup", label: "Port group", optional: true, advanced: true, initial: nic?.port_group },
+  {
+    name: "limit",
+    label: "Network limit",
+    optional: true,
+    advanced: true,
+    initial: nic?.limit ? formatLimit(nic.limit) : undefined,
+    help: "Bytes per second in each direction, such as 100M.",
+  },
 ];
 
 /** Returns the network with the options that are not empty. */
 export function networkOf(value: Value) {
-  const options = ["vlan", "portgroup"].map((name) => ifSet(value(name), (text) => `${name}=${text}`));
+  const options = ["vlan", "portgroup", "limit"].map((name) => ifSet(value(name), (text) => `${name}=${text}`));
   return [value("network"), ...options].filter(Boolean).join(",");
 }
 
@@ -113,7 +124,7 @@ export function changeInterface(guest: string, nic: Interface): Action {
     fields,
     request(value) {
       const edited = edits(fields, value);
-      const options = ["vlan", "portgroup", "link"].map((name) => edited(name, (text) => `${name}=${text || "none"}`));
+      const options = ["vlan", "portgroup", "limit", "link"].map((name) => edited(name, (text) => `${name}=${text || "none"}`));
       const network = [edited("network", String) ?? "", ...options.filter(Boolean)].join(",");
       if (!network) throw new Error("nothing was changed");
       return set({ guest, interface: nic.mac, network });

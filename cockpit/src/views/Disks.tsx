@@ -1,5 +1,5 @@
 import { ActionButtons } from "../actions/ActionButton";
-import { addDisk, attach, detach, insert, moveDisks, volumeOf } from "../actions/disks";
+import { addDisk, attach, detach, insert, insertFile, moveDisks, volumeOf } from "../actions/disks";
 import { resize } from "../actions/volumes";
 import { useLive } from "../api/session";
 import type { Drive, Guest } from "../api/types";
@@ -22,7 +22,8 @@ export function describeUse(drives: Drive[]): string {
 
 function actionsOf(guest: Guest, drive: Drive, drives: Drive[]) {
   const volume = volumeOf(drive);
-  if (drive.device === "cdrom") return [drive.source ? detach(guest, drive) : insert(guest, drive, drives)];
+  if (drive.device === "cdrom")
+    return [drive.source ? detach(guest, drive) : insert(guest, drive, drives), insertFile(guest, drive)];
   return volume ? [resize(volume, drive.size), detach(guest, drive)] : [];
 }
 

@@ -1,5 +1,5 @@
 import { ActionButtons } from "../actions/ActionButton";
-import { deleteGuest, disableHA, enableHA, migrate, powerOff, reboot, register, rename } from "../actions/guests";
+import { deleteGuest, disableHA, enableHA, migrate, pause, powerOff, reboot, register, rename } from "../actions/guests";
 import { clone } from "../actions/newGuests";
 import { useLastBackups } from "../api/backups";
 import { useLive } from "../api/session";
@@ -27,7 +27,7 @@ function actionsOf(guest: Guest) {
     guest.ha && disableHA(guest),
     ...(isOff(guest)
       ? [!guest.registered && migrate(guest), clone(guest), rename(guest), deleteGuest(guest)]
-      : [reboot(guest), powerOff(guest)]),
+      : [guest.state === "running" && pause(guest), reboot(guest), powerOff(guest)]),
   ];
 }
 

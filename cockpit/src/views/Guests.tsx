@@ -2,7 +2,7 @@ import { ToggleGroup, ToggleGroupItem } from "@patternfly/react-core";
 import { useState, type ReactNode } from "react";
 import { ActionButtons } from "../actions/ActionButton";
 import { backUp } from "../actions/backups";
-import { migrate, shutDown, start } from "../actions/guests";
+import { migrate, resume, shutDown, start } from "../actions/guests";
 import { createGuest, importGuest } from "../actions/newGuests";
 import { useLastBackups } from "../api/backups";
 import { useLoad } from "../api/load";
@@ -29,8 +29,10 @@ export function mainActions(...guests: Guest[]) {
   const startable = guests.filter((guest) => isOff(guest) || guest.state === "unknown");
   const running = guests.filter((guest) => !startable.includes(guest));
   const stoppable = guests.filter((guest) => !isOff(guest));
+  const paused = guests.filter((guest) => guest.state === "paused");
   return [
     startable.length > 0 && start(...startable),
+    paused.length > 0 && resume(...paused),
     running.length > 0 && migrate(...running),
     stoppable.length > 0 && shutDown(...stoppable),
   ];

@@ -1,5 +1,6 @@
 import { Flex } from "@patternfly/react-core";
 import { ActionButtons } from "../actions/ActionButton";
+import { describeDiskLimit, formatLimit } from "../actions/limits";
 import { addInterface, changeInterface, editSettings, protect, removeInterface } from "../actions/settings";
 import { useLive } from "../api/session";
 import type { Guest, Schemas } from "../api/types";
@@ -15,6 +16,7 @@ function Interface({ guest, nic }: { guest: string; nic: Schemas["GuestInterface
     nic.vlan && `VLAN ${nic.vlan}`,
     nic.trunk && `trunk ${nic.trunk.join(" ")}`,
     nic.port_group && `port group ${nic.port_group}`,
+    nic.limit && `at most ${formatLimit(nic.limit)} per second`,
     nic.down && "link down",
   ];
   return (
@@ -58,6 +60,9 @@ export function Settings({ guest }: { guest: Guest }) {
               "Keep-together group": guest.rules?.together,
               "Room to grow to": describeSize(now.max_cpus, now.max_memory),
               "Online in the guest": describeSize(now.online?.cpus, now.online?.memory),
+              "Disk limit": describeDiskLimit(now.disk_limit),
+              "CPU weight": now.cpu_weight?.toString(),
+              "Other limits": now.other_limits?.join("; "),
               "CPU model": now.cpu,
               "Boot order": now.boot?.join(", "),
               Interfaces: now.interfaces?.map((nic) => <Interface key={nic.mac} guest={name} nic={nic} />),

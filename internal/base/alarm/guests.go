@@ -4,7 +4,7 @@ package alarm
 var (
 	Paused = declare(Type{
 		Key: "guest/{guest}", Cause: "paused", Severity: critical, Kind: "guest",
-		Title: "guest {guest} is paused by an error", Remedy: "correct the cause, then run 'virsh resume {guest}' on {host}",
+		Title: "guest {guest} is paused by an error", Remedy: "correct the cause, then run 'virtlvm guest resume {guest}'",
 	})
 	Panicked = declare(Type{
 		Key: "guest/{guest}", Cause: "panicked", Severity: critical, Kind: "guest",

@@ -13,8 +13,8 @@ import (
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
-// define finishes a whole definition and gives it to this host's libvirt. A guest that this host has keeps its tags, because they
-// select its backup policies: a revert or restore must not take them back in time.
+// define finishes a whole definition and gives it to this host's libvirt. A guest that this host has keeps its tags, which select
+// its backup policies, and its limits, which protect other guests: a revert or restore must not take them back in time.
 func (e Editor) define(ctx context.Context, t *Turn, doc []byte) error {
 	doc, err := e.Finish(ctx, doc)
 	if err != nil {
@@ -25,13 +25,17 @@ func (e Editor) define(ctx context.Context, t *Turn, doc []byte) error {
 		return err
 	}
 
-	_, err = t.Rewrite(ctx, dom.Name, func([]byte) ([]byte, error) {
+	_, err = t.Rewrite(ctx, dom.Name, func(presentXML []byte) ([]byte, error) {
 		present, err := e.Lookup.Definition(dom.Name, dom.UUID)
 		tolerate.Warn(ctx, "keep the tags of the guest", err) // an unreadable definition must be replaceable
 		if present == nil {
 			return doc, nil
 		}
-		return derive.WithTags(doc, present.Tags)
+		limited, err := derive.WithLimitsOf(doc, presentXML)
+		if err != nil {
+			return nil, err
+		}
+		return derive.WithTags(limited, present.Tags)
 	})
 	return err
 }

@@ -1,7 +1,6 @@
 package guest
 
 import (
-	"cmp"
 	"context"
 
 	"virtlvm/internal/api"
@@ -94,70 +93,15 @@ func (k addDisk) vgFor(ctx context.Context, a api.AddDiskArgs, dom *domain.Domai
 }
 
 func (k addDisk) Finish(ctx context.Context, c command.Command, p addDiskPlan, _ command.Status) (command.Verdict, error) {
-	steps, last, err := k.Steps(ctx, c)
-	if err != nil {
-		return command.Verdict{}, err
+	steps := newVolume{
+		Runner: k.Runner,
+		create: command.NewRequest(api.KindVolumeCreate, k.Host, p.Create),
+		attach: command.NewRequest(api.KindGuestAttach, k.Host, p.Attach),
+		volume: p.Create.Volume,
+		action: "add a disk to guest " + p.Attach.Guest,
+		note:   p.encryptionNote(),
 	}
-	succeeded := last.Status == command.ChildDone
-	switch last.Kind {
-	case "":
-		if why := k.submitUnlessHalted(ctx, c, steps, api.KindVolumeCreate, p.Create); why != "" {
-			return p.failed(why), ctx.Err()
-		}
-	case api.KindVolumeCreate:
-		if !succeeded {
-			return p.failed(last.Result()), nil
-		}
-		if why := k.submitUnlessHalted(ctx, c, steps, api.KindGuestAttach, p.Attach); why != "" {
-			return k.undo(ctx, c, steps, p, why)
-		}
-	case api.KindGuestAttach:
-		if !succeeded {
-			return k.undo(ctx, c, steps, p, last.Result())
-		}
-		return deps.WithResult(deps.Done("%s%s", last.Result(), p.encryptionNote()), last.Answer)
-	default:
-		return p.failed(k.whyUndone(c, steps) + p.remainder(succeeded)), nil
-	}
-	return sequence.Submitted(), nil
-}
-
-// submitUnlessHalted returns why a step was not submitted, or "".
-func (k addDisk) submitUnlessHalted(ctx context.Context, c command.Command, done []command.Child, kind string, args any) string {
-	if why := k.Halted(c); why != "" {
-		return why
-	}
-	if err := k.Submit(ctx, c, done, command.NewRequest(kind, k.Host, args)); err != nil {
-		return err.Error()
-	}
-	return ""
-}
-
-// undo deletes the new volume. It leaves it after a restart of the host, because somebody may have used it since.
-func (k addDisk) undo(ctx context.Context, c command.Command, done []command.Child, p addDiskPlan, why string) (command.Verdict, error) {
-	if c.Rebooted || ctx.Err() != nil {
-		return p.failed(why + p.remainder(false)), ctx.Err()
-	}
-	if done[len(done)-1].Kind != api.KindGuestAttach { // no step records the reason
-		api.Warn(ctx, api.WarnOther, "", "%s", why)
-	}
-	err := k.Submit(ctx, c, done, command.NewRequest(api.KindVolumeDelete, k.Host, api.DeleteArgs{Volume: p.Create.Volume}))
-	if err != nil {
-		return p.failed(why + p.remainder(false)), ctx.Err()
-	}
-	return sequence.Submitted(), nil
-}
-
-// whyUndone returns the reason for step 3.
-func (k addDisk) whyUndone(c command.Command, steps []command.Child) string {
-	if before := steps[len(steps)-2]; before.Kind == api.KindGuestAttach {
-		return before.Result()
-	}
-	return cmp.Or(k.Halted(c), "its attachment was refused")
-}
-
-func (p addDiskPlan) failed(why string) command.Verdict {
-	return deps.NotDone("cannot add a disk to guest %s: %s", p.Attach.Guest, why)
+	return steps.advance(ctx, c)
 }
 
 func (p addDiskPlan) encryptionNote() string {
@@ -165,13 +109,6 @@ func (p addDiskPlan) encryptionNote() string {
 		return ""
 	}
 	return "; it is encrypted with secret " + p.Create.Secret
-}
-
-func (p addDiskPlan) remainder(deleted bool) string {
-	if deleted {
-		return ""
-	}
-	return "; its volume remains: see 'virtlvm volume show " + p.Create.Volume + "'"
 }
 
 // Investigate implements deps.Command. Only the executor's libvirt knows how far the attachment has come.

@@ -36,6 +36,8 @@ type attachPlan struct {
 	// PreviousDrive is the <disk> element of the CD drive in the definition, restored on failure.
 	PreviousDrive string      `json:",omitempty"`
 	Slot          derive.Slot `json:",omitzero"`
+	// NewDrive is set if the guest has no CD drive, and gets one with the medium.
+	NewDrive bool `json:",omitempty"`
 	// SecretUsage is that of rpc.Disk.
 	SecretUsage string `json:",omitempty"`
 
@@ -51,9 +53,12 @@ func (p attachPlan) guest() definition.Guest { return definition.Guest{Name: p.G
 func (p attachPlan) disk() rpc.Disk {
 	return rpc.Disk{
 		Device: deps.Device(p.Volume), Target: p.Target, Format: p.Format, ReadOnly: p.ReadOnly, Secret: p.Secret,
-		Chain: p.Chain, Cache: p.Cache, Version2: p.Version2, Slot: p.Slot, SecretUsage: p.SecretUsage,
+		Chain: p.Chain, Cache: p.Cache, Version2: p.Version2, Slot: p.Slot, SecretUsage: p.SecretUsage, CDROM: p.NewDrive,
 	}
 }
+
+// changesMedium reports whether the volume goes into an existing CD drive.
+func (p attachPlan) changesMedium() bool { return p.CDROM && !p.NewDrive }
 
 func (p attachPlan) role() model.Role {
 	if p.ReadOnly {
@@ -108,7 +113,8 @@ func (k guestAttach) checkResumable(p attachPlan) error {
 	if err != nil || g.State == deps.StateRunning {
 		return err
 	}
-	return deps.CheckPausedImage(k.Deps, "attach a disk to paused guest "+p.Guest, "resume it first")
+	remedy := "resume it first with 'virtlvm guest resume " + api.Quote(p.Guest) + "'"
+	return deps.CheckPausedImage(k.Deps, "attach a disk to paused guest "+p.Guest, remedy)
 }
 
 // fit returns nil if the volume's tags permit the requested access.
@@ -282,6 +288,9 @@ func (k guestAttach) complete(ctx context.Context, c command.Command, p attachPl
 	if v.HasTag(model.TagDetached + p.UUID) {
 		err := k.Engine.Retag(ctx, p.work(c.Key), v, nil, []string{model.TagDetached + p.UUID})
 		tolerate.Warn(ctx, "remove the tag that marks the volume as detached", err)
+	}
+	if p.NewDrive {
+		note = "; the drive is new, on the bus " + p.Slot.Bus + note
 	}
 	if p.CDROM {
 		return deps.Done("inserted %s into CD drive %s of guest %s%s%s", p.Volume, p.Target, p.Guest, places(p.Live, p.Config), note), nil

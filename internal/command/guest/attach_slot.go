@@ -69,9 +69,9 @@ func (k guestAttach) planSlot(p *attachPlan, s subject) error {
 	switch err := k.checkAbsent(p, s); {
 	case err != nil:
 		return err
-	case p.CDROM && p.Bus != "":
+	case p.changesMedium() && p.Bus != "":
 		return deps.BadRequest("the medium is inserted into the existing CD drive %s; omit --bus", p.Target)
-	case p.CDROM:
+	case p.changesMedium():
 		return nil
 	case p.Bus != "" && prefix == "":
 		return deps.BadRequest("invalid bus %q; specify virtio, scsi, sata, ide or usb", p.Bus)
@@ -85,6 +85,11 @@ func (k guestAttach) planSlot(p *attachPlan, s subject) error {
 		return err
 	}
 	bus := cmp.Or(p.Bus, h.DiskBus(p.Target))
+	if p.NewDrive {
+		if bus, err = p.busOfNewDrive(h); err != nil {
+			return err
+		}
+	}
 	if err := k.planTarget(p, s, bus); err != nil {
 		return err
 	}

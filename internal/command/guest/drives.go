@@ -13,7 +13,7 @@ var errTargetTaken = deps.InUse("another command has given its target to another
 
 // addToGuest attaches the disk to the running guest, or inserts the medium.
 func (k guestAttach) addToGuest(ctx context.Context, p attachPlan) error {
-	if p.CDROM {
+	if p.changesMedium() {
 		return changeLiveMedium(ctx, k.Deps, p.UUID, p.disk())
 	}
 	return k.Virt.AttachDisk(ctx, p.UUID, p.disk(), rpc.InGuest)
@@ -22,7 +22,7 @@ func (k guestAttach) addToGuest(ctx context.Context, p attachPlan) error {
 // addToDefinition adds the disk or medium to this host's definition. The other hosts get it when the command completes.
 func (k guestAttach) addToDefinition(ctx context.Context, key string, p attachPlan) error {
 	add := definition.Drive(p.Target, p.Volume, func(turn *definition.Turn) error {
-		if p.CDROM {
+		if p.changesMedium() {
 			return changeDefinedMedium(ctx, k.Deps, turn, p.UUID, p.disk())
 		}
 		isPresent, err := k.checkPlace(p)
@@ -68,7 +68,7 @@ func (k guestAttach) checkPlace(p attachPlan) (isPresent bool, _ error) {
 // restoreDefinition reverts addToDefinition. The record of a registered guest may have the disk already.
 func (k guestAttach) restoreDefinition(ctx context.Context, key string, p attachPlan) error {
 	restore := definition.Drive(p.Target, p.Volume, func(turn *definition.Turn) error {
-		if p.CDROM {
+		if p.changesMedium() {
 			return turn.SetDrive(ctx, p.PreviousDrive)
 		}
 		return turn.Detach(ctx, p.disk())

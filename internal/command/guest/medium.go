@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/rpc"
 )
 
@@ -31,9 +32,14 @@ func (k guestAttach) planMedium(ctx context.Context, p *attachPlan, s subject) (
 	}
 	docs := s.affected(p.Live, p.Config)
 	if p.CDROM && p.Target == "" {
-		if p.Target = emptyCDDrive(docs); p.Target == "" {
-			return deps.InUse("guest %s has no empty CD drive; specify a drive with --target to replace its medium, "+
-				"or add a drive with 'virtlvm guest set %s --add-cdrom'", p.Guest, api.Quote(p.Guest))
+		if !slices.ContainsFunc(docs, hasCDDrive) {
+			p.NewDrive = true
+			p.ReadOnly = true
+			return nil
+		}
+		p.Target = emptyCDDrive(docs)
+		if p.Target == "" {
+			return noEmptyDrive(p.Guest, docs)
 		}
 	}
 	drives := 0
@@ -56,6 +62,38 @@ func (k guestAttach) planMedium(ctx context.Context, p *attachPlan, s subject) (
 		p.PreviousDrive, err = k.Virt.Drive(ctx, p.UUID, p.Target, rpc.InDefinition)
 	}
 	return err
+}
+
+func isCDDrive(drive domain.Drive) bool { return drive.Device == deviceCDROM }
+
+func hasCDDrive(doc *domain.Domain) bool { return slices.ContainsFunc(doc.Drives, isCDDrive) }
+
+// noEmptyDrive names a drive whose medium the same request could replace.
+func noEmptyDrive(guest string, docs []*domain.Domain) error {
+	for _, drive := range docs[0].Drives {
+		lacksDrive := func(doc *domain.Domain) bool { return !isCDDrive(driveOf(doc, drive.Target)) }
+		if !slices.ContainsFunc(docs, lacksDrive) {
+			return deps.InUse("guest %s has no empty CD drive; to replace the medium in drive %s, add --target %[2]s", guest, drive.Target)
+		}
+	}
+	return deps.BadRequest("guest %s has no empty CD drive that is both in the running guest and in its definition; "+
+		"specify either --live or --config", guest)
+}
+
+// busOfNewDrive chooses SCSI for a running guest, because the chipset's own buses cannot hot-plug, and USB presents a hard disk.
+func (p attachPlan) busOfNewDrive(h *derive.Hardware) (string, error) {
+	switch {
+	case p.Bus == derive.Virtio || p.Bus == derive.USB:
+		return "", deps.BadRequest("a CD drive cannot be on the bus %s; omit --bus", p.Bus)
+	case p.Bus != "":
+		return p.Bus, nil
+	case !p.Live:
+		return h.CDBus(), nil
+	case !h.HasVirtioDriver():
+		return "", deps.Unsupported("guest %s has no CD drive, and may lack the driver for one that can be hot-plugged; "+
+			"repeat the command with --config, then run 'virtlvm guest reboot %s'", p.Guest, api.Quote(p.Guest))
+	}
+	return derive.SCSI, nil
 }
 
 // awaitsDrive reports whether the CD drive for a request is only in the definition.

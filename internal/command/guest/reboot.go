@@ -101,7 +101,8 @@ func (k reboot) check(ctx context.Context, g lookup.Guest, a api.StopArgs) error
 	case dom == nil:
 		return deps.InUse("guest %s is transient on %s, so it could not start again; register or define it first", a.Guest, k.Host)
 	case now.State != deps.StateRunning && !a.Force:
-		return deps.InUse("guest %s is %s, so it cannot shut down; resume it, or add --force", a.Guest, now.State)
+		return deps.InUse("guest %s is %s, so it cannot shut down; run 'virtlvm guest resume %s', or add --force",
+			a.Guest, now.State, api.Quote(a.Guest))
 	case k.busy(ctx, g.UUID):
 		return deps.InUse("another command is working on guest %s; see 'virtlvm command list'", a.Guest)
 	}

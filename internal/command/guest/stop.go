@@ -60,7 +60,9 @@ func (k stop) observePower(p *stopPlan) {
 	}
 	p.Restarts = dom.Power.RestartsOnPoweroff
 	switch {
-	case g.State == deps.StatePaused, g.State == "pmsuspended":
+	case g.State == deps.StatePaused:
+		p.Obstacle = "it is paused until 'virtlvm guest resume " + api.Quote(p.Guest) + "'"
+	case g.State == "pmsuspended":
 		p.Obstacle = "it is " + g.State
 	case dom.Power.NoButton && domain.HasAgent(g.XML):
 		p.Obstacle = "it has no ACPI, so it may halt without powering off"

@@ -105,7 +105,7 @@ func (k reversion) explainDefinition(d *command.Description, guest *subject, nex
 	if err != nil {
 		return err
 	}
-	return deps.DescribeReturn(d, command.GuestObject(guest.Guest, guest.UUID), present, next)
+	return deps.DescribeReplacement(d, command.GuestObject(guest.Guest, guest.UUID), present, next)
 }
 
 // explainLosses adds the layers that a revert discards, and the state that it replaces.

@@ -68,6 +68,7 @@ func (n *Node) UnwrappedDeps() deps.Deps {
 			Definitions: paths.Definitions,
 			Metadata:    filepath.Join(paths.ManagedSave, ".."),
 			State:       paths.StateDir,
+			Run:         paths.RunDir,
 			Receipts:    model.DirStateReceipts.Path(paths.StateDir),
 			Selftest:    model.DirSelftest.Path(paths.StateDir),
 		},

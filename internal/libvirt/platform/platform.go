@@ -41,6 +41,8 @@ type Host struct {
 	Networks   []string          `json:"networks,omitempty"` // libvirt's active networks
 	Bridges    []string          `json:"bridges,omitempty"`
 	Switches   []string          `json:"switches,omitempty"` // Open vSwitch bridges
+	Cgroups    Cgroups           `json:"cgroups,omitempty"`
+	NoShaping  []string          `json:"no_shaping,omitempty"` // see MissingForShaping
 }
 
 // ThreadSafeNBD reports whether the NBD server of the host's QEMU can serve a disk that has an I/O thread. The limit is that

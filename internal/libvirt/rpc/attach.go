@@ -20,6 +20,7 @@ type Disk struct {
 	Target   string // such as "vdb"; the prefix determines the bus, unless Slot has one
 	Format   string // "raw", "qcow2"
 	ReadOnly bool
+	CDROM    bool   // it is attached as a CD drive with this medium
 	Secret   string // UUID of the libvirt secret of a LUKS-encrypted image
 	// SecretUsage, if set, names that secret in the XML instead.
 	SecretUsage string
@@ -63,6 +64,9 @@ func (d Disk) document() (string, error) {
 		Target: &libvirtxml.DomainDiskTarget{Dev: d.Target, Bus: d.bus()},
 	}
 	x.BackingStore = BackingStore(d.Chain)
+	if d.CDROM {
+		x.Device = "cdrom"
+	}
 	if d.ReadOnly {
 		x.ReadOnly = &libvirtxml.DomainDiskReadOnly{}
 	}

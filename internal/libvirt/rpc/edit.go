@@ -26,7 +26,7 @@ func (v *Virt) EditLive(ctx context.Context, uuid string, e derive.Edit) error {
 		for _, i := range e.Interfaces {
 			failed = errors.Join(failed, editInterface(l, dom, i))
 		}
-		return failed
+		return errors.Join(failed, v.editLimits(l, dom, e.Limits))
 	})
 }
 
@@ -51,6 +51,9 @@ func editInterface(l *libvirt.Libvirt, dom libvirt.Domain, i derive.Interface) e
 	case i.Remove:
 		return l.DomainDetachDeviceFlags(dom, element, InGuest.flag())
 	case present:
+		if err := editBandwidth(l, dom, i); err != nil {
+			return err
+		}
 		return l.DomainUpdateDeviceFlags(dom, element, libvirt.DomainDeviceModifyLive)
 	default:
 		return l.DomainAttachDeviceFlags(dom, element, InGuest.flag())

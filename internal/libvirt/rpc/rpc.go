@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
@@ -40,6 +41,8 @@ type Options struct {
 
 	uri  libvirt.ConnectURI      // default: the QEMU driver
 	wrap func(net.Conn) net.Conn // see tapped
+
+	limiting *sync.Map // see lockLimits
 }
 
 // Virt accesses the local libvirt. Calls are rare, so each opens a connection, and a libvirt restart
@@ -49,6 +52,7 @@ type Virt struct{ o Options }
 // New returns a client without opening a connection.
 func New(o Options) *Virt {
 	o.Timeout = cmp.Or(o.Timeout, DefaultTimeout)
+	o.limiting = &sync.Map{}
 	return &Virt{o}
 }
 

@@ -1,64 +1,77 @@
 package rpc
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/digitalocean/go-libvirt"
 	"libvirt.org/go/libvirtxml"
+
+	"virtlvm/internal/libvirt/domain/derive"
 )
 
-// WriteLimitGroup begins the name of the throttle group of a disk that LimitWrites has limited. The rest encodes the disk's
-// previous settings as a query string, so that any daemon can restore them from the running guest alone.
-const WriteLimitGroup = "virtlvm-limit-1?"
+// WriteLimitGroup begins the name of the throttle group of a disk that LimitWrites has limited.
+const WriteLimitGroup = derive.WriteLimitGroup
 
 const groupName = libvirt.DomainBlockIotuneGroupName
 
 // LimitWrites limits the bytes and requests that a running guest writes to a disk per second, or restores the previous
-// settings if both are 0. The definition does not change.
+// settings if both are 0. The guest stays within its own limits, and the definition does not change.
 func (v *Virt) LimitWrites(ctx context.Context, uuid, target string, bytes, requests int64) error {
-	return tell(ctx, v, "limit the writes to disk "+target, uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
-		now, filtered, err := ioLimits(l, dom, target)
-		if err != nil {
-			return err
-		}
-		if !filtered {
-			return l.DomainSetBlockIOTune(dom, target, withWriteLimit(now, target, bytes, requests), uint32(libvirt.DomainAffectLive))
-		}
-		device, err := deviceOf(l, dom, target)
-		if err != nil {
-			return err
-		}
-		return throttle(l, dom, device, withWriteLimit(now, target, bytes, requests))
-	})
+	return v.LimitMigratingWrites(ctx, uuid, target, "", bytes, requests)
 }
 
 // LimitMigratingWrites sets a limit during a migration, when libvirt refuses LimitWrites. device is QEMU's name for the
-// disk. The limit is not in the guest's XML, so it does not reach the destination.
+// disk; without it, this is LimitWrites. The limit is not in the guest's XML, so it does not reach the destination.
 func (v *Virt) LimitMigratingWrites(ctx context.Context, uuid, target, device string, bytes, requests int64) error {
 	return tell(ctx, v, "limit the writes to disk "+target, uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
-		now, _, err := ioLimits(l, dom, target)
+		defer v.lockLimits(dom)()
+		disk, isFiltered, err := limitOf(l, dom, target)
 		if err != nil {
 			return err
 		}
-		return throttle(l, dom, device, withWriteLimit(now, target, bytes, requests))
+		others, err := otherMembers(l, dom, disk)
+		if err != nil {
+			return err
+		}
+
+		for _, change := range withWriteLimit(disk, others, bytes, requests) {
+			switch {
+			case device == "" && !isFiltered:
+				err = l.DomainSetBlockIOTune(dom, change.target, change.parameters(), affectLive)
+			case device != "" && change.target == target:
+				err = monitorCommand(l, dom, "block_set_io_throttle", change.monitorArguments(device))
+			default:
+				err = throttle(l, dom, change)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 }
 
+// lockLimits admits one change of a guest's disk limits at a time, because each derives them from the present ones.
+func (v *Virt) lockLimits(dom libvirt.Domain) (unlock func()) {
+	stored, _ := v.o.limiting.LoadOrStore(dom.UUID, &sync.Mutex{})
+	mutex := stored.(*sync.Mutex) //nolint:errcheck // it has no other values
+	mutex.Lock()
+	return mutex.Unlock
+}
+
 // throttle sets limits through QEMU's monitor.
-func throttle(l *libvirt.Libvirt, dom libvirt.Domain, device string, limits []libvirt.TypedParam) error {
-	n, text := parameters(limits)
-	return monitorCommand(l, dom, "block_set_io_throttle", map[string]any{
-		"id": device, "group": text[groupName],
-		"bps": 0, "bps_rd": n["read_bytes_sec"], "bps_wr": n["write_bytes_sec"],
-		"iops": 0, "iops_rd": n["read_iops_sec"], "iops_wr": n["write_iops_sec"],
-	})
+func throttle(l *libvirt.Libvirt, dom libvirt.Domain, disk diskLimit) error {
+	device, err := deviceOf(l, dom, disk.target)
+	if err != nil {
+		return err
+	}
+	return monitorCommand(l, dom, "block_set_io_throttle", disk.monitorArguments(device))
 }
 
 // deviceOf returns QEMU's name for a disk.
@@ -89,7 +102,7 @@ func (v *Virt) LimitedDisks(ctx context.Context, uuid string) ([]string, error) 
 		err := monitorQuery(l, dom, "query-block", map[string]any{}, &devices)
 		for _, d := range devices {
 			if saved, limited := strings.CutPrefix(d.Inserted.Group, WriteLimitGroup); limited {
-				own, _ := url.ParseQuery(saved) //nolint:errcheck // withWriteLimit has encoded it
+				own, _ := url.ParseQuery(saved) //nolint:errcheck // ioLimit.paced has encoded it
 				targets = append(targets, own.Get("disk"))
 			}
 		}
@@ -97,57 +110,43 @@ func (v *Virt) LimitedDisks(ctx context.Context, uuid string) ([]string, error) 
 	})
 }
 
-// ioLimits returns the <iotune> of a disk. libvirt refuses those calls for a disk that is filtered by <throttlefilters>.
-func ioLimits(l *libvirt.Libvirt, dom libvirt.Domain, target string) (now []libvirt.TypedParam, filtered bool, err error) {
+// limitOf returns the limits that a disk has in QEMU. libvirt refuses those calls for a disk that is filtered by <throttlefilters>.
+func limitOf(l *libvirt.Libvirt, dom libvirt.Domain, target string) (_ diskLimit, isFiltered bool, _ error) {
 	const most = 32 // REMOTE_DOMAIN_BLOCK_IO_TUNE_PARAMETERS_MAX
-	now, _, err = l.DomainGetBlockIOTune(dom, libvirt.OptString{target}, most, uint32(libvirt.DomainAffectLive)|uint32(libvirt.TypedParamStringOkay))
+	params, _, err := l.DomainGetBlockIOTune(dom, libvirt.OptString{target}, most, affectLive|uint32(libvirt.TypedParamStringOkay))
 	if hasCode(err, libvirt.ErrConfigUnsupported) {
-		none := *libvirt.NewTypedParamValueUllong(0)
-		return []libvirt.TypedParam{{Field: "write_bytes_sec", Value: none}, {Field: "write_iops_sec", Value: none}}, true, nil
+		return diskLimit{target: target}, true, nil
 	}
-	return now, false, err
+	numbers, texts := parameters(params)
+	return diskLimit{target, ioLimit{group: texts[groupName], values: numbers}}, false, err
 }
 
-// ownLimits returns the settings that the administrator has given a disk.
-func ownLimits(now []libvirt.TypedParam) url.Values {
-	numbers, text := parameters(now)
-	if saved, limited := strings.CutPrefix(text[groupName], WriteLimitGroup); limited {
-		own, _ := url.ParseQuery(saved) //nolint:errcheck // withWriteLimit has encoded it
-		return own
+// otherMembers returns the disks that the administrator has put into the same group as a disk.
+func otherMembers(l *libvirt.Libvirt, dom libvirt.Domain, disk diskLimit) (others []diskLimit, _ error) {
+	group := disk.own().group
+	if group == "" {
+		return nil, nil
 	}
-	own := url.Values{}
-	for name, n := range numbers {
-		if n != 0 {
-			own.Set(name, strconv.FormatInt(n, 10))
-			own.Set(groupName, text[groupName])
-		}
+	live, err := l.DomainGetXMLDesc(dom, 0)
+	if err != nil {
+		return nil, err
 	}
-	return own
-}
+	targets, err := derive.LimitableDisks([]byte(live))
+	if err != nil {
+		return nil, err
+	}
 
-func withWriteLimit(now []libvirt.TypedParam, target string, bytes, requests int64) (params []libvirt.TypedParam) {
-	own := ownLimits(now)
-	number := func(name string) int64 {
-		n, _ := strconv.ParseInt(own.Get(name), 10, 64) //nolint:errcheck // an absent value counts as 0
-		return n
-	}
-	group, value := own.Get(groupName), number
-	if bytes > 0 {
-		limits := map[string]int64{}
-		for unit, limit := range map[string]int64{"_bytes_sec": bytes, "_iops_sec": requests} { // a total excludes the other two
-			limits["read"+unit] = cmp.Or(number("read"+unit), number("total"+unit))
-			limits["write"+unit] = min(limit, cmp.Or(number("write"+unit), number("total"+unit), limit))
+	for _, target := range targets {
+		if target == disk.target {
+			continue
 		}
-		own.Set("disk", target)
-		group, value = WriteLimitGroup+own.Encode(), func(name string) int64 { return limits[name] }
-	}
-	for _, p := range now {
-		if p.Field != groupName {
-			params = append(params, libvirt.TypedParam{Field: p.Field, Value: *libvirt.NewTypedParamValueUllong(uint64(max(value(p.Field), 0)))})
+		other, _, err := limitOf(l, dom, target)
+		if err != nil {
+			return nil, err
+		}
+		if other.own().group == group {
+			others = append(others, other)
 		}
 	}
-	if group != "" {
-		params = append(params, libvirt.TypedParam{Field: groupName, Value: *libvirt.NewTypedParamValueString(group)})
-	}
-	return params
+	return others, nil
 }

@@ -121,6 +121,7 @@ func LostKinds(dir string) map[string]LostKind {
 		"guest delete, keep":       {api.KindGuestDelete, KeepVM1, none, command.Done, command.NotDone, blind},
 		"guest delete, only there": {api.KindGuestDelete, KeepVM1, (*Rig).undefineElsewhere, command.NotYet, command.NotYet, nil},
 		"guest set":                {api.KindGuestSet, api.GuestSetArgs{Guest: "vm1", CPUs: 2}, none, command.NotDone, command.NotDone, nil},
+		"guest pause":              {api.KindGuestPause, api.PauseArgs{Guest: "vm1"}, (*Rig).StartVM1, command.NotDone, command.NotDone, nil},
 		"guest rename":             {api.KindGuestRename, RenameVM1, none, command.Done, command.NotDone, blind},
 		"backup create":            {api.KindBackupCreate, created, created.Running, command.Done, command.NotYet, blind},
 		"backup list":              {api.KindBackupList, &backups.Read, backups.Prepare, command.NotYet, command.NotYet, nil},

@@ -243,6 +243,10 @@ func (f failingVirt) SetMaxDowntime(ctx context.Context, uuid string, d time.Dur
 	return doUnlessFailed(ctx, f.c, "libvirt SetMaxDowntime", func() error { return f.next.SetMaxDowntime(ctx, uuid, d) })
 }
 
+func (f failingVirt) Resume(ctx context.Context, uuid string) error {
+	return doUnlessFailed(ctx, f.c, "libvirt Resume", func() error { return f.next.Resume(ctx, uuid) })
+}
+
 func (f failingVirt) SetPaused(ctx context.Context, uuid string, paused bool) error {
 	return doUnlessFailed(ctx, f.c, "libvirt SetPaused", func() error { return f.next.SetPaused(ctx, uuid, paused) })
 }

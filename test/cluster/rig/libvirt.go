@@ -135,8 +135,13 @@ func (v virtOf) BlockResize(ctx context.Context, uuid, target string, size int64
 func (v virtOf) AttachDisk(ctx context.Context, uuid string, d rpc.Disk, where rpc.Where) error {
 	return v.slowly(func() error {
 		return v.call(uuid, func(name string) error {
+			tune, err := v.limitOfNewDisk(name, d, where)
+			if err != nil {
+				return err
+			}
 			return v.h.Virt.Attach(ctx, name, fakevirt.Device{
 				Path: d.Device, Target: d.Target, Format: d.Format, ReadOnly: d.ReadOnly, Secret: d.Secret, Backing: rpc.BackingStore(d.Chain),
+				CDROM: d.CDROM, IOTune: tune,
 			}, where == rpc.InDefinition)
 		})
 	})
@@ -182,7 +187,9 @@ func (v virtOf) RedefineDisk(ctx context.Context, uuid, target string, from, to 
 	return err
 }
 
-func (virtOf) EditLive(context.Context, string, derive.Edit) error { return nil }
+func (v virtOf) EditLive(ctx context.Context, uuid string, e derive.Edit) error {
+	return v.editLimits(ctx, uuid, e)
+}
 
 func (v virtOf) Validate(_ context.Context, xml string) error { return v.h.Virt.Validate([]byte(xml)) }
 

@@ -219,6 +219,12 @@ func (m mortalVirt) SetPaused(ctx context.Context, uuid string, paused bool) err
 	})
 }
 
+func (m mortalVirt) Resume(ctx context.Context, uuid string) error {
+	return guardedErr(m.k, "resume", func() error {
+		return m.call(uuid, func(name string) error { return m.h.Virt.Resume(ctx, name) })
+	})
+}
+
 func (m mortalVirt) DefineCheckpoint(_ context.Context, uuid, _, name string) (bool, error) {
 	return slices.Contains(m.r.BitmapsIn(m.r.LayerFiles(NameOf(m.h, uuid))[0]), name), nil
 }

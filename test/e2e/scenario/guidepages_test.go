@@ -28,6 +28,8 @@ func guidesForGuests() []guide {
 			"stop vm1 --force": "running vm1",
 		},
 	}, {
+		page: "limit-guests",
+	}, {
 		page:  "change-guests",
 		given: "create vm2; media rescue.iso; virtlvm guest set vm1 --tag env=test",
 		before: map[string]string{

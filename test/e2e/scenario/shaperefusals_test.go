@@ -14,6 +14,8 @@ func expectedRefusals() []refusal {
 	return []refusal{
 		{",running", "guest.start", "is already running"},
 		{",stopped", "guest.reboot", "is not running"},
+		{",stopped", "guest.(pause|resume)", "is not running"},
+		{"", "guest.insert", "no file is specified"},
 		{"", "guest.reset-state", "does not use UEFI"},
 		{"^virtlvm", "guest.resolve", "no conflicting edits"},
 		{"^virtlvm.*stopped", "guest.(migrate|move)", "is registered, so .* already has its definition"},

@@ -102,6 +102,8 @@ func powerSteps() []matrixStep {
 			args: func(g *shapeGuest) any { return api.StartArgs{Guest: g.name, On: g.home.Name} },
 			then: func(g *shapeGuest, _ api.Command) { g.up = true },
 		},
+		quiet(named(api.KindGuestPause)),
+		quiet(named(api.KindGuestResume)),
 		{kind: api.KindGuestReboot, args: force, quiet: true},
 		{kind: api.KindGuestStop, args: force, quiet: true, then: func(g *shapeGuest, _ api.Command) {
 			require.NotContains(g, g.must(g.home, "ls /run/libvirt/qemu"), g.name+".xml")

@@ -81,7 +81,7 @@ func (k restorer) describeReplacement(ctx context.Context, d *command.Descriptio
 	if current.Definition == "" {
 		return ctx.Err()
 	}
-	return deps.DescribeReturn(d, replaced, []byte(current.Definition), restored.xml)
+	return deps.DescribeReplacement(d, replaced, []byte(current.Definition), restored.xml)
 }
 
 // peekCurrent is currentCopy without fetching the newest state to this host.
@@ -174,7 +174,7 @@ func (k undoer) Explain(_ context.Context, d *command.Description, p undoPlan) e
 	if err != nil {
 		return err
 	}
-	return deps.DescribeReturn(d, guest, present, p.undone)
+	return deps.DescribeReplacement(d, guest, present, p.undone)
 }
 
 // Explain implements deps.Command.

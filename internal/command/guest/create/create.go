@@ -70,6 +70,10 @@ func (k guestCreate) Plan(ctx context.Context, a api.GuestCreateArgs) (command.P
 	if err := d.AddRoom(s, api.GuestSize{CPUs: a.MaxCPUs, Memory: a.MaxMemory}); err != nil {
 		return command.Plan{}, err
 	}
+	if err := d.SetLimits(a.LimitChange); err != nil {
+		return command.Plan{}, err
+	}
+	d.AddSpareDrive()
 	err = addInterfaces(d, a)
 	if err == nil {
 		err = k.addSystemDisk(ctx, d, a)

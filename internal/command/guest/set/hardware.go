@@ -23,6 +23,9 @@ func (k guestSet) planHardware(ctx context.Context, plan *setPlan, hardware *der
 	if err := draft.Check(provision.Spec{CPUs: args.CPUs}); err != nil {
 		return err
 	}
+	if err := draft.CheckCPUWeight(args.LimitChange); err != nil {
+		return err
+	}
 	if err := checkTotalMemory(draft, args.Memory); err != nil {
 		return err
 	}

@@ -143,9 +143,13 @@ func (p *interfacePlanner) add(network string) error {
 	if err != nil {
 		return err
 	}
+	limit := wanted.Limit
 	wanted.GuestInterface, err = p.existingOrNew(wanted.GuestInterface)
 	if err != nil {
 		return err
+	}
+	if wanted.SetsLimit {
+		wanted.Limit = limit
 	}
 	p.changes = append(p.changes, wanted)
 	p.drop(wanted.MAC)

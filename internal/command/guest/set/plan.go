@@ -140,6 +140,9 @@ func (k guestSet) planEdit(ctx context.Context, plan *setPlan, guest lookup.Gues
 	if guest.Running() {
 		plan.Live = &derive.Edit{Description: args.Description, Tags: tags}
 	}
+	if err := k.planLimits(plan, args.LimitChange); err != nil {
+		return err
+	}
 	removesPanicDevice := args.PanicDevice != nil && !*args.PanicDevice && now.Domain.Panic.Managed
 	if removesPanicDevice {
 		api.Warn(ctx, api.WarnProtection, "", "a crash of the operating system of guest %s is no longer noticed", guest.Name)
@@ -199,10 +202,10 @@ func (k guestSet) planDevices(ctx context.Context, plan *setPlan, guest lookup.G
 	return k.planHardware(ctx, plan, hardware, args)
 }
 
-// planCDDrive adds a CD drive, unless the definition has an empty one.
+// planCDDrive adds a CD drive, unless the definition has an empty one besides the spare drive of a new guest.
 func planCDDrive(edit *derive.Edit, guest lookup.Guest, dom *domain.Domain, hardware *derive.Hardware) error {
 	for _, drive := range dom.Drives {
-		if drive.Device == "cdrom" && drive.Empty {
+		if drive.Device == "cdrom" && drive.Empty && !derive.IsSpareDrive(drive.Target) {
 			edit.CDDrive = drive.Target
 			return nil
 		}

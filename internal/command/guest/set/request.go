@@ -15,14 +15,16 @@ func (r request) changesInterfaces() bool {
 func (r request) dependsOnHosts() bool {
 	changesSize := r.CPUs != 0 || r.Memory != 0
 	changesRoom := r.MaxCPUs != 0 || r.MaxMemory != 0
-	return changesSize || changesRoom || r.CPU != "" || r.changesInterfaces()
+	changesCPU := r.CPU != "" || r.HasCPUWeight()
+	return changesSize || changesRoom || changesCPU || r.changesInterfaces()
 }
 
 // conflictsWithSavedImage is true for what the guest would lose by resuming from a managed-save image.
 func (r request) conflictsWithSavedImage() bool {
 	changesDevices := r.AddCDROM || r.TuneDisks || r.PanicDevice != nil
 	changesTexts := r.Boot != nil || r.Description != nil
-	return r.dependsOnHosts() || changesDevices || changesTexts
+	changesLimits := r.LimitChange != api.LimitChange{}
+	return r.dependsOnHosts() || changesDevices || changesTexts || changesLimits
 }
 
 func (r request) changesDefinition() bool {

@@ -217,8 +217,9 @@ func (k guestSet) checkStillEditable(ctx context.Context, plan setPlan) error {
 // editLive changes the running guest. If the definition already had the settings, it adds what the guest lacked to plan.Changes.
 func (k guestSet) editLive(ctx context.Context, plan *setPlan) {
 	pendingBefore := k.pending(ctx, *plan)
-	setsLiveTags := plan.Live != nil && plan.Live.Tags != nil // tags are never listed as pending
-	if len(pendingBefore) == 0 && !setsLiveTags {
+	setsLiveTags := plan.Live != nil && plan.Live.Tags != nil       // tags are never listed as pending
+	setsLiveLimits := plan.Live != nil && plan.Live.ChangesLimits() // libvirt ignores a failure to limit a new disk
+	if len(pendingBefore) == 0 && !setsLiveTags && !setsLiveLimits {
 		return
 	}
 

@@ -126,6 +126,7 @@ type Virt interface {
 	BlockPull(ctx context.Context, uuid, target string, bandwidth int64) error
 	FlushDisks(ctx context.Context, uuid string) error
 	SetPaused(ctx context.Context, uuid string, paused bool) error
+	Resume(ctx context.Context, uuid string) error
 	DefineCheckpoint(ctx context.Context, uuid, target, name string) (valid bool, err error)
 	ChangedSince(ctx context.Context, uuid, checkpoint string) (int64, error)
 	RemoveBitmap(ctx context.Context, uuid, target, name string, backing ...string) error
@@ -258,6 +259,7 @@ type Dirs struct {
 	Definitions string // libvirt's, with GUEST.xml
 	Metadata    string // libvirt's, with snapshot/GUEST and checkpoint/GUEST
 	State       string // virtlvm's state directory
+	Run         string // virtlvm's runtime directory
 	Receipts    string // virtlvm's; see gueststate.Receipt
 	Selftest    string // virtlvm's; exists only during a self-test, whose result is beside it
 }

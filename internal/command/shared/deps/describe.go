@@ -12,19 +12,6 @@ import (
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
-// DescribeReturn is DescribeDefinition for a guest that returns to an earlier definition, which leaves it its present tags.
-func DescribeReturn(d *command.Description, guest command.Object, present, earlier []byte) error {
-	now, err := domain.Parse(present)
-	if err != nil {
-		return err
-	}
-	next, err := derive.WithTags(earlier, now.Tags)
-	if err != nil {
-		return err
-	}
-	return DescribeDefinition(d, guest, present, next)
-}
-
 // DescribeDefinition adds how one definition of a guest differs from another: its hardware, interfaces, tags, and the disks
 // that come and go. The caller describes what happens to the content of the disks that both have.
 func DescribeDefinition(d *command.Description, guest command.Object, before, after []byte) error {
@@ -104,6 +91,7 @@ func describeHardware(d *command.Description, guest command.Object, from, to api
 	if from.MaxMemory != 0 || to.MaxMemory != 0 {
 		d.Change(guest, "maximum memory", unlessZero(from.Limits().Memory, api.FormatSize), api.FormatSize(to.Limits().Memory))
 	}
+	describeLimits(d, guest, from, to)
 	d.Change(guest, "CPU model", from.CPU, to.CPU)
 	d.Change(guest, "machine type", from.Machine, to.Machine)
 	d.Change(guest, "UEFI", present(from.UEFI), present(to.UEFI))

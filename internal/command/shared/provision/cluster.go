@@ -27,6 +27,8 @@ func (k Base) platform(ctx context.Context, _ string, _ api.None) (h platform.Ho
 	if h, err = k.Virt.Platform(ctx); err != nil {
 		return h, err
 	}
+	h.Cgroups = platform.ReadCgroups(k.Resolver.Root)
+	h.NoShaping = platform.MissingForShaping(k.Resolver.Root)
 	bridges, _ := filepath.Glob(k.Resolver.Root + "/sys/class/net/*/bridge") // the pattern is valid
 	for _, path := range bridges {
 		h.Bridges = append(h.Bridges, filepath.Base(filepath.Dir(path)))

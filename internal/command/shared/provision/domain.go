@@ -147,6 +147,9 @@ func (d *Draft) definition() (string, error) {
 	if err == nil {
 		doc, err = derive.WithTags(doc, d.tags)
 	}
+	if err == nil {
+		doc, err = d.additions.Apply(doc)
+	}
 	var tuned libvirtxml.Domain // restores the indentation
 	if err == nil {
 		err = tuned.Unmarshal(string(doc))

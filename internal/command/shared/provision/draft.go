@@ -29,6 +29,7 @@ type Draft struct {
 	Cluster
 	Domain     *libvirtxml.Domain
 	tags       []string
+	additions  derive.Edit // what the finished definition gets besides Domain
 	Interfaces []derive.Interface
 	Moved      []string // the imported interfaces whose network has another name
 }

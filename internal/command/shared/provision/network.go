@@ -93,7 +93,7 @@ func (c Cluster) connect(i *derive.Interface, text string) error {
 // ResolveInterface applies a value of --network to an interface, which keeps what the value does not state.
 func (c Cluster) ResolveInterface(from api.GuestInterface, text string) (i derive.Interface, err error) {
 	name, options := splitNetwork(text)
-	if i.GuestInterface, err = withOptions(from, options); err != nil {
+	if i, err = withOptions(from, options); err != nil {
 		return i, deps.BadRequest("invalid network %q: %v", text, err)
 	}
 	if name == "" && from.Network == "" {
@@ -125,10 +125,14 @@ func (d *Draft) AddInterface(text string, from api.GuestInterface) error {
 	return err
 }
 
-// CheckInterfaces refuses a MAC address that is in use, and a VLAN or port group that a host would ignore.
+// CheckInterfaces refuses a MAC address that is in use, a VLAN or port group that a host would ignore, and a limit
+// that it cannot apply.
 func (k Base) CheckInterfaces(ctx context.Context, c Cluster, uuid string, all []derive.Interface) error {
 	q, macs := prereq.Query{UUID: uuid}, []string{}
 	for _, i := range all {
+		if err := k.checkNetworkLimit(ctx, c, i); err != nil {
+			return err
+		}
 		if i.Segment() != "" && !i.Remove {
 			q.Needs = append(q.Needs, prereq.InterfaceNeed(i.Type, i.GuestInterface))
 		}
@@ -166,7 +170,7 @@ func Connection(ctx context.Context, d deps.Deps, text string) (string, error) {
 	switch {
 	case err != nil:
 		return "", err
-	case i.MAC+i.Model != "" || i.Down:
+	case i.MAC+i.Model != "" || i.Down || i.SetsLimit:
 		return "", deps.BadRequest("invalid network %q: only vlan, trunk and portgroup can be specified here", text)
 	}
 	element, _, err := i.Element([]byte("<domain/>"))

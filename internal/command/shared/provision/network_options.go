@@ -10,13 +10,15 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/config/parse"
 	"virtlvm/internal/disk/appliance"
+	"virtlvm/internal/libvirt/domain/derive"
 )
 
 // CommonNICs are the network cards that every build of QEMU has. libvirt and QEMU name them alike.
 var CommonNICs = []string{"virtio", "e1000", "e1000e", "rtl8139"}
 
-var firstOption = regexp.MustCompile(`(?i)^(vlan|tag|trunk|portgroup|model|mac|link)=|,\s*\w+\s*=`)
+var firstOption = regexp.MustCompile(`(?i)^(vlan|tag|trunk|portgroup|model|mac|link|limit)=|,\s*\w+\s*=`)
 
 // splitNetwork separates the name in a value of --network, which may be empty or contain commas, from its options.
 func splitNetwork(text string) (name string, options []string) {
@@ -27,7 +29,8 @@ func splitNetwork(text string) (name string, options []string) {
 	return strings.TrimSpace(text[:at[0]]), strings.Split(strings.Trim(text[at[0]:], ","), ",")
 }
 
-func withOptions(i api.GuestInterface, options []string) (api.GuestInterface, error) {
+func withOptions(from api.GuestInterface, options []string) (derive.Interface, error) {
+	i := derive.Interface{GuestInterface: from}
 	seen := map[string]bool{}
 	for _, option := range options {
 		key, value, _ := strings.Cut(option, "=")
@@ -44,7 +47,7 @@ func withOptions(i api.GuestInterface, options []string) (api.GuestInterface, er
 	return i, nil
 }
 
-func setOption(i *api.GuestInterface, key, value string) (err error) {
+func setOption(i *derive.Interface, key, value string) (err error) {
 	switch lower := strings.ToLower(value); key {
 	case "vlan":
 		var ids []int
@@ -71,8 +74,11 @@ func setOption(i *api.GuestInterface, key, value string) (err error) {
 		if i.Down = lower == "down"; !i.Down && lower != "up" {
 			return errors.New("the link must be up or down")
 		}
+	case "limit":
+		i.SetsLimit = true
+		i.Limit, err = parse.NetworkLimit(value)
 	default:
-		return fmt.Errorf("unknown option %q; use vlan, trunk, portgroup, model, mac or link", key)
+		return fmt.Errorf("unknown option %q; use vlan, trunk, portgroup, model, mac, link or limit", key)
 	}
 	return err
 }

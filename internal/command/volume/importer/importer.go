@@ -5,7 +5,10 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/google/uuid"
+
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
@@ -37,9 +40,15 @@ func (k volumeImport) Product(c command.Command, p ingest.Plan) produce.Product 
 }
 
 func (k volumeImport) Plan(ctx context.Context, a api.ImportArgs) (command.Plan, error) {
+	if parsed, err := uuid.Parse(a.MediumOf); a.MediumOf != "" && (err != nil || parsed.String() != a.MediumOf) {
+		return command.Plan{}, deps.BadRequest("invalid medium_of %.60q; specify the UUID of a guest", a.MediumOf)
+	}
 	p, err := ingest.Planner(k).File(ctx, a, 0)
 	if err != nil {
 		return command.Plan{}, err
+	}
+	if a.MediumOf != "" {
+		p.Tags = append(p.Tags, model.TagMedium, model.TagGuest+a.MediumOf)
 	}
 	return command.Plan{Targets: p.Targets(), Record: p, Backend: true, Volumes: []api.PlannedVolume{
 		{Volume: p.Source, Tier: api.TierFull, To: p.Volume, Bytes: p.Size, Reason: "the source is " + p.SourceFormat() + p.Note},

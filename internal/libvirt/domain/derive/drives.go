@@ -48,13 +48,16 @@ func drives(definition []byte, withControllers bool) (map[string]string, error) 
 }
 
 // WithDrives returns a definition in which the given <disk> elements, by target, are added or replace the present ones.
-// An empty element removes the disk. Without keepAddresses, they get free addresses and have no boot order.
+// An empty element removes the disk. Without keepAddresses, they get free addresses and have no boot order. They come
+// under the disk limit of the guest.
 func WithDrives(definition []byte, elements map[string]string, keepAddresses bool) ([]byte, error) {
 	doc, err := read(definition)
 	if err != nil {
 		return nil, err
 	}
 	devices := child(doc.Root(), "devices")
+	limit := guestTune(doc.Root())
+	var entered []*etree.Element
 	for _, target := range slices.Sorted(maps.Keys(elements)) {
 		position := len(devices.Child)
 		for _, e := range devices.SelectElements("disk") {
@@ -76,6 +79,7 @@ func WithDrives(definition []byte, elements map[string]string, keepAddresses boo
 		}
 		added, controller := disk.Root(), disk.SelectElement("controller")
 		devices.InsertChildAt(position, added)
+		entered = append(entered, added)
 		if controller != nil && doc.Root().FindElement(scsiPath(addressOf(added).Controller)) == nil {
 			devices.AddChild(controller)
 		}
@@ -86,5 +90,6 @@ func WithDrives(definition []byte, elements map[string]string, keepAddresses boo
 			}
 		}
 	}
+	joinDiskLimit(doc.Root(), entered, limit)
 	return doc.WriteToBytes()
 }

@@ -30,10 +30,12 @@ type Edit struct {
 	Tuning      Tuning      `json:"tuning,omitzero"`
 	Panic       *bool       `json:"panic,omitempty"` // whether it has virtlvm's panic device
 	Tags        *[]string   `json:"tags,omitempty"`  // all of them, sorted; empty, but not nil, for none
+
+	Limits api.LimitChange `json:"limits,omitzero"`
 }
 
 // HasNewSettings reports whether release 0.5.0 would ignore a part of the edit.
-func (e *Edit) HasNewSettings() bool { return e.MaxCPUs != 0 || e.MaxMemory != 0 }
+func (e *Edit) HasNewSettings() bool { return e.MaxCPUs != 0 || e.MaxMemory != 0 || e.ChangesLimits() }
 
 // Apply returns the changed definition, or the argument itself if it has the settings.
 func (e *Edit) Apply(definition []byte) ([]byte, error) {
@@ -69,6 +71,9 @@ func (e *Edit) Apply(definition []byte) ([]byte, error) {
 	}
 	if err == nil {
 		err = e.setPanic(root)
+	}
+	if err == nil {
+		err = setLimits(root, e.Limits)
 	}
 	if err != nil {
 		return nil, api.NewError(api.KindBadRequest, err.Error())

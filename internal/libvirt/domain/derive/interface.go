@@ -17,6 +17,8 @@ type Interface struct {
 	// Type is "network" or "bridge". It is empty if the interface stays on its network.
 	Type   string `json:"type,omitempty"`
 	Switch bool   `json:"switch,omitempty"` // the bridge belongs to Open vSwitch
+	// SetsLimit is set if Limit replaces the limits of a present interface, which otherwise keeps them.
+	SetsLimit bool `json:"sets_limit,omitempty"`
 	// Was is the present MAC address, if that changes.
 	Was    string `json:"was,omitempty"`
 	Remove bool   `json:"remove,omitempty"`
@@ -30,6 +32,7 @@ func InterfaceOf(e *etree.Element) api.GuestInterface {
 		MAC: strings.ToLower(attrAt(e, "mac", "address")), Model: attrAt(e, "model", "type"), PortGroup: attrAt(e, "source", "portgroup"), Down: attrAt(e, "link", "state") == "down",
 		Network: cmp.Or(attrAt(e, "source", "network"), attrAt(e, "source", "bridge"), attrAt(e, "source", "dev"), e.SelectAttrValue("type", "")),
 	}
+	i.Limit = limitOf(e)
 	tags := e.FindElements("vlan/tag")
 	for _, tag := range tags {
 		if id := number(tag.SelectAttrValue("id", "")); tag.SelectAttrValue("nativeMode", "") == "untagged" || len(tags) == 1 && attrAt(e, "vlan", "trunk") != "yes" {
@@ -106,6 +109,9 @@ func (i Interface) set(e *etree.Element) {
 	}
 	if i.VLAN != old.VLAN || !slices.Equal(i.Trunk, old.Trunk) {
 		i.setVLANs(e)
+	}
+	if isNew := old.MAC == ""; i.SetsLimit || (isNew && i.Limit != 0) {
+		setBandwidth(e, i.Limit)
 	}
 }
 

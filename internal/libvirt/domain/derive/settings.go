@@ -45,6 +45,7 @@ func settingsOf(root *etree.Element) api.GuestSettings {
 	s := api.GuestSettings{
 		CPUs: size.CPUs, Memory: size.Memory, MaxCPUs: room.CPUs, MaxMemory: room.Memory,
 		CPU: cmp.Or(at(root, "cpu/model").Text(), attrAt(root, "cpu", "mode")), Description: at(root, "description").Text(),
+		DiskLimit: guestTune(root).totals(), CPUWeight: cpuWeightOf(root), OtherLimits: otherLimits(root),
 		PanicDevice: hasPanicDevice(root), Tags: tagsOf(root),
 		Machine: attrAt(root, "os/type", "machine"), TPM: root.FindElement("devices/tpm") != nil,
 		UEFI: attrAt(root, "os", "firmware") == "efi" || attrAt(root, "os/loader", "type") == "pflash",
@@ -136,7 +137,7 @@ func Differences(earlier, definition []byte) (all []string, _ error) {
 			all = append(all, "settings of disk "+targetOf(disk))
 		}
 	}
-	return all, nil
+	return append(all, limitDifferences(old, wanted)...), nil
 }
 
 func findDevice(root *etree.Element, tag, name string) *etree.Element {

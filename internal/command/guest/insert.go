@@ -1,0 +1,144 @@
+package guest
+
+import (
+	"cmp"
+	"context"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/ingest"
+	"virtlvm/internal/command/shared/sequence"
+)
+
+// insert implements guest.insert. It runs on the host that has the file.
+//
+// Steps:
+//  1. volume.import copies the file to a volume that is tagged as a medium of the guest.
+//  2. guest.attach inserts it, on the host where the guest is by then.
+//  3. If that has failed, volume.delete removes the volume, unless the guest has it after all.
+//
+// Commit point: that of step 2.
+//
+// After a crash: a restarted daemon continues. After a restart of the host no further step begins, so the volume can remain
+// until the guest is deleted. The result names it.
+type insert struct{ sequence.Of[insertPlan] }
+
+// insertPlan is the stored plan.
+type insertPlan struct {
+	Import api.ImportArgs `json:"import"`
+	Attach api.AttachArgs `json:"attach"`
+
+	drive plannedDrive // only for Explain
+}
+
+// plannedDrive is where a guest would take a medium now.
+type plannedDrive struct {
+	UUID   string `json:"uuid"`
+	Target string `json:"target"`
+	Medium string `json:"medium,omitempty"` // the one that would be replaced
+	VG     string `json:"vg,omitempty"`     // of the guest's first disk
+}
+
+var callDrive = api.PeerCall[api.AttachArgs, plannedDrive]{Path: "/v1/peer/guest/drive", Feature: api.FeatureSafeDefaults}
+
+// planDrive makes those checks of guest.attach that do not need the volume, so that a refusal comes before the copy.
+func (k guestAttach) planDrive(ctx context.Context, _ string, args api.AttachArgs) (plannedDrive, error) {
+	plan := attachPlan{AttachArgs: args}
+	s, err := subjectOf(ctx, k.Deps, args.Guest, false, &plan.Live, &plan.Config)
+	if err != nil {
+		return plannedDrive{}, err
+	}
+	plan.UUID = s.uuid
+	plan.Persistent = !args.Live && !args.Config
+	if err := k.planMedium(ctx, &plan, s); err != nil {
+		return plannedDrive{}, err
+	}
+	if err := k.planSlot(&plan, s); err != nil {
+		return plannedDrive{}, err
+	}
+
+	dom := cmp.Or(s.running, s.defined)
+	vg, err := deps.FirstVG(ctx, k.Deps, dom, dom.Disks)
+	return plannedDrive{UUID: s.uuid, Target: plan.Target, Medium: plan.previousMedium, VG: vg}, err
+}
+
+// Place implements deps.Command. The path is meaningful only on the host that was asked.
+func (insert) Place(context.Context, api.InsertArgs) (string, error) { return "", nil }
+
+func (k insert) Plan(ctx context.Context, args api.InsertArgs) (command.Plan, error) {
+	if args.File == "" {
+		return command.Plan{}, deps.BadRequest("no file is specified")
+	}
+	attach := api.AttachArgs{Guest: args.Guest, Volume: args.File, Target: args.Target, Live: args.Live, Config: args.Config, CDROM: true}
+	drive, err := k.findDrive(ctx, attach)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	vg := cmp.Or(args.VG, drive.VG)
+	if vg == "" {
+		return command.Plan{}, deps.BadRequest("guest %s has no disk in a volume group; specify one with --vg", args.Guest)
+	}
+
+	attach.Volume = k.NewDiskName(ctx, vg, args.Guest, drive.Target)
+	plan := insertPlan{
+		Import: api.ImportArgs{Source: args.File, Volume: attach.Volume, ToFormat: deps.FormatRaw, MediumOf: drive.UUID},
+		Attach: attach,
+		drive:  drive,
+	}
+	files := ingest.Planner{Deps: k.Deps} // unlike a preview of step 1, it sees the caller's rights
+	if _, err := files.File(ctx, plan.Import, 0); err != nil {
+		return command.Plan{}, err
+	}
+	// The guest itself is a target of step 2.
+	targets := []command.Target{deps.GuestTarget("new medium of "+drive.UUID, args.Guest)}
+	return command.Plan{Targets: targets, Record: plan, Backend: true, Once: true}, nil
+}
+
+// findDrive asks the guest's host. Its warnings are dropped, because step 2 repeats them.
+func (k insert) findDrive(ctx context.Context, args api.AttachArgs) (plannedDrive, error) {
+	host, err := k.HostOf(ctx, args.Guest)
+	if err != nil {
+		return plannedDrive{}, err
+	}
+	ctx = api.WithWarnings(ctx, func(api.Warning) {})
+	if host == "" || host == k.Host {
+		return guestAttach{k.Deps}.planDrive(ctx, k.Host, args)
+	}
+	return callDrive.Do(ctx, k.Peers, host, args)
+}
+
+// Explain implements deps.Command.
+func (insert) Explain(_ context.Context, d *command.Description, plan insertPlan) error {
+	guest := command.GuestObject(plan.Attach.Guest, plan.drive.UUID)
+	change := d.Change(guest, nameOfDrive(plan.drive.Target, true), plan.drive.Medium, "a copy of "+plan.Import.Source)
+	change.Detail = plan.Import.Volume
+	return nil
+}
+
+func (k insert) Finish(ctx context.Context, cmd command.Command, plan insertPlan, _ command.Status) (command.Verdict, error) {
+	steps := newVolume{
+		Runner: k.Runner,
+		create: command.NewRequest(api.KindVolumeImport, k.Host, plan.Import),
+		attach: command.NewRequest(api.KindGuestAttach, "", plan.Attach),
+		volume: plan.Import.Volume,
+		action: "insert " + plan.Import.Source + " into guest " + plan.Attach.Guest,
+		note:   "; the volume is a copy of " + plan.Import.Source + ", and is deleted with the guest",
+	}
+	return steps.advance(ctx, cmd)
+}
+
+// Investigate implements deps.Command. Only the executor knows how far the steps have come.
+func (insert) Investigate(_ context.Context, cmd command.Command) (command.Verdict, error) {
+	var args api.InsertArgs
+	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
+		return command.Verdict{}, err
+	}
+	return deps.NotDone("%s became unavailable; before you repeat the command, look for the medium with 'virtlvm guest show %s'",
+		cmd.Executor, api.Quote(args.Guest)), nil
+}
+
+// Result implements deps.Command. Finish passes on the result of the attachment instead.
+func (insert) Result(_ context.Context, _ command.Command, plan insertPlan) any {
+	return api.DiskResult{Guest: plan.Attach.Guest, Volume: plan.Attach.Volume, Target: plan.Attach.Target}
+}

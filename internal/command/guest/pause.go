@@ -1,0 +1,145 @@
+package guest
+
+import (
+	"context"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/libvirt/running"
+)
+
+// pause implements guest.pause. It excludes the other commands for the guest: a backup could not thaw a paused guest, and a command
+// that switches disks would resume it.
+type pause struct{ powerSwitch }
+
+// powerSwitch is what guest.pause and guest.resume share. Their plan is the guest on this host.
+type powerSwitch struct{ deps.Deps }
+
+func (k powerSwitch) Place(ctx context.Context, args api.PauseArgs) (string, error) {
+	return k.HostOf(ctx, args.Guest)
+}
+
+// find returns the guest with a name, which must have a QEMU on this host.
+func (k powerSwitch) find(ctx context.Context, name string) (instance, error) {
+	guest, err := k.Lookup().Resolve(ctx, name)
+	if err != nil {
+		return instance{}, err
+	}
+	if err := guest.CheckLocated(); err != nil {
+		return instance{}, err
+	}
+	if !guest.Running() {
+		return instance{}, deps.InUse("guest %s is not running; start it with 'virtlvm guest start %s'", name, api.Quote(name))
+	}
+	if guest.Host != k.Host {
+		return instance{}, deps.InUse("guest %s is running on %s; run the command there, or omit --host", name, guest.Host)
+	}
+	return instance{Guest: guest.Name, UUID: guest.UUID, Host: k.Host}, nil
+}
+
+// observe returns the state of a guest. It refuses one that libvirt is moving or saving, and either end of a migration that is not
+// settled, because the guest may have run on the other host.
+func (k powerSwitch) observe(ctx context.Context, guest instance) (running.Guest, error) {
+	all, err := k.Guests.Observe()
+	if err != nil {
+		return running.Guest{}, err
+	}
+	if all.Liveness(guest.UUID, guest.Guest) != running.Alive {
+		return running.Guest{}, deps.InUse("it is no longer known to run on %s; see 'virtlvm guest show %s'", k.Host, api.Quote(guest.Guest))
+	}
+	now := all.ByUUID[guest.UUID]
+	if !slices.Contains([]string{"", "none", "backup"}, now.Job.Async) {
+		return now, deps.InUse("it has an active libvirt job (%s); retry when that has finished", now.Job.Async)
+	}
+
+	if k.hasHoldIn(guest, model.PhaseIncoming) { // it has just arrived
+		if err := k.Engine.Settle(ctx, guest.UUID); err != nil {
+			return now, err
+		}
+	}
+	if k.hasHoldIn(guest, model.PhaseIncoming) || k.hasHoldIn(guest, model.PhaseLent) {
+		return now, deps.InUse("its migration is not settled, so the copy on %s may be outdated; see 'virtlvm status' there", k.Host)
+	}
+	return now, nil
+}
+
+func (k powerSwitch) hasHoldIn(guest instance, phase model.Phase) bool {
+	return slices.ContainsFunc(k.Engine.HoldsBy(guest.UUID), func(h model.Hold) bool { return h.Phase == phase })
+}
+
+// Investigate implements deps.Command.
+func (powerSwitch) Investigate(_ context.Context, cmd command.Command) (command.Verdict, error) {
+	var args api.PauseArgs
+	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
+		return command.Verdict{}, err
+	}
+	return deps.NotDone("%s failed before it had confirmed the change; see 'virtlvm guest show %s'", cmd.Executor, api.Quote(args.Guest)), nil
+}
+
+func (powerSwitch) Result(_ context.Context, _ command.Command, guest instance) any {
+	return api.PauseResult{Guest: guest.Guest, Host: guest.Host}
+}
+
+func pausedOn(host string) string { return "paused on " + host }
+
+func (k pause) Plan(ctx context.Context, args api.PauseArgs) (command.Plan, error) {
+	guest, err := k.find(ctx, args.Guest)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	if _, err := k.isNeeded(ctx, guest); err != nil {
+		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot pause guest %s: %v", guest.Guest, err)
+	}
+	return command.Plan{Targets: []command.Target{deps.GuestTarget(guest.UUID, guest.Guest)}, Record: guest}, nil
+}
+
+func (k pause) isNeeded(ctx context.Context, guest instance) (bool, error) {
+	now, err := k.observe(ctx, guest)
+	if err != nil {
+		return false, err
+	}
+	if now.State != deps.StateRunning && now.State != deps.StatePaused {
+		return false, deps.InUse("it is %s", now.State)
+	}
+	return now.State == deps.StateRunning, nil
+}
+
+// Explain implements deps.Command.
+func (k pause) Explain(ctx context.Context, d *command.Description, guest instance) error {
+	isNeeded, err := k.isNeeded(ctx, guest)
+	if isNeeded {
+		d.Change(command.GuestObject(guest.Guest, guest.UUID), api.PropertyState, command.StateOn(guest.Host), pausedOn(guest.Host))
+	}
+	return err
+}
+
+func (k pause) Finish(ctx context.Context, cmd command.Command, guest instance, _ command.Status) (command.Verdict, error) {
+	err := k.apply(ctx, guest)
+	if deps.OutcomeUnknown(ctx, err) {
+		return command.Verdict{}, err
+	}
+	if err != nil {
+		return k.Conclude(ctx, cmd.Key, deps.NotDone("cannot pause guest %s: %v", guest.Guest, err))
+	}
+	return k.Conclude(ctx, cmd.Key, deps.Done("guest %s is %s", guest.Guest, pausedOn(guest.Host)))
+}
+
+func (k pause) apply(ctx context.Context, guest instance) error {
+	isNeeded, err := k.isNeeded(ctx, guest)
+	if err != nil || !isNeeded {
+		return err
+	}
+	if err := k.Virt.SetPaused(ctx, guest.UUID, true); err != nil {
+		return err
+	}
+
+	// A migration that virsh has begun meanwhile would resume the guest on its destination.
+	isRunning, err := k.isNeeded(ctx, guest)
+	if isRunning {
+		return deps.InUse("another program has resumed it at once; repeat the command")
+	}
+	return err
+}
