@@ -2,8 +2,10 @@ package guest
 
 import (
 	"context"
+	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/sequence"
@@ -27,6 +29,8 @@ type addDisk struct{ sequence.Of[addDiskPlan] }
 type addDiskPlan struct {
 	Create api.CreateArgs `json:"create"`
 	Attach api.AttachArgs `json:"attach"`
+	// AnyTarget lets the attachment choose the target again, under the lock of the guest.
+	AnyTarget bool `json:"any_target,omitempty"`
 }
 
 func (k addDisk) Place(ctx context.Context, a api.AddDiskArgs) (string, error) {
@@ -65,6 +69,7 @@ func (k addDisk) Plan(ctx context.Context, a api.AddDiskArgs) (command.Plan, err
 		Create: api.CreateArgs{Volume: volume, Size: a.Size, Thin: true, Owner: s.uuid, Encrypting: encrypting},
 		Attach: api.AttachArgs{Guest: a.Guest, Volume: volume, Target: attach.Target, Bus: a.Bus, Config: a.Config, Persistent: !a.Config},
 	}
+	plan.AnyTarget = a.Target == ""
 	if _, err := k.Commands().Preview(ctx, command.NewRequest(api.KindVolumeCreate, k.Host, plan.Create)); err != nil {
 		return command.Plan{}, err
 	}
@@ -93,15 +98,46 @@ func (k addDisk) vgFor(ctx context.Context, a api.AddDiskArgs, dom *domain.Domai
 }
 
 func (k addDisk) Finish(ctx context.Context, c command.Command, p addDiskPlan, _ command.Status) (command.Verdict, error) {
+	attach := p.Attach
+	if p.AnyTarget {
+		attach.Target = ""
+	}
 	steps := newVolume{
 		Runner: k.Runner,
 		create: command.NewRequest(api.KindVolumeCreate, k.Host, p.Create),
-		attach: command.NewRequest(api.KindGuestAttach, k.Host, p.Attach),
+		attach: command.NewRequest(api.KindGuestAttach, k.Host, attach),
 		volume: p.Create.Volume,
 		action: "add a disk to guest " + p.Attach.Guest,
 		note:   p.encryptionNote(),
 	}
-	return steps.advance(ctx, c)
+	verdict, err := steps.advance(ctx, c)
+	if err != nil || verdict.Outcome != command.NotDone {
+		return verdict, err
+	}
+	if k.createUnderAnotherName(ctx, c, p) {
+		return sequence.Submitted(), nil
+	}
+	return verdict, ctx.Err()
+}
+
+// createUnderAnotherName repeats step 1 if a command on another host has taken the name of the volume first. It reports whether
+// it has; otherwise, the first failure stands.
+func (k addDisk) createUnderAnotherName(ctx context.Context, c command.Command, p addDiskPlan) bool {
+	steps, _, err := k.Steps(ctx, c)
+	hasCreatedVolume := slices.ContainsFunc(steps, func(step command.Child) bool { return step.Status == command.ChildDone })
+	if err != nil || hasCreatedVolume || k.Halted(c) != "" {
+		return false
+	}
+
+	const maxAttempts = 5
+	next, err := command.Replan[addDiskPlan](view.New(ctx))
+	if err != nil || next.Create.Volume == p.Create.Volume || len(steps) >= maxAttempts {
+		return false
+	}
+	if err := command.Amend(ctx, next); err != nil {
+		return false
+	}
+	return k.Submit(ctx, c, steps, command.NewRequest(api.KindVolumeCreate, k.Host, next.Create)) == nil
 }
 
 func (p addDiskPlan) encryptionNote() string {

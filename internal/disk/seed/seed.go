@@ -77,7 +77,9 @@ func (c Content) format(device *os.File) error {
 		meta = fmt.Appendf(meta, "public-keys: %s\n", keys)
 	}
 	for _, f := range [][2]string{
-		{"meta-data", string(meta)}, {"user-data", cmp.Or(c.UserData, noUserData)}, {"network-config", c.NetworkConfig},
+		{"meta-data", string(meta)},
+		{"user-data", cmp.Or(c.UserData, noUserData)},
+		{"network-config", c.NetworkConfig},
 		{"vendor-data", vendorData},
 	} {
 		if f[1] == "" {

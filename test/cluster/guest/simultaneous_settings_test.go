@@ -173,6 +173,17 @@ func TestAttachmentsOfTwoHostsGetDifferentTargets(t *testing.T) {
 	})
 }
 
+func TestNewDisksOfTwoHostsAreBothAdded(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		s.AddGuest(1)
+		s.Must(api.KindGuestRegister, rig.VM1Args)
+
+		allAtOnce(s, 2, api.KindGuestAddDisk, func(int) any { return api.AddDiskArgs{Guest: "vm1", Size: 32 << 20} })
+		assert.Len(t, editedOn(s, s.B).dom.Disks, 3)
+	})
+}
+
 func TestRepeatedSettingKeepsLaterTags(t *testing.T) {
 	suite.Ordinary(t)
 	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {

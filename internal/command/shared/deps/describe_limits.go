@@ -6,12 +6,21 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
-// DescribeReplacement is DescribeDefinition for a revert or restore, through which a guest keeps its present limits.
+// DescribeReplacement is DescribeDefinition for a revert or restore, through which a guest keeps its present limits and tags.
 func DescribeReplacement(d *command.Description, guest command.Object, present, earlier []byte) error {
 	next, err := derive.WithLimitsOf(earlier, present)
+	if err != nil {
+		return err
+	}
+	now, err := domain.Parse(present)
+	if err != nil {
+		return err
+	}
+	next, err = derive.WithTags(next, now.Tags)
 	if err != nil {
 		return err
 	}

@@ -53,8 +53,10 @@ func TestRoomInADefinition(t *testing.T) {
 			withoutRoom, []Edit{room, {Memory: 1 << 30}}, []string{`>1049600</maxMemory>`}, nil,
 		},
 		"used room returns": {
-			withoutRoom, []Edit{room, {CPUs: 4, Memory: 1 << 30}, {CPUs: 2, Memory: 512 << 20}},
-			[]string{`<vcpu current="2">4<`, `>1048576</maxMemory>`}, nil,
+			withoutRoom,
+			[]Edit{room, {CPUs: 4, Memory: 1 << 30}, {CPUs: 2, Memory: 512 << 20}},
+			[]string{`<vcpu current="2">4<`, `>1048576</maxMemory>`},
+			nil,
 		},
 		"outgrown room": {withoutRoom, []Edit{room, {CPUs: 6, Memory: 2 << 30}}, []string{`<vcpu>6<`, `cpus="0-5"`, `>2098176</maxMemory>`}, nil},
 		"removed room":  {withoutRoom, []Edit{room, {MaxCPUs: 1, MaxMemory: 256 << 20}}, []string{`<vcpu>1<`}, []string{"maxMemory"}},
