@@ -3120,6 +3120,7 @@ components:
             - $ref: '#/components/schemas/NewGuestResult'
             - $ref: '#/components/schemas/GuestDeleteResult'
             - $ref: '#/components/schemas/MoveResult'
+            - $ref: '#/components/schemas/PauseResult'
             - $ref: '#/components/schemas/StartResult'
             - $ref: '#/components/schemas/RegisterResult'
             - $ref: '#/components/schemas/GuestRenameResult'
@@ -3324,13 +3325,16 @@ components:
         - $ref: '#/components/schemas/GuestDeleteRequest'
         - $ref: '#/components/schemas/GuestDetachRequest'
         - $ref: '#/components/schemas/GuestImportRequest'
+        - $ref: '#/components/schemas/GuestInsertRequest'
         - $ref: '#/components/schemas/GuestMigrateRequest'
         - $ref: '#/components/schemas/GuestMoveRequest'
+        - $ref: '#/components/schemas/GuestPauseRequest'
         - $ref: '#/components/schemas/GuestRebootRequest'
         - $ref: '#/components/schemas/GuestRegisterRequest'
         - $ref: '#/components/schemas/GuestRenameRequest'
         - $ref: '#/components/schemas/GuestResetStateRequest'
         - $ref: '#/components/schemas/GuestResolveRequest'
+        - $ref: '#/components/schemas/GuestResumeRequest'
         - $ref: '#/components/schemas/GuestSetRequest'
         - $ref: '#/components/schemas/GuestStartRequest'
         - $ref: '#/components/schemas/GuestStopRequest'
@@ -3397,13 +3401,16 @@ components:
           guest.delete: '#/components/schemas/GuestDeleteRequest'
           guest.detach: '#/components/schemas/GuestDetachRequest'
           guest.import: '#/components/schemas/GuestImportRequest'
+          guest.insert: '#/components/schemas/GuestInsertRequest'
           guest.migrate: '#/components/schemas/GuestMigrateRequest'
           guest.move: '#/components/schemas/GuestMoveRequest'
+          guest.pause: '#/components/schemas/GuestPauseRequest'
           guest.reboot: '#/components/schemas/GuestRebootRequest'
           guest.register: '#/components/schemas/GuestRegisterRequest'
           guest.rename: '#/components/schemas/GuestRenameRequest'
           guest.reset-state: '#/components/schemas/GuestResetStateRequest'
           guest.resolve: '#/components/schemas/GuestResolveRequest'
+          guest.resume: '#/components/schemas/GuestResumeRequest'
           guest.set: '#/components/schemas/GuestSetRequest'
           guest.start: '#/components/schemas/GuestStartRequest'
           guest.stop: '#/components/schemas/GuestStopRequest'
@@ -3646,6 +3653,15 @@ components:
         persistent:
           description: Persistent changes the definition, and also the guest if it is running. It is the default, unless the guest is transient.
           type: boolean
+    DiskCounters:
+      description: DiskCounters count the completed requests of a guest to one disk.
+      type: object
+      required: [read, write]
+      properties:
+        read:
+          $ref: '#/components/schemas/RequestCounters'
+        write:
+          $ref: '#/components/schemas/RequestCounters'
     DiskIdentity:
       description: DiskIdentity is what a volume shares with its snapshot layers, and with the volumes that replace it in a move or restore.
       type: object
@@ -3662,6 +3678,18 @@ components:
         owner:
           description: The UUID of the guest with which the disk is deleted, "none" for an independent disk, or "unknown".
           type: string
+    DiskLimit:
+      description: DiskLimit is one budget for the reads and writes of all disks of a guest. What is absent is unlimited.
+      type: object
+      properties:
+        bytes:
+          description: per second
+          type: integer
+          format: int64
+        iops:
+          description: requests per second
+          type: integer
+          format: int64
     DiskResult:
       description: DiskResult is the result of guest.attach and guest.detach.
       type: object
@@ -4183,10 +4211,17 @@ components:
         cpu:
           description: A CPU model, "host-model" or "host-passthrough", then any of ",+FEATURE" and ",-FEATURE". By default the best model of all hosts.
           type: string
+        cpu_weight:
+          description: Its share of a host whose CPUs are all busy, from 2 to 10000. 0 restores the default, which is 100 with cgroup v2.
+          type: integer
+          format: int64
         cpus:
           description: 1 by default
           type: integer
           format: int64
+        disk_limit:
+          description: replaces all limits of its disks; an empty object removes them
+          allOf: [{$ref: '#/components/schemas/DiskLimit'}]
         drivers:
           description: a second medium, like cdrom
           type: string
@@ -4202,6 +4237,14 @@ components:
         machine:
           description: '"q35", "pc", or one of their versions'
           type: string
+        max_cpus:
+          description: The number of CPUs that the guest can grow to while it runs. By default, Linux gets room that costs at most 2% of its memory.
+          type: integer
+          format: int64
+        max_memory:
+          description: bytes; see max_cpus
+          type: integer
+          format: int64
         memory:
           description: bytes; 1 GiB by default
           type: integer
@@ -4656,6 +4699,33 @@ components:
           description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
           type: integer
           format: int64
+    GuestInsertRequest:
+      description: Submits guest.insert. The type of the result is DiskResult.
+      x-result: DiskResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/InsertArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [guest.insert]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
     GuestInterface:
       description: GuestInterface is a network interface.
       type: object
@@ -4663,6 +4733,10 @@ components:
       properties:
         down:
           type: boolean
+        limit:
+          description: bytes per second, in each direction
+          type: integer
+          format: int64
         mac:
           type: string
         model:
@@ -4793,6 +4867,33 @@ components:
     GuestPath:
       description: GuestPath is a path in a guest, which can contain any byte but NUL. In JSON, a percent sign and each byte that is not valid UTF-8 are written as %XX.
       type: string
+    GuestPauseRequest:
+      description: Submits guest.pause. The type of the result is PauseResult.
+      x-result: PauseResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/PauseArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [guest.pause]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
     GuestRebootRequest:
       description: Submits guest.reboot. The type of the result is StartResult.
       x-result: StartResult
@@ -4987,6 +5088,33 @@ components:
           type: string
         uuid:
           type: string
+    GuestResumeRequest:
+      description: Submits guest.resume. The type of the result is PauseResult.
+      x-result: PauseResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/PauseArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [guest.resume]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
     GuestSetArgs:
       description: GuestSetArgs changes the definition of a guest on all hosts, and the running guest as far as libvirt can. What is absent stays as it is.
       type: object
@@ -4994,7 +5122,7 @@ components:
       additionalProperties: false
       properties:
         add_cdrom:
-          description: skipped if the guest has an empty CD drive
+          description: skipped if it has an empty CD drive besides that of a new guest
           type: boolean
         add_networks:
           description: each like `network`; skipped if the guest has such an interface
@@ -5016,12 +5144,19 @@ components:
         cpu:
           description: A CPU model, "best", "host-model" or "host-passthrough", then any of ",+FEATURE" and ",-FEATURE".
           type: string
+        cpu_weight:
+          description: Its share of a host whose CPUs are all busy, from 2 to 10000. 0 restores the default, which is 100 with cgroup v2.
+          type: integer
+          format: int64
         cpus:
           description: number of virtual CPUs
           type: integer
           format: int64
         description:
           type: string
+        disk_limit:
+          description: replaces all limits of its disks; an empty object removes them
+          allOf: [{$ref: '#/components/schemas/DiskLimit'}]
         freeze:
           description: let backups and snapshots freeze its file systems, as they do by default
           type: boolean
@@ -5034,12 +5169,20 @@ components:
         interface:
           description: The MAC address or present network of the interface that `network` changes; by default the only one.
           type: string
+        max_cpus:
+          description: The number of CPUs that the guest can grow to while it runs, from its next start on. Its present size leaves no room.
+          type: integer
+          format: int64
+        max_memory:
+          description: bytes; see max_cpus
+          type: integer
+          format: int64
         memory:
           description: bytes
           type: integer
           format: int64
         network:
-          description: 'The new connection of an interface: "NETWORK", then any of ",vlan=", ",trunk=", ",portgroup=", ",model=", ",mac=" and ",link=".'
+          description: 'The new connection of an interface: "NETWORK", then any of ",vlan=", ",trunk=", ",portgroup=", ",model=", ",mac=", ",link=" and ",limit=".'
           type: string
         network_config:
           description: content of cloud-init's network-config; confidential
@@ -5128,18 +5271,33 @@ components:
         cpu:
           description: the model or mode
           type: string
+        cpu_weight:
+          description: absent for the default
+          type: integer
+          format: int64
         cpus:
           description: number of virtual CPUs
           type: integer
           format: int64
         description:
           type: string
+        disk_limit:
+          description: DiskLimit is the budget that its disks share.
+          allOf: [{$ref: '#/components/schemas/DiskLimit'}]
         interfaces:
           type: array
           items: {$ref: '#/components/schemas/GuestInterface'}
         machine:
           description: such as "pc-q35-7.2"
           type: string
+        max_cpus:
+          description: The number of CPUs that it can grow to while it runs; absent if it has no room.
+          type: integer
+          format: int64
+        max_memory:
+          description: bytes; see max_cpus
+          type: integer
+          format: int64
         memory:
           description: bytes
           type: integer
@@ -5147,6 +5305,13 @@ components:
         no_freeze:
           description: backups and snapshots do not freeze its file systems
           type: boolean
+        online:
+          description: Online is what its operating system uses, according to its agent. It is present only if the guest has grown since its start.
+          allOf: [{$ref: '#/components/schemas/GuestSize'}]
+        other_limits:
+          description: OtherLimits says in words what only virsh can set, and which disks do not have exactly disk_limit.
+          type: array
+          items: {type: string}
         panic_device:
           type: boolean
         pending:
@@ -5163,6 +5328,18 @@ components:
           type: boolean
         uefi:
           type: boolean
+    GuestSize:
+      description: GuestSize is a number of CPUs and an amount of memory.
+      type: object
+      properties:
+        cpus:
+          description: number of virtual CPUs
+          type: integer
+          format: int64
+        memory:
+          description: bytes
+          type: integer
+          format: int64
     GuestSnapshot:
       description: GuestSnapshot describes a snapshot of a guest.
       type: object
@@ -5927,6 +6104,9 @@ components:
           description: source format, one of "raw", "qcow2", "vmdk", "vhdx"; detected by default
           type: string
           enum: [raw, qcow2, vmdk, vhdx]
+        medium_of:
+          description: The UUID of a guest for which the volume is a CD medium, and with which it is deleted.
+          type: string
         source:
           description: absolute path of a file or block device on the executor
           type: string
@@ -5955,6 +6135,33 @@ components:
           description: '"vg/lv", a volume group, or a host'
           type: string
         text:
+          type: string
+    InsertArgs:
+      description: InsertArgs copies an ISO image to a new volume, and inserts that as guest.attach does. The volume is deleted with the guest.
+      type: object
+      required: [guest, file]
+      additionalProperties: false
+      properties:
+        config:
+          description: change the definition; alone, not the running guest
+          type: boolean
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
+        file:
+          description: absolute path on the executor, which need not be the guest's host
+          type: string
+        guest:
+          description: name
+          type: string
+        live:
+          description: change the running guest; alone, only until it stops
+          type: boolean
+        target:
+          description: the CD drive whose medium is replaced; by default the first empty one
+          type: string
+        vg:
+          description: by default that of the guest's first disk
           type: string
     KeptImage:
       description: KeptImage is a volume or file of a deleted guest that still exists.
@@ -6012,6 +6219,22 @@ components:
         state:
           description: the kernel's, such as "running"
           type: string
+    LimitCounter:
+      description: LimitCounter is one limit of a running guest. The guest is at the limit while Used grows by about Rate in each second.
+      type: object
+      required: [resource, rate, used]
+      properties:
+        rate:
+          description: allowed milliseconds of processor time, requests or bytes per second
+          type: integer
+          format: int64
+        resource:
+          description: '"cpu", "disk" or "network"'
+          type: string
+        used:
+          description: cumulative, in the same unit
+          type: integer
+          format: int64
     LoadCounters:
       description: LoadCounters are cumulative. Two samples yield a rate only if they have the same host and epoch, and the counter has not decreased. A counter that could not be read is absent.
       type: object
@@ -6021,15 +6244,56 @@ components:
           description: milliseconds of processor time, summed over all processors
           type: integer
           format: int64
+        cpu_wait:
+          description: milliseconds that they have waited for a processor, summed
+          type: integer
+          format: int64
+        cpus:
+          description: number of virtual processors
+          type: integer
+          format: int64
         disk:
           description: absent while a guest is busy with another libvirt operation
           allOf: [{$ref: '#/components/schemas/Traffic'}]
+        disks:
+          description: by target
+          type: object
+          additionalProperties:
+            $ref: '#/components/schemas/DiskCounters'
         epoch:
           description: changes when the counters restart or a host's devices change
+          type: string
+        interfaces:
+          description: by MAC address
+          type: object
+          additionalProperties:
+            $ref: '#/components/schemas/Traffic'
+        limits:
+          description: by a key that changes with the devices that a limit covers
+          type: object
+          additionalProperties:
+            $ref: '#/components/schemas/LimitCounter'
+        memory:
+          description: resident bytes of its QEMU; not cumulative
+          type: integer
+          format: int64
+        name:
+          description: The remaining fields describe a guest. A host with release 0.5.0 omits them.
           type: string
         network:
           description: absent for a guest without an interface that libvirt can measure
           allOf: [{$ref: '#/components/schemas/Traffic'}]
+        problem:
+          description: why counters are missing
+          type: string
+        tags:
+          description: sorted
+          type: array
+          items: {type: string}
+        time:
+          description: at which this guest was read, by the host's clock
+          type: string
+          format: date-time
     Lock:
       description: Lock describes the holders of a volume across the cluster.
       type: object
@@ -6451,6 +6715,27 @@ components:
         volume:
           description: '"vg/lv"'
           type: string
+    PauseArgs:
+      description: PauseArgs pauses or resumes a guest, wherever it runs. A guest that is already in that state stays as it is.
+      type: object
+      required: [guest]
+      additionalProperties: false
+      properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
+        guest:
+          description: name
+          type: string
+    PauseResult:
+      description: PauseResult is the result of guest.pause and guest.resume.
+      type: object
+      required: [guest, host]
+      properties:
+        guest:
+          type: string
+        host:
+          type: string
     Peer:
       description: Peer is another host.
       type: object
@@ -6862,6 +7147,23 @@ components:
         host:
           description: this host by default
           type: string
+    RequestCounters:
+      description: RequestCounters count the requests of one direction.
+      type: object
+      required: [requests, bytes, time]
+      properties:
+        bytes:
+          description: the bytes that they have transferred
+          type: integer
+          format: int64
+        requests:
+          description: completed requests
+          type: integer
+          format: int64
+        time:
+          description: microseconds that they have taken, including the wait for a limit
+          type: integer
+          format: int64
     ResetStateArgs:
       description: ResetStateArgs deletes the UEFI variables or the TPM state of a stopped guest. At least one must be selected.
       type: object
