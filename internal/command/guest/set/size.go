@@ -25,7 +25,7 @@ func planRoom(plan *setPlan, draft *provision.Draft, now api.GuestSettings, args
 	plan.Edit.MaxCPUs = args.MaxCPUs
 	plan.Edit.MaxMemory = deps.RoundUp(args.MaxMemory, deps.Mebibyte)
 	size := api.GuestSize{CPUs: cmp.Or(plan.Edit.CPUs, now.CPUs), Memory: cmp.Or(plan.Edit.Memory, now.Memory)}
-	return plan.Edit.RenewRoom(plan.before, draft.UsualRoom(size))
+	return plan.Edit.RenewRoom(plan.before, draft.UsualRoom(size, now.Machine))
 }
 
 // planGrowth plans what the running guest gets at once. Its DIMMs never enter the definition, which has only the total. The next

@@ -9,21 +9,24 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/platform"
 )
 
 // What room costs a Linux guest of its own memory, in bytes, and the share of it that room may cost by default.
 const (
-	// cpuCost is a generous figure for the kernel's data about a possible CPU.
+	// cpuCost is a generous figure for the kernel's data about a possible CPU, of which Linux 6.12 reserves 264 KiB at boot.
 	cpuCost = 2 << 20
 	// memoryCost is mostly a bounce buffer of 64 MiB, which Linux reserves as soon as memory can lie above 4 GiB.
 	memoryCost = 70 << 20
 	// costShare is the reciprocal of 2%.
 	costShare = 50
+	// highQ35 is the size from which a Q35 guest has memory above 4 GiB (pc_q35_init in QEMU), and so the bounce buffer anyway.
+	highQ35 = 2816 << 20
 )
 
 // UsualRoom returns the default maxima for a Linux guest of a size, each 0 if the guest gets no such room. The costs do not add up,
 // because a guest that can afford the bounce buffer has memory above 4 GiB, and so has that buffer anyway.
-func (c Cluster) UsualRoom(size api.GuestSize) (room api.GuestSize) {
+func (c Cluster) UsualRoom(size api.GuestSize, machine string) (room api.GuestSize) {
 	const leastCPUs, mostCPUs = 8, 128
 	budget := size.Memory / costShare
 
@@ -32,7 +35,9 @@ func (c Cluster) UsualRoom(size api.GuestSize) (room api.GuestSize) {
 		room.CPUs = cpus
 	}
 	memory := min(8*size.Memory, max(c.largestMemory(), 2*size.Memory), c.mostRoom())
-	if memory > size.Memory && memoryCost <= budget {
+	isFree := platform.Family(machine) == platform.Q35 && size.Memory >= highQ35
+	isAffordable := isFree || memoryCost <= budget
+	if memory > size.Memory && isAffordable {
 		room.Memory = deps.RoundUp(memory, deps.Mebibyte)
 	}
 	return room
@@ -90,7 +95,7 @@ func (d *Draft) AddRoom(s Spec, wanted api.GuestSize) error {
 	}
 	edit := derive.Edit{MaxCPUs: wanted.CPUs, MaxMemory: deps.RoundUp(wanted.Memory, deps.Mebibyte)}
 	if !s.Windows {
-		usual := d.UsualRoom(api.GuestSize{CPUs: s.CPUs, Memory: s.Memory})
+		usual := d.UsualRoom(api.GuestSize{CPUs: s.CPUs, Memory: s.Memory}, d.Domain.OS.Type.Machine)
 		edit.MaxCPUs = cmp.Or(edit.MaxCPUs, usual.CPUs)
 		edit.MaxMemory = cmp.Or(edit.MaxMemory, usual.Memory)
 	}

@@ -23,13 +23,15 @@ func TestUsualRoomCostsAtMostTwoPercent(t *testing.T) {
 		{CPUs: 1, Memory: 512 << 20}:   {},
 		{CPUs: 1, Memory: 1 << 30}:     {CPUs: 8},
 		{CPUs: 8, Memory: 1 << 30}:     {},
-		{CPUs: 2, Memory: 3 << 30}:     {CPUs: 8},
+		{CPUs: 2, Memory: 2 << 30}:     {CPUs: 8},
+		{CPUs: 2, Memory: 3 << 30}:     {CPUs: 8, Memory: 24 << 30},
 		{CPUs: 4, Memory: 4 << 30}:     {CPUs: 16, Memory: 32 << 30},
 		{CPUs: 64, Memory: 32 << 30}:   {CPUs: 128, Memory: 96 << 30},
 		{CPUs: 200, Memory: 300 << 30}: {},
 	} {
-		assert.Equal(t, want, twoHosts().UsualRoom(size), "%+v", size)
+		assert.Equal(t, want, twoHosts().UsualRoom(size, "pc-q35-7.2"), "%+v", size)
 	}
+	assert.Zero(t, twoHosts().UsualRoom(api.GuestSize{CPUs: 2, Memory: 3 << 30}, "pc-i440fx-7.2").Memory)
 }
 
 func TestCheckRoomNamesTheLargestValue(t *testing.T) {
