@@ -17,6 +17,8 @@ func TestRegressionGrowth(t *testing.T) {
 	run(t,
 		scenario{"plugged", imageScenario(pluggedHardware), true},
 		scenario{"limits", imageScenario(limitsOfGrowth), true},
+		scenario{"default_room", imageScenario(defaultRoom), true},
+		scenario{"host_dies", imageScenario(hostDiesBeforePlugging), true},
 	)
 }
 
@@ -92,6 +94,34 @@ func limitsOfGrowth(e *env) {
 	e.step(e.a, setGrown+"--max-memory 256G && virtlvm guest reboot "+imageGuest+" --force")
 	e.assertPlugged(e.a, 1, 128, 0)
 	e.assertNothingPending(e.a, imageGuest)
+}
+
+// defaultRoom uses up the room of a guest with default options, which has some only for CPUs.
+func defaultRoom(e *env) {
+	e.must(e.a, fmt.Sprintf("truncate -s 16M %s/disk.raw && virtlvm guest create %s --image %[1]s/disk.raw --vg vg_san --network none && "+
+		"virtlvm guest start %[2]s --on %s", imageDir, imageGuest, e.a.Name))
+	assert.NotContains(e, e.step(e.a, setGrown+"--cpus 8 2>&1"), "pending")
+	e.step(e.a, "virtlvm guest reboot "+imageGuest+" --force && virtlvm guest migrate "+imageGuest+" --to-host "+e.b.Name)
+	e.step(e.b, "virsh managedsave "+imageGuest+" && virtlvm guest start "+imageGuest)
+	e.assertPlugged(e.b, 8, 1024, 0)
+	e.assertNothingPending(e.a, imageGuest)
+
+	e.step(e.a, setGrown+"--cpus 2 && virtlvm guest reboot "+imageGuest+" --force")
+	assert.NotContains(e, e.step(e.a, setGrown+"--cpus 3 2>&1"), "pending")
+	e.assertPlugged(e.b, 3, 1024, 0)
+}
+
+// hostDiesBeforePlugging suspends QEMU, so that the command cannot get beyond the change of the definition.
+func hostDiesBeforePlugging(e *env) {
+	e.startWithRoom()
+	e.must(e.a, "kill -STOP $(cat /run/libvirt/qemu/"+imageGuest+".pid) && "+setGrown+"--cpus 2 --memory 192M --detach")
+	e.await(e.b, "virsh dominfo "+imageGuest+" | grep 'Max memory: *196608 KiB'")
+	require.NoError(e, e.a.Kill())
+	defer e.rejoin(e.a)
+
+	e.until(e.b, "virtlvm guest start "+imageGuest+" --on "+e.b.Name)
+	e.assertPlugged(e.b, 2, 192, 0)
+	e.assertNothingPending(e.b, imageGuest)
 }
 
 // growthLasts lets Linux boot twice. The revert and the restore each have to undo a reduction.

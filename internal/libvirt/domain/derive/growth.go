@@ -119,8 +119,7 @@ func Plugged(live []byte) (api.GuestSize, error) {
 		return api.GuestSize{}, err
 	}
 	root := domainOf(doc)
-	hasAddedCPUs := root.FindElement("vcpus/vcpu[@enabled='yes'][@hotpluggable='yes']") != nil
-	if !hasAddedCPUs && !slices.ContainsFunc(modulesOf(root), isDIMM) {
+	if !hasAddedCPUs(root) && !slices.ContainsFunc(modulesOf(root), isDIMM) {
 		return api.GuestSize{}, nil
 	}
 	size := sizeOf(root)

@@ -54,8 +54,28 @@ func roomOf(root *etree.Element) (room api.GuestSize) {
 
 func growsMemory(root *etree.Element) bool { return root.SelectElement("maxMemory") != nil }
 
-// growsCPUs also goes by the memory, because libvirt leaves no trace of room for CPUs that a guest has used up.
-func growsCPUs(root *etree.Element) bool { return roomOf(root).CPUs > 0 || growsMemory(root) }
+// growsCPUs also holds for a guest that has used up its room for CPUs. It then has room for memory, or the mark of markUsedRoom.
+func growsCPUs(root *etree.Element) bool {
+	return roomOf(root).CPUs > 0 || growsMemory(root) || hasAddedCPUs(root)
+}
+
+func hasAddedCPUs(root *etree.Element) bool {
+	return root.FindElement("vcpus/vcpu[@enabled='yes'][@hotpluggable='yes']") != nil
+}
+
+// markUsedRoom declares the last CPU as an added one, because libvirt drops a current number that equals the maximum.
+func markUsedRoom(root *etree.Element, count int) {
+	list := child(root, "vcpus")
+	for id := range count {
+		vcpu := list.CreateElement("vcpu")
+		vcpu.CreateAttr("id", strconv.Itoa(id))
+		vcpu.CreateAttr("enabled", "yes")
+		vcpu.CreateAttr("hotpluggable", "no")
+		if id == count-1 {
+			vcpu.CreateAttr("hotpluggable", "yes")
+		}
+	}
+}
 
 // RenewRoom raises those maxima to the ones in usual that the edit would exceed. A guest that was not meant to grow gets no room.
 func (e *Edit) RenewRoom(definition []byte, usual api.GuestSize) error {
@@ -79,8 +99,9 @@ func (e *Edit) setCPUs(root *etree.Element) error {
 	now := sizeOf(root).CPUs
 	limitNow := limitsOf(root).CPUs
 	count := cmp.Or(e.CPUs, now)
+	grows := growsCPUs(root)
 	limit := count
-	if growsCPUs(root) {
+	if grows {
 		limit = max(count, limitNow)
 	}
 	limit = cmp.Or(e.MaxCPUs, limit)
@@ -92,7 +113,7 @@ func (e *Edit) setCPUs(root *etree.Element) error {
 	}
 
 	if limit != limitNow {
-		if err := limitCPUs(root, limit, limit > count || growsCPUs(root)); err != nil {
+		if err := limitCPUs(root, limit, limit > count || grows); err != nil {
 			return err
 		}
 	}
@@ -102,6 +123,10 @@ func (e *Edit) setCPUs(root *etree.Element) error {
 	vcpu.RemoveAttr("current")
 	if count < limit {
 		vcpu.CreateAttr("current", strconv.Itoa(count))
+	}
+	keepsRoom := grows && e.MaxCPUs == 0
+	if keepsRoom && !growsCPUs(root) {
+		markUsedRoom(root, count)
 	}
 	return nil
 }

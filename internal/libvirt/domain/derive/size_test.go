@@ -58,6 +58,15 @@ func TestRoomInADefinition(t *testing.T) {
 			[]string{`<vcpu current="2">4<`, `>1048576</maxMemory>`},
 			nil,
 		},
+		"used room for CPUs alone returns": {
+			withoutRoom, []Edit{{MaxCPUs: 4}, {CPUs: 4}, {CPUs: 2}}, []string{`<vcpu current="2">4<`, `sockets="4"`}, []string{"<vcpus>"},
+		},
+		"a guest that has outgrown it keeps its sockets": {
+			withoutRoom,
+			[]Edit{{MaxCPUs: 2}, {CPUs: 2}, {CPUs: 4}},
+			[]string{`sockets="4" cores="1"`, `id="3" enabled="yes" hotpluggable="yes"`},
+			nil,
+		},
 		"outgrown room": {withoutRoom, []Edit{room, {CPUs: 6, Memory: 2 << 30}}, []string{`<vcpu>6<`, `cpus="0-5"`, `>2098176</maxMemory>`}, nil},
 		"removed room":  {withoutRoom, []Edit{room, {MaxCPUs: 1, MaxMemory: 256 << 20}}, []string{`<vcpu>1<`}, []string{"maxMemory"}},
 		"no room unasked": {
