@@ -23,6 +23,7 @@ func TestLimitsApplyAtOnceAndLast(t *testing.T) {
 	suite.Ordinary(t)
 	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
 		s.AddGuest(1)
+		s.Must(api.KindGuestRegister, rig.VM1Args)
 		s.Must(api.KindGuestSet, api.GuestSetArgs{Guest: "vm1", Network: "default"})
 		s.Must(api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-a"})
 		require.Empty(t, s.BackUp().Error)

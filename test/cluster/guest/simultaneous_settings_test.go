@@ -164,11 +164,10 @@ func TestAttachmentsOfTwoHostsGetDifferentTargets(t *testing.T) {
 		createThin(s, "vg_san/slow")
 		createThin(s, "vg_san/fast")
 
-		verdict := overtake(s, api.KindGuestAttach,
-			api.AttachArgs{Guest: "vm1", Volume: "vg_san/slow"}, api.AttachArgs{Guest: "vm1", Volume: "vg_san/fast"})
-		require.Equal(t, command.Done, verdict.Outcome, verdict.Reason)
-		assert.Contains(t, verdict.Reason, "vg_san/slow as disk vdc")
-		assert.Contains(t, string(verdict.Answer), `"vdc"`)
+		slow := s.MustAsk(s.A, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/slow"})
+		s.SucceedsOn(s.B, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/fast"})
+		assert.Contains(t, slow.EndsAs(command.Done), "vg_san/slow as disk vdc")
+		assert.Contains(t, string(slow.Result), `"vdc"`)
 		assert.Len(t, editedOn(s, s.B).dom.Disks, 3)
 	})
 }
