@@ -28,7 +28,7 @@ func (v *Virt) editLimits(l *libvirt.Libvirt, dom libvirt.Domain, change api.Lim
 	return failed
 }
 
-// setDiskLimit replaces all limits of the hard disks, also one that is left from a block job.
+// setDiskLimit replaces all limits of the hard disks. A disk that is slowed down for a block job stays so, or the job might never end.
 func (v *Virt) setDiskLimit(l *libvirt.Libvirt, dom libvirt.Domain, limit api.DiskLimit) error {
 	defer v.lockLimits(dom)()
 	live, err := l.DomainGetXMLDesc(dom, 0)
@@ -46,14 +46,37 @@ func (v *Virt) setDiskLimit(l *libvirt.Libvirt, dom libvirt.Domain, limit api.Di
 		wanted.group = derive.DiskLimitGroup
 		element = append(element, derive.DiskLimitXML(limit))
 	}
-	for _, target := range targets {
-		if err := l.DomainSetBlockIOTune(dom, target, wanted.parameters(), affectLive); err != nil {
-			return fmt.Errorf("disk %s: %w", target, err)
-		}
+	if err := replaceDiskLimits(l, dom, targets, wanted); err != nil {
+		return err
 	}
 	prefix := libvirt.OptString{derive.DiskLimitPrefix}
 	namespace := libvirt.OptString{derive.DiskLimitNamespace}
 	return l.DomainSetMetadata(dom, int32(libvirt.DomainMetadataElement), element, prefix, namespace, libvirt.DomainAffectLive)
+}
+
+// replaceDiskLimits gives all disks the budget first, because a write limit is derived from it.
+func replaceDiskLimits(l *libvirt.Libvirt, dom libvirt.Domain, targets []string, budget ioLimit) error {
+	var paced []diskLimit
+	for _, target := range targets {
+		before, _, err := limitOf(l, dom, target)
+		if err != nil {
+			return fmt.Errorf("disk %s: %w", target, err)
+		}
+		if before.isPaced() {
+			paced = append(paced, before)
+		}
+		if err := l.DomainSetBlockIOTune(dom, target, budget.parameters(), affectLive); err != nil {
+			return fmt.Errorf("disk %s: %w", target, err)
+		}
+	}
+
+	for _, disk := range paced {
+		bytes, requests := disk.writeRates()
+		if err := limitWrites(l, dom, disk.target, "", bytes, requests); err != nil {
+			return fmt.Errorf("disk %s: %w", disk.target, err)
+		}
+	}
+	return nil
 }
 
 // editBandwidth gives a present interface its limit ahead of the update of its element, which misses two cases: libvirt 9.0 leaves a

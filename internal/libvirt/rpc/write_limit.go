@@ -31,30 +31,35 @@ func (v *Virt) LimitWrites(ctx context.Context, uuid, target string, bytes, requ
 func (v *Virt) LimitMigratingWrites(ctx context.Context, uuid, target, device string, bytes, requests int64) error {
 	return tell(ctx, v, "limit the writes to disk "+target, uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		defer v.lockLimits(dom)()
-		disk, isFiltered, err := limitOf(l, dom, target)
-		if err != nil {
-			return err
-		}
-		others, err := otherMembers(l, dom, disk)
-		if err != nil {
-			return err
-		}
-
-		for _, change := range withWriteLimit(disk, others, bytes, requests) {
-			switch {
-			case device == "" && !isFiltered:
-				err = l.DomainSetBlockIOTune(dom, change.target, change.parameters(), affectLive)
-			case device != "" && change.target == target:
-				err = monitorCommand(l, dom, "block_set_io_throttle", change.monitorArguments(device))
-			default:
-				err = throttle(l, dom, change)
-			}
-			if err != nil {
-				return err
-			}
-		}
-		return nil
+		return limitWrites(l, dom, target, device, bytes, requests)
 	})
+}
+
+// limitWrites does the work of LimitMigratingWrites. The caller holds lockLimits.
+func limitWrites(l *libvirt.Libvirt, dom libvirt.Domain, target, device string, bytes, requests int64) error {
+	disk, isFiltered, err := limitOf(l, dom, target)
+	if err != nil {
+		return err
+	}
+	others, err := otherMembers(l, dom, disk)
+	if err != nil {
+		return err
+	}
+
+	for _, change := range withWriteLimit(disk, others, bytes, requests) {
+		switch {
+		case device == "" && !isFiltered:
+			err = l.DomainSetBlockIOTune(dom, change.target, change.parameters(), affectLive)
+		case device != "" && change.target == target:
+			err = monitorCommand(l, dom, "block_set_io_throttle", change.monitorArguments(device))
+		default:
+			err = throttle(l, dom, change)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // lockLimits admits one change of a guest's disk limits at a time, because each derives them from the present ones.

@@ -68,3 +68,13 @@ func TestWriteLimitsStayWithinTheBudgetOfAGroup(t *testing.T) {
 	}
 	assert.Equal(t, map[string]ioLimit{"vda": budget, "vdb": budget, "vdc": budget}, disks)
 }
+
+func TestWriteLimitCarriesOverToAnotherBudget(t *testing.T) {
+	before := withWriteLimit(diskLimit{"vda", ioLimit{"virtlvm", map[string]int64{"total_iops_sec": 50}}}, nil, 9000, 70)[0]
+	bytes, requests := before.writeRates()
+
+	raised := diskLimit{"vda", ioLimit{"virtlvm", map[string]int64{"total_iops_sec": 500}}}
+	after := withWriteLimit(raised, nil, bytes, requests)[0]
+	assert.Equal(t, map[string]int64{"read_iops_sec": 450, "write_iops_sec": 50, "read_bytes_sec": 0, "write_bytes_sec": 9000}, after.values)
+	assert.Equal(t, []diskLimit{raised}, withWriteLimit(after, nil, 0, 0))
+}

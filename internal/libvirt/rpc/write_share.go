@@ -58,6 +58,13 @@ func (t ioLimit) monitorArguments(device string) map[string]any {
 // isPaced reports whether LimitWrites has limited the disk.
 func (t ioLimit) isPaced() bool { return strings.HasPrefix(t.group, WriteLimitGroup) }
 
+// writeRates returns the most that a disk may write per second. 0 is unlimited.
+func (t ioLimit) writeRates() (bytes, requests int64) {
+	bytes = cmp.Or(t.values["write_bytes_sec"], t.values["total_bytes_sec"])
+	requests = cmp.Or(t.values["write_iops_sec"], t.values["total_iops_sec"])
+	return bytes, requests
+}
+
 // own returns the settings that the administrator has given the disk, without zeros.
 func (t ioLimit) own() ioLimit {
 	own := ioLimit{group: t.group, values: map[string]int64{}}

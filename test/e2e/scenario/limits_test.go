@@ -27,6 +27,7 @@ func TestRegressionLimits(t *testing.T) {
 	defer withoutSecond(t)
 	run(t,
 		scenario{"disk_limit", withSubject(diskLimitLasts), true},
+		scenario{"limit_during_copy", withSubject(limitDuringACopy), true},
 		scenario{"media", withSubject(mediaOfARunningGuest), true},
 		scenario{"pause", withSubject(pauseAndResume), true},
 	)
@@ -133,6 +134,43 @@ func diskLimitLasts(s *subject) {
 	assert.Contains(s, s.must(s.b, "virtlvm guest show case-copy"), "40iops,100M instead of 30iops,100M")
 	s.do(s.b, "virtlvm guest set case-copy --disk-limit none")
 	assert.NotContains(s, s.must(s.a, "virsh dumpxml case-copy; virsh dumpxml --inactive case-copy"), "iops")
+}
+
+// limitDuringACopy changes the limit beside a slow backup, and then beside a move whose disk is slowed down.
+func limitDuringACopy(s *subject) {
+	const (
+		fill = `virsh qemu-monitor-command case --hmp 'qemu-io -d /machine/peripheral/virtio-disk0/virtio-backend "write -q -P 7 1M 15M"'`
+		// No guest of this size outruns a mirror, so this is what the daemon would set.
+		slowDown = "virsh blkdeviotune case vda --live --total-iops-sec 0 --write-bytes-sec 1048576 --write-iops-sec 16 " +
+			"--group-name 'virtlvm-limit-1?disk=vda'"
+		rates = "virsh blkdeviotune case vda --live"
+	)
+	require.NoError(s, s.c.MakeSecond(s.ctx))
+	s.createFrom("case", cluster.BootSector(), "--network none")
+	s.do(s.a, "virtlvm guest start case --on kvm-a && "+fill)
+	during := func(command string, steps func()) {
+		s.must(s.a, "systemd-run -q --collect --unit case-copy virtlvm "+command+" --bandwidth 1M")
+		s.succeeds(s.a, "grep -q '<blockjob ' /run/libvirt/qemu/case.xml")
+		steps()
+		s.succeeds(s.a, "! systemctl -q is-active case-copy")
+	}
+	hasLimit := func(iops int) {
+		s.succeeds(s.a, fmt.Sprintf("%s | grep -x 'total_iops_sec *: %d'", rates, iops))
+		assert.Contains(s, s.must(s.b, "virsh dumpxml --inactive case"), fmt.Sprintf("<total_iops_sec>%d<", iops))
+		assert.NotContains(s, s.must(s.b, "virtlvm guest show case"), "pending")
+	}
+
+	during("backup create case --to-dir "+imageDir+"/to", func() { s.do(s.b, "virtlvm guest set case --disk-limit 300iops") })
+	hasLimit(300)
+
+	during("guest move case --to-vg vg_two", func() {
+		out := s.must(s.a, slowDown+" && virtlvm guest set case --disk-limit 100iops && "+rates+" && virsh blockjob case vda --raw")
+		if strings.Contains(out, "type=") { // on a slow machine, the move may have ended
+			assert.Regexp(s, `read_iops_sec *: 84\nwrite_iops_sec *: 16\n`, out)
+		}
+	})
+	hasLimit(100)
+	assert.Contains(s, s.must(s.b, "virsh domblklist --inactive case"), "/dev/vg_two/")
 }
 
 func mediaOfARunningGuest(s *subject) {

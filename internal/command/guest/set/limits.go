@@ -1,7 +1,12 @@
 package set
 
 import (
+	"context"
+	"slices"
+
 	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/platform"
 )
@@ -33,4 +38,13 @@ func (k guestSet) defaultCPUWeight() *int {
 		return nil
 	}
 	return new(derive.DefaultCPUWeight)
+}
+
+// isCopiedWhileRunning reports whether a command such as a backup or move works on the running guest. That can take hours, during
+// which a limit is needed most. Both can go on, because each derives its change of the definition in the guest's turn.
+func (k guestSet) isCopiedWhileRunning(ctx context.Context, plan setPlan) bool {
+	if plan.Live == nil || k.Commands() == nil {
+		return false
+	}
+	return slices.ContainsFunc(k.Commands().Executing(ctx), func(c command.Command) bool { return deps.CopiesDisksOf(c, plan.UUID) })
 }

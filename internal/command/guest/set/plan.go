@@ -39,7 +39,7 @@ func (k guestSet) Plan(ctx context.Context, arguments api.GuestSetArgs) (command
 	if err := k.planSettings(ctx, &plan, guest, args); err != nil {
 		return command.Plan{}, refusal(args.Guest, err)
 	}
-	return command.Plan{Targets: targetsOf(plan, args), Guests: rowsOf(plan), Record: plan}, nil
+	return command.Plan{Targets: k.targetsOf(ctx, plan, args), Guests: rowsOf(plan), Record: plan}, nil
 }
 
 func (k guestSet) planSettings(ctx context.Context, plan *setPlan, guest lookup.Guest, args request) error {
@@ -71,8 +71,11 @@ func (k guestSet) planRules(ctx context.Context, plan *setPlan, change api.RuleC
 	return nil
 }
 
-func targetsOf(plan setPlan, args request) []command.Target {
+func (k guestSet) targetsOf(ctx context.Context, plan setPlan, args request) []command.Target {
 	guest := deps.GuestTarget(plan.UUID, plan.Guest)
+	if args.changesOnlyLimits() && k.isCopiedWhileRunning(ctx, plan) {
+		guest = deps.GuestTarget("limits of "+plan.UUID, plan.Guest)
+	}
 	guest.Queued = !args.changesSeed() // whether the seed is a target depends on the commands ahead
 	if plan.Seed == nil {
 		return []command.Target{guest}

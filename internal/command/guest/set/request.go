@@ -1,10 +1,25 @@
 package set
 
-import "virtlvm/internal/api"
+import (
+	"reflect"
+	"strings"
+
+	"virtlvm/internal/api"
+)
 
 // request is the arguments of the command. Its methods classify them, from the narrowest class to the widest. A list counts even
 // if it is empty, as that of a client which has found no difference.
 type request api.GuestSetArgs
+
+// changesOnlyLimits also holds for the other options of the interface that gets a limit.
+func (r request) changesOnlyLimits() bool {
+	limits := request{Guest: r.Guest, LimitChange: r.LimitChange}
+	if strings.Contains(r.Network, "limit=") {
+		limits.Network = r.Network
+		limits.Interface = r.Interface
+	}
+	return reflect.DeepEqual(r, limits)
+}
 
 func (r request) changesInterfaces() bool {
 	changesOne := r.Network != "" || r.Interface != ""
