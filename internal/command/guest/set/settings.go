@@ -71,6 +71,11 @@ func (k guestSet) localSettings(ctx context.Context, _ string, query api.GuestQu
 	if err != nil {
 		return settings, err
 	}
+	liveOnly, err := derive.LiveOnlyDiskLimits(live.XML, xml)
+	if err != nil {
+		return settings, err
+	}
+	settings.OtherLimits = append(settings.OtherLimits, liveOnly...)
 	err = k.addOnline(ctx, &settings, query.UUID, live.XML)
 	return settings, err
 }

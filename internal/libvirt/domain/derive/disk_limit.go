@@ -282,10 +282,30 @@ func keepDiskLimit(root, present *etree.Element) {
 }
 
 // otherDiskLimits describes the disks that do not have exactly the totals of the guest.
-func otherDiskLimits(root *etree.Element) (all []string) {
+func otherDiskLimits(root *etree.Element) []string {
+	return describeOtherDisks(root, root.FindElements("devices/disk"))
+}
+
+// LiveOnlyDiskLimits is GuestSettings.OtherLimits for the disks that a running guest has besides those of its definition.
+func LiveOnlyDiskLimits(status, definition []byte) ([]string, error) {
+	live, err := read(status)
+	if err != nil {
+		return nil, err
+	}
+	defined, err := read(definition)
+	if err != nil {
+		return nil, err
+	}
+
+	root := domainOf(live)
+	isDefined := func(disk *etree.Element) bool { return findDevice(defined.Root(), "disk", targetOf(disk)) != nil }
+	return describeOtherDisks(root, slices.DeleteFunc(root.FindElements("devices/disk"), isDefined)), nil
+}
+
+func describeOtherDisks(root *etree.Element, disks []*etree.Element) (all []string) {
 	tunes := ownTunes(root)
 	usual := guestTune(root).totals().String()
-	for _, disk := range root.FindElements("devices/disk") {
+	for _, disk := range disks {
 		if !isHardDisk(disk) {
 			continue
 		}

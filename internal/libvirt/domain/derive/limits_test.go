@@ -110,3 +110,12 @@ func TestAnEarlierDefinitionGetsThePresentLimits(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, plain, doc)
 }
+
+func TestALiveOnlyDiskOutsideTheLimitIsNamed(t *testing.T) {
+	const limit = "<iotune><group_name>virtlvm</group_name><total_iops_sec>200</total_iops_sec></iotune>"
+	live := guestWithDrives(driveXML("vda", limit), driveXML("vdb", ""), driveXML("vdc", limit), driveXML("vdd", ""))
+	defined := guestWithDrives(driveXML("vda", limit), driveXML("vdb", ""))
+	named, err := LiveOnlyDiskLimits([]byte("<domstatus>"+string(live)+"</domstatus>"), defined)
+	require.NoError(t, err)
+	assert.Equal(t, []string{"disk vdd: none"}, named)
+}
