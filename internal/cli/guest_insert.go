@@ -20,7 +20,8 @@ func mediumFile(c *cli.Context, text string) (string, error) {
 	isPath := strings.HasPrefix(text, "./") || strings.HasPrefix(text, "../") || (filepath.IsAbs(text) && !strings.HasPrefix(text, "/dev/"))
 	info, missing := os.Stat(text)
 	isDevice := missing == nil && info.Mode()&os.ModeDevice != 0 // a link to a volume
-	if isPath && !isDevice {
+	isBareName := hasSuffix && !strings.ContainsAny(text, "/:")  // no volume is written like that
+	if (isPath || isBareName) && !isDevice {
 		return absoluteFile(c, text)
 	}
 	if missing != nil || !info.Mode().IsRegular() {
