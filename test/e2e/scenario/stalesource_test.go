@@ -28,6 +28,8 @@ func staleSource(e *env) {
 	guest, v := e.running()
 	e.loseFinish(guest, "$virsh $ssh")
 	fenced(guest, v)
+	e.must(e.a, "! virtlvm guest resume "+guest+" --host "+e.a.Name)
+	fenced(guest, v)
 	r, err := e.a.Virsh(e.ctx, "resume", guest)
 	require.NoError(e, err)
 	e.Logf("virsh resume of the stale domain: exit %d %s", r.Exit, r.Output())
