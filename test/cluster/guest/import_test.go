@@ -74,6 +74,9 @@ func devicesOf(t *testing.T, definition string) string {
 	require.NoError(t, dom.Unmarshal(definition))
 	parts := []string{dom.OS.Type.Machine}
 	for _, d := range dom.Devices.Disks {
+		if d.Device == "cdrom" {
+			continue
+		}
 		bus := d.Target.Bus
 		if bus == "scsi" {
 			at := d.Address.Drive
@@ -105,6 +108,7 @@ func TestGuestImportOVA(t *testing.T) {
 	doc := r.DefinitionOf(r.B, "shop")
 	assert.Equal(t, "pc-i440fx-10.0 sda=vmpvscsi0:0,1 sdb=vmpvscsi0:1,2 vmxnet3@default", devicesOf(t, doc))
 	assert.Regexp(t, `(?s)>64</memory>.*>4</vcpu>.*sockets=.2. cores=.2.*`+rig.ImportedMAC, doc)
+	assert.Regexp(t, `dev=.hdz.`, doc, "an empty CD drive")
 	require.NoError(t, r.B.Virt.Start(ctx, "shop"))
 
 	a.Name = "second"

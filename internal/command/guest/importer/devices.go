@@ -38,6 +38,7 @@ var optionalNICs = []string{"vmxnet3", "pcnet"}
 const (
 	fallbackNIC = "e1000"
 	ideDrives   = 4
+	sataPorts   = 6
 	scsiTargets = 7 // per controller; all models and SeaBIOS support that many
 )
 
@@ -168,6 +169,17 @@ func (h *hardware) disksNamed(prefix string) (n int) {
 		}
 	}
 	return n
+}
+
+// addSpareDrive adds an empty CD drive, unless a disk may need its port. libvirt derives the port of a disk from its target.
+func (h *hardware) addSpareDrive() {
+	isPortFree := h.disksNamed("sd") < sataPorts
+	if platform.Family(h.Domain.OS.Type.Machine) == platform.I440FX {
+		isPortFree = h.disksNamed("hd") < ideDrives
+	}
+	if isPortFree {
+		h.AddSpareDrive()
+	}
 }
 
 // nextTarget returns an unused target, such as sda or vdab.

@@ -118,6 +118,7 @@ func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*provisi
 		}
 		hw.attach(provision.Disk{Target: target, Plan: p, Packed: from.Packed}, model, i)
 	}
+	hw.addSpareDrive()
 	hw.noteChipset()
 	if a.Convert {
 		d.Import.Conversion.Domain, err = conversionDomain(d.Disks, g)
