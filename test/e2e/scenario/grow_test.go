@@ -124,13 +124,23 @@ func hostDiesBeforePlugging(e *env) {
 	e.assertNothingPending(e.b, imageGuest)
 }
 
+// showHypervisor lets Linux recognize a hypervisor, as it does with KVM, because it ignores the room for CPUs otherwise
+// (acpi_is_processor_usable). The only one that an emulated guest can appear to have is VMware's, whose port QEMU provides.
+func (e *env) showHypervisor(guest string) {
+	const serial = `<sysinfo type="smbios"><system><entry name="serial">VMware-0</entry></system></sysinfo>`
+	e.must(e.a, "virsh dumpxml --inactive "+guest+` | sed -e 's|</cpu>|<feature policy="disable" name="hypervisor"/>&|' `+
+		`-e 's|</os>|<smbios mode="sysinfo"/>&`+serial+`|' | virsh define /dev/stdin`)
+}
+
 // growthLasts lets Linux boot twice. The revert and the restore each have to undo a reduction.
 func growthLasts(e *env) {
 	const name, backups = "grown", "/srv/grown-backups"
 	const reduce = "virtlvm guest set " + name + " --cpus 1 --memory 512M"
 	defer e.removeLinux(name)
 	e.step(e.a, "virtlvm guest create "+name+" --image "+e.cloudFile(e.a, "debian.qcow2")+" --vg "+cluster.VG+
-		" --memory 512M --max-cpus 4 --max-memory 2G --ha --ssh-key "+linuxKey+" && virtlvm guest start "+name+" --on "+e.a.Name)
+		" --memory 512M --max-cpus 4 --max-memory 2G --ha --ssh-key "+linuxKey)
+	e.showHypervisor(name)
+	e.step(e.a, "virtlvm guest start "+name+" --on "+e.a.Name)
 	g := e.linux(name).ready()
 	assert.Contains(e, g.must("cat /etc/udev/rules.d/80-virtlvm-hotplug.rules"), `SUBSYSTEM=="cpu"`)
 	assertGrown := func() {
