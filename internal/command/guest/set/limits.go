@@ -40,11 +40,22 @@ func (k guestSet) defaultCPUWeight() *int {
 	return new(derive.DefaultCPUWeight)
 }
 
-// isCopiedWhileRunning reports whether a command such as a backup or move works on the running guest. That can take hours, during
+// limitsCopiedGuest reports whether a plan only limits a guest whose disks another command is copying. That can take hours, during
 // which a limit is needed most. Both can go on, because each derives its change of the definition in the guest's turn.
-func (k guestSet) isCopiedWhileRunning(ctx context.Context, plan setPlan) bool {
-	if plan.Live == nil || k.Commands() == nil {
+func (k guestSet) limitsCopiedGuest(ctx context.Context, plan setPlan) bool {
+	if !plan.OnlyLimits || k.Commands() == nil {
 		return false
 	}
 	return slices.ContainsFunc(k.Commands().Executing(ctx), func(c command.Command) bool { return deps.CopiesDisksOf(c, plan.UUID) })
+}
+
+// checkJobs refuses a guest that libvirt is working on, unless the plan can go on beside that job.
+func (k guestSet) checkJobs(ctx context.Context, plan setPlan) error {
+	live, err := k.Local().Running(plan.Guest)
+	isActive := live.State == deps.StateRunning || live.State == deps.StatePaused
+	hasOnlyBlockJobs := api.KindOf(err) == api.KindInUse && isActive && slices.Contains([]string{"", "none", "backup"}, live.Job.Async)
+	if hasOnlyBlockJobs && k.limitsCopiedGuest(ctx, plan) {
+		return nil
+	}
+	return err
 }

@@ -73,7 +73,7 @@ func (k guestSet) planRules(ctx context.Context, plan *setPlan, change api.RuleC
 
 func (k guestSet) targetsOf(ctx context.Context, plan setPlan, args request) []command.Target {
 	guest := deps.GuestTarget(plan.UUID, plan.Guest)
-	if args.changesOnlyLimits() && k.isCopiedWhileRunning(ctx, plan) {
+	if plan.Live != nil && k.limitsCopiedGuest(ctx, plan) {
 		guest = deps.GuestTarget("limits of "+plan.UUID, plan.Guest)
 	}
 	guest.Queued = !args.changesSeed() // whether the seed is a target depends on the commands ahead
@@ -95,14 +95,14 @@ func rowsOf(plan setPlan) []api.PlannedGuest {
 }
 
 // editable returns this host's definition of a guest, if it is the current one and can change now.
-func (k guestSet) editable(guest lookup.Guest, allowsSaved bool) (definition.Current, error) {
+func (k guestSet) editable(ctx context.Context, guest lookup.Guest, plan setPlan) (definition.Current, error) {
 	if err := guest.CheckCurrent(); err != nil {
 		return definition.Current{}, err
 	}
-	if err := guest.CheckNotSaved(); err != nil && !allowsSaved {
+	if err := guest.CheckNotSaved(); err != nil && !plan.OnlyTags {
 		return definition.Current{}, err
 	}
-	if _, err := k.Local().Running(guest.Name); err != nil && guest.Running() {
+	if err := k.checkJobs(ctx, plan); err != nil && guest.Running() {
 		return definition.Current{}, err
 	}
 
@@ -126,7 +126,8 @@ func (k guestSet) planEdit(ctx context.Context, plan *setPlan, guest lookup.Gues
 		return err
 	}
 	plan.OnlyTags = !args.conflictsWithSavedImage()
-	now, err := k.editable(guest, plan.OnlyTags)
+	plan.OnlyLimits = args.changesOnlyLimits()
+	now, err := k.editable(ctx, guest, *plan)
 	if err != nil {
 		return err
 	}

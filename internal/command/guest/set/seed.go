@@ -28,7 +28,7 @@ type reseedPlan struct {
 
 // planReseed plans nothing if the seed already has the content.
 func (k guestSet) planReseed(ctx context.Context, plan *setPlan, guest lookup.Guest, change api.SeedChange) error {
-	now, err := k.editable(guest, false)
+	now, err := k.editable(ctx, guest, setPlan{Guest: guest.Name, UUID: guest.UUID})
 	if err != nil {
 		return err
 	}

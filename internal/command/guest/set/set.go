@@ -67,6 +67,8 @@ type setPlan struct {
 	Changes  []string    `json:"changes,omitempty"`
 	Seed     *reseedPlan `json:"seed,omitempty"`
 	Rules    *rules.Plan `json:"rules,omitempty"`
+	// OnlyLimits is set if Edit is harmless during a copy of the disks.
+	OnlyLimits bool `json:"only_limits,omitempty"`
 	// Provisional is set until step 2. The command has changed nothing until then.
 	Provisional bool `json:"provisional,omitempty"`
 
@@ -210,7 +212,7 @@ func (k guestSet) checkStillEditable(ctx context.Context, plan setPlan) error {
 	if err != nil {
 		return err
 	}
-	_, err = k.editable(guest, plan.OnlyTags)
+	_, err = k.editable(ctx, guest, plan)
 	return err
 }
 
