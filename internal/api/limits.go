@@ -13,8 +13,10 @@ const (
 	MaxNetworkLimit int64 = 511 << 30
 	// MinRate is the lowest limit in bytes per second, and the unit of a network limit.
 	MinRate int64 = 1 << 10
-	// MinCPUWeight is that of cgroup v1, which libvirt 9.0 also demands with v2. MaxCPUWeight is that of v2.
-	MinCPUWeight, MaxCPUWeight = 2, 10_000
+	// MinCPUWeight is that of cgroup v1, which libvirt 9.0 also demands with v2.
+	MinCPUWeight = 2
+	// MaxCPUWeight is that of cgroup v2.
+	MaxCPUWeight = 10_000
 )
 
 // NoLimit is the text with which a user removes a limit.

@@ -45,8 +45,8 @@ type DiskCounters struct {
 // RequestCounters count the requests of one direction.
 type RequestCounters struct {
 	Requests int64 `json:"requests"` // completed requests
-	Bytes    int64 `json:"bytes"` // the bytes that they have transferred
-	Time     int64 `json:"time"` // microseconds that they have taken, including the wait for a limit
+	Bytes    int64 `json:"bytes"`    // the bytes that they have transferred
+	Time     int64 `json:"time"`     // microseconds that they have taken, including the wait for a limit
 }
 
 // The resources of a guest that can have limits.

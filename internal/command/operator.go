@@ -164,7 +164,8 @@ func (m *Manager) newEntry(req api.CommandRequest, by string) (journal.Entry, er
 		return journal.Entry{}, api.Errorf(api.KindBadRequest, "timeout must be between 0 and %s", longestTimeout)
 	}
 	if !m.resumed() {
-		return journal.Entry{}, api.NewError(api.KindDatabase, "virtlvmd cannot accept commands until it can read its journal; see 'virtlvm status'")
+		return journal.Entry{}, api.NewError(api.KindDatabase,
+			"virtlvmd cannot accept commands until it can read its journal; see 'virtlvm status'")
 	}
 	executor := req.Executor
 	executor = cmp.Or(executor, m.Host)

@@ -27,7 +27,8 @@ func commitHashes(text string) []string {
 }
 
 func TestCommitHashesAreFound(t *testing.T) {
-	assert.Equal(t, []string{"1a2b3c4", "e2709d5"}, commitHashes(`runs 1a2b3c4 or 0.1.0\-dev\-1070\-ge2709d5, not 1048576, defaced, ed25519 or 8f0e6b0a-0000`))
+	const text = `runs 1a2b3c4 or 0.1.0\-dev\-1070\-ge2709d5, not 1048576, defaced, ed25519 or 8f0e6b0a-0000`
+	assert.Equal(t, []string{"1a2b3c4", "e2709d5"}, commitHashes(text))
 }
 
 func TestPagesNameNoCommits(t *testing.T) {

@@ -65,5 +65,5 @@ func kernelConfig(root string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return os.ReadFile(root + "/boot/config-" + strings.TrimSpace(string(release)))
+	return os.ReadFile(root + "/boot/config-" + strings.TrimSpace(string(release))) //nolint:gosec // the kernel has named its release
 }

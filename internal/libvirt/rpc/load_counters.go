@@ -182,7 +182,7 @@ func addDiskLimits(c *api.LoadCounters, budget domain.DiskBudget) {
 	}
 	add := func(name string, rate uint64, used int64) {
 		key := fmt.Sprintf("%s %s %s", budget.GroupName, strings.Join(budget.Targets, ","), name)
-		addLimit(c, api.LimitedDisk, key, int64(min(rate, math.MaxInt64)), used) //nolint:gosec // it is capped
+		addLimit(c, api.LimitedDisk, key, int64(min(rate, math.MaxInt64)), used)
 	}
 	add("total bytes", budget.TotalBytesSec, read.Bytes+write.Bytes)
 	add("read bytes", budget.ReadBytesSec, read.Bytes)

@@ -65,7 +65,7 @@ func limitWrites(l *libvirt.Libvirt, dom libvirt.Domain, target, device string, 
 // lockLimits admits one change of a guest's disk limits at a time, because each derives them from the present ones.
 func (v *Virt) lockLimits(dom libvirt.Domain) (unlock func()) {
 	stored, _ := v.o.limiting.LoadOrStore(dom.UUID, &sync.Mutex{})
-	mutex := stored.(*sync.Mutex) //nolint:errcheck // it has no other values
+	mutex := stored.(*sync.Mutex)
 	mutex.Lock()
 	return mutex.Unlock
 }

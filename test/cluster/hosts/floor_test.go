@@ -45,6 +45,6 @@ func TestRefusedHostCountsAsSilent(t *testing.T) {
 	r.Rejects(api.KindGuestStart, api.StartArgs{Guest: "vm1"}, refusalOfB)
 	r.Rejects(api.KindGuestStop, api.StopArgs{Guest: "vm1"}, refusalOfB)
 	require.Error(t, r.A.Virt.Start(ctx, "vm1"))
-	assert.False(t, r.A.Engine().Fencing.Unreachable(ctx, "kvm-b"), "it could be declared fenced")
+	assert.False(t, r.A.Engine().Unreachable(ctx, "kvm-b"), "it could be declared fenced")
 	require.NoError(t, r.B.Virt.Destroy(ctx, "vm1"))
 }

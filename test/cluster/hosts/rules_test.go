@@ -59,11 +59,12 @@ func (f ruled) rulesOf(guest string) api.PlacementRules {
 }
 
 // together requires that guests run on one host, and returns it.
-func (f ruled) together(first string, others ...string) string {
+func (f ruled) together(guests ...string) string {
 	f.T.Helper()
+	first := guests[0]
 	on := f.Places()
 	require.NotEmpty(f.T, on[first])
-	for _, guest := range others {
+	for _, guest := range guests {
 		require.Equal(f.T, on[first], on[guest], on)
 	}
 	return on[first]

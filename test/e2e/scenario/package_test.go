@@ -56,10 +56,10 @@ func (e *env) processes(guest string) unchanged {
 	}
 }
 
-// install installs a package on A and returns what it printed.
-func (e *env) install(deb string) string {
+// install installs a package on A.
+func (e *env) install(deb string) {
 	e.Helper()
-	return e.installOn(e.a, deb)
+	e.installOn(e.a, deb)
 }
 
 func (e *env) installOn(h *cluster.Host, deb string) string {

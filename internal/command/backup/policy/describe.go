@@ -95,7 +95,8 @@ func (k runner) Explain(ctx context.Context, d *command.Description, p runPlan) 
 		d.Change(command.GuestObject(p.Guests[uuid].Name, uuid), "backup in "+run.Dir, "", "due now")
 	}
 	if run.Retention != (api.Retention{}) {
-		d.Change(objectOf(run.Name, run.Created), "older backups", "", "pruned as after a scheduled run, keeping "+api.FormatRetention(run.Retention))
+		pruned := "pruned as after a scheduled run, keeping " + api.FormatRetention(run.Retention)
+		d.Change(objectOf(run.Name, run.Created), "older backups", "", pruned)
 	}
 	return nil
 }

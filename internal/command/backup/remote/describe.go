@@ -25,7 +25,8 @@ func (k accepter) Explain(ctx context.Context, d *command.Description, p acceptP
 	}
 	d.Change(remote, "accepted identities", accepted, "the present one is added, if it is new")
 	if p.TakeOver {
-		d.Change(remote, "owner of the chains of this cluster's guests", "the cluster that has uploaded them", "this cluster").Detail = fmt.Sprint("guests: ", len(p.Guests))
+		change := d.Change(remote, "owner of the chains of this cluster's guests", "the cluster that has uploaded them", "this cluster")
+		change.Detail = fmt.Sprint("guests: ", len(p.Guests))
 	}
 	return nil
 }

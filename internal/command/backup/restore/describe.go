@@ -51,7 +51,7 @@ func (k restorer) Explain(ctx context.Context, d *command.Description, p plan) e
 		}
 	}
 	p.describeLeftVolumes(d)
-	p.Settings.describe(d, guest)
+	p.describe(d, guest)
 	if p.Start {
 		d.Change(guest, "started at once", "", "on "+k.Host)
 	}
