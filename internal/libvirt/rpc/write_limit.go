@@ -102,7 +102,8 @@ func deviceOf(l *libvirt.Libvirt, dom libvirt.Domain, target string) (string, er
 
 // LimitedDisks asks QEMU for the targets of the disks that have either kind of limit. This taints the guest.
 func (v *Virt) LimitedDisks(ctx context.Context, uuid string) ([]string, error) {
-	return ask(ctx, v, "read the write limits of the guest", uuid, writeSockets, func(l *libvirt.Libvirt, dom libvirt.Domain) (targets []string, _ error) {
+	const action = "read the write limits of the guest"
+	return ask(ctx, v, action, uuid, writeSockets, func(l *libvirt.Libvirt, dom libvirt.Domain) (targets []string, _ error) {
 		var devices []struct{ Inserted struct{ Group string } }
 		err := monitorQuery(l, dom, "query-block", map[string]any{}, &devices)
 		for _, d := range devices {
