@@ -2,15 +2,13 @@
 // how the simulation kills a daemon, at any call to the outside.
 package lazy
 
-import "sync"
-
 // Value returns a function that calls f until it has returned once, and then repeats its result.
 func Value[T any](f func() T) func() T {
-	var mu sync.Mutex
+	turn := make(chan struct{}, 1) // f may wait, and the simulation cannot advance its clock while a goroutine awaits a mutex
 	var value T
 	return func() T {
-		mu.Lock()
-		defer mu.Unlock()
+		turn <- struct{}{}
+		defer func() { <-turn }()
 		if f != nil {
 			value, f = f(), nil
 		}

@@ -5,7 +5,10 @@ import (
 	"runtime"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -25,4 +28,18 @@ func TestValuesSurvivesGoexit(t *testing.T) {
 		require.Equal(t, 2, n)
 		require.ErrorIs(t, err, io.EOF)
 	}
+}
+
+func TestTimePassesWhileCallersWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slow := Value(func() int {
+			time.Sleep(time.Hour)
+			return 7
+		})
+		var callers sync.WaitGroup
+		for range 2 {
+			callers.Go(func() { assert.Equal(t, 7, slow()) })
+		}
+		callers.Wait()
+	})
 }
