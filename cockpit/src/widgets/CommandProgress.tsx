@@ -43,7 +43,7 @@ function Outcome({ command: { summary, warnings, error, outcome, why } }: { comm
         </div>
       ))}
       {warnings?.map(({ message }, index) => (
-        <Alert key={index} variant="warning" isInline isPlain title={message} />
+        <Alert key={index} variant="warning" isInline isPlain title={<Message text={message} />} />
       ))}
     </>
   );
