@@ -1,0 +1,138 @@
+package api
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Advise returns a command for a message, in single quotes. What is between them can be pasted into a shell.
+//
+//	Advise("virtlvm guest stop %s --force", "db test")    'virtlvm guest stop "db test" --force'
+//	Advise("virtlvm volume flatten %s:%s", "a b", "vda")  'virtlvm volume flatten "a b:vda"'
+//	Advise("virtlvm guest stop %s --force", "-x")         'virtlvm guest stop --force -- -x'
+//
+// Each verb of the template takes one value, which must not be quoted yet, and stays within its word. A []string becomes one
+// word for each element, and a Literal is more of the template. Write the arguments of a command before its options.
+func Advise(template string, values ...any) string {
+	return "'" + CommandLine(template, values...) + "'"
+}
+
+// AdviseOn is Advise for a command that must run on the given host, wherever the message is read.
+func AdviseOn(host, template string, values ...any) string {
+	return "'" + CommandLineOn(host, template, values...) + "'"
+}
+
+// CommandLine is Advise without the single quotes, for a command that stands alone in a field or on a line.
+func CommandLine(template string, values ...any) string {
+	words := protectDashes(expand(template, values))
+	texts := make([]string, len(words))
+	for i, w := range words {
+		texts[i] = w.text
+		if w.isValue {
+			texts[i] = shellWord(w.text)
+		}
+	}
+	return strings.Join(texts, " ")
+}
+
+// CommandLineOn is AdviseOn without the single quotes.
+func CommandLineOn(host, template string, values ...any) string {
+	line := CommandLine(template, values...)
+	if strings.ContainsAny(line, shellCharacters) { // ssh hands its arguments to a second shell
+		line = shellWord(line)
+	}
+	ssh := "ssh "
+	if strings.HasPrefix(template, "virsh edit ") { // the editor needs a terminal
+		ssh = "ssh -t "
+	}
+	return ssh + shellWord(host) + " " + line
+}
+
+// Literal is a value that continues the template of a command, such as an optional "--force". It never has a user's text.
+type Literal string
+
+// commandWord is a word of a command line.
+type commandWord struct {
+	text    string
+	isValue bool // it has a value of the template, which a shell or the program must not interpret
+}
+
+func (w commandWord) isOption() bool { return !w.isValue && strings.HasPrefix(w.text, "-") }
+
+// expand splits a template into words, and puts the values into them.
+func expand(template string, values []any) []commandWord {
+	var words []commandWord
+	for _, field := range strings.Fields(template) {
+		verbs := min(strings.Count(field, "%"), len(values))
+		words = append(words, expandField(field, values[:verbs])...)
+		values = values[verbs:]
+	}
+	return words
+}
+
+func expandField(field string, values []any) []commandWord {
+	if len(values) == 0 {
+		return []commandWord{{text: field}}
+	}
+	switch value := values[0].(type) {
+	case Literal:
+		return expand(string(value), nil)
+	case []string:
+		words := make([]commandWord, len(value))
+		for i, element := range value {
+			words[i] = commandWord{text: element, isValue: true}
+		}
+		return words
+	default:
+		return []commandWord{{text: fmt.Sprintf(field, values...), isValue: true}}
+	}
+}
+
+// protectDashes moves the options before the first argument that begins with a dash, and ends them with "--".
+func protectDashes(words []commandWord) []commandWord {
+	for i, w := range words {
+		belongsToOption := i > 0 && words[i-1].isOption()
+		if !w.isValue || belongsToOption || !strings.HasPrefix(w.text, "-") {
+			continue
+		}
+		end := len(words)
+		if n := slices.IndexFunc(words[i:], commandWord.isOption); n >= 0 {
+			end = i + n
+		}
+		return slices.Concat(words[:i], words[end:], []commandWord{{text: "--"}}, words[i:end])
+	}
+	return words
+}
+
+// shellCharacters are the printable characters that a shell interprets, other than the space.
+const shellCharacters = "\"'`$\\&|;<>()*?[]{}#~!"
+
+// shellWord quotes a text for an interactive shell. It avoids single quotes, which end a command in a message.
+func shellWord(text string) string {
+	isUnprintable := func(r rune) bool { return !unicode.IsPrint(r) }
+	if !utf8.ValidString(text) || strings.ContainsFunc(text, isUnprintable) {
+		return escapedWord(text)
+	}
+	if text != "" && !strings.ContainsAny(text, shellCharacters+" ") {
+		return text
+	}
+	// Between double quotes, a backslash does not protect "!" from the expansion of the history.
+	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", "\\`", "!", `"\!"`).Replace(text) + `"`
+}
+
+// escapedWord writes a text as $'...', the only form in which a shell reads characters that cannot be printed.
+func escapedWord(text string) string {
+	var word strings.Builder
+	for _, b := range []byte(text) {
+		isPlain := b >= ' ' && b <= '~' && !strings.ContainsRune(`\'`, rune(b))
+		if isPlain {
+			word.WriteByte(b)
+			continue
+		}
+		fmt.Fprintf(&word, `\x%02x`, b)
+	}
+	return "$'" + word.String() + "'"
+}
