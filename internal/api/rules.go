@@ -14,6 +14,8 @@ type RuleChange struct {
 	Hosts    *[]string `json:"hosts,omitempty"`    // all hosts that may run the guest
 	Apart    *string   `json:"apart,omitempty"`    // its keep-apart group
 	Together *string   `json:"together,omitempty"` // its keep-together group
+	// RemoveHost takes one host off the allowed hosts that the guest has when the change is applied.
+	RemoveHost string `json:"remove_host,omitempty"`
 }
 
 // IsZero reports whether there is no rule.
@@ -36,6 +38,9 @@ func (r PlacementRules) Equal(other PlacementRules) bool {
 func (r PlacementRules) Changed(change RuleChange) PlacementRules {
 	if change.Hosts != nil {
 		r.Hosts = slices.Compact(slices.Sorted(slices.Values(*change.Hosts)))
+	}
+	if change.RemoveHost != "" {
+		r.Hosts = slices.DeleteFunc(slices.Clone(r.Hosts), func(host string) bool { return host == change.RemoveHost })
 	}
 	if change.Apart != nil {
 		r.Apart = *change.Apart

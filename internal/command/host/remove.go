@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
+	"virtlvm/internal/command/shared/rules"
 	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lease"
 )
@@ -127,11 +128,11 @@ func checkSatisfiable(all, restricted []registration.Entry, host string) error {
 	layout := placement.NewLayout(members...)
 
 	for _, e := range restricted {
-		rules := placement.Rules{Member: placement.MemberOf(e), Layout: layout}
-		rules.Hosts = without(rules.Hosts, host)
-		why := rules.Contradiction()
-		if why == "" && e.Guest.HA == nil { // unlike guest.set, ha.enable accepts that
-			why = rules.Confinement()
+		after := placement.Rules{Member: placement.MemberOf(e), Layout: layout}
+		after.Hosts = without(after.Hosts, host)
+		why := after.Contradiction()
+		if why == "" && e.Guest.HA == nil { // an automatic restart may break a keep-apart group
+			why = after.Confinement()
 		}
 		if why != "" {
 			return deps.InUse("guest %s needs it, because %s; run 'virtlvm guest set %s --hosts LIST' first", e.Name, why, api.Quote(e.Name))
@@ -236,12 +237,7 @@ func (k remove) disallow(ctx context.Context, c command.Command, host string) er
 		return err
 	}
 	for _, e := range guests {
-		hosts := without(e.Rules().Hosts, host)
-		request := command.NewRequest(api.KindGuestSet, "", api.GuestSetArgs{Guest: e.Name, RuleChange: api.RuleChange{Hosts: &hosts}})
-		if e.Guest.HA != nil { // a rule that ends with automatic restart must still do so
-			request = command.NewRequest(api.KindHAEnable, "", api.HAArgs{Guest: e.Name, Hosts: &hosts})
-		}
-		switch child, err := k.Commands().Children(c).Follow(ctx, c, c.Key+"-"+e.UUID, request); {
+		switch child, err := k.Commands().Children(c).Follow(ctx, c, c.Key+"-"+e.UUID, k.disallowRequest(ctx, e, host)); {
 		case err != nil:
 			return err
 		case child.Status == command.ChildRunning:
@@ -251,6 +247,15 @@ func (k remove) disallow(ctx context.Context, c command.Command, host string) er
 		}
 	}
 	return nil
+}
+
+// disallowRequest returns the command for one guest. Release 0.5.0 can only replace the whole list of a restart policy.
+func (k remove) disallowRequest(ctx context.Context, e registration.Entry, host string) api.CommandRequest {
+	runner := e.Guest.Run.RunsOn()
+	if e.Guest.HA != nil && runner != "" && rules.IsOlder(ctx, k.Deps, runner) {
+		return command.NewRequest(api.KindHAEnable, "", api.HAArgs{Guest: e.Name, Hosts: new(without(e.Rules().Hosts, host))})
+	}
+	return command.NewRequest(api.KindGuestSet, "", api.GuestSetArgs{Guest: e.Name, RuleChange: api.RuleChange{RemoveHost: host}})
 }
 
 // Investigate implements deps.Command. The keys on the other hosts leave no evidence, so only a repetition is certain.

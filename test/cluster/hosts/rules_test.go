@@ -150,6 +150,24 @@ func TestRulesLast(t *testing.T) {
 	})
 }
 
+// host.remove uses this change, so that it cannot undo one that was made since it read the list.
+func TestRulesLoseOneHost(t *testing.T) {
+	withRuled(t, func(t *testing.T, f ruled) {
+		remove := func(host string) string {
+			return f.Submit("kvm-b", api.KindGuestSet, api.GuestSetArgs{Guest: "app", RuleChange: api.RuleChange{RemoveHost: host}}).Error
+		}
+		f.ok("ha enable app --hosts kvm-a,kvm-c")
+		require.Empty(t, remove("kvm-b"))
+		assert.Equal(t, []string{"kvm-a", "kvm-c"}, f.rulesOf("app").Hosts)
+		require.Empty(t, remove("kvm-c"))
+		assert.Equal(t, []string{"kvm-a"}, f.rulesOf("app").Hosts)
+		assert.Contains(t, remove("kvm-a"), "kvm-a is its only allowed host")
+
+		f.ok("ha disable app")
+		assert.Empty(t, f.rulesOf("app").Hosts, "the rule still ends with automatic restart")
+	})
+}
+
 func TestRulesKeepTogether(t *testing.T) {
 	suite.Sweep(t)
 	withRuled(t, func(t *testing.T, f ruled) {

@@ -51,7 +51,8 @@ func Prepare(ctx context.Context, d deps.Deps, uuid, name string, change api.Rul
 		return nil, err
 	}
 	before := placement.Rules{Member: placement.MemberOf(entry), Layout: after.Layout}
-	if why := after.Confinement(); why != "" && before.Confinement() == "" {
+	isChoice := change.RemoveHost == "" // a host that has left cannot be allowed
+	if why := after.Confinement(); why != "" && before.Confinement() == "" && isChoice {
 		return nil, deps.BadRequest("%s; allow another host, or leave the group with --apart ''", why)
 	}
 	if entry.Guest.HA != nil && change.Hosts != nil {
@@ -145,6 +146,9 @@ func changedRules(guest placement.Member, change api.RuleChange, layout func() p
 	before := placement.Rules{Member: guest}
 	after := before
 	after.PlacementRules = guest.Changed(change)
+	if change.RemoveHost != "" && len(before.Hosts) > 0 && len(after.Hosts) == 0 { // an empty list would allow all
+		return after, deps.BadRequest("%s is its only allowed host; specify other hosts", change.RemoveHost)
+	}
 	if !after.HasGroup() {
 		return after, nil
 	}
