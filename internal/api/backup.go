@@ -25,8 +25,10 @@ const (
 // BackupCreateArgs backs up a guest's disks, definition, NVRAM and TPM state.
 type BackupCreateArgs struct {
 	Guest string `json:"guest"`
-	Dir   string `json:"dir"`            // absolute path of the backup directory on the guest's host
-	Full  bool   `json:"full,omitempty"` // start a new chain
+	// Dir is the absolute path of the backup directory on the guest's host. By default, it is that of the guest's policies, or else
+	// the one with its backups, or else the only known one.
+	Dir  string `json:"dir,omitempty"`
+	Full bool   `json:"full,omitempty"` // start a new chain
 	// Compare compares each whole disk with the previous backup, stores what its dirty bitmap has missed, and then raises an alarm.
 	Compare bool `json:"compare,omitempty"`
 	// Compress writes zstd clusters, except for encrypted disks.
@@ -193,7 +195,7 @@ type BackupRestoreResult struct {
 // BackupPruneArgs removes the old backups of a guest.
 type BackupPruneArgs struct {
 	Guest   string `json:"guest"`
-	Dir     string `json:"dir"`                // absolute path of the backup directory
+	Dir     string `json:"dir,omitempty"`      // absolute path; by default that of the policy, or the only one with backups of the guest
 	Keep    int    `json:"keep,omitempty"`     // the same as keep_last
 	NoMerge bool   `json:"no_merge,omitempty"` // keep the backups that those depend on, instead of merging them
 	Retention
@@ -238,8 +240,8 @@ type BackupPruneResult struct {
 // BackupDeleteArgs removes one backup. Data that later backups need is merged into them.
 type BackupDeleteArgs struct {
 	Guest  string `json:"guest"`
-	Dir    string `json:"dir"`    // absolute path of the backup directory
-	Backup string `json:"backup"` // ID
+	Dir    string `json:"dir,omitempty"` // absolute path; by default the only known directory with that backup
+	Backup string `json:"backup"`        // ID
 	// Dependents also removes the increments that are based on it.
 	Dependents bool `json:"dependents,omitempty"`
 }

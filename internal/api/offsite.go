@@ -51,7 +51,7 @@ type FromRemote struct {
 // BackupCopyArgs uploads the backups of a guest that a remote lacks. It requires root.
 type BackupCopyArgs struct {
 	Guest     string `json:"guest"`
-	Dir       string `json:"dir"`                 // absolute path of the backup directory
+	Dir       string `json:"dir,omitempty"`       // absolute path; by default that of the policy, or the only one with its backups
 	Remote    string `json:"remote"`              // "NAME:PATH" in the rclone configuration, or an absolute path
 	Bandwidth int64  `json:"bandwidth,omitempty"` // MiB/s to the remote; 0 for no limit
 	NewChain  bool   `json:"new_chain,omitempty"` // upload the next backup in full

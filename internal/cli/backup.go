@@ -2,11 +2,15 @@ package cli
 
 import (
 	"math"
+	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/client"
 )
 
 func (p *program) backupCommand() *cli.Command {
@@ -28,11 +32,12 @@ func (p *program) backupCommand() *cli.Command {
 	)
 }
 
+// backupDirFlag is for the commands that work in one directory of a guest.
 func backupDirFlag() cli.Flag {
-	return valueFlag("dir", "Backup directory `DIR`", "", "from-dir", "to-dir")
+	return valueFlag("dir", "Backup directory `DIR`", "the only one with backups of the guest", "from-dir", "to-dir")
 }
 
-// knownDirFlag is for the commands that find the directory themselves.
+// knownDirFlag is for the commands that search all directories.
 func knownDirFlag() cli.Flag {
 	return valueFlag("dir", "Backup directory `DIR`", "those of the policies and of this host's manual backups", "from-dir", "to-dir")
 }
@@ -67,23 +72,43 @@ func (p *program) backupCreateCommand() *cli.Command {
 		}, nil
 	}
 	return p.forGuests(spec{
-		name:        "backup create",
-		destination: "to-dir",
-		summary:     "Back up guests to a directory",
+		name:          "backup create",
+		destination:   "to-dir",
+		isDestination: isDirectory,
+		summary:       "Back up guests to a directory",
 		text: "Saves the disks, definition, NVRAM and TPM state in DIR/GUEST. The first backup is full, and later ones " +
 			"contain only the changed blocks. If a disk needs another full backup, the result states why.\n\n" +
-			"DIR must exist on the guest's host. " + filePolicy,
+			"By default, DIR is that of the guest's policy, or else the one with its backups, or else the only one that the cluster " +
+			"has used. It must exist on the guest's host. " + filePolicy,
 		example: "virtlvm backup create vm1 --to-dir /srv/backup",
 		flags: backgroundFlags(
-			valueFlag("to-dir", "Backup directory `DIR`", "", "dir"),
+			valueFlag("to-dir", "Backup directory `DIR`", "that of its policy or backups", "dir"),
 			boolFlag("full", "Create a full backup even if an increment is possible"),
 			boolFlag("compare", "Compare each whole disk with the previous backup; store missed changes and raise an alarm"),
 			boolFlag("compress", "Compress the disks that are not encrypted"),
 			&cli.StringSliceFlag{Name: "exclude-disk", Usage: "Leave out the disk `TARGET`, such as vdb; can be repeated"},
 			bandwidthFlag("writing"),
 		),
-		prepare: prepareBackupDir("to-dir"),
+		prepare: func(c *cli.Context) error {
+			if !c.IsSet("to-dir") {
+				return nil
+			}
+			return prepareBackupDir("to-dir")(c)
+		},
 	}, job)
+}
+
+// isDirectory tells a directory from a guest, whose name is never empty, contains no slash and begins with no dot.
+func isDirectory(c *cli.Context, argument string) bool {
+	if argument == "" || strings.Contains(argument, "/") || strings.HasPrefix(argument, ".") {
+		return true
+	}
+	info, err := os.Stat(argument)
+	if err != nil || !info.IsDir() {
+		return false
+	}
+	all, err := askCluster(c, (*client.Client).ClusterGuests)
+	return err == nil && !slices.ContainsFunc(all.Guests, func(g api.ClusterGuest) bool { return g.Name == argument })
 }
 
 func (p *program) backupVerifyCommand() *cli.Command {

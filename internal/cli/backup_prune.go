@@ -43,19 +43,19 @@ func (p *program) backupPruneCommand() *cli.Command {
 	return p.destructive(question, spec{
 		name:    "backup prune",
 		args:    "GUEST",
-		needs:   "--dir DIR --keep-last N",
+		needs:   "--keep-last N",
 		summary: "Remove old backups",
 		text: "Keeps each backup that one of the rules selects, and removes the others and the files of interrupted backups. " +
 			"The rules are those of restic, and N can be unlimited. Data that a kept backup still needs is merged with its " +
 			"increment. The command can be interrupted at any time. With --plan, it shows why each backup stays.",
-		example: "virtlvm backup prune vm1 --dir /srv/backup --keep-daily 7 --keep-weekly 4",
+		example: "virtlvm backup prune vm1 --keep-daily 7 --keep-weekly 4",
 		flags: backgroundFlags(append(retentionFlags(),
 			backupDirFlag(),
 			boolFlag("no-merge", "Modify no image; also keep the backups that the selected ones depend on"),
 			valueFlag("policy", "Consider only the backups of `POLICY`, which may be deleted", "all backups"),
 			bandwidthFlag("reading and writing"),
 		)...),
-		prepare: prepareBackupDir("dir"),
+		prepare: optionalBackupDir,
 		run: func(c *cli.Context, args []string) error {
 			counts, err := retentionOptions(c)
 			if err != nil {
@@ -83,12 +83,11 @@ func (p *program) backupDeleteCommand() *cli.Command {
 	return spec{
 		name:    "backup delete",
 		args:    "GUEST BACKUP",
-		needs:   "--dir DIR",
 		summary: "Remove one backup",
 		text:    "Data that later backups need is merged into them. A damaged backup cannot be merged, so it can be removed only with its dependents.",
-		example: "virtlvm backup delete vm1 20260301T020000Z-5f1c9a --dir /srv/backup",
+		example: "virtlvm backup delete vm1 20260301T020000Z-5f1c9a",
 		flags:   backgroundFlags(backupDirFlag(), boolFlag("with-dependents", "Also remove the increments that are based on it"), yesFlag()),
-		prepare: prepareBackupDir("dir"),
+		prepare: optionalBackupDir,
 		run: func(c *cli.Context, args []string) error {
 			a := api.BackupDeleteArgs{Guest: args[0], Dir: c.String("dir"), Backup: args[1], Dependents: c.Bool("with-dependents")}
 			what := "backup " + a.Backup + " of guest " + a.Guest

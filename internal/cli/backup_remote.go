@@ -121,7 +121,7 @@ func (p *program) remoteListCommand() *cli.Command {
 	return spec{
 		name:    "backup remote list",
 		summary: "List the remotes in the rclone configuration",
-		text:    "A REMOTE in other commands is NAME:PATH with one of these names, or an absolute path.",
+		text:    "A REMOTE in other commands is one of these names, NAME:PATH, or an absolute path.",
 		example: "virtlvm backup remote list",
 		run: func(c *cli.Context, _ []string) error {
 			return requestList(p, c, slow, "remotes", (*client.Client).BackupRemotes, func(all []api.BackupRemote) error {
@@ -137,11 +137,11 @@ func (p *program) backupCopyCommand() *cli.Command {
 	return spec{
 		name:    "backup copy",
 		args:    "GUEST",
-		needs:   "--dir DIR --remote REMOTE",
+		needs:   "--remote REMOTE",
 		summary: "Upload the backups of a guest to a remote",
 		text: "Uploads the backups that follow the remote's latest, or else the latest one. It continues an interrupted upload of " +
 			"any host. A policy with --copy-to runs this after each backup. Only root can copy backups.",
-		example: "virtlvm backup copy vm1 --dir /srv/backup --remote offsite:",
+		example: "virtlvm backup copy vm1 --remote offsite:",
 		flags: backgroundFlags(
 			backupDirFlag(),
 			valueFlag("remote", "Upload to `REMOTE`", "", "copy-to"),
@@ -149,7 +149,7 @@ func (p *program) backupCopyCommand() *cli.Command {
 			unencryptedFlag(),
 			bandwidthFlag("the upload"),
 		),
-		prepare: func(c *cli.Context) error { return cmp.Or(prepareBackupDir("dir")(c), required(c, "remote")) },
+		prepare: func(c *cli.Context) error { return cmp.Or(optionalBackupDir(c), required(c, "remote")) },
 		run: func(c *cli.Context, args []string) error {
 			return p.submit(c, api.KindBackupCopy, api.BackupCopyArgs{
 				Guest: args[0], Dir: c.String("dir"), Remote: c.String("remote"), NewChain: c.Bool("new-chain"), Bandwidth: c.Int64("bandwidth"),

@@ -82,7 +82,8 @@ func (s spec) severalArguments(c *cli.Context) ([]string, error) {
 	if selectsByOption(c) {
 		fewest = 0
 	}
-	if s.destination != "" && !c.IsSet(s.destination) && len(names) > fewest {
+	mayEndWithDestination := s.destination != "" && !c.IsSet(s.destination) && len(names) > fewest
+	if mayEndWithDestination && (s.isDestination == nil || s.isDestination(c, names[len(names)-1])) {
 		if err := c.Set(s.destination, names[len(names)-1]); err != nil {
 			return nil, err
 		}
@@ -97,7 +98,7 @@ func (s spec) severalArguments(c *cli.Context) ([]string, error) {
 		return nil, misuse(c, "the name of a guest is empty")
 	case s.trailing != "" && c.IsSet(s.destination) && c.String(s.destination) == "": // as from an unset shell variable
 		return nil, misuse(c, "the snapshot name is empty")
-	case s.destination == "" || strings.HasPrefix(s.trailing, "["):
+	case s.destination == "" || s.isDestination != nil || strings.HasPrefix(s.trailing, "["):
 		return names, nil
 	case s.trailing != "" && !c.IsSet(s.destination):
 		return nil, misuse(c, "missing argument")

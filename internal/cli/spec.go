@@ -23,6 +23,8 @@ type spec struct {
 	flags   []cli.Flag
 	// destination names a required option whose value can also be given as an additional argument.
 	destination string
+	// isDestination, if set, makes the destination optional. It tells whether the last of several arguments is one.
+	isDestination func(c *cli.Context, argument string) bool
 	// trailing, if set, is how the synopsis shows the destination as an argument. In brackets, it is optional.
 	trailing string
 	several  bool // see forGuests
@@ -36,7 +38,7 @@ type spec struct {
 
 func (s spec) command() *cli.Command {
 	synopsis := []string{"virtlvm", s.name, s.args, s.needs}
-	if s.destination != "" {
+	if s.destination != "" && s.isDestination == nil {
 		placeholder := describeFlag(findFlag(s.flags, s.destination)).Placeholder
 		synopsis = append(synopsis, cmp.Or(s.trailing, dashed(s.destination)+" "+placeholder))
 		s.args += " [" + placeholder + "]"

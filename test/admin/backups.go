@@ -101,9 +101,17 @@ func (a *administrator) backUpWithoutDisk() {
 
 func (a *administrator) createBackup() { a.backUp(a.anyGuest()) }
 
+// optionalDir returns the backup directory or, every other time, leaves it to the command to find it.
+func (a *administrator) optionalDir() string {
+	if len(a.backups)%2 == 1 && a.failed == "" {
+		return ""
+	}
+	return a.Dir
+}
+
 // backUp accepts a missing disk only if the result names it, or the host that could not be asked.
 func (a *administrator) backUp(g *guest) {
-	args := api.BackupCreateArgs{Guest: g.name, Dir: a.Dir, Full: a.chance(10)}
+	args := api.BackupCreateArgs{Guest: g.name, Dir: a.optionalDir(), Full: a.chance(10)}
 	args.Compress = len(a.backups)%3 != 1
 	args.Compare = !args.Full && a.chance(30)
 	command(a, api.KindBackupCreate, args, func(r api.Backup, c api.Command) {
@@ -210,13 +218,13 @@ func (a *administrator) restoreCluster() {
 func (a *administrator) prune(b *backup) {
 	ids := a.backupIDs(b.of)
 	keep := 1 + a.random.IntN(len(ids))
-	if a.neutral(api.KindBackupPrune, api.BackupPruneArgs{Guest: a.subject(b), Dir: a.Dir, Keep: keep}) {
+	if a.neutral(api.KindBackupPrune, api.BackupPruneArgs{Guest: a.subject(b), Dir: a.optionalDir(), Keep: keep}) {
 		a.forgetBackups(b, ids[:len(ids)-keep])
 	}
 }
 
 func (a *administrator) deleteBackup(b *backup) {
-	if a.neutral(api.KindBackupDelete, api.BackupDeleteArgs{Guest: a.subject(b), Dir: a.Dir, Backup: b.id}) {
+	if a.neutral(api.KindBackupDelete, api.BackupDeleteArgs{Guest: a.subject(b), Dir: a.optionalDir(), Backup: b.id}) {
 		if a.forgetBackups(b, []string{b.id}); slices.Contains(a.backups, b) {
 			violated("a deleted backup remains: %s", b.id)
 		}

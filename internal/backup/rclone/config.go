@@ -107,6 +107,8 @@ func (c Config) Clean(remote string) (string, error) {
 		return "", refuse("invalid remote %q: it contains a control character", remote)
 	case path.IsAbs(remote):
 		return path.Clean(remote), nil
+	case c[remote] != nil: // a name without its colon
+		return remote + ":", nil
 	case !remotePath.MatchString(remote):
 		return "", refuse("invalid remote; specify NAME:PATH with a name from 'virtlvm backup remote list', or an absolute path")
 	case c[name] == nil:

@@ -28,7 +28,7 @@ func TestConfig(t *testing.T) {
 	}
 	for given, want := range map[string]string{
 		"s3:": "s3:", "s3:.": "s3:", "s3:a//b/": "s3:a/b", ":local:/srv/x/": "/srv/x", "/srv": "/srv",
-		"s3": "", "other:": "", "-v:": "", "s3,endpoint=secret:": "", ":s3,key=secret:": "", ":local:x": "", "s3:a\nb": "",
+		"s3": "s3:", "other": "", "other:": "", "-v:": "", "s3,endpoint=secret:": "", ":s3,key=secret:": "", ":local:x": "", "s3:a\nb": "",
 	} {
 		got, err := c.Clean(given)
 		if assert.Equal(t, want, got, given); want == "" {

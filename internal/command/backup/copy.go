@@ -36,16 +36,20 @@ func (k copier) Plan(ctx context.Context, a api.BackupCopyArgs) (command.Plan, e
 	}
 	remote.Bandwidth = a.Bandwidth
 
+	stored, err := k.Policies().ReadIfListed(ctx)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	a.Dir, err = backups.Directory(ctx, k.Deps, cmp.Or(a.Dir, copiedDir(stored, a.Guest, remote.Path)), a.Guest, "")
+	if err != nil {
+		return command.Plan{}, err
+	}
 	guest, repo, err := backups.Locate(ctx, k.Deps, a.Dir, a.Guest, "")
 	if err != nil {
 		return command.Plan{}, err
 	}
 	if repo.UUID == "" {
 		return command.Plan{}, deps.BadRequest("%s has no readable backup; see 'virtlvm backup list'", repo.Path)
-	}
-	stored, err := k.Policies().ReadIfListed(ctx)
-	if err != nil {
-		return command.Plan{}, err
 	}
 
 	settings := offsite.Settings{Remote: remote, UUID: repo.UUID, Since: k.Now(), NewChain: a.NewChain}
@@ -68,6 +72,20 @@ func (k copier) Plan(ctx context.Context, a api.BackupCopyArgs) (command.Plan, e
 	upload := &step.CopyBackups{Dir: repo.Path, Settings: settings}
 	p := directoryPlan{Dirs: []string{repo.Path}, UUID: repo.UUID, Remote: remote.Path, Copy: upload, guest: a.Guest}
 	return p.encode(a.Dir, a.Guest)
+}
+
+// copiedDir returns the directory from which the policies copy a guest to a remote, or "" unless there is exactly one.
+func copiedDir(stored policy.Document, guest, remote string) string {
+	var dirs []string
+	for name, p := range stored.Policies {
+		if p.CopyTo == remote && stored.Selects(name, guest) {
+			dirs = append(dirs, p.Dir)
+		}
+	}
+	if len(api.SortedSet(dirs)) != 1 {
+		return ""
+	}
+	return dirs[0]
 }
 
 // checkEncrypted refuses an upload in clear text, unless one of the policies that copy the guest there was set up for that.

@@ -22,7 +22,11 @@ func (k deleter) Plan(ctx context.Context, a api.BackupDeleteArgs) (command.Plan
 	if a.Backup == "" {
 		return command.Plan{}, deps.BadRequest("specify the ID of a backup; see 'virtlvm backup list'")
 	}
-	_, r, err := backups.Locate(ctx, k.Deps, a.Dir, a.Guest, a.Backup)
+	dir, err := backups.Directory(ctx, k.Deps, a.Dir, a.Guest, a.Backup)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	_, r, err := backups.Locate(ctx, k.Deps, dir, a.Guest, a.Backup)
 	ids := []string{a.Backup}
 	if err == nil && a.Dependents {
 		ids, err = r.WithDependents(ctx, a.Backup)
@@ -40,7 +44,7 @@ func (k deleter) Plan(ctx context.Context, a api.BackupDeleteArgs) (command.Plan
 	}
 	if maps.DeleteFunc(remains, func(_ string, kept bool) bool { return kept }); len(remains) > 0 {
 		api.Warn(ctx, api.WarnProtection, "", "%s has no other backup of %s of guest %s",
-			a.Dir, strings.Join(slices.Sorted(maps.Keys(remains)), " or "), a.Guest)
+			dir, strings.Join(slices.Sorted(maps.Keys(remains)), " or "), a.Guest)
 	}
 	return out, err
 }

@@ -34,6 +34,15 @@ func (k pruner) Plan(ctx context.Context, a api.BackupPruneArgs) (command.Plan, 
 	if err := cmp.Or(retention.Check(a.Retention), deps.CheckBandwidth(a.Bandwidth)); err != nil {
 		return command.Plan{}, err
 	}
+	stored, err := k.Policies().ReadIfListed(ctx)
+	if err != nil {
+		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot determine which backups wait for their upload: %v; "+
+			"to free space meanwhile, delete single backups, which %s shows", err, api.Advise("virtlvm backup list %s", a.Guest))
+	}
+	a.Dir, err = backups.Directory(ctx, k.Deps, cmp.Or(a.Dir, stored.Policies[a.Policy].Dir), a.Guest, "")
+	if err != nil {
+		return command.Plan{}, err
+	}
 	found, err := k.BackupRoots().BackupDirs(ctx, a.Dir, a.Guest)
 	if err != nil {
 		return command.Plan{}, err
@@ -49,11 +58,6 @@ func (k pruner) Plan(ctx context.Context, a api.BackupPruneArgs) (command.Plan, 
 	keep := backupdir.Retention{
 		Retention: a.Retention, TimeZone: a.TimeZone, NoMerge: a.NoMerge,
 		UUID: r.UUID, Policy: a.Policy, Since: a.Since, Disks: found.Disks,
-	}
-	stored, err := k.Policies().ReadIfListed(ctx)
-	if err != nil {
-		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot determine which backups wait for their upload: %v; "+
-			"to free space meanwhile, delete single backups, which 'virtlvm backup list %s' shows", err, api.Quote(a.Guest))
 	}
 	keep.Copies = copiesOf(stored, r)
 	out, err := k.planRemoval(ctx, r, a.Guest, keep, a.Bandwidth)

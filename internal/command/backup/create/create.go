@@ -19,6 +19,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -40,6 +41,7 @@ type createPlan struct {
 	Push    bool             `json:"push,omitempty"`  // as in diskbackup.Request
 	Agent   bool             `json:"agent,omitempty"` // is to freeze the guest
 	Volumes []model.VolumeID `json:"volumes,omitempty"`
+	Seed    string           `json:"seed,omitempty"` // the target of the cloud-init seed
 }
 
 func (k backupCreate) repo(p createPlan) backupdir.Repo {
@@ -68,7 +70,12 @@ func (k backupCreate) Plan(ctx context.Context, a api.BackupCreateArgs) (command
 		return command.Plan{}, err
 	}
 	a.ExcludeDisks = src.excluded
-	repo, err := k.selectDirectory(ctx, a, src)
+	place, err := k.selectPlace(ctx, a, src)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	a.Dir = place.Dir
+	repo, err := k.selectDirectory(ctx, place, src)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -89,6 +96,11 @@ func (k backupCreate) Plan(ctx context.Context, a api.BackupCreateArgs) (command
 			out.Targets = append(out.Targets, deps.VolumeTarget(v.Volume, v.role != model.RoleWritable))
 		}
 		p.Volumes = append(p.Volumes, v.ID)
+	}
+	for _, d := range src.Disks {
+		if d.Serial == seed.Serial {
+			p.Seed = d.Target
+		}
 	}
 	for _, d := range src.disks {
 		out.Volumes = append(out.Volumes, api.PlannedVolume{
@@ -140,11 +152,18 @@ func (k backupCreate) selectSource(ctx context.Context, a api.BackupCreateArgs, 
 	return src, err
 }
 
-func (k backupCreate) selectDirectory(ctx context.Context, a api.BackupCreateArgs, src source) (backupdir.Repo, error) {
-	if _, _, err := k.BackupRoots().BackupMount(ctx, a.Dir, cmp.Or(a.Scheduled, &api.ScheduledBackup{}).Mount); err != nil {
+func (k backupCreate) selectPlace(ctx context.Context, a api.BackupCreateArgs, src source) (backups.Place, error) {
+	if a.Dir == "" {
+		return backups.Destination(ctx, k.Deps, src.Name, src.UUID, src.Tags)
+	}
+	return backups.Place{Dir: a.Dir, Mount: cmp.Or(a.Scheduled, &api.ScheduledBackup{}).Mount}, nil
+}
+
+func (k backupCreate) selectDirectory(ctx context.Context, place backups.Place, src source) (backupdir.Repo, error) {
+	if _, _, err := k.BackupRoots().BackupMount(ctx, place.Dir, place.Mount); err != nil {
 		return backupdir.Repo{}, err
 	}
-	return k.BackupRoots().BackupDir(ctx, a.Dir, src.Name, src.UUID)
+	return k.BackupRoots().BackupDir(ctx, place.Dir, src.Name, src.UUID)
 }
 
 // manifest returns that of the command's backup. For a scheduled one, another command may have created it.

@@ -111,7 +111,7 @@ func (k backupCreate) done(p createPlan, m backupdir.Manifest, note string) (com
 		return deps.WithResult(deps.Done("%s had already created backup %s of guest %s for this run%s", m.Host, m.ID, p.Guest, note), b)
 	}
 	for _, d := range m.Disks {
-		if d.Parent == "" {
+		if d.Parent == "" && d.Target != p.Seed { // a seed is tiny, and always copied in full
 			parts = append(parts, fmt.Sprintf("%s was copied in full because %s", d.Target, d.Reason))
 		}
 		if p.Compress && d.Encrypted() {

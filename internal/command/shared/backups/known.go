@@ -2,8 +2,10 @@ package backups
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"virtlvm/internal/api"
@@ -78,7 +80,7 @@ func (q knownQuery) list(ctx context.Context, d deps.Deps, dir, mount string) (m
 	return byGuest, nil
 }
 
-// askOthers returns the directories of the other hosts. The error names a host that has not answered.
+// askOthers returns the directories of the other hosts. The error names those that have not answered.
 func askOthers(ctx context.Context, d deps.Deps, q knownQuery) (all []knownBackups, silent error) {
 	answers, missing := hosts.Ask(ctx, hosts.Others(ctx, d.Engine, d.Host), d.Peers, callKnown, nil, q)
 	for _, answer := range answers {
@@ -87,11 +89,14 @@ func askOthers(ctx context.Context, d deps.Deps, q knownQuery) (all []knownBacku
 			all = append(all, one)
 		}
 	}
-	for _, m := range missing {
-		silent = api.Errorf(api.KindUnreachable, "%s may know a later backup, and cannot be asked: %v; specify the directory with --dir",
-			m.Host, m.Err)
+	if len(missing) == 0 {
+		return all, nil
 	}
-	return all, silent
+	var reasons []string
+	for _, m := range missing {
+		reasons = append(reasons, fmt.Sprintf("%s may know a later backup, and cannot be asked: %v", m.Host, m.Err))
+	}
+	return all, api.Errorf(api.KindUnreachable, "%s; specify the directory with --dir", strings.Join(reasons, "; "))
 }
 
 // distant is a backup that another host has, and that a search on this one has not found.
