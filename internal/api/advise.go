@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -51,8 +52,45 @@ func CommandLineOn(host, template string, values ...any) string {
 	return ssh + shellWord(host) + " " + line
 }
 
+// commandInText matches a command in single quotes. An apostrophe follows a letter, and so begins none.
+var commandInText = regexp.MustCompile(`\B'(?:ssh (\{\w+\}) )?([a-z][^']*)'`)
+
+// fieldInText matches a field such as {guest}.
+var fieldInText = regexp.MustCompile(`\{\w+\}`)
+
+// FillIn replaces the fields of a declared text, such as {guest}, and builds each command in it as Advise does.
+// A command that begins with "ssh {FIELD}" is for that host.
+func FillIn(text string, fields *strings.Replacer) string {
+	var filled strings.Builder
+	for {
+		match := commandInText.FindStringSubmatch(text)
+		if match == nil {
+			return filled.String() + fields.Replace(text)
+		}
+		before, after, _ := strings.Cut(text, match[0])
+		filled.WriteString(fields.Replace(before))
+		filled.WriteString(fillInCommand(match[1], match[2], fields))
+		text = after
+	}
+}
+
+func fillInCommand(host, command string, fields *strings.Replacer) string {
+	var values []any
+	template := fieldInText.ReplaceAllStringFunc(command, func(field string) string {
+		values = append(values, fields.Replace(field))
+		return "%s"
+	})
+	if host == "" {
+		return Advise(template, values...)
+	}
+	return AdviseOn(fields.Replace(host), template, values...)
+}
+
 // Literal is a value that continues the template of a command, such as an optional "--force". It never has a user's text.
 type Literal string
+
+// Options is a value with optional options and their values, as in {"--vg", vg, "--on", host}.
+type Options []string
 
 // commandWord is a word of a command line.
 type commandWord struct {
@@ -80,6 +118,12 @@ func expandField(field string, values []any) []commandWord {
 	switch value := values[0].(type) {
 	case Literal:
 		return expand(string(value), nil)
+	case Options:
+		words := make([]commandWord, len(value))
+		for i, element := range value {
+			words[i] = commandWord{text: element, isValue: i%2 == 1}
+		}
+		return words
 	case []string:
 		words := make([]commandWord, len(value))
 		for i, element := range value {

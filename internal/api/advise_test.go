@@ -19,6 +19,7 @@ func TestAdvise(t *testing.T) {
 		`'virtlvm guest stop --force -- -x'`:                Advise("virtlvm guest stop %s %s", "-x", Literal("--force")),
 		`'virtlvm snapshot revert a --keep-as -y -- -x'`:    Advise("virtlvm snapshot revert %s %s --keep-as %s", "a", "-x", "-y"),
 		`'virtlvm volume flatten "a b:vda"'`:                Advise("virtlvm volume flatten %s:%s", "a b", "vda"),
+		`'virtlvm guest set --apart "a b" -- -x'`:           Advise("virtlvm guest set %s %s", "-x", Options{"--apart", "a b"}),
 		`'virtlvm command show 7'`:                          Advise("virtlvm command show %d", 7),
 		`'virtlvm guest set a --together ""'`:               Advise("virtlvm guest set %s --together %s", "a", ""),
 		`'virtlvm guest show 100%d'`:                        Advise("virtlvm guest show %s", "100%d"),
@@ -49,4 +50,10 @@ func TestShellPassesAdvisedNamesUnchanged(t *testing.T) {
 			assert.Equal(t, "<"+name+">", string(output), line)
 		}
 	}
+}
+
+func TestFillInQuotesOnlyInCommands(t *testing.T) {
+	fields := strings.NewReplacer("{guest}", "a {host}", "{host}", "kvm-b")
+	assert.Equal(t, `check a {host}'s log, then run 'virtlvm guest stop "a {host}"' or 'ssh kvm-b lvs' on kvm-b`,
+		FillIn("check {guest}'s log, then run 'virtlvm guest stop {guest}' or 'ssh {host} lvs' on {host}", fields))
 }

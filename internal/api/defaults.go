@@ -34,7 +34,7 @@ func FormerMeaning(host, kind string, args json.RawMessage) (_ Warning, differs 
 	var difference string
 	switch {
 	case kind == KindGuestClone, kind == KindBackupRestore && a.Name != "":
-		difference = "gives a copy all tags of its original, and may not register it; see 'virtlvm guest show " + Quote(a.Name) + "'"
+		difference = "gives a copy all tags of its original, and may not register it; see " + Advise("virtlvm guest show %s", a.Name)
 	case kind == KindGuestAddDisk, kind == KindVolumeCreate && a.Owner != "":
 		difference = "does not encrypt a new disk, even if its guest has encrypted ones"
 	default:

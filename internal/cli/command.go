@@ -106,7 +106,8 @@ func (p *program) commandResolveCommand() *cli.Command {
 
 func (p *program) commandState(c api.Command) error {
 	if c.Finished.IsZero() {
-		p.paragraph("", fmt.Sprintf("command %d is stopping (%s); follow it with `virtlvm command watch %[1]d`", c.ID, c.State))
+		p.paragraph("", fmt.Sprintf("command %d is stopping (%s); follow it with `%s`",
+			c.ID, c.State, api.CommandLine("virtlvm command watch %d", c.ID)))
 	} else {
 		p.paragraph("", fmt.Sprintf("command %d: %s%s", c.ID, c.State, after("; ", cell(result(c)))))
 	}

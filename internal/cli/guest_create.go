@@ -194,7 +194,8 @@ func readPublicKeys(c *cli.Context, file string) (keys []string, err error) {
 		}
 	}
 	if strings.Contains(text, "BEGIN SSH2 PUBLIC KEY") {
-		return nil, usageError("--ssh-key: %s is in the format of PuTTY (RFC 4716); convert it with 'ssh-keygen -i -f %[1]s'", file)
+		return nil, usageError("--ssh-key: %s is in the format of PuTTY (RFC 4716); convert it with %s",
+			file, api.Advise("ssh-keygen -i -f %s", file))
 	}
 	for line := range strings.Lines(text) {
 		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {

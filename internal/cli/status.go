@@ -87,7 +87,7 @@ func (p *program) status(s api.Status, otherAlarms []string, verbose bool) error
 		p.printf("\n")
 	}
 	if s.Drained {
-		p.paragraph("", "This host is drained; return it to service with `virtlvm host restore "+line(s.Host)+"`.")
+		p.paragraph("", "This host is drained; return it to service with `"+api.CommandLine("virtlvm host restore %s", s.Host)+"`.")
 		p.printf("\n")
 	}
 	p.bullets("PROBLEMS", statusProblems(s))

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -121,6 +120,9 @@ func (w *watcher) clear() {
 
 // leftRunning is the result of a watch that was interrupted, which does not affect the command.
 func leftRunning(id int64, host string) error {
-	again := fmt.Sprintf("virtlvm command watch %d%s", id, after(" --host ", host))
+	again := api.CommandLine("virtlvm command watch %d", id)
+	if host != "" {
+		again = api.CommandLine("virtlvm command watch %d --host %s", id, host)
+	}
 	return api.Errorf(api.KindUnknown, "command %d continues in the background; follow it with `%s`", id, again)
 }

@@ -69,7 +69,7 @@ func (c Child) Subject() string {
 // Result returns its outcome or the reason of its failure, without the warnings.
 func (c Child) Result() string {
 	if c.Status == ChildUnknown {
-		return fmt.Sprintf("the result is unknown; see 'virtlvm command show %d'", c.ID)
+		return "the result is unknown; see " + api.Advise("virtlvm command show %d", c.ID)
 	}
 	result, _ := api.SplitWarnings(cmp.Or(c.Error, c.Outcome), append([]api.Warning{}, c.Warnings...))
 	return result

@@ -243,7 +243,8 @@ func (m *Manager) cancel(ctx context.Context, e journal.Entry, why string) (jour
 		case e.State.Final():
 			return api.Errorf(api.KindBadRequest, "command %d has ended (%s); there is nothing to cancel", e.ID, e.State)
 		case lost(e.State):
-			return api.Errorf(api.KindBadRequest, "cannot cancel command %d: it is not known to be running (%s); see 'virtlvm command show %d'", e.ID, e.State, e.ID)
+			return api.Errorf(api.KindBadRequest, "cannot cancel command %d: it is not known to be running (%s); see %s",
+				e.ID, e.State, api.Advise("virtlvm command show %d", e.ID))
 		}
 		if e.Cancelled == "" {
 			e.Cancelled = why

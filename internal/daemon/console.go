@@ -32,7 +32,8 @@ func (d *Daemon) console(ctx context.Context, q api.ConsoleRequest) (io.ReadWrit
 	case tolerate.Failed(err):
 		return nil, err
 	case !runs:
-		return nil, api.NewError(api.KindInUse, "guest "+q.Guest+" is not running; start it with 'virtlvm guest start "+api.Quote(q.Guest)+"'")
+		return nil, api.NewError(api.KindInUse, "guest "+q.Guest+" is not running; start it with "+
+			api.Advise("virtlvm guest start %s", q.Guest))
 	case q.VNC:
 		return d.virt.Display(ctx, dom.UUID)
 	default:

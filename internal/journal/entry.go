@@ -218,7 +218,8 @@ func taken(ctx context.Context, tx *sql.Tx, e Entry) error {
 		if err != nil {
 			return err
 		}
-		return api.Errorf(api.KindInUse, "%s is in use by command %d (%s, %s), which has not ended; wait for it, or see 'virtlvm command show %d'", t.Name, id, kind, state, id)
+		return api.Errorf(api.KindInUse, "%s is in use by command %d (%s, %s), which has not ended; wait for it, or see %s",
+			t.Name, id, kind, state, api.Advise("virtlvm command show %d", id))
 	}
 	return nil
 }

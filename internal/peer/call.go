@@ -183,7 +183,7 @@ func (l *link) explain(ctx context.Context, method string, err error) error {
 	case strings.Contains(err.Error(), "malformed HTTP"):
 		why = "the remote service is not virtlvmd"
 	}
-	why += fmt.Sprintf("; run 'virtlvm peer test %s'", l.name)
+	why += "; run " + api.Advise("virtlvm peer test %s", l.name)
 	if errors.Is(err, errUnsent) {
 		return l.unreachable(why, err)
 	}

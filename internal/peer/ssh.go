@@ -81,7 +81,7 @@ func (w where) fix(e *relay.DialError) string {
 		return fmt.Sprintf("run 'virtlvm peer authorize' on this host and add the key to the authorized_keys of %s", address) +
 			encodingHint(filepath.Join(w.sshDir, keyFile))
 	case relay.KeyUnprotected:
-		return "run 'chmod 600 " + filepath.Join(w.sshDir, keyFile) + "'"
+		return "run " + api.Advise("chmod 600 %s", filepath.Join(w.sshDir, keyFile))
 	case relay.NameUnknown:
 		if defaultName.MatchString(w.name) {
 			return "set our_host_name in /etc/sanlock/sanlock.conf on that host"

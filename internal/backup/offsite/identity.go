@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/backup/rclone"
 )
 
@@ -162,6 +163,7 @@ func (r Remote) findManifest(ctx context.Context, selected func(Chain) bool) err
 
 // stranger returns the error for a remote that is not the expected one.
 func (r Remote) stranger() error {
-	return refuse("%s is not the remote that this cluster has used, or has another password; check its mount and the rclone "+
-		"configuration, or run 'virtlvm backup remote accept %[1]s' if it was replaced", r.Path)
+	return refuse("%s is not the remote that this cluster has used, or has another password; "+
+		"check its mount and the rclone configuration, or run %s if it was replaced",
+		r.Path, api.Advise("virtlvm backup remote accept %s", r.Path))
 }

@@ -100,13 +100,10 @@ func (p Problem) On(host string) api.Alarm {
 	}
 	p.Objects = union(p.Objects)
 	text := p.replacer(func(s string) string { return s })
-	quoted := p.About
-	quoted.Guest = api.Quote(p.Guest)
-	pasteable := quoted.replacer(func(s string) string { return s })
 	a := api.Alarm{
 		Key: p.key(t.Key), Kind: t.Kind, Severity: t.Severity, Causes: map[string][]string{t.Cause: p.Objects},
 		Title: api.OneLine(text.Replace(t.Title)), Detail: api.OneLine(p.Detail),
-		Remedy: api.OneLine(cmp.Or(p.Remedy, pasteable.Replace(t.Remedy))),
+		Remedy: api.OneLine(cmp.Or(p.Remedy, api.FillIn(t.Remedy, text))),
 	}
 	if p.Guests > 1 {
 		a.Guests = p.Guests

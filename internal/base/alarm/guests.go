@@ -138,8 +138,8 @@ var (
 	UnrecordedImage = declare(Type{
 		Key: "problem/{host}/images-of-{uuid}", Cause: "image-unrecorded", Severity: critical,
 		Title: "guest {guest} writes {name}, which libvirt has not recorded, as after a crash of libvirt during a pivot or snapshot",
-		Remedy: "find its current images with 'virsh qemu-monitor-command {uuid} --hmp info block', shut it down, " +
-			"enter them with 'virsh edit {uuid}', and run 'virtlvm guest resolve {guest} --keep {host}'",
+		Remedy: "find its current images with 'ssh {host} virsh qemu-monitor-command {uuid} --hmp info block', shut it down, " +
+			"enter them with 'ssh {host} virsh edit {uuid}', and run 'virtlvm guest resolve {guest} --keep {host}'",
 	})
 	UnsafeJob = declare(Type{
 		Key: "problem/{host}/job-{uuid}-{volume}", Cause: "unsafe-job", Severity: critical, Unsafe: true,

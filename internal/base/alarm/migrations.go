@@ -11,7 +11,7 @@ var (
 	ResumedSource = declare(Type{
 		Key: "problem/{host}/split-brain-{uuid}-{peer}", Cause: "source-resumed", Severity: critical,
 		Title:  "guest {guest} is running on {peer}, and its stale source domain on this host was resumed",
-		Remedy: "run 'virsh destroy {guest}' on {host}",
+		Remedy: "run 'ssh {host} virsh destroy {guest}'",
 	})
 	MaybeTwice = declare(Type{
 		Key: "problem/{host}/split-brain-{uuid}-{peer}", Cause: "second-instance-unknown", Severity: critical,
@@ -20,7 +20,7 @@ var (
 	StaleSource = declare(Type{
 		Key: "problem/{host}/stale-source-{uuid}", Cause: "stale-source", Severity: critical,
 		Title:  "guest {guest} has a stale source domain on {host}",
-		Remedy: "run 'virsh destroy {guest}' on {host}, never 'virsh resume'",
+		Remedy: "run 'ssh {host} virsh destroy {guest}', never 'virsh resume'",
 	})
 	DestinationUnknown = declare(Type{
 		Key: "problem/{host}/stale-source-{uuid}", Cause: "destination-unknown", Severity: critical,
@@ -31,18 +31,18 @@ var (
 	PausedTwice = declare(Type{
 		Key: "problem/{host}/stale-source-{uuid}", Cause: "paused-twice", Severity: critical,
 		Title:  "guest {guest} is paused on both this host and {peer}",
-		Remedy: "run 'virsh resume {guest}' on {peer} and destroy this copy; if that resume fails, destroy the copy on {peer} instead",
+		Remedy: "run 'ssh {peer} virsh resume {guest}' and destroy this copy; if that resume fails, destroy the copy on {peer} instead",
 	})
 	MayHaveRun = declare(Type{
 		Key: "problem/{host}/stale-source-{uuid}", Cause: "may-have-run", Severity: critical,
 		Title: "guest {guest} is paused on this host after a migration to {peer} and may have run there since",
-		Remedy: "run 'virsh destroy {guest}' on {host} and start it again; only if it certainly has not, " +
-			"run 'virsh resume {guest}' while /etc/virtlvm/break-glass exists",
+		Remedy: "run 'ssh {host} virsh destroy {guest}' and start it again; only if it certainly has not, " +
+			"run 'ssh {host} virsh resume {guest}' while /etc/virtlvm/break-glass exists there",
 	})
 	StaleDestination = declare(Type{
 		Key: "problem/{host}/stale-source-{uuid}", Cause: "stale-destination", Severity: critical,
 		Title:  "guest {guest} has continued on {host} after its migration, and has a stale paused copy on {peer}",
-		Remedy: "run 'virsh destroy {guest}' on {peer}, never 'virsh resume'",
+		Remedy: "run 'ssh {peer} virsh destroy {guest}', never 'virsh resume'",
 	})
 	HandoffUnfinished = declare(Type{
 		Key: "problem/{host}/handoff-{uuid}", Cause: "handoff-unfinished", Severity: critical,
@@ -52,8 +52,8 @@ var (
 	PostCopyFailed = declare(Type{
 		Key: "problem/{host}/stale-source-{uuid}", Cause: "post-copy-failed", Severity: critical,
 		Title: "the post-copy migration of guest {guest} to {peer} has failed",
-		Remedy: "if the guest still exists there, repeat 'virsh migrate' with --postcopy-resume, otherwise run 'virsh destroy " +
-			"{guest}' on {host} and start it again",
+		Remedy: "if the guest still exists there, repeat 'virsh migrate' with --postcopy-resume, otherwise " +
+			"run 'ssh {host} virsh destroy {guest}' and start it again",
 	})
 	DestinationFailed = declare(Type{
 		Key: "problem/{host}/stale-source-{uuid}", Cause: "destination-failed", Severity: critical,

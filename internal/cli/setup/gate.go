@@ -204,8 +204,8 @@ func (h *Host) connectGate(ctx context.Context) error {
 	if undo := h.run(ctx, "sh", removeGate); undo != nil {
 		return fmt.Errorf("%s does not start with the gate (%w), and the gate cannot be turned off: %w", g.Daemon, err, undo)
 	}
-	return api.Errorf(api.KindUnsupported,
-		"%s does not start with the lockd driver, so it now has no lock driver: %v; see 'journalctl -u %[1]s'", g.Daemon, err)
+	return api.Errorf(api.KindUnsupported, "%s does not start with the lockd driver, so it now has no lock driver: %v; see %s",
+		g.Daemon, err, api.Advise("journalctl -u %s", g.Daemon))
 }
 
 // reachLibvirt waits for the QEMU driver, which can still fail after libvirt has reported its start to systemd.

@@ -88,8 +88,9 @@ func (p *planner) checkJoinable(vg lvm.Layout) error {
 	}
 	for _, device := range p.opts.Devices {
 		if !slices.ContainsFunc(vg.PVs, func(pv string) bool { return p.luns().Resolve(pv) == p.luns().Resolve(device) }) {
-			return api.Errorf(api.KindBadRequest, "volume group %s already exists on %s and does not include %s; "+
-				"omit --device to join it, and then add the device with 'virtlvm vg extend %[1]s %[3]s'", vg.Name, strings.Join(vg.PVs, ", "), device)
+			return api.Errorf(api.KindBadRequest,
+				"volume group %s already exists on %s and does not include %s; omit --device to join it, and then add the device with %s",
+				vg.Name, strings.Join(vg.PVs, ", "), device, api.Advise("virtlvm vg extend %s %s", vg.Name, device))
 		}
 	}
 	return nil

@@ -44,7 +44,7 @@ func (p *planner) readServices(ctx context.Context) (err error) {
 		switch state := p.units[name]["LoadState"]; state {
 		case "loaded":
 		case "masked":
-			return api.Errorf(api.KindUnsupported, "the required service %s is masked; run 'systemctl unmask %[1]s'", name)
+			return api.Errorf(api.KindUnsupported, "the required service %s is masked; run %s", name, api.Advise("systemctl unmask %s", name))
 		default:
 			return api.Errorf(api.KindNotFound, "the required service %s cannot be loaded (%s); reinstall its package and run 'systemctl daemon-reload'", name, state)
 		}

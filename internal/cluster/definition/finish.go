@@ -60,9 +60,9 @@ func (e Editor) refinish(ctx context.Context, t *Turn, dom *domain.Domain, files
 	_, err := t.Rewrite(ctx, dom.Name, func(doc []byte) ([]byte, error) { return e.finish(ctx, doc, &images{tune: true, files: files}) })
 	//nolint:errcheck // the XML is returned even with an active job, and a stopped guest has none
 	if g, _ := e.Lookup.Running(dom.Name); derive.Unfit(g.XML) {
-		api.Warn(ctx, api.WarnPending, "", "guest %s is running with a qcow2 setting on a raw disk; "+
-			"run 'virtlvm guest migrate %[2]s HOST' or 'virtlvm guest reboot %[2]s' before you save it, or migrate it with virsh",
-			dom.Name, api.Quote(dom.Name))
+		api.Warn(ctx, api.WarnPending, "",
+			"guest %s is running with a qcow2 setting on a raw disk; run %s or %s before you save it, or migrate it with virsh",
+			dom.Name, api.Advise("virtlvm guest migrate %s HOST", dom.Name), api.Advise("virtlvm guest reboot %s", dom.Name))
 	}
 	return err
 }

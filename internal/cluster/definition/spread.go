@@ -33,7 +33,7 @@ func (e Editor) spread(ctx context.Context, g Guest, made request, to reach) err
 		}
 		return e.checkUnderstood(ctx, host, made)
 	})
-	advice := fmt.Sprintf("if guest %s is defined there, run '%s' before you start it there", g.Name, e.remedy(g, made))
+	advice := fmt.Sprintf("if guest %s is defined there, run %s before you start it there", g.Name, e.remedy(g, made))
 	api.WarnMissed(ctx, missing.ByHost(), advice)
 	return ctx.Err()
 }
@@ -54,11 +54,11 @@ func (e Editor) checkUnderstood(ctx context.Context, host string, made request) 
 func (e Editor) remedy(g Guest, missed request) string {
 	switch {
 	case missed.Edit != nil:
-		return "virtlvm guest set " + api.Quote(g.Name) + " OPTIONS"
+		return api.Advise("virtlvm guest set %s OPTIONS", g.Name)
 	case missed.setsDrives(), missed.SameTop, missed.KeepState != "":
-		return fmt.Sprintf("virtlvm guest resolve %s --keep %s", api.Quote(g.Name), e.Lookup.Name)
+		return api.Advise("virtlvm guest resolve %s --keep %s", g.Name, e.Lookup.Name)
 	}
-	return "virtlvm snapshot repair " + api.Quote(g.Name)
+	return api.Advise("virtlvm snapshot repair %s", g.Name)
 }
 
 // awaitHosts has all hosts install the stored definition of a registered guest.

@@ -43,11 +43,16 @@ func (r *Registry) checkNotLeavingDevice(ctx context.Context, uuid string, image
 		if len(tags) == 0 {
 			continue
 		}
+		var deletions api.Options
+		for _, tag := range tags {
+			deletions = append(deletions, "--deltag", tag)
+		}
 		r.scheduleRecovery(uuid)
 		key, _ := volume.HasTagOf(model.TagCommand)
 		return api.Errorf(api.KindHeld, "command %s is switching its disk from a block device to %s, or was interrupted; "+
-			"'virtlvm guest start %s' completes or undoes that; to give up whatever the guest has written to that volume, "+
-			"run 'lvchange --deltag %s %[2]s'", key, volume.Name(), uuid, strings.Join(tags, " --deltag "))
+			"%s completes or undoes that; to give up whatever the guest has written to that volume, run %s",
+			key, volume.Name(), api.Advise("virtlvm guest start %s", uuid),
+			api.Advise("lvchange %s %s", deletions, volume.Name()))
 	}
 	return nil
 }

@@ -51,7 +51,7 @@ func (r *Registry) conflictError(name string, guest *registration.Guest) error {
 		paths = append(paths, r.copyPath(name, conflict))
 	}
 	return api.Errorf(api.KindInUse,
-		"the definition of %s has conflicting edits from %s; compare %s with 'virsh dumpxml --inactive', "+
-			"then run 'virtlvm guest resolve %s --keep HOST' or '--keep %s'",
-		name, strings.Join(guest.ConflictHosts(), " and "), strings.Join(paths, " and "), name, api.KeepStored)
+		"the definition of %s has conflicting edits from %s; compare %s with 'virsh dumpxml --inactive', then run %s or '--keep %s'",
+		name, strings.Join(guest.ConflictHosts(), " and "), strings.Join(paths, " and "),
+		api.Advise("virtlvm guest resolve %s --keep HOST", name), api.KeepStored)
 }

@@ -13,7 +13,6 @@ import (
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/inventory"
-	"virtlvm/internal/engine/message"
 	"virtlvm/internal/san/lvm"
 )
 
@@ -131,8 +130,8 @@ func (r *Registry) explainUnread(ctx context.Context, uuid string, err error) er
 // recordLost returns the alarm about a record that cannot be read.
 func (r *Registry) recordLost(uuid string, err error) *alarm.Problem {
 	name := r.nameOf(uuid)
-	remedy := fmt.Sprintf("check the storage paths; if the guest's disks are lost, run 'virtlvm backup restore %s'; "+
-		"if only its record is, run 'virtlvm guest register %[1]s --renew'", message.Quote(name))
+	remedy := fmt.Sprintf("check the storage paths; if the guest's disks are lost, run %s; if only its record is, run %s",
+		api.Advise("virtlvm backup restore %s", name), api.Advise("virtlvm guest register %s --renew", name))
 	return alarm.RecordLost.If(err, alarm.About{Guest: name, UUID: uuid, Remedy: remedy})
 }
 

@@ -83,8 +83,8 @@ func (r *Registry) rehost(ctx context.Context, writer *record.Writer, vg string)
 		return nil
 	}
 	if draft.Run.Host.Name != r.engine.Host || r.liveness(writer.UUID) != running.Alive {
-		return inUse("its record says that guest %s runs on %s; wait until it has been restarted, or run 'virtlvm guest stop %s'",
-			writer.Name, draft.Run.Host.Name, api.Quote(writer.Name))
+		return inUse("its record says that guest %s runs on %s; wait until it has been restarted, or run %s",
+			writer.Name, draft.Run.Host.Name, api.Advise("virtlvm guest stop %s", writer.Name))
 	}
 
 	self, err := r.hosts.self(ctx, vg)

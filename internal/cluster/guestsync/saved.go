@@ -203,8 +203,8 @@ func (r *Registry) checkImage(ctx context.Context, dom *domain.Domain, guest *re
 	}
 	if outdated {
 		return false, inUse("its managed-save image on %s is outdated, because the guest has been started since, "+
-			"and resuming from it would corrupt the disks; "+
-			"run 'virsh managedsave-remove %s' there, then start it again", r.engine.Host, dom.Name)
+			"and resuming from it would corrupt the disks; run %s there, then start it again",
+			r.engine.Host, api.Advise("virsh managedsave-remove %s", dom.Name))
 	}
 	if exists {
 		return true, nil
@@ -222,8 +222,9 @@ func (r *Registry) checkImage(ctx context.Context, dom *domain.Domain, guest *re
 	defer cancel()
 	answer, err := callSaved.Do(ctx, r.engine.Remote, host, savedQuery{UUID: dom.UUID})
 	if err != nil {
-		return false, undetermined("it has a managed-save image on %s, which does not respond; start it there when that host is back, "+
-			"or boot it without its saved memory with 'virtlvm guest start %s --discard-saved'", host, dom.Name)
+		return false, undetermined("it has a managed-save image on %s, which does not respond; "+
+			"start it there when that host is back, or boot it without its saved memory with %s",
+			host, api.Advise("virtlvm guest start %s --discard-saved", dom.Name))
 	}
 	return false, answer.refusal(host)
 }
@@ -235,10 +236,10 @@ func (a savedAnswer) refusal(host string) error {
 		return nil
 	case a.Volume != "":
 		return inUse("guest %s has a managed-save image on %s, which writing to %s would invalidate; "+
-			"start and shut down that guest, or run 'virsh managedsave-remove %[1]s' there", a.Guest, host, a.Volume)
+			"start and shut down that guest, or run %s there", a.Guest, host, a.Volume, api.Advise("virsh managedsave-remove %s", a.Guest))
 	}
-	return inUse("it has a managed-save image on %s; resume it with 'virtlvm guest start %s', "+
-		"or add --discard-saved to boot it without its saved memory", host, a.Guest)
+	return inUse("it has a managed-save image on %s; resume it with %s, or add --discard-saved to boot it without its saved memory",
+		host, api.Advise("virtlvm guest start %s", a.Guest))
 }
 
 // lastUsers returns the other live hosts that can have a valid image of a guest with these disks. Such a host was the
@@ -356,7 +357,8 @@ func (r *Registry) dropOutdatedImage(ctx context.Context, entry registration.Ent
 	images, err := r.engine.Resolver.Next(ctx, r.engine.Resolver.Walks(local.domain))
 	tolerate.Log(ctx, "read the disks of a saved guest", err) // without them, the image stays
 	if !entry.Guest.Run.Open && !r.lastHeldElsewhere(ctx, images) {
-		return fmt.Errorf("its managed-save image on this host is outdated; remove it with 'virsh managedsave-remove %s'", local.domain.Name)
+		return fmt.Errorf("its managed-save image on this host is outdated; remove it with %s",
+			api.Advise("virsh managedsave-remove %s", local.domain.Name))
 	}
 
 	if err := r.Libvirt.RemoveManagedSave(ctx, entry.UUID); err != nil {
@@ -388,8 +390,8 @@ func (r *Registry) lastHeldElsewhere(ctx context.Context, images []inventory.Ima
 func (r *Registry) DiscardSaved(ctx context.Context, uuid string, hosts []string) error {
 	for _, host := range hosts {
 		if err := r.discardImageOn(ctx, host, uuid); err != nil {
-			return inUse("cannot remove its managed-save image on %s (%s); run 'virsh managedsave-remove %s' there",
-				host, executor.PeerMessage(err), uuid)
+			return inUse("cannot remove its managed-save image on %s (%s); run %s there",
+				host, executor.PeerMessage(err), api.Advise("virsh managedsave-remove %s", uuid))
 		}
 	}
 

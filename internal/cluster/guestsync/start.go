@@ -261,7 +261,7 @@ func checkHeard(draft *recordDraft, table map[int]lease.Host, heard []string, na
 	for _, host := range editors(draft.volume) {
 		if !slices.Contains(heard, host) {
 			return undetermined("its definition was edited on %s, which has not stored the edit and does not respond; "+
-				"to start it without that edit, run 'virtlvm guest resolve %s --keep %s'", host, name, api.KeepStored)
+				"to start it without that edit, run %s", host, api.Advise("virtlvm guest resolve %s --keep %s", name, api.KeepStored))
 		}
 	}
 	return nil

@@ -121,7 +121,8 @@ func (s *States) overrideAdvice(guest string) string {
 		define = "define the guest and "
 	}
 	host := s.registry.engine.Host
-	return fmt.Sprintf("to continue from the state on %s, %srun 'virtlvm guest resolve %s --keep %s'", host, define, api.Quote(guest), host)
+	return fmt.Sprintf("to continue from the state on %s, %srun %s",
+		host, define, api.Advise("virtlvm guest resolve %s --keep %s", guest, host))
 }
 
 // survey asks the hosts. It takes them from the latest table, which costs no program, unless one that matters is missing there.

@@ -126,7 +126,7 @@ func (r *Registry) checkTPMUnshared(ctx context.Context, dom *domain.Domain, sou
 		return api.NewError(api.KindUnsupported, domain.TPMOverwritten(path))
 	}
 	return api.Errorf(api.KindUnsupported, "both hosts share its TPM state %s, which libvirt would delete if the migration failed, "+
-		"because %s does not define the guest; run 'virtlvm guest register %s' first", path, r.engine.Host, api.Quote(dom.Name))
+		"because %s does not define the guest; run %s first", path, r.engine.Host, api.Advise("virtlvm guest register %s", dom.Name))
 }
 
 // keepsSharedTPM reports whether this host's libvirt is known to be keepsSharedTPMSince or later. Asking accesses no domain.

@@ -151,8 +151,9 @@ func (r *Registry) discardUnlessUsed(ctx context.Context, w activation.Work, uui
 	}
 
 	if _, held := r.recordHold(uuid); held { // a job of the guest postpones the release
-		api.Warn(ctx, api.WarnState, r.engine.Host, "its damaged record remains, because the guest holds it until its job has ended; "+
-			"then run 'lvremove %s'", volume.Name())
+		api.Warn(ctx, api.WarnState, r.engine.Host,
+			"its damaged record remains, because the guest holds it until its job has ended; then run %s",
+			api.Advise("lvremove %s", volume.Name()))
 		return nil
 	}
 	return r.records.Discard(ctx, w, volume)

@@ -155,10 +155,11 @@ func (g guest) detail(order []string) string {
 		}
 		return "none of its allowed hosts is live"
 	case registration.Failed:
-		return fmt.Sprintf("it has failed after %d restarts%s; correct the cause, then run 'virtlvm guest start %s'",
-			run.Restarts(), lastError, g.Name)
+		return fmt.Sprintf("it has failed after %d restarts%s; correct the cause, then run %s",
+			run.Restarts(), lastError, api.Advise("virtlvm guest start %s", g.Name))
 	case registration.Unsafe:
-		return fmt.Sprintf("%s had no watchdog and may still be writing; power it off, then run 'virtlvm guest start %s'", run.Host.Name, g.Name)
+		return fmt.Sprintf("%s had no watchdog and may still be writing; power it off, then run %s",
+			run.Host.Name, api.Advise("virtlvm guest start %s", g.Name))
 	case registration.Protected:
 		if !run.Host.Watchdog {
 			return run.Host.Name + " has no watchdog, so only a crash of QEMU or a reboot is covered"

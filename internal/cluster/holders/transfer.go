@@ -224,12 +224,14 @@ func (l *Locks) move(ctx context.Context, v model.Volume, req api.TransferReques
 func transferable(v model.Volume) error {
 	switch {
 	case v.LockType == "none":
-		return api.Errorf(api.KindUnsupported, "%s is in a volume group without lvmlockd, and claims cannot be transferred; migrate the guest, "+
-			"or run 'virtlvm volume deactivate %[1]s' on one host and 'virtlvm volume activate %[1]s' on the other", v.Name())
+		return api.Errorf(api.KindUnsupported, "%s is in a volume group without lvmlockd, and claims cannot be transferred; "+
+			"migrate the guest, or run %s on one host and %s on the other",
+			v.Name(), api.Advise("virtlvm volume deactivate %s", v.Name()), api.Advise("virtlvm volume activate %s", v.Name()))
 	case v.LockLV != v.ID.LV || !v.HasLock():
 		return api.Errorf(api.KindUnsupported, "%s has no lock of its own (type %s) and is protected by the lock of its pool or origin", v.Name(), v.SegType)
 	case v.HasTag(model.TagShared):
-		return api.Errorf(api.KindUnsupported, "%s is tagged %s and cannot be locked exclusively; run 'virtlvm volume activate %s --shared' on the destination host", v.Name(), model.TagShared, v.Name())
+		return api.Errorf(api.KindUnsupported, "%s is tagged %s and cannot be locked exclusively; run %s on the destination host",
+			v.Name(), model.TagShared, api.Advise("virtlvm volume activate %s --shared", v.Name()))
 	}
 	return nil
 }
@@ -257,7 +259,8 @@ func (l *Locks) ready(ctx context.Context, v model.Volume, to string) error {
 	case answer.err != nil:
 		return api.Errorf(api.KindOf(answer.err), "%s was not transferred: %v", v.Name(), answer.err)
 	case !answer.Started:
-		return api.Errorf(api.KindLocking, "%s was not transferred: the lockspace of %s is not started on %s; run 'vgchange --lockstart %s' on that host", v.Name(), v.VG, to, v.VG)
+		return api.Errorf(api.KindLocking, "%s was not transferred: the lockspace of %s is not started on %s; run %s on that host",
+			v.Name(), v.VG, to, api.Advise("vgchange --lockstart %s", v.VG))
 	}
 	return nil
 }

@@ -205,7 +205,9 @@ func up(vg string, hosts map[int]lease.Host, name string) (lease.Host, error) {
 	case model.HostLive:
 		return found, nil
 	case model.HostDead:
-		return found, api.Errorf(api.KindLocking, "%s is not active in the lockspace of %s: the host is down or has not started the lockspace ('vgchange --lockstart %s')", name, vg, vg)
+		return found, api.Errorf(api.KindLocking,
+			"%s is not active in the lockspace of %s: the host is down or has not started the lockspace (%s)",
+			name, vg, api.Advise("vgchange --lockstart %s", vg))
 	case model.HostFail:
 		return found, api.Errorf(api.KindLocking, "%s is not renewing its leases in the lockspace of %s (sanlock: fail)", name, vg)
 	case model.HostUnknown:

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"virtlvm/internal/api"
 )
 
 // Origin says why a copy is the current one.
@@ -197,9 +199,9 @@ func (g Guest) CheckNotSavedElsewhere() error {
 
 func (g Guest) discardAdvice() string {
 	if _, answered := g.On(g.SavedOn); answered {
-		return fmt.Sprintf("'virsh managedsave-remove %s' there", g.asked)
+		return api.Advise("virsh managedsave-remove %s", g.asked) + " there"
 	}
-	return fmt.Sprintf("'virtlvm guest start %s --discard-saved'", g.asked)
+	return api.Advise("virtlvm guest start %s --discard-saved", g.asked)
 }
 
 // Caveats lists what a copy of the guest that this host makes may miss.
@@ -237,5 +239,5 @@ func (g Guest) disputeAdvice(name string) string {
 }
 
 func resolveAdvice(guest, host string) string {
-	return fmt.Sprintf("select the right definition with 'virtlvm guest resolve %s --keep %s'", guest, host)
+	return "select the right definition with " + api.Advise("virtlvm guest resolve %s --keep %s", guest, host)
 }

@@ -78,7 +78,7 @@ func (h Host) Running(name string) (running.Guest, error) {
 	case g.Job.Async != "" && g.Job.Async != "none":
 		err = inUse("guest %s has an active libvirt job (%s); retry when it has finished", name, g.Job.Async)
 	case g.BlockJobs:
-		err = inUse("guest %s has an active block job; retry when it has finished (see 'virsh blockjob %[1]s DISK')", name)
+		err = inUse("guest %s has an active block job; retry when it has finished (see %s)", name, api.Advise("virsh blockjob %s DISK", name))
 	case g.State != "running" && g.State != "paused":
 		err = inUse("guest %s is %s", name, g.State)
 	}

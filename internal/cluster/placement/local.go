@@ -141,7 +141,7 @@ func (l Local) Evaluate(ctx context.Context, guests ...Guest) []Fit {
 	case err != nil:
 		general = append(general, err.Error())
 	case !mark.Drained.IsZero():
-		general = append(general, fmt.Sprintf("it is drained; see 'virtlvm host restore %s'", l.Name))
+		general = append(general, "it is drained; see "+api.Advise("virtlvm host restore %s", l.Name))
 	}
 	if l.GoingDown != nil && slices.ContainsFunc(guests, func(g Guest) bool { return g.CPU != nil }) && l.GoingDown() {
 		general = append(general, "it is shutting down")

@@ -107,7 +107,8 @@ func searchSnapshots(ctx context.Context, s *storage.Scanner, r Record, v model.
 		return err
 	}
 	if v.HasTag(model.TagIncomplete+intent.Command) && slices.Contains(intent.Switched, v.Name()) {
-		return api.Errorf(api.KindInUse, "%s has the newest data of guest %s, whose move is unfinished; run 'virtlvm guest start %[2]s' to complete it", v.Name(), r.Name)
+		return api.Errorf(api.KindInUse, "%s has the newest data of guest %s, whose move is unfinished; run %s to complete it",
+			v.Name(), r.Name, api.Advise("virtlvm guest start %s", r.Name))
 	}
 	if tree.Pending != nil && v.HasTag(model.TagLayer+r.UUID) {
 		out.Layer = r.Name

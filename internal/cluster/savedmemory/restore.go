@@ -12,7 +12,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/saveimage"
 )
@@ -141,7 +140,7 @@ func (g *Guard) check(d *domain.Domain, images []image, v model.Volume) (verifie
 
 func adviceFor(im image, guest string) string {
 	if im.managed {
-		return fmt.Sprintf("run 'virsh managedsave-remove %s' and start the guest again", message.Quote(guest))
+		return "run " + api.Advise("virsh managedsave-remove %s", guest) + " and start the guest again"
 	}
 	return "restore the image of the latest save or a copy by 'cp -p', or start the guest without one"
 }

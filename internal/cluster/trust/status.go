@@ -144,7 +144,7 @@ func (k *Keeper) inspect(stale error) (pki.Installed, *Finding) {
 	}
 
 	if restart, ok := errors.AsType[*pki.RestartError](err); ok {
-		return installed, &Finding{err.Error(), fmt.Sprintf("run 'systemctl restart %s' there, which stops no guest", restart.Daemon)}
+		return installed, &Finding{err.Error(), "run " + api.Advise("systemctl restart %s", restart.Daemon) + " there, which stops no guest"}
 	}
 	if stale != nil {
 		return installed, &Finding{api.OneLine(fmt.Sprintf("%v: %v", err, stale)), writeRemedy}

@@ -153,8 +153,8 @@ func (addDisk) Investigate(_ context.Context, c command.Command) (command.Verdic
 	if err := deps.DecodeArgs(c.Args, &a); err != nil {
 		return command.Verdict{}, err
 	}
-	return deps.NotDone("%s became unavailable; before you repeat the command, look for the disk with 'virtlvm volume list --guest %s'",
-		c.Executor, api.Quote(a.Guest)), nil
+	return deps.NotDone("%s became unavailable; before you repeat the command, look for the disk with %s",
+		c.Executor, api.Advise("virtlvm volume list --guest %s", a.Guest)), nil
 }
 
 // Result implements deps.Command. Finish passes on the result of the attachment instead.

@@ -113,7 +113,7 @@ func (k guestAttach) checkResumable(p attachPlan) error {
 	if err != nil || g.State == deps.StateRunning {
 		return err
 	}
-	remedy := "resume it first with 'virtlvm guest resume " + api.Quote(p.Guest) + "'"
+	remedy := "resume it first with " + api.Advise("virtlvm guest resume %s", p.Guest)
 	return deps.CheckPausedImage(k.Deps, "attach a disk to paused guest "+p.Guest, remedy)
 }
 
@@ -123,8 +123,8 @@ func (p attachPlan) fit(v model.Volume) error {
 		return err
 	}
 	if v.HasTag(model.TagSuperseded) && !p.ReadOnly {
-		return deps.InUse("%s is superseded, so no guest may write it; specify --read-only, or attach a copy "+
-			"('virtlvm volume copy %[1]s VG/LV')", v.Name())
+		return deps.InUse("%s is superseded, so no guest may write it; specify --read-only, or attach a copy (%s)",
+			v.Name(), api.Advise("virtlvm volume copy %s VG/LV", v.Name()))
 	}
 	if v.Template() && !p.ReadOnly {
 		return deps.Unsupported("%s is a template or cluster disk and cannot be attached as a writable disk; specify --read-only", v.Name())
@@ -153,7 +153,7 @@ func (k guestAttach) planVolume(ctx context.Context, p *attachPlan, v model.Volu
 	if err := k.checkOtherGuests(ctx, *p, content); err != nil {
 		return err
 	}
-	remedy := fmt.Sprintf("first run 'virtlvm volume flatten %s'", v.Name())
+	remedy := "first run " + api.Advise("virtlvm volume flatten %s", v.Name())
 	if err := deps.DepthsOf(k.Deps).Check(ctx, "the disk", len(content.Layers()), remedy); err != nil {
 		return err
 	}
@@ -189,10 +189,11 @@ func (k guestAttach) attachable(ctx context.Context, p attachPlan, v model.Volum
 	harmless := p.ReadOnly && (v.Frozen() || v.HasTag(model.TagSuperseded))
 	if guest, ok := v.HasTagOf(model.TagLayer); ok && guest != p.UUID && !harmless {
 		if !content.InSnapshots() {
-			return content, deps.InUse("%s is still tagged as a snapshot layer of guest %s; run 'virtlvm volume flatten %[1]s' first", v.Name(), guest)
+			return content, deps.InUse("%s is still tagged as a snapshot layer of guest %s; run %s first",
+				v.Name(), guest, api.Advise("virtlvm volume flatten %s", v.Name()))
 		}
-		return content, deps.InUse("%s belongs to the snapshots of guest %s; attach a copy instead "+
-			"('virtlvm volume snapshot %[1]s --to-volume VG/LV')", v.Name(), guest)
+		return content, deps.InUse("%s belongs to the snapshots of guest %s; attach a copy instead (%s)",
+			v.Name(), guest, api.Advise("virtlvm volume snapshot %s --to-volume VG/LV", v.Name()))
 	}
 	return content, err
 }

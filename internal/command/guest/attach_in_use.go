@@ -39,7 +39,7 @@ func (p attachPlan) rivalUse(v storage.Volume) (use, remedy string) {
 	if !found {
 		return "", ""
 	}
-	return storage.Describe(u), fmt.Sprintf("first run 'virtlvm guest detach %s %s'", api.Quote(u.Guest), u.Target)
+	return storage.Describe(u), "first run " + api.Advise("virtlvm guest detach %s %s", u.Guest, u.Target)
 }
 
 // useOnDownHost is rivalUse for the unregistered guests that the hosts which are down have reported.

@@ -16,7 +16,6 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/libvirt/running"
@@ -136,8 +135,8 @@ func (k guestDetach) explainAbsence(refusal error, p detachPlan, s subject) erro
 	}
 	for _, other := range s.current.Copies {
 		if other.Host != k.Host && slices.ContainsFunc(other.Disks, isWanted) {
-			return api.Errorf(api.KindNotFound, "%v, but its definition on %s has; to replace that definition, "+
-				"run 'virtlvm guest resolve %s --keep %s'", refusal, other.Host, api.Quote(p.Guest), k.Host)
+			return api.Errorf(api.KindNotFound, "%v, but its definition on %s has; to replace that definition, run %s",
+				refusal, other.Host, api.Advise("virtlvm guest resolve %s --keep %s", p.Guest, k.Host))
 		}
 	}
 	return refusal
@@ -179,8 +178,9 @@ func (k guestDetach) checkHardware(ctx context.Context, p detachPlan, s subject)
 		return err
 	}
 	if h.BootsFrom(p.Target) {
-		api.Warn(ctx, api.WarnOther, "", "%s is the boot disk; after attaching another one, check the boot order with "+
-			"'virtlvm guest show %s', and change it with 'virtlvm guest set %[2]s --boot DEVICES'", p.Target, message.Quote(p.Guest))
+		api.Warn(ctx, api.WarnOther, "",
+			"%s is the boot disk; after attaching another one, check the boot order with %s, and change it with %s",
+			p.Target, api.Advise("virtlvm guest show %s", p.Guest), api.Advise("virtlvm guest set %s --boot DEVICES", p.Guest))
 	}
 	if !p.Live {
 		return nil

@@ -134,8 +134,8 @@ func (insert) Investigate(_ context.Context, cmd command.Command) (command.Verdi
 	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
 		return command.Verdict{}, err
 	}
-	return deps.NotDone("%s became unavailable; before you repeat the command, look for the medium with 'virtlvm guest show %s'",
-		cmd.Executor, api.Quote(args.Guest)), nil
+	return deps.NotDone("%s became unavailable; before you repeat the command, look for the medium with %s",
+		cmd.Executor, api.Advise("virtlvm guest show %s", args.Guest)), nil
 }
 
 // Result implements deps.Command. Finish passes on the result of the attachment instead.

@@ -6,7 +6,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/rpc"
@@ -28,7 +27,8 @@ func driveOf(doc *domain.Domain, target string) domain.Drive {
 func (k guestAttach) planMedium(ctx context.Context, p *attachPlan, s subject) (err error) {
 	if p.Persistent && p.Live && p.Config && s.awaitsDrive(p.AttachArgs) {
 		p.Live = false
-		api.Warn(ctx, api.WarnPending, "", "the guest gets the CD drive and its medium with 'virtlvm guest reboot %s'", message.Quote(p.Guest))
+		api.Warn(ctx, api.WarnPending, "", "the guest gets the CD drive and its medium with %s",
+			api.Advise("virtlvm guest reboot %s", p.Guest))
 	}
 	docs := s.affected(p.Live, p.Config)
 	if p.CDROM && p.Target == "" {
@@ -91,7 +91,7 @@ func (p attachPlan) busOfNewDrive(h *derive.Hardware) (string, error) {
 		return h.CDBus(), nil
 	case !h.HasVirtioDriver():
 		return "", deps.Unsupported("guest %s has no CD drive, and may lack the driver for one that can be hot-plugged; "+
-			"repeat the command with --config, then run 'virtlvm guest reboot %s'", p.Guest, api.Quote(p.Guest))
+			"repeat the command with --config, then run %s", p.Guest, api.Advise("virtlvm guest reboot %s", p.Guest))
 	}
 	return derive.SCSI, nil
 }

@@ -91,5 +91,5 @@ func (n newVolume) remainder(deleted bool) string {
 	if deleted {
 		return ""
 	}
-	return "; its volume remains: see 'virtlvm volume show " + n.volume + "'"
+	return "; its volume remains: see " + api.Advise("virtlvm volume show %s", n.volume)
 }

@@ -32,7 +32,7 @@ func (k powerSwitch) find(ctx context.Context, name string) (instance, error) {
 		return instance{}, err
 	}
 	if !guest.Running() {
-		return instance{}, deps.InUse("guest %s is not running; start it with 'virtlvm guest start %s'", name, api.Quote(name))
+		return instance{}, deps.InUse("guest %s is not running; start it with %s", name, api.Advise("virtlvm guest start %s", name))
 	}
 	if guest.Host != k.Host {
 		return instance{}, deps.InUse("guest %s is running on %s; run the command there, or omit --host", name, guest.Host)
@@ -48,7 +48,8 @@ func (k powerSwitch) observe(ctx context.Context, guest instance) (running.Guest
 		return running.Guest{}, err
 	}
 	if all.Liveness(guest.UUID, guest.Guest) != running.Alive {
-		return running.Guest{}, deps.InUse("it is no longer known to run on %s; see 'virtlvm guest show %s'", k.Host, api.Quote(guest.Guest))
+		return running.Guest{}, deps.InUse("it is no longer known to run on %s; see %s",
+			k.Host, api.Advise("virtlvm guest show %s", guest.Guest))
 	}
 	now := all.ByUUID[guest.UUID]
 	if !slices.Contains([]string{"", "none", "backup"}, now.Job.Async) {
@@ -76,7 +77,8 @@ func (powerSwitch) Investigate(_ context.Context, cmd command.Command) (command.
 	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
 		return command.Verdict{}, err
 	}
-	return deps.NotDone("%s failed before it had confirmed the change; see 'virtlvm guest show %s'", cmd.Executor, api.Quote(args.Guest)), nil
+	return deps.NotDone("%s failed before it had confirmed the change; see %s",
+		cmd.Executor, api.Advise("virtlvm guest show %s", args.Guest)), nil
 }
 
 func (powerSwitch) Result(_ context.Context, _ command.Command, guest instance) any {

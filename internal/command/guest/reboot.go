@@ -91,7 +91,7 @@ func (k reboot) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) 
 // check refuses a guest that would not stop, or not start again.
 func (k reboot) check(ctx context.Context, g lookup.Guest, a api.StopArgs) error {
 	if !g.Running() {
-		return deps.InUse("guest %s is not running; use 'virtlvm guest start %s'", a.Guest, api.Quote(a.Guest))
+		return deps.InUse("guest %s is not running; use %s", a.Guest, api.Advise("virtlvm guest start %s", a.Guest))
 	}
 	now, busy := k.Local().Running(g.Name)
 	dom, unreadable := k.Local().Definition(g.Name, g.UUID)
@@ -101,8 +101,8 @@ func (k reboot) check(ctx context.Context, g lookup.Guest, a api.StopArgs) error
 	case dom == nil:
 		return deps.InUse("guest %s is transient on %s, so it could not start again; register or define it first", a.Guest, k.Host)
 	case now.State != deps.StateRunning && !a.Force:
-		return deps.InUse("guest %s is %s, so it cannot shut down; run 'virtlvm guest resume %s', or add --force",
-			a.Guest, now.State, api.Quote(a.Guest))
+		return deps.InUse("guest %s is %s, so it cannot shut down; run %s, or add --force",
+			a.Guest, now.State, api.Advise("virtlvm guest resume %s", a.Guest))
 	case k.busy(ctx, g.UUID):
 		return deps.InUse("another command is working on guest %s; see 'virtlvm command list'", a.Guest)
 	}
@@ -123,8 +123,8 @@ func (k reboot) checkStart(ctx context.Context, g lookup.Guest, dom *domain.Doma
 	}
 	if e, _ := k.Registry.Lookup(g.UUID); e.Guest != nil && len(e.Guest.Conflicts) > 0 {
 		hosts := strings.Join(e.Guest.ConflictHosts(), " and ")
-		return deps.InUse("its definition has conflicting edits from %s; choose with 'virtlvm guest resolve %s --keep HOST'",
-			hosts, api.Quote(g.Name))
+		return deps.InUse("its definition has conflicting edits from %s; choose with %s",
+			hosts, api.Advise("virtlvm guest resolve %s --keep HOST", g.Name))
 	}
 	needs, err := k.Engine.StartNeeds(ctx, dom)
 	for _, n := range needs {
@@ -152,7 +152,8 @@ func (k reboot) Cancel(ctx context.Context, c command.Command) error {
 }
 
 func (k reboot) Finish(ctx context.Context, c command.Command, p rebootPlan, _ command.Status) (command.Verdict, error) {
-	v := deps.NotDone("%s was restarted during the reboot of guest %s; see 'virtlvm guest show %s'", k.Host, p.Guest, api.Quote(p.Guest))
+	v := deps.NotDone("%s was restarted during the reboot of guest %s; see %s",
+		k.Host, p.Guest, api.Advise("virtlvm guest show %s", p.Guest))
 	end := registration.EndRebootFailed
 	if !c.Rebooted {
 		v = k.advance(ctx, c, p)
@@ -226,8 +227,8 @@ func (k reboot) coverLateShutdown(ctx context.Context, guest instance) string {
 	}
 	for _, argv := range lines {
 		if _, err := k.Virsh.Run(ctx, run.Cmd{Name: argv[0], Args: argv[1:]}); err != nil {
-			return fmt.Sprintf("; if it still shuts down, start it with 'virtlvm guest start %s' (%s)",
-				api.Quote(guest.Guest), api.OneLine(err.Error()))
+			return fmt.Sprintf("; if it still shuts down, start it with %s (%s)",
+				api.Advise("virtlvm guest start %s", guest.Guest), api.OneLine(err.Error()))
 		}
 	}
 	return "; if it still shuts down, it boots again, but without its pending changes"
@@ -259,8 +260,8 @@ func (reboot) Investigate(_ context.Context, c command.Command) (command.Verdict
 	if err := deps.DecodePlanOrArgs(c, &p, &p.StopArgs); err != nil {
 		return command.Verdict{}, err
 	}
-	return deps.NotDone("%s failed during the reboot; unless the guest restarts automatically, run 'virtlvm guest start %s'",
-		c.Executor, api.Quote(p.Guest)), nil
+	return deps.NotDone("%s failed during the reboot; unless the guest restarts automatically, run %s",
+		c.Executor, api.Advise("virtlvm guest start %s", p.Guest)), nil
 }
 
 func (reboot) Result(_ context.Context, c command.Command, p rebootPlan) any {

@@ -55,9 +55,9 @@ func checkReason(now running.Guest) error {
 	resumable := []string{"user", "ioerror", "watchdog", "from snapshot", "save", "dump", "snapshot", "unknown", "api error"}
 	switch {
 	case now.Panicked():
-		return deps.InUse("its operating system has crashed; restart it with 'virtlvm guest reboot %s --force'", api.Quote(now.Name))
+		return deps.InUse("its operating system has crashed; restart it with %s", api.Advise("virtlvm guest reboot %s --force", now.Name))
 	case now.State == "pmsuspended":
-		return deps.InUse("it has suspended itself; wake it with 'virsh dompmwakeup %s'", api.Quote(now.Name))
+		return deps.InUse("it has suspended itself; wake it with %s", api.Advise("virsh dompmwakeup %s", now.Name))
 	case now.State != deps.StatePaused || !slices.Contains(resumable, now.Reason):
 		return deps.InUse("it is %s (%s); see 'virtlvm status' on its host", now.State, now.Reason)
 	}
@@ -105,7 +105,7 @@ func (k resume) apply(ctx context.Context, guest instance) error {
 
 	all, err := k.Guests.Observe()
 	if now := all.ByUUID[guest.UUID]; now.State == deps.StatePaused && now.Reason == "ioerror" {
-		return deps.InUse("a disk has failed again; see 'virsh domblkerror %s' on %s", api.Quote(guest.Guest), k.Host)
+		return deps.InUse("a disk has failed again; see %s on %s", api.Advise("virsh domblkerror %s", guest.Guest), k.Host)
 	}
 	return err
 }

@@ -61,7 +61,7 @@ func (k stop) observePower(p *stopPlan) {
 	p.Restarts = dom.Power.RestartsOnPoweroff
 	switch {
 	case g.State == deps.StatePaused:
-		p.Obstacle = "it is paused until 'virtlvm guest resume " + api.Quote(p.Guest) + "'"
+		p.Obstacle = "it is paused until " + api.Advise("virtlvm guest resume %s", p.Guest)
 	case g.State == "pmsuspended":
 		p.Obstacle = "it is " + g.State
 	case dom.Power.NoButton && domain.HasAgent(g.XML):

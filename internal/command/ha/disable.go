@@ -34,16 +34,16 @@ func (k disable) Plan(ctx context.Context, args api.RegisterArgs) (command.Plan,
 func warnOfEndingRules(ctx context.Context, entry registration.Entry) {
 	before := entry.Rules()
 	after := entry.Guest.LastingRules()
-	var options string
+	var options api.Options
 	if len(before.Hosts) != len(after.Hosts) {
-		options += " --hosts " + strings.Join(before.Hosts, ",")
+		options = append(options, "--hosts", strings.Join(before.Hosts, ","))
 	}
 	if before.Apart != after.Apart {
-		options += " --apart " + before.Apart
+		options = append(options, "--apart", before.Apart)
 	}
-	if options != "" {
-		api.Warn(ctx, api.WarnPlacement, "", "the placement rules from 'ha enable' end too; to keep them, run 'virtlvm guest set %s%s'",
-			api.Quote(entry.Name), options)
+	if len(options) > 0 {
+		api.Warn(ctx, api.WarnPlacement, "", "the placement rules from 'ha enable' end too; to keep them, run %s",
+			api.Advise("virtlvm guest set %s %s", entry.Name, options))
 	}
 }
 

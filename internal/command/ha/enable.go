@@ -16,7 +16,6 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/membership"
 	"virtlvm/internal/command/shared/rules"
-	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -147,12 +146,12 @@ func (k enable) checkDisks(ctx context.Context, entry registration.Entry) error 
 		return err
 	}
 	if len(disks) == 0 {
-		return deps.Unsupported("it has no exclusively locked volume; see 'virtlvm guest move %s --disk TARGET --to-vg VG'",
-			message.Quote(entry.Name))
+		return deps.Unsupported("it has no exclusively locked volume; see %s",
+			api.Advise("virtlvm guest move %s --disk TARGET --to-vg VG", entry.Name))
 	}
 	if local := k.Registry.LocalDisk(dom); local != "" {
-		return deps.Unsupported("%s, which other hosts cannot access; move it with 'virtlvm guest move %s --disk TARGET --to-vg VG', "+
-			"or detach it", local, message.Quote(entry.Name))
+		return deps.Unsupported("%s, which other hosts cannot access; move it with %s, or detach it",
+			local, api.Advise("virtlvm guest move %s --disk TARGET --to-vg VG", entry.Name))
 	}
 	return nil
 }
@@ -221,13 +220,13 @@ func (k enable) successVerdict(ctx context.Context, cmd command.Command, plan me
 		verdict.Reason += "; it has failed, so it is restarted now"
 	case cmd.IsChild(): // its parent may start the guest next
 	case !run.Open && (entry.Guest.HA == nil || !run.Wanted):
-		verdict.Reason += "; it is shut off, and stays so until you run 'virtlvm guest start " + message.Quote(plan.Guest) + "'"
+		verdict.Reason += "; it is shut off, and stays so until you run " + api.Advise("virtlvm guest start %s", plan.Guest)
 	}
 	if board, err := departure.Read(ctx, k.Records()); err == nil && !board.Network {
 		verdict.Reason += "; to move it when its host loses the network, run 'virtlvm ha set --network-failover on'"
 	}
 	if dom, err := domain.Parse([]byte(entry.Guest.Definition.XML)); err == nil && !dom.Panic.Device {
-		verdict.Reason += "; to restart it after a kernel panic, run 'virtlvm guest set " + message.Quote(plan.Guest) + " --panic-device'"
+		verdict.Reason += "; to restart it after a kernel panic, run " + api.Advise("virtlvm guest set %s --panic-device", plan.Guest)
 	}
 	return verdict
 }

@@ -38,7 +38,8 @@ func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) 
 		p.Boot = k.BootID
 		p.Deadline = k.MigrationSettings().ShutdownDeadline - time.Duration(max(a.Elapsed, 0))*time.Second
 		if !k.GoingDown() {
-			return command.Plan{}, deps.BadRequest("%s is not shutting down, so its guests stay; use 'virtlvm host drain %[1]s'", k.Host)
+			return command.Plan{}, deps.BadRequest("%s is not shutting down, so its guests stay; use %s",
+				k.Host, api.Advise("virtlvm host drain %s", k.Host))
 		}
 	}
 	live := k.LiveHosts(ctx)
@@ -228,8 +229,8 @@ func (k drain) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ com
 	k.DrainChanged(ctx)
 	if len(t.Failed) > 0 {
 		return deps.NotDone("%s is out of placement, but these guests were not migrated: %s%s; "+
-			"stop them, or correct the cause and repeat the command, or undo it with 'virtlvm host restore %[1]s'",
-			p.Host, t.Failures(), bulk.List("; migrated ", moved)), nil
+			"stop them, or correct the cause and repeat the command, or undo it with %s",
+			p.Host, t.Failures(), bulk.List("; migrated ", moved), api.Advise("virtlvm host restore %s", p.Host)), nil
 	}
 	return deps.Done("%s is drained%s", p.Host, cmp.Or(bulk.List("; migrated ", moved), "; no guest was running")), nil
 }
@@ -253,8 +254,8 @@ func (k drain) warnSaved(ctx context.Context) {
 		}
 	}
 	if len(names) > 0 {
-		api.Warn(ctx, api.WarnPlacement, k.Host, "these guests are saved here, and can resume only after 'virtlvm host restore %s': %s",
-			k.Host, strings.Join(names, ", "))
+		api.Warn(ctx, api.WarnPlacement, k.Host, "these guests are saved here, and can resume only after %s: %s",
+			api.Advise("virtlvm host restore %s", k.Host), strings.Join(names, ", "))
 	}
 }
 

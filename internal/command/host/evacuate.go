@@ -200,8 +200,8 @@ func (k evacuate) judge(ctx context.Context, c command.Command, p evacuatePlan, 
 	}
 	restarted := bulk.List("; restarted ", t.Destinations())
 	if len(t.Failed) > 0 {
-		return deps.NotDone("%s is out of placement, but these guests were not restarted elsewhere: %s%s; "+
-			"'virtlvm host restore %[1]s' returns it to service", p.Host, t.Failures(), restarted)
+		return deps.NotDone("%s is out of placement, but these guests were not restarted elsewhere: %s%s; %s returns it to service",
+			p.Host, t.Failures(), restarted, api.Advise("virtlvm host restore %s", p.Host))
 	}
 	return deps.Done("%s is drained%s", p.Host, cmp.Or(restarted, "; no guest was running"))
 }
@@ -226,7 +226,7 @@ func (k evacuate) failure(ctx context.Context, c command.Command, g evacuee, d *
 	if refused := k.refusals.of(c, g); child.Status == command.ChildAbsent && refused.reason != "" {
 		return "it is stopped: " + refused.reason
 	}
-	return "it is stopped; start it with 'virtlvm guest start " + api.Quote(g.Guest) + "'"
+	return "it is stopped; start it with " + api.Advise("virtlvm guest start %s", g.Guest)
 }
 
 func (k evacuate) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {

@@ -53,8 +53,8 @@ func (k remove) Plan(ctx context.Context, a api.HostRemoveArgs) (command.Plan, e
 	for _, e := range restricted {
 		hosts := without(e.Rules().Hosts, a.Host)
 		if notes = append(notes, fmt.Sprintf("guest %s may then run on %s", e.Name, strings.Join(hosts, ", "))); len(hosts) == 1 {
-			api.Warn(ctx, api.WarnProtection, "", "guest %s may run only on %s, and stays down if that host fails; "+
-				"see 'virtlvm guest set %s --hosts LIST'", e.Name, hosts[0], api.Quote(e.Name))
+			api.Warn(ctx, api.WarnProtection, "", "guest %s may run only on %s, and stays down if that host fails; see %s",
+				e.Name, hosts[0], api.Advise("virtlvm guest set %s --hosts LIST", e.Name))
 		}
 	}
 	k.warnStranded(ctx, a.Host)
@@ -108,8 +108,8 @@ func (k remove) restricted(ctx context.Context, host string) (guests []registrat
 			api.Warn(ctx, api.WarnNotChecked, "", "the allowed hosts of guest %s cannot be determined: %v", cmp.Or(e.Name, e.UUID), e.Err)
 		case !slices.Contains(hosts, host):
 		case len(hosts) == 1:
-			return nil, deps.InUse("it is the only allowed host of guest %s; "+
-				"run 'virtlvm guest set %s --hosts LIST' first", e.Name, api.Quote(e.Name))
+			return nil, deps.InUse("it is the only allowed host of guest %s; run %s first",
+				e.Name, api.Advise("virtlvm guest set %s --hosts LIST", e.Name))
 		default:
 			guests = append(guests, e)
 		}
@@ -135,7 +135,8 @@ func checkSatisfiable(all, restricted []registration.Entry, host string) error {
 			why = after.Confinement()
 		}
 		if why != "" {
-			return deps.InUse("guest %s needs it, because %s; run 'virtlvm guest set %s --hosts LIST' first", e.Name, why, api.Quote(e.Name))
+			return deps.InUse("guest %s needs it, because %s; run %s first",
+				e.Name, why, api.Advise("virtlvm guest set %s --hosts LIST", e.Name))
 		}
 	}
 	return nil
@@ -145,12 +146,12 @@ func checkSatisfiable(all, restricted []registration.Entry, host string) error {
 func (k remove) warnStranded(ctx context.Context, host string) {
 	for _, e := range k.Registry.Entries() {
 		if e.Guest != nil && e.Guest.Run.SavedOn() == host {
-			api.Warn(ctx, api.WarnState, host, "guest %s has a managed-save image on %s; "+
-				"to boot it instead, run 'virtlvm guest start %[1]s --discard-saved'", e.Name, host)
+			api.Warn(ctx, api.WarnState, host, "guest %s has a managed-save image on %s; to boot it instead, run %s",
+				e.Name, host, api.Advise("virtlvm guest start %s --discard-saved", e.Name))
 		}
 		if e.Volume.HasTag(model.TagEdited + host) {
-			api.Warn(ctx, api.WarnState, host, "guest %s has an edit that only %s has; "+
-				"to give it up, run 'virtlvm guest resolve %[1]s --keep stored'", e.Name, host)
+			api.Warn(ctx, api.WarnState, host, "guest %s has an edit that only %s has; to give it up, run %s",
+				e.Name, host, api.Advise("virtlvm guest resolve %s --keep stored", e.Name))
 		}
 	}
 }
@@ -221,8 +222,8 @@ func (k remove) answerForget(ctx context.Context, _ string, q api.HostRemoveArgs
 		}
 	}
 	if len(missing) > 0 {
-		return none, deps.InUse("%s is still a member of %s; run 'virtlvm host remove %[1]s' on %[3]s",
-			q.Host, strings.Join(slices.Sorted(maps.Keys(missing)), ", "), k.Host)
+		return none, deps.InUse("%s is still a member of %s; run %s on %s",
+			q.Host, strings.Join(slices.Sorted(maps.Keys(missing)), ", "), api.Advise("virtlvm host remove %s", q.Host), k.Host)
 	}
 	if deps.IsNotFound(unverified) {
 		return none, nil // this host shares no VG with it

@@ -60,12 +60,13 @@ func (k drain) warnSoleGuests(ctx context.Context, moves []bulk.Move) {
 	}
 
 	if len(registrable) > 0 {
-		api.Warn(ctx, api.WarnPlacement, k.Host, "%s; to define one on all hosts, run 'virtlvm guest register %s'",
-			k.onlyHere(registrable), api.Quote(registrable[0]))
+		api.Warn(ctx, api.WarnPlacement, k.Host, "%s; to define one on all hosts, run %s",
+			k.onlyHere(registrable), api.Advise("virtlvm guest register %s", registrable[0]))
 	}
 	if len(others) > 0 {
-		api.Warn(ctx, api.WarnPlacement, k.Host, "%s; they cannot be registered, so run 'virtlvm guest move %s --to-host HOST' for each, "+
-			"with --to-vg if that host cannot access its disks", k.onlyHere(others), api.Quote(others[0]))
+		api.Warn(ctx, api.WarnPlacement, k.Host,
+			"%s; they cannot be registered, so run %s for each, with --to-vg if that host cannot access its disks",
+			k.onlyHere(others), api.Advise("virtlvm guest move %s --to-host HOST", others[0]))
 	}
 }
 
@@ -94,15 +95,17 @@ func (k remove) warnSoleGuests(ctx context.Context, host string) {
 		if wasDeleted || elsewhere[guest.UUID] || k.Registered(guest.UUID) {
 			continue
 		}
-		name := api.Quote(guest.Name)
+		name := guest.Name
 		if len(guest.Volumes) == 0 {
-			api.Warn(ctx, api.WarnState, host, "guest %s is lost with %s, which alone defines it and has its disks; "+
-				"if it has a backup, run 'virtlvm backup restore %s'", guest.Name, host, name)
+			api.Warn(ctx, api.WarnState, host,
+				"guest %s is lost with %s, which alone defines it and has its disks; if it has a backup, run %s",
+				guest.Name, host, api.Advise("virtlvm backup restore %s", name))
 			continue
 		}
 		api.Warn(ctx, api.WarnState, host, "guest %s is lost with %s, which alone defines it, but its volumes stay: %s; "+
-			"to keep it, start that host and run 'virtlvm guest register %[4]s' before the removal, or build it again from its system disk with "+
-			"'virtlvm volume template VOLUME' and 'virtlvm guest create %[4]s --image VOLUME'",
-			guest.Name, host, strings.Join(guest.Volumes, ", "), name)
+			"to keep it, start that host and run %s before the removal, or build it again from its system disk with "+
+			"'virtlvm volume template VOLUME' and %s",
+			guest.Name, host, strings.Join(guest.Volumes, ", "), api.Advise("virtlvm guest register %s", name),
+			api.Advise("virtlvm guest create %s --image VOLUME", name))
 	}
 }

@@ -43,13 +43,13 @@ func (k base) captureDisks(ctx context.Context, guest *subject) (disks map[strin
 	for _, target := range required {
 		if disks[target] == "" && !slices.Contains(excluded, target) {
 			return nil, nil, deps.Unsupported("disk %s of guest %s is not on a managed volume; "+
-				"move it to one with 'virtlvm guest move %[3]s --disk %[1]s --to-vg VG', detach it, or mark it snapshot='no'",
-				target, guest.Guest, api.Quote(guest.Guest))
+				"move it to one with %s, detach it, or mark it snapshot='no'",
+				target, guest.Guest, api.Advise("virtlvm guest move %s --disk %s --to-vg VG", guest.Guest, target))
 		}
 	}
 	if len(disks) == 0 {
 		return nil, nil, deps.BadRequest("guest %s has no writable disk on a managed volume that is not marked snapshot='no'; "+
-			"attach one, or remove that attribute with 'virsh edit %[1]s'", guest.Guest)
+			"attach one, or remove that attribute with %s", guest.Guest, api.Advise("virsh edit %s", guest.Guest))
 	}
 	if err := k.checkDevices(guest.dom); err != nil {
 		return nil, nil, err
@@ -77,8 +77,8 @@ func (k base) captureDisk(ctx context.Context, guest *subject, disk domain.Disk)
 		return deps.Unsupported("disk %s (%s) of guest %s %s", disk.Target, volume.Name(), guest.Guest, problem)
 	}
 	if len(images) >= chain.MaxDepth {
-		return deps.BadRequest("disk %s of guest %s has reached the maximum chain depth of %d images; "+
-			"delete one of those that 'virtlvm snapshot list %s' shows", disk.Target, guest.Guest, chain.MaxDepth, api.Quote(guest.Guest))
+		return deps.BadRequest("disk %s of guest %s has reached the maximum chain depth of %d images; delete one of those that %s shows",
+			disk.Target, guest.Guest, chain.MaxDepth, api.Advise("virtlvm snapshot list %s", guest.Guest))
 	}
 	if err := k.checkDepth(ctx, guest, disk.Target, len(images)+1); err != nil {
 		return err
@@ -94,7 +94,7 @@ func (k base) captureDisk(ctx context.Context, guest *subject, disk domain.Disk)
 
 // checkDepth refuses to give a disk a chain with a number of images, unless all hosts can run it.
 func (k base) checkDepth(ctx context.Context, guest *subject, target string, images int) error {
-	remedy := fmt.Sprintf("delete one of the snapshots that 'virtlvm snapshot list %s' shows", api.Quote(guest.Guest))
+	remedy := "delete one of the snapshots that " + api.Advise("virtlvm snapshot list %s", guest.Guest) + " shows"
 	return deps.DepthsOf(k.Deps).Check(ctx, fmt.Sprintf("disk %s of guest %s", target, guest.Guest), images, remedy)
 }
 
@@ -114,7 +114,8 @@ func obstacle(uuid string, disk domain.Disk, content storage.Volume) string {
 	case owned && owner != uuid:
 		return "belongs to the snapshots of guest " + owner + "; delete those first"
 	case !isPlainVolume || content.Origin != "":
-		return "is of a type that LVM cannot lock in shared mode; move it with 'virtlvm volume move " + content.Name() + " --to-vg VG'"
+		return "is of a type that LVM cannot lock in shared mode; move it with " +
+			api.Advise("virtlvm volume move %s --to-vg VG", content.Name())
 	case content.Image.Header.Snapshots > 0:
 		return "has internal snapshots; delete them with 'virsh snapshot-delete' first"
 	case content.Image.Encrypted() && content.Image.Encryption.Format == "":

@@ -136,10 +136,12 @@ func (k creation) check(guest *subject, name string) error {
 	case guest.Find(name) != nil:
 		return deps.InUse("guest %s already has a snapshot %q; choose another name", guest.Guest, name)
 	case guest.dom == nil:
-		return deps.BadRequest("guest %s is not defined on %s; define it with 'virtlvm snapshot repair %[1]s'", guest.Guest, k.Host)
+		return deps.BadRequest("guest %s is not defined on %s; define it with %s",
+			guest.Guest, k.Host, api.Advise("virtlvm snapshot repair %s", guest.Guest))
 	case guest.outdated != "":
 		return deps.InUse("the definition of guest %s on %s refers to %s, which is missing or outdated; "+
-			"run 'virtlvm snapshot repair %[1]s', or correct it with 'virsh edit'", guest.Guest, k.Host, guest.outdated)
+			"run %s, or correct it with 'virsh edit'",
+			guest.Guest, k.Host, guest.outdated, api.Advise("virtlvm snapshot repair %s", guest.Guest))
 	}
 	return guest.current.CheckCurrent()
 }

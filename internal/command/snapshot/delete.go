@@ -54,7 +54,7 @@ func (k deletion) Place(ctx context.Context, args api.GuestSnapshotArgs) (string
 
 func (k deletion) Plan(ctx context.Context, args api.GuestSnapshotArgs) (command.Plan, error) {
 	if args.Name == "" {
-		return command.Plan{}, deps.BadRequest("specify the snapshot to delete; see 'virtlvm snapshot list %s'", args.Guest)
+		return command.Plan{}, deps.BadRequest("specify the snapshot to delete; see %s", api.Advise("virtlvm snapshot list %s", args.Guest))
 	}
 	guest, err := k.find(ctx, args.Guest)
 	if err != nil {
@@ -220,7 +220,7 @@ func (k deletion) elsewhere(ctx context.Context, name string) bool {
 // withoutRecord judges a deletion whose record was not found. That proves nothing if its VG is unavailable.
 func (k deletion) withoutRecord(ctx context.Context, cmd command.Command, plan deletePlan) (command.Verdict, error) {
 	if plan.Record == "" {
-		return deps.NeverAcknowledged(cmd, "'virtlvm snapshot list "+plan.Guest+"'"), nil
+		return deps.NeverAcknowledged(cmd, api.Advise("virtlvm snapshot list %s", plan.Guest)), nil
 	}
 
 	_, err := k.Engine.Lookup(ctx, plan.Record)
@@ -252,7 +252,8 @@ func (k deletion) Investigate(ctx context.Context, cmd command.Command) (command
 	case cmd.Disowned && !guest.hasPending(cmd.Key): // without the intent, it has no job
 		return plan.failure(errors.New(cmd.Executor+" has no record of the command"), "; repeat it"), nil
 	case !k.Engine.Off(ctx, cmd.Executor):
-		return deps.NotYet("%s may still be deleting the snapshot; see 'virtlvm snapshot list %s'", cmd.Executor, plan.Guest), nil
+		return deps.NotYet("%s may still be deleting the snapshot; see %s",
+			cmd.Executor, api.Advise("virtlvm snapshot list %s", plan.Guest)), nil
 	}
 	return plan.failure(errors.New(cmd.Executor+" failed"), "; repeat the command on any host"), nil
 }

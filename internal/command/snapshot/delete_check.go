@@ -32,8 +32,8 @@ func (k deletion) checkGuest(guest *subject, name string) error {
 	// The record goes with the last snapshot, and nothing would be left from which to update the definition on that host.
 	down, mayBeThere := guest.downHost()
 	if mayBeThere && guest.dom == nil && len(guest.Snapshots) == 1 {
-		return deps.InUse("guest %s may be defined only on %s, which is down; "+
-			"start that host, or first define the guest here with 'virtlvm snapshot repair %[1]s'", guest.Guest, down)
+		return deps.InUse("guest %s may be defined only on %s, which is down; start that host, or first define the guest here with %s",
+			guest.Guest, down, api.Advise("virtlvm snapshot repair %s", guest.Guest))
 	}
 
 	libvirtSnapshots, err := domain.CountSnapshots(filepath.Join(k.Dirs.Metadata, "snapshot"), guest.Guest)
@@ -111,8 +111,8 @@ func (k deletion) checkCommit(ctx context.Context, guest *subject, step chain.St
 	below, baseErr := k.describePrivate(ctx, guest, step.Base)
 	isOutdated := top.HasTag(model.TagReplaced+guest.UUID) && guest.Detached(step.Top.Path)
 	if top.HeaderErr != nil && isOutdated {
-		return deps.InUse("cannot merge the outdated layer %s: %v; "+
-			"the guest does not use it, so remove it with 'virtlvm volume delete %[1]s' first", top.Name(), top.HeaderErr)
+		return deps.InUse("cannot merge the outdated layer %s: %v; the guest does not use it, so remove it with %s first",
+			top.Name(), top.HeaderErr, api.Advise("virtlvm volume delete %s", top.Name()))
 	}
 	if err := cmp.Or(topErr, baseErr, top.FormatErr, top.HeaderErr, below.FormatErr); err != nil {
 		return err
@@ -139,9 +139,10 @@ func checkImages(top, below storage.Volume, switching bool) error {
 	switch {
 	case baseMayBeNewer(top, below, switching):
 		return deps.InUse("%s may have been written after its overlay %s, so a merge could overwrite newer data; "+
-			"if it was not, restore its tags with 'lvchange --addtag %s --addtag %s --deltag %s %[1]s', "+
-			"and otherwise remove the overlay with 'lvremove %[2]s'",
-			below.Name(), top.Name(), model.TagFrozen, model.TagShared, model.TagModified)
+			"if it was not, restore its tags with %s, and otherwise remove the overlay with %s",
+			below.Name(), top.Name(),
+			api.Advise("lvchange --addtag %s --addtag %s --deltag %s %s", model.TagFrozen, model.TagShared, model.TagModified, below.Name()),
+			api.Advise("lvremove %s", top.Name()))
 	case header.Snapshots > 0:
 		return deps.Unsupported("%s has internal snapshots, which a merge would lose; delete them first", top.Name())
 	case header.Unrecognised != "" || header.External:
@@ -173,7 +174,8 @@ func (k deletion) describePrivate(ctx context.Context, guest *subject, layer cha
 	content := k.Engine.Describe(ctx, volume, layer.Format)
 
 	if volume.Template() {
-		return content, deps.InUse("%s is a template; if it is unused, run 'virtlvm volume template --undo %[1]s'", layer.Volume)
+		return content, deps.InUse("%s is a template; if it is unused, run %s",
+			layer.Volume, api.Advise("virtlvm volume template --undo %s", layer.Volume))
 	}
 	if guest.Writable(layer.Path) && volume.Frozen() { // something has put an overlay above it that the tree lacks
 		if err := guest.checkUnrecordedOverlay(layer, content); err != nil {
@@ -194,8 +196,8 @@ func (s *subject) checkUnrecordedOverlay(layer chain.Layer, content storage.Volu
 	}
 	if down, mayBeThere := s.downHost(); mayBeThere {
 		return deps.InUse("virsh has added an overlay above %s, which the guest may use on %s; "+
-			"start that host or, if no overlay is left, run 'lvchange --deltag %s --deltag %s %[1]s'",
-			layer.Volume, down, model.TagFrozen, model.TagShared)
+			"start that host or, if no overlay is left, run %s",
+			layer.Volume, down, api.Advise("lvchange --deltag %s --deltag %s %s", model.TagFrozen, model.TagShared, layer.Volume))
 	}
 	return nil
 }
@@ -207,10 +209,10 @@ func (s *subject) unrecordedOverlayRemedy(use api.VolumeUse) string {
 	case !s.isUser(use):
 		return "remove that dependency first"
 	case s.hasCurrentDefinition() && use.Host != s.current.Host && !s.current.Registered:
-		return fmt.Sprintf("the definition on %s no longer has that disk, so first run 'virtlvm guest resolve %s --keep %[1]s'",
-			s.current.Host, api.Quote(s.Guest))
+		return fmt.Sprintf("the definition on %s no longer has that disk, so first run %s",
+			s.current.Host, api.Advise("virtlvm guest resolve %s --keep %s", s.Guest, s.current.Host))
 	}
-	return fmt.Sprintf("run 'virtlvm snapshot repair %s' first", api.Quote(s.Guest))
+	return "run " + api.Advise("virtlvm snapshot repair %s", s.Guest) + " first"
 }
 
 // checkDependents refuses a layer that anything but the guest's writable disks uses, or that has an overlay outside the record.

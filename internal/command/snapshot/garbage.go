@@ -23,8 +23,8 @@ func (k base) collect(ctx context.Context, guest *subject) (released string, rem
 		released += note
 		if err != nil {
 			kept = append(kept, layer)
-			remaining = append(remaining, fmt.Sprintf("the unused layer %s remains: %v; "+
-				"once that is resolved, remove it with 'virtlvm snapshot repair %s'", layer.Volume, err, guest.Guest))
+			remaining = append(remaining, fmt.Sprintf("the unused layer %s remains: %v; once that is resolved, remove it with %s",
+				layer.Volume, err, api.Advise("virtlvm snapshot repair %s", guest.Guest)))
 		}
 	}
 

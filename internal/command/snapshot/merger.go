@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
@@ -240,8 +241,8 @@ func (m *merger) disown(ctx context.Context) error {
 		}
 
 		if overlays := m.guest.Children(path); len(overlays) > 1 {
-			m.note(fmt.Sprintf("; %s remains the backing image of %s and %s; 'virtlvm volume flatten %[2]s' makes one independent",
-				layer.Volume, overlays[0].Volume, overlays[1].Volume))
+			m.note(fmt.Sprintf("; %s remains the backing image of %s and %s; %s makes one independent",
+				layer.Volume, overlays[0].Volume, overlays[1].Volume, api.Advise("virtlvm volume flatten %s", overlays[0].Volume)))
 		}
 		if err := m.retag(ctx, layer, nil, []string{model.TagLayer + m.guest.UUID, model.TagModified}); err != nil {
 			return err

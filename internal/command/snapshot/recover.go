@@ -83,8 +83,8 @@ func (m *merger) recoverDeletion(ctx context.Context) error {
 		return err
 	}
 
-	api.Warn(ctx, api.WarnRecovered, "", "snapshot %q of guest %s still exists; repeat 'virtlvm snapshot delete %s %s'",
-		m.plan.Name, m.guest.Guest, api.Quote(m.guest.Guest), api.Quote(m.plan.Name))
+	api.Warn(ctx, api.WarnRecovered, "", "snapshot %q of guest %s still exists; repeat %s",
+		m.plan.Name, m.guest.Guest, api.Advise("virtlvm snapshot delete %s %s", m.guest.Guest, m.plan.Name))
 	m.guest.Pending = nil
 	return m.save(ctx, m.guest)
 }
@@ -197,8 +197,8 @@ func (k base) catchUp(ctx context.Context, guest *subject) {
 	}
 
 	if err := k.redefineHere(ctx, guest); err != nil {
-		api.Warn(ctx, api.WarnNotUpdated, k.Host, "the definition on %s is outdated (%v); run 'virtlvm snapshot repair %s'",
-			k.Host, err, guest.Guest)
+		api.Warn(ctx, api.WarnNotUpdated, k.Host, "the definition on %s is outdated (%v); run %s",
+			k.Host, err, api.Advise("virtlvm snapshot repair %s", guest.Guest))
 	}
 }
 

@@ -97,7 +97,8 @@ func (k repair) publish(ctx context.Context, guest *subject) error {
 	}
 	if !current {
 		return deps.InUse("its current layers are not recorded, and no reachable host has a valid definition; "+
-			"start the host on which it last ran, revert to a snapshot, or correct its disks with 'virsh edit %s'", api.Quote(guest.Guest))
+			"start the host on which it last ran, revert to a snapshot, or correct its disks with %s",
+			api.Advise("virsh edit %s", guest.Guest))
 	}
 
 	if guest.dom == nil {

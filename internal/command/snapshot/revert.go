@@ -79,8 +79,8 @@ func (k reversion) Plan(ctx context.Context, args api.GuestSnapshotArgs) (comman
 func (s *subject) revertTarget(requested string) (string, error) {
 	currentIsKnown := s.Current != "" && s.Pending == nil
 	if requested == "" && !currentIsKnown {
-		return "", api.Errorf(api.KindNotFound,
-			"guest %s has no current snapshot; specify one from 'virtlvm snapshot list %s'", s.Guest, api.Quote(s.Guest))
+		return "", api.Errorf(api.KindNotFound, "guest %s has no current snapshot; specify one from %s",
+			s.Guest, api.Advise("virtlvm snapshot list %s", s.Guest))
 	}
 	return cmp.Or(requested, s.Current), nil
 }

@@ -97,8 +97,8 @@ func (k rollback) checkBeforeStop(ctx context.Context, guest *subject, snap *cha
 	}
 	defined, err := k.Local().Defined(guest.Guest)
 	if err == nil && defined == nil {
-		return deps.InUse("guest %s is transient, so its state cannot be kept once it is stopped; "+
-			"run 'virtlvm snapshot create %s %s', and revert it without --keep-as", guest.Guest, api.Quote(guest.Guest), api.Quote(plan.KeepAs))
+		return deps.InUse("guest %s is transient, so its state cannot be kept once it is stopped; run %s, and revert it without --keep-as",
+			guest.Guest, api.Advise("virtlvm snapshot create %s %s", guest.Guest, plan.KeepAs))
 	}
 	return err
 }
@@ -238,8 +238,8 @@ func (rollback) Investigate(_ context.Context, cmd command.Command) (command.Ver
 	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
 		return command.Verdict{}, err
 	}
-	return deps.NotDone("%s became unavailable, so guest %s may be shut off, and may have been reverted; see 'virtlvm snapshot list %s'",
-		cmp.Or(cmd.Executor, "its host"), args.Guest, api.Quote(args.Guest)), nil
+	return deps.NotDone("%s became unavailable, so guest %s may be shut off, and may have been reverted; see %s",
+		cmp.Or(cmd.Executor, "its host"), args.Guest, api.Advise("virtlvm snapshot list %s", args.Guest)), nil
 }
 
 func (rollback) Result(_ context.Context, _ command.Command, plan rollbackPlan) any {

@@ -35,7 +35,8 @@ func (s *subject) snapshot(name string) (*chain.Snapshot, error) {
 	if found := s.Find(name); found != nil {
 		return found, nil
 	}
-	return nil, api.Errorf(api.KindNotFound, "guest %s has no snapshot %q; see 'virtlvm snapshot list %s'", s.Guest, name, api.Quote(s.Guest))
+	return nil, api.Errorf(api.KindNotFound, "guest %s has no snapshot %q; see %s",
+		s.Guest, name, api.Advise("virtlvm snapshot list %s", s.Guest))
 }
 
 // targets returns what a command reserves against other commands: the guest and its active layers.
@@ -73,9 +74,8 @@ func (s *subject) checkNoDeletion() error {
 	if pending == nil || pending.Op != chain.Delete {
 		return nil
 	}
-	return deps.InUse("command %s on %s has not finished deleting snapshot %q of guest %s; "+
-		"wait for it, or repeat 'virtlvm snapshot delete %s %s'",
-		pending.Command, pending.Host, pending.Snapshot, s.Guest, api.Quote(s.Guest), api.Quote(pending.Snapshot))
+	return deps.InUse("command %s on %s has not finished deleting snapshot %q of guest %s; wait for it, or repeat %s",
+		pending.Command, pending.Host, pending.Snapshot, s.Guest, api.Advise("virtlvm snapshot delete %s %s", s.Guest, pending.Snapshot))
 }
 
 // checkDestroyable refuses to discard or merge layers unless this host knows the guest's current disks.

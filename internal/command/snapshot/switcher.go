@@ -79,7 +79,7 @@ func (k switcher) Finish(ctx context.Context, cmd command.Command, plan switchPl
 		return command.Verdict{}, err
 	}
 	if err != nil {
-		note = fmt.Sprintf("; %v; once that is resolved, run 'virtlvm snapshot repair %s'", err, plan.Guest)
+		note = fmt.Sprintf("; %v; once that is resolved, run %s", err, api.Advise("virtlvm snapshot repair %s", plan.Guest))
 	}
 
 	// The record alone decides the verdict. An error after the operation was stored is only a note.
@@ -191,10 +191,11 @@ func (k switcher) Investigate(ctx context.Context, cmd command.Command) (command
 	case plan.VG == "" && guest.vg == "":
 		return deps.NeverAcknowledged(cmd, "the snapshots of guest "+plan.Guest), nil
 	case !cmd.Disowned && !k.Engine.Off(ctx, cmd.Executor):
-		return deps.NotYet("%s may still be running the command; see 'virtlvm snapshot list %s'", cmd.Executor, plan.Guest), nil
+		return deps.NotYet("%s may still be running the command; see %s",
+			cmd.Executor, api.Advise("virtlvm snapshot list %s", plan.Guest)), nil
 	case guest.hasPending(cmd.Key):
-		return deps.NotDone("%s failed during the command; the next start of the guest completes or undoes it, "+
-			"and so does 'virtlvm snapshot repair %s'", cmd.Executor, plan.Guest), nil
+		return deps.NotDone("%s failed during the command; the next start of the guest completes or undoes it, and so does %s",
+			cmd.Executor, api.Advise("virtlvm snapshot repair %s", plan.Guest)), nil
 	}
 	return deps.NotDone("%s failed before the command finished; repeat it", cmd.Executor), nil
 }

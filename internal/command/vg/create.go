@@ -68,8 +68,8 @@ func (k adder) planGroup(ctx context.Context, vg string) (p plan, _ error) {
 	for i, a := range answers {
 		for _, pv := range a.PVs {
 			if pv.VG == vg {
-				return p, deps.InUse("volume group %s already exists on %s; choose another name, or use 'virtlvm vg extend %[1]s DEVICE'",
-					vg, hosts.live[i])
+				return p, deps.InUse("volume group %s already exists on %s; choose another name, or use %s",
+					vg, hosts.live[i], api.Advise("virtlvm vg extend %s DEVICE", vg))
 			}
 		}
 	}

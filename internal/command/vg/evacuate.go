@@ -53,7 +53,7 @@ func (k evacuator) checkDestination(ctx context.Context, p plan, need int64) err
 	case err != nil:
 		return err
 	case closed:
-		return deps.InUse("volume group %s takes no new volumes; run 'virtlvm vg evacuate %[1]s --reopen' first", p.ToVG)
+		return deps.InUse("volume group %s takes no new volumes; run %s first", p.ToVG, api.Advise("virtlvm vg evacuate %s --reopen", p.ToVG))
 	case need > 0 && need+to.Reserve() > to.Free:
 		return deps.NoSpace(p.ToVG, need+to.Reserve(), to.Free)
 	}
@@ -93,9 +93,11 @@ func (k evacuator) Finish(ctx context.Context, c command.Command, p plan, _ comm
 	case err != nil || v.Outcome == command.NotYet:
 		return v, err
 	case v.Outcome == command.NotDone:
-		return deps.NotDone("volume group %s is not empty: %s; it takes no new volumes until 'virtlvm vg evacuate %[1]s --reopen'", p.VG, v.Reason), nil
+		return deps.NotDone("volume group %s is not empty: %s; it takes no new volumes until %s",
+			p.VG, v.Reason, api.Advise("virtlvm vg evacuate %s --reopen", p.VG)), nil
 	default:
-		return deps.Done("everything in volume group %s has moved to %s; remove it with 'virtlvm vg remove %[1]s'%[3]s", p.VG, p.ToVG, v.Reason), nil
+		return deps.Done("everything in volume group %s has moved to %s; remove it with %s%s",
+			p.VG, p.ToVG, api.Advise("virtlvm vg remove %s", p.VG), v.Reason), nil
 	}
 }
 

@@ -266,7 +266,7 @@ func unmapAdvice(luns ...lun.Device) string {
 	var commands []string
 	for _, d := range luns {
 		if d.Multipath {
-			commands = append(commands, fmt.Sprintf("'multipath -w %s; multipath -f %[1]s'", d.WWID))
+			commands = append(commands, api.Advise("multipath -w %s; multipath -f %s", d.WWID, d.WWID))
 		}
 	}
 	if len(commands) == 0 {

@@ -39,8 +39,9 @@ func (k reducer) Plan(ctx context.Context, a api.VGDeviceArgs) (command.Plan, er
 	}
 	volumes, _ := now.Describe(ctx)
 	if need := pv.Used + now.Detour(ctx) + space.Reserve(); need > free {
-		return command.Plan{}, deps.BadRequest("the other LUNs of %s have %s free, but need %s, including temporary copies and the reserve for thin volumes; "+
-			"add a LUN with 'virtlvm vg extend %[1]s DEVICE'", p.VG, api.FormatSize(free), api.FormatSize(need))
+		return command.Plan{}, deps.BadRequest("the other LUNs of %s have %s free, but need %s, "+
+			"including temporary copies and the reserve for thin volumes; add a LUN with %s",
+			p.VG, api.FormatSize(free), api.FormatSize(need), api.Advise("virtlvm vg extend %s DEVICE", p.VG))
 	}
 	out, err := p.encode(targetVolumes, label(p.LUN)+" is removed from "+p.VG)
 	out.Volumes, out.Backend = volumes, true
@@ -58,11 +59,12 @@ func (k reducer) removable(ctx context.Context, p plan) (found lun.PV, free int6
 		}
 	}
 	if found.UUID == "" {
-		return found, 0, cmp.Or(err, deps.BadRequest("%s is not a LUN of volume group %s; see 'virtlvm vg show %[2]s'", label(p.LUN), p.VG))
+		return found, 0, cmp.Or(err, deps.BadRequest("%s is not a LUN of volume group %s; see %s",
+			label(p.LUN), p.VG, api.Advise("virtlvm vg show %s", p.VG)))
 	}
 	names, err := k.LUNs.Residents(ctx, found)
-	instead := fmt.Sprintf("move everything to another volume group with 'virtlvm vg evacuate %s --to-vg VG', "+
-		"then run 'virtlvm vg remove %[1]s'", p.VG)
+	instead := fmt.Sprintf("move everything to another volume group with %s, then run %s",
+		api.Advise("virtlvm vg evacuate %s --to-vg VG", p.VG), api.Advise("virtlvm vg remove %s", p.VG))
 	switch {
 	case slices.Contains(names, lun.LeaseVolume):
 		err = deps.InUse("%s holds the leases of volume group %s, which cannot move; %s", label(p.LUN), p.VG, instead)

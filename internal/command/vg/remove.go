@@ -57,9 +57,8 @@ func (k remover) checkEmpty(ctx context.Context, vg string) error {
 	}
 	all, unread := k.Engine.Inventory(ctx, vg)
 	tolerate.Log(ctx, "list the volumes", unread) // only examples
-	return deps.InUse("volume group %s still has volumes (%d, such as %s); delete them, or move them with "+
-		"'virtlvm vg evacuate %[1]s --to-vg VG'",
-		vg, g.Volumes, strings.Join(model.Names(all[:min(len(all), 3)]), ", "))
+	return deps.InUse("volume group %s still has volumes (%d, such as %s); delete them, or move them with %s",
+		vg, g.Volumes, strings.Join(model.Names(all[:min(len(all), 3)]), ", "), api.Advise("virtlvm vg evacuate %s --to-vg VG", vg))
 }
 
 // successor returns a VG that all hosts of another have joined. They find each other in its lockspace.
@@ -155,7 +154,7 @@ func (k remover) vgremove(ctx context.Context, vg string) error {
 	}
 	for name, joined := range hosts {
 		if h, member := joined[vg]; member && name != k.Host && h.State != model.HostDead {
-			return deps.InUse("its lockspace is %s; run 'vgchange --lockstop %s' on %s", notStopped, vg, name)
+			return deps.InUse("its lockspace is %s; run %s on %s", notStopped, api.Advise("vgchange --lockstop %s", vg), name)
 		}
 	}
 	return k.ChangeStorage(ctx, "vgremove", "--lockopt", "skipvg", vg)

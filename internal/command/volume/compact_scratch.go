@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
@@ -54,7 +55,8 @@ func checkNotScratch(ctx context.Context, d deps.Deps, volume model.Volume) erro
 	key, _ := volume.HasTagOf(model.TagCommand)
 	original, err := d.Engine.Lookup(ctx, volume.VG+"/"+originalLV)
 	if original.HasTag(model.TagIncomplete + key) {
-		return deps.InUse("%s contains the only complete copy of %s; run 'virtlvm volume compact %[2]s'", volume.Name(), original.Name())
+		return deps.InUse("%s contains the only complete copy of %s; run %s",
+			volume.Name(), original.Name(), api.Advise("virtlvm volume compact %s", original.Name()))
 	}
 	if deps.IsNotFound(err) {
 		return nil
@@ -95,8 +97,8 @@ func creatorTags(key string) []string {
 
 // resumeNote tells the administrator how a volume with a pending scratch volume becomes usable again.
 func resumeNote(original model.Volume) string {
-	return fmt.Sprintf("; its data is safe in %s, and 'virtlvm volume compact %s' or a start with virtlvm on any host copies it back",
-		scratchName(original), original.Name())
+	return fmt.Sprintf("; its data is safe in %s, and %s or a start with virtlvm on any host copies it back",
+		scratchName(original), api.Advise("virtlvm volume compact %s", original.Name()))
 }
 
 // copyBack overwrites an original that the command holds with the image on its scratch volume. It does not begin if that

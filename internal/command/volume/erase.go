@@ -156,8 +156,8 @@ func (k volumeErase) checkExpendable(ctx context.Context, volume model.Volume) e
 func (k volumeErase) checkIdle(ctx context.Context, volume model.Volume) error {
 	for _, hold := range k.Engine.HoldsOf(volume.ID) {
 		if model.IsGuest(hold.Owner) {
-			return deps.InUse("%s is in use on this host (%s) by %s as a %s disk; first stop it with 'virtlvm guest stop %s'",
-				volume.Name(), k.Host, hold.Subject(), hold.Role, api.Quote(hold.Guest))
+			return deps.InUse("%s is in use on this host (%s) by %s as a %s disk; first stop it with %s",
+				volume.Name(), k.Host, hold.Subject(), hold.Role, api.Advise("virtlvm guest stop %s", hold.Guest))
 		}
 	}
 	return k.Engine.Free(ctx, activation.Work{}, volume, model.RoleWritable)

@@ -63,8 +63,8 @@ func (k volumeFlatten) templateRefusal(content storage.Volume) error {
 	if !needsCopy(content) && !hasReferences {
 		return deps.Unsupported("%s is a template that has no backing image, so there is nothing to flatten", content.Name())
 	}
-	return deps.Unsupported("%s is a template and may be active on several hosts; run 'virtlvm volume template --undo %[1]s' first",
-		content.Name())
+	return deps.Unsupported("%s is a template and may be active on several hosts; run %s first",
+		content.Name(), api.Advise("virtlvm volume template --undo %s", content.Name()))
 }
 
 // outdatedChain reports whether a definition declares a chain that has been copied already. Those images may have been

@@ -191,9 +191,9 @@ func (k volumeFlatten) deletionAdvice(ctx context.Context, plan flattenPlan) str
 		return ""
 	}
 	if image.Template() {
-		return fmt.Sprintf("; to delete the template %s, first run 'virtlvm volume template --undo %[1]s'", name)
+		return fmt.Sprintf("; to delete the template %s, first run %s", name, api.Advise("virtlvm volume template --undo %s", name))
 	}
-	return fmt.Sprintf("; nothing else needs %s, so 'virtlvm volume delete %[1]s' can free its space", name)
+	return fmt.Sprintf("; nothing else needs %s, so %s can free its space", name, api.Advise("virtlvm volume delete %s", name))
 }
 
 // unlink removes what still ties a flat volume to its former chain. The backing tag goes last, because it protects

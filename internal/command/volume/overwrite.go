@@ -2,7 +2,6 @@ package volume
 
 import (
 	"context"
-	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -63,8 +62,8 @@ func (k volumeCopy) overwritable(ctx context.Context, destination model.Volume) 
 	// The copy removes the tag, so that a guest could start from both this volume and the moved one.
 	if reference != nil && destination.HasTag(model.TagSuperseded) {
 		return storage.Volume{}, deps.InUse("%s was moved elsewhere, and %v: change that definition first; "+
-			"if the guest is to start from the copy, keep it shut off everywhere and run 'lvchange --deltag %s %s'",
-			destination.Name(), reference, model.TagSuperseded, destination.Name())
+			"if the guest is to start from the copy, keep it shut off everywhere and run %s",
+			destination.Name(), reference, api.Advise("lvchange --deltag %s %s", model.TagSuperseded, destination.Name()))
 	}
 	return content, checkNotScratch(ctx, k.Deps, destination)
 }
@@ -154,10 +153,10 @@ func hasUnzeroedSpace(volume storage.Volume) bool {
 }
 
 func tooSmall(destination storage.Volume, need int64) error {
-	remedy := fmt.Sprintf("virtlvm volume resize %s --size %dB", destination.Name(), need)
+	remedy := api.Advise("virtlvm volume resize %s --size %dB", destination.Name(), need)
 	if hasUnzeroedSpace(destination) { // that command would resize the image, or refuse the volume
-		remedy = fmt.Sprintf("lvextend -L %db %s", need, destination.Name())
+		remedy = api.Advise("lvextend -L %db %s", need, destination.Name())
 	}
-	return deps.BadRequest("%s is too small (%s, but %s required); extend it with '%s'",
+	return deps.BadRequest("%s is too small (%s, but %s required); extend it with %s",
 		destination.Name(), api.FormatSize(destination.Size), api.FormatSize(need), remedy)
 }

@@ -165,7 +165,7 @@ func (k volumePrune) reasonToKeep(ctx context.Context, args api.PruneArgs, v mod
 		return "", nil
 	}
 	if why := disks.Irreplaceable(v); why != "" {
-		return fmt.Sprintf("%s; to delete it anyway, run 'virtlvm volume delete %s'", why, v.Name()), nil
+		return fmt.Sprintf("%s; to delete it anyway, run %s", why, api.Advise("virtlvm volume delete %s", v.Name())), nil
 	}
 	refusal := k.UnlessRetained(ctx, v, k.Engine.Free(ctx, activation.Work{}, v, model.RoleWritable))
 	if kind := api.KindOf(refusal); kind == api.KindHeld || kind == api.KindInUse {

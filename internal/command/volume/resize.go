@@ -182,8 +182,9 @@ func (k volumeResize) resizable(ctx context.Context, volume model.Volume, format
 		return storage.Volume{}, err
 	}
 	if volume.HasTag(model.TagShared) {
-		return storage.Volume{}, deps.Unsupported("%s is a template and may be active on several hosts, but resizing requires an "+
-			"exclusive lock; run 'virtlvm volume template --undo %[1]s' first", volume.Name())
+		return storage.Volume{}, deps.Unsupported("%s is a template and may be active on several hosts, "+
+			"but resizing requires an exclusive lock; run %s first",
+			volume.Name(), api.Advise("virtlvm volume template --undo %s", volume.Name()))
 	}
 	return content, nil
 }

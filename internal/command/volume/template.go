@@ -120,8 +120,8 @@ func (k volumeTemplate) checkNewTemplate(ctx context.Context, plan *templatePlan
 		if use.Running {
 			return deps.InUse("%s %s; shut down the guest first", volume.Name(), storage.Describe(use))
 		}
-		plan.Note = fmt.Sprintf("; guest %s can be cloned, but cannot start until you run 'virtlvm volume template --undo %s'",
-			use.Guest, volume.Name())
+		plan.Note = fmt.Sprintf("; guest %s can be cloned, but cannot start until you run %s",
+			use.Guest, api.Advise("virtlvm volume template --undo %s", volume.Name()))
 	}
 
 	// A guest can forge a qcow2 header, so only the absence of one is evidence.

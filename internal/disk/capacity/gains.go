@@ -34,7 +34,9 @@ func (g Group) roomToCompact() int64 { return max(g.Available(), g.Free/2) }
 // first. disks are the volumes of all VGs, and reclaimable has the estimates for this one's, by LV name.
 func (g Group) Gains(disks model.Disks, reclaimable map[string]int64) (gains []api.SpaceGain) {
 	if prunable := disks.Prunable(g.Name); len(prunable) > 0 {
-		prune := api.SpaceGain{Kind: api.GainPrune, What: "leftovers of moves and restores", Command: "virtlvm volume prune " + g.Name}
+		prune := api.SpaceGain{
+			Kind: api.GainPrune, What: "leftovers of moves and restores", Command: api.CommandLine("virtlvm volume prune %s", g.Name),
+		}
 		for _, v := range prunable {
 			prune.Bytes += v.Size
 		}
@@ -47,7 +49,8 @@ func (g Group) Gains(disks model.Disks, reclaimable map[string]int64) (gains []a
 			continue
 		}
 		gains = append(gains, api.SpaceGain{
-			Kind: api.GainCompact, Bytes: gain, Volume: v.Name(), What: "unused space", Command: "virtlvm volume compact " + v.Name(),
+			Kind: api.GainCompact, Bytes: gain, Volume: v.Name(), What: "unused space",
+			Command: api.CommandLine("virtlvm volume compact %s", v.Name()),
 		})
 	}
 	SortGains(gains)
@@ -64,7 +67,7 @@ func SortGains(gains []api.SpaceGain) {
 // Remedy says how to get space in a VG, beginning with the largest gains.
 func Remedy(vg string, gains ...api.SpaceGain) string {
 	const mostNamed = 3
-	general := strings.ReplaceAll(alarm.SpaceRemedy, "{vg}", vg)
+	general := api.FillIn(alarm.SpaceRemedy, strings.NewReplacer("{vg}", vg))
 	if len(gains) == 0 {
 		return general
 	}

@@ -22,7 +22,7 @@ type UnflushedError struct {
 
 func (e *UnflushedError) Error() string {
 	return fmt.Sprintf("%s still needs its backing image %s, because a block job was interrupted as it ended; "+
-		"'virtlvm volume flatten %[1]s' or a start with virtlvm repairs that", e.Volume, e.Link.Path)
+		"%s or a start with virtlvm repairs that", e.Volume, e.Link.Path, api.Advise("virtlvm volume flatten %s", e.Volume))
 }
 
 // HeaderPath returns the path of the image whose header must name Link.
@@ -139,8 +139,8 @@ func cannotRelink(v model.Volume, link Link, reason error) error {
 func cannotPutBack(v model.Volume, image, tag string, reason error) error {
 	return api.Errorf(api.KindInUse, "%s may lack data of its former backing image %s, because a block job is not known to have "+
 		"been flushed, and that image cannot be put back: %v; make it available and declare it as the disk's <backingStore> or, "+
-		"if the guest was shut down properly after the job, run \"lvchange --deltag '%s' %[1]s\"",
-		v.Name(), image, reason, tag)
+		"if the guest was shut down properly after the job, run %s",
+		v.Name(), image, reason, api.Advise("lvchange --deltag %s %s", tag, v.Name()))
 }
 
 // awaitsFlush reports whether v is among the images that a block pull into overlay may have dropped too early.

@@ -18,14 +18,14 @@ type remedy func(Volume) string
 
 // say returns a remedy in which {volume} stands for the volume.
 func say(text string) remedy {
-	return func(v Volume) string { return strings.ReplaceAll(text, "{volume}", v.Name()) }
+	return func(v Volume) string { return api.FillIn(text, strings.NewReplacer("{volume}", v.Name())) }
 }
 
 // sayFor is say for a remedy that also has the {guest} and {target} of the first use that is selected.
 func sayFor(selected func(Volume, api.VolumeUse) bool, text string) remedy {
 	return func(v Volume) string {
 		for _, u := range v.allUses(selected) {
-			return strings.NewReplacer("{volume}", v.Name(), "{guest}", api.Quote(u.Guest), "{target}", u.Target).Replace(text)
+			return api.FillIn(text, strings.NewReplacer("{volume}", v.Name(), "{guest}", u.Guest, "{target}", u.Target))
 		}
 		return say(text)(v)
 	}
@@ -52,11 +52,11 @@ func isProtected(v Volume, u api.VolumeUse) bool {
 	return u.Problem == "" && slices.Contains(v.records().Protected, u.UUID)
 }
 
-// quoted lists the first few commands.
-func quoted(format string, arguments []string) string {
+// forEach lists the commands for the first few arguments.
+func forEach(arguments []string, advise func(argument string) string) string {
 	var commands []string
 	for _, argument := range arguments[:min(len(arguments), mostNamed)] {
-		commands = append(commands, "'"+fmt.Sprintf(format, argument)+"'")
+		commands = append(commands, advise(argument))
 	}
 	text := strings.Join(commands, " and ")
 	if more := len(arguments) - mostNamed; more > 0 {
@@ -79,44 +79,43 @@ func flattenDependents(v Volume) string {
 	if v.Frozen() && v.InSnapshots() {
 		return "use the current disk of the guest"
 	}
+	flatten := func(disk string) string { return api.Advise("virtlvm volume flatten %s", disk) }
 	var disks []string
 	for _, u := range v.allUses(isBacking) {
-		disks = append(disks, api.DiskName(u.Guest, u.Target))
+		disks = append(disks, u.Guest+":"+u.Target)
 	}
 	if len(disks) > 0 {
-		return "first make each disk independent with " + quoted("virtlvm volume flatten %s", api.SortedSet(disks)) +
+		return "first make each disk independent with " + forEach(api.SortedSet(disks), flatten) +
 			" (for a file, 'virsh blockpull'), or remove it from its guest"
 	}
 	if len(v.LeftoverOverlays) > 0 {
-		return "first delete the leftovers with " + quoted("virtlvm volume delete %s", v.LeftoverOverlays)
+		remove := func(overlay string) string { return api.Advise("virtlvm volume delete %s", overlay) }
+		return "first delete the leftovers with " + forEach(v.LeftoverOverlays, remove)
 	}
-	return "first delete the overlays, or make them independent with " + quoted("virtlvm volume flatten %s", v.Overlays)
+	return "first delete the overlays, or make them independent with " + forEach(v.Overlays, flatten)
 }
 
 func deleteSnapshots(v Volume) string {
 	r := v.records()
 	if len(r.Snapshots) == 0 { // they are unreadable, or the first is being created
 		guest, _ := v.HasTagOf(model.TagLayer)
-		return "see 'virtlvm snapshot list " + api.Quote(cmp.Or(r.Layer, guest)) + "'"
+		return "see " + api.Advise("virtlvm snapshot list %s", cmp.Or(r.Layer, guest))
 	}
-	var arguments []string
-	for _, name := range r.Snapshots {
-		arguments = append(arguments, api.Quote(r.Layer)+" "+api.Quote(name))
-	}
-	return "first delete them with " + quoted("virtlvm snapshot delete %s", arguments)
+	remove := func(snapshot string) string { return api.Advise("virtlvm snapshot delete %s %s", r.Layer, snapshot) }
+	return "first delete them with " + forEach(r.Snapshots, remove)
 }
 
 // releaseLayer is for a layer that no snapshot reads.
 func releaseLayer(v Volume) string {
 	if guest := v.UnusedBy(); guest != "" {
-		return "remove it with 'virtlvm snapshot repair " + api.Quote(guest) + "'"
+		return "remove it with " + api.Advise("virtlvm snapshot repair %s", guest)
 	}
-	return "to make it an ordinary volume, run 'virtlvm volume flatten " + v.Name() + "'"
+	return "to make it an ordinary volume, run " + api.Advise("virtlvm volume flatten %s", v.Name())
 }
 
 func deleteNamingSnapshot(v Volume) string {
 	r := v.records()
-	return fmt.Sprintf("first delete that snapshot with 'virtlvm snapshot delete %s %s'", api.Quote(r.SnapshotGuest), api.Quote(r.Snapshot))
+	return "first delete that snapshot with " + api.Advise("virtlvm snapshot delete %s %s", r.SnapshotGuest, r.Snapshot)
 }
 
 func removeRecord(v Volume) string {
@@ -124,6 +123,6 @@ func removeRecord(v Volume) string {
 		return "that guest is registered, and cannot start without it; it is removed with the guest"
 	}
 	uuid, _ := v.HasTagOf(model.TagRecord)
-	return "it is removed by itself once that guest has no snapshots, no restore to undo and no registration; " +
-		"if the guest is gone, run 'virtlvm snapshot repair " + uuid + "'"
+	return "it is removed by itself once that guest has no snapshots, no restore to undo and no registration; if the guest is gone, run " +
+		api.Advise("virtlvm snapshot repair %s", uuid)
 }

@@ -220,7 +220,8 @@ func overlaid(v Volume) string {
 func saved(v Volume) string {
 	for _, u := range v.Uses {
 		if u.Saved && u.Part != api.PartUnreadableChain {
-			return fmt.Sprintf("%s and has a managed-save image there (see 'virsh managedsave-remove %s')", Describe(u), u.Guest)
+			return fmt.Sprintf("%s and has a managed-save image there (see %s)",
+				Describe(u), api.Advise("virsh managedsave-remove %s", u.Guest))
 		}
 	}
 	return ""

@@ -20,17 +20,17 @@ func (v Volume) SavedUse() (api.VolumeUse, bool) {
 func (v Volume) CheckLockable(host string) error {
 	u, saved := v.SavedUse()
 	if saved && u.Host != host {
-		return api.Errorf(api.KindInUse,
-			"%s is a disk of guest %s, which has a managed-save image on %s and could not resume after %s had locked the volume; use it with --host %[3]s, or run 'virsh managedsave-remove %[2]s' there",
-			v.Name(), u.Guest, u.Host, host)
+		return api.Errorf(api.KindInUse, "%s is a disk of guest %s, which has a managed-save image on %s and could not resume after %s had "+
+			"locked the volume; use it with --host %s, or run %s there",
+			v.Name(), u.Guest, u.Host, host, u.Host, api.Advise("virsh managedsave-remove %s", u.Guest))
 	}
 	if saved {
 		return nil
 	}
 	if u, saved = (Volume{Uses: v.records().Registered}).SavedUse(); saved {
-		return api.Errorf(api.KindInUse,
-			"%s is a disk of guest %s, which has a managed-save image according to its record, and could not resume after "+
-				"%s had locked the volume; wait until its host responds, or run 'virtlvm guest start %[2]s --discard-saved'", v.Name(), u.Guest, host)
+		return api.Errorf(api.KindInUse, "%s is a disk of guest %s, which has a managed-save image according to its record, "+
+			"and could not resume after %s had locked the volume; wait until its host responds, or run %s",
+			v.Name(), u.Guest, host, api.Advise("virtlvm guest start %s --discard-saved", u.Guest))
 	}
 	return nil
 }

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+
+	"virtlvm/internal/api"
 )
 
 // anyFormat makes ParseHeader recognise an image by its content. The answer serves only to refuse that image.
@@ -20,7 +22,8 @@ type UndeclaredError struct {
 
 func (e *UndeclaredError) Error() string {
 	return fmt.Sprintf("nothing declares the format of %s, which looks like a %s image; "+
-		"declare it in the guest's XML, or in its overlay with 'qemu-img rebase -u -F FORMAT -b %[1]s'", e.Path, e.Format)
+		"declare it in the guest's XML, or in its overlay with %s",
+		e.Path, e.Format, api.Advise("qemu-img rebase -u -F FORMAT -b %s", e.Path))
 }
 
 // Unwrap returns ErrFormat: no guest starts with anything below the image.

@@ -123,8 +123,9 @@ func (aq *Acquirer) askWriter(ctx context.Context, host string, v model.Volume) 
 		answer, err = api.CallWriters.Do(ctx, aq.Remote, host, q)
 	}
 	if err != nil {
-		return api.Errorf(api.KindUnknown, "%s is shared with %s, which did not report whether a guest there writes to it: %s; retry when that host responds ('virtlvm volume template %s' then exempts a volume that is only used in shared mode from this check)",
-			v.Name(), host, executor.PeerMessage(err), v.Name())
+		return api.Errorf(api.KindUnknown, "%s is shared with %s, which did not report whether a guest there writes to it: %s; "+
+			"retry when that host responds (%s then exempts a volume that is only used in shared mode from this check)",
+			v.Name(), host, executor.PeerMessage(err), api.Advise("virtlvm volume template %s", v.Name()))
 	}
 	if answer.Volume != "" {
 		return api.Errorf(api.KindHeld, "%s is in use for writing by guest %s, which is being migrated from or to %s", v.Name(), message.Quote(answer.Guest), host)

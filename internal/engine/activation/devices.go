@@ -22,7 +22,8 @@ func (vf *Verifier) usedBy(v model.Volume) string {
 	if users := vf.LVM.Users(v.ID.DMUUID()); len(users) > 0 {
 		return "in use by " + strings.Join(users, ", ")
 	}
-	return fmt.Sprintf("run 'lsof /dev/%s' and 'lsblk /dev/%[1]s' on %s to find what uses it", v.Name(), vf.Host)
+	return fmt.Sprintf("run %s and %s on %s to find what uses it",
+		api.Advise("lsof /dev/%s", v.Name()), api.Advise("lsblk /dev/%s", v.Name()), vf.Host)
 }
 
 // refuseReadOnly refuses active volumes that a guest must write and whose device is read-only.
@@ -133,7 +134,10 @@ func (vf *Verifier) refuseIsolated(ctx context.Context, needs []model.Need, befo
 			return api.Errorf(api.KindLocking, "cannot determine whether %s can be used: %v", n.Volume.Name(), err)
 		}
 		if table.All(lvm.TargetError) {
-			return api.Errorf(api.KindInUse, "%s is isolated on this host (its device has an error table, which blocks I/O from a stale source domain after a migration); to clear this state, see 'virtlvm status' or deactivate it with 'lvchange -an %s'", n.Volume.Name(), n.Volume.Name())
+			return api.Errorf(api.KindInUse, "%s is isolated on this host (its device has an error table, "+
+				"which blocks I/O from a stale source domain after a migration); "+
+				"to clear this state, see 'virtlvm status' or deactivate it with %s",
+				n.Volume.Name(), api.Advise("lvchange -an %s", n.Volume.Name()))
 		}
 	}
 	return nil

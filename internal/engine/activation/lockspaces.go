@@ -187,7 +187,7 @@ func (ls *Lockspaces) stop(ctx context.Context, vg, cause string) error {
 	}
 	ls.Executor.Finish(ctx, e, stopped, outcome)
 	if !stopped && e.Err == nil {
-		return fmt.Errorf("'vgchange --lockstop %s' did not stop the lockspace", vg)
+		return fmt.Errorf("%s did not stop the lockspace", api.Advise("vgchange --lockstop %s", vg))
 	}
 	return e.Err
 }

@@ -141,7 +141,8 @@ func (op *Operator) deactivatable(ctx context.Context, v model.Volume) error {
 		return err
 	}
 	if a := now.OfVolume(v); !mine && !a.Is(model.ModeOff) {
-		return api.Errorf(api.KindInUse, "%s was not activated by virtlvm (%s); to deactivate it, run 'lvchange -an %s'", v.Name(), a, v.Name())
+		return api.Errorf(api.KindInUse, "%s was not activated by virtlvm (%s); to deactivate it, run %s",
+			v.Name(), a, api.Advise("lvchange -an %s", v.Name()))
 	}
 	return nil
 }

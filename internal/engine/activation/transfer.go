@@ -2,7 +2,6 @@ package activation
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"virtlvm/internal/api"
@@ -108,7 +107,8 @@ func (tf *Transfers) releasable(v model.Volume, a model.Actual, operator bool) (
 		case h.Phase == model.PhaseEnding, h.Owner == model.OwnerRetained:
 		case h.Owner == model.OwnerOperator && operator:
 		case h.Owner == model.OwnerOperator:
-			return h, usageError(api.KindHeld, v, "was activated", tf.Host, "by an operator", fmt.Sprintf("release it with 'virtlvm volume deactivate %s' on that host, or use 'virtlvm lock transfer'", v.Name()))
+			return h, usageError(api.KindHeld, v, "was activated", tf.Host, "by an operator", "release it with "+
+				api.Advise("virtlvm volume deactivate %s", v.Name())+" on that host, or use 'virtlvm lock transfer'")
 		default:
 			if !model.IsGuest(h.Owner) {
 				return h, usageError(api.KindInUse, v, "is used", tf.Host, "by "+h.Subject(), "")
@@ -121,7 +121,8 @@ func (tf *Transfers) releasable(v model.Volume, a model.Actual, operator bool) (
 		ours, held = true, h
 	}
 	if !ours && !a.Is(model.ModeOff) {
-		return held, usageError(api.KindInUse, v, "was not activated by virtlvm", tf.Host, "("+a.String()+")", fmt.Sprintf("to deactivate it, run 'lvchange -an %s' on that host", v.Name()))
+		return held, usageError(api.KindInUse, v, "was not activated by virtlvm", tf.Host, "("+a.String()+")", "to deactivate it, run "+
+			api.Advise("lvchange -an %s", v.Name())+" on that host")
 	}
 	return held, nil
 }

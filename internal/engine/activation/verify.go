@@ -122,7 +122,8 @@ func (vf *Verifier) explainSkipped(ctx context.Context, e *executor.Effect, v mo
 	if why := vf.LVM.WhySkipped(ctx, activating && !state.Active); why != "" {
 		return api.Errorf(api.KindLocking, "cannot %s %s on %s: %s", e.Kind, v.Name(), vf.Host, why)
 	}
-	return api.Errorf(api.KindLocking, "cannot %s %s: lvchange reported success, but its state is: %s; see 'virtlvm command show %d'", e.Kind, v.Name(), state, e.ID)
+	return api.Errorf(api.KindLocking, "cannot %s %s: lvchange reported success, but its state is: %s; see %s",
+		e.Kind, v.Name(), state, api.Advise("virtlvm command show %d", e.ID))
 }
 
 // confirmLeases verifies that the backend confirms the locks that lvmlockd lists for this host.

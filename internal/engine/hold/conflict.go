@@ -37,7 +37,8 @@ func (s Set) refusal(h model.Hold, owner string) error {
 		return s.heldByProcess(h)
 	}
 	if h.Owner == model.OwnerOperator {
-		return api.Errorf(api.KindHeld, "%s is held on this host by an operator (virtlvm volume activate); run 'virtlvm volume deactivate %s' first", h.Name, h.Name)
+		return api.Errorf(api.KindHeld, "%s is held on this host by an operator (virtlvm volume activate); run %s first",
+			h.Name, api.Advise("virtlvm volume deactivate %s", h.Name))
 	}
 	if key, _, ok := model.CommandOf(h.Owner); ok {
 		return api.Errorf(api.KindHeld, "%s is held on this host (%s) by command %s; wait for the command to finish, or cancel it (see 'virtlvm command list')", h.Name, s.env.Host, key)

@@ -103,7 +103,8 @@ func (l Observation) UsableOn(host, vg string) error {
 			host, vg, lease.AdoptionRemedy)
 	}
 	if g, ok := l.Locks.VGs[vg]; !ok || !g.Started {
-		return api.Errorf(api.KindLocking, "the lockspace of %s is not started on %s; run 'vgchange --lockstart %s' and check for 'lvm_%s' in 'lvmlockctl --info'", vg, host, vg, vg)
+		return api.Errorf(api.KindLocking, "the lockspace of %s is not started on %s; run %s and check for 'lvm_%s' in 'lvmlockctl --info'",
+			vg, host, api.Advise("vgchange --lockstart %s", vg), vg)
 	}
 	return nil
 }

@@ -130,8 +130,8 @@ func (rs *Resolver) Record(ctx context.Context, uuid string, located []Image) ([
 	}
 	if inv == nil && v.VG == "" {
 		return nil, api.Errorf(api.KindLocking, "the guest is registered in volume group %s, which was not found on this host; "+
-			"check its storage paths or, if it is lost, restore the guest with 'virtlvm backup restore %s', "+
-			"or run 'virtlvm guest unregister %[2]s'", vg, uuid)
+			"check its storage paths or, if it is lost, restore the guest with %s, or run %s",
+			vg, api.Advise("virtlvm backup restore %s", uuid), api.Advise("virtlvm guest unregister %s", uuid))
 	}
 	if !v.HasTag(model.TagRegistered) {
 		return nil, nil

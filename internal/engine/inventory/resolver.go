@@ -184,7 +184,8 @@ func (rs *Resolver) needFor(inv *Listing, im *Image) (model.Need, bool, error) {
 	}
 	if im.Role.Mode() == model.ModeEX && v.Template() {
 		return model.Need{}, false, api.Errorf(api.KindUnsupported,
-			"%s is tagged %s (a template or cluster disk), but disk %s is writable; clone the guest, mark the disk read-only, or run 'virtlvm volume template --undo %[1]s'", v.Name(), model.TagShared, im.Disk)
+			"%s is tagged %s (a template or cluster disk), but disk %s is writable; clone the guest, mark the disk read-only, or run %s",
+			v.Name(), model.TagShared, im.Disk, api.Advise("virtlvm volume template --undo %s", v.Name()))
 	}
 	return model.Need{Volume: v, Role: im.Role, Disk: im.Disk, Source: im.Source.String()}, true, nil
 }
@@ -265,7 +266,9 @@ func (rs *Resolver) AwaitStorage(ctx context.Context, found []Image) error {
 // claimTypes refuses volume types with on-disk metadata of their own, which claims cannot protect.
 func claimTypes(inv *Listing, v model.Volume) error {
 	if is := inv.Unshareable(v); is != "" {
-		return api.Errorf(api.KindUnsupported, "%s is %s, which virtlvm does not protect in a volume group without lvmlockd; to convert the volume group, deactivate its volumes on all hosts and run 'vgchange --lock-type sanlock %s' (prerequisites: /usr/share/doc/virtlvm/how-to/set-up-hosts.md)", v.Name(), is, v.VG)
+		return api.Errorf(api.KindUnsupported, "%s is %s, which virtlvm does not protect in a volume group without lvmlockd; "+
+			"to convert the volume group, deactivate its volumes on all hosts and run %s (prerequisites: "+
+			"/usr/share/doc/virtlvm/how-to/set-up-hosts.md)", v.Name(), is, api.Advise("vgchange --lock-type sanlock %s", v.VG))
 	}
 	return nil
 }
@@ -289,5 +292,6 @@ func (rs *Resolver) checkVanished(ref domain.Ref) error {
 	if !known {
 		return nil
 	}
-	return api.Errorf(api.KindLocking, "LVM cannot find volume group %s, although it has active devices or was previously visible on this host; check its storage paths and the devices file or filter in lvm.conf ('vgs %s')", ref.VG, ref.VG)
+	return api.Errorf(api.KindLocking, "LVM cannot find volume group %s, although it has active devices or was previously visible on this "+
+		"host; check its storage paths and the devices file or filter in lvm.conf (%s)", ref.VG, api.Advise("vgs %s", ref.VG))
 }

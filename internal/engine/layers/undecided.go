@@ -10,18 +10,17 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/inventory"
-	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 )
 
 // resolveCommand returns the command that declares the disks of a guest's definition on a host current.
 func resolveCommand(guest, host string) string {
-	return fmt.Sprintf("'virtlvm guest resolve %s --keep %s'", message.Quote(guest), host)
+	return api.Advise("virtlvm guest resolve %s --keep %s", guest, host)
 }
 
 func chooseImage(guest, host string) string {
-	return fmt.Sprintf("make the definition name the current image ('virsh edit %s'), then run %s",
-		message.Quote(guest), resolveCommand(guest, host))
+	return fmt.Sprintf("make the definition name the current image (%s), then run %s",
+		api.Advise("virsh edit %s", guest), resolveCommand(guest, host))
 }
 
 // undecidedError does not offer the new image as an equal choice, because it is unusable unless the job has ended.
@@ -66,7 +65,7 @@ func (s Start) undecided(rs *inventory.Resolver, v model.Volume, open model.Swit
 		return undecidedError(v, open, otherGuestRemedy(open))
 	}
 	return undecidedError(v, open, fmt.Sprintf("unless the guest is still running, continue with its present definition by running %s, "+
-		"or change that first with 'virsh edit %s'", resolveCommand(s.Guest, rs.Host), message.Quote(s.Guest)))
+		"or change that first with %s", resolveCommand(s.Guest, rs.Host), api.Advise("virsh edit %s", s.Guest)))
 }
 
 // CheckStart refuses the images of a starting guest if newer writes may be elsewhere. It runs no program.
@@ -156,9 +155,8 @@ func (gu *Guard) Undecided(ctx context.Context, d *domain.Domain) (carriers []mo
 			switch {
 			case s.Guest != d.UUID:
 			case depth < 0 && targetDepth < 0 && gu.writesRetired(d):
-				return nil, "", api.Errorf(api.KindInUse,
-					"the definition has neither %s nor %s; enter the current one with 'virsh edit %s', and try again",
-					origin(v, s), s.To, message.Quote(d.Name))
+				return nil, "", api.Errorf(api.KindInUse, "the definition has neither %s nor %s; enter the current one with %s, and try again",
+					origin(v, s), s.To, api.Advise("virsh edit %s", d.Name))
 			case !gu.Writes(d, s.To):
 				unused = append(unused, s.To.String())
 			case depth < 0:

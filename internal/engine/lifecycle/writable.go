@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/layers"
-	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -72,12 +72,12 @@ func shallowerCommit(im newImage, disk domain.Disk, refused int) string {
 	if refused <= belowTop {
 		return ""
 	}
-	base := "--shallow"
+	var base any = api.Literal("--shallow")
 	if refused > belowTop+1 {
-		base = "--base " + message.Quote(disk.Backing[refused-belowTop-1].Path)
+		base = api.Options{"--base", disk.Backing[refused-belowTop-1].Path}
 	}
-	return fmt.Sprintf("; to merge only the overlays above it, run 'virsh blockcommit %s %s --active %s --pivot'",
-		message.Quote(im.guest.Name), disk.Target, base)
+	return "; to merge only the overlays above it, run " +
+		api.Advise("virsh blockcommit %s %s --active %s --pivot", im.guest.Name, disk.Target, base)
 }
 
 // checkUnshared refuses a backing image that is a template, or part of a snapshot.

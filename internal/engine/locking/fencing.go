@@ -211,7 +211,8 @@ func (fe *Fencing) sameHost(ctx context.Context, host, bootID string) error {
 	there, err := api.CallHello.Do(short, fe.Remote, host, api.None{})
 	switch {
 	case err != nil:
-		return api.Errorf(api.KindUnknown, "%s cannot connect back to %s to verify that the host name is unique (%s); run 'virtlvm peer test %s' on %s", fe.Host, host, executor.PeerMessage(err), host, fe.Host)
+		return api.Errorf(api.KindUnknown, "%s cannot connect back to %s to verify that the host name is unique (%s); run %s on %s",
+			fe.Host, host, executor.PeerMessage(err), api.Advise("virtlvm peer test %s", host), fe.Host)
 	case there.BootID != bootID:
 		return api.Errorf(api.KindLocking, "two hosts are named %s: the one that contacted %s is not the one reachable under that name; set a unique our_host_name in /etc/sanlock/sanlock.conf on each host", host, fe.Host)
 	}
@@ -253,7 +254,8 @@ func (fe *Fencing) Restore(ctx context.Context) {
 		if err := fe.Journal.DropFenced(ctx, f.Host); err != nil {
 			fe.Log.Error("cannot delete a fencing declaration from a previous boot; ignoring it", "host", f.Host, "err", err)
 		}
-		fe.Health.Event(api.EventHost, f.Host, fmt.Sprintf("%s was declared fenced (by %s, at %s) before this host rebooted and is no longer considered fenced; if it is still powered off, run 'virtlvm host fenced %s' again",
-			f.Host, f.By, time.UnixMilli(f.At).Local().Format(time.DateTime), f.Host))
+		fe.Health.Event(api.EventHost, f.Host, fmt.Sprintf("%s was declared fenced (by %s, at %s) before this host rebooted and is no "+
+			"longer considered fenced; if it is still powered off, run %s again",
+			f.Host, f.By, time.UnixMilli(f.At).Local().Format(time.DateTime), api.Advise("virtlvm host fenced %s", f.Host)))
 	}
 }

@@ -78,14 +78,22 @@ func (lk *Locks) HeldBy(v model.Volume, holders []model.Holder) error {
 	text := fmt.Sprintf("%s is held %s", v.Name(), strings.Join(others, " and "))
 	for _, h := range holders {
 		if h.State == model.HostLive && !h.Self {
-			vols := v.Name()
-			if v.Pool != "" && v.LockLV != v.ID.LV { // the pool owns the lock and can be active on its own
-				vols += " " + v.VG + "/" + v.Pool
-			}
-			return api.WrapError(api.KindHeld, fmt.Sprintf("%s; stop the guest that uses it there, or run 'lvchange -an %s' on %s if it is unused", text, vols, h.Label()), cause)
+			return api.WrapError(api.KindHeld, text+"; stop the guest that uses it there, or run "+deactivation(v, h)+" if it is unused", cause)
 		}
 	}
 	return api.WrapError(api.KindHeld, text+"; do not force the lock", cause)
+}
+
+// deactivation advises the command that makes a host give up a volume.
+func deactivation(v model.Volume, h model.Holder) string {
+	volumes := []string{v.Name()}
+	if v.Pool != "" && v.LockLV != v.ID.LV { // the pool owns the lock and can be active on its own
+		volumes = append(volumes, v.VG+"/"+v.Pool)
+	}
+	if h.Host == "" || h.Twin { // no name leads to that host
+		return api.Advise("lvchange -an %s", volumes) + " on " + h.Label()
+	}
+	return api.AdviseOn(h.Host, "lvchange -an %s", volumes)
 }
 
 // winner polls for the holder of a refused lock. sanlock refuses a contended lease before the winner's name is on disk.

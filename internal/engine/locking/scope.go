@@ -126,7 +126,10 @@ func (sc *Scope) CheckMutable(vg string) error {
 	if !sc.claimed(vg) {
 		return nil
 	}
-	return api.Errorf(api.KindUnsupported, "volume group %s does not use lvmlockd, so virtlvm cannot create, resize, tag or remove its volumes: two hosts could modify the metadata concurrently; to convert the volume group, deactivate its volumes on all hosts and run 'vgchange --lock-type sanlock %s' (prerequisites: /usr/share/doc/virtlvm/how-to/set-up-hosts.md)", vg, vg)
+	return api.Errorf(api.KindUnsupported, "volume group %s does not use lvmlockd, so virtlvm cannot create, resize, "+
+		"tag or remove its volumes: two hosts could modify the metadata concurrently; "+
+		"to convert the volume group, deactivate its volumes on all hosts and run %s (prerequisites: "+
+		"/usr/share/doc/virtlvm/how-to/set-up-hosts.md)", vg, api.Advise("vgchange --lock-type sanlock %s", vg))
 }
 
 // KnownVGs returns the managed VGs with a lockspace, as of the last full pass.

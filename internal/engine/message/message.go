@@ -14,7 +14,7 @@ func Quote(name string) string { return api.Quote(name) }
 
 // AfterHostFailure ends the refusal of a volume that an unfinished command may have left. The command that it names omits it.
 func AfterHostFailure(guest string) string {
-	return " (if a host failed during a command, 'virtlvm guest start " + Quote(guest) + "' completes or undoes that first)"
+	return " (if a host failed during a command, " + api.Advise("virtlvm guest start %s", guest) + " completes or undoes that first)"
 }
 
 // Clip sanitizes program output and truncates it to keep the journal small.

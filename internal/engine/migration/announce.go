@@ -121,9 +121,8 @@ func (dst *Destination) Announce(ctx context.Context, call api.HookCall) api.Hoo
 		return api.HookVerdict{Allow: true}
 	}
 	if answer.Continued {
-		guest := message.Quote(call.Guest)
-		return api.HookVerdict{Message: "guest " + guest + " has continued on " + state.Arrival.Peer +
-			" after its migration, and this copy is stale; run 'virsh destroy " + guest + "' on this host"}
+		return api.HookVerdict{Message: "guest " + message.Quote(call.Guest) + " has continued on " + state.Arrival.Peer +
+			" after its migration, and this copy is stale; run " + api.Advise("virsh destroy %s", call.Guest) + " on this host"}
 	}
 	return api.HookVerdict{Allow: true, Announced: true}
 }

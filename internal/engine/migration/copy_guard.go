@@ -26,7 +26,8 @@ import (
 const copyGrant = "VERIFYCOPY"
 
 func refuseCopy(guest, why string) error {
-	return api.Errorf(api.KindUnsupported, "guest %s is being migrated with --copy-storage, %s; use 'virtlvm guest move %[1]s --to-host HOST --to-vg VG' (or --to-dir DIR) instead", message.Quote(guest), why)
+	return api.Errorf(api.KindUnsupported, "guest %s is being migrated with --copy-storage, %s; use %s (or --to-dir DIR) instead",
+		message.Quote(guest), why, api.Advise("virtlvm guest move %s --to-host HOST --to-vg VG", guest))
 }
 
 // admitCopy returns the prefix of the grant for a migration, or refuses a storage copy that cannot be verified.

@@ -310,9 +310,9 @@ func (dst *Destination) notSaved(guest string) error {
 		return api.NewError(api.KindUnknown, err.Error())
 	}
 	if saved {
-		return api.Errorf(api.KindInUse,
-			"the guest has an outdated managed-save image on %s, and restoring it at the next start would corrupt its disks; run 'virsh managedsave-remove %s' on %s first",
-			dst.Host, message.Quote(guest), dst.Host)
+		return api.Errorf(api.KindInUse, "the guest has an outdated managed-save image on %s, "+
+			"and restoring it at the next start would corrupt its disks; run %s on %s first",
+			dst.Host, api.Advise("virsh managedsave-remove %s", guest), dst.Host)
 	}
 	return nil
 }

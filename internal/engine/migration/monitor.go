@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
@@ -161,7 +162,7 @@ func (mo *Monitor) abortIfDestinationFailed(ctx context.Context, h model.Hold) *
 	about := alarm.About{Guest: h.Guest, UUID: h.Owner, Peer: h.Grant.Peer, Detail: "the migration is being aborted"}
 	if err := mo.abortJob(ctx, h); err != nil {
 		about.Detail = fmt.Sprintf("libvirt could not abort the migration (%v)", err)
-		about.Remedy = fmt.Sprintf("run 'virsh domjobabort %s' on %s", h.Guest, mo.Host)
+		about.Remedy = fmt.Sprintf("run %s on %s", api.Advise("virsh domjobabort %s", h.Guest), mo.Host)
 	}
 	return alarm.DestinationFailed.Raise(about)
 }

@@ -106,7 +106,7 @@ func (p *Publisher) attempt(ctx context.Context, pending map[string]*request) (f
 		case errors.Is(err, errStopped):
 			stopped = append(stopped, pool)
 		default:
-			failed = fmt.Errorf("%w; check the pool with 'virsh pool-refresh %s' and try again", err, message.Quote(pool))
+			failed = fmt.Errorf("%w; check the pool with %s and try again", err, api.Advise("virsh pool-refresh %s", pool))
 		}
 	}
 	if len(stopped) == 0 {

@@ -48,8 +48,9 @@ func (rp *Reporter) unopened(ctx context.Context) []api.Incident {
 			continue
 		}
 		reported[lvm.MapperName(ref.VG, ref.LV)] = true
-		found = append(found, api.Incident{At: u.At, Kind: api.EventUnopened, Subject: ref.String(), Text: fmt.Sprintf(
-			"libvirt could not open %s, which is not active on this host; 'virsh attach-disk' does not activate volumes, so use 'virtlvm guest attach GUEST %s'", ref, ref)})
+		found = append(found, api.Incident{At: u.At, Kind: api.EventUnopened, Subject: ref.String(), Text: fmt.Sprintf("libvirt could not "+
+			"open %s, which is not active on this host; 'virsh attach-disk' does not activate volumes, so use %s",
+			ref, api.Advise("virtlvm guest attach GUEST %s", ref))})
 	}
 	return found
 }

@@ -105,7 +105,8 @@ func (ed *Editor) create(ctx context.Context, w activation.Work, vg, lv string, 
 func (ed *Editor) lvcreate(ctx context.Context, want model.Volume, tags []string) (model.Volume, error) {
 	if ed.Catalog.Evacuating(ctx, want.VG) {
 		return model.Volume{}, api.Errorf(api.KindInUse,
-			"volume group %s is being evacuated and takes no new volumes; use another one, or run 'virtlvm vg evacuate %[1]s --reopen'", want.VG)
+			"volume group %s is being evacuated and takes no new volumes; use another one, or run %s",
+			want.VG, api.Advise("virtlvm vg evacuate %s --reopen", want.VG))
 	}
 	space := ed.Catalog.KnownSpace(lvm.VG{Name: want.VG})
 	if err := space.CheckReserve(want.Size); err != nil && want.Size > space.Room(ctx) {
@@ -134,7 +135,8 @@ func (ed *Editor) createError(e *executor.Effect, name string) error {
 		return api.Errorf(api.KindUnknown, "%v; virtlvm checks the result when the command exits", e.Err)
 	}
 	if e.Err == nil {
-		return api.Errorf(api.KindInternal, "LVM reported that %s was created, but the volume does not exist; see 'virtlvm command show %d'", name, e.ID)
+		return api.Errorf(api.KindInternal, "LVM reported that %s was created, but the volume does not exist; see %s",
+			name, api.Advise("virtlvm command show %d", e.ID))
 	}
 	vg, _, _ := strings.Cut(name, "/")
 	if strings.Contains(string(e.Res.Stderr), "xtend sanlock LV") {

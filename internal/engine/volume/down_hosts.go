@@ -60,7 +60,7 @@ func (ins *Inspector) neededOnDownHost(ctx context.Context, v doomed) (why strin
 }
 
 func awaitOrRemove(host string) string {
-	return fmt.Sprintf("wait for that host, or remove it with 'virtlvm host remove %s'", host)
+	return "wait for that host, or remove it with " + api.Advise("virtlvm host remove %s", host)
 }
 
 // reportedBy completes the sentence "VOLUME ..." if it is in a definition that a host has reported, and that still counts.
@@ -98,8 +98,9 @@ func (ins *Inspector) ofUnknownOwner(ctx context.Context, v doomed, downHost str
 	if err != nil || isDefined {
 		return "", err
 	}
-	return fmt.Sprintf("belongs to guest %s, which may be defined on a host that is down (%s); %s; if you know that the guest is gone, "+
-		"first run 'virtlvm volume assign %s --independent'", owner, downHost, awaitOrRemove(downHost), v.Name()), nil
+	return fmt.Sprintf("belongs to guest %s, which may be defined on a host that is down (%s); %s; "+
+		"if you know that the guest is gone, first run %s",
+		owner, downHost, awaitOrRemove(downHost), api.Advise("virtlvm volume assign %s --independent", v.Name())), nil
 }
 
 func (ins *Inspector) isDefinedOnLiveHost(ctx context.Context, uuid, vg string) (bool, error) {
@@ -137,8 +138,9 @@ func (ins *Inspector) lastLockedBy(ctx context.Context, v model.Volume, down []s
 		return "", err
 	}
 	return fmt.Sprintf("was last used on %s, which is down and may have an unregistered guest that needs it; %s; "+
-		"if you know that the volume is unused, first run 'virtlvm volume activate %[3]s' and 'virtlvm volume deactivate %[3]s'",
-		host, awaitOrRemove(host), v.Name()), nil
+		"if you know that the volume is unused, first run %s and %s",
+		host, awaitOrRemove(host), api.Advise("virtlvm volume activate %s", v.Name()),
+		api.Advise("virtlvm volume deactivate %s", v.Name())), nil
 }
 
 // downHosts lists the hosts of a VG that are alive in no lockspace, unless they were removed. The VG may be new since the last pass.
@@ -160,8 +162,9 @@ func (ins *Inspector) downHosts(ctx context.Context, vg string) (down []string, 
 // checkDispensable refuses to destroy the data of a volume that a host may need when it returns, or whose successor cannot be read.
 func (ins *Inspector) checkDispensable(ctx context.Context, v storage.Volume, all []model.Volume) error {
 	if l, leaving := v.Leaving(); leaving {
-		return api.Errorf(api.KindInUse, "%s may be the only complete copy of a disk that command %s was moving to %s; start its guest with "+
-			"'virtlvm guest start GUEST' or, to give it up, run 'lvchange --deltag %s %[1]s'", v.Name(), l.Command, l.To, l.Tag())
+		return api.Errorf(api.KindInUse, "%s may be the only complete copy of a disk that command %s was moving to %s; "+
+			"start its guest with 'virtlvm guest start GUEST' or, to give it up, run %s",
+			v.Name(), l.Command, l.To, api.Advise("lvchange --deltag %s %s", l.Tag(), v.Name()))
 	}
 	if why := ins.lastReadableCopy(ctx, v.Volume, all); why != "" {
 		return api.NewError(api.KindInUse, v.Name()+" "+why)

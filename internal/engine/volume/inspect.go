@@ -341,8 +341,8 @@ func (ins *Inspector) onceExpendable(ctx context.Context, v model.Volume, check 
 // protected completes the sentence "VOLUME ..." if its LVM metadata rules out its removal.
 func (ins *Inspector) protected(ctx context.Context, v model.Volume) (why string, _ error) {
 	if v.Template() {
-		return fmt.Sprintf("is a template or cluster disk and may be in use on another host; if it is unused, run "+
-			"'virtlvm volume template --undo %s'", v.Name()), nil
+		return "is a template or cluster disk and may be in use on another host; if it is unused, run " +
+			api.Advise("virtlvm volume template --undo %s", v.Name()), nil
 	}
 	inv, err := ins.Catalog.List(view.ForDecision(ctx), v.VG)
 	switch {

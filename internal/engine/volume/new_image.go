@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
@@ -21,7 +22,8 @@ func (ins *Inspector) CheckNotInSnapshot(ctx context.Context, v model.Volume) er
 		return err
 	}
 	if ins.records(ctx, ins.scanner(true), all, nil, v)[0].InSnapshot {
-		return fmt.Errorf("%s is part of a snapshot; to merge its layers, delete the snapshots in 'virtlvm snapshot list %s'", v.Name(), guest)
+		return fmt.Errorf("%s is part of a snapshot; to merge its layers, delete the snapshots in %s",
+			v.Name(), api.Advise("virtlvm snapshot list %s", guest))
 	}
 	return nil
 }

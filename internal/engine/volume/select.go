@@ -94,5 +94,7 @@ func sourceOf(l storage.Layer) domain.Source {
 
 // savedStateError refuses readers too: their lock would erase the record of the last holder, which the restore checks.
 func savedStateError(guest, host string) error {
-	return api.Errorf(api.KindInUse, "guest %s has a managed save image on %s, so its disks must not change; start the guest and shut it down, or run 'virsh managedsave-remove %[1]s'", message.Quote(guest), host)
+	return api.Errorf(api.KindInUse,
+		"guest %s has a managed save image on %s, so its disks must not change; start the guest and shut it down, or run %s",
+		message.Quote(guest), host, api.Advise("virsh managedsave-remove %s", guest))
 }

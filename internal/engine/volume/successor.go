@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/inventory"
@@ -24,7 +25,7 @@ func (ins *Inspector) lastReadableCopy(ctx context.Context, v model.Volume, all 
 		return ""
 	}
 	return fmt.Sprintf("may be the only readable copy of its disk, because %v; restore that storage or, "+
-		"to make the older data an ordinary volume, run 'lvchange --deltag %s %s'", err, model.TagSuperseded, v.Name())
+		"to make the older data an ordinary volume, run %s", err, api.Advise("lvchange --deltag %s %s", model.TagSuperseded, v.Name()))
 }
 
 // addVanished adds the successors of a volume that were last seen in a VG which is missing now.

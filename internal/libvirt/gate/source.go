@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/libvirt/running"
 )
@@ -88,7 +89,8 @@ func (g *Gate) admitSource(ctx context.Context, guest Guest, d *Departure, statu
 func refusalOf(guest Guest, d *Departure) error {
 	switch d.Outcome {
 	case TakenOver:
-		return fmt.Errorf("guest %s was migrated to %s, and this copy is stale; run 'virsh destroy %[1]s' on this host", guest.Name, d.Peer)
+		return fmt.Errorf("guest %s was migrated to %s, and this copy is stale; run %s on this host",
+			guest.Name, d.Peer, api.Advise("virsh destroy %s", guest.Name))
 	case NeverRan:
 		return fmt.Errorf("guest %s has no exclusive locks yet after its failed migration to %s; see 'virtlvm status'", guest.Name, d.Peer)
 	case Undecided:

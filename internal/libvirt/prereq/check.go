@@ -87,7 +87,7 @@ func (h Host) checkVolume(ctx context.Context, n Need) error {
 func (h Host) checkLockspace(ctx context.Context, vg string) error {
 	started, err := h.LockspaceStarted(ctx, vg)
 	if err == nil && !started {
-		return fmt.Errorf("its lockspace is not started; run 'vgchange --lockstart %s'", vg)
+		return fmt.Errorf("its lockspace is not started; run %s", api.Advise("vgchange --lockstart %s", vg))
 	}
 	return err
 }
@@ -166,7 +166,8 @@ func (h Host) checkSecret(ctx context.Context, n Need) error {
 func checkActive(ctx context.Context, list func(context.Context) ([]string, error), name, prefix string) error {
 	active, err := list(ctx)
 	if err == nil && !slices.Contains(active, name) {
-		return fmt.Errorf("it is undefined or inactive; see 'virsh %[1]s-define' and 'virsh %[1]s-start'", prefix)
+		return fmt.Errorf("it is undefined or inactive; see %s and %s",
+			api.Advise("virsh %s-define", prefix), api.Advise("virsh %s-start", prefix))
 	}
 	return err
 }

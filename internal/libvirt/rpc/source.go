@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/digitalocean/go-libvirt"
+
+	"virtlvm/internal/api"
 )
 
 // RunState returns QEMU's run state, which distinguishes more kinds of pause than libvirt does.
@@ -46,7 +48,7 @@ func checkImagesOpen(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		return err
 	}
 	if strings.Contains(refusal.Error(), "is ejected") { // it has no error class of its own
-		return fmt.Errorf("QEMU has lost a disk (%w); run 'virsh destroy %s', and start it again", err, dom.Name)
+		return fmt.Errorf("QEMU has lost a disk (%w); run %s, and start it again", err, api.Advise("virsh destroy %s", dom.Name))
 	}
 	return nil // the bitmaps of an inactive image can be unreadable
 }

@@ -16,7 +16,7 @@ func (e *DialError) Fix(t api.Target) string {
 	case NotInstalled:
 		return "install openssh-client"
 	case HostKeyUnknown:
-		return "run 'ssh " + host + "' once and verify the fingerprint"
+		return "run " + api.Advise("ssh %s", host) + " once and verify the fingerprint"
 	case HostKeyChanged:
 		return "if the host was reinstalled, replace the old key; otherwise the connection may be intercepted"
 	case PermissionDenied:
@@ -44,7 +44,7 @@ func (e *DialError) Fix(t api.Target) string {
 		}
 		return "run 'systemctl start virtlvmd.socket virtlvmd.service' on that host"
 	case Noise, NoRelay, TimedOut:
-		return "check the output of 'ssh " + host + " virtlvm relay'"
+		return "check the output of " + api.Advise("ssh %s virtlvm relay", host)
 	}
 	return ""
 }

@@ -56,7 +56,7 @@ func parseHostStatus(out, lockspace string) ([]hostStatus, error) {
 
 func notStarted(lockspace string) error {
 	vg := strings.TrimPrefix(lockspace, lockspacePrefix)
-	return api.Errorf(api.KindLocking, "its lockspace is not started on this host; run 'vgchange --lockstart %s'", vg)
+	return api.Errorf(api.KindLocking, "its lockspace is not started on this host; run %s", api.Advise("vgchange --lockstart %s", vg))
 }
 
 // field parses one "key=value" of a host and skips irrelevant keys.

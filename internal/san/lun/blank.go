@@ -75,7 +75,7 @@ func (h Host) checkMappedOnce(all []blockDevice, d blockDevice) error {
 	id := h.rbdWWID(d)
 	for _, other := range all {
 		if id != "" && other.Kernel != d.Kernel && h.rbdWWID(other) == id {
-			return fmt.Errorf("the same image is also mapped as %s; run 'rbd device unmap %[1]s'", other.Name)
+			return fmt.Errorf("the same image is also mapped as %s; run %s", other.Name, api.Advise("rbd device unmap %s", other.Name))
 		}
 	}
 	return nil
@@ -95,8 +95,9 @@ func (h Host) checkPaths(all []blockDevice, d blockDevice) error {
 		}
 	}
 	if multipath {
-		return fmt.Errorf("it is one of several paths to the same LUN, which has no multipath device; on every host, start multipathd and run "+
-			"'multipath -a %s && multipathd reconfigure', then use the WWID or the device in /dev/mapper", cmp.Or(h.wwid(all, d), d.Name))
+		return fmt.Errorf("it is one of several paths to the same LUN, which has no multipath device; "+
+			"on every host, start multipathd and run %s, then use the WWID or the device in /dev/mapper",
+			api.Advise("multipath -a %s && multipathd reconfigure", cmp.Or(h.wwid(all, d), d.Name)))
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/san/lvm"
 )
@@ -28,7 +29,9 @@ type Driver struct {
 func (d Driver) TypeEntry() string { return fmt.Sprintf("%q, %d", d.Name, d.Minors) }
 
 // SetupCommand returns the command that makes LVM accept the devices of a driver.
-func SetupCommand(driver string) string { return "virtlvm setup --device-type " + driver }
+func SetupCommand(driver string) string {
+	return api.CommandLine("virtlvm setup --device-type %s", driver)
+}
 
 // isCommon is true for the drivers that every supported LVM knows, so that an ordinary host need not ask it.
 func (d Driver) isCommon() bool {

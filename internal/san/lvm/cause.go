@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
 )
 
@@ -90,11 +91,11 @@ func (l *LVM) WhyReadOnly(ctx context.Context, name string, d Device) string {
 		return ""
 	}
 	if attr, _ := l.Attr(ctx, name); len(attr) > 1 && attr[1] == 'r' { //nolint:errcheck // only the wording of an error depends on it
-		return fmt.Sprintf("its LVM permission is read-only; run 'lvchange --permission rw %s'", name)
+		return "its LVM permission is read-only; run " + api.Advise("lvchange --permission rw %s", name)
 	}
 	//nolint:errcheck // only the wording of an error depends on it
 	if conf, _ := l.Config(ctx, "activation/read_only_volume_list"); conf["read_only_volume_list"] != "" {
 		return fmt.Sprintf("activation/read_only_volume_list = %s in lvm.conf activates it read-only; remove it from that list", conf["read_only_volume_list"])
 	}
-	return fmt.Sprintf("its device is read-only; check that the LUN is writable and run 'lvchange --refresh %s'", name)
+	return "its device is read-only; check that the LUN is writable and run " + api.Advise("lvchange --refresh %s", name)
 }

@@ -85,7 +85,7 @@ func (f Failure) text() string {
 	case NoSuchVG:
 		return "no such volume group on this host"
 	case LockspaceInactive:
-		return "its lockspace is not active on this host; run 'vgchange --lockstart " + f.VG + "'"
+		return "its lockspace is not active on this host; run " + api.Advise("vgchange --lockstart %s", f.VG)
 	case LockdDown:
 		return "lvmlockd is not running on this host"
 	case VGLockFailed:

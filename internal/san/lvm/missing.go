@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 )
@@ -68,7 +69,7 @@ func LacksPV(err error) bool {
 
 // RestoreMissing returns the command line that clears the flag MISSING of some PVs of a VG.
 func RestoreMissing(vg string, devices []string) string {
-	return "vgextend --restoremissing " + vg + " " + strings.Join(devices, " ")
+	return api.CommandLine("vgextend --restoremissing %s %s", vg, devices)
 }
 
 // Member is a PV of a VG, as this host sees it.

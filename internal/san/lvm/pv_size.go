@@ -36,5 +36,5 @@ func (s PVSize) Shortfall() string {
 
 // RescanRemedy is the remedy for a device that is short.
 func RescanRemedy(vg string) string {
-	return "run 'virtlvm vg grow " + vg + "', which rescans its LUNs on all hosts"
+	return "run " + api.Advise("virtlvm vg grow %s", vg) + ", which rescans its LUNs on all hosts"
 }

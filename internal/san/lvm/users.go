@@ -10,6 +10,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"virtlvm/internal/api"
 )
 
 // Users describes what holds the device with a dm UUID open: stacked devices, loop devices,
@@ -51,7 +53,8 @@ func (s userScan) stacked() (users []string) {
 		case ok && strings.HasPrefix(uuid, "LVM-"):
 			users = append(users, fmt.Sprintf("logical volume %s/%s of a nested volume group (deactivate it and set devices/scan_lvs = 0 in lvm.conf)", vg, lv))
 		case strings.HasPrefix(uuid, "part"):
-			users = append(users, fmt.Sprintf("partition mapping %s (remove it with 'kpartx -d /dev/mapper/%s')", name, s.device.Name))
+			users = append(users, fmt.Sprintf("partition mapping %s (remove it with %s)",
+				name, api.Advise("kpartx -d /dev/mapper/%s", s.device.Name)))
 		default:
 			users = append(users, "stacked device "+cmp.Or(name, kernel))
 		}

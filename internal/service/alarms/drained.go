@@ -67,7 +67,7 @@ func (f findings) softened(a api.Alarm) api.Alarm {
 	a.Title += " (it is drained)"
 	if host.Empty && f.began.Sub(host.Away) < holdDrained {
 		a.Severity = api.SeverityWarning
-		a.Remedy = "when it is back, run 'virtlvm host restore " + parts[1] + "'"
+		a.Remedy = "when it is back, run " + api.Advise("virtlvm host restore %s", parts[1])
 	}
 	return a
 }

@@ -20,6 +20,6 @@ func noteDeepChains(f *Facts, dom *domain.Domain) {
 
 func checkChains(f *Facts) Result {
 	var found findings
-	found.warnAboutGuests("delete some of the snapshots that 'virtlvm snapshot list %s' shows, or flatten the disk", f.Load.DeepChains)
+	found.warnAboutGuests("delete some of the snapshots that 'virtlvm snapshot list {guest}' shows, or flatten the disk", f.Load.DeepChains)
 	return found.result("")
 }

@@ -123,11 +123,11 @@ func (f *findings) warn(fix, format string, args ...any) {
 // GuestFindings describes what is wrong with guests, by their names.
 type GuestFindings map[string][]string
 
-// warnAboutGuests fills the name of each guest into the format fix.
+// warnAboutGuests fills the name of each guest into the {guest} of fix.
 func (f *findings) warnAboutGuests(fix string, found GuestFindings) {
 	for _, guest := range slices.Sorted(maps.Keys(found)) {
 		for _, text := range found[guest] {
-			f.warn(fmt.Sprintf(fix, api.Quote(guest)), "%s", text)
+			f.warn(api.FillIn(fix, strings.NewReplacer("{guest}", guest)), "%s", text)
 		}
 	}
 }

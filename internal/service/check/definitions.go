@@ -17,6 +17,6 @@ func (s *Sources) gatherDiffering(ctx context.Context, f *Facts) {
 
 func checkDiffering(f *Facts) Result {
 	var found findings
-	found.warnAboutGuests("run 'virtlvm guest resolve %s --keep HOST', or register the guest", f.Differing)
+	found.warnAboutGuests("run 'virtlvm guest resolve {guest} --keep HOST', or register the guest", f.Differing)
 	return found.result("the hosts that answer agree")
 }

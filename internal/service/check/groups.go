@@ -81,7 +81,7 @@ func checkManaged(f *Facts) Result {
 		case c.Stuck:
 			found.fail("check the storage, sanlock and lvmlockd", "an LVM command is stuck on %s", c.VG.Name)
 		case c.Managed && c.Err != nil:
-			found.fail("see 'lvs "+c.VG.Name+"'", "%s", c.Err)
+			found.fail("see "+api.Advise("lvs %s", c.VG.Name), "%s", c.Err)
 		case c.Managed:
 			names = append(names, c.VG.Name)
 		case !slices.Contains([]string{"", "none", model.LockSanlock, model.LockDLM}, c.VG.LockType):
@@ -119,7 +119,9 @@ func checkUnshared(f *Facts) Result {
 		}
 	}
 	for _, vg := range slices.Sorted(maps.Keys(guests)) {
-		found.warn("if other hosts can access it, deactivate its volumes everywhere and run 'vgchange --lock-type sanlock "+vg+"' (prerequisites: /usr/share/doc/virtlvm/how-to/set-up-hosts.md), or see unsafe_claims in virtlvm.toml(5)",
+		found.warn("if other hosts can access it, deactivate its volumes everywhere and run "+
+			api.Advise("vgchange --lock-type sanlock %s", vg)+
+			" (prerequisites: /usr/share/doc/virtlvm/how-to/set-up-hosts.md), or see unsafe_claims in virtlvm.toml(5)",
 			"%s is not a shared volume group; its guests (%s) could run on two hosts", vg, join(guests[vg], ", "))
 	}
 	return found.result("")
@@ -150,10 +152,12 @@ func checkClaims(f *Facts) Result {
 		for _, host := range slices.Sorted(maps.Keys(f.Claims[vg])) {
 			switch err := f.Claims[vg][host]; {
 			case errors.Is(err, locking.ErrFenced):
-				found.warn("start the host to clear its fenced status; if it is not powered off, run 'virtlvm host fenced "+host+" --withdraw'", "member %s of %s is "+
+				found.warn("start the host to clear its fenced status; if it is not powered off, run "+
+					api.Advise("virtlvm host fenced %s --withdraw", host), "member %s of %s is "+
 					"unreachable and marked as fenced; guests start without consulting it", host, vg)
 			case err != nil:
-				found.fail("restore the host or, if it is certainly powered off, run 'virtlvm host fenced "+host+"'; the members must be the same on all hosts", "member %s of %s: %s", host, vg, api.OneLine(err.Error()))
+				found.fail("restore the host or, if it is certainly powered off, run "+api.Advise("virtlvm host fenced %s", host)+
+					"; the members must be the same on all hosts", "member %s of %s: %s", host, vg, api.OneLine(err.Error()))
 			}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/running"
@@ -84,9 +85,10 @@ func checkHook(f *Facts) Result {
 	for _, file := range h.Ours {
 		switch {
 		case !file.runs():
-			found.fail("run 'chmod 0755 "+file.Path+"'", "%s is not executable; guests start unprotected", file.Path)
+			found.fail("run "+api.Advise("chmod 0755 %s", file.Path), "%s is not executable; guests start unprotected", file.Path)
 		case file.UID != 0 || file.Mode.Perm()&0o022 != 0:
-			found.fail("run 'chown root: "+file.Path+"' and 'chmod 0755 "+file.Path+"'", "%s is writable by users other than root", file.Path)
+			found.fail("run "+api.Advise("chown root: %s", file.Path)+" and "+
+				api.Advise("chmod 0755 %s", file.Path), "%s is writable by users other than root", file.Path)
 		case file.Mode&fs.ModeSymlink != 0:
 			found.warn(installHook, "%s is a symbolic link; libvirt's AppArmor profile requires a regular file", file.Path)
 		}
@@ -126,7 +128,7 @@ func checkHookSeen(f *Facts) Result {
 	var how []string
 	for _, p := range f.Libvirt.Value {
 		unit := p.Name + ".service"
-		fix := "run 'systemctl reload " + unit + "'"
+		fix := "run " + api.Advise("systemctl reload %s", unit)
 		repair := Repair{p.Name, activation.Repair{Cmd: run.Cmd{Name: "systemctl", Args: []string{"reload", unit}}}}
 		if call := f.HookCalls[p.PID].Value; !call.IsZero() {
 			how = append(how, fmt.Sprintf("%s called the hook at %s", p.Name, call.Format(time.DateTime)))

@@ -23,7 +23,7 @@ func checkPeers(f *Facts) Result {
 		case isRefused:
 			found.fail(refused.Remedy(), "%s", refused)
 		case p.Err != nil:
-			found.fail("run 'virtlvm peer test "+p.Name+"'", "%s", p.Err)
+			found.fail("run "+api.Advise("virtlvm peer test %s", p.Name), "%s", p.Err)
 		case v.ProtocolMajor != api.ProtocolMajor || v.ProtocolMinor != api.ProtocolMinor:
 			found.warn("upgrade virtlvm on the older host", "%s uses protocol %d.%d, but this host uses %d.%d", p.Name, v.ProtocolMajor, v.ProtocolMinor, api.ProtocolMajor, api.ProtocolMinor)
 		case len(v.Lacks()) > 0:
@@ -49,7 +49,7 @@ func checkPeers(f *Facts) Result {
 func Silent(host string, err error) api.CheckReport {
 	return api.CheckReport{Host: host, Results: []api.CheckResult{{
 		ID: "hosts.answers", Group: groupHosts, Title: "host availability", State: api.CheckFail,
-		Detail: api.OneLine(err.Error()), Fix: "run 'virtlvm peer test " + host + "'",
+		Detail: api.OneLine(err.Error()), Fix: "run " + api.Advise("virtlvm peer test %s", host),
 	}}}
 }
 

@@ -3,6 +3,8 @@ package check
 import (
 	"slices"
 	"strings"
+
+	"virtlvm/internal/api"
 )
 
 // AppArmor describes the confinement of libvirt.
@@ -67,7 +69,7 @@ func checkPools(f *Facts) Result {
 	for _, c := range f.managed() {
 		for _, p := range f.Pools.Value {
 			name := show(p.Name)
-			disable := "run 'virsh pool-autostart --disable " + name + "'; virtlvm activates the pool when a guest needs it"
+			disable := "run " + api.Advise("virsh pool-autostart --disable %s", name) + "; virtlvm activates the pool when a guest needs it"
 			switch {
 			case p.VG != c.VG.Name:
 			case c.Claimed && p.Autostart:

@@ -18,6 +18,6 @@ func (s *Sources) gatherUntuned(ctx context.Context, f *Facts) {
 
 func checkTuning(f *Facts) Result {
 	var found findings
-	found.warnAboutGuests("run 'virtlvm guest set %s --tune-disks', and then 'virtlvm guest reboot %[1]s'", f.Load.Untuned)
+	found.warnAboutGuests("run 'virtlvm guest set {guest} --tune-disks', and then 'virtlvm guest reboot {guest}'", f.Load.Untuned)
 	return found.result("")
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/activation"
@@ -40,7 +41,7 @@ func (f *Facts) isAbandoned(l lease.Lockspace) bool {
 }
 
 func rejoinRemedy(vg string) string {
-	return "when its storage is back, run 'vgchange --lockstop " + vg + "; vgchange --lockstart " + vg + "' on each host"
+	return "when its storage is back, run " + api.Advise("vgchange --lockstop %s; vgchange --lockstart %s", vg, vg) + " on each host"
 }
 
 func checkAbandoned(f *Facts) Result {
@@ -52,7 +53,7 @@ func checkAbandoned(f *Facts) Result {
 		if !f.isAbandoned(l) {
 			continue
 		}
-		otherwise := "run 'lvmlockctl --drop " + l.VG + "'"
+		otherwise := "run " + api.Advise("lvmlockctl --drop %s", l.VG)
 		if l.GlobalLock { // after a drop, lvmlockd would ask for it there until it is restarted
 			otherwise = "move the global lock as in " + lostStorageGuide
 		}
@@ -77,7 +78,8 @@ func checkLockspaces(f *Facts) Result {
 			}
 			continue
 		}
-		found.fail("run 'vgchange --lockstart "+vg+"'", "the lockspace of %s is not started; its guests cannot start on this host", vg)
+		found.fail("run "+
+			api.Advise("vgchange --lockstart %s", vg), "the lockspace of %s is not started; its guests cannot start on this host", vg)
 		if f.mayLock(c) {
 			found.repair(Repair{vg, activation.Repair{Cmd: lvm.LockStartCmd(vg), Target: target}})
 		}
@@ -181,7 +183,8 @@ func checkGlobalLock(f *Facts) Result {
 	case len(with) == 0 && len(stopped) > 0:
 		return skip("it may be in a lockspace that is not started: %s", join(stopped, ", "))
 	case len(with) == 0:
-		found.fail("on one host, run 'lvmlockctl --gl-enable "+sanlock[0]+"'; drain and reboot each host on which this check still fails",
+		found.fail("on one host, run "+api.Advise("lvmlockctl --gl-enable %s", sanlock[0])+
+			"; drain and reboot each host on which this check still fails",
 			"not found in %s; %s", join(sanlock, ", "), effect)
 	case lvm.LacksGlobalLock(f.PVs.Err):
 		found.fail("see 'journalctl -u lvmlockd'; if it names a volume group that is gone, drain and reboot this host",

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/san/lease"
 )
 
@@ -22,7 +23,8 @@ func checkRenewal(f *Facts) Result {
 	var found findings
 	for _, l := range f.Lockspaces.Value {
 		if l.Killed {
-			found.fail("stop its guests, then run 'lvmlockctl --drop "+l.VG+"'", "access to the leases of %s was lost; this host "+
+			found.fail("stop its guests, then run "+
+				api.Advise("lvmlockctl --drop %s", l.VG), "access to the leases of %s was lost; this host "+
 				"no longer holds its locks", l.VG)
 		}
 	}

@@ -43,9 +43,9 @@ func bootUnits() []string {
 // enableUnit returns the remedy for a disabled or masked unit.
 func enableUnit(name string, u Unit) string {
 	if u.Enabled == "masked" {
-		return fmt.Sprintf("run 'systemctl unmask %s' and 'systemctl enable %[1]s'", name)
+		return fmt.Sprintf("run %s and %s", api.Advise("systemctl unmask %s", name), api.Advise("systemctl enable %s", name))
 	}
-	return "run 'virtlvm setup' or 'systemctl enable " + name + "'"
+	return "run 'virtlvm setup' or " + api.Advise("systemctl enable %s", name)
 }
 
 func checkBoot(f *Facts) Result {
@@ -103,7 +103,7 @@ func checkSockets(f *Facts) Result {
 func checkBreakGlass(f *Facts) Result {
 	var found findings
 	if f.BreakGlass != "" {
-		found.fail("run 'rm "+f.BreakGlass+"'", "enabled; guests start unprotected while %s exists", f.BreakGlass)
+		found.fail("run "+api.Advise("rm %s", f.BreakGlass), "enabled; guests start unprotected while %s exists", f.BreakGlass)
 	}
 	return found.result("off")
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/status"
@@ -48,7 +49,8 @@ func checkDMWithoutLock(f *Facts) Result {
 	unlocked := func(v status.VolumeCondition) bool { return v.Actual.Active && v.Actual.Lock == model.ModeOff }
 	none, ok := f.eachVolumeOf(locked, func(v status.VolumeCondition) {
 		if unlocked(v) {
-			found.fail("stop using the volume and run 'lvchange -an "+v.Name()+"', or acquire the lock with 'lvchange -aey "+v.Name()+"' (fails if another host holds it)",
+			found.fail("stop using the volume and run "+api.Advise("lvchange -an %s", v.Name())+", or acquire the lock with "+
+				api.Advise("lvchange -aey %s", v.Name())+" (fails if another host holds it)",
 				"%s is active without a lock; another host could write to it", v.Name())
 		}
 	})
@@ -64,7 +66,8 @@ func checkDMWithoutLock(f *Facts) Result {
 	// While a volume is active here, other hosts can activate it only manually.
 	_, _ = f.eachVolumeOf(claimed, func(v status.VolumeCondition) {
 		if unlocked(v) {
-			found.warn("run 'lvchange -an "+v.Name()+"' if it is unused, or 'virtlvm volume activate "+v.Name()+"' (fails if another host claims it)",
+			found.warn("run "+api.Advise("lvchange -an %s", v.Name())+" if it is unused, or "+
+				api.Advise("virtlvm volume activate %s", v.Name())+" (fails if another host claims it)",
 				"%s is active without a claim; it blocks guests on other hosts and is not protected from manual activation", v.Name())
 		}
 	})
@@ -81,7 +84,8 @@ func checkLockWithoutDM(f *Facts) Result {
 		if v.Actual.Active || v.Actual.Lock == model.ModeOff || v.Actual.Orphan {
 			return
 		}
-		found.warn("run 'lvchange -an "+v.Name()+"' to release the lock", "the lock (%s) on inactive volume %s blocks other hosts", v.Actual.Lock, v.Name())
+		found.warn("run "+api.Advise("lvchange -an %s", v.Name())+
+			" to release the lock", "the lock (%s) on inactive volume %s blocks other hosts", v.Actual.Lock, v.Name())
 	})
 	if !ok {
 		return none
@@ -94,7 +98,8 @@ func checkUnowned(f *Facts) Result {
 	var found findings
 	none, ok := f.eachVolume(func(v status.VolumeCondition) {
 		if v.Actual.Active && !v.Held {
-			found.warn("run 'lvchange -an "+v.Name()+"' if it is unused", "%s is active (%s), but no guest or operator holds it", v.Name(), v.Actual)
+			found.warn("run "+api.Advise("lvchange -an %s", v.Name())+
+				" if it is unused", "%s is active (%s), but no guest or operator holds it", v.Name(), v.Actual)
 		}
 	})
 	if !ok {
@@ -161,7 +166,8 @@ func checkLeftovers(f *Facts) Result {
 		text := "run '" + strings.Join(cmd.Argv(), " ") + "'"
 		switch {
 		case f.Open.Value[l.UUID] > 0:
-			found.fail("stop the processes listed by 'lsof /dev/mapper/"+l.Name+"'", "device %s is open, but its volume was removed; "+
+			found.fail("stop the processes listed by "+
+				api.Advise("lsof /dev/mapper/%s", l.Name), "device %s is open, but its volume was removed; "+
 				"writes can corrupt another volume", l.Name)
 		case f.Ours[l.id]:
 			found.warn(text, "device %s is stale; its volume was removed", l.Name)

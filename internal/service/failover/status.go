@@ -103,7 +103,8 @@ func (h Local) whySilent(ctx context.Context, host string) string {
 			return "it has stopped renewing its leases"
 		}
 	}
-	return "its leases are still valid; if it is up, restart its guests elsewhere with 'virtlvm host drain " + host + " --restart'"
+	return "its leases are still valid; if it is up, restart its guests elsewhere with " +
+		api.Advise("virtlvm host drain %s --restart", host)
 }
 
 func describeDeparture(s *api.HAHost, d *departure.Departure) {

@@ -70,7 +70,7 @@ func (g Guests) withDeepChains() ([]*domain.Domain, error) {
 
 // shortening returns the least harmful command that shortens the chain of a disk.
 func (g Guests) shortening(ctx context.Context, dom *domain.Domain, disk domain.Disk) (string, error) {
-	flatten := fmt.Sprintf("run 'virtlvm volume flatten %s'", api.Quote(dom.Name+":"+disk.Target))
+	flatten := "run " + api.Advise("virtlvm volume flatten %s", dom.Name+":"+disk.Target)
 	stored, err := g.Records().Read(ctx, dom.UUID, "")
 	if errors.Is(err, record.ErrNone) {
 		return flatten, nil
@@ -84,8 +84,8 @@ func (g Guests) shortening(ctx context.Context, dom *domain.Domain, disk domain.
 	}
 	for _, snap := range tree.Snapshots {
 		if tree.Reads(tree.Active[disk.Target], snap.Disks[disk.Target]) {
-			return fmt.Sprintf("delete %d of its snapshots, such as the oldest with 'virtlvm snapshot delete %s %s'",
-				len(disk.Images())-chain.PortableDepth, api.Quote(dom.Name), api.Quote(snap.Name)), nil
+			return fmt.Sprintf("delete %d of its snapshots, such as the oldest with %s",
+				len(disk.Images())-chain.PortableDepth, api.Advise("virtlvm snapshot delete %s %s", dom.Name, snap.Name)), nil
 		}
 	}
 	return flatten, nil

@@ -65,7 +65,9 @@ func gains(g capacity.Group, volumes []api.Volume, disks model.Disks, former for
 		tags := tagsOf(v)
 		guests[v.Name] = v.Guest
 		reclaimable[tags.LV] = v.Reclaimable
-		deletion := api.SpaceGain{Kind: api.GainDelete, Bytes: v.Size, Volume: v.Name, Command: "virtlvm volume delete " + v.Name}
+		deletion := api.SpaceGain{
+			Kind: api.GainDelete, Bytes: v.Size, Volume: v.Name, Command: api.CommandLine("virtlvm volume delete %s", v.Name),
+		}
 		owner, isLayer := tags.HasTagOf(model.TagLayer)
 		switch {
 		case isLayer && (v.Purpose == api.PurposeSnapshot || v.Purpose == api.PurposeUnattached):
@@ -86,7 +88,7 @@ func gains(g capacity.Group, volumes []api.Volume, disks model.Disks, former for
 	for _, guest := range slices.Sorted(maps.Keys(snapshots)) {
 		all = append(all, api.SpaceGain{
 			Kind: api.GainSnapshots, Bytes: snapshots[guest], Guest: guest, What: "snapshots, at most",
-			Command: "virtlvm snapshot list " + api.Quote(guest),
+			Command: api.CommandLine("virtlvm snapshot list %s", guest),
 		})
 	}
 	capacity.SortGains(all)

@@ -98,8 +98,9 @@ func (g *guest) extend(ctx context.Context, im *image, extra int64) bool {
 	began, target := time.Now(), im.target(extra)
 	if im.failed = nil; target == im.size {
 		if im.end > im.size {
-			im.failed = fmt.Errorf("the image has exceeded its growth limit of %s; extend it with 'lvextend', or shut down the guest "+
-				"and run 'qemu-img check' and 'virtlvm volume compact %s'", api.FormatSize(im.limit()), im.volume.Name())
+			im.failed = fmt.Errorf("the image has exceeded its growth limit of %s; extend it with 'lvextend', "+
+				"or shut down the guest and run 'qemu-img check' and %s",
+				api.FormatSize(im.limit()), api.Advise("virtlvm volume compact %s", im.volume.Name()))
 		}
 		return false
 	}

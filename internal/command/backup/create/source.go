@@ -71,7 +71,8 @@ func (k backupCreate) readSource(ctx context.Context, guest string, exclude []st
 			return d.Target == drive.Target && !d.Source.Empty()
 		}) {
 			return s, deps.Unsupported("cannot back up guest %s: disk %s is not a file or block device; "+
-				"leave it out with --exclude-disk, or with 'virtlvm backup exclude %[1]s %[2]s'", guest, drive.Target)
+				"leave it out with --exclude-disk, or with %s",
+				guest, drive.Target, api.Advise("virtlvm backup exclude %s %s", guest, drive.Target))
 		}
 	}
 	inFile := slices.ContainsFunc(gueststate.Locations(s.Domain, k.Resolver), func(l gueststate.Location) bool {

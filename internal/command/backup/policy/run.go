@@ -78,8 +78,8 @@ func (k runner) Plan(ctx context.Context, a api.BackupPolicyRunArgs) (command.Pl
 		return command.Plan{}, api.NoBackupPolicy(a.Name)
 	}
 	if wanted.Resume != nil {
-		return command.Plan{}, deps.BadRequest("policy %s is suspended since the restore of the cluster; "+
-			"run 'virtlvm backup policy set %[1]s --resume' first", a.Name)
+		return command.Plan{}, deps.BadRequest("policy %s is suspended since the restore of the cluster; run %s first",
+			a.Name, api.Advise("virtlvm backup policy set %s --resume", a.Name))
 	}
 
 	p := runPlan{Name: a.Name, At: k.Now().UTC()}
@@ -92,7 +92,8 @@ func (k runner) Plan(ctx context.Context, a api.BackupPolicyRunArgs) (command.Pl
 		}
 	}
 	if len(p.Guests) == 0 {
-		return command.Plan{}, deps.BadRequest("policy %s selects no guest; see 'virtlvm backup policy show %[1]s'", a.Name)
+		return command.Plan{}, deps.BadRequest("policy %s selects no guest; see %s",
+			a.Name, api.Advise("virtlvm backup policy show %s", a.Name))
 	}
 	return policyedit.Encode(p, a.Name)
 }

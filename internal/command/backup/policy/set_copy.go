@@ -124,8 +124,8 @@ func (k setter) planRemote(ctx context.Context, p *setPlan, a api.BackupPolicySe
 
 	k.Remotes().WarnUnencrypted(ctx, remote.Path)
 	if p.Old.Resume != nil {
-		api.Warn(ctx, api.WarnOther, "", "the chains of the previous cluster in %s do not expire; if that cluster is gone for good, run "+
-			"'virtlvm backup remote accept %[1]s --take-over'", remote.Path)
+		api.Warn(ctx, api.WarnOther, "", "the chains of the previous cluster in %s do not expire; if that cluster is gone for good, run %s",
+			remote.Path, api.Advise("virtlvm backup remote accept %s --take-over", remote.Path))
 	}
 
 	problem := k.CheckRemote(ctx, remote.Path)

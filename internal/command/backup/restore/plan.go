@@ -214,7 +214,8 @@ func (p plan) replacements() (notes []string) {
 		notes = append(notes, "it has lost "+p.Lost.String())
 	}
 	if p.Lost.Record && len(p.Lost.Volumes) == 0 {
-		notes = append(notes, fmt.Sprintf("its disks are intact, and 'virtlvm guest register %s --renew' would keep their data", p.Name))
+		notes = append(notes, "its disks are intact, and "+api.Advise("virtlvm guest register %s --renew", p.Name)+
+			" would keep their data")
 	}
 	return notes
 }

@@ -13,7 +13,6 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
@@ -165,7 +164,7 @@ func (k restorer) commitPrevious(ctx context.Context, w activation.Work, p plan)
 			return nil
 		}
 		if len(p.Lost.Volumes) == 0 && len(p.Lost.VGs) == 0 {
-			note = "; to undo the restore, run 'virtlvm backup restore " + message.Quote(p.Name) + " --undo'"
+			note = "; to undo the restore, run " + api.Advise("virtlvm backup restore %s --undo", p.Name)
 		}
 
 		tree, err := record.Snapshots.Read(writer.Record)

@@ -90,8 +90,8 @@ func (k restorer) Product(c command.Command, p plan) produce.Product {
 // notes describes what only the executor can observe.
 func (k restorer) notes(ctx context.Context, p plan, key string) (text string) {
 	if derive.SimplifyName(p.Name) != p.Name {
-		api.Warn(ctx, api.WarnOther, "", "AppArmor does not let a guest with this name start; run 'virtlvm guest rename %s NAME'",
-			api.Quote(p.Name))
+		api.Warn(ctx, api.WarnOther, "", "AppArmor does not let a guest with this name start; run %s",
+			api.Advise("virtlvm guest rename %s NAME", p.Name))
 	}
 	dom, err := k.defined(p)
 	tolerate.Warn(ctx, "check that the restored disks are attached", err)

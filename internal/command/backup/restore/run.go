@@ -90,8 +90,8 @@ func (k restorer) lockRecord(ctx context.Context, w activation.Work, p plan) err
 		return err
 	}
 	if tree.Pending != nil && !p.losesSnapshots(tree) {
-		return deps.InUse("a command on snapshot %q was interrupted; first repeat 'virtlvm snapshot %s %s %s', "+
-			"or restore to a new guest with --name", tree.Pending.Snapshot, tree.Pending.Op, api.Quote(p.Name), api.Quote(tree.Pending.Snapshot))
+		return deps.InUse("a command on snapshot %q was interrupted; first repeat %s, or restore to a new guest with --name",
+			tree.Pending.Snapshot, api.Advise("virtlvm snapshot %s %s %s", tree.Pending.Op, p.Name, tree.Pending.Snapshot))
 	}
 	return nil
 }

@@ -26,8 +26,8 @@ func SettingsOf(ctx context.Context, d deps.Deps, m backupdir.Manifest) Settings
 	wasRegistered := m.Registered != nil && *m.Registered
 	s := Settings{Register: wasRegistered, HA: m.HA, Protect: m.Settings.Protected, NoFreeze: m.Settings.NoFreeze}
 	if m.Registered == nil {
-		api.Warn(ctx, api.WarnProtection, "", "backup %s does not record whether guest %s was restarted automatically; "+
-			"see 'virtlvm ha enable %s'", m.ID, m.Guest, api.Quote(m.Guest))
+		api.Warn(ctx, api.WarnProtection, "", "backup %s does not record whether guest %s was restarted automatically; see %s",
+			m.ID, m.Guest, api.Advise("virtlvm ha enable %s", m.Guest))
 	}
 
 	hosts := presentHosts(ctx, d, m)
@@ -62,8 +62,9 @@ func presentHosts(ctx context.Context, d deps.Deps, m backupdir.Manifest) []stri
 		}
 	}
 	if len(unknown) > 0 {
-		api.Warn(ctx, api.WarnPlacement, "", "this cluster has no host %s, so guest %s may run on %s; see 'virtlvm guest set %s --hosts LIST'",
-			strings.Join(unknown, " or "), m.Guest, cmp.Or(strings.Join(known, " or "), "any host"), api.Quote(m.Guest))
+		api.Warn(ctx, api.WarnPlacement, "", "this cluster has no host %s, so guest %s may run on %s; see %s",
+			strings.Join(unknown, " or "), m.Guest, cmp.Or(strings.Join(known, " or "), "any host"),
+			api.Advise("virtlvm guest set %s --hosts LIST", m.Guest))
 	}
 	return known
 }

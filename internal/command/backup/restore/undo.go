@@ -98,8 +98,8 @@ func (k undoer) Finish(ctx context.Context, c command.Command, p undoPlan, _ com
 		return command.Verdict{}, err
 	}
 	if state == undoCommitted || state == undoInstalled { // the intent stays
-		return k.Conclude(ctx, c.Key, deps.NotDone("cannot finish undoing the restore of guest %s: %v; "+
-			"correct that, and run 'virtlvm guest start %[1]s'", p.Name, failure))
+		return k.Conclude(ctx, c.Key, deps.NotDone("cannot finish undoing the restore of guest %s: %v; correct that, and run %s",
+			p.Name, failure, api.Advise("virtlvm guest start %s", p.Name)))
 	}
 	if err := k.Intents().EndIntent(ctx, w, p.UUID); err != nil {
 		return command.Verdict{}, err
@@ -240,7 +240,8 @@ func (k undoer) Investigate(ctx context.Context, c command.Command) (command.Ver
 	case undoNotBegun:
 		return deps.NotDone("%s became unavailable before it had changed guest %s; repeat the command", c.Executor, p.Name), nil
 	default: // undoCommitted, undoInstalled
-		return deps.NotDone("%s became unavailable; 'virtlvm guest start %s' finishes undoing the restore", c.Executor, p.Name), nil
+		return deps.NotDone("%s became unavailable; %s finishes undoing the restore",
+			c.Executor, api.Advise("virtlvm guest start %s", p.Name)), nil
 	}
 }
 

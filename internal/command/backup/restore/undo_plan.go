@@ -74,8 +74,8 @@ func (k undoer) Plan(ctx context.Context, a api.BackupUndoArgs) (command.Plan, e
 		return command.Plan{}, err
 	}
 	if h.Last == nil {
-		return command.Plan{}, api.Errorf(api.KindNotFound,
-			"guest %s has no restore to undo; 'virtlvm guest show %[1]s' lists the volumes that it has left", a.Guest)
+		return command.Plan{}, api.Errorf(api.KindNotFound, "guest %s has no restore to undo; %s lists the volumes that it has left",
+			a.Guest, api.Advise("virtlvm guest show %s", a.Guest))
 	}
 	p, err := k.planUndo(ctx, present, h.Last)
 	if err != nil {
@@ -194,7 +194,7 @@ func (k undoer) planPrevious(ctx context.Context, p *undoPlan, then *domain.Doma
 	}
 	for _, source := range d.Backing {
 		if _, _, err := k.VolumeOf(ctx, then, domain.Disk{Target: d.Target, Source: source}); err != nil {
-			return deps.InUse("the backing chain of %s has changed: %v; see 'virtlvm volume show %[1]s'", v.Name(), err)
+			return deps.InUse("the backing chain of %s has changed: %v; see %s", v.Name(), err, api.Advise("virtlvm volume show %s", v.Name()))
 		}
 	}
 

@@ -78,8 +78,8 @@ func (p *planner) addDamaged(ctx context.Context, g *saved, row *api.PlannedGues
 
 	switch {
 	case len(d.Volumes) > 0:
-		p.plan.Impossible[g.name] = fmt.Sprintf("it has lost %s, but no disk that its backup has; see 'virtlvm backup restore %s --plan'",
-			d, api.Quote(g.name))
+		p.plan.Impossible[g.name] = fmt.Sprintf("it has lost %s, but no disk that its backup has; see %s",
+			d, api.Advise("virtlvm backup restore %s --plan", g.name))
 	case g.problem == "" && p.lacksRegistration(ctx, *g, d.Loss):
 		p.addRenewal(ctx, *g, d)
 		row.Reason = "it has lost only its record, so it keeps its disks and is registered again"

@@ -66,7 +66,7 @@ func (p *planner) addPresent(ctx context.Context, g saved) string {
 	if account.Backup != "" {
 		description += ", from " + describeData(account)
 	}
-	remedy := "delete the guest and repeat the command, or use 'virtlvm backup restore " + api.Quote(g.name) + "'"
+	remedy := "delete the guest and repeat the command, or use " + api.Advise("virtlvm backup restore %s", g.name)
 	if problem := p.tooRecent(g, account); problem != "" {
 		if p.args.Start && g.Running && !slices.ContainsFunc(p.copiesOf(g), lookup.Copy.Running) {
 			p.plan.Impossible[g.name] = "it was not started, because it " + problem + "; " + remedy

@@ -199,9 +199,8 @@ func (k reader) readDirectory(ctx context.Context, dir string) ([]saved, error) 
 
 func (k reader) readSubdirectory(ctx context.Context, r backupdir.Owned) (saved, error) {
 	if r.UUID != "" && !r.Original {
-		api.Warn(ctx, api.WarnOther, "", "%s is left out, because it is a copy or was renamed; "+
-			"restore it with 'virtlvm backup restore %s --dir %s'",
-			r.Path, api.Quote(filepath.Base(r.Path)), api.Quote(filepath.Dir(r.Path)))
+		api.Warn(ctx, api.WarnOther, "", "%s is left out, because it is a copy or was renamed; restore it with %s",
+			r.Path, api.Advise("virtlvm backup restore %s --dir %s", filepath.Base(r.Path), filepath.Dir(r.Path)))
 		return saved{}, nil
 	}
 	ids, err := r.IDs(ctx)

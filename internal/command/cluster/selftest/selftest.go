@@ -58,7 +58,7 @@ func (k selftest) Plan(ctx context.Context, a api.SelftestArgs) (command.Plan, e
 }
 
 func removal(guest string) string {
-	return fmt.Sprintf("run 'virtlvm guest stop %s --force' and 'virtlvm guest delete %[1]s'", guest)
+	return fmt.Sprintf("run %s and %s", api.Advise("virtlvm guest stop %s --force", guest), api.Advise("virtlvm guest delete %s", guest))
 }
 
 // planHosts selects the volume group and its hosts. It leaves out those that are drained.

@@ -152,7 +152,8 @@ func (t *trial) follow(ctx context.Context, child command.Child, cancelled func(
 		child, err = children.Await(ctx, child, time.Second)
 	}
 	if ctx.Err() != nil && child.Status == command.ChildRunning {
-		return child, fmt.Errorf("command %d (%s) is still running; see 'virtlvm command show %[1]d'", child.ID, child.Kind)
+		return child, fmt.Errorf("command %d (%s) is still running; see %s",
+			child.ID, child.Kind, api.Advise("virtlvm command show %d", child.ID))
 	}
 	if err == nil && child.Status != command.ChildDone {
 		err = errors.New(child.Result())

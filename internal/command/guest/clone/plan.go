@@ -155,7 +155,8 @@ func (k guestClone) planDisks(ctx context.Context, p *plan, src *domain.Domain) 
 		if len(p.Disks) > 0 && p.Disks[0].File == nil {
 			example = p.Disks[0].From
 		}
-		return nil, deps.BadRequest("no writable disk of guest %s is a template; run 'virtlvm volume template %s' first, or omit --linked", src.Name, example)
+		return nil, deps.BadRequest("no writable disk of guest %s is a template; run %s first, or omit --linked",
+			src.Name, api.Advise("virtlvm volume template %s", example))
 	}
 	return kept, nil
 }

@@ -73,12 +73,12 @@ func (k guestClone) findSnapshot(ctx context.Context, guest *domain.Domain, name
 	}
 	snap := tree.Find(name)
 	if snap == nil {
-		return nil, nil, api.Errorf(api.KindNotFound, "guest %s has no snapshot %q; see 'virtlvm snapshot list %s'",
-			guest.Name, name, api.Quote(guest.Name))
+		return nil, nil, api.Errorf(api.KindNotFound, "guest %s has no snapshot %q; see %s",
+			guest.Name, name, api.Advise("virtlvm snapshot list %s", guest.Name))
 	}
 	if pending := tree.Pending; pending != nil && pending.Op == chain.Delete { // a merge changes the layers of other snapshots too
-		return nil, nil, deps.InUse("snapshot %q of guest %s is being deleted; wait for that, or finish it with 'virtlvm snapshot delete %s %s'",
-			pending.Snapshot, guest.Name, api.Quote(guest.Name), api.Quote(pending.Snapshot))
+		return nil, nil, deps.InUse("snapshot %q of guest %s is being deleted; wait for that, or finish it with %s",
+			pending.Snapshot, guest.Name, api.Advise("virtlvm snapshot delete %s %s", guest.Name, pending.Snapshot))
 	}
 	damage, err := deps.SnapshotDamage(ctx, k.Engine, tree, snap)
 	if err != nil {

@@ -72,8 +72,8 @@ func changed(what string) error {
 func checkShutOff(guest, host string, running, saved bool) error {
 	switch {
 	case running:
-		return deps.InUse("guest %s is running on %s; shut it down before you clone it, or take a snapshot with "+
-			"'virtlvm snapshot create %s NAME' and add --snapshot NAME", guest, host, api.Quote(guest))
+		return deps.InUse("guest %s is running on %s; shut it down before you clone it, or take a snapshot with %s and add --snapshot NAME",
+			guest, host, api.Advise("virtlvm snapshot create %s NAME", guest))
 	case saved:
 		return deps.InUse("guest %s has a managed-save image on %s, so its disks are not consistent; start it and shut it down before you clone it", guest, host)
 	}

@@ -109,7 +109,7 @@ func checkCreateArgs(a api.GuestCreateArgs) error {
 	case !isVolume(a.Image) && strings.EqualFold(filepath.Ext(a.Image), ".iso"):
 		return deps.BadRequest("%s is an installation medium; specify it with --cdrom", a.Image)
 	case !isVolume(a.Image) && slices.Contains([]string{".ova", ".ovf", ".vmx"}, strings.ToLower(filepath.Ext(a.Image))):
-		return deps.BadRequest("%s describes a whole guest; use 'virtlvm guest import %s'", a.Image, api.Quote(a.Image))
+		return deps.BadRequest("%s describes a whole guest; use %s", a.Image, api.Advise("virtlvm guest import %s", a.Image))
 	case a.Size != 0 && a.Size < deps.Mebibyte, a.Size > deps.MaxSize:
 		return deps.BadRequest("invalid disk size of %s; specify at least 1 MiB, with a unit such as 20G", api.FormatSize(a.Size))
 	case len(a.Networks) > 1 && slices.Contains(a.Networks, provision.NoNetwork):
@@ -154,8 +154,8 @@ func (k guestCreate) addSystemDisk(ctx context.Context, d *provision.Draft, a ap
 		return err
 	}
 	if p.Encrypted {
-		return deps.Unsupported("%s is encrypted; copy it with 'virtlvm volume import %s VG/LV', and attach it with "+
-			"'virtlvm guest attach GUEST VG/LV --secret UUID'", a.Image, api.Quote(a.Image))
+		return deps.Unsupported("%s is encrypted; copy it with %s, and attach it with 'virtlvm guest attach GUEST VG/LV --secret UUID'",
+			a.Image, api.Advise("virtlvm volume import %s VG/LV", a.Image))
 	}
 	p.Bandwidth = a.Bandwidth
 	d.AddDisk(provision.Disk{Target: target, Plan: p}, bus).Boot = &libvirtxml.DomainDeviceBoot{Order: 1}
@@ -204,8 +204,8 @@ func (k guestCreate) addCDROM(ctx context.Context, d *provision.Draft, medium st
 			return err
 		}
 		if use, isWritten := content.Rival(d.UUID, true); isWritten {
-			return deps.InUse("%s %s, which could not run beside the new guest; use a copy, or first run 'virtlvm guest detach %s %s'",
-				v.Name(), storage.Describe(use), api.Quote(use.Guest), use.Target)
+			return deps.InUse("%s %s, which could not run beside the new guest; use a copy, or first run %s",
+				v.Name(), storage.Describe(use), api.Advise("virtlvm guest detach %s %s", use.Guest, use.Target))
 		}
 		x = d.AddDrive(target, bus, v.Name(), content.Image.Format)
 		x.BackingStore, d.Medium, d.OtherMedium = rpc.BackingStore(chain), deps.VolumeTarget(v, true), d.Medium

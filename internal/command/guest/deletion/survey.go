@@ -15,7 +15,6 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -111,8 +110,8 @@ func (k deleter) check(ctx context.Context, g lookup.Guest, keepsVolumes bool) (
 		return nil, err
 	}
 	if protected {
-		return nil, deps.InUse("guest %s has delete protection; turn that off with 'virtlvm guest set %s --unprotect' first",
-			g.Name, message.Quote(g.Name))
+		return nil, deps.InUse("guest %s has delete protection; turn that off with %s first",
+			g.Name, api.Advise("virtlvm guest set %s --unprotect", g.Name))
 	}
 	if err := k.CheckShutOff(g, "delete"); err != nil {
 		return nil, err

@@ -101,6 +101,6 @@ func (k deleter) keepState(ctx context.Context, p plan) error {
 // keptStateNote says where the TPM state is kept, and how to use it.
 func keptStateNote(dir, host string) string {
 	return fmt.Sprintf("its TPM state may unlock the disks that stay, so it is kept on %s in %s; "+
-		"to use it, run 'cp -aT %s %s/swtpm/UUID' before the first start of the guest with that UUID",
-		host, dir, api.Quote(dir+"/"+gueststate.TPM), gueststate.LibvirtDir)
+		"to use it, run %s before the first start of the guest with that UUID",
+		host, dir, api.Advise("cp -aT %s %s/swtpm/UUID", dir+"/"+gueststate.TPM, gueststate.LibvirtDir))
 }

@@ -116,12 +116,11 @@ func (k Migration) notRunning(ctx context.Context, plan MigrationPlan, refusal e
 	if err != nil || guest.Running() || guest.SavedOn != "" {
 		return refusal
 	}
-	command := "start %s --on %s"
+	remedy := api.Advise("virtlvm guest start %s --on %s", plan.Guest, plan.To)
 	if _, isDefined := guest.On(plan.To); !isDefined {
-		command = "move %s --to-host %s"
+		remedy = api.Advise("virtlvm guest move %s --to-host %s", plan.Guest, plan.To)
 	}
-	return api.Errorf(api.KindNotFound, "guest %s is not running: it is shut off; run 'virtlvm guest "+command+"'",
-		plan.Guest, api.Quote(plan.Guest), plan.To)
+	return api.Errorf(api.KindNotFound, "guest %s is not running: it is shut off; run %s", plan.Guest, remedy)
 }
 
 // planLive plans the migration of a running or paused guest.
@@ -211,8 +210,8 @@ func (k Migration) checkDestination(ctx context.Context, plan MigrationPlan) (de
 		return false, deps.InUse("guest %s already has a QEMU process on %s (%s); stop it first", plan.Guest, plan.To, there.State)
 	}
 	if there.Saved {
-		return false, deps.InUse("guest %s has an outdated managed-save image on %s, which its next start would restore; "+
-			"run 'virsh managedsave-remove %s' on %s first", plan.Guest, plan.To, plan.Guest, plan.To)
+		return false, deps.InUse("guest %s has an outdated managed-save image on %s, which its next start would restore; run %s on %s first",
+			plan.Guest, plan.To, api.Advise("virsh managedsave-remove %s", plan.Guest), plan.To)
 	}
 	return there.Defined, nil
 }

@@ -69,8 +69,8 @@ func (k Migration) stoppedGuest(plan MigrationPlan) (*domain.Domain, error) {
 	case dom.Saved:
 		return nil, deps.SavedImage(plan.Guest, "its disks")
 	case k.Registered(dom.UUID):
-		return nil, deps.BadRequest("guest %s is registered, so %s already has its definition and state; "+
-			"run 'virtlvm guest start %[1]s --on %[2]s', or unregister it first", plan.Guest, plan.To)
+		return nil, deps.BadRequest("guest %s is registered, so %s already has its definition and state; run %s, or unregister it first",
+			plan.Guest, plan.To, api.Advise("virtlvm guest start %s --on %s", plan.Guest, plan.To))
 	case dom.Err != nil:
 		return nil, deps.Unsupported("cannot migrate %s: %v", plan.Guest, dom.Err)
 	case plan.AutoConverge:

@@ -136,9 +136,10 @@ func (k Migration) checkMetadata(guest string) error {
 			return err
 		}
 		if count > 0 {
-			return fmt.Errorf("libvirt would discard the metadata of %d %[2]s(s); save it with 'virsh %[2]s-dumpxml', "+
-				"remove it with 'virsh %[2]s-delete --metadata', and restore it after the migration with 'virsh %[2]s-create --redefine'",
-				count, kind)
+			return fmt.Errorf("libvirt would discard the metadata of %d %s(s); save it with %s, remove it with %s, "+
+				"and restore it after the migration with %s",
+				count, kind, api.Advise("virsh %s-dumpxml", kind), api.Advise("virsh %s-delete --metadata", kind),
+				api.Advise("virsh %s-create --redefine", kind))
 		}
 	}
 	return nil

@@ -136,8 +136,8 @@ func (k register) eligibleDisks(ctx context.Context, dom *domain.Domain, running
 		return nil, err
 	}
 	if len(disks) == 0 {
-		return nil, deps.Unsupported("it has no writable disk on an exclusively locked volume of a sanlock volume group; "+
-			"see 'virtlvm guest move %s --disk TARGET --to-vg VG'", api.Quote(dom.Name))
+		return nil, deps.Unsupported("it has no writable disk on an exclusively locked volume of a sanlock volume group; see %s",
+			api.Advise("virtlvm guest move %s --disk TARGET --to-vg VG", dom.Name))
 	}
 	for _, disk := range disks {
 		if err := checkLockable(ctx, k.Deps, dom.UUID, disk); err != nil {
@@ -169,8 +169,8 @@ func (k register) checkSavedImage(ctx context.Context, dom *domain.Domain, disks
 			return err
 		}
 		if host != "" {
-			return deps.InUse("its managed-save image on %s is outdated, because %s has held %s since; run 'virsh managedsave-remove %s' first",
-				k.Host, host, disk.Name(), dom.Name)
+			return deps.InUse("its managed-save image on %s is outdated, because %s has held %s since; run %s first",
+				k.Host, host, disk.Name(), api.Advise("virsh managedsave-remove %s", dom.Name))
 		}
 	}
 	return nil

@@ -26,7 +26,7 @@ func (k register) planRenewal(ctx context.Context, name string) (command.Plan, e
 	}
 	switch {
 	case len(lost.Volumes) > 0:
-		return command.Plan{}, deps.InUse("guest %s has lost %s; run 'virtlvm backup restore %[1]s'", name, lost)
+		return command.Plan{}, deps.InUse("guest %s has lost %s; run %s", name, lost, api.Advise("virtlvm backup restore %s", name))
 	case !lost.Record && k.Registered(guest.UUID):
 		return k.Plan(ctx, api.RegisterArgs{Guest: name})
 	case guest.Running():

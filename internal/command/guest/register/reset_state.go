@@ -101,11 +101,11 @@ func (k reset) checkStopped(ctx context.Context, plan membership.Plan) (lookup.H
 		return lookup.Hosts{}, err
 	}
 	if guest.Running() {
-		return lookup.Hosts{}, deps.InUse("it is running on %s; stop it with 'virtlvm guest stop %s'", guest.Host, plan.Guest)
+		return lookup.Hosts{}, deps.InUse("it is running on %s; stop it with %s", guest.Host, api.Advise("virtlvm guest stop %s", plan.Guest))
 	}
 	if guest.SavedOn != "" {
-		return lookup.Hosts{}, deps.InUse("it has a managed-save image on %s; start it with 'virtlvm guest start %s', "+
-			"with or without --discard-saved, and stop it first", guest.SavedOn, plan.Guest)
+		return lookup.Hosts{}, deps.InUse("it has a managed-save image on %s; start it with %s, with or without --discard-saved, "+
+			"and stop it first", guest.SavedOn, api.Advise("virtlvm guest start %s", plan.Guest))
 	}
 
 	if silence := guest.Hosts.Err(); silence != nil {

@@ -83,10 +83,11 @@ func (k unregister) Plan(ctx context.Context, args api.RegisterArgs) (command.Pl
 func (k unregister) checkDispensable(entry registration.Entry) error {
 	if host := entry.Guest.Run.SavedOn(); host != "" && host != k.Host {
 		return deps.InUse("guest %s has a managed-save image on %s; unregister it when that host responds, without --host, "+
-			"or first boot it without its saved memory with 'virtlvm guest start %[1]s --discard-saved'", entry.Name, host)
+			"or first boot it without its saved memory with %s",
+			entry.Name, host, api.Advise("virtlvm guest start %s --discard-saved", entry.Name))
 	}
 	if entry.Guest.HA != nil {
-		return deps.InUse("guest %s is restarted automatically; run 'virtlvm ha disable %[1]s' first", entry.Name)
+		return deps.InUse("guest %s is restarted automatically; run %s first", entry.Name, api.Advise("virtlvm ha disable %s", entry.Name))
 	}
 	return nil
 }

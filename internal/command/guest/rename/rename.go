@@ -108,10 +108,11 @@ func (k renamer) check(ctx context.Context, p plan) (lookup.Guest, error) {
 	case g.SavedOn != "":
 		return g, deps.InUse("cannot rename guest %s: it has a managed-save image on %s; start it and shut it down first", p.From, g.SavedOn)
 	case e.Guest != nil && len(e.Guest.Conflicts) > 0:
-		return g, deps.InUse("cannot rename guest %s: it has conflicting edits; choose with 'virtlvm guest resolve %s --keep HOST'",
-			p.From, api.Quote(p.From))
+		return g, deps.InUse("cannot rename guest %s: it has conflicting edits; choose with %s",
+			p.From, api.Advise("virtlvm guest resolve %s --keep HOST", p.From))
 	case e.Guest != nil && e.Guest.Run.Open:
-		return g, deps.InUse("cannot rename guest %s: %s has not recorded the end of its last run; run 'virtlvm guest stop %[1]s' first", p.From, e.Guest.Run.Host.Name)
+		return g, deps.InUse("cannot rename guest %s: %s has not recorded the end of its last run; run %s first",
+			p.From, e.Guest.Run.Host.Name, api.Advise("virtlvm guest stop %s", p.From))
 	}
 	return g, k.checkHere(p)
 }

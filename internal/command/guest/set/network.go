@@ -135,7 +135,7 @@ func (p *interfacePlanner) confirmConnected(name, network string) error {
 		p.changes = append(p.changes, wanted)
 		return nil
 	}
-	return deps.BadRequest("it has no interface %q; see 'virtlvm guest show %s'", name, api.Quote(p.draft.Domain.Name))
+	return deps.BadRequest("it has no interface %q; see %s", name, api.Advise("virtlvm guest show %s", p.draft.Domain.Name))
 }
 
 func (p *interfacePlanner) add(network string) error {

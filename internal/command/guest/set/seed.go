@@ -59,8 +59,8 @@ func (k guestSet) seedVolume(ctx context.Context, dom *domain.Domain) (model.Vol
 	}
 	isPlainRaw := deps.FormatOf(disk.Source) == deps.FormatRaw && disk.Source.Encryption == nil
 	if !managed || !isPlainRaw || volume.Template() {
-		return model.Volume{}, deps.Unsupported("its seed is not a raw volume of its own; "+
-			"move it with 'virtlvm guest move %s --disk %s --to-vg VG --to-format raw'", api.Quote(dom.Name), disk.Target)
+		return model.Volume{}, deps.Unsupported("its seed is not a raw volume of its own; move it with %s",
+			api.Advise("virtlvm guest move %s --disk %s --to-vg VG --to-format raw", dom.Name, disk.Target))
 	}
 
 	content, err := k.Describe(ctx, volume, deps.FormatRaw, storage.Write|storage.Attach)

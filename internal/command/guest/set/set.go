@@ -20,7 +20,6 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/command/shared/rules"
-	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
@@ -246,7 +245,8 @@ func (k guestSet) pending(ctx context.Context, plan setPlan) []string {
 func (k guestSet) successVerdict(ctx context.Context, plan setPlan) (command.Verdict, error) {
 	pending := k.pending(ctx, plan)
 	if len(pending) > 0 {
-		api.Warn(ctx, api.WarnPending, "", "pending until 'virtlvm guest reboot %s': %s", message.Quote(plan.Guest), strings.Join(pending, ", "))
+		api.Warn(ctx, api.WarnPending, "", "pending until %s: %s",
+			api.Advise("virtlvm guest reboot %s", plan.Guest), strings.Join(pending, ", "))
 	}
 
 	verdict := deps.Done("changed guest %s; %s", plan.Guest, strings.Join(plan.Changes, "; "))

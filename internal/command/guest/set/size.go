@@ -89,8 +89,8 @@ func (k guestSet) largerHostAdvice(ctx context.Context, plan setPlan, draft *pro
 	if host == "" {
 		return ", because no other host can take the guest either"
 	}
-	return fmt.Sprintf(", or first move the guest to %s, which has enough, with 'virtlvm guest migrate %s --to-host %[1]s'",
-		host, api.Quote(plan.Guest))
+	return fmt.Sprintf(", or first move the guest to %s, which has enough, with %s",
+		host, api.Advise("virtlvm guest migrate %s --to-host %s", plan.Guest, host))
 }
 
 // grow adds CPUs and memory to the running guest. What it does not take stays pending.

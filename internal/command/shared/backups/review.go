@@ -55,7 +55,7 @@ func (f Finding) Report(ctx context.Context, d deps.Deps) {
 	}
 	var damage string
 	if found != nil {
-		damage = fmt.Sprintf("%v; see 'virtlvm backup list %s --dir %s'", found, api.Quote(filepath.Base(f.Path)), api.Quote(dir))
+		damage = fmt.Sprintf("%v; see %s", found, api.Advise("virtlvm backup list %s --dir %s", filepath.Base(f.Path), dir))
 	}
 	update(ctx, d, known, func(stored policy.Document) bool { return stored.SetDamage(uuid, owner.Guest, dir, damage, f.Deleted) })
 }

@@ -67,7 +67,8 @@ func (d Deps) AdmitPortable(ctx context.Context, v storage.Volume) ([]api.Image,
 	for _, l := range v.Backing {
 		if !Openable([]storage.Layer{l}) {
 			return nil, Unsupported("%s has the backing image %q, which is not a plain image on a volume named /dev/VG/LV; "+
-				"if you trust it, run 'virtlvm volume flatten %[1]s' first, or attach the disk with 'virsh attach-device'", v.Name(), l.Path)
+				"if you trust it, run %s first, or attach the disk with 'virsh attach-device'",
+				v.Name(), l.Path, api.Advise("virtlvm volume flatten %s", v.Name()))
 		}
 	}
 	return d.Admit(command.WithRoot(ctx, false), v.Layers(), 1)
@@ -95,6 +96,6 @@ func StillAdmitted(chain []storage.Layer, admitted []api.Image) error {
 	}) {
 		return nil
 	}
-	return InUse("the backing chain of %s changed after the command was submitted, or contains a symbolic link; "+
-		"check it with 'qemu-img info --backing-chain -U %s'", chain[0].Path, api.Quote(chain[0].Path))
+	return InUse("the backing chain of %s changed after the command was submitted, or contains a symbolic link; check it with %s",
+		chain[0].Path, api.Advise("qemu-img info --backing-chain -U %s", chain[0].Path))
 }

@@ -80,7 +80,7 @@ func Convertible(src storage.Volume, flatten bool) error {
 	if len(src.Backing) == 0 || canFlatten {
 		return nil
 	}
-	remedy := "flatten it first with 'virtlvm volume flatten " + src.Name() + "' (for a file, 'virsh blockpull')"
+	remedy := "flatten it first with " + api.Advise("virtlvm volume flatten %s", src.Name()) + " (for a file, 'virsh blockpull')"
 	if src.InSnapshots() {
 		remedy = "first delete the snapshots of its guest"
 	}

@@ -61,9 +61,9 @@ func (d Deps) Readable(ctx context.Context, src model.Volume, shared bool) error
 		if !model.IsGuest(h.Owner) || (shared && onlyReads) {
 			continue
 		}
-		remedy := "stop the guest, or copy the disk with 'virtlvm volume snapshot " + src.Name() + " --to-volume VG/LV'"
+		remedy := "stop the guest, or copy the disk with " + api.Advise("virtlvm volume snapshot %s --to-volume VG/LV", src.Name())
 		if onlyReads {
-			remedy = "stop the guest, or run 'virtlvm volume copy " + src.Name() + " VG/LV --shared'"
+			remedy = "stop the guest, or run " + api.Advise("virtlvm volume copy %s VG/LV --shared", src.Name())
 		}
 		return InUse("%s is in use on %s by %s as a %s disk; %s", src.Name(), d.Host, h.Subject(), h.Role, remedy)
 	}

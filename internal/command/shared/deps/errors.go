@@ -35,7 +35,8 @@ func KeptNote(volume string, err error) (note string, again error) {
 	}
 	switch api.KindOf(err) {
 	case api.KindInUse, api.KindHeld:
-		return fmt.Sprintf("; the incomplete volume %s remains: %v; remove it with 'virtlvm volume delete %s' once it is no longer in use", volume, err, volume), nil
+		return fmt.Sprintf("; the incomplete volume %s remains: %v; remove it with %s once it is no longer in use",
+			volume, err, api.Advise("virtlvm volume delete %s", volume)), nil
 	case api.KindOutOfScope:
 		return fmt.Sprintf("; the incomplete copy %s remains: %v", volume, err), nil
 	case api.KindForbidden: // another command created it
@@ -54,7 +55,8 @@ func Retryable(ctx context.Context, err error) bool {
 
 // SavedImage returns the error for a disk that a managed-save image depends on.
 func SavedImage(guest, volume string) error {
-	return InUse("guest %s has a managed-save image that depends on the current content of %s; start the guest, or discard the image with 'virsh managedsave-remove %s'", guest, volume, guest)
+	return InUse("guest %s has a managed-save image that depends on the current content of %s; "+
+		"start the guest, or discard the image with %s", guest, volume, api.Advise("virsh managedsave-remove %s", guest))
 }
 
 // OutcomeUnknown reports whether an error leaves the outcome of an attempt open, so that it must be retried.
@@ -70,5 +72,5 @@ func Unsupported(format string, args ...any) error {
 
 // NoDisk is the refusal of a target that a guest does not have.
 func NoDisk(guest, target string) error {
-	return BadRequest("guest %s has no disk %q; see 'virsh domblklist %[1]s'", guest, target)
+	return BadRequest("guest %s has no disk %q; see %s", guest, target, api.Advise("virsh domblklist %s", guest))
 }

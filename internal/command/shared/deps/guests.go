@@ -93,8 +93,8 @@ func (d Deps) UserOf(v model.Volume) (*User, error) {
 	if v.Template() || v.Retired() { // the rules for such volumes have the remedies
 		return nil, nil //nolint:nilnil // the guest only reads it, and its lock refuses whatever those rules allow
 	}
-	return nil, InUse("%s is in use by guest %s as a %s volume, not as the top image of a writable disk; "+
-		"first stop it with 'virtlvm guest stop %s'", v.Name(), g.Name, owner.Role, api.Quote(g.Name))
+	return nil, InUse("%s is in use by guest %s as a %s volume, not as the top image of a writable disk; first stop it with %s",
+		v.Name(), g.Name, owner.Role, api.Advise("virtlvm guest stop %s", g.Name))
 }
 
 // FormatOf returns the format of a source. libvirt treats an undeclared format as raw.

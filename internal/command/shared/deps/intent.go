@@ -136,7 +136,8 @@ func (in Intents) EndIntent(ctx context.Context, w activation.Work, uuid string)
 func CheckFinished(rec record.Record) error {
 	intent, err := rec.Unfinished()
 	if intent.Command != "" {
-		return InUse("command %s (%s) is running or was interrupted; to complete or undo it, run 'virtlvm guest start %s' first", intent.Command, intent.Kind, rec.Name)
+		return InUse("command %s (%s) is running or was interrupted; to complete or undo it, run %s first",
+			intent.Command, intent.Kind, api.Advise("virtlvm guest start %s", rec.Name))
 	}
 	return err
 }

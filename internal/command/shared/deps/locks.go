@@ -56,7 +56,8 @@ func TransferReason(lock api.Lock, to string) (string, error) {
 			continue
 		}
 		if h.Use == api.UseGuest && h.Host != to {
-			return "", InUse("guest %s is running with %s on %s; move the guest instead: 'virtlvm guest move %s --to-host %s'", strings.Join(h.Guests, ", "), lock.Volume, h.Host, h.Guests[0], to)
+			return "", InUse("guest %s is running with %s on %s; move the guest instead: %s",
+				strings.Join(h.Guests, ", "), lock.Volume, h.Host, api.Advise("virtlvm guest move %s --to-host %s", h.Guests[0], to))
 		}
 		from = append(from, h.Host)
 	}

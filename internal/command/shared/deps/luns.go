@@ -64,7 +64,8 @@ func (d Deps) CheckAllFollow(ctx context.Context, from, to string) error {
 	for _, host := range slices.Sorted(maps.Keys(hosts)) {
 		in := func(vg string) bool { h, joined := hosts[host][vg]; return joined && h.State != model.HostDead }
 		if in(from) && !in(to) {
-			return InUse("%s uses %s but has not joined %s, so it could no longer run the guests; run 'virtlvm setup --vg %[3]s' there", host, from, to)
+			return InUse("%s uses %s but has not joined %s, so it could no longer run the guests; run %s there",
+				host, from, to, api.Advise("virtlvm setup --vg %s", to))
 		}
 		if in(from) && host != d.Host {
 			if err := api.CallHello.Send(ctx, d.Peers, host, api.None{}); err != nil {

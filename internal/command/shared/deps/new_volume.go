@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/san/lvm"
@@ -54,7 +55,8 @@ func (d Deps) NewDiskName(ctx context.Context, vg, guest, target string) string 
 // Taken is the refusal of a name that a volume has. It suggests a deletion only if that volume is outdated.
 func Taken(v model.Volume, remedy string) error {
 	if v.HasTag(model.TagSuperseded) {
-		return InUse("%s already exists, and is outdated; delete the leftovers with 'virtlvm volume prune %s', or %s", v.Name(), v.VG, remedy)
+		return InUse("%s already exists, and is outdated; delete the leftovers with %s, or %s",
+			v.Name(), api.Advise("virtlvm volume prune %s", v.VG), remedy)
 	}
 	return InUse("%s already exists; %s", v.Name(), remedy)
 }

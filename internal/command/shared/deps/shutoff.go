@@ -13,13 +13,15 @@ func (d Deps) CheckShutOff(g lookup.Guest, verb string) error {
 	case g.State == api.Unknown:
 		return Undetermined("cannot %s guest %s: cannot determine whether it is running on %s; see 'virtlvm status' there", verb, g.Name, g.Host)
 	case g.Running():
-		return InUse("cannot %s guest %s: it is %s on %s; stop it with 'virtlvm guest stop %[2]s'", verb, g.Name, g.State, g.Host)
+		return InUse("cannot %s guest %s: it is %s on %s; stop it with %s",
+			verb, g.Name, g.State, g.Host, api.Advise("virtlvm guest stop %s", g.Name))
 	case g.Hosts.Err() != nil:
 		return Undetermined("cannot %s guest %s: %v; see 'virtlvm host list'", verb, g.Name, g.Hosts.Err())
 	case e.Err != nil:
 		return e.Err
 	case e.Guest != nil && e.Guest.HA != nil && e.Guest.Run.Wanted:
-		return InUse("cannot %s guest %s: it is due to be restarted automatically; stop it with 'virtlvm guest stop %[2]s'", verb, g.Name)
+		return InUse("cannot %s guest %s: it is due to be restarted automatically; stop it with %s",
+			verb, g.Name, api.Advise("virtlvm guest stop %s", g.Name))
 	}
 	for _, c := range g.Copies {
 		if c.Digest == "" {

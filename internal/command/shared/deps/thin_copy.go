@@ -176,7 +176,8 @@ func (d Deps) TrimCopy(ctx context.Context, w activation.Work, v model.Volume, t
 	}
 	err := d.Trim(ctx, w, v, model.Volume{Tags: tags}.TaggedSize(), !v.HasTag(model.TagCommand+w.Key) && d.ZeroFirst(v.VG))
 	if err != nil && !OutcomeUnknown(ctx, err) {
-		api.Warn(ctx, api.WarnOther, "", "%s is larger than its data requires (%v); run 'virtlvm volume compact %[1]s'", v.Name(), err)
+		api.Warn(ctx, api.WarnOther, "", "%s is larger than its data requires (%v); run %s",
+			v.Name(), err, api.Advise("virtlvm volume compact %s", v.Name()))
 		return nil
 	}
 	return err

@@ -29,7 +29,9 @@ func (d Deps) FitCache(ctx context.Context, key, volume string) {
 			return err != nil || len(added) > 0
 		}
 		if live, err := d.Virt.Migratable(ctx, u.UUID, rpc.InGuest); err == nil && len(d.Engine.HoldsBy(u.UUID)) > 0 && lacks(live, nil) {
-			api.Warn(ctx, api.WarnPending, "", "disk %s of guest %s reaches its full speed only with a larger metadata cache; run 'virtlvm guest reboot %[2]s' when convenient", u.Target, u.Guest)
+			api.Warn(ctx, api.WarnPending, "",
+				"disk %s of guest %s reaches its full speed only with a larger metadata cache; run %s when convenient",
+				u.Target, u.Guest, api.Advise("virtlvm guest reboot %s", u.Guest))
 		}
 		if !lacks(d.Lookup().Document(u.Guest)) {
 			continue
@@ -38,7 +40,8 @@ func (d Deps) FitCache(ctx context.Context, key, volume string) {
 		err := d.Editor().Edit(ctx, key, guest, definition.Caches(t.Caches))
 		d.Editor().Unlock(ctx, key, guest) // whatever the outcome, the command does not try again
 		if err != nil {
-			api.Warn(ctx, api.WarnOther, "", "cannot enlarge the metadata cache of disk %s: %v; run 'virtlvm guest set %s --tune-disks'", u.Target, err, u.Guest)
+			api.Warn(ctx, api.WarnOther, "", "cannot enlarge the metadata cache of disk %s: %v; run %s",
+				u.Target, err, api.Advise("virtlvm guest set %s --tune-disks", u.Guest))
 		}
 	}
 }

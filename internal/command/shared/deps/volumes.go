@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/san/lvm"
@@ -85,7 +86,7 @@ func SplitName(name string) (vg, lv string, err error) {
 // CheckComplete refuses an incomplete volume.
 func CheckComplete(v model.Volume) error {
 	if v.HasTag(model.TagCompacting) {
-		return InUse("%s is being compacted; if that was interrupted, run 'virtlvm volume compact %[1]s'", v.Name())
+		return InUse("%s is being compacted; if that was interrupted, run %s", v.Name(), api.Advise("virtlvm volume compact %s", v.Name()))
 	}
 	if key, ok := v.HasTagOf(model.TagIncomplete); ok {
 		return InUse("%s is incomplete: command %s is still writing it or has failed; see 'virtlvm command list'", v.Name(), key)
@@ -100,7 +101,7 @@ func CheckCurrent(v model.Volume) error {
 	}
 	if v.HasTag(model.TagSuperseded) {
 		return InUse("%s is superseded: it is outdated because its data was moved to another volume, or restored; "+
-			"to get at its content, run 'virtlvm volume copy %[1]s VG/LV'", v.Name())
+			"to get at its content, run %s", v.Name(), api.Advise("virtlvm volume copy %s VG/LV", v.Name()))
 	}
 	return nil
 }
@@ -111,7 +112,8 @@ func CheckTemplate(below model.Volume) error {
 		return err
 	}
 	if !below.Template() {
-		return BadRequest("%s is not a template, so a guest could modify it and corrupt its overlays; mark it with 'virtlvm volume template %s'", below.Name(), below.Name())
+		return BadRequest("%s is not a template, so a guest could modify it and corrupt its overlays; mark it with %s",
+			below.Name(), api.Advise("virtlvm volume template %s", below.Name()))
 	}
 	return nil
 }

@@ -111,7 +111,7 @@ func (k Planner) IdleFile(ctx context.Context, path string) (hostfile.File, erro
 	f, fileErr := k.UserFiles().SourceFile(ctx, path)
 	switch v, managed, err := k.managedVolume(ctx, cmp.Or(f.Path, path)); {
 	case managed:
-		return f, deps.BadRequest("%s is the managed volume %s; use 'virtlvm volume copy %[2]s VG/LV'", path, v.Name())
+		return f, deps.BadRequest("%s is the managed volume %s; use %s", path, v.Name(), api.Advise("virtlvm volume copy %s VG/LV", v.Name()))
 	case fileErr != nil || err != nil:
 		return f, cmp.Or(fileErr, err)
 	}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/coreos/go-systemd/v22/dbus"
 	godbus "github.com/godbus/dbus/v5"
+
+	"virtlvm/internal/api"
 )
 
 // slice contains all jobs, so that `systemctl edit virtlvm.slice` can limit their resources.
@@ -57,7 +59,7 @@ func (s Systemd) Start(ctx context.Context, u Unit) error {
 		select {
 		case word := <-result:
 			if word != "done" {
-				return fmt.Errorf("systemd could not start %s: %s; see 'systemctl status %s'", u.Name, word, u.Name)
+				return fmt.Errorf("systemd could not start %s: %s; see %s", u.Name, word, api.Advise("systemctl status %s", u.Name))
 			}
 			return nil
 		case <-ctx.Done():

@@ -149,7 +149,7 @@ func (l Loss) askDown(ctx context.Context, d deps.Deps, host, uuid string, ranGu
 	}
 	if ranGuest && len(l.VGs) > 0 {
 		return deps.InUse("the guest may still be running on %s, which does not answer and may have %s; "+
-			"start that host, or power it off and run 'virtlvm host remove %[1]s'", host, l)
+			"start that host, or power it off and run %s", host, l, api.Advise("virtlvm host remove %s", host))
 	}
 	api.Warn(ctx, api.WarnNotChecked, host, "%s is down, so it was not asked whether it still has the storage", host)
 	return nil

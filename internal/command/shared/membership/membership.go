@@ -73,8 +73,8 @@ func (k Base) FindRegistered(ctx context.Context, guest string) (registration.En
 			return entry, nil
 		}
 	}
-	return registration.Entry{}, api.Errorf(api.KindNotFound,
-		"guest %s is not registered; check the name with 'virtlvm list', or run 'virtlvm guest register %s'", guest, api.Quote(guest))
+	return registration.Entry{}, api.Errorf(api.KindNotFound, "guest %s is not registered; check the name with 'virtlvm list', or run %s",
+		guest, api.Advise("virtlvm guest register %s", guest))
 }
 
 // FindReadable returns a registered guest whose record has been read, so that the entry's Guest is not nil.

@@ -73,8 +73,9 @@ func (g NewGuest) RegisterIfPossible(ctx context.Context, w activation.Work) (no
 		return "", err
 	}
 	if err != nil {
-		api.Warn(ctx, api.WarnProtection, "", "guest %s %s; correct that, and run 'virtlvm guest register %s'",
-			g.Name, NotRegistered(g.Host, "its record cannot be written ("+api.OneLine(err.Error())+")"), api.Quote(g.Name))
+		api.Warn(ctx, api.WarnProtection, "", "guest %s %s; correct that, and run %s",
+			g.Name, NotRegistered(g.Host, "its record cannot be written ("+api.OneLine(err.Error())+")"),
+			api.Advise("virtlvm guest register %s", g.Name))
 		return "", nil
 	}
 	return "; it " + registered, nil

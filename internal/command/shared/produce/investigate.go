@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
@@ -70,6 +71,7 @@ func (p Product) Investigate(ctx context.Context, d deps.Deps, c command.Command
 	if err := d.LeftByExecutor(ctx, c, left[0].volume); err != nil {
 		return deps.NotYet("the command may still be running: %v", err), nil
 	}
-	return p.failed(fmt.Sprintf("%s is unavailable, and these volumes are incomplete: %s; unless it returns, overwrite them, "+
-		"or remove each as in 'virtlvm volume delete %s'", c.Executor, left, left[0].volume.Name())), nil
+	return p.failed(fmt.Sprintf("%s is unavailable, and these volumes are incomplete: %s; "+
+		"unless it returns, overwrite them, or remove each as in %s",
+		c.Executor, left, api.Advise("virtlvm volume delete %s", left[0].volume.Name()))), nil
 }

@@ -39,7 +39,8 @@ func Prepare(ctx context.Context, d deps.Deps, uuid, name string, change api.Rul
 	case !isRegistered && onlyRemoves:
 		return nil, nil
 	case !isRegistered:
-		return nil, deps.Unsupported("only a registered guest can have placement rules; run 'virtlvm guest register %s' first", api.Quote(name))
+		return nil, deps.Unsupported("only a registered guest can have placement rules; run %s first",
+			api.Advise("virtlvm guest register %s", name))
 	case entry.Err != nil:
 		return nil, entry.Err
 	case entry.Guest == nil:
@@ -133,7 +134,7 @@ func Apply(ctx context.Context, d deps.Deps, uuid string, change api.RuleChange)
 	// No lock spans several guests. Of two commands that change one group at once, the later sees both changes here.
 	stored := d.Rules(uuid, d.Members(ctx))
 	if why := stored.Contradiction(); why != "" {
-		api.Warn(ctx, api.WarnPlacement, "", "%s; end that with 'virtlvm guest set %s --together \"\"'", why, api.Quote(entry.Name))
+		api.Warn(ctx, api.WarnPlacement, "", "%s; end that with %s", why, api.Advise("virtlvm guest set %s --together \"\"", entry.Name))
 	}
 	if host := stored.Layout.Host(uuid); host != "" {
 		Warn(ctx, stored, host)

@@ -39,8 +39,8 @@ func CheckMigration(ctx context.Context, rules placement.Rules, to string) error
 	verdict := rules.Judge(to)
 	if verdict.Forbidden {
 		allowed := strings.Join(rules.Hosts, ",")
-		return deps.Unsupported("that is not one of its allowed hosts (%s); choose one of those, or run 'virtlvm guest set %s --hosts %s,%s'",
-			strings.Join(rules.Hosts, ", "), api.Quote(rules.Name), allowed, to)
+		return deps.Unsupported("that is not one of its allowed hosts (%s); choose one of those, or run %s",
+			strings.Join(rules.Hosts, ", "), api.Advise("virtlvm guest set %s --hosts %s,%s", rules.Name, allowed, to))
 	}
 	if verdict.Separates() {
 		return deps.Unsupported("%s; %s", verdict.Separation(), groupRemedy(rules, verdict, to))
@@ -53,18 +53,16 @@ func CheckMigration(ctx context.Context, rules placement.Rules, to string) error
 func groupRemedy(rules placement.Rules, verdict placement.Verdict, to string) string {
 	for _, mate := range rules.Mates() {
 		if rules.Layout.Host(mate.UUID) != "" && !mate.Allows(to) {
-			return fmt.Sprintf("%s is not allowed on %s, so choose another host, or leave the group with 'virtlvm guest set %s --together \"\"'",
-				mate.Name, to, api.Quote(rules.Name))
+			return fmt.Sprintf("%s is not allowed on %s, so choose another host, or leave the group with %s",
+				mate.Name, to, api.Advise("virtlvm guest set %s --together \"\"", rules.Name))
 		}
 	}
 
-	names := []string{api.Quote(rules.Name)}
+	names := []string{rules.Name}
 	for _, host := range slices.Sorted(maps.Keys(verdict.Away)) {
-		for _, name := range verdict.Away[host] {
-			names = append(names, api.Quote(name))
-		}
+		names = append(names, verdict.Away[host]...)
 	}
-	return fmt.Sprintf("move them together with 'virtlvm guest migrate %s --to-host %s'", strings.Join(names, " "), to)
+	return "move them together with " + api.Advise("virtlvm guest migrate %s --to-host %s", names, to)
 }
 
 // Companions returns api.MigrateArgs.With for a command that has applied the rules of the keep-together groups itself, and migrates

@@ -61,7 +61,7 @@ func withUnusedLayers(volumes []storage.Volume) (guests []string) {
 func awaitsRepair(v storage.Volume, unrepaired []string) error {
 	for _, guest := range append(Guests(v), v.UnusedBy()) {
 		if slices.Contains(unrepaired, guest) {
-			return deps.InUse("guest %s has an unused layer; remove it with 'virtlvm snapshot repair %s'", guest, api.Quote(guest))
+			return deps.InUse("guest %s has an unused layer; remove it with %s", guest, api.Advise("virtlvm snapshot repair %s", guest))
 		}
 	}
 	return nil
@@ -133,7 +133,8 @@ func (s Survey) pinned(ctx context.Context) map[string]error {
 	}
 	for i, v := range s.Engine.DescribeAll(ctx, suspects) {
 		if len(v.Uses) == 0 && !v.InSnapshots() {
-			pinned[below[i]] = deps.InUse("%s has no known format, but looks like an overlay of it; run 'lvchange --addtag %sqcow2 %[1]s', or tag it as raw", v.Name(), model.TagFormat)
+			pinned[below[i]] = deps.InUse("%s has no known format, but looks like an overlay of it; run %s, or tag it as raw",
+				v.Name(), api.Advise("lvchange --addtag %sqcow2 %s", model.TagFormat, v.Name()))
 		}
 	}
 	return pinned

@@ -102,7 +102,8 @@ func (k guestMove) planToStorage(ctx context.Context, args api.GuestMoveArgs) (c
 		}
 		if plan.running() != isRunning {
 			return command.Plan{}, deps.InUse("the disks of the running guest %s differ from its definition; "+
-				"select those that both have with --disk, or apply the definition with 'virtlvm guest reboot %s'", args.Guest, api.Quote(args.Guest))
+				"select those that both have with --disk, or apply the definition with %s",
+				args.Guest, api.Advise("virtlvm guest reboot %s", args.Guest))
 		}
 	}
 

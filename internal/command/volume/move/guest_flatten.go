@@ -81,8 +81,8 @@ func (k guestMove) sortChains(ctx context.Context, args api.GuestMoveArgs) (toRe
 			toRelocate = append(toRelocate, disk.Target)
 		case hasSnapshots:
 			toRelocate = append(toRelocate, disk.Target)
-			api.Warn(ctx, api.WarnOther, "", "disk %s still needs %s, because it has snapshots; delete them, then run 'virtlvm volume flatten %s'",
-				disk.Target, layers[firstFile].Path, api.DiskName(args.Guest, disk.Target))
+			api.Warn(ctx, api.WarnOther, "", "disk %s still needs %s, because it has snapshots; delete them, then run %s",
+				disk.Target, layers[firstFile].Path, api.Advise("virtlvm volume flatten %s:%s", args.Guest, disk.Target))
 		default:
 			toFlatten = append(toFlatten, disk.Target)
 			err := k.checkBackingFiles(ctx, layers[1:])

@@ -197,7 +197,8 @@ func (k guestMove) Investigate(ctx context.Context, cmd command.Command) (comman
 		return k.withVolumes().Investigate(ctx, cmd, *plan.WithVolumes)
 	}
 	if plan.Stages != nil {
-		return deps.NotDone("%s is unavailable; see 'virtlvm guest show %s' for what has moved", cmd.Executor, plan.Stages[0].Guest), nil
+		return deps.NotDone("%s is unavailable; see %s for what has moved",
+			cmd.Executor, api.Advise("virtlvm guest show %s", plan.Stages[0].Guest)), nil
 	}
 
 	// A migration decodes its part of the plan itself.

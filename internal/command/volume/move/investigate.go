@@ -76,8 +76,8 @@ func (k mover) investigateLive(
 		if err := k.LeftByExecutor(ctx, cmd, dst.Volume); err != nil {
 			return mayBeCopying(err), nil
 		}
-		return deps.NotDone("cannot move %s to %s: %s became unavailable before the pivot; "+
-			"%s is incomplete: remove it with 'virtlvm volume delete %s'", disk.Volume, disk.Dest, cmd.Executor, disk.Dest, disk.Dest), nil
+		return deps.NotDone("cannot move %s to %s: %s became unavailable before the pivot; %s is incomplete: remove it with %s",
+			disk.Volume, disk.Dest, cmd.Executor, disk.Dest, api.Advise("virtlvm volume delete %s", disk.Dest)), nil
 	}
 
 	intended, err := k.hasIntent(ctx, cmd.Key, plan)
@@ -114,8 +114,8 @@ func (k mover) investigateOffline(
 	if dst.verified() {
 		return deps.NotDone("cannot move %s to %s: %s is unavailable%s", disk.Volume, disk.Dest, cmd.Executor, disk.keptNote()), nil
 	}
-	return deps.NotDone("cannot move %s to %s: %s is unavailable; %s is incomplete: remove it with 'virtlvm volume delete %s'",
-		disk.Volume, disk.Dest, cmd.Executor, disk.Dest, disk.Dest), nil
+	return deps.NotDone("cannot move %s to %s: %s is unavailable; %s is incomplete: remove it with %s",
+		disk.Volume, disk.Dest, cmd.Executor, disk.Dest, api.Advise("virtlvm volume delete %s", disk.Dest)), nil
 }
 
 // investigateDecided judges a disk whose offline move is committed.
@@ -133,7 +133,8 @@ func (k mover) investigateDecided(ctx context.Context, cmd command.Command, plan
 		return awaitingStart(cmd, plan), nil
 	}
 	return deps.NotYet("%s became unavailable while it switched to %s, and completes the move when it returns; "+
-		"until then, %s has the same data for 'virtlvm volume copy %[3]s VG/LV'", cmd.Executor, disk.Dest, disk.Volume), nil
+		"until then, %s has the same data for %s",
+		cmd.Executor, disk.Dest, disk.Volume, api.Advise("virtlvm volume copy %s VG/LV", disk.Volume)), nil
 }
 
 // investigateFile judges a move to a file whose executor is unavailable. Only a source volume holds evidence.
@@ -197,6 +198,6 @@ func undetermined(cmd command.Command, disk moveDisk) command.Verdict {
 
 // awaitingStart is the verdict for a switch that Recover will decide.
 func awaitingStart(cmd command.Command, plan movePlan) command.Verdict {
-	return deps.NotYet("%s became unavailable while the disks were switched; "+
-		"'virtlvm guest start %s' or an automatic restart completes or undoes the move", cmd.Executor, plan.Owner.Guest)
+	return deps.NotYet("%s became unavailable while the disks were switched; %s or an automatic restart completes or undoes the move",
+		cmd.Executor, api.Advise("virtlvm guest start %s", plan.Owner.Guest))
 }

@@ -112,7 +112,7 @@ func (p movePlan) thinNote(disk moveDisk, content storage.Volume) string {
 		return ""
 	}
 
-	remedy := ": run 'virtlvm volume compact " + disk.Dest + "' when the guest is shut off"
+	remedy := ": run " + api.Advise("virtlvm volume compact %s", disk.Dest) + " when the guest is shut off"
 	switch {
 	case disk.Format == deps.FormatRaw && disk.fromDevice():
 		return "; QEMU copies every block of a raw device" + remedy
@@ -254,8 +254,9 @@ func (k mover) planDestVolume(ctx context.Context, plan movePlan, disk *moveDisk
 
 	mustKeepSize := !disk.fromFile() && disk.staysRaw()
 	if mustKeepSize && !isWholeExtents(src.Size, extent) {
-		return deps.BadRequest("the size of %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), so the move would change it; "+
-			"extend it first with 'virtlvm volume resize %[1]s --size +%[4]dB'", src.Name(), src.Size, vg, extent)
+		return deps.BadRequest("the size of %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), "+
+			"so the move would change it; extend it first with %s",
+			src.Name(), src.Size, vg, extent, api.Advise("virtlvm volume resize %s --size +%dB", src.Name(), extent))
 	}
 	if disk.fromDevice() && plan.running() {
 		if err := disk.checkDeviceFits(src, extent); err != nil {
@@ -278,7 +279,7 @@ func (k mover) checkNameIsFree(ctx context.Context, disk moveDisk) error {
 		return err
 	}
 
-	option := fmt.Sprintf("'virtlvm volume move %s --to-vg %s --name NAME'", disk.Volume, existing.VG)
+	option := api.Advise("virtlvm volume move %s --to-vg %s --name NAME", disk.Volume, existing.VG)
 	if disk.fromFile() || disk.Root != "" { // a disk with snapshots moves only with its guest
 		option = "--disk and --name"
 	}
@@ -294,8 +295,8 @@ func checkMovable(volume model.Volume) error {
 		return deps.InUse("%s is superseded: it is outdated because its data was moved to another volume", volume.Name())
 	}
 	if volume.Template() {
-		return api.Errorf(api.KindUnsupported,
-			"%s is a template or cluster disk and cannot be moved; copy it with 'virtlvm volume copy %[1]s VG/LV'", volume.Name())
+		return api.Errorf(api.KindUnsupported, "%s is a template or cluster disk and cannot be moved; copy it with %s",
+			volume.Name(), api.Advise("virtlvm volume copy %s VG/LV", volume.Name()))
 	}
 	return nil
 }

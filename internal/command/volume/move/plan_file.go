@@ -27,8 +27,8 @@ func (k mover) planFileSource(ctx context.Context, plan *movePlan, disk *moveDis
 	format := deps.FormatOf(from.Source)
 	switch {
 	case format != deps.FormatRaw && format != deps.FormatQcow2:
-		return deps.Unsupported("%s is not a raw or qcow2 image; shut down the guest and copy it with 'virtlvm volume import %s VG/LV'",
-			disk.Volume, api.Quote(disk.Volume))
+		return deps.Unsupported("%s is not a raw or qcow2 image; shut down the guest and copy it with %s",
+			disk.Volume, api.Advise("virtlvm volume import %s VG/LV", disk.Volume))
 	case file.Size == 0:
 		return deps.BadRequest("%s is empty; check the image", disk.Volume)
 	}
@@ -58,8 +58,8 @@ func (k mover) planFileSource(ctx context.Context, plan *movePlan, disk *moveDis
 // checkRenamable refuses a source file that could not be superseded.
 func (k mover) checkRenamable(ctx context.Context, disk moveDisk, from guestDisk) error {
 	if from.onDevice() {
-		return deps.Unsupported("%s is not a block device; shut down the guest and copy it with 'virtlvm volume import %s VG/LV'",
-			disk.Volume, api.Quote(disk.Volume))
+		return deps.Unsupported("%s is not a block device; shut down the guest and copy it with %s",
+			disk.Volume, api.Advise("virtlvm volume import %s VG/LV", disk.Volume))
 	}
 	if len(filepath.Base(disk.File.Path)) > longestFileName {
 		return deps.Unsupported("the name of %s is longer than %d bytes; rename it first", disk.Volume, longestFileName)

@@ -57,9 +57,10 @@ func (k mover) redefineOnPeers(ctx context.Context, req api.RedefineFileRequest,
 
 	if !registered { // otherwise the edit of its definition has reported these hosts
 		for _, missed := range missing {
-			api.Warn(ctx, api.WarnNotUpdated, missed.Host, "definitions on %s were not updated (%s): "+
-				"if a guest there uses %s, change it to %s with 'virtlvm guest resolve GUEST --keep %s' or 'virsh edit'",
-				missed.Host, api.OneLine(missed.Err.Error()), disk.Volume, pathOf(disk.Dest), k.Host)
+			api.Warn(ctx, api.WarnNotUpdated, missed.Host,
+				"definitions on %s were not updated (%s): if a guest there uses %s, change it to %s with %s or 'virsh edit'",
+				missed.Host, api.OneLine(missed.Err.Error()), disk.Volume, pathOf(disk.Dest),
+				api.Advise("virtlvm guest resolve GUEST --keep %s", k.Host))
 		}
 	}
 	for _, answer := range answers {
@@ -153,8 +154,8 @@ func (k mover) checkRedefinable(ctx context.Context, src storage.Volume, toVG st
 		_, joinedHere := joined[k.Host][toVG]
 		_, joinedThere := joined[use.Host][toVG]
 		if joinedHere && !joinedThere {
-			return deps.Unsupported("%s %s; that host has not joined %s: run 'vgchange --lockstart %s' there, or undefine the guest there",
-				src.Name(), storage.Describe(use), toVG, toVG)
+			return deps.Unsupported("%s %s; that host has not joined %s: run %s there, or undefine the guest there",
+				src.Name(), storage.Describe(use), toVG, api.Advise("vgchange --lockstart %s", toVG))
 		}
 	}
 	return nil

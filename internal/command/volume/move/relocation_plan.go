@@ -49,8 +49,8 @@ func (k mover) newRelocationPlanner(ctx context.Context, dom *domain.Domain) (*r
 		return nil, model.Volume{}, err
 	}
 	if tree.Pending != nil || len(tree.Garbage) > 0 {
-		return nil, model.Volume{}, deps.InUse("a snapshot command of guest %s is unfinished; wait for it, or run 'virtlvm snapshot repair %s'",
-			dom.Name, api.Quote(dom.Name))
+		return nil, model.Volume{}, deps.InUse("a snapshot command of guest %s is unfinished; wait for it, or run %s",
+			dom.Name, api.Advise("virtlvm snapshot repair %s", dom.Name))
 	}
 
 	planner := &relocationPlanner{
@@ -121,8 +121,8 @@ func (p *relocationPlanner) checkTree(disk guestDisk, layers []storage.Layer) er
 		return recorded.Volume == actual.Volume
 	})
 	if !sameTop || !sameChain {
-		return deps.InUse("disk %s of guest %s differs from its recorded snapshots; run 'virtlvm snapshot repair %s' first",
-			disk.Target, p.Guest, api.Quote(p.Guest))
+		return deps.InUse("disk %s of guest %s differs from its recorded snapshots; run %s first",
+			disk.Target, p.Guest, api.Advise("virtlvm snapshot repair %s", p.Guest))
 	}
 	return nil
 }

@@ -296,9 +296,8 @@ func (pl *planner) thinSpace(ctx context.Context, img image, source storage.Volu
 		space = max(space, img.Copy.Size) // growCopies only adds what the source gains from now on
 	}
 	if !source.Thin() && space > source.VirtualSize()/2 {
-		api.Warn(ctx, api.WarnOther, "", "%s also gets the preallocated space of %s; run 'virtlvm volume compact %[1]s' "+
-			"when the guest is shut off",
-			img.Copy.Volume, img.name())
+		api.Warn(ctx, api.WarnOther, "", "%s also gets the preallocated space of %s; run %s when the guest is shut off",
+			img.Copy.Volume, img.name(), api.Advise("virtlvm volume compact %s", img.Copy.Volume))
 	}
 	return space, err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command/shared/deps"
@@ -77,8 +78,9 @@ func (r recovery) run(ctx context.Context, disk model.Volume) error {
 		return r.undo(ctx, leaving, sources)
 	}
 	if len(sources) == 0 {
-		return deps.InUse("nothing on this host's storage shows that the source of %s is outdated; wait for the command or, if the guest "+
-			"last ran on this copy, run 'lvchange --deltag %s%s %[1]s'", disk.Name(), model.TagIncomplete, r.work.Key)
+		return deps.InUse("nothing on this host's storage shows that the source of %s is outdated; "+
+			"wait for the command or, if the guest last ran on this copy, run %s",
+			disk.Name(), api.Advise("lvchange --deltag %s%s %s", model.TagIncomplete, r.work.Key, disk.Name()))
 	}
 	return r.complete(ctx, sources, copies)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/backup/diskbackup"
 	"virtlvm/internal/libvirt/rpc"
 )
@@ -93,7 +94,7 @@ func (b *backup) start(ctx context.Context, h Host) (err error) {
 		thawErr = b.thaw(ctx, h)
 	}
 	if thawErr != nil {
-		h.log(fmt.Errorf("%w; run 'virsh domfsthaw %s'", thawErr, b.UUID))
+		h.log(fmt.Errorf("%w; run %s", thawErr, api.Advise("virsh domfsthaw %s", b.UUID)))
 	}
 	<-begun
 	return err
