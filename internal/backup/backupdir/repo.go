@@ -187,6 +187,16 @@ func (r Repo) ReadAttachments(ctx context.Context, m Manifest) (content map[stri
 	return content, nil
 }
 
+// Definition returns the verified definition of a backup. Unlike Guest, it ignores the state, and marks no damage.
+func (r Repo) Definition(ctx context.Context, id string) ([]byte, error) {
+	m, err := r.Load(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	definition, _, err := r.firstIntact(ctx, []Manifest{m}, DefinitionName)
+	return definition, err
+}
+
 // Guest returns the verified definition and state of a backup.
 func (r Repo) Guest(ctx context.Context, m Manifest) (definition []byte, state gueststate.Bundle, err error) {
 	if r.Salvage {

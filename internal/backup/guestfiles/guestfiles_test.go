@@ -23,30 +23,30 @@ import (
 // directory is an Appliance with a local directory as its file system /dev/sda. The suite "files" has the real one.
 type directory struct {
 	Appliance
-	root    string
-	systems []string
-	forged  []string // further entries of each directory
-	short   string   // a file whose last byte is lost
+	root     string
+	mirrored bool     // /dev/sdb has the same files
+	forged   []string // further entries of each directory
+	short    string   // a file whose last byte is lost
 }
 
 func (*directory) Launch([]guestfs.Drive, int) error      { return nil }
 func (*directory) Devices() ([]string, error)             { return nil, nil }
 func (*directory) Label(string) (string, error)           { return "", nil }
+func (*directory) ActivateLVM() error                     { return nil }
 func (*directory) UnmountAll() error                      { return nil }
 func (*directory) Tags(string) (map[string]string, error) { return map[string]string{}, nil }
 
 func (*directory) Attributes(string) (map[string]string, error) {
 	return map[string]string{"user.a=b": "\x00\xff"}, nil
 }
-func (d *directory) Systems() ([]string, error)         { return d.systems, nil }
 func (d *directory) Target(path string) (string, error) { return os.Readlink(d.root + path) }
 
 func (*directory) Filesystems() (map[string]string, error) {
 	return map[string]string{"/dev/sda": "ext4", "/dev/sdb": "xfs", "/dev/sdc": "swap"}, nil
 }
 
-func (*directory) Mount(device, _ string) error {
-	if device != "/dev/sda" {
+func (d *directory) Mount(device, _ string) error {
+	if device != "/dev/sda" && !d.mirrored {
 		return syscall.ENODEV
 	}
 	return nil
@@ -101,7 +101,8 @@ func openFiles(t *testing.T, files map[string]string) (Client, *directory) {
 		require.NoError(t, os.MkdirAll(filepath.Dir(root+path), 0o700))
 		require.NoError(t, os.WriteFile(root+path, []byte(content), 0o600))
 	}
-	d := &directory{root: root, systems: []string{"/dev/sda"}}
+	require.NoError(t, errors.Join(os.MkdirAll(root+"/etc", 0o700), os.Mkdir(root+"/bin", 0o700), os.WriteFile(root+"/etc/hosts", nil, 0o600)))
+	d := &directory{root: root}
 	near, far := net.Pipe()
 	served := make(chan error)
 	go func() { served <- (&Reader{Appliance: d}).Serve(far, far) }()
@@ -163,7 +164,8 @@ func TestRefusalsWriteNothing(t *testing.T) {
 	for _, test := range []struct {
 		path            api.GuestPath
 		filesystem      string
-		forged, systems []string
+		forged          []string
+		mirrored, noBin bool
 		want            string
 	}{
 		{path: "etc", want: "absolute path"},
@@ -176,13 +178,14 @@ func TestRefusalsWriteNothing(t *testing.T) {
 		{path: "/etc", forged: []string{"a"}, want: "invalid entry"},
 		{path: "/etc", filesystem: "/dev/sdc", want: "select one of /dev/sda, /dev/sdb with"},
 		{path: "/etc", filesystem: "/dev/sdb", want: "cannot mount"},
-		{path: "/etc", systems: []string{}, want: "no operating system"},
-		{path: "/etc", systems: []string{"/dev/sda", "/dev/sdb"}, want: "several operating systems"},
+		{path: "/etc", noBin: true, want: "no operating system"},
+		{path: "/etc", mirrored: true, want: "several operating systems"},
 	} {
 		c, d := openFiles(t, files)
 		d.forged = test.forged
-		if test.systems != nil {
-			d.systems = test.systems
+		d.mirrored = test.mirrored
+		if test.noBin {
+			require.NoError(t, os.Remove(d.root+"/bin"))
 		}
 		var written bytes.Buffer
 		err := c.Extract(api.FilesExtractRequest{Filesystem: test.filesystem, Paths: []api.GuestPath{"/tmp", test.path}}, &written)
@@ -214,7 +217,9 @@ func TestNoDiskIsMountedInPlaceOfAnother(t *testing.T) {
 	_, d := openFiles(t, map[string]string{"/etc/fstab": "/dev/sda /data ext4", "/data/x": ""})
 	for target, isRefused := range map[string]bool{"sda": false, "sdb": true, "vda": true} {
 		r := Reader{Appliance: d, Drives: []guestfs.Drive{{Position: Position(target, []string{"vda", "sda", "sdb"})}}}
-		err := r.extract(api.FilesExtractRequest{Paths: []api.GuestPath{"/data"}}, io.Discard)
+		_, err := r.open(nil)
+		require.NoError(t, err)
+		err = r.extract(api.FilesExtractRequest{Paths: []api.GuestPath{"/data"}}, io.Discard)
 		assert.Equal(t, isRefused, err != nil, "%s: %v", target, err)
 	}
 }

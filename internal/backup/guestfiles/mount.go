@@ -2,19 +2,12 @@ package guestfiles
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
 	"maps"
-	"path"
 	"slices"
 	"strings"
-	"syscall"
 
 	"virtlvm/internal/api"
 )
-
-// maxTable limits the size of a guest's fstab and crypttab, in bytes.
-const maxTable = 1 << 20
 
 // tree is what the appliance has mounted.
 type tree struct {
@@ -40,11 +33,17 @@ func (r *Reader) mount(filesystem string) (*tree, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := r.Appliance.Mount(root, "/"); err != nil {
-		return nil, api.Errorf(api.KindUnsupported, "cannot mount %s: %s; restore the disk with 'virtlvm backup restore --disk' instead",
-			root, api.OneLine(err.Error()))
+	kind := r.typeOf(root.device)
+	if err := r.Appliance.Mount(root.mountable, "/"); err != nil {
+		return nil, api.Errorf(api.KindUnsupported, "%s; restore the disk with 'virtlvm backup restore --disk' instead",
+			cannotMount(root.mountable, kind, err))
 	}
-	t := &tree{Appliance: r.Appliance, filesystem: filesystem, gaps: map[string]error{}, types: map[string]string{"/": r.typeOf(root)}}
+	t := &tree{Appliance: r.Appliance, filesystem: filesystem, gaps: map[string]error{}, types: map[string]string{"/": kind}}
+	if root.isOSTree {
+		if err := r.enterDeployment(t, root); err != nil {
+			return nil, err
+		}
+	}
 	if isSystem {
 		if err := r.mountOthers(t); err != nil {
 			return nil, err
@@ -54,26 +53,22 @@ func (r *Reader) mount(filesystem string) (*tree, error) {
 	return t, nil
 }
 
-func (r *Reader) selectRoot(filesystem string) (device string, isSystem bool, _ error) {
-	if filesystem != "" {
-		if !slices.Contains(r.devices(false), filesystem) {
-			return "", false, api.Errorf(api.KindNotFound, "it has no readable file system %q; %s", filesystem, r.remedy())
-		}
-		return filesystem, false, nil
+func (r *Reader) selectRoot(filesystem string) (_ system, isSystem bool, _ error) {
+	if filesystem == "" {
+		return r.onlySystem()
 	}
-	roots, err := r.Appliance.Systems()
-	if err != nil {
-		return "", false, api.Errorf(api.KindUnsupported, "cannot inspect it: %s; %s", api.OneLine(err.Error()), r.remedy())
+	isSubvolume := slices.ContainsFunc(r.wholeFilesystems(), func(device string) bool {
+		return r.typeOf(device) == typeBtrfs && strings.HasPrefix(filesystem, subvolumeOf(device, ""))
+	})
+	if !isSubvolume && !slices.Contains(r.devices(false), filesystem) {
+		return system{}, false, api.Errorf(api.KindNotFound, "it has no readable file system %q; %s", filesystem, r.remedy())
 	}
-	switch {
-	case len(roots) == 1:
-		return roots[0], true, nil
-	case len(roots) > 1:
-		return "", false, api.Errorf(api.KindBadRequest, "it has several operating systems; %s", r.remedy())
-	case len(r.filesystems) == 1 && !r.filesystems[0].Locked:
-		return r.filesystems[0].Device, false, nil
-	}
-	return "", false, api.Errorf(api.KindBadRequest, "no operating system was found; %s", r.remedy())
+	return system{device: filesystem, mountable: filesystem}, false, nil
+}
+
+// wholeFilesystems returns the readable devices, without the subvolumes.
+func (r *Reader) wholeFilesystems() []string {
+	return slices.DeleteFunc(r.devices(false), func(device string) bool { return strings.HasPrefix(device, subvolumePrefix) })
 }
 
 func (r *Reader) devices(locked bool) (devices []string) {
@@ -95,18 +90,6 @@ func (r *Reader) typeOf(device string) string {
 	return ""
 }
 
-// remedy says how to reach the file systems.
-func (r *Reader) remedy() string {
-	var ways []string
-	if locked := r.devices(true); len(locked) > 0 {
-		ways = append(ways, "specify the passphrase of "+strings.Join(locked, ", ")+" with --key-file")
-	}
-	if readable := r.devices(false); len(readable) > 0 {
-		ways = append(ways, "select one of "+strings.Join(readable, ", ")+" with --filesystem")
-	}
-	return cmp.Or(strings.Join(ways, ", or "), "it has no known file system, so restore a disk with 'virtlvm backup restore --disk'")
-}
-
 // mountOthers mounts what the operating system has below its root, and records the gaps.
 func (r *Reader) mountOthers(t *tree) error {
 	entries, err := t.storedMounts()
@@ -117,11 +100,12 @@ func (r *Reader) mountOthers(t *tree) error {
 	if err != nil {
 		return err
 	}
-	for _, dir := range slices.Sorted(maps.Keys(entries)) { // a parent comes first
+	for _, dir := range t.parentsFirst(slices.Collect(maps.Keys(entries))) {
 		entry := entries[dir]
 		resolved, err := t.Resolve(dir)
-		if err != nil {
-			resolved = dir // the mount fails too
+		isMissing := err != nil
+		if isMissing {
+			resolved = dir
 		}
 		if entry.isManual() && t.hasEntries(resolved) {
 			t.gaps[resolved] = api.Errorf(api.KindBadRequest, "it is unknown whether the guest had mounted %q over the files in %q; %s",
@@ -130,8 +114,9 @@ func (r *Reader) mountOthers(t *tree) error {
 		}
 
 		device := sources.mountable(entry)
-		if device != "" && t.Mount(device, resolved) == nil {
+		if device != "" && !isMissing && t.Mount(device, resolved) == nil {
 			t.types[resolved] = r.typeOf(device)
+			delete(t.gaps, resolved)
 		} else if !entry.isManual() {
 			t.gaps[resolved] = api.Errorf(api.KindBadRequest, "the guest mounts %q from %q, which is absent, locked or unreadable, "+
 				"or is not identified by that name; %s", dir, entry.source, r.remedy())
@@ -140,84 +125,25 @@ func (r *Reader) mountOthers(t *tree) error {
 	return nil
 }
 
+// parentsFirst orders mount points by where their links lead, as from /home to /var/home. Those that only another mount
+// provides come last.
+func (t *tree) parentsFirst(dirs []string) []string {
+	const last = "\xff"
+	places := map[string]string{}
+	for _, dir := range dirs {
+		resolved, err := t.Resolve(dir)
+		if err != nil {
+			resolved = last + dir
+		}
+		places[dir] = resolved
+	}
+	slices.SortFunc(dirs, func(a, b string) int { return cmp.Or(cmp.Compare(places[a], places[b]), cmp.Compare(a, b)) })
+	return dirs
+}
+
 func (t *tree) hasEntries(dir string) bool {
 	names, err := t.Names(dir)
 	return err == nil && len(names) > 0
-}
-
-// mountEntry is a line of fstab(5).
-type mountEntry struct {
-	source, kind string
-	options      []string
-}
-
-// isStored is false for proc, tmpfs and the like.
-func (e mountEntry) isStored() bool {
-	namedFreely := slices.Contains([]string{"overlay", "virtiofs", "9p", "zfs", "ceph"}, e.kind) || strings.HasPrefix(e.kind, "fuse")
-	return namedFreely || strings.ContainsAny(e.source, "/=")
-}
-
-// isManual reports whether the guest mounts it only on request.
-func (e mountEntry) isManual() bool {
-	return slices.Contains(e.options, "noauto") && !slices.Contains(e.options, "x-systemd.automount")
-}
-
-// option returns the value of the last option with a name.
-func (e mountEntry) option(name string) (value string, found bool) {
-	for _, option := range slices.Backward(e.options) {
-		if value, found := strings.CutPrefix(option, name+"="); found {
-			return value, true
-		}
-	}
-	return "", false
-}
-
-// storedMounts returns the mounts of stored data below the root, by their directories. Of several, the guest sees the last.
-func (t *tree) storedMounts() (map[string]mountEntry, error) {
-	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace
-	rows, err := t.readTable("/etc/fstab")
-	entries := map[string]mountEntry{}
-	for _, row := range rows {
-		row = append(row, "", "") // the type and the options can be missing
-		entry := mountEntry{source: unescape(row[0]), kind: row[2], options: strings.Split(unescape(row[3]), ",")}
-		dir := path.Clean(unescape(row[1]))
-		_, isRepeated := entries[dir]
-		isAlternative := isRepeated && entry.isManual()
-		isBelowRoot := path.IsAbs(dir) && dir != "/"
-		if entry.isStored() && isBelowRoot && !isAlternative {
-			entries[dir] = entry
-		}
-	}
-	return entries, err
-}
-
-// readTable returns the lines of an optional file that have at least two fields.
-func (t *tree) readTable(name string) (rows [][]string, _ error) {
-	resolved, err := t.Resolve(name)
-	if errors.Is(err, syscall.ENOENT) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, unreadable(name, err)
-	}
-	stat, err := t.Stat(resolved)
-	if err != nil {
-		return nil, unreadable(name, err)
-	}
-	table := file{resolved, stat}
-	if table.kind() != api.FileRegular || table.Size > maxTable {
-		return nil, fmt.Errorf("%s is not a table; select a file system with --filesystem", name)
-	}
-	var text strings.Builder
-	if err := t.copyContent(table, &text); err != nil {
-		return nil, err
-	}
-	for line := range strings.Lines(text.String()) {
-		if fields := strings.Fields(line); len(fields) >= 2 && !strings.HasPrefix(fields[0], "#") {
-			rows = append(rows, fields)
-		}
-	}
-	return rows, nil
 }
 
 // gapAround returns the error of a gap that contains a path.

@@ -36,8 +36,9 @@ type Appliance interface {
 	Label(device string) (string, error)
 	Unlock(device, key, name string) error
 	ScanLVM() error
+	ActivateLVM() error
 	Filesystems() (map[string]string, error)
-	Systems() ([]string, error)
+	Subvolumes(dir string) (all []guestfs.Subvolume, defaultID uint64, _ error)
 	Tags(device string) (map[string]string, error)
 	ArrayUUID(device string) (string, error)
 	Mount(device, dir string) error
@@ -58,7 +59,9 @@ type Reader struct {
 	Drives    []guestfs.Drive
 
 	filesystems []api.GuestFilesystem
-	tree        *tree // nil until something is mounted
+	obstacles   []string // see findObstacles
+	survey      *survey  // nil until the operating system is needed
+	tree        *tree    // nil until something is mounted
 }
 
 // open boots the appliance, and finds the file systems.
@@ -69,16 +72,20 @@ func (r *Reader) open(keys []string) ([]api.GuestFilesystem, error) {
 	}
 	if err := r.Appliance.Launch(r.Drives, size); err != nil {
 		reason, _, _ := strings.Cut(err.Error(), "\n")
-		return nil, api.Errorf(api.KindUnsupported, "libguestfs cannot start (%s); check that user %s can read the kernel in /boot, "+
-			"and that /var/cache has 1 GiB free", strings.TrimSuffix(reason, "."), User)
+		return nil, api.Errorf(api.KindUnsupported, "libguestfs cannot start (%s); check that a kernel is installed in /boot, "+
+			"and that /var/cache has 1 GiB free", strings.TrimSuffix(reason, "."))
 	}
 	locked, err := r.unlockAll(keys)
 	if err != nil {
 		return nil, fmt.Errorf("cannot examine the devices: %w", err)
 	}
+	r.obstacles, err = r.findObstacles()
+	if err != nil {
+		return nil, fmt.Errorf("cannot examine the devices: %w", err)
+	}
 	types, err := r.Appliance.Filesystems()
 	if err != nil {
-		return nil, fmt.Errorf("cannot list the file systems: %w", err)
+		return nil, r.explainListing(err)
 	}
 
 	r.filesystems = []api.GuestFilesystem{}
@@ -99,6 +106,7 @@ func (r *Reader) open(keys []string) ([]api.GuestFilesystem, error) {
 func (r *Reader) unlockAll(keys []string) (locked []string, _ error) {
 	seen := map[string]bool{}
 	for {
+		_ = r.Appliance.ActivateLVM() //nolint:errcheck // it fails for the volumes that lack a part, which findObstacles names
 		encrypted, err := r.encryptedDevices(seen)
 		if err != nil {
 			return nil, err

@@ -59,6 +59,10 @@ func (s Sandbox) Run(ctx context.Context, drives []guestfs.Drive) error {
 	if err != nil {
 		return err
 	}
+	kernel, err := owner.shareKernel("/", sockets)
+	if err != nil {
+		return err
+	}
 	if err := errors.Join(owner.give(sockets), owner.give(overlays), owner.give(cacheDir)); err != nil {
 		return err
 	}
@@ -72,6 +76,7 @@ func (s Sandbox) Run(ctx context.Context, drives []guestfs.Drive) error {
 		"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C", "HOME=" + sockets, "TMPDIR=" + sockets, "XDG_RUNTIME_DIR=" + sockets,
 		"LIBGUESTFS_BACKEND=direct", "LIBGUESTFS_CACHEDIR=" + cacheDir, "LIBGUESTFS_TMPDIR=" + overlays,
 	}
+	reader.Env = append(reader.Env, kernel...)
 	reader.SysProcAttr = &syscall.SysProcAttr{
 		Credential: &owner.Credential, Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNET | syscall.CLONE_NEWIPC,
 	}

@@ -78,15 +78,26 @@ func shortArrayName(name string) string { return strings.Replace(name, "/md/", "
 func (s *resolver) mountable(e mountEntry) string {
 	device := s.device(e.source)
 	subvolume, isNamed := e.option("subvol")
-	_, isNumbered := e.option("subvolid")
+	id, isNumbered := e.option("subvolid")
 	_, isPartial := e.option("X-mount.subdir")
 	switch {
-	case device == "", isPartial, isNumbered && !isNamed:
+	case device == "", isPartial:
 		return ""
 	case isNamed:
-		return "btrfsvol:" + device + "/" + subvolume
+		return subvolumeOf(device, subvolume)
+	case isNumbered:
+		return s.byNumber(device, id)
 	}
 	return device
+}
+
+func (s *resolver) byNumber(device, id string) string {
+	for _, subvolume := range s.survey.subvolumes[device] {
+		if strconv.FormatUint(subvolume.ID, 10) == id {
+			return subvolumeOf(device, subvolume.Path)
+		}
+	}
+	return ""
 }
 
 func (s *resolver) device(source string) string {
@@ -99,8 +110,7 @@ func (s *resolver) device(source string) string {
 	if match := arrayName.FindStringSubmatch(source); match != nil {
 		return s.byArray(match[1], match[2])
 	}
-	isLogicalVolume := strings.Count(source, "/") == 3 && s.typeOf(source) != "" // /dev/VG/LV
-	if isLogicalVolume || ownName.MatchString(source) {
+	if (isLogicalVolume(source) && s.typeOf(source) != "") || ownName.MatchString(source) {
 		return cmp.Or(s.aliases[source], source)
 	}
 	return ""
@@ -130,10 +140,7 @@ func unescaped(text string) string {
 
 // byTag returns the only file system with a tag. The devices of one Btrfs count as one.
 func (s *resolver) byTag(tag, value string) (found string) {
-	for _, device := range s.devices(false) {
-		if !strings.HasPrefix(device, "/dev/") { // a subvolume
-			continue
-		}
+	for _, device := range s.wholeFilesystems() {
 		tags, err := s.tagsOf(device)
 		if err != nil {
 			return ""

@@ -4,6 +4,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -38,6 +39,18 @@ func (d devices) Mount(device, dir string) error {
 	return nil
 }
 
+// Stat finds no file in the other file systems.
+func (d devices) Stat(name string) (guestfs.Stat, error) {
+	if d.mounted["/"] != "/dev/sda" {
+		return guestfs.Stat{}, syscall.ENOENT
+	}
+	return d.directory.Stat(name)
+}
+
+func (devices) Subvolumes(string) ([]guestfs.Subvolume, uint64, error) {
+	return []guestfs.Subvolume{{ID: 256, Path: "@srv"}}, guestfs.TopLevel, nil
+}
+
 func readerOf(t *testing.T, files map[string]string, tags map[string]map[string]string) (*Reader, devices) {
 	_, root := openFiles(t, files)
 	d := devices{root, tags, map[string]string{}}
@@ -68,6 +81,7 @@ func TestNoMountIsGuessed(t *testing.T) {
 		"/dev/mapper/secret /srv xfs":                       "/dev/mapper/luks-7",
 		"/dev/md0 /srv xfs":                                 "/dev/md127",
 		"UUID=pool /srv auto subvol=@srv":                   "btrfsvol:/dev/sdb3/@srv",
+		"UUID=pool /srv btrfs subvolid=256":                 "btrfsvol:/dev/sdb3/@srv",
 		"UUID=pool /srv btrfs subvolid=257":                 "",
 		"LABEL=twice /srv ext4":                             "",
 		"/dev/vdb1 /srv ext4":                               "",

@@ -6,7 +6,29 @@ type Drive struct {
 	Export string `json:"export"`
 	// Position is that of the disk in its guest.
 	Position Position `json:"position"`
+	// SectorSize is the logical one that the guest sees, in bytes, or 0 if that is unknown.
+	SectorSize int `json:"sector_size"`
 }
+
+// The sector sizes that libguestfs supports, in bytes.
+const (
+	SmallSector = 512
+	LargeSector = 4096
+)
+
+// HasKnownSectors reports whether the appliance sees the sectors that the guest does.
+func (d Drive) HasKnownSectors() bool {
+	return d.SectorSize == SmallSector || d.SectorSize == LargeSector
+}
+
+// Subvolume is one of Btrfs.
+type Subvolume struct {
+	ID   uint64
+	Path string
+}
+
+// TopLevel is the ID of the subvolume that contains all others.
+const TopLevel = 5
 
 // Position determines the name that Linux gives to a disk. For /dev/vdb, Virtio is set and Index is 1.
 type Position struct {
@@ -65,11 +87,11 @@ func (a *Appliance) Unlock(device, key, name string) error {
 // ScanLVM activates the logical volumes that have become visible.
 func (a *Appliance) ScanLVM() error { return a.doWithNumber("lvm_scan", 1) }
 
+// ActivateLVM activates the complete logical volumes, also in a volume group that lacks a physical volume. It then fails.
+func (a *Appliance) ActivateLVM() error { return a.doWithNumber("vg_activate_all", 1) }
+
 // Filesystems returns the types of the file systems by their devices. It includes the types "swap" and "unknown".
 func (a *Appliance) Filesystems() (map[string]string, error) { return a.table("list_filesystems") }
-
-// Systems returns the root device of each operating system. It unmounts everything.
-func (a *Appliance) Systems() ([]string, error) { return a.list("inspect_os") }
 
 // Tags returns what blkid knows of a device, such as its UUID, LABEL, PART_ENTRY_UUID and PART_ENTRY_NAME. The values have
 // the escapes of a shell.

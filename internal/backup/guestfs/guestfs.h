@@ -14,6 +14,11 @@ struct xattr {
 	char *value;
 };
 
+struct subvolume {
+	uint64_t id, parent;
+	char *path;
+};
+
 // A list of one of the structures above.
 struct list {
 	uint32_t length;
@@ -30,10 +35,11 @@ struct drive_options {
 	int copyonread, blocksize;
 };
 
-static inline int add_nbd_drive(void *function, void *g, char *export, char *server) {
+static inline int add_nbd_drive(void *function, void *g, char *export, char *server, int sector) {
 	char *servers[] = {server, NULL};
 	struct drive_options options = {
-		.bitmask = 1 << 0 | 1 << 1 | 1 << 5 | 1 << 6, .readonly = 1, .format = "raw", .protocol = "nbd", .server = servers,
+		.bitmask = 1 << 0 | 1 << 1 | 1 << 5 | 1 << 6 | 1 << 12,
+		.readonly = 1, .format = "raw", .protocol = "nbd", .server = servers, .blocksize = sector,
 	};
 	return ((int (*)(void *, const char *, const struct drive_options *))function)(g, export, &options);
 }
@@ -43,6 +49,8 @@ static inline void *read_at(void *function, void *g, char *path, int count, int6
 }
 
 static inline int call_with_number(void *function, void *g, int number) { return ((int (*)(void *, int))function)(g, number); }
+
+static inline int64_t call_for_int64(void *function, void *g, char *text) { return ((int64_t (*)(void *, char *))function)(g, text); }
 
 // These call a function with up to four pointers after the handle. In Linux's calling conventions, it ignores those that it lacks.
 static inline int call_for_number(void *function, void *g, void **a) {

@@ -173,9 +173,37 @@ func (a *Appliance) freeList(name string, list unsafe.Pointer) {
 func (a *Appliance) addDrive(d Drive) error {
 	args := newArguments([]string{d.Export, "unix:" + d.Socket})
 	defer args.free()
+	sector := C.int(SmallSector)
+	if d.HasKnownSectors() {
+		sector = C.int(d.SectorSize)
+	}
 	return a.try(func() bool {
-		return C.add_nbd_drive(a.function("add_drive_opts_argv"), a.handle, (*C.char)(args[0]), (*C.char)(args[1])) != -1
+		return C.add_nbd_drive(a.function("add_drive_opts_argv"), a.handle, (*C.char)(args[0]), (*C.char)(args[1]), sector) != -1
 	})
+}
+
+// Subvolumes lists those of the Btrfs whose top level is mounted on a directory, without that.
+func (a *Appliance) Subvolumes(dir string) (all []Subvolume, defaultID uint64, _ error) {
+	args := newArguments([]string{dir})
+	defer args.free()
+	var id C.int64_t
+	err := a.try(func() bool {
+		id = C.call_for_int64(a.function("btrfs_subvolume_get_default"), a.handle, (*C.char)(args[0]))
+		return id != -1
+	})
+	if err != nil {
+		return nil, 0, err
+	}
+	result, err := a.get("btrfs_subvolume_list", newArguments([]string{dir}))
+	if err != nil {
+		return nil, 0, err
+	}
+	defer a.freeList("free_btrfssubvolume_list", result)
+	list := (*C.struct_list)(result)
+	for _, item := range unsafe.Slice((*C.struct_subvolume)(list.items), list.length) {
+		all = append(all, Subvolume{ID: uint64(item.id), Path: C.GoString(item.path)})
+	}
+	return all, uint64(id), nil
 }
 
 // Stat describes a file, and does not follow a final link.

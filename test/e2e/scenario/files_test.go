@@ -19,7 +19,7 @@ import (
 // TestFiles needs the hosts of the linux suite for their libguestfs, but boots no guest.
 func TestFiles(t *testing.T) {
 	run(t, scenario{"data_disk", filesOfDataDisk, false}, scenario{"encrypted", filesOfEncryptedDisks, false},
-		scenario{"interruptions", interruptedFiles, false})
+		scenario{"interruptions", interruptedFiles, false}, scenario{"layouts", filesOfLayouts, false})
 }
 
 const (

@@ -19,6 +19,7 @@ import (
 	"virtlvm/internal/backup/guestfs"
 	"virtlvm/internal/backup/nbd"
 	"virtlvm/internal/backup/offsite"
+	"virtlvm/internal/base/tolerate"
 )
 
 // BrowseBackup is a step that connects to a guestfiles.Client, and serves the files of a backup until that hangs up.
@@ -89,6 +90,9 @@ func (s *BrowseBackup) serve(ctx context.Context, h Host, sandbox guestfiles.San
 		return err
 	}
 
+	sectorSizes, err := s.sectorSizes(ctx, repo)
+	tolerate.Log(ctx, "read the sector sizes", err) // the reader names that as a cause, if it misses a file system
+
 	// Each export lasts for a call, so they are nested.
 	var exportRest func(context.Context, []guestfs.Drive) error
 	exportRest = func(ctx context.Context, drives []guestfs.Drive) error {
@@ -98,7 +102,10 @@ func (s *BrowseBackup) serve(ctx context.Context, h Host, sandbox guestfiles.San
 		var inner error // kept apart, so that the damage of a later disk is not marked again
 		from := backupdir.Source{Repo: repo, Chain: b.Chains[len(drives)], Partial: true}
 		err := s.export(ctx, h, from, func(ctx context.Context, export nbd.Export) error {
-			drive := guestfs.Drive{Socket: export.Socket, Export: export.Name, Position: guestfiles.Position(from.Chain.Target, targets)}
+			drive := guestfs.Drive{
+				Socket: export.Socket, Export: export.Name,
+				Position: guestfiles.Position(from.Chain.Target, targets), SectorSize: sectorSizes[from.Chain.Target],
+			}
 			inner = exportRest(ctx, append(drives, drive))
 			return nil
 		})
@@ -120,6 +127,14 @@ func (s *BrowseBackup) guestDisks(ctx context.Context, repo backupdir.Repo) (tar
 		targets = append(targets, d.Target)
 	}
 	return targets, nil
+}
+
+func (s *BrowseBackup) sectorSizes(ctx context.Context, repo backupdir.Repo) (map[string]int, error) {
+	definition, err := repo.Definition(ctx, s.ID)
+	if err != nil {
+		return nil, err
+	}
+	return guestfiles.SectorSizes(definition)
 }
 
 func (s *BrowseBackup) export(ctx context.Context, h Host, from backupdir.Source, use func(context.Context, nbd.Export) error) error {
