@@ -1,6 +1,9 @@
 package api
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Routes for scheduled backups.
 const (
@@ -24,6 +27,7 @@ type BackupPolicy struct {
 	Name     string   `json:"name"`
 	Guests   []string `json:"guests"`           // names and shell patterns
 	Tags     []string `json:"tags,omitempty"`   // it also selects the guests that have any of these
+	AllTags  bool     `json:"all_tags,omitempty"` // a guest needs all of the tags instead
 	Except   []string `json:"except,omitempty"` // names and shell patterns
 	Dir      string   `json:"dir"`              // absolute path of the backup directory on every host
 	Mount    string   `json:"mount,omitempty"`  // mount point that the directory must be on
@@ -40,6 +44,20 @@ type BackupPolicy struct {
 	PolicyCopy
 	// Resume is set while a policy is suspended after cluster.restore.
 	Resume *Schedules `json:"resume,omitempty"`
+}
+
+// TagSelection says in words which guests the tags of a policy select, or is empty if it has none.
+func (p BackupPolicy) TagSelection() string {
+	tags := strings.Join(p.Tags, ", ")
+	switch {
+	case len(p.Tags) == 0:
+		return ""
+	case len(p.Tags) == 1:
+		return "tag " + tags
+	case p.AllTags:
+		return "all of the tags " + tags
+	}
+	return "any of the tags " + tags
 }
 
 // PolicyCopy are the settings of a policy for its off-site copy.
@@ -69,6 +87,7 @@ type BackupPolicySetArgs struct {
 	Name          string    `json:"name"`
 	Guests        []string  `json:"guests,omitempty"`         // names and shell patterns; all guests by default
 	Tags          []string  `json:"tags,omitempty"`           // guests and tags together replace the selection
+	AllTags bool `json:"all_tags,omitempty"` // with tags: a guest needs all of them, instead of any
 	Except        *[]string `json:"except,omitempty"`         // names and shell patterns
 	Dir           string    `json:"dir,omitempty"`            // required for a new policy
 	Schedule      string    `json:"schedule,omitempty"`       // "daily" by default

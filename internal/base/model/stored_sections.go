@@ -69,7 +69,8 @@ var (
 	SectionBackupCopies = declare(Document{
 		Name: "backup-copies", In: OnClusterRecord, Since: release0_3, Version: 1,
 		Meaning: "The off-site settings, `resume` and `tags` of the `policies`; the `runs` of uploads; and each guest's `tags`, copied " +
-			"from `<tags xmlns=\"urn:virtlvm:tags:1\">` in its definition.",
+			"from `<tags xmlns=\"urn:virtlvm:tags:1\">` in its definition. A guest needs all tags of a policy if `all_of` repeats them, " +
+			"and otherwise any.",
 	})
 	SectionBackupComparisons = declare(Document{
 		Name: "backup-comparisons", In: OnClusterRecord, Since: release0_4, Version: 1,

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"virtlvm/internal/api"
@@ -38,6 +39,8 @@ type copyPolicy struct {
 	api.PolicyCopy
 	Resume *api.Schedules `json:"resume,omitempty"`
 	Tags   []string       `json:"tags,omitempty"`
+	// AllOf repeats the tags if a guest needs all of them. Release 0.5.0 keeps it when it replaces the tags, and it is then void.
+	AllOf []string `json:"all_of,omitempty"`
 }
 
 var copiesSection = record.Section[copies]{
@@ -50,7 +53,11 @@ func copiesOf(d Document) *copies {
 	c := &copies{1, map[string]copyPolicy{}, map[string]CopyRuns{}, map[string][]string{}}
 	for name, p := range d.Policies {
 		if p.PolicyCopy != (api.PolicyCopy{}) || p.Resume != nil || len(p.Tags) > 0 {
-			c.Policies[name] = copyPolicy{p.PolicyCopy, p.Resume, p.Tags}
+			stored := copyPolicy{PolicyCopy: p.PolicyCopy, Resume: p.Resume, Tags: p.Tags}
+			if p.AllTags {
+				stored.AllOf = p.Tags
+			}
+			c.Policies[name] = stored
 		}
 	}
 	for uuid, g := range d.Guests {
@@ -69,6 +76,7 @@ func copiesOf(d Document) *copies {
 func (c copies) addTo(d Document) {
 	for name, p := range d.Policies {
 		p.PolicyCopy, p.Resume, p.Tags = c.Policies[name].PolicyCopy, c.Policies[name].Resume, c.Policies[name].Tags
+		p.AllTags = len(p.Tags) > 0 && slices.Equal(p.Tags, c.Policies[name].AllOf)
 		d.Policies[name] = p
 	}
 	for uuid, g := range d.Guests {

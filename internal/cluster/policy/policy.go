@@ -104,8 +104,17 @@ func Matches(patterns []string, name string) bool {
 // selectedBy reports whether a policy applies to a guest.
 func (g Guest) selectedBy(p api.BackupPolicy) bool {
 	named := Matches(p.Guests, g.Name) || slices.Contains(p.Guests, g.Runs[p.Name].Selected)
-	tagged := slices.ContainsFunc(p.Tags, func(tag string) bool { return slices.Contains(g.Tags, tag) })
-	return (named || tagged) && !Matches(p.Except, g.Name) && !strings.HasPrefix(g.Name, api.TestGuestPrefix)
+	return (named || g.hasTagsOf(p)) && !Matches(p.Except, g.Name) && !strings.HasPrefix(g.Name, api.TestGuestPrefix)
+}
+
+func (g Guest) hasTagsOf(p api.BackupPolicy) bool {
+	present := 0
+	for _, tag := range p.Tags {
+		if slices.Contains(g.Tags, tag) {
+			present++
+		}
+	}
+	return present > 0 && (!p.AllTags || present == len(p.Tags))
 }
 
 // Under returns a guest with its current name and tags, and the policies that now select it. Their runs up to the time since do

@@ -104,8 +104,12 @@ func (k runner) Explain(ctx context.Context, d *command.Description, p runPlan) 
 // selectionOf says which guests a policy selects. It is empty for one that does not exist.
 func selectionOf(p api.BackupPolicy) string {
 	parts := slices.Clone(p.Guests)
-	for _, tag := range p.Tags {
-		parts = append(parts, "those with the tag "+tag)
+	switch len(p.Tags) {
+	case 0:
+	case 1:
+		parts = append(parts, "those with the tag "+p.Tags[0])
+	default:
+		parts = append(parts, "those with "+p.TagSelection())
 	}
 	text := strings.Join(parts, ", ")
 	if slices.Contains(p.Guests, "*") {

@@ -113,7 +113,7 @@ func (k setter) Plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Pl
 
 // timing is what decides when a guest is due.
 func timing(p api.BackupPolicy) string {
-	return policyedit.AsJSON([]any{p.Guests, p.Tags, p.Except, p.Schedule, p.Verify, cmp.Or(p.Test, api.Never), p.TimeZone})
+	return policyedit.AsJSON([]any{p.Guests, p.Tags, p.AllTags, p.Except, p.Schedule, p.Verify, cmp.Or(p.Test, api.Never), p.TimeZone})
 }
 
 // resuming adds the schedules that a policy had before cluster.restore, and has its directory checked.
@@ -144,11 +144,15 @@ func merged(p api.BackupPolicy, a api.BackupPolicySetArgs) (api.BackupPolicy, er
 	if slices.ContainsFunc([]string{zone, verifyZone, testZone}, func(z string) bool { return z != "" && z != p.TimeZone }) {
 		return p, deps.BadRequest("all schedules of a policy use its time zone, %s; specify another one only with --time-zone", p.TimeZone)
 	}
+	if a.AllTags && len(a.Tags) == 0 {
+		return p, deps.BadRequest("all_tags requires tags")
+	}
 	if a.Schedule != "" {
 		p.Resume = nil
 	}
 	if a.Guests != nil || a.Tags != nil {
 		p.Guests, p.Tags = append([]string{}, a.Guests...), api.SortedSet(a.Tags)
+		p.AllTags = a.AllTags && len(p.Tags) > 1
 	}
 	p.Except = *cmp.Or(a.Except, &p.Except)
 	for setting, value := range map[*int]*int{
