@@ -104,7 +104,15 @@ type GuestSettings struct {
 	Online GuestSize `json:"online,omitzero"`
 	// Pending says in words how the definition differs from the running guest, which gets it at its next start.
 	Pending []string `json:"pending,omitempty"`
+	// The state of its guest agent, one of "connected", "disconnected". Absent unless its CPUs are running.
+	Agent string `json:"agent,omitempty"`
 }
+
+// Values of GuestSettings.Agent.
+const (
+	AgentConnected    = "connected"
+	AgentDisconnected = "disconnected"
+)
 
 // GuestInterface is a network interface.
 type GuestInterface struct {

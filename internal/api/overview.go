@@ -21,6 +21,7 @@ type GuestResources struct {
 	Addresses []GuestAddress `json:"addresses,omitempty"`
 	MACs      []string       `json:"macs,omitempty"` // of the interfaces of a running guest
 	Drives    []GuestDrive   `json:"drives,omitempty"`
+	Pending   []string       `json:"pending,omitempty"` // see GuestSettings
 	Problem   string         `json:"problem,omitempty"` // why something is missing
 }
 

@@ -125,6 +125,7 @@ func (c *Cluster) localResources(ctx context.Context, _ string, q resourcesQuery
 		}
 		if described[i] = c.describe(dom); running && !q.Brief {
 			described[i].MACs = c.macsOf(guests.ByUUID[dom.UUID].XML)
+			described[i].Pending = c.pendingOf(name, guests.ByUUID[dom.UUID].XML)
 			queries.Go(func() error {
 				described[i].Addresses, _ = c.Deps.Virt.Addresses(ctx, dom.UUID) //nolint:errcheck // the rest is known without libvirt
 				return nil
@@ -136,6 +137,20 @@ func (c *Cluster) localResources(ctx context.Context, _ string, q resourcesQuery
 		all[name] = described[i]
 	}
 	return all, err
+}
+
+// pendingOf compares the status file of a guest with its definition. A transient guest has none.
+func (c *Cluster) pendingOf(name string, status []byte) []string {
+	definition, err := c.Deps.Local().Document(name)
+	if err != nil {
+		c.Deps.Log.Debug("cannot read the definition of a guest", "err", err)
+		return nil
+	}
+	pending, err := derive.Differences(status, definition)
+	if err != nil {
+		c.Deps.Log.Debug("cannot compare a guest with its definition", "err", err)
+	}
+	return pending
 }
 
 // macsOf returns the MAC addresses in the status file of a guest.

@@ -7,6 +7,7 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/running"
 )
@@ -58,7 +59,9 @@ func (k guestSet) localSettings(ctx context.Context, _ string, query api.GuestQu
 
 	xml, err := k.Lookup().Document(query.Name)
 	if err != nil && runs { // it is transient
-		return derive.Settings(live.XML)
+		settings, err := derive.Settings(live.XML)
+		settings.Agent = agentState(live)
+		return settings, err
 	}
 	if err != nil {
 		return api.GuestSettings{}, err
@@ -67,6 +70,7 @@ func (k guestSet) localSettings(ctx context.Context, _ string, query api.GuestQu
 	if err != nil || !runs {
 		return settings, err
 	}
+	settings.Agent = agentState(live)
 	settings.Pending, err = derive.Differences(live.XML, xml)
 	if err != nil {
 		return settings, err
@@ -78,4 +82,14 @@ func (k guestSet) localSettings(ctx context.Context, _ string, query api.GuestQu
 	settings.OtherLimits = append(settings.OtherLimits, liveOnly...)
 	err = k.addOnline(ctx, &settings, query.UUID, live.XML)
 	return settings, err
+}
+
+func agentState(live running.Guest) string {
+	switch {
+	case live.State != deps.StateRunning:
+		return ""
+	case domain.HasAgent(live.XML):
+		return api.AgentConnected
+	}
+	return api.AgentDisconnected
 }
