@@ -29,6 +29,7 @@ const (
 	KindBusy        Kind = "busy"         // a limit of the socket was reached; nothing was changed
 	KindKeyReused   Kind = "key_reused"   // the idempotency key belongs to a different request
 	KindPlanChanged Kind = "plan_changed" // the plan is no longer the confirmed one; nothing was changed
+	KindFailed      Kind = "failed"       // a background command has ended with a failure; only the CLI reports it
 )
 
 // Error is the body of an error response.

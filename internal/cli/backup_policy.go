@@ -26,14 +26,16 @@ func (p *program) policySetCommand() *cli.Command {
 		summary: "Create or change a backup policy",
 		text: "The policy is stored on the shared storage. At each scheduled time, every selected guest is backed up on its " +
 			"host, and the policy's own backups are pruned. A new policy needs --dir, which must be the same share on all hosts. " +
-			"An existing one keeps the settings that are not specified, except that --guests, --tag and --all together replace its selection.\n\n" +
+			"An existing one keeps the settings that are not specified, except that --guests, --tag, --any-tag and --all together " +
+			"replace its selection. It backs up both the guests of --guests and those with the tags.\n\n" +
 			"CALENDAR is a calendar event as in systemd.time(7), or never. N is a number or unlimited; without any " +
 			"rule, all backups are kept. Only root can set a policy.",
 		example: "virtlvm backup policy set nightly --dir /srv/backup --schedule 02:00 --keep-daily 7 --keep-weekly 4",
 		flags: backgroundFlags(append([]cli.Flag{
 			backupDirFlag(),
 			&cli.StringSliceFlag{Name: "guests", Aliases: []string{"guest"}, Usage: "Select the guests in `LIST`, by name or by a pattern such as 'web*'; can be repeated", DefaultText: "all"},
-			tagFlag("Select the guests that have `TAG`"),
+			tagFilterFlag("Select"),
+			tagListFlag("any-tag", "Select the guests that have any of the tags in `LIST`"),
 			boolFlag("all", "Select all guests"),
 			&cli.StringSliceFlag{Name: "except", Usage: "Leave out the guests in `LIST`; an empty one removes the exceptions"},
 			valueFlag("schedule", "Create backups at `CALENDAR`", "daily"),
@@ -92,7 +94,9 @@ func (p *program) setPolicy(c *cli.Context, args []string) error {
 	if a.ChainDays, err = optionalNumber(c, "chain-days"); err != nil {
 		return err
 	}
-	a.Tags = listOption(c, "tag")
+	if err := readPolicyTags(c, &a); err != nil {
+		return err
+	}
 	if c.IsSet("guests") && len(a.Guests) == 0 || c.Bool("all") && len(a.Guests)+len(a.Tags) > 0 {
 		return misuse(c, "specify either --all, or --tag, or --guests with at least one name or pattern")
 	}
@@ -106,6 +110,33 @@ func (p *program) setPolicy(c *cli.Context, args []string) error {
 		return err
 	}
 	return p.submit(c, api.KindBackupPolicySet, a)
+}
+
+// readPolicyTags reads --tag and --any-tag. A policy that is given the tags that it has keeps its guests, so that a repeated command
+// never ends the backups of some.
+func readPolicyTags(c *cli.Context, a *api.BackupPolicySetArgs) error {
+	if c.IsSet("tag") && c.IsSet("any-tag") {
+		return misuse(c, "specify either --tag or --any-tag")
+	}
+	a.Tags = slices.Concat(listOption(c, "tag"), listOption(c, "any-tag"))
+	tags := api.SortedSet(a.Tags)
+	if c.IsSet("any-tag") || len(tags) < 2 {
+		return nil
+	}
+
+	stored, err := askCluster(c, (*client.Client).BackupPolicies)
+	if err != nil {
+		return err
+	}
+	selectsAny := slices.ContainsFunc(stored, func(b api.BackupPolicy) bool {
+		return b.Name == a.Name && !b.AllTags && slices.Equal(b.Tags, tags)
+	})
+	if selectsAny {
+		warn(c, "policy "+a.Name+" still selects the guests with any of these tags, as --any-tag does; "+
+			"to require all of them, first give it only one")
+	}
+	a.AllTags = !selectsAny
+	return nil
 }
 
 func (p *program) policyListCommand() *cli.Command {
@@ -125,7 +156,11 @@ func (p *program) policyListCommand() *cli.Command {
 }
 
 func policyGuests(b api.BackupPolicy) string {
-	text := strings.Join(slices.Concat(b.Guests, collect(b.Tags, func(tag string) string { return "tag " + tag })), ", ")
+	parts := slices.Clone(b.Guests)
+	if len(b.Tags) > 0 {
+		parts = append(parts, b.TagSelection())
+	}
+	text := strings.Join(parts, ", ")
 	if text == "*" {
 		text = "all"
 	}

@@ -65,7 +65,7 @@ func (p *program) runPolicy(c *cli.Context, args []string) error {
 		return !latest.IsZero() && !latest.Equal(lastSuccess(before, run.Name, guest))
 	})
 	if len(failed) > 0 {
-		return api.Errorf(api.KindInternal, "policy %s has not backed up %s; see `virtlvm backup status`", run.Name, strings.Join(failed, ", "))
+		return api.Errorf(api.KindFailed, "policy %s has not backed up %s; see `virtlvm backup status`", run.Name, strings.Join(failed, ", "))
 	}
 	return nil
 }

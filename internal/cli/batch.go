@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,6 +34,14 @@ type guestRun struct {
 	plan    api.CommandPlan
 	command api.Command // zero unless it was submitted
 	err     error
+	// isMatched is set if a pattern or an option has selected the guest, rather than its name.
+	isMatched bool
+	// priority and delay are those of its automatic restart, if the job follows them.
+	priority int
+	delay    time.Duration
+	// hasAgent is set if its agent was connected before a rolling reboot, and boot says what was seen afterwards.
+	hasAgent bool
+	boot     string
 }
 
 func (r *guestRun) isPending() bool { return r.skipped == "" && r.err == nil }
@@ -66,6 +75,9 @@ type guestResult struct {
 }
 
 func (b batch) run() error {
+	if b.job.isRolling {
+		b.each(parallelCommands, b.checkAgent)
+	}
 	if b.c.Bool("plan") {
 		b.planAll()
 		return errors.Join(b.printPlans(), b.report())
@@ -75,21 +87,76 @@ func (b batch) run() error {
 			return err
 		}
 	}
-	var turn sync.Mutex
+	if b.job.isRolling {
+		b.roll()
+	} else {
+		b.runByPriority()
+	}
+	return b.report()
+}
+
+// runByPriority begins a priority when the commands of the higher ones have ended, and their delays have passed. Without waiting for
+// the commands, only their order remains.
+func (b batch) runByPriority() {
+	for rest := b.pending(); len(rest) > 0; {
+		size := slices.IndexFunc(rest, func(r *guestRun) bool { return r.priority != rest[0].priority })
+		if size < 0 {
+			size = len(rest)
+		}
+		stage := b
+		stage.runs = rest[:size]
+		rest = rest[size:]
+
+		next := stage.runSideBySide()
+		if left := time.Until(next); len(rest) > 0 && left > 0 {
+			b.notify("waiting " + duration(left) + " before the guests with a lower priority")
+			b.sleep(left)
+		}
+	}
+}
+
+// runSideBySide returns when the delays of the guests will have passed.
+func (b batch) runSideBySide() (next time.Time) {
+	var turn, nextMu sync.Mutex
 	b.each(b.parallel(), func(r *guestRun) error {
 		if err := b.submit(r, &turn); err != nil || b.c.Bool("detach") {
 			return err
 		}
-		return b.await(r)
+		if err := b.await(r); err != nil {
+			return err
+		}
+		nextMu.Lock()
+		defer nextMu.Unlock()
+		if end := time.Now().Add(r.delay); end.After(next) {
+			next = end
+		}
+		return nil
 	})
-	return b.report()
+	return next
+}
+
+// sleep ends early if the command is interrupted.
+func (b batch) sleep(d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-b.c.Done():
+	}
+}
+
+// notify explains a wait on standard error.
+func (b batch) notify(text string) {
+	if b.c.Bool("json") {
+		return
+	}
+	_ = b.p.out.Flush() // the last flush reports it
+	fmt.Fprintln(b.c.App.ErrWriter, text)
 }
 
 func (b batch) parallel() int { return cmp.Or(b.c.Int("parallel"), b.job.parallel) }
 
 // review is that of the guests that are still pending.
 func (b batch) review() review {
-	r := b.job.review(b.c, collect(b.pending(), func(r *guestRun) string { return r.name }))
+	r := b.job.review(b.c, b.pending())
 	r.isAnnounced = b.job.deletes
 	return r
 }
@@ -185,7 +252,7 @@ func (b batch) printPlans() error {
 func (b batch) approve() error {
 	b.planAll()
 	pending := b.pending()
-	if len(pending) == 0 {
+	if len(pending) == 0 || b.haltedBy() != nil {
 		return nil
 	}
 	if err := b.p.approve(b.c, b.conn, b.review(), combinedPlan(pending)); err != nil {
@@ -268,7 +335,7 @@ func (b batch) detail(r *guestRun) string {
 	case b.c.Bool("detach"):
 		return fmt.Sprint("command ", r.command.ID)
 	}
-	return fmt.Sprintf("%s (command %d)", cmp.Or(optional(r.command.Summary), result(r.command)), r.command.ID)
+	return fmt.Sprintf("%s%s (command %d)", cmp.Or(optional(r.command.Summary), result(r.command)), after(", ", r.boot), r.command.ID)
 }
 
 // report prints a line for each guest, and returns an error unless all have succeeded or were skipped.
@@ -281,7 +348,7 @@ func (b batch) report() error {
 		byResult[r.result()] = append(byResult[r.result()], r.name)
 	}
 	if failed := byResult[resultFailed]; len(failed) > 0 {
-		return api.Errorf(api.KindInternal, "the command failed for %d of %d guests: %s", len(failed), len(b.runs), list(failed))
+		return api.Errorf(api.KindFailed, "the command failed for %d of %d guests: %s", len(failed), len(b.runs), list(failed))
 	}
 	if unknown := byResult[api.Unknown]; len(unknown) > 0 {
 		return api.Errorf(api.KindUnknown, "the result is unknown for %d of %d guests: %s", len(unknown), len(b.runs), list(unknown))

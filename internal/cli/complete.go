@@ -77,7 +77,7 @@ func expected(app *cli.App, typed commandLine, current string) (placeholders, wo
 	if slices.ContainsFunc([]string{"to-host", "to-dir", "name"}, isGiven) {
 		return []string{"GUEST"}, nil
 	}
-	if isGiven("tag") || isGiven("all") {
+	if isGiven("tag") || isGiven("all") || isGiven("on") {
 		return []string{placeholderAt(usage, 1)}, nil
 	}
 	if placeholder == "NAME" { // a new name, which a guest's must not be mistaken for

@@ -60,6 +60,7 @@ func (c completer) values(ctx context.Context, placeholder string) []string {
 		"STATE":     stateNames(),
 		"CONDITION": guestStates(),
 		"FIGURE":    sortKeys(),
+		"GROUPING":  {"guest", "tag"},
 		"FORMAT":    {"raw", "qcow2"},
 		"ACTION":    {string(model.DisconnectContinue), string(model.DisconnectCancel)},
 		"SWITCH":    {"on", "off"},

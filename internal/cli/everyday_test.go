@@ -71,7 +71,7 @@ func TestIncompleteSelectionIsNoSuccess(t *testing.T) {
 func TestUsualGuesses(t *testing.T) {
 	for guess, want := range map[string]string{
 		"guest shutdown vm1": "virtlvm guest stop", "guest restart vm1": "virtlvm guest reboot", "guest resize vm1": "virtlvm volume resize",
-		"snapshot rollback vm1": "virtlvm snapshot revert", "host undrain kvm-a": "virtlvm host restore", "vm list": "virtlvm list",
+		"snapshot rollback vm1": "virtlvm snapshot revert", "host uncordon kvm-a": "virtlvm host restore", "vm list": "virtlvm list",
 		"guest set vm1 --ha": "virtlvm ha enable", "cluster status": "virtlvm status",
 	} {
 		code, out := execute(guess)

@@ -77,12 +77,20 @@ func listOption(c *cli.Context, name string) []string {
 	return values
 }
 
-// tagFlag takes tags of guests, which listOption returns.
-func tagFlag(usage string) cli.Flag {
-	return &cli.StringSliceFlag{Name: "tag", Usage: usage + "; can be repeated", Action: func(c *cli.Context, _ []string) error {
-		tags := listOption(c, "tag")
+// tagFlag takes the tags that a guest gets.
+func tagFlag(usage string) cli.Flag { return tagListFlag("tag", usage+"; can be repeated") }
+
+// tagFilterFlag takes the tags that lacksTag compares. The usage begins with the verb.
+func tagFilterFlag(verb string) cli.Flag {
+	return tagListFlag("tag", verb+" the guests that have `TAG`; if it is repeated, those that have all the tags")
+}
+
+// tagListFlag takes tags of guests, which listOption returns.
+func tagListFlag(name, usage string) cli.Flag {
+	return &cli.StringSliceFlag{Name: name, Usage: usage, Action: func(c *cli.Context, _ []string) error {
+		tags := listOption(c, name)
 		if len(tags) == 0 {
-			return usageError("--tag must not be empty")
+			return usageError("--%s must not be empty", name)
 		}
 		return api.CheckTags(tags...)
 	}}

@@ -37,13 +37,15 @@ func guess(typed string) string {
 		"volume grow": grow, "volume extend": grow, "volume add": addDisk, "volume attach": "virtlvm guest attach GUEST VOLUME",
 		"volume detach": "virtlvm guest detach GUEST DISK", "volume clean": prune, "volume gc": prune, "vg prune": prune,
 		"vg usage": space, "vg df": space, "vg status": space, "backup run": "virtlvm backup policy run POLICY",
-		"host undrain": undrain, "host uncordon": undrain, "host evacuate": "virtlvm host drain HOST",
+		"host uncordon": undrain, "host evacuate": "virtlvm host drain HOST",
 		"host maintenance": "virtlvm host drain HOST", "host status": "virtlvm host list",
 		"cluster status": "virtlvm status` or `virtlvm host list", "cluster list": list, "ha list": "virtlvm ha status",
 
 		"guest set --ha": "virtlvm ha enable GUEST", "guest set --size": grow, "guest set --name": "virtlvm guest rename GUEST NAME",
-		"guest set --add-disk": addDisk, "guest start --to-host": start + " --on HOST",
+		"guest set --add-disk": addDisk,
 		"guest move --delete": "virtlvm guest move --delete-source",
+		"guest delete --force": powerOff + "`, and then `" + remove,
+		"backup restore --force": powerOff + "`, and then `virtlvm backup restore GUEST",
 		"guest list --names":  list + " --names",
 	}[typed]
 }

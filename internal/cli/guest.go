@@ -46,7 +46,7 @@ func (p *program) guestListCommand() *cli.Command {
 		flags: []cli.Flag{
 			boolFlag("cluster", "List each guest of the cluster once, with its state and host"),
 			boolFlag("all", "List the running and defined guests of all hosts, with one row per host"),
-			tagFlag("List the guests of the cluster that have `TAG`"),
+			tagFilterFlag("List, of the whole cluster,"),
 		},
 		run: func(c *cli.Context, _ []string) error {
 			if c.Bool("cluster") || c.IsSet("tag") && !c.Bool("all") {
@@ -91,9 +91,7 @@ func (p *program) localGuests(c *cli.Context) error {
 }
 
 // lacksTag reports whether a guest lacks any of the tags of --tag.
-func lacksTag(c *cli.Context, tags []string) bool {
-	return slices.ContainsFunc(listOption(c, "tag"), func(tag string) bool { return !slices.Contains(tags, tag) })
-}
+func lacksTag(c *cli.Context, tags []string) bool { return !hasAllTags(tags, listOption(c, "tag")) }
 
 func (p *program) guests(guests []api.Guest) error {
 	var rows [][]string

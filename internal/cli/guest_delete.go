@@ -8,7 +8,7 @@ import (
 )
 
 func (p *program) guestDeleteCommand() *cli.Command {
-	job := guestJob{kind: api.KindGuestDelete, parallel: parallelRemovals, deletes: true, annotate: noteBackups}
+	job := guestJob{kind: api.KindGuestDelete, parallel: parallelRemovals, deletes: true, forStopped: true, annotate: noteBackups}
 	job.arguments = func(c *cli.Context, guest string) (any, error) {
 		return api.GuestDeleteArgs{Guest: guest, KeepVolumes: c.Bool("keep-volumes"), Discard: c.Bool("discard")}, nil
 	}

@@ -16,7 +16,10 @@ import (
 func (p *program) guestMigrateCommand() *cli.Command {
 	job := guestJob{kind: api.KindGuestMigrate, parallel: parallelCopies}
 	var selected []api.ClusterGuest
-	job.selected = func(guests []api.ClusterGuest) { selected = guests }
+	job.selected = func(c *cli.Context, guests []api.ClusterGuest) error {
+		selected = guests
+		return checkHostOption(c, "to-host") // all of them may be skipped
+	}
 	job.arguments = func(c *cli.Context, guest string) (any, error) {
 		return api.MigrateArgs{
 			Guest: guest, To: c.String("to-host"), URI: c.String("uri"),

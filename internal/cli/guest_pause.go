@@ -15,18 +15,14 @@ func pauseJob(kind string) guestJob {
 
 func (p *program) guestPauseCommand() *cli.Command {
 	job := pauseJob(api.KindGuestPause)
-	job.question = func(c *cli.Context, guests string) string {
-		if !selectsByOption(c) {
-			return ""
-		}
-		return "Pause " + guests + "?"
-	}
+	job.trustsNames = true
+	job.question = func(_ *cli.Context, guests string) string { return "Pause " + guests + "?" }
 	return p.forGuests(spec{
 		name:    "guest pause",
 		summary: "Halt the CPUs of guests, wherever they run",
 		text: "The guest keeps its memory and its locks until `virtlvm guest resume`. It can be migrated and backed up meanwhile. If its " +
 			"host fails, an automatic restart boots it. The command interrupts a scheduled backup of the guest, and is refused during " +
-			"a migration or another long command. With --all or --tag, it shows the guests and asks first in a terminal.",
+			"a migration or another long command. " + asksUnlessNamed,
 		example: "virtlvm guest pause vm1",
 		flags:   backgroundFlags(),
 	}, job)

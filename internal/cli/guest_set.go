@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -14,13 +15,17 @@ const networkHelp = "NETWORK is a libvirt network or a bridge, followed by any o
 	"A VLAN or port group is refused unless every host would apply it."
 
 func (p *program) guestSetCommand() *cli.Command {
-	return spec{
+	job := guestJob{kind: api.KindGuestSet, parallel: parallelCommands, addsTags: true, trustsNames: true, configure: configureSet}
+	job.question = func(_ *cli.Context, guests string) string { return "Change " + guests + "?" }
+	job.selected = checkSharedMAC
+	return p.forGuests(spec{
 		name:    "guest set",
-		args:    "GUEST",
-		summary: "Change the CPUs, memory, interfaces and other settings of a guest",
+		summary: "Change the CPUs, memory, interfaces and other settings of guests",
 		text: "Changes the definition on all hosts, and leaves the rest of it alone. Limits, interfaces, tags and the description " +
 			"also change in the running guest, and it gets more CPUs and memory as far as it has room. The rest is pending until " +
 			"`virtlvm guest reboot`; `virtlvm guest show` lists it. A repeated command changes nothing.\n\n" +
+			"With a GUEST or a pattern, --tag is the same as --add-tag. Without one, it selects the guests, as in other commands. " +
+			asksUnlessNamed + "\n\n" +
 			networkHelp + " With --network, what you omit is kept; remove a tag with `,vlan=none`, and a limit with `,limit=none`. " +
 			"INTERFACE is a MAC address or a network.\n\n" +
 			"--hosts, --apart and --together are the placement rules of a registered guest, and an empty value removes one. They move " +
@@ -38,7 +43,8 @@ func (p *program) guestSetCommand() *cli.Command {
 			valueFlag("cpu", "CPU `MODEL`, best, host-model or host-passthrough, then any of ,+FEATURE and ,-FEATURE", ""),
 			&cli.StringSliceFlag{Name: "boot", Usage: "Boot from the `DEVICES` in this order: disk, cdrom, network, a target or a MAC address"},
 			valueFlag("description", "`TEXT` that describes the guest; empty to remove it", ""),
-			tagFlag("Add `TAG`"),
+			tagListFlag("tag", "Add `TAG` to GUEST; without a GUEST, select the guests that have all the tags; can be repeated"),
+			tagListFlag("add-tag", "Add `TAG`; can be repeated"),
 			&cli.StringSliceFlag{Name: "remove-tag", Aliases: []string{"untag"}, Usage: "Remove `TAG`; can be repeated"},
 			&cli.StringSliceFlag{Name: "network", Usage: "Connect an existing interface to `NETWORK`"},
 			valueFlag("interface", "The `INTERFACE` that --network changes", "the only one"),
@@ -57,51 +63,77 @@ func (p *program) guestSetCommand() *cli.Command {
 			boolFlag("protect", "Refuse to delete the guest, and to delete, erase or shrink its volumes"),
 			boolFlag("unprotect", "Turn that protection off"),
 		),
-		run: func(c *cli.Context, args []string) (err error) {
-			networks := networkOption(c, "network")
-			a := api.GuestSetArgs{
-				Guest: args[0], CPU: c.String("cpu"), Boot: listOption(c, "boot"), Network: cmp.Or(networks...), Interface: c.String("interface"),
-				AddNetworks: networkOption(c, "add-network"), RemoveNetworks: networkOption(c, "remove-network"), AddCDROM: c.Bool("add-cdrom"), TuneDisks: c.Bool("tune-disks"),
-			}
-			a.AddTags, a.RemoveTags = listOption(c, "tag"), listOption(c, "remove-tag")
-			switch {
-			case len(networks) > 1:
-				return misuse(c, "--network changes one interface; use --add-network for others")
-			case c.IsSet("protect") && c.IsSet("unprotect"):
-				return misuse(c, "--protect and --unprotect cannot be used together")
-			case c.IsSet("protect") || c.Bool("unprotect"):
-				a.Protect = new(c.Bool("protect"))
-			}
-			if c.IsSet("panic-device") {
-				a.PanicDevice = new(c.Bool("panic-device"))
-			}
-			if c.IsSet("freeze") {
-				a.Freeze = new(c.Bool("freeze"))
-			}
-			if c.IsSet("description") {
-				a.Description = new(c.String("description"))
-			}
-			a.Apart = optionalGroup(c, "apart")
-			a.Together = optionalGroup(c, "together")
-			if a.Hosts, err = optionalHosts(c, "hosts"); err != nil {
-				return err
-			}
-			if a.SeedChange, err = readSeedChange(c); err != nil {
-				return err
-			}
-			if a.LimitChange, err = readLimits(c); err != nil {
-				return err
-			}
-			var hardware api.GuestCreateArgs
-			if err := readHardware(c, &hardware); err != nil {
-				return err
-			}
-			a.CPUs, a.Memory = hardware.CPUs, hardware.Memory
-			a.MaxCPUs = hardware.MaxCPUs
-			a.MaxMemory = hardware.MaxMemory
-			return p.submit(c, api.KindGuestSet, a)
-		},
-	}.command()
+	}, job)
+}
+
+func configureSet(c *cli.Context, job *guestJob) error {
+	shared, err := readSettings(c)
+	job.arguments = func(_ *cli.Context, guest string) (any, error) {
+		a := shared
+		a.Guest = guest
+		return a, nil
+	}
+	return err
+}
+
+// checkSharedMAC refuses to give several guests the same MAC address.
+func checkSharedMAC(c *cli.Context, guests []api.ClusterGuest) error {
+	networks := slices.Concat(networkOption(c, "network"), networkOption(c, "add-network"))
+	hasMAC := slices.ContainsFunc(networks, func(network string) bool { return strings.Contains(strings.ToLower(network), "mac=") })
+	if hasMAC && len(guests) > 1 {
+		return usageError("cannot give %d guests the same MAC address; set it for one guest at a time", len(guests))
+	}
+	return nil
+}
+
+func readSettings(c *cli.Context) (a api.GuestSetArgs, err error) {
+	networks := networkOption(c, "network")
+	a = api.GuestSetArgs{
+		CPU: c.String("cpu"), Boot: listOption(c, "boot"), Network: cmp.Or(networks...), Interface: c.String("interface"),
+		AddNetworks: networkOption(c, "add-network"), RemoveNetworks: networkOption(c, "remove-network"),
+		AddCDROM: c.Bool("add-cdrom"), TuneDisks: c.Bool("tune-disks"),
+	}
+	a.AddTags = listOption(c, "add-tag")
+	if c.NArg() > 0 {
+		a.AddTags = append(a.AddTags, listOption(c, "tag")...)
+	}
+	a.RemoveTags = listOption(c, "remove-tag")
+	switch {
+	case len(networks) > 1:
+		return a, misuse(c, "--network changes one interface; use --add-network for others")
+	case c.IsSet("protect") && c.IsSet("unprotect"):
+		return a, misuse(c, "--protect and --unprotect cannot be used together")
+	case c.IsSet("protect") || c.Bool("unprotect"):
+		a.Protect = new(c.Bool("protect"))
+	}
+	if c.IsSet("panic-device") {
+		a.PanicDevice = new(c.Bool("panic-device"))
+	}
+	if c.IsSet("freeze") {
+		a.Freeze = new(c.Bool("freeze"))
+	}
+	if c.IsSet("description") {
+		a.Description = new(c.String("description"))
+	}
+	a.Apart = optionalGroup(c, "apart")
+	a.Together = optionalGroup(c, "together")
+	if a.Hosts, err = optionalHosts(c, "hosts"); err != nil {
+		return a, err
+	}
+	if a.SeedChange, err = readSeedChange(c); err != nil {
+		return a, err
+	}
+	if a.LimitChange, err = readLimits(c); err != nil {
+		return a, err
+	}
+	var hardware api.GuestCreateArgs
+	if err := readHardware(c, &hardware); err != nil {
+		return a, err
+	}
+	a.CPUs, a.Memory = hardware.CPUs, hardware.Memory
+	a.MaxCPUs = hardware.MaxCPUs
+	a.MaxMemory = hardware.MaxMemory
+	return a, nil
 }
 
 func readSeedChange(c *cli.Context) (change api.SeedChange, err error) {
@@ -149,17 +181,6 @@ func networkOption(c *cli.Context, name string) (all []string) {
 	return all
 }
 
-func (p *program) guestRebootCommand() *cli.Command {
-	return p.stopCommand(api.KindGuestReboot, spec{
-		name:    "guest reboot",
-		summary: "Shut down guests and start them again",
-		text: "Unlike `virsh reboot`, this applies pending changes. The guest stays on its host, and is refused if it could not " +
-			"start there. If it shuts down only after the timeout, it boots again without the pending changes. " +
-			"Automatic restart stays in force, but counts no failure. You can submit the command on any host.",
-		example: "virtlvm guest reboot web1",
-	})
-}
-
 func (p *program) settings(s api.GuestSettings) {
 	if s.Description != "" {
 		p.field("description", cell(s.Description))
@@ -174,7 +195,7 @@ func (p *program) settings(s api.GuestSettings) {
 	}
 	p.limits(s)
 	if s.Protected {
-		p.field("protected", "against deletion")
+		p.field("deletion", "refused, because it is protected")
 	}
 	if s.NoFreeze {
 		p.field("freezing", "off")

@@ -21,10 +21,10 @@ func (p *program) haCommand() *cli.Command {
 }
 
 func (p *program) haEnableCommand() *cli.Command {
-	return spec{
+	job := guestJob{kind: api.KindHAEnable, parallel: parallelCommands, configure: configureRestart}
+	return p.forGuests(spec{
 		name:    "ha enable",
-		args:    "GUEST",
-		summary: "Restart a registered guest automatically",
+		summary: "Restart registered guests automatically",
 		text: "When the guest's host or QEMU fails, a surviving host starts the guest as soon as its locks are free. A guest that " +
 			"was shut down on purpose stays down, and one that has already failed is restarted at once. Every host involved " +
 			"needs a watchdog, and all disks must be on shared " +
@@ -37,24 +37,29 @@ func (p *program) haEnableCommand() *cli.Command {
 			valueFlag("delay", "After starting the guest, wait `DURATION` before starting lower priorities", "0s"),
 			valueFlag("max-restarts", "Give up after `NUMBER` restarts without ten minutes of uptime in between", "5"),
 		),
-		run: func(c *cli.Context, args []string) (err error) {
-			a := api.HAArgs{Guest: args[0]}
-			if a.Priority, err = optionalNumber(c, "priority"); err != nil {
-				return err
-			}
-			if a.MaxRestarts, err = optionalNumber(c, "max-restarts"); err != nil {
-				return err
-			}
-			if a.Hosts, err = optionalHosts(c, "hosts"); err != nil {
-				return err
-			}
-			a.Apart = optionalGroup(c, "apart")
-			if c.IsSet("delay") {
-				a.Delay = new(int64(math.Ceil(c.Duration("delay").Seconds())))
-			}
-			return p.submit(c, api.KindHAEnable, a)
-		},
-	}.command()
+	}, job)
+}
+
+func configureRestart(c *cli.Context, job *guestJob) (err error) {
+	shared := api.HAArgs{Apart: optionalGroup(c, "apart")}
+	if shared.Priority, err = optionalNumber(c, "priority"); err != nil {
+		return err
+	}
+	if shared.MaxRestarts, err = optionalNumber(c, "max-restarts"); err != nil {
+		return err
+	}
+	if shared.Hosts, err = optionalHosts(c, "hosts"); err != nil {
+		return err
+	}
+	if c.IsSet("delay") {
+		shared.Delay = new(int64(math.Ceil(c.Duration("delay").Seconds())))
+	}
+	job.arguments = func(_ *cli.Context, guest string) (any, error) {
+		a := shared
+		a.Guest = guest
+		return a, nil
+	}
+	return nil
 }
 
 func optionalNumber(c *cli.Context, flag string) (number *int, err error) {
@@ -90,18 +95,23 @@ func optionalHosts(c *cli.Context, flag string) (hosts *[]string, err error) {
 }
 
 func (p *program) haDisableCommand() *cli.Command {
-	return spec{
+	job := guestJob{kind: api.KindHADisable, parallel: parallelCommands, trustsNames: true}
+	job.arguments = func(_ *cli.Context, guest string) (any, error) { return api.RegisterArgs{Guest: guest}, nil }
+	job.needless = func(_ *cli.Context, g api.ClusterGuest, named bool) string {
+		if !named && !g.Registered && g.Problem == "" {
+			return "it is not registered"
+		}
+		return ""
+	}
+	job.question = func(_ *cli.Context, guests string) string { return "Stop restarting " + guests + " automatically?" }
+	return p.forGuests(spec{
 		name:    "ha disable",
-		args:    "GUEST",
-		summary: "Stop restarting a guest automatically",
+		summary: "Stop restarting guests automatically",
 		text: "The guest keeps running and remains registered. It keeps the placement rules from `virtlvm guest set`, but not " +
-			"those that only `virtlvm ha enable` has set.",
+			"those that only `virtlvm ha enable` has set. " + asksUnlessNamed,
 		example: "virtlvm ha disable db1",
 		flags:   backgroundFlags(),
-		run: func(c *cli.Context, args []string) error {
-			return p.submit(c, api.KindHADisable, api.RegisterArgs{Guest: args[0]})
-		},
-	}.command()
+	}, job)
 }
 
 func (p *program) haSetCommand() *cli.Command {

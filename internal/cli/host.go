@@ -17,7 +17,7 @@ import (
 
 func (p *program) hostCommand() *cli.Command {
 	return noun("host", "Manage cluster hosts", p.hostListCommand(), p.hostShowCommand(), p.hostDrainCommand(), p.hostRestoreCommand(),
-		p.hostLeaveCommand(), p.hostRemoveCommand(), p.hostFencedCommand())
+		p.hostLeaveCommand(), p.hostRemoveCommand(), p.hostFencedCommand(), alias("undrain", p.hostRestoreCommand()))
 }
 
 func (p *program) hostListCommand() *cli.Command {

@@ -11,7 +11,7 @@ import (
 )
 
 func (p *program) guestStartCommand() *cli.Command {
-	job := guestJob{kind: api.KindGuestStart, parallel: parallelCommands, inTurn: true}
+	job := guestJob{kind: api.KindGuestStart, parallel: parallelCommands, inTurn: true, forStopped: true, byPriority: true}
 	job.arguments = func(c *cli.Context, guest string) (any, error) {
 		return api.StartArgs{Guest: guest, On: c.String("on"), DiscardSaved: c.Bool("discard-saved")}, nil
 	}
@@ -33,49 +33,63 @@ func (p *program) guestStartCommand() *cli.Command {
 		text: "Starts the guest on the host with the most available memory, among those that define it, are not drained, " +
 			"and have its hardware, volume groups, networks and secrets. " +
 			"It applies the guest's placement rules; see `virtlvm guest set`. The result gives the verdict on each host. A guest that " +
-			"is already running on any host is refused. A guest with a managed-save image resumes on the host that has it. You can submit the command on any host.",
+			"is already running on any host is refused. A guest with a managed-save image resumes on the host that has it. " +
+			"You can submit the command on any host.\n\n" +
+			"Several guests start by the priorities of `virtlvm ha enable`, and with its delays unless you specify --detach.",
 		example: "virtlvm guest start vm1 --on kvm-b",
 		flags: backgroundFlags(
-			valueFlag("on", "Start the guest on `HOST`", "chosen by placement"),
+			valueFlag("on", "Start the guest on `HOST`", "chosen by placement", "to-host"),
 			boolFlag("discard-saved", "Boot the guest instead of resuming it; the memory in its managed-save image is lost"),
 		),
 	}, job)
 }
 
 func (p *program) guestStopCommand() *cli.Command {
-	return p.stopCommand(api.KindGuestStop, spec{
+	job := stopJob(api.KindGuestStop)
+	job.configure = func(c *cli.Context, _ *guestJob) error {
+		warnOfTimeout(c)
+		return nil
+	}
+	return p.forGuests(spec{
 		name:    "guest stop",
 		summary: "Shut down guests, wherever they run",
 		text: "Asks the guest to shut down and waits until it has stopped. If it does not stop in time, the command fails " +
-			"and the guest keeps running. Stopping a guest that is not running succeeds, and keeps its managed-save image. You can submit the command on any host.",
+			"and the guest keeps running. Stopping a guest that is not running succeeds, and keeps its managed-save image. " +
+			"You can submit the command on any host. " + asksUnlessNamed,
 		example: "virtlvm guest stop vm1 --shutdown-timeout 10m",
-	})
+		flags:   stopFlags(),
+	}, job)
 }
 
-func (p *program) stopCommand(kind string, s spec) *cli.Command {
-	s.flags = backgroundFlags(
-		boolFlag("force", "Power the guest off immediately; it loses unsaved data"),
-		shutdownTimeoutFlag(),
-	)
-	job := guestJob{kind: kind, parallel: parallelCommands}
+// asksUnlessNamed describes guestJob.trustsNames.
+const asksUnlessNamed = "Unless you name each guest, it shows them and asks first in a terminal."
+
+func stopFlags(flags ...cli.Flag) []cli.Flag {
+	own := []cli.Flag{boolFlag("force", "Power the guest off immediately; it loses unsaved data"), shutdownTimeoutFlag()}
+	return backgroundFlags(append(own, flags...)...)
+}
+
+func stopJob(kind string) guestJob {
+	job := guestJob{kind: kind, parallel: parallelCommands, trustsNames: true}
 	job.arguments = func(c *cli.Context, guest string) (any, error) {
 		timeout, err := shutdownTimeout(c)
 		return api.StopArgs{Guest: guest, Force: c.Bool("force"), Timeout: timeout}, err
 	}
-	if kind == api.KindGuestReboot {
-		job.needless = unlessShutOff
-	}
 	job.question = func(c *cli.Context, guests string) string { return stopQuestion(c, kind, guests) }
-	s.text += " With --all or --tag, it shows the guests and asks first in a terminal."
-	return p.forGuests(s, job)
+	return job
 }
 
-// stopQuestion is asked only about guests that the user has not named.
+// warnOfTimeout is for the commands in which --timeout is easily taken for --shutdown-timeout.
+func warnOfTimeout(c *cli.Context) {
+	waitsForShutdown := !c.Bool("force") && !c.IsSet("shutdown-timeout")
+	if c.IsSet("timeout") && waitsForShutdown && !c.Bool("json") {
+		warn(c, "--timeout limits each response of virtlvmd; to limit the wait for the shutdown, use --shutdown-timeout")
+	}
+}
+
 func stopQuestion(c *cli.Context, kind, guests string) string {
 	isReboot := kind == api.KindGuestReboot
 	switch {
-	case !selectsByOption(c):
-		return ""
 	case isReboot && c.Bool("force"):
 		return "Power off and start " + guests + "? Unsaved data will be lost."
 	case isReboot:

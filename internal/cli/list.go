@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -26,10 +27,11 @@ func (p *program) listCommand() *cli.Command {
 		summary: "List the guests of the cluster",
 		text: "Lists each guest once, wherever it runs. A PATTERN selects the names that contain it, or that match it if it has " +
 			"wildcards such as `*`. DISK is the size of all disks, and BACKUP the age of the last backup. `?` means that a value " +
-			"cannot be determined. For locks and volumes, see `virtlvm guest list`.",
+			"cannot be determined. `virtlvm guest show` lists the changes that are pending until a reboot. For locks and volumes, see " +
+			"`virtlvm guest list`.",
 		example: "virtlvm list --tag web --state running",
 		flags: []cli.Flag{
-			tagFlag("List only the guests that have `TAG`"),
+			tagFilterFlag("List only"),
 			valueFlag("state", "List only the guests in `CONDITION`: running, paused, stopped or unknown", ""),
 			valueFlag("on", "List only the guests that run on `HOST`", ""),
 			&cli.BoolFlag{Name: "names", Aliases: []string{"q"}, Usage: "Print only the names, one on each line"},
@@ -78,7 +80,8 @@ func (p *program) listGuests(c *cli.Context, patterns []string) error {
 	warnOfMissingGuests(c, slices.Concat(all.Unreachable, all.Down))
 	guests := slices.DeleteFunc(all.Guests, func(g api.ClusterGuest) bool { return !selected(g) })
 	if c.Bool("names") {
-		return show(p, c, collect(guests, func(g api.ClusterGuest) string { return g.Name }), p.names)
+		names := collect(guests, func(g api.ClusterGuest) string { return g.Name })
+		return errors.Join(show(p, c, names, p.names), checkListed(all, c.String("on")))
 	}
 
 	listing := guestListing{Unreachable: all.Unreachable, Down: all.Down, Guests: collect(guests, func(g api.ClusterGuest) listedGuest {
@@ -88,7 +91,15 @@ func (p *program) listGuests(c *cli.Context, patterns []string) error {
 		}
 		return listed
 	})}
-	return show(p, c, listing, p.guestListing)
+	return errors.Join(show(p, c, listing, p.guestListing), checkListed(all, c.String("on")))
+}
+
+// checkListed keeps a host that does not answer from looking empty.
+func checkListed(all api.ClusterGuests, host string) error {
+	if !slices.Contains(all.Unreachable, host) {
+		return nil
+	}
+	return api.Errorf(api.KindUnknown, "%s does not answer, so further guests may run there; see `virtlvm host list`", host)
 }
 
 func warnOfMissingGuests(c *cli.Context, hosts []string) {
@@ -110,6 +121,9 @@ func guestFilter(c *cli.Context, patterns []string) (func(api.ClusterGuest) bool
 			return nil, usageError("invalid pattern %q; specify a part of a name, or a pattern such as 'web*'", pattern)
 		}
 	}
+	if err := checkHostOption(c, "on"); err != nil {
+		return nil, err
+	}
 	return func(g api.ClusterGuest) bool {
 		hasName := len(patterns) == 0 || slices.ContainsFunc(patterns, func(pattern string) bool { return matchesName(pattern, g.Name) })
 		hasState := state == "" || g.State == state
@@ -119,8 +133,14 @@ func guestFilter(c *cli.Context, patterns []string) (func(api.ClusterGuest) bool
 	}, nil
 }
 
+// isPattern reports whether a text has wildcards, and is well-formed.
+func isPattern(text string) bool {
+	_, err := path.Match(text, "")
+	return err == nil && strings.ContainsAny(text, "*?[")
+}
+
 func matchesName(pattern, name string) bool {
-	if !strings.ContainsAny(pattern, "*?[") {
+	if !isPattern(pattern) {
 		return strings.Contains(name, pattern)
 	}
 	matches, _ := path.Match(pattern, name) //nolint:errcheck // the pattern was checked
@@ -141,8 +161,15 @@ func (p *program) guestListing(all guestListing) error {
 	}
 	return p.table("GUEST|STATE|HOST|CPU|MEM|DISK|ADDRESS|HA|BACKUP|TAGS|PROBLEM", collect(all.Guests, func(g listedGuest) []string {
 		return slices.Concat([]string{g.Name, g.State, g.Host}, resourceCells(g.Resources),
-			[]string{haCell(g.HA), g.Backup.cell(), strings.Join(g.Tags, ","), g.Problem})
+			[]string{haCell(g.HA), g.Backup.cell(), strings.Join(g.Tags, ","), g.problemCell()})
 	}))
+}
+
+func (g listedGuest) problemCell() string {
+	if g.Resources == nil || len(g.Resources.Pending) == 0 {
+		return g.Problem
+	}
+	return "changes pending" + after("; ", g.Problem)
 }
 
 const unknownCell = "?"

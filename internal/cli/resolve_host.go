@@ -27,6 +27,24 @@ func resolveHost(c *cli.Context, text string) (string, error) {
 	return askCluster(c, func(d *client.Client, ctx context.Context) (string, error) { return memberName(ctx, d, ref) })
 }
 
+// checkHostOption refuses an option that names no host of the cluster. It is for a host that the daemon may never get to judge.
+func checkHostOption(c *cli.Context, option string) error {
+	host := c.String(option)
+	if host == "" {
+		return nil
+	}
+	peers, err := askCluster(c, (*client.Client).Peers)
+	if err != nil || slices.ContainsFunc(peerMembers(peers), func(m parse.Member) bool { return m.Name == host }) {
+		return err
+	}
+	hosts, err := askCluster(c, (*client.Client).Hosts)
+	names := collect(hosts, func(h api.Host) string { return h.Name })
+	if err != nil || slices.Contains(names, host) {
+		return err
+	}
+	return notFound("--%s: unknown host %q; known hosts: %s", option, host, cmp.Or(list(names), "none"))
+}
+
 // memberName ignores failed requests: the name may be correct as it is, and the next request reports the failure.
 func memberName(ctx context.Context, d *client.Client, ref parse.HostRef) (string, error) {
 	peers, _ := d.Peers(ctx) //nolint:errcheck // the next request reports it

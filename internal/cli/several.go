@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -18,16 +19,28 @@ type guestJob struct {
 	kind string
 	// arguments returns those of the command for one guest.
 	arguments func(c *cli.Context, guest string) (any, error)
-	// needless returns why there is nothing to do for one of several guests, or "". named is false if a tag has selected it.
+	// configure, if set, first completes the job from the options, which are thus read only once.
+	configure func(c *cli.Context, job *guestJob) error
+	// needless returns why there is nothing to do for one of several guests, or "". named is false if a pattern or option has selected it.
 	needless func(c *cli.Context, g api.ClusterGuest, named bool) string
-	// selected, if set, learns all selected guests before arguments is called for any of them.
-	selected func([]api.ClusterGuest)
+	// selected, if set, learns all selected guests before anything is done for any of them, and can refuse them.
+	selected func(*cli.Context, []api.ClusterGuest) error
 	// question, if it returns any text, is asked in a terminal. guests is "guest NAME", or "these N guests".
 	question func(c *cli.Context, guests string) string
+	// trustsNames is set if the question is omitted when the user has named each guest.
+	trustsNames bool
 	// annotate is that of a review.
 	annotate func(c *cli.Context, conn *client.Client, plan *api.CommandPlan)
 	// deletes is set if the plans of several guests are always shown first. Such a command has no --all.
 	deletes bool
+	// forStopped is set if the guests run on no host, so that --on cannot select them.
+	forStopped bool
+	// addsTags is set if the command has a --tag of its own, which selects only if there is no argument.
+	addsTags bool
+	// byPriority is set if the guests go in the order of an automatic restart, with its delays.
+	byPriority bool
+	// isRolling is set for `guest reboot --rolling`.
+	isRolling bool
 	// inTurn is set if each submission must see the previous ones, as placement does.
 	inTurn   bool
 	parallel int // the default of --parallel
@@ -41,26 +54,47 @@ const (
 	parallelCopies   = api.DefaultParallelMigrations
 )
 
-// forGuests declares a command that takes one guest, several, or a tag.
+// forGuests declares a command that takes one guest, or a selection.
 func (p *program) forGuests(s spec, job guestJob) *cli.Command {
-	s.several = true
+	s.filter = job.filter
 	s.args = "GUEST..."
-	added := []cli.Flag{tagFlag("Select the guests that have `TAG`")}
-	if !job.deletes {
-		added = append(added, boolFlag("all", "Select all guests"))
-	}
-	added = append(added, parallelFlag("Work on at most `N` guests at a time", job.parallel))
-	if job.question != nil {
-		added = append(added, yesFlag())
-	}
-	s.flags = slices.Insert(s.flags, len(s.flags)-len(backgroundFlags()), added...)
-	s.run = func(c *cli.Context, names []string) error {
-		if len(names) == 1 {
-			return p.runForOne(c, job, names[0])
-		}
-		return p.runForSeveral(c, s, job, names)
-	}
+	s.flags = slices.Insert(s.flags, len(s.flags)-len(backgroundFlags()), job.flags()...)
+	s.run = func(c *cli.Context, arguments []string) error { return p.runForGuests(c, s, job, arguments) }
 	return s.command()
+}
+
+func (job guestJob) flags() (flags []cli.Flag) {
+	if !job.addsTags {
+		flags = append(flags, tagFilterFlag("Select"))
+	}
+	if !job.forStopped {
+		flags = append(flags, valueFlag("on", "Select the guests that run on `HOST`", ""))
+	}
+	if !job.deletes {
+		flags = append(flags, boolFlag("all", "Select all guests"))
+	}
+	flags = append(flags, parallelFlag("Work on at most `N` guests at a time", job.parallel))
+	if job.question != nil {
+		flags = append(flags, yesFlag())
+	}
+	return flags
+}
+
+func (p *program) runForGuests(c *cli.Context, s spec, job guestJob, arguments []string) error {
+	if job.configure != nil {
+		if err := job.configure(c, &job); err != nil {
+			return err
+		}
+	}
+	sel := selection{filter: job.filter(c), arguments: arguments}
+	isOne, err := sel.isOneName(c)
+	if err != nil {
+		return err
+	}
+	if isOne && !job.isRolling {
+		return p.runForOne(c, job, arguments[0])
+	}
+	return p.runForSeveral(c, s, job, sel)
 }
 
 func parallelFlag(usage string, fallback int) cli.Flag {
@@ -72,14 +106,12 @@ func parallelFlag(usage string, fallback int) cli.Flag {
 	}}
 }
 
-// selectsByOption reports whether --tag or --all takes the place of names.
-func selectsByOption(c *cli.Context) bool { return c.IsSet("tag") || c.Bool("all") }
-
 // severalArguments is spec.arguments for a command of forGuests. The last argument is the destination, unless an option has that.
 func (s spec) severalArguments(c *cli.Context) ([]string, error) {
 	names := c.Args().Slice()
+	filter := s.filter(c)
 	fewest := 1
-	if selectsByOption(c) {
+	if filter.isSet() {
 		fewest = 0
 	}
 	mayEndWithDestination := s.destination != "" && !c.IsSet(s.destination) && len(names) > fewest
@@ -89,11 +121,14 @@ func (s spec) severalArguments(c *cli.Context) ([]string, error) {
 		}
 		names = names[:len(names)-1]
 	}
+	hasName := slices.ContainsFunc(names, func(name string) bool { return !isPattern(name) })
 	switch {
+	case filter.hasHost && filter.host == "": // as from an unset shell variable
+		return nil, misuse(c, "--on must not be empty")
 	case len(names) < fewest:
 		return nil, misuse(c, "missing argument")
-	case selectsByOption(c) && len(names) > 0, c.IsSet("tag") && c.Bool("all"):
-		return nil, misuse(c, "select the guests in only one way: by their names, with --tag, or with --all")
+	case filter.isSet() && hasName, filter.all && len(names)+len(filter.tags) > 0:
+		return nil, misuse(c, "select the guests in only one way: by their names, with patterns, --tag and --on, or with --all")
 	case len(names) > 1 && slices.Contains(names, ""):
 		return nil, misuse(c, "the name of a guest is empty")
 	case s.trailing != "" && c.IsSet(s.destination) && c.String(s.destination) == "": // as from an unset shell variable
@@ -112,14 +147,16 @@ func (p *program) runForOne(c *cli.Context, job guestJob, guest string) error {
 	if err != nil {
 		return err
 	}
-	return p.submitReviewed(c, job.kind, arguments, job.review(c, []string{guest}))
+	return p.submitReviewed(c, job.kind, arguments, job.review(c, []*guestRun{{name: guest}}))
 }
 
 // review returns that of the command for some guests.
-func (job guestJob) review(c *cli.Context, names []string) review {
-	if job.question == nil || len(names) == 0 {
+func (job guestJob) review(c *cli.Context, runs []*guestRun) review {
+	areNamed := !slices.ContainsFunc(runs, func(r *guestRun) bool { return r.isMatched })
+	if job.question == nil || len(runs) == 0 || (job.trustsNames && areNamed) {
 		return review{}
 	}
+	names := collect(runs, func(r *guestRun) string { return r.name })
 	r := asking(question{job.question(c, "guest "+names[0]), names[0]})
 	if len(names) > 1 {
 		guests := fmt.Sprintf("these %d guests (%s)", len(names), strings.Join(names, ", "))
@@ -148,61 +185,60 @@ func (p *program) runForSelection(c *cli.Context, job guestJob, selection func(a
 }
 
 // runForSeveral is runForSelection for a command of forGuests. A selection that may be incomplete is no success.
-func (p *program) runForSeveral(c *cli.Context, s spec, job guestJob, names []string) error {
+func (p *program) runForSeveral(c *cli.Context, s spec, job guestJob, sel selection) error {
 	if _, err := job.arguments(c, ""); err != nil { // a mistake in the options is reported once
 		return err
 	}
+	if sel.hasHost {
+		if err := checkHostOption(c, "on"); err != nil {
+			return err
+		}
+	}
 	var unlisted []string
 	err := p.runForSelection(c, job, func(all api.ClusterGuests) ([]*guestRun, error) {
-		unlisted = all.Unreachable
-		if selectsByOption(c) {
-			warnOfMissingGuests(c, all.Down)
+		if err := s.checkLastArgument(c, all, sel.arguments); err != nil {
+			return nil, err
 		}
-		return selectGuests(c, s, job, all, names)
+		unlisted = sel.affectedBy(all, all.Unreachable)
+		warnOfMissingGuests(c, sel.affectedBy(all, all.Down))
+		runs, err := sel.runs(all)
+		if err != nil {
+			return nil, err
+		}
+		return runs, job.assess(c, all, runs)
 	})
-	if err != nil || !selectsByOption(c) || len(unlisted) == 0 {
+	if err != nil || len(unlisted) == 0 {
 		return err
 	}
 	return api.Errorf(api.KindUnknown, "cannot list the guests of %s, so its unregistered guests were left out; see `virtlvm host list`",
 		strings.Join(unlisted, ", "))
 }
 
-// selectGuests returns a run for each of the names, or for each guest that the options select.
-func selectGuests(c *cli.Context, s spec, job guestJob, all api.ClusterGuests, names []string) ([]*guestRun, error) {
-	if err := s.checkLastArgument(c, all, names); err != nil {
-		return nil, err
-	}
-	if selectsByOption(c) {
-		for _, g := range all.Guests {
-			if !lacksTag(c, g.Tags) && !strings.HasPrefix(g.Name, api.TestGuestPrefix) {
-				names = append(names, g.Name)
-			}
+// assess marks the runs that need nothing or cannot be done, and puts them in their order.
+func (job guestJob) assess(c *cli.Context, all api.ClusterGuests, runs []*guestRun) error {
+	var selected []api.ClusterGuest
+	for _, run := range runs {
+		matches := guestsNamed(all, run.name)
+		selected = append(selected, matches...)
+		if len(matches) > 1 { // a command takes the name, and could reach the wrong one
+			run.err = usageError("different guests are named %s; run the command for that name alone, with --host", run.name)
 		}
-	}
-	if len(names) == 0 {
-		which := cmp.Or(after("no guest has the tags ", strings.Join(listOption(c, "tag"), ", ")), "there are no guests")
-		return nil, notFound("%s%s; see `virtlvm list`", which, after(", but those of these hosts cannot be listed: ", list(all.Unreachable)))
-	}
-
-	if job.selected != nil {
-		job.selected(slices.DeleteFunc(slices.Clone(all.Guests), func(g api.ClusterGuest) bool { return !slices.Contains(names, g.Name) }))
-	}
-
-	var runs []*guestRun
-	for i, name := range names {
-		if slices.Index(names, name) < i {
+		if len(matches) != 1 {
 			continue
 		}
-		run := &guestRun{name: name}
-		runs = append(runs, run)
-		switch matches := guestsNamed(all, name); {
-		case len(matches) > 1: // a command takes the name, and could reach the wrong one
-			run.err = usageError("different guests are named %s; run the command for that name alone, with --host", name)
-		case len(matches) == 1 && job.needless != nil:
-			run.skipped = job.needless(c, matches[0], !selectsByOption(c))
+		if job.needless != nil {
+			run.skipped = job.needless(c, matches[0], !run.isMatched)
+		}
+		if ha := matches[0].HA; job.byPriority && ha != nil {
+			run.priority = ha.Priority
+			run.delay = time.Duration(ha.Delay) * time.Second
 		}
 	}
-	return runs, nil
+	slices.SortStableFunc(runs, func(a, b *guestRun) int { return cmp.Compare(b.priority, a.priority) })
+	if job.selected == nil {
+		return nil
+	}
+	return job.selected(c, selected)
 }
 
 func guestsNamed(all api.ClusterGuests, name string) []api.ClusterGuest {
@@ -220,6 +256,9 @@ func (s spec) checkLastArgument(c *cli.Context, all api.ClusterGuests, names []s
 	isHost := slices.ContainsFunc(all.Guests, func(g api.ClusterGuest) bool { return slices.Contains(g.DefinedOn, last) })
 	if isDestination && isGuest && s.trailing != "" {
 		return misuse(c, "%s is a guest, but the last argument is the name of the snapshot; specify that with --name", last)
+	}
+	if isDestination && len(matching(all, last)) > 0 {
+		return misuse(c, "%s matches guests, but the last argument is read as --%s; specify that option", last, s.destination)
 	}
 	if !isDestination && !isGuest && (isHost || strings.Contains(last, "/")) {
 		return misuse(c, "the destination is specified twice")

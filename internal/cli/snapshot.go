@@ -16,14 +16,6 @@ func (p *program) snapshotCommand() *cli.Command {
 		p.snapshotCreateCommand(), p.snapshotListCommand(), p.snapshotRevertCommand(), p.snapshotDeleteCommand(), p.snapshotRepairCommand())
 }
 
-// snapshotName returns the optional NAME. An empty one, as from an unset shell variable, must not select the default.
-func snapshotName(c *cli.Context, args []string) (string, error) {
-	if len(args) > 1 && args[1] == "" {
-		return "", misuse(c, "the snapshot name is empty")
-	}
-	return optional(args[1:]), nil
-}
-
 func (p *program) snapshotCreateCommand() *cli.Command {
 	job := guestJob{kind: api.KindSnapshotCreate, parallel: parallelCommands}
 	job.arguments = func(c *cli.Context, guest string) (any, error) {
@@ -54,7 +46,8 @@ func warnOfGuestAsName(c *cli.Context) error {
 		return nil
 	}
 	directory, _ := askCluster(c, (*client.Client).GuestDirectory) //nolint:errcheck // it only serves the warning
-	if slices.ContainsFunc(directory.Guests, func(g api.GuestEntry) bool { return g.Name == name }) {
+	isMeant := func(g api.GuestEntry) bool { return g.Name == name || (isPattern(name) && matchesName(name, g.Name)) }
+	if slices.ContainsFunc(directory.Guests, isMeant) {
 		warn(c, name+" is taken as the name of the snapshot; for a snapshot of both guests, add --name")
 	}
 	return nil
@@ -108,49 +101,62 @@ func (p *program) snapshots(all []api.GuestSnapshot, withGuests bool) error {
 }
 
 func (p *program) snapshotRevertCommand() *cli.Command {
-	question := func(c *cli.Context, args []string) string {
+	job := guestJob{parallel: parallelCopies, configure: configureRevert}
+	job.question = func(c *cli.Context, guests string) string {
 		if c.String("keep-as") != "" {
-			return fmt.Sprintf("Revert guest %s?", args[0])
+			return fmt.Sprintf("Revert %s?", guests)
 		}
-		return fmt.Sprintf("Revert guest %s? Changes that are in no snapshot will be lost, unless you add --keep-as NAME.", args[0])
+		return fmt.Sprintf("Revert %s? Changes that are in no snapshot will be lost, unless you add --keep-as NAME.", guests)
 	}
-	return p.destructive(question, spec{
-		name:    "snapshot revert",
-		args:    "GUEST [SNAPSHOT]",
-		summary: "Revert a guest to a snapshot",
+	return p.forGuests(spec{
+		name:        "snapshot revert",
+		destination: "name",
+		trailing:    "[SNAPSHOT]",
+		summary: "Revert guests to a snapshot",
 		text: "Restores the disks, definition, NVRAM and TPM state of SNAPSHOT, by default the current one. Changes that are in " +
 			"no snapshot are discarded. All snapshots are kept, including newer ones. If no reachable host defines the guest, " +
 			"it is defined on this one.\n\n" +
-			"A running guest is refused without --start or --force. With --start, it is also started again if the revert fails.",
+			"A running guest is refused without --start or --force. With --start, it is also started again if the revert fails. " +
+			"Of several arguments, the last is the SNAPSHOT, unless you specify --name.",
 		example: "virtlvm snapshot revert web1 before-upgrade --start",
 		flags: backgroundFlags(
+			valueFlag("name", "The `SNAPSHOT`, in place of the last argument", "the current one"),
 			valueFlag("keep-as", "First keep the present state as the snapshot `NAME`", ""),
 			boolFlag("start", "Shut down a running guest first, and start the guest afterwards"),
 			boolFlag("force", "Power off a running guest first"),
 			shutdownTimeoutFlag(),
 		),
-		run: p.revert,
-	})
+	}, job)
 }
 
-func (p *program) revert(c *cli.Context, args []string) error {
-	name, err := snapshotName(c, args)
-	if err != nil {
-		return err
-	}
+// configureRevert selects snapshot.rollback if an option asks for more than the revert.
+func configureRevert(c *cli.Context, job *guestJob) error {
 	timeout, err := shutdownTimeout(c)
 	if err != nil {
 		return err
 	}
-	a := api.RollbackArgs{Guest: args[0], Name: name, KeepAs: c.String("keep-as"), Start: c.Bool("start"), Force: c.Bool("force")}
-	if c.IsSet("keep-as") && a.KeepAs == "" {
+	if c.IsSet("keep-as") && c.String("keep-as") == "" {
 		return misuse(c, "--keep-as must not be empty")
 	}
-	if a == (api.RollbackArgs{Guest: a.Guest, Name: name}) {
-		return p.submit(c, api.KindSnapshotRevert, api.GuestSnapshotArgs{Guest: a.Guest, Name: name})
+	if c.Bool("start") {
+		warnOfTimeout(c)
 	}
-	a.Timeout = timeout
-	return p.submit(c, api.KindSnapshotRollback, a)
+
+	needsSteps := c.IsSet("keep-as") || c.Bool("start") || c.Bool("force")
+	if !needsSteps {
+		job.kind = api.KindSnapshotRevert
+		job.arguments = func(c *cli.Context, guest string) (any, error) {
+			return api.GuestSnapshotArgs{Guest: guest, Name: c.String("name")}, nil
+		}
+		return nil
+	}
+	job.kind = api.KindSnapshotRollback
+	job.arguments = func(c *cli.Context, guest string) (any, error) {
+		return api.RollbackArgs{
+			Guest: guest, Name: c.String("name"), KeepAs: c.String("keep-as"), Start: c.Bool("start"), Force: c.Bool("force"), Timeout: timeout,
+		}, nil
+	}
+	return nil
 }
 
 func (p *program) snapshotDeleteCommand() *cli.Command {

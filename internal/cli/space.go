@@ -19,9 +19,15 @@ func (p *program) vgSpaceCommand() *cli.Command {
 		summary: "Show what the volume groups hold, and what can be freed",
 		text: "Divides the used space into the current disks of guests, their snapshots, templates, the leftovers of moves and " +
 			"restores, and volumes that no guest has. OTHER is leases, records and incomplete volumes. It then lists the commands " +
-			"that free space, the largest gain first. The gains are estimates.",
-		example: "virtlvm vg space",
+			"that free space, the largest gain first. The gains are estimates.\n\n" +
+			"--by instead sums the volumes of each guest, or of the guests with each tag. OTHER is then leftovers and detached disks. " +
+			"A guest counts under each of its tags, and a template under none.",
+		example: "virtlvm vg space --by tag",
+		flags:   []cli.Flag{valueFlag("by", "Sum the space by `GROUPING`: guest or tag", "")},
 		run: func(c *cli.Context, args []string) error {
+			if c.IsSet("by") {
+				return p.spaceBy(c, optional(args))
+			}
 			return requestList(p, c, slow, "volume groups", func(conn *client.Client, ctx context.Context) ([]api.VGSpace, error) {
 				all, err := conn.Space(ctx)
 				if err != nil || optional(args) == "" {

@@ -27,9 +27,10 @@ type spec struct {
 	isDestination func(c *cli.Context, argument string) bool
 	// trailing, if set, is how the synopsis shows the destination as an argument. In brackets, it is optional.
 	trailing string
-	several  bool // see forGuests
 	local    bool // the command refuses --host
 	verbatim bool // run receives the arguments as typed
+	// filter is set for a command of forGuests.
+	filter func(*cli.Context) filter
 	// prepare, if set, runs while the options are still as typed.
 	prepare func(*cli.Context) error
 	// run receives arguments and single-valued options in canonical form.
@@ -72,7 +73,7 @@ func (s spec) action(c *cli.Context) error {
 	}
 	for i := 0; i < len(values) && !s.verbatim; i++ {
 		placeholder := placeholderAt(s.args, i)
-		if s.several {
+		if s.filter != nil {
 			placeholder = "GUEST"
 		}
 		if values[i], err = resolve(c, placeholder, values[i]); err != nil {
@@ -91,7 +92,7 @@ func (s spec) action(c *cli.Context) error {
 
 // arguments checks the number of arguments and moves a trailing destination to its option.
 func (s spec) arguments(c *cli.Context) ([]string, error) {
-	if s.several {
+	if s.filter != nil {
 		return s.severalArguments(c)
 	}
 	high := len(strings.Fields(s.args))

@@ -132,7 +132,7 @@ func verdict(c api.Command) error {
 		}
 		fallthrough
 	case model.StateFailed:
-		return api.Errorf(api.KindInternal, "command %d failed: %s", c.ID, cmp.Or(strings.Join(c.Summary, "; "), result(c)))
+		return api.Errorf(api.KindFailed, "command %d failed: %s", c.ID, cmp.Or(strings.Join(c.Summary, "; "), result(c)))
 	}
 	return api.Errorf(api.KindUnknown, "command %d has not finished (%s) and its result is unknown; see `virtlvm command show %d`", c.ID, c.State, c.ID)
 }

@@ -132,6 +132,7 @@ func TestEveryQuestionBindsItsPlan(t *testing.T) {
 		"volume prune", "snapshot revert vm1", "snapshot revert vm1 --start", "snapshot delete vm1 one", "snapshot delete --all --name one",
 		"guest delete vm1", "guest delete vm1 web", "guest start vm1 --discard-saved", "guest reset-state vm1 --tpm",
 		"guest stop --all --force", "guest stop --tag web", "guest reboot --all", "backup restore vm1", "backup restore vm1 --undo",
+		"guest stop vm*", "guest set --tag web --cpus 2", "snapshot revert --tag web one",
 		"backup delete vm1 b1 --dir /mnt", "backup prune vm1 --dir /mnt --keep-last 1", "host remove kvm-b", "cluster shutdown",
 		"cluster restore --from /mnt", "host drain kvm-b --restart", "guest move vm1 --to-vg vg --delete-source", "vg remove vg",
 	} {

@@ -39,7 +39,7 @@ func (p *program) topCommand() *cli.Command {
 		example: "virtlvm top --sort iops --tag web",
 		flags: []cli.Flag{
 			valueFlag("sort", "Sort by `FIGURE`: "+strings.Join(sortKeys(), ", "), "limit, which puts limited guests first, then by CPU"),
-			tagFlag("Show only the guests that have `TAG`"),
+			tagFilterFlag("Show only"),
 			valueFlag("on", "Show only the guests that run on `HOST`", ""),
 			boolFlag("once", "Print one table, also in a terminal"),
 			valueFlag("interval", "Measure over `DURATION`", "1s, and 2s for each refresh"),

@@ -95,6 +95,9 @@ func (p *program) volumeResizeCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
+			if size.Sign > 0 && size.Unitless && size.Bytes < 1<<20 && !c.Bool("json") {
+				warn(c, "--size has no unit, so it means bytes; for gibibytes, specify "+c.String("size")+"G")
+			}
 			shrink := c.Bool("shrink")
 			if size.Sign < 0 || (size.Sign == 0 && shrink) {
 				if err := checkShrink(c, args[0], size); err != nil {

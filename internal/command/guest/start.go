@@ -111,6 +111,9 @@ func (k start) choose(ctx context.Context, a api.StartArgs, present []byte, star
 	}
 	hosts := live.Names
 	switch running := w.Running(); {
+	case len(running) == 1 && w.Answers[running[0]].State == deps.StatePaused:
+		return p, deps.InUse("%v, but its CPUs are paused; to let it continue, run %s",
+			runsAlready(a.Guest, running), api.Advise("virtlvm guest resume %s", a.Guest))
 	case len(running) > 0:
 		return p, runsAlready(a.Guest, running)
 	case len(w.Defined()) == 0:

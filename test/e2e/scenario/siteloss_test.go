@@ -173,7 +173,7 @@ rclone delete offsite: --exclude 'vault.*/**'; rclone cleanup s3:locked || true;
 	out := e.step(e.a, "virtlvm cluster restore --from offsite: --start")
 	assert.Contains(e, out, "guests restored: 5, started: 3")
 	e.linux("db").ready().assertRows(last)
-	assert.Regexp(e, `(?s)db .* 10 .*protected: +against deletion.*freezing: +off.*web +nightly +suspended .* vdb`,
+	assert.Regexp(e, `(?s)db .* 10 .*deletion: +refused.*freezing: +off.*web +nightly +suspended .* vdb`,
 		e.step(e.b, "virtlvm ha status; virtlvm guest show db; virtlvm guest show web; virtlvm backup status"))
 	e.step(e.a, `set -e; virtlvm guest stop vault --force; v=$(lvs --noheadings -o lv_name vg_new | grep -o 'vault-vdb.*')
 virtlvm run vg_new/$v -- qemu-io --object secret,id=key,data=paper -c 'read -P 10 0 1M' \
