@@ -25,15 +25,15 @@ const Never = "never"
 // BackupPolicy backs up guests on a schedule.
 type BackupPolicy struct {
 	Name     string   `json:"name"`
-	Guests   []string `json:"guests"`           // names and shell patterns
-	Tags     []string `json:"tags,omitempty"`   // it also selects the guests that have any of these
+	Guests   []string `json:"guests"`             // names and shell patterns
+	Tags     []string `json:"tags,omitempty"`     // it also selects the guests that have any of these
 	AllTags  bool     `json:"all_tags,omitempty"` // a guest needs all of the tags instead
-	Except   []string `json:"except,omitempty"` // names and shell patterns
-	Dir      string   `json:"dir"`              // absolute path of the backup directory on every host
-	Mount    string   `json:"mount,omitempty"`  // mount point that the directory must be on
-	Schedule string   `json:"schedule"`         // a calendar event as in systemd.time(7), or "never"
-	Verify   string   `json:"verify"`           // likewise, for the verification of all backups
-	TimeZone string   `json:"time_zone"`        // of the schedules and the retention periods
+	Except   []string `json:"except,omitempty"`   // names and shell patterns
+	Dir      string   `json:"dir"`                // absolute path of the backup directory on every host
+	Mount    string   `json:"mount,omitempty"`    // mount point that the directory must be on
+	Schedule string   `json:"schedule"`           // a calendar event as in systemd.time(7), or "never"
+	Verify   string   `json:"verify"`             // likewise, for the verification of all backups
+	TimeZone string   `json:"time_zone"`          // of the schedules and the retention periods
 	Retention
 	Parallel  int       `json:"parallel"`            // a run waits while its host has this many runs of any policy
 	Since     time.Time `json:"since"`               // when the schedules or the selection of guests last changed
@@ -87,7 +87,7 @@ type BackupPolicySetArgs struct {
 	Name          string    `json:"name"`
 	Guests        []string  `json:"guests,omitempty"`         // names and shell patterns; all guests by default
 	Tags          []string  `json:"tags,omitempty"`           // guests and tags together replace the selection
-	AllTags bool `json:"all_tags,omitempty"` // with tags: a guest needs all of them, instead of any
+	AllTags       bool      `json:"all_tags,omitempty"`       // with tags: a guest needs all of them, instead of any
 	Except        *[]string `json:"except,omitempty"`         // names and shell patterns
 	Dir           string    `json:"dir,omitempty"`            // required for a new policy
 	Schedule      string    `json:"schedule,omitempty"`       // "daily" by default

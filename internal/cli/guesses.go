@@ -42,11 +42,11 @@ func guess(typed string) string {
 		"cluster status": "virtlvm status` or `virtlvm host list", "cluster list": list, "ha list": "virtlvm ha status",
 
 		"guest set --ha": "virtlvm ha enable GUEST", "guest set --size": grow, "guest set --name": "virtlvm guest rename GUEST NAME",
-		"guest set --add-disk": addDisk,
-		"guest move --delete": "virtlvm guest move --delete-source",
-		"guest delete --force": powerOff + "`, and then `" + remove,
+		"guest set --add-disk":   addDisk,
+		"guest move --delete":    "virtlvm guest move --delete-source",
+		"guest delete --force":   powerOff + "`, and then `" + remove,
 		"backup restore --force": powerOff + "`, and then `virtlvm backup restore GUEST",
-		"guest list --names":  list + " --names",
+		"guest list --names":     list + " --names",
 	}[typed]
 }
 

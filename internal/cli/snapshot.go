@@ -112,7 +112,7 @@ func (p *program) snapshotRevertCommand() *cli.Command {
 		name:        "snapshot revert",
 		destination: "name",
 		trailing:    "[SNAPSHOT]",
-		summary: "Revert guests to a snapshot",
+		summary:     "Revert guests to a snapshot",
 		text: "Restores the disks, definition, NVRAM and TPM state of SNAPSHOT, by default the current one. Changes that are in " +
 			"no snapshot are discarded. All snapshots are kept, including newer ones. If no reachable host defines the guest, " +
 			"it is defined on this one.\n\n" +

@@ -18,6 +18,8 @@ type Driver interface {
 	Request(host, route string, body, answer any) error
 	// Run runs virsh or LVM, and with Site.Shapes also qemu-img.
 	Run(host, stdin string, argv ...string) error
+	// Type runs virtlvm on a host, and returns its output and exit code.
+	Type(host string, words ...string) (output string, exitCode int)
 	// Write fills BlockSize bytes of a running guest's disk, as the guest would, and flushes them.
 	Write(host, guest, target string, offset int64, value byte)
 	// Snapshots lists the snapshots of a guest.

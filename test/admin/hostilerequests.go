@@ -13,7 +13,8 @@ import (
 
 // isCommand reports whether an action is a command type.
 func isCommand(action string) bool {
-	return !strings.HasPrefix(action, "virsh.") && !slices.Contains([]string{"write", "host.fail", "host.recover", "host.reinstall"}, action)
+	isTyped := strings.HasPrefix(action, "virsh.") || strings.HasPrefix(action, "many.")
+	return !isTyped && !slices.Contains([]string{"write", "host.fail", "host.recover", "host.reinstall"}, action)
 }
 
 // intercepted is the panic that ends an action before it submits its own command.

@@ -52,7 +52,7 @@ var currentDisk = regexp.MustCompile(`for the current disk, specify (\S+)`)
 func Mistakes() []string { return keys(mistakes) }
 
 // MakeMistake makes a usual mistake, and follows the remedies of its refusal and of the alarms. It returns that refusal.
-func MakeMistake(driver RemedyDriver, site Site, name string, found *Remedies) (refusal string, err error) {
+func MakeMistake(driver HostileDriver, site Site, name string, found *Remedies) (refusal string, err error) {
 	d := remedyDay{newAdministrator(driver, site, Tally{}), driver, found}
 	d.random = rand.New(rand.NewPCG(1, 2))
 	d.VGs[1] = site.VGs[0] // the guest begins in the first VG

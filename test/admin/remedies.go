@@ -14,13 +14,6 @@ import (
 // A remedy is a command that a refusal or an alarm names. It is pasted into the CLI, must be accepted, and must lead on:
 // afterwards, the same message must not appear again. What a remedy does to the guests is not modelled.
 
-// RemedyDriver is a HostileDriver that also has the CLI.
-type RemedyDriver interface {
-	HostileDriver
-	// Type runs virtlvm on a host, and returns its output and exit code.
-	Type(host string, words ...string) (output string, exitCode int)
-}
-
 // Remedies collects the remedies that were run.
 type Remedies struct {
 	Ran   []string
@@ -36,7 +29,7 @@ type refused struct {
 // remedyDay is the state of a sequence whose remedies are followed.
 type remedyDay struct {
 	*administrator
-	driver RemedyDriver
+	driver HostileDriver
 	found  *Remedies
 }
 
@@ -55,7 +48,7 @@ func commandsIn(message string) (lines []string) {
 
 // FollowRemedies runs random steps up to the first refusal that names a command, and follows its remedies.
 // It then follows the remedies of all alarms.
-func FollowRemedies(driver RemedyDriver, site Site, seed uint64, found *Remedies) error {
+func FollowRemedies(driver HostileDriver, site Site, seed uint64, found *Remedies) error {
 	d := remedyDay{newAdministrator(driver, site, Tally{}), driver, found}
 	d.random = rand.New(rand.NewPCG(seed, 2))
 	return attempt(func() {

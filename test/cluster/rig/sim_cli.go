@@ -13,7 +13,7 @@ import (
 	"virtlvm/internal/daemon/server"
 )
 
-// Type implements admin.RemedyDriver. The connections are pipes, because a goroutine that reads a socket stops the clock.
+// Type implements admin.Driver. The connections are pipes, because a goroutine that reads a socket stops the clock.
 func (s *AdminSim) Type(host string, words ...string) (output string, exitCode int) {
 	pair, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	require.NoError(s.T, err)

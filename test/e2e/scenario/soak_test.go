@@ -149,6 +149,16 @@ func (d *soakDriver) Run(host, stdin string, argv ...string) error {
 	return nil
 }
 
+func (d *soakDriver) Type(host string, words ...string) (output string, exitCode int) {
+	line := "virtlvm"
+	for _, word := range words {
+		line += " " + cluster.Quote(word)
+	}
+	r, err := d.host(host).Run(d.ctx, line)
+	require.NoError(d, err)
+	return r.Output(), r.Exit
+}
+
 func (d *soakDriver) Write(host, guest, target string, offset int64, value byte) {
 	running := d.state.Hosts[host].Running
 	disk := running[slices.IndexFunc(running, func(dom admin.Domain) bool { return dom.Name == guest })].Disk(target)
