@@ -255,13 +255,27 @@ func (b batch) approve() error {
 	if len(pending) == 0 || b.haltedBy() != nil {
 		return nil
 	}
-	if err := b.p.approve(b.c, b.conn, b.review(), combinedPlan(pending)); err != nil {
+	plan := combinedPlan(pending)
+	if b.p.mayAsk(b.c) {
+		plan.Warnings = slices.Concat(plan.Warnings, b.refusals())
+	}
+	if err := b.p.approve(b.c, b.conn, b.review(), plan); err != nil {
 		return err
 	}
 	if len(pending) == 1 || !b.p.mayAsk(b.c) {
 		return nil
 	}
 	return b.checkPlans()
+}
+
+// refusals name the guests that are left out, so that nobody agrees to change half of a group unawares.
+func (b batch) refusals() (all []api.Warning) {
+	for _, r := range b.runs {
+		if r.err != nil {
+			all = append(all, api.Warning{Code: api.WarnOther, Message: r.name + " is left out: " + r.err.Error()})
+		}
+	}
+	return all
 }
 
 // checkPlans refuses the whole batch if a plan has changed while the user was asked. Each submission is bound only to its own.

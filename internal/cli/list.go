@@ -144,7 +144,7 @@ func matchesName(pattern, name string) bool {
 		return strings.Contains(name, pattern)
 	}
 	matches, _ := path.Match(pattern, name) //nolint:errcheck // the pattern was checked
-	return matches
+	return matches || name == pattern
 }
 
 func (p *program) names(names []string) error {

@@ -41,10 +41,23 @@ func TestSelections(t *testing.T) {
 	}
 	assert.Equal(t, "web2 ok", results(succeed(t, "guest stop web* --on kvm-b")))
 
+	assert.Contains(t, succeed(t, "list --names db[1]"), "db[1]")
+
 	for _, name := range []string{"db[1]", "a[", "absent*"} {
 		assert.Empty(t, results(succeed(t, "guest stop --detach "+name)))
 		assert.Contains(t, f.lastRequest(), `"guest":"`+name+`"`)
 	}
+}
+
+func TestQuestionNamesTheGuestsThatAreLeftOut(t *testing.T) {
+	f := newFakeCluster(t)
+	guests := guestsToSelect()
+	guests.Guests = append(guests.Guests, api.ClusterGuest{Name: "web2"})
+	f.respond(api.RouteClusterGuests, guests)
+	s := onTerminal(t, 200, "snapshot revert web* one")
+	s.answer(t, "n\n")
+	_, out := s.wait()
+	assert.Contains(t, out, "web2 is left out: different guests")
 }
 
 func TestRefusedSelections(t *testing.T) {

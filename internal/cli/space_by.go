@@ -38,7 +38,9 @@ func (p *program) spaceBy(c *cli.Context, vg string) error {
 		if err != nil {
 			return nil, err
 		}
-		warnOfMissingGuests(c, slices.Concat(all.Unreachable, all.Down))
+		if unlisted := slices.Concat(all.Unreachable, all.Down); len(unlisted) > 0 {
+			warn(c, "the sums lack the unregistered guests of "+strings.Join(unlisted, ", ")+"; see `virtlvm host list`")
+		}
 		if grouping == "tag" {
 			return largestFirst(sharesOfTags(sharesOfGuests(volumes), all.Guests)), nil
 		}
