@@ -55,9 +55,8 @@ func TestQuestionNamesTheGuestsThatAreLeftOut(t *testing.T) {
 	guests.Guests = append(guests.Guests, api.ClusterGuest{Name: "web2"})
 	f.respond(api.RouteClusterGuests, guests)
 	s := onTerminal(t, 200, "snapshot revert web* one")
-	s.answer(t, "n\n")
-	_, out := s.wait()
-	assert.Contains(t, out, "web2 is left out: different guests")
+	assert.Contains(t, s.answer(t, "n\n"), "web2 is left out: different guests")
+	s.wait()
 }
 
 func TestRefusedSelections(t *testing.T) {
