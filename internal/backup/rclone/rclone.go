@@ -63,6 +63,7 @@ func (r Remote) command(ctx context.Context, dir string, args ...string) (*exec.
 		"--use-server-modtime",
 		"--s3-upload-cutoff=0", // only then does each request have the Content-MD5 that Object Lock requires
 		"--s3-no-head-object",  // some servers answer HEAD for a directory, which rclone then takes for a file
+		"--s3-no-check-bucket", // the check creates a missing bucket, without Object Lock, and needs the right to do so
 	)
 	if r.Versions {
 		args = append(args, "--s3-versions", "--b2-versions")
@@ -83,7 +84,18 @@ func (r Remote) failure(ctx context.Context, verb, name, logged string, err erro
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return refuse("cannot %s %s: the remote does not respond; check its server and the network", verb, r.Path)
 	}
-	return cmp.Or(ctx.Err(), refuse("cannot %s %s: %s", verb, r.join(name), cmp.Or(logged, err.Error())))
+	return cmp.Or(ctx.Err(), refuse("cannot %s %s: %s%s", verb, r.join(name), cmp.Or(logged, err.Error()), remedyFor(logged)))
+}
+
+// remedyFor returns what follows the usual errors of S3, or "".
+func remedyFor(logged string) string {
+	switch {
+	case strings.Contains(logged, "NoSuchBucket"):
+		return "; correct the name of the bucket, or create it with Object Lock"
+	case strings.Contains(logged, "AccessDenied"):
+		return "; let the credentials list the bucket, and read, write and delete its objects"
+	}
+	return ""
 }
 
 // Dirs lists the subdirectories of a directory, which need not exist.
