@@ -3,8 +3,10 @@ package seed
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 
 	"go.yaml.in/yaml/v3"
 	"golang.org/x/crypto/ssh"
@@ -19,11 +21,15 @@ var otherFormats = []string{
 	"#ps1", "rem cmd", "<powershell>", "<script>",
 }
 
+// encodedStart matches gzip, #cloud-config, #!/ and Content-Type in base64.
+var encodedStart = regexp.MustCompile(`^\s*(H4sI|I2Nsb3VkLWNvbmZp|IyEv|Q29udGVudC1UeXBl)`)
+
 // Check refuses content that cloud-init would ignore. The error quotes none of it, because it can contain passwords.
 func (c Content) Check() error {
-	for i, key := range c.SSHKeys {
+	for i, key := range c.plainKeys() {
 		if !isAuthorizedKey(key) {
-			return fmt.Errorf("SSH key %d is not a public key in the format of OpenSSH; specify a file such as ~/.ssh/id_ed25519.pub", i+1)
+			return fmt.Errorf("SSH key %d is not a public key in the format of OpenSSH, which is one line such as \"ssh-ed25519 AAAA... "+
+				"COMMENT\"; copy it again", i+1)
 		}
 	}
 	for _, f := range []struct {
@@ -38,6 +44,24 @@ func (c Content) Check() error {
 		}
 	}
 	return nil
+}
+
+// plainKeys returns the SSH keys without the no-break spaces and invisible characters that chats and web pages add.
+// sshd would ignore such a line.
+func (c Content) plainKeys() (keys []string) {
+	plain := func(r rune) rune {
+		switch {
+		case unicode.Is(unicode.Zs, r):
+			return ' '
+		case unicode.Is(unicode.Cf, r):
+			return -1
+		}
+		return r
+	}
+	for _, key := range c.SSHKeys {
+		keys = append(keys, strings.Map(plain, key))
+	}
+	return keys
 }
 
 // keyOptions are the options that sshd(8) accepts before a key in authorized_keys, in lower case and without the prefix "no-".
@@ -74,6 +98,8 @@ func checkUserData(text string) error {
 		return errors.New("cloud-init would ignore it; line 1 must be exactly '## template: jinja'")
 	case strings.HasPrefix(start, "content-type:"):
 		return errors.New("cloud-init would ignore it; add 'MIME-Version: 1.0' after line 1")
+	case encodedStart.MatchString(text):
+		return errors.New("it is encoded in base64; specify the text itself, and turn off gzip and base64_encode in OpenTofu")
 	default:
 		return errors.New("cloud-init would ignore it; line 1 must be #cloud-config, or begin with #! for a script")
 	}

@@ -15,7 +15,7 @@ var ErrDamaged = errors.New("the cloud-init seed is damaged")
 
 // SameData reports whether two seeds differ at most in their identities.
 func (c Content) SameData(other Content) bool {
-	return slices.Equal(c.SSHKeys, other.SSHKeys) && c.NetworkConfig == other.NetworkConfig &&
+	return slices.Equal(c.plainKeys(), other.plainKeys()) && c.NetworkConfig == other.NetworkConfig &&
 		cmp.Or(c.UserData, noUserData) == cmp.Or(other.UserData, noUserData)
 }
 

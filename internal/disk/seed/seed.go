@@ -73,7 +73,7 @@ func (c Content) format(device *os.File) error {
 	}
 	meta := c.header()
 	if len(c.SSHKeys) > 0 {
-		keys, _ := json.Marshal(c.SSHKeys) // JSON is YAML
+		keys, _ := json.Marshal(c.plainKeys()) // JSON is YAML
 		meta = fmt.Appendf(meta, "public-keys: %s\n", keys)
 	}
 	for _, f := range [][2]string{

@@ -17,12 +17,23 @@ import (
 	"virtlvm/internal/base/limit"
 )
 
-// cloud-init reads YAML with PyYAML's SafeLoader, which differs from Go's parser in tabs, tags and duplicate keys.
+// cloud-init reads YAML with PyYAML's SafeLoader, which differs from Go's parser in tabs, tags and duplicate keys,
+// and follows YAML 1.1 in what is a number or a truth value.
 
 var (
 	errorLine = regexp.MustCompile(`^yaml: line (\d+):`)
 	dateLike  = regexp.MustCompile(`^\d{4}-\d\d-\d\d$`)
+	// sexagesimal matches a number in base 60. Nobody means one: it is a MAC address, a time or a pair of ports.
+	sexagesimal = regexp.MustCompile(`^[-+]?([1-9][\d_]*(:[0-5]?\d)+|\d[\d_]*(:[0-5]?\d)+\.[\d_]*)$`)
+	// respelled matches the other values that become a different text, such as 0644 (420), 1.10 (1.1) and on (True).
+	respelled = regexp.MustCompile(`^([-+]?(0[0-7_]+|0x[\da-fA-F_]+|0b[01_]+|[1-9]\d*_[\d_]*|\d+\.\d+0)|\+[1-9]\d*|` +
+		`yes|Yes|YES|no|No|NO|on|On|ON|off|Off|OFF|true|TRUE|false|FALSE)$`)
+	// decimalMode matches permissions that lack their zero. As a decimal number, they would include the sticky bit.
+	decimalMode = regexp.MustCompile(`^[67][0-7][0-7]$`)
 )
+
+// textKeys are those whose values, or the items of whose lists, cloud-init uses as text.
+const textKeys = "password passwd plain_text_passwd hostname fqdn name set-name macaddress mac_address runcmd bootcmd packages"
 
 const safeTags = "! !!null !!bool !!int !!float !!binary !!timestamp !!omap !!pairs !!set !!str !!seq !!map !!merge !!python/unicode"
 
@@ -123,13 +134,46 @@ func checkNode(n *yaml.Node) error {
 		if key := n.Content[i]; key.Kind == yaml.MappingNode || key.Kind == yaml.SequenceNode {
 			return fmt.Errorf("line %d has a key in brackets or braces; quote it, or begin a template with '## template: jinja'", key.Line)
 		}
+		if err := checkSetting(n.Content[i].Value, n.Content[i+1]); err != nil {
+			return err
+		}
 	}
 	_, badDate := time.Parse(time.DateOnly, n.Value)
 	switch {
 	case n.Style&yaml.TaggedStyle != 0 && !slices.Contains(strings.Fields(safeTags), n.Tag):
 		return fmt.Errorf("line %d has a value that begins with !, which needs quotes", n.Line)
-	case n.Kind == yaml.ScalarNode && n.Style == 0 && (n.Value == "=" || dateLike.MatchString(n.Value) && badDate != nil):
+	case isPlain(n) && (n.Value == "=" || (dateLike.MatchString(n.Value) && badDate != nil)):
 		return fmt.Errorf("line %d has a value that needs quotes", n.Line)
+	case isPlain(n) && sexagesimal.MatchString(n.Value):
+		return fmt.Errorf("line %d has digits with colons, which cloud-init would read as a number in base 60; put them in quotes", n.Line)
+	}
+	return nil
+}
+
+func isPlain(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.Style == 0 }
+
+// checkSetting refuses a value that cloud-init would change before it uses it.
+func checkSetting(key string, value *yaml.Node) error {
+	if key == "permissions" && isPlain(value) && decimalMode.MatchString(value.Value) {
+		return fmt.Errorf("line %d has permissions that cloud-init would read as a decimal number; put them in quotes", value.Line)
+	}
+	if !slices.Contains(strings.Fields(textKeys), key) {
+		return nil
+	}
+	return checkText(value)
+}
+
+func checkText(n *yaml.Node) error {
+	if isPlain(n) && respelled.MatchString(n.Value) {
+		return fmt.Errorf("line %d has a value that cloud-init would read as a number or a truth value; put it in quotes", n.Line)
+	}
+	if n.Kind != yaml.SequenceNode {
+		return nil
+	}
+	for _, item := range n.Content {
+		if err := checkText(item); err != nil {
+			return err
+		}
 	}
 	return nil
 }

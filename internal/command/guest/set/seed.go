@@ -116,10 +116,21 @@ func withChange(ctx context.Context, content seed.Content, change api.SeedChange
 	if err != nil {
 		return seed.Content{}, err
 	}
-	if err := content.Check(); err != nil {
+	if err := changedParts(content, change).Check(); err != nil {
 		return seed.Content{}, deps.BadRequest("%v", err)
 	}
 	return content, nil
+}
+
+// changedParts omits what the seed already has. An earlier release may have accepted what this one refuses.
+func changedParts(content seed.Content, change api.SeedChange) seed.Content {
+	if change.UserData == nil {
+		content.UserData = ""
+	}
+	if change.NetworkConfig == nil {
+		content.NetworkConfig = ""
+	}
+	return content
 }
 
 // changedText returns the value of a confidential argument, or the present text if it is omitted.
