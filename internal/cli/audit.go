@@ -25,15 +25,17 @@ func (p *program) auditCommand() *cli.Command {
 			valueFlag("until", "Show only entries until `TIME`", ""),
 			limitFlagOf(100),
 		},
-		run: func(c *cli.Context, _ []string) (err error) {
+		run: func(c *cli.Context, _ []string) error {
 			f := api.AuditFilter{Guest: c.String("guest"), User: c.String("user"), Limit: c.Int("limit")}
 			for name, t := range map[string]*time.Time{"since": &f.Since, "until": &f.Until} {
 				if !c.IsSet(name) {
 					continue
 				}
-				if *t, err = parse.Time(c.String(name), time.Now()); err != nil {
+				period, err := parse.Time(c.String(name), time.Now())
+				if err != nil {
 					return usageError("--%s: %v", name, err)
 				}
+				*t = period.Start
 			}
 			if !f.Until.IsZero() && f.Until.Before(f.Since) {
 				return usageError("--until is before --since; swap them")

@@ -43,8 +43,8 @@ func knownDirFlag() cli.Flag {
 }
 
 // backupOrDate explains the argument BACKUP.
-const backupOrDate = "BACKUP is an ID, a date such as 2027-03-01 for the last backup of that day, or a time such as '2027-03-01 06:00' " +
-	"for the last one until then."
+const backupOrDate = "BACKUP is an ID, a date such as 2027-03-01 or yesterday for the last backup of that day, or a time such as " +
+	"'2027-03-01 06:00' for the last one until then."
 
 // prepareBackupDir requires the backup directory and converts it to an absolute path.
 func prepareBackupDir(option string) func(*cli.Context) error {

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/urfave/cli/v2"
@@ -18,6 +20,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cli/layout"
 	"virtlvm/internal/client"
+	"virtlvm/internal/config/parse"
 )
 
 const aboutGuestFiles = "PATH is an absolute path in the guest. The default backup is the latest. " + backupOrDate + "\n\n" +
@@ -73,9 +76,9 @@ func (p *program) listBackupFiles(c *cli.Context, args []string) error {
 	})
 }
 
-// backupAndPaths divides the arguments after the guest. No ID or date contains a slash.
+// backupAndPaths divides the arguments after the guest. A date can contain a slash too, but does not begin with one.
 func backupAndPaths(c *cli.Context, args []string) (backup string, paths []api.GuestPath, _ error) {
-	if len(args) > 0 && !strings.Contains(args[0], "/") {
+	if len(args) > 0 && selectsBackup(args[0]) {
 		backup = args[0]
 		args = args[1:]
 	}
@@ -86,6 +89,12 @@ func backupAndPaths(c *cli.Context, args []string) (backup string, paths []api.G
 		paths = append(paths, api.GuestPath(arg))
 	}
 	return backup, paths, nil
+}
+
+func selectsBackup(arg string) bool {
+	beginsWithDigit := strings.IndexFunc(arg, unicode.IsDigit) == 0
+	_, err := parse.Time(arg, time.Now())
+	return beginsWithDigit || err == nil || !strings.Contains(arg, "/")
 }
 
 // sessionUser makes the requests of one command to an open backup.

@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/config/parse"
 )
 
 func (p *program) clusterRestoreCommand() *cli.Command {
@@ -99,8 +100,9 @@ func pointInTime(c *cli.Context, name string) (time.Time, error) {
 	if !c.IsSet(name) {
 		return time.Time{}, nil
 	}
-	if period, valid := api.ParsePeriod(c.String(name)); valid {
-		return period.End, nil
+	period, err := parse.Time(c.String(name), time.Now())
+	if err != nil {
+		return time.Time{}, usageError("--%s: %v", name, err)
 	}
-	return time.Time{}, misuse(c, "--%s takes a time such as '2027-03-01 06:00' or 2027-03-01T05:00:00Z, or the ID of a backup", name)
+	return period.End, nil
 }

@@ -61,9 +61,11 @@ func commandFilter(c *cli.Context) (filter api.CommandFilter, err error) {
 		}
 	}
 	if text := c.String("since"); text != "" {
-		if filter.Since, err = parse.Time(text, time.Now()); err != nil {
+		period, err := parse.Time(text, time.Now())
+		if err != nil {
 			return filter, usageError("--since: %v", err)
 		}
+		filter.Since = period.Start
 	}
 	return filter, nil
 }

@@ -5,6 +5,7 @@
 package calendar
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -16,6 +17,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/timezone"
 )
 
 // Calendar caches its results. It is safe for concurrent use.
@@ -32,25 +34,52 @@ type gap struct {
 	from, until time.Time
 }
 
-// Split separates an event from the time zone at its end, if it has one.
+var (
+	// abbreviation matches those that end the times which virtlvm prints. Some zones have only numbers.
+	abbreviation = regexp.MustCompile(`^([A-Z]{3,5}|[+-]\d\d(\d\d)?)$`)
+	everyDay     = regexp.MustCompile(`(?i)^(?:daily|every day) (?:at )?(\d)`)
+	twelveHours  = regexp.MustCompile(`(?i)(^| )(\d\d?)(:\d\d)? ?([ap]m)$`)
+	cronLine     = regexp.MustCompile(`^([\d*/,-]+ ){3}\S+ \S+$`)
+)
+
+// Split separates an event from the time zone at its end, if it has one. That can be an abbreviation; see timezone.Resolve.
+// Spellings that systemd lacks, such as "Never", "@daily" and "daily at 2am", become those that it has.
 func Split(schedule string) (event, zone string) {
 	words := strings.Fields(schedule)
-	if last := len(words) - 1; last > 0 && ValidZone(words[last]) {
-		return strings.Join(words[:last], " "), words[last]
+	if last := len(words) - 1; last > 0 && isZone(words[last]) {
+		zone = words[last]
+		words = words[:last]
 	}
-	return strings.Join(words, " "), ""
+	event = strings.Join(words, " ")
+	if strings.EqualFold(event, api.Never) {
+		return api.Never, zone
+	}
+	if slices.Contains([]string{"@hourly", "@daily", "@monthly", "@yearly"}, event) { // cron's week begins on another day
+		return event[1:], zone
+	}
+	return with24Hours(everyDay.ReplaceAllString(event, "$1")), zone
 }
 
-// ValidZone reports whether a name is that of a time zone which is the same on every host.
-func ValidZone(name string) bool {
-	_, err := time.LoadLocation(name)
-	return err == nil && name != "" && name != "Local" && name != "localtime"
+func isZone(word string) bool {
+	return abbreviation.MatchString(word) || timezone.Named(word) != "" || timezone.Valid(word)
+}
+
+func with24Hours(event string) string {
+	match := twelveHours.FindStringSubmatch(event)
+	if match == nil {
+		return event
+	}
+	clock, err := time.Parse(time.Kitchen, match[2]+cmp.Or(match[3], ":00")+strings.ToUpper(match[4]))
+	if err != nil {
+		return event
+	}
+	return strings.TrimSuffix(event, match[0]) + match[1] + clock.Format("15:04")
 }
 
 // LocalZone returns the name of this host's time zone.
 func LocalZone() string {
 	link, err := os.Readlink("/etc/localtime") // without it, the zone is UTC
-	if _, name, _ := strings.Cut(link, "zoneinfo/"); err == nil && ValidZone(name) {
+	if _, name, _ := strings.Cut(link, "zoneinfo/"); err == nil && timezone.Valid(name) {
 		return name
 	}
 	return "UTC"
@@ -89,8 +118,12 @@ func (c *Calendar) nextOnWallClock(ctx context.Context, event string, after time
 	}
 	res, err := c.Runner.Run(ctx, run.Cmd{Name: "systemd-analyze", Args: []string{"calendar", fmt.Sprint("--base-time=@", max(0, after.Unix()), ".999999"), "--", event + " UTC"}})
 	match := elapse.FindSubmatch(res.Stdout)
+	isInvalid := strings.Contains(string(res.Stderr), "Failed to parse")
 	switch {
-	case strings.Contains(string(res.Stderr), "Failed to parse"):
+	case isInvalid && cronLine.MatchString(event):
+		return time.Time{}, api.Errorf(api.KindBadRequest, "invalid schedule %q: it is in the format of cron; specify a calendar event "+
+			"such as '02:00' or 'Mon..Fri 02:00' (see systemd.time(7))", event)
+	case isInvalid:
 		return time.Time{}, api.Errorf(api.KindBadRequest, "invalid schedule %q; specify a calendar event such as 'daily' or 'Mon..Fri 02:00' (see systemd.time(7))", event)
 	case err != nil:
 		return time.Time{}, fmt.Errorf("cannot evaluate the schedule %q: %w", event, err)

@@ -44,6 +44,24 @@ func TestUnusualEvents(t *testing.T) {
 		_, err := c.Next(t.Context(), event, "UTC", now)
 		require.ErrorContains(t, err, "invalid schedule", event)
 	}
-	event, zone := Split(" Mon  02:00 Europe/Berlin")
-	assert.Equal(t, []string{"Mon 02:00", "Europe/Berlin"}, []string{event, zone})
+	_, err := c.Next(t.Context(), "0 2 * * Mon", "UTC", now)
+	require.ErrorContains(t, err, "format of cron")
+}
+
+func TestSplit(t *testing.T) {
+	for schedule, want := range map[string]string{
+		" Mon  02:00 Europe/Berlin": "Mon 02:00|Europe/Berlin",
+		"02:00 CEST":                "02:00|CEST",
+		"02:00 -03":                 "02:00|-03",
+		"Never":                     "never|",
+		"DAILY":                     "DAILY|",
+		"@daily":                    "daily|",
+		"Daily at 2am cet":          "02:00|cet",
+		"Sat 11:30 PM":              "Sat 23:30|",
+		"12am":                      "00:00|",
+		"13pm":                      "13pm|",
+	} {
+		event, zone := Split(schedule)
+		assert.Equal(t, want, event+"|"+zone)
+	}
 }

@@ -56,20 +56,6 @@ func TestDuration(t *testing.T) {
 	}, "|soon|d|1M|1 month|1h30|1:30|9999999w|-7d")
 }
 
-func TestTime(t *testing.T) {
-	now := time.Date(2026, 1, 9, 12, 0, 0, 0, time.FixedZone("", 3600))
-	check(t, func(s string) (time.Duration, error) {
-		at, err := Time(s, now)
-		return now.Sub(at), err
-	}, map[string]time.Duration{
-		"2h|-2h|2 hours ago|10:00|10:00:00|2026-01-09 10:00|2026-01-09T10:00|2026-01-09 10:00:00.000": 2 * time.Hour,
-		"2026-01-09T09:00:00Z|2026-01-09 09:00:00 +0000|2026-01-09 09:00:00.000+0000":                 2 * time.Hour,
-		"today|2026-01-09": 12 * time.Hour,
-		"Yesterday":        36 * time.Hour,
-		"0":                0,
-	}, "|soon|2026|2026-13-01")
-}
-
 func strict(parse func(string) (string, bool)) func(string) (string, error) {
 	return func(s string) (string, error) {
 		if result, ok := parse(s); ok {

@@ -67,30 +67,3 @@ func durationUnit(name string) time.Duration {
 	}
 	return 0
 }
-
-// Time reads a date, a time of today, both, "today", "yesterday", or a duration before now. The default
-// time zone is that of now.
-func Time(text string, now time.Time) (time.Time, error) {
-	s := api.OneLine(text)
-	switch strings.ToLower(s) {
-	case "today":
-		s = now.Format(time.DateOnly)
-	case "yesterday":
-		s = now.AddDate(0, 0, -1).Format(time.DateOnly)
-	}
-	for _, layout := range []string{
-		time.RFC3339, time.DateTime, time.DateOnly, "2006-01-02 15:04", "2006-01-02T15:04:05", "2006-01-02T15:04",
-		time.DateTime + " -0700", time.DateTime + "-0700", // lvs and virsh; libvirt's logs
-	} {
-		for _, candidate := range []string{s, now.Format(time.DateOnly) + " " + s} {
-			if t, err := time.ParseInLocation(layout, candidate, now.Location()); err == nil {
-				return t, nil
-			}
-		}
-	}
-	// A plain number could be a year or a timestamp.
-	if d, err := Duration(strings.TrimPrefix(strings.TrimSuffix(s, " ago"), "-")); err == nil && d >= 0 && (d == 0 || !plainNumber.MatchString(s)) {
-		return now.Add(-d), nil
-	}
-	return time.Time{}, fmt.Errorf(`invalid time %q; specify a duration such as 90m or 7d, or a time such as "2026-01-02 15:04"`, text)
-}

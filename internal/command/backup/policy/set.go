@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/calendar"
 	"virtlvm/internal/backup/retention"
+	"virtlvm/internal/base/timezone"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
@@ -71,7 +72,7 @@ func (k setter) Plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Pl
 			return command.Plan{}, err
 		}
 	}
-	if p.New, err = merged(p.Old, a); err != nil {
+	if p.New, err = merged(p.Old, a, k.Now()); err != nil {
 		return command.Plan{}, err
 	}
 	if p.New.Since = p.Old.Since; timing(p.New) != timing(p.Old) {
@@ -129,7 +130,7 @@ func resuming(p api.BackupPolicy, a api.BackupPolicySetArgs) (api.BackupPolicySe
 }
 
 // merged applies the arguments, except for the directory, to a policy or to the defaults.
-func merged(p api.BackupPolicy, a api.BackupPolicySetArgs) (api.BackupPolicy, error) {
+func merged(p api.BackupPolicy, a api.BackupPolicySetArgs, now time.Time) (api.BackupPolicy, error) {
 	if p.Name == "" {
 		p = api.BackupPolicy{
 			Name: a.Name, Guests: []string{"*"}, Schedule: "daily", Verify: "monthly", TimeZone: calendar.LocalZone(), Parallel: 2,
@@ -140,8 +141,11 @@ func merged(p api.BackupPolicy, a api.BackupPolicySetArgs) (api.BackupPolicy, er
 	verify, verifyZone := calendar.Split(cmp.Or(a.Verify, p.Verify))
 	test, testZone := calendar.Split(cmp.Or(a.Test, p.Test, api.Never))
 	p.Test, p.Bandwidth = test, *cmp.Or(a.Bandwidth, &p.Bandwidth)
-	p.Schedule, p.Verify, p.TimeZone = schedule, verify, cmp.Or(a.TimeZone, zone, p.TimeZone)
-	if slices.ContainsFunc([]string{zone, verifyZone, testZone}, func(z string) bool { return z != "" && z != p.TimeZone }) {
+	p.Schedule = schedule
+	p.Verify = verify
+	p.TimeZone = cmp.Or(a.TimeZone, timezone.Resolve(zone, p.TimeZone, now), p.TimeZone)
+	isOtherZone := func(z string) bool { return z != "" && timezone.Resolve(z, p.TimeZone, now) != p.TimeZone }
+	if slices.ContainsFunc([]string{zone, verifyZone, testZone}, isOtherZone) {
 		return p, deps.BadRequest("all schedules of a policy use its time zone, %s; specify another one only with --time-zone", p.TimeZone)
 	}
 	if a.AllTags && len(a.Tags) == 0 {
@@ -169,7 +173,7 @@ func check(p api.BackupPolicy) error {
 		return deps.BadRequest("specify at least one guest, pattern or tag")
 	case p.Parallel < 1:
 		return deps.BadRequest("invalid number of parallel backups: %d; specify at least 1", p.Parallel)
-	case !calendar.ValidZone(p.TimeZone):
+	case !timezone.Valid(p.TimeZone):
 		return deps.BadRequest("unknown time zone %q; see 'timedatectl list-timezones'", p.TimeZone)
 	}
 	return cmp.Or(policy.CheckPatterns(slices.Concat(p.Guests, p.Except)), api.CheckTags(p.Tags...),

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/config/parse"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/peer/hosts"
 )
@@ -131,12 +132,11 @@ func beyond(ctx context.Context, others []knownBackups, searched []Found) (all [
 
 // outranking returns the latest of some distant backups that a request would select in place of the one with an ID, which may be
 // empty. uuid is that of the guest, if known.
-func outranking(all []distant, a Request, uuid, id string) (best distant, found bool) {
-	period, _ := api.ParsePeriod(a.Backup)
+func outranking(all []distant, a Request, period *parse.Period, uuid, id string) (best distant, found bool) {
 	for _, other := range all {
 		isBetter := other.id > max(id, best.id) && (uuid == "" || other.uuid == uuid)
 		switch {
-		case isDate(a.Backup):
+		case period != nil:
 			isBetter = isBetter && !backupdir.TimeOf(other.id).After(period.End)
 		case a.Backup != "":
 			isBetter = id == "" && other.id == a.Backup

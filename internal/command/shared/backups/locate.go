@@ -14,6 +14,9 @@ import (
 
 // NoBackup returns the error for a directory that lacks a backup. guest and id may be empty.
 func NoBackup(d deps.Deps, dir, guest, id string) error {
+	if id != "" && !resemblesID(id) {
+		return api.Errorf(api.KindNotFound, "%q is not the ID of a backup; specify one from 'virtlvm backup list'", id)
+	}
 	what := "backup"
 	if id != "" {
 		what += " " + id

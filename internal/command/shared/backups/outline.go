@@ -68,10 +68,11 @@ func openOutline(ctx context.Context, d deps.Deps, a Request, remote rclone.Remo
 
 // RemoteID returns the ID of the backup in a remote that a request selects by its date. Any other selection is returned as it is.
 func RemoteID(ctx context.Context, d deps.Deps, remote rclone.Remote, a Request) (id string, _ error) {
-	if !isDate(a.Backup) {
-		return a.Backup, nil
+	period, err := a.period(d.Now())
+	if period == nil {
+		return a.Backup, err
 	}
-	err := offsite.With(ctx, remote, func(r offsite.Remote) (err error) {
+	err = offsite.With(ctx, remote, func(r offsite.Remote) (err error) {
 		id, err = remoteID(ctx, d, r, Selection(ctx, d, a.Guest), a)
 		return err
 	})
@@ -79,19 +80,19 @@ func RemoteID(ctx context.Context, d deps.Deps, remote rclone.Remote, a Request)
 }
 
 func remoteID(ctx context.Context, d deps.Deps, r offsite.Remote, selected offsite.Selection, a Request) (string, error) {
-	if !isDate(a.Backup) {
-		return a.Backup, nil
+	period, err := a.period(d.Now())
+	if period == nil {
+		return a.Backup, err
 	}
 	guest, err := findGuest(ctx, r, selected, Request{Guest: a.Guest})
 	if err != nil {
 		return "", err
 	}
 	all := r.Catalog(ctx, guest)
-	entry, err := atDate(all, a, d.Now())
+	entry, err := atDate(all, a, *period, d.Now())
 	if err != nil {
 		return "", err
 	}
-	period, _ := api.ParsePeriod(a.Backup)
 	return entry.ID, checkRivals(r, a, guest.Rivals(entry, all.Until(period.End, d.Now())))
 }
 

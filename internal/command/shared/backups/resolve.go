@@ -8,12 +8,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/config/parse"
 )
 
 // Found is what one backup directory has of a guest.
@@ -150,11 +150,15 @@ func Describe(all []Found) string {
 
 // Resolve returns a request with its directory, and with an ID in place of a date.
 func Resolve(ctx context.Context, d deps.Deps, a Request) (Request, error) {
-	if a.Dir != "" && !isDate(a.Backup) {
+	period, err := a.period(d.Now())
+	if err != nil {
+		return a, err
+	}
+	if a.Dir != "" && period == nil {
 		return a, nil
 	}
 	var id string
-	if !isDate(a.Backup) {
+	if period == nil {
 		id = a.Backup
 	}
 	searched, incomplete := search(ctx, d, a.Dir, a.Guest)
@@ -163,14 +167,14 @@ func Resolve(ctx context.Context, d deps.Deps, a Request) (Request, error) {
 		return a, withLatest(incomplete, all, a)
 	}
 	if err != nil {
-		return a, cmp.Or(searched.refuseDistant(d, a, backupdir.Entry{}), incomplete, err)
+		return a, cmp.Or(searched.refuseDistant(d, a, period, backupdir.Entry{}), incomplete, err)
 	}
 
 	entry, _ := all.Find(id)
-	if isDate(a.Backup) {
-		entry, err = atDate(all, a, d.Now())
+	if period != nil {
+		entry, err = atDate(all, a, *period, d.Now())
 	}
-	if refusal := searched.refuseDistant(d, a, entry); refusal != nil {
+	if refusal := searched.refuseDistant(d, a, period, entry); refusal != nil {
 		return a, refusal
 	}
 	a.Dir = filepath.Dir(entry.Dir)
@@ -189,10 +193,10 @@ func withLatest(incomplete error, found backupdir.Catalog, a Request) error {
 }
 
 // refuseDistant fails if another host would select a backup that this one cannot read. entry is what this one would select.
-func (r searchResult) refuseDistant(d deps.Deps, a Request, entry backupdir.Entry) error {
-	other, found := outranking(r.distant, a, r.uuid, entry.ID)
+func (r searchResult) refuseDistant(d deps.Deps, a Request, period *parse.Period, entry backupdir.Entry) error {
+	other, found := outranking(r.distant, a, period, r.uuid, entry.ID)
 	if !found && !slices.ContainsFunc(r.found, func(f Found) bool { return len(f.Own) > 0 }) {
-		other, found = outranking(r.distant, a, "", entry.ID) // that of an earlier guest with the name
+		other, found = outranking(r.distant, a, period, "", entry.ID) // that of an earlier guest with the name
 	}
 	if !found {
 		return nil
@@ -227,25 +231,4 @@ func candidates(ctx context.Context, d deps.Deps, searched []Found, guest, id st
 	slices.SortStableFunc(all, func(a, b backupdir.Entry) int { return cmp.Compare(a.ID, b.ID) })
 	_, err := Only(d, guests, Describe(searched), guest, id)
 	return all, err
-}
-
-// isDate reports whether a backup is selected by its time.
-func isDate(backup string) bool {
-	_, isTime := api.ParsePeriod(backup)
-	resemblesID := strings.Contains(backup, "Z-") // a mistyped one must not select another backup
-	return isTime && !resemblesID
-}
-
-// atDate returns the last backup of a day, or the last one up to a time.
-func atDate(all backupdir.Catalog, a Request, now time.Time) (backupdir.Entry, error) {
-	period, _ := api.ParsePeriod(a.Backup)
-	entry, found := all.Until(period.End, now).Find("")
-	if !found {
-		return entry, api.Errorf(api.KindNotFound, "guest %s has no backup from %s or earlier; see 'virtlvm backup list'", a.Guest, a.Backup)
-	}
-	if entry.Time().Before(period.Start) {
-		return entry, api.Errorf(api.KindNotFound, "guest %s has no backup from %s; the last one before that day is %s",
-			a.Guest, a.Backup, entry.ID)
-	}
-	return entry, nil
 }
