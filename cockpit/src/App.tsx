@@ -23,7 +23,7 @@ function Content({ view, name, at, only }: ReturnType<typeof useRoute>) {
     case "overview":
       return <Overview />;
     case "guests":
-      if (name) return <GuestDetails name={name} />;
+      if (name) return <GuestDetails key={name} name={name} />;
       return only ? <GuestsOfConcern key={only} concern={only} /> : <Guests />;
     case "hosts":
       return <Hosts />;
@@ -32,7 +32,7 @@ function Content({ view, name, at, only }: ReturnType<typeof useRoute>) {
     case "volumes":
       return name ? <VolumeDetails name={name} /> : <Volumes />;
     case "backups":
-      return name ? <BackupsOf uuid={name} dir={at} /> : <Backups dir={at} />;
+      return name ? <BackupsOf key={name} uuid={name} dir={at} /> : <Backups dir={at} />;
     case "notifications":
       return <Notifications />;
     case "commands":

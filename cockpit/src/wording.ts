@@ -35,3 +35,10 @@ export function withoutFlags(message: string, labels: ReadonlyMap<string, string
   const [statement = "", ...advice] = labelled.replace(/ \([^()]*\)/g, (aside) => (hasFlag(aside) ? "" : aside)).split("; ");
   return { text: [reword(statement), ...advice.map(shorten)].filter(Boolean).join("; "), shortened: true };
 }
+
+/** The journal knows a caller by the user ID, and names only those other than root. */
+export const withUserNames = (text: string) =>
+  text.replace(
+    /\boperator uid (\d+)(?: \(([^(),]+)\))?/g,
+    (_, uid: string, name?: string) => name ?? (uid === "0" ? "root" : `user ${uid}`),
+  );

@@ -191,6 +191,7 @@ test("a guest is created from an image, changed, backed up, deleted and restored
   await act(page, "Rename", { "New name": "app" });
   await act(section(page, "Backups of app"), "Back up", { Compress: true });
   await act(page, "Verify");
+  await page.getByText(/, verified (just now|.* ago)/).waitFor();
   await act(section(page, "app"), "Delete", {}, "app");
   assert.doesNotMatch(await on("kvm-a", "virtlvm", "volume", "list"), /new-vda/);
 
@@ -208,18 +209,22 @@ test("a guest's settings change, and a reboot applies the pending ones", async (
     Name: "netboot",
     Source: "Network boot",
     VLAN: "42",
+    Tags: "lab, pxe",
     Memory: "64M",
     "Disk size": "1G",
     "Start the guest": true,
   });
   const settings = section(page, "Settings");
   await settings.getByText("default, VLAN 42").waitFor();
+  await settings.getByText("lab, pxe").waitFor();
   assert.match((await settings.getByRole("link").getAttribute("href")) ?? "", /machines#\/vm\?name=netboot&/);
   await act(settings, "Edit settings", { CPUs: "2", Description: "<b>text</b>", "Add a CD drive": true });
   await settings.getByText("CPUs: 2 instead of 1").waitFor();
   await settings.getByText("<b>text</b>", { exact: true }).waitFor();
   await act(settings, "Change", { VLAN: "43" });
   await act(settings, "Add interface", { Network: "default", VLAN: "7" });
+  await act(settings, "Add interface", { Network: "default", VLAN: "7" });
+  await settings.getByText("default, VLAN 7").nth(1).waitFor();
   await inspect(page, "settings");
   await act(settings.getByRole("group").filter({ hasText: "VLAN 43" }), "Remove");
   await act(page, "Reboot");

@@ -509,3 +509,73 @@ test("a policy runs now, and an edit sends only what was changed", async () => {
   await act(row(page, "new"), "Edit", { Compress: false });
   assert.equal(compress(), false);
 });
+
+test("a selection outlasts a search, and an action says that it has hidden guests", async () => {
+  daemon.respond(guests(guest("db"), guest("web"), guest("lab")));
+  await visit(page, "Guests");
+  for (const name of ["db", "web"]) {
+    await page.getByLabel("Search guests").fill(name);
+    await page.getByLabel(`Select ${name}`).check();
+  }
+  await page.getByText("2 selected, 1 hidden").waitFor();
+  daemon.posted.length = 0;
+  await act(page.getByRole("group", { name: "Selected guests" }), "Shut down");
+  assert.deepEqual(
+    daemon.posted.map(({ body }) => body),
+    ["db", "web"].map((name) => ({ kind: "guest.stop", args: { guest: name } })),
+  );
+});
+
+test("the row of a policy has only its own failure, and shows a manual verification", async () => {
+  const now = new Date().toISOString();
+  const db = { guest: "db", uuid: "db" };
+  daemon.respond({
+    "/v1/backup/status": [
+      { ...db, policy: "near", dir: "/near", state: "ok" },
+      { ...db, policy: "far", dir: "/far", state: "failed", problem: "the share is full" },
+    ],
+    "/v1/backups": [{ host: "kvm-a", dir: "/near", backups: [{ ...db, id: "1", created: now, verified: now, size: 1 }] }],
+  });
+  await visit(page, "Backups");
+  await row(page, "near")
+    .getByText(/just now|ago/)
+    .nth(1)
+    .waitFor();
+  assert.doesNotMatch(await row(page, "near").innerText(), /failed/);
+  assert.doesNotMatch(await row(page, "far").innerText(), /just now|ago/);
+});
+
+test("a search covers the whole audit log with its details, and a command names its user", async (t) => {
+  const entries = Array.from({ length: 10_100 }, (_, age) => ({
+    ...{ time: new Date(Date.UTC(2026, 0, 1) - 1000 * age).toISOString(), user: "alice", host: "kvm-a" },
+    ...{ command: "guest.stop", command_id: 7 + age, result: "succeeded" as const, detail: `reason-${age}.` },
+  }));
+  daemon.queries["/v1/audit"] = (parameters) => {
+    const older = entries.filter(({ time }) => time <= (parameters.get("until") ?? time));
+    const limit = Number(parameters.get("limit"));
+    return { entries: older.slice(0, limit), more: older.length > limit };
+  };
+  t.after(() => (daemon.queries = {}));
+  await visit(page, "Commands");
+  await page.getByText("of 500 rows").waitFor();
+  await page.getByLabel("Search entries").fill("alice");
+  await page.getByText("of 10100 rows").waitFor();
+  await page.getByLabel("Search entries").fill("reason-10099.");
+  await page.getByText("1 row").waitFor();
+  await page.getByLabel("Search entries").fill("");
+  await row(page, "reason-0.").getByRole("link").click();
+  await page
+    .getByRole("region")
+    .filter({ hasText: /Started by\s*alice/ })
+    .waitFor();
+});
+
+test("the browser's Back closes a dialog", async () => {
+  daemon.respond(guests(guest("vm1", { state: "shut off", host: undefined })));
+  await visit(page, "Guests", "vm1");
+  await button(section(page, "vm1"), "Delete").click();
+  await page.getByRole("dialog").waitFor();
+  await page.goBack();
+  await page.getByRole("dialog").waitFor({ state: "detached" });
+  await row(page, "vm1").waitFor();
+});

@@ -66,6 +66,8 @@ export class StubDaemon {
   plan: (request: CommandRequest) => Partial<Schemas["CommandPlan"]> = () => ({});
   /** Answers to POST requests, by their paths. */
   handlers: Record<string, (body: unknown, response: ServerResponse) => unknown> = {};
+  /** Answers to GET requests that depend on their parameters. */
+  queries: { [Route in GetRoute]?: (parameters: URLSearchParams) => Result<Route> } = {};
   private responses: Responses = {};
   private readonly streams = new Set<ServerResponse>();
   private readonly server = createServer((request, response) => {
@@ -92,7 +94,8 @@ export class StubDaemon {
       response.write(":\n\n");
       this.streams.add(response.on("close", () => this.streams.delete(response)));
     } else {
-      const body = this.responses[path.replace(/\d+$/, "{id}") as GetRoute];
+      const route = path.replace(/\d+$/, "{id}") as GetRoute;
+      const body = this.queries[route]?.(new URLSearchParams(request.url?.slice(path.length))) ?? this.responses[route];
       response.statusCode = body ? 200 : 404;
       send(body ?? { kind: "not_found", message: `no response for ${path}` });
     }

@@ -4,7 +4,7 @@ import { parseHeaders } from "../src/actions/notifications";
 import { forest, type TreeNode } from "../src/forest";
 import { formatAge, formatPeriod, formatSize, parseInteger, parsePeriod, parseSize } from "../src/format";
 import { cockpitOf } from "../src/route";
-import { withoutFlags } from "../src/wording";
+import { withoutFlags, withUserNames } from "../src/wording";
 
 test("sizes need a unit and are binary", () => {
   assert.deepEqual(["1k", " 512M ", "1.5 GiB"].map(parseSize), [1024, 512 * 1024 ** 2, 1.5 * 1024 ** 3]);
@@ -48,6 +48,11 @@ test("messages name fields instead of flags", () => {
   })) {
     assert.equal(withoutFlags(message, new Map([["to-vg", "Volume group"]])).text, expected);
   }
+});
+
+test("callers have names", () => {
+  const causes = ["operator uid 0 on kvm-b", "cancelled (operator uid 1000 (alice): too slow)", "operator uid 1001"];
+  assert.deepEqual(causes.map(withUserNames), ["root on kvm-b", "cancelled (alice: too slow)", "user 1001"]);
 });
 
 test("another host's Cockpit has the domain and port of this one", () => {

@@ -1,14 +1,19 @@
 import { Button, Flex } from "@patternfly/react-core";
-import { createContext, useContext, useState, type ReactNode } from "react";
+import { createContext, useContext, useEffect, useState, type ReactNode } from "react";
 import { useClient } from "../api/session";
 import type { AnyAction } from "./action";
 import { ActionDialog } from "./ActionDialog";
 
 const Open = createContext<((action: AnyAction) => void) | null>(null);
 
-/** Owns the dialog, which must remain open when the row that opened it changes or disappears. */
+/** Owns the dialog, which must remain open when the row that opened it changes or disappears, but not when the user leaves the view. */
 export function ActionHost({ children }: { children: ReactNode }) {
   const [action, setAction] = useState<AnyAction>();
+  useEffect(() => {
+    const close = () => setAction(undefined);
+    addEventListener("hashchange", close);
+    return () => removeEventListener("hashchange", close);
+  }, []);
   return (
     <Open.Provider value={setAction}>
       {children}

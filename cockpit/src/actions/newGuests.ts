@@ -2,7 +2,7 @@
 import type { Guest } from "../api/types";
 import { parseInteger, parseSize } from "../format";
 import { href } from "../route";
-import { checkbox, ifSet, lines, sizeHelp, type Action, type Field, type Value } from "./action";
+import { checkbox, ifSet, lines, sizeHelp, words, type Action, type Field, type Value } from "./action";
 import { editedLimits, limitFields } from "./limits";
 import { networkOf, roomFields, segmentFields } from "./settings";
 import { isTemplate } from "./volumes";
@@ -17,11 +17,17 @@ const placement: Field[] = [
   { name: "network", label: "Network", type: "network", optional: true },
   ...segmentFields(),
   { name: "vg", label: "Volume group", type: "vg", optional: true },
+  { name: "tag", label: "Tags", optional: true, help: "They select it for backup policies and grants." },
   checkbox("ha", "Enable HA"),
   checkbox("start", "Start the guest"),
 ];
 
-const placed = (value: Value) => ({ vg: value("vg") || undefined, ha: Boolean(value("ha")), start: Boolean(value("start")) });
+const placed = (value: Value) => ({
+  vg: value("vg") || undefined,
+  tags: ifSet(value("tag"), words),
+  ha: Boolean(value("ha")),
+  start: Boolean(value("start")),
+});
 
 const cloudInit = { type: "lines", optional: true, shownIf: from(image, template) } as const;
 

@@ -105,11 +105,17 @@ export function networkOf(value: Value) {
   return [value("network"), ...options].filter(Boolean).join(",");
 }
 
+function newMAC() {
+  const octets = [...crypto.getRandomValues(new Uint8Array(3))].map((octet) => octet.toString(16).padStart(2, "0"));
+  return `52:54:00:${octets.join(":")}`;
+}
+
+/** Without an address of its own, the daemon would take an existing interface on that network for the new one. */
 export const addInterface = (guest: string): Action => ({
   verb: "Add interface",
   title: `Add an interface to ${guest}`,
   fields: [{ name: "network", label: "Network", type: "network" }, ...segmentFields()],
-  request: (value) => set({ guest, add_networks: [networkOf(value)] }),
+  request: (value) => set({ guest, add_networks: [`${networkOf(value)},mac=${newMAC()}`] }),
 });
 
 export function changeInterface(guest: string, nic: Interface): Action {

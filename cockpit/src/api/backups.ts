@@ -17,6 +17,8 @@ export interface LastBackup {
   time?: string;
   /** What is wrong, or why there is no time. */
   state?: "failed" | "overdue" | "unusable" | "unknown" | "none";
+  /** When that backup was last found intact. */
+  verified?: string;
   /** All directories have been read, so there is no later backup. */
   complete?: boolean;
   /** No backup was found, and the directory of one of its policies could not be read. */
@@ -33,25 +35,26 @@ export function byGuest<Entry extends { uuid?: string }>(entries: Entry[]): Map<
   return groups;
 }
 
-/** Returns the last backup of a guest by its UUID. Read-only users see only the scheduled ones. */
-export function useLastBackups(dir?: string): (uuid: string) => LastBackup {
+export const latestOf = (...times: (string | undefined)[]) => times.sort((a, b) => timeOf(b) - timeOf(a))[0];
+
+/** Returns the last backup of a guest by its UUID, or that in the directory of one policy. Read-only users see only the scheduled ones. */
+export function useLastBackups(dir?: string): (uuid: string, policy?: string) => LastBackup {
   const [statusQuery, directoryQuery] = [useLive("/v1/backup/status"), useLive("/v1/backups", dir ? { dir } : undefined)];
   const [status = [], directories] = [current(statusQuery), current(directoryQuery)];
   const [found, statusOf] = [byGuest(newestFirst(directories)), byGuest(status)];
   const complete = directories?.every(({ problem }) => !problem);
-  return (uuid) => {
-    const latest = found.get(uuid)?.[0];
-    const scheduled = statusOf.get(uuid) ?? [];
+  return (uuid, policy) => {
+    const scheduled = statusOf.get(uuid)?.filter((entry) => !policy || entry.policy === policy) ?? [];
+    const latest = found.get(uuid)?.find((backup) => !policy || backup.dir === scheduled[0]?.dir);
     const isBroken = ({ dir }: Schemas["BackupStatus"]) =>
       dir && directories?.some((other) => other.dir === dir && other.problem);
     const unreadable = !latest && (directoryQuery.isError || scheduled.some(isBroken));
     // A recorded success does not count if its files are known to be gone.
-    const times = [latest?.created, ...(complete ? [] : scheduled.map((entry) => entry.last_success))];
-    const [time] = times.sort((a, b) => timeOf(b) - timeOf(a));
+    const time = latestOf(latest?.created, ...(complete ? [] : scheduled.map((entry) => entry.last_success)));
     const fault = latest?.problem
       ? "unusable"
       : (["failed", "overdue"] as const).find((bad) => scheduled.some(({ state }) => state === bad));
-    if (time ?? fault) return { time, state: fault, complete, unreadable };
+    if (time ?? fault) return { time, state: fault, verified: latest?.verified, complete, unreadable };
     return statusQuery.isLoading || directoryQuery.isLoading ? {} : { state: complete ? "none" : "unknown" };
   };
 }

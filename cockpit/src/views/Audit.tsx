@@ -1,8 +1,10 @@
+import { useState } from "react";
+import { useWholeAuditLog } from "../api/audit";
 import { useLive } from "../api/session";
 import { formatTime } from "../format";
 import { href } from "../route";
 import { Listing } from "../widgets/Listing";
-import { Loaded } from "../widgets/Loaded";
+import { current, Loaded } from "../widgets/Loaded";
 import { Message } from "../widgets/Message";
 import { State } from "../widgets/State";
 import { Warning } from "../widgets/Warning";
@@ -11,11 +13,19 @@ const limit = 500;
 
 /** What people have done on all hosts. */
 export function Audit() {
+  const [isSearching, setSearching] = useState(false);
+  const newest = useLive("/v1/audit", { limit });
+  const whole = useWholeAuditLog(isSearching && Boolean(newest.data?.more));
   return (
-    <Loaded query={useLive("/v1/audit", { limit })} what="the audit log">
+    <Loaded query={current(whole) ? whole : newest} what="the audit log">
       {({ entries, more, missed = [] }) => (
         <>
-          {more && <p className="subtle">The {limit} newest entries. For older ones, run virtlvm audit.</p>}
+          {more && (
+            <p className="subtle">
+              The {limit} newest entries. {whole.isFetching ? "Reading the older ones." : "A search also covers the older ones."}
+            </p>
+          )}
+          <Warning text={whole.isError && `Cannot search the older entries: ${whole.error.message}`} />
           {missed.map(({ host, problem }) => (
             <Warning key={host} text={`The entries of ${host} are missing: ${problem}`} />
           ))}
@@ -23,7 +33,11 @@ export function Audit() {
             what="entries"
             rows={entries.map((entry, index) => ({ ...entry, index }))}
             id={(entry) => entry.index}
-            text={(entry) => [entry.command, entry.user, entry.host, entry.object, entry.result, ...(entry.guests ?? [])]}
+            text={({ command, user, origin, host, object, result, detail, guests = [] }) => [
+              ...[command, user, origin, host, object, result, detail],
+              ...guests,
+            ]}
+            onSearch={setSearching}
             secondary={["Detail"]}
             columns={{
               Time: (entry) => <time>{formatTime(entry.time)}</time>,

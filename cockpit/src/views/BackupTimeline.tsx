@@ -5,7 +5,7 @@ import { backUp, deleteBackup, restoreBackup, testBackup, verify } from "../acti
 import { listOmitted, newestFirst, type FoundBackup } from "../api/backups";
 import { useClient, useLive } from "../api/session";
 import type { Schemas } from "../api/types";
-import { formatSize, formatTime } from "../format";
+import { formatAge, formatSize, formatTime } from "../format";
 import { Age } from "../widgets/Age";
 import { Loaded } from "../widgets/Loaded";
 import { Section } from "../widgets/Section";
@@ -20,7 +20,7 @@ export function DirectoryProblems({ directories = [] }: { directories?: Schemas[
 }
 
 function Entry({ backup, current, browse }: { backup: FoundBackup; current?: string; browse: () => void }) {
-  const { created, type, size, retired_size: retired, policy, dir, reader, omitted, test, problem } = backup;
+  const { created, type, size, retired_size: retired, policy, dir, reader, omitted, verified, test, problem } = backup;
   const origin = policy ? `policy ${policy} in ${dir}` : `manual in ${dir} on ${reader}`;
   return (
     <li className={type}>
@@ -40,6 +40,7 @@ function Entry({ backup, current, browse }: { backup: FoundBackup; current?: str
         {formatSize(size)}
         {retired ? ` on top of ${formatSize(retired)} from pruned backups` : ""}, {origin}
         {omitted && `, without ${listOmitted(omitted)}`}
+        {verified && `, verified ${formatAge(verified)}`}
         {test?.result === "booted" && ", has booted"}
       </div>
       {test?.result === "failed" && <Warning text="It did not boot in its test." />}

@@ -2,7 +2,7 @@ import { SearchInput } from "@patternfly/react-core";
 import { useState } from "react";
 import { ActionButton, ActionButtons } from "../actions/ActionButton";
 import { createPolicy, deletePolicy, editPolicy, formatKeep, periods, runPolicy } from "../actions/backups";
-import { listOmitted, newestFirst, useLastBackups } from "../api/backups";
+import { latestOf, listOmitted, newestFirst, useLastBackups } from "../api/backups";
 import { useClient, useLive } from "../api/session";
 import type { Policy, Schemas } from "../api/types";
 import { href } from "../route";
@@ -95,10 +95,13 @@ function ByGuest({ status, dir }: { status: Row[]; dir?: string }) {
               <Warning text={row.omitted && `Its backups lack ${listOmitted(row.omitted)}`} />
             </>
           ),
-          "Last backup": (row) => <BackupAge {...lastBackup(row.uuid)} />,
+          "Last backup": (row) => <BackupAge {...lastBackup(row.uuid, row.policy)} />,
           "Off-site copy": ({ copy }) => copy && <Copy copy={copy} />,
           "Next run": (row) => row.next_run && <Age time={row.next_run} />,
-          Verified: (row) => row.last_verified && <Age time={row.last_verified} />,
+          Verified: (row) => {
+            const time = latestOf(row.last_verified, lastBackup(row.uuid, row.policy).verified);
+            return time && <Age time={time} />;
+          },
           Booted: (row) => (row.last_booted ? <Age time={row.last_booted} /> : row.last_tested && "unconfirmed"),
         }}
       />

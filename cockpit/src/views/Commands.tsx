@@ -1,7 +1,8 @@
 import { ToggleGroup, ToggleGroupItem } from "@patternfly/react-core";
 import { useState } from "react";
-import { useLive } from "../api/session";
-import type { Schemas } from "../api/types";
+import { useAuditEntry } from "../api/audit";
+import { useConnection, useLive } from "../api/session";
+import type { Command, Schemas } from "../api/types";
 import { formatTime } from "../format";
 import { href } from "../route";
 import { CommandProgress, resultOf } from "../widgets/CommandProgress";
@@ -11,6 +12,7 @@ import { Message } from "../widgets/Message";
 import { Facts, Section } from "../widgets/Section";
 import { State } from "../widgets/State";
 import { Warning } from "../widgets/Warning";
+import { withUserNames } from "../wording";
 import { Audit } from "./Audit";
 
 const limit = 100;
@@ -62,7 +64,7 @@ function Journal({ steps }: { steps: boolean }) {
                 command.kind,
                 resultOf(command),
                 command.host,
-                command.cause,
+                withUserNames(command.cause),
                 ...command.targets,
               ]}
               secondary={["Targets"]}
@@ -86,6 +88,13 @@ function Journal({ steps }: { steps: boolean }) {
   );
 }
 
+function Submitter({ command, host }: { command: Command; host?: string }) {
+  const connected = useConnection().data?.version.host;
+  const entry = useAuditEntry(command, host ?? connected);
+  if (!entry?.user) return withUserNames(command.cause);
+  return entry.origin ? `${entry.user} (${entry.origin})` : entry.user;
+}
+
 export function CommandDetails({ id, host }: { id: number; host?: string }) {
   return (
     <Loaded query={useLive("/v1/commands/{id}", { id, host, fresh: true })} what={`command ${id}`}>
@@ -99,8 +108,8 @@ export function CommandDetails({ id, host }: { id: number; host?: string }) {
                 Targets: command.targets.join(", "),
                 "Submitted on": command.origin,
                 "Runs on": command.executor,
-                "Started by": command.cause,
-                "Cancelled by": command.cancelled,
+                "Started by": <Submitter command={command} host={host} />,
+                "Cancelled by": withUserNames(command.cancelled ?? ""),
                 Arguments: command.args && <code>{JSON.stringify(command.args)}</code>,
                 Program: command.argv.length > 0 && <code>{command.argv.join(" ")}</code>,
                 "Error output": command.stderr && <code>{command.stderr}</code>,

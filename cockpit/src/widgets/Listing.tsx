@@ -55,7 +55,9 @@ interface ListingProps<Row> extends Props<Row> {
   text: (row: Row) => (string | undefined)[];
   /** The search covers these too. The term `tag:NAME` selects the rows that have exactly that one. */
   tags?: (row: Row) => string[] | undefined;
-  /** Makes the rows selectable, and renders the actions for those that are selected and match the search. */
+  /** Is told whether the user has entered a search. */
+  onSearch?: (isSearching: boolean) => void;
+  /** Makes the rows selectable, and renders the actions for those that are selected, also if the search hides them. */
   bulk?: (selected: Row[]) => ReactNode;
   /** The values of the columns by which the user can sort, by title. */
   sortable?: Record<string, (row: Row) => number | undefined>;
@@ -78,7 +80,7 @@ function useSorting<Row>(rows: Row[], sortable: ListingProps<Row>["sortable"]) {
 }
 
 /** A table that renders one page of the rows whose `text` contains every search term. */
-export function Listing<Row>({ text, tags, bulk, sortable, ...table }: ListingProps<Row>) {
+export function Listing<Row>({ text, tags, onSearch, bulk, sortable, ...table }: ListingProps<Row>) {
   const selectable = useClient().writable && bulk;
   const [marked, setMarked] = useState<ReadonlySet<string | number>>(new Set());
   const [search, setSearch] = useState("");
@@ -95,8 +97,12 @@ export function Listing<Row>({ text, tags, bulk, sortable, ...table }: ListingPr
   const find = (value: string) => {
     setSearch(value);
     setPage(1);
+    onSearch?.(value.trim() !== "");
   };
-  const selected = found.filter((row) => marked.has(table.id(row)));
+  const isMarked = (row: Row) => marked.has(table.id(row));
+  const selected = sorted.filter(isMarked);
+  const matching = found.filter(isMarked).length;
+  const hidden = selected.length - matching;
   const select = (rows: Row[]) => setMarked(new Set(rows.map(table.id)));
   const Select = (row: Row) => (
     <input
@@ -121,8 +127,8 @@ export function Listing<Row>({ text, tags, bulk, sortable, ...table }: ListingPr
         {selectable && (
           <Checkbox
             id="select-all"
-            label={selected.length > 0 ? `${selected.length} selected` : "Select all"}
-            isChecked={selected.length > 0 && (selected.length === found.length || null)}
+            label={selected.length > 0 ? `${selected.length} selected${hidden > 0 ? `, ${hidden} hidden` : ""}` : "Select all"}
+            isChecked={selected.length > 0 && (matching === found.length || null)}
             onChange={() => select(selected.length > 0 ? [] : found)}
           />
         )}

@@ -1,6 +1,6 @@
 import { Button } from "@patternfly/react-core";
 import { createContext, useContext, useState } from "react";
-import { withoutFlags } from "../wording";
+import { withoutFlags, withUserNames } from "../wording";
 
 /** The labels of the open dialog's fields, by the names of the CLI's options. */
 export const OptionLabels = createContext<ReadonlyMap<string, string>>(new Map());
@@ -8,7 +8,7 @@ export const OptionLabels = createContext<ReadonlyMap<string, string>>(new Map()
 /** A message of the daemon. Its advice for the command line is shown only on request. */
 export function Message({ text = "" }: { text?: string }) {
   const [complete, setComplete] = useState(false);
-  const plain = withoutFlags(text, useContext(OptionLabels));
+  const plain = withoutFlags(withUserNames(text), useContext(OptionLabels));
   return (
     <span className="message">
       {complete ? text : plain.text}{" "}
