@@ -72,7 +72,7 @@ func (guests) update(ctx context.Context, c *cluster, reached *guest, next guest
 	u.next.DiskLV = filled(next.DiskLV, reached.DiskLV.ValueString())
 	// The protection comes last, so that a guest whose creation has failed can be replaced.
 	for _, step := range []func(context.Context) error{
-		u.checkName, u.unprotect, u.stop, u.rename, u.set, u.removeDisks, u.changeDisks, u.reseed,
+		u.checkName, u.unprotect, u.stop, u.rename, u.set, u.removeDisks, u.changeDisks, u.changeMedium, u.reseed,
 		u.setPlacement, u.setHA, u.start, u.protect, u.finish,
 	} {
 		if err := step(ctx); err != nil {

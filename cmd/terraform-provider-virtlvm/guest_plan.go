@@ -14,7 +14,7 @@ import (
 // creationArgs treats a template as the same in another VG.
 func (m guest) creationArgs() creationArgs {
 	return creationArgs{
-		"image": canonical(m.Image, lvName(m.Image.ValueString())), "cdrom": canonical(m.CDROM, lvName(m.CDROM.ValueString())),
+		"image": canonical(m.Image, lvName(m.Image.ValueString())),
 		"linked": flagText(m.Linked), "pxe": flagText(m.PXE), "uefi": flagText(m.UEFI), "tpm": flagText(m.TPM),
 		"os": m.OS, "machine": m.Machine, "cloud_init": m.seedText(),
 	}
@@ -156,7 +156,7 @@ func (guests) planUpdate(ctx context.Context, c *cluster, ch change[guest]) (err
 		}
 	}
 	for _, check := range []func(context.Context, guest, guest) error{
-		c.checkSystemDisk, c.checkRename, c.checkReferences, c.planSeed, c.probeSettings,
+		c.checkSystemDisk, c.checkRename, c.checkReferences, c.planSeed, c.probeSettings, c.probeMedium,
 	} {
 		if err := check(ctx, prior, *m); err != nil {
 			return err

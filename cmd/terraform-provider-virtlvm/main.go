@@ -1,4 +1,4 @@
-// Command terraform-provider-virtlvm manages guests, volumes and backup policies for OpenTofu and Terraform. It is a
+// Command terraform-provider-virtlvm manages guests, volumes, backup policies and grants for OpenTofu and Terraform. It is a
 // module of its own, so that the daemon does not depend on the plugin framework. It uses only the documented API.
 package main
 
@@ -43,7 +43,7 @@ func (*virtlvm) Metadata(_ context.Context, _ provider.MetadataRequest, resp *pr
 }
 
 func (*virtlvm) Schema(_ context.Context, _ provider.SchemaRequest, resp *provider.SchemaResponse) {
-	resp.Schema = pschema.Schema{Description: "Manages guests, volumes and backup policies.", Attributes: map[string]pschema.Attribute{
+	resp.Schema = pschema.Schema{Description: "Manages guests, volumes, policies and grants.", Attributes: map[string]pschema.Attribute{
 		"hosts": pschema.ListAttribute{
 			ElementType: types.StringType, Optional: true,
 			Description: "Hosts of one cluster, as for virtlvm --host; any one suffices. By default those in VIRTLVM_HOST, or else this host.",
@@ -83,6 +83,7 @@ func (*virtlvm) Resources(context.Context) []func() resource.Resource {
 		func() resource.Resource { return &adapter[guest]{name: "guest", kind: guests{}} },
 		func() resource.Resource { return &adapter[volume]{name: "volume", kind: volumes{}} },
 		func() resource.Resource { return &adapter[policy]{name: "backup_policy", kind: policies{}} },
+		func() resource.Resource { return &adapter[grant]{name: "grant", kind: grants{}} },
 	}
 }
 

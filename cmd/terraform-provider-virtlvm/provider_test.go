@@ -59,7 +59,7 @@ func TestSchemasAreValid(t *testing.T) {
 	resp, err := providerserver.NewProtocol6(&virtlvm{})().GetProviderSchema(t.Context(), &tfprotov6.GetProviderSchemaRequest{})
 	require.NoError(t, err)
 	assert.Empty(t, resp.Diagnostics)
-	assert.Len(t, resp.ResourceSchemas, 3)
+	assert.Len(t, resp.ResourceSchemas, 4)
 }
 
 func TestOnlyCertaintyMeansDeleted(t *testing.T) {

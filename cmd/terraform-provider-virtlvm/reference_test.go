@@ -21,6 +21,9 @@ const referenceDir = "../../docs/reference/provider"
 func TestReference(t *testing.T) {
 	all, err := providerserver.NewProtocol6(&virtlvm{})().GetProviderSchema(t.Context(), &tfprotov6.GetProviderSchemaRequest{})
 	require.NoError(t, err)
+	importIDs := map[string]string{
+		"virtlvm_guest": "NAME_OR_UUID", "virtlvm_volume": "VG/NAME", "virtlvm_backup_policy": "NAME", "virtlvm_grant": "GROUP:TAG",
+	}
 	index := referencePage(t, "virtlvm Provider", "provider", all.Provider)
 	for _, group := range []struct {
 		title, dir string
@@ -31,8 +34,7 @@ func TestReference(t *testing.T) {
 			path := group.dir + "/" + strings.TrimPrefix(name, "virtlvm_")
 			page := referencePage(t, name+" ("+group.title+")", path, group.schemas[name])
 			if group.dir == "resources" {
-				id := map[string]string{"virtlvm_guest": "NAME_OR_UUID", "virtlvm_volume": "VG/NAME", "virtlvm_backup_policy": "NAME"}[name]
-				page += fmt.Sprintf("\n## Import\n\n    tofu import %s.example %s\n", name, id)
+				page += fmt.Sprintf("\n## Import\n\n    tofu import %s.example %s\n", name, importIDs[name])
 			}
 			checkPage(t, path, page)
 			index += fmt.Sprintf("- [`%s`](%s.md)\n", name, path)

@@ -1,0 +1,5 @@
+resource "virtlvm_grant" "web" {
+  group = "web-team"
+  tag   = "web"
+  role  = "operator"
+}
