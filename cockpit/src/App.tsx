@@ -1,11 +1,14 @@
 import { Bullseye, EmptyState, EmptyStateBody, Flex, Label, Nav, NavItem, NavList, Spinner } from "@patternfly/react-core";
 import { ActionHost } from "./actions/ActionButton";
+import { AccessContext, noAccess, useAccessOf, useMayAct } from "./api/access";
 import { useLoadPolling } from "./api/load";
 import { ClientContext, useClient, useConnection, useEvents } from "./api/session";
-import { href, useRoute, views } from "./route";
+import type { Schemas } from "./api/types";
+import { href, useRoute, views, viewsOfDelegate } from "./route";
 import { Backups } from "./views/Backups";
 import { BackupsOf } from "./views/BackupTimeline";
 import { CommandDetails, Commands } from "./views/Commands";
+import { Grants } from "./views/Grants";
 import { GuestDetails } from "./views/GuestDetails";
 import { Guests, GuestsOfConcern } from "./views/Guests";
 import { Hosts } from "./views/Hosts";
@@ -13,11 +16,12 @@ import { Notifications } from "./views/Notifications";
 import { Overview } from "./views/Overview";
 import { Storage } from "./views/Storage";
 import { VolumeDetails, Volumes } from "./views/Volumes";
+import { Warning } from "./widgets/Warning";
 import { WithheldHistory } from "./widgets/WithheldHistory";
 
 function Content({ view, name, at, only }: ReturnType<typeof useRoute>) {
-  const client = useClient();
-  useEvents(client);
+  const mayAct = useMayAct();
+  useEvents(mayAct);
   useLoadPolling();
   switch (view) {
     case "overview":
@@ -35,11 +39,19 @@ function Content({ view, name, at, only }: ReturnType<typeof useRoute>) {
       return name ? <BackupsOf key={name} uuid={name} dir={at} /> : <Backups dir={at} />;
     case "notifications":
       return <Notifications />;
+    case "access":
+      return <Grants />;
     case "commands":
-      if (!client.writable) return <WithheldHistory title="Commands" />;
+      if (!mayAct) return <WithheldHistory title="Commands" />;
       return name ? <CommandDetails id={Number(name)} host={at} /> : <Commands />;
   }
 }
+
+const connecting = (
+  <Bullseye>
+    <Spinner aria-label="Connecting to virtlvmd" />
+  </Bullseye>
+);
 
 function DaemonDown({ error }: { error: Error }) {
   return (
@@ -55,20 +67,26 @@ function DaemonDown({ error }: { error: Error }) {
   );
 }
 
-export function App() {
-  const { data, error } = useConnection();
-  const route = useRoute();
-  if (!data) {
-    return <Bullseye>{error ? <DaemonDown error={error} /> : <Spinner aria-label="Connecting to virtlvmd" />}</Bullseye>;
-  }
-  // An open dialog outlasts a restart of the daemon.
+function Limits({ access: { level, grants } }: { access: Schemas["Access"] }) {
+  if (useClient().writable) return null;
+  if (level !== "delegate") return <Label color="yellow">Read-only: no administrative access</Label>;
+  return <Label color="blue">Your tags: {[...new Set(grants.map(({ tag }) => tag))].join(", ")}</Label>;
+}
+
+/** `error` is that of the connection. */
+function Session({ host, error }: { host: string; error: Error | null }) {
+  const query = useAccessOf(useClient());
+  const access = query.data ?? noAccess;
+  const offered = access.level === "delegate" ? viewsOfDelegate : views;
+  const route = useRoute(offered);
+  if (!query.isFetched && !error) return connecting;
   return (
-    <ClientContext.Provider value={data.client}>
+    <AccessContext.Provider value={access}>
       <ActionHost>
         <header>
           <Nav variant="horizontal" aria-label="Views">
             <NavList>
-              {views.map((view) => (
+              {offered.map((view) => (
                 <NavItem key={view} to={href(view)} isActive={view === route.view}>
                   {view.replace(/^./, (first) => first.toUpperCase())}
                 </NavItem>
@@ -76,12 +94,34 @@ export function App() {
             </NavList>
           </Nav>
           <Flex spaceItems={{ default: "spaceItemsSm" }} flexWrap={{ default: "nowrap" }}>
-            {!data.client.writable && <Label color="yellow">Read-only: no administrative access</Label>}
-            <Label variant="outline">Connected to {data.version.host}</Label>
+            <Limits access={access} />
+            <Label variant="outline">Connected to {host}</Label>
           </Flex>
         </header>
-        <main>{error ? <DaemonDown error={error} /> : <Content {...route} />}</main>
+        <main>
+          <Warning text={!error && query.isError && `Cannot determine what you may do: ${query.error.message}`} />
+          {error ? <DaemonDown error={error} /> : <Content {...route} />}
+        </main>
       </ActionHost>
+    </AccessContext.Provider>
+  );
+}
+
+export function App() {
+  const { data, error } = useConnection();
+  if (!data) {
+    return error ? (
+      <Bullseye>
+        <DaemonDown error={error} />
+      </Bullseye>
+    ) : (
+      connecting
+    );
+  }
+  // An open dialog outlasts a restart of the daemon.
+  return (
+    <ClientContext.Provider value={data.client}>
+      <Session host={data.version.host} error={error} />
     </ClientContext.Provider>
   );
 }

@@ -1,8 +1,20 @@
 import { useSyncExternalStore } from "react";
 import { isConcern, type Concern } from "./safety";
 
-export const views = ["overview", "guests", "hosts", "storage", "volumes", "backups", "notifications", "commands"] as const;
+export const views = [
+  "overview",
+  "guests",
+  "hosts",
+  "storage",
+  "volumes",
+  "backups",
+  "notifications",
+  "access",
+  "commands",
+] as const;
 export type View = (typeof views)[number];
+
+export const viewsOfDelegate: readonly View[] = ["guests", "commands"];
 
 /** Returns the address of a view, or of one object in it. `at` is the host of a command, or the directory of backups. */
 export function href(view: View, name?: string | number, at?: string): string {
@@ -18,10 +30,13 @@ function subscribe(changed: () => void) {
   return () => removeEventListener("hashchange", changed);
 }
 
-export function useRoute(): { view: View; name?: string; at?: string; only?: Concern } {
+/** An address outside of the offered views leads to the first. */
+export function useRoute(offered: readonly View[]): { view: View; name?: string; at?: string; only?: Concern } {
   const [path, query] = useSyncExternalStore(subscribe, () => location.hash).split("?");
+  const view = offered.find((other) => path === href(other));
+  if (!view) return { view: offered[0] ?? "overview" };
   const { name, at, only } = Object.fromEntries(new URLSearchParams(query));
-  return { view: views.find((view) => path === href(view)) ?? "overview", name, at, only: isConcern(only) ? only : undefined };
+  return { view, name, at, only: isConcern(only) ? only : undefined };
 }
 
 /** Derives the address of a host's Cockpit from that of this page. */

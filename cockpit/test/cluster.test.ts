@@ -198,7 +198,8 @@ test("a guest is created from an image, changed, backed up, deleted and restored
   await visit(page, "Backups", "app");
   await act(page, "Restore", {});
   await section(page, "app").getByText("512 MiB").waitFor();
-  await act(page, "Clone", { Name: "twin" });
+  await act(page, "Clone", { Name: "twin", Tags: "copy", "IP addresses": "192.0.2.10/24", Gateways: "192.0.2.1" });
+  await section(page, "Settings").getByText("copy", { exact: true }).waitFor();
   await row(page, "vg_san/twin-vda").waitFor();
   assert.match(await section(page, "twin").innerText(), /CPUs\s+3/);
 });
@@ -288,6 +289,36 @@ test("several guests are started, migrated, backed up and shut down", async () =
   for (const [i, name] of names.entries()) await cell(name, hosts[i] ?? "").waitFor();
   await act(selected, "Shut down");
   await allShow("shut off");
+});
+
+test("several guests get a snapshot, a tag and HA, and are reverted", async () => {
+  await visit(page, "Guests");
+  const selected = page.getByRole("group", { name: "Selected guests" });
+  const names = ["staging", "test"];
+  const allShow = (text: string) => Promise.all(names.map((name) => cell(name, text).waitFor()));
+  for (const name of names) await page.getByLabel(`Select ${name}`).check();
+  await act(selected, "Create snapshot", { Name: "both" });
+  await act(selected, "Revert", { Snapshot: "both" }, "2 guests");
+  for (const name of names) assert.match(await on("kvm-a", "virtlvm", "snapshot", "list", name), /both/);
+  await act(selected, "Edit settings", { "Add tags": "trial" });
+  await allShow("trial");
+  await act(selected, "Enable HA", { Priority: "3" });
+  await act(selected, "Disable HA");
+  await allShow("off");
+});
+
+test("a grant is created, edited and revoked", async () => {
+  const listed = () => on("kvm-a", "virtlvm", "access", "list");
+  await visit(page, "Access");
+  await act(page, "Grant", { "Unix group": "users", Tag: "trial" });
+  await row(page, "users").getByRole("link", { name: "staging" }).waitFor();
+  await act(row(page, "users"), "Edit", { Role: "operator", Snapshots: "5" });
+  await cell("users", "at most 5").waitFor();
+  assert.match(await listed(), /users +trial +operator/);
+  await inspect(page, "grants");
+  await act(row(page, "users"), "Revoke");
+  await page.getByText("No grants").waitFor();
+  assert.doesNotMatch(await listed(), /trial/);
 });
 
 test("a plan that another host has outdated is shown anew", async () => {

@@ -1,4 +1,4 @@
-// The files of a backup, against a stub of the API. The scenario TestLinuxFiles uses a real host.
+// The files of a backup, against a stub of the API. TestLinuxFiles and TestCockpit use real hosts.
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";

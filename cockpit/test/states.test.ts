@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { after, before, test } from "node:test";
 import type { Page } from "playwright-core";
+import type { Schemas } from "../src/api/types";
 import { act, button, confirm, enter, fill, inspect, open, row, section, send, serve, stopAll, visit } from "./harness";
 import { capacity, command, GiB, guest, ha, host, lock, snapshot, status, StubDaemon, volume } from "./stub";
 
@@ -496,7 +497,13 @@ test("a policy runs now, and an edit sends only what was changed", async () => {
     since: "",
   };
   const compress = () => (submitted() as { args: { compress?: boolean } }).args.compress;
-  daemon.respond({ "/v1/backup/policies": [policy, { ...policy, name: "new", compress: true }] });
+  daemon.respond({
+    "/v1/backup/policies": [
+      policy,
+      { ...policy, name: "new", compress: true },
+      { ...policy, name: "any", guests: [], tags: ["a", "b"] },
+    ],
+  });
   await visit(page, "Backups");
   await act(row(page, "old"), "Run now");
   assert.deepEqual(submitted(), { kind: "backup.policy-run", args: { name: "old" } });
@@ -504,6 +511,16 @@ test("a policy runs now, and an edit sends only what was changed", async () => {
   assert.deepEqual(submitted(), { kind: "backup.policy-set", args: { name: "old", keep_daily: 3 } });
   await act(row(page, "old"), "Edit", { Tags: "prod" });
   assert.deepEqual(submitted(), { kind: "backup.policy-set", args: { name: "old", guests: [], tags: ["prod"] } });
+  await act(row(page, "old"), "Edit", { Tags: "prod, sql" });
+  assert.deepEqual(submitted(), {
+    kind: "backup.policy-set",
+    args: { name: "old", guests: [], tags: ["prod", "sql"], all_tags: true },
+  });
+  await act(row(page, "any"), "Edit", { Tags: "a, c" });
+  assert.deepEqual(submitted(), {
+    kind: "backup.policy-set",
+    args: { name: "any", guests: [], tags: ["a", "c"], all_tags: false },
+  });
   await act(row(page, "old"), "Edit", { Compress: true });
   assert.equal(compress(), true);
   await act(row(page, "new"), "Edit", { Compress: false });
@@ -578,4 +595,78 @@ test("the browser's Back closes a dialog", async () => {
   await page.goBack();
   await page.getByRole("dialog").waitFor({ state: "detached" });
   await row(page, "vm1").waitFor();
+});
+
+test("a rolling reboot waits for each agent, and stops at a failure", async (t) => {
+  const agents = new Map<string | null, "connected" | "disconnected">([["c", "disconnected"]]);
+  const rebooted = () => daemon.posted.map(({ body }) => (body as { args: { guest: string } }).args.guest);
+  let isBooting = true;
+  daemon.queries["/v1/guests/settings"] = (parameters) => {
+    const name = parameters.get("guest");
+    const isDown = isBooting && rebooted().includes(name ?? "");
+    return { cpus: 1, memory: GiB, protected: false, agent: agents.get(name) ?? (isDown ? "disconnected" : "connected") };
+  };
+  t.after(() => (daemon.queries = {}));
+  const all = guests(guest("a"), guest("b"), guest("c"));
+  const dialog = page.getByRole("dialog");
+  async function begin() {
+    daemon.posted.length = 0;
+    await page.keyboard.press("Escape");
+    await button(page, "Reboot").click();
+    await enter(page);
+    await button(dialog, "Reboot").click();
+  }
+  daemon.respond(all);
+  await visit(page, "Guests");
+  await row(page, "c").waitFor();
+  await page.getByLabel("Select all").click();
+  await begin();
+  await dialog.getByText("c has no connected agent").waitFor();
+  assert.deepEqual(rebooted(), []);
+
+  agents.clear();
+  await begin();
+  await dialog.getByText("a: The command succeeded").waitFor();
+  await page.waitForTimeout(3000);
+  assert.deepEqual(rebooted(), ["a"]);
+  isBooting = false;
+  await button(dialog, "Done").waitFor();
+  assert.deepEqual(rebooted(), ["a", "b", "c"]);
+
+  daemon.respond({ ...all, "/v1/commands/{id}": command({ state: "FAILED", error: "it did not shut down" }) });
+  await begin();
+  await dialog.getByRole("alert").filter({ hasText: "Not rebooted: b, c" }).waitFor();
+  assert.deepEqual(rebooted(), ["a"]);
+});
+
+test("an import starts before its copy, and the source can go only after the last disk", async () => {
+  const copied = { kind: "import", state: "complete", sources: ["/mnt/mail-flat.vmdk"] } satisfies Schemas["DiskCopy"];
+  const withSecond = (copy: Schemas["DiskCopy"]) => {
+    const drives = [
+      { target: "vda", device: "disk", copy: copied },
+      { target: "vdb", device: "disk", copy },
+    ];
+    return { ...guests(guest("mail")), "/v1/cluster/resources": [{ name: "mail", uuid: "mail", drives }] };
+  };
+  daemon.respond(withSecond({ kind: "import", state: "copying", done: GiB, total: 4 * GiB, left: 90 }));
+  await visit(page, "Guests");
+  await act(page, "Import guest", { File: "/mnt/mail.vmx", "Start before the copy": true });
+  assert.equal((submitted() as { args: Schemas["GuestImportArgs"] }).args.start_now, true);
+  await row(page, "mail").getByText("disks not yet copied").waitFor();
+  await visit(page, "Guests", "mail");
+  await page.getByText("Keep the source").waitFor();
+  assert.equal(await page.getByRole("progressbar", { name: "vdb: copying, 90 s left" }).getAttribute("aria-valuenow"), "25");
+  await inspect(page, "import");
+  daemon.respond(withSecond(copied));
+  await page.getByText("the source is no longer needed").waitFor();
+});
+
+test("the boot keys of a stopped UEFI guest are updated", async () => {
+  daemon.respond({
+    ...guests(guest("win", { state: "shut off", host: undefined })),
+    "/v1/guests/settings": { cpus: 1, memory: GiB, protected: false, uefi: true },
+  });
+  await visit(page, "Guests", "win");
+  await act(page, "Update boot keys");
+  assert.deepEqual(submitted(), { kind: "guest.set", args: { guest: "win", update_boot_keys: true } });
 });

@@ -1,5 +1,6 @@
 import { Button, Flex } from "@patternfly/react-core";
 import { createContext, useContext, useEffect, useState, type ReactNode } from "react";
+import { useAccess } from "../api/access";
 import { useClient } from "../api/session";
 import type { AnyAction } from "./action";
 import { ActionDialog } from "./ActionDialog";
@@ -22,10 +23,18 @@ export function ActionHost({ children }: { children: ReactNode }) {
   );
 }
 
-/** A button that opens an action. Read-only users do not get one. */
+function useIsOffered(action: AnyAction) {
+  const granted = useAccess().guests;
+  if (useClient().writable) return true;
+  if ("send" in action || !action.delegable) return false;
+  const { kind, guests } = action.delegable;
+  return granted.some(({ name, commands }) => commands.includes(kind) && guests.some((guest) => guest.name === name));
+}
+
+/** A button that opens an action, if the user may run that. */
 export function ActionButton({ action, inline }: { action: AnyAction; inline?: boolean }) {
   const open = useContext(Open);
-  if (!useClient().writable) return null;
+  if (!useIsOffered(action)) return null;
   return (
     <Button
       variant={inline ? "link" : "secondary"}

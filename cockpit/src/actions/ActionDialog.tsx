@@ -5,6 +5,7 @@ import { reader, type Action, type AnyAction } from "./action";
 import { Arguments } from "./Arguments";
 import { Confirm } from "./Confirm";
 import { Direct } from "./Direct";
+import { Rolling, type Turns } from "./Rolling";
 import type { Submission } from "./submission";
 import { Watch } from "./Watch";
 
@@ -18,11 +19,13 @@ function Steps({ action, close }: Props<Action>) {
   const { fields = [], destination } = action;
   const [form, setForm] = useState({ entered: {}, editing: fields.length > 0 });
   const [submitted, setSubmitted] = useState<Submission[]>();
+  const [turns, setTurns] = useState<Turns>();
   const value = reader(fields, form.entered);
   function finish() {
     if (destination) location.hash = destination(value);
     close();
   }
+  if (turns) return <Rolling turns={turns} close={close} />;
   if (submitted) return <Watch submitted={submitted} close={close} finish={finish} />;
   if (form.editing) {
     return (
@@ -30,7 +33,14 @@ function Steps({ action, close }: Props<Action>) {
     );
   }
   return (
-    <Confirm action={action} close={close} value={value} back={() => setForm({ ...form, editing: true })} next={setSubmitted} />
+    <Confirm
+      action={action}
+      close={close}
+      value={value}
+      back={() => setForm({ ...form, editing: true })}
+      next={setSubmitted}
+      roll={setTurns}
+    />
   );
 }
 

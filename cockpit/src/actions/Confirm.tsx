@@ -8,6 +8,7 @@ import { Loaded } from "../widgets/Loaded";
 import type { Action, Value } from "./action";
 import { Input } from "./Input";
 import { Plan } from "./Plan";
+import type { Turns } from "./Rolling";
 import { Refusal, Step } from "./Step";
 import { planAll, submitAll, type Submission } from "./submission";
 
@@ -16,6 +17,8 @@ interface Props {
   value: Value;
   back: () => void;
   next: (submitted: Submission[]) => void;
+  /** Replaces `next` for a rolling action. */
+  roll: (turns: Turns) => void;
   close: () => void;
 }
 
@@ -39,7 +42,16 @@ function Changed({ accepted }: { accepted: Submission[] }) {
   );
 }
 
-function Review({ action, value, back, next, close, round, repeat }: Props & { round: Round; repeat: (round: Round) => void }) {
+function Review({
+  action,
+  value,
+  back,
+  next,
+  roll,
+  close,
+  round,
+  repeat,
+}: Props & { round: Round; repeat: (round: Round) => void }) {
   const client = useClient();
   const { key, requests, earlier = [] } = round;
   const [typed, setTyped] = useState("");
@@ -63,6 +75,7 @@ function Review({ action, value, back, next, close, round, repeat }: Props & { r
   const destroys = action.destroys?.unless?.(value) ? undefined : action.destroys;
   const listsLosses = planned.some(({ plan }) => plan.losses?.length);
   const ready = planned.length > 0 && !run.isPending && (!destroys || typed === destroys.name);
+  const begin = () => (action.rolling?.(value) ? roll({ planned, key }) : run.mutate());
   const isRefused = run.error instanceof ApiError && run.error.answered;
   const buttons = (
     <>
@@ -89,7 +102,7 @@ function Review({ action, value, back, next, close, round, repeat }: Props & { r
     </>
   );
   return (
-    <Step submit={() => ready && run.mutate()} buttons={buttons}>
+    <Step submit={() => ready && begin()} buttons={buttons}>
       {round.earlier && <Changed accepted={accepted} />}
       {refused.map(({ guest, error }, i) => (
         <Refusal key={i} title={isOneOfSeveral ? `${guest} is skipped` : "The command is refused"} error={error} />

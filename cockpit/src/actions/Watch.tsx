@@ -1,4 +1,5 @@
 import { Alert, Button } from "@patternfly/react-core";
+import type { ReactNode } from "react";
 import { useCommands } from "../api/session";
 import { href } from "../route";
 import { CommandProgress, resultOf } from "../widgets/CommandProgress";
@@ -17,16 +18,19 @@ const alerts = {
 
 interface Props {
   submitted: Submission[];
+  /** The action needs more than the success of these commands. */
+  isPartial?: boolean;
+  children?: ReactNode;
   close: () => void;
   /** Replaces `close` once all commands have succeeded. */
   finish: () => void;
 }
 
-export function Watch({ submitted, close, finish }: Props) {
+export function Watch({ submitted, isPartial, children, close, finish }: Props) {
   const accepted = submitted.filter((one) => "id" in one);
   const commands = useCommands(accepted.map(({ id }) => id));
-  const succeeded = commands.every(({ data }) => data && resultOf(data) === "succeeded");
-  const several = submitted.length > 1;
+  const succeeded = !isPartial && commands.every(({ data }) => data && resultOf(data) === "succeeded");
+  const several = Boolean(isPartial) || submitted.length > 1;
   const buttons = (
     <>
       <Button type="submit" autoFocus>
@@ -39,6 +43,7 @@ export function Watch({ submitted, close, finish }: Props) {
   );
   return (
     <Step submit={succeeded ? finish : close} buttons={buttons}>
+      {children}
       {submitted.map((one, i) => "error" in one && <Refusal key={i} title={`${one.guest} was skipped`} error={one.error} />)}
       {commands.map((query, i) => (
         <Loaded key={i} query={query} what="the command">

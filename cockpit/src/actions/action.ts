@@ -34,6 +34,10 @@ export interface Action {
   destroys?: { warning: string; name: string; unless?: (value: Value) => boolean };
   /** Several commands are independent of each other. Throws if a value is invalid. */
   request: (value: Value) => CommandRequest | CommandRequest[];
+  /** Its commands are reboots, each of which waits until the previous guest answers again. */
+  rolling?: (value: Value) => boolean;
+  /** It is also offered to a delegate who may submit this type for one of these guests. */
+  delegable?: { kind: CommandRequest["kind"]; guests: { name: string }[] };
   /** The address to show after a success. */
   destination?: (value: Value) => string;
 }

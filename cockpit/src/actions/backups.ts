@@ -10,14 +10,25 @@ export const backUp = (...guests: { name: string }[]): Action => ({
   verb: "Back up",
   title: `Back up ${subject(guests)}`,
   fields: [
-    { name: "dir", label: "Directory", type: "directory", help: "An absolute path on the guest's host." },
+    {
+      name: "dir",
+      label: "Directory",
+      type: "directory",
+      optional: true,
+      help: "An absolute path on the guest's host. By default, that of its policy or its earlier backups.",
+    },
     checkbox("full", "Full backup", { help: "Even if an incremental one is possible." }),
     checkbox("compress", "Compress", { help: compressHelp }),
   ],
   request: (value) =>
     guests.map(({ name }) => ({
       kind: "backup.create",
-      args: { guest: name, dir: value("dir"), full: Boolean(value("full")), compress: ifSet(value("compress"), Boolean) },
+      args: {
+        guest: name,
+        dir: value("dir") || undefined,
+        full: Boolean(value("full")),
+        compress: ifSet(value("compress"), Boolean),
+      },
     })),
 });
 
@@ -118,7 +129,12 @@ function policyFields(policy: Partial<Policy>): Field[] {
       optional: true,
       help: "One name or pattern per line. Without guests and tags, the policy covers all guests.",
     },
-    { name: "tags", label: "Tags", initial: policy.tags?.join(", "), optional: true, help: "The guests with any of these." },
+    { name: "tags", label: "Tags", initial: policy.tags?.join(", "), optional: true },
+    checkbox("all-tags", "Require all tags", {
+      initial: policy.all_tags || (policy.tags?.length ?? 0) < 2 ? "on" : "",
+      shownIf: (value) => words(value("tags")).length > 1,
+      help: "Otherwise, any one of them selects a guest.",
+    }),
     { name: "except", label: "Except", type: "lines", initial: policy.except?.join("\n"), optional: true },
     { name: "schedule", label: "Schedule", initial: policy.schedule, help: "Such as daily, 02:00, Sat 22:00 or never." },
     ...keep,
@@ -134,7 +150,7 @@ function policyFields(policy: Partial<Policy>): Field[] {
 function selectionOf(value: Value) {
   const guests = lines(value("guests"));
   const tags = words(value("tags"));
-  if (tags.length > 0) return { guests, tags };
+  if (tags.length > 0) return { guests, tags, all_tags: tags.length > 1 ? Boolean(value("all-tags")) : undefined };
   return { guests: guests.length > 0 ? guests : ["*"] };
 }
 
@@ -144,7 +160,7 @@ const setPolicy = (name: string, value: Value, read: ReturnType<typeof edits>): 
   args: {
     name,
     dir: read("dir", String),
-    ...(read("guests", () => selectionOf(value)) ?? read("tags", () => selectionOf(value))),
+    ...(["guests", "tags", "all-tags"].some((field) => read(field, () => true)) && selectionOf(value)),
     except: read("except", lines),
     schedule: read("schedule", String),
     verify: read("verify", String),

@@ -4,9 +4,12 @@ import { parseInteger } from "../format";
 import { href } from "../route";
 import { checkbox, edits, ifSet, subject, type Action, type Field } from "./action";
 
+const byPriority = (a: Guest, b: Guest) => (b.ha?.priority ?? 0) - (a.ha?.priority ?? 0);
+
 export const start = (...guests: Guest[]): Action => ({
   verb: "Start",
   title: `Start ${subject(guests)}`,
+  delegable: { kind: "guest.start", guests },
   fields: [
     { name: "on", label: "Host", type: "host", optional: true },
     checkbox("discard-saved", "Discard saved memory", { advanced: true, help: "A saved guest boots instead of resuming." }),
@@ -17,7 +20,7 @@ export const start = (...guests: Guest[]): Action => ({
     unless: (value) => !value("discard-saved"),
   },
   request: (value) =>
-    guests.map(({ name }) => ({
+    [...guests].sort(byPriority).map(({ name }) => ({
       kind: "guest.start",
       args: { guest: name, on: value("on") || undefined, discard_saved: ifSet(value("discard-saved"), Boolean) },
     })),
@@ -26,32 +29,44 @@ export const start = (...guests: Guest[]): Action => ({
 export const shutDown = (...guests: Guest[]): Action => ({
   verb: "Shut down",
   title: `Shut down ${subject(guests)}`,
+  delegable: { kind: "guest.stop", guests },
   request: () => guests.map(({ name }) => ({ kind: "guest.stop", args: { guest: name } })),
 });
 
-export const reboot = ({ name: guest }: Guest): Action => ({
+const rolling = checkbox("rolling", "One after the other", {
+  initial: "on",
+  help: "Each waits until the agent of the previous guest answers. A failure stops the rest.",
+});
+
+export const reboot = (...guests: Guest[]): Action => ({
   verb: "Reboot",
-  title: `Reboot ${guest}`,
-  explanation: "The guest shuts down, and starts again with its pending changes.",
-  request: () => ({ kind: "guest.reboot", args: { guest } }),
+  title: `Reboot ${subject(guests)}`,
+  explanation: "A guest shuts down, and starts again with its pending changes.",
+  fields: guests.length > 1 ? [rolling] : undefined,
+  rolling: (value) => Boolean(value("rolling")),
+  delegable: { kind: "guest.reboot", guests },
+  request: () => guests.map(({ name }) => ({ kind: "guest.reboot", args: { guest: name } })),
 });
 
 export const pause = ({ name: guest }: Guest): Action => ({
   verb: "Pause",
   title: `Pause ${guest}`,
   explanation: "Its CPUs halt until you resume it. It keeps its memory.",
+  delegable: { kind: "guest.pause", guests: [{ name: guest }] },
   request: () => ({ kind: "guest.pause", args: { guest } }),
 });
 
 export const resume = (...guests: Guest[]): Action => ({
   verb: "Resume",
   title: `Resume ${subject(guests)}`,
+  delegable: { kind: "guest.resume", guests },
   request: () => guests.map(({ name }) => ({ kind: "guest.resume", args: { guest: name } })),
 });
 
 export const powerOff = ({ name: guest }: Guest): Action => ({
   verb: "Power off",
   title: `Power off ${guest}`,
+  delegable: { kind: "guest.stop", guests: [{ name: guest }] },
   destroys: { name: guest, warning: "The guest loses all data that it has not written to its disks." },
   request: () => ({ kind: "guest.stop", args: { guest, force: true } }),
 });
@@ -113,10 +128,25 @@ export function enableHA({ name: guest, ha, rules }: Guest): Action {
   };
 }
 
-export const disableHA = ({ name: guest }: Guest): Action => ({
+/** Unlike enableHA, it keeps what each guest has for a field that is left empty. */
+export const enableHAOfAll = (guests: Guest[]): Action => ({
+  verb: "Enable HA",
+  title: `Restart ${subject(guests)} automatically after the failure of a host`,
+  fields: [
+    { name: "priority", label: "Priority", optional: true, help: "Higher priorities restart first." },
+    { name: "apart", label: "Keep-apart group", optional: true, help: "Its members run on different hosts." },
+  ],
+  request: (value) =>
+    guests.map(({ name }) => ({
+      kind: "ha.enable",
+      args: { guest: name, priority: ifSet(value("priority"), parseInteger), apart: value("apart") || undefined },
+    })),
+});
+
+export const disableHA = (...guests: Guest[]): Action => ({
   verb: "Disable HA",
-  title: `Disable the automatic restart of ${guest}`,
-  request: () => ({ kind: "ha.disable", args: { guest } }),
+  title: `Disable the automatic restart of ${subject(guests)}`,
+  request: () => guests.map(({ name }) => ({ kind: "ha.disable", args: { guest: name } })),
 });
 
 export const rename = ({ name: guest }: Guest): Action => ({

@@ -13,23 +13,54 @@ const from =
   (value: Value) =>
     sources.includes(value("source"));
 
-const placement: Field[] = [
+/** `vg` is the name of the option for the volume group. */
+const placement = (vg = "vg"): Field[] => [
   { name: "network", label: "Network", type: "network", optional: true },
   ...segmentFields(),
-  { name: "vg", label: "Volume group", type: "vg", optional: true },
+  { name: vg, label: "Volume group", type: "vg", optional: true },
   { name: "tag", label: "Tags", optional: true, help: "They select it for backup policies and grants." },
   checkbox("ha", "Enable HA"),
   checkbox("start", "Start the guest"),
 ];
 
 const placed = (value: Value) => ({
-  vg: value("vg") || undefined,
   tags: ifSet(value("tag"), words),
   ha: Boolean(value("ha")),
   start: Boolean(value("start")),
 });
 
-const cloudInit = { type: "lines", optional: true, shownIf: from(image, template) } as const;
+const cloudInit = (shownIf?: Field["shownIf"]): Field[] => {
+  const common = { optional: true, shownIf };
+  return [
+    { name: "ssh-key", label: "SSH public keys", type: "lines", ...common, help: "For cloud-init, one per line." },
+    { name: "ip", label: "IP addresses", ...common, help: "For cloud-init, such as 192.0.2.10/24. By default, it uses DHCP." },
+    {
+      name: "gateway",
+      label: "Gateways",
+      ...common,
+      shownIf: (value) => Boolean(value("ip")),
+      help: "One for IPv4, one for IPv6.",
+    },
+    {
+      name: "dns",
+      label: "Name servers",
+      ...common,
+      shownIf: (value) => Boolean(value("ip")),
+      help: "By default, those of the host.",
+    },
+    { name: "user-data", label: "User data", type: "lines", ...common, advanced: true, help: "For cloud-init." },
+    { name: "network-config", label: "Network configuration", type: "lines", ...common, advanced: true, help: "For cloud-init." },
+  ];
+};
+
+const seedOf = (value: Value) => ({
+  ssh_keys: ifSet(value("ssh-key"), lines),
+  ips: ifSet(value("ip"), words),
+  gateways: ifSet(value("gateway"), words),
+  dns: ifSet(value("dns"), words),
+  user_data: value("user-data") || undefined,
+  network_config: value("network-config") || undefined,
+});
 
 export const createGuest: Action = {
   verb: "Create guest",
@@ -52,14 +83,12 @@ export const createGuest: Action = {
     { name: "cpus", label: "CPUs", optional: true, help: "By default 1, or 2 for Windows." },
     { name: "memory", label: "Memory", optional: true, help: `${sizeHelp} By default 1G, or 4G for Windows.` },
     { name: "size", label: "Disk size", optional: true, help: "By default that of the image, or else 20G, or 64G for Windows." },
-    { name: "ssh-key", label: "SSH public keys", ...cloudInit, help: "For cloud-init, one per line." },
-    ...placement,
+    ...cloudInit(from(image, template)),
+    ...placement(),
     ...roomFields("By default, Linux gets some unless it is small."),
     ...limitFields(),
     checkbox("uefi", "UEFI", { advanced: true }),
     checkbox("tpm", "TPM", { advanced: true }),
-    { name: "user-data", label: "User data", ...cloudInit, advanced: true, help: "For cloud-init." },
-    { name: "network-config", label: "Network configuration", ...cloudInit, advanced: true, help: "For cloud-init." },
   ],
   request: (value) => ({
     kind: "guest.create",
@@ -69,6 +98,7 @@ export const createGuest: Action = {
       linked: Boolean(value("linked")),
       cdrom: value("cdrom") || undefined,
       drivers: value("drivers") || undefined,
+      vg: value("vg") || undefined,
       pxe: from(pxe)(value),
       os: value("os").toLowerCase(),
       cpus: ifSet(value("cpus"), (text) => parseInteger(text, 1)),
@@ -80,9 +110,7 @@ export const createGuest: Action = {
       networks: lines(networkOf(value)),
       uefi: Boolean(value("uefi")),
       tpm: Boolean(value("tpm")),
-      ssh_keys: lines(value("ssh-key")),
-      user_data: value("user-data") || undefined,
-      network_config: value("network-config") || undefined,
+      ...seedOf(value),
       ...placed(value),
     },
   }),
@@ -99,7 +127,10 @@ export const importGuest: Action = {
       help: "The absolute path of an .ova, .ovf, .vmx, Proxmox .conf or libvirt .xml file on the connected host.",
     },
     { name: "name", label: "Name", optional: true, help: "By default, the name in the file." },
-    ...placement,
+    ...placement(),
+    checkbox("start-now", "Start before the copy", {
+      help: "It runs at once, while its disks are copied. The source is only read.",
+    }),
     checkbox("convert", "Install virtio drivers", { help: "Needs virt-v2v on the connected host." }),
     checkbox("keep-uuid", "Keep the BIOS UUID", { advanced: true }),
     { name: "storage", label: "Proxmox storages", type: "lines", optional: true, advanced: true, help: "One NAME=DIR per line." },
@@ -111,8 +142,10 @@ export const importGuest: Action = {
       source: value("source"),
       name: value("name") || undefined,
       networks: [...lines(value("map")), ...lines(networkOf(value))],
+      vg: value("vg") || undefined,
       keep_uuid: Boolean(value("keep-uuid")),
       storages: lines(value("storage")),
+      start_now: ifSet(value("start-now"), Boolean),
       convert: Boolean(value("convert")),
       ...placed(value),
     },
@@ -124,12 +157,21 @@ export const clone = ({ name: guest }: Guest): Action => ({
   title: `Clone ${guest}`,
   fields: [
     { name: "name", label: "Name" },
-    { name: "to-vg", label: "Volume group", type: "vg", optional: true },
     checkbox("linked", "Linked", { help: "Use its templates as backing images instead of copying them." }),
+    ...cloudInit(),
+    ...placement("to-vg"),
   ],
   request: (value) => ({
     kind: "guest.clone",
-    args: { guest, name: value("name"), to_vg: value("to-vg") || undefined, linked: Boolean(value("linked")) },
+    args: {
+      guest,
+      name: value("name"),
+      to_vg: value("to-vg") || undefined,
+      linked: Boolean(value("linked")),
+      networks: ifSet(networkOf(value), lines),
+      ...seedOf(value),
+      ...placed(value),
+    },
   }),
   destination: (value) => href("guests", value("name")),
 });

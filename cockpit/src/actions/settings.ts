@@ -1,7 +1,7 @@
 // Actions that change the settings of a guest.
 import type { Guest, Schemas } from "../api/types";
 import { parseInteger, parseSize } from "../format";
-import { checkbox, edits, ifSet, sizeHelp, words, type Action, type Field, type Value } from "./action";
+import { checkbox, edits, ifSet, sizeHelp, subject, words, type Action, type Field, type Value } from "./action";
 import { editedLimits, formatLimit, limitFields } from "./limits";
 
 type Settings = Schemas["GuestSettings"];
@@ -79,6 +79,35 @@ export function editSettings({ name: guest, registered, rules }: Guest, now: Set
     },
   };
 }
+
+export const editAll = (guests: Guest[]): Action => ({
+  verb: "Edit settings",
+  title: `Edit the settings of ${subject(guests)}`,
+  explanation: "An empty field changes nothing.",
+  fields: [
+    { name: "cpus", label: "CPUs", optional: true },
+    { name: "memory", label: "Memory", optional: true, help: sizeHelp },
+    { name: "tag", label: "Add tags", optional: true },
+    { name: "remove-tag", label: "Remove tags", optional: true },
+  ],
+  request(value) {
+    const changes = {
+      cpus: ifSet(value("cpus"), (text) => parseInteger(text, 1)),
+      memory: ifSet(value("memory"), parseSize),
+      add_tags: ifSet(value("tag"), words),
+      remove_tags: ifSet(value("remove-tag"), words),
+    };
+    if (!Object.values(changes).some(Boolean)) throw new Error("nothing was changed");
+    return guests.map(({ name }) => set({ guest: name, ...changes }));
+  },
+});
+
+export const updateBootKeys = (guest: string): Action => ({
+  verb: "Update boot keys",
+  title: `Add the current Secure Boot certificates to ${guest}`,
+  explanation: "Its other firmware variables are kept.",
+  request: () => set({ guest, update_boot_keys: true }),
+});
 
 export const protect = (guest: string, on: boolean): Action => ({
   verb: on ? "Protect" : "Unprotect",

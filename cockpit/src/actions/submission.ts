@@ -10,7 +10,7 @@ export interface Planned {
   plan: Schemas["CommandPlan"];
 }
 
-const guestOf = ({ args }: CommandRequest) => ("guest" in args ? (args.guest ?? "") : "");
+export const guestOf = ({ args }: CommandRequest) => ("guest" in args ? (args.guest ?? "") : "");
 
 /** Each plan counts the guests of the earlier ones as placed, so that they do not all select one host. */
 export async function planAll(client: Client, requests: CommandRequest[], signal: AbortSignal) {

@@ -32,6 +32,7 @@ export function useConnection() {
 // The event stream covers only this host's journal, so the rest of the cluster is polled, in seconds.
 // The slow routes run LVM, or add records to the journals of other hosts.
 const intervals: Partial<Record<GetRoute, number>> = {
+  "/v1/access/grants": 30,
   "/v1/alarms": 10,
   "/v1/alarms/silences": 10,
   "/v1/audit": 3,
@@ -119,11 +120,12 @@ function refresher(cache: QueryClient): () => void {
   };
 }
 
-/** Reloads the live queries whenever the daemon reports an event. A read-only session may not read events, and only polls. */
-export function useEvents(client: Client) {
+/** Reloads the live queries whenever the daemon reports an event. A user who may not read events only polls. */
+export function useEvents(mayRead: boolean) {
+  const client = useClient();
   const cache = useQueryClient();
   useEffect(() => {
-    if (!client.writable) return undefined;
+    if (!mayRead) return undefined;
     const refresh = refresher(cache);
     let mounted = true;
     const follow = () => client.follow(refresh, () => setTimeout(reconnect, 2000));
@@ -137,5 +139,5 @@ export function useEvents(client: Client) {
       mounted = false;
       close();
     };
-  }, [cache, client]);
+  }, [cache, client, mayRead]);
 }

@@ -5,6 +5,7 @@ export type Schemas = components["schemas"];
 export type Command = Schemas["Command"];
 export type CommandRequest = Schemas["CommandRequest"];
 export type Drive = Schemas["GuestDrive"];
+export type Grant = Schemas["Grant"];
 export type Guest = Schemas["ClusterGuest"];
 export type Host = Schemas["Host"];
 export type Lock = Schemas["Lock"];

@@ -1,6 +1,8 @@
 import { useState } from "react";
+import { useIsDelegate } from "../api/access";
 import { useWholeAuditLog } from "../api/audit";
-import { useLive } from "../api/session";
+import { useConnection, useLive } from "../api/session";
+import type { Schemas } from "../api/types";
 import { formatTime } from "../format";
 import { href } from "../route";
 import { Listing } from "../widgets/Listing";
@@ -10,6 +12,13 @@ import { State } from "../widgets/State";
 import { Warning } from "../widgets/Warning";
 
 const limit = 500;
+
+/** A delegate can open only the commands of the connected host. */
+function CommandLink({ entry: { command, command_id: id, host } }: { entry: Schemas["AuditEntry"] }) {
+  const isLocal = useConnection().data?.version.host === host;
+  const isReadable = !useIsDelegate() || isLocal;
+  return id && isReadable ? <a href={href("commands", id, isLocal ? undefined : host)}>{command}</a> : command;
+}
 
 /** What people have done on all hosts. */
 export function Audit() {
@@ -48,10 +57,10 @@ export function Audit() {
                 </>
               ),
               Host: (entry) => <span className="nowrap">{entry.host}</span>,
-              Command: ({ command, command_id, host, plan }) => (
+              Command: (entry) => (
                 <span className="nowrap">
-                  {command_id ? <a href={href("commands", command_id, host)}>{command}</a> : command}
-                  {plan && " (dry run)"}
+                  <CommandLink entry={entry} />
+                  {entry.plan && " (dry run)"}
                 </span>
               ),
               Object: (entry) => <span className="message">{entry.object}</span>,

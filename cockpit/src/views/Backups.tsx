@@ -28,9 +28,10 @@ function Policies({ policies }: { policies: Policy[] }) {
       id={(policy) => policy.name}
       columns={{
         Name: (policy) => <strong>{policy.name}</strong>,
-        Guests: ({ guests, tags = [], except }) =>
-          [...guests, ...tags.map((tag) => `tag ${tag}`)].join(", ").replace(/^\*$/, "all") +
-          (except ? ` except ${except.join(", ")}` : ""),
+        Guests: ({ guests, tags = [], all_tags, except }) =>
+          [...guests, ...(all_tags ? [tags.join(" and ")] : tags).filter(Boolean).map((tag) => `tag ${tag}`)]
+            .join(", ")
+            .replace(/^\*$/, "all") + (except ? ` except ${except.join(", ")}` : ""),
         Schedule: (policy) => `${policy.schedule} (${policy.time_zone})`,
         Keeps: retentionOf,
         Directory: (policy) => <span className="message">{policy.dir}</span>,

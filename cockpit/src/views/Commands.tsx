@@ -1,5 +1,6 @@
 import { ToggleGroup, ToggleGroupItem } from "@patternfly/react-core";
 import { useState } from "react";
+import { useIsDelegate } from "../api/access";
 import { useAuditEntry } from "../api/audit";
 import { useConnection, useLive } from "../api/session";
 import type { Command, Schemas } from "../api/types";
@@ -31,7 +32,7 @@ const modes = ["Audit log", "All commands", "Steps and queries"] as const;
 
 export function Commands() {
   const [mode, setMode] = useState<(typeof modes)[number]>("Audit log");
-  const actions = (
+  const actions = !useIsDelegate() && (
     <ToggleGroup isCompact aria-label="Entries">
       {modes.map((text) => (
         <ToggleGroupItem key={text} text={text} isSelected={mode === text} onChange={() => setMode(text)} />

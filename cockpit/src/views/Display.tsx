@@ -1,6 +1,7 @@
 import type RFB from "@novnc/novnc";
 import { Button, Flex, Modal, ModalBody, ModalHeader, TextInput } from "@patternfly/react-core";
 import { useEffect, useRef, useState } from "react";
+import { useMayAct } from "../api/access";
 import { DisplaySocket } from "../api/display";
 import { useClient } from "../api/session";
 
@@ -62,7 +63,7 @@ function Display({ guest }: { guest: string }) {
 /** The dialog stays open while the guest is briefly off, as in a reboot. */
 export function ConsoleButton({ guest, running, inline }: { guest: string; running: boolean; inline?: boolean }) {
   const [open, setOpen] = useState(false);
-  if (!useClient().writable) return null;
+  if (!useMayAct()) return null;
   return (
     <>
       {running && (

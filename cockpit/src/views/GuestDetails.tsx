@@ -1,6 +1,7 @@
 import { ActionButtons } from "../actions/ActionButton";
 import { deleteGuest, disableHA, enableHA, migrate, pause, powerOff, reboot, register, rename } from "../actions/guests";
 import { clone } from "../actions/newGuests";
+import { useIsDelegate, useIsShown } from "../api/access";
 import { useLastBackups } from "../api/backups";
 import { useLive } from "../api/session";
 import { isOff, type Guest, type Resources } from "../api/types";
@@ -12,6 +13,7 @@ import { Facts, Section } from "../widgets/Section";
 import { State } from "../widgets/State";
 import { Warning } from "../widgets/Warning";
 import { BackupTimeline } from "./BackupTimeline";
+import { DiskCopies } from "./DiskCopies";
 import { Disks } from "./Disks";
 import { ConsoleButton } from "./Display";
 import { mainActions, restartOf, Unreachable } from "./Guests";
@@ -74,6 +76,7 @@ function Summary({ guest, resources }: { guest: Guest; resources?: Resources }) 
 function Details({ guest }: { guest: Guest }) {
   const query = useLive("/v1/cluster/resources", { guest: guest.name });
   const resources = current(query)?.find(({ uuid }) => uuid === guest.uuid);
+  const isDelegate = useIsDelegate();
   return (
     <>
       <Section
@@ -86,25 +89,31 @@ function Details({ guest }: { guest: Guest }) {
       >
         <Warning text={guest.problem} />
         <Warning text={resources?.problem} />
+        <DiskCopies drives={resources?.drives} />
         <Summary guest={guest} resources={resources} />
       </Section>
       <GuestLoad guest={guest} cpus={resources?.cpus} />
-      <Loaded query={query} what="the disks">
-        {() => resources && (resources.drives ?? !resources.problem) && <Disks guest={guest} drives={resources.drives ?? []} />}
-      </Loaded>
+      {!isDelegate && (
+        <Loaded query={query} what="the disks">
+          {() => resources && (resources.drives ?? !resources.problem) && <Disks guest={guest} drives={resources.drives ?? []} />}
+        </Loaded>
+      )}
       <Settings guest={guest} />
       <Snapshots guest={guest.name} />
-      <BackupTimeline uuid={guest.uuid} current={guest.name} />
-      <Migrations guest={guest.name} />
+      {!isDelegate && <BackupTimeline uuid={guest.uuid} current={guest.name} />}
+      {!isDelegate && <Migrations guest={guest.name} />}
     </>
   );
 }
 
 export function GuestDetails({ name }: { name: string }) {
+  const isShown = useIsShown();
   return (
     <Loaded query={useLive("/v1/cluster/guests")} what="the guests">
       {(cluster) => {
         const found = cluster.guests.filter((guest) => guest.name === name);
+        if (found[0] && !found.some(isShown))
+          return <Section title={name}>None of your groups has a grant for this guest.</Section>;
         if (found[0] && found.length === 1) return <Details guest={found[0]} />;
         // Commands name their guest, so namesakes get no actions.
         return (

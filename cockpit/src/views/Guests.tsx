@@ -2,8 +2,11 @@ import { ToggleGroup, ToggleGroupItem } from "@patternfly/react-core";
 import { useState, type ReactNode } from "react";
 import { ActionButtons } from "../actions/ActionButton";
 import { backUp } from "../actions/backups";
-import { migrate, resume, shutDown, start } from "../actions/guests";
+import { disableHA, enableHAOfAll, migrate, reboot, resume, shutDown, start } from "../actions/guests";
 import { createGuest, importGuest } from "../actions/newGuests";
+import { editAll } from "../actions/settings";
+import { createSnapshot, revertAll } from "../actions/snapshots";
+import { useIsShown } from "../api/access";
 import { useLastBackups } from "../api/backups";
 import { useLoad } from "../api/load";
 import { useFacts } from "../api/safety";
@@ -38,6 +41,21 @@ export function mainActions(...guests: Guest[]) {
   ];
 }
 
+function bulkActions(guests: Guest[]) {
+  const running = guests.filter((guest) => guest.state === "running");
+  const withHA = guests.filter((guest) => guest.ha);
+  return [
+    ...mainActions(...guests),
+    running.length > 0 && reboot(...running),
+    backUp(...guests),
+    createSnapshot(...guests),
+    revertAll(guests),
+    editAll(guests),
+    enableHAOfAll(guests),
+    withHA.length > 0 && disableHA(...withHA),
+  ];
+}
+
 export function Unreachable({ hosts = [] }: { hosts?: string[] }) {
   return <Warning text={hosts.length > 0 && `No response from ${hosts.join(", ")}; unregistered guests there are not listed`} />;
 }
@@ -54,6 +72,20 @@ function FirstAddress({ all: [first, ...others] }: { all: string[] }) {
   );
 }
 
+function Unfinished({ pending, drives }: Partial<Resources>) {
+  const isCopying = drives?.some(({ copy }) => copy && copy.state !== "complete");
+  return (
+    <>
+      {pending && (
+        <div className="subtle" title={pending.join("\n")}>
+          changes pending
+        </div>
+      )}
+      {isCopying && <div className="subtle">disks not yet copied</div>}
+    </>
+  );
+}
+
 /** Lists the guests that are not known to be safe in one respect. */
 export function GuestsOfConcern({ concern }: { concern: Concern }) {
   const facts = useFacts();
@@ -65,6 +97,7 @@ export function Guests({ only }: { only?: { title: string; verdict: (guest: Gues
   const resources = useLive("/v1/cluster/resources");
   const byUUID = new Map(current(resources)?.map((guest) => [guest.uuid, guest]));
   const lastBackup = useLastBackups();
+  const isShown = useIsShown();
   const described = (render: (resources: Resources) => ReactNode) => (guest: Guest) => {
     const found = byUUID.get(guest.uuid);
     return <span className="nowrap">{found && render(found)}</span>;
@@ -105,13 +138,13 @@ export function Guests({ only }: { only?: { title: string; verdict: (guest: Gues
             <Unreachable hosts={cluster.unreachable} />
             <Listing
               what="guests"
-              rows={cluster.guests.filter((guest) => only?.verdict(guest) !== "safe")}
+              rows={cluster.guests.filter((guest) => isShown(guest) && only?.verdict(guest) !== "safe")}
               id={(guest) => guest.uuid + guest.name}
               text={(guest) => [guest.name, guest.state, guest.host, guest.ha?.state, ...addressesOf(byUUID.get(guest.uuid))]}
               tags={(guest) => guest.tags}
               bulk={(guests) => (
                 <div role="group" aria-label="Selected guests">
-                  <ActionButtons of={[...mainActions(...guests), backUp(...guests)]} />
+                  <ActionButtons of={bulkActions(guests)} />
                 </div>
               )}
               sortable={showsLoad ? loadValues : undefined}
@@ -124,7 +157,11 @@ export function Guests({ only }: { only?: { title: string; verdict: (guest: Gues
                     {guest.tags && <div className="subtle message">{guest.tags.join(", ")}</div>}
                   </>
                 ),
-                State: (guest) => <State state={guest.state} />,
+                State: (guest) => (
+                  <>
+                    <State state={guest.state} /> <Unfinished {...byUUID.get(guest.uuid)} />
+                  </>
+                ),
                 Host: (guest) => <span className="nowrap">{guest.host}</span>,
                 ...(showsLoad ? plotColumns : { ...resourceColumns, ...safetyColumns }),
                 Actions: (guest) => (

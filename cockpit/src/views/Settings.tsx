@@ -1,9 +1,9 @@
 import { Flex } from "@patternfly/react-core";
 import { ActionButtons } from "../actions/ActionButton";
 import { describeDiskLimit, formatLimit } from "../actions/limits";
-import { addInterface, changeInterface, editSettings, protect, removeInterface } from "../actions/settings";
+import { addInterface, changeInterface, editSettings, protect, removeInterface, updateBootKeys } from "../actions/settings";
 import { useLive } from "../api/session";
-import type { Guest, Schemas } from "../api/types";
+import { isOff, type Guest, type Schemas } from "../api/types";
 import { formatSize } from "../format";
 import { Loaded } from "../widgets/Loaded";
 import { MachinesLink } from "../widgets/MachinesLink";
@@ -44,7 +44,14 @@ export function Settings({ guest }: { guest: Guest }) {
           title="Settings"
           actions={
             <>
-              <ActionButtons of={[editSettings(guest, now), addInterface(name), protect(name, !now.protected)]} />
+              <ActionButtons
+                of={[
+                  editSettings(guest, now),
+                  addInterface(name),
+                  now.uefi && isOff(guest) && updateBootKeys(name),
+                  protect(name, !now.protected),
+                ]}
+              />
               <MachinesLink guest={guest} />
             </>
           }

@@ -19,7 +19,7 @@ function Snapshot({ guest, snapshot }: { guest: string; snapshot: Schemas["Guest
         {snapshot.current && <State state="current" />}
         <span className="subtle">{formatTime(snapshot.created)}</span>
         <ActionButton inline action={revert(guest, snapshot.name)} />
-        <ActionButton inline action={deleteSnapshot(guest, snapshot.name)} />
+        <ActionButton inline action={deleteSnapshot(guest, snapshot)} />
       </Flex>
       <div>{snapshot.description}</div>
       <Warning text={snapshot.problem} />
@@ -29,7 +29,7 @@ function Snapshot({ guest, snapshot }: { guest: string; snapshot: Schemas["Guest
 
 export function Snapshots({ guest }: { guest: string }) {
   return (
-    <Section title="Snapshots" actions={<ActionButton action={createSnapshot(guest)} />}>
+    <Section title="Snapshots" actions={<ActionButton action={createSnapshot({ name: guest })} />}>
       <Loaded query={useLive("/v1/snapshots", { guest })} what="the snapshots">
         {(all) =>
           all.length === 0 ? (

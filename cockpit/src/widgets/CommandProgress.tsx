@@ -1,5 +1,6 @@
 import { Alert, Button, Progress, Spinner } from "@patternfly/react-core";
 import { useMutation } from "@tanstack/react-query";
+import { useMayAct } from "../api/access";
 import { useClient } from "../api/session";
 import type { Command } from "../api/types";
 import { formatDuration, formatSize } from "../format";
@@ -52,13 +53,14 @@ function Outcome({ command: { summary, warnings, error, outcome, why } }: { comm
 /** The progress of a running command with a button to cancel it, or else its outcome. `host` has its journal. */
 export function CommandProgress({ command, host }: { command: Command; host?: string }) {
   const client = useClient();
+  const mayAct = useMayAct();
   const cancel = useMutation({ mutationFn: () => client.post("/v1/commands/{id}/cancel", {}, { id: command.id, host }) });
   if (resultOf(command) !== "in progress") return <Outcome command={command} />;
   const cancelling = cancel.isPending || cancel.isSuccess || Boolean(command.cancelled);
   return (
     <div>
       <Bar command={command} />{" "}
-      {client.writable && command.side && (
+      {mayAct && command.side && (
         <Button variant="link" isInline isDanger isDisabled={cancelling} onClick={() => cancel.mutate()}>
           {cancelling ? "Cancelling" : "Cancel command"}
         </Button>

@@ -1,7 +1,7 @@
 import { Checkbox, Flex, FlexItem, Pagination, SearchInput } from "@patternfly/react-core";
 import { Table, Tbody, Td, Th, Thead, Tr, type ThProps } from "@patternfly/react-table";
 import { useState, type ReactNode } from "react";
-import { useClient } from "../api/session";
+import { useMayAct } from "../api/access";
 
 interface Props<Row> {
   what: string;
@@ -16,8 +16,8 @@ interface Props<Row> {
 }
 
 export function Rows<Row>({ what, rows, id, columns, secondary, sortOf }: Props<Row>) {
-  const { writable } = useClient();
-  const shown = Object.entries(columns).filter(([title]) => writable || title !== "Actions");
+  const mayAct = useMayAct();
+  const shown = Object.entries(columns).filter(([title]) => mayAct || title !== "Actions");
   const classOf = (title: string) => (title === "Select" ? "select" : secondary?.includes(title) ? "secondary" : undefined);
   if (rows.length === 0) return <p className="subtle">No {what}</p>;
   return (
@@ -81,7 +81,7 @@ function useSorting<Row>(rows: Row[], sortable: ListingProps<Row>["sortable"]) {
 
 /** A table that renders one page of the rows whose `text` contains every search term. */
 export function Listing<Row>({ text, tags, onSearch, bulk, sortable, ...table }: ListingProps<Row>) {
-  const selectable = useClient().writable && bulk;
+  const selectable = useMayAct() && bulk;
   const [marked, setMarked] = useState<ReadonlySet<string | number>>(new Set());
   const [search, setSearch] = useState("");
   const [wantedPage, setPage] = useState(1);
