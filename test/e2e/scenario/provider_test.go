@@ -16,6 +16,7 @@ func TestProvider(t *testing.T) {
 	run(t,
 		scenario{"plans", providerPlans, true},
 		scenario{"disks", providerDisks, true},
+		scenario{"in_place", providerInPlace, true},
 		scenario{"earlier_release", providerEarlierRelease, true},
 		scenario{"random", providerRandom, true},
 		scenario{"resources", providerResources, true},
@@ -112,6 +113,46 @@ virtlvm guest attach tf-old vg_san/tf-swapped --target vda --persistent`)
 	for _, h := range e.hosts { // until its daemon has noticed, the next scenario could not name a guest
 		e.until(h, "! virtlvm guest create next --pxe --vg vg_san --plan 2>&1 | grep "+cluster.Second)
 	}
+}
+
+// providerInPlace changes a running guest and a grant for it. The guest must keep its process throughout.
+func providerInPlace(e *env) {
+	const iso = cluster.SharedDir + "/tf-"
+	e.must(e.a, "for n in 1 2; do head -c 1M /dev/urandom >"+iso+"$n.iso; done")
+	defer e.must(e.a, "rm "+iso+"?.iso")
+	hasMedium := func(n string) { e.must(e.b, "cmp -n 1M "+iso+n+".iso $(virsh domblklist tf-live | awk '/tf-live-sd/ { print $2 }')") }
+	t := e.newTofu(hclGuest("live", "tf-live", `cpus = 1`, `max_cpus = 3`, `max_memory = "448M"`, `allow_reboot = true`,
+		`cdrom = "`+iso+`1.iso"`, `placement = { hosts = ["kvm-b"], apart = "tf" }`) +
+		hclBlock("virtlvm_grant", "team", `group = "users"`, `tag = "tf"`, `role = "console"`))
+	t.refuses("plan", "tf-nobody", `"users"`, `"tf-nobody"`)
+	t.refuses("plan", "no host kvm-x", `"kvm-b"`, `"kvm-x"`)
+	t.apply()
+	const pid = "cat /run/libvirt/qemu/tf-live.pid"
+	process := e.must(e.b, pid)
+	hasMedium("1")
+
+	t.refuses("plan", "tf-3.iso", "1.iso", "3.iso")
+	t.edit("cpus = 1", "cpus = 2", `"64M"`, `"192M"`, "1.iso", "2.iso", `apart = "tf"`, `together = "tf-app"`, `"console"`, `"operator"`)
+	out := t.apply()
+	assert.Contains(e, out, "0 added, 2 changed, 0 destroyed")
+	assert.NotContains(e, out, "rebooted")
+	assert.Regexp(e, `(?s)CPU\(s\): +2\n.*Max memory: +196608 KiB`, e.must(e.b, "virsh dominfo tf-live"))
+	assert.Contains(e, e.must(e.a, "virtlvm guest show tf-live"), "tf-app")
+	assert.Regexp(e, `users +tf +operator`, e.must(e.a, "virtlvm access list"))
+	hasMedium("2")
+
+	e.step(e.a, "virtlvm guest set tf-live --hosts kvm-a,kvm-b && virtlvm access revoke users")
+	t.edit(iso+"2.iso", "")
+	assert.Contains(e, t.apply(), "1 added, 1 changed, 0 destroyed")
+	assert.Empty(e, e.must(e.a, "lvs --noheadings -o lv_name | grep tf-live-sd || true"))
+	assert.Equal(e, process, e.must(e.b, pid))
+
+	t.must("state rm virtlvm_grant.team")
+	t.refuses("apply -auto-approve", "already exists; import it")
+	t.must("import virtlvm_grant.team users:tf")
+	t.settled()
+	t.must("destroy -auto-approve")
+	assert.NotContains(e, e.must(e.a, "virtlvm access list"), "users")
 }
 
 // interruptApply kills OpenTofu and the provider as soon as a command succeeds on kvm-a.
