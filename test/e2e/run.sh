@@ -4,7 +4,7 @@
 #
 # Suites: smoke, regression, sweep, platform, shapes, migrate, locks, commands, volumes, adopt, thin, guests, package, reboot, times, handoff,
 # everyday, guides, speed, conformance, provider, storage, stock, scale, many, livedin, soak, loss, phases, releases, differential, files,
-# maxima; paths, hardware, dlm, rhel and selinux, which need their profiles; and setup, readme, ha, san and linux, which must each run alone.
+# cockpit, maxima; paths, hardware, dlm, rhel and selinux, which need their profiles; and setup, readme, ha, san and linux, which must each run alone.
 # ha boots three hosts with watchdogs, san and linux two User-Mode Linux hosts with watchdogs, and
 # the others two. Run as root on a Debian machine with Go. The script builds the host
 # image if needed, builds the packages, boots the hosts, installs the .deb, runs the scenarios and
@@ -99,6 +99,10 @@ for suite; do
         tests+=${tests:+|}Files
         export PROFILE=${PROFILE:-container} LINUX_GUESTS=1
         ;;
+    cockpit)
+        tests+=${tests:+|}Cockpit
+        export PROFILE=${PROFILE:-container} LINUX_GUESTS=1
+        ;;
     Test?*)
         name=${suite%%/*}
         tests+=${tests:+|}${name#Test} minutes=$((minutes + 60))
@@ -107,6 +111,10 @@ for suite; do
         TestHA*) export E2E_HA=1 ;;
         TestLinux*) export PROFILE=${PROFILE:-uml} LINUX_GUESTS=1 ;;
         TestFiles) export PROFILE=${PROFILE:-container} LINUX_GUESTS=1 ;;
+        TestCockpit)
+            export PROFILE=${PROFILE:-container}
+            [[ $suite == */* && $suite != */backup_files ]] || export LINUX_GUESTS=1
+            ;;
         TestSAN) export PROFILE=${PROFILE:-uml} ;;
         TestSetup | TestReadme) export E2E_STOCK=1 ;;
         esac
@@ -247,6 +255,13 @@ if [[ LinuxFiles =~ ^($tests)$ ]] && selected TestLinuxFiles single_files; then
     make -s -C "$repo" web
     COCKPIT_WS=$("$repo/tools/unpack.sh" "$repo/build/unpacked" cockpit-ws cockpit-ws)
     export COCKPIT_WS
+fi
+if [[ $tests == *Cockpit* ]]; then
+    "$repo/tools/need.sh" "${CHROMIUM:-chromium}:chromium"
+    make -s -C "$repo" packages-web BUILD="$scratch/web" LINTIAN=true >/dev/null
+    E2E_WEB_DEB=$(echo "$scratch"/web/packages/*.deb)
+    E2E_COCKPIT_DEBS=$("$here/cockpit.sh" "$E2E_IMAGE")
+    export E2E_WEB_DEB E2E_COCKPIT_DEBS
 fi
 if [[ $tests == *Provider* || $tests == Linux* && $PROFILE == container && as_code =~ ${E2E_RUN:-.} ]]; then
     E2E_TOFU=$("$here/conda.sh" opentofu tofu)

@@ -28,6 +28,32 @@ func bootable(code []byte) []byte {
 // IdleBootSector is a guest system that halts: cli, hlt, and a jump back.
 func IdleBootSector() []byte { return bootable([]byte{0xfa, 0xf4, 0xeb, 0xfd}) }
 
+// ResponsiveBootSector is a guest system for Q35 that powers off at the power button. A key switches its display to 640 by 480 pixels.
+func ResponsiveBootSector() []byte {
+	return bootable([]byte{
+		0xfb,             // sti
+		0xba, 0x02, 0x06, // mov dx, 0x602 ; ACPI's register that enables events
+		0xb8, 0x00, 0x01, // mov ax, 0x100 ; the power button
+		0xef,       // out dx, ax
+		0xf4,       // next: hlt
+		0xb4, 0x01, // mov ah, 1
+		0xcd, 0x16, // int 0x16 ; is there a key?
+		0x74, 0x09, // jz power
+		0xb4, 0x00, // mov ah, 0
+		0xcd, 0x16, // int 0x16 ; take it
+		0xb8, 0x12, 0x00, // mov ax, 0x12
+		0xcd, 0x10, // int 0x10 ; set the video mode
+		0xba, 0x00, 0x06, // power: mov dx, 0x600 ; the status of events
+		0xed,             // in ax, dx
+		0xf6, 0xc4, 0x01, // test ah, 1
+		0x74, 0xe7, // jz next
+		0xb2, 0x04, // mov dl, 4 ; the control register
+		0xb8, 0x00, 0x20, // mov ax, 0x2000 ; soft off
+		0xef, // out dx, ax
+		0xf4, // hlt
+	})
+}
+
 // BootSector is a whole guest system. About 18 times a second, at each tick of the PC's
 // timer, it adds one to a counter, writes it to 128 pages of memory for a live migration to carry,
 // and to two sectors of its disk: the newest in the second one, and each in its own of the ringSize
