@@ -14,7 +14,7 @@ import (
 // creationArgs treats a template as the same in another VG.
 func (m guest) creationArgs() creationArgs {
 	return creationArgs{
-		"image": canonical(m.Image, lvName(m.Image.ValueString())),
+		"image":  canonical(m.Image, lvName(m.Image.ValueString())),
 		"linked": flagText(m.Linked), "pxe": flagText(m.PXE), "uefi": flagText(m.UEFI), "tpm": flagText(m.TPM),
 		"os": m.OS, "machine": m.Machine, "cloud_init": m.seedText(),
 	}

@@ -26,6 +26,7 @@ type policy struct {
 	ResolvedDir   types.String `tfsdk:"resolved_dir"`
 	Guests        types.Set    `tfsdk:"guests"`
 	Tags          types.Set    `tfsdk:"tags"`
+	AllTags       types.Bool   `tfsdk:"all_tags"`
 	Except        types.Set    `tfsdk:"except"`
 	Schedule      types.String `tfsdk:"schedule"`
 	Verify        types.String `tfsdk:"verify"`
@@ -66,6 +67,7 @@ func (policies) schema() schema.Schema {
 		"resolved_dir": schema.StringAttribute{Computed: true, Description: "That directory without symbolic links."},
 		"guests":       setAttribute("Names and patterns. Without guests and tags, it selects all."),
 		"tags":         setAttribute("It also selects the guests that have any of these.", check(checkTag)),
+		"all_tags":     schema.BoolAttribute{Optional: true, Description: "A guest needs all of the tags instead."},
 		"except":       setAttribute("Names and patterns to leave out."),
 		"schedule":     event("daily", "When it creates backups: a calendar event, or never."),
 		"verify":       event("monthly", "When it verifies them."),
@@ -100,6 +102,7 @@ func checkEvent(event string) error {
 func (m policy) args() api.BackupPolicySetArgs {
 	a := api.BackupPolicySetArgs{
 		Name: m.Name.ValueString(), Dir: m.Dir.ValueString(), Guests: elements[string](m.Guests), Tags: elements[string](m.Tags),
+		AllTags:  m.AllTags.ValueBool(),
 		Except:   new(append([]string{}, elements[string](m.Except)...)),
 		Schedule: m.Schedule.ValueString(), Verify: m.Verify.ValueString(), Test: m.Test.ValueString(), TimeZone: m.TimeZone.ValueString(),
 		Last: new(intOf(m.KeepLast)), Daily: new(intOf(m.KeepDaily)), Weekly: new(intOf(m.KeepWeekly)),
@@ -242,6 +245,9 @@ func (k policies) read(ctx context.Context, c *cluster, m *policy) error {
 	}
 	if !m.ChainDays.IsNull() || p.ChainDays != api.DefaultChainDays {
 		m.ChainDays = number(m.ChainDays, p.ChainDays)
+	}
+	if len(p.Tags) > 1 && (p.AllTags || !m.AllTags.IsNull()) { // it makes no difference for one tag
+		m.AllTags = types.BoolValue(p.AllTags)
 	}
 	if !m.Compress.IsNull() {
 		m.Compress = types.BoolValue(p.Compress)

@@ -120,7 +120,9 @@ func providerInPlace(e *env) {
 	const iso = cluster.SharedDir + "/tf-"
 	e.must(e.a, "for n in 1 2; do head -c 1M /dev/urandom >"+iso+"$n.iso; done")
 	defer e.must(e.a, "rm "+iso+"?.iso")
-	hasMedium := func(n string) { e.must(e.b, "cmp -n 1M "+iso+n+".iso $(virsh domblklist tf-live | awk '/tf-live-sd/ { print $2 }')") }
+	hasMedium := func(n string) {
+		e.must(e.b, "cmp -n 1M "+iso+n+".iso $(virsh domblklist tf-live | awk '/tf-live-sd/ { print $2 }')")
+	}
 	t := e.newTofu(hclGuest("live", "tf-live", `cpus = 1`, `max_cpus = 3`, `max_memory = "448M"`, `allow_reboot = true`,
 		`cdrom = "`+iso+`1.iso"`, `placement = { hosts = ["kvm-b"], apart = "tf" }`) +
 		hclBlock("virtlvm_grant", "team", `group = "users"`, `tag = "tf"`, `role = "console"`))
