@@ -96,7 +96,7 @@ func (guests) schema() schema.Schema {
 
 		"image":   schema.StringAttribute{Optional: true, Description: "A template as VG/NAME, or the path of an image on the hosts." + replaces},
 		"linked":  schema.BoolAttribute{Optional: true, Description: "Use the template as a backing image." + replaces},
-		"cdrom":   schema.StringAttribute{Optional: true, Description: "The medium in its CD drive, like image. A change swaps it; `\"\"` ejects it."},
+		"cdrom":   schema.StringAttribute{Optional: true, Description: "Its CD medium, like image. A change swaps it; `\"\"` ejects it."},
 		"pxe":     schema.BoolAttribute{Optional: true, Description: "Boot from the network while the disk is not bootable." + replaces},
 		"os":      schema.StringAttribute{Optional: true, Validators: oneOf("linux", "windows"), Description: "linux or windows." + replaces},
 		"machine": schema.StringAttribute{Optional: true, Description: "q35, pc, or one of their versions." + replaces},

@@ -25,7 +25,7 @@ func (o observed) cdDrive() api.GuestDrive {
 	return slices.MinFunc(drives, func(a, b api.GuestDrive) int { return strings.Compare(a.Target, b.Target) })
 }
 
-// mediumChange returns the command that gives the guest a file, a volume or, for "", no medium. Its kind is empty if there is nothing to do.
+// mediumChange returns the command that gives the guest a file, a volume or, for "", no medium. If it has that already, kind is empty.
 func (o observed) mediumChange(source string) (kind string, args any) {
 	drive := o.cdDrive()
 	switch {
