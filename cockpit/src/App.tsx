@@ -79,7 +79,7 @@ function Session({ host, error }: { host: string; error: Error | null }) {
   const access = query.data ?? noAccess;
   const offered = access.level === "delegate" ? viewsOfDelegate : views;
   const route = useRoute(offered);
-  if (!query.isFetched && !error) return connecting;
+  if (query.isPending && !query.isFetched && !error) return connecting;
   return (
     <AccessContext.Provider value={access}>
       <ActionHost>

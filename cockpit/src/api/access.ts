@@ -1,4 +1,4 @@
-import { useQuery } from "@tanstack/react-query";
+import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { createContext, useContext } from "react";
 import type { Client } from "./client";
 import { useClient } from "./session";
@@ -12,7 +12,12 @@ export const useAccess = () => useContext(AccessContext);
 
 /** Reads what the user may do. Repeating this detects a grant, a revocation and a change of tags. */
 export function useAccessOf(client: Client) {
-  return useQuery({ queryKey: ["access", client.writable], queryFn: () => client.get("/v1/access"), refetchInterval: 10_000 });
+  return useQuery({
+    queryKey: ["access", client.writable],
+    queryFn: () => client.get("/v1/access"),
+    refetchInterval: 10_000,
+    placeholderData: keepPreviousData, // a change of the socket must not close a dialog
+  });
 }
 
 /** A delegate has a role on some guests, and uses the read-only socket for everything. */
