@@ -25,4 +25,6 @@ type GuestImportArgs struct {
 	Start     bool     `json:"start,omitempty"`     // start the guest on the most suitable host
 	Tags      []string `json:"tags,omitempty"`
 	Bandwidth int64    `json:"bandwidth,omitempty"` // MiB/s; unlimited by default
+	// StartNow starts the guest at once, and copies its disks while it runs. Only root may.
+	StartNow bool `json:"start_now,omitempty"`
 }

@@ -38,6 +38,8 @@ type GuestDrive struct {
 	Shared    bool   `json:"shared,omitempty"`    // it is read-only or shareable
 
 	Disk DiskIdentity `json:"disk,omitzero"`
+	// Copy is set for a disk whose guest has started before its import or restore was complete.
+	Copy *DiskCopy `json:"copy,omitempty"`
 }
 
 // Values of HostCapacity.Takeover, besides Unknown.

@@ -31,7 +31,9 @@ func (p *program) guestImportCommand() *cli.Command {
 			"Copies each disk to a thin volume, without unpacking an OVA, verifies the copies and the manifest, and registers " +
 			"the guest. It keeps its CPUs, memory, firmware, disk order, VLANs and MAC addresses, and gets controllers and network " +
 			"cards for which it already has drivers. The result and --plan name what was replaced or dropped. If the command " +
-			"fails, nothing remains, except that a guest which cannot start is kept.\n\n" + filePolicy,
+			"fails, nothing remains, except that a guest which cannot start is kept.\n\n" +
+			"With --start-now, the guest runs at once from raw, qcow2 or flat VMDK files, which are copied in the background. They must " +
+			"remain available and unchanged until `guest show` says that they are no longer needed.\n\n" + filePolicy,
 		example: "virtlvm guest import /srv/exports/mail.ova --network 'VM Network=br0' --start",
 		flags: newGuestFlags(
 			valueFlag("name", "`NAME` of the new guest", "that in the source"),
@@ -43,6 +45,7 @@ func (p *program) guestImportCommand() *cli.Command {
 			&cli.GenericFlag{Name: "storage", Value: &storages, Usage: "Read a Proxmox storage from a directory, given as `NAME=DIR`; requires root; can be repeated"},
 			tagFlag("Give the guest `TAG`"),
 			boolFlag("keep-uuid", "Keep the BIOS UUID and serial number, to which licences can be bound"),
+			boolFlag("start-now", "Start the guest at once, and copy its disks while it runs; requires root"),
 			boolFlag("convert", "Install virtio drivers with virt-v2v, and use virtio devices; requires root"),
 		),
 		run: func(c *cli.Context, args []string) error {
@@ -52,7 +55,8 @@ func (p *program) guestImportCommand() *cli.Command {
 			}
 			return p.submit(c, api.KindGuestImport, api.GuestImportArgs{
 				Source: source, Name: c.String("name"), VG: c.String("vg"), Networks: networks, Tags: listOption(c, "tag"),
-				Convert: c.Bool("convert"), HA: c.Bool("ha"), Start: c.Bool("start"), Bandwidth: c.Int64("bandwidth"),
+				StartNow: c.Bool("start-now"),
+				Convert:  c.Bool("convert"), HA: c.Bool("ha"), Start: c.Bool("start"), Bandwidth: c.Int64("bandwidth"),
 				CPU: c.String("cpu"), Machine: c.String("machine"), OS: strings.ToLower(c.String("os")), KeepUUID: c.Bool("keep-uuid"), Storages: storages,
 			})
 		},

@@ -21,7 +21,7 @@ func (p *program) guestShowCommand() *cli.Command {
 		text: "Shows where a guest runs or is defined, its addresses, settings, automatic restart, snapshots, last backup and disks. " +
 			"For a guest on this host, also shows whether it can migrate, and any lock that is changing.\n\n" +
 			"It names the settings that await a reboot, the disks that differ from the definition, and the volumes that moves, " +
-			"restores and reverts have left.",
+			"restores and reverts have left. It shows the progress of an import or restore that continues while the guest runs.",
 		example: "virtlvm guest show vm1",
 		run: func(c *cli.Context, args []string) error {
 			return request(p, c, quick, func(d *client.Client, ctx context.Context) (guestDetails, error) {
@@ -54,6 +54,7 @@ func (p *program) guest(g guestDetails) error {
 	}
 	p.rules(g)
 	p.protection(g)
+	p.copies(g.Drives)
 	if g.Job != "" && g.Job != "none" {
 		p.field("job", g.Job)
 	}

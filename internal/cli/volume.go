@@ -230,7 +230,9 @@ func volumeState(v api.Volume) string {
 	if t.HasTag(model.TagSuperseded) {
 		all = append(all, "superseded")
 	}
-	if t.HasTag(model.TagRestoring) {
+	if t.Importing() {
+		all = append(all, "importing")
+	} else if t.HasTag(model.TagRestoring) {
 		all = append(all, "restoring")
 	}
 	if owner, ok := t.HasTagOf(model.TagRecord); owner == model.ClusterRecord {

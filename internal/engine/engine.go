@@ -91,6 +91,8 @@ type Deps struct {
 	Redeclare  layers.Redeclarer
 	// CheckLUNs fails if a volume is on a LUN that this host cannot use.
 	CheckLUNs func(v model.Volume, writes bool) error
+	// CheckSource fails unless a guest can start here with a volume that is still being imported.
+	CheckSource func(context.Context, model.Volume) error
 	// Snapshots counts the libvirt snapshots of a guest.
 	Snapshots func(guest string) (int, error)
 	// Pools is libvirt's storage driver. It is optional.
@@ -360,6 +362,7 @@ func (e *Engine) wireGuests(d Deps) {
 		Env: e.Env, Adopter: e.Adopter, Signals: e.Signals, Holds: e.Holds, Observer: e.Observer, Resolver: e.Resolver,
 		History: e.History, Reconciler: e.Reconciler, Acquirer: e.Acquirer, Tracker: e.Tracker, Migrations: e.Destination,
 		Journal: d.Journal, Guests: d.Guests, Disks: d.Disks, Saved: d.Saved, Runs: d.Runs, Publisher: e.Publisher, MakeRoom: d.MakeRoom,
+		CheckSource: d.CheckSource,
 	}
 }
 

@@ -202,7 +202,8 @@ var (
 	})
 	TagRestoring = declareTag(Tag{
 		Name: "virtlvm.restoring", On: OnVolume, Since: dev1070,
-		Meaning: "An overlay that [reads from a backup](../how-to/restore-backups.md), until that has been copied into it.",
+		Meaning: "An overlay that reads from [a backup](../how-to/restore-backups.md) or from the source of an import, until that has " +
+			"been copied into it.",
 	})
 	TagRestoringRate = declareTag(Tag{
 		Name: "virtlvm.restoring-rate=", Value: "RATE", On: OnVolume, Since: release0_2,
@@ -211,6 +212,17 @@ var (
 	TagRestoringBackup = declareTag(Tag{
 		Name: "virtlvm.restoring-backup=", Value: "ID", On: OnVolume, Since: release0_6,
 		Meaning: "The backup that is being restored, if the overlay has the newest images of its chain and so names an earlier one.",
+	})
+	TagSource = declareTag(Tag{
+		Name: "virtlvm.source=", Value: "1:BYTES:TIME:PATH", On: OnVolume, Since: release0_6,
+		Meaning: "A file from which the disk is [imported while its guest runs](../how-to/leave-vmware-proxmox.md#start-at-once), with its " +
+			"size and its modification time in Unix nanoseconds. It is no longer needed without `virtlvm.restoring`.",
+		AtStart: "Refused while a needed file is missing or differs",
+	})
+	TagSourceChanged = declareTag(Tag{
+		Name: "virtlvm.source-changed", On: OnVolume, Since: release0_6,
+		Meaning: "Such a file has changed while a guest or the copy was reading it. Ignored without `virtlvm.restoring`.",
+		AtStart: "Refused",
 	})
 	TagScratch = declareTag(Tag{
 		Name: "virtlvm.scratch", On: OnVolume, Since: release0_2,

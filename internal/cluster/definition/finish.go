@@ -130,6 +130,8 @@ func (im *images) Created(path string) bool {
 	return slices.Contains(im.files, path) || im.created(domain.Disk{Source: domain.Source{Path: path}}).LV != ""
 }
 
+func (im *images) Importing(target string) bool { return im.created(im.disk(target)).Importing() }
+
 func (im *images) Cache(target string) int64 {
 	if !im.tune || !MayNeedCache(im.created(im.disk(target))) {
 		return 0

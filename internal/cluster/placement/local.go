@@ -17,6 +17,7 @@ import (
 	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/libvirt/prereq"
@@ -128,6 +129,8 @@ type Local struct {
 	// Scanned fails if the daemon is stuck in its initial scan, as with a hanging LUN. Other hosts then get no verdict instead
 	// of waiting for one.
 	Scanned func(context.Context) error
+	// Files finds the sources of unfinished imports.
+	Files *hostfile.FS
 	// Offline is that of prereq.Starter, and also omits the hardware that libvirt provides.
 	Offline bool
 }

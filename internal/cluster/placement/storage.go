@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/disk/foreign"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/san/lunwatch"
 )
@@ -26,7 +27,7 @@ func (l Local) hangingLUN() string {
 	return ""
 }
 
-// checkStorage adds the LUNs that this host cannot use to a verdict.
+// checkStorage adds the LUNs and the sources of imports that this host cannot use to a verdict.
 func (l Local) checkStorage(ctx context.Context, f *Fit, g Guest, dom *domain.Domain) {
 	for _, need := range slices.Concat(g.Volumes, l.volumesOf(dom)) {
 		v, err := l.Host.Lookup(ctx, need.Name)
@@ -37,6 +38,10 @@ func (l Local) checkStorage(ctx context.Context, f *Fit, g Guest, dom *domain.Do
 			continue
 		}
 		if err := l.LUNs.CheckVolume(v, need.Writes); err != nil {
+			f.Problems = append(slices.Clip(f.Problems), err.Error())
+			return
+		}
+		if err := foreign.CheckStart(ctx, l.Files, v); err != nil {
 			f.Problems = append(slices.Clip(f.Problems), err.Error())
 			return
 		}

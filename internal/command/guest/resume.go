@@ -44,6 +44,9 @@ func (k resume) isNeeded(ctx context.Context, guest instance) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+	if state.Halt != "" {
+		return false, deps.InUse("%s", state.Halt)
+	}
 	if state.Bar != "" {
 		return false, deps.InUse("a command is switching its disks; see 'virtlvm command list', and retry when that has finished")
 	}

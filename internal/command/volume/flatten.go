@@ -22,8 +22,8 @@ import (
 //  2. For a block pull, it ensures that the link tag (storage.Link) names the backing image.
 //  3. The job or the pull copies the data, and then removes the backing image from the header.
 //  4. Finish trims an idle thin volume, or flushes the guest's disks. Only after that flush is the link tag removed.
-//  5. It removes the chain from the definitions, under the lock of a registered guest's record. Last, it removes the backing
-//     tag, which protects the chain from deletion.
+//  5. It confirms that the source of an import has not changed. It removes the chain from the definitions, under the lock of a
+//     registered guest's record. Last, it removes the backing tag, which protects the chain from deletion.
 //
 // Commit point: for a job, the change of the header, which follows the flush of all data. For a pull, the flush in step 4,
 // because QEMU changes the header, and libvirt the definition, while tables of the pulled data are still in memory.

@@ -31,6 +31,9 @@ func layerNames(chain []storage.Layer) []string {
 
 // flattenable describes a volume, or refuses it unless its backing chain may be copied into it.
 func (k volumeFlatten) flattenable(ctx context.Context, plan flattenPlan, volume model.Volume) (storage.Volume, error) {
+	if err := k.checkSource(ctx, volume); err != nil {
+		return storage.Volume{}, err
+	}
 	content, contentErr := k.Describe(ctx, volume, plan.Format, storage.Flatten)
 	if !plan.live() && k.outdatedChain(ctx, content) { // then judge the volume without that chain
 		content.Backing = nil

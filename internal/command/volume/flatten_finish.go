@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/disk/foreign"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 )
@@ -55,6 +56,12 @@ func (k volumeFlatten) Finish(ctx context.Context, cmd command.Command, plan fla
 	case pullUnrecorded:
 		return k.finishUnrecordedPull(ctx, cmd, plan, volume, failure)
 	default: // chainInUse, pullUnflushed
+		if status.Began != nil {
+			return k.Conclude(ctx, cmd.Key, plan.failedIntact(failure))
+		}
+		if err := k.confirmSource(ctx, activation.Work{Key: cmd.Key}, plan, volume); errors.Is(err, foreign.ErrChanged) {
+			return k.Conclude(ctx, cmd.Key, plan.failed(err.Error()))
+		}
 		return k.Conclude(ctx, cmd.Key, plan.failedIntact(failure))
 	}
 }
@@ -164,7 +171,12 @@ func (k volumeFlatten) completeIfStillFlat(
 
 // complete ends a command that has passed its commit point.
 func (k volumeFlatten) complete(ctx context.Context, cmd command.Command, plan flattenPlan, volume model.Volume) (command.Verdict, error) {
-	err := k.unlink(ctx, activation.Work{Key: cmd.Key}, plan, volume)
+	work := activation.Work{Key: cmd.Key}
+	if err := k.confirmSource(ctx, work, plan, volume); err != nil {
+		return k.Conclude(ctx, cmd.Key, plan.failed(err.Error()))
+	}
+
+	err := k.unlink(ctx, work, plan, volume)
 	if deps.Retryable(ctx, err) {
 		return command.Verdict{}, err
 	}
@@ -225,9 +237,9 @@ func (k volumeFlatten) unlink(ctx context.Context, work activation.Work, plan fl
 	return nil
 }
 
-// backingTags returns the tags that say that a volume depends on a backing volume or on a backup.
+// backingTags returns the tags that say that a volume depends on a backing volume, a backup or the source of an import.
 func backingTags(volume model.Volume) []string {
-	return append(volume.TagsWith(model.TagBacking), volume.TagsWith(model.TagRestoring)...)
+	return slices.Concat(volume.TagsWith(model.TagBacking), volume.TagsWith(model.TagRestoring), volume.TagsWith(model.TagSourceChanged))
 }
 
 // dropLayerTag makes an ordinary volume of one that is tagged as a layer of snapshots that no longer exist.

@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 
 	"virtlvm/internal/backup/backupdir"
@@ -23,6 +24,11 @@ func (k volumeFlatten) backingData(ctx context.Context, content storage.Volume) 
 			file, err := k.Files.Stat(ctx, layer.Path)
 			tolerate.Log(ctx, "read the size of a backup", err) // the copy reports an error
 			size = min(size, file.Size)
+		}
+		if content.Importing() {
+			measured, err := k.sourceData(ctx, content, layer)
+			tolerate.Log(ctx, "measure the source of an import", err) // the whole disk is a bound too
+			size = min(size, cmp.Or(measured, size))
 		}
 		total += size
 	}
@@ -59,6 +65,9 @@ func (k volumeFlatten) thinRoom(ctx context.Context, plan flattenPlan, content s
 		return imageEnd + added, nil
 	}
 
+	if content.Importing() { // the import has reserved the room, and a copy that is resumed must not need it twice
+		added = 0
+	}
 	// The guest keeps writing, so the volume also needs its headroom.
 	written, err := k.Virt.Written(ctx, plan.User.UUID, plan.User.Target)
 	tolerate.Log(ctx, "determine how much a guest has written", err) // the pull fails safely if it runs out of space

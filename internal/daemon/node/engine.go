@@ -44,7 +44,7 @@ func (n *Node) engineDeps() engine.Deps {
 			return domain.CountSnapshots(filepath.Join(paths.ManagedSave, "../snapshot"), guest)
 		},
 		CheckLUNs:  func(v model.Volume, writes bool) error { return n.LUNWatch.CheckVolume(v, writes) },
-		FlushDisks: n.Virt.FlushDisks, Redeclare: n.redeclare,
+		FlushDisks: n.Virt.FlushDisks, Redeclare: n.redeclare, CheckSource: n.checkSource,
 		AllowWrites: n.AllowWrites, MayBeSwitching: n.MayBeSwitching, MakeRoom: func(ctx context.Context) { n.Reserve.Open(ctx) },
 		Pools: n.Pools, Sources: n.Sources, Unopened: n.unopened,
 		AbortJob: n.Virt.AbortJob, SetPaused: n.Virt.SetPaused, AbortBlockJob: n.Virt.AbortBlockJob,

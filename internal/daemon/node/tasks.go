@@ -7,6 +7,7 @@ import (
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/task"
 	"virtlvm/internal/service/autobackup"
+	"virtlvm/internal/service/backfill"
 	"virtlvm/internal/service/failover"
 	"virtlvm/internal/service/monitor"
 )
@@ -22,7 +23,7 @@ const (
 // and passes its own sources of alarms.
 func (n *Node) Tasks(sources ...monitor.Source) []task.Task {
 	interval := n.Config().Reconcile.Interval
-	restores := &autobackup.Restores{Env: n.Engine.Env, Health: n.Engine.Health, Deps: n.Deps()}
+	overlays := &backfill.Service{Env: n.Engine.Env, Health: n.Engine.Health, Deps: n.Deps()}
 	all := []task.Task{
 		{Name: TaskReconcile, Deadline: task.Slow, Run: func(ctx context.Context) { n.Engine.Run(ctx, interval) }},
 		{Name: TaskCommands, Deadline: task.Slow, Run: n.Commands().Run},
@@ -40,7 +41,7 @@ func (n *Node) Tasks(sources ...monitor.Source) []task.Task {
 		{Name: "failed-disks", Deadline: task.Slow, AfterScan: true, Run: task.Every(failover.DiskPause, n.FailedDisks().Pass)},
 
 		{Name: TaskPolicies, Deadline: task.Slow, AfterScan: true, Run: func(ctx context.Context) { n.Backups().Run(ctx) }},
-		{Name: "restores", Deadline: task.Slow, AfterScan: true, Run: restores.Run},
+		{Name: "backfill", Deadline: task.Slow, AfterScan: true, Run: overlays.Run},
 		{Name: "scratch-volumes", Deadline: task.Slow, AfterScan: true, Run: autobackup.SweepScratch(n.Deps())},
 
 		{Name: "notifications", Deadline: 2 * task.Quick, Run: n.Alarms.Run},

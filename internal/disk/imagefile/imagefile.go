@@ -27,6 +27,8 @@ type Image struct {
 	Format string        `json:"format"`
 	// Data is the data file of a qcow2 image, or the extents of a VMDK descriptor.
 	Data []hostfile.File `json:"data,omitempty"`
+	// Flat is set for a VMDK descriptor whose only extent is a whole raw image.
+	Flat bool `json:"flat,omitempty"`
 }
 
 // Description is the result of Inspect.

@@ -92,11 +92,13 @@ func (d *Description) addExtent(line string, open Opener) error {
 	}
 	f.ByName = true
 	d.Data = append(d.Data, f)
+	d.Flat = false
 	if m[2] != "FLAT" && m[2] != "VMFS" {
 		return nil
 	}
 	length, _ := strconv.ParseInt(m[1], 10, 64) //nolint:errcheck // the pattern admits only digits
 	offset, _ := strconv.ParseInt(m[4], 10, 64) //nolint:errcheck // the pattern admits only digits
+	d.Flat = len(d.Data) == 1 && offset == 0 && length*sector == f.Size
 	return reaches(f, (offset+length)*sector)
 }
 

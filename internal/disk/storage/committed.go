@@ -18,7 +18,7 @@ type LowerLink struct {
 
 // Tag returns the tag that stores the link on the top volume.
 func (l LowerLink) Tag(top model.Volume) string {
-	return model.TagLowerLink + l.encode(top) + ":" + escapePath(l.Overlay)
+	return model.TagLowerLink + l.encode(top) + ":" + EscapePath(l.Overlay)
 }
 
 // lowerLinks returns those that are bound to a volume.
@@ -27,7 +27,7 @@ func lowerLinks(top model.Volume) (all []LowerLink, _ error) {
 		fields := strings.Split(strings.TrimPrefix(tag, model.TagLowerLink), ":")
 		last := len(fields) - 1
 		link, valid := decodeLink(fields[:last])
-		overlay, err := unescapePath(fields[last])
+		overlay, err := UnescapePath(fields[last])
 		if !valid || err != nil {
 			return nil, unreadableTag(top, tag)
 		}

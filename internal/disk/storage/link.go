@@ -75,15 +75,16 @@ func (l Link) Tag(v model.Volume) string { return model.TagLink + l.encode(v) }
 
 func (l Link) encode(v model.Volume) string {
 	flags := when(l.InHeader, "h") + when(l.Manual, "m") + when(l.Entrusted, entrustedFlags) + when(l.Provisional, "p")
-	return strings.Join([]string{linkVersion, binding(v), flags, strconv.Itoa(l.Depth), l.Format, l.LV, escapePath(l.Path)}, ":")
+	return strings.Join([]string{linkVersion, binding(v), flags, strconv.Itoa(l.Depth), l.Format, l.LV, EscapePath(l.Path)}, ":")
 }
 
-// escapePath leaves only characters that LVM allows in a tag.
-func escapePath(path string) string {
+// EscapePath leaves only characters that LVM allows in a tag.
+func EscapePath(path string) string {
 	return strings.NewReplacer("%2F", "/", "%", "#", "~", "#7E").Replace(url.QueryEscape(path))
 }
 
-func unescapePath(text string) (string, error) {
+// UnescapePath undoes EscapePath.
+func UnescapePath(text string) (string, error) {
 	return url.QueryUnescape(strings.ReplaceAll(text, "#", "%"))
 }
 
@@ -119,7 +120,7 @@ func decodeLink(fields []string) (link Link, valid bool) {
 		return link, false
 	}
 	depth, depthErr := strconv.Atoi(fields[3])
-	path, pathErr := unescapePath(fields[6])
+	path, pathErr := UnescapePath(fields[6])
 	if depthErr != nil || pathErr != nil {
 		return link, false
 	}

@@ -58,7 +58,7 @@ func rules() []rule {
 			say("it is removed by itself with the last backup policy and excluded disk, once the guests of a cluster shutdown have been started"),
 		},
 		{
-			(interpret | Overwrite) &^ (Grow | Flatten), inUse, restoring,
+			(interpret | Overwrite) &^ (Grow | Flatten), inUse, Volume.PendingCopy,
 			say("wait until the data has been copied or, if the guest is shut off, copy it with 'virtlvm volume flatten {volume}'"),
 		},
 		{^Operation(0), inUse, guestRecord, removeRecord},
@@ -178,10 +178,6 @@ func usedAs(parts ...api.Part) func(Volume) string {
 
 func clusterRecord(v Volume) string {
 	return when(v.HasTag(model.TagRecord+model.ClusterRecord), "contains the backup policies or the guests of a cluster shutdown")
-}
-
-func restoring(v Volume) string {
-	return when(v.HasTag(model.TagRestoring), "is still being restored from a backup")
 }
 
 func guestRecord(v Volume) string {

@@ -75,6 +75,10 @@ func (li *Links) checkImage(ctx context.Context, uuid string, disk domain.Disk, 
 	if err != nil || !guarded(disk) || !li.taggable(v) {
 		return false, err
 	}
+	if hidesSource(v, disk) && len(chain) > 1 {
+		undeclared := &storage.UnflushedError{Volume: v.Name(), Link: storage.Link{Path: chain[1].Path}, Backing: chain[1:]}
+		return false, li.redeclare(disk, repair{v, undeclared})
+	}
 	if guessed { // FollowLinks stores the format that libvirt chooses
 		return false, nil
 	}
@@ -123,16 +127,27 @@ func (li *Links) restore(ctx context.Context, disk domain.Disk, r repair) error 
 		return err
 	}
 	s := li.NewScanner()
-	if slices.ContainsFunc(li.chain(ctx, s, disk), func(l storage.Layer) bool { return s.SameImage(l.Path, link.Path) }) {
+	isInChain := slices.ContainsFunc(li.chain(ctx, s, disk), func(l storage.Layer) bool { return s.SameImage(l.Path, link.Path) })
+	if isInChain && !hidesSource(r.volume, disk) {
 		return nil
 	}
+	return li.redeclare(disk, r)
+}
+
+// hidesSource reports whether a definition leaves the source of an import to the header. libvirt would then relabel that file.
+func hidesSource(v model.Volume, disk domain.Disk) bool {
+	return v.Importing() && len(disk.Backing) == 0
+}
+
+// redeclare asks for the repair of a definition, and returns the refusal of this start.
+func (li *Links) redeclare(disk domain.Disk, r repair) error {
 	li.mu.Lock()
 	li.undeclared = append(li.undeclared, r)
 	li.mu.Unlock()
 	li.Signals.Kick()
 	return api.Errorf(api.KindInUse, "%s still needs its backing image %s, which disk %s omits, as after a block pull that was "+
 		"interrupted as it ended; virtlvmd is correcting the definition, so start the guest again in a moment or, if you "+
-		"supply its XML, correct the disk's <backingStore>", r.volume.Name(), link.Path, disk.Target)
+		"supply its XML, correct the disk's <backingStore>", r.volume.Name(), r.unflushed.Link.Path, disk.Target)
 }
 
 // repairDefinitions starts the repairs that refused starts have asked for. After a failure, the next start asks again.

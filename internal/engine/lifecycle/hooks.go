@@ -46,6 +46,8 @@ type Hooks struct {
 	Memory     Memory
 	Ending     EndingFunc
 	MakeRoom   func(context.Context) // see engine.Deps
+	// CheckSource is described in engine.Deps.
+	CheckSource func(context.Context, model.Volume) error
 }
 
 // Hook answers one call of the libvirt hook or of the gate. If ctx ends first, the verdict cannot reach libvirt and the start

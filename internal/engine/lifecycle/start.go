@@ -22,7 +22,8 @@ import (
 //     has acquired its volumes.
 //  3. Acquire the record and the backing chains, all or none. Each hold is journalled before LVM locks its volume, and the lock
 //     is read back. Another host's lock, another owner on this host, or a tag of outdated content refuses the start.
-//  4. Check the chains against their links, which undoes a block pull whose data was lost, and clear the gate's state.
+//  4. Confirm the sources of an unfinished import. Check the chains against their links, which undoes a block pull whose data
+//     was lost, and clear the gate's state.
 //  5. Check saved memory against the locked volumes, and make libvirt's pools list them.
 //  6. Let the registry check the definition and open the run.
 //
@@ -77,6 +78,9 @@ func (hk *Hooks) prepare(ctx context.Context, call api.HookCall, d *domain.Domai
 	}()
 
 	if !isMigration {
+		if err := hk.checkSources(ctx, images); err != nil {
+			return err
+		}
 		images, err = hk.checkLinks(ctx, request, d, images)
 		if err != nil {
 			return err
@@ -156,6 +160,19 @@ func (hk *Hooks) acquire(ctx context.Context, request activation.Request, d *dom
 		return hk.Acquirer.AcquireDomain(ctx, request, hk.Resolver.Walks(d))
 	}
 	return images, err
+}
+
+// checkSources refuses a guest that is still being imported, unless this host has its sources as they were.
+func (hk *Hooks) checkSources(ctx context.Context, images []inventory.Image) error {
+	for _, image := range images {
+		if !image.Need.Volume.Importing() {
+			continue
+		}
+		if err := hk.CheckSource(ctx, image.Need.Volume); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkLinks also acquires the backing images that a block pull has dropped too early. It returns all images of the guest.

@@ -116,7 +116,7 @@ func cannotBeShared(holds []model.Hold, read func(vg, uuid string) (*inventory.L
 		case inv == nil || inv.ByName[lv].ID != h.Volume:
 			why = append(why, "volume "+h.Name+" is no longer listed by LVM")
 		case inv.ByName[lv].HasTag(model.TagRestoring):
-			why = append(why, h.Name+" is still being restored from a backup (try again when that has finished)")
+			why = append(why, h.Name+" "+inv.ByName[lv].PendingCopy()+" (try again when that has finished)")
 		default:
 			if is := inv.Unshareable(inv.ByName[lv]); is != "" {
 				why = append(why, h.Name+" is "+is+", which LVM cannot share between two hosts")

@@ -127,6 +127,9 @@ func (g *Gate) decide(ctx context.Context, guest Guest, image Image) error {
 	if err != nil {
 		return err
 	}
+	if state.Halt != "" {
+		return errors.New(state.Halt)
+	}
 	status, statusErr := running.ReadSummary(g.StatusDir, guest.Name)
 	if d := departureOf(state, guest); d != nil {
 		if err := g.admitSource(ctx, guest, d, status); err != nil {

@@ -9,9 +9,13 @@ type State struct {
 	Arrival   *Arrival   `json:"arrival,omitempty"`
 	// Bar is the reason why a command keeps the guest paused, or empty.
 	Bar string `json:"bar,omitempty"`
+	// Halt is the reason why the guest must never continue, or empty.
+	Halt string `json:"halt,omitempty"`
 }
 
-func (s State) empty() bool { return s.Departure == nil && s.Arrival == nil && s.Bar == "" }
+func (s State) empty() bool {
+	return s.Departure == nil && s.Arrival == nil && s.Bar == "" && s.Halt == ""
+}
 
 // Outcome is what the source of a migration knows about the destination.
 type Outcome string

@@ -107,6 +107,15 @@ func (st Store) Bar(uuid, reason string) error {
 // Lift ends a Bar.
 func (st Store) Lift(uuid string) error { return st.Bar(uuid, "") }
 
+// Halt makes the gate refuse every resume of a guest with a reason, until the guest's next start. The first reason stays.
+func (st Store) Halt(uuid, reason string) error {
+	if state, err := st.Read(uuid); err != nil || state.Halt != "" {
+		return err
+	}
+	_, err := st.Update(uuid, func(s *State) { s.Halt = reason })
+	return err
+}
+
 // Forget removes the state of a guest that has no QEMU, whichever release has written it.
 func (st Store) Forget(uuid string) error {
 	return os.RemoveAll(st.guestFile(uuid).Path)

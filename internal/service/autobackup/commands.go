@@ -18,7 +18,7 @@ import (
 	"virtlvm/internal/engine/health"
 )
 
-// submitter runs commands on this host for root, who has set the policy or started the restore.
+// submitter runs commands on this host for root, who has set the policy.
 type submitter struct {
 	commands      command.Submitter
 	health        *health.Board

@@ -1,5 +1,4 @@
-// Package autobackup submits the backup commands that nobody types: the runs of policies, and the copies that complete
-// a restore whose guest has already started.
+// Package autobackup submits the backup commands that nobody types: the runs of policies.
 //
 // There is no leader. Every host reads the policies and their results from the shared storage, and runs what is due for
 // its own guests. If two hosts take the same run, the guest's locks order them, and the second finds the backup of the

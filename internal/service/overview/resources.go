@@ -53,6 +53,7 @@ func (c *Cluster) Resources(ctx context.Context, guest string) ([]api.GuestResou
 			identify(&r.Drives[j], r.UUID, volumes)
 		}
 	}
+	c.describeCopies(ctx, all, volumes)
 	return all, nil
 }
 

@@ -49,7 +49,7 @@ func conversionDomain(disks []provision.Disk, g appliance.Guest) (string, error)
 	return dom.Marshal()
 }
 
-// conversionSteps are run after all copies have been verified.
+// conversionSteps are run after all copies have been verified. With --start-now, they write to the overlays.
 func (k guestImport) conversionSteps(ctx context.Context, p provision.Plan) ([]job.Step, error) {
 	var volumes []model.Volume
 	for _, d := range p.Disks {

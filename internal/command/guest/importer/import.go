@@ -50,7 +50,7 @@ func (k guestImport) Plan(ctx context.Context, a api.GuestImportArgs) (command.P
 	if a.KeepUUID {
 		out.Targets = append(out.Targets, deps.GuestTarget("uuid "+d.UUID, d.Name))
 	}
-	out.Backend, out.Notes = true, slices.Concat(d.Import.Changes(), d.Moved, out.Notes)
+	out.Backend, out.Notes = true, slices.Concat(d.Import.Changes(), d.Moved, sourceNotes(d.Plan), out.Notes)
 	return out, err
 }
 
@@ -70,6 +70,11 @@ func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*provisi
 	if err != nil {
 		return nil, err
 	}
+	if a.StartNow {
+		if err := k.checkStartNow(ctx, g); err != nil {
+			return nil, err
+		}
+	}
 	name, err := guestName(a, g)
 	if err == nil && a.KeepUUID {
 		p.KeptUUID, err = g.UUID, k.CheckUUID(ctx, g.UUID, "")
@@ -83,7 +88,7 @@ func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*provisi
 	}
 	d, err := k.NewDraft(ctx, provision.Spec{
 		Name: name, VG: a.VG, CPU: a.CPU, Machine: a.Machine, Legacy: prefersI440FX(g), Memory: g.Memory, CPUs: g.CPUs,
-		UEFI: g.UEFI, SecureBoot: g.SecureBoot, TPM: g.TPM, HA: a.HA, Start: a.Start,
+		UEFI: g.UEFI, SecureBoot: g.SecureBoot, TPM: g.TPM, HA: a.HA, Start: a.Start || a.StartNow,
 		Windows: a.OS == provision.OSWindows || a.OS == "" && g.Windows, UUID: p.KeptUUID, Tags: tags,
 	})
 	if err != nil {
@@ -118,6 +123,7 @@ func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*provisi
 		}
 		hw.attach(provision.Disk{Target: target, Plan: p, Packed: from.Packed}, model, i)
 	}
+	keepLabels(d.Domain.Devices.Disks)
 	hw.addSpareDrive()
 	hw.noteChipset()
 	if a.Convert {
@@ -176,8 +182,15 @@ func (k guestImport) planDisk(ctx context.Context, from appliance.Disk, volume s
 	} else {
 		p, err = k.Ingest().Inspected(ctx, from.Image, volume, capacity)
 	}
-	if p.Bandwidth = a.Bandwidth; err != nil || !a.Convert && !packed {
+	if err != nil {
 		return p, err
+	}
+	p.Bandwidth = a.Bandwidth
+	if defers(a, from) { // a conversion writes far less than the room that is reserved for the copy
+		return k.Ingest().Deferred(ctx, p)
+	}
+	if !a.Convert && !packed {
+		return p, nil
 	}
 	// The amount of data is unknown, and nothing extends the volume while it is written. It is trimmed when it is committed.
 	full, err := k.Sizer().VolumeSize(ctx, p.ToFormat, p.Size, deps.Sector, p.Options...)
@@ -199,6 +212,9 @@ func (k guestImport) Product(c command.Command, p provision.Plan) produce.Produc
 	}
 	if len(p.Import.Dropped) > 0 {
 		out.Success += "; dropped " + strings.Join(p.Import.Dropped, ", ")
+	}
+	for _, note := range sourceNotes(p) {
+		out.Success += "; " + note
 	}
 	if disks := p.Import.Excluded; len(disks) > 0 {
 		out.Optional = append(out.Optional, command.NewRequest(api.KindBackupExclude, "", api.BackupExcludeArgs{Guest: p.Name, Disks: disks}))

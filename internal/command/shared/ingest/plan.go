@@ -26,6 +26,8 @@ type Plan struct {
 	Templates []template        `json:"templates,omitempty"`
 	// Chain is the result of deps.Admit for the Templates.
 	Chain []api.Image `json:"-"`
+	// Below are the files of the Images as the backing chain of an Empty overlay; see Planner.Deferred.
+	Below []api.Image `json:"below,omitempty"`
 	// Bytewise copies a qcow2 file as it is, because a conversion would lose something.
 	Bytewise bool `json:"bytewise,omitempty"`
 	// Encrypted is set if the image needs a key, which the guest itself may supply.

@@ -16,7 +16,7 @@ import (
 )
 
 // Prepare acquires the templates, creates the volume, and returns the steps that fill and verify it. A volume without a
-// source and an overlay need none.
+// source and an overlay on a template need none.
 func (k Planner) Prepare(ctx context.Context, w activation.Work, p Plan, out dest.Dest) ([]job.Step, error) {
 	for _, t := range p.Templates {
 		v, err := deps.AcquirePlanned(ctx, k.Engine, w, t.Volume, t.ID, model.RoleBacking)
@@ -40,12 +40,16 @@ func (k Planner) Prepare(ctx context.Context, w activation.Work, p Plan, out des
 	if err != nil {
 		return nil, err
 	}
-	if p.Empty {
-		return nil, k.Images.Create(ctx, to.Path(), p.emptyImage())
-	}
 	var files []hostfile.File
 	for _, image := range p.Images {
 		files = append(files, image.Files()...)
+	}
+	if len(p.Below) > 0 {
+		checks := job.Steps("checking the source", step.CheckStep(p.Images...), step.UnchangedStep(files...))
+		return checks, k.Images.Create(ctx, to.Path(), p.emptyImage())
+	}
+	if p.Empty {
+		return nil, k.Images.Create(ctx, to.Path(), p.emptyImage())
 	}
 	cp, size := p.copy()
 	if len(files) == 0 {

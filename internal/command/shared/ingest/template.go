@@ -61,6 +61,9 @@ func (k Planner) planEmpty(ctx context.Context, p *Plan) (err error) {
 
 func (p Plan) emptyImage() qemuimg.ImageSpec {
 	spec := qemuimg.ImageSpec{Size: p.Size}
+	if len(p.Below) > 0 {
+		return spec.Over(p.Below[0].Path, p.Below[0].Format)
+	}
 	if len(p.Templates) > 0 {
 		return spec.Over(deps.Device(p.Templates[0].Volume), p.Templates[0].Format)
 	}

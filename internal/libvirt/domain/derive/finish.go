@@ -17,6 +17,8 @@ type Images interface {
 	Cache(target string) int64
 	// Created reports whether virtlvm has created the image at a path.
 	Created(path string) bool
+	// Importing reports whether a disk still reads from the files of another hypervisor.
+	Importing(target string) bool
 }
 
 // Finished makes the settings of a definition agree with its images and with each other, so that libvirt and QEMU accept
@@ -55,6 +57,26 @@ func finishDisk(root, disk *etree.Element, images Images) {
 		path := source.SelectAttrValue("dev", source.SelectAttrValue("file", ""))
 		if source.FindElement(exemption) != nil && images.Created(path) {
 			Relabel(source)
+		}
+	}
+	if files := disk.FindElements(".//backingStore/source[@file]"); len(files) > 0 && images.Importing(target) {
+		keepLabels(files)
+	}
+}
+
+// LabelModels are libvirt's security drivers that change the files of a guest.
+func LabelModels() []string { return []string{"dac", "selinux"} }
+
+// keepLabels forbids libvirt to change the owner and the label of each <source>.
+func keepLabels(sources []*etree.Element) {
+	for _, source := range sources {
+		for _, model := range LabelModels() {
+			if source.FindElement("seclabel[@model='"+model+"']") != nil {
+				continue
+			}
+			label := source.CreateElement("seclabel")
+			label.CreateAttr("model", model)
+			label.CreateAttr("relabel", "no")
 		}
 	}
 }

@@ -9,14 +9,16 @@ import (
 )
 
 type knownImages struct {
-	version2 bool
-	cache    int64
-	created  string
+	version2  bool
+	cache     int64
+	created   string
+	importing bool
 }
 
 func (k knownImages) Version2(string) bool     { return k.version2 }
 func (k knownImages) Cache(string) int64       { return k.cache }
 func (k knownImages) Created(path string) bool { return path == k.created }
+func (k knownImages) Importing(string) bool    { return k.importing }
 
 func TestFinished(t *testing.T) {
 	disk := func(inside string) string { return `<devices><disk>` + inside + `<target dev="vda"/></disk></devices>` }
@@ -31,6 +33,12 @@ func TestFinished(t *testing.T) {
 		from, want string // want is empty if nothing changes
 		images     knownImages
 	}{
+		"backing file": {from: disk(plain + `<backingStore><source file="/a"/></backingStore>`)},
+		"source of an import": {
+			from: disk(plain + `<backingStore><source file="/a"/></backingStore>`), images: knownImages{importing: true},
+			want: disk(plain + `<backingStore><source file="/a"><seclabel model="dac" relabel="no"/>` +
+				`<seclabel model="selinux" relabel="no"/></source></backingStore>`),
+		},
 		"version 3": {from: disk(keeping)},
 		"version 2": {from: disk(keeping), want: disk(plain), images: knownImages{version2: true}},
 		"read-only": {from: disk(keeping + `<readonly/>`), want: disk(plain + `<readonly/>`)},

@@ -1,0 +1,92 @@
+package importer
+
+import (
+	"context"
+	"slices"
+
+	"libvirt.org/go/libvirtxml"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/reported"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/ingest"
+	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/disk/appliance"
+	"virtlvm/internal/libvirt/domain/derive"
+)
+
+// checkStartNow refuses to let a guest run from its source, for the reasons that do not depend on a disk.
+func (k guestImport) checkStartNow(ctx context.Context, g appliance.Guest) error {
+	if !command.ByRoot(ctx) { // whoever can replace the files could make QEMU open others
+		return deps.RootOnly("specify --start-now")
+	}
+	if len(g.Digests) > 0 {
+		return ingest.NotDeferrable(g.Descriptor.Name(), "has a manifest that only a complete read can verify")
+	}
+	for _, disk := range g.Disks {
+		if packed := disk.Packed.File; packed.Path != "" {
+			return ingest.NotDeferrable(packed.Name(), "is compressed")
+		}
+	}
+
+	live, down, err := k.Engine.Membership(ctx)
+	if err != nil {
+		return err
+	}
+	for _, host := range slices.Concat(live, down) {
+		if err := k.checkWatches(ctx, host, slices.Contains(down, host)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkWatches refuses a host that may have release 0.5.0, which would start the guest and end its copy without checking the source.
+func (k guestImport) checkWatches(ctx context.Context, host string, isDown bool) error {
+	if host == k.Host {
+		return nil
+	}
+	if isDown {
+		guests, err := reported.In(k.Dirs.State).Read(host) // only later releases report
+		if err != nil || guests != nil {
+			return err
+		}
+		return deps.Undetermined("%s is down, and may have a release that would not notice a change of the source; "+
+			"start or remove that host, or omit --start-now", host)
+	}
+
+	isCurrent, err := api.CallFeature.Do(ctx, k.Peers, host, api.FeatureSafeDefaults)
+	if err != nil || isCurrent {
+		return err
+	}
+	return deps.Unsupported("%s runs virtlvm %s, which would not notice a change of the source; upgrade it, or omit --start-now",
+		host, api.OldestPeer)
+}
+
+// defers reports whether a disk is copied after the start. A read-only one is not, because its guest has no exclusive lock.
+func defers(a api.GuestImportArgs, disk appliance.Disk) bool { return a.StartNow && !disk.ReadOnly }
+
+// sourceNotes say how long a guest needs its source, if it does.
+func sourceNotes(p provision.Plan) []string {
+	if !slices.ContainsFunc(p.Disks, func(d provision.Disk) bool { return len(d.Below) > 0 }) {
+		return nil
+	}
+	return []string{"the disks are copied while the guest runs, so keep the source unchanged until " +
+		api.Advise("virtlvm guest show %s", p.Name) + " says that it is no longer needed"}
+}
+
+// keepLabels forbids libvirt to change the owner and the label of the files below imported disks.
+func keepLabels(disks []libvirtxml.DomainDisk) {
+	var labels []libvirtxml.DomainDeviceSecLabel
+	for _, model := range derive.LabelModels() {
+		labels = append(labels, libvirtxml.DomainDeviceSecLabel{Model: model, Relabel: "no"})
+	}
+	for _, disk := range disks {
+		for store := disk.BackingStore; store != nil && store.Source != nil; store = store.BackingStore {
+			if file := store.Source.File; file != nil {
+				file.SecLabel = labels
+			}
+		}
+	}
+}

@@ -1,0 +1,101 @@
+package backfill
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+)
+
+const (
+	shortestPause = 5 * poll
+	longestPause  = 15 * time.Minute
+)
+
+// progress is that of one guest, whose disks are copied one after the other.
+type progress struct {
+	busy     bool
+	verified string // ID of the backup
+	failure  error
+	pause    time.Duration
+	retryAt  time.Duration // uptime
+}
+
+func (s *Service) startCopy(ctx context.Context, g *progress, v model.Volume) {
+	g.busy = true
+	s.workers.Go(func() {
+		err := s.copy(ctx, g, v)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		g.busy = false
+		g.failure = err
+		if api.KindOf(err) == api.KindInUse { // by the start, or by the copy of an earlier daemon
+			g.failure = nil
+			g.retryAt = s.Uptime() + shortestPause
+		} else if err != nil {
+			g.pause = min(max(2*g.pause, shortestPause), longestPause)
+			g.retryAt = s.Uptime() + g.pause
+		}
+	})
+}
+
+func (s *Service) copy(ctx context.Context, g *progress, v model.Volume) error {
+	if !v.Importing() {
+		if err := s.verifyBackup(ctx, g, v); err != nil {
+			return err
+		}
+	}
+	// The guest may have stopped during the verification.
+	if user, err := s.Deps.UserOf(v); user == nil {
+		return err
+	}
+	return s.run(ctx, v, api.KindVolumeFlatten, api.FlattenArgs{Volume: v.Name()})
+}
+
+// verifyBackup precedes the copy: afterwards, nothing would show that the guest has damaged data.
+func (s *Service) verifyBackup(ctx context.Context, g *progress, v model.Volume) error {
+	image, err := s.Deps.StoredBacking(ctx, v)
+	if err != nil {
+		return err
+	}
+	id := backupdir.RestoredID(v, image)
+	if id == "" || id == g.verified {
+		return nil
+	}
+
+	dir := filepath.Dir(image)
+	args := api.BackupVerifyArgs{Dir: filepath.Dir(dir), Guest: filepath.Base(dir), Backup: id, Bandwidth: v.RestoringRate()}
+	if err := s.run(ctx, v, api.KindBackupVerify, args); err != nil {
+		return err
+	}
+	g.verified = id
+	return nil
+}
+
+// run runs a command on this host for root, who has started the guest in this way. Its warnings become events.
+func (s *Service) run(ctx context.Context, v model.Volume, kind string, args any) error {
+	purpose := "restore of " + v.Name()
+	if v.Importing() {
+		purpose = "import of " + v.Name()
+	}
+	ctx = api.WithWarnings(ctx, func(w api.Warning) { s.Health.Event(api.EventGuest, "", purpose+": warning: "+w.Message) })
+	children := command.Children{Commands: s.Deps.Commands(), Cause: "operator uid 0, " + purpose}
+
+	child, err := children.Ensure(ctx, topic+rand.Text(), command.NewRequest(kind, s.Host, args))
+	for err == nil && child.Status == command.ChildRunning {
+		child, err = children.Await(ctx, child, time.Hour)
+	}
+	if err != nil {
+		return fmt.Errorf("%s on %s: %w", kind, s.Host, err)
+	}
+	if child.Status != command.ChildDone {
+		return fmt.Errorf("command %d on %s: %s", child.ID, s.Host, child.Result())
+	}
+	return nil
+}
