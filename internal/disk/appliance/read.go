@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/imagefile"
 )
 
 // Reader reads sources.
@@ -58,6 +59,9 @@ func (r Reader) locate(ctx context.Context, source string) (dir sourceDirectory,
 	if isDir {
 		parent = source
 	} else if !slices.Contains(sourceExtensions, extension(name)) {
+		if err := imagefile.CheckName(source); err != nil {
+			return dir, descriptor, err
+		}
 		return dir, descriptor, invalid("%s is not an .ova, .ovf, .vmx, .xml or .conf file; for a disk image, use 'virtlvm guest create --image'", source)
 	}
 	if dir, err = r.openDirectory(ctx, parent); err == nil && isDir {

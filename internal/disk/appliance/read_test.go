@@ -203,7 +203,7 @@ func TestReadRefuses(t *testing.T) {
 		{"link or special file", ova(ovf.with("system.vmdk", "-> /etc/shadow"))},
 		{`contains "system.vmdk" twice`, ova(ovf.with("./system.vmdk", vmdk))},
 		{"keeps its data in other files", ova(ovf.with("system.vmdk", flatDescriptor("flat"), "flat", raw))},
-		{"unsupported format gzip", ovf.with("system.vmdk", "\x1f\x8b\x08"+raw)},
+		{"compressed with gzip", ovf.with("system.vmdk", "\x1f\x8b\x08"+raw)},
 		{"lab.ovf in .* does not match the SHA1 digest", ova(ovf.with("lab.mf", "SHA1(lab.ovf)"+wrong))},
 		{"system.vmdk in .* does not match the SHA1 digest", ova(ovf.with("any.mf", "SHA1(system.vmdk)"+wrong))},
 		{"system.vmdk does not match the SHA1 digest", ovf.with("LAB.MF", "SHA1(system.vmdk)"+wrong)},

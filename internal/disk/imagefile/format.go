@@ -32,30 +32,20 @@ func FormatByName(path string) string {
 	return ""
 }
 
-// formatByContent also recognizes common formats that must not be mistaken for raw disks.
+// formatByContent calls each wrapper "foreign".
 func formatByContent(start []byte) string {
+	if _, isWrapped := wrapperByContent(start); isWrapped {
+		return "foreign"
+	}
 	for _, s := range []struct {
-		format string
-		offset int
-		magic  string
+		format, magic string
 	}{
-		{"qcow", 0, "QFI\xfb\x00\x00\x00\x01"},
-		{storage.Qcow2, 0, "QFI\xfb"},
-		{VMDK, 0, vmdkMagic},
-		{VMDK, 0, "# Disk DescriptorFile"},
-		{VHDX, 0, "vhdxfile"},
-		{"vmfsSparse", 0, "COWD"},
-		{"vhd", 0, "conectix"},
-		{"vdi", 64, "\x7f\x10\xda\xbe"},
-		{"qed", 0, "QED\x00"},
-		{"gzip", 0, "\x1f\x8b\x08"},
-		{"xz", 0, "\xfd7zXZ"},
-		{"zstd", 0, "\x28\xb5\x2f\xfd"},
-		{"bzip2", 4, "1AY&SY"},
-		{"zip", 0, "PK\x03\x04"},
-		{"tar", 257, "ustar"},
+		{storage.Qcow2, "QFI\xfb"},
+		{VMDK, vmdkMagic},
+		{VMDK, "# Disk DescriptorFile"},
+		{VHDX, "vhdxfile"},
 	} {
-		if bytes.HasPrefix(start[min(s.offset, len(start)):], []byte(s.magic)) {
+		if bytes.HasPrefix(start, []byte(s.magic)) {
 			return s.format
 		}
 	}
@@ -63,15 +53,17 @@ func formatByContent(start []byte) string {
 }
 
 // decideFormat checks a declared format against the content. Without a declaration, name and content must agree.
-// A raw disk can contain anything, so that declaration is always accepted.
-func decideFormat(f hostfile.File, content, declared string) (string, error) {
+// A raw disk can contain anything, so that declaration is accepted, except for a wrapper.
+func decideFormat(f hostfile.File, start []byte, declared string) (string, error) {
+	if err := checkWrapper(f, start, declared == storage.Raw); err != nil {
+		return "", err
+	}
+	content := formatByContent(start)
 	named := FormatByName(cmp.Or(f.Member.Name, f.Path))
 	switch {
 	case f.Size == 0:
 		return "", invalid(f, "is empty")
 	case declared == storage.Raw:
-	case !Supported(content):
-		return "", invalid(f, "is in the unsupported format %s; unpack it, or convert it with 'qemu-img convert'", content)
 	case declared == content:
 	case declared != "":
 		return "", invalid(f, "is not a %s image: its content is %s; check the file and its format", declared, content)

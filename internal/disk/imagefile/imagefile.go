@@ -53,7 +53,7 @@ func Inspect(ctx context.Context, fs *hostfile.FS, f hostfile.File, format strin
 		return Description{}, err
 	}
 	d := Description{Image: Image{File: f}, Content: formatByContent(start)}
-	d.Format, err = decideFormat(f, d.Content, format)
+	d.Format, err = decideFormat(f, start, format)
 	switch {
 	case d.Format == storage.Qcow2:
 		err = d.parseQcow2(start, open)

@@ -24,12 +24,22 @@ func TestDecideFormat(t *testing.T) {
 		{hostfile.File{Path: "a.raw", Size: 512}, "QFI\xfb", "", "named like a raw image"},
 		{hostfile.File{Path: "a.QCOW2", Size: 512}, "<html>", "", "named like a qcow2 image"},
 		{hostfile.File{Size: 512}, "KDMV", "vhdx", "is not a vhdx image"},
-		{hostfile.File{Size: 512}, "\xfd7zXZ", "", "unsupported format xz"},
+		{hostfile.File{Path: "a", Size: 512}, "\xfd7zXZ", "", "compressed with xz.*'xz -d < a > a.unpacked'"},
+		{hostfile.File{Path: "a b.raw.xz", Size: 512}, "\xfd7zXZ", "raw", `'xz -d -k "a b.raw.xz"'`},
+		{hostfile.File{Path: "a.raw", Size: 511}, "\x1f\x8b\x08", "raw", "compressed with gzip"},
+		{hostfile.File{Path: "a.raw", Size: 512}, "\x1f\x8b\x08", "raw", "^raw$"},
+		{hostfile.File{Path: "a.qcow2.gz", Size: 512}, "QFI\xfb", "", "^qcow2$"},
+		{hostfile.File{Path: "a.box", Size: 512}, "\x1f\x8b\x08", "qcow2", "'tar -xf a.box'"},
+		{hostfile.File{Path: "a.box", Size: 512}, "PK\x03\x04", "", "'unzip a.box'"},
+		{hostfile.File{Path: "a.ova", Size: 512}, strings.Repeat("x", 257) + "ustar", "", "'virtlvm guest import a.ova'"},
+		{hostfile.File{Path: "dump", Size: 512}, "VMA\x00", "", "'vma extract dump dump.unpacked'"},
+		{hostfile.File{Path: "fixed.VHD", Size: 512}, "", "", "convert -f vpc"},
+		{hostfile.File{Path: "a.qcow2", Size: 512}, "QFI\xfb\x00\x00\x00\x01", "", "convert -f qcow "},
 		{hostfile.File{Size: 512, Device: 1}, "QFI\xfb", "", "a guest may have written"},
 		{hostfile.File{Size: 513}, "", "", "truncated"},
 		{hostfile.File{}, "", "raw", "is empty"},
 	} {
-		got, err := decideFormat(tt.file, formatByContent([]byte(tt.start)), tt.declared)
+		got, err := decideFormat(tt.file, []byte(tt.start), tt.declared)
 		if err != nil {
 			got = err.Error()
 		}
