@@ -28,6 +28,16 @@ type CloneArgs struct {
 	Bandwidth int64  `json:"bandwidth,omitempty"` // MiB/s; unlimited by default
 	Thin      bool   `json:"thin,omitempty"`      // create thin volumes; by default only for thin sources
 	Snapshot  string `json:"snapshot,omitempty"`  // clone this snapshot of the source, which may then be running
+	// The network of each interface, as in guest.create, or the single value "none". By default those of the source.
+	Networks []string `json:"networks,omitempty"`
+	HA       bool     `json:"ha,omitempty"`    // enable automatic restart
+	Start    bool     `json:"start,omitempty"` // start the guest on the most suitable host
+	Tags     []string `json:"tags,omitempty"`
+	// Public keys for cloud-init. Like the next two arguments, they replace that part of the source's seed, or add a seed.
+	SSHKeys       []string `json:"ssh_keys,omitempty"`
+	UserData      string   `json:"user_data,omitempty"`      // confidential, as in guest.create
+	NetworkConfig string   `json:"network_config,omitempty"` // confidential too
+	Addressing
 }
 
 // CloneResult is the result of guest.clone.

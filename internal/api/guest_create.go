@@ -44,7 +44,19 @@ type GuestCreateArgs struct {
 	NetworkConfig string `json:"network_config,omitempty"`
 	Bandwidth     int64  `json:"bandwidth,omitempty"` // MiB/s; unlimited by default
 	LimitChange
+	Addressing
 }
+
+// Addressing is the network configuration of a new guest, in place of a network-config.
+type Addressing struct {
+	// Addresses such as "192.0.2.10/24" and "2001:db8::10/64", or "dhcp" for IPv4. The n-th of each family is that of the n-th interface.
+	IPs      []string `json:"ips,omitempty"`
+	Gateways []string `json:"gateways,omitempty"` // at most one for IPv4 and one for IPv6
+	DNS      []string `json:"dns,omitempty"`      // addresses of name servers; by default those of the executor, unless DHCP is used
+}
+
+// SetsAddresses reports whether any field is set.
+func (a Addressing) SetsAddresses() bool { return len(a.IPs)+len(a.Gateways)+len(a.DNS) > 0 }
 
 // The confidential arguments, and what the journal stores in their place.
 const (

@@ -22,12 +22,10 @@ func (p *program) newGuestCommands() []*cli.Command {
 
 // newGuestFlags adds the options that all of newGuestCommands have.
 func newGuestFlags(flags ...cli.Flag) []cli.Flag {
-	return backgroundFlags(append(flags,
+	return backgroundFlags(append(slices.Concat(flags, followUpFlags()),
 		valueFlag("cpu", "CPU `MODEL`, host-model or host-passthrough, then any of ,+FEATURE and ,-FEATURE", "the best model of all hosts"),
 		valueFlag("machine", "Machine `TYPE`: q35, pc, or one of their versions", "chosen for the guest"),
 		valueFlag("os", "Prepare the hardware for `SYSTEM`: linux or windows", "linux, or what an imported guest states"),
-		boolFlag("ha", "Enable automatic restart"),
-		boolFlag("start", "Start the guest on the most suitable host"),
 		bandwidthFlag("the copy"),
 		boolFlag("print-xml", "Print the definition without changing anything"),
 	)...)
@@ -37,20 +35,20 @@ func (p *program) guestCreateCommand() *cli.Command {
 	var media verbatimList
 	return spec{
 		name:    "guest create",
-		args:    "NAME",
+		args:    "NAME...",
 		needs:   "--image IMAGE|--cdrom ISO|--pxe",
-		summary: "Create a guest from an image or an installation medium",
+		summary: "Create guests from an image or an installation medium",
 		text: "Creates and registers a guest with the thin disk `NAME-vda`, virtio devices, a guest agent channel, a serial " +
 			"console, a private VNC display, an empty CD drive, and a CPU model and machine type that all hosts can run. The guest can " +
 			"migrate at once. If the command fails, nothing remains, except that a guest which cannot start is kept. Change " +
 			"other properties afterwards with `virtlvm guest set`.\n\n" + networkHelp + "\n\n" +
 			"--os windows implies UEFI with Secure Boot, a TPM, local time and the Hyper-V features of all hosts, and raises the defaults to 2 CPUs, " +
 			"4G of memory and a disk of 64G. An installation without a second --cdrom for the virtio drivers gets a SATA disk and an e1000e card.\n\n" +
-			"--ssh-key, --user-data and --network-config add a cloud-init seed as the disk `NAME-vdb`. A cloud image needs one " +
-			"of them to allow a login. These three files are read by the CLI, and `-` is standard input. Images and " +
-			"installation media are read on the selected host.\n\n" + filePolicy,
+			"--ssh-key, --user-data, --network-config and --ip add a cloud-init seed as the disk `NAME-vdb`. A cloud image needs a key " +
+			"or user-data to allow a login. The three files are read by the CLI, and `-` is standard input. Images and " +
+			"installation media are read on the selected host.\n\n" + addressHelp + "\n\n" + filePolicy,
 		example: "virtlvm guest create web1 --image debian-13-generic-amd64.qcow2 --size 20G --ssh-key ~/.ssh/id_ed25519.pub --start",
-		flags: newGuestFlags(
+		flags: newGuestFlags(append([]cli.Flag{
 			valueFlag("image", "Copy `IMAGE`, a file or a template, to the disk", ""),
 			boolFlag("linked", "Use the template as a backing image instead of copying it"),
 			&cli.GenericFlag{Name: "cdrom", Value: &media, Usage: "Install from `ISO`, a volume or a file, which is copied to a volume; repeat it for a driver CD"},
@@ -62,27 +60,22 @@ func (p *program) guestCreateCommand() *cli.Command {
 			maxMemoryFlag("some room for Linux, unless it is small"),
 			diskLimitFlag(),
 			cpuWeightFlag(),
-			&cli.StringSliceFlag{Name: "network", Usage: "Connect to `NETWORK`, a libvirt network, a bridge or none; can be repeated", DefaultText: "the only network"},
 			valueFlag("vg", "Create the volumes in the volume group `VG`", "that of the template, or the only one", "to-vg"),
-			tagFlag("Give the guest `TAG`"),
 			boolFlag("uefi", "Boot with UEFI instead of the BIOS"),
 			boolFlag("tpm", "Add an emulated TPM 2.0"),
-			&cli.StringSliceFlag{Name: "ssh-key", Usage: "Authorize the public keys in `FILE` for the default user; can be repeated"},
-			valueFlag("user-data", "Pass `FILE` to cloud-init as user-data", ""),
-			valueFlag("network-config", "Pass `FILE` to cloud-init as the network configuration", ""),
-		),
+		}, setupFlags("the only network")...)...),
 		run: func(c *cli.Context, args []string) error {
 			a := api.GuestCreateArgs{
-				Name: args[0], Linked: c.Bool("linked"), Networks: networkOption(c, "network"), PXE: c.Bool("pxe"), OS: strings.ToLower(c.String("os")), VG: c.String("vg"),
-				UEFI: c.Bool("uefi"), TPM: c.Bool("tpm"), HA: c.Bool("ha"), Start: c.Bool("start"), Bandwidth: c.Int64("bandwidth"),
-				CPU: c.String("cpu"), Machine: c.String("machine"), Tags: listOption(c, "tag"),
+				Linked: c.Bool("linked"), PXE: c.Bool("pxe"), OS: strings.ToLower(c.String("os")), VG: c.String("vg"),
+				UEFI: c.Bool("uefi"), TPM: c.Bool("tpm"), Bandwidth: c.Int64("bandwidth"),
+				CPU: c.String("cpu"), Machine: c.String("machine"),
 			}
 			if len(media) > 2 {
 				return misuse(c, "--cdrom can be specified at most twice")
 			}
 			both := slices.Concat(media, []string{"", ""})
 			a.CDROM, a.Drivers = both[0], both[1]
-			for _, read := range []func(*cli.Context, *api.GuestCreateArgs) error{readHardware, readSources, readCloudInit} {
+			for _, read := range []func(*cli.Context, *api.GuestCreateArgs) error{readHardware, readSources, readSetup} {
 				if err := read(c, &a); err != nil {
 					return err
 				}
@@ -92,7 +85,12 @@ func (p *program) guestCreateCommand() *cli.Command {
 				return err
 			}
 			a.LimitChange = limits
-			return p.submit(c, api.KindGuestCreate, a)
+			return p.makeGuests(c, api.KindGuestCreate, args, a.Addressing, func(name string, addresses api.Addressing) any {
+				one := a
+				one.Name = name
+				one.Addressing = addresses
+				return one
+			})
 		},
 	}.command()
 }

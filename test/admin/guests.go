@@ -2,6 +2,7 @@ package admin
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -277,8 +278,36 @@ func (a *administrator) cloneGuest() {
 	} else {
 		a.stop(g)
 	}
-	command(a, api.KindGuestClone, args, func(r api.CloneResult, _ api.Command) { a.addCopy(r.UUID, r.Host, r.Registered, want) })
+	if len(a.guests)%2 == 0 {
+		args.Networks = []string{"default"}
+		args.IPs = []string{"192.0.2.11/24"}
+		args.SSHKeys = []string{publicKey}
+	}
+	command(a, api.KindGuestClone, args, func(r api.CloneResult, _ api.Command) {
+		contents := maps.Clone(want)
+		for _, d := range r.Disks {
+			if a.isSeed(r.Host, r.UUID, d.Target) { // the command writes it
+				seed, err := a.state.read(Disk{Layers: []Layer{{d.To, d.Format}}})
+				must(err)
+				contents[d.Target] = seed
+			}
+		}
+		a.addCopy(r.UUID, r.Host, r.Registered, contents)
+	})
 	a.trim()
+}
+
+// isSeed reports whether a disk in the definition of a guest on a host is its cloud-init seed.
+func (a *administrator) isSeed(host, uuid, target string) bool {
+	defined := find(a.state.Hosts[host].Defined, uuid)
+	if defined == nil {
+		return false
+	}
+	var dom libvirtxml.Domain
+	must(dom.Unmarshal(defined.XML))
+	return slices.ContainsFunc(dom.Devices.Disks, func(d libvirtxml.DomainDisk) bool {
+		return d.Target.Dev == target && d.Serial == "virtlvm-seed"
+	})
 }
 
 // awakeGuest returns a reachable guest without a managed-save image, which would hide a change of its definition.

@@ -34,6 +34,8 @@ func (a *administrator) createGuest() {
 	}
 	if a.chance(40) {
 		args.SSHKeys = []string{publicKey}
+		args.Networks = []string{"default"}
+		args.Addressing = api.Addressing{IPs: []string{"192.0.2.10/24"}, Gateways: []string{"192.0.2.1"}, DNS: []string{"192.0.2.53"}}
 	}
 	command(a, api.KindGuestCreate, args, func(r api.NewGuestResult, _ api.Command) {
 		contents := map[string]content{"vda": want}

@@ -17,7 +17,8 @@ import (
 )
 
 func TestLinux(t *testing.T) {
-	run(t, scenario{"life_cycle", linuxLifeCycle, true}, scenario{"import_ova", importOVA, true}, scenario{"convert_ova", convertOVA, true})
+	run(t, scenario{"life_cycle", linuxLifeCycle, true}, scenario{"import_ova", importOVA, true}, scenario{"convert_ova", convertOVA, true},
+		scenario{"static_addresses", staticAddresses, true})
 }
 
 // inventoryScript lists what a guest can leave in the VG and on a host. libvirt keeps its DHCP leases and the

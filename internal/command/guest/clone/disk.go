@@ -26,10 +26,13 @@ type disk struct {
 	File    *hostfile.File `json:"file,omitempty"`
 	Overlay bool           `json:"overlay,omitempty"`
 	Seed    bool           `json:"seed,omitempty"` // of cloud-init
-	// Reseed is set for the seed of a snapshot's guest. That may be running, so the seed is read without a lock and written anew.
-	Reseed  bool  `json:"reseed,omitempty"`
-	Virtual int64 `json:"virtual"` // bytes to copy, or the virtual size of the overlay
-	Need    int64 `json:"need"`    // minimum size of the volume in bytes
+	// Reseed is set for a seed that is read without a lock, and written anew: one that the arguments change, and that of a snapshot's
+	// guest, which may be running.
+	Reseed bool `json:"reseed,omitempty"`
+	// Bus is set for a seed that the source lacks. From is then empty.
+	Bus     string `json:"bus,omitempty"`
+	Virtual int64  `json:"virtual"` // bytes to copy, or the virtual size of the overlay
+	Need    int64  `json:"need"`    // minimum size of the volume in bytes
 	// Chain is the new volume with its backing images, unless the definition of the source already declares those.
 	Chain []api.Image `json:"chain,omitempty"`
 
@@ -37,6 +40,8 @@ type disk struct {
 	content storage.Volume // of the source; not stored
 	head    int64          // if set, only so many bytes are copied; not stored
 }
+
+func (d disk) isNewSeed() bool { return d.Bus != "" }
 
 // locksSource reports whether the command holds the source volume.
 func (d disk) locksSource() bool { return d.File == nil && !d.Reseed }
@@ -51,6 +56,8 @@ func (d disk) planned(guest string) api.PlannedVolume {
 
 func (d disk) method() string {
 	switch {
+	case d.isNewSeed():
+		return "cloud-init seed"
 	case d.Overlay:
 		return "overlay on " + d.From
 	case d.Backing != "":
@@ -60,7 +67,8 @@ func (d disk) method() string {
 }
 
 // planDisk plans the volume for a writable disk, or for NVRAM on a volume. Other devices are left to package derive.
-func (k guestClone) planDisk(ctx context.Context, a api.CloneArgs, src *domain.Domain, from domain.Disk) (d disk, needed bool, err error) {
+func (k guestClone) planDisk(ctx context.Context, p plan, src *domain.Domain, from domain.Disk) (d disk, needed bool, err error) {
+	a := p.CloneArgs
 	if from.Source.Empty() || from.Device == "lun" || !from.Drive() && from.Device != gueststate.NVRAM {
 		return d, false, nil
 	}
@@ -88,7 +96,8 @@ func (k guestClone) planDisk(ctx context.Context, a api.CloneArgs, src *domain.D
 	}
 	d.Target, d.To, d.Format, d.content = from.Target, k.NewDiskName(ctx, vg, a.Name, from.Target), content.Image.Format, content
 	d.from, d.Seed = from, from.Serial == seed.Serial
-	d.Reseed = d.Seed && a.Snapshot != "" && managed && !v.Frozen()
+	mayBeInUse := a.Snapshot != "" && !v.Frozen()
+	d.Reseed = d.Seed && managed && (mayBeInUse || p.Seed != nil)
 	if d.Reseed {
 		if _, err := k.readSeed(ctx, d.From); err != nil {
 			return d, false, err

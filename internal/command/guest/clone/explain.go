@@ -23,12 +23,21 @@ func (k guestClone) Explain(ctx context.Context, d *command.Description, p plan)
 		original = "snapshot " + src.snapshot.Name + " of " + original
 		identity = src.snapshot.Command
 	}
-	d.Change(command.GuestObject(p.Name, ""), "origin", "", original).ID = identity
+	guest := command.GuestObject(p.Name, "")
+	d.Change(guest, "origin", "", original).ID = identity
 	if err := deps.DescribeNewGuest(d, p.Name, definition); err != nil {
 		return err
 	}
 	for _, disk := range p.Disks {
-		d.Change(command.GuestObject(p.Name, ""), "disk "+disk.Target, "", disk.To+", from "+disk.From)
+		content := "from " + disk.From
+		if disk.isNewSeed() {
+			content = disk.method()
+		}
+		d.Change(guest, "disk "+disk.Target, "", disk.To+", "+content)
+	}
+	p.Seed.Explain(d, guest)
+	if p.HA || p.Start {
+		p.followUp().Explain(d)
 	}
 	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 )
@@ -43,6 +44,10 @@ type plan struct {
 	Shared []string `json:"shared,omitempty"`
 	// NotInherited is the result of membership.Withheld.List.
 	NotInherited []string `json:"not_inherited,omitempty"`
+	// Interfaces are the changes of the clone's interfaces.
+	Interfaces []derive.Interface `json:"interfaces,omitempty"`
+	// Seed is set if the arguments replace a part of the seed.
+	Seed *provision.SeedPlan `json:"seed,omitempty"`
 }
 
 // copies reports whether any disk needs a job.
@@ -62,13 +67,10 @@ func (k guestClone) Place(ctx context.Context, a api.CloneArgs) (string, error) 
 }
 
 func (k guestClone) Plan(ctx context.Context, a api.CloneArgs) (command.Plan, error) {
-	if err := cmp.Or(derive.CheckName(a.Name), deps.CheckBandwidth(a.Bandwidth)); err != nil {
-		return command.Plan{}, deps.BadRequest("%v", err)
+	p, err := newPlan(ctx, a)
+	if err != nil {
+		return command.Plan{}, err
 	}
-	if a.Linked && a.Snapshot != "" {
-		return command.Plan{}, deps.BadRequest("--linked and --snapshot cannot be used together")
-	}
-	p := plan{CloneArgs: a, UUID: uuid.NewString()}
 	g, err := k.checkHosts(ctx, p)
 	if err != nil {
 		return command.Plan{}, err
@@ -78,7 +80,7 @@ func (k guestClone) Plan(ctx context.Context, a api.CloneArgs) (command.Plan, er
 		return command.Plan{}, err
 	}
 	p.Digest = src.digest()
-	p.NotInherited = k.withheld(src)
+	p.NotInherited = k.withheld(src, a)
 	if src.snapshot == nil {
 		api.WarnAll(ctx, api.WarnNotChecked, g.Caveats())
 	}
@@ -86,6 +88,9 @@ func (k guestClone) Plan(ctx context.Context, a api.CloneArgs) (command.Plan, er
 	kept, err := k.planDisks(ctx, &p, src.Domain)
 	for i := 0; err == nil && i < len(p.Disks); i++ {
 		err = k.admit(ctx, &p.Disks[i])
+	}
+	if err == nil {
+		err = k.planOptions(ctx, &p, src)
 	}
 	if err == nil {
 		p.State, err = k.planState(p, src)
@@ -112,6 +117,23 @@ func (k guestClone) Plan(ctx context.Context, a api.CloneArgs) (command.Plan, er
 	out.Record = p
 	out.Notes, err = k.newGuest(p).Notes(ctx, p.newVolumes(), p.NotInherited)
 	return out, err
+}
+
+// newPlan checks the arguments that depend on nothing else.
+func newPlan(ctx context.Context, a api.CloneArgs) (p plan, err error) {
+	if err := cmp.Or(derive.CheckName(a.Name), deps.CheckBandwidth(a.Bandwidth), provision.CheckNetworks(a.Networks)); err != nil {
+		return p, deps.BadRequest("%v", err)
+	}
+	if a.Linked && a.Snapshot != "" {
+		return p, deps.BadRequest("--linked and --snapshot cannot be used together")
+	}
+	p = plan{CloneArgs: a, UUID: uuid.NewString()}
+	p.Tags, err = provision.GuestTags(a.Tags)
+	if err != nil {
+		return p, err
+	}
+	p.Seed, err = provision.PlanSeed(ctx, a.SSHKeys, a.UserData, a.NetworkConfig, a.Addressing)
+	return p, err
 }
 
 // warn names what the clone lacks, or shares with its source.
@@ -142,7 +164,7 @@ func (k guestClone) planDisks(ctx context.Context, p *plan, src *domain.Domain) 
 			return nil, deps.Unsupported("cannot clone disk %s of guest %s: libvirt supports <transient/> only for files; "+
 				"detach the disk, or remove that element with 'virsh edit'", from.Target, src.Name)
 		}
-		d, needed, err := k.planDisk(ctx, p.CloneArgs, src, from)
+		d, needed, err := k.planDisk(ctx, *p, src, from)
 		if err != nil {
 			return nil, api.Errorf(api.KindOf(err), "cannot clone disk %s of guest %s: %v", from.Target, src.Name, err)
 		}
@@ -158,7 +180,7 @@ func (k guestClone) planDisks(ctx context.Context, p *plan, src *domain.Domain) 
 		return nil, deps.BadRequest("no writable disk of guest %s is a template; run %s first, or omit --linked",
 			src.Name, api.Advise("virtlvm volume template %s", example))
 	}
-	return kept, nil
+	return kept, k.planNewSeed(ctx, p, src)
 }
 
 // checkVolumes verifies that the sources are free, and that the new volumes fit.

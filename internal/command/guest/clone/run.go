@@ -24,6 +24,7 @@ func (k guestClone) Product(c command.Command, p plan) produce.Product {
 		Action:  fmt.Sprintf("clone guest %s as %s", p.Guest, p.Name),
 		Success: fmt.Sprintf("guest %s is defined on %s as a clone of %s", p.Name, c.Executor, p.Guest),
 		NoJob:   !p.copies(),
+		Next:    p.followUp().Requests(),
 	}
 	if p.Snapshot != "" {
 		out.Success += fmt.Sprintf(" at snapshot %q", p.Snapshot)
@@ -33,6 +34,12 @@ func (k guestClone) Product(c command.Command, p plan) produce.Product {
 		out.Outputs = append(out.Outputs, dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, d.To, tags...))
 		out.Success += fmt.Sprintf("; %s is %s (%s)", d.Target, d.To, d.method())
 	}
+	for _, i := range p.Interfaces {
+		if !i.Remove {
+			out.Success += "; it is connected to " + i.Network + i.Segment()
+		}
+	}
+	out.Success += p.Seed.Note()
 	if len(p.Shared) > 0 {
 		out.Success += "; shareable disks that both guests write: " + strings.Join(p.Shared, ", ")
 	}
@@ -55,6 +62,11 @@ func (k guestClone) Prepare(ctx context.Context, w activation.Work, p plan, outp
 		to, err := outputs[i].Create(ctx, spec)
 		if err != nil {
 			return nil, err
+		}
+		if d.Seed && p.Seed != nil { // the confidential arguments are not available later
+			if err := k.writeChangedSeed(ctx, p, d); err != nil {
+				return nil, err
+			}
 		}
 		if d.Overlay || d.Reseed {
 			continue
@@ -95,7 +107,7 @@ func (k guestClone) acquireSources(ctx context.Context, w activation.Work, p pla
 	if err != nil {
 		return nil, err
 	}
-	now := plan{CloneArgs: p.CloneArgs}
+	now := plan{CloneArgs: p.CloneArgs, Seed: p.Seed}
 	if _, err := k.planDisks(ctx, &now, src.Domain); err != nil {
 		return nil, err
 	}

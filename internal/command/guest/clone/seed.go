@@ -2,32 +2,92 @@ package clone
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
 )
+
+// planNewSeed adds a seed if the arguments need one, and the source has none.
+func (k guestClone) planNewSeed(ctx context.Context, p *plan, src *domain.Domain) error {
+	if p.Seed == nil || slices.ContainsFunc(p.Disks, func(d disk) bool { return d.Reseed }) {
+		return nil
+	}
+	if i := slices.IndexFunc(src.Disks, func(d domain.Disk) bool { return d.Serial == seed.Serial }); i >= 0 {
+		return deps.Unsupported("the seed of guest %s is not a writable volume, so its clone cannot get another content; first run %s",
+			src.Name, api.Advise("virtlvm guest detach %s %s", src.Name, src.Disks[i].Target))
+	}
+	first := slices.IndexFunc(src.Drives, func(d domain.Drive) bool { return d.Device == "disk" })
+	if first < 0 || len(p.Disks) == 0 {
+		return deps.BadRequest("guest %s has no writable disk, so cloud-init has nothing to configure; omit its options", src.Name)
+	}
+
+	d := disk{Seed: true, Reseed: true, Bus: src.Drives[first].Bus, Virtual: seed.Size, Need: seed.Size}
+	d.Target = derive.FreeTarget(d.Bus, func(target string) bool {
+		return slices.ContainsFunc(src.Drives, func(other domain.Drive) bool { return other.Target == target })
+	})
+	d.To = k.NewDiskName(ctx, deps.VGOf(p.Disks[0].To), p.Name, d.Target)
+	d.Format = deps.FormatRaw
+	p.Disks = append(p.Disks, d)
+	return nil
+}
+
+// writeChangedSeed writes the seed of the source, if it has one, with the parts that the arguments replace.
+func (k guestClone) writeChangedSeed(ctx context.Context, p plan, d disk) (err error) {
+	var content seed.Content
+	if !d.isNewSeed() {
+		content, err = k.readSeed(ctx, d.From)
+		if err != nil {
+			return err
+		}
+	}
+	content, err = p.Seed.Over(ctx, content)
+	if err != nil {
+		return err
+	}
+	return seed.Write(ctx, k.Resolver.Root+deps.Device(d.To), content)
+}
 
 // reidentify gives the copy of a cloud-init seed the clone's instance ID and host name, so that cloud-init treats the
 // clone as a new machine.
 func (k guestClone) reidentify(ctx context.Context, p plan, d disk) (note string, err error) {
-	if d.Reseed {
+	device := k.Resolver.Root + deps.Device(d.To)
+	if d.Reseed && p.Seed == nil {
 		content, err := k.readSeed(ctx, d.From)
 		if err != nil {
 			return "", err
 		}
-		if err := seed.Write(ctx, k.Resolver.Root+deps.Device(d.To), content); err != nil {
+		if err := seed.Write(ctx, device, content); err != nil {
 			return "", err
 		}
 	}
-	found, err := seed.Reidentify(ctx, k.Resolver.Root+deps.Device(d.To), seed.Identity{UUID: p.UUID, Name: p.Name})
+	var hadAddresses bool
+	if !p.SetsAddresses() && p.NetworkConfig == "" {
+		hadAddresses, err = seed.DropAddresses(ctx, device)
+		if err != nil {
+			return "", err
+		}
+	}
+	found, err := seed.Reidentify(ctx, device, seed.Identity{UUID: p.UUID, Name: p.Name})
 	if !found {
 		api.Warn(ctx, api.WarnOther, "", "%s no longer contains the cloud-init seed, so the clone keeps the instance ID of %s", d.Target, p.Guest)
 		return "", err
 	}
-	return "; cloud-init gets a new instance ID and host name, with the same user-data and network configuration", nil
+	const renewed = "; cloud-init gets a new instance ID and host name"
+	switch {
+	case d.isNewSeed():
+		return "", nil
+	case hadAddresses:
+		return renewed + "; it uses DHCP in place of the addresses of " + p.Guest, nil
+	case p.Seed != nil:
+		return renewed, nil
+	}
+	return renewed + ", with the same user-data and network configuration", nil
 }
 
 // readSeed reads a seed without a lock.

@@ -5,10 +5,12 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -110,6 +112,9 @@ func (p plan) definition(src source) ([]byte, error) {
 	g := derive.Guest{Name: p.Name, UUID: p.UUID, Disks: map[string]derive.Disk{}}
 	chains := map[string][]api.Image{}
 	for _, d := range p.Disks {
+		if d.isNewSeed() {
+			continue
+		}
 		chains[d.Target] = d.Chain
 		g.Disks[d.Target] = derive.Disk{Device: deps.Device(d.To), Format: d.Format, Size: d.Virtual, SameChain: !d.Overlay && d.Copy.Bytewise()}
 	}
@@ -117,8 +122,12 @@ func (p plan) definition(src source) ([]byte, error) {
 	if err != nil {
 		return nil, deps.Unsupported("cannot clone guest %s: %v", src.Name, err)
 	}
-	if len(src.Tags) > 0 {
-		doc, err = derive.WithTags(doc, nil)
+	doc, err = (&derive.Edit{Tags: new(append([]string{}, p.Tags...)), Interfaces: p.Interfaces}).Apply(doc)
+	if err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(p.Disks, disk.isNewSeed); i >= 0 {
+		doc, err = provision.WithSeedDrive(doc, p.Disks[i].Target, p.Disks[i].Bus, p.Disks[i].To)
 		if err != nil {
 			return nil, err
 		}

@@ -42,7 +42,7 @@ type guestCreate struct{ provision.Base }
 func (guestCreate) Place(context.Context, api.GuestCreateArgs) (string, error) { return "", nil }
 
 func (k guestCreate) Plan(ctx context.Context, a api.GuestCreateArgs) (command.Plan, error) {
-	cloudInit, err := planSeed(ctx, a)
+	cloudInit, err := provision.PlanSeed(ctx, a.SSHKeys, a.UserData, a.NetworkConfig, a.Addressing)
 	if err = cmp.Or(checkCreateArgs(a), err); err != nil {
 		return command.Plan{}, err
 	}
@@ -75,6 +75,9 @@ func (k guestCreate) Plan(ctx context.Context, a api.GuestCreateArgs) (command.P
 	}
 	d.AddSpareDrive()
 	err = addInterfaces(d, a)
+	if err == nil && a.SetsAddresses() {
+		err = k.planAddresses(ctx, d, cloudInit, a.Addressing)
+	}
 	if err == nil {
 		err = k.addSystemDisk(ctx, d, a)
 	}
@@ -112,10 +115,8 @@ func checkCreateArgs(a api.GuestCreateArgs) error {
 		return deps.BadRequest("%s describes a whole guest; use %s", a.Image, api.Advise("virtlvm guest import %s", a.Image))
 	case a.Size != 0 && a.Size < deps.Mebibyte, a.Size > deps.MaxSize:
 		return deps.BadRequest("invalid disk size of %s; specify at least 1 MiB, with a unit such as 20G", api.FormatSize(a.Size))
-	case len(a.Networks) > 1 && slices.Contains(a.Networks, provision.NoNetwork):
-		return deps.BadRequest("--network none cannot be combined with another network")
 	}
-	return cmp.Or(deps.CheckBandwidth(a.Bandwidth), provision.CheckOS(a.OS))
+	return cmp.Or(provision.CheckNetworks(a.Networks), deps.CheckBandwidth(a.Bandwidth), provision.CheckOS(a.OS))
 }
 
 func addInterfaces(d *provision.Draft, a api.GuestCreateArgs) error {

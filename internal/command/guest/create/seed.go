@@ -3,27 +3,29 @@ package create
 import (
 	"context"
 
+	"libvirt.org/go/libvirtxml"
+
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/ingest"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/disk/seed"
+	"virtlvm/internal/libvirt/domain/derive"
 )
 
-// planSeed validates the cloud-init arguments, and returns nil if there are none.
-func planSeed(ctx context.Context, a api.GuestCreateArgs) (*provision.SeedPlan, error) {
-	p := &provision.SeedPlan{SSHKeys: a.SSHKeys, UserData: a.UserData != "", NetworkConfig: a.NetworkConfig != ""}
-	if len(p.SSHKeys) == 0 && !p.UserData && !p.NetworkConfig {
-		return nil, nil //nolint:nilnil // no seed
+// planAddresses adds the addresses to a seed. cloud-init finds an interface by its MAC address, so that is not left to libvirt.
+func (k guestCreate) planAddresses(ctx context.Context, d *provision.Draft, p *provision.SeedPlan, a api.Addressing) (err error) {
+	var macs []string
+	for n := range d.Domain.Devices.Interfaces {
+		nic := &d.Domain.Devices.Interfaces[n]
+		if nic.MAC == nil {
+			nic.MAC = &libvirtxml.DomainInterfaceMAC{Address: derive.NumberedMAC(d.UUID, n)}
+		}
+		macs = append(macs, nic.MAC.Address)
 	}
-	c, err := p.Content(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if err := c.Check(); err != nil {
-		return nil, deps.BadRequest("%v", err)
-	}
-	return p, nil
+	p.Addresses, err = k.PlanAddresses(ctx, a, macs)
+	d.Note += p.Note()
+	return err
 }
 
 // addSeed adds the seed as an ordinary raw disk, so that migrations, backups, moves and deletion include it.
@@ -36,7 +38,6 @@ func (k guestCreate) addSeed(ctx context.Context, d *provision.Draft, p *provisi
 		ImportArgs: api.ImportArgs{Volume: k.NewDiskName(ctx, d.VG, d.Name, target), ToFormat: deps.FormatRaw},
 		Size:       size, Need: size,
 	}
-	x := d.AddDisk(provision.Disk{Target: target, Plan: volume, Seed: p}, bus)
-	x.Serial, x.Snapshot, x.Driver.Discard = seed.Serial, "no", "ignore"
+	provision.MarkSeed(d.AddDisk(provision.Disk{Target: target, Plan: volume, Seed: p}, bus))
 	return err
 }

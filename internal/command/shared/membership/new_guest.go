@@ -103,18 +103,27 @@ const (
 
 // Notes tell, for a plan, whether the guest is registered if these new volumes are its writable disks, and what it does not inherit.
 func (g NewGuest) Notes(ctx context.Context, volumes, notInherited []string) ([]string, error) {
-	groups, err := g.Engine.Groups(ctx)
+	reason, err := g.Obstacle(ctx, volumes)
 	if err != nil {
 		return nil, err
 	}
 	notes := []string{"guest " + g.Name + " " + registered}
-	if reason := obstacle(groups, volumes); reason != "" {
+	if reason != "" {
 		notes[0] = "guest " + g.Name + " " + NotRegistered(g.Host, reason)
 	}
 	if len(notInherited) > 0 {
 		notes = append(notes, NotInherited(notInherited))
 	}
 	return notes, nil
+}
+
+// Obstacle returns why the guest cannot be registered if these new volumes are its writable disks, or "".
+func (g NewGuest) Obstacle(ctx context.Context, volumes []string) (string, error) {
+	groups, err := g.Engine.Groups(ctx)
+	if err != nil {
+		return "", err
+	}
+	return obstacle(groups, volumes), nil
 }
 
 // obstacle predicts the refusal of recordVG for volumes that do not exist yet, or returns "".

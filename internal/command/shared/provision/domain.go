@@ -119,15 +119,18 @@ func (d *Draft) AddDisk(v Disk, bus string) *libvirtxml.DomainDisk {
 
 // AddDrive adds a volume to the definition. The element is valid until the next call.
 func (d *Draft) AddDrive(target, bus, volume, format string) *libvirtxml.DomainDisk {
-	x := libvirtxml.DomainDisk{
+	disks := &d.Domain.Devices.Disks
+	*disks = append(*disks, newDrive(target, bus, volume, format))
+	return &(*disks)[len(*disks)-1]
+}
+
+func newDrive(target, bus, volume, format string) libvirtxml.DomainDisk {
+	return libvirtxml.DomainDisk{
 		Device: "disk",
 		Driver: &libvirtxml.DomainDiskDriver{Name: "qemu", Type: format},
 		Source: &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: deps.Device(volume)}},
 		Target: &libvirtxml.DomainDiskTarget{Dev: target, Bus: bus},
 	}
-	disks := &d.Domain.Devices.Disks
-	*disks = append(*disks, x)
-	return &(*disks)[len(*disks)-1]
 }
 
 // definition returns the finished XML.

@@ -3,7 +3,6 @@ package provision
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -14,7 +13,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
-	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
@@ -74,7 +72,10 @@ func (k Base) NewDraft(ctx context.Context, s Spec) (*Draft, error) {
 	if d.Domain, err = d.newDomain(s); err != nil {
 		return nil, err
 	}
-	return d, k.checkMemory(ctx, d, s)
+	if !s.Start {
+		return d, nil
+	}
+	return d, k.CheckMemory(ctx, d.Cluster, d.Name, d.UUID, s.Memory)
 }
 
 func (k Base) chooseVG(ctx context.Context, name string) (lvm.VG, error) {
@@ -128,22 +129,7 @@ func (k Base) checkHA(ctx context.Context, p Plan) error {
 	if !p.Register {
 		return deps.Unsupported("automatic restart requires sanlock, which %s does not use; omit --ha", p.VG)
 	}
-	// ha.enable repeats the warnings.
-	return k.CheckWatchdogs(api.WithWarnings(ctx, func(api.Warning) {}), p.VG, func(string) bool { return true })
-}
-
-// checkMemory refuses a guest that is to be started, but for which no host has the memory.
-func (k Base) checkMemory(ctx context.Context, d *Draft, s Spec) error {
-	if !s.Start {
-		return nil
-	}
-	bare := fmt.Appendf(nil, "<domain type='%s'><name>%[2]s</name><uuid>%[2]s</uuid><memory unit='b'>%d</memory></domain>",
-		d.Domain.Type, d.UUID, s.Memory)
-	choice := k.Placement().Survey(ctx, k.Peers, d.Names, placement.Guest{Name: d.UUID, Definition: bare}).Choose(0, placement.Rules{})
-	if choice.Host == "" {
-		return deps.Unsupported("cannot start guest %s on %s; specify less memory, or omit --start", s.Name, choice)
-	}
-	return nil
+	return k.CheckRestart(ctx, p.VG)
 }
 
 // CompletePlan verifies that the volumes can be created, and returns the plan.

@@ -15,17 +15,11 @@ func (p Plan) Explain(d *command.Description) error {
 	for _, disk := range p.Disks {
 		change := d.Change(guest, "disk "+disk.Target, "", disk.Volume+", "+disk.method())
 		change.Detail = api.FormatSize(disk.Size)
+		disk.Seed.Explain(d, guest)
 	}
 	for _, medium := range []command.Target{p.OtherMedium, p.Medium} {
 		d.Change(guest, "CD medium", "", medium.Name)
 	}
-	if p.HA {
-		d.Change(guest, "automatic restart", "", "on")
-	}
-	state := command.StateOn("")
-	if p.Start {
-		state = "running"
-	}
-	d.Change(guest, api.PropertyState, "", state)
+	p.followUp().Explain(d)
 	return nil
 }

@@ -1,7 +1,7 @@
 // Package provision has what guest.create and guest.import share to bring a new guest into the cluster. Each plans its own
 // disks and devices. The new volumes remain incomplete until the guest is registered. That is the commit point: an earlier
 // failure removes everything, and a later one is retried. guest.set checks its changes against the hosts with the same code,
-// and backup.restore resolves networks with it.
+// guest.clone plans the options of guest.create with it, and backup.restore resolves networks with it.
 package provision
 
 import (
@@ -88,14 +88,11 @@ func (k Base) Product(c command.Command, p Plan) produce.Product {
 		out.Success += fmt.Sprintf("; %s is %s (%s, %s)", d.Target, d.Volume, api.FormatSize(d.Size), d.method())
 	}
 	out.Success += p.Note
-	if p.HA {
-		out.Next = append(out.Next, command.NewRequest(api.KindHAEnable, "", api.HAArgs{Guest: p.Name}))
-	}
-	if p.Start {
-		out.Next = append(out.Next, command.NewRequest(api.KindGuestStart, "", api.StartArgs{Guest: p.Name}))
-	}
+	out.Next = p.followUp().Requests()
 	return out
 }
+
+func (p Plan) followUp() FollowUp { return FollowUp{Guest: p.Name, HA: p.HA, Start: p.Start} }
 
 // Prepare implements produce.Producer. It writes a seed at once, and returns the steps that copy the other disks.
 func (k Base) Prepare(ctx context.Context, w activation.Work, p Plan, outputs []dest.Dest) (steps []job.Step, err error) {

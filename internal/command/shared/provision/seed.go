@@ -1,40 +1,110 @@
 package provision
 
 import (
+	"cmp"
 	"context"
+
+	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/config/parse"
 	"virtlvm/internal/disk/seed"
+	"virtlvm/internal/libvirt/domain/derive"
 )
 
 // SeedPlan is the part of a cloud-init seed that may be stored. The rest is confidential.
 type SeedPlan struct {
-	SSHKeys       []string `json:"ssh_keys,omitempty"`
-	UserData      bool     `json:"user_data,omitempty"`
-	NetworkConfig bool     `json:"network_config,omitempty"`
+	SSHKeys       []string    `json:"ssh_keys,omitempty"`
+	UserData      bool        `json:"user_data,omitempty"`
+	NetworkConfig bool        `json:"network_config,omitempty"`
+	Addresses     AddressPlan `json:"addresses,omitzero"`
 }
 
-// Content returns what the seed is to contain. It fails if the confidential arguments are not available.
-func (p SeedPlan) Content(ctx context.Context) (c seed.Content, _ error) {
-	c.SSHKeys = p.SSHKeys
-	c.UserData, _ = command.Confidential(ctx, api.ArgUserData)
-	c.NetworkConfig, _ = command.Confidential(ctx, api.ArgNetworkConfig)
-	if p.UserData && c.UserData == "" || p.NetworkConfig && c.NetworkConfig == "" {
+// PlanSeed validates the cloud-init arguments, and returns nil if there are none. The caller adds the result of PlanAddresses.
+func PlanSeed(ctx context.Context, keys []string, userData, networkConfig string, addresses api.Addressing) (*SeedPlan, error) {
+	p := &SeedPlan{SSHKeys: keys, UserData: userData != "", NetworkConfig: networkConfig != ""}
+	hasFiles := len(keys) > 0 || p.UserData || p.NetworkConfig
+	if !hasFiles && !addresses.SetsAddresses() {
+		return nil, nil //nolint:nilnil // no seed
+	}
+	if p.NetworkConfig && addresses.SetsAddresses() {
+		return nil, deps.BadRequest("--network-config cannot be combined with --ip, --gateway or --dns; put the addresses into the file")
+	}
+	if _, _, err := parse.Addressing(addresses); err != nil {
+		return nil, deps.BadRequest("%v", err)
+	}
+	c, err := p.Over(ctx, seed.Content{})
+	if err != nil {
+		return nil, err
+	}
+	if err := c.Check(); err != nil {
+		return nil, deps.BadRequest("%v", err)
+	}
+	return p, nil
+}
+
+// Over returns a seed with the parts that the plan replaces. It fails if the confidential arguments are not available.
+func (p *SeedPlan) Over(ctx context.Context, c seed.Content) (seed.Content, error) {
+	userData, _ := command.Confidential(ctx, api.ArgUserData)
+	networkConfig, _ := command.Confidential(ctx, api.ArgNetworkConfig)
+	if (p.UserData && userData == "") || (p.NetworkConfig && networkConfig == "") {
 		return c, deps.BadRequest("the user-data or network-config is not a string, " +
 			"or was lost in an interruption because it is not journalled; repeat the command")
 	}
+	if len(p.SSHKeys) > 0 {
+		c.SSHKeys = p.SSHKeys
+	}
+	c.UserData = cmp.Or(userData, c.UserData)
+	c.NetworkConfig = cmp.Or(networkConfig, p.Addresses.NetworkConfig, c.NetworkConfig)
 	return c, nil
 }
 
+// Note continues the result of a command with the addresses. The plan may be nil.
+func (p *SeedPlan) Note() string {
+	if p == nil || p.Addresses.Summary == "" {
+		return ""
+	}
+	return "; cloud-init gives it " + p.Addresses.Summary
+}
+
+// Explain adds the addresses to a description. The plan may be nil.
+func (p *SeedPlan) Explain(d *command.Description, guest command.Object) {
+	if p != nil {
+		d.Change(guest, "addresses", "", p.Addresses.Summary)
+	}
+}
+
+// MarkSeed makes a drive that of a seed.
+func MarkSeed(x *libvirtxml.DomainDisk) {
+	x.Serial = seed.Serial
+	x.Snapshot = "no"
+	x.Driver.Discard = "ignore"
+}
+
+// WithSeedDrive adds a seed on a volume to a definition.
+func WithSeedDrive(definition []byte, target, bus, volume string) ([]byte, error) {
+	x := newDrive(target, bus, volume, deps.FormatRaw)
+	MarkSeed(&x)
+	element, err := x.Marshal()
+	if err != nil {
+		return nil, err
+	}
+	definition, err = derive.WithDrives(definition, map[string]string{target: element}, false)
+	if err != nil {
+		return nil, deps.Unsupported("cannot add a cloud-init seed: %v", err)
+	}
+	definition, _, err = derive.Tuned(definition, derive.Tuning{Caches: map[string]int64{target: 0}})
+	return definition, err
+}
+
 func (k Base) writeSeed(ctx context.Context, p Plan, d Disk, out dest.Dest) error {
-	c, err := d.Seed.Content(ctx)
+	c, err := d.Seed.Over(ctx, seed.Content{Identity: seed.Identity{UUID: p.UUID, Name: p.Name}})
 	if err != nil {
 		return err
 	}
-	c.Identity = seed.Identity{UUID: p.UUID, Name: p.Name}
 	to, err := out.Create(ctx, dest.Spec{Size: d.Need})
 	if err != nil {
 		return err

@@ -47,6 +47,9 @@ func (g Guest) setIdentity(root *etree.Element, old *domain.Domain) {
 	}
 }
 
+// NumberedMAC returns an address for the interface with an index of a new guest.
+func NumberedMAC(uuid string, index int) string { return Guest{UUID: uuid}.mac(fmt.Sprint(index)) }
+
 // mac returns a new address with QEMU's prefix. Equal addresses remain equal, as a failover pair requires.
 func (g Guest) mac(old string) string {
 	sum := sha256.Sum256([]byte(g.UUID + strings.ToLower(old)))

@@ -1,0 +1,67 @@
+package provision
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/deps"
+)
+
+// FollowUp is what happens to a new guest once it is defined.
+type FollowUp struct {
+	Guest     string
+	HA, Start bool
+}
+
+// Requests returns the commands for produce.Product.Next.
+func (f FollowUp) Requests() (next []api.CommandRequest) {
+	if f.HA {
+		next = append(next, command.NewRequest(api.KindHAEnable, "", api.HAArgs{Guest: f.Guest}))
+	}
+	if f.Start {
+		next = append(next, command.NewRequest(api.KindGuestStart, "", api.StartArgs{Guest: f.Guest}))
+	}
+	return next
+}
+
+// Explain adds the automatic restart and the state of the guest to a description.
+func (f FollowUp) Explain(d *command.Description) {
+	guest := command.GuestObject(f.Guest, "")
+	if f.HA {
+		d.Change(guest, "automatic restart", "", "on")
+	}
+	state := command.StateOn("")
+	if f.Start {
+		state = "running"
+	}
+	d.Change(guest, api.PropertyState, "", state)
+}
+
+// CheckNetworks refuses values of --network that contradict each other.
+func CheckNetworks(networks []string) error {
+	if len(networks) > 1 && slices.Contains(networks, NoNetwork) {
+		return deps.BadRequest("--network none cannot be combined with another network")
+	}
+	return nil
+}
+
+// CheckRestart refuses automatic restart for a new guest in a VG whose hosts could not provide it.
+func (k Base) CheckRestart(ctx context.Context, vg string) error {
+	// ha.enable repeats the warnings.
+	return k.CheckWatchdogs(api.WithWarnings(ctx, func(api.Warning) {}), vg, func(string) bool { return true })
+}
+
+// CheckMemory refuses a new guest that is to be started, but for whose memory, in bytes, no host has room.
+func (k Base) CheckMemory(ctx context.Context, c Cluster, name, uuid string, memory int64) error {
+	bare := fmt.Appendf(nil, "<domain type='%s'><name>%[2]s</name><uuid>%[2]s</uuid><memory unit='b'>%d</memory></domain>",
+		c.Hosts[0].Type, uuid, memory)
+	choice := k.Placement().Survey(ctx, k.Peers, c.Names, placement.Guest{Name: uuid, Definition: bare}).Choose(0, placement.Rules{})
+	if choice.Host == "" {
+		return deps.Unsupported("cannot start guest %s on %s; specify less memory, or omit --start", name, choice)
+	}
+	return nil
+}
