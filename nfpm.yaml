@@ -42,6 +42,7 @@ overrides:
       - qemu-utils
       - libnbd0
       - rclone
+      - python3-virt-firmware
       - openssh-client
       - openssh-server
     suggests:
@@ -72,6 +73,7 @@ overrides:
       - qemu-img
       - libnbd
       - rclone
+      - python3-virt-firmware
       - openssh-clients
       - openssh-server
     suggests:

@@ -43,6 +43,8 @@ type GuestSetArgs struct {
 	Freeze         *bool    `json:"freeze,omitempty"`          // let backups and snapshots freeze its file systems, as they do by default
 	AddTags        []string `json:"add_tags,omitempty"`
 	RemoveTags     []string `json:"remove_tags,omitempty"`
+	// Add Microsoft's Secure Boot certificates of 2023 to a stopped guest. With a TPM, the plan has a loss.
+	UpdateBootKeys bool `json:"update_boot_keys,omitempty"`
 	LimitChange
 	RuleChange
 	SeedChange

@@ -31,7 +31,9 @@ func (p *program) guestSetCommand() *cli.Command {
 			"--hosts, --apart and --together are the placement rules of a registered guest, and an empty value removes one. They move " +
 			"no guest; `virtlvm cluster balance` does. A group gives way if a guest would otherwise stay down.\n\n" +
 			"--ssh-key, --user-data and --network-config replace that part of the cloud-init seed, and an empty value removes it. " +
-			"The guest gets a new instance ID, so " + api.SeedEffect + ".",
+			"The guest gets a new instance ID, so " + api.SeedEffect + ".\n\n" +
+			"--update-boot-keys needs a stopped guest, and `virt-fw-vars`. It keeps a copy of the UEFI variables; the result says how to " +
+			"return to it. If the guest has a TPM, it asks first in a terminal, because BitLocker then wants its recovery key.",
 		example: "virtlvm guest set web1 --memory 8G --cpus 4 --network br0,vlan=42",
 		flags: backgroundFlags(
 			&cli.IntFlag{Name: "cpus", Aliases: []string{"vcpus"}, Usage: "Number `N` of virtual CPUs", DefaultText: "unchanged"},
@@ -58,6 +60,7 @@ func (p *program) guestSetCommand() *cli.Command {
 			valueFlag("together", "Keep the guest on the same host as the other members of `GROUP`", ""),
 			boolFlag("add-cdrom", "Add a CD drive, unless there is an empty one besides that of a new guest"),
 			boolFlag("tune-disks", "Give the disks the settings of a new guest, as far as they have none"),
+			boolFlag("update-boot-keys", "Add Microsoft's Secure Boot certificates of 2023"),
 			boolFlag("panic-device", "Let the guest report a crash of its operating system; =false removes the device"),
 			boolFlag("freeze", "Let backups and snapshots freeze the file systems, as they do by default; =false turns that off"),
 			boolFlag("protect", "Refuse to delete the guest, and to delete, erase or shrink its volumes"),
@@ -68,6 +71,7 @@ func (p *program) guestSetCommand() *cli.Command {
 
 func configureSet(c *cli.Context, job *guestJob) error {
 	shared, err := readSettings(c)
+	job.asksAboutLosses = shared.UpdateBootKeys
 	job.arguments = func(_ *cli.Context, guest string) (any, error) {
 		a := shared
 		a.Guest = guest
@@ -91,7 +95,7 @@ func readSettings(c *cli.Context) (a api.GuestSetArgs, err error) {
 	a = api.GuestSetArgs{
 		CPU: c.String("cpu"), Boot: listOption(c, "boot"), Network: cmp.Or(networks...), Interface: c.String("interface"),
 		AddNetworks: networkOption(c, "add-network"), RemoveNetworks: networkOption(c, "remove-network"),
-		AddCDROM: c.Bool("add-cdrom"), TuneDisks: c.Bool("tune-disks"),
+		AddCDROM: c.Bool("add-cdrom"), TuneDisks: c.Bool("tune-disks"), UpdateBootKeys: c.Bool("update-boot-keys"),
 	}
 	a.AddTags = listOption(c, "add-tag")
 	if c.NArg() > 0 {

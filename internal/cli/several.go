@@ -29,6 +29,8 @@ type guestJob struct {
 	question func(c *cli.Context, guests string) string
 	// trustsNames is set if the question is omitted when the user has named each guest.
 	trustsNames bool
+	// asksAboutLosses is set if it is asked even then, for a plan that loses something.
+	asksAboutLosses bool
 	// annotate is that of a review.
 	annotate func(c *cli.Context, conn *client.Client, plan *api.CommandPlan)
 	// deletes is set if the plans of several guests are always shown first. Such a command has no --all.
@@ -153,7 +155,8 @@ func (p *program) runForOne(c *cli.Context, job guestJob, guest string) error {
 // review returns that of the command for some guests.
 func (job guestJob) review(c *cli.Context, runs []*guestRun) review {
 	areNamed := !slices.ContainsFunc(runs, func(r *guestRun) bool { return r.isMatched })
-	if job.question == nil || len(runs) == 0 || (job.trustsNames && areNamed) {
+	isTrusted := job.trustsNames && areNamed
+	if job.question == nil || len(runs) == 0 || (isTrusted && !job.asksAboutLosses) {
 		return review{}
 	}
 	names := collect(runs, func(r *guestRun) string { return r.name })
@@ -163,6 +166,14 @@ func (job guestJob) review(c *cli.Context, runs []*guestRun) review {
 		r = asking(question{text: job.question(c, guests)})
 	}
 	r.annotate = job.annotate
+	if always := r.question; isTrusted {
+		r.question = func(plan api.CommandPlan) question {
+			if len(plan.Losses) == 0 {
+				return question{}
+			}
+			return always(plan)
+		}
+	}
 	return r
 }
 

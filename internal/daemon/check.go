@@ -113,6 +113,7 @@ func (d *Daemon) newChecker(alone bool) *check.Checker {
 		sources.Registered, sources.Ties, sources.Differing = d.AuditRegistered, d.HardwareTies, d.DifferingDefinitions
 		sources.Timeouts = d.Timeouts.Survey
 		sources.QEMUVersion = d.virt.QEMUVersion
+		sources.BootKeys = func(ctx context.Context) check.GuestFindings { return guestset.OutdatedBootKeys(ctx, d.Deps()) }
 	}
 	return check.New(sources, d.peers)
 }

@@ -11,6 +11,9 @@ func (a *administrator) setGuest() {
 		a.growGuest(g.name)
 		return
 	}
+	if a.chance(10) && a.neutral(api.KindGuestSet, api.GuestSetArgs{Guest: g.name, UpdateBootKeys: true}) {
+		violated("a guest without UEFI got Secure Boot keys: %s", g.name)
+	}
 	args := api.GuestSetArgs{Guest: g.name, Description: new(a.newName("<text> & ")), TuneDisks: a.chance(50)}
 	if a.chance(50) {
 		args.CPUs, args.Boot = 2, []string{"disk"}

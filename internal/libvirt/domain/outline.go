@@ -18,6 +18,9 @@ type Outline struct {
 	// Loader and NVRAMTemplate are paths, and empty if libvirt chooses them at the start.
 	Loader, NVRAMTemplate string
 	NVRAMFormat           string // empty without a Loader
+	// EnrolledKeys is "yes" or "no" if the document asks libvirt for firmware with or without the keys of Secure Boot.
+	EnrolledKeys  string
+	Arch, Machine string
 	// Ports are the TCP and UDP ports on which character devices listen.
 	Ports []string
 }
@@ -40,6 +43,13 @@ func ReadOutline(doc []byte) (Outline, error) {
 		HugePages: dom.first("memoryBacking/hugepages") != nil, SizedPages: dom.first("memoryBacking/hugepages/page") != nil,
 		UEFI:   dom.get("os@firmware") == "efi" || dom.get("os/loader@type") == "pflash",
 		Loader: dom.get("os/loader"), NVRAMTemplate: cmp.Or(dom.get("os/nvram@template"), dom.get("os/varstore@template")),
+	}
+	o.Arch = dom.get("os/type@arch")
+	o.Machine = dom.get("os/type@machine")
+	for _, feature := range dom.all("os/firmware/feature") {
+		if feature.get("@name") == "enrolled-keys" {
+			o.EnrolledKeys = feature.get("@enabled")
+		}
 	}
 	for _, source := range dom.all("devices/*/source") {
 		if port := source.get("@service"); source.get("@mode") == "bind" && port != "" && !slices.Contains(o.Ports, port) {

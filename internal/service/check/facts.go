@@ -64,6 +64,7 @@ type Facts struct {
 	Ties        placement.Ties
 	Differing   GuestFindings // disks that differ between hosts
 	Load        Load
+	BootKeys    GuestFindings // the guests that lack current Secure Boot certificates
 	AIO         AIO
 	DLM         DLM
 	Timeouts    Got[expiry.Comparison]

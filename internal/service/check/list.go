@@ -243,6 +243,10 @@ func All() []Check {
 				"native I/O, discard and an I/O thread.",
 			"Run `virtlvm guest set GUEST --tune-disks`, and reboot the guest.", withVGs(checkTuning),
 		}, {
+			"guests.boot_keys", groupGuests, "Secure Boot certificates",
+			"WARN: a guest has Microsoft's certificates of 2011 without those of 2023, so it does not boot a recently signed system.",
+			"Stop the guest, and run `virtlvm guest set GUEST --update-boot-keys`.", withDaemon(checkBootKeys),
+		}, {
 			"guests.migration_transport", groupGuests, "migration network and TLS",
 			"The host needs an address in `migration.network` and certificates that the other hosts accept. WARN: they expire " +
 				"within a month or cannot be updated, or QEMU accepts any source. Migrations in clear text warn without an alarm.",

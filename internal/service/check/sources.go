@@ -122,6 +122,8 @@ type Sources struct {
 	// Untuned describes the disks that lack settings, and Transport checks the section [migration]. They are optional.
 	Untuned   func(context.Context) GuestFindings
 	Transport func(context.Context) Transport
+	// BootKeys describes the guests that lack current Secure Boot certificates. It is optional.
+	BootKeys func(context.Context) GuestFindings
 	// Ignored finds the storage whose driver LVM does not know, and InScope selects the VGs that virtlvm manages. They are optional.
 	Ignored func(context.Context) (lun.Ignored, error)
 	InScope func(vg string) bool

@@ -47,7 +47,7 @@ func coverages() map[string]coverage {
 		"guests.definitions": by(alarm.CannotStart), "guests.migratable": none, "guests.cache": none, "guests.disk_speed": none,
 		"guests.migration_transport": {repeated: true, quick: true, warnings: true}, "guests.twice": by(alarm.CannotStart),
 		"guests.block_jobs": by(alarm.UnsafeJob), "guests.disks_agree": none, "guests.registered": by(alarm.NoTakeover),
-		"guests.hardware": by(alarm.NoTakeover), "guests.chains": by(alarm.DeepChain),
+		"guests.hardware": by(alarm.NoTakeover), "guests.chains": by(alarm.DeepChain), "guests.boot_keys": none,
 
 		"volumes.dm_without_lock": full, "volumes.lock_without_dm": none, "volumes.strangers": none, "volumes.leftovers": full,
 		"volumes.pending": by(alarm.Pending), "volumes.stuck": by(alarm.Stuck),

@@ -23,6 +23,12 @@ func (guestSet) Explain(ctx context.Context, d *command.Description, plan setPla
 	if plan.Seed != nil {
 		d.Change(guest, "cloud-init seed", "the present one", "a new one").Detail = api.SeedEffect
 	}
+	if keys := plan.BootKeys; keys != nil {
+		d.Change(guest, "Secure Boot certificates", "", strings.Join(keys.Added, ", "))
+		if keys.Measured {
+			d.Lose(guest, sealedKeys)
+		}
+	}
 	if plan.Rules != nil {
 		plan.Rules.Describe(d, guest)
 	}

@@ -53,6 +53,11 @@ func (k guestSet) planSettings(ctx context.Context, plan *setPlan, guest lookup.
 			return err
 		}
 	}
+	if args.UpdateBootKeys {
+		if err := k.planBootKeys(ctx, plan, guest); err != nil {
+			return err
+		}
+	}
 	if args.changesRules() {
 		if err := k.planRules(ctx, plan, args.RuleChange); err != nil {
 			return err

@@ -53,5 +53,5 @@ func (r request) changesRules() bool { return r.RuleChange != api.RuleChange{} }
 func (r request) changesRecord() bool { return r.Protect != nil || r.Freeze != nil || r.changesRules() }
 
 func (r request) isEmpty() bool {
-	return !r.changesDefinition() && !r.changesSeed() && !r.changesRecord()
+	return !r.changesDefinition() && !r.changesSeed() && !r.changesRecord() && !r.UpdateBootKeys
 }

@@ -28,7 +28,7 @@ func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{
 			Name: api.KindGuestSet, Access: deps.Members, Kind: deps.Typed(guestSet{provision.Base{Deps: d}}),
-			Recovery: deps.NoRecovery("it replaces definitions atomically, and writes only a cloud-init seed, which a repetition completes"),
+			Recovery: deps.NoRecovery("it replaces definitions and UEFI variables atomically, and a repetition completes a cloud-init seed"),
 		},
 	}
 }
@@ -41,7 +41,7 @@ func Types(d deps.Deps) []deps.Type {
 //  2. The command locks the guest, plans the request again, and stores that plan as the final one.
 //  3. It writes the cloud-init seed.
 //  4. It changes the definition on all hosts, and then the running guest as far as libvirt can.
-//  5. It stores the settings that belong to the guest's record.
+//  5. It replaces the UEFI variables, and stores the settings that belong to the guest's record.
 //
 // Commit point: each of steps 3 to 5 takes effect by itself.
 //
@@ -66,6 +66,8 @@ type setPlan struct {
 	Changes  []string    `json:"changes,omitempty"`
 	Seed     *reseedPlan `json:"seed,omitempty"`
 	Rules    *rules.Plan `json:"rules,omitempty"`
+	// BootKeys is set only if the guest lacks a certificate.
+	BootKeys *bootKeysPlan `json:"boot_keys,omitempty"`
 	// OnlyLimits is set if Edit is harmless during a copy of the disks.
 	OnlyLimits bool `json:"only_limits,omitempty"`
 	// Provisional is set until step 2. The command has changed nothing until then.
@@ -174,6 +176,11 @@ func (k guestSet) apply(ctx context.Context, cmd command.Command, plan *setPlan,
 			return err
 		}
 		k.editLive(ctx, plan)
+	}
+	if plan.BootKeys != nil {
+		if err := k.updateBootKeys(ctx, cmd, plan); err != nil {
+			return err
+		}
 	}
 	if plan.Rules != nil {
 		if err := rules.Apply(ctx, k.Deps, plan.UUID, plan.Rules.Change); err != nil {

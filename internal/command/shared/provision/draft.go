@@ -146,6 +146,9 @@ func (k Base) CompletePlan(ctx context.Context, d *Draft) (out command.Plan, err
 	if err := k.CheckInterfaces(ctx, d.Cluster, d.UUID, d.Interfaces); err != nil {
 		return out, err
 	}
+	if err := k.planBootKeys(ctx, d); err != nil {
+		return out, err
+	}
 	api.WarnAll(ctx, api.WarnPlacement, d.Warnings)
 	// The guest itself is not a target, so that the commands which enable its restart and start it are accepted.
 	out = command.Plan{

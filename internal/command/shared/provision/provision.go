@@ -42,6 +42,8 @@ type Plan struct {
 	// Medium and OtherMedium are existing volumes in CD drives.
 	OtherMedium command.Target `json:"other_medium,omitzero"`
 	Medium      command.Target `json:"medium,omitzero"`
+	// Variables is for a guest with UEFI.
+	Variables VariablesPlan `json:"variables,omitzero"`
 	// Note is appended to the result.
 	Note   string     `json:"note,omitempty"`
 	Import ImportPlan `json:"import,omitzero"`

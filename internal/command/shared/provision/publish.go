@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
@@ -49,6 +50,9 @@ func (k Base) Publish(ctx context.Context, w activation.Work, p Plan) (note stri
 		}
 		return k.Editor().Edit(ctx, w.Key, definition.Guest{Name: p.Name, UUID: p.UUID}, definition.Define([]byte(p.Definition)))
 	})
+	if err == nil {
+		err = k.writeVariables(ctx, p)
+	}
 	for _, medium := range []command.Target{p.Medium, p.OtherMedium} {
 		if err == nil && medium.Name != "" {
 			err = k.ConfirmReference(ctx, w, medium.Name, medium.Volume)
@@ -75,6 +79,7 @@ func (k Base) Withdraw(ctx context.Context, w activation.Work, p Plan) (note str
 		}
 	}
 	if defined {
+		tolerate.Warn(ctx, "remove the UEFI variables of guest "+p.Name, k.removeVariables(p))
 		err = k.Editor().Edit(ctx, w.Key, definition.Guest{Name: p.Name, UUID: p.UUID}, definition.Undefine())
 		if err != nil && !deps.Retryable(ctx, err) {
 			return fmt.Sprintf("%s; its definition remains on %s: %v", note, k.Host, err), nil
