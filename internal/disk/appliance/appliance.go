@@ -51,6 +51,8 @@ type Guest struct {
 
 	Disks []Disk // in the order in which the guest sees them
 	NICs  []NIC
+	// Variables are the images, top first, with the UEFI variables. Dropped names them anyway, because they may not fit the firmware.
+	Variables []imagefile.Image
 	// Dropped names what the source has and this description lacks.
 	Dropped []string
 
@@ -59,7 +61,9 @@ type Guest struct {
 	// Digests are the entries of the manifest that remain to be verified.
 	Digests []Digest
 
-	unread int // bytes in the keys that were matched against rules, until complete
+	unread    int      // bytes in the keys that were matched against rules, until complete
+	needed    []string // what makes complete refuse the source
+	variables reference
 }
 
 // Controller is a type of disk controller, by the name that users see.
@@ -103,10 +107,14 @@ type Disk struct {
 	ReadOnly   bool
 	NoBackup   bool // backups leave it out
 	Serial     string
+	Names
+	Layout Layout
 	// Packed is set instead of Image if the file is compressed with gzip. Its format can be empty.
 	Packed imagefile.Image
-	// Image has no backing file. It is zero for a blank disk.
+	// Image is zero for a blank disk.
 	Image imagefile.Description
+	// Backing are the images below it, top first. The names in their headers must not be followed.
+	Backing []imagefile.Description
 	// Capacity is the size that the descriptor states, or 0.
 	Capacity int64
 
@@ -122,6 +130,8 @@ type reference struct {
 	format string // empty if unknown
 	size   int64  // of the file; 0 if unknown
 	gzip   bool
+	// isVolume is set for a volume of Proxmox, which can have others as its backing files.
+	isVolume bool
 }
 
 // NIC is a network interface.
@@ -207,6 +217,9 @@ func (g *Guest) complete() error {
 		return err
 	}
 	g.unread = 0
+	if err := g.checkNeeded(); err != nil {
+		return err
+	}
 
 	switch {
 	case g.CPUs < 1 || g.CPUs > maxCPUs:
@@ -228,12 +241,15 @@ func (g *Guest) complete() error {
 		g.Cores, g.Threads = 1, 1
 	}
 	if g.SecureBoot = g.SecureBoot && g.UEFI; g.UEFI {
-		g.drop("the UEFI variables (boot entries and enrolled keys)")
+		g.drop(lostVariables)
 	}
 	if g.TPM {
 		g.drop("the content of the TPM (BitLocker will ask for its recovery key)")
 	}
 	g.completeIdentity()
+	if err := g.completeDisks(); err != nil {
+		return err
+	}
 	return g.completeMACs()
 }
 
@@ -255,7 +271,7 @@ func (g *Guest) completeIdentity() {
 	for i, d := range g.Disks {
 		if !serialNumber.MatchString(d.Serial) {
 			g.Disks[i].Serial = ""
-			g.drop("the serial number of disk %d", i+1)
+			g.drop("the serial number of disk %d, so its name in /dev/disk/by-id changes", i+1)
 		}
 	}
 }

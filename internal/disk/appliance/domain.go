@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -42,16 +43,13 @@ func parseDomain(text string) (g Guest, err error) {
 		Windows: root.at("features/hyperv").exists() || strings.Contains(root.at("metadata/libosinfo/os").attr("id"), "microsoft.com/win"),
 	}
 	g.Cores, g.Threads = g.count("cores", topology.attr("cores")), g.count("threads", topology.attr("threads"))
-	g.UEFI = g.oneOf("firmware", os.attr("firmware"), "bios efi") == "efi" || os.at("loader").attr("type") == "pflash"
+	g.setDomainFirmware(os)
 	g.I440FX = !g.Q35 && underQEMU(root)
 	if number(root.at("vcpu").text()) > g.CPUs {
 		g.drop(spareCPUs)
 	}
-	if memory := root.at("memory"); memory.exists() {
-		var ok bool
-		if g.Memory, ok = scale(memory.text(), libvirtUnit(cmp.Or(memory.attr("unit"), "KiB"))); !ok {
-			return g, fmt.Errorf("states the invalid memory size %q in units of %q; correct it", memory.text(), memory.attr("unit"))
-		}
+	if g.Memory, err = domainMemory(root); err != nil {
+		return g, err
 	}
 	if current := root.at("currentMemory"); current.exists() {
 		if size, _ := scale(current.text(), libvirtUnit(cmp.Or(current.attr("unit"), "KiB"))); size != g.Memory {
@@ -71,9 +69,30 @@ func parseDomain(text string) (g Guest, err error) {
 	if err := g.addDomainDevices(root); err != nil {
 		return g, err
 	}
+	g.needDomainParts(root)
 	root.attr("type")
 	g.dropUnread(root, domainHarmless)
 	return g, nil
+}
+
+// The usual file names of UEFI firmware, and of its builds for 32 bits.
+var (
+	uefiLoader   = regexp.MustCompile(`(?i)(ovmf|edk2|efi)[^/]*$`)
+	uefi32Loader = regexp.MustCompile(`(?i)ovmf32|ia32|i386`)
+)
+
+const uefi32 = "UEFI firmware for 32 bits"
+
+func (g *Guest) setDomainFirmware(os node) {
+	loader, nvram := os.at("loader"), os.at("nvram")
+	isSelected := g.oneOf("firmware", os.attr("firmware"), "bios efi") == "efi"
+	g.UEFI = isSelected || loader.attr("type") == "pflash" || uefiLoader.MatchString(loader.text())
+	if g.UEFI && uefi32Loader.MatchString(loader.text()) {
+		g.need(uefi32)
+	}
+	if file := cmp.Or(nvram.text(), nvram.at("source").attr("file"), nvram.at("source").attr("dev")); file != "" {
+		g.variables = reference{name: file, format: cmp.Or(nvram.attr("format"), loader.attr("format"), storage.Raw)}
+	}
 }
 
 func underQEMU(root node) bool { return root.attr("type") == "kvm" || root.attr("type") == "qemu" }
@@ -121,6 +140,9 @@ func (g *Guest) addDomainDevices(root node) error {
 	for _, disk := range devices.all("disk") {
 		if kind := disk.attr("device"); kind == "cdrom" || kind == "floppy" {
 			g.drop("the %s drive %s", map[string]string{"cdrom": "CD-ROM", "floppy": "floppy"}[kind], printable(disk.at("target").attr("dev")))
+			if bootsFromMedium(root, disk) {
+				g.drop(bootMedium)
+			}
 			disk.skip()
 			continue
 		}
@@ -140,6 +162,12 @@ func (g *Guest) addDomainDevices(root node) error {
 	}
 	g.addInterfaces(root, lowest)
 	return nil
+}
+
+// bootsFromMedium reports whether the firmware tries the medium in a CD drive first.
+func bootsFromMedium(root, drive node) bool {
+	isFirst := drive.at("boot").peek("order") == "1" || root.at("os/boot").peek("dev") == "cdrom"
+	return isFirst && drive.attr("device") == "cdrom" && drive.at("source").exists()
 }
 
 // addInterfaces is given the lowest boot order of a disk.
@@ -194,9 +222,16 @@ func (g *Guest) addDomainDisk(root, n node) error {
 	case n.at("backingStore/source").exists() || source.at("dataStore").exists() || source.at("slices").exists() || n.at("mirror").exists():
 		return fmt.Errorf("has the disk %s, which consists of several files or a part of one; make it self-contained with 'qemu-img convert'", target)
 	}
-	g.dropOthers(n, " of "+target, "driver source target boot address alias backingStore serial readonly")
+	g.dropOthers(n, " of "+target, "driver source target boot address alias backingStore serial readonly blockio geometry wwn vendor product")
 	ref := reference{name: file, format: cmp.Or(n.at("driver").attr("type"), storage.Raw)}
 	d := Disk{Controller: domainController(root, n), ref: ref, Serial: n.at("serial").text(), ReadOnly: n.at("readonly").exists()}
+	d.Names = Names{WWN: n.at("wwn").text(), Vendor: n.at("vendor").text(), Product: n.at("product").text()}
+	sizes, geometry := n.at("blockio"), n.at("geometry")
+	d.Layout = Layout{
+		LogicalSector: layoutNumber(sizes.attr("logical_block_size")), PhysicalSector: layoutNumber(sizes.attr("physical_block_size")),
+		Cylinders: layoutNumber(geometry.attr("cyls")), Heads: layoutNumber(geometry.attr("heads")), Sectors: layoutNumber(geometry.attr("secs")),
+		Translation: g.oneOf("trans", geometry.attr("trans"), "none lba auto"),
+	}
 	if d.Serial == "" && d.Controller == VirtioSCSI && underQEMU(root) && n.at("address").exists() {
 		// libvirt derives the ID in /dev/disk/by-id from the address, which changes.
 		at := func(name string) int { return number(n.at("address").attr(name)) }

@@ -21,17 +21,32 @@ func (s *reading) inspect(ctx context.Context, find func(name string) (hostfile.
 		if err == nil && d.ref.gzip {
 			s.Disks[i].Packed, err = imagefile.Image{File: f, Format: d.ref.format}, s.checkPacked(ctx, f, d)
 		} else if err == nil {
-			s.Disks[i].Image, err = s.inspectImage(ctx, f, d)
+			err = s.inspectChain(ctx, f, &s.Disks[i])
 		}
 		if err != nil {
 			return err
 		}
-		files += len(s.Disks[i].Image.Files())
+		files += len(s.Disks[i].Image.Files()) + len(s.Disks[i].Backing)
 		if err := atMost(files, maxFiles, "disk files"); err != nil {
 			return invalid("%s %v", s.Descriptor.Name(), err)
 		}
 	}
+	s.inspectVariables(ctx, find)
 	return nil
+}
+
+// inspectChain sets the images of a disk whose top image is a file.
+func (s *reading) inspectChain(ctx context.Context, f hostfile.File, d *Disk) (err error) {
+	d.Image, err = s.inspectImage(ctx, f, *d)
+	if err != nil {
+		return err
+	}
+	d.Layout.LogicalSector = cmp.Or(d.Layout.LogicalSector, d.Image.LogicalSector)
+	d.Layout.PhysicalSector = cmp.Or(d.Layout.PhysicalSector, d.Image.PhysicalSector)
+	if err := d.Layout.check(); err != nil {
+		return invalid("%s states %v; correct it", f.Name(), err)
+	}
+	return s.addBacking(ctx, d)
 }
 
 func (s *reading) inspectImage(ctx context.Context, f hostfile.File, disk Disk) (d imagefile.Description, err error) {
@@ -56,10 +71,14 @@ func (s *reading) inspectImage(ctx context.Context, f hostfile.File, disk Disk) 
 		return d, invalid("%s is a %s image, but %s declares it as raw; correct that", f.Name(), d.Content, s.Descriptor.Name())
 	case d.Format == storage.Raw && f.Size < disk.Capacity:
 		return d, invalid("%s is truncated: it has %d bytes, but its disk has %d; copy it again from its origin", f.Name(), f.Size, disk.Capacity)
-	case d.Header.Backing == "":
+	case d.Header.Backing == "", ref.isVolume && d.Format == storage.Qcow2:
 		return d, nil
 	case d.Format == imagefile.VMDK:
 		return d, invalid("%s is a snapshot or linked clone of %q; delete the snapshots in VMware, or export the guest as an OVF", f.Name(), d.Header.Backing)
 	}
-	return d, invalid("%s names the backing file %q; make the image self-contained with 'qemu-img convert'", f.Name(), d.Header.Backing)
+	return d, notSelfContained(d)
+}
+
+func notSelfContained(d imagefile.Description) error {
+	return invalid("%s names the backing file %q; make the image self-contained with 'qemu-img convert'", d.File.Name(), d.Header.Backing)
 }

@@ -142,8 +142,15 @@ func (p *ovfParser) addItems() (err error) {
 		case it.isDisk(), it.is(ovf.EthernetAdapter):
 		case it.is(ovf.Graphics), oVirtType == "video", oVirtType == "controller":
 			it.get("AutomaticAllocation") // the guest gets its own
+		case strings.Contains(it.subtype(), "nvdimm") && it.get("HostResource") != "":
+			p.need("persistent memory (the device %q)", it.name())
+		case strings.Contains(it.subtype(), "scsi.passthrough"):
+			p.need("a passed-through SCSI device (%q)", it.name())
 		default:
 			p.drop("the device %q", it.name())
+			if strings.Contains(it.subtype(), "pcipassthrough") || oVirtType == "hostdev" {
+				p.drop(passedThroughDisks)
+			}
 			it.skip()
 			continue
 		}
@@ -242,7 +249,11 @@ func (p *ovfParser) addSettings() error {
 
 func (p *ovfParser) addVirtualBox(m node) {
 	p.UUID, p.Cores = m.attr("uuid"), p.CPUs // one socket
-	p.UEFI = strings.HasPrefix(p.oneOf("Firmware", m.at("Hardware/Firmware").attr("type"), "bios efi efi32 efi64 efidual"), "efi")
+	firmware := p.oneOf("Firmware", m.at("Hardware/Firmware").attr("type"), "bios efi efi32 efi64 efidual")
+	p.UEFI = strings.HasPrefix(firmware, "efi")
+	if firmware == "efi32" {
+		p.need(uefi32)
+	}
 	p.TPM = cmp.Or(m.at("Hardware/TrustedPlatformModule").attr("type"), "None") != "None"
 	p.LocalTime = p.oneOf("RTC", m.at(".//RTC").attr("localOrUTC"), "local utc") != "utc"
 	i := 0

@@ -101,7 +101,7 @@ var described = map[string]Guest{
 		},
 		NICs: []NIC{{Model: "virtio", MAC: "52:54:00:00:00:03", Network: "br0"}},
 		Dropped: []string{
-			spareCPUs, "<qemu:commandline>", "<kernel> in <os>", "<filesystem>", `<serial> of the type "file"`, "the CD-ROM drive sdb",
+			spareCPUs, "<qemu:commandline>", "<acpi> in <os>", "<smartcard>", `<serial> of the type "file"`, "the CD-ROM drive sdb",
 			"<script> of an interface", uefiVariables,
 		},
 	},

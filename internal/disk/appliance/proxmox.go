@@ -115,6 +115,7 @@ func parseProxmox(text string) (g Guest, _ error) {
 		}
 	}
 	c.get("scsihw") // it does not matter without SCSI disks
+	c.needOthers()
 	c.dropUnread(proxmoxHarmless)
 	return g, nil
 }
@@ -166,6 +167,9 @@ func (c proxmoxConfig) setMachine() {
 	g.UEFI, g.SecureBoot = c.oneOf("bios", "seabios ovmf") == "ovmf", variables.on("pre-enrolled-keys")
 	if g.TPM = tpm.first("", "file", "volume") != ""; variables.first("", "file", "volume") != "" && !g.UEFI {
 		g.drop("efidisk0, which a guest with a BIOS does not use")
+	}
+	if volume := variables.first("", "file", "volume"); volume != "" {
+		g.variables = reference{name: volume, format: cmp.Or(variables.get("format"), imagefile.FormatByName(volume), storage.Raw)}
 	}
 	variables.dropUnread(harmless(`size format efitype=2m|4m ms-cert`))
 	tpm.dropUnread(harmless(`size format version=v2\.0`))
@@ -220,6 +224,8 @@ func (c proxmoxConfig) bootOrder(devices []string) (order []string) {
 		}
 		seen[key] = true
 		switch network := strings.HasPrefix(key, "net"); {
+		case !afterDisk && c.isPassedThrough(key):
+			g.need("a passed-through boot device (%s)", key)
 		case !slices.Contains(devices, key):
 			g.drop("the boot device %s", printable(key))
 		case !afterDisk:
@@ -316,6 +322,15 @@ func (c proxmoxConfig) addDrive(key, bus string, index int, boot bool) error {
 			d.Controller = LSI53C895A
 		}
 	}
+	d.Names = Names{WWN: o.get("wwn"), Vendor: o.get("vendor"), Product: o.get("product")}
+	if o.get("model") != "" {
+		g.drop("the model name of %s, so its name in /dev/disk/by-id changes", key)
+	}
+	d.Layout = c.sectors(key, bus)
+	d.Layout.Cylinders = layoutNumber(o.get("cyls"))
+	d.Layout.Heads = layoutNumber(o.get("heads"))
+	d.Layout.Sectors = layoutNumber(o.get("secs"))
+	d.Layout.Translation = o.oneOf("trans", "none lba auto")
 	o.oneOf("media", "disk")
 	o.dropUnread(proxmoxDriveHarmless)
 	g.Disks = append(g.Disks, d)

@@ -1,6 +1,7 @@
 package appliance
 
 import (
+	"cmp"
 	"context"
 	"path"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/imagefile"
 	"virtlvm/internal/disk/storage"
 )
 
@@ -19,17 +21,22 @@ func (s *reading) readProxmox(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	files := map[string]hostfile.File{}
-	for i, d := range s.Disks {
-		f, format, err := s.findVolume(d.ref.name)
-		if err != nil {
-			return err
-		}
-		if files[d.ref.name] = f; format != "" {
-			s.Disks[i].ref.format = format
-		}
+
+	refs := []*reference{&s.variables}
+	for i := range s.Disks {
+		refs = append(refs, &s.Disks[i].ref)
 	}
-	if err := s.inspect(ctx, func(volume string) (hostfile.File, error) { return files[volume], nil }); err != nil {
+	files, failures := map[string]hostfile.File{}, map[string]error{}
+	for _, ref := range refs {
+		if ref.name == "" {
+			continue
+		}
+		var format string
+		files[ref.name], format, failures[ref.name] = s.findVolume(ref.name)
+		ref.format = cmp.Or(format, ref.format)
+		ref.isVolume = true
+	}
+	if err := s.inspect(ctx, func(volume string) (hostfile.File, error) { return files[volume], failures[volume] }); err != nil {
 		return err
 	}
 	return s.checkDistinct()
@@ -47,6 +54,9 @@ func splitVolume(volume string) (id, name string) {
 // a further extension.
 func (s *reading) findVolume(volume string) (f hostfile.File, format string, err error) {
 	id, name := splitVolume(volume)
+	if id != "" {
+		name = ownName(name)
+	}
 	if dir := s.Storages[id]; dir != "" && isLocal(name) && s.External != nil {
 		for _, candidate := range []string{name, "images/" + name, path.Base(name)} {
 			if f, err = s.External(path.Join(dir, candidate)); api.KindOf(err) != api.KindNotFound {
@@ -93,4 +103,48 @@ func (s *reading) namesake(id, name string) string {
 		}
 	}
 	return ""
+}
+
+// ownName returns the name of a volume within its storage. That of a linked clone begins with the name of its template's volume:
+// 9000/base-9000-disk-0.qcow2/123/vm-123-disk-0.qcow2 is in the directory 123.
+func ownName(name string) string {
+	if parts := strings.Split(name, "/"); len(parts) == 4 && strings.HasPrefix(parts[1], "base-") {
+		return path.Join(parts[2:]...)
+	}
+	return name
+}
+
+// backingVolume returns the volume that a header of Proxmox names: that of a template, or of a snapshot in a volume chain. It
+// returns "" for any other file, which an untrusted image must not lead to.
+func backingVolume(volume, backing string) string {
+	id, name := splitVolume(volume)
+	below := path.Join(path.Dir(ownName(name)), backing)
+	isProxmoxName := strings.HasPrefix(path.Base(below), "base-") || strings.HasPrefix(path.Base(below), "snap")
+	if id == "" || !isProxmoxName || path.IsAbs(backing) || !isLocal(below) {
+		return ""
+	}
+	return id + ":" + below
+}
+
+// addBacking follows the backing files of a Proxmox volume. It finds each like a volume, and never by the path in a header.
+func (s *reading) addBacking(ctx context.Context, d *Disk) error {
+	const deepest = 32
+	above, volume := d.Image, d.ref.name
+	for above.Header.Backing != "" {
+		volume = backingVolume(volume, above.Header.Backing)
+		if volume == "" || len(d.Backing) == deepest {
+			return notSelfContained(above)
+		}
+		f, format, err := s.findVolume(volume)
+		if err != nil {
+			return api.Errorf(api.KindOf(err), "%s is a linked clone or has snapshots, so it needs its backing file: %v", above.File.Name(), err)
+		}
+		format = cmp.Or(format, above.Header.BackingFormat, imagefile.FormatByName(volume), storage.Raw)
+		above, err = s.inspectImage(ctx, f, Disk{ref: reference{name: volume, format: format, isVolume: true}})
+		if err != nil {
+			return err
+		}
+		d.Backing = append(d.Backing, above)
+	}
+	return nil
 }

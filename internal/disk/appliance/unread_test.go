@@ -23,7 +23,7 @@ func news(t *testing.T, name, content string) (Guest, string) {
 func TestUnknownXMLIsNamed(t *testing.T) {
 	whole := []string{
 		"EulaSection", "Machine", "Property", "Configuration", "DeploymentOptionSection",
-		"loader", "emulator", "controller", "serial", "kernel", "script", "filesystem", "commandline",
+		"loader", "emulator", "controller", "serial", "acpi", "script", "smartcard", "commandline",
 	}
 	for name, dropped := range map[string][]string{
 		"vmware.ovf":     {"Item[@configuration='small']", "Item[@bound]", "Item[ResourceType='15']", "Item[ResourceType='1']", "File[@id='f3']"},

@@ -142,6 +142,13 @@ func (s vmxConfig) addDevice(name string) error {
 			nic.Boot = i >= 0
 		}
 		g.NICs = append(g.NICs, nic)
+	case strings.HasPrefix(name, "nvdimm") && strings.Contains(name, ":"):
+		g.need("persistent memory (%s)", printable(name))
+	case strings.HasPrefix(name, "sharedfolder") && s.on(name+".enabled"):
+		g.need("a directory of its host (%s)", printable(name))
+	case strings.HasPrefix(name, "pcipassthru"):
+		s.dropDevice(name, "the device "+printable(name))
+		g.drop(passedThroughDisks)
 	case !builtIn.MatchString(name):
 		s.dropDevice(name, "the device "+printable(name))
 	}
@@ -161,7 +168,7 @@ func (s vmxConfig) addDrive(name, bus, controller string) error {
 		s.dropDevice(name, "the CD-ROM drive "+name)
 		return nil
 	case strings.Contains(kind, "passthru") && extension(file) != ".vmdk":
-		s.dropDevice(name, "the SCSI device "+name)
+		g.need("a passed-through SCSI device (%s)", name)
 		return nil
 	case s.off(controller + ".present"):
 		s.dropDevice(name, fmt.Sprintf("the disk %s (%q), whose controller is absent", name, file))

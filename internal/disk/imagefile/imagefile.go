@@ -37,6 +37,8 @@ type Description struct {
 	Header storage.Header // of a VMDK image, only the backing file is set
 	// Content is the format that the first bytes suggest, or storage.LUKS. It differs from Format only for raw images.
 	Content string
+	// LogicalSector and PhysicalSector are the sizes in bytes that a VMDK descriptor states, or 0.
+	LogicalSector, PhysicalSector int
 }
 
 // Opener authorizes and resolves a file that an image names. role is "data file" or "extent".

@@ -39,6 +39,7 @@ var (
 	usableExtent = regexp.MustCompile(`^RW\s+(\d{1,15})\s+(FLAT|VMFS|SPARSE|VMFSSPARSE|SESPARSE)\s+"([^"]+)"\s*(\d{0,15})$`)
 	parentName   = regexp.MustCompile(`parentFileNameHint\s*=\s*"([^"]+)"`)
 	parentID     = regexp.MustCompile(`parentCID\s*=\s*(\w+)`)
+	sectorSize   = regexp.MustCompile(`(?mi)^\s*ddb\.(logical|physical)SectorSize\s*=\s*"?(\d{1,7})`)
 	keySafe      = regexp.MustCompile(`(?mi)^\s*encryption\.keySafe\s*=`)
 )
 
@@ -59,6 +60,10 @@ func (d *Description) parseVMDK(start []byte, open Opener) error {
 		d.Header.Backing, d.Header.BackingFormat = m[1], VMDK
 	} else if m := parentID.FindStringSubmatch(descriptor); m != nil && !strings.EqualFold(m[1], "ffffffff") {
 		return invalid(d.File, "depends on a parent image that it does not name; consolidate its snapshots first")
+	}
+	sizes := map[string]*int{"logical": &d.LogicalSector, "physical": &d.PhysicalSector}
+	for _, m := range sectorSize.FindAllStringSubmatch(descriptor, len(sizes)) {
+		*sizes[strings.ToLower(m[1])], _ = strconv.Atoi(m[2]) //nolint:errcheck // the pattern admits only digits
 	}
 	extents := extentLine.FindAllString(descriptor, maxExtents+1)
 	if err := limit.Check(len(extents), maxExtents, "extents"); err != nil {

@@ -213,6 +213,7 @@ func (h *hardware) attach(v provision.Disk, c appliance.Controller, index int) {
 	} else if from.ReadOnly {
 		x.ReadOnly = &libvirtxml.DomainDiskReadOnly{}
 	}
+	h.presentAlike(x, from)
 	if e.scsiModel != "" {
 		x.Address = &libvirtxml.DomainAddress{Drive: h.scsiAddress(e.scsiModel)}
 	}

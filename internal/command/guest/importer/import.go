@@ -109,6 +109,9 @@ func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*provisi
 		return nil, err
 	}
 	hw := hardware{Draft: d, source: g, lacking: lacking}
+	if err := k.keepVariables(ctx, &hw); err != nil {
+		return nil, err
+	}
 	hw.setProcessorAndClock()
 	hw.setIdentity()
 	if err := hw.addInterfaces(networks); err != nil {
@@ -116,6 +119,9 @@ func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*provisi
 	}
 	for i, from := range g.Disks {
 		model := hw.controller(from)
+		if err := hw.checkSectors(i, model); err != nil {
+			return nil, err
+		}
 		target := hw.nextTarget(model)
 		p, err := k.planDisk(ctx, from, k.NewDiskName(ctx, d.VG, d.Name, target), a)
 		if err != nil {
@@ -180,7 +186,7 @@ func (k guestImport) planDisk(ctx context.Context, from appliance.Disk, volume s
 		p, err = k.Ingest().Blank(ctx, volume, capacity)
 		p.Source = from.Packed.File.Name()
 	} else {
-		p, err = k.Ingest().Inspected(ctx, from.Image, volume, capacity)
+		p, err = k.Ingest().Inspected(ctx, from.Image, volume, capacity, from.Backing...)
 	}
 	if err != nil {
 		return p, err

@@ -7,18 +7,27 @@ import (
 	"virtlvm/internal/disk/imagefile"
 )
 
-// Inspected plans a thin copy of an image without a backing file, whose files the caller has authorized. A disk that is
+// Inspected plans a thin copy of an image and of the backing images below it, whose files the caller has authorized. A disk that is
 // smaller than capacity is enlarged.
-func (k Planner) Inspected(ctx context.Context, image imagefile.Description, volume string, capacity int64) (Plan, error) {
+func (k Planner) Inspected(
+	ctx context.Context, image imagefile.Description, volume string, capacity int64, backing ...imagefile.Description,
+) (Plan, error) {
 	p := thinPlan(volume, 0)
-	p.Source, p.Format, p.Images = image.File.Name(), image.Format, []imagefile.Image{image.Image}
-	if image.Header.Keys.Length > 0 {
-		return p, deps.Unsupported("%s is encrypted; decrypt it with 'qemu-img convert' first", p.Source)
-	}
-	for _, f := range image.Files() {
-		if err := k.Files.Idle(ctx, f); err != nil {
-			return p, err
+	p.Source, p.Format = image.File.Name(), image.Format
+	for _, layer := range append([]imagefile.Description{image}, backing...) {
+		if layer.Header.Keys.Length > 0 {
+			return p, deps.Unsupported("%s is encrypted; decrypt it with 'qemu-img convert' first", layer.File.Name())
 		}
+		for _, f := range layer.Files() {
+			if err := k.Files.Idle(ctx, f); err != nil {
+				return p, err
+			}
+		}
+		p.Images = append(p.Images, layer.Image)
+	}
+	if len(backing) > 0 { // the merged disk has only the present content
+		image.Header.Snapshots = 0
+		image.Header.Bitmaps = 0
 	}
 	if err := p.chooseMethod(image); err != nil {
 		return p, err

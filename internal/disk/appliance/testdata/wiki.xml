@@ -6,7 +6,7 @@
   <os firmware="efi">
     <type arch="x86_64" machine="pc-q35-7.2">hvm</type>
     <loader secure="yes"/>
-    <kernel>/etc/shadow</kernel>
+    <acpi><table type="slic">/etc/shadow</table></acpi>
   </os>
   <clock offset="localtime"/>
   <devices>
@@ -17,7 +17,7 @@
     <controller type="scsi" index="0" model="virtio-scsi"/>
     <interface type="bridge"><source bridge="br0"/><mac address="52:54:00:00:00:03"/><model type="virtio"/><script path="/bin/sh"/></interface>
     <serial type="file"><source path="/etc/cron.d/job"/></serial>
-    <filesystem><source dir="/"/><target dir="root"/></filesystem>
+    <smartcard mode="host-certificates"><database>/</database></smartcard>
   </devices>
   <qemu:commandline><qemu:arg value="-S"/></qemu:commandline>
 </domain>
