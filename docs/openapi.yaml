@@ -6,7 +6,8 @@ info:
     The client API of virtlvmd: JSON over HTTP/1.1 on Unix sockets. `/run/virtlvm/virtlvm.sock` is open to
     root and the group `virtlvm`, and `/run/virtlvm/virtlvm-ro.sock` to every user. `x-access` states what an
     operation requires: `read` (either socket), `history` (either socket, as root or a member of the group),
-    `write` (the first socket) or `root` (the first socket, as root).
+    `write` (the first socket) or `root` (the first socket, as root). With `x-delegable`, a user who has a grant can
+    also call it on the second socket, for the guests of that grant and without the parameter `host`.
 
     Unknown request fields and query parameters are errors. Clients must accept new response fields and
     enumeration values. The routes that only the libvirt hook and peer daemons use are internal.
@@ -346,6 +347,7 @@ paths:
         Send the headers `Connection: Upgrade` and `Upgrade: virtlvm-console`. The connection then carries serial data or
         RFB in both directions. It closes when the guest migrates or stops; repeat the request to follow the guest.
       x-access: write
+      x-delegable: true
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: "#/components/schemas/ConsoleRequest"}}}
@@ -624,6 +626,7 @@ paths:
       tags: [command]
       summary: List what people have done on all hosts
       x-access: history
+      x-delegable: true
       parameters:
         - name: guest
           in: query
@@ -779,6 +782,30 @@ paths:
           description: One entry for each guest and policy, and one for each guest without a policy.
           content:
             application/json: {schema: {type: array, items: {$ref: "#/components/schemas/BackupStatus"}}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/access:
+    get:
+      operationId: getAccess
+      tags: [host]
+      summary: Show what the caller may do
+      x-access: read
+      responses:
+        "200":
+          description: The level of the caller, and the grants and guests of a delegate.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Access"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/access/grants:
+    get:
+      operationId: listGrants
+      tags: [host]
+      summary: List the grants
+      x-access: read
+      responses:
+        "200":
+          description: For root and the group all grants, and for other users those of their own groups. Sorted by group and tag.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Grant"}}}
         default: {$ref: "#/components/responses/Failure"}
   /v1/ha:
     get:
@@ -958,6 +985,7 @@ paths:
       tags: [command]
       summary: List the journal
       x-access: history
+      x-delegable: true
       parameters:
         - $ref: "#/components/parameters/Limit"
         - name: before
@@ -987,6 +1015,7 @@ paths:
       tags: [command]
       summary: Submit a background command
       x-access: write
+      x-delegable: true
       parameters:
         - name: Idempotency-Key
           in: header
@@ -1013,6 +1042,7 @@ paths:
       summary: Say what a command would do, without running it
       description: To run that plan or nothing, submit the request with the plan's `digest` as the argument `confirmed`.
       x-access: write
+      x-delegable: true
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: "#/components/schemas/CommandRequest"}}}
@@ -1028,6 +1058,7 @@ paths:
       tags: [command]
       summary: Show a command or wait for it to end
       x-access: history
+      x-delegable: true
       parameters:
         - $ref: "#/components/parameters/CommandID"
         - name: wait
@@ -1051,6 +1082,7 @@ paths:
       tags: [command]
       summary: Cancel a command
       x-access: write
+      x-delegable: true
       parameters:
         - $ref: "#/components/parameters/CommandID"
         - $ref: "#/components/parameters/JournalHost"
@@ -1086,6 +1118,7 @@ paths:
       tags: [command]
       summary: List or stream command events
       x-access: history
+      x-delegable: true
       parameters:
         - name: after
           in: query

@@ -72,3 +72,19 @@ type GuestAccess struct {
 	Commands     []string `json:"commands"`      // the command types that the caller may submit for it
 	MaxSnapshots int      `json:"max_snapshots"` // as in a grant
 }
+
+// Delegate is a user who acts by a grant on one guest. The host that receives a request vouches for it.
+type Delegate struct {
+	Groups []string `json:"groups"` // those of its groups that have a grant
+	Guest  string   `json:"guest"`  // UUID
+}
+
+// RoutePeerDelegatedConsole is RoutePeerConsole with a DelegatedConsole. It is a route of its own, because release 0.5.0 would
+// ignore the delegate.
+const RoutePeerDelegatedConsole = "/v1/peer/guest/delegated-console"
+
+// DelegatedConsole is the request of a delegate for a console on another host.
+type DelegatedConsole struct {
+	ConsoleRequest
+	Delegate Delegate `json:"delegate"`
+}

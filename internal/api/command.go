@@ -103,6 +103,8 @@ type CommandFilter struct {
 	Since  time.Time // only rows created since
 	// Submitted selects only background commands, without the steps and queries that hooks and commands cause.
 	Submitted bool
+	// Guests, unless nil, selects only the background commands for the guests with these UUIDs.
+	Guests []string
 }
 
 // StateOpen matches every unfinished state in a CommandFilter.

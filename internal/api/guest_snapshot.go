@@ -60,6 +60,8 @@ type GuestSnapshot struct {
 	Quiesced    bool           `json:"quiesced"` // the guest agent had frozen the file systems
 	Disks       []SnapshotDisk `json:"disks"`
 	Problem     string         `json:"problem,omitempty"` // damage, or an unfinished command
+	// A delegate has created it, so it counts against the limit of a grant, and operators may delete it.
+	Delegated bool `json:"delegated,omitempty"`
 }
 
 // SnapshotDisk is the frozen layer of one disk.

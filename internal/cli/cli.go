@@ -106,7 +106,7 @@ func (p *program) commands() []*cli.Command {
 		subject("Guests", p.listCommand(), p.topCommand(), p.guestCommand(), p.snapshotCommand(), p.backupCommand(), p.haCommand()),
 		subject("Volumes", p.volumeCommand(), p.vgCommand(), p.runCommand()),
 		subject("Locks", p.lockCommand()),
-		subject("Hosts", p.hostCommand(), p.clusterCommand(), p.peerCommand()),
+		subject("Hosts", p.hostCommand(), p.clusterCommand(), p.peerCommand(), p.accessCommand()),
 		subject("Monitoring", p.statusCommand(), p.alarmCommand(), p.notifyCommand(), p.checkCommand(), p.eventsCommand(), p.hooksCommand(),
 			p.auditCommand()),
 		subject("Journal", p.commandCommand()),

@@ -16,6 +16,8 @@ import (
 type selection struct {
 	filter
 	arguments []string
+	// delegated is nil unless the user is a delegate, whose patterns and options select only the guests with these UUIDs.
+	delegated []string
 }
 
 // filter has the options that select guests.
@@ -97,7 +99,8 @@ func (s selection) runs(all api.ClusterGuests) ([]*guestRun, error) {
 	}
 	addAdmitted := func(guests []api.ClusterGuest) {
 		for _, g := range guests {
-			if s.admits(g) && !strings.HasPrefix(g.Name, api.TestGuestPrefix) {
+			isForeign := s.delegated != nil && !slices.Contains(s.delegated, g.UUID)
+			if s.admits(g) && !isForeign && !strings.HasPrefix(g.Name, api.TestGuestPrefix) {
 				add(g.Name, true)
 			}
 		}
@@ -146,6 +149,9 @@ func (s selection) describeNone() string {
 	conditions = slices.DeleteFunc(conditions, func(text string) bool { return text == "" })
 	if len(conditions) == 0 {
 		return "there are no guests"
+	}
+	if s.delegated != nil {
+		return "none of your guests " + strings.Join(conditions, " and ")
 	}
 	return "no guest " + strings.Join(conditions, " and ")
 }

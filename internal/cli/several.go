@@ -205,8 +205,12 @@ func (p *program) runForSeveral(c *cli.Context, s spec, job guestJob, sel select
 			return err
 		}
 	}
+	var err error
+	if sel.delegated, err = delegatedGuests(c, job.kind); err != nil {
+		return err
+	}
 	var unlisted []string
-	err := p.runForSelection(c, job, func(all api.ClusterGuests) ([]*guestRun, error) {
+	err = p.runForSelection(c, job, func(all api.ClusterGuests) ([]*guestRun, error) {
 		if err := s.checkLastArgument(c, all, sel.arguments); err != nil {
 			return nil, err
 		}

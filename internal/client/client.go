@@ -17,8 +17,8 @@ type Options struct {
 	// Socket takes every request. Empty: api.SocketPath, with ReadOnlySocket set to
 	// api.ReadOnlySocketPath if that is empty too.
 	Socket string
-	// ReadOnlySocket is tried for requests that only look, when Socket cannot be
-	// opened. Empty: there is none.
+	// ReadOnlySocket is tried for requests that only look when Socket cannot be opened, and for all requests of a user who may not
+	// open that, and may be a delegate. Empty: there is none.
 	ReadOnlySocket string
 	// Dial, where not nil, replaces the sockets: it opens a connection to the daemon of
 	// the host Name. An *api.Error of its own is what a caller gets to see.
@@ -55,9 +55,10 @@ func newClient(o Options) *Client {
 	if o.ReadOnlySocket != "" {
 		sockets = append(sockets, o.ReadOnlySocket)
 	}
-	// Two pools of connections: a request that changes something must never go out on a
-	// connection to the read-only socket.
-	return &Client{read: newPool(sockets), write: newPool([]string{o.Socket})}
+	// Two pools of connections: the change of a user who may open Socket must never go out on a connection to the read-only socket.
+	write := newPool(sockets)
+	write.onlyIfDenied = true
+	return &Client{read: newPool(sockets), write: write}
 }
 
 // Close drops idle connections.

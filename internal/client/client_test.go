@@ -126,7 +126,7 @@ func TestRequests(t *testing.T) {
 func TestDefaultsAndPoolsOfSockets(t *testing.T) {
 	c := New(Options{})
 	assert.Equal(t, []string{api.SocketPath, api.ReadOnlySocketPath}, c.read.sockets)
-	assert.Equal(t, []string{api.SocketPath}, c.write.sockets)
+	assert.Equal(t, c.read.sockets, c.write.sockets)
 	c = New(Options{Socket: "/x"})
 	assert.Equal(t, []string{"/x"}, c.read.sockets, "an explicit socket has no fallback")
 }
@@ -148,7 +148,7 @@ func TestFallbackToReadOnlySocket(t *testing.T) {
 
 	_, err = c.Activate(t.Context(), api.VolumeRequest{Volume: "vg/a"})
 	assert.Equal(t, api.KindUnreachable, api.KindOf(err))
-	assert.Equal(t, 1, asked, "a change never goes to the read-only socket")
+	assert.Equal(t, 1, asked, "a change does not go to the read-only socket because the other is absent")
 
 	if os.Getuid() == 0 {
 		return // root may open every socket, so the case below cannot arise
@@ -157,8 +157,9 @@ func TestFallbackToReadOnlySocket(t *testing.T) {
 	require.NoError(t, os.Chmod(rw, 0))
 	_, err = c.Status(t.Context())
 	require.NoError(t, err, "read-write socket not permitted")
-	_, err = c.Deactivate(t.Context(), api.VolumeRequest{Volume: "vg/a"})
-	assert.Equal(t, api.KindForbidden, api.KindOf(err))
+	_, err = c.Plan(t.Context(), api.CommandRequest{Kind: api.KindGuestStop})
+	require.NoError(t, err)
+	assert.Equal(t, 3, asked, "the user may be a delegate")
 }
 
 func TestErrorsOfTheDaemonArriveTyped(t *testing.T) {

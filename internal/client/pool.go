@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"net"
 	"net/http"
@@ -30,6 +32,8 @@ type pool struct {
 	where   string // "", or " on HOST" where the daemon is another host's
 	origin  string // see api.HeaderOrigin; empty for a local daemon
 	http    *http.Client
+	// onlyIfDenied is set if a further socket is tried only for lack of permission.
+	onlyIfDenied bool
 
 	unchecked atomic.Bool                 // the release of the daemon has yet to be checked
 	previous  atomic.Pointer[api.Version] // of a daemon that has release 0.5.0
@@ -83,6 +87,9 @@ func (d *pool) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 		}
 		if first == nil {
 			first = &dialError{socket, err}
+		}
+		if d.onlyIfDenied && !errors.Is(err, fs.ErrPermission) {
+			break
 		}
 	}
 	return nil, first

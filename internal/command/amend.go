@@ -71,7 +71,7 @@ type journalled struct {
 
 func (j journalled) Replan(ctx context.Context) (json.RawMessage, error) {
 	var warnings []api.Warning
-	plan, record, err := j.manager.prepare(WithCause(ctx, j.entry.Cause), j.entry.Kind, j.entry.Args, &warnings)
+	plan, record, err := j.manager.prepare(ctx, j.entry.Cause, j.entry.Kind, j.entry.Args, &warnings)
 	if err != nil {
 		return nil, err
 	}

@@ -20,8 +20,8 @@ func WithRoot(ctx context.Context, root bool) context.Context {
 	return context.WithValue(ctx, rootKey{}, root)
 }
 
-// WithCause derives ByRoot and MemberOf from the cause of a command. The origin's server builds the cause from the credentials of
-// the socket, and every release stores and forwards it. The user of an unprivileged daemon counts as root.
+// WithCause derives ByRoot, MemberOf and DelegateOf from the cause of a command. The origin's server builds the cause from the
+// credentials of the socket, and every release stores and forwards it. The user of an unprivileged daemon counts as root.
 func WithCause(ctx context.Context, cause string) context.Context {
 	var uid int
 	_, err := fmt.Sscanf(cause, "operator uid %d", &uid)
@@ -29,7 +29,7 @@ func WithCause(ctx context.Context, cause string) context.Context {
 	if strings.HasPrefix(cause, "operator") && !isRoot {
 		ctx = WithMember(ctx, memberIn(cause))
 	}
-	return WithRoot(ctx, isRoot)
+	return WithRoot(withDelegateIn(ctx, cause), isRoot)
 }
 
 // causeFrom returns the cause of a command that another host has forwarded.

@@ -64,7 +64,13 @@ func (c confirmation) check(plan api.CommandPlan) error {
 }
 
 // prepare is Prepare for a request that may be bound to a plan. It appends the warnings of the plan to a list.
-func (m *Manager) prepare(ctx context.Context, name string, args json.RawMessage, warnings *[]api.Warning) (Plan, json.RawMessage, error) {
+func (m *Manager) prepare(
+	ctx context.Context, cause, name string, args json.RawMessage, warnings *[]api.Warning,
+) (Plan, json.RawMessage, error) {
+	ctx = WithCause(ctx, cause)
+	if err := m.permit(ctx, cause, name, args); err != nil {
+		return Plan{}, nil, err
+	}
 	confirmed := confirmationOf(args)
 	ctx = context.WithValue(ctx, shownKey{}, m.previews.hostsOf(confirmed.digest))
 	var own []api.Warning

@@ -22,7 +22,7 @@ func (m *Manager) execute(ctx context.Context, e journal.Entry) (pause time.Dura
 		return lookPause, true
 	}
 	defer leave()
-	ctx = m.trackWaits(ctx, e)
+	ctx = m.trackWaits(withDelegateIn(ctx, e.Cause), e)
 	ctx = WithPlanner(ctx, journalled{m, e})
 	wasDown := e.BootID != m.BootID // this host, since the command was accepted
 	switch {
@@ -66,6 +66,12 @@ func (m *Manager) begin(ctx context.Context, e journal.Entry) (time.Duration, bo
 		return m.waitInQueue(ctx, e, position)
 	case now.Sub(position.moved) > beginWithin || m.overdue(e):
 		return m.end(ctx, e, Verdict{Outcome: NotDone, Reason: "the command expired before it started because virtlvmd was not running; nothing was changed"})
+	}
+	if err := m.permitStart(ctx, e); err != nil {
+		if ctx.Err() != nil {
+			return 0, true // the next daemon asks again
+		}
+		return m.end(ctx, e, Verdict{Outcome: NotDone, Reason: "nothing was changed: " + api.OneLine(err.Error())})
 	}
 	next := model.StateProcessing
 	if e.Backend {

@@ -2,6 +2,7 @@ package command
 
 import (
 	"context"
+	"encoding/json"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -54,6 +55,8 @@ type Options struct {
 	Log     *slog.Logger
 	Now     func() time.Time
 	After   func(time.Duration) <-chan time.Time // default time.After
+	// Permit refuses a request that the grants of a delegate do not allow.
+	Permit func(ctx context.Context, delegate api.Delegate, kind string, args json.RawMessage) error
 	// Crashes describes the guests that have crashed during a command that ends on this host. It may be nil.
 	Crashes func(context.Context, Command) []api.Warning
 	// Reserve precedes the first journal write for a command of a type, and can make room for it. It may be nil.

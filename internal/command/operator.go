@@ -27,6 +27,9 @@ func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest
 	ctx = view.New(ctx)
 	var preempted []api.Warning
 	if p, ok := m.Kinds[req.Kind].(Preempter); ok {
+		if err := m.permit(ctx, by, req.Kind, req.Args); err != nil {
+			return api.Command{}, err
+		}
 		p.Preempt(api.CollectWarnings(ctx, &preempted), confirmationOf(req.Args).args)
 	}
 	if err := m.place(WithCause(ctx, by), &req); err != nil {
@@ -47,7 +50,7 @@ func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest
 	var added journal.Entry
 	err = m.admitAfterBrief(ctx, localPatience, func() ([]Target, error) {
 		e.Warnings = slices.Clone(preempted)
-		plan, record, err := m.prepare(WithCause(ctx, by), e.Kind, e.Args, &e.Warnings)
+		plan, record, err := m.prepare(ctx, by, e.Kind, e.Args, &e.Warnings)
 		if err != nil {
 			return nil, err
 		}
@@ -86,6 +89,7 @@ func (m *Manager) planOn(ctx context.Context, host string, q api.PeerPlan) (api.
 	if m.Peers == nil {
 		return api.CommandPlan{}, api.NewError(api.KindNotFound, m.Host+" has no peers")
 	}
+	q.Args = markDelegated(q.Cause, q.Args)
 	plan, err := api.CallCommandPlan.Do(ctx, m.peers(), host, q)
 	if err != nil {
 		return api.CommandPlan{}, err
@@ -99,6 +103,7 @@ func (m *Manager) planOn(ctx context.Context, host string, q api.PeerPlan) (api.
 // PeerPlan answers another host that asks what a command would do here.
 func (m *Manager) PeerPlan(ctx context.Context, peer string, q api.PeerPlan) (api.CommandPlan, error) {
 	began := m.Now()
+	q.Args = unmarkDelegated(q.Cause, q.Args)
 	q.Cause = causeFrom(peer, q.Cause)
 	answer, err := m.plan(ctx, q)
 	noted := answer
@@ -113,6 +118,9 @@ func (m *Manager) plan(ctx context.Context, q api.PeerPlan) (api.CommandPlan, er
 		return api.CommandPlan{}, unknownKind(q.Kind, m.Host)
 	}
 	ctx = view.Ensure(WithConfidential(WithCause(ctx, q.Cause), q.Confidential))
+	if err := m.permit(ctx, q.Cause, q.Kind, q.Args); err != nil {
+		return api.CommandPlan{}, err
+	}
 	confirmed := confirmationOf(q.Args)
 	var warnings []api.Warning
 	plan, err := kind.Plan(api.CollectWarnings(ctx, &warnings), confirmed.args)

@@ -18,6 +18,7 @@ import (
 // Asked twice, the second one is answered from the row of the first.
 func (m *Manager) PeerRun(ctx context.Context, peer string, q api.PeerCommand) (api.PeerReport, error) {
 	m.heardFrom(peer)
+	q.Args = unmarkDelegated(q.Cause, q.Args)
 	began := m.Now()
 	m.reserve(ctx, q.Kind)
 	r, err := m.peerRun(ctx, peer, q)
@@ -62,7 +63,7 @@ func (m *Manager) peerRun(ctx context.Context, peer string, q api.PeerCommand) (
 // planAndAccept is the admission of a command that another host has requested.
 func (m *Manager) planAndAccept(ctx context.Context, peer string, q api.PeerCommand) (api.PeerReport, []Target, error) {
 	var warnings []api.Warning
-	plan, record, err := m.prepare(WithCause(ctx, causeFrom(peer, q.Cause)), q.Kind, q.Args, &warnings)
+	plan, record, err := m.prepare(ctx, causeFrom(peer, q.Cause), q.Kind, q.Args, &warnings)
 	if err != nil {
 		if !refused(err) { // the origin repeats the request
 			m.unplanned.Store(keyFrom(peer, q.Sequence), true)
@@ -108,6 +109,7 @@ func (m *Manager) notePeer(ctx context.Context, peer string, argv []string, bega
 // had been restarted.
 func (m *Manager) PeerAsk(ctx context.Context, peer string, q api.PeerCommand) (api.PeerReport, error) {
 	m.heardFrom(peer)
+	q.Args = unmarkDelegated(q.Cause, q.Args)
 	if err := m.checkPeer(q); err != nil {
 		return api.PeerReport{}, err
 	}

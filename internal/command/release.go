@@ -2,6 +2,7 @@ package command
 
 import (
 	"context"
+	"strconv"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -76,6 +77,9 @@ func unknownTo(refusal error) string {
 		return ""
 	}
 	if _, field, found := strings.Cut(refusal.Error(), "invalid arguments: json: unknown field "); found {
+		if field == strconv.Quote(argDelegated) {
+			return "grants"
+		}
 		return "the argument " + field
 	}
 	if strings.Contains(refusal.Error(), "does not support the command type") {

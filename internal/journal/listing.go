@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
+	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -29,6 +30,10 @@ func (s *Store) Commands(ctx context.Context, f api.CommandFilter) ([]api.Comman
 	}
 	if f.Submitted { // the subquery uses the index command_request
 		where = append(where, `id IN (SELECT id FROM command WHERE side <> 'step')`)
+	}
+	if f.Guests != nil {
+		where = append(where, concernsGuests)
+		args = append(args, guestParameters(f.Guests)...)
 	}
 	if len(f.States) > 0 {
 		states, err := statesOf(f.States)
@@ -171,14 +176,19 @@ func (s *Store) history(ctx context.Context, id int64) ([]api.Transition, error)
 // Events lists the transitions after an event, or with after below 0 the newest ones, oldest
 // first.
 func (s *Store) Events(ctx context.Context, after int64, limit int) ([]api.Event, error) {
+	return s.events(ctx, after, limit, "1", nil)
+}
+
+// events is Events for the transitions that meet a condition with some parameters.
+func (s *Store) events(ctx context.Context, after int64, limit int, condition string, parameters []any) ([]api.Event, error) {
 	all := []api.Event{}
 	err := s.list(ctx, func(db *sql.DB) error {
-		from := `SELECT * FROM command_transition WHERE id > ? ORDER BY id LIMIT ?`
+		from := `SELECT * FROM command_transition WHERE id > ? AND ` + condition + ` ORDER BY id LIMIT ?`
 		if after < 0 {
-			from = `SELECT * FROM command_transition WHERE id > ? ORDER BY id DESC LIMIT ?`
+			from = `SELECT * FROM command_transition WHERE id > ? AND ` + condition + ` ORDER BY id DESC LIMIT ?`
 		}
 		rows, err := db.QueryContext(ctx, `SELECT t.id, t.at_ms, t.command, c.kind, c.side, t.from_state, t.to_state, t.cause
-			FROM (`+from+`) t JOIN command c ON c.id = t.command ORDER BY t.id`, after, limit)
+			FROM (`+from+`) t JOIN command c ON c.id = t.command ORDER BY t.id`, slices.Concat([]any{after}, parameters, []any{limit})...)
 		if err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/duplex"
@@ -14,12 +15,26 @@ import (
 
 // Console opens the console of a guest that runs on a host. The stream takes a connection of its own, and outlives ctx.
 func (p *Peers) Console(ctx context.Context, name string, q api.ConsoleRequest) (io.ReadWriteCloser, error) {
+	return p.upgrade(ctx, name, api.RoutePeerConsole, q)
+}
+
+// DelegatedConsole is Console for a delegate.
+func (p *Peers) DelegatedConsole(ctx context.Context, name string, q api.DelegatedConsole) (io.ReadWriteCloser, error) {
+	stream, err := p.upgrade(ctx, name, api.RoutePeerDelegatedConsole, q)
+	if api.KindOf(err) == api.KindNotFound && strings.Contains(err.Error(), api.RoutePeerDelegatedConsole) {
+		return nil, api.Errorf(api.KindUnsupported, "cannot open a console on %s: its release, %s, lacks grants; upgrade virtlvm there",
+			name, api.OldestPeer)
+	}
+	return stream, err
+}
+
+func (p *Peers) upgrade(ctx context.Context, name, route string, q any) (io.ReadWriteCloser, error) {
 	l, err := p.link(name)
 	if err != nil {
 		return nil, err
 	}
 	body, _ := json.Marshal(q) // plain data
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://virtlvmd"+api.RoutePeerConsole, bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://virtlvmd"+route, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}

@@ -23,6 +23,7 @@ type action struct {
 func actions() map[string]action {
 	all := guestActions()
 	maps.Copy(all, selectionActions())
+	maps.Copy(all, accessActions())
 	for _, more := range []map[string]action{provisionActions(), volumeActions(), snapshotActions(), backupActions(), virshActions(), hostActions(), storageActions(), alarmActions()} {
 		maps.Copy(all, more)
 	}

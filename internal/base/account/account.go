@@ -1,4 +1,4 @@
-// Package account looks up the users of this host, without waiting long for a directory service.
+// Package account looks up the users and groups of this host, without waiting long for a directory service.
 package account
 
 import (
@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// patience bounds a lookup, which the C library offers no way to cancel.
-const patience = 5 * time.Second
+// Patience bounds a lookup, which the C library offers no way to cancel.
+const Patience = 5 * time.Second
 
-// ErrUnknown means that this host has no such user.
-var ErrUnknown = errors.New("no such user")
+// ErrUnknown means that this host has no such user or group.
+var ErrUnknown = errors.New("no such user or group")
 
 // Account is a user as the kernel sees it.
 type Account struct {
@@ -31,28 +31,50 @@ func ByUID(ctx context.Context, uid uint32) (Account, error) {
 	return find(ctx, user.LookupId, strconv.FormatUint(uint64(uid), 10))
 }
 
+// GroupID finds the number of the group with a name.
+func GroupID(ctx context.Context, name string) (uint32, error) {
+	return await(ctx, "the group "+name, func() (uint32, error) {
+		group, err := user.LookupGroup(name)
+		if err != nil {
+			return 0, err
+		}
+		gid, err := strconv.ParseUint(group.Gid, 10, 32)
+		return uint32(gid), err
+	})
+}
+
 func find(ctx context.Context, lookup func(string) (*user.User, error), key string) (Account, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	return await(ctx, "the user "+key, func() (Account, error) {
+		u, err := lookup(key)
+		if err != nil {
+			return Account{}, err
+		}
+		return describe(u)
+	})
+}
+
+// await runs a lookup within Patience.
+func await[T any](ctx context.Context, what string, lookup func() (T, error)) (none T, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()
-	var found Account
+	var found T
 	done := make(chan error, 1)
 	go func() {
-		u, err := lookup(key)
-		if err == nil {
-			found, err = describe(u)
-		}
+		var err error
+		found, err = lookup()
 		done <- err
 	}()
 
 	select {
 	case <-ctx.Done():
-		return Account{}, fmt.Errorf("cannot look up the user %s: the directory service does not respond", key)
+		return none, fmt.Errorf("cannot look up %s: the directory service does not respond", what)
 	case err := <-done:
-		if errors.As(err, new(user.UnknownUserError)) || errors.As(err, new(user.UnknownUserIdError)) {
-			return Account{}, ErrUnknown
+		isUnknownUser := errors.As(err, new(user.UnknownUserError)) || errors.As(err, new(user.UnknownUserIdError))
+		if isUnknownUser || errors.As(err, new(user.UnknownGroupError)) {
+			return none, ErrUnknown
 		}
 		if err != nil {
-			return Account{}, fmt.Errorf("cannot look up the user %s: %w", key, err)
+			return none, fmt.Errorf("cannot look up %s: %w", what, err)
 		}
 		return found, nil
 	}

@@ -78,7 +78,7 @@ var (
 	})
 	DirAudit = declare(Document{
 		Name: "audit/", In: InStateDir, Since: release0_3, Version: 1,
-		Meaning: "The audit log: a file for each day, with a document on each line.",
+		Meaning: "The audit log: a file for each day, with a document on each line. Since 0.6.0, that has the `uuids` of its guests.",
 	})
 	FileBackupDirs = declare(Document{
 		Name: "backup-dirs.json", In: InStateDir, Since: dev1070, Version: 1,

@@ -29,6 +29,10 @@ var (
 		Name: "snapshots", In: OnRecord, Since: dev921, Format: "JSON; unknown fields are refused",
 		Meaning: "The snapshots and their layers, and an unfinished snapshot command.",
 	})
+	SectionDelegated = declare(Document{
+		Name: "delegated", In: OnRecord, Since: release0_6, Version: 1,
+		Meaning: "The `keys` of the commands with which delegates have created snapshots, and of their last revert.",
+	})
 	SectionIntent = declare(Document{
 		Name: "intent", In: OnRecord, Since: release0_2, Version: 1,
 		Meaning: "While a move or restore switches the guest's disks: the key (`command`), `kind`, `host` and `plan` of the command, " +
@@ -81,6 +85,10 @@ var (
 		Name: "backup-remotes", In: OnClusterRecord, Since: release0_4, Version: 1,
 		Meaning: "For each path of the `remotes`, the accepted `ids` and that of the `cluster`, until `backup remote accept --undo`; and " +
 			"the `damage` in off-site copies.",
+	})
+	SectionAccess = declare(Document{
+		Name: "access", In: OnClusterRecord, Since: release0_6, Version: 1,
+		Meaning: "The [`grants`](../how-to/delegate-guests.md), each with its `group`, `tag`, `role` and `max_snapshots`.",
 	})
 	SectionShutdown = declare(Document{
 		Name: "shutdown", In: OnClusterRecord, Since: dev1070, Version: 1,

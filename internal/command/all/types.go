@@ -5,6 +5,7 @@ package all
 import (
 	"slices"
 
+	"virtlvm/internal/command/access"
 	"virtlvm/internal/command/backup"
 	backupcreate "virtlvm/internal/command/backup/create"
 	backuppolicy "virtlvm/internal/command/backup/policy"
@@ -36,6 +37,7 @@ import (
 // Types returns the declarations of all command types.
 func Types(d deps.Deps) []deps.Type {
 	return slices.Concat(
+		access.Types(d),
 		backup.Types(d),
 		backupcreate.Types(d),
 		backuppolicy.Types(d),

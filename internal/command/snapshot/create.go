@@ -60,6 +60,9 @@ func (k creation) Plan(ctx context.Context, args api.SnapshotCreateArgs) (comman
 	if err != nil {
 		return command.Plan{}, err
 	}
+	if err := k.checkDelegate(ctx, guest, chain.Create, args.Name); err != nil {
+		return command.Plan{}, err
+	}
 	if args.Name == "" {
 		args.Name = guest.unusedName(timestamp)
 	}
@@ -77,14 +80,15 @@ func (k creation) Plan(ctx context.Context, args api.SnapshotCreateArgs) (comman
 	return k.accept(guest, plan)
 }
 
-// findForPlan skips the record of a running guest unless a name must be chosen. Reading the record without its lock takes
-// two LVM reports, and Start repeats all checks under the lock.
+// findForPlan skips the record of a running guest unless a name must be chosen, or snapshots counted. Reading the record
+// without its lock takes two LVM reports, and Start repeats all checks under the lock.
 func (k creation) findForPlan(ctx context.Context, args api.SnapshotCreateArgs) (*subject, error) {
 	if err := k.Registry.States().Fetch(ctx, args.Guest); err != nil {
 		return nil, err
 	}
+	_, mustCount := command.DelegateOf(ctx)
 	guest, err := k.identify(ctx, args.Guest)
-	if err == nil && guest.running && args.Name != "" {
+	if err == nil && guest.running && args.Name != "" && !mustCount {
 		return guest, nil
 	}
 	return k.find(ctx, args.Guest)
@@ -163,6 +167,9 @@ func (k creation) shouldFreeze(ctx context.Context, guest *subject) (bool, error
 func (k creation) Start(ctx context.Context, cmd command.Command, plan switchPlan) error {
 	guest, done, err := k.openPlanned(ctx, cmd.Key, plan)
 	if err != nil || done {
+		return err
+	}
+	if err := k.checkDelegate(ctx, guest, chain.Create, plan.Name); err != nil {
 		return err
 	}
 	if err := k.recordModifications(ctx, guest); err != nil {

@@ -25,9 +25,10 @@ func (k base) layerChange(ctx context.Context, guest *subject, tree *chain.Tree)
 		return change, nil
 	}
 
-	// Pass on the definition of this host, unless it has none or has missed a revert itself.
+	// Pass on the definition of this host, unless it has none or has missed a revert itself. That of a delegate has replaced none.
 	doc, err := k.Local().Document(tree.Guest)
-	if err != nil || guest.dom == nil || guest.dom.HasImage(tree.Discarded...) {
+	hasMissedRevert := guest.dom != nil && guest.dom.HasImage(tree.Discarded...) && !guest.wasRevertedByDelegate()
+	if err != nil || guest.dom == nil || hasMissedRevert {
 		doc, err = k.definitionAt(ctx, guest, snap, tree.Active)
 		if err != nil {
 			return definition.Layers{}, err

@@ -60,6 +60,9 @@ func (k deletion) Plan(ctx context.Context, args api.GuestSnapshotArgs) (command
 	if err != nil {
 		return command.Plan{}, err
 	}
+	if err := k.checkDelegate(ctx, guest, chain.Delete, args.Name); err != nil {
+		return command.Plan{}, err
+	}
 	if err := k.checkGuest(guest, args.Name); err != nil {
 		return command.Plan{}, err
 	}
@@ -94,6 +97,9 @@ func (k deletion) Start(ctx context.Context, cmd command.Command, plan deletePla
 	}
 	if !plan.existsIn(guest.Tree) {
 		return nil
+	}
+	if err := k.checkDelegate(ctx, guest, chain.Delete, plan.Name); err != nil {
+		return err
 	}
 	if err := k.checkGuest(guest, plan.Name); err != nil {
 		return err

@@ -39,6 +39,9 @@ func (k base) revertedDisks(guest *subject, snap *chain.Snapshot) map[string]str
 			delete(disks, target)
 		}
 	}
+	if guest.byDelegate {
+		return guest.retainedDisks(disks)
+	}
 	return disks
 }
 

@@ -74,7 +74,7 @@ func (k reversion) explain(ctx context.Context, d *command.Description, guest *s
 	change.Detail = snap.Created.UTC().Format(time.DateTime) + " UTC"
 
 	reverted := k.revertedDisks(guest, snap)
-	doc, err := k.definitionAt(ctx, guest, snap, reverted)
+	doc, err := k.revertedDefinition(ctx, guest, snap, reverted)
 	if err != nil {
 		return err
 	}

@@ -74,6 +74,7 @@ func (k base) listOf(ctx context.Context, guest *subject) []api.GuestSnapshot {
 	for _, snap := range guest.Snapshots {
 		listed := describe(guest.Tree, snap)
 		listed.Guest = guest.Guest
+		listed.Delegated = guest.isDelegated(&snap)
 		listed.Problem = k.problemOf(ctx, guest.Tree, &snap)
 		all = append(all, listed)
 	}

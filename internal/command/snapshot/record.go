@@ -84,6 +84,9 @@ func (s *subject) adopt(stored record.Record) error {
 		return err
 	}
 
+	byDelegates, _ := delegatedSection.Read(stored) //nolint:errcheck // all snapshots are then an administrator's
+	s.delegated = byDelegates.Keys
+
 	if s.dom != nil { // the guest may have been renamed
 		s.Guest = s.dom.Name
 		s.UUID = s.dom.UUID
@@ -132,5 +135,8 @@ func (k base) hasChanged(ctx context.Context, guest *subject) (bool, error) {
 
 // save stores the tree, or removes it if nothing depends on it.
 func (base) save(ctx context.Context, guest *subject) error {
+	if err := guest.putDelegated(); err != nil {
+		return err
+	}
 	return record.Snapshots.Save(ctx, guest.record, guest.Tree)
 }

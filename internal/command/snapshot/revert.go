@@ -66,6 +66,9 @@ func (k reversion) Plan(ctx context.Context, args api.GuestSnapshotArgs) (comman
 	if excluded := k.excluded(guest); len(excluded) > 0 {
 		plan.Note = "; not reverted because of snapshot='no': " + strings.Join(excluded, ", ")
 	}
+	if guest.Pending == nil {
+		plan.Note += k.delegatedNote(guest, snap)
+	}
 
 	accepted, err := k.accept(guest, plan)
 	if err != nil {
@@ -117,6 +120,11 @@ func (k reversion) check(ctx context.Context, guest *subject, name string) (*cha
 	if err := guest.checkDestroyable(); err != nil {
 		return nil, err
 	}
+	if snap.Damage == "" {
+		if err := k.checkDelegatedRevert(ctx, guest, snap); err != nil {
+			return nil, err
+		}
+	}
 	if len(k.revertedDisks(guest, snap)) == 0 && snap.Damage == "" {
 		return nil, deps.BadRequest("all disks of snapshot %q of guest %s are now marked snapshot='no'; "+
 			"remove that attribute with 'virsh edit' to revert them", name, guest.Guest)
@@ -152,6 +160,9 @@ func (k reversion) Start(ctx context.Context, cmd command.Command, plan switchPl
 	if err != nil || done {
 		return err
 	}
+	if err := k.checkDelegate(ctx, guest, chain.Revert, plan.Name); err != nil {
+		return err
+	}
 	if err := plan.Subjects.checkSnapshot(guest, plan.Name); err != nil {
 		return err
 	}
@@ -181,7 +192,7 @@ func (k reversion) Start(ctx context.Context, cmd command.Command, plan switchPl
 // intend describes the operation, including the definition, so that every host gets the same generation ID.
 func (k reversion) intend(ctx context.Context, guest *subject, snap *chain.Snapshot) (*chain.Pending, error) {
 	reverted := k.revertedDisks(guest, snap)
-	doc, err := k.definitionAt(ctx, guest, snap, reverted)
+	doc, err := k.revertedDefinition(ctx, guest, snap, reverted)
 	if err != nil {
 		return nil, err
 	}

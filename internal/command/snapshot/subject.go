@@ -25,6 +25,9 @@ type subject struct {
 	vg       string       // the VG of the record
 	stored   bool         // the record exists
 
+	delegated  []string // see delegatedCommands
+	byDelegate bool     // a delegate has submitted the command; set by find and open
+
 	// Set by lock.
 	record *record.Writer
 	work   activation.Work
@@ -159,6 +162,7 @@ func (k base) resolve(ctx context.Context, name string, read reader) (*subject, 
 		}
 	}
 	guest.current = current
+	_, guest.byDelegate = command.DelegateOf(ctx)
 
 	if err := current.CheckHere(); err != nil {
 		return nil, err

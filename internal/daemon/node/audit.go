@@ -16,7 +16,7 @@ func (n *Node) newAudit() *audit.Libvirt {
 	paths := n.Config().Paths
 	log := audit.New(audit.Options{
 		Host: n.Host, Dir: model.DirAudit.Path(paths.StateDir), Proc: paths.Proc, Peers: n.Peers, Now: n.Now, Log: n.Log,
-		Cluster: n.Engine.Cluster, Publish: n.PublishAudit, Users: n.volumeUsers,
+		Cluster: n.Engine.Cluster, Publish: n.PublishAudit, Users: n.volumeUsers, Identify: n.identify,
 		Keep:     func() time.Duration { return n.Config().Journal.KeepAudit },
 		Commands: func() audit.Commands { return n.Commands() },
 	})
@@ -35,6 +35,23 @@ func (n *Node) volumeUsers(ctx context.Context, volumes []string) (guests []stri
 		}
 	}
 	return guests, err
+}
+
+// identify is audit.Options.Identify.
+func (n *Node) identify(ctx context.Context, name string, askOthers bool) (string, error) {
+	guests := n.Deps().Lookup()
+	defined, err := guests.Defined(name)
+	if defined != nil {
+		return defined.UUID, nil
+	}
+	if !askOthers {
+		return "", err
+	}
+	current, err := guests.CurrentCopies(ctx, name)
+	if len(current) != 1 {
+		return "", err
+	}
+	return current[0].UUID, nil
 }
 
 // auditingEngine records what libvirt does.

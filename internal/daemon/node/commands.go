@@ -30,8 +30,8 @@ func (n *Node) RenewCommands(change func(*command.Options)) {
 	o := command.Options{
 		Journal: n.Store, Peers: n.Peers, Hosts: lockspaces{n.Engine.Cluster}, Kinds: all.All(d),
 		Holds: deps.Holds{Engine: d.Engine, Jobs: d.Jobs}, Crashes: n.crashes().During, Reserve: n.reserveForCommand,
-		AwaitJob: deps.JobAwaiter(d.Jobs),
-		Host:     n.Host, BootID: n.BootID, Log: n.Log, Now: n.Now, Interval: n.Config().Reconcile.Interval,
+		AwaitJob: deps.JobAwaiter(d.Jobs), Permit: all.Delegates{Deps: d}.Permit,
+		Host: n.Host, BootID: n.BootID, Log: n.Log, Now: n.Now, Interval: n.Config().Reconcile.Interval,
 	}
 	change(&o)
 	n.commands.Store(command.New(o))
@@ -63,6 +63,7 @@ func (n *Node) UnwrappedDeps() deps.Deps {
 		Uplinks: n.Uplinks, Parsed: &n.parsed, Unready: n.unready, GoingDown: n.GoingDown, BackupsChanged: func() { n.Backups().Wake() },
 		NamingTurn:   n.naming,
 		Turns:        &n.turns,
+		Consoles:     &n.consoles,
 		DrainChanged: func(ctx context.Context) { n.Alarms.AnnounceDrain(ctx) },
 		Dirs: deps.Dirs{
 			Definitions: paths.Definitions,

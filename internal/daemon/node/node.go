@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/base/task"
+	"virtlvm/internal/cluster/access"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/expiry"
 	"virtlvm/internal/cluster/guestsync"
@@ -124,6 +125,7 @@ type Node struct {
 	parsed   placement.Cache
 	naming   *semaphore.Weighted
 	turns    definition.Turns
+	consoles access.Consoles
 	Peers    holders.Peers
 	Reserve  *reserve.Reserve
 

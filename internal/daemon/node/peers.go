@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/access"
 	"virtlvm/internal/cluster/holders"
 	"virtlvm/internal/cluster/ports"
 	"virtlvm/internal/command/all"
@@ -49,7 +50,7 @@ func (n *Node) PeerRoutes() []api.PeerRoute {
 			api.CallFeature.Handle(hasFeature),
 			n.crashes().PeerRoute(), n.Deps().Lookup().SettleRoute(), n.Failover.PeerRoute(), n.Audit.PeerRoute(), n.Audit.Log.PeerRoute(),
 			n.VGRecovery().PeerRoute(), n.Memory.PeerRoute(), n.Memory.RunRoute(), n.Trust.PeerRoute(), n.reportedDefinitions().PeerRoute(),
-			n.Timeouts.PeerRoute(),
+			n.Timeouts.PeerRoute(), n.Audit.Log.ScopedPeerRoute(), access.CallRecheck.Handle(n.consoles.Recheck),
 		},
 	)
 }

@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/daemon/server"
 	"virtlvm/internal/journal"
 	"virtlvm/internal/journal/spool"
+	"virtlvm/internal/service/delegation"
 	"virtlvm/internal/service/overview"
 )
 
@@ -30,6 +31,7 @@ func (n *Node) ServerOptions() server.Options {
 		Snapshots: snapshot.Lister(d), Settings: guestset.Settings(d), Addresses: guest.Addresses(d), VolumeGroups: vg.Lister(d),
 		Selftest: func() (api.SelftestResult, error) { return selftest.Last(d) }, Report: n.reportPart, HA: n.Failover.Status,
 		Audit: n.Audit.Log, Heard: n.heard, PeerRoutes: n.PeerRoutes(), VGRecovery: n.VGRecovery().Recover, BackupFiles: n.Browsing,
+		Delegation: delegation.Service{Deps: d, Journal: n.Store, Audit: n.Audit.Log},
 	}
 }
 

@@ -97,9 +97,10 @@ func (s *Server) audit(r *http.Request) func(result any, err error) {
 	c, path := callerOf(r.Context()), strings.TrimPrefix(r.Pattern, "POST ")
 	route, submits := auditedRoutes[path], path == api.RouteCommands || path == api.RouteCommandPlan
 	var about subject
-	if s.Audit == nil || route.command == "" || c.peer != nil || !c.writable && !s.refusals.admit(c.uid) {
+	mayChange := c.writable || len(c.grants) > 0
+	if s.Audit == nil || route.command == "" || c.peer != nil || !mayChange && !s.refusals.admit(c.uid) {
 		return func(any, error) {}
-	} else if c.writable {
+	} else if mayChange {
 		about = subjectOf(r)
 	}
 	if path == api.RouteReport && about.File+about.Host != "" { // one report takes many requests
@@ -177,12 +178,20 @@ func (r *refusals) admit(uid uint32) bool {
 }
 
 func (s *Server) auditLog(r *http.Request) (any, error) {
+	f, err := auditFilter(r)
+	if err != nil {
+		return nil, err
+	}
+	return s.Audit.Query(r.Context(), f), nil
+}
+
+func auditFilter(r *http.Request) (api.AuditFilter, error) {
 	limit, err := number(r, "limit", defaultLimit, maxLimit)
 	since, badSince := timestamp(r, "since")
 	until, badUntil := timestamp(r, "until")
 	if err := cmp.Or(err, badSince, badUntil); err != nil {
-		return nil, err
+		return api.AuditFilter{}, err
 	}
 	f := api.AuditFilter{Guest: r.URL.Query().Get("guest"), User: r.URL.Query().Get("user"), Since: since, Until: until, Limit: int(limit)}
-	return s.Audit.Query(r.Context(), f), nil
+	return f, nil
 }

@@ -23,12 +23,13 @@ type caller struct {
 	known    bool
 	uid      uint32
 	pid      int
-	groups   []uint32  // of the process, including the primary one
-	member   bool      // one of the groups may use the read-write socket
-	writable bool      // connected to the read-write socket, whose file mode controls access
-	peer     *peerConn // set on the peer socket
-	limits   *limits   // nil for peers, and for root on the read-write socket
-	refused  error     // set if the connection exceeds a limit
+	groups   []uint32    // of the process, including the primary one
+	member   bool        // one of the groups may use the read-write socket
+	writable bool        // connected to the read-write socket, whose file mode controls access
+	peer     *peerConn   // set on the peer socket
+	limits   *limits     // nil for peers, and for root on the read-write socket
+	grants   []api.Grant // set for the request of a delegate
+	refused  error       // set if the connection exceeds a limit
 }
 
 type callerKey struct{}
@@ -80,7 +81,8 @@ func (c caller) may(need Access) error {
 	case need == AccessPeer:
 		return api.NewError(api.KindForbidden, "this route is only available to peers, through "+api.PeerSocketPath)
 	case !c.writable:
-		return api.NewError(api.KindForbidden, "this socket is read-only; use "+api.SocketPath+" as root or as a member of the group virtlvm")
+		return api.NewError(api.KindForbidden, "permission denied: this socket is read-only; "+
+			"use "+api.SocketPath+" as root or as a member of the group virtlvm")
 	case !c.known:
 		return api.NewError(api.KindForbidden, "permission denied: cannot read the caller's credentials")
 	case need == AccessRoot && !c.isRoot():
@@ -99,11 +101,16 @@ func submitter(r *http.Request) (ctx context.Context, cause string) {
 	if !c.known || c.isRoot() {
 		return ctx, c.String()
 	}
+	return command.WithGroups(ctx, c.groups), command.UserCause(c.uid, c.userName(ctx))
+}
+
+// userName returns the name of the caller's account, or "".
+func (c caller) userName(ctx context.Context) string {
 	user, err := account.ByUID(ctx, c.uid)
 	if !errors.Is(err, account.ErrUnknown) {
 		tolerate.Log(ctx, "name the caller for other hosts", err)
 	}
-	return command.WithGroups(ctx, c.groups), command.UserCause(c.uid, user.Name)
+	return user.Name
 }
 
 // isRoot reports whether the caller is root or, for an unprivileged daemon, the daemon's own user.

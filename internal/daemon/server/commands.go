@@ -29,23 +29,31 @@ type Commands interface {
 }
 
 func (s *Server) commands(r *http.Request) (any, error) {
-	limit, err := number(r, "limit", defaultLimit, maxLimit)
+	f, err := commandFilter(r)
 	if err != nil {
 		return nil, err
 	}
+	return s.Commands.List(r.Context(), f)
+}
+
+func commandFilter(r *http.Request) (api.CommandFilter, error) {
+	limit, err := number(r, "limit", defaultLimit, maxLimit)
+	if err != nil {
+		return api.CommandFilter{}, err
+	}
 	before, err := number(r, "before", 0, math.MaxInt64)
 	if err != nil {
-		return nil, err
+		return api.CommandFilter{}, err
 	}
 	query := r.URL.Query()
 	f := api.CommandFilter{Limit: int(limit), Before: before, States: slices.DeleteFunc(query["state"], func(s string) bool { return s == "" })}
 	if f.Submitted, err = boolean(r, "submitted"); err != nil {
-		return nil, err
+		return api.CommandFilter{}, err
 	}
 	if f.Since, err = timestamp(r, "since"); err != nil {
-		return nil, err
+		return api.CommandFilter{}, err
 	}
-	return s.Commands.List(r.Context(), f)
+	return f, nil
 }
 
 func (s *Server) command(r *http.Request) (any, error) {
@@ -113,16 +121,20 @@ func idempotencyKey(r *http.Request) (string, error) {
 	return fmt.Sprintf("%d:%s", callerOf(r.Context()).uid, key), nil
 }
 
-func (s *Server) runCommand(r *http.Request) (any, error) {
-	var req api.CommandRequest
+// submission reads the request for a command.
+func submission(r *http.Request) (req api.CommandRequest, err error) {
 	if err := decode(r, api.MaxCommandRequest, &req); err != nil {
-		return nil, err
+		return req, err
 	}
-	key, err := idempotencyKey(r)
+	req.IdempotencyKey, err = idempotencyKey(r)
+	return req, err
+}
+
+func (s *Server) runCommand(r *http.Request) (any, error) {
+	req, err := submission(r)
 	if err != nil {
 		return nil, err
 	}
-	req.IdempotencyKey = key
 	ctx, cause := submitter(r)
 	c, err := s.Commands.Request(ctx, req, cause)
 	return accepted(c), err

@@ -9,12 +9,18 @@ import (
 	"virtlvm/internal/base/duplex"
 )
 
+const maxConsoleRequest = 4 << 10
+
 // console turns the connection into a guest's console.
 func (s *Server) console(r *http.Request) (any, error) {
 	var q api.ConsoleRequest
-	if err := decode(r, 4<<10, &q); err != nil {
+	if err := decode(r, maxConsoleRequest, &q); err != nil {
 		return nil, err
 	}
+	return s.openConsole(r, q)
+}
+
+func (s *Server) openConsole(r *http.Request, q api.ConsoleRequest) (stream, error) {
 	if q.Guest == "" || !strings.EqualFold(r.Header.Get("Upgrade"), api.ConsoleProtocol) {
 		return nil, badRequest("specify a guest, and the header 'Upgrade: %s'", api.ConsoleProtocol)
 	}
@@ -23,7 +29,7 @@ func (s *Server) console(r *http.Request) (any, error) {
 		return nil, err
 	}
 	s.Log.Info("opened a console", "guest", q.Guest, "vnc", q.VNC, "caller", callerOf(r.Context()))
-	return stream(func(w http.ResponseWriter) {
+	return func(w http.ResponseWriter) {
 		conn, buffered, err := http.NewResponseController(w).Hijack()
 		if err != nil {
 			_ = guest.Close()
@@ -32,5 +38,5 @@ func (s *Server) console(r *http.Request) (any, error) {
 		//nolint:errcheck // the copy notices a failure
 		_, _ = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+api.ConsoleProtocol+"\r\n\r\n")
 		duplex.Join(s.stopping, duplex.Stream{Reader: buffered, WriteCloser: conn}, guest)
-	}), nil
+	}, nil
 }

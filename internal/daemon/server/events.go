@@ -28,7 +28,12 @@ func follows(r *http.Request) bool {
 
 // events lists or streams transitions. They come from the journal, so a client can resume
 // after the last event that it received.
-func (s *Server) events(r *http.Request) (any, error) {
+func (s *Server) events(r *http.Request) (any, error) { return s.eventsFrom(r, s.Journal.Events) }
+
+// eventSource is Journal.Events, or a part of it.
+type eventSource func(ctx context.Context, after int64, limit int) ([]api.Event, error)
+
+func (s *Server) eventsFrom(r *http.Request, source eventSource) (any, error) {
 	if _, err := boolean(r, "follow"); err != nil {
 		return nil, err
 	}
@@ -40,16 +45,16 @@ func (s *Server) events(r *http.Request) (any, error) {
 		return nil, err
 	}
 	if follows(r) {
-		return s.openStream(r, after)
+		return s.openStream(r, source, after)
 	}
 	limit, err := number(r, "limit", defaultLimit, maxLimit)
 	if err != nil {
 		return nil, err
 	}
-	return s.Journal.Events(r.Context(), after, int(limit))
+	return source(r.Context(), after, int(limit))
 }
 
-func (s *Server) openStream(r *http.Request, after int64) (any, error) {
+func (s *Server) openStream(r *http.Request, source eventSource, after int64) (any, error) {
 	limit, err := number(r, "limit", math.MaxInt64, maxLimit)
 	if err != nil {
 		return nil, err
@@ -74,16 +79,16 @@ func (s *Server) openStream(r *http.Request, after int64) (any, error) {
 		defer release()
 		w.Header().Set("Content-Type", "text/event-stream")
 		w.Header().Set("Cache-Control", "no-store")
-		if err := s.streamEvents(r.Context(), w, after, limit); err != nil {
+		if err := s.streamEvents(r.Context(), w, source, after, limit); err != nil {
 			s.Log.Debug("event stream failed", "err", err)
 		}
 	}), nil
 }
 
-func (s *Server) streamEvents(ctx context.Context, w http.ResponseWriter, after, remaining int64) error {
+func (s *Server) streamEvents(ctx context.Context, w http.ResponseWriter, source eventSource, after, remaining int64) error {
 	var written time.Time
 	for {
-		batch, err := s.Journal.Events(ctx, after, int(min(eventBatch, remaining)))
+		batch, err := source(ctx, after, int(min(eventBatch, remaining)))
 		if err != nil {
 			return err
 		}

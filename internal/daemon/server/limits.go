@@ -30,6 +30,7 @@ type limits struct {
 	connections quota
 	refusals    quota // excess connections that stay open briefly to receive their error
 	streams     quota
+	consoles    quota // of delegates; an upgraded connection no longer counts as one
 	queries     queue
 	readTimeout time.Duration // for a whole request
 }
@@ -43,6 +44,7 @@ func newLimits(writable bool) *limits {
 		connections: quota{what: "connections", perUser: 32 * scale, total: 256 * scale},
 		refusals:    quota{perUser: 32, total: 128},
 		streams:     quota{what: "event streams", perUser: 8 * scale, total: 64 * scale},
+		consoles:    quota{what: "consoles", perUser: 16, total: 256},
 		queries:     queue{perUser: queries / 2, workers: make(chan struct{}, queries), users: map[uint32]*userQueue{}},
 		readTimeout: readTimeout,
 	}

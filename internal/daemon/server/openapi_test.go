@@ -33,6 +33,7 @@ func TestRoutesMatchTheSpecification(t *testing.T) {
 		require.NotNil(t, op, "docs/openapi.yaml lacks %s", r.pattern)
 		delete(documented, r.pattern)
 		assert.Equal(t, access[r.access], op.Extensions["x-access"], r.pattern)
+		assert.Equal(t, f.server.delegateRoutes()[r.pattern] != nil, op.Extensions["x-delegable"] == true, r.pattern)
 
 		bad := map[string]string{"plan=true": "unknown query parameter", "a=%zz": "malformed", "a=1;b=2": "malformed"}
 		var params parameters

@@ -35,13 +35,17 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, need Access, hand
 		defer cancel()
 		r = r.WithContext(ctx)
 	}
+	refusal := s.may(r, need)
+	if refusal != nil {
+		r, handle, refusal = s.asDelegate(r, refusal)
+	}
 	audited := s.audit(r)
-	if err := s.may(r, need); err != nil {
-		audited(nil, err)
+	if refusal != nil {
+		audited(nil, refusal)
 		if c.peer != nil { // not recorded in the journal
-			s.Log.Warn("refused a request", "caller", c, "method", r.Method, "path", r.URL.Path, "reason", err)
+			s.Log.Warn("refused a request", "caller", c, "method", r.Method, "path", r.URL.Path, "reason", refusal)
 		}
-		return err
+		return refusal
 	}
 	if err := checkQuery(r); err != nil {
 		audited(nil, err)

@@ -90,6 +90,7 @@ type Options struct {
 	Locks      Locks
 	Metrics    func(context.Context, io.Writer) error // writes the Prometheus text format
 	Checker    Checker
+	Delegation Delegation
 	Log        *slog.Logger
 }
 
@@ -138,7 +139,7 @@ func New(o Options) *Server {
 	return s
 }
 
-// routes is the access table.
+// routes is the access table. delegateRoutes has its exceptions.
 func (s *Server) routes() []route {
 	return slices.Concat([]route{
 		{"GET " + api.RouteVersion, AccessAny, s.version},
@@ -158,6 +159,9 @@ func (s *Server) routes() []route {
 		{"GET " + api.RouteGuestSettings, AccessRead, func(r *http.Request) (any, error) { return s.Settings(r.Context(), r.URL.Query().Get("guest")) }},
 		{"POST " + api.RouteGuestConsole, AccessWrite, s.console},
 		{"POST " + api.RoutePeerConsole, AccessPeer, s.console},
+		{"POST " + api.RoutePeerDelegatedConsole, AccessPeer, s.peerDelegatedConsole},
+		{"GET " + api.RouteAccess, AccessRead, s.access},
+		{"GET " + api.RouteGrants, AccessRead, s.grants},
 		{"GET " + api.RouteSelftest, AccessRead, func(*http.Request) (any, error) { return s.Selftest() }},
 		{"POST " + api.RouteReport, AccessRoot, s.report},
 		{"POST " + api.RouteVGRecovery, AccessRoot, s.vgRecovery},

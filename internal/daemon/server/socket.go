@@ -23,6 +23,12 @@ func (s *Server) HTTP(writable bool) *http.Server {
 	return srv
 }
 
+// HTTPAs is HTTP for a simulated read-only socket, on which every caller is a user with some groups.
+func (s *Server) HTTPAs(uid uint32, groups ...uint32) *http.Server {
+	s.identify = func(net.Conn) caller { return caller{known: true, uid: uid, groups: groups} }
+	return s.HTTP(false)
+}
+
 func (s *Server) newHTTP(read, idle time.Duration) *http.Server {
 	srv := &http.Server{
 		Handler:           s.mux,

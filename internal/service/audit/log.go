@@ -37,8 +37,10 @@ type Options struct {
 	Cluster hosts.Lister
 	// Users, if set, returns the names of the guests that have any of the volumes as a disk.
 	Users func(ctx context.Context, volumes []string) ([]string, error)
-	Now   func() time.Time
-	Log   *slog.Logger
+	// Identify, if set, returns the UUID of the guest with a name, or "". Without askOthers, it reads only this host's files.
+	Identify func(ctx context.Context, name string, askOthers bool) (string, error)
+	Now      func() time.Time
+	Log      *slog.Logger
 }
 
 // Log is the audit log of this host. It is safe for concurrent use.
@@ -111,7 +113,9 @@ func (l *Log) hasEntry(c api.Command) bool {
 func (l *Log) newLine(e api.AuditEntry) line {
 	e.Time, e.Host = cmp.Or(e.Time, l.Now()).UTC(), l.Host
 	e.Command, e.Object = abridge(e.Command, maxName), abridge(e.Object, maxName)
-	return line{formatVersion, rand.Text(), e}
+	created := line{Version: formatVersion, ID: rand.Text(), AuditEntry: e}
+	l.identify(&created, false)
+	return created
 }
 
 // Limits of the text in an entry, in characters. Anybody can choose the text of a refused request.
@@ -137,6 +141,7 @@ func (l *Log) finish(e line) {
 	if e.Result == api.AuditRefused {
 		l.addVolumeUsers(context.Background(), &e, nil)
 	}
+	l.identify(&e, true)
 	e.Detail = abridge(api.OneLine(e.Detail), maxDetail)
 	if l.write(e); l.Publish != nil {
 		l.Publish(e.AuditEntry)

@@ -26,6 +26,8 @@ type line struct {
 	Version int    `json:"version"`
 	ID      string `json:"id"`
 	api.AuditEntry
+	// UUIDs are those of its guests, by name, as far as they could be found.
+	UUIDs map[string]string `json:"uuids,omitempty"`
 }
 
 // withdrawn is the result of a request that has only repeated an earlier one. It is not listed.

@@ -24,8 +24,8 @@ func (d Definition) Firmware() (Firmware, error) {
 	return Firmware{Loader: outline.Loader, Template: outline.NVRAMTemplate, Format: outline.NVRAMFormat}, err
 }
 
-// matches reports whether two firmwares agree in every field that both have.
-func (f Firmware) matches(other Firmware) bool {
+// Matches reports whether two firmwares agree in every field that both have.
+func (f Firmware) Matches(other Firmware) bool {
 	same := func(a, b string) bool { return a == b || a == "" || b == "" }
 	return same(f.Loader, other.Loader) && same(f.Template, other.Template) && same(f.Format, other.Format)
 }
@@ -43,7 +43,7 @@ func (g *Guest) FollowFirmware(s Sections) error {
 	if err != nil {
 		return err
 	}
-	if !g.Firmware.matches(selected) {
+	if !g.Firmware.Matches(selected) {
 		return g.switchFirmware(s, selected)
 	}
 
@@ -64,7 +64,7 @@ func (g *Guest) switchFirmware(s Sections, selected Firmware) error {
 		return err
 	}
 	var incoming gueststate.Item
-	if g.FormerFirmware.matches(selected) {
+	if g.FormerFirmware.Matches(selected) {
 		incoming, err = g.Item(s, formerNVRAM)
 		if err != nil {
 			return err

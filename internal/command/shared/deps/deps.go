@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/cluster/access"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/placement"
@@ -209,6 +210,8 @@ type Deps struct {
 	GoingDown func() bool
 	// ForgetPeer deletes the keys of a removed host.
 	ForgetPeer func(ctx context.Context, host string) error
+	// Consoles are those that delegates have open on this host.
+	Consoles *access.Consoles
 	// Trust keeps the certificates for migrations.
 	Trust *trust.Keeper
 	// MigrationSettings returns the section [migration] of the configuration.

@@ -1,0 +1,122 @@
+package command
+
+import (
+	"context"
+	"encoding/json"
+	"net/url"
+	"regexp"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/view"
+	"virtlvm/internal/journal"
+)
+
+// A delegate's command carries its groups and its guest in the cause, so that they are journalled, reach the executor, and pass to
+// each sub-command. The executor asks Options.Permit before it plans the command, and again before it starts it.
+
+// delegateCause matches what DelegateCause adds to a UserCause.
+var delegateCause = regexp.MustCompile(`^ in ([^ ,]+) for ([^ ,]+)`)
+
+// argDelegated marks the arguments of a delegate's command between two hosts. An executor without grants refuses it as unknown,
+// and would otherwise take the delegate for a member.
+const argDelegated = "delegated"
+
+type delegateKey struct{}
+
+// DelegateCause returns the cause of a request from a delegate, such as "operator uid 1001 (ann) in red/qa for UUID".
+func DelegateCause(uid uint32, name string, delegate api.Delegate) string {
+	var groups []string
+	for _, group := range delegate.Groups {
+		groups = append(groups, url.PathEscape(group))
+	}
+	return UserCause(uid, name) + " in " + strings.Join(groups, "/") + " for " + delegate.Guest
+}
+
+// DelegateIn returns the delegate that a cause names.
+func DelegateIn(cause string) (delegate api.Delegate, isDelegated bool) {
+	user := userCause.FindStringSubmatch(cause)
+	if user == nil || !strings.HasPrefix(user[3], " in ") {
+		return api.Delegate{}, false
+	}
+	match := delegateCause.FindStringSubmatch(user[3])
+	if match == nil { // it has no rights
+		return api.Delegate{}, true
+	}
+	delegate.Guest = match[2]
+	for escaped := range strings.SplitSeq(match[1], "/") {
+		if group, err := url.PathUnescape(escaped); err == nil {
+			delegate.Groups = append(delegate.Groups, group)
+		}
+	}
+	return delegate, true
+}
+
+// IsFromDelegate reports whether a cause is that of a request which this host has received from a delegate with a user ID.
+func IsFromDelegate(cause string, uid uint32) bool {
+	_, isDelegated := DelegateIn(cause)
+	member := memberIn(cause)
+	return isDelegated && member.isLocal && member.uid == uid
+}
+
+// DelegateOf returns the delegate whose request is being planned or carried out.
+func DelegateOf(ctx context.Context) (api.Delegate, bool) {
+	delegate, isDelegated := ctx.Value(delegateKey{}).(api.Delegate)
+	return delegate, isDelegated
+}
+
+// WithDelegate sets the result of DelegateOf.
+func WithDelegate(ctx context.Context, delegate api.Delegate) context.Context {
+	return context.WithValue(ctx, delegateKey{}, delegate)
+}
+
+// withDelegateIn derives DelegateOf from a cause. A preview that a command makes for itself has none, and keeps that of the command.
+func withDelegateIn(ctx context.Context, cause string) context.Context {
+	if cause == "" {
+		return ctx
+	}
+	if delegate, isDelegated := DelegateIn(cause); isDelegated {
+		return WithDelegate(ctx, delegate)
+	}
+	return context.WithValue(ctx, delegateKey{}, nil)
+}
+
+// permit refuses the request of a delegate unless its grants allow it now.
+func (m *Manager) permit(ctx context.Context, cause, kind string, args json.RawMessage) error {
+	delegate, isDelegated := DelegateIn(cause)
+	if !isDelegated {
+		return nil
+	}
+	isRestart := kind == api.KindGuestStart && Command{Cause: cause}.IsChild()
+	if isRestart { // a reboot or a rollback must not leave the guest shut off
+		return nil
+	}
+	return m.Permit(ctx, delegate, kind, confirmationOf(args).args)
+}
+
+// permitStart is permit for a command that has been accepted, and now excludes the others for its targets.
+func (m *Manager) permitStart(ctx context.Context, e journal.Entry) error {
+	ctx, cancel := context.WithTimeout(view.New(ctx), acceptTimeout)
+	defer cancel()
+	return m.permit(ctx, e.Cause, e.Kind, e.Args)
+}
+
+// markDelegated returns the arguments of a command as they are sent to its executor.
+func markDelegated(cause string, args json.RawMessage) json.RawMessage {
+	return editDelegated(cause, args, func(fields map[string]json.RawMessage) { fields[argDelegated] = json.RawMessage("true") })
+}
+
+// unmarkDelegated reverses markDelegated.
+func unmarkDelegated(cause string, args json.RawMessage) json.RawMessage {
+	return editDelegated(cause, args, func(fields map[string]json.RawMessage) { delete(fields, argDelegated) })
+}
+
+func editDelegated(cause string, args json.RawMessage, edit func(map[string]json.RawMessage)) json.RawMessage {
+	var fields map[string]json.RawMessage
+	if _, isDelegated := DelegateIn(cause); !isDelegated || json.Unmarshal(args, &fields) != nil || fields == nil {
+		return args // every executor refuses what is not an object
+	}
+	edit(fields)
+	edited, _ := json.Marshal(fields)
+	return edited
+}
