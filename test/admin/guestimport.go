@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"path"
+	"slices"
+	"time"
 
 	"virtlvm/internal/api"
 )
@@ -24,8 +26,37 @@ func (a *administrator) importGuest() {
 	}
 	args := api.GuestImportArgs{Source: path.Join(a.Dir, name+".xml"), VG: pick(a, a.VGs[:]), Start: a.failed == "" && a.chance(30)}
 	a.writeFile(args.Source, fmt.Sprintf("<domain><name>%s</name><memory unit='M'>48</memory><os><type>hvm</type></os><devices>%s</devices></domain>", name, disks))
-	command(a, api.KindGuestImport, args, func(r api.NewGuestResult, _ api.Command) { a.addRegistered(r, contents) })
+	args.StartNow = args.Start && a.chance(50)
+	if simulated, ok := a.driver.(interface{ ShowToGuests(dir string) }); ok && args.StartNow {
+		simulated.ShowToGuests(a.Dir)
+	}
+	command(a, api.KindGuestImport, args, func(r api.NewGuestResult, _ api.Command) {
+		if args.StartNow {
+			a.awaitCopies(r.UUID)
+		}
+		a.addRegistered(r, contents)
+	})
 	a.trim()
+}
+
+// awaitCopies waits until a guest that has started from files no longer reads from them.
+func (a *administrator) awaitCopies(uuid string) {
+	const attempts = 120
+	hasBacking := func(d Disk) bool { return len(d.Layers) > 1 }
+	for range attempts {
+		isCopying := false
+		for _, host := range a.state.Hosts {
+			for _, dom := range slices.Concat(host.Defined, host.Running) {
+				isCopying = isCopying || (dom.UUID == uuid && slices.ContainsFunc(dom.Disks, hasBacking))
+			}
+		}
+		time.Sleep(time.Second)
+		a.state = a.driver.Observe()
+		if !isCopying {
+			return
+		}
+	}
+	violated("the copy of an imported guest does not end: %s", uuid)
 }
 
 // writeFile writes to the shared directory, which is local only if the hosts are simulated.

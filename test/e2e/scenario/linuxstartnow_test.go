@@ -85,7 +85,9 @@ func startFromSources(e *env) {
 }
 
 // TestLinuxStartNowTimes prints how much longer a guest takes to answer with --start-now than after an ordinary import.
-func TestLinuxStartNowTimes(t *testing.T) { kernel.run(t, scenario{"start_now_times", bootTimes, true}) }
+func TestLinuxStartNowTimes(t *testing.T) {
+	kernel.run(t, scenario{"start_now_times", bootTimes, true})
+}
 
 func bootTimes(e *env) {
 	const target = 1.5

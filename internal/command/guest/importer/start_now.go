@@ -2,6 +2,7 @@ package importer
 
 import (
 	"context"
+	"path/filepath"
 	"slices"
 
 	"libvirt.org/go/libvirtxml"
@@ -28,6 +29,9 @@ func (k guestImport) checkStartNow(ctx context.Context, g appliance.Guest) error
 		if packed := disk.Packed.File; packed.Path != "" {
 			return ingest.NotDeferrable(packed.Name(), "is compressed")
 		}
+		if err := checkHeaders(disk); err != nil {
+			return err
+		}
 	}
 
 	live, down, err := k.Engine.Membership(ctx)
@@ -38,6 +42,22 @@ func (k guestImport) checkStartNow(ctx context.Context, g appliance.Guest) error
 		if err := k.checkWatches(ctx, host, slices.Contains(down, host)); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// checkHeaders refuses a linked clone whose files lie elsewhere than its headers say. A repair after a failure, and virt-v2v, follow those.
+func checkHeaders(disk appliance.Disk) error {
+	above := disk.Image
+	for _, below := range disk.Backing {
+		named := above.Header.Backing
+		if !filepath.IsAbs(named) {
+			named = filepath.Join(filepath.Dir(above.File.Path), named)
+		}
+		if named != below.File.Path || above.Header.BackingFormat != below.Format {
+			return ingest.NotDeferrable(above.File.Name(), "does not name "+below.File.Path+" and its format as its backing file")
+		}
+		above = below
 	}
 	return nil
 }
