@@ -4,7 +4,6 @@ import (
 	"context"
 	"reflect"
 	"slices"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
@@ -17,6 +16,7 @@ import (
 	"virtlvm/internal/command/shared/membership"
 	"virtlvm/internal/command/shared/rules"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/peer/hosts"
 )
 
 const (
@@ -163,10 +163,12 @@ func (k enable) checkState(ctx context.Context, entry registration.Entry, policy
 	allowed := slices.DeleteFunc(live, func(host string) bool { return !rulesOf(policy).Allows(host) })
 
 	guest := placement.Guest{Name: entry.Name, Definition: []byte(entry.Guest.Definition.XML)}
+	var problems hosts.Problems
 	for _, candidate := range k.Placement().Survey(ctx, k.Peers, allowed, guest) {
-		if problems := candidate.Fits[0].StateProblems; len(problems) > 0 {
-			return deps.Unsupported("%s could not install its state: %s", candidate.Host, strings.Join(problems, "; also, "))
-		}
+		problems.Add(candidate.Host, candidate.Fits[0].StateProblems...)
+	}
+	if problems.Any() {
+		return deps.Unsupported("%s", problems.Describe("%s could not install its state: %s"))
 	}
 	return nil
 }

@@ -87,7 +87,7 @@ func (h Host) checkVolume(ctx context.Context, n Need) error {
 func (h Host) checkLockspace(ctx context.Context, vg string) error {
 	started, err := h.LockspaceStarted(ctx, vg)
 	if err == nil && !started {
-		return fmt.Errorf("its lockspace is not started; run %s", api.Advise("vgchange --lockstart %s", vg))
+		return fmt.Errorf("its lockspace is not started; run %s", api.AdviseOn(h.HostName, "vgchange --lockstart %s", vg))
 	}
 	return err
 }

@@ -100,13 +100,33 @@ func (h Host) checkVLANs(ctx context.Context, bridge string, vlans []int) error 
 	if version, err := h.Libvirt.LibraryVersion(ctx); version < firstWithTags {
 		return cmp.Or(err, fmt.Errorf("VLAN %d on a Linux bridge requires libvirt 11; use Open vSwitch, or a bridge for each VLAN", vlans[0]))
 	}
+	uplink, absent, err := absentVLANs(dir, vlans)
+	if err != nil {
+		return err
+	}
+
+	var problems, commands []string
+	for _, id := range absent {
+		problems = append(problems, fmt.Sprintf("no uplink carries VLAN %d", id))
+		commands = append(commands, api.AdviseOn(h.HostName, "bridge vlan add dev %s vid %d", uplink, id))
+	}
 	//nolint:errcheck // refused without it
 	if filtering, _ := os.ReadFile(dir + "/bridge/vlan_filtering"); strings.TrimSpace(string(filtering)) != "1" {
-		return fmt.Errorf("it would ignore the tag of VLAN %d; run 'ip link set %s type bridge vlan_filtering 1', and make that permanent", vlans[0], bridge)
+		problems = append(problems, fmt.Sprintf("it would ignore the tag of VLAN %d", vlans[0]))
+		commands = append(commands, api.AdviseOn(h.HostName, "ip link set %s type bridge vlan_filtering 1", bridge))
 	}
+	if len(problems) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s; run %s, and repeat that at each boot, as with post-up in /etc/network/interfaces",
+		strings.Join(problems, ", and "), strings.Join(commands, " and "))
+}
+
+// absentVLANs returns the VLANs that no uplink of a bridge carries, and the uplink that could. dir is the bridge in sysfs.
+func absentVLANs(dir string, vlans []int) (uplink string, absent []int, _ error) {
 	ports, unread := os.ReadDir(dir + "/brif")
 	if unread != nil && !os.IsNotExist(unread) {
-		return unread
+		return "", nil, unread
 	}
 	var uplinks []string
 	for _, port := range ports {
@@ -115,13 +135,10 @@ func (h Host) checkVLANs(ctx context.Context, bridge string, vlans []int) error 
 		}
 	}
 	if len(uplinks) == 0 { // the bridge is internal to the host
-		return nil
+		return "", nil, nil
 	}
 	carried, err := carriedVLANs(uplinks)
-	if i := slices.IndexFunc(vlans, func(id int) bool { return !carried[id] }); err == nil && i >= 0 {
-		return fmt.Errorf("no uplink carries VLAN %d; run 'bridge vlan add dev %s vid %[1]d', and make that permanent", vlans[i], uplinks[0])
-	}
-	return err
+	return uplinks[0], slices.DeleteFunc(slices.Clone(vlans), func(id int) bool { return carried[id] }), err
 }
 
 func carriedVLANs(ports []string) (map[int]bool, error) {

@@ -80,6 +80,7 @@ type Engine interface {
 // Host gives access to the local host.
 type Host struct {
 	Engine
+	HostName    string // for the commands in problems, which are read on any host
 	Resolver    *domain.Resolver
 	Libvirt     Libvirt
 	Definitions func() ([]*domain.Domain, error)

@@ -70,7 +70,7 @@ func TestImpossibleLimitsChangeNothing(t *testing.T) {
 			"from 2 to 10000":         {LimitChange: limitsOf(1, 10_001)},
 			"to 511G":                 {Network: "default,limit=1T"},
 			"kvm-b could not start a guest with a CPU weight": {LimitChange: limitsOf(1, 50)},
-			"its kernel lacks CONFIG_NET_SCH_SFQ":             {Network: "default,limit=1M"},
+			"the kernel lacks CONFIG_NET_SCH_SFQ":             {Network: "default,limit=1M"},
 		} {
 			args.Guest = "vm1"
 			assert.Contains(t, s.Submit("kvm-a", api.KindGuestSet, args).Error, want)

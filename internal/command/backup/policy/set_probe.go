@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"path/filepath"
+	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
@@ -49,7 +50,14 @@ func (k setter) tryEverywhere(ctx context.Context, p api.BackupPolicy) error {
 	q := probe{p.Dir, p.Mount}
 	problems, missing := hosts.Ask(ctx, hosts.Others(ctx, k.Engine, k.Host), k.Peers, callProbe, nil, q)
 	if problem := q.run(ctx, k.Deps); problem != "" {
-		return deps.BadRequest("%s cannot write backups: %s", k.Host, problem)
+		var all hosts.Problems
+		all.Add(k.Host, problem)
+		for _, other := range problems {
+			if other.Value != "" {
+				all.Add(other.Host, other.Value)
+			}
+		}
+		return deps.BadRequest("%s", all.Describe("%s cannot write backups: %s"))
 	}
 	if err := k.requireShared(ctx, backups.Place{Dir: p.Dir, Mount: p.Mount}); err != nil {
 		return err
@@ -69,12 +77,17 @@ func (k setter) tryEverywhere(ctx context.Context, p api.BackupPolicy) error {
 // requireShared fails if another host has a directory of its own in one of the places. Other probes report the hosts that
 // cannot use them at all.
 func (k setter) requireShared(ctx context.Context, places ...backups.Place) error {
+	var unshared []string
 	for _, place := range places {
 		for _, m := range place.Prove(ctx, k.Deps) {
 			if errors.Is(m.Err, backups.ErrUnshared) {
-				return deps.BadRequest("%v, so backups would be lost with their host; mount the same share there on all hosts", m.Err)
+				unshared = append(unshared, m.Err.Error())
 			}
 		}
+	}
+	if len(unshared) > 0 {
+		return deps.BadRequest("%s, so backups would be lost with their host; mount the same share there on all hosts",
+			strings.Join(unshared, ", and "))
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ import (
 
 // Prerequisites gives the prerequisite checks access to this host.
 func Prerequisites(d deps.Deps) prereq.Host {
-	return prereq.Host{Resolver: d.Resolver, Libvirt: d.Virt, Engine: d.Engine, Definitions: d.Definitions}
+	return prereq.Host{HostName: d.Host, Resolver: d.Resolver, Libvirt: d.Virt, Engine: d.Engine, Definitions: d.Definitions}
 }
 
 // checkPrerequisites answers prereq.Call.

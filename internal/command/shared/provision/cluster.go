@@ -97,16 +97,31 @@ func (c Cluster) Lacking(ok func(platform.Host) bool) string {
 	return strings.Join(names, " and ")
 }
 
+// adviseStart returns the commands that start a libvirt network on the hosts where it is not active.
+func (c Cluster) adviseStart(network string) string {
+	var commands []string
+	for i, h := range c.Hosts {
+		if !slices.Contains(h.Networks, network) {
+			commands = append(commands, api.AdviseOn(c.Names[i], "virsh net-start %s", network))
+		}
+	}
+	return strings.Join(commands, " and ")
+}
+
 // Check refuses hardware that one of the hosts cannot provide.
 func (c Cluster) Check(s Spec) error {
+	var problems []string
 	if hosts := c.Lacking(func(h platform.Host) bool { return h.UEFI || !s.UEFI }); hosts != "" {
-		return deps.Unsupported("libvirt on %s has no UEFI firmware; install the package ovmf or edk2-ovmf", hosts)
+		problems = append(problems, "libvirt on "+hosts+" has no UEFI firmware; install the package ovmf or edk2-ovmf")
 	}
 	if hosts := c.Lacking(func(h platform.Host) bool { return h.TPM || !s.TPM }); hosts != "" {
-		return deps.Unsupported("libvirt on %s cannot emulate a TPM; install the packages swtpm and swtpm-tools", hosts)
+		problems = append(problems, "libvirt on "+hosts+" cannot emulate a TPM; install the packages swtpm and swtpm-tools")
 	}
 	if hosts := c.Lacking(func(h platform.Host) bool { return h.MaxCPUs == 0 || s.CPUs <= h.MaxCPUs }); hosts != "" {
-		return deps.Unsupported("%s cannot run a guest with %d CPUs; specify at most %s", hosts, s.CPUs, c.describeMostCPUs())
+		problems = append(problems, fmt.Sprintf("%s cannot run a guest with %d CPUs; specify at most %s", hosts, s.CPUs, c.describeMostCPUs()))
+	}
+	if len(problems) > 0 {
+		return deps.Unsupported("%s", strings.Join(problems, "; also, "))
 	}
 	return nil
 }

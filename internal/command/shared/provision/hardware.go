@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/platform"
+	"virtlvm/internal/peer/hosts"
 )
 
 // chooseMachine returns a versioned machine type that all hosts have.
@@ -65,11 +66,14 @@ func (k Base) CheckHardware(ctx context.Context, d *Draft) error {
 	}
 	needs[0].CPU = "" // each host has listed the model as usable, which is more accurate than a comparison
 	answers, missing := k.Placement().AskHardware(ctx, k.Peers, d.Names, needs)
+	var problems hosts.Problems
 	for _, answer := range answers {
 		if lacks := answer.Value.Lacks; len(lacks) > 0 && len(lacks[0]) > 0 {
-			return deps.Unsupported("%s could not run guest %s: %s; specify other hardware, or another --machine",
-				answer.Host, d.Name, strings.Join(lacks[0], "; "))
+			problems.Add(answer.Host, "guest "+d.Name+": "+strings.Join(lacks[0], "; "))
 		}
+	}
+	if problems.Any() {
+		return deps.Unsupported("%s; specify other hardware, or another --machine", problems.Describe("%s could not run %s"))
 	}
 	for _, m := range missing {
 		api.Warn(ctx, api.WarnNotChecked, m.Host, "%s may be unable to run the guest: %s", m.Host, api.OneLine(m.Err.Error()))

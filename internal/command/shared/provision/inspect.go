@@ -47,7 +47,9 @@ func (k Base) InspectHosts(ctx context.Context, names []string, q HostQuery) (la
 		lacking = append(lacking, answer.Value.Lacking...)
 	}
 	if len(missing) > 0 {
-		return lacking, deps.Undetermined("cannot check the MAC addresses and devices on %s: %v", missing[0].Host, missing[0].Err)
+		var problems hosts.Problems
+		problems.AddMissing(missing)
+		return lacking, deps.Undetermined("%s", problems.Describe("cannot check the MAC addresses and devices on %s: %s"))
 	}
 	return lacking, nil
 }

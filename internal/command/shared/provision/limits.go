@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/platform"
+	"virtlvm/internal/peer/hosts"
 )
 
 // CheckCPUWeight refuses a weight with which one of the hosts could not start the guest, and warns of those that would ignore it.
@@ -47,11 +48,15 @@ func (k Base) checkNetworkLimit(ctx context.Context, c Cluster, i derive.Interfa
 	if !i.SetsLimit || i.Limit == 0 {
 		return nil
 	}
+	var problems hosts.Problems
 	for n, h := range c.Hosts {
 		if len(h.NoShaping) > 0 {
-			return deps.Unsupported("%s could not start a guest with a network limit, because its kernel lacks %s; omit limit=",
-				c.Names[n], strings.Join(h.NoShaping, ", "))
+			problems.Add(c.Names[n], strings.Join(h.NoShaping, ", "))
 		}
+	}
+	if problems.Any() {
+		const format = "%s could not start a guest with a network limit, because the kernel lacks %s"
+		return deps.Unsupported("%s; omit limit=", problems.Describe(format))
 	}
 	if i.Type != "network" {
 		return nil

@@ -70,7 +70,8 @@ func (c Cluster) connect(i *derive.Interface, text string) error {
 	switch i.Network = name; {
 	case !onlyBridge && slices.ContainsFunc(c.Hosts, on(networksOf)):
 		if hosts := c.Lacking(on(networksOf)); hosts != "" {
-			return deps.BadRequest("network %s is not active on %s; see 'virsh net-define' and 'virsh net-start'", name, hosts)
+			return deps.BadRequest("network %s is not active on %s; define it with 'virsh net-define' if necessary, and run %s",
+				name, hosts, c.adviseStart(name))
 		}
 		i.Type = "network"
 	case !onlyNetwork && slices.ContainsFunc(c.Hosts, on(bridgesOf)):
@@ -146,16 +147,19 @@ func (k Base) CheckInterfaces(ctx context.Context, c Cluster, uuid string, all [
 		return err
 	}
 	check := func(ctx context.Context, _ string, q prereq.Query) (prereq.Answer, error) {
-		return prereq.Host{Resolver: k.Resolver, Libvirt: k.Virt}.Check(ctx, q), nil
+		return prereq.Host{HostName: k.Host, Resolver: k.Resolver, Libvirt: k.Virt}.Check(ctx, q), nil
 	}
 	answers, missing := hosts.Ask(ctx, hosts.Group{Self: k.Host, Names: c.Names}, k.Peers, prereq.Call, check, q)
+	var problems hosts.Problems
 	for _, answer := range answers {
-		if problems := answer.Value.Problems; len(problems) > 0 {
-			return deps.Unsupported("on %s, %s", answer.Host, strings.Join(problems, "; also, "))
-		}
+		problems.Add(answer.Host, answer.Value.Problems...)
+	}
+	if problems.Any() {
+		return deps.Unsupported("%s", problems.Describe("on %s, %s"))
 	}
 	if len(missing) > 0 {
-		return missing[0].Err
+		problems.AddMissing(missing)
+		return api.NewError(api.KindOf(missing[0].Err), problems.Describe("cannot check the networks on %s: %s"))
 	}
 	return nil
 }

@@ -37,15 +37,18 @@ func (k mover) surveyDevice(ctx context.Context, query api.DeviceQuery) deviceSu
 	path := query.Device.Path
 	survey := deviceSurvey{activity: map[string]string{}}
 	answers, missing := hosts.Ask(ctx, hosts.All(ctx, k.Engine, k.Host), k.Peers, callDeviceUses, k.answerDeviceUses, query)
+	var unknown, claims hosts.Problems
 	for _, m := range missing.Except(hosts.Down) {
-		survey.incomplete = deps.InUse("cannot determine whether %s uses %s: %v", m.Host, path, m.Err)
+		unknown.Add(m.Host, path+": "+m.Err.Error())
+	}
+	if unknown.Any() {
+		survey.incomplete = deps.InUse("%s", unknown.Describe("cannot determine whether %s uses %s"))
 	}
 	for _, one := range answers {
 		host := one.Host
 		answer := one.Value
 		if answer.Claim != "" {
-			survey.refusal = cmp.Or(survey.refusal,
-				deps.InUse("%s %s on %s; find it with 'lsblk' there, and unmount or deactivate it", path, answer.Claim, host))
+			claims.Add(host, path+" "+answer.Claim)
 		}
 
 		survey.uses = append(survey.uses, answer.Uses...)
@@ -55,6 +58,9 @@ func (k mover) surveyDevice(ctx context.Context, query api.DeviceQuery) deviceSu
 		if answer.Active {
 			survey.activeOn = host
 		}
+	}
+	if claims.Any() {
+		survey.refusal = deps.InUse("%s; find it with 'lsblk' there, and unmount or deactivate it", claims.Describe("%[2]s on %[1]s"))
 	}
 	return survey
 }

@@ -27,8 +27,12 @@ func (k mover) fileUses(ctx context.Context, file hostfile.File, written bool) (
 		identity.Modified = file.Modified
 	}
 	answers, missing := hosts.Ask(ctx, hosts.Others(ctx, k.Engine, k.Host), k.Peers, callFileUses, nil, identity)
+	var unknown hosts.Problems
 	for _, m := range missing.Except(hosts.Down) {
-		incomplete = deps.InUse("cannot determine whether a guest on %s uses %s: %v", m.Host, file.Path, m.Err)
+		unknown.Add(m.Host, file.Path+": "+m.Err.Error())
+	}
+	if unknown.Any() {
+		incomplete = deps.InUse("%s", unknown.Describe("cannot determine whether a guest on %s uses %s"))
 	}
 	return append(uses, slices.Concat(answers.Values()...)...), incomplete
 }
