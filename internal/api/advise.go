@@ -89,6 +89,9 @@ func fillInCommand(host, command string, fields *strings.Replacer) string {
 // Literal is a value that continues the template of a command, such as an optional "--force". It never has a user's text.
 type Literal string
 
+// Argv is a value with a whole command as virtlvm itself would run it, so that its dashes begin options.
+type Argv []string
+
 // Options is a value with optional options and their values, as in {"--vg", vg, "--on", host}.
 type Options []string
 
@@ -118,21 +121,23 @@ func expandField(field string, values []any) []commandWord {
 	switch value := values[0].(type) {
 	case Literal:
 		return expand(string(value), nil)
+	case Argv:
+		return wordsOf(value, func(i int) bool { return !strings.HasPrefix(value[i], "-") })
 	case Options:
-		words := make([]commandWord, len(value))
-		for i, element := range value {
-			words[i] = commandWord{text: element, isValue: i%2 == 1}
-		}
-		return words
+		return wordsOf(value, func(i int) bool { return i%2 == 1 })
 	case []string:
-		words := make([]commandWord, len(value))
-		for i, element := range value {
-			words[i] = commandWord{text: element, isValue: true}
-		}
-		return words
+		return wordsOf(value, func(int) bool { return true })
 	default:
 		return []commandWord{{text: fmt.Sprintf(field, values...), isValue: true}}
 	}
+}
+
+func wordsOf(texts []string, isValue func(index int) bool) []commandWord {
+	words := make([]commandWord, len(texts))
+	for i, text := range texts {
+		words[i] = commandWord{text: text, isValue: isValue(i)}
+	}
+	return words
 }
 
 // protectDashes moves the options before the first argument that begins with a dash, and ends them with "--".

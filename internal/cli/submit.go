@@ -134,5 +134,6 @@ func verdict(c api.Command) error {
 	case model.StateFailed:
 		return api.Errorf(api.KindFailed, "command %d failed: %s", c.ID, cmp.Or(strings.Join(c.Summary, "; "), result(c)))
 	}
-	return api.Errorf(api.KindUnknown, "command %d has not finished (%s) and its result is unknown; see `virtlvm command show %d`", c.ID, c.State, c.ID)
+	return api.Errorf(api.KindUnknown, "command %d has not finished (%s) and its result is unknown; see `%s`",
+		c.ID, c.State, api.CommandLine("virtlvm command show %d", c.ID))
 }

@@ -203,8 +203,8 @@ func (r *Registry) checkImage(ctx context.Context, dom *domain.Domain, guest *re
 	}
 	if outdated {
 		return false, inUse("its managed-save image on %s is outdated, because the guest has been started since, "+
-			"and resuming from it would corrupt the disks; run %s there, then start it again",
-			r.engine.Host, api.Advise("virsh managedsave-remove %s", dom.Name))
+			"and resuming from it would corrupt the disks; run %s, then start it again",
+			r.engine.Host, api.AdviseOn(r.engine.Host, "virsh managedsave-remove %s", dom.Name))
 	}
 	if exists {
 		return true, nil
@@ -236,7 +236,7 @@ func (a savedAnswer) refusal(host string) error {
 		return nil
 	case a.Volume != "":
 		return inUse("guest %s has a managed-save image on %s, which writing to %s would invalidate; "+
-			"start and shut down that guest, or run %s there", a.Guest, host, a.Volume, api.Advise("virsh managedsave-remove %s", a.Guest))
+			"start and shut down that guest, or run %s", a.Guest, host, a.Volume, api.AdviseOn(host, "virsh managedsave-remove %s", a.Guest))
 	}
 	return inUse("it has a managed-save image on %s; resume it with %s, or add --discard-saved to boot it without its saved memory",
 		host, api.Advise("virtlvm guest start %s", a.Guest))
@@ -358,7 +358,7 @@ func (r *Registry) dropOutdatedImage(ctx context.Context, entry registration.Ent
 	tolerate.Log(ctx, "read the disks of a saved guest", err) // without them, the image stays
 	if !entry.Guest.Run.Open && !r.lastHeldElsewhere(ctx, images) {
 		return fmt.Errorf("its managed-save image on this host is outdated; remove it with %s",
-			api.Advise("virsh managedsave-remove %s", local.domain.Name))
+			api.AdviseOn(r.engine.Host, "virsh managedsave-remove %s", local.domain.Name))
 	}
 
 	if err := r.Libvirt.RemoveManagedSave(ctx, entry.UUID); err != nil {
@@ -390,8 +390,8 @@ func (r *Registry) lastHeldElsewhere(ctx context.Context, images []inventory.Ima
 func (r *Registry) DiscardSaved(ctx context.Context, uuid string, hosts []string) error {
 	for _, host := range hosts {
 		if err := r.discardImageOn(ctx, host, uuid); err != nil {
-			return inUse("cannot remove its managed-save image on %s (%s); run %s there",
-				host, executor.PeerMessage(err), api.Advise("virsh managedsave-remove %s", uuid))
+			return inUse("cannot remove its managed-save image on %s (%s); run %s",
+				host, executor.PeerMessage(err), api.AdviseOn(host, "virsh managedsave-remove %s", uuid))
 		}
 	}
 

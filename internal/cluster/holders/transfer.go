@@ -259,8 +259,8 @@ func (l *Locks) ready(ctx context.Context, v model.Volume, to string) error {
 	case answer.err != nil:
 		return api.Errorf(api.KindOf(answer.err), "%s was not transferred: %v", v.Name(), answer.err)
 	case !answer.Started:
-		return api.Errorf(api.KindLocking, "%s was not transferred: the lockspace of %s is not started on %s; run %s on that host",
-			v.Name(), v.VG, to, api.Advise("vgchange --lockstart %s", v.VG))
+		return api.Errorf(api.KindLocking, "%s was not transferred: the lockspace of %s is not started on %s; run %s",
+			v.Name(), v.VG, to, api.AdviseOn(to, "vgchange --lockstart %s", v.VG))
 	}
 	return nil
 }

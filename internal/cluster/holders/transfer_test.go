@@ -27,7 +27,7 @@ func TestTransferRefusedFirst(t *testing.T) {
 		"the target is another one": {func(w *world) { w.replies["kvm-c"] = w.replies["kvm-d"] }, api.KindLocking, "the host that responds as kvm-c has host_id 4 in the lockspace of vg, but kvm-c is host_id 3"},
 		"the target has no lockspace": {
 			func(w *world) { w.replies["kvm-c"] = api.LocksAnswer{HostID: 3} }, api.KindLocking,
-			"the lockspace of vg is not started on kvm-c; run 'vgchange --lockstart vg' on that host",
+			"the lockspace of vg is not started on kvm-c; run 'ssh kvm-c vgchange --lockstart vg'",
 		},
 		"the target fails":           {func(w *world) { w.state(3, model.HostFail) }, api.KindLocking, "kvm-c is not renewing its leases in the lockspace of vg (sanlock: fail)"},
 		"the target is dead":         {func(w *world) { w.state(3, model.HostDead) }, api.KindLocking, "kvm-c is not active in the lockspace of vg"},

@@ -199,7 +199,7 @@ func (g Guest) CheckNotSavedElsewhere() error {
 
 func (g Guest) discardAdvice() string {
 	if _, answered := g.On(g.SavedOn); answered {
-		return api.Advise("virsh managedsave-remove %s", g.asked) + " there"
+		return api.AdviseOn(g.SavedOn, "virsh managedsave-remove %s", g.asked)
 	}
 	return api.Advise("virtlvm guest start %s --discard-saved", g.asked)
 }

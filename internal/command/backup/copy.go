@@ -100,7 +100,7 @@ func (k copier) checkEncrypted(remote string, stored policy.Document, copying []
 	if slices.ContainsFunc(copying, func(name string) bool { return !stored.Policies[name].CopyPrivate }) {
 		return nil
 	}
-	return deps.InClear(remote, fmt.Sprintf("run 'virtlvm backup policy set %s --copy-to %s --unencrypted'", copying[0], api.Quote(remote)))
+	return deps.InClear(remote, "run "+api.Advise("virtlvm backup policy set %s --copy-to %s --unencrypted", copying[0], remote))
 }
 
 // mayBeRecovered reports whether a restore has brought a guest with these disks to a cluster that lacked it. If that cannot be

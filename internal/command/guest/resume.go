@@ -108,7 +108,7 @@ func (k resume) apply(ctx context.Context, guest instance) error {
 
 	all, err := k.Guests.Observe()
 	if now := all.ByUUID[guest.UUID]; now.State == deps.StatePaused && now.Reason == "ioerror" {
-		return deps.InUse("a disk has failed again; see %s on %s", api.Advise("virsh domblkerror %s", guest.Guest), k.Host)
+		return deps.InUse("a disk has failed again; see %s", api.AdviseOn(k.Host, "virsh domblkerror %s", guest.Guest))
 	}
 	return err
 }

@@ -231,8 +231,8 @@ func (k start) checkTogether(ctx context.Context, a api.StartArgs, inForce place
 	if host == "" {
 		return nil
 	}
-	return deps.Unsupported("cannot start guest %s on %s: %s; run 'virtlvm guest start %s --on %s'",
-		a.Guest, a.On, verdict.Separation(), api.Quote(a.Guest), host)
+	return deps.Unsupported("cannot start guest %s on %s: %s; run %s",
+		a.Guest, a.On, verdict.Separation(), api.Advise("virtlvm guest start %s --on %s", a.Guest, host))
 }
 
 const discardAdvice = "to boot it without its saved memory, add --discard-saved"

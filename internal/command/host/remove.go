@@ -222,8 +222,8 @@ func (k remove) answerForget(ctx context.Context, _ string, q api.HostRemoveArgs
 		}
 	}
 	if len(missing) > 0 {
-		return none, deps.InUse("%s is still a member of %s; run %s on %s",
-			q.Host, strings.Join(slices.Sorted(maps.Keys(missing)), ", "), api.Advise("virtlvm host remove %s", q.Host), k.Host)
+		return none, deps.InUse("%s is still a member of %s; run %s",
+			q.Host, strings.Join(slices.Sorted(maps.Keys(missing)), ", "), api.AdviseOn(k.Host, "virtlvm host remove %s", q.Host))
 	}
 	if deps.IsNotFound(unverified) {
 		return none, nil // this host shares no VG with it

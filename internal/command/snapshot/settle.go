@@ -70,7 +70,7 @@ func (k base) awaitGuest(ctx context.Context, guest *subject) error {
 			return err
 		}
 		if !rpc.IsThawed(err) {
-			api.Warn(ctx, api.WarnOther, "", "%v; if they are frozen, run %s", err, api.Advise("virsh domfsthaw %s", guest.Guest))
+			api.Warn(ctx, api.WarnOther, "", "%v; if they are frozen, run %s", err, api.AdviseOn(k.Host, "virsh domfsthaw %s", guest.Guest))
 		}
 	}
 	if guest.switched() {

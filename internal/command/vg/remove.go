@@ -154,7 +154,7 @@ func (k remover) vgremove(ctx context.Context, vg string) error {
 	}
 	for name, joined := range hosts {
 		if h, member := joined[vg]; member && name != k.Host && h.State != model.HostDead {
-			return deps.InUse("its lockspace is %s; run %s on %s", notStopped, api.Advise("vgchange --lockstop %s", vg), name)
+			return deps.InUse("its lockspace is %s; run %s", notStopped, api.AdviseOn(name, "vgchange --lockstop %s", vg))
 		}
 	}
 	return k.ChangeStorage(ctx, "vgremove", "--lockopt", "skipvg", vg)

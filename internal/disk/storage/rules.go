@@ -217,7 +217,7 @@ func saved(v Volume) string {
 	for _, u := range v.Uses {
 		if u.Saved && u.Part != api.PartUnreadableChain {
 			return fmt.Sprintf("%s and has a managed-save image there (see %s)",
-				Describe(u), api.Advise("virsh managedsave-remove %s", u.Guest))
+				Describe(u), api.AdviseOn(u.Host, "virsh managedsave-remove %s", u.Guest))
 		}
 	}
 	return ""

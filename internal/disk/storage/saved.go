@@ -21,8 +21,8 @@ func (v Volume) CheckLockable(host string) error {
 	u, saved := v.SavedUse()
 	if saved && u.Host != host {
 		return api.Errorf(api.KindInUse, "%s is a disk of guest %s, which has a managed-save image on %s and could not resume after %s had "+
-			"locked the volume; use it with --host %s, or run %s there",
-			v.Name(), u.Guest, u.Host, host, u.Host, api.Advise("virsh managedsave-remove %s", u.Guest))
+			"locked the volume; use it with --host %s, or run %s",
+			v.Name(), u.Guest, u.Host, host, u.Host, api.AdviseOn(u.Host, "virsh managedsave-remove %s", u.Guest))
 	}
 	if saved {
 		return nil

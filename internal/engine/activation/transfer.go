@@ -108,7 +108,7 @@ func (tf *Transfers) releasable(v model.Volume, a model.Actual, operator bool) (
 		case h.Owner == model.OwnerOperator && operator:
 		case h.Owner == model.OwnerOperator:
 			return h, usageError(api.KindHeld, v, "was activated", tf.Host, "by an operator", "release it with "+
-				api.Advise("virtlvm volume deactivate %s", v.Name())+" on that host, or use 'virtlvm lock transfer'")
+				api.AdviseOn(tf.Host, "virtlvm volume deactivate %s", v.Name())+", or use 'virtlvm lock transfer'")
 		default:
 			if !model.IsGuest(h.Owner) {
 				return h, usageError(api.KindInUse, v, "is used", tf.Host, "by "+h.Subject(), "")
@@ -122,7 +122,7 @@ func (tf *Transfers) releasable(v model.Volume, a model.Actual, operator bool) (
 	}
 	if !ours && !a.Is(model.ModeOff) {
 		return held, usageError(api.KindInUse, v, "was not activated by virtlvm", tf.Host, "("+a.String()+")", "to deactivate it, run "+
-			api.Advise("lvchange -an %s", v.Name())+" on that host")
+			api.AdviseOn(tf.Host, "lvchange -an %s", v.Name()))
 	}
 	return held, nil
 }

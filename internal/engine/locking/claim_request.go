@@ -81,7 +81,7 @@ func (cb *ClaimBackend) queryMember(ctx context.Context, host string, q api.Clai
 	default:
 		return nil, api.Errorf(api.KindUnknown, "%s, a member of %s, did not report its claims (%v), "+
 			"so no volume in the group can be activated; bring that host back online or, if you are certain that it is powered off, "+
-			"run %s on %s", host, q.VG, err, api.Advise("virtlvm host fenced %s", host), cb.Host)
+			"run %s", host, q.VG, err, api.AdviseOn(cb.Host, "virtlvm host fenced %s", host))
 	}
 	if !validAnswer(answer) {
 		return nil, api.Errorf(api.KindUnknown, "%s, a member of %s, reported invalid claims; compare 'virtlvm version' on both hosts", host, q.VG)
@@ -187,8 +187,8 @@ func claimRefusal(v model.Volume, host string, c api.Claim) error {
 	}
 	switch {
 	case c.Claimed == string(model.ModeOff) && c.Active && c.By == "":
-		return api.Errorf(api.KindHeld, "%s is active on %s but was not activated by virtlvm; to deactivate it, run %s on %s",
-			v.Name(), host, api.Advise("lvchange -an %s", v.Name()), host)
+		return api.Errorf(api.KindHeld, "%s is active on %s but was not activated by virtlvm; to deactivate it, run %s",
+			v.Name(), host, api.AdviseOn(host, "lvchange -an %s", v.Name()))
 	case onlyIntent(c):
 		return api.Errorf(api.KindHeld, "%s is about to be activated on %s%s; try again if that activation fails", v.Name(), host, by)
 	case c.Claimed == string(model.ModeSH):

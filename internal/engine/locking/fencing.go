@@ -211,8 +211,8 @@ func (fe *Fencing) sameHost(ctx context.Context, host, bootID string) error {
 	there, err := api.CallHello.Do(short, fe.Remote, host, api.None{})
 	switch {
 	case err != nil:
-		return api.Errorf(api.KindUnknown, "%s cannot connect back to %s to verify that the host name is unique (%s); run %s on %s",
-			fe.Host, host, executor.PeerMessage(err), api.Advise("virtlvm peer test %s", host), fe.Host)
+		return api.Errorf(api.KindUnknown, "%s cannot connect back to %s to verify that the host name is unique (%s); run %s",
+			fe.Host, host, executor.PeerMessage(err), api.AdviseOn(fe.Host, "virtlvm peer test %s", host))
 	case there.BootID != bootID:
 		return api.Errorf(api.KindLocking, "two hosts are named %s: the one that contacted %s is not the one reachable under that name; set a unique our_host_name in /etc/sanlock/sanlock.conf on each host", host, fe.Host)
 	}

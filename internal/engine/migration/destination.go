@@ -311,8 +311,8 @@ func (dst *Destination) notSaved(guest string) error {
 	}
 	if saved {
 		return api.Errorf(api.KindInUse, "the guest has an outdated managed-save image on %s, "+
-			"and restoring it at the next start would corrupt its disks; run %s on %s first",
-			dst.Host, api.Advise("virsh managedsave-remove %s", guest), dst.Host)
+			"and restoring it at the next start would corrupt its disks; run %s first",
+			dst.Host, api.AdviseOn(dst.Host, "virsh managedsave-remove %s", guest))
 	}
 	return nil
 }

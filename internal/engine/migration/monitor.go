@@ -162,7 +162,7 @@ func (mo *Monitor) abortIfDestinationFailed(ctx context.Context, h model.Hold) *
 	about := alarm.About{Guest: h.Guest, UUID: h.Owner, Peer: h.Grant.Peer, Detail: "the migration is being aborted"}
 	if err := mo.abortJob(ctx, h); err != nil {
 		about.Detail = fmt.Sprintf("libvirt could not abort the migration (%v)", err)
-		about.Remedy = fmt.Sprintf("run %s on %s", api.Advise("virsh domjobabort %s", h.Guest), mo.Host)
+		about.Remedy = "run " + api.AdviseOn(mo.Host, "virsh domjobabort %s", h.Guest)
 	}
 	return alarm.DestinationFailed.Raise(about)
 }

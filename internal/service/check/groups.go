@@ -4,7 +4,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
@@ -174,7 +173,7 @@ func checkAutoactivation(f *Facts) Result {
 			continue
 		}
 		cmd := lvm.NoAutoactivationCmd(c.VG.Name)
-		fix := "run '" + strings.Join(cmd.Argv(), " ") + "'"
+		fix := "run " + api.Advise("%s", api.Argv(cmd.Argv()))
 		if c.Claimed {
 			fix = "on one host only, while no other host modifies the volume group, " + fix
 		}

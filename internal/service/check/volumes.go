@@ -163,7 +163,7 @@ func checkLeftovers(f *Facts) Result {
 	var found findings
 	for _, l := range f.leftovers() {
 		cmd := lvm.RemoveDeviceCmd(l.UUID)
-		text := "run '" + strings.Join(cmd.Argv(), " ") + "'"
+		text := "run " + api.Advise("%s", api.Argv(cmd.Argv()))
 		switch {
 		case f.Open.Value[l.UUID] > 0:
 			found.fail("stop the processes listed by "+

@@ -103,7 +103,7 @@ func (v *survey) stopGuests() (steps []api.RecoveryStep) {
 		}
 		step := api.RecoveryStep{Text: "Stop everything that uses these volumes: " + strings.Join(open, ", ") + ".", Hosts: []string{host.name}}
 		for _, guest := range host.Guests {
-			step.Commands = append(step.Commands, "virsh shutdown --domain "+shellWord(guest))
+			step.Commands = append(step.Commands, api.CommandLine("virsh shutdown --domain %s", guest))
 		}
 		steps = append(steps, step)
 	}

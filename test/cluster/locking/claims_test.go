@@ -108,7 +108,7 @@ func TestClaimsSeeWhatIsActive(t *testing.T) {
 	_, err := b.Run("lvchange", "-ay", "vg_plain/vm1")
 	require.NoError(t, err)
 	startFails(t, a,
-		"vg_plain/vm1 is active on kvm-b but was not activated by virtlvm; to deactivate it, run 'lvchange -an vg_plain/vm1' on kvm-b")
+		"vg_plain/vm1 is active on kvm-b but was not activated by virtlvm; to deactivate it, run 'ssh kvm-b lvchange -an vg_plain/vm1'")
 
 	// There it may be used; its device is refreshed, it may be old.
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
@@ -154,7 +154,7 @@ func TestClaimsSilenceAndFencing(t *testing.T) {
 	a.PowerCut()
 	startFails(t, b, "kvm-a, a member of vg_plain, did not report its claims (cannot reach kvm-a: no answer), "+
 		"so no volume in the group can be activated; bring that host back online or, if you are certain that it is powered off, "+
-		"run 'virtlvm host fenced kvm-a' on kvm-b")
+		"run 'ssh kvm-b virtlvm host fenced kvm-a'")
 	_, err = b.Engine().DeclareFenced(ctx, api.FencedRequest{Host: "kvm-a"}, "tester")
 	require.NoError(t, err)
 	startFails(t, other, "kvm-a, a member of vg_plain, did not report its claims") // it has not been told

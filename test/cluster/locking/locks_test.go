@@ -226,7 +226,7 @@ func TestTransferRefused(t *testing.T) {
 	_, err := a.Run("lvchange", "-aey", "vg_san/hand")
 	require.NoError(t, err)
 	refusedMove(t, o, "kvm-b", "vg_san/hand", api.KindInUse,
-		"was not activated by virtlvm on kvm-a (ex); to deactivate it, run 'lvchange -an vg_san/hand' on that host")
+		"was not activated by virtlvm on kvm-a (ex); to deactivate it, run 'ssh kvm-a lvchange -an vg_san/hand'")
 	assert.Equal(t, "ex", a.Mode("hand"))
 
 	move(t, o, "kvm-a", "vg_san/open")

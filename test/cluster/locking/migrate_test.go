@@ -226,7 +226,7 @@ func TestMigrationToAFailedDestinationIsReportedIfItDoesNotEnd(t *testing.T) {
 		a.AbortJob.Set(func(context.Context, string) error { return errors.New("libvirt does not answer") })
 		b.PowerCut()
 		c.Advance(5 * time.Minute)
-		problem(t, a, "vm1: libvirt could not abort the migration (libvirt does not answer); run 'virsh domjobabort vm1' on kvm-a")
+		problem(t, a, "vm1: libvirt could not abort the migration (libvirt does not answer); run 'ssh kvm-a virsh domjobabort vm1'")
 		return fakevirt.ErrHostGone
 	}})
 	require.Error(t, err)

@@ -90,12 +90,12 @@ func cutOffs(t *testing.T, h *cluster.Host) int {
 }
 
 const mayHaveRun = "guest vm1 is paused on this host after a migration to kvm-b and may have run there since; " +
-	"run 'virsh destroy vm1' on kvm-a and start it again"
+	"run 'ssh kvm-a virsh destroy vm1' and start it again"
 
 const (
 	isHere     = "guest vm1 has a stale source domain on kvm-a: the guest is running on kvm-b"
 	isIsolated = ", and the stale domain is isolated from its volumes"
-	destroyIt  = "; run 'virsh destroy vm1' on kvm-a, never 'virsh resume'"
+	destroyIt  = "; run 'ssh kvm-a virsh destroy vm1', never 'virsh resume'"
 )
 
 func TestLeftOverIsIsolated(t *testing.T) {

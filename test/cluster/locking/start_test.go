@@ -180,7 +180,7 @@ func TestReaderOfWhatCannotBeShared(t *testing.T) {
 	// The pool stays active where it was made, and with it the lock.
 	err = b.Virt.Start(ctx, "vm1")
 	require.Error(t, err)
-	assert.Contains(t, err.Error(), "run 'lvchange -an vg_san/cd vg_san/pool' on kvm-a if it is unused")
+	assert.Contains(t, err.Error(), "run 'ssh kvm-a lvchange -an vg_san/cd vg_san/pool' if it is unused")
 	_, err = a.Run("lvchange", "-an", "vg_san/cd", "vg_san/pool")
 	require.NoError(t, err)
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))

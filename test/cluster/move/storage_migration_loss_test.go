@@ -117,7 +117,7 @@ func TestStorageMigrationOfARegisteredGuest(t *testing.T) {
 func TestStorageMigrationLosesTheReply(t *testing.T) {
 	suite.Ordinary(t)
 	r, w := unfinishedMove(t, fakevirt.StepSwitched, fakevirt.ErrReplyLost)
-	r.Until("the command names the remedy", func() bool { return strings.Contains(w.Tries(1).Reason, "run 'virsh destroy vm1' there") })
+	r.Until("the command names the remedy", func() bool { return strings.Contains(w.Tries(1).Reason, "run 'ssh kvm-a virsh destroy vm1'") })
 	assert.Equal(t, command.NotYet, w.Tries(1).Outcome)
 	require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
 	oneSetOfDisks(r, w.End(), true)

@@ -379,7 +379,7 @@ func TestVolumeMoveRefuses(t *testing.T) {
 		{
 			r.B,
 			api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two"},
-			"vg_san/vm1 is held exclusively by kvm-a; stop the guest that uses it there, or run 'lvchange -an vg_san/vm1' on kvm-a if it is unused",
+			"vg_san/vm1 is held exclusively by kvm-a; stop the guest that uses it there, or run 'ssh kvm-a lvchange -an vg_san/vm1' if it is unused",
 		},
 		{
 			r.A,

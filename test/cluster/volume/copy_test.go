@@ -325,7 +325,7 @@ func TestVolumeCopyRefuses(t *testing.T) {
 		"vg_san/vm1 is held on this host by an operator (virtlvm volume activate); run 'virtlvm volume deactivate vg_san/vm1' first")
 	_, err = r.Ask(r.B, api.KindVolumeCopy, rig.CopyArgs)
 	require.EqualError(t, err,
-		"vg_san/vm1 is held exclusively by kvm-a; stop the guest that uses it there, or run 'lvchange -an vg_san/vm1' on kvm-a if it is unused")
+		"vg_san/vm1 is held exclusively by kvm-a; stop the guest that uses it there, or run 'ssh kvm-a lvchange -an vg_san/vm1' if it is unused")
 	_, err = r.A.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/vm1"}, "operator")
 	require.NoError(t, err)
 

@@ -372,12 +372,12 @@ func TestVolumeEraseRefuses(t *testing.T) {
 		"vg_san/old")
 	_, err = r.Ask(r.B, api.KindVolumeErase, rig.EraseArgs)
 	require.EqualError(t, err,
-		"vg_san/old is held exclusively by kvm-a; stop the guest that uses it there, or run 'lvchange -an vg_san/old' on kvm-a if it is unused")
+		"vg_san/old is held exclusively by kvm-a; stop the guest that uses it there, or run 'ssh kvm-a lvchange -an vg_san/old' if it is unused")
 	_, err = r.A.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/old"}, "operator")
 	require.NoError(t, err)
 	_, err = r.B.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/old", Mode: "sh"}, "operator")
 	require.NoError(t, err)
-	both("vg_san/old is held shared by kvm-b; stop the guest that uses it there, or run 'lvchange -an vg_san/old' on kvm-b if it is unused",
+	both("vg_san/old is held shared by kvm-b; stop the guest that uses it there, or run 'ssh kvm-b lvchange -an vg_san/old' if it is unused",
 		"vg_san/old")
 	_, err = r.B.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/old"}, "operator")
 	require.NoError(t, err)
@@ -414,7 +414,7 @@ func TestVolumeEraseRefuses(t *testing.T) {
 		image := filepath.Join(h.SavedDir(), "vm1.save")
 		require.NoError(t, os.WriteFile(image, nil, 0o600))
 		both("vg_san/vm1 is a disk of guest vm1, which is defined on "+h.Name+
-			" and has a managed-save image there (see 'virsh managedsave-remove vm1'); start the guest with 'virtlvm guest start vm1', "+
+			" and has a managed-save image there (see 'ssh kvm-a virsh managedsave-remove vm1'); start the guest with 'virtlvm guest start vm1', "+
 			"and add --discard-saved to give up its saved memory", "vg_san/vm1")
 		require.NoError(t, os.Remove(image))
 		if h == r.A {

@@ -282,7 +282,7 @@ func TestVolumeSnapshotRefuses(t *testing.T) {
 	}
 	_, err := r.Ask(r.B, api.KindVolumeSnapshot, rig.SnapshotArgs)
 	require.EqualError(t, err,
-		"vg_san/vm1 is held exclusively by kvm-a; stop the guest that uses it there, or run 'lvchange -an vg_san/vm1' on kvm-a if it is unused")
+		"vg_san/vm1 is held exclusively by kvm-a; stop the guest that uses it there, or run 'ssh kvm-a lvchange -an vg_san/vm1' if it is unused")
 	require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
 }
 
@@ -329,7 +329,7 @@ func TestVolumeSnapshotStaysFrozen(t *testing.T) {
 	r.Cluster.Advance(10 * time.Minute)
 	v := w.End()
 	assert.Equal(t, command.Done, v.Outcome, v.Reason)
-	assert.Contains(t, v.Reason, "its file systems may still be frozen: run 'virsh domfsthaw vm1'")
+	assert.Contains(t, v.Reason, "its file systems may still be frozen: run 'ssh kvm-a virsh domfsthaw vm1'")
 }
 
 // vfat and exFAT know no second name of a file.

@@ -126,9 +126,8 @@ func (k backupCreate) selectSource(ctx context.Context, a api.BackupCreateArgs, 
 	excluded, err := k.ExcludedDisks(ctx, dom, settings.Guests[uuid])
 	tolerate.Warn(ctx, "determine which disks to leave out", err)
 	if len(excluded) > 0 && !settings.Guests[uuid].ByDisk {
-		api.Warn(ctx, api.WarnProtection, "",
-			"any disk at %s is left out; to tie that to the present disks, run 'virtlvm backup exclude %s %[1]s'",
-			strings.Join(excluded, " "), a.Guest)
+		api.Warn(ctx, api.WarnProtection, "", "any disk at %s is left out; to tie that to the present disks, run %s",
+			strings.Join(excluded, " "), api.Advise("virtlvm backup exclude %s %s", a.Guest, excluded))
 	}
 	src, err := k.readSource(ctx, a.Guest, slices.Concat(a.ExcludeDisks, excluded))
 	if len(src.disks) == 0 {
@@ -276,8 +275,8 @@ func (k backupCreate) holdSource(ctx context.Context, w activation.Work, p creat
 // prepareTop checks the top layer of a stopped guest's disk, and extends it if its bitmaps might not fit.
 func (k backupCreate) prepareTop(ctx context.Context, w activation.Work, guest string, v model.Volume, d sourceDisk) error {
 	if v.Frozen() {
-		return deps.InUse("%s is an outdated snapshot layer, but the definition on %s still uses it as disk %s; "+
-			"run 'virtlvm snapshot repair %s'", v.Name(), k.Host, d.Target, api.Quote(guest))
+		return deps.InUse("%s is an outdated snapshot layer, but the definition on %s still uses it as disk %s; run %s",
+			v.Name(), k.Host, d.Target, api.Advise("virtlvm snapshot repair %s", guest))
 	}
 	if err := deps.CheckCurrent(v); err != nil || d.chain[0].Format != deps.FormatQcow2 {
 		return err

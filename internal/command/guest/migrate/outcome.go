@@ -80,8 +80,8 @@ func (k Migration) judgeStaleSource(ctx context.Context, plan MigrationPlan, fai
 		return deps.NotYet("%s has announced its takeover of %s, but does not respond: %v", plan.To, plan.Guest, err)
 	}
 	if destination.isSettled(plan) {
-		return deps.Done("%s is running on %s, but a stale copy remains on %s; run %s there",
-			plan.Guest, plan.To, plan.From, api.Advise("virsh destroy %s", plan.Guest))
+		return deps.Done("%s is running on %s, but a stale copy remains on %s; run %s",
+			plan.Guest, plan.To, plan.From, api.AdviseOn(plan.From, "virsh destroy %s", plan.Guest))
 	}
 	if destination.Present {
 		return deps.NotYet("%s is %s on %s", plan.Guest, destination.State, plan.To)

@@ -210,8 +210,8 @@ func (k Migration) checkDestination(ctx context.Context, plan MigrationPlan) (de
 		return false, deps.InUse("guest %s already has a QEMU process on %s (%s); stop it first", plan.Guest, plan.To, there.State)
 	}
 	if there.Saved {
-		return false, deps.InUse("guest %s has an outdated managed-save image on %s, which its next start would restore; run %s on %s first",
-			plan.Guest, plan.To, api.Advise("virsh managedsave-remove %s", plan.Guest), plan.To)
+		return false, deps.InUse("guest %s has an outdated managed-save image on %s, which its next start would restore; run %s first",
+			plan.Guest, plan.To, api.AdviseOn(plan.To, "virsh managedsave-remove %s", plan.Guest))
 	}
 	return there.Defined, nil
 }

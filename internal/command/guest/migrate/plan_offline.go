@@ -67,7 +67,7 @@ func (k Migration) stoppedGuest(plan MigrationPlan) (*domain.Domain, error) {
 	case running:
 		return nil, deps.InUse("guest %s is running on %s; shut it down, or omit --offline", plan.Guest, k.Host)
 	case dom.Saved:
-		return nil, deps.SavedImage(plan.Guest, "its disks")
+		return nil, deps.SavedImage(plan.Guest, k.Host, "its disks")
 	case k.Registered(dom.UUID):
 		return nil, deps.BadRequest("guest %s is registered, so %s already has its definition and state; run %s, or unregister it first",
 			plan.Guest, plan.To, api.Advise("virtlvm guest start %s --on %s", plan.Guest, plan.To))

@@ -170,7 +170,7 @@ func (k register) checkSavedImage(ctx context.Context, dom *domain.Domain, disks
 		}
 		if host != "" {
 			return deps.InUse("its managed-save image on %s is outdated, because %s has held %s since; run %s first",
-				k.Host, host, disk.Name(), api.Advise("virsh managedsave-remove %s", dom.Name))
+				k.Host, host, disk.Name(), api.AdviseOn(k.Host, "virsh managedsave-remove %s", dom.Name))
 		}
 	}
 	return nil

@@ -54,9 +54,9 @@ func Retryable(ctx context.Context, err error) bool {
 }
 
 // SavedImage returns the error for a disk that a managed-save image depends on.
-func SavedImage(guest, volume string) error {
+func SavedImage(guest, host, volume string) error {
 	return InUse("guest %s has a managed-save image that depends on the current content of %s; "+
-		"start the guest, or discard the image with %s", guest, volume, api.Advise("virsh managedsave-remove %s", guest))
+		"start the guest, or discard the image with %s", guest, volume, api.AdviseOn(host, "virsh managedsave-remove %s", guest))
 }
 
 // OutcomeUnknown reports whether an error leaves the outcome of an attempt open, so that it must be retried.
@@ -72,5 +72,5 @@ func Unsupported(format string, args ...any) error {
 
 // NoDisk is the refusal of a target that a guest does not have.
 func NoDisk(guest, target string) error {
-	return BadRequest("guest %s has no disk %q; see %s", guest, target, api.Advise("virsh domblklist %s", guest))
+	return BadRequest("guest %s has no disk %q; see %s", guest, target, api.Advise("virtlvm guest show %s", guest))
 }

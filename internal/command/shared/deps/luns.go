@@ -64,8 +64,8 @@ func (d Deps) CheckAllFollow(ctx context.Context, from, to string) error {
 	for _, host := range slices.Sorted(maps.Keys(hosts)) {
 		in := func(vg string) bool { h, joined := hosts[host][vg]; return joined && h.State != model.HostDead }
 		if in(from) && !in(to) {
-			return InUse("%s uses %s but has not joined %s, so it could no longer run the guests; run %s there",
-				host, from, to, api.Advise("virtlvm setup --vg %s", to))
+			return InUse("%s uses %s but has not joined %s, so it could no longer run the guests; run %s",
+				host, from, to, api.AdviseOn(host, "virtlvm setup --vg %s", to))
 		}
 		if in(from) && host != d.Host {
 			if err := api.CallHello.Send(ctx, d.Peers, host, api.None{}); err != nil {
@@ -107,7 +107,7 @@ func PVMoveObstacle(v storage.Volume) error {
 	for _, u := range v.Uses {
 		switch {
 		case u.Saved:
-			return SavedImage(u.Guest, v.Name())
+			return SavedImage(u.Guest, u.Host, v.Name())
 		case !u.Running:
 		case u.Role != string(model.RoleWritable) || u.Part == api.PartBacking:
 			return InUse("guest %s has a shared lock on %s, but pvmove needs an exclusive one", u.Guest, v.Name())

@@ -46,7 +46,7 @@ func Thaw(ctx context.Context, k deps.Deps, c command.Command, r job.Report, uui
 	}
 	k.Log.Warn("cannot confirm that the guest's file systems are thawed", "guest", guest, "err", err)
 	return fmt.Sprintf("; its file systems may still be frozen: run %s (%s)",
-		api.Advise("virsh domfsthaw %s", guest), api.OneLine(err.Error())), nil
+		api.AdviseOn(k.Host, "virsh domfsthaw %s", guest), api.OneLine(err.Error())), nil
 }
 
 // WasFrozen reports whether the guest's file systems were frozen when the job's backup started. Only the thaw confirms that.

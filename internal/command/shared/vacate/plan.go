@@ -79,7 +79,7 @@ func (s Survey) obstacle(v storage.Volume) error {
 	for _, u := range v.Uses {
 		switch {
 		case u.Saved:
-			return deps.SavedImage(u.Guest, v.Name())
+			return deps.SavedImage(u.Guest, u.Host, v.Name())
 		case u.Part == api.PartDevice, u.Part == api.PartData, u.Running && u.Role == string(model.RoleShareable):
 			return deps.InUse("it %s", storage.Describe(u))
 		}

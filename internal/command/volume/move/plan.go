@@ -212,7 +212,7 @@ func (k mover) planUsers(plan movePlan, disk *moveDisk, src storage.Volume) erro
 			continue
 		}
 		if use.Saved {
-			return deps.SavedImage(use.Guest, src.Name())
+			return deps.SavedImage(use.Guest, use.Host, src.Name())
 		}
 		if use.Role != string(model.RoleWritable) {
 			return deps.Unsupported("disk %s of guest %s (%s) cannot be moved: it is %s", use.Target, use.Guest, src.Name(), use.Role)

@@ -154,8 +154,8 @@ func (k mover) checkRedefinable(ctx context.Context, src storage.Volume, toVG st
 		_, joinedHere := joined[k.Host][toVG]
 		_, joinedThere := joined[use.Host][toVG]
 		if joinedHere && !joinedThere {
-			return deps.Unsupported("%s %s; that host has not joined %s: run %s there, or undefine the guest there",
-				src.Name(), storage.Describe(use), toVG, api.Advise("vgchange --lockstart %s", toVG))
+			return deps.Unsupported("%s %s; that host has not joined %s: run %s, or undefine the guest there",
+				src.Name(), storage.Describe(use), toVG, api.AdviseOn(use.Host, "vgchange --lockstart %s", toVG))
 		}
 	}
 	return nil
