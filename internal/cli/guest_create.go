@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"bytes"
+	"compress/gzip"
 	"fmt"
 	"io"
 	"os"
@@ -186,7 +188,7 @@ func readCloudInit(c *cli.Context, a *api.GuestCreateArgs) (err error) {
 // readPublicKeys returns the keys in a file, or the argument if it is a key itself.
 func readPublicKeys(c *cli.Context, file string) (keys []string, err error) {
 	text := file
-	if !strings.Contains(file, " AAAA") {
+	if !strings.Contains(api.OneLine(file), " AAAA") {
 		if text, err = readText(c, "ssh-key", file); err != nil {
 			return nil, err
 		}
@@ -211,9 +213,8 @@ func readPublicKeys(c *cli.Context, file string) (keys []string, err error) {
 	return keys, nil
 }
 
-// readText returns the file of an option as UTF-8 with Unix line endings.
+// readText returns the file of an option as UTF-8 with Unix line endings. It can be compressed with gzip.
 func readText(c *cli.Context, option, path string) (string, error) {
-	const limit = 256 << 10
 	in := c.App.Reader
 	if path != "-" {
 		f, err := os.Open(path)
@@ -223,10 +224,7 @@ func readText(c *cli.Context, option, path string) (string, error) {
 		defer func() { _ = f.Close() }()
 		in = f
 	}
-	data, err := io.ReadAll(io.LimitReader(in, limit+1))
-	if len(data) > limit {
-		err = fmt.Errorf("the file is larger than %d KiB", limit>>10)
-	}
+	data, err := readUnpacked(in)
 	if err != nil {
 		return "", usageError("--%s: cannot read %s: %v", option, path, err)
 	}
@@ -238,4 +236,28 @@ func readText(c *cli.Context, option, path string) (string, error) {
 		return "", usageError("--%s: %s is empty", option, path)
 	}
 	return text, nil
+}
+
+func readUnpacked(in io.Reader) ([]byte, error) {
+	data, err := readSmall(in)
+	if err != nil || !bytes.HasPrefix(data, []byte("\x1f\x8b")) {
+		return data, err
+	}
+	unpacked, err := gzip.NewReader(bytes.NewReader(data))
+	if err == nil {
+		data, err = readSmall(unpacked)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cannot decompress it: %w", err)
+	}
+	return data, nil
+}
+
+func readSmall(in io.Reader) ([]byte, error) {
+	const limit = 256 << 10
+	data, err := io.ReadAll(io.LimitReader(in, limit+1))
+	if len(data) > limit {
+		return nil, fmt.Errorf("the text is larger than %d KiB", limit>>10)
+	}
+	return data, err
 }
