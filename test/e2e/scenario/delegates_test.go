@@ -60,3 +60,27 @@ echo "restrict,command=\"virtlvm relay\" $(cat .ssh/id_ed25519.pub)" >.ssh/autho
 	denied("guest stop team-red --force")
 	denied("guest console team-red --stdio")
 }
+
+// oldHostRefusesDelegates has a guest on kvm-a, whose release would take a delegate for a member of the group virtlvm.
+func oldHostRefusesDelegates(e *env) {
+	const as = "runuser -u daemon -- virtlvm "
+	defer e.removeGuests("team-")
+	e.must(e.b, `set -e; virtlvm access grant daemon --tag red --role operator
+virtlvm guest create team-red --pxe --size 8M --memory 64M --network default --vg vg_san --tag red`)
+	defer e.must(e.b, "virtlvm access revoke daemon")
+	e.must(e.b, as+"snapshot create team-red one")
+	upgrade := e.installOldOn(e.a)
+	defer upgrade()
+	e.until(e.b, "virtlvm guest start team-red --on kvm-a")
+
+	for _, command := range []string{"guest stop team-red --force", "snapshot create team-red two --plan", "guest console team-red --stdio"} {
+		assert.Contains(e, e.must(e.b, "! "+as+command+" 2>&1 </dev/null"), "lacks grants; upgrade virtlvm there", command)
+		e.must(e.a, "! "+as+command+" </dev/null")
+	}
+	assert.Contains(e, e.must(e.b, as+"audit 2>&1"), "the entries of kvm-a are missing")
+	e.must(e.a, "virtlvm snapshot create team-red two && virtlvm ha set --network-failover=false") // it writes both records
+
+	upgrade()
+	e.until(e.b, as+"guest stop team-red --force")
+	e.must(e.b, as+"snapshot delete team-red one && ! "+as+"snapshot delete team-red two")
+}

@@ -28,6 +28,9 @@ virtlvm notify set li --webhook http://127.0.0.1:9/
 virtlvm notify list
 virtlvm notify test li || test $? = 9
 virtlvm notify delete li
+virtlvm access grant daemon --tag li --role console
+virtlvm access list
+virtlvm access revoke daemon
 virtlvm events
 virtlvm hooks
 virtlvm config check

@@ -35,6 +35,7 @@ func TestPackage(t *testing.T) {
 		scenario{"install_adopts", installAdopts, false},
 		scenario{"upgrade_running", upgradeRunning, false},
 		scenario{"upgrade_commands", upgradeCommands, false},
+		scenario{"upgrade_delegates", oldHostRefusesDelegates, false},
 		scenario{"upgrade_saved", upgradeSaved, true},
 	)
 	minutes.run(t, scenario{"upgrade_guests", upgradeGuests, true})
