@@ -27,6 +27,7 @@ type EraseResult struct {
 type SnapshotResult struct {
 	Volume string `json:"volume"`
 	To     string `json:"to"`              // "vg/lv" or a file
+	Host   string `json:"host,omitempty"`  // has the file, if that is not the host that was asked
 	Guest  string `json:"guest,omitempty"` // the guest that was running with the volume
 	// Frozen is set if the guest agent is known to have frozen the file systems.
 	Frozen bool `json:"frozen"`

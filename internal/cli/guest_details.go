@@ -106,13 +106,35 @@ func (g *guestDetails) complete(ctx context.Context, d *client.Client) {
 		}
 	}
 	g.Snapshots = tolerate(ctx, g, "snapshots", with(g.Name, d.Snapshots))
-	for _, v := range tolerate(ctx, g, "leftovers", with("", d.Volumes)) {
+	g.findLeftovers(ctx, d)
+	g.findBackups(ctx, d)
+	g.Problems = slices.DeleteFunc(g.Problems, func(text string) bool { return text == "" })
+}
+
+// findLeftovers lists the volumes that the guest no longer uses.
+func (g *guestDetails) findLeftovers(ctx context.Context, d *client.Client) {
+	volumes := tolerate(ctx, g, "leftovers", with("", d.Volumes))
+	for _, v := range volumes {
 		if reason := (model.Volume{Tags: v.Tags}).Leftover(g.UUID); reason != "" {
 			g.Leftovers = append(g.Leftovers, leftover{v.Name, v.Size, reason})
 		}
 	}
-	g.findBackups(ctx, d)
-	g.Problems = slices.DeleteFunc(g.Problems, func(text string) bool { return text == "" })
+	if !slices.ContainsFunc(volumes, g.wasDisk) {
+		return // and the other guests need not be read
+	}
+	for _, v := range tolerate(ctx, g, "former disks", with("", d.VolumesWithPurposes)) {
+		if g.wasDisk(v) && v.Purpose == api.PurposeUnattached {
+			g.Leftovers = append(g.Leftovers, leftover{v.Name, v.Size, "former disk that a detach, revert or restore has left"})
+		}
+	}
+}
+
+// wasDisk reports whether a volume has the current data of a disk that the guest no longer has.
+func (g *guestDetails) wasDisk(v api.Volume) bool {
+	tags := model.Volume{Tags: v.Tags}
+	isOwn := tags.HasTag(model.TagGuest+g.UUID) || v.Disk.Owner == g.UUID
+	isAttached := slices.ContainsFunc(g.Drives, func(drive api.GuestDrive) bool { return drive.Source == v.Name })
+	return isOwn && !isAttached && !tags.Retired() && !tags.HasTag(model.TagMedium)
 }
 
 // findBackups takes the newest usable backup from the directories. The policies' record counts only if one is unreadable.

@@ -67,7 +67,7 @@ func (p *program) volumeMoveCommand() *cli.Command {
 			"`full` (--to-vg): the data is copied to a new volume, by libvirt if the guest is running and otherwise by " +
 			"qemu-img, which also verifies it. The guest's definition is updated. The old volume is deactivated and " +
 			"tagged `virtlvm.superseded` so that no guest starts from it; delete it when you no longer need it. A failure " +
-			"before the switch changes nothing.\n\n" +
+			"before the switch changes nothing. The snapshots of a guest's disk move with it.\n\n" +
 			"Unless --host is specified, the command runs on the host that holds the volume or defines its guest.",
 		example: "virtlvm volume move vg_san/vm1 --to-vg vg_two --plan",
 		needs:   "{--to-vg VG | --to-host HOST | --to-pool POOL}",

@@ -45,7 +45,8 @@ func (p *program) volumeExportCommand() *cli.Command {
 		name:    "volume export",
 		args:    "VOLUME FILE",
 		summary: "Copy a volume to a new file",
-		text: "Creates a sparse file on the selected host, which must be the guest's host if the volume is in use. An unused " +
+		text: "Creates a sparse file on the selected host. If a guest runs with the volume on another host, the file is created " +
+			"there, and the result says so. An unused " +
 			"volume is copied and verified. For a running guest, the file contains the disk as it was when the command " +
 			"started. The file appears only when it is complete, and never replaces another file.\n\n" + filePolicy,
 		example: "virtlvm volume export vm1:vda /srv/vm1.qcow2",

@@ -18,7 +18,7 @@ func (p *program) volumeSnapshotCommand() *cli.Command {
 			"command started; if the guest agent is available, the file systems are frozen for that moment. An unused " +
 			"volume is copied and verified with qemu-img. If the command fails, the incomplete copy is removed.\n\n" +
 			"A volume is created by the host that holds the source, unless --host is specified. A file is created on the " +
-			"selected host, which must be the guest's host. " + filePolicy,
+			"selected host or, if the guest runs on another one, there. " + filePolicy,
 		example: "virtlvm volume snapshot vm1:vda --to-volume vg_san/vm1-monday",
 		needs:   "{--to-volume VOLUME | --to-file FILE}",
 		flags: backgroundFlags(

@@ -58,7 +58,16 @@ func (a *administrator) setUp() {
 }
 
 // newGuest defines a guest on one host, and usually on the others too.
-func (a *administrator) newGuest() { a.newNamedGuest(a.newName("g")) }
+// awkwardSuffix turns the name of a guest into one that a shell splits into that name and more, and that is also a pattern.
+const awkwardSuffix = " $x;y*"
+
+func (a *administrator) newGuest() {
+	name := a.newName("g")
+	if a.awkwardNames && len(a.guests)%2 == 1 {
+		name = a.guests[len(a.guests)-1].name + awkwardSuffix
+	}
+	a.newNamedGuest(name)
+}
 
 func (a *administrator) newNamedGuest(name string) {
 	g := &guest{name: name, home: a.anyHost(), disks: map[string]*disk{}, snapshots: map[string]snapshot{}}

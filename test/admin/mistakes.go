@@ -3,7 +3,10 @@ package admin
 import (
 	"math/rand/v2"
 	"regexp"
+	"slices"
 	"strings"
+
+	"virtlvm/internal/api"
 )
 
 // mistake is a command that people type although the guest's state does not allow it. $G is the guest, $V the volume that its
@@ -24,6 +27,9 @@ const (
 var mistakes = map[string]mistake{
 	"grow an old layer":              {[]string{snap, start}, "volume resize $V --size 12M"},
 	"delete an old layer":            {[]string{snap}, "volume delete $V"},
+	"move an old layer":              {[]string{snap}, "volume move $V --to-vg $VG"},
+	"move to a forbidden host":       {[]string{register, "guest set $G --hosts $H"}, "guest move $G --to-host $O"},
+	"delete a protected guest":       {[]string{register, "guest set $G --protect"}, "guest delete $G"},
 	"grow a leftover":                {[]string{"guest move $G --to-vg $VG"}, "volume resize $V --size 12M"},
 	"attach a leftover":              {[]string{"guest move $G --to-vg $VG"}, "guest attach $G $V --config"},
 	"move back over a leftover":      {[]string{"volume move $V --to-vg $VG"}, "volume move $G:vda --to-vg vg_san"},
@@ -46,7 +52,7 @@ var mistakes = map[string]mistake{
 	"make an overlay on a mere disk": {[]string{base}, "guest create new --image $VG/base --linked --network none"},
 }
 
-var currentDisk = regexp.MustCompile(`for the current disk, specify (\S+)`)
+var currentDisk = regexp.MustCompile(`for the current disk, specify ("[^"]+"|\S+)`)
 
 // Mistakes returns the names of the usual mistakes.
 func Mistakes() []string { return keys(mistakes) }
@@ -58,11 +64,15 @@ func MakeMistake(driver HostileDriver, site Site, name string, found *Remedies) 
 	d.VGs[1] = site.VGs[0] // the guest begins in the first VG
 	err = attempt(func() {
 		d.newGuest()
+		bystander := d.latest
+		d.awkwardNames = true
+		d.newGuest()
 		d.VGs = site.VGs
 		g := d.latest
-		names := strings.NewReplacer("$G", g.name, "$VG", d.VGs[1], "$V", g.disks["vda"].top.Volume, "$H", g.home,
+		d.occupy(bystander)
+		names := strings.NewReplacer("$G", api.Quote(g.name), "$VG", d.VGs[1], "$V", g.disks["vda"].top.Volume, "$H", g.home,
 			"$O", d.otherHost(g.home), "$DIR", d.Dir)
-		run := func(line string) string { return d.failureOf(g.home, strings.Fields(names.Replace(line))) }
+		run := func(line string) string { return d.failureOf(g.home, shellWords(names.Replace(line))) }
 		for _, line := range mistakes[name].before {
 			if failure := run(line); failure != "" {
 				violated("%s: %s", line, failure)
@@ -75,8 +85,41 @@ func MakeMistake(driver HostileDriver, site Site, name string, found *Remedies) 
 				d.blame(current[1], refusal, failure)
 			}
 		}
-		d.follow(g.home, refusal, func() string { return run(mistakes[name].line) }, 0)
+		d.overcome(g.home, name, refusal, func() string { return run(mistakes[name].line) })
 		d.followAlarms()
 	})
 	return refusal, err
+}
+
+// occupy gives a guest everything that a wrong remedy could take from it.
+func (d remedyDay) occupy(g *guest) {
+	for _, line := range []string{register, protect, "guest set $G --protect", start} {
+		words := strings.Fields(strings.NewReplacer("$G", g.name, "$H", g.home).Replace(line))
+		if failure := d.failureOf(g.home, words); failure != "" {
+			violated("%s: %s", line, failure)
+		}
+	}
+}
+
+// doneByRemedy lists the mistakes whose remedy does what was meant, so that the refused command is not needed any more.
+var doneByRemedy = []string{"migrate a stopped guest", "move an old layer", "move to a forbidden host", "move back over a leftover"}
+
+// overcome follows the remedies of each refusal of a mistake. If one asks for a repetition, the command must succeed in the end.
+func (d remedyDay) overcome(host, mistake, refusal string, run func() string) {
+	failure := refusal
+	var repetitions int
+	repeat := func() string {
+		repetitions++
+		failure = run()
+		return failure
+	}
+	for round := 0; round < longestLead && failure != "" && repetitions >= round; round++ {
+		d.follow(host, failure, repeat, 0)
+		if slices.Contains(doneByRemedy, mistake) {
+			return
+		}
+	}
+	if repetitions > 0 && failure != "" {
+		d.blame(mistakes[mistake].line, refusal, "after its remedies, it still fails: "+failure)
+	}
 }

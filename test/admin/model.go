@@ -66,6 +66,8 @@ type administrator struct {
 	random *rand.Rand // of the current step
 	state  State
 	serial int
+	// awkwardNames makes every second guest a namesake of the one before it; see awkwardSuffix.
+	awkwardNames bool
 
 	guests  []*guest
 	deleted []*guest

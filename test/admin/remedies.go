@@ -12,7 +12,7 @@ import (
 )
 
 // A remedy is a command that a refusal or an alarm names. It is pasted into the CLI, must be accepted, and must lead on:
-// afterwards, the same message must not appear again. What a remedy does to the guests is not modelled.
+// afterwards, the same message must not appear again. It must leave alone the guests that it does not name.
 
 // Remedies collects the remedies that were run.
 type Remedies struct {
@@ -51,6 +51,7 @@ func commandsIn(message string) (lines []string) {
 func FollowRemedies(driver HostileDriver, site Site, seed uint64, found *Remedies) error {
 	d := remedyDay{newAdministrator(driver, site, Tally{}), driver, found}
 	d.random = rand.New(rand.NewPCG(seed, 2))
+	d.awkwardNames = true
 	return attempt(func() {
 		d.setUp()
 		if refusal := d.seekRefusal(seed); refusal != nil {
@@ -109,12 +110,19 @@ func (d remedyDay) follow(host, message string, repeat func() string, depth int)
 // paste runs one remedy, and those of its own refusals. It reports whether it has succeeded in the end.
 func (d remedyDay) paste(host, line, message string, depth int) bool {
 	d.found.Ran = append(d.found.Ran, line)
-	words := strings.Fields(line) // the administrator's names need no quotes
+	words := shellWords(line)
 	if err := d.fillIn(words); err != nil {
 		d.blame(line, message, err.Error())
 		return false
 	}
-	run := func() string { return d.failureOf(host, words) }
+	run := func() string {
+		before := d.possessions(host)
+		failure := d.failureOf(host, words)
+		for _, harm := range harmsBeside(words, before, d.possessions(host)) {
+			d.blame(line, message, harm)
+		}
+		return failure
+	}
 	for failure := run(); failure != ""; depth++ {
 		if d.discardSavedState(failure) {
 			failure = run()
@@ -139,8 +147,8 @@ func (d remedyDay) paste(host, line, message string, depth int) bool {
 
 var (
 	// manualStep ends a lead after virsh has changed a disk or the name of a guest on one host.
-	manualStep = regexp.MustCompile(`'virsh edit [^']+'|has its newest definition; use that name`)
-	savedState = regexp.MustCompile(`managed-save image on (\S+) .*'virsh managedsave-remove ([^']+)' there`)
+	manualStep = regexp.MustCompile(`virsh edit |has its newest definition; use that name`)
+	savedState = regexp.MustCompile(`'ssh (\S+) ("?virsh managedsave-remove [^']+)'`)
 )
 
 // discardSavedState follows the advice of a message to remove a managed-save image, and reports whether it has.
@@ -149,9 +157,10 @@ func (d remedyDay) discardSavedState(message string) bool {
 	if match == nil {
 		return false
 	}
-	host, guest := match[1], match[2]
-	d.found.Ran = append(d.found.Ran, "virsh managedsave-remove "+guest)
-	return d.run(host, "", "virsh", "managedsave-remove", guest)
+	host := match[1]
+	argv := shellWords(strings.Join(shellWords(match[2]), " ")) // ssh joins its arguments for a second shell
+	d.found.Ran = append(d.found.Ran, match[2])
+	return d.run(host, "", argv...)
 }
 
 // failureOf runs a command line, and returns its output if it fails.

@@ -75,6 +75,9 @@ func messagesOfProduct(t *testing.T) map[token.Position]string {
 const computed = "%s"
 
 func textOf(node ast.Node) string {
+	if template, _, ok := advice(node); ok {
+		return "'" + textOf(template) + "'"
+	}
 	if sum, ok := node.(*ast.BinaryExpr); ok && sum.Op == token.ADD {
 		return textOf(sum.X) + textOf(sum.Y)
 	}

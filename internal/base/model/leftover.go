@@ -26,7 +26,7 @@ func (v Volume) Leftover(uuid string) string {
 	_, incomplete := v.HasTagOf(TagIncomplete)
 	switch superseded := v.HasTag(TagSuperseded); {
 	case superseded && v.HasTag(TagReplaced+uuid):
-		return "previous disk that a restore has replaced"
+		return "disk that a restore or its undo has replaced"
 	case !v.HasTag(TagLeftover + uuid):
 	case incomplete:
 		return "incomplete copy of a move or restore"

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/message"
 	"virtlvm/internal/san/lvm"
 )
 
@@ -131,7 +132,7 @@ func (r *Registry) explainUnread(ctx context.Context, uuid string, err error) er
 func (r *Registry) recordLost(uuid string, err error) *alarm.Problem {
 	name := r.nameOf(uuid)
 	remedy := fmt.Sprintf("check the storage paths; if the guest's disks are lost, run %s; if only its record is, run %s",
-		api.Advise("virtlvm backup restore %s", name), api.Advise("virtlvm guest register %s --renew", name))
+		message.Restore(name), api.Advise("virtlvm guest register %s --renew", name))
 	return alarm.RecordLost.If(err, alarm.About{Guest: name, UUID: uuid, Remedy: remedy})
 }
 

@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/command/shared/bulk"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/membership"
+	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -99,7 +100,7 @@ func (k remove) warnSoleGuests(ctx context.Context, host string) {
 		if len(guest.Volumes) == 0 {
 			api.Warn(ctx, api.WarnState, host,
 				"guest %s is lost with %s, which alone defines it and has its disks; if it has a backup, run %s",
-				guest.Name, host, api.Advise("virtlvm backup restore %s", name))
+				guest.Name, host, message.Restore(name))
 			continue
 		}
 		api.Warn(ctx, api.WarnState, host, "guest %s is lost with %s, which alone defines it, but its volumes stay: %s; "+

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/backup/restore"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/sequence"
 	"virtlvm/internal/engine/activation"
@@ -71,7 +72,7 @@ func (k volumePrune) Plan(ctx context.Context, args api.PruneArgs) (command.Plan
 		row.Reason = v.LeftoverKind() + ", " + api.FormatSize(v.Size)
 		rows = append(rows, row)
 		if _, isReplaced := v.HasTagOf(model.TagReplaced); isReplaced && args.Volumes == nil {
-			api.Warn(ctx, api.WarnProtection, "", "without %s, the restore that replaced it cannot be undone", v.Name())
+			k.warnOfReplaced(ctx, v)
 		}
 	}
 
@@ -79,6 +80,19 @@ func (k volumePrune) Plan(ctx context.Context, args api.PruneArgs) (command.Plan
 	target := deps.GuestTarget("leftovers", cmp.Or(args.Guest, args.VG, "leftovers"))
 	target.Shared = true
 	return command.Plan{Targets: []command.Target{target}, Record: plan, Volumes: rows, Backend: true, Once: true}, nil
+}
+
+// warnOfReplaced says what is lost with a disk that a restore or its undo has replaced.
+func (k volumePrune) warnOfReplaced(ctx context.Context, v model.Volume) {
+	isNeeded, err := restore.UndoNeeds(ctx, k.Deps, v)
+	switch {
+	case err != nil:
+		api.Warn(ctx, api.WarnProtection, "", "cannot determine whether the undo of a restore needs %s: %v", v.Name(), err)
+	case isNeeded:
+		api.Warn(ctx, api.WarnProtection, "", "without %s, the restore that replaced it cannot be undone", v.Name())
+	default:
+		api.Warn(ctx, api.WarnProtection, "", "%s has all that its guest wrote until it was replaced, which no backup may have", v.Name())
+	}
 }
 
 // Explain implements deps.Command.

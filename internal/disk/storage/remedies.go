@@ -13,6 +13,9 @@ import (
 // mostNamed is the number of objects that a refusal names.
 const mostNamed = 3
 
+// useCurrentDisk is the remedy for a layer that a snapshot has frozen.
+const useCurrentDisk = "use the current disk of the guest"
+
 // remedy says how to remove the property of a rule. The commands in it have the names that are known.
 type remedy func(Volume) string
 
@@ -77,7 +80,7 @@ func detach(v Volume) string {
 // flattenDependents frees a backing image. It names disks where it can, because the top layer is what must be flattened.
 func flattenDependents(v Volume) string {
 	if v.Frozen() && v.InSnapshots() {
-		return "use the current disk of the guest"
+		return useCurrentDisk
 	}
 	flatten := func(disk string) string { return api.Advise("virtlvm volume flatten %s", disk) }
 	var disks []string
@@ -103,6 +106,27 @@ func deleteSnapshots(v Volume) string {
 	}
 	remove := func(snapshot string) string { return api.Advise("virtlvm snapshot delete %s %s", r.Layer, snapshot) }
 	return "first delete them with " + forEach(r.Snapshots, remove)
+}
+
+// moveWithSnapshots is for a layer that cannot move alone.
+func moveWithSnapshots(v Volume) string {
+	guest := v.records().Layer
+	if guest == "" { // its record is unreadable, or the first snapshot is being created
+		return deleteSnapshots(v)
+	}
+	if uses := slices.Concat(v.allUses(isDisk), v.allUses(isBacking)); len(uses) > 0 {
+		return "move the disk with them: " + api.Advise("virtlvm guest move %s --disk %s --to-vg VG", guest, uses[0].Target)
+	}
+	return "move the guest with them: " + api.Advise("virtlvm guest move %s --to-vg VG", guest)
+}
+
+// useCurrentVolume is for a frozen volume. One that a snapshot command has frozen must stay so, even if that command has not ended.
+func useCurrentVolume(v Volume) string {
+	if _, isLayer := v.HasTagOf(model.TagLayer); isLayer {
+		return useCurrentDisk
+	}
+	return "use the guest's current volume or, if nothing depends on this one, run " +
+		api.Advise("virtlvm volume template --undo %s", v.Name())
 }
 
 // releaseLayer is for a layer that no snapshot reads.

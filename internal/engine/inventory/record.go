@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -131,7 +132,7 @@ func (rs *Resolver) Record(ctx context.Context, uuid string, located []Image) ([
 	if inv == nil && v.VG == "" {
 		return nil, api.Errorf(api.KindLocking, "the guest is registered in volume group %s, which was not found on this host; "+
 			"check its storage paths or, if it is lost, restore the guest with %s, or run %s",
-			vg, api.Advise("virtlvm backup restore %s", uuid), api.Advise("virtlvm guest unregister %s", uuid))
+			vg, message.Restore(uuid), api.Advise("virtlvm guest unregister %s", uuid))
 	}
 	if !v.HasTag(model.TagRegistered) {
 		return nil, nil

@@ -40,3 +40,8 @@ var hookFailure = regexp.MustCompile(`(?s)^.*?Hook script execution failed: .*?C
 
 // HookCause removes what libvirt puts before the message of a hook that has refused an operation.
 func HookCause(s string) string { return hookFailure.ReplaceAllString(s, "") }
+
+// Restore advises the restore of a guest. Without its directory, that is refused while a host may know a later backup.
+func Restore(guest string) string {
+	return api.Advise("virtlvm backup restore %s", guest) + " (while a host is down, add --dir DIR)"
+}

@@ -6,12 +6,12 @@ import (
 	"slices"
 	"strings"
 
-	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command/shared/loss"
+	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -63,7 +63,7 @@ func (d *definitions) remedy(ctx context.Context, dom *domain.Domain) string {
 	if err != nil || len(lacks.Volumes) == 0 {
 		return ""
 	}
-	return "check the storage paths; if the guest's disks are lost, run " + api.Advise("virtlvm backup restore %s", dom.Name)
+	return "check the storage paths; if the guest's disks are lost, run " + message.Restore(dom.Name)
 }
 
 func (d *definitions) obstacles(ctx context.Context) (all []obstacle, err error) {

@@ -29,15 +29,34 @@ func (c *Cluster) Space(ctx context.Context) ([]api.VGSpace, error) {
 		vg := tagsOf(v).VG
 		byVG[vg] = append(byVG[vg], v)
 	}
+	needed, err := c.neededOf(ctx, volumes, listed)
+	if err != nil {
+		return nil, err
+	}
 	former := c.formerUsers(ctx)
 	all := []api.VGSpace{}
 	for _, g := range c.Groups() {
 		space := divide(g, byVG[g.Name])
 		space.Gains = gains(g, byVG[g.Name], disks, former)
+		space.Gains = slices.DeleteFunc(space.Gains, func(gain api.SpaceGain) bool {
+			return gain.Kind == api.GainDelete && needed[gain.Volume] != ""
+		})
 		space.Problem = missing
 		all = append(all, space)
 	}
 	return all, nil
+}
+
+// neededOf returns why unattached volumes cannot be deleted, by name. A snapshot can need a medium that its guest has ejected.
+func (c *Cluster) neededOf(ctx context.Context, volumes []api.Volume, listed []model.Volume) (map[string]string, error) {
+	isUnattached := map[string]bool{}
+	for _, v := range volumes {
+		isUnattached[v.Name] = v.Purpose == api.PurposeUnattached
+	}
+	unattached := slices.DeleteFunc(slices.Clone(listed), func(v model.Volume) bool { return !isUnattached[v.Name()] })
+
+	const noGuest = "none" // every use counts
+	return c.Deps.Engine.Needed(ctx, noGuest, unattached, nil)
 }
 
 func divide(g capacity.Group, volumes []api.Volume) api.VGSpace {

@@ -17,7 +17,9 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/command/shared/loss"
+	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/san/lvm"
 )
@@ -55,6 +57,9 @@ func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan
 	present, unread := k.Lookup().Identify(ctx, lookup.Query{UUID: b.UUID})
 	tolerate.Log(ctx, "find the guest of a backup", unread) // a recovery must not depend on the cluster
 
+	seedTarget, unread := k.seedOf(ctx, p, b.Manifest)
+	tolerate.Log(ctx, "find the cloud-init seed in a backup", unread) // the disks are worth more
+
 	var disks []disk
 	needed := map[string]int64{} // bytes by VG
 	for _, c := range b.Chains {
@@ -80,7 +85,7 @@ func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan
 		if suffix == "" {
 			name = k.NewDiskName(ctx, vg, p.Name, c.Target)
 		}
-		d, err := k.planDisk(ctx, a, c, name)
+		d, err := k.planDisk(ctx, a, c, name, c.Target == seedTarget)
 		if err != nil {
 			return nil, api.Errorf(api.KindOf(err), "cannot restore disk %s: %v", c.Target, err)
 		}
@@ -196,13 +201,36 @@ func (k restorer) replaced(ctx context.Context, p plan, c backupdir.Chain) model
 	return v
 }
 
-func (k restorer) planDisk(ctx context.Context, a api.BackupRestoreArgs, c backupdir.Chain, name string) (d disk, err error) {
+// seedOf returns the target of the cloud-init seed in a backup, or "".
+func (k restorer) seedOf(ctx context.Context, p plan, m backupdir.Manifest) (string, error) {
+	definition, _, err := k.repo(p).Guest(ctx, m)
+	if err != nil {
+		return "", err
+	}
+	dom, err := domain.Parse(definition)
+	if err != nil {
+		return "", err
+	}
+	for _, d := range dom.Disks {
+		if d.Serial == seed.Serial {
+			return d.Target, nil
+		}
+	}
+	return "", nil
+}
+
+// planDisk plans the volume for one disk. A seed always becomes raw, because only then can its content be changed.
+func (k restorer) planDisk(ctx context.Context, a api.BackupRestoreArgs, c backupdir.Chain, name string, isSeed bool) (d disk, err error) {
 	wantsThin := (a.Thin || a.Start || c.Thin) && !a.Thick
 	d = disk{
 		ClonedDisk: api.ClonedDisk{Target: c.Target, From: c.Images[0].File.Path, To: name, Format: c.Format},
 		Thin:       wantsThin && c.Target != gueststate.NVRAM,
 		Encryption: c.Encryption,
 		Virtual:    c.VirtualSize,
+	}
+	if isSeed && !c.Encrypted() {
+		d.Thin = false
+		d.Format = deps.FormatRaw
 	}
 	if d.Thin {
 		d.Format = deps.FormatQcow2

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -176,4 +177,21 @@ func (k restorer) commitPrevious(ctx context.Context, w activation.Work, p plan)
 		return err
 	})
 	return note, err
+}
+
+// UndoNeeds reports whether a volume is one to which 'backup restore --undo' would return its guest.
+func UndoNeeds(ctx context.Context, d deps.Deps, v model.Volume) (bool, error) {
+	uuid, isReplaced := v.HasTagOf(model.TagReplaced)
+	if !isReplaced {
+		return false, nil
+	}
+	rec, err := d.Records().Read(ctx, uuid, "")
+	if err != nil && !errors.Is(err, record.ErrNone) {
+		return false, err
+	}
+	h, err := histories.Read(rec)
+	if err != nil || h.Last == nil {
+		return false, err
+	}
+	return slices.Contains(slices.Collect(maps.Values(h.Last.Superseded)), v.ID), nil
 }

@@ -149,7 +149,7 @@ func (p *planner) checkSurvivors(ctx context.Context, g saved) (problem string) 
 		case err != nil || deps.CheckCurrent(v) != nil:
 		case len(p.present.Down) > 0:
 			return fmt.Sprintf("%s still exists, and %s, which is down, may have the guest; start or remove that host, or use %s",
-				d.Source, strings.Join(p.present.Down, " or "), api.Advise("virtlvm backup restore %s", g.name))
+				d.Source, strings.Join(p.present.Down, " or "), api.Advise("virtlvm backup restore %s --dir DIR", g.name))
 		default:
 			api.Warn(ctx, api.WarnOther, "", "%s still exists, and may have newer data than the backup of guest %s; it is kept", d.Source, g.name)
 		}

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/loss"
 	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/message"
 )
 
 // observe reads what the cluster has.
@@ -66,7 +67,7 @@ func (p *planner) addPresent(ctx context.Context, g saved) string {
 	if account.Backup != "" {
 		description += ", from " + describeData(account)
 	}
-	remedy := "delete the guest and repeat the command, or use " + api.Advise("virtlvm backup restore %s", g.name)
+	remedy := "delete the guest and repeat the command, or use " + message.Restore(g.name)
 	if problem := p.tooRecent(g, account); problem != "" {
 		if p.args.Start && g.Running && !slices.ContainsFunc(p.copiesOf(g), lookup.Copy.Running) {
 			p.plan.Impossible[g.name] = "it was not started, because it " + problem + "; " + remedy

@@ -116,11 +116,23 @@ func (k Migration) notRunning(ctx context.Context, plan MigrationPlan, refusal e
 	if err != nil || guest.Running() || guest.SavedOn != "" {
 		return refusal
 	}
+	if err := k.checkAllowed(ctx, guest.UUID, plan); err != nil {
+		return err
+	}
 	remedy := api.Advise("virtlvm guest start %s --on %s", plan.Guest, plan.To)
 	if _, isDefined := guest.On(plan.To); !isDefined {
 		remedy = api.Advise("virtlvm guest move %s --to-host %s", plan.Guest, plan.To)
 	}
 	return api.Errorf(api.KindNotFound, "guest %s is not running: it is shut off; run %s", plan.Guest, remedy)
+}
+
+// checkAllowed refuses a host that the placement rules of a stopped guest forbid, so that no remedy advises a start there.
+func (k Migration) checkAllowed(ctx context.Context, uuid string, plan MigrationPlan) error {
+	ofGuest := rules.Of(ctx, k.Deps, uuid, nil)
+	if !ofGuest.Judge(plan.To).Forbidden {
+		return nil
+	}
+	return api.Errorf(api.KindUnsupported, "cannot move guest %s to %s: %v", plan.Guest, plan.To, rules.CheckMigration(ctx, ofGuest, plan.To))
 }
 
 // planLive plans the migration of a running or paused guest.

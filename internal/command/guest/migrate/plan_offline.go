@@ -20,6 +20,9 @@ func (k Migration) planOffline(ctx context.Context, plan MigrationPlan) (command
 	if err := guest.CheckCurrent(); err != nil {
 		return command.Plan{}, err
 	}
+	if err := k.checkAllowed(ctx, guest.UUID, plan); err != nil {
+		return command.Plan{}, err
+	}
 	dom, err := k.stoppedGuest(plan)
 	if err != nil {
 		return command.Plan{}, err

@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/loss"
 	"virtlvm/internal/command/shared/membership"
+	"virtlvm/internal/engine/message"
 )
 
 // planRenewal plans the registration of a guest that has lost its record, but none of its disks.
@@ -26,7 +27,7 @@ func (k register) planRenewal(ctx context.Context, name string) (command.Plan, e
 	}
 	switch {
 	case len(lost.Volumes) > 0:
-		return command.Plan{}, deps.InUse("guest %s has lost %s; run %s", name, lost, api.Advise("virtlvm backup restore %s", name))
+		return command.Plan{}, deps.InUse("guest %s has lost %s; run %s", name, lost, message.Restore(name))
 	case !lost.Record && k.Registered(guest.UUID):
 		return k.Plan(ctx, api.RegisterArgs{Guest: name})
 	case guest.Running():

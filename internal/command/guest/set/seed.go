@@ -57,6 +57,10 @@ func (k guestSet) seedVolume(ctx context.Context, dom *domain.Domain) (model.Vol
 	if err != nil {
 		return model.Volume{}, err
 	}
+	if managed && deps.FormatOf(disk.Source) != deps.FormatRaw {
+		return model.Volume{}, deps.Unsupported("its seed is not raw; convert it with %s",
+			api.Advise("virtlvm guest move %s --disk %s --to-vg %s --name %s-raw --to-format raw", dom.Name, disk.Target, volume.VG, volume.LV))
+	}
 	isPlainRaw := deps.FormatOf(disk.Source) == deps.FormatRaw && disk.Source.Encryption == nil
 	if !managed || !isPlainRaw || volume.Template() {
 		return model.Volume{}, deps.Unsupported("its seed is not a raw volume of its own; move it with %s",

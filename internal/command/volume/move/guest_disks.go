@@ -198,6 +198,8 @@ func (k guestMove) whyStays(ctx context.Context, disk guestDisk, to destination,
 	switch {
 	case selective && !disk.named:
 		return "not selected with --disk"
+	case disk.named && to.name != "" && disk.isSeedToConvert():
+		return ""
 	case to.vg != "" && disk.volume.VG == to.vg:
 		return "already in that volume group"
 	case !disk.named && !disk.Drive():

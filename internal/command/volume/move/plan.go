@@ -75,7 +75,7 @@ func (k mover) planTags(ctx context.Context, plan movePlan, disk *moveDisk, cont
 	if disk.changesFormat() {
 		disk.Tags = storage.Layer{Image: api.Image{Format: disk.ToFormat}}.Tags()
 	}
-	if plan.Thin && !content.Volume.Thin() {
+	if plan.thins(*disk) && !content.Volume.Thin() {
 		disk.Tags = deps.WithThin(disk.Tags, content.VirtualSize())
 		disk.Rewrite = !plan.running() && deps.Convertible(content, false) == nil
 	}
@@ -106,7 +106,7 @@ func (k mover) successorTags(ctx context.Context, src model.Volume) ([]string, e
 
 // thinNote explains why --thin saves less than the guest's data would allow.
 func (p movePlan) thinNote(disk moveDisk, content storage.Volume) string {
-	becomesThin := p.Thin && !content.Thin()
+	becomesThin := p.thins(disk) && !content.Thin()
 	copiesOnlyData := !p.running() && disk.reencodes()
 	if !becomesThin || copiesOnlyData {
 		return ""
@@ -184,6 +184,9 @@ func (k mover) settleFormats(ctx context.Context, plan movePlan, disk *moveDisk,
 	if err := deps.CheckFormat(&disk.ToFormat, disk.Format); err != nil {
 		return err
 	}
+	if err := k.keepSeedRaw(disk, content); err != nil {
+		return err
+	}
 	if !disk.reencodes() {
 		return nil
 	}
@@ -229,7 +232,8 @@ func (k mover) planUsers(plan movePlan, disk *moveDisk, src storage.Volume) erro
 
 // planDestVolume checks the volume to be created, and records its name and size in the disk.
 func (k mover) planDestVolume(ctx context.Context, plan movePlan, disk *moveDisk, src storage.Volume, name string) error {
-	if toVG := deps.VGOf(name); toVG == src.VG && plan.Relocation == nil {
+	restoresSeed := disk.isSeed && disk.changesFormat()
+	if toVG := deps.VGOf(name); toVG == src.VG && plan.Relocation == nil && !restoresSeed {
 		return deps.BadRequest("%s is already in volume group %s; to transfer its lock, specify --to-host", src.Name(), toVG)
 	}
 	vg, lv, err := deps.SplitName(name)

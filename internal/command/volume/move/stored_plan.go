@@ -35,6 +35,9 @@ type movePlan struct {
 
 // moveDisk is one volume, file or block device that moves.
 type moveDisk struct {
+	// isSeed is set during the planning for a cloud-init seed.
+	isSeed bool
+
 	Volume   string         `json:"volume"` // the source: "vg/lv", or the path of a file or block device
 	SourceID model.VolumeID `json:"source_id"`
 	Dest     string         `json:"dest,omitempty"` // "vg/lv", or the path of a file

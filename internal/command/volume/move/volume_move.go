@@ -21,6 +21,11 @@ func (k volumeMove) Place(ctx context.Context, args api.MoveArgs) (string, error
 	if args.ToVG == "" && args.ToPool == "" {
 		return "", nil // any host can transfer a lock
 	}
+	if src, err := k.Engine.Lookup(ctx, args.Volume); err == nil { // otherwise Plan reports it
+		if guest := k.snapshottedGuest(ctx, src); guest != "" {
+			return k.HostOf(ctx, guest)
+		}
+	}
 	return k.HomeOf(ctx, args.Volume), nil
 }
 
@@ -61,11 +66,33 @@ func (k volumeMove) Plan(ctx context.Context, args api.MoveArgs) (command.Plan, 
 	case api.TierLightweight:
 		return k.planLightweight(ctx, plan, src)
 	}
+	hasRecordedFormat := args.FromFormat == "" || args.FromFormat == src.Format()
+	if guest := k.snapshottedGuest(ctx, src); guest != "" && args.ToPool == "" && toVG != src.VG && hasRecordedFormat {
+		return guestMove(k).planToStorage(ctx, api.GuestMoveArgs{
+			Guest: guest, Disks: []string{src.Name()}, ToVG: toVG, Name: args.Name, Format: args.Format, Thin: args.Thin,
+			MigrationOptions: api.MigrationOptions{Bandwidth: args.Bandwidth},
+		})
+	}
 	disk := moveDisk{Volume: src.Name(), SourceID: src.ID, Size: src.Size, Format: args.FromFormat, ToFormat: args.Format}
 	if err := k.planVolumeSource(ctx, &plan, &disk, src, destination{vg: toVG, name: args.Name}); err != nil {
 		return command.Plan{}, err
 	}
 	return k.assemblePlan(ctx, plan, toVG, nil)
+}
+
+// snapshottedGuest returns the guest whose current disk a volume is, if the volume belongs to its snapshots, and otherwise "".
+// Such a disk moves together with its snapshots.
+func (k volumeMove) snapshottedGuest(ctx context.Context, src model.Volume) string {
+	uuid, isLayer := src.HasTagOf(model.TagLayer)
+	if !isLayer || src.Retired() {
+		return ""
+	}
+	for _, use := range k.Engine.Describe(ctx, src, "").Uses {
+		if use.UUID == uuid && writesAsDisk(use) {
+			return use.Guest
+		}
+	}
+	return ""
 }
 
 // destinationVG returns the VG that --to-vg or --to-pool names, or "" without either.

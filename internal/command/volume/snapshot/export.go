@@ -13,8 +13,10 @@ import (
 // volumeExport implements volume.export: a snapshot to a file whose extension selects the format.
 type volumeExport struct{ volumeSnapshot }
 
-// Place implements deps.Command. The path is meaningful only on the host that was asked.
-func (volumeExport) Place(context.Context, api.ExportArgs) (string, error) { return "", nil }
+// Place implements deps.Command.
+func (k volumeExport) Place(ctx context.Context, a api.ExportArgs) (string, error) {
+	return k.placeFile(ctx, a.Volume, a.File)
+}
 
 func (k volumeExport) Plan(ctx context.Context, a api.ExportArgs) (command.Plan, error) {
 	if !filepath.IsAbs(a.File) {

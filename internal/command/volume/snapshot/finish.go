@@ -29,7 +29,7 @@ func (k volumeSnapshot) Finish(ctx context.Context, c command.Command, p snapsho
 		}
 	}
 	product, failure := k.product(c, p), ""
-	product.Success += ", " + k.how(c.Key, p) + p.Note + frozen
+	product.Success += ", " + k.how(c.Key, p) + p.Note + frozen + p.fetchNote(c)
 	if !r.OK() {
 		if p.running() {
 			livecopy.Resume(ctx, k.Deps, p.UUID, p.Guest)
@@ -57,12 +57,16 @@ func (k volumeSnapshot) how(key string, p snapshotPlan) string {
 }
 
 func (k volumeSnapshot) product(c command.Command, p snapshotPlan) produce.Product {
+	to := p.To
+	if p.isElsewhere(c) {
+		to += " on " + c.Executor
+	}
 	out := produce.Product{
 		Outputs: []dest.Dest{k.output(p.work(c.Key), p)},
-		Action:  p.action(), Success: fmt.Sprintf("%s is a snapshot of %s", p.To, p.Volume),
+		Action:  p.action(), Success: fmt.Sprintf("%s is a snapshot of %s", to, p.Volume),
 	}
 	if p.Export {
-		out.Success = fmt.Sprintf("exported %s to %s", p.Volume, p.To)
+		out.Success = fmt.Sprintf("exported %s to %s", p.Volume, to)
 	}
 	return out
 }
@@ -85,5 +89,9 @@ func (k volumeSnapshot) Investigate(ctx context.Context, c command.Command) (com
 }
 
 func (k volumeSnapshot) Result(_ context.Context, c command.Command, p snapshotPlan) any {
-	return api.SnapshotResult{Volume: p.Volume, To: p.To, Guest: p.Guest, Frozen: livecopy.WasFrozen(k.Jobs, c.Key)}
+	result := api.SnapshotResult{Volume: p.Volume, To: p.To, Guest: p.Guest, Frozen: livecopy.WasFrozen(k.Jobs, c.Key)}
+	if p.isElsewhere(c) {
+		result.Host = c.Executor
+	}
+	return result
 }

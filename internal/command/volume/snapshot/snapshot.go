@@ -21,11 +21,10 @@ import (
 	"virtlvm/internal/libvirt/rpc"
 )
 
-// Place implements deps.Command. A volume is copied on the host that holds it, but a file is created only on the host
-// that was asked.
+// Place implements deps.Command. A volume is copied on the host that holds it.
 func (k volumeSnapshot) Place(ctx context.Context, a api.SnapshotArgs) (string, error) {
 	if strings.HasPrefix(a.To, "/") {
-		return "", nil
+		return k.placeFile(ctx, a.Volume, a.To)
 	}
 	return k.ReaderOf(ctx, a.Volume), nil
 }
@@ -114,7 +113,7 @@ func (k volumeSnapshot) plan(ctx context.Context, p snapshotPlan) (command.Plan,
 	}
 	p.Volume, p.SourceID, p.Size = src.Name(), src.ID, src.Size
 	if err := k.planSource(ctx, &p, src); err != nil {
-		return command.Plan{}, err
+		return command.Plan{}, k.explainHeld(ctx, p, err)
 	}
 	targets := []command.Target{deps.VolumeTarget(src, true)}
 	if p.running() {
