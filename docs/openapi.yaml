@@ -1183,6 +1183,120 @@ components:
         application/json: {schema: {$ref: "#/components/schemas/Error"}}
   # Generated from internal/api by `UPDATE=1 go test ./test/openapi`. Do not edit below this line.
   schemas:
+    Access:
+      description: Access describes what the caller may do. Root and members may act on every guest, so they have no grants or guests here.
+      type: object
+      required: [level, grants, guests]
+      properties:
+        grants:
+          type: array
+          items: {$ref: '#/components/schemas/Grant'}
+        guests:
+          description: sorted by name
+          type: array
+          items: {$ref: '#/components/schemas/GuestAccess'}
+        level:
+          description: one of "root", "member", "delegate", "reader"
+          type: string
+          enum: [root, member, delegate, reader]
+    AccessGrantArgs:
+      description: AccessGrantArgs creates a grant, or replaces the one with the same group and tag.
+      type: object
+      required: [group, tag, role]
+      additionalProperties: false
+      properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
+        group:
+          description: name of a Unix group
+          type: string
+        max_snapshots:
+          description: for the role operator; by default unchanged, or 3
+          type: integer
+          format: int64
+        role:
+          description: one of "console", "operator"
+          type: string
+          enum: [console, operator]
+        tag:
+          type: string
+    AccessGrantRequest:
+      description: Submits access.grant. The type of the result is Grant.
+      x-result: Grant
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/AccessGrantArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [access.grant]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    AccessRevokeArgs:
+      description: AccessRevokeArgs removes grants. It is refused as not found if there is none.
+      type: object
+      required: [group]
+      additionalProperties: false
+      properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
+        group:
+          type: string
+        tag:
+          description: by default all grants of the group
+          type: string
+    AccessRevokeRequest:
+      description: Submits access.revoke. The type of the result is AccessRevokeResult.
+      x-result: AccessRevokeResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/AccessRevokeArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [access.revoke]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    AccessRevokeResult:
+      description: AccessRevokeResult is the result of access.revoke.
+      type: object
+      required: [revoked]
+      properties:
+        revoked:
+          type: array
+          items: {$ref: '#/components/schemas/Grant'}
     AddDiskArgs:
       description: AddDiskArgs creates a thin volume, and adds it to the definition of a guest and to the running guest.
       type: object
@@ -1460,7 +1574,7 @@ components:
     BackupCopyArgs:
       description: BackupCopyArgs uploads the backups of a guest that a remote lacks. It requires root.
       type: object
-      required: [guest, dir, remote]
+      required: [guest, remote]
       additionalProperties: false
       properties:
         bandwidth:
@@ -1471,7 +1585,7 @@ components:
           description: The digest of a plan, to run that plan or nothing.
           type: string
         dir:
-          description: absolute path of the backup directory
+          description: absolute path; by default that of the policy, or the only one with its backups
           type: string
         guest:
           type: string
@@ -1569,7 +1683,7 @@ components:
     BackupCreateArgs:
       description: BackupCreateArgs backs up a guest's disks, definition, NVRAM and TPM state.
       type: object
-      required: [guest, dir]
+      required: [guest]
       additionalProperties: false
       properties:
         bandwidth:
@@ -1586,7 +1700,7 @@ components:
           description: The digest of a plan, to run that plan or nothing.
           type: string
         dir:
-          description: absolute path of the backup directory on the guest's host
+          description: Dir is the absolute path of the backup directory on the guest's host. By default, it is that of the guest's policies, or else the one with its backups, or else the only known one.
           type: string
         exclude_disks:
           description: ExcludeDisks lists the targets of disks to leave out, in addition to those of backup.exclude.
@@ -1630,7 +1744,7 @@ components:
     BackupDeleteArgs:
       description: BackupDeleteArgs removes one backup. Data that later backups need is merged into them.
       type: object
-      required: [guest, dir, backup]
+      required: [guest, backup]
       additionalProperties: false
       properties:
         backup:
@@ -1643,7 +1757,7 @@ components:
           description: Dependents also removes the increments that are based on it.
           type: boolean
         dir:
-          description: absolute path of the backup directory
+          description: absolute path; by default the only known directory with that backup
           type: string
         guest:
           type: string
@@ -1842,6 +1956,9 @@ components:
       type: object
       required: [name, guests, dir, schedule, verify, time_zone, parallel, since]
       properties:
+        all_tags:
+          description: a guest needs all of the tags instead
+          type: boolean
         bandwidth:
           description: MiB/s to and from the directory; 0 for no limit
           type: integer
@@ -2036,6 +2153,9 @@ components:
       required: [name]
       additionalProperties: false
       properties:
+        all_tags:
+          description: 'with tags: a guest needs all of them, instead of any'
+          type: boolean
         bandwidth:
           description: MiB/s for each run; 0 for no limit
           type: integer
@@ -2146,7 +2266,7 @@ components:
     BackupPruneArgs:
       description: BackupPruneArgs removes the old backups of a guest.
       type: object
-      required: [guest, dir]
+      required: [guest]
       additionalProperties: false
       properties:
         bandwidth:
@@ -2157,7 +2277,7 @@ components:
           description: The digest of a plan, to run that plan or nothing.
           type: string
         dir:
-          description: absolute path of the backup directory
+          description: absolute path; by default that of the policy, or the only one with backups of the guest
           type: string
         guest:
           type: string
@@ -2788,23 +2908,58 @@ components:
         confirmed:
           description: The digest of a plan, to run that plan or nothing.
           type: string
+        dns:
+          description: addresses of name servers; by default those of the executor, unless DHCP is used
+          type: array
+          items: {type: string}
+        gateways:
+          description: at most one for IPv4 and one for IPv6
+          type: array
+          items: {type: string}
         guest:
           description: name of the source
           type: string
+        ha:
+          description: enable automatic restart
+          type: boolean
+        ips:
+          description: Addresses such as "192.0.2.10/24" and "2001:db8::10/64", or "dhcp" for IPv4. The n-th of each family is that of the n-th interface.
+          type: array
+          items: {type: string}
         linked:
           description: use templates as backing images instead of copying them
           type: boolean
         name:
           description: name of the new guest
           type: string
+        network_config:
+          description: confidential too
+          type: string
+        networks:
+          description: The network of each interface, as in guest.create, or the single value "none". By default those of the source.
+          type: array
+          items: {type: string}
         snapshot:
           description: clone this snapshot of the source, which may then be running
           type: string
+        ssh_keys:
+          description: Public keys for cloud-init. Like the next two arguments, they replace that part of the source's seed, or add a seed.
+          type: array
+          items: {type: string}
+        start:
+          description: start the guest on the most suitable host
+          type: boolean
+        tags:
+          type: array
+          items: {type: string}
         thin:
           description: create thin volumes; by default only for thin sources
           type: boolean
         to_vg:
           description: volume group of the new disks; by default that of each source
+          type: string
+        user_data:
+          description: confidential, as in guest.create
           type: string
     CloneResult:
       description: CloneResult is the result of guest.clone.
@@ -3133,6 +3288,8 @@ components:
           description: Result of a successful command; the request schema of each command type names its type. Absent if an operator resolved the command or the executor did not report a result.
           type: object
           anyOf:
+            - $ref: '#/components/schemas/Grant'
+            - $ref: '#/components/schemas/AccessRevokeResult'
             - $ref: '#/components/schemas/BackupCopyResult'
             - $ref: '#/components/schemas/Backup'
             - $ref: '#/components/schemas/BackupPruneResult'
@@ -3332,6 +3489,8 @@ components:
     CommandRequest:
       description: CommandRequest submits a background command.
       oneOf:
+        - $ref: '#/components/schemas/AccessGrantRequest'
+        - $ref: '#/components/schemas/AccessRevokeRequest'
         - $ref: '#/components/schemas/BackupCopyRequest'
         - $ref: '#/components/schemas/BackupCreateRequest'
         - $ref: '#/components/schemas/BackupDeleteRequest'
@@ -3408,6 +3567,8 @@ components:
         - $ref: '#/components/schemas/VolumeTemplateRequest'
       discriminator:
         mapping:
+          access.grant: '#/components/schemas/AccessGrantRequest'
+          access.revoke: '#/components/schemas/AccessRevokeRequest'
           backup.copy: '#/components/schemas/BackupCopyRequest'
           backup.create: '#/components/schemas/BackupCreateRequest'
           backup.delete: '#/components/schemas/BackupDeleteRequest'
@@ -3686,6 +3847,33 @@ components:
         persistent:
           description: Persistent changes the definition, and also the guest if it is running. It is the default, unless the guest is transient.
           type: boolean
+    DiskCopy:
+      description: DiskCopy is the copy that fills a disk while its guest already runs.
+      type: object
+      required: [kind, state]
+      properties:
+        done:
+          description: bytes, while it is copying
+          type: integer
+          format: int64
+        kind:
+          description: '"import" or "restore"'
+          type: string
+        left:
+          description: estimated seconds; absent if unknown
+          type: integer
+          format: int64
+        sources:
+          description: Sources are the files of an import. They must remain until the copies of all the guest's disks are complete.
+          type: array
+          items: {type: string}
+        state:
+          description: '"copying", "waiting", "changed" or, for an import, "complete"'
+          type: string
+        total:
+          description: bytes; absent if unknown
+          type: integer
+          format: int64
     DiskCounters:
       description: DiskCounters count the completed requests of a guest to one disk.
       type: object
@@ -4069,6 +4257,23 @@ components:
         volume:
           description: '"vg/lv"'
           type: string
+    Grant:
+      description: Grant gives the members of a Unix group a role on the guests that have a tag. A group has one grant for each tag.
+      type: object
+      required: [group, tag, role, max_snapshots]
+      properties:
+        group:
+          type: string
+        max_snapshots:
+          description: The number of snapshots that delegates may keep of each guest; 0 for the role console.
+          type: integer
+          format: int64
+        role:
+          description: one of "console", "operator"
+          type: string
+          enum: [console, operator]
+        tag:
+          type: string
     Guest:
       description: Guest is a guest that runs here or has holds here.
       type: object
@@ -4100,6 +4305,27 @@ components:
         volumes:
           type: array
           items: {$ref: '#/components/schemas/GuestDisk'}
+    GuestAccess:
+      description: GuestAccess is what a delegate may do with one guest. Each role opens its consoles and reads its history.
+      type: object
+      required: [name, uuid, role, commands, max_snapshots]
+      properties:
+        commands:
+          description: the command types that the caller may submit for it
+          type: array
+          items: {type: string}
+        max_snapshots:
+          description: as in a grant
+          type: integer
+          format: int64
+        name:
+          type: string
+        role:
+          description: one of "console", "operator"
+          type: string
+          enum: [console, operator]
+        uuid:
+          type: string
     GuestAccount:
       description: GuestAccount tells what cluster.restore has done about a guest.
       type: object
@@ -4255,15 +4481,27 @@ components:
         disk_limit:
           description: replaces all limits of its disks; an empty object removes them
           allOf: [{$ref: '#/components/schemas/DiskLimit'}]
+        dns:
+          description: addresses of name servers; by default those of the executor, unless DHCP is used
+          type: array
+          items: {type: string}
         drivers:
           description: a second medium, like cdrom
           type: string
+        gateways:
+          description: at most one for IPv4 and one for IPv6
+          type: array
+          items: {type: string}
         ha:
           description: enable automatic restart
           type: boolean
         image:
           description: 'Content of the disk: the absolute path of an image on the executor, or a template as "vg/lv".'
           type: string
+        ips:
+          description: Addresses such as "192.0.2.10/24" and "2001:db8::10/64", or "dhcp" for IPv4. The n-th of each family is that of the n-th interface.
+          type: array
+          items: {type: string}
         linked:
           description: use the template as a backing image instead of copying it
           type: boolean
@@ -4494,6 +4732,9 @@ components:
           description: bytes of the volume and the guest's snapshot layers below it
           type: integer
           format: int64
+        copy:
+          description: Copy is set for a disk whose guest has started before its import or restore was complete.
+          allOf: [{$ref: '#/components/schemas/DiskCopy'}]
         device:
           description: '"disk", "cdrom", "floppy" or "lun"'
           type: string
@@ -4694,6 +4935,9 @@ components:
           type: string
         start:
           description: start the guest on the most suitable host
+          type: boolean
+        start_now:
+          description: StartNow starts the guest at once, and copies its disks while it runs. Only root may.
           type: boolean
         storages:
           description: each is "NAME=DIR" for a storage of Proxmox; only root may
@@ -5116,6 +5360,10 @@ components:
           format: int64
         name:
           type: string
+        pending:
+          description: see GuestSettings
+          type: array
+          items: {type: string}
         problem:
           description: why something is missing
           type: string
@@ -5226,6 +5474,9 @@ components:
         protect:
           description: refuse the deletion of the guest and its volumes
           type: boolean
+        remove_host:
+          description: RemoveHost takes one host off the allowed hosts that the guest has when the change is applied.
+          type: string
         remove_networks:
           description: each like `interface`
           type: array
@@ -5242,6 +5493,9 @@ components:
           type: string
         tune_disks:
           description: add the disk settings of a new guest
+          type: boolean
+        update_boot_keys:
+          description: Add Microsoft's Secure Boot certificates of 2023 to a stopped guest. With a TPM, the plan has a loss.
           type: boolean
         user_data:
           description: content of cloud-init's user-data; confidential
@@ -5293,6 +5547,10 @@ components:
       type: object
       required: [cpus, memory, protected]
       properties:
+        agent:
+          description: The state of its guest agent, one of "connected", "disconnected". Absent unless its CPUs are running.
+          type: string
+          enum: [connected, disconnected]
         boot:
           description: as in GuestSetArgs
           type: array
@@ -5383,6 +5641,9 @@ components:
           format: date-time
         current:
           description: the guest's disks descend directly from it
+          type: boolean
+        delegated:
+          description: A delegate has created it, so it counts against the limit of a grant, and operators may delete it.
           type: boolean
         description:
           type: string
@@ -6209,7 +6470,7 @@ components:
     Kind:
       description: Kind classifies an error for programs. Each kind has one HTTP status and one exit code; both are stable.
       type: string
-      enum: [internal, bad_request, forbidden, not_found, held, in_use, unsupported, locking, stuck, unknown, database, unreachable, out_of_scope, busy, key_reused, plan_changed]
+      enum: [internal, bad_request, forbidden, not_found, held, in_use, unsupported, locking, stuck, unknown, database, unreachable, out_of_scope, busy, key_reused, plan_changed, failed]
     LUN:
       description: LUN is a physical volume of a VG.
       type: object
