@@ -238,6 +238,7 @@ func TestStoppedImportNeedsItsOriginalSource(t *testing.T) {
 func TestStartNowRefusals(t *testing.T) {
 	suite.Ordinary(t)
 	r := newImportRig(t)
+	r.SetMemory(r.A, 1024)
 	for want, change := range map[string]func(dir string){
 		"sparse or split VMDK image; omit --start-now": func(dir string) {
 			rig.QEMUTool(t, "qemu-img", "create", "-f", "vmdk", dir+"/mail.vmdk", "1M")
@@ -273,10 +274,13 @@ func TestStartedImportCrashes(t *testing.T) {
 	args, flat := vmwareGuest(t)
 	rig.EachCrash(t, func(r *rig.Rig) {
 		r.Images = &rig.RealImages{Rig: r}
+		r.SetMemory(r.A, 1024)
 		r.ShowToGuests(args.Source)
 		r.NoSteps()
 	}, func(t *testing.T, r *rig.Rig) {
-		v := r.MustAsk(r.A, api.KindGuestImport, args).End()
+		_, work, err := planImport(r, args, true)
+		require.NoError(t, err)
+		v := work.End()
 		defer func(hit string) { r.Kill.Hit = hit }(r.Kill.Hit)
 		r.Kill.ArmAgain(0, false)
 		if r.Exists(mailVolume) {
