@@ -123,7 +123,8 @@ func TestGrowthRebootsOnlyIfPending(t *testing.T) {
 	sized := func(cpus int64, memory string) guest {
 		yes := types.BoolValue(true)
 		return guest{
-			CPUs: types.Int64Value(cpus), Memory: types.StringValue(memory), Running: yes, AllowReboot: yes, Interfaces: types.ListNull(nicType()),
+			Name: types.StringValue("web"), CPUs: types.Int64Value(cpus), Memory: types.StringValue(memory),
+			Running: yes, AllowReboot: yes, Interfaces: types.ListNull(nicType()),
 		}
 	}
 	small := sized(1, "1G")

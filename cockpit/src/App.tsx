@@ -74,7 +74,7 @@ function Limits({ access: { level, grants } }: { access: Schemas["Access"] }) {
 }
 
 /** `error` is that of the connection. */
-function Session({ host, error }: { host: string; error: Error | null }) {
+function Session({ host, error }: { host?: string; error: Error | null }) {
   const query = useAccessOf(useClient());
   const access = query.data ?? noAccess;
   const offered = access.level === "delegate" ? viewsOfDelegate : views;
