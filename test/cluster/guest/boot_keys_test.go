@@ -134,9 +134,13 @@ func TestUpdateBootKeys(t *testing.T) {
 			require.NoError(t, r.B.Virt.Shutdown(ctx, "vm1"))
 			r.Sync()
 
+			if !isRegistered {
+				r.StartOn(r.A)
+				require.NoError(t, r.A.Virt.Shutdown(ctx, "vm1"))
+			}
 			r.PutFile(r.A, vm1Vars, keptVariables(r))
-			r.StartOn(r.A)
-			assert.Equal(t, keysOf2011, cluster.HostFile(r.A, vm1Vars))
+			r.StartOn(r.B)
+			assert.Equal(t, keysOf2011, cluster.HostFile(r.B, vm1Vars))
 		})
 	}
 }

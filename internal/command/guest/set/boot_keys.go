@@ -96,13 +96,22 @@ func (k guestSet) updateBootKeys(ctx context.Context, cmd command.Command, plan 
 		return err
 	}
 	if kept != "" {
-		plan.Changes = append(plan.Changes, fmt.Sprintf("to return to its previous UEFI variables, run %s while it is shut off",
-			api.AdviseOn(k.Host, "cp %s %s", kept, store.Path)))
+		plan.Changes = append(plan.Changes, k.wayBack(*plan, kept, store.Path))
 	}
 	if plan.BootKeys.Measured {
 		api.Warn(ctx, api.WarnState, "", "guest %s has lost %s", plan.Guest, sealedKeys)
 	}
 	return nil
+}
+
+// wayBack says how to use the copy of the variables. The file of an unregistered guest counts only on the host of its last run.
+func (k guestSet) wayBack(plan setPlan, kept, path string) string {
+	advice := "to return to its previous UEFI variables, run " + api.AdviseOn(k.Host, "cp %s %s", kept, path) + " while it is shut off"
+	if k.Registered(plan.UUID) {
+		return advice
+	}
+	return advice + fmt.Sprintf("; if it has run on another host by then, first run %s, and stop it again",
+		api.Advise("virtlvm guest start %s --on %s", plan.Guest, k.Host))
 }
 
 // excludeOtherHosts holds a disk of an unregistered guest, so that it starts nowhere. The lock of the record does that for a
