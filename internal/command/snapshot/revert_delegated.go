@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/access"
 	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
@@ -77,16 +77,12 @@ func (k base) misfit(ctx context.Context, guest *subject, snap *chain.Snapshot) 
 	}
 
 	for _, target := range slices.Sorted(maps.Keys(restored)) {
-		then, err := k.virtualSize(ctx, guest.Layers[restored[target]])
+		hasShrunk, err := k.hasShrunk(ctx, guest.Layers[restored[target]], guest.Layers[guest.Active[target]])
 		if err != nil {
 			return "", err
 		}
-		size, err := k.virtualSize(ctx, guest.Layers[guest.Active[target]])
-		if err != nil {
-			return "", err
-		}
-		if then > size {
-			return "disk " + target + " would grow from " + api.FormatSize(size) + " to " + api.FormatSize(then), nil
+		if hasShrunk {
+			return "disk " + target + " has been shrunk since", nil
 		}
 	}
 	return "", nil
@@ -102,6 +98,21 @@ func hasSameFirmware(earlier, present []byte) (bool, error) {
 		return false, err
 	}
 	return before.UEFI == now.UEFI && before.TPM == now.TPM && oldFiles.Matches(files), nil
+}
+
+// hasShrunk reports whether the present top of a disk is smaller than an earlier one, as after 'virsh blockresize'. A merge rounds a
+// raw layer up to whole extents, so less than one does not count.
+func (k base) hasShrunk(ctx context.Context, earlier, present chain.Layer) (bool, error) {
+	before, err := k.virtualSize(ctx, earlier)
+	if err != nil {
+		return false, err
+	}
+	now, err := k.virtualSize(ctx, present)
+	if err != nil {
+		return false, err
+	}
+	extent, _, err := k.Engine.ExtentSize(ctx, deps.VGOf(earlier.Volume))
+	return before-now >= extent, err
 }
 
 // virtualSize returns the size in bytes of the disk whose top is a layer.

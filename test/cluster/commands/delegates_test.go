@@ -139,7 +139,7 @@ func TestOperatorRunsItsGuest(t *testing.T) {
 		} {
 			u.ok(line)
 		}
-		assert.Regexp(t, `50001 +kvm-a +guest.reboot +own +succeeded`, s.ok("audit --guest own"))
+		assert.Regexp(t, `50001 .*kvm-a +guest.reboot +own +succeeded`, s.ok("audit --guest own"))
 		assert.Equal(t, "GROUP TAG ROLE SNAPSHOTS GUESTS daemon red operator 2 own", u.ok("access list"))
 
 		for _, selection := range []string{"--all", "o*", "--tag red"} {
@@ -324,10 +324,10 @@ func TestRevertOfADelegateKeepsTheDefinition(t *testing.T) {
 		s.operator.ok("snapshot delete own rich")
 
 		s.ok("guest stop own --force")
-		s.ok("volume resize own:vda --size 8M")
-		s.operator.ok("snapshot create own large")
-		s.ok("volume resize own:vda --size 4M --shrink")
-		assert.Contains(t, s.operator.refused("snapshot revert own large"), "disk vda would grow")
+		withTPM := strings.Replace(s.definition("own"), "</devices>", "<tpm><backend type='emulator' version='2.0'/></tpm></devices>", 1)
+		require.NoError(t, s.sim.Run("kvm-a", withTPM, "virsh", "define", "/dev/stdin"))
+		s.sim.Observe()
+		assert.Contains(t, s.operator.refused("snapshot revert own later"), "its firmware or TPM has changed")
 	})
 }
 

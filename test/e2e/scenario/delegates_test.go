@@ -41,6 +41,8 @@ done`)
 	e.step(e.a, as+"virtlvm snapshot revert team-red large --force --start")
 	assert.NotContains(e, e.must(e.b, "virsh dumpxml team-red"), "<interface")
 	assert.Contains(e, e.must(e.b, "virsh dominfo team-red | grep 'Max memory'"), "65536")
+	e.step(e.b, "virsh blockresize team-red vda 4M")
+	denied("snapshot revert team-red large --force")
 
 	e.must(e.a, `set -e; cd ~e2e-ann; `+as+`sh -ec 'mkdir -m 700 .ssh; ssh-keygen -q -N "" -t ed25519 -f .ssh/id_ed25519
 echo "restrict,command=\"virtlvm relay\" $(cat .ssh/id_ed25519.pub)" >.ssh/authorized_keys; ssh-keyscan kvm-a >.ssh/known_hosts'`)
