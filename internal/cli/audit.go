@@ -53,7 +53,7 @@ func (p *program) audit(log api.AuditLog) error {
 		p.printf("no entries\n")
 		return nil
 	}
-	err := p.table("TIME|USER|HOST|COMMAND|OBJECT|RESULT|DETAIL", collect(log.Entries, func(e api.AuditEntry) []string {
+	err := p.table("TIME|USER|HOST?|COMMAND|OBJECT|RESULT|DETAIL", collect(log.Entries, func(e api.AuditEntry) []string {
 		return []string{stamp(e.Time), e.Actor(), e.Host, e.Action(), e.Object, e.Result, e.Detail}
 	}))
 	if log.More {

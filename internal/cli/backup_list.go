@@ -66,7 +66,7 @@ func (p *program) runQuietly(c *cli.Context, kind string, args, result any) erro
 }
 
 func (p *program) backups(list api.BackupList) error {
-	return p.table("GUEST|BACKUP|CREATED|TYPE|SIZE|VERIFIED|BOOT TEST|POLICY|NOTE", collect(list.Backups, func(b api.Backup) []string {
+	return p.table("GUEST|BACKUP|CREATED??|TYPE|SIZE|VERIFIED?|BOOT TEST|POLICY?|NOTE", collect(list.Backups, func(b api.Backup) []string {
 		test := cmp.Or(b.Test, &api.BootTest{}).Result
 		size := api.FormatSize(b.Size + b.RetiredSize)
 		notes := strings.Join(backupNotes(b, list.Backups), "; ")

@@ -34,7 +34,8 @@ func (p *program) backupStatusCommand() *cli.Command {
 }
 
 func (p *program) backupStatus(all []api.BackupStatus) error {
-	err := p.table("GUEST|POLICY|STATE|LAST SUCCESS|LAST VERIFIED|LAST BOOTED|NEXT RUN|EXCLUDED", collect(all, func(s api.BackupStatus) []string {
+	const headings = "GUEST|POLICY|STATE|LAST SUCCESS|LAST VERIFIED??|LAST BOOTED??|NEXT RUN?|EXCLUDED"
+	err := p.table(headings, collect(all, func(s api.BackupStatus) []string {
 		booted := backupTime(s.LastBooted)
 		if booted == "" && !s.LastTested.IsZero() {
 			booted = "unconfirmed"
@@ -43,7 +44,7 @@ func (p *program) backupStatus(all []api.BackupStatus) error {
 	}))
 	if copied := slices.DeleteFunc(slices.Clone(all), func(s api.BackupStatus) bool { return s.Copy == nil }); err == nil && len(copied) > 0 {
 		p.printf("\n")
-		err = p.table("GUEST|POLICY|OFF-SITE COPY|STATE|LATEST BACKUP|WAITING SINCE|LAST VERIFIED",
+		err = p.table("GUEST|POLICY?|OFF-SITE COPY|STATE|LATEST BACKUP|WAITING SINCE|LAST VERIFIED??",
 			collect(copied, func(s api.BackupStatus) []string {
 				c := s.Copy
 				return []string{s.Guest, s.Policy, c.Remote, c.State, backupTime(c.Latest), backupTime(c.Waiting), backupTime(c.LastVerified)}

@@ -39,7 +39,7 @@ func (p *program) commandListCommand() *cli.Command {
 				return d.Commands(ctx, filter)
 			}, func(commands []api.Command) error {
 				if p.concise(c) && !c.Bool("all") {
-					return p.table("ID|CREATED|STATE|KIND|TARGETS|RESULT", collect(commands, conciseCommandRow))
+					return p.table("ID|CREATED|STATE|KIND|TARGETS?|RESULT", collect(commands, conciseCommandRow))
 				}
 				return p.commandList(commands)
 			})

@@ -60,6 +60,9 @@ func describeCommand(path []string, c *cli.Command) Manual {
 		}
 		for _, verb := range verbs {
 			verb.Subject = sub.Category
+			if slices.Contains(repairCommands(), verb.Name) {
+				verb.Subject = subjectRepair
+			}
 			m.Commands = append(m.Commands, verb)
 		}
 	}

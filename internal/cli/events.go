@@ -30,7 +30,7 @@ func (p *program) eventsCommand() *cli.Command {
 			return requestList(p, c, quick, "events", func(d *client.Client, ctx context.Context) ([]api.Event, error) {
 				return d.Events(ctx, c.Int64("after"), c.Int("limit"))
 			}, func(events []api.Event) error {
-				return p.table("EVENT|TIME|COMMAND|KIND|TARGETS|FROM|TO|CAUSE", collect(events, eventRow))
+				return p.table("EVENT??|TIME|COMMAND|KIND|TARGETS?|FROM??|TO|CAUSE", collect(events, eventRow))
 			})
 		},
 	}.command()

@@ -101,10 +101,13 @@ func (p *program) guests(guests []api.Guest) error {
 			disks = []api.GuestDisk{{}}
 		}
 		for _, d := range disks {
-			rows = append(rows, []string{g.Name, g.State, identifier(g.PID), g.Job, d.Volume, d.Role, d.Phase, d.Wanted, d.Actual, g.Note, canMigrate(g)})
+			rows = append(rows, []string{
+				g.Name, g.State, identifier(g.PID), g.Job, d.Volume, d.Role, d.Phase, p.lockMode(d.Wanted), p.lockMode(d.Actual),
+				g.Note, canMigrate(g),
+			})
 		}
 	}
-	return p.table("GUEST|STATE|PID|JOB|VOLUME|ROLE|PHASE|WANTED|ACTUAL|NOTE|CAN MIGRATE", rows)
+	return p.table("GUEST|STATE|PID??|JOB?|VOLUME|ROLE?|PHASE??|WANTED|ACTUAL|NOTE|CAN MIGRATE", rows)
 }
 
 func (p *program) directory(d api.GuestDirectory) error {

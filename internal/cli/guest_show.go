@@ -77,7 +77,8 @@ func (p *program) guest(g guestDetails) error {
 	}
 	for _, v := range g.Volumes {
 		if v.Wanted != v.Actual || v.Phase != string(model.PhaseHeld) || g.unknown["disks"] {
-			p.field("lock", fmt.Sprintf("%s is %s, and should be %s (%s, %s)", v.Volume, v.Actual, v.Wanted, v.Role, v.Phase))
+			p.field("lock", fmt.Sprintf("%s is %s, and should be %s (%s, %s)",
+				v.Volume, p.lockMode(v.Actual), p.lockMode(v.Wanted), v.Role, v.Phase))
 		}
 	}
 	if len(g.Drives) == 0 {

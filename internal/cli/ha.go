@@ -187,7 +187,7 @@ func (p *program) haHosts(s api.HAStatus) error {
 
 // haGuests shows groups and delays only if a guest has one.
 func (p *program) haGuests(guests []api.ClusterGuest) error {
-	headings := "GUEST|STATE|HOST|HA|PRIORITY|RESTARTS|ALLOWED HOSTS|"
+	headings := "GUEST|STATE|HOST|HA|PRIORITY?|RESTARTS?|ALLOWED HOSTS|"
 	related := slices.ContainsFunc(guests, func(g api.ClusterGuest) bool { return g.HA != nil && (g.HA.Apart != "" || g.HA.Delay > 0) })
 	if related {
 		headings += "APART|DELAY|"

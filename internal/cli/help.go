@@ -16,6 +16,29 @@ const (
 	maxHelpWidth = 100
 )
 
+// subjectRepair heads the commands that daily work does not need. The help lists them last.
+const subjectRepair = "Locks and repair"
+
+func repairCommands() []string {
+	return []string{
+		"guest list", "guest handoff", "guest resolve", "guest reset-state", "volume activate", "volume deactivate", "vg recover", "run",
+		"lock list", "lock show", "lock transfer", "lock where", "host fenced", "hooks", "command resolve", "command run",
+	}
+}
+
+// repairLast moves the commands of subjectRepair to the end.
+func repairLast(commands []Manual) []Manual {
+	var everyday, repair []Manual
+	for _, c := range commands {
+		if c.Subject == subjectRepair {
+			repair = append(repair, c)
+			continue
+		}
+		everyday = append(everyday, c)
+	}
+	return append(everyday, repair...)
+}
+
 // disableBuiltinHelp turns off the help of urfave/cli, which cannot list verbs by subject or hide an option's
 // alias, and whose help subcommand would shadow an argument of that name.
 func disableBuiltinHelp(commands []*cli.Command) {
@@ -72,6 +95,7 @@ func (p *program) printHelp(m Manual) {
 	for example := range strings.Lines(m.Example) {
 		entry("", 2, strings.TrimSpace(example))
 	}
+	m.Commands = repairLast(m.Commands)
 	column := 0
 	for _, c := range m.Commands {
 		column = max(column, len(c.Name)+2)

@@ -36,5 +36,5 @@ func (p *program) hooks(hooks []api.HookRecord) error {
 			number(h.ID), stamp(h.Received), h.Guest, h.Op, h.SubOp, h.Extra, verdict, duration(h.Duration), h.Message,
 		})
 	}
-	return p.table("ID|RECEIVED|GUEST|OP|SUBOP|EXTRA|VERDICT|DURATION|MESSAGE", rows)
+	return p.table("ID??|RECEIVED|GUEST|OP|SUBOP|EXTRA?|VERDICT|DURATION??|MESSAGE", rows)
 }

@@ -159,7 +159,7 @@ func (p *program) guestListing(all guestListing) error {
 		p.printf("no guests\n")
 		return nil
 	}
-	return p.table("GUEST|STATE|HOST|CPU|MEM|DISK|ADDRESS|HA|BACKUP|TAGS|PROBLEM", collect(all.Guests, func(g listedGuest) []string {
+	return p.table("GUEST|STATE|HOST|CPU?|MEM?|DISK?|ADDRESS|HA|BACKUP|TAGS|PROBLEM", collect(all.Guests, func(g listedGuest) []string {
 		return slices.Concat([]string{g.Name, g.State, g.Host}, resourceCells(g.Resources),
 			[]string{haCell(g.HA), g.Backup.cell(), strings.Join(g.Tags, ","), g.problemCell()})
 	}))

@@ -49,7 +49,7 @@ func (p *program) lockListCommand() *cli.Command {
 func (p *program) locks(all []api.Lock) error {
 	var rows [][]string
 	for _, k := range all {
-		note := lockNote(k)
+		note := p.lockNote(k)
 		if len(k.Hosts) == 0 {
 			host := ""
 			if k.Known == api.KnownUnknown {
@@ -58,14 +58,16 @@ func (p *program) locks(all []api.Lock) error {
 			rows = append(rows, []string{k.Volume, host, "", "", "", "", "", "", k.Known, note})
 		}
 		for _, h := range k.Hosts {
-			rows = append(rows, []string{k.Volume, h.Host, h.Mode, hostState(h.State, h.FreeIn), h.Active, h.Open, h.Use, list(h.Guests), k.Known, note})
+			rows = append(rows, []string{
+				k.Volume, h.Host, p.lockMode(h.Mode), hostState(h.State, h.FreeIn), h.Active, h.Open, h.Use, list(h.Guests), k.Known, note,
+			})
 		}
 	}
-	return p.table("VOLUME|HOST|MODE|STATE|ACTIVE|OPEN|USE|GUESTS|KNOWN|NOTE", rows)
+	return p.table("VOLUME|HOST|MODE|STATE|ACTIVE|OPEN|USE?|GUESTS|KNOWN?|NOTE", rows)
 }
 
 // lockNote lists the anomalies of a lock.
-func lockNote(k api.Lock) string {
+func (p *program) lockNote(k api.Lock) string {
 	var notes []string
 	if k.Converting {
 		notes = append(notes, "lock conversion in progress")
@@ -73,7 +75,7 @@ func lockNote(k api.Lock) string {
 	if k.Recorded != nil {
 		was := "none"
 		if k.Recorded.Host != "" {
-			was = k.Recorded.Host + "(" + k.Recorded.Mode + ")"
+			was = k.Recorded.Host + "(" + p.lockMode(k.Recorded.Mode) + ")"
 		}
 		notes = append(notes, fmt.Sprintf("last known holder: %s, first seen %s", was, stamp(k.Recorded.At)))
 	}
@@ -97,9 +99,9 @@ func (p *program) stale(hints []api.StaleHint) error {
 		found := "none"
 		switch {
 		case h.Host != "":
-			found = h.Host + "(" + h.Mode + ")"
+			found = h.Host + "(" + p.lockMode(h.Mode) + ")"
 		case h.Mode != "off":
-			found = "several(" + h.Mode + ")"
+			found = "several(" + p.lockMode(h.Mode) + ")"
 		}
 		rows = append(rows, []string{h.Volume, h.Was, found, stamp(h.At)})
 	}
@@ -133,7 +135,7 @@ func (p *program) lock(k api.Lock) error {
 	p.field("uuid", k.UUID)
 	p.field("lv_attr", k.Attr)
 	p.field("source", k.Known)
-	if note := lockNote(k); note != "" {
+	if note := p.lockNote(k); note != "" {
 		p.field("note", note)
 	}
 	p.printf("\n")
@@ -147,9 +149,12 @@ func (p *program) lock(k api.Lock) error {
 	}
 	rows := make([][]string, 0, len(k.Hosts))
 	for _, h := range k.Hosts {
-		rows = append(rows, []string{hostLabel(h.Host, h.Self), identifier(h.HostID), h.Mode, hostState(h.State, h.FreeIn), stamp(h.Since), h.Active, h.Open, h.Use, list(h.Guests)})
+		rows = append(rows, []string{
+			hostLabel(h.Host, h.Self), identifier(h.HostID), p.lockMode(h.Mode), hostState(h.State, h.FreeIn), stamp(h.Since),
+			h.Active, h.Open, h.Use, list(h.Guests),
+		})
 	}
-	return p.table("HOST|ID|MODE|STATE|FIRST SEEN|ACTIVE|OPEN|USE|GUESTS", rows)
+	return p.table("HOST|ID?|MODE|STATE|FIRST SEEN?|ACTIVE|OPEN|USE|GUESTS", rows)
 }
 
 func (p *program) lockWhereCommand() *cli.Command {

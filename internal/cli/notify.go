@@ -204,7 +204,7 @@ func (p *program) notifyListCommand() *cli.Command {
 		example: "virtlvm notify list",
 		run: func(c *cli.Context, _ []string) error {
 			return requestList(p, c, quick, "notification targets", (*client.Client).NotifyTargets, func(all []api.NotifyTarget) error {
-				return p.table("NAME|TYPE|DESTINATION|HEARTBEAT|LAST SENT|BY|PROBLEM", collect(all, notifyRow))
+				return p.table("NAME|TYPE|DESTINATION|HEARTBEAT?|LAST SENT|BY?|PROBLEM", collect(all, notifyRow))
 			})
 		},
 	}.command()

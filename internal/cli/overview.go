@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -25,6 +26,15 @@ func commonCommands() [][2]string {
 	}
 }
 
+// isForRepair reports whether a top-level command, or each of its verbs, is one of repairCommands.
+func isForRepair(c *cli.Command) bool {
+	verbs := describeCommand([]string{c.Name}, c).Commands
+	if len(verbs) == 0 {
+		return slices.Contains(repairCommands(), c.Name)
+	}
+	return !slices.ContainsFunc(verbs, func(verb Manual) bool { return verb.Subject != subjectRepair })
+}
+
 // printOverview prints the help of the program itself, in 24 lines of 80 columns.
 func (p *program) printOverview(commands []*cli.Command) {
 	width := min(cmp.Or(p.width, defaultWidth), maxHelpWidth)
@@ -41,8 +51,13 @@ func (p *program) printOverview(commands []*cli.Command) {
 	p.printf("ALL COMMANDS:\n")
 	var subjects []string
 	names := map[string][]string{}
+	var repair []string
 	for _, c := range commands {
 		if c.Hidden || c.Category == subjectPrograms {
+			continue
+		}
+		if isForRepair(c) {
+			repair = append(repair, c.Name)
 			continue
 		}
 		if names[c.Category] == nil {
@@ -51,8 +66,9 @@ func (p *program) printOverview(commands []*cli.Command) {
 		names[c.Category] = append(names[c.Category], c.Name)
 	}
 	for _, subject := range subjects {
-		entry(subject+":", 14, strings.Join(names[subject], ", "))
+		entry(subject+":", 18, strings.Join(names[subject], ", "))
 	}
+	entry(subjectRepair+":", 18, strings.Join(repair, ", ")+", and the end of `virtlvm help all`")
 
 	p.printf("%s", layout.Paragraph("OPTIONS: ", "--json, --host HOST, --socket PATH, --timeout DURATION, --version", width))
 	p.printf("%s", layout.Paragraph("", "Run `virtlvm help COMMAND` for details, or `virtlvm help all` for every command.", width))

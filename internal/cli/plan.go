@@ -118,12 +118,24 @@ func (p *program) copyPlan(plan api.CommandPlan) error {
 	var total int64
 	for _, v := range plan.Volumes {
 		total += v.Bytes
-		rows = append(rows, []string{v.Volume, v.Guest, v.Disk, v.Tier, v.To, api.FormatSize(v.Bytes), v.Reason})
+		rows = append(rows, []string{v.Volume, v.Guest, v.Disk, p.tier(v.Tier), v.To, api.FormatSize(v.Bytes), v.Reason})
 	}
 	p.field("to copy", exactSize(total))
 	p.notes(plan)
 	p.printf("\n")
-	return p.table("VOLUME|GUEST|DISK|TIER|TO|COPY|REASON", rows)
+	if p.width == 0 {
+		return p.table("VOLUME|GUEST|DISK|TIER|TO|COPY|REASON", rows)
+	}
+	return p.table("VOLUME|GUEST??|DISK?|ACTION|TO|COPY?|REASON", rows)
+}
+
+// tier says in a terminal what happens to a volume. Programs read the name that the API has for it.
+func (p *program) tier(name string) string {
+	words := map[string]string{api.TierStays: "keep", api.TierTransfer: "move lock", api.TierLightweight: "no copy", api.TierFull: "copy"}
+	if p.width == 0 || words[name] == "" {
+		return name
+	}
+	return words[name]
 }
 
 // combinedPlan returns the plans of the guests of a batch as one.

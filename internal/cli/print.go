@@ -44,11 +44,19 @@ func (p *program) paragraph(prefix, text string) {
 	p.printf("%s", layout.Paragraph(prefix, line(text), p.width))
 }
 
-// table prints rows below headings, which are separated by "|".
+// table prints rows below headings, which are separated by "|". layout.Table explains their question marks.
 func (p *program) table(headings string, rows [][]string) error {
 	cells := collect(rows, func(row []string) []string { return collect(row, cell) })
 	_, err := p.out.WriteString(layout.Table(strings.Split(headings, "|"), cells, p.width))
 	return err
+}
+
+// lockMode spells out the mode of a lock in a terminal. Programs read the abbreviation.
+func (p *program) lockMode(mode string) string {
+	if p.width == 0 {
+		return mode
+	}
+	return cmp.Or(map[string]string{"ex": "exclusive", "sh": "shared"}[mode], mode)
 }
 
 // field prints one property of an object.

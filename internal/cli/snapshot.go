@@ -80,7 +80,7 @@ func (p *program) snapshotListCommand() *cli.Command {
 }
 
 func (p *program) snapshots(all []api.GuestSnapshot, withGuests bool) error {
-	headings := "NAME|CREATED|STATE|PARENT|CURRENT|DISKS|DESCRIPTION|PROBLEM"
+	headings := "NAME|CREATED|STATE?|PARENT?|CURRENT|DISKS??|DESCRIPTION|PROBLEM"
 	if withGuests {
 		headings = "GUEST|" + headings
 	}

@@ -44,7 +44,7 @@ func (p *program) vgSpaceCommand() *cli.Command {
 }
 
 func (p *program) space(all []api.VGSpace) error {
-	err := p.table("VG|SIZE|FREE|DISKS|SNAPSHOTS|TEMPLATES|LEFTOVERS|UNATTACHED|OTHER", collect(all, func(s api.VGSpace) []string {
+	err := p.table("VG|SIZE|FREE|DISKS|SNAPSHOTS|TEMPLATES?|LEFTOVERS|UNATTACHED|OTHER?", collect(all, func(s api.VGSpace) []string {
 		sizes := []int64{s.Size, s.Free, s.Disks, s.Snapshots, s.Templates, s.Leftovers, s.Unattached, s.Other}
 		return append([]string{s.VG}, collect(sizes, shortSize)...)
 	}))

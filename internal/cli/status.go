@@ -185,9 +185,12 @@ func (p *program) capacity(vgs []api.VG) error {
 func (p *program) pending(pending []api.Unwanted) error {
 	rows := make([][]string, 0, len(pending))
 	for _, u := range pending {
-		rows = append(rows, []string{u.Volume, u.Guest, u.Wanted, u.Actual, stamp(u.Since), nextAttempt(u), stamp(u.Failed), u.Reason})
+		rows = append(rows, []string{
+			u.Volume, u.Guest, p.lockMode(u.Wanted), p.lockMode(u.Actual),
+			stamp(u.Since), nextAttempt(u), stamp(u.Failed), u.Reason,
+		})
 	}
-	return p.table("VOLUME|GUEST|WANTED|ACTUAL|SINCE|NEXT|LAST ATTEMPT|REASON", rows)
+	return p.table("VOLUME|GUEST?|WANTED|ACTUAL|SINCE?|NEXT|LAST ATTEMPT??|REASON", rows)
 }
 
 // nextAttempt describes the next attempt to bring a volume to its wanted mode.

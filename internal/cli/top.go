@@ -154,7 +154,7 @@ func (p *program) rankedGuests(guests []rankedGuest) error {
 		p.printf("no running guests\n")
 		return nil
 	}
-	return p.table("GUEST|HOST|CPU|WAIT|MEM|IOPS|READ|WRITE|LATENCY|IN|OUT|LIMITED", collect(guests, rankedGuest.cells))
+	return p.table("GUEST|HOST|CPU|WAIT|MEM?|IOPS|READ|WRITE|LATENCY|IN?|OUT?|LIMITED", collect(guests, rankedGuest.cells))
 }
 
 func (g rankedGuest) cells() []string {

@@ -94,7 +94,7 @@ func (p *program) vgRecovery(r api.VGRecovery) error {
 		rows := collect(r.Copies, func(c api.MetadataCopy) []string {
 			return []string{number(c.Seqno), c.Host, c.Source, stamp(c.Written), c.UUID, trueKeys(map[string]bool{"chosen": c.Chosen})}
 		})
-		if err := p.table("SEQNO|HOST|COPY|WRITTEN|VG UUID|NOTES", rows); err != nil {
+		if err := p.table("SEQNO|HOST|COPY|WRITTEN|VG UUID?|NOTES", rows); err != nil {
 			return err
 		}
 		p.printf("\n")

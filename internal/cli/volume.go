@@ -44,7 +44,7 @@ func (p *program) volumeListCommand(local bool) *cli.Command {
 		summary: "List volumes",
 		text: "Lists the volumes of all managed volume groups, or of VG, with their guests. SIZE is the allocated size; thin volumes " +
 			"also have a VIRTUAL and a USED size. In a terminal, PURPOSE says what each is for, and records are omitted.\n\n" +
-			"With --verbose, HOLDERS shows each host that holds the lock, its mode (ex or sh) and, for a failed host, when its lease " +
+			"With --verbose, HOLDERS shows each host that holds the lock, its mode (ex or sh in a pipe) and, for a failed host, when its lease " +
 			"expires. It is `-` for a free volume and `unknown` if the lease cannot be read. STATE marks templates and incomplete or " +
 			"superseded volumes.",
 		example: "virtlvm volume list vg_san",
@@ -106,8 +106,10 @@ func (p *program) volumePurposes(volumes []api.Volume) error {
 	if volumes[0].Purpose == "" { // with --local
 		return p.volumeList(volumes)
 	}
-	return p.table("VOLUME|GUEST|PURPOSE|SIZE|VIRTUAL|USED|FORMAT|HOLDERS", collect(volumes, func(v api.Volume) []string {
-		return []string{v.Name, diskOf(v), v.Purpose, shortSize(v.Size), shortSize(v.VirtualSize), shortSize(v.Used), format(v), holders(v)}
+	return p.table("VOLUME|GUEST|PURPOSE|SIZE|VIRTUAL?|USED?|FORMAT??|HOLDERS", collect(volumes, func(v api.Volume) []string {
+		return []string{
+			v.Name, diskOf(v), v.Purpose, shortSize(v.Size), shortSize(v.VirtualSize), shortSize(v.Used), format(v), holders(v, plainMode),
+		}
 	}))
 }
 
@@ -127,7 +129,7 @@ func (p *program) volumeList(volumes []api.Volume) error {
 		if thin {
 			row = append(row, knownSize(v.VirtualSize), knownSize(v.Used), knownSize(v.Reclaimable))
 		}
-		row = append(row, format(v), v.Backing, holders(v), volumeState(v))
+		row = append(row, format(v), v.Backing, holders(v, p.lockMode), volumeState(v))
 		if hasPurposes {
 			row = append(row, diskOf(v), v.Purpose)
 		}
@@ -139,10 +141,11 @@ func (p *program) localVolumes(volumes []api.Volume) error {
 	rows := make([][]string, 0, len(volumes))
 	for _, v := range volumes {
 		rows = append(rows, []string{
-			v.Name, v.Type, api.FormatSize(v.Size), v.Wanted, v.Actual, api.YesNo(v.Open), holders(v), list(v.Guests), v.Note,
+			v.Name, v.Type, api.FormatSize(v.Size), p.lockMode(v.Wanted), p.lockMode(v.Actual), api.YesNo(v.Open),
+			holders(v, p.lockMode), list(v.Guests), v.Note,
 		})
 	}
-	return p.table("VOLUME|TYPE|SIZE|WANTED|ACTUAL|OPEN|HOLDERS|GUESTS|NOTE", rows)
+	return p.table("VOLUME|TYPE??|SIZE?|WANTED|ACTUAL|OPEN|HOLDERS|GUESTS|NOTE", rows)
 }
 
 func (p *program) volumeShowCommand() *cli.Command {
@@ -196,15 +199,15 @@ func (p *program) showVolume(v api.Volume, concise bool) {
 	p.field("backing", v.Backing)
 	p.field("overlays", strings.Join(v.Children, " "))
 	if concise {
-		p.field("holders", holders(v))
+		p.field("holders", holders(v, plainMode))
 		p.field("note", v.Note)
 		return
 	}
 	p.field("creator", tagged(v, model.TagCommand))
 	p.field("tags", strings.Join(v.Tags, " "))
-	p.field("holders", holders(v))
-	p.field("wanted", v.Wanted)
-	p.field("actual", v.Actual)
+	p.field("holders", holders(v, p.lockMode))
+	p.field("wanted", p.lockMode(v.Wanted))
+	p.field("actual", p.lockMode(v.Actual))
 	p.field("open", api.YesNo(v.Open))
 	p.field("guests", strings.Join(v.Guests, " "))
 	p.field("note", v.Note)
@@ -253,21 +256,36 @@ func volumeState(v api.Volume) string {
 	return strings.Join(all, ", ")
 }
 
-// holders distinguishes an unknown holder from none.
-func holders(v api.Volume) string {
+// plainMode names only the unusual mode of a lock.
+func plainMode(mode string) string {
+	if mode == "sh" {
+		return "shared"
+	}
+	return ""
+}
+
+// holders distinguishes an unknown holder from none. describe gives the word for the mode of a lock.
+func holders(v api.Volume, describe func(mode string) string) string {
 	if v.Known == api.KnownUnknown {
 		return "unknown"
 	}
 	texts := make([]string, 0, len(v.Holders))
 	for _, h := range v.Holders {
-		text := h.Host + "(" + h.Mode
+		var notes []string
+		if mode := describe(h.Mode); mode != "" {
+			notes = append(notes, mode)
+		}
 		if h.State != "live" {
-			text += "," + h.State
+			notes = append(notes, h.State)
 		}
 		if h.FreeIn > 0 {
-			text += fmt.Sprintf(",free in %ds", h.FreeIn)
+			notes = append(notes, fmt.Sprintf("free in %ds", h.FreeIn))
 		}
-		texts = append(texts, text+")")
+		text := h.Host
+		if len(notes) > 0 {
+			text += "(" + strings.Join(notes, ",") + ")"
+		}
+		texts = append(texts, text)
 	}
 	return list(texts)
 }

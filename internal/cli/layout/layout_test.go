@@ -25,6 +25,19 @@ func TestTable(t *testing.T) {
 	}
 }
 
+func TestTableKeepsRowsOnOneLine(t *testing.T) {
+	headings, rows := []string{"A", "B?", "C??", "D?", "E"}, [][]string{{"aaa", "bbb", "ccc", "ddd", "eee"}}
+	for width, want := range map[int]string{
+		0:  "A    B    C    D    E\naaa  bbb  ccc  ddd  eee\n",
+		19: "A   B   C   D   E\naaa bbb ccc ddd eee\n",
+		18: "A    B    D    E\naaa  bbb  ddd  eee\n",
+		11: "A   B   E\naaa bbb eee\n",
+		8:  "A    E\naaa  eee\n",
+	} {
+		assert.Equal(t, want, Table(headings, rows, width))
+	}
+}
+
 func TestTableFitsEveryWidthWithoutLoss(t *testing.T) {
 	for width := 4; width < 70; width++ {
 		text := sample(width)

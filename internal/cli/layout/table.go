@@ -10,22 +10,28 @@ const Empty = "-"
 
 const (
 	gap            = "  "
+	narrowGap      = " "
 	overflowIndent = "    "
+	optionalMark   = "?"
 )
 
 type column struct {
 	index, width int
-	empty        bool
+	filled       int // number of cells with a value
+	optional     int // number of marks in its heading
 }
 
-// Table aligns rows below their headings. If the table is too wide, empty columns are dropped, the last column
-// is wrapped, and values of columns that still do not fit are listed below their row.
+// Table aligns rows below their headings. To keep each row of a wide table on one line, it drops the empty columns, narrows the gaps,
+// and then drops optional columns. Their headings end with "?", or with "??" for those that go first. If that is not enough, the
+// last column is wrapped, and the values of columns that still do not fit are listed below their row.
 func Table(headings []string, rows [][]string, width int) string {
-	shown, overflow := fit(measure(headings, rows), width)
+	headings, columns := measure(headings, rows)
+	columns, space := condense(columns, len(rows), width)
+	shown, overflow := fit(columns, space, width)
 	var b strings.Builder
-	b.WriteString(align(headings, shown, width))
+	b.WriteString(align(headings, shown, space, width))
 	for _, row := range rows {
-		b.WriteString(align(row, shown, width))
+		b.WriteString(align(row, shown, space, width))
 		var values []string
 		for _, c := range overflow {
 			if row[c.index] != Empty {
@@ -42,43 +48,91 @@ func Table(headings []string, rows [][]string, width int) string {
 	return b.String()
 }
 
-func measure(headings []string, rows [][]string) []column {
-	columns := make([]column, len(headings))
-	for i, heading := range headings {
-		c := column{index: i, width: Width(heading), empty: i > 0}
+// measure also returns the headings without their marks.
+func measure(marked []string, rows [][]string) (headings []string, columns []column) {
+	for i, text := range marked {
+		heading := strings.TrimRight(text, optionalMark)
+		c := column{index: i, width: Width(heading), optional: len(text) - len(heading)}
 		for _, row := range rows {
-			c.width, c.empty = max(c.width, Width(row[i])), c.empty && row[i] == Empty
+			c.width = max(c.width, Width(row[i]))
+			if row[i] != Empty {
+				c.filled++
+			}
 		}
-		columns[i] = c
+		headings = append(headings, heading)
+		columns = append(columns, c)
 	}
-	return columns
+	return headings, columns
+}
+
+func totalWidth(columns []column, space string) int {
+	total := -len(space)
+	for _, c := range columns {
+		total += c.width + len(space)
+	}
+	return total
+}
+
+// condense returns the columns that remain of a table with some rows, and the space between them.
+func condense(columns []column, rows, width int) (_ []column, space string) {
+	if width == 0 || totalWidth(columns, gap) <= width {
+		return columns, gap
+	}
+	columns = slices.DeleteFunc(columns, func(c column) bool { return c.index > 0 && c.filled == 0 })
+	for {
+		for _, space := range []string{gap, narrowGap} {
+			if neededWidth(columns, rows, space) <= width {
+				return columns, space
+			}
+		}
+		expendable := 0
+		for i, c := range columns {
+			if c.optional >= columns[expendable].optional {
+				expendable = i
+			}
+		}
+		if columns[expendable].optional == 0 {
+			return columns, gap
+		}
+		columns = slices.Delete(columns, expendable, expendable+1)
+	}
+}
+
+// neededWidth counts a long text in the last column as wrapped. If most rows lack it, it can stand below the others.
+func neededWidth(columns []column, rows int, space string) int {
+	last := len(columns) - 1
+	text := columns[last]
+	switch {
+	case last == 0 || text.width <= minText:
+		return totalWidth(columns, space)
+	case 2*text.filled < rows:
+		return totalWidth(columns[:last], space)
+	}
+	return totalWidth(columns[:last], space) + len(space) + minText
 }
 
 // fit selects the columns that stay in the table. The first always does.
-func fit(columns []column, width int) (shown, overflow []column) {
-	total := -len(gap)
-	for _, c := range columns {
-		total += c.width + len(gap)
-	}
-	if width == 0 || total <= width {
+func fit(columns []column, space string, width int) (shown, overflow []column) {
+	if width == 0 {
 		return columns, nil
 	}
-	columns = slices.DeleteFunc(columns, func(c column) bool { return c.empty })
 	for i, c := range columns {
-		if i == 0 || c.width <= width || i == len(columns)-1 && width >= minText {
-			shown, width = append(shown, c), width-c.width-len(gap)
-		} else {
+		isWrappable := i == len(columns)-1 && width >= minText
+		if i > 0 && c.width > width && !isWrappable {
 			overflow = append(overflow, c)
+			continue
 		}
+		shown = append(shown, c)
+		width -= c.width + len(space)
 	}
 	return shown, overflow
 }
 
-func align(row []string, columns []column, width int) string {
+func align(row []string, columns []column, space string, width int) string {
 	var prefix strings.Builder
 	last := len(columns) - 1
 	for _, c := range columns[:last] {
-		prefix.WriteString(Pad(row[c.index], c.width) + gap)
+		prefix.WriteString(Pad(row[c.index], c.width) + space)
 	}
 	return Paragraph(prefix.String(), row[columns[last].index], width)
 }

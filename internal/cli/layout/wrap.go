@@ -1,4 +1,4 @@
-// Package layout fits text and tables to a terminal without omitting anything. A width of 0 means unlimited.
+// Package layout fits text and tables to a terminal. It omits only the columns that are marked as optional. A width of 0 means unlimited.
 package layout
 
 import (

@@ -56,7 +56,7 @@ func (k base) tagDropped(ctx context.Context, guest *subject, target string) (no
 	fate := " as an unattached volume"
 	tags := guest.unattachedTags()
 	if replaced && k.holdPrivate(ctx, guest, volume) {
-		fate = ", tagged " + model.TagSuperseded
+		fate = ", marked as superseded"
 		tags = guest.leftoverTags()
 	}
 	note = fmt.Sprintf("; %s, which was %s, is kept", volume.Name(), target)

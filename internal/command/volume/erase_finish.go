@@ -159,8 +159,8 @@ func (k volumeErase) failZeroing(
 		return command.Verdict{}, err
 	}
 	return k.fail(ctx, work, plan, fmt.Sprintf(
-		"%s; %s of %s were zeroed; the volume remains tagged %s%s, so no guest can start from it: repeat the command on any host to resume",
-		reason, api.FormatSize(offset), api.FormatSize(plan.Size), model.TagIncomplete, work.Key))
+		"%s; %s of %s were zeroed; the volume remains incomplete, so no guest can start from it: repeat the command on any host to resume",
+		reason, api.FormatSize(offset), api.FormatSize(plan.Size)))
 }
 
 // Investigate implements deps.Command. It uses the volume's existence and tags, which are the same on every host.

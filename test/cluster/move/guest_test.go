@@ -62,9 +62,9 @@ func TestGuestMoveOff(t *testing.T) {
 	w := r.MustAsk(r.A, api.KindGuestMove, rig.GuestMoveArgs)
 	v := w.End()
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
-	assert.Equal(t, "vg_two/vm1 is a verified copy of vg_san/vm1, and is disk vda of guest vm1; vg_san/vm1 is tagged virtlvm.superseded: "+
+	assert.Equal(t, "vg_two/vm1 is a verified copy of vg_san/vm1, and is disk vda of guest vm1; vg_san/vm1 is marked as superseded: "+
 		"delete it when you no longer need it; "+
-		"vg_two/data is a verified copy of vg_san/data, and is disk vdb of guest vm1; vg_san/data is tagged virtlvm.superseded: "+
+		"vg_two/data is a verified copy of vg_san/data, and is disk vdb of guest vm1; vg_san/data is marked as superseded: "+
 		"delete it when you no longer need it"+rig.AlsoOnB("vg_two/vm1")+rig.AlsoOnB("vg_two/data"), v.Reason)
 	allMoved(r, true)
 	require.True(t, bytes.Equal(rig.Pattern(), r.Content("vg_two/vm1")))

@@ -66,7 +66,7 @@ func TestVolumeMoveOff(t *testing.T) {
 	v := w.End()
 	assert.Equal(t, command.Verdict{
 		Outcome: command.Done,
-		Reason: "vg_two/vm1 is a verified copy of vg_san/vm1, and is disk vda of guest vm1; vg_san/vm1 is tagged virtlvm.superseded: " +
+		Reason: "vg_two/vm1 is a verified copy of vg_san/vm1, and is disk vda of guest vm1; vg_san/vm1 is marked as superseded: " +
 			"delete it when you no longer need it" + rig.AlsoOnB("vg_two/vm1"),
 	}, v)
 	assert.Equal(t, 3, gated)
@@ -322,7 +322,7 @@ func TestVolumeMoveOfNobody(t *testing.T) {
 	v := r.MustAsk(r.A, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/idle", ToVG: "vg_two", Name: "else"}).End()
 	assert.Equal(t, command.Verdict{
 		Outcome: command.Done,
-		Reason:  "vg_two/else is a verified copy of vg_san/idle; vg_san/idle is tagged virtlvm.superseded: delete it when you no longer need it",
+		Reason:  "vg_two/else is a verified copy of vg_san/idle; vg_san/idle is marked as superseded: delete it when you no longer need it",
 	}, v)
 	assert.Equal(t, rig.Pattern(), r.Content("vg_two/else"))
 	_, err := r.Ask(r.A, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/idle", ToVG: "vg_two"})

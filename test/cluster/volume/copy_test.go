@@ -214,7 +214,7 @@ func TestVolumeCopyOverwrites(t *testing.T) {
 		v := r.MustAsk(r.A, api.KindVolumeCopy, args).End()
 		assert.Equal(t, command.NotDone, v.Outcome)
 		assert.Contains(t, v.Reason,
-			"Input/output error (exit code 1); vg_san/vm2 is partially overwritten and remains tagged virtlvm.incomplete=kvm-a-7")
+			"Input/output error (exit code 1); vg_san/vm2 is partially overwritten and remains incomplete")
 		assert.Equal(t, []string{"virtlvm.incomplete=kvm-a-7"}, r.Tags("vg_san/vm2"))
 		err := r.A.Virt.Start(ctx, "vm2")
 		require.ErrorContains(t, err, "vg_san/vm2 is incomplete: command kvm-a-7")

@@ -156,7 +156,7 @@ func TestVolumeDeleteFails(t *testing.T) {
 			return
 		}
 		require.Equal(t, "cannot delete vg_san/old: blkdiscard: /dev/vg_san/old: BLKZEROOUT ioctl failed: Input/output error (exit code 1); "+
-			"3.00 MiB of 8.00 MiB were zeroed; the volume remains tagged virtlvm.incomplete=kvm-a-7, so no guest can start from it: "+
+			"3.00 MiB of 8.00 MiB were zeroed; the volume remains incomplete, so no guest can start from it: "+
 			"repeat the command on any host to resume", v.Reason)
 		require.Equal(t, []string{"virtlvm.erased=kvm-a-7:3145728", "virtlvm.incomplete=kvm-a-7"}, sorted(r.Tags("vg_san/old")))
 		r.Zeros(3 * eraseStep)

@@ -67,7 +67,7 @@ func (k restorer) Product(c command.Command, p plan) produce.Product {
 		out.Success += fmt.Sprintf("; %s is %s", d.Target, d.To)
 	}
 	if len(p.Old) > 0 {
-		out.Success += fmt.Sprintf("; previous volumes, kept and tagged %s: %s", model.TagSuperseded, strings.Join(p.oldNames(), ", "))
+		out.Success += "; previous volumes, kept and marked as superseded: " + strings.Join(p.oldNames(), ", ")
 	}
 	if p.Lost.Any() {
 		out.Success += "; it had lost " + p.Lost.String()

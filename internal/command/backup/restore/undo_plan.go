@@ -94,7 +94,7 @@ func (p undoPlan) changes() (all []string) {
 		all = append(all, "its volumes are "+strings.Join(namesOf(p.Previous), ", "))
 	}
 	if len(p.Restored) > 0 {
-		all = append(all, fmt.Sprintf("restored volumes, kept and tagged %s: %s", model.TagSuperseded, strings.Join(namesOf(p.Restored), ", ")))
+		all = append(all, "restored volumes, kept and marked as superseded: "+strings.Join(namesOf(p.Restored), ", "))
 	}
 	for _, t := range p.Dropped {
 		all = append(all, t.Name+" is kept as an unattached volume")

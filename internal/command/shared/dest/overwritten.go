@@ -85,7 +85,8 @@ func (d Overwritten) Discard(ctx context.Context) (note string, err error) {
 		return "", err
 	}
 	if deps.MayHaveWritten(r) || slices.Contains(d.Was, d.incompleteTag()) {
-		return fmt.Sprintf("; %s is partially overwritten and remains tagged %s, so no guest can start from it: repeat the copy with --overwrite, or delete the volume", d.Name, d.incompleteTag()), nil
+		return fmt.Sprintf("; %s is partially overwritten and remains incomplete, so no guest can start from it: "+
+			"repeat the copy with --overwrite, or delete the volume", d.Name), nil
 	}
 	return "", d.Engine.Retag(ctx, d.Work, v, nil, []string{d.incompleteTag()})
 }

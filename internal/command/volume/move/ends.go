@@ -156,12 +156,12 @@ func (d moveDisk) sourceTags() []string {
 	return storage.Layer{Image: api.Image{Format: d.Format}}.Tags()
 }
 
-// leftoverNote describes the source after a move. tagged is the wording for a volume, such as "is tagged".
-func (d moveDisk) leftoverNote(key, tagged string) string {
+// leftoverNote describes the source after a move. marked is the wording for a volume, such as "is marked".
+func (d moveDisk) leftoverNote(key, marked string) string {
 	if d.fromDevice() {
 		return d.deviceLeftover() + d.Note
 	}
-	text := fmt.Sprintf("%s %s %s", d.Volume, tagged, model.TagSuperseded)
+	text := d.Volume + " " + marked + " as superseded"
 	if d.fromFile() {
 		text = fmt.Sprintf("%s was renamed to %s", d.Volume, d.File.Path+suffixSuperseded+key)
 	}

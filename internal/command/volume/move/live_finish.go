@@ -119,7 +119,7 @@ func (k mover) settleDisks(
 			if err != nil || wait != "" {
 				return deps.NotYet("%s", wait), err
 			}
-			leftover := disk.leftoverNote(cmd.Key, "is inactive and tagged")
+			leftover := disk.leftoverNote(cmd.Key, "is inactive and marked")
 			result.moved = append(result.moved, fmt.Sprintf("disk %s of guest %s is on %s; %s", disk.target(), plan.Guest, disk.Dest, leftover))
 
 		case notArrived:

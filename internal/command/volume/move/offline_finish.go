@@ -247,7 +247,7 @@ func (d offlineDisk) movedText(key string) string {
 	for _, user := range d.Users {
 		text += fmt.Sprintf(", and is disk %s of guest %s", user.Target, user.Guest)
 	}
-	return text + "; " + d.leftoverNote(key, "is tagged")
+	return text + "; " + d.leftoverNote(key, "is marked")
 }
 
 // abortOffline gives source files their names back, and removes the copies that are certainly not needed.

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
@@ -160,7 +159,7 @@ func (k Mover) supersede(ctx context.Context, cmd command.Command, plan Plan, im
 		if err := retireSource(ctx, k.Deps, plan.leaving(cmd), plan.UUID, img.source()); err != nil {
 			return "", err
 		}
-		return img.name() + ", tagged " + model.TagSuperseded, nil
+		return img.name() + ", marked as superseded", nil
 	}
 	if img.File.Device != 0 {
 		return "", errors.New("virtlvm does not manage that device")
