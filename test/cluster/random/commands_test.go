@@ -129,7 +129,7 @@ func live(t *testing.T, k rig.LostKind, story []mishap) {
 				if strings.HasPrefix(tag, model.TagIncomplete) {
 					require.Equal(t, command.NotDone, v.Outcome, "%s is tagged %s: %s", volume.Name, tag, v.Reason)
 					require.Regexp(t, volume.Name+" remains| was kept because| (is|remains) incomplete|marked as superseded", v.Reason,
-"%s is left with %s",
+						"%s is left with %s",
 						volume.Name, tag)
 				}
 			}

@@ -3,6 +3,7 @@ package deps
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -61,6 +62,7 @@ func Retry(ctx context.Context, attempts int, try func() error, texts ...string)
 // CheckAllFollow verifies that every live host of one VG also has another, and answers.
 func (d Deps) CheckAllFollow(ctx context.Context, from, to string) error {
 	hosts, err := d.HostsIncluding(ctx, from, to)
+	var problems []string
 	for _, host := range slices.Sorted(maps.Keys(hosts)) {
 		in := func(vg string) bool { h, joined := hosts[host][vg]; return joined && h.State != model.HostDead }
 		if in(from) && !in(to) {
@@ -69,9 +71,12 @@ func (d Deps) CheckAllFollow(ctx context.Context, from, to string) error {
 		}
 		if in(from) && host != d.Host {
 			if err := api.CallHello.Send(ctx, d.Peers, host, api.None{}); err != nil {
-				return InUse("%s: %v", host, err)
+				problems = append(problems, fmt.Sprintf("%s: %v", host, err))
 			}
 		}
+	}
+	if len(problems) > 0 {
+		return InUse("%s", strings.Join(problems, "; also, "))
 	}
 	return err
 }
