@@ -152,10 +152,14 @@ func (k remover) vgremove(ctx context.Context, vg string) error {
 		cluster{}.warn(ctx, err)
 		return deps.InUse("the hosts in its lockspace cannot be determined; see 'virtlvm host list'")
 	}
+	var commands []string
 	for name, joined := range hosts {
 		if h, member := joined[vg]; member && name != k.Host && h.State != model.HostDead {
-			return deps.InUse("its lockspace is %s; run %s", notStopped, api.AdviseOn(name, "vgchange --lockstop %s", vg))
+			commands = append(commands, api.AdviseOn(name, "vgchange --lockstop %s", vg))
 		}
+	}
+	if len(commands) > 0 {
+		return deps.InUse("its lockspace is %s; run %s", notStopped, strings.Join(api.SortedSet(commands), " and "))
 	}
 	return k.ChangeStorage(ctx, "vgremove", "--lockopt", "skipvg", vg)
 }

@@ -66,8 +66,9 @@ func (d Deps) CheckAllFollow(ctx context.Context, from, to string) error {
 	for _, host := range slices.Sorted(maps.Keys(hosts)) {
 		in := func(vg string) bool { h, joined := hosts[host][vg]; return joined && h.State != model.HostDead }
 		if in(from) && !in(to) {
-			return InUse("%s uses %s but has not joined %s, so it could no longer run the guests; run %s",
-				host, from, to, api.AdviseOn(host, "virtlvm setup --vg %s", to))
+			problems = append(problems, fmt.Sprintf("%s uses %s but has not joined %s, so it could no longer run the guests; run %s",
+				host, from, to, api.AdviseOn(host, "virtlvm setup --vg %s", to)))
+			continue
 		}
 		if in(from) && host != d.Host {
 			if err := api.CallHello.Send(ctx, d.Peers, host, api.None{}); err != nil {
