@@ -2,7 +2,6 @@ package api
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -52,38 +51,41 @@ func CommandLineOn(host, template string, values ...any) string {
 	return ssh + shellWord(host) + " " + line
 }
 
-// commandInText matches a command in single quotes. An apostrophe follows a letter, and so begins none.
-var commandInText = regexp.MustCompile(`\B'(?:ssh (\{\w+\}) )?([a-z][^']*)'`)
-
-// fieldInText matches a field such as {guest}.
-var fieldInText = regexp.MustCompile(`\{\w+\}`)
-
 // FillIn replaces the fields of a declared text, such as {guest}, and builds each command in it as Advise does.
-// A command that begins with "ssh {FIELD}" is for that host.
+// A command is in single quotes, after a space or at the start. One that begins with "ssh {FIELD}" is for that host.
 func FillIn(text string, fields *strings.Replacer) string {
 	var filled strings.Builder
+	rest := " " + text
 	for {
-		match := commandInText.FindStringSubmatch(text)
-		if match == nil {
-			return filled.String() + fields.Replace(text)
+		prose, quoted, _ := strings.Cut(rest, " '")
+		command, after, isCommand := strings.Cut(quoted, "'")
+		if !isCommand {
+			filled.WriteString(fields.Replace(rest))
+			return strings.TrimPrefix(filled.String(), " ")
 		}
-		before, after, _ := strings.Cut(text, match[0])
-		filled.WriteString(fields.Replace(before))
-		filled.WriteString(fillInCommand(match[1], match[2], fields))
-		text = after
+		filled.WriteString(fields.Replace(prose) + " " + fillInCommand(command, fields))
+		rest = after
 	}
 }
 
-func fillInCommand(host, command string, fields *strings.Replacer) string {
-	var values []any
-	template := fieldInText.ReplaceAllStringFunc(command, func(field string) string {
-		values = append(values, fields.Replace(field))
-		return "%s"
-	})
-	if host == "" {
-		return Advise(template, values...)
+func fillInCommand(command string, fields *strings.Replacer) string {
+	words := strings.Fields(command)
+	var host string
+	if strings.HasPrefix(command, "ssh {") {
+		host = fields.Replace(words[1])
+		words = words[2:]
 	}
-	return AdviseOn(fields.Replace(host), template, values...)
+	var values []any
+	for i, word := range words {
+		if strings.Contains(word, "{") {
+			values = append(values, fields.Replace(word))
+			words[i] = "%s"
+		}
+	}
+	if host == "" {
+		return Advise(strings.Join(words, " "), values...)
+	}
+	return AdviseOn(host, strings.Join(words, " "), values...)
 }
 
 // Literal is a value that continues the template of a command, such as an optional "--force". It never has a user's text.
