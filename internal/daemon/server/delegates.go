@@ -63,6 +63,10 @@ func (s *Server) asDelegate(r *http.Request, refusal error) (*http.Request, func
 	if err != nil {
 		return r, nil, api.Errorf(api.KindForbidden, "permission denied: %v", err)
 	}
+	if len(c.grants) == 0 && r.Method == http.MethodPost {
+		return r, nil, api.NewError(api.KindForbidden, "permission denied: none of the groups of this login has a grant; "+
+			"run as root or as a member of the group virtlvm, or ask root for a grant")
+	}
 	if len(c.grants) == 0 {
 		return r, nil, refusal
 	}
