@@ -85,9 +85,11 @@ export async function visit(page: Page, view: Capitalize<View>, name?: string) {
 
 export const section = (page: Page, name: string) => page.getByRole("region", { name, exact: true });
 
-/** The table row with a cell that has exactly this text. */
-export const row = (page: Page, cell: string) =>
-  page.getByRole("row").filter({ has: page.getByRole("gridcell", { name: cell, exact: true }) });
+/** The table row with a cell that has exactly this text, or such a link above the tags of a guest. */
+export function row(page: Page, cell: string) {
+  const link = page.locator("td > a").and(page.getByText(cell, { exact: true }));
+  return page.getByRole("row").filter({ has: page.getByRole("gridcell", { name: cell, exact: true }).or(link) });
+}
 
 export const button = (parent: Pick<Page, "getByRole">, name: string) => parent.getByRole("button", { name, exact: true });
 
