@@ -129,7 +129,7 @@ func await(ctx context.Context, h host, c api.Command) (api.Command, error) {
 	}
 	for answered := time.Now(); c.Finished.IsZero(); {
 		if c.State == string(model.StateReconcileSkip) {
-			return c, unknown(fmt.Sprintf("%s; see 'virtlvm command show %d --host %s'", c.Why, c.ID, c.Origin))
+			return c, unknown(fmt.Sprintf("%s; see %s", c.Why, api.Advise("virtlvm command show %d --host %s", c.ID, c.Origin)))
 		}
 		now, err := h.AwaitCommand(ctx, c.ID)
 		if err == nil {

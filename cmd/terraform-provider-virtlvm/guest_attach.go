@@ -65,7 +65,8 @@ func (u *updater) attachUnused(ctx context.Context, id types.String) error {
 		return err
 	}
 	if u.driveOf(id).Target == "" {
-		return fmt.Errorf("guest %s does not have %s after its attachment; see 'virtlvm guest show %[1]s'", u.Name, v.Name)
+		return fmt.Errorf("guest %s does not have %s after its attachment; see %s",
+			u.Name, v.Name, api.Advise("virtlvm guest show %s", u.Name))
 	}
 	return nil
 }

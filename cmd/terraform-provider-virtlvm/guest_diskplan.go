@@ -218,7 +218,8 @@ func (p diskPlanner) checkAttachable(ctx context.Context, id string, strict bool
 	case v.Template && !managed:
 		return fmt.Errorf("%s is a template, which no guest can write to; specify it as the image", v.Name)
 	case !independent && (foreign || p.replaces && (inState || labelled)):
-		return fmt.Errorf("%s belongs to a guest, and would be deleted with it; run 'virtlvm volume assign %[1]s --independent' first", v.Name)
+		return fmt.Errorf("%s belongs to a guest, and would be deleted with it; run %s first",
+			v.Name, api.Advise("virtlvm volume assign %s --independent", v.Name))
 	}
 	err = checkUnused(v, p.prior.Name.ValueString())
 	if err == nil && isLayer(v) && (!known(p.prior.ID) || !hasTag(v, model.TagLayer+p.prior.ID.ValueString())) {

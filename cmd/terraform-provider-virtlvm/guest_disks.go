@@ -140,8 +140,8 @@ func (u *updater) removeDisk(ctx context.Context, d disk) error {
 // checkDetachable refuses to take a volume from a guest whose snapshots would keep every other guest from using it.
 func checkDetachable(d disk, volumes catalog, guest string) error {
 	if !d.owned() && volumes.has(func(v api.Volume) bool { return hasTag(v, model.TagLayer+guest) }) {
-		return fmt.Errorf("volume %s is part of the guest's snapshots; delete those in 'virtlvm snapshot list %s' before you remove it",
-			d.Volume.ValueString(), guest)
+		return fmt.Errorf("volume %s is part of the guest's snapshots; delete those in %s before you remove it",
+			d.Volume.ValueString(), api.Advise("virtlvm snapshot list %s", guest))
 	}
 	return nil
 }

@@ -82,7 +82,7 @@ func (c *cluster) observe(ctx context.Context, id string) (o observed, err error
 	case err != nil:
 		return o, err
 	case i < 0:
-		return o, fmt.Errorf("no host describes guest %s; see 'virtlvm guest show %[1]s'", o.Name)
+		return o, fmt.Errorf("no host describes guest %s; see %s", o.Name, api.Advise("virtlvm guest show %s", o.Name))
 	case all[i].Problem != "":
 		return o, fmt.Errorf("cannot read the disks of guest %s: %s", o.Name, all[i].Problem)
 	}

@@ -241,8 +241,8 @@ func (volumes) read(ctx context.Context, c *cluster, m *volume) error {
 // adopt names an imported volume as its earlier configuration did, or else as the import does.
 func (m *volume) adopt(v api.Volume) error {
 	if v.Disk.Assigned && v.Disk.Owner != model.DiskIndependent && !v.Template {
-		return fmt.Errorf("%s belongs to guest %s, and would be deleted with it; run 'virtlvm volume assign %[1]s --independent' first",
-			v.Name, v.Disk.Owner)
+		return fmt.Errorf("%s belongs to guest %s, and would be deleted with it; run %s first",
+			v.Name, v.Disk.Owner, api.Advise("virtlvm volume assign %s --independent", v.Name))
 	}
 	if v.Disk.Assigned && strings.Contains(v.Disk.Label, "/") {
 		m.ID = types.StringValue(v.Disk.Label)

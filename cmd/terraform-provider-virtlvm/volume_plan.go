@@ -188,8 +188,8 @@ const (
 // claimFate refuses a plan in which a guest deletes the disk of a virtlvm_volume, whichever of the two is planned first.
 func (c *cluster) claimFate(v api.Volume, wanted fate) error {
 	if first, _ := c.claims.LoadOrStore("fate "+v.Disk.ID, wanted); first != wanted {
-		return fmt.Errorf("%s is a virtlvm_volume, and would be deleted as a guest's disk; run 'virtlvm volume assign %[1]s --independent' first",
-			v.Name)
+		return fmt.Errorf("%s is a virtlvm_volume, and would be deleted as a guest's disk; run %s first",
+			v.Name, api.Advise("virtlvm volume assign %s --independent", v.Name))
 	}
 	return nil
 }

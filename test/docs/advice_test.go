@@ -20,7 +20,7 @@ const programs = `(?:virtlvm|virsh|ssh|scp|lv[a-z]+|vg[a-z]+|pv[a-z]+|qemu-img|`
 
 var (
 	// assembledInQuotes matches a command in a message that has a value.
-	assembledInQuotes = regexp.MustCompile("(?:^|[ (])(?:'" + programs + " [^']*|`" + programs + " [^`]*)%[^%]")
+	assembledInQuotes = regexp.MustCompile("(?:^|[ (])(?:'" + programs + " [^']*|`virtlvm [a-z]+ [a-z]+ [^`]*)%[^%]")
 	// assembledAlone matches a text that is one command of virtlvm with a value.
 	assembledAlone = regexp.MustCompile(`^virtlvm ([a-z][^';,]*%[^%].*)$`)
 )
@@ -42,7 +42,9 @@ func functionOf(call *ast.CallExpr) string {
 	case *ast.Ident:
 		return function.Name
 	case *ast.SelectorExpr:
-		return function.Sel.Name
+		if pkg, ok := function.X.(*ast.Ident); ok && (pkg.Name == "api" || pkg.Name == "message") {
+			return function.Sel.Name
+		}
 	}
 	return ""
 }

@@ -39,9 +39,8 @@ func (k Base) InspectHosts(ctx context.Context, names []string, q HostQuery) (la
 	for _, answer := range answers {
 		for _, mac := range q.MACs {
 			if owner, taken := answer.Value.Owners[mac]; taken {
-				return nil, deps.InUse("guest %s on %s already has the MAC address %s; "+
-					"for a second copy use 'virtlvm guest clone %s NAME', otherwise change one of the addresses",
-					owner, answer.Host, mac, api.Quote(owner))
+				return nil, deps.InUse("guest %s on %s already has the MAC address %s; for a second copy use %s, "+
+					"otherwise change one of the addresses", owner, answer.Host, mac, api.Advise("virtlvm guest clone %s NAME", owner))
 			}
 		}
 		lacking = append(lacking, answer.Value.Lacking...)
