@@ -60,7 +60,7 @@ type GuestSnapshot struct {
 	Quiesced    bool           `json:"quiesced"` // the guest agent had frozen the file systems
 	Disks       []SnapshotDisk `json:"disks"`
 	Problem     string         `json:"problem,omitempty"` // damage, or an unfinished command
-	// A delegate has created it, so it counts against the limit of a grant, and operators may delete it.
+	// A delegate has created it, so operators may delete it as long as the guest has all its disks.
 	Delegated bool `json:"delegated,omitempty"`
 }
 

@@ -62,11 +62,11 @@ func (g Guard) Admit(ctx context.Context, groups []string, name, role string) (a
 
 // Check is Admit for the host that acts. It also refuses a name that no longer leads to the guest which was admitted.
 func (g Guard) Check(ctx context.Context, delegate api.Delegate, name, role string) (Rights, error) {
-	if err := g.Lookup.Registry.Refresh(ctx, delegate.Guest); err != nil {
-		return Rights{}, err
-	}
 	guest, err := g.Lookup.Resolve(ctx, name)
 	if err != nil {
+		return Rights{}, err
+	}
+	if err := guest.CheckRefreshed(); err != nil { // the tags of a guest that runs are changed on its host
 		return Rights{}, err
 	}
 	return g.Judge(ctx, delegate, guest.Copy, role)

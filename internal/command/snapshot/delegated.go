@@ -94,18 +94,32 @@ func (k base) checkDelegate(ctx context.Context, guest *subject, op chain.Operat
 	if op == chain.Create {
 		return guest.checkAllowance(rights.MaxSnapshots)
 	}
-	if snap := guest.Find(name); op == chain.Delete && snap != nil && !guest.isDelegated(snap) {
-		return access.Denied("snapshot %q of guest %s is an administrator's, so only root or a member of the group virtlvm may delete it",
-			name, guest.Guest)
+	if snap := guest.Find(name); op == chain.Delete && snap != nil {
+		return guest.checkDeletable(snap)
 	}
 	return nil
 }
 
-// checkAllowance refuses a further snapshot if delegates already have the most that they may keep.
+// checkDeletable refuses a snapshot that delegates may not delete.
+func (s *subject) checkDeletable(snap *chain.Snapshot) error {
+	const denial = "only root or a member of the group virtlvm may delete snapshot %q of guest %s, because %s"
+	if !s.isDelegated(snap) {
+		return access.Denied(denial, snap.Name, s.Guest, "it is an administrator's")
+	}
+
+	// The deletion would merge or remove the layers of that disk, which an administrator may need, as to undo a restore.
+	hasBegun := s.Pending != nil && s.Pending.Op == chain.Delete && s.Pending.Snapshot == snap.Name
+	if !hasBegun && len(s.retainedDisks(snap.Disks)) < len(snap.Disks) {
+		return access.Denied(denial, snap.Name, s.Guest, "it contains a disk that has since been detached or replaced")
+	}
+	return nil
+}
+
+// checkAllowance refuses a further snapshot if delegates have the most that they may keep. It counts those that they could delete.
 func (s *subject) checkAllowance(most int) error {
 	var names []string
 	for i := range s.Snapshots {
-		if s.isDelegated(&s.Snapshots[i]) {
+		if s.checkDeletable(&s.Snapshots[i]) == nil {
 			names = append(names, s.Snapshots[i].Name)
 		}
 	}

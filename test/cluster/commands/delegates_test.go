@@ -321,7 +321,9 @@ func TestRevertOfADelegateKeepsTheDefinition(t *testing.T) {
 		assert.Equal(t, before[1], after[1], "the added disk keeps its changes")
 		assert.NotContains(t, s.definition("own"), "taken")
 		s.operator.ok("guest start own")
-		s.operator.ok("snapshot delete own rich")
+		assert.Contains(t, s.operator.refused("snapshot delete own rich"), "detached or replaced")
+		s.operator.ok("snapshot create own one")
+		s.operator.ok("snapshot create own two") // the one that it cannot delete does not count
 
 		s.ok("guest stop own --force")
 		withTPM := strings.Replace(s.definition("own"), "</devices>", "<tpm><backend type='emulator' version='2.0'/></tpm></devices>", 1)
