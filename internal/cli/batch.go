@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -349,7 +350,11 @@ func (b batch) detail(r *guestRun) string {
 	case b.c.Bool("detach"):
 		return fmt.Sprint("command ", r.command.ID)
 	}
-	return fmt.Sprintf("%s%s (command %d)", cmp.Or(optional(r.command.Summary), result(r.command)), after(", ", r.boot), r.command.ID)
+	summary := optional(r.command.Summary)
+	if r.command.Kind == api.KindSnapshotRollback { // its first line is only its first step
+		summary = strings.Join(r.command.Summary, "; ")
+	}
+	return fmt.Sprintf("%s%s (command %d)", cmp.Or(summary, result(r.command)), after(", ", r.boot), r.command.ID)
 }
 
 // report prints a line for each guest, and returns an error unless all have succeeded or were skipped.

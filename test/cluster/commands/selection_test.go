@@ -24,7 +24,7 @@ func TestTierIsChangedAndRevertedTogether(t *testing.T) {
 		assert.Regexp(s, `web1 [^\n]* -\nweb2 .*changes pending`, s.ok("list"))
 
 		assert.Regexp(s, `web1 +failed .*\nweb2 +failed`, s.refused("snapshot revert --tag web one"))
-		assert.Regexp(s, `web1 +ok .*\nweb2 +ok`, s.ok("snapshot revert web* one --force --start --keep-as two"))
+		assert.Regexp(s, `web1 +ok .*reverted.*\nweb2 +ok`, s.ok("snapshot revert web* one --force --start --keep-as two"))
 		assert.Equal(s, 2, strings.Count(s.ok("snapshot list"), "before the revert to one"))
 		assert.NotContains(s, s.ok("list"), "changes pending")
 
