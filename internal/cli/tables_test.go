@@ -22,7 +22,7 @@ func typicalCell(file, heading string) string {
 		layout.Empty:              {"PROBLEM", "NOTE", "NOTES", "JOB", "EXTRA", "WAITING SINCE", "LIMITED"},
 		"yes":                     {"ID", "HA", "CPU", "CURRENT", "ACTIVE", "OPEN", "PATHS", "DISK", "IN SCOPE", "HELD", "STUCK"},
 		"1.5G":                    {"MEM", "WAIT", "IOPS", "READ", "WRITE", "IN", "OUT", "list.go DISK", "list.go BACKUP"},
-		"kvm-a":                   {"HOST", "USER", "BY", "FORMAT", "SEQNO", "SUBOP", "NEXT", "KNOWN"},
+		"kvm-a":                   {"HOST", "USER", "BY", "FORMAT", "SEQNO", "SUBOP", "NEXT", "KNOWN", "audit.go RESULT"},
 		"exclusive":               {"MODE", "WANTED", "ACTUAL"},
 		"516.00 MiB":              {"SIZE", "FREE", "USED", "ALLOCATED", "MEMORY", "ASSIGNED", "COPY", "DISKS", "OTHER", "TOTAL"},
 		"web,env=prod":            {"TAGS", "volume.go GUEST"},

@@ -80,10 +80,15 @@ func condense(columns []column, rows, width int) (_ []column, space string) {
 	}
 	columns = slices.DeleteFunc(columns, func(c column) bool { return c.index > 0 && c.filled == 0 })
 	for {
-		for _, space := range []string{gap, narrowGap} {
-			if neededWidth(columns, rows, space) <= width {
-				return columns, space
-			}
+		switch {
+		case totalWidth(columns, gap) <= width:
+			return columns, gap
+		case totalWidth(columns, narrowGap) <= width:
+			return columns, narrowGap
+		case neededWidth(columns, rows, gap) <= width:
+			return columns, gap
+		case neededWidth(columns, rows, narrowGap) <= width:
+			return columns, narrowGap
 		}
 		expendable := 0
 		for i, c := range columns {
