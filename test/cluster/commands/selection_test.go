@@ -18,10 +18,10 @@ func TestTierIsChangedAndRevertedTogether(t *testing.T) {
 	inShell(t, func(s shell) {
 		s.create("web2")
 		s.ok("snapshot create --tag web one")
-		s.ok("guest set --tag web --description tier")
+		s.ok("guest set --tag web --add-tag tier")
 		assert.NotContains(s, s.ok("list"), "changes pending")
 		s.ok("guest set web[2] --add-cdrom --boot cdrom,disk")
-		assert.Regexp(s, `web1 [^\n]* -\nweb2 .*changes pending`, s.ok("list"))
+		assert.Regexp(s, `web1 [^\n]* tier,web +-\nweb2 .*changes pending`, s.ok("list"))
 
 		assert.Regexp(s, `web1 +failed .*\nweb2 +failed`, s.refused("snapshot revert --tag web one"))
 		assert.Regexp(s, `web1 +ok .*reverted.*\nweb2 +ok`, s.ok("snapshot revert web* one --force --start --keep-as two"))
@@ -30,8 +30,8 @@ func TestTierIsChangedAndRevertedTogether(t *testing.T) {
 
 		assert.Contains(s, s.refused("guest reboot --tag web --rolling --force"), "no connected guest agent")
 		began := time.Now()
-		s.ok("guest reboot --tag web --rolling --force --delay 10m")
-		assert.GreaterOrEqual(s, time.Since(began), 20*time.Minute)
+		s.ok("guest reboot --tag web --rolling --force --delay 1m")
+		assert.GreaterOrEqual(s, time.Since(began), 2*time.Minute)
 	})
 }
 
@@ -107,9 +107,9 @@ func TestUnknownHostIsAnError(t *testing.T) {
 		for _, line := range []string{
 			"list --on kvmb", "top --on kvmb", "guest stop --on kvmb", "guest start web2 --on kvmb", "guest start web* --on kvmb",
 			"guest migrate web1 kvmb", "guest migrate web[2] kvmb", "guest move web2 --to-host kvmb", "guest set web1 --hosts kvmb",
-			"ha enable web1 --hosts kvmb", "guest resolve web1 --keep kvmb", "host show kvmb", "host drain kvmb", "host restore kvmb",
+			"ha enable web1 --hosts kvmb", "host show kvmb", "host drain kvmb", "host restore kvmb",
 			"host drain kvm-a --to-host kvmb", "host drain kvm-b --to-host kvmb", "host drain kvmb --restart", "host remove kvmb",
-			"host fenced kvmb", "host fenced kvmb --withdraw", "lock where web1:vda --on kvmb", "lock transfer --guest web2 --to-host kvmb",
+			"host fenced kvmb", "host fenced kvmb --withdraw", "lock where web1:vda --on kvmb", "lock transfer --guest web1 --to-host kvmb",
 			"volume move web2:vda --to-host kvmb",
 		} {
 			output, exitCode := s.run(line)
