@@ -95,7 +95,7 @@ func (k Base) nameServers(ctx context.Context, subnets []parse.Subnet) (servers 
 		}
 	}
 	if len(servers) == 0 {
-		api.Warn(ctx, api.WarnOther, "", "the guest gets no name server, because it has no route to one of %s; specify one with --dns", k.Host)
+		api.Warn(ctx, api.WarnOther, "", "%s uses no name server that the guest could reach, so it gets none; specify one with --dns", k.Host)
 	}
 	return servers, nil
 }
