@@ -52,6 +52,9 @@ func (m mounting) Filesystems() (map[string]string, error) {
 		if strings.Contains("ext4 xfs vfat ntfs btrfs swap", kind) {
 			types[device] = kind
 		}
+		for _, name := range m.subvolumes {
+			types[subvolumeOf(device, name)] = kind
+		}
 	}
 	return types, nil
 }
