@@ -34,7 +34,7 @@ var (
 	weekday     = regexp.MustCompile(`(?i)^(mon|tue|wed|thu|fri|sat|sun)[a-z]* `)
 	yearAtEnd   = regexp.MustCompile(`^\d\d?[/-]\d\d?[/-]\d\d(\d\d)?$`)
 	errNoTime   = errors.New(`specify a date such as 2027-03-01, a time such as "2027-03-01 06:00", or an age such as 90m or 7d`)
-	errDayFirst = errors.New("the order of its day and month is unclear; begin with the year, such as 2027-03-01")
+	errDayFirst = errors.New("the order of its day and month is unclear; specify a date that begins with the year, such as 2027-03-01")
 )
 
 // Time reads a date, a time of today, both, "now", a duration before now, @SECONDS since the epoch, or the ID of a backup.

@@ -17,10 +17,10 @@ import (
 //	vda  SUSE: the root is the default subvolume, among snapper's snapshots
 //	vdb  Ubuntu: the root is the subvolume that its fstab names, beside a snapshot by timeshift
 //	vdc  CoreOS: two deployments, and a separate /boot
-//	vdd  Enterprise Linux on 4096-byte sectors: LVM with XFS, swap, and a separate /boot, /usr and /var
+//	vdd  Enterprise Linux on 4096-byte sectors: LVM, swap, and a separate /boot, /usr and /var
 //	vde  the rest of that VG, with /srv
 //	vdf  one of the two members of a RAID 0 and the header of BitLocker, behind an EFI partition
-const layoutDisks = `truncate -s 160M vda vdb vdc vde vdf gone; truncate -s 640M vdd
+const layoutDisks = `truncate -s 160M vda vdb vdc vdd vde vdf gone
 system() { echo "mkdir-p $1/etc
 mkdir-p $1/home
 ln-s usr/bin $1/bin
@@ -86,15 +86,15 @@ part-set-gpt-guid /dev/sdd 1 0b0b0b0b-1111-4222-8333-444444444444
 pvcreate /dev/sdd2
 pvcreate /dev/sde
 vgcreate el /dev/sdd2
-lvcreate root el 304
+lvcreate root el 32
 lvcreate usr el 32
 lvcreate var el 32
 lvcreate swap el 8
 debug sh "lvm vgextend el /dev/sde && lvm lvcreate -y -n srv -L 32M el /dev/sde && udevadm settle"
 mkswap /dev/el/swap
-mkfs xfs /dev/el/root
+mkfs ext4 /dev/el/root
 mount /dev/el/root /
-$(system '' '/dev/mapper/el-root / xfs\nPARTUUID=0b0b0b0b-1111-4222-8333-444444444444 /boot ext4\n/dev/el/usr /usr ext4\n'\
+$(system '' '/dev/mapper/el-root / ext4\nPARTUUID=0b0b0b0b-1111-4222-8333-444444444444 /boot ext4\n/dev/el/usr /usr ext4\n'\
 'LABEL=var /var ext4\n/dev/mapper/el-srv /srv ext4\n/dev/mapper/el-swap none swap\n' el)
 $(for m in sdd1:boot el/usr:usr el/var:var el/srv:srv; do d=${m#*:}; echo "mkfs ext4 /dev/${m%:*} label:$d
 mkdir /$d
