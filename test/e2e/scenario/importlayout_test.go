@@ -51,7 +51,7 @@ ide0: nfs:123/vm-123-disk-1.raw,cyls=16,heads=8,secs=32,trans=lba
 	e.must(e.a, "virtlvm backup restore big --dir "+dir+"/backups")
 	presents("big")
 
-	e.must(e.a, "virsh start --paused big && virtlvm guest move big --to-vg vg_two")
+	e.must(e.a, "virsh start --paused big && virtlvm guest move big --to-dir /var/lib/libvirt/images")
 	assert.Contains(e, e.must(e.a, "virsh dumpxml big"), "logical_block_size='4096'")
 	e.destroy(e.a, "big")
 	e.must(e.a, "virtlvm guest move big --to-vg vg_san")
