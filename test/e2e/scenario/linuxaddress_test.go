@@ -10,7 +10,7 @@ import (
 func staticAddresses(e *env) {
 	const routing = " --gateway 10.78.0.1 --dns 10.78.0.1"
 	defer e.removeLinux("web1")
-	e.step(e.a, "virtlvm guest create web1 --image "+e.cloudFile(e.a, "debian.qcow2")+" --memory 512M --ssh-key "+linuxKey+
+	e.step(e.a, "virtlvm guest create web1 --vg vg_san --image "+e.cloudFile(e.a, "debian.qcow2")+" --memory 512M --ssh-key "+linuxKey+
 		" --ip 10.78.0.201/24 --ip 2001:db8::201/64 --gateway fe80::1 --start"+routing)
 	source := e.linux("web1").ready()
 	assert.Equal(e, "10.78.0.201", source.address)
