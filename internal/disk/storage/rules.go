@@ -175,7 +175,7 @@ func usedAs(parts ...api.Part) func(Volume) string {
 }
 
 func clusterRecord(v Volume) string {
-	return when(v.HasTag(model.TagRecord+model.ClusterRecord), "contains the backup policies or the guests of a cluster shutdown")
+	return when(v.HasTag(model.TagRecord+model.ClusterRecord), "contains the backup policies or other settings of the cluster")
 }
 
 func guestRecord(v Volume) string {
