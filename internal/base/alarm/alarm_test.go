@@ -65,7 +65,7 @@ func TestReleasedKeys(t *testing.T) {
 func TestNamesStayText(t *testing.T) {
 	a := Paused.Raise(About{Guest: "{host}\n%s", Detail: "an I/O error"}).On("a")
 	assert.Equal(t, "guest/%7Bhost%7D%0A%25s", a.Key)
-	assert.Regexp(t, `^guest \{host\}.+%s is paused by an error: an I/O error; correct the cause.*%s"'$`, Text(a))
+	assert.Regexp(t, `^guest \{host\}.+%s is paused by an error: an I/O error; correct the cause.* \$'\{host\}\\x0a%s''$`, Text(a))
 	assert.Nil(t, Paused.If(nil, About{}))
 }
 
