@@ -82,9 +82,11 @@ func (q *RealImages) exec(argv []string, stdout, stderr io.Writer) int {
 
 // KeepSize makes a file behave like a device, which neither grows nor shrinks.
 func (q *RealImages) KeepSize(path string, size int64) {
-	if info, err := os.Stat(path); assert.NoError(q.Rig.T, err) {
-		assert.LessOrEqual(q.Rig.T, info.Size(), size, "the image does not fit into its volume")
+	info, err := os.Stat(path)
+	if !assert.NoError(q.Rig.T, err) || info.Size() == size { // a truncation would change the time of a backing file
+		return
 	}
+	assert.LessOrEqual(q.Rig.T, info.Size(), size, "the image does not fit into its volume")
 	assert.NoError(q.Rig.T, os.Truncate(path, size))
 }
 
