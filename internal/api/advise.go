@@ -34,6 +34,7 @@ func CommandLine(template string, values ...any) string {
 		if w.isValue {
 			texts[i] = shellWord(w.text)
 		}
+		texts[i] += w.suffix
 	}
 	return strings.Join(texts, " ")
 }
@@ -100,7 +101,8 @@ type Options []string
 // commandWord is a word of a command line.
 type commandWord struct {
 	text    string
-	isValue bool // it has a value of the template, which a shell or the program must not interpret
+	isValue bool   // it has a value of the template, which a shell or the program must not interpret
+	suffix  string // for the shell, such as the ";" between two commands
 }
 
 func (w commandWord) isOption() bool { return !w.isValue && strings.HasPrefix(w.text, "-") }
@@ -109,9 +111,13 @@ func (w commandWord) isOption() bool { return !w.isValue && strings.HasPrefix(w.
 func expand(template string, values []any) []commandWord {
 	var words []commandWord
 	for _, field := range strings.Fields(template) {
+		field, endsCommand := strings.CutSuffix(field, ";")
 		verbs := min(strings.Count(field, "%"), len(values))
 		words = append(words, expandField(field, values[:verbs])...)
 		values = values[verbs:]
+		if endsCommand {
+			words[len(words)-1].suffix = ";"
+		}
 	}
 	return words
 }

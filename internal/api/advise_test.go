@@ -20,6 +20,7 @@ func TestAdvise(t *testing.T) {
 		`'virtlvm snapshot revert a --keep-as -y -- -x'`:    Advise("virtlvm snapshot revert %s %s --keep-as %s", "a", "-x", "-y"),
 		`'virtlvm volume flatten "a b:vda"'`:                Advise("virtlvm volume flatten %s:%s", "a b", "vda"),
 		`'virtlvm guest set --apart "a b" -- -x'`:           Advise("virtlvm guest set %s %s", "-x", Options{"--apart", "a b"}),
+		`'rm "a;b"; rm c'`:                                  Advise("rm %s; rm %s", "a;b", "c"),
 		`'virtlvm command show 7'`:                          Advise("virtlvm command show %d", 7),
 		`'virtlvm guest set a --together ""'`:               Advise("virtlvm guest set %s --together %s", "a", ""),
 		`'virtlvm guest show 100%d'`:                        Advise("virtlvm guest show %s", "100%d"),

@@ -3,11 +3,13 @@ package commands
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"virtlvm/test/admin"
 	"virtlvm/test/cluster/suite"
 )
 
@@ -48,12 +50,11 @@ func TestVolumeMoveTakesTheSnapshotsAlong(t *testing.T) {
 func TestSeedStaysChangeable(t *testing.T) {
 	suite.Ordinary(t)
 	for name, lines := range map[string][]string{
-		"instant restore": {"backup create cloud --to-dir $DIR", "backup restore cloud --dir $DIR --start --yes"},
-		"thin restore":    {"backup create cloud --to-dir $DIR", "backup restore cloud --dir $DIR --thin --yes"},
-		"thin move":       {"guest move cloud --to-vg vg_two --thin"},
-		"live move":       {"guest start cloud", "guest move cloud --to-vg vg_two --to-format qcow2"},
-		"volume move":     {"volume move cloud:vdb --to-vg vg_two --thin"},
-		"revert":          {"snapshot create cloud one", "snapshot revert cloud one --yes"},
+		"thin restore": {"backup create cloud --to-dir $DIR", "backup restore cloud --dir $DIR --thin --yes"},
+		"thin move":    {"guest move cloud --to-vg vg_two --thin"},
+
+		"volume move": {"volume move cloud:vdb --to-vg vg_two --thin"},
+		"revert":      {"snapshot create cloud one", "snapshot revert cloud one --yes"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			key := filepath.Join(t.TempDir(), "key.pub")
@@ -68,6 +69,35 @@ func TestSeedStaysChangeable(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The simulated QEMU neither reads a backup nor copies a seed's content, so these cases check only the definition.
+func TestSeedOfARunningGuestStaysRaw(t *testing.T) {
+	suite.Ordinary(t)
+	key := filepath.Join(t.TempDir(), "key.pub")
+	require.NoError(t, os.WriteFile(key, []byte(adviceKey+" one"), 0o600))
+	inShell(t, func(s shell) {
+		seedLayers := func() []admin.Layer {
+			for _, dom := range s.sim.Observe().Hosts["kvm-a"].Defined {
+				if dom.Name == "cloud" {
+					return dom.Disks[slices.IndexFunc(dom.Disks, func(d admin.Disk) bool { return d.Target == "vdb" })].Layers
+				}
+			}
+			return nil
+		}
+		s.ok("guest create cloud --image vg_san/base --vg vg_san --memory 48M --network none --ssh-key " + key)
+		s.ok("backup create cloud --to-dir " + s.sim.Dir)
+		s.ok("guest start cloud --on kvm-a")
+		s.ok("guest move cloud --to-vg vg_two --to-format qcow2")
+		assert.Equal(s, []admin.Layer{{Volume: "vg_two/cloud-vdb", Format: "raw"}}, seedLayers())
+
+		s.ok("guest stop cloud --force")
+		output, _ := s.run("backup restore cloud --start --yes --dir " + s.sim.Dir)
+		require.Contains(s, output, "which is copied while the guest runs")
+		layers := seedLayers()
+		require.Len(s, layers, 1, "the seed must not depend on the backup")
+		assert.Equal(s, "raw", layers[0].Format)
+	})
 }
 
 func TestSpaceOffersNoMediumThatASnapshotNeeds(t *testing.T) {

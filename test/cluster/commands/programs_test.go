@@ -92,7 +92,7 @@ var budgets = map[string]cost{
 	"volume.create thin":      {3, 2, 1, 0},
 	"volume.delete":           {1, 1, 9, 1},
 	"volume.erase":            {5, 4, 16, 2},
-	"volume.export":           {3, 2, 11, 1},
+	"volume.export":           {4, 2, 14, 1},
 	"volume.flatten":          {8, 4, 25, 4},
 	"volume.import":           {4, 3, 4, 0},
 	"volume.move":             {12, 8, 26, 7},

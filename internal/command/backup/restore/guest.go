@@ -95,6 +95,9 @@ func (k restorer) withBackupChains(ctx context.Context, p plan, doc []byte) ([]b
 	}
 	chains := map[string][]api.Image{}
 	for _, d := range p.Disks {
+		if !d.Overlay { // a seed is copied before the start
+			continue
+		}
 		c := b.Chain(d.Target)
 		chains[d.Target] = []api.Image{{Path: deps.Device(d.To), Format: d.Format, Encryption: c.Encryption}}
 		_, backing, err := c.Split(d.Base)

@@ -25,6 +25,9 @@ func (k volumeSnapshot) placeFile(ctx context.Context, volume, file string) (str
 
 // otherWriter returns the other host on which a running guest holds a volume exclusively, or "".
 func (k volumeSnapshot) otherWriter(ctx context.Context, volume string) string {
+	if k.Locks.Holder(ctx, volume) == "" { // which asks no other host
+		return ""
+	}
 	lock, err := k.Locks.Show(ctx, volume)
 	tolerate.Log(ctx, "find the host of a volume's guest", err) // the plan refuses a volume that is not free
 	for _, h := range lock.Hosts {
