@@ -86,7 +86,8 @@ func TestBackupRestoreRefusals(t *testing.T) {
 	r.Rejects(api.KindBackupRestore, args, "contains no backup of guest vm1")
 	ids := s.Add(t, 2)
 	for message, a := range map[string]api.BackupRestoreArgs{
-		"no backup ../x": {Backup: "../x"}, "already exists on kvm-a": {Name: "vm1"}, "invalid guest name": {Name: "a/b"},
+		`invalid time "../x"`: {Backup: "../x"}, "no backup ../Z-x": {Backup: "../Z-x"},
+		"already exists on kvm-a": {Name: "vm1"}, "invalid guest name": {Name: "a/b"},
 		"either --thin": {Thin: true, Thick: true}, "--to-vg": {ToVG: "vg_absent"},
 	} {
 		a.Guest, a.Dir = args.Guest, args.Dir
