@@ -21,6 +21,8 @@ const programs = `(?:virtlvm|virsh|ssh|scp|lv[a-z]+|vg[a-z]+|pv[a-z]+|qemu-img|`
 var (
 	// assembledInQuotes matches a command in a message that has a value.
 	assembledInQuotes = regexp.MustCompile("(?:^|[ (])(?:'" + programs + " [^']*|`virtlvm [a-z]+ [a-z]+ [^`]*)%[^%]")
+	// punctuatedValue matches a word of a template that has a value and a shell's character, other than a final semicolon.
+	punctuatedValue = regexp.MustCompile(`%\S*(?:[&|()<>'"$]|;\S)|[&|()<>'"$;]\S*%`)
 	// assembledAlone matches a text that is one command of virtlvm with a value.
 	assembledAlone = regexp.MustCompile(`^virtlvm ([a-z][^';,]*%[^%].*)$`)
 )
@@ -56,6 +58,9 @@ func faultOfAdvice(template ast.Expr, values []ast.Expr) string {
 	}
 	if strings.Count(textOf(template), "%") != len(values) || strings.Contains(textOf(template), "%[") {
 		return "each verb needs a value of its own"
+	}
+	if punctuatedValue.MatchString(textOf(template)) {
+		return "a shell's character would be quoted with the value beside it"
 	}
 	isQuoted := func(value ast.Expr) bool {
 		call, isCall := value.(*ast.CallExpr)
@@ -150,6 +155,8 @@ func TestAssembledCommandsAreFound(t *testing.T) {
 		`fmt.Sprintf("virtlvm on %s is too old", host)`:                            0,
 		`fmt.Sprintf("run 'virtlvm guest stop %s'", api.Quote(g))`:                 1,
 		`"run 'virsh destroy " + g + "'"`:                                          1,
+		`api.Advise("virtlvm guest stop %s&& true", g)`:                            1,
+		`api.Advise("rm %s; rm %s", a, b)`:                                         0,
 		`"virtlvm guest stop " + g`:                                                1,
 		`api.Advise("virtlvm guest stop " + g)`:                                    1,
 		`api.Advise("virtlvm guest stop %s", api.Quote(g))`:                        1,

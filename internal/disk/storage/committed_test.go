@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 )
 
@@ -52,7 +53,7 @@ func TestUnflushedCommitWithoutItsImageIsRefused(t *testing.T) {
 	b := pullBench{t, t.TempDir()}
 	v := b.committing()
 	b.sh(dropLow + "; rm low")
-	require.ErrorContains(t, b.check(v, false), "--deltag '"+v.Tags[1])
+	require.ErrorContains(t, b.check(v, false), api.CommandLine("lvchange --deltag %s", v.Tags[1]))
 
 	v.Tags[1] = model.TagLowerLink + "2"
 	require.ErrorContains(t, b.check(v, false), "newer release")
