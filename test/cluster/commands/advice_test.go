@@ -71,7 +71,7 @@ func TestSeedStaysChangeable(t *testing.T) {
 	}
 }
 
-// The simulated QEMU neither reads a backup nor copies a seed's content, so these cases check only the definition.
+// The simulated QEMU cannot read a backup, and writes over a seed when it starts, so this test checks only the definition.
 func TestSeedOfARunningGuestStaysRaw(t *testing.T) {
 	suite.Ordinary(t)
 	key := filepath.Join(t.TempDir(), "key.pub")
