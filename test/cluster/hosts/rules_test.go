@@ -152,6 +152,7 @@ func TestRulesLast(t *testing.T) {
 
 // host.remove uses this change, so that it cannot undo one that was made since it read the list.
 func TestRulesLoseOneHost(t *testing.T) {
+	suite.Sweep(t)
 	withRuled(t, func(t *testing.T, f ruled) {
 		remove := func(host string) string {
 			return f.Submit("kvm-b", api.KindGuestSet, api.GuestSetArgs{Guest: "app", RuleChange: api.RuleChange{RemoveHost: host}}).Error
