@@ -222,7 +222,7 @@ var (
 	TagSourceChanged = declareTag(Tag{
 		Name: "virtlvm.source-changed", On: OnVolume, Since: release0_6,
 		Meaning: "Such a file has changed while a guest or the copy was reading it. Ignored without `virtlvm.restoring`.",
-		AtStart: "Refused",
+		AtStart: "Refused while the import is unfinished",
 	})
 	TagScratch = declareTag(Tag{
 		Name: "virtlvm.scratch", On: OnVolume, Since: release0_2,
