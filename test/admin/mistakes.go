@@ -65,8 +65,9 @@ func MakeMistake(driver HostileDriver, site Site, name string, found *Remedies) 
 	err = attempt(func() {
 		d.newGuest()
 		bystander := d.latest
-		d.awkwardNames = true
-		d.newGuest()
+		d.guests = nil // only a first guest gets a plain disk that no operator holds
+		d.newNamedGuest(bystander.name + awkwardSuffix)
+		d.guests = append(d.guests, bystander)
 		d.VGs = site.VGs
 		g := d.latest
 		d.occupy(bystander)
