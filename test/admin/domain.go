@@ -21,6 +21,9 @@ type Domain struct {
 // spareDrive is the CD drive of a guest that virtlvm has created. The model leaves it out.
 const spareDrive = "sdz"
 
+// isSpareDrive also knows the drive of an i440FX guest, which an import creates.
+func isSpareDrive(target string) bool { return target == spareDrive || target == "hdz" }
+
 // Disk is a disk of a Domain.
 type Disk struct {
 	Target     string
@@ -89,7 +92,7 @@ func ParseDomain(doc string) (Domain, error) {
 	}
 	dom := Domain{Name: x.Name, UUID: x.UUID, XML: doc, Paused: paused}
 	for _, d := range x.Disks {
-		if d.Target.Dev == spareDrive {
+		if isSpareDrive(d.Target.Dev) {
 			continue
 		}
 		disk := Disk{Target: d.Target.Dev, Bus: d.Target.Bus, Alias: d.Alias.Name, NoSnapshot: d.Snapshot == "no"}
