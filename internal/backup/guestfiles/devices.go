@@ -2,14 +2,11 @@ package guestfiles
 
 import (
 	"cmp"
-	"encoding/xml"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 
 	"virtlvm/internal/backup/guestfs"
-	"virtlvm/internal/base/limit"
 )
 
 // kernelDevice matches a disk or partition that is named by its position. The groups are the driver, the letters and the
@@ -30,10 +27,7 @@ func Position(target string, all []string) guestfs.Position {
 
 func isVirtio(name string) bool { return strings.HasPrefix(name, "vd") }
 
-const (
-	letters     = 26
-	maxElements = 200_000 // as in any definition
-)
+const letters = 26
 
 // byPosition returns the appliance's name for a disk or partition that matches kernelDevice, or "" if that disk is not open.
 func (r *Reader) byPosition(match []string) string {
@@ -55,29 +49,4 @@ func driveName(drive int) string {
 		name = string(rune('a'+drive%letters)) + name
 	}
 	return "/dev/sd" + name
-}
-
-// SectorSizes returns the logical sector size of each disk in a guest's definition, in bytes. A partition table counts in them.
-func SectorSizes(definition []byte) (byTarget map[string]int, _ error) {
-	var guest struct {
-		Disks []struct {
-			Target struct {
-				Dev string `xml:"dev,attr"`
-			} `xml:"target"`
-			BlockIO struct {
-				Logical int `xml:"logical_block_size,attr"`
-			} `xml:"blockio"`
-		} `xml:"devices>disk"`
-	}
-	if err := limit.XML(definition, maxElements, 2*maxElements); err != nil {
-		return nil, fmt.Errorf("the definition %w", err)
-	}
-	if err := xml.Unmarshal(definition, &guest); err != nil {
-		return nil, err
-	}
-	byTarget = map[string]int{}
-	for _, d := range guest.Disks {
-		byTarget[d.Target.Dev] = cmp.Or(d.BlockIO.Logical, guestfs.SmallSector)
-	}
-	return byTarget, nil
 }

@@ -15,6 +15,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/guestfs"
+	"virtlvm/internal/libvirt/domain"
 )
 
 // layout describes the disks of a guest. The UUID of a device is its name without /dev/.
@@ -233,7 +234,7 @@ func TestBootPartitionIsNotTakenForAnUnreadableSystem(t *testing.T) {
 }
 
 func TestSectorSizes(t *testing.T) {
-	sizes, err := SectorSizes([]byte(`<domain><devices><disk><target dev='vda'/><blockio physical_block_size='4096'/></disk>
+	sizes, err := domain.SectorSizes([]byte(`<domain><devices><disk><target dev='vda'/><blockio physical_block_size='4096'/></disk>
 		<disk><blockio logical_block_size='4096'/><target dev='vdb'/></disk></devices></domain>`))
 	require.NoError(t, err)
 	assert.Equal(t, map[string]int{"vda": 512, "vdb": 4096}, sizes)

@@ -20,6 +20,7 @@ import (
 	"virtlvm/internal/backup/nbd"
 	"virtlvm/internal/backup/offsite"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/libvirt/domain"
 )
 
 // BrowseBackup is a step that connects to a guestfiles.Client, and serves the files of a backup until that hangs up.
@@ -134,7 +135,7 @@ func (s *BrowseBackup) sectorSizes(ctx context.Context, repo backupdir.Repo) (ma
 	if err != nil {
 		return nil, err
 	}
-	return guestfiles.SectorSizes(definition)
+	return domain.SectorSizes(definition)
 }
 
 func (s *BrowseBackup) export(ctx context.Context, h Host, from backupdir.Source, use func(context.Context, nbd.Export) error) error {
