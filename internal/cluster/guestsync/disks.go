@@ -48,7 +48,8 @@ func (r *Registry) isLocalSource(source domain.Source) bool {
 		return false
 	case backupdir.IDOf(source.Path) != "": // a backup is the same on every host that has it
 		return false
-	case r.isImportSource(source.Path): // placement and the start compare it with what was imported
+	case isImportSource(source.Path, r.engine.Catalog.CachedTagged(model.TagRestoring)):
+		// Placement and the start compare it with what was imported.
 		return false
 	case isLV, gueststate.Within(source.Path, "/dev"):
 		return true
@@ -69,8 +70,8 @@ func (r *Registry) LastHolder(ctx context.Context, v model.Volume) (string, erro
 }
 
 // isImportSource reports whether a guest reads a file only until its import is complete.
-func (r *Registry) isImportSource(path string) bool {
-	for _, v := range r.engine.Catalog.CachedTagged(model.TagRestoring) {
+func isImportSource(path string, restoring []model.Volume) bool {
+	for _, v := range restoring {
 		sources, _ := foreign.SourcesOf(v) //nolint:errcheck // the start reports an unreadable tag
 		if slices.ContainsFunc(sources, func(s foreign.Source) bool { return s.Path == path }) {
 			return true
