@@ -203,7 +203,7 @@ func TestNewLeasesFollowTheLastWriter(t *testing.T) {
 	w.b.activate("disk", diskLV, diskStart, 10*mib)
 	r := w.recover()
 	assert.Equal(t, api.LeasesLost, r.Leases)
-	assert.Regexp(t, `^kvm-b: virsh shutdown --domain 'Ann'\\''s vm'\nkvm-a: When they have stopped[^\n]*$`, script(r))
+	assert.Regexp(t, `^kvm-b: virsh shutdown --domain "Ann's vm"\nkvm-a: When they have stopped[^\n]*$`, script(r))
 
 	w.b.opens = strings.Split(w.b.opens, "\n")[0]
 	w.c.down = errors.New("no route")

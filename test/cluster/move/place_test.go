@@ -51,7 +51,9 @@ func TestPlace(t *testing.T) {
 		each(h, guest, want)
 	}
 	each(c, volume, "kvm-a")
-	at("", c, api.KindVolumeSnapshot, api.SnapshotArgs{Volume: "vg_san/vm1", To: "/srv/file"})
+	at("", c, api.KindVolumeSnapshot, api.SnapshotArgs{Volume: "vg_san/idle", To: "/srv/file"})
+	_, refusal := r.Place(c, api.KindVolumeSnapshot, api.SnapshotArgs{Volume: "vg_san/vm1", To: "/srv/file"})
+	require.ErrorContains(t, refusal, "add --host kvm-a", "the path is not usable on the host that was asked")
 	at("", c, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-b"})
 	at("", c, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/none", ToVG: "vg_two"})
 	at("", c, api.KindGuestMove, api.GuestMoveArgs{Guest: "vm9", ToVG: "vg_two"})

@@ -95,7 +95,7 @@ func (k restorer) withBackupChains(ctx context.Context, p plan, doc []byte) ([]b
 	}
 	chains := map[string][]api.Image{}
 	for _, d := range p.Disks {
-		if !d.Overlay { // a seed is copied before the start
+		if d.Format == deps.FormatRaw { // a seed, which is copied before the start
 			continue
 		}
 		c := b.Chain(d.Target)
