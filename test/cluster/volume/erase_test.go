@@ -414,8 +414,8 @@ func TestVolumeEraseRefuses(t *testing.T) {
 		image := filepath.Join(h.SavedDir(), "vm1.save")
 		require.NoError(t, os.WriteFile(image, nil, 0o600))
 		both("vg_san/vm1 is a disk of guest vm1, which is defined on "+h.Name+
-			" and has a managed-save image there (see 'ssh kvm-a virsh managedsave-remove vm1'); start the guest with 'virtlvm guest start vm1', "+
-			"and add --discard-saved to give up its saved memory", "vg_san/vm1")
+			" and has a managed-save image there (see 'ssh "+h.Name+" virsh managedsave-remove vm1'); "+
+			"start the guest with 'virtlvm guest start vm1', and add --discard-saved to give up its saved memory", "vg_san/vm1")
 		require.NoError(t, os.Remove(image))
 		if h == r.A {
 			require.NoError(t, os.Remove(filepath.Join(h.Dir, "etc/libvirt/qemu/vm1.xml")))
