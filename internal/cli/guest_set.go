@@ -17,14 +17,16 @@ const networkHelp = "NETWORK is a libvirt network or a bridge, followed by any o
 func (p *program) guestSetCommand() *cli.Command {
 	job := guestJob{kind: api.KindGuestSet, parallel: parallelCommands, addsTags: true, trustsNames: true, configure: configureSet}
 	job.question = func(_ *cli.Context, guests string) string { return "Change " + guests + "?" }
-	job.selected = checkSharedMAC
+	job.selected = func(c *cli.Context, guests []api.ClusterGuest) error {
+		return cmp.Or(checkTagBesidePattern(c, guests), checkSharedMAC(c, guests))
+	}
 	return p.forGuests(spec{
 		name:    "guest set",
 		summary: "Change the CPUs, memory, interfaces and other settings of guests",
 		text: "Changes the definition on all hosts, and leaves the rest of it alone. Limits, interfaces, tags and the description " +
 			"also change in the running guest, and it gets more CPUs and memory as far as it has room. The rest is pending until " +
 			"`virtlvm guest reboot`; `virtlvm guest show` lists it. A repeated command changes nothing.\n\n" +
-			"With a GUEST or a pattern, --tag is the same as --add-tag. Without one, it selects the guests, as in other commands. " +
+			"After names, --tag is the same as --add-tag. Without a GUEST, it selects the guests; with a pattern, it is refused. " +
 			asksUnlessNamed + "\n\n" +
 			networkHelp + " With --network, what you omit is kept; remove a tag with `,vlan=none`, and a limit with `,limit=none`. " +
 			"INTERFACE is a MAC address or a network.\n\n" +
@@ -78,6 +80,18 @@ func configureSet(c *cli.Context, job *guestJob) error {
 		return a, nil
 	}
 	return err
+}
+
+// checkTagBesidePattern refuses --tag with a pattern. In other commands it narrows the pattern, but here it would tag all of its guests.
+func checkTagBesidePattern(c *cli.Context, guests []api.ClusterGuest) error {
+	for _, argument := range c.Args().Slice() {
+		isName := slices.ContainsFunc(guests, func(g api.ClusterGuest) bool { return g.Name == argument })
+		if c.IsSet("tag") && isPattern(argument) && !isName {
+			return usageError("--tag with the pattern %s could select guests or tag them; "+
+				"add a tag with --add-tag, or select by the tag without the pattern", argument)
+		}
+	}
+	return nil
 }
 
 // checkSharedMAC refuses to give several guests the same MAC address.

@@ -106,12 +106,17 @@ func TestTagOfGuestSet(t *testing.T) {
 	f := newFakeCluster(t)
 	f.respond(api.RouteClusterGuests, guestsToSelect())
 	for selected, want := range map[string]string{
-		"db1 --tag web": `"db1","add_tags":["web"]`, "web[2] --tag new": `"web2","add_tags":["new"]`,
+		"db1 --tag web": `"db1","add_tags":["web"]`, "web[2] --add-tag new": `"web2","add_tags":["new"]`,
 		"--tag web --tag prod --add-tag new": `"web1","add_tags":["new"]`,
 	} {
 		succeed(t, "guest set --detach "+selected)
 		assert.Contains(t, f.lastRequest(), want)
 	}
+	succeed(t, "guest set --detach web1 db[1] --tag new")
+
+	code, out := execute("guest set --detach web* --tag prod --cpus 2")
+	assert.Equal(t, api.ExitUsage, code, out)
+	assert.Contains(t, out, "--add-tag")
 }
 
 func TestPolicyKeepsItsMeaningOfTags(t *testing.T) {
