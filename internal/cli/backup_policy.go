@@ -112,8 +112,8 @@ func (p *program) setPolicy(c *cli.Context, args []string) error {
 	return p.submit(c, api.KindBackupPolicySet, a)
 }
 
-// readPolicyTags reads --tag and --any-tag. A policy that is given the tags that it has keeps its guests, so that a repeated command
-// never ends the backups of some.
+// readPolicyTags reads --tag and --any-tag. A policy that keeps several of its tags also keeps their meaning, so that a command that
+// is repeated, or has one tag more or less, does not end the backups of the other guests.
 func readPolicyTags(c *cli.Context, a *api.BackupPolicySetArgs) error {
 	if c.IsSet("tag") && c.IsSet("any-tag") {
 		return misuse(c, "specify either --tag or --any-tag")
@@ -129,7 +129,8 @@ func readPolicyTags(c *cli.Context, a *api.BackupPolicySetArgs) error {
 		return err
 	}
 	selectsAny := slices.ContainsFunc(stored, func(b api.BackupPolicy) bool {
-		return b.Name == a.Name && !b.AllTags && slices.Equal(b.Tags, tags)
+		kept := slices.DeleteFunc(slices.Clone(tags), func(tag string) bool { return !slices.Contains(b.Tags, tag) })
+		return b.Name == a.Name && !b.AllTags && len(kept) > 1
 	})
 	if selectsAny {
 		warn(c, "policy "+a.Name+" still selects the guests with any of these tags, as --any-tag does; "+

@@ -124,6 +124,7 @@ func TestPolicyKeepsItsMeaningOfTags(t *testing.T) {
 	f.respond(api.RouteBackupPolicies, []api.BackupPolicy{{Name: "old", Tags: []string{"a", "b"}}})
 	for arguments, needsAll := range map[string]bool{
 		"new --tag a --tag b": true, "old --tag a,c": true, "old --tag b --tag a": false, "new --any-tag a,b": false, "new --tag a": false,
+		"old --tag a,b,c": false,
 	} {
 		succeed(t, "backup policy set --detach "+arguments)
 		assert.Equal(t, needsAll, strings.Contains(f.lastRequest(), `"all_tags":true`), arguments)
