@@ -61,7 +61,7 @@ func (a *administrator) tagSome() (guests []*guest, tag string) {
 	a.recoverHost()
 	guests = slices.Compact([]*guest{a.anyGuest(), pick(a, a.guests)})
 	tag = a.newName("tier")
-	words := []string{"guest", "set", "--tag", tag}
+	words := []string{"guest", "set", "--add-tag", tag}
 	for _, g := range guests {
 		words = append(words, "["+g.name[:1]+"]"+g.name[1:])
 	}
