@@ -5643,7 +5643,7 @@ components:
           description: the guest's disks descend directly from it
           type: boolean
         delegated:
-          description: A delegate has created it, so it counts against the limit of a grant, and operators may delete it.
+          description: A delegate has created it, so operators may delete it as long as the guest has all its disks.
           type: boolean
         description:
           type: string
@@ -7855,6 +7855,9 @@ components:
           type: boolean
         guest:
           description: the guest that was running with the volume
+          type: string
+        host:
+          description: has the file, if that is not the host that was asked
           type: string
         to:
           description: '"vg/lv" or a file'
