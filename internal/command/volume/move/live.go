@@ -85,7 +85,7 @@ func (k mover) startMirror(ctx context.Context, key string, plan movePlan, disk 
 	if status.location != onSource || status.mirroring {
 		return nil
 	}
-	if err := k.ActivatePaused(ctx, plan.UUID); err != nil {
+	if err := k.prepareGuest(ctx, plan, disk); err != nil {
 		return err
 	}
 
@@ -107,6 +107,14 @@ func (k mover) startMirror(ctx context.Context, key string, plan movePlan, disk 
 	stopExpecting := k.Engine.ExpectImage(plan.UUID, pathOf(disk.Dest))
 	defer stopExpecting()
 	return k.Virt.BlockCopy(ctx, plan.UUID, disk.target(), pathOf(disk.Dest), disk.ToFormat, plan.Bandwidth*deps.Mebibyte, backing...)
+}
+
+// prepareGuest activates all images of a paused guest before its first mirror. Later, that mirror would count as another job.
+func (k mover) prepareGuest(ctx context.Context, plan movePlan, disk moveDisk) error {
+	if disk.target() == plan.Disks[0].target() {
+		return k.ActivatePaused(ctx, plan.UUID)
+	}
+	return k.Engine.CheckRecorded(plan.UUID)
 }
 
 // createMirrorImage prepares the empty image that a mirror fills.
