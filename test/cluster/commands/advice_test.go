@@ -27,6 +27,10 @@ func TestExportFollowsTheGuest(t *testing.T) {
 		assert.Contains(s, s.ok("volume snapshot web1:vda --to-file "+file+".2"), " on kvm-b")
 		assert.Contains(s, s.refused("volume export web1:vda "+file), "--host kvm-b", "the caller would read the old file")
 		assert.Contains(s, s.ok("list"), "running")
+
+		s.ok("guest stop web1 --force")
+		s.ok("guest start web1 --on kvm-a")
+		assert.Contains(s, s.refused("volume export web1:vda "+file), "on kvm-a, where guest web1 runs")
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
+	"virtlvm/internal/disk/hostfile"
 )
 
 // placeFile selects the host that copies a volume to a file. That is the one that was asked, unless a guest writes the volume on
@@ -21,6 +22,15 @@ func (k volumeSnapshot) placeFile(ctx context.Context, volume, file string) (str
 		return "", api.Errorf(api.KindOf(err), "%v; to create the file only on %s, where the guest runs, add --host %[2]s", err, host)
 	}
 	return host, nil
+}
+
+// planFile checks the destination. For a running guest a refusal names this host, because the caller may be on another one.
+func (k volumeSnapshot) planFile(ctx context.Context, p snapshotPlan) (hostfile.Target, error) {
+	target, err := k.UserFiles().PlanFile(ctx, p.To, 0, p.running()) // the file is sparse, so its size is unknown
+	if err != nil && p.running() {
+		return target, api.WrapError(api.KindOf(err), "on "+k.Host+", where guest "+p.Guest+" runs: "+err.Error(), err)
+	}
+	return target, err
 }
 
 // otherWriter returns the other host on which a running guest holds a volume exclusively, or "".

@@ -121,7 +121,7 @@ func (k volumeSnapshot) plan(ctx context.Context, p snapshotPlan) (command.Plan,
 	}
 	if p.toFile() {
 		var t hostfile.Target
-		t, err = k.UserFiles().PlanFile(ctx, p.To, 0, p.running()) // the file is sparse, so its size is unknown
+		t, err = k.planFile(ctx, p)
 		p.To, p.FSType = t.Path, t.FSType
 	} else {
 		var dst command.Target
