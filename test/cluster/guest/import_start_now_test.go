@@ -2,6 +2,7 @@ package guest
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"os"
 	"strings"
@@ -266,6 +267,32 @@ func TestStartNowRefusals(t *testing.T) {
 	r.B.Release.Set(cluster.PreviousRelease)
 	_, _, err = planImport(r, args, true)
 	require.ErrorContains(t, err, "kvm-b runs virtlvm 0.5.0")
+}
+
+// A block pull also writes the holes near any data, and the guest would pause if its volume could not grow for them.
+func TestStartNowReservesWhatThePullWrites(t *testing.T) {
+	suite.Ordinary(t)
+	const size, spacing = 128 << 20, 512 << 10
+	args, flat := vmwareGuest(t)
+	rig.WriteFiles(t, args.Source, map[string]string{"mail.vmdk": flatDescriptor + "RW 262144 VMFS \"mail-flat.vmdk\"\n"})
+	file, err := os.Create(flat)
+	require.NoError(t, err)
+	require.NoError(t, file.Truncate(size))
+	for offset := int64(0); offset < size; offset += spacing {
+		_, err := file.WriteAt([]byte{mailByte}, offset)
+		require.NoError(t, err)
+	}
+	require.NoError(t, file.Close())
+
+	r := newImportRig(t)
+	r.SetMemory(r.A, 1024)
+	r.ShowToGuests(args.Source)
+	_, work, err := planImport(r, args, true)
+	require.NoError(t, err)
+	var plan struct{ Disks []struct{ Need int64 } }
+	require.NoError(t, json.Unmarshal(work.Command.Plan, &plan))
+	require.Len(t, plan.Disks, 1)
+	assert.Greater(t, plan.Disks[0].Need, int64(size))
 }
 
 // A crash leaves nothing, or a guest whose copy can be completed.

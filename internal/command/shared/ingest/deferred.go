@@ -17,8 +17,11 @@ import (
 // longestSource is the length of an escaped path that fits into each tag that names it.
 const longestSource = 900
 
+// pullChunk is the unit of a block pull, in bytes. QEMU writes all of it if any part has data, including the holes of a sparse source.
+const pullChunk = 512 << 10
+
 // Deferred turns the plan of a thin copy into that of an overlay on the source, which package backfill fills while the guest runs.
-// The volume keeps its size, so that the copy will have room.
+// The volume has room for that copy from the start.
 func (k Planner) Deferred(ctx context.Context, p Plan) (Plan, error) {
 	p.Tags = deps.WithThin([]string{model.TagFormat + deps.FormatQcow2, model.TagRestoring}, p.Size)
 	if p.Bandwidth > 0 {
@@ -40,7 +43,8 @@ func (k Planner) Deferred(ctx context.Context, p Plan) (Plan, error) {
 	p.Empty = true
 	p.Bytewise = false
 	p.Options = nil
-	return p, nil
+	err := k.planSpace(ctx, &p, p.Size, imagefile.Description{})
+	return p, err
 }
 
 // NotDeferrable returns the refusal of a source from which no guest may run. property completes the sentence "SOURCE ...".

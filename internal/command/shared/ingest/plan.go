@@ -200,9 +200,13 @@ func (k Planner) planThin(ctx context.Context, p *Plan) (err error) {
 	if p.Bytewise {
 		used = p.Images[0].File.Size
 	} else {
+		unit := storage.ClusterSize(p.Options)
+		if len(p.Below) > 0 {
+			unit = pullChunk
+		}
 		var data int64
 		for _, image := range p.Images {
-			size, err := image.DataSize(ctx, k.Files, storage.ClusterSize(p.Options))
+			size, err := image.DataSize(ctx, k.Files, unit)
 			if err != nil {
 				return err
 			}
