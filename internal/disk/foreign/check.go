@@ -26,10 +26,12 @@ func Check(ctx context.Context, files *hostfile.FS, v model.Volume) error {
 // CheckStart is Check for a guest that is about to start on this host, whose QEMU must also be able to read the sources.
 func CheckStart(ctx context.Context, files *hostfile.FS, v model.Volume) error {
 	confirmed, err := confirm(ctx, files, v)
-	if errors.Is(err, ErrChanged) {
+	switch {
+	case errors.Is(err, ErrChanged) && v.HasTag(model.TagSourceChanged):
 		return Advised(err)
-	}
-	if err != nil {
+	case errors.Is(err, ErrChanged): // the guest has not read this file, which can be another one than its host has
+		return api.WrapError(api.KindInUse, err.Error()+"; make the original available at that path, or "+Remedy, err)
+	case err != nil:
 		return err
 	}
 	for _, f := range confirmed {

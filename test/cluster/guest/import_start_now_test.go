@@ -227,7 +227,7 @@ func TestStoppedImportNeedsItsOriginalSource(t *testing.T) {
 
 		s.setModified(s.modified.Add(time.Second))
 		assert.Contains(t, s.Submit(s.host.Name, api.KindGuestStart, api.StartArgs{Guest: "mail"}).Error, "has been modified")
-		require.ErrorContains(t, s.host.Virt.Start(ctx, "mail"), "has been modified")
+		require.ErrorContains(t, s.host.Virt.Start(ctx, "mail"), "has been modified or replaced; make the original available")
 		time.Sleep(time.Minute)
 
 		s.setModified(s.modified)
