@@ -154,6 +154,8 @@ func TestSnapshotsAreNoSystems(t *testing.T) {
 		"by numbers":       {btrfs("", "old", "new"), "UUID=sda / btrfs subvolid=258\nUUID=sda /home btrfs subvolid=256", "new"},
 		"named default":    {btrfs("@", "@", "s/1"), "UUID=sda / btrfs subvol=/@" + home, "@"},
 		"unclear rollback": {btrfs("s/1", "@", "s/1", "s/2"), "UUID=sda / btrfs subvol=@" + home, "!btrfsvol:/dev/sda/@, /dev/sda with"},
+		"by rootflags":     {btrfs("", "@"), "UUID=sda / btrfs defaults" + home, "@"},
+		"unclear flags":    {btrfs("", "@", "s/1"), "UUID=sda / btrfs defaults" + home, "!several operating systems"},
 		"only snapshots":   {btrfs("", "s/1"), "UUID=sda / btrfs subvol=@" + home, "!no operating system"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -32,6 +32,7 @@ type system struct {
 // every one of them, and does not know OSTree.
 type survey struct {
 	systems    []system
+	unnamed    []system                       // subvolumes that only a kernel's command line could select
 	entries    []bootEntry                    // the default one of each boot loader that starts OSTree
 	subvolumes map[string][]guestfs.Subvolume // by device
 	problems   []string                       // about the file systems that cannot be mounted
@@ -72,6 +73,9 @@ func (r *Reader) findSystems() (*survey, error) {
 			return nil, err
 		}
 	}
+	if len(s.systems) == 0 {
+		s.systems = s.unnamed
+	}
 	r.survey = s
 	return s, nil
 }
@@ -89,7 +93,8 @@ func (s *survey) examine(t *tree, device, kind string) error {
 }
 
 // examineBtrfs takes a file system whose top level is mounted. Linux boots from the default subvolume, as on SUSE, or from one that
-// its command line names, and then its fstab does too, as on Ubuntu and Fedora. The fstab in a snapshot names the original, or none.
+// its command line names, and then its fstab usually does too, as on Ubuntu and Fedora. The fstab in a snapshot names the original,
+// or none.
 func (s *survey) examineBtrfs(t *tree, device string) error {
 	subvolumes, defaultID, err := t.Subvolumes("/")
 	if err != nil {
@@ -110,8 +115,13 @@ func (s *survey) examineBtrfs(t *tree, device string) error {
 		}
 		isRoot := found.isOSTree || (isDefault && t.hasLinux(dir))
 		if !isRoot && t.hasLinux(dir) {
-			if isRoot, err = t.mountsItself(subvolume); err != nil {
+			fstab, err := t.readFstab(path.Join(dir, "etc/fstab"))
+			if err != nil {
 				return err
+			}
+			isRoot = mountsItself(fstab, subvolume)
+			if defaultID == guestfs.TopLevel && slices.ContainsFunc(fstab, mountEntry.isUnnamedRoot) {
+				s.unnamed = append(s.unnamed, found)
 			}
 		}
 		if isRoot {
@@ -127,9 +137,8 @@ func (s *survey) examineBtrfs(t *tree, device string) error {
 }
 
 // mountsItself reports whether the fstab in a subvolume names that as the root.
-func (t *tree) mountsItself(subvolume guestfs.Subvolume) (bool, error) {
-	entries, err := t.readFstab(path.Join("/", subvolume.Path, "etc/fstab"))
-	return slices.ContainsFunc(entries, func(e mountEntry) bool {
+func mountsItself(fstab []mountEntry, subvolume guestfs.Subvolume) bool {
+	return slices.ContainsFunc(fstab, func(e mountEntry) bool {
 		if e.dir != "/" {
 			return false
 		}
@@ -138,7 +147,14 @@ func (t *tree) mountsItself(subvolume guestfs.Subvolume) (bool, error) {
 		}
 		id, _ := e.option("subvolid")
 		return id == strconv.FormatUint(subvolume.ID, 10)
-	}), err
+	})
+}
+
+// isUnnamedRoot reports whether an entry mounts a Btrfs as the root, and leaves the subvolume open.
+func (e mountEntry) isUnnamedRoot() bool {
+	_, hasName := e.option("subvol")
+	_, hasID := e.option("subvolid")
+	return e.dir == "/" && e.kind == typeBtrfs && !hasName && !hasID
 }
 
 // has reports whether a file has one of some types. It does not follow a final link.
