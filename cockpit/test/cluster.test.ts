@@ -231,7 +231,7 @@ test("a guest's settings change, and a reboot applies the pending ones", async (
   await act(page, "Reboot");
   await settings.getByText("Pending").waitFor({ state: "detached" });
   await act(settings, "Protect");
-  assert.match(await on("kvm-b", "virtlvm", "guest", "show", "netboot"), /default,vlan=7.*\nprotected/);
+  assert.match(await on("kvm-b", "virtlvm", "guest", "show", "netboot"), /default,vlan=7.*\ndeletion/);
   await act(settings, "Unprotect");
   await act(page, "Power off", undefined, "netboot");
   await act(section(page, "netboot"), "Delete", {}, "netboot");
