@@ -20,8 +20,9 @@ check-format: setup
 format: setup
 	$(TOOL) gofumpt -w cmd hooks internal packaging sql test
 
-# Older lines may be longer, until they change. The linter compares with this commit.
-LONG_LINES_UNTIL := 870903b4
+# Older lines may be longer, until they change. The linter compares with this commit. Keep it recent: across too many
+# added and deleted files, git stops detecting renames, and the lines of a moved file count as new.
+LONG_LINES_UNTIL := ffe1012d
 .PHONY: check-lines
 check-lines: LLL = run --enable-only lll --new-from-rev $(LONG_LINES_UNTIL)
 check-lines: setup
