@@ -187,6 +187,7 @@ func (s *Store) events(ctx context.Context, after int64, limit int, condition st
 		if after < 0 {
 			from = `SELECT * FROM command_transition WHERE id > ? AND ` + condition + ` ORDER BY id DESC LIMIT ?`
 		}
+		//nolint:gosec // the condition is a text of this package, and its values are parameters
 		rows, err := db.QueryContext(ctx, `SELECT t.id, t.at_ms, t.command, c.kind, c.side, t.from_state, t.to_state, t.cause
 			FROM (`+from+`) t JOIN command c ON c.id = t.command ORDER BY t.id`, slices.Concat([]any{after}, parameters, []any{limit})...)
 		if err != nil {

@@ -23,7 +23,7 @@ func (a account) shareKernel(root, dir string) ([]string, error) {
 		return nil, err
 	}
 	shared := filepath.Join(dir, "vmlinuz")
-	if err := os.WriteFile(shared, content, 0o600); err != nil {
+	if err := os.WriteFile(shared, content, 0o600); err != nil { //nolint:gosec // only root can write to the directory
 		return nil, fmt.Errorf("cannot copy the kernel for libguestfs: %w", err)
 	}
 	return []string{"SUPERMIN_KERNEL=" + shared, "SUPERMIN_KERNEL_VERSION=" + version}, a.give(shared)

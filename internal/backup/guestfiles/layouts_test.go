@@ -109,15 +109,14 @@ func (l layout) open(t *testing.T) *Reader {
 	return r
 }
 
-// withRoot adds a root of Linux, whose /etc/name has its directory.
-func (l layout) withRoot(dir, fstab string, mountPoints ...string) layout {
+// addRoot adds a root of Linux, whose /etc/name has its directory.
+func (l layout) addRoot(dir, fstab string, mountPoints ...string) {
 	l.files[dir+"/etc/fstab"] = fstab
 	l.files[dir+"/etc/name"] = dir
 	l.files[dir+"/bin"] = "->usr/bin"
 	for _, point := range mountPoints {
 		l.files[dir+point+"/note"] = "covered"
 	}
-	return l
 }
 
 // assertFiles compares each file with its content or, after a "!", with a part of its error.
@@ -160,7 +159,7 @@ func TestSnapshotsAreNoSystems(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, subvolume := range test.subvolumes[1:] {
-				test.withRoot("/dev/sda/"+subvolume, test.fstab, "/home")
+				test.addRoot("/dev/sda/"+subvolume, test.fstab, "/home")
 			}
 			if strings.HasPrefix(test.want, "!") {
 				test.assertFiles(t, map[api.GuestPath]string{"/etc/name": test.want})
@@ -190,7 +189,7 @@ func ostree() layout {
 		deployments + "new.0/etc/loop":              "->loop",
 	}
 	for _, name := range []string{"old.0", "new.0", "staged.0"} {
-		l.withRoot(deployments+name, "", "/var", "/boot")
+		l.addRoot(deployments+name, "", "/var", "/boot")
 	}
 	return l
 }
@@ -218,7 +217,7 @@ func TestSeparateFilesystems(t *testing.T) {
 		types: map[string]string{"/dev/vg/root": "xfs", "/dev/vg/swap": "swap", "/dev/vg/usr": "xfs", "/dev/vg/srv": "inactive"},
 		files: map[string]string{"/dev/vg/usr/bin/sh": "shell"},
 	}
-	l.withRoot("/dev/vg/root", "/dev/vg/usr /usr xfs\n/dev/vg/swap none swap\n/dev/vg/srv /srv xfs\n/etc /etc none bind", "/usr", "/srv")
+	l.addRoot("/dev/vg/root", "/dev/vg/usr /usr xfs\n/dev/vg/swap none swap\n/dev/vg/srv /srv xfs\n/etc /etc none bind", "/usr", "/srv")
 	l.assertFiles(t, map[api.GuestPath]string{"/bin/sh": "shell", "/etc/name": "/dev/vg/root", "/srv/note": "!lacks a physical volume"})
 }
 

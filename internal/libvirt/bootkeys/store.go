@@ -99,7 +99,7 @@ type descriptor struct {
 func selectTemplate(root string, outline domain.Outline) string {
 	files := map[string]string{}
 	for _, dir := range []string{"/usr/share/qemu/firmware", "/etc/qemu/firmware"} { // the later one overrides
-		paths, _ := filepath.Glob(root + dir + "/*.json") //nolint:errcheck // the pattern is valid
+		paths, _ := filepath.Glob(root + dir + "/*.json")
 		for _, path := range paths {
 			files[filepath.Base(path)] = path
 		}

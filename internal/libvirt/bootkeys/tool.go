@@ -57,7 +57,7 @@ func (t Tool) certificates() (map[string]string, error) {
 		if err != nil || filepath.Ext(path) != ".pem" {
 			return err
 		}
-		text, err := os.ReadFile(path)
+		text, err := os.ReadFile(path) //nolint:gosec // a packaged file, which only root can replace
 		files[commonName(text)] = path
 		return err
 	})

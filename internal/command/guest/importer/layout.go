@@ -34,12 +34,11 @@ func (h *hardware) presentAlike(x *libvirtxml.DomainDisk, from appliance.Disk) {
 	layout, bus := from.Layout, x.Target.Bus
 	if layout.LogicalSector != 0 || layout.PhysicalSector != 0 {
 		x.BlockIO = &libvirtxml.DomainDiskBlockIO{
-			LogicalBlockSize:  uint(layout.LogicalSector),                             //nolint:gosec // checked by the parser
-			PhysicalBlockSize: uint(max(layout.PhysicalSector, layout.LogicalSector)), //nolint:gosec // checked by the parser
+			LogicalBlockSize:  uint(layout.LogicalSector),
+			PhysicalBlockSize: uint(max(layout.PhysicalSector, layout.LogicalSector)),
 		}
 	}
 	if layout.Cylinders != 0 {
-		//nolint:gosec // checked by the parser
 		x.Geometry = &libvirtxml.DomainDiskGeometry{Cylinders: uint(layout.Cylinders), Headers: uint(layout.Heads), Sectors: uint(layout.Sectors)}
 		if bus == "ide" {
 			x.Geometry.Trans = layout.Translation
