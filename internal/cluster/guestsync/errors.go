@@ -4,8 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/record/registration"

@@ -3,8 +3,7 @@ package volume
 import (
 	"cmp"
 	"context"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -79,7 +78,7 @@ func (k volumeAssign) newOwner(ctx context.Context, args api.AssignArgs) (string
 func assignedIdentity(before model.Disk, owner string, args api.AssignArgs) api.DiskIdentity {
 	identity := api.DiskIdentity{ID: before.ID, Owner: owner, Assigned: true, Label: args.Label}
 	if args.NewID {
-		identity.ID = model.NewDisk(owner, uuid.NewString()).ID
+		identity.ID = model.NewDisk(owner, uuid.NewV4().String()).ID
 	} else if owner == before.Owner {
 		identity.Label = cmp.Or(args.Label, before.Label)
 	}

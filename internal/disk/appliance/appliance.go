@@ -12,8 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/disk/hostfile"
@@ -259,7 +258,7 @@ var serialNumber = regexp.MustCompile(`^[\w .+-]{0,36}$`)
 func (g *Guest) completeIdentity() {
 	canonical := func(text, what string) string {
 		id, err := uuid.Parse(strings.NewReplacer(" ", "", "-", "", "{", "", "}", "").Replace(text))
-		if err == nil && id != uuid.Nil && id != uuid.Max {
+		if err == nil && id != uuid.Nil() && id != uuid.Max() {
 			return id.String()
 		} else if text != "" {
 			g.drop("%s", what)

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/vmware/govmomi/ovf"
 )
 
@@ -237,7 +237,9 @@ func (p *ovfParser) addSettings() error {
 	p.Windows = isWindows(system) || isWindows(os.at("Description").text()) || vague && isWindowsType(cimType)
 	config := p.vmwareSettings("", p.hardware)
 	p.addVMwareSettings(config)
-	if p.UUID, p.Serial = config.first("uuid", "uuid.bios"), config.get("serialnumber"); p.UUID == "" && uuid.Validate(id) == nil { // oVirt
+	p.UUID = config.first("uuid", "uuid.bios")
+	p.Serial = config.get("serialnumber")
+	if _, err := uuid.Parse(id); err == nil && p.UUID == "" { // oVirt
 		p.UUID = id
 	}
 	config.dropUnread(vmwareRules...)

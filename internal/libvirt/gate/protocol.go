@@ -6,8 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // SocketPath is where libvirt's lockd driver connects.

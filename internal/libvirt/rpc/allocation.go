@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 	"time"
+	uuids "uuid"
 
 	"github.com/digitalocean/go-libvirt"
-	googleuuid "github.com/google/uuid"
 
 	"virtlvm/internal/api"
 )
@@ -65,7 +65,7 @@ func (v *Virt) WatchThresholds(ctx context.Context, connected func(), exceeded f
 
 // parseThreshold decodes remote_domain_event_block_threshold_msg.
 func parseThreshold(x decoder) (guest string, a Allocation) {
-	var id googleuuid.UUID
+	var id uuids.UUID
 	x.number(4) // callback
 	x.text()    // name of the guest
 	copy(id[:], x.bytes(int64(len(id))))

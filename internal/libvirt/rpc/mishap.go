@@ -2,9 +2,9 @@ package rpc
 
 import (
 	"cmp"
+	uuids "uuid"
 
 	"github.com/digitalocean/go-libvirt"
-	uuids "github.com/google/uuid"
 )
 
 // Mishap is a failure inside a guest that libvirt has reported.

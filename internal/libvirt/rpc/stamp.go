@@ -3,9 +3,9 @@ package rpc
 import (
 	"context"
 	"time"
+	uuids "uuid"
 
 	"github.com/digitalocean/go-libvirt"
-	uuids "github.com/google/uuid"
 
 	"virtlvm/internal/libvirt/domain"
 )

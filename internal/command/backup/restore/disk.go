@@ -6,8 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
@@ -52,7 +51,7 @@ func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan
 	// The original guest gets unique names, which no outdated definition can refer to.
 	var suffix string
 	if !p.New || !p.restoresGuest() {
-		suffix = "-r" + uuid.NewString()[:6]
+		suffix = "-r" + uuid.NewV4().String()[:6]
 	}
 	present, unread := k.Lookup().Identify(ctx, lookup.Query{UUID: b.UUID})
 	tolerate.Log(ctx, "find the guest of a backup", unread) // a recovery must not depend on the cluster

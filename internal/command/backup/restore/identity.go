@@ -3,8 +3,7 @@ package restore
 import (
 	"context"
 	"slices"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
@@ -71,7 +70,7 @@ func (k restorer) succeed(ctx context.Context, p *plan, disks model.Disks, saved
 		isReplaceable := usedOnlyByGuest && startable(v) && saved.Owner != ""
 		if !isReplaceable {
 			api.Warn(ctx, api.WarnOther, "", "%s was disk %s at the backup; it stays as it is, and %s is a new disk", v.Name(), d.Target, d.To)
-			return model.NewDisk("", uuid.NewString()), nil
+			return model.NewDisk("", uuid.NewV4().String()), nil
 		}
 		if err := k.UnlessRetained(ctx, v, k.Readable(ctx, v, false)); err != nil {
 			return saved, err

@@ -6,8 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
@@ -239,7 +238,7 @@ func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *pla
 	p.Excluded = b.Excluded
 	var original lookup.Guest
 	if p.New {
-		p.UUID = uuid.NewString()
+		p.UUID = uuid.NewV4().String()
 	} else {
 		original, err = k.planLoss(ctx, a, p)
 		if err != nil {

@@ -8,8 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -127,7 +126,7 @@ func newPlan(ctx context.Context, a api.CloneArgs) (p plan, err error) {
 	if a.Linked && a.Snapshot != "" {
 		return p, deps.BadRequest("--linked and --snapshot cannot be used together")
 	}
-	p = plan{CloneArgs: a, UUID: uuid.NewString()}
+	p = plan{CloneArgs: a, UUID: uuid.NewV4().String()}
 	p.Tags, err = provision.GuestTags(a.Tags)
 	if err != nil {
 		return p, err

@@ -4,8 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -41,7 +40,7 @@ func (k guestSet) planReseed(ctx context.Context, plan *setPlan, guest lookup.Gu
 		return err
 	}
 
-	plan.Seed = &reseedPlan{SeedChange: change, Volume: deps.VolumeTarget(volume, false), Instance: uuid.NewString()}
+	plan.Seed = &reseedPlan{SeedChange: change, Volume: deps.VolumeTarget(volume, false), Instance: uuid.NewV4().String()}
 	plan.Changes = append(plan.Changes, "cloud-init seed: "+api.SeedEffect)
 	return nil
 }

@@ -2,8 +2,7 @@ package deps
 
 import (
 	"context"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
@@ -39,7 +38,7 @@ func NewDiskSecret(ctx context.Context, d Deps, request api.Encrypting, configur
 	case request.Unencrypted:
 		return "", nil
 	case request.Secret != "":
-		if uuid.Validate(request.Secret) != nil {
+		if _, err := uuid.Parse(request.Secret); err != nil {
 			return "", BadRequest("invalid secret %.60q; specify a UUID from 'virsh secret-list'", request.Secret)
 		}
 		return usableSecret(ctx, d, api.Encryption{UUID: request.Secret}, "see 'virsh secret-define'")

@@ -2,8 +2,8 @@ package provision
 
 import (
 	"slices"
+	"uuid"
 
-	"github.com/google/uuid"
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
@@ -71,7 +71,7 @@ func (d *Draft) newDomain(s Spec) (dom *libvirtxml.Domain, err error) {
 			},
 		}
 	}
-	if dom.GenID = (&libvirtxml.DomainGenID{Value: uuid.NewString()}); s.Windows {
+	if dom.GenID = (&libvirtxml.DomainGenID{Value: uuid.NewV4().String()}); s.Windows {
 		d.enlighten(dom)
 	}
 	if platform.All(d.Hosts, platform.Host.ReportsFreePages) {

@@ -6,8 +6,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"uuid"
 
-	"github.com/google/uuid"
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
@@ -45,7 +45,7 @@ func (k Base) NewDraft(ctx context.Context, s Spec) (*Draft, error) {
 		return nil, err
 	}
 	d := &Draft{Plan: Plan{
-		Name: s.Name, UUID: cmp.Or(s.UUID, uuid.NewString()), VG: vg.Name,
+		Name: s.Name, UUID: cmp.Or(s.UUID, uuid.NewV4().String()), VG: vg.Name,
 		Register: vg.LockType == model.LockSanlock, HA: s.HA, Start: s.Start,
 	}}
 	d.tags = s.Tags

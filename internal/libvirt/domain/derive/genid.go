@@ -2,7 +2,7 @@ package derive
 
 import (
 	"github.com/beevik/etree"
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // WithNewGenID returns a definition with a random VM generation ID, which tells the guest that its disks have gone back
@@ -18,7 +18,7 @@ func WithNewGenID(definition []byte) ([]byte, error) {
 	if genid == nil {
 		return definition, nil
 	}
-	genid.SetText(uuid.NewString())
+	genid.SetText(uuid.NewV4().String())
 	doc.WriteSettings = etree.WriteSettings{CanonicalText: true, CanonicalAttrVal: true}
 	return doc.WriteToBytes()
 }
