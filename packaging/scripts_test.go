@@ -337,7 +337,7 @@ func TestOrderOfUnits(t *testing.T) {
 		data, err := os.ReadFile(file)
 		require.NoError(t, err)
 		var all []string
-		for _, line := range strings.Split(string(data), "\n") {
+		for line := range strings.SplitSeq(string(data), "\n") {
 			if units, ok := strings.CutPrefix(line, key+"="); ok {
 				all = append(all, strings.Fields(units)...)
 			}

@@ -110,7 +110,7 @@ func (w commandWord) isOption() bool { return !w.isValue && strings.HasPrefix(w.
 // expand splits a template into words, and puts the values into them.
 func expand(template string, values []any) []commandWord {
 	var words []commandWord
-	for _, field := range strings.Fields(template) {
+	for field := range strings.FieldsSeq(template) {
 		field, endsCommand := strings.CutSuffix(field, ";")
 		verbs := min(strings.Count(field, "%"), len(values))
 		words = append(words, expandField(field, values[:verbs])...)

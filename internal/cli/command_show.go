@@ -52,7 +52,7 @@ func (p *program) command(c api.Command) error {
 	p.field("outcome", c.Outcome)
 	if stderr := strings.TrimRight(c.Stderr, "\n"); stderr != "" {
 		p.printf("stderr:\n")
-		for _, text := range strings.Split(stderr, "\n") {
+		for text := range strings.SplitSeq(stderr, "\n") {
 			p.paragraph("  ", text)
 		}
 	}

@@ -154,7 +154,7 @@ func TestConfigurationOfAnOlderVersion(t *testing.T) {
 	_, err = Parse("every-key.toml", data)
 	require.NoError(t, err)
 	section, there := "", map[string]bool{}
-	for _, line := range strings.Split(string(data), "\n") {
+	for line := range strings.SplitSeq(string(data), "\n") {
 		if strings.HasPrefix(line, "[") {
 			section = strings.Trim(line, "[]")
 		} else if key, _, ok := strings.Cut(line, " = "); ok {

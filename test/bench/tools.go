@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"os"
 	"os/exec"
@@ -103,9 +104,7 @@ func (h *host) programs() map[string]int {
 	h.tools.mu.Lock()
 	defer h.tools.mu.Unlock()
 	ran := map[string]int{}
-	for name, n := range h.tools.ran {
-		ran[name] = n
-	}
+	maps.Copy(ran, h.tools.ran)
 	return ran
 }
 

@@ -160,8 +160,7 @@ func (r runner) Run(ctx context.Context, cmd run.Cmd) (res run.Result, err error
 	err = Around(ctx, r.d, r.kind, what, func() error {
 		work, back := r.d.c.child(ctx, what)
 		res, err = r.d.Host.Programs.noting(r.d.Host.LVM.Runner()).Run(work, cmd)
-		var late *run.TimeoutError
-		if !errors.As(err, &late) {
+		if _, ok := errors.AsType[*run.TimeoutError](err); !ok {
 			back()
 		}
 		return err

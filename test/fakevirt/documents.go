@@ -122,8 +122,8 @@ func unshare(v reflect.Value) {
 			v.Set(own)
 		}
 	case reflect.Struct:
-		for i := range v.NumField() {
-			unshare(v.Field(i))
+		for _, field := range v.Fields() {
+			unshare(field)
 		}
 	case reflect.String, reflect.Int, reflect.Int64, reflect.Uint, reflect.Uint64:
 	default:

@@ -81,9 +81,9 @@ func TestDocumentsKnowEveryKind(t *testing.T) {
 		case reflect.Pointer, reflect.Slice:
 			look(typ.Elem())
 		case reflect.Struct:
-			for i := range typ.NumField() {
-				require.True(t, typ.Field(i).IsExported())
-				look(typ.Field(i).Type)
+			for field := range typ.Fields() {
+				require.True(t, field.IsExported())
+				look(field.Type)
 			}
 		}
 	}

@@ -123,8 +123,7 @@ func Migrate(ctx context.Context, src, dst *Host, name string, o MigrateOptions)
 	if errors.Is(err, ErrClientGone) {
 		return err
 	}
-	var e *Error
-	if errors.As(err, &e) {
+	if _, ok := errors.AsType[*Error](err); ok {
 		return err
 	}
 	return failed("", err)

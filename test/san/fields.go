@@ -3,6 +3,7 @@ package san
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"strconv"
 	"strings"
 )
@@ -121,9 +122,7 @@ func lvFields() map[string]field {
 		}[name]
 		fields[name] = text(heading, func(row) string { return "" })
 	}
-	for name, f := range vgFields() {
-		fields[name] = f
-	}
+	maps.Copy(fields, vgFields())
 	return fields
 }
 

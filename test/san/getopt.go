@@ -37,7 +37,7 @@ type syntax struct {
 
 func newSyntax(spec string) syntax {
 	s := syntax{takes: map[string]bool{}, long: map[byte]string{}}
-	for _, word := range strings.Fields(spec) {
+	for word := range strings.FieldsSeq(spec) {
 		name, value := strings.CutSuffix(word, "=")
 		name, letter, _ := strings.Cut(name, "/")
 		s.takes[name] = value

@@ -38,7 +38,7 @@ func imageName(name, format string, opts bool) (path, driver string, size int64)
 	if !opts {
 		return name, format, 0
 	}
-	for _, word := range strings.Split(name, ",") {
+	for word := range strings.SplitSeq(name, ",") {
 		key, value, _ := strings.Cut(word, "=")
 		switch key {
 		case "driver":

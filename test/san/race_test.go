@@ -31,11 +31,9 @@ func TestDoubleStarts(t *testing.T) {
 		var codes [2]int
 		var wg sync.WaitGroup
 		for i, h := range hosts {
-			wg.Add(1)
-			go func() {
-				defer wg.Done()
+			wg.Go(func() {
 				codes[i] = take(h, "-aey")
-			}()
+			})
 		}
 		wg.Wait()
 		require.ElementsMatch(t, []int{0, 5}, codes[:])
@@ -64,9 +62,7 @@ func TestManyAtOnce(t *testing.T) {
 	for i, name := range hosts {
 		h, err := s.Host(name)
 		require.NoError(t, err)
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			for n := range 60 {
 				how := []string{"-aey", "-asy", "-an"}[(n*7+i)%3]
 				_ = h.Exec(context.Background(), strings.Fields("lvchange "+how+" vg/a vg/b"), io.Discard, io.Discard)
@@ -86,14 +82,14 @@ func TestManyAtOnce(t *testing.T) {
 					}
 				}
 			}
-		}()
+		})
 	}
 	wg.Wait()
 }
 
 func BenchmarkLvchange(b *testing.B) {
 	s := New(b, Options{Hosts: []string{"a", "b"}, VGs: []VGSpec{{Name: "vg"}}})
-	for _, lv := range strings.Fields("a b c d e f g h i j") {
+	for lv := range strings.FieldsSeq("a b c d e f g h i j") {
 		_, err := s.AddLV("vg", LVSpec{Name: lv})
 		require.NoError(b, err)
 	}

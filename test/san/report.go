@@ -99,7 +99,7 @@ func (c *call) columns(o options, usual string, fields map[string]field, prefixe
 		}
 	}
 	var cols []string
-	for _, name := range strings.Split(list, ",") {
+	for name := range strings.SplitSeq(list, ",") {
 		full := fieldName(strings.TrimSpace(name), fields, prefixes)
 		if full == "" {
 			c.warn("Unrecognised field: %s", name)

@@ -2,6 +2,7 @@ package san
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -84,8 +85,8 @@ func (c *call) status(st *state, hs *hostState) {
 	for _, vg := range spaces {
 		fmt.Fprintf(b, "s lvm_%s:%d:%s:0\n", vg.Name, hs.ID, lockLVPath(vg.Name))
 	}
-	for i := len(hs.Locks) - 1; i >= 0; i-- {
-		k := hs.Locks[i]
+	for _, k := range slices.Backward(hs.Locks) {
+
 		vg := st.VGs[k.VG]
 		lv := vg.findUUID(k.UUID)
 		if k.Mode == "un" || lv == nil || vg.Leases[lv.Offset] == nil {

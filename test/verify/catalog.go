@@ -61,7 +61,7 @@ func longSteps() []group {
 		step("refused-release", "E2E_OLD=e7d4ad82 PROFILE=container test/e2e/run.sh TestPackage/two_versions TestPackage/upgrade_running "+
 			"TestPackage/upgrade_commands TestPackage/upgrade_saved TestPackage/upgrade_guests"),
 	}
-	for _, target := range strings.Fields("sim mutants fuzz") {
+	for target := range strings.FieldsSeq("sim mutants fuzz") {
 		steps = append(steps, step(target, "make "+target))
 	}
 	const sequences, perStep = 1000, 100

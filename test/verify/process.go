@@ -16,7 +16,7 @@ const testVariables = "MAKEFLAGS PROFILE SUITE MODULAR SHAPES POINTS STEPS SEED 
 	"TESTFLAGS SIMFLAGS SCHEDULES HA_SCHEDULES KIND VARIANTS FUZZ FUZZTIME"
 
 func altersTests(assignment string) bool {
-	name := strings.Split(assignment, "=")[0]
+	name, _, _ := strings.Cut(assignment, "=")
 	if strings.HasPrefix(name, "E2E_") {
 		return name != "E2E_TMP"
 	}

@@ -100,7 +100,7 @@ env | grep -v '^PWD=\|^_=\|^SHLVL=\|^OLDPWD='`)
 	assert.Equal(t, []string{"/", "/dev/null", "600", "600"}, lines[:4])
 	// Pid, process group and session are one.
 	assert.Equal(t, fmt.Sprintf("%d %d %d", pid, pid, pid), lines[4])
-	for _, fd := range strings.Fields(strings.TrimPrefix(lines[5], "fds:")) {
+	for fd := range strings.FieldsSeq(strings.TrimPrefix(lines[5], "fds:")) {
 		n, err := strconv.Atoi(fd)
 		require.NoError(t, err)
 		// dash keeps the script itself at 10.

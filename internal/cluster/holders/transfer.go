@@ -336,8 +336,7 @@ func (l *Locks) take(ctx context.Context, v model.Volume, host string, req api.R
 // rollBack returns a volume to its previous holders in reverse order, and appends the result to why.
 func (l *Locks) rollBack(ctx context.Context, v model.Volume, all []given, why error) error {
 	var text []string
-	for i := len(all) - 1; i >= 0; i-- {
-		g := all[i]
+	for _, g := range slices.Backward(all) {
 		if g.Mode == string(model.ModeOff) {
 			continue // the host held no lock
 		}

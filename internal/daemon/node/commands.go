@@ -104,7 +104,7 @@ func (l lockspaces) Dead(ctx context.Context, host, generation string) bool {
 	if err != nil {
 		return false
 	}
-	for _, was := range strings.Split(generation, ",") {
+	for was := range strings.SplitSeq(generation, ",") {
 		vg, gen, _ := strings.Cut(was, "=")
 		if h, listed := hosts[host][vg]; listed && fmt.Sprint(h.Gen) != gen {
 			return false

@@ -10,7 +10,7 @@ import (
 )
 
 func observed(paths string) (layers []Layer) {
-	for _, path := range strings.Fields(paths) {
+	for path := range strings.FieldsSeq(paths) {
 		layers = append(layers, Layer{Image: api.Image{Path: path}, Volume: "vg/" + path})
 	}
 	return layers

@@ -80,8 +80,7 @@ func (vf *Verifier) refresh(ctx context.Context, mode model.LockMode, vols []mod
 
 // explain returns a one-line explanation of a failed command.
 func (vf *Verifier) explain(ctx context.Context, e *executor.Effect, wrong []model.Volume, after inventory.Observation) error {
-	var le *lvm.Error
-	if errors.As(e.Err, &le) {
+	if le, ok := errors.AsType[*lvm.Error](e.Err); ok {
 		for _, v := range wrong {
 			if f, ok := le.Of(v.Name()); ok {
 				return vf.explainFailure(ctx, v, f, le)

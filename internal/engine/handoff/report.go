@@ -2,6 +2,7 @@ package handoff
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"virtlvm/internal/api"
@@ -23,8 +24,7 @@ func (hs *History) Handoff(ctx context.Context, guest string) (api.GuestHandoff,
 	answer := api.GuestHandoff{Guest: newest.Guest, UUID: newest.UUID, Migrations: []api.Migration{}}
 	there := map[string]api.HandoffAnswer{}
 	failed := map[string]error{}
-	for i := len(attempts) - 1; i >= 0; i-- {
-		s := attempts[i]
+	for _, s := range slices.Backward(attempts) {
 		if s.UUID != newest.UUID { // an earlier guest of the same name
 			continue
 		}

@@ -162,8 +162,7 @@ func (execRunner) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) {
 	c := exec.CommandContext(ctx, cmd.Name, cmd.Args...)
 	c.Stdout, c.Stderr = &out, &errOut
 	err := c.Run()
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		err = &run.ExitError{Argv: cmd.Argv(), ExitCode: exit.ExitCode(), Stderr: errOut.String()}
 	}
 	return run.Result{Stdout: out.Bytes(), Stderr: errOut.Bytes()}, err

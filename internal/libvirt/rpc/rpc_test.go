@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -146,9 +147,9 @@ func (f *fakeLibvirt) set(proc uint32, answer any) {
 func (f *fakeLibvirt) last(proc uint32) request {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for i := len(f.calls) - 1; i >= 0; i-- {
-		if f.calls[i].proc == proc {
-			return f.calls[i]
+	for _, v := range slices.Backward(f.calls) {
+		if v.proc == proc {
+			return v
 		}
 	}
 	return request{}

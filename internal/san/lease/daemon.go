@@ -149,7 +149,7 @@ func (r *Reader) Renewals(ctx context.Context, vg string) ([]Renewal, error) {
 	var all []Renewal
 	for line := range strings.Lines(out) {
 		var n Renewal
-		for _, word := range strings.Fields(line) {
+		for word := range strings.FieldsSeq(line) {
 			key, value, _ := strings.Cut(word, "=")
 			v, err := number(value)
 			if err != nil {

@@ -329,7 +329,7 @@ func TestErrorOf(t *testing.T) {
 func FuzzParseStderr(f *testing.F) {
 	data, err := os.ReadFile("testdata/messages.txt")
 	require.NoError(f, err)
-	for _, section := range strings.Split(string(data), "\n== ") {
+	for section := range strings.SplitSeq(string(data), "\n== ") {
 		f.Add(section)
 	}
 	cmd := ActivateCmd("ex", "vg_san/lv1", "vg_san/lv2")

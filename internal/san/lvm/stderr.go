@@ -166,7 +166,7 @@ func (r *reader) vg(rest, line string) bool {
 // hide it.
 func (r *reader) unknown(cmd run.Cmd, line string) {
 	r.pending = false
-	for _, word := range strings.Fields(line) {
+	for word := range strings.FieldsSeq(line) {
 		word = strings.Trim(word, `".,:;()'`)
 		for _, name := range cmd.Args {
 			if strings.Contains(name, "/") && word == name && !r.hasVolume(name) {

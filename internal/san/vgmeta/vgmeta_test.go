@@ -78,7 +78,7 @@ func TestPruningKeepsTheNewestArchive(t *testing.T) {
 	root := t.TempDir()
 	begin := time.Now().Add(-time.Hour)
 	names := []string{"vg", "vg_1", "vg_1_00001-5.vg"}
-	for _, serial := range strings.Fields("99990 99991 99992 99993 99994 99995 99996 99997 99998 99999 100000 100001") {
+	for serial := range strings.FieldsSeq("99990 99991 99992 99993 99994 99995 99996 99997 99998 99999 100000 100001") {
 		names = append(names, "vg_"+serial+"-5.vg")
 	}
 	for i, name := range names {

@@ -32,7 +32,7 @@ func lvmLimits() []limit {
 // parseVersion parses a version such as "2.03.31". It returns nil for invalid input.
 func parseVersion(s string) []int {
 	var v []int
-	for _, part := range strings.Split(s, ".") {
+	for part := range strings.SplitSeq(s, ".") {
 		n, err := strconv.Atoi(part)
 		if err != nil {
 			return nil

@@ -101,7 +101,7 @@ var edits = []edit{
 		prepare: attaching("big"),
 		args:    func(n int) any { return api.ResizeArgs{Volume: volumeFor("big", n), Size: 1 << 40} }, // it then needs a larger cache
 		survives: func(t *testing.T, after edited, n int) {
-			for _, disk := range strings.Split(after.xml, "<disk ") {
+			for disk := range strings.SplitSeq(after.xml, "<disk ") {
 				if strings.Contains(disk, volumeFor("big", n)) {
 					assert.Contains(t, disk, "<metadata_cache>")
 				}

@@ -2,6 +2,7 @@ package locking
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -271,9 +272,9 @@ func journalled(t *testing.T, h *cluster.Host, kind string) string {
 	all, err := h.Store().Commands(ctx, api.CommandFilter{Limit: 1000})
 	require.NoError(t, err)
 	var words []string
-	for i := len(all) - 1; i >= 0; i-- {
-		if all[i].Kind == kind {
-			words = append(words, strings.Join(all[i].Argv, " ")+" "+all[i].State)
+	for _, a := range slices.Backward(all) {
+		if a.Kind == kind {
+			words = append(words, strings.Join(a.Argv, " ")+" "+a.State)
 		}
 	}
 	return strings.Join(words, ", ")

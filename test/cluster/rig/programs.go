@@ -55,9 +55,8 @@ func (r *Rig) Program(h *cluster.Host) func(context.Context, []string, io.Writer
 		if err == nil {
 			return 0
 		}
-		var e *fakevirt.Error
 		text := "error: " + err.Error() + "\n"
-		if errors.As(err, &e) {
+		if e, ok := errors.AsType[*fakevirt.Error](err); ok {
 			text = e.Virsh()
 		}
 		_, _ = io.WriteString(stderr, text)

@@ -167,7 +167,7 @@ func (s State) Mode(v Volume) string {
 // parseDevices reads device-mapper names, such as "vg_san-lv--with--dash".
 func parseDevices(out string) map[string]bool {
 	devices := map[string]bool{}
-	for _, name := range strings.Fields(out) {
+	for name := range strings.FieldsSeq(out) {
 		for _, vg := range []string{VG, Second} { // neither has a dash
 			if lv, ok := strings.CutPrefix(name, vg+"-"); ok && lv != "lvmlock" {
 				devices[vg+"/"+strings.ReplaceAll(lv, "--", "-")] = true

@@ -128,7 +128,7 @@ func playBatch(e *env, side diffSide, batch []*diffPlayer, fault string) {
 }
 
 func parseDiffSequences(e *env, text string) (all []*diffSequence) {
-	for _, word := range strings.Fields(text) {
+	for word := range strings.FieldsSeq(text) {
 		s, err := parseDiffSequence(word)
 		require.NoError(e, err)
 		all = append(all, s)

@@ -114,7 +114,7 @@ var (
 func parseDiffData(log string, targets []string) (data []string) {
 	const blockDistance = 100 << 10 // bytes
 	previous := ""
-	for _, line := range strings.Split(log, "\n") {
+	for line := range strings.SplitSeq(log, "\n") {
 		if len(targets) == 0 {
 			break
 		}

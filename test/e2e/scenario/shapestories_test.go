@@ -259,9 +259,7 @@ func keptOriginals(g *shapeGuest, c api.Command) {
 
 // restoreData replaces the model of each disk for which the snapshot or backup has one.
 func (g *shapeGuest) restoreData(name string) {
-	for target, content := range g.saved[name].clone() {
-		g.data[target] = content
-	}
+	maps.Copy(g.data, g.saved[name].clone())
 }
 
 // ownData returns the model of the disks that belong to the guest alone. Snapshots also omit those with snapshot='no'.
@@ -313,9 +311,7 @@ func backupSteps() []matrixStep {
 	inDir := func(kind string, more map[string]any) matrixStep {
 		return matrixStep{kind: kind, quiet: true, args: func(g *shapeGuest) any {
 			args := map[string]any{"guest": g.name, "dir": dir(g)}
-			for key, value := range more {
-				args[key] = value
-			}
+			maps.Copy(args, more)
 			return args
 		}}
 	}

@@ -65,7 +65,7 @@ const emptyLog = "      ,\n      \"log\": [\n      ]\n"
 func (n *normalizer) lines(text string) []string {
 	var out []string
 	text = strings.Replace(text, emptyLog, "", 1)
-	for _, l := range strings.Split(strings.TrimRight(text, "\n"), "\n") {
+	for l := range strings.SplitSeq(strings.TrimRight(text, "\n"), "\n") {
 		if l = strings.TrimRight(l, " "); l == "" || n.irrelevant(l) {
 			continue
 		}

@@ -99,7 +99,7 @@ func (r *runner) learn(ctx context.Context, host string) error {
 	if exit != 0 {
 		return fmt.Errorf("cannot list the volumes: %s", stderr)
 	}
-	for _, l := range strings.Split(out, "\n") {
+	for l := range strings.SplitSeq(out, "\n") {
 		if f := strings.Split(strings.TrimSpace(l), ","); len(f) == 4 {
 			r.norm.name(f[1], strings.Trim(f[0], "[]"))
 			r.norm.name(f[3], f[2])
@@ -121,7 +121,7 @@ func (r *runner) clean(ctx context.Context) error {
 			return err
 		}
 		var mine []string
-		for _, name := range strings.Fields(out) {
+		for name := range strings.FieldsSeq(out) {
 			if strings.HasPrefix(name, "conf") {
 				mine = append(mine, "vg_san/"+name)
 			}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -90,8 +91,8 @@ func lastMessage(stdout, stderr string) string {
 	}
 	for _, text := range []string{stderr, offset.ReplaceAllString(qemuimg.WithoutProgress(stdout), "")} {
 		lines := strings.FieldsFunc(text, func(r rune) bool { return r == '\n' || r == '\r' })
-		for i := len(lines) - 1; i >= 0; i-- {
-			if line := api.OneLine(lines[i]); line != "" {
+		for _, line := range slices.Backward(lines) {
+			if line := api.OneLine(line); line != "" {
 				return line
 			}
 		}

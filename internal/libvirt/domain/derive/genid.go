@@ -1,8 +1,9 @@
 package derive
 
 import (
-	"github.com/beevik/etree"
 	"uuid"
+
+	"github.com/beevik/etree"
 )
 
 // WithNewGenID returns a definition with a random VM generation ID, which tells the guest that its disks have gone back

@@ -50,7 +50,7 @@ func (s *SSH) Calls() [][]string {
 		s.t.Fatal(err)
 	}
 	var calls [][]string
-	for _, call := range strings.Split(strings.TrimSuffix(string(data), "\n\n"), "\n\n") {
+	for call := range strings.SplitSeq(strings.TrimSuffix(string(data), "\n\n"), "\n\n") {
 		calls = append(calls, strings.Split(call, "\n"))
 	}
 	return calls
