@@ -86,10 +86,13 @@ func (g *growing) duringMigration(options string, do func()) {
 	const set = "virsh qemu-monitor-command grow --hmp migrate_set_parameter "
 	g.must(g.a, set+"zero-page-detection none") // most of the memory is empty; ignored before QEMU 9
 	g.must(g.a, "virsh migrate-setmaxdowntime grow 1")
-	// Before QEMU 9, even libvirt's lowest bandwidth ends the migration within a second, so the host polls without a pause.
+	// Before QEMU 9, even libvirt's lowest bandwidth ends the migration within a second. A slow link holds it until QEMU has a lower one.
+	restoreLink := g.throttle(g.a)
+	defer restoreLink()
 	g.must(g.a, "systemd-run --collect --unit grow-migrate virsh migrate --live --bandwidth 1 "+options+" grow qemu+ssh://kvm-b/system")
-	g.must(g.a, "until virsh domjobinfo grow | grep 'Memory processed'; do systemctl -q is-active grow-migrate || exit 1; done; "+
-		set+"max-bandwidth 4k")
+	g.await(g.a, "virsh domjobinfo grow | grep 'Memory processed'")
+	g.must(g.a, set+"max-bandwidth 4k")
+	restoreLink()
 	do()
 	g.must(g.a, "virsh 'migrate-setspeed grow 1000; migrate-setmaxdowntime grow 2000'")
 	g.await(g.b, "sleep 3; virtlvm guests | grep 'grow.* held '")

@@ -68,8 +68,10 @@ func newBench(t *testing.T) *bench {
 }
 
 // hurry sets the deadline to 1 s.
-func (b *bench) hurry() {
-	data, err := json.Marshal(api.HookSettings{DeadlineSeconds: 1})
+func (b *bench) hurry() { b.setDeadline(time.Second) }
+
+func (b *bench) setDeadline(d time.Duration) {
+	data, err := json.Marshal(api.HookSettings{DeadlineSeconds: int(d.Seconds())})
 	require.NoError(b.t, err)
 	require.NoError(b.t, os.WriteFile(b.env.Paths.Settings, data, 0o600))
 }

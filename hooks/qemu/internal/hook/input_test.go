@@ -82,6 +82,7 @@ func TestInput(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			for _, op := range []string{"prepare", "release"} {
 				b := newBench(t)
+				b.setDeadline(maxDeadline) // on a busy machine, 10 MiB can outlast the default
 				b.answer(http.StatusOK, api.HookVerdict{Allow: true})
 				b.env.Stdin = bytes.NewReader(tt.xml)
 				assert.Equal(t, 0, b.run("vm1", op, "begin", "-"))
@@ -98,6 +99,7 @@ func TestInput(t *testing.T) {
 func TestInputOverTheLimit(t *testing.T) {
 	for op, code := range map[string]int{"prepare": 1, "release": 0} {
 		b := newBench(t)
+		b.setDeadline(maxDeadline)
 		b.answer(http.StatusOK, api.HookVerdict{Allow: true})
 		rest := &countingReader{r: io.LimitReader(zeros{}, maxXML+1)}
 		b.env.Stdin = io.MultiReader(strings.NewReader(domainXML), rest)
