@@ -49,25 +49,28 @@ func (e *env) extents(v cluster.Volume) (pv string, from, size int64) {
 	return device, begin + at*extent, size
 }
 
+// nonZeroBytes counts them in a range of the shared disk, as host B reads it.
+func (e *env) nonZeroBytes(pv string, from, size int64) string {
+	read := fmt.Sprintf("dd if=%s iflag=direct,skip_bytes,count_bytes bs=1M skip=%d count=%d status=none", pv, from, size)
+	return e.must(e.b, "blockdev --flushbufs "+pv+"; "+read+" | tr -d '\\0' | wc -c")
+}
+
 // deleteZeroed: the extents of a volume that was deleted with --zero are zeros on the shared
 // disk, as the other host reads them; those of one that was not are what they were.
 func deleteZeroed(e *env) {
 	defer e.unmake("zeroed", "asis")
-	read := func(pv string, from, size int64) string {
-		return e.must(e.b, fmt.Sprintf("blockdev --flushbufs %s; dd if=%[1]s iflag=direct,skip_bytes,count_bytes bs=1M skip=%d count=%d status=none | tr -d '\\0' | wc -c", pv, from, size))
-	}
 	v := e.old("zeroed", "24M")
 	pv, from, size := e.extents(v)
-	require.Equal(e, fmt.Sprint(size), read(pv, from, size), "this reads what is on it")
+	require.Equal(e, fmt.Sprint(size), e.nonZeroBytes(pv, from, size), "this reads what is on it")
 	e.Log(e.must(e.b, "virtlvm volume delete "+v.Full()+" --zero --host "+e.a.Name))
 	require.NotContains(e, e.must(e.b, "lvs --noheadings -o lv_full_name"), v.Full())
-	require.Equal(e, "0", read(pv, from, size), "zeros where it was")
+	require.Equal(e, "0", e.nonZeroBytes(pv, from, size), "zeros where it was")
 
 	v = e.old("asis", "8M")
 	pv, from, size = e.extents(v)
 	e.must(e.b, "virtlvm volume delete "+v.Full())
 	require.NotContains(e, e.must(e.b, "lvs --noheadings -o lv_full_name"), v.Full())
-	require.Equal(e, fmt.Sprint(size), read(pv, from, size), "--zero was not said")
+	require.Equal(e, fmt.Sprint(size), e.nonZeroBytes(pv, from, size), "--zero was not said")
 
 	// One that a guest has is kept.
 	guest, used := e.running()
