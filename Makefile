@@ -7,7 +7,8 @@
 # make check      Check formatting, linters, scripts, vulnerabilities, modules and man pages
 # make test       Run the tests that need neither root nor virtual machines
 # make test-web   Lint and type-check the Cockpit page, and test it in Chromium
-# make verify     Run or resume everything that needs no emulated host (as root); also verify-failed and verify-list
+# make release-check   Run what a release requires (as root)
+# make explore    Run the other tests for DURATION (1h), least recently run first and with new seeds (as root)
 # make sim        Run random schedules on simulated hosts; also admin, hostile, powercuts, fuzz and mutants
 # make e2e-core   Run the scenarios of CI on container hosts with Debian 12 and 13 (as root)
 # make e2e-SUITE  Run one end-to-end suite, such as e2e-smoke; e2e-emulated runs those that need emulated hosts

@@ -49,7 +49,7 @@ e2e-modular: setup
 	PROFILE=container MODULAR=all E2E_RUN=lost_reply test/e2e/run.sh loss
 	PROFILE=container MODULAR=kvm-a test/e2e/run.sh platform migrate
 
-# What make verify leaves out. The setup and readme suites need unconfigured hosts, and the ha suite three, so each boots its own.
+# What make release-check and make explore leave out. The setup and readme suites need unconfigured hosts, and the ha suite three, so each boots its own.
 .PHONY: e2e-emulated
 e2e-emulated: setup
 	test/e2e/run.sh smoke

@@ -28,12 +28,17 @@ test-race:
 	GORACE="$(GORACE) atexit_sleep_ms=0" $(GOTEST) -race ./test/cluster/... -sweeps.skip -rapid.seed=1
 	GORACE="$(GORACE) atexit_sleep_ms=0" $(GOTEST) -race ./internal/base/... ./internal/command ./internal/daemon ./internal/peer/...
 
-# ONLY=REGEX selects tests. SINCE=COMMIT also accepts the results of that commit and of later ones.
-.PHONY: verify verify-failed verify-list
-verify verify-failed: test-tools e2e-tools
-verify verify-failed verify-list: setup
-	@$(GO) build -o $(BUILD)/verify ./test/verify
-	@exec $(BUILD)/verify -only '$(value ONLY)' -since '$(SINCE)' $(or $(word 2,$(subst -, ,$@)),run)
+.PHONY: release-check
+release-check:
+	tools/release-check.sh
+
+# ONLY=REGEX selects tests. explore-list prints the latest result of each.
+DURATION ?= 1h
+.PHONY: explore explore-list
+explore: test-tools e2e-tools
+explore explore-list: setup
+	@$(GO) build -o $(BUILD)/explore ./test/explore
+	@exec $(BUILD)/explore -only '$(value ONLY)' $(if $(filter explore,$@),-for '$(DURATION)',-list)
 
 # Runs SCHEDULES schedules with two hosts and as many with more hosts, then a quarter as many
 # with claims, without the gate and with long-running commands, and HA_SCHEDULES with automatic restart. To replay a failure, use

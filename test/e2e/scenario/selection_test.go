@@ -59,7 +59,7 @@ func (s *selection) admits(name string, n need) bool {
 	return true
 }
 
-// track notes that a scenario has begun, and prints its result for test/verify. Package testing does so only after the whole test.
+// track notes that a scenario has begun, and prints its result for test/explore. Package testing does so only after the whole test.
 func (s *selection) track(t *testing.T) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -10,7 +10,8 @@ import (
 
 // Flags of go test that select the scenarios of each kind of host.
 const (
-	onContainers = "-skip=^Test(Dlm|Hardware|Paths|Rhel|Selinux)$" // these fail without their own profiles
+	// The first five fail without their own profiles, and the others are benchmarks.
+	onContainers = "-skip=^Test(Dlm|Hardware|Paths|Rhel|Selinux|Speed|.*Times|Scale|LivedIn|Many)$"
 	onUML        = "-run=^Test(SAN|MetadataLoss|SharedDevices)$"
 )
 
@@ -44,9 +45,9 @@ func platforms() []platform {
 }
 
 // ownCluster matches the suites that need other hosts than the rest, or that leave theirs changed.
-var ownCluster = regexp.MustCompile(`^Test(HA|Linux|Files|Guides|BackupTimes|Differential|Loss|Many|Package|Phases|Shapes|Soak|Sweep)`)
+var ownCluster = regexp.MustCompile(`^Test(HA|Linux|Files|Guides|Differential|Loss|Package|Phases|Shapes|Soak|Sweep)`)
 
-// buildAndRun builds the packages only once for each commit.
+// buildAndRun builds the packages only once in a run.
 const buildAndRun = `flock "$E2E_PACKAGES.lock" sh -c 'test -s "$E2E_PACKAGES/new.rpm" || test/e2e/new-package.sh "$E2E_PACKAGES"' &&
 exec test/e2e/run.sh "$@"`
 
@@ -77,11 +78,11 @@ func umlGroups(scenarios []string, packages string) []group {
 
 // clusterGroups returns a group for each cluster. variables are those of test/e2e/run.sh.
 func clusterGroups(name string, byCluster map[string][]string, variables ...string) (all []group) {
-	argv := func(tests []string) []string {
+	argv := func(tests []string, _ int) []string {
 		return slices.Concat([]string{"env"}, variables, []string{"sh", "-c", buildAndRun, "sh"}, tests)
 	}
 	for _, cluster := range slices.Sorted(maps.Keys(byCluster)) {
-		all = append(all, group{name: name, tests: byCluster[cluster], batch: 20, argv: argv, parse: parseScenarioResult})
+		all = append(all, group{name: name, tests: byCluster[cluster], batch: 10, argv: argv, parse: parseScenarioResult})
 	}
 	return all
 }

@@ -14,8 +14,8 @@ import (
 func byCommandType(name, test, option string) group {
 	kinds := slices.Sorted(maps.Keys(all.All(deps.Deps{})))
 	return group{
-		name: name, tests: kinds, batch: 10,
-		argv: func(selected []string) []string {
+		name: name, tests: kinds, batch: 3,
+		argv: func(selected []string, _ int) []string {
 			selection := "-run=^" + test + "$/^(" + strings.Join(selected, "|") + ")$"
 			return []string{"go", "test", "-json", "-vet=off", "-count=1", "-timeout=3h", selection, "./test/cluster/random", option}
 		},
