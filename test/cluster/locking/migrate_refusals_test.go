@@ -2,6 +2,7 @@ package locking
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -166,22 +167,24 @@ func TestRefusedWhileTheOtherReaderEnds(t *testing.T) {
 
 // While a start waits its volume is removed, and its name given to another one: that is not touched.
 func TestANameThatChangesDuringAStart(t *testing.T) {
-	suite.Ordinary(t, suite.Alone)
-	c := cluster.New(t, "kvm-a", "kvm-b")
-	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-	cluster.AddVolumes(t, c, "vm1", "slow")
-	cluster.Define(t, a, "vm1", 1, cluster.Disk{Path: "vm1"})
-	cluster.Define(t, a, "vm2", 2, cluster.Disk{Path: "slow"})
-	waits := make(chan error, 1)
-	require.NoError(t, slowly(t, c, a, "vm2", "vg_san/slow", func() {
-		go func() { waits <- a.Virt.Start(ctx, "vm1") }()
-		time.Sleep(300 * time.Millisecond) // it has read what vm1 is, and waits for the turn of vg_san
-		out, err := b.Run("lvremove", "-y", "vg_san/vm1")
-		require.NoError(t, err, out)
-		cluster.AddVolumes(t, c, "vm1")
-		c.Advance(10 * time.Second)
-	}))
-	require.ErrorContains(t, <-waits, "vg_san/vm1 was replaced or removed while the guest was starting")
-	assert.Equal(t, "un", a.Mode("vm1"))
-	require.NoError(t, a.Virt.Start(ctx, "vm1"))
+	suite.Ordinary(t)
+	synctest.Test(t, func(t *testing.T) {
+		c := cluster.New(t, "kvm-a", "kvm-b")
+		a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
+		cluster.AddVolumes(t, c, "vm1", "slow")
+		cluster.Define(t, a, "vm1", 1, cluster.Disk{Path: "vm1"})
+		cluster.Define(t, a, "vm2", 2, cluster.Disk{Path: "slow"})
+		waits := make(chan error, 1)
+		require.NoError(t, slowly(t, c, a, "vm2", "vg_san/slow", func() {
+			go func() { waits <- a.Virt.Start(ctx, "vm1") }()
+			time.Sleep(300 * time.Millisecond) // it has read what vm1 is, and waits for the turn of vg_san
+			out, err := b.Run("lvremove", "-y", "vg_san/vm1")
+			require.NoError(t, err, out)
+			cluster.AddVolumes(t, c, "vm1")
+			c.Advance(10 * time.Second)
+		}))
+		require.ErrorContains(t, <-waits, "vg_san/vm1 was replaced or removed while the guest was starting")
+		assert.Equal(t, "un", a.Mode("vm1"))
+		require.NoError(t, a.Virt.Start(ctx, "vm1"))
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -192,27 +193,29 @@ func TestMigrationWhoseRelayIsCutAtEachStep(t *testing.T) {
 
 // Until libvirt notices that takes a quarter of an hour: the source ends the migration itself.
 func TestMigrationToAFailedDestinationIsEnded(t *testing.T) {
-	suite.Ordinary(t, suite.Alone)
-	c, a, b := two(t)
-	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
-		if s != fakevirt.StepPerforming {
+	suite.Ordinary(t)
+	synctest.Test(t, func(t *testing.T) {
+		c, a, b := two(t)
+		err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
+			if s != fakevirt.StepPerforming {
+				return nil
+			}
+			b.PowerCut()
+			a.Engine().Kick()
+			time.Sleep(50 * time.Millisecond)
+			assert.Empty(t, aborts(t, a), "sanlock does not know yet")
+			c.Advance(5 * time.Minute)
+			problem(t, a, "destination host kvm-b failed during the migration of guest vm1: the migration is being aborted")
 			return nil
-		}
-		b.PowerCut()
-		a.Engine().Kick()
-		time.Sleep(50 * time.Millisecond)
-		assert.Empty(t, aborts(t, a), "sanlock does not know yet")
-		c.Advance(5 * time.Minute)
-		problem(t, a, "destination host kvm-b failed during the migration of guest vm1: the migration is being aborted")
-		return nil
-	}})
-	require.ErrorIs(t, err, fakevirt.ErrAborted)
-	cluster.AwaitMode(t, a, "ex")
-	assert.NotEmpty(t, aborts(t, a))
-	require.Eventually(t, func() bool {
-		a.Engine().Kick()
-		return len(a.Engine().Status(ctx).Problems) == 0
-	}, cluster.Patience, 20*time.Millisecond)
+		}})
+		require.ErrorIs(t, err, fakevirt.ErrAborted)
+		cluster.AwaitMode(t, a, "ex")
+		assert.NotEmpty(t, aborts(t, a))
+		require.Eventually(t, func() bool {
+			a.Engine().Kick()
+			return len(a.Engine().Status(ctx).Problems) == 0
+		}, cluster.Patience, 20*time.Millisecond)
+	})
 }
 
 // The request to abort the migration fails.
@@ -314,62 +317,66 @@ func TestMigrationWhoseClientDiesAtTheSwitchover(t *testing.T) {
 // libvirt on the destination ends a guest whose migration was given up, which takes a while: its job has gone
 // already, and the guest never ran there.
 func TestGivenUpAndNotGoneYet(t *testing.T) {
-	suite.Ordinary(t, suite.Alone)
-	_, a, b := two(t)
-	isSeen(t, a)
-	require.Error(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
-		if s != fakevirt.StepPerformed {
-			return nil
-		}
-		path := filepath.Join(b.Virt.RunDir(), "vm1.xml")
-		status, err := os.ReadFile(path)
+	suite.Ordinary(t)
+	synctest.Test(t, func(t *testing.T) {
+		_, a, b := two(t)
+		isSeen(t, a)
+		require.Error(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
+			if s != fakevirt.StepPerformed {
+				return nil
+			}
+			path := filepath.Join(b.Virt.RunDir(), "vm1.xml")
+			status, err := os.ReadFile(path)
+			require.NoError(t, err)
+			given := regexp.MustCompile(`(?s)<job type='none' async='migration in'.*?(/>|</job>)`).ReplaceAll(status,
+				[]byte("<job type='destroy' async='none'/>"))
+			require.NotEqual(t, status, given)
+			require.NoError(t, os.WriteFile(path, given, 0o600))
+			for range 3 {
+				b.Engine().Kick()
+				time.Sleep(100 * time.Millisecond)
+			}
+			require.NoError(t, os.WriteFile(path, status, 0o600))
+			return assert.AnError
+		}}))
+		h, err := b.Engine().Handoff(ctx, "vm1")
 		require.NoError(t, err)
-		given := regexp.MustCompile(`(?s)<job type='none' async='migration in'.*?(/>|</job>)`).ReplaceAll(status,
-			[]byte("<job type='destroy' async='none'/>"))
-		require.NotEqual(t, status, given)
-		require.NoError(t, os.WriteFile(path, given, 0o600))
-		for range 3 {
-			b.Engine().Kick()
-			time.Sleep(100 * time.Millisecond)
-		}
-		require.NoError(t, os.WriteFile(path, status, 0o600))
-		return assert.AnError
-	}}))
-	h, err := b.Engine().Handoff(ctx, "vm1")
-	require.NoError(t, err)
-	assert.NotContains(t, fmt.Sprintf("%+v", h), "switched")
-	cluster.AwaitMode(t, a, "ex")
+		assert.NotContains(t, fmt.Sprintf("%+v", h), "switched")
+		cluster.AwaitMode(t, a, "ex")
+	})
 }
 
 // libvirt on the destination could not kill the QEMU of a migration that was given up, and knows nothing of it any
 // more: it has not arrived.
 func TestGivenUpAndCannotBeKilled(t *testing.T) {
-	suite.Ordinary(t, suite.Alone)
-	_, a, b := two(t)
-	isSeen(t, a)
-	looks := func() {
-		for range 3 {
-			b.Engine().Kick()
-			time.Sleep(100 * time.Millisecond)
+	suite.Ordinary(t)
+	synctest.Test(t, func(t *testing.T) {
+		_, a, b := two(t)
+		isSeen(t, a)
+		looks := func() {
+			for range 3 {
+				b.Engine().Kick()
+				time.Sleep(100 * time.Millisecond)
+			}
 		}
-	}
-	require.Error(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
-		if s != fakevirt.StepPerformed {
-			return nil
-		}
-		looks()
-		path := filepath.Join(b.Virt.RunDir(), "vm1.xml")
-		status, err := os.ReadFile(path)
+		require.Error(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
+			if s != fakevirt.StepPerformed {
+				return nil
+			}
+			looks()
+			path := filepath.Join(b.Virt.RunDir(), "vm1.xml")
+			status, err := os.ReadFile(path)
+			require.NoError(t, err)
+			require.NoError(t, os.Remove(path))
+			looks()
+			require.NoError(t, os.WriteFile(path, status, 0o600))
+			return assert.AnError
+		}}))
+		h, err := b.Engine().Handoff(ctx, "vm1")
 		require.NoError(t, err)
-		require.NoError(t, os.Remove(path))
-		looks()
-		require.NoError(t, os.WriteFile(path, status, 0o600))
-		return assert.AnError
-	}}))
-	h, err := b.Engine().Handoff(ctx, "vm1")
-	require.NoError(t, err)
-	assert.NotContains(t, fmt.Sprintf("%+v", h), "switched")
-	cluster.AwaitMode(t, a, "ex")
+		assert.NotContains(t, fmt.Sprintf("%+v", h), "switched")
+		cluster.AwaitMode(t, a, "ex")
+	})
 }
 
 // Rule 7: a reader must not slip in while a writer is lent. A host that has just joined cannot
@@ -467,61 +474,63 @@ func TestLendRefusesWithoutAMigration(t *testing.T) {
 // The connection between the libvirtds breaks between the switch and its confirmation: libvirt
 // lets the guest run on both hosts. With leftover = "report", nobody gets it alone, and both hosts say so.
 func TestGuestRunsTwice(t *testing.T) {
-	suite.Ordinary(t, suite.Alone)
-	c, a, b := twoWithoutGate(t)
-	a.ReportLeftover.Store(true)
-	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: failAt(fakevirt.StepSwitched, fakevirt.ErrReplyLost)})
-	require.Error(t, err)
-	alarm := func(h *cluster.Host, other string) bool {
-		h.Engine().Kick()
-		s := h.Engine().Status(ctx)
-		return len(s.Problems) == 1 &&
-			strings.HasPrefix(s.Problems[0], "ALARM: guest vm1 is running on both "+s.Host+" and "+other+", and both write to its volumes; run") &&
-			len(s.Pending) == 1 && s.Pending[0].Reason == "held shared by "+other+"; the exclusive lock will be acquired when that host releases it"
-	}
-	require.Eventually(t, func() bool { return alarm(a, "kvm-b") && alarm(b, "kvm-a") }, time.Minute, 20*time.Millisecond,
-		"%v %v", a.Engine().Status(ctx), b.Engine().Status(ctx))
-	for range 20 {
-		a.Engine().Kick()
-		b.Engine().Kick()
-		assert.Equal(t, "sh sh", a.Mode("vm1")+" "+b.Mode("vm1"), "nobody has it alone")
-		time.Sleep(10 * time.Millisecond)
-	}
-	g, err := b.Engine().ListGuests(ctx)
-	require.NoError(t, err)
-	require.Len(t, g, 1)
-
-	// It is seen anew after a restart, and when the other host cannot be asked it is not forgotten.
-	a.StopDaemon()
-	a.StartDaemon()
-	require.Eventually(t, func() bool { return alarm(a, "kvm-b") }, time.Minute, 20*time.Millisecond)
-	c.Cut.Set(func(string, string, string) bool { return true })
-	c.Advance(61 * time.Second)
-	require.Eventually(t, func() bool {
-		a.Engine().Kick()
-		p := a.Engine().Status(ctx).Problems
-		return len(p) == 1 &&
-			p[0] == "cannot determine whether guest vm1 is also running on kvm-b, which shares its volumes: cannot reach kvm-b: no answer"
-	}, time.Minute, 20*time.Millisecond, "%v", a.Engine().Status(ctx).Problems)
-	c.Cut.Set(nil)
-	require.Eventually(t, func() bool { return alarm(a, "kvm-b") }, time.Minute, 20*time.Millisecond)
-	c.Advance(-time.Hour) // the clock is set back
-	for range 5 {
-		a.Engine().Kick()
-		time.Sleep(100 * time.Millisecond)
-	}
-	assert.Len(t, a.Engine().Status(ctx).Problems, 1)
-	c.Advance(time.Hour)
-
-	require.NoError(t, b.Virt.Destroy(ctx, "vm1"))
-	cluster.AwaitMode(t, b, "un")
-	cluster.AwaitMode(t, a, "ex")
-	for _, h := range []*cluster.Host{a, b} {
-		require.Eventually(t, func() bool {
+	suite.Ordinary(t)
+	synctest.Test(t, func(t *testing.T) {
+		c, a, b := twoWithoutGate(t)
+		a.ReportLeftover.Store(true)
+		err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: failAt(fakevirt.StepSwitched, fakevirt.ErrReplyLost)})
+		require.Error(t, err)
+		alarm := func(h *cluster.Host, other string) bool {
 			h.Engine().Kick()
-			return len(h.Engine().Status(ctx).Problems) == 0
-		}, time.Minute, 20*time.Millisecond, "%v", h.Engine().Status(ctx).Problems)
-	}
+			s := h.Engine().Status(ctx)
+			return len(s.Problems) == 1 &&
+				strings.HasPrefix(s.Problems[0], "ALARM: guest vm1 is running on both "+s.Host+" and "+other+", and both write to its volumes; run") &&
+				len(s.Pending) == 1 && s.Pending[0].Reason == "held shared by "+other+"; the exclusive lock will be acquired when that host releases it"
+		}
+		require.Eventually(t, func() bool { return alarm(a, "kvm-b") && alarm(b, "kvm-a") }, time.Minute, 20*time.Millisecond,
+			"%v %v", a.Engine().Status(ctx), b.Engine().Status(ctx))
+		for range 20 {
+			a.Engine().Kick()
+			b.Engine().Kick()
+			assert.Equal(t, "sh sh", a.Mode("vm1")+" "+b.Mode("vm1"), "nobody has it alone")
+			time.Sleep(10 * time.Millisecond)
+		}
+		g, err := b.Engine().ListGuests(ctx)
+		require.NoError(t, err)
+		require.Len(t, g, 1)
+
+		// It is seen anew after a restart, and when the other host cannot be asked it is not forgotten.
+		a.StopDaemon()
+		a.StartDaemon()
+		require.Eventually(t, func() bool { return alarm(a, "kvm-b") }, time.Minute, 20*time.Millisecond)
+		c.Cut.Set(func(string, string, string) bool { return true })
+		c.Advance(61 * time.Second)
+		require.Eventually(t, func() bool {
+			a.Engine().Kick()
+			p := a.Engine().Status(ctx).Problems
+			return len(p) == 1 &&
+				p[0] == "cannot determine whether guest vm1 is also running on kvm-b, which shares its volumes: cannot reach kvm-b: no answer"
+		}, time.Minute, 20*time.Millisecond, "%v", a.Engine().Status(ctx).Problems)
+		c.Cut.Set(nil)
+		require.Eventually(t, func() bool { return alarm(a, "kvm-b") }, time.Minute, 20*time.Millisecond)
+		c.Advance(-time.Hour) // the clock is set back
+		for range 5 {
+			a.Engine().Kick()
+			time.Sleep(100 * time.Millisecond)
+		}
+		assert.Len(t, a.Engine().Status(ctx).Problems, 1)
+		c.Advance(time.Hour)
+
+		require.NoError(t, b.Virt.Destroy(ctx, "vm1"))
+		cluster.AwaitMode(t, b, "un")
+		cluster.AwaitMode(t, a, "ex")
+		for _, h := range []*cluster.Host{a, b} {
+			require.Eventually(t, func() bool {
+				h.Engine().Kick()
+				return len(h.Engine().Status(ctx).Problems) == 0
+			}, time.Minute, 20*time.Millisecond, "%v", h.Engine().Status(ctx).Problems)
+		}
+	})
 }
 
 // With many volumes the leases of the newest lie beyond what a host has of the volume with the leases, until it takes

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -299,64 +300,68 @@ func TestLeftOverThatMayHaveRun(t *testing.T) {
 // The answer about a migration comes when the next one of the guest is under way: that one's volumes stay
 // lent.
 func TestLeftOverOfTheMigrationBefore(t *testing.T) {
-	suite.Ordinary(t, suite.Alone)
-	c := cluster.New(t, "kvm-a", "kvm-b", "kvm-c")
-	a, b, other := c.Hosts["kvm-a"], c.Hosts["kvm-b"], c.Hosts["kvm-c"]
-	c.WithoutGate()
-	cluster.AddVolumes(t, c, "vm1")
-	cluster.Define(t, a, "vm1", 1, cluster.Disk{Path: "vm1"})
-	require.NoError(t, a.Virt.Start(ctx, "vm1"))
-	require.NoError(t, a.Virt.Suspend(ctx, "vm1"))
-	asked, answer := make(chan struct{}), make(chan struct{})
-	goOn := sync.OnceFunc(func() { close(answer) })
-	defer goOn()
-	var again atomic.Bool
-	c.Cut.Set(func(from, to, path string) bool {
-		if from == "kvm-a" && to == "kvm-b" && path == api.CallGuest.Path && !again.Swap(true) {
-			close(asked)
-			<-answer
+	suite.Ordinary(t)
+	synctest.Test(t, func(t *testing.T) {
+		c := cluster.New(t, "kvm-a", "kvm-b", "kvm-c")
+		a, b, other := c.Hosts["kvm-a"], c.Hosts["kvm-b"], c.Hosts["kvm-c"]
+		c.WithoutGate()
+		cluster.AddVolumes(t, c, "vm1")
+		cluster.Define(t, a, "vm1", 1, cluster.Disk{Path: "vm1"})
+		require.NoError(t, a.Virt.Start(ctx, "vm1"))
+		require.NoError(t, a.Virt.Suspend(ctx, "vm1"))
+		asked, answer := make(chan struct{}), make(chan struct{})
+		goOn := sync.OnceFunc(func() { close(answer) })
+		defer goOn()
+		var again atomic.Bool
+		c.Cut.Set(func(from, to, path string) bool {
+			if from == "kvm-a" && to == "kvm-b" && path == api.CallGuest.Path && !again.Swap(true) {
+				close(asked)
+				<-answer
+			}
+			return false
+		})
+		failing := fakevirt.MigrateOptions{Step: failAt(fakevirt.StepPerformed, assert.AnError)}
+		require.Error(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", failing))
+		a.Engine().Kick()
+		<-asked
+		lent := func() bool {
+			holds, err := a.Store().Holds(ctx)
+			require.NoError(t, err)
+			return len(holds) == 1 && holds[0].Phase == model.PhaseLent && holds[0].Grant.Peer == "kvm-c"
 		}
-		return false
+		require.NoError(t, fakevirt.Migrate(ctx, a.Virt, other.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
+			if s == fakevirt.StepPerforming {
+				assert.True(t, lent())
+				goOn()
+				time.Sleep(300 * time.Millisecond)
+				assert.True(t, lent())
+			}
+			return nil
+		}}))
 	})
-	failing := fakevirt.MigrateOptions{Step: failAt(fakevirt.StepPerformed, assert.AnError)}
-	require.Error(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", failing))
-	a.Engine().Kick()
-	<-asked
-	lent := func() bool {
-		holds, err := a.Store().Holds(ctx)
-		require.NoError(t, err)
-		return len(holds) == 1 && holds[0].Phase == model.PhaseLent && holds[0].Grant.Peer == "kvm-c"
-	}
-	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, other.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
-		if s == fakevirt.StepPerforming {
-			assert.True(t, lent())
-			goOn()
-			time.Sleep(300 * time.Millisecond)
-			assert.True(t, lent())
-		}
-		return nil
-	}}))
 }
 
 // The power of the destination's host fails before its daemon has seen the guest run. What libvirt says of
 // the next start there, which is refused, says nothing of the migration.
 func TestLeftOverAndAPowerCut(t *testing.T) {
-	suite.Ordinary(t, suite.Alone)
+	suite.Ordinary(t)
 	for name, back := range map[string]time.Duration{"": 0, "its clock goes back": time.Hour} {
 		t.Run(name, func(t *testing.T) {
-			_, a, b := twoWithoutGate(t)
-			leftOverWithout(t, a, b, b)
-			b.PowerCut()
-			b.Skew.Set(-back)
-			b.Boot()
-			problem(t, a, mayHaveRun)
-			require.ErrorContains(t, b.Virt.Start(ctx, "vm1"), "is held shared by kvm-a")
-			for range 3 {
-				a.Engine().Kick()
-				time.Sleep(100 * time.Millisecond) // it asks again
-			}
-			problem(t, a, mayHaveRun)
-			assert.Equal(t, "sh", a.Mode("vm1"))
+			synctest.Test(t, func(t *testing.T) {
+				_, a, b := twoWithoutGate(t)
+				leftOverWithout(t, a, b, b)
+				b.PowerCut()
+				b.Skew.Set(-back)
+				b.Boot()
+				problem(t, a, mayHaveRun)
+				require.ErrorContains(t, b.Virt.Start(ctx, "vm1"), "is held shared by kvm-a")
+				for range 3 {
+					a.Engine().Kick()
+					time.Sleep(100 * time.Millisecond) // it asks again
+				}
+				problem(t, a, mayHaveRun)
+				assert.Equal(t, "sh", a.Mode("vm1"))
+			})
 		})
 	}
 }

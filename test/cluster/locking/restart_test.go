@@ -62,18 +62,20 @@ func TestStaleReleaseDuringAStart(t *testing.T) {
 }
 
 func TestStartThatNeverBecomesAGuest(t *testing.T) {
-	suite.Ordinary(t, suite.Alone)
-	_, h := one(t)
-	xml := cluster.XML("vm1", cluster.UUID(1), cluster.Disk{Path: "vm1"})
-	require.True(t, h.Engine().Hook(ctx,
-		api.HookCall{Guest: "vm1", Op: "prepare", SubOp: "begin", Extra: "-", XML: xml, Stamp: h.Stamp()}).Allow)
-	h.Engine().Kick()
-	time.Sleep(50 * time.Millisecond)
-	assert.Equal(t, "ex", h.Mode("vm1"), "libvirt has time to start QEMU")
-	h.Cluster.Advance(61 * time.Second)
-	h.Engine().Kick()
-	cluster.AwaitSettled(t, h)
-	require.Eventually(t, func() bool { return h.Mode("vm1") == "un" }, cluster.Patience, 5*time.Millisecond)
+	suite.Ordinary(t)
+	synctest.Test(t, func(t *testing.T) {
+		_, h := one(t)
+		xml := cluster.XML("vm1", cluster.UUID(1), cluster.Disk{Path: "vm1"})
+		require.True(t, h.Engine().Hook(ctx,
+			api.HookCall{Guest: "vm1", Op: "prepare", SubOp: "begin", Extra: "-", XML: xml, Stamp: h.Stamp()}).Allow)
+		h.Engine().Kick()
+		time.Sleep(50 * time.Millisecond)
+		assert.Equal(t, "ex", h.Mode("vm1"), "libvirt has time to start QEMU")
+		h.Cluster.Advance(61 * time.Second)
+		h.Engine().Kick()
+		cluster.AwaitSettled(t, h)
+		require.Eventually(t, func() bool { return h.Mode("vm1") == "un" }, cluster.Patience, 5*time.Millisecond)
+	})
 }
 
 func TestLibvirtdThatAskedIsGone(t *testing.T) {

@@ -82,41 +82,45 @@ func TestSafetyStartOverALivingQEMU(t *testing.T) {
 // A pass goes on with the snapshot it made before it waited for lvs: a guest that stopped
 // meanwhile is adopted again, and its lock taken back.
 func TestSafetyStaleLookTakesALockBack(t *testing.T) {
-	suite.Ordinary(t, suite.Alone)
-	c := cluster.New(t, "kvm-a", "kvm-b")
-	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-	cluster.AddVolumes(t, c, "vm1")
-	cluster.Define(t, a, "vm1", 1, cluster.Disk{Path: "vm1"})
-	cluster.Define(t, b, "vm1", 1, cluster.Disk{Path: "vm1"})
-	hang := cluster.AddFault(t, c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvs", Nth: 2}) // 1: prepare, 2: adoption
-	require.NoError(t, a.Virt.Start(ctx, "vm1"))
-	cluster.AwaitFault(t, c, hang)
-	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
-	require.Equal(t, "un", a.Mode("vm1"))
-	before := len(commandsWith(t, a, "lvchange -aey"))
-	require.NoError(t, c.SAN.ClearFaults(hang))
-	time.Sleep(300 * time.Millisecond)
-	assert.Len(t, commandsWith(t, a, "lvchange -aey"), before, "nothing runs here, nothing may be locked again")
+	suite.Ordinary(t)
+	synctest.Test(t, func(t *testing.T) {
+		c := cluster.New(t, "kvm-a", "kvm-b")
+		a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
+		cluster.AddVolumes(t, c, "vm1")
+		cluster.Define(t, a, "vm1", 1, cluster.Disk{Path: "vm1"})
+		cluster.Define(t, b, "vm1", 1, cluster.Disk{Path: "vm1"})
+		hang := cluster.AddFault(t, c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvs", Nth: 2}) // 1: prepare, 2: adoption
+		require.NoError(t, a.Virt.Start(ctx, "vm1"))
+		cluster.AwaitFault(t, c, hang)
+		require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
+		require.Equal(t, "un", a.Mode("vm1"))
+		before := len(commandsWith(t, a, "lvchange -aey"))
+		require.NoError(t, c.SAN.ClearFaults(hang))
+		time.Sleep(300 * time.Millisecond)
+		assert.Len(t, commandsWith(t, a, "lvchange -aey"), before, "nothing runs here, nothing may be locked again")
+	})
 }
 
 // The same with the snapshot older than a minute (a hung lvs takes 70 s): the hold of a
 // guest that started meanwhile is ended while the guest runs.
 func TestSafetyStaleLookEndsARunningGuest(t *testing.T) {
 	suite.Ordinary(t)
-	c := cluster.New(t, "kvm-a")
-	a := c.Hosts["kvm-a"]
-	cluster.AddVolumes(t, c, "vm1", "vm2")
-	cluster.Define(t, a, "vm1", 1, cluster.Disk{Path: "vm1"})
-	cluster.Define(t, a, "vm2", 2, cluster.Disk{Path: "vm2"})
-	hang := cluster.AddFault(t, c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvs", Nth: 2})
-	require.NoError(t, a.Virt.Start(ctx, "vm1"))
-	cluster.AwaitFault(t, c, hang)
-	// The start waits until that lvs has timed out, and is refused if it has not exited by then.
-	require.EventuallyWithT(t, func(t *assert.CollectT) { assert.NoError(t, a.Virt.Start(ctx, "vm2")) }, 5*time.Minute, 100*time.Millisecond)
-	c.Advance(70 * time.Second)
-	require.NoError(t, c.SAN.ClearFaults(hang))
-	time.Sleep(300 * time.Millisecond)
-	assert.Empty(t, commandsWith(t, a, "lvchange -an"), "both guests run")
+	synctest.Test(t, func(t *testing.T) {
+		c := cluster.New(t, "kvm-a")
+		a := c.Hosts["kvm-a"]
+		cluster.AddVolumes(t, c, "vm1", "vm2")
+		cluster.Define(t, a, "vm1", 1, cluster.Disk{Path: "vm1"})
+		cluster.Define(t, a, "vm2", 2, cluster.Disk{Path: "vm2"})
+		hang := cluster.AddFault(t, c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvs", Nth: 2})
+		require.NoError(t, a.Virt.Start(ctx, "vm1"))
+		cluster.AwaitFault(t, c, hang)
+		// The start waits until that lvs has timed out, and is refused if it has not exited by then.
+		require.EventuallyWithT(t, func(t *assert.CollectT) { assert.NoError(t, a.Virt.Start(ctx, "vm2")) }, 5*time.Minute, 100*time.Millisecond)
+		c.Advance(70 * time.Second)
+		require.NoError(t, c.SAN.ClearFaults(hang))
+		time.Sleep(300 * time.Millisecond)
+		assert.Empty(t, commandsWith(t, a, "lvchange -an"), "both guests run")
+	})
 }
 
 // One disk that cannot be judged costs a running guest the protection of all its others.
@@ -218,45 +222,49 @@ func TestSafetySanlockDead(t *testing.T) {
 
 // A database that could not be read when the daemon started is emptied when it works again.
 func TestSafetyHoldsSurviveAnUnreadableDatabase(t *testing.T) {
-	suite.Ordinary(t, suite.Alone)
-	c := cluster.New(t, "kvm-a")
-	a := c.Hosts["kvm-a"]
-	cluster.AddVolumes(t, c, "disk")
-	_, err := a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/disk"}, "test")
-	require.NoError(t, err)
-	a.StopDaemon()
-	db := filepath.Join(a.Dir, "state", "virtlvm.db")
-	require.NoError(t, os.Rename(db, db+".away"))
-	require.NoError(t, os.Mkdir(db, 0o700))
-	a.StartDaemon()
-	require.NoError(t, os.Remove(db))
-	require.NoError(t, os.Rename(db+".away", db))
-	c.Advance(3 * time.Second)
-	require.NoError(t, a.Store().Health(ctx))
-	a.Engine().Kick()
-	time.Sleep(300 * time.Millisecond)
-	holds, err := a.Store().Holds(ctx)
-	require.NoError(t, err)
-	assert.Len(t, holds, 1, "the operator's hold is still in the database")
-	_, err = a.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/disk"}, "test")
-	assert.NoError(t, err, "an operator can give up what an operator took")
+	suite.Ordinary(t)
+	synctest.Test(t, func(t *testing.T) {
+		c := cluster.New(t, "kvm-a")
+		a := c.Hosts["kvm-a"]
+		cluster.AddVolumes(t, c, "disk")
+		_, err := a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/disk"}, "test")
+		require.NoError(t, err)
+		a.StopDaemon()
+		db := filepath.Join(a.Dir, "state", "virtlvm.db")
+		require.NoError(t, os.Rename(db, db+".away"))
+		require.NoError(t, os.Mkdir(db, 0o700))
+		a.StartDaemon()
+		require.NoError(t, os.Remove(db))
+		require.NoError(t, os.Rename(db+".away", db))
+		c.Advance(3 * time.Second)
+		require.NoError(t, a.Store().Health(ctx))
+		a.Engine().Kick()
+		time.Sleep(300 * time.Millisecond)
+		holds, err := a.Store().Holds(ctx)
+		require.NoError(t, err)
+		assert.Len(t, holds, 1, "the operator's hold is still in the database")
+		_, err = a.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/disk"}, "test")
+		assert.NoError(t, err, "an operator can give up what an operator took")
+	})
 }
 
 // The database is found corrupt while in use and begun anew: what memory holds is never
 // written to the new one.
 func TestSafetyNewDatabaseGetsTheHolds(t *testing.T) {
-	suite.Ordinary(t, suite.Alone)
-	c := cluster.New(t, "kvm-a")
-	a := c.Hosts["kvm-a"]
-	cluster.AddVolumes(t, c, "disk")
-	_, err := a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/disk"}, "test")
-	require.NoError(t, err)
-	a.LoseJournal()
-	a.Engine().Kick()
-	time.Sleep(200 * time.Millisecond)
-	holds, err := a.Store().Holds(ctx)
-	require.NoError(t, err)
-	assert.Len(t, holds, 1)
+	suite.Ordinary(t)
+	synctest.Test(t, func(t *testing.T) {
+		c := cluster.New(t, "kvm-a")
+		a := c.Hosts["kvm-a"]
+		cluster.AddVolumes(t, c, "disk")
+		_, err := a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/disk"}, "test")
+		require.NoError(t, err)
+		a.LoseJournal()
+		a.Engine().Kick()
+		time.Sleep(200 * time.Millisecond)
+		holds, err := a.Store().Holds(ctx)
+		require.NoError(t, err)
+		assert.Len(t, holds, 1)
+	})
 }
 
 // The hook went before the verdict: what was done is undone, and then the verdict's
@@ -336,22 +344,24 @@ func TestSafetyReadsHaveTheConfiguredDeadline(t *testing.T) {
 
 // A VG that the administrator takes out of scope while guests run is still worked on.
 func TestSafetyVGTakenOutOfScope(t *testing.T) {
-	suite.Ordinary(t, suite.Alone)
-	c := cluster.New(t, "kvm-a")
-	a := c.Hosts["kvm-a"]
-	cluster.AddVolumes(t, c, "disk")
-	var out atomic.Bool
-	a.StopDaemon()
-	a.Scope.Set(func(string) bool { return !out.Load() })
-	a.StartDaemon()
-	cluster.Define(t, a, "vm1", 1, cluster.Disk{Path: "disk"})
-	require.NoError(t, a.Virt.Start(ctx, "vm1"))
-	time.Sleep(100 * time.Millisecond)
-	out.Store(true)
-	c.Advance(2 * time.Minute) // the next look is a full one
-	a.Engine().Kick()
-	time.Sleep(300 * time.Millisecond)
-	assert.Empty(t, commandsWith(t, a, "lvchange -an"), "the guest runs, and its VG is nobody's business now")
+	suite.Ordinary(t)
+	synctest.Test(t, func(t *testing.T) {
+		c := cluster.New(t, "kvm-a")
+		a := c.Hosts["kvm-a"]
+		cluster.AddVolumes(t, c, "disk")
+		var out atomic.Bool
+		a.StopDaemon()
+		a.Scope.Set(func(string) bool { return !out.Load() })
+		a.StartDaemon()
+		cluster.Define(t, a, "vm1", 1, cluster.Disk{Path: "disk"})
+		require.NoError(t, a.Virt.Start(ctx, "vm1"))
+		time.Sleep(100 * time.Millisecond)
+		out.Store(true)
+		c.Advance(2 * time.Minute) // the next look is a full one
+		a.Engine().Kick()
+		time.Sleep(300 * time.Millisecond)
+		assert.Empty(t, commandsWith(t, a, "lvchange -an"), "the guest runs, and its VG is nobody's business now")
+	})
 }
 
 // The last thin volume goes off, its pool's lock stays (exit code 0): nobody notices, and
@@ -375,27 +385,29 @@ func TestSafetyThinPoolLockLeftBehind(t *testing.T) {
 
 // Active block commit: the status file names the base as backing and as mirror.
 func TestSafetyActiveCommitIsNoDoubleUse(t *testing.T) {
-	suite.Ordinary(t, suite.Alone)
-	c := cluster.New(t, "kvm-a")
-	a := c.Hosts["kvm-a"]
-	cluster.AddVolumes(t, c, "top", "base")
-	cluster.MakeOverlay(t, c, "top", "/dev/vg_san/base", "qcow2")
-	cluster.MakeOverlay(t, c, "base", "", "")
-	cluster.Define(t, a, "vm1", 1, cluster.Disk{Path: "top", Format: "qcow2"})
-	require.NoError(t, a.Virt.Start(ctx, "vm1"))
-	time.Sleep(100 * time.Millisecond)
-	file := filepath.Join(a.Virt.RunDir(), "vm1.xml")
-	doc, err := os.ReadFile(file)
-	require.NoError(t, err)
-	text := strings.Replace(string(doc), "<blockjobs active='no'/>", "<blockjobs active='yes'/>", 1)
-	require.Contains(t, text, "<target dev=\"vda\"")
-	text = strings.Replace(text, "<target dev=\"vda\"",
-		"<mirror type='block' job='active-commit'><format type='qcow2'/><source dev='/dev/vg_san/base'/></mirror><target dev=\"vda\"", 1)
-	require.NoError(t, os.WriteFile(file+".new", []byte(text), 0o600))
-	require.NoError(t, os.Rename(file+".new", file))
-	a.Engine().Kick()
-	require.Eventually(t, func() bool { return a.Mode("base") == "ex" }, cluster.Patience, 10*time.Millisecond, "QEMU writes the base")
-	assert.Empty(t, a.Engine().Status(ctx).Problems)
+	suite.Ordinary(t)
+	synctest.Test(t, func(t *testing.T) {
+		c := cluster.New(t, "kvm-a")
+		a := c.Hosts["kvm-a"]
+		cluster.AddVolumes(t, c, "top", "base")
+		cluster.MakeOverlay(t, c, "top", "/dev/vg_san/base", "qcow2")
+		cluster.MakeOverlay(t, c, "base", "", "")
+		cluster.Define(t, a, "vm1", 1, cluster.Disk{Path: "top", Format: "qcow2"})
+		require.NoError(t, a.Virt.Start(ctx, "vm1"))
+		time.Sleep(100 * time.Millisecond)
+		file := filepath.Join(a.Virt.RunDir(), "vm1.xml")
+		doc, err := os.ReadFile(file)
+		require.NoError(t, err)
+		text := strings.Replace(string(doc), "<blockjobs active='no'/>", "<blockjobs active='yes'/>", 1)
+		require.Contains(t, text, "<target dev=\"vda\"")
+		text = strings.Replace(text, "<target dev=\"vda\"",
+			"<mirror type='block' job='active-commit'><format type='qcow2'/><source dev='/dev/vg_san/base'/></mirror><target dev=\"vda\"", 1)
+		require.NoError(t, os.WriteFile(file+".new", []byte(text), 0o600))
+		require.NoError(t, os.Rename(file+".new", file))
+		a.Engine().Kick()
+		require.Eventually(t, func() bool { return a.Mode("base") == "ex" }, cluster.Patience, 10*time.Millisecond, "QEMU writes the base")
+		assert.Empty(t, a.Engine().Status(ctx).Problems)
+	})
 }
 
 // Without a database an operator cannot give a volume up.
@@ -710,25 +722,28 @@ func TestSafetyStartBesideAForgottenQEMU(t *testing.T) {
 // A volume group whose look hangs costs the others no time, and no more than one process.
 func TestSafetyListingThatHangs(t *testing.T) {
 	suite.Ordinary(t)
-	c := cluster.NewWith(t, cluster.Options{Hosts: pair(), Timeout: 2 * time.Second})
-	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-	a.StartDaemon()
-	b.StartDaemon()
-	cluster.AddVolumes(t, c, "vm1")
-	cluster.Define(t, a, "vm1", 1, cluster.Disk{Path: "vm1"})
-	require.NoError(t, a.Virt.Start(ctx, "vm1"))
-	cluster.AddFault(t, c, san.Fault{Kind: san.FaultHang, Tool: "vgs", Host: "kvm-b", Stuck: true})
-	for range 3 {
-		c.Advance(2 * time.Minute) // the next look is a full one
-		b.Engine().Kick()
-		time.Sleep(2500 * time.Millisecond)
-	}
-	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
-	require.Eventually(t, func() bool { return b.Mode("vm1") == "ex" }, cluster.Patience, 20*time.Millisecond)
-	faults, err := c.SAN.Faults()
-	require.NoError(t, err)
-	require.Len(t, faults, 1)
-	assert.Equal(t, 1, faults[0].Hit, "neither the passes nor the migration may start another listing and wait for it")
+	synctest.Test(t, func(t *testing.T) {
+		c := cluster.NewWith(t, cluster.Options{Hosts: pair(), Timeout: 2 * time.Second})
+		a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
+		a.StartDaemon()
+		b.StartDaemon()
+		cluster.AddVolumes(t, c, "vm1")
+		cluster.Define(t, a, "vm1", 1, cluster.Disk{Path: "vm1"})
+		require.NoError(t, a.Virt.Start(ctx, "vm1"))
+		hang := cluster.AddFault(t, c, san.Fault{Kind: san.FaultHang, Tool: "vgs", Host: "kvm-b", Stuck: true})
+		for range 3 {
+			c.Advance(2 * time.Minute) // the next look is a full one
+			b.Engine().Kick()
+			time.Sleep(2500 * time.Millisecond)
+		}
+		require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
+		require.Eventually(t, func() bool { return b.Mode("vm1") == "ex" }, cluster.Patience, 20*time.Millisecond)
+		faults, err := c.SAN.Faults()
+		require.NoError(t, err)
+		require.Len(t, faults, 1)
+		assert.Equal(t, 1, faults[0].Hit, "neither the passes nor the migration may start another listing and wait for it")
+		require.NoError(t, c.SAN.ClearFaults(hang))
+	})
 }
 
 // The volume of a running guest is renamed, and another one gets its name: the guest goes on with the first, and
