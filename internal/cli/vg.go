@@ -57,7 +57,7 @@ func (p *program) vgRemoveCommand() *cli.Command {
 		name:    "vg remove",
 		args:    "VG",
 		summary: "Remove an empty volume group from all hosts",
-		text:    "Moves LVM's global lock to another volume group if necessary, and leaves the LUNs blank.",
+		text:    "Moves LVM's global lock to another volume group if necessary. The LUNs lose their labels, but keep their data.",
 		example: "virtlvm vg remove vg_san",
 	}))
 }

@@ -40,7 +40,9 @@ func (k remover) Plan(ctx context.Context, a api.VGArgs) (command.Plan, error) {
 	notes := []string{fmt.Sprintf("%s is removed on %s", p.VG, hosts)}
 	for _, pv := range pvs {
 		p.Devices = append(p.Devices, pv.Device)
-		p.LUN, p.PVs, notes = pv.Device, append(p.PVs, pv.UUID), append(notes, label(pv.Device)+" becomes blank")
+		p.LUN = pv.Device
+		p.PVs = append(p.PVs, pv.UUID)
+		notes = append(notes, label(pv.Device)+" loses its label, but its data is not erased")
 	}
 	if p.Hosts = hosts.live; global == p.VG {
 		notes = append(notes, "the global lock moves to "+p.Heir)
