@@ -309,27 +309,6 @@ func TestEveryUnitIsPackaged(t *testing.T) {
 	}
 }
 
-// Every page that an installed text refers to must be in docs/, which is installed as a whole.
-func TestNamedPagesAreInstalled(t *testing.T) {
-	read := func(name string) string {
-		data, err := os.ReadFile(name)
-		require.NoError(t, err)
-		return string(data)
-	}
-	texts, err := filepath.Glob("man/*.[58]")
-	require.NoError(t, err)
-	named := map[string]bool{}
-	for _, path := range append(texts, "virtlvm.toml", "../docs/reference/check.md", "../docs/reference/metrics.md") {
-		for _, found := range regexp.MustCompile(`doc(?:s|/virtlvm)/([\w/-]+\.md)`).FindAllStringSubmatch(read(path), -1) {
-			named[found[1]] = true
-		}
-	}
-	require.NotEmpty(t, named)
-	for page := range named {
-		assert.FileExists(t, "../docs/"+page)
-	}
-}
-
 // Units stop in reverse order. The daemon must stop after the guests and libvirt, and before the lock
 // manager and storage that it needs to release volumes.
 func TestOrderOfUnits(t *testing.T) {

@@ -20,7 +20,7 @@ cat <<'END'
 
 # Changelog
 
-Before you install a new release, read its [upgrade notes](docs/how-to/upgrade.md) and the [advisories](docs/advisories.md).
+Before you [upgrade](docs/how-to/upgrade.md), read the notes and the upgrade steps of each newer release on this page.
 END
 while IFS= read -r release; do
 	date=$(<"$release/DATE")

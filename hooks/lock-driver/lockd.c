@@ -5,7 +5,7 @@
 //   - The gate learns of the operations that it cannot recognize by their images, or for which libvirt names no image.
 //
 // The interface is private to libvirt (src/locking/lock_driver.h). A driver with another version or size is therefore passed
-// on unchanged. See docs/explanation/gate.md.
+// on unchanged. See docs/development/gate.md.
 #define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <dlfcn.h>

@@ -102,19 +102,20 @@ var Sections = []Section{
 	}},
 	{"migration", "", []Key{
 		key("leftover", `"isolate"`, choice(func(c *Config) *bool { return &c.Migration.Isolate }, "report", "isolate"),
-			"What happens to the [stale source](../explanation/handoff.md#stale-sources) of a migration: `\"isolate\"` it from its volumes "+
-				"and keep it paused, or only `\"report\"` it.\nSuch a domain remains if virsh is killed or loses its connection at the end of "+
+			"What happens to the [stale source](../explanation/how-it-works.md#stale-sources) "+
+				"of a migration: `\"isolate\"` it from its volumes and keep it paused, or only `\"report\"` it.\n"+
+				"Such a domain remains if virsh is killed or loses its connection at the end of "+
 				"the migration, and the volumes stay shared until you run `virsh destroy` on the source. Isolation begins when the "+
 				"destination has confirmed the takeover, and ends with the domain. It uses `dmsetup wipe_table` on the volumes that the guest "+
 				"does not share."),
 		key("max_downtime", `"2s"`, duration(func(c *Config) *time.Duration { return &c.Migration.MaxDowntime }, time.Millisecond, MaxDowntime),
 			"Longest pause that a busy guest is given to complete its migration."),
 		key("network", `""`, rule{set: setNetwork},
-			"[Subnet](../how-to/tune-migration.md) for the memory and disks of migrating guests, such as 192.0.2.0/24."),
+			"[Subnet](../how-to/migrate-guests.md#tune-migrations) for the memory and disks of migrating guests, such as 192.0.2.0/24."),
 		key("connections", "0", number(func(c *Config) *int { return &c.Migration.Connections }, 0, 64),
 			"Number of parallel connections for the memory of one guest. 0 selects 4 with TLS, and 1 without.\nTLS uses at least 2."),
 		key("tls", "true", boolean(func(c *Config) *bool { return &c.Migration.TLS }),
-			"[Encrypt](../how-to/tune-migration.md#encrypt-migrations) the migrations that leave this host."),
+			"[Encrypt](../how-to/migrate-guests.md#encrypt-migrations) the migrations that leave this host."),
 		key("shutdown_deadline", `"5m"`,
 			duration(func(c *Config) *time.Duration { return &c.Migration.ShutdownDeadline }, 10*time.Second, 20*time.Minute),
 			"How long a host that shuts down migrates its guests, if virtlvm-shutdown.service is active."),
@@ -131,10 +132,10 @@ var Sections = []Section{
 	}},
 	{"thin", "", []Key{
 		key("min_step", `"512M"`, rule{setStep, "4M to 64G"},
-			"Unused space of a new thin volume, and its minimum [extension](../explanation/thin.md#thresholds). Scaled down for small "+
-				"disks and for volume groups with little free space."),
+			"Unused space of a new thin volume, and its minimum [extension](../explanation/how-it-works.md#thin-volumes). "+
+				"Scaled down for small disks and for volume groups with little free space."),
 		key("reserve_percent", "5", number(func(c *Config) *int64 { return &c.Thin.ReservePercent }, 0, 100),
-			"[Share](../how-to/use-thin-volumes.md#monitor-capacity) of a volume group that new volumes may not take. It never exceeds "+
+			"[Share](../how-to/manage-volumes.md#monitor-capacity) of a volume group that new volumes may not take. It never exceeds "+
 				"what its thin volumes can still grow by."),
 		key("warn_percent", "80", number(func(c *Config) *int64 { return &c.Thin.WarnPercent }, 0, 100),
 			"Allocated share of an overcommitted volume group at which virtlvm warns. 0 disables the early warning."),

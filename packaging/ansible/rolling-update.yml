@@ -1,5 +1,5 @@
 # Updates and reboots the hosts of the group kvm one at a time, while the guests keep running.
-# See /usr/share/doc/virtlvm/how-to/update-hosts.md.
+# See 'Update all hosts' in /usr/share/doc/virtlvm/how-to/upgrade.md.
 - name: Prepare all hosts
   hosts: kvm
   become: true

@@ -127,15 +127,14 @@ func literalsOf(node ast.Node) (text string, operands []ast.Node) {
 
 func isAssembled(reference cliReference, text string) bool {
 	if match := assembledAlone.FindStringSubmatch(text); match != nil {
-		name, _ := reference.find(match[1])
-		return name != ""
+		return reference.find(match[1]).Name != ""
 	}
 	return assembledInQuotes.MatchString(text)
 }
 
 // A name with a space or a shell's characters makes a command that was assembled as text act on something else.
 func TestCommandsInMessagesAreBuiltByAdvise(t *testing.T) {
-	reference := readCLIReference(t)
+	reference := readCLIReference()
 	checkFile := func(path string, _ fs.DirEntry, err error) error {
 		isProduct := strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go")
 		if err == nil && isProduct && !strings.HasSuffix(path, "api/advise.go") {
@@ -149,7 +148,7 @@ func TestCommandsInMessagesAreBuiltByAdvise(t *testing.T) {
 }
 
 func TestAssembledCommandsAreFound(t *testing.T) {
-	reference := readCLIReference(t)
+	reference := readCLIReference()
 	for expression, faults := range map[string]int{
 		`"run " + api.Advise("virtlvm guest stop %s", g) + " or 'virtlvm status'"`: 0,
 		`fmt.Sprintf("virtlvm on %s is too old", host)`:                            0,

@@ -4,11 +4,14 @@ import (
 	"io/fs"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/cli"
 )
 
 var (
@@ -17,27 +20,28 @@ var (
 	option  = regexp.MustCompile(`--[a-z-]+`)
 )
 
-// cliReference has a section for each command, which begins with the command's name.
-type cliReference []string
+// cliReference has the commands and options that the help shows, which omits aliases.
+type cliReference cli.Manual
 
-func readCLIReference(t *testing.T) cliReference {
-	content, err := os.ReadFile("../../docs/reference/cli.md")
-	require.NoError(t, err)
-	return strings.Split(string(content), "\n### virtlvm ")[1:]
-}
+func readCLIReference() cliReference { return cliReference(cli.Describe()) }
 
-// find returns the command with which a line begins, or "" if there is none.
-func (r cliReference) find(line string) (name, section string) {
-	for _, section := range r {
-		if name, _, _ := strings.Cut(section, "\n"); strings.HasPrefix(line+" ", name+" ") {
-			return name, section
+// find returns the command with which a line begins. Its name is empty if there is none.
+func (r cliReference) find(line string) cli.Manual {
+	for _, command := range r.Commands {
+		if strings.HasPrefix(line+" ", command.Name+" ") {
+			return command
 		}
 	}
-	return "", ""
+	return cli.Manual{}
 }
 
-func optionsIn(section string) []string {
-	return append(option.FindAllString(section, -1), "--json", "--host", "--socket", "--timeout", "--help")
+// optionsOf includes the options that all commands have.
+func (r cliReference) optionsOf(command cli.Manual) []string {
+	names := []string{"--help"}
+	for _, o := range slices.Concat(r.Options, command.Options) {
+		names = append(names, o.Names...)
+	}
+	return names
 }
 
 // ownOptions omits the options after "--", which belong to another program.
@@ -46,7 +50,7 @@ func ownOptions(line string) []string {
 	return option.FindAllString(own, -1)
 }
 
-// The reference is generated from the CLI and omits aliases, so this also finds outdated spellings.
+// This also finds outdated spellings.
 func TestExamplesMatchTheCLI(t *testing.T) {
 	tree := os.DirFS("../..")
 	read := func(name string) string {
@@ -54,8 +58,8 @@ func TestExamplesMatchTheCLI(t *testing.T) {
 		require.NoError(t, err)
 		return string(content)
 	}
-	reference := readCLIReference(t)
-	for _, pattern := range []string{"README.md", "docs/*.md", "docs/*/*.md"} {
+	reference := readCLIReference()
+	for _, pattern := range []string{"README.md", "docs/*.md", "docs/*/*.md", "docs/development/*/*.md"} {
 		pages, err := fs.Glob(tree, pattern)
 		require.NoError(t, err)
 		var examples int
@@ -63,8 +67,8 @@ func TestExamplesMatchTheCLI(t *testing.T) {
 			text := fencedCode.ReplaceAllStringFunc(read(page), strings.NewReplacer("\n", "\n    ").Replace)
 			for _, m := range example.FindAllStringSubmatch(text, -1) {
 				examples++
-				if name, section := reference.find(m[1]); assert.NotEmpty(t, name, "%s: unknown subcommand in %q", page, m[1]) {
-					assert.Subset(t, optionsIn(section), ownOptions(m[1]), "%s: unknown option in %q", page, m[1])
+				if command := reference.find(m[1]); assert.NotEmpty(t, command.Name, "%s: unknown subcommand in %q", page, m[1]) {
+					assert.Subset(t, reference.optionsOf(command), ownOptions(m[1]), "%s: unknown option in %q", page, m[1])
 				}
 			}
 		}

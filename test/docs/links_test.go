@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"net/url"
 	"os"
+	"os/exec"
 	"path"
 	"regexp"
 	"slices"
@@ -22,10 +23,16 @@ var (
 	link        = regexp.MustCompile(`\]\(([^)\s]+)\)`)
 	heading     = regexp.MustCompile(`(?m)^#+ (.+)$`)
 	punctuation = regexp.MustCompile(`[^\pL\pN _-]`)
-	manualPath  = regexp.MustCompile(`\bdoc(?:s|/virtlvm)/([\w/-]+\.(?:md|yaml)(?:#[\w-]+)?)`)
+	// manualPath matches a page in the source or on a host, and a heading that a message names before it.
+	manualPath = regexp.MustCompile(`(?:'([A-Z][^'\n]*)' in /usr/share/)?\bdoc(s|/virtlvm)/([\w/-]+\.(?:md|yaml)(?:#[\w-]+)?)`)
 )
 
-// resolves reports whether the file exists and, given an anchor, has a heading for which GitHub generates it.
+// anchorOf returns the anchor that GitHub generates for a heading.
+func anchorOf(heading string) string {
+	return strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(heading), ""), " ", "-")
+}
+
+// resolves reports whether the file exists and, given an anchor, has that heading.
 func resolves(tree fs.FS, target string) bool {
 	name, anchor, _ := strings.Cut(target, "#")
 	if anchor == "" {
@@ -34,77 +41,137 @@ func resolves(tree fs.FS, target string) bool {
 	}
 	page, err := fs.ReadFile(tree, name)
 	headings := heading.FindAllStringSubmatch(fencedCode.ReplaceAllString(string(page), ""), -1)
-	return err == nil && slices.ContainsFunc(headings, func(h []string) bool {
-		return anchor == strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(h[1]), ""), " ", "-")
-	})
+	return err == nil && slices.ContainsFunc(headings, func(h []string) bool { return anchor == anchorOf(h[1]) })
 }
 
-// references returns the manual pages that a file names and its relative links, as paths from the root.
-func references(name, text string) []string {
-	var targets []string
+// namedPages returns the pages that a text names by their path in the source, and those that it names by their path on a host.
+// Both are relative to the manual.
+func namedPages(text string) (inSource, installed []string) {
 	// Man pages escape hyphens.
 	for _, m := range manualPath.FindAllStringSubmatch(strings.ReplaceAll(text, `\-`, "-"), -1) {
-		targets = append(targets, "docs/"+m[1])
-	}
-	if path.Ext(name) == ".md" {
-		prose := inlineCode.ReplaceAllString(fencedCode.ReplaceAllString(text, ""), "")
-		for _, m := range link.FindAllStringSubmatch(prose, -1) {
-			if strings.HasPrefix(m[1], "#") {
-				targets = append(targets, name+m[1])
-			} else if u, err := url.Parse(m[1]); err != nil || !u.IsAbs() {
-				targets = append(targets, path.Join(path.Dir(name), m[1]))
-			}
+		section, isInSource, page := m[1], m[2] == "s", m[3]
+		if section != "" {
+			page += "#" + anchorOf(section)
+		}
+		if isInSource {
+			inSource = append(inSource, page)
+		} else {
+			installed = append(installed, page)
 		}
 	}
-	slices.Sort(targets)
-	return slices.Compact(targets)
+	return inSource, installed
 }
 
-// brokenReferences returns "FILE: TARGET" for each reference in the tree that does not resolve.
-func brokenReferences(t *testing.T, tree fs.FS) []string {
+// links returns the relative links of a Markdown file, as paths from the root.
+func links(name, text string) []string {
+	if path.Ext(name) != ".md" {
+		return nil
+	}
+	var targets []string
+	prose := inlineCode.ReplaceAllString(fencedCode.ReplaceAllString(text, ""), "")
+	for _, m := range link.FindAllStringSubmatch(prose, -1) {
+		if strings.HasPrefix(m[1], "#") {
+			targets = append(targets, name+m[1])
+		} else if u, err := url.Parse(m[1]); err != nil || !u.IsAbs() {
+			targets = append(targets, path.Join(path.Dir(name), m[1]))
+		}
+	}
+	return targets
+}
+
+// eachText visits the text files of a tree, without what is generated or downloaded.
+func eachText(t *testing.T, tree fs.FS, visit func(name, text string)) {
 	t.Helper()
-	var broken []string
+	skipped := []string{".git", "build", "cockpit/dist", "cockpit/node_modules", "test/docs", "test/e2e/logs"}
 	require.NoError(t, fs.WalkDir(tree, ".", func(name string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
-		case entry.IsDir() && slices.Contains([]string{".git", "build", "cockpit/dist", "cockpit/node_modules", "test/docs", "test/e2e/logs"}, name):
+		case entry.IsDir() && slices.Contains(skipped, name):
 			return fs.SkipDir
 		case !entry.Type().IsRegular():
 			return nil
 		}
 		content, err := fs.ReadFile(tree, name)
-		if err != nil || slices.Contains(content, 0) { // binary
+		if isBinary := slices.Contains(content, 0); err != nil || isBinary {
 			return err
 		}
-		for _, target := range references(name, string(content)) {
-			if !resolves(tree, target) {
+		visit(name, string(content))
+		return nil
+	}))
+}
+
+// brokenReferences returns "FILE: TARGET" for each reference that does not resolve. A link in the installed manual, and a path on a
+// host in any file of the source, such as a message or the Cockpit page, must lead to an installed page.
+func brokenReferences(t *testing.T, source, manual fs.FS) []string {
+	t.Helper()
+	const installedAt = "/usr/share/doc/virtlvm/"
+	var broken []string
+	eachText(t, source, func(name, text string) {
+		inSource, installed := namedPages(text)
+		targets := links(name, text)
+		for _, page := range inSource {
+			targets = append(targets, "docs/"+page)
+		}
+		for _, target := range targets {
+			if !resolves(source, target) {
 				broken = append(broken, name+": "+target)
 			}
 		}
-		return nil
-	}))
+		for _, page := range installed {
+			if !resolves(manual, page) {
+				broken = append(broken, name+": "+installedAt+page)
+			}
+		}
+	})
+	eachText(t, manual, func(name, text string) {
+		for _, target := range links(name, text) {
+			if !resolves(manual, target) {
+				broken = append(broken, installedAt+name+": "+target)
+			}
+		}
+	})
 	return broken
 }
 
+// installedManual returns the manual as the package has it.
+func installedManual(t *testing.T) fs.FS {
+	t.Helper()
+	dir := t.TempDir()
+	output, err := exec.CommandContext(t.Context(), "../../tools/install-docs.sh", dir).CombinedOutput()
+	require.NoError(t, err, "%s", output)
+	return os.DirFS(dir)
+}
+
 func TestReferencesResolve(t *testing.T) {
-	for _, reference := range brokenReferences(t, os.DirFS("../..")) {
+	for _, reference := range brokenReferences(t, os.DirFS("../.."), installedManual(t)) {
 		t.Errorf("%s does not exist", reference)
 	}
 }
 
 func TestBrokenReferencesAreFound(t *testing.T) {
-	tree := fstest.MapFS{
-		"docs/a.md":        {Data: []byte("# 1. The `--x` flag\n```\n# code\n[x](code.md)\n```\n[ok](#1-the---x-flag) [bad](#code)")},
-		"docs/how-to/b.md": {Data: []byte("[ok](../a.md) [ok](https://example.org/x) `[x](code.md)` [bad](a.md)")},
-		"main.go":          {Data: []byte("// See docs/a.md, docs/a.md#gone and docs/gone.md, not gendocs/x.md.")},
-		"page.8":           {Data: []byte(`/usr/share/doc/virtlvm/how\-to/b.md /usr/share/doc/virtlvm/how\-to/c.md`)},
+	file := func(text string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(text)} }
+	a := file("# 1. The `--x` flag\n```\n# code\n[x](code.md)\n```\n[ok](#1-the---x-flag) [bad](#code)")
+	b := file("# Do it\n[ok](../a.md) [ok](https://example.org/x) `[x](code.md)` [bad](a.md) [source only](../development/d.md)")
+	source := fstest.MapFS{
+		"docs/a.md":             a,
+		"docs/development/d.md": file("# Details"),
+		"docs/how-to/b.md":      b,
+		"main.go":               file("// See docs/a.md, docs/development/d.md, docs/a.md#gone and docs/gone.md, not gendocs/x.md."),
+		"message.go":            file("'Do it' in /usr/share/doc/virtlvm/how-to/b.md, 'Undo it' in /usr/share/doc/virtlvm/how-to/b.md"),
+		"page.8":                file(`/usr/share/doc/virtlvm/how\-to/b.md /usr/share/doc/virtlvm/how\-to/c.md`),
+		"page.tsx":              file("<p>See /usr/share/doc/virtlvm/development/d.md</p>"),
 	}
 	assert.Equal(t, []string{
 		"docs/a.md: docs/a.md#code",
 		"docs/how-to/b.md: docs/how-to/a.md",
 		"main.go: docs/a.md#gone",
 		"main.go: docs/gone.md",
-		"page.8: docs/how-to/c.md",
-	}, brokenReferences(t, tree))
+		"message.go: /usr/share/doc/virtlvm/how-to/b.md#undo-it",
+		"page.8: /usr/share/doc/virtlvm/how-to/c.md",
+		"page.tsx: /usr/share/doc/virtlvm/development/d.md",
+		"/usr/share/doc/virtlvm/a.md: a.md#code",
+		"/usr/share/doc/virtlvm/how-to/b.md: how-to/a.md",
+		"/usr/share/doc/virtlvm/how-to/b.md: development/d.md",
+	}, brokenReferences(t, source, fstest.MapFS{"a.md": a, "how-to/b.md": b}))
 }

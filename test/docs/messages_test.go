@@ -18,26 +18,27 @@ import (
 var (
 	// quotedCommand matches a command line in a message, and the verb that follows if it is only mentioned.
 	quotedCommand = regexp.MustCompile(`'virtlvm (?:--host \S+ )?([a-z][^']*)'( will not| would| was run)?`)
-	// synopsisWithArgument matches the start of a section whose command cannot run without further words.
-	synopsisWithArgument = regexp.MustCompile("^[a-z -]+\n\n`virtlvm [a-z -]+ (--|[A-Z(])")
+	// synopsisWithArgument matches the synopsis of a command that cannot run without further words.
+	synopsisWithArgument = regexp.MustCompile(`^virtlvm [a-z -]+ (--|[A-Z(])`)
 )
 
 // The random administrator pastes the remedies that it meets. This test reads the others too.
 func TestMessagesNameCompleteCommands(t *testing.T) {
-	reference := readCLIReference(t)
+	reference := readCLIReference()
 	var remedies int
 	for position, text := range messagesOfProduct(t) {
 		for _, m := range quotedCommand.FindAllStringSubmatch(text, -1) {
 			line := m[1]
-			name, section := reference.find(line)
+			command := reference.find(line)
+			name := command.Name
 			isRemedy := m[2] == ""
 			hasComputedName := name == "" && strings.Contains(line, computed)
 			if !isRemedy || hasComputedName || !assert.NotEmpty(t, name, "%s: unknown subcommand in %q", position, line) {
 				continue
 			}
 			remedies++
-			assert.Subset(t, optionsIn(section), ownOptions(line), "%s: unknown option in %q", position, line)
-			lacksArguments := line == name && synopsisWithArgument.MatchString(section)
+			assert.Subset(t, reference.optionsOf(command), ownOptions(line), "%s: unknown option in %q", position, line)
+			lacksArguments := line == name && synopsisWithArgument.MatchString(command.Synopsis)
 			assert.False(t, lacksArguments, "%s: %q lacks its arguments", position, line)
 		}
 	}

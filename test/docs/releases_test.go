@@ -11,7 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const upgradePage = "docs/how-to/upgrade.md"
+// schemasPage lists the journal schema of each release.
+const schemasPage = "docs/development/formats.md"
 
 // commitHash matches an abbreviated or full hash, also within a version. A number, or a word such as "defaced", is none.
 var commitHash = regexp.MustCompile(`\bg?([0-9a-f]{7}|[0-9a-f]{40})\b`)
@@ -33,7 +34,8 @@ func TestCommitHashesAreFound(t *testing.T) {
 
 func TestPagesNameNoCommits(t *testing.T) {
 	tree := os.DirFS("../..")
-	for _, pattern := range []string{"*.md", "docs/*.*", "docs/*/*.*", "changelog/*/*", "packaging/man/*", "packaging/doc/*"} {
+	patterns := []string{"*.md", "docs/*.*", "docs/*/*.*", "docs/*/*/*.*", "changelog/*/*", "packaging/man/*", "packaging/doc/*"}
+	for _, pattern := range patterns {
 		pages, err := fs.Glob(tree, pattern)
 		require.NoError(t, err)
 		require.NotEmpty(t, pages, pattern)
@@ -50,7 +52,7 @@ func TestEachReleaseIsDatedAndListed(t *testing.T) {
 	version, err := fs.ReadFile(tree, "VERSION")
 	require.NoError(t, err)
 	assert.DirExists(t, "../../changelog/"+strings.TrimSpace(string(version)))
-	page, err := fs.ReadFile(tree, upgradePage)
+	page, err := fs.ReadFile(tree, schemasPage)
 	require.NoError(t, err)
 	releases, err := fs.ReadDir(tree, "changelog")
 	require.NoError(t, err)
@@ -58,7 +60,7 @@ func TestEachReleaseIsDatedAndListed(t *testing.T) {
 		if release.IsDir() {
 			assert.FileExists(t, "../../changelog/"+release.Name()+"/DATE")
 			name, _, _ := strings.Cut(release.Name(), "-g") // without the commit
-			assert.True(t, strings.Contains(string(page), "| "+name+" |"), "%s does not list %s", upgradePage, name)
+			assert.True(t, strings.Contains(string(page), "| "+name+" |"), "%s does not list %s", schemasPage, name)
 		}
 	}
 }

@@ -1,5 +1,5 @@
 /*
- * One live migration with the lock handoff and the gate; see docs/explanation/gate.md.
+ * One live migration with the lock handoff and the gate; see docs/development/gate.md.
  *
  * Each guarded step is one atomic action of libvirt, a gate, a daemon or the environment, and any enabled step may be
  * next. The link, both daemons and both hosts can fail at any point, and libvirt can give up or resume at any time.

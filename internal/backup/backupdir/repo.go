@@ -1,4 +1,4 @@
-// Package backupdir stores the backups of a guest in a directory, as docs/reference/backups.md specifies. A backup
+// Package backupdir stores the backups of a guest in a directory, as docs/development/formats.md specifies. A backup
 // exists once its manifest does. The directory is untrusted: no name in a manifest or image header is opened.
 package backupdir
 

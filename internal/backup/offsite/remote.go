@@ -1,4 +1,4 @@
-// Package offsite copies backups to a remote and reads them there, as docs/reference/backups.md specifies. No remote file is
+// Package offsite copies backups to a remote and reads them there, as docs/development/backups.md specifies. No remote file is
 // changed, so its oldest version is the genuine one. The remote is untrusted: only names of the expected form are used.
 package offsite
 

@@ -2,6 +2,7 @@ package alarm
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -92,15 +93,23 @@ func TestAFaultThatIsListedRaisesNoSecondAlarm(t *testing.T) {
 
 // The table of the reference is generated from the declarations.
 func TestReference(t *testing.T) {
-	const path, head = "../../../docs/reference/alarms.md", "| Key | Cause | Severity | Title |\n|---|---|---|---|\n"
+	const path, head = "../../../docs/reference/alarms.md", "| Key | Causes |\n|---|---|\n"
 	names := About{Host: "HOST", Guest: "GUEST", UUID: "UUID", VG: "VG", Volume: "VG/LV", Peer: "PEER", Name: "NAME", Objects: []string{"..."}}
-	var rows []string
+	causes := map[string][]string{}
 	for _, declared := range Types() {
 		a := declared.Raise(names).On("HOST")
 		assert.NotContains(t, a.Key+Text(a), "{", "unknown placeholder")
-		rows = append(rows, fmt.Sprintf("| `%s` | `%s` | %s | %s |\n", a.Key, declared.Cause, a.Severity, a.Title))
+		cause := fmt.Sprintf("`%s`", declared.Cause)
+		if a.Severity == api.SeverityCritical {
+			cause = "**" + cause + "**"
+		}
+		causes[a.Key] = append(causes[a.Key], cause)
 	}
-	slices.Sort(rows)
+	var rows []string
+	for _, key := range slices.Sorted(maps.Keys(causes)) {
+		slices.Sort(causes[key])
+		rows = append(rows, fmt.Sprintf("| `%s` | %s |\n", key, strings.Join(slices.Compact(causes[key]), ", ")))
+	}
 	have, err := os.ReadFile(path)
 	require.NoError(t, err)
 	table := regexp.MustCompile(regexp.QuoteMeta(head) + `(?:\|.*\n)*`)

@@ -10,7 +10,7 @@ const (
 const (
 	pathsRemedy    = "check the paths to the SAN, and run 'virtlvm check'; if they work, "
 	vanishedRemedy = pathsRemedy + "run 'virtlvm vg recover {vg}'"
-	noVGRemedy     = pathsRemedy + "see /usr/share/doc/virtlvm/how-to/recover-a-volume-group.md"
+	noVGRemedy     = pathsRemedy + "see 'Overwritten metadata' in /usr/share/doc/virtlvm/how-to/recover-from-a-disaster.md"
 )
 
 // Alarms about the shared storage.

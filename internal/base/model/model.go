@@ -140,7 +140,7 @@ func (n Need) Mode() LockMode {
 	return n.Role.Mode()
 }
 
-// Phase is the stored state of a hold; see docs/explanation/handoff.md.
+// Phase is the stored state of a hold; see docs/development/handoff.md.
 type Phase string
 
 // Phases. "lent" and "incoming" belong to a live migration.
@@ -164,7 +164,7 @@ type Hold struct {
 	Role   Role
 	Mode   LockMode // mode while held, from the role
 	Phase  Phase
-	// Claim is the mode that the other hosts have granted in a VG without lvmlockd; see docs/explanation/locking.md.
+	// Claim is the mode that the other hosts have granted in a VG without lvmlockd; see docs/development/locking.md.
 	// Until it equals the wanted mode, the hold is only an intent. "" and off mean none.
 	Claim  LockMode
 	BootID string

@@ -7,7 +7,7 @@ import (
 )
 
 // The catalogue of what virtlvm stores: stored_tags.go, stored_sections.go and stored_files.go declare each item once. The code
-// takes its names and versions from there, and make docs generates docs/reference/stored-state.md. testdata/stored.txt freezes
+// takes its names and versions from there, and make docs generates docs/development/formats.md. testdata/stored.txt freezes
 // what a release has stored.
 
 // Release is the version of virtlvm that first stored an item.
@@ -56,7 +56,7 @@ type Tag struct {
 	Value   string
 	On      Place
 	Since   Release
-	Meaning string // in Markdown, with links relative to docs/reference
+	Meaning string // in Markdown, with links relative to docs/development
 	AtStart StartEffect
 	// Inherited is set if a volume that takes the place of another gets the tag unchanged, like those of an administrator.
 	Inherited bool

@@ -4,8 +4,7 @@ package model
 var (
 	FileJournal = declare(Document{
 		Name: "virtlvm.db", In: InStateDir, Since: dev595, Format: "SQLite, with migrations",
-		Meaning: "The journal: holds, hook calls, commands and their plans. The [upgrade notes](../how-to/upgrade.md#releases) list its " +
-			"schemas.",
+		Meaning: "The journal: holds, hook calls, commands and their plans. The [list of releases](#journal-schemas) has its schemas.",
 		AtStart: "A guest with managed volumes is refused while it cannot be written",
 	})
 	DirSpool = declare(Document{
@@ -33,7 +32,7 @@ var (
 	DirStateNotes = declare(Document{
 		Name: "registry/states/", In: InStateDir, Since: release0_6, Version: 1,
 		Meaning: "For each unregistered guest with NVRAM or TPM state: its paths on this host, and the hosts that may have " +
-			"[newer state](../explanation/current-guest.md#nvram-and-tpm-state).",
+			"[newer state](current-guest.md#nvram-and-tpm-state).",
 		AtStart: "Refused while such a host does not answer",
 	})
 	DirKeptState = declare(Document{
@@ -126,12 +125,12 @@ var (
 var (
 	DirGate = declare(Document{
 		Name: "gate/", In: InRunDir, Since: release0_4, Version: 1,
-		Meaning: "The [state of the gate](../explanation/gate.md#state).",
+		Meaning: "The [state of the gate](gate.md#state).",
 		AtStart: "Decides resumes. A start clears it for its guest",
 	})
 	DirStamps = declare(Document{
 		Name: "stamps/", In: InRunDir, Since: release0_4, Version: 1,
-		Meaning: "What this host knows of the latest QEMU of each guest, for [saved memory](saved-guests.md#stamps-and-marks).",
+		Meaning: "What this host knows of the latest QEMU of each guest, for [saved memory](images.md#stamps-and-marks).",
 	})
 	DirLockspaces = declare(Document{
 		Name: "lockspaces/", In: InRunDir, Since: dev1070, Format: "Empty files",

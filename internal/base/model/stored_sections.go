@@ -88,12 +88,13 @@ var (
 	})
 	SectionAccess = declare(Document{
 		Name: "access", In: OnClusterRecord, Since: release0_6, Version: 1,
-		Meaning: "The [`grants`](../how-to/delegate-guests.md), each with its `group`, `tag`, `role` and `max_snapshots`.",
+		Meaning: "The [`grants`](../how-to/manage-guests.md#delegate-guests-to-a-team), " +
+			"each with its `group`, `tag`, `role` and `max_snapshots`.",
 	})
 	SectionShutdown = declare(Document{
 		Name: "shutdown", In: OnClusterRecord, Since: dev1070, Version: 1,
-		Meaning: "After a [cluster shutdown](../how-to/stop-the-cluster.md), the `guests` by UUID, each with its `name`, `host` and " +
-			"`time`.",
+		Meaning: "After a [cluster shutdown](../how-to/keep-guests-running.md#stop-and-start-the-whole-cluster), " +
+			"the `guests` by UUID, each with its `name`, `host` and `time`.",
 		AtStart: "`cluster start` starts these guests",
 	})
 	SectionFailover = declare(Document{

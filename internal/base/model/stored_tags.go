@@ -25,8 +25,8 @@ var (
 	})
 	TagThin = declareTag(Tag{
 		Name: "virtlvm.thin", On: OnVolume, Since: dev921,
-		Meaning: "A [thin volume](../how-to/use-thin-volumes.md): a qcow2 image on an LV that grows with it. It is unrelated to LVM's " +
-			"thin pools.",
+		Meaning: "A [thin volume](../how-to/manage-volumes.md#thin-volumes): a qcow2 image on an LV that grows with it. " +
+			"It is unrelated to LVM's thin pools.",
 	})
 	TagSize = declareTag(Tag{
 		Name: "virtlvm.size=", Value: "BYTES", On: OnVolume, Since: dev921,
@@ -35,11 +35,11 @@ var (
 	TagExposed = declareTag(Tag{
 		Name: "virtlvm.exposed=", Value: "TIME", On: OnVolume, Since: release0_6,
 		Meaning: "`virtlvm run` or `volume activate` last gave write access to this image of a backed-up disk at `TIME`, in Unix " +
-			"nanoseconds. A backup whose parent has seen another value [compares](increments.md#comparisons) the disk.",
+			"nanoseconds. A backup whose parent has seen another value [compares](../reference/backups.md#comparisons) the disk.",
 	})
 	TagMemory = declareTag(Tag{
 		Name: "virtlvm.memory=", Value: "MARK", On: OnVolume, Since: release0_4,
-		Meaning: "Which [saved memory](saved-guests.md#stamps-and-marks) may resume on the volume.",
+		Meaning: "Which [saved memory](images.md#stamps-and-marks) may resume on the volume.",
 		AtStart: "Any other saved memory is refused",
 	})
 )
@@ -48,8 +48,8 @@ var (
 var (
 	TagDisk = declareTag(Tag{
 		Name: "virtlvm-disk=", Value: "1:ID:OWNER:LABEL", On: OnVolume, Since: release0_4, Inherited: true,
-		Meaning: "The [identity of the disk](disks.md) that the volume stores. It lacks the prefix `virtlvm.`, so that earlier releases " +
-			"pass it on.",
+		Meaning: "The [identity of the disk](../reference/storage.md#disk-identities) " +
+			"that the volume stores. It lacks the prefix `virtlvm.`, so that earlier releases pass it on.",
 	})
 	TagGuest = declareTag(Tag{
 		Name: "virtlvm.guest=", Value: "UUID", On: OnVolume, Since: release0_3, Inherited: true,
@@ -115,7 +115,8 @@ var (
 	})
 	TagSwitching = declareTag(Tag{
 		Name: "virtlvm.switching=", Value: "1:UUID:KIND:FROM:TO", On: OnVolume, Since: release0_4,
-		Meaning: "That guest [may have left](new-images.md) the image `FROM`, or this volume if it is empty, for `TO`. `KIND` is " +
+		Meaning: "That guest [may have left](../reference/devices.md#new-images) " +
+			"the image `FROM`, or this volume if it is empty, for `TO`. `KIND` is " +
 			"`overlay` for a snapshot onto a blank volume, and otherwise `any`.",
 		AtStart: "Refused if the guest would write `FROM`",
 	})
@@ -127,7 +128,7 @@ var (
 	})
 	TagLink = declareTag(Tag{
 		Name: "virtlvm.link=", Value: "1:BINDING:FLAGS:DEPTH:FORMAT:LV_UUID:PATH", On: OnVolume, Since: release0_4,
-		Meaning: "The backing image that a top layer needs until a [block pull](storage.md#interrupted-block-pulls) is flushed. Ignored " +
+		Meaning: "The backing image that a top layer needs until a [block pull](images.md#interrupted-block-pulls) is flushed. Ignored " +
 			"on a copy, a template or an outdated layer, and once `virtlvm.backing` has changed.",
 		AtStart: "A header that is ahead of the data is repaired, and such a definition is refused",
 	})
@@ -173,14 +174,14 @@ var (
 	})
 	TagDevice = declareTag(Tag{
 		Name: "virtlvm.device=", Value: "1:STATE:UUID", On: OnVolume, Since: release0_5,
-		Meaning: "The destination of a move from a [block device](../how-to/move-disks.md#move-block-devices-to-a-volume-group), which " +
+		Meaning: "The destination of a move from a [block device](../how-to/change-storage.md#move-files-and-block-devices), which " +
 			"cannot be marked itself. `STATE` is `withdrawn` while the device is current, and then `superseded`.",
 		AtStart: "That guest is refused",
 	})
 	TagLeaving = declareTag(Tag{
 		Name: "virtlvm.leaving=", Value: "1:KEY:FROM:TO", On: OnVolume, Since: release0_4,
-		Meaning: "A superseded disk that an undecided [migration with volumes](migration.md#if-a-host-fails) is copying between these " +
-			"hosts. It cannot be deleted.",
+		Meaning: "A superseded disk that an undecided [migration with volumes](../reference/migration.md#if-a-host-fails) " +
+			"is copying between these hosts. It cannot be deleted.",
 		AtStart: RefusesUnlessReadOnly,
 	})
 	TagArriving = declareTag(Tag{
@@ -215,7 +216,7 @@ var (
 	})
 	TagSource = declareTag(Tag{
 		Name: "virtlvm.source=", Value: "1:BYTES:TIME:PATH", On: OnVolume, Since: release0_6,
-		Meaning: "A file from which the disk is [imported while its guest runs](../how-to/leave-vmware-proxmox.md#start-at-once), with its " +
+		Meaning: "A file from which the disk is [imported while its guest runs](../how-to/import-export.md#start-at-once), with its " +
 			"size and its modification time in Unix nanoseconds. It is no longer needed without `virtlvm.restoring`.",
 		AtStart: "Refused while a needed file is missing or differs",
 	})
@@ -232,7 +233,7 @@ var (
 	TagReferenced = declareTag(Tag{
 		Name: "virtlvm.referenced", On: OnVolume, Since: release0_2,
 		Meaning: "Set for a moment to change the sequence number of the VG, which [interrupts a " +
-			"deletion](../decisions/commands.md#71-removal-without-activation).",
+			"deletion](decisions/commands.md#71-removal-without-activation).",
 	})
 )
 
@@ -240,7 +241,7 @@ var (
 var (
 	TagRecord = declareTag(Tag{
 		Name: "virtlvm.record=", Value: "UUID", On: OnRecord, Since: dev921,
-		Meaning: "The volume contains the [record](records.md) of that guest.",
+		Meaning: "The volume contains the [record](../reference/records.md) of that guest.",
 		AtStart: RefusesAnyUse,
 	})
 	TagRegistered = declareTag(Tag{
@@ -293,12 +294,12 @@ var (
 	})
 	TagRemovedHost = declareTag(Tag{
 		Name: "virtlvm.removed-host=", Value: "HOST:GENERATION", On: OnVG, Since: release0_2,
-		Meaning: "That host was [removed](../how-to/remove-hosts.md) in that generation of sanlock, although the lockspace still lists " +
-			"it.",
+		Meaning: "That host was [removed](../how-to/upgrade.md#remove-a-host) " +
+			"in that generation of sanlock, although the lockspace still lists it.",
 	})
 	TagResumed = declareTag(Tag{
 		Name: "virtlvm.resumed=", Value: "SOURCE/GRANT", On: OnVG, Since: release0_4,
-		Meaning: "The destination of that migration [has taken over](../explanation/gate.md#the-announcement), and could not tell the " +
+		Meaning: "The destination of that migration [has taken over](gate.md#the-announcement), and could not tell the " +
 			"source. The source removes it.",
 		AtStart: "The source of the migration never resumes",
 	})

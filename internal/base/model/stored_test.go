@@ -54,7 +54,7 @@ func referenceRows() map[string][]string {
 
 // The tables of the reference are generated from the catalogue.
 func TestReference(t *testing.T) {
-	const path = "../../../docs/reference/stored-state.md"
+	const path = "../../../docs/development/formats.md"
 	have, err := os.ReadFile(path)
 	require.NoError(t, err)
 	want := string(have)

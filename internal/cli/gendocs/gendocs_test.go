@@ -39,13 +39,22 @@ func TestSharedOptionsAreDescribedOnce(t *testing.T) {
 	for i := range 2 {
 		m.Commands[i].Options = append(m.Commands[i].Options, cli.Option{Names: []string{"--pair"}, Text: "Twice"})
 	}
-	for _, man := range []bool{false, true} {
-		text, err := markdown(m, man)
-		require.NoError(t, err)
-		for want, n := range map[string]int{"Usual": 1, ": `--rate`\n": 4, "Rare": 3, "Twice": 2} {
-			assert.Equal(t, n, strings.Count(string(text), want), want)
-		}
+	text, err := markdown(m, true)
+	require.NoError(t, err)
+	for want, n := range map[string]int{"Usual": 1, ": `--rate`\n": 4, "Rare": 3, "Twice": 2} {
+		assert.Equal(t, n, strings.Count(string(text), want), want)
 	}
+}
+
+func TestReferenceHasOneLineForEachCommand(t *testing.T) {
+	text, err := markdown(cli.Manual{Commands: []cli.Manual{
+		{Name: "volume move", Subject: "Storage", Summary: "Move a volume", Text: "Details"},
+		{Name: "guest start", Subject: "Guests", Summary: "Start a guest"},
+		{Name: "vg list", Subject: "Storage", Summary: "List volume groups"},
+	}}, false)
+	require.NoError(t, err)
+	assert.Contains(t, string(text), "### Storage\n\n- `volume move`: Move a volume\n- `vg list`: List volume groups\n\n### Guests\n")
+	assert.NotContains(t, string(text), "Details")
 }
 
 func TestManPage(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	_ "embed"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"text/template"
 
@@ -31,7 +32,7 @@ func markdown(m cli.Manual, man bool) ([]byte, error) {
 		"prose": func(text string) string {
 			return literalOrOption.ReplaceAllStringFunc(text, func(s string) string { return "`" + strings.Trim(s, "`") + "`" })
 		},
-		"contents":    contents,
+		"subjects":    bySubject,
 		"obvious":     obviousExample.MatchString,
 		"shared":      func() []cli.Option { return shared },
 		"own":         shared.own,
@@ -45,25 +46,18 @@ func markdown(m cli.Manual, man bool) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-// contents returns the rows of a table that links to the commands: one for each noun, and one for those without a noun.
-func contents(commands []cli.Manual) string {
-	var nouns []string
-	links := map[string][]string{}
+// bySubject groups the commands under their headings in the help, in the order in which those first appear.
+func bySubject(commands []cli.Manual) [][]cli.Manual {
+	var groups [][]cli.Manual
 	for _, c := range commands {
-		noun, verb, ok := strings.Cut(c.Name, " ")
-		if noun = "`" + noun + "`"; !ok {
-			noun, verb = "None", c.Name
+		i := slices.IndexFunc(groups, func(group []cli.Manual) bool { return group[0].Subject == c.Subject })
+		if i < 0 {
+			i = len(groups)
+			groups = append(groups, nil)
 		}
-		if links[noun] == nil {
-			nouns = append(nouns, noun)
-		}
-		links[noun] = append(links[noun], fmt.Sprintf("[`%s`](#virtlvm-%s)", verb, strings.ReplaceAll(c.Name, " ", "-")))
+		groups[i] = append(groups[i], c)
 	}
-	var rows []string
-	for _, noun := range nouns {
-		rows = append(rows, fmt.Sprintf("| %s | %s |", noun, strings.Join(links[noun], ", ")))
-	}
-	return strings.Join(rows, "\n")
+	return groups
 }
 
 // roff converts Markdown to a man page. Hyphens are escaped so that options can be searched for and pasted.

@@ -1,6 +1,6 @@
 // Package departure is the part of the cluster's record through which hosts agree that one of them gives up its guests. It
 // needs no network. It grants nothing: a guest starts elsewhere only when its locks are free. The format is described in
-// docs/reference/records.md.
+// docs/development/records.md.
 package departure
 
 import (

@@ -1,6 +1,6 @@
 // Package lookup determines what a guest is now: its definition, disks, layers, state files and managed-save image,
 // which host has them, and which hosts disagree. Every command finds its guest here. The rule is described in
-// docs/explanation/current-guest.md.
+// docs/development/current-guest.md.
 package lookup
 
 import (

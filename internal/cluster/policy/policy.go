@@ -1,5 +1,5 @@
 // Package policy stores the backup policies of a cluster and the results of their runs on the shared storage, and
-// determines what is due. The format is described in docs/reference/records.md.
+// determines what is due. The format is described in docs/development/records.md.
 package policy
 
 import (

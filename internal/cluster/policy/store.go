@@ -53,7 +53,8 @@ func (s Store) Read(ctx context.Context) (Document, error) {
 		if known := s.listed(); len(known) > 0 {
 			if all, err := s.Records.Engine.Inventory(ctx, known[0].VG); all == nil {
 				missing := api.Errorf(api.KindLocking, "cannot read the backup policies: volume group %s was not found; "+
-					"check its storage paths or, if it is lost, see /usr/share/doc/virtlvm/how-to/recover-lost-storage.md", known[0].VG)
+					"check its storage paths or, if it is lost, "+
+					"see 'Lost storage' in /usr/share/doc/virtlvm/how-to/recover-from-a-disaster.md", known[0].VG)
 				return Document{}, cmp.Or[error](err, missing)
 			}
 		}

@@ -13,7 +13,7 @@ import (
 	"slices"
 )
 
-// The format is described in docs/reference/records.md.
+// The format is described in docs/development/formats.md.
 const (
 	magic     = "VIRTLVMR"
 	version   = 1

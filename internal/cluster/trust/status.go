@@ -25,7 +25,7 @@ const (
 )
 
 const (
-	manual         = "; see /usr/share/doc/virtlvm/how-to/tune-migration.md"
+	manual         = "; see 'Encrypt migrations' in /usr/share/doc/virtlvm/how-to/migrate-guests.md"
 	ownRemedy      = "correct your own certificates, or remove them so that virtlvm provides its own" + manual
 	mismatchRemedy = "give all hosts your own certificates from one authority, or remove them from all" + manual
 	writeRemedy    = "correct that; virtlvmd tries again by itself"

@@ -18,7 +18,7 @@ import (
 )
 
 // ClaimBackend protects VGs without lvmlockd (unsafe_claims). A host journals its intent as a hold and then queries
-// all other members, so the later of two competitors sees the intent of the earlier. See docs/explanation/locking.md.
+// all other members, so the later of two competitors sees the intent of the earlier. See docs/development/locking.md.
 type ClaimBackend struct {
 	*env.Env
 	Holds    *hold.Table

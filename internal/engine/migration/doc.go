@@ -1,6 +1,6 @@
 // Package migration hands a guest's locks from the source to the destination of a live migration. Both QEMU processes have the
 // volumes open meanwhile, so the locks are shared, and the gate decides which of them may run. libvirt calls hooks only on the
-// destination. See also docs/explanation/handoff.md and gate.md.
+// destination. See also docs/development/handoff.md and gate.md.
 //
 // Steps:
 //  1. In its migrate hook, the destination finds the source by the leases, and asks it to share (Destination.Incoming).

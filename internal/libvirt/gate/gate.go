@@ -1,6 +1,6 @@
 // Package gate answers libvirt's lockd driver, which asks before it starts a guest's CPUs and before it gives QEMU a
 // writable image. The gate holds no lock: it enforces those of LVM where libvirt calls no hook. See
-// docs/explanation/gate.md.
+// docs/development/gate.md.
 //
 // libvirt holds the domain's mutex during each call, so nothing here may call libvirt.
 package gate

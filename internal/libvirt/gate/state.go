@@ -2,7 +2,7 @@ package gate
 
 import "virtlvm/internal/libvirt/running"
 
-// State is what the gate and virtlvmd know about one guest. The format is described in docs/explanation/gate.md.
+// State is what the gate and virtlvmd know about one guest. The format is described in docs/development/gate.md.
 type State struct {
 	Version   int        `json:"version"`
 	Departure *Departure `json:"departure,omitempty"`

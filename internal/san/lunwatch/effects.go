@@ -136,5 +136,5 @@ func (l LUN) remedy() string {
 		return "give this host write access to it on the array, and rescan it"
 	}
 	return "restore the path to it, and check 'pvs' and the devices file or filter in lvm.conf; " +
-		"if it is lost, see /usr/share/doc/virtlvm/how-to/recover-lost-storage.md"
+		"if it is lost, see 'Lost storage' in /usr/share/doc/virtlvm/how-to/recover-from-a-disaster.md"
 }

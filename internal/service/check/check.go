@@ -21,9 +21,8 @@ type Check struct {
 	ID    string // "GROUP.NAME", stable
 	Group string // as it is printed before the title
 	Title string // a short noun phrase
-	// Means and Fix are the description and remedy in docs/reference/check.md.
-	Means, Fix string
-	judge      func(*Facts) Result
+	Means string // the description in docs/reference/check.md
+	judge func(*Facts) Result
 }
 
 // Result is what a check found.

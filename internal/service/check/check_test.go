@@ -345,7 +345,6 @@ func TestIDsAndTexts(t *testing.T) {
 		group, _, ok := strings.Cut(c.ID, ".")
 		assert.True(t, ok && strings.EqualFold(group, c.Group), c.ID)
 		assert.NotEmpty(t, c.Means, c.ID)
-		assert.NotEmpty(t, c.Fix, c.ID)
 		assert.LessOrEqual(t, len(c.Title), titleWidth, c.ID)
 	}
 }
@@ -428,9 +427,9 @@ func docs() string {
 	for _, c := range All() {
 		if c.Group != group {
 			group = c.Group
-			b.WriteString("\n## " + group + "\n\n| Check | ID | Description | Remedy | Alarm |\n|---|---|---|---|---|\n")
+			b.WriteString("\n## " + group + "\n\n| Check and ID | Description | Alarm |\n|---|---|---|\n")
 		}
-		b.WriteString("| " + c.Title + " | `" + c.ID + "` | " + c.Means + " | " + c.Fix + " | " + alarmOf(c.ID) + " |\n")
+		b.WriteString("| " + c.Title + ", `" + c.ID + "` | " + c.Means + " | " + alarmOf(c.ID) + " |\n")
 	}
 	return b.String()
 }
@@ -452,7 +451,8 @@ const docsHead = `# Host checks
 
 <!-- Generated from internal/service/check/list.go: make docs -->
 
-` + "`virtlvm check`" + ` verifies the configuration and state of a host. Scripts should use the IDs, which are stable.
+` + "`virtlvm check`" + ` verifies the configuration and state of a host, and prints a remedy for each problem.
+Scripts should use the IDs, which are stable.
 
 | Result | Meaning |
 |---|---|
@@ -462,8 +462,7 @@ const docsHead = `# Host checks
 | SKIP | The check does not apply, or depends on a check that failed. |
 
 - ` + "`--cluster`" + ` checks every host. A host that does not respond within 90 seconds fails ` + "`hosts.answers`" + `.
-- ` + "`--fix`" + ` offers the repairs marked below and asks before each. The daemon confirms that the repair is still
-  needed, records it in the journal and verifies it. It never changes a lock or volume that virtlvm does not own.
+- ` + "`--fix`" + ` offers the safe repairs, and asks before each. It never changes a lock or volume that virtlvm does not own.
 - If virtlvmd is not running, root can still run all checks except those that need the daemon's holds.
 
 The last column tells which results raise the [alarm](alarms.md) ` + "`check/HOST/ID` or `cluster/ID`" + `, or which other alarm

@@ -58,7 +58,7 @@ func checkDRBD(f *Facts) Result {
 		return unknown(f.PVs.Err)
 	}
 	const fix = "move the volumes to a LUN that all hosts access directly; " +
-		"see 'Leave DRBD' in /usr/share/doc/virtlvm/how-to/use-other-devices.md"
+		"see 'Leave DRBD' in /usr/share/doc/virtlvm/how-to/connect-the-san.md"
 	var found findings
 	for _, pv := range f.managedPVs() {
 		if relation := f.Paths.Backends[pv.Name].Replication(); relation != "" {

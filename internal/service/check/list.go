@@ -18,344 +18,337 @@ func All() []Check {
 		{
 			"lvm.tools", groupLVM, "required programs",
 			"Locking needs LVM, lvmlockd, sanlock and dmsetup. Backing chains need qemu-img and prlimit. Migration needs ssh.",
-			"Install the named package.", checkTools,
+			checkTools,
 		}, {
 			"lvm.version", groupLVM, "LVM version",
 			"virtlvm parses the messages of LVM 2.03.16 to 2.03.40. FAIL: older than 2.03.12. WARN: otherwise outside that range. " +
 				"PASS lists the limitations of the " +
 				"installed version.",
-			"Upgrade lvm2 and lvm2-lockd, or virtlvm.", checkLVMVersion,
+			checkLVMVersion,
 		}, {
 			"lvm.use_lvmlockd", groupLVM, "use_lvmlockd in lvm.conf",
 			"LVM acquires cluster locks only with `global/use_lvmlockd = 1`.",
-			"Run `virtlvm setup`.", checkUseLvmlockd,
+			checkUseLvmlockd,
 		}, {
 			"lvm.host_id", groupLVM, "host_id in lvmlocal.conf",
 			"sanlock identifies a host by `local/host_id`, from 1 to 2000. WARN: a lockspace was started with a different ID.",
-			"Run `virtlvm setup`.", withSanlock(checkHostID),
+			withSanlock(checkHostID),
 		}, {
 			"lvm.host_id_unique", groupLVM, "host_id uniqueness",
 			"Each lockspace must record this host's name under its ID. If two hosts share an ID, only the first can acquire locks. " +
 				"`--cluster` also compares the hosts' settings.",
-			"Change `host_id` in lvmlocal.conf on one host.", checkHostIDUnique,
+			checkHostIDUnique,
 		}, {
 			"lvm.lvmlockd", groupLVM, "lvmlockd service",
 			"lvmlockd acquires locks for LVM commands.",
-			"Run `virtlvm setup`. If lvmlockd crashed and left locks, see `sanlock.orphans`.", checkLvmlockd,
+			checkLvmlockd,
 		}, {
 			"lvm.managed", groupLVM, "managed volume groups",
 			"The shared volume groups in the configured scope. FAIL: one is unreadable or has a stuck LVM command. WARN: there " +
 				"are none, one uses an unsupported lock manager, or one named in virtlvm.toml is missing.",
-			"Run `virtlvm setup` to create or join one. Check the storage paths and the LVM devices file or filter.", checkManaged,
+			checkManaged,
 		}, {
 			"lvm.unshared", groupLVM, "guests on unshared storage",
 			"A guest in a volume group without lvmlockd can run on two hosts. This is safe only on local disks.",
-			"[Convert it](../how-to/set-up-hosts.md#convert-an-existing-volume-group), or use " +
-				"[`unsafe_claims`](../how-to/manage-locks.md#use-a-volume-group-without-lvmlockd).", checkUnshared,
+			checkUnshared,
 		}, {
 			"lvm.claims", groupLVM, "unsafe_claims members",
 			"FAIL: this host is not a member, or a member is unreachable or has a different list, so guests cannot start. WARN: a " +
 				"member is fenced, or the volume group is missing or now uses lvmlockd. If all volume groups use claims, missing " +
 				"lvmlockd prerequisites are skipped.",
-			"Configure the same `members` everywhere. Restore an unreachable host or, if it is certainly powered off, run `virtlvm " +
-				"host fenced NAME`.", checkClaims,
+			checkClaims,
 		}, {
 			"lvm.lockspaces", groupLVM, "lockspaces",
 			"Guests cannot start until this host has joined the lockspace. The distribution's lvmlocks.service is known to fail at boot.",
-			"Use `--fix` if lvmlockd and sanlock are running. After a restart of lvmlockd, see `sanlock.orphans`.", withVGs(checkLockspaces),
+			withVGs(checkLockspaces),
 		}, {
 			"lvm.global_lock", groupLVM, "global lock",
 			"Exactly one sanlock volume group must contain LVM's global lock. With two, hosts may use different ones. With none, " +
 				"or if its storage has failed, volume groups cannot be created, extended or removed.",
-			"On one host, run `lvmlockctl --gl-disable VG` or `--gl-enable VG`. If its volume group is lost, " +
-				"[move it](../how-to/recover-lost-storage.md#move-the-global-lock).", checkGlobalLock,
+			checkGlobalLock,
 		}, {
 			"lvm.autoactivation", groupLVM, "autoactivation",
 			"Must be disabled. Otherwise a booting host can activate every unlocked volume exclusively and block guests on other hosts.",
-			"Run `vgchange --setautoactivation n VG` or `virtlvm setup`, or use `--fix`.", withVGs(checkAutoactivation),
+			withVGs(checkAutoactivation),
 		}, {
 			"lvm.missing_flag", groupLVM, "returned LUNs",
 			"If an LVM command changes a volume group on a host that misses one of its LUNs, all hosts treat that LUN as missing afterwards.",
-			"Run `vgextend --restoremissing VG DEVICE` on a host that sees all LUNs.", withVGs(checkFlagged),
+			withVGs(checkFlagged),
 		}, {
 			"lvm.activators", groupLVM, "activation scripts",
 			"`vgchange -ay` in a unit, crontab or rc.local under /etc activates all volumes, even with autoactivation disabled.",
-			"Remove the command, or restrict it to other volume groups.", withVGs(checkActivators),
+			withVGs(checkActivators),
 		}, {
 			"lvm.lease_area", groupLVM, "lease area capacity",
 			"Each volume has a lease in the hidden volume lvmlock. LVM extends it if the volume group has free space and " +
 				"`sanlock_lv_extend` is not 0.",
-			"Free space in the volume group.", withVGs(checkLeaseArea),
+			withVGs(checkLeaseArea),
 		}, {
 			"lvm.capacity", groupLVM, "free space for thin volumes",
 			"WARN if thin volumes can outgrow a volume group that has reached `thin.warn_percent` or its reserve, and FAIL if " +
 				"it is full. A guest pauses when its volume cannot grow.",
-			"Extend the volume group, delete volumes or snapshots, or run `virtlvm volume compact`.", checkCapacity,
+			checkCapacity,
 		}, {
 			"lvm.metadata", groupLVM, "free metadata space",
 			"WARN if the metadata area of a volume group is 70% full, or the metadata exceeds half of LVM's `io_memory_size`. FAIL at " +
 				"90%, from which new volumes are refused. No volume can grow once the area is full.",
-			"Delete volumes or snapshots, enlarge the metadata area, or increase `io_memory_size`.", checkMetadata,
+			checkMetadata,
 		}, {
 			"lvm.devices", groupLVM, "nested volume groups",
 			"If the host's LVM detects a volume group inside a guest disk, it keeps the volume open and can modify guest data.",
-			"Set `scan_lvs = 0`, and list only host disks in the devices file or filter.", checkDevices,
+			checkDevices,
 		}, {
 			"lvm.paths", groupLVM, "storage paths",
 			"FAIL: this host does not see a physical volume of a managed volume group, or LVM bypasses multipath. WARN: a " +
 				"physical volume on iSCSI or Fibre Channel has a failed path or only one.",
-			"Check the zoning, the LUN mapping and the LVM devices file. Enable multipathd.", withVGs(checkPaths),
+			withVGs(checkPaths),
 		}, {
 			"lvm.sizes", groupLVM, "sizes of LUNs",
 			"A host that has missed the growth of a LUN cannot use the volumes beyond its old end.",
-			"Run `virtlvm vg grow VG`, which rescans the LUNs on all hosts.", withVGs(checkLUNSizes),
+			withVGs(checkLUNSizes),
 		}, {
 			"lvm.queueing", groupLVM, "multipath queueing",
 			"When all paths fail, multipath, NVMe or RBD should queue I/O for as long as sanlock waits, which is " +
 				"8 x `io_timeout`. FAIL: it queues indefinitely. WARN: it queues longer, or for less than half of that.",
-			"Set `no_path_retry 16` in multipath.conf, for the default `io_timeout` and `polling_interval`. For NVMe, " +
-				"set `fast_io_fail_tmo` to 80. For RBD, set the map option `osd_request_timeout=80`.", checkQueueing,
+			checkQueueing,
 		}, {
 			"lvm.drivers", groupLVM, "block device drivers",
 			"LVM ignores the devices of a driver that it does not know, such as `scini` of Dell PowerFlex. FAIL: one of them belongs " +
 				"to a managed volume group. PASS names the other ignored drivers.",
-			"Run `virtlvm setup --device-type DRIVER`.", checkDrivers,
+			checkDrivers,
 		}, {
 			"lvm.drbd", groupLVM, "volume groups on DRBD",
 			"No physical volume may be on a DRBD device or its backing device. If the replication is interrupted, each host has its " +
 				"own copy of the leases, and can run the same guests.",
-			"[Move the volumes](../how-to/use-other-devices.md#leave-drbd) to a LUN that all hosts access directly.", withVGs(checkDRBD),
+			withVGs(checkDRBD),
 		}, {
 			"lvm.rbd", groupLVM, "Ceph RBD features",
 			"An RBD image must not have the feature `exclusive-lock`. The hosts would pass that lock around to write, and Ceph " +
 				"blocklists one that answers late.",
-			"[Disable the feature](../how-to/use-other-devices.md#correct-an-image-that-is-in-use).", withVGs(checkRBD),
+			withVGs(checkRBD),
 		}, {
 			"lvm.kill_command", groupLVM, "lease-loss command",
 			"When leases are lost, lvmlockctl runs `lvmlockctl_kill_command` and drops the locks if it succeeds, so it must stop " +
 				"the guests. An empty value is safe: the watchdog resets the host.",
-			"Set it to `/usr/bin/virtlvm lease-lost`, as `virtlvm setup` does, or leave it empty.", withSanlock(checkKillCommand),
+			withSanlock(checkKillCommand),
 		}, {
 			"sanlock.daemon", groupSanlock, "sanlock service",
 			"sanlock maintains the leases on disk. FAIL: it is not running, or has lost its helper process, which an attempt to " +
 				"restart the service kills. WARN: older than 3.8, the oldest tested version.",
-			"Run `virtlvm setup`. To get a new helper, drain and reboot the host.", withSanlock(checkSanlock),
+			withSanlock(checkSanlock),
 		}, {
 			"sanlock.watchdog", groupSanlock, "watchdog",
 			"sanlock must use wdmd, and wdmd must have a watchdog open that fires in time. Otherwise a host can keep writing " +
 				"after another has acquired its leases (split brain). softdog is accepted but cannot reset a hung kernel.",
-			"Run `virtlvm setup`. Alternatively, load a watchdog driver, enable wdmd, set `use_watchdog = 1` in sanlock.conf and " +
-				"remove `-w 0` (the Debian 12 default) from /etc/default/sanlock.", withSanlock(checkWatchdog),
+			withSanlock(checkWatchdog),
 		}, {
 			"sanlock.timeouts", groupSanlock, "watchdog timeouts of the hosts",
 			"sanlock frees a failed host's leases after this host's `watchdog_fire_timeout`, so it must be the same everywhere. virtlvm " +
 				"waits for the longer one, but LVM's own commands do not. WARN: this host's is not the default, and another's is unknown.",
-			"Set the same value in sanlock.conf on all hosts, then drain and reboot the changed ones.", withSanlock(checkTimeouts),
+			withSanlock(checkTimeouts),
 		}, {
 			"sanlock.host_name", groupSanlock, "our_host_name in sanlock.conf",
 			"Other hosts identify and reach this host by this name. Without it, sanlock generates a name at each start, and after " +
 				"a power failure guests wait almost three minutes for the old leases to expire.",
-			"Stop any guests and lockspaces (`vgchange --lockstop`), then run `virtlvm setup`.", withSanlock(checkHostName),
+			withSanlock(checkHostName),
 		}, {
 			"sanlock.names", groupSanlock, "names of other hosts",
 			"The other live hosts in the lockspaces also need `our_host_name`.",
-			"Run `virtlvm setup` on that host.", checkNames,
+			checkNames,
 		}, {
 			"sanlock.renewal", groupSanlock, "lease renewal",
 			"FAIL: access to the leases was lost, or the last renewal failed. WARN: renewals in the last hour failed or took more " +
 				"than half of `io_timeout`.",
-			"Check the storage and its paths.", checkRenewal,
+			checkRenewal,
 		}, {
 			"sanlock.abandoned", groupSanlock, "abandoned lockspaces",
 			"sanlock leaves a lockspace whose storage has failed. If this host had no lock there, lvmlockd still lists it.",
-			"When the storage is back, run `vgchange --lockstop VG; vgchange --lockstart VG`. Otherwise see " +
-				"[Recover guests](../how-to/recover-lost-storage.md).", withSanlock(checkAbandoned),
+			withSanlock(checkAbandoned),
 		}, {
 			"sanlock.orphans", groupSanlock, "orphaned locks",
 			"The leases of a terminated lvmlockd still protect their volumes but their guests cannot migrate.",
-			"Start lvmlockd, and use `--fix` to adopt them. With LVM before 2.03.25, shut down the guests and reboot. Never drop a lock " +
-				"while a guest may use the volume.", checkOrphans,
+			checkOrphans,
 		}, {
 			"dlm.fencing", groupDLM, "fencing",
 			"dlm_controld must be running, and must wait until a failed host is fenced before it frees that host's locks.",
-			"Configure fencing in the cluster stack, and remove `enable_fencing=0` from /etc/dlm/dlm.conf.", checkDLMFencing,
+			checkDLMFencing,
 		}, {
 			"dlm.names", groupDLM, "corosync node names",
 			"Hosts identify and reach each other by these names, so each must equal the name that virtlvm uses on that host.",
-			"Set `name` for each node in corosync.conf.", checkDLMNames,
+			checkDLMNames,
 		}, {
 			"libvirt.daemon", groupLibvirt, "libvirt service",
 			"libvirtd or virtqemud calls the hook.",
-			"Install or start the service.", checkLibvirt,
+			checkLibvirt,
 		}, {
 			"libvirt.hook", groupLibvirt, "hook installation",
 			"/etc/libvirt/hooks/qemu (or qemu.d/50-virtlvm, if another hook exists) must be executable, and writable only by root. " +
 				"libvirt ignores a hook that is not executable.",
-			"Run `/usr/lib/virtlvm/install-hook /usr/lib/virtlvm/qemu /etc/libvirt/hooks`.", checkHook,
+			checkHook,
 		}, {
 			"libvirt.hook_current", groupLibvirt, "hook version",
 			"The hook must be identical to the packaged one. SKIP: virtlvm was not installed from a package.",
-			"See `libvirt.hook`.", checkHookCurrent,
+			checkHookCurrent,
 		}, {
 			"libvirt.hook_seen", groupLibvirt, "hook detection",
 			"libvirt detects its first hook only on start or reload. PASS: it has called the hook, or started or reloaded since " +
 				"the installation. FAIL: it started a guest without the hook.",
-			"Run `systemctl reload libvirtd` (or virtqemud), or use `--fix`. Guests are not affected.", checkHookSeen,
+			checkHookSeen,
 		}, {
 			"libvirt.gate", groupLibvirt, "gate",
 			"libvirt must ask the gate before it resumes a guest or opens a writable image. WARN: the gate is off, libvirt has another " +
 				"lock driver or needs a restart, or qemu-lockd.conf hides images. FAIL: the driver is missing, or the gate does not answer.",
-			"Run `virtlvm setup --gate on`. It restarts libvirt, but no guest.", checkGate,
+			checkGate,
 		}, {
 			"libvirt.qemu", groupLibvirt, "QEMU version",
 			"WARN: the installed QEMU is a release of 10.0 before 10.0.11, which can corrupt disks. Earlier series have no release with " +
 				"that fix; PASS then names the limitation.",
-			"Upgrade QEMU, then migrate or restart the guests.", checkQEMU,
+			checkQEMU,
 		}, {
 			"libvirt.confinement", groupLibvirt, "AppArmor and SELinux",
 			"If the policy denies the hook, no guest can start. Passes once the running libvirt has called the hook.",
-			"See README.AppArmor and README.SELinux in /usr/share/doc/virtlvm.", checkConfinement,
+			checkConfinement,
 		}, {
 			"libvirt.pools", groupLibvirt, "logical storage pools",
 			"Starting a logical pool locks every idle volume until virtlvmd releases it. WARN: the pool autostarts, or its volume " +
 				"group has no lock manager. FAIL: both.",
-			"Run `virsh pool-autostart --disable POOL`. virtlvm activates the pool when a guest needs it.", checkPools,
+			checkPools,
 		}, {
 			"guests.definitions", groupGuests, "guest definitions",
 			"The definitions in /etc/libvirt/qemu and libvirt's status files must be readable. The other checks ignore unreadable guests.",
-			"Run `virsh edit GUEST`.", checkDefinitions,
+			checkDefinitions,
 		}, {
 			"guests.migratable", groupGuests, "live migration support",
 			"LVM can share only linear and striped volumes between hosts, excluding snapshots and their origins.",
-			"Shut down the guest to move it, or copy the volume to a linear volume.", withVGs(checkMigratable),
+			withVGs(checkMigratable),
 		}, {
 			"guests.cache", groupGuests, "disk cache modes",
 			"FAIL: `unsafe`, which ignores flushes. WARN: `writeback`, `writethrough` or unset; live migration then relies on QEMU " +
 				"dropping the host's page cache.",
-			"Set `cache='none'` in the disk's `<driver>`.", withVGs(checkCache),
+			withVGs(checkCache),
 		}, {
 			"guests.chains", groupGuests, "length of backing chains",
 			"WARN: a disk has more than 20 images. libvirt 10.8 to 11.10, as in Debian 13, can fail to start, migrate or back up its guest.",
-			"Delete snapshots or flatten the disk, also before you upgrade a host to such a libvirt.", withVGs(checkChains),
+			withVGs(checkChains),
 		}, {
 			"guests.disk_speed", groupGuests, "disk settings",
 			"A large qcow2 disk needs a larger metadata cache than QEMU's default. The disks of registered guests are also checked for " +
 				"native I/O, discard and an I/O thread.",
-			"Run `virtlvm guest set GUEST --tune-disks`, and reboot the guest.", withVGs(checkTuning),
+			withVGs(checkTuning),
 		}, {
 			"guests.boot_keys", groupGuests, "Secure Boot certificates",
 			"WARN: a guest has Microsoft's certificates of 2011 without those of 2023, so it does not boot a recently signed system.",
-			"Stop the guest, and run `virtlvm guest set GUEST --update-boot-keys`.", withDaemon(checkBootKeys),
+			withDaemon(checkBootKeys),
 		}, {
 			"guests.migration_transport", groupGuests, "migration network and TLS",
 			"The host needs an address in `migration.network` and certificates that the other hosts accept. WARN: they expire " +
 				"within a month or cannot be updated, or QEMU accepts any source. Migrations in clear text warn without an alarm.",
-			"Add the address, or see [Encrypt migrations](../how-to/tune-migration.md#encrypt-migrations).", checkTransport,
+			checkTransport,
 		}, {
 			"guests.twice", groupGuests, "volumes with several writers",
 			"Two writable disks refer to one volume, by any path. FAIL: in one guest, which cannot start. WARN: in two guests, of " +
 				"which only one can run.",
-			"Remove one disk, or mark both `<shareable/>` if the guests coordinate their writes.", withVGs(checkTwice),
+			withVGs(checkTwice),
 		}, {
 			"guests.block_jobs", groupGuests, "block jobs on shared volumes",
 			"A block commit writes to a backing volume with a shared lock, which another host may be using.",
-			"Do not use the volume elsewhere until the job finishes, or abort the job.", checkBlockJobs,
+			checkBlockJobs,
 		}, {
 			"guests.disks_agree", groupGuests, "definitions on other hosts",
 			"WARN: the hosts that define an unregistered guest give it different disks, so its data depends on where it starts. See " +
-				"[The current state of a guest](../explanation/current-guest.md).",
-			"Run `virtlvm guest resolve GUEST --keep HOST`, or register the guest.", withDaemon(checkDiffering),
+				"[The current state of a guest](../explanation/how-it-works.md#the-current-state-of-a-guest).",
+			withDaemon(checkDiffering),
 		}, {
 			"guests.registered", groupGuests, "registered guests",
 			"WARN: a host cannot restart guests because it has no watchdog, or " +
 				"the survivors of a host failure lack the memory, volume groups, networks or secrets for its guests.",
-			"Run `virtlvm setup` on the host, or make room for the guests.", checkRegistered,
+			checkRegistered,
 		}, {
 			"guests.hardware", groupGuests, "guests tied to hosts",
 			"WARN: a host lacks the CPU features, machine type, firmware or host devices of a guest, or a guest takes its host's CPU " +
 				"and the hosts' CPUs differ. The result names the common CPU model.",
-			"Give the guest the common CPU model or an older machine type, or restrict it with `virtlvm guest set --hosts`.", checkTies,
+			checkTies,
 		}, {
 			"volumes.dm_without_lock", groupVolumes, "active volumes without a lock",
 			"Another host can write to the volume at the same time.",
-			"Stop using the volume and run `lvchange -an VG/LV`, or acquire the lock with `lvchange -aey VG/LV`.", checkDMWithoutLock,
+			checkDMWithoutLock,
 		}, {
 			"volumes.lock_without_dm", groupVolumes, "locks on inactive volumes",
 			"An unused lock blocks other hosts.",
-			"Run `lvchange -an VG/LV`.", checkLockWithoutDM,
+			checkLockWithoutDM,
 		}, {
 			"volumes.strangers", groupVolumes, "unmanaged active volumes",
 			"Volumes activated manually, at boot or by a storage pool while virtlvmd was stopped block guests on other hosts. " +
 				"virtlvm does not deactivate them.",
-			"Run `lvchange -an VG/LV` if the volume is unused.", withDaemon(checkUnowned),
+			withDaemon(checkUnowned),
 		}, {
 			"volumes.leftovers", groupVolumes, "stale devices",
 			"The device of a removed volume maps blocks that may now belong to another volume. FAIL: the device is open.",
-			"Run `dmsetup remove --uuid UUID`, or use `--fix` if the device is closed and virtlvm activated it.", withVGs(checkLeftovers),
+			withVGs(checkLeftovers),
 		}, {
 			"volumes.pending", groupVolumes, "pending lock changes",
 			"A volume has not yet reached the required mode.",
-			"See `virtlvm status`.", withDaemon(checkPending),
+			withDaemon(checkPending),
 		}, {
 			"volumes.stuck", groupVolumes, "stuck LVM commands",
 			"Guests in that volume group cannot start until the command exits.",
-			"Check the storage, sanlock and lvmlockd. virtlvm resumes automatically.", withDaemon(checkStuck),
+			withDaemon(checkStuck),
 		}, {
 			"hosts.reach", groupHosts, "peer connections",
 			"Live migration needs non-interactive SSH access and release 0.5.0 or later. With `--cluster`, remote hosts test " +
 				"only their connection to the requesting host.",
-			"Run `virtlvm peer test HOST` for a diagnosis, or `virtlvm setup` to exchange keys.", checkPeers,
+			checkPeers,
 		}, {
 			portsID, groupHosts, "migration ports",
 			"With `--cluster`, each host connects to the lowest and the highest free migration port of this one, by the name or address " +
 				"that a migration would use.",
-			"Run `virtlvm setup` on this host, or the printed command for firewalld or ufw.", checkPorts,
+			checkPorts,
 		}, {
 			"virtlvm.daemon", groupVirtlvm, "virtlvmd service",
 			"No guest can start without virtlvmd.",
-			"Run `systemctl enable --now virtlvmd.service`.", checkDaemon,
+			checkDaemon,
 		}, {
 			"virtlvm.problems", groupVirtlvm, "reported problems",
 			"The problems that `virtlvm status` lists. FAIL: a running guest is unprotected.",
-			"See `virtlvm status`.", withDaemon(checkProblems),
+			withDaemon(checkProblems),
 		}, {
 			"virtlvm.boot", groupVirtlvm, "services at boot",
 			"virtlvmd, lvmlockd, sanlock and wdmd must be enabled, and libvirt must start after virtlvmd.",
-			"Run `virtlvm setup` or `systemctl enable UNIT`.", checkBoot,
+			checkBoot,
 		}, {
 			"virtlvm.shutdown", groupVirtlvm, "migration at shutdown",
 			"WARN: a reboot of this host stops its guests, because virtlvm-shutdown.service is not enabled and active. " +
 				"Mask the unit if you want that.",
-			"Run `systemctl enable --now virtlvm-shutdown`.", checkShutdown,
+			checkShutdown,
 		}, {
 			"virtlvm.sockets", groupVirtlvm, "API sockets",
 			"virtlvm.sock (0660), virtlvm-ro.sock (0666) and peer.sock (0600) in /run/virtlvm must respond.",
-			"Run `systemctl restart virtlvmd{,-ro,-peer}.socket virtlvmd.service`.", checkSockets,
+			checkSockets,
 		}, {
 			"virtlvm.break_glass", groupVirtlvm, "break-glass mode",
 			"Guests start unprotected while the break-glass file exists.",
-			"Remove /etc/virtlvm/break-glass.", checkBreakGlass,
+			checkBreakGlass,
 		}, {
 			"virtlvm.config", groupVirtlvm, "configuration",
 			"virtlvmd cannot start if /etc/virtlvm/virtlvm.toml is invalid. The file on disk is checked.",
-			"Run `virtlvm config check` to list the errors.", checkConfig,
+			checkConfig,
 		}, {
 			"virtlvm.database", groupVirtlvm, "journal database",
 			"The database must be writable and pass `PRAGMA quick_check`. The check does not delay hook calls.",
-			"Free disk space. Restart virtlvmd to rename a corrupt database and create a new one.", checkDatabase,
+			checkDatabase,
 		}, {
 			"virtlvm.space", groupVirtlvm, "free disk space",
 			"FAIL below 32 MiB, WARN below 128 MiB, in the file systems of /var/lib/virtlvm and /run/virtlvm.",
-			"Free disk space.", checkSpace,
+			checkSpace,
 		}, {
 			"virtlvm.aio", groupVirtlvm, "asynchronous I/O limit",
 			"A guest with native I/O reserves up to 2,048 of the `fs.aio-max-nr` events. Beyond the limit, guests fail to start or " +
 				"lose speed, and LVM and sanlock use blocking I/O. WARN: fewer than 50 more guests fit. FAIL: none does.",
-			"The package sets 1048576. Run `sysctl --system`, or set a higher value in /etc/sysctl.d.", checkAIO,
+			checkAIO,
 		}, {
 			"virtlvm.spool", groupVirtlvm, "spooled hook events",
 			"Events that the hook could not deliver to virtlvmd.",
-			"They are processed automatically. Unreadable events remain in /var/lib/virtlvm/spool.", checkSpool,
+			checkSpool,
 		},
 	}
 }

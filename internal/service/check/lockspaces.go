@@ -17,7 +17,7 @@ import (
 // lvmAdopts is the first version with `--lockopt adopt`.
 var lvmAdopts = []int{2, 3, 25}
 
-const lostStorageGuide = "/usr/share/doc/virtlvm/how-to/recover-lost-storage.md"
+const lostStorageGuide = "'Lost storage' in /usr/share/doc/virtlvm/how-to/recover-from-a-disaster.md"
 
 // gatherLockspaces asks lvmlockd and sanlock. If they disagree, a lockspace may have changed in between, so it asks again.
 func (s *Sources) gatherLockspaces(ctx context.Context, f *Facts) {

@@ -130,7 +130,7 @@ func (v *survey) run(ctx context.Context) error {
 	return nil
 }
 
-const howTo = "/usr/share/doc/virtlvm/how-to/recover-a-volume-group.md"
+const howTo = "'Overwritten metadata' in /usr/share/doc/virtlvm/how-to/recover-from-a-disaster.md"
 
 // save names the file after its version, so that a later run cannot change what printed steps restore.
 func (v *survey) save() error {

@@ -18,7 +18,7 @@ import (
 	"virtlvm/test/san"
 )
 
-// TestScenarios are what goes wrong in docs/explanation/commands.md, and two of that at the same time, each
+// TestScenarios are what goes wrong in docs/development/commands.md, and two of that at the same time, each
 // with each kind: in the middle of its work something is lost, and nothing is guessed. In a
 // sample, each kind has one of them.
 func TestScenarios(t *testing.T) {

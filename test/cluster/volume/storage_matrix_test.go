@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -323,16 +325,34 @@ func (c cell) run(op operation, refused bool) {
 	op.verify()
 }
 
-// documentedMatrix joins the tables in the manual, and returns the cells of each row by its first cell.
-func documentedMatrix(t *testing.T) map[string][]string {
+// operationNames are the keys of cell.operations.
+func operationNames() []string {
+	return []string{
+		"Grow", "Grow live", "Shrink", "Flatten", "Flatten live", "Erase", "Delete",
+		"Overlay", "Copy", "Convert", "Volume snapshot", "Volume snapshot live",
+		"Move", "Move live", "Attach", "Detach", "Migrate live", "Migrate cold",
+	}
+}
+
+// documentedRefusals returns the operations that the table in the manual refuses for a property.
+func documentedRefusals(t *testing.T, property string, operations []string) []string {
 	doc, err := os.ReadFile("../../../docs/reference/storage.md")
 	require.NoError(t, err)
-	rows := map[string][]string{}
-	for line := range strings.Lines(string(doc)) {
-		cells := strings.Split(strings.Trim(line, "| \n"), " | ")
-		rows[cells[0]] = append(rows[cells[0]], cells[1:]...)
+	_, row, found := strings.Cut(string(doc), "\n| "+property+" | ")
+	require.True(t, found, "the manual has no row for %s", property)
+	row, _, _ = strings.Cut(row, " |\n")
+	row, listsAllowed := strings.CutPrefix(row, "all but ")
+	listed := strings.Split(row, ", ")
+
+	var known, refused []string
+	for _, name := range operations {
+		known = append(known, strings.ToLower(name))
+		if slices.Contains(listed, strings.ToLower(name)) != listsAllowed {
+			refused = append(refused, name)
+		}
 	}
-	return rows
+	require.Subset(t, known, listed)
+	return refused
 }
 
 // Every command preserves each property or refuses, as the manual says. Under the race detector each row runs one
@@ -341,20 +361,19 @@ func TestStorageMatrix(t *testing.T) {
 	suite.Sweep(t)
 	_, err := exec.LookPath("qemu-img")
 	require.NoError(t, err, "install the package qemu-utils")
-	matrix := documentedMatrix(t)
 	for row, p := range properties() {
 		t.Run(p.name, func(t *testing.T) {
 			image, overlay := p.build(t)
-			require.NotEmpty(t, matrix[p.name])
-			for column, name := range matrix["Property"] {
+			refused := documentedRefusals(t, p.name, operationNames())
+			for column, name := range operationNames() {
 				if suite.Sampled(t) && column != row {
 					continue
 				}
 				t.Run(name, func(t *testing.T) {
 					c := newCell(t, p, image, overlay)
 					all := c.operations()
-					require.Len(t, matrix[p.name], len(all))
-					c.run(all[name], matrix[p.name][column] == "no")
+					require.ElementsMatch(t, operationNames(), slices.Collect(maps.Keys(all)))
+					c.run(all[name], slices.Contains(refused, name))
 				})
 			}
 		})

@@ -69,7 +69,7 @@ func dlmVolumes(e *env) {
 	e.Log(e.must(e.b, "virtlvm volume delete --yes "+name))
 }
 
-// virtualDomain is the resource of docs/how-to/use-dlm.md. The boot sector ignores ACPI, so it needs force_stop.
+// virtualDomain is the resource of docs/how-to/manage-locks.md. The boot sector ignores ACPI, so it needs force_stop.
 const virtualDomain = `<primitive id="vm1" class="ocf" provider="heartbeat" type="VirtualDomain">
   <instance_attributes id="vm1-parameters">
     <nvpair id="vm1-config" name="config" value="/etc/pacemaker/vm1.xml"/>

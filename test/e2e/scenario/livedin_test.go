@@ -174,7 +174,9 @@ virtlvm volume import /root/li.raw vg_san/li-base --from-format raw --thin; virt
 	}
 	reference, err := os.ReadFile("../../docs/reference/cli.md")
 	require.NoError(e, err)
-	for _, m := range regexp.MustCompile(`(?m)^### virtlvm (.*)`).FindAllStringSubmatch(string(reference), -1) {
+	commands := regexp.MustCompile("(?m)^- `([a-z][a-z -]*)`: ").FindAllStringSubmatch(string(reference), -1)
+	require.NotEmpty(e, commands)
+	for _, m := range commands {
 		assert.True(e, slices.Contains(untimed(), m[1]) || strings.Contains(livedInCommands, "virtlvm "+m[1]), "%s is not timed", m[1])
 	}
 }

@@ -221,7 +221,7 @@ func (e *env) awaitRestart() (on, other *cluster.Host) {
 
 func (e *env) awaitRecoveryAlarm() {
 	e.slowly(func() error {
-		out, err := e.b.Must(e.ctx, "virtlvm --json alarm list | grep -E 'virtlvm vg recover|recover-a-volume-group'")
+		out, err := e.b.Must(e.ctx, "virtlvm --json alarm list | grep -E 'virtlvm vg recover|recover-from-a-disaster'")
 		if err == nil {
 			e.Log(out)
 		}

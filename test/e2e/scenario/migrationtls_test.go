@@ -17,7 +17,7 @@ import (
 
 const (
 	memoryMarker = "a secret in the memory of a guest"
-	// plainTLS is the command of docs/how-to/tune-migration.md, for vm1 and a destination.
+	// plainTLS is the command of docs/how-to/migrate-guests.md, for vm1 and a destination.
 	plainTLS = "virsh migrate --live --tls --tls-destination %[1]s --parallel vm1 qemu+ssh://%[1]s/system"
 )
 
@@ -141,7 +141,7 @@ timeout 120 sh -c 'until virsh domjobinfo vm1 | grep -q "Memory processed.*MiB";
 	e.over(e.a, guest, v)
 }
 
-// ownCertificates follows docs/how-to/tune-migration.md.
+// ownCertificates follows docs/how-to/migrate-guests.md.
 const ownCertificates = `set -e; cd $(mktemp -d)
 openssl req -x509 -newkey rsa:3072 -noenc -days 3650 -subj /CN=migration -addext keyUsage=keyCertSign -keyout ca-key.pem -out ca-cert.pem
 for host in kvm-a kvm-b; do

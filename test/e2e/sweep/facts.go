@@ -83,7 +83,7 @@ func (f facts) addHeader(name, path string) error {
 		}
 		f.add(kindHeader, name, fmt.Sprintf("%08x", crc32.ChecksumIEEE(data[:headerSize])))
 	case bytes.HasPrefix(data, []byte("VIRTLVMR")):
-		const generation = 56 // see docs/reference/records.md
+		const generation = 56 // see docs/development/formats.md
 		f.add(kindRecord, max(binary.BigEndian.Uint64(data[generation:]), binary.BigEndian.Uint64(data[headerSize+generation:])))
 	}
 	return nil

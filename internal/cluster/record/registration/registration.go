@@ -1,6 +1,6 @@
 // Package registration is the part of a guest's record that makes the guest belong to the cluster: its definition,
 // NVRAM and TPM state, its current run, its placement rules and its restart policy. It performs no I/O. The format is
-// described in docs/reference/records.md.
+// described in docs/development/records.md.
 package registration
 
 import (

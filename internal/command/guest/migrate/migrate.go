@@ -18,7 +18,7 @@ import (
 )
 
 // Migration implements guest.migrate by running virsh in a job on the source. The hooks hand over the locks as in any
-// migration (docs/explanation/handoff.md); the command determines the outcome. This comment describes a live migration.
+// migration (docs/development/handoff.md); the command determines the outcome. This comment describes a live migration.
 // A cold one, which moves the definition and then the locks, is described in offline.go.
 //
 // Steps:

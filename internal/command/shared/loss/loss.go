@@ -19,7 +19,7 @@ import (
 )
 
 // Manual ends a message about lost storage.
-const Manual = "see /usr/share/doc/virtlvm/how-to/recover-lost-storage.md"
+const Manual = "see 'Lost storage' in /usr/share/doc/virtlvm/how-to/recover-from-a-disaster.md"
 
 // Loss is what one guest, or the record of the cluster, lacks. It is part of stored plans.
 type Loss struct {

@@ -124,7 +124,8 @@ func (k Base) ExclusiveDisks(ctx context.Context, dom *domain.Domain) ([]model.V
 		switch volume.LockType {
 		case model.LockDLM:
 			return nil, deps.Unsupported("%s is locked through dlm, where fencing and restarts belong to the cluster stack; "+
-				"manage the guest with Pacemaker (see /usr/share/doc/virtlvm/how-to/use-dlm.md)", volume.Name())
+				"manage the guest with Pacemaker "+
+				"(see 'Use dlm and Pacemaker' in /usr/share/doc/virtlvm/how-to/manage-locks.md)", volume.Name())
 		case model.LockSanlock:
 			exclusive = append(exclusive, volume)
 		}
