@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The functions for the scripts of guidepages_test.go.
+# The functions for the scripts of test/e2e/guides/table.go.
 set -eo pipefail
 
 # boot_sector stands for an operating system that obeys the power button. It enables that event in the ACPI registers at
@@ -33,7 +33,8 @@ set_up_host() {
 }
 
 restore_host() {
-    rm -f /mnt/backup /root/{debian.qcow2,*.iso,smtp,chat-url} /var/lib/libvirt/images/vm*
+    rm -f /mnt/backup /root/{debian.qcow2,*.iso,smtp,chat-url,virtlvm-report-*} /srv/vm1.qcow2 /var/lib/libvirt/images/vm*
+    ! getent group web-team || groupdel web-team
     virsh -q net-list --transient --name | xargs -rn1 virsh -q net-destroy
     ! ip link show br0 || ip link delete br0
 }
