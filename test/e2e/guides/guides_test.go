@@ -81,7 +81,7 @@ func TestNamedTestsExist(t *testing.T) {
 
 func TestExamplesAreRead(t *testing.T) {
 	const text = "# Title\n    virtlvm list\n## Typed\n    virtlvm a \\\n  b    # why\n```console\n# virsh c\nvirtlvm: no\n```\n"
-	page, err := Guide{Page: "p"}.Read(fstest.MapFS{"docs/how-to/p.md": {Data: []byte(text)}})
+	page, err := Guide{Page: "monitor"}.Read(fstest.MapFS{"docs/how-to/monitor.md": {Data: []byte(text)}})
 	require.NoError(t, err)
 	want := []Example{{Command: "virtlvm a   b"}, {Command: "virsh c", Fails: true}}
 	assert.Equal(t, want, Part{Sections: []string{"Typed"}}.Examples(page))
