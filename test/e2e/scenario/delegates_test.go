@@ -80,7 +80,8 @@ virtlvm guest create team-red --pxe --size 8M --memory 64M --network default --v
 		e.must(e.a, "! "+as+command+" </dev/null")
 	}
 	assert.Contains(e, e.must(e.b, as+"audit 2>&1"), "the entries of kvm-a are missing")
-	e.must(e.a, "virtlvm snapshot create team-red two && virtlvm ha set --network-failover=false") // it writes both records
+	// The old release rewrites the records of the guest and of the cluster.
+	e.must(e.a, "virtlvm snapshot create team-red two && virtlvm ha set --network-failover on && virtlvm ha set --network-failover off")
 
 	upgrade()
 	e.until(e.b, as+"guest stop team-red --force")

@@ -51,10 +51,10 @@ ide0: nfs:123/vm-123-disk-1.raw,cyls=16,heads=8,secs=32,trans=lba
 	e.must(e.a, "virtlvm backup restore big --dir "+dir+"/backups")
 	presents("big")
 
-	e.must(e.a, "virsh start --paused big && virtlvm guest move big --to-dir /var/lib/libvirt/images")
+	e.must(e.a, "virsh start --paused big && virtlvm guest move big --to-dir "+dir+"/images --delete-source --yes")
 	assert.Contains(e, e.must(e.a, "virsh dumpxml big"), "logical_block_size='4096'")
 	e.destroy(e.a, "big")
-	e.must(e.a, "virtlvm guest move big --to-vg vg_san")
+	e.must(e.a, "virtlvm guest move big --to-vg vg_san --disk sda --disk hda")
 	presents("big")
 
 	e.must(e.a, "virtlvm volume export big:sda "+dir+"/sda.qcow2")
