@@ -1,23 +1,23 @@
 import { Bullseye, EmptyState, EmptyStateBody, Flex, Label, Nav, NavItem, NavList, Spinner } from "@patternfly/react-core";
-import { ActionHost } from "./actions/ActionButton";
-import { AccessContext, noAccess, useAccessOf, useMayAct } from "./api/access";
-import { useLoadPolling } from "./api/load";
-import { ClientContext, useClient, useConnection, useEvents } from "./api/session";
-import type { Schemas } from "./api/types";
-import { href, useRoute, views, viewsOfDelegate } from "./route";
-import { Backups } from "./views/Backups";
-import { BackupsOf } from "./views/BackupTimeline";
-import { CommandDetails, Commands } from "./views/Commands";
-import { Grants } from "./views/Grants";
-import { GuestDetails } from "./views/GuestDetails";
-import { Guests, GuestsOfConcern } from "./views/Guests";
-import { Hosts } from "./views/Hosts";
-import { Notifications } from "./views/Notifications";
-import { Overview } from "./views/Overview";
-import { Storage } from "./views/Storage";
-import { VolumeDetails, Volumes } from "./views/Volumes";
-import { Warning } from "./widgets/Warning";
-import { WithheldHistory } from "./widgets/WithheldHistory";
+import { ActionHost } from "./actions/ActionButton.tsx";
+import { AccessContext, noAccess, useAccessOf, useMayAct } from "./api/access.ts";
+import { useLoadPolling } from "./api/load.ts";
+import { ClientContext, useClient, useConnection, useEvents } from "./api/session.ts";
+import type { Schemas } from "./api/types.ts";
+import { href, useRoute, views, viewsOfDelegate } from "./route.ts";
+import { Backups } from "./views/Backups.tsx";
+import { BackupsOf } from "./views/BackupTimeline.tsx";
+import { CommandDetails, Commands } from "./views/Commands.tsx";
+import { Grants } from "./views/Grants.tsx";
+import { GuestDetails } from "./views/GuestDetails.tsx";
+import { Guests, GuestsOfConcern } from "./views/Guests.tsx";
+import { Hosts } from "./views/Hosts.tsx";
+import { Notifications } from "./views/Notifications.tsx";
+import { Overview } from "./views/Overview.tsx";
+import { Storage } from "./views/Storage.tsx";
+import { VolumeDetails, Volumes } from "./views/Volumes.tsx";
+import { Warning } from "./widgets/Warning.tsx";
+import { WithheldHistory } from "./widgets/WithheldHistory.tsx";
 
 function Content({ view, name, at, only }: ReturnType<typeof useRoute>) {
   const mayAct = useMayAct();
@@ -81,7 +81,7 @@ function Session({ host, error }: { host?: string; error: Error | null }) {
   const route = useRoute(offered);
   if (query.isPending && !query.isFetched && !error) return connecting;
   return (
-    <AccessContext.Provider value={access}>
+    <AccessContext value={access}>
       <ActionHost>
         <header>
           <Nav variant="horizontal" aria-label="Views">
@@ -103,7 +103,7 @@ function Session({ host, error }: { host?: string; error: Error | null }) {
           {error ? <DaemonDown error={error} /> : <Content {...route} />}
         </main>
       </ActionHost>
-    </AccessContext.Provider>
+    </AccessContext>
   );
 }
 
@@ -120,8 +120,8 @@ export function App() {
   }
   // An open dialog outlasts a restart of the daemon.
   return (
-    <ClientContext.Provider value={data.client}>
+    <ClientContext value={data.client}>
       <Session host={data.version.host} error={error} />
-    </ClientContext.Provider>
+    </ClientContext>
   );
 }

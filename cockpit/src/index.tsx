@@ -1,9 +1,9 @@
 import "@patternfly/react-core/dist/styles/base.css";
 import { focusManager, QueryClient, QueryClientProvider } from "@tanstack/react-query";
 import { createRoot } from "react-dom/client";
-import { App } from "./App";
+import { App } from "./App.tsx";
 import "./page.css";
-import { followTheme } from "./theme";
+import { followTheme } from "./theme.ts";
 
 followTheme();
 

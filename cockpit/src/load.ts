@@ -1,5 +1,5 @@
 // Turns the daemons' cumulative counters into a short history of rates.
-import type { Schemas } from "./api/types";
+import type { Schemas } from "./api/types.ts";
 
 /** The milliseconds of history. */
 export const historySpan = 180_000;

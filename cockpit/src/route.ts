@@ -1,5 +1,5 @@
 import { useSyncExternalStore } from "react";
-import { isConcern, type Concern } from "./safety";
+import { isConcern, type Concern } from "./safety.ts";
 
 export const views = [
   "overview",

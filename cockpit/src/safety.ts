@@ -1,6 +1,6 @@
 // Judges whether guests are safe. A fact that is missing yields "unknown", never "safe".
-import type { LastBackup } from "./api/backups";
-import { isOff, type Guest, type Host, type Schemas } from "./api/types";
+import type { LastBackup } from "./api/backups.ts";
+import { isOff, type Guest, type Host, type Schemas } from "./api/types.ts";
 
 export type Verdict = "safe" | "unsafe" | "unknown";
 

@@ -8,7 +8,7 @@ import type { AddressInfo } from "node:net";
 import { after, before, test } from "node:test";
 import { promisify } from "node:util";
 import type { Page } from "playwright-core";
-import { act, button, confirm, enter, inspect, open, row, section, send, serve, stopAll, visit } from "./harness";
+import { act, button, confirm, enter, inspect, open, row, section, send, serve, stopAll, visit } from "./harness.ts";
 
 let page: Page;
 let work: string;

@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { after, before, test } from "node:test";
 import type { Locator, Page } from "playwright-core";
-import type { Schemas } from "../src/api/types";
-import { act, button, inspect, open, row, section, serve, stopAll, visit } from "./harness";
-import { guest, snapshot, StubDaemon } from "./stub";
+import type { Schemas } from "../src/api/types.ts";
+import { act, button, inspect, open, row, section, serve, stopAll, visit } from "./harness.ts";
+import { guest, snapshot, StubDaemon } from "./stub.ts";
 
 const directory = mkdtempSync("/tmp/virtlvm-web.");
 const daemon = new StubDaemon(`${directory}/virtlvm-ro.sock`);

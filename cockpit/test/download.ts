@@ -1,6 +1,6 @@
 // download.ts RUN_DIR GUEST DIRECTORY FILE DESTINATION
 // For the scenario TestLinuxFiles: downloads a top-level directory of a guest's latest backup, and a file in it, from a real host.
-import { button, download, open, row, serve, stopAll, visit } from "./harness";
+import { button, download, open, row, serve, stopAll, visit } from "./harness.ts";
 
 const [runDir = "", guest = "", directory = "", file = "", destination = ""] = process.argv.slice(2);
 

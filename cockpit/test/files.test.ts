@@ -6,9 +6,9 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import type { ServerResponse } from "node:http";
 import { after, before, test } from "node:test";
 import type { Page } from "playwright-core";
-import type { Schemas } from "../src/api/types";
-import { button, download, inspect, open, row, serve, stopAll, visit } from "./harness";
-import { GiB, guest, StubDaemon } from "./stub";
+import type { Schemas } from "../src/api/types.ts";
+import { button, download, inspect, open, row, serve, stopAll, visit } from "./harness.ts";
+import { GiB, guest, StubDaemon } from "./stub.ts";
 
 const directory = mkdtempSync("/tmp/virtlvm-web.");
 const daemon = new StubDaemon(`${directory}/virtlvm.sock`);

@@ -5,7 +5,7 @@ import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer, type AddressInfo } from "node:net";
 import { chromium, type Browser, type Locator, type Page } from "playwright-core";
-import type { View } from "../src/route";
+import type { View } from "../src/route.ts";
 
 const cleanups: (() => Promise<unknown>)[] = [];
 const pageErrors: string[] = [];

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import type { Page } from "playwright-core";
-import { act, button, download, enter, open, row, section, stopAll, visit } from "./harness";
+import { act, button, download, enter, open, row, section, stopAll, visit } from "./harness.ts";
 
 const [step = "", url = ""] = process.argv.slice(2);
 const password = process.env.PASSWORD ?? "";

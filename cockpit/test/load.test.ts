@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Schemas } from "../src/api/types";
-import { advance, gapsOf, historySpan, type History } from "../src/load";
+import type { Schemas } from "../src/api/types.ts";
+import { advance, gapsOf, historySpan, type History } from "../src/load.ts";
 
 /** A response in which a host and the guest "vm" have both counted to `count`. */
 function sample(seconds: number, count: number, more: Partial<Schemas["LoadCounters"]> = {}, host = "kvm-a") {

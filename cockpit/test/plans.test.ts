@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { after, before, beforeEach, test } from "node:test";
 import type { Page } from "playwright-core";
-import type { CommandRequest } from "../src/api/types";
-import { act, button, confirm, enter, fill, inspect, open, row, serve, stopAll, visit } from "./harness";
-import { GiB, guest, ha, snapshot, StubDaemon, volume } from "./stub";
+import type { CommandRequest } from "../src/api/types.ts";
+import { act, button, confirm, enter, fill, inspect, open, row, serve, stopAll, visit } from "./harness.ts";
+import { GiB, guest, ha, snapshot, StubDaemon, volume } from "./stub.ts";
 
 const directory = mkdtempSync("/tmp/virtlvm-web.");
 const daemon = new StubDaemon(`${directory}/virtlvm.sock`);

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { LastBackup } from "../src/api/backups";
-import type { Guest, Schemas } from "../src/api/types";
-import { judge, mayFail, type Facts, type Verdict } from "../src/safety";
-import { capacity, guest, ha, host } from "./stub";
+import type { LastBackup } from "../src/api/backups.ts";
+import type { Guest, Schemas } from "../src/api/types.ts";
+import { judge, mayFail, type Facts, type Verdict } from "../src/safety.ts";
+import { capacity, guest, ha, host } from "./stub.ts";
 
 const ago = (days: number) => new Date(-days * 86_400_000).toISOString();
 

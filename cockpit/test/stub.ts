@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer, type ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
 import { json } from "node:stream/consumers";
-import type { Command, CommandRequest, GetRoute, Guest, Host, Lock, Result, Schemas, Status, Volume } from "../src/api/types";
+import type { Command, CommandRequest, GetRoute, Guest, Host, Lock, Result, Schemas, Status, Volume } from "../src/api/types.ts";
 
 const now = new Date().toISOString();
 const version = { commit: "", version: "0.1.0", protocol_major: 1, protocol_minor: 0, schema: 7, host: "kvm-a" };
@@ -68,6 +68,7 @@ export class StubDaemon {
   handlers: Record<string, (body: unknown, response: ServerResponse) => unknown> = {};
   /** Answers to GET requests that depend on their parameters. */
   queries: { [Route in GetRoute]?: (parameters: URLSearchParams) => Result<Route> } = {};
+  private readonly socket: string;
   private responses: Responses = {};
   private readonly streams = new Set<ServerResponse>();
   private readonly server = createServer((request, response) => {
@@ -101,7 +102,9 @@ export class StubDaemon {
     }
   });
 
-  constructor(private readonly socket: string) {}
+  constructor(socket: string) {
+    this.socket = socket;
+  }
 
   private isStale(request: CommandRequest) {
     return request.args.confirmed !== this.plan(request).digest;

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { parseHeaders } from "../src/actions/notifications";
-import { forest, type TreeNode } from "../src/forest";
-import { formatAge, formatPeriod, formatSize, parseInteger, parsePeriod, parseSize } from "../src/format";
-import { cockpitOf } from "../src/route";
-import { withoutFlags, withUserNames } from "../src/wording";
+import { parseHeaders } from "../src/actions/notifications.ts";
+import { forest, type TreeNode } from "../src/forest.ts";
+import { formatAge, formatPeriod, formatSize, parseInteger, parsePeriod, parseSize } from "../src/format.ts";
+import { cockpitOf } from "../src/route.ts";
+import { withoutFlags, withUserNames } from "../src/wording.ts";
 
 test("sizes need a unit and are binary", () => {
   assert.deepEqual(["1k", " 512M ", "1.5 GiB"].map(parseSize), [1024, 512 * 1024 ** 2, 1.5 * 1024 ** 3]);

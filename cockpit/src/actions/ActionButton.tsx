@@ -1,9 +1,9 @@
 import { Button, Flex } from "@patternfly/react-core";
 import { createContext, useContext, useEffect, useState, type ReactNode } from "react";
-import { useAccess } from "../api/access";
-import { useClient } from "../api/session";
-import type { AnyAction } from "./action";
-import { ActionDialog } from "./ActionDialog";
+import { useAccess } from "../api/access.ts";
+import { useClient } from "../api/session.ts";
+import type { AnyAction } from "./action.ts";
+import { ActionDialog } from "./ActionDialog.tsx";
 
 const Open = createContext<((action: AnyAction) => void) | null>(null);
 
@@ -16,10 +16,10 @@ export function ActionHost({ children }: { children: ReactNode }) {
     return () => removeEventListener("hashchange", close);
   }, []);
   return (
-    <Open.Provider value={setAction}>
+    <Open value={setAction}>
       {children}
       {action && <ActionDialog key={action.title} action={action} close={() => setAction(undefined)} />}
-    </Open.Provider>
+    </Open>
   );
 }
 

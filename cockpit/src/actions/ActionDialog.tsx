@@ -1,13 +1,13 @@
 import { Modal, ModalBody, ModalHeader } from "@patternfly/react-core";
 import { useState } from "react";
-import { OptionLabels } from "../widgets/Message";
-import { reader, type Action, type AnyAction } from "./action";
-import { Arguments } from "./Arguments";
-import { Confirm } from "./Confirm";
-import { Direct } from "./Direct";
-import { Rolling, type Turns } from "./Rolling";
-import type { Submission } from "./submission";
-import { Watch } from "./Watch";
+import { OptionLabels } from "../widgets/Message.tsx";
+import { reader, type Action, type AnyAction } from "./action.ts";
+import { Arguments } from "./Arguments.tsx";
+import { Confirm } from "./Confirm.tsx";
+import { Direct } from "./Direct.tsx";
+import { Rolling, type Turns } from "./Rolling.tsx";
+import type { Submission } from "./submission.ts";
+import { Watch } from "./Watch.tsx";
 
 interface Props<Kind> {
   action: Kind;
@@ -50,9 +50,9 @@ export function ActionDialog({ action, close }: Props<AnyAction>) {
     <Modal isOpen variant="medium" position="top" aria-labelledby="action-title" onClose={close}>
       <ModalHeader labelId="action-title" title={action.title} description={action.explanation} />
       <ModalBody>
-        <OptionLabels.Provider value={new Map(fields.map(({ name, label }) => [name, label]))}>
+        <OptionLabels value={new Map(fields.map(({ name, label }) => [name, label]))}>
           {"send" in action ? <Direct action={action} close={close} /> : <Steps action={action} close={close} />}
-        </OptionLabels.Provider>
+        </OptionLabels>
       </ModalBody>
     </Modal>
   );

@@ -1,8 +1,8 @@
 import { Button } from "@patternfly/react-core";
 import { useState } from "react";
-import { reader, type Action } from "./action";
-import { Fields, isComplete } from "./Fields";
-import { Refusal, Step } from "./Step";
+import { reader, type Action } from "./action.ts";
+import { Fields, isComplete } from "./Fields.tsx";
+import { Refusal, Step } from "./Step.tsx";
 
 interface Props {
   action: Action;

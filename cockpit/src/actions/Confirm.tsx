@@ -1,16 +1,16 @@
 import { Alert, Button } from "@patternfly/react-core";
 import { useMutation, useQuery } from "@tanstack/react-query";
 import { useState } from "react";
-import { ApiError } from "../api/client";
-import { useClient } from "../api/session";
-import type { CommandRequest } from "../api/types";
-import { Loaded } from "../widgets/Loaded";
-import type { Action, Value } from "./action";
-import { Input } from "./Input";
-import { Plan } from "./Plan";
-import type { Turns } from "./Rolling";
-import { Refusal, Step } from "./Step";
-import { planAll, submitAll, type Submission } from "./submission";
+import { ApiError } from "../api/client.ts";
+import { useClient } from "../api/session.ts";
+import type { CommandRequest } from "../api/types.ts";
+import { Loaded } from "../widgets/Loaded.tsx";
+import type { Action, Value } from "./action.ts";
+import { Input } from "./Input.tsx";
+import { Plan } from "./Plan.tsx";
+import type { Turns } from "./Rolling.tsx";
+import { Refusal, Step } from "./Step.tsx";
+import { planAll, submitAll, type Submission } from "./submission.ts";
 
 interface Props {
   action: Action;

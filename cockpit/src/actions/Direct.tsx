@@ -1,11 +1,11 @@
 import { Alert, Button } from "@patternfly/react-core";
 import { useMutation, useQueryClient } from "@tanstack/react-query";
 import { useState } from "react";
-import { useClient } from "../api/session";
-import { Message } from "../widgets/Message";
-import { reader, type DirectAction } from "./action";
-import { Fields, isComplete } from "./Fields";
-import { Refusal, Step } from "./Step";
+import { useClient } from "../api/session.ts";
+import { Message } from "../widgets/Message.tsx";
+import { reader, type DirectAction } from "./action.ts";
+import { Fields, isComplete } from "./Fields.tsx";
+import { Refusal, Step } from "./Step.tsx";
 
 /** Sends a request that is not a command, and shows its outcome on each host. */
 export function Direct({ action, close }: { action: DirectAction; close: () => void }) {

@@ -1,7 +1,7 @@
 import { ExpandableSection } from "@patternfly/react-core";
 import type { Dispatch, SetStateAction } from "react";
-import { reader, type Field } from "./action";
-import { Input } from "./Input";
+import { reader, type Field } from "./action.ts";
+import { Input } from "./Input.tsx";
 
 type Entered = Record<string, string>;
 

@@ -1,9 +1,9 @@
 import { Checkbox, FormGroup, FormHelperText, FormSelect, FormSelectOption, TextArea, TextInput } from "@patternfly/react-core";
 import { useEffect } from "react";
-import { useLive } from "../api/session";
-import type { Volume } from "../api/types";
-import { Loaded } from "../widgets/Loaded";
-import type { Field, Value } from "./action";
+import { useLive } from "../api/session.ts";
+import type { Volume } from "../api/types.ts";
+import { Loaded } from "../widgets/Loaded.tsx";
+import type { Field, Value } from "./action.ts";
 
 interface Props {
   field: Field;

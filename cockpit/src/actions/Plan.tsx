@@ -1,10 +1,10 @@
 import { Alert, ExpandableSection, List, ListItem } from "@patternfly/react-core";
-import type { Schemas } from "../api/types";
-import { formatSize, formatTime } from "../format";
-import { Rows } from "../widgets/Listing";
-import { Message } from "../widgets/Message";
-import { Facts } from "../widgets/Section";
-import { Warning } from "../widgets/Warning";
+import type { Schemas } from "../api/types.ts";
+import { formatSize, formatTime } from "../format.ts";
+import { Rows } from "../widgets/Listing.tsx";
+import { Message } from "../widgets/Message.tsx";
+import { Facts } from "../widgets/Section.tsx";
+import { Warning } from "../widgets/Warning.tsx";
 
 const distinct = (texts: string[]) => [...new Set(texts)];
 

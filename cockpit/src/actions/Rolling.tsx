@@ -1,12 +1,12 @@
 import { Alert } from "@patternfly/react-core";
 import { useQuery } from "@tanstack/react-query";
 import { useState } from "react";
-import type { Client } from "../api/client";
-import { useClient } from "../api/session";
-import { resultOf } from "../widgets/CommandProgress";
-import { Refusal } from "./Step";
-import { guestOf, submitAll, type Planned, type Submission } from "./submission";
-import { Watch } from "./Watch";
+import type { Client } from "../api/client.ts";
+import { useClient } from "../api/session.ts";
+import { resultOf } from "../widgets/CommandProgress.tsx";
+import { Refusal } from "./Step.tsx";
+import { guestOf, submitAll, type Planned, type Submission } from "./submission.ts";
+import { Watch } from "./Watch.tsx";
 
 /** How long a guest may take to answer after its reboot. */
 const bootMinutes = 5;

@@ -1,6 +1,6 @@
 import { Alert, Flex, Form } from "@patternfly/react-core";
 import type { ReactNode } from "react";
-import { Message } from "../widgets/Message";
+import { Message } from "../widgets/Message.tsx";
 
 export function Refusal({ title, error }: { title: string; error: Error }) {
   return (

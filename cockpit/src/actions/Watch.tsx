@@ -1,11 +1,11 @@
 import { Alert, Button } from "@patternfly/react-core";
 import type { ReactNode } from "react";
-import { useCommands } from "../api/session";
-import { href } from "../route";
-import { CommandProgress, resultOf } from "../widgets/CommandProgress";
-import { Loaded } from "../widgets/Loaded";
-import { Refusal, Step } from "./Step";
-import type { Submission } from "./submission";
+import { useCommands } from "../api/session.ts";
+import { href } from "../route.ts";
+import { CommandProgress, resultOf } from "../widgets/CommandProgress.tsx";
+import { Loaded } from "../widgets/Loaded.tsx";
+import { Refusal, Step } from "./Step.tsx";
+import type { Submission } from "./submission.ts";
 
 const alerts = {
   "in progress": { variant: "info", title: "The command continues if you close this dialog" },

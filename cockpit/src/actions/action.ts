@@ -1,6 +1,6 @@
 // An action describes a dialog: what it asks for, and the commands that it submits.
-import type { Client } from "../api/client";
-import type { CommandRequest, Volume } from "../api/types";
+import type { Client } from "../api/client.ts";
+import type { CommandRequest, Volume } from "../api/types.ts";
 
 /** Returns the text of a field. It is empty for a cleared checkbox and for a field that is not shown. */
 export type Value = (field: string) => string;

@@ -1,8 +1,8 @@
-import type { FoundBackup } from "../api/backups";
-import type { CommandRequest, Policy } from "../api/types";
-import { formatTime, parseInteger } from "../format";
-import { href } from "../route";
-import { checkbox, edits, ifSet, lines, subject, words, type Action, type Field, type Value } from "./action";
+import type { FoundBackup } from "../api/backups.ts";
+import type { CommandRequest, Policy } from "../api/types.ts";
+import { formatTime, parseInteger } from "../format.ts";
+import { href } from "../route.ts";
+import { checkbox, edits, ifSet, lines, subject, words, type Action, type Field, type Value } from "./action.ts";
 
 const compressHelp = "Encrypted disks are not compressed.";
 

@@ -1,8 +1,8 @@
 // Actions for the drives of a guest. A change applies to the running guest and to its definition.
-import { isOff, type Drive, type Guest, type Volume } from "../api/types";
-import { parseSize } from "../format";
-import { checkbox, ifSet, sizeHelp, type Action, type Field, type Value } from "./action";
-import { isMedium } from "./volumes";
+import { isOff, type Drive, type Guest, type Volume } from "../api/types.ts";
+import { parseSize } from "../format.ts";
+import { checkbox, ifSet, sizeHelp, type Action, type Field, type Value } from "./action.ts";
+import { isMedium } from "./volumes.ts";
 
 /** Returns "vg/lv", unless the drive is empty or has another kind of source. */
 export const volumeOf = ({ source }: Drive) => (source?.startsWith("/") ? undefined : source);

@@ -1,7 +1,7 @@
 // Actions for the grants of Unix groups.
-import type { CommandRequest, Grant } from "../api/types";
-import { parseInteger } from "../format";
-import { ifSet, type Action, type Field, type Value } from "./action";
+import type { CommandRequest, Grant } from "../api/types.ts";
+import { parseInteger } from "../format.ts";
+import { ifSet, type Action, type Field, type Value } from "./action.ts";
 
 const roleFields = (grant?: Grant): Field[] => [
   {

@@ -1,5 +1,5 @@
 // Actions for volume groups.
-import type { Action, Field } from "./action";
+import type { Action, Field } from "./action.ts";
 
 const device: Field = {
   name: "device",

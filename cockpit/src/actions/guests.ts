@@ -1,8 +1,8 @@
 // Actions for existing guests.
-import type { Guest } from "../api/types";
-import { parseInteger } from "../format";
-import { href } from "../route";
-import { checkbox, edits, ifSet, subject, type Action, type Field } from "./action";
+import type { Guest } from "../api/types.ts";
+import { parseInteger } from "../format.ts";
+import { href } from "../route.ts";
+import { checkbox, edits, ifSet, subject, type Action, type Field } from "./action.ts";
 
 const byPriority = (a: Guest, b: Guest) => (b.ha?.priority ?? 0) - (a.ha?.priority ?? 0);
 

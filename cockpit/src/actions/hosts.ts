@@ -1,4 +1,4 @@
-import { checkbox, type Action } from "./action";
+import { checkbox, type Action } from "./action.ts";
 
 export const drain = (host: string): Action => ({
   verb: "Drain",

@@ -1,7 +1,7 @@
 // The fields and texts for the limits of a guest.
-import type { Schemas } from "../api/types";
-import { parseInteger, parseSize } from "../format";
-import { edits, ifSet, type Field, type Value } from "./action";
+import type { Schemas } from "../api/types.ts";
+import { parseInteger, parseSize } from "../format.ts";
+import { edits, ifSet, type Field, type Value } from "./action.ts";
 
 type Settings = Schemas["GuestSettings"];
 

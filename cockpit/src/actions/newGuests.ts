@@ -1,11 +1,11 @@
 // Actions that create a guest.
-import type { Guest } from "../api/types";
-import { parseInteger, parseSize } from "../format";
-import { href } from "../route";
-import { checkbox, ifSet, lines, sizeHelp, words, type Action, type Field, type Value } from "./action";
-import { editedLimits, limitFields } from "./limits";
-import { networkOf, roomFields, segmentFields } from "./settings";
-import { isTemplate } from "./volumes";
+import type { Guest } from "../api/types.ts";
+import { parseInteger, parseSize } from "../format.ts";
+import { href } from "../route.ts";
+import { checkbox, ifSet, lines, sizeHelp, words, type Action, type Field, type Value } from "./action.ts";
+import { editedLimits, limitFields } from "./limits.ts";
+import { networkOf, roomFields, segmentFields } from "./settings.ts";
+import { isTemplate } from "./volumes.ts";
 
 const [image, template, iso, pxe] = ["Disk image", "Template", "ISO image", "Network boot"];
 const from =

@@ -1,7 +1,7 @@
 // Actions for notification targets and silences. They are not commands, so that no journal stores a secret.
-import type { Schemas } from "../api/types";
-import { formatPeriod, parsePeriod } from "../format";
-import { ifSet, lines, type DirectAction, type Field, type Value } from "./action";
+import type { Schemas } from "../api/types.ts";
+import { formatPeriod, parsePeriod } from "../format.ts";
+import { ifSet, lines, type DirectAction, type Field, type Value } from "./action.ts";
 
 type Target = Schemas["NotifyTarget"];
 

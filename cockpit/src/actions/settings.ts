@@ -1,8 +1,8 @@
 // Actions that change the settings of a guest.
-import type { Guest, Schemas } from "../api/types";
-import { parseInteger, parseSize } from "../format";
-import { checkbox, edits, ifSet, sizeHelp, subject, words, type Action, type Field, type Value } from "./action";
-import { editedLimits, formatLimit, limitFields } from "./limits";
+import type { Guest, Schemas } from "../api/types.ts";
+import { parseInteger, parseSize } from "../format.ts";
+import { checkbox, edits, ifSet, sizeHelp, subject, words, type Action, type Field, type Value } from "./action.ts";
+import { editedLimits, formatLimit, limitFields } from "./limits.ts";
 
 type Settings = Schemas["GuestSettings"];
 type Interface = Schemas["GuestInterface"];

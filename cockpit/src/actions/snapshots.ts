@@ -1,5 +1,5 @@
-import type { Schemas } from "../api/types";
-import { checkbox, ifSet, subject, type Action } from "./action";
+import type { Schemas } from "../api/types.ts";
+import { checkbox, ifSet, subject, type Action } from "./action.ts";
 
 /** Several snapshots need a name, by which their guests can be reverted together. */
 export const createSnapshot = (...guests: { name: string }[]): Action => ({

@@ -1,6 +1,6 @@
 // Plans commands, and submits each of them bound to its plan.
-import { ApiError, type Client } from "../api/client";
-import type { CommandRequest, Schemas } from "../api/types";
+import { ApiError, type Client } from "../api/client.ts";
+import type { CommandRequest, Schemas } from "../api/types.ts";
 
 /** A command that the daemon has accepted, or its refusal. `guest` tells several apart. */
 export type Submission = { guest: string; id: number } | { guest: string; error: Error };

@@ -1,7 +1,7 @@
-import type { Volume } from "../api/types";
-import { formatSize, parseSize } from "../format";
-import { href } from "../route";
-import { checkbox, sizeHelp, type Action, type Field, type Value } from "./action";
+import type { Volume } from "../api/types.ts";
+import { formatSize, parseSize } from "../format.ts";
+import { href } from "../route.ts";
+import { checkbox, sizeHelp, type Action, type Field, type Value } from "./action.ts";
 
 const noZero = checkbox("no-zero", "Skip zeroing", {
   help: "Faster for a raw volume, but its guest can then read data of deleted volumes.",

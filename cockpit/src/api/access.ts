@@ -1,8 +1,8 @@
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { createContext, useContext } from "react";
-import type { Client } from "./client";
-import { useClient } from "./session";
-import type { Schemas } from "./types";
+import type { Client } from "./client.ts";
+import { useClient } from "./session.ts";
+import type { Schemas } from "./types.ts";
 
 export const noAccess: Schemas["Access"] = { level: "reader", grants: [], guests: [] };
 

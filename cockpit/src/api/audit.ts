@@ -1,7 +1,7 @@
 import { useQuery } from "@tanstack/react-query";
-import type { Client } from "./client";
-import { useClient, useLive } from "./session";
-import type { Command, Schemas } from "./types";
+import type { Client } from "./client.ts";
+import { useClient, useLive } from "./session.ts";
+import type { Command, Schemas } from "./types.ts";
 
 /** The most entries that the daemon returns at once. */
 const pageSize = 10_000;

@@ -1,6 +1,6 @@
-import { current } from "../widgets/Loaded";
-import { useLive } from "./session";
-import type { Schemas } from "./types";
+import { current } from "../widgets/Loaded.tsx";
+import { useLive } from "./session.ts";
+import type { Schemas } from "./types.ts";
 
 /** A backup, with its directory and a host that can read that. */
 export type FoundBackup = Schemas["Backup"] & { dir: string; reader: string };

@@ -1,12 +1,12 @@
-import type { Body, GetRoute, PostRoute, Query, Result, Schemas } from "./types";
+import type { Body, GetRoute, PostRoute, Query, Result, Schemas } from "./types.ts";
 
 /** A failed request. `kind` is the daemon's error kind, "timeout", or absent if the connection failed. */
 export class ApiError extends Error {
-  constructor(
-    message: string,
-    readonly kind?: string,
-  ) {
+  readonly kind?: string;
+
+  constructor(message: string, kind?: string) {
     super(message);
+    this.kind = kind;
   }
 
   /** Whether the daemon has certainly refused the request. */
@@ -34,10 +34,12 @@ const blobSize = 1 << 20;
 
 /** The HTTP API on one of virtlvmd's sockets. */
 export class Client {
+  readonly writable: boolean;
   readonly socket: string;
   private readonly http;
 
-  constructor(readonly writable: boolean) {
+  constructor(writable: boolean) {
+    this.writable = writable;
     const directory = cockpit.manifests.virtlvm?.config?.run_dir ?? "/run/virtlvm";
     this.socket = `${directory}/${writable ? "virtlvm.sock" : "virtlvm-ro.sock"}`;
     this.http = cockpit.http(this.socket, writable ? { superuser: "try" } : {});

@@ -1,4 +1,4 @@
-import type { Schemas } from "./types";
+import type { Schemas } from "./types.ts";
 
 const encode = (text: string) => new TextEncoder().encode(text);
 

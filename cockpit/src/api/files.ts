@@ -1,5 +1,5 @@
-import { ApiError, type Client } from "./client";
-import type { Schemas } from "./types";
+import { ApiError, type Client } from "./client.ts";
+import type { Schemas } from "./types.ts";
 
 export type GuestFile = Schemas["GuestFile"];
 
@@ -16,13 +16,15 @@ export const baseName = (path: string) => path.slice(path.lastIndexOf("/") + 1);
 
 /** The files of one backup. The daemon ends a session that is idle, so this opens another when necessary. */
 export class BackupReader {
+  private readonly client: Client;
+  private readonly request: Schemas["FilesOpenRequest"];
   private session?: Schemas["FilesSession"];
   private queue: Promise<unknown> = Promise.resolve();
 
-  constructor(
-    private readonly client: Client,
-    private readonly request: Schemas["FilesOpenRequest"],
-  ) {}
+  constructor(client: Client, request: Schemas["FilesOpenRequest"]) {
+    this.client = client;
+    this.request = request;
+  }
 
   /** They are known after the first request, even if that has failed for lack of an operating system. */
   get filesystems() {

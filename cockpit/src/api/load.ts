@@ -1,6 +1,6 @@
 import { useQuery, useQueryClient } from "@tanstack/react-query";
-import { advance, type History } from "../load";
-import { useClient } from "./session";
+import { advance, type History } from "../load.ts";
+import { useClient } from "./session.ts";
 
 /** `problem` tells why the latest poll has failed. `polls` counts all of them. */
 export type Load = History & { problem?: string; polls: number };

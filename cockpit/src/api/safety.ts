@@ -1,7 +1,8 @@
-import type { Facts } from "../safety";
-import { current } from "../widgets/Loaded";
-import { byGuest, useLastBackups } from "./backups";
-import { useLive } from "./session";
+import { useNow } from "../clock.ts";
+import type { Facts } from "../safety.ts";
+import { current } from "../widgets/Loaded.tsx";
+import { byGuest, useLastBackups } from "./backups.ts";
+import { useLive } from "./session.ts";
 
 /** Gathers what the verdicts need. `loading` tells which facts have not arrived or failed yet. */
 export function useFacts(): Facts & { loading: { hosts: boolean; backups: boolean } } {
@@ -9,7 +10,7 @@ export function useFacts(): Facts & { loading: { hosts: boolean; backups: boolea
   const [status, directories] = [useLive("/v1/backup/status"), useLive("/v1/backups")];
   const entries = current(status);
   return {
-    now: Date.now(),
+    now: useNow(60_000),
     hosts: current(hosts),
     capacities: current(capacities),
     backupStatus: entries && byGuest(entries),

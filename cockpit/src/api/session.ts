@@ -7,8 +7,8 @@ import {
   type QueryClient,
 } from "@tanstack/react-query";
 import { createContext, useContext, useEffect } from "react";
-import { ApiError, Client } from "./client";
-import type { GetRoute, Query } from "./types";
+import { ApiError, Client } from "./client.ts";
+import type { GetRoute, Query } from "./types.ts";
 
 const readWrite = new Client(true);
 const readOnly = new Client(false);

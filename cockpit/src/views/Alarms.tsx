@@ -1,12 +1,12 @@
 import { Alert, Button, Spinner } from "@patternfly/react-core";
 import type { UseQueryResult } from "@tanstack/react-query";
 import { useState } from "react";
-import { ActionButton } from "../actions/ActionButton";
-import { silence, unsilence } from "../actions/notifications";
-import { useChecks, useClient, useLive } from "../api/session";
-import type { Schemas } from "../api/types";
-import { formatTime } from "../format";
-import { Section } from "../widgets/Section";
+import { ActionButton } from "../actions/ActionButton.tsx";
+import { silence, unsilence } from "../actions/notifications.ts";
+import { useChecks, useClient, useLive } from "../api/session.ts";
+import type { Schemas } from "../api/types.ts";
+import { formatTime } from "../format.ts";
+import { Section } from "../widgets/Section.tsx";
 
 type Alarm = Schemas["Alarm"];
 

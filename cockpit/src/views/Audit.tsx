@@ -1,15 +1,15 @@
 import { useState } from "react";
-import { useIsDelegate } from "../api/access";
-import { useWholeAuditLog } from "../api/audit";
-import { useConnection, useLive } from "../api/session";
-import type { Schemas } from "../api/types";
-import { formatTime } from "../format";
-import { href } from "../route";
-import { Listing } from "../widgets/Listing";
-import { current, Loaded } from "../widgets/Loaded";
-import { Message } from "../widgets/Message";
-import { State } from "../widgets/State";
-import { Warning } from "../widgets/Warning";
+import { useIsDelegate } from "../api/access.ts";
+import { useWholeAuditLog } from "../api/audit.ts";
+import { useConnection, useLive } from "../api/session.ts";
+import type { Schemas } from "../api/types.ts";
+import { formatTime } from "../format.ts";
+import { href } from "../route.ts";
+import { Listing } from "../widgets/Listing.tsx";
+import { current, Loaded } from "../widgets/Loaded.tsx";
+import { Message } from "../widgets/Message.tsx";
+import { State } from "../widgets/State.tsx";
+import { Warning } from "../widgets/Warning.tsx";
 
 const limit = 500;
 

@@ -11,15 +11,15 @@ import {
 } from "@patternfly/react-core";
 import { useMutation, useQuery } from "@tanstack/react-query";
 import { useEffect, useMemo, useRef, useState } from "react";
-import type { FoundBackup } from "../api/backups";
-import { BackupReader, baseName, displayPath, type GuestFile } from "../api/files";
-import { useClient, useConnection } from "../api/session";
-import type { Schemas } from "../api/types";
-import { formatSize, formatTime } from "../format";
-import { Listing } from "../widgets/Listing";
-import { Loaded } from "../widgets/Loaded";
-import { Message, OptionLabels } from "../widgets/Message";
-import { Warning } from "../widgets/Warning";
+import type { FoundBackup } from "../api/backups.ts";
+import { BackupReader, baseName, displayPath, type GuestFile } from "../api/files.ts";
+import { useClient, useConnection } from "../api/session.ts";
+import type { Schemas } from "../api/types.ts";
+import { formatSize, formatTime } from "../format.ts";
+import { Listing } from "../widgets/Listing.tsx";
+import { Loaded } from "../widgets/Loaded.tsx";
+import { Message, OptionLabels } from "../widgets/Message.tsx";
+import { Warning } from "../widgets/Warning.tsx";
 
 const labels = new Map(Object.entries({ filesystem: "File system", "key-file": "Passphrase" }));
 
@@ -225,9 +225,9 @@ export function BackupFiles({ backup, close }: { backup: FoundBackup; close: () 
     <Modal isOpen variant="large" position="top" aria-labelledby="files-title" onClose={close}>
       <ModalHeader labelId="files-title" title={title} />
       <ModalBody>
-        <OptionLabels.Provider value={labels}>
+        <OptionLabels value={labels}>
           <Browser backup={backup} />
-        </OptionLabels.Provider>
+        </OptionLabels>
       </ModalBody>
     </Modal>
   );

@@ -1,17 +1,17 @@
 import { Button } from "@patternfly/react-core";
 import { useState } from "react";
-import { ActionButton, ActionButtons } from "../actions/ActionButton";
-import { backUp, deleteBackup, restoreBackup, testBackup, verify } from "../actions/backups";
-import { listOmitted, newestFirst, type FoundBackup } from "../api/backups";
-import { useClient, useLive } from "../api/session";
-import type { Schemas } from "../api/types";
-import { formatAge, formatSize, formatTime } from "../format";
-import { Age } from "../widgets/Age";
-import { Loaded } from "../widgets/Loaded";
-import { Section } from "../widgets/Section";
-import { State } from "../widgets/State";
-import { Warning } from "../widgets/Warning";
-import { BackupFiles } from "./BackupFiles";
+import { ActionButton, ActionButtons } from "../actions/ActionButton.tsx";
+import { backUp, deleteBackup, restoreBackup, testBackup, verify } from "../actions/backups.ts";
+import { listOmitted, newestFirst, type FoundBackup } from "../api/backups.ts";
+import { useClient, useLive } from "../api/session.ts";
+import type { Schemas } from "../api/types.ts";
+import { formatAge, formatSize, formatTime } from "../format.ts";
+import { Age } from "../widgets/Age.tsx";
+import { Loaded } from "../widgets/Loaded.tsx";
+import { Section } from "../widgets/Section.tsx";
+import { State } from "../widgets/State.tsx";
+import { Warning } from "../widgets/Warning.tsx";
+import { BackupFiles } from "./BackupFiles.tsx";
 
 export function DirectoryProblems({ directories = [] }: { directories?: Schemas["BackupDirectory"][] }) {
   return directories.map(({ host, dir, problem }, i) => (

@@ -1,20 +1,20 @@
 import { SearchInput } from "@patternfly/react-core";
 import { useState } from "react";
-import { ActionButton, ActionButtons } from "../actions/ActionButton";
-import { createPolicy, deletePolicy, editPolicy, formatKeep, periods, runPolicy } from "../actions/backups";
-import { latestOf, listOmitted, newestFirst, useLastBackups } from "../api/backups";
-import { useClient, useLive } from "../api/session";
-import type { Policy, Schemas } from "../api/types";
-import { href } from "../route";
-import { Age } from "../widgets/Age";
-import { BackupAge } from "../widgets/BackupAge";
-import { Links } from "../widgets/Link";
-import { Listing, Rows } from "../widgets/Listing";
-import { current, Loaded } from "../widgets/Loaded";
-import { Section } from "../widgets/Section";
-import { State } from "../widgets/State";
-import { Warning } from "../widgets/Warning";
-import { DirectoryProblems } from "./BackupTimeline";
+import { ActionButton, ActionButtons } from "../actions/ActionButton.tsx";
+import { createPolicy, deletePolicy, editPolicy, formatKeep, periods, runPolicy } from "../actions/backups.ts";
+import { latestOf, listOmitted, newestFirst, useLastBackups } from "../api/backups.ts";
+import { useClient, useLive } from "../api/session.ts";
+import type { Policy, Schemas } from "../api/types.ts";
+import { href } from "../route.ts";
+import { Age } from "../widgets/Age.tsx";
+import { BackupAge } from "../widgets/BackupAge.tsx";
+import { Links } from "../widgets/Link.tsx";
+import { Listing, Rows } from "../widgets/Listing.tsx";
+import { current, Loaded } from "../widgets/Loaded.tsx";
+import { Section } from "../widgets/Section.tsx";
+import { State } from "../widgets/State.tsx";
+import { Warning } from "../widgets/Warning.tsx";
+import { DirectoryProblems } from "./BackupTimeline.tsx";
 
 const retentionOf = (policy: Policy) =>
   periods.flatMap((period) => (policy[`keep_${period}`] ? `${formatKeep(policy[`keep_${period}`])} ${period}` : [])).join(", ") ||

@@ -1,20 +1,20 @@
 import { ToggleGroup, ToggleGroupItem } from "@patternfly/react-core";
 import { useState } from "react";
-import { useIsDelegate } from "../api/access";
-import { useAuditEntry } from "../api/audit";
-import { useConnection, useLive } from "../api/session";
-import type { Command, Schemas } from "../api/types";
-import { formatTime } from "../format";
-import { href } from "../route";
-import { CommandProgress, resultOf } from "../widgets/CommandProgress";
-import { Listing, Rows } from "../widgets/Listing";
-import { Loaded } from "../widgets/Loaded";
-import { Message } from "../widgets/Message";
-import { Facts, Section } from "../widgets/Section";
-import { State } from "../widgets/State";
-import { Warning } from "../widgets/Warning";
-import { withUserNames } from "../wording";
-import { Audit } from "./Audit";
+import { useIsDelegate } from "../api/access.ts";
+import { useAuditEntry } from "../api/audit.ts";
+import { useConnection, useLive } from "../api/session.ts";
+import type { Command, Schemas } from "../api/types.ts";
+import { formatTime } from "../format.ts";
+import { href } from "../route.ts";
+import { CommandProgress, resultOf } from "../widgets/CommandProgress.tsx";
+import { Listing, Rows } from "../widgets/Listing.tsx";
+import { Loaded } from "../widgets/Loaded.tsx";
+import { Message } from "../widgets/Message.tsx";
+import { Facts, Section } from "../widgets/Section.tsx";
+import { State } from "../widgets/State.tsx";
+import { Warning } from "../widgets/Warning.tsx";
+import { withUserNames } from "../wording.ts";
+import { Audit } from "./Audit.tsx";
 
 const limit = 100;
 

@@ -1,6 +1,6 @@
 import { Alert, Progress } from "@patternfly/react-core";
-import type { Drive, Schemas } from "../api/types";
-import { formatDuration } from "../format";
+import type { Drive, Schemas } from "../api/types.ts";
+import { formatDuration } from "../format.ts";
 
 type Copy = Schemas["DiskCopy"];
 

@@ -1,15 +1,15 @@
-import { ActionButtons } from "../actions/ActionButton";
-import { addDisk, attach, detach, insert, insertFile, moveDisks, volumeOf } from "../actions/disks";
-import { resize } from "../actions/volumes";
-import { useLive } from "../api/session";
-import type { Drive, Guest } from "../api/types";
-import { formatSize } from "../format";
-import { Holders } from "../widgets/Holders";
-import { Link } from "../widgets/Link";
-import { Rows } from "../widgets/Listing";
-import { current } from "../widgets/Loaded";
-import { Meter } from "../widgets/Meter";
-import { Section } from "../widgets/Section";
+import { ActionButtons } from "../actions/ActionButton.tsx";
+import { addDisk, attach, detach, insert, insertFile, moveDisks, volumeOf } from "../actions/disks.ts";
+import { resize } from "../actions/volumes.ts";
+import { useLive } from "../api/session.ts";
+import type { Drive, Guest } from "../api/types.ts";
+import { formatSize } from "../format.ts";
+import { Holders } from "../widgets/Holders.tsx";
+import { Link } from "../widgets/Link.tsx";
+import { Rows } from "../widgets/Listing.tsx";
+import { current } from "../widgets/Loaded.tsx";
+import { Meter } from "../widgets/Meter.tsx";
+import { Section } from "../widgets/Section.tsx";
 
 /** Sums up drives. One that is not thin counts as full. */
 export function describeUse(drives: Drive[]): string {

@@ -1,9 +1,9 @@
 import type RFB from "@novnc/novnc";
 import { Button, Flex, Modal, ModalBody, ModalHeader, TextInput } from "@patternfly/react-core";
 import { useEffect, useRef, useState } from "react";
-import { useMayAct } from "../api/access";
-import { DisplaySocket } from "../api/display";
-import { useClient } from "../api/session";
+import { useMayAct } from "../api/access.ts";
+import { DisplaySocket } from "../api/display.ts";
+import { useClient } from "../api/session.ts";
 
 const [connected, locked] = ["Connected", "The display needs its password"];
 
@@ -11,7 +11,7 @@ const [connected, locked] = ["Connected", "The display needs its password"];
 function Display({ guest }: { guest: string }) {
   const { socket } = useClient();
   const screen = useRef<HTMLDivElement>(null);
-  const viewer = useRef<RFB>();
+  const viewer = useRef<RFB>(undefined);
   const [state, setState] = useState("Connecting");
   useEffect(() => {
     let closed = false;

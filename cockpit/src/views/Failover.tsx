@@ -1,11 +1,11 @@
-import { ActionButtons } from "../actions/ActionButton";
-import { networkFailover } from "../actions/hosts";
-import { useLive } from "../api/session";
-import type { Schemas } from "../api/types";
-import { Rows } from "../widgets/Listing";
-import { current, Loaded } from "../widgets/Loaded";
-import { Section } from "../widgets/Section";
-import { State } from "../widgets/State";
+import { ActionButtons } from "../actions/ActionButton.tsx";
+import { networkFailover } from "../actions/hosts.ts";
+import { useLive } from "../api/session.ts";
+import type { Schemas } from "../api/types.ts";
+import { Rows } from "../widgets/Listing.tsx";
+import { current, Loaded } from "../widgets/Loaded.tsx";
+import { Section } from "../widgets/Section.tsx";
+import { State } from "../widgets/State.tsx";
 
 type Host = Schemas["HAHost"];
 

@@ -1,13 +1,13 @@
-import { ActionButton, ActionButtons } from "../actions/ActionButton";
-import { createGrant, editGrant, revoke } from "../actions/grants";
-import { useAccess } from "../api/access";
-import { useClient, useLive } from "../api/session";
-import type { Grant } from "../api/types";
-import { Links } from "../widgets/Link";
-import { Rows } from "../widgets/Listing";
-import { current, Loaded } from "../widgets/Loaded";
-import { Section } from "../widgets/Section";
-import { State } from "../widgets/State";
+import { ActionButton, ActionButtons } from "../actions/ActionButton.tsx";
+import { createGrant, editGrant, revoke } from "../actions/grants.ts";
+import { useAccess } from "../api/access.ts";
+import { useClient, useLive } from "../api/session.ts";
+import type { Grant } from "../api/types.ts";
+import { Links } from "../widgets/Link.tsx";
+import { Rows } from "../widgets/Listing.tsx";
+import { current, Loaded } from "../widgets/Loaded.tsx";
+import { Section } from "../widgets/Section.tsx";
+import { State } from "../widgets/State.tsx";
 
 function Tagged({ tag }: { tag: string }) {
   const cluster = current(useLive("/v1/cluster/guests"));

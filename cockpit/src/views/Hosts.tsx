@@ -1,18 +1,18 @@
 import type { ReactNode } from "react";
-import { ActionButtons } from "../actions/ActionButton";
-import { balance, drain, evacuate, removeHost, restore, shutDownCluster, startCluster } from "../actions/hosts";
-import { useLive } from "../api/session";
-import type { Host, Schemas } from "../api/types";
-import { formatSize } from "../format";
-import { HostState } from "../widgets/HostState";
-import { Rows } from "../widgets/Listing";
-import { current, Loaded } from "../widgets/Loaded";
-import { Meter } from "../widgets/Meter";
-import { Section } from "../widgets/Section";
-import { State } from "../widgets/State";
-import { Warning } from "../widgets/Warning";
-import { Failover } from "./Failover";
-import { HostsLoad } from "./Load";
+import { ActionButtons } from "../actions/ActionButton.tsx";
+import { balance, drain, evacuate, removeHost, restore, shutDownCluster, startCluster } from "../actions/hosts.ts";
+import { useLive } from "../api/session.ts";
+import type { Host, Schemas } from "../api/types.ts";
+import { formatSize } from "../format.ts";
+import { HostState } from "../widgets/HostState.tsx";
+import { Rows } from "../widgets/Listing.tsx";
+import { current, Loaded } from "../widgets/Loaded.tsx";
+import { Meter } from "../widgets/Meter.tsx";
+import { Section } from "../widgets/Section.tsx";
+import { State } from "../widgets/State.tsx";
+import { Warning } from "../widgets/Warning.tsx";
+import { Failover } from "./Failover.tsx";
+import { HostsLoad } from "./Load.tsx";
 
 type Capacity = Schemas["HostCapacity"];
 

@@ -1,13 +1,13 @@
 import { Spinner } from "@patternfly/react-core";
 import type { ReactNode } from "react";
-import { useLoad, type Load } from "../api/load";
-import { isOff, type Guest } from "../api/types";
-import { formatDuration } from "../format";
-import { gapsOf } from "../load";
-import { Rows } from "../widgets/Listing";
-import { currentValue, guestMeasures, hostMeasures, LoadFigure, LoadPlot, type Measure } from "../widgets/LoadPlot";
-import { Section } from "../widgets/Section";
-import { Warning } from "../widgets/Warning";
+import { useLoad, type Load } from "../api/load.ts";
+import { isOff, type Guest } from "../api/types.ts";
+import { formatDuration } from "../format.ts";
+import { gapsOf } from "../load.ts";
+import { Rows } from "../widgets/Listing.tsx";
+import { currentValue, guestMeasures, hostMeasures, LoadFigure, LoadPlot, type Measure } from "../widgets/LoadPlot.tsx";
+import { Section } from "../widgets/Section.tsx";
+import { Warning } from "../widgets/Warning.tsx";
 
 /** One table column for each measure. */
 export const loadColumns = <Row, Cell>(measures: Measure[], cell: (row: Row, measure: Measure) => Cell) =>

@@ -1,15 +1,15 @@
 import { ExpandableSection } from "@patternfly/react-core";
 import { Table, Tbody, Td, Th, Thead, Tr } from "@patternfly/react-table";
-import { ApiError } from "../api/client";
-import { useClient, useLive } from "../api/session";
-import type { Schemas } from "../api/types";
-import { formatTime } from "../format";
-import { Loaded } from "../widgets/Loaded";
-import { Message } from "../widgets/Message";
-import { Section } from "../widgets/Section";
-import { State } from "../widgets/State";
-import { Warning } from "../widgets/Warning";
-import { WithheldHistory } from "../widgets/WithheldHistory";
+import { ApiError } from "../api/client.ts";
+import { useClient, useLive } from "../api/session.ts";
+import type { Schemas } from "../api/types.ts";
+import { formatTime } from "../format.ts";
+import { Loaded } from "../widgets/Loaded.tsx";
+import { Message } from "../widgets/Message.tsx";
+import { Section } from "../widgets/Section.tsx";
+import { State } from "../widgets/State.tsx";
+import { Warning } from "../widgets/Warning.tsx";
+import { WithheldHistory } from "../widgets/WithheldHistory.tsx";
 
 /** The steps of both hosts in one sequence, corrected for the offset of each host's clock. */
 const stepsOf = ({ source, destination }: Schemas["Migration"]) =>

@@ -1,13 +1,13 @@
-import { ActionButton, ActionButtons } from "../actions/ActionButton";
-import { addTarget, deleteTarget, editTarget, testTarget, unsilence } from "../actions/notifications";
-import { useClient, useLive } from "../api/session";
-import type { Schemas } from "../api/types";
-import { formatPeriod, formatTime } from "../format";
-import { Age } from "../widgets/Age";
-import { Rows } from "../widgets/Listing";
-import { current, Loaded } from "../widgets/Loaded";
-import { Section } from "../widgets/Section";
-import { Warning } from "../widgets/Warning";
+import { ActionButton, ActionButtons } from "../actions/ActionButton.tsx";
+import { addTarget, deleteTarget, editTarget, testTarget, unsilence } from "../actions/notifications.ts";
+import { useClient, useLive } from "../api/session.ts";
+import type { Schemas } from "../api/types.ts";
+import { formatPeriod, formatTime } from "../format.ts";
+import { Age } from "../widgets/Age.tsx";
+import { Rows } from "../widgets/Listing.tsx";
+import { current, Loaded } from "../widgets/Loaded.tsx";
+import { Section } from "../widgets/Section.tsx";
+import { Warning } from "../widgets/Warning.tsx";
 
 function Delivery({ last_sent, last_sender, problem }: Schemas["NotifyTarget"]) {
   return (

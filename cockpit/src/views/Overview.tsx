@@ -1,14 +1,14 @@
-import { useLive } from "../api/session";
-import type { Schemas } from "../api/types";
-import { Capacity } from "../widgets/Capacity";
-import { HostState } from "../widgets/HostState";
-import { Links } from "../widgets/Link";
-import { Rows } from "../widgets/Listing";
-import { current, Loaded } from "../widgets/Loaded";
-import { Section } from "../widgets/Section";
-import { State } from "../widgets/State";
-import { Alarms } from "./Alarms";
-import { Safety } from "./Safety";
+import { useLive } from "../api/session.ts";
+import type { Schemas } from "../api/types.ts";
+import { Capacity } from "../widgets/Capacity.tsx";
+import { HostState } from "../widgets/HostState.tsx";
+import { Links } from "../widgets/Link.tsx";
+import { Rows } from "../widgets/Listing.tsx";
+import { current, Loaded } from "../widgets/Loaded.tsx";
+import { Section } from "../widgets/Section.tsx";
+import { State } from "../widgets/State.tsx";
+import { Alarms } from "./Alarms.tsx";
+import { Safety } from "./Safety.tsx";
 
 function HostGuests({ host, cluster }: { host: string; cluster?: Schemas["ClusterGuests"] }) {
   const names = cluster?.guests.filter((guest) => guest.host === host).map((guest) => guest.name) ?? [];

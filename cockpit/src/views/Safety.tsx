@@ -1,13 +1,13 @@
 import { Alert, Spinner } from "@patternfly/react-core";
 import type { ReactNode } from "react";
-import { useFacts } from "../api/safety";
-import { useLive } from "../api/session";
-import type { Schemas } from "../api/types";
-import { href, hrefOfGuests } from "../route";
-import { isPermanent, judge, mayFail, recentDays, testedDays, type Concern, type Facts, type Verdict } from "../safety";
-import { Loaded } from "../widgets/Loaded";
-import { Section } from "../widgets/Section";
-import { Unreachable } from "./Guests";
+import { useFacts } from "../api/safety.ts";
+import { useLive } from "../api/session.ts";
+import type { Schemas } from "../api/types.ts";
+import { href, hrefOfGuests } from "../route.ts";
+import { isPermanent, judge, mayFail, recentDays, testedDays, type Concern, type Facts, type Verdict } from "../safety.ts";
+import { Loaded } from "../widgets/Loaded.tsx";
+import { Section } from "../widgets/Section.tsx";
+import { Unreachable } from "./Guests.tsx";
 
 const variants = { safe: "success", unsafe: "warning", unknown: "custom" } as const;
 

@@ -1,14 +1,14 @@
 import { Flex } from "@patternfly/react-core";
-import { ActionButtons } from "../actions/ActionButton";
-import { describeDiskLimit, formatLimit } from "../actions/limits";
-import { addInterface, changeInterface, editSettings, protect, removeInterface, updateBootKeys } from "../actions/settings";
-import { useLive } from "../api/session";
-import { isOff, type Guest, type Schemas } from "../api/types";
-import { formatSize } from "../format";
-import { Loaded } from "../widgets/Loaded";
-import { MachinesLink } from "../widgets/MachinesLink";
-import { Facts, Section } from "../widgets/Section";
-import { Warning } from "../widgets/Warning";
+import { ActionButtons } from "../actions/ActionButton.tsx";
+import { describeDiskLimit, formatLimit } from "../actions/limits.ts";
+import { addInterface, changeInterface, editSettings, protect, removeInterface, updateBootKeys } from "../actions/settings.ts";
+import { useLive } from "../api/session.ts";
+import { isOff, type Guest, type Schemas } from "../api/types.ts";
+import { formatSize } from "../format.ts";
+import { Loaded } from "../widgets/Loaded.tsx";
+import { MachinesLink } from "../widgets/MachinesLink.tsx";
+import { Facts, Section } from "../widgets/Section.tsx";
+import { Warning } from "../widgets/Warning.tsx";
 
 function Interface({ guest, nic }: { guest: string; nic: Schemas["GuestInterface"] }) {
   const parts = [

@@ -1,15 +1,15 @@
 import { Flex } from "@patternfly/react-core";
-import { ActionButton } from "../actions/ActionButton";
-import { createSnapshot, deleteSnapshot, revert } from "../actions/snapshots";
-import { useLive } from "../api/session";
-import type { Schemas } from "../api/types";
-import { forest } from "../forest";
-import { formatTime } from "../format";
-import { Loaded } from "../widgets/Loaded";
-import { Section } from "../widgets/Section";
-import { State } from "../widgets/State";
-import { Tree } from "../widgets/Tree";
-import { Warning } from "../widgets/Warning";
+import { ActionButton } from "../actions/ActionButton.tsx";
+import { createSnapshot, deleteSnapshot, revert } from "../actions/snapshots.ts";
+import { useLive } from "../api/session.ts";
+import type { Schemas } from "../api/types.ts";
+import { forest } from "../forest.ts";
+import { formatTime } from "../format.ts";
+import { Loaded } from "../widgets/Loaded.tsx";
+import { Section } from "../widgets/Section.tsx";
+import { State } from "../widgets/State.tsx";
+import { Tree } from "../widgets/Tree.tsx";
+import { Warning } from "../widgets/Warning.tsx";
 
 function Snapshot({ guest, snapshot }: { guest: string; snapshot: Schemas["GuestSnapshot"] }) {
   return (

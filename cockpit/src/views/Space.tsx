@@ -1,14 +1,14 @@
 // What the volume groups hold, and what can be freed.
-import { ActionButton } from "../actions/ActionButton";
-import { compact, deleteVolume, prune } from "../actions/volumes";
-import { useLive } from "../api/session";
-import type { Schemas } from "../api/types";
-import { formatSize } from "../format";
-import { Link } from "../widgets/Link";
-import { Rows } from "../widgets/Listing";
-import { Loaded } from "../widgets/Loaded";
-import { Section } from "../widgets/Section";
-import { Warning } from "../widgets/Warning";
+import { ActionButton } from "../actions/ActionButton.tsx";
+import { compact, deleteVolume, prune } from "../actions/volumes.ts";
+import { useLive } from "../api/session.ts";
+import type { Schemas } from "../api/types.ts";
+import { formatSize } from "../format.ts";
+import { Link } from "../widgets/Link.tsx";
+import { Rows } from "../widgets/Listing.tsx";
+import { Loaded } from "../widgets/Loaded.tsx";
+import { Section } from "../widgets/Section.tsx";
+import { Warning } from "../widgets/Warning.tsx";
 
 type Gain = Schemas["SpaceGain"] & { vg: string };
 

@@ -1,16 +1,16 @@
-import { ActionButton, ActionButtons } from "../actions/ActionButton";
-import { createGroup, evacuate, extend, grow, reduce, removeGroup, reopen } from "../actions/groups";
-import { useLive } from "../api/session";
-import type { Schemas } from "../api/types";
-import { formatSize } from "../format";
-import { Capacity } from "../widgets/Capacity";
-import { Rows } from "../widgets/Listing";
-import { current, Loaded } from "../widgets/Loaded";
-import { Meter } from "../widgets/Meter";
-import { Section } from "../widgets/Section";
-import { State } from "../widgets/State";
-import { Warning } from "../widgets/Warning";
-import { Space } from "./Space";
+import { ActionButton, ActionButtons } from "../actions/ActionButton.tsx";
+import { createGroup, evacuate, extend, grow, reduce, removeGroup, reopen } from "../actions/groups.ts";
+import { useLive } from "../api/session.ts";
+import type { Schemas } from "../api/types.ts";
+import { formatSize } from "../format.ts";
+import { Capacity } from "../widgets/Capacity.tsx";
+import { Rows } from "../widgets/Listing.tsx";
+import { current, Loaded } from "../widgets/Loaded.tsx";
+import { Meter } from "../widgets/Meter.tsx";
+import { Section } from "../widgets/Section.tsx";
+import { State } from "../widgets/State.tsx";
+import { Warning } from "../widgets/Warning.tsx";
+import { Space } from "./Space.tsx";
 
 function Paths({ host, device, paths = [], problem }: Schemas["HostLUN"]) {
   return (

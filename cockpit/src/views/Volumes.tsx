@@ -1,19 +1,19 @@
 import { Alert } from "@patternfly/react-core";
 import { useMemo } from "react";
-import { ActionButtons } from "../actions/ActionButton";
-import { createVolume, deleteVolume, importVolume, isRecord, isTemplate, resize, toggleTemplate } from "../actions/volumes";
-import { useLive } from "../api/session";
-import type { Lock, Volume } from "../api/types";
-import { contains, forest } from "../forest";
-import { formatSize } from "../format";
-import { Holders } from "../widgets/Holders";
-import { Link, Links } from "../widgets/Link";
-import { Listing } from "../widgets/Listing";
-import { current, Loaded } from "../widgets/Loaded";
-import { Message } from "../widgets/Message";
-import { Facts, Section } from "../widgets/Section";
-import { State } from "../widgets/State";
-import { Tree } from "../widgets/Tree";
+import { ActionButtons } from "../actions/ActionButton.tsx";
+import { createVolume, deleteVolume, importVolume, isRecord, isTemplate, resize, toggleTemplate } from "../actions/volumes.ts";
+import { useLive } from "../api/session.ts";
+import type { Lock, Volume } from "../api/types.ts";
+import { contains, forest } from "../forest.ts";
+import { formatSize } from "../format.ts";
+import { Holders } from "../widgets/Holders.tsx";
+import { Link, Links } from "../widgets/Link.tsx";
+import { Listing } from "../widgets/Listing.tsx";
+import { current, Loaded } from "../widgets/Loaded.tsx";
+import { Message } from "../widgets/Message.tsx";
+import { Facts, Section } from "../widgets/Section.tsx";
+import { State } from "../widgets/State.tsx";
+import { Tree } from "../widgets/Tree.tsx";
 
 const formatOf = (volume: Volume) =>
   (volume.format ?? "raw") + (volume.thin ? ", thin" : "") + (isTemplate(volume) ? ", template" : "");

@@ -1,4 +1,4 @@
-import { formatAge, formatTime } from "../format";
+import { formatAge, formatTime } from "../format.ts";
 
 export function Age({ time }: { time: string }) {
   return (

@@ -1,6 +1,6 @@
-import type { LastBackup } from "../api/backups";
-import { Age } from "./Age";
-import { State } from "./State";
+import type { LastBackup } from "../api/backups.ts";
+import { Age } from "./Age.tsx";
+import { State } from "./State.tsx";
 
 export function BackupAge({ time, state }: LastBackup) {
   return (

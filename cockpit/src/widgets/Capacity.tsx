@@ -1,6 +1,6 @@
 import { Progress } from "@patternfly/react-core";
-import type { Schemas } from "../api/types";
-import { formatSize } from "../format";
+import type { Schemas } from "../api/types.ts";
+import { formatSize } from "../format.ts";
 
 export function Capacity({ vg, title = vg.name }: { vg: Schemas["VG"]; title?: string }) {
   if (vg.size === 0) return <p>The capacity of {vg.name} is unknown.</p>;

@@ -1,10 +1,10 @@
 import { Alert, Button, Progress, Spinner } from "@patternfly/react-core";
 import { useMutation } from "@tanstack/react-query";
-import { useMayAct } from "../api/access";
-import { useClient } from "../api/session";
-import type { Command } from "../api/types";
-import { formatDuration, formatSize } from "../format";
-import { Message } from "./Message";
+import { useMayAct } from "../api/access.ts";
+import { useClient } from "../api/session.ts";
+import type { Command } from "../api/types.ts";
+import { formatDuration, formatSize } from "../format.ts";
+import { Message } from "./Message.tsx";
 
 /** Summarizes the state. RECONCILED can be a success or a failure. */
 export function resultOf(command: Command) {

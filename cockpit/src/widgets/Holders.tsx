@@ -1,5 +1,5 @@
-import type { Schemas } from "../api/types";
-import { State } from "./State";
+import type { Schemas } from "../api/types.ts";
+import { State } from "./State.tsx";
 
 const modes = new Map([
   ["ex", "exclusive"],

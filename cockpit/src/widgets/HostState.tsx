@@ -1,14 +1,10 @@
-import { useEffect, useState } from "react";
-import type { Host } from "../api/types";
-import { State } from "./State";
+import type { Host } from "../api/types.ts";
+import { useNow } from "../clock.ts";
+import { State } from "./State.tsx";
 
 /** Counts down between two polls. Only the daemon declares the leases expired. */
 function Countdown({ until }: { until: number }) {
-  const [now, setNow] = useState(Date.now);
-  useEffect(() => {
-    const timer = setInterval(() => setNow(Date.now()), 1000);
-    return () => clearInterval(timer);
-  }, []);
+  const now = useNow(1000);
   const left = Math.round((until - now) / 1000);
   return <div role="timer">{left > 0 ? `Leases expire in ${left} s` : "Leases are about to expire"}</div>;
 }

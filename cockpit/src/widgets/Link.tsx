@@ -1,5 +1,5 @@
 import { Flex } from "@patternfly/react-core";
-import { href, type View } from "../route";
+import { href, type View } from "../route.ts";
 
 export function Link({ view, name }: { view: View; name: string | number }) {
   return <a href={href(view, name)}>{name}</a>;

@@ -1,7 +1,7 @@
 import { Checkbox, Flex, FlexItem, Pagination, SearchInput } from "@patternfly/react-core";
 import { Table, Tbody, Td, Th, Thead, Tr, type ThProps } from "@patternfly/react-table";
 import { useState, type ReactNode } from "react";
-import { useMayAct } from "../api/access";
+import { useMayAct } from "../api/access.ts";
 
 interface Props<Row> {
   what: string;

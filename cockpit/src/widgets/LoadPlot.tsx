@@ -1,6 +1,6 @@
-import { formatSize } from "../format";
-import type { Point, Rates } from "../load";
-import { Plot } from "./Plot";
+import { formatSize } from "../format.ts";
+import type { Point, Rates } from "../load.ts";
+import { Plot } from "./Plot.tsx";
 
 interface Scale {
   rates: (keyof Rates)[];

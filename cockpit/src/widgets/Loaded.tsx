@@ -1,7 +1,7 @@
 import { Alert, Bullseye, Spinner } from "@patternfly/react-core";
 import type { UseQueryResult } from "@tanstack/react-query";
 import type { ReactNode } from "react";
-import { Message } from "./Message";
+import { Message } from "./Message.tsx";
 
 interface Props<T> {
   query: UseQueryResult<T>;

@@ -1,7 +1,7 @@
 import { Button } from "@patternfly/react-core";
-import { useClient, useConnection } from "../api/session";
-import type { Guest } from "../api/types";
-import { cockpitOf } from "../route";
+import { useClient, useConnection } from "../api/session.ts";
+import type { Guest } from "../api/types.ts";
+import { cockpitOf } from "../route.ts";
 
 /** Opens a guest on Cockpit's Machines page, which edits its other devices. */
 export function MachinesLink({ guest }: { guest: Guest }) {

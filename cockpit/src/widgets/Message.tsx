@@ -1,6 +1,6 @@
 import { Button } from "@patternfly/react-core";
 import { createContext, useContext, useState } from "react";
-import { withoutFlags, withUserNames } from "../wording";
+import { withoutFlags, withUserNames } from "../wording.ts";
 
 /** The labels of the open dialog's fields, by the names of the CLI's options. */
 export const OptionLabels = createContext<ReadonlyMap<string, string>>(new Map());

@@ -31,7 +31,7 @@ export function Facts({ facts }: { facts: Record<string, ReactNode> }) {
   return (
     <DescriptionList isHorizontal isCompact horizontalTermWidthModifier={{ default: "18ch" }}>
       {Object.entries(facts)
-        .filter(([, value]) => value)
+        .filter(([, value]) => Boolean(value))
         .map(([term, value]) => (
           <DescriptionListGroup key={term}>
             <DescriptionListTerm>{term}</DescriptionListTerm>

@@ -1,5 +1,5 @@
 import type { ReactNode } from "react";
-import type { TreeNode } from "../forest";
+import type { TreeNode } from "../forest.ts";
 
 interface Props<T> {
   nodes: TreeNode<T>[];

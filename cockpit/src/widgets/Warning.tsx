@@ -1,5 +1,5 @@
 import { Alert } from "@patternfly/react-core";
-import { Message } from "./Message";
+import { Message } from "./Message.tsx";
 
 /** Renders nothing without a text. */
 export function Warning({ text }: { text?: string | false }) {

@@ -1,4 +1,4 @@
-import { Section } from "./Section";
+import { Section } from "./Section.tsx";
 
 /** Stands in for a section that shows what others have done. */
 export function WithheldHistory({ title }: { title: string }) {

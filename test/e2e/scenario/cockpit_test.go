@@ -78,7 +78,7 @@ func (e *env) serveLocally(h *cluster.Host, address string) string {
 // browse runs a step of cockpit/test/hosts.ts.
 func (c cockpit) browse(step string) {
 	c.Helper()
-	browser := exec.CommandContext(c.ctx, "npx", "--no", "--", "tsx", "test/hosts.ts", step, c.url)
+	browser := exec.CommandContext(c.ctx, "node", "test/hosts.ts", step, c.url)
 	browser.Dir = "../../cockpit"
 	browser.Env = append(os.Environ(), "PASSWORD="+c.password)
 	output, err := browser.CombinedOutput()

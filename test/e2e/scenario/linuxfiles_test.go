@@ -63,7 +63,7 @@ func (e *env) downloadInBrowser(guest, directory, file string) string {
 	e.Helper()
 	dir := e.TempDir()
 	require.NoError(e, e.a.Forward(e.ctx, filepath.Join(dir, filepath.Base(api.SocketPath)), api.SocketPath))
-	browser := exec.CommandContext(e.ctx, "npx", "--no", "--", "tsx", "test/download.ts", dir, guest, directory, file, dir)
+	browser := exec.CommandContext(e.ctx, "node", "test/download.ts", dir, guest, directory, file, dir)
 	browser.Dir = "../../cockpit"
 	output, err := browser.CombinedOutput()
 	require.NoError(e, err, string(output))

@@ -5,7 +5,7 @@ import typescript from "typescript-eslint";
 export default defineConfig(
   { ignores: ["dist", "src/api/schema.d.ts"] },
   typescript.configs.strictTypeChecked,
-  hooks.configs["recommended-latest"],
+  hooks.configs.flat.recommended,
   {
     languageOptions: { parserOptions: { projectService: true } },
     rules: {
