@@ -57,11 +57,15 @@ type Responses = { [Route in GetRoute]?: Result<Route> };
 
 export class StubDaemon {
   readonly posted: { path: string; body: unknown; key?: string | string[] }[] = [];
+  /** The paths of all requests, with their parameters. */
+  readonly requested: string[] = [];
   /** The number of submissions whose response is lost. */
   lose = 0;
   hangs = false;
   /** The requests for plans. */
   readonly previews: unknown[] = [];
+  /** Their tokens for a shared survey. */
+  readonly displays = new Set<unknown>();
   /** Completes the plan for a request. A submission that confirms another digest is refused. */
   plan: (request: CommandRequest) => Partial<Schemas["CommandPlan"]> = () => ({});
   /** Answers to POST requests, by their paths. */
@@ -74,12 +78,14 @@ export class StubDaemon {
   private readonly server = createServer((request, response) => {
     const path = (request.url ?? "").replace(/\?.*/, "");
     const send = (body: unknown) => response.end(JSON.stringify(body));
+    this.requested.push(request.url ?? "");
     if (this.hangs && path === "/v1/version") return;
     if (request.method === "POST") {
       void json(request).then((body) => {
         if (this.handlers[path]) return this.handlers[path](body, response);
         if (path.endsWith("/plan")) {
           this.previews.push(body);
+          this.displays.add(request.headers["virtlvm-display"]);
           return send({ host: "kvm-a", kind: "", targets: [], volumes: [], ...this.plan(body as CommandRequest) });
         }
         if (path === "/v1/commands" && this.isStale(body as CommandRequest)) {

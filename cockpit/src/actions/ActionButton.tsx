@@ -28,7 +28,8 @@ function useIsOffered(action: AnyAction) {
   if (useClient().writable) return true;
   if ("send" in action || !action.delegable) return false;
   const { kind, guests } = action.delegable;
-  return granted.some(({ name, commands }) => commands.includes(kind) && guests.some((guest) => guest.name === name));
+  const names = new Set(guests.map(({ name }) => name));
+  return granted.some(({ name, commands }) => names.has(name) && commands.includes(kind));
 }
 
 /** A button that opens an action, if the user may run that. */

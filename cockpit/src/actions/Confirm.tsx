@@ -1,6 +1,6 @@
 import { Alert, Button } from "@patternfly/react-core";
 import { useMutation, useQuery } from "@tanstack/react-query";
-import { useState } from "react";
+import { useMemo, useState } from "react";
 import { ApiError } from "../api/client.ts";
 import { useClient } from "../api/session.ts";
 import type { CommandRequest } from "../api/types.ts";
@@ -57,10 +57,12 @@ function Review({
   const [typed, setTyped] = useState("");
   const plans = useQuery({
     queryKey: ["plan", key],
-    queryFn: ({ signal }) => planAll(client, requests, signal),
+    queryFn: ({ signal }) => planAll(client, requests, key, signal),
     staleTime: Infinity,
   });
   const { planned = [], refused = [] } = plans.data ?? {};
+  // Typing the confirmation must not render hundreds of plans again.
+  const shown = useMemo(() => plans.data && <Plan plans={plans.data.planned.map(({ plan }) => plan)} />, [plans.data]);
   const run = useMutation({
     mutationFn: () => submitAll(client, planned, key),
     onSuccess: ({ submitted, stale }) => {
@@ -108,7 +110,7 @@ function Review({
         <Refusal key={i} title={isOneOfSeveral ? `${guest} is skipped` : "The command is refused"} error={error} />
       ))}
       <Loaded query={plans} what="the plan">
-        {() => planned.length > 0 && <Plan plans={planned.map(({ plan }) => plan)} />}
+        {() => planned.length > 0 && shown}
       </Loaded>
       {planned.length > 0 && destroys && (
         <>

@@ -43,7 +43,6 @@ function Changes({ changes }: { changes: Schemas["PlannedChange"][] }) {
     <Rows
       what="changes"
       rows={changes}
-      id={(row) => changes.indexOf(row)}
       columns={{
         Object: (row) => <span className="message">{row.object}</span>,
         Property: (row) => <span className="message">{row.property}</span>,
@@ -63,7 +62,6 @@ function Guests({ guests }: { guests: Schemas["PlannedGuest"][] }) {
     <Rows
       what="affected guests"
       rows={guests}
-      id={(row) => guests.indexOf(row)}
       columns={{
         Guest: (row) => row.guest,
         From: (row) => place(row.from),
@@ -91,7 +89,6 @@ function Volumes({ volumes }: { volumes: Schemas["PlannedVolume"][] }) {
     <Rows
       what="affected volumes"
       rows={volumes}
-      id={(row) => volumes.indexOf(row)}
       columns={{
         Volume: (row) => place(row.volume),
         Disk: (row) => [row.disk, row.guest].filter(Boolean).join(" of "),
@@ -109,7 +106,6 @@ function BackupRows({ what, backups }: { what: string; backups: Schemas["Planned
     <Rows
       what={what}
       rows={backups}
-      id={(row) => backups.indexOf(row)}
       columns={{
         Backup: (row) => row.id,
         Created: (row) => row.created && formatTime(row.created),

@@ -1,6 +1,6 @@
 import { Alert, Button } from "@patternfly/react-core";
 import type { ReactNode } from "react";
-import { useCommands } from "../api/session.ts";
+import { useCommand, useEveryCommand } from "../api/session.ts";
 import { href } from "../route.ts";
 import { CommandProgress, resultOf } from "../widgets/CommandProgress.tsx";
 import { Loaded } from "../widgets/Loaded.tsx";
@@ -16,6 +16,22 @@ const alerts = {
   unresolved: { variant: "danger", title: "The result cannot be determined" },
 } as const;
 
+/** Follows one of `count` commands by itself, so that its progress does not render the others. */
+function Followed({ id, count, guest }: { id: number; count: number; guest?: string }) {
+  return (
+    <Loaded query={useCommand(id, count)} what="the command">
+      {(command) => {
+        const { variant, title } = alerts[resultOf(command)];
+        return (
+          <Alert isInline isLiveRegion component="h2" variant={variant} title={guest ? `${guest}: ${title}` : title}>
+            <CommandProgress command={command} />
+          </Alert>
+        );
+      }}
+    </Loaded>
+  );
+}
+
 interface Props {
   submitted: Submission[];
   /** The action needs more than the success of these commands. */
@@ -28,8 +44,8 @@ interface Props {
 
 export function Watch({ submitted, isPartial, children, close, finish }: Props) {
   const accepted = submitted.filter((one) => "id" in one);
-  const commands = useCommands(accepted.map(({ id }) => id));
-  const succeeded = !isPartial && commands.every(({ data }) => data && resultOf(data) === "succeeded");
+  const ids = accepted.map(({ id }) => id);
+  const succeeded = useEveryCommand(ids, (command) => resultOf(command) === "succeeded") && !isPartial;
   const several = Boolean(isPartial) || submitted.length > 1;
   const buttons = (
     <>
@@ -45,23 +61,8 @@ export function Watch({ submitted, isPartial, children, close, finish }: Props) 
     <Step submit={succeeded ? finish : close} buttons={buttons}>
       {children}
       {submitted.map((one, i) => "error" in one && <Refusal key={i} title={`${one.guest} was skipped`} error={one.error} />)}
-      {commands.map((query, i) => (
-        <Loaded key={i} query={query} what="the command">
-          {(command) => {
-            const { variant, title } = alerts[resultOf(command)];
-            return (
-              <Alert
-                isInline
-                isLiveRegion
-                component="h2"
-                variant={variant}
-                title={several ? `${accepted[i]?.guest ?? ""}: ${title}` : title}
-              >
-                <CommandProgress command={command} />
-              </Alert>
-            );
-          }}
-        </Loaded>
+      {accepted.map(({ id, guest }, i) => (
+        <Followed key={i} id={id} count={accepted.length} guest={several ? guest : undefined} />
       ))}
     </Step>
   );

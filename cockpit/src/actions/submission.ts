@@ -12,18 +12,21 @@ export interface Planned {
 
 export const guestOf = ({ args }: CommandRequest) => ("guest" in args ? (args.guest ?? "") : "");
 
-/** Each plan counts the guests of the earlier ones as placed, so that they do not all select one host. */
-export async function planAll(client: Client, requests: CommandRequest[], signal: AbortSignal) {
+/**
+ * Each plan counts the guests of the earlier ones as placed, so that they do not all select one host. The daemon surveys the
+ * cluster once for all plans with one `key`.
+ */
+export async function planAll(client: Client, requests: CommandRequest[], key: string, signal: AbortSignal) {
   const planned: Planned[] = [];
   const refused: { guest: string; error: Error }[] = [];
+  const placed: Schemas["PlannedGuest"][] = [];
   for (const request of requests) {
     signal.throwIfAborted();
-    const placed = planned
-      .flatMap(({ plan }) => plan.guests ?? [])
-      .flatMap(({ guest, to }) => (to ? { guest, to, reason: "" } : []));
     try {
-      const plan = await client.post("/v1/commands/plan", { ...request, assume: placed.length > 0 ? placed : undefined });
+      const assume = placed.length > 0 ? placed : undefined;
+      const plan = await client.post("/v1/commands/plan", { ...request, assume }, { display: key });
       planned.push({ request, plan });
+      placed.push(...(plan.guests ?? []).flatMap(({ guest, to }) => (to ? { guest, to, reason: "" } : [])));
     } catch (error) {
       refused.push({ guest: guestOf(request), error: error as Error });
     }

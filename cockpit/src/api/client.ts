@@ -49,13 +49,20 @@ export class Client {
     return this.send({ method: "GET", path: pathOf(route, parameters ?? {}), body: "" });
   }
 
-  /** Posts a request. With an idempotency `key`, a repeated submission returns the first command. */
+  /**
+   * Posts a request. With an idempotency `key`, a repeated submission returns the first command. Plans with the same `display`
+   * token share one survey of the cluster.
+   */
   post<Route extends PostRoute>(
     route: Route,
     body: Body<Route>,
-    { key, ...parameters }: { id?: number; host?: string; key?: string } = {},
+    { key, display, ...parameters }: { id?: number; host?: string; key?: string; display?: string } = {},
   ): Promise<Result<Route, "post">> {
-    const headers = { "Content-Type": "application/json", ...(key && { "Idempotency-Key": key }) };
+    const headers = {
+      "Content-Type": "application/json",
+      ...(key && { "Idempotency-Key": key }),
+      ...(display && { "Virtlvm-Display": display }),
+    };
     return this.send({ method: "POST", path: pathOf(route, parameters), body: JSON.stringify(body), headers });
   }
 

@@ -8,7 +8,7 @@ import {
 } from "@tanstack/react-query";
 import { createContext, useContext, useEffect } from "react";
 import { ApiError, Client } from "./client.ts";
-import type { GetRoute, Query } from "./types.ts";
+import type { Command, GetRoute, Query } from "./types.ts";
 
 const readWrite = new Client(true);
 const readOnly = new Client(false);
@@ -75,17 +75,23 @@ export function useLive<Route extends GetRoute>(route: Route, parameters?: Query
   });
 }
 
-/** Follows commands of the connected host until they have ended. */
-export function useCommands(ids: number[]) {
+const commandQuery = (client: Client, id: number) =>
+  queryOptions({ queryKey: ["command", id], queryFn: () => client.get("/v1/commands/{id}", { id, fresh: true }) });
+
+/** Follows a command of the connected host until it has ended. All `count` commands together take ten requests a second. */
+export function useCommand(id: number, count: number) {
+  return useQuery({
+    ...commandQuery(useClient(), id),
+    refetchInterval: ({ state }) => !state.data?.finished && Math.max(500, 100 * count),
+  });
+}
+
+/** Tells whether all commands that useCommand follows meet a condition. The caller renders only when that changes. */
+export function useEveryCommand(ids: number[], condition: (command: Command) => boolean) {
   const client = useClient();
   return useQueries({
-    queries: ids.map((id) =>
-      queryOptions({
-        queryKey: ["command", id],
-        queryFn: () => client.get("/v1/commands/{id}", { id, fresh: true }),
-        refetchInterval: ({ state }) => !state.data?.finished && Math.max(500, 100 * ids.length),
-      }),
-    ),
+    queries: ids.map((id) => ({ ...commandQuery(client, id), enabled: false })),
+    combine: (results) => results.every(({ data }) => data && condition(data)),
   });
 }
 

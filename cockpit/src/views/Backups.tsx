@@ -75,8 +75,11 @@ function ByGuest({ status, dir }: { status: Row[]; dir?: string }) {
   const directories = useLive("/v1/backups", dir ? { dir } : undefined);
   const lastBackup = useLastBackups(dir);
   const rows = [...status];
+  const listed = new Set(status.map(({ uuid }) => uuid));
   for (const { guest, uuid } of newestFirst(current(directories))) {
-    if (uuid && !rows.some((row) => row.uuid === uuid)) rows.push({ guest, uuid, state: "guest not found" });
+    if (!uuid || listed.has(uuid)) continue;
+    listed.add(uuid);
+    rows.push({ guest, uuid, state: "guest not found" });
   }
   return (
     <>

@@ -29,8 +29,9 @@ import { GuestLoadCell, guestLoadValue, loadColumns, LoadProblems } from "./Load
 
 /** Each action applies to the guests whose state allows it. The daemon decides for a guest on an unreachable host. */
 export function mainActions(...guests: Guest[]) {
-  const startable = guests.filter((guest) => isOff(guest) || guest.state === "unknown");
-  const running = guests.filter((guest) => !startable.includes(guest));
+  const isStartable = (guest: Guest) => isOff(guest) || guest.state === "unknown";
+  const startable = guests.filter(isStartable);
+  const running = guests.filter((guest) => !isStartable(guest));
   const stoppable = guests.filter((guest) => !isOff(guest));
   const paused = guests.filter((guest) => guest.state === "paused");
   return [

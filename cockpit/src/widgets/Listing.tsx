@@ -6,7 +6,8 @@ import { useMayAct } from "../api/access.ts";
 interface Props<Row> {
   what: string;
   rows: Row[];
-  id: (row: Row) => string | number;
+  /** Identifies a row. By default its position does. */
+  id?: (row: Row) => string | number;
   /** The cells by title. Read-only users do not get the column "Actions". */
   columns: Record<string, (row: Row) => ReactNode>;
   /** The columns that a narrow window does not get. */
@@ -33,8 +34,8 @@ export function Rows<Row>({ what, rows, id, columns, secondary, sortOf }: Props<
           </Tr>
         </Thead>
         <Tbody>
-          {rows.map((row) => (
-            <Tr key={id(row)}>
+          {rows.map((row, index) => (
+            <Tr key={id?.(row) ?? index}>
               {shown.map(([title, cell]) => (
                 <Td key={title} className={classOf(title)}>
                   {cell(row)}
@@ -51,6 +52,7 @@ export function Rows<Row>({ what, rows, id, columns, secondary, sortOf }: Props<
 const pageSize = 50;
 
 interface ListingProps<Row> extends Props<Row> {
+  id: (row: Row) => string | number;
   /** The first entry names the row. */
   text: (row: Row) => (string | undefined)[];
   /** The search covers these too. The term `tag:NAME` selects the rows that have exactly that one. */
@@ -108,7 +110,7 @@ export function Listing<Row>({ text, tags, onSearch, bulk, sortable, ...table }:
     <input
       type="checkbox"
       aria-label={`Select ${text(row)[0] ?? ""}`}
-      checked={selected.includes(row)}
+      checked={isMarked(row)}
       onChange={({ target }) => select(target.checked ? [...selected, row] : selected.filter((other) => other !== row))}
     />
   );
