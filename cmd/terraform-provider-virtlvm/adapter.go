@@ -207,6 +207,7 @@ func (a *adapter[M]) planCreate(ctx context.Context, ch change[M], key string) e
 
 // Create also stores an object that it has not completed, which the next run then replaces.
 func (a *adapter[M]) Create(ctx context.Context, req resource.CreateRequest, resp *resource.CreateResponse) {
+	a.cluster.survey.hasChanged.Store(true)
 	var m, config M
 	resp.Diagnostics.Append(req.Plan.Get(ctx, &m)...)
 	resp.Diagnostics.Append(req.Config.Get(ctx, &config)...)
@@ -226,6 +227,7 @@ func (a *adapter[M]) Create(ctx context.Context, req resource.CreateRequest, res
 type incomplete struct{ error }
 
 func (a *adapter[M]) Update(ctx context.Context, req resource.UpdateRequest, resp *resource.UpdateResponse) {
+	a.cluster.survey.hasChanged.Store(true)
 	var reached, next, config M
 	resp.Diagnostics.Append(req.State.Get(ctx, &reached)...)
 	resp.Diagnostics.Append(req.Plan.Get(ctx, &next)...)
@@ -260,6 +262,7 @@ func store(ctx context.Context, state *tfsdk.State, m any) diag.Diagnostics {
 }
 
 func (a *adapter[M]) Read(ctx context.Context, req resource.ReadRequest, resp *resource.ReadResponse) {
+	a.cluster.survey.hasRefreshed.Store(true)
 	var m M
 	resp.Diagnostics.Append(req.State.Get(ctx, &m)...)
 	a.doWithin(ctx, &resp.Diagnostics, req.State, "read", func(ctx context.Context) error {
@@ -276,6 +279,7 @@ func (a *adapter[M]) Read(ctx context.Context, req resource.ReadRequest, resp *r
 }
 
 func (a *adapter[M]) Delete(ctx context.Context, req resource.DeleteRequest, resp *resource.DeleteResponse) {
+	a.cluster.survey.hasChanged.Store(true)
 	var m M
 	resp.Diagnostics.Append(req.State.Get(ctx, &m)...)
 	a.doWithin(ctx, &resp.Diagnostics, req.State, "destroy", func(ctx context.Context) error {

@@ -15,7 +15,7 @@ import (
 type catalog []api.Volume
 
 func (c *cluster) catalog(ctx context.Context) (catalog, error) {
-	return askAbout(ctx, c, "", host.Volumes)
+	return list(ctx, c, &c.survey.volumes, func(h host, ctx context.Context) ([]api.Volume, error) { return h.Volumes(ctx, "") })
 }
 
 // lvName returns the second part of "VG/LV", or else the argument.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -17,8 +18,9 @@ import (
 
 // cluster is the connection of one run of OpenTofu, and what its resources know of each other. It is safe for concurrent use.
 type cluster struct {
-	conn  *client.Cluster
-	notes *notes
+	conn   *client.Cluster
+	notes  *notes
+	survey survey
 
 	planned sync.Map // the ID of each virtlvm_volume in the plan, to its plannedVolume
 	priors  sync.Map // the type and ID of each existing resource in the plan, to its predecessor
@@ -29,10 +31,17 @@ type cluster struct {
 	releasing atomic.Int32 // the number of guests that are about to detach a volume
 }
 
+func newCluster(conn *client.Cluster, notes *notes) *cluster {
+	return &cluster{conn: conn, notes: notes, survey: survey{display: rand.Text()}}
+}
+
 type host = client.Host
 
 // ask sends a request that changes nothing.
 func ask[T any](ctx context.Context, c *cluster, request func(host, context.Context) (T, error)) (T, error) {
+	if c.survey.isShared() {
+		ctx = client.InDisplay(ctx, c.survey.display)
+	}
 	return client.Ask(ctx, c.conn, request)
 }
 

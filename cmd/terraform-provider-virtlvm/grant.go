@@ -152,7 +152,7 @@ func (grants) find(ctx context.Context, c *cluster, id types.String) (api.Grant,
 	if !isValid {
 		return api.Grant{}, fmt.Errorf("invalid ID %s; specify GROUP:TAG", id)
 	}
-	all, err := ask(ctx, c, host.Grants)
+	all, err := list(ctx, c, &c.survey.grants, host.Grants)
 	if i := slices.IndexFunc(all, func(g api.Grant) bool { return g.Group == group && g.Tag == tag }); i >= 0 {
 		return all[i], nil
 	}

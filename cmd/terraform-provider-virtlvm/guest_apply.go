@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"log"
 	"reflect"
 	"slices"
 	"strings"
@@ -241,16 +240,12 @@ func (u *updater) finish(ctx context.Context) error {
 		return nil
 	}
 	timeout := time.Duration(m.AddressTimeout.ValueInt64()) * time.Second
-	expected := timeout > 0 && u.running() && len(u.settings.Interfaces) > 0
-	for began := time.Now(); expected && len(u.addresses) == 0; {
+	for began := time.Now(); timeout > 0 && u.lacksAddresses(); {
 		if time.Since(began) > timeout || !wait.Sleep(ctx, 2*time.Second) {
 			api.Warn(ctx, api.WarnOther, "", "guest %s has no known address yet; a later run finds it", u.Name)
 			break
 		}
-		var err error
-		if u.addresses, err = askAbout(ctx, u.cluster, u.Name, host.GuestAddresses); err != nil { // the guest is complete without
-			log.Printf("[WARN] cannot read the addresses of guest %s: %v", u.Name, err)
-		}
+		u.addresses = u.addressesOf(ctx, u.Name)
 	}
 	m.Addresses = listOf(types.StringType, u.ownAddresses())
 	return nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"slices"
 	"strings"
 
@@ -27,7 +28,7 @@ type observed struct {
 
 // findGuest returns the guest with a UUID or, failing that, a name. It returns errGone only if all hosts have answered.
 func (c *cluster) findGuest(ctx context.Context, id string) (api.ClusterGuest, error) {
-	all, err := ask(ctx, c, host.ClusterGuests)
+	all, err := list(ctx, c, &c.survey.guests, host.ClusterGuests)
 	i := slices.IndexFunc(all.Guests, func(g api.ClusterGuest) bool { return g.UUID == id })
 	if i < 0 {
 		i = slices.IndexFunc(all.Guests, func(g api.ClusterGuest) bool { return g.Name == id })
@@ -76,7 +77,7 @@ func (c *cluster) observe(ctx context.Context, id string) (o observed, err error
 	if o.settings, err = askAbout(ctx, c, o.Name, host.GuestSettings); err != nil {
 		return o, err
 	}
-	all, err := askAbout(ctx, c, o.Name, host.GuestResources)
+	all, err := c.resources(ctx, o.Name)
 	i := slices.IndexFunc(all, func(r api.GuestResources) bool { return r.UUID == o.UUID })
 	switch {
 	case err != nil:
@@ -87,7 +88,11 @@ func (c *cluster) observe(ctx context.Context, id string) (o observed, err error
 		return o, fmt.Errorf("cannot read the disks of guest %s: %s", o.Name, all[i].Problem)
 	}
 	o.volumes = c.lazyCatalog(ctx)
-	o.drives, o.addresses = all[i].Drives, all[i].Addresses
+	o.drives = slices.Clone(all[i].Drives)
+	o.addresses = all[i].Addresses
+	if c.survey.isShared() && o.lacksAddresses() { // the agents of other guests may have used up the time of the listing
+		o.addresses = c.addressesOf(ctx, o.Name)
+	}
 	for i, d := range o.drives {
 		if d.Size == 0 && d.Device == "disk" && lvName(d.Source) != d.Source { // only its header has the size
 			v, err := askAbout(ctx, c, d.Source, host.Volume)
@@ -97,6 +102,27 @@ func (c *cluster) observe(ctx context.Context, id string) (o observed, err error
 		}
 	}
 	return o, nil
+}
+
+// resources describes at least the guests with a name.
+func (c *cluster) resources(ctx context.Context, name string) ([]api.GuestResources, error) {
+	if !c.survey.isShared() {
+		return askAbout(ctx, c, name, host.GuestResources)
+	}
+	return c.survey.resources.get(ctx, func() ([]api.GuestResources, error) { return askAbout(ctx, c, "", host.GuestResources) })
+}
+
+// addressesOf returns none if they cannot be read, because a guest is complete without them.
+func (c *cluster) addressesOf(ctx context.Context, name string) []api.GuestAddress {
+	addresses, err := askAbout(ctx, c, name, host.GuestAddresses)
+	if err != nil {
+		log.Printf("[WARN] cannot read the addresses of guest %s: %v", name, err)
+	}
+	return addresses
+}
+
+func (o observed) lacksAddresses() bool {
+	return o.running() && len(o.settings.Interfaces) > 0 && len(o.addresses) == 0
 }
 
 // restarting reports whether the cluster is going to start the guest by itself.

@@ -74,7 +74,7 @@ func (p *virtlvm) Configure(ctx context.Context, req provider.ConfigureRequest, 
 		return
 	}
 	p.notes.Store(notes)
-	resp.ResourceData = &cluster{conn: conn, notes: notes}
+	resp.ResourceData = newCluster(conn, notes)
 	resp.DataSourceData = resp.ResourceData
 }
 

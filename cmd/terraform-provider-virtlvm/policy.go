@@ -224,7 +224,7 @@ func (k policies) update(ctx context.Context, c *cluster, reached *policy, next 
 }
 
 func (policies) find(ctx context.Context, c *cluster, id types.String) (api.BackupPolicy, error) {
-	all, err := ask(ctx, c, host.BackupPolicies)
+	all, err := list(ctx, c, &c.survey.policies, host.BackupPolicies)
 	if i := slices.IndexFunc(all, func(p api.BackupPolicy) bool { return p.Name == id.ValueString() }); i >= 0 {
 		return all[i], nil
 	}

@@ -52,7 +52,7 @@ func daemon(t *testing.T, answers map[string]any) string {
 func clusterOf(t *testing.T, dir string, hosts ...string) *cluster {
 	conn, err := client.NewCluster(hosts, "")
 	require.NoError(t, err)
-	return &cluster{conn: conn, notes: &notes{dir: dir, hosts: hosts}}
+	return newCluster(conn, &notes{dir: dir, hosts: hosts})
 }
 
 func TestSchemasAreValid(t *testing.T) {
