@@ -29,12 +29,14 @@ func (m *Manager) AwaitEnd(ctx context.Context, id int64) {
 	}
 }
 
-func (m *Manager) announceEnd() {
+// announceEnd wakes whatever waits for the end of a command.
+func (m *Manager) announceEnd(e journal.Entry) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	close(m.ended)
 	m.ended = make(chan struct{})
 	m.wakeQueues()
+	m.wakeParent(e)
 }
 
 // executing returns the unfinished commands of this host, or none without the journal.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestAwaitEnd(t *testing.T) {
@@ -55,4 +56,22 @@ func TestTheEndOfAJobEndsThePause(t *testing.T) {
 		time.Sleep(time.Minute)
 		assert.EqualValues(t, 2, reported.Load())
 	}, "a")
+}
+
+func TestTheEndOfASubCommandEndsThePauseOfItsParent(t *testing.T) {
+	for _, executor := range []string{"", "b"} {
+		simulate(t, func(s *sim) {
+			a := s.hosts["a"]
+			parent, bystander := a.run(copyOf("v1", "")), a.run(copyOf("v2", ""))
+			child, err := a.m().Children(Command{ID: parent.ID, Kind: parent.Kind, Cause: parent.Cause}).Ensure(ctx, "one", copyOf("v3", executor))
+			require.NoError(t, err)
+			time.Sleep(lookPause / 2)
+			s.w.finish(true)
+
+			s.hosts[child.Executor].m().AwaitSelected(ctx, func(c Command) bool { return c.IsChild() })
+			synctest.Wait() // no time passes
+			assert.Equal(t, "COMPLETED", a.get(parent.ID).State)
+			assert.NotEqual(t, "COMPLETED", a.get(bystander.ID).State)
+		}, "a", "b")
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/journal"
 )
 
 // Submitter is the part of a Manager that Children use.
@@ -32,7 +33,26 @@ type Children struct {
 
 // Children returns the runner for the sub-commands of a command.
 func (m *Manager) Children(parent Command) Children {
-	return Children{m, fmt.Sprintf("%s, %s %d", parent.Cause, parent.Kind, parent.ID)}
+	cause := fmt.Sprintf("%s, %s %d", parent.Cause, parent.Kind, parent.ID)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if t := m.tasks[parent.ID]; t != nil {
+		t.causeOfChildren = cause
+	}
+	return Children{m, cause}
+}
+
+// wakeParent makes the command that has submitted another one due, so that it fills the free place at once. One that is pausing
+// after an error is left alone, because its attempts are counted. The caller holds m.mu.
+func (m *Manager) wakeParent(child journal.Entry) {
+	for _, t := range m.tasks {
+		isParent := t.causeOfChildren != "" && t.causeOfChildren == child.Cause
+		if isParent && t.tries == 0 {
+			t.due = m.Now()
+			t.again = t.busy
+			m.poke()
+		}
+	}
 }
 
 // IsChild reports whether another command has submitted this one.

@@ -295,7 +295,7 @@ func (m *Manager) end(ctx context.Context, e journal.Entry, v Verdict) (time.Dur
 		return lookPause, true
 	}
 	m.Log.Info("command ended", "command_id", e.ID, "kind", e.Kind, "state", ended.State, "outcome", ended.Outcome, "err", ended.Error)
-	m.announceEnd()
+	m.announceEnd(ended)
 	m.changed(ctx, ended)
 	return 0, !ended.Acknowledged
 }

@@ -127,6 +127,8 @@ type task struct {
 	carried carried // until the command starts
 	// position is zero until the command has looked at its queue.
 	position queuePosition
+	// causeOfChildren is that of its sub-commands, once it has looked for any.
+	causeOfChildren string
 	// jobEnded is set when AwaitJob has reported that.
 	jobEnded atomic.Bool
 }

@@ -387,7 +387,7 @@ func (m *Manager) settle(ctx context.Context, e journal.Entry, as ResolveAs, why
 	})
 	if err == nil {
 		m.giveBack(ctx)
-		m.announceEnd()
+		m.announceEnd(e)
 	}
 	return e, err
 }

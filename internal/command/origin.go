@@ -174,7 +174,7 @@ func (m *Manager) refusal(ctx context.Context, e journal.Entry, why error) {
 		now.IdempotencyKey = "" // nothing ran, so the client may retry
 		return nil
 	})
-	m.announceEnd()
+	m.announceEnd(e)
 	if err != nil { // it is asked for then
 		m.notWritten(e, err)
 		m.adopt(e)
@@ -223,7 +223,7 @@ func (m *Manager) heard(ctx context.Context, e journal.Entry, r api.PeerReport) 
 	}
 	if e.State.Final() && !before.State.Final() {
 		m.Log.Info("command ended", "command_id", e.ID, "kind", e.Kind, "host", e.Executor, "state", e.State, "outcome", e.Outcome, "err", e.Error)
-		m.announceEnd()
+		m.announceEnd(e)
 	}
 	return e, nil
 }
