@@ -15,7 +15,11 @@ import (
 
 // TestSpeed measures the headline ratios of docs/performance.md. It needs idle processors.
 func TestSpeed(t *testing.T) {
-	run(t, scenario{"start_and_migrate", speedOfMainJob, true}, scenario{"encryption", speedOfEncryption, true})
+	run(t,
+		scenario{"start_and_migrate", speedOfMainJob, true},
+		scenario{"encryption", speedOfEncryption, true},
+		scenario{"drain", speedOfDrain, true},
+	)
 	realLVM.run(t,
 		scenario{"commands", speedOfCommands, true},
 		scenario{"fifty_guests", speedOfFiftyGuests, true},
