@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
@@ -225,6 +226,19 @@ func (co *Commands) ReleaseHolds(ctx context.Context, key string) error {
 		return api.Errorf(api.KindInUse, "cannot deactivate %s on this host yet; see 'virtlvm status'", strings.Join(names, ", "))
 	}
 	return nil
+}
+
+// FirstLink returns the link tag that ReleaseHolds would give a new overlay with the tags of v, if any. A command saves an lvchange
+// if it adds that tag when it completes the volume.
+func (co *Commands) FirstLink(ctx context.Context, w Work, v model.Volume) []string {
+	own := co.Holds.Where(func(h model.Hold) bool { return h.Owner == w.Owner() && h.Volume == v.ID })
+	mayChangeStill := w.Guest != "" // as by a pivot
+	if mayChangeStill || len(own) == 0 || inventory.BackingOf(v) == "" || len(v.TagsWith(model.TagLink)) > 0 {
+		return nil
+	}
+	tags, err := co.Links.FirstLink(ctx, w.Key, own[0], v)
+	tolerate.Log(ctx, "determine the backing image of a new volume", err) // ReleaseHolds tries again, and warns
+	return tags
 }
 
 // ReleaseVolume releases a command's hold on the volume with an LV name. Reconciliation retries a failed deactivation.

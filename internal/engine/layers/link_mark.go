@@ -75,34 +75,44 @@ func (li *Links) forgetMarks() {
 // holds are those of the command. Whatever fails is left to that start.
 func (li *Links) Prepare(ctx context.Context, key string, holds []model.Hold) {
 	for _, h := range holds {
-		v, listed := li.Resolver.Catalog.LastListed(h.Target())
-		isNewImage := listed && v.HasTag(model.TagCommand+key) && v.Format() == storage.Qcow2
-		isIdle := h.Phase == model.PhaseHeld && h.Mode == model.ModeEX && !li.usedByGuest(h.Volume)
-		if !isNewImage || !isIdle {
-			continue
-		}
-		if storage.CanHaveLink(v) && !v.HasTag(model.TagScratch) && li.taggable(v) {
-			tolerate.Warn(ctx, "record the backing image of "+v.Name(), li.prepare(view.New(ctx), v))
+		if v, listed := li.Resolver.Catalog.LastListed(h.Target()); listed {
+			tolerate.Warn(ctx, "record the backing image of "+v.Name(), li.prepare(view.New(ctx), key, h, v))
 		}
 	}
 }
 
-func (li *Links) prepare(ctx context.Context, v model.Volume) error {
-	if _, found, err := storage.LinkOf(v); found || err != nil {
+func (li *Links) prepare(ctx context.Context, key string, h model.Hold, v model.Volume) error {
+	li.Resolver.Catalog.Reuse(ctx, v.VG)
+	tags, err := li.FirstLink(ctx, key, h, v)
+	if err != nil || len(tags) == 0 {
 		return err
 	}
-	li.Resolver.Catalog.Reuse(ctx, v.VG)
+	return li.replace(ctx, v, tags...)
+}
+
+// FirstLink returns the tag that Prepare would give the volume of a command's hold, if any.
+func (li *Links) FirstLink(ctx context.Context, key string, h model.Hold, v model.Volume) (tags []string, _ error) {
+	isNewImage := v.HasTag(model.TagCommand+key) && v.Format() == storage.Qcow2
+	isIdle := h.Phase == model.PhaseHeld && h.Mode == model.ModeEX && !li.usedByGuest(h.Volume)
+	mayHaveLink := storage.CanHaveLink(v) && !v.HasTag(model.TagScratch) && li.taggable(v)
+	if !isNewImage || !isIdle || !mayHaveLink {
+		return nil, nil
+	}
+	if _, found, err := storage.LinkOf(v); found || err != nil {
+		return nil, err
+	}
+
 	s := li.NewScanner()
 	chain, err := s.DiskChain(ctx, byHeaders(v))
 	if err != nil || len(chain) < 2 {
-		return nil //nolint:nilerr // only a definition may know the chain
+		return nil, nil //nolint:nilerr // only a definition may know the chain
 	}
 	link, err := s.NewLink(ctx, chain)
 	if err != nil || !link.CanBeEntrusted() {
-		return err
+		return nil, err
 	}
 	link.Entrusted = true
-	return li.replace(ctx, v, link.Tag(v))
+	return []string{link.Tag(v)}, nil
 }
 
 func (li *Links) usedByGuest(id model.VolumeID) bool {

@@ -52,6 +52,7 @@ type Engine interface {
 	HoldsBy(owner string) []model.Hold
 	Holding() []string
 	FollowLinks(ctx context.Context, uuid string) error
+	FirstLink(ctx context.Context, w activation.Work, v model.Volume) []string
 	EntrustLinks(ctx context.Context, w activation.Work) error
 	StateOf(ctx context.Context, v model.Volume) (model.Actual, error)
 	Free(ctx context.Context, w activation.Work, v model.Volume, role model.Role) error

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
@@ -100,7 +101,16 @@ func (d Volume) commit(ctx context.Context, state State, v model.Volume, stale [
 		return "", err
 	}
 	stale = slices.DeleteFunc(stale, func(tag string) bool { return tag == d.incompleteTag() || slices.Contains(d.Tags, tag) })
-	return "", d.Engine.Retag(ctx, d.Work, v, d.Tags, append([]string{d.incompleteTag()}, stale...))
+	stale = append([]string{d.incompleteTag()}, stale...)
+	link := d.Engine.FirstLink(ctx, d.Work, retagged(v, d.Tags, stale))
+	return "", d.Engine.Retag(ctx, d.Work, v, slices.Concat(d.Tags, link), stale)
+}
+
+// retagged returns a volume as LVM will list it after a change of its tags.
+func retagged(v model.Volume, add, del []string) model.Volume {
+	tags := slices.DeleteFunc(slices.Concat(v.Tags, add), func(tag string) bool { return slices.Contains(del, tag) })
+	v.Tags = api.SortedSet(tags)
+	return v
 }
 
 // Discard implements Dest. The volume holds guest data, so zero_on_delete applies. The engine keeps a volume that is
