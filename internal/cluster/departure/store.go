@@ -53,6 +53,7 @@ func (p *Poller) Read(ctx context.Context, s record.Store, listed []model.Volume
 	if i < 0 {
 		return Section.New(record.Record{}), nil
 	}
+	ctx = view.Ensure(ctx)
 	v := listed[i]
 	if v.ID != p.volume.ID || uptime-p.located > relocateAfter {
 		all, err := s.Engine.Segments(ctx, v.VG)

@@ -63,7 +63,9 @@ func (s Store) tryCluster(ctx context.Context, w activation.Work, vgs []string) 
 	}
 	for _, vg := range vgs {
 		wr, err = s.Open(ctx, w, model.ClusterRecord, "", vg)
-		view.Refresh(ctx)
+		if err != nil { // otherwise the view has only what was read under the lock
+			view.Refresh(ctx)
+		}
 		switch _, unique := s.locate(ctx, model.ClusterRecord, ""); {
 		case err == nil && unique == nil:
 			return wr, false, nil

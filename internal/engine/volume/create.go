@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/batch"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
@@ -118,6 +119,11 @@ func (ed *Editor) lvcreate(ctx context.Context, want model.Volume, tags []string
 	e, err := ed.Executor.Begin(ctx, "create", lvm.CreateCmd(want.Name(), want.Size, tags...), []model.Volume{want}, journal.HoldChange{}, executor.Journalled)
 	if err != nil {
 		return model.Volume{}, err
+	}
+	if slices.Contains(tags, model.TagRecord+model.ClusterRecord) {
+		// Its lock protects what all hosts and VGs have, so the rest of the view is stale too, and the caller reads all VGs next.
+		view.Refresh(ctx)
+		ctx = inventory.Together(ctx)
 	}
 	v, found, err := ed.Catalog.FindLocked(ctx, want.VG, want.LV)
 	if err != nil {
