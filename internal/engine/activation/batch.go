@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/base/batch"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/journal"
@@ -23,6 +24,7 @@ const maxBatch = 64
 type member struct {
 	Request
 	cause *executor.Cause
+	view  *view.View
 	needs []model.Need // of an acquisition
 	holds []model.Hold // of a conversion for a migration
 
@@ -33,7 +35,7 @@ type member struct {
 }
 
 func newMember(ctx context.Context, r Request) *member {
-	return &member{Request: r, cause: executor.CauseOf(ctx), wanting: map[model.LockMode][]model.Volume{}}
+	return &member{Request: r, cause: executor.CauseOf(ctx), view: view.Of(ctx), wanting: map[model.LockMode][]model.Volume{}}
 }
 
 // submit queues a member and returns when its batch has run. The batch is taken as late as possible: when the VG is

@@ -66,6 +66,10 @@ func (lp *LockdProtocol) activate(ctx context.Context, vg string, mode model.Loc
 		}
 		change.sequence = latest.Sequence
 		if skipped := lp.lvchange(ctx, change, members); !skipped {
+			each(ctx, relying, func(ctx context.Context, m *member) error {
+				lp.Catalog.Confirm(ctx, m.view, vg, change.sequence)
+				return nil
+			})
 			return
 		}
 		lp.listAgain(ctx, vg, relying)

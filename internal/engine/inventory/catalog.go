@@ -239,6 +239,18 @@ func (ct *Catalog) Pass(ctx context.Context, to *view.View, vg string) {
 	view.Offer(view.With(ctx, to), key, at, inv)
 }
 
+// Confirm keeps a view's listing of a VG in use after an activation, if LVM has found the sequence number of that listing while it
+// locked the volumes. The caller holds the VG lock.
+func (ct *Catalog) Confirm(ctx context.Context, in *view.View, vg string, sequence int64) {
+	ctx = view.With(ctx, in)
+	key := report{ct, "volumes", vg}
+	now := ct.stamp(vg)
+	inv, read, found := view.Peek[*Listing](ctx, key, view.Stamp{Version: view.AnyVersion, At: now.At})
+	if found && inv != nil && !inv.Unlocked && inv.Sequence == sequence {
+		view.Offer(ctx, key, view.Stamp{Version: now.Version, At: read.At}, inv)
+	}
+}
+
 // Reuse gives the latest listing of a VG to the context's view, unless that has one.
 func (ct *Catalog) Reuse(ctx context.Context, vg string) {
 	if inv := ct.cached(vg); inv != nil {
