@@ -19,6 +19,24 @@ func (v *Virt) probing() *Virt {
 
 // Platform returns what this host offers to a new guest.
 func (v *Virt) Platform(ctx context.Context) (platform.Host, error) {
+	if last := v.o.platform.Load(); last != nil && time.Since(last.at) < platform.ToleratedAge(ctx) {
+		return last.host, nil
+	}
+	began := time.Now()
+	host, err := v.readPlatform(ctx)
+	if err == nil {
+		v.o.platform.Store(&knownPlatform{host, began})
+	}
+	return host, err
+}
+
+// knownPlatform is the last result of Platform.
+type knownPlatform struct {
+	host platform.Host
+	at   time.Time
+}
+
+func (v *Virt) readPlatform(ctx context.Context) (platform.Host, error) {
 	return call(ctx, v.probing(), "read the capabilities of the host", writeSockets, func(l *libvirt.Libvirt) (h platform.Host, _ error) {
 		host, err := l.ConnectGetCapabilities()
 		if err == nil {

@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
@@ -43,6 +44,7 @@ type Options struct {
 	wrap func(net.Conn) net.Conn // see tapped
 
 	limiting *sync.Map // see lockLimits
+	platform *atomic.Pointer[knownPlatform]
 }
 
 // Virt accesses the local libvirt. Calls are rare, so each opens a connection, and a libvirt restart
@@ -53,6 +55,7 @@ type Virt struct{ o Options }
 func New(o Options) *Virt {
 	o.Timeout = cmp.Or(o.Timeout, DefaultTimeout)
 	o.limiting = &sync.Map{}
+	o.platform = &atomic.Pointer[knownPlatform]{}
 	return &Virt{o}
 }
 

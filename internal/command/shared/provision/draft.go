@@ -79,6 +79,9 @@ func (k Base) NewDraft(ctx context.Context, s Spec) (*Draft, error) {
 }
 
 func (k Base) chooseVG(ctx context.Context, name string) (lvm.VG, error) {
+	if vg, found := k.listedVG(ctx, name); found {
+		return vg, nil
+	}
 	managed, err := k.Engine.ManagedVGs(ctx, name)
 	if len(managed) > 1 {
 		managed = slices.DeleteFunc(managed, func(vg string) bool { return k.Engine.Evacuating(ctx, vg) })
@@ -96,6 +99,17 @@ func (k Base) chooseVG(ctx context.Context, name string) (lvm.VG, error) {
 		return all[i], nil
 	}
 	return lvm.VG{}, cmp.Or(err, deps.BadRequest("volume group %s was removed", managed[0]))
+}
+
+// listedVG finds a managed VG by one of its volumes. That spares a vgs, because a plan lists all volumes anyway.
+func (k Base) listedVG(ctx context.Context, name string) (vg lvm.VG, found bool) {
+	volumes, err := k.Engine.ManagedVolumes(ctx)
+	i := slices.IndexFunc(volumes, func(v model.Volume) bool { return v.VG == name })
+	if err != nil || i < 0 {
+		return lvm.VG{}, false
+	}
+	v, err := k.Engine.Lookup(ctx, volumes[i].Name()) // this awaits the daemon's initial scan
+	return lvm.VG{Name: v.VG, LockType: v.LockType}, err == nil
 }
 
 // checkName verifies that no host and no record has another guest with the name.
