@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -109,10 +110,12 @@ func (k volumeErase) Plan(ctx context.Context, args json.RawMessage) (command.Pl
 		return command.Plan{}, deps.BadRequest("--discard requires --zero")
 	}
 
-	if err := k.checkExpendable(ctx, volume); err != nil {
-		return command.Plan{}, err
-	}
-	if err := k.checkIdle(ctx, volume); err != nil {
+	idle := make(chan error, 1)
+	go func() { // while the other hosts look for dependents
+		defer close(idle)
+		idle <- k.checkIdle(ctx, volume)
+	}()
+	if err := cmp.Or(k.checkExpendable(ctx, volume), <-idle); err != nil {
 		return command.Plan{}, err
 	}
 
