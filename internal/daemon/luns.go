@@ -13,7 +13,7 @@ import (
 func (d *Daemon) findManualMoves(ctx context.Context) time.Duration {
 	if mirrors, _ := filepath.Glob(filepath.Join(d.Config().Paths.Root, "/dev/mapper/*-pvmove[0-9]*")); len(mirrors) == 0 {
 		d.Engine.Health.Set("pvmove", nil)
-		return 2 * time.Second
+		return task.UntilTick(ctx, 2*time.Second)
 	}
 	d.Engine.Health.Set("pvmove", vg.ManualMoves(ctx, d.Deps())...)
 	return 5 * time.Second

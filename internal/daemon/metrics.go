@@ -144,7 +144,7 @@ func (d *Daemon) updateTextfile() task.Pass {
 			d.Log.Warn("cannot write metrics.textfile", "err", problem)
 		}
 		said = problem
-		return textfilePause
+		return task.UntilTick(ctx, textfilePause)
 	}
 }
 

@@ -49,7 +49,7 @@ func (r *Registry) Run(ctx context.Context, interval time.Duration) {
 		sweep := fingerprint != lastFingerprint
 		lastFingerprint = fingerprint
 		if anyRegistered := r.poll(ctx, workers, sweep); anyRegistered {
-			pause = pollInterval
+			pause = task.UntilTick(ctx, pollInterval)
 		}
 
 		select {

@@ -53,7 +53,7 @@ func (v *Virt) watch(ctx context.Context, ids []libvirt.DomainEventID, worth fun
 			// Retry after any error.
 			tolerate.Log(ctx, "follow libvirt's events", v.listen(ctx, ids, worth, pause, timed))
 		}
-		if !wait.Sleep(ctx, pause) {
+		if !wait.Sleep(ctx, task.UntilTick(ctx, pause)) {
 			return
 		}
 	}
@@ -87,9 +87,8 @@ func (v *Virt) listen(ctx context.Context, ids []libvirt.DomainEventID, worth fu
 	if err != nil {
 		return err
 	}
-	handle(nil) // catch up on earlier changes
-	ticks := time.NewTicker(pause)
-	defer ticks.Stop()
+	handle(nil)              // catch up on earlier changes
+	const pausesPerLook = 10 // a late end of the subscription only keeps an idle libvirt running
 	for {
 		select {
 		case <-l.Disconnected():
@@ -97,7 +96,7 @@ func (v *Virt) listen(ctx context.Context, ids []libvirt.DomainEventID, worth fu
 		case <-ctx.Done():
 			hangUp(l, conn)
 			return nil
-		case <-ticks.C:
+		case <-time.After(task.UntilTick(ctx, pausesPerLook*pause)):
 			if !worth() {
 				hangUp(l, conn)
 				return nil

@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/departure"
 	"virtlvm/internal/cluster/placement"
@@ -94,7 +95,7 @@ func (a *Agent) Pass(ctx context.Context) time.Duration {
 	if len(b.Departures) > 0 {
 		return busyPause
 	}
-	return idlePause
+	return task.UntilTick(ctx, idlePause)
 }
 
 // Moving reports whether a guest was on its way to another host at the last pass. Any goroutine may call it.

@@ -52,12 +52,12 @@ func (g Guests) Sources() []Source {
 		{"stopped-guests", 2 * Often, g.down},
 		{"wanted-guests", 2 * Often, (&wanted{Guests: g}).find},
 		{"hosts", Rarely, (&otherHosts{Guests: g}).find},
-		{"definitions", Rarely, (&definitions{Guests: g}).find},
+		{"definitions", Ahead, (&definitions{Guests: g}).find},
 		{"agents", Rarely, (&agents{Guests: g}).find},
 		{"hangs", Rarely, (&hangs{Guests: g}).find},
-		{"snapshots", Rarely, g.snapshots},
-		{"chains", Rarely, g.chains},
-		{"takeover", Rarely, g.takeover},
+		{"snapshots", Ahead, g.snapshots},
+		{"chains", Ahead, g.chains},
+		{"takeover", Ahead, g.takeover},
 	}
 }
 

@@ -20,6 +20,8 @@ import (
 const (
 	Often  = 5 * time.Second
 	Rarely = 30 * time.Second
+	// Ahead is for a source that looks for what could fail later, and examines every guest for that.
+	Ahead = time.Minute
 )
 
 // passTimeout bounds a pass, whose LVM commands can each hang for 40 seconds.
@@ -49,7 +51,14 @@ func (m *Monitor) Tasks(sources ...Source) (all []task.Task) {
 	m.unknown = map[string]bool{}
 	for _, s := range sources {
 		m.unknown[s.Name] = true
-		run := task.Every(s.Pause, func(ctx context.Context) { m.Pass(ctx, s) })
+		run := func(ctx context.Context) {
+			pass := func(ctx context.Context) time.Duration {
+				m.Pass(ctx, s)
+				return task.UntilTick(ctx, s.Pause)
+			}
+			first := task.UntilTick(ctx, min(s.Pause, Rarely))
+			task.Delay(first, task.Repeat(pass, nil))(ctx)
+		}
 		all = append(all, task.Task{Name: "monitor-" + s.Name, Deadline: passTimeout + task.Quick, AfterScan: true, Run: run})
 	}
 	return all

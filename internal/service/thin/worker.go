@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/rpc"
 )
@@ -81,12 +82,16 @@ func (w *worker) run(ctx context.Context, g *guest) {
 // await returns when the next check is due. It omits the polls of an idle guest that could find nothing new.
 func (w *worker) await(ctx context.Context, pause time.Duration, unchanged func() bool) {
 	for range maxSkippedPolls {
+		next := pause
+		if pause == idlePoll { // the workers of idle guests wake the daemon together
+			next = task.UntilTick(ctx, pause)
+		}
 		select {
 		case <-w.wake:
 			return
 		case <-ctx.Done():
 			return
-		case <-time.After(pause):
+		case <-time.After(next):
 		}
 		if pause != idlePoll || !unchanged() {
 			return
