@@ -10,6 +10,7 @@
 package pki
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -56,7 +57,7 @@ func (h Host) exists(path string) bool {
 	return err == nil
 }
 
-// settings is the text of libvirt's qemu.conf.
+// settings is the text of libvirt's qemu.conf, without the lines that begin with a comment.
 type settings []byte
 
 func (h Host) readSettings() (settings, error) {
@@ -64,7 +65,13 @@ func (h Host) readSettings() (settings, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("cannot read libvirt's settings: %w", err)
 	}
-	return text, nil
+	var active settings
+	for line := range bytes.Lines(text) { // nearly all are comments, on which the regular expression would spend milliseconds
+		if !bytes.HasPrefix(line, []byte("#")) {
+			active = append(active, line...)
+		}
+	}
+	return active, nil
 }
 
 var assignment = regexp.MustCompile(`(?m)^[ \t]*(\w+)[ \t]*=[ \t]*(?:"([^"\n]*)"|'([^'\n]*)'|(\w+))`)
