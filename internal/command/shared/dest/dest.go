@@ -78,6 +78,7 @@ func (t Target) Fill(c qemuimg.Copy, size int64, files ...hostfile.File) []job.S
 	return step.WithFiles(append(steps, job.CopySteps(c, size)...), append(files, t.File)...)
 }
 
-func volumeTarget(v model.Volume) Target {
+// VolumeTarget returns the Target for an active volume.
+func VolumeTarget(v model.Volume) Target {
 	return Target{Volume: v, image: qemuimg.Image{Name: "/dev/" + v.Name(), Direct: true}}
 }

@@ -22,7 +22,7 @@ import (
 // fill returns the steps that copy size bytes from vg/a to the volume vg/b.
 func fill(from, to string, size, room, bandwidth int64) []job.Step {
 	p := deps.CopyPlan{CopyArgs: api.CopyArgs{Source: "vg/a", Format: from, ToFormat: to, Bandwidth: bandwidth}}
-	return volumeTarget(model.Volume{VG: "vg", LV: "b", Size: room}).Fill(p.Copy(), size)
+	return VolumeTarget(model.Volume{VG: "vg", LV: "b", Size: room}).Fill(p.Copy(), size)
 }
 
 func TestFillVolume(t *testing.T) {

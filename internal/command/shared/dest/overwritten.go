@@ -38,7 +38,7 @@ func (d Overwritten) Create(ctx context.Context, s Spec) (Target, error) {
 	}
 	// The copy invalidates the progress of an interrupted erase.
 	erased := slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool { return !strings.HasPrefix(tag, model.TagErased) })
-	return volumeTarget(v), d.Engine.Retag(ctx, d.Work, v, []string{d.incompleteTag()}, erased)
+	return VolumeTarget(v), d.Engine.Retag(ctx, d.Work, v, []string{d.incompleteTag()}, erased)
 }
 
 // State implements Dest. The volume has the same tags before Create as after Commit.

@@ -52,7 +52,7 @@ func (d Volume) Create(ctx context.Context, s Spec) (Target, error) {
 		head.Size = min(v.Size, deps.RoundUp(deps.RoundUp(s.Copied+largestCluster, deps.Mebibyte), extent))
 		err = d.Zeroer().ZeroRange(ctx, head, s.Copied/deps.Mebibyte*deps.Mebibyte)
 	}
-	return volumeTarget(v), err
+	return VolumeTarget(v), err
 }
 
 // State implements Dest.

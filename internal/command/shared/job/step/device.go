@@ -30,6 +30,9 @@ type Device interface {
 
 type blockDevices struct{ sysfs string }
 
+// BlockDevices returns the real block devices, given the mount point of sysfs.
+func BlockDevices(sysfs string) Devices { return blockDevices{sysfs} }
+
 func (b blockDevices) Verify(path, uuid string) error {
 	var st unix.Stat_t
 	if err := unix.Stat(path, &st); err != nil {

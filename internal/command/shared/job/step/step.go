@@ -88,7 +88,7 @@ func Main(args []string) int {
 		// The backup step sets the deadline of each call.
 		Libvirt: rpc.New(rpc.Options{Dir: "/run/libvirt", Timeout: math.MaxInt64, Profiles: profiles}),
 		Secrets: rpc.New(rpc.Options{Dir: "/run/libvirt", Timeout: time.Minute}),
-		Devices: blockDevices{sysfs: "/sys"}, Files: files, Sleep: wait.Sleep, Stdout: os.Stdout, Stderr: os.Stderr,
+		Devices: BlockDevices("/sys"), Files: files, Sleep: wait.Sleep, Stdout: os.Stdout, Stderr: os.Stderr,
 		HasLibguestfs: guestfs.Installed,
 	}.Run(untilSignal(), args)
 }
