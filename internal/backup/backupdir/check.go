@@ -302,6 +302,7 @@ func (r Repo) verifyImage(ctx context.Context, l Link) error {
 		return r.verifyFile(ctx, l.File, l.Checksum)
 	}
 	return r.eachSums(ctx, l, l.Size, func(image *hostfile.Handle, s sums) error {
+		image.Direct() // the page cache would read ahead in small steps
 		return r.compare(ctx, s, image, l, func(int) bool { return true })
 	})
 }

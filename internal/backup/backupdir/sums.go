@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
 	"virtlvm/internal/disk/hostfile"
@@ -31,24 +32,65 @@ func blocksIn(size int64) int { return int((size + blockSize - 1) / blockSize) }
 
 func sumOf(block []byte) uint64 { return max(xxhash.Sum64(block), unknown+1) }
 
-// scan reads the selected blocks of an image. Its callbacks receive indexes into the values.
+const (
+	blocksPerRead = 32
+	readsAtOnce   = 8
+)
+
+// blockRun is a number of adjacent blocks that are read together.
+type blockRun struct {
+	first, end int // indexes into the values
+	data       []byte
+}
+
+// scan reads the selected blocks of an image, with several reads at once. Its callbacks receive indexes into the values, and are
+// called in order.
 func (s sums) scan(f io.ReaderAt, selected func(i int) bool, visit func(i int, block []byte)) error {
-	const perRead = 32
-	n := len(s.values)
-	buffer := make([]byte, min(n, perRead)*blockSize)
-	for first, end := 0, 0; first < n; first = max(end, first+1) {
-		for end = first; end < min(n, first+perRead) && selected(end); {
-			end++
-		}
-		length, err := f.ReadAt(buffer[:(end-first)*blockSize], int64(s.first+first)*blockSize)
-		if err != nil && !errors.Is(err, io.EOF) {
+	buffer := hostfile.Buffer(min(len(s.values), readsAtOnce*blocksPerRead) * blockSize)
+	for runs := s.runsFrom(0, selected); len(runs) > 0; runs = s.runsFrom(runs[len(runs)-1].end, selected) {
+		if err := s.read(f, runs, buffer); err != nil {
 			return err
 		}
-		for i := range end - first {
-			visit(first+i, buffer[min(length, i*blockSize):min(length, (i+1)*blockSize)])
+		for _, run := range runs {
+			for i := range run.end - run.first {
+				visit(run.first+i, run.data[min(len(run.data), i*blockSize):min(len(run.data), (i+1)*blockSize)])
+			}
 		}
 	}
 	return nil
+}
+
+// runsFrom returns the next runs of selected blocks, as many as are read at once.
+func (s sums) runsFrom(first int, selected func(i int) bool) (runs []blockRun) {
+	for first < len(s.values) && len(runs) < readsAtOnce {
+		end := first
+		for end < min(len(s.values), first+blocksPerRead) && selected(end) {
+			end++
+		}
+		if end > first {
+			runs = append(runs, blockRun{first: first, end: end})
+		}
+		first = max(end, first+1)
+	}
+	return runs
+}
+
+// read sets the data of the runs to parts of a buffer. It is short at the end of the file.
+func (s sums) read(f io.ReaderAt, runs []blockRun, buffer []byte) error {
+	var reads errgroup.Group
+	for i, run := range runs {
+		data := buffer[:(run.end-run.first)*blockSize]
+		buffer = buffer[len(data):]
+		reads.Go(func() error {
+			length, err := f.ReadAt(data, int64(s.first+run.first)*blockSize)
+			runs[i].data = data[:length]
+			if errors.Is(err, io.EOF) {
+				return nil
+			}
+			return err
+		})
+	}
+	return reads.Wait()
 }
 
 // compare reads the selected blocks of an image from the storage, and fails unless they have their sums.

@@ -18,7 +18,9 @@ typedef struct { uint32_t *entries; size_t capacity, used; } reply;
 	F(int64_t, get_size, void *) \
 	F(int, pwrite, void *, const void *, size_t, uint64_t, uint32_t) \
 	F(int, block_status, void *, uint64_t, uint64_t, callback, uint32_t) \
+	F(int, can_df, void *) \
 	F(int64_t, aio_pread, void *, void *, size_t, uint64_t, callback, uint32_t) \
+	F(int64_t, aio_pread_structured, void *, void *, size_t, uint64_t, callback, callback, uint32_t) \
 	F(int, aio_command_completed, void *, uint64_t) \
 	F(int, poll, void *, int)
 
@@ -49,11 +51,21 @@ static void detach(void *h, bool orderly) {
 
 static int64_t write_range(void *h, const void *data, size_t length, uint64_t offset) { return nbd_pwrite(h, data, length, offset, 0); }
 
+static int accept_chunk(void *data, const void *chunk, size_t length, uint64_t offset, unsigned status, int *error) { return 0; }
+
+// begin_read asks for a reply in one piece. Otherwise QEMU reads the extents of a request one after the other, to look for holes.
+static int64_t begin_read(void *h, void *buffer, size_t length, uint64_t offset) {
+	const uint32_t do_not_fragment = 1 << 2;
+	if (nbd_can_df(h) != 1)
+		return nbd_aio_pread(h, buffer, length, offset, (callback){0}, 0);
+	return nbd_aio_pread_structured(h, buffer, length, offset, (callback){accept_chunk, NULL, NULL}, (callback){0}, do_not_fragment);
+}
+
 // read_ranges reads n pairs of offset and length at once. After a failure, the handle may only be closed.
 static int64_t read_ranges(void *h, void *buffer, const int64_t *ranges, size_t n) {
 	int64_t cookies[n];
 	for (size_t i = 0, used = 0; i < n; used += ranges[2 * i++ + 1])
-		if ((cookies[i] = nbd_aio_pread(h, (char *)buffer + used, ranges[2 * i + 1], ranges[2 * i], (callback){0}, 0)) < 0)
+		if ((cookies[i] = begin_read(h, (char *)buffer + used, ranges[2 * i + 1], ranges[2 * i])) < 0)
 			return -1;
 	for (size_t i = 0; i < n; i++)
 		for (int done; (done = nbd_aio_command_completed(h, cookies[i])) != 1;)
