@@ -52,6 +52,7 @@ func BenchmarkCopies(b *testing.B) {
 	c.source = c.aged(b, "source")
 
 	b.Run("clone", func(b *testing.B) { c.convert(b, c.source, storage.Qcow2, storage.Qcow2) })
+	b.Run("clone_two_disks", c.twoDisks)
 	b.Run("copy_to_raw", func(b *testing.B) { c.convert(b, c.source, storage.Qcow2, storage.Raw) })
 	b.Run("copy_raw", func(b *testing.B) {
 		tool(b, "qemu-img", "convert", c.source.quick, c.quick+"/raw")
@@ -102,6 +103,19 @@ func (c copies) convert(b *testing.B, from volume, format, toFormat string) {
 	to := c.target(b, toFormat)
 	steps := dest.VolumeTarget(to.Volume).Fill(planned(from, format, toFormat), c.size)
 	c.measure(b, steps, bare{from: from.device, format: format, to: to.device, toFormat: toFormat, verifies: true})
+}
+
+// twoDisks divides the time of two copies side by side by that of one after the other.
+func (c copies) twoDisks(b *testing.B) {
+	var disks [][]job.Step
+	for i, from := range []volume{c.source, c.aged(b, "second")} {
+		to := c.volume(b, fmt.Sprint("target", i), c.room)
+		disks = append(disks, dest.VolumeTarget(to.Volume).Fill(planned(from, storage.Qcow2, storage.Qcow2), c.size))
+	}
+	together := c.run(b, step.SideBySide(0, disks...))
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(2*float64(c.size)/mebibyte/together, "MiB/s")
+	b.ReportMetric(together/c.run(b, slices.Concat(disks...)), "of-sequence")
 }
 
 func (c copies) importFile(b *testing.B) {
@@ -206,7 +220,10 @@ func (c copies) run(b *testing.B, steps []job.Step) float64 {
 			tool(b, s.Argv...)
 			continue
 		}
-		host := step.Host{Devices: step.BlockDevices(c.sysfs), Files: &hostfile.FS{}, Sleep: wait.Sleep, Stdout: io.Discard, Stderr: os.Stderr}
+		host := step.Host{
+			Devices: step.BlockDevices(c.sysfs), Files: &hostfile.FS{}, HasNBD: step.NBDInstalled,
+			Sleep: wait.Sleep, Stdout: io.Discard, Stderr: os.Stderr,
+		}
 		require.Zero(b, host.Run(b.Context(), s.Argv[2:]), "%q", s.Argv)
 	}
 	return time.Since(began).Seconds()

@@ -198,7 +198,7 @@ func (c *call) qemuResize(args []string) int {
 
 // qemuConvert is `qemu-img convert`. Without -n, it creates the target first.
 func (c *call) qemuConvert(args []string) int {
-	o, err := parse(args, "progress/p nocreate/n t/t= T/T= f/f= O/O= r/r= m/m= outoforder/W targetiszero")
+	o, err := parse(args, "progress/p nocreate/n t/t= T/T= f/f= O/O= r/r= m/m= S/S= outoforder/W targetiszero")
 	if err != nil || len(o.rest) != 2 || !o.has("nocreate") && strings.HasPrefix(o.rest[1], "/dev/") {
 		return c.qemuError(errors.New("Must specify image file name")) //nolint:staticcheck // QEMU's words
 	}

@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/sidebyside"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/gueststate"
 )
@@ -175,17 +176,19 @@ func (j Job) prepare(ctx context.Context, c Checkpoints, disks []*disk) error {
 
 // copy adds the next bitmap to a running disk before the instant of its backup, so that it misses no write.
 func (j Job) copy(ctx context.Context, disks []*disk) (frozen bool, err error) {
-	var live []*disk
+	var live, stopped []*disk
 	for _, d := range disks {
 		if d.live {
 			live = append(live, d)
 		} else {
-			err = j.exportLayers(ctx, d, 0, func(from source) error { return j.copyDisk(ctx, d, from) })
+			stopped = append(stopped, d)
 		}
-		if err == nil {
-			err = j.addBitmap(ctx, d, d.Bitmap)
-		}
-		if err != nil {
+	}
+	if err := j.sideBySide(ctx, stopped, Job.copyStopped); err != nil {
+		return false, err
+	}
+	for _, d := range disks {
+		if err := j.addBitmap(ctx, d, d.Bitmap); err != nil {
 			return false, d.wrap(err)
 		}
 	}
@@ -196,4 +199,18 @@ func (j Job) copy(ctx context.Context, disks []*disk) (frozen bool, err error) {
 		return j.push(ctx, live)
 	}
 	return j.pull(ctx, live)
+}
+
+// sideBySide calls do for several disks at once, each with its own Progress. They share the bandwidth limit of Files.
+func (j Job) sideBySide(ctx context.Context, disks []*disk, do func(Job, context.Context, *disk) error) error {
+	var tasks []sidebyside.Task
+	for _, d := range disks {
+		run := func(ctx context.Context, progress io.Writer) error {
+			own := j
+			own.Progress = progress
+			return d.wrap(do(own, ctx, d))
+		}
+		tasks = append(tasks, sidebyside.Task{Bytes: d.VirtualSize, Run: run})
+	}
+	return sidebyside.Run(ctx, j.Progress, sidebyside.Width, tasks)
 }

@@ -32,14 +32,7 @@ func (j Job) pull(ctx context.Context, disks []*disk) (frozen bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	return j.Backup(ctx, doc, func(ctx context.Context) error {
-		for _, d := range disks {
-			if err := j.copyLive(ctx, d); err != nil {
-				return d.wrap(err)
-			}
-		}
-		return nil
-	})
+	return j.Backup(ctx, doc, func(ctx context.Context) error { return j.sideBySide(ctx, disks, Job.copyLive) })
 }
 
 // prepareExport describes the disk of a running guest to libvirt.

@@ -91,6 +91,11 @@ func (j Job) editTop(ctx context.Context, d *disk, edit func(m *storagedaemon.Mo
 	return nil
 }
 
+// copyStopped copies a disk that no guest is using.
+func (j Job) copyStopped(ctx context.Context, d *disk) error {
+	return j.exportLayers(ctx, d, 0, func(from source) error { return j.copyDisk(ctx, d, from) })
+}
+
 // exportLayers calls use with a disk as its layer number top shows it.
 func (j Job) exportLayers(ctx context.Context, d *disk, top int, use func(source) error) error {
 	g, layer := newGraph(), func(i int) string { return fmt.Sprint("layer", i) }

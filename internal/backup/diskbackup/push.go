@@ -41,13 +41,14 @@ func (j Job) push(ctx context.Context, disks []*disk) (frozen bool, err error) {
 			return false, err
 		}
 	}
-	for _, d := range disks {
-		err := j.exportScratch(ctx, d, d.reliesOnBitmap(), func(from source) error { return j.copyChecked(ctx, d, from) })
-		if err != nil {
-			return false, d.wrap(err)
-		}
+	if err := j.sideBySide(ctx, disks, Job.copyPushed); err != nil {
+		return false, err
 	}
 	return frozen, j.discountMarked(ctx, disks)
+}
+
+func (j Job) copyPushed(ctx context.Context, d *disk) error {
+	return j.exportScratch(ctx, d, d.reliesOnBitmap(), func(from source) error { return j.copyChecked(ctx, d, from) })
 }
 
 // checkPushed applies checkEnd to the increments, and reports whether they all pass. A scratch volume lacks the unmarked blocks,

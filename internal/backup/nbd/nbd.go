@@ -63,6 +63,9 @@ var load = lazy.Value(func() error {
 	return nil
 })
 
+// Installed reports whether libnbd can be loaded.
+func Installed() bool { return load() == nil }
+
 // Dial connects to an export. The end of ctx interrupts all calls.
 func Dial(ctx context.Context, e Export) (*Conn, error) {
 	if err := load(); err != nil {

@@ -244,7 +244,7 @@ func rewriteSteps(content storage.Volume, scratch model.Volume, bandwidth int64)
 	if len(content.Backing) > 0 {
 		rewrite.Backing = content.Backing[0].Path
 	}
-	return append(job.Steps("", step.SameStep(content.Volume, scratch)), job.CopySteps(rewrite, scratch.Size)...)
+	return append(job.Steps("", step.SameStep(content.Volume, scratch)), step.CopySteps(rewrite, scratch.Size)...)
 }
 
 func (k volumeCompact) Status(ctx context.Context, cmd command.Command, plan compactPlan) (command.Status, error) {

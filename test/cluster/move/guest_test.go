@@ -119,10 +119,16 @@ func TestFailedMoveOfARegisteredGuestIsNotReportedAsCancelled(t *testing.T) {
 // Hours after the volumes were made the name of the second one is another volume's: that is not written over.
 func TestGuestMoveOffToANameThatHasChanged(t *testing.T) {
 	suite.Ordinary(t)
+	t.Run("side by side", func(t *testing.T) { moveToAChangedName(t, 0, 1) })
+	t.Run("in turn", func(t *testing.T) { moveToAChangedName(t, 100, 3) }) // the first disk has been looked at and copied
+}
+
+// moveToAChangedName replaces a destination before a step of the job.
+func moveToAChangedName(t *testing.T, bandwidth int64, before int) {
 	r := rig.New(t)
 	r.ThreeDisks()
 	r.Jobs["kvm-a"].Gate = func(_ string, step int) {
-		if step != 4 { // the first disk has been looked at, copied and compared
+		if step != before {
 			return
 		}
 		_, err := r.A.Run("lvremove", "-qq", "-y", "vg_two/data")
@@ -132,7 +138,9 @@ func TestGuestMoveOffToANameThatHasChanged(t *testing.T) {
 		_, err = r.A.Run("lvchange", "-aey", "vg_two/data")
 		assert.NoError(t, err)
 	}
-	v := r.MustAsk(r.A, api.KindGuestMove, rig.GuestMoveArgs).End()
+	args := rig.GuestMoveArgs
+	args.Bandwidth = bandwidth
+	v := r.MustAsk(r.A, api.KindGuestMove, args).End()
 	assert.Equal(t, command.NotDone, v.Outcome)
 	assert.Contains(t, v.Reason, "was replaced")
 	assert.True(t, bytes.Equal(rig.Pattern(), r.Content("vg_two/data")))

@@ -49,11 +49,12 @@ func (k guestClone) Product(c command.Command, p plan) produce.Product {
 	return out
 }
 
-func (k guestClone) Prepare(ctx context.Context, w activation.Work, p plan, outputs []dest.Dest) (steps []job.Step, _ error) {
+func (k guestClone) Prepare(ctx context.Context, w activation.Work, p plan, outputs []dest.Dest) ([]job.Step, error) {
 	disks, err := k.acquireSources(ctx, w, p)
 	if err != nil {
 		return nil, err
 	}
+	var copies [][]job.Step
 	for i, d := range disks {
 		spec := dest.Spec{Format: d.Format, Size: d.Need}
 		if d.File != nil {
@@ -72,6 +73,7 @@ func (k guestClone) Prepare(ctx context.Context, w activation.Work, p plan, outp
 			continue
 		}
 
+		var steps []job.Step
 		source := dest.Image{Deps: k.Deps, Volume: d.content.Volume, Qcow2: d.Copy.KeepsImage}
 		if d.File != nil {
 			source.File = *d.File
@@ -81,9 +83,9 @@ func (k guestClone) Prepare(ctx context.Context, w activation.Work, p plan, outp
 		if err != nil {
 			return nil, err
 		}
-		steps = append(steps, filling...)
+		copies = append(copies, append(steps, filling...))
 	}
-	return steps, nil
+	return step.SideBySide(p.Bandwidth, copies...), nil
 }
 
 // acquireSources acquires the source volumes and their chains, and plans the disks again under these locks.

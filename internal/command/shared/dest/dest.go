@@ -75,7 +75,7 @@ func (t Target) Fill(c qemuimg.Copy, size int64, files ...hostfile.File) []job.S
 	case t.Volume.Size != size:
 		c.Size = size
 	}
-	return step.WithFiles(append(steps, job.CopySteps(c, size)...), append(files, t.File)...)
+	return append(steps, step.CopySteps(c, size, append(files, t.File)...)...)
 }
 
 // VolumeTarget returns the Target for an active volume.

@@ -29,14 +29,6 @@ func Steps(phase string, lines ...[]string) []Step {
 	return steps
 }
 
-// CopySteps returns the steps that copy a disk of the given size, and verify the copy.
-func CopySteps(c qemuimg.Copy, bytes int64) []Step {
-	return []Step{
-		{Argv: c.Convert(), Phase: "copying", Bytes: bytes},
-		{Argv: c.Compare(), Phase: "verifying", Bytes: bytes},
-	}
-}
-
 func commandLines(steps []Step) (lines [][]string) {
 	for _, s := range steps {
 		lines = append(lines, s.Argv)

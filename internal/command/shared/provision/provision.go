@@ -97,7 +97,9 @@ func (k Base) Product(c command.Command, p Plan) produce.Product {
 func (p Plan) followUp() FollowUp { return FollowUp{Guest: p.Name, HA: p.HA, Start: p.Start} }
 
 // Prepare implements produce.Producer. It writes a seed at once, and returns the steps that copy the other disks.
-func (k Base) Prepare(ctx context.Context, w activation.Work, p Plan, outputs []dest.Dest) (steps []job.Step, err error) {
+func (k Base) Prepare(ctx context.Context, w activation.Work, p Plan, outputs []dest.Dest) (_ []job.Step, err error) {
+	var disks [][]job.Step
+	var bandwidth int64
 	for i, d := range p.Disks {
 		var more []job.Step
 		if d.Seed != nil {
@@ -117,9 +119,10 @@ func (k Base) Prepare(ctx context.Context, w activation.Work, p Plan, outputs []
 		if err != nil {
 			return nil, err
 		}
-		steps = append(steps, more...)
+		disks = append(disks, more)
+		bandwidth = max(bandwidth, d.Bandwidth)
 	}
-	return steps, nil
+	return step.SideBySide(bandwidth, disks...), nil
 }
 
 // Ingest returns the planner for the content of new volumes.

@@ -53,9 +53,9 @@ func (p movePlan) copyPlan(disk moveDisk) deps.CopyPlan {
 	return deps.CopyPlan{CopyArgs: args, SourceID: disk.SourceID, Size: disk.Size}
 }
 
-// startOffline acquires the sources, creates the destinations and starts a job that copies the disks in sequence,
-// after the given steps.
-func (k mover) startOffline(ctx context.Context, cmd command.Command, plan movePlan, steps []job.Step) error {
+// startOffline acquires the sources, creates the destinations and starts a job that copies the disks side by side
+// with the given copies.
+func (k mover) startOffline(ctx context.Context, cmd command.Command, plan movePlan, copies [][]job.Step) error {
 	work := plan.work(cmd.Key)
 	var rebases []job.Step
 	for _, disk := range plan.Disks {
@@ -68,15 +68,17 @@ func (k mover) startOffline(ctx context.Context, cmd command.Command, plan moveP
 			return err
 		}
 
+		var steps []job.Step
 		if disk.fromFile() {
 			steps = append(steps, job.Step{Argv: step.CheckStep(imagefile.Image{File: disk.File, Format: disk.Format})})
 		}
-		steps = append(steps, copySteps...)
+		copies = append(copies, append(steps, copySteps...))
 		if disk.Rebase {
 			rebases = append(rebases, rebaseSteps(content, target)...)
 		}
 	}
-	return deps.StartJob(ctx, k.Jobs, cmd.Key, "move "+fromTo(plan.Disks), append(steps, rebases...))
+	steps := append(step.SideBySide(plan.Bandwidth, copies...), rebases...)
+	return deps.StartJob(ctx, k.Jobs, cmd.Key, "move "+fromTo(plan.Disks), steps)
 }
 
 // rebaseSteps returns the steps that store the absolute path of the source's backing image in the header of its copy.

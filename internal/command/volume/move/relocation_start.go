@@ -30,24 +30,25 @@ func (k mover) startRelocation(ctx context.Context, cmd command.Command, plan mo
 		}
 	}
 
-	var steps []job.Step
+	var copies [][]job.Step
 	for _, img := range reloc.Images {
 		imageSteps, err := k.prepareImage(ctx, work, reloc.UUID, img, plan.Bandwidth)
 		if err != nil {
 			return err
 		}
-		steps = append(steps, imageSteps...)
+		copies = append(copies, imageSteps)
 	}
 
 	if plan.hasOfflineDisks() {
-		return k.startOffline(ctx, cmd, plan, steps)
+		return k.startOffline(ctx, cmd, plan, copies)
 	}
 	if err := k.startLive(ctx, cmd, plan); err != nil {
 		return err
 	}
-	if len(steps) == 0 {
+	if len(copies) == 0 {
 		return nil
 	}
+	steps := step.SideBySide(plan.Bandwidth, copies...)
 	return deps.StartJob(ctx, k.Jobs, cmd.Key, "copy "+reloc.lastImage().Volume+" with its backing images", steps)
 }
 
@@ -165,7 +166,7 @@ func (k mover) verifyCopy(ctx context.Context, work activation.Work, img image, 
 		return append(steps, rest.Verification(length)), nil
 	}
 	rest := qemuimg.Copy{From: rawRange(img.Volume, head.Length, length), To: rawRange(img.Dest, head.Length, length)}
-	return append(steps, job.Step{Argv: rest.Compare(), Phase: "verifying", Bytes: length}), nil
+	return append(steps, step.CompareStep(rest, length)), nil
 }
 
 // withBackingTag makes the backing tag, if there is one, refer to the volume at a path. If that volume cannot be found,

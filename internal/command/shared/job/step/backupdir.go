@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"strconv"
 	"strings"
 	"syscall"
@@ -16,6 +17,7 @@ import (
 	"virtlvm/internal/backup/offsite"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/disk/qemuimg"
+	"virtlvm/internal/disk/sidebyside"
 )
 
 // shareTimeout is how long a job waits for a backup directory that makes no progress. It outlasts a server's reboot.
@@ -186,34 +188,54 @@ func (s *RestoreBackup) run(ctx context.Context, h Host) error {
 	if err := h.fillOverlays(ctx, asGuestsRead, s.ID, s.Overlays); err != nil {
 		return err
 	}
-	for _, d := range s.Disks {
-		b, err := r.Checker(backupdir.Structure).OpenDisk(ctx, s.ID, d.Target)
-		if err == nil {
-			err = h.Devices.Verify(d.Path, d.UUID)
-		}
-		if err != nil {
-			return err
-		}
-		from := backupdir.Source{Repo: r, Chain: b.Chain(d.Target), Lost: salvaged.add}
-		write := func(from backupdir.Source) error { return h.backupReader().CopyToDevice(ctx, from, d.Path, d.Format) }
-		if s.Origin != nil {
-			err = s.Origin.Read(ctx, from, write)
-		} else {
-			err = write(from)
-		}
-		if damage, found := errors.AsType[offsite.OriginError](err); found {
-			fmt.Fprintln(h.Stdout) // ends the progress
-			return errors.Join(err, json.NewEncoder(h.Stdout).Encode(damage))
-		}
-		if err != nil {
-			return err
-		}
+	err = s.copyDisks(ctx, h, backupdir.Source{Repo: r, Lost: salvaged.add})
+	if damage, found := errors.AsType[offsite.OriginError](err); found {
+		fmt.Fprintln(h.Stdout) // ends the progress
+		return errors.Join(err, json.NewEncoder(h.Stdout).Encode(damage))
+	}
+	if err != nil {
+		return err
 	}
 	if !s.Unverified {
 		return nil
 	}
 	fmt.Fprintln(h.Stdout)
 	return json.NewEncoder(h.Stdout).Encode(salvaged)
+}
+
+// copyDisks copies the disks side by side. They share the bandwidth limit of h.Files.
+func (s *RestoreBackup) copyDisks(ctx context.Context, h Host, source backupdir.Source) error {
+	var tasks []sidebyside.Task
+	for _, d := range s.Disks {
+		b, err := source.Checker(backupdir.Structure).OpenDisk(ctx, s.ID, d.Target)
+		if err != nil {
+			return err
+		}
+		from := source
+		from.Chain = b.Chain(d.Target)
+		run := func(ctx context.Context, progress io.Writer) error { return s.copyDisk(ctx, h, from, d, progress) }
+		tasks = append(tasks, sidebyside.Task{Bytes: from.Chain.VirtualSize, Run: run})
+	}
+
+	width := sidebyside.Width
+	isLimitedPerDisk := s.Origin != nil && s.Origin.Remote.Bandwidth > 0 // each disk has its own rclone
+	if isLimitedPerDisk || s.Unverified {                                // a salvage spares a failing medium, and lists its losses in order
+		width = 1
+	}
+	return sidebyside.Run(ctx, h.Stdout, width, tasks)
+}
+
+func (s *RestoreBackup) copyDisk(ctx context.Context, h Host, from backupdir.Source, d restoredDisk, progress io.Writer) error {
+	if err := h.Devices.Verify(d.Path, d.UUID); err != nil {
+		return err
+	}
+	reader := h.backupReader()
+	reader.Progress = progress
+	write := func(from backupdir.Source) error { return reader.CopyToDevice(ctx, from, d.Path, d.Format) }
+	if s.Origin != nil {
+		return s.Origin.Read(ctx, from, write)
+	}
+	return write(from)
 }
 
 // Salvaged describes what a restore could not read intact. Only the end of a job's output is kept, so the rest is only counted.

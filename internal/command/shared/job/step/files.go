@@ -25,19 +25,26 @@ func (e exitError) Error() string { return fmt.Sprint("exit code ", int(e)) }
 func WithFiles(steps []job.Step, files ...hostfile.File) []job.Step {
 	steps = slices.Clone(steps)
 	for i, s := range steps {
-		line := strings.Join(s.Argv, " ")
-		if used := slices.DeleteFunc(slices.Clone(files), func(f hostfile.File) bool { return !f.ByName && !strings.Contains(line, f.Ref()) }); len(used) > 0 {
+		if used := filesIn(s.Argv, files); len(used) > 0 {
 			steps[i].Argv = commandLine("files", &withFiles{used, s.Argv})
 		}
 	}
 	return steps
 }
 
-func (s *withFiles) run(ctx context.Context, h Host) error {
-	if len(s.Argv) == 0 {
+// filesIn returns those of the files that a program may have to open.
+func filesIn(argv []string, files []hostfile.File) []hostfile.File {
+	line := strings.Join(argv, " ")
+	return slices.DeleteFunc(slices.Clone(files), func(f hostfile.File) bool { return !f.ByName && !strings.Contains(line, f.Ref()) })
+}
+
+func (s *withFiles) run(ctx context.Context, h Host) error { return h.runProgram(ctx, s.Files, s.Argv) }
+
+func (h Host) runProgram(ctx context.Context, files []hostfile.File, argv []string) error {
+	if len(argv) == 0 {
 		return errors.New("the step names no program")
 	}
-	code, err := h.Files.Run(ctx, s.Files, s.Argv, h.Stdout, h.Stderr)
+	code, err := h.Files.Run(ctx, files, argv, h.Stdout, h.Stderr)
 	if code != 0 {
 		return exitError(code)
 	}

@@ -39,14 +39,14 @@ type (
 
 // Steps returns the steps that copy the image and verify the copy. length is the number of bytes for their progress.
 func (c ImageCopy) Steps(length int64) []job.Step {
-	copying := job.Step{Argv: commandLine("copy-image", copyImage{c}), Phase: "copying", Bytes: length}
+	copying := job.Step{Argv: commandLine("copy-image", copyImage{c}), Phase: phaseCopying, Bytes: length}
 	return []job.Step{copying, c.Verification(length)}
 }
 
 // Verification returns the step that fails unless To has the image.
 func (c ImageCopy) Verification(length int64) job.Step {
 	c.Bandwidth = 0
-	return job.Step{Argv: commandLine("compare-image", compareImage{c}), Phase: "verifying", Bytes: length}
+	return job.Step{Argv: commandLine("compare-image", compareImage{c}), Phase: phaseVerifying, Bytes: length}
 }
 
 // imagePart is an aligned range of an image. Its data has zeros outside the used ranges.

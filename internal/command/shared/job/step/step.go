@@ -50,6 +50,8 @@ type Host struct {
 	Stdout, Stderr io.Writer
 	// HasLibguestfs is nil on a simulated host.
 	HasLibguestfs func() bool
+	// HasNBD reports whether qemu-nbd and libnbd are installed. It is nil on a simulated host.
+	HasNBD func() bool
 }
 
 type step interface {
@@ -70,7 +72,8 @@ func parse(args []string) (step, error) {
 		"guest-backup": &GuestBackup{}, "verify-backups": &verifyBackups{}, "prune-backups": &pruneBackups{}, "restore-backup": &RestoreBackup{},
 		"test-backup": &BootBackup{}, "manifest": &checkManifest{}, "v2v": &convertGuest{}, "flatten": &flatten{}, "unpack": &Unpack{},
 		"copy-backups": &CopyBackups{}, "verify-copies": &VerifyCopies{}, "browse-backup": &BrowseBackup{}, "read-files": &readFiles{},
-		"copy-image": &copyImage{}, "compare-image": &compareImage{},
+		"copy-image": &copyImage{}, "compare-image": &compareImage{}, "convert-disk": &convertDisk{}, "compare-disk": &compareDisk{},
+		"side-by-side": &lanes{},
 	}[args[0]]
 	if !ok {
 		return nil, fmt.Errorf("unknown name %q", args[0])
@@ -89,7 +92,7 @@ func Main(args []string) int {
 		Libvirt: rpc.New(rpc.Options{Dir: "/run/libvirt", Timeout: math.MaxInt64, Profiles: profiles}),
 		Secrets: rpc.New(rpc.Options{Dir: "/run/libvirt", Timeout: time.Minute}),
 		Devices: BlockDevices("/sys"), Files: files, Sleep: wait.Sleep, Stdout: os.Stdout, Stderr: os.Stderr,
-		HasLibguestfs: guestfs.Installed,
+		HasLibguestfs: guestfs.Installed, HasNBD: NBDInstalled,
 	}.Run(untilSignal(), args)
 }
 
@@ -101,7 +104,12 @@ func (h Host) Run(ctx context.Context, args []string) int {
 		return exitUsage
 	}
 	ctx = api.WithWarnings(ctx, func(w api.Warning) { h.log(errors.New("warning: " + w.Message)) })
-	if err = s.run(ctx, h); err == nil {
+	return h.exitCode(ctx, s.run(ctx, h))
+}
+
+// exitCode also prints the error of a step, unless a program has done so.
+func (h Host) exitCode(ctx context.Context, err error) int {
+	if err == nil {
 		return 0
 	}
 	if code, ok := errors.AsType[exitError](err); ok {

@@ -1,12 +1,10 @@
 package step
 
 import (
-	"cmp"
 	"context"
 	"os"
 	"path/filepath"
 
-	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/disk/appliance"
 	"virtlvm/internal/disk/imagefile"
 	"virtlvm/internal/disk/qemuimg"
@@ -38,10 +36,10 @@ func (s *Unpack) run(ctx context.Context, h Host) error {
 		From: qemuimg.Image{Name: qemuimg.JSONName(image.Node(nil)), Format: image.Format},
 		To:   qemuimg.Image{Name: s.Device, Format: storage.Qcow2, Direct: true}, Empty: true, Bandwidth: s.Bandwidth,
 	}
-	for _, part := range job.CopySteps(cp, s.Size) {
+	for _, part := range CopySteps(cp, s.Size, image.Files()...) {
 		qemuimg.Announce(h.Stdout, part.Phase, s.Size)
-		if code, err := h.Files.Run(ctx, image.Files(), part.Argv, h.Stdout, h.Stderr); code != 0 || err != nil {
-			return cmp.Or(err, error(exitError(code)))
+		if code := h.runLine(ctx, part.Argv); code != 0 {
+			return exitError(code)
 		}
 	}
 	return nil
