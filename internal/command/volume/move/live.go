@@ -106,7 +106,7 @@ func (k mover) startMirror(ctx context.Context, key string, plan movePlan, disk 
 
 	stopExpecting := k.Engine.ExpectImage(plan.UUID, pathOf(disk.Dest))
 	defer stopExpecting()
-	return k.Virt.BlockCopy(ctx, plan.UUID, disk.target(), pathOf(disk.Dest), disk.ToFormat, plan.Bandwidth*deps.Mebibyte, backing...)
+	return k.Virt.BlockCopy(ctx, plan.UUID, disk.target(), pathOf(disk.Dest), disk.ToFormat, plan.mirrorBandwidth(), backing...)
 }
 
 // prepareGuest activates all images of a paused guest before its first mirror. Later, that mirror would count as another job.

@@ -32,7 +32,7 @@ func (k mover) startRelocation(ctx context.Context, cmd command.Command, plan mo
 
 	var copies [][]job.Step
 	for _, img := range reloc.Images {
-		imageSteps, err := k.prepareImage(ctx, work, reloc.UUID, img, plan.Bandwidth)
+		imageSteps, err := k.prepareImage(ctx, work, reloc.UUID, img, plan.jobBandwidth())
 		if err != nil {
 			return err
 		}
