@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
+	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/engine/hold"
@@ -318,22 +319,27 @@ func (mo *Monitor) mayBeStale(h model.Hold) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("cannot determine the state of guest %s: %w", message.Quote(h.Guest), err)
 	}
+	return looksStale(h, snap), nil
+}
+
+func looksStale(h model.Hold, snap running.Snapshot) bool {
 	g, listed := snap.ByUUID[h.Owner]
 	if !listed || g.Alive != running.Alive {
-		return false, nil
+		return false
 	}
 	wasLeftPaused := handoff.Halted(g.State) && !handoff.Granted(h.Grant, g.Job)
-	return handoff.Stale(h) || wasLeftPaused, nil
+	return handoff.Stale(h) || wasLeftPaused
 }
 
 // Undecided reports whether a paused source awaits its destination's answer or locks. No local event announces that.
 func (mo *Monitor) Undecided() bool {
 	lent := mo.Holds.Where(func(h model.Hold) bool { return h.Phase == model.PhaseLent })
+	observe := lazy.Values(mo.Guests.Observe) // it reads the files of all guests
 	return mo.gateWaiting.Load() || slices.ContainsFunc(lent, func(h model.Hold) bool {
 		if isSettled := handoff.Stale(h) && !mo.Restarts(h.Owner); isSettled {
 			return false
 		}
-		suspect, err := mo.mayBeStale(h)
-		return suspect || err != nil // another pass may be able to tell
+		snap, err := observe()
+		return err != nil || looksStale(h, snap) // another pass may be able to tell
 	})
 }

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
@@ -77,7 +78,9 @@ func (v *Virt) Provides(ctx context.Context, n platform.Virtual) error {
 		if err != nil {
 			return 0, err
 		}
-		if settled, err := n.Check(caps); settled || err != nil {
+		question := fmt.Appendf(nil, "%#v\n%s", n, caps) // parsing the capabilities takes longer than asking for them
+		settled, err := v.o.settled.Parse(question, func([]byte) (bool, error) { return n.Check(caps) })
+		if settled || err != nil {
 			return 0, err
 		}
 		_, err = l.ConnectCompareHypervisorCPU(emulator, arch, machine, kind, n.CPU, uint32(libvirt.ConnectCompareCPUFailIncompatible))

@@ -23,6 +23,7 @@ import (
 	"github.com/digitalocean/go-libvirt"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/memo"
 	"virtlvm/internal/libvirt/apparmor"
 )
 
@@ -45,6 +46,7 @@ type Options struct {
 
 	limiting *sync.Map // see lockLimits
 	platform *atomic.Pointer[knownPlatform]
+	settled  *memo.Cache[bool] // see Provides
 }
 
 // Virt accesses the local libvirt. Calls are rare, so each opens a connection, and a libvirt restart
@@ -55,6 +57,7 @@ type Virt struct{ o Options }
 func New(o Options) *Virt {
 	o.Timeout = cmp.Or(o.Timeout, DefaultTimeout)
 	o.limiting = &sync.Map{}
+	o.settled = &memo.Cache[bool]{}
 	o.platform = &atomic.Pointer[knownPlatform]{}
 	return &Virt{o}
 }
