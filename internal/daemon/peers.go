@@ -17,7 +17,7 @@ import (
 	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/peer"
-	"virtlvm/internal/service/check"
+	"virtlvm/internal/san/lease"
 )
 
 // sanlockConf names this host for the lockspaces (our_host_name, sanlock(8)), and so for
@@ -38,7 +38,7 @@ func hostName() (string, error) {
 
 // ourHostName returns our_host_name from a sanlock.conf, or "" if it is not set.
 func ourHostName(path string) string {
-	return check.SanlockSettings(os.DirFS(filepath.Dir(path)), filepath.Base(path))["our_host_name"]
+	return lease.Settings(os.DirFS(filepath.Dir(path)), filepath.Base(path))["our_host_name"]
 }
 
 // newPeers creates the peer client without opening connections.

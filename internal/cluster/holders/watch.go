@@ -11,7 +11,7 @@ import (
 	"virtlvm/internal/san/lease"
 )
 
-// Polling intervals for the lockspace members. sanlock takes more than a minute to declare a host dead.
+// Polling intervals for the lockspace members. sanlock takes at least 46 s to declare a host dead.
 const (
 	watchPause     = 20 * time.Second
 	watchPauseBusy = 5 * time.Second // while a host is failing

@@ -17,9 +17,11 @@ type Daemon struct {
 	NoHelper bool
 	// WatchdogTimeout is watchdog_fire_timeout in seconds, which must be the same on all hosts; 0 if unknown.
 	WatchdogTimeout int
-	Version         string
-	Monotonic       int64            // its clock, seconds of CLOCK_MONOTONIC
-	Spaces          map[string]Space // LVM lockspaces, by VG
+	// IOTimeout is the default io_timeout of lockspaces in seconds; 0 if unknown.
+	IOTimeout int
+	Version   string
+	Monotonic int64            // its clock, seconds of CLOCK_MONOTONIC
+	Spaces    map[string]Space // LVM lockspaces, by VG
 }
 
 // Space is the renewal state of a lockspace on this host. Times are in seconds of CLOCK_MONOTONIC.
@@ -43,10 +45,10 @@ func (r *Reader) Daemon(ctx context.Context) (Daemon, error) {
 	if err != nil {
 		return Daemon{}, wrapError(err, "cannot query the sanlock status")
 	}
-	return parseDaemon(out)
+	return ParseDaemon(out)
 }
 
-// parseDaemon reads
+// ParseDaemon reads the output of `sanlock client status -D`:
 //
 //	daemon kvm-a
 //	    our_host_name=kvm-a
@@ -55,7 +57,7 @@ func (r *Reader) Daemon(ctx context.Context) (Daemon, error) {
 //	    renewal_last_result=1
 //
 // Keys that are not needed, clients and resources are skipped.
-func parseDaemon(out string) (Daemon, error) {
+func ParseDaemon(out string) (Daemon, error) {
 	d := Daemon{Spaces: map[string]Space{}}
 	vg := ""
 	section := byte(0)
@@ -109,6 +111,9 @@ func (d *Daemon) set(key, value string) {
 	case "watchdog_fire_timeout":
 		seconds, _ := number(value) //nolint:errcheck // 0 selects the default
 		d.WatchdogTimeout = int(seconds)
+	case "io_timeout":
+		seconds, _ := number(value) //nolint:errcheck // 0 selects the default
+		d.IOTimeout = int(seconds)
 	case "version_str":
 		d.Version = value
 	case "monotime":
@@ -233,11 +238,7 @@ func (r *Reader) Lockspaces(ctx context.Context) (all []Lockspace, down bool, er
 // DiskHosts returns the names of all hosts, live or not, that have a host lease in a VG, by host ID. It needs the
 // device of the lease volume but not a started lockspace.
 func (r *Reader) DiskHosts(ctx context.Context, vg string) (map[int]string, error) {
-	out, err := r.dump(ctx, vg, 0, leaseSize)
-	if err != nil {
-		return nil, wrapError(err, "cannot read the hosts of %s from disk", vg)
-	}
-	rows, err := parseDump(out, lockspacePrefix+vg)
+	rows, err := r.hostLeases(ctx, vg)
 	if err != nil {
 		return nil, wrapError(err, "cannot read the hosts of %s from disk", vg)
 	}

@@ -32,6 +32,15 @@ func (r *Reader) dump(ctx context.Context, vg string, offset, size int64) (strin
 	return r.sanlock(ctx, "direct", "dump", fmt.Sprintf("%s:%d:%d", r.lockVolume(vg), offset, size))
 }
 
+// hostLeases reads the leases of the hosts from the disk.
+func (r *Reader) hostLeases(ctx context.Context, vg string) ([]leaseRow, error) {
+	out, err := r.dump(ctx, vg, 0, leaseSize)
+	if err != nil {
+		return nil, err
+	}
+	return parseDump(out, lockspacePrefix+vg)
+}
+
 // parseDump reads the rows of a dump (direct_dump in sanlock's direct.c):
 //
 //	  offset   lockspace   resource  timestamp  own  gen lver

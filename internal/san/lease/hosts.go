@@ -17,9 +17,9 @@ type Host struct {
 	// It is empty if unknown.
 	Name string
 	Gen  int64 // generation; incremented each time the host joins
-	// State is sanlock's state, with three differences: a host that left cleanly is dead (it holds nothing), one
+	// State is sanlock's state, with these differences: a host that left cleanly is dead (it holds nothing), one
 	// that missed more than one renewal is failing before sanlock reports it, and it is failing until its own watchdog has
-	// fired, even if this host has a shorter timeout.
+	// fired, even if this host has a shorter timeout. It is then dead without waiting for this host's next renewal.
 	State     model.HostState
 	LastLive  int // last observed renewal, in seconds of the local CLOCK_MONOTONIC; 0 if never
 	IOTimeout int // its io_timeout, seconds
@@ -115,7 +115,7 @@ func (r *Reader) readHosts(ctx context.Context, vg string) (map[int]Host, error)
 		return nil, err
 	}
 	hosts := merge(table, seen)
-	r.applyWatchdogTimeouts(ctx, vg, table, hosts)
+	r.applyWatchdogTimeouts(ctx, vg, table, hosts, seen.self)
 	if complete(hosts) && seen.ready {
 		return hosts, nil
 	}
@@ -198,11 +198,7 @@ func complete(hosts map[int]Host) bool {
 // fromDisk adds names and newer generations from the on-disk host leases. A single read does not show whether such a
 // host is alive.
 func (r *Reader) fromDisk(ctx context.Context, vg string, hosts map[int]Host, self int) error {
-	out, err := r.dump(ctx, vg, 0, leaseSize)
-	if err != nil {
-		return err
-	}
-	rows, err := parseDump(out, lockspacePrefix+vg)
+	rows, err := r.hostLeases(ctx, vg)
 	if err != nil {
 		return err
 	}

@@ -194,7 +194,7 @@ func FuzzDaemonOutput(f *testing.F) {
 		for id := range merge(table, seen) {
 			require.Positive(t, id)
 		}
-		daemon, _ := parseDaemon(first)
+		daemon, _ := ParseDaemon(first)
 		for _, space := range daemon.Spaces {
 			require.GreaterOrEqual(t, space.HostID, 0)
 		}

@@ -9,23 +9,6 @@ import (
 	"virtlvm/internal/base/run"
 )
 
-// SanlockSettings reads the intended values from a sanlock.conf, ignoring comments, quotes and a byte order
-// mark. As in sanlock, the last assignment wins. An unreadable file has no settings.
-func SanlockSettings(root fs.FS, path string) map[string]string {
-	values := map[string]string{}
-	data, err := fs.ReadFile(root, path)
-	if err != nil {
-		return values
-	}
-	for line := range strings.Lines(strings.TrimPrefix(string(data), "\uFEFF")) {
-		line, _, _ = strings.Cut(line, "#")
-		if key, value, ok := strings.Cut(line, "="); ok {
-			values[strings.TrimSpace(key)] = strings.Trim(strings.TrimSpace(value), `"'`)
-		}
-	}
-	return values
-}
-
 // number reads a file that contains one number. It returns 0 on error.
 func number(root fs.FS, path string) int64 {
 	data, err := fs.ReadFile(root, path)

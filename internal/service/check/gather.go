@@ -120,7 +120,7 @@ func (s *Sources) gatherLeases(ctx context.Context, f *Facts) {
 	for vg := range f.Sanlock.Value.Spaces {
 		f.Renewals[vg] = got(s.Leases.Renewals(ctx, vg))
 	}
-	f.SanlockConf = SanlockSettings(s.Root, "etc/sanlock/sanlock.conf")
+	f.SanlockConf = lease.Settings(s.Root, "etc/sanlock/sanlock.conf")
 }
 
 // gatherHosts reads the hosts of each lockspace: from sanlock if it is started, otherwise from the
