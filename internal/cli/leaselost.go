@@ -54,9 +54,10 @@ func (p *program) leaseLost(c *cli.Context, args []string) error {
 		return fmt.Errorf("cannot create a directory for the output of dmsetup: %w", err)
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	ctx, cancel := context.WithTimeout(c.Context, leaselost.Limit)
+	stopper := leaselost.New(dir, logf)
+	ctx, cancel := context.WithTimeout(c.Context, leaselost.Limit(stopper.WatchdogTimeout(c.Context)))
 	defer cancel()
-	if err = leaselost.New(dir, logf).Stop(ctx, vg); err != nil {
+	if err = stopper.Stop(ctx, vg); err != nil {
 		err = errors.New(strings.ReplaceAll(err.Error(), "\n", "; "))
 		messages = append(messages, err.Error())
 	}

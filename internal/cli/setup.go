@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/cli/setup"
 	"virtlvm/internal/config"
 	"virtlvm/internal/libvirt/gate"
+	"virtlvm/internal/san/lease"
 )
 
 // hostOpener returns the host to configure. dir is a temporary directory for the output of programs.
@@ -31,7 +32,10 @@ func (p *program) setupCommand(open hostOpener) *cli.Command {
 			"lock driver. If LVM does not know the driver of a volume group's devices, it adds it to `devices/types`. " +
 			"Run it as root, on one host at a time. Setup prints its plan, " +
 			"asks for confirmation, backs up each file that it edits, and ends with `virtlvm check`. It is safe to run again. " +
-			"It never overwrites a device that has a signature and never restarts a lock daemon that holds locks.",
+			"It never overwrites a device that has a signature and never restarts a lock daemon that holds locks.\n\n" +
+			"`--recovery` needs sanlock 3.9 or later. A shorter time also shortens the outage of the storage that the hosts survive; " +
+			"the plan states it. Below 110s it changes the watchdog timeout, which all hosts must share, so setup refuses " +
+			"while a host with another one is in a lockspace.",
 		example: "virtlvm setup --vg vg_san --device /dev/mapper/mpatha",
 		flags: []cli.Flag{
 			valueFlag("vg", "Create or join the shared volume group `VG`", ""),
@@ -39,6 +43,10 @@ func (p *program) setupCommand(open hostOpener) *cli.Command {
 			&cli.StringSliceFlag{Name: "device-type", Usage: "Let LVM use the devices of `DRIVER`, as named in /proc/devices (repeatable)"},
 			valueFlag("name", "Set the `NAME` at which other hosts reach this one", "the configured name, or the host name"),
 			valueFlag("host-id", "Set the sanlock host ID to `N`, from 1 to 2000", "the configured ID, or the lowest unused one"),
+			&cli.DurationFlag{
+				Name: "recovery", Usage: "Let the leases of a failed host expire within `DURATION`, from 50s to 160s",
+				DefaultText: "unchanged; sanlock's own timeouts amount to 160s",
+			},
 			boolFlag("keep-firewall", "Do not open the migration ports"),
 			valueFlag("gate", "Only turn the gate on, in place of any other lock driver, or off; `SWITCH` is on or off", ""),
 			planFlag(),
@@ -79,14 +87,18 @@ func hostIDOption(c *cli.Context) int {
 }
 
 func checkSetupUsage(c *cli.Context) error {
+	others := []string{"vg", "device", "device-type", "name", "host-id", "recovery", "keep-firewall"}
+	_, badRecovery := lease.TimingFor(c.Duration("recovery"))
 	switch id := hostIDOption(c); {
+	case c.IsSet("recovery") && badRecovery != nil:
+		return usageError("invalid --recovery: %v", badRecovery)
 	case c.IsSet("host-id") && (id < 1 || id > setup.MaxHostID):
 		return usageError("--host-id must be a number between 1 and %d", setup.MaxHostID)
 	case c.IsSet("vg") && c.String("vg") == "":
 		return usageError("--vg requires the name of a volume group")
 	case c.IsSet("gate") && c.String("gate") != "on" && c.String("gate") != "off":
 		return usageError("--gate must be on or off")
-	case c.IsSet("gate") && slices.ContainsFunc([]string{"vg", "device", "device-type", "name", "host-id", "keep-firewall"}, c.IsSet):
+	case c.IsSet("gate") && slices.ContainsFunc(others, c.IsSet):
 		return usageError("--gate changes only the gate; run setup with the other options separately")
 	case c.Bool("json") && !c.Bool("plan") && !c.Bool("yes"):
 		return usageError("setup cannot ask for confirmation with --json; add --plan or --yes")
@@ -188,7 +200,7 @@ func planSetup(c *cli.Context, host *setup.Host) (setup.Plan, error) {
 	}
 	return host.Plan(c.Context, setup.Options{
 		VG: c.String("vg"), Devices: c.StringSlice("device"), Name: c.String("name"), HostID: hostIDOption(c),
-		DeviceTypes: c.StringSlice("device-type"), KeepFirewall: c.Bool("keep-firewall"),
+		DeviceTypes: c.StringSlice("device-type"), KeepFirewall: c.Bool("keep-firewall"), Recovery: c.Duration("recovery"),
 	})
 }
 
@@ -222,6 +234,10 @@ func (p *program) setupPlan(r setupReport) error {
 		for _, detail := range step.Details {
 			p.paragraph("       ", detail)
 		}
+	}
+	if t := r.Recovery; t != nil {
+		p.paragraph("Recovery: ", fmt.Sprintf("The leases of a failed host expire within %d s. The hosts survive an outage of the storage "+
+			"of about %d s. Let multipath queue I/O for at most %d s.", t.Takeover, t.Outage, t.Queueing))
 	}
 	for _, warning := range r.Warnings {
 		p.paragraph("Warning: ", warning)

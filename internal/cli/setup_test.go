@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cli/setup"
 	"virtlvm/internal/cli/setup/setuptest"
+	"virtlvm/internal/san/lease"
 )
 
 const createVG = "setup --vg /dev/vg_san --device /dev/sdb"
@@ -32,6 +33,14 @@ func setupOn(t *testing.T, m *setuptest.Machine, command string) (code int, outp
 	return code, out.String()
 }
 
+func TestSetupPlanStatesTheOutage(t *testing.T) {
+	m := new(setuptest.Cluster).Add(t, "kvm-a")
+	m.Timing = lease.Timing{IO: 10, Watchdog: 60}
+	code, out := setupOn(t, m, createVG+" --plan --recovery 70s")
+	assert.Equal(t, api.ExitOK, code)
+	assert.Contains(t, strings.Join(strings.Fields(out), " "), "within 70 s. The hosts survive an outage of the storage of about 24 s.")
+}
+
 func TestSetupChangesNothingWithoutConsent(t *testing.T) {
 	m := new(setuptest.Cluster).Add(t, "kvm-a")
 	before := m.Files()
@@ -44,6 +53,8 @@ func TestSetupChangesNothingWithoutConsent(t *testing.T) {
 		"setup --plan --gate on":           "Plan for host kvm-a:",
 		"setup --yes --gate 1":             "must be on or off",
 		createVG + " --yes --gate off":     "changes only the gate",
+		"setup --yes --recovery 26s":       "from 50s to 160s",
+		createVG + " --yes --recovery 70s": "upgrade it to 3.9",
 		"setup --yes --vg=":                "--vg requires",
 		createVG + " --yes /dev/sdc":       "unexpected argument",
 		"--host kvm-b setup --yes":         "does not support --host",

@@ -3,8 +3,8 @@
 // hosts can acquire the volumes, so no local writer may remain. If it fails, the watchdog resets the
 // host.
 //
-// The storage and LVM are unresponsive at that point, so the package uses only /sys, /proc, signals and
-// dmsetup without udev.
+// The storage and LVM are unresponsive at that point, so the package uses only /sys, /proc, signals,
+// dmsetup without udev, and sanlock's status.
 package leaselost
 
 import (
@@ -18,13 +18,19 @@ import (
 
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/base/wait"
+	"virtlvm/internal/san/lease"
 	"virtlvm/internal/san/lvm"
 )
 
-// Limit is the total timeout. sanlock runs the command once, 60 to 80 s into an outage, and the watchdog fires 50 to 60 s later.
-// multipath fails the queued I/O of a silent target only after about 96 s, so nearly all of that time is needed. The end of
-// sanlock's grace, after 40 s, does not matter: lvmlockd forbids SIGKILL, and ignores SIGTERM while it holds locks.
-const Limit = 48 * time.Second
+// Limit returns the total timeout for a watchdog timeout in seconds. It ends 2 s before the watchdog can fire, because wdmd
+// stops feeding it up to a sixth of its timeout before sanlock runs the command.
+//
+// By default, sanlock runs the command once, 60 to 80 s into an outage, and the watchdog fires 50 to 60 s later. multipath fails
+// the queued I/O of a silent target only after about 96 s, so nearly all of that time is needed. The end of sanlock's grace
+// does not matter: lvmlockd forbids SIGKILL, and ignores SIGTERM while it holds locks.
+func Limit(watchdog int) time.Duration {
+	return time.Duration(max(watchdog-watchdog/6-2, 1)) * time.Second
+}
 
 // parallel is the number of devices isolated concurrently.
 const parallel = 16
@@ -37,6 +43,14 @@ type Stopper struct {
 	DeviceOf  func(string) string  // "253:3" of an open block device, by its link below Proc; "": none
 	Pause     time.Duration        // polling interval
 	Say       func(string, ...any) // logs one line per action
+}
+
+// WatchdogTimeout asks sanlock for its watchdog timeout in seconds, and returns the default if it does not answer at once.
+func (s *Stopper) WatchdogTimeout(ctx context.Context) int {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	daemon, _ := lease.New(s.Runner, "/dev", nil).Daemon(ctx) //nolint:errcheck // nothing may prevent the stop
+	return daemon.FireTimeout()
 }
 
 // Stop kills exactly the QEMU processes that have a volume of vg open, and loads error tables for all
@@ -152,7 +166,7 @@ func (s *Stopper) cutOff(ctx context.Context, devices []lvm.Device, tried map[st
 
 func (s *Stopper) wipe(ctx context.Context, d lvm.Device) run.Cmd {
 	cmd := lvm.WipeCmd(d.Name)
-	cmd.Timeout = Limit
+	cmd.Timeout = Limit(lease.DefaultWatchdogTimeout)
 	if end, ok := ctx.Deadline(); ok {
 		cmd.Timeout = max(time.Until(end), time.Second)
 	}

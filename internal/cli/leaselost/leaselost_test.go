@@ -274,3 +274,8 @@ func TestDeviceOf(t *testing.T) {
 	assert.Empty(t, lvm.DeviceOf(t.TempDir()))
 	assert.Empty(t, lvm.DeviceOf("/nowhere"))
 }
+
+func TestLimitEndsBeforeTheWatchdogFires(t *testing.T) {
+	assert.Equal(t, 48*time.Second, Limit(60))
+	assert.Equal(t, 23*time.Second, Limit(30))
+}

@@ -106,7 +106,8 @@ func (p *planner) planGroups(ctx context.Context) error {
 	for _, vg := range managed {
 		if p.requireJoined(ctx, vg.Name) != nil {
 			p.add("Join volume group "+vg.Name+" (can take several minutes)",
-				func(ctx context.Context) error { return p.join(ctx, vg.Name) }, strings.Join(lvm.LockStartCmd(vg.Name).Argv(), " "))
+				func(ctx context.Context) error { return p.explainJoin(p.join(ctx, vg.Name)) },
+				strings.Join(lvm.LockStartCmd(vg.Name).Argv(), " "))
 		}
 	}
 	for _, vg := range managed {
@@ -118,7 +119,7 @@ func (p *planner) planGroups(ctx context.Context) error {
 		// Without --yes and --force, LVM itself also refuses to overwrite a signature.
 		argv := append([]string{"lvm", "vgcreate", "--shared", "--setautoactivation", "n", lun.MetadataOption, p.opts.VG}, p.opts.Devices...)
 		p.add(fmt.Sprintf("Create shared volume group %s on %s", p.opts.VG, strings.Join(p.opts.Devices, ", ")),
-			func(ctx context.Context) error { return p.createGroup(ctx, argv) }, strings.Join(argv[1:], " "))
+			func(ctx context.Context) error { return p.explainJoin(p.createGroup(ctx, argv)) }, strings.Join(argv[1:], " "))
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package setup
 import (
 	"context"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -55,6 +56,16 @@ func (p *planner) planSanlockConfig(context.Context) error {
 	after, details := setSanlock(before, "our_host_name", p.plan.Name), []string{"our_host_name = " + p.plan.Name}
 	if sanlockValue(before, "use_watchdog") != "" { // on by default
 		after, details = setSanlock(after, "use_watchdog", "1"), append(details, "use_watchdog = 1")
+	}
+	if p.opts.Recovery != 0 {
+		io := strconv.Itoa(p.timing.IO)
+		after = setSanlock(after, "io_timeout", io)
+		details = append(details, "io_timeout = "+io)
+	}
+	watchdog := strconv.Itoa(p.timing.Watchdog)
+	if p.opts.Recovery != 0 || sanlockValue(before, "watchdog_fire_timeout") == watchdog { // it may be in a form that sanlock ignores
+		after = setSanlock(after, "watchdog_fire_timeout", watchdog)
+		details = append(details, "watchdog_fire_timeout = "+watchdog)
 	}
 	p.addEdit(sanlockConf, before, after, details...)
 	for _, file := range []string{"/etc/default/sanlock", "/etc/sysconfig/sanlock"} {

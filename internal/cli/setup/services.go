@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/san/lease"
 )
 
 const shutdownUnit = "virtlvm-shutdown"
@@ -80,7 +81,7 @@ func (p *planner) planShutdown(context.Context) error {
 func (p *planner) planLockServices(ctx context.Context) error {
 	p.planService("wdmd")
 	p.planService("sanlock")
-	configured := p.sanlock.HostName == p.plan.Name && p.sanlock.UseWatchdog
+	configured := p.isConfigured(p.sanlock)
 	if p.sanlock.Running && !configured {
 		if err := p.requireIdleSanlock(ctx); err != nil {
 			return err
@@ -99,6 +100,12 @@ func (p *planner) planLockServices(ctx context.Context) error {
 	return nil
 }
 
+// isConfigured reports whether sanlock runs with the planned settings.
+func (p *planner) isConfigured(d lease.Daemon) bool {
+	hasIOTimeout := p.opts.Recovery == 0 || d.Timing().IO == p.timing.IO
+	return d.HostName == p.plan.Name && d.UseWatchdog && d.FireTimeout() == p.timing.Watchdog && hasIOTimeout
+}
+
 // requireIdleSanlock also considers lockspaces that do not belong to LVM.
 func (h *Host) requireIdleSanlock(ctx context.Context) error {
 	out, err := h.output(ctx, "sanlock", "client", "status")
@@ -108,7 +115,8 @@ func (h *Host) requireIdleSanlock(ctx context.Context) error {
 	for line := range strings.Lines(out) {
 		if kind, rest, _ := strings.Cut(line, " "); kind == "s" || kind == "r" {
 			lockspace, _, _ := strings.Cut(rest, ":")
-			return api.Errorf(api.KindInUse, "sanlock must be restarted to apply its host name and watchdog settings, but it holds locks in lockspace %s; %s", lockspace, releaseLocks)
+			return api.Errorf(api.KindInUse, "sanlock must be restarted to apply its settings, but it holds locks in lockspace %s; %s",
+				lockspace, releaseLocks)
 		}
 	}
 	return nil
@@ -124,8 +132,9 @@ func (p *planner) verifySanlock(ctx context.Context) error {
 			return err
 		case !d.Running:
 			return errors.New("sanlock did not start; see 'journalctl -u sanlock -u wdmd'")
-		case d.HostName != p.plan.Name || !d.UseWatchdog:
-			return fmt.Errorf("the command line of sanlock overrides %s; remove the options -e and -w (see 'systemctl cat sanlock')", sanlockConf)
+		case !p.isConfigured(d):
+			return fmt.Errorf("the command line of sanlock overrides %s; remove the options -e, -o and -w (see 'systemctl cat sanlock')",
+				sanlockConf)
 		}
 		return nil
 	})

@@ -45,6 +45,8 @@ type Options struct {
 	DeviceTypes []string
 	// KeepFirewall leaves the migration ports to the administrator.
 	KeepFirewall bool
+	// Recovery limits the time from the failure of a host until its leases expire. 0 keeps sanlock's timeouts.
+	Recovery time.Duration
 }
 
 // Plan lists the changes that a host needs.
@@ -53,6 +55,8 @@ type Plan struct {
 	HostID   int      `json:"host_id"`
 	Steps    []Step   `json:"steps"`
 	Warnings []string `json:"warnings"`
+	// Recovery is set if the options select a recovery time.
+	Recovery *Recovery `json:"recovery,omitempty"`
 }
 
 // Step is one change.
@@ -70,6 +74,7 @@ type planner struct {
 	units    map[string]unit
 	settings map[string]string // effective LVM settings
 	sanlock  lease.Daemon
+	timing   lease.Timing // with which sanlock must run
 	drivers  []lun.Driver // to add to devices/types
 	shared   []lvm.Layout // visible sanlock volume groups
 	unlisted []string     // physical volumes of opts.VG that the devices file lacks
@@ -82,7 +87,7 @@ func (h *Host) Plan(ctx context.Context, opts Options) (Plan, error) {
 	p := &planner{Host: h, opts: opts, plan: Plan{Steps: []Step{}, Warnings: []string{}}}
 	for _, phase := range []func(context.Context) error{
 		p.checkOptions, p.checkPrograms, p.readServices, p.readLVMSettings, p.chooseDeviceTypes, p.readGroups,
-		p.chooseName, p.chooseHostID, p.warnAboutDevices,
+		p.chooseName, p.chooseHostID, p.warnAboutDevices, p.chooseTiming, p.planAgreement,
 		// sanlock comes before LVM: once LVM is configured, virtlvmd may start a lockspace, and
 		// sanlock can then no longer be restarted.
 		p.planSanlockConfig, p.planWatchdog, p.planLockServices, p.planShutdown, p.planLVMConfig, p.planGroups, p.planDaemons,

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"virtlvm/internal/san/lease"
 )
 
 // DRBDRisk says why no shared volume group may be on DRBD. sanlock(8) advises against replication by the hosts.
@@ -23,6 +25,8 @@ type Backend struct {
 	// DRBD is the path of a DRBD device in the stack, and Backs that of one which stores its data on a device in the stack.
 	DRBD, Backs string
 	Images      []RBDImage
+
+	timing lease.Timing // of this host, for the remedies
 }
 
 // BackendOf examines the device with a kernel name, such as "dm-3". It reads only sysfs, and so does not wait for the storage.
@@ -83,13 +87,13 @@ func (b Backend) Replication() string {
 	return ""
 }
 
-// Unsuitable returns why sanlock must not use the device, with a remedy, or nil.
+// Unsuitable returns why sanlock must not use the device, with a remedy, or nil. It needs the result of Host.Backend.
 func (b Backend) Unsuitable() error {
 	if relation := b.Replication(); relation != "" {
 		return fmt.Errorf("it %s, and %s; use a LUN that all hosts access directly", relation, DRBDRisk)
 	}
 	for _, image := range b.Images {
-		if err := image.unsuitable(); err != nil {
+		if err := image.unsuitable(b.timing.Patience()); err != nil {
 			return err
 		}
 	}

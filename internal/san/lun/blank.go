@@ -42,7 +42,7 @@ func (h Host) RequireBlank(ctx context.Context, devices []string, forLeases bool
 // checkBlank examines d, which the user has named device. The faults that have a remedy come last, so that nobody
 // reconfigures a device in vain.
 func (h Host) checkBlank(ctx context.Context, all []blockDevice, d blockDevice, device string, forLeases bool) error {
-	backend := BackendOf(h.sysfsRoot(), filepath.Base(d.Kernel))
+	backend := h.backendOf(filepath.Base(d.Kernel))
 	if backend.Replication() != "" {
 		return backend.Unsuitable()
 	}

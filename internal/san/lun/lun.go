@@ -17,6 +17,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/san/lease"
 )
 
 // timeout allows for the start of a lockspace.
@@ -98,7 +99,15 @@ func (h Host) list(ctx context.Context) ([]blockDevice, error) {
 
 // Backend examines the device with a path.
 func (h Host) Backend(device string) Backend {
-	return BackendOf(h.sysfsRoot(), filepath.Base(h.Resolve(device)))
+	return h.backendOf(filepath.Base(h.Resolve(device)))
+}
+
+func (h Host) backendOf(kernel string) Backend {
+	b := BackendOf(h.sysfsRoot(), kernel)
+	if len(b.Images) > 0 {
+		b.timing = lease.ConfiguredTiming(os.DirFS(filepath.Join("/", h.Root)))
+	}
+	return b
 }
 
 func (h Host) sysfsRoot() fs.FS { return os.DirFS(filepath.Join("/", h.Root, "sys")) }

@@ -21,8 +21,6 @@ const (
 const (
 	rbdPrefix        = "rbd-" // of a WWID
 	rbdTimeoutOption = "osd_request_timeout"
-	// defaultLeasePatience is the 8 x io_timeout, in seconds, after which sanlock gives up a lockspace by default.
-	defaultLeasePatience = 80
 )
 
 // RBDLockRisk says why the feature exclusive-lock does not suit a shared volume group.
@@ -139,8 +137,8 @@ func (i RBDImage) command(args ...string) string {
 	return strings.Join(words, " ")
 }
 
-// unsuitable reports both faults at once, because each requires all hosts to map the image again.
-func (i RBDImage) unsuitable() error {
+// unsuitable reports both faults at once, because each requires all hosts to map the image again. patience is in seconds.
+func (i RBDImage) unsuitable(patience int) error {
 	if i.Err != nil {
 		return i.Err
 	}
@@ -151,7 +149,7 @@ func (i RBDImage) unsuitable() error {
 	}
 	if i.Timeout == 0 {
 		faults = append(faults, "has no request timeout, so an outage of Ceph lets the watchdogs reset the hosts")
-		commands = append(commands, i.TimeoutCommand(defaultLeasePatience))
+		commands = append(commands, i.TimeoutCommand(patience))
 	}
 	if len(faults) == 0 {
 		return nil

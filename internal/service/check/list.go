@@ -109,7 +109,8 @@ func All() []Check {
 		}, {
 			"lvm.queueing", groupLVM, "multipath queueing",
 			"When all paths fail, multipath, NVMe or RBD should queue I/O for as long as sanlock waits, which is " +
-				"8 x `io_timeout`. FAIL: it queues indefinitely. WARN: it queues longer, or for less than half of that.",
+				"8 x `io_timeout`. FAIL: it queues indefinitely, or until a shortened watchdog fires. WARN: it queues longer, or for " +
+				"less than half of that.",
 			checkQueueing,
 		}, {
 			"lvm.drivers", groupLVM, "block device drivers",
@@ -142,9 +143,10 @@ func All() []Check {
 				"after another has acquired its leases (split brain). softdog is accepted but cannot reset a hung kernel.",
 			withSanlock(checkWatchdog),
 		}, {
-			"sanlock.timeouts", groupSanlock, "watchdog timeouts of the hosts",
+			"sanlock.timeouts", groupSanlock, "timeouts of the hosts",
 			"sanlock frees a failed host's leases after this host's `watchdog_fire_timeout`, so it must be the same everywhere. virtlvm " +
-				"waits for the longer one, but LVM's own commands do not. WARN: this host's is not the default, and another's is unknown.",
+				"waits for the longer one, but LVM's own commands do not. WARN: this host's is not the default, and another's is unknown; " +
+				"or `io_timeout` differs. It also states the recovery time, and the outage of the storage that the hosts survive.",
 			withSanlock(checkTimeouts),
 		}, {
 			"sanlock.host_name", groupSanlock, "our_host_name in sanlock.conf",

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"virtlvm/internal/san/lease"
 	"virtlvm/internal/san/lun"
 	"virtlvm/internal/san/lvm"
 )
@@ -84,7 +85,9 @@ func checkQueueing(f *Facts) Result {
 	var found findings
 	queues := map[string]bool{}
 	for _, pv := range f.managedPVs() {
-		limit := 8 * f.Sanlock.Value.Spaces[pv.VG].IOTimeout
+		timing := f.timing(pv.VG)
+		limit := timing.Patience()
+		isShortened := timing.Watchdog < lease.DefaultWatchdogTimeout
 		queue, fix := f.Paths.queueing(pv.Name, limit)
 		if fix == "" || limit == 0 {
 			continue
@@ -93,6 +96,9 @@ func checkQueueing(f *Facts) Result {
 		switch {
 		case queue < 0:
 			found.fail(fix, "%s queues I/O indefinitely; if all paths fail, its guests cannot be stopped and the watchdog resets this host", pv.Name)
+		case isShortened && queue >= timing.Expiry():
+			found.fail(fix, "%s queues I/O for %d s, but the watchdog fires after %d s; if all paths fail, it resets this host",
+				pv.Name, queue, timing.Expiry())
 		case queue > limit:
 			found.warn(fix, "%s queues I/O for %d s, but sanlock gives up after %d s; the watchdog may reset this host", pv.Name, queue, limit)
 		case queue < limit/2:

@@ -45,6 +45,13 @@ func platformRows() []row {
 		{"lvm.paths", "unknown", func(f *Facts) { multipath(Multipath{})(f); f.Paths.Err = errBroken }, w, "cannot be determined", ""},
 		{"lvm.queueing", "matching", multipath(Multipath{2, 2, 80}), p, "80 s", ""},
 		{"lvm.queueing", "unlimited", multipath(Multipath{2, 2, -1}), f, "indefinitely", "no_path_retry to 80 divided"},
+		{"lvm.queueing", "left over from the default recovery", func(facts *Facts) {
+			multipath(Multipath{2, 2, 80})(facts)
+			facts.Sanlock.Value.WatchdogTimeout = 30
+			space := facts.Sanlock.Value.Spaces["vg_san"]
+			space.IOTimeout = 4
+			facts.Sanlock.Value.Spaces["vg_san"] = space
+		}, api.CheckFail, "the watchdog fires after 62 s", "32"},
 		{"lvm.queueing", "long", multipath(Multipath{2, 2, 85}), w, "gives up after 80 s", ""},
 		{"lvm.queueing", "none", multipath(Multipath{2, 2, 0}), w, "only 0 s", ""},
 		{"sanlock.host_name", "truncated", func(f *Facts) { f.SanlockConf["our_host_name"] = strings.Repeat("h", 49) }, f, "to 48 characters", "--name"},

@@ -26,6 +26,20 @@ func restartLvmlockd(f *Facts) {
 	f.Local.Value.Orphans = []lease.Orphan{{VG: "vg_san", LV: lv1UUID, Mode: model.ModeEX}, {VG: "vg_san", LV: topUUID, Mode: model.ModeSH}}
 }
 
+// ioTimeouts gives both hosts a watchdog timeout of 30 s.
+func ioTimeouts(own, other int) func(*Facts) {
+	return func(f *Facts) {
+		f.Timeouts.Value = expiry.Comparison{Own: 30, Others: map[string]int{"kvm-b": 30}}
+		table := f.HostTables["vg_san"].Value
+		for id, seconds := range map[int]int{1: own, 2: other} {
+			h := table[id]
+			h.IOTimeout = seconds
+			h.LastLive = 990
+			table[id] = h
+		}
+	}
+}
+
 func unfitRows() []row {
 	const pass, warn, fail, skip = api.CheckPass, api.CheckWarn, api.CheckFail, api.CheckSkip
 	timeouts := func(own, other int) func(*Facts) {
@@ -65,6 +79,8 @@ func unfitRows() []row {
 		{"sanlock.timeouts", "shorter here", timeouts(10, 60), fail, "10 s on kvm-a, 60 s on kvm-b", "watchdog_fire_timeout"},
 		{"sanlock.timeouts", "shorter there", timeouts(60, 10), fail, "60 s on kvm-a, 10 s on kvm-b", "watchdog_fire_timeout"},
 		{"sanlock.timeouts", "both tuned", timeouts(10, 10), pass, "10 s", ""},
+		{"sanlock.timeouts", "short recovery", ioTimeouts(4, 4), pass, "recovery within 70 s, survives 24 s without storage", ""},
+		{"sanlock.timeouts", "another I/O timeout", ioTimeouts(4, 5), warn, "24 s on kvm-a, 30 s on kvm-b", "--recovery"},
 		{"sanlock.timeouts", "tuned beside an unknown one", timeouts(10, 0), warn, "that of kvm-b is unknown", "upgrade"},
 		{"sanlock.timeouts", "unknown", timeouts(60, 0), skip, "that of kvm-b is unknown", ""},
 

@@ -57,6 +57,7 @@ type Machine struct {
 	// The settings that the running daemons have loaded.
 	SanlockName, DaemonName string
 	Watchdog, HookSeen      bool
+	Timing                  lease.Timing // zero for a sanlock before 3.9, which has no such settings
 	gateRuns                bool
 
 	// Intercept sees each command line before it runs. A result other than "" is the stderr of a failure.

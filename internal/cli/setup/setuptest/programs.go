@@ -61,6 +61,9 @@ func (m *Machine) execute(ctx context.Context, cmd run.Cmd) (string, error) {
 			return "", errors.New("connection refused")
 		}
 		fmt.Fprintf(&out, "daemon %s\n    use_watchdog=%d\n", m.SanlockName, map[bool]int{true: 1}[m.Watchdog])
+		if m.Timing != (lease.Timing{}) {
+			fmt.Fprintf(&out, "    io_timeout=%d\n    watchdog_fire_timeout=%d\n", m.Timing.IO, m.Timing.Watchdog)
+		}
 		for name, id := range m.Lockspaces {
 			fmt.Fprintf(&out, "s %s:%d:/dev/mapper/leases:0\n", name, id)
 		}
@@ -89,6 +92,10 @@ func (m *Machine) execute(ctx context.Context, cmd run.Cmd) (string, error) {
 		remote := m.cluster.Machines[argv[slices.Index(argv, "--")+1]]
 		if remote == nil {
 			return "", errors.New("permission denied (publickey)")
+		}
+		if last == "-D" {
+			status, err := remote.execute(ctx, run.Cmd{Name: "sanlock", Args: []string{"client", "status", "-D"}})
+			return "Welcome!\n" + status, err
 		}
 		if last != "true" {
 			reply, err := remote.Exchange(ctx, last)
@@ -154,6 +161,9 @@ func (m *Machine) start(unit string) {
 	if unit == "sanlock" {
 		m.SanlockName = cmp.Or(m.setting("our_host_name"), GeneratedName)
 		m.Watchdog = m.setting("use_watchdog") != "0" && !strings.Contains(m.Files()["/etc/default/sanlock"], "-w 0")
+		if m.Timing != (lease.Timing{}) {
+			m.Timing = lease.ConfiguredTiming(os.DirFS(m.Root))
+		}
 	}
 }
 
