@@ -4,8 +4,8 @@
 #
 # Suites: smoke, regression, sweep, platform, shapes, migrate, locks, commands, volumes, adopt, thin, guests, package, reboot, times, handoff,
 # everyday, guides, speed, conformance, provider, storage, stock, scale, many, livedin, soak, loss, phases, releases, differential, files,
-# cockpit, maxima; paths, hardware, dlm, rhel and selinux, which need their profiles; and setup, readme, ha, san and linux, which must each run alone.
-# ha boots three hosts with watchdogs, san and linux two User-Mode Linux hosts with watchdogs, and
+# cockpit, maxima; paths, hardware, dlm, rhel and selinux, which need their profiles; and setup, readme, ha, san, recovery and linux, which
+# must each run alone. ha boots three hosts with watchdogs, san, recovery and linux two User-Mode Linux hosts with watchdogs, and
 # the others two. Run as root on a Debian machine with Go. The script builds the host
 # image if needed, builds the packages, boots the hosts, installs the .deb, runs the scenarios and
 # always cleans up. Environment:
@@ -20,6 +20,7 @@
 #   QUIET=1                the soak suite fails no host, and accepts no critical alarm
 #   SEQUENCES=N            number of sequences of the soak suite (default 1), or of the differential suite (default 20),
 #                          which also takes SEED and REPLAY
+#   RUNS=N                 number of failures in each scenario of the recovery suite
 #   SHAPES=REGEX           only these cells of the shapes suite, which are named SHAPE,STORY,STATE
 #   POINTS=REGEX           only these points of the sweep suite
 #   E2E_LOGS=DIR           evidence of failures (default test/e2e/logs)
@@ -87,6 +88,14 @@ for suite; do
         tests=SAN minutes=150
         export PROFILE=${PROFILE:-uml}
         ;;
+    recovery)
+        (($# == 1)) || {
+            echo "run.sh: the recovery suite changes sanlock's timeouts; run it alone" >&2
+            exit 2
+        }
+        tests=Recovery minutes=$((30 + 10 * ${RUNS:-4}))
+        export PROFILE=${PROFILE:-uml}
+        ;;
     linux)
         (($# == 1)) || {
             echo "run.sh: the linux suite needs its own image; run it alone" >&2
@@ -115,7 +124,7 @@ for suite; do
             export PROFILE=${PROFILE:-container}
             [[ $suite == */* && $suite != */backup_files ]] || export LINUX_GUESTS=1
             ;;
-        TestSAN) export PROFILE=${PROFILE:-uml} ;;
+        TestSAN | TestRecovery) export PROFILE=${PROFILE:-uml} ;;
         TestSetup | TestReadme) export E2E_STOCK=1 ;;
         esac
         ;;

@@ -12,7 +12,7 @@ import (
 const (
 	// The first five fail without their own profiles, and the others are benchmarks.
 	onContainers = "-skip=^Test(Dlm|Hardware|Paths|Rhel|Selinux|Speed|.*Times|Scale|LivedIn|Many)$"
-	onUML        = "-run=^Test(SAN|MetadataLoss|SharedDevices)$"
+	onUML        = "-run=^Test(SAN|MetadataLoss|SharedDevices|Recovery)$"
 )
 
 // listScenarios returns those that hosts with a profile can run.

@@ -9,6 +9,10 @@ import (
 	"strings"
 )
 
+// listSegments prints what parseSegments reads.
+const listSegments = "pvs --segments --noheadings --units b --nosuffix " +
+	"-o vg_name,vg_extent_size,pe_start,pvseg_start,pvseg_size,seg_start_pe,lv_name"
+
 // segment is a range of a volume, in bytes, and its place on the LUN.
 type segment struct{ start, size, onLUN int64 }
 
@@ -40,7 +44,7 @@ func (c *Cluster) Contents(ctx context.Context, via *Host) (map[string]io.Reader
 	if c.Profile.Container {
 		return c.fakeContents()
 	}
-	out, err := via.Must(ctx, "pvs --segments --noheadings --units b --nosuffix -o vg_name,vg_extent_size,pe_start,pvseg_start,pvseg_size,seg_start_pe,lv_name")
+	out, err := via.Must(ctx, listSegments)
 	if err != nil {
 		return nil, err
 	}
