@@ -76,7 +76,11 @@ export function useLive<Route extends GetRoute>(route: Route, parameters?: Query
 }
 
 const commandQuery = (client: Client, id: number) =>
-  queryOptions({ queryKey: ["command", id], queryFn: () => client.get("/v1/commands/{id}", { id, fresh: true }) });
+  queryOptions({
+    queryKey: ["command", id],
+    queryFn: () => client.get("/v1/commands/{id}", { id, fresh: true }),
+    gcTime: 0, // a dialog must not begin with what an earlier one has read
+  });
 
 /** Follows a command of the connected host until it has ended. All `count` commands together take ten requests a second. */
 export function useCommand(id: number, count: number) {
