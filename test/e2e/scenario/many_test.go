@@ -52,7 +52,7 @@ func idleCost(e *env) {
 		cost[n] = ms
 		e.Logf("%d guests: %.0f ms in a minute", n, ms)
 	}
-	e.ratio("percent of a processor with 30 guests", cost[30]/600, 1)
+	e.ratio("percent of a processor with 30 guests", cost[30]/600, 0.5)
 	e.ratio(fmt.Sprintf("%d guests divided by 20", most), cost[most]/cost[20], float64(most)/20)
 }
 

@@ -83,7 +83,7 @@ lvchange -an vg_san/speed-flat vg_san/speed-base vg_san/speed-top`)
 	}
 	for _, name := range []string{"flat", "overlay"} {
 		e.compare("start_"+name, taken["start "+name], taken["start bare"], 1.1)
-		e.compare("migrate_"+name, taken["migrate "+name], taken["migrate bare"], 1.15)
+		e.compare("migrate_"+name, taken["migrate "+name], taken["migrate bare"], 1.1)
 		e.compare("pause_"+name, taken["pause "+name], taken["pause bare"], 1.2)
 	}
 	if e.c.Profile.Container {
