@@ -34,6 +34,14 @@ func TestRecovery(t *testing.T) {
 	)
 }
 
+// keepSanlockConf restores what setup has written, because the image's init replaces the file at each boot.
+const keepSanlockConf = `set -e
+cd /etc
+cp sanlock/sanlock.conf sanlock/e2e.conf
+mkdir -p systemd/system/sanlock.service.d
+printf '[Service]\nExecStartPre=cp /etc/sanlock/e2e.conf /etc/sanlock/sanlock.conf\n' >systemd/system/sanlock.service.d/e2e.conf
+sync`
+
 // changeRecovery follows the order of the manual, and tries the shortcuts that would mix two watchdog timeouts.
 func changeRecovery(e *env) {
 	const setup = "virtlvm setup --yes --recovery "
@@ -56,7 +64,7 @@ func changeRecovery(e *env) {
 	refused(e.b, "virtlvm setup --yes", "virtlvm setup --recovery 70s")
 	e.Log(e.must(e.b, setup+"70s"))
 	for _, h := range e.hosts {
-		e.must(h, "sync")
+		e.must(h, keepSanlockConf)
 		e.judged(h, "sanlock.timeouts", api.CheckPass, "recovery within 70 s, survives 24 s without storage")
 	}
 }
@@ -83,10 +91,14 @@ func repeatFailure(e *env, defaultRuns int, fail func(r *recoveryEnv, run int)) 
 	for run := range runs {
 		// This also forgets the earlier restarts, for each of which the other host would wait longer.
 		e.await(r.holder, "virtlvm ha enable "+recoveryGuest)
-		e.await(r.other, fmt.Sprintf("virtlvm ha status | grep -cE '^kvm-. +ready|%s +running +%s +protected' | grep -x 3 && sync",
+		e.await(r.other, fmt.Sprintf("virtlvm ha status | grep -cE '^kvm-. +ready|%s +running +%s +protected' | grep -x 3",
 			recoveryGuest, r.holder.Name))
 		e.counts(r.holder, e.one)
-		e.must(r.holder, "sync")
+		for _, h := range e.hosts {
+			status := e.must(h, "sync; sanlock client status -D")
+			require.Contains(e, status, "watchdog_fire_timeout=30")
+			require.NotContains(e, status, " io_timeout=10")
+		}
 		fail(r, run)
 		e.Logf("run %d of %d has passed", run+1, runs)
 		r.holder, r.other = r.other, r.holder
