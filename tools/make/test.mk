@@ -87,6 +87,11 @@ bench: setup
 	@tools/need.sh xmllint:libxml2-utils || true
 	@$(GO) run ./test/bench $(BENCHFLAGS)
 
+# GROWTHFLAGS=-growth.guests=30,150 compares other sizes, and -test.run=TestGrowth/backups runs one part.
+.PHONY: bench-growth
+bench-growth: test-tools
+	$(GO) test -count=1 -vet=off -timeout 3h -v -run '^TestGrowth$$' ./test/cluster/growth -growth $(GROWTHFLAGS)
+
 # Needs 3 GiB in TMPDIR, on a file system with sparse files of 10 TiB.
 .PHONY: bench-io
 bench-io: test-tools
