@@ -68,13 +68,7 @@ func (c *call) report(kind, columns string, fields map[string]field, prefixes []
 		}
 		var rows []row
 		rows, code = c.rows(st, hs, kind, o)
-		for _, r := range rows {
-			var line []string
-			for _, name := range cols {
-				line = append(line, fields[name].value(r, format))
-			}
-			lines = append(lines, line)
-		}
+		lines = values(rows, cols, fields, format)
 		return nil
 	})
 	if err != nil {
@@ -86,6 +80,23 @@ func (c *call) report(kind, columns string, fields map[string]field, prefixes []
 		c.table(cols, fields, lines, o)
 	}
 	return code
+}
+
+// values returns the cells of a report. It computes those of a VG once, because some of them depend on all its LVs.
+func values(rows []row, cols []string, fields map[string]field, format sizeFormat) (lines [][]string) {
+	for i, r := range rows {
+		line := make([]string, len(cols))
+		isSameVG := i > 0 && rows[i-1].vg == r.vg
+		for j, name := range cols {
+			if isSameVG && strings.HasPrefix(name, "vg_") {
+				line[j] = lines[i-1][j]
+			} else {
+				line[j] = fields[name].value(r, format)
+			}
+		}
+		lines = append(lines, line)
+	}
+	return lines
 }
 
 // columns returns the full names of the fields that -o selects. -o +x adds to the default fields.
