@@ -106,6 +106,8 @@ type Cluster struct {
 	PoliciesUnknown bool `json:"policies_unknown,omitempty"`
 	// Names has those of the Guests, by UUID. It is absent before release 0.4.0.
 	Names map[string]string `json:"names,omitempty"`
+	// Census takes the place of Hosts, Guests and Names in a large cluster. It is absent before release 0.6.0.
+	Census Census `json:"census,omitzero"`
 }
 
 // Lacks lists the disks that a backup does not contain.
@@ -224,6 +226,9 @@ func (m Manifest) validate() error {
 		if !validID(m.ID) || idOf(name) != m.ID {
 			return fmt.Errorf("invalid file name %q", name)
 		}
+	}
+	if !m.Cluster.Census.isValid() {
+		return errors.New("invalid checksum of the list of guests")
 	}
 	seen := map[string]bool{}
 	for _, d := range m.Disks {

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/disk/qcow2"
 	"virtlvm/internal/disk/qemuimg"
@@ -133,6 +134,14 @@ func (t *transfer) addMetadata(ctx context.Context) error {
 	attachments, err := t.Repo.ReadAttachments(ctx, t.manifest)
 	if err != nil {
 		return err
+	}
+	// A chain shares no file with another, so that it can be locked and can expire by itself.
+	t.manifest.Cluster, err = new(backupdir.Censuses).Inline(ctx, t.Repo, t.manifest.Cluster)
+	if api.KindOf(err) == api.KindUnknown {
+		return err
+	}
+	if err != nil {
+		t.note("the copy of backup %s lacks the list of the cluster's guests: %v", t.manifest.ID, err)
 	}
 	encoded, err := t.manifest.Encode()
 	if err != nil {

@@ -29,7 +29,7 @@ func (k lister) Plan(ctx context.Context, a api.BackupListArgs) (command.Plan, e
 		}
 		return directoryPlan{Remote: remote.Path, Selected: backups.Selection(ctx, k.Deps, a.Guest)}.encode(remote.Path, a.Guest)
 	}
-	searched, err := backups.Search(ctx, k.Deps, a.Dir, a.Guest)
+	searched, err := backups.Search(ctx, k.Deps, a.Dir, a.Guest, "")
 	if err != nil && len(searched) == 0 {
 		return command.Plan{}, err
 	}

@@ -33,7 +33,7 @@ func (k verifier) Plan(ctx context.Context, a api.BackupVerifyArgs) (command.Pla
 		a.Dir = resolved.Dir
 		a.Backup = resolved.Backup
 	}
-	searched, err := backups.Search(ctx, k.Deps, a.Dir, a.Guest)
+	searched, err := backups.Search(ctx, k.Deps, a.Dir, a.Guest, a.Backup)
 	if err != nil {
 		return command.Plan{}, err
 	}

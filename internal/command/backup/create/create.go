@@ -211,6 +211,7 @@ func (k backupCreate) Start(ctx context.Context, c command.Command, p createPlan
 	if err := k.repo(p).Begin(ctx, &r.Manifest, definition, state); err != nil {
 		return err
 	}
+	tolerate.Log(ctx, "share the list of the cluster's guests", k.repo(p).ShareCensus(ctx, &r.Manifest)) // the manifest keeps it then
 	if r.Scratch, err = k.createScratch(ctx, activation.Work{Key: c.Key}, src, r); err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"virtlvm/internal/api"
@@ -103,6 +104,8 @@ func (k backupCreate) describeCluster(ctx context.Context, stored policy.Documen
 			names[uuid] = cmp.Or(names[uuid], g.Name)
 		}
 	}
+	// No restore brings a temporary guest back, and each would make a new list.
+	maps.DeleteFunc(names, func(uuid, name string) bool { return uuid != "" && strings.HasPrefix(name, api.TestGuestPrefix) })
 	if _, unreadable := names[""]; !unreadable { // an unreadable definition has no UUID
 		c.Hosts = all.Answered
 		c.Guests = slices.Sorted(maps.Keys(names))

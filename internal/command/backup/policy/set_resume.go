@@ -34,10 +34,10 @@ func (k setter) checkResumedDirectory(ctx context.Context, old api.BackupPolicy,
 		if err != nil { // a damaged backup must not stop new ones
 			continue
 		}
-		if slices.Contains(latest.Cluster.Hosts, k.Host) {
+		if slices.Contains(latest.Cluster.Answered(), k.Host) {
 			return nil
 		}
-		others = append(others, latest.Cluster.Hosts...)
+		others = append(others, latest.Cluster.Answered()...)
 	}
 	if len(others) == 0 {
 		return nil

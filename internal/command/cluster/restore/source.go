@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -194,10 +195,37 @@ func (k reader) readDirectory(ctx context.Context, dir string) ([]saved, error) 
 	if err != nil {
 		return nil, err
 	}
-	return collect(found.All(), func(r backupdir.Owned) (saved, error) { return k.readSubdirectory(ctx, r) })
+	var lists guestLists
+	all, err := collect(found.All(), func(r backupdir.Owned) (saved, error) { return k.readSubdirectory(ctx, r, &lists) })
+	if unusable := lists.unusable.Load(); unusable != nil {
+		api.Warn(ctx, api.WarnNotChecked, "",
+			"some backups lack their list of guests (%v), so deleted guests may be restored, and missing ones may go unnoticed", *unusable)
+	}
+	return all, err
 }
 
-func (k reader) readSubdirectory(ctx context.Context, r backupdir.Owned) (saved, error) {
+// guestLists reads the lists of guests that the backups in a directory share.
+type guestLists struct {
+	files    backupdir.Censuses
+	unusable atomic.Pointer[error] // about one of them
+}
+
+// inline gives some backups their lists. It fails only if the storage does not respond.
+func (l *guestLists) inline(ctx context.Context, r backupdir.Repo, backups backupdir.Catalog) error {
+	for i, e := range backups {
+		cluster, err := l.files.Inline(ctx, r, e.Cluster)
+		if api.KindOf(err) == api.KindUnknown {
+			return err
+		}
+		if err != nil {
+			l.unusable.Store(&err)
+		}
+		backups[i].Cluster = cluster
+	}
+	return nil
+}
+
+func (k reader) readSubdirectory(ctx context.Context, r backupdir.Owned, lists *guestLists) (saved, error) {
 	if r.UUID != "" && !r.Original {
 		api.Warn(ctx, api.WarnOther, "", "%s is left out, because it is a copy or was renamed; restore it with %s",
 			r.Path, api.Advise("virtlvm backup restore %s --dir %s", filepath.Base(r.Path), filepath.Dir(r.Path)))
@@ -212,6 +240,9 @@ func (k reader) readSubdirectory(ctx context.Context, r backupdir.Owned) (saved,
 		return saved{}, err
 	}
 	own := all.Where(func(e backupdir.Entry) bool { return !e.Readable() || e.UUID == r.UUID })
+	if err := lists.inline(ctx, r.Repo, own); err != nil {
+		return saved{}, err
+	}
 	blank := newSaved(filepath.Base(r.Path), r.UUID)
 	if name, uuid, found := r.UnreadableNamesake(); found {
 		blank = newSaved(name, uuid)

@@ -26,7 +26,7 @@ func Destination(ctx context.Context, d deps.Deps, name, uuid string, tags []str
 		return Place{Dir: dir, Mount: mounts[dir]}, err
 	}
 
-	searched, err := search(ctx, d, "", name)
+	searched, err := search(ctx, d, "", name, "")
 	if err != nil {
 		return Place{}, err
 	}
@@ -62,7 +62,7 @@ func Directory(ctx context.Context, d deps.Deps, dir, guest, id string) (string,
 	if guest == "" {
 		return "", deps.BadRequest("specify a guest")
 	}
-	searched, incomplete := search(ctx, d, "", guest)
+	searched, incomplete := search(ctx, d, "", guest, id)
 	var dirs []string
 	for _, found := range searched.found {
 		repos, err := Containing(ctx, found.Backups, id)

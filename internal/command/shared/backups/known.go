@@ -21,18 +21,12 @@ import (
 const listingTimeout = 8 * time.Second
 
 // callKnown asks a host for the directories that it would search, and for what it finds there.
-var callKnown = api.PeerCall[knownQuery, []knownBackups]{
+var callKnown = api.PeerCall[deps.BackupQuery, []knownBackups]{
 	Path: "/v1/peer/backup/known", Feature: api.FeatureSafeDefaults, MaxBody: api.MaxSmallRequest,
 }.Or(func(ctx context.Context, host string) ([]knownBackups, error) {
 	api.Warn(ctx, api.WarnOutdated, host, "%s runs an older release, and may know a later backup; see 'virtlvm backup list' there", host)
 	return nil, nil
 })
-
-// knownQuery selects a guest as Search does.
-type knownQuery struct {
-	Guest string `json:"guest,omitempty"`
-	UUID  string `json:"uuid,omitempty"` // of the guest that has the name now
-}
 
 // knownBackups describes one directory of a host.
 type knownBackups struct {
@@ -45,7 +39,8 @@ type knownBackups struct {
 	host string
 }
 
-func (q knownQuery) answer(ctx context.Context, d deps.Deps) ([]knownBackups, error) {
+// listKnown answers callKnown.
+func listKnown(ctx context.Context, d deps.Deps, q deps.BackupQuery) ([]knownBackups, error) {
 	known, err := knownDirs(ctx, d, q.Guest)
 	if err != nil {
 		return nil, err
@@ -53,7 +48,7 @@ func (q knownQuery) answer(ctx context.Context, d deps.Deps) ([]knownBackups, er
 	ctx, cancel := context.WithTimeout(ctx, listingTimeout)
 	defer cancel()
 	return env.Map(slices.Sorted(maps.Keys(known)), func(dir string) knownBackups {
-		ids, err := q.list(ctx, d, dir, known[dir].mount)
+		ids, err := listIDs(ctx, d, dir, known[dir].mount, q)
 		if err != nil {
 			return knownBackups{Dir: dir, Problem: err.Error()}
 		}
@@ -61,17 +56,14 @@ func (q knownQuery) answer(ctx context.Context, d deps.Deps) ([]knownBackups, er
 	}), nil
 }
 
-func (q knownQuery) list(ctx context.Context, d deps.Deps, dir, mount string) (map[string][]string, error) {
-	found, err := searchMounted(ctx, d, dir, mount, "")
+// listIDs returns knownBackups.IDs.
+func listIDs(ctx context.Context, d deps.Deps, dir, mount string, q deps.BackupQuery) (map[string][]string, error) {
+	found, err := searchMounted(ctx, d, dir, mount, q)
 	if err != nil {
 		return nil, err
 	}
 	byGuest := map[string][]string{}
 	for _, repo := range found.All() {
-		isOwn := repo.Original && repo.UUID == q.UUID
-		if q.Guest != "" && !isOwn && !repo.Answers(q.Guest) {
-			continue
-		}
 		ids, err := repo.IDs(ctx)
 		if err != nil {
 			return nil, err
@@ -82,7 +74,7 @@ func (q knownQuery) list(ctx context.Context, d deps.Deps, dir, mount string) (m
 }
 
 // askOthers returns the directories of the other hosts. The error names those that have not answered.
-func askOthers(ctx context.Context, d deps.Deps, q knownQuery) (all []knownBackups, silent error) {
+func askOthers(ctx context.Context, d deps.Deps, q deps.BackupQuery) (all []knownBackups, silent error) {
 	answers, missing := hosts.Ask(ctx, hosts.Others(ctx, d.Engine, d.Host), d.Peers, callKnown, nil, q)
 	for _, answer := range answers {
 		for _, one := range answer.Value {

@@ -74,7 +74,7 @@ func ambiguous(found []backupdir.Owned, dir, guest string) error {
 
 // Locate returns the subdirectories of a guest, and the one that has a backup, or its latest if id is empty.
 func Locate(ctx context.Context, d deps.Deps, dir, guest, id string) (all deps.Backups, r backupdir.Owned, err error) {
-	if all, err = d.BackupRoots().BackupDirs(ctx, dir, guest); err != nil {
+	if all, err = d.BackupRoots().Find(ctx, dir, d.BackupRoots().Query(ctx, guest, id)); err != nil {
 		return all, r, err
 	}
 	reviewAbsent(ctx, d, Found{dir, all}, guest)

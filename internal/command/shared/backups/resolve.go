@@ -24,9 +24,9 @@ type Found struct {
 
 // Search looks for the backups of a guest, or of all guests, in dir. If that is empty, it looks in the directories of the policies
 // and of the manual backups of all hosts. The error is then about one that should have some, or about a host that has not
-// answered, and the others are returned with it.
-func Search(ctx context.Context, d deps.Deps, dir, guest string) ([]Found, error) {
-	result, err := search(ctx, d, dir, guest)
+// answered, and the others are returned with it. id is deps.BackupQuery.Backup.
+func Search(ctx context.Context, d deps.Deps, dir, guest, id string) ([]Found, error) {
+	result, err := search(ctx, d, dir, guest, id)
 	warned := map[string]bool{}
 	for _, other := range result.distant {
 		if !warned[other.dir] {
@@ -44,9 +44,10 @@ type searchResult struct {
 	uuid    string // of the guest that has the name now
 }
 
-func search(ctx context.Context, d deps.Deps, dir, guest string) (result searchResult, failed error) {
+func search(ctx context.Context, d deps.Deps, dir, guest, id string) (result searchResult, failed error) {
+	q := d.BackupRoots().Query(ctx, guest, id)
 	if dir != "" {
-		found, err := d.BackupRoots().BackupDirs(ctx, dir, guest)
+		found, err := d.BackupRoots().Find(ctx, dir, q)
 		if err != nil {
 			return result, err
 		}
@@ -58,18 +59,15 @@ func search(ctx context.Context, d deps.Deps, dir, guest string) (result searchR
 	if err != nil {
 		return result, err
 	}
-	if guest != "" {
-		present, _ := d.Lookup().Resolve(ctx, guest) //nolint:errcheck // a recovery must not depend on the cluster
-		result.uuid = present.UUID
-	}
-	others, failed := askOthers(ctx, d, knownQuery{Guest: guest, UUID: result.uuid})
+	result.uuid = q.UUID
+	others, failed := askOthers(ctx, d, q)
 	addOthers(known, others)
 	if len(known) == 0 && failed == nil {
 		return result, deps.BadRequest("there is no backup policy, and no host has made a manual backup; specify the directory with --dir")
 	}
 
 	for _, dir := range slices.Sorted(maps.Keys(known)) {
-		found, err := searchMounted(ctx, d, dir, known[dir].mount, guest)
+		found, err := searchMounted(ctx, d, dir, known[dir].mount, q)
 		switch {
 		case err == nil:
 			reviewAbsent(ctx, d, Found{dir, found}, guest)
@@ -99,11 +97,11 @@ func addOthers(known map[string]knownDir, others []knownBackups) {
 	}
 }
 
-func searchMounted(ctx context.Context, d deps.Deps, dir, mount, guest string) (deps.Backups, error) {
+func searchMounted(ctx context.Context, d deps.Deps, dir, mount string, q deps.BackupQuery) (deps.Backups, error) {
 	if _, _, err := d.BackupRoots().BackupMount(ctx, dir, mount); err != nil {
 		return deps.Backups{}, err
 	}
-	return d.BackupRoots().BackupDirs(ctx, dir, guest)
+	return d.BackupRoots().Find(ctx, dir, q)
 }
 
 type knownDir struct {
@@ -161,7 +159,7 @@ func Resolve(ctx context.Context, d deps.Deps, a Request) (Request, error) {
 	if period == nil {
 		id = a.Backup
 	}
-	searched, incomplete := search(ctx, d, a.Dir, a.Guest)
+	searched, incomplete := search(ctx, d, a.Dir, a.Guest, id)
 	all, err := candidates(ctx, d, searched.found, a.Guest, id)
 	if incomplete != nil && id == "" { // an older backup would be taken for the latest
 		return a, withLatest(incomplete, all, a)

@@ -30,8 +30,8 @@ func PeerRoutes(d deps.Deps) []api.PeerRoute {
 		callToken.Handle(func(ctx context.Context, _ string, t token) (sighting, error) {
 			return t.look(command.WithRoot(ctx, true), d)
 		}),
-		callKnown.Handle(func(ctx context.Context, _ string, q knownQuery) ([]knownBackups, error) {
-			return q.answer(command.WithRoot(ctx, true), d)
+		callKnown.Handle(func(ctx context.Context, _ string, q deps.BackupQuery) ([]knownBackups, error) {
+			return listKnown(command.WithRoot(ctx, true), d, q)
 		}),
 	}
 }

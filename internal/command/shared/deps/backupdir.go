@@ -18,6 +18,7 @@ import (
 type backupRoot struct {
 	path    string
 	entries []fs.DirEntry
+	owners  map[string]backupdir.Owned // the subdirectories that have been read, by name
 }
 
 // BackupRoots finds the backups of guests in the directories that the caller of Plan may use.
@@ -33,6 +34,7 @@ func (br BackupRoots) openBackupRoot(ctx context.Context, dir string) (r backupR
 	if !validPath(dir) {
 		return r, BadRequest("invalid backup directory %q: specify an absolute path", dir)
 	}
+	r.owners = map[string]backupdir.Owned{}
 	if r.path, err = br.Files.Resolve(ctx, dir); err == nil {
 		_, err = br.authorize(ctx, r.path+"/", dir)
 	}
@@ -58,15 +60,18 @@ func (br BackupRoots) BackupMount(ctx context.Context, dir, expected string) (pa
 	return root.path, strings.TrimSuffix(mount, "/"), Refusal(err)
 }
 
-// subdirectories identifies the guest of each subdirectory that passes a test.
+// subdirectories identifies the guest of each subdirectory that passes a test. It reads each only once for a root.
 func (br BackupRoots) subdirectories(ctx context.Context, root backupRoot, selected func(name string) bool) (all []backupdir.Owned, err error) {
 	for _, e := range root.entries {
 		if !e.IsDir() || e.Name() == "lost+found" || !selected(e.Name()) {
 			continue
 		}
-		o, err := backupdir.Repo{FS: br.Files, Path: filepath.Join(root.path, e.Name())}.Owner(ctx)
-		if err != nil {
-			return nil, Refusal(err)
+		o, isKnown := root.owners[e.Name()]
+		if !isKnown {
+			if o, err = (backupdir.Repo{FS: br.Files, Path: filepath.Join(root.path, e.Name())}).Owner(ctx); err != nil {
+				return nil, Refusal(err)
+			}
+			root.owners[e.Name()] = o
 		}
 		all = append(all, o)
 	}
@@ -76,13 +81,13 @@ func (br BackupRoots) subdirectories(ctx context.Context, root backupRoot, selec
 // ownDir finds the subdirectory with the backups of a guest: under its name or, after a rename, under an earlier one. It
 // does not take an administrator's copy of a subdirectory for the original.
 func (br BackupRoots) ownDir(ctx context.Context, root backupRoot, guest, uuid string) (own backupdir.Owned, found bool, err error) {
-	named := func(name string) bool {
-		return name == backupdir.GuestDir(guest) || name == backupdir.NamesakeDir(guest, uuid)
-	}
+	usual := backupdir.GuestDir(guest)
+	namesake := backupdir.NamesakeDir(guest, uuid)
+	named := func(name string) bool { return name == usual || name == namesake }
 	isOwn := func(o backupdir.Owned) bool {
 		name := filepath.Base(o.Path)
 		if o.Unreadable != nil {
-			return name == backupdir.NamesakeDir(guest, uuid)
+			return name == namesake
 		}
 		return o.UUID == uuid && (o.Original || named(name))
 	}
@@ -137,7 +142,7 @@ type Backups struct {
 	UUID string
 	// Disks is backupdir.Retention.Disks.
 	Disks []string
-	// Own contains the subdirectory of that guest. Earlier contains those of other guests that had the name.
+	// Own contains the subdirectory of that guest. Earlier contains those of other guests that had the name, unless Own answers the query.
 	Own, Earlier []backupdir.Owned
 	// HasOwnElsewhere means that another backup directory may have the subdirectory that Own lacks.
 	HasOwnElsewhere bool
@@ -154,34 +159,73 @@ func (b Backups) Preferred() []backupdir.Owned {
 // All returns all subdirectories, the guest's own first.
 func (b Backups) All() []backupdir.Owned { return slices.Concat(b.Own, b.Earlier) }
 
-// BackupDirs finds the backups of a guest, which need not exist. If guest is empty, all subdirectories count as earlier ones.
-func (br BackupRoots) BackupDirs(ctx context.Context, dir, guest string) (b Backups, err error) {
+// BackupQuery selects the backups of a guest, which need not exist.
+type BackupQuery struct {
+	// Guest is a name or a UUID. If it is empty, all subdirectories count as earlier ones.
+	Guest string `json:"guest,omitempty"`
+	// UUID and Disks are those of Backups.
+	UUID  string   `json:"uuid,omitempty"`
+	Disks []string `json:"-"`
+	// Backup is an ID that is wanted even if it belongs to an earlier guest with the name. It may be empty.
+	Backup string `json:"backup,omitempty"`
+}
+
+// Query looks a guest up. It does not fail, because a recovery must not depend on the cluster.
+func (br BackupRoots) Query(ctx context.Context, guest, id string) BackupQuery {
+	q := BackupQuery{Guest: guest, Backup: id}
+	if guest == "" {
+		return q
+	}
+	if g, err := br.Lookup.Resolve(ctx, guest); err == nil {
+		q.UUID = g.UUID
+		q.Disks = disksOf(g)
+	}
+	return q
+}
+
+// BackupDirs is Find for a request without an ID.
+func (br BackupRoots) BackupDirs(ctx context.Context, dir, guest string) (Backups, error) {
+	return br.Find(ctx, dir, br.Query(ctx, guest, ""))
+}
+
+// Find returns the subdirectories that a query selects. It reads those of other guests only if the one under the guest's name
+// does not answer the query, because any of them can be that of a renamed guest.
+func (br BackupRoots) Find(ctx context.Context, dir string, q BackupQuery) (Backups, error) {
+	b := Backups{UUID: q.UUID, Disks: q.Disks}
 	root, err := br.openBackupRoot(ctx, dir)
 	if err != nil {
 		return b, err
 	}
-	if guest != "" {
-		if g, err := br.Lookup.Resolve(ctx, guest); err == nil { // a recovery must not depend on the cluster
-			b.UUID, b.Disks = g.UUID, disksOf(g)
-		}
-	}
-	if b.UUID != "" {
-		own, found, err := br.ownDir(ctx, root, guest, b.UUID)
+	if q.UUID != "" {
+		own, found, err := br.ownDir(ctx, root, q.Guest, q.UUID)
 		if err != nil {
 			return b, err
-		} else if found {
+		}
+		if found {
 			b.Own = append(b.Own, own)
+		}
+		if found && q.isAnsweredBy(ctx, own.Repo) {
+			return b, nil
 		}
 	}
 	all, err := br.subdirectories(ctx, root, func(name string) bool { return len(b.Own) == 0 || name != filepath.Base(b.Own[0].Path) })
 	for _, o := range all {
-		if guest == "" || o.Answers(guest) {
+		if q.Guest == "" || o.Answers(q.Guest) {
 			b.Earlier = append(b.Earlier, o)
 		} else if len(b.Own) == 0 { // the guest may have had that name
-			tolerate.Warn(ctx, "determine whether "+o.Path+" has backups of guest "+guest, o.Unreadable)
+			tolerate.Warn(ctx, "determine whether "+o.Path+" has backups of guest "+q.Guest, o.Unreadable)
 		}
 	}
 	return b, err
+}
+
+// isAnsweredBy reports whether the guest's own subdirectory makes those of earlier guests irrelevant.
+func (q BackupQuery) isAnsweredBy(ctx context.Context, own backupdir.Repo) bool {
+	if q.Backup == "" {
+		return true
+	}
+	ids, err := own.IDs(ctx)
+	return err == nil && slices.Contains(ids, q.Backup)
 }
 
 func disksOf(g lookup.Guest) (names []string) {
