@@ -9,6 +9,7 @@ const RouteAudit = "/v1/audit" // GET ?guest=NAME&user=NAME&since=TIME&until=TIM
 const HeaderOrigin = "Virtlvm-Origin"
 
 // HeaderDisplay has a random token. The queries with the same token make up one display, and share what the daemon reads.
+// So do the requests for plans.
 const HeaderDisplay = "Virtlvm-Display"
 
 // Values of AuditEntry.Result, besides Unknown.

@@ -158,6 +158,8 @@ type PeerPlan struct {
 	Cause string          `json:"cause,omitempty"` // initiator; absent means not root
 	// Confidential is that of PeerCommand.
 	Confidential map[string]string `json:"confidential,omitempty"`
+	// Batch is the token of the previews that may share a survey. A release before 0.6.0 ignores it.
+	Batch string `json:"batch,omitempty"`
 }
 
 // PeerCommand is the complete command, which the origin includes in every request. Repeating it is safe.

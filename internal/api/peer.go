@@ -58,6 +58,8 @@ type WritersQuery struct {
 	Volumes []LentVolume `json:"volumes"`
 	// Passive forbids CallNamed to activate a volume in order to read its header.
 	Passive bool `json:"passive,omitempty"`
+	// Batch is that of PeerPlan. Only CallNamed uses it.
+	Batch string `json:"batch,omitempty"`
 }
 
 // WritersAnswer names the first matching volume and its guest, if any. Only CallNamed sets the other fields.

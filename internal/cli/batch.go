@@ -216,6 +216,13 @@ func (b batch) request(r *guestRun) (api.CommandRequest, error) {
 	return newRequest(b.c, b.job.kind, arguments, b.executor)
 }
 
+// planner returns a function that requests plans, for all of which the hosts survey the cluster once.
+func (b batch) planner() func(api.CommandRequest) (api.CommandPlan, error) {
+	together := *b.c
+	together.Context = client.ForDisplay(b.c.Context)
+	return func(req api.CommandRequest) (api.CommandPlan, error) { return requestPlan(&together, b.conn, req) }
+}
+
 // planAll requests the plans. A guest whose plan is refused is no longer pending.
 func (b batch) planAll() {
 	parallel := b.parallel()
@@ -223,13 +230,14 @@ func (b batch) planAll() {
 		parallel = 1
 	}
 	var placed []api.PlannedGuest
+	requestPlan := b.planner()
 	b.each(parallel, func(r *guestRun) error {
 		req, err := b.request(r)
 		if err != nil {
 			return err
 		}
 		req.Assume = placed
-		r.plan, err = requestPlan(b.c, b.conn, req)
+		r.plan, err = requestPlan(req)
 		if err != nil || !b.job.inTurn {
 			return err
 		}
@@ -283,19 +291,20 @@ func (b batch) refusals() (all []api.Warning) {
 func (b batch) checkPlans() error {
 	var workers errgroup.Group
 	workers.SetLimit(b.parallel())
+	requestPlan := b.planner()
 	for _, r := range b.pending() {
-		workers.Go(func() error { return b.checkPlan(r) })
+		workers.Go(func() error { return b.checkPlan(r, requestPlan) })
 	}
 	return workers.Wait()
 }
 
-func (b batch) checkPlan(r *guestRun) error {
+func (b batch) checkPlan(r *guestRun, requestPlan func(api.CommandRequest) (api.CommandPlan, error)) error {
 	req, err := b.request(r)
 	if err != nil {
 		return err
 	}
 	req.Executor = cmp.Or(req.Executor, r.plan.Host)
-	plan, err := requestPlan(b.c, b.conn, req)
+	plan, err := requestPlan(req)
 	isConflict := api.KindOf(err) == api.KindInUse || api.KindOf(err) == api.KindHeld
 	if err != nil && !isConflict {
 		return api.Errorf(api.KindOf(err), "nothing was done for any guest, because the plan for %s cannot be confirmed: %v", r.name, err)

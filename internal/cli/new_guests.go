@@ -92,12 +92,13 @@ func (p *program) makeGuests(c *cli.Context, kind string, names []string, first 
 
 // isAcceptable reports whether no plan is refused. Otherwise it skips the other guests.
 func (b batch) isAcceptable() bool {
+	requestPlan := b.planner()
 	b.each(parallelCommands, func(r *guestRun) error {
 		req, err := b.request(r)
 		if err != nil {
 			return err
 		}
-		_, err = requestPlan(b.c, b.conn, req)
+		_, err = requestPlan(req)
 		return err
 	})
 	accepted := b.pending()

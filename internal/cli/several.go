@@ -256,8 +256,13 @@ func (job guestJob) assess(c *cli.Context, all api.ClusterGuests, runs []*guestR
 	return job.selected(c, selected)
 }
 
-func guestsNamed(all api.ClusterGuests, name string) []api.ClusterGuest {
-	return slices.DeleteFunc(slices.Clone(all.Guests), func(g api.ClusterGuest) bool { return g.Name != name })
+func guestsNamed(all api.ClusterGuests, name string) (named []api.ClusterGuest) {
+	for i := range all.Guests {
+		if all.Guests[i].Name == name {
+			named = append(named, all.Guests[i])
+		}
+	}
+	return named
 }
 
 // checkLastArgument refuses a command line whose last argument was probably meant otherwise than it is read.

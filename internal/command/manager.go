@@ -94,6 +94,7 @@ type Manager struct {
 
 	submissions keyLocks
 	previews    previews
+	batches     view.Pool // of the previews that other hosts request
 	wake        chan struct{}
 	looks, asks chan struct{}      // places for those that do so now
 	watch       chan time.Duration // look after the origins, with this patience

@@ -70,7 +70,10 @@ func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest
 
 // Preview tells what a command would do, and does nothing. An error is what would refuse it.
 func (m *Manager) Preview(ctx context.Context, req api.CommandRequest) (api.CommandPlan, error) {
-	ctx = view.New(redact(ctx, &req))
+	ctx = redact(ctx, &req)
+	if view.BatchOf(ctx) == "" {
+		ctx = view.New(ctx)
+	}
 	if err := m.place(context.WithValue(ctx, assumedKey{}, req.Assume), &req); err != nil {
 		return api.CommandPlan{}, err
 	}
@@ -90,6 +93,7 @@ func (m *Manager) planOn(ctx context.Context, host string, q api.PeerPlan) (api.
 		return api.CommandPlan{}, api.NewError(api.KindNotFound, m.Host+" has no peers")
 	}
 	q.Args = markDelegated(q.Cause, q.Args)
+	q.Batch = view.BatchOf(ctx)
 	plan, err := api.CallCommandPlan.Do(ctx, m.peers(), host, q)
 	if err != nil {
 		return api.CommandPlan{}, err
@@ -105,7 +109,7 @@ func (m *Manager) PeerPlan(ctx context.Context, peer string, q api.PeerPlan) (ap
 	began := m.Now()
 	q.Args = unmarkDelegated(q.Cause, q.Args)
 	q.Cause = causeFrom(peer, q.Cause)
-	answer, err := m.plan(ctx, q)
+	answer, err := m.plan(m.batches.JoinBatch(ctx, peer, q.Batch), q)
 	noted := answer
 	noted.Definition = "" // it can contain passwords
 	m.notePeer(ctx, peer, []string{"plan", q.Kind, string(q.Args)}, began, fmt.Sprintf("%+v", noted), err)

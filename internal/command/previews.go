@@ -7,8 +7,8 @@ import (
 	"virtlvm/internal/api"
 )
 
-// keptPreviews is the number of previews whose destinations a host remembers.
-const keptPreviews = 64
+// keptPreviews is the number of previews whose destinations a host remembers. A batch has one for each guest.
+const keptPreviews = 4096
 
 // previews remembers where the latest plans of this host send their guests. Placement follows the memory that is available at
 // the moment, so among similar hosts the confirmed command would otherwise choose differently, and be refused. It is only a

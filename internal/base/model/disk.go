@@ -109,8 +109,11 @@ func (disks Disks) Of(v Volume) Disk {
 
 // Volumes returns all those of a disk, sorted by name.
 func (disks Disks) Volumes(id string) (found []Volume) {
+	prefix := TagDisk + "1:" + id + ":"
 	for _, v := range disks {
-		if disks.Of(v).ID == id {
+		_, isTagged := v.HasTagOf(prefix)
+		mayBelong := isTagged || v.ID.LV == id || v.InheritsDisk() // which is much faster to tell
+		if mayBelong && disks.Of(v).ID == id {
 			found = append(found, v)
 		}
 	}

@@ -16,6 +16,8 @@ const maxAge = 15 * time.Second
 type View struct {
 	// Display is set if the results are only shown. They can then be read without the lock of a VG.
 	Display bool
+	// batch is the token of the previews that share it; see Pool.JoinBatch.
+	batch string
 
 	mu      sync.Mutex
 	results map[any]*result

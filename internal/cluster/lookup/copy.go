@@ -67,12 +67,12 @@ func (c Copy) same(other Copy) bool {
 
 // Copies describes the selected guests of this host.
 func (h Host) Copies(q Query) ([]Copy, error) {
-	snap, err := h.Guests.Observe()
+	snap, err := h.Observe(q)
 	if err != nil {
 		return nil, undetermined("cannot determine which guests are running on %s: %v", h.Name, err)
 	}
 	byName := map[string]Copy{}
-	defined, err := h.definitions()
+	defined, err := h.definitions(q)
 	for _, d := range defined {
 		if q.selects(d.Name, d.UUID) {
 			byName[d.Name] = h.describe(d, !q.all() && snap.Liveness(d.UUID, d.Name) == running.Gone)

@@ -27,6 +27,21 @@ type Host struct {
 	Dir         string // libvirt's, with GUEST.xml
 	Resolver    *domain.Resolver
 	Runs        running.Runs
+	Shortcuts   Shortcuts
+}
+
+// Shortcuts find the guests with a name or a UUID without reading all others. Either function may be nil.
+type Shortcuts struct {
+	Observe     func(name, uuid string) (running.Snapshot, error)
+	Definitions func(name, uuid string) ([]*domain.Domain, error)
+}
+
+// Observe returns at least the running guests that a query selects.
+func (h Host) Observe(q Query) (running.Snapshot, error) {
+	if q.all() || h.Shortcuts.Observe == nil {
+		return h.Guests.Observe()
+	}
+	return h.Shortcuts.Observe(q.Name, q.UUID)
 }
 
 // Find returns the live configuration of a guest on this host, or else its definition.
@@ -49,7 +64,7 @@ func (h Host) Find(name string) (dom *domain.Domain, running bool, err error) {
 
 // process returns the guest with a name, unless its QEMU is gone.
 func (h Host) process(name string) (g running.Guest, present bool, err error) {
-	snap, err := h.Guests.Observe()
+	snap, err := h.Observe(Query{Name: name})
 	if err != nil {
 		return g, false, undetermined("cannot determine which guests are running on %s: %v", h.Name, err)
 	}
@@ -91,7 +106,7 @@ func (h Host) Defined(name string) (*domain.Domain, error) { return h.Definition
 // Definition returns the definition with a UUID, or nil. name is its expected name, by which an unreadable definition
 // is recognised. Without a UUID, the name alone selects it.
 func (h Host) Definition(name, uuid string) (*domain.Domain, error) {
-	all, err := h.definitions()
+	all, err := h.definitions(Query{Name: name, UUID: uuid})
 	i := slices.IndexFunc(all, func(d *domain.Domain) bool {
 		return uuid != "" && d.UUID == uuid || d.Name == name && (uuid == "" || d.Err != nil)
 	})
@@ -104,8 +119,13 @@ func (h Host) Definition(name, uuid string) (*domain.Domain, error) {
 	return all[i], nil
 }
 
-func (h Host) definitions() ([]*domain.Domain, error) {
-	all, err := h.Definitions()
+// definitions returns at least those that a query selects, and the unreadable ones.
+func (h Host) definitions(q Query) ([]*domain.Domain, error) {
+	read := h.Definitions
+	if !q.all() && h.Shortcuts.Definitions != nil {
+		read = func() ([]*domain.Domain, error) { return h.Shortcuts.Definitions(q.Name, q.UUID) }
+	}
+	all, err := read()
 	if err != nil {
 		return nil, undetermined("cannot read the guest definitions on %s: %v", h.Name, err)
 	}
@@ -157,5 +177,6 @@ func (o observer) Observe() (running.Snapshot, error) { return o() }
 // Frozen returns a Host that reads the guests only once, for a listing.
 func (h Host) Frozen() Host {
 	h.Guests, h.Definitions = observer(lazy.Values(h.Guests.Observe)), lazy.Values(h.Definitions)
+	h.Shortcuts = Shortcuts{}
 	return h
 }

@@ -12,8 +12,8 @@ import (
 // DiskChanges describes how the disks of the guests that run here differ from their definitions, by guest name. It leaves
 // out removable media, and guests that cannot be read or are starting or migrating.
 func (h Host) DiskChanges() map[string][]string {
-	defined, _ := h.definitions() //nolint:errcheck // the engine reports what is unreadable
-	now, _ := h.Guests.Observe()  //nolint:errcheck // the engine reports what is unreadable
+	defined, _ := h.definitions(Query{}) //nolint:errcheck // the engine reports what is unreadable
+	now, _ := h.Guests.Observe()         //nolint:errcheck // the engine reports what is unreadable
 	all := map[string][]string{}
 	for _, dom := range defined {
 		g := now.ByUUID[dom.UUID]

@@ -138,7 +138,13 @@ func (s Store) locate(ctx context.Context, uuid, vg string) (v model.Volume, err
 }
 
 func tagged(all []model.Volume, tag string) []model.Volume {
-	return slices.DeleteFunc(slices.Clone(all), func(v model.Volume) bool { return !v.HasTag(tag) })
+	var found []model.Volume
+	for _, v := range all {
+		if v.HasTag(tag) {
+			found = append(found, v)
+		}
+	}
+	return found
 }
 
 var (

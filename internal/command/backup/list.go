@@ -95,7 +95,7 @@ func describe(ctx context.Context, r backupdir.Repo, ids []string) (all []api.Ba
 
 // Browse lists the backups of a guest in a directory or, without a UUID, the latest backup of each guest.
 func Browse(ctx context.Context, d deps.Deps, dir, uuid string) (all []api.Backup, _ error) {
-	repos, err := d.BackupRoots().BackupDirs(ctx, dir, "")
+	repos, err := d.BackupRoots().Find(ctx, dir, queryByUUID(d, uuid))
 	for _, r := range repos.All() {
 		if uuid != "" && r.UUID != uuid {
 			continue
@@ -114,6 +114,17 @@ func Browse(ctx context.Context, d deps.Deps, dir, uuid string) (all []api.Backu
 		}
 	}
 	return all, err
+}
+
+// queryByUUID selects a guest if this host knows its name, and otherwise all guests.
+func queryByUUID(d deps.Deps, uuid string) deps.BackupQuery {
+	if uuid == "" {
+		return deps.BackupQuery{}
+	}
+	if dom, _ := d.Local().Definition("", uuid); dom != nil { //nolint:errcheck // all guests include it
+		return deps.BackupQuery{Guest: dom.Name, UUID: uuid}
+	}
+	return deps.BackupQuery{}
 }
 
 // listRemote lists what a restore can use, including the files that were deleted in a versioned bucket.

@@ -146,46 +146,59 @@ func (k volumePrune) reasonsToKeep(
 	ctx context.Context, args api.PruneArgs, selected []model.Volume, disks model.Disks,
 ) (map[string]string, error) {
 	kept := map[string]string{}
-	var candidates []model.Volume
+	isKept := func(v model.Volume) bool { return kept[v.Name()] != "" }
 	for _, v := range selected {
-		why, err := k.reasonToKeep(ctx, args, v, disks)
-		if err != nil {
+		kept[v.Name()] = reasonToKeep(args, v, disks)
+	}
+	candidates := slices.DeleteFunc(slices.Clone(selected), isKept)
+	if args.Volumes == nil && len(candidates) > 0 { // a caller that names them wants to hear of a lock as a failure
+		if err := k.keepLocked(ctx, candidates, kept); err != nil {
 			return nil, err
 		}
-		if why == "" {
-			candidates = append(candidates, v)
-			continue
-		}
-		kept[v.Name()] = why
 	}
 
 	const noGuest = "none" // every use counts
-	needed, err := k.Engine.Needed(ctx, noGuest, candidates, nil)
+	needed, err := k.Engine.Needed(ctx, noGuest, slices.DeleteFunc(candidates, isKept), nil)
 	for name, why := range needed {
 		kept[name] = "it " + why
 	}
 	return kept, err
 }
 
-// reasonToKeep judges a leftover by its tags and its lock.
-func (k volumePrune) reasonToKeep(ctx context.Context, args api.PruneArgs, v model.Volume, disks model.Disks) (string, error) {
+// reasonToKeep judges a leftover by its tags.
+func reasonToKeep(args api.PruneArgs, v model.Volume, disks model.Disks) string {
 	if v.LeftoverKind() == "" {
-		return "it is not a leftover, because something else has it", nil
+		return "it is not a leftover, because something else has it"
 	}
 	if why := disks.Undecided(v); why != "" {
-		return why, nil
+		return why
 	}
-	if args.Volumes != nil { // the caller knows where the data is, and wants to hear of a lock as a failure
-		return "", nil
+	if args.Volumes != nil { // the caller knows where the data is
+		return ""
 	}
 	if why := disks.Irreplaceable(v); why != "" {
-		return fmt.Sprintf("%s; to delete it anyway, run %s", why, api.Advise("virtlvm volume delete %s", v.Name())), nil
+		return fmt.Sprintf("%s; to delete it anyway, run %s", why, api.Advise("virtlvm volume delete %s", v.Name()))
 	}
-	refusal := k.UnlessRetained(ctx, v, k.Engine.Free(ctx, activation.Work{}, v, model.RoleWritable))
-	if kind := api.KindOf(refusal); kind == api.KindHeld || kind == api.KindInUse {
-		return refusal.Error(), nil
+	return ""
+}
+
+// keepLocked adds the reasons to keep the volumes that are in use.
+func (k volumePrune) keepLocked(ctx context.Context, vols []model.Volume, kept map[string]string) error {
+	refusals, err := k.Engine.FreeEach(ctx, activation.Work{}.Owner(), vols, model.RoleWritable)
+	if err != nil {
+		return err
 	}
-	return "", refusal
+	for _, v := range vols {
+		refusal := k.UnlessRetained(ctx, v, refusals[v.ID])
+		if refusal == nil {
+			continue
+		}
+		if kind := api.KindOf(refusal); kind != api.KindHeld && kind != api.KindInUse {
+			return refusal
+		}
+		kept[v.Name()] = refusal.Error()
+	}
+	return nil
 }
 
 // guestOf returns the name of the guest that has left a volume, if this host knows it.

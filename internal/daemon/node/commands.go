@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/all"
 	"virtlvm/internal/command/shared/deps"
@@ -56,7 +57,8 @@ func (n *Node) UnwrappedDeps() deps.Deps {
 		FileDirs:          func() []string { return n.Config().Volumes.SnapshotDirs },
 		Engine:            commandAPI(n.Engine), Lockspaces: n.Engine.Lockspaces, Locks: n.Locks, Registry: n.Registry, Commands: n.Commands,
 		Virt: n.Virt, Virsh: n.Runner, Guests: n.Guests, Definitions: n.Definitions, Resolver: n.Resolver,
-		Jobs: n.Jobs, Files: n.Files(), LUNs: lun.Host{Runner: n.Runner, Root: paths.Root},
+		Shortcuts: lookup.Shortcuts{Observe: n.Guests.ObserveGuest, Definitions: n.selectDefinitions},
+		Jobs:      n.Jobs, Files: n.Files(), LUNs: lun.Host{Runner: n.Runner, Root: paths.Root},
 		Images: qemuimg.Tool{Inspector: &domain.Inspector{Runner: n.Runner}, Runner: n.Runner},
 		Peers:  n.Peers, URI: n.URI, ForgetPeer: n.forgetPeer, Trust: n.Trust, TestPorts: n.Ports().Test, Types: all.Types,
 		LUNWatch: n.LUNWatch, Scanned: n.scanned, Unable: func(ctx context.Context) error { return n.Supervisor.Unable(ctx) },

@@ -104,3 +104,13 @@ func (n *Node) Definitions() ([]*domain.Domain, error) {
 	}
 	return all, domain.MarkSaved(all, paths.ManagedSave)
 }
+
+// selectDefinitions is Definitions for domain.Definitions.Select.
+func (n *Node) selectDefinitions(name, uuid string) ([]*domain.Domain, error) {
+	paths := n.Config().Paths
+	selected, err := n.defined.Select(paths.Definitions, name, uuid)
+	if err != nil {
+		return nil, err
+	}
+	return selected, domain.MarkSaved(selected, paths.ManagedSave)
+}

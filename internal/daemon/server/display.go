@@ -1,11 +1,9 @@
 package server
 
 import (
-	"maps"
 	"net/http"
 	"slices"
-	"sync"
-	"time"
+	"strconv"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
@@ -20,52 +18,21 @@ var displayRoutes = []string{
 	api.RouteBackupPolicies, api.RouteCapacity, api.RouteHA, api.RouteLock, api.RouteLocks, api.RouteAccess, api.RouteGrants,
 }
 
-const (
-	// displayLife is how long after its first request a display takes further ones.
-	displayLife = 5 * time.Second
-	// maxDisplays bounds the memory that the views can take. Beyond it, requests share nothing.
-	maxDisplays = 16
-)
+// maxToken bounds the token of a batch, which is passed to other hosts, in bytes.
+const maxToken = 128
 
 // displays keeps the views of the requests that have api.HeaderDisplay.
-type displays struct {
-	mu   sync.Mutex
-	open map[displayKey]display
-}
+type displays struct{ queries, plans view.Pool }
 
-type displayKey struct {
-	uid   uint32
-	token string
-}
-
-type display struct {
-	view  *view.View
-	began time.Time
-}
-
-// attach gives a request for a display its view.
+// attach gives a request for a display, or for a preview in a batch, its view.
 func (d *displays) attach(r *http.Request) *http.Request {
-	if r.Method != http.MethodGet || !slices.Contains(displayRoutes, r.URL.Path) {
-		return r
+	caller := strconv.FormatUint(uint64(callerOf(r.Context()).uid), 10)
+	token := r.Header.Get(api.HeaderDisplay)
+	switch {
+	case r.Method == http.MethodGet && slices.Contains(displayRoutes, r.URL.Path):
+		return r.WithContext(view.With(r.Context(), d.queries.Share(caller, token, &view.View{Display: true})))
+	case r.URL.Path == api.RouteCommandPlan && len(token) <= maxToken:
+		return r.WithContext(d.plans.JoinBatch(r.Context(), caller, token))
 	}
-	key := displayKey{callerOf(r.Context()).uid, r.Header.Get(api.HeaderDisplay)}
-	return r.WithContext(view.With(r.Context(), d.viewOf(key)))
-}
-
-func (d *displays) viewOf(key displayKey) *view.View {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	maps.DeleteFunc(d.open, func(_ displayKey, old display) bool { return time.Since(old.began) >= displayLife })
-	if known, found := d.open[key]; found {
-		return known.view
-	}
-	v := &view.View{Display: true}
-	if key.token == "" || len(d.open) >= maxDisplays {
-		return v
-	}
-	if d.open == nil {
-		d.open = map[displayKey]display{}
-	}
-	d.open[key] = display{v, time.Now()}
-	return v
+	return r
 }

@@ -143,27 +143,39 @@ func cannotPutBack(v model.Volume, image, tag string, reason error) error {
 		v.Name(), image, reason, api.Advise("lvchange --deltag %s %s", tag, v.Name()))
 }
 
-// awaitsFlush reports whether v is among the images that a block pull into overlay may have dropped too early.
-func (s *Scanner) awaitsFlush(ctx context.Context, overlay, v model.Volume) bool {
+// shortenedChain is the chain of an overlay that has fewer images than its link records.
+type shortenedChain struct {
+	link   Link
+	stored []Layer
+}
+
+// shortened reports whether a block job may have dropped backing images of an overlay.
+func (s *Scanner) shortened(ctx context.Context, overlay model.Volume) (shortenedChain, bool) {
 	link, found, err := LinkOf(overlay)
-	if err != nil || !found {
-		return false
-	}
-	if link.Provisional {
-		return false
+	if err != nil || !found || link.Provisional {
+		return shortenedChain{}, false
 	}
 	stored, err := s.Chain(ctx, []api.Image{{Path: "/dev/" + overlay.Name(), Format: Qcow2}}, false)
-	if err == nil && len(stored) > link.Depth { // not shortened
-		return false
+	if err == nil && len(stored) > link.Depth {
+		return shortenedChain{}, false
 	}
 	headerIsKnown := stored[0].Header.Size > 0 || errors.Is(err, ErrFormat)
 	if headerIsKnown && link.Suspended(overlay, stored[0].Header) {
+		return shortenedChain{}, false
+	}
+	return shortenedChain{link, stored}, true
+}
+
+// awaitsFlush reports whether v is among the images that a block pull into overlay may have dropped too early.
+func (s *Scanner) awaitsFlush(ctx context.Context, overlay, v model.Volume) bool {
+	chain, isShortened := s.shortened(ctx, overlay)
+	if !isShortened {
 		return false
 	}
-	if s.awaitsCommit(ctx, overlay, stored, v) {
+	if s.awaitsCommit(ctx, overlay, chain.stored, v) {
 		return true
 	}
-	former, err := s.linkedChain(ctx, stored[0], link)
+	former, err := s.linkedChain(ctx, chain.stored[0], chain.link)
 	if errors.Is(err, ErrFormat) && len(former) == 1 { // the image no longer exists
 		return false
 	}

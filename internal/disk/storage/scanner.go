@@ -31,6 +31,8 @@ type Scanner struct {
 
 	// Incomplete reports whether a command is replacing the content of a volume. It is optional.
 	Incomplete func(ctx context.Context, volume string) bool
+	// Passive is set if WhileActive activates nothing.
+	Passive bool
 
 	extents map[string]map[string]lvm.Extent
 	headers map[api.Image]Header

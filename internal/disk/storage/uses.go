@@ -11,7 +11,7 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
-// Uses lists the dependencies of one guest on a volume. base supplies Host and Running.
+// Uses lists the dependencies of one guest on a volume. base supplies Host and Running. AddGuest must cover all of them.
 func (s *Scanner) Uses(ctx context.Context, guest *domain.Domain, v model.Volume, base api.VolumeUse) []api.VolumeUse {
 	base.Guest, base.UUID, base.Saved = guest.Name, guest.UUID, guest.Saved
 	if guest.Err != nil && s.Resolver.MayName(guest, v.VG, v.LV, v.ID.DMUUID()) {
@@ -26,11 +26,16 @@ func (s *Scanner) Uses(ctx context.Context, guest *domain.Domain, v model.Volume
 	return uses
 }
 
-func (s *Scanner) diskUses(ctx context.Context, disk domain.Disk, v model.Volume, base api.VolumeUse) []api.VolumeUse {
+func (s *Scanner) declaredImages(disk domain.Disk) []api.Image {
 	declared := []api.Image{s.Image(disk.Source)}
 	for _, source := range disk.Backing {
 		declared = append(declared, s.Image(source))
 	}
+	return declared
+}
+
+func (s *Scanner) diskUses(ctx context.Context, disk domain.Disk, v model.Volume, base api.VolumeUse) []api.VolumeUse {
+	declared := s.declaredImages(disk)
 	chain, unreadable := s.Chain(ctx, declared, disk.ChainEnd)
 	var uses []api.VolumeUse
 	for i, layer := range chain {
@@ -90,7 +95,7 @@ func (s *Scanner) Overlays(ctx context.Context, candidates []model.Volume, v mod
 	var names []string
 	for _, c := range candidates {
 		depends := c.HasTag(model.TagBacking + v.ID.LV)
-		if _, incomplete := c.HasTagOf(model.TagIncomplete); !incomplete && c.ID != v.ID && c.Format() == Qcow2 {
+		if c.ID != v.ID && hasChain(c) {
 			// If a guest needs an unreadable image, Uses reports it.
 			chain, err := s.Chain(ctx, []api.Image{{Path: "/dev/" + c.Name(), Format: Qcow2}}, false)
 			pulled := err == nil && chain[0].Header.Backing == "" // 'virsh blockpull' leaves the tag
@@ -101,6 +106,12 @@ func (s *Scanner) Overlays(ctx context.Context, candidates []model.Volume, v mod
 		}
 	}
 	return names
+}
+
+// hasChain reports whether the header of a volume can name backing images.
+func hasChain(v model.Volume) bool {
+	_, incomplete := v.HasTagOf(model.TagIncomplete)
+	return !incomplete && v.Format() == Qcow2
 }
 
 // Describe completes the sentence "VOLUME ..." for one use.

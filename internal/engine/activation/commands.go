@@ -1,6 +1,7 @@
 package activation
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -92,32 +93,52 @@ func (co *Commands) StartNeeds(ctx context.Context, dom *domain.Domain) ([]model
 
 // FreeFor is Free for any owner, such as a guest.
 func (co *Commands) FreeFor(ctx context.Context, owner string, v model.Volume, role model.Role) error {
+	refusals, err := co.FreeEach(ctx, owner, []model.Volume{v}, role)
+	return cmp.Or(err, refusals[v.ID])
+}
+
+// FreeEach is FreeFor for several volumes, with one query for each VG. It returns the error of each volume that has one.
+func (co *Commands) FreeEach(ctx context.Context, owner string, vols []model.Volume, role model.Role) (map[model.VolumeID]error, error) {
 	now, err := co.Observer.Observe(ctx)
 	if err != nil {
+		return nil, err
+	}
+	refusals := map[model.VolumeID]error{}
+	protected := map[string][]model.Volume{} // by VG
+	for _, v := range vols {
+		if err := co.freeHere(ctx, owner, model.Need{Volume: v, Role: role}, now); err != nil {
+			refusals[v.ID] = err
+		} else if co.Locks.For(v.VG).Protects(v) {
+			protected[v.VG] = append(protected[v.VG], v)
+		}
+	}
+
+	excludes := func(h model.Holder) bool { return !h.Self && (h.Mode == model.ModeEX || role.Mode() == model.ModeEX) }
+	for _, vg := range slices.Sorted(maps.Keys(protected)) {
+		// A listing is cheaper than sanlock's tool, and what it can miss makes Acquire fail.
+		holders, err := co.Locks.HoldersOf(ctx, vg, protected[vg], locking.Hints{Listing: true})
+		if err != nil {
+			return nil, err
+		}
+		for _, v := range protected[vg] {
+			if slices.ContainsFunc(holders[v.LockLV], excludes) {
+				refusals[v.ID] = co.Locks.ExplainHeld(ctx, v)
+			}
+		}
+	}
+	return refusals, nil
+}
+
+// freeHere is the part of FreeFor that concerns this host.
+func (co *Commands) freeHere(ctx context.Context, owner string, need model.Need, now inventory.Observation) (err error) {
+	if err := now.Usable(need.Volume.VG); err != nil {
 		return err
 	}
-	if err := now.Usable(v.VG); err != nil {
-		return err
-	}
-	need := model.Need{Volume: v, Role: role}
 	if err := co.Verifier.refuseUnmanagedUsers(ctx, owner, []model.Need{need}, now); err != nil {
 		return err
 	}
-	co.Holds.View(func(holds hold.Set) { err = holds.Conflict(owner, need, now.OfVolume(v)) })
-	if err != nil || !co.Locks.For(v.VG).Protects(v) {
-		return err
-	}
-	// A listing is cheaper than sanlock's tool, and what it can miss makes Acquire fail.
-	holders, err := co.Locks.HoldersOf(ctx, v.VG, []model.Volume{v}, locking.Hints{Listing: true})
-	if err != nil {
-		return err
-	}
-	for _, h := range holders[v.LockLV] {
-		if !h.Self && (h.Mode == model.ModeEX || role.Mode() == model.ModeEX) {
-			return co.Locks.ExplainHeld(ctx, v)
-		}
-	}
-	return nil
+	co.Holds.View(func(holds hold.Set) { err = holds.Conflict(owner, need, now.OfVolume(need.Volume)) })
+	return err
 }
 
 // Acquire acquires a volume for a command, requesting it from a host that merely retains it. It is idempotent, and returns

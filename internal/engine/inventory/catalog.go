@@ -67,6 +67,7 @@ type Listing struct {
 	forDisplay bool                    // read without asking for the lock
 	Sequence   int64                   // of the VG's metadata; 0 if it is unknown
 	report     uint64                  // its number in Catalog.reports
+	sorted     []model.Volume          // those of ByName, by name
 	// active restricts a cached listing to the volumes of these devices. It is nil in a fresh listing.
 	active map[string]lvm.Device
 }
@@ -189,6 +190,10 @@ func newListing(header Listing, vols []model.Volume) *Listing {
 		}
 		inv.ByName[name] = v
 	}
+	inv.sorted = make([]model.Volume, 0, len(inv.ByName))
+	for _, name := range slices.Sorted(maps.Keys(inv.ByName)) {
+		inv.sorted = append(inv.sorted, inv.ByName[name])
+	}
 	return inv
 }
 
@@ -280,13 +285,7 @@ func (ct *Catalog) Inventory(ctx context.Context, vg string) ([]model.Volume, er
 	return inv.volumes(), nil
 }
 
-func (inv *Listing) volumes() []model.Volume {
-	all := make([]model.Volume, 0, len(inv.ByName))
-	for _, name := range slices.Sorted(maps.Keys(inv.ByName)) {
-		all = append(all, inv.ByName[name])
-	}
-	return all
-}
+func (inv *Listing) volumes() []model.Volume { return slices.Clone(inv.sorted) }
 
 // Lookup finds a managed volume by "vg/lv".
 func (ct *Catalog) Lookup(ctx context.Context, name string) (model.Volume, error) {

@@ -94,6 +94,7 @@ func (ct *Catalog) ForgetRecord(vg, uuid string) {
 		without := *inv // others may be reading it
 		without.ByName = maps.Clone(inv.ByName)
 		delete(without.ByName, model.RecordLV(uuid))
+		without.sorted = slices.DeleteFunc(inv.volumes(), func(v model.Volume) bool { return v.LV == model.RecordLV(uuid) })
 		ct.listed[vg] = &without
 	}
 }

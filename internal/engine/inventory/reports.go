@@ -201,13 +201,13 @@ func (ct *Catalog) ManagedVolumes(ctx context.Context) ([]model.Volume, error) {
 			return nil, err
 		}
 	}
-	var all []model.Volume
+	var byVG [][]model.Volume
 	for _, vg := range slices.Sorted(maps.Keys(listings)) {
 		if inv := listings[vg]; inv != nil {
-			all = append(all, inv.volumes()...)
+			byVG = append(byVG, inv.sorted)
 		}
 	}
-	return model.WithoutDisplaced(all), nil
+	return model.WithoutDisplaced(slices.Concat(byVG...)), nil
 }
 
 // layout locates the volumes of a VG on its physical volumes.

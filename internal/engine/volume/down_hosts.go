@@ -166,7 +166,7 @@ func (ins *Inspector) checkDispensable(ctx context.Context, v storage.Volume, al
 			"start its guest with 'virtlvm guest start GUEST' or, to give it up, run %s",
 			v.Name(), l.Command, l.To, api.Advise("lvchange --deltag %s %s", l.Tag(), v.Name()))
 	}
-	if why := ins.lastReadableCopy(ctx, v.Volume, all); why != "" {
+	if why := ins.lastReadableCopy(ctx, v.Volume, lazyDisks(all)); why != "" {
 		return api.NewError(api.KindInUse, v.Name()+" "+why)
 	}
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -22,7 +21,6 @@ import (
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/peer/hosts"
 )
 
@@ -75,20 +73,22 @@ func (ins *Inspector) inspect(ctx context.Context, format string, passive bool, 
 	s := ins.scanner(passive)
 	uses, incomplete := ins.usesOf(ctx, s, passive, vols...)
 	all, err := ins.Catalog.ManagedVolumes(ctx)
+	overlays := lazy.Value(func() *storage.Index[model.Volume] { return s.IndexOverlays(ctx, all, len(vols)) })
 	records := lazy.Value(func() []storage.Records { return ins.records(ctx, s, all, incomplete, vols...) })
 	for i, v := range vols {
 		out := storage.Volume{Volume: v, Incomplete: incomplete}
 		out.Uses = slices.DeleteFunc(slices.Clone(uses), func(u api.VolumeUse) bool { return u.Volume != v.Name() })
 		s.Resolve(ctx, &out, format)
 		out.Bitmaps = storage.ReadBitmaps(ins.Catalog.Readers(ctx, s.Resolver.Root, v.VG)(v.LV), out.Image.Header)
-		if out.Overlays = s.Overlays(ctx, all, v); err == nil {
+		if err == nil {
+			out.Overlays = s.Overlays(ctx, overlays().Reaching(v), v)
 			out.Records = func() storage.Records { return records()[i] }
 			out.Dispensable = func() error { return ins.checkDispensable(ctx, out, all) }
 		} else if out.Incomplete == nil {
 			out.Incomplete = api.Errorf(api.KindOf(err), "cannot determine which volumes depend on %s: %v", v.Name(), err)
 		}
 		for _, other := range all {
-			if slices.Contains(out.Overlays, other.Name()) && other.LeftoverKind() != "" {
+			if len(out.Overlays) > 0 && slices.Contains(out.Overlays, other.Name()) && other.LeftoverKind() != "" {
 				out.LeftoverOverlays = append(out.LeftoverOverlays, other.Name())
 			}
 		}
@@ -155,6 +155,7 @@ func (ins *Inspector) Chain(ctx context.Context, disk domain.Disk) ([]storage.La
 
 func (ins *Inspector) scanner(passive bool) *storage.Scanner {
 	s := &storage.Scanner{Resolver: ins.Disks.Resolver, FirstExtents: ins.Catalog.FirstExtents, WhileActive: ins.whileActive}
+	s.Passive = passive
 	s.Lookup = ins.Catalog.ResolveName
 	s.Readers = ins.Catalog.Readers
 	s.Incomplete = func(ctx context.Context, name string) bool {
@@ -229,7 +230,7 @@ func (ins *Inspector) usesOf(ctx context.Context, s *storage.Scanner, passive bo
 
 // peerUses asks one host.
 func (ins *Inspector) peerUses(ctx context.Context, host string, passive bool, vols []model.Volume) ([]api.VolumeUse, error) {
-	q := api.WritersQuery{Passive: passive}
+	q := api.WritersQuery{Passive: passive, Batch: view.BatchOf(ctx)}
 	for _, v := range vols {
 		q.Volumes = append(q.Volumes, api.LentVolume{VGUUID: v.ID.VG, LVUUID: v.ID.LV, Name: v.Name()})
 	}
@@ -257,36 +258,6 @@ func (ins *Inspector) runsOnOtherHost(ctx context.Context, u api.VolumeUse, peer
 	})
 }
 
-// localUses lists the uses by the guests that are defined on this host, then by those that run here.
-func (ins *Inspector) localUses(ctx context.Context, s *storage.Scanner, vols []model.Volume) ([]api.VolumeUse, error) {
-	defined, err := ins.Definitions()
-	guests, observeErr := ins.Guests.Observe()
-	if err = cmp.Or(err, observeErr); err != nil {
-		return nil, api.Errorf(api.KindUnknown, "cannot read the guest definitions on %s: %v", ins.Host, err)
-	}
-	var uses []api.VolumeUse
-	for _, d := range defined {
-		saved := d.SavedConfig()
-		for _, v := range vols {
-			own := s.Uses(ctx, d, v, api.VolumeUse{Host: ins.Host})
-			if saved != nil && !slices.ContainsFunc(own, func(u api.VolumeUse) bool { return u.Problem == "" }) {
-				own = append(own, s.Uses(ctx, saved, v, api.VolumeUse{Host: ins.Host})...)
-			}
-			uses = append(uses, attributed(own, v)...)
-		}
-	}
-	for _, uuid := range slices.Sorted(maps.Keys(guests.ByUUID)) {
-		g := guests.ByUUID[uuid]
-		// The locks of a guest protect its volumes even if its status file is unreadable.
-		if d, err := domain.ParseStatus(g.XML); err == nil && g.Alive != running.Gone {
-			for _, v := range vols {
-				uses = append(uses, attributed(s.Uses(ctx, d, v, api.VolumeUse{Host: ins.Host, Running: true}), v)...)
-			}
-		}
-	}
-	return uses, nil
-}
-
 // Named answers a host that asks which guests of this host depend on some volumes.
 func (ins *Inspector) Named(ctx context.Context, peer string, q api.WritersQuery) (api.WritersAnswer, error) {
 	return executor.PeerQuery(ctx, ins.Executor, peer, "named", func(ctx context.Context) (a api.WritersAnswer, err error) {
@@ -296,6 +267,7 @@ func (ins *Inspector) Named(ctx context.Context, peer string, q api.WritersQuery
 			v.VG, v.LV, _ = strings.Cut(asked.Name, "/")
 			vols = append(vols, v)
 		}
+		ctx = ins.Searches.batches.JoinBatch(ctx, peer, q.Batch)
 		a.Uses, err = ins.localUses(inventory.Together(view.Ensure(ctx)), ins.scanner(q.Passive), vols)
 		return a, err
 	})

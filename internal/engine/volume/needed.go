@@ -13,7 +13,10 @@ import (
 )
 
 // Searches has the calls of Needed that wait for a search. The zero value is empty.
-type Searches struct{ queue batch.Queue[*neededQuery] }
+type Searches struct {
+	queue   batch.Queue[*neededQuery]
+	batches view.Pool // of the previews for which other hosts ask
+}
 
 // neededQuery is one call of Needed.
 type neededQuery struct {
@@ -29,6 +32,7 @@ type dependents struct {
 	uses       []api.VolumeUse
 	incomplete error
 	records    []storage.Records // for each volume
+	overlays   *storage.Index[model.Volume]
 	scanner    *storage.Scanner
 }
 
@@ -43,6 +47,17 @@ func (ins *Inspector) Needed(
 		return map[string]string{}, nil
 	}
 	q := &neededQuery{guest: guest, vols: vols, overlays: overlays}
+	if err := ins.search(ctx, q); err != nil {
+		return nil, err
+	}
+	return ins.judge(ctx, q)
+}
+
+// search sets what a query has found.
+func (ins *Inspector) search(ctx context.Context, q *neededQuery) error {
+	if view.BatchOf(ctx) != "" { // its view has the survey
+		return ins.findDependents(ctx, []*neededQuery{q})
+	}
 	err := ins.Searches.queue.Do(ctx, ins.Resumed, "the search for dependent guests", q, func(take batch.Take[*neededQuery]) error {
 		queries := take(fitsIntoSearch)
 		if len(queries) == 1 {
@@ -51,13 +66,10 @@ func (ins *Inspector) Needed(
 		ins.findTogether(ctx, queries)
 		return nil
 	})
-	if err == nil && q.found == nil {
-		err = ins.findDependents(ctx, []*neededQuery{q})
+	if err != nil || q.found != nil {
+		return err
 	}
-	if err != nil {
-		return nil, err
-	}
-	return ins.judge(ctx, q)
+	return ins.findDependents(ctx, []*neededQuery{q})
 }
 
 // fitsIntoSearch keeps the request to the other hosts well below its size limit.
@@ -97,8 +109,10 @@ func (ins *Inspector) findDependents(ctx context.Context, queries []*neededQuery
 	s := ins.scanner(false)
 	uses, incomplete := ins.usesOf(ctx, s, false, vols...)
 	records := ins.recordsExcept(ctx, s, all, incomplete, vols, owners)
+	overlays := s.IndexOverlays(ctx, all, len(vols))
 	for _, q := range queries {
-		q.found = &dependents{all: all, uses: uses, incomplete: incomplete, records: records[:len(q.vols)], scanner: s.Clone()}
+		q.found = &dependents{all: all, uses: uses, incomplete: incomplete, records: records[:len(q.vols)], overlays: overlays}
+		q.found.scanner = s.Clone()
 		records = records[len(q.vols):]
 	}
 	return nil
@@ -108,19 +122,20 @@ func (ins *Inspector) findDependents(ctx context.Context, queries []*neededQuery
 func (ins *Inspector) judge(ctx context.Context, q *neededQuery) (map[string]string, error) {
 	needed := map[string]string{}
 	names := model.Names(q.vols)
-	isRecord := func(v model.Volume) bool { return v.HasTag(model.TagRecord + q.guest) }
+	recordTag := model.TagRecord + q.guest
+	isRecord := func(v model.Volume) bool { return v.HasTag(recordTag) }
 	// The record of a registered guest explains the locks of its volumes, whichever host is down.
 	registered := slices.ContainsFunc(q.found.all, func(v model.Volume) bool { return isRecord(v) && v.HasTag(model.TagRegistered) })
 	isOwn := func(v model.Volume) bool { return isRecord(v) || slices.Contains(names, v.Name()) }
-	others := slices.DeleteFunc(slices.Clone(q.found.all), isOwn)
+	disks := lazyDisks(q.found.all)
 	for i, records := range q.found.records {
 		v := storage.Volume{Volume: q.vols[i], Incomplete: q.found.incomplete, Records: func() storage.Records { return records }}
 		v.Tags = slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool { return tag == model.TagLayer+q.guest })
 		v.Uses = slices.DeleteFunc(slices.Clone(q.found.uses), func(u api.VolumeUse) bool { return u.Volume != v.Name() || u.UUID == q.guest })
-		v.Overlays = q.found.scanner.Overlays(ctx, others, v.Volume)
+		v.Overlays = q.found.scanner.Overlays(ctx, slices.DeleteFunc(q.found.overlays.Reaching(v.Volume), isOwn), v.Volume)
 		why, err := ins.protected(ctx, v.Volume)
 		if err == nil && why == "" {
-			why = ins.lastReadableCopy(ctx, v.Volume, q.found.all)
+			why = ins.lastReadableCopy(ctx, v.Volume, disks)
 		}
 		if err == nil && why == "" {
 			why, err = v.Obstacle(storage.Delete)
@@ -145,7 +160,7 @@ func (q *neededQuery) keepBackingImages(ctx context.Context, needed map[string]s
 	goes := func(name string) bool { return slices.Contains(names, name) && needed[name] == "" }
 	for before := -1; before != len(needed); {
 		before = len(needed)
-		kept := slices.DeleteFunc(slices.Clone(q.vols), func(v model.Volume) bool { return goes(v.Name()) })
+		kept := slices.DeleteFunc(slices.Clone(q.vols), func(v model.Volume) bool { return needed[v.Name()] == "" })
 		for _, v := range q.vols {
 			declared := slices.DeleteFunc(slices.Clone(q.overlays[v.Name()]), goes)
 			above := slices.Concat(declared, q.found.scanner.Overlays(ctx, kept, v))

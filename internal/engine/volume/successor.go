@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/inventory"
@@ -13,12 +14,12 @@ import (
 )
 
 // lastReadableCopy completes the sentence "VOLUME ..." if a volume is superseded by one that this host cannot read.
-// all are the volumes of the managed VGs.
-func (ins *Inspector) lastReadableCopy(ctx context.Context, v model.Volume, all []model.Volume) string {
+// allDisks returns those of the managed VGs, to which it adds successors that have vanished.
+func (ins *Inspector) lastReadableCopy(ctx context.Context, v model.Volume, allDisks func() model.Disks) string {
 	if !v.HasTag(model.TagSuperseded) {
 		return ""
 	}
-	disks := model.DisksOf(all)
+	disks := allDisks()
 	ins.addVanished(ctx, disks, v)
 	err := disks.CheckSuccessors(v, func(successor model.Volume) error { return ins.probe(ctx, successor) })
 	if err == nil {
@@ -26,6 +27,11 @@ func (ins *Inspector) lastReadableCopy(ctx context.Context, v model.Volume, all 
 	}
 	return fmt.Sprintf("may be the only readable copy of its disk, because %v; restore that storage or, "+
 		"to make the older data an ordinary volume, run %s", err, api.Advise("lvchange --deltag %s %s", model.TagSuperseded, v.Name()))
+}
+
+// lazyDisks returns the argument of lastReadableCopy.
+func lazyDisks(all []model.Volume) func() model.Disks {
+	return lazy.Value(func() model.Disks { return model.DisksOf(all) })
 }
 
 // addVanished adds the successors of a volume that were last seen in a VG which is missing now.

@@ -12,13 +12,23 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"virtlvm/internal/base/dirstamp"
 )
 
 // Definitions reads the persistent guests of libvirt's QEMU driver from its directory ("/etc/libvirt/qemu", one
 // NAME.xml each) without calling libvirt. A missing directory means that there are none. A file that cannot be read
 // or parsed yields a Domain with Err set. It is safe for concurrent use.
 type Definitions struct {
-	parsed atomic.Pointer[map[fileVersion]*Domain]
+	last atomic.Pointer[definitionListing]
+}
+
+// definitionListing is what a Read has found.
+type definitionListing struct {
+	stamp      dirstamp.Stamp
+	parsed     map[fileVersion]*Domain
+	files      map[string][]string // the names of the files, by the name and by the UUID of their guest
+	unreadable []string
 }
 
 type fileVersion struct {
@@ -28,6 +38,7 @@ type fileVersion struct {
 
 // Read parses only the files that have changed. The images of the disks are shared, and must not be modified.
 func (c *Definitions) Read(dir string) ([]*Domain, error) {
+	stamp := dirstamp.Take(dir)
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -36,32 +47,74 @@ func (c *Definitions) Read(dir string) ([]*Domain, error) {
 		return nil, fmt.Errorf("cannot list the guest definitions: %w", err)
 	}
 	var all []*Domain
-	parsed := make(map[fileVersion]*Domain, len(entries))
-	earlier := *cmp.Or(c.parsed.Load(), &parsed)
+	next := &definitionListing{stamp: stamp, parsed: make(map[fileVersion]*Domain, len(entries)), files: map[string][]string{}}
+	earlier := cmp.Or(c.last.Load(), next)
 	settled := time.Now().Add(-time.Second).UnixNano() // a newer file can change again with the same timestamp
 	for _, e := range entries {
 		if e.IsDir() || !strings.HasSuffix(e.Name(), ".xml") {
 			continue
 		}
-		var st syscall.Stat_t
-		path := filepath.Join(dir, e.Name())
-		stable := syscall.Stat(path, &st) == nil && st.Ctim.Nano() < settled
-		version := fileVersion{st.Ino, st.Ctim.Nano()}
-		d := earlier[version]
-		if d == nil {
-			d = readDefinition(path)
+		d, version := earlier.load(filepath.Join(dir, e.Name()))
+		if d.Err == nil && version != (fileVersion{}) && version.changed < settled {
+			next.parsed[version] = d
 		}
-		if stable && d.Err == nil {
-			parsed[version] = d
-		}
-		if !errors.Is(d.Err, fs.ErrNotExist) { // the guest was just undefined
-			own := *d
-			own.Disks = slices.Clone(d.Disks)
-			all = append(all, &own)
-		}
+		next.note(e.Name(), d)
+		all = appendCopy(all, d)
 	}
-	c.parsed.Store(&parsed)
+	c.last.Store(next)
 	return all, nil
+}
+
+// Select is Read for a caller that needs only the guests with a name or a UUID, and the unreadable ones. While no file has been added,
+// replaced or removed, which is how libvirt changes them, it examines only their files.
+func (c *Definitions) Select(dir, name, uuid string) ([]*Domain, error) {
+	last := c.last.Load()
+	if last == nil || !last.stamp.IsCurrent(dir) {
+		all, err := c.Read(dir)
+		return slices.DeleteFunc(all, func(d *Domain) bool { return d.Err == nil && d.Name != name && d.UUID != uuid }), err
+	}
+	files := slices.Concat(last.files[name], last.files[uuid], last.unreadable)
+	slices.Sort(files)
+	var all []*Domain
+	for _, file := range slices.Compact(files) {
+		d, _ := last.load(filepath.Join(dir, file))
+		all = appendCopy(all, d)
+	}
+	return all, nil
+}
+
+// load returns the definition in a file, and the version of that file if it is known.
+func (l *definitionListing) load(path string) (*Domain, fileVersion) {
+	var st syscall.Stat_t
+	if syscall.Stat(path, &st) != nil {
+		return readDefinition(path), fileVersion{}
+	}
+	version := fileVersion{st.Ino, st.Ctim.Nano()}
+	if d := l.parsed[version]; d != nil {
+		return d, version
+	}
+	return readDefinition(path), version
+}
+
+func (l *definitionListing) note(file string, d *Domain) {
+	switch {
+	case l.stamp == dirstamp.Stamp{}: // Select cannot use it
+	case d.Err != nil:
+		l.unreadable = append(l.unreadable, file)
+	default:
+		l.files[d.Name] = append(l.files[d.Name], file)
+		l.files[d.UUID] = append(l.files[d.UUID], file)
+	}
+}
+
+// appendCopy appends a definition that the caller may change.
+func appendCopy(all []*Domain, d *Domain) []*Domain {
+	if errors.Is(d.Err, fs.ErrNotExist) { // the guest was just undefined
+		return all
+	}
+	own := *d
+	own.Disks = slices.Clone(d.Disks)
+	return append(all, &own)
 }
 
 func readDefinition(path string) *Domain {

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"virtlvm/internal/base/dirstamp"
 )
 
 // maxStatus is the largest status file that is read, in bytes.
@@ -54,6 +56,7 @@ func (o *Observer) Recent() (Snapshot, error) {
 func (o *Observer) refresh() {
 	o.passes.begun.Add(1)
 	o.passes.version = o.version()
+	o.passes.dir = dirstamp.Take(o.dir)
 	o.passes.at = time.Now()
 	o.passes.last, o.passes.err = o.pass()
 }
@@ -67,6 +70,7 @@ type passes struct {
 	// When the last one began, and the version of the directory then.
 	at      time.Time
 	version int64
+	dir     dirstamp.Stamp
 }
 
 func (p *passes) result() (Snapshot, error) {

@@ -54,7 +54,8 @@ func lifeOfGuests(m meter) {
 	// Starts that wait for their turn in the CLI would stop the simulated clock.
 	m.changes("guest set --all --hosts kvm-a,kvm-b --cpu-weight 200", "ha enable --all", "access grant daemon --tag all --role operator",
 		"guest start --all --parallel 1")
-	m.queries("top --once", "guest stop --all --plan", "guest migrate --all kvm-b --plan", "host drain kvm-a --plan", "cluster balance --plan")
+	m.queries("top --once", "guest stop --all --plan", "guest migrate --all kvm-b --plan",
+		"host drain kvm-a --plan", "cluster balance --plan")
 	m.changes("guest pause --all", "guest resume --all", "host drain kvm-a", "host restore kvm-a",
 		"guest stop --all --force", "snapshot create --all one", "snapshot delete --all one", "guest delete --tag all")
 }
@@ -66,7 +67,8 @@ func unregisteredGuests(m meter) {
 	m.queries("guest delete g* --plan", "volume prune --plan")
 	m.changes("volume prune", "backup create --all --to-dir DIR")
 	m.queries("cluster restore --from DIR --plan")
-	m.changes("guest register --all")
+	m.sim.RunPolicies()
+	m.changes("backup policy set all --all --schedule never --keep-last 1 --dir DIR", "backup policy run all", "guest register --all")
 }
 
 // weekOfBackups uses a directory with seven backups of each guest.

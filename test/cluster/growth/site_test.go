@@ -14,6 +14,7 @@ import (
 
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/san"
@@ -27,9 +28,9 @@ type site struct {
 }
 
 // withSite runs a function on a cluster that has the template vg_san/base, and room for some guests.
-func withSite(t *testing.T, guests int, use func(site)) {
+func withSite(t *testing.T, guests int, use func(site), adapt ...func(*cluster.Host, *deps.Deps)) {
 	synctest.Test(t, func(t *testing.T) {
-		s := site{T: t, sim: rig.NewAdminSim(t, []string{"kvm-a", "kvm-b"})}
+		s := site{T: t, sim: rig.NewAdminSim(t, []string{"kvm-a", "kvm-b"}, adapt...)}
 		for i := range guests {
 			s.guests = append(s.guests, fmt.Sprintf("g%04d", i+1))
 		}

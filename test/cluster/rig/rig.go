@@ -145,6 +145,13 @@ func (r *Rig) connectWith(d *cluster.Daemon, k *deps.Deps, kill *Killer) {
 		}
 		return definitions()
 	}
+	selectDefinitions := k.Shortcuts.Definitions
+	k.Shortcuts.Definitions = func(name, uuid string) ([]*domain.Domain, error) {
+		if r.Unreadable.Load() {
+			return nil, errors.New("input/output error")
+		}
+		return selectDefinitions(name, uuid)
+	}
 	k.ZeroFirst = func(vg string) bool { return vg == r.ZeroFirst }
 	k.ForgetPeer = func(_ context.Context, host string) error {
 		r.Forgotten.Store(h.Name+" "+host, true)

@@ -27,12 +27,9 @@ type collection struct {
 
 // images lists what a guest consists of, its disks first, and decides what stays.
 func (k deleter) images(
-	ctx context.Context, g lookup.Guest, dom *domain.Domain, rec record.Record, all []model.Volume, s scope,
+	ctx context.Context, g lookup.Guest, dom *domain.Domain, rec record.Record, volumes stock, s scope,
 ) ([]image, error) {
-	inv := &collection{uuid: g.UUID, volumes: map[string]model.Volume{}, overlays: map[string][]string{}}
-	for _, v := range all {
-		inv.volumes[v.Name()] = v
-	}
+	inv := &collection{uuid: g.UUID, volumes: volumes.byName, overlays: map[string][]string{}}
 	tree, err := record.Snapshots.Read(rec)
 	if err != nil {
 		return nil, err
@@ -44,14 +41,14 @@ func (k deleter) images(
 			}
 		}
 	}
-	inv.addLeftovers(all)
+	related := volumes.relatedTo(g.UUID)
+	inv.addLeftovers(related)
 	inv.addSnapshots(tree, dom != nil)
 	inv.addUnusedLayers(tree)
-	inv.addRemainder(g, all)
-	disks := model.DisksOf(all)
-	inv.addOwned(disks, all)
-	inv.addSelected(disks, s.Disks)
-	inv.spare(disks, s.Disks)
+	inv.addRemainder(g, related)
+	inv.addOwned(volumes.disks, related)
+	inv.addSelected(volumes.disks, s.Disks)
+	inv.spare(volumes.disks, s.Disks)
 	if err := k.decideOwn(ctx, inv, s.Keep); err != nil {
 		return nil, err
 	}

@@ -23,7 +23,7 @@ func (k deleter) survey(ctx context.Context, q lookup.Query, s scope) (plan, err
 	if q == (lookup.Query{}) {
 		return plan{}, deps.BadRequest("no guest is specified")
 	}
-	volumes, err := k.Engine.ManagedVolumes(ctx)
+	volumes, err := k.takeStock(ctx)
 	if err != nil {
 		return plan{}, err
 	}

@@ -5,6 +5,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/libvirt/domain"
@@ -50,7 +51,7 @@ func (k guestSet) settingsOn(ctx context.Context, host string, query api.GuestQu
 
 // localSettings returns the settings in this host's definition, and what the running guest lacks of them.
 func (k guestSet) localSettings(ctx context.Context, _ string, query api.GuestQuery) (api.GuestSettings, error) {
-	observed, err := k.Guests.Observe()
+	observed, err := k.Local().Observe(lookup.Query{UUID: query.UUID})
 	if err != nil {
 		return api.GuestSettings{}, err
 	}

@@ -57,6 +57,7 @@ type Engine interface {
 	StateOf(ctx context.Context, v model.Volume) (model.Actual, error)
 	Free(ctx context.Context, w activation.Work, v model.Volume, role model.Role) error
 	FreeFor(ctx context.Context, owner string, v model.Volume, role model.Role) error
+	FreeEach(ctx context.Context, owner string, vols []model.Volume, role model.Role) (map[model.VolumeID]error, error)
 	StartNeeds(ctx context.Context, dom *domain.Domain) ([]model.Need, error)
 	Acquire(ctx context.Context, w activation.Work, name string, role model.Role) (model.Volume, error)
 	ReleaseHolds(ctx context.Context, key string) error
@@ -179,6 +180,7 @@ type Deps struct {
 	Virt        Virt
 	Guests      lookup.Guests
 	Definitions func() ([]*domain.Domain, error)
+	Shortcuts   lookup.Shortcuts
 	Resolver    *domain.Resolver
 	Images      Images
 	Peers       api.Caller

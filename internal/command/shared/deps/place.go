@@ -12,6 +12,7 @@ import (
 func (d Deps) Local() lookup.Host {
 	return lookup.Host{
 		Name: d.Host, Guests: d.Guests, Definitions: d.Definitions, Dir: d.Dirs.Definitions, Resolver: d.Resolver, Runs: running.RunsIn(d.Dirs.State),
+		Shortcuts: d.Shortcuts,
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
@@ -38,12 +39,25 @@ func PeerRoutes(d deps.Deps) []api.PeerRoute {
 func Loads(ctx context.Context, d deps.Deps) (loads []placement.Load, missing map[string]error) {
 	k := Locator{Deps: d}
 	group := hosts.Group{Self: k.Host, Names: api.SortedSet(k.LiveHosts(ctx).Names)}
-	answers, silent := hosts.Ask(ctx, group, k.Peers, CallLoad, k.load, api.None{})
+	answers, silent := hosts.Each(ctx, group, k.loadOf)
 	for _, answer := range answers {
 		answer.Value.Host = answer.Host
 		loads = append(loads, answer.Value)
 	}
 	return loads, silent.ByHost()
+}
+
+// loadOf asks a host, once for all previews of a batch. The caller may change the result.
+func (k Locator) loadOf(ctx context.Context, host string) (placement.Load, error) {
+	type key struct{ host string }
+	load, err := view.ReadInBatch(ctx, key{host}, func() (placement.Load, error) {
+		if host == k.Host {
+			return k.load(ctx, host, api.None{})
+		}
+		return CallLoad.Do(ctx, k.Peers, host, api.None{})
+	})
+	load.Guests = slices.Clone(load.Guests)
+	return load, err
 }
 
 func (k Locator) load(context.Context, string, api.None) (placement.Load, error) {
