@@ -85,13 +85,14 @@ func (s site) awaitAge(dir string) {
 	}
 }
 
-// define gives kvm-a all guests, with a raw disk each. It is much faster than their creation.
+// define gives kvm-a all guests, with a raw disk each. It writes their files, because the simulated libvirt reads all
+// definitions for each new one.
 func (s site) define() {
 	for i, name := range s.guests {
 		_, err := s.sim.Cluster.SAN.AddLV("vg_san", san.LVSpec{Name: name, Size: 4 << 20, Tags: []string{diskTag(i)}})
 		require.NoError(s, err)
-		_, err = s.sim.A.Virt.Define(ctx, cluster.XML(name, cluster.UUID(i+1), cluster.Disk{Path: name}))
-		require.NoError(s, err)
+		definition := cluster.XML(name, cluster.UUID(i+1), cluster.Disk{Path: name})
+		require.NoError(s, os.WriteFile(filepath.Join(s.sim.A.Dir, "etc/libvirt/qemu", name+".xml"), definition, 0o600))
 	}
 }
 
