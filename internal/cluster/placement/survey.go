@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/peer/hosts"
 )
 
@@ -17,6 +18,8 @@ var callEvaluate = api.PeerCall[Query, []Fit]{Path: "/v1/peer/placement"}
 // Query is the request of callEvaluate.
 type Query struct {
 	Guests []Guest `json:"guests"`
+	// Batch is that of api.PeerPlan.
+	Batch string `json:"batch,omitempty"`
 }
 
 // Candidate is what one host has answered.
@@ -34,8 +37,14 @@ type Survey []*Candidate
 
 // Survey asks the hosts, usually the live ones, in parallel. They may include this one.
 func (l Local) Survey(ctx context.Context, peers api.Caller, names []string, guests ...Guest) Survey {
-	evaluate := func(ctx context.Context, _ string, q Query) ([]Fit, error) { return l.Evaluate(ctx, q.Guests...), nil }
-	answers, missing := hosts.Ask(ctx, hosts.Group{Self: l.Name, Names: names}, peers, callEvaluate, evaluate, Query{guests})
+	answers, missing := hosts.Each(ctx, hosts.Group{Self: l.Name, Names: names}, func(ctx context.Context, host string) ([]Fit, error) {
+		return evaluateOnce(ctx, host, guests, func(asked []Guest) ([]Fit, error) {
+			if host == l.Name {
+				return l.Evaluate(ctx, asked...), nil
+			}
+			return callEvaluate.Do(ctx, peers, host, Query{Guests: asked, Batch: view.BatchOf(ctx)})
+		})
+	})
 	unknown := func(why string) []Fit {
 		return slices.Repeat([]Fit{{Problems: []string{"its state is unknown: " + why}}}, len(guests))
 	}
@@ -164,11 +173,12 @@ func (s Survey) Host(name string) *Candidate {
 
 // PeerRoutes returns the routes through which other hosts have this one evaluated.
 func (l Local) PeerRoutes() []api.PeerRoute {
-	evaluate := func(ctx context.Context, _ string, q Query) ([]Fit, error) {
+	var batches view.Pool
+	evaluate := func(ctx context.Context, peer string, q Query) ([]Fit, error) {
 		if err := l.Scanned(ctx); err != nil {
 			return nil, err
 		}
-		return l.Evaluate(ctx, q.Guests...), nil
+		return l.Evaluate(batches.JoinBatch(ctx, peer, q.Batch), q.Guests...), nil
 	}
 	return []api.PeerRoute{callEvaluate.Handle(evaluate), callHardware.Handle(l.Hardware)}
 }

@@ -123,7 +123,7 @@ func readDefinition(path string) *Domain {
 	if err != nil {
 		return &Domain{Name: name, Err: fmt.Errorf("cannot read the definition %s: %w", path, pathReason(err))}
 	}
-	d, err := Parse(doc)
+	d, err := ParseCached(doc) // a file that has just changed is read again and again
 	if err != nil {
 		text := string(doc)
 		return &Domain{Name: name, Err: fmt.Errorf("cannot read the definition %s: %w", path, err), text: &text}
