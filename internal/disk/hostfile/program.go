@@ -33,6 +33,19 @@ func (h *FS) Run(ctx context.Context, files []File, argv []string, stdout, stder
 
 // RunWithSecret is like Run, and passes a secret, unless it is nil, in an anonymous memory file.
 func (h *FS) RunWithSecret(ctx context.Context, files []File, secret []byte, argv []string, stdout, stderr io.Writer) (int, error) {
+	return h.runUntil(ctx, syscall.SIGTERM, files, secret, argv, stdout, stderr)
+}
+
+// RunReadOnly is like Run for a program that writes nothing, and cancelling ctx kills it. A program that handles SIGTERM would
+// first wait for its reads, which never end while a file server is down.
+func (h *FS) RunReadOnly(ctx context.Context, files []File, argv []string, stdout, stderr io.Writer) (int, error) {
+	return h.runUntil(ctx, syscall.SIGKILL, files, nil, argv, stdout, stderr)
+}
+
+// runUntil sends the signal stop when ctx ends.
+func (h *FS) runUntil(
+	ctx context.Context, stop syscall.Signal, files []File, secret []byte, argv []string, stdout, stderr io.Writer,
+) (int, error) {
 	var nodes []*node
 	var toDescriptor, toPath []string
 	for i, f := range files {
@@ -72,6 +85,7 @@ func (h *FS) RunWithSecret(ctx context.Context, files []File, secret []byte, arg
 	if err != nil {
 		return 0, err
 	}
+	cmd.Cancel = func() error { return cmd.Process.Signal(stop) }
 	var messages strings.Builder
 	cmd.Stdout, cmd.Stderr, cmd.ExtraFiles = stdout, &messages, append(cmd.ExtraFiles, secrets...)
 	if slices.ContainsFunc(files, func(f File) bool { return f.Untrusted }) {
@@ -109,7 +123,6 @@ func (h *FS) command(ctx context.Context, files []File, nodes []*node, argv []st
 		}
 	}
 	cmd := exec.CommandContext(ctx, program, argv[1:]...)
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.Dir, cmd.Env = "/", append(os.Environ(), "LC_ALL=C")
 	attr := &syscall.SysProcAttr{Chroot: h.Root}
 	cmd.SysProcAttr = attr

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/disk/hostfile"
@@ -179,4 +180,21 @@ func TestStoppedCopyClosesItsSource(t *testing.T) {
 	left, err := os.ReadDir(sockets)
 	require.NoError(t, err)
 	assert.Empty(t, left)
+}
+
+// qemu-nbd handles SIGTERM by waiting for its reads, as this one does forever.
+func TestExportEndsWhileItsStorageHangs(t *testing.T) {
+	tools := t.TempDir()
+	script := "#!/bin/sh\ntrap '' TERM\necho >" + tools + "/started\nexec sleep infinity\n"
+	require.NoError(t, os.WriteFile(filepath.Join(tools, qemuimg.NBDServer), []byte(script), 0o700))
+	require.NoError(t, unix.Mkfifo(tools+"/started", 0o600))
+	ctx, cancel := context.WithCancel(t.Context())
+	go func() {
+		defer cancel()
+		_, err := os.ReadFile(tools + "/started")
+		assert.NoError(t, err)
+	}()
+
+	h := Host{Files: &hostfile.FS{Tools: []string{tools}}}
+	require.ErrorIs(t, h.export(ctx, qemuimg.Image{}, nil, nil), context.Canceled)
 }

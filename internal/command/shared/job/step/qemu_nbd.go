@@ -64,7 +64,7 @@ func (h Host) export(ctx context.Context, image qemuimg.Image, files []hostfile.
 
 func (h Host) serve(ctx context.Context, argv []string, files []hostfile.File) error {
 	var stderr strings.Builder
-	code, err := h.Files.Run(ctx, filesIn(argv, files), argv, io.Discard, &stderr)
+	code, err := h.Files.RunReadOnly(ctx, filesIn(argv, files), argv, io.Discard, &stderr)
 	if code != 0 {
 		return fmt.Errorf("%s exited with code %d: %s", argv[0], code, api.OneLine(stderr.String()))
 	}
