@@ -14,7 +14,9 @@ import (
 	"virtlvm/test/e2e/cluster"
 )
 
-func TestLinuxStartNow(t *testing.T) { kernel.run(t, scenario{"start_now", startFromSources, true}) }
+func TestLinuxStartNow(t *testing.T) {
+	rootSquash.run(t, scenario{"start_now", startFromSources, true})
+}
 
 // prepareSources makes the guests flat, of VMware, and pve, of Proxmox, from the cloud image $image. They have no seed, so the
 // image gets root's key.
@@ -47,7 +49,9 @@ func startFromSources(e *env) {
 
 	e.step(e.a, "virtlvm host drain kvm-b") // the server's host must survive the power cut
 	importing := "virtlvm guest import " + share + "/%s --vg " + cluster.VG + " --network default --ha --start-now --bandwidth 1"
-	atOnce := e.timeBoots(e.a, names, importing)
+	// On a slow machine, even that rate would end the copy before the boot.
+	const holdBack = " && timeout 600 sh -c 'until virsh blockjob %[1]s sda --bandwidth 4096 --bytes 2>/dev/null; do sleep 1; done'"
+	atOnce := e.timeBoots(e.a, names, importing+holdBack)
 	e.step(e.a, "virtlvm host restore kvm-b")
 	guests := map[string]*linuxGuest{}
 	for _, name := range names {
@@ -55,9 +59,10 @@ func startFromSources(e *env) {
 		assert.Regexp(e, `(?s)is being copied.*still needed`, e.step(e.b, "virtlvm guest show "+name))
 	}
 
-	e.must(e.b, "systemctl stop nfs-server")
+	e.must(e.a, "virsh blockjob flat sda --bandwidth 1") // it reads while the share stops
+	resume := e.interruptShare(e.b, e.a, e.b)
 	e.slowlyOn(e.a, "(virtlvm status || true) | grep 'still needs the source'")
-	e.must(e.b, "systemctl start nfs-server")
+	resume()
 
 	last := map[string]row{"pve": guests["pve"].committed()}
 	last["flat"] = guests["flat"].cutPower()
@@ -74,9 +79,9 @@ func startFromSources(e *env) {
 		e.assertCleanVolume(e.b, volume, final)
 	}
 
-	e.must(e.b, "systemctl stop nfs-server")
+	resume = e.interruptShare(e.b, e.b)
 	ordinary := e.timeBoots(e.b, names, "virtlvm guest start %s --on kvm-b")
-	e.must(e.b, "systemctl start nfs-server")
+	resume()
 	require.NoError(e, e.a.StartLockspace(e.ctx))
 	for _, name := range names {
 		e.logBootRatio(name, atOnce[name], ordinary[name])

@@ -11,8 +11,14 @@ import (
 	"virtlvm/test/e2e/cluster"
 )
 
-// nfsExport is the directory behind nfsShare on its server.
-const nfsExport = "/var/lib/e2e-nfs"
+const (
+	// nfsExport is the directory behind nfsShare on its server.
+	nfsExport = "/var/lib/e2e-nfs"
+	// nfsMount is where the clients mount it.
+	nfsMount = "/mnt/e2e-nfs"
+	// nfsStandIn is what container hosts mount instead.
+	nfsStandIn = cluster.SharedDir + "/nfs"
+)
 
 // nfsShare exports a directory with root_squash, mounts it on the clients until the test ends, and returns the mount
 // point. Only QEMU's user can write to it. The server can be one of the clients. Container hosts get a shared
@@ -21,7 +27,7 @@ const nfsExport = "/var/lib/e2e-nfs"
 //nolint:unparam // callers get the path together with the mount
 func (e *env) nfsShare(server *cluster.Host, clients ...*cluster.Host) string {
 	e.Helper()
-	const dir = "/mnt/e2e-nfs"
+	const dir = nfsMount
 	cleanup := func(h *cluster.Host, command string) {
 		e.Cleanup(func() {
 			_, err := h.Must(context.WithoutCancel(e.ctx), command)
@@ -29,7 +35,7 @@ func (e *env) nfsShare(server *cluster.Host, clients ...*cluster.Host) string {
 		})
 	}
 	if e.c.Profile.Container {
-		const shared = cluster.SharedDir + "/nfs"
+		const shared = nfsStandIn
 		cleanup(server, "rm -r "+shared+" "+nfsExport)
 		e.must(server, "install -d -o libvirt-qemu -g libvirt-qemu "+shared+" && ln -s "+shared+" "+nfsExport)
 		for _, h := range clients {
@@ -48,4 +54,22 @@ func (e *env) nfsShare(server *cluster.Host, clients ...*cluster.Host) string {
 		e.must(h, fmt.Sprintf("mkdir -p %s && mount -t nfs4 %s:%s %[1]s && runuser -u libvirt-qemu -- sh -c 'touch %[1]s/ready && rm %[1]s/ready'", dir, server.Name, nfsExport))
 	}
 	return dir
+}
+
+// interruptShare stops the server of nfsShare until the returned function is called. Container hosts unmount the share instead, so
+// that its paths are missing while open files still work.
+func (e *env) interruptShare(server *cluster.Host, clients ...*cluster.Host) (resume func()) {
+	e.Helper()
+	if !e.c.Profile.Container {
+		e.must(server, "systemctl stop nfs-server")
+		return func() { e.must(server, "systemctl start nfs-server") }
+	}
+	for _, h := range clients {
+		e.must(h, "umount -l "+nfsMount)
+	}
+	return func() {
+		for _, h := range clients {
+			e.must(h, "mount --bind "+nfsStandIn+" "+nfsMount)
+		}
+	}
 }
