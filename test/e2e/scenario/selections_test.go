@@ -107,13 +107,14 @@ func rollWithAgents(e *env) {
 		e.linux(name).ready()
 	}
 	restarted := e.restartsOf(guests...)
-	roll := fmt.Sprintf("virtlvm guest reboot 'roll*' --rolling --shutdown-timeout %s --boot-timeout ", linuxPatience)
+	const roll = "virtlvm guest reboot 'roll*' --rolling "
+	patiently := fmt.Sprintf("--shutdown-timeout %s --boot-timeout %[1]s", linuxPatience)
 
-	assert.Regexp(e, `roll1 +ok .*answered.*\nroll2 +ok .*answered`, e.step(e.a, roll+linuxPatience.String()))
+	assert.Regexp(e, `roll1 +ok .*answered.*\nroll2 +ok .*answered`, e.step(e.a, roll+patiently))
 	e.must(e.b, "virsh domtime roll2")
 	assert.Equal(e, guests, restarted())
 
-	assert.Regexp(e, `roll1 +failed .*not answered.*\nroll2 +skipped`, e.failing(e.b, roll+"1s --force"))
+	assert.Regexp(e, `roll1 +failed .*not answered.*\nroll2 +skipped`, e.failing(e.b, roll+"--force --boot-timeout 1s"))
 	assert.Equal(e, guests[:1], restarted())
 	e.step(e.a, "virtlvm guest stop 'roll*' --force && virtlvm guest delete 'roll*' --yes")
 }
