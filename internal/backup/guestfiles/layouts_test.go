@@ -50,6 +50,9 @@ func (m mounting) Devices() (devices []string, _ error) {
 func (m mounting) Filesystems() (map[string]string, error) {
 	types := map[string]string{}
 	for device, kind := range m.types {
+		if kind == "inactive" { // as with libguestfs 1.54
+			return nil, syscall.ENOENT
+		}
 		if strings.Contains("ext4 xfs vfat ntfs btrfs swap", kind) {
 			types[device] = kind
 		}
@@ -219,6 +222,10 @@ func TestSeparateFilesystems(t *testing.T) {
 	}
 	l.addRoot("/dev/vg/root", "/dev/vg/usr /usr xfs\n/dev/vg/swap none swap\n/dev/vg/srv /srv xfs\n/etc /etc none bind", "/usr", "/srv")
 	l.assertFiles(t, map[api.GuestPath]string{"/bin/sh": "shell", "/etc/name": "/dev/vg/root", "/srv/note": "!lacks a physical volume"})
+
+	l.types["/dev/sda"] = ""
+	l.types["/dev/sda1"] = "LVM2_member"
+	assert.Equal(t, []string{"/dev/vg/root", "/dev/vg/usr"}, l.open(t).wholeFilesystems())
 }
 
 func TestBootPartitionIsNotTakenForAnUnreadableSystem(t *testing.T) {

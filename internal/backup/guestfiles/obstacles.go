@@ -48,12 +48,37 @@ func (r *Reader) isAssembled(member string, devices []string) bool {
 	})
 }
 
-// explainListing describes why libguestfs cannot list the file systems. It gives up at a Btrfs that it cannot mount.
-func (r *Reader) explainListing(failure error) error {
+// filesystemTypes returns the types of the file systems by their devices. libguestfs lists none beside a logical volume that lacks a
+// physical volume. Each device is then asked for its type, which leaves out only the subvolumes of Btrfs; findSystems reads those itself.
+func (r *Reader) filesystemTypes() (map[string]string, error) {
+	types, failure := r.Appliance.Filesystems()
+	if failure == nil {
+		return types, nil
+	}
 	devices, err := r.Appliance.Devices()
 	if err != nil {
-		return fmt.Errorf("cannot list the file systems: %w", failure)
+		return nil, fmt.Errorf("cannot list the file systems: %w", failure)
 	}
+
+	types = map[string]string{}
+	hasIncompleteVolume := false
+	for _, device := range devices {
+		content, err := r.Appliance.Type(device)
+		switch {
+		case err != nil: // findObstacles names it
+			hasIncompleteVolume = hasIncompleteVolume || isLogicalVolume(device)
+		case content != "" && content != "BitLocker" && !strings.HasSuffix(content, "_member"):
+			types[device] = content
+		}
+	}
+	if !hasIncompleteVolume {
+		return nil, r.explainListing(devices, failure)
+	}
+	return types, nil
+}
+
+// explainListing describes why libguestfs cannot list the file systems. It gives up at a Btrfs that it cannot mount.
+func (r *Reader) explainListing(devices []string, failure error) error {
 	for _, device := range devices {
 		if content, err := r.Appliance.Type(device); err != nil || content != typeBtrfs {
 			continue

@@ -83,9 +83,9 @@ func (r *Reader) open(keys []string) ([]api.GuestFilesystem, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot examine the devices: %w", err)
 	}
-	types, err := r.Appliance.Filesystems()
+	types, err := r.filesystemTypes()
 	if err != nil {
-		return nil, r.explainListing(err)
+		return nil, err
 	}
 
 	r.filesystems = []api.GuestFilesystem{}
