@@ -96,11 +96,13 @@ func TestCopyOfAnAgedImageIsNeitherFragmentedNorLarger(t *testing.T) {
 
 	for name, h := range map[string]Host{"with NBD": hostWithNBD(t), "without": imageHost()} {
 		t.Run(name, func(t *testing.T) {
+			target := emptyFile(t)
 			c := copyOf(t, file.Ref(), storage.Qcow2)
-			mustRun(t, h, CopySteps(c, agedSize, file))
-			imageTool(t, "qemu-img", "compare", source, c.To.Name)
-			assert.LessOrEqual(t, countExtents(t, c.To.Name), agedData/(2*mib)+1)
-			got, err := storage.ReadUsage(t.Context(), c.To.Name)
+			c.To.Name = target.Ref()
+			mustRun(t, h, CopySteps(c, agedSize, file, target))
+			imageTool(t, "qemu-img", "compare", source, target.Path)
+			assert.LessOrEqual(t, countExtents(t, target.Path), agedData/(2*mib)+1)
+			got, err := storage.ReadUsage(t.Context(), target.Path)
 			require.NoError(t, err)
 			assert.LessOrEqual(t, got.End, want.End)
 		})
