@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -89,7 +90,10 @@ func TestOutageIsNoDamage(t *testing.T) {
 	ids := []string{addLargeBase(t, s)}
 	for _, failedReads := range []int{1, 2, math.MaxInt} {
 		var failed int
+		var mu sync.Mutex // an image is verified with several reads at once
 		s.FS.Fault = func(_ string, _, length int64) error {
+			mu.Lock()
+			defer mu.Unlock()
 			if (length > backupdir.MaxManifest || failed > 0) && failed < failedReads {
 				failed++
 				return syscall.EIO

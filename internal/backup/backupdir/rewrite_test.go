@@ -4,6 +4,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -126,7 +127,10 @@ func TestPruneSurvivesEachReadError(t *testing.T) {
 			require.NoError(t, os.CopyFS(s.Path, os.DirFS(original)))
 			var reads int
 			var bad string
+			var mu sync.Mutex // an image is verified with several reads at once
 			s.FS.Fault = func(path string, _, _ int64) error {
+				mu.Lock()
+				defer mu.Unlock()
 				if reads++; reads == first+1 {
 					bad = path
 				}
