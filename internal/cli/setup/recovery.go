@@ -131,6 +131,8 @@ func (p *planner) requireAgreement(ctx context.Context, isChange bool) (pending 
 		return nil, err
 	}
 
+	// A setup that has failed after the restart of sanlock leaves no change to see, but the next one joins with the short timeout.
+	mustKnow := isChange || (p.opts.Recovery != 0 && p.timing.Watchdog < lease.DefaultWatchdogTimeout)
 	for _, o := range others {
 		isKnown := o.err == nil
 		switch {
@@ -140,7 +142,7 @@ func (p *planner) requireAgreement(ctx context.Context, isChange bool) (pending 
 				"%d s; upgrade that host, or choose a recovery time of 110s or more", p.timing.Watchdog, o.name, o.sanlock.FireTimeout())
 		case isKnown && len(o.sanlock.Spaces) > 0:
 			return nil, p.disagreement(o, isChange)
-		case !isKnown && o.hasLease && isChange:
+		case !isKnown && o.hasLease && mustKnow:
 			return nil, api.Errorf(api.KindLocking, "cannot change the watchdog timeout: %s has not left its lockspaces, "+
 				"and its timeout is unknown (%v); stop its lockspaces, enable root's SSH login to it or, if it is gone for good, run %s",
 				o.name, o.err, api.Advise("virtlvm host remove %s", o.name))

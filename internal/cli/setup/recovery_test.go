@@ -42,6 +42,8 @@ func TestRecoveryOfTheFirstHost(t *testing.T) {
 	plan := f.complete()
 	assert.Equal(t, &setup.Recovery{IOTimeout: 4, WatchdogTimeout: 30, Takeover: 70, Outage: 24, Queueing: 32}, plan.Recovery)
 	assert.Equal(t, shortTiming, f.Timing)
+	assert.Contains(t, f.Changes, "systemctl stop sanlock wdmd", "wdmd must set the device anew")
+	assert.Equal(t, "active", f.Units["wdmd"])
 	assert.Contains(t, plan.Warnings[0], "more than 24 s")
 	assert.Contains(t, plan.Warnings[1], "Run 'virtlvm setup --recovery 70s' on kvm-a too")
 
@@ -82,6 +84,10 @@ func TestRecoveryRefusals(t *testing.T) {
 			"watchdog_fire_timeout = 10"},
 		"a member is silent": {shortTiming, func(f *fixture, _ *setuptest.Machine) { delete(f.cluster.Machines, "kvm-a") },
 			"its timeout is unknown"},
+		"a member is silent at the second attempt": {defaultTiming, func(f *fixture, _ *setuptest.Machine) {
+			f.Timing = shortTiming
+			delete(f.cluster.Machines, "kvm-a")
+		}, "its timeout is unknown"},
 		"another host answers": {shortTiming, func(_ *fixture, other *setuptest.Machine) { other.SanlockName = "kvm-z" }, "named kvm-z"},
 		"Debian 12 there":      {lease.Timing{}, (*fixture).leave, "the sanlock of kvm-a has a fixed one"},
 		"Debian 12 here":       {shortTiming, func(f *fixture, _ *setuptest.Machine) { f.Timing = lease.Timing{} }, "upgrade it to 3.9"},

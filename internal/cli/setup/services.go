@@ -77,8 +77,26 @@ func (p *planner) planShutdown(context.Context) error {
 	return nil
 }
 
-// planLockServices never restarts wdmd or lvmlockd, because neither reads the files that setup edits.
+// planWatchdogRestart stops wdmd if the watchdog timeout changes, because it may keep that of its first lockspace until it exits.
+func (p *planner) planWatchdogRestart(ctx context.Context) error {
+	if !p.sanlock.Running || p.sanlock.FireTimeout() == p.timing.Watchdog {
+		return nil
+	}
+	if err := p.requireIdleSanlock(ctx); err != nil {
+		return err
+	}
+	p.add("Stop sanlock, which holds no locks, and wdmd", p.stopIdleSanlock, "systemctl stop sanlock wdmd")
+	p.units["sanlock"]["ActiveState"] = "inactive"
+	p.units["wdmd"]["ActiveState"] = "inactive"
+	p.sanlock.Running = false
+	return nil
+}
+
+// planLockServices never restarts lvmlockd, because it does not read the files that setup edits.
 func (p *planner) planLockServices(ctx context.Context) error {
+	if err := p.planWatchdogRestart(ctx); err != nil {
+		return err
+	}
 	p.planService("wdmd")
 	p.planService("sanlock")
 	configured := p.isConfigured(p.sanlock)
