@@ -334,6 +334,9 @@ func looksStale(h model.Hold, snap running.Snapshot) bool {
 // Undecided reports whether a paused source awaits its destination's answer or locks. No local event announces that.
 func (mo *Monitor) Undecided() bool {
 	lent := mo.Holds.Where(func(h model.Hold) bool { return h.Phase == model.PhaseLent })
+	if len(lent) == 0 {
+		return mo.gateWaiting.Load()
+	}
 	observe := lazy.Values(mo.Guests.Observe) // it reads the files of all guests
 	return mo.gateWaiting.Load() || slices.ContainsFunc(lent, func(h model.Hold) bool {
 		if isSettled := handoff.Stale(h) && !mo.Restarts(h.Owner); isSettled {
