@@ -135,6 +135,7 @@ func TestRequestLimits(t *testing.T) {
 			f.expect(f.send(p, 0, "GET /v1/version", "X: "+strings.Repeat("x", 8200)), 431, "Too Large")
 		}
 		f.expect(f.connect(f.rw, user, "POST /v1/commands HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n{"), 400, "timed out")
+		time.Sleep(time.Second) // net/http lingers before it closes a connection with an unread body
 	})
 }
 
