@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -193,7 +194,7 @@ func (s Stack) claim(device blockDevice) (string, error) {
 		return "", nil
 	}
 
-	open, err := os.OpenFile(filepath.Join(s.host.Root, device.Name), os.O_RDONLY|os.O_EXCL, 0)
+	open, err := openExclusively(filepath.Join(s.host.Root, device.Name))
 	switch {
 	case errors.Is(err, unix.EBUSY):
 		return "is mounted or otherwise in use as " + device.Kernel, nil
@@ -203,4 +204,16 @@ func (s Stack) claim(device blockDevice) (string, error) {
 		return "", fmt.Errorf("cannot determine whether %s uses %s: %w", s.name, device.Kernel, err)
 	}
 	return "", open.Close()
+}
+
+// openExclusively outwaits a brief claim: that of another probe, or its copy in a child process that has yet to execute its program.
+func openExclusively(path string) (*os.File, error) {
+	const attempts, pause = 5, 20 * time.Millisecond
+	for attempt := 1; ; attempt++ {
+		file, err := os.OpenFile(path, os.O_RDONLY|os.O_EXCL, 0)
+		if !errors.Is(err, unix.EBUSY) || attempt == attempts {
+			return file, err
+		}
+		time.Sleep(pause)
+	}
 }
