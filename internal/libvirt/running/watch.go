@@ -16,8 +16,7 @@ import (
 
 // Watch signals on changed when a status file is created, modified or removed, or when the QEMU of a guest from the
 // latest Observe exits. Signals carry no details and are coalesced but never lost, whether or not changed is buffered.
-// Watch also signals every 10 s to cover a directory that does not exist yet, kernels without pidfd, and guests in transition.
-// Without any of those, it signals every 30 s.
+// Watch also signals every 10 s to cover a directory that does not exist yet and kernels without pidfd.
 //
 // It returns ctx's error when ctx is done, and fails immediately if no inotify instance is available.
 func (o *Observer) Watch(ctx context.Context, changed chan<- struct{}) error {
@@ -62,10 +61,8 @@ func (o *Observer) Watch(ctx context.Context, changed chan<- struct{}) error {
 		case <-news:
 			w.follow(ctx)
 		case <-fallback.C:
-			isDue := !w.isCalm() || w.ticks%calmTicks == 0
-			w.ticks++
 			w.addDir()
-			pending = pending || isDue
+			pending = true
 		}
 	}
 }
@@ -90,21 +87,6 @@ type watcher struct {
 	watching bool             // the directory is being watched
 	ended    chan int         // PIDs of exited processes
 	qemus    map[int]*os.File // pidfds by pid
-	ticks    int              // of the fallback
-}
-
-// calmTicks is the number of fallback intervals between two signals while the watcher isCalm.
-const calmTicks = 3
-
-// isCalm reports whether every guest simply runs, and an event would announce any change of that.
-func (w *watcher) isCalm() bool {
-	for _, g := range w.observer.known() {
-		isBusy := g.BlockJobs || (g.Job.Async != "" && g.Job.Async != "none")
-		if isBusy || g.State != "running" || w.qemus[g.PID] == nil {
-			return false
-		}
-	}
-	return w.watching
 }
 
 // addDir starts watching the directory if it exists and is not watched yet.

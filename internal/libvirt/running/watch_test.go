@@ -154,23 +154,3 @@ func TestWatchEndsWithItsContext(t *testing.T) {
 	require.ErrorIs(t, h.Watch(ctx, make(chan struct{})), context.Canceled)
 	assert.Empty(t, h.watchers)
 }
-
-func TestWatcherIsCalmOnlyIfEventsCoverEveryGuest(t *testing.T) {
-	const watched, unwatched = 1, 2
-	for name, c := range map[string]struct {
-		guest          Guest
-		watching, want bool
-	}{
-		"running":           {Guest{PID: watched, State: "running", Job: Job{Async: "none"}}, true, true},
-		"without directory": {Guest{PID: watched, State: "running"}, false, false},
-		"without pidfd":     {Guest{PID: unwatched, State: "running"}, true, false},
-		"paused":            {Guest{PID: watched, State: "paused"}, true, false},
-		"migrating":         {Guest{PID: watched, State: "running", Job: Job{Async: "migration out"}}, true, false},
-		"in a block job":    {Guest{PID: watched, State: "running", BlockJobs: true}, true, false},
-	} {
-		o := New(t.TempDir(), t.TempDir())
-		o.last[uuid1] = c.guest
-		w := watcher{observer: o, watching: c.watching, qemus: map[int]*os.File{watched: os.Stdin}}
-		assert.Equal(t, c.want, w.isCalm(), name)
-	}
-}
