@@ -23,7 +23,7 @@ import (
 // Steps:
 //  1. Leave a notice for each host that is down (notices.go).
 //  2. If the guest has a record, remove its registered tag, so that no host defines the guest again, and then its sections.
-//  3. Have all live hosts purge their copies, side by side. Each removes the state before the definition.
+//  3. Have the other live hosts purge their copies, and then purge this host's. Each removes the state before the definition.
 //  4. Leave a notice for each host that has failed at that.
 //  5. Erase the record. Remove it too, unless it has notices.
 //
@@ -58,7 +58,13 @@ func (r *Registry) Delete(ctx context.Context, w activation.Work, uuid, name, vg
 		return nil, err
 	}
 
-	failed := r.purgeEverywhere(ctx, uuid, live)
+	_, missing := hosts.Ask(ctx, hosts.Group{Names: live}, r.engine.Remote.Branching("tells"), callPurge, nil, purgeQuery{UUID: uuid})
+	failed := reasonsOf(missing)
+	late := r.CheckNotDeleted(uuid) != nil // this host has missed an earlier deletion of the guest
+	if err := r.purge(ctx, purgeQuery{UUID: uuid, shared: !late}); err != nil {
+		failed[r.engine.Host] = err
+	}
+
 	interrupted := ctx.Err()
 	postErr := r.postNotices(ctx, w, uuid, name, vg, model.TagDeleted, failed)
 	if err := errors.Join(interrupted, postErr); err != nil {
@@ -70,25 +76,6 @@ func (r *Registry) Delete(ctx context.Context, w activation.Work, uuid, name, vg
 		return missed, nil
 	}
 	return missed, r.dropRecord(ctx, w, uuid)
-}
-
-// purgeEverywhere purges the copies of a guest on this host and on others at once, and returns the hosts that have failed.
-func (r *Registry) purgeEverywhere(ctx context.Context, uuid string, others []string) (failed map[string]error) {
-	answered := make(chan hosts.Missing, 1)
-	askCtx := r.engine.Branch(ctx, "purges "+uuid)
-	go func() {
-		defer close(answered)
-		_, missing := hosts.Ask(askCtx, hosts.Group{Names: others}, r.engine.Remote.Branching("tells"), callPurge, nil, purgeQuery{UUID: uuid})
-		answered <- missing
-	}()
-
-	late := r.CheckNotDeleted(uuid) != nil // this host has missed an earlier deletion of the guest
-	err := r.purge(ctx, purgeQuery{UUID: uuid, shared: !late})
-	failed = reasonsOf(<-answered)
-	if err != nil {
-		failed[r.engine.Host] = err
-	}
-	return failed
 }
 
 // clearRecord ends the registration of a guest and deletes all sections of its record. It reports whether there is a record.
