@@ -138,7 +138,10 @@ virsh dumpxml vm2 | sed "s/cache='none'/cache='unsafe'/; s/io='native'//" | virs
 				"--panic-device":   "virtlvm ha enable vm2 --delay 0s; running vm2",
 			},
 		}},
-		Elsewhere: map[string]string{"A host loses its network": "TestLinuxOutages/outages"},
+		Elsewhere: map[string]string{
+			"A host loses its network":  "TestLinuxOutages/outages",
+			"Shorten the recovery time": "TestRecovery/change",
+		},
 	}, {
 		Page: "monitor",
 		Parts: []Part{{
