@@ -50,7 +50,8 @@ func (r *runner) runEach(t *testing.T) {
 
 func (r *runner) testsWith(o outcome) string {
 	g := r.groups[0]
-	return strings.Join(slices.DeleteFunc(slices.Clone(g.tests), func(test string) bool { return r.results.latest[g.id(test)].Outcome != o }), "")
+	differs := func(test string) bool { return r.results.latest[g.id(test)].Outcome != o }
+	return strings.Join(slices.DeleteFunc(slices.Clone(g.tests), differs), "")
 }
 
 func TestResumesAfterAnInterruption(t *testing.T) {

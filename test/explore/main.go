@@ -54,7 +54,8 @@ func newRunner(ctx context.Context, only string) (*runner, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &runner{commit: strings.TrimSpace(commit), dir: filepath.Join(state, time.Now().Format("20060102-150405")), results: known, out: os.Stdout}
+	dir := filepath.Join(state, time.Now().Format("20060102-150405"))
+	r := &runner{commit: strings.TrimSpace(commit), dir: dir, results: known, out: os.Stdout}
 	all, err := catalog(ctx, filepath.Join(r.dir, "packages"))
 	if err != nil {
 		return nil, err

@@ -47,7 +47,9 @@ func (c Cluster) Answered() []string { return slices.Concat(c.Hosts, c.Census.Ho
 var sha256Pattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
 // isValid reports whether a Census is absent, or is safe as a part of a file name.
-func (c Census) isValid() bool { return c.Checksum == Checksum{} || sha256Pattern.MatchString(c.SHA256) }
+func (c Census) isValid() bool {
+	return c.Checksum == Checksum{} || sha256Pattern.MatchString(c.SHA256)
+}
 
 func (r Repo) censusPath(sum Checksum) string {
 	return filepath.Join(filepath.Dir(r.Path), fmt.Sprintf(".guests-%.32s.json", sum.SHA256))

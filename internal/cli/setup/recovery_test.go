@@ -78,12 +78,19 @@ func TestRecoveryRefusals(t *testing.T) {
 			f.Timing = shortTiming
 			f.opts.Recovery = lease.DefaultRecovery
 		}, "stop the guests, virtlvmd and the lockspaces of all hosts"},
-		"a new host forgets the option": {shortTiming, func(f *fixture, _ *setuptest.Machine) { f.opts.Recovery = 0 },
-			"run 'virtlvm setup --recovery 70s'"},
-		"a member was tuned by hand": {lease.Timing{IO: 2, Watchdog: 10}, func(f *fixture, _ *setuptest.Machine) { f.opts.Recovery = 0 },
-			"watchdog_fire_timeout = 10"},
-		"a member is silent": {shortTiming, func(f *fixture, _ *setuptest.Machine) { delete(f.cluster.Machines, "kvm-a") },
-			"its timeout is unknown"},
+		"a new host forgets the option": {
+			shortTiming, func(f *fixture, _ *setuptest.Machine) { f.opts.Recovery = 0 },
+			"run 'virtlvm setup --recovery 70s'",
+		},
+		"a member was tuned by hand": {
+			lease.Timing{IO: 2, Watchdog: 10},
+			func(f *fixture, _ *setuptest.Machine) { f.opts.Recovery = 0 },
+			"watchdog_fire_timeout = 10",
+		},
+		"a member is silent": {
+			shortTiming, func(f *fixture, _ *setuptest.Machine) { delete(f.cluster.Machines, "kvm-a") },
+			"its timeout is unknown",
+		},
 		"a member is silent at the second attempt": {defaultTiming, func(f *fixture, _ *setuptest.Machine) {
 			f.Timing = shortTiming
 			delete(f.cluster.Machines, "kvm-a")

@@ -220,7 +220,7 @@ func (r *recoveryEnv) loseStorage(run int) {
 	defer cancel()
 	ended := make(chan time.Duration, 1)
 	go func(h *cluster.Host, began time.Time) {
-		after, _ := h.Ended(ctx, began) //nolint:errcheck // 0 if the host has survived
+		after, _ := h.Ended(ctx, began) // 0 if the host has survived
 		ended <- after
 	}(r.holder, time.Now())
 
