@@ -226,7 +226,7 @@ func (s *sim) mayBeOutOfDate(q cluster.QEMU) bool {
 	}
 	ctx := cluster.WithTask(context.Background(), &cluster.Task{Name: "test", Free: true})
 	return slices.ContainsFunc(d.Engine.Status(ctx).Problems, func(p string) bool {
-		return strings.Contains(p, "'virsh destroy "+q.Watched.Name+"'")
+		return strings.Contains(p, "virsh destroy "+q.Watched.Name+"'")
 	})
 }
 
