@@ -90,7 +90,9 @@ lvcreate root el 32
 lvcreate usr el 32
 lvcreate var el 32
 lvcreate swap el 8
-debug sh "lvm vgextend el /dev/sde && lvm lvcreate -y -n srv -L 32M el /dev/sde && udevadm settle"
+# The appliance may name the disks in another order, and a shell gets no translation.
+debug sh "pv=\$(lvm pvs --noheadings -o pv_name -S pv_in_use=0); lvm vgextend el \$pv && lvm lvcreate -y -n srv -L 32M el \$pv"
+debug sh "udevadm settle"
 mkswap /dev/el/swap
 mkfs ext4 /dev/el/root
 mount /dev/el/root /

@@ -19,10 +19,10 @@ func TestOptions(t *testing.T) {
 		scenario{"move_to_pool", moveToPool, true})
 }
 
-// configure adds a line to a table of a host's configuration.
+// configure adds a table with one line to a host's configuration.
 func (e *env) configure(h *cluster.Host, table, line string) (undo func()) {
 	const file, reload = "/etc/virtlvm/virtlvm.toml", " && virtlvm config check && systemctl reload virtlvmd"
-	e.must(h, fmt.Sprintf(`sed -i.original '/^\[%s\]/a %s' %s`, table, line, file)+reload)
+	e.must(h, fmt.Sprintf(`cp %[1]s %[1]s.original && printf '[%s]\n%s\n' >>%[1]s`, file, table, line)+reload)
 	return func() { e.must(h, "mv "+file+".original "+file+reload) }
 }
 
