@@ -2,6 +2,7 @@ package volume
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -9,6 +10,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 )
@@ -129,6 +131,9 @@ func (k volumeFlatten) Plan(ctx context.Context, args api.FlattenArgs) (command.
 
 	targets := []command.Target{deps.VolumeTarget(volume, false)}
 	if plan.live() {
+		if err := k.checkPull(ctx, plan, content); err != nil {
+			return command.Plan{}, err
+		}
 		guest, err := k.Local().Running(user.Guest)
 		if err != nil {
 			return command.Plan{}, err
@@ -137,6 +142,19 @@ func (k volumeFlatten) Plan(ctx context.Context, args api.FlattenArgs) (command.
 		targets = append(targets, deps.GuestTarget(user.UUID, user.Guest))
 	}
 	return command.Plan{Targets: targets, Record: plan, Volumes: []api.PlannedVolume{plan.describe()}, Backend: plan.copies(), Once: true}, nil
+}
+
+// checkPull refuses a block pull that could crash the guest.
+func (k volumeFlatten) checkPull(ctx context.Context, plan flattenPlan, content storage.Volume) error {
+	if !needsCopy(content) {
+		return nil
+	}
+	err := k.Images.CheckPull(ctx, content.Image.Header.Options)
+	if errors.Is(err, qemuimg.ErrPullCrashes) {
+		return deps.InUse("cannot flatten %s while guest %s runs on %s: %v; stop the guest first, or migrate it to a host with a later QEMU",
+			plan.Volume, plan.User.Guest, k.Host, err)
+	}
+	return err
 }
 
 // checkIdle returns nil if this host can lock a volume that no guest runs with here, and a job can read its chain.

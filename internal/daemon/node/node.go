@@ -65,7 +65,8 @@ type System struct {
 	Notify func(context.Context, notify.Target, notify.Message) error
 
 	Virt         deps.Virt
-	RegistryVirt RegistryLibvirt // has time for a start
+	RegistryVirt RegistryLibvirt                       // has time for a start
+	QEMUVersion  func(context.Context) (uint64, error) // optional
 	Sources      migration.Libvirt
 	Probes       Probes
 	Pools        pool.Libvirt // optional

@@ -2,6 +2,7 @@ package qemuimg
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -48,4 +49,24 @@ func (s ImageSpec) Over(path, format string) ImageSpec {
 		return o == storage.OptionSubclusters || o == storage.OptionV2 || strings.HasPrefix(o, "cluster_size=")
 	}), storage.OptionSubclusters, fmt.Sprint("cluster_size=", cluster))
 	return s
+}
+
+// ErrPullCrashes reports a fault of QEMU. Its copy-on-read, which a block pull applies to the guest's reads, aborts in a cluster
+// that is only partly allocated.
+var ErrPullCrashes = errors.New("QEMU before 8.2 can crash while it flattens an overlay with subclusters")
+
+// CheckPull returns nil if this host's QEMU can run a block pull into an overlay with the given creation options.
+func (q Tool) CheckPull(ctx context.Context, options []string) error {
+	const fixed = 8_002_000
+	if q.QEMUVersion == nil || !slices.Contains(options, storage.OptionSubclusters) {
+		return nil
+	}
+	version, err := q.QEMUVersion(ctx)
+	if err != nil {
+		return err
+	}
+	if version < fixed {
+		return ErrPullCrashes
+	}
+	return nil
 }

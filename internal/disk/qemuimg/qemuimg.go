@@ -28,6 +28,8 @@ type Tool struct {
 	*domain.Inspector
 	// Runner runs what changes an image.
 	Runner run.Runner
+	// QEMUVersion asks libvirt. If it is nil, QEMU counts as recent.
+	QEMUVersion func(context.Context) (uint64, error)
 }
 
 // Node is a block node in QEMU's json: notation.
@@ -84,6 +86,9 @@ func createArgs(argv, options []string) []string {
 // Create implements deps.Images.
 func (q Tool) Create(ctx context.Context, path string, spec ImageSpec) error {
 	options := slices.Clone(spec.Options)
+	if spec.Backing != "" && q.CheckPull(ctx, options) != nil {
+		options = slices.DeleteFunc(options, func(o string) bool { return o == storage.OptionSubclusters })
+	}
 	key := spec.Passphrase
 	if spec.Encrypted {
 		options = append(options, "encrypt.format=luks", "encrypt.key-secret="+keyID)

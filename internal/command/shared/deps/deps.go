@@ -159,6 +159,8 @@ type Images interface {
 	Inspect(context.Context, domain.Source) (domain.Header, error)
 	// Create creates an empty qcow2 image.
 	Create(ctx context.Context, path string, spec qemuimg.ImageSpec) error
+	// CheckPull returns nil if QEMU can run a block pull into an overlay with the given creation options.
+	CheckPull(ctx context.Context, options []string) error
 	// Resize changes the virtual size of a qcow2 image. name is a chainName; key is nil unless it is encrypted.
 	Resize(ctx context.Context, name string, size int64, smaller bool, key []byte) error
 	// RemoveBitmap removes a dirty bitmap from a qcow2 image.

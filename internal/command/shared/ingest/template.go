@@ -61,8 +61,10 @@ func (k Planner) planEmpty(ctx context.Context, p *Plan) (err error) {
 
 func (p Plan) emptyImage() qemuimg.ImageSpec {
 	spec := qemuimg.ImageSpec{Size: p.Size}
-	if len(p.Below) > 0 {
-		return spec.Over(p.Below[0].Path, p.Below[0].Format)
+	if len(p.Below) > 0 { // without subclusters, so that any host can flatten it while the guest runs
+		spec.Backing = p.Below[0].Path
+		spec.BackingFormat = p.Below[0].Format
+		return spec
 	}
 	if len(p.Templates) > 0 {
 		return spec.Over(deps.Device(p.Templates[0].Volume), p.Templates[0].Format)

@@ -3,6 +3,7 @@ package step
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/disk/qemuimg"
@@ -17,6 +18,8 @@ type flatten struct {
 	Size    int64          `json:"size"`    // of the disk
 	Bytes   int64          `json:"bytes"`   // to copy, for the progress
 	Secret  api.Encryption `json:"secret,omitzero"`
+	// Cluster is the cluster size of an overlay with subclusters, or 0.
+	Cluster int64 `json:"cluster,omitempty"`
 	// Bandwidth is in MiB/s, or 0.
 	Bandwidth int64 `json:"bandwidth,omitempty"`
 }
@@ -26,6 +29,9 @@ func FlattenStep(v storage.Volume, bytes, bandwidth int64) []string {
 	s := &flatten{
 		Disk: qemuimg.ChainName(v.Image, v.Backing), Overlay: qemuimg.ChainName(v.Image, nil),
 		Size: v.VirtualSize(), Bytes: bytes, Secret: v.Image.Encryption, Bandwidth: bandwidth,
+	}
+	if options := v.Image.Header.Options; slices.Contains(options, storage.OptionSubclusters) {
+		s.Cluster = storage.ClusterSize(options)
 	}
 	if len(v.Backing) > 0 { // otherwise a definition hides the image that the header names
 		s.Backing = qemuimg.ChainName(v.Backing[0], v.Backing[1:])
@@ -57,7 +63,7 @@ func (s *flatten) pull(h Host, run tool) error {
 	if s.Backing == "" {
 		return nil
 	}
-	copying := pull{host: h, run: run, disk: s.Disk, size: s.Size, bytes: s.Bytes, bandwidth: s.Bandwidth}
+	copying := pull{host: h, run: run, disk: s.Disk, size: s.Size, cluster: s.Cluster, bytes: s.Bytes, bandwidth: s.Bandwidth}
 	err := run.eachExtent(s.Backing, func(e qemuimg.Extent) error {
 		if e.Zero {
 			return nil

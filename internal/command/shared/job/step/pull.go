@@ -46,6 +46,7 @@ type pull struct {
 	run       tool
 	disk      string // the name of the overlay with its chain
 	size      int64  // of the disk
+	cluster   int64  // of an overlay with subclusters, or 0
 	bytes     int64  // to copy, for the progress
 	bandwidth int64  // MiB/s, or 0
 
@@ -56,11 +57,13 @@ type pull struct {
 
 // data copies an extent, unless the overlay has its own content there.
 func (p *pull) data(e qemuimg.Extent) error {
-	const chunk = 512 << 10 // a chunk of zeros takes no space
+	chunk := max(512<<10, p.cluster) // a chunk of zeros takes no space
+	// A read begins with its cluster; see qemuimg.ErrPullCrashes.
+	start := e.Start - e.Start%max(1, p.cluster)
 	end := min(e.Start+e.Length, p.size)
-	for at := e.Start; at < end; at += chunk {
+	for at := start; at < end; at += chunk {
 		length := min(chunk, end-at)
-		p.copied += length
+		p.copied += at + length - max(at, e.Start)
 		if err := p.add(fmt.Sprint("-cread -q ", at, " ", length)); err != nil {
 			return err
 		}
