@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"sync"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/jsondoc"
@@ -23,10 +24,15 @@ const (
 
 	censusVersion = 1
 	maxCensus     = 16 << 20 // bytes
+	censusPrefix  = ".guests-"
+
+	// censusPeriod is how long new backups share a file. An older file gains no references, so it can be removed without a lock.
+	censusPeriod = 7 * 24 * time.Hour
 )
 
-// Census refers to the list of a cluster's guests in a file beside the subdirectories. All backups with the same list share that
-// file, whose name follows from its content. It is written before the first manifest that refers to it, and is never removed.
+// Census refers to the list of a cluster's guests in a file beside the subdirectories. The backups of one week with the same list
+// share that file, whose name follows from its content. It is written before the first manifest that refers to it, and a prune
+// removes it some time after the last.
 //
 // Only the restore of a cluster needs the list, so a backup is complete without the file. To a release that does not know this field,
 // the manifest looks like one whose hosts did not answer, and proves no deletion.
@@ -38,6 +44,7 @@ type Census struct {
 // censusFile is the content of that file.
 type censusFile struct {
 	Version int               `json:"version"`
+	Week    time.Time         `json:"week"`  // the start of its censusPeriod
 	Names   map[string]string `json:"names"` // by UUID
 }
 
@@ -51,16 +58,19 @@ func (c Census) isValid() bool {
 	return c.Checksum == Checksum{} || sha256Pattern.MatchString(c.SHA256)
 }
 
-func (r Repo) censusPath(sum Checksum) string {
-	return filepath.Join(filepath.Dir(r.Path), fmt.Sprintf(".guests-%.32s.json", sum.SHA256))
-}
+func censusName(sum Checksum) string { return fmt.Sprintf("%s%.32s.json", censusPrefix, sum.SHA256) }
+
+// beside returns the path of an entry of the directory that has the subdirectories of all guests.
+func (r Repo) beside(name string) string { return filepath.Join(filepath.Dir(r.Path), name) }
+
+func (r Repo) censusPath(sum Checksum) string { return r.beside(censusName(sum)) }
 
 // ShareCensus moves a long list of guests from a new manifest to its file. After an error, the manifest still has the list.
 func (r Repo) ShareCensus(ctx context.Context, m *Manifest) error {
 	if len(m.Cluster.Guests) <= MaxInlineGuests {
 		return nil
 	}
-	data, err := json.Marshal(censusFile{Version: censusVersion, Names: m.Cluster.Names})
+	data, err := json.Marshal(censusFile{Version: censusVersion, Week: m.Created.UTC().Truncate(censusPeriod), Names: m.Cluster.Names})
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,18 @@ const abandonedAfter = 24 * time.Hour
 
 // Prune removes old and abandoned backups. Every backup that has a manifest remains restorable at each step. Every
 // rule keeps the latest one, so a backup in progress never loses its parent.
-func (r Repo) Prune(ctx context.Context, policy Retention, reader Reader, now time.Time) (result api.BackupPruneResult, err error) {
+func (r Repo) Prune(ctx context.Context, policy Retention, reader Reader, now time.Time) (api.BackupPruneResult, error) {
+	result, err := r.pruneBackups(ctx, policy, reader, now)
+	if err != nil {
+		return result, err
+	}
+	if err := r.sweepCensuses(ctx, now); err != nil {
+		result.Notes = append(result.Notes, fmt.Sprintf("old lists of guests were kept: %v", err))
+	}
+	return result, nil
+}
+
+func (r Repo) pruneBackups(ctx context.Context, policy Retention, reader Reader, now time.Time) (result api.BackupPruneResult, err error) {
 	unlock, err := r.lock(ctx, true)
 	if err != nil {
 		return result, err
