@@ -78,7 +78,8 @@ func (s *site) addMember(ctx context.Context, name string) (err error) {
 		return err
 	}
 	s.members, m.proc, m.qemus = append(s.members, m), m.path("proc"), fakevirt.NewInProcess(m.path("proc"))
-	m.virt, err = fakevirt.New(fakevirt.Options{Name: name, Dir: m.dir, Launcher: m.qemus, Large: true, Hook: fakevirt.ExecHook(s.program("hook/qemu"), m.env...)})
+	hook := fakevirt.ExecHook(s.program("hook/qemu"), m.env...)
+	m.virt, err = fakevirt.New(fakevirt.Options{Name: name, Dir: m.dir, Launcher: m.qemus, Hook: hook})
 	if err != nil {
 		return err
 	}

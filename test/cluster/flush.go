@@ -6,14 +6,12 @@ import (
 )
 
 func (v engineVirt) FlushDisks(ctx context.Context, uuid string) error {
-	guests, err := v.h.Virt.List()
+	name, err := v.h.Virt.NameOf(uuid)
 	if err != nil {
 		return err
 	}
-	for _, g := range guests {
-		if g.UUID == uuid {
-			return v.h.Virt.FlushDisks(ctx, g.Name)
-		}
+	if name == "" {
+		return fmt.Errorf("no guest has the UUID %s", uuid)
 	}
-	return fmt.Errorf("no guest has the UUID %s", uuid)
+	return v.h.Virt.FlushDisks(ctx, name)
 }

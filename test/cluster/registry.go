@@ -4,11 +4,9 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/definition"
-	"virtlvm/test/fakevirt"
 )
 
 // registryVirt is node.RegistryLibvirt on a fake libvirt.
@@ -25,13 +23,12 @@ func (v registryVirt) do(ctx context.Context, what, uuid string, f func(name str
 		return err
 	}
 	return Around(ctx, v.d, "change", "libvirt "+what, func() error {
-		all, err := v.d.Host.Virt.List()
+		if uuid == "" {
+			return f("")
+		}
+		name, err := v.d.Host.Virt.NameOf(uuid)
 		if err != nil {
 			return api.NewError(api.KindUnreachable, err.Error())
-		}
-		name := ""
-		if i := slices.IndexFunc(all, func(g fakevirt.Guest) bool { return g.UUID == uuid }); i >= 0 {
-			name = all[i].Name
 		}
 		return f(name)
 	})

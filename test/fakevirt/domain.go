@@ -36,7 +36,7 @@ func (h *Host) Define(ctx context.Context, xml []byte) (name string, err error) 
 		return "", failed(what, err)
 	}
 	defer unlock()
-	names, err := h.defined()
+	names, err := h.rivalsOf(dom)
 	if err != nil {
 		return "", failed(what, err)
 	}

@@ -63,8 +63,6 @@ type Options struct {
 	IgnoredReboot bool
 	// Documents caches the XML of domains. It may be nil, or shared by hosts.
 	Documents *Documents
-	// Large caches what listings read, as libvirt does. It needs the real clock.
-	Large bool
 	// OldQEMU simulates a QEMU before 4.0, which cannot drop the host's page cache of a disk.
 	OldQEMU bool
 	// Now supplies the start time of migrations. The default is time.Now.
@@ -97,7 +95,8 @@ type Host struct {
 	// transferred contains the PID of each QEMU that has sent all its memory, and has not run since.
 	transferred sync.Map
 	lastJob     atomic.Int64 // see jobTime
-	identified  sync.Map     // see once
+	identified  sync.Map     // of identity, by path
+	names       sync.Map     // the last known names of the guests, by UUID
 	rejected    sync.Map     // see Reject
 	unflushed   sync.Map     // by pulledImage
 }

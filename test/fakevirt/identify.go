@@ -1,10 +1,12 @@
 package fakevirt
 
 import (
-	"os"
 	"path/filepath"
-	"syscall"
+	"slices"
 	"time"
+
+	"golang.org/x/sys/unix"
+	"libvirt.org/go/libvirtxml"
 )
 
 // identify describes a defined guest as if it were shut off.
@@ -34,22 +36,58 @@ func (h *Host) identifyRunning(name string) (Guest, error) {
 	})
 }
 
-// once reads each version of a file only once if Options.Large is set.
+// identity is what a listing has read from one version of a file.
+type identity struct {
+	inode   uint64
+	changed unix.Timespec
+	guest   Guest
+}
+
+// once reads each version of a file only once, because libvirt has its guests in memory.
 func (h *Host) once(path string, read func() (Guest, error)) (Guest, error) {
-	if !h.o.Large {
+	const resolution = 50 * time.Millisecond // a newer file can change again with the same timestamp
+	var now unix.Timespec                    // no simulation advances this clock
+	var st unix.Stat_t
+	if unix.ClockGettime(unix.CLOCK_REALTIME, &now) != nil || unix.Stat(path, &st) != nil {
 		return read()
 	}
-	info, err := os.Stat(path)
-	if err != nil || time.Since(info.ModTime()) < 20*time.Millisecond {
-		return read()
-	}
-	key := [2]any{info.Sys().(*syscall.Stat_t).Ino, info.ModTime().UnixNano()}
-	if g, known := h.identified.Load(key); known {
-		return g.(Guest), nil
+	if stored, found := h.identified.Load(path); found {
+		if known := stored.(identity); known.inode == st.Ino && known.changed == st.Ctim {
+			return known.guest, nil
+		}
 	}
 	g, err := read()
-	if err == nil {
-		h.identified.Store(key, g)
+	if err == nil && time.Duration(now.Nano()-st.Ctim.Nano()) > resolution {
+		h.identified.Store(path, identity{st.Ino, st.Ctim, g})
 	}
 	return g, err
+}
+
+// NameOf returns the name of the guest with a UUID, or "". Like libvirt, it does not examine the others to find a known one.
+func (h *Host) NameOf(uuid string) (string, error) {
+	if name, isKnown := h.names.Load(uuid); isKnown {
+		if g, err := h.identifyRunning(name.(string)); err == nil && g.UUID == uuid {
+			return g.Name, nil
+		}
+	}
+	all, err := h.List()
+	if err != nil {
+		return "", err
+	}
+	name := ""
+	for _, g := range slices.Backward(all) {
+		h.names.Store(g.UUID, g.Name)
+		if g.UUID == uuid {
+			name = g.Name
+		}
+	}
+	return name, nil
+}
+
+// rivalsOf returns the names of the definitions that may conflict with a new one. None does if it only replaces its own.
+func (h *Host) rivalsOf(dom *libvirtxml.Domain) ([]string, error) {
+	if present, err := h.identify(dom.Name); err == nil && dom.UUID != "" && present.UUID == dom.UUID {
+		return nil, nil
+	}
+	return h.defined()
 }

@@ -188,12 +188,13 @@ func (h *Host) List() ([]Guest, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("cannot list domains: %w", err)
 	}
+	slices.Sort(running)
 	names = append(names, running...)
 	slices.Sort(names)
 	var guests []Guest
 	for _, name := range slices.Compact(names) {
 		describe := h.identify
-		if slices.Contains(running, name) {
+		if _, isRunning := slices.BinarySearch(running, name); isRunning {
 			describe = h.identifyRunning
 		}
 		switch g, err := describe(name); {

@@ -27,16 +27,11 @@ import (
 
 // NameOf returns the name of a running guest, or "" if none has the UUID.
 func NameOf(h *cluster.Host, uuid string) string {
-	all, err := h.Virt.List()
+	name, err := h.Virt.NameOf(uuid)
 	if err != nil {
 		return ""
 	}
-	for _, g := range all {
-		if g.UUID == uuid {
-			return g.Name
-		}
-	}
-	return ""
+	return name
 }
 
 // virtOf is libvirt's RPC on a fake libvirt.
