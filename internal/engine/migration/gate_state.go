@@ -94,6 +94,9 @@ func (mo *Monitor) settleGate(ctx context.Context) {
 func (mo *Monitor) settleGuest(ctx context.Context, uuid string, changed time.Time) (g running.Guest, pending bool, err error) {
 	// An observation that preceded the state could show a running guest whose migration has not begun.
 	state, stateErr := mo.Gate.Read(uuid)
+	if stateErr == nil && mo.isSettled(uuid, state, changed) {
+		return g, false, nil
+	}
 	snap, err := mo.Guests.Observe()
 	if err != nil {
 		return g, false, err
@@ -110,7 +113,7 @@ func (mo *Monitor) settleGuest(ctx context.Context, uuid string, changed time.Ti
 	case d != nil && g.Alive == running.Alive:
 		pending, err = mo.settleDeparture(ctx, g, d)
 		return g, pending, err
-	case state.Arrival != nil && gone && len(mo.Holds.HoldsBy(uuid)) == 0 && mo.Now().Sub(changed) > gate.Retention:
+	case state.Arrival != nil && gone && mo.hasExpired(uuid, changed):
 		return g, false, mo.dropArrival(uuid, state.Arrival)
 	case state.Arrival != nil && g.Alive == running.Alive:
 		pending, err = mo.settleArrival(ctx, g, state.Arrival)
@@ -118,6 +121,22 @@ func (mo *Monitor) settleGuest(ctx context.Context, uuid string, changed time.Ti
 	}
 	return g, false, nil
 }
+
+// isSettled reports whether a state needs nothing, whatever its guest does. Every guest that has migrated here keeps such a state.
+func (mo *Monitor) isSettled(uuid string, state gate.State, changed time.Time) bool {
+	if state.Departure != nil {
+		return false
+	}
+	return state.Arrival == nil || (!awaitsLocks(state.Arrival) && !mo.hasExpired(uuid, changed))
+}
+
+// hasExpired reports whether the arrival of a guest can be forgotten once its QEMU is gone.
+func (mo *Monitor) hasExpired(uuid string, changed time.Time) bool {
+	return len(mo.Holds.HoldsBy(uuid)) == 0 && mo.Now().Sub(changed) > gate.Retention
+}
+
+// awaitsLocks reports whether an arrival stays until its guest has its exclusive locks.
+func awaitsLocks(a *gate.Arrival) bool { return !a.Resumed && !a.Mark.IsZero() }
 
 // settleDeparture opens the gate for the source of a failed migration once it has evidence and exclusive locks, and resumes it.
 func (mo *Monitor) settleDeparture(ctx context.Context, g running.Guest, d *gate.Departure) (pending bool, err error) {
@@ -205,7 +224,7 @@ func (mo *Monitor) restoreGrant(ctx context.Context, uuid string) error {
 
 // settleArrival frees the first resume of a guest that has arrived paused from the announcement, once the source has let go.
 func (mo *Monitor) settleArrival(ctx context.Context, g running.Guest, a *gate.Arrival) (pending bool, err error) {
-	if a.Resumed || a.Mark.IsZero() || g.Job.Async == running.JobIn {
+	if !awaitsLocks(a) || g.Job.Async == running.JobIn {
 		return false, nil
 	}
 	exclusive, err := mo.exclusive(ctx, g.UUID)

@@ -2,6 +2,7 @@ package migration
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -54,4 +55,41 @@ func TestOnlyASourceThatIsStillUndecidedGetsItsGrantBack(t *testing.T) {
 			assert.Equal(t, tc.want, mo.Holds.HoldsBy("vm1")[0].Phase)
 		})
 	}
+}
+
+// countedGuests counts the observations, each of which reads the files of all guests.
+type countedGuests struct {
+	someGuests
+	observations *int
+}
+
+func (c countedGuests) Observe() (running.Snapshot, error) {
+	*c.observations++
+	return c.someGuests.Observe()
+}
+
+func TestFinishedArrivalsNeedNoObservation(t *testing.T) {
+	host := enginetest.NewHost("a")
+	observations := 0
+	mo := &Monitor{
+		Env:    host.Env,
+		Holds:  host.Holds(enginetest.Hold("running", "a", model.PhaseHeld)),
+		Guests: countedGuests{observations: &observations},
+		Gate:   gate.Store{Dir: t.TempDir()},
+	}
+	settle := func(uuid string, age time.Duration) *gate.Arrival {
+		_, err := mo.Gate.Update(uuid, func(s *gate.State) { s.Arrival = &gate.Arrival{Grant: "G", Resumed: true} })
+		require.NoError(t, err)
+		_, _, err = mo.settleGuest(t.Context(), uuid, mo.Now().Add(-age))
+		require.NoError(t, err)
+		state, err := mo.Gate.Read(uuid)
+		require.NoError(t, err)
+		return state.Arrival
+	}
+
+	assert.NotNil(t, settle("running", 2*gate.Retention))
+	assert.NotNil(t, settle("stopped", 0))
+	assert.Zero(t, observations)
+	assert.Nil(t, settle("stopped", 2*gate.Retention))
+	assert.Equal(t, 1, observations)
 }
