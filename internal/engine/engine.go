@@ -45,10 +45,12 @@ type Deps struct {
 	Disks   *domain.Walker // finds the volumes of a guest's disks
 	// Definitions reads the guests that are defined on this host, running or not.
 	Definitions func() ([]*domain.Domain, error)
-	Runs        running.Runs
-	Gate        gate.Store
-	Records     volume.RecordSearch
-	Lockspaces  string // directory of the activation.LockspaceHistory
+	// SelectDefinitions reads at least those with a name or a UUID, and the unreadable ones.
+	SelectDefinitions func(name, uuid string) ([]*domain.Domain, error)
+	Runs              running.Runs
+	Gate              gate.Store
+	Records           volume.RecordSearch
+	Lockspaces        string // directory of the activation.LockspaceHistory
 	// Saved reports whether a guest has a managed save image.
 	Saved  func(guest string) (bool, error)
 	Runner run.Runner // runs the commands that change state
@@ -356,7 +358,7 @@ func (e *Engine) wireGuests(d Deps) {
 	}
 	e.Responder = &migration.Responder{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Executor: e.Executor, History: e.History,
-		Guests: d.Guests, Definitions: d.Definitions, Gate: d.Gate,
+		Guests: d.Guests, Definitions: d.SelectDefinitions, Gate: d.Gate,
 	}
 	e.Hooks = &lifecycle.Hooks{
 		Env: e.Env, Adopter: e.Adopter, Signals: e.Signals, Holds: e.Holds, Observer: e.Observer, Resolver: e.Resolver,

@@ -179,4 +179,9 @@ func (o observer) Observe() (running.Snapshot, error) {
 	return o.Observer.Observe()
 }
 
+func (o observer) ObserveGuest(name, uuid string) (running.Snapshot, error) {
+	o.d.alive()
+	return o.Observer.ObserveGuest(name, uuid)
+}
+
 func equal(a, b []string) bool { return slices.Equal(a, b) }

@@ -18,15 +18,21 @@ type Stamp struct {
 
 // Take precedes the listing of a directory. It returns the zero value if the directory has just changed, or cannot be examined.
 func Take(dir string) Stamp {
-	var now unix.Timespec
-	if unix.ClockGettime(unix.CLOCK_REALTIME, &now) != nil { // the clock of the files, which no simulation advances
-		return Stamp{}
-	}
+	settled := Settled()
 	s := read(dir)
-	if now.Nano()-s.changed <= Resolution.Nanoseconds() {
+	if s.changed >= settled {
 		return Stamp{}
 	}
 	return s
+}
+
+// Settled returns the ctime, in nanoseconds, below which a file cannot change again with the same one.
+func Settled() int64 {
+	var now unix.Timespec
+	if unix.ClockGettime(unix.CLOCK_REALTIME, &now) != nil { // the clock of the files, which no simulation advances
+		return 0
+	}
+	return now.Nano() - Resolution.Nanoseconds()
 }
 
 // IsCurrent reports whether the entries of the directory are certainly the same. A file can still have been modified in place.

@@ -9,7 +9,7 @@ func (r *Registry) observe(uuid string) (running.Snapshot, error) {
 	if r.Absent != nil && r.Absent(uuid) {
 		return running.Snapshot{}, nil
 	}
-	return r.Guests.Observe()
+	return r.Guests.ObserveGuest("", uuid)
 }
 
 // liveness reports whether a guest has a QEMU on this host. It is Unknown if that cannot be observed.

@@ -32,7 +32,7 @@ func (r *Registry) storeRunning(ctx context.Context, uuid string, pull bool) err
 	known := r.memory(uuid)
 	noted := r.notes.get(uuid)
 	guestHold, held := r.recordHold(uuid)
-	snapshot, err := r.Guests.Observe()
+	snapshot, err := r.Guests.ObserveGuest("", uuid)
 	if err != nil {
 		return err
 	}

@@ -121,6 +121,7 @@ type Local struct {
 	LUNs          *lunwatch.Watch                 // optional
 	Tagged        func(tag string) []model.Volume // from the latest listings; optional
 	Parsed        *Cache                          // optional
+	Batches       *view.Pool                      // of the previews for which other hosts ask
 	GoingDown     func() bool                     // optional; it keeps running guests away
 	// Unready returns what the daemon knows against a start of a guest here. It is optional, and applies with Guest.Prove.
 	Unready func(ctx context.Context, uuid string) error

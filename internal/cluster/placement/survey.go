@@ -173,12 +173,11 @@ func (s Survey) Host(name string) *Candidate {
 
 // PeerRoutes returns the routes through which other hosts have this one evaluated.
 func (l Local) PeerRoutes() []api.PeerRoute {
-	var batches view.Pool
 	evaluate := func(ctx context.Context, peer string, q Query) ([]Fit, error) {
 		if err := l.Scanned(ctx); err != nil {
 			return nil, err
 		}
-		return l.Evaluate(batches.JoinBatch(ctx, peer, q.Batch), q.Guests...), nil
+		return l.Evaluate(l.Batches.JoinBatch(ctx, peer, q.Batch), q.Guests...), nil
 	}
 	return []api.PeerRoute{callEvaluate.Handle(evaluate), callHardware.Handle(l.Hardware)}
 }

@@ -43,7 +43,7 @@ func (k powerSwitch) find(ctx context.Context, name string) (instance, error) {
 // observe returns the state of a guest. It refuses one that libvirt is moving or saving, and either end of a migration that is not
 // settled, because the guest may have run on the other host.
 func (k powerSwitch) observe(ctx context.Context, guest instance) (running.Guest, error) {
-	all, err := k.Guests.Observe()
+	all, err := k.Local().Observe(guest.query())
 	if err != nil {
 		return running.Guest{}, err
 	}

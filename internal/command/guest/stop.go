@@ -131,7 +131,7 @@ func (k stop) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {
 // find depends on other hosts only if the guest does not run on this one.
 func (k stop) find(ctx context.Context, name string) (i instance, err error) {
 	i.Guest = name
-	snap, _ := k.Guests.Observe() //nolint:errcheck // locate reports the error
+	snap, _ := k.Local().Observe(i.query()) //nolint:errcheck // locate reports the error
 	for _, g := range snap.ByUUID {
 		if g.Name == name && g.Alive != running.Gone {
 			return instance{Guest: name, UUID: g.UUID, Host: k.Host}, nil

@@ -70,7 +70,7 @@ func (k stop) cancelStartsHere(ctx context.Context, _ string, guest instance) (s
 		isPreparing = true
 	}
 
-	now, err := k.Guests.Observe()
+	now, err := k.Local().Observe(guest.query())
 	if err != nil {
 		return phaseNone, err
 	}

@@ -65,6 +65,7 @@ func (n *Node) UnwrappedDeps() deps.Deps {
 		Uplinks: n.Uplinks, Parsed: &n.parsed, Unready: n.unready, GoingDown: n.GoingDown, BackupsChanged: func() { n.Backups().Wake() },
 		NamingTurn:   n.naming,
 		Turns:        &n.turns,
+		Batches:      &n.batches,
 		Consoles:     &n.consoles,
 		DrainChanged: func(ctx context.Context) { n.Alarms.AnnounceDrain(ctx) },
 		Dirs: deps.Dirs{
@@ -79,7 +80,7 @@ func (n *Node) UnwrappedDeps() deps.Deps {
 }
 
 func (n *Node) crashes() crash.Finder {
-	return crash.Finder{Host: n.Host, Root: n.Config().Paths.Root, Observe: n.Guests.Observe, Peers: n.Peers}
+	return crash.Finder{Host: n.Host, Root: n.Config().Paths.Root, Observe: n.Guests.ObserveGuest, Peers: n.Peers}
 }
 
 // lockspaces tells from sanlock whether another host is dead.

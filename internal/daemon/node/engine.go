@@ -32,7 +32,7 @@ func (n *Node) engineDeps() engine.Deps {
 		LVM: n.LVM, Leases: n.Leases, Members: dlm.Reader{Runner: n.Looks, Sys: os.DirFS(paths.Sys)}, Records: record.Search,
 		Lockspaces: model.DirLockspaces.Path(paths.RunDir),
 		Gate:       gate.StoreIn(paths.RunDir),
-		Guests:     n.Guests, Definitions: n.Definitions, Runs: running.RunsIn(paths.StateDir),
+		Guests:     n.Guests, Definitions: n.Definitions, SelectDefinitions: n.selectDefinitions, Runs: running.RunsIn(paths.StateDir),
 		Disks:          &domain.Walker{Resolver: n.Resolver, Inspector: &domain.Inspector{Runner: n.Looks}},
 		Saved:          func(guest string) (bool, error) { return domain.IsSaved(paths.ManagedSave, guest) },
 		AwaitOperation: n.Virt.AwaitOperation,

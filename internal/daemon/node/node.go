@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/base/task"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/access"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/expiry"
@@ -124,6 +125,7 @@ type Node struct {
 	Uplinks  *uplink.Reader
 	LUNWatch *lunwatch.Watch
 	parsed   placement.Cache
+	batches  view.Pool
 	naming   *semaphore.Weighted
 	turns    definition.Turns
 	consoles access.Consoles

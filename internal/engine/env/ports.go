@@ -85,5 +85,7 @@ type Members interface {
 // Guests observes the guests on this host.
 type Guests interface {
 	Observe() (running.Snapshot, error)
+	// ObserveGuest returns a snapshot that is valid only for the guests with a name or a UUID, either of which may be empty.
+	ObserveGuest(name, uuid string) (running.Snapshot, error)
 	WriteLocked(pid int) (running.Images, error)
 }

@@ -17,13 +17,14 @@ import (
 // Responder answers the queries of other hosts about local guests.
 type Responder struct {
 	*env.Env
-	Signals     *env.Signals
-	Holds       *hold.Table
-	Executor    *executor.Executor
-	History     *handoff.History
-	Guests      env.Guests
-	Gate        gate.Store
-	Definitions func() ([]*domain.Domain, error)
+	Signals  *env.Signals
+	Holds    *hold.Table
+	Executor *executor.Executor
+	History  *handoff.History
+	Guests   env.Guests
+	Gate     gate.Store
+	// Definitions returns at least those with a name or a UUID, and the unreadable ones.
+	Definitions func(name, uuid string) ([]*domain.Domain, error)
 }
 
 // Writers reports whether a local owner needs one of the volumes exclusively.
@@ -97,7 +98,7 @@ func (re *Responder) ranSince(ctx context.Context, q api.GuestQuery, present boo
 
 // defined returns the local definition of a guest, or nil if none can be found.
 func (re *Responder) defined(q api.GuestQuery) *domain.Domain {
-	all, err := re.Definitions()
+	all, err := re.Definitions(q.Name, q.UUID)
 	if err != nil {
 		return nil
 	}

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"syscall"
-	"time"
 
 	"virtlvm/internal/base/dirstamp"
 )
@@ -49,7 +48,7 @@ func (c *Definitions) Read(dir string) ([]*Domain, error) {
 	var all []*Domain
 	next := &definitionListing{stamp: stamp, parsed: make(map[fileVersion]*Domain, len(entries)), files: map[string][]string{}}
 	earlier := cmp.Or(c.last.Load(), next)
-	settled := time.Now().Add(-time.Second).UnixNano() // a newer file can change again with the same timestamp
+	settled := dirstamp.Settled()
 	for _, e := range entries {
 		if e.IsDir() || !strings.HasSuffix(e.Name(), ".xml") {
 			continue

@@ -165,13 +165,18 @@ func (o *Observer) names(known map[string]Guest) ([]string, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the directory is created for the first guest after boot
 		return nil, fmt.Errorf("cannot list guests: %w", err)
 	}
-	for _, name := range entries {
-		base := strings.TrimSuffix(name, ".new")
-		if name, ok := strings.CutSuffix(base, statusSuffix); ok && name != "" {
+	for _, entry := range entries {
+		if name, isStatus := guestOfFile(entry); isStatus {
 			set[name] = struct{}{}
 		}
 	}
 	return slices.Sorted(maps.Keys(set)), nil
+}
+
+// guestOfFile returns the name of the guest whose status a file has, or is about to have.
+func guestOfFile(file string) (name string, isStatus bool) {
+	name, isStatus = strings.CutSuffix(strings.TrimSuffix(file, ".new"), statusSuffix)
+	return name, isStatus && name != ""
 }
 
 // listTwice returns the entries of two consecutive directory listings, unsorted.

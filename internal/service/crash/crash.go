@@ -29,7 +29,7 @@ const (
 type Finder struct {
 	Host    string
 	Root    string // the prefix of LogDir; empty on a real host
-	Observe func() (running.Snapshot, error)
+	Observe func(name, uuid string) (running.Snapshot, error)
 	Peers   api.Caller
 }
 
@@ -115,7 +115,7 @@ func (f Finder) Since(guest string, since time.Time) string {
 
 // unnoticed reports whether a guest has a status file but no process. libvirt writes to the log before it removes that file.
 func (f Finder) unnoticed(guest string) bool {
-	snap, _ := f.Observe() //nolint:errcheck // the engine reports a failure
+	snap, _ := f.Observe(guest, "") //nolint:errcheck // the engine reports a failure
 	for _, g := range snap.ByUUID {
 		if g.Name == guest && g.PID != 0 && g.State != "" && g.Alive != running.Alive {
 			return true

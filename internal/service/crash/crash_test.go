@@ -58,13 +58,14 @@ func TestCrashThatLibvirtNoticesLate(t *testing.T) {
 	b := Finder{Root: t.TempDir()}
 	require.NoError(t, os.MkdirAll(b.Root+LogDir, 0o700))
 	observations := 0
-	b.Observe = func() (running.Snapshot, error) {
+	b.Observe = func(_, _ string) (running.Snapshot, error) {
 		if observations++; observations == 1 {
 			return running.Snapshot{ByUUID: map[string]running.Guest{"u": {Name: "vm1", PID: 1, State: "paused", Alive: running.Gone}}}, nil
 		}
 		return running.Snapshot{}, os.WriteFile(b.Root+LogDir+"/vm1.log", []byte(start+abort+"\n"+crashed+"\n"), 0o600)
 	}
-	a := Finder{Host: "kvm-a", Root: t.TempDir(), Peers: peer{b}, Observe: func() (running.Snapshot, error) { return running.Snapshot{}, nil }}
+	noGuests := func(_, _ string) (running.Snapshot, error) { return running.Snapshot{}, nil }
+	a := Finder{Host: "kvm-a", Root: t.TempDir(), Peers: peer{b}, Observe: noGuests}
 	plan, err := json.Marshal(api.MigrateArgs{Guest: "vm1", To: "kvm-b"})
 	require.NoError(t, err)
 	c := command.Command{Kind: api.KindGuestMigrate, Plan: plan, Created: noon, Targets: []command.Target{{Volume: model.VolumeID{LV: "u"}, Name: "vm1"}}}

@@ -44,6 +44,21 @@ func TestPlansSurveyOnce(t *testing.T) {
 	})
 }
 
+func TestPlansOfStartsListEachHostOnce(t *testing.T) {
+	suite.Ordinary(t)
+	const guests = 12
+	withSite(t, guests, func(s site) {
+		s.ok(s.creation())
+		s.settle()
+		s.takePrograms()
+		s.ok("guest start --all --plan --parallel 1")
+		for name, h := range s.sim.Cluster.Hosts {
+			ran := h.Programs.Take()
+			assert.Less(t, ran["lvs"]+ran["vgs"], guests/2, "%s: %v", name, ran)
+		}
+	})
+}
+
 func TestPlansOfABatchAreThoseOfSingleGuests(t *testing.T) {
 	suite.Ordinary(t)
 	withSite(t, 3, func(s site) {

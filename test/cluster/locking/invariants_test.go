@@ -37,6 +37,8 @@ func (p alwaysGood) Call(ctx context.Context, host, path string, in, out any) er
 // blind sees no guests.
 type blind struct{ env.Guests }
 
+func (b blind) ObserveGuest(_, _ string) (running.Snapshot, error) { return b.Observe() }
+
 func (blind) Observe() (running.Snapshot, error) {
 	return running.Snapshot{ByUUID: map[string]running.Guest{}}, nil
 }

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/access"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/lookup"
@@ -191,6 +192,7 @@ type Deps struct {
 	Lockspaces  Lockspaces
 	Uplinks     *uplink.Reader
 	Parsed      *placement.Cache
+	Batches     *view.Pool                                   // placement.Local.Batches
 	Unready     func(ctx context.Context, uuid string) error // see placement.Local
 	Unable      func(context.Context) error                  // see placement.Local
 	Scanned     func(context.Context) error                  // see placement.Local
