@@ -51,6 +51,7 @@ func BenchmarkCopies(b *testing.B) {
 	c.room = c.size + 16*mebibyte
 	c.source = c.aged(b, "source")
 
+	b.Run("device", c.device)
 	b.Run("clone", func(b *testing.B) { c.convert(b, c.source, storage.Qcow2, storage.Qcow2) })
 	b.Run("clone_two_disks", c.twoDisks)
 	b.Run("copy_to_raw", func(b *testing.B) { c.convert(b, c.source, storage.Qcow2, storage.Raw) })
@@ -65,6 +66,23 @@ func BenchmarkCopies(b *testing.B) {
 	b.Run("verification", c.verification)
 	b.Run("restore", c.restore)
 	b.Run("zeroing", c.zeroing)
+}
+
+// device shows what the storage itself does. Without latency, or with one request at a time, the other figures would mean nothing.
+func (c copies) device(b *testing.B) {
+	const requests = 500
+	device := c.target(b, storage.Raw).device
+	eachTakes := func(options ...string) time.Duration {
+		bench := []string{"qemu-img", "bench", "-f", "raw", "-t", "none", "-c", fmt.Sprint(requests), device}
+		return time.Duration(c.run(b, job.Steps("", slices.Concat(bench, options))) / requests * float64(time.Second))
+	}
+	b.ReportMetric(0, "ns/op")
+	for name, options := range map[string][]string{"read": nil, "write": {"-w"}} {
+		alone := eachTakes(append(options, "-d", "1")...)
+		require.GreaterOrEqual(b, alone, latency/2, name)
+		b.ReportMetric(alone.Seconds()*1000, "ms/"+name)
+		b.ReportMetric(eachTakes(append(options, "-d", "16")...).Seconds()*1000, "ms/"+name+"-of-16")
+	}
 }
 
 // aged returns a full thin volume whose clusters were written in random order. Every third ends in zeros, as many files do.

@@ -48,6 +48,7 @@ func serveSlowly(dir, mountPoint string) error {
 	options := fs.Options{AttrTimeout: &cached, EntryTimeout: &cached, MountOptions: fuse.MountOptions{
 		DirectMountStrict: true, DisableXAttrs: true, DisableSplice: true, DisabledCapabilities: fuse.CAP_PASSTHROUGH,
 		MaxBackground: 256, MaxWrite: mebibyte,
+		ExtraCapabilities: fuse.CAP_ASYNC_DIO, // otherwise a loop device waits for each request before it sends the next
 	}}
 	server, err := fuse.NewServer(delayed{fs.NewNodeFS(root, &options)}, mountPoint, &options.MountOptions)
 	if err != nil {
@@ -78,9 +79,10 @@ func (d delayed) Read(cancel <-chan struct{}, in *fuse.ReadIn, buffer []byte) (f
 	return d.RawFileSystem.Read(cancel, in, buffer)
 }
 
-func (d delayed) Write(cancel <-chan struct{}, in *fuse.WriteIn, data []byte) (uint32, fuse.Status) {
+// Writev receives every write first.
+func (d delayed) Writev(cancel <-chan struct{}, in *fuse.WriteIn, data [][]byte) (uint32, fuse.Status) {
 	delay()
-	return d.RawFileSystem.Write(cancel, in, data)
+	return d.RawFileSystem.Writev(cancel, in, data)
 }
 
 // Fallocate is refused, like a LUN that does not offload zeroing.
