@@ -109,6 +109,7 @@ func (s *sim) end() {
 			s.t.Logf("log of %s:\n%s", h.name, h.log.String())
 		}
 	}
+	time.Sleep(time.Second) // go-sqlite3 interrupts a cancelled query from a goroutine that sleeps, and must end within the bubble
 }
 
 // start starts the daemon; crash may be nil.

@@ -194,6 +194,9 @@ func NewWith(t TB, o Options) *Cluster {
 	require.NoError(t, err)
 	c.SAN.Now = c.Now
 	t.Cleanup(func() { _ = c.SAN.Close() })
+	if !o.Memory {
+		t.Cleanup(awaitCancelledQueries)
+	}
 	for _, name := range o.Hosts {
 		c.Hosts[name] = c.newHost(name)
 	}

@@ -29,6 +29,9 @@ var emptyJournal = sync.OnceValues(func() ([]byte, error) {
 	return os.ReadFile(path)
 })
 
+// awaitCancelledQueries outlasts the goroutine of go-sqlite3 that interrupts a query every 10 ms. A synctest bubble fails if it remains.
+func awaitCancelledQueries() { time.Sleep(20 * time.Millisecond) }
+
 // openJournal returns nil if the journal is in memory.
 func (h *Host) openJournal() *journal.Store {
 	if h.Cluster.Options.Memory {
