@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"golang.org/x/sync/errgroup"
+
 	"virtlvm/internal/disk/hostfile"
 )
 
@@ -133,21 +135,34 @@ func (v *verifiedImage) ReadAt(data []byte, offset int64) (n int, _ error) {
 	return n, err
 }
 
+// verifyRest reads the blocks that are not yet verified. Those that a newer image hides are scattered, so it reads many runs at once.
 func (v *verifiedImage) verifyRest() error {
-	unseen := func(block int) bool { return block < blocksIn(v.size) && !v.seen.has(block) }
-	for first := range blocksIn(v.size) {
-		n := 0
-		for n < hostfile.Chunk/blockSize && unseen(first+n) {
-			n++
+	const (
+		runsAtOnce = 16
+		longestRun = 16 // blocks
+	)
+	var reads errgroup.Group
+	var hasFailed atomic.Bool
+	reads.SetLimit(runsAtOnce)
+	for next := 0; next < blocksIn(v.size) && !hasFailed.Load(); {
+		first := next
+		for next < min(blocksIn(v.size), first+longestRun) && !v.seen.has(next) {
+			next++
 		}
-		if n == 0 {
+		length := (next - first) * blockSize
+		if length == 0 {
+			next++
 			continue
 		}
-		if err := v.Read(int64(first)*blockSize, n*blockSize, func([]byte) {}); err != nil {
+		reads.Go(func() error {
+			err := v.Read(int64(first)*blockSize, length, func([]byte) {})
+			if err != nil {
+				hasFailed.Store(true)
+			}
 			return err
-		}
+		})
 	}
-	return nil
+	return reads.Wait()
 }
 
 // VerifyContent compares an image that is stored elsewhere with its sums, and returns damage if they differ.
