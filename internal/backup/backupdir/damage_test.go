@@ -2,13 +2,11 @@ package backupdir_test
 
 import (
 	"bytes"
-	"context"
 	"encoding/binary"
 	"fmt"
 	"io"
 	"math"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -20,7 +18,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
-	"virtlvm/internal/disk/hostfile"
 	"virtlvm/test/backupfixture"
 )
 
@@ -42,18 +39,10 @@ func restoreRaw(t *testing.T, repo backupdir.Repo, id string) (disk []byte, repo
 		return nil, reported, err
 	}
 
-	// A confined qemu-img can write only to volumes, and not every file system for temporary files has direct I/O.
-	unconfined := &hostfile.FS{Exec: func(ctx context.Context, argv []string, _, stderr io.Writer) int {
-		argv[len(argv)-1] = strings.Replace(argv[len(argv)-1], `"cache.direct":true`, `"cache.direct":false`, 1)
-		cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
-		cmd.Stderr = stderr
-		_ = cmd.Run()
-		return cmd.ProcessState.ExitCode()
-	}}
 	raw := t.TempDir() + "/raw"
 	require.NoError(t, os.WriteFile(raw, make([]byte, b.Disks[0].VirtualSize), 0o600))
 	source := backupdir.Source{Repo: repo, Chain: b.Chains[0], Lost: report}
-	if err := (backupdir.Reader{FS: unconfined, Progress: io.Discard}).CopyToDevice(ctx, source, raw, "raw"); err != nil {
+	if err := (backupdir.Reader{FS: unconfined(), Progress: io.Discard}).CopyToDevice(ctx, source, raw, "raw"); err != nil {
 		return nil, reported, err
 	}
 	disk, err = os.ReadFile(raw)

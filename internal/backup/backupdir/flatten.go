@@ -34,6 +34,8 @@ type Reader struct {
 	FS       *hostfile.FS
 	Secrets  Secrets
 	Progress io.Writer // receives the output of qemu-img -p
+	// CanExport says that qemu-nbd is installed.
+	CanExport bool
 }
 
 // node describes one image to QEMU, regardless of the files that its header names.
@@ -74,6 +76,9 @@ var jsonName = regexp.MustCompile(`'?json:\{.*\}'?`)
 
 func (r Reader) run(ctx context.Context, c Chain, stdout io.Writer, argv []string) (err error) {
 	verb := argv[1]
+	if argv[0] == qemuimg.NBDServer {
+		verb = "read"
+	}
 	var key []byte
 	if c.Encrypted() {
 		if key, err = r.Secrets.Passphrase(ctx, c.Encryption); err != nil {
@@ -109,13 +114,28 @@ func (r Reader) CopyToDevice(ctx context.Context, from Source, device, format st
 	c := from.Chain
 	qemuimg.Announce(r.Progress, "copying "+c.Target, c.VirtualSize)
 	return from.Serve(ctx, func(ctx context.Context, socket string) error {
-		name := c.Served(socket)
 		to := c.node(format, qemuimg.Node{"filename": device, "cache.direct": true}, nil)
-		return r.run(ctx, c, r.Progress, qemuimg.Copy{
-			From:  qemuimg.Image{Name: name, Format: storage.Qcow2},
+		plan := qemuimg.Copy{
+			From:  qemuimg.Image{Name: c.Served(socket), Format: storage.Qcow2},
 			To:    qemuimg.Image{Name: qemuimg.JSONName(to), Format: format},
-			Empty: format == storage.Qcow2, Unordered: true, Salvage: from.Salvage,
-		}.Convert())
+			Empty: format == storage.Qcow2, Salvage: from.Salvage,
+		}
+		// A salvage must see each error where it occurs.
+		if r.CanExport && plan.NeedsExport() && c.hasSmallPieces() && !from.Salvage {
+			return r.copyThroughExport(ctx, c, plan)
+		}
+		plan.Unordered = true
+		return r.run(ctx, c, r.Progress, plan.Convert())
+	})
+}
+
+// hasSmallPieces reports whether qemu-img would copy the chain a few clusters at a time.
+func (c Chain) hasSmallPieces() bool { return len(c.Images) > 1 || c.HasCompressed() }
+
+func (r Reader) copyThroughExport(ctx context.Context, c Chain, plan qemuimg.Copy) error {
+	serve := func(ctx context.Context, argv []string) error { return r.run(ctx, c, io.Discard, argv) }
+	return qemuimg.WithExport(ctx, plan.From, serve, func(socket string) error {
+		return r.run(ctx, c, r.Progress, plan.FromExport(socket).Convert())
 	})
 }
 

@@ -6,9 +6,6 @@ import (
 	"virtlvm/internal/disk/storage"
 )
 
-// NBDServer is the program of Image.Export. It is packaged with qemu-img.
-const NBDServer = "qemu-nbd"
-
 // Image is one side of a Copy.
 type Image struct {
 	Name string `json:"name"` // a path or a JSONName
@@ -16,15 +13,6 @@ type Image struct {
 	Format string `json:"format"`
 	// Direct bypasses the page cache, so that a comparison reads the storage. Not every file system supports it.
 	Direct bool `json:"direct,omitempty"`
-}
-
-// Export returns the command line that serves the image read-only on a Unix socket, until its last client disconnects.
-func (i Image) Export(socket string) []string {
-	argv := []string{NBDServer, "--read-only", "--shared=2", "--socket=" + socket, "--format=" + i.Format} // one client probes
-	if i.Direct {
-		argv = append(argv, "--cache=none")
-	}
-	return append(argv, i.Name)
 }
 
 // Copy describes a copy of a disk, and the comparison that verifies it. It is stored in job steps.
@@ -61,7 +49,7 @@ func (c Copy) inParallel() bool {
 // gets them copied 2 MiB at a time. It also hides layers and bitmaps.
 func (c Copy) NeedsExport() bool { return !c.inParallel() && c.Backing == "" && !c.Bitmaps }
 
-// FromExport returns the same copy, given the socket of From.Export.
+// FromExport returns the same copy, given the socket of an export of From.
 func (c Copy) FromExport(socket string) Copy {
 	export := Node{"driver": "nbd", "server": Node{"type": "unix", "path": socket}}
 	c.From = Image{Name: JSONName(Node{"driver": storage.Raw, "file": export}), Format: storage.Raw}

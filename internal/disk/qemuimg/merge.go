@@ -55,7 +55,7 @@ func ZeroCommand(l storage.Layer, offset, length int64) []string {
 	}
 }
 
-// WithKeyFile adds the file with the key of encrypted images to a qemu-img command line.
+// WithKeyFile adds the file with the key of encrypted images to a command line of qemu-img or qemu-nbd.
 func WithKeyFile(argv []string, file string) []string {
 	return slices.Concat(argv[:2], []string{"--object", "secret,id=" + keyID + ",file=" + file}, argv[2:])
 }

@@ -30,7 +30,7 @@ func (h Host) useShare(bandwidth int64) {
 }
 
 func (h Host) backupReader() backupdir.Reader {
-	return backupdir.Reader{FS: h.Files, Secrets: h.Secrets, Progress: h.Stdout}
+	return backupdir.Reader{FS: h.Files, Secrets: h.Secrets, Progress: h.Stdout, CanExport: h.canExport()}
 }
 
 // share locks a directory whose backups the step is about to verify.
