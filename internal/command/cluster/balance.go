@@ -80,7 +80,7 @@ func (k balance) check(ctx context.Context, p bulk.Plan, wanted placement.Move, 
 		g.live, err = k.Examine(ctx, wanted.From, wanted.Name)
 		g.live.Name, g.against = wanted.Name, map[string]string{}
 		others := slices.DeleteFunc(slices.Clone(hosts), func(host string) bool { return host == wanted.From })
-		for _, c := range k.Placement().Survey(ctx, k.Peers, others, g.live.Guest) {
+		for _, c := range k.Placement().Survey(k.ForPreviews(ctx, p), k.Peers, others, g.live.Guest) {
 			if g.against[c.Host] = cmp.Or(c.Fits[0].Against(0), c.Fits[0].Disconnection(), c.Fits[0].Risk); err != nil {
 				g.against[c.Host] = api.OneLine(err.Error())
 			}

@@ -44,18 +44,24 @@ func TestPlansSurveyOnce(t *testing.T) {
 	})
 }
 
-func TestPlansOfStartsListEachHostOnce(t *testing.T) {
+func TestPlansOfStartsAndMigrationsShareTheirListings(t *testing.T) {
 	suite.Ordinary(t)
-	const guests = 12
+	const guests = 16
 	withSite(t, guests, func(s site) {
-		s.ok(s.creation())
-		s.settle()
-		s.takePrograms()
-		s.ok("guest start --all --plan --parallel 1")
-		for name, h := range s.sim.Cluster.Hosts {
-			ran := h.Programs.Take()
-			assert.Less(t, ran["lvs"]+ran["vgs"], guests/2, "%s: %v", name, ran)
+		assertShared := func(line string) {
+			s.settle()
+			s.takePrograms()
+			s.ok(line)
+			for name, h := range s.sim.Cluster.Hosts {
+				ran := h.Programs.Take()
+				assert.Less(t, ran["lvs"], guests/4, "%s on %s: %v", line, name, ran)
+			}
 		}
+		s.ok(s.creation())
+		assertShared("guest start --all --plan --parallel 1")
+		s.ok("guest start --all --on kvm-a --parallel 1")
+		assertShared("host drain kvm-a --plan")
+		assertShared("cluster balance --plan")
 	})
 }
 

@@ -3,6 +3,7 @@ package bulk
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"io/fs"
 	"os"
@@ -82,7 +83,7 @@ func (k Batch) NewPlan(ctx context.Context, host string, parallel int, each api.
 		api.Warn(ctx, api.WarnOther, k.Host, "only %d guests migrate at once, because libvirt has %d workers; "+
 			"for more, raise max_workers in libvirtd.conf or virtqemud.conf on all hosts", parallel, workers)
 	}
-	return Plan{Host: host, Parallel: parallel, MigrationOptions: each}, deps.CheckMigration(each)
+	return Plan{Host: host, Parallel: parallel, MigrationOptions: each, previews: rand.Text()}, deps.CheckMigration(each)
 }
 
 // maxWorkers returns the size of the thread pool of libvirt's daemon. Only the file of the daemon in use is expected to set it.
@@ -99,8 +100,14 @@ func maxWorkers(root fs.FS) int {
 
 // Preview returns why a migration would be refused.
 func (k Batch) Preview(ctx context.Context, p Plan, m Move) error {
-	_, err := k.Commands().Preview(ctx, k.Request(p, m))
+	_, err := k.Commands().Preview(k.ForPreviews(ctx, p), k.Request(p, m))
 	return err
+}
+
+// ForPreviews returns a context in which the questions about the moves of a new plan share one survey of each host. Each migration
+// makes its own plan when it is submitted.
+func (k Batch) ForPreviews(ctx context.Context, p Plan) context.Context {
+	return k.Batches.JoinBatch(ctx, k.Host, p.previews)
 }
 
 // UpdateMark changes this host's placement mark.

@@ -22,6 +22,9 @@ type Plan struct {
 	// Boot is the ID of the boot that a drain is ending, within the Deadline.
 	Boot     string        `json:"boot,omitempty"`
 	Deadline time.Duration `json:"deadline,omitempty"`
+
+	// previews is the token of the view that the previews of its moves share. A stored plan has none.
+	previews string
 }
 
 // Move is one guest of a batch. Unless it has a destination or stops, it stays as it is, for the stated reason.

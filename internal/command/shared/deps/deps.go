@@ -192,7 +192,7 @@ type Deps struct {
 	Lockspaces  Lockspaces
 	Uplinks     *uplink.Reader
 	Parsed      *placement.Cache
-	Batches     *view.Pool                                   // placement.Local.Batches
+	Batches     *view.Pool                                   // of the previews of placements and migrations
 	Unready     func(ctx context.Context, uuid string) error // see placement.Local
 	Unable      func(context.Context) error                  // see placement.Local
 	Scanned     func(context.Context) error                  // see placement.Local
