@@ -190,16 +190,26 @@ func (k start) startsUnderWay(ctx context.Context, except string) (starting []in
 // the choice, because their memory may be counted twice.
 func (k start) chooseBeside(survey placement.Survey, rules placement.Rules, starting []instance) placement.Choice {
 	rules.Layout = rules.Layout.Clone()
+	uuids := k.registeredUUIDs()
 	for i, other := range starting {
 		survey.Promise(i+1, other.Host)
-		entry, _ := k.Registry.Lookup(other.Guest)
-		rules.Layout.Put(entry.UUID, other.Host)
+		rules.Layout.Put(uuids[other.Guest], other.Host)
 	}
 	if choice := survey.Choose(0, rules); choice.Host != "" && !rules.Judge(choice.Host).Separates() {
 		return choice
 	}
 	survey.Reset()
 	return survey.ChooseOrTry(0, rules)
+}
+
+// registeredUUIDs returns the UUIDs of the registered guests, by name and by UUID. Of several guests with a name, it has the lowest.
+func (k start) registeredUUIDs() map[string]string {
+	uuids := map[string]string{}
+	for _, entry := range slices.Backward(k.Registry.Entries()) {
+		uuids[entry.Name] = entry.UUID
+		uuids[entry.UUID] = entry.UUID
+	}
+	return uuids
 }
 
 // rules returns the guest's placement rules. If no host has reported its UUID, the local definition supplies it.
