@@ -12,10 +12,9 @@ test-tools: setup
 # Many tests wait for timers, so more run at once than there are processors.
 GOTEST = $(GO) test -vet=off -timeout 70m -parallel 6 $(TESTFLAGS)
 .PHONY: test-cluster test-units test-provider test-programs test-race
-SWEEPS ?= sample
 test-cluster:
 	@$(SAY) "building and running the tests on simulated hosts, which take several minutes" \
-		$(GOTEST) ./test/cluster/... $(addprefix -sweeps.,$(SWEEPS)) -rapid.seed=1
+		$(GOTEST) ./test/cluster/... -sweeps.sample -rapid.seed=1
 test-units:
 	@$(SAY) "building and running the unit tests" \
 		$(GOTEST) $$($(GO) list ./... | grep -vxE 'virtlvm/(test/cluster(/.*)?|test/demo|packaging)')
@@ -23,9 +22,10 @@ test-provider:
 	@cd $(PROVIDER) && $(SAY) "building and running the tests of the provider" env CGO_ENABLED=0 $(GOTEST) .
 test-programs:
 	$(GOTEST) ./test/demo ./packaging
-# The simulated hosts run the whole daemon, so only the unit tests of the most concurrent packages are repeated.
+# The race detector takes several times as long, so this repeats only the most concurrent packages. make explore has the others.
+RACE_CLUSTER := $(addprefix ./test/cluster/,locking hosts)
 test-race:
-	GORACE="$(GORACE) atexit_sleep_ms=0" $(GOTEST) -race ./test/cluster/... -sweeps.skip -rapid.seed=1
+	GORACE="$(GORACE) atexit_sleep_ms=0" $(GOTEST) -race $(RACE_CLUSTER) -sweeps.skip -rapid.seed=1
 	GORACE="$(GORACE) atexit_sleep_ms=0" $(GOTEST) -race ./internal/base/... ./internal/command ./internal/daemon ./internal/peer/...
 
 .PHONY: release-check

@@ -28,7 +28,7 @@ const oneDay = 24 * time.Hour
 func TestPolicyYear(t *testing.T) {
 	suite.Sweep(t)
 	days, want := 365, "01-01 07-31 08-31 09-30 10-31 11-30 12-12 12-19 12-26 12-29 12-30 12-31"
-	if suite.Sampled(t) {
+	if suite.Sampled() {
 		days, want = 12, "01-01 01-03 01-10 01-11 01-12"
 	}
 	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {

@@ -43,7 +43,7 @@ func TestALookFails(t *testing.T) {
 		} {
 			t.Run(name+" "+how, func(t *testing.T) {
 				for nth, hit := 1, true; hit; nth++ {
-					if suite.Sampled(t) && nth%4 != 1 {
+					if suite.Sampled() && nth%4 != 1 {
 						continue
 					}
 					r := rig.New(t)

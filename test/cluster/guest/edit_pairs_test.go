@@ -186,7 +186,7 @@ func allPairings() (all []pairing) {
 func TestEachPairOfEditsIsKeptOrRefused(t *testing.T) {
 	suite.Sweep(t)
 	all := allPairings()
-	if suite.Sampled(t) {
+	if suite.Sampled() {
 		const stride, points = 127, 13 // primes, so that the sample varies in every respect
 		for i := range *sampledPairs {
 			all[i*stride%len(all)].runPausedAt(t, 1+i%points)
@@ -262,7 +262,7 @@ func TestAStartWaitsForAnEditOnAnotherHost(t *testing.T) {
 func TestAnEditOfAGuestThatRunsElsewhereCausesNoConflict(t *testing.T) {
 	suite.Sweep(t)
 	step := 1
-	if suite.Sampled(t) {
+	if suite.Sampled() {
 		step = 4
 	}
 	p := pairing{"running", "kvm-b", [2]edit{editOf(api.KindVolumeFlatten), editOf(api.KindGuestSet)}}

@@ -247,7 +247,7 @@ func TestVirshStartAfterAnInterruptedMove(t *testing.T) {
 	suite.Sweep(t)
 	refusals := 0
 	for point := 5; point < 20; point++ {
-		if suite.Sampled(t) && point%4 != 0 {
+		if suite.Sampled() && point%4 != 0 {
 			continue
 		}
 		rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {

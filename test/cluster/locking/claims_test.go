@@ -207,7 +207,7 @@ func TestClaimsOfAHostFencedInError(t *testing.T) {
 func TestClaimsBothAtOnce(t *testing.T) {
 	suite.Sweep(t)
 	rounds := 200
-	if testing.Short() || suite.Sampled(t) {
+	if testing.Short() || suite.Sampled() {
 		rounds = 20
 	}
 	_, hosts := claiming(t, "kvm-a", "kvm-b", "kvm-c")

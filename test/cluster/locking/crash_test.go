@@ -238,14 +238,14 @@ func TestCrashAtEveryLine(t *testing.T) {
 					return died
 				}
 				stride := 1
-				if suite.Sampled(t) {
+				if suite.Sampled() {
 					stride = 15
 				}
 				count := 0
 				for n := 1; !t.Failed() && kill(func(m int, _ cluster.Point) bool { return m == n }); n += stride {
 					count++
 				}
-				if suite.Sampled(t) {
+				if suite.Sampled() {
 					return
 				}
 				// Two runs are not quite the same: what they came to at other places.

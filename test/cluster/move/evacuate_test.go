@@ -190,7 +190,7 @@ var relocationStride = flag.Int("relocation.stride", 13, "distance between the c
 func TestRelocationCrashes(t *testing.T) {
 	suite.Sweep(t)
 	stride := *relocationStride
-	if suite.Sampled(t) {
+	if suite.Sampled() {
 		stride *= 3
 	}
 	for _, fault := range []string{"daemon", "host", "host, stopped guest"} {

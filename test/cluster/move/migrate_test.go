@@ -116,7 +116,7 @@ func TestGuestMigrateCrashes(t *testing.T) {
 		}
 	}
 	for i, at := range fakevirt.Steps() {
-		if suite.Sampled(t) && i%4 != 0 {
+		if suite.Sampled() && i%4 != 0 {
 			continue
 		}
 		for _, host := range []string{"kvm-a", "kvm-b"} {

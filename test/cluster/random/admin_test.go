@@ -26,12 +26,12 @@ var (
 const enoughSequences = 200
 
 // sequenceCount returns the number of sequences that a test of the administrator runs.
-func sequenceCount(t *testing.T) uint64 {
+func sequenceCount() uint64 {
 	count := *adminSequences
-	if suite.Sampled(t) {
+	if suite.Sampled() {
 		count = 2
 	}
-	if suite.WithRace(t) {
+	if suite.WithRace() {
 		count = max(1, count/4)
 	}
 	return count
@@ -89,7 +89,7 @@ func setFlag(t *testing.T, name string, value any) {
 // TestAdministrator runs the random administrator of package admin. Each seed is a subtest, so that a long run
 // continues after a failure.
 func TestAdministrator(t *testing.T) {
-	suite.Shortened(t, suite.Alone) // it changes the flags of rapid, which other tests read
+	suite.Ordinary(t, suite.Alone) // it changes the flags of rapid, which other tests read
 	tally := admin.Tally{}
 	if *adminReplay != "" {
 		s, err := admin.ParseSequence(*adminReplay)
@@ -101,7 +101,7 @@ func TestAdministrator(t *testing.T) {
 	}
 	setFlag(t, "rapid.checks", 1)
 	setFlag(t, "rapid.nofailfile", true)
-	sequences := sequenceCount(t)
+	sequences := sequenceCount()
 	for seed := *adminSeed; seed < *adminSeed+sequences; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			setFlag(t, "rapid.seed", seed)

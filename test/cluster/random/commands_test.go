@@ -51,7 +51,7 @@ func TestRandomKinds(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		name := rapid.SampledFrom(names).Draw(rt, "kind")
 		story := rapid.SliceOfN(mishaps(), 1, 4).Draw(rt, "mishaps")
-		if run++; suite.Sampled(t) && run > 15 {
+		if run++; suite.Sampled() && run > 15 {
 			return
 		}
 		if !t.Run(fmt.Sprint(run, " ", name), func(t *testing.T) { live(t, all[name], story) }) {

@@ -34,7 +34,7 @@ var (
 func TestDiskProperty(t *testing.T) {
 	suite.Sweep(t)
 	runs, steps := *diskRuns, *diskSteps
-	if suite.Sampled(t) {
+	if suite.Sampled() {
 		runs, steps = 1, steps/4
 	}
 	for seed := *diskSeed; seed < *diskSeed+runs; seed++ {

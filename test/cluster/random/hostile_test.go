@@ -22,9 +22,9 @@ var cutVariants = flag.Int("cuts.variants", 0, "run TestPowerCuts at every point
 
 // TestHostileDay runs commands at once, with cancellations and power cuts.
 func TestHostileDay(t *testing.T) {
-	suite.Shortened(t)
+	suite.Ordinary(t)
 	tally := admin.Tally{}
-	sequences := sequenceCount(t)
+	sequences := sequenceCount()
 	for seed := *adminSeed; seed < *adminSeed+sequences; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			story, err := onSimulatedHosts(t, seed, func(sim *rig.AdminSim, site admin.Site) error {
@@ -49,7 +49,7 @@ func TestHostileDay(t *testing.T) {
 func TestPowerCuts(t *testing.T) {
 	suite.Sweep(t)
 	for n, kind := range cluster.SortedKeys(all.All(deps.Deps{})) {
-		if suite.Sampled(t) && n%4 != 0 {
+		if suite.Sampled() && n%4 != 0 {
 			continue
 		}
 		t.Run(kind, func(t *testing.T) {

@@ -15,9 +15,9 @@ import (
 
 // TestRemedies pastes the commands that the random administrator finds in refusals and alarms.
 func TestRemedies(t *testing.T) {
-	suite.Shortened(t)
+	suite.Ordinary(t)
 	var all admin.Remedies
-	for seed := *adminSeed; seed < *adminSeed+sequenceCount(t); seed++ {
+	for seed := *adminSeed; seed < *adminSeed+sequenceCount(); seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			var found admin.Remedies
 			story, err := onSimulatedHosts(t, seed, func(sim *rig.AdminSim, site admin.Site) error {

@@ -90,7 +90,7 @@ func TestScenarios(t *testing.T) {
 		for j, kind := range slices.Sorted(maps.Keys(all)) {
 			happens, k := scenarios[name], rig.LongKinds()[kind] // a set-up may write to its arguments
 			// The hook of a test's guest would start the daemon, which the simulation cannot.
-			if suite.Sampled(t) && (i+j)%len(scenarios) != 0 || k.Kind == api.KindBackupTest && name == "2 daemon killed" {
+			if suite.Sampled() && (i+j)%len(scenarios) != 0 || k.Kind == api.KindBackupTest && name == "2 daemon killed" {
 				continue
 			}
 			t.Run(name+" "+kind, func(t *testing.T) {

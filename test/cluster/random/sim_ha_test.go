@@ -51,7 +51,7 @@ const fleetShare = 40
 func TestSimHA(t *testing.T) {
 	suite.Sweep(t)
 	batches, seed := (*haSchedules+haBatch-1)/haBatch, *haSeed
-	if suite.Sampled(t) {
+	if suite.Sampled() {
 		batches = 1
 	}
 	if seed == 0 {

@@ -22,7 +22,7 @@ import (
 
 // TestSim runs random schedules; see sim. rapid prints how to run one again that fails.
 func TestSim(t *testing.T) {
-	suite.Shortened(t)
+	suite.Ordinary(t)
 	suite.SkipWithRace(t) // TestSimReplays runs some schedules with it
 	for _, size := range []struct {
 		name        string
@@ -154,7 +154,7 @@ func TestSimReplays(t *testing.T) {
 // TestSimClaims runs schedules with a VG without lvmlockd: partitions, member lists that
 // differ, hosts that die and are declared fenced, starts on all hosts at once.
 func TestSimClaims(t *testing.T) {
-	suite.Shortened(t)
+	suite.Ordinary(t)
 	s := newSchedule()
 	s.claims = true
 	s.drawSchedules(t)
@@ -162,7 +162,7 @@ func TestSimClaims(t *testing.T) {
 
 // TestSimWithoutGate runs schedules in which some hosts have only fencing.
 func TestSimWithoutGate(t *testing.T) {
-	suite.Shortened(t)
+	suite.Ordinary(t)
 	s := newSchedule()
 	s.ungated = true
 	s.drawSchedules(t)

@@ -115,7 +115,7 @@ func EachCrash(t *testing.T, before func(*Rig), story func(*testing.T, *Rig)) {
 	crashes := 2 * run(never, false)
 	require.Greater(t, crashes, 2, "the story has no crash points")
 	runs := crashes
-	if suite.Sampled(t) {
+	if suite.Sampled() {
 		runs = max(3, crashes/20)
 	}
 	for i := 0; i < runs && !t.Failed(); i++ {

@@ -40,7 +40,7 @@ func stoppedAndRunning(t *testing.T, name string, test func(t *testing.T, live b
 }
 
 func TestMergeAfterResizeAndRevert(t *testing.T) {
-	suite.Shortened(t)
+	suite.Ordinary(t)
 	suite.SkipWithRace(t)
 	for kind, live := range map[string]bool{"raw": true, "thin": true, "luks": false} {
 		t.Run(kind, func(t *testing.T) {
@@ -87,7 +87,7 @@ func TestMergeAfterResizeAndRevert(t *testing.T) {
 func mergeCrashes(t *testing.T, restart func(m *rig.DiskModel, w *rig.Work)) {
 	stoppedAndRunning(t, "guest", func(t *testing.T, live bool) {
 		first := 1
-		if suite.Sampled(t) {
+		if suite.Sampled() {
 			first = 50
 		}
 		for place, more := first, true; more; place++ {
@@ -118,7 +118,7 @@ func mergeCrashes(t *testing.T, restart func(m *rig.DiskModel, w *rig.Work)) {
 				}
 				require.ErrorContains(t, m.A.Virt.Resume(ctx, "vm1"), "already running")
 				m.VerifyClean()
-				more = r.Kill.Hit != "" && !suite.Sampled(t)
+				more = r.Kill.Hit != "" && !suite.Sampled()
 			})
 		}
 	})
@@ -228,7 +228,7 @@ func TestMergeRefusals(t *testing.T) {
 }
 
 func TestMergeBitmaps(t *testing.T) {
-	suite.Shortened(t)
+	suite.Ordinary(t)
 	suite.SkipWithRace(t)
 	for kind, kept := range map[string][]string{"raw": nil, "thin": {"virtlvm-new"}} {
 		stoppedAndRunning(t, kind, func(t *testing.T, live bool) {

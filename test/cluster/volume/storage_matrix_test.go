@@ -366,7 +366,7 @@ func TestStorageMatrix(t *testing.T) {
 			image, overlay := p.build(t)
 			refused := documentedRefusals(t, p.name, operationNames())
 			for column, name := range operationNames() {
-				if suite.Sampled(t) && column != row {
+				if suite.Sampled() && column != row {
 					continue
 				}
 				t.Run(name, func(t *testing.T) {

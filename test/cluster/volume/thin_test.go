@@ -18,7 +18,7 @@ import (
 )
 
 func TestThinCopies(t *testing.T) {
-	suite.Shortened(t)
+	suite.Ordinary(t)
 	suite.SkipWithRace(t)
 	raw := func(r *rig.Rig) { r.SparseDisk("raw") }
 	thin := func(r *rig.Rig) { rig.SparseImage(r); r.Completes(api.KindVolumeCompact, rig.CompactArgs) }
