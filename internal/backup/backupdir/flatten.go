@@ -76,8 +76,10 @@ var jsonName = regexp.MustCompile(`'?json:\{.*\}'?`)
 
 func (r Reader) run(ctx context.Context, c Chain, stdout io.Writer, argv []string) (err error) {
 	verb := argv[1]
+	runProgram := r.FS.RunWithSecret
 	if argv[0] == qemuimg.NBDServer {
 		verb = "read"
+		runProgram = r.FS.RunReadOnly
 	}
 	var key []byte
 	if c.Encrypted() {
@@ -91,7 +93,7 @@ func (r Reader) run(ctx context.Context, c Chain, stdout io.Writer, argv []strin
 		files = append(files, image.File)
 	}
 	var stderr strings.Builder
-	code, err := r.FS.RunWithSecret(ctx, files, key, argv, stdout, &stderr)
+	code, err := runProgram(ctx, files, key, argv, stdout, &stderr)
 	if code != 0 {
 		return refuse("cannot %s disk %s: %s", verb, c.Target, api.OneLine(jsonName.ReplaceAllString(stderr.String(), "the image")))
 	}

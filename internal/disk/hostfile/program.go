@@ -36,10 +36,10 @@ func (h *FS) RunWithSecret(ctx context.Context, files []File, secret []byte, arg
 	return h.runUntil(ctx, syscall.SIGTERM, files, secret, argv, stdout, stderr)
 }
 
-// RunReadOnly is like Run for a program that writes nothing, and cancelling ctx kills it. A program that handles SIGTERM would
-// first wait for its reads, which never end while a file server is down.
-func (h *FS) RunReadOnly(ctx context.Context, files []File, argv []string, stdout, stderr io.Writer) (int, error) {
-	return h.runUntil(ctx, syscall.SIGKILL, files, nil, argv, stdout, stderr)
+// RunReadOnly is like RunWithSecret for a program that writes nothing, and cancelling ctx kills it. qemu-nbd forgets a SIGTERM that
+// arrives while it opens an image. Later, it would first wait for its reads, which never end while a file server is down.
+func (h *FS) RunReadOnly(ctx context.Context, files []File, secret []byte, argv []string, stdout, stderr io.Writer) (int, error) {
+	return h.runUntil(ctx, syscall.SIGKILL, files, secret, argv, stdout, stderr)
 }
 
 // runUntil sends the signal stop when ctx ends.

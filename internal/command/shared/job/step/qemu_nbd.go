@@ -25,7 +25,7 @@ func (h Host) canExport() bool { return h.HasNBD != nil && h.HasNBD() }
 func (h Host) export(ctx context.Context, image qemuimg.Image, files []hostfile.File, use func(socket string) error) error {
 	serve := func(ctx context.Context, argv []string) error {
 		var stderr strings.Builder
-		code, err := h.Files.RunReadOnly(ctx, filesIn(argv, files), argv, io.Discard, &stderr)
+		code, err := h.Files.RunReadOnly(ctx, filesIn(argv, files), nil, argv, io.Discard, &stderr)
 		if code != 0 {
 			return fmt.Errorf("%s exited with code %d: %s", argv[0], code, api.OneLine(stderr.String()))
 		}
