@@ -106,7 +106,7 @@ func (p *program) guestMoveCommand() *cli.Command {
 			"You can submit the command on any host.",
 		example: "virtlvm guest move vm1 --to-vg vg_two --plan",
 		needs:   "{--to-vg VG | --to-dir DIR | --to-host HOST}",
-		flags: migrationFlags("each transfer",
+		flags: migrationFlags("all copies together, and a migration,",
 			valueFlag("to-vg", "Move the disks to the volume group `VG`", ""),
 			valueFlag("to-dir", "Move the disks to files in the directory `DIR`", ""),
 			valueFlag("to-host", "Destination `HOST`", ""),
