@@ -63,6 +63,8 @@ func (f *fakeRegistry) Lookup(string) (registration.Entry, bool) {
 	return registration.Entry{Guest: &registration.Guest{HA: &registration.Policy{Hosts: f.allowed}}}, true
 }
 
+func (*fakeRegistry) Entries() []registration.Entry { return nil }
+
 func (*fakeRegistry) Reread(context.Context, string, ...string) error { return nil }
 
 func (*fakeRegistry) CheckNotDeleted(string) error { return nil }
