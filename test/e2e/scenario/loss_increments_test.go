@@ -51,8 +51,10 @@ func incrementAfterFlatten(e *env) {
 	e.must(e.a, "qemu-io -r -c 'read -P 2 1M 1M' -c 'read -P 1 20M 1M' "+latestIncrement)
 }
 
+// incrementAfterShrink activates the volume with LVM, because a write through 'virtlvm run' is reason enough for a comparison.
 func incrementAfterShrink(e *env) {
-	e.must(e.a, incrementsRun+"qemu-img resize -f qcow2 --shrink "+incrementsDisk+" 8M")
+	e.must(e.a, "lvchange -aey vg_san/increments-vda")
+	e.must(e.a, "qemu-img resize -f qcow2 --shrink "+incrementsDisk+" 8M && lvchange -an vg_san/increments-vda")
 	e.must(e.a, "virtlvm volume resize vg_san/increments-vda --size 32M")
 	require.Contains(e, e.step(e.a, incrementsBackup), "1.00 MiB of missed changes")
 	e.must(e.a, incrementsRun+"qemu-img compare "+incrementsDisk+" "+latestIncrement)
