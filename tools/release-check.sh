@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs what a release requires, as root: see "The release check" in docs/development/testing.md. It stops at the first failure.
+# Runs what a release requires, as root: see "The release check" in docs/development/testing.md.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -64,7 +64,7 @@ scenarios() {
 # These have a simulated clock, so they can do with the time that the scenarios leave.
 random_tests() {
 	stage nice -n 19 make sim "SIMFLAGS=-rapid.seed=$seed"
-	stage nice -n 19 make hostile SEQUENCES=100 "SEED=$seed"
+	stage nice -n 19 make hostile SEQUENCES=200 "SEED=$seed"
 }
 
 stage make build test-tools e2e-tools e2e-image
