@@ -104,6 +104,14 @@ func TestAPassDoesNotHideAFailure(t *testing.T) {
 	assert.Contains(t, f.out.String(), "3 passed, 0 skipped, 3 failed")
 }
 
+func TestQuotedResultCountsOnce(t *testing.T) {
+	f := newFixture(t)
+	r := f.start(`echo result: fail a; echo result: pass b; echo result: pass c; echo result: fail a; exit 1`)
+	r.runEach(t)
+	require.ErrorIs(t, r.summarize(), errFailed)
+	assert.Contains(t, f.out.String(), "2 passed, 0 skipped, 1 failed")
+}
+
 func TestNoFailureGoesUnrecorded(t *testing.T) {
 	for name, c := range map[string]struct{ script, failed string }{
 		"no build":         {"exit 1", "abc"},

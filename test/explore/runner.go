@@ -86,6 +86,9 @@ func (r *runner) runBatch(ctx context.Context, g group, tests []string) (err err
 		if ctx.Err() != nil || !e.Action.final() || !slices.Contains(tests, e.Test) {
 			return nil
 		}
+		if reported[e.Test].final() { // the summary of a failed run quotes its output
+			return nil
+		}
 		// A test that has failed may still print its reason.
 		if r.timeIsUp() && e.Action != fail {
 			endBatch()
