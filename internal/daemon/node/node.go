@@ -194,6 +194,7 @@ func New(s System) (*Node, error) {
 func (n *Node) newAlarms() *alarms.Service {
 	local := &alarms.Local{
 		Engine: n.Engine, Sanlock: n.Leases.Daemon, Peers: n.Peers.Names, Monitored: n.Monitored,
+		SurveyInterval: n.Config().Reconcile.Interval,
 		Status: func(ctx context.Context) api.Status {
 			return n.CompleteStatus(ctx, n.Engine.Reporter.StatusWithoutEvents(ctx))
 		},

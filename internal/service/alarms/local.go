@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
@@ -45,9 +46,11 @@ type Local struct {
 	Peers   func(context.Context) ([]string, error)
 	// Monitored is monitor.Monitor.Alarms.
 	Monitored func() (all []api.Alarm, complete bool)
+	// SurveyInterval is how often the engine lists the VGs.
+	SurveyInterval time.Duration
 
 	lost sync.Map // names of the VGs whose renewals failed, until they succeed again
-	used sync.Map // names of the VGs that were listed in a lockspace that is still joined
+	due  sync.Map // for the VG of each joined lockspace, the time on sanlock's clock from which it must be listed
 }
 
 // Observe implements Options.Observe.
@@ -124,27 +127,40 @@ func (l *Local) storageFaults(ctx context.Context, status api.Status) (faults []
 			faults = append(faults, alarm.VGLost.Raise(alarm.About{VG: vg}))
 		}
 	}
-	faults = append(faults, l.vanished(managed, sanlock)...)
+	for _, vg := range l.vanished(status.VGs, sanlock) {
+		if _, isReported := l.lost.Load(vg); inScope(vg) && !isReported {
+			faults = append(faults, alarm.VGLost.Raise(alarm.About{VG: vg}))
+		}
+	}
 	slices.SortStableFunc(faults, func(a, b *alarm.Problem) int { return cmp.Compare(a.VG, b.VG) })
 	return faults
 }
 
-// vanished reports the VGs that LVM no longer lists although their leases are renewed, as after their metadata was
-// overwritten. A new VG has its lockspace before it is listed, and a removed one leaves it first.
-func (l *Local) vanished(managed []api.VG, sanlock lease.Daemon) (faults []*alarm.Problem) {
-	for _, vg := range managed {
-		l.used.Store(vg.Name, true)
+// vanished returns the VGs that LVM does not list although their lockspaces are joined, as after their metadata was overwritten.
+// A removed VG leaves its lockspace first. A new one has its lockspace before it is listed, so a VG that this daemon has never
+// seen is given time until the next survey, which can be postponed once.
+func (l *Local) vanished(listed []api.VG, sanlock lease.Daemon) (names []string) {
+	if !sanlock.Running { // or it has not answered
+		return nil
 	}
-	for name := range l.used.Range {
+	for name := range l.due.Range {
 		vg, _ := name.(string)
-		_, isJoined := sanlock.Spaces[vg]
-		_, isReported := l.lost.Load(vg)
-		isListed := slices.ContainsFunc(managed, func(listed api.VG) bool { return listed.Name == vg })
-		if !isJoined || !l.Engine.Settings().Scope(vg) {
-			l.used.Delete(vg)
-		} else if !isListed && !isReported {
-			faults = append(faults, alarm.VGLost.Raise(alarm.About{VG: vg}))
+		if _, isJoined := sanlock.Spaces[vg]; !isJoined {
+			l.due.Delete(vg)
 		}
 	}
-	return faults
+
+	now := sanlock.Monotonic
+	afterSurvey := now + int64((2*l.SurveyInterval + time.Minute).Seconds())
+	for vg := range sanlock.Spaces {
+		if slices.ContainsFunc(listed, func(v api.VG) bool { return v.Name == vg }) {
+			l.due.Store(vg, now)
+			continue
+		}
+		stored, _ := l.due.LoadOrStore(vg, afterSurvey)
+		if due, _ := stored.(int64); now >= due {
+			names = append(names, vg)
+		}
+	}
+	return names
 }

@@ -40,6 +40,10 @@ func metadataLostLeasesIntact(e *env) {
 	before := g.growAndOverwrite(device)
 
 	e.awaitRecoveryAlarm()
+	e.slowly(func() error { // its new daemon has never seen the VG
+		_, err := e.a.Must(e.ctx, "virtlvm --json alarm list | grep 'kvm-a no longer sees volume group "+cluster.Second+"'")
+		return err
+	})
 	r := e.recovery(e.a, cluster.Second)
 	requireChosenFrom(e, r, e.b)
 	require.Equal(e, api.LeasesIntact, r.Leases)
