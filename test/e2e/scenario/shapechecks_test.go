@@ -193,8 +193,10 @@ func (g *shapeGuest) image(format string, s *libvirtxml.DomainDiskSource, below 
 // checkCopy verifies a guest that a command has derived from this one, and deletes it.
 func (g *shapeGuest) checkCopy(host, name string, want contents) {
 	h := g.hosts[slices.IndexFunc(g.hosts, func(h *cluster.Host) bool { return h.Name == host })]
-	exempt := anyOf(bookkeeping, identity, sources, tuning, threads)
-	require.Empty(g, g.settings.Changes(g.readSettings(h, name), exempt), "the settings of %s", name)
+	exempt := anyOf(bookkeeping, identity, sources, tuning, threads, `-metadata/tags`)
+	settings := g.readSettings(h, name)
+	require.Empty(g, g.settings.Changes(settings, exempt), "the settings of %s", name)
+	require.NotContains(g, settings, "metadata/tags", "a copy inherits no tags")
 	g.inspect(h, name, "start --paused "+name+";", want)
 	g.must(h, "virsh -q destroy "+name)
 	require.Empty(g, g.command(h, api.KindGuestDelete, api.GuestDeleteArgs{Guest: name}).Error)

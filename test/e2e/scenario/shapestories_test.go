@@ -200,7 +200,7 @@ func diskSteps() []matrixStep {
 		{
 			kind: api.KindGuestAttach, concerns: anyOf(`\+devices/disk`, controllers), essential: true,
 			args: func(g *shapeGuest) any {
-				g.must(g.a, fmt.Sprintf("lvcreate -qq -y -aey -L %db -n %s-extra %s && dd if=%s of=/dev/%s conv=fsync,sparse bs=1M && lvchange -an %[5]s",
+				g.must(g.a, fmt.Sprintf("lvcreate -qq -y -aey -L %db -n %s-extra %s && dd if=%s of=/dev/%s conv=fsync bs=1M && lvchange -an %[5]s",
 					shapeDiskSize, g.prefix, cluster.VG, g.reference("extra", nil), extra(g)))
 				g.released[extra(g)] = true
 				return api.AttachArgs{Guest: g.name, Volume: extra(g), Live: g.up, Config: true, Bus: g.busOfNewDisk()}
