@@ -28,8 +28,9 @@ func TestLossJobs(t *testing.T) {
 
 const (
 	jobFiles = "/var/lib/libvirt/images/jobs"
-	// jobsPowerOff enters the ACPI state S5, as the guest's system would.
-	jobsPowerOff = "virsh qemu-monitor-command jobs --hmp 'o /h 0x604 0x2000'"
+	// jobsPowerOff enters the ACPI state S5, as the guest's system would, once the firmware has mapped the port. Only the state
+	// tells the result, because libvirt may end QEMU before the monitor has answered.
+	jobsPowerOff = "virsh qemu-monitor-command jobs --hmp 'o /h 0x604 0x2000'; virsh -q domstate jobs --reason | grep 'shut off (shutdown)'"
 	// withNewDaemon precedes a command that is to start virtlvmd through its socket.
 	withNewDaemon = "systemctl reset-failed virtlvmd && systemctl stop virtlvmd && "
 )
@@ -70,15 +71,15 @@ func shutdownInJob(e *env) {
 		"blockcommit jobs vda --top " + jobFiles + ".1",
 		"blockcopy jobs vda " + jobFiles + ".copy --transient-job",
 	} {
-		e.step(e.a, "virsh "+job+" --bytes --bandwidth 65536 && "+jobsPowerOff)
-		e.succeeds(e.a, "virsh -q domstate jobs | grep 'shut off'")
+		e.step(e.a, "virsh "+job+" --bytes --bandwidth 65536")
+		e.succeeds(e.a, jobsPowerOff)
 		e.start(e.a, "jobs")
 		e.jobsHas("7")
 	}
 
 	// A daemon that has not seen the beginning of the job. The list waits for its first scan.
-	e.must(e.a, "virsh blockcommit jobs vda --active --bytes --bandwidth 65536 && "+withNewDaemon+"virtlvm lock list && "+jobsPowerOff)
-	e.succeeds(e.a, "virsh -q domstate jobs | grep 'shut off'")
+	e.must(e.a, "virsh blockcommit jobs vda --active --bytes --bandwidth 65536 && "+withNewDaemon+"virtlvm lock list")
+	e.succeeds(e.a, jobsPowerOff)
 	e.start(e.a, "jobs")
 }
 
