@@ -25,7 +25,8 @@ func unconfined() *hostfile.FS {
 		cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 		cmd.Stderr = stderr
 		_ = cmd.Run()
-		if ctx.Err() != nil {
+		wasKilled := ctx.Err() != nil && (cmd.ProcessState == nil || !cmd.ProcessState.Exited())
+		if wasKilled { // like the real runner, it keeps the code of a program that has exited before the signal
 			return 0
 		}
 		return cmd.ProcessState.ExitCode()
