@@ -56,6 +56,7 @@ func startFromSources(e *env) {
 	guests := map[string]*linuxGuest{}
 	for _, name := range names {
 		guests[name] = e.linux(name)
+		guests[name].must("sync") // its new SSH host keys must survive the power cut
 		assert.Regexp(e, `(?s)is being copied.*still needed`, e.step(e.b, "virtlvm guest show "+name))
 	}
 
