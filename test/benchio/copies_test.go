@@ -125,10 +125,11 @@ func (c copies) convert(b *testing.B, from volume, format, toFormat string) {
 
 // twoDisks divides the time of two copies side by side by that of one after the other.
 func (c copies) twoDisks(b *testing.B) {
-	var disks [][]job.Step
+	var disks []step.Disk
 	for i, from := range []volume{c.source, c.aged(b, "second")} {
 		to := c.volume(b, fmt.Sprint("target", i), c.room)
-		disks = append(disks, dest.VolumeTarget(to.Volume).Fill(planned(from, storage.Qcow2, storage.Qcow2), c.size))
+		steps := dest.VolumeTarget(to.Volume).Fill(planned(from, storage.Qcow2, storage.Qcow2), c.size)
+		disks = append(disks, step.Disk{Name: to.device, Steps: steps})
 	}
 	together := c.run(b, step.SideBySide(0, disks...))
 	b.ReportMetric(0, "ns/op")

@@ -96,11 +96,9 @@ func TestGuestMoveOffFails(t *testing.T) {
 		Stderr: "qemu-img: error while reading at byte 0: Input/output error\n",
 	})
 	v := r.MustAsk(r.A, api.KindGuestMove, rig.GuestMoveArgs).End()
-	assert.Equal(t, command.Verdict{
-		Outcome: command.NotDone,
-		Reason: "cannot move vg_san/vm1 to vg_two/vm1, vg_san/data to vg_two/data: qemu-img: error while reading at byte 0: " +
-			"Input/output error (exit code 1)",
-	}, v)
+	assert.Equal(t, command.NotDone, v.Outcome)
+	assert.Regexp(t, `^cannot move vg_san/vm1 to vg_two/vm1, vg_san/data to vg_two/data: the copy to vg_two/(vm1|data) failed: `+
+		`qemu-img: error while reading at byte 0: Input/output error \(exit code 1\)$`, v.Reason) // either copy may begin second
 	allMoved(r, false)
 	r.StartVM1()
 }
@@ -120,7 +118,7 @@ func TestFailedMoveOfARegisteredGuestIsNotReportedAsCancelled(t *testing.T) {
 func TestGuestMoveOffToANameThatHasChanged(t *testing.T) {
 	suite.Ordinary(t)
 	t.Run("side by side", func(t *testing.T) { moveToAChangedName(t, 0, 1) })
-	t.Run("in turn", func(t *testing.T) { moveToAChangedName(t, 100, 3) }) // the first disk has been looked at and copied
+	t.Run("in turn", func(t *testing.T) { moveToAChangedName(t, 100, 2) }) // the first disk has been looked at and copied
 }
 
 // moveToAChangedName replaces a destination before a step of the job.

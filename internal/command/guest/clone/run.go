@@ -54,7 +54,7 @@ func (k guestClone) Prepare(ctx context.Context, w activation.Work, p plan, outp
 	if err != nil {
 		return nil, err
 	}
-	var copies [][]job.Step
+	var copies []step.Disk
 	for i, d := range disks {
 		spec := dest.Spec{Format: d.Format, Size: d.Need}
 		if d.File != nil {
@@ -83,7 +83,7 @@ func (k guestClone) Prepare(ctx context.Context, w activation.Work, p plan, outp
 		if err != nil {
 			return nil, err
 		}
-		copies = append(copies, append(steps, filling...))
+		copies = append(copies, step.Disk{Name: d.To, Steps: append(steps, filling...)})
 	}
 	return step.SideBySide(p.Bandwidth, copies...), nil
 }

@@ -98,7 +98,7 @@ func (p Plan) followUp() FollowUp { return FollowUp{Guest: p.Name, HA: p.HA, Sta
 
 // Prepare implements produce.Producer. It writes a seed at once, and returns the steps that copy the other disks.
 func (k Base) Prepare(ctx context.Context, w activation.Work, p Plan, outputs []dest.Dest) (_ []job.Step, err error) {
-	var disks [][]job.Step
+	var disks []step.Disk
 	var bandwidth int64
 	for i, d := range p.Disks {
 		var more []job.Step
@@ -119,7 +119,7 @@ func (k Base) Prepare(ctx context.Context, w activation.Work, p Plan, outputs []
 		if err != nil {
 			return nil, err
 		}
-		disks = append(disks, more)
+		disks = append(disks, step.Disk{Name: d.Volume, Steps: more})
 		bandwidth = max(bandwidth, d.Bandwidth)
 	}
 	return step.SideBySide(bandwidth, disks...), nil

@@ -55,7 +55,7 @@ func (p movePlan) copyPlan(disk moveDisk) deps.CopyPlan {
 
 // startOffline acquires the sources, creates the destinations and starts a job that copies the disks side by side
 // with the given copies.
-func (k mover) startOffline(ctx context.Context, cmd command.Command, plan movePlan, copies [][]job.Step) error {
+func (k mover) startOffline(ctx context.Context, cmd command.Command, plan movePlan, copies []step.Disk) error {
 	work := plan.work(cmd.Key)
 	var rebases []job.Step
 	for _, disk := range plan.Disks {
@@ -72,7 +72,7 @@ func (k mover) startOffline(ctx context.Context, cmd command.Command, plan moveP
 		if disk.fromFile() {
 			steps = append(steps, job.Step{Argv: step.CheckStep(imagefile.Image{File: disk.File, Format: disk.Format})})
 		}
-		copies = append(copies, append(steps, copySteps...))
+		copies = append(copies, step.Disk{Name: disk.Dest, Steps: append(steps, copySteps...)})
 		if disk.Rebase {
 			rebases = append(rebases, rebaseSteps(content, target)...)
 		}

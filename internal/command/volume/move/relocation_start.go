@@ -30,13 +30,13 @@ func (k mover) startRelocation(ctx context.Context, cmd command.Command, plan mo
 		}
 	}
 
-	var copies [][]job.Step
+	var copies []step.Disk
 	for _, img := range reloc.Images {
 		imageSteps, err := k.prepareImage(ctx, work, reloc.UUID, img, plan.jobBandwidth())
 		if err != nil {
 			return err
 		}
-		copies = append(copies, imageSteps)
+		copies = append(copies, step.Disk{Name: img.Dest, Steps: imageSteps})
 	}
 
 	if plan.hasOfflineDisks() {

@@ -1,6 +1,7 @@
 package step
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,8 +17,15 @@ import (
 // maxArgument is Linux's limit for one argument of a program, in bytes.
 const maxArgument = 128 << 10
 
+// Disk is the work for one disk of several.
+type Disk struct {
+	Name  string // of its destination, for the message of a failure
+	Steps []job.Step
+}
+
 // lane is a number of steps for one disk, which run in order.
 type lane struct {
+	Name  string     `json:"name"`
 	Steps [][]string `json:"steps"`
 	Bytes int64      `json:"bytes"`
 }
@@ -29,47 +37,57 @@ type lanes []lane
 // steps of each disk keep their order. Disks that have nothing to copy, or that must be decompressed, come first and in sequence.
 //
 // bandwidth is the limit that each copy has, or 0. One copy alone reaches it, so they then take turns, and together stay within it.
-func SideBySide(bandwidth int64, disks ...[]job.Step) (steps []job.Step) {
-	var copies, verifications [][]job.Step
+func SideBySide(bandwidth int64, disks ...Disk) (steps []job.Step) {
+	var copies, verifications []Disk
 	for _, disk := range disks {
-		copying := slices.IndexFunc(disk, func(s job.Step) bool { return s.Phase == phaseCopying })
+		copying := slices.IndexFunc(disk.Steps, func(s job.Step) bool { return s.Phase == phaseCopying })
 		if copying < 0 {
-			steps = append(steps, disk...)
+			steps = append(steps, disk.Steps...)
 			continue
 		}
-		copies = append(copies, disk[:copying+1])
-		verifications = append(verifications, disk[copying+1:])
+		copies = append(copies, Disk{disk.Name, disk.Steps[:copying+1]})
+		verifications = append(verifications, Disk{disk.Name, disk.Steps[copying+1:]})
 	}
+	if len(copies) == 1 {
+		return slices.Concat(steps, copies[0].Steps, verifications[0].Steps)
+	}
+
 	if bandwidth > 0 {
-		steps = append(steps, slices.Concat(copies...)...)
+		for _, disk := range copies {
+			steps = append(steps, together(phaseCopying, disk)...)
+		}
 	} else {
-		steps = append(steps, together(phaseCopying, copies)...)
+		steps = append(steps, together(phaseCopying, copies...)...)
 	}
-	return append(steps, together(phaseVerifying, verifications)...)
+	return append(steps, together(phaseVerifying, verifications...)...)
 }
 
 // together returns one step for all disks, unless its command line would be too long.
-func together(phase string, disks [][]job.Step) []job.Step {
-	if len(disks) <= 1 {
-		return slices.Concat(disks...)
+func together(phase string, disks ...Disk) []job.Step {
+	if len(disks) == 0 {
+		return nil
 	}
 	var all lanes
 	var total int64
 	for _, disk := range disks {
-		var l lane
-		for _, s := range disk {
+		l := lane{Name: disk.Name}
+		for _, s := range disk.Steps {
 			l.Steps = append(l.Steps, s.Argv)
 			l.Bytes += s.Bytes
 		}
 		all = append(all, l)
 		total += l.Bytes
 	}
+
 	argv := commandLine("side-by-side", all)
-	if len(argv[len(argv)-1]) >= maxArgument {
-		half := len(disks) / 2
-		return append(together(phase, disks[:half]), together(phase, disks[half:])...)
+	if len(argv[len(argv)-1]) < maxArgument {
+		return []job.Step{{Argv: argv, Phase: phase, Bytes: total}}
 	}
-	return []job.Step{{Argv: argv, Phase: phase, Bytes: total}}
+	if len(disks) == 1 {
+		return disks[0].Steps
+	}
+	half := len(disks) / 2
+	return append(together(phase, disks[:half]...), together(phase, disks[half:]...)...)
 }
 
 // run prints the messages of the lane that has failed last, where the daemon looks for the reason. It drops those of the
@@ -114,11 +132,18 @@ func (l lane) run(ctx context.Context, h Host, progress io.Writer) (warnings str
 		h.Stdout = io.MultiWriter(progress, &stdout)
 		h.Stderr = &stderr
 		if code := h.runLine(ctx, argv); code != 0 { // qemu-img compare prints its result to standard output
-			return "", laneError{exitError(code), qemuimg.WithoutProgress(stdout.String()) + "\n" + stderr.String()}
+			return "", laneError{exitError(code), l.named(qemuimg.WithoutProgress(stdout.String()) + "\n" + stderr.String())}
 		}
 		warnings += stderr.String()
 	}
 	return warnings, nil
+}
+
+// named puts the name of the disk before the last line of its messages, which becomes the reason of the failure.
+func (l lane) named(messages string) string {
+	messages = strings.TrimSpace(messages)
+	last := strings.LastIndexAny(messages, "\r\n") + 1
+	return fmt.Sprintf("%sthe copy to %s failed: %s", messages[:last], l.Name, cmp.Or(messages[last:], "it gave no reason"))
 }
 
 // runLine runs a command line of a job, and returns its exit code. A step of this package runs in this process.
