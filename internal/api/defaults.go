@@ -26,10 +26,16 @@ func SpellOut(kind string, args json.RawMessage) json.RawMessage {
 
 // FormerMeaning returns the warning for a request that a host with release 0.5.0 runs differently, if it is one.
 func FormerMeaning(host, kind string, args json.RawMessage) (_ Warning, differs bool) {
-	var a struct{ Name, Owner string }
+	var a struct {
+		Name, Owner string
+		ToHost      string `json:"to_host"`
+		Offline     bool
+	}
 	if json.Unmarshal(args, &a) != nil {
 		return Warning{}, false // the executor refuses them
 	}
+
+	migrates := (kind == KindGuestMigrate && !a.Offline) || kind == KindHostDrain || a.ToHost != ""
 
 	var difference string
 	switch {
@@ -37,6 +43,8 @@ func FormerMeaning(host, kind string, args json.RawMessage) (_ Warning, differs 
 		difference = "gives a copy all tags of its original, and may not register it; see " + Advise("virtlvm guest show %s", a.Name)
 	case kind == KindGuestAddDisk, kind == KindVolumeCreate && a.Owner != "":
 		difference = "does not encrypt a new disk, even if its guest has encrypted ones"
+	case migrates:
+		difference = "migrates running guests in clear text, unless migration.tls is set there"
 	default:
 		return Warning{}, false
 	}

@@ -71,3 +71,26 @@ func TestFormerMeaningOfThePreviousReleaseIsNamed(t *testing.T) {
 		assert.Equal(t, report.Warnings, plan.Warnings)
 	}
 }
+
+func TestMigrationFromThePreviousReleaseIsSaidToBeInClearText(t *testing.T) {
+	for _, c := range []struct {
+		kind, args string
+		warns      bool
+	}{
+		{api.KindGuestMigrate, `{"guest": "vm1", "to": "kvm-a"}`, true},
+		{api.KindGuestMigrate, `{"guest": "vm1", "to": "kvm-a", "offline": true}`, false},
+		{api.KindGuestMove, `{"guest": "vm1", "to_host": "kvm-a", "to_vg": "vg_two"}`, true},
+		{api.KindGuestMove, `{"guest": "vm1", "to_vg": "vg_two"}`, false},
+		{api.KindHostDrain, `{"host": "kvm-b"}`, true},
+	} {
+		request := api.PeerCommand{Kind: c.kind, Args: json.RawMessage(c.args)}
+		report, err := api.CallCommandAsk.Do(t.Context(), executorStub{previous: true}.caller(), "kvm-b", request)
+		require.NoError(t, err)
+		if !c.warns {
+			assert.Empty(t, report.Warnings, c)
+			continue
+		}
+		require.Len(t, report.Warnings, 1, c)
+		assert.Contains(t, report.Warnings[0].Message, "kvm-b runs virtlvm 0.5.0, which migrates running guests in clear text")
+	}
+}

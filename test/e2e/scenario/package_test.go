@@ -284,6 +284,8 @@ func twoVersions(e *env) {
 
 	e.step(e.a, "virtlvm guest migrate "+guest+" --to-host kvm-b")
 	require.Contains(e, e.step(e.b, "virtlvm guest migrate "+guest+" --to-host kvm-a 2>&1"), "in clear text")
+	require.Contains(e, e.step(e.b, "virtlvm guest migrate "+guest+" --to-host kvm-b 2>&1"), "migrates running guests in clear text")
+	require.Zero(e, e.migrate(e.b, e.a, guest).Exit)
 	e.transportIs(e.b, api.CheckWarn, "older release on kvm-a")
 	upgrade()
 	e.transportIs(e.b, api.CheckPass, "encrypted")
