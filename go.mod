@@ -17,7 +17,7 @@ require (
 	github.com/google/renameio/v2 v2.0.2
 	github.com/google/uuid v1.6.0
 	github.com/hanwen/go-fuse/v2 v2.12.1
-	github.com/klauspost/compress v1.21.0
+	github.com/klauspost/compress v1.21.1
 	github.com/mattn/go-sqlite3 v1.14.58
 	github.com/oapi-codegen/runtime v1.11.1
 	github.com/pelletier/go-toml/v2 v2.4.3
