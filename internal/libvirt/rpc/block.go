@@ -12,16 +12,24 @@ import (
 type BlockJob struct {
 	Found, Copy bool  // whether a job exists, and whether it is a copy
 	Done, End   int64 // bytes; equal when a copy is synchronized, but also at its start
+	Bandwidth   int64 // its limit in bytes per second; 0 for none
 }
 
 // BlockJob returns the progress of the block job on a disk target such as "vda".
 func (v *Virt) BlockJob(ctx context.Context, uuid, target string) (BlockJob, error) {
 	return ask(ctx, v, "query the block job on disk "+target, uuid, readSockets, func(l *libvirt.Libvirt, dom libvirt.Domain) (BlockJob, error) {
-		found, kind, _, cur, end, err := l.DomainGetBlockJobInfo(dom, target, 0)
+		found, kind, bandwidth, cur, end, err := l.DomainGetBlockJobInfo(dom, target, uint32(libvirt.DomainBlockJobInfoBandwidthBytes))
 		return BlockJob{
 			Found: found != 0, Copy: libvirt.DomainBlockJobType(kind) == libvirt.DomainBlockJobTypeCopy,
-			Done: int64(cur), End: int64(end), //nolint:gosec // bytes of a disk fit
+			Done: int64(cur), End: int64(end), Bandwidth: int64(bandwidth), //nolint:gosec // bytes of a disk fit
 		}, err
+	})
+}
+
+// LimitBlockJob changes the limit of the block job on a disk, in bytes per second.
+func (v *Virt) LimitBlockJob(ctx context.Context, uuid, target string, bandwidth int64) error {
+	return tell(ctx, v, "limit the block job on disk "+target, uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+		return l.DomainBlockJobSetSpeed(dom, target, uint64(bandwidth), libvirt.DomainBlockJobSpeedBandwidthBytes) //nolint:gosec // positive
 	})
 }
 

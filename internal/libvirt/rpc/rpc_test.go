@@ -30,6 +30,7 @@ const (
 	procBlockJobAbort = 237
 	procBlockResize   = 251
 	procBlockJobInfo  = 238
+	procBlockJobSpeed = 239
 	procJobStats      = 298
 	procBlockCopy     = 345
 	procListSnapshots = 274

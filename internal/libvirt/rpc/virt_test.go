@@ -91,10 +91,14 @@ func TestThaw(t *testing.T) {
 func TestBlockJob(t *testing.T) {
 	f := newFake(t, both...)
 	v := New(Options{Dir: f.dir})
-	f.set(procBlockJobInfo, xdr(uint32(1), uint32(2), uint64(0), uint64(10), uint64(20)))
+	f.set(procBlockJobInfo, xdr(uint32(1), uint32(2), uint64(4096), uint64(10), uint64(20)))
 	j, err := v.BlockJob(ctx, uuid, "vda")
 	require.NoError(t, err)
-	assert.Equal(t, BlockJob{Found: true, Copy: true, Done: 10, End: 20}, j)
+	assert.Equal(t, BlockJob{Found: true, Copy: true, Done: 10, End: 20, Bandwidth: 4096}, j)
+	dom := xdr("vm1", [16]byte{1, 2, 3}, uint32(5))
+	assert.Equal(t, xdr(dom, "vda", uint32(1)), f.last(procBlockJobInfo).args, "in bytes")
+	require.NoError(t, v.LimitBlockJob(ctx, uuid, "vda", 512<<10))
+	assert.Equal(t, request{"libvirt-sock", procBlockJobSpeed, xdr(dom, "vda", uint64(512<<10), uint32(1))}, f.last(procBlockJobSpeed))
 	f.set(procBlockJobInfo, xdr(uint32(0), uint32(0), uint64(0), uint64(0), uint64(0)))
 	j, err = v.BlockJob(ctx, uuid, "vda")
 	require.NoError(t, err)
@@ -102,7 +106,6 @@ func TestBlockJob(t *testing.T) {
 
 	f.set(procGetXML, xdr(definition))
 	require.NoError(t, v.BlockCopy(ctx, uuid, "vda", "/dev/vg2/l&v", "raw", 1<<20))
-	dom := xdr("vm1", [16]byte{1, 2, 3}, uint32(5))
 	doc := `<disk type="block" device="disk">
   <driver name="qemu" type="raw"></driver>
   <source dev="/dev/vg2/l&amp;v">

@@ -121,6 +121,10 @@ func (f failingVirt) BlockJob(ctx context.Context, uuid, target string) (rpc.Blo
 	return unlessFailed(ctx, f.c, "libvirt BlockJob", func() (rpc.BlockJob, error) { return f.next.BlockJob(ctx, uuid, target) })
 }
 
+func (f failingVirt) LimitBlockJob(ctx context.Context, uuid, target string, bandwidth int64) error {
+	return doUnlessFailed(ctx, f.c, "libvirt LimitBlockJob", func() error { return f.next.LimitBlockJob(ctx, uuid, target, bandwidth) })
+}
+
 func (f failingVirt) BlockPull(ctx context.Context, uuid, target string, bandwidth int64) error {
 	return doUnlessFailed(ctx, f.c, "libvirt BlockPull", func() error { return f.next.BlockPull(ctx, uuid, target, bandwidth) })
 }

@@ -95,6 +95,11 @@ func (v virtOf) BlockJob(_ context.Context, uuid, target string) (job rpc.BlockJ
 	})
 }
 
+// LimitBlockJob has no effect, because the fake copies take no time.
+func (v virtOf) LimitBlockJob(_ context.Context, uuid, _ string, _ int64) error {
+	return v.call(uuid, func(string) error { return nil })
+}
+
 func (v virtOf) BlockCopy(ctx context.Context, uuid, target, device, format string, _ int64, backing ...string) error {
 	v.r.Copies++
 	if v.r.Images != nil {

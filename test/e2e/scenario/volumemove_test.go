@@ -27,6 +27,7 @@ func volumeMoves() []scenario {
 		{"move_daemon_restarted", func(e *env) { moveDisturbed(e, e.daemonRestarted) }, true},
 		{"move_cancelled", moveCancelled, true},
 		{"move_off", moveOff, true},
+		{"move_shares_bandwidth", moveSharesBandwidth, false},
 		{"real_guest", realGuest, true},
 		{"cd_media", cdMedia, false},
 	}
@@ -98,6 +99,24 @@ func (e *env) moving() (guest string, from, to cluster.Volume, origin string, di
 		})
 		e.succeeded(c, adopted)
 	}
+}
+
+// moveSharesBandwidth moves a large and a small disk. The large one gets the whole limit once the small one is copied.
+func moveSharesBandwidth(e *env) {
+	e.second()
+	defer e.removeGuests("sharing")
+	e.must(e.a, `set -e
+lvcreate -qq -y -aey -L 512M -n sharing-vda vg_san; lvcreate -qq -y -aey -L 4M -n sharing-vdb vg_san
+qemu-io -f raw -t none -c 'write -q -P 7 0 512M' /dev/vg_san/sharing-vda; lvchange -an vg_san/sharing-vda vg_san/sharing-vdb`)
+	const device = "<disk type='block'><driver cache='none'/><source dev='/dev/vg_san/sharing-%[1]s'/><target dev='%[1]s'/></disk>"
+	e.defineWith(e.a, "sharing", "", fmt.Sprintf(device, "vda")+fmt.Sprintf(device, "vdb"))
+	e.start(e.a, "sharing")
+
+	move := e.ask("guest", "move", "sharing", "--to-vg", cluster.Second, "--bandwidth", "1")
+	e.await(e.a, "virsh blockjob sharing vda --raw --bytes | grep -x ' *bandwidth=1048576'")
+	e.must(e.a, "virsh blockjob sharing vdb --raw --bytes | grep -x ' *bandwidth=524288'")
+	e.must(e.a, "virsh -q blockjob sharing vda --bandwidth 0") // the move must leave that alone
+	e.succeeded(move, false)
 }
 
 // movedAway: the guest has its disk, with what was written, on the second volume group, on

@@ -125,6 +125,7 @@ type Virt interface {
 	CompletedJob(ctx context.Context, uuid string) (rpc.Job, error)
 	SetMaxDowntime(ctx context.Context, uuid string, d time.Duration) error
 	BlockJob(ctx context.Context, uuid, target string) (rpc.BlockJob, error)
+	LimitBlockJob(ctx context.Context, uuid, target string, bandwidth int64) error
 	Confine(ctx context.Context, uuid, target string, writable ...string) error
 	BlockCommit(ctx context.Context, uuid, target string, depth int) error
 	BlockPull(ctx context.Context, uuid, target string, bandwidth int64) error

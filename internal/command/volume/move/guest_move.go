@@ -264,5 +264,5 @@ func (k guestMove) Tend(ctx context.Context, cmd command.Command, status command
 	case plan.WithVolumes != nil:
 		return k.withVolumes().Advance(ctx, cmd, *plan.WithVolumes)
 	}
-	return nil
+	return k.shareBandwidth(ctx, cmd, plan.movePlan)
 }

@@ -52,6 +52,15 @@ func (k mover) Status(ctx context.Context, cmd command.Command, plan movePlan) (
 	return status, nil
 }
 
+// Tend implements command.Tender.
+func (k mover) Tend(ctx context.Context, cmd command.Command, _ command.Status) error {
+	var plan movePlan
+	if err := deps.DecodePlan(cmd, &plan); err != nil {
+		return err
+	}
+	return k.shareBandwidth(ctx, cmd, plan)
+}
+
 // Finish implements deps.Command.
 func (k mover) Finish(ctx context.Context, cmd command.Command, plan movePlan, status command.Status) (command.Verdict, error) {
 	if err := k.recoverAfterReturn(ctx, cmd, plan); err != nil {
