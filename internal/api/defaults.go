@@ -35,7 +35,7 @@ func FormerMeaning(host, kind string, args json.RawMessage) (_ Warning, differs 
 		return Warning{}, false // the executor refuses them
 	}
 
-	migrates := (kind == KindGuestMigrate && !a.Offline) || kind == KindHostDrain || a.ToHost != ""
+	migratesOne := (kind == KindGuestMigrate && !a.Offline) || (kind == KindGuestMove && a.ToHost != "")
 
 	var difference string
 	switch {
@@ -43,7 +43,7 @@ func FormerMeaning(host, kind string, args json.RawMessage) (_ Warning, differs 
 		difference = "gives a copy all tags of its original, and may not register it; see " + Advise("virtlvm guest show %s", a.Name)
 	case kind == KindGuestAddDisk, kind == KindVolumeCreate && a.Owner != "":
 		difference = "does not encrypt a new disk, even if its guest has encrypted ones"
-	case migrates:
+	case migratesOne, kind == KindHostDrain, kind == KindHostRestore, kind == KindClusterBalance:
 		difference = "migrates running guests in clear text, unless migration.tls is set there"
 	default:
 		return Warning{}, false

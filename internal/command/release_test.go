@@ -81,7 +81,9 @@ func TestMigrationFromThePreviousReleaseIsSaidToBeInClearText(t *testing.T) {
 		{api.KindGuestMigrate, `{"guest": "vm1", "to": "kvm-a", "offline": true}`, false},
 		{api.KindGuestMove, `{"guest": "vm1", "to_host": "kvm-a", "to_vg": "vg_two"}`, true},
 		{api.KindGuestMove, `{"guest": "vm1", "to_vg": "vg_two"}`, false},
+		{api.KindVolumeMove, `{"volume": "vg_san/vm1", "to_host": "kvm-a"}`, false},
 		{api.KindHostDrain, `{"host": "kvm-b"}`, true},
+		{api.KindClusterBalance, `{}`, true},
 	} {
 		request := api.PeerCommand{Kind: c.kind, Args: json.RawMessage(c.args)}
 		report, err := api.CallCommandAsk.Do(t.Context(), executorStub{previous: true}.caller(), "kvm-b", request)
