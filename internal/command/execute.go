@@ -163,14 +163,14 @@ func (m *Manager) look(ctx context.Context, kind Kind, e journal.Entry) (Status,
 	return kind.Status(ctx, m.command(e))
 }
 
-// tend lets the kind write down how far its work has come.
+// tend lets the kind do its own work beside the backend.
 func (m *Manager) tend(ctx context.Context, kind Kind, e journal.Entry, s Status) {
 	tender, ok := kind.(Tender)
 	if !ok {
 		return
 	}
 	if err := tender.Tend(ctx, m.command(e), s); err != nil && ctx.Err() == nil {
-		m.Log.Warn("cannot record a command's checkpoint; will retry", "command_id", e.ID, "kind", e.Kind, "err", err)
+		m.Log.Warn("cannot attend to a running command; will retry", "command_id", e.ID, "kind", e.Kind, "err", err)
 	}
 }
 

@@ -3,7 +3,6 @@ package move
 import (
 	"context"
 	"io"
-	"maps"
 	"sync"
 	"testing"
 	"time"
@@ -14,35 +13,37 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
 )
 
-// mirrors has the block copies of one guest, which catch up only when a test says so.
+// mirrors has the limits of a guest's block copies, which catch up only when a test says so.
 type mirrors struct {
-	mu      sync.Mutex
-	limits  map[string]int64 // in MiB/s, by target
-	backlog map[string]int64 // in bytes, of a mirror that has caught up before
+	mu     sync.Mutex
+	limits map[string]int64 // in bytes per second, by target
 }
-
-func newMirrors() *mirrors { return &mirrors{limits: map[string]int64{}, backlog: map[string]int64{}} }
 
 func (m *mirrors) adapt(_ *cluster.Host, d *deps.Deps) { d.Virt = limitedVirt{d.Virt, m} }
 
-func (m *mirrors) set(values map[string]int64, target string, value int64) {
+func (m *mirrors) set(target string, limit int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	values[target] = value
+	m.limits[target] = limit
 }
 
-// settledLimits gives the command time to notice a change.
+// settledLimits gives the command time to notice a change, and returns the limits in MiB/s.
 func (m *mirrors) settledLimits() map[string]int64 {
 	time.Sleep(time.Minute)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return maps.Clone(m.limits)
+	rounded := map[string]int64{}
+	for target, limit := range m.limits {
+		rounded[target] = (limit + 1) / deps.Mebibyte
+	}
+	return rounded
 }
 
 type limitedVirt struct {
@@ -51,19 +52,19 @@ type limitedVirt struct {
 }
 
 func (v limitedVirt) BlockCopy(ctx context.Context, uuid, target, device, format string, bandwidth int64, backing ...string) error {
-	v.set(v.limits, target, bandwidth/deps.Mebibyte)
+	v.set(target, bandwidth)
 	return v.Virt.BlockCopy(ctx, uuid, target, device, format, bandwidth, backing...)
 }
 
 func (v limitedVirt) LimitBlockJob(_ context.Context, _, target string, bandwidth int64) error {
-	v.set(v.limits, target, bandwidth/deps.Mebibyte)
+	v.set(target, bandwidth)
 	return nil
 }
 
 func (v limitedVirt) BlockJob(_ context.Context, _, target string) (rpc.BlockJob, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return rpc.BlockJob{Found: true, Copy: true, End: v.backlog[target], Bandwidth: v.limits[target] * deps.Mebibyte}, nil
+	return rpc.BlockJob{Found: true, Copy: true, Bandwidth: v.limits[target]}, nil
 }
 
 func beginMove(s *rig.BackupSim, args api.GuestMoveArgs) {
@@ -71,35 +72,32 @@ func beginMove(s *rig.BackupSim, args api.GuestMoveArgs) {
 	require.NoError(s.T, err)
 }
 
-func TestIdleMirrorLeavesItsBandwidthToTheOthers(t *testing.T) {
+func TestSeedLeavesItsBandwidthToTheOtherMirrors(t *testing.T) {
 	suite.Ordinary(t)
-	m := newMirrors()
+	m := &mirrors{limits: map[string]int64{}}
 	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
-		var disks []cluster.Disk
-		for _, name := range []string{"one", "two", "three"} {
-			s.Must(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/" + name, Size: 1 << 20})
-			disks = append(disks, cluster.Disk{Path: name})
+		disks := []cluster.Disk{{Path: "one"}, {Path: "two"}, {Path: "three"}, {Path: "four", Extra: "<serial>" + seed.Serial + "</serial>"}}
+		for _, disk := range disks {
+			s.Must(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/" + disk.Path, Size: 1 << 20})
 		}
 		cluster.Define(t, s.A, "vm1", 1, disks...)
 		require.NoError(t, s.A.Virt.Start(ctx, "vm1"))
 		beginMove(s, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Bandwidth: 120})
-		assert.Equal(t, map[string]int64{"vda": 40, "vdb": 40, "vdc": 40}, m.settledLimits())
+		first := map[string]int64{"vda": 30, "vdb": 30, "vdc": 30, "vdd": 30}
+		assert.Equal(t, first, m.settledLimits())
 
 		require.NoError(t, s.A.Virt.CatchUp(ctx, "vm1", "vdc"))
-		assert.Equal(t, map[string]int64{"vda": 60, "vdb": 60, "vdc": 40}, m.settledLimits())
+		assert.Equal(t, first, m.settledLimits(), "the guest can still write to that disk")
 
-		m.set(m.backlog, "vdc", 1<<20)
-		assert.Equal(t, map[string]int64{"vda": 40, "vdb": 40, "vdc": 40}, m.settledLimits(), "the guest writes to the third disk")
-
-		m.set(m.limits, "vdb", 7)
-		m.set(m.backlog, "vdc", 0)
-		assert.Equal(t, map[string]int64{"vda": 60, "vdb": 7, "vdc": 40}, m.settledLimits(), "a limit from virsh stays")
+		m.set("vdb", 30*deps.Mebibyte)
+		require.NoError(t, s.A.Virt.CatchUp(ctx, "vm1", "vdd"))
+		assert.Equal(t, map[string]int64{"vda": 40, "vdb": 30, "vdc": 40, "vdd": 30}, m.settledLimits(), "a limit from virsh stays")
 	}, m.adapt)
 }
 
 func TestMirrorGetsTheBandwidthOfCopiedImages(t *testing.T) {
 	suite.Ordinary(t)
-	m := newMirrors()
+	m := &mirrors{limits: map[string]int64{}}
 	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
 		populate(s)
 		release := make(chan struct{})

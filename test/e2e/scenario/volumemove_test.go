@@ -101,21 +101,20 @@ func (e *env) moving() (guest string, from, to cluster.Volume, origin string, di
 	}
 }
 
-// moveSharesBandwidth moves a large and a small disk. The large one gets the whole limit once the small one is copied.
+// moveSharesBandwidth moves a guest with a seed. Its disk gets the whole limit once the seed is copied.
 func moveSharesBandwidth(e *env) {
 	e.second()
 	defer e.removeGuests("sharing")
+	defer e.must(e.a, "rm -f /srv/sharing.raw")
 	e.must(e.a, `set -e
-lvcreate -qq -y -aey -L 512M -n sharing-vda vg_san; lvcreate -qq -y -aey -L 4M -n sharing-vdb vg_san
-qemu-io -f raw -t none -c 'write -q -P 7 0 512M' /dev/vg_san/sharing-vda; lvchange -an vg_san/sharing-vda vg_san/sharing-vdb`)
-	const device = "<disk type='block'><driver cache='none'/><source dev='/dev/vg_san/sharing-%[1]s'/><target dev='%[1]s'/></disk>"
-	e.defineWith(e.a, "sharing", "", fmt.Sprintf(device, "vda")+fmt.Sprintf(device, "vdb"))
-	e.start(e.a, "sharing")
+qemu-img create -q -f raw /srv/sharing.raw 256M; qemu-io -f raw -c 'write -q -P 7 0 256M' /srv/sharing.raw
+virtlvm guest create sharing --image /srv/sharing.raw --vg vg_san --memory 64M --network none --ssh-key `+linuxKey+`
+virtlvm guest start sharing --on kvm-a`)
 
 	move := e.ask("guest", "move", "sharing", "--to-vg", cluster.Second, "--bandwidth", "1")
-	e.await(e.a, "virsh blockjob sharing vda --raw --bytes | grep -x ' *bandwidth=1048576'")
-	e.must(e.a, "virsh blockjob sharing vdb --raw --bytes | grep -x ' *bandwidth=524288'")
-	e.must(e.a, "virsh -q blockjob sharing vda --bandwidth 0") // the move must leave that alone
+	e.await(e.a, "virsh blockjob sharing vda --raw --bytes | grep -x ' *bandwidth=1048575'")
+	require.Equal(e, "2", strings.TrimSpace(e.must(e.a, "virsh dumpxml sharing | grep -c '<mirror'")))
+	e.must(e.a, "virsh -q blockjob sharing vda --bandwidth 0")
 	e.succeeded(move, false)
 }
 

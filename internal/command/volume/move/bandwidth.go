@@ -10,8 +10,8 @@ import (
 )
 
 // The mirrors of a running guest run side by side, and beside the job that copies their backing images. They get equal shares
-// of the limit rather than shares by size, because the mirror of a small disk must also outrun the guest's writes. The share of
-// one that has nothing to copy goes to the other mirrors. The limit of the job cannot change.
+// of the limit rather than shares by size, because the mirror of a small disk must also outrun the guest's writes. For the same
+// reason, a synchronized mirror keeps its share. Only those of the job and of a seed, which the guest only reads, go to the others.
 
 // jobBandwidth returns the limit of the job in MiB/s, or 0 for none.
 func (p movePlan) jobBandwidth() int64 {
@@ -22,7 +22,12 @@ func (p movePlan) jobBandwidth() int64 {
 }
 
 // mirrorBandwidth returns the first limit of each mirror in bytes per second, or 0 for none.
-func (p movePlan) mirrorBandwidth() int64 { return p.Bandwidth * deps.Mebibyte / p.bandwidthShares() }
+func (p movePlan) mirrorBandwidth() int64 {
+	if p.Bandwidth == 0 {
+		return 0
+	}
+	return p.shareAmong(p.bandwidthShares())
+}
 
 func (p movePlan) bandwidthShares() int64 {
 	shares := int64(len(p.Disks))
@@ -32,70 +37,71 @@ func (p movePlan) bandwidthShares() int64 {
 	return shares
 }
 
-// isShare reports whether the move can have given a mirror that limit. Any other one comes from 'virsh blockjob'.
-func (p movePlan) isShare(bandwidth int64) bool {
-	for shares := range p.bandwidthShares() {
-		if bandwidth == p.Bandwidth*deps.Mebibyte/(shares+1) {
+// shareAmong returns one share of the limit in bytes per second. It is one byte short, which distinguishes it from the whole
+// mebibytes that an administrator sets with 'virsh blockjob'.
+func (p movePlan) shareAmong(copies int64) int64 { return p.Bandwidth*deps.Mebibyte/copies - 1 }
+
+// isSmallerShare reports whether a mirror's limit is one that the move has set while there were more copies.
+func (p movePlan) isSmallerShare(limit, copies int64) bool {
+	for earlier := copies + 1; earlier <= p.bandwidthShares(); earlier++ {
+		if limit == p.shareAmong(earlier) {
 			return true
 		}
 	}
 	return false
 }
 
-// shareBandwidth divides the limit among the copies that have work now.
+// shareBandwidth gives the shares of completed copies to the remaining mirrors.
 func (k mover) shareBandwidth(ctx context.Context, cmd command.Command, plan movePlan) error {
 	isShared := plan.Bandwidth > 0 && plan.hasLiveDisks() && plan.bandwidthShares() > 1
 	if !isShared {
 		return nil
 	}
-	limits, err := k.busyMirrors(ctx, plan)
+	targets, err := k.unfinishedMirrors(plan)
 	if err != nil {
 		return err
 	}
 
-	shares := int64(len(limits))
+	copies := int64(len(targets))
 	if plan.Relocation != nil && plan.hasJob() {
 		report, err := k.Jobs.Status(ctx, cmd.Key)
 		if err != nil {
 			return err
 		}
 		if report.State == job.Running {
-			shares++
+			copies++
 		}
 	}
+	if copies == plan.bandwidthShares() {
+		return nil
+	}
 
-	for target, limit := range limits {
-		share := plan.Bandwidth * deps.Mebibyte / shares
-		if limit == share || !plan.isShare(limit) {
+	for _, target := range targets {
+		mirror, err := k.Virt.BlockJob(ctx, plan.UUID, target)
+		if err != nil {
+			return err
+		}
+		if !plan.isSmallerShare(mirror.Bandwidth, copies) {
 			continue
 		}
-		if err := k.Virt.LimitBlockJob(ctx, plan.UUID, target, share); err != nil {
+		if err := k.Virt.LimitBlockJob(ctx, plan.UUID, target, plan.shareAmong(copies)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// busyMirrors returns the limit of each mirror that has something to copy, by the target of its disk. A synchronized one is
-// among them while it lags behind the guest's writes.
-func (k mover) busyMirrors(ctx context.Context, plan movePlan) (map[string]int64, error) {
-	limits := map[string]int64{}
+// unfinishedMirrors returns the targets of the disks whose mirrors have something to copy, or can get more.
+func (k mover) unfinishedMirrors(plan movePlan) (targets []string, _ error) {
 	for _, disk := range plan.Disks {
 		status, err := k.observeLive(plan, disk, model.VolumeID{})
 		if err != nil {
 			return nil, err
 		}
-		if !status.mirroring {
-			continue
-		}
-		mirror, err := k.Virt.BlockJob(ctx, plan.UUID, disk.target())
-		if err != nil {
-			return nil, err
-		}
-		isIdle := status.synchronized && mirror.Done == mirror.End
-		if mirror.Found && !isIdle {
-			limits[disk.target()] = mirror.Bandwidth
+		isFinished := status.synchronized && status.isSeed
+		if status.mirroring && !isFinished {
+			targets = append(targets, disk.target())
 		}
 	}
-	return limits, nil
+	return targets, nil
 }

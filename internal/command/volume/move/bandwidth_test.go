@@ -10,10 +10,10 @@ import (
 
 func TestMirrorsShareTheBandwidth(t *testing.T) {
 	plan := movePlan{Bandwidth: 120, Disks: make([]moveDisk, 2)}
-	assert.EqualValues(t, 60*deps.Mebibyte, plan.mirrorBandwidth())
+	assert.EqualValues(t, 60*deps.Mebibyte-1, plan.mirrorBandwidth())
 
 	plan.Relocation = &relocation{Images: make([]image, 3)}
-	assert.EqualValues(t, 40*deps.Mebibyte, plan.mirrorBandwidth())
+	assert.EqualValues(t, 40*deps.Mebibyte-1, plan.mirrorBandwidth())
 
 	plan.Bandwidth = 0
 	assert.Zero(t, plan.mirrorBandwidth())

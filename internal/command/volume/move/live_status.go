@@ -7,6 +7,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
 )
@@ -28,6 +29,7 @@ type diskStatus struct {
 	mirroring    bool // a block copy to the destination is active
 	synchronized bool // that block copy is ready for the pivot
 	foreignJob   bool // another block job is active
+	isSeed       bool // of cloud-init
 }
 
 // observeLive reads the state of a disk from the status file. With a zero destID, it identifies the destination by its name.
@@ -74,7 +76,7 @@ func (k mover) statusOf(device domain.Disk, disk moveDisk, destID model.VolumeID
 		return diskStatus{}, err
 	}
 
-	status := diskStatus{location: onOther}
+	status := diskStatus{location: onOther, isSeed: device.Serial == seed.Serial}
 	switch {
 	case atDest:
 		status.location = onDest
