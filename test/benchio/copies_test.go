@@ -134,7 +134,7 @@ func (c copies) twoDisks(b *testing.B) {
 	together := c.run(b, step.SideBySide(0, disks...))
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(2*float64(c.size)/mebibyte/together, "MiB/s")
-	b.ReportMetric(together/c.run(b, slices.Concat(disks...)), "of-sequence")
+	b.ReportMetric(together/c.run(b, slices.Concat(disks[0].Steps, disks[1].Steps)), "of-sequence")
 }
 
 func (c copies) importFile(b *testing.B) {
