@@ -171,8 +171,13 @@ func busyStorage(e *env) {
 	defer e.must(e.a, "virtlvm vg evacuate vg_two --reopen")
 	for _, command := range []string{"volume compact vg_two/hot-vda", "vg evacuate vg_two --to-vg vg_san"} {
 		began := e.must(e.a, "date +%s")
+		limited := "journalctl -u virtlvmd --since @" + began + " | grep 'writes are limited'"
+		// On a slow machine, the guest outruns only a slower copy.
+		holdBack := "until virsh blockjob hot vda --bandwidth 1; do sleep 1; done; until " + limited + "; do sleep 1; done; " +
+			"virsh blockjob hot vda --bandwidth 8"
+		e.must(e.a, "systemd-run --quiet --collect timeout 600 sh -c "+cluster.Quote(holdBack))
 		e.step(e.b, "virtlvm "+command+" --bandwidth 8")
-		e.step(e.a, "journalctl -u virtlvmd --since @"+began+" | grep 'writes are limited'")
+		e.step(e.a, limited)
 		e.await(e.a, "virsh blkdeviotune hot vda | grep 'write_iops_sec *: 0'")
 	}
 	assert.Equal(e, "vg_san/hot-vda", g.systemVolume())
