@@ -168,11 +168,14 @@ func (d day) round(requests []Request, trouble Disturbance) Aftermath {
 	if result.Cut == "" && trouble.CancelAt == 0 {
 		d.checkIndependence(requests, result.Commands)
 	}
-	d.startAll(requests)
+	waiting := d.startAll(requests)
 	if d.await(func() bool { return d.scratch() == nil }); d.scratch() != nil {
 		violated("scratch volumes remain: %v", d.scratch())
 	}
 	d.checkReturn(requests)
+	for _, g := range waiting {
+		d.start(g, "")
+	}
 	for _, r := range requests {
 		if r.Kind == api.KindHADisable {
 			r.guest.restarts = false
@@ -203,8 +206,8 @@ func (d day) checkIndependence(requests []Request, results []api.Command) {
 	}
 }
 
-// startAll starts the remaining guests with one typed command each, and lets all write.
-func (d day) startAll(requests []Request) {
+// startAll starts the remaining guests with one typed command each, and lets all write. It returns those that wait for the failed host.
+func (d day) startAll(requests []Request) (waiting []*guest) {
 	d.repeatResolutions(requests)
 	d.await(func() bool { return !strings.Contains(fmt.Sprint(d.driver.Unfinished()), api.KindClusterShutdown) })
 	d.guests = slices.DeleteFunc(d.guests, func(g *guest) bool { return !g.running && affects(requests, g, destroys) })
@@ -213,9 +216,14 @@ func (d day) startAll(requests []Request) {
 			continue
 		}
 		d.start(g, "")
+		if !g.running {
+			waiting = append(waiting, g)
+			continue
+		}
 		g.rewritten = false
 		d.writeBlocks(g, g.home, *d.current(g))
 	}
+	return waiting
 }
 
 // repeatResolutions ends the conflicts that were provoked for an interrupted guest.resolve.
@@ -245,9 +253,18 @@ func (d day) start(g *guest, host string) {
 		d.endPause(g)
 		return g.running || d.neutral(api.KindGuestStart, api.StartArgs{Guest: g.name, On: host}) || idle
 	})
-	if !g.running {
+	if !g.running && !d.awaitsState(g) {
 		violated("a guest cannot be started: %s; unfinished commands: %v", g.name, d.driver.Unfinished())
 	}
+}
+
+// awaitsState reports whether an unregistered guest is refused because the failed host may have its newest TPM state.
+func (d day) awaitsState(g *guest) bool {
+	if d.failed == "" || g.registered {
+		return false
+	}
+	refusal := d.driver.Submit(d.anyHost(), api.KindGuestStart, api.StartArgs{Guest: g.name}).Error
+	return strings.Contains(refusal, "TPM state may be on "+d.failed+", which is down")
 }
 
 // checkReturn verifies that a host which returns ends its commands, disturbs no guest, and can run each.

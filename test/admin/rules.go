@@ -23,6 +23,14 @@ func (a *administrator) setRules(g *guest, change api.RuleChange) bool {
 	return a.neutral(api.KindGuestSet, api.GuestSetArgs{Guest: g.name, RuleChange: change})
 }
 
+// dropRules tries again while a scheduled backup may be using the guest.
+func (a *administrator) dropRules(g *guest, change api.RuleChange) {
+	if a.setRules(g, change) || !a.scheduled {
+		return
+	}
+	day{a, a.driver.(HostileDriver)}.await(func() bool { return a.setRules(g, change) })
+}
+
 // displace runs a command that may start or move a guest. It reports whether the command has succeeded without a warning about that.
 func (a *administrator) displace(g *guest) (isQuiet bool) {
 	host := a.anyHost()
@@ -60,7 +68,7 @@ func (a *administrator) confine(g *guest) {
 			violated("a guest was placed on a host that it is not allowed on: %s on %s", g.name, g.home)
 		}
 	}
-	a.setRules(g, api.RuleChange{Hosts: &[]string{}})
+	a.dropRules(g, api.RuleChange{Hosts: &[]string{}})
 }
 
 // keepTogether checks that no command splits a keep-together group silently.
@@ -75,6 +83,6 @@ func (a *administrator) keepTogether(g, mate *guest) {
 			}
 		}
 	}
-	a.setRules(g, api.RuleChange{Together: new("")})
-	a.setRules(mate, api.RuleChange{Together: new("")})
+	a.dropRules(g, api.RuleChange{Together: new("")})
+	a.dropRules(mate, api.RuleChange{Together: new("")})
 }
