@@ -46,7 +46,7 @@ type Service struct {
 	Deps   deps.Deps
 
 	workers sync.WaitGroup
-	mu      sync.Mutex // guards the values in state
+	turn    chan struct{} // guards the values in state; a channel, because a pass holds it across I/O
 	state
 }
 
@@ -65,6 +65,7 @@ type idleness struct {
 
 // Run makes the copies until ctx ends.
 func (s *Service) Run(ctx context.Context) {
+	s.turn = make(chan struct{}, 1)
 	defer s.workers.Wait()
 	task.Repeat(func(ctx context.Context) time.Duration {
 		s.pass(ctx)
@@ -72,10 +73,13 @@ func (s *Service) Run(ctx context.Context) {
 	}, nil)(ctx)
 }
 
+func (s *Service) lock()   { s.turn <- struct{}{} }
+func (s *Service) unlock() { <-s.turn }
+
 // pass starts the checks and copies that are possible.
 func (s *Service) pass(ctx context.Context) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lock()
+	defer s.unlock()
 	next := state{guests: map[string]*progress{}, watches: map[model.VolumeID]*watch{}, idle: map[model.VolumeID]idleness{}}
 	topics := map[string]bool{}
 	for _, v := range s.Deps.Engine.CachedTagged(model.TagRestoring) {

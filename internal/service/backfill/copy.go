@@ -31,8 +31,8 @@ func (s *Service) startCopy(ctx context.Context, g *progress, v model.Volume) {
 	g.busy = true
 	s.workers.Go(func() {
 		err := s.copy(ctx, g, v)
-		s.mu.Lock()
-		defer s.mu.Unlock()
+		s.lock()
+		defer s.unlock()
 		g.busy = false
 		g.failure = err
 		if api.KindOf(err) == api.KindInUse { // by the start, or by the copy of an earlier daemon

@@ -39,8 +39,8 @@ func (s *Service) watchSource(ctx context.Context, next state, v model.Volume) *
 		w.busy = true
 		s.workers.Go(func() {
 			problem := s.inspect(view.New(ctx), w, holds[i].Owner, v)
-			s.mu.Lock()
-			defer s.mu.Unlock()
+			s.lock()
+			defer s.unlock()
 			w.busy = false
 			w.problem = problem
 		})
