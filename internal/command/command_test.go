@@ -39,6 +39,7 @@ func TestLocalCommand(t *testing.T) {
 		assert.JSONEq(t, `{"bytes":1000}`, string(c.Answer))
 		assert.Equal(t, "copied", c.Outcome)
 		assert.Empty(t, c.Error)
+		assert.Nil(t, c.Progress, "the last sample, at 50%, is outdated")
 	}, "a")
 }
 

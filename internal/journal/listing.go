@@ -134,7 +134,7 @@ func scanCommand(rows *sql.Rows) (api.Command, error) {
 	c.Error, c.Outcome = api.JoinWarnings(c.Error, c.Warnings), api.JoinWarnings(c.Outcome, c.Warnings)
 	c.Deadline, c.Changed, c.Next = fromMillis(deadline), fromMillis(changed), fromMillis(next)
 	c.Args, c.Answer, c.Unacknowledged = raw(args), raw(answer), !acknowledged
-	if progress == "" {
+	if progress == "" || !c.Finished.IsZero() { // the last sample predates the end
 		return c, nil
 	}
 	var p model.Progress
