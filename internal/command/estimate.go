@@ -19,6 +19,7 @@ type estimator struct {
 	shown model.Progress
 	began time.Time     // of the phase's first sample with a total
 	first float64       // the fraction at that time
+	raw   float64       // the fraction of the last sample, which can be less than the one shown
 	rate  float64       // fraction per second
 	gap   time.Duration // between the last two changes; qemu-img reports only whole percents
 }
@@ -39,6 +40,8 @@ func (e *estimator) add(p model.Progress, now time.Time) model.Progress {
 	}
 	last := e.shown
 	part := max(fraction(p), fraction(last))
+	advanced := fraction(p) > e.raw
+	e.raw = fraction(p)
 	if total := max(p.Total, last.Total); total > 0 && (total != p.Total || part != fraction(p)) {
 		p.Done, p.Total = max(last.Done, int64(math.Ceil(part*float64(total)))), total
 	}
@@ -48,7 +51,7 @@ func (e *estimator) add(p model.Progress, now time.Time) model.Progress {
 		p.Moved = now // nothing is measured, so nothing can stall
 	case e.began.IsZero():
 		e.began, e.first, p.Moved = now, part, now
-	case part > fraction(last) && now.After(last.Moved):
+	case advanced && now.After(last.Moved):
 		e.measure(part-fraction(last), now.Sub(last.Moved), now.Sub(e.began))
 		p.Moved = now
 	}

@@ -74,3 +74,15 @@ func TestTimeLeft(t *testing.T) {
 		assert.Equal(t, 39*time.Second, p.At.Sub(p.Moved))
 	})
 }
+
+// A command that sums up others has such samples when one of them enters its next phase.
+func TestAdvanceBelowTheShownPercentageIsNoStall(t *testing.T) {
+	var s sampler
+	s.next("moving", 90, 100)
+	var p model.Progress
+	for i := range int64(60) {
+		p = s.next("moving", i, 100)
+	}
+	assert.EqualValues(t, 90, p.Done)
+	assert.Equal(t, p.At, p.Moved)
+}

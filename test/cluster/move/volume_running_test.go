@@ -76,7 +76,7 @@ func TestVolumeMove(t *testing.T) {
 	v := w.End()
 	assert.Equal(t, command.Done, v.Outcome)
 	assert.Contains(t, v.Reason, "disk vda of guest vm1 is on vg_two/vm1; vg_san/vm1 is inactive and marked as superseded")
-	assert.Equal(t, "running copying", seen[0])
+	assert.Equal(t, "running mirroring", seen[0])
 	assert.Equal(t, command.Done, w.End().Outcome, "asked again")
 	checkMoved(r)
 }

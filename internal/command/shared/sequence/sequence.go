@@ -69,6 +69,9 @@ func (r Runner) Status(ctx context.Context, c command.Command) (command.Status, 
 	if open.Progress != nil {
 		progress.Done = open.Progress.Done
 		progress.Total = open.Progress.Total
+		if open.Progress.Phase != "" { // the percentage is that of this phase
+			progress.Phase += ", " + open.Progress.Phase
+		}
 	}
 	return command.Status{Where: command.Running, Progress: progress, Busy: true}, nil
 }

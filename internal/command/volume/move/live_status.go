@@ -130,7 +130,7 @@ func (k mover) liveStatus(ctx context.Context, plan movePlan) command.Status {
 	case !anyPresent:
 		return command.Status{Where: command.Gone, Reason: string(lastLocation)}
 	case anyBehind && !k.anyMirrorFailed(plan):
-		progress.Phase = "copying"
+		progress.Phase = "mirroring" // not the phase of the job, so that the percentage starts again
 		return command.Status{Where: command.Running, Progress: progress}
 	case anyMirroring:
 		return command.Status{Where: command.Ended, Reason: "the copy is synchronized", Progress: progress}
