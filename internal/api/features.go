@@ -15,6 +15,7 @@ const HeaderRelease = "Virtlvm-Release"
 const (
 	featureOfOldestPeer = "everyday-commands"
 	FeatureSafeDefaults = "safe-defaults" // the peer calls and arguments that are newer than 0.5.0
+	FeatureHostFailures = "host-failures" // those that are newer than 0.6.0
 )
 
 // Features returns those of this release, oldest first. Release 0.5.0 asks its peers for each of the names that it has.
@@ -24,6 +25,7 @@ func Features() []string {
 		"persistent-attach", "warnings", "backup-tests", "migration-convergence", "guest-settings", "notifications", "disk-buses",
 		"selftest", "alarm-causes", "failover", "off-site-copies", "tags", "saved-memory", "gate", "backup-comparisons",
 		"disk-identities", "storage-faults", "retraction", "compressed-backups", featureOfOldestPeer, FeatureSafeDefaults,
+		FeatureHostFailures,
 	}
 }
 

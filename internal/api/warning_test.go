@@ -22,7 +22,7 @@ func TestSplitWarnings(t *testing.T) {
 func TestFeaturesOfEarlierReleases(t *testing.T) {
 	previous := Version{Features: Features()[:slices.Index(Features(), FeatureSafeDefaults)]}
 	assert.Len(t, previous.Features, 26, "0.5.0 asks for each of its names")
-	assert.Equal(t, []string{FeatureSafeDefaults}, previous.Lacks())
+	assert.Equal(t, []string{FeatureSafeDefaults, FeatureHostFailures}, previous.Lacks())
 	assert.NoError(t, previous.CheckRelease("kvm-b"))
 	assert.Empty(t, Version{Features: Features()}.Lacks())
 }

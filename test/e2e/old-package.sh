@@ -3,7 +3,7 @@
 # With the argument "provider", it prints that of the release's provider for OpenTofu instead.
 # It is built from the git history once and cached under XDG_CACHE_HOME.
 set -euo pipefail
-commit=${E2E_OLD:-ffe1012d}
+commit=${E2E_OLD:-d95dcc59}
 version=0.0.1 # older than every other build; the scenarios recognize the package by it
 repo=$(cd "$(dirname "$0")/../.." && pwd)
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/virtlvm-e2e

@@ -22,6 +22,7 @@ const (
 	release0_4 Release = "0.4.0"
 	release0_5 Release = "0.5.0"
 	release0_6 Release = "0.6.0"
+	release0_7 Release = "0.7.0"
 )
 
 // StartEffect says what an item does to the start of a guest, and is empty if nothing. An effect that depends on more than the
