@@ -283,10 +283,11 @@ func twoVersions(e *env) {
 	require.Zero(e, e.migrate(e.b, e.a, guest).Exit)
 
 	e.step(e.a, "virtlvm guest migrate "+guest+" --to-host kvm-b")
-	require.Contains(e, e.step(e.b, "virtlvm guest migrate "+guest+" --to-host kvm-a 2>&1"), "in clear text")
-	require.Contains(e, e.step(e.b, "virtlvm guest migrate "+guest+" --to-host kvm-b 2>&1"), "migrates running guests in clear text")
+	for _, host := range []string{"kvm-a", "kvm-b"} {
+		require.NotContains(e, e.step(e.b, "virtlvm guest migrate "+guest+" --to-host "+host+" 2>&1"), "clear text")
+	}
 	require.Zero(e, e.migrate(e.b, e.a, guest).Exit)
-	e.transportIs(e.b, api.CheckWarn, "older release on kvm-a")
+	e.transportIs(e.b, api.CheckPass, "encrypted")
 	upgrade()
 	e.transportIs(e.b, api.CheckPass, "encrypted")
 	e.over(e.a, guest, v)
