@@ -63,6 +63,8 @@ type Deps struct {
 	Alive  func(pid int, start uint64) bool     // whether a process still exists
 	Find   func(argv []string) []run.Process    // processes that run a command line
 	After  func(time.Duration) <-chan time.Time // default time.After
+	// Requested tells the guests that a program of `virtlvm run` starts from those that somebody else starts.
+	Requested activation.RequestedFunc
 	// Branch is optional; see env.Env.
 	Branch  func(ctx context.Context, what string) context.Context
 	Resumed func(context.Context) // see env.Env
@@ -258,7 +260,7 @@ func (e *Engine) wireActivation(d Deps) {
 	e.Acquirer = &activation.Acquirer{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Queues: e.Queues, Remote: e.Remote,
 		Locks: e.Locks, Boot: e.Boot, Catalog: e.Catalog, Resolver: e.Resolver, Verifier: e.Verifier,
-		Protocols: e.Protocols, Reconciler: e.Reconciler,
+		Protocols: e.Protocols, Reconciler: e.Reconciler, Requested: d.Requested,
 	}
 	e.ClaimProtocol = activation.NewClaimProtocol(activation.ClaimProtocolDeps{
 		Env: e.Env, Holds: e.Holds, Health: e.Health, Queues: e.Queues, Executor: e.Executor,

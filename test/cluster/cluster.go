@@ -126,6 +126,8 @@ type Host struct {
 	Mortal Mortal
 	// Processes contains the run.Process of each live program of `virtlvm run`.
 	Processes sync.Map
+	// Requester is the PID of the program for which libvirt works, if it is one of those.
+	Requester Setting[int]
 	// Orphan is an LVM command that has outlived an earlier daemon, or nil.
 	Orphan         Setting[func() []string]
 	BreakGlass     atomic.Bool

@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/env"
+	"virtlvm/internal/libvirt/clients"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/san/lease"
@@ -97,6 +98,9 @@ func (d *Daemon) injectFaults(e *engine.Deps) {
 		return s
 	}
 	e.Alive, e.Find, e.After = d.isAlive, d.find, d.after
+	e.Requested = func(_ context.Context, program int, _ clients.Request) (bool, error) {
+		return h.Requester.Get() == program, nil
+	}
 	e.Resumed = func(ctx context.Context) { d.at(ctx, Point{Kind: "look", What: "resumed"}) }
 	e.Branch = func(ctx context.Context, what string) context.Context {
 		ctx = h.Cluster.Named(ctx, h.Name+" "+what)

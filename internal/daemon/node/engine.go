@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/status"
+	"virtlvm/internal/libvirt/clients"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gate"
 	"virtlvm/internal/libvirt/rpc"
@@ -27,7 +28,7 @@ func (n *Node) engineDeps() engine.Deps {
 	paths := n.Config().Paths
 	d := engine.Deps{
 		Host: n.Host, BootID: n.BootID, Log: n.Log, Now: n.Now, Uptime: n.Uptime, Settings: n.settings,
-		Journal: n.Store, Runner: n.Runner, Alive: run.ProcessAlive, Find: run.FindProcesses,
+		Journal: n.Store, Runner: n.Runner, Alive: run.ProcessAlive, Find: run.FindProcesses, Requested: n.requestedBy,
 		Peers: n.Peers, Alone: n.Alone, FenceStatus: n.FenceStatus,
 		LVM: n.LVM, Leases: n.Leases, Members: dlm.Reader{Runner: n.Looks, Sys: os.DirFS(paths.Sys)}, Records: record.Search,
 		Lockspaces: model.DirLockspaces.Path(paths.RunDir),
@@ -53,6 +54,15 @@ func (n *Node) engineDeps() engine.Deps {
 		n.WrapEngine(&d)
 	}
 	return d
+}
+
+// requestedBy is engine.Deps.Requested.
+func (n *Node) requestedBy(ctx context.Context, program int, r clients.Request) (bool, error) {
+	if n.Registry.Restarting(r.UUID) { // the request is this daemon's, whose connections the finder ignores
+		return false, nil
+	}
+	finder := clients.Finder{Proc: n.Config().Paths.Proc, Self: os.Getpid(), Connected: clients.Connected, After: time.After}
+	return finder.MadeBy(ctx, program, r)
 }
 
 func (n *Node) newLocks() *holders.Locks {

@@ -34,6 +34,7 @@ type Acquirer struct {
 	Protocols  *Protocols
 	Reconciler *Reconciler
 	Writing    WritingFunc
+	Requested  RequestedFunc
 }
 
 // Request describes on whose behalf volumes are acquired.
@@ -76,6 +77,9 @@ func (aq *Acquirer) Acquire(ctx context.Context, t Request, vg string, needs []m
 // admit creates the holds in memory unless something on this host conflicts. The caller must journal change before it
 // activates a volume.
 func (aq *Acquirer) admit(ctx context.Context, t Request, vg string, needs []model.Need, before inventory.Observation) (all []Acquired, change journal.HoldChange, err error) {
+	if err := aq.refuseWritingPrograms(ctx, t, needs); err != nil {
+		return nil, change, err
+	}
 	if err := aq.Verifier.refuseUnmanagedUsers(ctx, t.Owner, needs, before); err != nil {
 		return nil, change, err
 	}

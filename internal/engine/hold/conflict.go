@@ -1,6 +1,8 @@
 package hold
 
 import (
+	"slices"
+
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/message"
@@ -34,7 +36,7 @@ func excludes(h model.Hold, owner string, n model.Need, a model.Actual) bool {
 // refusal explains to an owner why a hold excludes it.
 func (s Set) refusal(h model.Hold, owner string) error {
 	if model.IsProcess(h.Owner) {
-		return s.heldByProcess(h)
+		return HeldByProcess(h, s.env.Host)
 	}
 	if h.Owner == model.OwnerOperator {
 		return api.Errorf(api.KindHeld, "%s is held on this host by an operator (virtlvm volume activate); run %s first",
@@ -53,11 +55,13 @@ func (s Set) refusal(h model.Hold, owner string) error {
 	return api.Errorf(api.KindHeld, "%s is used on this host (%s) by guest %s as a %s disk; %s", h.Name, s.env.Host, message.Quote(h.Guest), h.Role, advice)
 }
 
-func (s Set) heldByProcess(h model.Hold) error {
+// HeldByProcess returns the refusal for a volume that a program of `virtlvm run` holds on a host.
+func HeldByProcess(h model.Hold, host string) error {
 	if h.Phase == model.PhaseEnding {
-		return api.Errorf(api.KindInUse, "%s has not been released on %s since %s exited and may still be open; see 'virtlvm status' and try again", h.Name, s.env.Host, h.Subject())
+		return api.Errorf(api.KindInUse,
+			"%s has not been released on %s since %s exited and may still be open; see 'virtlvm status' and try again", h.Name, host, h.Subject())
 	}
-	return api.Errorf(api.KindHeld, "%s is held on %s by %s; wait for that program to exit", h.Name, s.env.Host, h.Subject())
+	return api.Errorf(api.KindHeld, "%s is held on %s by %s; wait for that program to exit", h.Name, host, h.Subject())
 }
 
 // Pinned returns an error if a process holds one of a guest's volumes exclusively, which prevents its migration.
@@ -68,7 +72,7 @@ func (t *Table) Pinned(guest string) error {
 	for h := range s.All() {
 		if model.IsProcess(h.Owner) && h.Wanted() == model.ModeEX {
 			if _, used := s.Get(guest, h.Volume); used {
-				return s.heldByProcess(h)
+				return HeldByProcess(h, s.env.Host)
 			}
 		}
 	}
@@ -81,8 +85,8 @@ func exclusive(h model.Hold, n model.Need) bool {
 }
 
 // Yields reports whether a conflicting hold admits another owner, provided that the volume is closed. An operator
-// activates a volume for a guest or a program, and a program such as virt-install starts a guest. A program that only
-// reads admits no writer, and the target of a block job must have been prepared exclusively.
+// activates a volume for a guest or a program. A program admits a guest that it starts itself, as virt-install does; see
+// YieldingPrograms. A program that only reads admits no writer, and the target of a block job must have been prepared exclusively.
 func Yields(h model.Hold, owner string, n model.Need) bool {
 	switch {
 	case n.Role == model.RoleMirror && h.Wanted() != model.ModeEX:
@@ -92,6 +96,25 @@ func Yields(h model.Hold, owner string, n model.Need) bool {
 	}
 	isGuestOrProcess := model.IsGuest(owner) || model.IsProcess(owner)
 	return h.Owner == model.OwnerOperator && isGuestOrProcess && exclusive(h, n)
+}
+
+// YieldingPrograms returns the holds of programs that would yield to the needs of a guest, except on the volumes that it has
+// already. The caller must refuse the guest unless each of these programs has asked for it.
+func (t *Table) YieldingPrograms(guest string, needs []model.Need) (all []model.Hold) {
+	t.View(func(s Set) {
+		for h := range s.All() {
+			if !model.IsProcess(h.Owner) || h.Phase == model.PhaseEnding {
+				continue
+			}
+			own, hasHold := s.Get(guest, h.Volume)
+			isAdmitted := hasHold && own.Phase != model.PhaseEnding
+			yields := slices.ContainsFunc(needs, func(n model.Need) bool { return n.Volume.ID == h.Volume && Yields(h, guest, n) })
+			if yields && !isAdmitted {
+				all = append(all, h)
+			}
+		}
+	})
+	return all
 }
 
 // TakeOver deletes and returns the operator's hold that a guest's need replaces. That hold would otherwise block the

@@ -171,7 +171,7 @@ func (v *Libvirt) localActor(ctx context.Context, a action) (found actor) {
 	var users []string
 	for _, p := range v.Log.virshProcesses() {
 		switch {
-		case !p.runs(causes[a.Command].verbs, a.Guest, a.UUID):
+		case !p.args.Runs(causes[a.Command].verbs, a.Guest, a.UUID):
 		case p.ours:
 			found.Ours = true
 		default:

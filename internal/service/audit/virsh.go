@@ -5,16 +5,17 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
+
+	"virtlvm/internal/libvirt/clients"
 )
 
 // virsh is a running virsh process.
 type virsh struct {
 	pid  int
 	uid  uint32
-	args []string
+	args clients.CommandLine
 	ours bool // virtlvmd or one of its jobs has started it
 }
 
@@ -30,7 +31,7 @@ func (l *Log) virshProcesses() (all []virsh) {
 		if err != nil || read("comm") != "virsh\n" {
 			continue
 		}
-		p := virsh{pid: pid, args: strings.Split(read("cmdline"), "\x00"), ours: ourUnit.MatchString(read("cgroup"))}
+		p := virsh{pid: pid, args: clients.ParseCommandLine(read("cmdline")), ours: ourUnit.MatchString(read("cgroup"))}
 		_, ids, _ := strings.Cut(read("status"), "\nUid:")
 		if _, err := fmt.Sscan(ids, &p.uid); err == nil {
 			all = append(all, p)
@@ -40,14 +41,3 @@ func (l *Log) virshProcesses() (all []virsh) {
 }
 
 var ourUnit = regexp.MustCompile(`(?m)/virtlvm[^/]*\.service$`)
-
-// runs reports whether the command line has one of the verbs, and names a guest. Some verbs take only a file.
-func (p virsh) runs(verbs []string, guest, uuid string) bool {
-	words := slices.Concat(p.args, strings.FieldsFunc(strings.Join(p.args, " "), func(r rune) bool {
-		return strings.ContainsRune(" \n;=", r)
-	}))
-	named := slices.Contains(words, guest) || uuid != "" && slices.Contains(words, uuid)
-	return slices.ContainsFunc(verbs, func(verb string) bool {
-		return slices.Contains(words, verb) && (named || verb == "create" || verb == "restore")
-	})
-}

@@ -77,6 +77,7 @@ func TestRunKeepsAnOpenVolume(t *testing.T) {
 	_, a, _ := cluster.ToolHosts(t)
 	require.NoError(t, cluster.StartTool(a, cluster.FirstTool, cluster.WholeGuest))
 	require.NoError(t, a.LVM.Open("vg_san", "vm1", 4711))
+	a.Requester.Set(cluster.FirstTool.PID)
 	require.ErrorContains(t, a.Virt.Start(ctx, "vm1"), "vg_san/vm1 is open on this host")
 	remaining := cluster.ExitTool(t, a, cluster.FirstTool)
 	require.Len(t, remaining, 1)
@@ -103,6 +104,7 @@ func TestRunWithAGuestStart(t *testing.T) {
 	}
 	before := lockChanges()
 	require.Positive(t, before)
+	a.Requester.Set(cluster.FirstTool.PID)
 	runAndStop(t, a)
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	require.ErrorContains(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}), "wait for that program to exit")
@@ -113,6 +115,31 @@ func TestRunWithAGuestStart(t *testing.T) {
 	require.ErrorContains(t, cluster.StartTool(a, cluster.SecondTool, cluster.WholeGuest), "by guest vm1")
 	assert.Equal(t, "ex sh un", cluster.ToolModes(a))
 	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
+}
+
+func TestRunRefusesTheStartsOfOthers(t *testing.T) {
+	suite.Ordinary(t)
+	_, a, _ := cluster.ToolHosts(t)
+	const refusal = `is held on kvm-a by "a tool" (virtlvm run, pid 5000001); wait for that program to exit`
+	for name, req := range map[string]api.ProcessHoldRequest{
+		"guest":         cluster.WholeGuest,
+		"disk":          {Volumes: []string{"vg_san/vm1"}},
+		"backing image": {Volumes: []string{"vg_san/base"}},
+	} {
+		require.NoError(t, cluster.StartTool(a, cluster.FirstTool, req), name)
+		modes := cluster.ToolModes(a)
+		a.Requester.Set(cluster.SecondTool.PID)
+		require.ErrorContains(t, a.Virt.Start(ctx, "vm1"), refusal, name)
+		assert.Equal(t, modes, cluster.ToolModes(a), name)
+
+		// The program's own start entitles nobody else to the next one.
+		a.Requester.Set(cluster.FirstTool.PID)
+		runAndStop(t, a)
+		a.Requester.Set(0)
+		require.ErrorContains(t, a.Virt.Start(ctx, "vm1"), refusal, name)
+		assert.Empty(t, cluster.ExitTool(t, a, cluster.FirstTool), name)
+	}
+	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 }
 
 func TestRunWithOperatorHolds(t *testing.T) {
@@ -133,6 +160,7 @@ func TestRunAndTakeoverWithClaims(t *testing.T) {
 	_, err := a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_plain/vm1"}, "operator uid 0")
 	require.NoError(t, err)
 	require.NoError(t, cluster.StartTool(a, cluster.FirstTool, cluster.WholeGuest))
+	a.Requester.Set(cluster.FirstTool.PID)
 	runAndStop(t, a)
 	require.ErrorContains(t, b.Virt.Start(ctx, "vm1"), "kvm-a")
 	assert.Empty(t, cluster.ExitTool(t, a, cluster.FirstTool))
