@@ -38,8 +38,8 @@ func (p *program) runCommand() *cli.Command {
 		summary: "Run a program with volumes activated",
 		text: "Locks and activates the volumes, or the disks of a stopped guest, with their backing chains, and releases them " +
 			"when COMMAND exits. They stay locked if virtlvm is killed or the daemon restarts. Backing images and " +
-			"templates are locked in shared mode. A guest can start from the volumes on this host while nothing has them open.\n\n" +
-			"A thin volume is not extended for COMMAND; use `lvextend` before you write much to it.\n\n" +
+			"templates are locked in shared mode. No guest can start from the volumes, unless COMMAND itself starts it.\n\n" +
+			"A thin volume grows as COMMAND writes to it.\n\n" +
 			"The exit status is that of COMMAND, 126 if it cannot be executed, or 127 if it is not found.",
 		example: "virtlvm run --guest vm1 -- virsh snapshot-create-as vm1 before-upgrade",
 		flags: []cli.Flag{

@@ -7,6 +7,7 @@ import (
 	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine"
+	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/san/lvm"
@@ -17,12 +18,36 @@ import (
 // guestMonitors returns the function that passes each observation to the monitors of the guests' disks.
 func (d *Daemon) guestMonitors(e *engine.Engine) func(context.Context, running.Snapshot) {
 	growth := d.newThinMonitor(e)
+	programs := d.newThinPrograms(e, growth)
+	e.Processes.Room = programs
 	pacer := &pace.Pacer{Libvirt: d.virt, Event: e.Health.Event, Log: d.Log, Commanded: func(ctx context.Context, uuid string) bool {
 		return d.Commands().WorksOn(ctx, model.VolumeID{LV: uuid})
 	}}
 	return func(ctx context.Context, s running.Snapshot) {
 		growth.Update(ctx, s)
+		programs.Update(ctx)
 		pacer.Update(ctx, s)
+	}
+}
+
+// newThinPrograms wires the extension of thin volumes under `virtlvm run`.
+func (d *Daemon) newThinPrograms(e *engine.Engine, monitor *thin.Monitor) *thin.Programs {
+	reduce := func(ctx context.Context, owner string, v model.Volume, size int64) error {
+		ctx = executor.WithCause(ctx, &executor.Cause{Text: "unused room of " + model.Hold{Owner: owner}.Subject()})
+		v, err := e.Extender.Describe(ctx, v)
+		if err != nil || v.Size <= size {
+			return err
+		}
+		if shared := d.Deps(); shared.ZeroFirst(v.VG) {
+			if err := shared.Zeroer().ZeroRange(ctx, v, size); err != nil {
+				return err
+			}
+		}
+		return e.Editor.ResizeFor(ctx, owner, v, size)
+	}
+	return &thin.Programs{
+		Monitor: monitor, Holds: e.Holds.Where, Alive: e.Processes.Alive, Latest: e.Catalog.Latest,
+		MustBeClosed: e.Verifier.MustBeClosed, Reduce: reduce,
 	}
 }
 

@@ -38,6 +38,16 @@ type Processes struct {
 	Alive      func(pid int, start uint64) bool
 	// Publish makes libvirt's pools list the held disks; see pool.Publisher.
 	Publish func(ctx context.Context, owner string, d *domain.Domain) error
+	Room    Room // optional
+}
+
+// Room extends thin volumes for the programs that write them; see thin.Programs.
+type Room interface {
+	// Provide is called before a program starts.
+	Provide(ctx context.Context, owner string)
+	// Provided keeps the holds of a program that has exited, until Reclaim has returned.
+	Provided(owner string) bool
+	Reclaim(ctx context.Context, owner string) error
 }
 
 // DiskSelector finds the storage that a process requests.
@@ -101,6 +111,9 @@ func (ps *Processes) selectAndHold(ctx context.Context, caller run.Process, req 
 			return "", err
 		}
 		ps.Layers.Watch(ctx, p.Owner())
+		if ps.Room != nil {
+			ps.Room.Provide(ctx, p.Owner())
+		}
 		for _, v := range vols {
 			if slices.Contains(req.Volumes, v.Name()) && v.Outdated() != "" {
 				api.Warn(ctx, api.WarnLeftover, "", "%s", ps.Selector.Outdated(ctx, v))
@@ -155,19 +168,45 @@ func heldByProcess(h model.Hold) bool { return model.IsProcess(h.Owner) && h.Pha
 // Watching reports whether any process holds a volume.
 func (ps *Processes) Watching() bool { return ps.Holds.Any(heldByProcess) }
 
-// ReleaseExited releases the holds of the processes that have exited, and requests the deactivation of their volumes.
-func (ps *Processes) ReleaseExited(ctx context.Context) {
-	exited := map[string]bool{}
+// exited returns the processes that still have holds although they have exited, by owner.
+func (ps *Processes) exited() map[string]model.Process {
+	all := map[string]model.Process{}
 	for _, h := range ps.Holds.Where(heldByProcess) {
 		if p, ok := model.ProcessOf(h.Owner); ok && !ps.Alive(p.PID, p.Start) {
-			exited[h.Owner] = true
+			all[h.Owner] = p
 		}
 	}
-	maps.DeleteFunc(exited, func(owner string, _ bool) bool { return ps.Layers.Ending(owner, nil) })
-	if len(exited) > 0 {
-		ps.Holds.ApplyWhere(ctx, hold.Release, func(h model.Hold) bool { return exited[h.Owner] })
-		ps.Signals.Kick()
+	return all
+}
+
+// ReleaseExited releases the holds of the processes that have exited, and requests the deactivation of their volumes.
+func (ps *Processes) ReleaseExited(ctx context.Context) {
+	exited := ps.exited()
+	maps.DeleteFunc(exited, func(owner string, _ model.Process) bool {
+		hasRoom := ps.Room != nil && ps.Room.Provided(owner)
+		return hasRoom || ps.Layers.Ending(owner, nil)
+	})
+	if len(exited) == 0 {
+		return
 	}
+	ps.Holds.ApplyWhere(ctx, hold.Release, func(h model.Hold) bool {
+		_, hasExited := exited[h.Owner]
+		return hasExited
+	})
+	ps.Signals.Kick()
+}
+
+// reclaimRoom reduces the thin volumes of a process that has exited. It returns an explanation if one stays larger.
+func (ps *Processes) reclaimRoom(ctx context.Context, pid int) []string {
+	for owner, p := range ps.exited() {
+		if p.PID != pid || ps.Room == nil {
+			continue
+		}
+		if err := ps.Room.Reclaim(context.WithoutCancel(ctx), owner); err != nil {
+			return strings.Split(err.Error(), "\n")
+		}
+	}
+	return nil
 }
 
 // ReleaseProcess deactivates the volumes of a process that has exited, without waiting for the next pass. It never
@@ -176,11 +215,13 @@ func (ps *Processes) ReleaseProcess(ctx context.Context, pid int) (result api.Pr
 	if err := ps.Signals.AwaitReady(ctx); err != nil {
 		return result, err
 	}
+	result.Remaining = ps.reclaimRoom(ctx, pid)
 	ps.ReleaseExited(ctx)
 	its := func(h model.Hold) bool { p, ok := model.ProcessOf(h.Owner); return ok && p.PID == pid }
 	if left := ps.Holds.Where(its); len(left) > 0 {
 		if err := ps.Layers.Flush(ctx, left[0].Owner); err != nil {
-			return api.ProcessRelease{Remaining: []string{err.Error() + "; virtlvm retries automatically"}}, nil //nolint:nilerr // part of the result
+			result.Remaining = append(result.Remaining, err.Error()+"; virtlvm retries automatically")
+			return result, nil //nolint:nilerr // part of the result
 		}
 		ps.ReleaseExited(ctx)
 	}

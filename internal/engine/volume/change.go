@@ -52,8 +52,12 @@ func noLongerExists(v model.Volume) error {
 // command holds it and that it is closed. An error of kind unknown means that the size no longer matches v or that LVM
 // is still running.
 func (ed *Editor) Resize(ctx context.Context, w activation.Work, v model.Volume, size int64) error {
+	return ed.ResizeFor(w.Context(ctx), w.Owner(), v, size)
+}
+
+// ResizeFor is Resize for any owner of a hold.
+func (ed *Editor) ResizeFor(ctx context.Context, owner string, v model.Volume, size int64) error {
 	view.Refresh(ctx)
-	ctx = w.Context(ctx)
 	now, unlock, err := ed.lockForChange(ctx, v)
 	if err != nil {
 		return err
@@ -66,7 +70,7 @@ func (ed *Editor) Resize(ctx context.Context, w activation.Work, v model.Volume,
 	if now.Size != v.Size { // an intended extension could truncate it
 		return api.Errorf(api.KindUnknown, "the size of %s changed during the operation", v.Name())
 	}
-	if err := ed.resizable(ctx, w, now, size < now.Size); err != nil {
+	if err := ed.resizable(ctx, owner, now, size < now.Size); err != nil {
 		return err
 	}
 	e, err := ed.Executor.Begin(ctx, "resize", lvm.ResizeCmd(v.Name(), size, size < now.Size), []model.Volume{v}, journal.HoldChange{}, executor.Journalled)
@@ -94,7 +98,7 @@ func (ed *Editor) Resize(ctx context.Context, w activation.Work, v model.Volume,
 }
 
 // resizable checks the preconditions of Resize. The caller holds the VG lock.
-func (ed *Editor) resizable(ctx context.Context, w activation.Work, v model.Volume, shrink bool) error {
+func (ed *Editor) resizable(ctx context.Context, owner string, v model.Volume, shrink bool) error {
 	now, err := ed.Observer.Observe(ctx)
 	if err != nil {
 		return err
@@ -103,13 +107,14 @@ func (ed *Editor) resizable(ctx context.Context, w activation.Work, v model.Volu
 		return api.Errorf(api.KindInUse, "cannot resize %s: it is not held exclusively on this host (%s)", v.Name(), a)
 	}
 	holds := ed.Holds.HoldsOf(v.ID)
-	ours := func(h model.Hold) bool { return h.Owner == w.Owner() }
+	ours := func(h model.Hold) bool { return h.Owner == owner }
 	users := func(h model.Hold) bool {
 		isWritingGuest := model.IsGuest(h.Owner) && h.Phase == model.PhaseHeld && h.Mode == model.ModeEX
 		return ours(h) || isWritingGuest
 	}
 	if !slices.ContainsFunc(holds, users) {
-		return api.Errorf(api.KindInUse, "cannot resize %s: it is not held by command %s or by a guest on this host", v.Name(), w.Key)
+		return api.Errorf(api.KindInUse, "cannot resize %s: it is not held by %s or by a guest on this host",
+			v.Name(), model.Hold{Owner: owner}.Subject())
 	}
 	if !shrink {
 		return nil

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"virtlvm/internal/disk/capacity"
+	"virtlvm/internal/disk/storage"
 )
 
 const mebibyte = 1 << 20
@@ -28,6 +29,15 @@ type gauge struct {
 type sample struct {
 	at  time.Time
 	end int64
+}
+
+// describe takes over what the header of the image says.
+func (g *gauge) describe(h storage.Header) {
+	g.virtual = h.Size
+	g.snapshots = int64(h.Snapshots)
+	if h.External { // the volume contains only metadata
+		g.virtual /= 4096
+	}
 }
 
 // window is the period over which growth is measured.

@@ -1,5 +1,5 @@
 // Package thin extends the qcow2 volumes of running guests before they fill up, and resumes guests that ran out of
-// space. It stores nothing. See docs/development/thin.md.
+// space. It also extends the thin volumes of `virtlvm run`. It stores nothing. See docs/development/thin.md.
 package thin
 
 import (

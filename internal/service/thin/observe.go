@@ -98,10 +98,8 @@ func (g *guest) inspect(ctx context.Context, im *image) error {
 	if err != nil {
 		return err
 	}
-	im.size, im.virtual, im.snapshots = size, h.Size, int64(h.Snapshots)
-	if h.External { // the volume contains only metadata
-		im.virtual /= 4096
-	}
+	im.size = size
+	im.describe(h)
 	if !im.known {
 		g.readEnd(ctx, im) // QEMU reports only its own writes
 		if im.free, err = g.freeSpace(ctx, im); err != nil {
