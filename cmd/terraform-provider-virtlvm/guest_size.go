@@ -12,16 +12,17 @@ import (
 )
 
 // The maxima are not computed, because the daemon raises one that the configuration omits when the guest outgrows it.
-const ifRoomOmitted = " If omitted, a new guest gets the default, and others keep theirs."
 
 func maxCPUsAttribute() schema.Int64Attribute {
 	return schema.Int64Attribute{
-		Optional: true, Validators: between(1, 4096), Description: "The CPUs that it can grow to without a reboot." + ifRoomOmitted,
+		Optional: true, Validators: between(1, 4096),
+		Description: "The CPUs that it can grow to without a reboot. If omitted, a new guest gets the default, and others keep theirs.",
 	}
 }
 
 func maxMemoryAttribute() schema.StringAttribute {
-	attribute := sizeAttribute("The memory that it can grow to without a reboot." + ifRoomOmitted)
+	attribute := sizeAttribute("The memory that it can grow to without a reboot. " +
+		"If omitted, a new guest gets no room, and others keep theirs.")
 	attribute.Computed = false
 	return attribute
 }

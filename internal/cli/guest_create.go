@@ -59,7 +59,7 @@ func (p *program) guestCreateCommand() *cli.Command {
 			valueFlag("memory", "`SIZE` of the memory, in MiB or with a unit", "1G"),
 			&cli.IntFlag{Name: "cpus", Aliases: []string{"vcpus"}, Usage: "Number `N` of virtual CPUs", Value: 1},
 			maxCPUsFlag("some room for Linux, unless it is small"),
-			maxMemoryFlag("some room for Linux, unless it is small"),
+			maxMemoryFlag("no room"),
 			diskLimitFlag(),
 			cpuWeightFlag(),
 			valueFlag("vg", "Create the volumes in the volume group `VG`", "that of the template, or the only one", "to-vg"),

@@ -82,7 +82,7 @@ func TestRoomOfNewGuests(t *testing.T) {
 		room api.GuestSize
 	}{
 		"small":    {api.GuestCreateArgs{Memory: 512 << 20}, 10_000_000, api.GuestSize{}},
-		"large":    {api.GuestCreateArgs{Memory: 4 << 30}, 7_002_000, api.GuestSize{CPUs: 8, Memory: 8 << 30}},
+		"large":    {api.GuestCreateArgs{Memory: 4 << 30}, 7_002_000, api.GuestSize{CPUs: 8}},
 		"declined": {api.GuestCreateArgs{Memory: 4 << 30, MaxCPUs: 1, MaxMemory: 4 << 30}, 10_000_000, api.GuestSize{}},
 		"asked":    {api.GuestCreateArgs{Memory: 48 << 20, MaxMemory: 1 << 30}, 4_002_000, api.GuestSize{Memory: 1 << 30}},
 		"Windows":  {api.GuestCreateArgs{Memory: 8 << 30, OS: "windows"}, 10_000_000, api.GuestSize{}},

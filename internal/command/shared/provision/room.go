@@ -24,7 +24,7 @@ const (
 	highQ35 = 2816 << 20
 )
 
-// UsualRoom returns the default maxima for a Linux guest of a size, each 0 if the guest gets no such room. The costs do not add up,
+// UsualRoom returns the maxima that suit a Linux guest of a size, each 0 if the guest gets no such room. The costs do not add up,
 // because a guest that can afford the bounce buffer has memory above 4 GiB, and so has that buffer anyway.
 func (c Cluster) UsualRoom(size api.GuestSize, machine string) (room api.GuestSize) {
 	const leastCPUs, mostCPUs = 8, 128
@@ -88,7 +88,8 @@ func (c Cluster) CheckRoom(room api.GuestSize) error {
 	return c.Check(Spec{CPUs: room.CPUs})
 }
 
-// AddRoom lets a new guest grow while it runs. Where wanted has 0, a Linux guest gets the usual room.
+// AddRoom lets a new guest grow while it runs. By default, a Linux guest gets the usual room for CPUs. It gets none for memory, because
+// that needs a NUMA cell, and neither virsh nor virt-xml can change the memory of a guest that has one.
 func (d *Draft) AddRoom(s Spec, wanted api.GuestSize) error {
 	if err := d.CheckRoom(wanted); err != nil {
 		return err
@@ -97,7 +98,6 @@ func (d *Draft) AddRoom(s Spec, wanted api.GuestSize) error {
 	if !s.Windows {
 		usual := d.UsualRoom(api.GuestSize{CPUs: s.CPUs, Memory: s.Memory}, d.Domain.OS.Type.Machine)
 		edit.MaxCPUs = cmp.Or(edit.MaxCPUs, usual.CPUs)
-		edit.MaxMemory = cmp.Or(edit.MaxMemory, usual.Memory)
 	}
 
 	text, err := d.Domain.Marshal()

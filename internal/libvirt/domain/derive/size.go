@@ -191,22 +191,37 @@ func (e *Edit) setMemory(root *etree.Element) error {
 	if e.Memory != 0 && currentMemory(root) != size {
 		setSize(at(root, "currentMemory"), size)
 	}
-	if size == now && limit == limitNow {
-		return nil
-	}
-
 	if size != now {
 		if err := resizeMemory(root, size); err != nil {
 			return err
 		}
 	}
-	wantsNoRoom := e.MaxMemory == size && len(modulesOf(root)) == 0
+	wantsNoRoom := e.MaxMemory != 0 && e.MaxMemory == size && len(modulesOf(root)) == 0
 	if wantsNoRoom {
 		remove(root, "maxMemory")
-	} else if e.MaxMemory != 0 || growsMemory(root) {
+		removePlainCell(root)
+		return nil
+	}
+	isChanged := size != now || limit != limitNow
+	if isChanged && (e.MaxMemory != 0 || growsMemory(root)) {
 		limitMemory(root, max(limit, size+leastRoom))
 	}
 	return nil
+}
+
+// removePlainCell removes a NUMA cell such as limitMemory adds, with which libvirt's tools cannot change the memory. It keeps one
+// that has other settings, or that another element refers to.
+func removePlainCell(root *etree.Element) {
+	cells := root.FindElements("cpu/numa/*")
+	if len(cells) != 1 || len(cells[0].ChildElements()) > 0 {
+		return
+	}
+	isSpecial := func(a etree.Attr) bool { return !slices.Contains([]string{"id", "cpus", "memory", "unit"}, a.Key) }
+	exists := func(path string) bool { return root.FindElement(path) != nil }
+	references := []string{"numatune/memnode", "memoryBacking/hugepages/page[@nodeset]", "devices/*/target/node", "devices/*/acpi[@nodeset]"}
+	if !slices.ContainsFunc(cells[0].Attr, isSpecial) && !slices.ContainsFunc(references, exists) {
+		remove(root, "cpu/numa")
+	}
 }
 
 // resizeMemory makes all memory part of the base, which frees the slots.

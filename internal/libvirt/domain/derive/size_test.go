@@ -68,7 +68,7 @@ func TestRoomInADefinition(t *testing.T) {
 			nil,
 		},
 		"outgrown room": {withoutRoom, []Edit{room, {CPUs: 6, Memory: 2 << 30}}, []string{`<vcpu>6<`, `cpus="0-5"`, `>2098176</maxMemory>`}, nil},
-		"removed room":  {withoutRoom, []Edit{room, {MaxCPUs: 1, MaxMemory: 256 << 20}}, []string{`<vcpu>1<`}, []string{"maxMemory"}},
+		"removed room":  {withoutRoom, []Edit{room, {MaxCPUs: 1, MaxMemory: 256 << 20}}, []string{`<vcpu>1<`}, []string{"maxMemory", "numa"}},
 		"no room unasked": {
 			withoutRoom, []Edit{{CPUs: 4, Memory: 1 << 30}, {CPUs: 2, Memory: 512 << 20}}, []string{`<vcpu>2<`}, []string{"maxMemory", "numa"},
 		},
