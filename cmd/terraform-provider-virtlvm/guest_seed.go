@@ -38,8 +38,39 @@ func (c *cluster) planSeed(ctx context.Context, prior, next guest) error {
 		return nil
 	}
 	name := prior.Name.ValueString()
-	warn(ctx, "if the seed of guest %s differs, it is rewritten; %s", name, api.SeedEffect)
-	return c.probe(ctx, api.KindGuestSet, api.GuestSetArgs{Guest: name, SeedChange: next.seed()})
+	change, err := c.seedChange(ctx, name, next)
+	if err != nil {
+		return err
+	}
+	warn(ctx, "if the seed of guest %s differs, it is rewritten; %s", name, effectOf(change))
+	return c.probe(ctx, api.KindGuestSet, api.GuestSetArgs{Guest: name, SeedChange: change})
+}
+
+// seedChange returns the arguments that give a seed the content of cloud_init. They omit user-data that the seed already has, with
+// which the guest would repeat its first boot for a new key.
+func (c *cluster) seedChange(ctx context.Context, name string, m guest) (api.SeedChange, error) {
+	change := m.seed()
+	plan, err := c.preview(ctx, api.KindGuestSet, api.GuestSetArgs{Guest: name, SeedChange: api.SeedChange{UserData: change.UserData}})
+	if api.KindOf(err) == api.KindBadRequest { // a damaged seed needs all parts, and invalid user-data is refused again
+		return change, nil
+	}
+	if err != nil {
+		return change, err
+	}
+	if !writesSeed(plan) {
+		change.UserData = nil
+	}
+	return change, nil
+}
+
+// writesSeed reads a plan of guest.set, whose targets are the guest, and its seed if that is written.
+func writesSeed(plan api.CommandPlan) bool { return len(plan.Targets) > 1 }
+
+func effectOf(change api.SeedChange) string {
+	if change.UserData == nil {
+		return api.SeedUpdateEffect
+	}
+	return api.SeedEffect
 }
 
 // seedHasDrifted reports whether a restore or an administrator has changed a seed that is updated in place.
@@ -53,7 +84,7 @@ func (c *cluster) seedHasDrifted(ctx context.Context, name string, m guest) bool
 		warn(ctx, "cannot compare the seed of guest %s with cloud_init: %v", name, err)
 		return false
 	}
-	return len(plan.Targets) > 1 // the guest, and its seed if that is written
+	return writesSeed(plan)
 }
 
 // planSeedRepair reports whether an update must restore the seed. No argument changes then, so unknown addresses ask for it.
@@ -62,7 +93,11 @@ func (c *cluster) planSeedRepair(ctx context.Context, prior guest, next *guest) 
 	if reseeds(prior, *next) || !c.seedHasDrifted(ctx, name, *next) {
 		return false
 	}
-	warn(ctx, "the seed of guest %s differs from cloud_init, and is rewritten; %s", name, api.SeedEffect)
+	change, err := c.seedChange(ctx, name, *next)
+	if err != nil {
+		warn(ctx, "cannot compare the user-data of guest %s with cloud_init: %v", name, err)
+	}
+	warn(ctx, "the seed of guest %s differs from cloud_init, and is rewritten; %s", name, effectOf(change))
 	next.Addresses = types.ListUnknown(types.StringType)
 	return true
 }
@@ -79,7 +114,11 @@ func (u *updater) reseed(ctx context.Context) error {
 	if !u.needsSeed(ctx) {
 		return nil
 	}
-	c, err := u.submit(ctx, api.KindGuestSet, u.Name, api.GuestSetArgs{Guest: u.Name, SeedChange: u.next.seed()})
+	change, err := u.seedChange(ctx, u.Name, u.next)
+	if err != nil {
+		return err
+	}
+	c, err := u.submit(ctx, api.KindGuestSet, u.Name, api.GuestSetArgs{Guest: u.Name, SeedChange: change})
 	if err != nil {
 		return err
 	}

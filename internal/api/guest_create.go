@@ -24,7 +24,7 @@ type GuestCreateArgs struct {
 	CPUs   int    `json:"cpus,omitempty"`   // 1 by default
 	// The number of CPUs that the guest can grow to while it runs. By default, Linux gets room that costs at most 2% of its memory.
 	MaxCPUs   int   `json:"max_cpus,omitempty"`
-	MaxMemory int64 `json:"max_memory,omitempty"` // bytes; see max_cpus
+	MaxMemory int64 `json:"max_memory,omitempty"` // bytes that it can grow to while it runs; by default it has no room
 	// A CPU model, "host-model" or "host-passthrough", then any of ",+FEATURE" and ",-FEATURE". By default the best model of all hosts.
 	CPU     string `json:"cpu,omitempty"`
 	Machine string `json:"machine,omitempty"` // "q35", "pc", or one of their versions
@@ -57,6 +57,18 @@ type Addressing struct {
 
 // SetsAddresses reports whether any field is set.
 func (a Addressing) SetsAddresses() bool { return len(a.IPs)+len(a.Gateways)+len(a.DNS) > 0 }
+
+// Summary describes the addresses, as in "192.0.2.10/24, gateway 192.0.2.1, name server 192.0.2.53".
+func (a Addressing) Summary() string {
+	text := strings.Join(a.IPs, ", ")
+	if len(a.Gateways) > 0 {
+		text += ", gateway " + strings.Join(a.Gateways, " and ")
+	}
+	if len(a.DNS) > 0 {
+		text += ", name server " + strings.Join(a.DNS, " and ")
+	}
+	return text
+}
 
 // The confidential arguments, and what the journal stores in their place.
 const (

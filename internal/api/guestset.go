@@ -50,16 +50,35 @@ type GuestSetArgs struct {
 	SeedChange
 }
 
-// SeedChange replaces parts of a guest's cloud-init seed. An empty value removes that part.
+// SeedChange replaces parts of a guest's cloud-init seed. An empty value removes that part. A guest gets new keys and addresses at its
+// next boot, and repeats nothing else of its first one, unless the request has user_data.
 type SeedChange struct {
-	SSHKeys       *[]string `json:"ssh_keys,omitempty"`       // all public keys for cloud-init
-	UserData      *string   `json:"user_data,omitempty"`      // content of cloud-init's user-data; confidential
-	NetworkConfig *string   `json:"network_config,omitempty"` // content of cloud-init's network-config; confidential
+	SSHKeys *[]string `json:"ssh_keys,omitempty"` // all public keys for cloud-init
+	// Content of cloud-init's user-data; confidential. If any part of the seed changes, cloud-init then runs as on a new machine.
+	UserData      *string `json:"user_data,omitempty"`
+	NetworkConfig *string `json:"network_config,omitempty"` // content of cloud-init's network-config; confidential
+	AddressChange
 }
 
-// SeedEffect says what a changed seed does to a guest.
-const SeedEffect = "at its next boot, cloud-init runs as on a new machine: it replaces the SSH host keys, sets the host name, " +
-	"network and passwords, adds users and keys but removes none, and repeats write_files, packages, runcmd and scripts"
+// AddressChange replaces parts of the Addressing of a guest, or its network-config.
+type AddressChange struct {
+	IPs      *[]string `json:"ips,omitempty"`      // all its addresses, as in guest.create; not empty
+	Gateways *[]string `json:"gateways,omitempty"` // by default the present ones that its addresses can reach
+	DNS      *[]string `json:"dns,omitempty"`      // by default the present ones, unless it changes to DHCP
+}
+
+// What a changed seed does to a guest, with and without SeedChange.UserData.
+const (
+	SeedEffect = "at its next boot, cloud-init runs as on a new machine: it replaces the SSH host keys, sets the host name, " +
+		"network and passwords, adds users and keys but removes none, and repeats the whole user-data, including fs_setup and disk_setup"
+	SeedUpdateEffect = "at its next boot, cloud-init adds new keys and applies a new network configuration, and repeats nothing else"
+)
+
+// SeedAddresses is what the cloud-init seed of a guest gives to one interface.
+type SeedAddresses struct {
+	MAC string `json:"mac"`
+	Addressing
+}
 
 // CheckDescription refuses what a definition cannot store.
 func CheckDescription(text string) error {
@@ -97,6 +116,8 @@ type GuestSettings struct {
 	// The number of CPUs that it can grow to while it runs; absent if it has no room.
 	MaxCPUs   int   `json:"max_cpus,omitempty"`
 	MaxMemory int64 `json:"max_memory,omitempty"` // bytes; see max_cpus
+	// Addresses are those from the argument ips. Those of a network-config are confidential.
+	Addresses []SeedAddresses `json:"addresses,omitempty"`
 	// DiskLimit is the budget that its disks share.
 	DiskLimit DiskLimit `json:"disk_limit,omitzero"`
 	CPUWeight int       `json:"cpu_weight,omitempty"` // absent for the default

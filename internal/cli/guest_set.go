@@ -8,6 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/config/parse"
 )
 
 const networkHelp = "NETWORK is a libvirt network or a bridge, followed by any of `,vlan=ID`, `,trunk=ID:ID-ID`, `,portgroup=NAME`, " +
@@ -18,7 +19,7 @@ func (p *program) guestSetCommand() *cli.Command {
 	job := guestJob{kind: api.KindGuestSet, parallel: parallelCommands, addsTags: true, trustsNames: true, configure: configureSet}
 	job.question = func(_ *cli.Context, guests string) string { return "Change " + guests + "?" }
 	job.selected = func(c *cli.Context, guests []api.ClusterGuest) error {
-		return cmp.Or(checkTagBesidePattern(c, guests), checkSharedMAC(c, guests))
+		return cmp.Or(checkTagBesidePattern(c, guests), checkSharedMAC(c, guests), checkSharedAddress(c, guests))
 	}
 	return p.forGuests(spec{
 		name:    "guest set",
@@ -33,7 +34,9 @@ func (p *program) guestSetCommand() *cli.Command {
 			"--hosts, --apart and --together are the placement rules of a registered guest, and an empty value removes one. They move " +
 			"no guest; `virtlvm cluster balance` does. A group gives way if a guest would otherwise stay down.\n\n" +
 			"--ssh-key, --user-data and --network-config replace that part of the cloud-init seed, and an empty value removes it. " +
-			"The guest gets a new instance ID, so " + api.SeedEffect + ".\n\n" +
+			"--ip replaces all addresses, as in `virtlvm guest create`; the gateways and name servers stay as far as they still apply. " +
+			"Without --user-data, the guest keeps its instance ID: " + api.SeedUpdateEffect + ". " +
+			"With --user-data, the command asks first in a terminal, because " + api.SeedEffect + ".\n\n" +
 			"--update-boot-keys needs a stopped guest, and `virt-fw-vars`. It keeps a copy of the UEFI variables; the result says how to " +
 			"return to it. If the guest has a TPM, it asks first in a terminal, because BitLocker then wants its recovery key.",
 		example: "virtlvm guest set web1 --memory 8G --cpus 4 --network br0,vlan=42",
@@ -55,6 +58,9 @@ func (p *program) guestSetCommand() *cli.Command {
 			&cli.StringSliceFlag{Name: "add-network", Usage: "Add an interface on `NETWORK`, unless there is one; can be repeated"},
 			&cli.StringSliceFlag{Name: "remove-network", Usage: "Remove `INTERFACE`; can be repeated"},
 			&cli.StringSliceFlag{Name: "ssh-key", Usage: "Give cloud-init the public keys in `FILE`; can be repeated"},
+			&cli.StringSliceFlag{Name: "ip", Usage: "Give the guest `ADDRESS`, such as 192.0.2.10/24 or dhcp; can be repeated"},
+			&cli.StringSliceFlag{Name: "gateway", Usage: "Route IPv4 or IPv6 through `ADDRESS`; empty to remove the gateways"},
+			&cli.StringSliceFlag{Name: "dns", Usage: "Use the name server at `ADDRESS`; can be repeated; empty for the default"},
 			valueFlag("user-data", "Pass `FILE` to cloud-init as user-data", ""),
 			valueFlag("network-config", "Pass `FILE` to cloud-init as the network configuration", ""),
 			valueFlag("hosts", "Run the guest only on the hosts in the comma-separated `LIST`", ""),
@@ -73,7 +79,7 @@ func (p *program) guestSetCommand() *cli.Command {
 
 func configureSet(c *cli.Context, job *guestJob) error {
 	shared, err := readSettings(c)
-	job.asksAboutLosses = shared.UpdateBootKeys
+	job.asksAboutLosses = shared.UpdateBootKeys || shared.UserData != nil
 	job.arguments = func(_ *cli.Context, guest string) (any, error) {
 		a := shared
 		a.Guest = guest
@@ -100,6 +106,15 @@ func checkSharedMAC(c *cli.Context, guests []api.ClusterGuest) error {
 	hasMAC := slices.ContainsFunc(networks, func(network string) bool { return strings.Contains(strings.ToLower(network), "mac=") })
 	if hasMAC && len(guests) > 1 {
 		return usageError("cannot give %d guests the same MAC address; set it for one guest at a time", len(guests))
+	}
+	return nil
+}
+
+// checkSharedAddress refuses to give several guests the same static address.
+func checkSharedAddress(c *cli.Context, guests []api.ClusterGuest) error {
+	isStatic := func(address string) bool { return !strings.EqualFold(address, parse.DHCP) }
+	if slices.ContainsFunc(listOption(c, "ip"), isStatic) && len(guests) > 1 {
+		return usageError("cannot give %d guests the same IP address; set it for one guest at a time", len(guests))
 	}
 	return nil
 }
@@ -168,11 +183,20 @@ func readSeedChange(c *cli.Context) (change api.SeedChange, err error) {
 		}
 		*change.SSHKeys = append(*change.SSHKeys, keys...)
 	}
+	change.AddressChange = api.AddressChange{IPs: optionalList(c, "ip"), Gateways: optionalList(c, "gateway"), DNS: optionalList(c, "dns")}
 	if change.UserData, err = optionalText(c, "user-data"); err != nil {
 		return change, err
 	}
 	change.NetworkConfig, err = optionalText(c, "network-config")
 	return change, err
+}
+
+// optionalList is listOption for an option that can be omitted, which gives nil, or empty.
+func optionalList(c *cli.Context, option string) *[]string {
+	if !c.IsSet(option) {
+		return nil
+	}
+	return new(append([]string{}, listOption(c, option)...))
 }
 
 // optionalText is readText for an option that can be omitted, which gives nil, or empty.
@@ -210,6 +234,13 @@ func (p *program) settings(s api.GuestSettings) {
 	p.field("boot", strings.Join(s.Boot, ", "))
 	for _, i := range s.Interfaces {
 		p.field("interface", cell(i.MAC+" on "+i.String()))
+	}
+	for _, a := range s.Addresses {
+		text := a.Summary() + " on " + a.MAC
+		if !slices.ContainsFunc(s.Interfaces, func(i api.GuestInterface) bool { return i.MAC == a.MAC }) {
+			text += ", which the guest no longer has; repeat --ip with 'virtlvm guest set'"
+		}
+		p.field("cloud-init", cell(text))
 	}
 	p.limits(s)
 	if s.Protected {

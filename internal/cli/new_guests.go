@@ -14,17 +14,32 @@ import (
 const addressHelp = "Each interface takes one IPv4 and one IPv6 --ip, in their order, which cloud-init sets. Several names make several " +
 	"guests, one after the other and with consecutive addresses. If the plan of any is refused, none is made."
 
+func repeatableFlag(name, usage, defaultText string) cli.Flag {
+	return &cli.StringSliceFlag{Name: name, Usage: usage + "; can be repeated", DefaultText: defaultText}
+}
+
+// The options that readAddressing reads.
+
+func ipFlag() cli.Flag {
+	return repeatableFlag("ip", "Give the guest `ADDRESS`, such as 192.0.2.10/24, 2001:db8::10/64 or dhcp", "")
+}
+
+func gatewayFlag() cli.Flag {
+	return repeatableFlag("gateway", "Route IPv4 or IPv6 through `ADDRESS`", "")
+}
+
+func dnsFlag() cli.Flag {
+	return repeatableFlag("dns", "Use the name server at `ADDRESS`", "those of the host")
+}
+
 // setupFlags are the options that `guest create` and `guest clone` have in common.
 func setupFlags(defaultNetwork string) []cli.Flag {
-	list := func(name, usage, defaultText string) cli.Flag {
-		return &cli.StringSliceFlag{Name: name, Usage: usage + "; can be repeated", DefaultText: defaultText}
-	}
 	return []cli.Flag{
-		list("network", "Connect to `NETWORK`, a libvirt network, a bridge or none", defaultNetwork),
-		list("ip", "Give the guest `ADDRESS`, such as 192.0.2.10/24, 2001:db8::10/64 or dhcp", ""),
-		list("gateway", "Route IPv4 or IPv6 through `ADDRESS`", ""),
-		list("dns", "Use the name server at `ADDRESS`", "those of the host"),
-		list("ssh-key", "Authorize the public keys in `FILE` for the default user", ""),
+		repeatableFlag("network", "Connect to `NETWORK`, a libvirt network, a bridge or none", defaultNetwork),
+		ipFlag(),
+		gatewayFlag(),
+		dnsFlag(),
+		repeatableFlag("ssh-key", "Authorize the public keys in `FILE` for the default user", ""),
 		valueFlag("user-data", "Pass `FILE` to cloud-init as user-data", ""),
 		valueFlag("network-config", "Pass `FILE` to cloud-init as the network configuration", ""),
 		tagFlag("Give the guest `TAG`"),
@@ -36,14 +51,22 @@ func followUpFlags() []cli.Flag {
 	return []cli.Flag{boolFlag("ha", "Enable automatic restart"), boolFlag("start", "Start the guest on the most suitable host")}
 }
 
-// readSetup reads setupFlags and followUpFlags.
-func readSetup(c *cli.Context, a *api.GuestCreateArgs) error {
+// readAddressing reads the addresses of a new guest.
+func readAddressing(c *cli.Context) (api.Addressing, error) {
 	for _, name := range []string{"ip", "gateway", "dns"} {
 		if c.IsSet(name) && len(listOption(c, name)) == 0 { // as from an unset shell variable
-			return usageError("--%s must not be empty", name)
+			return api.Addressing{}, usageError("--%s must not be empty", name)
 		}
 	}
-	a.Addressing = api.Addressing{IPs: listOption(c, "ip"), Gateways: listOption(c, "gateway"), DNS: listOption(c, "dns")}
+	return api.Addressing{IPs: listOption(c, "ip"), Gateways: listOption(c, "gateway"), DNS: listOption(c, "dns")}, nil
+}
+
+// readSetup reads setupFlags and followUpFlags.
+func readSetup(c *cli.Context, a *api.GuestCreateArgs) (err error) {
+	a.Addressing, err = readAddressing(c)
+	if err != nil {
+		return err
+	}
 	a.Networks = networkOption(c, "network")
 	a.Tags = listOption(c, "tag")
 	a.HA = c.Bool("ha")

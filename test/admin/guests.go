@@ -2,7 +2,6 @@ package admin
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -116,7 +115,9 @@ func (a *administrator) addGuest(uuid, host string, contents map[string]content)
 // addCopy adds a clone or a restored copy.
 func (a *administrator) addCopy(uuid, host string, registered bool, contents map[string]content) {
 	a.addGuest(uuid, host, contents)
-	a.guests[len(a.guests)-1].registered = registered
+	added := a.guests[len(a.guests)-1]
+	added.registered = registered
+	a.acceptSeed(added)
 }
 
 // replaceDisks gives a guest new disks with the properties that its definition states.
@@ -293,15 +294,7 @@ func (a *administrator) cloneGuest() {
 		args.SSHKeys = []string{publicKey}
 	}
 	command(a, api.KindGuestClone, args, func(r api.CloneResult, _ api.Command) {
-		contents := maps.Clone(want)
-		for _, d := range r.Disks {
-			if a.isSeed(r.Host, r.UUID, d.Target) { // the command writes it
-				seed, err := a.state.read(Disk{Layers: []Layer{{d.To, d.Format}}})
-				must(err)
-				contents[d.Target] = seed
-			}
-		}
-		a.addCopy(r.UUID, r.Host, r.Registered, contents)
+		a.addCopy(r.UUID, r.Host, r.Registered, want)
 	})
 	a.trim()
 }

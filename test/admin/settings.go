@@ -7,6 +7,10 @@ import (
 // setGuest changes settings, none of which may affect a disk, and checks that a repetition changes nothing.
 func (a *administrator) setGuest() {
 	g := a.anyGuest()
+	if !a.hostile && a.seedTarget(g) != "" && a.chance(60) {
+		a.readdress(g)
+		return
+	}
 	if a.chance(30) {
 		a.growGuest(g.name)
 		return

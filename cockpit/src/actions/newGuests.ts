@@ -3,6 +3,7 @@ import type { Guest } from "../api/types.ts";
 import { parseInteger, parseSize } from "../format.ts";
 import { href } from "../route.ts";
 import { checkbox, ifSet, lines, sizeHelp, words, type Action, type Field, type Value } from "./action.ts";
+import { addressesOf, addressFields } from "./addresses.ts";
 import { editedLimits, limitFields } from "./limits.ts";
 import { networkOf, roomFields, segmentFields } from "./settings.ts";
 import { isTemplate } from "./volumes.ts";
@@ -33,21 +34,7 @@ const cloudInit = (shownIf?: Field["shownIf"]): Field[] => {
   const common = { optional: true, shownIf };
   return [
     { name: "ssh-key", label: "SSH public keys", type: "lines", ...common, help: "For cloud-init, one per line." },
-    { name: "ip", label: "IP addresses", ...common, help: "For cloud-init, such as 192.0.2.10/24. By default, it uses DHCP." },
-    {
-      name: "gateway",
-      label: "Gateways",
-      ...common,
-      shownIf: (value) => Boolean(value("ip")),
-      help: "One for IPv4, one for IPv6.",
-    },
-    {
-      name: "dns",
-      label: "Name servers",
-      ...common,
-      shownIf: (value) => Boolean(value("ip")),
-      help: "By default, those of the host.",
-    },
+    ...addressFields(shownIf),
     { name: "user-data", label: "User data", type: "lines", ...common, advanced: true, help: "For cloud-init." },
     { name: "network-config", label: "Network configuration", type: "lines", ...common, advanced: true, help: "For cloud-init." },
   ];
@@ -55,9 +42,7 @@ const cloudInit = (shownIf?: Field["shownIf"]): Field[] => {
 
 const seedOf = (value: Value) => ({
   ssh_keys: ifSet(value("ssh-key"), lines),
-  ips: ifSet(value("ip"), words),
-  gateways: ifSet(value("gateway"), words),
-  dns: ifSet(value("dns"), words),
+  ...addressesOf(value),
   user_data: value("user-data") || undefined,
   network_config: value("network-config") || undefined,
 });
@@ -85,7 +70,7 @@ export const createGuest: Action = {
     { name: "size", label: "Disk size", optional: true, help: "By default that of the image, or else 20G, or 64G for Windows." },
     ...cloudInit(from(image, template)),
     ...placement(),
-    ...roomFields("By default, Linux gets some unless it is small."),
+    ...roomFields("By default, Linux gets some for CPUs unless it is small."),
     ...limitFields(),
     checkbox("uefi", "UEFI", { advanced: true }),
     checkbox("tpm", "TPM", { advanced: true }),

@@ -1,6 +1,7 @@
 import { Flex } from "@patternfly/react-core";
 import { ActionButtons } from "../actions/ActionButton.tsx";
 import { describeDiskLimit, formatLimit } from "../actions/limits.ts";
+import { describeAddresses, setAddresses } from "../actions/addresses.ts";
 import { addInterface, changeInterface, editSettings, protect, removeInterface, updateBootKeys } from "../actions/settings.ts";
 import { useLive } from "../api/session.ts";
 import { isOff, type Guest, type Schemas } from "../api/types.ts";
@@ -48,6 +49,7 @@ export function Settings({ guest }: { guest: Guest }) {
                 of={[
                   editSettings(guest, now),
                   addInterface(name),
+                  now.interfaces && setAddresses(name, now.addresses),
                   now.uefi && isOff(guest) && updateBootKeys(name),
                   protect(name, !now.protected),
                 ]}
@@ -73,6 +75,7 @@ export function Settings({ guest }: { guest: Guest }) {
               "CPU model": now.cpu,
               "Boot order": now.boot?.join(", "),
               Interfaces: now.interfaces?.map((nic) => <Interface key={nic.mac} guest={name} nic={nic} />),
+              "Addresses from cloud-init": now.addresses?.map(describeAddresses).join("; "),
               "Delete protection": now.protected ? "on" : "off",
             }}
           />

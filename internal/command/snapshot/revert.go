@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
@@ -26,7 +27,8 @@ import (
 //  2. Store the intent, chain.Pending, with the definition and state to install and the names of the overlays.
 //  3. Create the overlays, and store Pending.Ready.
 //  4. Tag the layers to discard as superseded.
-//  5. Replace the definition and the state files on this host.
+//  5. Replace the definition and the state files on this host. If that changes a MAC address, adapt the cloud-init seed. After a
+//     crash in between, 'guest show' lists an address without an interface.
 //  6. Settle: replace them on all hosts, tag the volumes that the guest loses although they are in no snapshot, and store
 //     the tree without the intent, and with the discarded layers as garbage.
 //  7. Dispose of the garbage.
@@ -180,13 +182,21 @@ func (k reversion) Start(ctx context.Context, cmd command.Command, plan switchPl
 		return err
 	}
 
+	macs, unread := k.replacedMACs(guest, pending.New.Definition)
+	tolerate.Warn(ctx, "compare the interfaces with those of the snapshot", unread)
+
 	for _, target := range slices.Sorted(maps.Keys(pending.Dropped)) {
 		deps.RecordFormat(ctx, k.Deps, guest.work, pending.Dropped[target].Volume)
 	}
 	if err := k.prepare(ctx, guest, pending, pending.New.Disks); err != nil {
 		return err
 	}
-	return k.switchStopped(ctx, guest)
+	if err := k.switchStopped(ctx, guest); err != nil {
+		return err
+	}
+	err = k.followInterfaces(ctx, guest, pending.New.Definition, macs)
+	tolerate.Warn(ctx, "give the addresses in the cloud-init seed to the reverted interfaces", err)
+	return nil
 }
 
 // intend describes the operation, including the definition, so that every host gets the same generation ID.

@@ -13,7 +13,7 @@ import (
 // ErrDamaged is the error for a seed whose files cannot be read.
 var ErrDamaged = errors.New("the cloud-init seed is damaged")
 
-// SameData reports whether two seeds differ at most in their identities.
+// SameData reports whether two seeds differ at most in their identities and revisions.
 func (c Content) SameData(other Content) bool {
 	return slices.Equal(c.plainKeys(), other.plainKeys()) && c.NetworkConfig == other.NetworkConfig &&
 		cmp.Or(c.UserData, noUserData) == cmp.Or(other.UserData, noUserData)
@@ -30,16 +30,17 @@ func Parse(image []byte) (Content, error) {
 		return Content{}, err
 	}
 	var meta struct {
-		Instance string   `yaml:"instance-id"`
-		Host     string   `yaml:"local-hostname"`
-		Keys     []string `yaml:"public-keys"`
+		Instance  string    `yaml:"instance-id"`
+		Host      string    `yaml:"local-hostname"`
+		Keys      []string  `yaml:"public-keys"`
+		Revisions Revisions `yaml:"virtlvm-revisions-1"`
 	}
-	if !bytes.HasPrefix(files["META"], []byte(magic)) || yaml.Unmarshal(files["META"], &meta) != nil {
+	if !bytes.HasPrefix(files["META"], []byte(magic)) || yaml.Unmarshal(files["META"], &meta) != nil || !meta.Revisions.areValid() {
 		return Content{}, ErrDamaged
 	}
 	return Content{
 		Identity: Identity{UUID: meta.Instance, Name: meta.Host},
-		SSHKeys:  meta.Keys, UserData: string(files["USER"]), NetworkConfig: string(files["NETW"]),
+		SSHKeys:  meta.Keys, UserData: string(files["USER"]), NetworkConfig: string(files["NETW"]), Revisions: meta.Revisions,
 	}, nil
 }
 

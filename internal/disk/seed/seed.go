@@ -37,6 +37,7 @@ type Content struct {
 	Identity
 	SSHKeys                 []string
 	UserData, NetworkConfig string
+	Revisions               Revisions
 }
 
 var notInHostName = regexp.MustCompile(`[^a-z0-9.]+`)
@@ -76,11 +77,14 @@ func (c Content) format(device *os.File) error {
 		keys, _ := json.Marshal(c.plainKeys()) // JSON is YAML
 		meta = fmt.Appendf(meta, "public-keys: %s\n", keys)
 	}
+	if c.Revisions != (Revisions{}) {
+		meta = fmt.Appendf(meta, "virtlvm-revisions-1: {keys: %q, network: %q}\n", c.Revisions.Keys, c.Revisions.Network)
+	}
 	for _, f := range [][2]string{
 		{"meta-data", string(meta)},
 		{"user-data", cmp.Or(c.UserData, noUserData)},
 		{"network-config", c.NetworkConfig},
-		{"vendor-data", vendorData},
+		{"vendor-data", c.vendorData()},
 	} {
 		if f[1] == "" {
 			continue

@@ -37,7 +37,7 @@ func TestWriteAndReidentify(t *testing.T) {
 	require.NoError(t, err)
 	assert.False(t, found)
 
-	c := Content{Identity{"1", "Web: \"1\""}, []string{key}, strings.Repeat("u", MaxText), strings.Repeat("n", MaxText)}
+	c := Content{Identity{"1", "Web: \"1\""}, []string{key}, strings.Repeat("u", MaxText), strings.Repeat("n", MaxText), Revisions{}}
 	require.NoError(t, Write(t.Context(), device, c))
 	whole, err := os.ReadFile(device)
 	require.NoError(t, err)

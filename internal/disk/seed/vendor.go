@@ -1,10 +1,13 @@
 package seed
 
-// vendorData has Linux bring added CPUs and memory online, which not every distribution does. It is a boothook, because any key of
-// a cloud-config would give way to the same key in the user-data.
-const vendorData = `#cloud-boothook
-#!/bin/sh
-test -d /sys/devices/system/cpu || exit 0
+// vendorData returns a boothook, which cloud-init runs at every boot. Any key of a cloud-config would give way to the same key in
+// the user-data.
+func (c Content) vendorData() string {
+	return "#cloud-boothook\n#!/bin/sh\n(\n" + hotplugScript + ")\n" + c.Revisions.script()
+}
+
+// hotplugScript has Linux bring added CPUs and memory online, which not every distribution does.
+const hotplugScript = `test -d /sys/devices/system/cpu || exit 0
 memory=/sys/devices/system/memory/auto_online_blocks
 if grep -qs offline $memory; then echo online >$memory; fi
 

@@ -83,6 +83,8 @@ type plan struct {
 	Network string `json:"network,omitempty"`
 	// Networks has such a replacement for each network or bridge that is mapped.
 	Networks map[string]string `json:"networks,omitempty"`
+	// Seed is set for a new guest whose cloud-init seed is adapted to its interfaces.
+	Seed *seedPlan `json:"seed,omitempty"`
 	// Port, if set, adapts the definition to the executor.
 	Port *derive.Port `json:"port,omitempty"`
 	Settings
@@ -116,6 +118,8 @@ func checkArgs(a api.BackupRestoreArgs) error {
 		return deps.BadRequest("--disk restores only a volume, so it cannot be combined with --start, --name or --network")
 	case a.Network != "" && len(a.Networks) > 0:
 		return deps.BadRequest("specify either one network for all interfaces, or a map")
+	case a.SetsAddresses() && a.Name == "":
+		return deps.BadRequest("--ip, --gateway and --dns require --name; change the address of the original with 'virtlvm guest set'")
 	}
 	if a.Name != "" {
 		if err := derive.CheckName(a.Name); err != nil {
@@ -177,7 +181,7 @@ func (k restorer) plan(ctx context.Context, a api.BackupRestoreArgs, p plan, b b
 		if err != nil {
 			return command.Plan{}, err
 		}
-		out.Notes = slices.Concat(p.replacements(), omissions(ctx, p, b), notes)
+		out.Notes = slices.Concat(p.replacements(), omissions(ctx, p, b), notes, p.Seed.notes())
 		if p.Current != "" {
 			out.Guests = []api.PlannedGuest{{Guest: p.Name, Reason: "replaced with backup " + p.Backup}}
 		}
@@ -279,6 +283,9 @@ func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *pla
 		return err
 	}
 
+	if err := k.planSeed(ctx, a, p, restored); err != nil {
+		return err
+	}
 	if p.New {
 		err = k.planCopy(ctx, p, b.Manifest, restored.dom.Tags)
 	} else {

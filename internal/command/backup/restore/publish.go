@@ -53,12 +53,17 @@ func (k restorer) Publish(ctx context.Context, w activation.Work, p plan) (strin
 		}
 	}
 
+	note, err := k.readdress(ctx, p)
+	if err != nil {
+		return "", err
+	}
+
 	present, _ := k.defined(p) //nolint:errcheck // in doubt, the names are locked
 	hasItsName := present != nil && present.Name == p.Name
 	if hasItsName {
-		return "", k.define(ctx, w.Key, p)
+		return note, k.define(ctx, w.Key, p)
 	}
-	return "", k.WithNames(ctx, w, func() error { return k.define(ctx, w.Key, p) })
+	return note, k.WithNames(ctx, w, func() error { return k.define(ctx, w.Key, p) })
 }
 
 // define repeats the checks of the other hosts, and passes the commit point.

@@ -99,8 +99,8 @@ func Connections(ctx context.Context, d deps.Deps, mapped map[string]string, net
 
 func (k restorer) warnNetworks(ctx context.Context, p plan, networks []string) {
 	if p.New && len(networks) > 0 {
-		api.Warn(ctx, api.WarnOther, "", "guest %s is on the networks of the original, with any static address that it has; "+
-			"--network none or another network avoids that", p.Name)
+		api.Warn(ctx, api.WarnOther, "", "guest %s is on the networks of the original, with any address that was set inside it or by "+
+			"--network-config; --network none or another network avoids that", p.Name)
 	}
 	available, err := provision.Networks(ctx, k.Deps, nil)
 	if err != nil { // libvirt reports a missing network at the start

@@ -3,12 +3,10 @@ package clone
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/seed"
-	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 )
@@ -92,12 +90,7 @@ func (k guestClone) reidentify(ctx context.Context, p plan, d disk) (note string
 
 // readSeed reads a seed without a lock.
 func (k guestClone) readSeed(ctx context.Context, volume string) (seed.Content, error) {
-	vg, lv, _ := strings.Cut(volume, "/")
-	image, err := k.Engine.Readers(ctx, k.Resolver.Root, vg)(lv)(storage.Range{Length: seed.Size})
-	if err != nil {
-		return seed.Content{}, err
-	}
-	content, err := seed.Parse(image)
+	content, err := k.provision().ReadSeed(ctx, volume)
 	if err != nil {
 		return content, deps.BadRequest("cannot read the cloud-init seed %s: %v; replace or detach it", volume, err)
 	}

@@ -21,7 +21,25 @@ import (
 
 // Place implements deps.Command.
 func (k guestSet) Place(ctx context.Context, args api.GuestSetArgs) (string, error) {
-	return k.HostOf(lookup.Once(ctx), args.Guest)
+	host, err := k.HostOf(lookup.Once(ctx), args.Guest)
+	if err != nil {
+		return "", err
+	}
+	return host, k.checkKeepsInstance(ctx, host, request(args))
+}
+
+// checkKeepsInstance refuses to have new keys or addresses written by a host that would make the guest repeat its first boot for them.
+func (k guestSet) checkKeepsInstance(ctx context.Context, host string, args request) error {
+	isRemote := host != "" && host != k.Host
+	if !isRemote || !args.changesSeed() || args.UserData != nil {
+		return nil
+	}
+	isCurrent, err := api.CallFeature.Do(ctx, k.Peers, host, api.FeatureHostFailures)
+	if err != nil || isCurrent {
+		return err
+	}
+	return refusal(args.Guest, deps.Unsupported("%s has an earlier release, with which the guest would repeat its whole user-data; "+
+		"upgrade virtlvm there, or migrate the guest", host))
 }
 
 // Plan implements deps.Command. It runs a second time under the lock.
@@ -48,10 +66,8 @@ func (k guestSet) planSettings(ctx context.Context, plan *setPlan, guest lookup.
 			return err
 		}
 	}
-	if args.changesSeed() {
-		if err := k.planReseed(ctx, plan, guest, args.SeedChange); err != nil {
-			return err
-		}
+	if err := k.planSeed(ctx, plan, guest, args); err != nil {
+		return err
 	}
 	if args.UpdateBootKeys {
 		if err := k.planBootKeys(ctx, plan, guest); err != nil {
@@ -64,6 +80,13 @@ func (k guestSet) planSettings(ctx context.Context, plan *setPlan, guest lookup.
 		}
 	}
 	return k.planRecorded(ctx, plan, guest, args)
+}
+
+func (k guestSet) planSeed(ctx context.Context, plan *setPlan, guest lookup.Guest, args request) error {
+	if args.changesSeed() {
+		return k.planReseed(ctx, plan, guest, args.SeedChange)
+	}
+	return k.followInterfaces(ctx, plan, guest)
 }
 
 func (k guestSet) planRules(ctx context.Context, plan *setPlan, change api.RuleChange) error {
@@ -81,7 +104,7 @@ func (k guestSet) targetsOf(ctx context.Context, plan setPlan, args request) []c
 	if plan.Live != nil && k.limitsCopiedGuest(ctx, plan) {
 		guest = deps.GuestTarget("limits of "+plan.UUID, plan.Guest)
 	}
-	guest.Queued = !args.changesSeed() // whether the seed is a target depends on the commands ahead
+	guest.Queued = !args.changesSeed() && plan.Seed == nil // whether the seed is a target depends on the commands ahead
 	if plan.Seed == nil {
 		return []command.Target{guest}
 	}

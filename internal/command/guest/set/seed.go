@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -21,11 +22,38 @@ import (
 type reseedPlan struct {
 	api.SeedChange
 	Volume command.Target `json:"volume"`
-	// Instance is the new instance ID, without which cloud-init would ignore the change.
+	// Instance identifies the change. With user-data it becomes the instance ID, and otherwise the revision of the changed parts.
 	Instance string `json:"instance"`
+	// Addresses, if set, replaces the network-config.
+	Addresses *provision.AddressPlan `json:"addresses,omitempty"`
+
+	previous string // the summary of the addresses before the change, for Explain
 }
 
-// planReseed plans nothing if the seed already has the content.
+// renews reports whether cloud-init is to treat the guest as a new machine.
+func (p reseedPlan) renews() bool { return p.UserData != nil }
+
+// onlyFollows reports whether the seed changes only because the interfaces do.
+func (p reseedPlan) onlyFollows() bool { return p.SeedChange == api.SeedChange{} }
+
+func (p reseedPlan) effect() string {
+	if p.renews() {
+		return api.SeedEffect
+	}
+	return api.SeedUpdateEffect
+}
+
+func (p reseedPlan) describe(d *command.Description, guest command.Object) {
+	d.Change(guest, "cloud-init seed", "the present one", "a new one").Detail = p.effect()
+	if p.Addresses != nil {
+		d.Change(guest, "addresses", p.previous, p.Addresses.Summary)
+	}
+	if p.renews() {
+		d.Lose(guest, "its SSH host keys, and whatever the user-data formats or overwrites")
+	}
+}
+
+// planReseed plans nothing if the seed already has the content. It needs the planned changes of the interfaces.
 func (k guestSet) planReseed(ctx context.Context, plan *setPlan, guest lookup.Guest, change api.SeedChange) error {
 	now, err := k.editable(ctx, guest, setPlan{Guest: guest.Name, UUID: guest.UUID})
 	if err != nil {
@@ -35,19 +63,75 @@ func (k guestSet) planReseed(ctx context.Context, plan *setPlan, guest lookup.Gu
 	if err != nil {
 		return err
 	}
-	_, differs, err := k.changedSeed(ctx, volume, change)
-	if err != nil || !differs {
+	before, isDamaged, err := k.presentSeed(ctx, volume, change)
+	if err != nil {
 		return err
 	}
 
-	plan.Seed = &reseedPlan{SeedChange: change, Volume: deps.VolumeTarget(volume, false), Instance: uuid.NewV4().String()}
-	plan.Changes = append(plan.Changes, "cloud-init seed: "+api.SeedEffect)
+	reseed := &reseedPlan{SeedChange: change, Volume: deps.VolumeTarget(volume, false), Instance: uuid.NewV4().String()}
+	reseed.previous = provision.AddressingOf(before.Addresses()...).Summary()
+	reseed.Addresses, err = k.planAddresses(ctx, *plan, now.XML, before, change)
+	if err != nil {
+		return err
+	}
+	after, err := reseed.appliedTo(ctx, before)
+	if err != nil {
+		return err
+	}
+	if after.SameData(before) && !isDamaged {
+		return nil
+	}
+
+	if err := reseed.checkTakesEffect(ctx, guest.Name, provision.UpdateObstacle(before, now.XML)); err != nil {
+		return err
+	}
+	if after.NetworkConfig == before.NetworkConfig {
+		reseed.Addresses = nil
+	}
+	if reseed.Addresses != nil {
+		plan.Changes = append(plan.Changes, "addresses: "+reseed.Addresses.Summary)
+	}
+	plan.Seed = reseed
+	plan.Changes = append(plan.Changes, "cloud-init seed: "+reseed.effect())
 	return nil
 }
 
+// checkTakesEffect refuses a change that the guest may ignore because of an obstacle. A change of its interfaces is not refused.
+func (p reseedPlan) checkTakesEffect(ctx context.Context, guest, obstacle string) error {
+	if obstacle == "" || p.renews() {
+		return nil
+	}
+	if p.onlyFollows() {
+		api.Warn(ctx, api.WarnOther, "", "guest %s ignores the new addresses in its seed if it has booted before, because %s; "+
+			"change them inside the guest", guest, obstacle)
+		return nil
+	}
+	return deps.Unsupported("it would ignore new keys and addresses in its seed, because %s; change them inside the guest, "+
+		"or add --user-data to repeat its first boot", obstacle)
+}
+
+// followInterfaces keeps the addresses in the seed with their interfaces. A seed that cannot follow does not stop the command.
+func (k guestSet) followInterfaces(ctx context.Context, plan *setPlan, guest lookup.Guest) error {
+	if len(plan.changedMACs()) == 0 {
+		return nil
+	}
+	dom, err := k.Local().Definition(guest.Name, guest.UUID)
+	if err != nil || dom == nil || !slices.ContainsFunc(dom.Disks, isSeed) {
+		return err
+	}
+	err = k.planReseed(ctx, plan, guest, api.SeedChange{})
+	if kind := api.KindOf(err); kind == api.KindUnsupported || kind == api.KindBadRequest {
+		api.Warn(ctx, api.WarnOther, "", "any address from --ip stays with the previous MAC address of guest %s: %v", guest.Name, err)
+		return nil
+	}
+	return err
+}
+
+func isSeed(disk domain.Disk) bool { return disk.Serial == seed.Serial }
+
 // seedVolume returns the seed of a guest, if it can be overwritten. Only a raw image has no metadata that QEMU caches.
 func (k guestSet) seedVolume(ctx context.Context, dom *domain.Domain) (model.Volume, error) {
-	index := slices.IndexFunc(dom.Disks, func(disk domain.Disk) bool { return disk.Serial == seed.Serial })
+	index := slices.IndexFunc(dom.Disks, isSeed)
 	if index < 0 {
 		return model.Volume{}, deps.Unsupported("it has no cloud-init seed; only a new guest gets one")
 	}
@@ -78,32 +162,28 @@ func (k guestSet) seedVolume(ctx context.Context, dom *domain.Domain) (model.Vol
 	return volume, deps.CheckCurrent(volume)
 }
 
-func (k guestSet) readSeed(ctx context.Context, volume model.Volume) (seed.Content, error) {
-	read := k.Engine.Readers(ctx, k.Resolver.Root, volume.VG)(volume.LV)
-	image, err := read(storage.Range{Length: seed.Size})
-	if err != nil {
-		return seed.Content{}, err
-	}
-	return seed.Parse(image)
-}
-
-// changedSeed returns the content of a seed after a change. It refuses a volume on which the guest has stored something else.
-func (k guestSet) changedSeed(ctx context.Context, volume model.Volume, change api.SeedChange) (_ seed.Content, differs bool, _ error) {
-	before, err := k.readSeed(ctx, volume)
-	isDamaged := errors.Is(err, seed.ErrDamaged)
+// presentSeed returns the content of a seed, or none for a damaged one that a change replaces whole. It refuses a volume on which
+// the guest has stored something else.
+func (k guestSet) presentSeed(ctx context.Context, volume model.Volume, change api.SeedChange) (_ seed.Content, isDamaged bool, _ error) {
+	content, err := k.ReadSeed(ctx, volume.Name())
+	isDamaged = errors.Is(err, seed.ErrDamaged)
 	if err != nil && !isDamaged {
 		return seed.Content{}, false, deps.BadRequest("cannot read %s: %v", volume.Name(), err)
 	}
-	replacesAll := change.SSHKeys != nil && change.UserData != nil && change.NetworkConfig != nil
+	replacesNetwork := change.NetworkConfig != nil || change.IPs != nil
+	replacesAll := change.SSHKeys != nil && change.UserData != nil && replacesNetwork
 	if isDamaged && !replacesAll {
 		return seed.Content{}, false, deps.BadRequest("%s: %v; specify all of --ssh-key, --user-data and --network-config", volume.Name(), err)
 	}
+	return content, isDamaged, nil
+}
 
-	after, err := withChange(ctx, before, change)
-	if err != nil {
-		return seed.Content{}, false, err
+// appliedTo returns the data of a seed after the change.
+func (p reseedPlan) appliedTo(ctx context.Context, content seed.Content) (seed.Content, error) {
+	if p.Addresses != nil {
+		content.NetworkConfig = p.Addresses.NetworkConfig
 	}
-	return after, isDamaged || !after.SameData(before), nil
+	return withChange(ctx, content, p.SeedChange)
 }
 
 func withChange(ctx context.Context, content seed.Content, change api.SeedChange) (seed.Content, error) {
@@ -162,28 +242,40 @@ func (k guestSet) writeSeed(ctx context.Context, cmd command.Command, plan setPl
 		return err
 	}
 
-	content, _, err := k.changedSeed(ctx, volume, plan.Seed.SeedChange)
+	before, _, err := k.presentSeed(ctx, volume, plan.Seed.SeedChange)
 	if err != nil {
 		return err
 	}
-	content.Identity = seed.Identity{UUID: plan.Seed.Instance, Name: plan.Guest}
+	content, err := plan.Seed.appliedTo(ctx, before)
+	if err != nil {
+		return err
+	}
+	if plan.Seed.renews() {
+		content = content.Renewed(seed.Identity{UUID: plan.Seed.Instance, Name: plan.Guest})
+	} else {
+		content = content.Revised(before, plan.Seed.Instance)
+	}
 	return seed.Write(ctx, k.Resolver.Root+deps.Device(volume.Name()), content)
 }
 
-// confirmSeed verifies that Start has written the seed, if the plan has one.
-func (k guestSet) confirmSeed(ctx context.Context, plan setPlan) error {
+// ensureSeed verifies that Start has written the seed, if the plan has one. It writes a seed that only follows the interfaces, and
+// so needs no confidential argument.
+func (k guestSet) ensureSeed(ctx context.Context, cmd command.Command, plan setPlan) error {
 	if plan.Seed == nil {
 		return nil
+	}
+	if plan.Seed.onlyFollows() {
+		return k.writeSeed(ctx, cmd, plan)
 	}
 	volume, err := deps.LookupPlanned(ctx, k.Engine, plan.Seed.Volume.Name, plan.Seed.Volume.Volume)
 	if err != nil {
 		return err
 	}
-	content, err := k.readSeed(ctx, volume)
+	content, err := k.ReadSeed(ctx, volume.Name())
 	if err != nil {
 		return err
 	}
-	if content.UUID != plan.Seed.Instance {
+	if !slices.Contains([]string{content.UUID, content.Revisions.Keys, content.Revisions.Network}, plan.Seed.Instance) {
 		return errors.New("the command was interrupted; repeat it")
 	}
 	return nil

@@ -39,7 +39,7 @@ func Types(d deps.Deps) []deps.Type {
 //  1. Plan checks the request against the present settings. That plan is provisional: it is made without a lock, and earlier
 //     commands for the guest may still be queued.
 //  2. The command locks the guest, plans the request again, and stores that plan as the final one.
-//  3. It writes the cloud-init seed.
+//  3. It writes the cloud-init seed. That precedes a new MAC address, after which a repeated command would not know the old one.
 //  4. It changes the definition on all hosts, and then the running guest as far as libvirt can.
 //  5. It replaces the UEFI variables, and stores the settings that belong to the guest's record.
 //
@@ -162,7 +162,7 @@ func (k guestSet) apply(ctx context.Context, cmd command.Command, plan *setPlan,
 			return err
 		}
 	}
-	if err := k.confirmSeed(ctx, *plan); err != nil {
+	if err := k.ensureSeed(ctx, cmd, *plan); err != nil {
 		return seedError(plan.Guest, err)
 	}
 

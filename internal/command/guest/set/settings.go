@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command/shared/deps"
@@ -18,7 +19,7 @@ var callSettings = api.PeerCall[api.GuestQuery, api.GuestSettings]{Path: "/v1/pe
 
 // PeerRoute answers the Settings of another host.
 func PeerRoute(d deps.Deps) api.PeerRoute {
-	return callSettings.Handle(guestSet{provision.Base{Deps: d}}.localSettings)
+	return callSettings.Handle(guestSet{provision.Base{Deps: d}}.shownSettings)
 }
 
 // Settings returns the handler of api.RouteGuestSettings.
@@ -44,9 +45,20 @@ func (k guestSet) settings(ctx context.Context, name string) (api.GuestSettings,
 
 func (k guestSet) settingsOn(ctx context.Context, host string, query api.GuestQuery) (api.GuestSettings, error) {
 	if host == k.Host || host == "" {
-		return k.localSettings(ctx, "", query)
+		return k.shownSettings(ctx, "", query)
 	}
 	return callSettings.Do(ctx, k.Peers, host, query)
+}
+
+// shownSettings adds the addresses in the seed to localSettings.
+func (k guestSet) shownSettings(ctx context.Context, caller string, query api.GuestQuery) (api.GuestSettings, error) {
+	settings, err := k.localSettings(ctx, caller, query)
+	if err != nil {
+		return api.GuestSettings{}, err
+	}
+	settings.Addresses, err = k.seedAddresses(view.Ensure(ctx), query)
+	tolerate.Warn(ctx, "read the addresses in the cloud-init seed", err)
+	return settings, nil
 }
 
 // localSettings returns the settings in this host's definition, and what the running guest lacks of them.

@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/config/parse"
 	"virtlvm/internal/disk/seed"
+	"virtlvm/internal/libvirt/domain/derive"
 )
 
 // AddressPlan is the result of --ip, --gateway and --dns.
@@ -65,14 +66,38 @@ func (k Base) PlanAddresses(ctx context.Context, a api.Addressing, macs []string
 	return AddressPlan{NetworkConfig: config, Summary: strings.Join(parts, ", ")}, err
 }
 
+// AddressingOf returns the arguments that give some interfaces their addresses.
+func AddressingOf(cards ...seed.Interface) (a api.Addressing) {
+	for _, card := range cards {
+		for _, s := range card.Subnets {
+			address := s.Address
+			if s.Type == seed.DHCP {
+				address = parse.DHCP
+			}
+			a.IPs = append(a.IPs, address)
+			if s.Gateway != "" {
+				a.Gateways = append(a.Gateways, s.Gateway)
+			}
+			a.DNS = append(a.DNS, s.NameServers...)
+		}
+	}
+	return a
+}
+
+// MACsOf returns the MAC addresses of the interfaces in a definition.
+func MACsOf(definition []byte) (macs []string, _ error) {
+	settings, err := derive.Settings(definition)
+	for _, nic := range settings.Interfaces {
+		macs = append(macs, nic.MAC)
+	}
+	return macs, err
+}
+
 func describeSubnet(s parse.Subnet) (_ seed.Subnet, text string) {
 	if s.IsDHCP() {
-		return seed.Subnet{Type: "dhcp4"}, "DHCP"
+		return seed.Subnet{Type: seed.DHCP}, "DHCP"
 	}
-	subnet := seed.Subnet{Type: "static", Address: s.Address.String()}
-	if s.Address.Addr().Is6() {
-		subnet.Type = "static6"
-	}
+	subnet := seed.StaticSubnet(s.Address.String())
 	if !s.Gateway.IsValid() {
 		return subnet, subnet.Address
 	}

@@ -1,8 +1,10 @@
 package provision
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"strings"
 
 	"libvirt.org/go/libvirtxml"
 
@@ -12,6 +14,7 @@ import (
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/config/parse"
 	"virtlvm/internal/disk/seed"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
@@ -98,6 +101,27 @@ func WithSeedDrive(definition []byte, target, bus, volume string) ([]byte, error
 	}
 	definition, _, err = derive.Tuned(definition, derive.Tuning{Caches: map[string]int64{target: 0}})
 	return definition, err
+}
+
+// ReadSeed reads the seed on a raw volume, without a lock.
+func (k Base) ReadSeed(ctx context.Context, volume string) (seed.Content, error) {
+	vg, lv, _ := strings.Cut(volume, "/")
+	image, err := k.Engine.Readers(ctx, k.Resolver.Root, vg)(lv)(storage.Range{Length: seed.Size})
+	if err != nil {
+		return seed.Content{}, err
+	}
+	return seed.Parse(image)
+}
+
+// UpdateObstacle says why a guest that has booted before would ignore new keys or addresses in its seed, or returns "".
+func UpdateObstacle(content seed.Content, definition []byte) string {
+	switch {
+	case content.DisablesVendorData():
+		return "its user-data turns vendor data off"
+	case bytes.Contains(definition, []byte("<hyperv")):
+		return "it is defined for Windows, whose Cloudbase-Init reads them once per instance"
+	}
+	return ""
 }
 
 func (k Base) writeSeed(ctx context.Context, p Plan, d Disk, out dest.Dest) error {
