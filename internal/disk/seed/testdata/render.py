@@ -7,7 +7,7 @@ from cloudinit import util
 from cloudinit.net import eni, netplan, network_manager, network_state, networkd
 
 util.chownbyname = lambda *args: None  # to the user of systemd-networkd
-netplan.netplan_api_write_yaml_file = lambda content: False  # it ignores the target, as does an absolute netplan_path
+netplan.netplan_api_write_yaml_file = lambda *args, **keywords: False  # it can ignore the target, as does an absolute netplan_path
 config = yaml.safe_load(sys.stdin)
 for module in eni, netplan, network_manager, networkd:
     renderer = module.Renderer({"postcmds": False, "features": [], "netplan_path": "netplan.yaml"})
