@@ -71,7 +71,7 @@ type AddressChange struct {
 const (
 	SeedEffect = "at its next boot, cloud-init runs as on a new machine: it replaces the SSH host keys, sets the host name, " +
 		"network and passwords, adds users and keys but removes none, and repeats the whole user-data, including fs_setup and disk_setup"
-	SeedUpdateEffect = "at its next boot, cloud-init adds new keys and applies a new network configuration, and repeats nothing else"
+	SeedUpdateEffect = "at its next boot, cloud-init applies any new keys or network configuration, and repeats nothing else"
 )
 
 // SeedAddresses is what the cloud-init seed of a guest gives to one interface.
