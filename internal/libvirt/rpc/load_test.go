@@ -51,7 +51,7 @@ func (h meteredHost) add(n int, state, private, public string) {
 		filepath.Join(h.dir, fmt.Sprintf("vm%d.xml", n)): status,
 		process + "/stat":              "1 (qemu) S" + strings.Repeat(" 1", 20),
 		process + "/cmdline":           meteredUUID(n),
-		process + "/statm":             "900 100 5\n",
+		process + "/status":            "Name:\tqemu\nVmRSS:\t     400 kB\nHugetlbPages:\t    2048 kB\n",
 		process + "/task/11/schedstat": "3000000000 20000000 7\n",
 		process + "/task/12/schedstat": "1000000000 5000000 7\n",
 	} {
@@ -100,7 +100,7 @@ func TestLoadMeter(t *testing.T) {
 	assert.NotZero(t, read)
 	assert.Equal(t, map[string]api.LoadCounters{meteredUUID(1): {
 		Epoch: "1", Name: "vm1", Tags: []string{"web"}, Time: read,
-		CPUs: 2, CPU: new(int64(7000)), CPUWait: new(int64(25)), Memory: new(int64(100 * os.Getpagesize())),
+		CPUs: 2, CPU: new(int64(7000)), CPUWait: new(int64(25)), Memory: new(int64((400 + 2048) << 10)),
 		Disk: &api.Traffic{In: 11, Out: 20},
 		Disks: map[string]api.DiskCounters{
 			"vda": {Read: api.RequestCounters{Bytes: 10}, Write: api.RequestCounters{Requests: 4, Bytes: 20, Time: 9}},

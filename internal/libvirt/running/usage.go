@@ -2,17 +2,31 @@ package running
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 )
 
-// Resident returns the bytes of memory that a process occupies (proc_pid_statm(5)).
+// Resident returns the bytes of memory that a process occupies. The kernel counts its huge pages apart (proc_pid_status(5)).
 func (o *Observer) Resident(pid int) (int64, error) {
-	var size, pages int64
-	err := o.scanProc(filepath.Join(strconv.Itoa(pid), "statm"), &size, &pages)
-	return pages * int64(os.Getpagesize()), err
+	text, err := readLimited(filepath.Join(o.proc, strconv.Itoa(pid), "status"), 64<<10)
+	if err != nil {
+		return 0, err
+	}
+	var total int64
+	for _, field := range []string{"VmRSS", "HugetlbPages"} {
+		_, value, found := strings.Cut(string(text), "\n"+field+":")
+		if !found && field == "HugetlbPages" { // the kernel has none
+			continue
+		}
+		var kibibytes int64
+		if _, err := fmt.Sscan(value, &kibibytes); err != nil {
+			return 0, fmt.Errorf("cannot read %s of process %d: %w", field, pid, err)
+		}
+		total += kibibytes << 10
+	}
+	return total, nil
 }
 
 // Scheduled returns how long a thread has run, and how long it has waited for a processor. The kernel needs CONFIG_SCHED_INFO.
