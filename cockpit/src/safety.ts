@@ -27,7 +27,7 @@ function runs(guest: Guest): Verdict {
 
 function restarts(guest: Guest): Verdict {
   if (!guest.ha) return isOff(guest) ? "safe" : guest.state === "unknown" ? "unknown" : "unsafe";
-  if (["failed", "blocked"].includes(guest.ha.state)) return "unsafe";
+  if (["failed", "blocked", "unprotected"].includes(guest.ha.state)) return "unsafe";
   return ["protected", "stopped", "waiting", "restarting"].includes(guest.ha.state) ? "safe" : "unknown";
 }
 

@@ -76,7 +76,7 @@ type ClusterGuest struct {
 
 // GuestHA is the restart policy and status of a guest.
 type GuestHA struct {
-	// One of "protected", "stopped", "waiting", "restarting", "failed", "blocked", "unknown".
+	// One of "protected", "unprotected", "stopped", "waiting", "restarting", "failed", "blocked", "unknown".
 	State       string   `json:"state"`
 	Detail      string   `json:"detail,omitempty"`
 	Priority    int      `json:"priority"`        // higher priorities restart first

@@ -138,7 +138,8 @@ func (p *program) haStatusCommand() *cli.Command {
 		name:    "ha status",
 		args:    "[GUEST]",
 		summary: "Show the guests that are restarted automatically",
-		text: "HA is protected (running), stopped (on purpose), waiting (for a failing host to give the guest up), " +
+		text: "HA is protected (running), unprotected (running with host devices, and no other host could restart it), " +
+			"stopped (on purpose), waiting (for a failing host to give the guest up), " +
 			"restarting, failed (no restarts left), blocked (its host died without a watchdog) or unknown. Without GUEST, the text " +
 			"also shows each host's lost uplinks, and whether it migrates its guests when it shuts down.",
 		example: "virtlvm ha status",

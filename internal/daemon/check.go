@@ -31,6 +31,7 @@ import (
 	"virtlvm/internal/peer/relay"
 	"virtlvm/internal/san/lun"
 	"virtlvm/internal/service/check"
+	"virtlvm/internal/service/discards"
 	"virtlvm/internal/service/monitor"
 )
 
@@ -113,6 +114,14 @@ func (d *Daemon) newChecker(alone bool) *check.Checker {
 		sources.Registered, sources.Ties, sources.Differing = d.AuditRegistered, d.HardwareTies, d.DifferingDefinitions
 		sources.Timeouts = d.Timeouts.Survey
 		sources.QEMUVersion = d.virt.QEMUVersion
+		sources.Discards = d.Discards().Find
+		sources.RunningDiscards = func(ctx context.Context) (discards.Report, error) {
+			now, err := d.Guests.Recent()
+			if err != nil {
+				return discards.Report{}, err
+			}
+			return d.Discards().FindRunning(ctx, now)
+		}
 		sources.BootKeys = func(ctx context.Context) check.GuestFindings { return guestset.OutdatedBootKeys(ctx, d.Deps()) }
 	}
 	return check.New(sources, d.peers)

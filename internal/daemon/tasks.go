@@ -7,10 +7,12 @@ import (
 	"virtlvm/internal/base/task"
 	"virtlvm/internal/cluster/reported"
 	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/service/discards"
 )
 
 // tasks completes the node's list with the work that only a real host has.
 func (d *Daemon) tasks() []task.Task {
+	snapshots := &discards.Snapshots{Host: d.Discards(), Edit: d.virt.EditSnapshots}
 	own := []task.Task{
 		{Name: "status-files", Deadline: task.Quick, Run: d.watchGuests},
 		{Name: "block-jobs", Deadline: task.Quick, Run: d.followSwitches},
@@ -33,6 +35,7 @@ func (d *Daemon) tasks() []task.Task {
 
 		{Name: "peers", Deadline: task.Slow, Run: d.connectPeers},
 		{Name: "definition-reports", Deadline: task.Slow, AfterScan: true, Run: task.Every(reported.Pause, d.DefinitionReporter().Pass)},
+		{Name: "snapshot-discards", Deadline: task.Slow, AfterScan: true, Run: task.Every(discards.Pause, snapshots.Pass)},
 		{Name: "watchdog-timeouts", Deadline: task.Slow, Run: task.Repeat(d.Timeouts.Pass, nil)},
 		{Name: "boot-window", Deadline: task.Quick, Run: task.Delay(inventory.BootWindow-uptime(), d.endBootWindow)},
 		{Name: "textfile", Deadline: task.Quick, Run: task.Repeat(d.updateTextfile(), nil)},

@@ -9,6 +9,7 @@ const colors = new Map<string, LabelProps["color"]>([
     (state) => [state, "orange"] as const,
   ),
   ["degraded", "red"],
+  ["unprotected", "red"],
   ...["in progress", "restarting", "drained", "current", "due", "evacuating"].map((state) => [state, "blue"] as const),
 ]);
 

@@ -49,6 +49,7 @@ type Editor struct {
 	Registry Registry
 	States   func() States
 	Libvirt  Validator
+	QEMUs    QEMUs
 	// VolumeOf returns the managed volume of a disk's top image, if it has one.
 	VolumeOf func(context.Context, *domain.Domain, domain.Disk) (model.Volume, bool, error)
 	// RecordVG selects the VG for a new record of a guest with some images.

@@ -16,11 +16,15 @@ import (
 // define finishes a whole definition and gives it to this host's libvirt. A guest that this host has keeps its tags, which select
 // its backup policies, and its limits, which protect other guests: a revert or restore must not take them back in time.
 func (e Editor) define(ctx context.Context, t *Turn, doc []byte) error {
-	doc, err := e.Finish(ctx, doc)
+	dom, err := domain.Parse(doc)
 	if err != nil {
 		return err
 	}
-	dom, err := domain.Parse(doc)
+	doc, err = e.withProvenDiscards(ctx, dom.UUID, doc)
+	if err != nil {
+		return err
+	}
+	doc, err = e.Fit(ctx, doc)
 	if err != nil {
 		return err
 	}
@@ -40,9 +44,14 @@ func (e Editor) define(ctx context.Context, t *Turn, doc []byte) error {
 	return err
 }
 
-// Finish returns derive.Finished for the images as they are now. The settings of an unreadable image are kept.
-func (e Editor) Finish(ctx context.Context, doc []byte) ([]byte, error) {
+// Fit returns derive.Finished for the images as they are now. The settings of an unreadable image are kept. It asks no other host.
+func (e Editor) Fit(ctx context.Context, doc []byte) ([]byte, error) {
 	return e.finish(ctx, doc, &images{tune: true})
+}
+
+// Finish is Fit for a definition that a command has changed. It also removes the discard settings that are known to be harmful.
+func (e Editor) Finish(ctx context.Context, doc []byte) ([]byte, error) {
+	return e.finish(ctx, doc, &images{tune: true, discards: true})
 }
 
 func (e Editor) finish(ctx context.Context, doc []byte, im *images) (_ []byte, err error) {
@@ -51,13 +60,21 @@ func (e Editor) finish(ctx context.Context, doc []byte, im *images) (_ []byte, e
 	}
 	im.Editor = e
 	im.ctx = view.Ensure(ctx)
+	if im.discards {
+		doc, err = im.withoutHarmfulDiscards(doc)
+		if err != nil {
+			return nil, err
+		}
+	}
 	return derive.Finished(doc, im)
 }
 
 // refinish finishes this host's definition of a guest after libvirt has changed it, as it does at a pivot. files are
 // images that the caller has created, which only a volume shows by itself.
 func (e Editor) refinish(ctx context.Context, t *Turn, dom *domain.Domain, files ...string) error {
-	_, err := t.Rewrite(ctx, dom.Name, func(doc []byte) ([]byte, error) { return e.finish(ctx, doc, &images{tune: true, files: files}) })
+	_, err := t.Rewrite(ctx, dom.Name, func(doc []byte) ([]byte, error) {
+		return e.finish(ctx, doc, &images{tune: true, discards: true, files: files})
+	})
 	//nolint:errcheck // the XML is returned even with an active job, and a stopped guest has none
 	if g, _ := e.Lookup.Running(dom.Name); derive.Unfit(g.XML) {
 		api.Warn(ctx, api.WarnPending, "",
@@ -71,7 +88,7 @@ func (e Editor) refinish(ctx context.Context, t *Turn, dom *domain.Domain, files
 // change does not count.
 func (e Editor) Check(ctx context.Context, before, after []byte) error {
 	try := func(doc []byte) error {
-		doc, err := e.Finish(ctx, doc)
+		doc, err := e.Fit(ctx, doc)
 		if err == nil { // other devices can depend on the state of the host
 			doc, err = derive.Isolated(doc, func(string) bool { return true })
 		}
@@ -89,11 +106,12 @@ func (e Editor) Check(ctx context.Context, before, after []byte) error {
 // images implements derive.Images for one call.
 type images struct {
 	Editor
-	ctx    context.Context
-	dom    *domain.Domain
-	tune   bool     // also enlarge the metadata cache of the volumes that virtlvm has created
-	files  []string // that virtlvm has created
-	unread error    // why an answer is unknown
+	ctx      context.Context
+	dom      *domain.Domain
+	tune     bool     // also enlarge the metadata cache of the volumes that virtlvm has created
+	discards bool     // also remove harmful discard settings
+	files    []string // that virtlvm has created
+	unread   error    // why an answer is unknown
 }
 
 func (im *images) disk(target string) domain.Disk {

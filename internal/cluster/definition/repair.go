@@ -51,19 +51,24 @@ func (e Editor) repairRecord(ctx context.Context, entry registration.Entry) erro
 		return im.unread
 	}
 
-	// Hosts that each repaired their own copy would report conflicting edits.
-	err = e.Registry.Change(ctx, entry.UUID, func(g *registration.Guest) error {
+	if err := e.replaceInRecord(ctx, entry, doc); err != nil {
+		return err
+	}
+	reportRepair(ctx, entry.Name)
+	return e.Registry.Refresh(ctx, entry.UUID)
+}
+
+// replaceInRecord replaces the definition of an entry, unless the record has another one by now. Hosts that each corrected their
+// own copy would report conflicting edits.
+func (e Editor) replaceInRecord(ctx context.Context, entry registration.Entry, doc []byte) error {
+	stored := entry.Guest.Definition
+	return e.Registry.Change(ctx, entry.UUID, func(g *registration.Guest) error {
 		if g.Definition.Digest != stored.Digest {
 			return inUse("the definition of guest %s was changed during its repair", entry.Name)
 		}
 		g.Replace(registration.NewDefinition(doc, stored.Host, stored.Time))
 		return nil
 	})
-	if err != nil {
-		return err
-	}
-	reportRepair(ctx, entry.Name)
-	return e.Registry.Refresh(ctx, entry.UUID)
 }
 
 func reportRepair(ctx context.Context, guest string) {

@@ -3,6 +3,7 @@ package guestsync
 import (
 	"cmp"
 	"context"
+	"maps"
 	"time"
 
 	"virtlvm/internal/base/model"
@@ -65,7 +66,8 @@ func (r *Registry) storeRunning(ctx context.Context, uuid string, pull bool) err
 		wanted: !r.stopRequested(noted),
 	}
 	filesChanged := changes.hasEdit(known.entry.Guest) || changes.hasOtherState(known.entry.Guest)
-	if pull || filesChanged || !current.isStoredIn(known.entry) {
+	devicesChanged := !maps.Equal(deviceIDs(ctx, r.Resolver.Root, known.entry.Guest), known.entry.Guest.Devices)
+	if pull || filesChanged || devicesChanged || !current.isStoredIn(known.entry) {
 		err := r.lockedUpdate(ctx, uuid, func(draft *recordDraft) error {
 			current.storeIn(draft)
 			draft.takeState(changes)
@@ -73,6 +75,7 @@ func (r *Registry) storeRunning(ctx context.Context, uuid string, pull bool) err
 			if pull {
 				r.pullEdits(ctx, draft, known.entry.Name, guestHold.VG())
 			}
+			draft.Devices = deviceIDs(ctx, r.Resolver.Root, draft.Guest)
 			return nil
 		})
 		if err != nil {

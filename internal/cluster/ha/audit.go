@@ -67,12 +67,7 @@ func Takeover(ctx context.Context, r Registry, survey Surveyor) (warnings []stri
 	if len(protected) == 0 {
 		return warnings, nil
 	}
-	answers := survey(ctx, able, placementGuests(byPriority(protected))...)
-	for _, c := range answers {
-		for i, fit := range c.Fits {
-			c.Fits[i] = fit.Installing()
-		}
-	}
+	answers := askForRestarts(ctx, survey, able, byPriority(protected))
 	shortfalls = map[string][]Stranded{}
 	for _, g := range protected {
 		if host := g.Guest.Run.Host.Name; shortfalls[host] == nil {
@@ -80,6 +75,17 @@ func Takeover(ctx context.Context, r Registry, survey Surveyor) (warnings []stri
 		}
 	}
 	return warnings, shortfalls
+}
+
+// askForRestarts asks hosts whether they could restart guests, whose state they would have to install.
+func askForRestarts(ctx context.Context, survey Surveyor, hosts []string, guests []guest) placement.Survey {
+	answers := survey(ctx, hosts, placementGuests(guests)...)
+	for _, c := range answers {
+		for i, fit := range c.Fits {
+			c.Fits[i] = fit.Installing()
+		}
+	}
+	return answers
 }
 
 // stranded simulates the failure of a host.

@@ -263,7 +263,7 @@ func (s *Supervisor) evaluate(ctx context.Context, entries []guest) {
 
 func placementGuests(entries []guest) (all []placement.Guest) {
 	for _, e := range entries {
-		all = append(all, placement.Guest{Name: e.Name, Definition: []byte(e.Guest.Definition.XML)})
+		all = append(all, placement.Registered(*e.Entry))
 	}
 	return all
 }

@@ -18,7 +18,7 @@ import (
 )
 
 // Overview combines what the hosts report with the records. The records tell about guests whose host does not answer.
-func Overview(ctx context.Context, r Registry, directory api.GuestDirectory) api.ClusterGuests {
+func Overview(ctx context.Context, r Registry, directory api.GuestDirectory, survey Surveyor) api.ClusterGuests {
 	guests := map[string]*api.ClusterGuest{}
 	guest := func(uuid, name string) *api.ClusterGuest {
 		key := cmp.Or(uuid, name)
@@ -67,6 +67,7 @@ func Overview(ctx context.Context, r Registry, directory api.GuestDirectory) api
 		}
 	}
 	addRules(guests, entries)
+	markUnprotected(ctx, guests, tables.guests(entries), slices.Concat(directory.Unreachable, directory.Down), survey)
 	all := api.ClusterGuests{Host: directory.Host, Guests: []api.ClusterGuest{}, Unreachable: directory.Unreachable, Down: directory.Down}
 	for _, key := range slices.Sorted(maps.Keys(guests)) {
 		all.Guests = append(all.Guests, *guests[key])

@@ -42,6 +42,8 @@ type Guest struct {
 	Restart bool `json:"restart,omitempty"`
 	// Volumes are those that the running guest uses, which can be more than its definition names.
 	Volumes []Volume `json:"volumes,omitempty"`
+	// Devices is set for a guest with automatic restart; see Registered. Release 0.6.0 ignores it, in its restarts too.
+	Devices *DeviceRule `json:"devices,omitempty"`
 }
 
 // Fit is a host's verdict on a guest.
@@ -191,6 +193,7 @@ func (l Local) Evaluate(ctx context.Context, guests ...Guest) []Fit {
 			if needs.CPU = ""; g.CPU == nil && len(missing) > 0 && len(lacks(needs)) == 0 {
 				f.CPUProblem = missing[0]
 			}
+			f.Problems = append(f.Problems, l.wrongDevices(g, p.addressed)...)
 			l.checkStorage(ctx, f, g, dom)
 		}
 		if len(g.Definition) > 0 && l.hasNamesake(g.Name, dom.UUID) {
@@ -224,6 +227,6 @@ func (l Local) definition(g Guest) (text []byte, _ *parsed, err error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("cannot read the guest's definition: %w", err)
 	}
-	p, err := l.Parsed.Parse(text, parse)
+	p, err := l.Parsed.parse(text)
 	return text, p, err
 }

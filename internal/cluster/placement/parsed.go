@@ -2,6 +2,7 @@ package placement
 
 import (
 	"fmt"
+	"sync/atomic"
 
 	"virtlvm/internal/base/memo"
 	"virtlvm/internal/libvirt/domain"
@@ -15,6 +16,7 @@ type parsed struct {
 	memory      int64
 	huge        bool
 	hardware    platform.Needs
+	addressed   []platform.Addressed
 	connections prereq.Connections
 }
 
@@ -23,7 +25,7 @@ func parse(text []byte) (*parsed, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the guest's definition: %w", err)
 	}
-	p := &parsed{dom: dom, hardware: platform.NeedsOf(text)}
+	p := &parsed{dom: dom, hardware: platform.NeedsOf(text), addressed: platform.AddressedDevices(text)}
 	if p.memory, p.huge, err = RequiredMemory(text); err != nil {
 		return nil, err
 	}
@@ -33,5 +35,15 @@ func parse(text []byte) (*parsed, error) {
 	return p, nil
 }
 
-// Cache keeps parsed definitions, because an idle host evaluates all of them twice a minute.
-type Cache = memo.Cache[*parsed]
+// Cache keeps what a host would otherwise determine again and again. The zero value is empty, and a nil Cache keeps nothing.
+type Cache struct {
+	definitions memo.Cache[*parsed] // an idle host evaluates all of them twice a minute
+	qemu        atomic.Pointer[qemuAnswers]
+}
+
+func (c *Cache) parse(text []byte) (*parsed, error) {
+	if c == nil {
+		return parse(text)
+	}
+	return c.definitions.Parse(text, parse)
+}

@@ -16,7 +16,16 @@ func (k guestAttach) addToGuest(ctx context.Context, p attachPlan) error {
 	if p.changesMedium() {
 		return changeLiveMedium(ctx, k.Deps, p.UUID, p.disk())
 	}
-	return k.Virt.AttachDisk(ctx, p.UUID, p.disk(), rpc.InGuest)
+	return k.Virt.AttachDisk(ctx, p.UUID, k.newDisk(ctx, p), rpc.InGuest)
+}
+
+// newDisk describes the disk with what the hosts allow of its discard settings.
+func (k guestAttach) newDisk(ctx context.Context, p attachPlan) rpc.Disk {
+	disk := p.disk()
+	if disk.Format == "qcow2" && !disk.ReadOnly {
+		disk.Risk = k.Editor().AskQEMUs(ctx, p.UUID).PossibleRisk()
+	}
+	return disk
 }
 
 // addToDefinition adds the disk or medium to this host's definition. The other hosts get it when the command completes.
@@ -29,7 +38,7 @@ func (k guestAttach) addToDefinition(ctx context.Context, key string, p attachPl
 		if err != nil || isPresent {
 			return err
 		}
-		return turn.Attach(ctx, p.disk())
+		return turn.Attach(ctx, k.newDisk(ctx, p))
 	})
 	return k.Editor().Edit(ctx, key, p.guest(), add.Tentative())
 }

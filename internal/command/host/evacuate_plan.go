@@ -64,7 +64,9 @@ func (k evacuate) Plan(ctx context.Context, a api.EvacuateHostArgs) (command.Pla
 func (k evacuate) destinations(ctx context.Context, entries []registration.Entry, hosts []string) (all []evacuee) {
 	var asked []placement.Guest
 	for _, e := range entries {
-		asked = append(asked, placement.Guest{Name: e.Name, Definition: []byte(e.Guest.Definition.XML), Prove: true})
+		proved := placement.Registered(e)
+		proved.Prove = true
+		asked = append(asked, proved)
 	}
 	survey, layout, watchdogs := k.Placement().Survey(ctx, k.Peers, hosts, asked...), k.Members(ctx), map[string]map[string]error{}
 	var requests []placement.Request

@@ -37,7 +37,7 @@ func (n *Node) newRegistry(guests env.Guests) *guestsync.Registry {
 		Dir:         model.DirRegistry.Path(paths.StateDir),
 		Watchdog:    n.Watchdog,
 		Finish: func(ctx context.Context, doc []byte) ([]byte, error) {
-			return n.Deps().Editor().Finish(ctx, doc)
+			return n.Deps().Editor().Fit(ctx, doc)
 		},
 		Recover: func(ctx context.Context, uuid string) (bool, error) {
 			return recovery.Guest(ctx, n.Deps(), uuid)
@@ -111,14 +111,17 @@ func (n *Node) ClusterGuests(ctx context.Context) (api.ClusterGuests, error) {
 	if err := n.Registry.Discover(ctx); err != nil {
 		return api.ClusterGuests{}, err
 	}
-	return ha.Overview(ctx, n.Registry, directory), nil
+	return ha.Overview(ctx, n.Registry, directory, n.surveyHosts), nil
 }
 
 // AuditRegistered is check.Sources.Registered.
 func (n *Node) AuditRegistered(ctx context.Context) (guests int, warnings []string) {
-	return ha.Audit(ctx, n.Registry, func(ctx context.Context, hosts []string, guests ...placement.Guest) placement.Survey {
-		return n.Deps().Placement().Survey(ctx, n.Peers, hosts, guests...)
-	})
+	return ha.Audit(ctx, n.Registry, n.surveyHosts)
+}
+
+// surveyHosts is an ha.Surveyor.
+func (n *Node) surveyHosts(ctx context.Context, hosts []string, guests ...placement.Guest) placement.Survey {
+	return n.Deps().Placement().Survey(ctx, n.Peers, hosts, guests...)
 }
 
 // HardwareTies is check.Sources.Ties.

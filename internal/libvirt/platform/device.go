@@ -5,6 +5,12 @@ import (
 	"strconv"
 )
 
+// The directories in which Device.Path is the address of a PCI or USB device.
+const (
+	pciDir = "/sys/bus/pci/devices/"
+	usbDir = "/dev/bus/usb/"
+)
+
 // Device is a host device that is passed through to a guest.
 type Device struct {
 	Name string `json:"name"`
@@ -52,7 +58,7 @@ func (h hostdev) device() Device {
 	_, remote := fmt.Sscanf(h.Source.Adapter.Name, "scsi_host%d", &adapter)
 	switch s, a := h.Source, h.Source.Address; {
 	case h.Type == "pci", h.Type == "hostdev":
-		return in("PCI", "/sys/bus/pci/devices/", fmt.Sprintf("%04x:%02x:%02x.%x", n(a.Domain), n(a.Bus), n(a.Slot), n(a.Function)))
+		return in("PCI", pciDir, fmt.Sprintf("%04x:%02x:%02x.%x", n(a.Domain), n(a.Bus), n(a.Slot), n(a.Function)))
 	case h.Type == "mdev":
 		return in("mediated", "/sys/bus/mdev/devices/", a.UUID)
 	case h.Type == "scsi" && remote == nil:
@@ -61,7 +67,7 @@ func (h hostdev) device() Device {
 		vendor, product := n(s.Vendor.ID), n(s.Product.ID)
 		return Device{Name: fmt.Sprintf("USB device %04x:%04x", vendor, product), Product: fmt.Sprintf("PRODUCT=%x/%x/", vendor, product)}
 	case h.Type == "usb":
-		return in("USB", "/dev/bus/usb/", fmt.Sprintf("%03d/%03d", n(a.Bus), n(a.Device)))
+		return in("USB", usbDir, fmt.Sprintf("%03d/%03d", n(a.Bus), n(a.Device)))
 	}
 	return Device{}
 }

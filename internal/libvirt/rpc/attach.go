@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/platform"
 )
 
 // Disk is a block device as a disk of a guest.
@@ -30,6 +31,8 @@ type Disk struct {
 	// Version2 is set if the chain contains a qcow2 image of version 2.
 	Version2 bool
 	Slot     derive.Slot
+	// Risk withholds discard settings.
+	Risk platform.DiscardRisk
 }
 
 // Where selects what a device change applies to.
@@ -152,7 +155,11 @@ func (v *Virt) AttachDisk(ctx context.Context, uuid string, disk Disk, where Whe
 		if err != nil {
 			return err
 		}
-		return l.DomainAttachDeviceFlags(dom, doc, where.flag())
+		safe, err := derive.WithSafeDiscards([]byte(doc), disk.Risk)
+		if err != nil {
+			return err
+		}
+		return l.DomainAttachDeviceFlags(dom, string(safe), where.flag())
 	})
 }
 

@@ -17,6 +17,17 @@ func (v *Virt) Checkpoints(ctx context.Context, uuid string) (int, error) {
 // redefineSnapshots updates the copies of the definition in a guest's snapshots. Otherwise a revert would bring back
 // the disk's old location.
 func redefineSnapshots(l *libvirt.Libvirt, dom libvirt.Domain, target string, from, to DiskSource) error {
+	return editSnapshots(l, dom, func(doc []byte) ([]byte, error) { return ReplaceSources(doc, target, from, to), nil })
+}
+
+// EditSnapshots changes the metadata of each of libvirt's own snapshots of a guest, which contains its definition.
+func (v *Virt) EditSnapshots(ctx context.Context, uuid string, change func([]byte) ([]byte, error)) error {
+	return tell(ctx, v, "edit the snapshots of the guest", uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+		return editSnapshots(l, dom, change)
+	})
+}
+
+func editSnapshots(l *libvirt.Libvirt, dom libvirt.Domain, change func([]byte) ([]byte, error)) error {
 	snapshots, _, err := l.DomainListAllSnapshots(dom, 1, 0)
 	if err != nil {
 		return err
@@ -26,7 +37,10 @@ func redefineSnapshots(l *libvirt.Libvirt, dom libvirt.Domain, target string, fr
 		if err != nil {
 			return err
 		}
-		updated := ReplaceSources([]byte(doc), target, from, to)
+		updated, err := change([]byte(doc))
+		if err != nil {
+			return err
+		}
 		if string(updated) == doc {
 			continue
 		}

@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/san/lun"
 	"virtlvm/internal/san/lvm"
 	"virtlvm/internal/san/wdmd"
+	"virtlvm/internal/service/discards"
 )
 
 // Got is a gathered value or the error that prevented gathering it.
@@ -65,6 +66,7 @@ type Facts struct {
 	Differing   GuestFindings // disks that differ between hosts
 	Load        Load
 	BootKeys    GuestFindings // the guests that lack current Secure Boot certificates
+	Discards    Got[discards.Report]
 	AIO         AIO
 	DLM         DLM
 	Timeouts    Got[expiry.Comparison]

@@ -203,8 +203,7 @@ func All() []Check {
 			checkGate,
 		}, {
 			"libvirt.qemu", groupLibvirt, "QEMU version",
-			"WARN: the installed QEMU is a release of 10.0 before 10.0.11, which can corrupt disks. Earlier series have no release with " +
-				"that fix; PASS then names the limitation.",
+			"Names the known faults of the installed QEMU. WARN: it is 10.0 or later, and can corrupt a disk that has ordinary settings.",
 			checkQEMU,
 		}, {
 			"libvirt.confinement", groupLibvirt, "AppArmor and SELinux",
@@ -237,6 +236,11 @@ func All() []Check {
 			"A large qcow2 disk needs a larger metadata cache than QEMU's default. The disks of registered guests are also checked for " +
 				"native I/O, discard and an I/O thread.",
 			withVGs(checkTuning),
+		}, {
+			"guests.discards", groupGuests, "discard settings",
+			"WARN: a guest, its definition or a libvirt snapshot has a discard setting with which the QEMU of a host can corrupt " +
+				"data. Only running registered guests raise the alarm.",
+			withDaemon(checkDiscards),
 		}, {
 			"guests.boot_keys", groupGuests, "Secure Boot certificates",
 			"WARN: a guest has Microsoft's certificates of 2011 without those of 2023, so it does not boot a recently signed system.",

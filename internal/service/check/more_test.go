@@ -107,6 +107,7 @@ func moreRows() []row {
 
 		{"guests.chains", "deep", func(f *Facts) { f.Load.DeepChains = GuestFindings{"db": {"25 images"}} }, w, "25 images", "snapshot list db"},
 		{"guests.boot_keys", "outdated", func(f *Facts) { f.BootKeys = GuestFindings{"db": {"lacks them"}} }, w, "lacks them", "set db --update"},
+		{"guests.discards", "silent", func(f *Facts) { f.Discards.Value.Unknown = []string{"kvm-b"} }, w, "of kvm-b", "repeat"},
 		{"guests.disk_speed", "untuned", func(f *Facts) { f.Load.Untuned = GuestFindings{"db": {"lacks it"}} }, w, "lacks it", "set db --tune"},
 		{"guests.migration_transport", "no address", func(f *Facts) { f.Load.Transport.Network = errBroken }, f, "broken in two", "no guest"},
 		{portsID, "blocked", func(f *Facts) { f.Ports.Blocked = []ports.Blocked{{To: "kvm-a", Problem: "shut", Fix: "open"}} }, f, "shut", "open"},

@@ -2,17 +2,14 @@ package check
 
 import (
 	"context"
-	"fmt"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/libvirt/platform"
 )
 
-// Versions of QEMU, as libvirt encodes them.
-const (
-	qemuSeries10 = 10_000_000
-	// qemuMirrorFixed has "mirror: Fix missed dirty bitmap writes during startup".
-	qemuMirrorFixed = 10_000_010
-	// qemuDiscardFixed has "qcow2: Fix corruption on discard during write with COW".
-	qemuDiscardFixed = 10_000_011
-)
+// oldestMaintainedQEMU begins the oldest series that still gets fixes. A host with an earlier one cannot get them by an update.
+const oldestMaintainedQEMU = 10_000_000
 
 func (s *Sources) gatherQEMU(ctx context.Context, f *Facts) {
 	if s.QEMUVersion != nil {
@@ -20,25 +17,39 @@ func (s *Sources) gatherQEMU(ctx context.Context, f *Facts) {
 	}
 }
 
-// checkQEMU warns of a QEMU that can corrupt disks, if its series has a release that does not.
+// checkQEMU names the known faults of the installed QEMU, and warns of those that call for an upgrade.
 func checkQEMU(f *Facts) Result {
-	const (
-		upgrade = "upgrade QEMU to 10.0.11 or later, then migrate or restart the guests"
-		discard = "can corrupt a qcow2 image when a guest discards and writes at the same time"
-	)
-	v := f.QEMU.Value
-	if f.QEMU.Err != nil || v == 0 {
+	release := platform.QEMU(f.QEMU.Value)
+	if f.QEMU.Err != nil || release == 0 {
 		return skip("libvirt does not report it")
 	}
-	name := fmt.Sprintf("%d.%d.%d", v/1_000_000, v/1000%1000, v%1000)
-	var found findings
-	switch {
-	case v < qemuSeries10:
-		return pass("%s; unless the distribution has added the fix of 10.0.11, it %s", name, discard)
-	case v < qemuMirrorFixed:
-		found.warn(upgrade, "%s %s, and can miss a write when the move of a running guest's disk begins", name, discard)
-	case v < qemuDiscardFixed:
-		found.warn(upgrade, "%s %s", name, discard)
+	faults := release.Faults()
+	if len(faults) == 0 {
+		return pass("%s", release)
 	}
-	return found.result("%s", name)
+
+	var effects []string
+	for _, fault := range faults {
+		effects = append(effects, fault.Effect)
+	}
+	text := strings.Join(effects, "; it ")
+	target := withoutUrgentFaults(release)
+	if target == release || release < oldestMaintainedQEMU {
+		return pass("%s; unless the distribution has added the fixes, it %s", release, text)
+	}
+	var found findings
+	found.warn("upgrade QEMU to "+target.String()+" or later, then migrate or restart the guests", "%s %s", release, text)
+	return found.result("")
+}
+
+// withoutUrgentFaults returns the first release from a given one on that has no urgent fault.
+func withoutUrgentFaults(release platform.QEMU) platform.QEMU {
+	for {
+		faults := release.Faults()
+		i := slices.IndexFunc(faults, func(f platform.Fault) bool { return f.Urgent })
+		if i < 0 {
+			return release
+		}
+		release = faults[i].NextFix(release)
+	}
 }

@@ -21,6 +21,7 @@ import (
 	"virtlvm/internal/san/lease"
 	"virtlvm/internal/san/lun"
 	"virtlvm/internal/san/lvm"
+	"virtlvm/internal/service/discards"
 )
 
 // LVM queries LVM and device-mapper.
@@ -132,6 +133,8 @@ type Sources struct {
 	// Timeouts compares the watchdog timeouts of the hosts, and QEMUVersion asks libvirt. They are optional.
 	Timeouts    func(context.Context) (expiry.Comparison, error)
 	QEMUVersion func(context.Context) (uint64, error)
+	// Discards finds the guests with harmful discard settings, and RunningDiscards those that deserve an alarm. They are optional.
+	Discards, RunningDiscards func(context.Context) (discards.Report, error)
 	// Ties compares the hardware of the hosts. It is optional.
 	Ties func(context.Context) placement.Ties
 	// Registered audits the registered guests. It is optional.

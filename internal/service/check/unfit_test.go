@@ -84,9 +84,12 @@ func unfitRows() []row {
 		{"sanlock.timeouts", "tuned beside an unknown one", timeouts(10, 0), warn, "that of kvm-b is unknown", "upgrade"},
 		{"sanlock.timeouts", "unknown", timeouts(60, 0), skip, "that of kvm-b is unknown", ""},
 
-		{"libvirt.qemu", "both faults", qemu(10_000_009), warn, "can miss a write", "10.0.11"},
+		{"libvirt.qemu", "both faults", qemu(10_000_008), warn, "can miss a write", "10.0.11"},
 		{"libvirt.qemu", "discards", qemu(10_000_010), warn, "10.0.10 can corrupt a qcow2 image", "10.0.11"},
 		{"libvirt.qemu", "fixed", qemu(10_000_011), pass, "10.0.11", ""},
+		{"libvirt.qemu", "Debian 13", qemu(10_000_013), pass, "destroys the data of internal snapshots", ""},
+		{"libvirt.qemu", "a series without the fix", qemu(10_001_005), warn, "10.1.5 can corrupt", "10.2.4"},
+		{"libvirt.qemu", "a later series before its fix", qemu(11_000_001), warn, "11.0.1 can corrupt", "11.0.2"},
 		{"libvirt.qemu", "Debian 12", qemu(7_002_022), pass, "7.2.22; unless", ""},
 	}
 }

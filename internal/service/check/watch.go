@@ -48,6 +48,7 @@ func coverages() map[string]coverage {
 		"guests.migration_transport": {repeated: true, quick: true, warnings: true}, "guests.twice": by(alarm.CannotStart),
 		"guests.block_jobs": by(alarm.UnsafeJob), "guests.disks_agree": none, "guests.registered": by(alarm.NoTakeover),
 		"guests.hardware": by(alarm.NoTakeover), "guests.chains": by(alarm.DeepChain), "guests.boot_keys": none,
+		"guests.discards": {repeated: true, quick: true, warnings: true},
 
 		"volumes.dm_without_lock": full, "volumes.lock_without_dm": none, "volumes.strangers": none, "volumes.leftovers": full,
 		"volumes.pending": by(alarm.Pending), "volumes.stuck": by(alarm.Stuck),
@@ -106,6 +107,7 @@ func (w *Watcher) Find(ctx context.Context) ([]*alarm.Problem, error) {
 	s.gatherLimits(ctx, &f)
 	s.gatherPaths(ctx, &f)
 	s.gatherTransport(ctx, &f)
+	s.gatherRunningDiscards(ctx, &f)
 	return slices.Concat(w.found, alarmsOf(&f, true), w.failedPaths(&f)), nil
 }
 

@@ -175,7 +175,8 @@ func (d *Disks) giveUp(ctx context.Context, due []*failedDisk) {
 }
 
 func (d *Disks) describeGuest(entry registration.Entry) placement.Guest {
-	g := placement.Guest{Name: entry.Name, Definition: []byte(entry.Guest.Definition.XML), Restart: true}
+	g := placement.Registered(entry)
+	g.Restart = true
 	for _, h := range d.volumes(entry.UUID) {
 		g.Volumes = append(g.Volumes, placement.Volume{Name: h.Name, Writes: h.Role.Writes()})
 	}

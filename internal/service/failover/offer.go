@@ -99,7 +99,9 @@ func (a *Agent) fit(ctx context.Context, entries []registration.Entry) map[strin
 	}
 	var guests []placement.Guest
 	for _, e := range entries {
-		guests = append(guests, placement.Guest{Name: e.Name, Definition: []byte(e.Guest.Definition.XML), Prove: true})
+		g := placement.Registered(e)
+		g.Prove = true
+		guests = append(guests, g)
 	}
 	fits, promised := map[string]bool{}, map[bool]int64{}
 	for i, fit := range a.Evaluate(ctx, guests...) {

@@ -1,6 +1,7 @@
 package rig
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/cluster/ha"
+	"virtlvm/internal/cluster/placement"
 	"virtlvm/test/cluster"
 )
 
@@ -73,7 +75,10 @@ func (r *Rig) Restarted() *cluster.Host {
 
 // HAStatus returns a host's view of the first registered guest.
 func (r *Rig) HAStatus(h *cluster.Host) api.ClusterGuest {
-	return ha.Overview(ctx, h.Node().Registry, api.GuestDirectory{}).Guests[0]
+	survey := func(ctx context.Context, hosts []string, guests ...placement.Guest) placement.Survey {
+		return h.Node().Deps().Placement().Survey(ctx, h.Node().Peers, hosts, guests...)
+	}
+	return ha.Overview(ctx, h.Node().Registry, api.GuestDirectory{}, survey).Guests[0]
 }
 
 // AddDeadHost adds kvm-x, which has joined the lockspaces, and left them again.

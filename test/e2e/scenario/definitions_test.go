@@ -19,6 +19,7 @@ func TestRegressionDefinitions(t *testing.T) {
 		scenario{"pivots_to_raw", imageScenario(pivotsToRaw), true},
 		scenario{"qcow2_version_2", imageScenario(qcow2Version2), true},
 		scenario{"exempt_from_labelling", imageScenario(exemptFromLabelling), true},
+		scenario{"discard_settings", imageScenario(discardSettings), true},
 		scenario{"refusals", imageScenario(refusedDefinitions), true},
 	)
 }
@@ -99,6 +100,35 @@ func qcow2Version2(e *env) {
 	e.startsAnew(e.b, imageGuest)
 	e.must(e.b, "virsh -q destroy image && virtlvm snapshot delete image one --yes && virtlvm guest clone image image2 --host kvm-b")
 	e.startsAnew(e.b, "image2")
+}
+
+// discardSettings trims a disk that has an internal snapshot. A guest with the settings of 0.6.0 must lose them by itself, also in that
+// snapshot, and the data of the snapshot must survive.
+func discardSettings(e *env) {
+	const (
+		io       = `virsh qemu-monitor-command image --hmp 'qemu-io -d /machine/peripheral/virtio-disk0/virtio-backend "%s"'`
+		noUnref  = "discard_no_unref='on'"
+		findings = "virtlvm check 2>&1 | grep -A2 'discard settings' || true"
+	)
+	e.must(e.a, "qemu-img create -q -f qcow2 "+imageFile+" 4M")
+	path := e.toSmallVolume("image-a")
+	e.defineImage(path, keepingClusters, "")
+	e.must(e.a, "virsh -q start --paused image")
+	if !strings.Contains(e.must(e.a, findings), "guest image") {
+		e.Skip("the QEMU of these hosts has both fixes")
+	}
+	e.must(e.a, fmt.Sprintf(io, "write -P 7 0 1M")+" && virsh -q snapshot-create-as image one")
+	defer e.must(e.a, "virsh -q snapshot-delete image one --metadata")
+
+	e.must(e.a, "virtlvm guest register image")
+	assert.NotContains(e, e.must(e.b, "virsh dumpxml --inactive image"), noUnref)
+	assert.Contains(e, e.must(e.a, findings), "still runs with")
+	e.must(e.a, "for i in $(seq 100); do virtlvm check 2>&1 | grep -q \"libvirt's snapshot\" || exit 0; sleep 3; done; exit 1")
+
+	e.must(e.a, "virsh -q snapshot-revert image one --paused")
+	assert.NotContains(e, e.must(e.a, findings), "guest image")
+	e.must(e.a, fmt.Sprintf(io, "discard 0 1M")+" && virsh -q snapshot-revert image one --paused && virsh -q destroy image")
+	e.must(e.a, "virtlvm run vg_san/image-a -- qemu-io -r -f qcow2 -c 'read -P 7 0 1M' "+path)
 }
 
 // exemptFromLabelling moves the disk of an oVirt guest, which belongs to QEMU's user.

@@ -36,9 +36,10 @@ type matrixStep struct {
 
 // Groups of settings.
 const (
-	// bookkeeping may always change: virtlvm's metadata, chains, which libvirt also reads from the images, and the profile
-	// that libvirt records when it creates a TPM.
-	bookkeeping = `[-+]metadata |.metadata/(virtlvm|registration)|.devices/disk\[\w+]/backingStore|[-+]devices/tpm/backend/profile`
+	// bookkeeping may always change: virtlvm's metadata, chains, which libvirt also reads from the images, the profile
+	// that libvirt records when it creates a TPM, and the discard settings that are unsafe with the hosts' QEMU.
+	bookkeeping = `[-+]metadata |.metadata/(virtlvm|registration)|.devices/disk\[\w+]/backingStore|[-+]devices/tpm/backend/profile|` +
+		`-devices/disk\[\w+]/driver/@discard`
 	sources     = `.devices/disk\[\w+]/(source( |/@|/seclabel)|@type)`
 	formats     = `~devices/disk\[\w+]/driver/@type|[-+]devices/disk\[\w+]/driver/(@discard_no_unref|metadata_cache)`
 	tuning      = `\+devices/disk\[\w+]/driver/(@cache|@io|@discard|metadata_cache)`

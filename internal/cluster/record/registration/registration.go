@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -48,6 +49,8 @@ type Guest struct {
 	HA             *Policy  `json:"ha,omitempty"`
 	// OwnRules are the placement rules that do not depend on HA. Rules returns those in force.
 	OwnRules api.PlacementRules `json:"-"`
+	// Devices has the vendor and product ID of each PCI or USB device that the guest has last used, by platform.Device.Name.
+	Devices map[string]string `json:"-"`
 }
 
 // Policy enables automatic restarts.
@@ -109,9 +112,11 @@ func Decode(s Sections) (*Guest, error) {
 	guestErr := json.Unmarshal(s[guestSection], &guest)
 	placementErr := json.Unmarshal(s[placementSection], &placement)
 	rules, rulesVersion := decodeRules(s, guest.ID)
+	devices, devicesVersion := decodeDevices(s, guest.ID)
 
 	// A newer format need not decode without an error, so the version is checked first.
-	if max(guest.Version, placement.Version) > Version || rulesVersion > model.SectionRules.Version {
+	hasNewerSection := rulesVersion > model.SectionRules.Version || devicesVersion > model.SectionDevices.Version
+	if max(guest.Version, placement.Version) > Version || hasNewerSection {
 		return nil, api.NewError(api.KindUnsupported, "it was written by a newer version of virtlvm; upgrade this host")
 	}
 	if guestErr != nil || guest.Version < 1 || guest.Definition.XML == "" {
@@ -125,12 +130,14 @@ func Decode(s Sections) (*Guest, error) {
 		guest.HA.Placement = placement.Placement
 	}
 	guest.OwnRules = rules
+	guest.Devices = devices
 	return &guest, nil
 }
 
 // Encode stores the registration in a record.
 func (g *Guest) Encode(s Sections) {
 	g.encodeRules(s)
+	g.encodeDevices(s)
 
 	withoutPlacement := *g
 	delete(s, placementSection)
@@ -148,7 +155,8 @@ func (g *Guest) Encode(s Sections) {
 // Remove deletes the registration and the state from a record.
 func Remove(s Sections) {
 	maps.DeleteFunc(s, func(name string, _ []byte) bool {
-		return name == guestSection || name == placementSection || name == rulesSection || strings.HasPrefix(name, statePrefix)
+		return slices.Contains([]string{guestSection, placementSection, rulesSection, devicesSection}, name) ||
+			strings.HasPrefix(name, statePrefix)
 	})
 }
 

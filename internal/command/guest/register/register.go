@@ -5,6 +5,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
@@ -204,7 +206,12 @@ func (k register) apply(ctx context.Context, cmd command.Command, plan membershi
 	if err := k.Registry.Register(ctx, work, plan.UUID, plan.Guest, plan.RecordVG()); err != nil {
 		return err
 	}
-	return k.restorePolicy(ctx, plan)
+	if err := k.restorePolicy(ctx, plan); err != nil {
+		return err
+	}
+	err = k.Editor().Edit(ctx, cmd.Key, definition.Guest{Name: plan.Guest, UUID: plan.UUID}, definition.SafeDiscards())
+	tolerate.Log(ctx, "remove the discard settings of a guest", err) // the daemon tries again
+	return nil
 }
 
 func (k register) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/platform"
 )
 
 // Explain implements deps.Command.
@@ -75,7 +76,33 @@ func describeEdit(d *command.Description, guest command.Object, plan setPlan) er
 	return describeTuning(d, guest, plan)
 }
 
+// describeRemovedDiscards names the disks that lose settings with which the QEMU of a host can corrupt data.
+func describeRemovedDiscards(d *command.Description, guest command.Object, plan setPlan) error {
+	for _, setting := range []struct {
+		risk platform.DiscardRisk
+		name string
+	}{{platform.UnmapRisk, "discard"}, {platform.NoUnrefRisk, "discard without fragmentation"}} {
+		before, err := derive.RiskyDiscards(plan.before, setting.risk)
+		if err != nil {
+			return err
+		}
+		after, err := derive.RiskyDiscards(plan.after, setting.risk)
+		if err != nil {
+			return err
+		}
+		for _, target := range before {
+			if !slices.Contains(after, target) {
+				d.Change(guest, setting.name+" of disk "+target, onOff(true), onOff(false))
+			}
+		}
+	}
+	return nil
+}
+
 func describeTuning(d *command.Description, guest command.Object, plan setPlan) error {
+	if err := describeRemovedDiscards(d, guest, plan); err != nil {
+		return err
+	}
 	if len(plan.Edit.Tuning.Caches) == 0 {
 		return nil
 	}

@@ -18,6 +18,15 @@ import (
 
 // tuning returns all settings for the disks of a guest that are on managed volumes. host is this one.
 func tuning(ctx context.Context, d deps.Deps, dom *domain.Domain, host platform.Host) (derive.Tuning, error) {
+	wanted, err := tuningOfImages(ctx, d, dom, host)
+	qemus := d.Editor().AskQEMUs(ctx, dom.UUID)
+	wanted.PossibleRisk = qemus.PossibleRisk()
+	wanted.KnownRisk = qemus.KnownRisk()
+	return wanted, err
+}
+
+// tuningOfImages is tuning without regard to the other hosts.
+func tuningOfImages(ctx context.Context, d deps.Deps, dom *domain.Domain, host platform.Host) (derive.Tuning, error) {
 	wanted := derive.Tuning{Caches: map[string]int64{}, Thread: host.ThreadSafeNBD()}
 	for _, disk := range dom.Disks {
 		if !disk.Drive() || disk.Device == "cdrom" {
@@ -49,13 +58,16 @@ func Untuned(ctx context.Context, d deps.Deps) map[string][]string {
 	byGuest := map[string][]string{}
 	defined, _ := d.Definitions() //nolint:errcheck // other checks report what is unreadable
 	var host platform.Host
+	var qemus platform.HostQEMUs
 	if slices.ContainsFunc(defined, func(dom *domain.Domain) bool { return d.Registered(dom.UUID) }) {
 		var err error
 		host, err = d.Virt.Platform(ctx)
 		tolerate.Log(ctx, "query the hardware of this host", err)
+		qemus = deps.QEMUsOf(d).Ask(ctx)
 	}
 	for _, dom := range defined {
-		t, _ := tuning(ctx, d, dom, host) //nolint:errcheck // other checks report what is unreadable
+		t, _ := tuningOfImages(ctx, d, dom, host) //nolint:errcheck // other checks report what is unreadable
+		t.PossibleRisk = d.Editor().MayRun(dom.UUID, qemus).PossibleRisk()
 		t.CacheOnly = !d.Registered(dom.UUID)
 		doc, _ := d.Lookup().Document(dom.Name) //nolint:errcheck // other checks report what is unreadable
 		_, added, _ := derive.Tuned(doc, t)     //nolint:errcheck // other checks report what is unreadable

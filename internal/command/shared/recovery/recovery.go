@@ -35,6 +35,8 @@ func Guest(ctx context.Context, d deps.Deps, uuid string) (found bool, err error
 		case intent.Command == "", intent.Command == last:
 			more, err := volumes(ctx, d, types, uuid)
 			if err == nil {
+				discardErr := d.Editor().Edit(ctx, definition.NoCommand, definition.Guest{UUID: uuid}, definition.SafeDiscards())
+				tolerate.Log(ctx, "remove the discard settings of a guest", discardErr) // an alarm reports the running guest
 				repairErr := d.Editor().Edit(ctx, definition.NoCommand, definition.Guest{UUID: uuid}, definition.Repair())
 				tolerate.Log(ctx, "repair the definition of a guest", repairErr) // the start reports what is wrong
 			}

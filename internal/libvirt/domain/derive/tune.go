@@ -9,6 +9,8 @@ import (
 
 	"github.com/beevik/etree"
 	"golang.org/x/sys/unix"
+
+	"virtlvm/internal/libvirt/platform"
 )
 
 // DefaultCache is the default maximum size of the L2 cache of an image in QEMU.
@@ -39,6 +41,11 @@ type Tuning struct {
 	CacheOnly bool `json:"cache_only,omitempty"`
 	// Thread gives the guest an I/O thread if it has none.
 	Thread bool `json:"thread,omitempty"`
+	// PossibleRisk withholds discard settings from the selected disks. A whole definition needs none, because package definition
+	// applies it.
+	PossibleRisk platform.DiscardRisk `json:"possible_risk,omitempty"`
+	// KnownRisk removes discard settings from all disks.
+	KnownRisk platform.DiscardRisk `json:"known_risk,omitempty"`
 }
 
 // Tuned returns a definition with the settings, and the names of those that it has added, by disk target.
@@ -72,6 +79,7 @@ func TunedDisk(definition []byte, target, element string, cache int64, version2 
 func (t Tuning) apply(root *etree.Element) map[string][]string {
 	added := map[string][]string{}
 	for _, disk := range root.FindElements("devices/disk") {
+		removeRisky(disk, t.KnownRisk)
 		if _, selected := t.Caches[targetOf(disk)]; selected {
 			if names := t.tune(root, disk); len(names) > 0 {
 				added[targetOf(disk)] = names
@@ -97,11 +105,13 @@ func (t Tuning) tune(root, disk *etree.Element) (added []string) {
 	ordinary := disk.SelectAttrValue("device", "disk") == "disk"
 	set(true, disk, "cache", "none", "direct I/O")
 	set(has("driver[@cache='none']") || has("driver[@cache='directsync']"), disk, "io", "native", "native I/O")
-	set(ordinary && !shareable(disk) && !has(".//encryption"), disk, "discard", "unmap", "discard")
+	mayUnmap := t.PossibleRisk < platform.UnmapRisk || !has("driver[@type='qcow2']")
+	set(mayUnmap && ordinary && !shareable(disk) && !has(".//encryption"), disk, "discard", "unmap", "discard")
 	// A merge can make a backing image the top one, and libvirt refuses this setting for a raw image.
 	version3 := has("driver[@type='qcow2']") && !has(".//format[@type='raw']") && !slices.Contains(t.Version2, targetOf(disk))
 	unmaps := has("driver[@discard='unmap']") && !has("readonly")
-	set(version3 && unmaps && keepsClusters(root), disk, "discard_no_unref", "on", "discard without fragmentation")
+	mayKeepClusters := t.PossibleRisk == platform.NoRisk && keepsClusters(root)
+	set(version3 && unmaps && mayKeepClusters, disk, "discard_no_unref", "on", "discard without fragmentation")
 	if device := threadedDevice(root, disk); ordinary && device != nil {
 		thread := ioThread(root, t.Thread)
 		set(thread != "" && device.FindElement("driver/iothreads") == nil, device, "iothread", thread, "I/O thread")
