@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/backup/storagedaemon"
+	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 )
@@ -52,18 +53,20 @@ func (j Job) addBitmap(ctx context.Context, d *disk, name string) error {
 	if d.live {
 		return j.Libvirt.AddBitmap(ctx, j.Manifest.UUID, d.Target, name)
 	}
-	return j.editTop(ctx, d, func(m *storagedaemon.Monitor, node string) {
+	return editTop(ctx, j.Files, j.Libvirt, d.chain[0], func(m *storagedaemon.Monitor, node string) {
 		m.Do("block-dirty-bitmap-add", args{"node": node, "name": name, "persistent": true})
 	})
 }
 
 // obsolete returns the bitmaps that are no longer needed once the backup is committed: those of earlier backups in
-// this directory, those of failed backups, and the oldest ones beyond MaxBitmaps.
+// this directory, those of failed backups, and the oldest ones beyond MaxBitmaps. A disk that gets no bitmap keeps none.
 func (j Job) obsolete(ctx context.Context, d *disk, earlier []string) (names []string) {
-	if d.Bitmap == "" {
+	if d.untracked() != "" {
 		return nil
 	}
-	j.ledger(d).set(ctx, d.Bitmap, committed)
+	if d.Bitmap != "" {
+		j.ledger(d).set(ctx, d.Bitmap, committed)
+	}
 	states := j.ledger(d).states(ctx)
 	known := slices.Collect(maps.Keys(states))
 	for _, found := range d.found {
@@ -75,7 +78,7 @@ func (j Job) obsolete(ctx context.Context, d *disk, earlier []string) (names []s
 		superseded := slices.ContainsFunc(earlier, func(id string) bool { return name == bitmapName(id, d.Target) })
 		switch {
 		case name == d.Bitmap:
-		case superseded || states[name] == pending || kept == MaxBitmaps:
+		case d.Bitmap == "" || superseded || states[name] == pending || kept == MaxBitmaps:
 			names = append(names, name)
 		default:
 			kept++
@@ -96,15 +99,22 @@ func (j Job) removeBitmaps(ctx context.Context, d *disk, names []string) (failed
 	return failed
 }
 
+// RemoveBitmaps removes stored bitmaps from an image that nothing has open.
+func RemoveBitmaps(ctx context.Context, files *hostfile.FS, keys Secrets, image Layer, names []string) error {
+	return editTop(ctx, files, keys, image, func(m *storagedaemon.Monitor, node string) {
+		for _, name := range names {
+			m.Do("block-dirty-bitmap-remove", args{"node": node, "name": name})
+		}
+	})
+}
+
 // removeBitmap never writes to a shared image. While the guest is shut off, it changes only the top layer.
 func (j Job) removeBitmap(ctx context.Context, d *disk, name string) error {
 	if !d.live {
 		if _, present := d.found[0][name]; !present {
 			return nil
 		}
-		return j.editTop(ctx, d, func(m *storagedaemon.Monitor, node string) {
-			m.Do("block-dirty-bitmap-remove", args{"node": node, "name": name})
-		})
+		return RemoveBitmaps(ctx, j.Files, j.Libvirt, d.chain[0], []string{name})
 	}
 	var backing []string
 	for i, l := range d.chain {

@@ -38,7 +38,7 @@ func (j Job) compareDisk(ctx context.Context, d *disk, from source) error {
 		return j.writeImage(ctx, d, source{data: from.data})
 	}
 	isExpected := d.Comparison.Reason == replacedImage || d.Comparison.Reason == exposedImage // no bitmap is meant to record that
-	if !isExpected {
+	if d.since != "" && !isExpected {
 		d.missed = differing
 	}
 	return err

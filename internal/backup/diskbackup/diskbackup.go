@@ -3,7 +3,8 @@
 //
 // A bitmap is named after one disk of one backup, and marks every block in which the disk may differ from that image.
 // It is never cleared or reused. The next bitmap is added before the manifest is written and the previous one removed
-// afterwards, so that the latest backup has its bitmap wherever the job fails.
+// afterwards, so that the latest backup has its bitmap wherever the job fails. A disk in which a bitmap would obstruct
+// libvirt gets none, and each of its increments results from a comparison.
 package diskbackup
 
 import (
@@ -58,6 +59,8 @@ type Layer struct {
 	Shared     bool `json:"shared,omitempty"`
 	Version2   bool `json:"version2,omitempty"`
 	HasBitmaps bool `json:"has_bitmaps,omitempty"` // according to its header
+	// NoBitmap is why the image must not get a bitmap as the top layer of a disk, or "".
+	NoBitmap string `json:"no_bitmap,omitempty"`
 }
 
 // Checkpoints is the part of rpc.Virt that the selection of a parent uses.
@@ -65,10 +68,15 @@ type Checkpoints interface {
 	DefineCheckpoint(ctx context.Context, uuid, target, name string) (bool, error)
 }
 
+// Secrets is the part of rpc.Virt that opens encrypted images.
+type Secrets interface {
+	Passphrase(ctx context.Context, e api.Encryption) ([]byte, error)
+}
+
 // Libvirt is the part of rpc.Virt that a Job uses.
 type Libvirt interface {
 	Checkpoints
-	Passphrase(ctx context.Context, e api.Encryption) ([]byte, error)
+	Secrets
 	AddBitmap(ctx context.Context, uuid, target, name string) error
 	CopyBitmap(ctx context.Context, uuid, target, from, to string) error
 	RemoveBitmap(ctx context.Context, uuid, target, name string, backing ...string) error
@@ -96,7 +104,7 @@ type disk struct {
 	live   bool              // it is accessed through the guest's QEMU
 	found  []map[string]bool // for each layer, the stored bitmaps and whether they are usable
 	keys   []byte            // the LUKS header
-	since  string            // the bitmap with the blocks to copy; empty for all blocks
+	since  string            // the bitmap with the blocks to copy; empty for all blocks, or for a comparison without a bitmap
 	depth  int               // the number of layers that have that bitmap
 	added  []string          // the bitmaps that this job may have added, or has found to be wrong
 	missed blockSet          // what a comparison has found missing from the bitmap

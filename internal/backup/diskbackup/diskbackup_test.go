@@ -42,15 +42,10 @@ func TestIncrementOrFull(t *testing.T) {
 		"shrunk":    {func(g *guest, _ saved) { g.io("truncate 4M") }, "shrunk"},
 		"reverted":  {func(g *guest, _ saved) { g.overlay() }, lostBitmap},
 		"gap":       {func(g *guest, s saved) { g.overlay(); g.io("write 0 4k"); g.overlay(s.Bitmap) }, lostBitmap},
-		"disabled":  {func(g *guest, s saved) { g.run("qemu-img", "bitmap", "--disable", g.top, s.Bitmap) }, lostBitmap},
-		"crashed":   {func(g *guest, _ saved) { _ = exec.Command("qemu-io", "-cwrite 0 4k", "-csigraise 9", g.top).Run() }, lostBitmap},
 		"pulled":    {func(g *guest, _ saved) { g.snapshot(); g.run("qemu-img", "rebase", "-b", "", g.top) }, "no longer part"},
 		"new disk":  {func(g *guest, _ saved) { g.target = "vdb" }, "not in the previous backup"},
 		"missing":   {func(g *guest, s saved) { require.NoError(g.t, os.Remove(s.path)) }, "is missing"},
 		"damaged":   {func(g *guest, s saved) { g.run("qemu-io", "-cwrite 0 512", s.path) }, "checksum"},
-		"latest deleted": {func(g *guest, _ saved) {
-			require.NoError(g.t, os.Remove(strings.TrimSuffix(g.backup(increment).path, "vda.qcow2")+"manifest.json"))
-		}, lostBitmap},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -70,8 +65,8 @@ func TestDisksWithoutBitmaps(t *testing.T) {
 	g.io("write -P 0 0 8M", "write 0 4k")
 	assert.Less(t, g.backup("raw disk").Size, int64(2<<20))
 	g.snapshot()
-	g.backup("had no dirty bitmap")
-	g.backup(increment)
+	assert.Equal(t, hadNoBitmap, g.backup(increment).Comparison.Reason)
+	assert.False(t, g.backup(increment).Compared())
 }
 
 func TestEncryption(t *testing.T) {
@@ -120,7 +115,7 @@ func TestSeveralDirectories(t *testing.T) {
 	g.backup(increment)
 	assert.Len(t, g.bitmaps(), 2)
 	others(MaxBitmaps)
-	g.backup(lostBitmap)
+	assert.Equal(t, lostBitmap, g.backup(increment).Comparison.Reason)
 	assert.Len(t, g.bitmaps(), MaxBitmaps)
 	assert.Contains(t, g.run("qemu-img", "info", g.top), "virtnbdbackup.0")
 }

@@ -59,7 +59,7 @@ func (j Job) prepareExport(ctx context.Context, d *disk) (rpc.PullDisk, error) {
 func (j Job) copyLive(ctx context.Context, d *disk) error {
 	export := nbd.Export{Socket: j.Root + j.Socket, Name: j.exportName(d)}
 	from := source{data: export}
-	if export.Bitmap = export.Name; d.Parent != "" {
+	if export.Bitmap = export.Name; d.since != "" {
 		from.changes = append(from.changes, export)
 	}
 	if !d.grownAboveSnapshot() {

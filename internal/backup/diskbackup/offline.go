@@ -60,17 +60,21 @@ func (g *graph) add(name string, l Layer, backing any, access args) {
 
 func newGraph() *graph { return &graph{secrets: map[string]api.Encryption{}} }
 
-// open calls use while the images are open. Passphrases travel over the monitor.
 func (j Job) open(ctx context.Context, g *graph, use func(*storagedaemon.Monitor)) error {
+	return g.open(ctx, j.Files, j.Libvirt, use)
+}
+
+// open calls use while the images are open. Passphrases travel over the monitor.
+func (g *graph) open(ctx context.Context, files *hostfile.FS, keys Secrets, use func(*storagedaemon.Monitor)) error {
 	var secrets []args
 	for id, e := range g.secrets {
-		passphrase, err := j.Libvirt.Passphrase(ctx, e)
+		passphrase, err := keys.Passphrase(ctx, e)
 		if err != nil {
 			return err
 		}
 		secrets = append(secrets, args{"qom-type": "secret", "id": id, "format": "base64", "data": passphrase})
 	}
-	return storagedaemon.Run(ctx, j.Files, g.files, g.options, func(m *storagedaemon.Monitor) {
+	return storagedaemon.Run(ctx, files, g.files, g.options, func(m *storagedaemon.Monitor) {
 		for _, secret := range secrets {
 			m.Do("object-add", secret)
 		}
@@ -82,11 +86,11 @@ func (j Job) open(ctx context.Context, g *graph, use func(*storagedaemon.Monitor
 }
 
 // editTop opens the top layer for writing. That must be brief, because a crash meanwhile invalidates its bitmaps.
-func (j Job) editTop(ctx context.Context, d *disk, edit func(m *storagedaemon.Monitor, node string)) error {
+func editTop(ctx context.Context, files *hostfile.FS, keys Secrets, top Layer, edit func(m *storagedaemon.Monitor, node string)) error {
 	g := newGraph()
-	g.add("top", d.chain[0], nil, nil)
-	if err := j.open(ctx, g, func(m *storagedaemon.Monitor) { edit(m, "top") }); err != nil {
-		return fmt.Errorf("cannot update the dirty bitmaps of %s: %w", d.Source, err)
+	g.add("top", top, nil, nil)
+	if err := g.open(ctx, files, keys, func(m *storagedaemon.Monitor) { edit(m, "top") }); err != nil {
+		return fmt.Errorf("cannot update the dirty bitmaps of %s: %w", top.Path, err)
 	}
 	return nil
 }

@@ -14,7 +14,10 @@ import (
 	"virtlvm/internal/libvirt/gueststate"
 )
 
-const lostBitmap = "the dirty bitmap of the previous backup is missing or invalid, as after a crash, revert or restore"
+const (
+	lostBitmap  = "the dirty bitmap of the previous backup is missing or invalid, as after a crash, revert or restore"
+	hadNoBitmap = "it had no dirty bitmap at that time"
+)
 
 // parent returns the backup that increments can be based on, or why there is none.
 func (j Job) parent(ctx context.Context) (parent *backupdir.Backup, why string, err error) {
@@ -39,16 +42,30 @@ func (j Job) inspect(ctx context.Context, d *disk) error {
 
 // selectParent makes the backup of a disk incremental, or records why it is not.
 func (j Job) selectParent(ctx context.Context, c Checkpoints, d *disk, parent *backupdir.Backup, why string) error {
-	if d.untracked() == "" {
+	noBitmap := d.chain[0].NoBitmap
+	if noBitmap == "" {
+		why = cmp.Or(d.untracked(), why)
+	}
+	if noBitmap == "" && d.untracked() == "" {
 		d.Bitmap = bitmapName(j.Manifest.ID, d.Target)
 	}
-	if d.Reason = cmp.Or(d.untracked(), why); d.Reason != "" {
+	if d.Reason = why; d.Reason != "" {
 		return nil
 	}
 	base := parent.Chain(d.Target)
 	if d.Reason = d.mismatch(base); d.Reason != "" {
 		return nil
 	}
+	if noBitmap != "" || base.Bitmap == "" {
+		d.compareWith(parent.ID, cmp.Or(noBitmap, hadNoBitmap))
+		return nil
+	}
+	return j.continueBitmap(ctx, c, d, parent, base.Disk)
+}
+
+// continueBitmap bases the increment of a disk on the bitmap of its parent. If that is lost although the disk is the same,
+// as after a crash or a revert to an internal snapshot, little has changed, and a comparison finds it.
+func (j Job) continueBitmap(ctx context.Context, c Checkpoints, d *disk, parent *backupdir.Backup, base backupdir.Disk) error {
 	name := bitmapName(parent.ID, d.Target)
 	if d.live { // only QEMU knows the bitmaps of an image that it writes
 		valid, err := c.DefineCheckpoint(ctx, j.Manifest.UUID, d.Target, name)
@@ -57,15 +74,30 @@ func (j Job) selectParent(ctx context.Context, c Checkpoints, d *disk, parent *b
 		}
 		d.found[0][name] = valid
 	}
-	d.depth, d.Reason = d.span(name, base.Disk)
+	d.depth, d.Reason = d.span(name, base)
 	if d.live && j.Push && d.grownAboveSnapshot() {
 		d.depth, d.Reason = 0, "the disk was resized after a snapshot, and libvirt cannot combine its dirty bitmaps"
 	}
-	if d.Reason == "" {
-		d.Parent, d.since = parent.ID, name
-		d.Comparison.Reason = j.doubt(d, base.Disk, parent.Created)
+
+	isSameImage := len(base.Identities) > 0 && base.Identities[0].Same(d.Identities[0])
+	switch {
+	case d.Reason == "":
+		d.Parent = parent.ID
+		d.since = name
+		d.Comparison.Reason = j.doubt(d, base, parent.Created)
+	case d.Reason == lostBitmap && wasExposed(d.Identities, base.Identities):
+		d.compareWith(parent.ID, exposedImage)
+	case d.Reason == lostBitmap && isSameImage:
+		d.compareWith(parent.ID, lostBitmap)
 	}
 	return nil
+}
+
+// compareWith makes the backup of a disk an increment that uses no bitmap.
+func (d *disk) compareWith(parent, why string) {
+	d.Parent = parent
+	d.Reason = ""
+	d.Comparison.Reason = why
 }
 
 // untracked returns why a disk cannot have a bitmap, or "".
@@ -90,8 +122,6 @@ func (d *disk) mismatch(base backupdir.Chain) string {
 		return "the disk is not in the previous backup"
 	case len(base.Images) >= backupdir.MaxDepth:
 		return fmt.Sprintf("the chain has reached the limit of %d backups", backupdir.MaxDepth)
-	case base.Bitmap == "":
-		return "the disk had no dirty bitmap at the previous backup"
 	case base.VirtualSize > d.VirtualSize:
 		return "the disk has shrunk since the previous backup"
 	case base.Encryption != d.Encryption || base.Keys != d.Keys: // one passphrase must open the whole chain

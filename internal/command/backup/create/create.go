@@ -279,7 +279,7 @@ func (k backupCreate) prepareTop(ctx context.Context, w activation.Work, guest s
 		return deps.InUse("%s is an outdated snapshot layer, but the definition on %s still uses it as disk %s; run %s",
 			v.Name(), k.Host, d.Target, api.Advise("virtlvm snapshot repair %s", guest))
 	}
-	if err := deps.CheckCurrent(v); err != nil || d.chain[0].Format != deps.FormatQcow2 {
+	if err := deps.CheckCurrent(v); err != nil || d.chain[0].Format != deps.FormatQcow2 || d.chain[0].NoBitmap != "" {
 		return err
 	}
 	const bytesPerBitmapByte, tables = 8 << 16, 256 << 10
@@ -288,7 +288,7 @@ func (k backupCreate) prepareTop(ctx context.Context, w activation.Work, guest s
 		_, err = k.MakeRoom(ctx, w, v, usage.End+(diskbackup.MaxBitmaps+1)*(d.VirtualSize/bytesPerBitmapByte+tables))
 	}
 	// A full volume group must not prevent a backup.
-	tolerate.Warn(ctx, "reserve space for dirty bitmaps on "+v.Name()+", so the next backup may be a full one", err)
+	tolerate.Warn(ctx, "reserve space for dirty bitmaps on "+v.Name()+", so the next backup may read the whole disk", err)
 	return ctx.Err()
 }
 

@@ -131,13 +131,12 @@ func (k backupCreate) addLayer(ctx context.Context, s source, d *sourceDisk, l s
 	if err != nil {
 		return err
 	}
-	if top && l.Header.Snapshots > 0 && l.Header.Bitmaps == 0 && !slices.Contains(l.Header.Options, storage.OptionV2) {
-		api.Warn(ctx, api.WarnProtection, "", "the backup adds a dirty bitmap to disk %s, and QEMU then refuses to revert to its internal "+
-			"snapshots; remove the bitmap before 'virsh snapshot-revert'", d.Target)
-	}
 	layer := diskbackup.Layer{
 		Image: l.Image, Size: l.Header.Size, Keys: l.Header.Keys, HasBitmaps: l.Header.Bitmaps > 0,
 		Version2: slices.Contains(l.Header.Options, storage.OptionV2), Shared: v.Template() || !top && !managed,
+	}
+	if top && d.Target != gueststate.NVRAM {
+		layer.NoBitmap = whyNoBitmap(content, managed)
 	}
 	name := l.Path
 	if managed {
@@ -164,6 +163,21 @@ func (k backupCreate) addLayer(ctx context.Context, s source, d *sourceDisk, l s
 		d.own, d.Format, d.Thin = len(d.chain), l.Format, content.Thin()
 	}
 	return nil
+}
+
+// whyNoBitmap returns diskbackup.Layer.NoBitmap. QEMU does not revert an image with a bitmap to an internal snapshot, and those are the
+// only snapshots of a disk that virtlvm's own do not serve.
+func whyNoBitmap(top storage.Volume, managed bool) string {
+	isPlainVolume := (top.SegType == "linear" || top.SegType == "striped") && top.Origin == ""
+	switch {
+	case !managed:
+		return "only a managed volume gets a dirty bitmap"
+	case !isPlainVolume:
+		return "only a linear or striped volume gets a dirty bitmap"
+	case top.Image.Header.Snapshots > 0:
+		return "a dirty bitmap would prevent a revert to its internal snapshots"
+	}
+	return ""
 }
 
 // exposure returns backupdir.Identity.Exposed. A program that has started the guest keeps its access, so each call differs then.

@@ -12,7 +12,7 @@ func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{
 			Name: api.KindBackupCreate, Access: deps.Members, Kind: deps.Typed(backupCreate{d}),
-			Recovery: deps.NoRecovery("a backup exists only with its manifest, and a lost dirty bitmap makes the next one full"),
+			Recovery: deps.NoRecovery("a backup exists only with its manifest, and the next one does without a lost dirty bitmap"),
 		},
 	}
 }
