@@ -41,16 +41,19 @@ type Monitor struct {
 
 // Run starts the daemon with options that may contain the Ref of files, calls use, and waits for the daemon to exit.
 func Run(ctx context.Context, fs *hostfile.FS, files []hostfile.File, options []string, use func(*Monitor)) error {
-	dir, err := os.MkdirTemp("", "virtlvm-qmp-")
+	// The program runs below fs.Root, where it does not see a private /tmp of the caller.
+	ourDir, err := os.MkdirTemp(filepath.Join(fs.Root, os.TempDir()), "virtlvm-qmp-")
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
-	listener, err := new(net.ListenConfig).Listen(ctx, "unix", filepath.Join(dir, "qmp"))
+	defer os.RemoveAll(ourDir)
+	dir := filepath.Join(os.TempDir(), filepath.Base(ourDir))
+	listener, err := new(net.ListenConfig).Listen(ctx, "unix", filepath.Join(ourDir, "qmp"))
 	if err != nil {
 		return err
 	}
-	argv := slices.Concat([]string{Program}, options, []string{"--chardev", "socket,id=qmp,path=" + listener.Addr().String(), "--monitor", "chardev=qmp"})
+	monitor := []string{"--chardev", "socket,id=qmp,path=" + filepath.Join(dir, "qmp"), "--monitor", "chardev=qmp"}
+	argv := slices.Concat([]string{Program}, options, monitor)
 	running, stop := context.WithCancel(ctx)
 	defer stop()
 	var exit error
