@@ -14,6 +14,7 @@ import (
 type Collaborators struct {
 	Registry Registry
 	Memory   Memory
+	Bitmaps  Bitmaps
 	Ending   lifecycle.EndingFunc
 }
 
@@ -37,6 +38,13 @@ type Memory interface {
 	Writing(ctx context.Context, owner string, vols []model.Volume) (changed bool, err error)
 }
 
+// Bitmaps is all that the engine needs of package bitmaps.
+type Bitmaps interface {
+	lifecycle.Bitmaps
+	// Writing is called like that of Memory. With a volume, a program or an administrator can have libvirt revert a stopped guest.
+	Writing(ctx context.Context, owner string, vols []model.Volume)
+}
+
 // Connect completes the engine, and must precede Load. It refuses a missing collaborator, because no component checks for one.
 func (e *Engine) Connect(c Collaborators) error {
 	for field, value := range reflect.ValueOf(c).Fields() {
@@ -54,7 +62,15 @@ func (e *Engine) Connect(c Collaborators) error {
 
 	e.Hooks.Memory = c.Memory
 	e.Adopter.Memory = c.Memory
-	e.Acquirer.Writing = c.Memory.Writing
+	e.Hooks.Bitmaps = c.Bitmaps
+	e.Acquirer.Writing = func(ctx context.Context, owner string, vols []model.Volume) (changed bool, err error) {
+		changed, err = c.Memory.Writing(ctx, owner, vols)
+		if err != nil {
+			return changed, err
+		}
+		c.Bitmaps.Writing(ctx, owner, vols)
+		return changed, nil
+	}
 
 	e.Hooks.Ending = c.Ending
 	return nil

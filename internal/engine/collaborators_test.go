@@ -12,6 +12,7 @@ import (
 type (
 	someRegistry struct{ Registry }
 	someMemory   struct{ Memory }
+	someBitmaps  struct{ Bitmaps }
 )
 
 func TestConnectRefusesAMissingCollaborator(t *testing.T) {
@@ -19,6 +20,7 @@ func TestConnectRefusesAMissingCollaborator(t *testing.T) {
 		c := Collaborators{
 			Registry: &someRegistry{},
 			Memory:   &someMemory{},
+			Bitmaps:  &someBitmaps{},
 			Ending:   func(string, api.HookCall) (corrected, failure string) { return "", "" },
 		}
 		change(&c)

@@ -108,7 +108,7 @@ func TestLostBitmapOfTheSameImageIsReplacedByAComparison(t *testing.T) {
 			g.comparedBackup(lostBitmap)
 			g.io("write -P 9 2M 4k")
 			assert.False(t, g.backup(increment).Compared())
-			assert.Len(t, g.bitmaps(), 1)
+			assert.NotContains(t, g.bitmaps(), s.Bitmap)
 		})
 	}
 }

@@ -43,6 +43,7 @@ import (
 	"virtlvm/internal/service/alarms"
 	"virtlvm/internal/service/audit"
 	"virtlvm/internal/service/autobackup"
+	"virtlvm/internal/service/bitmaps"
 	"virtlvm/internal/service/browse"
 	"virtlvm/internal/service/failover"
 	"virtlvm/internal/service/monitor"
@@ -137,6 +138,7 @@ type Node struct {
 	Timeouts   *expiry.Timeouts
 	Registry   *guestsync.Registry
 	Memory     *savedmemory.Guard
+	Bitmaps    *bitmaps.Remover
 	Trust      *trust.Keeper
 	Supervisor *ha.Supervisor
 	Failover   *failover.Agent
@@ -179,7 +181,9 @@ func New(s System) (*Node, error) {
 	n.Alarms = n.newAlarms()
 	n.Registry = n.newRegistry(ports.Guests)
 	n.Memory = n.newMemory(ports.Guests)
-	if err := n.Engine.Connect(engine.Collaborators{Registry: n.Registry, Memory: n.Memory, Ending: n.ending}); err != nil {
+	n.Bitmaps = &bitmaps.Remover{Holds: n.Engine.Holds, Observer: n.Engine.Observer, Resolver: n.Resolver, Deps: n.Deps}
+	collaborators := engine.Collaborators{Registry: n.Registry, Memory: n.Memory, Bitmaps: n.Bitmaps, Ending: n.ending}
+	if err := n.Engine.Connect(collaborators); err != nil {
 		return nil, err
 	}
 	n.Supervisor = n.newSupervisor()

@@ -43,6 +43,7 @@ func (n *Node) Tasks(sources ...monitor.Source) []task.Task {
 		{Name: TaskPolicies, Deadline: task.Slow, AfterScan: true, Run: func(ctx context.Context) { n.Backups().Run(ctx) }},
 		{Name: "backfill", Deadline: task.Slow, AfterScan: true, Run: overlays.Run},
 		{Name: "scratch-volumes", Deadline: task.Slow, AfterScan: true, Run: autobackup.SweepScratch(n.Deps())},
+		{Name: "dirty-bitmaps", Deadline: task.Slow, AfterScan: true, Run: n.Bitmaps.Run},
 
 		{Name: "notifications", Deadline: 2 * task.Quick, Run: n.Alarms.Run},
 		{Name: "audit", Deadline: task.Quick, Run: n.Audit.Log.Run},

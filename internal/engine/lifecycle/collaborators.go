@@ -48,5 +48,15 @@ type Memory interface {
 	Adopted(ctx context.Context, uuid string) error
 }
 
+// Bitmaps keeps the dirty bitmaps of backups from obstructing libvirt. It refuses nothing. Package bitmaps implements it.
+type Bitmaps interface {
+	// Arriving announces that the next start of a guest is an incoming migration, whose source has the images open.
+	Arriving(uuid string)
+	// Starting precedes a QEMU once its volumes are held. libvirt may be reverting the guest to an internal snapshot.
+	Starting(ctx context.Context, d *domain.Domain)
+	// Ended is called with libvirt's reason while the release hook waits, and before the volumes are released.
+	Ended(ctx context.Context, d *domain.Domain, reason string)
+}
+
 // EndingFunc corrects libvirt's reason for the end of a guest, and describes the end if it is a failure.
 type EndingFunc func(uuid string, release api.HookCall) (corrected, failure string)

@@ -44,6 +44,7 @@ type Hooks struct {
 	Runs       running.Runs
 	Registry   Registry
 	Memory     Memory
+	Bitmaps    Bitmaps
 	Ending     EndingFunc
 	MakeRoom   func(context.Context) // see engine.Deps
 	// CheckSource is described in engine.Deps.
@@ -121,6 +122,7 @@ func (hk *Hooks) decide(ctx context.Context, call api.HookCall, d *domain.Domain
 	}
 	switch call.Op {
 	case api.OpMigrate:
+		hk.Bitmaps.Arriving(d.UUID)
 		return hk.migrate(ctx, call, d)
 	case api.OpRestore: // the prepare hook follows
 		if err := hk.Memory.Restoring(ctx, call, d); err != nil {

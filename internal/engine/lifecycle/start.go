@@ -24,7 +24,8 @@ import (
 //     is read back. Another host's lock, another owner on this host, or a tag of outdated content refuses the start.
 //  4. Confirm the sources of an unfinished import. Check the chains against their links, which undoes a block pull whose data
 //     was lost, and clear the gate's state.
-//  5. Check saved memory against the locked volumes, and make libvirt's pools list them.
+//  5. Check saved memory against the locked volumes, remove the dirty bitmaps that would fail a revert, and make libvirt's pools
+//     list the volumes.
 //  6. Let the registry check the definition and open the run.
 //
 // start precedes QEMU, and started precedes its first instruction. Both confirm that the locks are still held, and void the
@@ -96,6 +97,7 @@ func (hk *Hooks) prepare(ctx context.Context, call api.HookCall, d *domain.Domai
 	if err := hk.Memory.Preparing(ctx, call, d); err != nil {
 		return err
 	}
+	hk.Bitmaps.Starting(ctx, d)
 	if err := hk.Publisher.Publish(ctx, d.UUID, d); err != nil {
 		return err
 	}

@@ -81,7 +81,11 @@ func (hk *Hooks) releaseVolumes(ctx context.Context, uuid string, call api.HookC
 	// for at most StartGrace.
 	_ = hk.Tracker.Layers.Flush(ctx, uuid) // reported, and retried by the next pass
 	hk.Adopter.Links.Stopped(ctx, uuid)
-	if hk.Memory.ReasonOf(call) == "from snapshot" {
+	reason := hk.Memory.ReasonOf(call)
+	if last, err := domain.Parse(call.XML); err == nil {
+		hk.Bitmaps.Ended(ctx, last, reason)
+	}
+	if reason == "from snapshot" {
 		go hk.releaseAfterRevert(context.WithoutCancel(ctx), uuid, call)
 		return
 	}

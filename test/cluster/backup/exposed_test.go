@@ -13,6 +13,15 @@ import (
 	"virtlvm/test/cluster/suite"
 )
 
+// writeUnmarked changes the disk of the stopped vm1 without a trace in any bitmap that it still has.
+func writeUnmarked(s *rig.BackupSim) {
+	file := s.Data("vg_san/vm1")
+	rig.QEMUTool(s.T, "qemu-io", "-fqcow2", "-cwrite -P 7 0 4k", file)
+	for _, name := range bitmapsIn(s, file) {
+		rig.QEMUTool(s.T, "qemu-img", "bitmap", "--clear", file, name)
+	}
+}
+
 func TestBackupAfterAProgramHasTheWritesThatNoBitmapMarks(t *testing.T) {
 	suite.Ordinary(t)
 	volume := api.VolumeRequest{Volume: "vg_san/vm1"}
@@ -38,7 +47,7 @@ func TestBackupAfterAProgramHasTheWritesThatNoBitmapMarks(t *testing.T) {
 			assert.Empty(t, v.TagsWith(model.TagExposed), "no backup relies on it")
 
 			takeBackup(s)
-			for _, write := range []func(){func() {}, func() { writeUnrecorded(s) }} {
+			for _, write := range []func(){func() {}, func() { writeUnmarked(s) }} {
 				access(s, write)
 				assert.True(t, takeBackup(s).Disks[0].Compared, name)
 				rig.QEMUTool(t, "qemu-img", "compare", s.Data(volume.Volume), latestBackup(s).Disks[0].File)
