@@ -38,7 +38,11 @@ func diffFixed(e *env) {
 		raw,start,snapshot_kept,snapshot_memory,revert
 		raw,start,snapshot_kept,snapshot_kept,revert,start
 		qcow2,start,checkpoint,snapshot_lv,backup,checkpoint_delete
-		raw,start,save,restore,destroy,restore`)
+		raw,start,save,restore,destroy,restore
+		own,start,policy,internal_and_revert,trim,policy,internal_revert,policy
+		own_large,memory_virsh,memory_virt_xml,start
+		file,start,policy,internal_and_revert,destroy,policy,internal_and_revert
+		qcow2,policy,internal_and_revert,start,internal_delete,policy,resize,checkpoint,backup`)
 	for _, pair := range playBothSides(e, sequences) {
 		for _, step := range pair.plain {
 			isUnsupported := strings.Contains(step.output, "not supported yet")

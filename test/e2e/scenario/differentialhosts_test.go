@@ -89,6 +89,8 @@ func injectHostFault(e *env, side diffSide, fault string) {
 }
 
 func removeDiffGuests(e *env, side diffSide) {
-	onBothHosts(e, "set +e; side="+string(side)+"; . "+diffScriptPath+"; remove_guests")
+	functions := "set +e; side=" + string(side) + "; . " + diffScriptPath
+	e.must(e.a, functions+"; remove_cluster_objects")
+	onBothHosts(e, functions+"; remove_guests")
 	e.removeMatching("/diff")
 }

@@ -24,8 +24,14 @@ func diffOperations() []diffOperation {
 		unrecorded = func(s diffState) bool { return idle(s) && len(s.snapshots) == 0 }
 		layered    = func(s diffState) bool { return unrecorded(s) && len(s.vda().layers()) > 1 }
 		deep       = func(s diffState) bool { return unrecorded(s) && (len(s.snapshots) > 1 || len(s.vda().layers()) > 2) }
-		recorded   = func(s diffState) bool { return !s.hasJob && !s.managedSave && len(s.snapshots) > 0 }
+		recorded   = func(s diffState) bool { return !s.hasJob && !s.managedSave && len(s.snapshots) > 0 && !s.hasInternal() }
 		attached   = func(s diffState) bool { return slices.Contains(s.targets(), "sda") }
+
+		settled  = func(s diffState) bool { return idle(s) || cold(s) }
+		external = func(s diffState) bool { return settled(s) && !s.hasInternal() }
+		// QEMU reverts no image with a bitmap, such as that of a checkpoint.
+		revertible = func(s diffState) bool { return settled(s) && s.isAllQcow2() && len(s.checkpoints) == 0 && !recorded(s) }
+		internal   = func(s diffState) bool { return revertible(s) && s.hasInternal() }
 	)
 	return []diffOperation{
 		{"start", 20, diffState.isOff},
@@ -45,12 +51,20 @@ func diffOperations() []diffOperation {
 		{"snapshot_lv", 5, unrecorded},
 		{"snapshot_offline", 7, func(s diffState) bool { return cold(s) && len(s.snapshots) == 0 }},
 		{"snapshot_lv_offline", 3, func(s diffState) bool { return cold(s) && len(s.snapshots) == 0 }},
-		{"snapshot_kept", 3, func(s diffState) bool { return idle(s) || cold(s) }},
-		{"snapshot_memory", 3, idle},
+		{"snapshot_kept", 3, external},
+		{"snapshot_memory", 3, func(s diffState) bool { return idle(s) && external(s) }},
 		{"snapshot_memory", 8, func(s diffState) bool { return idle(s) && recorded(s) }},
 		// libvirt cannot name a new overlay directly above a volume.
 		{"revert", 25, func(s diffState) bool { return recorded(s) && len(s.vda().layers()) > 2 }},
 		{"snapshot_delete", 12, recorded},
+		{"internal", 5, revertible},
+		{"internal_and_revert", 5, revertible},
+		{"internal_revert", 20, internal},
+		{"internal_delete", 6, internal},
+		{"trim", 10, func(s diffState) bool { return idle(s) && internal(s) }},
+		{"policy", 6, settled},
+		{"memory_virsh", 2, settled},
+		{"memory_virt_xml", 2, settled},
 		{"commit", 14, layered},
 		{"commit_shallow", 20, deep},
 		{"commit_lower", 20, deep},

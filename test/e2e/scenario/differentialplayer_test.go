@@ -155,7 +155,7 @@ func (p *diffPlayer) observe(outcome diffOutcome) error {
 		command += " " + d.device()
 	}
 	log, err := p.must(command)
-	p.now.data = parseDiffData(log, p.now.targets())
+	p.now.data = append(parseDiffData(log, p.now.targets()), fmt.Sprint("memory=", p.now.memory))
 	return err
 }
 

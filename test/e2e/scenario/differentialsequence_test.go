@@ -18,7 +18,19 @@ type diffSequence struct {
 	author *diffAuthor
 }
 
-func diffFormats() []string { return []string{"raw", "qcow2", "raw+qcow2", "qcow2+raw"} }
+// diffFormats returns the kinds of guests: one with volumes in the given formats, one with a qcow2 file, and those of 'virtlvm guest
+// create' with 64 MiB and 4 GiB.
+func diffFormats() []string {
+	return []string{"raw", "qcow2", "raw+qcow2", "qcow2+raw", "file", "own", "own_large"}
+}
+
+// diffToolSteps returns the steps for the guests that are not on hand-made volumes, which the other operations presume.
+func diffToolSteps() []string {
+	return []string{
+		"start", "destroy", "suspend", "resume", "policy", "internal", "internal_revert", "internal_and_revert", "internal_delete", "trim",
+		"memory_virsh", "memory_virt_xml", "checkpoint", "checkpoint_delete", "backup", "resize", "kill_qemu",
+	}
+}
 
 func (s *diffSequence) String() string { return s.formats + "," + strings.Join(s.steps, ",") }
 
@@ -49,6 +61,7 @@ type diffAuthor struct {
 	length  int           // steps before the final start
 	fault   diffOperation // without a name if none is left
 	faultAt int           // the fault is the first step from this index on that it suits
+	allowed []string      // the names of the operations to choose from
 }
 
 // randomDiffSequence gives a third of the sequences a fault of the hosts, and another third a fault of the guest.
@@ -56,13 +69,20 @@ func randomDiffSequence(seed uint64) *diffSequence {
 	random := rand.New(rand.NewPCG(seed, 0))
 	author := &diffAuthor{random: random, length: 5 + random.IntN(3), faultAt: 1 + random.IntN(4)}
 	s := &diffSequence{formats: diffPick(random, diffFormats()), author: author}
-	s.steps = strings.Fields(diffPick(random, diffOpenings()))
+	author.allowed = diffStepNames()
+	openings := diffOpenings()
+	if hasHandMadeVolumes := strings.Contains(s.formats, "raw") || s.formats == "qcow2"; !hasHandMadeVolumes {
+		author.allowed = diffToolSteps()
+		openings = []string{"", "policy", "start policy", "start internal", "start policy internal trim"}
+	}
+	s.steps = strings.Fields(diffPick(random, openings))
 	switch random.IntN(3) {
 	case 0:
 		s.hostFault = diffPick(random, diffHostFaultNames())
 		author.fault = diffOperation{name: s.hostFault, suits: func(diffState) bool { return true }}
 	case 1:
-		author.fault = diffPick(random, diffGuestFaults())
+		isExcluded := func(fault diffOperation) bool { return !slices.Contains(author.allowed, fault.name) }
+		author.fault = diffPick(random, slices.DeleteFunc(diffGuestFaults(), isExcluded))
 		if author.fault.name != "kill_qemu" {
 			s.steps = nil // most later states cannot migrate
 			author.faultAt = 1
@@ -95,7 +115,7 @@ func (a *diffAuthor) next(before []string, now diffState) string {
 	}
 	var lots []string
 	for _, op := range diffOperations() {
-		if op.suits(now) {
+		if op.suits(now) && slices.Contains(a.allowed, op.name) {
 			lots = append(lots, slices.Repeat([]string{op.name}, op.weight)...)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/xml"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -13,6 +14,7 @@ import (
 // diffState is what a step leaves.
 type diffState struct {
 	state       string // as virsh domstate prints it
+	memory      int    // KiB
 	disks       []diffDisk
 	snapshots   []string
 	checkpoints []string
@@ -20,7 +22,7 @@ type diffState struct {
 	savedFile   bool
 	hasFiles    bool // on this host only
 	hasJob      bool
-	// data lists what a running guest reads: "vda:3" for the block of step 3, and each disk's length.
+	// data lists what a running guest reads: "vda:3" for the block of step 3, each disk's length, and the size of its memory.
 	data []string
 }
 
@@ -69,6 +71,15 @@ func (s diffState) vda() diffDisk { return s.disks[0] }
 
 func (s diffState) isQcow2() bool { return s.vda().Driver.Type == "qcow2" }
 
+func (s diffState) isAllQcow2() bool {
+	return !slices.ContainsFunc(s.disks, func(d diffDisk) bool { return d.Driver.Type != "qcow2" })
+}
+
+// hasInternal reports whether one of the guest's snapshots is an internal one.
+func (s diffState) hasInternal() bool {
+	return slices.ContainsFunc(s.snapshots, func(name string) bool { return strings.HasPrefix(name, "i") })
+}
+
 func (s diffState) targets() (names []string) {
 	for _, d := range s.disks {
 		names = append(names, d.Target.Dev)
@@ -88,13 +99,15 @@ func parseDiffState(text string) (diffState, error) {
 		return diffState{}, fmt.Errorf("cannot read the guest's state from %q", text)
 	}
 	var domain struct {
-		Disks []diffDisk `xml:"devices>disk"`
+		Memory int        `xml:"memory"`
+		Disks  []diffDisk `xml:"devices>disk"`
 	}
 	if err := xml.Unmarshal([]byte(sections[1]), &domain); err != nil {
 		return diffState{}, fmt.Errorf("cannot read the guest's definition from %q: %w", text, err)
 	}
 	return diffState{
 		state:       strings.TrimSpace(sections[0]),
+		memory:      domain.Memory,
 		disks:       domain.Disks,
 		snapshots:   strings.Fields(sections[2]),
 		checkpoints: strings.Fields(sections[3]),

@@ -87,9 +87,11 @@ func incrementWithThread(e *env) {
 	)
 	defer e.must(e.a, "rm -rf "+threadedDir)
 	defer e.removeGuests("pushing")
-	e.startThreaded("pushing")
+	e.must(e.a, "mkdir -p -m 755 "+threadedDir+" && virtlvm volume create vg_san/pushing --size 32M --format qcow2")
+	e.startThreadedWith("pushing", "block", "dev='/dev/vg_san/pushing'")
 	e.step(e.a, fmt.Sprintf(write, 20)+" && "+backup+" && virsh destroy --graceful pushing")
-	e.must(e.a, unrecordedWrite("", threadedDir+"/pushing.qcow2")+" && virsh start --paused pushing && "+fmt.Sprintf(write, 4))
+	e.must(e.a, unrecordedWrite("virtlvm run vg_san/pushing -- ", "/dev/vg_san/pushing"))
+	e.must(e.a, "virsh start --paused pushing && "+fmt.Sprintf(write, 4))
 	require.Contains(e, e.step(e.a, backup+" --compare"), "1.00 MiB of missed changes")
 	require.NotContains(e, e.step(e.a, backup), "compared")
 	e.must(e.a, "virsh blockresize pushing sda 8M && virsh blockresize pushing sda 32M")
@@ -101,7 +103,8 @@ func incrementWithThread(e *env) {
 func incrementEncrypted(e *env) {
 	const (
 		secret = "5d0c7a52-6f0e-4f0b-9d57-0c3a1e6b7f41"
-		file   = incrementsDir + "/disk.qcow2"
+		volume = "vg_san/increments"
+		file   = "/dev/" + volume
 		key    = " --object secret,id=key,data=word "
 		image  = key + "--image-opts driver=qcow2,encrypt.key-secret=key,file.filename=" + file
 	)
@@ -110,12 +113,14 @@ func incrementEncrypted(e *env) {
 	e.must(e.a, fmt.Sprintf(`echo '<secret><uuid>%s</uuid></secret>' | virsh secret-define /dev/stdin &&
 		virsh secret-set-value %[1]s --base64 "$(printf word | base64)" && mkdir -m 755 %s`, secret, incrementsDir))
 	create := "qemu-img create -f qcow2 -o encrypt.format=luks,encrypt.key-secret=key,encrypt.iter-time=10" + key + file + " 32M"
-	e.must(e.a, untilCalibrated(create)+"; qemu-io -c 'write -P 1 20M 1M'"+image)
-	e.defineWith(e.a, "increments", "", fmt.Sprintf(`<disk type='file'><driver type='qcow2'/><source file='%s'>
+	e.must(e.a, "lvcreate -qq -y -aey -L 64M -n increments vg_san")
+	e.must(e.a, untilCalibrated(create)+"; qemu-io -c 'write -P 1 20M 1M'"+image+" && lvchange -an "+volume)
+	e.defineWith(e.a, "increments", "", fmt.Sprintf(`<disk type='block'><driver type='qcow2' cache='none'/><source dev='%s'>
 		<encryption format='luks'><secret type='passphrase' uuid='%s'/></encryption></source><target dev='vda'/></disk>`, file, secret))
 	e.step(e.a, incrementsBackup)
-	e.must(e.a, "qemu-io -c 'write -P 2 1M 1M'"+image)
-	e.must(e.a, "qemu-img bitmap --clear"+image+" $(qemu-img info "+file+" | grep -o 'virtlvm-2.*') && virsh start --paused increments")
+	e.must(e.a, "lvchange -aey "+volume+" && qemu-io -c 'write -P 2 1M 1M'"+image)
+	e.must(e.a, "qemu-img bitmap --clear"+image+" $(qemu-img info "+file+" | grep -o 'virtlvm-2.*') && lvchange -an "+volume)
+	e.must(e.a, "virsh start --paused increments")
 	require.NotContains(e, e.step(e.a, incrementsBackup), "compared")
 	require.Contains(e, e.step(e.a, incrementsBackup+" --compare"), "1.00 MiB of missed changes")
 	e.must(e.a, "virsh destroy --graceful increments")

@@ -24,8 +24,13 @@ const threadedDir = "/srv/threaded"
 // startThreaded starts a paused guest on A with a file as its disk. A SCSI disk belongs to its I/O thread even then.
 func (e *env) startThreaded(guest string) {
 	e.must(e.a, fmt.Sprintf("mkdir -p -m 755 %s && qemu-img create -q -f qcow2 %[1]s/%s.qcow2 32M", threadedDir, guest))
+	e.startThreadedWith(guest, "file", fmt.Sprintf("file='%s/%s.qcow2'", threadedDir, guest))
+}
+
+// startThreadedWith is startThreaded for an existing image. source is the attribute that names it.
+func (e *env) startThreadedWith(guest, diskType, source string) {
 	e.defineWith(e.a, guest, "", fmt.Sprintf(`<controller type='scsi' model='virtio-scsi'/>
-		<disk type='file'><driver type='qcow2' cache='none'/><source file='%s/%s.qcow2'/><target dev='sda' bus='scsi'/></disk>`, threadedDir, guest))
+		<disk type='%s'><driver type='qcow2' cache='none'/><source %s/><target dev='sda' bus='scsi'/></disk>`, diskType, source))
 	e.must(e.a, fmt.Sprintf(`virsh dumpxml %s | sed "s|<os>|<iothreads>1</iothreads>&|; /model='virtio-scsi'/a <driver iothread='1'/>" |
 		virsh -q define /dev/stdin && virsh -q start --paused %[1]s`, guest))
 }

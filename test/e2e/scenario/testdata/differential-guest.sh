@@ -6,6 +6,7 @@
 
 VG=vg_san
 IMAGES=/var/lib/libvirt/images
+BACKUPS=/mnt/shared/differential
 STATUS=/run/libvirt/qemu/$guest.xml
 NEW_VOLUME=${guest}_$step
 
@@ -81,25 +82,65 @@ remove_unused_files() {
     done
 }
 
-# create_guest FORMAT... defines a guest with a disk of 8 MiB for each format. Its firmware only halts.
+# back_up runs a policy for the guest, and compares the backup of vda with the disk. Plain libvirt has no policies.
+back_up() {
+    [ "$side" = virtlvm ] || return 0
+    mkdir -p "$BACKUPS/$guest"
+    virtlvm backup policy set "$guest" --dir "$BACKUPS/$guest" --guests "$guest" --schedule never || return
+    virtlvm backup policy run "$guest" || return
+    local images=("$BACKUPS/$guest/$guest"/*.vda.qcow2) reader=()
+    [[ $state != 'shut off' || ${layers[0]} != /dev/* ]] || reader=(virtlvm run --shared --guest "$guest" --)
+    "${reader[@]}" qemu-img compare -U -T none "${layers[0]}" "${images[-1]}"
+}
+
+# create_guest KIND... defines a guest. See diffFormats for the kinds.
 create_guest() {
-    local format target devices='' volumes=() targets=(vda vdb)
-    for format; do
+    case $1 in
+    own) create_own_guest 64 ;;
+    own_large) create_own_guest 4096 ;;
+    file)
+        qemu-img create -q -f qcow2 "$IMAGES/$guest.qcow2" 8M || return
+        define_guest 32 "<disk type='file' device='disk'><driver name='qemu' type='qcow2'/>
+            <source file='$IMAGES/$guest.qcow2'/><target dev='vda' bus='virtio'/></disk>"
+        ;;
+    *) create_volume_guest 32 ignore "$@" ;;
+    esac
+}
+
+# create_own_guest MIB uses the defaults of virtlvm. Its counterpart has the same memory, and passes discards on too.
+create_own_guest() {
+    if [ "$side" = plain ]; then
+        create_volume_guest "$1" unmap qcow2
+        return
+    fi
+    truncate -s 8M "$IMAGES/$guest-image"
+    virtlvm guest create "$guest" --vg $VG --image "$IMAGES/$guest-image" --memory "$1M" --network none
+}
+
+# create_volume_guest MIB DISCARD FORMAT... gives the guest a disk of 8 MiB for each format.
+create_volume_guest() {
+    local memory=$1 discard=$2 format target devices='' volumes=() targets=(vda vdb)
+    for format in "${@:3}"; do
         target=${targets[${#volumes[@]}]}
         volumes+=("$VG/${guest}_$target")
         if [ "$format" = raw ]; then
             create_volume "${guest}_$target" 8 || return
         else
-            create_volume "${guest}_$target" 16 || return
+            create_volume "${guest}_$target" 64 || return # each internal snapshot contains the firmware
             qemu-img create -q -f qcow2 "/dev/${volumes[-1]}" 8M || return
         fi
-        devices+="<disk type='block' device='disk'><driver name='qemu' type='$format' cache='none'/>
+        devices+="<disk type='block' device='disk'><driver name='qemu' type='$format' cache='none' discard='$discard'/>
             <source dev='/dev/${volumes[-1]}'/><target dev='$target' bus='virtio'/></disk>"
     done
     [ "$side" = plain ] || lvchange -an "${volumes[@]}" || return
-    virsh -q define /dev/stdin <<<"<domain type='qemu'><name>$guest</name><memory unit='MiB'>32</memory><features><acpi/></features>
+    define_guest "$memory" "$devices"
+}
+
+# define_guest MIB DISKS defines a guest whose firmware only halts.
+define_guest() {
+    virsh -q define /dev/stdin <<<"<domain type='qemu'><name>$guest</name><memory unit='MiB'>$1</memory><features><acpi/></features>
         <os><type arch='x86_64' machine='pc'>hvm</type><loader type='rom'>$IMAGES/halt.rom</loader></os>
-        <devices>$devices<controller type='scsi' model='virtio-scsi'/>
+        <devices>$2<controller type='scsi' model='virtio-scsi'/>
         <controller type='usb' model='none'/><memballoon model='none'/></devices></domain>"
 }
 
@@ -131,6 +172,23 @@ exercise() {
     tail -c "+$begin" "$log"
 }
 has_lengths() { (($(tail -c "+$2" "$1" | grep -c '^[0-9.]* MiB$') >= $3)); }
+
+# remove_cluster_objects removes what all hosts share: the policies, their backups, and the guests that virtlvm has created.
+remove_cluster_objects() {
+    [ "$side" = virtlvm ] || return 0
+    local path name snapshot
+    for path in $(compgen -G "$BACKUPS/diff*"); do
+        virtlvm backup policy delete "${path##*/}" || return
+    done
+    rm -rf "$BACKUPS"
+    for name in $(lvs --noheadings -o lv_name $VG | sed -n 's/^ *\(diff.*\)-vda *$/\1/p'); do
+        virsh -q destroy "$name" 2>/dev/null
+        for snapshot in $(virsh -q snapshot-list --name "$name"); do
+            virsh -q snapshot-delete "$name" "$snapshot" --metadata
+        done
+        await virtlvm guest delete "$name" --yes || return
+    done
+}
 
 # remove_guests removes the suite's guests and files from this host, and deactivates their volumes.
 remove_guests() {

@@ -85,6 +85,31 @@ op_snapshot_lv_offline() { op_snapshot_lv; }
 op_revert() { with_disks virsh -q snapshot-revert "$guest" --current; }
 op_snapshot_delete() { virsh -q snapshot-delete "$guest" --current; } # libvirt starts a stopped guest for its commit
 
+# The names of internal snapshots begin with "i".
+op_internal() { with_disks virsh -q snapshot-create-as "$guest" "i$step"; }
+op_internal_revert() { op_revert; }
+op_internal_and_revert() { with_disks virsh -q "snapshot-create-as $guest i$step; snapshot-revert $guest i$step"; }
+op_internal_delete() { with_disks virsh -q snapshot-delete "$guest" --current; }
+
+op_trim() { virsh -q qemu-monitor-command "$guest" --hmp 'qemu-io -d /machine/peripheral/virtio-disk0/virtio-backend "discard 0 8M"'; }
+op_policy() { back_up; }
+
+# Both tools add 16 MiB for the next start. virt-xml can succeed without a change, so the definition is read back.
+defined_mib() {
+    local kib
+    kib=$(virsh dumpxml --inactive "$guest" | sed -n "s/.*<$1 unit='KiB'>\([0-9]*\)<.*/\1/p" | head -n 1)
+    echo $((kib / 1024))
+}
+has_mib() { [ "$(defined_mib memory) $(defined_mib currentMemory)" = "$1 $1" ] || { echo "the guest lacks $1 MiB" && return 1; }; }
+op_memory_virsh() {
+    local mib=$(($(defined_mib memory) + 16))
+    virsh -q setmaxmem "$guest" "${mib}M" --config && virsh -q setmem "$guest" "${mib}M" --config && has_mib $mib
+}
+op_memory_virt_xml() {
+    local mib=$(($(defined_mib memory) + 16))
+    virt-xml -q "$guest" --edit --memory "memory=$mib,currentMemory=$mib" && has_mib $mib
+}
+
 op_commit() { virsh -q blockcommit "$guest" vda --active --wait --pivot; }
 op_commit_shallow() { virsh -q blockcommit "$guest" vda --active --shallow --wait --pivot; }
 op_commit_lower() { virsh -q blockcommit "$guest" vda --top "${layers[1]}" --wait; }
