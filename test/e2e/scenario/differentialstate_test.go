@@ -28,7 +28,8 @@ type diffState struct {
 
 // diffDisk is a <disk>, or one of its <backingStore> elements.
 type diffDisk struct {
-	Driver struct {
+	ReadOnly *struct{} `xml:"readonly"`
+	Driver   struct {
 		Type string `xml:"type,attr"`
 	} `xml:"driver"`
 	Source struct {
@@ -105,10 +106,11 @@ func parseDiffState(text string) (diffState, error) {
 	if err := xml.Unmarshal([]byte(sections[1]), &domain); err != nil {
 		return diffState{}, fmt.Errorf("cannot read the guest's definition from %q: %w", text, err)
 	}
+	isSeed := func(d diffDisk) bool { return d.ReadOnly != nil } // only virtlvm's own guests have one
 	return diffState{
 		state:       strings.TrimSpace(sections[0]),
 		memory:      domain.Memory,
-		disks:       domain.Disks,
+		disks:       slices.DeleteFunc(domain.Disks, isSeed),
 		snapshots:   strings.Fields(sections[2]),
 		checkpoints: strings.Fields(sections[3]),
 		managedSave: strings.Contains(sections[4], "managed"),
