@@ -32,6 +32,7 @@ func (n *Node) Tasks(sources ...monitor.Source) []task.Task {
 		{Name: "registry", Deadline: task.Slow, AfterScan: true, Run: func(ctx context.Context) { n.Registry.Run(ctx, interval) }},
 		{Name: "certificates", Deadline: task.Slow, Run: n.keepCertificates},
 		{Name: "definition-repair", Deadline: task.Slow, AfterScan: true, Run: n.repairDefinitions},
+		{Name: "discard-settings", Deadline: task.Slow, AfterScan: true, Run: n.removeDiscards()},
 
 		{Name: "restarts", Deadline: task.Slow, Run: task.Repeat(n.Supervisor.Pass, n.Registry.Interrupted)},
 		{Name: "failover", Deadline: task.Slow, AfterScan: true, Run: task.Repeat(n.Failover.Pass, nil)},

@@ -22,7 +22,7 @@ func (guestSet) Explain(ctx context.Context, d *command.Description, plan setPla
 		}
 	}
 	if plan.Seed != nil {
-		d.Change(guest, "cloud-init seed", "the present one", "a new one").Detail = api.SeedEffect
+		plan.Seed.describe(d, guest)
 	}
 	if keys := plan.BootKeys; keys != nil {
 		d.Change(guest, "Secure Boot certificates", "", strings.Join(keys.Added, ", "))
