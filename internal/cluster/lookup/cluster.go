@@ -49,9 +49,33 @@ func (a Hosts) Err() error {
 	return nil
 }
 
+// On returns the copy on a host, which is zero if it has none. answered is false if that is unknown.
+func (a Answers) On(host string) (c Copy, answered bool) {
+	c, _ = Guest{Copies: a.Copies}.On(host)
+	return c, slices.Contains(a.Answered, host)
+}
+
+// Running returns the hosts that run the guest.
+func (a Answers) Running() []string { return a.hostsWith(Copy.Running) }
+
+// Defined returns the hosts that define the guest.
+func (a Answers) Defined() []string { return a.hostsWith(func(c Copy) bool { return c.Defined }) }
+
+// WithImage returns the hosts that have a managed-save image of the guest.
+func (a Answers) WithImage() []string { return a.hostsWith(func(c Copy) bool { return c.Saved }) }
+
+func (a Answers) hostsWith(matches func(Copy) bool) (names []string) {
+	for _, c := range a.Copies {
+		if matches(c) {
+			names = append(names, c.Host)
+		}
+	}
+	return slices.Compact(names)
+}
+
 // Differing lists the hosts whose disks are not those on the given host.
 func (a Answers) Differing(from string) (hosts []string) {
-	reference, _ := Guest{Copies: a.Copies}.On(from)
+	reference, _ := a.On(from)
 	for _, c := range a.Copies {
 		if len(differences(c, reference)) > 0 {
 			hosts = append(hosts, c.Host)

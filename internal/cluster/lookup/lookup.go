@@ -22,6 +22,7 @@ type Cluster interface {
 	Membership(ctx context.Context, vgs ...string) (live, down []string, err error)
 	Lookup(ctx context.Context, volume string) (model.Volume, error)
 	LastHolder(ctx context.Context, v model.Volume) (string, error)
+	CachedTagged(tag string) []model.Volume
 }
 
 // Registry provides the records of registered guests.
@@ -137,7 +138,7 @@ func (l Lookup) identify(ctx context.Context, q Query) (Guest, error) {
 	} else {
 		l.choose(ctx, &g)
 	}
-	g.lockedElsewhere, g.unlocated = l.checkLeases(ctx, g)
+	g.lockedElsewhere, g.unlocated = l.checkLeases(ctx, g.Name, Answers{Hosts: g.Hosts, Copies: g.Copies})
 	return g, nil
 }
 

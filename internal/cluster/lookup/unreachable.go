@@ -13,43 +13,107 @@ type Locks interface {
 	Lease(ctx context.Context, volume string) (api.Lock, error)
 }
 
-// checkLeases decides from the storage whether a guest that no answering host runs may run on a silent one. locked is set
-// if such a host holds one of the guest's volumes. Otherwise, an error means that no lease proves the guest stopped.
-func (l Lookup) checkLeases(ctx context.Context, g Guest) (locked bool, _ error) {
-	if len(g.Hosts.Silent) == 0 || g.Running() {
-		return false, nil
+// Locate asks all hosts once for their copies of a guest. Unlike Identify, it chooses no copy and refreshes none. This host
+// counts as silent if it cannot read its own guests.
+func (l Lookup) Locate(ctx context.Context, q Query) Answers {
+	all, err := l.Everywhere(ctx, q)
+	if err != nil {
+		all.Answered = slices.DeleteFunc(all.Answered, func(host string) bool { return host == l.Name })
+		all.Silent[l.Name] = err
 	}
-	stopped := false
-	for _, name := range l.exclusiveVolumes(ctx, g) {
-		lock, err := l.Locks.Lease(ctx, name)
-		for _, h := range lock.Hosts {
-			if h.Mode != string(model.ModeOff) && !slices.Contains(g.Hosts.Answered, h.Host) && !slices.Contains(g.Hosts.Down, h.Host) {
-				return true, undetermined(
-					"cannot determine whether guest %s is running on %s, which holds %s but does not answer; see 'virtlvm host list'",
-					g.Name, h.Host, name)
-			}
-		}
-		stopped = stopped || err == nil && lock.Known == api.KnownLease && !lock.Converting
-	}
-	if stopped {
-		return false, nil
-	}
-	return false, undetermined("cannot determine whether guest %s is running: %v; see 'virtlvm host list'", g.Name, g.Hosts.Err())
+	return all
 }
 
-// exclusiveVolumes lists the volumes that a host must hold to run a guest. An outdated one proves nothing.
-func (l Lookup) exclusiveVolumes(ctx context.Context, g Guest) (names []string) {
-	for _, d := range g.Disks {
-		if name, ok := d.volume(); ok && d.Writable {
-			if v, err := l.Cluster.Lookup(ctx, name); err == nil && !v.Retired() && !v.HasTag(model.TagShared) {
-				names = append(names, name)
+// CheckLocated is Guest.CheckLocated for the result of Locate.
+func (l Lookup) CheckLocated(ctx context.Context, name string, all Answers) error {
+	_, err := l.checkLeases(ctx, name, all)
+	return err
+}
+
+// checkLeases is the only proof that a guest which no answering host runs does not run on a silent one. locked is set if such a
+// host holds one of the guest's volumes. Otherwise, an error means that no lease proves the guest stopped.
+//
+// A running guest need not have the disks of any definition, so one free lease proves nothing. The proof is the lease of its
+// record, or else those of all disks of a definition that is not outdated.
+func (l Lookup) checkLeases(ctx context.Context, name string, all Answers) (locked bool, _ error) {
+	if len(all.Silent) == 0 || len(all.Running()) > 0 {
+		return false, nil
+	}
+
+	proofs, others := l.evidence(ctx, all)
+	isRead := map[string]bool{}
+	for _, volume := range api.SortedSet(append(slices.Concat(proofs...), others...)) {
+		lock, err := l.Locks.Lease(ctx, volume)
+		for _, h := range lock.Hosts {
+			isSilent := !slices.Contains(all.Answered, h.Host) && !slices.Contains(all.Down, h.Host)
+			if isSilent && h.Mode != string(model.ModeOff) {
+				return true, undetermined(
+					"cannot determine whether guest %s is running on %s, which holds %s but does not answer; see 'virtlvm host list'",
+					name, h.Host, volume)
+			}
+		}
+		isRead[volume] = err == nil && lock.Known == api.KnownLease && !lock.Converting
+	}
+
+	for _, volumes := range proofs {
+		if !slices.ContainsFunc(volumes, func(volume string) bool { return !isRead[volume] }) {
+			return false, nil
+		}
+	}
+	return false, undetermined("cannot determine whether guest %s is running: %v; see 'virtlvm host list'", name, all.Err())
+}
+
+// evidence lists the volumes that a host may hold if it runs a guest. It holds at least one of each set in proofs.
+func (l Lookup) evidence(ctx context.Context, all Answers) (proofs [][]string, others []string) {
+	for _, c := range all.Copies {
+		disks, isComplete := l.exclusiveVolumes(ctx, c)
+		var leased []string
+		for _, v := range disks {
+			others = append(others, v.Name())
+			if v.HasLock() {
+				leased = append(leased, v.Name())
+			}
+		}
+		if e, registered := l.registration(c.UUID); registered && e.Volume.VG != "" {
+			proofs = append(proofs, []string{e.Volume.Name()})
+			continue
+		}
+
+		if isComplete && len(leased) > 0 {
+			proofs = append(proofs, leased)
+		}
+		for _, v := range l.Cluster.CachedTagged(model.TagGuest + c.UUID) { // also those that only the running guest still has
+			if isExclusive(v) {
+				others = append(others, v.Name())
 			}
 		}
 	}
-	if e, registered := l.registration(g.UUID); registered && e.Volume.VG != "" {
-		names = append(names, e.Volume.Name())
+	return proofs, others
+}
+
+// exclusiveVolumes lists the volumes that a host must hold to run a copy. isComplete is false if the copy is outdated, or if
+// one of its volumes cannot be examined.
+func (l Lookup) exclusiveVolumes(ctx context.Context, c Copy) (volumes []model.Volume, isComplete bool) {
+	isComplete = true
+	for _, d := range c.Disks {
+		name, isVolume := d.volume()
+		if !isVolume || !d.Writable {
+			continue
+		}
+		switch v, err := l.Cluster.Lookup(ctx, name); {
+		case api.KindOf(err) == api.KindOutOfScope:
+		case err != nil, v.Retired():
+			isComplete = false
+		case isExclusive(v):
+			volumes = append(volumes, v)
+		}
 	}
-	return names
+	return volumes, isComplete
+}
+
+// isExclusive reports whether a guest that writes a volume is its only holder.
+func isExclusive(v model.Volume) bool {
+	return !v.Retired() && !v.Template() && !v.HasTag(model.TagShared)
 }
 
 // CheckLocated refuses a guest that may be running on a host that does not answer. Call it before reporting that a guest

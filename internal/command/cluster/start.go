@@ -172,7 +172,7 @@ func (k start) needsNoStart(ctx context.Context, m bulk.Move) bool {
 	if m.Reason == deleted || m.Reason == alreadyRunning {
 		return true
 	}
-	return len(k.Locate(ctx, locate.Query(m.Guest, m.UUID)).Running()) > 0
+	return len(k.Lookup().Locate(ctx, locate.Query(m.Guest, m.UUID)).Running()) > 0
 }
 
 func (k start) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {

@@ -79,7 +79,7 @@ func (k start) Plan(ctx context.Context, a api.StartArgs) (command.Plan, error) 
 
 // planAgain plans the start within a reboot. The guest was judged before its shutdown, so now only the hook can refuse it.
 func (k start) planAgain(ctx context.Context, guest instance) (command.Plan, error) {
-	if running := k.Locate(ctx, guest.query()).Running(); len(running) > 0 {
+	if running := k.Lookup().Locate(ctx, guest.query()).Running(); len(running) > 0 {
 		return command.Plan{}, runsAlready(guest.Guest, running)
 	}
 	return startPlan{instance: guest}.plan("it is being rebooted")
@@ -104,14 +104,14 @@ func (k start) choose(ctx context.Context, a api.StartArgs, present []byte, star
 		return p, deps.BadRequest("no guest is specified")
 	}
 	live := k.LiveHosts(ctx)
-	w := k.Locate(ctx, p.query())
-	if there := w.Answers[a.On]; present != nil {
-		there.State = ""
-		w.Answers[a.On] = there
+	w := k.Lookup().Locate(ctx, p.query())
+	running := w.Running()
+	if present != nil {
+		running = slices.DeleteFunc(running, func(host string) bool { return host == a.On })
 	}
 	hosts := live.Names
-	switch running := w.Running(); {
-	case len(running) == 1 && w.Answers[running[0]].State == deps.StatePaused:
+	switch there, _ := w.On(cmp.Or(running...)); {
+	case len(running) == 1 && there.State == deps.StatePaused:
 		return p, deps.InUse("%v, but its CPUs are paused; to let it continue, run %s",
 			runsAlready(a.Guest, running), api.Advise("virtlvm guest resume %s", a.Guest))
 	case len(running) > 0:
@@ -162,10 +162,7 @@ func (k start) choose(ctx context.Context, a api.StartArgs, present []byte, star
 			return p, err
 		}
 	}
-	if !w.Answers[k.Host].Defined && p.Host != k.Host {
-		return p, nil // the executor has the definition that checkStopped needs
-	}
-	return p, k.CheckStopped(ctx, a.Guest, w)
+	return p, k.Lookup().CheckLocated(ctx, a.Guest, w)
 }
 
 // startsUnderWay returns the other guests that this host has submitted or accepted an unfinished start for, and those whose plans
@@ -248,8 +245,8 @@ func (k start) checkTogether(ctx context.Context, a api.StartArgs, inForce place
 const discardAdvice = "to boot it without its saved memory, add --discard-saved"
 
 // checkResumable fails unless a saved guest can be started on the one host that has its image.
-func checkResumable(a api.StartArgs, saved []string, w locate.Whereabouts) error {
-	switch _, answered := w.Answers[saved[0]]; {
+func checkResumable(a api.StartArgs, saved []string, w lookup.Answers) error {
+	switch _, answered := w.On(saved[0]); {
 	case len(saved) > 1:
 		return deps.InUse("guest %s has managed-save images on %s; remove the outdated ones with 'virsh managedsave-remove' or, %s",
 			a.Guest, strings.Join(saved, " and "), discardAdvice)
@@ -265,7 +262,7 @@ func checkResumable(a api.StartArgs, saved []string, w locate.Whereabouts) error
 
 // narrow rules out the hosts on which the guest would lose state, and returns its UUID.
 func (k start) narrow(
-	ctx context.Context, a api.StartArgs, survey placement.Survey, w locate.Whereabouts, saved []string,
+	ctx context.Context, a api.StartArgs, survey placement.Survey, w lookup.Answers, saved []string,
 ) (uuid string, err error) {
 	stateful := false
 	for _, c := range survey {
@@ -281,7 +278,7 @@ func (k start) narrow(
 			fit.Problems = []string{"the guest has a managed-save image on " + saved[0]}
 		}
 	}
-	if a.On != "" || len(saved) > 0 || len(w.Defined()) == 1 && w.Unknown == nil || k.Registered(uuid) {
+	if a.On != "" || len(saved) > 0 || len(w.Defined()) == 1 && w.Err() == nil || k.Registered(uuid) {
 		return uuid, nil
 	}
 	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: a.Guest, UUID: uuid})
@@ -379,14 +376,14 @@ func (k start) Investigate(ctx context.Context, c command.Command) (command.Verd
 		return command.Verdict{}, err
 	}
 	p.Guest, p.Host = cmp.Or(p.Guest, a.Guest), cmp.Or(p.Host, a.On, c.Executor)
-	w := k.Locate(ctx, p.query())
+	w := k.Lookup().Locate(ctx, p.query())
 	switch running := w.Running(); {
 	case slices.Contains(running, p.Host):
 		return deps.Done("guest %s is running on %s", p.Guest, p.Host), nil
 	case len(running) > 0:
 		return deps.NotDone("guest %s is running on %s, not on %s", p.Guest, running[0], p.Host), nil
 	}
-	return deps.NotDone("guest %s is not running on any host", p.Guest), k.CheckStopped(ctx, p.Guest, w)
+	return deps.NotDone("guest %s is not running on any host", p.Guest), k.Lookup().CheckLocated(ctx, p.Guest, w)
 }
 
 func (start) Result(_ context.Context, _ command.Command, p startPlan) any {

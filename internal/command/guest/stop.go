@@ -77,13 +77,13 @@ func (k stop) Place(ctx context.Context, a api.StopArgs) (string, error) {
 	if here, _ := k.Ask(ctx, k.Host, q); here.Running() || a.Guest == "" { //nolint:errcheck // locate asks again
 		return "", nil
 	}
-	w := k.Locate(ctx, q)
+	w := k.Lookup().Locate(ctx, q)
 	hosts := w.Running()
 	if len(hosts) > 1 {
 		return "", deps.BadRequest("a guest named %s is running on %s; select one of the hosts with --host",
 			a.Guest, strings.Join(hosts, " and "))
 	}
-	if len(hosts) == 0 && !w.Answers[k.Host].Defined {
+	if len(hosts) == 0 && !slices.Contains(w.Defined(), k.Host) {
 		hosts = w.Defined()
 	}
 	if len(hosts) == 0 {
@@ -137,15 +137,16 @@ func (k stop) find(ctx context.Context, name string) (i instance, err error) {
 			return instance{Guest: name, UUID: g.UUID, Host: k.Host}, nil
 		}
 	}
-	w := k.Locate(ctx, i.query())
+	w := k.Lookup().Locate(ctx, i.query())
 	switch running := w.Running(); {
 	case slices.Contains(running, k.Host):
+		here, _ := w.On(k.Host)
 		i.Host = k.Host
-		i.UUID = w.Answers[k.Host].UUID
+		i.UUID = here.UUID
 		return i, nil
 	case len(running) > 0:
 		return i, deps.InUse("guest %s is running on %s, not on %s; repeat the command without --host", name, running[0], k.Host)
-	case len(w.Defined()) == 0 && w.Unknown == nil:
+	case len(w.Defined()) == 0 && w.Err() == nil:
 		return i, unknownGuest(name)
 	}
 	dom, unread := k.Local().Defined(name)
@@ -153,7 +154,7 @@ func (k stop) find(ctx context.Context, name string) (i instance, err error) {
 	if dom != nil {
 		i.UUID = dom.UUID
 	}
-	return i, k.CheckStopped(ctx, name, w)
+	return i, k.Lookup().CheckLocated(ctx, name, w)
 }
 
 func (k stop) Start(ctx context.Context, c command.Command, p stopPlan) error {
@@ -223,8 +224,8 @@ func (k stop) Finish(ctx context.Context, c command.Command, p stopPlan, s comma
 			return *verdict, nil
 		}
 	}
-	w := k.Locate(ctx, p.query())
-	there, answered := w.Answers[p.Host]
+	w := k.Lookup().Locate(ctx, p.query())
+	there, answered := w.On(p.Host)
 	if there.Running() && !p.Reboot {
 		tolerate.Log(ctx, "record that a guest keeps running", k.Registry.WithdrawStop(ctx, c.Key, p.UUID)) // the registry repeats it
 	}
@@ -251,7 +252,7 @@ func (k stop) Finish(ctx context.Context, c command.Command, p stopPlan, s comma
 	case r.OK() && answered:
 		return deps.Done("guest %s was stopped on %s", p.Guest, p.Host), nil
 	}
-	if err := k.CheckStopped(ctx, p.Guest, w); err != nil {
+	if err := k.Lookup().CheckLocated(ctx, p.Guest, w); err != nil {
 		return command.Verdict{}, err
 	}
 	return k.keepStopped(ctx, c, p, k.SavedOn(ctx, p.Guest, w), w.Defined())
@@ -293,7 +294,7 @@ func (k stop) Investigate(ctx context.Context, c command.Command) (command.Verdi
 		return command.Verdict{}, err
 	}
 	p.Guest = cmp.Or(p.Guest, a.Guest)
-	w := k.Locate(ctx, p.query())
+	w := k.Lookup().Locate(ctx, p.query())
 	if running := w.Running(); len(running) > 0 {
 		return deps.NotDone("guest %s is running on %s; repeat the command", p.Guest, running[0]), nil
 	}
@@ -301,7 +302,7 @@ func (k stop) Investigate(ctx context.Context, c command.Command) (command.Verdi
 		return deps.NotDone("%s failed while stopping guest %s, which may be restarted automatically; repeat the command",
 			c.Executor, p.Guest), nil
 	}
-	return deps.Done("guest %s is not running", p.Guest), k.CheckStopped(ctx, p.Guest, w)
+	return deps.Done("guest %s is not running", p.Guest), k.Lookup().CheckLocated(ctx, p.Guest, w)
 }
 
 func (stop) Result(_ context.Context, _ command.Command, p stopPlan) any {

@@ -63,10 +63,10 @@ func (k restore) Plan(ctx context.Context, a api.HostRestoreArgs) (command.Plan,
 
 // planReturn finds a guest and has its current host check the migration.
 func (k restore) planReturn(ctx context.Context, p bulk.Plan, g placement.Moved, m *bulk.Move, inForce placement.Rules) error {
-	w := k.Locate(ctx, locate.Query(g.Name, g.UUID))
+	w := k.Lookup().Locate(ctx, locate.Query(g.Name, g.UUID))
 	running := w.Running()
 	if len(running) == 0 {
-		if err := k.CheckStopped(ctx, g.Name, w); err != nil {
+		if err := k.Lookup().CheckLocated(ctx, g.Name, w); err != nil {
 			return err
 		}
 		return errors.New(notRunning)
@@ -78,7 +78,7 @@ func (k restore) planReturn(ctx context.Context, p bulk.Plan, g placement.Moved,
 		return nil
 	}
 	m.With = rules.Companions(ctx, k.Deps, inForce, m.From)
-	m.Persistent = w.Answers[m.From].Defined
+	m.Persistent = slices.Contains(w.Defined(), m.From)
 	if m.Undefine = m.Persistent && g.Temporary && g.To == m.From && !k.Registered(g.UUID); m.Undefine && k.Preview(ctx, p, *m) == nil {
 		return nil
 	}

@@ -1,6 +1,7 @@
 package bulk
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -17,17 +18,15 @@ func (k Batch) WhereNow(ctx context.Context, c command.Command) (moves []Move, h
 			"check 'virtlvm host list', then run 'virtlvm command resolve ID'", c.Executor)
 	}
 	for _, m := range p.Moves {
-		w := k.Locate(ctx, locate.Query(m.Guest, m.UUID))
-		switch running := w.Running(); {
-		case len(running) > 1:
-			return nil, nil, deps.Undetermined("guest %s is still migrating", m.Guest)
-		case len(running) == 1:
-			hosts = append(hosts, running[0])
-		case w.Unknown != nil:
-			return nil, nil, w.Unknown
-		default:
-			hosts = append(hosts, "")
+		w := k.Lookup().Locate(ctx, locate.Query(m.Guest, m.UUID))
+		if err := k.Lookup().CheckLocated(ctx, m.Guest, w); err != nil {
+			return nil, nil, err
 		}
+		running := w.Running()
+		if len(running) > 1 {
+			return nil, nil, deps.Undetermined("guest %s is still migrating", m.Guest)
+		}
+		hosts = append(hosts, cmp.Or(running...))
 	}
 	return p.Moves, hosts, nil
 }

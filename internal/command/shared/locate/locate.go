@@ -1,15 +1,12 @@
-// Package locate asks the live hosts where a guest runs or is defined, and which guests they run.
+// Package locate asks the live hosts which guests they run, and what a start or stop must know beyond package lookup.
 package locate
 
 import (
-	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command/shared/deps"
 )
@@ -40,34 +37,9 @@ func (m Members) Check(host string) error {
 	return api.Errorf(api.KindNotFound, "host %q is unknown or down; the live hosts are %s", host, strings.Join(m.Names, ", "))
 }
 
-// Whereabouts is what the hosts know about a guest.
-type Whereabouts struct {
-	Answers map[string]lookup.Copy
-	Unknown error // why the guest may also run on a host without an answer
-}
-
-func (w Whereabouts) hosts(with func(lookup.Copy) bool) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(w.Answers)), func(host string) bool { return !with(w.Answers[host]) })
-}
-
-// Running returns the hosts that run the guest.
-func (w Whereabouts) Running() []string {
-	return w.hosts(lookup.Copy.Running)
-}
-
-// WithImage returns the hosts that have a managed-save image of the guest.
-func (w Whereabouts) WithImage() []string {
-	return w.hosts(func(a lookup.Copy) bool { return a.Saved })
-}
-
-// Defined returns the hosts that define the guest.
-func (w Whereabouts) Defined() []string {
-	return w.hosts(func(a lookup.Copy) bool { return a.Defined })
-}
-
 // SavedOn returns the hosts that have a managed-save image of a guest from which it can resume. The record of a
 // registered guest rules out outdated images, and speaks for a host that does not answer.
-func (k Locator) SavedOn(ctx context.Context, name string, w Whereabouts) []string {
+func (k Locator) SavedOn(ctx context.Context, name string, w lookup.Answers) []string {
 	hosts := w.WithImage()
 	e, _ := k.Registry.Lookup(name)
 	if e.Guest == nil || len(hosts) == 0 && e.Guest.Run.SavedOn() == "" { // the hook reads the record again
@@ -78,23 +50,10 @@ func (k Locator) SavedOn(ctx context.Context, name string, w Whereabouts) []stri
 		return hosts
 	}
 	last := e.Guest.Run.Host.Name
-	if there, answered := w.Answers[last]; there.Saved || !answered && e.Guest.Run.SavedOn() != "" {
+	if there, answered := w.On(last); there.Saved || !answered && e.Guest.Run.SavedOn() != "" {
 		return []string{last}
 	}
 	return nil
-}
-
-// Locate asks all live hosts.
-func (k Locator) Locate(ctx context.Context, q lookup.Query) Whereabouts {
-	all, err := k.Lookup().Everywhere(ctx, q)
-	w := Whereabouts{map[string]lookup.Copy{}, cmp.Or(all.Err(), err)}
-	for _, host := range all.Answered {
-		w.Answers[host] = lookup.Copy{}
-	}
-	for _, c := range all.Copies {
-		w.Answers[c.Host] = c
-	}
-	return w
 }
 
 // Query identifies a guest by UUID if that is known.
@@ -112,28 +71,4 @@ func (k Locator) Ask(ctx context.Context, host string, q lookup.Query) (lookup.C
 		return lookup.Copy{}, err
 	}
 	return copies[0], err
-}
-
-// CheckStopped fails unless a guest that no answering host runs is certainly stopped. If a host is silent, the lock of
-// a volume that the guest needs exclusively decides.
-func (k Locator) CheckStopped(ctx context.Context, name string, w Whereabouts) error {
-	if w.Unknown == nil {
-		return nil
-	}
-	if dom, _ := k.Local().Defined(name); dom != nil { //nolint:errcheck // the guest then does not count as stopped
-		for _, disk := range dom.Disks {
-			v, ours, _ := k.VolumeOf(ctx, dom, disk) //nolint:errcheck // the guest then does not count as stopped
-			if !ours || disk.Role.Mode() != model.ModeEX || v.HasTag(model.TagShared) {
-				continue
-			}
-			lock, err := k.Locks.Show(ctx, v.Name())
-			if err == nil && lock.Known == api.KnownLease && !lock.Converting && !slices.ContainsFunc(lock.Hosts, func(h api.LockHost) bool {
-				_, answered := w.Answers[h.Host]
-				return !answered && h.Mode != string(model.ModeOff)
-			}) {
-				return nil
-			}
-		}
-	}
-	return deps.Undetermined("cannot determine whether guest %s is running: %s; see 'virtlvm host list'", name, api.OneLine(w.Unknown.Error()))
 }
