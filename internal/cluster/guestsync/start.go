@@ -298,6 +298,7 @@ func (r *Registry) markWanted(ctx context.Context, uuid string, guestHold model.
 	return r.inTurn(ctx, uuid, func() error {
 		return r.updateRecord(ctx, uuid, r.volumeOf(guestHold), func(draft *recordDraft) error {
 			draft.Run.Wanted = true
+			draft.Run.Started = r.engine.Now().UTC()
 			draft.Run.Starting = false
 			return nil
 		})

@@ -49,6 +49,8 @@ type Copy struct {
 	// StateFiles contains the digests of the NVRAM and TPM state, by gueststate.Location.Name.
 	StateFiles map[string]string `json:"state_files,omitempty"`
 	LastRun    time.Time         `json:"last_run,omitzero"`
+	// Started is running.Run.Started. It stays in the clock of that host, so that it identifies the start.
+	Started time.Time `json:"started,omitzero"`
 	// RunUnreadable says why LastRun is only an upper bound. A host with 0.3.0 takes the bound for the run, which is right unless
 	// the file was modified later. Given no time or an error instead, it would start the guest from another host's older copy.
 	RunUnreadable string `json:"run_unreadable,omitempty"`
@@ -109,6 +111,7 @@ func (h Host) describe(d *domain.Domain, withState bool) Copy {
 	c := Copy{Host: h.Name, Name: d.Name, UUID: d.UUID, Defined: true, Saved: d.Saved, Tags: d.Tags}
 	run := h.Runs.Read(d.UUID)
 	c.LastRun = run.Time
+	c.Started = run.Started
 	c.RunUnreadable = run.Unreadable
 	doc, unread := h.Document(d.Name)
 	info, err := os.Stat(h.Path(d.Name))

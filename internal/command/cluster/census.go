@@ -10,11 +10,18 @@ import (
 	"virtlvm/internal/command/shared/deps"
 )
 
-// census returns the copies of all guests.
-func census(ctx context.Context, d deps.Deps) lookup.Answers {
-	all, err := d.Lookup().Everywhere(ctx, lookup.Query{})
-	if err != nil {
-		all.Silent[d.Host] = err
+// census has the copies of all guests.
+type census struct {
+	lookup.Answers
+	byUUID map[string][]lookup.Copy
+}
+
+// takeCensus reads the records again, and asks all hosts.
+func takeCensus(ctx context.Context, d deps.Deps) census {
+	d.Registry.Rescan(ctx)
+	all := census{d.Lookup().Locate(ctx, lookup.Query{}), map[string][]lookup.Copy{}}
+	for _, c := range all.Copies {
+		all.byUUID[c.UUID] = append(all.byUUID[c.UUID], c)
 	}
 	return all
 }

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"time"
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
@@ -22,6 +24,8 @@ var rosterSection = record.Section[roster]{
 
 // roster lists the guests that cluster.shutdown has stopped and cluster.start has yet to start. It is kept in the record of
 // the cluster, so that any host can start them.
+//
+// No start reads or writes the list. Instead, each entry has the guest's latest starts, and any other start makes it obsolete.
 type roster struct {
 	Version int                     `json:"version"`
 	Guests  map[string]stoppedGuest `json:"guests"` // by UUID
@@ -31,6 +35,40 @@ type stoppedGuest struct {
 	Name string    `json:"name"`
 	Host string    `json:"host,omitempty"` // empty if it was waiting for a restart
 	Time time.Time `json:"time"`
+	// Starts is latestStarts at the shutdown. Releases before 0.7.0 drop it, and also Wanted.
+	Starts map[string]time.Time `json:"starts,omitempty"`
+	// Wanted is set if cluster.start has marked the guest as wanted in its record, which only a stop undoes.
+	Wanted bool `json:"wanted,omitempty"`
+}
+
+// inRecord is the key of latestStarts for a registered guest. No host has this name.
+const inRecord = "(record)"
+
+// latestStarts returns the time of a guest's latest start according to its record, or else according to each of its copies.
+func latestStarts(d deps.Deps, uuid string, copies []lookup.Copy) map[string]time.Time {
+	starts := map[string]time.Time{}
+	switch e, registered := d.Registry.Lookup(uuid); {
+	case !registered:
+		for _, c := range copies {
+			starts[c.Host] = c.Started
+		}
+	case e.Guest != nil && e.Err == nil: // an earlier reading would pass for another start
+		starts[inRecord] = e.Guest.Run.Started
+	}
+	maps.DeleteFunc(starts, func(_ string, at time.Time) bool { return at.IsZero() })
+	return starts
+}
+
+// hasStartedSince reports whether latestStarts shows a start after the shutdown. Clocks are unreliable after work on the power
+// supply, so it orders times only where the entry has none to compare with.
+func (g stoppedGuest) hasStartedSince(starts map[string]time.Time) bool {
+	for source, at := range starts {
+		listed, isListed := g.Starts[source]
+		if (isListed && !at.Equal(listed)) || (!isListed && at.After(g.Time)) {
+			return true
+		}
+	}
+	return false
 }
 
 func readRoster(ctx context.Context, d deps.Deps) (roster, error) {

@@ -8,9 +8,11 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/bulk"
 	"virtlvm/internal/command/shared/deps"
@@ -43,7 +45,7 @@ func newShutdown(c locate.Locator) shutdown {
 			return fmt.Errorf("%s was restarted during the shutdown", k.Host)
 		}
 		if _, tried := k.listed.Load(c.Key); !tried {
-			k.listed.Store(c.Key, k.list(ctx, c, p)) // a failure must not prevent the stops; Finish tries again
+			k.listed.Store(c.Key, k.list(ctx, c, p.Moves)) // a failure must not prevent the stops; Finish tries again
 		}
 		return ctx.Err()
 	}
@@ -57,8 +59,10 @@ func (k shutdown) Plan(ctx context.Context, a api.ShutdownArgs) (command.Plan, e
 	if err := deps.CheckShutdownTimeout(a.Timeout); err != nil {
 		return command.Plan{}, err
 	}
-	moves, silent := k.active(ctx)
+	all := takeCensus(ctx, k.Deps)
+	silent := all.Silent
 	warnSilent(ctx, silent)
+	moves := k.withStarts(k.active(all), all)
 	p := bulk.Plan{Host: k.Host, Parallel: parallelPerHost * len(k.LiveHosts(ctx).Names), Timeout: a.Timeout, Force: a.Force, Moves: moves}
 	for _, host := range slices.Sorted(maps.Keys(silent)) {
 		p.Notes = append(p.Notes, fmt.Sprintf("the guests of %s cannot be listed: %s", host, api.OneLine(silent[host].Error())))
@@ -67,9 +71,7 @@ func (k shutdown) Plan(ctx context.Context, a api.ShutdownArgs) (command.Plan, e
 }
 
 // active returns the guests that run or would be restarted, in the order in which they stop.
-func (k shutdown) active(ctx context.Context) (moves []bulk.Move, silent map[string]error) {
-	k.Registry.Rescan(ctx)
-	all := census(ctx, k.Deps)
+func (k shutdown) active(all census) []bulk.Move {
 	byUUID := map[string]bulk.Move{}
 	for _, e := range k.Registry.Entries() {
 		if e.Guest != nil && e.Guest.HA != nil && e.Guest.Run.Wanted {
@@ -88,7 +90,28 @@ func (k shutdown) active(ctx context.Context) (moves []bulk.Move, silent map[str
 		}
 		byUUID[m.UUID] = m
 	}
-	return slices.SortedFunc(maps.Values(byUUID), byStage), all.Silent
+	return slices.SortedFunc(maps.Values(byUUID), byStage)
+}
+
+// withStarts returns a copy of moves with the latest starts of their guests.
+func (k shutdown) withStarts(moves []bulk.Move, all census) []bulk.Move {
+	moves = slices.Clone(moves)
+	for i, m := range moves {
+		moves[i].Starts = latestStarts(k.Deps, m.UUID, all.byUUID[m.UUID])
+	}
+	return moves
+}
+
+// restartedBeforeStop returns the guests whose start was in progress when they were listed, or came before their turn, with that start.
+// They belong on the list all the same.
+func (k shutdown) restartedBeforeStop(stopped []bulk.Move, all census) (restarted []bulk.Move) {
+	for i, m := range k.withStarts(stopped, all) {
+		isRunning := slices.ContainsFunc(all.byUUID[m.UUID], lookup.Copy.Running)
+		if !isRunning && !maps.EqualFunc(m.Starts, stopped[i].Starts, time.Time.Equal) {
+			restarted = append(restarted, m)
+		}
+	}
+	return restarted
 }
 
 func byStage(a, b bulk.Move) int {
@@ -96,14 +119,14 @@ func byStage(a, b bulk.Move) int {
 }
 
 // list adds the guests to those of an earlier shutdown, so that a repetition loses none.
-func (k shutdown) list(ctx context.Context, c command.Command, p bulk.Plan) error {
-	if len(p.Moves) == 0 {
+func (k shutdown) list(ctx context.Context, c command.Command, moves []bulk.Move) error {
+	if len(moves) == 0 {
 		return nil
 	}
 	return updateRoster(ctx, k.Deps, c, func(guests map[string]stoppedGuest) {
-		for _, m := range p.Moves {
+		for _, m := range moves {
 			if m.Persistent {
-				guests[m.UUID] = stoppedGuest{m.Guest, m.From, c.Created.UTC()}
+				guests[m.UUID] = stoppedGuest{Name: m.Guest, Host: m.From, Time: c.Created.UTC(), Starts: m.Starts}
 			}
 		}
 	})
@@ -116,15 +139,17 @@ func (k shutdown) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ 
 		return command.Verdict{}, err
 	}
 	next := "'virtlvm cluster start' starts the guests again"
+	all := takeCensus(view.New(ctx), k.Deps)
+	unlisted := k.restartedBeforeStop(t.Moved, all)
 	if failure, tried := k.listed.LoadAndDelete(c.Key); !tried || failure != nil {
-		if err := k.list(ctx, c, p); err != nil {
-			api.Warn(ctx, api.WarnOther, "", "the list of guests was not stored (%v)", err)
-			next = "start each guest yourself" + bulk.List(": ", names(t.Moved))
-		}
+		unlisted = slices.Concat(p.Moves, unlisted)
 	}
-	moves, silent := k.active(view.New(ctx))
+	if err := k.list(ctx, c, unlisted); err != nil {
+		api.Warn(ctx, api.WarnOther, "", "the list of guests was not stored (%v)", err)
+		next = "start each guest yourself" + bulk.List(": ", names(t.Moved))
+	}
 	left := bulk.Tally{Failed: map[string]string{}}
-	for _, m := range moves {
+	for _, m := range k.active(all) {
 		// If libvirt's hook names no reason, as on Debian 12, the guest's host stores the stop only some seconds later.
 		stopped := m.From == "" && slices.ContainsFunc(t.Moved, func(o bulk.Move) bool { return o.UUID == m.UUID })
 		if stopped && k.Registry.SetStopped(ctx, m.UUID) == nil {
@@ -133,7 +158,7 @@ func (k shutdown) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ 
 		label := p.Label(m.Guest, m.UUID)
 		left.Failed[label] = cmp.Or(t.Failed[label], "it was started during the shutdown")
 	}
-	for host, err := range silent {
+	for host, err := range all.Silent {
 		left.Failed["those of "+host] = api.OneLine(err.Error())
 	}
 	k.Forget(c)
@@ -157,8 +182,9 @@ func names(moves []bulk.Move) (all []string) {
 }
 
 func (k shutdown) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	moves, silent := k.active(ctx)
-	if len(moves)+len(silent) > 0 {
+	all := takeCensus(ctx, k.Deps)
+	moves := k.active(all)
+	if len(moves)+len(all.Silent) > 0 {
 		return deps.NotDone("%s failed during the shutdown%s; repeat the command",
 			c.Executor, bulk.List(", and these guests are not stopped: ", names(moves))), nil
 	}

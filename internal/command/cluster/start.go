@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
@@ -19,13 +20,34 @@ import (
 )
 
 // start implements cluster.start.
+//
+// Steps:
+//  1. Start marks each HA guest as wanted in its record, with this host as its starter, and then notes that in the roster.
+//  2. Sub-commands start the guests, the highest priority first.
+//  3. Finish removes the starter of each HA guest that has not started, so that the automatic restart keeps trying and raises its
+//     alarms. It then takes all but the failed guests off the roster.
+//  4. After a cancellation, it instead withdraws the marks of the guests that libvirt has not tried to start. They stay on the roster.
+//
+// Commit point: none. Each guest is started or marked by itself.
+//
+// After a crash: a restarted daemon continues, and step 3 makes up for step 1. Once sanlock reports this host lost, the others
+// restart the marked guests in their order. The remaining guests stay on the roster.
 type start struct{ bulk.Batch }
 
 // Reasons for which a guest is not started, and which are not failures.
 const (
 	alreadyRunning = "it is already running"
 	deleted        = "it no longer exists"
+	startedSince   = "it has been started since the shutdown"
+	stoppedSince   = "it has been stopped since the last cluster start"
 )
+
+// isExcused reports whether the plan has found that a guest needs no start.
+func isExcused(m bulk.Move) bool { return m.Reason == alreadyRunning || staysOff(m) }
+
+func staysOff(m bulk.Move) bool {
+	return m.Reason == deleted || m.Reason == startedSince || m.Reason == stoppedSince
+}
 
 func newStart(c locate.Locator) start {
 	return start{bulk.New(c, bulk.Action{
@@ -54,15 +76,11 @@ func (k start) Plan(ctx context.Context, _ api.ClusterStartArgs) (command.Plan, 
 	if err != nil {
 		return command.Plan{}, api.WrapError(api.KindOf(err), "cannot determine which guests were running: "+err.Error(), err)
 	}
-	k.Registry.Rescan(ctx)
-	all, copies := census(ctx, k.Deps), map[string][]lookup.Copy{}
+	all := takeCensus(ctx, k.Deps)
 	warnSilent(ctx, all.Silent)
-	for _, c := range all.Copies {
-		copies[c.UUID] = append(copies[c.UUID], c)
-	}
 	p := bulk.Plan{Host: k.Host, Parallel: parallelPerHost * len(all.Answered)}
 	for uuid, g := range stopped.Guests {
-		p.Moves = append(p.Moves, k.find(ctx, uuid, g, copies[uuid], all.Answered))
+		p.Moves = append(p.Moves, k.find(ctx, uuid, g, all))
 	}
 	slices.SortFunc(p.Moves, byStage)
 	asked := make([]placement.Guest, len(p.Moves))
@@ -93,16 +111,25 @@ func (k start) Plan(ctx context.Context, _ api.ClusterStartArgs) (command.Plan, 
 }
 
 // find returns a move with the reason against a start, or else with the only host that qualifies, if there is just one.
-func (k start) find(ctx context.Context, uuid string, g stoppedGuest, copies []lookup.Copy, live []string) (m bulk.Move) {
+func (k start) find(ctx context.Context, uuid string, g stoppedGuest, all census) (m bulk.Move) {
+	copies := all.byUUID[uuid]
 	e, registered := k.Registry.Lookup(uuid)
 	m.UUID, m.Guest, m.Stage, m.Delay = uuid, cmp.Or(e.Name, g.Name), -e.Policy().Priority, e.Policy().Delay
+	m.Starts = latestStarts(k.Deps, uuid, copies)
+	m.Listed = g.Time
 	switch running := slices.IndexFunc(copies, lookup.Copy.Running); {
 	case running >= 0:
 		m.From, m.Reason = copies[running].Host, alreadyRunning
+	case g.hasStartedSince(m.Starts):
+		m.Reason = startedSince
+	case g.Wanted && e.Guest != nil && !isWanted(e):
+		m.Reason = stoppedSince
 	case registered && e.Guest != nil:
 		m.To = e.Guest.Run.SavedOn()
-	case g.Host != "" && !slices.Contains(live, g.Host):
+	case g.Host != "" && !slices.Contains(all.Answered, g.Host):
 		m.Reason = "it is not registered, and its host " + g.Host + " is down or does not answer"
+	case len(copies) == 0 && all.Err() != nil:
+		m.Reason = "no host that answers has it, and " + api.OneLine(all.Err().Error())
 	case len(copies) == 0:
 		m.Reason = deleted
 	default:
@@ -124,20 +151,45 @@ func (k start) find(ctx context.Context, uuid string, g stoppedGuest, copies []l
 	return m
 }
 
+// Start implements deps.Command. It does step 1, whose failure must not prevent the starts.
+func (k start) Start(ctx context.Context, c command.Command, p bulk.Plan) error {
+	wanted := k.want(ctx, slices.DeleteFunc(slices.Clone(p.Moves), isExcused), true)
+	if len(wanted) == 0 {
+		return ctx.Err()
+	}
+	err := updateRoster(ctx, k.Deps, c, func(guests map[string]stoppedGuest) {
+		for _, m := range wanted {
+			noteWanted(guests, m, true)
+		}
+	})
+	tolerate.Log(ctx, "note the wanted guests", err) // Finish does so again
+	return ctx.Err()
+}
+
+// hasEntry reports whether the roster still has the entry that a move was planned from. A later shutdown may have replaced it.
+func hasEntry(guests map[string]stoppedGuest, m bulk.Move) bool {
+	g, isListed := guests[m.UUID]
+	return isListed && (m.Listed.IsZero() || g.Time.Equal(m.Listed))
+}
+
+func noteWanted(guests map[string]stoppedGuest, m bulk.Move, wanted bool) {
+	if g := guests[m.UUID]; hasEntry(guests, m) {
+		g.Wanted = wanted
+		guests[m.UUID] = g
+	}
+}
+
 // Finish implements deps.Command. The roster keeps the guests that failed, so that a repetition tries them again.
 func (k start) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ command.Status) (command.Verdict, error) {
 	if len(p.Moves) == 0 {
-		return deps.Done("no guest is waiting to be started after a cluster shutdown"), nil
+		return deps.Done(noneWaiting), nil
 	}
 	t, err := k.Tally(ctx, c, p)
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	var gone, stopped []string
+	var failed, stopped []bulk.Move
 	for _, m := range p.Moves {
-		if m.Reason == deleted {
-			gone = append(gone, m.Guest)
-		}
 		label := p.Label(m.Guest, m.UUID)
 		switch {
 		case t.Failed[label] == "":
@@ -145,36 +197,68 @@ func (k start) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ com
 			delete(t.Failed, label)
 		case k.StoppedDuring(ctx, c, m.Guest):
 			delete(t.Failed, label)
-			stopped = append(stopped, m.Guest)
+			stopped = append(stopped, m)
+		default:
+			failed = append(failed, m)
 		}
 	}
-	notes := bulk.List("; started ", names(t.Moved)) + bulk.List("; no longer defined: ", gone) +
-		bulk.List("; stopped meanwhile: ", stopped)
+
+	var retried []bulk.Move
+	if c.Cancelled == "" {
+		retried = k.want(ctx, failed, false)
+	} else {
+		retried = k.leftToRestart(ctx, failed)
+	}
 	err = updateRoster(ctx, k.Deps, c, func(guests map[string]stoppedGuest) {
 		for _, m := range p.Moves {
-			if t.Failed[p.Label(m.Guest, m.UUID)] == "" {
+			if hasEntry(guests, m) && !contains(failed, m) {
 				delete(guests, m.UUID)
 			}
+			noteWanted(guests, m, contains(retried, m))
 		}
 	})
 	if err != nil {
 		api.Warn(ctx, api.WarnOther, "", "the list of stopped guests was not updated (%v); repeat the command", err)
 	}
-	k.Forget(c)
-	if len(t.Failed) > 0 {
-		return deps.NotDone("these guests were not started: %s%s; correct the cause and repeat the command", t.Failures(), notes), ctx.Err()
+	k.withdraw(ctx, stopped)
+	if c.Cancelled != "" {
+		k.withdraw(ctx, failed)
 	}
-	return deps.Done("the guests are running again%s", notes), ctx.Err()
+
+	k.Forget(c)
+	return startVerdict(p, t, stopped, retried), ctx.Err()
 }
 
-// needsNoStart reports whether a guest is deleted or running.
-func (k start) needsNoStart(ctx context.Context, m bulk.Move) bool {
-	if m.Reason == deleted || m.Reason == alreadyRunning {
-		return true
+func contains(moves []bulk.Move, m bulk.Move) bool {
+	return slices.ContainsFunc(moves, func(other bulk.Move) bool { return other.UUID == m.UUID })
+}
+
+const noneWaiting = "no guest is waiting to be started after a cluster shutdown"
+
+func startVerdict(p bulk.Plan, t bulk.Tally, stopped, retried []bulk.Move) command.Verdict {
+	byReason := map[string][]string{}
+	for _, m := range p.Moves {
+		byReason[m.Reason] = append(byReason[m.Reason], m.Guest)
 	}
-	return len(k.Lookup().Locate(ctx, locate.Query(m.Guest, m.UUID)).Running()) > 0
+	notes := bulk.List("; started ", names(t.Moved)) + bulk.List("; no longer defined: ", byReason[deleted]) +
+		bulk.List("; left out, because they have been started since the shutdown: ", byReason[startedSince]) +
+		bulk.List("; stopped meanwhile: ", append(byReason[stoppedSince], names(stopped)...))
+
+	if len(t.Failed) > 0 {
+		notes += bulk.List("; the automatic restart keeps trying to start ", names(retried))
+		return deps.NotDone("these guests were not started: %s%s; correct the cause and repeat the command", t.Failures(), notes)
+	}
+	if !slices.ContainsFunc(p.Moves, func(m bulk.Move) bool { return !staysOff(m) }) {
+		return deps.Done("%s%s", noneWaiting, notes)
+	}
+	return deps.Done("the guests are running again%s", notes)
+}
+
+// needsNoStart reports whether a guest is excused or running.
+func (k start) needsNoStart(ctx context.Context, m bulk.Move) bool {
+	return isExcused(m) || len(k.Lookup().Locate(ctx, locate.Query(m.Guest, m.UUID)).Running()) > 0
 }
 
 func (k start) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return k.InvestigateByHost(ctx, c, func(m bulk.Move, host string) bool { return host != "" || m.Reason == deleted })
+	return k.InvestigateByHost(ctx, c, func(m bulk.Move, host string) bool { return host != "" || staysOff(m) })
 }

@@ -16,9 +16,16 @@ func (hk *Hooks) markRun(uuid string) {
 	}
 }
 
-// openRun is markRun for a guest that has started.
+// openRun is markRun for a guest that has started or arrived.
 func (hk *Hooks) openRun(uuid string) {
-	if err := hk.Runs.Update(uuid, func(run *running.Run) { *run = running.Run{Time: time.Now().UTC(), Boot: hk.BootID} }); err != nil {
+	arrives := slices.ContainsFunc(hk.Tracker.Holds.HoldsBy(uuid), func(h model.Hold) bool { return h.Phase == model.PhaseIncoming })
+	err := hk.Runs.Update(uuid, func(run *running.Run) {
+		*run = running.Run{Time: time.Now().UTC(), Started: run.Started, Boot: hk.BootID}
+		if !arrives {
+			run.Started = run.Time
+		}
+	})
+	if err != nil {
 		hk.Log.Warn("commands may take an older definition from another host", "err", err)
 	}
 }

@@ -23,6 +23,8 @@ func RunsIn(stateDir string) Runs { return Runs{model.DirRuns.Path(stateDir)} }
 type Run struct {
 	Version int       `json:"version"`
 	Time    time.Time `json:"time"` // of the latest Mark
+	// Started is the time of the latest start here. An arrival by migration is no start. Releases before 0.7.0 omit it.
+	Started time.Time `json:"started,omitzero"`
 	// Boot is the ID of the host's boot until the end of the run has been seen. Releases before 0.3.0 omit it and Failure.
 	Boot string `json:"boot,omitempty"`
 	// End is libvirt's reason for the end, such as "saved". Releases before 0.6.0 omit it.

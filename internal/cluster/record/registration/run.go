@@ -2,6 +2,7 @@ package registration
 
 import (
 	"slices"
+	"time"
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/san/lease"
@@ -10,13 +11,17 @@ import (
 // Run is the current or the last run of a guest. While it is open, only its host may declare it ended, unless sanlock
 // reports that host lost. A free lock alone never proves a failure: the host may be about to record a shutdown.
 type Run struct {
-	// Wanted is set from a successful start until a deliberate stop, or the request for one.
+	// Wanted is set from a successful start, or from Want, until a deliberate stop, or the request for one.
 	Wanted bool   `json:"wanted"`
 	Serial uint64 `json:"serial"`
 	Open   bool   `json:"open"`
 	Host   Host   `json:"host"`
 	// Starting is set during an automatic restart, until QEMU runs.
 	Starting bool `json:"starting,omitempty"`
+	// Started is the time of the latest successful start, by the clock of its host. Releases before 0.7.0 drop it.
+	Started time.Time `json:"started,omitzero"`
+	// Starter is the host whose cluster.start has yet to try the guest. No other host does, unless that one is lost.
+	Starter Host `json:"starter,omitzero"`
 	// End is the reason why the run was closed.
 	End string `json:"end,omitempty"`
 	// Attempts are the automatic restarts since the guest last ran stably. Of the failed ones, each host keeps its latest.
@@ -60,6 +65,7 @@ func (r *Run) Begin(h Host) {
 	r.Serial++
 	r.Open = true
 	r.Starting = false
+	r.Starter = Host{}
 	r.Host = h
 	r.End = ""
 }
@@ -77,6 +83,7 @@ func (r *Run) Close(reason string) {
 	r.End = reason
 	if Deliberate(reason) {
 		r.Wanted = false
+		r.Starter = Host{}
 	}
 	if Deliberate(reason) || reason == EndEvacuated { // a guest that was working has all its restarts
 		r.Attempts = nil
@@ -90,6 +97,43 @@ func (r *Run) Stop() {
 	} else {
 		r.Close(EndStopped)
 	}
+}
+
+// Want makes the restart of a stopped guest due. It waits for the starter, unless that is zero.
+func (r *Run) Want(starter Host) {
+	r.Starter = starter
+	if r.Wanted {
+		return
+	}
+
+	r.Wanted = true
+	r.Attempts = nil
+	if r.Open { // only its host may close it
+		return
+	}
+	r.Serial++ // the notes and tags about the stop refer to the run before
+	if r.SavedOn() == "" {
+		r.End = EndHostShutdown
+	}
+}
+
+// Unwant undoes Want.
+func (r *Run) Unwant() {
+	r.Wanted = false
+	r.Starter = Host{}
+	if !r.Open {
+		r.Stop()
+	}
+}
+
+// awaitsStarter reports whether a host that is not lost is about to start the guest.
+func (r *Run) awaitsStarter(table map[int]lease.Host) bool {
+	if r.Starter == (Host{}) {
+		return false
+	}
+	_, listed := r.Starter.In(table)
+	lost, _ := r.Starter.Lost(table)
+	return listed && !lost
 }
 
 // SavedOn returns the host that has a valid managed-save image of the guest, or "".
@@ -149,7 +193,7 @@ type Condition string
 // Conditions.
 const (
 	Disabled  Condition = "disabled"
-	Stopped   Condition = "stopped"    // on purpose
+	Stopped   Condition = "stopped"    // on purpose, or until cluster.start gets to it
 	Protected Condition = "protected"  // running
 	Waiting   Condition = "waiting"    // its host is failing, and its leases have not expired
 	Due       Condition = "restarting" // any allowed host may start it
@@ -175,7 +219,7 @@ func (g *Guest) Condition(table map[int]lease.Host) Condition {
 		return Waiting
 	case running, rebooting:
 		return Protected
-	case !run.Wanted:
+	case !run.Wanted, run.awaitsStarter(table):
 		return Stopped
 	case mayStillWrite:
 		return Unsafe

@@ -42,6 +42,9 @@ type Move struct {
 	// A stage begins when those before it have ended, and the Delay in seconds after each of their guests has passed.
 	Stage int   `json:"stage,omitempty"`
 	Delay int64 `json:"delay,omitempty"`
+	// Starts are the guest's latest starts, and Listed is the time of its entry in the list of a cluster shutdown.
+	Starts map[string]time.Time `json:"starts,omitempty"`
+	Listed time.Time            `json:"listed,omitzero"`
 
 	Retry  int            `json:"-"` // the number of earlier attempts
 	result api.MoveResult // of its migration
