@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -34,7 +35,7 @@ type admission func() (targets []Target, err error)
 
 // admitAfterBrief repeats an admission that a brief command of this host has refused, once that has ended. The new plan then
 // builds on its result. It waits by the rule of package wait, but for no longer than limit in all.
-func (m *Manager) admitAfterBrief(ctx context.Context, limit time.Duration, admit admission) error {
+func (m *Manager) admitAfterBrief(ctx context.Context, kind string, limit time.Duration, admit admission) error {
 	waiting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 
@@ -45,9 +46,9 @@ func (m *Manager) admitAfterBrief(ctx context.Context, limit time.Duration, admi
 			return err
 		}
 
-		holder, found := m.holderOf(ctx, targets)
+		holder, found := m.holderOf(ctx, kind, targets)
 		if found && !m.outlast(waiting, holder) {
-			return err
+			return cmp.Or(m.command(holder).backfillRefusal(), err)
 		}
 		if !found && hasMissedHolder { // not one that has just ended, but one that another host executes
 			return err
@@ -57,12 +58,13 @@ func (m *Manager) admitAfterBrief(ctx context.Context, limit time.Duration, admi
 	}
 }
 
-// holderOf returns a command that this host executes with one of the targets.
-func (m *Manager) holderOf(ctx context.Context, targets []Target) (holder journal.Entry, found bool) {
-	excludes := func(held Target) bool {
-		return slices.ContainsFunc(targets, func(t Target) bool { return t.Volume == held.Volume && (!t.Shared || !held.Shared) })
-	}
+// holderOf returns a command that this host executes with one of the targets, and that excludes a command of a type.
+func (m *Manager) holderOf(ctx context.Context, kind string, targets []Target) (holder journal.Entry, found bool) {
 	for _, e := range m.executing(ctx) {
+		excludes := func(held Target) bool {
+			isShared := func(t Target) bool { return (t.Shared && held.Shared) || e.Admits(kind, t) }
+			return slices.ContainsFunc(targets, func(t Target) bool { return t.Volume == held.Volume && !isShared(t) })
+		}
 		if slices.ContainsFunc(m.command(e).Targets, excludes) {
 			return e, true
 		}

@@ -48,7 +48,7 @@ func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest
 		return m.runElsewhere(ctx, e)
 	}
 	var added journal.Entry
-	err = m.admitAfterBrief(ctx, localPatience, func() ([]Target, error) {
+	err = m.admitAfterBrief(ctx, e.Kind, localPatience, func() ([]Target, error) {
 		e.Warnings = slices.Clone(preempted)
 		plan, record, err := m.prepare(ctx, by, e.Kind, e.Args, &e.Warnings)
 		if err != nil {

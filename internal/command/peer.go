@@ -53,7 +53,7 @@ func (m *Manager) peerRun(ctx context.Context, peer string, q api.PeerCommand) (
 	}
 	ctx = view.New(WithConfidential(ctx, q.Confidential))
 	var report api.PeerReport
-	err := m.admitAfterBrief(ctx, peerPatience, func() (targets []Target, err error) {
+	err := m.admitAfterBrief(ctx, q.Kind, peerPatience, func() (targets []Target, err error) {
 		report, targets, err = m.planAndAccept(ctx, peer, q)
 		return targets, err
 	})

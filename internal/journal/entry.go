@@ -202,26 +202,45 @@ func setTargets(ctx context.Context, tx *sql.Tx, id int64, targets []model.Targe
 
 // taken is an error if another command that has not ended has one of the targets. A start disregards the commands
 // whose executor is another host and has failed, because it completes or undoes them. A queued target disregards the
-// commands of its own type that are under way; see QueueHead.
+// commands of its own type that are under way; see QueueHead. The copy of one disk admits some types; see Entry.Admits.
 func taken(ctx context.Context, tx *sql.Tx, e Entry) error {
 	for _, t := range e.Targets {
-		var id int64
-		var kind, state string
-		err := tx.QueryRowContext(ctx, `SELECT c.id, c.kind, c.state FROM command c JOIN command_target t ON t.command = c.id
-			WHERE c.state <> 'COMPLETED' AND c.state IN (`+openStates+`) AND c.side <> 'step' AND t.vg_uuid = ? AND t.lv_uuid = ? AND NOT (t.shared AND ?)
-			AND NOT (? AND c.side = 'origin' AND c.state <> 'CREATED')
-			AND NOT (? AND c.kind = ? AND c.state IN ('CREATED', 'STARTED', 'PROCESSING'))
-			ORDER BY c.id LIMIT 1`, t.Volume.VG, t.Volume.LV, t.Shared, e.Kind == api.KindGuestStart, t.Queued, e.Kind).Scan(&id, &kind, &state)
-		if errors.Is(err, sql.ErrNoRows) {
-			continue
-		}
+		holders, err := holdersOf(ctx, tx, e.Kind, t)
 		if err != nil {
 			return err
 		}
-		return api.Errorf(api.KindInUse, "%s is in use by command %d (%s, %s), which has not ended; wait for it, or see %s",
-			t.Name, id, kind, state, api.Advise("virtlvm command show %d", id))
+		for _, holder := range holders {
+			if !holder.Admits(e.Kind, t) {
+				return api.Errorf(api.KindInUse, "%s is in use by command %d (%s, %s), which has not ended; wait for it, or see %s",
+					t.Name, holder.ID, holder.Kind, holder.State, api.Advise("virtlvm command show %d", holder.ID))
+			}
+		}
 	}
 	return nil
+}
+
+// holdersOf returns the ID, type, state and arguments of the commands that count for taken.
+func holdersOf(ctx context.Context, tx *sql.Tx, kind string, t model.Target) ([]Entry, error) {
+	rows, err := tx.QueryContext(ctx, `SELECT c.id, c.kind, c.state, c.args FROM command c JOIN command_target t ON t.command = c.id
+		WHERE c.state <> 'COMPLETED' AND c.state IN (`+openStates+`) AND c.side <> 'step'
+		AND t.vg_uuid = ? AND t.lv_uuid = ? AND NOT (t.shared AND ?)
+		AND NOT (? AND c.side = 'origin' AND c.state <> 'CREATED')
+		AND NOT (? AND c.kind = ? AND c.state IN ('CREATED', 'STARTED', 'PROCESSING'))
+		ORDER BY c.id`, t.Volume.VG, t.Volume.LV, t.Shared, kind == api.KindGuestStart, t.Queued, kind)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+
+	var holders []Entry
+	for rows.Next() {
+		var holder Entry
+		if err := rows.Scan(&holder.ID, &holder.Kind, &holder.State, (*[]byte)(&holder.Args)); err != nil {
+			return nil, err
+		}
+		holders = append(holders, holder)
+	}
+	return holders, rows.Err()
 }
 
 // openStates are all that are not final, as a list for IN.

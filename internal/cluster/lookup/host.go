@@ -1,6 +1,7 @@
 package lookup
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"os"
@@ -9,6 +10,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/lazy"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/libvirt/running"
@@ -28,6 +31,8 @@ type Host struct {
 	Resolver    *domain.Resolver
 	Runs        running.Runs
 	Shortcuts   Shortcuts
+	// Tagged returns the volumes that had a tag when they were last listed. It may be nil.
+	Tagged func(tag string) []model.Volume
 }
 
 // Shortcuts find the guests with a name or a UUID without reading all others. Either function may be nil.
@@ -81,8 +86,9 @@ func (h Host) process(name string) (g running.Guest, present bool, err error) {
 	return g, false, nil
 }
 
-// Running returns a running or paused guest. It refuses one with an active job.
-func (h Host) Running(name string) (running.Guest, error) {
+// Active returns a running or paused guest. It refuses one that libvirt is migrating, saving or backing up, but a block job concerns
+// only its disk; see CheckNoJob.
+func (h Host) Active(name string) (running.Guest, error) {
 	g, present, err := h.process(name)
 	switch {
 	case err != nil:
@@ -92,12 +98,46 @@ func (h Host) Running(name string) (running.Guest, error) {
 		err = undetermined("cannot determine whether guest %s is running on %s: %s", name, h.Name, g.Note)
 	case g.Job.Async != "" && g.Job.Async != "none":
 		err = inUse("guest %s has an active libvirt job (%s); retry when it has finished", name, g.Job.Async)
-	case g.BlockJobs:
-		err = inUse("guest %s has an active block job; retry when it has finished (see %s)", name, api.Advise("virsh blockjob %s DISK", name))
 	case g.State != "running" && g.State != "paused":
 		err = inUse("guest %s is %s", name, g.State)
 	}
 	return g, err
+}
+
+// Running is Active for work on all disks of a guest, or for another block job. It also refuses a guest with a block job.
+func (h Host) Running(name string) (running.Guest, error) {
+	g, err := h.Active(name)
+	if err != nil || !g.BlockJobs {
+		return g, err
+	}
+	if dom, err := domain.ParseStatus(g.XML); err == nil {
+		for _, disk := range dom.Disks {
+			if err := h.CheckNoJob(name, disk); err != nil {
+				return g, err
+			}
+		}
+	}
+	return g, hasBlockJob(name, "DISK")
+}
+
+// CheckNoJob refuses a disk of a running guest that has a block job.
+func (h Host) CheckNoJob(guest string, disk domain.Disk) error {
+	if disk.Job.Type == "" {
+		return nil
+	}
+	if disk.Job.Type == domain.JobPull && h.Tagged != nil {
+		for _, v := range h.Tagged(model.TagRestoring) {
+			if v.Name() == h.ImageName(disk.Source) {
+				return message.StillCopying(message.Backfill(v), guest, v.Name())
+			}
+		}
+	}
+	return hasBlockJob(guest, cmp.Or(disk.Job.Disk, "DISK"))
+}
+
+func hasBlockJob(guest, target string) error {
+	return inUse("guest %s has an active block job; retry when it has finished (see %s)",
+		guest, api.Advise("virsh blockjob %s %s", guest, target))
 }
 
 // Defined returns the definition with a name, or nil.

@@ -109,7 +109,7 @@ func (k guestAttach) checkResumable(p attachPlan) error {
 	if !p.Live || p.ReadOnly {
 		return nil
 	}
-	g, err := k.Local().Running(p.Guest)
+	g, err := k.Local().Active(p.Guest)
 	if err != nil || g.State == deps.StateRunning {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/libvirt/running"
@@ -111,6 +112,9 @@ func (k guestDetach) Plan(ctx context.Context, a api.DetachArgs) (command.Plan, 
 	if err := k.planBoth(ctx, &p, s); err != nil {
 		return command.Plan{}, err
 	}
+	if err := k.checkNotCopied(p, s); err != nil {
+		return command.Plan{}, err
+	}
 	if err := k.checkHardware(ctx, p, s); err != nil {
 		return command.Plan{}, err
 	}
@@ -164,6 +168,29 @@ func (k guestDetach) planBoth(ctx context.Context, p *detachPlan, s subject) err
 			p.Disk, p.Guest)
 	case other.Target != p.Target, other.ID != p.ID:
 		p.Defined = &definedDisk{other.Target, other.Volume, other.ID}
+	}
+	return nil
+}
+
+// checkNotCopied refuses a disk that a block job of the running guest is working on, or has yet to fill.
+func (k guestDetach) checkNotCopied(p detachPlan, s subject) error {
+	if s.running == nil {
+		return nil
+	}
+	for _, v := range k.Engine.CachedTagged(model.TagRestoring) {
+		if v.ID == p.ID {
+			return message.StillCopying(message.Backfill(v), p.Guest, v.Name())
+		}
+	}
+	for _, disk := range s.running.Disks {
+		// While a job other than a pull runs, the guest keeps the locks of all its images.
+		keepsLock := p.Live && disk.Job.Type != domain.JobPull
+		if disk.Target != p.Target && !keepsLock {
+			continue
+		}
+		if err := k.Local().CheckNoJob(p.Guest, disk); err != nil {
+			return err
+		}
 	}
 	return nil
 }

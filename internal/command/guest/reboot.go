@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
@@ -19,6 +20,7 @@ import (
 	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/rpc"
+	"virtlvm/internal/libvirt/running"
 )
 
 // reboot implements guest.reboot as a stop and a start, because only a new QEMU reads the definition.
@@ -93,7 +95,7 @@ func (k reboot) check(ctx context.Context, g lookup.Guest, a api.StopArgs) error
 	if !g.Running() {
 		return deps.InUse("guest %s is not running; use %s", a.Guest, api.Advise("virtlvm guest start %s", a.Guest))
 	}
-	now, busy := k.Local().Running(g.Name)
+	now, busy := k.observe(g.Name)
 	dom, unreadable := k.Local().Definition(g.Name, g.UUID)
 	switch {
 	case busy != nil, unreadable != nil:
@@ -103,13 +105,43 @@ func (k reboot) check(ctx context.Context, g lookup.Guest, a api.StopArgs) error
 	case now.State != deps.StateRunning && !a.Force:
 		return deps.InUse("guest %s is %s, so it cannot shut down; run %s, or add --force",
 			a.Guest, now.State, api.Advise("virtlvm guest resume %s", a.Guest))
-	case k.busy(ctx, g.UUID):
+	case k.busy(ctx, g.UUID) && !k.isOnlyBackfilled(ctx, g.UUID):
 		return deps.InUse("another command is working on guest %s; see 'virtlvm command list'", a.Guest)
 	}
 	if err := k.checkStart(ctx, g, dom); err != nil {
 		return api.Errorf(api.KindOf(err), "guest %s was not shut down, because it could not start again: %v", a.Guest, err)
 	}
 	return nil
+}
+
+// observe refuses a guest with a job that the reboot would end for good. The copy of an import or a restore resumes afterwards.
+func (k reboot) observe(name string) (running.Guest, error) {
+	now, err := k.Local().Active(name)
+	if err != nil || !now.BlockJobs {
+		return now, err
+	}
+	dom, err := domain.ParseStatus(now.XML)
+	if err != nil {
+		return now, err
+	}
+
+	filled := k.Engine.CachedTagged(model.TagRestoring)
+	for _, disk := range dom.Disks {
+		isFilled := slices.ContainsFunc(filled, func(v model.Volume) bool { return v.Name() == k.Local().ImageName(disk.Source) })
+		if isFilled && disk.Job.Type == domain.JobPull {
+			continue
+		}
+		if err := k.Local().CheckNoJob(name, disk); err != nil {
+			return now, err
+		}
+	}
+	return now, nil
+}
+
+// isOnlyBackfilled reports whether the copy of an import or a restore is the only command for a guest.
+func (k reboot) isOnlyBackfilled(ctx context.Context, uuid string) bool {
+	others := slices.DeleteFunc(k.Commands().Executing(ctx), func(c command.Command) bool { return !deps.TargetsGuest(c, uuid) })
+	return len(others) == 1 && others[0].IsBackfill()
 }
 
 // checkStart makes the checks of guest.start and of the hook, as if the guest had stopped.

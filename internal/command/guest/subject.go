@@ -23,7 +23,8 @@ type subject struct {
 	current lookup.Guest
 }
 
-// subjectOf finds a guest by name and resolves --live and --config. It refuses a guest with an active libvirt job.
+// subjectOf finds a guest by name and resolves --live and --config. It refuses a guest with an active libvirt job, other
+// than a block job.
 func subjectOf(ctx context.Context, d deps.Deps, name string, persistent bool, live, config *bool) (s subject, err error) {
 	if s.current, err = d.Lookup().Resolve(ctx, name); err != nil {
 		return s, err
@@ -43,7 +44,7 @@ func subjectOf(ctx context.Context, d deps.Deps, name string, persistent bool, l
 	}
 	dom, running, err := d.Local().Find(name)
 	if err == nil && running {
-		g, busy := d.Local().Running(name)
+		g, busy := d.Local().Active(name)
 		s.running, s.status, err = dom, g.XML, busy
 	}
 	if err != nil {

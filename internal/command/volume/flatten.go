@@ -86,6 +86,14 @@ func (p flattenPlan) describe() api.PlannedVolume {
 	return planned
 }
 
+type onlyLiveKey struct{}
+
+// OnlyLive makes a volume.flatten that is submitted to this host with a context refuse an idle volume, whose copy would keep its guest
+// from starting.
+func OnlyLive(ctx context.Context) context.Context {
+	return context.WithValue(ctx, onlyLiveKey{}, true)
+}
+
 func (k volumeFlatten) Place(ctx context.Context, args api.FlattenArgs) (string, error) {
 	return k.HomeOf(ctx, args.Volume), nil // that host has the guest's secrets and backing files
 }
@@ -101,6 +109,9 @@ func (k volumeFlatten) Plan(ctx context.Context, args api.FlattenArgs) (command.
 	user, err := k.UserOf(volume)
 	if err != nil {
 		return command.Plan{}, err
+	}
+	if user == nil && ctx.Value(onlyLiveKey{}) != nil {
+		return command.Plan{}, deps.InUse("no guest runs with %s on %s", volume.Name(), k.Host)
 	}
 
 	args.Volume = volume.Name()

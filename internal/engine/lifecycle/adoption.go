@@ -32,6 +32,8 @@ type adoption struct {
 	unresolved bool           // a path could not be resolved, and could be any volume in open
 	open       []model.Hold   // see openUnnamed
 	shown      []awaitedImage // the admitted images that the guest has begun to use
+	// listsAllImages is set unless a job may be adding an image that the XML does not show yet.
+	listsAllImages bool
 
 	// These are set only if a hold was missing.
 	observed bool
@@ -65,7 +67,7 @@ func (ad *Adopter) adoptGuest(ctx context.Context, s Snapshot, g running.Guest, 
 	if err != nil {
 		return fmt.Errorf("running guest %s is not protected: %w", message.Quote(g.Name), err)
 	}
-	if quiet(g) && a.incomplete == nil {
+	if a.listsAllImages && a.incomplete == nil {
 		ad.closeLinks(ctx, g.UUID, a.needs)
 	}
 
@@ -105,6 +107,7 @@ func (ad *Adopter) examine(ctx context.Context, s Snapshot, g running.Guest, doc
 		unresolved: unresolved,
 		shown:      ad.shownImages(doc.Domain),
 	}
+	a.listsAllImages = quiet(g) || (!hasLibvirtJob(g) && doc.Domain.OnlyPulls())
 
 	var lacksHolds bool
 	ad.Holds.View(func(holds hold.Set) { lacksHolds = len(lacking(holds, g.UUID, needs)) > 0 })
@@ -156,8 +159,7 @@ func (ad *Adopter) updateHolds(tx *hold.Tx, a *adoption, record *guestRecord) er
 	if record.status.key == a.disksKey {
 		restorePositions(tx, uuid, a.needs)
 	}
-	// Jobs add and remove images, so the XML is complete only while none is running.
-	if failed == nil && quiet(a.guest) {
+	if failed == nil && a.listsAllImages {
 		ad.releaseUnused(tx, a, a.needs)
 	}
 	return failed
@@ -284,9 +286,12 @@ func (ad *Adopter) openUnnamed(ctx context.Context, g running.Guest, needs []mod
 }
 
 // quiet reports whether no libvirt job could be changing a guest's disks.
-func quiet(g running.Guest) bool {
+func quiet(g running.Guest) bool { return !hasLibvirtJob(g) && !g.BlockJobs }
+
+// hasLibvirtJob reports whether libvirt is working on a guest, apart from block jobs.
+func hasLibvirtJob(g running.Guest) bool {
 	isNone := func(job string) bool { return job == "" || job == "none" }
-	return isNone(g.Job.Async) && isNone(g.Job.Type) && !g.BlockJobs
+	return !isNone(g.Job.Async) || !isNone(g.Job.Type)
 }
 
 // restoreRoles gives the targets of finished jobs their new role, so that the base of a commit becomes shared again.

@@ -11,6 +11,8 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/volume"
+	"virtlvm/internal/libvirt/running"
 )
 
 const (
@@ -52,10 +54,26 @@ func (s *Service) copy(ctx context.Context, g *progress, v model.Volume) error {
 		}
 	}
 	// The guest may have stopped during the verification.
-	if user, err := s.Deps.UserOf(v); user == nil {
+	user, err := s.Deps.UserOf(v)
+	if user == nil {
 		return err
 	}
-	return s.run(ctx, v, api.KindVolumeFlatten, api.FlattenArgs{Volume: v.Name()})
+	before, err := s.Deps.Local().Active(user.Guest)
+	if err != nil {
+		return err
+	}
+
+	err = s.run(volume.OnlyLive(ctx), v, api.KindVolumeFlatten, api.FlattenArgs{Volume: v.Name()})
+	if err != nil && s.hasEnded(before) { // as in a reboot; the copy resumes as soon as the guest runs
+		return nil
+	}
+	return err
+}
+
+// hasEnded reports whether the QEMU process of a guest is known to have ended.
+func (s *Service) hasEnded(g running.Guest) bool {
+	now, err := s.Deps.Guests.Observe()
+	return err == nil && (now.Liveness(g.UUID, g.Name) == running.Gone || now.ByUUID[g.UUID].PID != g.PID)
 }
 
 // verifyBackup precedes the copy: afterwards, nothing would show that the guest has damaged data.
@@ -78,14 +96,11 @@ func (s *Service) verifyBackup(ctx context.Context, g *progress, v model.Volume)
 	return nil
 }
 
-// run runs a command on this host for root, who has started the guest in this way. Its warnings become events.
+// run runs a command on this host. Its warnings become events.
 func (s *Service) run(ctx context.Context, v model.Volume, kind string, args any) error {
-	purpose := "restore of " + v.Name()
-	if v.Importing() {
-		purpose = "import of " + v.Name()
-	}
+	purpose := command.BackfillPurpose(v)
 	ctx = api.WithWarnings(ctx, func(w api.Warning) { s.Health.Event(api.EventGuest, "", purpose+": warning: "+w.Message) })
-	children := command.Children{Commands: s.Deps.Commands(), Cause: "operator uid 0, " + purpose}
+	children := command.Children{Commands: s.Deps.Commands(), Cause: command.BackfillCause(v)}
 
 	child, err := children.Ensure(ctx, topic+rand.Text(), command.NewRequest(kind, s.Host, args))
 	for err == nil && child.Status == command.ChildRunning {

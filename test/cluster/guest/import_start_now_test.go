@@ -140,7 +140,7 @@ func TestStartedImportSurvivesItsHost(t *testing.T) {
 			api.KindSnapshotCreate: api.GuestSnapshotArgs{Guest: "mail", Name: "one"},
 			api.KindBackupCreate:   api.BackupCreateArgs{Guest: "mail", Dir: s.Dir},
 		} {
-			assert.Regexp(t, "being imported|flatten|block job", s.Submit(s.other.Name, kind, args).Error, kind)
+			assert.Regexp(t, "import of guest mail is still copying|being imported", s.Submit(s.other.Name, kind, args).Error, kind)
 		}
 
 		s.Fail(s.host.Name)

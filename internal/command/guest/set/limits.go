@@ -7,6 +7,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/platform"
 )
@@ -51,10 +52,10 @@ func (k guestSet) limitsCopiedGuest(ctx context.Context, plan setPlan) bool {
 
 // checkJobs refuses a guest that libvirt is working on, unless the plan can go on beside that job.
 func (k guestSet) checkJobs(ctx context.Context, plan setPlan) error {
-	live, err := k.Local().Running(plan.Guest)
+	live, err := k.Local().Active(plan.Guest)
 	isActive := live.State == deps.StateRunning || live.State == deps.StatePaused
-	hasOnlyBlockJobs := api.KindOf(err) == api.KindInUse && isActive && slices.Contains([]string{"", "none", "backup"}, live.Job.Async)
-	if hasOnlyBlockJobs && k.limitsCopiedGuest(ctx, plan) {
+	isBackedUp := api.KindOf(err) == api.KindInUse && isActive && live.Job.Async == domain.JobBackup
+	if isBackedUp && k.limitsCopiedGuest(ctx, plan) {
 		return nil
 	}
 	return err

@@ -35,7 +35,7 @@ func (k guestSet) planGrowth(ctx context.Context, plan *setPlan, draft *provisio
 	if plan.Live == nil || wanted == (api.GuestSize{}) {
 		return nil
 	}
-	live, err := k.Local().Running(plan.Guest)
+	live, err := k.Local().Active(plan.Guest)
 	if err != nil {
 		return err
 	}

@@ -55,8 +55,8 @@ type User struct {
 }
 
 // UserOf returns the running guest that writes a volume, or nil if no guest on this host does. It refuses
-// most other uses, such as by a migrating guest. For a backing image or a template, stopping the guest would not help, so
-// it leaves the refusal to storage.Volume.Check.
+// most other uses, such as by a migrating guest or a block job.
+// For a backing image or a template, stopping the guest would not help, so it leaves the refusal to storage.Volume.Check.
 func (d Deps) UserOf(v model.Volume) (*User, error) {
 	var owner *model.Hold
 	for _, h := range d.Engine.HoldsOf(v.ID) {
@@ -73,7 +73,7 @@ func (d Deps) UserOf(v model.Volume) (*User, error) {
 	if owner == nil {
 		return nil, nil //nolint:nilnil // nobody is an answer, not an error
 	}
-	g, err := d.Local().Running(owner.Guest)
+	g, err := d.Local().Active(owner.Guest)
 	if err != nil {
 		return nil, err
 	}
@@ -86,9 +86,13 @@ func (d Deps) UserOf(v model.Volume) (*User, error) {
 		if err != nil {
 			return nil, err
 		}
-		if at && disk.Role == model.RoleWritable {
-			return &User{g.Name, g.UUID, disk.Target}, nil
+		if !at || disk.Role != model.RoleWritable {
+			continue
 		}
+		if err := d.Local().CheckNoJob(g.Name, disk); err != nil {
+			return nil, err
+		}
+		return &User{g.Name, g.UUID, disk.Target}, nil
 	}
 	if v.Template() || v.Retired() { // the rules for such volumes have the remedies
 		return nil, nil //nolint:nilnil // the guest only reads it, and its lock refuses whatever those rules allow

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/libvirt/running"
 )
@@ -13,6 +14,7 @@ func (d Deps) Local() lookup.Host {
 	return lookup.Host{
 		Name: d.Host, Guests: d.Guests, Definitions: d.Definitions, Dir: d.Dirs.Definitions, Resolver: d.Resolver, Runs: running.RunsIn(d.Dirs.State),
 		Shortcuts: d.Shortcuts,
+		Tagged:    func(tag string) []model.Volume { return d.Engine.CachedTagged(tag) },
 	}
 }
 
