@@ -46,7 +46,9 @@ func (p *program) clusterStartCommand() *cli.Command {
 		name:    "cluster start",
 		summary: "Start the guests that a cluster shutdown has stopped",
 		text: "Starts the guests, the highest priority first, on their former hosts. A registered guest goes to another host if " +
-			"necessary. If a guest cannot start, the command names it and fails; repeat it to try again.",
+			"necessary. If a guest cannot start, the command names it and fails; repeat it to try again. " +
+			"The hosts keep trying to start an HA guest until it runs, or until `virtlvm guest stop`. " +
+			"A guest that has been started in any other way since the shutdown is left out.",
 		example: "virtlvm cluster start --plan",
 		flags:   backgroundFlags(),
 		run: func(c *cli.Context, _ []string) error {

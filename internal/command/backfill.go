@@ -5,7 +5,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/engine/message"
 )
 
 // backfillCause begins the cause of the commands that complete an import or a restore. They run for root, who has started the guest
@@ -13,7 +12,7 @@ import (
 const backfillCause = "operator uid 0, "
 
 // BackfillPurpose describes the commands that fill a volume with model.TagRestoring.
-func BackfillPurpose(v model.Volume) string { return message.Backfill(v) + " of " + v.Name() }
+func BackfillPurpose(v model.Volume) string { return v.Backfill() + " of " + v.Name() }
 
 // BackfillCause returns their cause.
 func BackfillCause(v model.Volume) string { return backfillCause + BackfillPurpose(v) }
@@ -29,7 +28,7 @@ func (c Command) backfillRefusal() error {
 	}
 	for _, t := range c.Targets {
 		if t.Volume.VG == "" {
-			return message.StillCopying(activity, t.Name, volume)
+			return api.StillCopying(activity, t.Name, volume)
 		}
 	}
 	return nil

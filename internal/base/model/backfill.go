@@ -16,3 +16,11 @@ func (v Volume) PendingCopy() string {
 	}
 	return ""
 }
+
+// Backfill names the activity that fills a volume with TagRestoring.
+func (v Volume) Backfill() string {
+	if v.Importing() {
+		return "import"
+	}
+	return "restore"
+}

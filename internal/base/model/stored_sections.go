@@ -94,7 +94,8 @@ var (
 	SectionShutdown = declare(Document{
 		Name: "shutdown", In: OnClusterRecord, Since: dev1070, Version: 1,
 		Meaning: "After a [cluster shutdown](../how-to/keep-guests-running.md#stop-and-start-the-whole-cluster), " +
-			"the `guests` by UUID, each with its `name`, `host` and `time`.",
+			"the `guests` by UUID, each with its `name`, `host`, `time` and latest `starts`, " +
+			"and whether `cluster start` has marked it as `wanted`.",
 		AtStart: "`cluster start` starts these guests",
 	})
 	SectionFailover = declare(Document{

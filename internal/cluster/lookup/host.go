@@ -11,7 +11,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/libvirt/running"
@@ -128,7 +127,7 @@ func (h Host) CheckNoJob(guest string, disk domain.Disk) error {
 	if disk.Job.Type == domain.JobPull && h.Tagged != nil {
 		for _, v := range h.Tagged(model.TagRestoring) {
 			if v.Name() == h.ImageName(disk.Source) {
-				return message.StillCopying(message.Backfill(v), guest, v.Name())
+				return api.StillCopying(v.Backfill(), guest, v.Name())
 			}
 		}
 	}

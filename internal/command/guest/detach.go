@@ -16,7 +16,6 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/libvirt/running"
@@ -179,7 +178,7 @@ func (k guestDetach) checkNotCopied(p detachPlan, s subject) error {
 	}
 	for _, v := range k.Engine.CachedTagged(model.TagRestoring) {
 		if v.ID == p.ID {
-			return message.StillCopying(message.Backfill(v), p.Guest, v.Name())
+			return api.StillCopying(v.Backfill(), p.Guest, v.Name())
 		}
 	}
 	for _, disk := range s.running.Disks {

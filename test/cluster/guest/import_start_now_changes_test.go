@@ -32,7 +32,8 @@ func TestStartedImportCanBeChangedAndRebooted(t *testing.T) {
 			api.KindGuestDetach:  api.DetachArgs{Guest: "mail", Disk: "sda", Config: true},
 			api.KindVolumeResize: api.ResizeArgs{Volume: mailVolume, Size: 2 * mailSize},
 		} {
-			assert.Regexp(t, "import of guest mail is still copying "+mailVolume+".*guest stop", s.Submit(s.other.Name, kind, args).Error, kind)
+			refusal := s.Submit(s.other.Name, kind, args).Error
+			assert.Regexp(t, "import of guest mail is still copying "+mailVolume+".*guest stop", refusal, kind)
 		}
 
 		s.Must(api.KindGuestReboot, api.StopArgs{Guest: "mail", Force: true})
