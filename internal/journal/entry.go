@@ -202,7 +202,7 @@ func setTargets(ctx context.Context, tx *sql.Tx, id int64, targets []model.Targe
 
 // taken is an error if another command that has not ended has one of the targets. A start disregards the commands
 // whose executor is another host and has failed, because it completes or undoes them. A queued target disregards the
-// commands of its own type that are under way; see QueueHead. The copy of one disk admits some types; see Entry.Admits.
+// commands of its own type that are under way; see QueueHead. A block pull admits some types; see Entry.Admits.
 func taken(ctx context.Context, tx *sql.Tx, e Entry) error {
 	for _, t := range e.Targets {
 		holders, err := holdersOf(ctx, tx, e.Kind, t)
@@ -219,9 +219,9 @@ func taken(ctx context.Context, tx *sql.Tx, e Entry) error {
 	return nil
 }
 
-// holdersOf returns the ID, type, state and arguments of the commands that count for taken.
+// holdersOf returns the ID, type and state of the commands that count for taken.
 func holdersOf(ctx context.Context, tx *sql.Tx, kind string, t model.Target) ([]Entry, error) {
-	rows, err := tx.QueryContext(ctx, `SELECT c.id, c.kind, c.state, c.args FROM command c JOIN command_target t ON t.command = c.id
+	rows, err := tx.QueryContext(ctx, `SELECT c.id, c.kind, c.state FROM command c JOIN command_target t ON t.command = c.id
 		WHERE c.state <> 'COMPLETED' AND c.state IN (`+openStates+`) AND c.side <> 'step'
 		AND t.vg_uuid = ? AND t.lv_uuid = ? AND NOT (t.shared AND ?)
 		AND NOT (? AND c.side = 'origin' AND c.state <> 'CREATED')
@@ -235,7 +235,7 @@ func holdersOf(ctx context.Context, tx *sql.Tx, kind string, t model.Target) ([]
 	var holders []Entry
 	for rows.Next() {
 		var holder Entry
-		if err := rows.Scan(&holder.ID, &holder.Kind, &holder.State, (*[]byte)(&holder.Args)); err != nil {
+		if err := rows.Scan(&holder.ID, &holder.Kind, &holder.State); err != nil {
 			return nil, err
 		}
 		holders = append(holders, holder)
