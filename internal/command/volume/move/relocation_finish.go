@@ -247,6 +247,9 @@ func (k mover) updateTree(ctx context.Context, work activation.Work, uuid string
 	}
 
 	return record.Snapshots.Update(ctx, writer, func(tree *chain.Tree) error {
+		if err := deps.ForgetRemovedLayers(ctx, k.Engine, tree); err != nil { // they would keep the originals below them in the tree
+			return err
+		}
 		tree.Relocate(copies)
 		return nil
 	})

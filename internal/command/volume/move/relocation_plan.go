@@ -48,6 +48,9 @@ func (k mover) newRelocationPlanner(ctx context.Context, dom *domain.Domain) (*r
 	if err != nil {
 		return nil, model.Volume{}, err
 	}
+	if err := deps.ForgetRemovedLayers(ctx, k.Engine, tree); err != nil {
+		return nil, model.Volume{}, err
+	}
 	if tree.Pending != nil || len(tree.Garbage) > 0 {
 		return nil, model.Volume{}, deps.InUse("a snapshot command of guest %s is unfinished; wait for it, or run %s",
 			dom.Name, api.Advise("virtlvm snapshot repair %s", dom.Name))
@@ -134,6 +137,17 @@ func (p *relocationPlanner) addLayer(ctx context.Context, layer chain.Layer) err
 		layers = append(layers, storage.Layer{Image: below.Image, Volume: below.Volume})
 	}
 	_, _, err := p.addChain(ctx, layers)
+	if !deps.IsNotFound(err) {
+		return err
+	}
+
+	for _, snapshot := range p.tree.Snapshots {
+		readsLayer := func(top string) bool { return p.tree.Reads(top, layer.Path) }
+		if slices.ContainsFunc(slices.Collect(maps.Values(snapshot.Disks)), readsLayer) {
+			return deps.InUse("snapshot %q of guest %s has lost a layer: %v; run %s first",
+				snapshot.Name, p.Guest, err, api.Advise("virtlvm snapshot delete %s %s", p.Guest, snapshot.Name))
+		}
+	}
 	return err
 }
 
