@@ -26,7 +26,7 @@ func (p *program) guestDeleteCommand() *cli.Command {
 			"are erased before they are removed.",
 		example: "virtlvm guest delete web1",
 		flags: backgroundFlags(
-			boolFlag("keep-volumes", "Keep all volumes, including the snapshot layers"),
+			boolFlag("keep-volumes", "Keep all volumes, including the snapshot layers, as independent disks"),
 			boolFlag("discard", "Zero and discard the volumes first, so that the storage can reclaim them"),
 		),
 	}, job)

@@ -30,6 +30,13 @@ func NewDisk(owner, unique string) Disk {
 	return Disk{ID: fmt.Sprintf("%.12x", sha256.Sum256([]byte(owner+unique))), Owner: owner}
 }
 
+// NewUnassignedDisk is NewDisk for a disk without an owner, whose first volume has a name.
+func NewUnassignedDisk(volume, unique string) Disk {
+	d := NewDisk("", unique)
+	d.Label = volume
+	return d
+}
+
 // Tag returns the tag of the disk's volumes.
 func (d Disk) Tag() string { return TagDisk + "1:" + d.ID + ":" + d.Owner + ":" + d.Label }
 
@@ -104,7 +111,27 @@ func (disks Disks) Of(v Volume) Disk {
 	if !valid || len(tags) > 1 {
 		return Disk{ID: v.ID.LV, Owner: DiskUnknown}
 	}
+	if d.Owner == "" && d.Label == "" { // this is how releases before 0.7.0 tagged a disk that the deletion of its guest had kept
+		d.Owner = DiskIndependent
+	}
 	return d
+}
+
+// LeftByOther reports whether the disk of a volume has no owner, and was detached from or left over by a guest other than the given one.
+// Such a disk was kept on purpose, so it does not pass to the guest that writes to it now.
+func (disks Disks) LeftByOther(v Volume, guest string) bool {
+	d := disks.Of(v)
+	if d.Owner != "" {
+		return false
+	}
+	for _, part := range disks.Volumes(d.ID) {
+		for _, prefix := range []string{TagGuest, TagDetached, TagLeftover, TagReplaced} {
+			if slices.ContainsFunc(part.TagsWith(prefix), func(tag string) bool { return tag != prefix+guest }) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // Volumes returns all those of a disk, sorted by name.

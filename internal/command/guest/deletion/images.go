@@ -205,7 +205,7 @@ func topStays(g lookup.Guest, d domain.Disk, v model.Volume) string {
 	}
 	for _, c := range g.Copies { // it may have been detached there in order to keep it
 		if !slices.ContainsFunc(c.Disks, func(o lookup.Disk) bool { return o.Target == d.Target }) {
-			return "the definition on " + c.Host + " lacks it"
+			return staysLacking + c.Host + " lacks it"
 		}
 	}
 	return ""

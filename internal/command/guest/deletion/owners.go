@@ -2,6 +2,7 @@ package deletion
 
 import (
 	"slices"
+	"strings"
 
 	"virtlvm/internal/base/model"
 )
@@ -19,6 +20,19 @@ const (
 	staysOutside      = "it is detached, and in no snapshot"
 )
 
+// staysLacking begins the reason to keep a disk that may have been detached on another host.
+const staysLacking = "the definition on "
+
+// isDetached reports whether an image stays only because it has left the guest.
+func (im image) isDetached() bool {
+	return slices.Contains([]string{staysDetached, staysDetachedLive, staysOutside}, im.Stays)
+}
+
+// isKeptOnPurpose reports whether an image that stays would have gone with the guest, had the administrator not set it aside.
+func (im image) isKeptOnPurpose() bool {
+	return im.Own || im.Spared || im.isDetached() || strings.HasPrefix(im.Stays, staysLacking)
+}
+
 // addSelected adds all volumes of the disks that the request selects, provided that something connects them with the guest.
 func (inv *collection) addSelected(disks model.Disks, selected []string) {
 	for _, id := range selected {
@@ -35,7 +49,7 @@ func (inv *collection) addSelected(disks model.Disks, selected []string) {
 			}
 			inv.add(image{Name: v.Name(), What: "volume of a selected disk"})
 			im := &inv.images[inv.index(v.Name())]
-			if slices.Contains([]string{staysDetached, staysDetachedLive, staysOutside}, im.Stays) {
+			if im.isDetached() {
 				im.What = "detached disk"
 				im.Stays = ""
 			}
@@ -57,10 +71,12 @@ func (inv *collection) spare(disks model.Disks, selected []string) {
 	for i := range inv.images {
 		im := &inv.images[i]
 		v := inv.volumes[im.Name]
-		if im.Stays != "" || v.HasTag(model.TagMedium) || inv.isMarked(im.Name) {
+		d := disks.Of(v)
+		goesWithLastUser := v.HasTag(model.TagMedium) && d.Owner != model.DiskIndependent
+		if im.Stays != "" || goesWithLastUser || inv.isMarked(im.Name) {
 			continue
 		}
-		d := disks.Of(v)
+		isSelected := slices.Contains(selected, d.ID)
 		// Nothing is left of its disk, or the move or restore was that of a release without identities.
 		orphan := v.Leftover(inv.uuid) != "" && len(disks.Current(d.ID)) == 0
 		switch {
@@ -70,7 +86,9 @@ func (inv *collection) spare(disks model.Disks, selected []string) {
 			im.Stays = "its owner is unknown"
 		case d.Foreign(inv.uuid):
 			im.Stays = "it belongs to guest " + d.Owner
-		case len(selected) > 0 && !slices.Contains(selected, d.ID) && !orphan:
+		case !isSelected && disks.LeftByOther(v, inv.uuid):
+			im.Stays = "it was kept from another guest"
+		case len(selected) > 0 && !isSelected && !orphan:
 			im.Stays = "it is not one of the selected disks"
 		}
 		im.Spared = im.Stays != ""

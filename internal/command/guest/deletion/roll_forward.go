@@ -33,10 +33,10 @@ func (k deleter) rollForward(ctx context.Context, c command.Command, p plan, rem
 			return nil, err
 		}
 	}
-	if err := k.untie(ctx, w, p); err != nil {
+	if err := k.disown(ctx, w, p); err != nil {
 		return nil, err
 	}
-	if err := k.disown(ctx, w, p); err != nil {
+	if err := k.untie(ctx, w, p); err != nil {
 		return nil, err
 	}
 	if err := k.keepState(ctx, p); err != nil {
@@ -211,18 +211,25 @@ func unstated(v model.Volume, tags []string) []string {
 	})
 }
 
-// disown lets the kept disks of the guest belong to whichever guest uses them next.
+// disown makes the kept disks of the guest independent, so that they go with no later guest. It must precede untie, after which a
+// layer no longer inherits the identity of its backing image.
 func (k deleter) disown(ctx context.Context, w activation.Work, p plan) error {
 	kept, err := k.existing(ctx, p, func(im image) bool { return !isDoomed(im) })
 	if err != nil {
 		return err
 	}
+	disks := model.DisksOf(kept)
+	byDisk := map[string][]model.Volume{}
 	for _, v := range kept {
-		d := model.Disks{}.Of(v)
-		if d.Owner != p.UUID {
-			continue
+		d := disks.Of(v)
+		onPurpose := slices.ContainsFunc(p.Images, func(im image) bool { return im.ID == v.ID && im.isKeptOnPurpose() })
+		if d.Owner == p.UUID || (d.Owner == "" && onPurpose) {
+			byDisk[d.ID] = append(byDisk[d.ID], v)
 		}
-		if err := deps.SetDisk(ctx, k.Deps, w, []model.Volume{v}, model.Disk{ID: d.ID}); err != nil {
+	}
+
+	for _, id := range slices.Sorted(maps.Keys(byDisk)) {
+		if err := deps.SetDisk(ctx, k.Deps, w, byDisk[id], model.Disk{ID: id, Owner: model.DiskIndependent}); err != nil {
 			return err
 		}
 	}

@@ -65,7 +65,7 @@ func (d Overwritten) Commit(ctx context.Context) (lost string, err error) {
 		stale = append(stale, model.TagSuperseded)
 		// Its identity has passed to the volume that replaced it.
 		stale = append(stale, v.TagsWith(model.TagDisk)...)
-		d.Tags = model.WithDisk(d.Tags, model.NewDisk("", d.Work.Key))
+		d.Tags = model.WithDisk(d.Tags, model.NewUnassignedDisk(v.Name(), d.Work.Key))
 	}
 	uuid, _ := v.HasTagOf(model.TagLeftover)
 	return d.commit(ctx, state, v, append(stale, model.LeftoverTags(uuid)...))
