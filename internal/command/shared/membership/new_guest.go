@@ -25,7 +25,9 @@ type NewGuest struct {
 
 // Register stores the guest in a record in a VG. It can be repeated. Unless the error is retryable, the guest is not registered.
 func (g NewGuest) Register(ctx context.Context, w activation.Work, vg string) error {
-	w.Guest = g.UUID
+	if !g.Intents().HoldsRecord(w, g.UUID) { // otherwise the command would conflict with its own hold
+		w.Guest = g.UUID
+	}
 	failure := g.Registry.Register(ctx, w, g.UUID, g.Name, vg)
 	if failure == nil || deps.Retryable(ctx, failure) {
 		return failure
