@@ -171,6 +171,8 @@ type BackupRestoreArgs struct {
 	AllowDamaged bool `json:"allow_damaged,omitempty"`
 	// OnlyIfLost refuses to replace a guest that exists, unless it has lost a disk.
 	OnlyIfLost bool `json:"only_if_lost,omitempty"`
+	// KeepDisks defines a guest that no live host has on its surviving volumes. Only a disk without any is restored.
+	KeepDisks bool `json:"keep_disks,omitempty"`
 	FromRemote
 	RestoreMaps
 }
@@ -184,6 +186,8 @@ type BackupRestoreResult struct {
 	Disks  []ClonedDisk `json:"disks,omitempty"`
 	// Replaced lists the guest's previous volumes, which are kept.
 	Replaced []string `json:"replaced,omitempty"`
+	// Kept has the surviving volumes that the guest uses with their present data, by target.
+	Kept map[string]string `json:"kept,omitempty"`
 	// Excluded lists the targets of the disks that the backup does not contain.
 	Excluded []string `json:"excluded,omitempty"`
 	// Registered is set if every host defines the guest. Otherwise a warning says why a new guest is not registered.

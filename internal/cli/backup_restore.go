@@ -20,6 +20,8 @@ func (p *program) backupRestoreCommand() *cli.Command {
 			"start from them. " + backupOrDate + "\n\n" +
 			"In a terminal, the command shows its plan and asks before it replaces a guest. With --undo, a guest that is shut off gets " +
 			"back the volumes, definition, NVRAM and TPM state that it had before its last restore; nothing is copied or deleted.\n\n" +
+			"The volumes of a guest that no live host defines, as after the failure of its only host, may be newer than its backup. " +
+			"With --keep-disks, it gets its definition from the backup and keeps these volumes; only a disk without one is restored.\n\n" +
 			"A guest whose volume group, LUN or record no host has any more is restored in the same way, and keeps its registration, " +
 			"automatic restart and tags.\n\n" +
 			"With --name, a new guest with its own UUID and MAC addresses is defined, and GUEST is not affected. " +
@@ -37,6 +39,7 @@ func (p *program) backupRestoreCommand() *cli.Command {
 			boolFlag("start", "Start the guest on thin overlays, and copy the data while it runs"),
 			valueFlag("disk", "Restore only the disk `TARGET` to a new volume, and change no guest", ""),
 			valueFlag("network", "Connect all interfaces to `NETWORK`, or remove them with none", "as in the backup"),
+			boolFlag("keep-disks", "Define a guest that no live host has on its surviving volumes"),
 			boolFlag("allow-damaged", "Restore all that is readable, and list the rest"),
 			bandwidthFlag("reading"),
 			boolFlag("undo", "Reverse the last restore of GUEST"),
@@ -54,7 +57,8 @@ func (p *program) backupRestoreCommand() *cli.Command {
 			return p.restoreBackup(c, api.BackupRestoreArgs{
 				Guest: args[0], Dir: c.String("dir"), Backup: optional(args[1:]), Name: c.String("name"), ToVG: c.String("to-vg"),
 				Thin: c.Bool("thin"), Thick: c.Bool("thick"), Start: c.Bool("start"), Disk: c.String("disk"),
-				Network: c.String("network"), AllowDamaged: c.Bool("allow-damaged"), Bandwidth: c.Int64("bandwidth"), FromRemote: fromRemote(c),
+				KeepDisks: c.Bool("keep-disks"),
+				Network:   c.String("network"), AllowDamaged: c.Bool("allow-damaged"), Bandwidth: c.Int64("bandwidth"), FromRemote: fromRemote(c),
 			})
 		},
 	}.command()
@@ -68,7 +72,7 @@ func (p *program) restoreBackup(c *cli.Context, a api.BackupRestoreArgs) error {
 	return p.submitReviewed(c, api.KindBackupRestore, a, review{question: replacementQuestion})
 }
 
-// replacementQuestion asks nothing about the restore of a guest that no longer exists.
+// replacementQuestion asks nothing about the restore of a guest of which nothing is replaced.
 func replacementQuestion(plan api.CommandPlan) question {
 	if len(plan.Guests) == 0 || len(plan.Backups) == 0 {
 		return question{}
@@ -81,6 +85,7 @@ func replacementQuestion(plan api.CommandPlan) question {
 
 func (p *program) undoRestore(c *cli.Context, args []string) error {
 	ofRestore := []string{"dir", "remote", "name", "to-vg", "thin", "thick", "start", "disk", "network", "allow-damaged", "bandwidth"}
+	ofRestore = append(ofRestore, "keep-disks")
 	if len(args) > 1 || slices.ContainsFunc(ofRestore, c.IsSet) {
 		return misuse(c, "--undo takes only a GUEST, without a backup or the options of a restore")
 	}

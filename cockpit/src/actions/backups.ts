@@ -32,7 +32,7 @@ export const backUp = (...guests: { name: string }[]): Action => ({
     })),
 });
 
-/** `current` is the name of the guest, unless it has been deleted. */
+/** `current` is the name of the guest, unless no host that is up defines it. */
 const select = (backup: FoundBackup, current?: string) => ({
   guest: current ?? backup.guest,
   dir: backup.dir,
@@ -57,6 +57,13 @@ export const restoreBackup = (backup: FoundBackup, current?: string): Action => 
       help: "Replaces the networks in the backup; none disconnects the guest.",
     },
     checkbox("start", "Start from the backup", { help: "The guest runs at once, while its data is copied to the SAN." }),
+    ...(current
+      ? []
+      : [
+          checkbox("keep-disks", "Keep its surviving disks", {
+            help: "Defines the guest on the volumes that it has left, which may be newer than the backup.",
+          }),
+        ]),
   ],
   destroys: current
     ? {
@@ -74,6 +81,7 @@ export const restoreBackup = (backup: FoundBackup, current?: string): Action => 
       to_vg: value("to-vg") || undefined,
       network: value("network") || undefined,
       start: Boolean(value("start")),
+      keep_disks: Boolean(value("keep-disks")) || undefined,
     },
   }),
   destination: (value) => href("guests", value("name") || (current ?? backup.guest)),

@@ -88,6 +88,9 @@ func guestsOf(copies []lookup.Copy) []volume.ReportedGuest {
 		guest := volume.ReportedGuest{Name: c.Name, UUID: c.UUID}
 		for _, disk := range c.Disks {
 			guest.Volumes = append(guest.Volumes, slices.DeleteFunc(slices.Clone(disk.Layers), filepath.IsAbs)...)
+			if disk.Writable {
+				guest.Disks = append(guest.Disks, volume.ReportedDisk{Target: disk.Target, Top: disk.Top(), Format: disk.Format})
+			}
 		}
 		guests = append(guests, guest)
 	}

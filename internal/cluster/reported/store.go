@@ -6,8 +6,10 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -46,14 +48,14 @@ type User struct {
 	Host, Name, UUID string
 }
 
-// Users returns the reported guests by the names of their volumes. With an error, it has those of the readable reports.
-func (s Store) Users() (map[string][]User, error) {
+// All returns the guests of each host that has reported. With an error, it has those of the readable reports.
+func (s Store) All() (map[string][]volume.ReportedGuest, error) {
 	files, err := os.ReadDir(string(s))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 
-	users := map[string][]User{}
+	all := map[string][]volume.ReportedGuest{}
 	for _, file := range files {
 		host, isReport := strings.CutSuffix(file.Name(), ".json")
 		if !isReport {
@@ -61,7 +63,17 @@ func (s Store) Users() (map[string][]User, error) {
 		}
 		guests, unread := s.Read(host)
 		err = errors.Join(err, unread)
-		for _, guest := range guests {
+		all[host] = guests
+	}
+	return all, err
+}
+
+// Users returns the reported guests by the names of their volumes. With an error, it has those of the readable reports.
+func (s Store) Users() (map[string][]User, error) {
+	all, err := s.All()
+	users := map[string][]User{}
+	for _, host := range slices.Sorted(maps.Keys(all)) {
+		for _, guest := range all[host] {
 			for _, name := range guest.Volumes {
 				users[name] = append(users[name], User{Host: host, Name: guest.Name, UUID: guest.UUID})
 			}

@@ -104,9 +104,9 @@ func (k remove) warnSoleGuests(ctx context.Context, host string) {
 			continue
 		}
 		api.Warn(ctx, api.WarnState, host, "guest %s is lost with %s, which alone defines it, but its volumes stay: %s; "+
-			"to keep it, start that host and run %s before the removal, or build it again from its system disk with "+
-			"'virtlvm volume template VOLUME' and %s",
+			"to keep it, start that host and run %s before the removal, or define it from a backup with %s, "+
+			"or build it again from its system disk with 'virtlvm volume template VOLUME' and %s",
 			guest.Name, host, strings.Join(guest.Volumes, ", "), api.Advise("virtlvm guest register %s", name),
-			api.Advise("virtlvm guest create %s --image VOLUME", name))
+			api.Advise("virtlvm backup restore %s --keep-disks", name), api.Advise("virtlvm guest create %s --image VOLUME", name))
 	}
 }

@@ -71,7 +71,7 @@ func (k volumePrune) Plan(ctx context.Context, args api.PruneArgs) (command.Plan
 		row.Tier = api.TierDelete
 		row.Reason = v.LeftoverKind() + ", " + api.FormatSize(v.Size)
 		rows = append(rows, row)
-		if _, isReplaced := v.HasTagOf(model.TagReplaced); isReplaced && args.Volumes == nil {
+		if wasReplaced(v, disks) && args.Volumes == nil {
 			k.warnOfReplaced(ctx, v)
 		}
 	}
@@ -80,6 +80,16 @@ func (k volumePrune) Plan(ctx context.Context, args api.PruneArgs) (command.Plan
 	target := deps.GuestTarget("leftovers", cmp.Or(args.Guest, args.VG, "leftovers"))
 	target.Shared = true
 	return command.Plan{Targets: []command.Target{target}, Record: plan, Volumes: rows, Backend: true, Once: true}, nil
+}
+
+// wasReplaced reports whether a restore or its undo has superseded a volume. Release 0.6.0 did not tag it with a guest that no live
+// host defined, so only the restored volume shows that.
+func wasReplaced(v model.Volume, disks model.Disks) bool {
+	if _, isTagged := v.HasTagOf(model.TagReplaced); isTagged {
+		return true
+	}
+	isRestored := func(other model.Volume) bool { return other.ID != v.ID && len(other.TagsWith(model.TagRestored)) > 0 }
+	return v.FormerGuest() == "" && slices.ContainsFunc(disks.Volumes(disks.Of(v).ID), isRestored)
 }
 
 // warnOfReplaced says what is lost with a disk that a restore or its undo has replaced.

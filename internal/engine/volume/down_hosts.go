@@ -21,6 +21,15 @@ type ReportedGuest struct {
 	Name    string   `json:"name"`
 	UUID    string   `json:"uuid"`
 	Volumes []string `json:"volumes,omitempty"` // "vg/lv"
+	// Disks are those that only this guest writes. Release 0.6.0 neither sends nor stores them.
+	Disks []ReportedDisk `json:"disks,omitempty"`
+}
+
+// ReportedDisk is a disk of a ReportedGuest.
+type ReportedDisk struct {
+	Target string `json:"target"`
+	Top    string `json:"top"` // "vg/lv", or a path
+	Format string `json:"format"`
 }
 
 // doomed is a volume whose data is to be destroyed.

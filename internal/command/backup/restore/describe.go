@@ -35,6 +35,7 @@ func (k restorer) Explain(ctx context.Context, d *command.Description, p plan) e
 		guest.ID = ""
 	}
 	if p.Current == "" {
+		p.describeRemains(ctx, d, restored, source)
 		err = deps.DescribeNewGuest(d, p.Name, restored.xml)
 	} else {
 		d.Lose(guest, "its changes since "+source+", which remain only in its previous volumes")

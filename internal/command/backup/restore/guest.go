@@ -17,6 +17,8 @@ type guest struct {
 	xml   []byte
 	dom   *domain.Domain
 	state map[string]gueststate.Item // by path
+	// oldState names the parts of the state that are from the backup although the disks are newer.
+	oldState []string
 }
 
 // readGuest returns the definition and state that the restored guest gets.
@@ -51,7 +53,10 @@ func (k restorer) readGuest(ctx context.Context, p plan) (guest, error) {
 			g.state[l.Path] = bundle[l.Name]
 		}
 	}
-	return g, nil
+	if p.KeepDisks {
+		err = k.preferSurvivingState(&g, m)
+	}
+	return g, err
 }
 
 // definition adapts that of the backup to the new volumes.
@@ -77,6 +82,10 @@ func (k restorer) definition(ctx context.Context, p plan, source []byte, m backu
 		}
 	}
 	doc, err = p.withNewDisks(doc, m)
+	if err != nil {
+		return nil, err
+	}
+	doc, err = p.withKeptDisks(doc)
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +132,9 @@ func (k restorer) withoutExcluded(p plan, source []byte) ([]byte, error) {
 	}
 	drives := map[string]string{}
 	for _, target := range p.Excluded {
-		drives[target] = present[target]
+		if !p.keeps(target) {
+			drives[target] = present[target]
+		}
 	}
 	doc, err := derive.WithDrives(source, drives, true)
 	if err != nil {
@@ -174,6 +185,9 @@ func (p plan) withNewDisks(source []byte, m backupdir.Manifest) ([]byte, error) 
 		if err != nil {
 			return nil, err
 		}
+	}
+	if p.copiesNothing() { // the guest does not go back in time
+		return doc, nil
 	}
 	return derive.WithNewGenID(doc)
 }

@@ -39,10 +39,11 @@ func (k restorer) planIdentities(ctx context.Context, p *plan, b backupdir.Backu
 		p.Disks[i].Tags = model.WithDisk(d.Tags, identity)
 		restored = append(restored, identity.ID)
 	}
-	// A disk that was assigned, and has merely taken the target of a restored one, keeps its data.
+	// A disk that was assigned or kept from another guest, and has merely taken the target of a restored one, keeps its data.
 	p.Old = slices.DeleteFunc(p.Old, func(t command.Target) bool {
 		old := disks.Of(disks[t.Volume.LV])
-		return old.Owner != "" && !slices.Contains(restored, old.ID)
+		wasGiven := old.Owner != "" || disks.LeftByOther(disks[t.Volume.LV], p.UUID)
+		return wasGiven && !slices.Contains(restored, old.ID)
 	})
 	return nil
 }
@@ -56,6 +57,7 @@ func (k restorer) succeed(ctx context.Context, p *plan, disks model.Disks, saved
 		saved = disks.Of(v) // it may have been assigned since
 		uses := k.Engine.Describe(ctx, v, "").Uses
 		attached := slices.ContainsFunc(uses, func(u api.VolumeUse) bool { return u.UUID == p.UUID })
+		attached = attached || p.Remains.owns(v)
 		isOwn := attached || !saved.Foreign(p.UUID)
 		hasReturned := isOwn && isReplaced && len(uses) == 0 // it was lost during an earlier restore
 		if hasReturned || p.Lost.Strands(v.Name()) {
@@ -70,7 +72,7 @@ func (k restorer) succeed(ctx context.Context, p *plan, disks model.Disks, saved
 		isReplaceable := usedOnlyByGuest && startable(v) && saved.Owner != ""
 		if !isReplaceable {
 			api.Warn(ctx, api.WarnOther, "", "%s was disk %s at the backup; it stays as it is, and %s is a new disk", v.Name(), d.Target, d.To)
-			return model.NewDisk("", uuid.NewV4().String()), nil
+			return model.NewUnassignedDisk(d.To, uuid.NewV4().String()), nil
 		}
 		if err := k.UnlessRetained(ctx, v, k.Readable(ctx, v, false)); err != nil {
 			return saved, err

@@ -24,6 +24,9 @@ func (p plan) restores(target string) bool {
 // names those that a definition or a tag, rather than only their name, connects with the guest. present is this host's definition,
 // or nil.
 func (k restorer) planOld(ctx context.Context, p *plan, present *domain.Domain, original lookup.Guest) error {
+	if p.KeepDisks {
+		return nil
+	}
 	candidates, err := k.candidates(ctx, *p, present)
 	if err != nil {
 		return err
@@ -59,7 +62,7 @@ func (k restorer) planOld(ctx context.Context, p *plan, present *domain.Domain, 
 			return err
 		}
 		p.Old = append(p.Old, deps.VolumeTarget(v, false))
-		if len(uses) > 0 || v.HasTag(model.TagLayer+p.UUID) {
+		if len(uses) > 0 || v.HasTag(model.TagLayer+p.UUID) || p.Remains.owns(v) {
 			p.Own = append(p.Own, v.Name())
 		}
 	}
@@ -156,7 +159,7 @@ func (p plan) restoredEarlier(v model.Volume) bool {
 func startable(v model.Volume) bool { return deps.CheckCurrent(v) == nil && !v.HasTag(model.TagShared) }
 
 // candidates returns the volumes of the disks that are restored. Unless this host has a current definition, it adds
-// the guest's snapshot layers, the volumes of earlier restores and the sources of its latest backup.
+// the guest's surviving disks and snapshot layers, the volumes of earlier restores and the sources of its latest backup.
 func (k restorer) candidates(ctx context.Context, p plan, present *domain.Domain) ([]model.Volume, error) {
 	names, isCurrent, err := k.definedVolumes(ctx, p, present)
 	if err != nil {
@@ -170,14 +173,23 @@ func (k restorer) candidates(ctx context.Context, p plan, present *domain.Domain
 		return nil, err
 	}
 
-	var found []model.Volume
+	var candidates []model.Volume
 	for _, v := range all {
+		if survivor, found := p.Remains.find(v); found {
+			if survivor.Own && p.replaces(survivor) {
+				candidates = append(candidates, v)
+			}
+			continue
+		}
+		if wasDetached := len(p.Remains.Detached) > 0 && v.HasTag(model.TagGuest+p.UUID); wasDetached {
+			continue
+		}
 		mayBeADisk := v.HasTag(model.TagLayer+p.UUID) || p.restoredEarlier(v)
 		if slices.Contains(names, v.Name()) || (!isCurrent && mayBeADisk) {
-			found = append(found, v)
+			candidates = append(candidates, v)
 		}
 	}
-	return found, nil
+	return candidates, nil
 }
 
 // definedVolumes names the volumes that a definition has for the restored disks. It is current if the guest could start from them all.

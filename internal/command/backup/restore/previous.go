@@ -85,6 +85,9 @@ func localCopy(ctx context.Context, d deps.Deps, uuid string) (hostCopy, error) 
 
 // currentCopy reads the guest as it is before the restore.
 func (k restorer) currentCopy(ctx context.Context, p plan) (hostCopy, error) {
+	if p.Current == "" {
+		return k.survivingCopy(ctx, p)
+	}
 	if p.Current != k.Host {
 		return callCopy.Do(ctx, k.Peers, p.Current, api.GuestQuery{UUID: p.UUID})
 	}
@@ -105,7 +108,7 @@ func changeHistory(ctx context.Context, d deps.Deps, w activation.Work, uuid str
 
 // savePrevious stores what the restore is about to replace. An unreadable state must not prevent the restore that repairs it.
 func (k restorer) savePrevious(ctx context.Context, w activation.Work, p plan) error {
-	if p.Current == "" {
+	if !p.isUndoable() {
 		return nil
 	}
 	current, err := k.currentCopy(ctx, p)
@@ -121,6 +124,9 @@ func (k restorer) savePrevious(ctx context.Context, w activation.Work, p plan) e
 		saved.Superseded[t.Name] = t.Volume
 	}
 	for _, d := range p.Disks {
+		if p.Current == "" && !p.supersedesSurvivor(d.Target) { // the undo has no volume to release for it
+			continue
+		}
 		var identity model.Disk
 		if i := slices.IndexFunc(d.Tags, model.IsDiskTag); i >= 0 {
 			identity, _ = model.ParseDisk(d.Tags[i])
@@ -152,7 +158,7 @@ func (k restorer) dropPrevious(ctx context.Context, w activation.Work, p plan) e
 
 // commitPrevious makes this restore the one to undo, and sets aside the snapshots if they have lost layers.
 func (k restorer) commitPrevious(ctx context.Context, w activation.Work, p plan) (note string, err error) {
-	if p.Current == "" {
+	if p.Current == "" && len(p.Old) == 0 {
 		return "", nil
 	}
 	err = changeHistory(ctx, k.Deps, w, p.UUID, func(writer *record.Writer, h *history) error {

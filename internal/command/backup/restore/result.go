@@ -54,8 +54,15 @@ func (k restorer) Product(c command.Command, p plan) produce.Product {
 		out.Success = fmt.Sprintf("guest %s was defined on %s with backup %s, which is copied while the guest runs", p.Name, c.Executor, p.Backup)
 		out.Next = append(out.Next, command.NewRequest(api.KindGuestStart, "", api.StartArgs{Guest: p.Name, On: c.Executor}))
 	}
-	if len(p.Disks) == 0 { // the plan is not known
+	if p.KeepDisks {
+		out.Success = fmt.Sprintf("guest %s was defined on %s from backup %s", p.Name, c.Executor, p.Backup)
+	}
+	out.NoJob = p.copiesNothing()
+	if len(p.Disks) == 0 && !p.KeepDisks { // the plan is not known
 		out.Action = "restore the guest"
+	}
+	for _, s := range p.kept() {
+		out.Success += fmt.Sprintf("; %s is %s, with its present data", s.Target, s.Volume.Name)
 	}
 	for _, d := range p.Disks {
 		tags := slices.Concat(d.layer().Tags(), d.Tags, p.originTags(k.Now()))
@@ -103,7 +110,7 @@ func (k restorer) notes(ctx context.Context, p plan, key string) (text string) {
 			api.Warn(ctx, api.WarnOther, "", "%s is not attached, because disk %s was not in the persistent definition", d.To, d.Target)
 		}
 	}
-	for _, target := range p.Excluded {
+	for _, target := range p.lacking() {
 		result := "the guest does not have it"
 		if slices.ContainsFunc(dom.Drives, func(d domain.Drive) bool { return d.Target == target }) {
 			result = "it keeps its current content"
@@ -121,11 +128,17 @@ func (k restorer) notes(ctx context.Context, p plan, key string) (text string) {
 // Result implements produce.Producer.
 func (k restorer) Result(_ context.Context, c command.Command, p plan) any {
 	r := api.BackupRestoreResult{
-		Guest: p.Name, UUID: p.UUID, Host: c.Executor, Backup: p.Backup, Replaced: p.oldNames(), Excluded: p.Excluded,
+		Guest: p.Name, UUID: p.UUID, Host: c.Executor, Backup: p.Backup, Replaced: p.oldNames(), Excluded: p.lacking(),
 		Registered: p.restoresGuest() && k.Registered(p.UUID), NotInherited: p.NotInherited,
 	}
 	for _, d := range p.Disks {
 		r.Disks = append(r.Disks, d.ClonedDisk)
+	}
+	if kept := p.kept(); len(kept) > 0 {
+		r.Kept = map[string]string{}
+		for _, s := range kept {
+			r.Kept[s.Target] = s.Volume.Name
+		}
 	}
 	return r
 }

@@ -24,6 +24,7 @@ func (k restorer) Prepare(ctx context.Context, w activation.Work, p plan, output
 	if err != nil {
 		return nil, deps.Refusal(err)
 	}
+	b = p.withoutKept(b)
 	isPlanned := func(d disk, c backupdir.Chain) bool { return d.Target == c.Target && d.Virtual == c.VirtualSize }
 	if !slices.EqualFunc(p.Disks, b.Chains, isPlanned) {
 		return nil, deps.InUse("the backup changed after the command was submitted; repeat the command")
@@ -59,6 +60,9 @@ func (k restorer) lockGuest(ctx context.Context, w activation.Work, p plan) erro
 		return err
 	}
 	if err := k.lockStranded(ctx, w, p); err != nil {
+		return err
+	}
+	if err := k.lockKept(ctx, w, p); err != nil {
 		return err
 	}
 	old, err := k.acquireOld(ctx, w, p)

@@ -17,7 +17,7 @@ func (k restorer) Explain(ctx context.Context, d *command.Description, p plan) e
 		}
 		guest := command.GuestObject(account.Guest, account.UUID)
 		d.Change(guest, "content", "", "backup "+account.Backup)
-		if k.Registered(account.UUID) {
+		if k.Registered(account.UUID) || slices.Contains(p.Superseding, account.UUID) {
 			d.Lose(guest, "the changes since that backup on the disks that it still has")
 		}
 	}

@@ -140,19 +140,22 @@ func (p *planner) addGuest(ctx context.Context, g saved) {
 
 // checkSurvivors looks for the volumes of a guest that no live host has. They may have newer data than its backup.
 func (p *planner) checkSurvivors(ctx context.Context, g saved) (problem string) {
-	for _, d := range g.Disks {
-		v, err := p.Engine.Lookup(ctx, d.Source)
-		absent := slices.Contains([]api.Kind{api.KindNotFound, api.KindOutOfScope, api.KindBadRequest}, api.KindOf(err))
-		switch {
-		case err != nil && !absent:
-			return fmt.Sprintf("it is unknown whether %s still exists: %v", d.Source, err)
-		case err != nil || deps.CheckCurrent(v) != nil:
-		case len(p.present.Down) > 0:
-			return fmt.Sprintf("%s still exists, and %s, which is down, may have the guest; start or remove that host, or use %s",
-				d.Source, strings.Join(p.present.Down, " or "), api.Advise("virtlvm backup restore %s --dir DIR", g.name))
-		default:
-			api.Warn(ctx, api.WarnOther, "", "%s still exists, and may have newer data than the backup of guest %s; it is kept", d.Source, g.name)
-		}
+	remains, err := backuprestore.FindRemains(ctx, p.Deps, g.Manifest, g.definition)
+	if err != nil {
+		return err.Error()
+	}
+	if !remains.HasVolumes() {
+		return ""
+	}
+
+	offer := remains.Offer(api.BackupRestoreArgs{Guest: g.name, Dir: p.source.dir, FromRemote: p.source.remote})
+	if len(p.present.Down) > 0 {
+		return fmt.Sprintf("%s; %s, which is down, may have the guest, so otherwise start or remove that host",
+			offer, strings.Join(p.present.Down, " or "))
+	}
+	api.Warn(ctx, api.WarnProtection, "", "guest %s gets the data of its backup, although %s", g.name, offer)
+	if remains.OwnsVolumes() {
+		p.plan.Superseding = append(p.plan.Superseding, g.UUID)
 	}
 	return ""
 }

@@ -40,6 +40,8 @@ type plan struct {
 	Impossible map[string]string  `json:"impossible,omitempty"`
 	Existing   []string           `json:"existing,omitempty"`
 	Policies   []api.BackupPolicy `json:"policies,omitempty"`
+	// Superseding has the UUIDs of the guests that no host defines, and whose surviving volumes their restores replace.
+	Superseding []string `json:"superseding,omitempty"`
 	// Lost is set if the cluster gets a new record.
 	Lost loss.Loss `json:"lost,omitzero"`
 	// Guests is the account if all restores succeed.
