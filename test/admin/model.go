@@ -244,6 +244,7 @@ func command[R any](a *administrator, kind string, args any, apply func(R, api.C
 		}
 		apply(result, c)
 	} else if !a.hostile {
+		a.checkRefusal(kind, string(text), c.Error)
 		for _, name := range keys(a.state.Volumes) {
 			if before.Volumes[name] == nil && !isInternal(name) {
 				violated("a command that failed left a volume: %s", name)

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"cmp"
+	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -74,6 +75,7 @@ func (a *administrator) relocate(kind string, args any, vg string) bool {
 	}
 	a.tally.count(kind, c.Error == "")
 	a.state = a.driver.Observe()
+	a.checkRefusal(kind, fmt.Sprint(args), c.Error)
 	for _, name := range keys(before.Volumes) {
 		plain := strings.TrimSuffix(name, model.InterimSuffix)
 		for _, twin := range []string{path.Join(vg, path.Base(plain)), plain, plain + model.InterimSuffix} {
