@@ -146,7 +146,7 @@ func (a *administrator) rescueKeptDisk() {
 
 	a.newGuest()
 	rescuer := a.latest
-	args := api.AttachArgs{Guest: rescuer.name, Volume: kept.top.Volume, Target: rescuer.freeTarget(), Format: kept.top.Format, Config: true}
+	args := api.AttachArgs{Guest: rescuer.name, Volume: kept.top.Volume, Target: rescuer.freeTarget(), Format: kept.top.Format}
 	attach := func(api.DiskResult, api.Command) {
 		a.attached(rescuer, args.Target, kept)
 		kept.noSnapshot = false

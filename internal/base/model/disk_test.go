@@ -19,6 +19,7 @@ func TestIdentitiesOfVolumes(t *testing.T) {
 		"clone":    {[]string{TagLayer + "h", TagBacking + "base"}, Disk{"clone", "", "vg/clone"}},
 		"loop":     {[]string{TagLayer + "g", TagBacking + "loop"}, Disk{"loop", "", "vg/loop"}},
 		"tagged":   {[]string{"virtlvm-disk=1:abc:none:vg/data"}, Disk{"abc", DiskIndependent, "vg/data"}},
+		"kept":     {[]string{"virtlvm-disk=1:def::"}, Disk{"def", DiskIndependent, ""}},
 		"later":    {[]string{"virtlvm-disk=2:abc:none:"}, Disk{"later", DiskUnknown, ""}},
 	}
 	disks := Disks{}

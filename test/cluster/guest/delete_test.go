@@ -271,7 +271,7 @@ func TestGuestDeleteKeepsTheEncryptionKnown(t *testing.T) {
 		Path: "vm1", Extra: "<encryption format='luks'><secret type='passphrase' uuid='" + cluster.UUID(7) + "'/></encryption>",
 	})
 	assert.Contains(t, r.Completes(api.KindGuestDelete, rig.KeepVM1), "the libvirt secret "+cluster.UUID(7)+" stays")
-	assert.Equal(t, []string{model.TagLUKS + cluster.UUID(7)}, r.Tags("vg_san/vm1"))
+	assert.Equal(t, []string{model.TagLUKS + cluster.UUID(7)}, slices.DeleteFunc(r.Tags("vg_san/vm1"), model.IsDiskTag))
 }
 
 // A host that cannot apply a notice says so, and tries again.

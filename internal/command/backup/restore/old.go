@@ -62,7 +62,8 @@ func (k restorer) planOld(ctx context.Context, p *plan, present *domain.Domain, 
 			return err
 		}
 		p.Old = append(p.Old, deps.VolumeTarget(v, false))
-		if len(uses) > 0 || v.HasTag(model.TagLayer+p.UUID) || p.Remains.owns(v) {
+		survivor, _ := p.Remains.find(v)
+		if len(uses) > 0 || v.HasTag(model.TagLayer+p.UUID) || (survivor.Own && !survivor.ByName) {
 			p.Own = append(p.Own, v.Name())
 		}
 	}

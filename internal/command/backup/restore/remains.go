@@ -41,6 +41,8 @@ type survivor struct {
 	Chain  []api.Image    `json:"chain,omitempty"` // top first
 	// Own is false for a disk that may have been kept for another purpose, which a restore leaves as it is.
 	Own bool `json:"own,omitempty"`
+	// ByName is set if only its name connects the volume with the guest, so that it may be another one.
+	ByName bool `json:"by_name,omitempty"`
 	// Added is set if the definition in the backup lacks the disk.
 	Added bool `json:"added,omitempty"`
 	// Layer is set for the top layer of snapshots, for which the record accounts.
@@ -325,7 +327,8 @@ func (s *search) add(ctx context.Context, saved backupdir.Disk, v model.Volume) 
 	}
 	s.Disks = append(s.Disks, survivor{
 		Target: saved.Target, Volume: deps.VolumeTarget(v, false), Size: content.VirtualSize(), Chain: images, Own: isOwn,
-		Added: !slices.ContainsFunc(s.then.Disks, func(d domain.Disk) bool { return d.Target == saved.Target }),
-		Layer: v.HasTag(model.TagLayer + s.backup.UUID),
+		Added:  !slices.ContainsFunc(s.then.Disks, func(d domain.Disk) bool { return d.Target == saved.Target }),
+		ByName: saved.Tag == "" && !s.isTied(v) && !s.isReported(v),
+		Layer:  v.HasTag(model.TagLayer + s.backup.UUID),
 	})
 }
