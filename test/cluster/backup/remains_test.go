@@ -65,6 +65,10 @@ func TestGuestOfADeadHostKeepsItsDisks(t *testing.T) {
 				assert.Contains(t, s.Submit("kvm-b", api.KindGuestStart, api.StartArgs{Guest: "vm1"}).Error, offer)
 				assert.Contains(t, s.Submit("kvm-b", api.KindClusterRestore, api.ClusterRestoreArgs{From: s.Dir}).Error, offer+s.Dir)
 
+				plan, _ := s.Type("kvm-b", "backup", "restore", "vm1", "--dir", s.Dir, "--keep-disks", "--plan")
+				assert.Contains(t, plan, "guest vm1 is registered")
+				assert.NotContains(t, plan, "lost:")
+
 				result := s.Restore(keepingDisks)
 				assert.True(t, result.Registered)
 				assert.Len(t, result.Kept, len(chains))

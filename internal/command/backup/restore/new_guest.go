@@ -46,5 +46,5 @@ func (k restorer) newGuestNotes(ctx context.Context, p plan) ([]string, error) {
 	if !p.definesNewGuest() {
 		return nil, nil
 	}
-	return k.newGuest(p).Notes(ctx, p.newNames(), p.NotInherited)
+	return k.newGuest(p).Notes(ctx, append(p.newNames(), p.keptNames()...), p.NotInherited)
 }

@@ -77,6 +77,11 @@ func (p plan) remainsNotes(a api.BackupRestoreArgs) (notes []string) {
 	if p.buries() && len(p.Old) > 0 {
 		notes = append(notes, "its previous volumes are kept: "+strings.Join(p.oldNames(), ", "))
 	}
+	for _, s := range p.Remains.Disks {
+		if s.Layer && !p.replaces(s) && !p.keeps(s.Target) { // Dropped has the others
+			notes = append(notes, droppedNote(s.Volume))
+		}
+	}
 	if p.Remains.Host != "" {
 		notes = append(notes, fmt.Sprintf("%s, which is down, defines the guest; when it returns, it sets its own definition, "+
 			"NVRAM and TPM state aside if the guest is registered", p.Remains.Host))
