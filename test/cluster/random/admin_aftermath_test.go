@@ -13,7 +13,8 @@ import (
 func TestAdministratorContinuesWithWhatCommandsLeave(t *testing.T) {
 	suite.Ordinary(t)
 	for sequence, want := range map[string]string{
-		"1,backup.restore.prune:1":      "freed ",
+		"2,backup.restore.prune:2":      "is a verified copy",
+		"4,backup.restore.prune:4":      "vg.evacuate",
 		"2,backup.restore.keep-disks:1": "with its present data",
 		"3,guest.delete.rescue:1":       "it is an independent disk",
 	} {
