@@ -175,6 +175,7 @@ type BackupRestoreArgs struct {
 	KeepDisks bool `json:"keep_disks,omitempty"`
 	FromRemote
 	RestoreMaps
+	Addressing
 }
 
 // BackupRestoreResult is the result of backup.restore.

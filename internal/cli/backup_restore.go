@@ -25,6 +25,7 @@ func (p *program) backupRestoreCommand() *cli.Command {
 			"A guest whose volume group, LUN or record no host has any more is restored in the same way, and keeps its registration, " +
 			"automatic restart and tags.\n\n" +
 			"With --name, a new guest with its own UUID and MAC addresses is defined, and GUEST is not affected. " +
+			"If it has a cloud-init seed, it uses DHCP or --ip in place of the addresses of GUEST, and does not repeat its user-data. " +
 			"With --start, the guest runs from the backup at once, and the directory must remain available until `virtlvm volume list` " +
 			"no longer shows its volumes as restoring. " +
 			"Only root can restore a backup.",
@@ -40,6 +41,9 @@ func (p *program) backupRestoreCommand() *cli.Command {
 			valueFlag("disk", "Restore only the disk `TARGET` to a new volume, and change no guest", ""),
 			valueFlag("network", "Connect all interfaces to `NETWORK`, or remove them with none", "as in the backup"),
 			boolFlag("keep-disks", "Define a guest that no live host has on its surviving volumes"),
+			ipFlag(),
+			gatewayFlag(),
+			dnsFlag(),
 			boolFlag("allow-damaged", "Restore all that is readable, and list the rest"),
 			bandwidthFlag("reading"),
 			boolFlag("undo", "Reverse the last restore of GUEST"),
@@ -54,11 +58,15 @@ func (p *program) backupRestoreCommand() *cli.Command {
 			if slices.ContainsFunc([]string{"name", "disk", "network"}, isEmpty) || slices.Contains(args[1:], "") {
 				return misuse(c, "NETWORK, TARGET, NAME and BACKUP must not be empty")
 			}
+			addresses, err := readAddressing(c)
+			if err != nil {
+				return err
+			}
 			return p.restoreBackup(c, api.BackupRestoreArgs{
 				Guest: args[0], Dir: c.String("dir"), Backup: optional(args[1:]), Name: c.String("name"), ToVG: c.String("to-vg"),
 				Thin: c.Bool("thin"), Thick: c.Bool("thick"), Start: c.Bool("start"), Disk: c.String("disk"),
 				Network: c.String("network"), AllowDamaged: c.Bool("allow-damaged"), Bandwidth: c.Int64("bandwidth"), FromRemote: fromRemote(c),
-				KeepDisks: c.Bool("keep-disks"),
+				KeepDisks: c.Bool("keep-disks"), Addressing: addresses,
 			})
 		},
 	}.command()
@@ -85,7 +93,7 @@ func replacementQuestion(plan api.CommandPlan) question {
 
 func (p *program) undoRestore(c *cli.Context, args []string) error {
 	ofRestore := []string{"dir", "remote", "name", "to-vg", "thin", "thick", "start", "disk", "network", "allow-damaged", "bandwidth"}
-	ofRestore = append(ofRestore, "keep-disks")
+	ofRestore = append(ofRestore, "keep-disks", "ip", "gateway", "dns")
 	if len(args) > 1 || slices.ContainsFunc(ofRestore, c.IsSet) {
 		return misuse(c, "--undo takes only a GUEST, without a backup or the options of a restore")
 	}

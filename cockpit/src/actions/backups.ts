@@ -3,6 +3,7 @@ import type { CommandRequest, Policy } from "../api/types.ts";
 import { formatTime, parseInteger } from "../format.ts";
 import { href } from "../route.ts";
 import { checkbox, edits, ifSet, lines, subject, words, type Action, type Field, type Value } from "./action.ts";
+import { addressesOf, addressFields } from "./addresses.ts";
 
 const compressHelp = "Encrypted disks are not compressed.";
 
@@ -56,6 +57,7 @@ export const restoreBackup = (backup: FoundBackup, current?: string): Action => 
       optional: true,
       help: "Replaces the networks in the backup; none disconnects the guest.",
     },
+    ...addressFields((value) => Boolean(value("name"))),
     checkbox("start", "Start from the backup", { help: "The guest runs at once, while its data is copied to the SAN." }),
     ...(current
       ? []
@@ -80,6 +82,7 @@ export const restoreBackup = (backup: FoundBackup, current?: string): Action => 
       name: value("name") || undefined,
       to_vg: value("to-vg") || undefined,
       network: value("network") || undefined,
+      ...addressesOf(value),
       start: Boolean(value("start")),
       keep_disks: Boolean(value("keep-disks")) || undefined,
     },

@@ -117,7 +117,7 @@ func (k start) choose(ctx context.Context, a api.StartArgs, present []byte, star
 	case len(running) > 0:
 		return p, runsAlready(a.Guest, running)
 	case len(w.Defined()) == 0:
-		return p, unknownGuest(a.Guest)
+		return p, deps.ExplainAbsent(ctx, k.Deps, a.Guest, unknownGuest(a.Guest))
 	case a.On != "":
 		if err := live.Check(a.On); err != nil {
 			return p, err

@@ -98,7 +98,7 @@ func TestGuestDeleteFollowsOwners(t *testing.T) {
 			}
 			s.Must(api.KindGuestDelete, args)
 			assert.ElementsMatch(t, slices.Concat(before, []string{kept, "vg_san/independent", "vg_san/lent"}), s.VolumeNames())
-			assert.Empty(t, diskIdentity(s.Rig, kept).Owner)
+			assert.Equal(t, model.DiskIndependent, diskIdentity(s.Rig, kept).Owner)
 		})
 	}
 }

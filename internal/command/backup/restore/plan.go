@@ -64,6 +64,9 @@ type plan struct {
 	Elsewhere []string `json:"elsewhere,omitempty"`
 	// Current is the host with the definition and state that the restore replaces, if the guest exists.
 	Current string `json:"current,omitempty"`
+	// Remains are what is left of a guest that no live host has. With KeepDisks, it keeps them, and Excluded has their targets too.
+	Remains   Remains `json:"remains,omitzero"`
+	KeepDisks bool    `json:"keep_disks,omitempty"`
 	// Lost is the storage of the guest that no host has.
 	Lost loss.Loss `json:"lost,omitzero"`
 	// Stranded are the intact previous volumes that cannot be tagged, because their VG lacks a LUN.
@@ -116,6 +119,8 @@ func checkArgs(a api.BackupRestoreArgs) error {
 		return deps.BadRequest("--start needs thin volumes; omit --thick or --start")
 	case a.Disk != "" && hasGuestOptions:
 		return deps.BadRequest("--disk restores only a volume, so it cannot be combined with --start, --name or --network")
+	case a.KeepDisks && (a.Start || a.Name != "" || a.Disk != ""):
+		return deps.BadRequest("--keep-disks defines the original guest, so it cannot be combined with --start, --name or --disk")
 	case a.Network != "" && len(a.Networks) > 0:
 		return deps.BadRequest("specify either one network for all interfaces, or a map")
 	case a.SetsAddresses() && a.Name == "":
@@ -181,8 +186,8 @@ func (k restorer) plan(ctx context.Context, a api.BackupRestoreArgs, p plan, b b
 		if err != nil {
 			return command.Plan{}, err
 		}
-		out.Notes = slices.Concat(p.replacements(), omissions(ctx, p, b), notes, p.Seed.notes())
-		if p.Current != "" {
+		out.Notes = slices.Concat(p.remainsNotes(a), p.replacements(), omissions(ctx, p, b), notes, p.Seed.notes())
+		if p.Current != "" || p.buries() {
 			out.Guests = []api.PlannedGuest{{Guest: p.Name, Reason: "replaced with backup " + p.Backup}}
 		}
 	} else {
@@ -253,6 +258,10 @@ func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *pla
 	if err != nil {
 		return err
 	}
+	b, err = k.planRemains(ctx, a, p, b)
+	if err != nil {
+		return err
+	}
 	p.Disks, err = k.planDisks(ctx, a, *p, b)
 	if err != nil {
 		return err
@@ -298,7 +307,7 @@ func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *pla
 		return err
 	}
 	p.Bases = k.oldBases(ctx, *p, present)
-	p.Dropped = k.droppedVolumes(ctx, *p, present, restored.dom)
+	p.Dropped = append(k.droppedVolumes(ctx, *p, present, restored.dom), p.droppedSurvivors()...)
 	return nil
 }
 

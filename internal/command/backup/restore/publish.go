@@ -25,6 +25,9 @@ func (k restorer) Published(_ context.Context, p plan) (bool, error) {
 		return false, nil
 	}
 	dom, err := k.defined(p)
+	if p.copiesNothing() {
+		return dom != nil, err
+	}
 	return slices.ContainsFunc(p.Disks, func(d disk) bool { return d.attachedTo(dom) }), err
 }
 
@@ -40,7 +43,10 @@ func (k restorer) Publish(ctx context.Context, w activation.Work, p plan) (strin
 		for _, t := range slices.Concat(p.Old, p.Dropped) {
 			deps.RecordFormat(ctx, k.Deps, w, t.Name)
 		}
-		beside := p.oldNames()
+		if err := k.prepareKept(ctx, w, p); err != nil {
+			return "", err
+		}
+		beside := append(p.oldNames(), p.keptNames()...)
 		if p.Current != "" { // the undo needs a record
 			beside = append(p.newNames(), beside...)
 		}
@@ -108,6 +114,9 @@ func (k restorer) Install(ctx context.Context, w activation.Work, p plan) (note 
 	}
 	if !p.restoresGuest() {
 		return "", nil
+	}
+	if p.copiesNothing() {
+		return k.installKept(ctx, w, p)
 	}
 	if err := k.checkNotOvertaken(ctx, w, p); err != nil {
 		return "", err
