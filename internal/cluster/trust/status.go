@@ -27,8 +27,9 @@ const (
 const (
 	manual         = "; see 'Encrypt migrations' in /usr/share/doc/virtlvm/how-to/migrate-guests.md"
 	ownRemedy      = "correct your own certificates, or remove them so that virtlvm provides its own" + manual
-	mismatchRemedy = "give all hosts your own certificates from one authority, or remove them from all" + manual
-	writeRemedy    = "correct that; virtlvmd tries again by itself"
+	mismatchRemedy = "give all hosts your own certificates from one authority, or remove them from all; " +
+		"after an edit of qemu.conf, restart libvirt on each host" + manual
+	writeRemedy = "correct that; virtlvmd tries again by itself"
 )
 
 // Finding is a problem and its remedy.

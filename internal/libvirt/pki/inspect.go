@@ -30,10 +30,21 @@ type Installed struct {
 
 // Inspect reads the files that QEMU would use. It fails if they are incomplete, but does not verify them.
 func (h Host) Inspect() (Installed, error) {
-	conf, err := h.readSettings()
+	reading, err := h.readConfiguration()
 	if err != nil {
 		return Installed{}, err
 	}
+	in, err := h.inspect(reading.InEffect)
+	if err != nil && reading.InEffect != reading.InFile {
+		reason := fmt.Sprintf("has not read the present %s, and with its earlier settings, %v", confFile, err)
+		if _, isRestart := errors.AsType[*RestartError](err); !isRestart {
+			return Installed{}, &RestartError{Daemon: reading.daemon, reason: reason}
+		}
+	}
+	return in, err
+}
+
+func (h Host) inspect(conf settings) (Installed, error) {
 	dir, err := h.dirInEffect(conf)
 	if err != nil {
 		return Installed{}, err
@@ -59,9 +70,15 @@ func (h Host) Inspect() (Installed, error) {
 }
 
 // RestartError means that libvirt has not yet seen the directory with the certificates.
-type RestartError struct{ Daemon string }
+type RestartError struct {
+	Daemon string
+	reason string // if it is an edit of qemu.conf
+}
 
 func (e *RestartError) Error() string {
+	if e.reason != "" {
+		return e.Daemon + " " + e.reason
+	}
 	return e.Daemon + " was started before " + Link + " existed, and its default directory of certificates has other uses"
 }
 

@@ -70,10 +70,11 @@ func (h Host) provider(conf settings) provider {
 
 // Provided reports whether the administrator has installed certificates for migrations, in whatever state.
 func (h Host) Provided() (bool, error) {
-	conf, err := h.readSettings()
+	reading, err := h.readConfiguration()
 	if err != nil {
 		return false, err
 	}
+	conf := reading.InEffect
 	return h.provider(conf) != byVirtlvm || originOf(h.path(OwnDir, serverFile)) == foreign, nil
 }
 
@@ -87,17 +88,34 @@ func (h Host) linkIsForeign() bool {
 
 // Install makes a set that of migrations, unless the administrator provides one. It writes only what differs.
 func (h Host) Install(set Set) error {
-	conf, err := h.readSettings()
+	reading, err := h.readConfiguration()
 	if err != nil {
 		return err
 	}
-	switch h.provider(conf) {
-	case byVirtlvm:
+	installErr := h.install(reading, set)
+	return errors.Join(installErr, h.noteConfiguration(reading))
+}
+
+// install serves the running libvirt, and keeps ready what it will need after its restart.
+func (h Host) install(reading configuration, set Set) error {
+	conf := reading.InEffect
+	if h.provider(conf) == byVirtlvm {
 		return h.provide(conf, set)
-	case byDefaultDirectory:
+	}
+
+	isNeededNext := h.provider(reading.InFile) == byVirtlvm
+	if isNeededNext && !h.exists(Link) { // libvirt looks for it only when it starts
+		if err := h.linkOwnDir(); err != nil {
+			return err
+		}
+	}
+	if h.provider(conf) == byDefaultDirectory {
 		if err := h.yieldLink(conf.defaultDir()); err != nil {
 			return err
 		}
+	}
+	if isNeededNext {
+		return h.writeSet(OwnDir, set)
 	}
 	return errors.Join(removeMarked(h.path(DefaultDir)), removeMarked(h.path(OwnDir)))
 }
@@ -218,6 +236,9 @@ func (h Host) defaultDirIsUnused(conf settings) bool {
 }
 
 func (h Host) writeSet(dir string, set Set) error {
+	if err := makeDir(h.path(dir)); err != nil {
+		return fmt.Errorf("cannot create %s: %w", dir, err)
+	}
 	certificate := encode("CERTIFICATE", set.Own.Certificate)
 	key := encode("EC PRIVATE KEY", set.Own.Key)
 	for _, file := range []struct {

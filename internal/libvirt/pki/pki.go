@@ -6,18 +6,13 @@
 //
 // So virtlvm has a directory of its own there, and makes /etc/pki/libvirt-migrate a link to it. A libvirt that is older than the
 // link gets copies in the default directory until it restarts, unless anything else uses that. An administrator's certificates
-// for migrations take precedence, and no file of an administrator is ever replaced.
+// for migrations take precedence, and no file of an administrator is ever replaced. An edit of qemu.conf counts only from
+// libvirt's next start.
 package pki
 
 import (
-	"bytes"
-	"errors"
-	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
-	"slices"
 )
 
 // The directories, on the host.
@@ -55,55 +50,4 @@ func (h Host) path(elements ...string) string {
 func (h Host) exists(path string) bool {
 	_, err := os.Stat(h.path(path))
 	return err == nil
-}
-
-// settings is the text of libvirt's qemu.conf, without the lines that begin with a comment.
-type settings []byte
-
-func (h Host) readSettings() (settings, error) {
-	text, err := os.ReadFile(h.path("/etc/libvirt/qemu.conf"))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("cannot read libvirt's settings: %w", err)
-	}
-	var active settings
-	for line := range bytes.Lines(text) { // nearly all are comments, on which the regular expression would spend milliseconds
-		if !bytes.HasPrefix(line, []byte("#")) {
-			active = append(active, line...)
-		}
-	}
-	return active, nil
-}
-
-var assignment = regexp.MustCompile(`(?m)^[ \t]*(\w+)[ \t]*=[ \t]*(?:"([^"\n]*)"|'([^'\n]*)'|(\w+))`)
-
-// value returns the first assignment of the first of the keys that has one, or "".
-func (s settings) value(keys ...string) string {
-	assignments := assignment.FindAllSubmatch(s, -1)
-	for _, key := range keys {
-		for _, match := range assignments {
-			if string(match[1]) == key {
-				return string(slices.Concat(match[2], match[3], match[4]))
-			}
-		}
-	}
-	return ""
-}
-
-// migrationDir returns the directory that is configured for migrations alone, or "".
-func (s settings) migrationDir() string {
-	if dir := s.value("migrate_tls_x509_cert_dir"); dir != "" {
-		return filepath.Clean(dir)
-	}
-	return ""
-}
-
-func (s settings) defaultDir() string {
-	if dir := s.value("default_tls_x509_cert_dir"); dir != "" {
-		return filepath.Clean(dir)
-	}
-	return DefaultDir
-}
-
-func (s settings) verifiesClients() bool {
-	return s.value("migrate_tls_x509_verify", "default_tls_x509_verify") != "0"
 }
