@@ -113,7 +113,8 @@ var Sections = []Section{
 		key("network", `""`, rule{set: setNetwork},
 			"[Subnet](../how-to/migrate-guests.md#tune-migrations) for the memory and disks of migrating guests, such as 192.0.2.0/24."),
 		key("connections", "0", number(func(c *Config) *int { return &c.Migration.Connections }, 0, 64),
-			"Number of parallel connections for the memory of one guest. 0 selects 4 with TLS, and 1 without.\nTLS uses at least 2."),
+			"Number of parallel connections for the memory of one guest. 0 selects 4 with TLS, and 1 without.\nTLS uses at least 2. "+
+				"QEMU before 9.0 always gets 1."),
 		key("tls", "true", boolean(func(c *Config) *bool { return &c.Migration.TLS }),
 			"[Encrypt](../how-to/migrate-guests.md#encrypt-migrations) the migrations that leave this host."),
 		key("shutdown_deadline", `"5m"`,

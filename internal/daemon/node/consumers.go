@@ -41,5 +41,9 @@ func commandAPI(e *engine.Engine) deps.Engine {
 		*volume.Inspector
 		*volume.Editor
 		*status.Reporter
-	}{e.Holds, e.Cluster, e.Observer, e.Catalog, e.Commands, e.Adopter, e.Preflight, e.Destination.Arrivals, e.Inspector, e.Editor, e.Reporter}
+		deps.Migrations
+	}{
+		e.Holds, e.Cluster, e.Observer, e.Catalog, e.Commands, e.Adopter, e.Preflight, e.Destination.Arrivals, e.Inspector, e.Editor,
+		e.Reporter, e.Monitor,
+	}
 }

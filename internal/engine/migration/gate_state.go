@@ -20,6 +20,7 @@ const topicGate = "gate "
 
 // Libvirt acts on the source domain of a failed migration.
 type Libvirt interface {
+	Transfers
 	// RunState returns QEMU's run state, such as "postmigrate".
 	RunState(ctx context.Context, uuid string) (string, error)
 	// ResumeSource resumes a guest if a migration has paused it.

@@ -58,6 +58,7 @@ type Monitor struct {
 
 	gateWaiting atomic.Bool  // the result of the last settleGate
 	requests    atomic.Int64 // calls of Start that no finished round of checks has served
+	watched     sync.Map     // the guests and grants of the migrations that are being followed
 	background  sync.WaitGroup
 }
 
@@ -108,6 +109,7 @@ func (mo *Monitor) checkAll(ctx context.Context) {
 		all.Go(func() { mo.Destination.checkIncoming(mo.Branch(ctx, "incoming "+uuid), uuid) })
 	}
 	for uuid, h := range shared {
+		mo.watch(ctx, h)
 		all.Go(func() { mo.checkStaleSource(mo.Branch(ctx, "left over "+uuid), uuid, h) })
 	}
 	for uuid, h := range contested {
@@ -154,33 +156,32 @@ func (mo *Monitor) abortIfDestinationFailed(ctx context.Context, h model.Hold) *
 	if !mo.Fencing.Unreachable(ctx, h.Grant.Peer) {
 		return nil // it left the lockspaces cleanly
 	}
-	// Only a guest that is running here has certainly never run there.
-	snap, err := mo.Guests.Observe()
-	if g := snap.ByUUID[h.Owner]; err != nil || g.State != "running" || !handoff.Granted(h.Grant, g.Job) {
+	g, stage, err := mo.outgoing(h.Owner)
+	if err != nil || stage == SwitchedOver || !handoff.Granted(h.Grant, g.Job) {
 		return nil
 	}
 	about := alarm.About{Guest: h.Guest, UUID: h.Owner, Peer: h.Grant.Peer, Detail: "the migration is being aborted"}
-	if err := mo.abortJob(ctx, h); err != nil {
+	if err := mo.abortRecorded(ctx, h, h.Grant.Peer+" has failed"); err != nil {
 		about.Detail = fmt.Sprintf("libvirt could not abort the migration (%v)", err)
 		about.Remedy = "run " + api.AdviseOn(mo.Host, "virsh domjobabort %s", h.Guest)
 	}
 	return alarm.DestinationFailed.Raise(about)
 }
 
-// abortJob aborts a migration through libvirt and journals the call.
-func (mo *Monitor) abortJob(ctx context.Context, h model.Hold) error {
+// abortRecorded is AbortMigration with an entry in the journal.
+func (mo *Monitor) abortRecorded(ctx context.Context, h model.Hold, cause string) error {
 	id, err := mo.Executor.OpenRow(ctx, journal.Intent{
-		Kind: "abort", Argv: []string{"virDomainAbortJob", h.Guest}, Cause: h.Grant.Peer + " has failed", BootID: mo.BootID,
+		Kind: "abort", Argv: []string{"virDomainAbortJob", h.Guest}, Cause: cause, BootID: mo.BootID,
 	}, journal.HoldChange{})
 	if err != nil {
 		return err
 	}
 	defer mo.Executor.CloseRow(id)
-	err = mo.AbortJob(ctx, h.Owner)
+	err = mo.AbortMigration(ctx, h.Owner)
 	if jerr := mo.Journal.Finish(ctx, id, executor.AbortResult(err), journal.HoldChange{}); jerr != nil {
 		mo.Log.Error("cannot record the result of a command", "command_id", id, "err", jerr)
 	}
-	mo.Log.Warn("requested the abort of a migration to a failed host", "guest", h.Guest, "to", h.Grant.Peer, "err", err)
+	mo.Log.Warn("requested the abort of a migration", "guest", h.Guest, "to", h.Grant.Peer, "cause", cause)
 	return err
 }
 

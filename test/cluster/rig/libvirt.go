@@ -217,7 +217,12 @@ func (v virtOf) ChangedSince(_ context.Context, uuid, _ string) (int64, error) {
 }
 
 func (v virtOf) AbortJob(ctx context.Context, uuid string) error {
-	return v.call(uuid, func(name string) error { return v.h.Virt.BackupEnd(ctx, name, "") })
+	return v.call(uuid, func(name string) error {
+		if isMigrating := v.h.Virt.AbortJob(ctx, uuid) == nil; isMigrating {
+			return nil
+		}
+		return v.h.Virt.BackupEnd(ctx, name, "")
+	})
 }
 
 func (v virtOf) ResumeAfterNoSpace(_ context.Context, uuid string, _ func(string) bool) (bool, error) {

@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/config"
+	"virtlvm/internal/engine/migration"
 	"virtlvm/internal/libvirt/rpc"
 )
 
@@ -27,15 +28,15 @@ const (
 	fullThrottle      = 99 // percent
 )
 
-// A migration is aborted when it reaches one of these limits.
+// A migration is aborted when it reaches one of these limits, or migration.SilenceLimit.
 const (
-	throttledPasses = 5                 // passes without progress at full throttle
-	stalledPasses   = 40                // passes without progress in a row
-	silenceLimit    = 150 * time.Second // time in which no data was transferred
+	throttledPasses = 5  // passes without progress at full throttle
+	stalledPasses   = 40 // passes without progress in a row
 )
 
 // convergence follows the progress of one migration. It is kept in a file, so that a restarted daemon continues.
 type convergence struct {
+	migration.Flow
 	Version   int           `json:"version"`
 	Pass      int64         `json:"pass"`              // QEMU's iteration at the latest pass that was evaluated
 	PassEnd   int64         `json:"pass_end"`          // the bytes that will have been processed when that pass ends
@@ -45,9 +46,9 @@ type convergence struct {
 	Throttled int           `json:"throttled"`         // those of them at full throttle
 	Step      int           `json:"step"`              // how often the allowed downtime was raised
 	Throttle  int64         `json:"throttle"`          // the highest so far, in percent
-	Sent      int64         `json:"sent"`              // bytes
-	SentAt    time.Duration `json:"sent_at"`           // when Sent last changed, since the start
 	Aborted   string        `json:"aborted,omitempty"` // why the migration must be stopped
+	// AbortingSince is when Abort was first called, for whatever reason.
+	AbortingSince time.Time `json:"aborting_since,omitzero"`
 }
 
 // observe adds the statistics of a running migration. limit is the longest downtime that the guest may get.
@@ -68,14 +69,8 @@ func processed(stats rpc.Job) int64 { return stats.Done + stats.Empty }
 
 // observeTransfer aborts a migration whose data has stopped flowing.
 func (c *convergence) observeTransfer(stats rpc.Job) {
-	notBegun := stats.Done == 0 // the hooks have their own deadlines
-	if notBegun || stats.Done != c.Sent {
-		c.Sent = stats.Done
-		c.SentAt = stats.Elapsed
-		return
-	}
-	if stats.Elapsed-c.SentAt >= silenceLimit {
-		c.Aborted = fmt.Sprintf("no data was transferred for %s; check the network and the destination", config.Short(silenceLimit))
+	if c.Silence(stats.Done, stats.Elapsed) >= migration.SilenceLimit {
+		c.Aborted = fmt.Sprintf("no data was transferred for %s; check the network and the destination", config.Short(migration.SilenceLimit))
 	}
 }
 
@@ -155,18 +150,25 @@ func (k Migration) Tend(ctx context.Context, cmd command.Command, _ command.Stat
 	return k.Converge(ctx, cmd, plan)
 }
 
-// Converge raises the downtime of a running migration that has stalled, and aborts one that cannot complete.
+// Converge raises the downtime of a running migration that has stalled, and aborts one that is cancelled or cannot complete.
 func (k Migration) Converge(ctx context.Context, cmd command.Command, plan MigrationPlan) error {
 	if plan.Offline {
 		return nil
 	}
+	state := k.loadConvergence(cmd)
+	if cmd.Cancelled != "" || state.Aborted != "" {
+		return k.Abort(ctx, cmd, plan)
+	}
+
 	stats, _ := k.Virt.JobStats(ctx, plan.UUID) //nolint:errcheck // libvirt does not respond during a hook
 	isMigrating := stats.Active && !stats.Backup && stats.Elapsed != 0
 	if !isMigrating {
 		return nil
 	}
 
-	state := k.loadConvergence(cmd)
+	if stage, err := k.Engine.MigrationStage(plan.UUID); err == nil && stage == migration.Preparing {
+		state.SentAt = stats.Elapsed // the hooks have their own deadlines
+	}
 	limit := k.maxDowntime(plan)
 	previousStep := state.Step
 	state.observe(stats, limit)
@@ -181,7 +183,7 @@ func (k Migration) Converge(ctx context.Context, cmd command.Command, plan Migra
 	}
 	err := errors.Join(downtimeErr, k.saveConvergence(cmd, state))
 	if state.Aborted != "" {
-		return errors.Join(err, k.Jobs.Stop(ctx, cmd.Key))
+		return errors.Join(err, k.Abort(ctx, cmd, plan))
 	}
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"virtlvm/internal/engine/migration"
 	"virtlvm/internal/libvirt/rpc"
 )
 
@@ -78,10 +79,12 @@ func TestPassWithoutAnEstimateWaitsForOne(t *testing.T) {
 }
 
 func TestSilentMigrationIsAborted(t *testing.T) {
-	var s convergence
-	s.observe(rpc.Job{Elapsed: time.Hour}, time.Second)
-	s.observe(rpc.Job{Done: 1, Elapsed: time.Hour}, time.Second)
-	require.Empty(t, s.Aborted, "the hooks may take long")
-	s.observe(rpc.Job{Done: 1, Elapsed: time.Hour + silenceLimit}, time.Second)
-	assert.Contains(t, s.Aborted, "no data was transferred")
+	for _, sent := range []int64{0, 1} {
+		s := convergence{Flow: migration.Flow{SentAt: time.Hour}} // the hooks may take long
+		s.observe(rpc.Job{Done: sent, Elapsed: time.Hour}, time.Second)
+		s.observe(rpc.Job{Done: sent, Elapsed: time.Hour + migration.SilenceLimit - time.Second}, time.Second)
+		require.Empty(t, s.Aborted)
+		s.observe(rpc.Job{Done: sent, Elapsed: time.Hour + migration.SilenceLimit}, time.Second)
+		assert.Contains(t, s.Aborted, "no data was transferred")
+	}
 }

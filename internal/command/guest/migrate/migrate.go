@@ -6,7 +6,6 @@ import (
 	"os"
 	"slices"
 	"strconv"
-	"syscall"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -27,7 +26,7 @@ import (
 //  2. If the guest is paused and has an NVRAM file that QEMU would leave outdated, Start copies that file. For this, it
 //     first defines the guest on the destination if necessary.
 //  3. Start runs 'virsh migrate --live' in a job.
-//  4. While the job runs, Tend raises the allowed downtime, or stops a migration that cannot complete.
+//  4. While the job runs, Tend raises the allowed downtime, or aborts a migration that is cancelled or cannot complete.
 //  5. Finish finds out where the guest is. After a failure, it withdraws the definition of step 2.
 //
 // Commit point: the switchover, which libvirt performs during the job. The command stores nothing about it. The evidence
@@ -105,12 +104,7 @@ func liveCommandLine(plan MigrationPlan) []string {
 // arguments, which are the guest and the destination.
 func (k Migration) startJob(ctx context.Context, cmd command.Command, plan MigrationPlan, argv []string) error {
 	argv = slices.Insert(argv, len(argv)-2, plan.Options...)
-	return k.Jobs.Start(ctx, job.Job{
-		ID:          cmd.Key,
-		Description: fmt.Sprintf("virtlvm: migrate %s to %s", plan.Guest, plan.To),
-		Steps:       job.Steps("migrating", argv),
-		StopSignal:  syscall.SIGINT, // virsh then aborts the migration and waits for it to end
-	})
+	return deps.StartJob(ctx, k.Jobs, cmd.Key, fmt.Sprintf("migrate %s to %s", plan.Guest, plan.To), job.Steps("migrating", argv))
 }
 
 // Status implements deps.Command.
@@ -170,7 +164,7 @@ func (k Migration) finishLive(
 ) (command.Verdict, error) {
 	_ = os.RemoveAll(k.xmlDir(plan)) // the next migration overwrites what remains
 
-	verdict, err := k.Judge(ctx, plan)
+	verdict, err := k.judgeLive(ctx, cmd, plan)
 	if err != nil {
 		return verdict, err
 	}
@@ -195,6 +189,13 @@ func (k Migration) finishLive(
 		return k.withTimes(ctx, cmd, plan, verdict)
 	}
 	return verdict, nil
+}
+
+func (k Migration) judgeLive(ctx context.Context, cmd command.Command, plan MigrationPlan) (command.Verdict, error) {
+	if verdict, isKnown := k.judgeAborted(ctx, cmd, plan); isKnown {
+		return verdict, nil
+	}
+	return k.Judge(ctx, plan)
 }
 
 // Investigate implements deps.Command. Without a plan, the guest is identified by name.

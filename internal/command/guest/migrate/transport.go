@@ -91,9 +91,9 @@ func (k Migration) transportOptions(ctx context.Context, plan MigrationPlan) ([]
 			"limit with TLS or several connections", plan.Guest, minParallelBandwidth)
 	}
 	if name == "" {
-		return slices.Concat(parallelOptions(connections), network), nil
+		return slices.Concat(k.parallelOptions(ctx, plan, connections), network), nil
 	}
-	parallel := parallelOptions(tlsConnections(connections, plan.Bandwidth))
+	parallel := k.parallelOptions(ctx, plan, tlsConnections(connections, plan.Bandwidth))
 	return slices.Concat(parallel, network, tls), nil
 }
 
@@ -121,8 +121,25 @@ func tlsConnections(configured int, bandwidth int64) int {
 	return defaultTLSConnections
 }
 
-func parallelOptions(connections int) []string {
+// parallelOptions asks for several connections only if the guest's QEMU is known to survive their failure.
+func (k Migration) parallelOptions(ctx context.Context, plan MigrationPlan, connections int) []string {
+	if connections > 1 && !k.maySendInParallel(ctx, plan) {
+		connections = 1
+	}
 	return []string{"--parallel", "--parallel-connections", strconv.Itoa(connections)}
+}
+
+func (k Migration) maySendInParallel(ctx context.Context, plan MigrationPlan) bool {
+	isSafe, err := k.Engine.AbortsSeveralConnections(ctx, plan.UUID)
+	if err != nil {
+		tolerate.Warn(ctx, "determine whether guest "+plan.Guest+" can migrate over several connections", err)
+		return false
+	}
+	if !isSafe && k.MigrationSettings().Connections > 1 {
+		api.Warn(ctx, api.WarnOther, "", "guest %s migrates over one connection despite migration.connections, because QEMU before 9.0 "+
+			"can hang when a migration with several fails", plan.Guest)
+	}
+	return isSafe
 }
 
 func (k Migration) networkOptions(ctx context.Context, to string) ([]string, error) {

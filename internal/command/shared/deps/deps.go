@@ -86,6 +86,7 @@ type Engine interface {
 	Needed(ctx context.Context, guest string, vols []model.Volume, overlays map[string][]string) (map[string]string, error)
 	Settle(ctx context.Context, uuid string) error
 	Gate
+	Migrations
 	ExpectImage(uuid, path string) (done func())
 	CheckRecorded(uuid string) error
 	UndecidedSwitches(ctx context.Context, dom *domain.Domain) (carriers []model.Volume, loss string, err error)

@@ -20,10 +20,9 @@ import (
 
 // record is job.json.
 type record struct {
-	BootID     string     `json:"boot_id"`
-	Created    time.Time  `json:"created"`
-	Steps      [][]string `json:"steps"`
-	StopSignal int        `json:"stop_signal"`
+	BootID  string     `json:"boot_id"`
+	Created time.Time  `json:"created"`
+	Steps   [][]string `json:"steps"`
 	// Phases has an entry for each step. Releases up to 0.1.0-dev-921 wrote none.
 	Phases []Step `json:"phases,omitempty"`
 }

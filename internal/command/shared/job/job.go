@@ -36,8 +36,6 @@ type Job struct {
 	Description string // of the unit
 	// Steps run in order, each only if the previous one succeeded.
 	Steps []Step
-	// StopSignal stops the running step; the default is SIGTERM. SIGKILL is never sent.
-	StopSignal syscall.Signal
 }
 
 // State is the execution state of a job.
@@ -102,7 +100,6 @@ type Unit struct {
 	Description string
 	Argv        []string // the program with its path
 	Env         []string
-	StopSignal  syscall.Signal
 }
 
 // UnitState is the service manager's status of a unit.

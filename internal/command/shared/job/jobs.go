@@ -1,7 +1,6 @@
 package job
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"virtlvm/internal/base/run"
@@ -65,8 +63,7 @@ func (j *Jobs) Start(ctx context.Context, job Job) error {
 	if err := os.MkdirAll(j.o.Dir, 0o700); err != nil {
 		return fmt.Errorf("cannot start job %s: %w", job.ID, err)
 	}
-	job.StopSignal = cmp.Or(job.StopSignal, syscall.SIGTERM)
-	r := record{BootID: j.o.BootID, Created: j.o.Now(), Steps: commandLines(job.Steps), Phases: job.Steps, StopSignal: int(job.StopSignal)}
+	r := record{BootID: j.o.BootID, Created: j.o.Now(), Steps: commandLines(job.Steps), Phases: job.Steps}
 	if err := d.create(r, found); err != nil {
 		return fmt.Errorf("cannot start job %s: %w", job.ID, err)
 	}
@@ -78,7 +75,7 @@ func (j *Jobs) Start(ctx context.Context, job Job) error {
 	// the job's output.
 	err = j.o.Units.Start(ctx, Unit{
 		Name: UnitName(job.ID), Description: job.Description, Argv: []string{"/usr/bin/env", "/bin/sh", d.path("job.sh")},
-		Env: j.env(), StopSignal: job.StopSignal,
+		Env: j.env(),
 	})
 	if err != nil {
 		return fmt.Errorf("cannot start job %s: %w", job.ID, err)
@@ -243,7 +240,8 @@ func (j *Jobs) Await(ctx context.Context, id string) bool {
 	return false
 }
 
-// Stop signals a job without waiting for it; poll with Status.
+// Stop sends SIGTERM to all processes of a job, without waiting for them; poll with Status. Work that a step has asked of another
+// daemon, such as libvirt or lvmpolld, continues unless the step or its command ends it.
 func (j *Jobs) Stop(ctx context.Context, id string) error {
 	if _, err := j.directory(id); err != nil {
 		return err

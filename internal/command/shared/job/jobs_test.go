@@ -183,8 +183,8 @@ func (b *bench) bare() job.Report {
 func TestStop(t *testing.T) {
 	b := newBench(t)
 	up := filepath.Join(t.TempDir(), "up")
-	b.program("serve", "trap 'echo bye; exit 9' INT; echo >"+up+"; while :; do sleep 0.01; done")
-	require.NoError(t, b.jobs().Start(ctx, job.Job{ID: "1", Steps: job.Steps("", []string{"serve"}, []string{"true"}), StopSignal: syscall.SIGINT}))
+	b.program("serve", "trap 'echo bye; exit 9' TERM; echo >"+up+"; while :; do sleep 0.01; done")
+	require.NoError(t, b.jobs().Start(ctx, job.Job{ID: "1", Steps: job.Steps("", []string{"serve"}, []string{"true"})}))
 	b.await(up)
 	require.NoError(t, b.jobs().Stop(ctx, "1"))
 	r := b.end()

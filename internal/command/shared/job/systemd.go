@@ -81,10 +81,8 @@ func properties(u Unit) []dbus.Property {
 		dbus.PropRemainAfterExit(true),
 		prop("Environment", u.Env),
 		prop("UMask", uint32(0o077)),
-		// Signal every process, but never send SIGKILL: killing virsh between the switchover and the
-		// confirmation of a migration leaves both sides unresolved.
+		// Signal every process, but never send SIGKILL: a step may have to thaw a guest or to abort a job of libvirt.
 		prop("KillMode", "control-group"),
-		prop("KillSignal", int32(u.StopSignal)), //nolint:gosec // numbers of signals are small
 		prop("SendSIGKILL", false),
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"syscall"
 	"testing"
 	"time"
 
@@ -84,7 +83,7 @@ func TestSystemdUnitThatExists(t *testing.T) {
 	b.start([]string{"hold"})
 	assert.Equal(t, job.Running, b.look().State)
 	assert.True(t, b.unit().Running)
-	u := job.Unit{Name: job.UnitName("1"), Argv: []string{"/bin/sh", b.file("job.sh")}, StopSignal: syscall.SIGTERM}
+	u := job.Unit{Name: job.UnitName("1"), Argv: []string{"/bin/sh", b.file("job.sh")}}
 	require.NoError(t, b.o.Units.Start(ctx, u), "it is there already")
 	require.ErrorContains(t, b.o.Units.Forget(ctx, u.Name), "is still running")
 	require.NoError(t, os.WriteFile(gate, nil, 0o600))
@@ -94,8 +93,8 @@ func TestSystemdUnitThatExists(t *testing.T) {
 func TestSystemdStop(t *testing.T) {
 	b := newSystemdBench(t)
 	up := filepath.Join(t.TempDir(), "up")
-	b.program("serve", "trap 'echo bye; exit 9' INT; trap '' TERM; echo >"+up+"; while :; do sleep 0.01; done")
-	require.NoError(t, b.jobs().Start(ctx, job.Job{ID: "1", Steps: job.Steps("", []string{"serve"}, []string{"true"}), StopSignal: syscall.SIGINT}))
+	b.program("serve", "trap 'echo bye; exit 9' TERM; echo >"+up+"; while :; do sleep 0.01; done")
+	require.NoError(t, b.jobs().Start(ctx, job.Job{ID: "1", Steps: job.Steps("", []string{"serve"}, []string{"true"})}))
 	b.await(up)
 	require.NoError(t, b.jobs().Stop(ctx, "1"))
 	r := b.end()
@@ -122,6 +121,6 @@ func TestSystemdKilledWhole(t *testing.T) {
 
 func TestSystemdCannotExecute(t *testing.T) {
 	b := newSystemdBench(t)
-	err := b.o.Units.Start(ctx, job.Unit{Name: job.UnitName("1"), Argv: []string{"/nonexistent"}, StopSignal: syscall.SIGTERM})
+	err := b.o.Units.Start(ctx, job.Unit{Name: job.UnitName("1"), Argv: []string{"/nonexistent"}})
 	require.ErrorContains(t, err, "systemd could not start virtlvm-job-1.service: failed")
 }

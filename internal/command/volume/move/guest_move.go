@@ -178,8 +178,11 @@ func (k guestMove) Cancel(ctx context.Context, cmd command.Command) error {
 	if plan.Stages != nil {
 		return k.stages().Cancel(ctx, cmd)
 	}
-	if plan.WithVolumes != nil || plan.Migration != nil {
-		return k.Jobs.Stop(ctx, cmd.Key)
+	if plan.WithVolumes != nil {
+		return k.migration().BeginAbort(ctx, cmd, plan.WithVolumes.MigrationPlan)
+	}
+	if plan.Migration != nil {
+		return k.migration().BeginAbort(ctx, cmd, *plan.Migration)
 	}
 	return k.mover.Cancel(ctx, cmd)
 }

@@ -231,6 +231,9 @@ func (k Mover) Advance(ctx context.Context, cmd command.Command, plan Plan) erro
 	progress, _ := workspace.load()
 	before := progress
 	launched := k.launched(ctx, cmd)
+	if launched && (cmd.Cancelled != "" || progress.Failure != "") {
+		return k.migration().Abort(ctx, cmd, plan.MigrationPlan)
+	}
 
 	var stepErr error
 	switch {
@@ -255,7 +258,7 @@ func (k Mover) Advance(ctx context.Context, cmd command.Command, plan Plan) erro
 
 	saveErr := workspace.save(progress)
 	if launched && progress.Failure != "" { // libvirt would wait for TCP to time out
-		return errors.Join(saveErr, k.Jobs.Stop(ctx, cmd.Key))
+		return errors.Join(saveErr, k.migration().Abort(ctx, cmd, plan.MigrationPlan))
 	}
 	if saveErr != nil { // without a checkpoint, the command fails
 		return errors.Join(saveErr, os.Remove(workspace.checkpoint()))

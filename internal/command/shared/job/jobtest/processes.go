@@ -53,9 +53,6 @@ func (p Processes) Start(ctx context.Context, u job.Unit) error {
 	if errors.Is(err, fs.ErrExist) {
 		return nil
 	}
-	if err == nil {
-		err = os.WriteFile(filepath.Join(p.dir(u.Name), "signal"), []byte(strconv.Itoa(int(u.StopSignal))), 0o600)
-	}
 	if err != nil {
 		return err
 	}
@@ -121,15 +118,10 @@ func locked(path string) (bool, error) {
 
 // Stop implements job.Units.
 func (p Processes) Stop(_ context.Context, name string) error {
-	text, err := os.ReadFile(filepath.Join(p.dir(name), "signal"))
-	if err != nil {
+	if _, err := os.Stat(p.dir(name)); err != nil {
 		return nil //nolint:nilerr // no such unit
 	}
-	n, err := strconv.Atoi(string(text))
-	if err != nil {
-		return err
-	}
-	return p.signal(name, syscall.Signal(n))
+	return p.signal(name, syscall.SIGTERM)
 }
 
 // signal reaches every process of the unit, as its control group does.

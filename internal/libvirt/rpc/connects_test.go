@@ -1,0 +1,57 @@
+package rpc
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+)
+
+// A listener with a backlog of zero takes one connection, and then answers no SYN.
+func TestStopConnectingEndsOnlyUnansweredAttempts(t *testing.T) {
+	listener, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	require.NoError(t, err)
+	defer func() { assert.NoError(t, unix.Close(listener)) }()
+	require.NoError(t, unix.Bind(listener, &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}))
+	require.NoError(t, unix.Listen(listener, 0))
+	bound, err := unix.Getsockname(listener)
+	require.NoError(t, err)
+
+	var dialer net.Dialer
+	address := fmt.Sprintf("127.0.0.1:%d", bound.(*unix.SockaddrInet4).Port)
+	established, err := dialer.DialContext(t.Context(), "tcp", address)
+	require.NoError(t, err)
+	defer established.Close()
+	_, err = unix.Poll([]unix.PollFd{{Fd: int32(listener), Events: unix.POLLIN}}, 10_000) //nolint:gosec // descriptors are small
+	require.NoError(t, err)
+
+	failure := make(chan error, 1)
+	go func() {
+		_, err := dialer.DialContext(t.Context(), "tcp", address)
+		failure <- err
+	}()
+	require.Eventually(t, func() bool {
+		assert.NoError(t, New(Options{}).StopConnecting(t.Context(), os.Getpid()))
+		return len(failure) > 0
+	}, time.Minute, 10*time.Millisecond)
+	require.ErrorIs(t, <-failure, unix.ECONNRESET)
+
+	_, err = established.Write([]byte("still open"))
+	assert.NoError(t, err)
+}
+
+func TestOnlyTheConnectionsOfAMigrationAreCut(t *testing.T) {
+	for instance, want := range map[yankInstance]bool{
+		{Type: "migration"}: true,
+		{Type: "block-node", Node: "migration-vda-storage"}: true,
+		{Type: "block-node", Node: "libvirt-1-storage"}:     false,
+		{Type: "chardev", ID: "charmonitor"}:                false,
+	} {
+		assert.Equal(t, want, instance.servesMigration(), instance)
+	}
+}
