@@ -5,7 +5,7 @@ import "context"
 // The simulated QEMU opens no connections, so its data always flows. A test of a silent network replaces engine.Deps.Sources.
 
 func (v sourceVirt) MigrationProgress(context.Context, string) (sent int64, givenUp bool, err error) {
-	return int64(v.d.Engine.Uptime()), false, nil
+	return int64(v.d.Node.Uptime()), false, nil
 }
 
 // MigrationStatus is no evidence that a guest has stayed, so only the locks decide.

@@ -20,7 +20,8 @@
 #   QUIET=1                the soak suite fails no host, and accepts no critical alarm
 #   SEQUENCES=N            number of sequences of the soak suite (default 1), or of the differential suite (default 20),
 #                          which also takes SEED and REPLAY
-#   RUNS=N                 number of failures in each scenario of the recovery suite
+#   RUNS=N                 number of failures in each scenario of the recovery suite, or of migrations in
+#                          TestMigrate/cancelled_at_random (default 10), which also takes SEED
 #   SHAPES=REGEX           only these cells of the shapes suite, which are named SHAPE,STORY,STATE
 #   POINTS=REGEX           only these points of the sweep suite
 #   E2E_LOGS=DIR           evidence of failures (default test/e2e/logs)

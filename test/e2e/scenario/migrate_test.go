@@ -30,6 +30,10 @@ func TestMigrate(t *testing.T) {
 		scenario{"encrypted_storage", encryptedStorage, true},
 		scenario{"encrypted_and_interrupted", encryptedAndInterrupted, true},
 		scenario{"changing_certificates", changingCertificates, true},
+		scenario{"edited_before_restart", editedBeforeRestart, true},
+		scenario{"cancelled_at_random", cancelledAtRandom, true},
+		scenario{"aborted_while_silent", abortedWhileSilent, true},
+		scenario{"mirror_aborted_while_silent", mirrorAbortedWhileSilent, true},
 		scenario{"own_keys", ownKeys, true},
 		scenario{"saved_and_run_elsewhere", savedAndRunElsewhere, true},
 	)
