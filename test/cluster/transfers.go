@@ -11,11 +11,13 @@ func (v sourceVirt) MigrationProgress(context.Context, string) (sent int64, give
 // MigrationStatus is no evidence that a guest has stayed, so only the locks decide.
 func (sourceVirt) MigrationStatus(context.Context, string) (string, error) { return "active", nil }
 
+func (sourceVirt) CutMirrors(context.Context, string) error { return nil }
+
 func (sourceVirt) CutMigration(context.Context, string) error { return nil }
 
-func (sourceVirt) StopConnecting(context.Context, int) error { return nil }
+func (sourceVirt) DropUnanswered(context.Context, int) error { return nil }
 
-func (sourceVirt) StopLibvirtConnecting(context.Context) error { return nil }
+func (sourceVirt) DropUnansweredOfLibvirt(context.Context) error { return nil }
 
 func (sourceVirt) VersionOfProcess(context.Context, string, int) (uint64, error) {
 	return 10_000_000, nil

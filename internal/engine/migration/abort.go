@@ -14,9 +14,10 @@ import (
 // continues without its client.
 //
 // Steps:
-//  1. libvirt aborts the job, if possible after QEMU has set up its connections. That suffices if the destination responds.
-//  2. Connections that are still being opened are failed, because they block QEMU, libvirt or the next migration.
-//  3. If the job remains, QEMU shuts down its connections. It would wait for TCP on all but the first, and on those of the mirrors.
+//  1. QEMU shuts down the connections of the mirrors. When it closes one that is silent, it blocks its monitor and the guest.
+//  2. libvirt aborts the job, if possible after QEMU has set up its connections. That suffices if the destination responds.
+//  3. Connections that nobody answers are dropped through the kernel. That comes first if they keep libvirt from responding.
+//  4. If the job remains, QEMU shuts down its connections. It would wait for TCP on all but the first.
 //
 // libvirt lets the guest run on the destination only after it has ended the phase perform3 without an error, so none of this can
 // yield two running copies. From then on an abort does nothing, and the handoff decides. Each step can be repeated.
@@ -27,17 +28,18 @@ type Transfers interface {
 	MigrationProgress(ctx context.Context, uuid string) (sent int64, givenUp bool, err error)
 	// MigrationStatus returns QEMU's status of its last outgoing migration, or "" if there was none.
 	MigrationStatus(ctx context.Context, uuid string) (string, error)
-	// CutMigration shuts down the established connections.
+	// CutMirrors shuts down the connections for the disks, and CutMigration all of them.
+	CutMirrors(ctx context.Context, uuid string) error
 	CutMigration(ctx context.Context, uuid string) error
-	// StopConnecting and StopLibvirtConnecting fail the connections that nobody answers.
-	StopConnecting(ctx context.Context, pid int) error
-	StopLibvirtConnecting(ctx context.Context) error
+	// DropUnanswered and DropUnansweredOfLibvirt fail the connections that nobody answers.
+	DropUnanswered(ctx context.Context, pid int) error
+	DropUnansweredOfLibvirt(ctx context.Context) error
 	// VersionOfProcess returns the version of a guest's QEMU, as major * 1,000,000 + minor * 1,000 + release.
 	VersionOfProcess(ctx context.Context, uuid string, pid int) (uint64, error)
 }
 
 const (
-	// abortTimeout limits the wait for libvirt, which does not answer while it or QEMU opens a connection.
+	// abortTimeout limits the wait for libvirt, which does not answer while it or QEMU waits for a connection.
 	abortTimeout = 3 * time.Second
 	// setupGrace is how long QEMU may take to set up its connections before it is aborted nevertheless.
 	setupGrace = 2 * time.Second
@@ -100,15 +102,13 @@ func (mo *Monitor) AbortMigration(ctx context.Context, uuid string) error {
 		return err
 	}
 
-	mo.awaitSetup(ctx, uuid)
-	short, cancel := context.WithTimeout(ctx, abortTimeout)
-	defer cancel()
-	abortErr := mo.AbortJob(short, uuid)
-
-	tolerate.Log(ctx, "stop QEMU from connecting to the destination", mo.Libvirt.StopConnecting(ctx, g.PID))
-	if errors.Is(abortErr, context.DeadlineExceeded) {
-		tolerate.Log(ctx, "stop libvirt from connecting to the destination", mo.Libvirt.StopLibvirtConnecting(ctx))
+	if err := mo.awaitSetup(ctx, uuid); errors.Is(err, context.DeadlineExceeded) {
+		mo.dropUnanswered(ctx, g)
+		tolerate.Log(ctx, "drop the unanswered connections of libvirt", mo.Libvirt.DropUnansweredOfLibvirt(ctx))
 	}
+	tolerate.Log(ctx, "end the mirrors of a migration", briefly(ctx, uuid, mo.Libvirt.CutMirrors))
+	abortErr := briefly(ctx, uuid, mo.AbortJob)
+	mo.dropUnanswered(ctx, g)
 
 	deadline := mo.Now().Add(abortGrace)
 	for {
@@ -120,23 +120,33 @@ func (mo *Monitor) AbortMigration(ctx context.Context, uuid string) error {
 		case stage == Preparing:
 			return abortErr
 		case mo.Retry(ctx, deadline, abortPoll):
-		case abortErr != nil: // QEMU may still complete the migration, and needs its mirrors for that
+		case abortErr != nil: // it may have become a post-copy migration, which needs its connections
 			return abortErr
 		default:
-			return mo.Libvirt.CutMigration(ctx, uuid)
+			return briefly(ctx, uuid, mo.Libvirt.CutMigration)
 		}
 	}
 }
 
-// awaitSetup keeps an abort away from QEMU's handshakes, which go on after it, and can then use what the abort has freed.
-func (mo *Monitor) awaitSetup(ctx context.Context, uuid string) {
-	ctx, cancel := context.WithTimeout(ctx, setupGrace)
+func briefly(ctx context.Context, uuid string, call func(ctx context.Context, uuid string) error) error {
+	ctx, cancel := context.WithTimeout(ctx, abortTimeout)
 	defer cancel()
+	return call(ctx, uuid)
+}
+
+func (mo *Monitor) dropUnanswered(ctx context.Context, g running.Guest) {
+	tolerate.Log(ctx, "drop the unanswered connections of guest "+g.Name, mo.Libvirt.DropUnanswered(ctx, g.PID))
+}
+
+// awaitSetup keeps an abort away from QEMU's handshakes, which go on after it, and can then use what the abort has freed.
+// It fails if libvirt does not answer.
+func (mo *Monitor) awaitSetup(ctx context.Context, uuid string) error {
 	for deadline := mo.Now().Add(setupGrace); ; {
-		status, err := mo.Libvirt.MigrationStatus(ctx, uuid)
-		isConnecting := err == nil && status == "setup" // the abort reports an error again
-		if !isConnecting || !mo.Retry(ctx, deadline, abortPoll) {
-			return
+		short, cancel := context.WithTimeout(ctx, abortTimeout)
+		status, err := mo.Libvirt.MigrationStatus(short, uuid)
+		cancel()
+		if err != nil || status != "setup" || !mo.Retry(ctx, deadline, abortPoll) {
+			return err
 		}
 	}
 }

@@ -2,11 +2,13 @@ package migration
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/engine/handoff"
+	"virtlvm/internal/libvirt/running"
 )
 
 const (
@@ -65,7 +67,7 @@ func (mo *Monitor) follow(ctx context.Context, h model.Hold) {
 			continue
 		}
 
-		cause = mo.causeToAbort(ctx, h.Owner, &flow, mo.Uptime()-began)
+		cause = mo.causeToAbort(ctx, g, &flow, mo.Uptime()-began)
 		if cause != "" {
 			tolerate.Log(ctx, "abort a migration", mo.abortRecorded(ctx, h, cause))
 		}
@@ -79,9 +81,12 @@ func (mo *Monitor) isLent(h model.Hold) bool {
 }
 
 // causeToAbort returns "" for a migration that may continue, and for one about which libvirt does not answer.
-func (mo *Monitor) causeToAbort(ctx context.Context, uuid string, flow *Flow, elapsed time.Duration) string {
+func (mo *Monitor) causeToAbort(ctx context.Context, g running.Guest, flow *Flow, elapsed time.Duration) string {
 	const blockedAbort = "its abort is waiting for the network"
-	sent, givenUp, err := mo.Libvirt.MigrationProgress(ctx, uuid)
+	sent, givenUp, err := mo.Libvirt.MigrationProgress(ctx, g.UUID)
+	if errors.Is(err, context.DeadlineExceeded) && g.State == "running" { // a silent mirror can block QEMU, and the guest with it
+		mo.dropUnanswered(ctx, g)
+	}
 	if err != nil {
 		return ""
 	}
@@ -97,7 +102,7 @@ func (mo *Monitor) causeToAbort(ctx context.Context, uuid string, flow *Flow, el
 		return ""
 	}
 
-	status, err := mo.Libvirt.MigrationStatus(ctx, uuid) // libvirt reports a job that QEMU is cancelling as active
+	status, err := mo.Libvirt.MigrationStatus(ctx, g.UUID) // libvirt reports a job that QEMU is cancelling as active
 	if err == nil && status == "cancelling" {
 		return blockedAbort
 	}

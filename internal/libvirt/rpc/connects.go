@@ -16,13 +16,19 @@ import (
 	"virtlvm/internal/base/wait"
 )
 
-// connectPatience is how long an attempt to connect must have gone unanswered before it is ended.
+// connectPatience is how long a connection must have gone unanswered before it is dropped.
 const connectPatience = time.Second
 
-// StopConnecting fails the TCP connections that a process tries to open and that nobody answers. Neither QEMU nor libvirt can
-// interrupt such an attempt, which the kernel gives up after two minutes. It touches no established connection.
-func (v *Virt) StopConnecting(ctx context.Context, pid int) error {
-	sockets, err := connectingSockets(pid)
+// libvirt's default ports for migrations.
+const (
+	firstMigrationPort = 49152
+	lastMigrationPort  = 49215
+)
+
+// DropUnanswered fails the TCP connections of a process that nobody answers: those that it is opening, and those to the ports of
+// migrations. They can block QEMU's monitor or libvirt, and the kernel gives up only after 2 and 15 minutes.
+func (v *Virt) DropUnanswered(ctx context.Context, pid int) error {
+	sockets, err := unansweredSockets(pid)
 	defer func() {
 		for _, socket := range sockets {
 			_ = unix.Close(socket)
@@ -39,7 +45,7 @@ func (v *Virt) StopConnecting(ctx context.Context, pid int) error {
 	}
 
 	for _, socket := range sockets {
-		if !isConnecting(socket) {
+		if !isUnanswered(socket) {
 			continue
 		}
 		if err := unix.Shutdown(socket, unix.SHUT_RDWR); err != nil && !errors.Is(err, unix.ENOTCONN) {
@@ -49,8 +55,8 @@ func (v *Virt) StopConnecting(ctx context.Context, pid int) error {
 	return nil
 }
 
-// StopLibvirtConnecting is StopConnecting for libvirt's daemon, which itself opens the connection of a migration that has only one.
-func (v *Virt) StopLibvirtConnecting(ctx context.Context) error {
+// DropUnansweredOfLibvirt is DropUnanswered for libvirt's daemon, which itself opens the connection of a migration that has only one.
+func (v *Virt) DropUnansweredOfLibvirt(ctx context.Context) error {
 	daemons := []string{"libvirtd", "virtqemud"}
 	i := slices.IndexFunc(daemons, v.running)
 	if i < 0 {
@@ -64,12 +70,12 @@ func (v *Virt) StopLibvirtConnecting(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("cannot identify %s: %w", daemons[i], err)
 	}
-	return v.StopConnecting(ctx, pid)
+	return v.DropUnanswered(ctx, pid)
 }
 
-// connectingSockets returns duplicates of those sockets of a process that await the answer to their SYN. The caller closes
+// unansweredSockets returns duplicates of those sockets of a process that DropUnanswered is to watch. The caller closes
 // them, also after an error.
-func connectingSockets(pid int) (sockets []int, err error) {
+func unansweredSockets(pid int) (sockets []int, err error) {
 	process, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
 		return nil, err
@@ -95,7 +101,7 @@ func connectingSockets(pid int) (sockets []int, err error) {
 		case errors.Is(err, unix.EBADF):
 		case err != nil:
 			return sockets, err
-		case isConnecting(socket):
+		case isUnanswered(socket):
 			sockets = append(sockets, socket)
 		default:
 			_ = unix.Close(socket)
@@ -104,7 +110,26 @@ func connectingSockets(pid int) (sockets []int, err error) {
 	return sockets, nil
 }
 
-func isConnecting(socket int) bool {
+func isUnanswered(socket int) bool {
 	info, err := unix.GetsockoptTCPInfo(socket, unix.IPPROTO_TCP, unix.TCP_INFO)
-	return err == nil && info.State == unix.BPF_TCP_SYN_SENT
+	if err != nil { // it is not TCP
+		return false
+	}
+	if info.State == unix.BPF_TCP_SYN_SENT {
+		return true
+	}
+	port := remotePort(socket)
+	return info.Retransmits > 0 && firstMigrationPort <= port && port <= lastMigrationPort
+}
+
+// remotePort returns 0 for a socket that is not connected.
+func remotePort(socket int) int {
+	peer, _ := unix.Getpeername(socket) //nolint:errcheck // peer is then nil
+	switch address := peer.(type) {
+	case *unix.SockaddrInet4:
+		return address.Port
+	case *unix.SockaddrInet6:
+		return address.Port
+	}
+	return 0
 }

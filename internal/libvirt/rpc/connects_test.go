@@ -13,7 +13,7 @@ import (
 )
 
 // A listener with a backlog of zero takes one connection, and then answers no SYN.
-func TestStopConnectingEndsOnlyUnansweredAttempts(t *testing.T) {
+func TestOnlyUnansweredConnectionsAreDropped(t *testing.T) {
 	listener, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	require.NoError(t, err)
 	defer func() { assert.NoError(t, unix.Close(listener)) }()
@@ -36,7 +36,7 @@ func TestStopConnectingEndsOnlyUnansweredAttempts(t *testing.T) {
 		failure <- err
 	}()
 	require.Eventually(t, func() bool {
-		assert.NoError(t, New(Options{}).StopConnecting(t.Context(), os.Getpid()))
+		assert.NoError(t, New(Options{}).DropUnanswered(t.Context(), os.Getpid()))
 		return len(failure) > 0
 	}, time.Minute, 10*time.Millisecond)
 	require.ErrorIs(t, <-failure, unix.ECONNRESET)

@@ -105,9 +105,10 @@ func cancelledAtRandom(e *env) {
 	e.over(to, guest, v)
 }
 
-// silence makes kvm-b drop the packets for QEMU's ports, as when a separate migration network fails.
+// silence makes kvm-b drop the packets of QEMU's ports, as when a separate migration network fails. Not even a reset gets out.
 func (e *env) silence() (undo func()) {
-	e.must(e.b, "nft 'table inet silent { chain in { type filter hook input priority 0; tcp dport 49152-49215 drop; }; }'")
+	e.must(e.b, `nft 'table inet silent { chain in { type filter hook input priority 0; tcp dport 49152-49215 drop; };
+chain out { type filter hook output priority 0; tcp sport 49152-49215 tcp dport != 22 drop; }; }'`)
 	return func() { e.must(e.b, "nft delete table inet silent 2>/dev/null || true") }
 }
 
@@ -168,13 +169,18 @@ func mirrorAbortedWhileSilent(e *env) {
 	defer e.defineMigrant()()
 	e.start(e.a, migrant)
 
-	e.step(e.a, move+" --bandwidth 1 --detach")
-	e.await(e.a, "virsh domjobinfo "+migrant+" | grep 'File processed.*MiB'")
+	for _, end := range []string{cancelLast, "virsh domjobabort " + migrant} {
+		func() {
+			e.step(e.a, move+" --bandwidth 1 --detach")
+			e.await(e.a, "virsh domjobinfo "+migrant+" | grep 'File processed.*MiB'")
+			defer e.silence()()
+			e.endsWhileSilent(migrant, end)
+			e.await(e.a, "! virtlvm command list --state open | grep guest.move")
+		}()
+	}
+
 	undo := e.silence()
 	defer undo()
-	e.pause(3 * time.Second) // a write of the mirror is then under way
-	e.endsWhileSilent(migrant, cancelLast)
-
 	e.step(e.a, move+" --detach")
 	e.await(e.a, "ss -Htn state syn-sent | grep -E ':49[12][0-9][0-9]'")
 	e.endsWhileSilent(migrant, cancelLast)
