@@ -86,6 +86,8 @@ func (mo *Monitor) checkAll(ctx context.Context) {
 		switch {
 		case h.Phase == model.PhaseIncoming && !h.Attempt.Seen:
 			incoming[h.Owner] = true
+		case h.Phase == model.PhaseIncoming:
+			mo.watch(ctx, h, mo.followArrival)
 		case h.Phase == model.PhaseLent:
 			shared[h.Owner] = h
 		case h.Phase == model.PhaseHeld && h.Mode == model.ModeEX:
@@ -109,7 +111,7 @@ func (mo *Monitor) checkAll(ctx context.Context) {
 		all.Go(func() { mo.Destination.checkIncoming(mo.Branch(ctx, "incoming "+uuid), uuid) })
 	}
 	for uuid, h := range shared {
-		mo.watch(ctx, h)
+		mo.watch(ctx, h, mo.followDeparture)
 		all.Go(func() { mo.checkStaleSource(mo.Branch(ctx, "left over "+uuid), uuid, h) })
 	}
 	for uuid, h := range contested {

@@ -35,24 +35,25 @@ func (f *Flow) Silence(sent int64, at time.Duration) time.Duration {
 	return at - f.SentAt
 }
 
-// watch follows the migration for which a hold is shared, whoever has begun it, unless that is being done already.
-func (mo *Monitor) watch(ctx context.Context, h model.Hold) {
+// watch follows the migration of a hold in the background, whoever has begun it, unless that is being done already.
+func (mo *Monitor) watch(ctx context.Context, h model.Hold, follow func(context.Context, model.Hold)) {
 	key := h.Owner + " " + h.Grant.ID
 	if _, isWatched := mo.watched.LoadOrStore(key, true); isWatched {
 		return
 	}
 	mo.background.Go(func() {
 		defer mo.watched.Delete(key)
-		mo.follow(mo.Branch(ctx, "watches "+h.Owner), h)
+		follow(mo.Branch(ctx, "watches "+h.Owner), h)
 	})
 }
 
-// follow aborts a migration that stays silent, and completes an abort that a silent network blocks. It returns when the job has ended.
-func (mo *Monitor) follow(ctx context.Context, h model.Hold) {
+// followDeparture aborts a migration that stays silent, and completes an abort that a silent network blocks. It returns when the
+// job has ended.
+func (mo *Monitor) followDeparture(ctx context.Context, h model.Hold) {
 	var flow Flow
 	var cause string // of the abort, once it has begun
 	began := mo.Uptime()
-	for mo.Sleep(ctx, watchPause) == nil && mo.isLent(h) {
+	for mo.Sleep(ctx, watchPause) == nil && mo.isUnderWay(h) {
 		g, stage, err := mo.outgoing(h.Owner)
 		switch {
 		case err != nil: // the pass reports it
@@ -74,9 +75,10 @@ func (mo *Monitor) follow(ctx context.Context, h model.Hold) {
 	}
 }
 
-func (mo *Monitor) isLent(h model.Hold) bool {
+// isUnderWay reports whether the guest of a hold still has one for the same migration.
+func (mo *Monitor) isUnderWay(h model.Hold) bool {
 	return len(mo.Holds.Where(func(now model.Hold) bool {
-		return now.Owner == h.Owner && now.Phase == model.PhaseLent && now.Grant == h.Grant
+		return now.Owner == h.Owner && now.Phase == h.Phase && now.Grant == h.Grant
 	})) > 0
 }
 

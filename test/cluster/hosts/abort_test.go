@@ -3,6 +3,7 @@ package hosts
 import (
 	"context"
 	"io"
+	"maps"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,7 +17,9 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/engine"
+	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/migration"
+	"virtlvm/internal/libvirt/running"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
@@ -198,4 +201,39 @@ func TestOldQEMUGetsOneConnection(t *testing.T) {
 		r.SucceedsOn(r.A, api.KindGuestMigrate, rig.MigrateArgs)
 		assert.Contains(t, q.commandLine.Get(), "--parallel --parallel-connections "+connections+" --tls")
 	}
+}
+
+// stuckArrival has the status of kvm-b show a libvirt that waits for its QEMU at the end of an incoming migration.
+type stuckArrival struct{ env.Guests }
+
+func (s stuckArrival) Observe() (running.Snapshot, error) {
+	snap, err := s.Guests.Observe()
+	snap.ByUUID = maps.Clone(snap.ByUUID)
+	for uuid, g := range snap.ByUUID {
+		if g.Job.Async == running.JobIn {
+			g.Job.Phase = "finish3"
+			snap.ByUUID[uuid] = g
+		}
+	}
+	return snap, err
+}
+
+func TestDestinationKeepsAGuestThatIsStillBeingSent(t *testing.T) {
+	suite.Ordinary(t)
+	synctest.Test(t, func(t *testing.T) {
+		r := rig.New(t)
+		r.B.StopDaemon()
+		r.Cluster.Options.Break = func(_ *cluster.Daemon, e *engine.Deps) { e.Guests = stuckArrival{e.Guests} }
+		r.B.StartDaemon()
+		r.StartVM1()
+		r.Step = func(s fakevirt.Step) error {
+			if s == fakevirt.StepPerforming || s == fakevirt.StepPerformed {
+				r.B.Engine().Kick()
+				time.Sleep(20 * time.Second)
+			}
+			return nil
+		}
+		require.NoError(t, fakevirt.Migrate(t.Context(), r.A.Virt, r.B.Virt, "vm1", fakevirt.MigrateOptions{Step: r.Step}))
+		r.RunsOn(r.B)
+	})
 }
