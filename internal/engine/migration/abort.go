@@ -128,6 +128,15 @@ func (mo *Monitor) AbortMigration(ctx context.Context, uuid string) error {
 	}
 }
 
+// UnblockMigration is for a migrating guest about which libvirt does not answer. A silent mirror can block its QEMU, and the
+// guest with it, as after 'virsh domjobabort'. A migration whose connections are answered continues.
+func (mo *Monitor) UnblockMigration(ctx context.Context, uuid string) {
+	g, stage, err := mo.outgoing(uuid)
+	if err == nil && stage == Sending && g.State == "running" {
+		mo.dropUnanswered(ctx, g)
+	}
+}
+
 func briefly(ctx context.Context, uuid string, call func(ctx context.Context, uuid string) error) error {
 	ctx, cancel := context.WithTimeout(ctx, abortTimeout)
 	defer cancel()

@@ -86,8 +86,8 @@ func (mo *Monitor) isUnderWay(h model.Hold) bool {
 func (mo *Monitor) causeToAbort(ctx context.Context, g running.Guest, flow *Flow, elapsed time.Duration) string {
 	const blockedAbort = "its abort is waiting for the network"
 	sent, givenUp, err := mo.Libvirt.MigrationProgress(ctx, g.UUID)
-	if errors.Is(err, context.DeadlineExceeded) && g.State == "running" { // a silent mirror can block QEMU, and the guest with it
-		mo.dropUnanswered(ctx, g)
+	if errors.Is(err, context.DeadlineExceeded) {
+		mo.UnblockMigration(ctx, g.UUID)
 	}
 	if err != nil {
 		return ""

@@ -160,7 +160,10 @@ func (k Migration) Converge(ctx context.Context, cmd command.Command, plan Migra
 		return k.Abort(ctx, cmd, plan)
 	}
 
-	stats, _ := k.Virt.JobStats(ctx, plan.UUID) //nolint:errcheck // libvirt does not respond during a hook
+	stats, statsErr := k.Virt.JobStats(ctx, plan.UUID) // libvirt does not respond during a hook either
+	if errors.Is(statsErr, context.DeadlineExceeded) {
+		k.Engine.UnblockMigration(ctx, plan.UUID) // the engine itself watches only guests with managed volumes
+	}
 	isMigrating := stats.Active && !stats.Backup && stats.Elapsed != 0
 	if !isMigrating {
 		return nil

@@ -10,6 +10,7 @@ import (
 type Migrations interface {
 	MigrationStage(uuid string) (migration.Stage, error)
 	AbortMigration(ctx context.Context, uuid string) error
+	UnblockMigration(ctx context.Context, uuid string)
 	NeverSwitchedOver(ctx context.Context, uuid string) (bool, error)
 	AbortsSeveralConnections(ctx context.Context, uuid string) (bool, error)
 }
