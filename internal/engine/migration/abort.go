@@ -14,10 +14,11 @@ import (
 // continues without its client.
 //
 // Steps:
-//  1. QEMU shuts down the connections of the mirrors. When it closes one that is silent, it blocks its monitor and the guest.
-//  2. libvirt aborts the job, if possible after QEMU has set up its connections. That suffices if the destination responds.
+//  1. QEMU shuts down its connections, if possible after it has set them up. An abort must not come first: QEMU 10.0 then ends
+//     the TLS sessions while its threads still send in them, and can crash. Closing a silent mirror blocks the monitor and the guest.
+//  2. libvirt aborts the job.
 //  3. Connections that nobody answers are dropped through the kernel. That comes first if they keep libvirt from responding.
-//  4. If the job remains, QEMU shuts down its connections. It would wait for TCP on all but the first.
+//  4. If the job remains, step 1 is repeated for the connections that were opened meanwhile.
 //
 // libvirt lets the guest run on the destination only after it has ended the phase perform3 without an error, so none of this can
 // yield two running copies. From then on an abort does nothing, and the handoff decides. Each step can be repeated.
@@ -28,8 +29,7 @@ type Transfers interface {
 	MigrationProgress(ctx context.Context, uuid string) (sent int64, givenUp bool, err error)
 	// MigrationStatus returns QEMU's status of its last outgoing migration, or "" if there was none.
 	MigrationStatus(ctx context.Context, uuid string) (string, error)
-	// CutMirrors shuts down the connections for the disks, and CutMigration all of them.
-	CutMirrors(ctx context.Context, uuid string) error
+	// CutMigration shuts down the established connections for the memory and the disks.
 	CutMigration(ctx context.Context, uuid string) error
 	// DropUnanswered and DropUnansweredOfLibvirt fail the connections that nobody answers.
 	DropUnanswered(ctx context.Context, pid int) error
@@ -102,11 +102,15 @@ func (mo *Monitor) AbortMigration(ctx context.Context, uuid string) error {
 		return err
 	}
 
-	if err := mo.awaitSetup(ctx, uuid); errors.Is(err, context.DeadlineExceeded) {
+	status, err := mo.awaitSetup(ctx, uuid)
+	if strings.HasPrefix(status, "postcopy") { // the status file is behind
+		return nil
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
 		mo.dropUnanswered(ctx, g)
 		tolerate.Log(ctx, "drop the unanswered connections of libvirt", mo.Libvirt.DropUnansweredOfLibvirt(ctx))
 	}
-	tolerate.Log(ctx, "end the mirrors of a migration", briefly(ctx, uuid, mo.Libvirt.CutMirrors))
+	tolerate.Log(ctx, "end the connections of a migration", briefly(ctx, uuid, mo.Libvirt.CutMigration))
 	abortErr := briefly(ctx, uuid, mo.AbortJob)
 	mo.dropUnanswered(ctx, g)
 
@@ -148,14 +152,14 @@ func (mo *Monitor) dropUnanswered(ctx context.Context, g running.Guest) {
 }
 
 // awaitSetup keeps an abort away from QEMU's handshakes, which go on after it, and can then use what the abort has freed.
-// It fails if libvirt does not answer.
-func (mo *Monitor) awaitSetup(ctx context.Context, uuid string) error {
+// It returns QEMU's last status.
+func (mo *Monitor) awaitSetup(ctx context.Context, uuid string) (string, error) {
 	for deadline := mo.Now().Add(setupGrace); ; {
 		short, cancel := context.WithTimeout(ctx, abortTimeout)
 		status, err := mo.Libvirt.MigrationStatus(short, uuid)
 		cancel()
 		if err != nil || status != "setup" || !mo.Retry(ctx, deadline, abortPoll) {
-			return err
+			return status, err
 		}
 	}
 }

@@ -97,9 +97,12 @@ func blockAt(t *testing.T, step fakevirt.Step) (*rig.Rig, *silentQEMU) {
 		return program(context.WithoutCancel(ctx), argv, stdout, stderr)
 	}
 	r.Step = func(s fakevirt.Step) error {
-		if s == step {
-			q.waits.Store(true)
-			<-q.cut
+		if s != step || q.waits.Swap(true) {
+			return nil
+		}
+		<-q.cut
+		if s == fakevirt.StepPerforming {
+			return fakevirt.ErrAborted
 		}
 		return nil
 	}
