@@ -57,9 +57,9 @@ func (d *Daemon) newThinMonitor(e *engine.Engine) *thin.Monitor {
 	device := func(v model.Volume) string { return resolver.Root + "/dev/" + v.Name() }
 	return &thin.Monitor{
 		Libvirt: d.virt, Volumes: e.Extender, Health: e.Health, Log: d.Log, Resolve: resolver.Resolve,
-		Written: d.Guests.Written,
-		Policy:  func() capacity.Policy { return d.Config().Thin },
-		Free:    func(vg string) int64 { return e.Catalog.KnownSpace(lvm.VG{Name: vg}).Free },
+		Written: d.Guests.Written, AbortMigration: e.Monitor.AbortMigration,
+		Policy: func() capacity.Policy { return d.Config().Thin },
+		Free:   func(vg string) int64 { return e.Catalog.KnownSpace(lvm.VG{Name: vg}).Free },
 		Space: func(ctx context.Context, vg string) (capacity.Group, error) {
 			if _, err := e.Catalog.Inventory(ctx, vg); err != nil {
 				return capacity.Group{}, err

@@ -159,7 +159,7 @@ func (g *guest) abortMigration(ctx context.Context, im *image) {
 	if !g.current().migratingOut() {
 		return
 	}
-	if err := g.Libvirt.AbortJob(ctx, g.UUID); err != nil {
+	if err := g.AbortMigration(ctx, g.UUID); err != nil {
 		im.failed = fmt.Errorf("%w; %w", im.failed, err)
 		return
 	}

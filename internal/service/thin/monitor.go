@@ -55,6 +55,8 @@ type Monitor struct {
 	Status  func(running.Guest) (*domain.Domain, error) // parses the status file
 	Header  func(context.Context, model.Volume) (storage.Header, error)
 	Usage   func(context.Context, model.Volume) (storage.Usage, error)
+	// AbortMigration is that of migration.Monitor.
+	AbortMigration func(ctx context.Context, uuid string) error
 	// Written is running.Observer.Written. Without it, a guest that writes nothing is queried too.
 	Written func(pid int) (uint64, error)
 

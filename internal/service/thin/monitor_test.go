@@ -168,7 +168,7 @@ func scenario(t *testing.T, name string, test func(*testing.T, *host)) {
 				disk:  domain.Disk{Target: "vda", Role: model.RoleWritable, Source: domain.Source{Path: "top", Format: "qcow2"}},
 			}
 			h.monitor = &Monitor{
-				Libvirt: h, Volumes: h, Health: h, Log: slog.New(slog.DiscardHandler),
+				Libvirt: h, AbortMigration: h.AbortJob, Volumes: h, Health: h, Log: slog.New(slog.DiscardHandler),
 				Policy: func() capacity.Policy { return capacity.Policy{} },
 				Resolve: func(s domain.Source) (domain.Ref, bool, error) {
 					return domain.Ref{VG: "vg", LV: s.Path}, s.Path != "file", nil
