@@ -2468,9 +2468,24 @@ components:
         disk:
           description: Disk is the target of one disk to restore to a new volume. No guest is changed or defined.
           type: string
+        dns:
+          description: addresses of name servers; by default those of the executor, unless DHCP is used
+          type: array
+          items: {type: string}
+        gateways:
+          description: at most one for IPv4 and one for IPv6
+          type: array
+          items: {type: string}
         guest:
           description: the guest that was backed up
           type: string
+        ips:
+          description: Addresses such as "192.0.2.10/24" and "2001:db8::10/64", or "dhcp" for IPv4. The n-th of each family is that of the n-th interface.
+          type: array
+          items: {type: string}
+        keep_disks:
+          description: KeepDisks defines a guest that no live host has on its surviving volumes. Only a disk without any is restored.
+          type: boolean
         name:
           description: name of a new guest; by default the original guest is restored
           type: string
@@ -2551,6 +2566,11 @@ components:
         host:
           description: host on which the guest is defined
           type: string
+        kept:
+          description: Kept has the surviving volumes that the guest uses with their present data, by target.
+          type: object
+          additionalProperties:
+            type: string
         not_inherited:
           description: NotInherited names, in words, the tags and settings of the original that a copy does not get.
           type: array
@@ -4513,7 +4533,7 @@ components:
           type: integer
           format: int64
         max_memory:
-          description: bytes; see max_cpus
+          description: bytes that it can grow to while it runs; by default it has no room
           type: integer
           format: int64
         memory:
@@ -4876,9 +4896,9 @@ components:
           type: integer
           format: int64
         state:
-          description: One of "protected", "stopped", "waiting", "restarting", "failed", "blocked", "unknown".
+          description: One of "protected", "unprotected", "stopped", "waiting", "restarting", "failed", "blocked", "unknown".
           type: string
-          enum: [protected, stopped, waiting, restarting, failed, blocked, unknown]
+          enum: [protected, unprotected, stopped, waiting, restarting, failed, blocked, unknown]
     GuestHandoff:
       description: GuestHandoff lists the recent live migrations of a guest.
       type: object
@@ -5438,9 +5458,17 @@ components:
         disk_limit:
           description: replaces all limits of its disks; an empty object removes them
           allOf: [{$ref: '#/components/schemas/DiskLimit'}]
+        dns:
+          description: by default the present ones, unless it changes to DHCP
+          type: array
+          items: {type: string}
         freeze:
           description: let backups and snapshots freeze its file systems, as they do by default
           type: boolean
+        gateways:
+          description: by default the present ones that its addresses can reach
+          type: array
+          items: {type: string}
         guest:
           type: string
         hosts:
@@ -5450,6 +5478,10 @@ components:
         interface:
           description: The MAC address or present network of the interface that `network` changes; by default the only one.
           type: string
+        ips:
+          description: all its addresses, as in guest.create; not empty
+          type: array
+          items: {type: string}
         max_cpus:
           description: The number of CPUs that the guest can grow to while it runs, from its next start on. Its present size leaves no room.
           type: integer
@@ -5498,7 +5530,7 @@ components:
           description: Add Microsoft's Secure Boot certificates of 2023 to a stopped guest. With a TPM, the plan has a loss.
           type: boolean
         user_data:
-          description: content of cloud-init's user-data; confidential
+          description: Content of cloud-init's user-data; confidential. If any part of the seed changes, cloud-init then runs as on a new machine.
           type: string
     GuestSetRequest:
       description: Submits guest.set. The type of the result is GuestSetResult.
@@ -5547,6 +5579,10 @@ components:
       type: object
       required: [cpus, memory, protected]
       properties:
+        addresses:
+          description: Addresses are those from the argument ips. Those of a network-config are confidential.
+          type: array
+          items: {$ref: '#/components/schemas/SeedAddresses'}
         agent:
           description: The state of its guest agent, one of "connected", "disconnected". Absent unless its CPUs are running.
           type: string
@@ -7604,6 +7640,25 @@ components:
         test:
           type: string
         verify:
+          type: string
+    SeedAddresses:
+      description: SeedAddresses is what the cloud-init seed of a guest gives to one interface.
+      type: object
+      required: [mac]
+      properties:
+        dns:
+          description: addresses of name servers; by default those of the executor, unless DHCP is used
+          type: array
+          items: {type: string}
+        gateways:
+          description: at most one for IPv4 and one for IPv6
+          type: array
+          items: {type: string}
+        ips:
+          description: Addresses such as "192.0.2.10/24" and "2001:db8::10/64", or "dhcp" for IPv4. The n-th of each family is that of the n-th interface.
+          type: array
+          items: {type: string}
+        mac:
           type: string
     SelftestArgs:
       description: SelftestArgs starts a self-test.
