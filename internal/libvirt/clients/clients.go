@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -14,6 +15,9 @@ type Request struct {
 	Guest, UUID string
 	Running     bool // the guest runs, and gets another image; otherwise it starts
 }
+
+// isAppliance reports whether the guest is one that libguestfs starts for itself. It does so through libvirt on RHEL and Fedora.
+func (r Request) isAppliance() bool { return strings.HasPrefix(r.Guest, "guestfs-") }
 
 // A client that leaves during these checks has not made the request, because libvirt has not answered yet.
 const (
@@ -31,7 +35,8 @@ type Finder struct {
 }
 
 // MadeBy reports whether a program or one of its descendants has made a request for which libvirt is waiting. That is so if
-// the command line of one of them asks for it, or if they are libvirt's only clients. It fails if another client may have made it.
+// the command line of one of them asks for it, or if they are the only clients that can have made it.
+// It fails if another client may have made it.
 func (f Finder) MadeBy(ctx context.Context, program int, r Request) (bool, error) {
 	all, err := readProcesses(f.Proc)
 	if err != nil {
@@ -46,6 +51,9 @@ func (f Finder) MadeBy(ctx context.Context, program int, r Request) (bool, error
 	suspects, err := f.connections(all)
 	if err != nil {
 		return false, err
+	}
+	if r.isAppliance() {
+		suspects = slices.DeleteFunc(suspects, func(c Connection) bool { return lacksLibguestfs(f.Proc, c.PID) })
 	}
 	isProgram := func(c Connection) bool { return all.descends(c.PID, program) }
 	for check := 1; ; check++ {

@@ -92,6 +92,33 @@ func TestMadeBy(t *testing.T) {
 	}
 }
 
+func TestOnlyLibguestfsStartsItsAppliance(t *testing.T) {
+	const libvirtd, program, stranger = 2, 10, 20
+	const with, without = "/usr/lib64/libguestfs.so.0.513.0", "/usr/lib64/libvirt.so.0"
+	for name, tc := range map[string]struct {
+		guest, program, stranger string // the last two are the libraries of these clients
+		want, isUnknown          bool
+	}{
+		"guestfish beside Cockpit": {guest: "guestfs-x1", program: with, stranger: without, want: true},
+		"the stranger's guestfish": {guest: "guestfs-x1", program: without, stranger: with},
+		"two of them":              {guest: "guestfs-x1", program: with, stranger: with, isUnknown: true},
+		"an ordinary guest":        {guest: "web", program: with, stranger: without, isUnknown: true},
+	} {
+		proc := t.TempDir()
+		addProcess(t, proc, libvirtd, 1, "libvirtd")
+		for pid, library := range map[int]string{program: tc.program, stranger: tc.stranger} {
+			addProcess(t, proc, pid, 1, "client")
+			require.NoError(t, os.WriteFile(filepath.Join(proc, strconv.Itoa(pid), "maps"), []byte(library+"\n"), 0o644))
+		}
+		f := Finder{Proc: proc, After: func(time.Duration) <-chan time.Time { return time.After(0) }}
+		f.Connected = func(string, int) ([]Connection, error) { return []Connection{{PID: program}, {PID: stranger}}, nil }
+
+		made, err := f.MadeBy(t.Context(), program, Request{Guest: tc.guest})
+		assert.Equal(t, tc.want, made, name)
+		assert.Equal(t, tc.isUnknown, err != nil, name)
+	}
+}
+
 func addProcess(t *testing.T, proc string, pid, parent int, commandLine string) {
 	dir := filepath.Join(proc, strconv.Itoa(pid))
 	name, _, _ := strings.Cut(commandLine, "|")

@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -64,4 +65,10 @@ func (all processes) describe(pid int) string {
 func readCommandLine(proc string, pid int) CommandLine {
 	text, _ := os.ReadFile(filepath.Join(proc, strconv.Itoa(pid), "cmdline")) //nolint:errcheck // a process that has exited asks for nothing
 	return ParseCommandLine(string(text))
+}
+
+// lacksLibguestfs reports whether a process is known not to have loaded that library.
+func lacksLibguestfs(proc string, pid int) bool {
+	mapped, err := os.ReadFile(filepath.Join(proc, strconv.Itoa(pid), "maps"))
+	return err == nil && !bytes.Contains(mapped, []byte("/libguestfs.so"))
 }
