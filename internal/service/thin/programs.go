@@ -28,7 +28,7 @@ import (
 // After a crash: the former sizes are forgotten, so the volumes keep their room until they are compacted.
 
 const (
-	// programRoom must outlast an extension, although QEMU can delay the reference counts of 2 GiB, and write 2 GiB at once.
+	// programRoom must outlast an extension, although QEMU can write 2 GiB at once, and delay the reference counts of as much.
 	programRoom = 8 << 30
 	programPoll = 500 * time.Millisecond
 )
@@ -156,7 +156,7 @@ func (ps *Programs) hasGuest(id model.VolumeID) bool {
 
 // extend restores the room of a volume once a quarter of it has been used.
 func (ps *Programs) extend(ctx context.Context, p *program, v *programVolume) error {
-	image, isMeasured, err := ps.measure(ctx, v.Volume)
+	image, err := ps.measure(ctx, v.Volume)
 	if errors.Is(err, storage.ErrFormat) { // the program is replacing the image, or is about to repair it
 		return nil
 	}
@@ -164,7 +164,7 @@ func (ps *Programs) extend(ctx context.Context, p *program, v *programVolume) er
 		return err
 	}
 	hasRoom := func() bool { return v.room != 0 && image.size-image.end >= v.room/4*3 }
-	isFull := image.sufficient() || (!isMeasured && image.size >= image.full())
+	isFull := image.size >= image.limit() || (!image.isMeasured && image.size >= image.full())
 	if isFull || hasRoom() {
 		return nil
 	}
@@ -174,43 +174,68 @@ func (ps *Programs) extend(ctx context.Context, p *program, v *programVolume) er
 		return err
 	}
 	step := vg.Headroom(image.virtual, vg.Free)
-	// The room leaves half of the available space to others. Like a guest, a program takes the reserve only step by step.
-	v.room = max(step, min(programRoom, (vg.Available()+image.size-image.end)/2))
+	spare := vg.Free       // the reserve exists for the growth of thin volumes
+	if !image.isMeasured { // but not for room that may never be returned
+		spare = vg.Available()
+	}
+	v.room = max(step, min(image.wantedRoom(), (spare+image.size-image.end)/2)) // half is left to others
 	if hasRoom() {
 		return nil
 	}
 	if v.former == 0 {
 		v.former = image.size
 	}
-	if added := image.size - v.former; !isMeasured && vg.Available() < added+v.room {
+	if added := image.size - v.former; !image.isMeasured && vg.Available() < added+v.room {
 		return errors.New("its image has lazy reference counts, so its growth is unknown, and the volume group has no more space to spare")
 	}
 
 	p.extended.Store(true)
-	limit := max(image.full(), image.end+step)
-	_, err = ps.Volumes.Extend(ctx, v.Volume, min(image.end+v.room, limit))
+	_, err = ps.Volumes.Extend(ctx, v.Volume, min(image.end+v.room, image.limit()))
+	if err != nil && image.sufficient() { // the extension was only a precaution
+		v.retry = time.Now().Add(idlePoll)
+		return nil
+	}
 	return err
 }
 
-// measure reads the sizes of a volume. An image whose reference counts are unreadable is assumed to fill it.
-func (ps *Programs) measure(ctx context.Context, v model.Volume) (image gauge, isMeasured bool, err error) {
+// programImage is a measurement of a volume that a program holds.
+type programImage struct {
+	gauge
+	isMeasured bool  // otherwise its reference counts are unreadable, and it is assumed to fill the volume
+	cluster    int64 // its size
+}
+
+// limit leaves room for a second copy of the data, because a program may take an internal snapshot and write before the next poll.
+func (im programImage) limit() int64 { return im.full() + max(im.full(), im.end) }
+
+// wantedRoom allows for a program that never flushes, such as qemu-img convert. QEMU then stores the reference counts only when it
+// begins a new block of them. Such a block covers 2 GiB of an ordinary image, but 8 GiB of the overlay of a large disk.
+func (im programImage) wantedRoom() int64 {
+	const bytesPerCount = 2
+	covered := im.cluster / bytesPerCount * im.cluster
+	return max(programRoom, 2*covered)
+}
+
+// measure reads the sizes of a volume.
+func (ps *Programs) measure(ctx context.Context, v model.Volume) (image programImage, err error) {
 	image.size, err = ps.Volumes.Size(v)
 	if err != nil {
-		return image, false, err
+		return image, err
 	}
 	header, err := ps.Header(ctx, v)
 	if err != nil {
-		return image, false, err
+		return image, err
 	}
 	image.describe(header)
+	image.cluster = storage.ClusterSize(header.Options)
 
 	usage, unread := ps.Usage(ctx, v)
-	isMeasured = unread == nil
+	image.isMeasured = unread == nil
 	image.end = image.size
-	if isMeasured {
+	if image.isMeasured {
 		image.end = usage.End
 	}
-	return image, isMeasured, nil
+	return image, nil
 }
 
 // Reclaim returns the room that a program has not used. That program has exited, and its holds keep everybody else out.
@@ -248,11 +273,11 @@ func (ps *Programs) reduce(ctx context.Context, owner string, v *programVolume) 
 	if err := ps.MustBeClosed(ctx, v.Volume); err != nil {
 		return err
 	}
-	image, isMeasured, err := ps.measure(ctx, v.Volume)
+	image, err := ps.measure(ctx, v.Volume)
 	if err != nil {
 		return err
 	}
-	if !isMeasured {
+	if !image.isMeasured {
 		return errors.New("the end of its image is unknown")
 	}
 	vg, err := ps.Space(ctx, v.VG)

@@ -28,6 +28,7 @@ type runHost struct {
 	holds           []model.Hold
 	size, end, free int64
 	exited          bool
+	header          storage.Header
 	unreadable      error // of the reference counts
 }
 
@@ -36,10 +37,12 @@ const formerSize = 4 * gibibyte
 func newRunHost(free int64) *runHost {
 	h := &runHost{owner: model.Process{PID: 7, Start: 1, Program: "guestfish"}.Owner(), size: formerSize, end: gibibyte, free: free}
 	h.holds = []model.Hold{{Owner: h.owner, Name: "vg/thin", Phase: model.PhaseHeld, Role: model.RoleWritable}}
+	h.header.Size = 100 * gibibyte
 	monitor := &Monitor{
 		Volumes: h,
 		Header: func(context.Context, model.Volume) (storage.Header, error) {
-			return storage.Header{Size: 100 * gibibyte}, nil
+			defer h.lock()()
+			return h.header, nil
 		},
 		Usage: func(context.Context, model.Volume) (storage.Usage, error) {
 			defer h.lock()()
@@ -134,6 +137,37 @@ func TestProgramNeverRunsOutOfRoom(t *testing.T) {
 	})
 }
 
+func TestProgramThatNeverFlushesFillsALargeOverlay(t *testing.T) {
+	const covered = 8 * gibibyte // by a block of reference counts
+	synctest.Test(t, func(t *testing.T) {
+		h := newRunHost(200 * gibibyte)
+		h.header.Options = []string{"cluster_size=131072"}
+		h.end = mebibyte
+		h.start(t.Context())
+		for written := int64(0); written < 60*gibibyte; written += 2 * gibibyte {
+			h.change(func() {
+				h.end = max(h.end, written/covered*covered)
+				require.Less(t, written+2*gibibyte, h.size)
+			})
+			time.Sleep(time.Second)
+		}
+		h.exit(t)
+	})
+}
+
+func TestProgramCanSnapshotAndRewriteAFullImage(t *testing.T) {
+	for free, want := range map[int64]int64{200 * gibibyte: 2 * gibibyte, 0: gibibyte} {
+		synctest.Test(t, func(t *testing.T) {
+			h := newRunHost(free)
+			h.header.Size = gibibyte
+			h.size = gibibyte + 4*mebibyte
+			assert.Empty(t, h.start(t.Context()), "ordinary writes fit")
+			h.change(func() { assert.Greater(t, h.size, want) })
+			assert.EqualValues(t, gibibyte+4*mebibyte, h.exit(t))
+		})
+	}
+}
+
 func TestProgramReturnsOnlyWhatIsKnownToBeUnused(t *testing.T) {
 	const withRoom = gibibyte + programRoom
 	for name, tc := range map[string]struct {
@@ -167,6 +201,21 @@ func TestProgramLeavesSpaceToOthers(t *testing.T) {
 			assert.GreaterOrEqual(t, h.free, int64(5*gibibyte), name)
 		})
 	}
+}
+
+func TestProgramGetsItsRoomFromTheReserve(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newRunHost(100 * gibibyte)
+		h.programs.Space = func(context.Context, string) (capacity.Group, error) {
+			vg := capacity.Group{Size: 1000 * gibibyte, Free: 100 * gibibyte, Growth: 1000 * gibibyte}
+			vg.ReservePercent = 10
+			assert.Zero(t, vg.Available())
+			return vg, nil
+		}
+		h.start(t.Context())
+		h.change(func() { assert.EqualValues(t, gibibyte+programRoom, h.size) })
+		assert.EqualValues(t, formerSize, h.exit(t))
+	})
 }
 
 func TestProgramStartsInAFullGroup(t *testing.T) {
