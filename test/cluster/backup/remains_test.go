@@ -90,7 +90,9 @@ func TestRestoreOfADeadHostsGuestListsTheLossAndCanBeUndone(t *testing.T) {
 				assert.Contains(t, plan, "lost:")
 				assert.Contains(t, plan, "--keep-disks")
 
-				assert.True(t, s.Restore(api.BackupRestoreArgs{}).Registered)
+				out, _ := s.Type("kvm-b", "backup", "restore", "vm1", "--dir", s.Dir, "--yes")
+				assert.Contains(t, out, "it is registered")
+				assert.NotContains(t, out, "guest resolve", "the record updates the host that is down")
 				plan, _ = s.Type("kvm-b", "volume", "prune", "--plan")
 				assert.Contains(t, plan, "the restore that replaced it cannot be undone")
 				s.Must(api.KindBackupUndo, undoVM1)

@@ -138,14 +138,28 @@ func (k restorer) Install(ctx context.Context, w activation.Work, p plan) (note 
 		return "", err
 	}
 	note = k.notes(ctx, p, w.Key) + undo
-	if err := k.spread(ctx, w.Key, p); err != nil {
-		return "", err
-	}
-	if !p.definesNewGuest() {
-		return note, nil
-	}
-	registered, err := k.newGuest(p).RegisterIfPossible(ctx, w)
+	registered, err := k.share(ctx, w, p)
 	return note + registered, err
+}
+
+// share updates the other hosts, and registers a new guest. If no live host has a copy, the registration comes first: a host that
+// is down then follows the record when it returns, and nobody must be told to update it.
+func (k restorer) share(ctx context.Context, w activation.Work, p plan) (note string, _ error) {
+	if !p.definesNewGuest() {
+		return "", k.spread(ctx, w.Key, p)
+	}
+	hasOtherCopies := len(p.Elsewhere) > 0 || k.Registered(p.UUID)
+	if hasOtherCopies {
+		if err := k.spread(ctx, w.Key, p); err != nil {
+			return "", err
+		}
+	}
+
+	note, err := k.newGuest(p).RegisterIfPossible(ctx, w)
+	if err != nil || hasOtherCopies || k.Registered(p.UUID) {
+		return note, err
+	}
+	return note, k.spread(ctx, w.Key, p)
 }
 
 // supersedeOld keeps every host from starting the guest from its previous volumes. Those that are certainly its own go with it
