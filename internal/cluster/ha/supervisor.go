@@ -85,6 +85,8 @@ type Supervisor struct {
 	// Restarted and Failed count this host's attempts. Any goroutine may read them, and call States.
 	Restarted, Failed atomic.Uint64
 	states            atomic.Value
+	protected         atomic.Value // []guest, for SurveyDevices
+	unprotected       atomic.Value // its result
 
 	turns    map[string]turn          // by UUID, of the guests that are due
 	fits     map[string]placement.Fit // by the digest of the definition
@@ -187,9 +189,19 @@ func (s *Supervisor) publish(entries []registration.Entry, guests []guest) {
 			states[e.Name] = api.Unknown
 		}
 	}
+	reasons, _ := s.unprotected.Load().(map[string]string)
+	var protected []guest
 	for _, g := range guests {
 		states[g.Name] = string(g.condition)
+		if g.condition != registration.Protected {
+			continue
+		}
+		protected = append(protected, g)
+		if reasons[g.UUID] != "" {
+			states[g.Name] = unprotected
+		}
 	}
+	s.protected.Store(protected)
 	s.states.Store(states)
 }
 

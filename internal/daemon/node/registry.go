@@ -119,6 +119,9 @@ func (n *Node) AuditRegistered(ctx context.Context) (guests int, warnings []stri
 	return ha.Audit(ctx, n.Registry, n.surveyHosts)
 }
 
+// SurveyDevices finds the guests that the metrics report as unprotected.
+func (n *Node) SurveyDevices(ctx context.Context) { n.Supervisor.SurveyDevices(ctx, n.surveyHosts) }
+
 // surveyHosts is an ha.Surveyor.
 func (n *Node) surveyHosts(ctx context.Context, hosts []string, guests ...placement.Guest) placement.Survey {
 	return n.Deps().Placement().Survey(ctx, n.Peers, hosts, guests...)

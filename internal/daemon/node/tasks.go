@@ -6,6 +6,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/task"
+	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/service/autobackup"
 	"virtlvm/internal/service/backfill"
 	"virtlvm/internal/service/failover"
@@ -35,6 +36,7 @@ func (n *Node) Tasks(sources ...monitor.Source) []task.Task {
 		{Name: "discard-settings", Deadline: task.Slow, AfterScan: true, Run: n.removeDiscards()},
 
 		{Name: "restarts", Deadline: task.Slow, Run: task.Repeat(n.Supervisor.Pass, n.Registry.Interrupted)},
+		{Name: "host-devices", Deadline: task.Slow, AfterScan: true, Run: task.Every(ha.DevicePause, n.SurveyDevices)},
 		{Name: "failover", Deadline: task.Slow, AfterScan: true, Run: task.Repeat(n.Failover.Pass, nil)},
 		{Name: "return", Deadline: task.Slow, AfterScan: true, Run: n.Failover.TakeBack},
 		{Name: "panics", Deadline: task.Slow, AfterScan: true, Run: task.Every(failover.HangPause, n.Hangs(n.Probes).Pass)},

@@ -81,6 +81,20 @@ func TestRestartNeedsTheSameDevice(t *testing.T) {
 	}
 }
 
+func TestMetricsReportUnprotectedGuest(t *testing.T) {
+	suite.Ordinary(t)
+	r, c := withDevice(t, pciDevice)
+	state := func() string {
+		r.Supervise(20 * time.Second)
+		r.B.Node().SurveyDevices(t.Context())
+		r.Supervise(20 * time.Second)
+		return r.B.Node().Supervisor.States()["vm1"]
+	}
+	assert.Equal(t, "unprotected", state())
+	plug(r, c, "1521")
+	assert.Equal(t, "protected", state())
+}
+
 func TestNamedHostRestartsWithAnotherDevice(t *testing.T) {
 	suite.Ordinary(t)
 	r, _ := withDevice(t, pciDevice)
