@@ -1,6 +1,8 @@
 package command
 
 import (
+	"context"
+	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -32,4 +34,30 @@ func (c Command) backfillRefusal() error {
 		}
 	}
 	return nil
+}
+
+// BackfillGivesWay is the reason with which a backfill is cancelled for another command. It is no failure of the copy.
+const BackfillGivesWay = "another command needs the guest; the copy resumes afterwards"
+
+// aheadOfBackfill are the types that need a guest to themselves, but not all of its disks. Unlike those of journal.Entry.Admits, they
+// switch images or run a job of their own, so a backfill stops for them. It loses nothing, because it keeps what it has copied.
+var aheadOfBackfill = []string{
+	api.KindGuestMove, api.KindGuestResolve, api.KindVolumeExport, api.KindVolumeFlatten, api.KindVolumeMove, api.KindVolumePVMove,
+	api.KindVolumeRelocate, api.KindVolumeSnapshot,
+}
+
+// interruptBackfill ends a holder that is a backfill, if a planned command takes precedence and does not need the volume that is being
+// filled. It reports whether it has.
+func (m *Manager) interruptBackfill(ctx context.Context, holder Command, kind string, targets []Target) bool {
+	isFilled := func(t Target) bool {
+		return t.Volume.VG != "" && slices.ContainsFunc(holder.Targets, func(held Target) bool { return held.Volume == t.Volume })
+	}
+	if !holder.IsBackfill() || !slices.Contains(aheadOfBackfill, kind) || slices.ContainsFunc(targets, isFilled) {
+		return false
+	}
+
+	defer api.WaitingFor(ctx, "the interruption of a copy")()
+	m.Interrupt(ctx, BackfillGivesWay, func(c Command) bool { return c.ID == holder.ID })
+	now, err := m.Journal.Entry(ctx, holder.ID)
+	return err == nil && ctx.Err() == nil && now.State.Final()
 }

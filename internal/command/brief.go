@@ -34,7 +34,7 @@ func isBrief(kind string) bool {
 type admission func() (targets []Target, err error)
 
 // admitAfterBrief repeats an admission that a brief command of this host has refused, once that has ended. The new plan then
-// builds on its result. It waits by the rule of package wait, but for no longer than limit in all.
+// builds on its result. It waits by the rule of package wait, but for no longer than limit in all. A backfill may give way at once.
 func (m *Manager) admitAfterBrief(ctx context.Context, kind string, limit time.Duration, admit admission) error {
 	waiting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -47,7 +47,7 @@ func (m *Manager) admitAfterBrief(ctx context.Context, kind string, limit time.D
 		}
 
 		holder, found := m.holderOf(ctx, kind, targets)
-		if found && !m.outlast(waiting, holder) {
+		if found && !m.outlast(waiting, holder) && !m.interruptBackfill(waiting, m.command(holder), kind, targets) {
 			return cmp.Or(m.command(holder).backfillRefusal(), err)
 		}
 		if !found && hasMissedHolder { // not one that has just ended, but one that another host executes

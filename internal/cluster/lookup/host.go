@@ -119,17 +119,55 @@ func (h Host) Running(name string) (running.Guest, error) {
 	return g, hasBlockJob(name, "DISK")
 }
 
+// Interruptible is Running for work that interrupts the copy of an import or a restore, which resumes afterwards.
+func (h Host) Interruptible(name string) (running.Guest, error) {
+	g, err := h.Active(name)
+	if err != nil || !g.BlockJobs {
+		return g, err
+	}
+	dom, err := domain.ParseStatus(g.XML)
+	if err != nil || !dom.HasJobs() {
+		return g, hasBlockJob(name, "DISK")
+	}
+	for _, disk := range dom.Disks {
+		if _, isFilled := h.filledBy(disk); isFilled {
+			continue
+		}
+		if err := h.CheckNoJob(name, disk); err != nil {
+			return g, err
+		}
+	}
+	return g, nil
+}
+
+// RunningWith is Running for a job on one volume of a guest, which may interrupt the copy into another one.
+func (h Host) RunningWith(name string, v model.Volume) (running.Guest, error) {
+	if v.HasTag(model.TagRestoring) {
+		return h.Running(name)
+	}
+	return h.Interruptible(name)
+}
+
+// filledBy returns the volume into which the job of a disk copies an import or a restore.
+func (h Host) filledBy(disk domain.Disk) (_ model.Volume, isFilled bool) {
+	if disk.Job.Type != domain.JobPull || h.Tagged == nil {
+		return model.Volume{}, false
+	}
+	for _, v := range h.Tagged(model.TagRestoring) {
+		if v.Name() == h.ImageName(disk.Source) {
+			return v, true
+		}
+	}
+	return model.Volume{}, false
+}
+
 // CheckNoJob refuses a disk of a running guest that has a block job.
 func (h Host) CheckNoJob(guest string, disk domain.Disk) error {
 	if disk.Job.Type == "" {
 		return nil
 	}
-	if disk.Job.Type == domain.JobPull && h.Tagged != nil {
-		for _, v := range h.Tagged(model.TagRestoring) {
-			if v.Name() == h.ImageName(disk.Source) {
-				return api.StillCopying(v.Backfill(), guest, v.Name())
-			}
-		}
+	if v, isFilled := h.filledBy(disk); isFilled {
+		return api.StillCopying(v.Backfill(), guest, v.Name())
 	}
 	return hasBlockJob(guest, cmp.Or(disk.Job.Disk, "DISK"))
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
@@ -20,7 +19,6 @@ import (
 	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/rpc"
-	"virtlvm/internal/libvirt/running"
 )
 
 // reboot implements guest.reboot as a stop and a start, because only a new QEMU reads the definition.
@@ -95,7 +93,7 @@ func (k reboot) check(ctx context.Context, g lookup.Guest, a api.StopArgs) error
 	if !g.Running() {
 		return deps.InUse("guest %s is not running; use %s", a.Guest, api.Advise("virtlvm guest start %s", a.Guest))
 	}
-	now, busy := k.observe(g.Name)
+	now, busy := k.Local().Interruptible(g.Name)
 	dom, unreadable := k.Local().Definition(g.Name, g.UUID)
 	switch {
 	case busy != nil, unreadable != nil:
@@ -112,30 +110,6 @@ func (k reboot) check(ctx context.Context, g lookup.Guest, a api.StopArgs) error
 		return api.Errorf(api.KindOf(err), "guest %s was not shut down, because it could not start again: %v", a.Guest, err)
 	}
 	return nil
-}
-
-// observe refuses a guest with a job that the reboot would end for good. The copy of an import or a restore resumes afterwards.
-func (k reboot) observe(name string) (running.Guest, error) {
-	now, err := k.Local().Active(name)
-	if err != nil || !now.BlockJobs {
-		return now, err
-	}
-	dom, err := domain.ParseStatus(now.XML)
-	if err != nil {
-		return now, err
-	}
-
-	filled := k.Engine.CachedTagged(model.TagRestoring)
-	for _, disk := range dom.Disks {
-		isFilled := slices.ContainsFunc(filled, func(v model.Volume) bool { return v.Name() == k.Local().ImageName(disk.Source) })
-		if isFilled && disk.Job.Type == domain.JobPull {
-			continue
-		}
-		if err := k.Local().CheckNoJob(name, disk); err != nil {
-			return now, err
-		}
-	}
-	return now, nil
 }
 
 // isOnlyBackfilled reports whether the copy of an import or a restore is the only command for a guest.

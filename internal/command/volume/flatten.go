@@ -145,7 +145,7 @@ func (k volumeFlatten) Plan(ctx context.Context, args api.FlattenArgs) (command.
 		if err := k.checkPull(ctx, plan, content); err != nil {
 			return command.Plan{}, err
 		}
-		guest, err := k.Local().Running(user.Guest)
+		guest, err := k.Local().RunningWith(user.Guest, volume)
 		if err != nil {
 			return command.Plan{}, err
 		}

@@ -5,12 +5,14 @@ import (
 	"crypto/rand"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/volume"
 	"virtlvm/internal/libvirt/running"
 )
@@ -37,7 +39,7 @@ func (s *Service) startCopy(ctx context.Context, g *progress, v model.Volume) {
 		defer s.unlock()
 		g.busy = false
 		g.failure = err
-		if api.KindOf(err) == api.KindInUse { // by the start, or by the copy of an earlier daemon
+		if api.KindOf(err) == api.KindInUse { // by another command, such as the start or the copy of an earlier daemon
 			g.failure = nil
 			g.retryAt = s.Uptime() + shortestPause
 		} else if err != nil {
@@ -108,6 +110,9 @@ func (s *Service) run(ctx context.Context, v model.Volume, kind string, args any
 	}
 	if err != nil {
 		return fmt.Errorf("%s on %s: %w", kind, s.Host, err)
+	}
+	if strings.Contains(child.Result(), command.BackfillGivesWay) {
+		return deps.InUse("%s", child.Result())
 	}
 	if child.Status != command.ChildDone {
 		return fmt.Errorf("command %d on %s: %s", child.ID, s.Host, child.Result())

@@ -49,3 +49,26 @@ func TestStartedImportCanBeChangedAndRebooted(t *testing.T) {
 		assert.Regexp(t, `(?s)changed during the copy.*>2</vcpu>.*vg_san/data`, s.DefinitionOf(s.other, "mail"))
 	})
 }
+
+func TestStartedImportGivesWayToTheMoveOfAnotherDisk(t *testing.T) {
+	suite.Ordinary(t)
+	withStartedImport(t, func(t *testing.T, s *startedImport) {
+		s.AddVolume("vg_san", "data", rig.Size)
+		s.Must(api.KindGuestAttach, api.AttachArgs{Guest: "mail", Volume: "vg_san/data", Bus: "virtio"})
+
+		refusal := s.Submit(s.other.Name, api.KindVolumeMove, api.MoveArgs{Volume: mailVolume, ToVG: "vg_san", Name: "new"}).Error
+		assert.Contains(t, refusal, "import of guest mail is still copying "+mailVolume)
+		assert.Equal(t, api.CopyRunning, s.copyState(s.host).State)
+
+		s.Must(api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/data", ToVG: "vg_san", Name: "moved"})
+		time.Sleep(5 * time.Second)
+		assert.NotContains(t, problemsOf(s.host), "import")
+		time.Sleep(30 * time.Second)
+		assert.Equal(t, api.CopyRunning, s.copyState(s.host).State)
+
+		s.held.Store(false)
+		time.Sleep(time.Minute)
+		s.assertComplete(s.other)
+		assert.Contains(t, s.DefinitionOf(s.other, "mail"), "vg_san/moved")
+	})
+}

@@ -21,7 +21,8 @@ func (d Deps) ActivatePaused(ctx context.Context, uuid string) error {
 	if err != nil || g.State != StatePaused {
 		return err
 	}
-	if _, err := d.Local().Running(g.Name); err != nil {
+	g, err = d.Local().Interruptible(g.Name)
+	if err != nil || g.BlockJobs { // the images were activated for that copy
 		return err
 	}
 	if inHandoff(d.Engine.HoldsBy(uuid)) { // a guest that has just arrived

@@ -49,7 +49,7 @@ func (k mover) movableGuest(ctx context.Context, name string) (dom *domain.Domai
 		return nil, false, err
 	}
 	if isRunning {
-		if _, err := k.Local().Running(name); err != nil {
+		if _, err := k.Local().Interruptible(name); err != nil { // planHolder refuses a disk that is being copied
 			return nil, false, err
 		}
 	}

@@ -142,7 +142,7 @@ func (k mover) planHolder(ctx context.Context, plan *movePlan, src model.Volume)
 		return k.Engine.Free(ctx, activation.Work{}, src, model.RoleWritable)
 	}
 
-	guest, err := k.Local().Running(holder.Guest)
+	guest, err := k.Local().RunningWith(holder.Guest, src)
 	if err != nil {
 		return err
 	}

@@ -163,7 +163,7 @@ func (k volumeSnapshot) planSource(ctx context.Context, p *snapshotPlan, src mod
 }
 
 func (k volumeSnapshot) planGuest(ctx context.Context, p *snapshotPlan, src model.Volume, h model.Hold) error {
-	g, err := k.Local().Running(h.Guest)
+	g, err := k.Local().RunningWith(h.Guest, src)
 	if err != nil {
 		return err
 	}
