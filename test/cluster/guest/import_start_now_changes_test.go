@@ -56,11 +56,11 @@ func TestStartedImportGivesWayToTheMoveOfAnotherDisk(t *testing.T) {
 		s.AddVolume("vg_san", "data", rig.Size)
 		s.Must(api.KindGuestAttach, api.AttachArgs{Guest: "mail", Volume: "vg_san/data", Bus: "virtio"})
 
-		refusal := s.Submit(s.other.Name, api.KindVolumeMove, api.MoveArgs{Volume: mailVolume, ToVG: "vg_san", Name: "new"}).Error
+		refusal := s.Submit(s.other.Name, api.KindVolumeMove, api.MoveArgs{Volume: mailVolume, ToVG: "vg_two"}).Error
 		assert.Contains(t, refusal, "import of guest mail is still copying "+mailVolume)
 		assert.Equal(t, api.CopyRunning, s.copyState(s.host).State)
 
-		s.Must(api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/data", ToVG: "vg_san", Name: "moved"})
+		s.Must(api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/data", ToVG: "vg_two"})
 		time.Sleep(5 * time.Second)
 		assert.NotContains(t, problemsOf(s.host), "import")
 		time.Sleep(30 * time.Second)
@@ -69,6 +69,6 @@ func TestStartedImportGivesWayToTheMoveOfAnotherDisk(t *testing.T) {
 		s.held.Store(false)
 		time.Sleep(time.Minute)
 		s.assertComplete(s.other)
-		assert.Contains(t, s.DefinitionOf(s.other, "mail"), "vg_san/moved")
+		assert.Contains(t, s.DefinitionOf(s.other, "mail"), "vg_two/data")
 	})
 }
