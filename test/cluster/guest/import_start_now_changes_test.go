@@ -60,7 +60,9 @@ func TestStartedImportGivesWayToTheMoveOfAnotherDisk(t *testing.T) {
 		assert.Contains(t, refusal, "import of guest mail is still copying "+mailVolume)
 		assert.Equal(t, api.CopyRunning, s.copyState(s.host).State)
 
+		time.AfterFunc(time.Second, func() { s.held.Store(false) }) // it would also hold back the mirror
 		s.Must(api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/data", ToVG: "vg_two"})
+		s.held.Store(true)
 		time.Sleep(5 * time.Second)
 		assert.NotContains(t, problemsOf(s.host), "import")
 		time.Sleep(30 * time.Second)
