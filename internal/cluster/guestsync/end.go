@@ -99,7 +99,7 @@ func (r *Registry) interpretEnd(uuid, reason string, late bool, noted note, gues
 		ended.Reason = registration.EndStopped
 	}
 
-	if r.isRestartCancelled(uuid) {
+	if r.isRestartCancelled(uuid) && guestHold.Phase != model.PhaseIncoming {
 		ended.Reason = registration.EndStopped
 	}
 

@@ -141,6 +141,7 @@ type guestMemory struct {
 	announce   bool          // other hosts should read the record
 	since      time.Time     // start of the run on this host
 	prepared   time.Duration // uptime of a prepare hook that no started hook has followed, or 0
+	cancelled  bool          // a stop has been requested since that hook
 	forgotten  uint64        // the value of Registry.forgets when it was last forgotten
 	unfinished bool          // its record names an unfinished command
 	restart    *restart      // an automatic restart in progress

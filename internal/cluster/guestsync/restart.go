@@ -97,12 +97,17 @@ func (r *Registry) handleFailedRestart(ctx context.Context, entry registration.E
 // Restarting reports whether this host is starting a guest automatically.
 func (r *Registry) Restarting(uuid string) bool { return r.memory(uuid).restart != nil }
 
-// CancelRestart makes the failure of this host's automatic restart of a guest count as a deliberate stop, so that no host tries again.
+// CancelRestart makes the failure of a start on this host count as a deliberate stop, so that no host tries again. That matters for an
+// automatic restart, and for the start of a guest that is wanted already. inProgress reports an automatic restart.
 func (r *Registry) CancelRestart(uuid string) (inProgress bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	g := r.guests[uuid]
-	if g == nil || g.restart == nil {
+	if g == nil {
+		return false
+	}
+	g.cancelled = g.prepared > 0
+	if g.restart == nil {
 		return false
 	}
 	g.restart.cancelled = true
@@ -113,7 +118,10 @@ func (r *Registry) isRestartCancelled(uuid string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	g := r.guests[uuid]
-	return g != nil && g.restart != nil && g.restart.cancelled
+	if g == nil {
+		return false
+	}
+	return g.cancelled || (g.restart != nil && g.restart.cancelled)
 }
 
 // FailedToStart reports whether the latest start or arrival of a guest on this host is recent, and has produced no QEMU.
@@ -125,7 +133,10 @@ func (r *Registry) FailedToStart(uuid string, within time.Duration) bool {
 // notePrepared remembers the uptime of a registered guest's prepare hook. 0 says that QEMU has started since.
 func (r *Registry) notePrepared(uuid string, uptime time.Duration) {
 	if r.memory(uuid).entry.Guest != nil {
-		r.withGuest(uuid, func(g *guestMemory) { g.prepared = uptime })
+		r.withGuest(uuid, func(g *guestMemory) {
+			g.prepared = uptime
+			g.cancelled = false
+		})
 	}
 }
 
