@@ -2,6 +2,7 @@ package lookup
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"virtlvm/internal/api"
@@ -47,9 +48,7 @@ func (l Lookup) checkLeases(ctx context.Context, name string, all Answers) (lock
 		for _, h := range lock.Hosts {
 			isSilent := !slices.Contains(all.Answered, h.Host) && !slices.Contains(all.Down, h.Host)
 			if isSilent && h.Mode != string(model.ModeOff) {
-				return true, undetermined(
-					"cannot determine whether guest %s is running on %s, which holds %s but does not answer; see 'virtlvm host list'",
-					name, h.Host, volume)
+				return true, heldBySilent(name, h.Host, volume, all.Silent[h.Host])
 			}
 		}
 		isRead[volume] = err == nil && lock.Known == api.KnownLease && !lock.Converting
@@ -61,6 +60,14 @@ func (l Lookup) checkLeases(ctx context.Context, name string, all Answers) (lock
 		}
 	}
 	return false, undetermined("cannot determine whether guest %s is running: %v; see 'virtlvm host list'", name, all.Err())
+}
+
+func heldBySilent(guest, host, volume string, silence error) error {
+	if _, isRefused := errors.AsType[*api.RefusedRelease](silence); isRefused {
+		return undetermined("cannot determine whether guest %s is running on the host that holds %s: %v", guest, volume, silence)
+	}
+	return undetermined("cannot determine whether guest %s is running on %s, which holds %s but does not answer; see 'virtlvm host list'",
+		guest, host, volume)
 }
 
 // evidence lists the volumes that a host may hold if it runs a guest. It holds at least one of each set in proofs.
