@@ -38,8 +38,8 @@ func TestResizeAndRemovePreconditions(t *testing.T) {
 		h := enginetest.NewHost()
 		h.Modes["a"], h.Open = tt.mode, map[string]int{v.ID.DMUUID(): tt.open}
 		ed := &Editor{Holds: h.Holds(enginetest.Hold(tt.owner, "a", model.PhaseHeld)), Observer: newObserver(h), Verifier: &activation.Verifier{Env: h.Env, LVM: h}}
-		assert.Equal(t, tt.grow, ed.resizable(t.Context(), w, v, false) == nil, "%+v", tt)
-		assert.Equal(t, tt.shrink, ed.resizable(t.Context(), w, v, true) == nil, "%+v", tt)
+		assert.Equal(t, tt.grow, ed.resizable(t.Context(), w.Owner(), v, false) == nil, "%+v", tt)
+		assert.Equal(t, tt.shrink, ed.resizable(t.Context(), w.Owner(), v, true) == nil, "%+v", tt)
 		assert.Equal(t, tt.sole, ed.SoleUser(t.Context(), w, v) == nil, "%+v", tt)
 	}
 }
