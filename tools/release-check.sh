@@ -49,8 +49,8 @@ on_debian_13() {
 }
 
 on_debian_12() {
-	# 0.4.0 is refused as a peer, but what it has stored must open.
-	E2E_OLD=e7d4ad82 stage on container bookworm TestPackage/{two_versions,upgrade_running,upgrade_commands,upgrade_saved,upgrade_guests}
+	# 0.5.0 is refused as a peer, but what it has stored must open.
+	E2E_OLD=ffe1012d stage on container bookworm TestPackage/{two_versions,upgrade_running,upgrade_commands,upgrade_saved,upgrade_guests}
 	stage on container bookworm TestLossGate TestLossJobs TestLossRetraction TestLossMigrationWithVolumes
 }
 

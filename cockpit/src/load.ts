@@ -48,7 +48,7 @@ type Sample = Omit<Schemas["LoadCounters"], "time"> & {
 interface Series {
   /** The sample of the latest poll, if that had one. */
   last?: Sample;
-  /** The number of processors. A host with release 0.5.0 omits it for guests. */
+  /** The number of processors. */
   cpus?: number;
   /** One for each poll, oldest first. */
   points: Point[];
@@ -151,9 +151,6 @@ export function advance(history: History | undefined, latest: Schemas["HostLoad"
 /** Says what is missing from the response of a host, and why. `only` selects the UUID of a guest. */
 export function gapsOf({ host, problem, guests = {} }: Schemas["HostLoad"], only?: string): string[] {
   const gaps = problem ? [`The load of ${host} is incomplete: ${problem}`] : [];
-  if (Object.values(guests).some(({ name }) => name === undefined)) {
-    gaps.push(`The load of ${host} is incomplete: release 0.5.0 reports only CPU, throughput and network`);
-  }
   const namesByProblem = new Map<string, string[]>();
   for (const [uuid, { name = uuid, problem }] of Object.entries(guests)) {
     if (problem && uuid === (only ?? uuid)) namesByProblem.set(problem, [...(namesByProblem.get(problem) ?? []), name]);

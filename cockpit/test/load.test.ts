@@ -78,5 +78,4 @@ test("gaps name their guest or host", () => {
   assert.deepEqual(gapsOf({ host: "kvm-a", guests }), ["The load of db on kvm-a is incomplete: it hangs"]);
   assert.deepEqual(gapsOf({ host: "kvm-a", guests }, "b"), []);
   assert.deepEqual(gapsOf({ host: "kvm-b", problem: "timeout" }), ["The load of kvm-b is incomplete: timeout"]);
-  assert.match(gapsOf({ host: "kvm-c", guests: { a: { epoch: "1" } } }).join(), /kvm-c .* 0\.5\.0/);
 });

@@ -79,8 +79,7 @@ type Delegate struct {
 	Guest  string   `json:"guest"`  // UUID
 }
 
-// RoutePeerDelegatedConsole is RoutePeerConsole with a DelegatedConsole. It is a route of its own, because release 0.5.0 would
-// ignore the delegate.
+// RoutePeerDelegatedConsole is RoutePeerConsole with a DelegatedConsole.
 const RoutePeerDelegatedConsole = "/v1/peer/guest/delegated-console"
 
 // DelegatedConsole is the request of a delegate for a console on another host.

@@ -176,7 +176,7 @@ type PeerCommand struct {
 	Waits bool `json:"waits,omitempty"`
 	// Confidential contains the values of the redacted arguments. Only the first request has them.
 	Confidential map[string]string `json:"confidential,omitempty"`
-	// Age is the time since Created by the origin's clock, in seconds, rounded up. Earlier releases omit it.
+	// Age is the time since Created by the origin's clock, in seconds, rounded up.
 	Age int64 `json:"age,omitempty"`
 }
 
@@ -194,7 +194,7 @@ type PeerReport struct {
 	Answer   json.RawMessage `json:"answer,omitempty"`
 	Error    string          `json:"error,omitempty"`
 	Outcome  string          `json:"outcome,omitempty"`
-	Warnings []Warning       `json:"warnings"` // nil in the report of an earlier release
+	Warnings []Warning       `json:"warnings"`
 }
 
 // PeerTarget is a target; see model.Target.

@@ -6,25 +6,24 @@ import (
 )
 
 // OldestPeer is the earliest release with which this one works in a cluster.
-const OldestPeer = "0.5.0"
+const OldestPeer = "0.6.0"
 
-// HeaderRelease has the version of a daemon that calls a peer. Releases up to OldestPeer omit it.
+// HeaderRelease has the version of a daemon that calls a peer. Releases before OldestPeer omit it.
 const HeaderRelease = "Virtlvm-Release"
 
 // Features are the names under which a daemon lists what it can do. A released name never changes its meaning.
 const (
-	featureOfOldestPeer = "everyday-commands"
-	FeatureSafeDefaults = "safe-defaults" // the peer calls and arguments that are newer than 0.5.0
-	FeatureHostFailures = "host-failures" // those that are newer than 0.6.0
+	featureOfOldestPeer = "safe-defaults"
+	FeatureHostFailures = "host-failures" // the peer calls and arguments that are newer than 0.6.0
 )
 
-// Features returns those of this release, oldest first. Release 0.5.0 asks its peers for each of the names that it has.
+// Features returns those of this release, oldest first. Release 0.6.0 warns of a peer that lacks any of its names.
 func Features() []string {
 	return []string{
 		"thin-volumes", "registered-guests", "backup-policies", "guest-lifecycle", "command-recovery", "unique-names",
 		"persistent-attach", "warnings", "backup-tests", "migration-convergence", "guest-settings", "notifications", "disk-buses",
 		"selftest", "alarm-causes", "failover", "off-site-copies", "tags", "saved-memory", "gate", "backup-comparisons",
-		"disk-identities", "storage-faults", "retraction", "compressed-backups", featureOfOldestPeer, FeatureSafeDefaults,
+		"disk-identities", "storage-faults", "retraction", "compressed-backups", "everyday-commands", featureOfOldestPeer,
 		FeatureHostFailures,
 	}
 }
@@ -43,6 +42,11 @@ func (v Version) CheckRelease(host string) error {
 	}
 	refused := &RefusedRelease{Host: host, Version: OneLine(cmp.Or(v.Version, Unknown))}
 	return WrapError(KindUnreachable, refused.Error()+"; "+refused.Remedy(), refused)
+}
+
+// RefuseUnstatedRelease returns the error of CheckRelease for a host whose request lacks HeaderRelease.
+func RefuseUnstatedRelease(host string) error {
+	return Version{Version: "0.5.0 or earlier"}.CheckRelease(host)
 }
 
 // RefusedRelease is in the chain of an error of CheckRelease.

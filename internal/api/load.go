@@ -23,7 +23,7 @@ type LoadCounters struct {
 	Disk    *Traffic `json:"disk,omitempty"`    // absent while a guest is busy with another libvirt operation
 	Network *Traffic `json:"network,omitempty"` // absent for a guest without an interface that libvirt can measure
 
-	// The remaining fields describe a guest. A host with release 0.5.0 omits them.
+	// The remaining fields describe a guest.
 	Name       string                  `json:"name,omitempty"`
 	Tags       []string                `json:"tags,omitempty"`       // sorted
 	Time       time.Time               `json:"time,omitzero"`        // at which this guest was read, by the host's clock

@@ -11,9 +11,6 @@ type LendRequest struct {
 	Patience time.Duration `json:"patience,omitempty"` // how long the source may wait, in nanoseconds; 0 selects its default
 	// CopyChecked is set if the migration copies storage only to disks that a command has created for it.
 	CopyChecked bool `json:"copy_checked,omitempty"`
-	// VerifiesCopy and Extends are always set. A source with release 0.5.0 refuses some migrations without them.
-	VerifiesCopy bool `json:"verifies_copy,omitempty"`
-	Extends      bool `json:"extends,omitempty"`
 }
 
 // LendAnswer is the source's answer; a refusal is an Error.

@@ -6,7 +6,7 @@ func basicCall[Q, A any](path string, maxBody int64) PeerCall[Q, A] {
 }
 
 // CallFeature tells whether a host has the named feature. It is for a request that an earlier release would accept, and misread.
-var CallFeature = PeerCall[string, bool]{Path: "/v1/peer/feature", Feature: FeatureSafeDefaults, MaxBody: MaxSmallRequest}.Or(Nothing)
+var CallFeature = PeerCall[string, bool]{Path: "/v1/peer/feature", MaxBody: MaxSmallRequest}
 
 // The calls of the engine. The calling host is identified by its SSH key. Other calls are declared beside their messages.
 var (

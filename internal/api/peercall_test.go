@@ -18,10 +18,10 @@ func failing(err error) Caller {
 
 func TestOnlyAMissingRouteMeansAMissingFeature(t *testing.T) {
 	notFound := NewError(KindNotFound, "not found")
-	call := PeerCall[None, string]{Feature: FeatureSafeDefaults}
+	call := PeerCall[None, string]{Feature: FeatureHostFailures}
 
 	err := call.Send(t.Context(), failing(remoteError{notFound}), "kvm-b", None{})
-	assert.EqualError(t, err, "virtlvm on kvm-b is too old: it lacks the feature safe-defaults; upgrade it")
+	assert.EqualError(t, err, "virtlvm on kvm-b is too old: it lacks the feature host-failures; upgrade it")
 	assert.True(t, Answered(err))
 	assert.Equal(t, KindUnsupported, KindOf(err))
 

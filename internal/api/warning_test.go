@@ -20,9 +20,10 @@ func TestSplitWarnings(t *testing.T) {
 }
 
 func TestFeaturesOfEarlierReleases(t *testing.T) {
-	previous := Version{Features: Features()[:slices.Index(Features(), FeatureSafeDefaults)]}
-	assert.Len(t, previous.Features, 26, "0.5.0 asks for each of its names")
-	assert.Equal(t, []string{FeatureSafeDefaults, FeatureHostFailures}, previous.Lacks())
+	previous := Version{Features: Features()[:slices.Index(Features(), FeatureHostFailures)]}
+	assert.Len(t, previous.Features, 27, "0.6.0 asks for each of its names")
+	assert.Equal(t, []string{FeatureHostFailures}, previous.Lacks())
 	assert.NoError(t, previous.CheckRelease("kvm-b"))
+	assert.Error(t, Version{Features: previous.Features[:26]}.CheckRelease("kvm-b"), "0.5.0")
 	assert.Empty(t, Version{Features: Features()}.Lacks())
 }

@@ -121,9 +121,6 @@ func (p *program) grants(c *cli.Context, grants []api.Grant) error {
 // delegatedGuests returns the UUIDs of the guests for which a delegate may submit a command type. It returns nil for other users.
 func delegatedGuests(c *cli.Context, kind string) ([]string, error) {
 	access, err := askCluster(c, (*client.Client).Access)
-	if api.KindOf(err) == api.KindNotFound { // release 0.5.0 has no delegates
-		return nil, nil
-	}
 	if err != nil || access.Level != api.LevelDelegate {
 		return nil, err
 	}

@@ -68,7 +68,7 @@ func (b batch) checkAgent(r *guestRun) error {
 	}
 	r.hasAgent = agent == api.AgentConnected
 	if agent == "" {
-		return api.Errorf(api.KindInUse, "it is not running, or its host still has virtlvm %s; leave it out, or omit --rolling", api.OldestPeer)
+		return api.NewError(api.KindInUse, "it is not running; leave it out, or omit --rolling")
 	}
 	if !r.hasAgent && b.c.Duration("delay") <= 0 {
 		return api.NewError(api.KindUnsupported,

@@ -105,7 +105,7 @@ func limited[T any](c *cli.Context, limit time.Duration, f func(context.Context)
 	}
 	ctx, cancel := context.WithTimeout(c.Context, limit)
 	defer cancel()
-	return f(api.WithWarnings(ctx, func(w api.Warning) { warn(c, w.Message) }))
+	return f(ctx)
 }
 
 // request sends one request and prints the response.

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -66,7 +65,7 @@ func (p *program) top(c *cli.Context, patterns []string) error {
 	}
 	defer done()
 
-	ranker := &ranker{conn: conn, key: key, selected: selected, named: map[string]api.GuestEntry{}}
+	ranker := &ranker{conn: conn, key: key, selected: selected}
 	if err := ranker.sample(c); err != nil {
 		return err
 	}
@@ -94,8 +93,6 @@ type ranker struct {
 
 	last  []api.HostLoad
 	began time.Time // of the last sample
-	// named has the guests whose hosts report only their UUIDs.
-	named map[string]api.GuestEntry
 }
 
 func (r *ranker) sample(c *cli.Context) error {
@@ -105,7 +102,6 @@ func (r *ranker) sample(c *cli.Context) error {
 		return err
 	}
 	r.last = hosts
-	r.findNames(c.Context)
 	return nil
 }
 
@@ -122,31 +118,9 @@ func (r *ranker) next(c *cli.Context, defaultInterval time.Duration) (loadRankin
 		return loadRanking{}, err
 	}
 
-	ranking := rank(before, r.last, r.named, r.selected)
+	ranking := rank(before, r.last, r.selected)
 	sortGuests(ranking.Guests, r.key)
 	return ranking, nil
-}
-
-// findNames asks the directory once for each guest without a name. If that fails, the guest is shown by its UUID.
-func (r *ranker) findNames(ctx context.Context) {
-	isNeeded := false
-	for _, host := range r.last {
-		for uuid, counters := range host.Guests {
-			if _, asked := r.named[uuid]; counters.Name == "" && !asked {
-				r.named[uuid] = api.GuestEntry{}
-				isNeeded = true
-			}
-		}
-	}
-	if !isNeeded {
-		return
-	}
-	directory, _ := briefly(ctx, r.conn.GuestDirectory)
-	for _, g := range directory.Guests {
-		if g.State != api.GuestShutOff {
-			r.named[g.UUID] = g
-		}
-	}
 }
 
 func (p *program) rankedGuests(guests []rankedGuest) error {

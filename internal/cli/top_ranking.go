@@ -10,11 +10,8 @@ import (
 	"virtlvm/internal/base/rates"
 )
 
-// Why figures are missing, apart from the reasons that a host gives.
-const (
-	problemOldHost   = "its host has release 0.5.0, which reports only CPU, throughput and network; upgrade that host"
-	problemOneSample = "it has been measured only once on this host, as after a start or migration"
-)
+// problemOneSample is the only reason for missing figures that no host gives.
+const problemOneSample = "it has been measured only once on this host, as after a start or migration"
 
 // loadRanking is the JSON of `top`.
 type loadRanking struct {
@@ -48,21 +45,15 @@ func (g loadGap) String() string {
 // guestSample is the counters of a guest, with their origin.
 type guestSample struct {
 	api.LoadCounters
-	host  string
-	isOld bool // the host has release 0.5.0
+	host string
 }
 
 // guestSamples returns the guests by UUID. One that has migrated during the sample counts where it was read last.
-func guestSamples(hosts []api.HostLoad, named map[string]api.GuestEntry) map[string]guestSample {
+func guestSamples(hosts []api.HostLoad) map[string]guestSample {
 	all := map[string]guestSample{}
 	for _, host := range hosts {
 		for uuid, counters := range host.Guests {
-			s := guestSample{LoadCounters: counters, host: host.Host, isOld: counters.Name == ""}
-			if s.isOld {
-				s.Name = cmp.Or(named[uuid].Name, uuid)
-				s.Tags = named[uuid].Tags
-				s.Time = host.Time
-			}
+			s := guestSample{LoadCounters: counters, host: host.Host}
 			if other, isListed := all[uuid]; !isListed || s.Time.After(other.Time) {
 				all[uuid] = s
 			}
@@ -72,7 +63,7 @@ func guestSamples(hosts []api.HostLoad, named map[string]api.GuestEntry) map[str
 }
 
 // rank returns the selected guests of the later sample, by name, and all that is missing.
-func rank(before, after []api.HostLoad, named map[string]api.GuestEntry, selected func(api.ClusterGuest) bool) loadRanking {
+func rank(before, after []api.HostLoad, selected func(api.ClusterGuest) bool) loadRanking {
 	ranking := loadRanking{Guests: []rankedGuest{}}
 	for _, host := range after {
 		if host.Problem != "" {
@@ -80,8 +71,8 @@ func rank(before, after []api.HostLoad, named map[string]api.GuestEntry, selecte
 		}
 	}
 
-	earlier := guestSamples(before, named)
-	later := guestSamples(after, named)
+	earlier := guestSamples(before)
+	later := guestSamples(after)
 	byName := func(a, b string) int { return cmp.Compare(later[a].Name, later[b].Name) }
 	for _, uuid := range slices.SortedFunc(maps.Keys(later), byName) {
 		g := compareSamples(uuid, earlier[uuid], later[uuid])
@@ -103,11 +94,7 @@ func compareSamples(uuid string, before, after guestSample) rankedGuest {
 	g := rankedGuest{Name: after.Name, UUID: uuid, Host: after.host, Tags: after.Tags}
 	g.Guest = rates.Between(before.LoadCounters, after.LoadCounters)
 	g.Problem = cmp.Or(after.Problem, before.Problem)
-	switch {
-	case g.Problem != "":
-	case after.isOld:
-		g.Problem = problemOldHost
-	case !rates.Comparable(before.LoadCounters, after.LoadCounters):
+	if g.Problem == "" && !rates.Comparable(before.LoadCounters, after.LoadCounters) {
 		g.Problem = problemOneSample
 	}
 	return g

@@ -13,7 +13,7 @@ import (
 	"virtlvm/internal/api"
 )
 
-// loadAfter returns the load of four hosts after some seconds.
+// loadAfter returns the load of three hosts after some seconds.
 func loadAfter(seconds int64) []api.HostLoad {
 	now := noon.Add(time.Duration(seconds) * time.Second)
 	guest := func(name string, cpu, iops int64) api.LoadCounters {
@@ -29,33 +29,30 @@ func loadAfter(seconds int64) []api.HostLoad {
 		{Host: "kvm-a", Guests: map[string]api.LoadCounters{
 			"1": capped, "2": guest("busy", 1500, 0), "3": guest("writer", 100, 900), "4": {Epoch: "1", Name: "hung", Problem: "it hangs"},
 		}},
-		{Host: "kvm-b", Time: now, Guests: map[string]api.LoadCounters{webUUID: {Epoch: "3", CPU: new(200 * seconds)}}},
 		{Host: "kvm-c", Problem: "the host does not answer"},
 		{Host: "kvm-d", Guests: map[string]api.LoadCounters{}},
 	}
 	if seconds == 0 {
 		all[0].Guests["5"] = guest("moved", 0, 0)
 	} else {
-		all[3].Guests["5"] = guest("moved", 9000, 9000)
+		all[2].Guests["5"] = guest("moved", 9000, 9000)
 	}
 	return all
 }
 
 func TestTopRanksAndNamesGaps(t *testing.T) {
-	named := map[string]api.GuestEntry{webUUID: {Name: "old"}}
-	ranking := rank(loadAfter(0), loadAfter(2), named, func(api.ClusterGuest) bool { return true })
+	ranking := rank(loadAfter(0), loadAfter(2), func(api.ClusterGuest) bool { return true })
 	assert.Equal(t, []loadGap{
 		{Host: "kvm-c", Problem: "the host does not answer"},
 		{Host: "kvm-a", Guests: []string{"hung"}, Problem: "it hangs"},
 		{Host: "kvm-d", Guests: []string{"moved"}, Problem: problemOneSample},
-		{Host: "kvm-b", Guests: []string{"old"}, Problem: problemOldHost},
 	}, ranking.Gaps)
 
 	for key, want := range map[string][]string{
-		"limit": {"capped", "busy", "old", "writer", "hung", "moved"},
-		"cpu":   {"busy", "old", "writer", "capped", "hung", "moved"},
-		"iops":  {"writer", "capped", "busy", "old", "hung", "moved"},
-		"name":  {"busy", "capped", "hung", "moved", "old", "writer"},
+		"limit": {"capped", "busy", "writer", "hung", "moved"},
+		"cpu":   {"busy", "writer", "capped", "hung", "moved"},
+		"iops":  {"writer", "capped", "busy", "hung", "moved"},
+		"name":  {"busy", "capped", "hung", "moved", "writer"},
 	} {
 		sortGuests(ranking.Guests, key)
 		assert.Equal(t, want, collect(ranking.Guests, func(g rankedGuest) string { return g.Name }), key)
@@ -64,13 +61,13 @@ func TestTopRanksAndNamesGaps(t *testing.T) {
 	sortGuests(ranking.Guests, "name")
 	rows := collect(ranking.Guests, rankedGuest.cells)
 	assert.Equal(t, []string{"capped", "kvm-a", "1%", "0%", "64M", "256", "0", "1M", "0.50ms", "", "", "disk"}, rows[1])
-	assert.Equal(t, []string{"old", "kvm-b", "20%", "?", "?", "?", "?", "?", "?", "?", "?", "?"}, rows[4])
+	assert.Equal(t, []string{"hung", "kvm-a", "?", "?", "?", "?", "?", "?", "?", "?", "?", "?"}, rows[2])
 }
 
 func TestTopSelectsGuests(t *testing.T) {
 	f := newFakeCluster(t)
 	f.respond(api.RouteLoad, []api.HostLoad{
-		{Host: "kvm-a", Guests: map[string]api.LoadCounters{vm1UUID: {Epoch: "3"}}}, // the directory has its name and tag
+		{Host: "kvm-a", Guests: map[string]api.LoadCounters{vm1UUID: {Epoch: "3", Name: "vm1", Tags: []string{"web"}, Problem: "it hangs"}}},
 		{Host: "kvm-b", Guests: map[string]api.LoadCounters{webUUID: {Epoch: "3", Name: "web", Tags: []string{"old"}}}},
 	})
 	for options, want := range map[string]string{"--tag web": "vm1", "--tag old": "web", "--on kvm-b": "web", "vm*": "vm1"} {
@@ -79,7 +76,7 @@ func TestTopSelectsGuests(t *testing.T) {
 		require.Len(t, ranking.Guests, 1, options)
 		assert.Equal(t, want, ranking.Guests[0].Name)
 	}
-	assert.Contains(t, succeed(t, "top --interval 100ms"), "warning: the load of vm1 on kvm-a is incomplete: its host has release 0.5.0")
+	assert.Contains(t, succeed(t, "top --interval 100ms"), "warning: the load of vm1 on kvm-a is incomplete: it hangs")
 
 	for options, want := range map[string]string{"--sort size": "specify one of: limit, cpu", "--interval 0": "at least 100ms"} {
 		code, out := execute("top " + options)

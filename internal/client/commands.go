@@ -62,9 +62,6 @@ func (c *Client) Run(ctx context.Context, req api.CommandRequest) (api.Command, 
 
 // RunWithKey is Run with the caller's idempotency key.
 func (c *Client) RunWithKey(ctx context.Context, req api.CommandRequest, key string) (api.Command, error) {
-	if err := c.write.adapt(ctx, &req); err != nil {
-		return api.Command{}, err
-	}
 	// With the canonical name, net/http would repeat the request by itself, and hide that the first may have arrived.
 	header := http.Header{strings.ToLower(api.HeaderIdempotencyKey): {key}}
 	command, err := roundTrip[api.Command](ctx, c.write, http.MethodPost, api.RouteCommands, nil, header, req)
@@ -80,9 +77,6 @@ func (c *Client) RunWithKey(ctx context.Context, req api.CommandRequest, key str
 
 // Plan tells what a command would do.
 func (c *Client) Plan(ctx context.Context, req api.CommandRequest) (api.CommandPlan, error) {
-	if err := c.write.adapt(ctx, &req); err != nil {
-		return api.CommandPlan{}, err
-	}
 	return post[api.CommandPlan](ctx, c, api.RouteCommandPlan, req)
 }
 

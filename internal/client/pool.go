@@ -35,8 +35,7 @@ type pool struct {
 	// onlyIfDenied is set if a further socket is tried only for lack of permission.
 	onlyIfDenied bool
 
-	unchecked atomic.Bool                 // the release of the daemon has yet to be checked
-	previous  atomic.Pointer[api.Version] // of a daemon that has release 0.5.0
+	unchecked atomic.Bool // the release of the daemon has yet to be checked
 }
 
 func newPool(sockets []string) *pool {

@@ -21,28 +21,6 @@ func (d *pool) checkRelease(ctx context.Context) error {
 	if err := v.CheckRelease(cmp.Or(v.Host, "this host")); err != nil {
 		return api.WrapError(api.KindUnsupported, err.Error()+", or restart virtlvmd if you have", err)
 	}
-	if !v.Has(api.FeatureSafeDefaults) {
-		d.previous.Store(&v)
-	}
 	d.unchecked.Store(false)
-	return nil
-}
-
-// adapt keeps a daemon with release 0.5.0 from silently taking a request for another. It spells out the defaults, and passes
-// any remaining difference to api.Warn.
-func (d *pool) adapt(ctx context.Context, req *api.CommandRequest) error {
-	if err := d.checkRelease(ctx); err != nil {
-		return err
-	}
-	daemon := d.previous.Load()
-	if daemon == nil {
-		return nil
-	}
-	if explicit := api.SpellOut(req.Kind, req.Args); explicit != nil {
-		req.Args = explicit
-	}
-	if w, differs := api.FormerMeaning(daemon.Host, req.Kind, req.Args); differs {
-		api.Warn(ctx, w.Code, w.Host, "%s", w.Message)
-	}
 	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -20,16 +19,10 @@ import (
 //  2. The origin hands the request to HOST, instead of placing it anew.
 //  3. The executor plans it, and refuses it unless that plan has the same digest. The kind never sees the argument.
 //  4. The kind acts on the identities in its stored plan, and checks them again under its locks.
-//
-// Release 0.5.0 has digests only for guest.delete and volume.prune, without a host. For its other plans, the origin makes a
-// digest, HOST:tables-HASH, and does step 3 itself with another preview.
 type confirmation struct {
 	digest string          // empty if the request is not bound
 	args   json.RawMessage // without the digest
 }
-
-// tablesPrefix marks the digest that an origin has made for an executor.
-const tablesPrefix = "tables-"
 
 // confirmationOf takes the digest out of the arguments. It leaves invalid ones as they are, for the kind to refuse.
 func confirmationOf(args json.RawMessage) confirmation {
@@ -51,8 +44,6 @@ func (c confirmation) host() string {
 	}
 	return host
 }
-
-func (c confirmation) isOfTables() bool { return strings.Contains(c.digest, ":"+tablesPrefix) }
 
 // check refuses a plan that is not the confirmed one.
 func (c confirmation) check(plan api.CommandPlan) error {
@@ -146,27 +137,6 @@ func digestOf(plan api.CommandPlan) string {
 	return plan.Host + ":" + hashOf(facts)
 }
 
-// ages matches what drifts in the notes of release 0.5.0.
-var ages = regexp.MustCompile(`\([^()]* ago\)`)
-
-// digestOfTables covers a plan of release 0.5.0, which lists no losses and changes.
-func digestOfTables(plan api.CommandPlan) string {
-	facts := []any{plan.Kind}
-	for _, v := range plan.Volumes {
-		facts = append(facts, []string{v.Volume, v.Guest, v.Disk, v.Tier})
-	}
-	for _, g := range plan.Guests {
-		facts = append(facts, []string{g.Guest, g.From, g.To})
-	}
-	for _, b := range plan.Backups {
-		facts = append(facts, []any{b.ID, b.Keep})
-	}
-	for _, note := range plan.Notes {
-		facts = append(facts, ages.ReplaceAllString(note, ""))
-	}
-	return plan.Host + ":" + tablesPrefix + hashOf(facts)
-}
-
 // hashOf identifies a set of facts, whatever their order.
 func hashOf(facts []any) string {
 	var lines []string
@@ -176,18 +146,4 @@ func hashOf(facts []any) string {
 	}
 	slices.Sort(lines)
 	return fmt.Sprintf("%.16x", sha256.Sum256([]byte(strings.Join(lines, "\n"))))
-}
-
-// checkForExecutor compares the plan of an executor that cannot do so itself, and takes the digest out of the request.
-func (m *Manager) checkForExecutor(ctx context.Context, req *api.CommandRequest, by string) error {
-	confirmed := confirmationOf(req.Args)
-	if !confirmed.isOfTables() {
-		return nil
-	}
-	req.Args = confirmed.args
-	plan, err := m.planOn(ctx, req.Executor, api.PeerPlan{Kind: req.Kind, Args: req.Args, Cause: by, Confidential: confidentialOf(ctx)})
-	if err != nil {
-		return err
-	}
-	return confirmed.check(plan)
 }

@@ -18,8 +18,7 @@ import (
 // delegateCause matches what DelegateCause adds to a UserCause.
 var delegateCause = regexp.MustCompile(`^ in ([^ ,]+) for ([^ ,]+)`)
 
-// argDelegated marks the arguments of a delegate's command between two hosts. An executor without grants refuses it as unknown,
-// and would otherwise take the delegate for a member.
+// argDelegated is what an origin with release 0.6.0 adds to the arguments of a delegate's command.
 const argDelegated = "delegated"
 
 type delegateKey struct{}
@@ -101,22 +100,13 @@ func (m *Manager) permitStart(ctx context.Context, e journal.Entry) error {
 	return m.permit(ctx, e.Cause, e.Kind, e.Args)
 }
 
-// markDelegated returns the arguments of a command as they are sent to its executor.
-func markDelegated(cause string, args json.RawMessage) json.RawMessage {
-	return editDelegated(cause, args, func(fields map[string]json.RawMessage) { fields[argDelegated] = json.RawMessage("true") })
-}
-
-// unmarkDelegated reverses markDelegated.
+// unmarkDelegated removes argDelegated.
 func unmarkDelegated(cause string, args json.RawMessage) json.RawMessage {
-	return editDelegated(cause, args, func(fields map[string]json.RawMessage) { delete(fields, argDelegated) })
-}
-
-func editDelegated(cause string, args json.RawMessage, edit func(map[string]json.RawMessage)) json.RawMessage {
 	var fields map[string]json.RawMessage
 	if _, isDelegated := DelegateIn(cause); !isDelegated || json.Unmarshal(args, &fields) != nil || fields == nil {
 		return args // every executor refuses what is not an object
 	}
-	edit(fields)
+	delete(fields, argDelegated)
 	edited, _ := json.Marshal(fields)
 	return edited
 }

@@ -20,7 +20,7 @@ func TestIdentityOfAMember(t *testing.T) {
 		UserCause(unused, "nobody") + ", guest.move 5":              unused,
 		causeFrom("kvm-b", UserCause(unused, "nobody")):             nobody.UID,
 		UserCause(unused, "nobody") + " on kvm-b, guest.move 5":     nobody.UID,
-		causeFrom("kvm-b", UserCause(nobody.UID, "")):               nobodysID, // from 0.5.0
+		causeFrom("kvm-b", UserCause(nobody.UID, "")):               nobodysID, // as 0.5.0 has stored it
 		causeFrom("kvm-b", UserCause(nobody.UID, "no such person")): nobodysID,
 		causeFrom("kvm-b", UserCause(unused, "root")):               nobodysID,
 		"operator": nobodysID,

@@ -35,10 +35,6 @@ func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest
 	if err := m.place(WithCause(ctx, by), &req); err != nil {
 		return api.Command{}, err
 	}
-	m.spellOut(ctx, &req)
-	if err := m.checkForExecutor(ctx, &req, by); err != nil {
-		return api.Command{}, err
-	}
 	e, err := m.newEntry(req, by)
 	if err != nil {
 		return api.Command{}, err
@@ -77,7 +73,6 @@ func (m *Manager) Preview(ctx context.Context, req api.CommandRequest) (api.Comm
 	if err := m.place(context.WithValue(ctx, assumedKey{}, req.Assume), &req); err != nil {
 		return api.CommandPlan{}, err
 	}
-	m.spellOut(ctx, &req)
 	if _, err := m.newEntry(req, ""); err != nil {
 		return api.CommandPlan{}, err
 	}
@@ -92,16 +87,8 @@ func (m *Manager) planOn(ctx context.Context, host string, q api.PeerPlan) (api.
 	if m.Peers == nil {
 		return api.CommandPlan{}, api.NewError(api.KindNotFound, m.Host+" has no peers")
 	}
-	q.Args = markDelegated(q.Cause, q.Args)
 	q.Batch = view.BatchOf(ctx)
-	plan, err := api.CallCommandPlan.Do(ctx, m.peers(), host, q)
-	if err != nil {
-		return api.CommandPlan{}, err
-	}
-	if plan.Digest == "" {
-		plan.Digest = digestOfTables(plan)
-	}
-	return plan, nil
+	return api.CallCommandPlan.Do(ctx, m.peers(), host, q)
 }
 
 // PeerPlan answers another host that asks what a command would do here.

@@ -115,7 +115,7 @@ func (m *Manager) ask(
 	ctx context.Context, e journal.Entry, call api.PeerCall[api.PeerCommand, api.PeerReport], waits bool,
 ) (api.PeerReport, error) {
 	return call.Do(ctx, m.peers(), e.Executor, api.PeerCommand{
-		Sequence: e.Sequence, Kind: e.Kind, Args: markDelegated(e.Cause, e.Args), Cause: e.Cause, Created: e.Created,
+		Sequence: e.Sequence, Kind: e.Kind, Args: e.Args, Cause: e.Cause, Created: e.Created,
 		Timeout: max(1, int64(e.Deadline.Sub(m.Now()).Seconds())), OnDisconnect: string(e.OnDisconnect), Cancelled: e.Cancelled, Waits: waits,
 		Confidential: confidentialOf(ctx), Age: int64(m.Now().Sub(e.Created).Seconds()) + 1,
 	})

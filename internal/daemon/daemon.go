@@ -176,7 +176,6 @@ func (d *Daemon) serve(listeners map[net.Listener]string) {
 	o.Engine = meteredEngine{d.Auditing(confiningEngine{o.Engine, d.Deps(), d.profiles()}), d.counters}
 	o.Metrics, o.Checker, o.Console = d.writeMetrics, d.checker, d.console
 	o.Peers, o.PeerAllowed, o.PeerConns = d.listPeers, d.peerAllowed, d.peerConns
-	o.PeerRelease = d.peers.CheckCaller
 	srv := server.New(o)
 	d.server = srv
 	for l, name := range listeners {

@@ -33,19 +33,13 @@ type link struct {
 	where
 	transport *http.Transport
 	retired   atomic.Bool
-
-	version        atomic.Pointer[api.Version] // that the host has shown last
-	callBackFailed atomic.Pointer[time.Time]
 }
 
 func newLink(w where) *link {
 	l := &link{where: w}
 	l.transport = &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			conn, v, err := w.dial(ctx)
-			if v.Host == w.name {
-				l.version.Store(&v)
-			}
+			conn, _, err := w.dial(ctx)
 			if err != nil {
 				return nil, err
 			}

@@ -144,7 +144,7 @@ func TestSSHDiesWhileAsked(t *testing.T) {
 	// The host answers the version request, reads the next request and exits without responding.
 	relaytest.FakeSSH(t, `echo virtlvm-relay 1.0; read -r line; read -r line; read -r line; read -r line
 body='{"version":"1","commit":"c","schema":1,"protocol_major":1,"protocol_minor":0,"host":"kvm-b","peer":"kvm-a",'
-body=$body'"features":["everyday-commands"]}'
+body=$body'"features":["safe-defaults"]}'
 printf 'HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s' ${#body} "$body"; read -r line; kill -9 $$`)
 	refusal(t, post(t, peersOf(t, settings(nil))), api.KindUnknown, "the outcome of the request to kvm-b is unknown: the connection was lost")
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/duplex"
@@ -20,12 +19,7 @@ func (p *Peers) Console(ctx context.Context, name string, q api.ConsoleRequest) 
 
 // DelegatedConsole is Console for a delegate.
 func (p *Peers) DelegatedConsole(ctx context.Context, name string, q api.DelegatedConsole) (io.ReadWriteCloser, error) {
-	stream, err := p.upgrade(ctx, name, api.RoutePeerDelegatedConsole, q)
-	if api.KindOf(err) == api.KindNotFound && strings.Contains(err.Error(), api.RoutePeerDelegatedConsole) {
-		return nil, api.Errorf(api.KindUnsupported, "cannot open a console on %s: its release, %s, lacks grants; upgrade virtlvm there",
-			name, api.OldestPeer)
-	}
-	return stream, err
+	return p.upgrade(ctx, name, api.RoutePeerDelegatedConsole, q)
 }
 
 func (p *Peers) upgrade(ctx context.Context, name, route string, q any) (io.ReadWriteCloser, error) {

@@ -23,7 +23,7 @@ func (c *Cluster) WithoutGate() {
 // lockDriver passes a call of libvirt's lock driver to the real gate. The gate does not wait for evidence here, so a
 // refused source is always resumed by the daemon.
 func (h *Host) lockDriver(ctx context.Context, call fakevirt.LockCall) error {
-	if h.Ungated.Load() || h.Release.Get() != "" {
+	if h.Ungated.Load() {
 		return nil
 	}
 	paths := h.config()().Paths

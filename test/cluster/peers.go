@@ -124,8 +124,8 @@ func (h *Host) Serve(ctx context.Context, from, path string, body []byte) ([]byt
 	return nil, BrokenOff(h.Name)
 }
 
-// PreviousRelease is the value of Host.Release for 0.5.0, from which a rolling upgrade must work.
-const PreviousRelease = "ffe1012d"
+// PreviousRelease is the value of Host.Release for 0.6.0, from which a rolling upgrade must work.
+const PreviousRelease = "d95dcc59"
 
 // handle passes a request to its route, unless the host's release lacks it.
 func (d *Daemon) handle(ctx context.Context, from, path string, body []byte) (any, error) {
@@ -135,11 +135,16 @@ func (d *Daemon) handle(ctx context.Context, from, path string, body []byte) (an
 	}
 	features := api.Features()
 	earlier := api.Version{
-		Commit: release, Host: d.Host.Name, Extends: true, Features: features[:slices.Index(features, api.FeatureSafeDefaults)],
+		Commit: release, Host: d.Host.Name, Extends: true, Features: features[:slices.Index(features, api.FeatureHostFailures)],
 	}
 	i := slices.IndexFunc(routes, func(r api.PeerRoute) bool { return r.Path == path })
 	if i < 0 || release != "" && routes[i].Feature != "" && !earlier.Has(routes[i].Feature) {
 		return nil, api.NewError(api.KindNotFound, "no route "+path)
+	}
+	if release != "" && path == api.CallFeature.Path {
+		var feature string
+		err := json.Unmarshal(body, &feature)
+		return earlier.Has(feature), err
 	}
 	answer, err := routes[i].Handle(ctx, from, func(q any) error { return json.Unmarshal(body, q) })
 	if hello, ok := answer.(api.Hello); ok && release != "" {

@@ -14,10 +14,8 @@ import (
 // RecheckInterval is how often the grant behind an open console is checked, which notices a removed tag.
 const RecheckInterval = 30 * time.Second
 
-// CallRecheck has a host close the consoles whose grants are gone. Release 0.5.0 opens none for a delegate.
-var CallRecheck = api.PeerCall[api.None, api.None]{
-	Path: "/v1/peer/access/recheck", Feature: api.FeatureSafeDefaults, MaxBody: api.MaxSmallRequest,
-}.Or(api.Nothing)
+// CallRecheck has a host close the consoles whose grants are gone.
+var CallRecheck = api.PeerCall[api.None, api.None]{Path: "/v1/peer/access/recheck", MaxBody: api.MaxSmallRequest}
 
 // Consoles are those that delegates have open on the guests of this host. The zero value is ready, and safe for concurrent use.
 type Consoles struct {

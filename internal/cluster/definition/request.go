@@ -41,16 +41,8 @@ func (r request) about(g Guest) request {
 
 var callEdit = api.PeerCall[request, api.None]{Path: "/v1/peer/guest/edit"}
 
-// PeerRoutes returns the routes through which other hosts change this host's definitions. Only 0.5.0 uses any but the first.
-func (e Editor) PeerRoutes() []api.PeerRoute {
-	return []api.PeerRoute{
-		callEdit.Handle(e.answer),
-		api.PeerCall[request, api.None]{Path: "/v1/peer/layers"}.Handle(e.answer),
-		api.PeerCall[request, api.None]{Path: "/v1/peer/guest/definition"}.Handle(e.answer),
-		api.PeerCall[request, api.None]{Path: "/v1/peer/guest/panic"}.Handle(e.answer),
-		api.PeerCall[request, api.None]{Path: "/v1/peer/guest/tags"}.Handle(e.answer),
-	}
-}
+// PeerRoutes returns the route through which other hosts change this host's definitions.
+func (e Editor) PeerRoutes() []api.PeerRoute { return []api.PeerRoute{callEdit.Handle(e.answer)} }
 
 func (e Editor) answer(ctx context.Context, _ string, r request) (api.None, error) {
 	for target, images := range r.Disks {

@@ -28,26 +28,11 @@ func (e Editor) spread(ctx context.Context, g Guest, made request, to reach) err
 
 	others := hosts.Others(ctx, e.Lookup.Cluster, e.Lookup.Name)
 	missing := hosts.Tell(ctx, others, func(ctx context.Context, host string) error {
-		if err := callEdit.Send(ctx, e.Lookup.Peers, host, made.about(g)); err != nil {
-			return err
-		}
-		return e.checkUnderstood(ctx, host, made)
+		return callEdit.Send(ctx, e.Lookup.Peers, host, made.about(g))
 	})
 	advice := fmt.Sprintf("if guest %s is defined there, run %s before you start it there", g.Name, e.remedy(g, made))
 	api.WarnMissed(ctx, missing.ByHost(), advice)
 	return ctx.Err()
-}
-
-// checkUnderstood fails for a host that has ignored a part of an edit, because its release lacks that setting.
-func (e Editor) checkUnderstood(ctx context.Context, host string, made request) error {
-	if made.Edit == nil || !made.Edit.HasNewSettings() {
-		return nil
-	}
-	isCurrent, err := api.CallFeature.Do(ctx, e.Lookup.Peers, host, api.FeatureSafeDefaults)
-	if err != nil || isCurrent {
-		return err
-	}
-	return errors.New("its release, " + api.OldestPeer + ", lacks some of these settings; upgrade virtlvm there")
 }
 
 // remedy returns the command that brings a change to a host which has missed it.

@@ -29,7 +29,7 @@ const (
 	askTimeout = 5 * time.Second
 )
 
-var callTimeout = api.PeerCall[api.None, report]{Path: "/v1/peer/watchdog-timeout", Feature: api.FeatureSafeDefaults}
+var callTimeout = api.PeerCall[api.None, report]{Path: "/v1/peer/watchdog-timeout"}
 
 // report is the watchdog timeout of a host.
 type report struct {

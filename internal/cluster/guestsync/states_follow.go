@@ -153,7 +153,7 @@ func (s *States) surveyOf(ctx context.Context, subject stateSubject, names []str
 	survey := stateSurvey{digests: query.Digests, offers: []stateOffer{s.ownOffer(subject, query)}}
 
 	offers, missing := hosts.Each(ctx, hosts.Group{Names: names}, func(ctx context.Context, host string) (stateOffer, error) {
-		return s.ask(ctx, host, subject, query)
+		return s.ask(ctx, host, query)
 	})
 	survey.silent = missing.ByHost()
 	for _, offer := range offers {

@@ -16,7 +16,7 @@ import (
 
 // A TPM can hold the only key to a disk. A command that keeps the disk therefore keeps a copy of the TPM state that it discards.
 
-var callKeep = api.PeerCall[keepRequest, api.None]{Path: "/v1/peer/registry/keep", Feature: api.FeatureSafeDefaults}
+var callKeep = api.PeerCall[keepRequest, api.None]{Path: "/v1/peer/registry/keep"}
 
 // keepRequest is the request of callKeep. It is secret.
 type keepRequest struct {
@@ -84,14 +84,7 @@ func (s *States) KeepDeleted(ctx context.Context, uuid, name string, state guest
 		return nil, err
 	}
 	others := slices.DeleteFunc(slices.Clone(names), func(host string) bool { return host == r.engine.Host })
-	call := callKeep.Or(func(ctx context.Context, host string) (api.None, error) {
-		there, err := api.CallGuest.Do(ctx, r.engine.Remote, host, api.GuestQuery{UUID: uuid})
-		if err == nil && there.Defined {
-			return api.None{}, api.Errorf(api.KindUnsupported, "virtlvm on %s is too old to keep the state; upgrade it", host)
-		}
-		return api.None{}, err
-	})
-	_, missing := hosts.Ask(ctx, hosts.Group{Names: others}, r.engine.Remote.Branching("tells"), call, nil, request)
+	_, missing := hosts.Ask(ctx, hosts.Group{Names: others}, r.engine.Remote.Branching("tells"), callKeep, nil, request)
 	return reasonsOf(missing), nil
 }
 

@@ -12,7 +12,7 @@ import (
 	"virtlvm/internal/libvirt/running"
 )
 
-var callOffer = api.PeerCall[offerQuery, stateOffer]{Path: "/v1/peer/registry/state", Feature: api.FeatureSafeDefaults}
+var callOffer = api.PeerCall[offerQuery, stateOffer]{Path: "/v1/peer/registry/state"}
 
 // offerQuery is the request of callOffer.
 type offerQuery struct {
@@ -209,22 +209,19 @@ func hasContent(path string) bool {
 }
 
 // ask returns the offer of another host, with times by this host's clock.
-func (s *States) ask(ctx context.Context, host string, subject stateSubject, query offerQuery) (stateOffer, error) {
+func (s *States) ask(ctx context.Context, host string, query offerQuery) (stateOffer, error) {
 	engine := s.registry.engine
 	ctx, cancel := context.WithTimeout(engine.Branch(ctx, "state of "+host), pullTimeout)
 	defer cancel()
 
-	call := callOffer.Or(func(ctx context.Context, host string) (stateOffer, error) {
-		return s.askEarlier(ctx, host, subject, query)
-	})
 	asked := time.Now()
-	offer, err := call.Do(ctx, engine.Remote.Impatient(), host, query)
+	offer, err := callOffer.Do(ctx, engine.Remote.Impatient(), host, query)
 	if err != nil {
 		return stateOffer{}, err
 	}
 
 	offer.host = host
-	if offer.Now.IsZero() { // it has no times, or they are converted already
+	if offer.Now.IsZero() { // it has no times
 		return offer, nil
 	}
 	skew := lookup.ClockSkew(asked, offer.Now, time.Now())
@@ -238,55 +235,4 @@ func (s *States) ask(ctx context.Context, host string, subject stateSubject, que
 		offer.Later[later] = at.Add(skew)
 	}
 	return offer, nil
-}
-
-// callDefinedState is the call with which a restore reads the guest that it replaces.
-var callDefinedState = api.PeerCall[api.GuestQuery, definedState]{Path: "/v1/peer/restore/previous"}
-
-// definedState is the part of the answer to callDefinedState that matters here.
-type definedState struct {
-	State gueststate.Bundle `json:"state"`
-}
-
-// askEarlier is ask for a host with release 0.5.0.
-func (s *States) askEarlier(ctx context.Context, host string, subject stateSubject, query offerQuery) (stateOffer, error) {
-	engine := s.registry.engine
-	finder := lookup.Lookup{Host: lookup.Host{Name: engine.Host}, Peers: engine.Remote}
-	copies, err := finder.Ask(ctx, host, lookup.Query{UUID: query.UUID})
-	if err != nil {
-		return stateOffer{}, err
-	}
-	if len(copies) == 0 {
-		return s.askEarlierTransient(ctx, host, subject)
-	}
-	if copies[0].Running() {
-		return stateOffer{Running: true, host: host}, nil
-	}
-
-	there, err := callDefinedState.Do(ctx, engine.Remote, host, api.GuestQuery{UUID: query.UUID})
-	if err != nil {
-		return stateOffer{}, err
-	}
-	offer := stateOffer{Pieces: map[string]statePiece{}, RunUnreadable: copies[0].RunUnreadable, host: host}
-	for name, item := range there.State {
-		offer.Pieces[name] = statePiece{Digest: item.Digest, Time: copies[0].LastRun, Item: item}
-	}
-	return offer, nil
-}
-
-// askEarlierTransient is askEarlier for a host that does not define the guest. Of a run there, it can only give the TPM state.
-func (s *States) askEarlierTransient(ctx context.Context, host string, subject stateSubject) (stateOffer, error) {
-	for _, location := range subject.locations {
-		if location.Name != gueststate.TPM {
-			return stateOffer{}, undetermined("its release cannot send the NVRAM of a guest that it does not define")
-		}
-	}
-	kept, err := callTPM.Do(ctx, s.registry.engine.Remote, host, tpmQuery{UUID: subject.dom.UUID, Transient: true})
-	if err != nil || !kept.State.Exists() {
-		return stateOffer{host: host}, err
-	}
-
-	// That release does not tell when the run was. The one that has changed the state had begun by then.
-	piece := statePiece{Digest: kept.State.Digest, Time: kept.Modified, Modified: kept.Modified, Item: kept.State}
-	return stateOffer{Pieces: map[string]statePiece{gueststate.TPM: piece}, host: host}, nil
 }

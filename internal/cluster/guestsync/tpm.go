@@ -17,7 +17,7 @@ import (
 // libvirt deletes the newest TPM state of a guest in two cases: on the source of 'virsh migrate --offline --undefinesource',
 // and on a host to which the guest has migrated without its definition, when it stops. A registered guest has the state in
 // its record. For any other, the migrate hook prevents the loss (tpm_migration.go). The copy that is made here at a stop
-// serves a guest that an earlier release has received, and a start on a host with that release.
+// serves a guest that an earlier release has received.
 
 // Labels of state that is kept next to a guest's own.
 const (
@@ -34,17 +34,13 @@ var callTPM = api.PeerCall[tpmQuery, tpmAnswer]{Path: "/v1/peer/registry/tpm"}
 // tpmQuery is the request of callTPM.
 type tpmQuery struct {
 	UUID string `json:"uuid"`
-	Name string `json:"name"`
-	// Transient asks for the state with labelTransient, instead of the state of a defined guest.
-	Transient bool `json:"transient,omitempty"`
+	Name string `json:"name"` // only release 0.6.0 reads it
 }
 
-// tpmAnswer is a host's TPM state of a guest. It is zero if the host has none.
+// tpmAnswer is the answer to callTPM.
 type tpmAnswer struct {
 	// Safe is set if the state needs no copy, because the guest is running or a command moves it.
-	Safe     bool            `json:"safe,omitempty"`
-	State    gueststate.Item `json:"state,omitzero"`
-	Modified time.Time       `json:"modified,omitzero"`
+	Safe bool `json:"safe,omitempty"`
 }
 
 // tpmPath returns where an unregistered guest keeps the state of its emulated TPM, or "".
@@ -66,46 +62,18 @@ func (r *Registry) keptTPMPath(uuid, label string) string {
 	return gueststate.KeptPath(r.Resolver.Root+gueststate.LibvirtDir+"/swtpm/"+uuid, label)
 }
 
-// readTPM reads the state at a path with the time of its last change.
-func readTPM(path string) (tpmAnswer, error) {
-	state, err := gueststate.Capture(path)
-	if err != nil {
-		return tpmAnswer{}, err
-	}
-	if !state.Exists() {
-		return tpmAnswer{State: state}, nil
-	}
-	modified, err := gueststate.Modified(path)
-	return tpmAnswer{State: state, Modified: modified}, err
-}
-
 // MovingState announces an offline migration from this host by a command that moves the guest's state itself.
 func (r *Registry) MovingState(uuid string) { r.ownMoves.Store(uuid, r.engine.Now()) }
 
-// answerTPM returns this host's TPM state of an unregistered guest, unless that needs no copy.
+// answerTPM tells whether this host's state of an unregistered guest needs no copy.
 func (r *Registry) answerTPM(_ context.Context, _ string, query tpmQuery) (tpmAnswer, error) {
 	if err := checkUUID(query.UUID); err != nil {
 		return tpmAnswer{}, err
 	}
-	if query.Transient {
-		return readTPM(r.keptTPMPath(query.UUID, labelTransient))
-	}
 
 	announced, found := r.ownMoves.LoadAndDelete(query.UUID)
 	movedByCommand := found && r.engine.Now().Sub(announced.(time.Time)) < ownMoveLife
-	if movedByCommand || r.liveness(query.UUID) == running.Alive {
-		return tpmAnswer{Safe: true}, nil
-	}
-
-	local, err := r.files.search(query.UUID, query.Name)
-	if err != nil {
-		return tpmAnswer{}, err
-	}
-	path := r.tpmPath(local.domain)
-	if path == "" {
-		return tpmAnswer{}, nil
-	}
-	return readTPM(path)
+	return tpmAnswer{Safe: movedByCommand || r.liveness(query.UUID) == running.Alive}, nil
 }
 
 // askSafe reports whether a live host says that the state of a guest needs no copy. It also returns the hosts that may have it.

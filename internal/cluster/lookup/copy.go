@@ -51,8 +51,7 @@ type Copy struct {
 	LastRun    time.Time         `json:"last_run,omitzero"`
 	// Started is running.Run.Started. It stays in the clock of that host, so that it identifies the start.
 	Started time.Time `json:"started,omitzero"`
-	// RunUnreadable says why LastRun is only an upper bound. A host with 0.3.0 takes the bound for the run, which is right unless
-	// the file was modified later. Given no time or an error instead, it would start the guest from another host's older copy.
+	// RunUnreadable says why LastRun is only an upper bound.
 	RunUnreadable string `json:"run_unreadable,omitempty"`
 }
 

@@ -2,7 +2,6 @@ package reported
 
 import (
 	"context"
-	"errors"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -25,9 +24,6 @@ const (
 	// sendTimeout keeps a host that does not answer from delaying the next report to the others.
 	sendTimeout = 10 * time.Second
 )
-
-// errKeepsNone is expected of a host with release 0.5.0, which gets the report once it is upgraded.
-var errKeepsNone = errors.New("its release keeps no reports")
 
 // Reporter sends this host's report to each live host that lacks it. Only one goroutine may use it.
 type Reporter struct {
@@ -70,10 +66,8 @@ func (r *Reporter) report(ctx context.Context) error {
 
 	live, unlisted := r.LiveHosts(ctx) // with an error, it has the hosts of the readable lockspaces
 	due := slices.DeleteFunc(slices.Clone(live), func(host string) bool { return host == r.Host || slices.Contains(r.informed, host) })
-	call := callReport.Or(func(context.Context, string) (api.None, error) { return api.None{}, errKeepsNone })
-	_, missing := hosts.Ask(ctx, hosts.Group{Names: due, Timeout: sendTimeout}, r.Peers, call, nil, r.guests)
-	failed := slices.DeleteFunc(slices.Clone(missing), func(m hosts.Failure) bool { return errors.Is(m.Err, errKeepsNone) })
-	failed.Log(ctx, "report the definitions to another host") // a later pass tries again
+	_, missing := hosts.Ask(ctx, hosts.Group{Names: due, Timeout: sendTimeout}, r.Peers, callReport, nil, r.guests)
+	missing.Log(ctx, "report the definitions to another host") // a later pass tries again
 	r.informed = slices.DeleteFunc(slices.Clone(live), func(host string) bool { return missing.Of(host) != nil })
 	return unlisted
 }

@@ -19,7 +19,7 @@ import (
 )
 
 // callReport replaces the caller's previous report.
-var callReport = api.PeerCall[[]volume.ReportedGuest, api.None]{Path: "/v1/peer/definitions/report", Feature: api.FeatureSafeDefaults}
+var callReport = api.PeerCall[[]volume.ReportedGuest, api.None]{Path: "/v1/peer/definitions/report"}
 
 // report is the file of one host.
 type report struct {

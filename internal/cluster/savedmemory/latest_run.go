@@ -13,9 +13,7 @@ import (
 // A start changes no volume that lacks the mark of a save. If a save has left no mark, as under a release before 0.4.0 or after a
 // failure of its host, only the hosts' records show whether the guest has run since.
 
-var callLatestRun = api.PeerCall[runQuery, latestRun]{
-	Path: "/v1/peer/latest-run", Feature: api.FeatureSafeDefaults, MaxBody: api.MaxSmallRequest,
-}.Or(api.Nothing) // 0.5.0 cannot tell
+var callLatestRun = api.PeerCall[runQuery, latestRun]{Path: "/v1/peer/latest-run", MaxBody: api.MaxSmallRequest}
 
 type runQuery struct {
 	UUID string `json:"uuid"`

@@ -12,9 +12,7 @@ import (
 )
 
 // callExchange makes two hosts trust each other, and tells whether their QEMUs will.
-var callExchange = api.PeerCall[offer, answer]{
-	Path: "/v1/peer/migration/certificates", Feature: api.FeatureSafeDefaults, MaxBody: api.MaxSmallRequest,
-}.Or(func(context.Context, string) (answer, error) { return answer{outdated: true}, nil })
+var callExchange = api.PeerCall[offer, answer]{Path: "/v1/peer/migration/certificates", MaxBody: api.MaxSmallRequest}
 
 // offer is what a host shows of itself. All of it is public.
 type offer struct {
@@ -36,8 +34,6 @@ type answer struct {
 	Offer offer `json:"offer"`
 	// Rejection says why the host's QEMU would reject the caller's certificates.
 	Rejection string `json:"rejection,omitempty"`
-
-	outdated bool // the host has release 0.5.0, which exchanges no certificates
 }
 
 // contact is the result of the last exchange with a host.
@@ -45,12 +41,11 @@ type contact struct {
 	at    time.Duration // uptime
 	shown offer         // by this host
 	// At most one of the following is set.
-	outdated bool   // its release has no exchange
 	unable   bool   // one of the two hosts has a problem of its own
 	mismatch string // one rejects the certificates of the other
 }
 
-func (c contact) succeeded() bool { return !c.outdated && !c.unable && c.mismatch == "" }
+func (c contact) succeeded() bool { return !c.unable && c.mismatch == "" }
 
 // PeerRoute answers the exchanges that other hosts begin.
 func (k *Keeper) PeerRoute() api.PeerRoute { return callExchange.Handle(k.answer) }
@@ -105,15 +100,13 @@ func (k *Keeper) meet(host string, theirs offer) (mine offer, rejection string) 
 }
 
 // Prepare makes this host and another trust each other. It returns the name in the other's certificate, or an error unless they
-// can encrypt a migration. The name is empty for a host with release 0.5.0.
+// can encrypt a migration.
 func (k *Keeper) Prepare(ctx context.Context, host string) (name string, err error) {
 	result, theirs, err := k.exchange(ctx, host)
 	if err != nil {
 		return "", err
 	}
 	switch {
-	case result.outdated:
-		return "", nil
 	case result.shown.Problem != "":
 		return "", api.NewError(api.KindUnsupported, result.shown.Problem)
 	case theirs.Problem != "":
@@ -133,7 +126,7 @@ func (k *Keeper) Prepare(ctx context.Context, host string) (name string, err err
 func (k *Keeper) exchange(ctx context.Context, host string) (contact, offer, error) {
 	mine, _ := k.meet("", offer{})
 	result, theirs, err := k.present(ctx, host, mine)
-	if err == nil && !result.outdated && !result.shown.showsSame(mine) { // renewed for the other's clock
+	if err == nil && !result.shown.showsSame(mine) { // renewed for the other's clock
 		result, theirs, err = k.present(ctx, host, result.shown)
 	}
 
@@ -153,9 +146,6 @@ func (k *Keeper) present(ctx context.Context, host string, mine offer) (contact,
 	reply, err := callExchange.Do(ctx, k.Peers, host, mine)
 	if err != nil {
 		return contact{}, offer{}, err
-	}
-	if reply.outdated {
-		return contact{outdated: true}, offer{}, nil
 	}
 	if err := k.checkOffer(host, reply.Offer); err != nil {
 		return contact{}, offer{}, err

@@ -42,8 +42,8 @@ type Status struct {
 	Dir string
 	// Failures stop migrations now, and Risks will do so or weaken them.
 	Failures, Risks []Finding
-	// Clear lists the hosts whose release leaves migrations in clear text, and Unable those that have a failure of their own.
-	Clear, Unable []string
+	// Unable lists the hosts that have a failure of their own.
+	Unable []string
 }
 
 // Pass refreshes the certificates, and makes the exchanges that are due with some hosts. Status reports what has failed.
@@ -87,8 +87,6 @@ func (k *Keeper) Status(ctx context.Context) Status {
 	contacts := k.knownContacts()
 	for _, host := range slices.Sorted(maps.Keys(contacts)) {
 		switch last := contacts[host]; {
-		case last.outdated && status.Dir == "":
-			status.Clear = append(status.Clear, host)
 		case last.unable:
 			status.Unable = append(status.Unable, host)
 		case last.mismatch != "":
@@ -151,15 +149,4 @@ func (k *Keeper) inspect(stale error) (pki.Installed, *Finding) {
 		return installed, &Finding{api.OneLine(fmt.Sprintf("%v: %v", err, stale)), writeRemedy}
 	}
 	return installed, &Finding{err.Error(), ownRemedy}
-}
-
-// Provided reports whether the administrator provides this host's certificates, which release 0.5.0 can use too. It fails if
-// those are unusable.
-func (k *Keeper) Provided() (bool, error) {
-	mine, _ := k.meet("", offer{})
-	provided, err := k.Files.Provided()
-	if provided && mine.Problem != "" {
-		return true, api.NewError(api.KindUnsupported, mine.Problem)
-	}
-	return provided, err
 }

@@ -33,14 +33,13 @@ type site struct {
 
 type machine struct {
 	*Keeper
-	site     *site
-	name     string
-	root     string
-	boots    int
-	skew     time.Duration
-	uptime   time.Duration
-	off      bool // migration.tls
-	outdated bool
+	site   *site
+	name   string
+	root   string
+	boots  int
+	skew   time.Duration
+	uptime time.Duration
+	off    bool // migration.tls
 }
 
 func newSite(t *testing.T) (s *site, a, b *machine) {
@@ -71,17 +70,8 @@ func (m *machine) restart() {
 	})
 }
 
-// noRoute is the answer of a release without the exchange.
-type noRoute struct{}
-
-func (noRoute) Error() string { return "no route" }
-func (noRoute) Answered()     {}
-
 func (m *machine) call(ctx context.Context, host, _ string, in, out any) error {
 	other := m.site.hosts[host]
-	if other.outdated {
-		return api.WrapError(api.KindNotFound, "no route", noRoute{})
-	}
 	request, _ := json.Marshal(in)
 	result, err := other.PeerRoute().Handle(ctx, m.name, func(q any) error { return json.Unmarshal(request, q) })
 	if err != nil {
@@ -271,12 +261,7 @@ func TestUnwritableStateStopsNoMigration(t *testing.T) {
 
 func TestStatusShowsWhatAMigrationWouldMeet(t *testing.T) {
 	s, a, b := newSite(t)
-	b.outdated = true
-	name, err := a.Prepare(t.Context(), "kvm-b")
-	require.NoError(t, err)
-	require.Empty(t, name)
-	assert.Equal(t, Status{Clear: []string{"kvm-b"}}, a.Status(t.Context()))
-	b.outdated = false
+	a.migrate(b)
 	assert.Zero(t, a.Status(t.Context()))
 
 	// kvm-b gets certificates of an administrator, which kvm-a lacks.

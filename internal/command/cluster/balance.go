@@ -14,7 +14,6 @@ import (
 	"virtlvm/internal/command/shared/bulk"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
-	"virtlvm/internal/command/shared/rules"
 	"virtlvm/internal/engine/env"
 )
 
@@ -58,7 +57,7 @@ func (k balance) Plan(ctx context.Context, a api.BalanceArgs) (command.Plan, err
 		moves := placement.Balance(loads, rulesOf, func(uuid, to string) bool { return known[uuid].against[to] == "" })
 		p.Moves = make([]bulk.Move, len(moves)) // one stays empty if the simulation kills the daemon during its check
 		env.Do(env.Few, len(moves), func(i int) {
-			with := rules.Companions(ctx, k.Deps, rulesOf(moves[i].UUID), moves[i].From)
+			with := rulesOf(moves[i].UUID).MateNames()
 			p.Moves[i] = k.check(ctx, p, moves[i], with, hosts, known[moves[i].UUID])
 		})
 		if !slices.ContainsFunc(p.Moves, func(m bulk.Move) bool { return m.To != "" && known[m.UUID].accepted != m.To }) {

@@ -34,11 +34,7 @@ type addDiskPlan struct {
 }
 
 func (k addDisk) Place(ctx context.Context, a api.AddDiskArgs) (string, error) {
-	host, err := k.HostOf(ctx, a.Guest)
-	if err != nil {
-		return "", err
-	}
-	return host, deps.CheckExecutorEncrypts(ctx, k.Deps, host, a.Guest, "")
+	return k.HostOf(ctx, a.Guest)
 }
 
 func (k addDisk) Plan(ctx context.Context, a api.AddDiskArgs) (command.Plan, error) {

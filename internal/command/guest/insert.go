@@ -40,7 +40,7 @@ type plannedDrive struct {
 	VG     string `json:"vg,omitempty"`     // of the guest's first disk
 }
 
-var callDrive = api.PeerCall[api.AttachArgs, plannedDrive]{Path: "/v1/peer/guest/drive", Feature: api.FeatureSafeDefaults}
+var callDrive = api.PeerCall[api.AttachArgs, plannedDrive]{Path: "/v1/peer/guest/drive"}
 
 // planDrive makes those checks of guest.attach that do not need the volume, so that a refusal comes before the copy.
 func (k guestAttach) planDrive(ctx context.Context, _ string, args api.AttachArgs) (plannedDrive, error) {

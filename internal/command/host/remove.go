@@ -18,7 +18,6 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
-	"virtlvm/internal/command/shared/rules"
 	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lease"
 )
@@ -238,7 +237,8 @@ func (k remove) disallow(ctx context.Context, c command.Command, host string) er
 		return err
 	}
 	for _, e := range guests {
-		switch child, err := k.Commands().Children(c).Follow(ctx, c, c.Key+"-"+e.UUID, k.disallowRequest(ctx, e, host)); {
+		request := command.NewRequest(api.KindGuestSet, "", api.GuestSetArgs{Guest: e.Name, RuleChange: api.RuleChange{RemoveHost: host}})
+		switch child, err := k.Commands().Children(c).Follow(ctx, c, c.Key+"-"+e.UUID, request); {
 		case err != nil:
 			return err
 		case child.Status == command.ChildRunning:
@@ -248,15 +248,6 @@ func (k remove) disallow(ctx context.Context, c command.Command, host string) er
 		}
 	}
 	return nil
-}
-
-// disallowRequest returns the command for one guest. Release 0.5.0 can only replace the whole list of a restart policy.
-func (k remove) disallowRequest(ctx context.Context, e registration.Entry, host string) api.CommandRequest {
-	runner := e.Guest.Run.RunsOn()
-	if e.Guest.HA != nil && runner != "" && rules.IsOlder(ctx, k.Deps, runner) {
-		return command.NewRequest(api.KindHAEnable, "", api.HAArgs{Guest: e.Name, Hosts: new(without(e.Rules().Hosts, host))})
-	}
-	return command.NewRequest(api.KindGuestSet, "", api.GuestSetArgs{Guest: e.Name, RuleChange: api.RuleChange{RemoveHost: host}})
 }
 
 // Investigate implements deps.Command. The keys on the other hosts leave no evidence, so only a repetition is certain.

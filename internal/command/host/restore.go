@@ -14,7 +14,6 @@ import (
 	"virtlvm/internal/command/shared/bulk"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
-	"virtlvm/internal/command/shared/rules"
 	"virtlvm/internal/engine/env"
 )
 
@@ -77,7 +76,7 @@ func (k restore) planReturn(ctx context.Context, p bulk.Plan, g placement.Moved,
 	if m.From, m.To, m.Reason = running[0], k.Host, "it ran here before the drain"; m.From == k.Host {
 		return nil
 	}
-	m.With = rules.Companions(ctx, k.Deps, inForce, m.From)
+	m.With = inForce.MateNames()
 	m.Persistent = slices.Contains(w.Defined(), m.From)
 	if m.Undefine = m.Persistent && g.Temporary && g.To == m.From && !k.Registered(g.UUID); m.Undefine && k.Preview(ctx, p, *m) == nil {
 		return nil

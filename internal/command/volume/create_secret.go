@@ -31,7 +31,7 @@ func (k volumeCreate) Place(ctx context.Context, args api.CreateArgs) (string, e
 	if err != nil {
 		return "", err
 	}
-	return guest.Host, deps.CheckExecutorEncrypts(ctx, k.Deps, guest.Host, guest.Name, args.Owner)
+	return guest.Host, nil
 }
 
 // planEncryption sets the plan's Secret if the volume is to be encrypted, and the format that this implies.

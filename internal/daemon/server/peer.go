@@ -201,17 +201,14 @@ func (s *Server) peerRoutes() (routes []route) {
 
 // ofSupportedRelease makes a route of the peer socket refuse a host before api.OldestPeer. That host still gets the version,
 // and then this answer to each request, so it never takes this one for failed.
-func (s *Server) ofSupportedRelease(r route) route {
-	if s.PeerRelease == nil || r.access != AccessPeer {
+func ofSupportedRelease(r route) route {
+	if r.access != AccessPeer {
 		return r
 	}
 	handle := r.handle
 	r.handle = func(req *http.Request) (any, error) {
-		if req.Header.Get(api.HeaderRelease) != "" {
-			return handle(req)
-		}
-		if err := s.PeerRelease(req.Context(), callerOf(req.Context()).peerName()); err != nil {
-			return nil, err
+		if req.Header.Get(api.HeaderRelease) == "" {
+			return nil, api.RefuseUnstatedRelease(callerOf(req.Context()).peerName())
 		}
 		return handle(req)
 	}

@@ -60,7 +60,7 @@ func send(t *testing.T, path, route, body string) (int, string) {
 	t.Helper()
 	conn := open(t, path, "PEER kvm-b\n")
 	go func() { // the server may answer before it has read everything
-		_, _ = fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n", route, len(body))
+		_, _ = fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: x\r\n%s: 0.6.0\r\nContent-Length: %d\r\n\r\n", route, api.HeaderRelease, len(body))
 		_, _ = io.WriteString(conn, body)
 	}()
 	return response(t, bufio.NewReader(conn))

@@ -57,7 +57,7 @@ func open(t *testing.T, path, preamble string) net.Conn {
 
 func request(t *testing.T, conn net.Conn, r *bufio.Reader, method, path string) (int, string) {
 	t.Helper()
-	_, err := fmt.Fprintf(conn, "%s %s HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n{}", method, path)
+	_, err := fmt.Fprintf(conn, "%s %s HTTP/1.1\r\nHost: x\r\n%s: 0.6.0\r\nContent-Length: 2\r\n\r\n{}", method, path, api.HeaderRelease)
 	require.NoError(t, err)
 	return response(t, r)
 }

@@ -76,8 +76,6 @@ type Options struct {
 	// Spool counts the waiting and the broken events on disk.
 	Spool func() api.SpoolSummary
 	Peers func(context.Context) (api.Peers, error) // lists the other hosts
-	// PeerRelease returns an error if the release of a host that has not stated it is too old. It may be nil.
-	PeerRelease func(ctx context.Context, name string) error
 	// PeerAllowed returns an error if a host may not use the peer socket. If nil, every authenticated host may.
 	PeerAllowed func(ctx context.Context, name string) error
 	PeerConns   func(host string, open int) // receives a peer's number of open connections
@@ -131,7 +129,7 @@ func New(o Options) *Server {
 	s := &Server{Options: o, mux: http.NewServeMux(), identify: identify, stopping: make(chan struct{})}
 	s.stop = sync.OnceFunc(func() { close(s.stopping) })
 	for _, r := range s.routes() {
-		s.mux.HandleFunc(r.pattern, s.guard(r.access, s.heard(s.ofSupportedRelease(r))))
+		s.mux.HandleFunc(r.pattern, s.guard(r.access, s.heard(ofSupportedRelease(r))))
 	}
 	s.mux.HandleFunc("/", s.guard(AccessAny, func(r *http.Request) (any, error) {
 		return nil, api.Errorf(api.KindNotFound, "unknown route %s %q (protocol %d.%d); see GET /v1/openapi.yaml", r.Method, r.URL.Path, api.ProtocolMajor, api.ProtocolMinor)

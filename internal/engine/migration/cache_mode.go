@@ -10,9 +10,8 @@ import (
 	"virtlvm/internal/libvirt/running"
 )
 
-// Both hosts check the cache mode, because either may have an earlier release. Only the source knows the mode with which the guest
-// runs, because the migration may bring another definition. Only the destination knows which disks a migration with storage leaves
-// where they are.
+// Both hosts check the cache mode. Only the source knows the mode with which the guest runs, because the migration may bring another
+// definition. Only the destination knows which disks a migration with storage leaves where they are.
 
 // admitCacheModes refuses a migration that copies no disk if the guest has one that ignores flushes. For any other, it returns
 // the targets of such disks.

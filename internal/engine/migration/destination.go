@@ -97,7 +97,7 @@ func (dst *Destination) Incoming(ctx context.Context, t activation.Request, call
 
 	awaitLocal := dst.resolveAsync(ctx, t, d, source.host, source.images)
 	request := api.LendRequest{
-		UUID: t.Owner, Guest: call.Guest, Attempt: record.Attempt, VerifiesCopy: true, Extends: true, CopyChecked: len(arrival.Disks) > 0,
+		UUID: t.Owner, Guest: call.Guest, Attempt: record.Attempt, CopyChecked: len(arrival.Disks) > 0,
 	}
 	shared, err := dst.askToShare(ctx, source, request)
 	here := awaitLocal()

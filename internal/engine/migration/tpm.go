@@ -5,8 +5,7 @@ import (
 	"virtlvm/internal/libvirt/running"
 )
 
-// admitTPM refuses a migration that would overwrite the guest's TPM state. The destination checks that too, unless it has an
-// earlier release.
+// admitTPM refuses a migration that would overwrite the guest's TPM state. The destination checks that too.
 func (src *Source) admitTPM(g running.Guest) error {
 	doc, err := src.Tracker.ReadStatus(g)
 	if err != nil {

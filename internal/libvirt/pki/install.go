@@ -68,16 +68,6 @@ func (h Host) provider(conf settings) provider {
 	return byVirtlvm
 }
 
-// Provided reports whether the administrator has installed certificates for migrations, in whatever state.
-func (h Host) Provided() (bool, error) {
-	reading, err := h.readConfiguration()
-	if err != nil {
-		return false, err
-	}
-	conf := reading.InEffect
-	return h.provider(conf) != byVirtlvm || originOf(h.path(OwnDir, serverFile)) == foreign, nil
-}
-
 func (h Host) linkIsForeign() bool {
 	target, err := os.Readlink(h.path(Link))
 	if err != nil {

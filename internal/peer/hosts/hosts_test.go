@@ -18,7 +18,7 @@ import (
 
 var (
 	errBroken = errors.New("broken")
-	callCount = api.PeerCall[int, int]{Path: "/v1/peer/count", Feature: api.FeatureSafeDefaults}
+	callCount = api.PeerCall[int, int]{Path: "/v1/peer/count", Feature: api.FeatureHostFailures}
 )
 
 type lockspaces struct {

@@ -18,7 +18,6 @@ const (
 type standing struct {
 	Watching bool              `json:"watching,omitempty"` // it has run rounds for some time
 	Failures map[string]string `json:"failures,omitempty"` // why it cannot deliver, by queue
-	Extended bool              `json:"extended,omitempty"` // always set; release 0.5.0 requires it of a sender
 }
 
 type call struct {

@@ -69,7 +69,7 @@ func (s *Service) standing() *standing {
 	if _, err := s.store.read(); err != nil {
 		return nil
 	}
-	return &standing{s.election.watching(), s.courier.failures(), true}
+	return &standing{s.election.watching(), s.courier.failures()}
 }
 
 func (s *Service) answer(ctx context.Context, caller string, q request) (response, error) {

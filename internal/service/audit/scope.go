@@ -22,8 +22,7 @@ type scopedFilter struct {
 	Scope Scope `json:"scope"`
 }
 
-// callScopedEntries is a call of its own, because release 0.5.0 would ignore the scope.
-var callScopedEntries = api.PeerCall[scopedFilter, []api.AuditEntry]{Path: "/v1/peer/audit/scoped", Feature: api.FeatureSafeDefaults}
+var callScopedEntries = api.PeerCall[scopedFilter, []api.AuditEntry]{Path: "/v1/peer/audit/scoped"}
 
 // ScopedPeerRoute answers the queries of other hosts' delegates.
 func (l *Log) ScopedPeerRoute() api.PeerRoute { return callScopedEntries.Handle(l.localInScope) }

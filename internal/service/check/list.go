@@ -301,7 +301,7 @@ func All() []Check {
 			withDaemon(checkStuck),
 		}, {
 			"hosts.reach", groupHosts, "peer connections",
-			"Live migration needs non-interactive SSH access and release 0.5.0 or later. With `--cluster`, remote hosts test " +
+			"Live migration needs non-interactive SSH access and release 0.6.0 or later. With `--cluster`, remote hosts test " +
 				"only their connection to the requesting host.",
 			checkPeers,
 		}, {

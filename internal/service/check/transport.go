@@ -37,9 +37,6 @@ func checkTransport(f *Facts) Result {
 		found.warn("delete 'tls = false' from virtlvm.toml, and run 'systemctl reload virtlvmd'",
 			"migration.tls is off, so the memory and disks of guests leave this host in clear text")
 	}
-	if hosts := strings.Join(tls.Clear, ", "); hosts != "" {
-		found.warn("upgrade "+hosts, "migrations from and to the older release on %s are in clear text", hosts)
-	}
 	if hosts := strings.Join(tls.Unable, ", "); hosts != "" {
 		found.warn("run 'virtlvm check --cluster'", "no guest can migrate from or to %s, whose certificates are unusable", hosts)
 	}

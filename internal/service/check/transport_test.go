@@ -22,9 +22,8 @@ func TestTransportPassesOnlyIfMigrationsAreEncrypted(t *testing.T) {
 		{trust.Status{}, api.CheckPass, "encrypted with virtlvm's certificates", 0},
 		{trust.Status{Dir: "/etc/pki/qemu"}, api.CheckPass, "in /etc/pki/qemu", 0},
 		{trust.Status{Off: true}, api.CheckWarn, "in clear text", 0},
-		{trust.Status{Clear: []string{"kvm-b"}}, api.CheckWarn, "on kvm-b are in clear text", 0},
 		{trust.Status{Unable: []string{"kvm-b"}}, api.CheckWarn, "from or to kvm-b", 0},
-		{trust.Status{Risks: finding, Clear: []string{"kvm-b"}}, api.CheckWarn, "it is old", 1},
+		{trust.Status{Risks: finding, Unable: []string{"kvm-b"}}, api.CheckWarn, "it is old", 1},
 		{trust.Status{Failures: finding}, api.CheckFail, "it is old", 1},
 	} {
 		f := good()

@@ -60,13 +60,13 @@ func TestPolicyNeedsTheSameDirectoriesOnAllHosts(t *testing.T) {
 			disks.active.Store(true)
 			assert.Contains(t, s.Submit("kvm-a", api.KindBackupPolicySet, args).Error, "is not the same directory on kvm-a and kvm-b")
 
-			s.B.Release.Set(cluster.PreviousRelease)
-			assert.Contains(t, s.SetPolicy(args), "cannot confirm")
+			disks.active.Store(false)
+			s.SetPolicy(args)
 			s.After(oneDay)
 			s.After(0)
-			assert.Equal(t, "ok", state(), "a rolling upgrade raises no alarm")
+			assert.Equal(t, "ok", state())
 
-			s.B.Release.Set("")
+			disks.active.Store(true)
 			s.NewScheduler(s.A)
 			assert.Equal(t, "failed", state(), "even before the first pass")
 			s.After(time.Minute)
@@ -121,10 +121,6 @@ func TestSilentHostMayKnowALaterBackup(t *testing.T) {
 	suite.Ordinary(t)
 	withNightly(t, api.BackupPolicySetArgs{}, func(t *testing.T, s *rig.BackupSim) {
 		restore := api.BackupRestoreArgs{Guest: "vm1", Disk: "vda"}
-		s.B.Release.Set(cluster.PreviousRelease)
-		assert.Contains(t, s.Must(api.KindBackupRestore, restore).Outcome, "kvm-b runs an older release, and may know a later backup")
-
-		s.B.Release.Set("")
 		s.Fail("kvm-b")
 		refusal := s.Submit("kvm-a", api.KindBackupRestore, restore).Error
 		assert.Contains(t, refusal, "kvm-b may know a later backup")

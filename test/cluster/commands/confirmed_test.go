@@ -223,31 +223,3 @@ func TestPlansForTheWholeCluster(t *testing.T) {
 		mustConfirm(s, "kvm-a", api.KindClusterRestore, restore, plan)
 	})
 }
-
-func TestOriginBindsThePlanOfThePreviousRelease(t *testing.T) {
-	suite.Ordinary(t)
-	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
-		s.Cluster.Tamper.Set(func(_ string, answer any) (any, error) {
-			plan, isPlan := answer.(api.CommandPlan)
-			if !isPlan {
-				return answer, nil
-			}
-			plan.Digest, plan.Losses, plan.Changes = "", nil, nil
-			return plan, nil
-		})
-		s.AddGuest(1)
-		s.Must(api.KindSnapshotCreate, rig.SnapshotOfVM1("good"))
-		current := rig.SnapshotOfVM1("")
-		plan := mustPlan(s, "kvm-b", api.KindSnapshotRevert, current)
-		require.Equal(t, "kvm-a", plan.Host)
-
-		s.Must(api.KindSnapshotCreate, rig.SnapshotOfVM1("broken"))
-		_, err := s.Confirm("kvm-b", api.KindSnapshotRevert, current, plan.Digest)
-		assert.Equal(t, api.KindPlanChanged, api.KindOf(err), err)
-
-		plan = mustPlan(s, "kvm-b", api.KindSnapshotRevert, current)
-		s.After(90 * time.Second)
-		c := mustConfirm(s, "kvm-b", api.KindSnapshotRevert, current, plan)
-		assert.NotContains(t, string(c.Args), api.ArgConfirmed, "that release refuses the argument")
-	})
-}

@@ -11,6 +11,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -378,30 +379,30 @@ func TestUnreadableGrantIsNoGrant(t *testing.T) {
 	})
 }
 
-// Release 0.5.0 refuses arguments that it does not know.
-func TestRequestOfADelegateHasAnArgumentThatIsNew(t *testing.T) {
+func TestMarkOfThePreviousReleaseOnADelegatesRequestIsAccepted(t *testing.T) {
 	suite.Ordinary(t)
 	withTeams(t, func(s teams) {
 		m := s.sim.Cluster.Hosts["kvm-a"].Node().Commands()
 		peers := m.Peers
+		var marked atomic.Int32
+		mark := func(args json.RawMessage) json.RawMessage {
+			marked.Add(1)
+			return append(json.RawMessage(`{"delegated":true,`), args[1:]...)
+		}
 		m.Peers = api.CallerFunc(func(ctx context.Context, host, path string, in, out any) error {
-			var args json.RawMessage
 			switch q := in.(type) {
 			case api.PeerCommand:
-				args = q.Args
+				q.Args = mark(q.Args)
+				in = q
 			case api.PeerPlan:
-				args = q.Args
-			default:
-				return api.NewError(api.KindInternal, "unexpected call")
-			}
-			if err := deps.DecodeArgs(args, new(api.StopArgs)); err != nil {
-				return err
+				q.Args = mark(q.Args)
+				in = q
 			}
 			return peers.Call(ctx, host, path, in, out)
 		})
-		assert.Contains(t, s.operator.refused("guest stop own --force --plan"), `unknown field "delegated"`)
-		assert.Contains(t, s.operator.refused("guest stop own --force"), `unknown field "delegated"`)
-		s.ok("guest stop own --force --plan")
+		s.operator.ok("guest stop own --force --plan")
+		s.operator.ok("guest stop own --force")
+		assert.Greater(t, marked.Load(), int32(1))
 	})
 }
 

@@ -1,8 +1,6 @@
 package guest
 
 import (
-	"encoding/json"
-	"fmt"
 	"strings"
 	"testing"
 
@@ -59,19 +57,6 @@ func TestRunningGuestGrows(t *testing.T) {
 	expect(2, 304, 2, "CPUs: 3 instead of 2", "memory: 320 MiB instead of 304 MiB")
 	assert.Regexp(t, "^guest vm1 was rebooted", r.Do(r.A, api.KindGuestReboot, api.StopArgs{Guest: "vm1"}))
 	expect(3, 320, 0)
-}
-
-func TestOlderHostMissesTheRoom(t *testing.T) {
-	suite.Ordinary(t)
-	r := rig.NewHostingRig(t, "vm1")
-	r.B.Release.Set(cluster.PreviousRelease)
-	args, err := json.Marshal(api.GuestSetArgs{Guest: "vm1", MaxCPUs: 2})
-	require.NoError(t, err)
-	accepted, err := r.On[r.A].Request(ctx, api.CommandRequest{Kind: api.KindGuestSet, Args: args}, "operator uid 0")
-	require.NoError(t, err)
-	ended := r.Await(r.A, accepted.ID)
-	require.Empty(t, ended.Error)
-	assert.Contains(t, fmt.Sprint(ended.Warnings), "kvm-b was not updated (its release, 0.5.0, lacks")
 }
 
 func TestRoomOfNewGuests(t *testing.T) {

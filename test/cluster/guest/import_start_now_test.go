@@ -266,6 +266,9 @@ func TestStartNowRefusals(t *testing.T) {
 	require.ErrorContains(t, err, "only root may specify --start-now")
 	r.B.Release.Set(cluster.PreviousRelease)
 	_, _, err = planImport(r, args, true)
+	require.NoError(t, err)
+	r.B.Release.Set(cluster.RefusedRelease)
+	_, _, err = planImport(r, args, true)
 	require.ErrorContains(t, err, "kvm-b runs virtlvm 0.5.0")
 }
 

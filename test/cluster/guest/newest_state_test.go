@@ -74,10 +74,6 @@ func TestStartFetchesTheNewestState(t *testing.T) {
 			runWithState(r, r.B, "second")
 			lockOnce(r, r.A)
 		},
-		"that host has the previous release": func(r *rig.Rig) {
-			runWithState(r, r.B, "second")
-			r.B.Release.Set(cluster.PreviousRelease)
-		},
 		"the files here are more recent": func(r *rig.Rig) {
 			runWithState(r, r.B, "second")
 			writeState(r, r.A, "first")

@@ -157,26 +157,20 @@ func TestRemovalSaysWhenItCannotNameGuests(t *testing.T) {
 
 func TestAttachAndDetachLast(t *testing.T) {
 	suite.Ordinary(t)
-	for _, release := range []string{"", cluster.PreviousRelease} {
-		rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
-			s.AddGuest(1)
-			s.Must(api.KindGuestRegister, rig.VM1Args)
-			s.AddVolume("vg_two", "data", rig.Size)
-			s.StartOn(s.B)
-			s.B.Release.Set(release)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		s.AddGuest(1)
+		s.Must(api.KindGuestRegister, rig.VM1Args)
+		s.AddVolume("vg_two", "data", rig.Size)
+		s.StartOn(s.B)
 
-			c := s.Must(api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Target: "vdc"})
-			assert.Contains(t, c.Outcome, "both live and in its definition")
-			assert.Contains(t, s.DefinitionOf(s.A, "vm1"), "vg_two/data")
-			var sent api.AttachArgs
-			require.NoError(t, json.Unmarshal(c.Args, &sent))
-			assert.Equal(t, release != "", sent.Persistent, "that release has another default")
+		c := s.Must(api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Target: "vdc"})
+		assert.Contains(t, c.Outcome, "both live and in its definition")
+		assert.Contains(t, s.DefinitionOf(s.A, "vm1"), "vg_two/data")
 
-			c = s.Must(api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdc"})
-			assert.Contains(t, c.Outcome, "both live and in its definition")
-			assert.NotContains(t, s.DefinitionOf(s.A, "vm1"), "vg_two/data")
-		})
-	}
+		c = s.Must(api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdc"})
+		assert.Contains(t, c.Outcome, "both live and in its definition")
+		assert.NotContains(t, s.DefinitionOf(s.A, "vm1"), "vg_two/data")
+	})
 }
 
 func TestAttachToATransientGuest(t *testing.T) {

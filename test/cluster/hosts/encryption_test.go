@@ -49,7 +49,6 @@ func TestEncryptionOfMigrations(t *testing.T) {
 	limited := func(bandwidth, connections string) string {
 		return "--bandwidth " + bandwidth + " " + strings.Replace(encrypted, "4", connections, 1)
 	}
-	older := func(r *rig.Rig) { r.B.Release.Set(cluster.PreviousRelease) }
 	ownOnA := func(r *rig.Rig) { adoptCertificates(r.T, r.A) }
 	ownOnBoth := func(r *rig.Rig) { adoptCertificates(r.T, r.B, r.A) }
 	cut := func(r *rig.Rig) {
@@ -61,7 +60,6 @@ func TestEncryptionOfMigrations(t *testing.T) {
 		prepare          steps
 		options, refusal string
 		bandwidth        int64
-		warns            bool
 	}{
 		"default":                    {options: encrypted},
 		"one connection":             {prepare: steps{set(true, 1)}, options: strings.Replace(encrypted, "4", "2", 1)},
@@ -72,11 +70,8 @@ func TestEncryptionOfMigrations(t *testing.T) {
 		"limit, set connections":     {prepare: steps{set(true, 8)}, bandwidth: 50, options: limited("50", "8")},
 		"off":                        {prepare: steps{set(false, 0)}},
 		"off, several connections":   {prepare: steps{set(false, 3)}, options: "--parallel --parallel-connections 3"},
-		"older release":              {prepare: steps{older}, warns: true},
 		"own certificates":           {prepare: steps{ownOnBoth}, options: encrypted},
-		"own, older release":         {prepare: steps{ownOnBoth, older}, options: encrypted},
 		"own on one host":            {prepare: steps{ownOnA}, refusal: "from one authority"},
-		"own on one, older release":  {prepare: steps{ownOnA, older}, refusal: "cannot migrate vm1 to kvm-b"},
 		"the exchange is not served": {prepare: steps{cut}, refusal: "cannot reach kvm-b"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -102,7 +97,6 @@ func TestEncryptionOfMigrations(t *testing.T) {
 			assert.Equal(t, tt.bandwidth == 2, strings.Contains(result, "at up to 10 MiB/s"), result)
 			_, options, _ := strings.Cut(virsh, "--auto-converge-initial 1")
 			assert.Equal(t, tt.options, strings.TrimSpace(options))
-			assert.Equal(t, tt.warns, strings.Contains(result, "in clear text"), result)
 		})
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"virtlvm/test/cluster/suite"
 )
 
-const refusalOfB = "kvm-b runs virtlvm 0.4.0, but this release needs 0.5.0 or later on every host; upgrade virtlvm on kvm-b"
+const refusalOfB = "kvm-b runs virtlvm 0.5.0, but this release needs 0.6.0 or later on every host; upgrade virtlvm on kvm-b"
 
 func TestRefusedHostHasAnAlarm(t *testing.T) {
 	suite.Ordinary(t)
@@ -24,7 +24,7 @@ func TestRefusedHostHasAnAlarm(t *testing.T) {
 	all := s.Alarms(ctx)
 	require.Equal(t, "host/kvm-b", alarmKeys(all))
 	assert.Contains(t, all[0].Causes, alarm.HostRefused.Cause)
-	assert.Regexp(t, `^kvm-b is refused.*0\.4\.0.*upgrade virtlvm on kvm-b$`, alarm.Text(all[0]))
+	assert.Regexp(t, `^kvm-b is refused.*0\.5\.0.*upgrade virtlvm on kvm-b$`, alarm.Text(all[0]))
 
 	stored, err := s.Set(ctx, rig.WebhookTarget)
 	require.NoError(t, err)

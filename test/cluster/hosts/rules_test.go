@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
@@ -77,8 +76,6 @@ func TestRulesAllowedHosts(t *testing.T) {
 		assert.Contains(t, f.ok("guest set app --hosts kvm-a,kvm-b"), "nothing changed")
 		f.refused("guest migrate app --to-host kvm-c", "not one of its allowed hosts")
 		f.refused("guest move app --to-host kvm-c", "not one of its allowed hosts")
-		f.A.Release.Set(cluster.PreviousRelease)
-		f.refused("guest migrate app --to-host kvm-c", "not one of its allowed hosts")
 	})
 }
 

@@ -17,7 +17,6 @@ import (
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
-	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
@@ -133,11 +132,8 @@ func TestHostingDrainAndRestore(t *testing.T) {
 		`^failed: kvm-a is out of placement.*vm4 \(no destination: .*not enough memory.*migrated vm1 to kvm-b, vm2 to kvm-c, vm3 to kvm-b;`,
 		r.Do(r.B, api.KindHostDrain, drain))
 	assert.True(t, mark.Drained())
-	r.B.Release.Set(cluster.PreviousRelease)
 	r.SetMemory(r.B, 1000)
-	assert.Regexp(t, "^kvm-a is drained; migrated vm4 to kvm-b; warning: .* in clear text",
-		r.Do(r.A, api.KindHostDrain, api.DrainArgs{Host: "kvm-a", To: "kvm-b"}))
-	r.B.Release.Set("")
+	assert.Equal(t, "kvm-a is drained; migrated vm4 to kvm-b", r.Do(r.A, api.KindHostDrain, api.DrainArgs{Host: "kvm-a", To: "kvm-b"}))
 
 	require.NoError(t, r.B.Virt.Destroy(ctx, "vm4"))
 	assert.Contains(t, r.Do(r.A, api.KindGuestStart, api.StartArgs{Guest: "vm4", On: "kvm-a"}), "it is drained")

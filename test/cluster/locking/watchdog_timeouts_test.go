@@ -64,10 +64,10 @@ func TestEqualTimeoutsDelayNothing(t *testing.T) {
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
 }
 
-func TestTimeoutOfAnOlderReleaseIsUnknown(t *testing.T) {
+func TestTimeoutOfARefusedReleaseIsUnknown(t *testing.T) {
 	suite.Ordinary(t)
 	_, a, b := two(t)
-	a.Release.Set(cluster.PreviousRelease)
+	a.Release.Set(cluster.RefusedRelease)
 	require.NoError(t, b.LVM.Set("watchdog_fire_timeout", "10"))
 	found, err := b.Node().Timeouts.Survey(ctx)
 	require.NoError(t, err)

@@ -295,14 +295,6 @@ func TestLiveMoveOfPausedGuestCopiesNVRAM(t *testing.T) {
 	assert.NotContains(t, reason, "libvirt deletes its current TPM state")
 }
 
-func TestPreviousReleaseMayLoseTheTPMStateOfATransientGuest(t *testing.T) {
-	suite.Ordinary(t)
-	r := rig.NewWithGuestState(t)
-	r.B.Release.Set(cluster.PreviousRelease)
-	r.StartVM1()
-	assert.Contains(t, r.Completes(api.KindGuestMigrate, rig.MigrateArgs), "libvirt deletes its current TPM state")
-}
-
 func TestColdMoveFollowsImageHeaders(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.NewWithGuestState(t)

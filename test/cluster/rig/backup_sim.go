@@ -60,10 +60,10 @@ func (s *BackupSim) Now() time.Time { return time.Now().Add(time.Duration(s.Offs
 // SetClock sets the hosts' wall clocks.
 func (s *BackupSim) SetClock(to time.Time) { s.Offset.Store(int64(time.Until(to))) }
 
-// Live returns the hosts that are up and run policies.
+// Live returns the hosts that are up.
 func (s *BackupSim) Live() (hosts []*cluster.Host) {
 	for _, h := range []*cluster.Host{s.A, s.B} {
-		if h.Daemon() != nil && h.Release.Get() == "" {
+		if h.Daemon() != nil {
 			hosts = append(hosts, h)
 		}
 	}

@@ -65,7 +65,7 @@ func TestSnapshotNeedsAChainThatAllHostsCanRun(t *testing.T) {
 	useLibvirt(r, debian12, r.A)
 	r.Rejects(api.KindSnapshotCreate, two, "libvirt 11.3 on kvm-b supports only 20")
 	useLibvirt(r, debian12, r.B)
-	r.B.Release.Set(cluster.PreviousRelease)
+	r.B.Release.Set(cluster.RefusedRelease)
 	r.Rejects(api.KindSnapshotCreate, two, "cannot read the release of kvm-b")
 	r.B.Release.Set("")
 	r.Completes(api.KindSnapshotCreate, two)

@@ -12,7 +12,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/recovery"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/test/cluster"
@@ -52,18 +51,6 @@ func encryptVM1(r *rig.Rig) {
 	for _, h := range r.Cluster.Hosts {
 		r.PutFile(h, "/secrets/"+rig.DiskSecret, rig.DiskPassphrase)
 	}
-}
-
-func TestPreviousReleaseAddsNoDiskToAnEncryptedGuest(t *testing.T) {
-	suite.Ordinary(t)
-	r := rig.New(t)
-	encryptVM1(r)
-	r.B.Release.Set(cluster.PreviousRelease)
-	d := r.A.Node().Deps()
-	require.ErrorContains(t, deps.CheckExecutorEncrypts(ctx, d, "kvm-b", "vm1", ""), "its host kvm-b runs virtlvm 0.5.0")
-
-	r.B.Release.Set("")
-	require.NoError(t, deps.CheckExecutorEncrypts(ctx, d, "kvm-b", "vm1", ""))
 }
 
 func diskIO(r *rig.Rig, file, request string) {

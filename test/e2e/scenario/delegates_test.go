@@ -63,8 +63,8 @@ echo "restrict,command=\"virtlvm relay\" $(cat .ssh/id_ed25519.pub)" >.ssh/autho
 	denied("guest console team-red --stdio")
 }
 
-// oldHostRefusesDelegates has a guest on kvm-a, whose release would take a delegate for a member of the group virtlvm.
-func oldHostRefusesDelegates(e *env) {
+// delegatesBesideOldHost: each release executes the commands of a delegate that the other has accepted, and keeps its limits.
+func delegatesBesideOldHost(e *env) {
 	const as = "runuser -u daemon -- virtlvm "
 	defer e.removeGuests("team-")
 	e.must(e.b, `set -e; virtlvm access grant daemon --tag red --role operator
@@ -75,11 +75,11 @@ virtlvm guest create team-red --pxe --size 8M --memory 64M --network default --v
 	defer upgrade()
 	e.until(e.b, "virtlvm guest start team-red --on kvm-a")
 
-	for _, command := range []string{"guest stop team-red --force", "snapshot create team-red two --plan", "guest console team-red --stdio"} {
-		assert.Contains(e, e.must(e.b, "! "+as+command+" 2>&1 </dev/null"), "lacks grants; upgrade virtlvm there", command)
-		e.must(e.a, "! "+as+command+" </dev/null")
-	}
-	assert.Contains(e, e.must(e.b, as+"audit 2>&1"), "the entries of kvm-a are missing")
+	e.must(e.b, as+"snapshot create team-red two --plan && "+as+"guest stop team-red --force")
+	e.must(e.b, "virtlvm guest start team-red --on kvm-b")
+	e.until(e.a, as+"guest stop team-red --force")
+	e.must(e.b, "virtlvm guest start team-red --on kvm-a")
+	assert.NotContains(e, e.must(e.b, as+"audit 2>&1"), "the entries of kvm-a are missing")
 	// The old release rewrites the records of the guest and of the cluster.
 	e.must(e.a, "virtlvm snapshot create team-red two && virtlvm ha set --network-failover on && virtlvm ha set --network-failover off")
 

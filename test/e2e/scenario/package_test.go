@@ -35,7 +35,7 @@ func TestPackage(t *testing.T) {
 		scenario{"install_adopts", installAdopts, false},
 		scenario{"upgrade_running", upgradeRunning, false},
 		scenario{"upgrade_commands", upgradeCommands, false},
-		scenario{"upgrade_delegates", oldHostRefusesDelegates, false},
+		scenario{"upgrade_delegates", delegatesBesideOldHost, false},
 		scenario{"upgrade_saved", upgradeSaved, true},
 	)
 	minutes.run(t, scenario{"upgrade_guests", upgradeGuests, true})
@@ -293,16 +293,17 @@ func twoVersions(e *env) {
 	e.over(e.a, guest, v)
 }
 
-// refusedUntil: a host before 0.5.0 is refused in both directions and named, and its guest runs until it is upgraded.
+// refusedUntil: a host before api.OldestPeer is refused in both directions and named, and its guest runs until it is upgraded.
 func refusedUntil(e *env, upgrade func(), guest string, v cluster.Volume) {
-	const refusal = "kvm-a runs virtlvm " + oldVersion + ", but this release needs 0.5.0 or later on every host"
+	const needs = ", but this release needs " + api.OldestPeer + " or later on every host; upgrade virtlvm on kvm-a"
+	const refusal = "kvm-a runs virtlvm " + oldVersion + needs
 	const alarmed = "virtlvm alarm list | grep 'kvm-a is refused'"
 	was := e.processes(guest)
 	e.judged(e.b, "hosts.reach", api.CheckFail, refusal)
 	e.await(e.b, alarmed)
 	require.Contains(e, e.step(e.b, "! virtlvm guest delete "+guest+" --yes 2>&1"), refusal)
 	require.Contains(e, e.step(e.b, "! virtlvm --host root@kvm-a volume list 2>&1"), refusal)
-	require.Contains(e, e.step(e.a, "! virtlvm guest migrate "+guest+" --to-host kvm-b 2>&1"), refusal)
+	require.Contains(e, e.step(e.a, "! virtlvm guest migrate "+guest+" --to-host kvm-b 2>&1"), needs)
 	require.NotZero(e, e.migrate(e.a, e.b, guest).Exit)
 	require.Equal(e, was.qemu, e.processes(guest).qemu)
 	e.alone(e.a, v)

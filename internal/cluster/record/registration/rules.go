@@ -10,9 +10,9 @@ import (
 
 // The placement rules of a guest are stored in two places:
 //
-//   - Guest.OwnRules has those that guest.set has set. They are a section of their own, which release 0.5.0 preserves.
+//   - Guest.OwnRules has those that guest.set has set. They are a section of their own.
 //   - The restart policy, if there is one, has the allowed hosts and the keep-apart group, whichever command has set them. Release
-//     0.5.0 obeys and changes them there, so a value in the policy takes precedence.
+//     0.5.0 has stored them only there, so a value in the policy takes precedence.
 //
 // A rule that only the policy has therefore ends with automatic restart. Use the methods below, which keep both places in step.
 

@@ -25,7 +25,7 @@ type Needs struct {
 	Remote  string   `json:"remote,omitempty"`
 	Files   []string `json:"files,omitempty"`
 	Secrets []string `json:"secrets,omitempty"` // UUIDs and usage IDs
-	// Chains are directories that the Remote must have, or it is another one. Release 0.3.0 ignores them.
+	// Chains are directories that the Remote must have, or it is another one.
 	Chains []string `json:"chains,omitempty"`
 }
 

@@ -62,7 +62,8 @@ func checkHeaders(disk appliance.Disk) error {
 	return nil
 }
 
-// checkWatches refuses a host that may have release 0.5.0, which would start the guest and end its copy without checking the source.
+// checkWatches refuses a host that may have a release before 0.6.0. Although it is refused as a peer, it could start the guest,
+// and would end its copy without checking the source.
 func (k guestImport) checkWatches(ctx context.Context, host string, isDown bool) error {
 	if host == k.Host {
 		return nil
@@ -75,13 +76,7 @@ func (k guestImport) checkWatches(ctx context.Context, host string, isDown bool)
 		return deps.Undetermined("%s is down, and may have a release that would not notice a change of the source; "+
 			"start or remove that host, or omit --start-now", host)
 	}
-
-	isCurrent, err := api.CallFeature.Do(ctx, k.Peers, host, api.FeatureSafeDefaults)
-	if err != nil || isCurrent {
-		return err
-	}
-	return deps.Unsupported("%s runs virtlvm %s, which would not notice a change of the source; upgrade it, or omit --start-now",
-		host, api.OldestPeer)
+	return api.CallHello.Send(ctx, k.Peers, host, api.None{})
 }
 
 // defers reports whether a disk is copied after the start. A read-only one is not, because its guest has no exclusive lock.

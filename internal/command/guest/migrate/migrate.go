@@ -41,11 +41,7 @@ type Migration struct{ deps.Deps }
 
 // Place implements deps.Command.
 func (k Migration) Place(ctx context.Context, args api.MigrateArgs) (string, error) {
-	host, err := k.HostOf(ctx, args.Guest)
-	if err != nil {
-		return "", err
-	}
-	return host, rules.CheckForOlder(ctx, k.Deps, host, args.Guest, args.To)
+	return k.HostOf(ctx, args.Guest)
 }
 
 // Start implements deps.Command.

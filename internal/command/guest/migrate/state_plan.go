@@ -73,12 +73,7 @@ func (k Migration) negotiate(
 		return nil, err
 	}
 	findings.shared = answer.Shared
-	if len(guest.TPMs) > 0 && !plan.endsUpDefined() && len(k.Engine.HoldsBy(plan.UUID)) > 0 {
-		findings.keepsTPM, err = api.CallFeature.Do(ctx, k.Peers, plan.To, api.FeatureSafeDefaults)
-		if err != nil {
-			return nil, err
-		}
-	}
+	findings.keepsTPM = len(k.Engine.HoldsBy(plan.UUID)) > 0
 
 	plan.Stateful = len(locations) > 0 || len(guest.TPMs) > 0
 	var rows []api.PlannedVolume

@@ -35,25 +35,13 @@ const maxSingleSessionMemory = 512 << 20
 // transport is what the data connections of a migration need on its destination.
 type transport struct {
 	Network netip.Prefix `json:"network,omitzero"`
-	// TLS asks for certificates of the administrator, when one of the hosts has release 0.5.0.
-	TLS bool `json:"tls,omitempty"`
 }
 
 // callTransport answers with the address on which QEMU is to listen, if there is a migration network.
 var callTransport = api.PeerCall[transport, netip.Addr]{Path: "/v1/peer/migration/transport"}
 
 // answerTransport answers callTransport.
-func (k Migration) answerTransport(_ context.Context, source string, needs transport) (netip.Addr, error) {
-	if needs.TLS {
-		provided, err := k.Trust.Provided()
-		if err != nil {
-			return netip.Addr{}, err
-		}
-		if !provided {
-			return netip.Addr{}, deps.Unsupported("migration.tls is set on %s, whose release cannot use the certificates that "+
-				"virtlvm has created on %s; upgrade %[1]s, or install your own on %[2]s too", source, k.Host)
-		}
-	}
+func (k Migration) answerTransport(_ context.Context, _ string, needs transport) (netip.Addr, error) {
 	return k.addressHere(needs.Network)
 }
 
@@ -163,19 +151,5 @@ func (k Migration) tlsName(ctx context.Context, plan MigrationPlan) (string, err
 	if !k.MigrationSettings().TLS {
 		return "", nil
 	}
-	name, err := k.Trust.Prepare(ctx, plan.To)
-	if err != nil || name != "" {
-		return name, err
-	}
-
-	provided, err := k.Trust.Provided()
-	if err != nil {
-		return "", err
-	}
-	if provided {
-		return plan.To, callTransport.Send(ctx, k.Peers, plan.To, transport{TLS: true})
-	}
-	api.Warn(ctx, api.WarnOutdated, plan.To, "guest %s migrates in clear text, because %s runs an older release; upgrade it",
-		plan.Guest, plan.To)
-	return "", nil
+	return k.Trust.Prepare(ctx, plan.To)
 }

@@ -21,12 +21,7 @@ import (
 const listingTimeout = 8 * time.Second
 
 // callKnown asks a host for the directories that it would search, and for what it finds there.
-var callKnown = api.PeerCall[deps.BackupQuery, []knownBackups]{
-	Path: "/v1/peer/backup/known", Feature: api.FeatureSafeDefaults, MaxBody: api.MaxSmallRequest,
-}.Or(func(ctx context.Context, host string) ([]knownBackups, error) {
-	api.Warn(ctx, api.WarnOutdated, host, "%s runs an older release, and may know a later backup; see 'virtlvm backup list' there", host)
-	return nil, nil
-})
+var callKnown = api.PeerCall[deps.BackupQuery, []knownBackups]{Path: "/v1/peer/backup/known", MaxBody: api.MaxSmallRequest}
 
 // knownBackups describes one directory of a host.
 type knownBackups struct {

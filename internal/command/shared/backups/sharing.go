@@ -40,7 +40,7 @@ func RemotePlaces(ctx context.Context, d deps.Deps, p api.BackupPolicy) (places 
 }
 
 // callToken asks a host whether it sees a file that the caller has just created.
-var callToken = api.PeerCall[token, sighting]{Path: "/v1/peer/backup/token", Feature: api.FeatureSafeDefaults, MaxBody: api.MaxSmallRequest}
+var callToken = api.PeerCall[token, sighting]{Path: "/v1/peer/backup/token", MaxBody: api.MaxSmallRequest}
 
 type token struct {
 	Place
@@ -69,12 +69,8 @@ func (p Place) Prove(ctx context.Context, d deps.Deps) hosts.Missing {
 	}
 	defer func() { tolerate.Log(ctx, "remove "+file.Path, d.Files.Remove(context.WithoutCancel(ctx), file)) }()
 
-	call := callToken.Or(func(ctx context.Context, host string) (sighting, error) {
-		api.Warn(ctx, api.WarnOutdated, host, "%s runs an older release, which cannot confirm that it has the same %s", host, p.Dir)
-		return sighting{}, errors.New("its release cannot look for the file")
-	})
 	return hosts.Tell(ctx, hosts.Others(ctx, d.Engine, d.Host), func(ctx context.Context, host string) error {
-		answer, err := call.Do(ctx, d.Peers, host, q)
+		answer, err := callToken.Do(ctx, d.Peers, host, q)
 		switch {
 		case err != nil:
 			return api.WrapError(api.KindUnknown, err.Error(), err)

@@ -10,7 +10,7 @@ import (
 )
 
 // callLibvirtVersion answers with Virt.LibraryVersion.
-var callLibvirtVersion = api.PeerCall[api.None, uint64]{Path: "/v1/peer/libvirt-version", Feature: api.FeatureSafeDefaults}
+var callLibvirtVersion = api.PeerCall[api.None, uint64]{Path: "/v1/peer/libvirt-version"}
 
 // Depths finds out whether all hosts can run a long backing chain.
 type Depths struct{ d Deps }

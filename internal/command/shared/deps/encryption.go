@@ -5,7 +5,6 @@ import (
 	"uuid"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -61,22 +60,4 @@ func usableSecret(ctx context.Context, d Deps, secret api.Encryption, remedy str
 		return "", api.Errorf(api.KindOf(err), "the new disk is to be encrypted, and %s %v; %s", d.Host, err, remedy)
 	}
 	return id, nil
-}
-
-// CheckExecutorEncrypts keeps a new disk of an encrypted guest from an executor with release 0.5.0, which would leave it
-// unencrypted. It knows only the definition on this host.
-func CheckExecutorEncrypts(ctx context.Context, d Deps, executor, name, uuid string) error {
-	if executor == "" || executor == d.Host {
-		return nil
-	}
-	dom, err := d.Local().Definition(name, uuid)
-	tolerate.Log(ctx, "read the definition of a guest", err) // the executor has its own
-	if _, encrypted := GuestSecret(dom); !encrypted {
-		return nil
-	}
-	current, err := api.CallFeature.Do(ctx, d.Peers, executor, api.FeatureSafeDefaults)
-	if err != nil || current {
-		return err
-	}
-	return Unsupported("cannot encrypt a new disk of guest %s: its host %s runs virtlvm %s; upgrade it", dom.Name, executor, api.OldestPeer)
 }

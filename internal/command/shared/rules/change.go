@@ -61,7 +61,6 @@ func Prepare(ctx context.Context, d deps.Deps, uuid, name string, change api.Rul
 			return nil, err
 		}
 	}
-	warnOfOlderHosts(ctx, d, entry, api.PlacementRules{}.Changed(change))
 
 	changed := *entry.Guest
 	changed.ChangeRules(change)
@@ -186,29 +185,4 @@ func checkValues(ctx context.Context, d deps.Deps, change api.RuleChange) error 
 		}
 	}
 	return nil
-}
-
-// warnOfOlderHosts names the hosts that would ignore new rules. Release 0.5.0 knows only those in a restart policy.
-func warnOfOlderHosts(ctx context.Context, d deps.Deps, entry registration.Entry, added api.PlacementRules) {
-	isInPolicy := entry.Guest.HA != nil && added.Together == ""
-	if added.IsZero() || isInPolicy {
-		return
-	}
-	live, err := d.Engine.LiveHosts(ctx, entry.Volume.VG)
-	tolerate.Warn(ctx, "check the releases of the other hosts", err)
-	for _, host := range live {
-		if IsOlder(ctx, d, host) {
-			api.Warn(ctx, api.WarnOutdated, host, "virtlvm on %s ignores this placement rule; upgrade it", host)
-		}
-	}
-}
-
-// IsOlder reports whether a host is known to run release 0.5.0, which has no keep-together groups.
-func IsOlder(ctx context.Context, d deps.Deps, host string) bool {
-	if host == d.Host {
-		return false
-	}
-	current, err := api.CallFeature.Do(ctx, d.Peers, host, api.FeatureSafeDefaults)
-	tolerate.Log(ctx, "query the release of a host", err)
-	return err == nil && !current
 }

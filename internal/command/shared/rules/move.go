@@ -65,16 +65,6 @@ func groupRemedy(rules placement.Rules, verdict placement.Verdict, to string) st
 	return "move them together with " + api.Advise("virtlvm guest migrate %s --to-host %s", names, to)
 }
 
-// Companions returns api.MigrateArgs.With for a command that has applied the rules of the keep-together groups itself, and migrates
-// a guest from a host.
-func Companions(ctx context.Context, d deps.Deps, rules placement.Rules, from string) []string {
-	names := rules.MateNames()
-	if len(names) == 0 || IsOlder(ctx, d, from) {
-		return nil
-	}
-	return names
-}
-
 // WarnOfSplit warns if a plan leaves the keep-together group of a guest on several hosts. The layout is that after the plan.
 func WarnOfSplit(ctx context.Context, rules placement.Rules) {
 	host := rules.Layout.Host(rules.UUID)
@@ -100,15 +90,4 @@ func ConcludeMigration(ctx context.Context, d deps.Deps, uuid, to string, with [
 		rules = Of(ctx, d, uuid, with)
 	}
 	Warn(ctx, rules, to)
-}
-
-// CheckForOlder applies the allowed hosts of a guest on behalf of an executor with release 0.5.0, whose migrations ignore them.
-func CheckForOlder(ctx context.Context, d deps.Deps, executor, guest, to string) error {
-	entry, _ := d.Registry.Lookup(guest)
-	isForbidden := to != "" && !entry.Rules().Allows(to)
-	if !isForbidden || executor == "" || !IsOlder(ctx, d, executor) {
-		return nil
-	}
-	err := CheckMigration(ctx, placement.Rules{Member: placement.MemberOf(entry)}, to)
-	return api.Errorf(api.KindOf(err), "cannot migrate %s to %s: %v", guest, to, err)
 }

@@ -9,7 +9,6 @@ import (
 	"virtlvm/internal/command/guest/migrate"
 	"virtlvm/internal/command/guest/migrate/withvolumes"
 	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/command/shared/rules"
 )
 
 // guestMove implements guest.move: it moves a guest's disks to a VG or directory, all or none, or migrates the guest.
@@ -234,11 +233,7 @@ func (k guestMove) investigateWithoutPlan(ctx context.Context, cmd command.Comma
 
 // Place implements deps.Command.
 func (k guestMove) Place(ctx context.Context, args api.GuestMoveArgs) (string, error) {
-	host, err := k.HostOf(ctx, args.Guest)
-	if err != nil {
-		return "", err
-	}
-	return host, rules.CheckForOlder(ctx, k.Deps, host, args.Guest, args.ToHost)
+	return k.HostOf(ctx, args.Guest)
 }
 
 // Result implements deps.Command.

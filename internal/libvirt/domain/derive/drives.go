@@ -21,8 +21,7 @@ func read(definition []byte) (*etree.Document, error) {
 // Drives returns the <disk> elements of a definition by target.
 func Drives(definition []byte) (map[string]string, error) { return drives(definition, false) }
 
-// PortableDrives is Drives for WithDrives on another definition. The element of a SCSI drive is followed by that of its controller,
-// which earlier releases ignore.
+// PortableDrives is Drives for WithDrives on another definition. The element of a SCSI drive is followed by that of its controller.
 func PortableDrives(definition []byte) (map[string]string, error) { return drives(definition, true) }
 
 func drives(definition []byte, withControllers bool) (map[string]string, error) {

@@ -34,9 +34,6 @@ type Edit struct {
 	Limits api.LimitChange `json:"limits,omitzero"`
 }
 
-// HasNewSettings reports whether release 0.5.0 would ignore a part of the edit.
-func (e *Edit) HasNewSettings() bool { return e.MaxCPUs != 0 || e.MaxMemory != 0 || e.ChangesLimits() }
-
 // Apply returns the changed definition, or the argument itself if it has the settings.
 func (e *Edit) Apply(definition []byte) ([]byte, error) {
 	doc, err := read(definition)
@@ -119,7 +116,7 @@ func (e *Edit) addCDDrive(root *etree.Element) error {
 	disk.CreateAttr("type", "file")
 	disk.CreateAttr("device", "cdrom")
 	child(disk, "target").CreateAttr("dev", e.CDDrive)
-	bus := map[bool]string{false: SATA, true: IDE}[strings.HasPrefix(e.CDDrive, "hd")] // earlier releases send no slot
+	bus := map[bool]string{false: SATA, true: IDE}[strings.HasPrefix(e.CDDrive, "hd")] // the plans of earlier releases have no slot
 	child(disk, "target").CreateAttr("bus", cmp.Or(e.CDSlot.Bus, bus))
 	disk.CreateElement("readonly")
 	e.CDSlot.Address.set(disk)

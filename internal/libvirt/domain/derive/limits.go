@@ -56,7 +56,7 @@ func setLimits(root *etree.Element, change api.LimitChange) error {
 	return setDiskLimit(root, change.DiskLimit)
 }
 
-// ChangesLimits reports whether an edit sets or removes a limit, which release 0.5.0 would ignore.
+// ChangesLimits reports whether an edit sets or removes a limit.
 func (e *Edit) ChangesLimits() bool {
 	return e.Limits != api.LimitChange{} || slices.ContainsFunc(e.Interfaces, func(i Interface) bool { return i.SetsLimit })
 }

@@ -70,7 +70,7 @@ type placement struct {
 	VG     string    `json:"vg,omitempty"`
 	Dir    string    `json:"dir,omitempty"`
 	ByRoot bool      `json:"by_root,omitempty"`
-	User   string    `json:"user,omitempty"` // the name of a member, or command.Nameless; 0.5.0 omits it
+	User   string    `json:"user,omitempty"` // the name of a member, or command.Nameless
 	Copies []replica `json:"copies"`
 }
 
