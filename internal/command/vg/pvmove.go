@@ -102,9 +102,10 @@ func (k extentMover) Finish(ctx context.Context, c command.Command, p extentPlan
 		return k.Conclude(ctx, c.Key, deps.NotDone("%s was removed", p.Volume))
 	}
 	if err == nil && v.Moving { // lvmpolld would continue without the job
-		if _, held := k.Engine.Acquire(ctx, activation.Work{Key: c.Key, Guest: p.Guest}, p.Volume, model.RoleMirror); held == nil {
-			err = k.ChangeStorage(ctx, "pvmove", "--abort", "--name", p.Volume, pv.Name)
+		if _, err := k.Engine.Acquire(ctx, activation.Work{Key: c.Key, Guest: p.Guest}, p.Volume, model.RoleMirror); err != nil {
+			return k.leaveMoving(ctx, c, p, pv, err)
 		}
+		err = k.ChangeStorage(ctx, "pvmove", "--abort", "--name", p.Volume, pv.Name)
 	}
 	if err != nil {
 		return command.Verdict{}, err
@@ -116,6 +117,15 @@ func (k extentMover) Finish(ctx context.Context, c command.Command, p extentPlan
 		return k.Conclude(ctx, c.Key, deps.NotDone("cannot move %s off %s: %s", p.Volume, pv.Name, deps.FailureReason(k.Jobs, c, r, s.Began)))
 	}
 	return k.Conclude(ctx, c.Key, deps.Done("moved %s off %s", p.Volume, pv.Name))
+}
+
+// leaveMoving concludes a command whose move cannot be aborted without the volume's lock. A cause that may pass repeats Finish.
+func (k extentMover) leaveMoving(ctx context.Context, c command.Command, p extentPlan, pv lun.PV, cause error) (command.Verdict, error) {
+	if deps.Retryable(ctx, cause) {
+		return command.Verdict{}, cause
+	}
+	return k.Conclude(ctx, c.Key, deps.NotDone("the move of %s off %s is unfinished, and LVM may continue it, because it cannot be "+
+		"aborted: %v; repeat the command to complete it", p.Volume, pv.Name, cause))
 }
 
 func (k extentMover) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
