@@ -11,7 +11,13 @@ func (v sourceVirt) MigrationProgress(context.Context, string) (sent int64, give
 // MigrationStatus is no evidence that a guest has stayed, so only the locks decide.
 func (sourceVirt) MigrationStatus(context.Context, string) (string, error) { return "active", nil }
 
+func (sourceVirt) StallMigration(int) (resume func(), err error) { return func() {}, nil }
+
+func (sourceVirt) CutMirrors(context.Context, string) error { return nil }
+
 func (sourceVirt) CutMigration(context.Context, string) error { return nil }
+
+func (sourceVirt) DropHandshakes(int) error { return nil }
 
 func (sourceVirt) DropUnanswered(context.Context, int) error { return nil }
 

@@ -14,11 +14,16 @@ import (
 // continues without its client.
 //
 // Steps:
-//  1. QEMU shuts down its connections, if possible after it has set them up. An abort must not come first: QEMU 10.0 then ends
-//     the TLS sessions while its threads still send in them, and can crash. Closing a silent mirror blocks the monitor and the guest.
-//  2. libvirt aborts the job.
-//  3. Connections that nobody answers are dropped through the kernel. That comes first if they keep libvirt from responding.
-//  4. If the job remains, step 1 is repeated for the connections that were opened meanwhile.
+//  1. QEMU gets time to finish its handshakes, or a switchover that it has begun.
+//  2. The connections are stalled until each of QEMU's threads waits.
+//  3. QEMU shuts down the connections of the mirrors. When it closes one that is silent, it blocks its monitor and the guest.
+//  4. libvirt aborts the job.
+//  5. The other connections are shut down, which releases the threads.
+//  6. Connections that nobody answers are dropped through the kernel. That comes first if they keep libvirt from responding.
+//
+// Any other order can crash the guest. Without step 2, QEMU 10.0 ends the TLS sessions while its threads still send in them (commit
+// 82f038d596 of QEMU). With step 5 before step 4, QEMU before 11.0 reports a failure before it has cleaned up, and fails an assertion
+// if libvirt resets the capabilities of the migration meanwhile (commit 93c8a97f99).
 //
 // libvirt lets the guest run on the destination only after it has ended the phase perform3 without an error, so none of this can
 // yield two running copies. From then on an abort does nothing, and the handoff decides. Each step can be repeated.
@@ -29,8 +34,13 @@ type Transfers interface {
 	MigrationProgress(ctx context.Context, uuid string) (sent int64, givenUp bool, err error)
 	// MigrationStatus returns QEMU's status of its last outgoing migration, or "" if there was none.
 	MigrationStatus(ctx context.Context, uuid string) (string, error)
-	// CutMigration shuts down the established connections for the memory and the disks.
+	// StallMigration keeps the connections of a QEMU from making progress until resume is called, which is due after an error too.
+	StallMigration(pid int) (resume func(), err error)
+	// CutMirrors shuts down the established connections for the disks, and CutMigration all of them.
+	CutMirrors(ctx context.Context, uuid string) error
 	CutMigration(ctx context.Context, uuid string) error
+	// DropHandshakes shuts down the connections that QEMU is still setting up, which CutMigration does not reach.
+	DropHandshakes(pid int) error
 	// DropUnanswered and DropUnansweredOfLibvirt fail the connections that nobody answers.
 	DropUnanswered(ctx context.Context, pid int) error
 	DropUnansweredOfLibvirt(ctx context.Context) error
@@ -41,8 +51,14 @@ type Transfers interface {
 const (
 	// abortTimeout limits the wait for libvirt, which does not answer while it or QEMU waits for a connection.
 	abortTimeout = 3 * time.Second
-	// setupGrace is how long QEMU may take to set up its connections before it is aborted nevertheless.
+	// setupGrace is how long QEMU may take to set up its connections, or to switch over, before it is aborted nevertheless.
 	setupGrace = 2 * time.Second
+	// stallGrace is how long QEMU may take to fill the buffers of stalled connections. It has done so if it sends nothing for
+	// stallQuiet, which is several periods of its bandwidth limit.
+	stallGrace = 3 * time.Second
+	stallQuiet = 300 * time.Millisecond
+	// stallTimeout limits a query during a stall. QEMU does not answer while it has paused the guest to send the rest.
+	stallTimeout = time.Second
 	// abortGrace is how long an aborted job has to end by itself, and abortPoll how often that is checked.
 	abortGrace = time.Second
 	abortPoll  = 100 * time.Millisecond
@@ -102,7 +118,7 @@ func (mo *Monitor) AbortMigration(ctx context.Context, uuid string) error {
 		return err
 	}
 
-	status, err := mo.awaitSetup(ctx, uuid)
+	status, err := mo.awaitTransfer(ctx, g)
 	if strings.HasPrefix(status, "postcopy") { // the status file is behind
 		return nil
 	}
@@ -110,14 +126,15 @@ func (mo *Monitor) AbortMigration(ctx context.Context, uuid string) error {
 		mo.dropUnanswered(ctx, g)
 		tolerate.Log(ctx, "drop the unanswered connections of libvirt", mo.Libvirt.DropUnansweredOfLibvirt(ctx))
 	}
-	tolerate.Log(ctx, "end the connections of a migration", briefly(ctx, uuid, mo.Libvirt.CutMigration))
-	abortErr := briefly(ctx, uuid, mo.AbortJob)
+	if _, isOver, err := mo.stageOfJob(g); err != nil || isOver {
+		return err
+	}
+	abortErr := mo.abortAndCut(ctx, g, status)
 	mo.dropUnanswered(ctx, g)
 
 	deadline := mo.Now().Add(abortGrace)
 	for {
-		now, stage, err := mo.outgoing(uuid)
-		isOver := stage == NotMigrating || stage == SwitchedOver || now.Job.Started != g.Job.Started
+		stage, isOver, err := mo.stageOfJob(g)
 		switch {
 		case err != nil || isOver:
 			return err
@@ -129,6 +146,54 @@ func (mo *Monitor) AbortMigration(ctx context.Context, uuid string) error {
 		default:
 			return briefly(ctx, uuid, mo.Libvirt.CutMigration)
 		}
+	}
+}
+
+// stageOfJob returns the present stage of the job that a guest had, and whether it is too late to abort that job.
+func (mo *Monitor) stageOfJob(g running.Guest) (stage Stage, isOver bool, err error) {
+	now, stage, err := mo.outgoing(g.UUID)
+	return stage, stage == NotMigrating || stage == SwitchedOver || now.Job.Started != g.Job.Started, err
+}
+
+// abortAndCut performs steps 2 to 5, and returns the error of the abort.
+func (mo *Monitor) abortAndCut(ctx context.Context, g running.Guest, status string) error {
+	if status == "active" {
+		resume, err := mo.Libvirt.StallMigration(g.PID)
+		defer resume()
+		if err == nil {
+			err = mo.awaitStandstill(ctx, g.UUID)
+		}
+		if err != nil {
+			tolerate.Log(ctx, "stall the migration of guest "+g.Name, err)
+			resume()
+		}
+	}
+
+	tolerate.Log(ctx, "end the mirrors of a migration", briefly(ctx, g.UUID, mo.Libvirt.CutMirrors))
+	if err := briefly(ctx, g.UUID, mo.AbortJob); err != nil {
+		return err
+	}
+	if status == "setup" {
+		tolerate.Log(ctx, "end the handshakes of a migration", mo.Libvirt.DropHandshakes(g.PID))
+	}
+	tolerate.Log(ctx, "end the connections of a migration", briefly(ctx, g.UUID, mo.Libvirt.CutMigration))
+	return nil
+}
+
+// awaitStandstill waits until a stalled migration sends nothing more.
+func (mo *Monitor) awaitStandstill(ctx context.Context, uuid string) error {
+	before := int64(-1)
+	for deadline := mo.Now().Add(stallGrace); ; {
+		short, cancel := context.WithTimeout(ctx, stallTimeout)
+		sent, _, err := mo.Libvirt.MigrationProgress(short, uuid)
+		cancel()
+		if err != nil || sent == before {
+			return err
+		}
+		if !mo.Retry(ctx, deadline, stallQuiet) {
+			return errors.New("it continues to send")
+		}
+		before = sent
 	}
 }
 
@@ -151,14 +216,25 @@ func (mo *Monitor) dropUnanswered(ctx context.Context, g running.Guest) {
 	tolerate.Log(ctx, "drop the unanswered connections of guest "+g.Name, mo.Libvirt.DropUnanswered(ctx, g.PID))
 }
 
-// awaitSetup keeps an abort away from QEMU's handshakes, which go on after it, and can then use what the abort has freed.
-// It returns QEMU's last status.
-func (mo *Monitor) awaitSetup(ctx context.Context, uuid string) (string, error) {
+// awaitTransfer keeps an abort away from QEMU's handshakes, which go on after it and can then use what it has freed, and from the
+// switchover. Until libvirt has told QEMU to migrate, the status is that of an earlier migration, and the handshakes may be imminent.
+// It returns the last status.
+func (mo *Monitor) awaitTransfer(ctx context.Context, g running.Guest) (string, error) {
+	var hasSeenSetup bool
 	for deadline := mo.Now().Add(setupGrace); ; {
 		short, cancel := context.WithTimeout(ctx, abortTimeout)
-		status, err := mo.Libvirt.MigrationStatus(short, uuid)
+		status, err := mo.Libvirt.MigrationStatus(short, g.UUID)
 		cancel()
-		if err != nil || status != "setup" || !mo.Retry(ctx, deadline, abortPoll) {
+		isSteady := status == "active" || status == "cancelling" || strings.HasPrefix(status, "postcopy")
+		if err != nil || isSteady {
+			return status, err
+		}
+		if status == "setup" && !hasSeenSetup { // it may follow the mirrors, or a slow libvirt
+			hasSeenSetup = true
+			deadline = mo.Now().Add(setupGrace)
+		}
+		stage, _, err := mo.stageOfJob(g)
+		if err != nil || stage != Sending || !mo.Retry(ctx, deadline, abortPoll) {
 			return status, err
 		}
 	}

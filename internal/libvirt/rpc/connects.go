@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -28,12 +29,8 @@ const (
 // DropUnanswered fails the TCP connections of a process that nobody answers: those that it is opening, and those to the ports of
 // migrations. They can block QEMU's monitor or libvirt, and the kernel gives up only after 2 and 15 minutes.
 func (v *Virt) DropUnanswered(ctx context.Context, pid int) error {
-	sockets, err := unansweredSockets(pid)
-	defer func() {
-		for _, socket := range sockets {
-			_ = unix.Close(socket)
-		}
-	}()
+	sockets, err := socketsOf(pid, isUnanswered)
+	defer closeAll(sockets)
 	if err != nil {
 		return fmt.Errorf("cannot examine the connections of process %d: %w", pid, err)
 	}
@@ -48,11 +45,46 @@ func (v *Virt) DropUnanswered(ctx context.Context, pid int) error {
 		if !isUnanswered(socket) {
 			continue
 		}
-		if err := unix.Shutdown(socket, unix.SHUT_RDWR); err != nil && !errors.Is(err, unix.ENOTCONN) {
-			return fmt.Errorf("cannot end a connection of process %d: %w", pid, err)
+		if err := shutDown(socket, pid); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// DropHandshakes fails the connections of a process to the ports of migrations that have carried no more than a TLS handshake.
+// QEMU waits for the answer to one for ever, even after an abort, and begins no other migration meanwhile.
+func (v *Virt) DropHandshakes(pid int) error {
+	sockets, err := socketsOf(pid, isInHandshake)
+	defer closeAll(sockets)
+	if err != nil {
+		return fmt.Errorf("cannot examine the connections of process %d: %w", pid, err)
+	}
+	for _, socket := range sockets {
+		if err := shutDown(socket, pid); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func isInHandshake(socket int) bool {
+	const longestHandshake = 64 << 10 // bytes
+	info, err := unix.GetsockoptTCPInfo(socket, unix.IPPROTO_TCP, unix.TCP_INFO)
+	return err == nil && info.Bytes_acked+info.Bytes_received < longestHandshake && leadsToMigrationPort(socket)
+}
+
+func shutDown(socket, pid int) error {
+	if err := unix.Shutdown(socket, unix.SHUT_RDWR); err != nil && !errors.Is(err, unix.ENOTCONN) {
+		return fmt.Errorf("cannot end a connection of process %d: %w", pid, err)
+	}
+	return nil
+}
+
+func closeAll(sockets []int) {
+	for _, socket := range sockets {
+		_ = unix.Close(socket)
+	}
 }
 
 // DropUnansweredOfLibvirt is DropUnanswered for libvirt's daemon, which itself opens the connection of a migration that has only one.
@@ -73,9 +105,31 @@ func (v *Virt) DropUnansweredOfLibvirt(ctx context.Context) error {
 	return v.DropUnanswered(ctx, pid)
 }
 
-// unansweredSockets returns duplicates of those sockets of a process that DropUnanswered is to watch. The caller closes
-// them, also after an error.
-func unansweredSockets(pid int) (sockets []int, err error) {
+// StallMigration makes a process deaf on its connections to the ports of migrations, so that its writes block once the buffers
+// are full. No data is lost. The caller must call resume, also after an error, and may do so repeatedly.
+func (v *Virt) StallMigration(pid int) (resume func(), err error) {
+	sockets, err := socketsOf(pid, leadsToMigrationPort)
+	resume = sync.OnceFunc(func() {
+		for _, socket := range sockets {
+			_ = unix.SetsockoptInt(socket, unix.SOL_SOCKET, unix.SO_DETACH_FILTER, 0) //nolint:errcheck // it fails if there is none
+		}
+		closeAll(sockets)
+	})
+	if err != nil {
+		return resume, fmt.Errorf("cannot examine the connections of process %d: %w", pid, err)
+	}
+
+	dropAll := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: 0}}
+	for _, socket := range sockets {
+		if err := unix.SetsockoptSockFprog(socket, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &dropAll); err != nil {
+			return resume, fmt.Errorf("cannot stall a connection of process %d: %w", pid, err)
+		}
+	}
+	return resume, nil
+}
+
+// socketsOf returns duplicates of the selected sockets of a process. The caller closes them, also after an error.
+func socketsOf(pid int, selected func(socket int) bool) (sockets []int, err error) {
 	process, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
 		return nil, err
@@ -101,7 +155,7 @@ func unansweredSockets(pid int) (sockets []int, err error) {
 		case errors.Is(err, unix.EBADF):
 		case err != nil:
 			return sockets, err
-		case isUnanswered(socket):
+		case selected(socket):
 			sockets = append(sockets, socket)
 		default:
 			_ = unix.Close(socket)
@@ -118,8 +172,16 @@ func isUnanswered(socket int) bool {
 	if info.State == unix.BPF_TCP_SYN_SENT {
 		return true
 	}
+	return info.Retransmits > 0 && leadsToMigrationPort(socket)
+}
+
+func leadsToMigrationPort(socket int) bool {
+	kind, err := unix.GetsockoptInt(socket, unix.SOL_SOCKET, unix.SO_TYPE)
+	if err != nil || kind != unix.SOCK_STREAM {
+		return false
+	}
 	port := remotePort(socket)
-	return info.Retransmits > 0 && firstMigrationPort <= port && port <= lastMigrationPort
+	return firstMigrationPort <= port && port <= lastMigrationPort
 }
 
 // remotePort returns 0 for a socket that is not connected.

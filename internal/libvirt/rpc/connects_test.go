@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -43,6 +44,50 @@ func TestOnlyUnansweredConnectionsAreDropped(t *testing.T) {
 
 	_, err = established.Write([]byte("still open"))
 	assert.NoError(t, err)
+}
+
+// connectTo returns both ends of a connection to the first free port of a range.
+func connectTo(t *testing.T, first, last int) (client, server net.Conn) {
+	for port := first; port <= last; port++ {
+		listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", fmt.Sprintf("127.0.0.1:%d", port))
+		if err != nil {
+			continue
+		}
+		client, err = new(net.Dialer).DialContext(t.Context(), "tcp", listener.Addr().String())
+		require.NoError(t, err)
+		server, err = listener.Accept()
+		require.NoError(t, err)
+		t.Cleanup(func() { assert.NoError(t, errors.Join(client.Close(), server.Close(), listener.Close())) })
+		return client, server
+	}
+	require.FailNow(t, "no port is free")
+	return nil, nil
+}
+
+func TestStallDelaysOnlyMigrationsAndLosesNothing(t *testing.T) {
+	migration, destination := connectTo(t, firstMigrationPort, lastMigrationPort)
+	disk, storage := connectTo(t, 20_000, 21_000)
+	resume, err := New(Options{}).StallMigration(os.Getpid())
+	defer resume()
+	if errors.Is(err, unix.EPERM) {
+		t.Skip("this user may not filter TCP sockets")
+	}
+	require.NoError(t, err)
+
+	for _, sender := range []net.Conn{destination, storage} {
+		_, err := sender.Write([]byte("x"))
+		require.NoError(t, err)
+	}
+	receive := func(conn net.Conn, patience time.Duration) error {
+		require.NoError(t, conn.SetReadDeadline(time.Now().Add(patience)))
+		_, err := conn.Read(make([]byte, 1))
+		return err
+	}
+	require.NoError(t, receive(disk, time.Minute))
+	require.ErrorIs(t, receive(migration, 100*time.Millisecond), os.ErrDeadlineExceeded)
+
+	resume()
+	assert.NoError(t, receive(migration, time.Minute))
 }
 
 func TestOnlyTheConnectionsOfAMigrationAreCut(t *testing.T) {

@@ -56,15 +56,24 @@ func (i yankInstance) isMirror() bool {
 
 func (i yankInstance) servesMigration() bool { return i.Type == "migration" || i.isMirror() }
 
+// CutMirrors shuts down the connections over which QEMU sends the disks of a guest.
+func (v *Virt) CutMirrors(ctx context.Context, uuid string) error {
+	return v.yank(ctx, uuid, yankInstance.isMirror)
+}
+
 // CutMigration shuts down the connections over which QEMU sends the memory and the disks of a guest.
 func (v *Virt) CutMigration(ctx context.Context, uuid string) error {
+	return v.yank(ctx, uuid, yankInstance.servesMigration)
+}
+
+func (v *Virt) yank(ctx context.Context, uuid string, selected func(yankInstance) bool) error {
 	return tell(ctx, v, "shut down the connections of the migration", uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		var instances []yankInstance
 		if err := monitorQuery(l, dom, "query-yank", map[string]any{}, &instances); err != nil {
 			return err
 		}
 		for _, instance := range instances {
-			if !instance.servesMigration() {
+			if !selected(instance) {
 				continue
 			}
 			err := monitorCommand(l, dom, "yank", map[string]any{"instances": []yankInstance{instance}})

@@ -35,6 +35,7 @@ type silentQEMU struct {
 	cutConnections func()
 	signalled      atomic.Bool // virsh
 	commandLine    cluster.Setting[string]
+	calls          cluster.Setting[string] // those of an abort, in their order
 }
 
 func (*silentQEMU) MigrationProgress(context.Context, string) (int64, bool, error) {
@@ -51,7 +52,15 @@ func (q *silentQEMU) MigrationStatus(context.Context, string) (string, error) {
 	return "active", nil
 }
 
+func (q *silentQEMU) record(call string) { q.calls.Set(q.calls.Get() + call + " ") }
+
+func (q *silentQEMU) StallMigration(int) (resume func(), err error) {
+	q.record("stall")
+	return func() { q.record("resume") }, nil
+}
+
 func (q *silentQEMU) CutMigration(context.Context, string) error {
+	q.record("cut")
 	q.cutConnections()
 	return nil
 }
@@ -84,6 +93,7 @@ func blockAt(t *testing.T, step fakevirt.Step) (*rig.Rig, *silentQEMU) {
 		q.Libvirt = e.Sources
 		e.Sources = q
 		e.AbortJob = func(ctx context.Context, uuid string) error {
+			q.record("abort")
 			q.aborted.Store(true)
 			return r.A.Virt.AbortJob(ctx, uuid)
 		}
@@ -97,12 +107,9 @@ func blockAt(t *testing.T, step fakevirt.Step) (*rig.Rig, *silentQEMU) {
 		return program(context.WithoutCancel(ctx), argv, stdout, stderr)
 	}
 	r.Step = func(s fakevirt.Step) error {
-		if s != step || q.waits.Swap(true) {
-			return nil
-		}
-		<-q.cut
-		if s == fakevirt.StepPerforming {
-			return fakevirt.ErrAborted
+		if s == step {
+			q.waits.Store(true)
+			<-q.cut
 		}
 		return nil
 	}
@@ -138,6 +145,7 @@ func TestCancellationEndsASilentMigration(t *testing.T) {
 				w.Cancel("by a test")
 				assert.Contains(t, w.EndsAs(command.NotDone), "cancelled")
 				assert.Less(t, time.Since(cancelled), 5*time.Second)
+				assert.Regexp(t, "^stall abort cut resume ", q.calls.Get(), "another order can crash QEMU")
 				cluster.AwaitMode(t, r.A, "ex")
 				r.MustAsk(r.A, tt.kind, tt.args).EndsAs(command.Done)
 			})

@@ -87,6 +87,7 @@ func cancelledAtRandom(e *env) {
 		var c api.Command
 		require.NoError(e, from.Ask(e.ctx, &c, "command", "show", id))
 		e.Logf("%d: cancelled at %s, %s after %.1f s: %s", run+1, seen, c.State, took, cmp.Or(c.Error, c.Outcome))
+		require.Less(e, took, 60.0, "seconds from the cancellation to the end of the command")
 		if c.State == "COMPLETED" {
 			require.NotContains(e, c.Outcome, "stale")
 			require.NotContains(e, []string{"running/none", "running/begin3"}, seen, "the cancellation came in time")
@@ -156,6 +157,18 @@ func abortedWhileSilent(e *env) {
 			e.alone(e.a, v)
 		}()
 	}
+
+	func() { // as with a wrong MTU: the connection is accepted, and the answer to its handshake is lost
+		e.must(e.b, `nft 'table inet silent { chain out { type filter hook output priority 0;
+tcp sport 49152-49215 tcp dport != 22 meta length > 100 drop; }; }'`)
+		defer e.must(e.b, "nft delete table inet silent")
+		const connected = "ss -Htnp state established '( dport >= 49152 and dport <= 49215 )' | grep qemu"
+		e.step(e.a, migrate)
+		e.await(e.a, connected)
+		e.endsWhileSilent(guest, cancelLast)
+		e.alone(e.a, v)
+		assert.Empty(e, e.must(e.a, connected+" || true"), "QEMU begins no migration beside that connection")
+	}()
 
 	unthrottle()
 	e.counts(e.a, v)
