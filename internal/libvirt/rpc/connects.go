@@ -27,9 +27,11 @@ const (
 )
 
 // DropUnanswered fails the TCP connections of a process that nobody answers: those that it is opening, and those to the ports of
-// migrations. They can block QEMU's monitor or libvirt, and the kernel gives up only after 2 and 15 minutes.
+// migrations. They can block QEMU's monitor or libvirt, and the kernel gives up only after 2 and 15 minutes, or never if the
+// process merely waits for data.
 func (v *Virt) DropUnanswered(ctx context.Context, pid int) error {
-	sockets, err := socketsOf(pid, isUnanswered)
+	isStuck := func(socket int) bool { return isUnanswered(socket) || blocksMainThread(socket, pid) }
+	sockets, err := socketsOf(pid, isStuck)
 	defer closeAll(sockets)
 	if err != nil {
 		return fmt.Errorf("cannot examine the connections of process %d: %w", pid, err)
@@ -42,7 +44,7 @@ func (v *Virt) DropUnanswered(ctx context.Context, pid int) error {
 	}
 
 	for _, socket := range sockets {
-		if !isUnanswered(socket) {
+		if !isStuck(socket) {
 			continue
 		}
 		if err := shutDown(socket, pid); err != nil {
@@ -173,6 +175,27 @@ func isUnanswered(socket int) bool {
 		return true
 	}
 	return info.Retransmits > 0 && leadsToMigrationPort(socket)
+}
+
+// blocksMainThread reports whether the main thread of a process waits for data on a connection to the port of a migration. QEMU
+// performs its first TLS handshake like that, so a lost answer blocks its monitor and the guest.
+func blocksMainThread(socket, pid int) bool {
+	if !leadsToMigrationPort(socket) {
+		return false
+	}
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/syscall", pid)) // its number and arguments, or "running"
+	if err != nil {
+		return false
+	}
+	var call, descriptor int
+	if _, err := fmt.Sscanf(string(text), "%d 0x%x", &call, &descriptor); err != nil || call != unix.SYS_RECVMSG {
+		return false
+	}
+	var awaited, own unix.Stat_t
+	if unix.Stat(fmt.Sprintf("/proc/%d/fd/%d", pid, descriptor), &awaited) != nil || unix.Fstat(socket, &own) != nil {
+		return false
+	}
+	return awaited.Ino == own.Ino
 }
 
 func leadsToMigrationPort(socket int) bool {
