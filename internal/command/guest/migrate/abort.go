@@ -20,6 +20,8 @@ const (
 	switchoverPatience = 30 * time.Second
 	// destinationPatience is how long the result of an aborted migration waits for an answer of the destination.
 	destinationPatience = 5 * time.Second
+	// cleanupTime is how long the hosts usually take at most to remove what an aborted migration has left.
+	cleanupTime = time.Minute
 )
 
 // Cancel implements deps.Command.
@@ -38,13 +40,33 @@ func (k Migration) BeginAbort(ctx context.Context, cmd command.Command, plan Mig
 
 // Abort ends the job of a command that cannot succeed. It is repeated for as long as the job runs.
 func (k Migration) Abort(ctx context.Context, cmd command.Command, plan MigrationPlan) error {
+	waited, saveErr := k.timeSinceAbort(cmd)
+	return errors.Join(saveErr, k.abort(ctx, cmd, plan, waited))
+}
+
+// timeSinceAbort returns the time since its first call for a command.
+func (k Migration) timeSinceAbort(cmd command.Command) (time.Duration, error) {
 	state := k.loadConvergence(cmd)
-	var saveErr error
-	if state.AbortingSince.IsZero() {
-		state.AbortingSince = k.Now()
-		saveErr = k.saveConvergence(cmd, state)
+	if !state.AbortingSince.IsZero() {
+		return k.Now().Sub(state.AbortingSince), nil
 	}
-	return errors.Join(saveErr, k.abort(ctx, cmd, plan, k.Now().Sub(state.AbortingSince)))
+	state.AbortingSince = k.Now()
+	return 0, k.saveConvergence(cmd, state)
+}
+
+func (k Migration) wasAborted(cmd command.Command) bool {
+	return cmd.Cancelled != "" || !k.loadConvergence(cmd).AbortingSince.IsZero()
+}
+
+// isCleaningUp reports whether an open outcome is to be expected for now. The command is then examined every second, instead of
+// after pauses that double.
+func (k Migration) isCleaningUp(ctx context.Context, cmd command.Command) bool {
+	if !k.wasAborted(cmd) {
+		return false
+	}
+	waited, err := k.timeSinceAbort(cmd)
+	tolerate.Log(ctx, "record the abort of a migration", err)
+	return err == nil && waited < cleanupTime
 }
 
 // abort makes one attempt. waited is the time since the first.
@@ -75,8 +97,7 @@ func (k Migration) abort(ctx context.Context, cmd command.Command, plan Migratio
 // judgeAborted concludes an aborted migration whose destination is silent, without waiting for its locks to expire. The evidence
 // is QEMU's: it has never sent the whole guest. The result is false if that is unknown, or if the destination answers.
 func (k Migration) judgeAborted(ctx context.Context, cmd command.Command, plan MigrationPlan) (command.Verdict, bool) {
-	wasAborted := cmd.Cancelled != "" || !k.loadConvergence(cmd).AbortingSince.IsZero()
-	if !wasAborted {
+	if !k.wasAborted(cmd) {
 		return command.Verdict{}, false
 	}
 	source, err := k.presenceHere(plan.query())
