@@ -191,7 +191,11 @@ func (k Migration) judgeLive(ctx context.Context, cmd command.Command, plan Migr
 	if verdict, isKnown := k.judgeAborted(ctx, cmd, plan); isKnown {
 		return verdict, nil
 	}
-	return k.Judge(ctx, plan)
+	verdict, err := k.Judge(ctx, plan)
+	if err == nil && verdict.Outcome == command.NotYet {
+		verdict.Running = k.isCleaningUp(ctx, cmd)
+	}
+	return verdict, err
 }
 
 // Investigate implements deps.Command. Without a plan, the guest is identified by name.
