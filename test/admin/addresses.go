@@ -8,9 +8,13 @@ import (
 
 // seedTarget returns that of the cloud-init seed of a guest, or "".
 func (a *administrator) seedTarget(g *guest) string {
-	for _, target := range keys(g.disks) {
-		if a.isSeed(g.home, g.uuid, target) {
-			return target
+	defined := find(a.state.Hosts[g.home].Defined, g.uuid)
+	if defined == nil {
+		return ""
+	}
+	for _, d := range defined.Disks {
+		if a.isSeed(g.home, g.uuid, d.Target) {
+			return d.Target
 		}
 	}
 	return ""
@@ -22,8 +26,12 @@ func (a *administrator) acceptSeed(g *guest) {
 	if target == "" {
 		return
 	}
-	written, err := a.state.read(*find(a.state.Hosts[g.home].Defined, g.uuid).Disk(target))
+	seed := find(a.state.Hosts[g.home].Defined, g.uuid).Disk(target)
+	written, err := a.state.read(*seed)
 	must(err)
+	if g.disks[target] == nil { // a clone can get a seed that its source lacks
+		g.disks[target] = &disk{owner: g, noSnapshot: seed.NoSnapshot}
+	}
 	g.disks[target].content = written
 }
 
