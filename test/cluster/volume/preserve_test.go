@@ -40,9 +40,12 @@ func staysTuned(r *rig.Rig, h *cluster.Host) {
 	r.T.Helper()
 	doc, err := os.ReadFile(h.Dir + "/etc/libvirt/qemu/vm1.xml")
 	require.NoError(r.T, err)
-	for _, setting := range []string{`snapshot="no"`, `cache="directsync"`, `discard="unmap"`, ">700<", ">db-1<", `order="2"`} {
-		assert.Contains(r.T, strings.ReplaceAll(string(doc), "'", `"`), setting)
+	text := strings.ReplaceAll(string(doc), "'", `"`)
+	for _, setting := range []string{`snapshot="no"`, `cache="directsync"`, ">700<", ">db-1<", `order="2"`} {
+		assert.Contains(r.T, text, setting)
 	}
+	isRaw := strings.Contains(text, `type="raw"`)
+	assert.Equal(r.T, isRaw, strings.Contains(text, `discard="unmap"`), "the hosts' QEMU can corrupt a qcow2 image with that setting")
 	assert.Contains(r.T, r.Tags(r.Declared(h)[0][0]), ownTag)
 	properties, err := r.A.Engine().Properties(ctx, r.LookUp(r.Declared(h)[0][0]))
 	require.NoError(r.T, err)
