@@ -238,7 +238,7 @@ func (p *program) settings(s api.GuestSettings) {
 	for _, a := range s.Addresses {
 		text := a.Summary() + " on " + a.MAC
 		if !slices.ContainsFunc(s.Interfaces, func(i api.GuestInterface) bool { return i.MAC == a.MAC }) {
-			text += ", which the guest no longer has; repeat --ip with 'virtlvm guest set'"
+			text += ", which the guest no longer has; set the address again with --ip"
 		}
 		p.field("cloud-init", cell(text))
 	}

@@ -243,6 +243,7 @@ func forBackups() []Guide {
 			"Ransomware and the loss of a site": "TestLinuxSite/site_loss",
 			"Restore a site":                    "TestOutagesOfASite/site_drill TestPlansOfAnOffSiteCopy",
 			"Fail over to a replicated LUN":     "TestLinuxSite/replicated_lun",
+			"A guest without a definition":      "TestGuestOfADeadHostKeepsItsDisks",
 			"Restore the guests":                "TestRegressionRestore/undo_and_lost_volumes TestClusterRestoreKeepsIntactDisks",
 			"Overwritten metadata":              "TestMetadataLoss/intact_leases",
 		},

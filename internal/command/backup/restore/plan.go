@@ -124,7 +124,8 @@ func checkArgs(a api.BackupRestoreArgs) error {
 	case a.Network != "" && len(a.Networks) > 0:
 		return deps.BadRequest("specify either one network for all interfaces, or a map")
 	case a.SetsAddresses() && a.Name == "":
-		return deps.BadRequest("--ip, --gateway and --dns require --name; change the address of the original with 'virtlvm guest set'")
+		return deps.BadRequest("--ip, --gateway and --dns require --name; to change the address of the original, run %s",
+			api.Advise("virtlvm guest set %s --ip ADDRESS", a.Guest))
 	}
 	if a.Name != "" {
 		if err := derive.CheckName(a.Name); err != nil {
