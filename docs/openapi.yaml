@@ -6608,7 +6608,7 @@ components:
           type: integer
           format: int64
         name:
-          description: The remaining fields describe a guest. A host with release 0.5.0 omits them.
+          description: The remaining fields describe a guest.
           type: string
         network:
           description: absent for a guest without an interface that libvirt can measure
