@@ -221,6 +221,7 @@ func taken(ctx context.Context, tx *sql.Tx, e Entry) error {
 
 // holdersOf returns the ID, type and state of the commands that count for taken.
 func holdersOf(ctx context.Context, tx *sql.Tx, kind string, t model.Target) ([]Entry, error) {
+	//nolint:gosec // openStates are constants
 	rows, err := tx.QueryContext(ctx, `SELECT c.id, c.kind, c.state FROM command c JOIN command_target t ON t.command = c.id
 		WHERE c.state <> 'COMPLETED' AND c.state IN (`+openStates+`) AND c.side <> 'step'
 		AND t.vg_uuid = ? AND t.lv_uuid = ? AND NOT (t.shared AND ?)

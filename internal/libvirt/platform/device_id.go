@@ -47,7 +47,7 @@ func (d Addressed) ID(root string) (string, error) {
 func pciID(dir string) (string, error) {
 	var parts []string
 	for _, name := range []string{"vendor", "device"} {
-		text, err := os.ReadFile(filepath.Join(dir, name)) //nolint:gosec // the address consists of numbers
+		text, err := os.ReadFile(filepath.Join(dir, name))
 		if errors.Is(err, fs.ErrNotExist) {
 			return "", nil
 		}

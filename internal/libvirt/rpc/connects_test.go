@@ -28,7 +28,7 @@ func TestOnlyUnansweredConnectionsAreDropped(t *testing.T) {
 	established, err := dialer.DialContext(t.Context(), "tcp", address)
 	require.NoError(t, err)
 	defer established.Close()
-	_, err = unix.Poll([]unix.PollFd{{Fd: int32(listener), Events: unix.POLLIN}}, 10_000) //nolint:gosec // descriptors are small
+	_, err = unix.Poll([]unix.PollFd{{Fd: int32(listener), Events: unix.POLLIN}}, 10_000)
 	require.NoError(t, err)
 
 	failure := make(chan error, 1)
