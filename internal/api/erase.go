@@ -16,7 +16,7 @@ type EraseArgs struct {
 // DeleteArgs removes an unused volume.
 type DeleteArgs struct {
 	Volume   string `json:"volume"`             // "vg/lv"
-	Zero     bool   `json:"zero,omitempty"`     // erase the volume first; implied by zero_on_delete on the executor
+	Zero     bool   `json:"zero,omitempty"`     // erase the volume first; implied by the setting zero-on-delete
 	Throttle int64  `json:"throttle,omitempty"` // erase rate in MiB/s; unlimited by default
 	Discard  bool   `json:"discard,omitempty"`  // discard the blocks after erasing
 	// An LV UUID. The command is refused unless the volume has it, and is a leftover.

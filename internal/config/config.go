@@ -43,6 +43,11 @@ type Config struct {
 	Metrics   Metrics
 	Paths     Paths
 	VGs       map[string]VG // sections [vg.NAME], by NAME
+
+	// Overcommit is the memory that placement assigns to guests, as a multiple of a host's own. Only the cluster sets it.
+	Overcommit float64
+	// Set has the Settings of the cluster that the file sets. The values that are in effect come from Under.
+	Set Values
 }
 
 // VG contains the settings of one volume group.
@@ -189,7 +194,7 @@ type Paths struct {
 
 // Default is the configuration of an empty file.
 func Default() *Config {
-	c := &Config{VGs: map[string]VG{}}
+	c := &Config{VGs: map[string]VG{}, Overcommit: 1}
 	for _, s := range Sections {
 		for _, k := range s.Keys {
 			var doc struct{ Value any }

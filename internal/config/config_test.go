@@ -142,6 +142,8 @@ socket_group = ""
 			StateDir: "/a", RunDir: "/b", LibvirtRun: "/c", Definitions: "/q", ManagedSave: "/r", PoolDirs: []string{}, Proc: "/d", Sys: "/e",
 			Dev: "/f", Root: "/g", Tools: []string{"/h", "/i"}, BreakGlass: "/j", SocketGroup: "",
 		},
+		Overcommit: 1,
+		Set:        Values{ZeroOnDelete: "on", "keep-journal": "1h", "keep-audit": "365d", "thin-warn-percent": "70%", "snapshot-age": "14d"},
 	}, cfg)
 	assert.Equal(t, map[string][]string{"vg_old": {"kvm-a", "kvm-b"}}, cfg.Claims())
 }
@@ -310,6 +312,8 @@ func TestExampleFileIsComplete(t *testing.T) {
 	uncommented := regexp.MustCompile(`(?m)^#(\w+ = )`).ReplaceAll(example, []byte("$1"))
 	cfg, err = Parse("virtlvm.toml", uncommented)
 	require.NoError(t, err)
+	assert.Len(t, cfg.Set, 5, "a value counts as set even if it is the default")
+	cfg.Set = nil
 	assert.Equal(t, Default(), cfg, "the defaults shown are the true ones")
 }
 

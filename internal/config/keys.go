@@ -143,7 +143,7 @@ var Sections = []Section{
 	}},
 	{"alarms", "", []Key{
 		key("snapshot_age", `"14d"`, duration(func(c *Config) *time.Duration { return &c.Alarms.SnapshotAge }, 0, 3650*24*time.Hour),
-			"Age from which a snapshot raises a warning; `\"0s\"` for never.\nEvery host applies its own value to the guests that it defines."),
+			"Age from which a snapshot raises a warning; `\"0s\"` for never."),
 	}},
 	{"metrics", "[Metrics](metrics.md) are always available at `/metrics` on the API sockets.", []Key{
 		key("textfile", `""`, text(func(c *Config) *string { return &c.Metrics.Textfile }, promFile),

@@ -104,6 +104,7 @@ func (p *parser) section(section Section, table map[string]any) {
 		} else if err != nil {
 			p.report(path, "%s: %v", path, err)
 		}
+		p.cfg.noteSet(path)
 	}
 }
 
