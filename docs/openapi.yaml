@@ -807,6 +807,18 @@ paths:
           content:
             application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Grant"}}}
         default: {$ref: "#/components/responses/Failure"}
+  /v1/cluster/settings:
+    get:
+      operationId: getClusterSettings
+      tags: [host]
+      summary: Show the settings of the cluster
+      x-access: read
+      responses:
+        "200":
+          description: Each setting with the value in effect, and the values that the cluster and the hosts set.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/ClusterSettings"}}
+        default: {$ref: "#/components/responses/Failure"}
   /v1/ha:
     get:
       operationId: getHA
@@ -3237,6 +3249,90 @@ components:
           description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
           type: integer
           format: int64
+    ClusterSetArgs:
+      description: ClusterSetArgs changes the settings that it names, and leaves the others alone.
+      type: object
+      additionalProperties: false
+      properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
+        forget:
+          description: Hosts whose values from virtlvm.toml are removed. A host that runs stores them again.
+          type: array
+          items: {type: string}
+        set:
+          description: values by name, as for `virtlvm cluster set`
+          type: object
+          additionalProperties:
+            type: string
+        unset:
+          description: names of settings
+          type: array
+          items: {type: string}
+    ClusterSetRequest:
+      description: Submits cluster.set. The type of the result is ClusterSettings.
+      x-result: ClusterSettings
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/ClusterSetArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [cluster.set]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    ClusterSetting:
+      description: ClusterSetting is one setting. Its values have the form that cluster.set takes.
+      type: object
+      required: [name, description, value, default]
+      properties:
+        cluster:
+          description: from cluster.set
+          type: string
+        default:
+          type: string
+        description:
+          type: string
+        hosts:
+          description: from the virtlvm.toml of each host that sets the key
+          type: object
+          additionalProperties:
+            type: string
+        key:
+          description: in virtlvm.toml
+          type: string
+        name:
+          type: string
+        value:
+          description: in effect
+          type: string
+    ClusterSettings:
+      description: ClusterSettings has every setting of the cluster.
+      type: object
+      required: [settings]
+      properties:
+        settings:
+          type: array
+          items: {$ref: '#/components/schemas/ClusterSetting'}
+        unread:
+          description: Why the stored settings cannot be read. This host then zeroes what it deletes, prunes nothing, and otherwise applies the values that it has last read.
+          type: string
     ClusterShutdownRequest:
       description: Submits cluster.shutdown. The type of the result is HostResult.
       x-result: HostResult
@@ -3325,6 +3421,7 @@ components:
             - $ref: '#/components/schemas/HostResult'
             - $ref: '#/components/schemas/ClusterRestoreResult'
             - $ref: '#/components/schemas/SelftestResult'
+            - $ref: '#/components/schemas/ClusterSettings'
             - $ref: '#/components/schemas/DiskResult'
             - $ref: '#/components/schemas/CloneResult'
             - $ref: '#/components/schemas/NewGuestResult'
@@ -3528,6 +3625,7 @@ components:
         - $ref: '#/components/schemas/ClusterBalanceRequest'
         - $ref: '#/components/schemas/ClusterRestoreRequest'
         - $ref: '#/components/schemas/ClusterSelftestRequest'
+        - $ref: '#/components/schemas/ClusterSetRequest'
         - $ref: '#/components/schemas/ClusterShutdownRequest'
         - $ref: '#/components/schemas/ClusterStartRequest'
         - $ref: '#/components/schemas/GuestAddDiskRequest'
@@ -3606,6 +3704,7 @@ components:
           cluster.balance: '#/components/schemas/ClusterBalanceRequest'
           cluster.restore: '#/components/schemas/ClusterRestoreRequest'
           cluster.selftest: '#/components/schemas/ClusterSelftestRequest'
+          cluster.set: '#/components/schemas/ClusterSetRequest'
           cluster.shutdown: '#/components/schemas/ClusterShutdownRequest'
           cluster.start: '#/components/schemas/ClusterStartRequest'
           guest.add-disk: '#/components/schemas/GuestAddDiskRequest'
@@ -3841,7 +3940,7 @@ components:
           description: '"vg/lv"'
           type: string
         zero:
-          description: erase the volume first; implied by zero_on_delete on the executor
+          description: erase the volume first; implied by the setting zero-on-delete
           type: boolean
     DetachArgs:
       description: DetachArgs detaches a disk from a guest.

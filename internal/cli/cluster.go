@@ -10,8 +10,8 @@ import (
 )
 
 func (p *program) clusterCommand() *cli.Command {
-	return noun("cluster", "Stop, start, balance and restore all guests",
-		p.clusterShutdownCommand(), p.clusterStartCommand(), p.clusterBalanceCommand(), p.clusterRestoreCommand())
+	return noun("cluster", "Change the settings of the cluster; stop, start, balance and restore all guests", p.clusterShowCommand(),
+		p.clusterSetCommand(), p.clusterShutdownCommand(), p.clusterStartCommand(), p.clusterBalanceCommand(), p.clusterRestoreCommand())
 }
 
 func (p *program) clusterShutdownCommand() *cli.Command {

@@ -22,7 +22,7 @@ func (p *program) guestDeleteCommand() *cli.Command {
 			"another guest or overlay needs are kept, and the result says why. If a disk is kept, so is the TPM state " +
 			"that may unlock it, in /var/lib/virtlvm/kept-state. A host that is down removes its copy when it returns.\n\n" +
 			"In a terminal, the command lists the volumes and the last backup, and asks first. " +
-			"Several guests are always listed first. If `zero_on_delete` in virtlvm.toml(5) applies, they " +
+			"Several guests are always listed first. If the setting `zero-on-delete` applies, they " +
 			"are erased before they are removed.",
 		example: "virtlvm guest delete web1",
 		flags: backgroundFlags(

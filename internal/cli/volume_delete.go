@@ -40,7 +40,7 @@ func (p *program) volumeDeleteCommand() *cli.Command {
 		summary: "Delete an unused volume",
 		text: "Removes a logical volume. The command refuses templates, snapshot origins, and volumes that a guest or a " +
 			"guest definition on any running host uses.\n\n" +
-			"With --zero, or if `zero_on_delete` in virtlvm.toml(5) applies, the volume is erased first. If erasing " +
+			"With --zero, or if the setting `zero-on-delete` applies, the volume is erased first. If erasing " +
 			"fails, the volume is not removed.",
 		example: "virtlvm volume delete vg_san/vm1 --zero",
 		flags:   eraseFlags(boolFlag("zero", "Overwrite the volume with zeros first")),

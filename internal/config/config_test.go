@@ -143,7 +143,7 @@ socket_group = ""
 			Dev: "/f", Root: "/g", Tools: []string{"/h", "/i"}, BreakGlass: "/j", SocketGroup: "",
 		},
 		Overcommit: 1,
-		Set:        Values{ZeroOnDelete: "on", "keep-journal": "1h", "keep-audit": "365d", "thin-warn-percent": "70%", "snapshot-age": "14d"},
+		Set:        Values{ZeroOnDelete: "on", "keep-journal": "1h", "thin-warn-percent": "70%"},
 	}, cfg)
 	assert.Equal(t, map[string][]string{"vg_old": {"kvm-a", "kvm-b"}}, cfg.Claims())
 }

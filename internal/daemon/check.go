@@ -83,7 +83,7 @@ func (d *Daemon) newChecker(alone bool) *check.Checker {
 		Pause:   func() { time.Sleep(2 * time.Second) },
 		Scope:   func() []string { return d.Config().NamedVGs() },
 		Members: func() map[string][]string { return d.Config().Claims() },
-		Keep:    func() time.Duration { return d.Config().Journal.Keep },
+		Keep:    func() time.Duration { return d.Settings.Current().Journal.Keep },
 		Config: func() error {
 			_, err := config.Load(d.configPath)
 			return err
@@ -113,6 +113,7 @@ func (d *Daemon) newChecker(alone bool) *check.Checker {
 	if !alone { // the registry and the peers need the daemon
 		sources.Registered, sources.Ties, sources.Differing = d.AuditRegistered, d.HardwareTies, d.DifferingDefinitions
 		sources.Timeouts = d.Timeouts.Survey
+		sources.Settings = d.Settings.Survey
 		sources.QEMUVersion = d.virt.QEMUVersion
 		sources.Discards = d.Discards().Find
 		sources.RunningDiscards = func(ctx context.Context) (discards.Report, error) {

@@ -242,5 +242,6 @@ func (d *Daemon) reload() {
 		d.Log.Error("cannot write the hook settings", "err", err)
 	}
 	d.Engine.Signals.Kick()
+	d.Settings.Wake()
 	d.Log.Info("configuration reloaded", "file", d.configPath)
 }

@@ -38,7 +38,7 @@ func (d *Daemon) newThinPrograms(e *engine.Engine, monitor *thin.Monitor) *thin.
 		if err != nil || v.Size <= size {
 			return err
 		}
-		if shared := d.Deps(); shared.ZeroFirst(v.VG) {
+		if shared := d.Deps(); shared.ZeroFirst(ctx, v.VG) {
 			if err := shared.Zeroer().ZeroRange(ctx, v, size); err != nil {
 				return err
 			}
@@ -58,7 +58,7 @@ func (d *Daemon) newThinMonitor(e *engine.Engine) *thin.Monitor {
 	return &thin.Monitor{
 		Libvirt: d.virt, Volumes: e.Extender, Health: e.Health, Log: d.Log, Resolve: resolver.Resolve,
 		Written: d.Guests.Written, AbortMigration: e.Monitor.AbortMigration,
-		Policy: func() capacity.Policy { return d.Config().Thin },
+		Policy: func() capacity.Policy { return d.Settings.Current().Thin },
 		Free:   func(vg string) int64 { return e.Catalog.KnownSpace(lvm.VG{Name: vg}).Free },
 		Space: func(ctx context.Context, vg string) (capacity.Group, error) {
 			if _, err := e.Catalog.Inventory(ctx, vg); err != nil {

@@ -24,6 +24,7 @@ func actions() map[string]action {
 	all := guestActions()
 	maps.Copy(all, selectionActions())
 	maps.Copy(all, accessActions())
+	maps.Copy(all, clusterSettingsActions())
 	maps.Copy(all, aftermathActions())
 	for _, more := range []map[string]action{provisionActions(), volumeActions(), snapshotActions(), backupActions(), virshActions(), hostActions(), storageActions(), alarmActions()} {
 		maps.Copy(all, more)

@@ -19,6 +19,7 @@ import (
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/cluster/holders"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/config"
 	"virtlvm/internal/daemon/node"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/env"
@@ -129,7 +130,9 @@ type Host struct {
 	// Requester is the PID of the program for which libvirt works, if it is one of those.
 	Requester Setting[int]
 	// Orphan is an LVM command that has outlived an earlier daemon, or nil.
-	Orphan         Setting[func() []string]
+	Orphan Setting[func() []string]
+	// Keys are the settings of the cluster that its virtlvm.toml sets.
+	Keys           Setting[config.Values]
 	BreakGlass     atomic.Bool
 	Retain         atomic.Bool     // [locks] release = "retain"
 	Alone          Setting[string] // why the host has no peers, or ""

@@ -74,7 +74,8 @@ func (h *Host) config() func() *config.Config {
 		PoolDirs: []string{"/etc/libvirt/storage"},
 	}
 	return func() *config.Config {
-		c := *fixed
+		c := *fixed.Under(h.Keys.Get())
+		c.Set = h.Keys.Get()
 		c.LVM.Timeout, c.Migration.Isolate, c.Locks.Retain = h.LVMTimeout.Get(), !h.ReportLeftover.Load(), h.Retain.Load()
 		return &c
 	}

@@ -57,7 +57,7 @@ var (
 	OldSnapshot = declare(Type{
 		Key: "snapshot/{guest}", Cause: "old-snapshot", Severity: warning, Kind: "guest", Shared: true,
 		Title:  "guest {guest} has snapshots that are older than {name}: {objects}",
-		Remedy: "delete them, or raise alarms.snapshot_age in virtlvm.toml",
+		Remedy: "delete them, or raise the limit with 'virtlvm cluster set --snapshot-age PERIOD'",
 	})
 	DeepChain = declare(Type{
 		Key: "chain/{guest}", Cause: "deep-chain", Severity: warning, Kind: "guest", Shared: true,

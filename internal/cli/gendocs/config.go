@@ -4,6 +4,7 @@ import (
 	"bytes"
 	_ "embed"
 	"regexp"
+	"slices"
 	"strings"
 	"text/template"
 
@@ -27,6 +28,10 @@ func configuration(name string) ([]byte, error) {
 		"summary": func(text string) string { return strings.Split(text, "\n")[0] },
 		"comment": func(text string) string {
 			return line.ReplaceAllString(strings.ReplaceAll(unlink(text), "`", ""), "# $1\n")
+		},
+		"settings": func() []config.Setting { return config.Settings },
+		"isSetting": func(section string, k config.Key) bool {
+			return slices.ContainsFunc(config.Settings, func(s config.Setting) bool { return s.Key == section+"."+k.Name })
 		},
 		"limits": func(k config.Key) string {
 			if k.Range == "" {

@@ -11,7 +11,7 @@ import (
 // dropLayer removes a snapshot layer that nothing depends on, subject to zero_on_delete. The command keeps its
 // other holds.
 func (k base) dropLayer(ctx context.Context, work activation.Work, volume model.Volume) error {
-	if k.ZeroFirst(volume.VG) {
+	if k.ZeroFirst(ctx, volume.VG) {
 		if err := k.zeroLayer(ctx, work, volume); err != nil {
 			return err
 		}

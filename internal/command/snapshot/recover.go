@@ -76,7 +76,8 @@ func (m *merger) recoverDeletion(ctx context.Context) error {
 		return err
 	}
 
-	mustErase := slices.ContainsFunc(m.guest.Garbage, func(layer chain.Layer) bool { return m.ZeroFirst(deps.VGOf(layer.Volume)) })
+	m.ZeroFirst = m.ZeroFirst.Pinned() // the run below must not begin to erase
+	mustErase := slices.ContainsFunc(m.guest.Garbage, func(layer chain.Layer) bool { return m.ZeroFirst(ctx, deps.VGOf(layer.Volume)) })
 	hasSteps := len(m.guest.Deletion(m.plan.Name)) > 0
 	if !hasSteps && !mustErase {
 		_, err := m.run(ctx)

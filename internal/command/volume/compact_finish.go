@@ -137,7 +137,7 @@ func (k volumeCompact) reduce(ctx context.Context, work activation.Work, plan co
 	if err := markThin(ctx, k.Deps, work, volume, content.VirtualSize()); err != nil {
 		return err
 	}
-	return k.Trim(ctx, work, volume, content.VirtualSize(), k.ZeroFirst(volume.VG))
+	return k.Trim(ctx, work, volume, content.VirtualSize(), k.ZeroFirst(ctx, volume.VG))
 }
 
 // Investigate implements deps.Command. It uses the size and the tags, which are the same on every host.

@@ -105,7 +105,7 @@ func (k volumeErase) Plan(ctx context.Context, args json.RawMessage) (command.Pl
 		return command.Plan{}, deps.InUse("%s is no longer the leftover that was to be deleted, so it is kept", plan.Volume)
 	}
 	plan.From, plan.Was = zeroedTo(volume)
-	plan.Zero = plan.Zero || !k.remove || k.ZeroFirst(volume.VG)
+	plan.Zero = plan.Zero || !k.remove || k.ZeroFirst(ctx, volume.VG)
 	if plan.Discard && !plan.Zero {
 		return command.Plan{}, deps.BadRequest("--discard requires --zero")
 	}

@@ -17,7 +17,7 @@ func (n *Node) newAudit() *audit.Libvirt {
 	log := audit.New(audit.Options{
 		Host: n.Host, Dir: model.DirAudit.Path(paths.StateDir), Proc: paths.Proc, Peers: n.Peers, Now: n.Now, Log: n.Log,
 		Cluster: n.Engine.Cluster, Publish: n.PublishAudit, Users: n.volumeUsers, Identify: n.identify,
-		Keep:     func() time.Duration { return n.Config().Journal.KeepAudit },
+		Keep:     func() time.Duration { return n.Settings.Retention().KeepAudit },
 		Commands: func() audit.Commands { return n.Commands() },
 	})
 	return &audit.Libvirt{Log: log, Restarting: n.Registry.Restarting, Leaving: func(uuid string) bool {

@@ -52,7 +52,8 @@ func (n *Node) UnwrappedDeps() deps.Deps {
 	paths := n.Config().Paths
 	return deps.Deps{
 		Host: n.Host, BootID: n.BootID, Log: n.Log, Now: n.Now,
-		ZeroFirst:         func(vg string) bool { return n.Config().Volumes.ZeroFirst(vg) },
+		ZeroFirst:         n.Settings.ZeroFirst,
+		Settings:          n.Settings,
 		MigrationSettings: func() config.Migration { return n.Config().Migration },
 		FileDirs:          func() []string { return n.Config().Volumes.SnapshotDirs },
 		Engine:            commandAPI(n.Engine), Lockspaces: n.Engine.Lockspaces, Locks: n.Locks, Registry: n.Registry, Commands: n.Commands,

@@ -77,13 +77,13 @@ func (n *Node) newLocks() *holders.Locks {
 func (n *Node) drained() bool { return placement.MarkIn(n.Config().Paths.StateDir).Drained() }
 
 func (n *Node) settings() env.Settings {
-	cfg := n.Config()
+	cfg := n.Settings.Current()
 	return env.Settings{
 		Scope:            cfg.Scope.Includes,
 		CommandTimeout:   cfg.LVM.Timeout,
 		BootWait:         cfg.Boot.Wait,
 		LockstartRetry:   cfg.LVM.LockstartRetry,
-		JournalKeep:      cfg.Journal.Keep,
+		JournalKeep:      n.Settings.Retention().Keep,
 		IsolateLeftovers: cfg.Migration.Isolate,
 		Retain:           cfg.Locks.Retain,
 		Claims:           cfg.Claims(),

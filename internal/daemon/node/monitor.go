@@ -19,7 +19,7 @@ func (n *Node) GuestMonitor() monitor.Guests {
 		Uptime:      n.Uptime,
 		LiveHosts:   n.LiveHosts,
 		Recent:      n.Guests.Recent,
-		SnapshotAge: func() time.Duration { return n.Config().Alarms.SnapshotAge },
+		SnapshotAge: func() time.Duration { return n.Settings.Current().Alarms.SnapshotAge },
 		Status: func(g running.Guest) (*domain.Domain, error) {
 			doc, err := n.Engine.Tracker.ReadStatus(g)
 			return doc.Domain, err

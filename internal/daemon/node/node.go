@@ -23,6 +23,7 @@ import (
 	"virtlvm/internal/cluster/holders"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/savedmemory"
+	"virtlvm/internal/cluster/settings"
 	"virtlvm/internal/cluster/trust"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
@@ -133,6 +134,7 @@ type Node struct {
 	Peers    holders.Peers
 	Reserve  *reserve.Reserve
 
+	Settings   *settings.Keeper // has the values in effect for the keys of Config that are settings of the cluster
 	Engine     *engine.Engine
 	Locks      *holders.Locks
 	Timeouts   *expiry.Timeouts
@@ -168,6 +170,7 @@ func New(s System) (*Node, error) {
 	n.Uplinks = &uplink.Reader{Root: paths.Root, Runner: s.Runner}
 	n.Reserve = reserve.In(paths.StateDir)
 	n.Peers = caller{s.Transport, n}
+	n.Settings = n.newSettings()
 
 	ports := n.engineDeps()
 	n.Engine = engine.New(ports)

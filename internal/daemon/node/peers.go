@@ -47,7 +47,7 @@ func (n *Node) PeerRoutes() []api.PeerRoute {
 		n.Alarms.PeerRoutes(), n.Ports().PeerRoutes(), n.Overview().PeerRoutes(), n.Backups().PeerRoutes(),
 		[]api.PeerRoute{
 			api.CallHello.Handle(n.hello), api.CallGuestDirectory.Handle(n.localGuests), api.CallReport.Handle(report),
-			api.CallFeature.Handle(hasFeature),
+			api.CallFeature.Handle(hasFeature), n.Settings.PeerRoute(),
 			n.crashes().PeerRoute(), n.Deps().Lookup().SettleRoute(), n.Failover.PeerRoute(), n.Audit.PeerRoute(), n.Audit.Log.PeerRoute(),
 			n.VGRecovery().PeerRoute(), n.Memory.PeerRoute(), n.Memory.RunRoute(), n.Trust.PeerRoute(), n.reportedDefinitions().PeerRoute(),
 			n.Timeouts.PeerRoute(), n.Audit.Log.ScopedPeerRoute(), access.CallRecheck.Handle(n.consoles.Recheck),

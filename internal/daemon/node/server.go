@@ -31,7 +31,7 @@ func (n *Node) ServerOptions() server.Options {
 		Snapshots: snapshot.Lister(d), Settings: guestset.Settings(d), Addresses: guest.Addresses(d), VolumeGroups: vg.Lister(d),
 		Selftest: func() (api.SelftestResult, error) { return selftest.Last(d) }, Report: n.reportPart, HA: n.Failover.Status,
 		Audit: n.Audit.Log, Heard: n.heard, PeerRoutes: n.PeerRoutes(), VGRecovery: n.VGRecovery().Recover, BackupFiles: n.Browsing,
-		Delegation: delegation.Service{Deps: d, Journal: n.Store, Audit: n.Audit.Log},
+		Delegation: delegation.Service{Deps: d, Journal: n.Store, Audit: n.Audit.Log}, ClusterSettings: n.Settings.Show,
 	}
 }
 

@@ -69,6 +69,8 @@ type Options struct {
 	Report func(context.Context, api.ReportRequest) (api.ReportPart, error)
 	// HA answers api.RouteHA.
 	HA func(context.Context) (api.HAStatus, error)
+	// ClusterSettings answers api.RouteClusterSettings.
+	ClusterSettings func(context.Context) api.ClusterSettings
 	// Selftest returns the state of the last self-test.
 	Selftest func() (api.SelftestResult, error)
 	// Snapshots lists the snapshots of a guest.
@@ -149,6 +151,7 @@ func (s *Server) routes() []route {
 		{"GET " + api.RouteGuestDirectory, AccessRead, func(r *http.Request) (any, error) { return s.Directory(r.Context()) }},
 		{"GET " + api.RouteClusterGuests, AccessRead, func(r *http.Request) (any, error) { return s.Cluster(r.Context()) }},
 		{"GET " + api.RouteHA, AccessRead, func(r *http.Request) (any, error) { return s.HA(r.Context()) }},
+		{"GET " + api.RouteClusterSettings, AccessRead, func(r *http.Request) (any, error) { return s.ClusterSettings(r.Context()), nil }},
 		{"GET " + api.RouteSnapshots, AccessRead, func(r *http.Request) (any, error) { return s.Snapshots(r.Context(), r.URL.Query().Get("guest")) }},
 		{"GET " + api.RouteVolumeGroups, AccessRead, func(r *http.Request) (any, error) { return s.VolumeGroups(r.Context()) }},
 		{"GET " + api.RouteBackupPolicies, AccessRead, func(r *http.Request) (any, error) { return s.Backups.Policies(r.Context()) }},

@@ -159,7 +159,7 @@ func (l *Log) Run(ctx context.Context) {
 	if err != nil {
 		l.Log.Error("cannot read the audit log", "err", err)
 	}
-	for daily := time.NewTimer(0); ; {
+	for hourly := time.NewTimer(0); ; {
 		for _, e := range open {
 			followers.Go(func() { l.follow(ctx, e) })
 		}
@@ -167,8 +167,8 @@ func (l *Log) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-l.wake:
-		case <-daily.C:
-			daily.Reset(24 * time.Hour)
+		case <-hourly.C:
+			hourly.Reset(time.Hour) // the retention may not be known at first
 			endPass := task.Begin(ctx)
 			if err := l.store.prune(l.Now().Add(-l.Keep())); err != nil {
 				l.Log.Warn("cannot remove old entries of the audit log", "err", err)

@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/cluster/expiry"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/ports"
+	"virtlvm/internal/cluster/settings"
 	"virtlvm/internal/engine/status"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/san/lease"
@@ -69,6 +70,7 @@ type Facts struct {
 	Discards    Got[discards.Report]
 	AIO         AIO
 	DLM         DLM
+	Settings    settings.Survey
 	Timeouts    Got[expiry.Comparison]
 	QEMU        Got[uint64] // version, as libvirt encodes it; 0 if it was not asked
 	Paths       Paths

@@ -20,7 +20,7 @@ type peersAsked struct {
 // gather collects all facts concurrently. Failures are stored in the affected facts.
 func (s *Sources) gather(ctx context.Context, ask peersAsked) *Facts {
 	f := s.gatherLocal(ctx, s.gatherSelf, s.gatherClaims, s.gatherRegistered, s.gatherTies, s.gatherDiffering, s.gatherUntuned,
-		s.gatherBootKeys, s.gatherTimeouts, s.gatherQEMU, s.gatherDiscards,
+		s.gatherBootKeys, s.gatherTimeouts, s.gatherQEMU, s.gatherDiscards, s.gatherSettings,
 		func(ctx context.Context, f *Facts) { s.gatherPeers(ctx, f, ask) })
 	s.gatherJobs(f)
 	s.gatherJournal(ctx, f)

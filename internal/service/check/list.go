@@ -339,6 +339,10 @@ func All() []Check {
 			"virtlvmd cannot start if /etc/virtlvm/virtlvm.toml is invalid. The file on disk is checked.",
 			checkConfig,
 		}, {
+			"virtlvm.settings", groupVirtlvm, "settings of the cluster",
+			"WARN: a [setting](configuration.md#settings-of-the-cluster) differs between the hosts or from the cluster's, or is unreadable.",
+			withDaemon(checkSettings),
+		}, {
 			"virtlvm.database", groupVirtlvm, "journal database",
 			"The database must be writable and pass `PRAGMA quick_check`. The check does not delay hook calls.",
 			checkDatabase,

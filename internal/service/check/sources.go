@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/cluster/expiry"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/ports"
+	"virtlvm/internal/cluster/settings"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/status"
 	"virtlvm/internal/libvirt/domain"
@@ -135,6 +136,8 @@ type Sources struct {
 	QEMUVersion func(context.Context) (uint64, error)
 	// Discards finds the guests with harmful discard settings, and RunningDiscards those that deserve an alarm. They are optional.
 	Discards, RunningDiscards func(context.Context) (discards.Report, error)
+	// Settings compares the settings of the hosts. It is optional.
+	Settings func(context.Context) settings.Survey
 	// Ties compares the hardware of the hosts. It is optional.
 	Ties func(context.Context) placement.Ties
 	// Registered audits the registered guests. It is optional.

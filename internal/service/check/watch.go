@@ -58,7 +58,7 @@ func coverages() map[string]coverage {
 		"virtlvm.daemon": by(alarm.HostUnreachable), "virtlvm.problems": by(alarm.Unprotected), "virtlvm.boot": full, "virtlvm.sockets": none,
 		"virtlvm.break_glass": by(alarm.BreakGlass), "virtlvm.config": quick, "virtlvm.database": by(alarm.Database),
 		"virtlvm.space": {repeated: true, quick: true, warnings: true}, "virtlvm.aio": quick, "virtlvm.spool": by(alarm.Spool),
-		"virtlvm.shutdown": none,
+		"virtlvm.shutdown": none, "virtlvm.settings": none,
 	}
 }
 

@@ -40,7 +40,7 @@ func rolesOfTypes() (roles map[string]string, arguments map[string]string) {
 	for noun, verbs := range map[string]string{
 		"access":   "grant revoke",
 		"backup":   "copy create delete exclude list policy-delete policy-run policy-set prune remote-accept restore test undo verify",
-		"cluster":  "balance restore selftest shutdown start",
+		"cluster":  "balance restore selftest set shutdown start",
 		"guest":    "add-disk attach clone create delete detach import insert migrate move register rename reset-state resolve set unregister",
 		"ha":       "disable enable set",
 		"host":     "drain evacuate remove restore",
@@ -63,7 +63,7 @@ func rolesOfRoutes() map[string]string {
 		api.RoleOperator: "POST /v1/commands, POST /v1/commands/plan, POST /v1/commands/{id}/cancel",
 		forEveryUser: `GET /metrics, GET /v1/access, GET /v1/access/grants, GET /v1/alarms, GET /v1/alarms/silences,
 			GET /v1/backup/policies, GET /v1/backup/status, GET /v1/cluster/capacity, GET /v1/cluster/disk,
-			GET /v1/cluster/guests, GET /v1/cluster/load, GET /v1/cluster/networks, GET /v1/cluster/resources,
+			GET /v1/cluster/guests, GET /v1/cluster/load, GET /v1/cluster/networks, GET /v1/cluster/resources, GET /v1/cluster/settings,
 			GET /v1/guests, GET /v1/guests/addresses, GET /v1/guests/directory, GET /v1/guests/settings, GET /v1/ha,
 			GET /v1/hosts, GET /v1/locks, GET /v1/locks/show, GET /v1/locks/stale, GET /v1/locks/where,
 			GET /v1/openapi.yaml, GET /v1/peers, GET /v1/selftest, GET /v1/snapshots, GET /v1/space, GET /v1/status,

@@ -152,7 +152,10 @@ func (r *Rig) connectWith(d *cluster.Daemon, k *deps.Deps, kill *Killer) {
 		}
 		return selectDefinitions(name, uuid)
 	}
-	k.ZeroFirst = func(vg string) bool { return vg == r.ZeroFirst }
+	bySettings := k.ZeroFirst
+	k.ZeroFirst = func(ctx context.Context, vg string) bool {
+		return vg == r.ZeroFirst || (r.sim != nil && bySettings(ctx, vg))
+	}
 	k.ForgetPeer = func(_ context.Context, host string) error {
 		r.Forgotten.Store(h.Name+" "+host, true)
 		return nil

@@ -152,6 +152,8 @@ func (s *AdminSim) Request(host, route string, body, answer any) (err error) {
 		result = s.Cluster.Hosts[host].Node().Audit.Log.Query(ctx, api.AuditFilter{Limit: 100})
 	case api.RouteGrants:
 		result, err = deps.Grants(ctx, s.Cluster.Hosts[host].Node().Deps())
+	case api.RouteClusterSettings:
+		result = s.Cluster.Hosts[host].Node().Settings.Show(ctx)
 	case api.RouteVGRecovery:
 		result, err = s.Cluster.Hosts[host].Node().VGRecovery().Recover(ctx, body.(api.VGRecoveryRequest))
 	case api.RouteFilesOpen:

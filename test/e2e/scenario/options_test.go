@@ -45,16 +45,19 @@ func retainedLock(e *env) {
 	e.over(e.b, guest, v)
 }
 
-// zeroOnDelete: without --zero, the other host reads zeros where the volume was.
+// zeroOnDelete: the key of one host makes the other zero a volume that it deletes without --zero.
 func zeroOnDelete(e *env) {
 	defer e.unmake("zeroed")
+	const isStored = "virtlvm cluster show | grep =vg_san"
+	defer e.await(e.b, "! "+isStored)
 	defer e.configure(e.a, "volumes", `zero_on_delete = ["vg_san"]`)()
+	e.await(e.b, isStored)
 	v := e.old("zeroed", "24M")
 	pv, from, size := e.extents(v)
 	require.Equal(e, fmt.Sprint(size), e.nonZeroBytes(pv, from, size))
 
-	e.must(e.a, "virtlvm volume delete "+v.Full())
-	require.NotContains(e, e.must(e.b, "lvs --noheadings -o lv_full_name"), v.Full())
+	e.must(e.b, "virtlvm volume delete "+v.Full())
+	require.NotContains(e, e.must(e.a, "lvs --noheadings -o lv_full_name"), v.Full())
 	require.Equal(e, "0", e.nonZeroBytes(pv, from, size))
 }
 

@@ -82,7 +82,7 @@ func (k deleter) decideOwn(ctx context.Context, inv *collection, keep bool) erro
 			im.Stays = "--keep-volumes was specified"
 			continue
 		}
-		im.Zero = k.ZeroFirst(deps.VGOf(im.Name))
+		im.Zero = k.ZeroFirst(ctx, deps.VGOf(im.Name))
 	}
 	return nil
 }

@@ -20,6 +20,7 @@ import (
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/ports"
 	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/cluster/settings"
 	"virtlvm/internal/cluster/trust"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/job"
@@ -226,9 +227,11 @@ type Deps struct {
 	// MigrationSettings returns the section [migration] of the configuration.
 	MigrationSettings func() config.Migration
 	// ZeroFirst reports whether volumes of a volume group are zeroed before they are removed.
-	ZeroFirst func(vg string) bool
-	Now       func() time.Time
-	Files     *hostfile.FS
+	ZeroFirst ZeroRule
+	// Settings keeps those of the cluster.
+	Settings *settings.Keeper
+	Now      func() time.Time
+	Files    *hostfile.FS
 	// FileDirs returns the configured directories in which users other than root may read and create image files.
 	FileDirs func() []string
 	Log      *slog.Logger

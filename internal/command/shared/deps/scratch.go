@@ -33,7 +33,7 @@ type ScratchImage struct {
 // Scratch manages the temporary volumes of commands.
 type Scratch struct {
 	Engine    Engine
-	ZeroFirst func(vg string) bool
+	ZeroFirst ZeroRule
 	sizer     Sizer
 	zeroer    Zeroer
 }
@@ -50,7 +50,7 @@ func (s Scratch) ScratchSpace(ctx context.Context, preferred string, image Scrat
 		if err == nil && size > g.Available() {
 			err = s.sizer.NoRoom(ctx, vg, size, g.Available())
 		}
-		if failed = cmp.Or(failed, err); err == nil && !s.ZeroFirst(vg) {
+		if failed = cmp.Or(failed, err); err == nil && !s.ZeroFirst(ctx, vg) {
 			spare := min(ample, (g.ScratchRoom()-image.Content)/4)
 			size = max(size, RoundUp(min(image.Content+spare, image.Size+size-image.Content), g.Extent))
 		}
@@ -87,7 +87,7 @@ func (s Scratch) RemoveScratch(ctx context.Context, w activation.Work) error {
 			continue
 		}
 		var err error
-		if s.ZeroFirst(v.VG) {
+		if s.ZeroFirst(ctx, v.VG) {
 			err = s.zeroScratch(ctx, w, v)
 		}
 		if err == nil {

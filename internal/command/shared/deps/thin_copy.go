@@ -174,7 +174,7 @@ func (d Deps) TrimCopy(ctx context.Context, w activation.Work, v model.Volume, t
 	if !IsThin(tags) || w.Guest != "" || !d.Holds(w, v) {
 		return nil
 	}
-	err := d.Trim(ctx, w, v, model.Volume{Tags: tags}.TaggedSize(), !v.HasTag(model.TagCommand+w.Key) && d.ZeroFirst(v.VG))
+	err := d.Trim(ctx, w, v, model.Volume{Tags: tags}.TaggedSize(), !v.HasTag(model.TagCommand+w.Key) && d.ZeroFirst(ctx, v.VG))
 	if err != nil && !OutcomeUnknown(ctx, err) {
 		api.Warn(ctx, api.WarnOther, "", "%s is larger than its data requires (%v); run %s",
 			v.Name(), err, api.Advise("virtlvm volume compact %s", v.Name()))

@@ -117,7 +117,7 @@ func retagged(v model.Volume, add, del []string) model.Volume {
 // not the command's, that anything refers to, or that another command has started to write.
 func (d Volume) Discard(ctx context.Context) (note string, err error) {
 	var wipe func(model.Volume) error
-	if d.ZeroFirst(deps.VGOf(d.Name)) {
+	if d.ZeroFirst(ctx, deps.VGOf(d.Name)) {
 		wipe = func(v model.Volume) error {
 			err := d.Zeroer().ZeroRange(ctx, v, 0)
 			if err != nil && !deps.OutcomeUnknown(ctx, err) {

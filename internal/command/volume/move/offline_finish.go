@@ -254,6 +254,7 @@ func (d offlineDisk) movedText(key string) string {
 func (k mover) abortOffline(
 	ctx context.Context, cmd command.Command, plan movePlan, disks []offlineDisk, reason string,
 ) (command.Verdict, error) {
+	k.ZeroFirst = k.ZeroFirst.Pinned() // Discard must zero only a copy that giveUp has marked
 	work := plan.work(cmd.Key)
 	var notes string
 	for _, disk := range disks {
@@ -285,7 +286,7 @@ func (k mover) abortOffline(
 // attempt would then commit the zeros.
 func (k mover) giveUp(ctx context.Context, work activation.Work, disk offlineDisk) error {
 	isOwnVolume := !disk.toFile() && disk.dst.created && disk.dst.incomplete
-	if !isOwnVolume || disk.dst.undone() || !k.ZeroFirst(disk.dst.VG) {
+	if !isOwnVolume || disk.dst.undone() || !k.ZeroFirst(ctx, disk.dst.VG) {
 		return nil
 	}
 	return k.Engine.Retag(ctx, work, disk.dst.Volume, []string{model.TagSuperseded}, nil)

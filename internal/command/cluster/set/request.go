@@ -1,0 +1,71 @@
+package set
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/config"
+)
+
+// parse checks a request by itself.
+func parse(args api.ClusterSetArgs) (plan, error) {
+	if len(args.Set)+len(args.Unset)+len(args.Forget) == 0 {
+		return plan{}, deps.BadRequest("no setting is specified; see 'virtlvm cluster show'")
+	}
+	p := plan{ClusterSetArgs: api.ClusterSetArgs{Set: map[string]string{}, Forget: args.Forget}}
+	for _, name := range slices.Sorted(maps.Keys(args.Set)) {
+		setting, err := p.findUnnamed(name)
+		if err != nil {
+			return plan{}, err
+		}
+		p.Set[setting.Name], err = setting.Parse(args.Set[name])
+		if err != nil {
+			return plan{}, deps.BadRequest("%v", err)
+		}
+	}
+	for _, name := range args.Unset {
+		setting, err := p.findUnnamed(name)
+		if err != nil {
+			return plan{}, err
+		}
+		p.Unset = append(p.Unset, setting.Name)
+	}
+	return p, nil
+}
+
+// findUnnamed returns a setting that the plan does not change yet.
+func (p plan) findUnnamed(name string) (config.Setting, error) {
+	setting, err := config.FindSetting(name)
+	if err != nil {
+		return setting, deps.BadRequest("%v", err)
+	}
+	if p.names(setting.Name) {
+		return setting, deps.BadRequest("%s is specified twice", setting.Name)
+	}
+	return setting, nil
+}
+
+// checkVGs refuses a misspelled word, which would be the name of a VG and leave zeroing off.
+func (k setter) checkVGs(ctx context.Context, p plan) error {
+	for _, vg := range config.Values(p.Set).ZeroedVGs() {
+		if _, err := k.Engine.Space(ctx, vg); err != nil {
+			return api.Errorf(api.KindOf(err), "%s must be on, off, or a list of volume groups: %v", config.ZeroOnDelete, err)
+		}
+	}
+	return nil
+}
+
+func (k setter) checkForgotten(p plan) error {
+	for _, host := range p.Forget {
+		if host == k.Host {
+			return deps.BadRequest("%s is this host; remove the keys from its virtlvm.toml, and run 'systemctl reload virtlvmd'", host)
+		}
+		if p.before.Hosts[host] == nil {
+			return api.Errorf(api.KindNotFound, "host %q has stored no values; see 'virtlvm cluster show'", host)
+		}
+	}
+	return nil
+}
