@@ -104,6 +104,8 @@ type Cluster struct {
 	Policies []api.BackupPolicy `json:"policies,omitempty"`
 	// PoliciesUnknown means that the Policies could not be read.
 	PoliciesUnknown bool `json:"policies_unknown,omitempty"`
+	// Settings has the values from `cluster set`, by name. It is absent before release 0.7.0.
+	Settings map[string]string `json:"settings,omitempty"`
 	// Names has those of the Guests, by UUID. It is absent before release 0.4.0.
 	Names map[string]string `json:"names,omitempty"`
 	// Census takes the place of Hosts, Guests and Names in a large cluster. It is absent before release 0.6.0.

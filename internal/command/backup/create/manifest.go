@@ -45,6 +45,7 @@ func (k backupCreate) newManifest(ctx context.Context, key string, p createPlan,
 	tolerate.Warn(ctx, "record the policies and the excluded disks in the backup", err)
 	m.Cluster = k.describeCluster(ctx, stored)
 	m.Cluster.PoliciesUnknown = err != nil
+	m.Cluster.Settings = k.Settings.Own()
 	own, err := k.Records().Read(ctx, p.UUID, "")
 	tolerate.Warn(ctx, "record the delete protection and the freeze setting in the backup", err)
 	m.Settings = backupdir.Settings{

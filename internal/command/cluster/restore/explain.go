@@ -22,6 +22,8 @@ func (k restorer) Explain(ctx context.Context, d *command.Description, p plan) e
 		}
 	}
 
+	explainSettings(d, p.Settings)
+
 	var names []string
 	for _, policy := range p.Policies {
 		names = append(names, policy.Name)

@@ -92,6 +92,9 @@ func (k restorer) Plan(ctx context.Context, a api.ClusterRestoreArgs) (_ command
 		p.plan.Policies = missingPolicies(h.policies(all), p.stored, k.Now())
 	}
 	p.planClusterRecord(ctx)
+	if len(a.Guests) == 0 {
+		p.plan.Settings = p.missingSettings(ctx, h.savedSettings(all))
+	}
 	for _, policy := range p.plan.Policies {
 		p.out.Notes = append(p.out.Notes, "backup policy "+policy.Name+" is added, suspended")
 	}

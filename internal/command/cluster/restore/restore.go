@@ -40,6 +40,8 @@ type plan struct {
 	Impossible map[string]string  `json:"impossible,omitempty"`
 	Existing   []string           `json:"existing,omitempty"`
 	Policies   []api.BackupPolicy `json:"policies,omitempty"`
+	// Settings are those of the cluster that are added.
+	Settings map[string]string `json:"settings,omitempty"`
 	// Superseding has the UUIDs of the guests that no host defines, and whose surviving volumes their restores replace.
 	Superseding []string `json:"superseding,omitempty"`
 	// Lost is set if the cluster gets a new record.
@@ -84,6 +86,13 @@ func (k restorer) Finish(ctx context.Context, c command.Command, p plan, s comma
 		return command.Verdict{}, err
 	case err != nil:
 		failed = append(failed, "the backup policies ("+err.Error()+")")
+	}
+	err = k.addSettings(ctx, c, p.Settings)
+	if deps.Retryable(ctx, err) && (c.Cancelled == "" || ctx.Err() != nil) {
+		return command.Verdict{}, err
+	}
+	if err != nil {
+		failed = append(failed, "the settings of the cluster ("+err.Error()+")")
 	}
 	for _, guest := range slices.Sorted(maps.Keys(p.Impossible)) {
 		failed = append(failed, fmt.Sprintf("%s (%s)", guest, p.Impossible[guest]))
