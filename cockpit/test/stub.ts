@@ -135,6 +135,7 @@ export class StubDaemon {
       ...{ "/v1/alarms": [], "/v1/check/alarms": [], "/v1/cluster/resources": [], "/v1/cluster/capacity": [] },
       "/v1/space": [],
       "/v1/access": { level: "root", grants: [], guests: [] },
+      "/v1/cluster/settings": { settings: [] },
       "/v1/ha": { network_failover: false, hosts: [] },
       ...{ "/v1/backups": [], "/v1/backup/status": [], "/v1/backup/policies": [], "/v1/cluster/networks": [] },
       ...{ "/v1/cluster/guests": { host: "kvm-a", guests: [] }, "/v1/volumes": [], "/v1/locks": [], "/v1/snapshots": [] },

@@ -44,6 +44,7 @@ const intervals: Partial<Record<GetRoute, number>> = {
   "/v1/cluster/commands": 3,
   "/v1/cluster/networks": 60,
   "/v1/cluster/resources": 30,
+  "/v1/cluster/settings": 30,
   "/v1/notify": 10,
   "/v1/vgs": 30,
   "/v1/space": 30,

@@ -11,6 +11,7 @@ import { Meter } from "../widgets/Meter.tsx";
 import { Section } from "../widgets/Section.tsx";
 import { State } from "../widgets/State.tsx";
 import { Warning } from "../widgets/Warning.tsx";
+import { ClusterSettings } from "./ClusterSettings.tsx";
 import { Failover } from "./Failover.tsx";
 import { HostsLoad } from "./Load.tsx";
 
@@ -80,6 +81,7 @@ export function Hosts() {
         </Loaded>
       </Section>
       <Failover />
+      <ClusterSettings />
       <HostsLoad hosts={[...new Set(current(hosts)?.flatMap(({ name, state }) => (state === "dead" ? [] : name)))]} />
     </>
   );
