@@ -15,7 +15,7 @@ import (
 func (p *program) clusterSetCommand() *cli.Command {
 	var flags []cli.Flag
 	for _, s := range config.Settings {
-		flags = append(flags, valueFlag(s.Name, "Set `"+s.Placeholder+"` as "+strings.ToLower(s.Text[:1])+s.Text[1:], ""))
+		flags = append(flags, valueFlag(s.Name, "Set it to `"+s.Placeholder+"`. "+s.Text, ""))
 	}
 	flags = append(flags,
 		&cli.StringSliceFlag{Name: "unset", Usage: "Remove the cluster's value of `SETTING`; can be repeated"},
