@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/command/cluster"
 	clusterrestore "virtlvm/internal/command/cluster/restore"
 	clusterselftest "virtlvm/internal/command/cluster/selftest"
+	clusterset "virtlvm/internal/command/cluster/set"
 	"virtlvm/internal/command/guest"
 	guestclone "virtlvm/internal/command/guest/clone"
 	guestcreate "virtlvm/internal/command/guest/create"
@@ -46,6 +47,7 @@ func Types(d deps.Deps) []deps.Type {
 		cluster.Types(d),
 		clusterrestore.Types(d),
 		clusterselftest.Types(d),
+		clusterset.Types(d),
 		guest.MoveTypes(d),
 		guest.Types(d),
 		guestclone.Types(d),

@@ -31,6 +31,7 @@ func (n *Node) Tasks(sources ...monitor.Source) []task.Task {
 		{Name: "lockspaces", Deadline: task.Slow, Run: n.Engine.Lockspaces.StartLockspaces},
 		{Name: "host-leases", Deadline: task.Slow, Run: n.Locks.WatchHosts},
 		{Name: "registry", Deadline: task.Slow, AfterScan: true, Run: func(ctx context.Context) { n.Registry.Run(ctx, interval) }},
+		{Name: "settings", Deadline: task.Slow, AfterScan: true, Run: func(ctx context.Context) { n.Settings.Run(ctx, interval) }},
 		{Name: "certificates", Deadline: task.Slow, Run: n.keepCertificates},
 		{Name: "definition-repair", Deadline: task.Slow, AfterScan: true, Run: n.repairDefinitions},
 		{Name: "discard-settings", Deadline: task.Slow, AfterScan: true, Run: n.removeDiscards()},
