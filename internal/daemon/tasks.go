@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"virtlvm/internal/base/task"
-	"virtlvm/internal/cluster/reported"
+	"virtlvm/internal/cluster/profile"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/service/discards"
 )
@@ -34,7 +34,7 @@ func (d *Daemon) tasks() []task.Task {
 		{Name: "jobs", Deadline: task.Slow, Run: task.Repeat(d.sweepJobs, nil)},
 
 		{Name: "peers", Deadline: task.Slow, Run: d.connectPeers},
-		{Name: "definition-reports", Deadline: task.Slow, AfterScan: true, Run: task.Every(reported.Pause, d.DefinitionReporter().Pass)},
+		{Name: "profiles", Deadline: task.Slow, AfterScan: true, Run: task.Every(profile.Pause, d.Profiles.Pass)},
 		{Name: "snapshot-discards", Deadline: task.Slow, AfterScan: true, Run: task.Every(discards.Pause, snapshots.Pass)},
 		{Name: "watchdog-timeouts", Deadline: task.Slow, Run: task.Repeat(d.Timeouts.Pass, nil)},
 		{Name: "boot-window", Deadline: task.Quick, Run: task.Delay(inventory.BootWindow-uptime(), d.endBootWindow)},

@@ -1,12 +1,13 @@
 // Package expiry keeps this host from taking the locks of a failed host before that one's watchdog has fired.
 //
 // sanlock assumes that all hosts have the same watchdog timeout, and stores it nowhere. A host with a shorter one would be granted
-// the leases of a host that may still write. So each host asks the others for their timeouts while they are alive (Timeouts), counts
+// the leases of a host that may still write. So each host notes the timeouts in the profiles of the others (Timeouts), counts
 // a host as failing until the longer one has passed (lease.Reader), and requests none of its locks before (Guard).
 package expiry
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"reflect"
 	"slices"
@@ -18,6 +19,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/profile"
 	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lease"
 )
@@ -29,24 +31,19 @@ const (
 	askTimeout = 5 * time.Second
 )
 
-var callTimeout = api.PeerCall[api.None, report]{Path: "/v1/peer/watchdog-timeout", Feature: api.FeatureSafeDefaults}
+// callTimeout is what release 0.6.0 has in place of a profile.
+var callTimeout = api.PeerCall[api.None, profile.Watchdog]{Path: "/v1/peer/watchdog-timeout", Feature: api.FeatureSafeDefaults}
 
-// report is the watchdog timeout of a host.
-type report struct {
-	Seconds int `json:"seconds"`
-	// Generations are those of its host leases, by VG. A new timeout needs a restart of sanlock, which begins new ones.
-	Generations map[string]int64 `json:"generations"`
+// covers reports whether a timeout is that of a host's present lease.
+func covers(w profile.Watchdog, vg string, h lease.Host) bool {
+	return w.Seconds > 0 && w.Generations[vg] == h.Gen
 }
 
-func (r report) covers(vg string, h lease.Host) bool {
-	return r.Seconds > 0 && r.Generations[vg] == h.Gen
-}
-
-// document is the stored state.
+// document is the stored state. It outlasts a profile that becomes unusable, and release 0.6.0 reads it too.
 type document struct {
-	Version int               `json:"version"`
-	Own     int               `json:"own"` // seconds; 0 if unknown
-	Hosts   map[string]report `json:"hosts,omitempty"`
+	Version int                         `json:"version"`
+	Own     int                         `json:"own"` // seconds; 0 if unknown
+	Hosts   map[string]profile.Watchdog `json:"hosts,omitempty"`
 }
 
 // Timeouts knows the watchdog timeouts of the hosts. Call Load first. It is safe for concurrent use.
@@ -56,6 +53,8 @@ type Timeouts struct {
 	// Hosts is lease.Reader.Hosts.
 	Hosts func(ctx context.Context, vg string) (map[int]lease.Host, error)
 	Peers api.Caller
+	// Fetch is profile.Exchange.Fetch, which passes the answer to Learn.
+	Fetch func(ctx context.Context, host string) error
 
 	refreshing sync.Mutex
 	stored     document // under refreshing
@@ -64,6 +63,7 @@ type Timeouts struct {
 	known document // its map is replaced, never changed
 	// noneSlower is set if the last survey has found no living host with a longer timeout.
 	noneSlower bool
+	published  profile.Watchdog
 }
 
 // Comparison is the result of a survey.
@@ -98,7 +98,7 @@ func (t *Timeouts) Of(vg string, h lease.Host) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	last := t.known.Hosts[h.Name]
-	if last.covers(vg, h) {
+	if covers(last, vg, h) {
 		return last.Seconds
 	}
 	return max(last.Seconds, lease.DefaultWatchdogTimeout)
@@ -139,7 +139,7 @@ func (t *Timeouts) Survey(ctx context.Context) (Comparison, error) {
 	defer t.mu.Unlock()
 	found := Comparison{Own: own.Seconds, Others: map[string]int{}}
 	for _, m := range members {
-		if last := t.known.Hosts[m.Name]; last.covers(m.vg, m.Host) {
+		if last := t.known.Hosts[m.Name]; covers(last, m.vg, m.Host) {
 			found.Others[m.Name] = last.Seconds
 		} else if _, isListed := found.Others[m.Name]; !isListed {
 			found.Others[m.Name] = 0
@@ -148,13 +148,13 @@ func (t *Timeouts) Survey(ctx context.Context) (Comparison, error) {
 	return found, err
 }
 
-// observe returns this host's report, and the other hosts that are not dead. With an error, both may be incomplete.
-func (t *Timeouts) observe(ctx context.Context) (own report, others []member, failed error) {
+// observe returns this host's timeout, and the other hosts that are not dead. With an error, both may be incomplete.
+func (t *Timeouts) observe(ctx context.Context) (own profile.Watchdog, others []member, failed error) {
 	sanlock, err := t.Sanlock(ctx)
 	if err != nil || !sanlock.Running {
-		return report{}, nil, err
+		return profile.Watchdog{}, nil, err
 	}
-	own = report{Seconds: sanlock.FireTimeout(), Generations: map[string]int64{}}
+	own = profile.Watchdog{Seconds: sanlock.FireTimeout(), Generations: map[string]int64{}}
 	for _, vg := range slices.Sorted(maps.Keys(sanlock.Spaces)) {
 		hosts, err := t.Hosts(ctx, vg)
 		if err != nil {
@@ -172,7 +172,7 @@ func (t *Timeouts) observe(ctx context.Context) (own report, others []member, fa
 }
 
 // judge notes this host's timeout, and whether another host has a longer one. Without a lockspace, that is still open.
-func (t *Timeouts) judge(own report, members []member, isComplete bool) {
+func (t *Timeouts) judge(own profile.Watchdog, members []member, isComplete bool) {
 	isSlower := func(m member) bool { return t.Of(m.vg, m.Host) > own.Seconds }
 	noneSlower := isComplete && len(own.Generations) > 0 && !slices.ContainsFunc(members, isSlower)
 
@@ -181,6 +181,7 @@ func (t *Timeouts) judge(own report, members []member, isComplete bool) {
 	t.noneSlower = noneSlower
 	if own.Seconds > 0 {
 		t.known.Own = own.Seconds
+		t.published = own
 	}
 }
 
@@ -191,7 +192,7 @@ func (t *Timeouts) refresh(ctx context.Context, members []member) {
 	known := t.snapshot()
 	var due []string
 	for _, m := range members {
-		if m.State != model.HostFail && m.Name != "" && !known.Hosts[m.Name].covers(m.vg, m.Host) {
+		if m.State != model.HostFail && m.Name != "" && !covers(known.Hosts[m.Name], m.vg, m.Host) {
 			due = append(due, m.Name)
 		}
 	}
@@ -203,17 +204,48 @@ func (t *Timeouts) refresh(ctx context.Context, members []member) {
 }
 
 func (t *Timeouts) ask(ctx context.Context, host string) error {
+	if err := t.Fetch(ctx, host); !errors.Is(err, profile.ErrUnpublished) {
+		return err
+	}
 	answer, err := callTimeout.Do(ctx, t.Peers, host, api.None{})
-	if err != nil || answer.Seconds == 0 {
+	if err != nil {
+		return err
+	}
+	t.Learn(host, answer)
+	return nil
+}
+
+// Learn notes the timeout that a host has published. The next survey stores it.
+func (t *Timeouts) Learn(host string, timeout profile.Watchdog) {
+	if timeout.Seconds == 0 {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	all := map[string]profile.Watchdog{}
+	maps.Copy(all, t.known.Hosts)
+	all[host] = timeout
+	t.known.Hosts = all
+	t.noneSlower = t.noneSlower && timeout.Seconds <= t.known.Own
+}
+
+// Published returns this host's timeout as of the last survey or Renew.
+func (t *Timeouts) Published() profile.Watchdog {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.published
+}
+
+// Renew determines the result of Published again.
+func (t *Timeouts) Renew(ctx context.Context) error {
+	own, _, err := t.observe(ctx)
+	if own.Seconds == 0 {
 		return err
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	reports := map[string]report{}
-	maps.Copy(reports, t.known.Hosts)
-	reports[host] = answer
-	t.known.Hosts = reports
-	return nil
+	t.published = own
+	return nil // the other host asks again about a lockspace that could not be read
 }
 
 func (t *Timeouts) snapshot() document {
@@ -236,13 +268,10 @@ func (t *Timeouts) store() error {
 	return nil
 }
 
-// PeerRoute answers the other hosts.
+// PeerRoute answers the hosts with release 0.6.0.
 func (t *Timeouts) PeerRoute() api.PeerRoute {
-	return callTimeout.Handle(func(ctx context.Context, _ string, _ api.None) (report, error) {
-		own, _, err := t.observe(ctx)
-		if own.Seconds == 0 {
-			return report{}, err
-		}
-		return own, nil // the caller asks again about a lockspace that could not be read
+	return callTimeout.Handle(func(ctx context.Context, _ string, _ api.None) (profile.Watchdog, error) {
+		err := t.Renew(ctx)
+		return t.Published(), err
 	})
 }

@@ -64,7 +64,7 @@ func (l Local) has(d platform.Device) bool {
 func (l Local) liveNeeds(ctx context.Context, definition []byte) platform.Needs {
 	n := platform.NeedsOf(definition)
 	if n.Passthrough {
-		host, unread := l.Hypervisor.Platform(platform.Recently(ctx))
+		host, unread := l.Hypervisor.Platform(ctx)
 		tolerate.Warn(ctx, "determine the CPU of this host", unread)
 		n.CPU = host.CPU
 	}

@@ -28,7 +28,7 @@ func (l Local) CheckLiveCPU(ctx context.Context, peers api.Caller, to string, de
 		return api.Errorf(api.KindUnknown, "cannot determine whether %s has the guest's CPU: %v", to, err)
 	}
 	tolerate.Log(ctx, "query the hardware of a host", err) // libvirt checks the rest
-	here, err := l.Hypervisor.Platform(platform.Recently(ctx))
+	here, err := l.Hypervisor.Platform(ctx)
 	tolerate.Log(ctx, "query the hardware of a host", err)
 
 	areBothKnown := here.Type != "" && there.Offers.Type != ""
@@ -80,7 +80,7 @@ func vendorRisk(from, to string) string {
 }
 
 func (l Local) vendor(ctx context.Context) string {
-	host, err := l.Hypervisor.Platform(platform.Recently(ctx))
+	host, err := l.Hypervisor.Platform(ctx)
 	tolerate.Log(ctx, "determine the CPU vendor of this host", err) // it only ranks the hosts
 	return host.Vendor()
 }

@@ -2,6 +2,7 @@ package placement
 
 import (
 	"fmt"
+	"sync"
 	"sync/atomic"
 
 	"virtlvm/internal/base/memo"
@@ -39,6 +40,7 @@ func parse(text []byte) (*parsed, error) {
 type Cache struct {
 	definitions memo.Cache[*parsed] // an idle host evaluates all of them twice a minute
 	qemu        atomic.Pointer[qemuAnswers]
+	published   sync.Map // the platform.QEMU in the profile of each other host
 }
 
 func (c *Cache) parse(text []byte) (*parsed, error) {

@@ -22,7 +22,7 @@ type Hardware struct {
 
 // Hardware evaluates this host, even if it is drained.
 func (l Local) Hardware(ctx context.Context, _ string, needs []platform.Needs) (h Hardware, err error) {
-	if h.Offers, err = l.Hypervisor.Platform(platform.Recently(ctx)); err != nil {
+	if h.Offers, err = l.Hypervisor.Platform(ctx); err != nil {
 		return h, err
 	}
 	lacks := l.hardwareCheck(ctx)

@@ -7,7 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/cluster/reported"
+	"virtlvm/internal/cluster/profile"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
 )
@@ -44,7 +44,7 @@ func (p attachPlan) rivalUse(v storage.Volume) (use, remedy string) {
 
 // useOnDownHost is rivalUse for the unregistered guests that the hosts which are down have reported.
 func (k guestAttach) useOnDownHost(ctx context.Context, p attachPlan) (use, remedy string) {
-	users, err := reported.In(k.Dirs.State).Users()
+	users, err := profile.In(k.Dirs.State).Users()
 	tolerate.Warn(ctx, "check the guests of the hosts that are down", err)
 	for _, u := range users[p.Volume] {
 		if u.UUID == p.UUID || k.Registered(u.UUID) {

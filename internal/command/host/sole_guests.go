@@ -10,7 +10,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
-	"virtlvm/internal/cluster/reported"
+	"virtlvm/internal/cluster/profile"
 	"virtlvm/internal/command/shared/bulk"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/membership"
@@ -78,7 +78,7 @@ func (k drain) onlyHere(guests []string) string {
 
 // warnSoleGuests names the guests that vanish with a host, according to the last report of its definitions.
 func (k remove) warnSoleGuests(ctx context.Context, host string) {
-	guests, err := reported.In(k.Dirs.State).Read(host)
+	guests, err := profile.In(k.Dirs.State).Guests(host)
 	if err != nil {
 		tolerate.Warn(ctx, "check for guests that only "+host+" defines", err)
 		return

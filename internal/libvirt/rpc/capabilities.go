@@ -7,6 +7,7 @@ import (
 
 	"github.com/digitalocean/go-libvirt"
 
+	"virtlvm/internal/base/dirstamp"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/libvirt/platform"
 )
@@ -18,23 +19,43 @@ func (v *Virt) probing() *Virt {
 	return &Virt{o}
 }
 
-// Platform returns what this host offers to a new guest.
+// platformMaxAge bounds the effect of a change that none of platformPaths shows.
+const platformMaxAge = time.Hour
+
+// platformPaths are the files and directories on which libvirt's capabilities depend, besides QEMU itself.
+func platformPaths() []string {
+	return []string{
+		"/run/libvirtd.pid", "/run/virtqemud.pid", "/etc/libvirt/qemu.conf", "/dev/kvm", "/usr/bin/swtpm",
+		"/usr/share/qemu/firmware", "/etc/qemu/firmware", "/usr/lib/x86_64-linux-gnu/qemu", "/usr/lib64/qemu", "/usr/lib64/qemu-kvm",
+	}
+}
+
+// Platform returns what this host offers to a new guest. libvirt is slow to describe that, so the answer is kept until libvirt
+// restarts, or QEMU or its firmware changes.
 func (v *Virt) Platform(ctx context.Context) (platform.Host, error) {
-	if last := v.o.platform.Load(); last != nil && time.Since(last.at) < platform.ToleratedAge(ctx) {
+	var emulator string
+	last := v.o.platform.Load()
+	if last != nil {
+		emulator = last.host.Emulator
+	}
+	stamp := dirstamp.OfPaths("", append(platformPaths(), emulator)...)
+	if emulator != "" && stamp.Matches(last.stamp) && time.Since(last.at) < platformMaxAge {
 		return last.host, nil
 	}
+
 	began := time.Now()
 	host, err := v.readPlatform(ctx)
 	if err == nil {
-		v.o.platform.Store(&knownPlatform{host, began})
+		v.o.platform.Store(&knownPlatform{host, stamp, began})
 	}
 	return host, err
 }
 
 // knownPlatform is the last result of Platform.
 type knownPlatform struct {
-	host platform.Host
-	at   time.Time
+	host  platform.Host
+	stamp dirstamp.Paths
+	at    time.Time
 }
 
 func (v *Virt) readPlatform(ctx context.Context) (platform.Host, error) {

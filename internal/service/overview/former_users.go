@@ -7,14 +7,14 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/cluster/reported"
+	"virtlvm/internal/cluster/profile"
 )
 
 // formerUsers has the guests that removed hosts have last reported, by the names of their volumes.
-type formerUsers map[string][]reported.User
+type formerUsers map[string][]profile.User
 
 func (c *Cluster) formerUsers(ctx context.Context) formerUsers {
-	all, err := reported.In(c.Deps.Dirs.State).Users()
+	all, err := profile.In(c.Deps.Dirs.State).Users()
 	tolerate.Log(ctx, "read the definitions of the other hosts", err) // the tags of a volume still name its owner
 	former := formerUsers{}
 	for volume, users := range all {

@@ -113,7 +113,7 @@ func TestLostGuestMayStillRunOnAHostThatHasReportedIt(t *testing.T) {
 		s.AddGuest(1)
 		saveGuest(s, "vm1")
 		s.DefineOn(s.B, []byte(s.DefinitionOf(s.A, "vm1")))
-		s.B.Node().DefinitionReporter().Pass(ctx)
+		s.B.Node().Profiles.Pass(ctx)
 		loseVG(s, "vg_san")
 		s.B.PowerCut()
 		s.Expire()

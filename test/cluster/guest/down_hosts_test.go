@@ -55,7 +55,7 @@ func reportedDiskOfDownHost(t *testing.T) *rig.Rig {
 	r := rig.New(t)
 	r.AddVolume("vg_san", "data", rig.Size)
 	cluster.Define(t, r.B, "other", 2, cluster.Disk{Path: "data"})
-	r.B.Node().DefinitionReporter().Pass(ctx)
+	r.B.Node().Profiles.Pass(ctx)
 	r.B.PowerCut()
 	r.Expire()
 	return r
@@ -100,7 +100,7 @@ func TestLaterReportReplacesTheEarlierOne(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)
 	r.AddVolume("vg_san", "data", rig.Size)
-	reporter := r.B.Node().DefinitionReporter()
+	reporter := r.B.Node().Profiles
 	cluster.Define(t, r.B, "other", 2, cluster.Disk{Path: "data"})
 	reporter.Pass(ctx)
 	cluster.Define(t, r.B, "other", 2)

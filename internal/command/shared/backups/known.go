@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/profile"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/config/parse"
 	"virtlvm/internal/engine/env"
@@ -23,10 +24,7 @@ const listingTimeout = 8 * time.Second
 // callKnown asks a host for the directories that it would search, and for what it finds there.
 var callKnown = api.PeerCall[deps.BackupQuery, []knownBackups]{
 	Path: "/v1/peer/backup/known", Feature: api.FeatureSafeDefaults, MaxBody: api.MaxSmallRequest,
-}.Or(func(ctx context.Context, host string) ([]knownBackups, error) {
-	api.Warn(ctx, api.WarnOutdated, host, "%s runs an older release, and may know a later backup; see 'virtlvm backup list' there", host)
-	return nil, nil
-})
+}
 
 // knownBackups describes one directory of a host.
 type knownBackups struct {
@@ -37,6 +35,8 @@ type knownBackups struct {
 	Problem string `json:"problem,omitempty"`
 
 	host string
+	// isRecalled is set if the host has not answered, and its profile names the directory.
+	isRecalled bool
 }
 
 // listKnown answers callKnown.
@@ -73,7 +73,8 @@ func listIDs(ctx context.Context, d deps.Deps, dir, mount string, q deps.BackupQ
 	return byGuest, nil
 }
 
-// askOthers returns the directories of the other hosts. The error names those that have not answered.
+// askOthers returns the directories of the other hosts. The profile of a host that does not answer stands in for it. The error names
+// those that have none.
 func askOthers(ctx context.Context, d deps.Deps, q deps.BackupQuery) (all []knownBackups, silent error) {
 	answers, missing := hosts.Ask(ctx, hosts.Others(ctx, d.Engine, d.Host), d.Peers, callKnown, nil, q)
 	for _, answer := range answers {
@@ -82,12 +83,22 @@ func askOthers(ctx context.Context, d deps.Deps, q deps.BackupQuery) (all []know
 			all = append(all, one)
 		}
 	}
-	if len(missing) == 0 {
-		return all, nil
-	}
 	var reasons []string
 	for _, m := range missing {
-		reasons = append(reasons, fmt.Sprintf("%s may know a later backup, and cannot be asked: %v", m.Host, m.Err))
+		kept, _ := profile.In(d.Dirs.State).Profile(m.Host)
+		if !kept.Has(profile.PartBackupDirs) {
+			reasons = append(reasons, fmt.Sprintf("%s may know a later backup, and cannot be asked: %v", m.Host, m.Err))
+			continue
+		}
+		for _, dir := range kept.BackupDirs {
+			all = append(all, knownBackups{Dir: dir, host: m.Host, isRecalled: true})
+		}
+		where := strings.Join(append(kept.BackupDirs, "the directory of a policy"), " or ")
+		api.Warn(ctx, api.WarnNotChecked, m.Host, "%s cannot be asked, and may have a later backup in %s, unless the hosts share it",
+			m.Host, where)
+	}
+	if len(reasons) == 0 {
+		return all, nil
 	}
 	return all, api.Errorf(api.KindUnreachable, "%s; specify the directory with --dir", strings.Join(reasons, "; "))
 }

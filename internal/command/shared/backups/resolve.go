@@ -92,7 +92,8 @@ func search(ctx context.Context, d deps.Deps, dir, guest, id string) (result sea
 func addOthers(known map[string]knownDir, others []knownBackups) {
 	for _, other := range others {
 		dir := known[other.Dir]
-		dir.readElsewhere = dir.readElsewhere || other.Problem == ""
+		isRead := other.Problem == "" && !other.isRecalled
+		dir.readElsewhere = dir.readElsewhere || isRead
 		known[other.Dir] = dir
 	}
 }

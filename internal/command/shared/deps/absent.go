@@ -8,7 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/cluster/reported"
+	"virtlvm/internal/cluster/profile"
 	"virtlvm/internal/engine/volume"
 )
 
@@ -20,7 +20,7 @@ type AbsentGuest struct {
 
 // FindAbsent returns the guest with a name or UUID, or the zero value. One that was deleted since the report does not count.
 func FindAbsent(ctx context.Context, d Deps, guest string) AbsentGuest {
-	reports, err := reported.In(d.Dirs.State).All()
+	reports, err := profile.In(d.Dirs.State).All()
 	tolerate.Log(ctx, "read the definitions of the other hosts", err) // the tags of its volumes still show a guest
 	_, down, err := d.Engine.Membership(ctx)
 	tolerate.Log(ctx, "list the hosts", err) // likewise

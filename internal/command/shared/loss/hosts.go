@@ -10,7 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
-	"virtlvm/internal/cluster/reported"
+	"virtlvm/internal/cluster/profile"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/volume"
 	"virtlvm/internal/libvirt/running"
@@ -117,7 +117,12 @@ func (l Loss) mayRunUnseen(ctx context.Context, d deps.Deps, host, uuid string) 
 	if entry, _ := d.Registry.Lookup(uuid); entry.Guest != nil || len(l.Volumes) == 0 {
 		return false
 	}
-	guests, err := reported.In(d.Dirs.State).Read(host)
+	profiles := profile.In(d.Dirs.State)
+	wasRegistered := d.Registered(uuid) || d.Registry.LostRegistration(ctx, uuid).Registered
+	if _, hasProfile := profiles.Profile(host); hasProfile && wasRegistered { // every host defines it, and no profile lists it
+		return true
+	}
+	guests, err := profiles.Guests(host)
 	tolerate.Log(ctx, "read the definitions of a host", err) // it may then have any guest
 	return err != nil || slices.ContainsFunc(guests, func(g volume.ReportedGuest) bool { return g.UUID == uuid })
 }
