@@ -32,6 +32,12 @@ func (g guest) alternatives(host string) []string {
 	})
 }
 
+// hasCrashed reports whether the guest has ended on a host that goes on.
+func (g guest) hasCrashed() bool {
+	run := g.Guest.Run
+	return !run.Open && !slices.Contains([]string{registration.EndEvacuated, registration.EndHostFailed, registration.EndHostShutdown}, run.End)
+}
+
 // byPriority sorts guests, the highest priority first.
 func byPriority(guests []guest) []guest {
 	slices.SortStableFunc(guests, func(a, b guest) int { return cmp.Compare(b.Guest.HA.Priority, a.Guest.HA.Priority) })
@@ -46,9 +52,13 @@ func (g guest) among(layout placement.Layout) placement.Rules {
 // betterHosts counts the hosts that the guest's groups prefer to one. A host that has given the guest up does not count.
 func (g guest) betterHosts(layout placement.Layout, than string, hosts []string) (count int) {
 	rules := g.among(layout)
+	if !rules.HasGroup() {
+		return 0
+	}
+	here := rules.Judge(than)
 	for _, host := range hosts {
 		hasGivenUp := g.Guest.Run.End == registration.EndEvacuated && host == g.Guest.Run.Host.Name
-		if !hasGivenUp && rules.Judge(host).BetterThan(rules.Judge(than)) {
+		if !hasGivenUp && rules.Judge(host).BetterThan(here) {
 			count++
 		}
 	}
@@ -109,7 +119,7 @@ func orders(guests []guest, layout placement.Layout) map[string][]string {
 func (s spread) order(g guest) []string {
 	hosts, run, keys := g.candidates(), g.Guest.Run, map[string]string{}
 	evacuated := run.End == registration.EndEvacuated
-	crashed := !run.Open && !evacuated && run.End != registration.EndHostFailed && run.End != registration.EndHostShutdown
+	crashed := g.hasCrashed()
 	for _, host := range hosts {
 		failed := run.LastRefusal(host) + 1
 		tried := 0

@@ -99,7 +99,7 @@ type Supervisor struct {
 type turn struct {
 	failure    string
 	at         time.Duration  // uptime
-	crowded    time.Duration  // replaces at while the groups of the guest prefer another host
+	round      time.Duration  // the time in which each host has one turn
 	lastResort time.Duration  // from then on, every host that fits has had its turn
 	problem    *alarm.Problem // of this host's last attempt
 }
@@ -223,23 +223,13 @@ func (s *Supervisor) turnOf(g guest, orders func() map[string][]string) turn {
 	if s.Uptime()-s.watch.joinedAt < joinWindow {
 		step = joinStagger
 	}
-	first := s.Uptime() + time.Duration(run.Restarts())*backoff
-	if run.LastRefusal(s.Host) >= 0 {
-		first += min(time.Duration(run.Refusals())*backoff, slowRetry)
-	}
-	lastResort := first + time.Duration(len(order)+slices.Index(order, s.Host))*step
-	var problem *alarm.Problem
+	t := newTurn(g, s.Host, order, s.Uptime(), step)
+	t.failure = failure
 	if wasDue && run.Refusals() > 0 { // the retries of another host must neither end the alarm nor postpone this one for ever
-		lastResort = min(lastResort, previous.lastResort)
-		problem = previous.problem
+		t.lastResort = min(t.lastResort, previous.lastResort)
+		t.problem = previous.problem
 	}
-	return turn{
-		problem:    problem,
-		failure:    failure,
-		at:         first + time.Duration(max(0, slices.Index(order, s.Host)))*step,
-		crowded:    lastResort + groupWait,
-		lastResort: lastResort,
-	}
+	return t
 }
 
 // evaluate determines whether this host can run the guests, unless that is known.
@@ -281,8 +271,7 @@ func (s *Supervisor) restart(ctx context.Context, ready []guest, layout placemen
 		case s.Uptime() < t.at:
 		case against != "":
 			s.failed(g, errors.New(against))
-		case s.Uptime() < t.crowded && g.betterHosts(layout, s.Host, g.alternatives(s.Host)) > 0,
-			s.Uptime() < t.crowded+uplinkWait && fit.Impaired() && len(g.alternatives(s.Host)) > 0:
+		case s.Uptime() < t.earliest(g, s.Host, fit, promised[fit.Huge], layout):
 			t.at = s.Uptime() + backoff
 			s.turns[g.UUID] = t
 		default:

@@ -10,30 +10,6 @@ import (
 // tolerance is the difference between the loads of two hosts, relative to the mean, that justifies no migration.
 const tolerance = 0.2
 
-// Load is the memory of a host and the guests that run there.
-type Load struct {
-	Host string `json:"host"`
-	Memory
-	Drained bool       `json:"drained,omitempty"`
-	Guests  []Resident `json:"guests"`
-}
-
-// Resident is a running guest.
-type Resident struct {
-	Name   string `json:"name"`
-	UUID   string `json:"uuid"`
-	Memory int64  `json:"memory"`
-	Huge   bool   `json:"huge,omitempty"`
-}
-
-// Assigned returns the memory of the guests.
-func (l Load) Assigned() (sum int64) {
-	for _, g := range l.Guests {
-		sum += g.Memory
-	}
-	return sum
-}
-
 // Move is a migration of a balance.
 type Move struct {
 	Resident
@@ -46,6 +22,8 @@ type pan struct {
 	used, size float64
 	free       map[bool]int64 // by Resident.Huge; departures add nothing, so that the moves can run in any order
 	drained    bool
+	// spare is by how much its guests are below the limit of normal memory, in bytes.
+	spare int64
 }
 
 func (p *pan) share() float64 { return p.used / p.size }
@@ -86,7 +64,7 @@ func Balance(loads []Load, rules func(uuid string) Rules, possible func(uuid, to
 	for _, l := range loads {
 		p := &pan{
 			name: l.Host, used: float64(l.Assigned()), size: float64(cmp.Or(l.Total, l.Free+l.Assigned(), 1)),
-			free: map[bool]int64{false: l.Free, true: l.FreeHuge}, drained: l.Drained,
+			free: map[bool]int64{false: l.Free, true: l.FreeHuge}, drained: l.Drained, spare: l.Fit(Resident{}).spare(0),
 		}
 		for _, g := range l.Guests {
 			weights = append(weights, &weight{Resident: g, rules: rules(g.UUID), on: p})
@@ -150,7 +128,9 @@ func (b balancer) allows(s step) bool {
 	for _, w := range s.guests {
 		needed[w.Huge] += w.Memory
 		fits := needed[w.Huge] <= s.to.free[w.Huge]
-		if w.moved || !fits || w.rules.Judge(s.to.name).Forbidden || !b.possible(w.UUID, s.to.name) {
+		isForced := w.on.spare < 0 || w.rules.Judge(w.on.name).Forbidden
+		overcommits := !w.Huge && needed[false] > s.to.spare && !isForced
+		if w.moved || !fits || overcommits || w.rules.Judge(s.to.name).Forbidden || !b.possible(w.UUID, s.to.name) {
 			return false
 		}
 	}
@@ -201,6 +181,10 @@ func (s step) take() []Move {
 		w.on.used -= float64(w.Memory)
 		s.to.used += float64(w.Memory)
 		s.to.free[w.Huge] -= w.Memory
+		if !w.Huge {
+			w.on.spare += w.Memory
+			s.to.spare -= w.Memory
+		}
 		w.on = s.to
 		w.moved = true
 		w.rules.Put(s.to.name)

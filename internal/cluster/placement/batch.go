@@ -76,7 +76,8 @@ func (c *Candidate) takesAll(guest int, followers []Request) bool {
 	for _, f := range followers {
 		fit := c.Fits[f.Index]
 		isExcluded := f.Only != "" && f.Only != c.Host
-		if isExcluded || fit.Against(c.promised[fit.Huge]+added[fit.Huge]) != "" {
+		promised := c.promised[fit.Huge] + added[fit.Huge]
+		if isExcluded || fit.Against(promised) != "" || fit.Overcommits(promised) {
 			return false
 		}
 		added[fit.Huge] += fit.Memory

@@ -8,19 +8,23 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/libvirt/prereq"
+	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/libvirt/uplink"
 	"virtlvm/internal/san/lunwatch"
 )
@@ -53,6 +57,12 @@ type Fit struct {
 	Memory int64 `json:"memory"`
 	Free   int64 `json:"free"`
 	Huge   bool  `json:"huge,omitempty"`
+	// Assigned is the memory of that kind which the host's guests have, and Limit what they may have, or 0 if that is unknown.
+	// Assigned includes Arriving, which is that of other guests that do not run yet, and Own, which is that of this guest.
+	Assigned int64 `json:"assigned,omitempty"`
+	Limit    int64 `json:"limit,omitempty"`
+	Arriving int64 `json:"arriving,omitempty"`
+	Own      int64 `json:"own,omitempty"`
 	// Stateful is set if the guest keeps NVRAM or TPM state in files.
 	Stateful bool `json:"stateful,omitempty"`
 	// Problems are the reasons against the host, except for memory; see Against.
@@ -68,6 +78,12 @@ type Fit struct {
 	IncompleteVG string `json:"incomplete_vg,omitempty"`
 	// Risk is why a live migration to the host may harm the guest. Hosts without one are preferred.
 	Risk string `json:"risk,omitempty"`
+	// Proofs answer the challenge of a Query for the guest's secrets, by their IDs. They must not be stored.
+	Proofs map[string][]byte `json:"proofs,omitempty"`
+	// Doubt is why the host may be unable to run the guest although it has no problem, as with a secret that cannot be compared.
+	Doubt string `json:"-"`
+
+	fingerprints prereq.Fingerprints
 }
 
 // Disconnection describes NoUplink, or returns "".
@@ -99,6 +115,7 @@ func (f Fit) Trying() Fit {
 func (f Fit) Replacing(present []byte) Fit {
 	if size, huge, _ := RequiredMemory(present); huge == f.Huge { //nolint:errcheck // the guest then needs all of its memory
 		f.Memory = max(f.Memory-size, 0)
+		f.Own = 0
 	}
 	return f
 }
@@ -110,6 +127,35 @@ func (f Fit) Against(promised int64) string {
 		return fmt.Sprintf("not enough memory: %s required, %s available", api.FormatSize(f.Memory), api.FormatSize(max(f.Free-promised, 0)))
 	}
 	return api.OneLine(strings.Join(f.Problems, "; also, "))
+}
+
+// spare returns by how much the host would stay below its limit with the guest, in bytes. promised is that of Against.
+func (f Fit) spare(promised int64) int64 {
+	if f.Limit == 0 {
+		return math.MaxInt64 / 2 // leaves room for sums
+	}
+	return f.Limit - (f.Assigned - f.Own + promised + f.Memory)
+}
+
+// Overcommits reports whether the guests of the host would have more memory than its limit. They can run as long as they do not use
+// it all, so such a host is only a late choice.
+func (f Fit) Overcommits(promised int64) bool { return f.Memory > 0 && f.spare(promised) < 0 }
+
+// Overcommit describes Overcommits, or returns "".
+func (f Fit) Overcommit(promised int64) string {
+	if !f.Overcommits(promised) {
+		return ""
+	}
+	return fmt.Sprintf("its guests would have %s of memory, and the limit is %s",
+		api.FormatSize(f.Limit-f.spare(promised)), api.FormatSize(f.Limit))
+}
+
+// WarnOfOvercommit gives the warning for a guest that overcommits a host.
+func (f Fit) WarnOfOvercommit(ctx context.Context, guest, host string) {
+	if excess := f.Overcommit(0); excess != "" {
+		api.Warn(ctx, api.WarnPlacement, host, "guest %s overcommits the memory of %s: %s; the kernel ends a guest if they use it all",
+			guest, host, excess)
+	}
 }
 
 // Local evaluates this host.
@@ -124,7 +170,12 @@ type Local struct {
 	Tagged        func(tag string) []model.Volume // from the latest listings; optional
 	Parsed        *Cache                          // optional
 	Batches       *view.Pool                      // of the previews for which other hosts ask
-	GoingDown     func() bool                     // optional; it keeps running guests away
+	// Observe returns the running guests. Without it, no memory counts as assigned.
+	Observe func() (running.Snapshot, error)
+	// MemoryOvercommit returns the ratio of the memory that guests may have to that of the host. It comes with Observe.
+	MemoryOvercommit func() float64
+	Now              func() time.Time
+	GoingDown        func() bool // optional; it keeps running guests away
 	// Unready returns what the daemon knows against a start of a guest here. It is optional, and applies with Guest.Prove.
 	Unready func(ctx context.Context, uuid string) error
 	// Unable returns why this host restarts no guest. It is optional, and applies with Guest.Restart.
@@ -160,9 +211,11 @@ func (l Local) Evaluate(ctx context.Context, guests ...Guest) []Fit {
 			general = append(general, err.Error())
 		}
 	}
-	memory, err := l.Memory()
-	if err != nil {
+	load, err := l.Load()
+	if err != nil && load.Memory == (Memory{}) {
 		general = append(general, err.Error())
+	} else {
+		tolerate.Log(ctx, "determine the memory of the running guests", err) // it refuses no guest
 	}
 	starter, lacks := &prereq.Starter{Host: l.Host, Offline: l.Offline}, l.hardwareCheck(ctx)
 	trial := &trials{Hypervisor: l.Hypervisor, unready: l.Unready, results: map[platform.Virtual]error{}}
@@ -178,10 +231,10 @@ func (l Local) Evaluate(ctx context.Context, guests ...Guest) []Fit {
 		dom := p.dom
 		f.Memory = p.memory
 		f.Huge = p.huge
-		f.UUID, f.Free, f.Problems = dom.UUID, memory.Free, general
-		if f.Huge {
-			f.Free = memory.FreeHuge
-		}
+		f.UUID = dom.UUID
+		f.Problems = general
+		f.fingerprints = starter.Fingerprints(ctx, dom, p.connections)
+		*f = load.Apply(*f)
 		for _, state := range gueststate.Locations(dom, l.Host.Resolver) {
 			f.Stateful = f.Stateful || !state.Implicit
 		}

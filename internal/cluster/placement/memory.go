@@ -14,6 +14,9 @@ type Memory struct {
 	Total    int64 `json:"total"`
 	Free     int64 `json:"free"`
 	FreeHuge int64 `json:"free_huge"`
+	// TotalHuge is the pool of huge pages of the default size, and HugePools those of all sizes. Total includes them.
+	TotalHuge int64 `json:"total_huge,omitempty"`
+	HugePools int64 `json:"huge_pools,omitempty"`
 }
 
 // Memory returns that of this host.
@@ -35,7 +38,8 @@ func ReadMemory(root string) (Memory, error) {
 	}
 	return Memory{
 		Total: values["MemTotal:"] << 10, Free: values["MemAvailable:"] << 10,
-		FreeHuge: (values["HugePages_Free:"] - values["HugePages_Rsvd:"]) * values["Hugepagesize:"] << 10,
+		FreeHuge:  (values["HugePages_Free:"] - values["HugePages_Rsvd:"]) * values["Hugepagesize:"] << 10,
+		TotalHuge: values["HugePages_Total:"] * values["Hugepagesize:"] << 10, HugePools: values["Hugetlb:"] << 10,
 	}, nil
 }
 

@@ -36,9 +36,12 @@ func parse(text []byte) (*parsed, error) {
 	return p, nil
 }
 
-// Cache keeps what a host would otherwise determine again and again. The zero value is empty, and a nil Cache keeps nothing.
+// Cache keeps the claims on a host, and what it would otherwise determine again and again.
+// The zero value is empty, and a nil Cache keeps nothing.
 type Cache struct {
-	definitions memo.Cache[*parsed] // an idle host evaluates all of them twice a minute
+	definitions memo.Cache[*parsed]  // an idle host evaluates all of them twice a minute
+	residents   memo.Cache[Resident] // by status file
+	claims      claims
 	qemu        atomic.Pointer[qemuAnswers]
 	published   sync.Map // the platform.QEMU in the profile of each other host
 }
@@ -48,4 +51,11 @@ func (c *Cache) parse(text []byte) (*parsed, error) {
 		return parse(text)
 	}
 	return c.definitions.Parse(text, parse)
+}
+
+func (c *Cache) statusFiles() *memo.Cache[Resident] {
+	if c == nil {
+		return nil
+	}
+	return &c.residents
 }

@@ -20,6 +20,8 @@ type Query struct {
 	Guests []Guest `json:"guests"`
 	// Batch is that of api.PeerPlan.
 	Batch string `json:"batch,omitempty"`
+	// Salt is the challenge for Fit.Proofs. Release 0.6.0 ignores it.
+	Salt string `json:"salt,omitempty"`
 }
 
 // Candidate is what one host has answered.
@@ -37,12 +39,13 @@ type Survey []*Candidate
 
 // Survey asks the hosts, usually the live ones, in parallel. They may include this one.
 func (l Local) Survey(ctx context.Context, peers api.Caller, names []string, guests ...Guest) Survey {
+	salt := newSalt(ctx)
 	answers, missing := hosts.Each(ctx, hosts.Group{Self: l.Name, Names: names}, func(ctx context.Context, host string) ([]Fit, error) {
 		return evaluateOnce(ctx, host, guests, func(asked []Guest) ([]Fit, error) {
 			if host == l.Name {
-				return l.Evaluate(ctx, asked...), nil
+				return answering(salt, l.Evaluate(ctx, asked...)), nil
 			}
-			return callEvaluate.Do(ctx, peers, host, Query{Guests: asked, Batch: view.BatchOf(ctx)})
+			return callEvaluate.Do(ctx, peers, host, Query{Guests: asked, Batch: view.BatchOf(ctx), Salt: salt})
 		})
 	})
 	unknown := func(why string) []Fit {
@@ -91,7 +94,7 @@ func (c Choice) Reason() string {
 }
 
 // Choose selects, for the guest with the given index, the fit host with the fewest lost uplinks, then with all LUNs,
-// then without a risk, then the best for its groups, and then with the most available memory.
+// then without a risk, then one that it does not overcommit, then the best for its groups, and then the one with the most room.
 func (s Survey) Choose(guest int, rules Rules) Choice { return s.choose(guest, rules, nil) }
 
 // choose is Choose for a guest that the followers, which are of its keep-together group, are to join.
@@ -99,43 +102,51 @@ func (s Survey) choose(guest int, rules Rules, followers []Request) (choice Choi
 	var best []int64 // the lowest rank so far
 	for _, c := range s {
 		fit := c.Fits[guest]
-		free := fit.Free - c.promised[fit.Huge]
-		v := api.HostVerdict{Host: c.Host, Reason: fit.Against(c.promised[fit.Huge])}
+		promised := c.promised[fit.Huge]
+		v := api.HostVerdict{Host: c.Host, Reason: fit.Against(promised)}
 		verdict := rules.Judge(c.Host)
 		verdict.cramped = verdict.cramped || !c.takesAll(guest, followers)
 		switch {
 		case verdict.Forbidden:
 			v.Reason = "it is not one of the guest's allowed hosts"
 		case v.Reason == "":
-			v.Fit, v.Reason = true, api.FormatSize(free)+" of memory available"
-			if fit.CPUProblem != "" { // see Trying
-				v.Reason += ", but libvirt may refuse the start (" + fit.CPUProblem + ")"
-			}
-			v.Reason += verdict.remarks()
-			if c.Host == rules.Preferred {
-				free = math.MaxInt64
-			}
-			if len(fit.NoUplink) > 0 {
-				v.Reason += ", but " + fit.Disconnection()
-			}
-			var incomplete int64
-			if fit.IncompleteVG != "" {
-				incomplete++
-				v.Reason += ", but " + fit.IncompleteVG
-			}
-			var risks int64
-			if fit.Risk != "" {
-				risks++
-				v.Reason += ", but " + fit.Risk
-			}
-			rank := slices.Concat([]int64{int64(len(fit.NoUplink)), incomplete, risks}, verdict.Rank(), []int64{-free})
+			v.Fit = true
+			v.Reason = fit.describe(promised, verdict)
+			rank := fit.rank(promised, verdict, c.Host == rules.Preferred)
 			if best == nil || slices.Compare(rank, best) < 0 {
-				best, choice.Host = rank, c.Host
+				best = rank
+				choice.Host = c.Host
 			}
 		}
 		choice.Hosts = append(choice.Hosts, v)
 	}
 	return choice
+}
+
+// describe explains the verdict on a host that can run the guest.
+func (f Fit) describe(promised int64, rules Verdict) string {
+	text := api.FormatSize(f.Free-promised) + " of memory available"
+	if f.CPUProblem != "" { // see Trying
+		text += ", but libvirt may refuse the start (" + f.CPUProblem + ")"
+	}
+	text += rules.remarks()
+	for _, drawback := range []string{f.Disconnection(), f.IncompleteVG, f.Risk, f.Overcommit(promised)} {
+		if drawback != "" {
+			text += ", but " + drawback
+		}
+	}
+	return text
+}
+
+// rank orders the hosts that can run the guest. The lowest is the best.
+func (f Fit) rank(promised int64, rules Verdict, isPreferred bool) []int64 {
+	penalty := map[bool]int64{true: 1}
+	room := min(f.Free-promised-f.Arriving, f.spare(promised)+f.Memory)
+	if isPreferred {
+		room = math.MaxInt64
+	}
+	drawbacks := []int64{int64(len(f.NoUplink)), penalty[f.IncompleteVG != ""], penalty[f.Risk != ""], penalty[f.Overcommits(promised)]}
+	return slices.Concat(drawbacks, rules.Rank(), []int64{-room})
 }
 
 // ChooseOrTry is Choose, but falls back to a host that fails only the comparison of a stopped guest's CPU.
@@ -149,9 +160,9 @@ func (s Survey) ChooseOrTry(guest int, rules Rules) Choice {
 	return s.Choose(guest, rules)
 }
 
-// Promise reserves a guest's memory on a host for the following choices.
+// Promise reserves a guest's memory on a host for the following choices, unless the host counts it already.
 func (s Survey) Promise(guest int, host string) {
-	if c := s.Host(host); c != nil {
+	if c := s.Host(host); c != nil && c.Fits[guest].Own == 0 {
 		c.promised[c.Fits[guest].Huge] += c.Fits[guest].Memory
 	}
 }
@@ -177,7 +188,7 @@ func (l Local) PeerRoutes() []api.PeerRoute {
 		if err := l.Scanned(ctx); err != nil {
 			return nil, err
 		}
-		return l.Evaluate(l.Batches.JoinBatch(ctx, peer, q.Batch), q.Guests...), nil
+		return answering(q.Salt, l.Evaluate(l.Batches.JoinBatch(ctx, peer, q.Batch), q.Guests...)), nil
 	}
-	return []api.PeerRoute{callEvaluate.Handle(evaluate), callHardware.Handle(l.Hardware)}
+	return []api.PeerRoute{callEvaluate.Handle(evaluate), callHardware.Handle(l.Hardware), callClaim.Handle(l.answerClaim)}
 }

@@ -97,12 +97,16 @@ func (k start) Plan(ctx context.Context, _ api.ClusterStartArgs) (command.Plan, 
 		request.Preferred = cmp.Or(command.ShownHost(ctx, m.Guest), stopped.Guests[m.UUID].Host)
 		requests = append(requests, request)
 	}
-	for i, choice := range k.Placement().Survey(ctx, k.Peers, all.Answered, asked...).ChooseAll(requests) {
+	survey := k.Placement().Survey(ctx, k.Peers, all.Answered, asked...)
+	for i, choice := range survey.ChooseAll(requests) {
 		m := &p.Moves[requests[i].Index]
 		m.Take(choice)
 		m.Hosts = nil // too many to store
 		m.With = requests[i].MateNames()
 		if m.Planned() {
+			fit := survey.Host(m.To).Fits[requests[i].Index]
+			m.Memory = fit.Memory
+			m.Huge = fit.Huge
 			m.Reason = fmt.Sprintf("priority %d; stopped at %s", -m.Stage, stopped.Guests[m.UUID].Time.Local().Format(time.DateTime))
 		}
 		rules.WarnOfSplit(ctx, requests[i].Rules)

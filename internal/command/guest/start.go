@@ -32,12 +32,24 @@ type startPlan struct {
 	// Repeats counts the further jobs after a command of another host has had the guest's record, first at Refused.
 	Repeats int       `json:"repeats,omitempty"`
 	Refused time.Time `json:"refused,omitzero"`
+	// Memory and Huge are those of placement.Fit. Overcommits is set if the plan has warned of that.
+	Memory      int64 `json:"memory,omitempty"`
+	Huge        bool  `json:"huge,omitempty"`
+	Overcommits bool  `json:"overcommits,omitempty"`
+
+	// survey and rules have led to the choice. A stored plan has neither.
+	survey placement.Survey
+	rules  placement.Rules
 }
 
 func (k start) Place(ctx context.Context, a api.StartArgs) (string, error) {
 	if a.On == "" {
-		p, err := k.choose(ctx, a, nil, k.startsUnderWay(ctx, a.Guest)...)
-		return p.Host, err
+		starting := k.startsUnderWay(ctx, a.Guest)
+		p, err := k.choose(ctx, a, nil, starting...)
+		if err != nil || command.IsPreview(ctx) {
+			return p.Host, err
+		}
+		return cmp.Or(k.settle(ctx, p, starting), p.Host), nil
 	}
 	if err := k.LiveHosts(ctx).Check(a.On); err != nil {
 		return "", err
@@ -50,6 +62,14 @@ func (k start) Plan(ctx context.Context, a api.StartArgs) (command.Plan, error) 
 	if guest, ok := rebootOf(ctx); ok {
 		return k.planAgain(ctx, guest)
 	}
+	plan, err := k.planHere(ctx, a)
+	if err != nil {
+		k.withdraw(ctx, startPlan{instance: instance{Guest: a.Guest}})
+	}
+	return plan, err
+}
+
+func (k start) planHere(ctx context.Context, a api.StartArgs) (command.Plan, error) {
 	p, err := k.choose(ctx, a, nil)
 	if err != nil {
 		return command.Plan{}, err
@@ -63,6 +83,11 @@ func (k start) Plan(ctx context.Context, a api.StartArgs) (command.Plan, error) 
 	if !p.Hosts[i].Fit {
 		return command.Plan{}, deps.Unsupported("cannot start guest %s on %s: %s", a.Guest, k.Host, reason)
 	}
+	fit := p.survey.Host(k.Host).Fits[0]
+	fit.WarnOfOvercommit(ctx, a.Guest, k.Host)
+	p.Memory = fit.Memory
+	p.Huge = fit.Huge
+	p.Overcommits = fit.Overcommits(0)
 	rules.Warn(ctx, rules.Of(ctx, k.Deps, p.UUID, nil), k.Host)
 	dom, unread := k.Local().Defined(a.Guest)
 	tolerate.Warn(ctx, "check the uplinks of the guest", unread)
@@ -150,6 +175,11 @@ func (k start) choose(ctx context.Context, a api.StartArgs, present []byte, star
 			return p, err
 		}
 	}
+	if entry, _ := k.Registry.Lookup(p.UUID); entry.Guest != nil {
+		survey.CompareSecrets(0, entry.Guest.Run.Host.Name)
+	}
+	p.survey = survey
+	p.rules = inForce
 	choice := k.chooseBeside(survey, inForce, starting)
 	if p.Host, p.Hosts = choice.Host, choice.Hosts; p.Host == "" {
 		if len(saved) > 0 {
@@ -186,6 +216,7 @@ func (k start) startsUnderWay(ctx context.Context, except string) (starting []in
 // chooseBeside selects the host for the first guest of a survey, whose other guests are those in starting. They only influence
 // the choice, because their memory may be counted twice.
 func (k start) chooseBeside(survey placement.Survey, rules placement.Rules, starting []instance) placement.Choice {
+	survey.Reset()
 	rules.Layout = rules.Layout.Clone()
 	uuids := k.registeredUUIDs()
 	for i, other := range starting {
@@ -235,7 +266,7 @@ func (k start) checkTogether(ctx context.Context, a api.StartArgs, inForce place
 		c.Fits[0] = c.Fits[0].Installing()
 	}
 	host := survey.Choose(0, inForce).Host
-	if host == "" {
+	if host == "" || survey.Host(host).Fits[0].Overcommits(0) {
 		return nil
 	}
 	return deps.Unsupported("cannot start guest %s on %s: %s; run %s",
@@ -300,6 +331,7 @@ func (k start) narrow(
 }
 
 func (k start) Start(ctx context.Context, c command.Command, p startPlan) error {
+	k.announce(ctx, p)
 	if p.Discard {
 		if err := k.Registry.DiscardSaved(ctx, p.UUID, p.Images); err != nil {
 			return err
@@ -345,6 +377,7 @@ func (k start) Cancel(_ context.Context, c command.Command) error {
 }
 
 func (k start) Finish(ctx context.Context, c command.Command, p startPlan, s command.Status) (command.Verdict, error) {
+	k.withdraw(ctx, p) // libvirt's status file shows a guest that has started
 	r, err := deps.JobResult(ctx, k.Jobs, p.jobOf(c))
 	if err != nil {
 		return command.Verdict{}, err

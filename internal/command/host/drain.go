@@ -141,6 +141,7 @@ func (k drain) assign(ctx context.Context, p bulk.Plan, survey placement.Survey,
 		for _, c := range all {
 			c.delayed = c.delayed || host.Silent
 			c.Memory = max(c.Memory, host.Fits[c.index].Memory)
+			c.Huge = c.Huge || host.Fits[c.index].Huge
 		}
 	}
 	slices.SortStableFunc(all, func(a, b *candidate) int { return cmp.Compare(b.Memory, a.Memory) })
@@ -215,7 +216,7 @@ func (k drain) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ com
 		return command.Verdict{}, err
 	}
 	k.Forget(c)
-	if err := k.Start(ctx, c, p); err != nil {
+	if err := k.Prepare(ctx, c, p); err != nil {
 		return deps.NotDone("cannot drain %s: %v", p.Host, err), nil
 	}
 	for name := range running {

@@ -113,6 +113,9 @@ func (h Host) readChain(file string) (Chain, []byte, error) {
 	if err != nil {
 		return nil, nil, unreadable(file, err)
 	}
+	if err := h.checkReadable(file); err != nil {
+		return nil, nil, err
+	}
 	var chain Chain
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type == "CERTIFICATE" { // the file may also have the key
@@ -155,14 +158,8 @@ func (h Host) readPair(file, keyFile string) (Chain, error) {
 		return nil, unreadable(keyFile, err)
 	}
 
-	have, err := accessOf(h.path(keyFile))
-	if err != nil {
+	if err := h.checkReadable(keyFile); err != nil {
 		return nil, err
-	}
-	qemu := h.keyAccess().uid
-	isOwnersAlone := have.mode&0o044 == 0 // an ACL shows as the group's permission
-	if isOwnersAlone && qemu != have.uid && qemu != 0 {
-		return nil, fmt.Errorf("QEMU's user cannot read %s", keyFile)
 	}
 
 	if bytes.Contains(key, []byte("ENCRYPTED")) { // libvirt has the passphrase

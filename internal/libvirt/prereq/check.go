@@ -45,7 +45,16 @@ func (h Host) check(ctx context.Context, uuid string, n Need) error {
 	case State:
 		return h.checkState(uuid, n)
 	case Secret:
-		return h.checkSecret(ctx, n)
+		value, err := h.Libvirt.FindSecret(ctx, n.Name)
+		return h.checkSecret(n, foundSecret{value, err})
+	case Filter:
+		return h.checkFilter(ctx, n.Name)
+	case CPUs:
+		return h.checkSet(n.Name, "/sys/devices/system/cpu/possible")
+	case Nodes:
+		return h.checkSet(n.Name, "/sys/devices/system/node/online")
+	case HugePages:
+		return h.checkHugePages(n.Name)
 	case Pool:
 		return h.checkPool(ctx, n)
 	case Network:
@@ -150,8 +159,9 @@ func (h Host) checkState(uuid string, n Need) error {
 	}
 }
 
-func (h Host) checkSecret(ctx context.Context, n Need) error {
-	value, err := h.Libvirt.FindSecret(ctx, n.Name)
+func (h Host) checkSecret(n Need, found foundSecret) error {
+	value := found.value
+	err := found.err
 	// libvirt does not reveal whether a private secret has a value, but stores it next to UUID.xml.
 	files, _ := filepath.Glob(h.Resolver.Root + "/etc/libvirt/secrets/" + strings.ToLower(filepath.Base(n.Name)) + ".*")
 	switch {

@@ -30,6 +30,8 @@ type Collector struct {
 	// Copied are the paths of images that the migration itself brings to the destination.
 	Copied []string
 	Needs  []Need
+	// Newer are the needs for CallNewer.
+	Newer []Need
 }
 
 func (c *Collector) has(t Type, name string) bool {
@@ -37,6 +39,12 @@ func (c *Collector) has(t Type, name string) bool {
 }
 
 func (c *Collector) add(n Need) {
+	if n.Type.isNewer() {
+		if !slices.ContainsFunc(c.Newer, func(other Need) bool { return other.Type == n.Type && other.Name == n.Name }) {
+			c.Newer = append(c.Newer, n)
+		}
+		return
+	}
 	if n.Name != "" && !c.has(n.Type, n.Name) {
 		c.Needs = append(c.Needs, n)
 	}
@@ -91,10 +99,8 @@ func (c *Collector) disk(ctx context.Context, disk domain.Disk, isState bool) er
 		if at, _ := c.Resolver.Locate(image.Source); !slices.Contains(c.Copied, at.Path) { //nolint:errcheck // an undefined pool is still needed
 			c.add(Need{Type: Pool, Name: image.Source.Pool, For: describe(disk), Target: c.poolTarget(image.Source.Pool)})
 		}
-		if e := image.Source.Encryption; e != nil {
-			for _, s := range e.Secrets {
-				c.secret(ctx, cmp.Or(s.UUID, s.Usage), describe(disk))
-			}
+		for _, id := range encryptionSecrets(image.Source) {
+			c.secret(ctx, id, describe(disk))
 		}
 	}
 	if isState {
@@ -109,6 +115,16 @@ func (c *Collector) disk(ctx context.Context, disk domain.Disk, isState bool) er
 		}
 	}
 	return err
+}
+
+func encryptionSecrets(source domain.Source) (ids []string) {
+	if source.Encryption == nil {
+		return nil
+	}
+	for _, s := range source.Encryption.Secrets {
+		ids = append(ids, cmp.Or(s.UUID, s.Usage))
+	}
+	return ids
 }
 
 // absent reports whether the guest already has to do without an image on this host.

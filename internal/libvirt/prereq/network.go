@@ -18,20 +18,28 @@ import (
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
-// Interfaces adds the networks of a definition or status file.
+// Interfaces adds the networks of a definition or status file, and what else it needs besides storage.
 func (c *Collector) Interfaces(document []byte) { c.addInterfaces(interfaceNeeds(document)) }
 
 func interfaceNeeds(document []byte) (all []Need) {
 	doc := etree.NewDocument()
 	_ = doc.ReadFromBytes(document) //nolint:errcheck // the caller has parsed it
-	for _, e := range append(doc.FindElements("domain/devices/interface"), doc.FindElements("domstatus/domain/devices/interface")...) {
+	dom := cmp.Or(doc.FindElement("domain"), doc.FindElement("domstatus/domain"))
+	if dom == nil {
+		return nil
+	}
+	for _, e := range dom.FindElements("devices/interface") {
 		all = append(all, InterfaceNeed(e.SelectAttrValue("type", ""), derive.InterfaceOf(e)))
 	}
-	return all
+	return append(all, surroundingNeeds(dom)...)
 }
 
 func (c *Collector) addInterfaces(all []Need) {
 	for _, n := range all {
+		if n.Type != Network && n.Type != Interface && n.Type != "" {
+			c.add(n)
+			continue
+		}
 		if n.Type != "" && !slices.ContainsFunc(c.Needs, func(o Need) bool { return reflect.DeepEqual(o, n) }) {
 			c.Needs = append(c.Needs, n)
 		}
@@ -64,6 +72,9 @@ func (h Host) checkNetwork(ctx context.Context, n Need) error {
 		return cmp.Or(err, errors.New("its XML cannot be read"))
 	}
 	network, groups := doc.Root(), doc.FindElements("network/portgroup")
+	if err := h.checkLinks(network); err != nil {
+		return err
+	}
 	i := slices.IndexFunc(groups, func(g *etree.Element) bool {
 		return g.SelectAttrValue("name", "") == n.PortGroup || n.PortGroup == "" && g.SelectAttrValue("default", "") == "yes"
 	})
@@ -84,6 +95,26 @@ func (h Host) checkNetwork(ctx context.Context, n Need) error {
 	}
 	return fmt.Errorf("libvirt cannot apply VLAN %d on a NAT, routed, isolated or macvtap network; use a bridge, or specify vlan=none",
 		n.VLANs[0])
+}
+
+// checkLinks verifies the host's bridge or interfaces that a network only refers to. libvirt lets it be active without them.
+func (h Host) checkLinks(network *etree.Element) error {
+	var links []string
+	if bridge := network.SelectElement("bridge"); bridge != nil && forwards(network, "bridge") {
+		links = append(links, bridge.SelectAttrValue("name", ""))
+	}
+	isMacvtap := forwards(network, "bridge") || forwards(network, "private") || forwards(network, "vepa")
+	if isMacvtap {
+		for _, e := range network.FindElements("forward/interface") {
+			links = append(links, e.SelectAttrValue("dev", ""))
+		}
+	}
+	for _, link := range links {
+		if err := h.checkIn(link, "its interface "+link+" does not exist; create it", "/sys/class/net"); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func forwards(network *etree.Element, mode string) bool {

@@ -28,6 +28,16 @@ const (
 	Program   Type = "program"   // an installed program
 )
 
+// Types of needs that release 0.6.0 refuses, so only CallNewer carries them.
+const (
+	Filter    Type = "network filter" // a filter, and those that it refers to
+	CPUs      Type = "CPUs"           // a set of the host's CPUs
+	Nodes     Type = "NUMA nodes"     // a set of its nodes
+	HugePages Type = "huge pages of"  // pages of a size
+)
+
+func (t Type) isNewer() bool { return t == Filter || t == CPUs || t == Nodes || t == HugePages }
+
 // Need is one thing that a guest needs.
 type Need struct {
 	Type Type   `json:"type"`
@@ -41,13 +51,18 @@ type Need struct {
 	// VLANs and PortGroup select a part of a network or bridge.
 	VLANs     []int  `json:"vlans,omitempty"`
 	PortGroup string `json:"port_group,omitempty"`
-	// Proof is a hash of a secret's value, keyed with Salt. It is empty for a private secret.
+	// Proof is a hash of a secret's value, keyed with Salt. It is empty if the value cannot be read.
 	Proof []byte `json:"proof,omitempty"`
 	Salt  string `json:"salt,omitempty"`
 }
 
 // Call asks another host whether a guest could start there.
 var Call = api.PeerCall[Query, Answer]{Path: "/v1/peer/guest/prerequisites"}
+
+// CallNewer is Call for Collector.Newer. A host with release 0.6.0 leaves those needs to libvirt.
+var CallNewer = api.PeerCall[Query, Answer]{
+	Path: "/v1/peer/guest/prerequisites/newer", Feature: api.FeatureHostFailures,
+}.Or(api.Nothing[Answer])
 
 // Query is the request of api.RoutePeerPrerequisites.
 type Query struct {
@@ -65,6 +80,7 @@ type Answer struct {
 type Libvirt interface {
 	ActiveNetworks(context.Context) ([]string, error)
 	Network(ctx context.Context, name string) (xml string, err error)
+	Filter(ctx context.Context, name string) (xml string, err error)
 	LibraryVersion(context.Context) (uint64, error)
 	ActivePools(context.Context) ([]string, error)
 	FindSecret(ctx context.Context, id string) ([]byte, error)

@@ -1,9 +1,9 @@
 package prereq
 
 import (
-	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -16,6 +16,7 @@ type Starter struct {
 	Host
 	// Offline omits the needs that only libvirt can check, so that an idle libvirt is not started.
 	Offline     bool
+	secrets     map[string]foundSecret
 	checked     map[string]error
 	definitions func() ([]*domain.Domain, error)
 }
@@ -31,14 +32,14 @@ func (s *Starter) Problems(ctx context.Context, guest *domain.Domain, connection
 		}
 	}
 	for _, disk := range guest.Disks {
-		if disk.Source.Optional || !disk.Drive() && disk.Device != "loader" { // QEMU or libvirt may create other files
+		if !mustExist(disk) {
 			continue
 		}
 		for _, image := range disk.Images() {
 			c.source(image.Source, describe(disk))
 		}
 	}
-	for _, n := range c.Needs {
+	for _, n := range slices.Concat(c.Needs, c.Newer) {
 		if err := s.once(ctx, n); err != nil {
 			problems = append(problems, n.problem(err))
 		}
@@ -46,13 +47,17 @@ func (s *Starter) Problems(ctx context.Context, guest *domain.Domain, connection
 	return problems
 }
 
+// mustExist reports whether a start needs the images of a device. QEMU or libvirt may create or find those of the others.
+func mustExist(disk domain.Disk) bool {
+	isBootFile := slices.Contains([]string{"loader", "kernel", "initrd", "dtb", "shim", "acpi", "fw-cfg"}, disk.Device)
+	return !disk.Source.Optional && (disk.Drive() || isBootFile)
+}
+
 // source adds the needs of one image, without identifying it.
 func (c *Collector) source(source domain.Source, device string) {
 	c.add(Need{Type: Pool, Name: source.Pool, For: device})
-	if e := source.Encryption; e != nil {
-		for _, s := range e.Secrets {
-			c.add(Need{Type: Secret, Name: cmp.Or(s.UUID, s.Usage), For: device})
-		}
+	for _, id := range encryptionSecrets(source) {
+		c.add(Need{Type: Secret, Name: id, For: device})
 	}
 	switch ref, isLV, _ := c.Resolver.Resolve(source); { //nolint:errcheck // the check of the path reports an error
 	case isLV && ref.VG != "":
@@ -63,8 +68,12 @@ func (c *Collector) source(source domain.Source, device string) {
 }
 
 func (s *Starter) once(ctx context.Context, n Need) error {
-	if s.Offline && (n.Type == Network || n.Type == Pool || n.Type == Secret || len(n.VLANs) > 0) {
+	asksLibvirt := slices.Contains([]Type{Network, Pool, Secret, Filter}, n.Type) || len(n.VLANs) > 0
+	if s.Offline && asksLibvirt {
 		return nil
+	}
+	if n.Type == Secret {
+		return s.remember(Secret, n.Name, func() error { return s.checkSecret(n, s.findSecret(ctx, n.Name)) })
 	}
 	if n.Type != Volume {
 		return s.remember(n.Type, fmt.Sprint(n.Name, n.VLANs, n.PortGroup), func() error { return s.check(ctx, "", n) })

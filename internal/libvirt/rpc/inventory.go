@@ -38,13 +38,31 @@ func (v *Virt) ActivePools(ctx context.Context) ([]string, error) {
 	})
 }
 
-// FindSecret returns the value of the secret with the given UUID or usage ID. The value of a private secret is nil.
-// The error is api.KindNotFound if the secret is undefined or has no value.
+// FindSecret returns the value of the secret with the given UUID or usage ID. That of a private secret comes from libvirt's files, and
+// is nil if they lack it, as with an ephemeral one. The error is api.KindNotFound if the secret is undefined or has no value.
 func (v *Virt) FindSecret(ctx context.Context, id string) ([]byte, error) {
-	return call(ctx, v, "look up secret "+id, writeSockets, func(l *libvirt.Libvirt) ([]byte, error) {
+	found, err := v.findValue(ctx, id)
+	if found.private == "" {
+		return found.value, err
+	}
+	value, err := secretFiles{unseal: unseal}.read(ctx, found.private)
+	if err != nil {
+		return nil, nil //nolint:nilerr // libvirt may have the value all the same
+	}
+	return value, nil
+}
+
+// secretValue is the value of a secret, or the UUID of a private one.
+type secretValue struct {
+	value   []byte
+	private string
+}
+
+func (v *Virt) findValue(ctx context.Context, id string) (secretValue, error) {
+	return call(ctx, v, "look up secret "+id, writeSockets, func(l *libvirt.Libvirt) (secretValue, error) {
 		all, _, err := l.ConnectListAllSecrets(1, 0)
 		if err != nil {
-			return nil, err
+			return secretValue{}, err
 		}
 		for _, s := range all {
 			if s.UsageID != id && !strings.EqualFold(fmt.Sprintf("%x", s.UUID[:]), strings.ReplaceAll(id, "-", "")) {
@@ -52,11 +70,11 @@ func (v *Virt) FindSecret(ctx context.Context, id string) ([]byte, error) {
 			}
 			switch value, err := l.SecretGetValue(s, 0); {
 			case hasCode(err, libvirt.ErrInvalidSecret):
-				return nil, nil
+				return secretValue{private: uuidText(s.UUID)}, nil
 			case !hasCode(err, libvirt.ErrNoSecret):
-				return value, err
+				return secretValue{value: value}, err
 			}
 		}
-		return nil, api.NewError(api.KindNotFound, "secret "+id+" is undefined or has no value")
+		return secretValue{}, api.NewError(api.KindNotFound, "secret "+id+" is undefined or has no value")
 	})
 }

@@ -13,21 +13,17 @@ import (
 // Passphrase returns the value of a disk's secret. It must never be logged, journalled or put on a command line.
 // libvirt's API does not return a private secret; that is read from libvirt's files, which only root can open.
 func (v *Virt) Passphrase(ctx context.Context, e api.Encryption) ([]byte, error) {
-	type answer struct {
-		value   []byte
-		private string // UUID
-	}
 	what := "read the secret " + cmp.Or(e.UUID, e.Usage)
-	a, err := call(ctx, v, what, writeSockets, func(l *libvirt.Libvirt) (answer, error) {
+	a, err := call(ctx, v, what, writeSockets, func(l *libvirt.Libvirt) (secretValue, error) {
 		secret, err := findSecret(l, e)
 		if err != nil {
-			return answer{}, err
+			return secretValue{}, err
 		}
 		value, err := l.SecretGetValue(secret, 0)
 		if hasCode(err, libvirt.ErrInvalidSecret) {
-			return answer{private: uuidText(secret.UUID)}, nil
+			return secretValue{private: uuidText(secret.UUID)}, nil
 		}
-		return answer{value: value}, err
+		return secretValue{value: value}, err
 	})
 	if a.private == "" {
 		return a.value, err

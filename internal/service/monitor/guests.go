@@ -57,6 +57,7 @@ func (g Guests) Sources() []Source {
 		{"hangs", Rarely, (&hangs{Guests: g}).find},
 		{"snapshots", Ahead, g.snapshots},
 		{"chains", Ahead, g.chains},
+		{"memory", Ahead, g.memory},
 		{"takeover", Ahead, g.takeover},
 	}
 }

@@ -7,8 +7,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/prereq"
@@ -36,12 +38,27 @@ func (k Migration) preflight(ctx context.Context, plan *MigrationPlan, guest *do
 		return nil, plan.refusal(err)
 	}
 
+	if err := k.checkNewerNeeds(ctx, plan, collector.Newer); err != nil {
+		return nil, plan.refusal(err)
+	}
+
 	if !plan.Offline {
-		if err := k.checkCPU(ctx, plan); err != nil {
+		if err := k.checkHardware(ctx, plan); err != nil {
 			return nil, plan.refusal(err)
 		}
 	}
 	return stateRows, nil
+}
+
+func (k Migration) checkNewerNeeds(ctx context.Context, plan *MigrationPlan, needs []prereq.Need) error {
+	if len(needs) == 0 {
+		return nil
+	}
+	answer, err := prereq.CallNewer.Do(ctx, k.Peers, plan.To, prereq.Query{UUID: plan.UUID, Needs: needs})
+	if len(answer.Problems) > 0 {
+		return fmt.Errorf("on %s, %s", plan.To, strings.Join(answer.Problems, "; also, "))
+	}
+	return err
 }
 
 // refusal turns the error of a preflight check into that of the command. An error without a kind counts as unsupported.
@@ -53,8 +70,8 @@ func (p MigrationPlan) refusal(err error) error {
 	return api.NewError(kind, api.OneLine(fmt.Sprintf("cannot migrate %s to %s: %v", p.Guest, p.To, err)))
 }
 
-// checkCPU fails if the destination cannot take over the CPU of the running guest.
-func (k Migration) checkCPU(ctx context.Context, plan *MigrationPlan) error {
+// checkHardware fails if the destination cannot take over the CPU of the running guest, and warns if it lacks the memory.
+func (k Migration) checkHardware(ctx context.Context, plan *MigrationPlan) error {
 	guest, err := k.Local().Running(plan.Guest)
 	if err != nil {
 		return err
@@ -63,7 +80,17 @@ func (k Migration) checkCPU(ctx context.Context, plan *MigrationPlan) error {
 	if err != nil {
 		return err
 	}
-	return k.Placement().CheckLiveCPU(ctx, k.Peers, plan.To, definition)
+	if err := k.Placement().CheckLiveCPU(ctx, k.Peers, plan.To, definition); err != nil {
+		return err
+	}
+
+	size, isHuge, err := placement.RequiredMemory(definition)
+	if err != nil {
+		return err
+	}
+	load := k.Placement().ClaimOn(ctx, k.Peers, plan.To, placement.Claim{})
+	load.Fit(placement.Resident{UUID: plan.UUID, Memory: size, Huge: isHuge}).WarnOfOvercommit(ctx, plan.Guest, plan.To)
+	return nil
 }
 
 // collectNeeds gathers what the guest needs on the destination: for its running instance, if it has one, and for its

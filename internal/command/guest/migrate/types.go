@@ -37,6 +37,7 @@ func PeerRoutes(d deps.Deps) []api.PeerRoute {
 	state := &stateReceiver{Deps: d}
 	return []api.PeerRoute{
 		prereq.Call.Handle(Migration{d}.checkPrerequisites),
+		prereq.CallNewer.Handle(Migration{d}.checkPrerequisites),
 		callState.Handle(state.receive),
 		callWithdraw.Handle(state.withdraw),
 		callTransport.Handle(Migration{d}.answerTransport),

@@ -57,22 +57,21 @@ func (k guestSet) planGrowth(ctx context.Context, plan *setPlan, draft *provisio
 	return nil
 }
 
-// checkFreeMemory refuses a module that this host has no memory for.
+// checkFreeMemory refuses a module that this host has no memory for, and warns of one that overcommits it.
 func (k guestSet) checkFreeMemory(ctx context.Context, plan setPlan, draft *provision.Draft, growth derive.Growth) error {
 	size, isHuge, err := placement.RequiredMemory([]byte(draft.Definition))
 	if err != nil || size == 0 { // QEMU itself refuses pages of an explicit size that the host lacks
 		return err
 	}
-	memory, err := k.Placement().Memory()
+	load, err := k.Placement().Load()
 	if err != nil {
 		return err
 	}
-	free := memory.Free
-	if isHuge {
-		free = memory.FreeHuge
-	}
+	fit := load.Fit(placement.Resident{UUID: plan.UUID, Memory: growth.To.Memory, Huge: isHuge})
+	free := fit.Free
 	added := growth.To.Memory - growth.From.Memory
 	if added <= free {
+		fit.WarnOfOvercommit(ctx, plan.Guest, k.Host)
 		return nil
 	}
 

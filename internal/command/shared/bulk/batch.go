@@ -93,6 +93,11 @@ func (k Batch) observe(ctx context.Context, c command.Command, p Plan) (schedule
 
 // Start implements deps.Command. Tend submits the commands.
 func (k Batch) Start(ctx context.Context, c command.Command, p Plan) error {
+	k.announce(ctx, c, p)
+	return k.prepare(ctx, c, p)
+}
+
+func (k Batch) prepare(ctx context.Context, c command.Command, p Plan) error {
 	if k.Prepare == nil {
 		return nil
 	}
@@ -133,7 +138,7 @@ func (k Batch) Tend(ctx context.Context, c command.Command, _ command.Status) er
 		return nil
 	}
 
-	if unprepared := k.Start(ctx, c, p); unprepared != nil { // the daemon may have been killed before Start
+	if unprepared := k.prepare(ctx, c, p); unprepared != nil { // the daemon may have been killed before Start
 		k.scheduler.Refuse(ctx, c, unprepared, due...)
 	} else {
 		k.scheduler.Submit(ctx, c, due, env.Few)

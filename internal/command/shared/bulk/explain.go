@@ -8,7 +8,8 @@ import (
 )
 
 // Explain implements deps.Command.
-func (Batch) Explain(_ context.Context, d *command.Description, p Plan) error {
+func (k Batch) Explain(ctx context.Context, d *command.Description, p Plan) error {
+	k.explainMemory(ctx, p)
 	for _, m := range p.Moves {
 		if !m.Planned() {
 			continue

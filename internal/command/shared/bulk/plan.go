@@ -32,6 +32,7 @@ type Move struct {
 	api.PlannedGuest
 	UUID       string `json:"uuid"`
 	Memory     int64  `json:"memory,omitempty"` // bytes
+	Huge       bool   `json:"huge,omitempty"`   // that memory consists of huge pages
 	Persistent bool   `json:"persistent,omitempty"`
 	// Temporary: a drain creates the definition on the destination, and a restore removes it again.
 	Temporary bool `json:"temporary,omitempty"`

@@ -30,6 +30,7 @@ func (p Plan) Label(name, uuid string) string {
 
 // Tally observes the sub-commands of a batch. With an error, it has the guests that it could observe.
 func (k Batch) Tally(ctx context.Context, c command.Command, p Plan) (Tally, error) {
+	k.withdraw(ctx, c, p)
 	report, err := k.observe(ctx, c, p)
 	return k.tally(p, report), err
 }

@@ -1,7 +1,6 @@
 package locate
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"path/filepath"
@@ -13,7 +12,6 @@ import (
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/peer/hosts"
 )
 
@@ -61,18 +59,7 @@ func (k Locator) loadOf(ctx context.Context, host string) (placement.Load, error
 }
 
 func (k Locator) load(context.Context, string, api.None) (placement.Load, error) {
-	memory, unread := k.Placement().Memory()
-	snap, err := k.Guests.Observe()
-	l := placement.Load{Memory: memory, Drained: k.Placement().Mark.Drained() || k.GoingDown()}
-	for _, g := range snap.ByUUID {
-		if g.Alive != running.Gone {
-			definition, _ := g.Definition()                       //nolint:errcheck // Examine reports the error
-			size, huge, _ := placement.RequiredMemory(definition) //nolint:errcheck // Examine reports an invalid definition
-			l.Guests = append(l.Guests, placement.Resident{Name: g.Name, UUID: g.UUID, Memory: size, Huge: huge})
-		}
-	}
-	slices.SortFunc(l.Guests, func(a, b placement.Resident) int { return cmp.Compare(a.Name, b.Name) })
-	return l, cmp.Or(unread, err)
+	return k.Placement().Load()
 }
 
 // LiveGuest is a running guest that can migrate. Its definition can contain passwords.
