@@ -40,16 +40,20 @@ const (
 	HAHostReady       = "ready"
 	HAHostUnreachable = "unreachable"
 	HAHostDegraded    = "degraded"
+	HAHostUnprotected = "unprotected"
 )
 
 // HAHost is one host in an HAStatus.
 type HAHost struct {
 	Host string `json:"host"`
-	// "ready", "unreachable", or "degraded" if its libvirt does not answer or it cannot use a LUN.
+	// "ready"; "unreachable"; "degraded" if its libvirt does not answer, it cannot use a LUN, or it could not restart an HA guest that
+	// is allowed on it; "unprotected" if its own HA guests would not all restart elsewhere; or "unknown" if that cannot be determined.
 	State string `json:"state"`
+	// The takeover of the host's HostCapacity.
+	Takeover string `json:"takeover,omitempty"`
 	// The networks of HA guests that have lost their uplink there.
 	NoUplink []string `json:"no_uplink,omitempty"`
-	// Whether it migrates its guests when it shuts down. It is false unless the host is ready.
+	// Whether it migrates its guests when it shuts down. It is false if the host or its libvirt does not answer.
 	MigratesAtShutdown bool `json:"migrates_at_shutdown"`
 	// The guests that are leaving it, or that it is looking for another host for.
 	Leaving []string `json:"leaving,omitempty"`

@@ -58,8 +58,28 @@ type HostCapacity struct {
 	Guests   int    `json:"guests"`   // number of running guests
 	// Whether the other hosts could restart its HA guests, one of "possible", "incomplete", "no HA guests", "unknown".
 	Takeover   string   `json:"takeover"`
-	Shortfalls []string `json:"shortfalls,omitempty"` // the guests that would stay down, and why
-	Problem    string   `json:"problem,omitempty"`    // why the numbers are 0
+	Shortfalls []string `json:"shortfalls,omitempty"` // the guests that would stay down or overcommit a host, and why
+	// What would become of each of its HA guests, in the order of their restarts.
+	Forecast []GuestForecast `json:"forecast,omitempty"`
+	// Why it could not restart HA guests of other hosts that are allowed on it, whatever memory is free.
+	Obstacles []string `json:"obstacles,omitempty"`
+	Problem   string   `json:"problem,omitempty"` // why the numbers are 0
+}
+
+// Values of GuestForecast.Outcome, besides Unknown.
+const (
+	OutcomeRestarts    = "restarts"
+	OutcomeOvercommits = "overcommits"
+	OutcomeStaysDown   = "stays down"
+)
+
+// GuestForecast says what would become of an HA guest if its host failed now.
+type GuestForecast struct {
+	Guest string `json:"guest"`
+	// One of "restarts", "overcommits", "stays down", "unknown".
+	Outcome string `json:"outcome"`
+	To      string `json:"to,omitempty"`     // the host that would restart it
+	Reason  string `json:"reason,omitempty"` // absent if the outcome is "restarts"
 }
 
 // HostCommands lists the unfinished and the newest commands in the journal of a host.

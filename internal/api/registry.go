@@ -85,6 +85,8 @@ type GuestHA struct {
 	MaxRestarts int      `json:"max_restarts"`    // number of restarts after which the guest counts as failed
 	Apart       string   `json:"apart,omitempty"` // its keep-apart group
 	Delay       int64    `json:"delay,omitempty"` // seconds from its start to that of lower priorities
+	// The host that would restart it if its own failed now.
+	RestartsOn string `json:"restarts_on,omitempty"`
 	// Its definition has no panic device, so a crash of its operating system goes unnoticed.
 	NoPanicDevice bool `json:"no_panic_device,omitempty"`
 }

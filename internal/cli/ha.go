@@ -138,10 +138,12 @@ func (p *program) haStatusCommand() *cli.Command {
 		name:    "ha status",
 		args:    "[GUEST]",
 		summary: "Show the guests that are restarted automatically",
-		text: "HA is protected (running), unprotected (running with host devices, and no other host could restart it), " +
+		text: "HA is protected (running, and another host would restart it), unprotected (running, but it would stay down or " +
+			"overcommit a host), " +
 			"stopped (on purpose), waiting (for a failing host to give the guest up), " +
 			"restarting, failed (no restarts left), blocked (its host died without a watchdog) or unknown. Without GUEST, the text " +
-			"also shows each host's lost uplinks, and whether it migrates its guests when it shuts down.",
+			"also shows each host's lost uplinks, and whether it migrates its guests when it shuts down. A host is ready only if its HA " +
+			"guests are protected and it could restart those of the others. `virtlvm host show` has the forecast for its failure.",
 		example: "virtlvm ha status",
 		flags:   []cli.Flag{boolFlag("hosts", "Show only the hosts and the settings of the cluster, also as JSON")},
 		run: func(c *cli.Context, args []string) error {
@@ -193,10 +195,10 @@ func (p *program) haGuests(guests []api.ClusterGuest) error {
 	if related {
 		headings += "APART|DELAY|"
 	}
-	return p.table(headings+"DETAIL", collect(guests, func(g api.ClusterGuest) []string {
+	return p.table(headings+"RESTARTS ON?|DETAIL", collect(guests, func(g api.ClusterGuest) []string {
 		broken := strings.Join(g.BrokenRules, "; ")
 		if g.HA == nil { // the one guest that was asked for
-			return []string{g.Name, g.State, g.Host, "disabled", "", "", strings.Join(g.Rules.Hosts, ","), cmp.Or(g.Problem, broken)}
+			return []string{g.Name, g.State, g.Host, "disabled", "", "", strings.Join(g.Rules.Hosts, ","), "", cmp.Or(g.Problem, broken)}
 		}
 		row := []string{
 			g.Name, g.State, g.Host, g.HA.State, strconv.Itoa(g.HA.Priority), fmt.Sprintf("%d of %d", g.HA.Restarts, g.HA.MaxRestarts),
@@ -205,6 +207,7 @@ func (p *program) haGuests(guests []api.ClusterGuest) error {
 		if related {
 			row = append(row, g.HA.Apart, fmt.Sprint(g.HA.Delay, "s"))
 		}
+		row = append(row, g.HA.RestartsOn)
 		detail := cmp.Or(g.HA.Detail, g.Problem)
 		if detail != "" {
 			detail += after("; ", broken)

@@ -26,7 +26,9 @@ func (p *program) hostListCommand() *cli.Command {
 		summary: "List cluster hosts",
 		text: "Lists the members of all lockspaces and the configured peers. STATE is reported by sanlock: live, fail (not " +
 			"renewing its leases), dead (failed or left) or unknown; `drained` is added for a host that is out of placement. " +
-			"GUESTS counts the running guests, ASSIGNED is their memory, and FREE what a new guest can use.\n\n" +
+			"GUESTS counts the running guests, ASSIGNED is their memory, and FREE what a new guest can use. TAKEOVER says whether " +
+			"the other hosts would restart all its HA guests, without overcommitting their memory, if it failed now: possible, " +
+			"incomplete, unknown or `no HA guests`.\n\n" +
 			"With --verbose, RENEWED is the time since the last observed lease renewal. LATENCY is the response time of the host's " +
 			"daemon, and CLOCK the offset of its clock. EX and SH count its exclusive and shared locks; `?` means that the leases " +
 			"cannot be read.",
@@ -35,7 +37,7 @@ func (p *program) hostListCommand() *cli.Command {
 		run: func(c *cli.Context, _ []string) error {
 			return requestList(p, c, slow, "hosts", listHosts, func(hosts []listedHost) error {
 				if p.concise(c) {
-					return p.table("HOST|STATE|GUESTS|MEMORY|ASSIGNED|FREE|VERSION|PROBLEM", collect(hosts, conciseHostRow))
+					return p.table("HOST|STATE|GUESTS|MEMORY|ASSIGNED|FREE|TAKEOVER|VERSION|PROBLEM", collect(hosts, conciseHostRow))
 				}
 				return p.table(hostHeadings, collect(hosts, hostRow))
 			})
@@ -70,7 +72,8 @@ func (p *program) hostShowCommand() *cli.Command {
 		name:    "host show",
 		args:    "[HOST]",
 		summary: "Show details of a host",
-		text:    "Shows the state of HOST, or of this host. See `virtlvm host list` for the meaning of the fields.",
+		text: "Shows the state of HOST, or of this host. See `virtlvm host list` for the meaning of the fields. A table follows with " +
+			"what would become of each of its HA guests if it failed now: which host would restart it, or why none would.",
 		example: "virtlvm host show kvm-b",
 		run: func(c *cli.Context, args []string) error {
 			hosts, err := ask(c, slow, listHosts)
@@ -87,14 +90,28 @@ func (p *program) hostShowCommand() *cli.Command {
 	}.command()
 }
 
-const hostHeadings = "HOST|ID|VGS|STATE|RENEWED|LATENCY|CLOCK|VERSION|EX|SH|GUESTS|MEMORY|ASSIGNED|FREE|PROBLEM"
+const hostHeadings = "HOST|ID|VGS|STATE|RENEWED|LATENCY|CLOCK|VERSION|EX|SH|GUESTS|MEMORY|ASSIGNED|FREE|PROBLEM|TAKEOVER"
 
 func (p *program) host(h listedHost) error {
 	values := hostRow(h)
 	for i, name := range strings.Split(strings.ToLower(hostHeadings), "|") {
 		p.field(name, values[i])
 	}
-	return nil
+	if h.Capacity == nil {
+		return nil
+	}
+	for _, obstacle := range h.Capacity.Obstacles {
+		if obstacle != h.problem() {
+			p.field("problem", obstacle)
+		}
+	}
+	if len(h.Capacity.Forecast) == 0 {
+		return nil
+	}
+	p.printf("\nIf %s fails:\n", line(h.Name))
+	return p.table("GUEST|OUTCOME|ON|REASON", collect(h.Capacity.Forecast, func(g api.GuestForecast) []string {
+		return []string{g.Guest, g.Outcome, g.To, g.Reason}
+	}))
 }
 
 func hostRow(h listedHost) []string {
@@ -109,22 +126,35 @@ func hostRow(h listedHost) []string {
 	return slices.Concat([]string{
 		hostLabel(h.Name, h.Self), identifier(h.HostID), strings.Join(h.VGs, " "), h.state(),
 		age, latency, clock, h.daemon().Version, lockCount(h.Exclusive), lockCount(h.Shared),
-	}, h.load(), []string{h.problem()})
+	}, h.load(), []string{h.problem(), h.takeover()})
 }
 
 func conciseHostRow(h listedHost) []string {
-	return slices.Concat([]string{hostLabel(h.Name, h.Self), h.state()}, h.load(), []string{h.daemon().Version, h.problem()})
+	return slices.Concat([]string{hostLabel(h.Name, h.Self), h.state()}, h.load(), []string{h.takeover(), h.daemon().Version, h.problem()})
 }
 
 func (h listedHost) daemon() *api.HostDaemon { return cmp.Or(h.Daemon, &api.HostDaemon{}) }
 
 func (h listedHost) problem() string {
-	return cmp.Or(h.Problem, after("lacks ", strings.Join(h.daemon().Lacks, ", ")))
+	var obstacle string
+	if h.Capacity != nil && !h.isDrained() {
+		obstacle = cmp.Or(h.Capacity.Obstacles...)
+	}
+	return cmp.Or(h.Problem, after("lacks ", strings.Join(h.daemon().Lacks, ", ")), obstacle)
 }
+
+func (h listedHost) takeover() string {
+	if h.Capacity == nil {
+		return ""
+	}
+	return h.Capacity.Takeover
+}
+
+func (h listedHost) isDrained() bool { return h.Drained || h.daemon().Drained }
 
 func (h listedHost) state() string {
 	state := hostState(h.State, h.FreeIn)
-	if h.Drained || h.daemon().Drained {
+	if h.isDrained() {
 		return strings.TrimPrefix(state+", drained", ", ")
 	}
 	return state

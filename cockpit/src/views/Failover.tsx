@@ -35,7 +35,7 @@ export function Failover() {
               columns={{
                 Host: ({ host }) => <strong className="nowrap">{host}</strong>,
                 State: ({ state }) => <State state={state} />,
-                "Lost uplinks": ({ no_uplink, state }) => no_uplink?.join(", ") ?? (state === "ready" ? "none" : "unknown"),
+                "Lost uplinks": ({ no_uplink, state }) => no_uplink?.join(", ") ?? (state === "unreachable" ? "unknown" : "none"),
                 "At shutdown": atShutdown,
                 Detail: detailOf,
               }}

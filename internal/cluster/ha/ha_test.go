@@ -11,7 +11,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
@@ -22,8 +21,7 @@ import (
 
 // cluster has the hosts a, which has failed, b and c. Every guest ran on a.
 type cluster struct {
-	entries   []registration.Entry
-	watchdogs map[string]error
+	entries []registration.Entry
 
 	reads int // of all records
 
@@ -39,10 +37,9 @@ func (c *cluster) add(name string, priority int, hosts ...string) {
 	}})
 }
 
-func (c *cluster) Entries() []registration.Entry                      { return c.entries }
-func (*cluster) Rejoin(context.Context, string) error                 { return nil }
-func (*cluster) Problem(string) string                                { return "" }
-func (c *cluster) Watchdogs(context.Context, string) map[string]error { return c.watchdogs }
+func (c *cluster) Entries() []registration.Entry      { return c.entries }
+func (*cluster) Rejoin(context.Context, string) error { return nil }
+func (*cluster) Problem(string) string                { return "" }
 
 func (*cluster) Hosts(context.Context, string) (map[int]lease.Host, error) {
 	return map[int]lease.Host{1: {Name: "a", State: model.HostDead}, 2: {Name: "b", State: model.HostLive}, 3: {Name: "c", State: model.HostLive}}, nil
@@ -184,31 +181,6 @@ func TestOrderIsStableDuringRestarts(t *testing.T) {
 	}
 	assert.Len(t, want, 4)
 	assert.Equal(t, want, c.orders())
-}
-
-// answers lets each host answer placement.Route with fits.
-type answers struct{}
-
-func (answers) Call(ctx context.Context, _, _ string, in, out any) error {
-	*out.(*[]placement.Fit) = fits(ctx, in.(placement.Query).Guests...)
-	return nil
-}
-
-func TestAudit(t *testing.T) {
-	c := &cluster{watchdogs: map[string]error{
-		"a": nil, "b": nil, "c": api.NewError(api.KindUnsupported, "no watchdog"),
-	}}
-	c.add("low", 0)
-	c.add("middle", 1)
-	c.add("high", 2)
-	n, warnings := Audit(t.Context(), c, func(ctx context.Context, hosts []string, guests ...placement.Guest) placement.Survey {
-		return placement.Local{}.Survey(ctx, answers{}, hosts, guests...)
-	})
-	assert.Equal(t, 3, n)
-	assert.Equal(t, []string{
-		"c cannot restart guests: no watchdog",
-		"if a fails, no host can restart low: b (not enough memory: 2.00 GiB required, 1.00 GiB available)",
-	}, warnings)
 }
 
 func TestDoubtfulCPUIsTriedLastAndOnce(t *testing.T) {

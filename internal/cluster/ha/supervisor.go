@@ -26,7 +26,6 @@ import (
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/health"
-	"virtlvm/internal/san/lease"
 )
 
 const (
@@ -58,13 +57,10 @@ const (
 
 // Registry is the part of guestsync.Registry that this package uses.
 type Registry interface {
-	Entries() []registration.Entry
-	Reread(ctx context.Context, vg string, uuids ...string) error
-	Hosts(ctx context.Context, vg string) (map[int]lease.Host, error)
+	Records
 	Rejoin(ctx context.Context, vg string) error
 	Restart(ctx context.Context, uuid string) error
 	Problem(uuid string) string
-	Watchdogs(ctx context.Context, vg string) map[string]error
 }
 
 // Supervisor restarts guests on this host. Only one goroutine may use it.
@@ -85,6 +81,7 @@ type Supervisor struct {
 	// Restarted and Failed count this host's attempts. Any goroutine may read them, and call States.
 	Restarted, Failed atomic.Uint64
 	states            atomic.Value
+	fates             atomic.Value // see Note
 
 	turns    map[string]turn          // by UUID, of the guests that are due
 	fits     map[string]placement.Fit // by the digest of the definition
@@ -188,7 +185,7 @@ func (s *Supervisor) publish(entries []registration.Entry, guests []guest) {
 		}
 	}
 	for _, g := range guests {
-		states[g.Name] = string(g.condition)
+		states[g.Name] = s.stateOf(g)
 	}
 	s.states.Store(states)
 }
@@ -241,9 +238,7 @@ func (s *Supervisor) evaluate(ctx context.Context, entries []guest) {
 	unable, fits := s.Unable(ctx), s.Evaluate(ctx, placementGuests(entries)...)
 	s.fits, s.fitAt = map[string]placement.Fit{}, s.Uptime()
 	for i, e := range entries {
-		if e.Guest.StateHost() != s.Host {
-			fits[i] = fits[i].Installing()
-		}
+		fits[i] = e.verdictOf(s.Host, fits[i])
 		if unable != nil {
 			fits[i].Problems = []string{unable.Error()}
 		}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/libvirt/domain"
@@ -42,18 +41,7 @@ func Overview(ctx context.Context, r Registry, directory api.GuestDirectory, sur
 			g.State = api.Unknown // only a record can rule out the hosts that did not answer
 		}
 	}
-	tables := tables{}
-	for _, e := range r.Entries() {
-		vg := e.Volume.VG
-		if _, read := tables[vg]; !read {
-			var err error
-			tables[vg], err = r.Hosts(ctx, vg)
-			tolerate.Log(ctx, "read the hosts of a lockspace", err)
-			if tables[vg] != nil && r.Reread(ctx, vg) != nil {
-				tables[vg] = nil // shown as unknown
-			}
-		}
-	}
+	tables := readTables(ctx, r, func(registration.Entry) bool { return true }, true)
 	entries := r.Entries()
 	order := orders(tables.guests(entries), tables.layout(entries))
 	for _, e := range entries {
@@ -67,13 +55,31 @@ func Overview(ctx context.Context, r Registry, directory api.GuestDirectory, sur
 		}
 	}
 	addRules(guests, entries)
-	markUnprotected(ctx, guests, tables.guests(entries), slices.Concat(directory.Unreachable, directory.Down), survey)
+	absent := slices.Concat(directory.Unreachable, directory.Down)
+	addForecast(guests, ask(placement.MayRepeat(ctx), entries, tables, survey, absent).forecast())
 	all := api.ClusterGuests{Host: directory.Host, Guests: []api.ClusterGuest{}, Unreachable: directory.Unreachable, Down: directory.Down}
 	for _, key := range slices.Sorted(maps.Keys(guests)) {
 		all.Guests = append(all.Guests, *guests[key])
 	}
 	slices.SortStableFunc(all.Guests, func(a, b api.ClusterGuest) int { return cmp.Compare(a.Name, b.Name) })
 	return all
+}
+
+// addForecast lets guests, which are keyed by UUID, keep the state "protected" only if the forecast holds for them.
+func addForecast(guests map[string]*api.ClusterGuest, f Forecast) {
+	for host, fates := range f.Fates {
+		for _, fate := range fates {
+			status := guests[fate.UUID].HA
+			if status == nil || status.State != string(registration.Protected) {
+				continue
+			}
+			status.State = fate.state()
+			status.RestartsOn = fate.To
+			if fate.Outcome != api.OutcomeRestarts {
+				status.Detail = fmt.Sprintf("if %s fails, %s", host, fate)
+			}
+		}
+	}
 }
 
 // addRules adds the placement rules to guests, which are keyed by UUID. It judges the rules by the hosts that report the guests.
@@ -161,10 +167,6 @@ func (g guest) detail(order []string) string {
 	case registration.Unsafe:
 		return fmt.Sprintf("%s had no watchdog and may still be writing; power it off, then run %s",
 			run.Host.Name, api.Advise("virtlvm guest start %s", g.Name))
-	case registration.Protected:
-		if !run.Host.Watchdog {
-			return run.Host.Name + " has no watchdog, so only a crash of QEMU or a reboot is covered"
-		}
 	case registration.Stopped:
 		if host := run.SavedOn(); host != "" {
 			return "it is saved on " + host
@@ -172,7 +174,7 @@ func (g guest) detail(order []string) string {
 		if run.End == registration.EndUnmanaged {
 			return "it was " + run.End
 		}
-	case registration.Disabled:
+	case registration.Disabled, registration.Protected:
 	}
 	return ""
 }

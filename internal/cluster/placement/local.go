@@ -48,6 +48,8 @@ type Guest struct {
 	Volumes []Volume `json:"volumes,omitempty"`
 	// Devices is set for a guest with automatic restart; see Registered. Release 0.6.0 ignores it, in its restarts too.
 	Devices *DeviceRule `json:"devices,omitempty"`
+	// Key is set by ForForecast, and identifies all of the above.
+	Key string `json:"key,omitempty"`
 }
 
 // Fit is a host's verdict on a guest.

@@ -41,6 +41,7 @@ func parse(text []byte) (*parsed, error) {
 type Cache struct {
 	definitions memo.Cache[*parsed]  // an idle host evaluates all of them twice a minute
 	residents   memo.Cache[Resident] // by status file
+	standby     standby
 	claims      claims
 	qemu        atomic.Pointer[qemuAnswers]
 	published   sync.Map // the platform.QEMU in the profile of each other host

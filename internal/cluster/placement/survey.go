@@ -41,6 +41,9 @@ type Survey []*Candidate
 func (l Local) Survey(ctx context.Context, peers api.Caller, names []string, guests ...Guest) Survey {
 	salt := newSalt(ctx)
 	answers, missing := hosts.Each(ctx, hosts.Group{Self: l.Name, Names: names}, func(ctx context.Context, host string) ([]Fit, error) {
+		if len(guests) > 0 && guests[0].Key != "" {
+			return l.askStandby(ctx, peers, host, salt, guests)
+		}
 		return evaluateOnce(ctx, host, guests, func(asked []Guest) ([]Fit, error) {
 			if host == l.Name {
 				return answering(salt, l.Evaluate(ctx, asked...)), nil
@@ -190,5 +193,13 @@ func (l Local) PeerRoutes() []api.PeerRoute {
 		}
 		return answering(q.Salt, l.Evaluate(l.Batches.JoinBatch(ctx, peer, q.Batch), q.Guests...)), nil
 	}
-	return []api.PeerRoute{callEvaluate.Handle(evaluate), callHardware.Handle(l.Hardware), callClaim.Handle(l.answerClaim)}
+	standby := func(ctx context.Context, peer string, q standbyQuery) (standbyAnswer, error) {
+		if err := l.Scanned(ctx); err != nil {
+			return standbyAnswer{}, err
+		}
+		return l.answerStandby(ctx, peer, q)
+	}
+	return []api.PeerRoute{
+		callEvaluate.Handle(evaluate), callStandby.Handle(standby), callHardware.Handle(l.Hardware), callClaim.Handle(l.answerClaim),
+	}
 }

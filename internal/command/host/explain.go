@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/bulk"
 )
@@ -13,12 +14,12 @@ func hostObject(name string) command.Object { return command.Object{Name: "host 
 func (k drain) Explain(ctx context.Context, d *command.Description, p bulk.Plan) error {
 	d.Change(hostObject(p.Host), "takes guests", "", api.No)
 	k.warnSaved(ctx)
-	return k.Batch.Explain(ctx, d, p)
+	return k.ExplainWith(ctx, d, p, ha.Change{Drained: p.Host})
 }
 
 func (k restore) Explain(ctx context.Context, d *command.Description, p bulk.Plan) error {
 	d.Change(hostObject(p.Host), "takes guests", "", api.Yes)
-	return k.Batch.Explain(ctx, d, p)
+	return k.ExplainWith(ctx, d, p, ha.Change{Restored: p.Host})
 }
 
 func (evacuate) Explain(_ context.Context, d *command.Description, p evacuatePlan) error {

@@ -5,12 +5,16 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/departure"
+	"virtlvm/internal/cluster/ha"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/peer/hosts"
 )
@@ -78,18 +82,46 @@ func (h Local) Status(ctx context.Context) (api.HAStatus, error) {
 	answers, missing := hosts.Ask(ctx, group, k.Peers, callStatus, h.answerStatus, api.None{})
 	missing.Log(ctx, "ask a host about its failover")
 
+	forecast := ha.Foresee(placement.MayRepeat(ctx), k.Registry, deps.SurveyorOf(k))
 	status := api.HAStatus{NetworkFailover: b.Network}
 	for _, host := range group.Names {
 		s, answered := answers.Of(host)
 		if !answered {
 			s = api.HAHost{Host: host, State: api.HAHostUnreachable, Detail: h.whySilent(ctx, host)}
 		}
+		addForecast(&s, forecast)
 		if d := b.Departures[host]; d != nil && d.Phase != departure.Ended {
 			describeDeparture(&s, d)
 		}
 		status.Hosts = append(status.Hosts, s)
 	}
 	return status, nil
+}
+
+// addForecast lets a host stay "ready" only if it could restart the guests of the others, and they could restart its own.
+func addForecast(s *api.HAHost, forecast ha.Forecast) {
+	var reasons []string
+	s.Takeover, reasons = forecast.Takeover(s.Host)
+	if s.State != api.HAHostReady {
+		return
+	}
+	if obstacles := forecast.Obstacles[s.Host]; len(obstacles) > 0 {
+		s.State = api.HAHostDegraded
+		s.Detail = "it " + strings.Join(obstacles, "; it ")
+		return
+	}
+	if len(reasons) == 0 {
+		return
+	}
+
+	s.State = api.HAHostUnprotected
+	if s.Takeover == api.Unknown {
+		s.State = api.Unknown
+	}
+	s.Detail = "if it fails, " + reasons[0]
+	if len(reasons) > 1 {
+		s.Detail += "; for its other guests, see " + api.Advise("virtlvm host show %s", s.Host)
+	}
 }
 
 // whySilent tells a host that has lost only the network from one that is failing.

@@ -13,7 +13,6 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/lookup"
-	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
@@ -36,6 +35,8 @@ type Guests struct {
 	// Moving reports whether a guest has been stopped for its start on another host.
 	Moving  func(uuid string) bool
 	Libvirt Libvirt
+	// Foreseen receives each forecast.
+	Foreseen func(ha.Forecast)
 }
 
 // Libvirt is the part of rpc.Virt that the sources use.
@@ -129,19 +130,22 @@ func (g Guests) migratedAway(uuid string) bool {
 	return slices.ContainsFunc(g.Engine.HoldsBy(uuid), func(h model.Hold) bool { return h.Phase == model.PhaseLent })
 }
 
-// takeover reports the protected guests of this host that would stay down after its failure.
+// takeover reports the HA guests of this host that would stay down, or overcommit another host, after its failure.
 func (g Guests) takeover(ctx context.Context) ([]*alarm.Problem, error) {
 	if err := g.checkStorage(); err != nil {
 		return nil, err
 	}
-	problem := ha.Exposure(ctx, g.Registry, func(ctx context.Context, hosts []string, guests ...placement.Guest) placement.Survey {
-		return g.Placement().Survey(ctx, g.Peers, hosts, guests...)
-	}, g.Host)
-	if problem == nil {
+	forecast := ha.Glance(ctx, g.Registry, deps.SurveyorOf(g.Deps))
+	g.Foreseen(forecast)
+	problems := forecast.Problems(g.Host)
+	if takeover, reasons := forecast.Takeover(g.Host); takeover == api.Unknown {
+		return nil, errors.New(reasons[0])
+	}
+	if len(problems) == 0 {
 		return nil, nil
 	}
 	if all, err := g.Lookup().Everywhere(ctx, lookup.Query{UUID: model.ClusterRecord}); err != nil || len(all.Silent)+len(all.Down) > 0 {
 		return nil, errors.New("a host is down or unreachable, which is an alarm already")
 	}
-	return []*alarm.Problem{problem}, nil
+	return problems, nil
 }

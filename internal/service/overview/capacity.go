@@ -8,7 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/ha"
-	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
 )
 
@@ -16,19 +16,14 @@ import (
 func (c *Cluster) Capacity(ctx context.Context) []api.HostCapacity {
 	ctx = view.Ensure(ctx)
 	loads, missing := locate.Loads(ctx, c.Deps)
-	warnings, shortfalls := ha.Takeover(ctx, c.Registry, func(ctx context.Context, hosts []string, guests ...placement.Guest) placement.Survey {
-		return c.Deps.Placement().Survey(ctx, c.Deps.Peers, hosts, guests...)
-	})
+	forecast := ha.Foresee(ctx, c.Registry, deps.SurveyorOf(c.Deps))
 	all := []api.HostCapacity{}
 	for _, l := range loads {
-		h := api.HostCapacity{Host: l.Host, Memory: l.Total, Free: l.Free + l.FreeHuge, Assigned: l.Assigned(), Guests: len(l.Guests), Takeover: api.TakeoverUnneeded}
-		if stranded, protects := shortfalls[l.Host]; len(stranded) > 0 {
-			for _, s := range stranded {
-				h.Shortfalls = append(h.Shortfalls, s.String())
-			}
-			h.Takeover, h.Shortfalls = api.TakeoverIncomplete, append(h.Shortfalls, warnings...)
-		} else if protects {
-			h.Takeover = api.TakeoverPossible
+		h := api.HostCapacity{Host: l.Host, Memory: l.Total, Free: l.Free + l.FreeHuge, Assigned: l.Assigned(), Guests: len(l.Guests)}
+		h.Takeover, h.Shortfalls = forecast.Takeover(l.Host)
+		h.Obstacles = forecast.Obstacles[l.Host]
+		for _, fate := range forecast.Fates[l.Host] {
+			h.Forecast = append(h.Forecast, fate.GuestForecast)
 		}
 		all = append(all, h)
 	}

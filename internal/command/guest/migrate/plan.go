@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/rules"
@@ -43,6 +44,8 @@ type MigrationPlan struct {
 	// KeepDefinition keeps Finish from withdrawing the destination's definition after a failure, which the caller then
 	// does. It is not stored; a caller sets it just before Finish.
 	KeepDefinition bool `json:"-"`
+
+	resident placement.Resident // the running guest, for Explain
 }
 
 // Plan implements deps.Command.

@@ -89,7 +89,8 @@ func (k Migration) checkHardware(ctx context.Context, plan *MigrationPlan) error
 		return err
 	}
 	load := k.Placement().ClaimOn(ctx, k.Peers, plan.To, placement.Claim{})
-	load.Fit(placement.Resident{UUID: plan.UUID, Memory: size, Huge: isHuge}).WarnOfOvercommit(ctx, plan.Guest, plan.To)
+	plan.resident = placement.Resident{UUID: plan.UUID, Memory: size, Huge: isHuge}
+	load.Fit(plan.resident).WarnOfOvercommit(ctx, plan.Guest, plan.To)
 	return nil
 }
 

@@ -14,7 +14,8 @@ import (
 )
 
 // Explain implements deps.Command.
-func (guestSet) Explain(ctx context.Context, d *command.Description, plan setPlan) error {
+func (k guestSet) Explain(ctx context.Context, d *command.Description, plan setPlan) error {
+	k.explainProtection(ctx, plan)
 	guest := command.GuestObject(plan.Guest, plan.UUID)
 	if plan.Edit != nil {
 		if err := describeEdit(d, guest, plan); err != nil {

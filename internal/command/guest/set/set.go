@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/provision"
@@ -73,8 +74,9 @@ type setPlan struct {
 	// Provisional is set until step 2. The command has changed nothing until then.
 	Provisional bool `json:"provisional,omitempty"`
 
-	before, after []byte        // the definition without and with Edit, for Explain
-	reached       api.GuestSize // the size of the running guest after Grow, for Explain
+	before, after []byte             // the definition without and with Edit, for Explain
+	reached       api.GuestSize      // the size of the running guest after Grow, for Explain
+	added         placement.Resident // the memory that Grow adds, for Explain
 }
 
 func (p setPlan) subject() definition.Guest { return definition.Guest{Name: p.Guest, UUID: p.UUID} }

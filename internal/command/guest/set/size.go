@@ -44,7 +44,7 @@ func (k guestSet) planGrowth(ctx context.Context, plan *setPlan, draft *provisio
 		return err
 	}
 	if growth.Module != "" {
-		if err := k.checkFreeMemory(ctx, *plan, draft, growth); err != nil {
+		if err := k.checkFreeMemory(ctx, plan, draft, growth); err != nil {
 			return err
 		}
 	}
@@ -58,7 +58,7 @@ func (k guestSet) planGrowth(ctx context.Context, plan *setPlan, draft *provisio
 }
 
 // checkFreeMemory refuses a module that this host has no memory for, and warns of one that overcommits it.
-func (k guestSet) checkFreeMemory(ctx context.Context, plan setPlan, draft *provision.Draft, growth derive.Growth) error {
+func (k guestSet) checkFreeMemory(ctx context.Context, plan *setPlan, draft *provision.Draft, growth derive.Growth) error {
 	size, isHuge, err := placement.RequiredMemory([]byte(draft.Definition))
 	if err != nil || size == 0 { // QEMU itself refuses pages of an explicit size that the host lacks
 		return err
@@ -72,12 +72,13 @@ func (k guestSet) checkFreeMemory(ctx context.Context, plan setPlan, draft *prov
 	added := growth.To.Memory - growth.From.Memory
 	if added <= free {
 		fit.WarnOfOvercommit(ctx, plan.Guest, k.Host)
+		plan.added = placement.Resident{UUID: plan.UUID, Memory: added, Huge: isHuge}
 		return nil
 	}
 
 	most := growth.From.Memory + free - free%growth.Step
 	return deps.InUse("%s lacks the memory: %s more required, %s available; specify at most %dM%s",
-		k.Host, api.FormatSize(added), api.FormatSize(free), most>>20, k.largerHostAdvice(ctx, plan, draft))
+		k.Host, api.FormatSize(added), api.FormatSize(free), most>>20, k.largerHostAdvice(ctx, *plan, draft))
 }
 
 // largerHostAdvice completes the refusal with a host that has the memory for the whole guest.

@@ -13,12 +13,16 @@ import (
 // claimLife is how long the destinations count the guests of a batch that have not arrived.
 const claimLife = 10 * time.Minute
 
+func (m Move) resident() placement.Resident {
+	return placement.Resident{Name: m.Guest, UUID: m.UUID, Memory: m.Memory, Huge: m.Huge}
+}
+
 // arrivals returns the guests that a plan brings to each host. The drain of a shutdown has no time to announce them.
 func (p Plan) arrivals() map[string][]placement.Resident {
 	byHost := map[string][]placement.Resident{}
 	for _, m := range p.Moves {
 		if m.To != "" && !p.atShutdown() {
-			byHost[m.To] = append(byHost[m.To], placement.Resident{Name: m.Guest, UUID: m.UUID, Memory: m.Memory, Huge: m.Huge})
+			byHost[m.To] = append(byHost[m.To], m.resident())
 		}
 	}
 	return byHost

@@ -83,7 +83,8 @@ func (k Batch) NewPlan(ctx context.Context, host string, parallel int, each api.
 		api.Warn(ctx, api.WarnOther, k.Host, "only %d guests migrate at once, because libvirt has %d workers; "+
 			"for more, raise max_workers in libvirtd.conf or virtqemud.conf on all hosts", parallel, workers)
 	}
-	return Plan{Host: host, Parallel: parallel, MigrationOptions: each, previews: rand.Text()}, deps.CheckMigration(each)
+	previews := deps.PartPreviews + rand.Text()
+	return Plan{Host: host, Parallel: parallel, MigrationOptions: each, previews: previews}, deps.CheckMigration(each)
 }
 
 // maxWorkers returns the size of the thread pool of libvirt's daemon. Only the file of the daemon in use is expected to set it.

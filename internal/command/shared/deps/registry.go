@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/guestsync"
+	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
@@ -22,7 +23,7 @@ type Registry interface {
 	States() *guestsync.States
 	Registered(guest string) bool
 	Overrule(ctx context.Context, record model.Volume, host string) error
-	Entries() []registration.Entry
+	ha.Records
 	Members(context.Context) placement.Layout
 	BeginReboot(uuid string) error
 	EndReboot(ctx context.Context, uuid, reason string) error
@@ -31,7 +32,6 @@ type Registry interface {
 	CancelLeaving(uuid, reason string)
 	RequestStop(ctx context.Context, key, uuid string, within time.Duration) error
 	WithdrawStop(ctx context.Context, key, uuid string) error
-	Reread(ctx context.Context, vg string, uuids ...string) error
 	CancelRestart(uuid string) (inProgress bool)
 	SetStopped(ctx context.Context, uuid string) error
 	Resolve(ctx context.Context, uuid, host string) error

@@ -1,0 +1,34 @@
+package set
+
+import (
+	"context"
+
+	"virtlvm/internal/cluster/ha"
+	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/command/shared/deps"
+)
+
+// explainProtection warns if the new definition, rules or size would leave an HA guest unprotected.
+func (k guestSet) explainProtection(ctx context.Context, plan setPlan) {
+	var change ha.Change
+	if plan.added.Memory > 0 {
+		change.Moves = []ha.Move{{Resident: plan.added, To: k.Host}}
+	}
+
+	entry, _ := k.Registry.Lookup(plan.UUID)
+	changesNeeds := (len(plan.after) > 0 && !plan.OnlyTags) || plan.Rules != nil
+	if entry.Guest != nil && changesNeeds {
+		change.Edited = plan.UUID
+		change.Edit = func(guest *registration.Guest) {
+			if len(plan.after) > 0 {
+				guest.Definition.XML = string(plan.after)
+			}
+			if plan.Rules != nil {
+				guest.ChangeRules(plan.Rules.Change)
+			}
+		}
+	}
+	if change.Moves != nil || change.Edit != nil {
+		deps.ExplainProtection(ctx, k.Deps, change)
+	}
+}
