@@ -37,7 +37,7 @@ func (p *program) hostListCommand() *cli.Command {
 		run: func(c *cli.Context, _ []string) error {
 			return requestList(p, c, slow, "hosts", listHosts, func(hosts []listedHost) error {
 				if p.concise(c) {
-					return p.table("HOST|STATE|GUESTS|MEMORY|ASSIGNED|FREE|TAKEOVER|VERSION|PROBLEM", collect(hosts, conciseHostRow))
+					return p.table("HOST|STATE|GUESTS|MEMORY|ASSIGNED|FREE?|TAKEOVER|VERSION?|PROBLEM", collect(hosts, conciseHostRow))
 				}
 				return p.table(hostHeadings, collect(hosts, hostRow))
 			})

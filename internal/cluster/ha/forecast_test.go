@@ -223,7 +223,18 @@ func (s *site) fail(ctx context.Context, failed *machine) {
 		for _, supervisor := range supervisors {
 			supervisor.Pass(ctx)
 		}
+		if !slices.ContainsFunc(supervisors, func(supervisor *Supervisor) bool { return s.mayYetRestart(supervisor, failed) }) {
+			return
+		}
 	}
+}
+
+// mayYetRestart reports whether a guest is down that a host has not refused. A refusal is final, because no memory is freed.
+func (s *site) mayYetRestart(supervisor *Supervisor, failed *machine) bool {
+	return slices.ContainsFunc(s.entries, func(e registration.Entry) bool {
+		isDue := isProtected(e) && e.Guest.Run.Host.Name == failed.name && e.Guest.HA.MaxRestarts > 0 && !failed.unwarded
+		return isDue && e.Rules().Allows(supervisor.Host) && supervisor.turns[e.UUID].problem == nil
+	})
 }
 
 func (s *site) hostOf(guest string) string {

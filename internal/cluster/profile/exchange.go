@@ -218,12 +218,15 @@ func (e *Exchange) update(host string, change func(*peer)) {
 // receive stores the profile in a message. One that is unusable replaces the previous one all the same, which is outdated.
 func (e *Exchange) receive(ctx context.Context, host string, m message) (failed error) {
 	e.update(host, func(p *peer) {
-		isOvertaken := m.Daemon == p.received.Daemon && m.Serial < p.received.Serial
-		isOmitted := m.Profile == nil && m.Digest != ""
-		if isOvertaken || isOmitted {
+		isSameDaemon := m.Daemon == p.received.Daemon
+		if isSameDaemon && m.Serial < p.received.Serial {
 			return
 		}
 		p.received = m.edition
+		p.isInformed = p.isInformed && isSameDaemon // the host may have been upgraded or reinstalled
+		if isOmitted := m.Profile == nil && m.Digest != ""; isOmitted {
+			return
+		}
 
 		profile, err := decode(m.Profile)
 		if err != nil {

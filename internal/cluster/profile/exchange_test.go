@@ -221,4 +221,11 @@ func TestPreviousReleaseGetsAndSendsReports(t *testing.T) {
 	c.pass(a)
 	assert.Zero(t, c.calls)
 	require.ErrorIs(t, a.Fetch(t.Context(), "b"), ErrUnpublished)
+
+	b.isOld = false
+	c.pass(b)
+	a.put(t, filterDir+"/web.xml", "<filter/>")
+	c.pass(a)
+	kept, _ := b.Store.Profile("a")
+	assert.Equal(t, []string{"web"}, kept.Filters, "after its upgrade, it gets changes that no report has")
 }

@@ -227,6 +227,8 @@ func TestHAGivesUpAGuestThatKeepsCrashing(t *testing.T) {
 	assert.Nil(t, r.RunningHost())
 	assert.Contains(t, rig.ProblemsOf(r.B), "guest vm1 is not restarted: it has failed after 3 restarts")
 	r.StartOn(r.B)
+	r.SetMemory(c, 1024)
+	r.PutFile(c, "/usr/bin/swtpm", "")
 	assert.Equal(t, "protected", r.HAStatus(c).HA.State)
 }
 

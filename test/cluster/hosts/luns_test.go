@@ -48,7 +48,7 @@ func TestGuestRestartsWhereItsLUNWorks(t *testing.T) {
 				for _, h := range haStatus(f).Hosts {
 					states = append(states, h.State)
 				}
-				assert.Equal(t, []string{api.HAHostDegraded, api.HAHostDegraded, api.HAHostReady}, states)
+				assert.Equal(t, []string{api.HAHostDegraded, api.HAHostDegraded, api.HAHostUnprotected}, states)
 
 				setLUN(f, san.LUNWorks, f.Hosts...)
 				time.Sleep(2 * time.Minute)
