@@ -180,6 +180,8 @@ func answerOf(route string) any {
 		return &api.Status{}
 	case api.RouteAlarms:
 		return &[]api.Alarm{}
+	case api.RouteCapacity:
+		return &[]api.HostCapacity{}
 	case api.RouteSilences:
 		return &[]api.Silence{}
 	case api.RouteSilence, api.RouteUnsilence, api.RouteNotifySet, api.RouteNotifyDelete, api.RouteBackupRemotesSet:

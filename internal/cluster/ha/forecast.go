@@ -85,9 +85,12 @@ func (o outlook) forecast() Forecast {
 
 	for _, e := range o.entries {
 		isUnreadable := e.Err != nil || o.tables[e.Volume.VG] == nil
-		if isProtected(e) && e.Guest.Run.Open && isUnreadable {
-			fate := api.GuestForecast{Guest: e.Name, Outcome: api.Unknown, Reason: "its record or its lockspace cannot be read"}
-			f.Fates[e.Guest.Run.Host.Name] = append(f.Fates[e.Guest.Run.Host.Name], Fate{fate, e.UUID})
+		if !isProtected(e) || !isUnreadable {
+			continue
+		}
+		fate := api.GuestForecast{Guest: e.Name, Outcome: api.Unknown, Reason: "its record or its lockspace cannot be read"}
+		for _, host := range api.SortedSet(append(o.tables.liveHosts(), e.Guest.Run.Host.Name)) { // it may have moved to any
+			f.Fates[host] = append(f.Fates[host], Fate{fate, e.UUID})
 		}
 	}
 	return f
@@ -178,7 +181,7 @@ func (f Forecast) Problems(host string) (all []*alarm.Problem) {
 				continue
 			}
 			if about.Objects == nil {
-				about.Detail = fate.String()
+				about.Detail = "for " + fate.Guest + ": " + fate.Reason
 			}
 			about.Objects = append(about.Objects, fate.Guest)
 		}

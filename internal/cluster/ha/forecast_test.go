@@ -310,6 +310,15 @@ func TestGuestThatDependsOnASilentHostIsUnknown(t *testing.T) {
 	assert.Equal(t, api.TakeoverPossible, takeover)
 }
 
+func TestGuestWithAnUnreadableRecordMayRunOnAnyHost(t *testing.T) {
+	s := &site{}
+	s.addGuest("vm", s.addHost(8), 1)
+	s.addHost(8)
+	s.entries[0].Err = context.DeadlineExceeded
+	takeover, _ := Foresee(t.Context(), s, s.survey).Takeover("kvm-b")
+	assert.Equal(t, api.Unknown, takeover)
+}
+
 func TestPlanWarnsOnlyOfTheProtectionThatItEnds(t *testing.T) {
 	s := &site{}
 	a := s.addHost(8)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -73,6 +74,7 @@ func TestForecastComparesSecrets(t *testing.T) {
 	assert.Contains(t, status.Detail, "kvm-c (secret "+secret+" has another value than on kvm-a")
 
 	define(r, c)
+	r.Supervise(time.Minute) // the simulated secrets are not in the directory whose change outdates a verdict
 	assert.Equal(t, "protected", r.HAStatus(r.B).HA.State)
 }
 

@@ -48,7 +48,11 @@ func TestGuestRestartsWhereItsLUNWorks(t *testing.T) {
 				for _, h := range haStatus(f).Hosts {
 					states = append(states, h.State)
 				}
-				assert.Equal(t, []string{api.HAHostDegraded, api.HAHostDegraded, api.HAHostUnprotected}, states)
+				last := api.HAHostUnprotected
+				if readsNoRecord := len(lvs) > 1; readsNoRecord {
+					last = api.Unknown
+				}
+				assert.Equal(t, []string{api.HAHostDegraded, api.HAHostDegraded, last}, states)
 
 				setLUN(f, san.LUNWorks, f.Hosts...)
 				time.Sleep(2 * time.Minute)
