@@ -35,7 +35,8 @@ func (g guest) alternatives(host string) []string {
 // hasCrashed reports whether the guest has ended on a host that goes on.
 func (g guest) hasCrashed() bool {
 	run := g.Guest.Run
-	return !run.Open && !slices.Contains([]string{registration.EndEvacuated, registration.EndHostFailed, registration.EndHostShutdown}, run.End)
+	byItsHost := []string{registration.EndEvacuated, registration.EndHostFailed, registration.EndHostShutdown}
+	return !run.Open && !slices.Contains(byItsHost, run.End)
 }
 
 // byPriority sorts guests, the highest priority first.

@@ -1,8 +1,6 @@
 package profile
 
 import (
-	"cmp"
-	"encoding/xml"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"virtlvm/internal/libvirt/prereq"
 )
 
 // libvirt's directories with one NAME.xml for each persistent object. Reading them does not start an idle libvirt.
@@ -96,14 +96,9 @@ func readSecret(dir, uuid string) (Secret, error) {
 	if err != nil {
 		return Secret{}, err
 	}
-	var doc struct {
-		Private string `xml:"private,attr"`
-		Volume  string `xml:"usage>volume"`
-		Name    string `xml:"usage>name"`
-		Target  string `xml:"usage>target"`
-	}
-	if err := xml.Unmarshal(text, &doc); err != nil {
+	usage, isPrivate, err := prereq.ParseSecret(text)
+	if err != nil {
 		return Secret{}, fmt.Errorf("cannot parse %s: %w", path, err)
 	}
-	return Secret{UUID: uuid, Usage: cmp.Or(doc.Volume, doc.Name, doc.Target), Private: doc.Private == "yes"}, nil
+	return Secret{UUID: uuid, Usage: usage, Private: isPrivate}, nil
 }
