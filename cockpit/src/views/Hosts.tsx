@@ -36,13 +36,23 @@ function Memory({ host, memory, free }: Capacity) {
   );
 }
 
-function Shortfalls({ host, shortfalls = [], problem }: Capacity) {
+function Forecast({ host, forecast = [], shortfalls = [], obstacles = [], problem }: Capacity) {
+  const restarts = forecast.filter(({ outcome }) => outcome === "restarts");
+  const destinations = [...new Set(restarts.map(({ to }) => to))].sort();
+  const plans = destinations.map((name) => {
+    const guests = restarts.filter(({ to }) => to === name).map(({ guest }) => guest);
+    return `${name ?? ""} restarts ${guests.join(", ")}`;
+  });
   return (
     <>
       <Warning text={problem && `Cannot ask ${host}: ${problem}`} />
       {shortfalls.map((text) => (
         <Warning key={text} text={`If ${host} fails, ${text}`} />
       ))}
+      {obstacles.map((text) => (
+        <Warning key={text} text={`${host} ${text}`} />
+      ))}
+      {plans.length > 0 && <p className="subtle">{`If ${host} fails, ${plans.join("; ")}.`}</p>}
     </>
   );
 }
@@ -75,9 +85,9 @@ export function Hosts() {
             />
           )}
         </Loaded>
-        <p className="subtle">Takeover tells whether the other hosts could restart all HA guests of a host if it failed now.</p>
+        <p className="subtle">Takeover tells whether the other hosts have all that the HA guests of a host need if it failed now.</p>
         <Loaded query={capacities} what="the capacity">
-          {(all) => all.map((capacity) => <Shortfalls key={capacity.host} {...capacity} />)}
+          {(all) => all.map((capacity) => <Forecast key={capacity.host} {...capacity} />)}
         </Loaded>
       </Section>
       <Failover />

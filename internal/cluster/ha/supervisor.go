@@ -26,7 +26,6 @@ import (
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/health"
-	"virtlvm/internal/san/lease"
 )
 
 const (
@@ -58,13 +57,10 @@ const (
 
 // Registry is the part of guestsync.Registry that this package uses.
 type Registry interface {
-	Entries() []registration.Entry
-	Reread(ctx context.Context, vg string, uuids ...string) error
-	Hosts(ctx context.Context, vg string) (map[int]lease.Host, error)
+	Records
 	Rejoin(ctx context.Context, vg string) error
 	Restart(ctx context.Context, uuid string) error
 	Problem(uuid string) string
-	Watchdogs(ctx context.Context, vg string) map[string]error
 }
 
 // Supervisor restarts guests on this host. Only one goroutine may use it.
@@ -85,8 +81,7 @@ type Supervisor struct {
 	// Restarted and Failed count this host's attempts. Any goroutine may read them, and call States.
 	Restarted, Failed atomic.Uint64
 	states            atomic.Value
-	protected         atomic.Value // []guest, for SurveyDevices
-	unprotected       atomic.Value // its result
+	fates             atomic.Value // see Note
 
 	turns    map[string]turn          // by UUID, of the guests that are due
 	fits     map[string]placement.Fit // by the digest of the definition
@@ -101,7 +96,7 @@ type Supervisor struct {
 type turn struct {
 	failure    string
 	at         time.Duration  // uptime
-	crowded    time.Duration  // replaces at while the groups of the guest prefer another host
+	round      time.Duration  // the time in which each host has one turn
 	lastResort time.Duration  // from then on, every host that fits has had its turn
 	problem    *alarm.Problem // of this host's last attempt
 }
@@ -189,19 +184,9 @@ func (s *Supervisor) publish(entries []registration.Entry, guests []guest) {
 			states[e.Name] = api.Unknown
 		}
 	}
-	reasons, _ := s.unprotected.Load().(map[string]string)
-	var protected []guest
 	for _, g := range guests {
-		states[g.Name] = string(g.condition)
-		if g.condition != registration.Protected {
-			continue
-		}
-		protected = append(protected, g)
-		if reasons[g.UUID] != "" {
-			states[g.Name] = unprotected
-		}
+		states[g.Name] = s.stateOf(g)
 	}
-	s.protected.Store(protected)
 	s.states.Store(states)
 }
 
@@ -235,23 +220,13 @@ func (s *Supervisor) turnOf(g guest, orders func() map[string][]string) turn {
 	if s.Uptime()-s.watch.joinedAt < joinWindow {
 		step = joinStagger
 	}
-	first := s.Uptime() + time.Duration(run.Restarts())*backoff
-	if run.LastRefusal(s.Host) >= 0 {
-		first += min(time.Duration(run.Refusals())*backoff, slowRetry)
-	}
-	lastResort := first + time.Duration(len(order)+slices.Index(order, s.Host))*step
-	var problem *alarm.Problem
+	t := newTurn(g, s.Host, order, s.Uptime(), step)
+	t.failure = failure
 	if wasDue && run.Refusals() > 0 { // the retries of another host must neither end the alarm nor postpone this one for ever
-		lastResort = min(lastResort, previous.lastResort)
-		problem = previous.problem
+		t.lastResort = min(t.lastResort, previous.lastResort)
+		t.problem = previous.problem
 	}
-	return turn{
-		problem:    problem,
-		failure:    failure,
-		at:         first + time.Duration(max(0, slices.Index(order, s.Host)))*step,
-		crowded:    lastResort + groupWait,
-		lastResort: lastResort,
-	}
+	return t
 }
 
 // evaluate determines whether this host can run the guests, unless that is known.
@@ -263,9 +238,7 @@ func (s *Supervisor) evaluate(ctx context.Context, entries []guest) {
 	unable, fits := s.Unable(ctx), s.Evaluate(ctx, placementGuests(entries)...)
 	s.fits, s.fitAt = map[string]placement.Fit{}, s.Uptime()
 	for i, e := range entries {
-		if e.Guest.StateHost() != s.Host {
-			fits[i] = fits[i].Installing()
-		}
+		fits[i] = e.verdictOf(s.Host, fits[i])
 		if unable != nil {
 			fits[i].Problems = []string{unable.Error()}
 		}
@@ -293,8 +266,7 @@ func (s *Supervisor) restart(ctx context.Context, ready []guest, layout placemen
 		case s.Uptime() < t.at:
 		case against != "":
 			s.failed(g, errors.New(against))
-		case s.Uptime() < t.crowded && g.betterHosts(layout, s.Host, g.alternatives(s.Host)) > 0,
-			s.Uptime() < t.crowded+uplinkWait && fit.Impaired() && len(g.alternatives(s.Host)) > 0:
+		case s.Uptime() < t.earliest(g, s.Host, fit, promised[fit.Huge], layout):
 			t.at = s.Uptime() + backoff
 			s.turns[g.UUID] = t
 		default:

@@ -64,6 +64,8 @@ func (n *Node) UnwrappedDeps() deps.Deps {
 		Peers:  n.Peers, URI: n.URI, ForgetPeer: n.forgetPeer, Trust: n.Trust, TestPorts: n.Ports().Test, Types: all.Types,
 		LUNWatch: n.LUNWatch, Scanned: n.scanned, Unable: func(ctx context.Context) error { return n.Supervisor.Unable(ctx) },
 		Uplinks: n.Uplinks, Parsed: &n.parsed, Unready: n.unready, GoingDown: n.GoingDown, BackupsChanged: func() { n.Backups().Wake() },
+		MemoryOvercommit: n.MemoryOvercommit,
+
 		NamingTurn:   n.naming,
 		Turns:        &n.turns,
 		Batches:      &n.batches,

@@ -22,6 +22,7 @@ import (
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/holders"
 	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/cluster/profile"
 	"virtlvm/internal/cluster/savedmemory"
 	"virtlvm/internal/cluster/settings"
 	"virtlvm/internal/cluster/trust"
@@ -139,6 +140,7 @@ type Node struct {
 	Locks      *holders.Locks
 	Timeouts   *expiry.Timeouts
 	Registry   *guestsync.Registry
+	Profiles   *profile.Exchange
 	Memory     *savedmemory.Guard
 	Bitmaps    *bitmaps.Remover
 	Trust      *trust.Keeper
@@ -174,7 +176,7 @@ func New(s System) (*Node, error) {
 
 	ports := n.engineDeps()
 	n.Engine = engine.New(ports)
-	n.Engine.Inspector.Reported = n.reportedDefinitions().Read
+	n.Engine.Inspector.Reported = n.storedProfiles().Guests
 	n.Background.AwaitScan = n.Engine.Signals.AwaitReady
 	n.LUNWatch = n.newLUNWatch()
 	n.Locks = n.newLocks()
@@ -183,6 +185,7 @@ func New(s System) (*Node, error) {
 	n.Monitor, n.Mishaps = &monitor.Monitor{Host: n.Host, Log: n.Log}, &monitor.Mishaps{Now: n.Now, Crash: n.crashes().Since}
 	n.Alarms = n.newAlarms()
 	n.Registry = n.newRegistry(ports.Guests)
+	n.Profiles = n.newProfiles()
 	n.Memory = n.newMemory(ports.Guests)
 	n.Bitmaps = &bitmaps.Remover{Holds: n.Engine.Holds, Observer: n.Engine.Observer, Resolver: n.Resolver, Deps: n.Deps}
 	collaborators := engine.Collaborators{Registry: n.Registry, Memory: n.Memory, Bitmaps: n.Bitmaps, Ending: n.ending}

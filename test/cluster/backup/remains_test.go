@@ -40,7 +40,7 @@ func failOnlyHost(s *rig.BackupSim, change func(*rig.BackupSim)) [][]string {
 	saveGuest(s, "vm1")
 	change(s)
 	chains := s.Declared(s.A)
-	s.A.Node().DefinitionReporter().Pass(ctx)
+	s.A.Node().Profiles.Pass(ctx)
 	s.Fail("kvm-a")
 	return chains
 }

@@ -8,7 +8,7 @@ import (
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/cluster/reported"
+	"virtlvm/internal/cluster/profile"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/ingest"
@@ -69,7 +69,7 @@ func (k guestImport) checkWatches(ctx context.Context, host string, isDown bool)
 		return nil
 	}
 	if isDown {
-		guests, err := reported.In(k.Dirs.State).Read(host) // only later releases report
+		guests, err := profile.In(k.Dirs.State).Guests(host) // only later releases report
 		if err != nil || guests != nil {
 			return err
 		}

@@ -216,6 +216,8 @@ type Deps struct {
 	BackupsChanged func()
 	// DrainChanged tells the other hosts whether this one is drained.
 	DrainChanged func(context.Context)
+	// MemoryOvercommit returns the ratio of the memory that guests may have to that of their host. It does no I/O.
+	MemoryOvercommit func() float64
 	// GoingDown reports whether this host is shutting down.
 	GoingDown func() bool
 	// ForgetPeer deletes the keys of a removed host.
