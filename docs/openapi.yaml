@@ -4961,6 +4961,23 @@ components:
           type: boolean
         type:
           type: string
+    GuestForecast:
+      description: GuestForecast says what would become of an HA guest if its host failed now.
+      type: object
+      required: [guest, outcome]
+      properties:
+        guest:
+          type: string
+        outcome:
+          description: One of "restarts", "overcommits", "stays down", "unknown".
+          type: string
+          enum: [restarts, overcommits, stays down, unknown]
+        reason:
+          description: absent if the outcome is "restarts"
+          type: string
+        to:
+          description: the host that would restart it
+          type: string
     GuestHA:
       description: GuestHA is the restart policy and status of a guest.
       type: object
@@ -4994,6 +5011,9 @@ components:
           description: since the guest last ran for ten minutes
           type: integer
           format: int64
+        restarts_on:
+          description: The host that would restart it if its own failed now.
+          type: string
         state:
           description: One of "protected", "unprotected", "stopped", "waiting", "restarting", "failed", "blocked", "unknown".
           type: string
@@ -6003,7 +6023,7 @@ components:
           type: array
           items: {type: string}
         migrates_at_shutdown:
-          description: Whether it migrates its guests when it shuts down. It is false unless the host is ready.
+          description: Whether it migrates its guests when it shuts down. It is false if the host or its libvirt does not answer.
           type: boolean
         no_uplink:
           description: The networks of HA guests that have lost their uplink there.
@@ -6014,7 +6034,10 @@ components:
           type: array
           items: {type: string}
         state:
-          description: '"ready", "unreachable", or "degraded" if its libvirt does not answer or it cannot use a LUN.'
+          description: '"ready"; "unreachable"; "degraded" if its libvirt does not answer, it cannot use a LUN, or it could not restart an HA guest that is allowed on it; "unprotected" if its own HA guests would not all restart elsewhere; or "unknown" if that cannot be determined.'
+          type: string
+        takeover:
+          description: The takeover of the host's HostCapacity.
           type: string
     HASetArgs:
       description: HASetArgs changes the settings of the cluster for automatic restarts.
@@ -6241,6 +6264,10 @@ components:
           description: bytes of the running guests
           type: integer
           format: int64
+        forecast:
+          description: What would become of each of its HA guests, in the order of their restarts.
+          type: array
+          items: {$ref: '#/components/schemas/GuestForecast'}
         free:
           description: bytes that a new guest can use, including huge pages
           type: integer
@@ -6255,11 +6282,15 @@ components:
           description: bytes
           type: integer
           format: int64
+        obstacles:
+          description: Why it could not restart HA guests of other hosts that are allowed on it, whatever memory is free.
+          type: array
+          items: {type: string}
         problem:
           description: why the numbers are 0
           type: string
         shortfalls:
-          description: the guests that would stay down, and why
+          description: the guests that would stay down or overcommit a host, and why
           type: array
           items: {type: string}
         takeover:
