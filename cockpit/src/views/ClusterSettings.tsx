@@ -9,7 +9,8 @@ import { Section } from "../widgets/Section.tsx";
 
 type Setting = Schemas["ClusterSetting"];
 
-const actionsOf = (setting: Setting) => (setting.cluster ? [editSetting(setting), unsetSetting(setting)] : [editSetting(setting)]);
+const actionsOf = (setting: Setting) =>
+  setting.cluster ? [editSetting(setting), unsetSetting(setting)] : [editSetting(setting)];
 
 const ofHosts = ({ hosts = {} }: Setting) =>
   Object.entries(hosts)

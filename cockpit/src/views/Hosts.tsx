@@ -85,7 +85,9 @@ export function Hosts() {
             />
           )}
         </Loaded>
-        <p className="subtle">Takeover tells whether the other hosts have all that the HA guests of a host need if it failed now.</p>
+        <p className="subtle">
+          Takeover tells whether the other hosts have all that the HA guests of a host need if it failed now.
+        </p>
         <Loaded query={capacities} what="the capacity">
           {(all) => all.map((capacity) => <Forecast key={capacity.host} {...capacity} />)}
         </Loaded>
