@@ -2,6 +2,7 @@ package commands
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -41,10 +42,11 @@ func (s shell) reloadKeys(host string, keys config.Values) {
 func (s shell) zeroesOnDeletion(vg string) bool {
 	s.ok("volume create " + vg + "/old --size 4M")
 	s.ok("volume delete " + vg + "/old")
-	var deletions []api.Command
-	require.NoError(s, json.Unmarshal([]byte(s.ok("command list --all --limit 1 --json")), &deletions))
-	require.Equal(s, api.KindVolumeDelete, deletions[0].Kind)
-	return strings.Contains(deletions[0].Outcome, "after zeroing it")
+	var newestFirst []api.Command
+	require.NoError(s, json.Unmarshal([]byte(s.ok("command list --all --limit 20 --json")), &newestFirst))
+	i := slices.IndexFunc(newestFirst, func(c api.Command) bool { return c.Kind == api.KindVolumeDelete })
+	require.GreaterOrEqual(s, i, 0)
+	return strings.Contains(newestFirst[i].Outcome, "after zeroing it")
 }
 
 func (s shell) clusterRecord() (record.Record, error) {

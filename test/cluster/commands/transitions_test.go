@@ -75,7 +75,8 @@ func (d *door) peer(path string, body any) (int, string) {
 	require.NoError(d.t, conn.SetDeadline(time.Now().Add(time.Minute)))
 	doc, err := json.Marshal(body)
 	require.NoError(d.t, err)
-	_, err = fmt.Fprintf(conn, "PEER kvm-b\nPOST %s HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", path, len(doc), doc)
+	_, err = fmt.Fprintf(conn, "PEER kvm-b\nPOST %s HTTP/1.1\r\nHost: x\r\n%s: %s\r\nContent-Length: %d\r\n\r\n%s",
+		path, api.HeaderRelease, api.OldestPeer, len(doc), doc)
 	require.NoError(d.t, err)
 	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
 	require.NoError(d.t, err)
