@@ -20,6 +20,8 @@ type InProcess struct {
 	proc string
 	// FailNext makes the next QEMU exit during its start, as for a missing device.
 	FailNext atomic.Bool
+	// Broken has the names of the guests whose every QEMU exits in that way.
+	Broken sync.Map
 
 	mu    sync.Mutex
 	last  int
@@ -66,7 +68,8 @@ func (p *InProcess) Launch(spec Spec) (QEMU, error) {
 func (q *inProcess) PID() int { return q.pid }
 
 func (q *inProcess) Run() error {
-	if q.launcher.FailNext.CompareAndSwap(true, false) {
+	_, isBroken := q.launcher.Broken.Load(q.spec.Name)
+	if isBroken || q.launcher.FailNext.CompareAndSwap(true, false) {
 		q.launcher.mu.Lock()
 		defer q.launcher.mu.Unlock()
 		q.launcher.remove(q.pid)

@@ -3,7 +3,6 @@ package hosts
 import (
 	"maps"
 	"slices"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,7 +13,6 @@ import (
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
-	"virtlvm/test/fakevirt"
 )
 
 func runningGuests(f *rig.Fleet) []string { return slices.Sorted(maps.Keys(f.Places())) }
@@ -61,19 +59,18 @@ func TestClusterStartKeepsTryingForHAGuests(t *testing.T) {
 	suite.Sweep(t)
 	rig.WithFleet(t, func(t *testing.T, f *rig.Fleet) {
 		f.Must(api.KindClusterShutdown, api.ShutdownArgs{})
-		var isBroken atomic.Bool
-		isBroken.Store(true)
-		f.Cluster.Spy.Set(func(host string, call fakevirt.HookCall) {
-			if call.Op == "start" {
-				f.Cluster.Hosts[host].QEMUs.FailNext.Store(isBroken.Load() && (call.Guest == "db" || call.Guest == "dc2"))
-			}
-		})
+		for _, h := range f.Hosts {
+			h.QEMUs.Broken.Store("db", true)
+			h.QEMUs.Broken.Store("dc2", true)
+		}
 		assert.Contains(t, f.SubmitOnLast(api.KindClusterStart, api.ClusterStartArgs{}).Error, "keeps trying to start dc2, db")
 		time.Sleep(10 * time.Minute)
 		assert.Contains(t, f.Problems(), "cannot restart guest db")
 
 		f.Must(api.KindGuestStop, api.StopArgs{Guest: "dc2"})
-		isBroken.Store(false)
+		for _, h := range f.Hosts {
+			h.QEMUs.Broken.Clear()
+		}
 		time.Sleep(5 * time.Minute)
 		assert.Equal(t, []string{"db", "dc1", "web1", "web2"}, runningGuests(f))
 		assert.NotContains(t, f.Problems(), "cannot restart")
