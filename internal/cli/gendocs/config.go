@@ -4,7 +4,6 @@ import (
 	"bytes"
 	_ "embed"
 	"regexp"
-	"slices"
 	"strings"
 	"text/template"
 
@@ -30,9 +29,6 @@ func configuration(name string) ([]byte, error) {
 			return line.ReplaceAllString(strings.ReplaceAll(unlink(text), "`", ""), "# $1\n")
 		},
 		"settings": func() []config.Setting { return config.Settings },
-		"isSetting": func(section string, k config.Key) bool {
-			return slices.ContainsFunc(config.Settings, func(s config.Setting) bool { return s.Key == section+"."+k.Name })
-		},
 		"limits": func(k config.Key) string {
 			if k.Range == "" {
 				return ""
