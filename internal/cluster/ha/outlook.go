@@ -83,7 +83,7 @@ func ask(ctx context.Context, entries []registration.Entry, t tables, survey Sur
 	hosts := slices.DeleteFunc(t.liveHosts(), func(host string) bool { return slices.Contains(absent, host) })
 	answers := survey(ctx, hosts, asked...)
 	for i, g := range guests {
-		answers.CompareSecrets(i, g.Guest.Run.Host.Name)
+		answers.CompareSecrets(i, g.Guest.Run)
 	}
 	for _, c := range answers {
 		if c.Silent {

@@ -176,7 +176,7 @@ func (k start) choose(ctx context.Context, a api.StartArgs, present []byte, star
 		}
 	}
 	if entry, _ := k.Registry.Lookup(p.UUID); entry.Guest != nil {
-		survey.CompareSecrets(0, entry.Guest.Run.Host.Name)
+		survey.CompareSecrets(0, entry.Guest.Run)
 	}
 	p.survey = survey
 	p.rules = inForce
