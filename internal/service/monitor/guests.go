@@ -138,8 +138,10 @@ func (g Guests) takeover(ctx context.Context) ([]*alarm.Problem, error) {
 	forecast := ha.Glance(ctx, g.Registry, deps.SurveyorOf(g.Deps))
 	g.Foreseen(forecast)
 	problems := forecast.Problems(g.Host)
-	if takeover, reasons := forecast.Takeover(g.Host); takeover == api.Unknown {
-		return nil, errors.New(reasons[0])
+	// A doubt about a secret names a host, and can last for ever, so it must not keep an earlier alarm.
+	lacksAnswer := func(f ha.Fate) bool { return f.Outcome == api.Unknown && f.To == "" }
+	if len(problems) == 0 && slices.ContainsFunc(forecast.Fates[g.Host], lacksAnswer) {
+		return nil, errors.New("the forecast lacks a record or the answer of a host")
 	}
 	if len(problems) == 0 {
 		return nil, nil
