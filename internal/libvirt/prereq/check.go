@@ -50,7 +50,7 @@ func (h Host) check(ctx context.Context, uuid string, n Need) error {
 	case Filter:
 		return h.checkFilter(ctx, n.Name)
 	case CPUs:
-		return h.checkSet(n.Name, "/sys/devices/system/cpu/possible")
+		return h.checkCPUs(n.Name)
 	case Nodes:
 		return h.checkSet(n.Name, "/sys/devices/system/node/online")
 	case HugePages:

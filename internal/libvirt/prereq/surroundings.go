@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -84,6 +85,19 @@ func (h Host) checkFilter(ctx context.Context, name string) error {
 	return nil
 }
 
+// checkCPUs fails if the kernel would refuse a pinning. The cpuset controller needs all CPUs of the set to exist. Without it, libvirt
+// only sets the affinity, for which one is enough.
+func (h Host) checkCPUs(set string) error {
+	const file = "/sys/devices/system/cpu/possible"
+	controllers, err := os.ReadFile(h.Resolver.Root + "/sys/fs/cgroup/cgroup.controllers")
+	lacksController := err == nil && !slices.Contains(strings.Fields(string(controllers)), "cpuset")
+	last := highest(readText(h.Resolver.Root + file))
+	if lacksController && slices.ContainsFunc(bounds(set), func(cpu int) bool { return cpu <= last }) {
+		return nil
+	}
+	return h.checkSet(set, file)
+}
+
 // checkSet fails if a set of CPUs or NUMA nodes goes beyond those in a file of sysfs. A kernel without that file leaves it to libvirt.
 func (h Host) checkSet(set, file string) error {
 	present := readText(h.Resolver.Root + file)
@@ -93,16 +107,17 @@ func (h Host) checkSet(set, file string) error {
 	return nil
 }
 
-// highest returns the highest number in a list such as "0-3,8,^2", apart from the exclusions.
-func highest(set string) int {
-	var most int
+// bounds returns the numbers in a list such as "0-3,8,^2", apart from the exclusions.
+func bounds(set string) (numbers []int) {
 	for part := range strings.FieldsFuncSeq(set, func(r rune) bool { return r == ',' || r == '-' }) {
 		if number, err := strconv.Atoi(strings.TrimSpace(part)); err == nil {
-			most = max(most, number)
+			numbers = append(numbers, number)
 		}
 	}
-	return most
+	return numbers
 }
+
+func highest(set string) int { return slices.Max(append(bounds(set), 0)) }
 
 // checkHugePages fails unless the host has, or may allocate, pages of a size such as "2048kB".
 func (h Host) checkHugePages(size string) error {

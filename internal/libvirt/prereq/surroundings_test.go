@@ -76,6 +76,23 @@ func TestSurroundings(t *testing.T) {
 	}
 }
 
+func TestOneCPUIsEnoughWithoutTheCpusetController(t *testing.T) {
+	root := t.TempDir()
+	put := func(path, content string) {
+		require.NoError(t, os.MkdirAll(filepath.Dir(root+path), 0o700))
+		require.NoError(t, os.WriteFile(root+path, []byte(content), 0o600))
+	}
+	host := Host{Resolver: &domain.Resolver{Root: root}}
+	put("/sys/devices/system/cpu/possible", "0-7\n")
+
+	put("/sys/fs/cgroup/cgroup.controllers", "cpu memory\n")
+	require.NoError(t, host.checkCPUs("4-63"))
+	require.ErrorContains(t, host.checkCPUs("8-63"), "the host has only 0-7")
+
+	put("/sys/fs/cgroup/cgroup.controllers", "cpuset cpu memory\n")
+	require.ErrorContains(t, host.checkCPUs("4-63"), "the host has only 0-7")
+}
+
 func TestPreviousReleaseGetsNoNeedThatItRefuses(t *testing.T) {
 	var c Collector
 	c.Interfaces([]byte("<domstatus><domain><devices><interface type='bridge'><source bridge='br0'/><filterref filter='web'/>" +
