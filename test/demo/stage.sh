@@ -112,10 +112,10 @@ build_host() {
 	setpriv --pdeathsig KILL "$root/bin/virsh" serve >>"$work/$host.log" 2>&1 &
 }
 
-# build_kernel ROOT simulates what virtlvmd reads in /proc and /sys: free memory, and a wdmd
+# build_kernel ROOT simulates what virtlvmd reads in /proc and /sys: free memory, the bridge of the network default, and a wdmd
 # that has a watchdog open. fakevirt adds the QEMU processes.
 build_kernel() {
-	mkdir -p "$1"/{proc/1/fd,proc/sys/fs,sys/class/watchdog/watchdog-simulated}
+	mkdir -p "$1"/{proc/1/fd,proc/sys/fs,sys/class/net/ovs0,sys/class/watchdog/watchdog-simulated}
 	ln -s /proc/sys/kernel "$1/proc/sys/kernel" # the boot ID must be the one that the hook reads
 	echo 1048576 >"$1/proc/sys/fs/aio-max-nr"   # as the package sets it
 	echo 'MemAvailable: 1048576 kB' >"$1/proc/meminfo"
