@@ -204,6 +204,7 @@ func moreRows() []row {
 		{"virtlvm.boot", "no systemd", func(f *Facts) { f.Units.Err = errBroken }, s, "cannot query systemd: broken in two lines", ""},
 		{"virtlvm.sockets", "bad", func(f *Facts) { f.Sockets[0].Bad = "does not exist" }, f, "virtlvm.sock does not exist", "restart"},
 		{"virtlvm.break_glass", "on", func(f *Facts) { f.BreakGlass = "/etc/virtlvm/break-glass" }, f, "enabled; guests start unprotected while /etc/virtlvm/break-glass exists", "rm /etc"},
+		{"virtlvm.settings", "unreadable", func(f *Facts) { f.Settings.Unread = "damaged" }, api.CheckWarn, "damaged", "cluster show"},
 		{"virtlvm.config", "refused", func(f *Facts) { f.Config = errBroken }, f, "invalid: broken in two lines", "config check"},
 		{"virtlvm.database", "damaged", func(f *Facts) { f.Damage.Value = "page 3" }, f, "corrupt: page 3", "restart virtlvmd"},
 		{"virtlvm.database", "too large", func(f *Facts) { f.Damage.Err = context.DeadlineExceeded }, w, "the integrity check timed out before finding any error", ""},

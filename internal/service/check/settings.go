@@ -66,6 +66,7 @@ func warnIfDiffering(found *findings, survey settings.Survey, s api.ClusterSetti
 		found.warn("give all hosts the same value in virtlvm.toml", "%s differs (%s), and each host applies its own", s.Key, join(sides, "; "))
 		return
 	}
-	fix := "run " + api.Advise("virtlvm cluster set --"+s.Name+" %s", s.Value) + ", and remove " + s.Key + " from virtlvm.toml"
+	fix := "run " + api.Advise("virtlvm cluster set %s", api.Options{"--" + s.Name, s.Value}) +
+		", and remove " + s.Key + " from virtlvm.toml"
 	found.warn(fix, "%s differs (%s), so it is %s for all hosts", s.Key, join(sides, "; "), s.Value)
 }

@@ -43,6 +43,9 @@ func TestDifferingSettingsAreNamed(t *testing.T) {
 			result := checkSettings(&Facts{Settings: survey})
 			assert.Equal(t, tt.want == "", result.State == api.CheckPass, result.Detail)
 			assert.Contains(t, result.Detail, tt.want)
+			if name == "one host" {
+				assert.Contains(t, result.Fix, "run 'virtlvm cluster set --zero-on-delete on'")
+			}
 		})
 	}
 }
