@@ -303,6 +303,7 @@ test("several guests get a snapshot, a tag and HA, and are reverted", async () =
   await act(selected, "Edit settings", { "Add tags": "trial" });
   await allShow("trial");
   await act(selected, "Enable HA", { Priority: "3" });
+  await allShow("stopped"); // the next action omits a guest that the page still shows without HA
   await act(selected, "Disable HA");
   await allShow("off");
 });

@@ -28,6 +28,6 @@ test("a setting is shown with its sources, changed and unset", async () => {
   assert.deepEqual(submitted(), { kind: "cluster.set", args: { set: { "keep-audit": "900d" } } });
   await act(row(page, "keep-audit"), "Unset");
   assert.deepEqual(submitted(), { kind: "cluster.set", args: { unset: ["keep-audit"] } });
-  await act(page, "Forget a former host");
+  await act(page, "Forget a former host", { Host: "kvm-x" });
   assert.deepEqual(submitted(), { kind: "cluster.set", args: { forget: ["kvm-x"] } });
 });
