@@ -251,7 +251,7 @@ func (s *site) isOvercommitted(host string) bool {
 func TestForecastHolds(t *testing.T) {
 	outcomes := map[string]int{}
 	for seed := *forecastSeed; seed < *forecastSeed+*forecastClusters; seed++ {
-		random := rand.New(rand.NewPCG(seed, 0)) //nolint:gosec // it must be repeatable
+		random := rand.New(rand.NewPCG(seed, 0))
 		s := randomSite(random)
 		failed := s.hosts[random.IntN(len(s.hosts))]
 		fates := Foresee(t.Context(), s, s.survey).Fates[failed.name]

@@ -75,7 +75,7 @@ func decode(data []byte) (Profile, error) {
 
 // encode returns the JSON of a value of this package, and its digest.
 func encode(value any) (data []byte, digest string) {
-	data, _ = json.Marshal(value) //nolint:errcheck // these types always encode
+	data, _ = json.Marshal(value) // these types always encode
 	return data, digestOf(data)
 }
 
