@@ -165,13 +165,14 @@ lock_table
 
 headline "16. The leases expire, and kvm-b restarts vm1 by itself"
 await_locks kvm-b
-soon_prints "vm1 running kvm-b protected 0 1 of 5" on kvm-b virtlvm ha status
+soon_prints "vm1 running kvm-b unprotected 0 1 of 5" on kvm-b virtlvm ha status # no other host is alive
 soon_prints "restarted vm1, which last ran on kvm-a" on kvm-b virtlvm status
 runs_on kvm-b
 
 headline "17. kvm-a boots again: it leaves vm1 on kvm-b, and the alarm about it ends"
 power_on kvm-a
 soon_prints "no active alarms" on kvm-b virtlvm alarm list
+soon_prints "vm1 running kvm-b protected" on kvm-b virtlvm ha status
 runs_on kvm-b
 
 stop_daemons
