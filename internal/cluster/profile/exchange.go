@@ -215,7 +215,7 @@ func (e *Exchange) update(host string, change func(*peer)) {
 	e.peers[host] = p
 }
 
-// receive stores the profile in a message. One that is unusable replaces the previous one all the same, which is outdated.
+// receive stores the profile in a message. An unusable profile also replaces the previous one, which is outdated.
 func (e *Exchange) receive(ctx context.Context, host string, m message) (failed error) {
 	e.update(host, func(p *peer) {
 		isSameDaemon := m.Daemon == p.received.Daemon

@@ -47,7 +47,7 @@ func (v *Virt) FindSecret(ctx context.Context, id string) ([]byte, error) {
 	}
 	value, err := secretFiles{unseal: unseal}.read(ctx, found.private)
 	if err != nil {
-		return nil, nil //nolint:nilerr // libvirt may have the value all the same
+		return nil, nil //nolint:nilerr // libvirt may still have the value
 	}
 	return value, nil
 }

@@ -143,7 +143,7 @@ func TestKeyOfADeadHostCountsUntilItIsRemoved(t *testing.T) {
 
 func TestDeletionReadsTheRecordItself(t *testing.T) {
 	withSettings(t, func(s shell) {
-		s.storeSettingsSection(`{"version":1,"values":{"zero-on-delete":"on","later":"7"},"more":true}`) // nobody is told
+		s.storeSettingsSection(`{"version":1,"values":{"zero-on-delete":"on","later":"7"},"more":true}`) // no host is notified
 		assert.True(s, s.zeroesOnDeletion("vg_san"))
 
 		s.ok("cluster set --unset zero-on-delete")
