@@ -37,6 +37,11 @@ func (l Local) hardwareCheck(ctx context.Context) func(platform.Needs) []string 
 				problems = append(problems, err.Error())
 			}
 		}
+		if n.DependsOnHost() && !l.Offline {
+			host, unread := l.Hypervisor.Platform(ctx)
+			tolerate.Log(ctx, "read the capabilities of this host", unread) // libvirt decides then
+			problems = append(problems, host.Lacks(n)...)
+		}
 		for _, d := range n.Devices {
 			if !l.has(d) {
 				problems = append(problems, fmt.Sprintf("it lacks the guest's %s", d.Name))

@@ -10,20 +10,21 @@ import (
 	"virtlvm/internal/libvirt/platform"
 )
 
-// CheckLiveCPU refuses a live migration to a host that lacks the guest's CPU, by the comparison of a drain. libvirt does not
-// verify a CPU that is passed through. It also refuses a migration that libvirt would fail because of the hosts' QEMU releases, and
-// warns about one between processors of different vendors.
+// CheckLiveCPU refuses a live migration to a host that lacks the guest's CPU, device models or security model, by the comparison of a
+// drain. libvirt does not verify a CPU that is passed through. It also refuses a migration that libvirt would fail because of the hosts'
+// QEMU releases, and warns about one between processors of different vendors.
 func (l Local) CheckLiveCPU(ctx context.Context, peers api.Caller, to string, definition []byte) error {
 	needs := l.liveNeeds(ctx, definition)
 	multiCore, err := platform.MultiCoreCPU(definition)
 	if err != nil {
 		return err
 	}
-	if needs.CPU == "" && multiCore == "" && needs.Type != "kvm" {
+	runsAnywhere := needs.CPU == "" && needs.Type != "kvm" && needs.Models == "" && !needs.DependsOnHost()
+	if runsAnywhere && multiCore == "" {
 		return nil
 	}
 
-	there, err := callHardware.Do(ctx, peers, to, []platform.Needs{{Virtual: needs.Virtual}})
+	there, err := callHardware.Do(ctx, peers, to, []platform.Needs{{Virtual: needs.Virtual, Labels: needs.Labels, TSC: needs.TSC}})
 	if err != nil && needs.CPU != "" {
 		return api.Errorf(api.KindUnknown, "cannot determine whether %s has the guest's CPU: %v", to, err)
 	}

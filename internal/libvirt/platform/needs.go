@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/beevik/etree"
 	"libvirt.org/go/libvirtxml"
 )
 
@@ -21,7 +22,13 @@ type Needs struct {
 	TrialCPU string `json:"trial_cpu,omitempty"`
 	// Trial is set if only a start shows whether QEMU provides so many CPUs. The capabilities state the limit with an IOMMU.
 	Trial bool `json:"trial,omitempty"`
+	// Labels and TSC, which is a frequency in Hz, are for Host.Lacks.
+	Labels []Label `json:"labels,omitempty"`
+	TSC    uint64  `json:"tsc,omitempty"`
 }
+
+// DependsOnHost reports whether Host.Lacks can find anything.
+func (n Needs) DependsOnHost() bool { return len(n.Labels) > 0 || n.TSC != 0 }
 
 // Virtual is the part of Needs that QEMU provides.
 type Virtual struct {
@@ -34,19 +41,22 @@ type Virtual struct {
 	Lenient bool `json:"lenient,omitempty"`
 	CPUs    uint `json:"cpus,omitempty"`
 	UEFI    bool `json:"uefi,omitempty"` // libvirt selects the firmware
+	// Models lists the device models that a build of QEMU can lack, as in "graphics type=spice,video model=qxl".
+	Models string `json:"models,omitempty"`
 }
 
 // NeedsOf reads a <domain> document. What cannot be parsed is left to libvirt.
 func NeedsOf(definition []byte) Needs {
 	var doc struct {
-		Type       string               `xml:"type,attr"`
-		CPUs       uint                 `xml:"vcpu"`
-		OS         libvirtxml.DomainOS  `xml:"os"`
-		CPU        libvirtxml.DomainCPU `xml:"cpu"`
-		Emulator   string               `xml:"devices>emulator"`
-		Hostdevs   []hostdev            `xml:"devices>hostdev"`
-		Interfaces []hostdev            `xml:"devices>interface"`
-		IOMMUs     []struct{}           `xml:"devices>iommu"`
+		Type       string                   `xml:"type,attr"`
+		CPUs       uint                     `xml:"vcpu"`
+		OS         libvirtxml.DomainOS      `xml:"os"`
+		CPU        libvirtxml.DomainCPU     `xml:"cpu"`
+		Emulator   string                   `xml:"devices>emulator"`
+		Hostdevs   []hostdev                `xml:"devices>hostdev"`
+		Interfaces []hostdev                `xml:"devices>interface"`
+		IOMMUs     []struct{}               `xml:"devices>iommu"`
+		Timers     []libvirtxml.DomainTimer `xml:"clock>timer"`
 	}
 	_ = xml.Unmarshal(definition, &doc) //nolint:errcheck // an invalid definition needs nothing
 	system, cpu := cmp.Or(doc.OS.Type, &libvirtxml.DomainOSType{}), doc.CPU
@@ -67,6 +77,15 @@ func NeedsOf(definition []byte) Needs {
 			n.Devices = append(n.Devices, d)
 		}
 	}
+	for _, timer := range doc.Timers {
+		if timer.Name == "tsc" {
+			n.TSC = timer.Frequency
+		}
+	}
+	if tree := etree.NewDocument(); tree.ReadFromBytes(definition) == nil && tree.Root() != nil {
+		n.Models = modelsOf(tree.Root())
+		n.Labels = labelsOf(tree.Root())
+	}
 	return n
 }
 
@@ -81,6 +100,9 @@ func (v Virtual) Check(domainCapabilities string) (settled bool, _ error) {
 		return false, fmt.Errorf("it has %d CPUs, and the limit is %d", v.CPUs, caps.VCPU.Max)
 	case v.UEFI && (caps.OS == nil || !offers(caps.OS.Enums, "firmware", "efi")):
 		return false, errors.New("there is no UEFI firmware for its machine type; install OVMF")
+	}
+	if err := v.checkModels(domainCapabilities); err != nil {
+		return false, err
 	}
 	var cpu libvirtxml.DomainCPU
 	var host Host

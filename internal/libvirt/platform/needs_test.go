@@ -7,6 +7,45 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+func TestModelsThatQEMULacks(t *testing.T) {
+	const capabilities = `<domainCapabilities><devices>
+<graphics supported='yes'><enum name='type'><value>vnc</value></enum></graphics>
+<video supported='yes'><enum name='modelType'><value>vga</value></enum></video>
+<channel supported='yes'><enum name='type'><value>pty</value></enum></channel>
+<redirdev supported='no'/></devices></domainCapabilities>`
+	for devices, lack := range map[string]string{
+		"<graphics type='vnc'/><video><model type='vga'/></video>":   "",
+		"<channel type='qemu-vdagent'/><sound model='ich9'/>":        "", // the capabilities do not tell
+		"<graphics type='spice'/><video><model type='qxl'/></video>": "the graphics type spice and the video model qxl",
+		"<channel type='spicevmc'/>":                                 "channel type spicevmc",
+		"<redirdev bus='usb' type='tcp'/>":                           "redirected bus usb",
+	} {
+		_, err := NeedsOf([]byte("<domain><devices>" + devices + "</devices></domain>")).Check(capabilities)
+		if lack == "" {
+			assert.NoError(t, err, devices)
+		} else {
+			assert.ErrorContains(t, err, lack, devices)
+		}
+	}
+}
+
+func TestWhatTheHostLacks(t *testing.T) {
+	const passive = "<devices><disk><source><seclabel model='selinux' relabel='no'/></source></disk></devices>"
+	host := Host{Security: []string{"apparmor", "dac"}, Libvirt: 11_003_000, FixedTSC: 2_000_000_000}
+	lacks := func(content string) []string { return host.Lacks(NeedsOf([]byte("<domain>" + content + "</domain>"))) }
+	for content, count := range map[string]int{
+		"<seclabel type='dynamic' model='apparmor'/><seclabel type='none' model='none'/><seclabel type='dynamic'/>": 0,
+		"<seclabel type='dynamic' model='selinux'/>":                                                                1,
+		"<clock><timer name='tsc' frequency='2000400000'/></clock>":                                                 0,
+		"<clock><timer name='tsc' frequency='2400000000'/></clock>":                                                 1,
+		passive: 1,
+	} {
+		assert.Len(t, lacks(content), count, content)
+	}
+	host.Libvirt = 12_003_000
+	assert.Empty(t, lacks(passive))
+}
+
 func TestNeeds(t *testing.T) {
 	n := NeedsOf([]byte(`<domain type='kvm'><vcpu current='1'>4</vcpu><os firmware='efi'><type machine='pc-q35-10.0'>hvm</type></os>
 <cpu check='partial'><model>Haswell</model><topology sockets='4'/></cpu><devices>

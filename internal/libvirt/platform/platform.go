@@ -43,6 +43,10 @@ type Host struct {
 	Switches   []string          `json:"switches,omitempty"` // Open vSwitch bridges
 	Cgroups    Cgroups           `json:"cgroups,omitempty"`
 	NoShaping  []string          `json:"no_shaping,omitempty"` // see MissingForShaping
+	// Libvirt is the release of libvirt, encoded like QEMU, or 0.
+	Libvirt uint64 `json:"libvirt,omitempty"`
+	// FixedTSC is the frequency of the time stamp counter in Hz, if the processors are known to be unable to scale it.
+	FixedTSC uint64 `json:"fixed_tsc,omitempty"`
 }
 
 // ThreadSafeNBD reports whether the NBD server of the host's QEMU can serve a disk that has an I/O thread. The limit is that
@@ -73,6 +77,9 @@ func Parse(capabilities, domainCapabilities string) (Host, error) {
 	h := Host{Type: guest.Domain, Emulator: guest.Path}
 	h.readDevices(host, guest.Devices)
 	h.readMachines(host)
+	if cpu := host.Host.CPU; cpu != nil && cpu.Counter != nil && cpu.Counter.Name == "tsc" && cpu.Counter.Scaling == "no" {
+		h.FixedTSC = uint64(cpu.Counter.Frequency)
+	}
 	h.Memory, h.HyperV = totalMemory(capabilities), enlightenments(guest)
 	if guest.VCPU != nil {
 		h.MaxCPUs = int(guest.VCPU.Max)

@@ -55,6 +55,10 @@ func (h Host) check(ctx context.Context, uuid string, n Need) error {
 		return h.checkSet(n.Name, "/sys/devices/system/node/online")
 	case HugePages:
 		return h.checkHugePages(n.Name)
+	case Controller:
+		return h.checkController(n.Name)
+	case Address:
+		return h.checkAddress(n.Name)
 	case Pool:
 		return h.checkPool(ctx, n)
 	case Network:

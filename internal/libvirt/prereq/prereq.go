@@ -5,6 +5,7 @@ package prereq
 import (
 	"context"
 	"path/filepath"
+	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -30,13 +31,17 @@ const (
 
 // Types of needs that release 0.6.0 refuses, so only CallNewer carries them.
 const (
-	Filter    Type = "network filter" // a filter, and those that it refers to
-	CPUs      Type = "CPUs"           // a set of the host's CPUs
-	Nodes     Type = "NUMA nodes"     // a set of its nodes
-	HugePages Type = "huge pages of"  // pages of a size
+	Filter     Type = "network filter"    // a filter, and those that it refers to
+	CPUs       Type = "CPUs"              // a set of the host's CPUs
+	Nodes      Type = "NUMA nodes"        // a set of its nodes
+	HugePages  Type = "huge pages of"     // pages of a size
+	Controller Type = "cgroup controller" // by its name in cgroup v2
+	Address    Type = "address"           // an IP address of the host
 )
 
-func (t Type) isNewer() bool { return t == Filter || t == CPUs || t == Nodes || t == HugePages }
+func (t Type) isNewer() bool {
+	return slices.Contains([]Type{Filter, CPUs, Nodes, HugePages, Controller, Address}, t)
+}
 
 // Need is one thing that a guest needs.
 type Need struct {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"net/netip"
 	"os"
 	"slices"
 	"strconv"
@@ -45,15 +47,60 @@ func surroundingNeeds(dom *etree.Element) (all []Need) {
 	if dom.FindElement("devices/vsock") != nil {
 		all = append(all, Need{Type: Path, Name: "/dev/vhost-vsock", For: "the vsock device"})
 	}
+	for _, backend := range dom.FindElements("devices/rng/backend[@model='random']") {
+		if path := strings.TrimSpace(backend.Text()); path != "" && path != "/dev/random" && path != "/dev/urandom" {
+			all = append(all, Need{Type: Path, Name: path, For: "the random number generator"})
+		}
+	}
+	all = slices.Concat(all, controllerNeeds(dom), addressNeeds(dom))
 	for _, page := range dom.FindElements("memoryBacking/hugepages/page") {
 		size, err := strconv.ParseInt(page.SelectAttrValue("size", ""), 10, 64)
 		if err != nil { // libvirt refuses that on every host
 			continue
 		}
-		kibibytes := domain.MemoryBytes(size, page.SelectAttrValue("unit", "")) >> 10
-		all = append(all, Need{Type: HugePages, Name: fmt.Sprint(kibibytes, "kB"), For: "its memory"})
+		if bytes := domain.MemoryBytes(size, page.SelectAttrValue("unit", "")); bytes != int64(os.Getpagesize()) {
+			all = append(all, Need{Type: HugePages, Name: fmt.Sprint(bytes>>10, "kB"), For: "its memory"})
+		}
 	}
 	return all
+}
+
+// addressNeeds returns the addresses on which the consoles listen. One that libvirt has filled in, from qemu.conf or from a network,
+// is replaced on each host.
+func addressNeeds(dom *etree.Element) (all []Need) {
+	for _, listen := range dom.FindElements("devices/graphics/listen[@type='address']") {
+		address, err := netip.ParseAddr(listen.SelectAttrValue("address", ""))
+		isParticular := err == nil && !address.IsUnspecified() && !address.IsLoopback()
+		if isParticular && listen.SelectAttrValue("fromConfig", "0") == "0" {
+			all = append(all, Need{Type: Address, Name: address.String(), For: "the console"})
+		}
+	}
+	return all
+}
+
+// checkAddress fails if the kernel would not let QEMU listen on an address.
+func (h Host) checkAddress(name string) error {
+	address, err := netip.ParseAddr(name)
+	if err != nil {
+		return err
+	}
+	family := "ipv6"
+	if address.Is4() {
+		family = "ipv4"
+	}
+	if readText(h.Resolver.Root+"/proc/sys/net/"+family+"/ip_nonlocal_bind") == "1" {
+		return nil
+	}
+	present, err := net.InterfaceAddrs()
+	if err != nil {
+		return err
+	}
+	for _, other := range present {
+		if prefix, err := netip.ParsePrefix(other.String()); err == nil && prefix.Addr() == address.WithZone("").Unmap() {
+			return nil
+		}
+	}
+	return errors.New("the host does not have it; remove it with 'virsh edit', and set vnc_listen or spice_listen in qemu.conf")
 }
 
 // checkFilter follows the references between filters, as virNWFilterDefToInst in libvirt does. libvirt rules out loops only among
@@ -89,8 +136,8 @@ func (h Host) checkFilter(ctx context.Context, name string) error {
 // only sets the affinity, for which one is enough.
 func (h Host) checkCPUs(set string) error {
 	const file = "/sys/devices/system/cpu/possible"
-	controllers, err := os.ReadFile(h.Resolver.Root + "/sys/fs/cgroup/cgroup.controllers")
-	lacksController := err == nil && !slices.Contains(strings.Fields(string(controllers)), "cpuset")
+	controllers, isKnown := h.controllers()
+	lacksController := isKnown && !slices.Contains(controllers, "cpuset")
 	last := highest(readText(h.Resolver.Root + file))
 	if lacksController && slices.ContainsFunc(bounds(set), func(cpu int) bool { return cpu <= last }) {
 		return nil

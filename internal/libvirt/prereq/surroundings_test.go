@@ -2,6 +2,7 @@ package prereq
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -39,6 +40,7 @@ func TestSurroundings(t *testing.T) {
 	root := t.TempDir()
 	for path, content := range map[string]string{
 		"/sys/devices/system/cpu/possible":                       "0-7\n",
+		"/sys/fs/cgroup/cgroup.controllers":                      "cpuset cpu\n",
 		"/sys/devices/system/node/online":                        "0\n",
 		"/sys/kernel/mm/hugepages/hugepages-2048kB/nr_hugepages": "512\n",
 	} {
@@ -47,6 +49,9 @@ func TestSurroundings(t *testing.T) {
 	}
 	filtered := func(name string) string {
 		return "<devices><interface type='ethernet'><filterref filter='" + name + "'/></interface></devices>"
+	}
+	listening := func(attributes string) string {
+		return "<devices><graphics><listen type='address' " + attributes + "/></graphics></devices>"
 	}
 	pages := func(size string) string {
 		return "<memoryBacking><hugepages><page " + size + "/></hugepages></memoryBacking>"
@@ -63,6 +68,13 @@ func TestSurroundings(t *testing.T) {
 		{"<cputune><vcpupin vcpu='0' cpuset='2,8'/></cputune>", "needs CPUs 2,8: the host has only 0-7"},
 		{"<numatune><memory nodeset='1'/></numatune>", "needs NUMA nodes 1"},
 		{pages("size='2' unit='M'"), ""},
+		{pages(fmt.Sprintf("size='%d' unit='b'", os.Getpagesize())), ""},
+		{"<devices><rng><backend model='random'>/dev/hwrng</backend></rng></devices>", "needs path /dev/hwrng"},
+		{listening("address='192.0.2.77'"), "needs address 192.0.2.77"},
+		{listening("address='192.0.2.77' fromConfig='1'"), ""},
+		{listening("address='::'"), ""},
+		{"<cputune><shares>200</shares></cputune>", ""},
+		{"<memtune><hard_limit>1</hard_limit></memtune>", "needs cgroup controller memory"},
 		{pages("size='1048576'"), "needs huge pages of 1048576kB"},
 	} {
 		connections, err := ParseConnections([]byte("<domain>" + c.content + "</domain>"))
@@ -91,6 +103,13 @@ func TestOneCPUIsEnoughWithoutTheCpusetController(t *testing.T) {
 
 	put("/sys/fs/cgroup/cgroup.controllers", "cpuset cpu memory\n")
 	require.ErrorContains(t, host.checkCPUs("4-63"), "the host has only 0-7")
+
+	put("/etc/libvirt/qemu.conf", "#cgroup_controllers = [ \"cpu\" ]\n")
+	require.Error(t, host.checkCPUs("4-63"))
+	put("/etc/libvirt/qemu.conf", "cgroup_controllers = [ \"cpu\", # \"cpuset\",\n  'memory' ]\n")
+	require.NoError(t, host.checkCPUs("4-63"))
+	require.NoError(t, host.checkController("memory"))
+	require.Error(t, host.checkController("io"))
 }
 
 func TestPreviousReleaseGetsNoNeedThatItRefuses(t *testing.T) {

@@ -80,6 +80,9 @@ func (v *Virt) readPlatform(ctx context.Context) (platform.Host, error) {
 			[]string{h.CPU}, expand)
 		tolerate.Log(ctx, "expand the CPU model of this host", unread)
 		h.Features = platform.Features(expanded)
+		if h.Libvirt, err = l.ConnectGetLibVersion(); err != nil {
+			return h, err
+		}
 		h.QEMU, err = l.ConnectGetVersion()
 		return h, err
 	})
