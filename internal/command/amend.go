@@ -37,13 +37,18 @@ func Replan[P any](ctx context.Context) (P, error) {
 	if !found {
 		return plan, errNotRunning
 	}
-	record, err := planner.Replan(ctx)
+	record, err := planner.Replan(context.WithValue(ctx, replanKey{}, true))
 	if err != nil {
 		return plan, err
 	}
 	err = json.Unmarshal(record, &plan)
 	return plan, err
 }
+
+type replanKey struct{}
+
+// IsReplan reports, in Plan, whether the command has been accepted with an earlier plan.
+func IsReplan(ctx context.Context) bool { return ctx.Value(replanKey{}) != nil }
 
 // Amend replaces the stored plan of the command of a context.
 func Amend(ctx context.Context, plan any) error {

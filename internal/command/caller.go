@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 )
 
@@ -29,7 +30,16 @@ func WithCause(ctx context.Context, cause string) context.Context {
 	if strings.HasPrefix(cause, "operator") && !isRoot {
 		ctx = WithMember(ctx, memberIn(cause))
 	}
+	ctx = context.WithValue(ctx, causeKey{}, cause)
 	return WithRoot(withDelegateIn(ctx, cause), isRoot)
+}
+
+type causeKey struct{}
+
+// IsPartOf reports whether the command that is being planned is a sub-command of one of some kinds, at any depth.
+func IsPartOf(ctx context.Context, kinds ...string) bool {
+	cause, _ := ctx.Value(causeKey{}).(string)
+	return slices.ContainsFunc(kinds, func(kind string) bool { return strings.Contains(cause, ", "+kind+" ") })
 }
 
 // causeFrom returns the cause of a command that another host has forwarded.

@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/lazy"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
@@ -21,9 +23,14 @@ type Change struct {
 	// Edit changes a copy of the record of the guest with the UUID Edited. Only the record and its policy are copied.
 	Edited string
 	Edit   func(*registration.Guest)
+	// Created is the record that a new guest would have.
+	Created *registration.Entry
+	// Overcommit is the new ratio of the memory that guests may have to that of their host, or 0.
+	Overcommit float64
 }
 
-// Move is a guest, registered or not, that gives up memory on one host and takes it on another. Either host may be empty.
+// Move is a guest, registered or not, that gives up memory on one host and takes it on another. Either host may be empty. Both are the
+// same for a guest that grows.
 type Move struct {
 	placement.Resident
 	From, To string
@@ -36,13 +43,14 @@ func WarnOfChange(ctx context.Context, r Records, survey Surveyor, change Change
 	}
 	ctx = placement.MayRepeat(ctx)
 	type key struct{}
-	before, _ := view.ReadInBatch(ctx, key{}, func() (present, error) { return readPresent(ctx, r, survey), nil }) //nolint:errcheck // none
+	present, _ := view.ReadInBatch(ctx, key{}, func() (outlook, error) { return readPresent(ctx, r, survey), nil }) //nolint:errcheck // none
 
-	after := ask(ctx, change.records(before.outlook), before.tables, survey, slices.Collect(maps.Keys(before.silence)))
-	change.applyTo(after)
-	fates := after.forecast().Fates
+	present.tables = change.tables(ctx, r, present.tables)
+	after := ask(ctx, change.records(present), present.tables, survey, slices.Collect(maps.Keys(present.silence)))
+	fates := change.applyTo(after).forecast().Fates
+	before := lazy.Value(func() map[string]Fate { return present.withLoads(change.unclaimed).forecast().byGuest() })
 	for _, host := range slices.Sorted(maps.Keys(fates)) {
-		lost := slices.DeleteFunc(fates[host], func(f Fate) bool { return !f.Fails() || before.fates[f.UUID].Fails() })
+		lost := slices.DeleteFunc(fates[host], func(f Fate) bool { return !f.Fails() || before()[f.UUID].Fails() })
 		if len(lost) == 0 {
 			continue
 		}
@@ -54,16 +62,22 @@ func WarnOfChange(ctx context.Context, r Records, survey Surveyor, change Change
 	}
 }
 
-// present is the cluster before a change. The previews of a batch share it, so it is read-only.
-type present struct {
-	outlook
-	fates map[string]Fate // by UUID
+// readPresent returns the cluster before a change. The previews of a batch share it, so it is read-only.
+func readPresent(ctx context.Context, r Records, survey Surveyor) outlook {
+	t := readTables(ctx, r, func(registration.Entry) bool { return true }, true)
+	return ask(ctx, r.Entries(), t, survey, nil)
 }
 
-func readPresent(ctx context.Context, r Records, survey Surveyor) present {
-	t := readTables(ctx, r, func(registration.Entry) bool { return true }, true)
-	o := ask(ctx, r.Entries(), t, survey, nil)
-	return present{o, o.forecast().byGuest()}
+// tables adds the host table of a new guest that is the first with a record in its VG.
+func (c Change) tables(ctx context.Context, r Records, present tables) tables {
+	if c.Created == nil || present[c.Created.Volume.VG] != nil {
+		return present
+	}
+	table, err := r.Hosts(ctx, c.Created.Volume.VG)
+	tolerate.Log(ctx, "read the hosts of "+c.Created.Volume.VG, err) // the guest is then unknown
+	all := maps.Clone(present)
+	all[c.Created.Volume.VG] = table
+	return all
 }
 
 // records returns the entries after the change.
@@ -73,6 +87,9 @@ func (c Change) records(o outlook) []registration.Entry {
 		destinations[m.UUID] = m.To
 	}
 	entries := slices.Clone(o.entries)
+	if c.Created != nil {
+		entries = append(entries, *c.Created)
+	}
 	for i, e := range entries {
 		if e.Guest == nil {
 			continue
@@ -95,32 +112,41 @@ func (c Change) records(o outlook) []registration.Entry {
 	return entries
 }
 
-// applyTo changes the verdicts of the hosts.
-func (c Change) applyTo(o outlook) {
+// applyTo returns an outlook with the verdicts after the change. It takes over the maps of o.
+func (c Change) applyTo(o outlook) outlook {
+	o = o.withLoads(c.load)
 	if c.Restored != "" { // its verdicts only say that it is drained
 		delete(o.answers, c.Restored)
 		o.silence[c.Restored] = "it is being restored"
 	}
-	for i := range o.answers[c.Drained] {
-		o.answers[c.Drained][i].Problems = []string{"it is drained"}
+	if c.Drained != "" { // whether or not it has answered
+		delete(o.silence, c.Drained)
+		o.answers[c.Drained] = slices.Repeat([]placement.Fit{{Problems: []string{"it is drained"}}}, len(o.index))
 	}
-	for _, m := range c.Moves {
-		shift(o.answers[m.From], m.Resident, -m.Memory)
-		shift(o.answers[m.To], m.Resident, m.Memory)
-	}
+	return o
 }
 
-// shift adds to the memory of a guest in the verdicts of a host.
-func shift(fits []placement.Fit, g placement.Resident, bytes int64) {
-	for i := range fits {
-		fit := &fits[i]
-		if fit.Huge != g.Huge {
-			continue
+// unclaimed returns the load of a host before the change. The command may have claimed its destinations already.
+func (c Change) unclaimed(_ string, load placement.Load) placement.Load {
+	load.Arriving = slices.DeleteFunc(slices.Clone(load.Arriving), func(g placement.Resident) bool {
+		return slices.ContainsFunc(c.Moves, func(m Move) bool { return m.UUID == g.UUID })
+	})
+	return load
+}
+
+// load returns the load of a host after the change.
+func (c Change) load(host string, load placement.Load) placement.Load {
+	load = c.unclaimed(host, load)
+	if c.Overcommit != 0 {
+		load = load.AtRatio(c.Overcommit)
+	}
+	for _, m := range c.Moves {
+		if m.From == host || m.To == host {
+			load = load.Without(m.UUID)
 		}
-		fit.Assigned += bytes
-		fit.Free -= bytes
-		if fit.UUID == g.UUID {
-			fit.Own = max(fit.Own+bytes, 0)
+		if m.To == host {
+			load = load.With(m.Resident)
 		}
 	}
+	return load
 }

@@ -175,21 +175,28 @@ func (f Forecast) Problems(host string) (all []*alarm.Problem) {
 		outcome string
 		alarm   *alarm.Type
 	}{{api.OutcomeStaysDown, alarm.NoTakeover}, {api.OutcomeOvercommits, alarm.TakeoverOvercommits}} {
-		var about alarm.About
-		for _, fate := range f.Fates[host] {
-			if fate.Outcome != kind.outcome {
-				continue
-			}
-			if about.Objects == nil {
-				about.Detail = "for " + fate.Guest + ": " + fate.Reason
-			}
-			about.Objects = append(about.Objects, fate.Guest)
-		}
-		if about.Objects != nil {
-			all = append(all, kind.alarm.Raise(about))
+		fates := slices.DeleteFunc(slices.Clone(f.Fates[host]), func(fate Fate) bool { return fate.Outcome != kind.outcome })
+		if len(fates) > 0 {
+			all = append(all, kind.alarm.Raise(about(fates)))
 		}
 	}
 	return all
+}
+
+// about describes guests with the same outcome by the cause of the first. The title of the alarm names them all.
+func about(fates []Fate) alarm.About {
+	first := fates[0]
+	a := alarm.About{Detail: first.Reason}
+	if first.To != "" {
+		a.Detail = fmt.Sprintf("%s (%s)", first.To, first.Reason)
+	}
+	if len(fates) > 1 {
+		a.Detail = fmt.Sprintf("in the case of %s, %s", first.Guest, a.Detail)
+	}
+	for _, fate := range fates {
+		a.Objects = append(a.Objects, fate.Guest)
+	}
+	return a
 }
 
 // Audit counts the registered guests, and returns what keeps the forecast from holding and the hosts from restarting guests.

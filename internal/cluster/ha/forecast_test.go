@@ -45,6 +45,7 @@ type machine struct {
 	noUplink           string // another
 	isDrained, isDead  bool
 	isSilent, unwarded bool // the latter has no watchdog
+	arriving           []placement.Resident
 }
 
 type workload struct {
@@ -131,7 +132,7 @@ func (s *site) Hosts(context.Context, string) (map[int]lease.Host, error) {
 }
 
 func (s *site) load(h *machine, entries []registration.Entry) placement.Load {
-	load := placement.Load{Free: h.memory, Limit: h.memory}
+	load := placement.Load{Total: h.memory, Free: h.memory, Limit: h.memory, Arriving: h.arriving}
 	for _, e := range entries {
 		if guest := s.guests[e.UUID]; e.Guest.Run.Host.Name == h.name {
 			load.Guests = append(load.Guests, placement.Resident{UUID: e.UUID, Memory: guest.memory})
@@ -165,7 +166,7 @@ func (s *site) survey(_ context.Context, names []string, guests ...placement.Gue
 		if !slices.Contains(names, h.name) {
 			continue
 		}
-		c := &placement.Candidate{Host: h.name, Fits: s.evaluate(h, guests), Silent: h.isSilent}
+		c := &placement.Candidate{Host: h.name, Fits: s.evaluate(h, guests), Load: s.load(h, s.Entries()), Silent: h.isSilent}
 		if h.isSilent {
 			c.Fits = slices.Repeat([]placement.Fit{{Problems: []string{"no answer"}}}, len(guests))
 		}
@@ -197,8 +198,8 @@ func (m member) Restart(_ context.Context, uuid string) error {
 	return nil
 }
 
-// fail lets a host die, and runs the supervisors of the others until nothing can change any more.
-func (s *site) fail(ctx context.Context, failed *machine) {
+// fail lets a host die, and runs the supervisors of the others until nothing can change any more. It returns how long that took.
+func (s *site) fail(ctx context.Context, failed *machine) time.Duration {
 	now := time.Hour
 	var supervisors []*Supervisor
 	for _, h := range s.hosts {
@@ -217,16 +218,19 @@ func (s *site) fail(ctx context.Context, failed *machine) {
 		supervisors = append(supervisors, supervisor)
 	}
 
-	now += joinWindow
 	failed.isDead = true
-	for end := now + 20*time.Minute; now < end; now += backoff {
+	began := now
+	for now < began+20*time.Minute {
+		pause := idlePause
 		for _, supervisor := range supervisors {
-			supervisor.Pass(ctx)
+			pause = min(pause, supervisor.Pass(ctx))
 		}
 		if !slices.ContainsFunc(supervisors, func(supervisor *Supervisor) bool { return s.mayYetRestart(supervisor, failed) }) {
-			return
+			break
 		}
+		now += pause
 	}
+	return now - began
 }
 
 // mayYetRestart reports whether a guest is down that a host has not refused. A refusal is final, because no memory is freed.
@@ -341,4 +345,66 @@ func TestPlanWarnsOnlyOfTheProtectionThatItEnds(t *testing.T) {
 		assert.Contains(t, all[0].Message, "this leaves vm unprotected: if kvm-a fails, no host can restart vm")
 	}
 	assert.Empty(t, s.entries[0].Guest.HA.Hosts)
+
+	s.hosts[1].arriving = []placement.Resident{start(5).Moves[0].Resident}
+	assert.Len(t, warnings(start(5)), 1, "the claim of the command is part of its change")
+	s.hosts[1].arriving = []placement.Resident{start(4).Moves[0].Resident}
+	assert.Empty(t, warnings(start(4)), "and counts once")
+	s.hosts[1].arriving = nil
+
+	assert.Empty(t, warnings(Change{Overcommit: 0.5}))
+	assert.Contains(t, warnings(Change{Overcommit: 0.4})[0].Message, "vm restarts only by overcommitting kvm-b")
+
+	s.guests["new"] = &workload{memory: 9 << 30, network: "lan"}
+	created := start(9)
+	created.Moves[0].To = "kvm-a"
+	created.Created = &registration.Entry{UUID: "new", Name: "new", Guest: &registration.Guest{HA: &registration.Policy{MaxRestarts: 1}}}
+	assert.Contains(t, warnings(created)[0].Message, "this leaves new unprotected")
+
+	s.hosts[1].isSilent = true
+	assert.Len(t, warnings(Change{Drained: "kvm-b"}), 1, "a host can be drained although it does not answer")
+}
+
+// crowdedSite has hosts that are full of idle guests, and the guest vm on the first.
+func crowdedSite(hosts int) (*site, *registration.Guest) {
+	s := &site{}
+	vm := s.addGuest("vm", s.addHost(8), 4)
+	for i := 1; i < hosts; i++ {
+		s.addGuest(fmt.Sprint("idle", i), s.addHost(8), 8)
+	}
+	return s, vm
+}
+
+func TestRestartThatOvercommitsWaitsBriefly(t *testing.T) {
+	for _, hosts := range []int{2, 3, 4, 16} {
+		s, _ := crowdedSite(hosts)
+		assert.LessOrEqual(t, s.fail(t.Context(), s.hosts[0]), 30*time.Second, "%d hosts", hosts)
+		assert.NotEqual(t, "kvm-a", s.hostOf("vm"))
+
+		s, vm := crowdedSite(hosts)
+		vm.OwnRules.Apart = "pair"
+		s.entries[1].Guest.OwnRules.Apart = "pair"
+		assert.LessOrEqual(t, s.fail(t.Context(), s.hosts[0]), 80*time.Second, "%d hosts", hosts)
+		assert.Equal(t, hosts == 2, s.hostOf("vm") == "kvm-b", "%d hosts", hosts)
+		assert.NotEqual(t, "kvm-a", s.hostOf("vm"))
+	}
+}
+
+func TestHostWithRoomComesFirstFromAnyPlace(t *testing.T) {
+	const hosts = 16
+	for roomy := 1; roomy < hosts; roomy++ {
+		s, _ := crowdedSite(hosts)
+		s.hosts[roomy].memory = 12 << 30
+		assert.LessOrEqual(t, s.fail(t.Context(), s.hosts[0]), 20*time.Second)
+		assert.Equal(t, s.hosts[roomy].name, s.hostOf("vm"))
+	}
+}
+
+func TestAlarmNamesASingleGuestOnce(t *testing.T) {
+	s, _ := crowdedSite(2)
+	condition := func() string { return Foresee(t.Context(), s, s.survey).Problems("kvm-a")[0].Condition() }
+	const cause = "kvm-b (its guests would have 12.00 GiB of memory, and the limit is 8.00 GiB)"
+	assert.Contains(t, condition(), "the other hosts lack the memory for vm: "+cause)
+	s.addGuest("web", s.hosts[0], 1).HA.Priority = -1
+	assert.Contains(t, condition(), "for vm, web: in the case of vm, "+cause)
 }

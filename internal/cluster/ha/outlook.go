@@ -59,12 +59,16 @@ type outlook struct {
 	// answers has the verdicts of the hosts that have given them, and silence the reasons of the others.
 	answers map[string][]placement.Fit
 	silence map[string]string
-	index   map[string]int // of a guest's verdicts, by UUID
+	loads   map[string]placement.Load // from which the answers have their memory
+	index   map[string]int            // of a guest's verdicts, by UUID
 }
 
 // ask has the live hosts judge the HA guests, as they would before a restart. absent are those that are known not to answer.
 func ask(ctx context.Context, entries []registration.Entry, t tables, survey Surveyor, absent []string) outlook {
-	o := outlook{entries: entries, tables: t, answers: map[string][]placement.Fit{}, silence: map[string]string{}, index: map[string]int{}}
+	o := outlook{
+		entries: entries, tables: t, answers: map[string][]placement.Fit{}, silence: map[string]string{},
+		loads: map[string]placement.Load{}, index: map[string]int{},
+	}
 	guests := slices.DeleteFunc(t.guests(entries), func(g guest) bool { return g.stage() == down })
 	if len(guests) == 0 {
 		return o
@@ -94,7 +98,21 @@ func ask(ctx context.Context, entries []registration.Entry, t tables, survey Sur
 			c.Fits[i] = g.verdictOf(c.Host, c.Fits[i])
 		}
 		o.answers[c.Host] = c.Fits
+		o.loads[c.Host] = c.Load
 	}
+	return o
+}
+
+// withLoads returns a copy whose verdicts are those after a change of each host's load.
+func (o outlook) withLoads(change func(host string, load placement.Load) placement.Load) outlook {
+	answers := map[string][]placement.Fit{}
+	for host, fits := range o.answers {
+		load := change(host, o.loads[host])
+		for _, fit := range fits {
+			answers[host] = append(answers[host], load.Apply(fit))
+		}
+	}
+	o.answers = answers
 	return o
 }
 

@@ -28,7 +28,7 @@ type rehearsal struct {
 // pool is one kind of memory on a host.
 type pool struct {
 	host string
-	huge bool
+	placement.Pool
 }
 
 // attempt is the turn of one host at one guest.
@@ -112,14 +112,14 @@ func (r *rehearsal) try(a attempt, now time.Duration) time.Duration {
 	}
 
 	fit := fits[r.index[g.UUID]]
-	memory := pool{a.host, fit.Huge}
+	memory := pool{a.host, fit.Pool()}
 	promised := r.promised[memory]
 	if against := fit.Against(promised); against != "" {
 		return refuse(against)
 	}
 	earliest := a.earliest(g, a.host, fit, promised, r.layout)
 	if earliest > now && g.Rules().HasGroup() { // the restart of another member can end the wait
-		return now + backoff
+		return min(now+backoff, earliest)
 	}
 	if earliest > now {
 		return earliest

@@ -31,13 +31,14 @@ import (
 const (
 	// idlePause is the polling interval while no host is failing. sanlock takes much longer to declare a host dead.
 	idlePause = 10 * time.Second
-	// stagger separates the attempts of two hosts.
+	// stagger separates the attempts of the first two hosts. All others share the time of one more.
 	stagger = 10 * time.Second
 	// For joinWindow after a host has joined a lockspace, joinStagger applies, because hosts notice that at different times.
+	// It does not apply to the guests of a host that has died since.
 	joinWindow  = 3 * time.Minute
 	joinStagger = 40 * time.Second
 	// groupWait is added to the last turn before a host runs a guest whose groups prefer another host.
-	groupWait = time.Minute
+	groupWait = 20 * time.Second
 	// splitPatience is how long a keep-together group is on several hosts before that is an alarm. Its members migrate one by one.
 	splitPatience = 30 * time.Second
 	// uplinkWait is added to that before a host runs a guest whose network has no uplink there, or whose VG lacks a LUN.
@@ -217,7 +218,7 @@ func (s *Supervisor) turnOf(g guest, orders func() map[string][]string) turn {
 		return previous
 	}
 	order, step := orders()[g.UUID], stagger
-	if s.Uptime()-s.watch.joinedAt < joinWindow {
+	if s.Uptime()-s.watch.joinedAt < joinWindow && !s.watch.sawDeath(g) {
 		step = joinStagger
 	}
 	t := newTurn(g, s.Host, order, s.Uptime(), step)
@@ -255,23 +256,24 @@ func placementGuests(entries []guest) (all []placement.Guest) {
 
 // restart starts the guests whose turn has come, and reports whether there were any. Higher priorities get the memory first.
 func (s *Supervisor) restart(ctx context.Context, ready []guest, layout placement.Layout) bool {
-	promised := map[bool]int64{}
+	promised := map[placement.Pool]int64{}
 	var batch []guest
 	for _, g := range byPriority(ready) {
 		fit, t := s.fits[g.Guest.Definition.Digest], s.turns[g.UUID]
 		if s.Uptime() >= t.lastResort && g.mayTry(s.Host) {
 			fit = fit.Trying()
 		}
-		switch against := fit.Against(promised[fit.Huge]); {
+		earliest := t.earliest(g, s.Host, fit, promised[fit.Pool()], layout)
+		switch against := fit.Against(promised[fit.Pool()]); {
 		case s.Uptime() < t.at:
 		case against != "":
 			s.failed(g, errors.New(against))
-		case s.Uptime() < t.earliest(g, s.Host, fit, promised[fit.Huge], layout):
-			t.at = s.Uptime() + backoff
+		case s.Uptime() < earliest:
+			t.at = min(s.Uptime()+backoff, earliest)
 			s.turns[g.UUID] = t
 		default:
 			batch = append(batch, g)
-			promised[fit.Huge] += fit.Memory
+			promised[fit.Pool()] += fit.Memory
 			layout.Put(g.UUID, s.Host)
 		}
 	}

@@ -7,19 +7,25 @@ import (
 	"virtlvm/internal/cluster/placement"
 )
 
-// newTurn returns the turn of a host in an order, counted from now. step separates two hosts.
+// newTurn returns the turn of a host in an order, counted from now. step separates the first two hosts.
 func newTurn(g guest, host string, order []string, now, step time.Duration) turn {
 	run := g.Guest.Run
 	first := now + time.Duration(run.Restarts())*backoff
 	if run.LastRefusal(host) >= 0 {
 		first += min(time.Duration(run.Refusals())*backoff, slowRetry)
 	}
-	place := slices.Index(order, host)
-	return turn{
-		at:         first + time.Duration(max(0, place))*step,
-		lastResort: first + time.Duration(len(order)+place)*step,
-		round:      time.Duration(len(order)) * step,
+	at := first + offset(slices.Index(order, host), len(order), step)
+	round := offset(len(order)-1, len(order), step) + stagger
+	return turn{at: at, lastResort: at + round, round: round}
+}
+
+// offset returns the time from the turn of the first of some hosts to that at a place. The hosts after the second divide one stagger
+// among them, so that a round does not grow with the cluster. The locks settle a race between them.
+func offset(place, hosts int, step time.Duration) time.Duration {
+	if place <= 0 {
+		return 0
 	}
+	return step + stagger*time.Duration(place-1)/time.Duration(hosts-1)
 }
 
 // earliest returns the uptime before which a host leaves a guest to the others, although it could run it. The hosts that its groups

@@ -69,6 +69,29 @@ type watch struct {
 	joinedAt time.Duration            // uptime at which a host was last seen to have joined a lockspace
 	rejoinAt map[string]time.Duration // uptime of the next attempt to start a VG's lockspace
 	due      map[string]bool          // UUIDs, at the last read
+	// seenLive has, by VG, the hosts that have renewed their leases since the last one joined.
+	seenLive map[string]map[string]bool
+}
+
+// noteLive updates seenLive. hasJoined is set if the members of the lockspace have changed.
+func (w *watch) noteLive(vg string, table map[int]lease.Host, hasJoined bool) {
+	if w.seenLive == nil {
+		w.seenLive = map[string]map[string]bool{}
+	}
+	if hasJoined || w.seenLive[vg] == nil {
+		w.seenLive[vg] = map[string]bool{}
+	}
+	for _, h := range table {
+		if h.State == model.HostLive {
+			w.seenLive[vg][h.Name] = true
+		}
+	}
+}
+
+// sawDeath reports whether the host of a guest has died after the last host joined. All hosts then count from the same renewal.
+func (w *watch) sawDeath(g guest) bool {
+	host, _ := g.Guest.Run.Host.In(g.table)
+	return host.State == model.HostDead && w.seenLive[g.Volume.VG][host.Name]
 }
 
 // read refreshes the host tables, and then the records, of the VGs with protected guests or placement rules. The
@@ -84,6 +107,7 @@ func (w *watch) read(ctx context.Context, e *env.Env, r Registry) []registration
 		if !same {
 			w.joinedAt = e.Uptime()
 		}
+		w.noteLive(vg, table, !same)
 		var stalled error
 		if err != nil || failure || !same || !maps.EqualFunc(table, before[vg], func(a, b lease.Host) bool { return a.State == b.State }) {
 			stalled, reread = r.Reread(ctx, vg), true

@@ -20,7 +20,7 @@ type Move struct {
 type pan struct {
 	name       string
 	used, size float64
-	free       map[bool]int64 // by Resident.Huge; departures add nothing, so that the moves can run in any order
+	load       Load // departures free nothing in it, so that the moves can run in any order
 	drained    bool
 	// spare is by how much its guests are below the limit of normal memory, in bytes.
 	spare int64
@@ -64,7 +64,7 @@ func Balance(loads []Load, rules func(uuid string) Rules, possible func(uuid, to
 	for _, l := range loads {
 		p := &pan{
 			name: l.Host, used: float64(l.Assigned()), size: float64(cmp.Or(l.Total, l.Free+l.Assigned(), 1)),
-			free: map[bool]int64{false: l.Free, true: l.FreeHuge}, drained: l.Drained, spare: l.Fit(Resident{}).spare(0),
+			load: l, drained: l.Drained, spare: l.Fit(Resident{}).spare(0),
 		}
 		for _, g := range l.Guests {
 			weights = append(weights, &weight{Resident: g, rules: rules(g.UUID), on: p})
@@ -124,12 +124,13 @@ func (b balancer) bestStep() step {
 }
 
 func (b balancer) allows(s step) bool {
-	needed := map[bool]int64{}
+	needed := map[Pool]int64{}
 	for _, w := range s.guests {
-		needed[w.Huge] += w.Memory
-		fits := needed[w.Huge] <= s.to.free[w.Huge]
+		pool := s.to.load.poolOf(w.Resident)
+		needed[pool] += w.Memory
+		fits := needed[pool] <= s.to.load.room(pool).Free
 		isForced := w.on.spare < 0 || w.rules.Judge(w.on.name).Forbidden
-		overcommits := !w.Huge && needed[false] > s.to.spare && !isForced
+		overcommits := !w.Huge && needed[pool] > s.to.spare && !isForced
 		if w.moved || !fits || overcommits || w.rules.Judge(s.to.name).Forbidden || !b.possible(w.UUID, s.to.name) {
 			return false
 		}
@@ -180,7 +181,7 @@ func (s step) take() []Move {
 	for _, w := range s.guests {
 		w.on.used -= float64(w.Memory)
 		s.to.used += float64(w.Memory)
-		s.to.free[w.Huge] -= w.Memory
+		s.to.load = s.to.load.With(w.Resident)
 		if !w.Huge {
 			w.on.spare += w.Memory
 			s.to.spare -= w.Memory

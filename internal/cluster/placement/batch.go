@@ -72,15 +72,15 @@ func (s Survey) serve(r Request, followers []Request) Choice {
 
 // takesAll reports whether the host can run the followers in addition to the guest with an index.
 func (c *Candidate) takesAll(guest int, followers []Request) bool {
-	added := map[bool]int64{c.Fits[guest].Huge: c.Fits[guest].Memory}
+	added := map[Pool]int64{c.Fits[guest].Pool(): c.Fits[guest].Memory}
 	for _, f := range followers {
 		fit := c.Fits[f.Index]
 		isExcluded := f.Only != "" && f.Only != c.Host
-		promised := c.promised[fit.Huge] + added[fit.Huge]
+		promised := c.promised[fit.Pool()] + added[fit.Pool()]
 		if isExcluded || fit.Against(promised) != "" || fit.Overcommits(promised) {
 			return false
 		}
-		added[fit.Huge] += fit.Memory
+		added[fit.Pool()] += fit.Memory
 	}
 	return true
 }

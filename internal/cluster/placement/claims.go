@@ -27,7 +27,7 @@ const (
 )
 
 // callClaim answers with the Load of the host without the owner's claim. Release 0.6.0 keeps no claims.
-var callClaim = api.PeerCall[Claim, Load]{Path: "/v1/peer/placement/claim", Feature: api.FeatureHostFailures}.Or(api.Nothing[Load])
+var callClaim = api.PeerCall[Claim, Load]{Path: "/v1/peer/placement/claim", Feature: api.FeatureHostFailures}
 
 // Claim tells a host which guests a command is about to bring there, in place of the owner's previous claim. It is only advice: it
 // changes the order of the hosts for other guests, and never refuses one. It is kept in memory, until it expires or its guests run.
@@ -89,8 +89,9 @@ func (l Local) answerClaim(_ context.Context, _ string, claim Claim) (Load, erro
 	guests := slices.Clone(claim.Guests)
 	for i, g := range guests {
 		if _, defined, err := l.definition(Guest{Name: g.Name}); err == nil && defined.dom.UUID == g.UUID {
-			guests[i].Memory = cmp.Or(g.Memory, defined.memory)
-			guests[i].Huge = defined.huge
+			guests[i].Memory = cmp.Or(g.Memory, defined.size.Memory)
+			guests[i].Huge = defined.size.Huge
+			guests[i].PageSize = defined.size.PageSize
 		}
 	}
 	load, err := l.residents()
@@ -121,7 +122,8 @@ func (l Local) Claim(ctx context.Context, peers api.Caller, names []string, clai
 		if host == l.Name {
 			return l.answerClaim(ctx, host, claimOn(host))
 		}
-		return callClaim.Do(ctx, peers, host, claimOn(host))
+		onlyLoad := func(ctx context.Context, host string) (Load, error) { return l.LoadOf(ctx, peers, host) }
+		return callClaim.Or(onlyLoad).Do(ctx, peers, host, claimOn(host))
 	})
 	missing.Log(ctx, "tell a host about the guests that it is to run")
 
@@ -189,7 +191,6 @@ func (s Survey) answering(except string) (names []string) {
 
 // update applies later loads to the survey, and returns the rules with the guests that those show.
 func (s Survey) update(rules Rules, loads map[string]Load) Rules {
-	rules.Layout = rules.Layout.Clone()
 	for _, c := range s {
 		load, isKnown := loads[c.Host]
 		if !isKnown {
@@ -198,9 +199,25 @@ func (s Survey) update(rules Rules, loads map[string]Load) Rules {
 		for i, fit := range c.Fits {
 			c.Fits[i] = load.Apply(fit)
 		}
-		for _, g := range slices.Concat(load.Guests, load.Arriving) {
-			rules.Layout.Put(g.UUID, c.Host)
+	}
+	rules.Layout = rules.Layout.after(loads)
+	return rules
+}
+
+// Expected returns a layout with the guests that commands in progress are bringing to the hosts of a survey.
+func (l Local) Expected(ctx context.Context, peers api.Caller, s Survey, layout Layout) Layout {
+	return layout.after(l.Claim(ctx, peers, s.answering(""), func(string) Claim { return Claim{} }))
+}
+
+// after returns a copy with the guests that some loads show. One that is migrating counts on its destination.
+func (l Layout) after(loads map[string]Load) Layout {
+	later := l.Clone()
+	for _, host := range slices.Sorted(maps.Keys(loads)) {
+		for _, g := range slices.Concat(loads[host].Guests, loads[host].Arriving) {
+			if l.Host(g.UUID) != host {
+				later.Put(g.UUID, host)
+			}
 		}
 	}
-	return rules
+	return later
 }

@@ -59,6 +59,8 @@ type Fit struct {
 	Memory int64 `json:"memory"`
 	Free   int64 `json:"free"`
 	Huge   bool  `json:"huge,omitempty"`
+	// PageSize is that of Pool.
+	PageSize int64 `json:"page_size,omitempty"`
 	// Assigned is the memory of that kind which the host's guests have, and Limit what they may have, or 0 if that is unknown.
 	// Assigned includes Arriving, which is that of other guests that do not run yet, and Own, which is that of this guest.
 	Assigned int64 `json:"assigned,omitempty"`
@@ -88,6 +90,14 @@ type Fit struct {
 	fingerprints prereq.Fingerprints
 }
 
+// Pool returns the kind of memory that the guest takes on the host.
+func (f Fit) Pool() Pool { return Pool{Huge: f.Huge, PageSize: f.PageSize} }
+
+// Resident returns the guest as it would run on the host, without its name.
+func (f Fit) Resident() Resident {
+	return Resident{UUID: f.UUID, Memory: f.Memory, Huge: f.Huge, PageSize: f.PageSize}
+}
+
 // Disconnection describes NoUplink, or returns "".
 func (f Fit) Disconnection() string {
 	if len(f.NoUplink) == 0 {
@@ -115,8 +125,9 @@ func (f Fit) Trying() Fit {
 // Replacing returns the verdict for a guest that already runs on the host with the given <domain> document. Only the memory that
 // it does not have yet must be available.
 func (f Fit) Replacing(present []byte) Fit {
-	if size, huge, _ := RequiredMemory(present); huge == f.Huge { //nolint:errcheck // the guest then needs all of its memory
-		f.Memory = max(f.Memory-size, 0)
+	g, _ := ResidentOf(present) //nolint:errcheck // the guest then needs all of its memory
+	if g.Huge == f.Huge && cmp.Or(g.PageSize, f.PageSize) == f.PageSize {
+		f.Memory = max(f.Memory-g.Memory, 0)
 		f.Own = 0
 	}
 	return f
@@ -126,7 +137,11 @@ func (f Fit) Replacing(present []byte) Fit {
 // bytes that other guests are about to take.
 func (f Fit) Against(promised int64) string {
 	if len(f.Problems) == 0 && f.Free-promised < f.Memory {
-		return fmt.Sprintf("not enough memory: %s required, %s available", api.FormatSize(f.Memory), api.FormatSize(max(f.Free-promised, 0)))
+		kind := "memory"
+		if f.PageSize != 0 {
+			kind = "memory in huge pages of " + api.FormatSize(f.PageSize)
+		}
+		return fmt.Sprintf("not enough %s: %s required, %s available", kind, api.FormatSize(f.Memory), api.FormatSize(max(f.Free-promised, 0)))
 	}
 	return api.OneLine(strings.Join(f.Problems, "; also, "))
 }
@@ -231,8 +246,9 @@ func (l Local) Evaluate(ctx context.Context, guests ...Guest) []Fit {
 			continue
 		}
 		dom := p.dom
-		f.Memory = p.memory
-		f.Huge = p.huge
+		f.Memory = p.size.Memory
+		f.Huge = p.size.Huge
+		f.PageSize = p.size.PageSize
 		f.UUID = dom.UUID
 		f.Problems = general
 		f.fingerprints = starter.Fingerprints(ctx, dom, p.connections)

@@ -14,8 +14,7 @@ import (
 // parsed is everything that an evaluation reads from a definition. It is shared, and so read-only.
 type parsed struct {
 	dom         *domain.Domain
-	memory      int64
-	huge        bool
+	size        Resident
 	hardware    platform.Needs
 	addressed   []platform.Addressed
 	connections prereq.Connections
@@ -27,7 +26,7 @@ func parse(text []byte) (*parsed, error) {
 		return nil, fmt.Errorf("cannot read the guest's definition: %w", err)
 	}
 	p := &parsed{dom: dom, hardware: platform.NeedsOf(text), addressed: platform.AddressedDevices(text)}
-	if p.memory, p.huge, err = RequiredMemory(text); err != nil {
+	if p.size, err = ResidentOf(text); err != nil {
 		return nil, err
 	}
 	if p.connections, err = prereq.ParseConnections(text); err != nil {

@@ -36,7 +36,7 @@ func shop(name string, hosts ...string) Member {
 
 // hostWithRoom answers for guests of the given sizes.
 func hostWithRoom(name string, free int64, sizes ...int64) *Candidate {
-	c := &Candidate{Host: name, promised: map[bool]int64{}}
+	c := &Candidate{Host: name, promised: map[Pool]int64{}}
 	for _, size := range sizes {
 		c.Fits = append(c.Fits, Fit{Memory: size << 30, Free: free << 30})
 	}

@@ -39,6 +39,7 @@ type standbyQuery struct {
 // standbyAnswer has either a Fit for each key, or the keys that the host does not know.
 type standbyAnswer struct {
 	Fits    []Fit    `json:"fits,omitempty"`
+	Load    Load     `json:"load,omitzero"`
 	Missing []string `json:"missing,omitempty"`
 
 	isOutdated bool
@@ -62,23 +63,22 @@ type repeatKey struct{}
 func MayRepeat(ctx context.Context) context.Context { return context.WithValue(ctx, repeatKey{}, true) }
 
 // askStandby sends only the definitions that a host lacks.
-func (l Local) askStandby(ctx context.Context, peers api.Caller, host, salt string, guests []Guest) ([]Fit, error) {
+func (l Local) askStandby(ctx context.Context, peers api.Caller, host, salt string, guests []Guest) (standbyAnswer, error) {
 	q := standbyQuery{Salt: salt, MayRepeat: ctx.Value(repeatKey{}) != nil}
 	for _, g := range guests {
 		q.Keys = append(q.Keys, g.Key)
 	}
 	if host == l.Name {
 		q.Guests = guests
-		answer, err := l.answerStandby(ctx, host, q)
-		return answer.Fits, err
+		return l.answerStandby(ctx, host, q)
 	}
 
 	answer, err := callStandby.Do(ctx, peers, host, q)
 	if answer.isOutdated {
-		return nil, api.NewError(api.KindUnsupported, "it has release 0.6.0, which makes no forecast")
+		return standbyAnswer{}, api.NewError(api.KindUnsupported, "it has release 0.6.0, which makes no forecast")
 	}
 	if err != nil || len(answer.Missing) == 0 {
-		return answer.Fits, err
+		return answer, err
 	}
 	slices.Sort(answer.Missing)
 	for _, g := range guests {
@@ -86,8 +86,7 @@ func (l Local) askStandby(ctx context.Context, peers api.Caller, host, salt stri
 			q.Guests = append(q.Guests, g)
 		}
 	}
-	answer, err = callStandby.Do(ctx, peers, host, q)
-	return answer.Fits, err
+	return callStandby.Do(ctx, peers, host, q)
 }
 
 // standby has the guests that this host may have to restart, by Guest.Key.
@@ -203,5 +202,5 @@ func (l Local) answerStandby(ctx context.Context, _ string, q standbyQuery) (sta
 	for _, g := range guests {
 		fits = append(fits, load.Apply(g.fit))
 	}
-	return standbyAnswer{Fits: answering(q.Salt, fits)}, ctx.Err()
+	return standbyAnswer{Fits: answering(q.Salt, fits), Load: load}, ctx.Err()
 }

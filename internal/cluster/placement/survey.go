@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/peer/hosts"
 )
@@ -30,8 +31,10 @@ type Candidate struct {
 	Fits []Fit // by guest; a host that did not answer has the reason as its problem
 	// Silent is set if it has not answered.
 	Silent bool
+	// Load is that from which the verdicts for a forecast have their memory. It is zero in any other survey.
+	Load Load
 
-	promised map[bool]int64 // bytes, by Fit.Huge
+	promised map[Pool]int64 // bytes
 }
 
 // Survey holds the answers of several hosts about the same guests.
@@ -40,16 +43,18 @@ type Survey []*Candidate
 // Survey asks the hosts, usually the live ones, in parallel. They may include this one.
 func (l Local) Survey(ctx context.Context, peers api.Caller, names []string, guests ...Guest) Survey {
 	salt := newSalt(ctx)
-	answers, missing := hosts.Each(ctx, hosts.Group{Self: l.Name, Names: names}, func(ctx context.Context, host string) ([]Fit, error) {
+	answers, missing := hosts.Each(ctx, hosts.Group{Self: l.Name, Names: names}, func(ctx context.Context, host string) (Candidate, error) {
 		if len(guests) > 0 && guests[0].Key != "" {
-			return l.askStandby(ctx, peers, host, salt, guests)
+			answer, err := l.askStandby(ctx, peers, host, salt, guests)
+			return Candidate{Fits: answer.Fits, Load: answer.Load}, err
 		}
-		return evaluateOnce(ctx, host, guests, func(asked []Guest) ([]Fit, error) {
+		fits, err := evaluateOnce(ctx, host, guests, func(asked []Guest) ([]Fit, error) {
 			if host == l.Name {
 				return answering(salt, l.Evaluate(ctx, asked...)), nil
 			}
-			return callEvaluate.Do(ctx, peers, host, Query{Guests: asked, Batch: view.BatchOf(ctx), Salt: salt})
+			return l.askHost(ctx, peers, host, Query{Guests: asked, Batch: view.BatchOf(ctx), Salt: salt})
 		})
+		return Candidate{Fits: fits}, err
 	})
 	unknown := func(why string) []Fit {
 		return slices.Repeat([]Fit{{Problems: []string{"its state is unknown: " + why}}}, len(guests))
@@ -57,15 +62,35 @@ func (l Local) Survey(ctx context.Context, peers api.Caller, names []string, gue
 
 	var s Survey
 	for _, host := range names {
-		fits, answered := answers.Of(host)
+		c, answered := answers.Of(host)
 		if !answered {
-			fits = unknown(missing.Of(host).Error())
-		} else if len(fits) != len(guests) {
-			fits = unknown("its answer is incomplete")
+			c.Fits = unknown(missing.Of(host).Error())
+		} else if len(c.Fits) != len(guests) {
+			c.Fits = unknown("its answer is incomplete")
 		}
-		s = append(s, &Candidate{Host: host, Fits: fits, Silent: !answered, promised: map[bool]int64{}})
+		s = append(s, &Candidate{Host: host, Fits: c.Fits, Load: c.Load, Silent: !answered, promised: map[Pool]int64{}})
 	}
 	return s
+}
+
+// askHost returns the verdicts of another host. Those of release 0.6.0 lack the assigned memory, which its load supplies.
+func (l Local) askHost(ctx context.Context, peers api.Caller, host string, q Query) ([]Fit, error) {
+	fits, err := callEvaluate.Do(ctx, peers, host, q)
+	lacksLimit := func(f Fit) bool { return f.Limit == 0 && f.Memory > 0 && !f.Huge && len(f.Problems) == 0 }
+	if err != nil || l.MemoryOvercommit == nil || !slices.ContainsFunc(fits, lacksLimit) {
+		return fits, err
+	}
+	load, err := l.LoadOf(ctx, peers, host)
+	if err != nil {
+		tolerate.Log(ctx, "determine the assigned memory of "+host, err) // it refuses no guest
+		return fits, nil
+	}
+	for i, fit := range fits {
+		if lacksLimit(fit) {
+			fits[i] = load.Apply(fit)
+		}
+	}
+	return fits, nil
 }
 
 // Choice is the result of a placement.
@@ -105,7 +130,7 @@ func (s Survey) choose(guest int, rules Rules, followers []Request) (choice Choi
 	var best []int64 // the lowest rank so far
 	for _, c := range s {
 		fit := c.Fits[guest]
-		promised := c.promised[fit.Huge]
+		promised := c.promised[fit.Pool()]
 		v := api.HostVerdict{Host: c.Host, Reason: fit.Against(promised)}
 		verdict := rules.Judge(c.Host)
 		verdict.cramped = verdict.cramped || !c.takesAll(guest, followers)
@@ -166,7 +191,7 @@ func (s Survey) ChooseOrTry(guest int, rules Rules) Choice {
 // Promise reserves a guest's memory on a host for the following choices, unless the host counts it already.
 func (s Survey) Promise(guest int, host string) {
 	if c := s.Host(host); c != nil && c.Fits[guest].Own == 0 {
-		c.promised[c.Fits[guest].Huge] += c.Fits[guest].Memory
+		c.promised[c.Fits[guest].Pool()] += c.Fits[guest].Memory
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/bulk"
@@ -66,6 +67,7 @@ func (k balance) Plan(ctx context.Context, a api.BalanceArgs) (command.Plan, err
 			}
 			p.Notes = append(p.Notes, refusals(known)...)
 			slices.Sort(p.Notes)
+			k.WarnOfUnprotected(ctx, p, ha.Change{})
 			return p.CommandPlan()
 		}
 	}
@@ -87,7 +89,8 @@ func (k balance) check(ctx context.Context, p bulk.Plan, wanted placement.Move, 
 	}
 	m := bulk.Move{
 		PlannedGuest: api.PlannedGuest{Guest: wanted.Name, From: wanted.From, To: wanted.To, Reason: wanted.Reason},
-		UUID:         wanted.UUID, Memory: wanted.Memory, Persistent: g.live.Persistent, With: with,
+		UUID:         wanted.UUID, Memory: wanted.Memory, Huge: wanted.Huge, PageSize: wanted.PageSize,
+		Persistent: g.live.Persistent, With: with,
 	}
 	if g.accepted != m.To && g.against[m.To] == "" {
 		if err := k.Preview(ctx, p, m); err != nil {

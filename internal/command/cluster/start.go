@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
@@ -104,13 +105,12 @@ func (k start) Plan(ctx context.Context, _ api.ClusterStartArgs) (command.Plan, 
 		m.Hosts = nil // too many to store
 		m.With = requests[i].MateNames()
 		if m.Planned() {
-			fit := survey.Host(m.To).Fits[requests[i].Index]
-			m.Memory = fit.Memory
-			m.Huge = fit.Huge
+			m.SetSize(survey.Host(m.To).Fits[requests[i].Index].Resident())
 			m.Reason = fmt.Sprintf("priority %d; stopped at %s", -m.Stage, stopped.Guests[m.UUID].Time.Local().Format(time.DateTime))
 		}
 		rules.WarnOfSplit(ctx, requests[i].Rules)
 	}
+	k.WarnOfUnprotected(ctx, p, ha.Change{})
 	return p.CommandPlan()
 }
 

@@ -5,18 +5,12 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/cluster/ha"
-	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 )
 
 const unwritten = "whatever it has not written to its disks"
 
-func (k start) Explain(ctx context.Context, d *command.Description, p startPlan) error {
-	started := ha.Move{Resident: placement.Resident{UUID: p.UUID, Memory: p.Memory, Huge: p.Huge}, To: p.Host}
-	deps.ExplainProtection(ctx, k.Deps, ha.Change{Moves: []ha.Move{started}})
-
+func (start) Explain(_ context.Context, d *command.Description, p startPlan) error {
 	guest := command.GuestObject(p.Guest, p.UUID)
 	d.Change(guest, api.PropertyState, command.StateOn(""), command.StateOn(p.Host))
 	if len(p.Images) > 0 {

@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
@@ -32,9 +33,10 @@ type startPlan struct {
 	// Repeats counts the further jobs after a command of another host has had the guest's record, first at Refused.
 	Repeats int       `json:"repeats,omitempty"`
 	Refused time.Time `json:"refused,omitzero"`
-	// Memory and Huge are those of placement.Fit. Overcommits is set if the plan has warned of that.
+	// Memory, Huge and PageSize are those of placement.Fit. Overcommits is set if the plan has warned of that.
 	Memory      int64 `json:"memory,omitempty"`
 	Huge        bool  `json:"huge,omitempty"`
+	PageSize    int64 `json:"page_size,omitempty"`
 	Overcommits bool  `json:"overcommits,omitempty"`
 
 	// survey and rules have led to the choice. A stored plan has neither.
@@ -87,7 +89,9 @@ func (k start) planHere(ctx context.Context, a api.StartArgs) (command.Plan, err
 	fit.WarnOfOvercommit(ctx, a.Guest, k.Host)
 	p.Memory = fit.Memory
 	p.Huge = fit.Huge
+	p.PageSize = fit.PageSize
 	p.Overcommits = fit.Overcommits(0)
+	deps.WarnOfUnprotected(ctx, k.Deps, ha.Change{Moves: []ha.Move{{Resident: fit.Resident(), To: k.Host}}})
 	rules.Warn(ctx, rules.Of(ctx, k.Deps, p.UUID, nil), k.Host)
 	dom, unread := k.Local().Defined(a.Guest)
 	tolerate.Warn(ctx, "check the uplinks of the guest", unread)
@@ -161,7 +165,7 @@ func (k start) choose(ctx context.Context, a api.StartArgs, present []byte, star
 	for _, other := range starting {
 		guests = append(guests, placement.Guest{Name: other.Guest})
 	}
-	survey := k.Placement().Survey(ctx, k.Peers, hosts, guests...)
+	survey := k.survey(ctx, hosts, w, guests)
 	if present != nil {
 		survey[0].Fits[0] = survey[0].Fits[0].Replacing(present)
 	}
@@ -174,9 +178,6 @@ func (k start) choose(ctx context.Context, a api.StartArgs, present []byte, star
 		if err != nil {
 			return p, err
 		}
-	}
-	if entry, _ := k.Registry.Lookup(p.UUID); entry.Guest != nil {
-		survey.CompareSecrets(0, entry.Guest.Run)
 	}
 	p.survey = survey
 	p.rules = inForce
@@ -193,6 +194,29 @@ func (k start) choose(ctx context.Context, a api.StartArgs, present []byte, star
 		}
 	}
 	return p, k.Lookup().CheckLocated(ctx, a.Guest, w)
+}
+
+// survey asks some hosts about the first guest and others. It also asks the host that has last run the first, to compare its secrets.
+func (k start) survey(ctx context.Context, hosts []string, w lookup.Answers, guests []placement.Guest) placement.Survey {
+	entry, _ := k.Registry.Lookup(k.registeredUUIDs()[guests[0].Name])
+	if entry.Guest == nil || !strings.Contains(entry.Guest.Definition.XML, "secret") {
+		return k.Placement().Survey(ctx, k.Peers, hosts, guests...)
+	}
+	tolerate.Log(ctx, "read a guest record again", k.Registry.Reread(ctx, entry.Volume.VG, entry.UUID)) // for its last host
+	if later, _ := k.Registry.Lookup(entry.UUID); later.Guest != nil {
+		entry = later
+	}
+
+	asked := hosts
+	last := entry.Guest.Run.Host.Name
+	if _, answers := w.On(last); answers && !slices.Contains(hosts, last) {
+		asked = append(slices.Clip(hosts), last)
+	}
+	survey := k.Placement().Survey(ctx, k.Peers, asked, guests...)
+	if reference := survey.Host(last); reference != nil && reference.Fits[0].UUID == entry.UUID {
+		survey.CompareSecrets(0, entry.Guest.Run)
+	}
+	return survey[:len(hosts)]
 }
 
 // startsUnderWay returns the other guests that this host has submitted or accepted an unfinished start for, and those whose plans

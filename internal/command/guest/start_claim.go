@@ -28,7 +28,8 @@ func (k start) announce(ctx context.Context, p startPlan) {
 	here := k.Placement()
 	load := here.ClaimOn(ctx, k.Peers, k.Host, p.claim())
 	if p.Memory > 0 && !p.Overcommits {
-		load.Fit(placement.Resident{UUID: p.UUID, Memory: p.Memory, Huge: p.Huge}).WarnOfOvercommit(ctx, p.Guest, k.Host)
+		guest := placement.Resident{UUID: p.UUID, Memory: p.Memory, Huge: p.Huge, PageSize: p.PageSize}
+		load.Fit(guest).WarnOfOvercommit(ctx, p.Guest, k.Host)
 	}
 }
 

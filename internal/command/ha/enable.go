@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/cluster/departure"
+	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
@@ -56,6 +57,14 @@ func (k enable) Plan(ctx context.Context, args api.HAArgs) (command.Plan, error)
 	plan.Policy, err = k.checkedPolicy(ctx, args, entry)
 	if err != nil {
 		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot enable automatic restart of %s: %v", entry.Name, err)
+	}
+
+	edit := func(guest *registration.Guest) {
+		guest.SetPolicy(plan.Policy)
+		guest.Run.Attempts = nil
+	}
+	if entry.Guest.Run.Open { // the policy of a stopped guest changes no forecast
+		deps.WarnOfUnprotected(ctx, k.Deps, ha.Change{Edited: plan.UUID, Edit: edit})
 	}
 	return plan.CommandPlan(), nil
 }

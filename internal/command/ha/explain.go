@@ -8,10 +8,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/departure"
-	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/membership"
 )
 
@@ -32,12 +30,6 @@ func (k enable) Explain(ctx context.Context, d *command.Description, p membershi
 	rules := entry.Rules()
 	d.Change(guest, "allowed hosts", hostList(rules.Hosts), hostList(p.Policy.Hosts))
 	d.Change(guest, "keep-apart group", rules.Apart, p.Policy.Apart)
-
-	edit := func(guest *registration.Guest) {
-		guest.SetPolicy(p.Policy)
-		guest.Run.Attempts = nil
-	}
-	deps.ExplainProtection(ctx, k.Deps, ha.Change{Edited: p.UUID, Edit: edit})
 	return nil
 }
 

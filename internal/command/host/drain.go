@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/bulk"
@@ -91,6 +92,7 @@ func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) 
 	}
 	if !a.Shutdown { // that has no time to ask the other hosts, and the host returns
 		k.warnSoleGuests(ctx, p.Moves)
+		k.WarnOfUnprotected(ctx, p, ha.Change{Drained: k.Host})
 	}
 	return p.CommandPlan()
 }
@@ -140,12 +142,13 @@ func (k drain) assign(ctx context.Context, p bulk.Plan, survey placement.Survey,
 	for _, host := range survey {
 		for _, c := range all {
 			c.delayed = c.delayed || host.Silent
-			c.Memory = max(c.Memory, host.Fits[c.index].Memory)
-			c.Huge = c.Huge || host.Fits[c.index].Huge
+			if fit := host.Fits[c.index]; fit.Memory > c.Memory {
+				c.SetSize(fit.Resident())
+			}
 		}
 	}
 	slices.SortStableFunc(all, func(a, b *candidate) int { return cmp.Compare(b.Memory, a.Memory) })
-	members := k.Members(ctx)
+	members := k.expectedMembers(ctx, p, survey)
 	for {
 		survey.Reset()
 		layout := lazy.Value(func() placement.Layout { return members().Clone() })
@@ -187,6 +190,15 @@ func (k drain) assign(ctx context.Context, p bulk.Plan, survey placement.Survey,
 			fit.Problems, c.accepted, c.Temporary = before, c.To, c.Persistent && !there.Defined
 		})
 	}
+}
+
+// expectedMembers is Members with the guests that other commands are bringing to the hosts. A shutdown has no time to ask for those.
+func (k drain) expectedMembers(ctx context.Context, p bulk.Plan, survey placement.Survey) func() placement.Layout {
+	members := k.Members(ctx)
+	if p.Boot != "" {
+		return members
+	}
+	return lazy.Value(func() placement.Layout { return k.Placement().Expected(ctx, k.Peers, survey, members()) })
 }
 
 // recordDrain keeps the guests of an earlier drain, so that a restore brings back all of them.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
@@ -27,6 +28,8 @@ type evacuee struct {
 	api.PlannedGuest
 	UUID   string `json:"uuid"`
 	Serial uint64 `json:"serial"` // of its run
+
+	fit placement.Fit // on its destination, while the plan is made
 }
 
 func (evacuate) Place(context.Context, api.EvacuateHostArgs) (string, error) { return "", nil }
@@ -57,7 +60,32 @@ func (k evacuate) Plan(ctx context.Context, a api.EvacuateHostArgs) (command.Pla
 	for _, g := range p.Guests {
 		plan.Guests = append(plan.Guests, g.PlannedGuest)
 	}
+	k.warnOfMoves(ctx, p)
 	return plan, nil
+}
+
+// warnOfMoves names the HA guests that a plan leaves unprotected. A preview also names the guests that overcommit a host, which their
+// starts do for the result.
+func (k evacuate) warnOfMoves(ctx context.Context, p evacuatePlan) {
+	type pool struct {
+		host string
+		placement.Pool
+	}
+	promised := map[pool]int64{}
+	change := ha.Change{Drained: p.Host}
+	for _, g := range p.Guests {
+		if g.To == "" {
+			continue
+		}
+		change.Moves = append(change.Moves, ha.Move{Resident: g.fit.Resident(), From: p.Host, To: g.To})
+		memory := pool{g.To, g.fit.Pool()}
+		g.fit.Assigned += promised[memory]
+		promised[memory] += g.fit.Memory
+		if !command.IsSubmitted(ctx) {
+			g.fit.WarnOfOvercommit(ctx, g.Guest, g.To)
+		}
+	}
+	deps.WarnOfUnprotected(ctx, k.Deps, change)
 }
 
 // destinations chooses a host for each guest, so that none is stopped that no other host could start.
@@ -80,7 +108,7 @@ func (k evacuate) destinations(ctx context.Context, entries []registration.Entry
 				c.Fits[i].Problems = []string{err.Error()}
 			}
 		}
-		g := evacuee{api.PlannedGuest{Guest: e.Name, From: e.Guest.Run.Host.Name, Reason: k.obstacle(e)}, e.UUID, e.Guest.Run.Serial}
+		g := evacuee{Guest: e.Name, From: e.Guest.Run.Host.Name, Reason: k.obstacle(e), UUID: e.UUID, Serial: e.Guest.Run.Serial}
 		if g.Reason == "" {
 			request := placement.Request{Index: i, Rules: k.Rules(e.UUID, layout)}
 			request.Preferred = command.ShownHost(ctx, e.Name)
@@ -93,6 +121,9 @@ func (k evacuate) destinations(ctx context.Context, entries []registration.Entry
 		g.To = choice.Host
 		g.Hosts = choice.Hosts
 		g.Reason = choice.Reason()
+		if c := survey.Host(g.To); c != nil {
+			g.fit = c.Fits[requests[i].Index]
+		}
 		rules.WarnOfSplit(ctx, requests[i].Rules)
 	}
 	return all

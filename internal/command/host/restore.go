@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/bulk"
@@ -57,6 +58,7 @@ func (k restore) Plan(ctx context.Context, a api.HostRestoreArgs) (command.Plan,
 	p.Moves = slices.DeleteFunc(moves, func(m bulk.Move) bool { return m.From == k.Host })
 	k.checkFit(ctx, p.Moves, layout)
 	k.keepTogether(p.Moves, layout)
+	k.WarnOfUnprotected(ctx, p, ha.Change{Restored: k.Host})
 	return p.CommandPlan()
 }
 
@@ -108,15 +110,15 @@ func (k restore) checkFit(ctx context.Context, moves []bulk.Move, layout func() 
 	}
 	local := k.Placement()
 	local.Mark = "" // as if restored
-	promised := map[bool]int64{}
+	promised := map[placement.Pool]int64{}
 	for i, fit := range local.Evaluate(ctx, asked...) {
-		if against := fit.Against(promised[fit.Huge]); against != "" {
+		if against := fit.Against(promised[fit.Pool()]); against != "" {
 			checked[i].To, checked[i].Reason = "", against
 			k.Rules(checked[i].UUID, layout).Put(checked[i].From)
 			continue
 		}
-		checked[i].Memory = fit.Memory
-		promised[fit.Huge] += fit.Memory
+		checked[i].SetSize(fit.Resident())
+		promised[fit.Pool()] += fit.Memory
 	}
 }
 

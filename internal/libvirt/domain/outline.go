@@ -6,15 +6,18 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // Outline is what a <domain> document says apart from its storage. Unlike Parse, ReadOutline accepts any devices.
 type Outline struct {
 	Name   string
 	Memory int64 // bytes that are plugged
-	// HugePages is set if huge pages back the memory, and SizedPages if the document specifies their size.
-	HugePages, SizedPages bool
-	UEFI                  bool
+	// HugePages is set if huge pages back the memory.
+	HugePages bool
+	// Pages has the bytes of memory in pages of each size that the document specifies, by that size in bytes.
+	Pages map[int64]int64
+	UEFI  bool
 	// Loader and NVRAMTemplate are paths, and empty if libvirt chooses them at the start.
 	Loader, NVRAMTemplate string
 	NVRAMFormat           string // empty without a Loader
@@ -40,7 +43,7 @@ func ReadOutline(doc []byte) (Outline, error) {
 	}
 	o := Outline{
 		Memory:    pluggedMemory(dom),
-		HugePages: dom.first("memoryBacking/hugepages") != nil, SizedPages: dom.first("memoryBacking/hugepages/page") != nil,
+		HugePages: dom.first("memoryBacking/hugepages") != nil, Pages: sizedPages(dom),
 		UEFI:   dom.get("os@firmware") == "efi" || dom.get("os/loader@type") == "pflash",
 		Loader: dom.get("os/loader"), NVRAMTemplate: cmp.Or(dom.get("os/nvram@template"), dom.get("os/varstore@template")),
 	}
@@ -74,6 +77,68 @@ func pluggedMemory(dom *element) int64 {
 		}
 	}
 	return max(memory, 0)
+}
+
+// sizedPages returns Outline.Pages. A <page> with a node set backs those NUMA cells, and one without the rest of the memory. It leaves
+// out a memory module that chooses its own pages.
+func sizedPages(dom *element) map[int64]int64 {
+	pages := dom.all("memoryBacking/hugepages/page")
+	if len(pages) == 0 {
+		return nil
+	}
+	rest := pluggedMemory(dom)
+	for _, device := range dom.all("devices/memory") {
+		if device.first("source") != nil {
+			rest -= bytesAt(device, "target/size")
+		}
+	}
+
+	amounts := map[int64]int64{}
+	var sizeOfRest int64
+	for _, page := range pages {
+		size := attributeBytes(page, "@size")
+		if page.get("@nodeset") == "" {
+			sizeOfRest = size
+			continue
+		}
+		for position, cell := range dom.all("cpu/numa/cell") {
+			id, unnumbered := strconv.Atoi(cell.get("@id"))
+			if unnumbered != nil {
+				id = position
+			}
+			if inSet(page.get("@nodeset"), id) {
+				amounts[size] += attributeBytes(cell, "@memory")
+				rest -= attributeBytes(cell, "@memory")
+			}
+		}
+		if dom.first("cpu/numa/cell") == nil { // libvirt accepts node 0 for the whole guest
+			sizeOfRest = size
+		}
+	}
+	if sizeOfRest != 0 {
+		amounts[sizeOfRest] += max(rest, 0)
+	}
+	return amounts
+}
+
+// inSet reports whether a list such as "0-3,8,^2" has a number.
+func inSet(set string, number int) (found bool) {
+	for part := range strings.SplitSeq(strings.ReplaceAll(set, " ", ""), ",") {
+		span, isExcluded := strings.CutPrefix(part, "^")
+		from, to, _ := strings.Cut(span, "-")
+		low, lowErr := strconv.Atoi(from)
+		high, highErr := strconv.Atoi(cmp.Or(to, from))
+		if lowErr == nil && highErr == nil && low <= number && number <= high {
+			found = !isExcluded
+		}
+	}
+	return found
+}
+
+// attributeBytes reads a size whose unit is in another attribute of the element.
+func attributeBytes(e *element, attribute string) int64 {
+	size, _ := strconv.ParseInt(e.get(attribute), 10, 64) //nolint:errcheck // an absent value counts as 0
+	return MemoryBytes(size, e.get("@unit"))
 }
 
 func bytesAt(e *element, path string) int64 {

@@ -103,11 +103,11 @@ func (a *Agent) fit(ctx context.Context, entries []registration.Entry) map[strin
 		g.Prove = true
 		guests = append(guests, g)
 	}
-	fits, promised := map[string]bool{}, map[bool]int64{}
+	fits, promised := map[string]bool{}, map[placement.Pool]int64{}
 	for i, fit := range a.Evaluate(ctx, guests...) {
-		if fit.Installing().Against(promised[fit.Huge]) == "" {
+		if fit.Installing().Against(promised[fit.Pool()]) == "" {
 			fits[entries[i].UUID] = true
-			promised[fit.Huge] += fit.Memory
+			promised[fit.Pool()] += fit.Memory
 		}
 	}
 	return fits

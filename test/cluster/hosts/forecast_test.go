@@ -2,6 +2,7 @@ package hosts
 
 import (
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -11,10 +12,12 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
+	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
+	"virtlvm/test/fakevirt"
 )
 
 // setTotalMemory gives a host that much memory, all of which its guests leave available.
@@ -73,6 +76,12 @@ func TestForecastComparesSecrets(t *testing.T) {
 	assert.Equal(t, "unprotected", status.State)
 	assert.Contains(t, status.Detail, "kvm-c (secret "+secret+" has another value than on kvm-a")
 
+	require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
+	r.Sync()
+	_, err := r.Ask(c, api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-c"})
+	require.ErrorContains(t, err, "secret "+secret+" has another value than on kvm-a")
+	r.StartOn(r.A)
+
 	define(r, c)
 	r.Supervise(time.Minute) // the simulated secrets are not in the directory whose change outdates a verdict
 	assert.Equal(t, "protected", r.HAStatus(r.B).HA.State)
@@ -130,6 +139,53 @@ func TestOvercommitWarnsInThePlanAndTheResult(t *testing.T) {
 	cluster.Define(t, r.B, "idle", 2, cluster.Disk{Path: "idle"})
 	require.NoError(t, r.B.Virt.Start(ctx, "idle"))
 	assert.Contains(t, r.Do(r.A, api.KindHostDrain, api.DrainArgs{Host: "kvm-a"}), "overcommits the memory of kvm-b")
+}
+
+func TestMigrationCountsOnItsDestinationFromItsStart(t *testing.T) {
+	suite.Ordinary(t)
+	r := rig.NewHostingRig(t, "one", "two")
+	setTotalMemory(r.Rig, r.B, 90)
+	var works []*rig.Work
+	for _, guest := range []string{"one", "two"} { // neither plan sees the other
+		works = append(works, r.MustAsk(r.A, api.KindGuestMigrate, api.MigrateArgs{Guest: guest, To: "kvm-b"}))
+	}
+	var arriving []placement.Resident
+	r.Cluster.Spy.Set(func(host string, call fakevirt.HookCall) {
+		if load, err := r.B.Node().Deps().Placement().Load(); err == nil && host == "kvm-b" && call.Op == "migrate" {
+			arriving = append(arriving, load.Arriving...)
+		}
+	})
+	assert.NotContains(t, works[0].End().Reason, "overcommits")
+	require.Len(t, arriving, 1)
+	assert.Equal(t, "one", arriving[0].Name)
+	assert.Contains(t, works[1].End().Reason, "guest two overcommits the memory of kvm-b")
+}
+
+func TestEachCommandSaysThatItEndsTheProtection(t *testing.T) {
+	suite.Sweep(t)
+	const warning = "this leaves db unprotected: if kvm-a fails"
+	for _, c := range []struct{ before, line string }{
+		{"guest stop app --force", "guest start app --on kvm-b"},
+		{"", "guest migrate app --to-host kvm-b"},
+		{"", "host drain kvm-b"},
+		{"", "host drain kvm-b --restart --yes"},
+		{"", "guest set db --hosts kvm-a"},
+		{"ha disable db", "ha enable db --hosts kvm-a"},
+		{"", "cluster set --memory-overcommit 0.5"},
+	} {
+		t.Run(c.line, func(t *testing.T) {
+			withRuled(t, func(t *testing.T, f ruled) {
+				f.ok("ha disable dc1 dc2 web1 web2")
+				f.ok("guest set db --hosts kvm-a,kvm-b")
+				setTotalMemory(f.Rig, f.Hosts[1], 90)
+				if c.before != "" {
+					f.ok(c.before)
+				}
+				assert.Contains(t, f.ok(c.line+" --plan"), warning)
+				assert.Equal(t, 1, strings.Count(f.ok(c.line), warning))
+			})
+		})
+	}
 }
 
 func TestSimultaneousStartsKeepTheRules(t *testing.T) {

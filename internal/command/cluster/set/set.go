@@ -81,6 +81,7 @@ func (k setter) Plan(ctx context.Context, args api.ClusterSetArgs) (command.Plan
 	if err := k.checkForgotten(p); err != nil {
 		return command.Plan{}, err
 	}
+	k.warnOfRatio(ctx, p)
 
 	target := deps.GuestTarget("settings of the cluster", "the settings of the cluster")
 	return command.Plan{Targets: []command.Target{target}, Record: p}, nil

@@ -39,5 +39,9 @@ func (k guestClone) Explain(ctx context.Context, d *command.Description, p plan)
 	if p.HA || p.Start {
 		p.followUp().Explain(d)
 	}
-	return nil
+	var vg string
+	if p.HA { // such a guest has a disk
+		vg = deps.VGOf(p.Disks[0].To)
+	}
+	return k.provision().ExplainStart(ctx, p.followUp(), p.UUID, vg, definition)
 }

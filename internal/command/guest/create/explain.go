@@ -7,6 +7,6 @@ import (
 	"virtlvm/internal/command/shared/provision"
 )
 
-func (guestCreate) Explain(_ context.Context, d *command.Description, p provision.Plan) error {
-	return p.Explain(d)
+func (k guestCreate) Explain(ctx context.Context, d *command.Description, p provision.Plan) error {
+	return k.ExplainPlan(ctx, d, p)
 }

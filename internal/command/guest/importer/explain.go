@@ -7,6 +7,6 @@ import (
 	"virtlvm/internal/command/shared/provision"
 )
 
-func (guestImport) Explain(_ context.Context, d *command.Description, p provision.Plan) error {
-	return p.Explain(d)
+func (k guestImport) Explain(ctx context.Context, d *command.Description, p provision.Plan) error {
+	return k.ExplainPlan(ctx, d, p)
 }

@@ -4,16 +4,11 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 )
 
 // Explain implements deps.Command.
-func (k Migration) Explain(ctx context.Context, d *command.Description, plan MigrationPlan) error {
-	if !plan.Offline {
-		deps.ExplainProtection(ctx, k.Deps, ha.Change{Moves: []ha.Move{{Resident: plan.resident, From: plan.From, To: plan.To}}})
-	}
+func (Migration) Explain(ctx context.Context, d *command.Description, plan MigrationPlan) error {
 	plan.Explain(ctx, d)
 	return nil
 }

@@ -53,6 +53,7 @@ func (k Migration) Start(ctx context.Context, cmd command.Command, plan Migratio
 }
 
 func (k Migration) startLive(ctx context.Context, cmd command.Command, plan MigrationPlan) error {
+	k.announce(ctx, plan)
 	if err := k.sendStateAhead(ctx, cmd, plan); err != nil {
 		return err
 	}
@@ -179,6 +180,9 @@ func (k Migration) finishLive(
 		verdict.Reason += ": " + why
 	}
 
+	if verdict.Outcome != command.NotYet {
+		k.endClaim(ctx, plan)
+	}
 	verdict.Reason += k.concludeLiveState(ctx, cmd, plan, verdict.Outcome)
 	if verdict.Outcome == command.Done {
 		rules.ConcludeMigration(ctx, k.Deps, plan.UUID, plan.To, plan.With)

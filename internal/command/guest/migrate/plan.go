@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
@@ -39,13 +40,14 @@ type MigrationPlan struct {
 	Copied []string `json:"copied,omitempty"`
 	// Transport contains the options of 'virsh migrate' for the data connections.
 	Transport []string `json:"transport,omitempty"`
+	// Size is the memory of the running guest. Overcommits is set if the plan has warned that the destination lacks it.
+	Size        placement.Resident `json:"size,omitzero"`
+	Overcommits bool               `json:"overcommits,omitempty"`
 	// Options are further options of 'virsh migrate'. They are not stored; a caller sets them just before Start.
 	Options []string `json:"-"`
 	// KeepDefinition keeps Finish from withdrawing the destination's definition after a failure, which the caller then
 	// does. It is not stored; a caller sets it just before Finish.
 	KeepDefinition bool `json:"-"`
-
-	resident placement.Resident // the running guest, for Explain
 }
 
 // Plan implements deps.Command.
@@ -179,6 +181,7 @@ func (k Migration) planLive(ctx context.Context, plan MigrationPlan) (command.Pl
 		return command.Plan{}, err
 	}
 
+	deps.WarnOfUnprotected(ctx, k.Deps, ha.Change{Moves: []ha.Move{{Resident: plan.Size, From: plan.From, To: plan.To}}})
 	return command.Plan{
 		Targets: []command.Target{deps.GuestTarget(plan.UUID, plan.Guest)},
 		Record:  plan,

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/prereq"
@@ -83,15 +82,7 @@ func (k Migration) checkHardware(ctx context.Context, plan *MigrationPlan) error
 	if err := k.Placement().CheckLiveCPU(ctx, k.Peers, plan.To, definition); err != nil {
 		return err
 	}
-
-	size, isHuge, err := placement.RequiredMemory(definition)
-	if err != nil {
-		return err
-	}
-	load := k.Placement().ClaimOn(ctx, k.Peers, plan.To, placement.Claim{})
-	plan.resident = placement.Resident{UUID: plan.UUID, Memory: size, Huge: isHuge}
-	load.Fit(plan.resident).WarnOfOvercommit(ctx, plan.Guest, plan.To)
-	return nil
+	return k.checkMemory(ctx, plan, definition)
 }
 
 // collectNeeds gathers what the guest needs on the destination: for its running instance, if it has one, and for its

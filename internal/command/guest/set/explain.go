@@ -14,8 +14,7 @@ import (
 )
 
 // Explain implements deps.Command.
-func (k guestSet) Explain(ctx context.Context, d *command.Description, plan setPlan) error {
-	k.explainProtection(ctx, plan)
+func (guestSet) Explain(ctx context.Context, d *command.Description, plan setPlan) error {
 	guest := command.GuestObject(plan.Guest, plan.UUID)
 	if plan.Edit != nil {
 		if err := describeEdit(d, guest, plan); err != nil {

@@ -57,6 +57,7 @@ func (k guestSet) Plan(ctx context.Context, arguments api.GuestSetArgs) (command
 	if err := k.planSettings(ctx, &plan, guest, args); err != nil {
 		return command.Plan{}, refusal(args.Guest, err)
 	}
+	k.warnOfUnprotected(ctx, plan)
 	return command.Plan{Targets: k.targetsOf(ctx, plan, args), Guests: rowsOf(plan), Record: plan}, nil
 }
 

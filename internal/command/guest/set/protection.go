@@ -8,16 +8,16 @@ import (
 	"virtlvm/internal/command/shared/deps"
 )
 
-// explainProtection warns if the new definition, rules or size would leave an HA guest unprotected.
-func (k guestSet) explainProtection(ctx context.Context, plan setPlan) {
+// warnOfUnprotected warns if the new definition, rules or size would leave an HA guest unprotected.
+func (k guestSet) warnOfUnprotected(ctx context.Context, plan setPlan) {
 	var change ha.Change
-	if plan.added.Memory > 0 {
-		change.Moves = []ha.Move{{Resident: plan.added, To: k.Host}}
+	if plan.grown.Memory > 0 {
+		change.Moves = []ha.Move{{Resident: plan.grown, From: k.Host, To: k.Host}}
 	}
 
 	entry, _ := k.Registry.Lookup(plan.UUID)
 	changesNeeds := (len(plan.after) > 0 && !plan.OnlyTags) || plan.Rules != nil
-	if entry.Guest != nil && changesNeeds {
+	if entry.Guest != nil && entry.Guest.Run.Open && changesNeeds { // a stopped guest is in no forecast
 		change.Edited = plan.UUID
 		change.Edit = func(guest *registration.Guest) {
 			if len(plan.after) > 0 {
@@ -29,6 +29,6 @@ func (k guestSet) explainProtection(ctx context.Context, plan setPlan) {
 		}
 	}
 	if change.Moves != nil || change.Edit != nil {
-		deps.ExplainProtection(ctx, k.Deps, change)
+		deps.WarnOfUnprotected(ctx, k.Deps, change)
 	}
 }

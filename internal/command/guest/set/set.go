@@ -76,7 +76,7 @@ type setPlan struct {
 
 	before, after []byte             // the definition without and with Edit, for Explain
 	reached       api.GuestSize      // the size of the running guest after Grow, for Explain
-	added         placement.Resident // the memory that Grow adds, for Explain
+	grown         placement.Resident // the running guest after Grow, if that adds memory
 }
 
 func (p setPlan) subject() definition.Guest { return definition.Guest{Name: p.Guest, UUID: p.UUID} }

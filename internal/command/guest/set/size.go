@@ -59,20 +59,22 @@ func (k guestSet) planGrowth(ctx context.Context, plan *setPlan, draft *provisio
 
 // checkFreeMemory refuses a module that this host has no memory for, and warns of one that overcommits it.
 func (k guestSet) checkFreeMemory(ctx context.Context, plan *setPlan, draft *provision.Draft, growth derive.Growth) error {
-	size, isHuge, err := placement.RequiredMemory([]byte(draft.Definition))
-	if err != nil || size == 0 { // QEMU itself refuses pages of an explicit size that the host lacks
+	grown, err := placement.ResidentOf([]byte(draft.Definition))
+	if err != nil {
 		return err
 	}
+	grown.UUID = plan.UUID
+	grown.Memory = growth.To.Memory
 	load, err := k.Placement().Load()
 	if err != nil {
 		return err
 	}
-	fit := load.Fit(placement.Resident{UUID: plan.UUID, Memory: growth.To.Memory, Huge: isHuge})
+	fit := load.Fit(grown)
 	free := fit.Free
 	added := growth.To.Memory - growth.From.Memory
 	if added <= free {
 		fit.WarnOfOvercommit(ctx, plan.Guest, k.Host)
-		plan.added = placement.Resident{UUID: plan.UUID, Memory: added, Huge: isHuge}
+		plan.grown = grown
 		return nil
 	}
 

@@ -14,7 +14,14 @@ import (
 const claimLife = 10 * time.Minute
 
 func (m Move) resident() placement.Resident {
-	return placement.Resident{Name: m.Guest, UUID: m.UUID, Memory: m.Memory, Huge: m.Huge}
+	return placement.Resident{Name: m.Guest, UUID: m.UUID, Memory: m.Memory, Huge: m.Huge, PageSize: m.PageSize}
+}
+
+// SetSize records the memory that the guest takes on its destination.
+func (m *Move) SetSize(g placement.Resident) {
+	m.Memory = g.Memory
+	m.Huge = g.Huge
+	m.PageSize = g.PageSize
 }
 
 // arrivals returns the guests that a plan brings to each host. The drain of a shutdown has no time to announce them.

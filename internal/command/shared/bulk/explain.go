@@ -11,11 +11,6 @@ import (
 
 // Explain implements deps.Command.
 func (k Batch) Explain(ctx context.Context, d *command.Description, p Plan) error {
-	return k.ExplainWith(ctx, d, p, ha.Change{})
-}
-
-// ExplainWith is Explain for a command that also changes which hosts take guests.
-func (k Batch) ExplainWith(ctx context.Context, d *command.Description, p Plan, change ha.Change) error {
 	k.explainMemory(ctx, p)
 	for _, m := range p.Moves {
 		if !m.Planned() {
@@ -23,15 +18,21 @@ func (k Batch) ExplainWith(ctx context.Context, d *command.Description, p Plan, 
 		}
 		guest := command.GuestObject(m.Guest, m.UUID)
 		d.Change(guest, api.PropertyState, command.StateOn(m.From), command.StateOn(m.To))
-		if m.To != "" {
-			change.Moves = append(change.Moves, ha.Move{Resident: m.resident(), From: m.From, To: m.To})
-		}
-	}
-	if change.Moves != nil || change.Drained != "" {
-		deps.ExplainProtection(ctx, k.Deps, change)
 	}
 	if p.Force && len(p.Moves) > 0 {
 		d.Lose(command.Object{Name: "each guest that does not shut down in time"}, "whatever it has not written to its disks")
 	}
 	return nil
+}
+
+// WarnOfUnprotected warns of the HA guests that the moves of a plan, and a further change, would leave unprotected.
+func (k Batch) WarnOfUnprotected(ctx context.Context, p Plan, change ha.Change) {
+	for _, m := range p.Moves {
+		if m.To != "" {
+			change.Moves = append(change.Moves, ha.Move{Resident: m.resident(), From: m.From, To: m.To})
+		}
+	}
+	if change.Moves != nil || change.Drained != "" {
+		deps.WarnOfUnprotected(ctx, k.Deps, change)
+	}
 }

@@ -31,8 +31,9 @@ type Plan struct {
 type Move struct {
 	api.PlannedGuest
 	UUID       string `json:"uuid"`
-	Memory     int64  `json:"memory,omitempty"` // bytes
-	Huge       bool   `json:"huge,omitempty"`   // that memory consists of huge pages
+	Memory     int64  `json:"memory,omitempty"`    // bytes
+	Huge       bool   `json:"huge,omitempty"`      // that memory consists of huge pages
+	PageSize   int64  `json:"page_size,omitempty"` // of those, in bytes
 	Persistent bool   `json:"persistent,omitempty"`
 	// Temporary: a drain creates the definition on the destination, and a restore removes it again.
 	Temporary bool `json:"temporary,omitempty"`

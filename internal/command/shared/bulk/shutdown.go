@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/command/shared/schedule"
 )
 
@@ -54,7 +54,7 @@ func retriesAtShutdown(p Plan, report schedule.Report, now time.Time) []schedule
 
 // checkStaysUp refuses a destination that is shutting down too. One that does not answer is left to the migration.
 func checkStaysUp(ctx context.Context, peers api.Caller, destination string) error {
-	load, err := locate.CallLoad.Do(ctx, peers, destination, api.None{})
+	load, err := placement.CallLoad.Do(ctx, peers, destination, api.None{})
 	if err == nil && load.Drained {
 		return fmt.Errorf("its destination %s is shutting down too", destination)
 	}

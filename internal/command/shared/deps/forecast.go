@@ -3,7 +3,9 @@ package deps
 import (
 	"context"
 	"strings"
+	"time"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/placement"
@@ -20,10 +22,23 @@ func SurveyorOf(d Deps) ha.Surveyor {
 	}
 }
 
-// ExplainProtection warns, in Explain, of the HA guests that a command would leave unprotected. The command itself does not wait for
-// that forecast.
-func ExplainProtection(ctx context.Context, d Deps, change ha.Change) {
-	if !command.IsSubmitted(ctx) && !strings.HasPrefix(view.BatchOf(ctx), PartPreviews) {
-		ha.WarnOfChange(ctx, d.Registry, SurveyorOf(d), change)
+// forecastPatience keeps a host that hangs from delaying a command for long. The alarm follows even if the warning is missing.
+const forecastPatience = 3 * time.Second
+
+// WarnOfUnprotected warns, in Plan, of the HA guests that a command would leave unprotected. A batch does so for all its parts at once.
+func WarnOfUnprotected(ctx context.Context, d Deps, change ha.Change) {
+	isPart := strings.HasPrefix(view.BatchOf(ctx), PartPreviews) || command.IsPartOf(ctx,
+		api.KindHostDrain, api.KindHostRestore, api.KindHostEvacuate, api.KindClusterBalance, api.KindClusterStart)
+	if isPart || command.IsReplan(ctx) {
+		return
 	}
+	survey := func(ctx context.Context, hosts []string, guests ...placement.Guest) placement.Survey {
+		if command.IsSubmitted(ctx) {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, forecastPatience)
+			defer cancel()
+		}
+		return SurveyorOf(d)(ctx, hosts, guests...)
+	}
+	ha.WarnOfChange(ctx, d.Registry, survey, change)
 }

@@ -15,17 +15,14 @@ import (
 	"virtlvm/internal/peer/hosts"
 )
 
-// Peer calls that describe the guests that a host runs.
-var (
-	CallLoad = api.PeerCall[api.None, placement.Load]{Path: "/v1/peer/placement/load"}
-	callLive = api.PeerCall[placement.Guest, LiveGuest]{Path: "/v1/peer/placement/live"}
-)
+// callLive describes a guest that a host runs.
+var callLive = api.PeerCall[placement.Guest, LiveGuest]{Path: "/v1/peer/placement/live"}
 
 // PeerRoutes lists the requests with which other hosts ask about the guests that run here.
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
 	k := Locator{Deps: d}
 	return []api.PeerRoute{
-		CallLoad.Handle(k.load),
+		placement.CallLoad.Handle(k.load),
 		callLive.Handle(func(ctx context.Context, _ string, g placement.Guest) (LiveGuest, error) {
 			return k.Examine(ctx, k.Host, g.Name)
 		}),
@@ -52,7 +49,7 @@ func (k Locator) loadOf(ctx context.Context, host string) (placement.Load, error
 		if host == k.Host {
 			return k.load(ctx, host, api.None{})
 		}
-		return CallLoad.Do(ctx, k.Peers, host, api.None{})
+		return k.Placement().LoadOf(ctx, k.Peers, host)
 	})
 	load.Guests = slices.Clone(load.Guests)
 	return load, err

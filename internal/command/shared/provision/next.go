@@ -6,9 +6,13 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/locate"
+	"virtlvm/internal/libvirt/platform"
 )
 
 // FollowUp is what happens to a new guest once it is defined.
@@ -57,11 +61,52 @@ func (k Base) CheckRestart(ctx context.Context, vg string) error {
 
 // CheckMemory refuses a new guest that is to be started, but for whose memory, in bytes, no host has room.
 func (k Base) CheckMemory(ctx context.Context, c Cluster, name, uuid string, memory int64) error {
-	bare := fmt.Appendf(nil, "<domain type='%s'><name>%[2]s</name><uuid>%[2]s</uuid><memory unit='b'>%d</memory></domain>",
-		c.Hosts[0].Type, uuid, memory)
-	choice := k.Placement().Survey(ctx, k.Peers, c.Names, placement.Guest{Name: uuid, Definition: bare}).Choose(0, placement.Rules{})
+	choice := k.Placement().Survey(ctx, k.Peers, c.Names, bareGuest(c.Hosts[0].Type, uuid, memory)).Choose(0, placement.Rules{})
 	if choice.Host == "" {
 		return deps.Unsupported("cannot start guest %s on %s; specify less memory, or omit --start", name, choice)
 	}
 	return nil
+}
+
+// bareGuest returns a guest that needs only memory. It stands for a new one, whose disks do not exist yet.
+func bareGuest(domainType, uuid string, memory int64) placement.Guest {
+	const format = "<domain type='%s'><name>%[2]s</name><uuid>%[2]s</uuid><memory unit='b'>%d</memory></domain>"
+	return placement.Guest{Name: uuid, Definition: fmt.Appendf(nil, format, domainType, uuid, memory)}
+}
+
+// ExplainStart gives the warnings about memory that the start of a new guest would give. vg is that of its record.
+func (k Base) ExplainStart(ctx context.Context, f FollowUp, uuid, vg string, definition []byte) error {
+	if !f.Start || command.IsSubmitted(ctx) {
+		return nil
+	}
+	size, err := placement.ResidentOf(definition)
+	if err != nil {
+		return err
+	}
+	bare := bareGuest(platform.NeedsOf(definition).Type, uuid, size.Memory)
+	survey := k.Placement().Survey(ctx, k.Peers, locate.Locator{Deps: k.Deps}.LiveHosts(ctx).Names, bare)
+	host := survey.Host(survey.Choose(0, placement.Rules{}).Host)
+	if host == nil {
+		return nil
+	}
+	host.Fits[0].WarnOfOvercommit(ctx, f.Guest, host.Host)
+
+	change := ha.Change{Moves: []ha.Move{{Resident: host.Fits[0].Resident(), To: host.Host}}}
+	if f.HA {
+		record := &registration.Guest{HA: &registration.Policy{MaxRestarts: 1}}
+		record.Definition.XML = string(bare.Definition)
+		record.Definition.Digest = fmt.Sprint(uuid, size.Memory)
+		change.Created = &registration.Entry{UUID: uuid, Name: f.Guest, Guest: record}
+		change.Created.Volume.VG = vg
+	}
+	deps.WarnOfUnprotected(ctx, k.Deps, change)
+	return nil
+}
+
+// ExplainPlan is Plan.Explain with the warnings of ExplainStart.
+func (k Base) ExplainPlan(ctx context.Context, d *command.Description, p Plan) error {
+	if err := p.Explain(d); err != nil {
+		return err
+	}
+	return k.ExplainStart(ctx, p.followUp(), p.UUID, p.VG, []byte(p.Definition))
 }
