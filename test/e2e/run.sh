@@ -21,7 +21,8 @@
 #   SEQUENCES=N            number of sequences of the soak suite (default 1), or of the differential suite (default 20),
 #                          which also takes SEED and REPLAY
 #   RUNS=N                 number of failures in each scenario of the recovery suite, or of migrations in
-#                          TestMigrate/cancelled_at_random (default 10), which also takes SEED
+#                          TestMigrate/cancelled_at_random (default 10), or of clusters in TestHAForecast (default 5),
+#                          both of which also take SEED
 #   SHAPES=REGEX           only these cells of the shapes suite, which are named SHAPE,STORY,STATE
 #   POINTS=REGEX           only these points of the sweep suite
 #   E2E_LOGS=DIR           evidence of failures (default test/e2e/logs)
