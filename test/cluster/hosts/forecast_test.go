@@ -12,8 +12,10 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
+	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
@@ -159,6 +161,19 @@ func TestMigrationCountsOnItsDestinationFromItsStart(t *testing.T) {
 	require.Len(t, arriving, 1)
 	assert.Equal(t, "one", arriving[0].Name)
 	assert.Contains(t, works[1].End().Reason, "guest two overcommits the memory of kvm-b")
+}
+
+func TestDelegateLearnsNothingAboutTheProtectionOfOthers(t *testing.T) {
+	suite.Ordinary(t)
+	r, _ := withNeed(t, "", func(*rig.Rig, *cluster.Host) {})
+	setTotalMemory(r, r.B, 90)
+	setTotalMemory(r, r.Cluster.Hosts["kvm-c"], 40)
+	var warnings []api.Warning
+	collecting := api.CollectWarnings(ctx, &warnings)
+	deps.WarnOfUnprotected(command.WithDelegate(collecting, api.Delegate{}), r.A.Node().Deps(), ha.Change{Drained: "kvm-b"})
+	assert.Empty(t, warnings)
+	deps.WarnOfUnprotected(collecting, r.A.Node().Deps(), ha.Change{Drained: "kvm-b"})
+	assert.Len(t, warnings, 1)
 }
 
 func TestEachCommandSaysThatItEndsTheProtection(t *testing.T) {

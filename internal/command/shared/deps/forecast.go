@@ -26,10 +26,12 @@ func SurveyorOf(d Deps) ha.Surveyor {
 const forecastPatience = 3 * time.Second
 
 // WarnOfUnprotected warns, in Plan, of the HA guests that a command would leave unprotected. A batch does so for all its parts at once.
+// A delegate gets no such warning, because it names the guests of others.
 func WarnOfUnprotected(ctx context.Context, d Deps, change ha.Change) {
 	isPart := strings.HasPrefix(view.BatchOf(ctx), PartPreviews) || command.IsPartOf(ctx,
 		api.KindHostDrain, api.KindHostRestore, api.KindHostEvacuate, api.KindClusterBalance, api.KindClusterStart)
-	if isPart || command.IsReplan(ctx) {
+	_, isDelegated := command.DelegateOf(ctx)
+	if isPart || isDelegated || command.IsReplan(ctx) {
 		return
 	}
 	survey := func(ctx context.Context, hosts []string, guests ...placement.Guest) placement.Survey {
