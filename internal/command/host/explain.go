@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/bulk"
 )
@@ -14,12 +13,12 @@ func hostObject(name string) command.Object { return command.Object{Name: "host 
 func (k drain) Explain(ctx context.Context, d *command.Description, p bulk.Plan) error {
 	d.Change(hostObject(p.Host), "takes guests", "", api.No)
 	k.warnSaved(ctx)
-	return k.ExplainWith(ctx, d, p, ha.Change{Drained: p.Host})
+	return k.Batch.Explain(ctx, d, p)
 }
 
 func (k restore) Explain(ctx context.Context, d *command.Description, p bulk.Plan) error {
 	d.Change(hostObject(p.Host), "takes guests", "", api.Yes)
-	return k.ExplainWith(ctx, d, p, ha.Change{Restored: p.Host})
+	return k.Batch.Explain(ctx, d, p)
 }
 
 func (evacuate) Explain(_ context.Context, d *command.Description, p evacuatePlan) error {
