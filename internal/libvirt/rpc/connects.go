@@ -30,7 +30,10 @@ const (
 // migrations. They can block QEMU's monitor or libvirt, and the kernel gives up only after 2 and 15 minutes, or never if the
 // process merely waits for data.
 func (v *Virt) DropUnanswered(ctx context.Context, pid int) error {
-	isStuck := func(socket int) bool { return isUnanswered(socket) || blocksMainThread(socket, pid) }
+	isStuck := func(socket int) bool {
+		hasLostAnswer := blocksMainThread(socket, pid) && isDelivered(socket)
+		return isUnanswered(socket) || hasLostAnswer
+	}
 	sockets, err := socketsOf(pid, isStuck)
 	defer closeAll(sockets)
 	if err != nil {
@@ -175,6 +178,12 @@ func isUnanswered(socket int) bool {
 		return true
 	}
 	return info.Retransmits > 0 && leadsToMigrationPort(socket)
+}
+
+// isDelivered reports whether the peer has acknowledged all data. Until then, a slow link explains why no answer has come.
+func isDelivered(socket int) bool {
+	info, err := unix.GetsockoptTCPInfo(socket, unix.IPPROTO_TCP, unix.TCP_INFO)
+	return err == nil && info.Unacked == 0 && info.Notsent_bytes == 0
 }
 
 // blocksMainThread reports whether the main thread of a process waits for data on a connection to the port of a migration. QEMU
