@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/journal"
+	"virtlvm/internal/peer/hosts"
 )
 
 // execute takes a command that runs on this host one step further.
@@ -24,6 +25,7 @@ func (m *Manager) execute(ctx context.Context, e journal.Entry) (pause time.Dura
 	defer leave()
 	ctx = m.trackWaits(withDelegateIn(ctx, e.Cause), e)
 	ctx = WithPlanner(ctx, journalled{m, e})
+	ctx = hosts.During(ctx, m.operationOf(e.ID))
 	wasDown := e.BootID != m.BootID // this host, since the command was accepted
 	switch {
 	case e.State == model.StateStarted && wasDown:

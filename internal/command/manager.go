@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"log/slog"
@@ -13,6 +14,7 @@ import (
 	background "virtlvm/internal/base/task"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/journal"
+	"virtlvm/internal/peer/hosts"
 )
 
 // Journal is what the commands need of the database.
@@ -115,6 +117,8 @@ type Manager struct {
 
 // task is a command that has to be looked after.
 type task struct {
+	operation hosts.Operation // of the command's plan and of all its work here
+
 	due   time.Time
 	busy  bool
 	again bool   // hinted at while busy
@@ -310,7 +314,10 @@ func (m *Manager) adoptWith(e journal.Entry, planned carried) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.tasks[e.ID] == nil {
-		m.tasks[e.ID] = &task{due: m.Now(), carried: planned, peer: other(e), frail: e.OnDisconnect == model.DisconnectCancel && e.Side == model.SideExecutor}
+		m.tasks[e.ID] = &task{
+			due: m.Now(), carried: planned, peer: other(e), frail: e.OnDisconnect == model.DisconnectCancel && e.Side == model.SideExecutor,
+			operation: cmp.Or(planned.operation, hosts.NewOperation()),
+		}
 	}
 	m.poke()
 }
@@ -319,9 +326,22 @@ func (m *Manager) adoptWith(e journal.Entry, planned carried) {
 type carried struct {
 	view         *view.View
 	confidential map[string]string
+	operation    hosts.Operation
 }
 
-func carriedBy(ctx context.Context) carried { return carried{view.Of(ctx), confidentialOf(ctx)} }
+func carriedBy(ctx context.Context) carried {
+	return carried{view.Of(ctx), confidentialOf(ctx), hosts.OperationOf(ctx)}
+}
+
+// operationOf returns the operation within which a command waits only once for a silent host.
+func (m *Manager) operationOf(id int64) hosts.Operation {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if t := m.tasks[id]; t != nil {
+		return t.operation
+	}
+	return ""
+}
 
 // takeCarried adds to a context what a command has carried from its plan, once.
 func (m *Manager) takeCarried(ctx context.Context, id int64) context.Context {

@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/journal"
+	"virtlvm/internal/peer/hosts"
 )
 
 // maxArgs bounds the arguments of a command.
@@ -24,7 +25,7 @@ const longestTimeout = 30 * 24 * time.Hour
 
 // submit creates a new command. digest accompanies an idempotency key.
 func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest string) (api.Command, error) {
-	ctx = view.New(ctx)
+	ctx = inOperation(view.New(ctx))
 	var preempted []api.Warning
 	if p, ok := m.Kinds[req.Kind].(Preempter); ok {
 		if err := m.permit(ctx, by, req.Kind, req.Args); err != nil {
@@ -66,7 +67,7 @@ func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest
 
 // Preview tells what a command would do, and does nothing. An error is what would refuse it.
 func (m *Manager) Preview(ctx context.Context, req api.CommandRequest) (api.CommandPlan, error) {
-	ctx = redact(ctx, &req)
+	ctx = inOperation(redact(ctx, &req))
 	if view.BatchOf(ctx) == "" {
 		ctx = view.New(ctx)
 	}
@@ -77,6 +78,11 @@ func (m *Manager) Preview(ctx context.Context, req api.CommandRequest) (api.Comm
 		return api.CommandPlan{}, err
 	}
 	return m.planOn(ctx, req.Executor, api.PeerPlan{Kind: req.Kind, Args: req.Args, Cause: req.Cause, Confidential: confidentialOf(ctx)})
+}
+
+// inOperation gives a command or preview an operation of its own, unless it is part of one, as the steps of a command are.
+func inOperation(ctx context.Context) context.Context {
+	return hosts.During(ctx, cmp.Or(hosts.OperationOf(ctx), hosts.NewOperation()))
 }
 
 // planOn asks a host for a plan; "" means this one.
@@ -96,7 +102,7 @@ func (m *Manager) PeerPlan(ctx context.Context, peer string, q api.PeerPlan) (ap
 	began := m.Now()
 	q.Args = unmarkDelegated(q.Cause, q.Args)
 	q.Cause = causeFrom(peer, q.Cause)
-	answer, err := m.plan(m.batches.JoinBatch(ctx, peer, q.Batch), q)
+	answer, err := m.plan(inOperation(m.batches.JoinBatch(ctx, peer, q.Batch)), q)
 	noted := answer
 	noted.Definition = "" // it can contain passwords
 	m.notePeer(ctx, peer, []string{"plan", q.Kind, string(q.Args)}, began, fmt.Sprintf("%+v", noted), err)

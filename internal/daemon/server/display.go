@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/peer/hosts"
 )
 
 // displayRoutes only show what they read, so they list the volumes without the lock of a VG. That is faster, keeps no thin
@@ -29,6 +30,9 @@ type displays struct{ queries, plans view.Pool }
 func (d *displays) attach(r *http.Request) *http.Request {
 	caller := strconv.FormatUint(uint64(callerOf(r.Context()).uid), 10)
 	token := r.Header.Get(api.HeaderDisplay)
+	if r.Method == http.MethodGet || r.URL.Path == api.RouteCommandPlan {
+		r = r.WithContext(hosts.During(r.Context(), operationOf(caller, token)))
+	}
 	switch {
 	case r.Method == http.MethodGet && slices.Contains(displayRoutes, r.URL.Path):
 		return r.WithContext(view.With(r.Context(), d.queries.Share(caller, token, &view.View{Display: true})))
@@ -36,4 +40,12 @@ func (d *displays) attach(r *http.Request) *http.Request {
 		return r.WithContext(d.plans.JoinBatch(r.Context(), caller, token))
 	}
 	return r
+}
+
+// operationOf returns the operation of a query or preview. A caller's requests with the same token wait only once for a silent host.
+func operationOf(caller, token string) hosts.Operation {
+	if token == "" || len(token) > maxToken {
+		return hosts.NewOperation()
+	}
+	return hosts.Operation(caller + " " + token)
 }
