@@ -214,6 +214,7 @@ func (r *Registry) purgeFiles(uuid string) error {
 		filepath.Join(r.Dir, "kept", "earlier", uuid),
 		r.nvramMoveFile(uuid).Path,
 		r.states.file(uuid).Path,
+		r.states.handoverFile(uuid).Path,
 		filepath.Join(model.DirBitmaps.Path(r.State), uuid),
 		filepath.Join(model.DirStateReceipts.Path(r.State), uuid+".json"),
 	}

@@ -42,6 +42,7 @@ func (r *Registry) Run(ctx context.Context, interval time.Duration) {
 				defer task.Begin(ctx)()
 				r.Rescan(ctx)
 			})
+			workers.Go(ctx, "handover", r.states.HandOverAll)
 		}
 
 		// Any guest may have changed after a scan, or when libvirt has written a file.

@@ -125,6 +125,7 @@ func (r *Registry) PeerRoutes() []api.PeerRoute {
 		callDiscard.Handle(r.answerDiscard),
 		callTPM.Handle(r.answerTPM),
 		callOffer.Handle(r.states.answerOffer),
+		callHandOver.Handle(r.states.answerHandOver),
 		callKeep.Handle(r.states.answerKeep),
 		callReset.Handle(r.answerReset),
 		callEnding.Handle(r.answerEnding),

@@ -160,11 +160,15 @@ func (r *Registry) Preparing(ctx context.Context, dom *domain.Domain, images []i
 		return nil
 	}
 
-	if err := r.checkImagesOn(ctx, append(r.lastUsers(ctx, disks), r.engine.Host), dom, disks); err != nil {
+	users, holder := r.states.lastUsers(ctx, disks)
+	if err := r.checkImagesOn(ctx, append(users, r.engine.Host), dom, disks); err != nil {
 		return err
 	}
 	if registered {
 		return nil
+	}
+	if err := r.states.checkReportedImage(ctx, dom, holder); err != nil {
+		return err
 	}
 	return r.states.preparing(ctx, dom, disks)
 }
@@ -222,9 +226,7 @@ func (r *Registry) checkImage(ctx context.Context, dom *domain.Domain, guest *re
 	defer cancel()
 	answer, err := callSaved.Do(ctx, r.engine.Remote, host, savedQuery{UUID: dom.UUID})
 	if err != nil {
-		return false, undetermined("it has a managed-save image on %s, which does not respond; "+
-			"start it there when that host is back, or boot it without its saved memory with %s",
-			host, api.Advise("virtlvm guest start %s --discard-saved", dom.Name))
+		return false, savedOnAbsentHost(dom.Name, host)
 	}
 	return false, answer.refusal(host)
 }
@@ -243,22 +245,23 @@ func (a savedAnswer) refusal(host string) error {
 }
 
 // lastUsers returns the other live hosts that can have a valid image of a guest with these disks. Such a host was the
-// last to hold all of them, so one lease is enough.
-func (r *Registry) lastUsers(ctx context.Context, disks []model.Volume) []string {
+// last to hold all of them, so one lease is enough. holder is the other host in that lease, live or not, or "".
+func (s *States) lastUsers(ctx context.Context, disks []model.Volume) (live []string, holder string) {
+	r := s.registry
 	i := slices.IndexFunc(disks, r.remembersHolder)
 	if i < 0 {
-		return r.otherHosts(ctx, disks[0].VG)
+		return r.otherHosts(ctx, disks[0].VG), ""
 	}
 
 	host, err := r.LastHolder(ctx, disks[i])
 	if err != nil {
 		tolerate.Log(ctx, "read the last holder of a lock", err) // all hosts are asked instead
-		return r.otherHosts(ctx, disks[0].VG)
+		return r.otherHosts(ctx, disks[0].VG), ""
 	}
 	if host == "" || !slices.Contains(r.hosts.others(ctx, disks[i].VG, recent), host) {
-		return nil
+		return nil, host
 	}
-	return []string{host}
+	return []string{host}, host
 }
 
 // remembersHolder reports whether a volume has a lock of its own, of a type that tells its last holder.
@@ -395,6 +398,9 @@ func (r *Registry) DiscardSaved(ctx context.Context, uuid string, hosts []string
 		}
 	}
 
+	if !r.Registered(uuid) {
+		r.states.discarded.Store(uuid, true)
+	}
 	r.reread(ctx, uuid)
 	if known := r.memory(uuid).entry.Guest; known == nil || known.Run.SavedOn() == "" {
 		return nil

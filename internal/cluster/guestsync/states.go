@@ -23,7 +23,8 @@ import (
 //  1. Before anything is locked, read who held the guest's disk last. If that was another host, do step 2 already, because
 //     the lock will erase this evidence, and a refusal under it would invalidate that host's managed-save image.
 //  2. With the disks locked, ask the live hosts for their copies. Each notes that this host is about to run the guest.
-//  3. Refuse the start if a host that may have run the guest since does not answer, and note that host.
+//  3. Refuse the start if a host that may have run the guest since does not answer, and note that host. In step 1, what it has
+//     handed over can stand in for it (states_handover.go).
 //  4. Install each piece of state that is newer than this host's, which is set aside, and note its time.
 //  5. If a host has missed step 2, tag the first disk (states_missed.go).
 //
@@ -36,6 +37,8 @@ type States struct {
 
 	mu        sync.Mutex // serializes the changes of notes
 	restoring sync.Map   // has the UUID of each guest between its restore hook and its prepare hook
+	discarded sync.Map   // has the UUID of each guest whose saved memory is given up, until it has started
+	delivered sync.Map   // has the edition of the latest handover for each delivery
 }
 
 // States returns the part of the registry that looks after the state of unregistered guests.
@@ -97,7 +100,7 @@ func (s *States) preparing(ctx context.Context, dom *domain.Domain, disks []mode
 		return nil
 	}
 	holder := s.lastHolder(ctx, disks)
-	if holder == "" {
+	if holder == "" && !s.HasHandover(dom.UUID) {
 		return nil
 	}
 	subject := subjectOn(dom, locations, disks)
@@ -151,6 +154,8 @@ func (s *States) starting(ctx context.Context, dom *domain.Domain) error {
 
 // started follows the launch of QEMU. By then, libvirt has created the state that was missing.
 func (s *States) started(uuid string) error {
+	s.discarded.Delete(uuid)
+	s.dropHandover(uuid)
 	return s.update(uuid, func(n *stateNote) {
 		n.Vouched = false
 		if n.Arrival == nil {

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -23,17 +24,18 @@ import (
 type stateSubject struct {
 	dom       *domain.Domain
 	locations []gueststate.Location
-	vg        string   // of one of its disks
-	holder    string   // another host that held its disks last, lookup.UnknownHost if that is unreadable, or ""
-	missed    []string // the tags of starts that some host has missed
-	starting  bool     // it has locked its disks here
-	arriving  bool     // an offline migration is bringing its definition
-	chosen    bool     // the hosts that do not answer are not waited for
+	disks     []model.Volume // that it writes
+	vg        string         // of one of its disks
+	holder    string         // another host that held its disks last, lookup.UnknownHost if that is unreadable, or ""
+	missed    []string       // the tags of starts that some host has missed
+	starting  bool           // it has locked its disks here
+	arriving  bool           // an offline migration is bringing its definition
+	chosen    bool           // the hosts that do not answer are not waited for
 }
 
 // subjectOn describes a guest that writes one or more volumes.
 func subjectOn(dom *domain.Domain, locations []gueststate.Location, disks []model.Volume) stateSubject {
-	subject := stateSubject{dom: dom, locations: locations, vg: disks[0].VG}
+	subject := stateSubject{dom: dom, locations: locations, disks: disks, vg: disks[0].VG}
 	for _, disk := range disks {
 		subject.missed = append(subject.missed, disk.TagsWith(missedPrefix(dom.UUID))...)
 	}
@@ -111,8 +113,12 @@ func (s *States) refusal(subject stateSubject, host string, reason error) error 
 	if reason != nil {
 		why = "has not sent it (" + api.OneLine(executor.PeerMessage(reason)) + ")"
 	}
-	return undetermined("its newest NVRAM and TPM state may be on %s, which %s; try again when that host is back or, %s",
-		host, why, s.overrideAdvice(subject.dom.Name))
+	missing := "it was not handed over at a stop without saved memory"
+	if s.HasHandover(subject.dom.UUID) {
+		missing = "its disks have been locked since the state was last handed over"
+	}
+	return undetermined("its newest NVRAM and TPM state may be on %s, which %s, and %s; try again when that host is back or, %s",
+		host, why, missing, s.overrideAdvice(subject.dom.Name))
 }
 
 func (s *States) overrideAdvice(guest string) string {
@@ -132,7 +138,8 @@ func (s *States) survey(ctx context.Context, subject stateSubject) stateSurvey {
 	if known {
 		survey := s.surveyOf(ctx, subject, renewingOthers(table))
 		awaited := survey.awaited(subject)
-		if awaited == "" || survey.silent[awaited] != nil {
+		restsOnUnaskedHost := slices.ContainsFunc(survey.offers, func(o stateOffer) bool { return o.isHanded && survey.silent[o.host] == nil })
+		if (awaited == "" && !restsOnUnaskedHost) || survey.silent[awaited] != nil {
 			return survey
 		}
 	}
@@ -161,6 +168,12 @@ func (s *States) surveyOf(ctx context.Context, subject stateSubject, names []str
 		if offer.Value.Running {
 			survey.runsOn = offer.Host
 		}
+	}
+	if subject.starting { // the locks have changed the leases
+		return survey
+	}
+	if handed, found := s.handedOffer(ctx, subject); found && !survey.hasAnswered(handed.host) {
+		survey.offers = append(survey.offers, handed)
 	}
 	return survey
 }
@@ -195,6 +208,16 @@ func (v stateSurvey) newest(name string) (best stateOffer, found bool) {
 		}
 	}
 	return best, found
+}
+
+// lastSuspicion returns the latest time at which a host was noted as one that may run the guest, or else since.
+func (v stateSurvey) lastSuspicion(host string, since time.Time) time.Time {
+	for _, offer := range v.offers {
+		if noted := offer.Later[host]; noted.After(since) {
+			since = noted
+		}
+	}
+	return since
 }
 
 func (v stateSurvey) hasAnswered(host string) bool {
@@ -249,6 +272,9 @@ func (s *States) install(subject stateSubject, survey stateSurvey) error {
 	for _, location := range subject.locations {
 		best, found := survey.newest(location.Name)
 		piece := best.Pieces[location.Name]
+		if best.isHanded { // the leases have cleared its host, and the next lock erases that evidence
+			piece.Time = survey.lastSuspicion(best.host, piece.Time)
+		}
 		if found && best.host != s.registry.engine.Host {
 			received[location.Name] = piece
 		}

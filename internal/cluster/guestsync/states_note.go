@@ -99,14 +99,31 @@ func (s *States) update(uuid string, change func(*stateNote)) error {
 	return s.file(uuid).Write(noted)
 }
 
-// Prune removes the old notes of guests that no longer exist on this host. A recent one may belong to a guest that is starting.
-func (s *States) Prune(exists func(uuid string) bool) (failed error) {
-	const keep = 24 * time.Hour
-	paths, _ := filepath.Glob(s.file("*").Path) // fails only for a bad pattern
+// uuidsIn returns the guests that have a file in a directory.
+func uuidsIn(dir string) (uuids []string) {
+	paths, _ := filepath.Glob(filepath.Join(dir, "*.json")) // fails only for a bad pattern
 	for _, path := range paths {
-		uuid := strings.TrimSuffix(filepath.Base(path), ".json")
-		if info, err := os.Stat(path); err == nil && time.Since(info.ModTime()) > keep && !exists(uuid) {
-			failed = errors.Join(failed, s.file(uuid).Remove())
+		uuids = append(uuids, strings.TrimSuffix(filepath.Base(path), ".json"))
+	}
+	return uuids
+}
+
+// Prune removes the old notes and handovers of guests that no longer exist on this host. A recent one may belong to a guest that is
+// starting, or about to be defined.
+func (s *States) Prune(exists func(uuid string) bool) (failed error) {
+	isOld := func(path string) bool {
+		const keep = 24 * time.Hour
+		info, err := os.Stat(path)
+		return err == nil && time.Since(info.ModTime()) > keep
+	}
+	for _, uuid := range uuidsIn(s.dir) {
+		if file := s.file(uuid); isOld(file.Path) && !exists(uuid) {
+			failed = errors.Join(failed, file.Remove())
+		}
+	}
+	for _, uuid := range uuidsIn(model.DirHandedState.Path(s.registry.State)) {
+		if file := s.handoverFile(uuid); s.registry.notes.has(uuid) || (isOld(file.Path) && !exists(uuid)) {
+			failed = errors.Join(failed, file.Remove())
 		}
 	}
 	return failed

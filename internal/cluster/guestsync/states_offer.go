@@ -37,6 +37,8 @@ type stateOffer struct {
 	RunUnreadable string `json:"run_unreadable,omitempty"`
 
 	host string
+	// isHanded is set if the host has not answered, and this is what it has handed over.
+	isHanded bool
 }
 
 // statePiece is a host's copy of one piece of state.
@@ -72,6 +74,7 @@ func (s *States) answerOffer(_ context.Context, peer string, query offerQuery) (
 	offer := s.offer(query, locations)
 	offer.Loader = loader
 	if query.Starting && len(locations) > 0 {
+		s.dropHandover(query.UUID)
 		r.logFailure(query.UUID, s.update(query.UUID, func(n *stateNote) { n.suspect(peer) }))
 	}
 	return offer, nil
@@ -224,15 +227,19 @@ func (s *States) ask(ctx context.Context, host string, query offerQuery) (stateO
 	if offer.Now.IsZero() { // it has no times
 		return offer, nil
 	}
-	skew := lookup.ClockSkew(asked, offer.Now, time.Now())
-	for name, piece := range offer.Pieces {
+	offer.shift(lookup.ClockSkew(asked, offer.Now, time.Now()))
+	return offer, nil
+}
+
+// shift converts the times of an offer to a clock that is ahead by skew.
+func (o stateOffer) shift(skew time.Duration) {
+	for name, piece := range o.Pieces {
 		if !piece.Time.IsZero() {
 			piece.Time = piece.Time.Add(skew)
 		}
-		offer.Pieces[name] = piece
+		o.Pieces[name] = piece
 	}
-	for later, at := range offer.Later {
-		offer.Later[later] = at.Add(skew)
+	for later, at := range o.Later {
+		o.Later[later] = at.Add(skew)
 	}
-	return offer, nil
 }

@@ -74,6 +74,7 @@ type Leases interface {
 	Sharers(ctx context.Context, vg string, offsets map[string]int64) (map[string][]model.Holder, error)
 	MetadataHolders(ctx context.Context, vg string) ([]model.Holder, error)
 	LastOwner(ctx context.Context, vg string, offset int64, lvUUID string) (host string, self bool, err error)
+	Tenure(ctx context.Context, vg string, offset int64, lvUUID string) (lease.Tenure, error)
 	HoldersKnown(ctx context.Context, vg string, offsets map[string]int64, age time.Duration) (map[string][]model.Holder, error)
 }
 

@@ -26,6 +26,8 @@ type Registry interface {
 	Releasing(call api.HookCall)
 	// Ended is called with libvirt's reason before the volumes are released. If late, they may be released already.
 	Ended(ctx context.Context, uuid, reason string, late bool)
+	// Released follows the attempt to release the volumes of any guest, while libvirt still waits for the hook.
+	Released(ctx context.Context, call api.HookCall)
 }
 
 // Memory lets the saved memory of a guest resume only on the disks that it left. Package savedmemory implements it.

@@ -102,6 +102,7 @@ func (hk *Hooks) releaseVolumes(ctx context.Context, uuid string, call api.HookC
 	if hk.History.InProgress(uuid) {
 		hk.Signals.Kick()
 	}
+	hk.Registry.Released(ctx, call)
 }
 
 // releaseAfterRevert keeps the volumes for the qemu-img with which libvirt continues a revert after the hook. It must not run

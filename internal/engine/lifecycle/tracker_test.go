@@ -62,6 +62,7 @@ type (
 	noMigrations struct{ Migrations }
 )
 
+func (noRegistry) Released(context.Context, api.HookCall)      {}
 func (noRegistry) Releasing(api.HookCall)                      {}
 func (noRegistry) Ended(context.Context, string, string, bool) {}
 func (noMigrations) Ended(context.Context, string)             {}

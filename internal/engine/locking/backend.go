@@ -31,6 +31,7 @@ type Backend interface {
 // OwnerHistory is implemented by a Backend that remembers the last owner of a released lock.
 type OwnerHistory interface {
 	LastOwner(context.Context, model.Volume) (host string, self bool, err error)
+	Tenure(context.Context, model.Volume) (lease.Tenure, error)
 }
 
 // Capabilities describes how a Backend differs from others.

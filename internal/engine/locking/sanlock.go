@@ -49,6 +49,11 @@ func (sl *Sanlock) Query(ctx context.Context, vg string, vols []model.Volume, hi
 	return sl.Leases.HoldersAll(ctx, vg, offsets)
 }
 
+// Tenure implements OwnerHistory.
+func (sl *Sanlock) Tenure(ctx context.Context, v model.Volume) (lease.Tenure, error) {
+	return sl.Leases.Tenure(ctx, v.VG, v.LeaseOffset, v.LockLV)
+}
+
 // LastOwner implements OwnerHistory.
 func (sl *Sanlock) LastOwner(ctx context.Context, v model.Volume) (host string, self bool, err error) {
 	return sl.Leases.LastOwner(ctx, v.VG, v.LeaseOffset, v.LockLV)

@@ -17,7 +17,8 @@ type leaseRow struct {
 	timestamp int64  // 0: no exclusive owner
 	owner     int    // host ID of the current or last owner
 	gen       int64
-	delta     bool // a host lease, which shows that the host is alive
+	version   int64 // rises with each acquisition; 0 in a delta lease
+	delta     bool  // a host lease, which shows that the host is alive
 	shared    []sharedRow
 }
 
@@ -90,10 +91,10 @@ func parseDump(out, lockspace string) ([]leaseRow, error) {
 // parseRow reads a row with six fields (a delta lease) or seven.
 func parseRow(f []string) (leaseRow, error) {
 	row := leaseRow{resource: f[2], delta: len(f) == 6}
-	var owner, version int64
+	var owner int64
 	into := map[int]*int64{0: &row.offset, 3: &row.timestamp, 4: &owner, 5: &row.gen}
 	if !row.delta {
-		into[6] = &version
+		into[6] = &row.version
 	}
 	if err := numbers(f, into); err != nil {
 		return leaseRow{}, err

@@ -98,6 +98,7 @@ func readLease(read blockReader, lockspace string, hosts []int) (leaseRow, error
 		return leaseRow{}, errUnknownLease
 	}
 	row := leaseRow{resource: name(l.Resource), timestamp: int64(l.Timestamp), owner: int(l.Owner), gen: int64(l.Generation)} //nolint:gosec // checked
+	row.version = int64(l.LeaseVersion & math.MaxInt64)
 	if free, err := l.released(read); err != nil {
 		return leaseRow{}, err
 	} else if free {

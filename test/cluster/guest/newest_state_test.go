@@ -125,6 +125,7 @@ func TestStartWaitsForTheHostWithTheNewestState(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := withStateOnBoth(t)
+			missHandovers(r)
 			runWithState(r, r.B, "second")
 			fail(r)
 			for range 2 {
@@ -380,6 +381,7 @@ func TestDeletionKeepsTheTPMStateWithTheDisks(t *testing.T) {
 func TestDeletionWaitsForTheTPMStateThatItKeeps(t *testing.T) {
 	suite.Ordinary(t)
 	r := withStateOnBoth(t)
+	missHandovers(r)
 	runWithState(r, r.B, "second")
 	failHost(r, r.B)
 	r.Rejects(api.KindGuestDelete, rig.KeepVM1, "its newest NVRAM and TPM state may be on kvm-b")

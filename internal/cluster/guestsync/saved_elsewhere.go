@@ -1,0 +1,36 @@
+package guestsync
+
+import (
+	"context"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/profile"
+	"virtlvm/internal/libvirt/domain"
+)
+
+// checkReportedImage refuses to boot an unregistered guest if the host that locked its disks last does not answer, and has reported
+// a managed-save image of it. holder is that host, or "".
+func (s *States) checkReportedImage(ctx context.Context, dom *domain.Domain, holder string) error {
+	r := s.registry
+	if _, isDiscarded := s.discarded.Load(dom.UUID); isDiscarded || holder == "" || r.engine.Scope.Removed(holder) {
+		return nil
+	}
+	if kept, _ := profile.In(r.State).Profile(holder); !slices.Contains(kept.Saved, dom.UUID) {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, savedTimeout)
+	defer cancel()
+	answer, err := callSaved.Do(ctx, r.engine.Remote.Impatient(), holder, savedQuery{UUID: dom.UUID})
+	if err != nil {
+		return savedOnAbsentHost(dom.Name, holder)
+	}
+	return answer.refusal(holder)
+}
+
+func savedOnAbsentHost(guest, host string) error {
+	return undetermined("it has a managed-save image on %s, which does not respond; "+
+		"start it there when that host is back, or boot it without its saved memory with %s",
+		host, api.Advise("virtlvm guest start %s --discard-saved", guest))
+}

@@ -1,0 +1,225 @@
+package guestsync
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/jsondoc"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/peer/hosts"
+	"virtlvm/internal/san/lease"
+)
+
+// The handover of an unregistered guest's state, which lets it start elsewhere while the host of its last run does not answer.
+//
+// Steps:
+//  1. When the guest has stopped and its volumes are released, its host reads the versions of their leases, which must be free.
+//  2. It checks that the guest neither runs nor has saved memory, and only then reads the state.
+//  3. It sends both to the other hosts, which store them.
+//  4. Before a start locks anything, a stored handover stands in for its host, unless the leases leave room for a later run there.
+//     Every acquisition raises the version of a lease, so no clocks are compared, and no message must have arrived.
+//
+// Commit point: none. The state is installed like that of a host that has answered.
+//
+// After a crash: the host repeats steps 1 to 3 with its next scan, as it does after any change of the leases or of the state.
+
+var callHandOver = api.PeerCall[handover, api.None]{Path: "/v1/peer/registry/handover", Feature: api.FeatureHostFailures}.
+	Or(api.Nothing) // that release asks the host itself
+
+// handover is the request of callHandOver, and the file in which it is stored. It is secret.
+type handover struct {
+	Version int    `json:"version"`
+	UUID    string `json:"uuid"`
+	Host    string `json:"host"` // set by the receiver
+	// Leases has the version of the lease of each volume that the guest writes, by LV UUID.
+	Leases map[string]int64 `json:"leases"`
+	Offer  stateOffer       `json:"offer"`
+}
+
+// delivery is a guest whose state one host has received.
+type delivery struct{ uuid, host string }
+
+func (s *States) handoverFile(uuid string) jsondoc.File[handover] {
+	path := filepath.Join(model.DirHandedState.Path(s.registry.State), filepath.Base(uuid)+".json")
+	return jsondoc.File[handover]{Path: path, Version: model.DirHandedState.Version}
+}
+
+// Released implements lifecycle.Registry.
+func (r *Registry) Released(ctx context.Context, call api.HookCall) {
+	if !r.states.mayHaveNewest(call.UUID) {
+		return
+	}
+	if dom, err := domain.Parse(call.XML); err == nil { // otherwise the next scan takes the definition
+		r.logFailure(call.UUID, r.states.handOver(ctx, dom))
+	}
+}
+
+// HandOverAll makes up for the handovers that have failed or become outdated. It sends nothing while nothing changes.
+func (s *States) HandOverAll(ctx context.Context) {
+	for _, uuid := range uuidsIn(s.dir) {
+		if !s.mayHaveNewest(uuid) {
+			continue
+		}
+		local, err := s.registry.files.search(uuid, "")
+		if err == nil && local.domain != nil {
+			err = s.handOver(ctx, local.domain)
+		}
+		s.registry.logFailure(uuid, err)
+	}
+}
+
+// mayHaveNewest reports whether an unregistered guest has state here, and no other host is known to have run it since.
+func (s *States) mayHaveNewest(uuid string) bool {
+	if s.registry.notes.has(uuid) {
+		return false
+	}
+	noted := s.note(uuid)
+	return len(noted.Files) > 0 && len(noted.Later) == 0 && noted.Arrival == nil
+}
+
+// handOver has steps 1 to 3. It does nothing unless their conditions hold.
+func (s *States) handOver(ctx context.Context, dom *domain.Domain) error {
+	r := s.registry
+	disks := s.leasedDisks(dom)
+	if len(disks) == 0 || r.inTransition(dom.UUID) {
+		return nil
+	}
+	message := handover{Version: model.DirHandedState.Version, UUID: dom.UUID, Leases: map[string]int64{}}
+	for _, disk := range disks {
+		tenure, err := s.tenure(ctx, disk)
+		if err != nil || tenure.Held || len(r.engine.Holds.HoldsOf(disk.ID)) > 0 { // a start could reuse that lock
+			return err
+		}
+		message.Leases[disk.ID.LV] = tenure.Version
+	}
+
+	run := running.RunsIn(r.State).Read(dom.UUID)
+	image, err := r.files.image(dom)
+	if err != nil || image != 0 || run.End == registration.EndSaved || run.Unreadable != "" || r.inTransition(dom.UUID) {
+		return err
+	}
+	locations, loader, err := s.locate(dom.UUID, dom.Name)
+	if err != nil || len(locations) == 0 {
+		return err
+	}
+
+	query := offerQuery{UUID: dom.UUID, Digests: map[string]string{}}
+	edition := fmt.Sprint(message.Leases)
+	for _, location := range locations {
+		query.Digests[location.Name] = ""
+		edition += fmt.Sprint(" ", s.modified(location.Path).UnixNano())
+	}
+	lacking := slices.DeleteFunc(s.receivers(ctx, disks[0].VG), func(host string) bool {
+		delivered, _ := s.delivered.Load(delivery{dom.UUID, host})
+		return delivered == edition
+	})
+	if len(lacking) == 0 {
+		return nil
+	}
+	message.Offer = s.offer(query, locations)
+	message.Offer.Loader = loader
+	s.deliver(ctx, message, edition, lacking)
+	return nil
+}
+
+// receivers returns the other live hosts, if possible without a program.
+func (s *States) receivers(ctx context.Context, vg string) []string {
+	if table, known := s.registry.engine.Locks.LastHosts(vg); known {
+		return renewingOthers(table)
+	}
+	return s.registry.hosts.others(ctx, vg, recent)
+}
+
+func (s *States) deliver(ctx context.Context, message handover, edition string, names []string) {
+	via := s.registry.engine.Remote.Impatient().Branching("hands over to")
+	answers, missing := hosts.Ask(ctx, hosts.Group{Names: names, Timeout: pullTimeout}, via, callHandOver, nil, message)
+	missing.Log(ctx, "hand the state of a guest over to a host") // the next scan tries again
+	for _, host := range answers.Hosts() {
+		s.delivered.Store(delivery{message.UUID, host}, edition)
+	}
+}
+
+// leasedDisks returns the volumes that a guest writes, as they were last listed, if their leases have versions.
+func (s *States) leasedDisks(dom *domain.Domain) []model.Volume {
+	r := s.registry
+	var names []string
+	for _, disk := range dom.Disks {
+		if disk.Role == model.RoleWritable {
+			names = append(names, lookup.Host{Resolver: r.Resolver}.ImageName(disk.Source))
+		}
+	}
+	disks := r.engine.Catalog.CachedWhere(func(v model.Volume) bool { return slices.Contains(names, v.Name()) })
+	return slices.DeleteFunc(disks, func(v model.Volume) bool { return !r.remembersHolder(v) })
+}
+
+func (s *States) tenure(ctx context.Context, v model.Volume) (lease.Tenure, error) {
+	history, hasHistory := s.registry.engine.Locks.For(v.VG).(locking.OwnerHistory)
+	if !hasHistory {
+		return lease.Tenure{}, undetermined("the lock of %s has no history", v.Name())
+	}
+	return history.Tenure(ctx, v)
+}
+
+// answerHandOver stores the state of a guest that has stopped on another host.
+func (s *States) answerHandOver(ctx context.Context, peer string, message handover) (api.None, error) {
+	// A message whose sender has given up is of unknown age.
+	if err := cmp.Or(checkUUID(message.UUID), ctx.Err()); err != nil {
+		return api.None{}, err
+	}
+	message.Version = model.DirHandedState.Version
+	message.Host = peer
+	message.Offer.shift(time.Since(message.Offer.Now)) // too recent by the delay, so that it outranks every earlier run
+	return api.None{}, s.handoverFile(message.UUID).Write(message)
+}
+
+// dropHandover removes a handover that a run has outdated. The leases would show that too.
+func (s *States) dropHandover(uuid string) {
+	s.registry.logFailure(uuid, s.handoverFile(uuid).Remove())
+}
+
+// handedOffer returns the stored offer of a host that cannot have run a guest since. It must precede the locks of a start.
+func (s *States) handedOffer(ctx context.Context, subject stateSubject) (_ stateOffer, found bool) {
+	stored, found, err := s.handoverFile(subject.dom.UUID).Read()
+	s.registry.logFailure(subject.dom.UUID, err) // the host itself must answer then
+	if !found || err != nil {
+		return stateOffer{}, false
+	}
+
+	// The definition there may have other disks than this one, so at least one lease must tell, and none may contradict.
+	disks := slices.DeleteFunc(slices.Clone(subject.disks), func(v model.Volume) bool {
+		_, isCovered := stored.Leases[v.ID.LV]
+		return !isCovered
+	})
+	for _, disk := range disks {
+		tenure, err := s.tenure(ctx, disk)
+		tolerate.Log(ctx, "read the lease of a volume", err)
+		acquisitions := tenure.Version - stored.Leases[disk.ID.LV]
+		onlyByOthers := acquisitions == 0 || (acquisitions == 1 && tenure.Host != stored.Host)
+		if err != nil || !onlyByOthers {
+			return stateOffer{}, false
+		}
+	}
+
+	offer := stored.Offer
+	offer.host = stored.Host
+	offer.isHanded = true
+	offer.Vouched = false // the host that has locked a disk since may have run the guest
+	return offer, len(disks) > 0
+}
+
+// HasHandover reports whether another host has handed over the state of a guest. Only its start tells whether that is the newest.
+func (s *States) HasHandover(uuid string) bool {
+	_, found, err := s.handoverFile(uuid).Read()
+	return found && err == nil
+}
