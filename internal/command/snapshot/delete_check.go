@@ -171,7 +171,7 @@ func (k deletion) describePrivate(ctx context.Context, guest *subject, layer cha
 	if err != nil {
 		return storage.Volume{}, err
 	}
-	content := k.Engine.Describe(ctx, volume, layer.Format)
+	content := k.describeLayer(ctx, guest, volume, layer.Format)
 
 	if volume.Template() {
 		return content, deps.InUse("%s is a template; if it is unused, run %s",

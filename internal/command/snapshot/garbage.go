@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
+	"virtlvm/internal/disk/storage"
 )
 
 // collect disposes of the garbage and saves the tree. released is a note about the volumes that were kept on purpose. A volume
@@ -149,16 +150,26 @@ func (s *subject) isGarbage(volume string) bool {
 // checkUnreferenced verifies that no definition on a live host names a layer. The guest's own definitions may have missed
 // a change that virsh made, so it updates them first if necessary.
 func (k base) checkUnreferenced(ctx context.Context, guest *subject, layer chain.Layer, volume model.Volume) error {
-	content := k.Engine.Describe(ctx, volume, layer.Format)
+	content := k.describeLayer(ctx, guest, volume, layer.Format)
 	if content.Unreferenced() != nil && content.Incomplete == nil {
 		if err := k.redefineAll(ctx, guest); err != nil {
 			return err
 		}
-		content = k.Engine.Describe(ctx, volume, layer.Format)
+		content = k.describeLayer(ctx, guest, volume, layer.Format)
 	}
 
 	if err := content.Unreferenced(); err != nil {
 		return deps.InUse("%v", err) // an unreachable host must not delay the command
 	}
 	return nil
+}
+
+// describeLayer describes a layer that is to be merged or removed. While a host is silent, a command that has locked the record of
+// a registered guest also locks all its volumes.
+func (k base) describeLayer(ctx context.Context, guest *subject, volume model.Volume, format string) storage.Volume {
+	judge := deps.SilenceOf(k.Deps)
+	if guest.record == nil {
+		return k.Engine.Describe(judge.Planning(ctx), volume, format)
+	}
+	return k.Engine.Describe(judge.Locking(ctx, guest.work), volume, format)
 }

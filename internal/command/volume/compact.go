@@ -146,7 +146,7 @@ func rewriteObstacle(content storage.Volume) string {
 // planRewrite decides whether the image is rewritten. oldScratch is the scratch volume of an interrupted command, whose
 // space counts as free.
 func (k volumeCompact) planRewrite(ctx context.Context, plan *compactPlan, volume model.Volume, oldScratch scratchVolume) error {
-	content, err := k.compactable(ctx, volume, plan.Format)
+	content, err := k.compactable(deps.SilenceOf(k.Deps).Planning(ctx), volume, plan.Format)
 	if err != nil {
 		return err
 	}
@@ -205,7 +205,7 @@ func (k volumeCompact) Start(ctx context.Context, cmd command.Command, plan comp
 	}
 
 	// The checks of Plan are repeated under the lock.
-	content, err := k.compactable(ctx, volume, plan.Format)
+	content, err := k.compactable(deps.SilenceOf(k.Deps).Locking(ctx, work), volume, plan.Format)
 	if err != nil {
 		return err
 	}

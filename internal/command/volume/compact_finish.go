@@ -126,7 +126,7 @@ func (k volumeCompact) reduce(ctx context.Context, work activation.Work, plan co
 	if err != nil {
 		return err
 	}
-	content, err := k.compactable(ctx, volume, plan.Format)
+	content, err := k.compactable(deps.SilenceOf(k.Deps).Locking(ctx, work), volume, plan.Format)
 	if err != nil {
 		return err
 	}

@@ -90,7 +90,7 @@ func (k compactor) planLive(ctx context.Context, args api.CompactArgs, volume mo
 
 // checkLive refuses a volume that cannot be compacted while its guest runs.
 func (k compactor) checkLive(ctx context.Context, volume model.Volume, format string) error {
-	content, err := k.compactable(ctx, volume, format)
+	content, err := k.compactable(deps.SilenceOf(k.Deps).Planning(ctx), volume, format)
 	if err != nil {
 		return err
 	}

@@ -87,7 +87,7 @@ func (k volumeCompact) removeScratch(ctx context.Context, work activation.Work, 
 			return "", err
 		}
 	}
-	return dest.NewVolume(k.Deps, work, scratch.Name()).Discard(ctx)
+	return dest.NewVolume(k.Deps, work, scratch.Name()).Discard(deps.SilenceOf(k.Deps).Discarding(ctx))
 }
 
 // creatorTags returns the tags of an incomplete volume that the command with a key has created.

@@ -19,6 +19,8 @@ import (
 //  3. With --zero or zero_on_delete, the volume is tagged as incomplete and zeroed, as by volume.erase.
 //  4. Finish removes the volume, after the engine has checked again that nothing depends on it.
 //
+// While a host is silent, step 1 is omitted, and the checks also lock the registered guest of the volume; see package silence.
+//
 // Commit point: the removal. With zeroing, the data is lost from the job's first write.
 //
 // After a crash: a volume that no longer exists counts as deleted. A restarted daemon continues. A restarted host has lost
@@ -50,7 +52,7 @@ func (k volumeErase) removeUnzeroed(
 			"(this host restarted, or the lock was released manually); repeat the command to delete it anyway")
 	}
 
-	err = k.Engine.Remove(ctx, work, volume)
+	err = k.Engine.Remove(k.locking(ctx, work.Key), work, volume)
 	if removalRefused(err) {
 		return k.fail(ctx, work, plan, err.Error())
 	}
@@ -66,7 +68,7 @@ func (k volumeErase) removeZeroed(ctx context.Context, work activation.Work, pla
 		return k.fail(ctx, work, plan, "it was modified after it had been zeroed, so it was kept")
 	}
 
-	removeErr := k.Engine.Remove(ctx, work, volume)
+	removeErr := k.Engine.Remove(k.locking(ctx, work.Key), work, volume)
 	if removalRefused(removeErr) {
 		if err := k.markComplete(ctx, work, volume); err != nil {
 			return command.Verdict{}, err

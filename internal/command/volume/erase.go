@@ -85,7 +85,11 @@ func (k volumeErase) Place(ctx context.Context, args json.RawMessage) (string, e
 	if err != nil {
 		return "", nil //nolint:nilerr // Plan reports it
 	}
-	return k.Locks.Holder(inventory.Together(ctx), plan.Volume), nil
+	ctx = inventory.Together(ctx)
+	if holder := k.Locks.Holder(ctx, plan.Volume); holder != "" {
+		return holder, nil
+	}
+	return k.hostOfRecord(ctx, plan.Volume), nil
 }
 
 func (k volumeErase) Plan(ctx context.Context, args json.RawMessage) (command.Plan, error) {
@@ -115,7 +119,7 @@ func (k volumeErase) Plan(ctx context.Context, args json.RawMessage) (command.Pl
 		defer close(idle)
 		idle <- k.checkIdle(ctx, volume)
 	}()
-	if err := cmp.Or(k.checkExpendable(ctx, volume), <-idle); err != nil {
+	if err := cmp.Or(k.checkExpendable(k.planning(ctx), volume), <-idle); err != nil {
 		return command.Plan{}, err
 	}
 
@@ -202,7 +206,7 @@ func (k volumeErase) Start(ctx context.Context, cmd command.Command, plan eraseP
 // checkUnderLock repeats the checks of Plan for the command with a key, now that it holds the volume.
 func (k volumeErase) checkUnderLock(ctx context.Context, key string, plan erasePlan, volume model.Volume) error {
 	if plan.Zero { // otherwise Engine.Remove looks for dependents
-		if err := k.checkExpendable(ctx, volume); err != nil {
+		if err := k.checkExpendable(k.locking(ctx, key), volume); err != nil {
 			return err
 		}
 	}

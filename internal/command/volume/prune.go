@@ -167,8 +167,7 @@ func (k volumePrune) reasonsToKeep(
 		}
 	}
 
-	const noGuest = "none" // every use counts
-	needed, err := k.Engine.Needed(ctx, noGuest, slices.DeleteFunc(candidates, isKept), nil)
+	needed, err := k.neededBesideSilence(ctx, slices.DeleteFunc(candidates, isKept))
 	for name, why := range needed {
 		kept[name] = "it " + why
 	}

@@ -57,7 +57,8 @@ func (ins *Inspector) Describe(ctx context.Context, v model.Volume, format strin
 
 // Inspect is Describe, but activates no volume on any host if passive is set.
 func (ins *Inspector) Inspect(ctx context.Context, v model.Volume, format string, passive bool) storage.Volume {
-	return ins.inspect(ctx, format, passive, v)[0]
+	described, _ := excused(ctx, func() storage.Volume { return ins.inspect(ctx, format, passive, v)[0] })
+	return described
 }
 
 // DescribeAll is Describe for many volumes, with few requests to each host.
@@ -84,7 +85,7 @@ func (ins *Inspector) inspect(ctx context.Context, format string, passive bool, 
 			out.Overlays = s.Overlays(ctx, overlays().Reaching(v), v)
 			out.Records = func() storage.Records { return records()[i] }
 			out.Dispensable = func() error { return ins.checkDispensable(ctx, out, all) }
-		} else if out.Incomplete == nil {
+		} else {
 			out.Incomplete = api.Errorf(api.KindOf(err), "cannot determine which volumes depend on %s: %v", v.Name(), err)
 		}
 		for _, other := range all {
@@ -99,8 +100,12 @@ func (ins *Inspector) inspect(ctx context.Context, format string, passive bool, 
 
 // unreferenced is storage.Volume.Unreferenced for a volume whose content need not be valid.
 func (ins *Inspector) unreferenced(ctx context.Context, v model.Volume) error {
-	out, err := ins.withRecords(ctx, v)
-	return cmp.Or(out.Unreferenced(), err)
+	var unlisted error
+	found, _ := excused(ctx, func() (out storage.Volume) {
+		out, unlisted = ins.withRecords(ctx, v)
+		return out
+	})
+	return cmp.Or(found.Unreferenced(), unlisted)
 }
 
 // withRecords returns the uses of a volume on the live hosts and in the records, without activating anything.
@@ -108,7 +113,8 @@ func (ins *Inspector) withRecords(ctx context.Context, v model.Volume) (storage.
 	s := ins.scanner(true)
 	out := ins.clusterUses(ctx, s, v, true)
 	all, err := ins.Catalog.ManagedVolumes(ctx)
-	out.Records = func() storage.Records { return ins.records(ctx, s, all, out.Incomplete, v)[0] }
+	silent := out.Incomplete
+	out.Records = func() storage.Records { return ins.records(ctx, s, all, silent, v)[0] }
 	return out, err
 }
 
@@ -195,14 +201,11 @@ func (ins *Inspector) usesOf(ctx context.Context, s *storage.Scanner, passive bo
 	if !ins.Remote.Configured() {
 		return ins.localUses(ctx, s, vols)
 	}
-	unknown := func(format string, args ...any) {
-		incomplete = cmp.Or(incomplete, error(api.Errorf(api.KindUnknown, format, args...)))
-	}
 	var others []string
 	for _, group := range byVG(vols) {
 		there, err := ins.Cluster.HostsWith(ctx, group[0].VG)
-		if err != nil {
-			unknown("cannot determine which hosts may have a guest that uses %s: %v", group[0].Name(), err)
+		if err != nil && incomplete == nil {
+			incomplete = api.Errorf(api.KindUnknown, "cannot determine which hosts may have a guest that uses %s: %v", group[0].Name(), err)
 		}
 		others = append(others, there...)
 	}
@@ -216,8 +219,10 @@ func (ins *Inspector) usesOf(ctx context.Context, s *storage.Scanner, passive bo
 	})
 	uses = slices.Concat(answers.Values()...)
 	incomplete = cmp.Or(missing.Of(ins.Host), incomplete)
-	for _, m := range missing {
-		unknown("cannot determine whether a guest on %s uses %s: %s", m.Host, vols[0].Name(), executor.PeerMessage(m.Err))
+	if incomplete == nil && len(missing) > 0 {
+		first := missing[0]
+		text := fmt.Sprintf("cannot determine whether a guest on %s uses %s: %s", first.Host, vols[0].Name(), executor.PeerMessage(first.Err))
+		incomplete = api.WrapError(api.KindUnknown, text, &unanswered{missing.ByHost()})
 	}
 	// Where a guest runs, libvirt has reported the chain that other hosts cannot read.
 	for _, u := range slices.Clone(uses) {
@@ -289,8 +294,9 @@ func (ins *Inspector) Expendable(ctx context.Context, v model.Volume, removed bo
 	if removed {
 		op = storage.Delete
 	}
-	err := ins.Describe(ctx, v, "").Check(op)
-	if removed && err == nil {
+	described, allAnswered := excused(ctx, func() storage.Volume { return ins.inspect(ctx, "", false, v)[0] })
+	err := described.Check(op)
+	if removed && err == nil && allAnswered { // RemoveIdle takes none of the locks that an Excuse requires
 		view.Offer(ctx, expendableKey{v.ID, v.VGSequence}, view.Stamp{At: ins.Uptime()}, struct{}{})
 	}
 	return err

@@ -138,7 +138,7 @@ func (ins *Inspector) judge(ctx context.Context, q *neededQuery) (map[string]str
 			why = ins.lastReadableCopy(ctx, v.Volume, disks)
 		}
 		if err == nil && why == "" {
-			why, err = v.Obstacle(storage.Delete)
+			why, err = obstacle(ctx, v)
 		}
 		if err == nil && why == "" {
 			why, err = ins.neededOnDownHost(ctx, doomed{Volume: q.vols[i], all: q.found.all, users: []string{q.guest}, isExplained: registered})
@@ -152,6 +152,18 @@ func (ins *Inspector) judge(ctx context.Context, q *neededQuery) (map[string]str
 	}
 	q.keepBackingImages(ctx, needed)
 	return needed, nil
+}
+
+// obstacle is storage.Volume.Obstacle for a deletion. The caller of Needed holds the volume already, or only plans.
+func obstacle(ctx context.Context, v storage.Volume) (why string, _ error) {
+	incomplete := v.Incomplete
+	v.Incomplete = nil
+	why, err := v.Obstacle(storage.Delete)
+	if why != "" || err != nil {
+		return why, err
+	}
+	ruling, err := rule(ctx, v.Volume, incomplete)
+	return ruling.Needed, err
 }
 
 // keepBackingImages adds the backing images of whatever stays.

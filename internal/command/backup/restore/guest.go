@@ -197,40 +197,41 @@ func (k restorer) defined(p plan) (*domain.Domain, error) {
 	return k.Local().Definition(p.Name, p.UUID)
 }
 
-// checkHosts verifies on all live hosts that the guest is shut off and that no other has its name, and returns the
-// other hosts that define it. It reports an unreachable host, as api.KindUnknown, only if no other host objects.
-func (k restorer) checkHosts(ctx context.Context, p plan) (elsewhere []string, err error) {
+// checkHosts verifies on all live hosts that the guest is shut off and that no other has its name. It returns the other hosts
+// that define it, and those that it can do without. It reports any other silent host, as api.KindUnknown, only if no host objects.
+func (k restorer) checkHosts(ctx context.Context, p plan) (elsewhere []string, silent map[string]error, err error) {
 	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: p.Name, UUID: p.UUID})
 	if err != nil && api.KindOf(err) != api.KindNotFound {
-		return nil, deps.Refusal(err)
+		return nil, nil, deps.Refusal(err)
 	}
 	if g.Running() {
-		return nil, deps.InUse("guest %s is running on %s; shut it down, or restore to a new guest with --name", p.Name, g.Host)
+		return nil, nil, deps.InUse("guest %s is running on %s; shut it down, or restore to a new guest with --name", p.Name, g.Host)
 	}
 	if g.SavedOn != "" {
-		return nil, deps.InUse("guest %s has a managed-save image on %s, which would corrupt the restored disks; "+
+		return nil, nil, deps.InUse("guest %s has a managed-save image on %s, which would corrupt the restored disks; "+
 			"discard it with 'virsh managedsave-remove'", p.Name, g.SavedOn)
 	}
 	if err := g.CheckRefreshed(); err != nil && !p.Lost.Record {
-		return nil, err
+		return nil, nil, err
 	}
 
 	for _, c := range g.Copies {
 		nameCounts := c.Host == k.Host || c.Host == g.Host // any other copy may be outdated
 		if nameCounts && c.Name != p.Name {
-			return nil, deps.InUse("guest %s has been renamed to %s; restore it under that name, or to a new guest with --name", p.Name, c.Name)
+			return nil, nil, deps.InUse("guest %s has been renamed to %s; restore it under that name, or to a new guest with --name",
+				p.Name, c.Name)
 		}
 		if c.Host != k.Host {
 			elsewhere = append(elsewhere, c.Host)
 		}
 	}
 
-	err = g.CheckUnique()
+	err = deps.SilenceOf(k.Deps).CheckName(ctx, g, p.Name, p.UUID)
 	if api.KindOf(err) == api.KindInUse {
-		return nil, deps.InUse("%v with --name", err)
+		return nil, nil, deps.InUse("%v with --name", err)
 	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return elsewhere, nil
+	return elsewhere, g.Hosts.Silent, k.checkSilent(ctx, p, g)
 }

@@ -113,7 +113,7 @@ func (k restorer) replaceLost(ctx context.Context, w activation.Work, p plan) er
 	if !p.Lost.Record {
 		return nil
 	}
-	if _, err := k.checkHosts(ctx, p); err != nil && api.KindOf(err) != api.KindUnknown {
+	if _, _, err := k.checkHosts(ctx, p); err != nil && api.KindOf(err) != api.KindUnknown {
 		return err
 	}
 	vg, err := k.RecordVG(ctx, p.newNames())

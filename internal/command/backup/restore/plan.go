@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"uuid"
@@ -62,6 +63,8 @@ type plan struct {
 	Dropped []command.Target `json:"dropped,omitempty"`
 	// Elsewhere lists the other hosts that define the guest.
 	Elsewhere []string `json:"elsewhere,omitempty"`
+	// Silent lists the live hosts that have not answered. The record of the guest speaks for them.
+	Silent []string `json:"silent,omitempty"`
 	// Current is the host with the definition and state that the restore replaces, if the guest exists.
 	Current string `json:"current,omitempty"`
 	// Remains are what is left of a guest that no live host has. With KeepDisks, it keeps them, and Excluded has their targets too.
@@ -255,10 +258,12 @@ func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *pla
 			return err
 		}
 	}
-	p.Elsewhere, err = k.checkHosts(ctx, *p)
+	elsewhere, silent, err := k.checkHosts(ctx, *p)
 	if err != nil {
 		return err
 	}
+	p.Elsewhere = elsewhere
+	p.Silent = slices.Sorted(maps.Keys(silent))
 	b, err = k.planRemains(ctx, a, p, b)
 	if err != nil {
 		return err
@@ -309,7 +314,7 @@ func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *pla
 	}
 	p.Bases = k.oldBases(ctx, *p, present)
 	p.Dropped = append(k.droppedVolumes(ctx, *p, present, restored.dom), p.droppedSurvivors()...)
-	return nil
+	return k.checkVolumesWithout(ctx, *p, silent)
 }
 
 // guestTargets returns the targets of a whole guest, except for the new volumes.

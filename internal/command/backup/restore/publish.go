@@ -74,13 +74,13 @@ func (k restorer) Publish(ctx context.Context, w activation.Work, p plan) (strin
 
 // define repeats the checks of the other hosts, and passes the commit point.
 func (k restorer) define(ctx context.Context, key string, p plan) error {
-	// Every host answered at planning. One that has failed since must not block the command.
-	elsewhere, err := k.checkHosts(ctx, p)
+	// The plan has accounted for every host. One that has failed since must not block the command.
+	elsewhere, _, err := k.checkHosts(ctx, p)
 	if err != nil && api.KindOf(err) != api.KindUnknown {
 		return err
 	}
 	for _, host := range elsewhere {
-		if !slices.Contains(p.Elsewhere, host) {
+		if !slices.Contains(p.Elsewhere, host) && !slices.Contains(p.Silent, host) {
 			return deps.InUse("the guest was defined on %s during the restore", host)
 		}
 	}

@@ -74,7 +74,7 @@ func (k restorer) lockGuest(ctx context.Context, w activation.Work, p plan) erro
 			return deps.InUse("another command has changed %s; repeat the restore", v.Name())
 		}
 	}
-	return nil
+	return k.lockWithoutSilent(ctx, w, p)
 }
 
 // lockRecord locks the record of a guest, if it has one. It refuses an unfinished snapshot command, whose repair would redefine the guest.

@@ -97,6 +97,9 @@ func (k guestClone) Plan(ctx context.Context, a api.CloneArgs) (command.Plan, er
 	if err == nil {
 		err = k.checkVolumes(ctx, p, src)
 	}
+	if err == nil {
+		err = k.newGuest(p).CheckRegistrable(ctx, p.newVolumes(), g.Hosts.Silent)
+	}
 	if err != nil {
 		return command.Plan{}, err
 	}

@@ -40,7 +40,7 @@ func (k guestClone) define(ctx context.Context, w activation.Work, p plan) error
 	if err != nil {
 		return err
 	}
-	// Every host answered at planning. One that has failed since must not block the command.
+	// The plan has accounted for every host. One that has failed since must not block the command.
 	if _, err := k.checkHosts(ctx, p); err != nil && api.KindOf(err) != api.KindUnknown {
 		return err
 	}

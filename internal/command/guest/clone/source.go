@@ -83,7 +83,7 @@ func checkShutOff(guest, host string, running, saved bool) error {
 }
 
 // checkHosts verifies on all live hosts that this host has the current copy of the source, that it is shut off, and that
-// no guest has the new name. It reports an unreachable host, as api.KindUnknown, only if no other host objects.
+// no guest has the new name. It reports a silent host that it must wait for, as api.KindUnknown, only if no other host objects.
 func (k guestClone) checkHosts(ctx context.Context, p plan) (lookup.Guest, error) {
 	if p.Snapshot == "" {
 		if err := k.Registry.States().Fetch(ctx, p.Guest); err != nil {
@@ -104,7 +104,14 @@ func (k guestClone) checkHosts(ctx context.Context, p plan) (lookup.Guest, error
 	if err != nil {
 		return g, err
 	}
-	return g, clone.CheckUnique()
+	judge := deps.SilenceOf(k.Deps)
+	if err := judge.CheckName(ctx, clone, p.Name, p.UUID); err != nil || p.Snapshot != "" {
+		return g, err
+	}
+	if err := judge.CheckGuest(ctx, g); err != nil {
+		return g, deps.Undetermined("cannot clone guest %s: %v", p.Guest, err)
+	}
+	return g, nil
 }
 
 // definition returns the XML of the new guest.

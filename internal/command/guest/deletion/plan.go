@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/cluster/silence"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/inventory"
@@ -23,6 +24,13 @@ func Types(d deps.Deps) []deps.Type {
 }
 
 type deleter struct{ deps.Deps }
+
+// judge decides what the command may do without a silent host.
+func (k deleter) judge() silence.Judge {
+	judge := deps.SilenceOf(k.Deps)
+	judge.DiscardsMemory = true
+	return judge
+}
 
 // plan is the stored plan.
 type plan struct {
@@ -38,7 +46,8 @@ type plan struct {
 	KeptState string `json:"kept_state,omitempty"`
 	scope
 
-	record model.Volume // zero if there is none
+	record model.Volume     // zero if there is none
+	silent map[string]error // the live hosts that have not answered
 }
 
 // image is a volume or file of the guest.
@@ -106,7 +115,8 @@ func (k deleter) Plan(ctx context.Context, a api.GuestDeleteArgs) (command.Plan,
 	if a.Discard && a.KeepVolumes {
 		return command.Plan{}, deps.BadRequest("--discard and --keep-volumes cannot be used together")
 	}
-	p, err := k.survey(lookup.Once(inventory.AmongOthers(ctx)), lookup.Query{Name: a.Guest}, scope{Keep: a.KeepVolumes, Disks: a.Disks})
+	ctx = k.judge().Planning(lookup.Once(inventory.AmongOthers(ctx)))
+	p, err := k.survey(ctx, lookup.Query{Name: a.Guest}, scope{Keep: a.KeepVolumes, Disks: a.Disks})
 	if err != nil {
 		return command.Plan{}, err
 	}

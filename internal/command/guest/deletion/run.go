@@ -90,8 +90,11 @@ func (k deleter) lockAndCompare(ctx context.Context, w activation.Work, p plan) 
 		return err
 	}
 
-	now, err := k.survey(ctx, p.query(), p.scope)
+	now, err := k.survey(k.judge().Locking(ctx, w), p.query(), p.scope)
 	if err != nil {
+		return err
+	}
+	if err := k.judge().Lock(ctx, w, p.UUID, now.silent); err != nil { // also the disks that stay
 		return err
 	}
 	hasNewRecord := now.record.VG != "" && !k.Holds(w, now.record)

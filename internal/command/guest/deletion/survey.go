@@ -40,7 +40,7 @@ func (k deleter) survey(ctx context.Context, q lookup.Query, s scope) (plan, err
 		return plan{}, err
 	}
 
-	p := plan{Guest: cmp.Or(g.Name, g.UUID), UUID: g.UUID, scope: s, Notes: notes(g, dom), record: rec.Volume}
+	p := plan{Guest: cmp.Or(g.Name, g.UUID), UUID: g.UUID, scope: s, Notes: notes(g, dom), record: rec.Volume, silent: g.Hosts.Silent}
 	for _, c := range g.Copies {
 		p.Hosts = append(p.Hosts, c.Host)
 	}
@@ -113,8 +113,13 @@ func (k deleter) check(ctx context.Context, g lookup.Guest, keepsVolumes bool) (
 		return nil, deps.InUse("guest %s has delete protection; turn that off with %s first",
 			g.Name, api.Advise("virtlvm guest set %s --unprotect", g.Name))
 	}
-	if err := k.CheckShutOff(g, "delete"); err != nil {
+	answering := g
+	answering.Hosts.Silent = nil
+	if err := k.CheckShutOff(answering, "delete"); err != nil {
 		return nil, err
+	}
+	if err := k.judge().CheckGuest(ctx, g); err != nil {
+		return nil, deps.Undetermined("cannot delete guest %s: %v", g.Name, err)
 	}
 	if err := g.CheckCurrent(); err != nil {
 		return nil, err

@@ -119,7 +119,7 @@ func (k sequence[A, P]) finishGuest(ctx context.Context, c command.Command, p P,
 		if err := k.Intents().EndIntent(ctx, w, product.Guest); err != nil {
 			return command.Verdict{}, err
 		}
-		return product.Conclude(ctx, k.Deps, c, failure+note)
+		return product.Conclude(deps.SilenceOf(k.Deps).Discarding(ctx), k.Deps, c, failure+note)
 	}
 	var more, lost string
 	if !installed {

@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/cluster/silence"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain/derive"
@@ -118,7 +119,10 @@ func (k Base) checkName(ctx context.Context, p Plan) error {
 	if err != nil && api.KindOf(err) != api.KindNotFound {
 		return err
 	}
-	err = g.CheckUnique()
+	err = deps.SilenceOf(k.Deps).CheckName(ctx, g, p.Name, p.UUID)
+	if err == nil && !p.Register {
+		err = silence.Wait(g.Hosts.Silent, silence.NameUnrecorded)
+	}
 	if e, found := k.Registry.Lookup(p.Name); found && e.UUID != p.UUID && api.KindOf(err) != api.KindInUse {
 		return deps.InUse("another guest named %s is registered; specify an unused name", p.Name)
 	}

@@ -40,7 +40,7 @@ func (k Base) defined(p Plan) (bool, error) {
 // Publish implements produce.Publisher.
 func (k Base) Publish(ctx context.Context, w activation.Work, p Plan) (note string, err error) {
 	err = k.WithNames(ctx, w, func() error {
-		// Every host answered at planning. One that has failed since must not block the command.
+		// The plan has accounted for every host. One that has failed since must not block the command.
 		err := k.lostUUID(ctx, p)
 		if err == nil {
 			err = k.checkName(ctx, p)
