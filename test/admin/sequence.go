@@ -147,7 +147,7 @@ func (t Tally) Idle() []string {
 
 func (t Tally) String() string {
 	var b strings.Builder
-	for _, name := range append(Actions(), PowerCuts, Restarts, Cancellations) {
+	for _, name := range append(Actions(), PowerCuts, Restarts, Cancellations, BesideSilence, SilentStarts) {
 		fmt.Fprintf(&b, "%-26s %6d of %6d succeeded\n", name, t[name].Succeeded, t[name].Tried)
 	}
 	return b.String()

@@ -78,7 +78,7 @@ fuzz: setup
 # One build contains all mutants, and each run selects one.
 .PHONY: mutants
 mutants: setup
-	$(GO) test -count=1 -timeout 2h -run '^Test(Admin)?Mutants$$' -v ./test/cluster/random -mutants 200
+	$(GO) test -count=1 -timeout 2h -run '^Test(Admin|Silent)?Mutants$$' -v ./test/cluster/random -mutants 200
 
 # BENCHFLAGS=-short runs fewer rounds, and -only=PART runs one part.
 # Without xmllint, the baseline bash hook parses XML with sed.

@@ -20,27 +20,32 @@ import (
 
 var cutVariants = flag.Int("cuts.variants", 0, "run TestPowerCuts at every point, with this many variants of each command")
 
-// TestHostileDay runs commands at once, with cancellations and power cuts.
+// TestHostileDay runs commands at once, with cancellations and power cuts, and then others beside a silent host.
 func TestHostileDay(t *testing.T) {
 	suite.Ordinary(t)
 	tally := admin.Tally{}
 	sequences := sequenceCount()
 	for seed := *adminSeed; seed < *adminSeed+sequences; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			story, err := onSimulatedHosts(t, seed, func(sim *rig.AdminSim, site admin.Site) error {
-				return admin.HostileDay(sim, site, seed, tally)
-			})
-			if err != nil {
-				t.Fatalf("%s\nreplay: make hostile SEED=%d SEQUENCES=1\nviolation: %v", story, seed, err)
-			}
-			if *rig.ShowStory {
-				t.Log(story)
-			}
+			runDay(t, seed, func(sim *rig.AdminSim, site admin.Site) error { return admin.HostileDay(sim, site, seed, tally) })
+		})
+		t.Run(fmt.Sprint("silent,seed=", seed), func(t *testing.T) {
+			runDay(t, seed, func(sim *rig.AdminSim, site admin.Site) error { return admin.SilentDay(sim, site, seed, tally) })
 		})
 	}
 	t.Logf("\n%s", tally)
-	if sequences > 5 {
+	if sequences > 5 && tally[admin.PowerCuts].Tried > 0 { // -run can select the silent days alone
 		assert.NotZero(t, tally[admin.Restarts].Succeeded, "no guest was restarted automatically")
+	}
+}
+
+func runDay(t *testing.T, seed uint64, day func(*rig.AdminSim, admin.Site) error) {
+	story, err := onSimulatedHosts(t, seed, day)
+	if err != nil {
+		t.Fatalf("%s\nreplay: make hostile SEED=%d SEQUENCES=1\nviolation: %v", story, seed, err)
+	}
+	if *rig.ShowStory {
+		t.Log(story)
 	}
 }
 

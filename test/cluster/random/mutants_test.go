@@ -200,7 +200,7 @@ func isMutant(name string) bool { return slices.Contains(selectedMutants, name) 
 
 func allMutants() []mutant {
 	all := slices.Concat(mutants, claimMutants)
-	for _, fault := range adminFaults {
+	for _, fault := range slices.Concat(adminFaults, silentFaults) {
 		all = append(all, fault.mutants...)
 	}
 	return all

@@ -31,6 +31,7 @@ func (s *fleetSim) schedule() {
 		"fleet: host failure": s.failHost, "fleet: site failure": s.failSite, "fleet: power cut during a drain": s.drainAndCut,
 		"fleet: power cut during a merge": s.mergeAndCut, "fleet: planned shutdown": s.shutDown,
 		"fleet: link failure": s.cutLink, "fleet: request through the SAN": s.evacuate, "fleet: reboot": s.reboot,
+		"fleet: silent host beside a deletion": s.destroyBesideSilence,
 	}
 	name := cluster.SortedKeys(events)[s.rand.IntN(len(events))]
 	s.T.Cleanup(func(at time.Time, places map[string]string) func() {
