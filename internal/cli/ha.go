@@ -152,6 +152,7 @@ func (p *program) haStatusCommand() *cli.Command {
 			} else if c.Bool("hosts") {
 				return request(p, c, slow, (*client.Client).HA, p.haHosts)
 			}
+			c.Context = client.ForDisplay(c.Context) // both queries wait only once for a silent host
 			err := requestList(p, c, slow, "guests", func(conn *client.Client, ctx context.Context) ([]api.ClusterGuest, error) {
 				all, err := conn.ClusterGuests(ctx)
 				selected := slices.DeleteFunc(all.Guests, func(g api.ClusterGuest) bool {
