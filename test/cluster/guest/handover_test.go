@@ -105,7 +105,7 @@ func TestReportedImageKeepsAGuestFromBootingElsewhere(t *testing.T) {
 	require.ErrorContains(t, r.A.Virt.Start(ctx, "vm1"), "'virtlvm guest start vm1 --discard-saved'")
 	r.SetMemory(r.A, 4096)
 	r.Completes(api.KindGuestStart, api.StartArgs{Guest: "vm1", DiscardSaved: true})
-	r.RunsOn(r.A)
+	cluster.AwaitMode(t, r.A, "ex")
 }
 
 func TestGuestStartUsesTheHandedState(t *testing.T) {

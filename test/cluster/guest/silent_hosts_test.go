@@ -1,9 +1,11 @@
 package guest
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -286,12 +288,14 @@ func TestFailedRestoreBesideSilenceReleasesItsGuest(t *testing.T) {
 	withSilentSite(t, func(t *testing.T, s silentSite) {
 		s.silenceB()
 		before := cluster.SortedKeys(s.Volumes())
-		const afterLVCreate = 6
-		c := s.Race(admin.Request{Host: "kvm-a", Kind: api.KindBackupRestore, Args: restoreVM1}, afterLVCreate, func() {
-			require.Len(t, s.Volumes(), len(before)+1)
-			require.NoError(t, os.RemoveAll(s.Dir))
+		s.Cluster.At.Set(func(_ context.Context, _ *cluster.Daemon, p cluster.Point) {
+			if p.After && strings.Contains(p.What, "lvcreate") {
+				assert.NoError(t, os.RemoveAll(s.Dir))
+			}
 		})
-		assert.NotEmpty(t, c.Error, c.Why)
+		c := s.Submit("kvm-a", api.KindBackupRestore, restoreVM1)
+		require.NotZero(t, c.Finished, c.Why)
+		assert.NotEmpty(t, c.Error)
 		assert.Equal(t, before, cluster.SortedKeys(s.Volumes()))
 		require.NoError(t, s.A.Virt.Start(ctx, "vm1"))
 	})

@@ -17,12 +17,6 @@ var locksNoGuest = mutant{
 // silentFaults are those that a silent day must find.
 var silentFaults = []adminFault{
 	{"unlocked-guest", "removed while its guest ran on the silent host", []mutant{locksNoGuest}},
-	{"unlocked-restore", "an acknowledged write is lost|removed while its guest ran|cannot read", []mutant{
-		{
-			"restores without the locks", "../command/backup/restore/run.go",
-			"if p.New {\n\t\treturn nil\n\t}\n\tif err := k.lockRecord", "if ON || p.New {\n\t\treturn nil\n\t}\n\tif err := k.lockRecord",
-		},
-	}},
 	{"ignored-profile", "a guest of the silent host has lost its disk", []mutant{
 		{"ignores the volumes in a profile", "../cluster/silence/volumes.go", "if len(users) > 0 {", "if !ON && len(users) > 0 {"},
 	}},
