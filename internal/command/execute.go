@@ -11,9 +11,9 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/operation"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/journal"
-	"virtlvm/internal/peer/hosts"
 )
 
 // execute takes a command that runs on this host one step further.
@@ -25,7 +25,7 @@ func (m *Manager) execute(ctx context.Context, e journal.Entry) (pause time.Dura
 	defer leave()
 	ctx = m.trackWaits(withDelegateIn(ctx, e.Cause), e)
 	ctx = WithPlanner(ctx, journalled{m, e})
-	ctx = hosts.During(ctx, m.operationOf(e.ID))
+	ctx = operation.With(ctx, m.operationOf(e.ID))
 	wasDown := e.BootID != m.BootID // this host, since the command was accepted
 	switch {
 	case e.State == model.StateStarted && wasDown:

@@ -11,10 +11,10 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/operation"
 	background "virtlvm/internal/base/task"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/journal"
-	"virtlvm/internal/peer/hosts"
 )
 
 // Journal is what the commands need of the database.
@@ -117,7 +117,7 @@ type Manager struct {
 
 // task is a command that has to be looked after.
 type task struct {
-	operation hosts.Operation // of the command's plan and of all its work here
+	operation operation.ID // of the command's plan and of all its work here
 
 	due   time.Time
 	busy  bool
@@ -316,7 +316,7 @@ func (m *Manager) adoptWith(e journal.Entry, planned carried) {
 	if m.tasks[e.ID] == nil {
 		m.tasks[e.ID] = &task{
 			due: m.Now(), carried: planned, peer: other(e), frail: e.OnDisconnect == model.DisconnectCancel && e.Side == model.SideExecutor,
-			operation: cmp.Or(planned.operation, hosts.NewOperation()),
+			operation: cmp.Or(planned.operation, operation.New()),
 		}
 	}
 	m.poke()
@@ -326,15 +326,15 @@ func (m *Manager) adoptWith(e journal.Entry, planned carried) {
 type carried struct {
 	view         *view.View
 	confidential map[string]string
-	operation    hosts.Operation
+	operation    operation.ID
 }
 
 func carriedBy(ctx context.Context) carried {
-	return carried{view.Of(ctx), confidentialOf(ctx), hosts.OperationOf(ctx)}
+	return carried{view.Of(ctx), confidentialOf(ctx), operation.Of(ctx)}
 }
 
 // operationOf returns the operation within which a command waits only once for a silent host.
-func (m *Manager) operationOf(id int64) hosts.Operation {
+func (m *Manager) operationOf(id int64) operation.ID {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if t := m.tasks[id]; t != nil {

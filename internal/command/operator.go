@@ -12,9 +12,9 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/operation"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/journal"
-	"virtlvm/internal/peer/hosts"
 )
 
 // maxArgs bounds the arguments of a command.
@@ -82,7 +82,7 @@ func (m *Manager) Preview(ctx context.Context, req api.CommandRequest) (api.Comm
 
 // inOperation gives a command or preview an operation of its own, unless it is part of one, as the steps of a command are.
 func inOperation(ctx context.Context) context.Context {
-	return hosts.During(ctx, cmp.Or(hosts.OperationOf(ctx), hosts.NewOperation()))
+	return operation.With(ctx, cmp.Or(operation.Of(ctx), operation.New()))
 }
 
 // planOn asks a host for a plan; "" means this one.

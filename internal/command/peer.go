@@ -9,10 +9,10 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/operation"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/journal"
-	"virtlvm/internal/peer/hosts"
 )
 
 // PeerRun accepts a command that another host asks for. The answer comes after the commit.
@@ -52,7 +52,7 @@ func (m *Manager) peerRun(ctx context.Context, peer string, q api.PeerCommand) (
 	if q.Cancelled != "" {
 		return api.PeerReport{}, api.NewError(api.KindBadRequest, "cancelled before it started: "+q.Cancelled)
 	}
-	ctx = hosts.During(view.New(WithConfidential(ctx, q.Confidential)), hosts.NewOperation())
+	ctx = operation.With(view.New(WithConfidential(ctx, q.Confidential)), operation.New())
 	var report api.PeerReport
 	err := m.admitAfterBrief(ctx, q.Kind, peerPatience, func() (targets []Target, err error) {
 		report, targets, err = m.planAndAccept(ctx, peer, q)

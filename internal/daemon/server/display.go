@@ -6,8 +6,8 @@ import (
 	"strconv"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/operation"
 	"virtlvm/internal/base/view"
-	"virtlvm/internal/peer/hosts"
 )
 
 // displayRoutes only show what they read, so they list the volumes without the lock of a VG. That is faster, keeps no thin
@@ -31,7 +31,7 @@ func (d *displays) attach(r *http.Request) *http.Request {
 	caller := strconv.FormatUint(uint64(callerOf(r.Context()).uid), 10)
 	token := r.Header.Get(api.HeaderDisplay)
 	if r.Method == http.MethodGet || r.URL.Path == api.RouteCommandPlan {
-		r = r.WithContext(hosts.During(r.Context(), operationOf(caller, token)))
+		r = r.WithContext(operation.With(r.Context(), operationOf(caller, token)))
 	}
 	switch {
 	case r.Method == http.MethodGet && slices.Contains(displayRoutes, r.URL.Path):
@@ -43,9 +43,9 @@ func (d *displays) attach(r *http.Request) *http.Request {
 }
 
 // operationOf returns the operation of a query or preview. A caller's requests with the same token wait only once for a silent host.
-func operationOf(caller, token string) hosts.Operation {
+func operationOf(caller, token string) operation.ID {
 	if token == "" || len(token) > maxToken {
-		return hosts.NewOperation()
+		return operation.New()
 	}
-	return hosts.Operation(caller + " " + token)
+	return operation.ID(caller + " " + token)
 }

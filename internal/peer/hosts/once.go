@@ -2,13 +2,13 @@ package hosts
 
 import (
 	"context"
-	"crypto/rand"
 	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/operation"
 )
 
 const (
@@ -19,25 +19,6 @@ const (
 	// silenceLasts is how long a failure stands for later calls, so that a command which waits for a host notices its return.
 	silenceLasts = 20 * time.Second
 )
-
-// Operation identifies one command or query. The empty Operation is none.
-type Operation string
-
-type operationKey struct{}
-
-// NewOperation returns an Operation that differs from all others.
-func NewOperation() Operation { return Operation(rand.Text()) }
-
-// During returns a context whose calls belong to an operation.
-func During(ctx context.Context, op Operation) context.Context {
-	return context.WithValue(ctx, operationKey{}, op)
-}
-
-// OperationOf returns the operation of a context.
-func OperationOf(ctx context.Context) Operation {
-	op, _ := ctx.Value(operationKey{}).(Operation)
-	return op
-}
 
 // Once is a caller with which an operation waits only once for a silent host. Its further calls of that host fail at once, and
 // are not sent. A host is silent if it has answered neither a call nor a greeting beside it, so a host that is merely slow is
@@ -50,7 +31,7 @@ type Once struct {
 }
 
 type question struct {
-	op   Operation
+	op   operation.ID
 	host string
 }
 
@@ -61,7 +42,7 @@ type silence struct {
 
 // Call implements api.Caller.
 func (o *Once) Call(ctx context.Context, host, path string, in, out any) error {
-	q := question{OperationOf(ctx), host}
+	q := question{operation.Of(ctx), host}
 	if q.op == "" {
 		return o.call(ctx, host, path, in, out)
 	}

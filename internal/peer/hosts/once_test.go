@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/operation"
 )
 
 // lateHost fails each call after a delay, unless it is back. It answers greetings only if it is merely slow.
@@ -39,7 +40,7 @@ func TestOnceAsksASilentHostOnce(t *testing.T) {
 	for name, c := range map[string]struct {
 		delay     time.Duration
 		isSlow    bool
-		operation Operation
+		operation operation.ID
 		want      int32
 	}{
 		"silent":            {delay: 15 * time.Second, operation: "one", want: 1},
@@ -53,7 +54,7 @@ func TestOnceAsksASilentHostOnce(t *testing.T) {
 				host.isSlow.Store(c.isSlow)
 				once := &Once{Via: host}
 				for range 3 {
-					require.Error(t, once.Call(During(t.Context(), c.operation), "kvm-b", "/question", nil, nil))
+					require.Error(t, once.Call(operation.With(t.Context(), c.operation), "kvm-b", "/question", nil, nil))
 				}
 				assert.Equal(t, c.want, host.calls.Load())
 			})
@@ -65,14 +66,14 @@ func TestSilenceEnds(t *testing.T) {
 	for name, end := range map[string]func(context.Context, *Once){
 		"with time": func(context.Context, *Once) { time.Sleep(silenceLasts) },
 		"with an answer to another operation": func(ctx context.Context, once *Once) {
-			_ = once.Call(During(ctx, NewOperation()), "kvm-b", "/question", nil, nil)
+			_ = once.Call(operation.With(ctx, operation.New()), "kvm-b", "/question", nil, nil)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				host := &lateHost{delay: 15 * time.Second}
 				once := &Once{Via: host}
-				ctx := During(t.Context(), NewOperation())
+				ctx := operation.With(t.Context(), operation.New())
 				assert.Equal(t, api.KindUnknown, api.KindOf(once.Call(ctx, "kvm-b", "/question", nil, nil)))
 
 				host.back.Store(true)
