@@ -318,6 +318,7 @@ func (k start) narrow(
 		return "", err
 	case g.Disputed():
 		return "", g.CheckCertain()
+	case k.Registry.States().HasHandover(uuid): // the start hook gets the newest state, or refuses the guest
 	case stateful && (g.Origin == lookup.OriginDefinition || len(g.Unchecked()) > 0):
 		return "", deps.BadRequest("guest %s may have different NVRAM or TPM state on several hosts; "+
 			"select the host on which it last ran with --on", a.Guest)

@@ -171,7 +171,7 @@ func New(s System) (*Node, error) {
 	n.Resolver = &domain.Resolver{Root: paths.Root, PoolDirs: paths.PoolDirs}
 	n.Uplinks = &uplink.Reader{Root: paths.Root, Runner: s.Runner}
 	n.Reserve = reserve.In(paths.StateDir)
-	n.Peers = caller{s.Transport, n}
+	n.Peers = caller{askOnce(s.Transport), n}
 	n.Settings = n.newSettings()
 
 	ports := n.engineDeps()
