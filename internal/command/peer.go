@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/operation"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/journal"
@@ -51,7 +52,7 @@ func (m *Manager) peerRun(ctx context.Context, peer string, q api.PeerCommand) (
 	if q.Cancelled != "" {
 		return api.PeerReport{}, api.NewError(api.KindBadRequest, "cancelled before it started: "+q.Cancelled)
 	}
-	ctx = view.New(WithConfidential(ctx, q.Confidential))
+	ctx = operation.With(view.New(WithConfidential(ctx, q.Confidential)), operation.New())
 	var report api.PeerReport
 	err := m.admitAfterBrief(ctx, q.Kind, peerPatience, func() (targets []Target, err error) {
 		report, targets, err = m.planAndAccept(ctx, peer, q)
