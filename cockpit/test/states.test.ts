@@ -385,6 +385,8 @@ test("a host that the others cannot replace says why, and the cluster is drained
   assert.deepEqual(submitted(), { kind: "host.remove", args: { host: "kvm-c" } });
   await act(page, "Drain", {});
   assert.deepEqual(submitted(), { kind: "host.drain", args: { host: "kvm-a" } });
+  await act(page, "Sync");
+  assert.deepEqual(submitted(), { kind: "host.sync", args: { host: "kvm-a" } });
   await act(page, "Restart guests elsewhere", undefined, "kvm-b");
   assert.deepEqual(submitted(), { kind: "host.evacuate", args: { host: "kvm-b" } });
   await act(page, "Turn on network failover");

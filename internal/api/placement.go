@@ -76,6 +76,8 @@ type HostRestoreArgs struct {
 // HostRemoveArgs retires a host that is down.
 type HostRemoveArgs struct {
 	Host string `json:"host"`
+	// Remove the host even if it has the only copy of a needed secret. What that secret encrypts is lost.
+	LoseSecrets bool `json:"lose_secrets,omitempty"`
 }
 
 // BalanceArgs mends broken placement rules and evens out the memory of the hosts.

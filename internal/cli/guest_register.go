@@ -15,7 +15,7 @@ func (p *program) guestRegisterCommand() *cli.Command {
 		summary: "Keep a guest's definition and state on the shared storage",
 		text: "Stores the definition, NVRAM, TPM state and wanted run state in the guest's record, and defines the guest on every " +
 			"host. From then on, an edit on any host reaches the others, and no host starts the guest with an outdated " +
-			"definition or state. libvirt's secrets are not stored.\n\n" +
+			"definition or state. Its secrets and network filters are not stored, but copied to the hosts that may run it.\n\n" +
 			"With --renew, a guest that is shut off and has lost only its record gets a new one. It keeps its disks and automatic restart.",
 		example: "virtlvm guest register web1",
 		flags: backgroundFlags(

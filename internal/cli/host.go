@@ -17,7 +17,8 @@ import (
 
 func (p *program) hostCommand() *cli.Command {
 	return noun("host", "Manage cluster hosts", p.hostListCommand(), p.hostShowCommand(), p.hostNetworksCommand(), p.hostDrainCommand(),
-		p.hostRestoreCommand(), p.hostLeaveCommand(), p.hostRemoveCommand(), p.hostFencedCommand(), alias("undrain", p.hostRestoreCommand()))
+		p.hostRestoreCommand(), p.hostLeaveCommand(), p.hostSyncCommand(), p.hostRemoveCommand(), p.hostFencedCommand(),
+		alias("undrain", p.hostRestoreCommand()))
 }
 
 func (p *program) hostListCommand() *cli.Command {

@@ -68,8 +68,8 @@ func (d *Daemon) assemble(store *journal.Store, log *slog.Logger) error {
 		Host: host, BootID: bootID, Config: d.config.Load, Log: log, Now: time.Now, Uptime: uptime, Monotonic: monotonic,
 		Store: store, Runner: meteredRunner{d.exec, d.counters}, Jobs: d.jobs, Notify: notify.Send,
 		Virt: d.virt, Sources: d.virt, Probes: d.virt, RegistryVirt: registryVirt, Pools: d.pools, GuestLoad: d.guestLoad(),
-		QEMUVersion: d.virt.QEMUVersion,
-		Transport:   transport{d.peers}, Alone: d.alone, FenceStatus: d.fenceStatus, URI: d.libvirtURI, ForgetPeer: d.forgetPeer,
+		QEMUVersion: d.virt.QEMUVersion, Objects: d.virt,
+		Transport: transport{d.peers}, Alone: d.alone, FenceStatus: d.fenceStatus, URI: d.libvirtURI, ForgetPeer: d.forgetPeer,
 		GoingDown: d.hostGoesDown, Report: report.Part, PublishAudit: audit.Journald(log),
 
 		Files:          func() *hostfile.FS { return d.platform.newFiles(paths) },

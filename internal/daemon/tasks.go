@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/cluster/profile"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/service/discards"
+	"virtlvm/internal/service/monitor"
 )
 
 // tasks completes the node's list with the work that only a real host has.
@@ -35,11 +36,13 @@ func (d *Daemon) tasks() []task.Task {
 
 		{Name: "peers", Deadline: task.Slow, Run: d.connectPeers},
 		{Name: "profiles", Deadline: task.Slow, AfterScan: true, Run: task.Every(profile.Pause, d.Profiles.Pass)},
+		{Name: "needs", Deadline: task.Slow, AfterScan: true, Run: task.Repeat(d.Needs.Pass, d.Needs.Wake)},
 		{Name: "snapshot-discards", Deadline: task.Slow, AfterScan: true, Run: task.Every(discards.Pause, snapshots.Pass)},
 		{Name: "watchdog-timeouts", Deadline: task.Slow, Run: task.Repeat(d.Timeouts.Pass, nil)},
 		{Name: "boot-window", Deadline: task.Quick, Run: task.Delay(inventory.BootWindow-uptime(), d.endBootWindow)},
 		{Name: "textfile", Deadline: task.Quick, Run: task.Repeat(d.updateTextfile(), nil)},
 		{Name: "keep-alive", Deadline: task.Quick, Run: d.watchdog},
 	}
-	return append(d.Tasks(d.checkSource()), own...)
+	needs := monitor.Source{Name: "needs", Pause: monitor.Often, Find: d.Needs.Problems}
+	return append(d.Tasks(d.checkSource(), needs), own...)
 }

@@ -6,6 +6,7 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
+    # Optional: virtlvm itself copies the secrets of registered guests. These tasks replace the values that the hosts have.
     - name: Define the libvirt secrets
       ansible.builtin.shell:
         cmd: virsh secret-dumpxml {{ item.uuid | quote }} || virsh secret-define /dev/stdin

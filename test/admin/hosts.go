@@ -17,6 +17,7 @@ func hostActions() map[string]action {
 		api.KindHostEvacuate: {1, (*administrator).evacuateHost},
 		api.KindHASet:        {1, func(a *administrator) { a.neutral(api.KindHASet, api.HASetArgs{NetworkFailover: new(a.chance(70))}) }},
 		api.KindHostRemove:   {1, (*administrator).removeHost},
+		api.KindHostSync:     {1, func(a *administrator) { a.neutral(api.KindHostSync, api.HostSyncArgs{Host: a.anyHost()}) }},
 
 		api.KindClusterBalance:  {1, func(a *administrator) { a.neutral(api.KindClusterBalance, api.BalanceArgs{}) }},
 		api.KindClusterSelftest: {1, func(a *administrator) { a.neutral(api.KindClusterSelftest, api.SelftestArgs{}) }},

@@ -33,7 +33,7 @@ func (d *Daemon) system() node.System {
 		Log:   slog.New(slog.NewTextHandler(h.Log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 		Store: h.openJournal(), Runner: runner{d, "look"}, Transport: peers{d},
 		Virt: engineVirt{h: h}, RegistryVirt: registryVirt{d: d}, GoingDown: h.GoingDown.Load,
-		WrapEngine: d.injectFaults, Sources: sourceVirt{d}, Probes: probeVirt{h},
+		WrapEngine: d.injectFaults, Sources: sourceVirt{d}, Probes: probeVirt{h}, Objects: objectVirt{h},
 
 		WrapCommands: func(k *deps.Deps) {
 			if wire := h.Cluster.Commands.Get(); wire != nil {

@@ -27,11 +27,19 @@ export const restore = (host: string): Action => ({
   request: () => ({ kind: "host.restore", args: { host } }),
 });
 
+export const syncHost = (host: string): Action => ({
+  verb: "Sync",
+  title: `Give ${host} what the guests need`,
+  explanation: "Copies the libvirt networks, secrets and network filters that it lacks, and lists what is left to you.",
+  request: () => ({ kind: "host.sync", args: { host } }),
+});
+
 export const removeHost = (host: string): Action => ({
   verb: "Remove",
   title: `Remove ${host} from the cluster`,
   destroys: { name: host, warning: "Its alarm, keys and HA entries are removed. It can join again only through virtlvm setup." },
-  request: () => ({ kind: "host.remove", args: { host } }),
+  fields: [checkbox("lose-secrets", "Give up the secrets that only this host has", { advanced: true })],
+  request: (value) => ({ kind: "host.remove", args: { host, lose_secrets: value("lose-secrets") ? true : undefined } }),
 });
 
 export const balance: Action = {

@@ -1,6 +1,6 @@
 import type { ReactNode } from "react";
 import { ActionButtons } from "../actions/ActionButton.tsx";
-import { balance, drain, evacuate, removeHost, restore, shutDownCluster, startCluster } from "../actions/hosts.ts";
+import { balance, drain, evacuate, removeHost, restore, shutDownCluster, startCluster, syncHost } from "../actions/hosts.ts";
 import { useLive } from "../api/session.ts";
 import type { Host, Schemas } from "../api/types.ts";
 import { formatSize } from "../format.ts";
@@ -18,7 +18,7 @@ import { HostsLoad } from "./Load.tsx";
 type Capacity = Schemas["HostCapacity"];
 
 function actionsOf({ name, state, daemon }: Host) {
-  if (daemon) return [daemon.drained ? restore(name) : drain(name)];
+  if (daemon) return [daemon.drained ? restore(name) : drain(name), syncHost(name)];
   if (state === "live") return [evacuate(name)];
   return state === "dead" ? [removeHost(name)] : [];
 }

@@ -97,6 +97,8 @@ type Options struct {
 	GoingDown func() bool
 	// Restarted, if set, is called for each automatic restart on this host.
 	Restarted func(guest, text string)
+	// Changed, if set, is raised when Entries has changed.
+	Changed env.Flag
 }
 
 // Registry is safe for concurrent use.

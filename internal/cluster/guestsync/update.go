@@ -252,6 +252,7 @@ func (r *Registry) adoptUnlessForgotten(uuid string, rec record.Record, forgotte
 		g.entry = registration.Entry{UUID: uuid, Name: rec.Name, Volume: rec.Volume, Generation: rec.Generation, Guest: draft.Guest}
 		g.unfinished = intent.Command != ""
 	})
+	r.Changed.Set()
 
 	needsRestart := draft.HA != nil && isInterrupted(draft.Run)
 	if needsRestart || !draft.Rules().IsZero() {

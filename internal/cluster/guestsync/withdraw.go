@@ -38,6 +38,7 @@ func (r *Registry) forget(uuid string) {
 		g.entry = registration.Entry{UUID: uuid}
 		g.segments = nil
 	})
+	r.Changed.Set()
 
 	// The former note is written under the mutex of the notes, and before the note is dropped.
 	err := r.notes.update(uuid, func(n *note) {

@@ -17,6 +17,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/engine/volume"
+	"virtlvm/internal/libvirt/objects"
 	"virtlvm/internal/libvirt/platform"
 )
 
@@ -127,7 +128,8 @@ func TestProfileIsKeptThroughARestart(t *testing.T) {
 	require.True(t, found)
 	assert.Equal(t, Profile{
 		Version: 1, Watchdog: Watchdog{Seconds: 60}, QEMU: 10_000_000, Saved: []string{"registered", "plain"}, BackupDirs: []string{"/srv/a"},
-		Secrets: []Secret{{UUID: "1", Usage: "key", Private: true}}, Filters: []string{"web"}, Networks: []string{"lan"},
+		Secrets: []Secret{{Secret: objects.Secret{UUID: "1", UsageType: "volume", Usage: "key", Private: true, HasValue: true}}},
+		Filters: []string{"web"}, Networks: []string{"lan"},
 		Guests: []volume.ReportedGuest{{Name: "plain", UUID: "plain", Volumes: []string{"vg/plain"}}},
 	}, kept)
 	_, found = a.Store.Profile("b")

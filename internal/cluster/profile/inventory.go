@@ -2,21 +2,20 @@ package profile
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"virtlvm/internal/libvirt/prereq"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/libvirt/objects"
 )
 
-// libvirt's directories with one NAME.xml for each persistent object. Reading them does not start an idle libvirt.
 const (
-	secretDir  = "/etc/libvirt/secrets" //nolint:gosec // the name of a directory
-	filterDir  = "/etc/libvirt/nwfilter"
-	networkDir = "/etc/libvirt/qemu/networks"
+	secretDir  = objects.SecretDir
+	filterDir  = objects.FilterDir
+	networkDir = objects.NetworkDir
 )
 
 // Inventory lists the persistent objects of libvirt that guests refer to.
@@ -28,24 +27,60 @@ type Inventory struct {
 
 // Secret describes a secret that has a value.
 type Secret struct {
-	UUID    string `json:"uuid"`
-	Usage   string `json:"usage,omitempty"` // the ID by which a definition can name it instead
-	Private bool   `json:"private,omitempty"`
+	objects.Secret
+	Guest string `json:"guest,omitempty"` // one of the host's unregistered guests that need it
 }
 
 // readInventory reads libvirt's files below a root directory. With an error, the part that it belongs to is incomplete.
 func readInventory(root string) (Inventory, map[Part]error) {
+	files := objects.Files(root)
 	var in Inventory
+	var secrets []objects.Secret
 	errs := map[Part]error{}
-	in.Secrets, errs[PartSecrets] = readSecrets(root + secretDir)
-	in.Filters, errs[PartFilters] = objectsIn(root + filterDir)
-	in.Networks, errs[PartNetworks] = objectsIn(root + networkDir)
+	secrets, errs[PartSecrets] = files.Secrets()
+	for _, secret := range secrets {
+		if secret.HasValue {
+			in.Secrets = append(in.Secrets, Secret{Secret: secret})
+		}
+	}
+	in.Filters, errs[PartFilters] = files.Names(filterDir)
+	in.Networks, errs[PartNetworks] = files.Names(networkDir)
 	return in, errs
 }
 
-func objectsIn(dir string) ([]string, error) {
-	files, err := filesIn(dir)
-	return withSuffix(files, ".xml"), err
+// markUsed sets Secret.Guest.
+func (l Local) markUsed(secrets []Secret, copies []lookup.Copy) (failed error) {
+	if len(secrets) == 0 || l.Definitions == "" {
+		return nil
+	}
+	registered := l.Registered()
+	users := map[objects.Ref]string{}
+	for _, c := range slices.Backward(copies) {
+		if !c.Defined || registered[c.UUID] {
+			continue
+		}
+		refs, err := refsIn(filepath.Join(l.Definitions, c.Name+".xml"))
+		failed = errors.Join(failed, err)
+		for _, ref := range refs {
+			users[ref] = c.Name
+		}
+	}
+	for i := range secrets {
+		for _, ref := range secrets[i].Refs() {
+			if guest, isUsed := users[ref]; isUsed {
+				secrets[i].Guest = guest
+			}
+		}
+	}
+	return failed
+}
+
+func refsIn(definition string) ([]objects.Ref, error) {
+	text, err := os.ReadFile(definition)
+	if err != nil {
+		return nil, err
+	}
+	return objects.RefsOf(string(text))
 }
 
 func filesIn(dir string) ([]string, error) {
@@ -68,37 +103,4 @@ func withSuffix(files []string, suffix string) (names []string) {
 		}
 	}
 	return names
-}
-
-// readSecrets never opens the file of a value, which is UUID.base64 or, if libvirt encrypts it, UUID.aes256cbc.
-func readSecrets(dir string) ([]Secret, error) {
-	files, failed := filesIn(dir)
-	var secrets []Secret
-	for _, uuid := range withSuffix(files, ".xml") {
-		_, isPlain := slices.BinarySearch(files, uuid+".base64")
-		_, isEncrypted := slices.BinarySearch(files, uuid+".aes256cbc")
-		if !isPlain && !isEncrypted {
-			continue
-		}
-		secret, err := readSecret(dir, uuid)
-		if err != nil {
-			failed = errors.Join(failed, err)
-			continue
-		}
-		secrets = append(secrets, secret)
-	}
-	return secrets, failed
-}
-
-func readSecret(dir, uuid string) (Secret, error) {
-	path := filepath.Join(dir, uuid+".xml")
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return Secret{}, err
-	}
-	usage, isPrivate, err := prereq.ParseSecret(text)
-	if err != nil {
-		return Secret{}, fmt.Errorf("cannot parse %s: %w", path, err)
-	}
-	return Secret{UUID: uuid, Usage: usage, Private: isPrivate}, nil
 }

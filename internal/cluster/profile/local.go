@@ -2,6 +2,7 @@ package profile
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -20,9 +21,11 @@ const maxAge = time.Minute
 type Local struct {
 	Root string // of libvirt's directories; empty on a real host
 	// Paths are the files and directories whose change can alter the result of Copies or BackupDirs.
-	Paths      []string
-	Copies     func() ([]lookup.Copy, error)
-	BackupDirs func() ([]string, error)
+	Paths []string
+	// Definitions is libvirt's directory with GUEST.xml. It is optional.
+	Definitions string
+	Copies      func() ([]lookup.Copy, error)
+	BackupDirs  func() ([]string, error)
 	// The following functions do no I/O.
 	Registered func() map[string]bool // by UUID
 	Watchdog   func() Watchdog
@@ -64,6 +67,7 @@ func (l Local) read(ctx context.Context, previous reading, now time.Duration) (_
 			next.base.Saved = append(next.base.Saved, c.UUID)
 		}
 	}
+	errs[PartSecrets] = errors.Join(errs[PartSecrets], l.markUsed(next.base.Secrets, copies))
 	if err != nil { // the last known guests keep their volumes
 		next.defined = previous.defined
 		next.base.Saved = previous.base.Saved

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"context"
 
 	"virtlvm/internal/api"
@@ -35,8 +36,11 @@ func (evacuate) Explain(_ context.Context, d *command.Description, p evacuatePla
 	return nil
 }
 
-func (remove) Explain(_ context.Context, d *command.Description, args api.HostRemoveArgs) error {
-	d.Change(hostObject(args.Host), "member of the cluster", api.Yes, api.No)
-	d.Lose(hostObject(args.Host), "its peer keys, and the notices that wait for it")
+func (remove) Explain(_ context.Context, d *command.Description, p removePlan) error {
+	d.Change(hostObject(p.Host), "member of the cluster", api.Yes, api.No)
+	d.Lose(hostObject(p.Host), "its peer keys, and the notices that wait for it")
+	for _, secret := range p.soleSecrets {
+		d.Lose(command.Object{Name: secret.ref.String()}, "its copy on "+p.Host+", which "+cmp.Or(secret.need, "nothing is known to need"))
+	}
 	return nil
 }

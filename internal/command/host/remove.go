@@ -29,24 +29,37 @@ var callForget = api.PeerCall[api.HostRemoveArgs, api.None]{Path: "/v1/peer/host
 // come first, so that no host leaves new notices behind the clean-up.
 type remove struct{ locate.Locator }
 
+// removePlan is stored as the arguments.
+type removePlan struct {
+	api.HostRemoveArgs
+	soleSecrets []soleSecret
+}
+
 func (remove) Place(context.Context, api.HostRemoveArgs) (string, error) { return "", nil }
 
-// Plan implements deps.Command. The stored plan is the arguments.
 func (k remove) Plan(ctx context.Context, a api.HostRemoveArgs) (command.Plan, error) {
 	if err := api.CheckHostName(a.Host); err != nil {
 		return command.Plan{}, deps.BadRequest("%v", err)
 	}
-	vgs, err := k.lockspacesOf(ctx, a.Host)
-	if err == nil {
-		err = k.checkSilent(ctx, a.Host)
-	}
-	var restricted []registration.Entry
-	if err == nil {
-		restricted, err = k.restricted(ctx, a.Host)
-	}
-	if err != nil {
+	refuse := func(err error) (command.Plan, error) {
 		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot remove host %s: %v", a.Host, err)
 	}
+	vgs, err := k.lockspacesOf(ctx, a.Host)
+	if err != nil {
+		return refuse(err)
+	}
+	if err := k.checkSilent(ctx, a.Host); err != nil {
+		return refuse(err)
+	}
+	restricted, err := k.restricted(ctx, a.Host)
+	if err != nil {
+		return refuse(err)
+	}
+	soleSecrets, err := k.checkSecrets(ctx, a)
+	if err != nil {
+		return refuse(err)
+	}
+
 	notes := []string{fmt.Sprintf("%s is marked as removed in %s, and the other hosts delete its peer keys",
 		a.Host, strings.Join(slices.Sorted(maps.Keys(vgs)), ", "))}
 	for _, e := range restricted {
@@ -58,7 +71,8 @@ func (k remove) Plan(ctx context.Context, a api.HostRemoveArgs) (command.Plan, e
 	}
 	k.warnStranded(ctx, a.Host)
 	k.warnSoleGuests(ctx, a.Host)
-	return command.Plan{Targets: []command.Target{deps.GuestTarget("removal of "+a.Host, a.Host)}, Record: a, Notes: notes, Once: true}, nil
+	target := deps.GuestTarget("removal of "+a.Host, a.Host)
+	return command.Plan{Targets: []command.Target{target}, Record: removePlan{a, soleSecrets}, Notes: notes, Once: true}, nil
 }
 
 func without(hosts []string, host string) []string {
@@ -155,10 +169,10 @@ func (k remove) warnStranded(ctx context.Context, host string) {
 	}
 }
 
-func (k remove) Finish(ctx context.Context, c command.Command, p api.HostRemoveArgs, _ command.Status) (command.Verdict, error) {
+func (k remove) Finish(ctx context.Context, c command.Command, p removePlan, _ command.Status) (command.Verdict, error) {
 	err := k.tag(ctx, p.Host)
 	if err == nil {
-		k.tellAll(ctx, p)
+		k.tellAll(ctx, p.HostRemoveArgs)
 		err = k.Registry.DropNotices(ctx, p.Host)
 	}
 	if err == nil {
@@ -255,6 +269,6 @@ func (remove) Investigate(_ context.Context, c command.Command) (command.Verdict
 	return deps.NotDone("%s became unavailable during the removal of a host; repeat the command", c.Executor), nil
 }
 
-func (remove) Result(_ context.Context, _ command.Command, p api.HostRemoveArgs) any {
+func (remove) Result(_ context.Context, _ command.Command, p removePlan) any {
 	return api.HostResult{Host: p.Host, Guests: []api.MigratedGuest{}}
 }

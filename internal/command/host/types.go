@@ -1,4 +1,4 @@
-// Package host implements the commands "host ...", which take a host out of service, return it, or remove it.
+// Package host implements the commands "host ...", which prepare a host, take it out of service, return it, or remove it.
 package host
 
 import (
@@ -23,6 +23,7 @@ func Types(d deps.Deps) []deps.Type {
 			Recovery: deps.RecoveredAs(api.KindGuestMigrate),
 		},
 		{Name: api.KindHostRemove, Access: deps.Root("remove a host"), Kind: deps.Direct(remove{c}), Recovery: deps.OnlyMetadata},
+		{Name: api.KindHostSync, Access: deps.Root("sync a host"), Kind: deps.Direct(synchronize{d}), Recovery: deps.OnlyMetadata},
 	}
 }
 

@@ -64,7 +64,7 @@ func (n *Node) UnwrappedDeps() deps.Deps {
 		Peers:  n.Peers, URI: n.URI, ForgetPeer: n.forgetPeer, Trust: n.Trust, TestPorts: n.Ports().Test, Types: all.Types,
 		LUNWatch: n.LUNWatch, Scanned: n.scanned, Unable: func(ctx context.Context) error { return n.Supervisor.Unable(ctx) },
 		Uplinks: n.Uplinks, Parsed: &n.parsed, Unready: n.unready, GoingDown: n.GoingDown, BackupsChanged: func() { n.Backups().Wake() },
-		MemoryOvercommit: n.MemoryOvercommit,
+		MemoryOvercommit: n.MemoryOvercommit, Needs: n.Needs,
 
 		NamingTurn:   n.naming,
 		Turns:        &n.turns,

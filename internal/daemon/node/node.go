@@ -21,6 +21,7 @@ import (
 	"virtlvm/internal/cluster/guestsync"
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/holders"
+	"virtlvm/internal/cluster/needs"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/profile"
 	"virtlvm/internal/cluster/savedmemory"
@@ -73,6 +74,7 @@ type System struct {
 	QEMUVersion  func(context.Context) (uint64, error) // optional
 	Sources      migration.Libvirt
 	Probes       Probes
+	Objects      needs.Libvirt
 	Pools        pool.Libvirt // optional
 	GuestLoad    func(context.Context) (map[string]api.LoadCounters, error)
 
@@ -141,6 +143,7 @@ type Node struct {
 	Timeouts   *expiry.Timeouts
 	Registry   *guestsync.Registry
 	Profiles   *profile.Exchange
+	Needs      *needs.Keeper
 	Memory     *savedmemory.Guard
 	Bitmaps    *bitmaps.Remover
 	Trust      *trust.Keeper
@@ -184,6 +187,7 @@ func New(s System) (*Node, error) {
 	n.Trust = n.newTrust()
 	n.Monitor, n.Mishaps = &monitor.Monitor{Host: n.Host, Log: n.Log}, &monitor.Mishaps{Now: n.Now, Crash: n.crashes().Since}
 	n.Alarms = n.newAlarms()
+	n.Needs = n.newNeeds()
 	n.Registry = n.newRegistry(ports.Guests)
 	n.Profiles = n.newProfiles()
 	n.Memory = n.newMemory(ports.Guests)

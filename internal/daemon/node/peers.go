@@ -45,6 +45,7 @@ func (n *Node) PeerRoutes() []api.PeerRoute {
 	return slices.Concat(
 		n.reserveForMigrations(n.Engine.PeerRoutes()), n.Registry.PeerRoutes(), n.Commands().PeerRoutes(), all.PeerRoutes(n.Deps()),
 		n.Alarms.PeerRoutes(), n.Ports().PeerRoutes(), n.Overview().PeerRoutes(), n.Backups().PeerRoutes(), n.Profiles.PeerRoutes(),
+		n.Needs.PeerRoutes(),
 		[]api.PeerRoute{
 			api.CallHello.Handle(n.hello), api.CallGuestDirectory.Handle(n.localGuests), api.CallReport.Handle(report),
 			api.CallFeature.Handle(hasFeature), n.Settings.PeerRoute(),

@@ -15,13 +15,14 @@ func (n *Node) newProfiles() *profile.Exchange {
 	exchange := &profile.Exchange{
 		Host: n.Host, Store: n.storedProfiles(), Peers: n.Peers, Uptime: n.Uptime, LiveHosts: n.Engine.Cluster.LiveHosts,
 		Local: profile.Local{
-			Root:       paths.Root,
-			Paths:      []string{paths.Definitions, paths.ManagedSave, model.FileBackupDirs.Path(paths.StateDir)},
-			Copies:     func() ([]lookup.Copy, error) { return n.Deps().Local().Copies(lookup.Query{}) },
-			BackupDirs: func() ([]string, error) { return n.Deps().RecentBackupDirs().List() },
-			Registered: n.registeredGuests,
-			Watchdog:   n.Timeouts.Published,
-			QEMU:       func() platform.QEMU { return n.parsed.QEMUOf(n.Host) },
+			Root:        paths.Root,
+			Paths:       []string{paths.Definitions, paths.ManagedSave, model.FileBackupDirs.Path(paths.StateDir)},
+			Definitions: paths.Definitions,
+			Copies:      func() ([]lookup.Copy, error) { return n.Deps().Local().Copies(lookup.Query{}) },
+			BackupDirs:  func() ([]string, error) { return n.Deps().RecentBackupDirs().List() },
+			Registered:  n.registeredGuests,
+			Watchdog:    n.Timeouts.Published,
+			QEMU:        func() platform.QEMU { return n.parsed.QEMUOf(n.Host) },
 		},
 		Renew: n.Timeouts.Renew,
 		Received: func(host string, p profile.Profile) {

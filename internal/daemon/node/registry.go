@@ -51,6 +51,7 @@ func (n *Node) newRegistry(guests env.Guests) *guestsync.Registry {
 		LibvirtVersion:  func(ctx context.Context) (uint64, error) { return n.Virt.LibraryVersion(ctx) },
 		GoingDown:       n.GoingDown,
 		Restarted:       n.Alarms.Restarted,
+		Changed:         n.Needs.Wake,
 	})
 }
 

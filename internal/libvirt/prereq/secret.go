@@ -1,10 +1,8 @@
 package prereq
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
-	"encoding/xml"
 
 	"virtlvm/internal/libvirt/domain"
 )
@@ -80,16 +78,4 @@ func secretsOf(guest *domain.Domain, connections Connections) []string {
 		}
 	}
 	return ids
-}
-
-// ParseSecret reads a <secret> document. usage is the ID by which a definition can name the secret instead of its UUID.
-func ParseSecret(document []byte) (usage string, isPrivate bool, _ error) {
-	var doc struct {
-		Private string `xml:"private,attr"`
-		Volume  string `xml:"usage>volume"`
-		Name    string `xml:"usage>name"`
-		Target  string `xml:"usage>target"`
-	}
-	err := xml.Unmarshal(document, &doc)
-	return cmp.Or(doc.Volume, doc.Name, doc.Target), doc.Private == "yes", err
 }

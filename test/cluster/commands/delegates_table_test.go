@@ -43,7 +43,7 @@ func rolesOfTypes() (roles map[string]string, arguments map[string]string) {
 		"cluster":  "balance restore selftest set shutdown start",
 		"guest":    "add-disk attach clone create delete detach import insert migrate move register rename reset-state resolve set unregister",
 		"ha":       "disable enable set",
-		"host":     "drain evacuate remove restore",
+		"host":     "drain evacuate remove restore sync",
 		"snapshot": "repair",
 		"vg":       "create evacuate extend grow reduce remove",
 		"volume":   "assign compact copy create delete erase export flatten import move prune pvmove relocate resize snapshot template",

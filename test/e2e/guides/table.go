@@ -16,6 +16,7 @@ func forHosts() []Guide {
 			"Test the cluster":    "TestSetup/getting_started TestPlatform/selftest",
 			"The gate":            "TestLossGateSetup/setup_gate_switched",
 			"Connect the hosts":   "TestLivedIn/every_command",
+			"Replace a host":      "TestReplace/wiped_host",
 		},
 	}, {
 		Page: "connect-the-san",

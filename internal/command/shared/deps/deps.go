@@ -17,6 +17,7 @@ import (
 	"virtlvm/internal/cluster/access"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/cluster/needs"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/ports"
 	"virtlvm/internal/cluster/record"
@@ -224,6 +225,8 @@ type Deps struct {
 	ForgetPeer func(ctx context.Context, host string) error
 	// Consoles are those that delegates have open on this host.
 	Consoles *access.Consoles
+	// Needs keeps the secrets and network filters of the registered guests.
+	Needs *needs.Keeper
 	// Trust keeps the certificates for migrations.
 	Trust *trust.Keeper
 	// MigrationSettings returns the section [migration] of the configuration.
