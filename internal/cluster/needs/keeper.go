@@ -89,8 +89,8 @@ type lastRound struct {
 	demand Demand
 	files  dirstamp.Paths
 	hosts  []string
-	// isUnannounced means that a live host has not heard of a change of this host's files.
-	isUnannounced bool
+	// uninformed are the live hosts that have not heard of a change of this host's files.
+	uninformed []string
 	// backoff is the time before the round is repeated, or 0 if it has left nothing to do.
 	backoff time.Duration
 	// nextAt is the uptime of that repetition, or of the next look at the hosts. No round begins before restsUntil.
@@ -127,14 +127,22 @@ func (k *Keeper) Pass(ctx context.Context) time.Duration {
 		return task.UntilTick(ctx, pause)
 	}
 
-	announces := hasNewFiles || k.last.isUnannounced
-	report, err := k.round(ctx, group, demand, mode{announces: announces})
+	uninformed := k.last.uninformed
+	if hasNewFiles {
+		uninformed = group.Names
+	}
+	report, err := k.round(ctx, group, demand, mode{informs: uninformed})
 	tolerate.Log(ctx, "compare the secrets and network filters of the hosts", err)
-	hasSilence := err != nil || len(report.Missing.Except(hosts.Down)) > 0
-	next := lastRound{demand: demand, files: files, hosts: group.Names, isUnannounced: announces && hasSilence}
+	silent := report.Missing.Except(hosts.Down)
+	if err == nil {
+		uninformed = slices.DeleteFunc(slices.Clone(uninformed), func(host string) bool { return silent.Of(host) == nil })
+	}
+
+	next := lastRound{demand: demand, files: files, hosts: group.Names, uninformed: uninformed}
 	next.restsUntil = k.Uptime() + shortPause
 	next.nextAt = k.Uptime() + longPause
-	if hasSilence || slices.ContainsFunc(report.Findings, func(f Finding) bool { return f.State == Failed }) {
+	hasFailed := slices.ContainsFunc(report.Findings, func(f Finding) bool { return f.State == Failed })
+	if err != nil || len(silent) > 0 || hasFailed {
 		next.backoff = min(max(2*k.last.backoff, time.Second), longPause)
 		next.nextAt = k.Uptime() + next.backoff
 	}

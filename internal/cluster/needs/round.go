@@ -49,9 +49,9 @@ type Report struct {
 
 // mode says what a round does besides the survey.
 type mode struct {
-	announces bool // see query.HasChanged
-	isPreview bool // it changes nothing
-	restores  bool // it also copies what was removed
+	informs   []string // the hosts that get query.HasChanged
+	isPreview bool     // it changes nothing
+	restores  bool     // it also copies what was removed
 }
 
 // Sync copies what the registered guests and the further needs lack on this host, even if it was removed here.

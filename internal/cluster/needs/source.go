@@ -17,7 +17,9 @@ var (
 	callSurvey = api.PeerCall[query, answer]{Path: "/v1/peer/needs/survey", Feature: api.FeatureHostFailures}.
 			Or(func(context.Context, string) (answer, error) { return answer{isOutdated: true}, nil })
 	// callFetch is the only call that carries the value of a secret.
-	callFetch = api.PeerCall[objects.Ref, parcel]{Path: "/v1/peer/needs/fetch", Feature: api.FeatureHostFailures, MaxBody: api.MaxSmallRequest}
+	callFetch = api.PeerCall[objects.Ref, parcel]{
+		Path: "/v1/peer/needs/fetch", Feature: api.FeatureHostFailures, MaxBody: api.MaxSmallRequest,
+	}
 )
 
 // query asks a host for its copies of some objects.
@@ -30,7 +32,7 @@ type query struct {
 	IsPreview bool `json:"is_preview,omitempty"`
 }
 
-// answer has a Copy for each reference of the query.
+// answer has a copy for each reference of the query.
 type answer struct {
 	Copies []hostCopy `json:"copies"`
 

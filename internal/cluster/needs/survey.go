@@ -29,10 +29,12 @@ type copies map[string]hostCopy
 // survey asks all hosts, and asks again for each level of filters that refer to others.
 func (k *Keeper) survey(ctx context.Context, group hosts.Group, demand Demand, m mode) (survey, error) {
 	s := survey{salt: rand.Text(), needs: maps.Clone(demand.Needs), copies: map[objects.Ref]copies{}, answered: group.Names}
-	q := query{Salt: s.salt, HasChanged: m.announces, IsPreview: m.isPreview}
+	q := query{Salt: s.salt, IsPreview: m.isPreview}
 	for q.Refs = s.unasked(); len(q.Refs) > 0; q.Refs = s.unasked() {
 		answers, missing := hosts.Each(ctx, group.Within(callTimeout), func(ctx context.Context, host string) (answer, error) {
-			return k.ask(ctx, host, q)
+			own := q
+			own.HasChanged = slices.Contains(m.informs, host)
+			return k.ask(ctx, host, own)
 		})
 		if err := missing.Of(k.Host); err != nil {
 			return survey{}, err
@@ -42,7 +44,7 @@ func (k *Keeper) survey(ctx context.Context, group hosts.Group, demand Demand, m
 		s.followFilters()
 
 		group = hosts.Group{Self: k.Host, Names: s.answered}
-		q.HasChanged = false
+		m.informs = nil
 	}
 	return s, nil
 }

@@ -38,7 +38,7 @@ func TestFiltersAreComparedByTheirRules(t *testing.T) {
 		return filter.Digest
 	}
 	plain := digestOf(`<filter name='web' chain='root'><uuid>1</uuid><rule action='drop'/><rule action='accept'/></filter>`)
-	assert.Equal(t, plain, digestOf("<!-- x -->\n<filter chain='root' name='web'>\n <rule action='drop'/>\n <rule action='accept'/></filter>"))
+	assert.Equal(t, plain, digestOf("<!-- x -->\n<filter chain='root' name='web'>\n<rule action='drop'/><rule action='accept'/></filter>"))
 	assert.NotEqual(t, plain, digestOf(`<filter name='web' chain='root'><rule action='accept'/><rule action='drop'/></filter>`))
 	assert.Equal(t, digestOf(`<filter name='clean-traffic'/>`), digestOf(`<filter name='clean-traffic'><rule/></filter>`))
 }

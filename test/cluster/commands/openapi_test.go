@@ -82,6 +82,7 @@ func TestOpenAPIConformance(t *testing.T) {
 	s.call(200, api.RouteHA, nil)
 	s.call(200, api.RouteGuestSettings+"?guest=brief", nil)
 	s.call(400, api.RouteGuestConsole, api.ConsoleRequest{Guest: "brief"}) // without the upgrade
+	s.run(api.KindHostSync, api.HostSyncArgs{Host: "kvm-a"})
 	r.AddDeadHost()
 	s.run(api.KindHostRemove, api.HostRemoveArgs{Host: "kvm-x"})
 

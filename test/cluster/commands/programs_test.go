@@ -73,6 +73,7 @@ var budgets = map[string]cost{
 	"host.drain":              {2, 0, 6, 2},
 	"host.remove":             {5, 0, 7, 4},
 	"host.restore":            {1, 0, 9, 2},
+	"host.sync":               {3, 0, 3, 0},
 	"snapshot.create":         {8, 5, 16, 1},
 	"snapshot.create first":   {9, 5, 15, 1},
 	"snapshot.create stopped": {8, 6, 16, 1},
@@ -282,6 +283,7 @@ func (r *programRig) programStory() {
 	r.count("guest.reboot", api.StopArgs{Guest: "vm1", Force: true})
 	r.count("host.drain", api.DrainArgs{Host: "kvm-a"})
 	r.count("host.restore", api.HostRestoreArgs{Host: "kvm-a"})
+	r.count("host.sync", api.HostSyncArgs{Host: "kvm-a"})
 	r.count("cluster.balance", api.BalanceArgs{})
 	r.count("snapshot.create first", rig.SnapshotOfVM1("two"))
 	r.count("snapshot.create", rig.SnapshotOfVM1("three"))

@@ -94,9 +94,9 @@ func (n needy) alarms(h *cluster.Host) string {
 }
 
 func (n needy) sync(h *cluster.Host) (result api.HostSyncResult) {
-	verdict := n.MustAsk(h, api.KindHostSync, api.HostSyncArgs{Host: h.Name}).End()
-	require.Equal(n.T, command.Done, verdict.Outcome, verdict.Reason)
-	require.NoError(n.T, json.Unmarshal(verdict.Answer, &result))
+	work := n.MustAsk(h, api.KindHostSync, api.HostSyncArgs{Host: h.Name})
+	work.EndsAs(command.Done)
+	require.NoError(n.T, json.Unmarshal(work.Result, &result))
 	return result
 }
 
@@ -118,7 +118,7 @@ func TestSecretFollowsItsGuest(t *testing.T) {
 	assert.Regexp(t, "private='yes'.*<description>tpm", definition)
 	assert.Empty(t, n.sync(n.C).Changes, "an excluded host gets nothing")
 
-	n.restrictTo()
+	n.restrictTo("kvm-a", "kvm-b", "kvm-c")
 	n.settle()
 	assert.Equal(t, secretValue, n.values(neededSecret)[2])
 	for _, h := range n.Cluster.Hosts {
@@ -294,7 +294,7 @@ func TestHostSyncGivesNetworksAndListsTheRest(t *testing.T) {
 	network(n.A, "routed", "<ip address='10.0.1.1'/>")
 	network(n.B, "routed", "<ip address='10.0.2.1'/>")
 	network(n.A, "uplink", "<forward mode='bridge'/><bridge name='br0'/>")
-	n.SucceedsOn(n.A, api.KindAccessGrant, api.AccessGrantArgs{Group: "daemon", Tag: "web", Role: api.RoleConsole})
+	n.SucceedsOn(n.A, api.KindAccessGrant, api.AccessGrantArgs{Group: "daemon", Tag: "web", Role: api.RoleConsole}) // every system has it
 
 	result := n.sync(n.C)
 	assert.Equal(t, []string{

@@ -4,7 +4,6 @@ package scenario
 
 import (
 	"os"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,9 +15,9 @@ import (
 	"virtlvm/test/e2e/guides"
 )
 
-// TestReplace needs hosts with watchdogs, as with PROFILE=uml or container.
+// TestReplace needs two hosts with watchdogs and the real LVM, as with PROFILE=uml.
 func TestReplace(t *testing.T) {
-	minutes.run(t, scenario{"wiped_host", replaceWipedHost, true})
+	realLVM.run(t, scenario{"wiped_host", replaceWipedHost, true})
 }
 
 const (
@@ -26,12 +25,14 @@ const (
 	replacedValue  = "the-only-key-of-vault"
 )
 
-// replacedGuest runs an encrypted HA guest, whose secret and network are defined only on this host.
+// replacedGuest runs an encrypted HA guest, whose secret is defined only on this host.
 const replacedGuest = `set -e
 echo "<secret private='yes'><uuid>` + replacedSecret + `</uuid></secret>" | virsh -q secret-define /dev/stdin
 printf ` + replacedValue + ` | virsh -q secret-set-value ` + replacedSecret + ` --plain --file /dev/stdin
-echo '<network><name>vault-lan</name></network>' | virsh -q net-define /dev/stdin
+echo "<network><name>vault-lan</name><forward mode='open'/><dns enable='no'/><ip address='10.79.0.1' prefix='24'/></network>" |
+	virsh -q net-define /dev/stdin
 virsh -q 'net-start vault-lan; net-autostart vault-lan'
+virtlvm host sync kvm-b
 truncate -s 16M /srv/vault.raw
 virtlvm guest create vault --image /srv/vault.raw --vg vg_san --memory 48M --network vault-lan
 virtlvm guest attach vault --size 16M --secret ` + replacedSecret + `
@@ -40,7 +41,7 @@ virtlvm ha enable vault`
 
 // replaceWipedHost types the guide for a host that is replaced. The new host then takes over an encrypted guest.
 func replaceWipedHost(e *env) {
-	if !e.c.Profile.Container && !e.c.Profile.UML {
+	if !e.c.Profile.UML {
 		e.Skip("the hosts have no watchdogs")
 	}
 	page, err := guides.Guide{Page: "set-up-hosts"}.Read(os.DirFS("../.."))
@@ -51,12 +52,13 @@ func replaceWipedHost(e *env) {
 	e.step(e.a, replacedGuest)
 	e.until(e.b, "test -e /etc/libvirt/secrets/"+replacedSecret+".base64")
 	require.NoError(e, e.b.Kill())
-	e.until(e.a, "virtlvm host list | grep -E '^kvm-b +dead'")
+	require.NoError(e, e.b.Reinstall(e.ctx))
+	e.until(e.a, "virtlvm host list | grep -E '^kvm-b .* dead '")
 	for _, x := range examples {
 		host := e.a
 		if strings.HasPrefix(x.Command, "virtlvm setup") {
 			host = e.b
-			e.reinstall(host)
+			e.installOnNewHost(host)
 		}
 		e.step(host, "echo y | script -qec "+cluster.Quote("stty cols 140 -echo; "+x.Command)+" /dev/null")
 	}
@@ -72,7 +74,7 @@ func replaceWipedHost(e *env) {
 	require.NoError(e, e.a.Kill())
 	e.until(e.b, "virsh domstate vault | grep running")
 	e.Logf("kvm-b has restarted the guest after %.0f s", time.Since(failed).Seconds())
-	assert.True(e, slices.Equal([]*cluster.Host{e.b}, e.runners("vault")))
+	assert.Equal(e, []*cluster.Host{e.b}, e.runners("vault"))
 	assert.Contains(e, e.must(e.b, "virsh qemu-monitor-command vault --hmp info block"), "encrypted")
 
 	e.step(e.b, "virtlvm guest stop vault --force")
@@ -85,9 +87,7 @@ func replaceWipedHost(e *env) {
 	}
 }
 
-// reinstall gives a host that is off a new operating system, and the package.
-func (e *env) reinstall(h *cluster.Host) {
-	require.NoError(e, h.Reinstall(e.ctx))
+func (e *env) installOnNewHost(h *cluster.Host) {
 	e.must(h, "test ! -e /var/lib/virtlvm -a ! -e /etc/libvirt/secrets/"+replacedSecret+".xml")
 	_, err := h.InstallDeb(e.ctx, suite.debs.New)
 	require.NoError(e, err)
