@@ -60,8 +60,10 @@ type Options struct {
 	Entries  func() []registration.Entry
 	Discover func(context.Context) error
 	// Hosts returns all hosts, including this one.
-	Hosts   func(context.Context) hosts.Group
-	Removed func(host string) bool
+	Hosts func(context.Context) hosts.Group
+	// Removed answers from the latest survey of the VGs, and RemovedNow lists them.
+	Removed    func(host string) bool
+	RemovedNow func(ctx context.Context, host string) (bool, error)
 	// Copied is called for each object that arrives.
 	Copied func(ref objects.Ref, from string)
 }

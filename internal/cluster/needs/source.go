@@ -183,9 +183,24 @@ func (k *Keeper) value(ctx context.Context, uuid string) ([]byte, error) {
 	return k.Libvirt.Passphrase(ctx, api.Encryption{UUID: uuid})
 }
 
+// checkMember refuses a removed host. It looks at the storage first, because the host may have been set up again a moment ago.
+func (k *Keeper) checkMember(ctx context.Context, host string) error {
+	if !k.Removed(host) {
+		return nil
+	}
+	isRemoved, err := k.RemovedNow(ctx, host)
+	if err != nil {
+		return err
+	}
+	if isRemoved {
+		return api.Errorf(api.KindForbidden, "%s was removed from the cluster; to join again, run 'virtlvm setup' there", host)
+	}
+	return nil
+}
+
 func (k *Keeper) answerFetch(ctx context.Context, caller string, ref objects.Ref) (parcel, error) {
-	if k.Removed(caller) {
-		return parcel{}, api.Errorf(api.KindForbidden, "%s was removed from the cluster; to join again, run 'virtlvm setup' there", caller)
+	if err := k.checkMember(ctx, caller); err != nil {
+		return parcel{}, err
 	}
 	if ref.Kind == objects.KindFilter {
 		text, err := k.Files.Definition(objects.FilterDir, ref.ID)

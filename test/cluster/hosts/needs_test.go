@@ -331,3 +331,20 @@ func TestHostRemoveKeepsTheOnlyCopyOfASecret(t *testing.T) {
 	args.LoseSecrets = true
 	n.SucceedsOn(n.A, api.KindHostRemove, args)
 }
+
+func TestRemovedHostGetsSecretsOnlyAfterItsReturn(t *testing.T) {
+	n := newNeedy(t, encryptedTPM)
+	n.putSecret(n.A, neededSecret, "", "", secretValue)
+	retag := func(option string) {
+		out, err := n.C.Run("vgchange", option, model.RemovalTag("kvm-b", 1), "vg_san")
+		require.NoError(t, err, out)
+	}
+	retag("--addtag")
+	n.A.Node().Engine.Lockspaces.Survey(ctx)
+	n.B.Node().Needs.Pass(ctx)
+	assert.Contains(t, n.alarms(n.B), "kvm-b was removed from the cluster")
+
+	retag("--deltag")
+	require.True(t, n.A.Node().Needs.Removed("kvm-b"), "kvm-a has not noticed the return")
+	assert.Equal(t, []string{"defined secret " + neededSecret}, n.sync(n.B).Changes)
+}
