@@ -3435,6 +3435,7 @@ components:
             - $ref: '#/components/schemas/GuestSetResult'
             - $ref: '#/components/schemas/StopResult'
             - $ref: '#/components/schemas/HASetResult'
+            - $ref: '#/components/schemas/HostSyncResult'
             - $ref: '#/components/schemas/GuestSnapshotResult'
             - $ref: '#/components/schemas/VGResult'
             - $ref: '#/components/schemas/AssignResult'
@@ -3656,6 +3657,7 @@ components:
         - $ref: '#/components/schemas/HostEvacuateRequest'
         - $ref: '#/components/schemas/HostRemoveRequest'
         - $ref: '#/components/schemas/HostRestoreRequest'
+        - $ref: '#/components/schemas/HostSyncRequest'
         - $ref: '#/components/schemas/SnapshotCreateRequest'
         - $ref: '#/components/schemas/SnapshotDeleteRequest'
         - $ref: '#/components/schemas/SnapshotRepairRequest'
@@ -3735,6 +3737,7 @@ components:
           host.evacuate: '#/components/schemas/HostEvacuateRequest'
           host.remove: '#/components/schemas/HostRemoveRequest'
           host.restore: '#/components/schemas/HostRestoreRequest'
+          host.sync: '#/components/schemas/HostSyncRequest'
           snapshot.create: '#/components/schemas/SnapshotCreateRequest'
           snapshot.delete: '#/components/schemas/SnapshotDeleteRequest'
           snapshot.repair: '#/components/schemas/SnapshotRepairRequest'
@@ -6442,6 +6445,9 @@ components:
           type: string
         host:
           type: string
+        lose_secrets:
+          description: Remove the host even if it has the only copy of a needed secret. What that secret encrypts is lost.
+          type: boolean
     HostRemoveRequest:
       description: Submits host.remove. The type of the result is HostResult.
       x-result: HostResult
@@ -6532,6 +6538,59 @@ components:
           items: {$ref: '#/components/schemas/MigratedGuest'}
         host:
           type: string
+    HostSyncArgs:
+      description: HostSyncArgs gives a host the libvirt secrets, network filters and networks that it lacks.
+      type: object
+      required: [host]
+      additionalProperties: false
+      properties:
+        confirmed:
+          description: The digest of a plan, to run that plan or nothing.
+          type: string
+        host:
+          type: string
+    HostSyncRequest:
+      description: Submits host.sync. The type of the result is HostSyncResult.
+      x-result: HostSyncResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/HostSyncArgs'
+        assume:
+          description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
+          type: array
+          items: {$ref: '#/components/schemas/PlannedGuest'}
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [host.sync]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    HostSyncResult:
+      description: HostSyncResult is the result of host.sync.
+      type: object
+      required: [host, changes, manual]
+      properties:
+        changes:
+          description: human-readable, such as "defined network lan"
+          type: array
+          items: {type: string}
+        host:
+          type: string
+        manual:
+          description: what is left to the administrator; each is also a warning
+          type: array
+          items: {type: string}
     HostVerdict:
       description: HostVerdict says whether a host can run a guest.
       type: object
