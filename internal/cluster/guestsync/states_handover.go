@@ -179,8 +179,33 @@ func (s *States) answerHandOver(ctx context.Context, peer string, message handov
 	}
 	message.Version = model.DirHandedState.Version
 	message.Host = peer
-	message.Offer.shift(time.Since(message.Offer.Now)) // too recent by the delay, so that it outranks every earlier run
+	skew, err := s.skewOf(ctx, message)
+	if err != nil {
+		return api.None{}, err
+	}
+	message.Offer.shift(skew)
 	return api.None{}, s.handoverFile(message.UUID).Write(message)
+}
+
+// skewOf returns how far this host's clock is ahead of that of a handover. A long delay must not pass for that, because the state
+// would then outrank a later run.
+func (s *States) skewOf(ctx context.Context, message handover) (time.Duration, error) {
+	const shorterThanARun = time.Second
+	if apparent := time.Since(message.Offer.Now); apparent.Abs() < shorterThanARun {
+		return apparent, nil // too recent by the delay, so that it outranks every earlier run
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, pullTimeout)
+	defer cancel()
+	asked := time.Now()
+	current, err := callOffer.Do(ctx, s.registry.engine.Remote.Impatient(), message.Host, offerQuery{UUID: message.UUID})
+	if err != nil {
+		return 0, err
+	}
+	if current.Running || current.Now.Sub(message.Offer.Now) > pullTimeout {
+		return 0, undetermined("the handover has arrived too late")
+	}
+	return lookup.ClockSkew(asked, current.Now, time.Now()), nil
 }
 
 // dropHandover removes a handover that a run has outdated. The leases would show that too.
