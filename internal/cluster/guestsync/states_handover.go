@@ -26,7 +26,7 @@ import (
 // Steps:
 //  1. When the guest has stopped and its volumes are released, its host reads the versions of their leases, which must be free.
 //  2. It checks that the guest neither runs nor has saved memory, and only then reads the state.
-//  3. It sends both to the other hosts, which store them.
+//  3. It sends both to the other hosts, which store them unless they have newer state from a third.
 //  4. Before a start locks anything, a stored handover stands in for its host, unless the leases leave room for a later run there.
 //     Every acquisition raises the version of a lease, so no clocks are compared, and no message must have arrived.
 //
@@ -184,7 +184,28 @@ func (s *States) answerHandOver(ctx context.Context, peer string, message handov
 		return api.None{}, err
 	}
 	message.Offer.shift(skew)
-	return api.None{}, s.handoverFile(message.UUID).Write(message)
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	file := s.handoverFile(message.UUID)
+	if stored, found, err := file.Read(); found && err == nil && stored.supersedes(message) {
+		return api.None{}, nil
+	}
+	return api.None{}, file.Write(message)
+}
+
+// supersedes reports whether a handover has newer state than that of another host, which has missed a run.
+func (h handover) supersedes(other handover) bool {
+	if h.Host == other.Host {
+		return false
+	}
+	for name, piece := range h.Offer.Pieces {
+		theirs, offered := other.Offer.Pieces[name]
+		if offered && piece.Digest != theirs.Digest && piece.Time.After(theirs.Time) {
+			return true
+		}
+	}
+	return false
 }
 
 // skewOf returns how far this host's clock is ahead of that of a handover. A long delay must not pass for that, because the state

@@ -5,6 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/test/cluster"
+	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
 )
 
@@ -37,4 +41,24 @@ func TestDelayedHandoverDoesNotOutrankALaterRun(t *testing.T) {
 	r.B.StopDaemon()
 	r.StartOn(r.A)
 	assertState(r, r.A, "third")
+}
+
+func TestReturningHostLeavesANewerHandover(t *testing.T) {
+	suite.Ordinary(t)
+	r := rig.New(t, "kvm-c")
+	c := r.Cluster.Hosts["kvm-c"]
+	cluster.Define(t, c, "vm1", 1, cluster.Disk{Path: "vm1"})
+	for _, h := range []*cluster.Host{r.A, r.B, c} {
+		r.ExtendVM1(h, "<nvram>"+rig.ColdNVRAM+"</nvram>", rig.EmulatedTPM(""))
+		r.PutFile(h, "/usr/bin/swtpm", "")
+	}
+	runWithState(r, r.B, "first")
+	r.Cluster.Cut.Set(func(from, to, _ string) bool { return from == "kvm-b" || to == "kvm-b" })
+	runWithState(r, r.A, "second")
+
+	r.Cluster.Cut.Set(nil)
+	r.B.Node().Registry.States().HandOverAll(ctx)
+	r.A.StopDaemon()
+	require.NoError(t, c.Virt.Start(ctx, "vm1"))
+	assertState(r, c, "second")
 }
