@@ -112,7 +112,10 @@ func childOf(ctx context.Context, c api.Command) Child {
 		child.Status = ChildFailed
 	}
 	for _, w := range c.Warnings {
-		api.Warn(ctx, w.Code, w.Host, "%s: %s", child.Subject(), w.Message)
+		if isAboutTheHost := w.Code == api.WarnNotChecked && w.Host != ""; !isAboutTheHost { // otherwise once is enough
+			w.Message = child.Subject() + ": " + w.Message
+		}
+		api.Warn(ctx, w.Code, w.Host, "%s", w.Message)
 	}
 	return child
 }
