@@ -68,15 +68,21 @@ func (k guestImport) checkWatches(ctx context.Context, host string, isDown bool)
 	if host == k.Host {
 		return nil
 	}
-	if isDown {
-		guests, err := profile.In(k.Dirs.State).Guests(host) // only later releases report
-		if err != nil || guests != nil {
+	absence := "is down"
+	if !isDown {
+		err := api.CallHello.Send(ctx, k.Peers, host, api.None{})
+		if err == nil || api.Answered(err) {
 			return err
 		}
-		return deps.Undetermined("%s is down, and may have a release that would not notice a change of the source; "+
-			"start or remove that host, or omit --start-now", host)
+		absence = "does not answer"
 	}
-	return api.CallHello.Send(ctx, k.Peers, host, api.None{})
+
+	guests, err := profile.In(k.Dirs.State).Guests(host) // only later releases report
+	if err != nil || guests != nil {
+		return err
+	}
+	return deps.Undetermined("%s %s, and may have a release that would not notice a change of the source; "+
+		"start or remove that host, or omit --start-now", host, absence)
 }
 
 // defers reports whether a disk is copied after the start. A read-only one is not, because its guest has no exclusive lock.
