@@ -116,7 +116,11 @@ func (v *Volume) undeclared() error {
 			return api.Errorf(api.KindUnknown, "the format of %s cannot be determined: it %s; specify the format", v.Name(), Describe(u))
 		}
 	}
-	return v.Incomplete
+	if v.Incomplete == nil {
+		return nil
+	}
+	text := fmt.Sprintf("%s has no tag %sFORMAT, so only a guest can tell its format: %v", v.Name(), model.TagFormat, v.Incomplete)
+	return api.WrapError(api.KindOf(v.Incomplete), text, v.Incomplete)
 }
 
 func origin(u api.VolumeUse) string {

@@ -19,7 +19,7 @@ func (k restorer) checkSilent(ctx context.Context, p plan, g lookup.Guest) error
 		err = silence.Wait(g.Hosts.Silent, "no lock of the lost storage can show whether the guest still runs there")
 	}
 	if err != nil {
-		return deps.Undetermined("cannot restore guest %s: %v", p.Name, err)
+		return deps.Undetermined("cannot restore guest %s: %v, or restore to a new guest with --name", p.Name, err)
 	}
 	return nil
 }
