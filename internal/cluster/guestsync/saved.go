@@ -399,7 +399,7 @@ func (r *Registry) DiscardSaved(ctx context.Context, uuid string, hosts []string
 	}
 
 	if !r.Registered(uuid) {
-		r.states.discarded.Store(uuid, true)
+		r.states.discarded.Store(uuid, time.Now())
 	}
 	r.reread(ctx, uuid)
 	if known := r.memory(uuid).entry.Guest; known == nil || known.Run.SavedOn() == "" {

@@ -3,6 +3,7 @@ package guestsync
 import (
 	"context"
 	"slices"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/profile"
@@ -13,7 +14,7 @@ import (
 // a managed-save image of it. holder is that host, or "".
 func (s *States) checkReportedImage(ctx context.Context, dom *domain.Domain, holder string) error {
 	r := s.registry
-	if _, isDiscarded := s.discarded.Load(dom.UUID); isDiscarded || holder == "" || r.engine.Scope.Removed(holder) {
+	if s.wasJustDiscarded(dom.UUID) || holder == "" || r.engine.Scope.Removed(holder) {
 		return nil
 	}
 	if kept, _ := profile.In(r.State).Profile(holder); !slices.Contains(kept.Saved, dom.UUID) {
@@ -27,6 +28,15 @@ func (s *States) checkReportedImage(ctx context.Context, dom *domain.Domain, hol
 		return savedOnAbsentHost(dom.Name, holder)
 	}
 	return answer.refusal(holder)
+}
+
+// wasJustDiscarded reports whether a guest's saved memory is given up for this start. After a start that has failed, the guest may
+// have been saved anew.
+func (s *States) wasJustDiscarded(uuid string) bool {
+	const lasts = 5 * time.Minute
+	stored, _ := s.discarded.Load(uuid)
+	at, found := stored.(time.Time)
+	return found && time.Since(at) < lasts
 }
 
 func savedOnAbsentHost(guest, host string) error {

@@ -37,7 +37,7 @@ type States struct {
 
 	mu        sync.Mutex // serializes the changes of notes
 	restoring sync.Map   // has the UUID of each guest between its restore hook and its prepare hook
-	discarded sync.Map   // has the UUID of each guest whose saved memory is given up, until it has started
+	discarded sync.Map   // has the time at which the saved memory of a guest was given up, by UUID, until it has started
 	delivered sync.Map   // has the edition of the latest handover for each delivery
 }
 

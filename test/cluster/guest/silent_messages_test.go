@@ -3,12 +3,14 @@ package guest
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
 )
@@ -51,4 +53,20 @@ func TestStartNowNeedsNoSilentHost(t *testing.T) {
 	args, _ := vmwareGuest(t)
 	_, _, err := planImport(r, args, true)
 	require.NoError(t, err)
+}
+
+func TestEarlierDiscardGivesUpNoLaterImage(t *testing.T) {
+	suite.Ordinary(t)
+	withSilentSite(t, func(t *testing.T, s silentSite) {
+		s.must(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/vm2", Size: 4 << 20})
+		cluster.Define(t, s.A, "vm2", 2, cluster.Disk{Path: "vm2"})
+		cluster.Define(t, s.b, "vm2", 2, cluster.Disk{Path: "vm2"})
+		require.NoError(t, s.A.Node().Registry.DiscardSaved(ctx, cluster.UUID(2), nil)) // for a start that then fails
+		time.Sleep(10 * time.Minute)
+
+		require.NoError(t, s.b.Virt.Start(ctx, "vm2"))
+		require.NoError(t, s.b.Virt.ManagedSave(ctx, "vm2"))
+		s.silenceB()
+		require.ErrorContains(t, s.A.Virt.Start(ctx, "vm2"), "it has a managed-save image on kvm-b")
+	})
 }
