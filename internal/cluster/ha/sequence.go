@@ -8,6 +8,9 @@ import (
 const (
 	// patience is how long lower priorities wait for guests that make no progress. It exceeds sanlock's default expiry.
 	patience = 3 * time.Minute
+	// briefPatience applies instead to a guest that is due, and that this host cannot run. By then, every host that can has had its
+	// turn, even if the guest overcommits it.
+	briefPatience = time.Minute
 	// flapping is the number of recent restarts from which nothing waits for a guest.
 	flapping = 3
 )
@@ -21,11 +24,12 @@ type sighting struct {
 	stage   stage
 	since   time.Duration // uptime
 	until   time.Duration // end of its delay
+	heldAt  time.Duration // when it last waited for a higher priority
 	skipped bool
 }
 
-// lowest returns the lowest priority that may start now.
-func (s *sequence) lowest(guests []guest, now time.Duration) int {
+// lowest returns the lowest priority that may start now. isForOthers selects the guests to which briefPatience applies.
+func (s *sequence) lowest(guests []guest, now time.Duration, isForOthers func(guest) bool) int {
 	seen, progress := map[string]sighting{}, map[int]time.Duration{}
 	var tracked []guest
 	for _, g := range guests {
@@ -47,9 +51,17 @@ func (s *sequence) lowest(guests []guest, now time.Duration) int {
 	lowest := math.MinInt
 	for _, g := range byPriority(tracked) {
 		last := seen[g.UUID]
+		if lowest > g.Guest.HA.Priority {
+			last.heldAt = now
+			seen[g.UUID] = last
+		}
+		limit := patience
+		if last.stage == due && now-last.heldAt > briefPatience && isForOthers(g) {
+			limit = briefPatience
+		}
 		stalled := true
 		for priority, at := range progress {
-			stalled = stalled && (priority < g.Guest.HA.Priority || now-at > patience)
+			stalled = stalled && (priority < g.Guest.HA.Priority || now-at > limit)
 		}
 		if stalled && !last.skipped && last.stage != up { // the next priority gets its own time
 			last.skipped, last.since, progress[g.Guest.HA.Priority-1] = true, now, now

@@ -108,7 +108,8 @@ func (s *Supervisor) Pass(ctx context.Context) time.Duration {
 	guests, began := s.watch.tables.guests(entries), s.Uptime()
 	s.publish(entries, guests)
 	layout := s.watch.tables.layout(entries)
-	lowest, order := s.sequence.lowest(guests, began), lazy.Value(func() map[string][]string { return orders(guests, layout) })
+	lowest := s.sequence.lowest(guests, began, s.isForOthers)
+	order := lazy.Value(func() map[string][]string { return orders(guests, layout) })
 	next, turns, problems := task.UntilTick(ctx, idlePause), map[string]turn{}, map[string]*alarm.Problem{}
 	var ready, soon []guest
 	for _, g := range guests {
@@ -218,7 +219,7 @@ func (s *Supervisor) turnOf(g guest, orders func() map[string][]string) turn {
 		return previous
 	}
 	order, step := orders()[g.UUID], stagger
-	if s.Uptime()-s.watch.joinedAt < joinWindow && !s.watch.sawDeath(g) {
+	if s.followsJoin(g) {
 		step = joinStagger
 	}
 	t := newTurn(g, s.Host, order, s.Uptime(), step)
@@ -228,6 +229,20 @@ func (s *Supervisor) turnOf(g guest, orders func() map[string][]string) turn {
 		t.problem = previous.problem
 	}
 	return t
+}
+
+// followsJoin reports whether the hosts may have noticed at different times that a guest is due.
+func (s *Supervisor) followsJoin(g guest) bool {
+	return s.Uptime()-s.watch.joinedAt < joinWindow && !s.watch.sawDeath(g)
+}
+
+// isForOthers reports whether this host cannot run a guest, and neither a group nor a join delays the turns of the others.
+func (s *Supervisor) isForOthers(g guest) bool {
+	if g.Rules().HasGroup() || s.followsJoin(g) {
+		return false
+	}
+	fit, isEvaluated := s.fits[g.Guest.Definition.Digest]
+	return !g.Rules().Allows(s.Host) || isEvaluated && fit.Against(0) != ""
 }
 
 // evaluate determines whether this host can run the guests, unless that is known.
