@@ -1,6 +1,13 @@
 package objects
 
-import "slices"
+import (
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/beevik/etree"
+)
 
 // Filter describes a network filter.
 type Filter struct {
@@ -27,7 +34,57 @@ func ParseFilter(text string) (Filter, error) {
 	}
 	filter := Filter{Name: root.SelectAttrValue("name", ""), Digest: "built-in", Refers: filterRefs(root.SelectElements("filterref"))}
 	if !slices.Contains(builtinFilters, filter.Name) {
+		normalize(root)
 		filter.Digest = digest(root, "uuid")
 	}
 	return filter, nil
+}
+
+// chainPriorities are libvirt's defaults, by the protocol with which the name of a chain begins.
+var chainPriorities = map[string]string{
+	"root": "0", "stp": "-810", "mac": "-800", "vlan": "-750", "ipv4": "-700", "ipv6": "-600", "arp": "-500", "rarp": "-400",
+}
+
+// normalize removes the usual differences between a file that an administrator has installed and the copy that libvirt stores for it.
+func normalize(filter *etree.Element) {
+	dropDefault := func(e *etree.Element, attribute, value string) {
+		if e.SelectAttrValue(attribute, "") == value {
+			e.RemoveAttr(attribute)
+		}
+	}
+	for protocol, priority := range chainPriorities {
+		if strings.HasPrefix(filter.SelectAttrValue("chain", "root"), protocol) {
+			dropDefault(filter, "priority", priority)
+		}
+	}
+	dropDefault(filter, "chain", "root")
+
+	for _, rule := range filter.SelectElements("rule") {
+		dropDefault(rule, "priority", "500")
+		dropDefault(rule, "statematch", "true")
+		for _, protocol := range rule.ChildElements() {
+			dropDefault(protocol, "match", "yes")
+			for i, attribute := range protocol.Attr {
+				protocol.Attr[i].Value = normalValue(attribute.Key, attribute.Value)
+			}
+		}
+	}
+}
+
+// normalValue returns one spelling of the value of a protocol's attribute.
+func normalValue(attribute, value string) string {
+	if strings.HasPrefix(value, "$") { // a variable
+		return value
+	}
+	switch {
+	case attribute == "state":
+		return strings.Join(slices.Sorted(strings.SplitSeq(strings.ToUpper(value), ",")), ",")
+	case strings.HasSuffix(attribute, "macaddr"), strings.HasSuffix(attribute, "macmask"):
+		return strings.ToLower(value)
+	case strings.HasSuffix(attribute, "ipmask"):
+		if length, bits := net.IPMask(net.ParseIP(value).To4()).Size(); bits != 0 {
+			return strconv.Itoa(length)
+		}
+	}
+	return value
 }
