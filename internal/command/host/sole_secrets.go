@@ -36,9 +36,9 @@ func (k remove) checkSecrets(ctx context.Context, args api.HostRemoveArgs) ([]so
 	if len(needed) == 0 || args.LoseSecrets {
 		return sole, nil
 	}
-	return nil, deps.InUse("no other host is known to have its copy of %s; start %s and run %s, or define the secret from your own copy; "+
-		"to give up what it encrypts, run %s", strings.Join(needed, ", or of "), args.Host,
-		api.Advise("virtlvm host sync %s", k.Host), api.Advise("virtlvm host remove %s --lose-secrets", args.Host))
+	return nil, deps.InUse("no other host is known to have its copy of %s; start %s and run %s; if that does not copy the secret, "+
+		"define it from your own copy or that in %s there; to give up what it encrypts, run %s", strings.Join(needed, ", or of "), args.Host,
+		api.Advise("virtlvm host sync %s", k.Host), objects.SecretDir, api.Advise("virtlvm host remove %s --lose-secrets", args.Host))
 }
 
 func (k remove) soleSecrets(ctx context.Context, host string) (sole []soleSecret) {
