@@ -28,8 +28,8 @@ import (
 // its copy, and the repetition skips steps 2 and 3.
 
 // Register stores this host's copy of a guest in its record, which it creates in vg if necessary. The guest runs here,
-// or the command holds its disks. It can be repeated.
-func (r *Registry) Register(ctx context.Context, w activation.Work, uuid, name, vg string) error {
+// or the command holds its disks. hosts are the allowed ones of a new registration. It can be repeated.
+func (r *Registry) Register(ctx context.Context, w activation.Work, uuid, name, vg string, hosts ...string) error {
 	writer, err := r.records.Open(ctx, w, uuid, name, vg)
 	if err != nil {
 		return err
@@ -39,7 +39,7 @@ func (r *Registry) Register(ctx context.Context, w activation.Work, uuid, name, 
 	}
 
 	if !writer.Volume.HasTag(model.TagRegistered) {
-		if err := r.writeRegistration(ctx, writer); err != nil {
+		if err := r.writeRegistration(ctx, writer, hosts); err != nil {
 			return err
 		}
 		if err := r.engine.Editor.Retag(ctx, w, writer.Volume, []string{model.TagRegistered}, nil); err != nil {
@@ -70,7 +70,7 @@ func (r *Registry) spreadRegistration(ctx context.Context, uuid, vg string) erro
 }
 
 // writeRegistration saves this host's copy of a guest as a new registration, in place of any remains of an earlier one.
-func (r *Registry) writeRegistration(ctx context.Context, writer *record.Writer) error {
+func (r *Registry) writeRegistration(ctx context.Context, writer *record.Writer, hosts []string) error {
 	changes, local, err := r.localChanges(writer.UUID, writer.Name, true)
 	if err != nil {
 		return err
@@ -85,6 +85,7 @@ func (r *Registry) writeRegistration(ctx context.Context, writer *record.Writer)
 		Guest:    &registration.Guest{Version: registration.Version, ID: rand.Text(), Definition: changes.Definition},
 		sections: writer.Sections,
 	}
+	draft.OwnRules.Hosts = hosts
 	registration.Remove(writer.Sections)
 	draft.takeState(changes)
 

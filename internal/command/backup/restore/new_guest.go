@@ -3,6 +3,7 @@ package restore
 import (
 	"context"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command/shared/membership"
@@ -12,12 +13,18 @@ import (
 func (p plan) definesNewGuest() bool { return p.restoresGuest() && p.Current == "" }
 
 func (k restorer) newGuest(p plan) membership.NewGuest {
-	return membership.NewGuest{Deps: k.Deps, Name: p.Name, UUID: p.UUID}
+	return membership.NewGuest{Deps: k.Deps, Name: p.Name, UUID: p.UUID, Hosts: p.applyTo(api.PlacementRules{}).Hosts}
 }
 
-// planCopy decides what a guest that is restored under another name does not inherit. tags are those in the backup.
-func (k restorer) planCopy(ctx context.Context, p *plan, m backupdir.Manifest, tags []string) error {
-	withheld := membership.Withheld{Restart: m.HA != nil, Rules: !m.Rules().IsZero()}
+// planCopy decides what a guest that is restored under another name inherits. tags and definition are those in the backup.
+func (k restorer) planCopy(ctx context.Context, p *plan, m backupdir.Manifest, tags []string, definition []byte) error {
+	withheld := membership.Withheld{Restart: m.HA != nil, Rules: m.Rules()}
+	if len(membership.KeptHosts(m.Rules().Hosts, definition)) > 0 {
+		withheld.KeptHosts = presentHosts(ctx, k.Deps, m)
+	}
+	if len(withheld.KeptHosts) > 0 {
+		p.Rules = &api.PlacementRules{Hosts: withheld.KeptHosts}
+	}
 	if len(tags) > 0 {
 		isBeside, err := k.originalMayExist(ctx, m)
 		if err != nil {

@@ -288,11 +288,6 @@ func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *pla
 	} else if !p.New {
 		p.Settings = LostSettings(ctx, k.Deps, b.Manifest, p.Lost)
 	}
-	if a.Start && !p.New {
-		if err := p.checkStartHere(k.Deps, p.UUID, p.Name); err != nil {
-			return err
-		}
-	}
 	restored, err := k.readGuest(ctx, *p)
 	if err != nil {
 		return err
@@ -302,12 +297,17 @@ func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *pla
 		return err
 	}
 	if p.New {
-		err = k.planCopy(ctx, p, b.Manifest, restored.dom.Tags)
+		err = k.planCopy(ctx, p, b.Manifest, restored.dom.Tags, restored.xml)
 	} else {
 		err = k.planOld(ctx, p, present, original)
 	}
 	if err != nil {
 		return err
+	}
+	if a.Start {
+		if err := p.checkStartHere(k.Deps, p.UUID, p.Name); err != nil {
+			return err
+		}
 	}
 	if err := k.planIdentities(ctx, p, b); err != nil {
 		return err

@@ -69,17 +69,22 @@ func presentHosts(ctx context.Context, d deps.Deps, m backupdir.Manifest) []stri
 	return known
 }
 
-// checkStartHere refuses to restore a guest with a start if its rules will not allow this host, which is the only one that can run it
-// during the copy.
-func (s Settings) checkStartHere(d deps.Deps, uuid, name string) error {
-	entry, _ := d.Registry.Lookup(uuid)
-	rules := entry.Rules()
+// applyTo returns the rules of a guest once it has the settings.
+func (s Settings) applyTo(rules api.PlacementRules) api.PlacementRules {
 	if s.Rules != nil {
 		rules = *s.Rules
 	}
 	if s.HA != nil {
 		rules = rules.Changed(api.RuleChange{Hosts: s.HA.Hosts})
 	}
+	return rules
+}
+
+// checkStartHere refuses to restore a guest with a start if its rules will not allow this host, which is the only one that can run it
+// during the copy.
+func (s Settings) checkStartHere(d deps.Deps, uuid, name string) error {
+	entry, _ := d.Registry.Lookup(uuid)
+	rules := s.applyTo(entry.Rules())
 	if rules.Allows(d.Host) {
 		return nil
 	}

@@ -2,9 +2,11 @@ package clone
 
 import (
 	"context"
+	"strings"
 
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/membership"
 )
 
 func (k guestClone) Explain(ctx context.Context, d *command.Description, p plan) error {
@@ -34,6 +36,9 @@ func (k guestClone) Explain(ctx context.Context, d *command.Description, p plan)
 			content = disk.method()
 		}
 		d.Change(guest, "disk "+disk.Target, "", disk.To+", "+content)
+	}
+	if hosts := membership.KeptHosts(k.newGuest(p).Hosts, definition); len(hosts) > 0 {
+		d.Change(guest, "allowed hosts", "", strings.Join(hosts, ", "))
 	}
 	p.Seed.Explain(d, guest)
 	if p.HA || p.Start {

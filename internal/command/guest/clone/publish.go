@@ -62,7 +62,8 @@ func (k guestClone) Install(ctx context.Context, w activation.Work, p plan) (str
 }
 
 func (k guestClone) newGuest(p plan) membership.NewGuest {
-	return membership.NewGuest{Deps: k.Deps, Name: p.Name, UUID: p.UUID}
+	original, _ := k.Registry.Lookup(p.Guest)
+	return membership.NewGuest{Deps: k.Deps, Name: p.Name, UUID: p.UUID, Hosts: original.Rules().Hosts}
 }
 
 func (k guestClone) Withdraw(_ context.Context, _ activation.Work, p plan) (note string, _ error) {

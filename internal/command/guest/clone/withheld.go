@@ -16,7 +16,8 @@ func (k guestClone) withheld(src source, a api.CloneArgs) []string {
 	return membership.Withheld{
 		Tags:      slices.DeleteFunc(slices.Clone(src.Tags), func(tag string) bool { return slices.Contains(a.Tags, tag) }),
 		Restart:   entry.Guest != nil && entry.Guest.HA != nil && !a.HA,
-		Rules:     !entry.Rules().IsZero(),
+		Rules:     entry.Rules(),
+		KeptHosts: membership.KeptHosts(entry.Rules().Hosts, src.xml),
 		Autostart: err == nil,
 	}.List()
 }

@@ -35,7 +35,7 @@ type Registry interface {
 	CancelRestart(uuid string) (inProgress bool)
 	SetStopped(ctx context.Context, uuid string) error
 	Resolve(ctx context.Context, uuid, host string) error
-	Register(ctx context.Context, w activation.Work, uuid, name, vg string) error
+	Register(ctx context.Context, w activation.Work, uuid, name, vg string, hosts ...string) error
 	Unregister(ctx context.Context, w activation.Work, uuid, volume string) error
 	MoveRecord(ctx context.Context, w activation.Work, uuid, vg string) error
 	AnnounceRecord(ctx context.Context, uuid, vg string)

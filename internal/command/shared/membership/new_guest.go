@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -21,6 +22,8 @@ import (
 type NewGuest struct {
 	deps.Deps
 	Name, UUID string
+	// Hosts are the allowed hosts of its original. See KeptHosts.
+	Hosts []string
 }
 
 // Register stores the guest in a record in a VG. It can be repeated. Unless the error is retryable, the guest is not registered.
@@ -28,7 +31,11 @@ func (g NewGuest) Register(ctx context.Context, w activation.Work, vg string) er
 	if !g.Intents().HoldsRecord(w, g.UUID) { // otherwise the command would conflict with its own hold
 		w.Guest = g.UUID
 	}
-	failure := g.Registry.Register(ctx, w, g.UUID, g.Name, vg)
+	hosts, err := g.keptHosts()
+	if err != nil {
+		return err
+	}
+	failure := g.Registry.Register(ctx, w, g.UUID, g.Name, vg, hosts...)
 	if failure == nil || deps.Retryable(ctx, failure) {
 		return failure
 	}
@@ -42,6 +49,14 @@ func (g NewGuest) Register(ctx context.Context, w activation.Work, vg string) er
 	}
 	api.Warn(ctx, api.WarnNotUpdated, "", "the other hosts may not have its definition yet (%v)", failure)
 	return nil
+}
+
+func (g NewGuest) keptHosts() ([]string, error) {
+	if len(g.Hosts) == 0 {
+		return nil, nil
+	}
+	definition, err := g.Local().Document(g.Name)
+	return KeptHosts(g.Hosts, definition), err
 }
 
 // IsRegistered reports whether the guest's record in a VG has passed the commit point of a registration.
@@ -80,7 +95,11 @@ func (g NewGuest) RegisterIfPossible(ctx context.Context, w activation.Work) (no
 			api.Advise("virtlvm guest register %s", g.Name))
 		return "", nil
 	}
-	return "; it " + registered, nil
+	note = "; it " + registered
+	if entry, _ := g.Registry.Lookup(g.UUID); len(g.Hosts) > 0 && len(entry.Rules().Hosts) > 0 {
+		note += "; it may run only on " + strings.Join(entry.Rules().Hosts, " or ") + ", so that its secrets reach no other host"
+	}
+	return note, nil
 }
 
 // recordVG returns the VG of the guest's first exclusive disk. The error says why the guest cannot be registered.
