@@ -47,6 +47,9 @@ func surroundingNeeds(dom *etree.Element) (all []Need) {
 	if dom.FindElement("devices/vsock") != nil {
 		all = append(all, Need{Type: Path, Name: "/dev/vhost-vsock", For: "the vsock device"})
 	}
+	if slices.ContainsFunc(dom.FindElements("devices/graphics"), usesOpenGL) { // libvirt chooses a render node there
+		all = append(all, Need{Type: Path, Name: "/dev/dri", For: "the console"})
+	}
 	for _, backend := range dom.FindElements("devices/rng/backend[@model='random']") {
 		if path := strings.TrimSpace(backend.Text()); path != "" && path != "/dev/random" && path != "/dev/urandom" {
 			all = append(all, Need{Type: Path, Name: path, For: "the random number generator"})
@@ -63,6 +66,12 @@ func surroundingNeeds(dom *etree.Element) (all []Need) {
 		}
 	}
 	return all
+}
+
+// usesOpenGL reports whether a <graphics> element needs a render node.
+func usesOpenGL(graphics *etree.Element) bool {
+	return graphics.SelectAttrValue("type", "") == "egl-headless" ||
+		graphics.SelectAttrValue("type", "") == "spice" && graphics.FindElement("gl[@enable='yes']") != nil
 }
 
 // addressNeeds returns the addresses on which the consoles listen. One that libvirt has filled in, from qemu.conf or from a network,
