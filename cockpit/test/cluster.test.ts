@@ -505,6 +505,6 @@ test("the dead host's alarm is silenced, and the host is removed", async () => {
   await send(alarm, "Silence");
   await alarm.getByText("Silenced until").waitFor();
   await visit(page, "Hosts");
-  await act(row(page, "kvm-a"), "Remove", undefined, "kvm-a");
+  await act(row(page, "kvm-a"), "Remove", {}, "kvm-a");
   await cell("kvm-a", "dead").waitFor({ state: "detached" });
 });

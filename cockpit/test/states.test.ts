@@ -381,7 +381,7 @@ test("a host that the others cannot replace says why, and the cluster is drained
   assert.doesNotMatch(await row(page, "kvm-b").first().innerText(), /free/);
   await inspect(page, "shortfall");
   assert.equal(await button(page, "Remove").count(), 1);
-  await act(page, "Remove", undefined, "kvm-c");
+  await act(page, "Remove", {}, "kvm-c");
   assert.deepEqual(submitted(), { kind: "host.remove", args: { host: "kvm-c" } });
   await act(page, "Drain", {});
   assert.deepEqual(submitted(), { kind: "host.drain", args: { host: "kvm-a" } });
