@@ -1,6 +1,7 @@
 package random
 
 import (
+	"os"
 	"slices"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/all"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/libvirt/objects"
 	"virtlvm/test/admin"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
@@ -58,11 +60,24 @@ func makeEffective(sim *rig.AdminSim, r admin.Request) {
 		sim.Submit(r.Host, opposite, api.RegisterArgs{Guest: args.Guest})
 	case api.BackupPruneArgs:
 		sim.Submit(r.Host, api.KindBackupCreate, api.BackupCreateArgs{Guest: args.Guest, Dir: args.Dir})
+	case api.HostSyncArgs:
+		defineNetworkExceptOn(sim, args.Host)
 	case api.RegisterArgs:
 		if r.Kind == api.KindGuestRegister {
 			sim.Submit(r.Host, api.KindHADisable, args)
 			sim.Submit(r.Host, api.KindGuestUnregister, args)
 		}
+	}
+}
+
+func defineNetworkExceptOn(sim *rig.AdminSim, lacking string) {
+	for name, h := range sim.Cluster.Hosts {
+		if name == lacking {
+			continue
+		}
+		dir := h.Dir + objects.NetworkDir
+		require.NoError(sim.T, os.MkdirAll(dir, 0o700))
+		require.NoError(sim.T, os.WriteFile(dir+"/spare.xml", []byte("<network><name>spare</name></network>"), 0o600))
 	}
 }
 
