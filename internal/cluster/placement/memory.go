@@ -67,7 +67,7 @@ type Pages struct {
 // readPages returns the huge pages of a host with total bytes of memory, by their size. See admin-guide/mm/hugetlbpage in the
 // kernel's documentation.
 func readPages(root string, total int64) map[int64]Pages {
-	dirs, _ := filepath.Glob(root + "/sys/kernel/mm/hugepages/hugepages-*kB") //nolint:errcheck // the pattern is valid
+	dirs, _ := filepath.Glob(root + "/sys/kernel/mm/hugepages/hugepages-*kB") // the pattern is valid
 	all := map[int64]Pages{}
 	for _, dir := range dirs {
 		var size int64

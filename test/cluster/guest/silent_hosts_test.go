@@ -255,7 +255,7 @@ func TestSilentHostCannotStartWhatIsBeingDestroyed(t *testing.T) {
 				if suite.Sampled() && point%5 != 3 {
 					continue
 				}
-				withSilentSite(t, func(t *testing.T, s silentSite) { isReached = s.startDuring(r, point) })
+				withSilentSite(t, func(_ *testing.T, s silentSite) { isReached = s.startDuring(r, point) })
 			}
 		})
 	}
