@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/peer/hosts"
@@ -93,6 +94,12 @@ func (r *Registry) followNotices(ctx context.Context) {
 	}
 	r.unapplied = nil
 
+	unremoved := r.unremoved
+	r.unremoved = nil
+	for _, uuid := range unremoved {
+		r.logFailure(uuid, r.removeAfterNotice(view.New(ctx), uuid))
+	}
+
 	for _, notice := range []string{model.TagDeleted, model.TagRenamed} {
 		for _, volume := range r.engine.Catalog.CachedTagged(notice + r.engine.Host) {
 			uuid, _ := volume.HasTagOf(model.TagRecord)
@@ -140,7 +147,18 @@ func (r *Registry) followNotice(ctx context.Context, uuid, vg, notice string) er
 		r.Scan(ctx, vg)
 		return nil
 	}
-	return r.removeIfEmpty(ctx, uuid)
+	return r.removeAfterNotice(ctx, uuid)
+}
+
+// removeAfterNotice removes a record that has existed only for its notices. The command that has posted them may still hold the
+// record, and will not remove it, so the next followNotices tries again.
+func (r *Registry) removeAfterNotice(ctx context.Context, uuid string) error {
+	err := r.removeIfEmpty(ctx, uuid)
+	if record.Locked(err) {
+		r.unremoved = append(r.unremoved, uuid)
+		return nil
+	}
+	return err
 }
 
 // followRename gives this host's copy of a guest the name in its record.

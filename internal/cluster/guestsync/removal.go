@@ -43,20 +43,18 @@ func (r *Registry) DropNotices(ctx context.Context, host string) error {
 		// A record without notices may have lost them just before a crash.
 		_, deleting := volume.HasTagOf(model.TagDeleting)
 		if !deleting && !volume.HasTag(model.TagRegistered) {
-			r.logFailure(uuid, r.removeIfEmpty(ctx, uuid))
+			if err := r.removeIfEmpty(ctx, uuid); !record.Locked(err) {
+				r.logFailure(uuid, err)
+			}
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// removeIfEmpty removes a record that has neither sections nor notices, unless somebody else holds it.
+// removeIfEmpty removes a record that has neither sections nor notices. It fails while somebody else holds the record.
 func (r *Registry) removeIfEmpty(ctx context.Context, uuid string) error {
 	return r.inTurn(ctx, uuid, func() error {
 		defer r.releaseRecord(ctx, uuid)
-		err := r.records.RemoveIfEmpty(ctx, registryWork(uuid), uuid)
-		if record.Locked(err) { // by a command, or by another host that does the same
-			return nil
-		}
-		return err
+		return r.records.RemoveIfEmpty(ctx, registryWork(uuid), uuid)
 	})
 }

@@ -39,6 +39,13 @@ func TestHostileDay(t *testing.T) {
 	}
 }
 
+// With this seed, the silent host applies the notice of a deletion while the command still holds the record.
+func TestRecordIsRemovedAfterAnEarlyNotice(t *testing.T) {
+	suite.Ordinary(t)
+	const seed = 1200932
+	runDay(t, seed, func(sim *rig.AdminSim, site admin.Site) error { return admin.SilentDay(sim, site, seed, admin.Tally{}) })
+}
+
 func runDay(t *testing.T, seed uint64, day func(*rig.AdminSim, admin.Site) error) {
 	story, err := onSimulatedHosts(t, seed, day)
 	if err != nil {
