@@ -118,9 +118,9 @@ type Registry struct {
 	refused chan string   // UUIDs of guests whose disks an interrupted command may have blocked
 	slots   chan struct{} // limits the guests that are reconciled at once
 
-	notices   chan struct{} // serializes followNotices, and guards unapplied and unremoved
+	notices   chan struct{} // serializes followNotices, and guards unapplied
 	unapplied []string      // guests whose notices have failed
-	unremoved []string      // guests whose records were locked when their notices were deleted
+	unremoved sync.Map      // has the UUIDs of the guests whose records removeIfEmpty has found locked
 
 	observed atomic.Pointer[running.Snapshot] // the guests of the engine's last pass
 	scans    atomic.Uint64                    // counts the calls of Scan

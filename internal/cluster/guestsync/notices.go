@@ -8,7 +8,6 @@ import (
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
-	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/peer/hosts"
@@ -94,10 +93,9 @@ func (r *Registry) followNotices(ctx context.Context) {
 	}
 	r.unapplied = nil
 
-	unremoved := r.unremoved
-	r.unremoved = nil
-	for _, uuid := range unremoved {
-		r.logFailure(uuid, r.removeAfterNotice(view.New(ctx), uuid))
+	for key := range r.unremoved.Range {
+		uuid, _ := key.(string)
+		r.logFailure(uuid, r.removeIfEmpty(view.New(ctx), uuid))
 	}
 
 	for _, notice := range []string{model.TagDeleted, model.TagRenamed} {
@@ -147,18 +145,7 @@ func (r *Registry) followNotice(ctx context.Context, uuid, vg, notice string) er
 		r.Scan(ctx, vg)
 		return nil
 	}
-	return r.removeAfterNotice(ctx, uuid)
-}
-
-// removeAfterNotice removes a record that has existed only for its notices. The command that has posted them may still hold the
-// record, and will not remove it, so the next followNotices tries again.
-func (r *Registry) removeAfterNotice(ctx context.Context, uuid string) error {
-	err := r.removeIfEmpty(ctx, uuid)
-	if record.Locked(err) {
-		r.unremoved = append(r.unremoved, uuid)
-		return nil
-	}
-	return err
+	return r.removeIfEmpty(ctx, uuid)
 }
 
 // followRename gives this host's copy of a guest the name in its record.

@@ -43,18 +43,23 @@ func (r *Registry) DropNotices(ctx context.Context, host string) error {
 		// A record without notices may have lost them just before a crash.
 		_, deleting := volume.HasTagOf(model.TagDeleting)
 		if !deleting && !volume.HasTag(model.TagRegistered) {
-			if err := r.removeIfEmpty(ctx, uuid); !record.Locked(err) {
-				r.logFailure(uuid, err)
-			}
+			r.logFailure(uuid, r.removeIfEmpty(ctx, uuid))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// removeIfEmpty removes a record that has neither sections nor notices. It fails while somebody else holds the record.
+// removeIfEmpty removes a record that has neither sections nor notices. The command that has posted the notices may still hold
+// the record, and will not remove it, so the next followNotices tries a locked record again.
 func (r *Registry) removeIfEmpty(ctx context.Context, uuid string) error {
 	return r.inTurn(ctx, uuid, func() error {
 		defer r.releaseRecord(ctx, uuid)
-		return r.records.RemoveIfEmpty(ctx, registryWork(uuid), uuid)
+		err := r.records.RemoveIfEmpty(ctx, registryWork(uuid), uuid)
+		if record.Locked(err) {
+			r.unremoved.Store(uuid, true)
+			return nil
+		}
+		r.unremoved.Delete(uuid)
+		return err
 	})
 }
