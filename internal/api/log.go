@@ -73,6 +73,11 @@ type LogEntry struct {
 	DownSeconds int64 `json:"down_seconds,omitempty"`
 	// The number of events or refusals of a flood for which the entry stands. It describes the last of them.
 	Repeats int `json:"repeats,omitempty"`
+
+	// What is known about the outage, in a host.failed, host.silent or host.shutdown. Delegates never see it.
+	Outage *HostOutage `json:"outage,omitempty"`
+	// What the host has found, in a host.booted. Delegates never see it.
+	Found *BootFindings `json:"found,omitempty"`
 }
 
 // Audit returns what the audit log shows of the entry.

@@ -29,6 +29,7 @@ type Host struct {
 	// NoTimeout is set if its leases never expire, so that only fencing frees them.
 	NoTimeout bool
 	Self      bool // this host
+	Left      bool // it is dead because it has released its host lease
 }
 
 // sanlock timing (timeouts.c). A host renews every 2 x io_timeout, and is dead once deadFactor x io_timeout plus its
@@ -155,6 +156,7 @@ func merge(table []hostStatus, seen gets) map[int]Host {
 			h.Gen, h.State = other.gen, other.state
 		case s.timestamp == 0 && s.gen > 0:
 			h.State = model.HostDead // sanlock resets the timestamp of a host that has left
+			h.Left = true
 		case ok && other.gen == h.Gen:
 			h.State = other.state
 			h.checkRenewal(s)
@@ -212,6 +214,7 @@ func (r *Reader) fromDisk(ctx context.Context, vg string, hosts map[int]Host, se
 			switch {
 			case row.timestamp == 0:
 				h.State = model.HostDead
+				h.Left = true
 			case h.Self:
 				h.State = model.HostLive
 			}
