@@ -5,6 +5,17 @@ import "time"
 // RouteHostHistory tells what has happened to a host. Without the parameter, it has only the outages, of all hosts.
 const RouteHostHistory = "/v1/hosts/history" // GET ?host=NAME -> HostHistory
 
+// RoutePeerSigns is the path on which hosts exchange their last signs.
+const RoutePeerSigns = "/v1/peer/signs"
+
+// Values of HostOutage.Contact.
+const (
+	ContactAnswers  = "answers"
+	ContactNoDaemon = "no-daemon" // SSH works
+	ContactNoRoute  = "no-route"  // nothing responds at its address
+	ContactFailed   = "failed"    // for another or an unknown reason
+)
+
 // Causes of a HostOutage.
 const (
 	CauseShutdown = "shutdown" // it was shut down or rebooted cleanly
@@ -22,7 +33,7 @@ const (
 const (
 	FateUnknown   = Unknown     // its host does not answer, and it may still be running
 	FateSurvived  = "survived"  // the outage has ended without its crash
-	FateDown      = "down"      // it has ended, and was not started before its host returned, or until now
+	FateDown      = "down"      // it has ended, and has not been started since
 	FateRestarted = "restarted" // automatically
 	FateStarted   = "started"   // by a command
 	FateMoved     = "moved"     // by a live migration
@@ -60,6 +71,8 @@ type HostOutage struct {
 	VGs []string `json:"vgs,omitempty"`
 	// The outcome of the calls to it: "answers", "no-daemon" (SSH works), "no-route" (nothing responds) or "failed".
 	Contact string `json:"contact,omitempty"`
+	// Its daemon has answered after the renewals had stopped.
+	Outlived bool `json:"outlived,omitempty"`
 	// It has released its leases, or has announced its shutdown.
 	Clean   bool          `json:"clean,omitempty"`
 	Figures []HostFigures `json:"figures,omitempty"` // its last ones, oldest first
