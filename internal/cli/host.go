@@ -46,7 +46,7 @@ func (p *program) hostListCommand() *cli.Command {
 	}.command()
 }
 
-// listedHost is the JSON of `host list` and `host show`.
+// listedHost is the JSON of `host list`.
 type listedHost struct {
 	api.Host
 	Capacity *api.HostCapacity `json:"capacity,omitempty"` // absent unless the host has answered
@@ -74,39 +74,44 @@ func (p *program) hostShowCommand() *cli.Command {
 		args:    "[HOST]",
 		summary: "Show details of a host",
 		text: "Shows the state of HOST, or of this host. See `virtlvm host list` for the meaning of the fields. A table follows with " +
-			"what would become of each of its HA guests if it failed now: which host would restart it, or why none would.",
+			"what would become of each of its HA guests if it failed now: which host would restart it, or why none would.\n\n" +
+			"root and the group virtlvm also see its uptime, its latest entries in the log, and its last outage, even while it is " +
+			"down: when it was last known to work, the most likely cause with the evidence, what became of each guest, and its last " +
+			"figures and error lines. The WAIT columns are the pressure in /proc/pressure. With --json, the last ten outages are included.",
 		example: "virtlvm host show kvm-b",
 		run: func(c *cli.Context, args []string) error {
-			hosts, err := ask(c, slow, listHosts)
-			if err != nil {
-				return err
+			describe := func(conn *client.Client, ctx context.Context) (shownHost, error) {
+				return describeHost(ctx, conn, optional(args))
 			}
-			i := slices.IndexFunc(hosts, func(h listedHost) bool { return h.Name == optional(args) || (h.Self && len(args) == 0) })
-			if i < 0 {
-				names := collect(hosts, func(h listedHost) string { return h.Name })
-				return notFound("host %q not found; known hosts: %s", cmp.Or(optional(args), parse.Localhost), cmp.Or(list(names), "none"))
-			}
-			return show(p, c, hosts[i], p.host)
+			return request(p, c, slow, describe, p.hostWithHistory)
 		},
 	}.command()
 }
 
+func unknownHost(name string, hosts []listedHost) error {
+	names := collect(hosts, func(h listedHost) string { return h.Name })
+	return notFound("host %q not found; known hosts: %s", cmp.Or(name, parse.Localhost), cmp.Or(list(names), "none"))
+}
+
 const hostHeadings = "HOST|ID|VGS|STATE|RENEWED|LATENCY|CLOCK|VERSION|EX|SH|GUESTS|MEMORY|ASSIGNED|FREE|PROBLEM|TAKEOVER"
 
-func (p *program) host(h listedHost) error {
+func (p *program) hostFields(h listedHost) {
 	values := hostRow(h)
 	for i, name := range strings.Split(strings.ToLower(hostHeadings), "|") {
 		p.field(name, values[i])
 	}
 	if h.Capacity == nil {
-		return nil
+		return
 	}
 	for _, obstacle := range h.Capacity.Obstacles {
 		if obstacle != h.problem() {
 			p.field("problem", obstacle)
 		}
 	}
-	if len(h.Capacity.Forecast) == 0 {
+}
+
+func (p *program) hostForecast(h listedHost) error {
+	if h.Capacity == nil || len(h.Capacity.Forecast) == 0 {
 		return nil
 	}
 	p.printf("\nIf %s fails:\n", line(h.Name))

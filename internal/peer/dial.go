@@ -77,7 +77,7 @@ func (w where) openSocket(ctx context.Context) (net.Conn, error) {
 	case err == nil:
 		return conn, nil
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED):
-		return nil, w.unreachable("virtlvmd is not running on that host", err)
+		return nil, w.unreachable("virtlvmd is not running on that host", errors.Join(errNoDaemon, err))
 	case wait.Err(ctx) != nil:
 		return nil, w.unreachable("timed out waiting for a response", err)
 	}
@@ -121,14 +121,18 @@ func (w where) noVersion(ctx context.Context, err error) error {
 	var remote *RemoteError
 	switch {
 	case errors.As(err, &remote):
-		return api.WrapError(api.KindUnreachable, fmt.Sprintf("cannot reach %s: request rejected: %s", w.name, remote.Err.Message), nil)
+		var cause error
+		if remote.Err.Kind == api.KindUnreachable { // the daemon cannot start
+			cause = errNoDaemon
+		}
+		return api.WrapError(api.KindUnreachable, fmt.Sprintf("cannot reach %s: request rejected: %s", w.name, remote.Err.Message), cause)
 	case ctx.Err() != nil:
-		return w.unreachable("timed out waiting for a response; see 'systemctl status virtlvmd' on that host", err)
+		return w.unreachable("timed out waiting for a response; see 'systemctl status virtlvmd' on that host", errors.Join(errNoDaemon, err))
 	}
 	if odd, ok := errors.AsType[*oddError](err); ok {
 		return w.unreachable(odd.what+"; the remote service is not virtlvmd", err)
 	}
-	return w.unreachable("virtlvmd is not responding; see 'systemctl status virtlvmd' on that host", err)
+	return w.unreachable("virtlvmd is not responding; see 'systemctl status virtlvmd' on that host", errors.Join(errNoDaemon, err))
 }
 
 // judge compares protocols, names and releases.

@@ -13,6 +13,7 @@ import (
 type Inbox struct {
 	mu       sync.Mutex
 	events   []string
+	texts    []string
 	critical sync.Map // see Critical, by key
 }
 
@@ -25,6 +26,7 @@ func (in *Inbox) send(_ context.Context, _ notify.Target, m notify.Message) erro
 			in.critical.Store(e.Alarm.Key, e.Type == notify.Raised && e.Alarm.Severity == api.SeverityCritical)
 		}
 		in.events = append(in.events, e.Type+" "+e.Guest)
+		in.texts = append(in.texts, e.Text)
 	}
 	return nil
 }
@@ -34,6 +36,13 @@ func (in *Inbox) All() []string {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	return slices.Clone(in.events)
+}
+
+// Texts returns those of the events so far.
+func (in *Inbox) Texts() []string {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return slices.Clone(in.texts)
 }
 
 // Critical reports whether one of the alarms has been raised as critical, and not cleared.

@@ -33,7 +33,6 @@ type world struct {
 	asked   map[string]int
 	hints   map[model.VolumeID]model.LockHint
 	writes  int
-	events  []string
 	now     time.Time
 }
 
@@ -63,7 +62,7 @@ func newWorld(volumes, hosts int) *world {
 func (w *world) locks(t testing.TB) *Locks {
 	t.Helper()
 	return New(Options{
-		Catalog: w, Scope: w, Transfers: w, Local: w, Journal: w, Fencing: w, Events: w,
+		Catalog: w, Scope: w, Transfers: w, Local: w, Journal: w, Fencing: w,
 		Leases: w, Peers: w, Hints: w, Attr: func(context.Context, string) (string, error) { return "-wi-a-----", nil },
 		Log: slog.New(slog.DiscardHandler), Host: "kvm-a", Version: "1.2.3", Now: func() time.Time { return w.now },
 		Monotonic: func() time.Duration { return time.Hour },
@@ -91,7 +90,6 @@ func (w *world) Retired(string, lease.Host) bool                           { ret
 func (w *world) Removed(string) bool                                       { return false }
 func (w *world) KnownVGs() []string                                        { return []string{"vg"} }
 func (w *world) Inventory(context.Context, string) ([]model.Volume, error) { return w.vols, nil }
-func (w *world) Event(_, subject, text string)                             { w.events = append(w.events, subject+": "+text) }
 func (w *world) Keep(context.Context, api.RetainRequest) error             { return nil }
 func (w *world) Names(context.Context) ([]string, error)                   { return w.names, nil }
 func (w *world) Hosts(context.Context, string) (map[int]lease.Host, error) {

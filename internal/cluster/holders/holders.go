@@ -86,12 +86,9 @@ type Options struct {
 	Journal   Journal
 	Drained   func() bool // whether this host is out of placement; may be nil
 	Fencing   interface{ FencedHosts() []model.Fenced }
-	Events    interface {
-		Event(kind, subject, text string)
-	}
-	Leases Leases
-	Peers  Peers // nil if there are no peers
-	Hints  Hints
+	Leases    Leases
+	Peers     Peers // nil if there are no peers
+	Hints     Hints
 	// Attr reads the lv_attr of a volume, for display only.
 	Attr    func(ctx context.Context, volume string) (string, error)
 	Log     *slog.Logger

@@ -1,6 +1,7 @@
 package holders
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -292,41 +293,26 @@ func TestUnreadLockspacesAreToldOnce(t *testing.T) {
 
 func TestWatchHosts(t *testing.T) {
 	w := newWorld(0, 2)
-	l, seen := w.locks(t), map[hostKey]lease.Host{}
-	for _, step := range []struct {
-		state  model.HostState
-		gen    int64
-		freeIn int
-		event  string
-		silent bool
-	}{
-		{model.HostLive, 1, 0, "", false},
-		{model.HostFail, 1, 58, "kvm-b: kvm-b has stopped renewing its leases in vg; they expire in about 58s", true},
-		{model.HostFail, 1, 40, "", true},
-		{model.HostLive, 1, 0, "kvm-b: kvm-b is renewing its leases in vg again", false},
-		{model.HostFail, 1, 58, "kvm-b: kvm-b has stopped renewing its leases in vg; they expire in about 58s", true},
-		{model.HostDead, 1, 0, "kvm-b: sanlock has declared kvm-b dead in vg; its leases have expired", false},
-		{model.HostUnknown, 2, 0, "", false},
-		{model.HostLive, 2, 0, "kvm-b: kvm-b has joined the lockspace of vg", false},
-		{model.HostDead, 2, 0, "kvm-b: kvm-b has left the lockspace of vg", false},
-		{model.HostLive, 3, 0, "kvm-b: kvm-b has joined the lockspace of vg", false},
-		{model.HostLive, 4, 0, "kvm-b: kvm-b has joined the lockspace of vg", false},
-	} {
-		w.events = nil
-		w.hosts[2] = lease.Host{ID: 2, Name: "kvm-b", Gen: step.gen, State: step.state, FreeIn: step.freeIn}
-		assert.Equal(t, step.silent, l.pollHosts(t.Context(), seen))
-		if step.event == "" {
-			assert.Empty(t, w.events)
-		} else {
-			assert.Equal(t, []string{step.event}, w.events)
-		}
+	poll := func() (members []string, isFailing bool) {
+		isFailing = w.locks(t).pollHosts(t.Context(), func(_ context.Context, tables map[string][]lease.Host) {
+			for _, h := range tables["vg"] {
+				members = append(members, h.Name+" "+string(h.State))
+			}
+		})
+		return members, isFailing
 	}
-	// At startup, a failing host is reported but a dead one is not.
-	w.events = nil
-	w.hosts[2] = lease.Host{ID: 2, Name: "kvm-b", Gen: 4, State: model.HostFail}
+
+	w.hosts[2] = lease.Host{ID: 2, Name: "kvm-b", Gen: 1, State: model.HostFail}
 	w.hosts[3] = lease.Host{ID: 3, Gen: 1, State: model.HostDead}
-	l.pollHosts(t.Context(), map[hostKey]lease.Host{})
-	assert.Equal(t, []string{"kvm-b: kvm-b has stopped renewing its leases in vg"}, w.events)
+	members, isFailing := poll()
+	assert.Equal(t, []string{"kvm-a live", "kvm-b fail"}, members)
+	assert.True(t, isFailing)
+
+	w.hosts[2] = lease.Host{ID: 2, Name: "kvm-b", Gen: 1, State: model.HostDead}
+	w.hosts[4] = lease.Host{ID: 4, Name: "kvm-b", Gen: 1, State: model.HostLive}
+	members, isFailing = poll()
+	assert.Equal(t, []string{"kvm-a live", "kvm-b live"}, members, "it has a new host ID")
+	assert.False(t, isFailing)
 }
 
 // The cost of reading a lease is independent of the number of hosts. Querying all hosts takes a small multiple of

@@ -2,10 +2,10 @@ package holders
 
 import (
 	"context"
-	"fmt"
+	"maps"
+	"slices"
 	"time"
 
-	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/task"
 	"virtlvm/internal/san/lease"
@@ -17,81 +17,57 @@ const (
 	watchPauseBusy = 5 * time.Second // while a host is failing
 )
 
-// hostKey is a host in one lockspace.
-type hostKey struct {
-	vg string
-	id int
-}
+// Observer takes the members of each lockspace that could be read, by VG.
+type Observer func(context.Context, map[string][]lease.Host)
 
-// WatchHosts reports hosts that fail, die, leave or join, until ctx is done. It relies on sanlock's lease renewals;
-// there is no separate heartbeat.
-func (l *Locks) WatchHosts(ctx context.Context) {
-	seen := map[hostKey]lease.Host{}
-	for {
-		pause := watchPause
-		if l.pollHosts(ctx, seen) {
-			pause = watchPauseBusy
-		}
-		if l.pause(ctx, task.UntilTick(ctx, pause)) != nil {
-			return
+// WatchHosts returns a task that polls the hosts of the lockspaces. It relies on sanlock's lease renewals; there is no separate
+// heartbeat.
+func (l *Locks) WatchHosts(observe Observer) func(context.Context) {
+	return func(ctx context.Context) {
+		for {
+			pause := watchPause
+			if l.pollHosts(ctx, observe) {
+				pause = watchPauseBusy
+			}
+			if l.pause(ctx, task.UntilTick(ctx, pause)) != nil {
+				return
+			}
 		}
 	}
 }
 
-// pollHosts compares the hosts with the previous poll and reports whether one is failing.
-func (l *Locks) pollHosts(ctx context.Context, seen map[hostKey]lease.Host) (silent bool) {
+// pollHosts reports whether a host is failing. It omits those that were removed or have no name, and the VGs without lvmlockd.
+func (l *Locks) pollHosts(ctx context.Context, observe Observer) (isFailing bool) {
 	defer task.Begin(ctx)()
-	ctx = task.TickView(ctx) // one report of sanlock lists all lockspaces
+	shared := task.TickView(ctx) // one report of sanlock lists all lockspaces
+	tables := map[string][]lease.Host{}
 	for _, vg := range l.Scope.KnownVGs() {
-		hosts, err := l.Leases.Hosts(ctx, vg)
+		if l.Scope.Members(vg) != nil {
+			continue
+		}
+		hosts, err := l.Leases.Hosts(shared, vg)
 		if err != nil {
 			continue // a local problem, which status reports
 		}
-		for id, h := range hosts {
-			if h.Self || h.State == model.HostUnknown {
-				continue // sanlock has not determined its state yet
-			}
-			k := hostKey{vg, id}
-			was, known := seen[k]
-			seen[k] = h
-			silent = silent || h.State == model.HostFail
-			if text := change(vg, was, h, known); text != "" {
-				l.Events.Event(api.EventHost, label(h), text)
-			}
+		tables[vg] = currentMembers(hosts, func(h lease.Host) bool { return l.Scope.Retired(vg, h) })
+		for _, h := range tables[vg] {
+			isFailing = isFailing || (h.State == model.HostFail && !h.Self)
 		}
 	}
-	return silent
+	observe(ctx, tables)
+	return isFailing
 }
 
-// change describes a host's state change, or returns "" if there is nothing to report. Unless the host is known from
-// an earlier poll, only failures are reported.
-func change(vg string, was, is lease.Host, known bool) string {
-	switch {
-	case known && was.State == is.State && was.Gen == is.Gen:
-		return ""
-	case is.State == model.HostFail:
-		text := fmt.Sprintf("%s has stopped renewing its leases in %s", label(is), vg)
-		if is.FreeIn > 0 {
-			text += fmt.Sprintf("; they expire in about %s", time.Duration(is.FreeIn)*time.Second)
+// currentMembers returns one entry for each name. A host whose ID has changed leaves a dead one behind.
+func currentMembers(hosts map[int]lease.Host, isRetired func(lease.Host) bool) []lease.Host {
+	byName := map[string]lease.Host{}
+	for _, id := range slices.Sorted(maps.Keys(hosts)) {
+		h := hosts[id]
+		other, isListed := byName[h.Name]
+		isCurrent := !isListed || (!other.Self && other.State != model.HostLive && h.State != model.HostDead)
+		if h.Self || (h.Name != "" && isCurrent && !isRetired(h)) {
+			byName[h.Name] = h
 		}
-		return text
-	case !known:
-		return ""
-	case is.State == model.HostDead && was.State == model.HostFail:
-		return fmt.Sprintf("sanlock has declared %s dead in %s; its leases have expired", label(is), vg)
-	case is.State == model.HostDead:
-		return fmt.Sprintf("%s has left the lockspace of %s", label(is), vg)
-	case is.State == model.HostLive && (was.State == model.HostDead || was.Gen != is.Gen):
-		return fmt.Sprintf("%s has joined the lockspace of %s", label(is), vg)
-	case is.State == model.HostLive && was.State == model.HostFail:
-		return fmt.Sprintf("%s is renewing its leases in %s again", label(is), vg)
 	}
-	return ""
-}
-
-func label(h lease.Host) string {
-	if h.Name == "" {
-		return fmt.Sprintf("host_id %d", h.ID)
-	}
-	return h.Name
+	return slices.SortedFunc(maps.Values(byName), func(a, b lease.Host) int { return a.ID - b.ID })
 }

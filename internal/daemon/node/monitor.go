@@ -16,6 +16,7 @@ func (n *Node) GuestMonitor() monitor.Guests {
 	return monitor.Guests{
 		Deps: n.Deps(), Moving: n.Failover.Moving, Registry: n.Registry, Mishaps: n.Mishaps, Problems: n.Engine.Health.Alarms,
 		Libvirt:     n.Probes,
+		Outages:     n.Outages,
 		Foreseen:    n.Supervisor.Note,
 		Uptime:      n.Uptime,
 		LiveHosts:   n.LiveHosts,

@@ -29,6 +29,8 @@ func TestHostsOfCaptures(t *testing.T) {
 	}
 	b2 := b
 	b2.Gen = 2
+	b2Left := b2
+	b2Left.Left = true
 	tests := map[string]struct {
 		now  int
 		want []lease.Host
@@ -39,7 +41,7 @@ func TestHostsOfCaptures(t *testing.T) {
 		"fail":     {2015, []lease.Host{seen(a, 2014, model.HostLive, 0), seen(b, 1978, model.HostFail, 1978+76-2015)}},
 		"dead":     {2085, []lease.Host{seen(a, 2080, model.HostLive, 0), seen(b, 1978, model.HostDead, 0)}},
 		"rejoined": {2111, []lease.Host{seen(a, 2108, model.HostLive, 0), seen(b2, 2108, model.HostLive, 0)}},
-		"left":     {2122, []lease.Host{seen(a, 2122, model.HostLive, 0), seen(b2, 2117, model.HostDead, 0)}},
+		"left":     {2122, []lease.Host{seen(a, 2122, model.HostLive, 0), seen(b2Left, 2117, model.HostDead, 0)}},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -152,7 +154,7 @@ func TestHostsMixed(t *testing.T) {
 		"newer and gone on the disk": {
 			table: table("2", "1", "1990", "1995", "1995", "10", ""), gets: "h 2 gen 1 timestamp 1990 LIVE\n",
 			disk: "00000512 lvm_vg_san b 0000000000 0002 0002\n",
-			want: lease.Host{Name: "b", Gen: 2, State: model.HostDead, IOTimeout: 10},
+			want: lease.Host{Name: "b", Gen: 2, State: model.HostDead, IOTimeout: 10, Left: true},
 		},
 		"name missing and disk unclear": {
 			table: table("2", "1", "1990", "1995", "1995", "10", ""), gets: "h 2 gen 1 timestamp 1990 LIVE\n", disk: "garbage\n",

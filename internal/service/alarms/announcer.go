@@ -40,6 +40,8 @@ type announcer struct {
 	ended map[facet]time.Time // the same for the end of one that was announced
 	// neglected counts the consecutive rounds in which an event was due, by key, while another host ranks first.
 	neglected map[string]int
+	// stories are added to the events that raise alarms, by key.
+	stories map[string]string
 }
 
 // track notes when each facet was first found.
@@ -64,7 +66,7 @@ func earliest(times map[facet]time.Time, part facet, fallback time.Time) time.Ti
 // announce queues the events that are due, and reports whether there were any.
 func (an *announcer) announce(d *document, f findings, now time.Time) bool {
 	an.neglected = nil
-	events := d.markRaised(an.due(d, f, now), f.self, now)
+	events := an.markRaised(d, an.due(d, f, now), f.self, now)
 	events = append(events, d.markCleared(an.recede(d, f, now), f.self, now)...)
 	d.post(d.Targets.keys(), events...)
 	return len(events) > 0
@@ -81,15 +83,18 @@ func (an *announcer) standIn(d *document, f findings, now time.Time) bool {
 	}
 	raised := slices.DeleteFunc(an.due(d, f, now), func(u update) bool { return leftToFirst(u.alarm) })
 	cleared := slices.DeleteFunc(an.recede(new(d.clone()), f, now), leftToFirst)
-	events := append(d.markRaised(raised, f.self, now), d.markCleared(cleared, f.self, now)...)
+	events := append(an.markRaised(d, raised, f.self, now), d.markCleared(cleared, f.self, now)...)
 	d.post(d.Targets.keys(), events...)
 	return len(events) > 0
 }
 
-func (d *document) markRaised(updates []update, self string, now time.Time) (events []notify.Event) {
+func (an *announcer) markRaised(d *document, updates []update, self string, now time.Time) (events []notify.Event) {
 	for _, u := range updates {
 		e := event(notify.Raised, u.alarm, self, now)
 		e.Text += u.note()
+		if story := an.stories[u.alarm.Key]; story != "" {
+			e.Text += "; " + story
+		}
 		d.Announced.put(u.alarm.Key, new(shortened(widened(u.alarm, u.known))), self, now)
 		events = append(events, e)
 	}

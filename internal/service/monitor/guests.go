@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/peer/hosts"
 )
 
 // Guests provides the sources about guests.
@@ -37,6 +38,14 @@ type Guests struct {
 	Libvirt Libvirt
 	// Foreseen receives each forecast.
 	Foreseen func(ha.Forecast)
+	Outages  Outages
+}
+
+// Outages is the part of outage.Watch that shares the passes of the sources.
+type Outages interface {
+	// Round calls the other hosts, and returns the least by which their clocks differ from that of this host.
+	Round(ctx context.Context, others []string) (hosts.Answers[time.Duration], hosts.Missing)
+	Running(registered, unregistered []api.OutageGuest)
 }
 
 // Libvirt is the part of rpc.Virt that the sources use.
@@ -103,6 +112,9 @@ func (g Guests) defined() ([]*domain.Domain, error) {
 // halted reports the guests whose QEMU exists, but that do not work or have recently failed.
 func (g Guests) halted(context.Context) ([]*alarm.Problem, error) {
 	guests, err := g.running()
+	if err == nil {
+		g.announce(guests)
+	}
 	var all []*alarm.Problem
 	for _, guest := range guests {
 		about := alarm.About{Guest: guest.Name}
@@ -123,6 +135,21 @@ func (g Guests) halted(context.Context) ([]*alarm.Problem, error) {
 		}
 	}
 	return append(all, g.Mishaps.recent(guests)...), err
+}
+
+// announce passes on the running guests. After a failure of this host, nothing else tells the others of those that have no record.
+func (g Guests) announce(guests []running.Guest) {
+	var registered, unregistered []api.OutageGuest
+	for _, guest := range guests {
+		named := api.OutageGuest{Name: guest.Name, UUID: guest.UUID}
+		isArriving := guest.Job.Async == running.JobIn
+		if _, hasRecord := g.Deps.Registry.Lookup(guest.UUID); hasRecord {
+			registered = append(registered, named)
+		} else if !isArriving {
+			unregistered = append(unregistered, named)
+		}
+	}
+	g.Outages.Running(registered, unregistered)
 }
 
 // migratedAway reports whether a guest is the source of a migration that is not settled.

@@ -14,7 +14,6 @@ import (
 )
 
 const (
-	helloTimeout = 10 * time.Second
 	// maxOffset is far more than time synchronization leaves, and less than what confuses schedules and notifications.
 	maxOffset = 30 * time.Second
 	// silencePatience exceeds the upgrade of a daemon, and the time in which sanlock notices a dead host.
@@ -34,7 +33,7 @@ func (h *otherHosts) find(ctx context.Context) (all []*alarm.Problem, _ error) {
 	}
 	others := slices.DeleteFunc(slices.Clone(live), func(host string) bool { return host == h.Host })
 	began := h.Uptime()
-	offsets, missing := hosts.Each(ctx, hosts.Group{Names: others, Timeout: helloTimeout}, h.clockOffset)
+	offsets, missing := h.Outages.Round(ctx, others)
 	for _, offset := range offsets {
 		if offset.Value > maxOffset {
 			detail := "by about " + offset.Value.Round(time.Second).String()
@@ -52,13 +51,6 @@ func (h *otherHosts) find(ctx context.Context) (all []*alarm.Problem, _ error) {
 		}
 	}
 	return all, nil
-}
-
-// clockOffset returns the least by which the clock of a host differs from this one.
-func (h *otherHosts) clockOffset(ctx context.Context, host string) (time.Duration, error) {
-	sent := h.Now()
-	hello, err := api.CallHello.Do(ctx, h.Peers, host, api.None{})
-	return max(sent.Sub(hello.Now), hello.Now.Sub(h.Now())), err
 }
 
 // wantedOn names the registered guests that should be running on a host that renews its leases. Any other has an alarm already.

@@ -142,6 +142,8 @@ virsh dumpxml vm2 | sed "s/cache='none'/cache='unsafe'/; s/io='native'//" | virs
 		Elsewhere: map[string]string{
 			"A host loses its network":  "TestLinuxOutages/outages",
 			"Shorten the recovery time": "TestRecovery/change",
+
+			"A host has failed: find out what happened": "TestHADeaths/power_cut TestHADeaths/lost_storage",
 		},
 	}, {
 		Page: "monitor",
