@@ -73,9 +73,13 @@ func (w *Watch) RunUrgent(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		task.Do(ctx, func() { w.call(ctx, w.hostsWith(func(h *observed) bool { return h.contact == api.ContactAnswers })) })
+		task.Do(ctx, func() { w.call(ctx, w.hostsWith(w.hasAnsweredLately)) })
 		wait.Sleep(ctx, urgentPause)
 	}
+}
+
+func (w *Watch) hasAnsweredLately(h *observed) bool {
+	return h.contact == api.ContactAnswers && w.Now().Sub(h.life.lastAnswer) < 2*staleness
 }
 
 func (w *Watch) call(ctx context.Context, names []string) (hosts.Answers[time.Duration], hosts.Missing) {

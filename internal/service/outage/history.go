@@ -104,7 +104,7 @@ func (w *Watch) bootTime(host string) time.Time {
 	if host == w.Host {
 		return w.Now().Add(-w.Uptime()).Round(time.Second)
 	}
-	if h := w.snapshot(host); h.contact == api.ContactAnswers && w.Now().Sub(h.life.lastAnswer) < 2*staleness && !h.hasLeft {
+	if h := w.snapshot(host); w.hasAnsweredLately(&h) && !h.hasLeft {
 		return h.life.booted.Round(time.Second)
 	}
 	return time.Time{}
@@ -167,14 +167,10 @@ func fateOf(guest api.OutageGuest, o api.HostOutage, entries []api.LogEntry, run
 	runsElsewhere := run.Host != "" && run.Host != o.Host
 	end := endOfRun(guest, o, entries)
 	if end < 0 {
-		guest.Fate = api.FateUnknown
-		if runsElsewhere && (isOpen(o) || o.Clean) {
-			guest.On = run.Host
-		}
-		if guest.On != "" && o.Clean {
+		guest.Fate = fateWithoutEnd(o)
+		if runsElsewhere && isOpen(o) {
 			guest.Fate = api.FateMoved
-		} else if !o.Clean && o.Booted.IsZero() && (!isOpen(o) || o.Contact == api.ContactAnswers) {
-			guest.Fate = api.FateSurvived
+			guest.On = run.Host
 		}
 		return guest
 	}
@@ -200,6 +196,19 @@ func fateOf(guest api.OutageGuest, o api.HostOutage, entries []api.LogEntry, run
 	guest.Time = start.Time
 	guest.DownSeconds = cmp.Or(start.DownSeconds, int64(start.Time.Sub(entries[end].Time).Seconds()))
 	return guest
+}
+
+// fateWithoutEnd returns the fate of a guest whose end the log lacks.
+func fateWithoutEnd(o api.HostOutage) string {
+	switch {
+	case o.Clean: // its host would have recorded a stop
+		return api.FateMoved
+	case !o.Booted.IsZero():
+		return api.FateUnknown
+	case o.Contact == api.ContactAnswers, !isOpen(o):
+		return api.FateSurvived
+	}
+	return api.FateUnknown
 }
 
 // endOfRun returns the index of the entry with which the run of a guest has ended in an outage, or -1.

@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/san/lease"
+	"virtlvm/internal/service/signs"
 )
 
 // attention is how long after a change the log is compared with the observations. Revisions by several hosts can overwrite each other.
@@ -191,38 +192,50 @@ func (w *Watch) noteLeases(tables map[string][]lease.Host) (failing []string) {
 	defer w.mu.Unlock()
 	now := w.Now()
 	monotonic := w.Monotonic()
+	listed := map[[2]string]bool{}
 	for vg, table := range tables {
+		isCurrent := !slices.ContainsFunc(table, func(member lease.Host) bool { return isOwnRenewalOverdue(member, monotonic) })
 		for _, member := range table {
 			name := member.Name
 			if member.Self {
 				name = w.Host
 			}
-			h := w.of(name)
-			before := h.leases[vg]
-			after := before.next(member, now, monotonic)
-			h.leases[vg] = after
-			if after.state != before.state && before.state != "" || after.state == model.HostFail {
-				h.judgeUntil = now.Add(attention)
-			}
-			if after.isLost() && !before.isLost() {
+			listed[[2]string{name, vg}] = true
+			if h := w.of(name); (isCurrent || member.Self) && h.noteLease(vg, h.leases[vg].next(member, now, monotonic), now) {
 				failing = append(failing, name)
-			}
-			if after.left && before.isLive() {
-				h.hasLeft = !h.anyLease(renewal.isLive)
 			}
 		}
 	}
 
-	// A host that was removed, and a VG that cannot be read, prove nothing.
+	// A host that was removed, and a VG that cannot be read, prove nothing. The age of this host's last renewal remains a sign.
 	for name, h := range w.hosts {
-		maps.DeleteFunc(h.leases, func(vg string, _ renewal) bool {
-			if name == w.Host && tables[vg] == nil {
-				return false // the age of its last renewal is a sign
-			}
-			return !slices.ContainsFunc(tables[vg], func(m lease.Host) bool { return m.Name == name || (m.Self && name == w.Host) })
+		maps.DeleteFunc(h.leases, func(vg string, r renewal) bool {
+			return !listed[[2]string{name, vg}] && (name != w.Host || now.Sub(r.seen) > signs.Life)
 		})
 	}
 	return failing
+}
+
+// isOwnRenewalOverdue reports whether this host has stopped reading the lockspace. Its sanlock then takes all others for failing.
+func isOwnRenewalOverdue(member lease.Host, monotonic time.Duration) bool {
+	const twoRenewals = 4 // times the I/O timeout
+	return member.Self && member.LastLive > 0 && int(monotonic.Seconds())-member.LastLive > twoRenewals*member.IOTimeout
+}
+
+// noteLease reports whether the lease has begun to fail.
+func (h *observed) noteLease(vg string, after renewal, now time.Time) bool {
+	before := h.leases[vg]
+	h.leases[vg] = after
+	if (after.state != before.state && before.state != "") || after.state == model.HostFail {
+		h.judgeUntil = now.Add(attention)
+	}
+	if after.left && before.isLive() {
+		h.hasLeft = !h.anyLease(renewal.isLive)
+	}
+	if !h.anyLease(renewal.isLost) {
+		h.runs = nil
+	}
+	return after.isLost() && !before.isLost()
 }
 
 // next applies an entry of sanlock's table.
