@@ -213,6 +213,7 @@ func (d *Daemon) stop(cancel context.CancelFunc, patience time.Duration) error {
 		down, done := context.WithTimeout(context.Background(), downPatience)
 		defer done()
 		d.Engine.Shutdown(down)
+		d.Registry.States().HandOverAll(down)
 	}
 	d.Engine.Queues.Drain(ctx)
 	d.peers.Close()

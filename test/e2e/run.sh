@@ -126,7 +126,7 @@ for suite; do
             export PROFILE=${PROFILE:-container}
             [[ $suite == */* && $suite != */backup_files ]] || export LINUX_GUESTS=1
             ;;
-        TestSAN | TestRecovery | TestReplace) export PROFILE=${PROFILE:-uml} ;;
+        TestSAN | TestRecovery | TestReplace | TestHandover) export PROFILE=${PROFILE:-uml} ;;
         TestSetup | TestReadme) export E2E_STOCK=1 ;;
         esac
         ;;

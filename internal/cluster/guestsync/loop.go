@@ -33,6 +33,7 @@ func (r *Registry) Run(ctx context.Context, interval time.Duration) {
 	defer workers.Wait()
 
 	var lastScan time.Duration // uptime; 0 requests a scan
+	var lastHandover time.Duration
 	var lastFingerprint string
 	for ctx.Err() == nil {
 		pause := r.scanInterval(interval)
@@ -42,6 +43,11 @@ func (r *Registry) Run(ctx context.Context, interval time.Duration) {
 				defer task.Begin(ctx)()
 				r.Rescan(ctx)
 			})
+			lastHandover = 0
+		}
+		awaitsRelease := r.states.awaitsRelease.Load()
+		if lastHandover == 0 || (awaitsRelease && r.engine.Uptime()-lastHandover >= pollInterval) {
+			lastHandover = r.engine.Uptime()
 			workers.Go(ctx, "handover", r.states.HandOverAll)
 		}
 
@@ -49,7 +55,7 @@ func (r *Registry) Run(ctx context.Context, interval time.Duration) {
 		fingerprint := fmt.Sprint(r.scans.Load(), r.files.directories())
 		sweep := fingerprint != lastFingerprint
 		lastFingerprint = fingerprint
-		if anyRegistered := r.poll(ctx, workers, sweep); anyRegistered {
+		if anyRegistered := r.poll(ctx, workers, sweep); anyRegistered || awaitsRelease {
 			pause = task.UntilTick(ctx, pollInterval)
 		}
 

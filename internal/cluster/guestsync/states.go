@@ -5,6 +5,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"virtlvm/internal/api"
@@ -39,6 +40,8 @@ type States struct {
 	restoring sync.Map   // has the UUID of each guest between its restore hook and its prepare hook
 	discarded sync.Map   // has the time at which the saved memory of a guest was given up, by UUID, until it has started
 	delivered sync.Map   // has the edition of the latest handover for each delivery
+	// awaitsRelease is set while a handover waits for the release of a stopped guest's volumes.
+	awaitsRelease atomic.Bool
 }
 
 // States returns the part of the registry that looks after the state of unregistered guests.
@@ -185,6 +188,9 @@ func (s *States) releasing(call api.HookCall) error {
 		return nil
 	}
 	holds := s.registry.engine.Holds.HoldsBy(call.UUID)
+	if call.Spooled { // a pass releases the volumes
+		defer s.awaitRelease()
+	}
 
 	// A guest that an earlier release has started has no note yet.
 	var locations []gueststate.Location

@@ -32,7 +32,8 @@ import (
 //
 // Commit point: none. The state is installed like that of a host that has answered.
 //
-// After a crash: the host repeats steps 1 to 3 with its next scan, as it does after any change of the leases or of the state.
+// After a crash: the host repeats steps 1 to 3 with its next scan, as it does after any change of the leases or of the state. It does
+// not wait for the scan after a release that follows the hook, as when udev still had a volume open, nor when it is drained or shut down.
 
 var callHandOver = api.PeerCall[handover, api.None]{Path: "/v1/peer/registry/handover", Feature: api.FeatureHostFailures}.
 	Or(api.Nothing) // that release asks the host itself
@@ -67,6 +68,7 @@ func (r *Registry) Released(ctx context.Context, call api.HookCall) {
 
 // HandOverAll makes up for the handovers that have failed or become outdated. It sends nothing while nothing changes.
 func (s *States) HandOverAll(ctx context.Context) {
+	s.awaitsRelease.Store(false)
 	for _, uuid := range uuidsIn(s.dir) {
 		if !s.mayHaveNewest(uuid) {
 			continue
@@ -76,6 +78,13 @@ func (s *States) HandOverAll(ctx context.Context) {
 			err = s.handOver(ctx, local.domain)
 		}
 		s.registry.logFailure(uuid, err)
+	}
+}
+
+// awaitRelease makes Registry.Run repeat HandOverAll soon.
+func (s *States) awaitRelease() {
+	if !s.awaitsRelease.Swap(true) {
+		s.registry.kicked.Set()
 	}
 }
 
@@ -92,7 +101,11 @@ func (s *States) mayHaveNewest(uuid string) bool {
 func (s *States) handOver(ctx context.Context, dom *domain.Domain) error {
 	r := s.registry
 	disks := s.leasedDisks(dom)
-	if len(disks) == 0 || r.inTransition(dom.UUID) {
+	if len(disks) == 0 || r.liveness(dom.UUID) != running.Gone {
+		return nil
+	}
+	if len(r.engine.Holds.HoldsBy(dom.UUID)) > 0 {
+		s.awaitRelease()
 		return nil
 	}
 	message := handover{Version: model.DirHandedState.Version, UUID: dom.UUID, Leases: map[string]int64{}}
@@ -253,6 +266,8 @@ func (s *States) handedOffer(ctx context.Context, subject stateSubject) (_ state
 		acquisitions := tenure.Version - stored.Leases[disk.ID.LV]
 		onlyByOthers := acquisitions == 0 || (acquisitions == 1 && tenure.Host != stored.Host)
 		if err != nil || !onlyByOthers {
+			s.registry.engine.Log.Info("a handover is outdated", "guest", subject.dom.Name, "from", stored.Host, "volume", disk.Name(),
+				"lease_version", tenure.Version, "handed_version", stored.Leases[disk.ID.LV], "last_holder", tenure.Host)
 			return stateOffer{}, false
 		}
 	}

@@ -239,6 +239,7 @@ func (k drain) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ com
 		return leftAtShutdown(p, t), nil
 	}
 	k.warnSaved(ctx)
+	k.Registry.States().HandOverAll(ctx) // the host may be switched off before its next scan
 	k.DrainChanged(ctx)
 	if len(t.Failed) > 0 {
 		return deps.NotDone("%s is out of placement, but these guests were not migrated: %s%s; "+

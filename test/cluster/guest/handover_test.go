@@ -1,11 +1,15 @@
 package guest
 
 import (
+	"context"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
@@ -60,6 +64,47 @@ func TestLateHandoverEndsARefusal(t *testing.T) {
 	failHost(r, r.B)
 	r.StartOn(r.A)
 	assertState(r, r.A, "second")
+}
+
+// udev can have a volume open when libvirt calls the release hook.
+func TestHandoverFollowsALateRelease(t *testing.T) {
+	suite.Ordinary(t)
+	const udev = 4242
+	stopWhileOpen := func(r *rig.Rig) {
+		r.StartOn(r.B)
+		writeState(r, r.B, "second")
+		require.NoError(r.T, r.B.LVM.Open("vg_san", "vm1", udev))
+		require.NoError(r.T, r.B.Virt.Destroy(ctx, "vm1"))
+		r.B.Node().Registry.States().HandOverAll(ctx)
+		require.NoError(r.T, r.B.LVM.CloseVolume("vg_san", "vm1", udev))
+	}
+	for name, scenario := range map[string]func(*rig.Rig){
+		"before the next scan": func(r *rig.Rig) {
+			running, stop := context.WithCancel(ctx)
+			var loop sync.WaitGroup
+			defer loop.Wait()
+			defer stop()
+			loop.Go(func() { r.B.Node().Registry.Run(running, time.Hour) })
+			stopWhileOpen(r)
+			require.Eventually(r.T, func() bool { return r.A.Node().Registry.States().HasHandover(cluster.UUID(1)) },
+				5*time.Minute, 10*time.Millisecond)
+		},
+		"in a drain": func(r *rig.Rig) {
+			stopWhileOpen(r)
+			require.Eventually(r.T, func() bool { return !r.B.Node().Engine.Holds.Any(func(model.Hold) bool { return true }) },
+				5*time.Minute, 10*time.Millisecond)
+			r.SucceedsOn(r.B, api.KindHostDrain, api.DrainArgs{Host: r.B.Name})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := withStateOnBoth(t)
+			scenario(r)
+			failHost(r, r.B)
+			r.StartOn(r.A)
+			assertState(r, r.A, "second")
+		})
+	}
 }
 
 func TestHandoverDoesNotCoverARunThatNobodySaw(t *testing.T) {
