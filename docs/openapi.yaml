@@ -650,9 +650,58 @@ paths:
           schema: {type: integer, minimum: 0, maximum: 10000, default: 100}
       responses:
         "200":
-          description: The entries, and the hosts that did not answer.
+          description: The entries, and the hosts whose latest ones may be missing.
           content:
             application/json: {schema: {$ref: "#/components/schemas/AuditLog"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/log:
+    get:
+      operationId: listLogEntries
+      tags: [command]
+      summary: List what has happened and what people have done, on all hosts
+      description: >-
+        To follow the log, pass the cursor of each answer as "after" to the same host. An entry comes again, with the same ID,
+        when it changes.
+      x-access: history
+      x-delegable: true
+      parameters:
+        - name: guest
+          in: query
+          description: UUID or name of a guest. A name also selects the entries of that guest under its earlier names.
+          schema: {type: string}
+        - name: "on"
+          in: query
+          description: Name of a host that has recorded the entry, or that it concerns.
+          schema: {type: string}
+        - name: user
+          in: query
+          description: Name of a user.
+          schema: {type: string}
+        - name: text
+          in: query
+          description: Words that an entry must all contain, in any case.
+          schema: {type: string, maxLength: 1000}
+        - name: since
+          in: query
+          description: Omit earlier entries.
+          schema: {type: string, format: date-time}
+        - name: until
+          in: query
+          description: Omit later entries.
+          schema: {type: string, format: date-time}
+        - name: after
+          in: query
+          description: Cursor of an earlier answer. Selects the first entries that have arrived or changed since.
+          schema: {type: integer, format: int64, minimum: 0}
+        - name: limit
+          in: query
+          description: Number of entries.
+          schema: {type: integer, minimum: 0, maximum: 10000, default: 100}
+      responses:
+        "200":
+          description: The entries, and the parts that may be missing.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Log"}}
         default: {$ref: "#/components/responses/Failure"}
   /v1/backups:
     get:

@@ -25,8 +25,12 @@ type Alarm struct {
 	Detail   string   `json:"detail,omitempty"`
 	Remedy   string   `json:"remedy,omitempty"` // absent if the detail includes it
 	Hosts    []string `json:"hosts,omitempty"`  // the hosts that report it
+	// When it was first found. Absent in a status for an alarm that its other fields imply.
+	Since time.Time `json:"since,omitzero"`
 	// The affected objects, such as guests, by the stable name of each cause.
 	Causes map[string][]string `json:"causes,omitempty"`
+	// GuestNames are the guests that the alarm is about, for its entry in the log. It stays on the host that has raised it.
+	GuestNames []string `json:"-"`
 	// The keys under which release 0.2.0 reported the condition on each host. A silence of one of them applies too.
 	FormerKeys []string `json:"former_keys,omitempty"`
 	// The number of affected guests, if a backup policy fails for more than one.
@@ -64,6 +68,8 @@ type Replication struct {
 type MissedHost struct {
 	Host    string `json:"host"`
 	Problem string `json:"problem"`
+	// Only in an AuditLog: the time from which its entries may be missing. Absent if all may be.
+	Since time.Time `json:"since,omitzero"`
 }
 
 // RoutePeerAlarms is the path on which hosts exchange alarms and their settings.

@@ -24,7 +24,7 @@ const (
 type AuditLog struct {
 	Entries []AuditEntry `json:"entries"`          // newest first
 	More    bool         `json:"more,omitempty"`   // older entries match too
-	Missed  []MissedHost `json:"missed,omitempty"` // the hosts whose entries are missing
+	Missed  []MissedHost `json:"missed,omitempty"` // the hosts whose entries may be incomplete
 }
 
 // AuditEntry is one request that changes something or opens a console, or a start, stop or migration through libvirt.

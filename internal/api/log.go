@@ -1,7 +1,9 @@
 package api
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -15,8 +17,13 @@ const (
 	LogGuestResumed   = "guest.resumed"   // after guest.paused
 	LogGuestRestarted = "guest.restarted" // automatically
 	LogGuestMoved     = "guest.moved"     // automatically
-	LogGuestStarted   = "guest.started"   // by a command that has an entry of its own
-	LogGuestStopped   = "guest.stopped"   // by a command that has an entry of its own
+	LogGuestStarted   = "guest.started"   // by virtlvm, as for a command
+	LogGuestStopped   = "guest.stopped"   // by virtlvm, or after a crash that has its own entry
+
+	// What other clients of libvirt do. These entries are in the audit log.
+	LogLibvirtStart   = "libvirt.start"
+	LogLibvirtStop    = "libvirt.stop"
+	LogLibvirtMigrate = "libvirt.migrate"
 
 	LogHostSilent   = "host.silent"   // it renews its leases, and does not answer
 	LogHostFailed   = "host.failed"   // it has stopped renewing its leases
@@ -34,7 +41,7 @@ const (
 type Log struct {
 	Entries []LogEntry `json:"entries"`        // newest first
 	More    bool       `json:"more,omitempty"` // further entries match
-	Gaps    []LogGap   `json:"gaps,omitempty"`
+	Gaps    []LogGap   `json:"gaps,omitempty"` // never in the answer to a request with "after"
 	// As the parameter "after" of a request to the same host, it selects the entries that have arrived or changed since this answer.
 	Cursor int64 `json:"cursor"`
 }
@@ -81,6 +88,21 @@ func (e LogEntry) Audit() AuditEntry {
 		Time: e.Time, User: e.User, Origin: e.Origin, Host: e.Host, Command: e.Type, CommandID: e.CommandID, Plan: e.Plan,
 		Object: e.Object, Guests: e.Guests, Result: e.Result, Detail: e.Detail,
 	}
+}
+
+// Summary returns the detail, with the length of an outage and the size of a flood.
+func (e LogEntry) Summary() string {
+	var parts []string
+	if e.Detail != "" {
+		parts = append(parts, e.Detail)
+	}
+	if e.DownSeconds > 0 {
+		parts = append(parts, "after "+(time.Duration(e.DownSeconds)*time.Second).String())
+	}
+	if e.Repeats > 1 {
+		parts = append(parts, fmt.Sprintf("the last of %d such entries", e.Repeats))
+	}
+	return strings.Join(parts, ", ")
 }
 
 // Concerns reports whether a host has recorded the entry, or is among its Hosts.

@@ -1,5 +1,7 @@
 package api
 
+import "time"
+
 // Routes that combine the answers of all hosts.
 const (
 	RouteAlarms          = "/v1/alarms"            // GET -> []Alarm
@@ -23,6 +25,8 @@ type GuestResources struct {
 	Drives    []GuestDrive   `json:"drives,omitempty"`
 	Pending   []string       `json:"pending,omitempty"` // see GuestSettings
 	Problem   string         `json:"problem,omitempty"` // why something is missing
+	// When the guest was started, on whichever host. Absent unless it is running, and that is known.
+	RunningSince time.Time `json:"running_since,omitzero"`
 }
 
 // GuestDrive is a disk or a CD drive. Its sizes are known only for a managed volume.

@@ -83,7 +83,9 @@ type GuestAnswer struct {
 	State   string `json:"state"`           // libvirt's state, "gone" or "unknown"
 	Defined bool   `json:"defined"`         // a definition was found
 	Saved   bool   `json:"saved,omitempty"` // it has a managed-save image there
-	Ran     Ran    `json:"ran,omitempty"`   // whether it has run since GuestQuery.Attempt
+	// Booted is set if the running guest was started there, and has not arrived by a migration. Release 0.6.0 omits it.
+	Booted bool `json:"booted,omitempty"`
+	Ran    Ran  `json:"ran,omitempty"` // whether it has run since GuestQuery.Attempt
 	// RetractedGrant is the grant of the last incoming migration, if the gate proves that its QEMU has ended without running.
 	RetractedGrant string `json:"retracted_grant,omitempty"`
 }

@@ -18,7 +18,7 @@ type Status struct {
 	Holds      HoldCounts     `json:"holds"`            // holds on this host by mode
 	Pending    []Unwanted     `json:"pending"`          // volumes not in their wanted mode
 	Problems   []string       `json:"problems"`         // conditions that need attention
-	Events     []Incident     `json:"events,omitempty"` // recent incidents since the daemon started, newest first
+	Events     []Incident     `json:"events,omitempty"` // the last 20 of a week in the log, newest first
 	Alarms     []Alarm        `json:"alarms,omitempty"` // the problems, and what the other fields imply
 	Spool      SpoolSummary   `json:"spool"`
 	Commands   CommandSummary `json:"commands"`

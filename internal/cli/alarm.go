@@ -106,7 +106,7 @@ func (p *program) alarmList(headline string, alarms []api.Alarm, silences []api.
 
 func alarmLabel(a api.Alarm) string {
 	label := a.Key + ": " + a.Severity
-	return label + after(" on ", list(a.Hosts)) + after(", silenced until ", stamp(a.SilencedUntil))
+	return label + after(" on ", list(a.Hosts)) + after(" since ", stamp(a.Since)) + after(", silenced until ", stamp(a.SilencedUntil))
 }
 
 func (p *program) alarmSilenceCommand() *cli.Command {

@@ -28,6 +28,10 @@ type guestDetails struct {
 	Backups    []api.BackupStatus  `json:"backup_status,omitempty"`
 	Problems   []string            `json:"problems,omitempty"`
 
+	RunningSince time.Time `json:"running_since,omitzero"`
+	// Log has its latest entries, newest first, for a user who may read them.
+	Log []api.LogEntry `json:"log,omitempty"`
+
 	Rules       api.PlacementRules `json:"rules,omitzero"`
 	BrokenRules []string           `json:"broken_rules,omitempty"`
 
@@ -103,11 +107,16 @@ func (g *guestDetails) complete(ctx context.Context, d *client.Client) {
 	for _, r := range tolerate(ctx, g, "disks", with(g.Name, d.GuestResources)) {
 		if r.UUID == g.UUID {
 			g.Drives, g.Problems = r.Drives, append(g.Problems, r.Problem)
+			g.RunningSince = r.RunningSince
 		}
 	}
 	g.Snapshots = tolerate(ctx, g, "snapshots", with(g.Name, d.Snapshots))
 	g.findLeftovers(ctx, d)
 	g.findBackups(ctx, d)
+	g.Log = tolerate(ctx, g, "log", func(ctx context.Context) (api.Log, error) {
+		const latest = 5
+		return d.Log(ctx, api.LogFilter{AuditFilter: api.AuditFilter{Guest: g.UUID, Limit: latest}})
+	}).Entries
 	g.Problems = slices.DeleteFunc(g.Problems, func(text string) bool { return text == "" })
 }
 

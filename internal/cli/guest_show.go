@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -18,7 +19,8 @@ func (p *program) guestShowCommand() *cli.Command {
 		name:    "guest show",
 		args:    "GUEST",
 		summary: "Show details of a guest",
-		text: "Shows where a guest runs or is defined, its addresses, settings, automatic restart, snapshots, last backup and disks. " +
+		text: "Shows where a guest runs or is defined, its uptime, addresses, settings, automatic restart, snapshots, last backup and " +
+			"disks, and its latest entries in the log. " +
 			"For a guest on this host, also shows whether it can migrate, and any lock that is changing.\n\n" +
 			"It names the settings that await a reboot, the disks that differ from the definition, and the volumes that moves, " +
 			"restores and reverts have left. It shows the progress of an import or restore that continues while the guest runs.",
@@ -40,6 +42,9 @@ func (p *program) guest(g guestDetails) error {
 	p.field("guest", g.Name)
 	p.field("uuid", g.UUID)
 	p.field("state", g.State)
+	if !g.RunningSince.IsZero() {
+		p.field("uptime", api.FormatAge(time.Since(g.RunningSince))+", since "+stamp(g.RunningSince))
+	}
 	for _, e := range g.Hosts {
 		p.field("host", cell(e.Host)+" ("+e.State+after(", ID ", identifier(e.ID))+")")
 	}
@@ -81,7 +86,15 @@ func (p *program) guest(g guestDetails) error {
 				v.Volume, p.lockMode(v.Actual), p.lockMode(v.Wanted), v.Role, v.Phase))
 		}
 	}
-	if len(g.Drives) == 0 {
+	if err := p.drives(g.Drives); err != nil || len(g.Log) == 0 {
+		return err
+	}
+	p.printf("\n")
+	return p.logEntries(g.Log)
+}
+
+func (p *program) drives(drives []api.GuestDrive) error {
+	if len(drives) == 0 {
 		return nil
 	}
 	size := func(n int64) string {
@@ -91,7 +104,7 @@ func (p *program) guest(g guestDetails) error {
 		return api.FormatSize(n)
 	}
 	p.printf("\n")
-	return p.table("DISK|TYPE|SOURCE|FORMAT|SIZE|ALLOCATED|USED", collect(g.Drives, func(d api.GuestDrive) []string {
+	return p.table("DISK|TYPE|SOURCE|FORMAT|SIZE|ALLOCATED|USED", collect(drives, func(d api.GuestDrive) []string {
 		return []string{d.Target, d.Device, d.Source, d.Format, size(d.Size), size(d.Allocated), size(d.Used)}
 	}))
 }

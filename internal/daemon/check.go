@@ -130,14 +130,7 @@ func (d *Daemon) newChecker(alone bool) *check.Checker {
 
 // checkSource turns failed checks into alarms.
 func (d *Daemon) checkSource() monitor.Source {
-	w := &check.Watcher{Checker: d.checker, Changed: func() time.Time {
-		for _, e := range d.Engine.Health.Events() {
-			if e.Kind == api.EventActivated || e.Kind == api.EventMode {
-				return e.At
-			}
-		}
-		return time.Time{}
-	}}
+	w := &check.Watcher{Checker: d.checker, Changed: d.Engine.Health.LastHandmade}
 	return monitor.Source{Name: "checks", Pause: monitor.Rarely, Find: w.Find}
 }
 

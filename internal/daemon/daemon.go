@@ -220,7 +220,7 @@ func (d *Daemon) stop(cancel context.CancelFunc, patience time.Duration) error {
 	ending, ended := context.WithTimeout(ctx, taskPatience)
 	defer ended()
 	d.Background.Wait(ending)
-	return errors.Join(err, d.Store.Close())
+	return errors.Join(err, d.History.Close(), d.Store.Close())
 }
 
 // reload reads the configuration again. A bad one is refused and the old one stays.

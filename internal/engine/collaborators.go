@@ -16,6 +16,7 @@ type Collaborators struct {
 	Memory   Memory
 	Bitmaps  Bitmaps
 	Ending   lifecycle.EndingFunc
+	Witness  lifecycle.Witness
 }
 
 // Registry is all that the engine needs of package guestsync.
@@ -73,5 +74,6 @@ func (e *Engine) Connect(c Collaborators) error {
 	}
 
 	e.Hooks.Ending = c.Ending
+	e.Hooks.Witness = c.Witness
 	return nil
 }

@@ -7,12 +7,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/engine/lifecycle"
 )
 
 type (
 	someRegistry struct{ Registry }
 	someMemory   struct{ Memory }
 	someBitmaps  struct{ Bitmaps }
+	someWitness  struct{ lifecycle.Witness }
 )
 
 func TestConnectRefusesAMissingCollaborator(t *testing.T) {
@@ -21,6 +23,7 @@ func TestConnectRefusesAMissingCollaborator(t *testing.T) {
 			Registry: &someRegistry{},
 			Memory:   &someMemory{},
 			Bitmaps:  &someBitmaps{},
+			Witness:  &someWitness{},
 			Ending:   func(string, api.HookCall) (corrected, failure string) { return "", "" },
 		}
 		change(&c)

@@ -242,7 +242,7 @@ func (e *Engine) wireInventory(d Deps) {
 	}
 	e.History = handoff.NewHistory(handoff.HistoryDeps{
 		Env: e.Env, Holds: e.Holds, Executor: e.Executor, Remote: e.Remote, Observer: e.Observer,
-		Journal: d.Journal, Guests: d.Guests,
+		Journal: d.Journal, Guests: d.Guests, Runs: d.Runs,
 	})
 }
 
@@ -360,7 +360,7 @@ func (e *Engine) wireGuests(d Deps) {
 	}
 	e.Responder = &migration.Responder{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Executor: e.Executor, History: e.History,
-		Guests: d.Guests, Definitions: d.SelectDefinitions, Gate: d.Gate,
+		Guests: d.Guests, Definitions: d.SelectDefinitions, Gate: d.Gate, Runs: d.Runs,
 	}
 	e.Hooks = &lifecycle.Hooks{
 		Env: e.Env, Adopter: e.Adopter, Signals: e.Signals, Holds: e.Holds, Observer: e.Observer, Resolver: e.Resolver,
@@ -392,8 +392,9 @@ func (e *Engine) wireVolumes(d Deps) {
 	}
 	e.Drift = &status.Drift{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Activity: e.Activity,
-		Scope: e.Scope, Observer: e.Observer, LVM: d.LVM,
+		Scope: e.Scope, Observer: e.Observer, LVM: d.LVM, Scanning: make(chan struct{}, 1),
 	}
+	e.Reconciler.BeforeRepair = e.Drift.BeforeRepair
 	e.Reporter = &status.Reporter{
 		Contention: e.Contention,
 		Env:        e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Queues: e.Queues,

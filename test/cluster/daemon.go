@@ -61,6 +61,7 @@ func (h *Host) Launch() *Daemon {
 	}
 	if h.Cluster.Options.Memory {
 		d.Node.Registry.Yield = nil // without a database, there are no commands to interrupt
+		require.NoError(t, d.Node.History.Close())
 	}
 	d.Node.Failover.Evaluate = d.Node.Supervisor.Evaluate
 	d.Engine, d.routes = newEngine(d.Node.Engine), d.Node.PeerRoutes()
@@ -196,6 +197,7 @@ func (d *Daemon) Kill() {
 		return
 	}
 	close(d.Dead)
+	_ = d.Node.History.Close()
 	d.Stop()
 	h.daemon, h.up = nil, make(chan struct{})
 }

@@ -105,6 +105,9 @@ func (p Problem) On(host string) api.Alarm {
 		Title: api.OneLine(text.Replace(t.Title)), Detail: api.OneLine(p.Detail),
 		Remedy: api.OneLine(cmp.Or(p.Remedy, api.FillIn(t.Remedy, text))),
 	}
+	if p.Guest != "" {
+		a.GuestNames = []string{p.Guest}
+	}
 	if p.Guests > 1 {
 		a.Guests = p.Guests
 	}

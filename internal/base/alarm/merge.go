@@ -48,6 +48,8 @@ func merge(alarms []api.Alarm, identity func(api.Alarm) string) []api.Alarm {
 		}
 		first.Hosts, first.FormerKeys = union(first.Hosts, a.Hosts), union(first.FormerKeys, a.FormerKeys)
 		first.Guests = max(first.Guests, a.Guests)
+		first.GuestNames = union(first.GuestNames, a.GuestNames)
+		first.Since = Earlier(first.Since, a.Since)
 	}
 	return all
 }

@@ -54,3 +54,6 @@ type HandoffStep struct {
 	Detail   string
 	AtMillis int64 // unix, by this host's clock
 }
+
+// GoneMigrated is the detail of a StepGone that proves the success of the migration without the destination's record.
+const GoneMigrated = "libvirt has completed the migration"

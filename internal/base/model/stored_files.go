@@ -77,7 +77,8 @@ var (
 	})
 	DirAudit = declare(Document{
 		Name: "audit/", In: InStateDir, Since: release0_3, Version: 1,
-		Meaning: "The audit log: a file for each day, with a document on each line. Since 0.6.0, that has the `uuids` of its guests.",
+		Meaning: "The audit log until 0.6.0: a file for each day, with a document on each line. It is copied into `log.db`, and each file " +
+			"remains until its retention ends.",
 	})
 	FileBackupDirs = declare(Document{
 		Name: "backup-dirs.json", In: InStateDir, Since: dev1070, Version: 1,

@@ -39,6 +39,8 @@ func stepLabel(step string) string {
 
 func switched(s api.HandoffStep) bool { return s.Step == string(model.StepSwitched) }
 
+func migrated(s api.HandoffStep) bool { return s.Detail == model.GoneMigrated }
+
 // migrationSummary describes the result of a migration. The destination's record takes precedence.
 func migrationSummary(m api.Migration) string {
 	source, destination := model.Step(m.Source.State), model.Step(m.Destination.State)
@@ -55,6 +57,8 @@ func migrationSummary(m api.Migration) string {
 		return "only the definition was copied"
 	case destination == model.StepReleased && slices.ContainsFunc(m.Destination.Steps, switched):
 		return "completed; the guest has since stopped"
+	case slices.ContainsFunc(m.Source.Steps, migrated):
+		return "completed"
 	case destination == model.StepReleased && source == model.StepReleased:
 		return "ended; the guest has stopped on both hosts"
 	case destination == model.StepReleased || destination == model.StepDenied:

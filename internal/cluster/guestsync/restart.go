@@ -15,6 +15,7 @@ import (
 
 // restart marks a start as automatic. The hook then verifies under the lock that it is still due, and counts it.
 type restart struct {
+	after     registration.Run // never changes
 	counted   bool
 	cancelled bool // an administrator has stopped the guest meanwhile
 }
@@ -43,13 +44,26 @@ func (r *Registry) Restart(ctx context.Context, uuid string) error {
 		return err
 	}
 
-	run := entry.Guest.Run
-	text := fmt.Sprintf("restarted %s, which last ran on %s (%s)", entry.Name, run.Host.Name, whyEnded(run))
-	r.engine.Health.Event(api.EventGuest, entry.Name, text)
+	text := DescribeRestart(entry.Name, entry.Guest.Run)
+	r.engine.Log.Warn("noticed", "kind", api.EventGuest, "subject", entry.Name, "event", text) // the hook has recorded it in the log
 	if r.Restarted != nil {
 		r.Restarted(entry.Name, text)
 	}
 	return nil
+}
+
+// DescribeRestart describes the automatic restart of a guest after a run.
+func DescribeRestart(guest string, run registration.Run) string {
+	return fmt.Sprintf("restarted %s, which last ran on %s (%s)", guest, run.Host.Name, whyEnded(run))
+}
+
+// RunBeforeRestart returns the last run of a guest, if this host is starting that guest automatically.
+func RunBeforeRestart(r *Registry, uuid string) (_ registration.Run, isRestarting bool) {
+	attempt := r.memory(uuid).restart
+	if attempt == nil {
+		return registration.Run{}, false
+	}
+	return attempt.after, true
 }
 
 // isRecordHeld reports whether a record cannot be locked now, or whether that cannot be determined.
@@ -143,7 +157,12 @@ func (r *Registry) notePrepared(uuid string, uptime time.Duration) {
 // attemptRestart starts a guest, and marks the start as automatic for the hook. counted is set if the hook has admitted it.
 func (r *Registry) attemptRestart(ctx context.Context, uuid string) (counted bool, err error) {
 	attempt := &restart{}
-	r.withGuest(uuid, func(g *guestMemory) { g.restart = attempt })
+	r.withGuest(uuid, func(g *guestMemory) {
+		if g.entry.Guest != nil {
+			attempt.after = g.entry.Guest.Run
+		}
+		g.restart = attempt
+	})
 
 	err = r.Libvirt.Start(ctx, uuid)
 

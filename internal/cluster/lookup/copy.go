@@ -51,6 +51,8 @@ type Copy struct {
 	LastRun    time.Time         `json:"last_run,omitzero"`
 	// Started is running.Run.Started. It stays in the clock of that host, so that it identifies the start.
 	Started time.Time `json:"started,omitzero"`
+	// Booted is running.Run.Booted.
+	Booted bool `json:"booted,omitempty"`
 	// RunUnreadable says why LastRun is only an upper bound.
 	RunUnreadable string `json:"run_unreadable,omitempty"`
 }
@@ -111,6 +113,7 @@ func (h Host) describe(d *domain.Domain, withState bool) Copy {
 	run := h.Runs.Read(d.UUID)
 	c.LastRun = run.Time
 	c.Started = run.Started
+	c.Booted = run.Booted
 	c.RunUnreadable = run.Unreadable
 	doc, unread := h.Document(d.Name)
 	info, err := os.Stat(h.Path(d.Name))

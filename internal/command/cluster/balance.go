@@ -131,5 +131,5 @@ func (k balance) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ c
 }
 
 func (k balance) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return k.InvestigateByHost(ctx, c, func(m bulk.Move, host string) bool { return host == m.To })
+	return k.InvestigateByHost(ctx, c, bulk.HasMigrated)
 }

@@ -264,5 +264,5 @@ func (k start) needsNoStart(ctx context.Context, m bulk.Move) bool {
 }
 
 func (k start) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return k.InvestigateByHost(ctx, c, func(m bulk.Move, host string) bool { return host != "" || staysOff(m) })
+	return k.InvestigateByHost(ctx, c, func(m bulk.Move, now bulk.Place) bool { return now.Host != "" || staysOff(m) })
 }

@@ -274,7 +274,7 @@ func (k drain) warnSaved(ctx context.Context) {
 }
 
 func (k drain) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return k.InvestigateByHost(ctx, c, func(m bulk.Move, host string) bool { return m.Planned() && host == m.To })
+	return k.InvestigateByHost(ctx, c, bulk.HasMigrated)
 }
 
 func placeOn(host string) (string, error) {

@@ -173,17 +173,17 @@ func (k restore) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ c
 }
 
 func (k restore) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	moves, hosts, err := k.WhereNow(ctx, c)
+	moves, places, err := k.WhereNow(ctx, c)
 	var away []string
 	for i, m := range moves {
-		if hosts[i] != c.Executor && !isExcuse(m.Reason) {
+		if places[i].Host != c.Executor && !isExcuse(m.Reason) {
 			away = append(away, m.Guest)
 		}
 	}
 	switch {
 	case len(away) > 0:
 		return deps.NotDone("the restore of %s was interrupted; not running there: %s", c.Executor, strings.Join(away, ", ")), err
-	case !slices.Contains(hosts, c.Executor):
+	case !slices.ContainsFunc(places, func(now bulk.Place) bool { return now.Host == c.Executor }):
 		return deps.NotYet("the result can be determined only on %s", c.Executor), err
 	}
 	return deps.Done("the guests of %s have returned", c.Executor), err

@@ -7,23 +7,47 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/clusterlog"
+	"virtlvm/internal/cluster/guestsync"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/daemon/server"
 	"virtlvm/internal/service/audit"
 )
 
+func (n *Node) newHistory() *clusterlog.Log {
+	state := n.Config().Paths.StateDir
+	history := clusterlog.New(clusterlog.Options{
+		Host: n.Host, Path: model.FileLog.Path(state), AuditDir: model.DirAudit.Path(state), Now: n.Now, Log: n.Log,
+		Peers: n.Peers, Cluster: n.Engine.Cluster, Identify: n.identifyHere,
+		Known: func() []string { return n.Alarms.Known() },
+		Keep:  func() time.Duration { return n.Settings.Retention().KeepAudit },
+	})
+	n.Engine.Health.Record = func(e api.LogEntry) { history.Record(e) }
+	n.Engine.Reporter.Incidents = history.Incidents
+	return history
+}
+
 func (n *Node) newAudit() *audit.Libvirt {
-	paths := n.Config().Paths
 	log := audit.New(audit.Options{
-		Host: n.Host, Dir: model.DirAudit.Path(paths.StateDir), Proc: paths.Proc, Peers: n.Peers, Now: n.Now, Log: n.Log,
+		Host: n.Host, History: n.History, Proc: n.Config().Paths.Proc, Peers: n.Peers, Now: n.Now, Log: n.Log,
 		Cluster: n.Engine.Cluster, Publish: n.PublishAudit, Users: n.volumeUsers, Identify: n.identify,
-		Keep:     func() time.Duration { return n.Settings.Retention().KeepAudit },
 		Commands: func() audit.Commands { return n.Commands() },
 	})
-	return &audit.Libvirt{Log: log, Restarting: n.Registry.Restarting, Leaving: func(uuid string) bool {
-		peer, _ := n.Engine.History.Outgoing(uuid)
-		return peer != ""
-	}}
+	return &audit.Libvirt{Log: log, Restart: n.restartOf, HasCrashed: n.Mishaps.IsRecent, Age: n.ageOf}
+}
+
+// restartOf is audit.Libvirt.Restart.
+func (n *Node) restartOf(guest, uuid string) (_ audit.Restart, isRestarting bool) {
+	run, isRestarting := guestsync.RunBeforeRestart(n.Registry, uuid)
+	return audit.Restart{Text: guestsync.DescribeRestart(guest, run), From: run.Host.Name}, isRestarting
+}
+
+// ageOf is audit.Libvirt.Age. Of a call before this boot, it returns the least.
+func (n *Node) ageOf(stamp api.Stamp) time.Duration {
+	if stamp.BootID != n.BootID {
+		return n.Uptime()
+	}
+	return n.Uptime() - time.Duration(stamp.UptimeMillis)*time.Millisecond
 }
 
 // volumeUsers is audit.Options.Users.
@@ -37,16 +61,22 @@ func (n *Node) volumeUsers(ctx context.Context, volumes []string) (guests []stri
 	return guests, err
 }
 
+// identifyHere is clusterlog.Options.Identify.
+func (n *Node) identifyHere(name string) string {
+	defined, err := n.Deps().Local().Defined(name)
+	if defined == nil {
+		n.Log.Debug("no definition identifies a guest for the log", "guest", name, "err", err)
+		return ""
+	}
+	return defined.UUID
+}
+
 // identify is audit.Options.Identify.
-func (n *Node) identify(ctx context.Context, name string, askOthers bool) (string, error) {
+func (n *Node) identify(ctx context.Context, name string) (string, error) {
+	if uuid := n.identifyHere(name); uuid != "" {
+		return uuid, nil
+	}
 	guests := n.Deps().Lookup()
-	defined, err := guests.Defined(name)
-	if defined != nil {
-		return defined.UUID, nil
-	}
-	if !askOthers {
-		return "", err
-	}
 	current, err := guests.CurrentCopies(ctx, name)
 	if len(current) != 1 {
 		return "", err

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"time"
 
 	"virtlvm/internal/api"
@@ -16,6 +17,8 @@ func (n *Node) GuestMonitor() monitor.Guests {
 	return monitor.Guests{
 		Deps: n.Deps(), Moving: n.Failover.Moving, Registry: n.Registry, Mishaps: n.Mishaps, Problems: n.Engine.Health.Alarms,
 		Libvirt:     n.Probes,
+		History:     n.History,
+		AllCommands: n.allCommands,
 		Foreseen:    n.Supervisor.Note,
 		Uptime:      n.Uptime,
 		LiveHosts:   n.LiveHosts,
@@ -40,4 +43,29 @@ func (n *Node) ending(uuid string, release api.HookCall) (corrected, failure str
 		failure = "its log in " + crash.LogDir + " is incomplete, so a signal may have ended it instead of a shutdown"
 	}
 	return corrected, failure
+}
+
+// startOf is overview.Cluster.Started. The log lacks a start before release 0.7.0, or before its retention.
+func (n *Node) startOf(g running.Guest) time.Time {
+	if run := n.Deps().Local().Runs.Read(g.UUID); run.Booted {
+		return run.Started
+	}
+	logged, err := n.History.LastStart(g.UUID)
+	if err != nil {
+		n.Log.Debug("cannot read the log", "err", err)
+	}
+	if !logged.IsZero() || g.Reason != "booted" || g.Start == 0 {
+		return logged
+	}
+	const tick = 10 * time.Millisecond
+	return n.Now().Add(time.Duration(g.Start)*tick - n.Uptime()).UTC().Round(time.Second) //nolint:gosec // it overflows after centuries
+}
+
+// allCommands is monitor.Guests.AllCommands.
+func (n *Node) allCommands(ctx context.Context) (all []api.Command) {
+	const recent = 20
+	for _, host := range n.Overview().Commands(ctx, recent, true) {
+		all = append(all, host.Commands...)
+	}
+	return all
 }

@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/access"
+	"virtlvm/internal/cluster/clusterlog"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/expiry"
 	"virtlvm/internal/cluster/guestsync"
@@ -152,6 +153,7 @@ type Node struct {
 	Alarms     *alarms.Service
 	Monitor    *monitor.Monitor
 	Mishaps    *monitor.Mishaps
+	History    *clusterlog.Log
 	Audit      *audit.Libvirt
 	Browsing   *browse.Sessions
 	Background task.Group
@@ -180,25 +182,27 @@ func New(s System) (*Node, error) {
 	ports := n.engineDeps()
 	n.Engine = engine.New(ports)
 	n.Engine.Inspector.Reported = n.storedProfiles().Guests
+	n.History = n.newHistory()
 	n.Background.AwaitScan = n.Engine.Signals.AwaitReady
 	n.LUNWatch = n.newLUNWatch()
 	n.Locks = n.newLocks()
 	n.Timeouts = n.newTimeouts()
 	n.Trust = n.newTrust()
-	n.Monitor, n.Mishaps = &monitor.Monitor{Host: n.Host, Log: n.Log}, &monitor.Mishaps{Now: n.Now, Crash: n.crashes().Since}
+	n.Monitor = &monitor.Monitor{Host: n.Host, Now: n.Now, Log: n.Log}
+	n.Mishaps = &monitor.Mishaps{Now: n.Now, Crash: n.crashes().Since, Record: n.Engine.Health.Record}
+	n.Audit = n.newAudit()
 	n.Alarms = n.newAlarms()
 	n.Needs = n.newNeeds()
 	n.Registry = n.newRegistry(ports.Guests)
 	n.Profiles = n.newProfiles()
 	n.Memory = n.newMemory(ports.Guests)
 	n.Bitmaps = &bitmaps.Remover{Holds: n.Engine.Holds, Observer: n.Engine.Observer, Resolver: n.Resolver, Deps: n.Deps}
-	collaborators := engine.Collaborators{Registry: n.Registry, Memory: n.Memory, Bitmaps: n.Bitmaps, Ending: n.ending}
+	collaborators := engine.Collaborators{Registry: n.Registry, Memory: n.Memory, Bitmaps: n.Bitmaps, Ending: n.ending, Witness: n.Audit}
 	if err := n.Engine.Connect(collaborators); err != nil {
 		return nil, err
 	}
 	n.Supervisor = n.newSupervisor()
 	n.Failover = n.newFailover()
-	n.Audit = n.newAudit()
 	n.Browsing = &browse.Sessions{Deps: n.Deps, RunDir: paths.RunDir}
 	n.RenewCommands(func(*command.Options) {})
 	n.RenewBackups()
@@ -216,5 +220,6 @@ func (n *Node) newAlarms() *alarms.Service {
 	return alarms.New(alarms.Options{
 		Host: n.Host, Path: model.FileAlarms.Path(n.Config().Paths.StateDir),
 		Observe: local.Observe, Removed: n.Engine.Scope.Removed, Peers: n.Peers, Send: n.Notify, Now: n.Now, Log: n.Log,
+		History: n.History,
 	})
 }

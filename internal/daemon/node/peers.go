@@ -34,6 +34,7 @@ func (c caller) Call(ctx context.Context, host, path string, in, out any) error 
 // heard records the contact with a host. `vg recover` must know it even when no lockspace is left.
 func (n *Node) heard(ctx context.Context, host string) error {
 	n.Alarms.Remember(host)
+	n.History.Heard(host)
 	return n.Engine.Fencing.Heard(ctx, host)
 }
 
@@ -45,13 +46,13 @@ func (n *Node) PeerRoutes() []api.PeerRoute {
 	return slices.Concat(
 		n.reserveForMigrations(n.Engine.PeerRoutes()), n.Registry.PeerRoutes(), n.Commands().PeerRoutes(), all.PeerRoutes(n.Deps()),
 		n.Alarms.PeerRoutes(), n.Ports().PeerRoutes(), n.Overview().PeerRoutes(), n.Backups().PeerRoutes(), n.Profiles.PeerRoutes(),
-		n.Needs.PeerRoutes(),
+		n.Needs.PeerRoutes(), n.History.PeerRoutes(),
 		[]api.PeerRoute{
 			api.CallHello.Handle(n.hello), api.CallGuestDirectory.Handle(n.localGuests), api.CallReport.Handle(report),
 			api.CallFeature.Handle(hasFeature), n.Settings.PeerRoute(),
-			n.crashes().PeerRoute(), n.Deps().Lookup().SettleRoute(), n.Failover.PeerRoute(), n.Audit.PeerRoute(), n.Audit.Log.PeerRoute(),
+			n.crashes().PeerRoute(), n.Deps().Lookup().SettleRoute(), n.Failover.PeerRoute(), n.Audit.PeerRoute(),
 			n.VGRecovery().PeerRoute(), n.Memory.PeerRoute(), n.Memory.RunRoute(), n.Trust.PeerRoute(),
-			n.Timeouts.PeerRoute(), n.Audit.Log.ScopedPeerRoute(), access.CallRecheck.Handle(n.consoles.Recheck),
+			n.Timeouts.PeerRoute(), access.CallRecheck.Handle(n.consoles.Recheck),
 		},
 	)
 }

@@ -31,7 +31,7 @@ func (n *Node) ServerOptions() server.Options {
 		Snapshots: snapshot.Lister(d), Settings: guestset.Settings(d), Addresses: guest.Addresses(d), VolumeGroups: vg.Lister(d),
 		Selftest: func() (api.SelftestResult, error) { return selftest.Last(d) }, Report: n.reportPart, HA: n.Failover.Status,
 		Audit: n.Audit.Log, Heard: n.heard, PeerRoutes: n.PeerRoutes(), VGRecovery: n.VGRecovery().Recover, BackupFiles: n.Browsing,
-		Delegation: delegation.Service{Deps: d, Journal: n.Store, Audit: n.Audit.Log}, ClusterSettings: n.Settings.Show,
+		Delegation: delegation.Service{Deps: d, Journal: n.Store, History: n.History}, ClusterSettings: n.Settings.Show, History: n.History,
 	}
 }
 
@@ -47,6 +47,7 @@ func (n *Node) Overview() *overview.Cluster {
 	return &overview.Cluster{
 		Deps: n.Deps(), Registry: n.Registry, Guests: n.ClusterGuests, Volumes: n.Engine.Reporter.Volumes,
 		Groups: n.Engine.Reporter.Spaces, Meters: overview.Meters{Hosts: n.LiveHosts, Guests: n.GuestLoad},
+		Started: n.startOf,
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/task"
+	"virtlvm/internal/service/alarms"
 	"virtlvm/internal/service/autobackup"
 	"virtlvm/internal/service/backfill"
 	"virtlvm/internal/service/failover"
@@ -48,6 +49,8 @@ func (n *Node) Tasks(sources ...monitor.Source) []task.Task {
 		{Name: "dirty-bitmaps", Deadline: task.Slow, AfterScan: true, Run: n.Bitmaps.Run},
 
 		{Name: "notifications", Deadline: 2 * task.Quick, Run: n.Alarms.Run},
+		{Name: "alarm-log", Deadline: 2 * task.Quick, AfterScan: true, Run: task.Every(alarms.LedgerPause, n.observeAlarms)},
+		{Name: "log", Deadline: task.Slow, Run: n.History.Run},
 		{Name: "audit", Deadline: task.Quick, Run: n.Audit.Log.Run},
 	}
 	return append(all, n.Monitor.Tasks(append(n.GuestMonitor().Sources(), sources...)...)...)
@@ -58,3 +61,6 @@ func (n *Node) Monitored() (all []api.Alarm, complete bool) {
 	all, complete = n.Monitor.Alarms()
 	return append(all, alarm.Render(n.Host, n.Background.Problems()...)...), complete
 }
+
+// observeAlarms shares the reports of the lock managers with the other passes of its tick.
+func (n *Node) observeAlarms(ctx context.Context) { n.Alarms.Observed(task.TickView(ctx)) }

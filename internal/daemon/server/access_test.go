@@ -20,6 +20,7 @@ func TestAccessTable(t *testing.T) {
 		"POST /v1/vgs/recovery": AccessRoot,  // it reads the devices that the caller names
 		"POST /v1/hosts/fenced": AccessRoot,  // nothing can prove it
 
+		"GET /v1/log":              AccessHistory,
 		"GET /v1/audit":            AccessHistory,
 		"GET /v1/commands":         AccessHistory,
 		"GET /v1/commands/{id}":    AccessHistory,

@@ -117,7 +117,7 @@ func (s *Server) audit(r *http.Request) func(result any, err error) {
 		e.User = s.Audit.User(c.pid, c.uid)
 		e.Origin = s.Audit.Origin(c.pid, r.Header.Get(api.HeaderOrigin))
 	}
-	if e.Plan {
+	if e.Plan || e.Command == api.KindBackupList { // a query has an entry only if it is refused
 		return func(_ any, err error) {
 			if e.Result, e.Detail = route.failure(err, true); err != nil {
 				s.Audit.Record(e)
@@ -128,6 +128,7 @@ func (s *Server) audit(r *http.Request) func(result any, err error) {
 	return func(result any, err error) {
 		submitted, continues := result.(accepted)
 		step, isStep := result.(api.Command)
+		tests, isTest := result.([]api.NotifyTest)
 		switch {
 		case err != nil:
 			entry.End(route.failure(err, submits))
@@ -135,10 +136,26 @@ func (s *Server) audit(r *http.Request) func(result any, err error) {
 			entry.Follow(api.Command(submitted))
 		case isStep && step.Side == "": // not the command that was cancelled or resolved
 			entry.End(audit.ResultOf(step))
+		case isTest:
+			entry.End(resultOfTests(tests))
 		default:
 			entry.End(api.AuditSucceeded, "")
 		}
 	}
+}
+
+// resultOfTests names only the hosts, because their errors can quote the target's secret.
+func resultOfTests(tests []api.NotifyTest) (result, detail string) {
+	var failed []string
+	for _, test := range tests {
+		if test.Problem != "" {
+			failed = append(failed, test.Host)
+		}
+	}
+	if len(failed) > 0 {
+		return api.AuditFailed, "the message was not sent by " + strings.Join(failed, ", ")
+	}
+	return api.AuditSucceeded, ""
 }
 
 // failure describes an error. Nothing has run after that of a submission.
@@ -175,23 +192,4 @@ func (r *refusals) admit(uid uint32) bool {
 	}
 	r.counts[uid]++
 	return true
-}
-
-func (s *Server) auditLog(r *http.Request) (any, error) {
-	f, err := auditFilter(r)
-	if err != nil {
-		return nil, err
-	}
-	return s.Audit.Query(r.Context(), f), nil
-}
-
-func auditFilter(r *http.Request) (api.AuditFilter, error) {
-	limit, err := number(r, "limit", defaultLimit, maxLimit)
-	since, badSince := timestamp(r, "since")
-	until, badUntil := timestamp(r, "until")
-	if err := cmp.Or(err, badSince, badUntil); err != nil {
-		return api.AuditFilter{}, err
-	}
-	f := api.AuditFilter{Guest: r.URL.Query().Get("guest"), User: r.URL.Query().Get("user"), Since: since, Until: until, Limit: int(limit)}
-	return f, nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/clusterlog"
 	"virtlvm/internal/service/audit"
 )
 
@@ -53,10 +54,12 @@ func TestAuditHasRefusalsButNoSecrets(t *testing.T) {
 	t.Parallel()
 	var entries []api.AuditEntry
 	quiet, dir := slog.New(slog.DiscardHandler), t.TempDir()
+	history := clusterlog.New(clusterlog.Options{Path: dir + "/log.db", Now: time.Now, Log: quiet, Identify: func(string) string { return "" }})
+	defer history.Close()
 	s := New(Options{
 		Engine: &fakeEngine{}, Commands: refusingCommands{}, Notifier: rejectingNotifier{},
 		Log: quiet, Audit: audit.New(audit.Options{
-			Dir: dir, Proc: t.TempDir(), Now: time.Now, Log: quiet, Publish: func(e api.AuditEntry) {
+			History: history, Proc: t.TempDir(), Now: time.Now, Log: quiet, Publish: func(e api.AuditEntry) {
 				e.Time = time.Time{}
 				entries = append(entries, e)
 			},
@@ -97,4 +100,13 @@ func TestAuditHasRefusalsButNoSecrets(t *testing.T) {
 	}
 	assert.NotEmpty(t, entries)
 	assert.LessOrEqual(t, len(entries), 40, "the limit of two hours")
+}
+
+func TestFailedNotificationTestIsAFailure(t *testing.T) {
+	t.Parallel()
+	result, detail := resultOfTests([]api.NotifyTest{{Host: "kvm-a"}, {Host: "kvm-b", Problem: "https://s3cret refuses it"}})
+	assert.Equal(t, api.AuditFailed, result)
+	assert.Equal(t, "the message was not sent by kvm-b", detail)
+	result, _ = resultOfTests([]api.NotifyTest{{Host: "kvm-a"}})
+	assert.Equal(t, api.AuditSucceeded, result)
 }

@@ -77,7 +77,7 @@ func (c caller) may(need Access) error {
 		return nil
 	case need == AccessHistory:
 		return api.NewError(api.KindForbidden, "permission denied: only root and the group virtlvm may read the history "+
-			"(the audit log, commands, events, hook calls and migrations); use sudo, or join that group")
+			"(the log, commands, events, hook calls and migrations); use sudo, or join that group")
 	case need == AccessPeer:
 		return api.NewError(api.KindForbidden, "this route is only available to peers, through "+api.PeerSocketPath)
 	case !c.writable:

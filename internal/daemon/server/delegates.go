@@ -22,7 +22,8 @@ type Delegation interface {
 	Commands(context.Context, []api.GuestAccess, api.CommandFilter) ([]api.Command, error)
 	Command(ctx context.Context, guests []api.GuestAccess, id int64, fresh bool) (api.Command, error)
 	Events(ctx context.Context, guests []api.GuestAccess, after int64, limit int) ([]api.Event, error)
-	AuditLog(context.Context, []api.GuestAccess, api.AuditFilter) api.AuditLog
+	AuditLog(context.Context, []api.GuestAccess, api.AuditFilter) (api.AuditLog, error)
+	Log(context.Context, []api.GuestAccess, api.LogFilter) (api.Log, error)
 }
 
 // delegateRoutes has the routes that a grant opens on the read-only socket, with the handlers that take the place of the usual
@@ -37,6 +38,7 @@ func (s *Server) delegateRoutes() map[string]func(*http.Request) (any, error) {
 		"GET " + api.RouteCommand:        s.delegatedCommand,
 		"GET " + api.RouteEvents:         s.delegatedEvents,
 		"GET " + api.RouteAudit:          s.delegatedAuditLog,
+		"GET " + api.RouteLog:            s.delegatedLog,
 	}
 }
 
@@ -248,5 +250,17 @@ func (s *Server) delegatedAuditLog(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.Delegation.AuditLog(r.Context(), guests, f), nil
+	return s.Delegation.AuditLog(r.Context(), guests, f)
+}
+
+func (s *Server) delegatedLog(r *http.Request) (any, error) {
+	f, err := logFilter(r)
+	if err != nil {
+		return nil, err
+	}
+	guests, err := s.ownGuests(r)
+	if err != nil {
+		return nil, err
+	}
+	return s.Delegation.Log(r.Context(), guests, f)
 }

@@ -33,6 +33,7 @@ var queryParameters = map[string]parameters{
 	"GET " + api.RouteBackups:         {optional: []string{"uuid", "dir"}},
 	"GET " + api.RouteEvents:          {optional: []string{"after", "limit", "follow"}},
 	"GET " + api.RouteAudit:           {optional: []string{"guest", "user", "since", "until", "limit"}},
+	"GET " + api.RouteLog:             {optional: []string{"guest", "on", "user", "text", "since", "until", "after", "limit"}},
 	"GET " + api.RouteHooks:           {optional: []string{"limit", "guest"}},
 	"GET " + api.RouteLocks:           {optional: []string{"vg", "cluster"}},
 	"GET " + api.RouteLock:            {required: []string{"volume"}},

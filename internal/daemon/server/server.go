@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/clusterlog"
 	"virtlvm/internal/service/audit"
 )
 
@@ -87,6 +88,7 @@ type Options struct {
 	Overview   Overview
 	Notifier   Notifier
 	Audit      *audit.Log
+	History    *clusterlog.Log
 	Locks      Locks
 	Metrics    func(context.Context, io.Writer) error // writes the Prometheus text format
 	Checker    Checker
@@ -176,6 +178,7 @@ func (s *Server) routes() []route {
 		{"GET " + api.RouteEvents, AccessHistory, s.events},
 		{"GET " + api.RouteHooks, AccessHistory, s.hooks},
 		{"GET " + api.RouteAudit, AccessHistory, s.auditLog},
+		{"GET " + api.RouteLog, AccessHistory, s.clusterLog},
 		{"GET " + api.RouteMetrics, AccessRead, s.metrics},
 		{"GET " + api.RoutePeers, AccessRead, s.peers},
 		{"POST " + api.RouteHook, AccessRoot, s.hook},

@@ -35,6 +35,8 @@ type Reconciler struct {
 	Verifier  *Verifier
 	Protocols *Protocols
 	LVM       env.LVM
+	// BeforeRepair, if set, is called for each volume that is about to be changed.
+	BeforeRepair func(context.Context, model.Volume, model.Actual)
 
 	waiting batch.Queue[struct{}]
 }
@@ -94,6 +96,9 @@ func (rc *Reconciler) reconcileLocked(ctx context.Context, vg string) {
 	for _, j := range targets {
 		if !j.done() && j.due() {
 			due[j.want] = append(due[j.want], j)
+			if rc.BeforeRepair != nil {
+				rc.BeforeRepair(ctx, j.volume, j.have)
+			}
 		}
 	}
 	if err := now.Usable(vg); err != nil {

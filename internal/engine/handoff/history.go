@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/journal"
+	"virtlvm/internal/libvirt/running"
 )
 
 // History records the steps of live migrations and notifies the other host.
@@ -35,6 +36,7 @@ type HistoryDeps struct {
 	Observer *inventory.Observer
 	Journal  env.Journal
 	Guests   env.Guests
+	Runs     running.Runs
 }
 
 // NewHistory returns an initialized History.

@@ -68,7 +68,11 @@ func (hs *History) follow(ctx context.Context, s Record, g running.Guest, now in
 		if at == 0 {
 			at = hs.Now().UnixMilli()
 		}
-		hs.addStepAt(ctx, s.UUID, s.Attempt, step, "", at)
+		detail := ""
+		if step == model.StepGone && hs.Runs.Read(s.UUID).End == running.EndMigrated {
+			detail = model.GoneMigrated
+		}
+		hs.addStepAt(ctx, s.UUID, s.Attempt, step, detail, at)
 	}
 	at := hs.progressOf(s.UUID, now)
 	began, kept, lost := model.StepLent, model.StepTakenBack, model.StepGone

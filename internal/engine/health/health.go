@@ -14,18 +14,18 @@ import (
 	"virtlvm/internal/engine/env"
 )
 
-// maxEvents is the number of recent events that are kept.
-const maxEvents = 20
-
 // Board records what is currently wrong on this host.
 type Board struct {
+	// Record stores an entry in the log of the cluster. It writes to a database, so no caller has the state mutex.
+	Record func(api.LogEntry)
+
 	env *env.Env
 
 	mu       sync.Mutex
 	problems map[string][]api.Alarm // by topic
 	vgs      map[string]string      // why a VG is unusable
 	volumes  map[model.VolumeID]Volume
-	events   []api.Incident // newest first
+	handmade time.Time // of the latest activation or conversion outside virtlvm
 	nextPass time.Time
 	passes   map[string]int
 	changes  map[Change]int
@@ -35,7 +35,7 @@ type Board struct {
 func NewBoard(e *env.Env) *Board {
 	return &Board{
 		env: e, problems: map[string][]api.Alarm{}, vgs: map[string]string{}, volumes: map[model.VolumeID]Volume{},
-		passes: map[string]int{}, changes: map[Change]int{},
+		passes: map[string]int{}, changes: map[Change]int{}, Record: func(api.LogEntry) {},
 	}
 }
 
@@ -44,6 +44,7 @@ func (b *Board) Set(topic string, problems ...*alarm.Problem) {
 	alarms := alarm.Render(b.env.Host, problems...)
 	b.mu.Lock()
 	before := text(b.problems[topic])
+	alarm.Date(alarms, b.problems[topic], b.env.Now())
 	if b.problems[topic] = alarms; len(alarms) == 0 {
 		delete(b.problems, topic)
 	}
@@ -118,17 +119,29 @@ func (b *Board) Alarms() (all []api.Alarm) {
 	return all
 }
 
-// Event records something that virtlvm observed but did not cause.
+// Event records something that virtlvm observed but did not cause. The subject is a guest, a volume, a VG or a host.
 func (b *Board) Event(kind, subject, text string) {
 	b.env.Log.Warn("noticed", "kind", kind, "subject", subject, "event", text)
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.events = slices.Insert(b.events[:min(len(b.events), maxEvents-1)], 0, api.Incident{At: b.env.Now(), Kind: kind, Subject: subject, Text: text})
+	entry := api.LogEntry{Type: kind, Event: true, Object: subject, Detail: text}
+	switch kind {
+	case api.EventHost:
+		entry.Hosts = []string{subject}
+	case api.EventActivated, api.EventMode:
+		b.mu.Lock()
+		b.handmade = b.env.Now()
+		b.mu.Unlock()
+	case api.EventDeactivated:
+	default:
+		if isGuest := subject != "" && !strings.Contains(subject, "/"); isGuest {
+			entry.Guests = []string{subject}
+		}
+	}
+	b.Record(entry)
 }
 
-// Events returns the recent events, newest first.
-func (b *Board) Events() []api.Incident {
+// LastHandmade returns when a volume was last found activated, or its lock converted, outside virtlvm.
+func (b *Board) LastHandmade() time.Time {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return slices.Clone(b.events)
+	return b.handmade
 }

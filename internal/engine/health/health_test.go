@@ -47,11 +47,16 @@ func TestPendingVolumeKeepsItsStartTime(t *testing.T) {
 	assert.Equal(t, map[string]int{"pending": 1, "ok": 1}, passes)
 }
 
-func TestOnlyRecentEventsAreKept(t *testing.T) {
+func TestEventsNameTheirGuestOrHost(t *testing.T) {
 	b := NewBoard(enginetest.NewHost().Env)
-	for i := range 50 {
-		b.Event(api.EventHost, fmt.Sprint(i), "")
-	}
-	require.Len(t, b.Events(), maxEvents)
-	assert.Equal(t, "49", b.Events()[0].Subject)
+	var about []string
+	b.Record = func(e api.LogEntry) { about = append(about, fmt.Sprint(e.Guests, e.Hosts)) }
+	b.Event(api.EventHost, "kvm-b", "")
+	b.Event(api.EventGuest, "web", "")
+	b.Event(api.EventGuest, "vg/web", "")
+	b.Event(api.EventDeactivated, "vg", "")
+	require.Zero(t, b.LastHandmade())
+	b.Event(api.EventActivated, "vg", "")
+	assert.NotZero(t, b.LastHandmade())
+	assert.Equal(t, []string{"[] [kvm-b]", "[web] []", "[] []", "[] []", "[] []"}, about)
 }

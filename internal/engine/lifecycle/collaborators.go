@@ -6,6 +6,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
 )
 
 // Registry keeps the records of registered guests in step with their runs. Package guestsync implements it.
@@ -58,6 +59,15 @@ type Bitmaps interface {
 	Starting(ctx context.Context, d *domain.Domain)
 	// Ended is called with libvirt's reason while the release hook waits, and before the volumes are released.
 	Ended(ctx context.Context, d *domain.Domain, reason string)
+}
+
+// Witness logs the runs of guests. A call is repeated if the daemon dies in the hook. Package audit implements it.
+type Witness interface {
+	// Started follows a start, but no arrival by migration.
+	Started(ctx context.Context, call api.HookCall, run running.Run)
+	// Ended receives the end of a run before that is stored. It omits a copy whose guest goes on running on another host.
+	// corrected is the reason that the EndingFunc has returned.
+	Ended(ctx context.Context, call api.HookCall, run running.Run, corrected string)
 }
 
 // EndingFunc corrects libvirt's reason for the end of a guest, and describes the end if it is a failure.

@@ -46,6 +46,7 @@ type Hooks struct {
 	Memory     Memory
 	Bitmaps    Bitmaps
 	Ending     EndingFunc
+	Witness    Witness
 	MakeRoom   func(context.Context) // see engine.Deps
 	// CheckSource is described in engine.Deps.
 	CheckSource func(context.Context, model.Volume) error

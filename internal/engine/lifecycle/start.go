@@ -129,7 +129,7 @@ func (hk *Hooks) started(ctx context.Context, call api.HookCall, d *domain.Domai
 	if err := hk.Memory.Launched(ctx, d.UUID); err != nil {
 		return err
 	}
-	hk.openRun(d.UUID)
+	hk.openRun(ctx, call)
 	hk.Registry.Started(ctx, d.UUID)
 	return nil
 }

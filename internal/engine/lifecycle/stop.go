@@ -57,7 +57,7 @@ func (hk *Hooks) stopped(uuid string, call api.HookCall) {
 func (hk *Hooks) release(ctx context.Context, uuid string, call api.HookCall) {
 	hk.Migrations.Ended(ctx, uuid) // first, because the source of a failed migration is paused
 	hk.Memory.Ended(ctx, uuid, call)
-	reason := hk.closeRun(uuid, call)
+	reason := hk.closeRun(ctx, uuid, call)
 	hk.Registry.Releasing(call)
 	hk.Registry.Ended(context.WithoutCancel(ctx), uuid, reason, call.Spooled)
 

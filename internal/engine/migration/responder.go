@@ -17,6 +17,7 @@ import (
 // Responder answers the queries of other hosts about local guests.
 type Responder struct {
 	*env.Env
+	Runs     running.Runs
 	Signals  *env.Signals
 	Holds    *hold.Table
 	Executor *executor.Executor
@@ -130,7 +131,8 @@ func (re *Responder) guestState(q api.GuestQuery) api.GuestAnswer {
 		return api.GuestAnswer{State: "gone"}
 	case running.Alive:
 		if g, ok := snap.ByUUID[q.UUID]; ok {
-			return api.GuestAnswer{Present: true, State: g.State, Runs: g.State == "running" && g.Job.Async != running.JobIn}
+			runs := g.State == "running" && g.Job.Async != running.JobIn
+			return api.GuestAnswer{Present: true, State: g.State, Runs: runs, Booted: re.Runs.Read(q.UUID).Booted}
 		}
 	case running.Unknown:
 	}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sort"
 	"strings"
-	"sync"
+	"sync/atomic"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -32,8 +32,9 @@ type Drift struct {
 	Observer *inventory.Observer
 	LVM      env.LVM
 
-	scan sync.Mutex
-	last *deviceScan // guarded by scan
+	// Scanning serializes the scans. It has room for one value.
+	Scanning chan struct{}
+	last     atomic.Pointer[deviceScan]
 }
 
 // deviceScan is a snapshot of the active managed volumes.
@@ -49,11 +50,30 @@ type deviceScan struct {
 // DevicesChanged checks for out-of-band activations and deactivations after a uevent. It is cheap if there are none.
 func (dr *Drift) DevicesChanged(ctx context.Context) { dr.Detect(ctx, false) }
 
+// BeforeRepair reports the out-of-band change of a volume that a pass is about to undo. No later scan could tell it.
+func (dr *Drift) BeforeRepair(ctx context.Context, v model.Volume, have model.Actual) {
+	old := dr.last.Load()
+	if old == nil {
+		return
+	}
+	name, wasActive := old.active[v.ID]
+	mode, hadMode := old.modes[v.ID]
+	isDeactivated := wasActive && !have.Active && !dr.Activity.TouchedSince(name, old.at)
+	isConverted := wasActive && hadMode && mode != have.Lock && !dr.Activity.TouchedSince(name, old.modesAt)
+	if isDeactivated || isConverted {
+		dr.Detect(ctx, true)
+	}
+}
+
 // Detect reports out-of-band changes since the last scan, including those of lock modes if modes is set.
 func (dr *Drift) Detect(ctx context.Context, modes bool) {
-	dr.scan.Lock()
-	defer dr.scan.Unlock()
-	old := dr.last
+	select {
+	case dr.Scanning <- struct{}{}:
+		defer func() { <-dr.Scanning }()
+	case <-ctx.Done():
+		return
+	}
+	old := dr.last.Load()
 	if old == nil && !modes {
 		return // the first full pass sets the baseline
 	}
@@ -69,12 +89,12 @@ func (dr *Drift) Detect(ctx context.Context, modes bool) {
 			return
 		}
 	}
-	dr.last = now
-	if old == nil {
-		return
-	}
 	if now.modes == nil {
 		now.modes, now.modesAt = old.modes, old.modesAt
+	}
+	dr.last.Store(now)
+	if old == nil {
+		return
 	}
 	dr.report(api.EventActivated, now, on)
 	dr.report(api.EventDeactivated, old, off)

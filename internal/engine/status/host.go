@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/health"
@@ -46,6 +47,8 @@ type Reporter struct {
 	Guests     env.Guests
 	Disks      *domain.Walker
 	Unopened   func(ctx context.Context, since time.Time) ([]Unopened, error)
+	// Incidents, if set, reads the recent events from the log.
+	Incidents func(context.Context) ([]api.Incident, error)
 
 	used      sync.Map // by VG name: the used bytes of its thin volumes, by ID
 	estimates sync.Map // by VG name: the last result of reclaimable
@@ -57,7 +60,11 @@ func (rp *Reporter) Status(ctx context.Context) api.Status {
 	if s.Guests > 0 {
 		s.Events = rp.unopened(ctx)
 	}
-	s.Events = append(s.Events, rp.Health.Events()...)
+	if rp.Incidents != nil {
+		logged, err := rp.Incidents(ctx)
+		tolerate.Log(ctx, "read the recent events", err) // 'virtlvm log' reports that
+		s.Events = append(s.Events, logged...)
+	}
 	slices.SortStableFunc(s.Events, func(a, b api.Incident) int { return b.At.Compare(a.At) })
 	return s
 }

@@ -19,10 +19,21 @@ type Runs struct{ Dir string }
 // RunsIn returns the Runs of a state directory.
 func RunsIn(stateDir string) Runs { return Runs{model.DirRuns.Path(stateDir)} }
 
+// Some of libvirt's reasons for the end of a run.
+const (
+	EndMigrated = "migrated"
+	EndCrashed  = "crashed"
+	EndFailed   = "failed" // a start or an incoming migration
+)
+
 // Run is the latest run of a guest on this host.
 type Run struct {
 	Version int       `json:"version"`
 	Time    time.Time `json:"time"` // of the latest Mark
+	// ID identifies the run in the log. Releases before 0.7.0 omit it.
+	ID string `json:"id,omitempty"`
+	// Booted is set if the run began with a start, and not with a migration. Releases before 0.7.0 omit it.
+	Booted bool `json:"booted,omitempty"`
 	// Started is the time of the latest start here. An arrival by migration is no start. Releases before 0.7.0 omit it.
 	Started time.Time `json:"started,omitzero"`
 	// Boot is the ID of the host's boot until the end of the run has been seen. Releases before 0.3.0 omit it and Failure.

@@ -90,7 +90,9 @@ func (d *document) markRaised(updates []update, self string, now time.Time) (eve
 	for _, u := range updates {
 		e := event(notify.Raised, u.alarm, self, now)
 		e.Text += u.note()
-		d.Announced.put(u.alarm.Key, new(shortened(widened(u.alarm, u.known))), self, now)
+		announced := shortened(widened(u.alarm, u.known))
+		announced.Since = time.Time{} // a host with release 0.6.0 would drop it, and then have another document
+		d.Announced.put(u.alarm.Key, &announced, self, now)
 		events = append(events, e)
 	}
 	return events

@@ -61,6 +61,7 @@ func (s *Service) report(o Observation) report {
 		}
 	}
 	r.Alarms = append(r.Alarms, alarm.Render(s.Host, problems...)...)
+	s.enter(r)
 	return r
 }
 

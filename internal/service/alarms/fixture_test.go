@@ -26,8 +26,9 @@ const limit = 2 * time.Minute
 
 // world is a cluster of the hosts a, b and c in simulated time. Calls to a host that is off hang.
 type world struct {
-	t   *testing.T
-	dir string
+	history sharedHistory
+	t       *testing.T
+	dir     string
 
 	mu       sync.Mutex
 	hosts    map[string]*host
@@ -73,6 +74,7 @@ func (w *world) start(name string) {
 	ctx, cancel := context.WithCancel(context.Background())
 	s := New(Options{
 		Host: name, Path: filepath.Join(w.dir, name), Now: time.Now, Log: slog.New(slog.DiscardHandler),
+		History: &w.history,
 		Observe: func(context.Context) Observation { return w.observe(name) },
 		Removed: func(host string) (removed bool) {
 			w.with(func() { removed = host == w.removed })

@@ -55,7 +55,7 @@ type Local struct {
 
 // Observe implements Options.Observe.
 func (l *Local) Observe(ctx context.Context) Observation {
-	ctx = view.New(ctx)
+	ctx = view.Ensure(ctx)
 	status := l.Status(ctx)
 	o := Observation{Ready: status.Ready, Hosts: map[string]Membership{}}
 	o.Drained = status.Drained

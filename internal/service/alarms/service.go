@@ -32,6 +32,7 @@ type Options struct {
 	Send    func(context.Context, notify.Target, notify.Message) error
 	Now     func() time.Time
 	Log     *slog.Logger
+	History History
 }
 
 // Service is the part of one host. Only one goroutine may call Run or Round.
@@ -42,6 +43,7 @@ type Service struct {
 	election  election
 	announcer announcer
 	courier   courier
+	ledger    ledger
 	workers   sync.WaitGroup
 }
 

@@ -21,6 +21,8 @@ type state struct {
 	Version int `json:"version"`
 	// Hosts are the other hosts, for the time when no lockspace can be read. They are not shared.
 	Hosts map[string]knownHost `json:"hosts,omitempty"`
+	// Raised has this host's alarms by key, so that their entries in the log outlast a restart. It is not shared.
+	Raised map[string]raised `json:"raised,omitempty"`
 	document
 }
 
@@ -77,7 +79,7 @@ func (s *store) read() (state, error) {
 	if err := s.load(); err != nil {
 		return state{}, err
 	}
-	return state{formatVersion, maps.Clone(s.state.Hosts), s.state.clone()}, nil
+	return state{formatVersion, maps.Clone(s.state.Hosts), maps.Clone(s.state.Raised), s.state.clone()}, nil
 }
 
 // knows reports whether a host is among the other hosts. If the file is unreadable, none is.

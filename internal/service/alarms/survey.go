@@ -122,6 +122,7 @@ func (s *Service) survey(ctx context.Context, forUser bool) findings {
 		f.alarms = append(f.alarms, f.reports[host].Alarms...)
 	}
 	f.alarms = alarm.MergeByKey(f.alarms)
+	s.date(f.alarms)
 	s.store.apply(func(st *state) {
 		for host := range st.Hosts {
 			if known, surveyed := f.hosts[host]; surveyed {

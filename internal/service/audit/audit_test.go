@@ -3,8 +3,6 @@ package audit
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
 	"os"
@@ -21,7 +19,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/clusterlog"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
 )
 
 const (
@@ -42,9 +42,13 @@ type fixture struct {
 
 func newFixture(t *testing.T) *fixture {
 	f := &fixture{t: t, commands: map[int64]api.Command{}}
+	quiet := slog.New(slog.DiscardHandler)
+	history := clusterlog.New(clusterlog.Options{
+		Host: "kvm-a", Path: filepath.Join(t.TempDir(), "log.db"), Now: time.Now, Log: quiet, Identify: func(string) string { return "" },
+	})
+	t.Cleanup(func() { assert.NoError(t, history.Close()) })
 	f.Log = New(Options{
-		Host: "kvm-a", Dir: t.TempDir(), Proc: t.TempDir(), Now: time.Now, Log: slog.New(slog.DiscardHandler),
-		Keep: func() time.Duration { return 48 * time.Hour }, Commands: func() Commands { return f },
+		Host: "kvm-a", History: history, Proc: t.TempDir(), Now: time.Now, Log: quiet, Commands: func() Commands { return f },
 		Cluster: members{live: []string{"kvm-a"}},
 		Publish: func(e api.AuditEntry) {
 			f.mu.Lock()
@@ -79,11 +83,17 @@ func (f *fixture) put(c api.Command) api.Command {
 	return c
 }
 
-// lines returns the matching entries as "USER COMMAND OBJECT RESULT".
+func (f *fixture) entries(filter api.AuditFilter) []api.LogEntry {
+	filter.Limit = 100
+	found, err := f.History.Find(api.LogFilter{AuditFilter: filter})
+	require.NoError(f.t, err)
+	return found
+}
+
+// lines returns the matching entries as "USER TYPE OBJECT RESULT".
 func (f *fixture) lines(filter api.AuditFilter) (all []string) {
-	filter.Limit = cmp.Or(filter.Limit, 100)
-	for _, e := range f.Query(f.t.Context(), filter).Entries {
-		all = append(all, strings.Join([]string{cmp.Or(e.User, "-"), e.Command, e.Object, e.Result}, " "))
+	for _, e := range f.entries(filter) {
+		all = append(all, strings.TrimSpace(strings.Join([]string{cmp.Or(e.User, "-"), e.Type, e.Object, e.Result}, " ")))
 	}
 	return all
 }
@@ -141,39 +151,7 @@ func TestEntriesOfCommandsOutliveTheDaemon(t *testing.T) {
 		assert.Equal(t, []string{"ann host.drain x succeeded"}, f.lines(api.AuditFilter{Guest: "web"}))
 		synctest.Wait()
 		assert.Len(t, f.published, 3)
-
-		time.Sleep(4 * 24 * time.Hour)
-		assert.Empty(t, f.lines(api.AuditFilter{}))
 	})
-}
-
-func TestQueryCombinesHostsAndFilters(t *testing.T) {
-	t.Parallel()
-	f, day := newFixture(t), func(n int) time.Time { return time.Date(2027, 1, n, 12, 0, 0, 0, time.UTC) }
-	torn := filepath.Join(f.Dir, fileOf(day(1)))
-	require.NoError(t, os.WriteFile(torn, []byte(`{"version":2,"id":"a"}`+"\n"+`{"version":1,"id":"b","ti`), 0o600))
-	for n, user := range []string{"ann", "bob", "ann"} {
-		f.Record(api.AuditEntry{
-			Time: day(1 + 2*n), User: user, Command: "c", Object: fmt.Sprint(n), Result: "ok", Guests: []string{user + "-vm"},
-		})
-	}
-	assert.Equal(t, []string{"ann c 2 ok", "ann c 0 ok"}, f.lines(api.AuditFilter{User: "ann"}))
-	assert.Equal(t, []string{"bob c 1 ok"}, f.lines(api.AuditFilter{Guest: "bob-vm"}))
-	assert.Equal(t, []string{"bob c 1 ok"}, f.lines(api.AuditFilter{Since: day(1).Add(time.Second), Until: day(5).Add(-time.Second)}))
-
-	f.Cluster = members{live: []string{"kvm-b", "kvm-old"}, down: []string{"kvm-down"}}
-	f.Peers = api.CallerFunc(func(_ context.Context, host, _ string, _, out any) error {
-		if host == "kvm-old" {
-			return errors.New("too old")
-		}
-		*out.(*[]api.AuditEntry) = []api.AuditEntry{{Time: day(4), Command: "elsewhere"}}
-		return nil
-	})
-	all := f.Query(t.Context(), api.AuditFilter{Limit: 2})
-	require.Len(t, all.Entries, 2)
-	assert.Equal(t, "elsewhere", all.Entries[1].Command)
-	assert.True(t, all.More)
-	assert.Equal(t, []api.MissedHost{{Host: "kvm-old", Problem: "too old"}, {Host: "kvm-down", Problem: "the host is down"}}, all.Missed)
 }
 
 func TestHookCallsBecomeEntries(t *testing.T) {
@@ -181,8 +159,8 @@ func TestHookCallsBecomeEntries(t *testing.T) {
 	const start, session = "prepare start started", "0::/user.slice/session-1.scope\n"
 	for name, c := range map[string]struct {
 		calls, virsh, cgroup string // a call with "!" is refused
-		command              string
-		restarting, leaving  bool
+		command, end         string
+		restarting, panicked bool
 		want                 []string
 	}{
 		"start":         {calls: start, virsh: "start web", want: []string{nameless + " libvirt.start web succeeded"}},
@@ -199,10 +177,17 @@ func TestHookCallsBecomeEntries(t *testing.T) {
 		"refused migration": {calls: "migrate! " + start, want: []string{"- libvirt.start web succeeded", "- libvirt.migrate web refused"}},
 		"beside a backup":   {calls: "stopped release", command: api.KindBackupCreate, want: []string{"- libvirt.stop web succeeded"}},
 
-		"source of a migration": {calls: "stopped release", leaving: true},
-		"automatic restart":     {calls: start, restarting: true},
-		"job":                   {calls: start, virsh: "start web", cgroup: "0::/system.slice/virtlvm-job-1.service\n"},
-		"guest.stop":            {calls: "stopped release", command: api.KindGuestStop},
+		"source of a migration": {calls: "stopped release", end: running.EndMigrated},
+		"automatic restart":     {calls: start, restarting: true, want: []string{"- guest.restarted web"}},
+		"job": {
+			calls: start, virsh: "start web", cgroup: "0::/system.slice/virtlvm-job-1.service\n", want: []string{"- guest.started web"},
+		},
+		"guest.stop":        {calls: "stopped release", command: api.KindGuestStop, want: []string{"- guest.stopped web"}},
+		"crash":             {calls: "stopped release", end: running.EndCrashed, virsh: "shutdown web", want: []string{"- guest.crashed web"}},
+		"end after a panic": {calls: "stopped release", end: running.EndCrashed, panicked: true, want: []string{"- guest.stopped web"}},
+		"repeated calls": {
+			calls: start + " started stopped release release", want: []string{"- libvirt.stop web succeeded", "- libvirt.start web succeeded"},
+		},
 	} {
 		f := newFixture(t)
 		f.put(api.Command{ID: 1, Kind: c.command, Targets: []string{"web"}})
@@ -210,20 +195,57 @@ func TestHookCallsBecomeEntries(t *testing.T) {
 			"comm": "virsh\n", "cmdline": "virsh\x00" + strings.ReplaceAll(c.virsh, " ", "\x00"), "cgroup": cmp.Or(c.cgroup, session),
 			"status": "Name:\tvirsh\nUid:\t0\t0\t0\t0\n", "loginuid": nameless,
 		})
-		v := &Libvirt{Log: f.Log, Restarting: func(string) bool { return c.restarting }, Leaving: func(string) bool { return c.leaving }}
+		v := &Libvirt{
+			Log: f.Log, HasCrashed: func(string) bool { return c.panicked },
+			Restart: func(string, string) (Restart, bool) { return Restart{}, c.restarting },
+		}
 		doc := []byte("<domain><name>web</name><uuid>" + uuid + "</uuid></domain>")
-		for call := range strings.FieldsSeq(c.calls) {
-			op, refused := strings.CutSuffix(call, "!")
-			verdict := v.Hook(t.Context(), api.HookCall{Guest: "web", Op: op, XML: doc}, func() api.HookVerdict {
+		hasRun := !strings.Contains(c.calls, "prepare") || strings.Contains(c.calls, "started")
+		for word := range strings.FieldsSeq(c.calls) {
+			op, refused := strings.CutSuffix(word, "!")
+			call := api.HookCall{Guest: "web", UUID: uuid, Op: op, XML: doc}
+			verdict := v.Hook(t.Context(), call, func() api.HookVerdict { // as the engine does
+				run := running.Run{ID: "1", End: c.end}
+				if op == api.OpStarted && !strings.HasPrefix(c.calls, "migrate ") {
+					v.Started(t.Context(), call, run)
+				}
+				if op == api.OpRelease && hasRun && c.end != running.EndMigrated {
+					v.Ended(t.Context(), call, run, c.end)
+				}
 				return api.HookVerdict{Allow: !refused}
 			})
 			require.Equal(t, !refused, verdict.Allow)
-			if v.work.Wait(); call == "migrate" {
+			if v.work.Wait(); word == "migrate" {
 				doc, _ = domain.WithGrant(doc, domain.Grant{ID: "1", From: "kvm-b"})
 			}
 		}
 		assert.Equal(t, c.want, f.lines(api.AuditFilter{}), name)
 	}
+}
+
+func TestStartAfterACrashHasTheLengthOfTheOutage(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		v := &Libvirt{
+			Log: f.Log, HasCrashed: func(string) bool { return false }, Age: func(api.Stamp) time.Duration { return time.Minute },
+			Restart: func(string, string) (Restart, bool) { return Restart{}, false },
+		}
+		call := api.HookCall{Guest: "web", UUID: uuid, Spooled: true}
+		v.Ended(t.Context(), call, running.Run{ID: "1", End: "shutdown", Failure: "a signal"}, running.EndCrashed)
+		time.Sleep(5 * time.Second)
+		v.Started(t.Context(), call, running.Run{ID: "2"})
+		time.Sleep(time.Hour)
+		v.Ended(t.Context(), call, running.Run{ID: "2", End: "destroyed"}, "destroyed")
+		v.Started(t.Context(), call, running.Run{ID: "3"})
+
+		var summaries []string
+		for _, e := range slices.Backward(f.entries(api.AuditFilter{})) {
+			summaries = append(summaries, e.Summary())
+		}
+		const client = "by virsh or another client of libvirt"
+		assert.Equal(t, []string{"web has crashed: a signal", client + ", after 1m5s", client, client}, summaries)
+	})
 }
 
 type members struct{ live, down []string }

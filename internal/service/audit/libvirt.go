@@ -14,18 +14,14 @@ import (
 	"virtlvm/internal/peer/hosts"
 )
 
-// The commands of the entries that stem from the hook.
-const (
-	libvirtStart   = "libvirt.start"
-	libvirtStop    = "libvirt.stop"
-	libvirtMigrate = "libvirt.migrate"
-)
+// peerTimeout limits the search for the user behind a migration.
+const peerTimeout = 15 * time.Second
 
 // causes lists the verbs of virsh and the command types that lead to each of them.
 var causes = map[string]struct{ verbs, kinds []string }{
-	libvirtStart:   {[]string{"start", "create", "restore"}, []string{api.KindGuestStart, api.KindGuestReboot}},
-	libvirtStop:    {[]string{"destroy", "shutdown", "save", "managedsave"}, []string{api.KindGuestStop, api.KindGuestReboot}},
-	libvirtMigrate: {[]string{"migrate"}, []string{api.KindGuestMigrate, api.KindGuestMove}},
+	api.LogLibvirtStart:   {[]string{"start", "create", "restore"}, []string{api.KindGuestStart, api.KindGuestReboot}},
+	api.LogLibvirtStop:    {[]string{"destroy", "shutdown", "save", "managedsave"}, []string{api.KindGuestStop, api.KindGuestReboot}},
+	api.LogLibvirtMigrate: {[]string{"migrate"}, []string{api.KindGuestMigrate, api.KindGuestMove}},
 }
 
 // action is something that libvirt does with a guest.
@@ -47,19 +43,23 @@ var callActor = api.PeerCall[action, actor]{Path: "/v1/peer/audit/actor"}
 // Libvirt derives entries from the calls of libvirt's hook. The destination records a migration.
 type Libvirt struct {
 	Log *Log
-	// Restarting reports whether a guest is being restarted automatically, and Leaving whether it is being migrated from this host.
-	Restarting, Leaving func(uuid string) bool
+	// Restart describes the automatic restart of a guest on this host, if one is in progress.
+	Restart func(guest, uuid string) (_ Restart, isRestarting bool)
+	// HasCrashed reports whether a crash of the guest's operating system has just got its own entry.
+	HasCrashed func(uuid string) bool
+	// Age returns how long ago a hook was called, which is long if the call was spooled.
+	Age func(api.Stamp) time.Duration
 
 	mu       sync.Mutex
 	attempts map[string]*attempt // by UUID
 	work     sync.WaitGroup
 }
 
-// attempt is a start or an incoming migration that has not succeeded yet.
+// attempt is a start or an incoming migration that has not succeeded yet, or a stop before its release hook.
 type attempt struct {
 	action
 	began   time.Time
-	found   chan actor // receives one value
+	actor   func() actor // waits for the search
 	refused bool
 }
 
@@ -82,16 +82,17 @@ func (v *Libvirt) Hook(ctx context.Context, call api.HookCall, decide func() api
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	switch {
-	case a == nil, a.refused:
+	case a == nil, a.refused, a.Command == api.LogLibvirtStop:
 	case !verdict.Allow:
 		a.refused = true // libvirt goes on to call "stopped"
 		v.record(a, api.AuditRefused, verdict.Message)
-	case call.Op == api.OpStarted, a.Command == libvirtStop:
+	case call.Op == api.OpStarted && a.Command == api.LogLibvirtMigrate: // Started has recorded a start
 		v.record(a, api.AuditSucceeded, "")
 	case call.Op == api.OpStopped:
 		v.record(a, api.AuditFailed, "")
 	}
-	if call.Op == api.OpStopped || call.Op == api.OpStarted && verdict.Allow {
+	hasStarted := call.Op == api.OpStarted && verdict.Allow
+	if call.Op == api.OpRelease || hasStarted {
 		delete(v.attempts, uuid)
 	}
 	return verdict
@@ -103,24 +104,25 @@ func (v *Libvirt) attemptOf(ctx context.Context, call api.HookCall, uuid string)
 	a, begins := v.attempts[uuid], ""
 	switch call.Op {
 	case "migrate":
-		begins = libvirtMigrate
+		begins = api.LogLibvirtMigrate
 	case "restore":
-		begins = libvirtStart
+		begins = api.LogLibvirtStart
 	case "prepare":
-		begins = libvirtStart
-		if a != nil && !a.refused && v.Log.Now().Sub(a.began) < betweenCalls && (a.Command == libvirtStart || hasGrant(call)) {
+		begins = api.LogLibvirtStart
+		isPending := a != nil && !a.refused && v.Log.Now().Sub(a.began) < betweenCalls
+		if isPending && (a.Command == api.LogLibvirtStart || (a.Command == api.LogLibvirtMigrate && hasGrant(call))) {
 			begins = ""
 		}
 	case "stopped":
-		if a == nil && !v.Leaving(uuid) && !slices.Contains([]string{"migrated", "crashed", "failed"}, call.Extra) {
-			begins = libvirtStop
+		if a == nil { // a virsh that waits for the stop is gone by the release
+			begins = api.LogLibvirtStop
 		}
 	}
 	if begins == "" {
 		return a
 	}
-	a = &attempt{action: action{begins, call.Guest, uuid}, began: v.Log.Now(), found: make(chan actor, 1)}
-	v.work.Go(func() { a.found <- v.findActor(ctx, a.action) })
+	a = &attempt{action: action{begins, call.Guest, uuid}, began: v.Log.Now()}
+	a.actor = v.search(ctx, a.action)
 	if v.attempts == nil {
 		v.attempts = map[string]*attempt{}
 	}
@@ -128,29 +130,50 @@ func (v *Libvirt) attemptOf(ctx context.Context, call api.HookCall, uuid string)
 	return a
 }
 
+// search looks for the actor in the background, while its process still exists.
+func (v *Libvirt) search(ctx context.Context, a action) func() actor {
+	var found actor
+	done := make(chan struct{})
+	v.work.Go(func() {
+		defer close(done)
+		found = v.findActor(ctx, a)
+	})
+	return func() actor {
+		<-done
+		return found
+	}
+}
+
 func hasGrant(call api.HookCall) bool {
 	_, found, _ := domain.GrantOf(call.XML) //nolint:errcheck // the hook refuses an invalid grant
 	return found
 }
 
+// record stores the entry of an attempt, unless that is virtlvm's own.
 func (v *Libvirt) record(a *attempt, result, reason string) {
 	v.work.Go(func() {
-		by := <-a.found
+		by := a.actor()
 		if by.Ours {
 			return
 		}
-		detail := "by virsh"
-		if !by.Virsh {
-			detail = "by virsh or another client of libvirt"
-		}
-		if !by.Virsh && a.Command == libvirtStop {
-			detail += ", or by the guest"
-		}
-		v.Log.Record(api.AuditEntry{
-			Time: a.began, User: by.User, Command: a.Command, Object: a.Guest, Guests: []string{a.Guest},
-			Result: result, Detail: strings.TrimSuffix(detail+": "+reason, ": "),
-		})
+		e := a.entry()
+		e.Time = a.began
+		e.User = by.User
+		e.Result = result
+		e.Detail = strings.TrimSuffix(by.client()+": "+reason, ": ")
+		v.Log.record(e)
 	})
+}
+
+func (a action) entry() api.LogEntry {
+	return api.LogEntry{Type: a.Command, Object: a.Guest, Guests: []string{a.Guest}, UUIDs: map[string]string{a.Guest: a.UUID}}
+}
+
+func (a actor) client() string {
+	if a.Virsh {
+		return "by virsh"
+	}
+	return "by virsh or another client of libvirt"
 }
 
 // findActor also asks the other hosts about a migration.
@@ -158,7 +181,7 @@ func (v *Libvirt) findActor(ctx context.Context, a action) actor {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	here := v.localActor(ctx, a)
-	if a.Command != libvirtMigrate || here != (actor{}) {
+	if a.Command != api.LogLibvirtMigrate || here != (actor{}) {
 		return here
 	}
 	actors, missing := hosts.Ask(ctx, hosts.Others(ctx, v.Log.Cluster, v.Log.Host), v.Log.Peers, callActor, nil, a)
@@ -167,7 +190,9 @@ func (v *Libvirt) findActor(ctx context.Context, a action) actor {
 }
 
 func (v *Libvirt) localActor(ctx context.Context, a action) (found actor) {
-	found.Ours = a.Command == libvirtStart && v.Restarting(a.UUID)
+	if _, isRestarting := v.Restart(a.Guest, a.UUID); isRestarting && a.Command == api.LogLibvirtStart {
+		return actor{Ours: true}
+	}
 	var users []string
 	for _, p := range v.Log.virshProcesses() {
 		switch {
@@ -198,7 +223,7 @@ func (v *Libvirt) hasCommand(ctx context.Context, a action) bool {
 	newest, err := v.Log.Commands().List(ctx, api.CommandFilter{Limit: 20, Submitted: true})
 	tolerate.Log(ctx, "list the commands for the audit log", err)
 	return slices.ContainsFunc(append(open, newest...), func(c api.Command) bool {
-		current := c.Finished.IsZero() || a.Command == libvirtStop && v.Log.Now().Sub(c.Finished) < lag
+		current := c.Finished.IsZero() || a.Command == api.LogLibvirtStop && v.Log.Now().Sub(c.Finished) < lag
 		return current && slices.Contains(causes[a.Command].kinds, c.Kind) && slices.Contains(c.Targets, a.Guest)
 	})
 }

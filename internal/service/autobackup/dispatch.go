@@ -163,6 +163,7 @@ func (s *Scheduler) start(ctx context.Context, r policy.Run, obstacle error) {
 		if ctx.Err() != nil {
 			return // the commands continue
 		}
+		s.logFailure(r, result)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.attempts[laneOf(r)] = attempt{r, &result}
@@ -170,5 +171,17 @@ func (s *Scheduler) start(ctx context.Context, r policy.Run, obstacle error) {
 			delete(s.assigned, r.UUID)
 		}
 		s.wake.Set()
+	})
+}
+
+// logFailure records an attempt that has failed. Its commands have no entries, because no person has submitted them.
+func (s *Scheduler) logFailure(r policy.Run, result policy.Result) {
+	failure := cmp.Or(result.Error, result.Flaw)
+	if failure == "" || result.Interrupted {
+		return
+	}
+	s.Health.Record(api.LogEntry{
+		Type: api.LogBackupFailed, Event: true, Object: r.Guest, Guests: []string{r.Guest}, UUIDs: map[string]string{r.Guest: r.UUID},
+		Detail: fmt.Sprintf("%s of %s for the policy %s has failed: %s", r.Kind, r.Guest, r.Policy.Name, failure),
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/account"
 	"virtlvm/internal/cluster/access"
+	"virtlvm/internal/cluster/clusterlog"
 	"virtlvm/internal/command/all"
 	"virtlvm/internal/command/shared/deps"
 )
@@ -18,7 +19,7 @@ import (
 type Service struct {
 	Deps    deps.Deps
 	Journal Journal
-	Audit   Audit
+	History *clusterlog.Log
 }
 
 // Grants returns all grants.

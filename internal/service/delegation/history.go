@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/clusterlog"
 	"virtlvm/internal/command/all"
-	"virtlvm/internal/service/audit"
 )
 
 // A delegate sees in full what an operator could have done to its guests. Of anything else that concerns them, it sees who did it,
@@ -18,11 +18,6 @@ const withheld = "only root and the group virtlvm can see the reason"
 // Journal is the part of the journal that a Service reads.
 type Journal interface {
 	GuestEvents(ctx context.Context, uuids []string, after int64, limit int) ([]api.Event, error)
-}
-
-// Audit is the part of the audit log that a Service reads.
-type Audit interface {
-	QueryScope(context.Context, api.AuditFilter, audit.Scope) api.AuditLog
 }
 
 func isShownInFull(kind string) bool { return slices.Contains(all.TypesOf(api.RoleOperator), kind) }
@@ -94,6 +89,15 @@ func (s Service) Events(ctx context.Context, guests []api.GuestAccess, after int
 }
 
 // AuditLog lists what people have done to some guests, on all hosts.
-func (s Service) AuditLog(ctx context.Context, guests []api.GuestAccess, f api.AuditFilter) api.AuditLog {
-	return s.Audit.QueryScope(ctx, f, audit.Scope{UUIDs: uuidsOf(guests), Detailed: all.TypesOf(api.RoleOperator)})
+func (s Service) AuditLog(ctx context.Context, guests []api.GuestAccess, f api.AuditFilter) (api.AuditLog, error) {
+	return s.History.Audit(ctx, f, scopeOf(guests))
+}
+
+// Log also lists what has happened to them.
+func (s Service) Log(ctx context.Context, guests []api.GuestAccess, f api.LogFilter) (api.Log, error) {
+	return s.History.Query(ctx, f, scopeOf(guests))
+}
+
+func scopeOf(guests []api.GuestAccess) *clusterlog.Scope {
+	return &clusterlog.Scope{UUIDs: uuidsOf(guests), Detailed: all.TypesOf(api.RoleOperator)}
 }

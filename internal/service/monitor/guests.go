@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/clusterlog"
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command/shared/deps"
@@ -37,6 +38,9 @@ type Guests struct {
 	Libvirt Libvirt
 	// Foreseen receives each forecast.
 	Foreseen func(ha.Forecast)
+	History  *clusterlog.Log
+	// AllCommands returns the unfinished and the latest commands of all hosts that answer.
+	AllCommands func(context.Context) []api.Command
 }
 
 // Libvirt is the part of rpc.Virt that the sources use.
@@ -49,17 +53,18 @@ type Libvirt interface {
 func (g Guests) Sources() []Source {
 	return []Source{
 		{"states", Often, g.halted},
+		{"pauses", Often, (&pauses{Guests: g}).find},
 		{"uplinks", Often, g.uplinks},
 		{"stopped-guests", 2 * Often, g.down},
 		{"wanted-guests", 2 * Often, (&wanted{Guests: g}).find},
 		{"hosts", Rarely, (&otherHosts{Guests: g}).find},
-		{"definitions", Ahead, (&definitions{Guests: g}).find},
+		{"definitions", Ahead, g.settled((&definitions{Guests: g}).find)},
 		{"agents", Rarely, (&agents{Guests: g}).find},
 		{"hangs", Rarely, (&hangs{Guests: g}).find},
-		{"snapshots", Ahead, g.snapshots},
-		{"chains", Ahead, g.chains},
-		{"memory", Ahead, g.memory},
-		{"takeover", Ahead, g.takeover},
+		{"snapshots", Ahead, g.settled(g.snapshots)},
+		{"chains", Ahead, g.settled(g.chains)},
+		{"memory", Ahead, g.settled(g.memory)},
+		{"takeover", Ahead, g.settled(g.takeover)},
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/libvirt/rpc"
@@ -27,6 +28,8 @@ type Mishaps struct {
 	Now func() time.Time
 	// Crash is crash.Finder.Since.
 	Crash func(guest string, since time.Time) string
+	// Record stores an entry in the log of the cluster.
+	Record func(api.LogEntry)
 
 	mu   sync.Mutex
 	last map[string]Mishap // by UUID
@@ -50,6 +53,7 @@ func (ms *Mishaps) Add(m rpc.Mishap) {
 		ms.last[m.UUID] = last
 	case !m.Rebooted && m.Watchdog != "pause": // the state of the guest shows a pause for as long as it lasts
 		ms.put(Mishap{Mishap: m})
+		ms.log(m)
 	}
 }
 
@@ -57,7 +61,34 @@ func (ms *Mishaps) Add(m rpc.Mishap) {
 func (ms *Mishaps) Handle(m rpc.Mishap, screenshot string) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
+	if last, known := ms.last[m.UUID]; !known || last.ID != m.ID || last.Handled { // otherwise Add has logged it
+		ms.log(m)
+	}
 	ms.put(Mishap{Mishap: m, Handled: true, screenshot: screenshot})
+}
+
+func (ms *Mishaps) log(m rpc.Mishap) {
+	if isTest(m.Guest) {
+		return
+	}
+	text := "the operating system of " + m.Guest + " has crashed"
+	if m.Watchdog != "" {
+		text = m.Guest + " has hung, and its watchdog has fired with the action " + m.Watchdog
+	}
+	ms.Record(guestEvent(api.LogGuestCrashed, m.Guest, m.UUID, text))
+}
+
+func guestEvent(eventType, guest, uuid, text string) api.LogEntry {
+	return api.LogEntry{
+		Type: eventType, Event: true, Object: guest, Guests: []string{guest}, UUIDs: map[string]string{guest: uuid}, Detail: text,
+	}
+}
+
+// IsRecent reports whether an event can be the cause of a guest's end.
+func (ms *Mishaps) IsRecent(uuid string) bool {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	return ms.Now().Sub(ms.last[uuid].At) < crashWindow
 }
 
 func (ms *Mishaps) put(m Mishap) {

@@ -37,6 +37,7 @@ type Source struct {
 // Monitor keeps the findings of the sources. They run independently, so that a hung SAN hides no other alarm.
 type Monitor struct {
 	Host string
+	Now  func() time.Time
 	Log  *slog.Logger
 
 	mu      sync.Mutex
@@ -93,6 +94,7 @@ func (m *Monitor) store(source string, alarms []api.Alarm, err error) {
 	if m.found == nil {
 		m.found = map[string][]api.Alarm{}
 	}
+	alarm.Date(alarms, m.found[source], m.Now())
 	m.found[source] = alarms
 }
 

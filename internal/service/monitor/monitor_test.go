@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/task"
 	"virtlvm/internal/libvirt/rpc"
@@ -20,7 +21,7 @@ func TestSourcesAreIndependentAndKeepTheirFindingsAfterAnError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		m, passes := &Monitor{Host: "a", Log: slog.New(slog.DiscardHandler)}, 0
+		m, passes := &Monitor{Host: "a", Now: time.Now, Log: slog.New(slog.DiscardHandler)}, 0
 		hung := func(ctx context.Context) ([]*alarm.Problem, error) {
 			<-ctx.Done()
 			return nil, nil
@@ -44,7 +45,7 @@ func TestSourcesAreIndependentAndKeepTheirFindingsAfterAnError(t *testing.T) {
 
 func TestAResetIsAnAlarmForAWhile(t *testing.T) {
 	now := time.Now()
-	ms := &Mishaps{Now: func() time.Time { return now }}
+	ms := &Mishaps{Now: func() time.Time { return now }, Record: func(api.LogEntry) {}}
 	ms.Add(rpc.Mishap{Guest: "vm1", UUID: "1", ID: 7, Watchdog: "reset"})
 	ms.Add(rpc.Mishap{Guest: "vm2", UUID: "2", ID: 8})
 	guests := []running.Guest{{UUID: "1", ID: 7}, {UUID: "2", ID: 9}}
@@ -72,7 +73,7 @@ func TestEnding(t *testing.T) {
 		"watchdog":                 {&rpc.Mishap{Watchdog: "poweroff"}, "shutdown", "", "crashed", "its watchdog"},
 		"shutdown after a reset":   {&rpc.Mishap{Watchdog: "reset"}, "shutdown", "", "shutdown", ""},
 	} {
-		ms := &Mishaps{Now: time.Now, Crash: func(string, time.Time) string { return tt.log }}
+		ms := &Mishaps{Now: time.Now, Crash: func(string, time.Time) string { return tt.log }, Record: func(api.LogEntry) {}}
 		if tt.mishap != nil {
 			ms.Add(*tt.mishap)
 		}

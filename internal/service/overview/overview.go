@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/disk/capacity"
+	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/peer/hosts"
 )
 
@@ -35,6 +36,8 @@ type Cluster struct {
 	Volumes  func(ctx context.Context, vg string) ([]api.Volume, error)
 	Groups   func() []capacity.Group // as of the last listings
 	Meters   Meters
+	// Started, if set, returns when a guest that runs here was started on whichever host, or the zero time.
+	Started func(running.Guest) time.Time
 
 	failed sync.Map // has the time of the last query for the load of each host, if it has failed
 }

@@ -127,6 +127,9 @@ func (c *Cluster) localResources(ctx context.Context, _ string, q resourcesQuery
 		if described[i] = c.describe(dom); running && !q.Brief {
 			described[i].MACs = c.macsOf(guests.ByUUID[dom.UUID].XML)
 			described[i].Pending = c.pendingOf(name, guests.ByUUID[dom.UUID].XML)
+			if c.Started != nil {
+				described[i].RunningSince = c.Started(guests.ByUUID[dom.UUID])
+			}
 			queries.Go(func() error {
 				described[i].Addresses, _ = c.Deps.Virt.Addresses(ctx, dom.UUID) //nolint:errcheck // the rest is known without libvirt
 				return nil

@@ -69,7 +69,7 @@ func TestSettingsHoldOnAllHostsAtOnce(t *testing.T) {
 		s.ok("cluster set --memory-overcommit 150% --keep-journal 90d --keep-audit 730d --thin-warn-percent 60 --snapshot-age off")
 		assert.InDelta(s, 1.5, b.MemoryOvercommit(), 0)
 		assert.Equal(s, 90*settingsDay, b.Engine.Settings().JournalKeep)
-		assert.Equal(s, 730*settingsDay, b.Audit.Log.Keep())
+		assert.Equal(s, 730*settingsDay, b.History.Keep())
 		assert.EqualValues(s, 60, b.Engine.Settings().Thin.WarnPercent)
 		assert.Zero(s, b.GuestMonitor().SnapshotAge())
 		assert.Regexp(s, `keep-audit +730d +365d +730d`, s.ok("cluster show"))

@@ -59,7 +59,7 @@ func rolesOfTypes() (roles map[string]string, arguments map[string]string) {
 func rolesOfRoutes() map[string]string {
 	roles := map[string]string{}
 	for role, routes := range map[string]string{
-		api.RoleConsole:  "POST /v1/guests/console, GET /v1/commands/{id}, GET /v1/commands, GET /v1/events, GET /v1/audit",
+		api.RoleConsole:  "POST /v1/guests/console, GET /v1/commands/{id}, GET /v1/commands, GET /v1/events, GET /v1/audit, GET /v1/log",
 		api.RoleOperator: "POST /v1/commands, POST /v1/commands/plan, POST /v1/commands/{id}/cancel",
 		forEveryUser: `GET /metrics, GET /v1/access, GET /v1/access/grants, GET /v1/alarms, GET /v1/alarms/silences,
 			GET /v1/backup/policies, GET /v1/backup/status, GET /v1/cluster/capacity, GET /v1/cluster/disk,

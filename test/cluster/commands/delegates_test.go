@@ -346,7 +346,7 @@ func TestDelegateSeesItsOwnHistory(t *testing.T) {
 		s.ok("snapshot create former visible")
 
 		reader := s.users[api.RoleConsole]
-		for _, path := range []string{api.RouteAudit, api.RouteAudit + "?guest=own", api.RouteCommands, api.RouteEvents} {
+		for _, path := range []string{api.RouteAudit, api.RouteAudit + "?guest=own", api.RouteLog, api.RouteCommands, api.RouteEvents} {
 			status, history := reader.call(http.MethodGet, path, nil)
 			require.Equal(t, http.StatusOK, status, history)
 			assert.Contains(t, history, "guest.set", path)

@@ -48,7 +48,7 @@ func imageOfVM1(r *rig.Rig, h *cluster.Host) fakevirt.Image {
 }
 
 func memoryWarned(h *cluster.Host) bool {
-	return strings.Contains(fmt.Sprint(h.Node().Engine.Health.Events()), "cannot be verified")
+	return strings.Contains(fmt.Sprint(h.Engine().Status(ctx).Events), "cannot be verified")
 }
 
 func TestSavedMemoryResumesOnce(t *testing.T) {

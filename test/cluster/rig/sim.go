@@ -149,7 +149,9 @@ func (s *AdminSim) Request(host, route string, body, answer any) (err error) {
 	case api.RouteAlarms:
 		result = n.Alarms(ctx)
 	case api.RouteAudit:
-		result = s.Cluster.Hosts[host].Node().Audit.Log.Query(ctx, api.AuditFilter{Limit: 100})
+		result, err = s.Cluster.Hosts[host].Node().History.Audit(ctx, api.AuditFilter{Limit: 100}, nil)
+	case api.RouteLog:
+		result, err = s.Cluster.Hosts[host].Node().History.Query(ctx, api.LogFilter{AuditFilter: api.AuditFilter{Limit: 100_000}}, nil)
 	case api.RouteGrants:
 		result, err = deps.Grants(ctx, s.Cluster.Hosts[host].Node().Deps())
 	case api.RouteClusterSettings:

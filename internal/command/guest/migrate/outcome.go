@@ -29,6 +29,15 @@ func (g presence) isSettled(plan MigrationPlan) bool {
 	return g.Runs || stillPaused
 }
 
+// arrival judges a guest that is settled on the destination. An automatic restart can have brought it there.
+func (g presence) arrival(plan MigrationPlan) command.Verdict {
+	if g.Booted {
+		return deps.NotDone("%s has stopped meanwhile, and was started again on %s; see %s",
+			plan.Guest, plan.To, api.Advise("virtlvm log --guest %s", plan.Guest))
+	}
+	return deps.Done("%s is running on %s", plan.Guest, plan.To)
+}
+
 // query names the guest to other hosts.
 func (p MigrationPlan) query() api.GuestQuery {
 	if p.UUID == "" {
@@ -57,7 +66,7 @@ func (k Migration) Judge(ctx context.Context, plan MigrationPlan) (command.Verdi
 		return deps.NotYet("%s has a QEMU process on both %s (%s) and %s (%s)",
 			plan.Guest, plan.From, source.State, plan.To, destination.State), nil
 	case destination.isSettled(plan):
-		return deps.Done("%s is running on %s", plan.Guest, plan.To), nil
+		return destination.arrival(plan), nil
 	case source.isSettled(plan):
 		return deps.NotDone("%s is still on %s", plan.Guest, plan.From), nil
 	case source.Present:
@@ -130,8 +139,9 @@ func (k Migration) presenceHere(query api.GuestQuery) (presence, error) {
 		return presence{}, deps.Undetermined("cannot determine whether the guest is running on %s", k.Host)
 	}
 
+	booted := k.Local().Runs.Read(query.UUID).Booted
 	return presence{
-		GuestAnswer: api.GuestAnswer{Present: true, State: guest.State, Runs: guest.State == deps.StateRunning},
+		GuestAnswer: api.GuestAnswer{Present: true, State: guest.State, Runs: guest.State == deps.StateRunning, Booted: booted},
 		migrating:   guest.Job.Async == deps.JobOut || guest.Job.Async == deps.JobIn,
 	}, nil
 }
@@ -200,7 +210,7 @@ func (k Migration) judgeByAllHosts(ctx context.Context, plan MigrationPlan) (com
 	case !found.isSettled(plan):
 		return deps.NotYet("%s is %s on %s", plan.Guest, found.State, foundOn), nil
 	case foundOn == plan.To:
-		return deps.Done("%s is running on %s", plan.Guest, plan.To), nil
+		return found.arrival(plan), nil
 	}
 	return deps.NotDone("%s is running on %s", plan.Guest, foundOn), nil
 }

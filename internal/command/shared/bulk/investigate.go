@@ -3,15 +3,27 @@ package bulk
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 
+	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
 )
 
-// WhereNow finds the host of each guest of a batch whose executor has failed; it is "" for a guest that runs nowhere.
-func (k Batch) WhereNow(ctx context.Context, c command.Command) (moves []Move, hosts []string, err error) {
+// Place is where a guest runs.
+type Place struct {
+	Host string // "" for a guest that runs nowhere
+	// Booted is set if it was started there, as by an automatic restart, and has not arrived by a migration.
+	Booted bool
+}
+
+// HasMigrated reports whether a guest has made its move alive.
+func HasMigrated(m Move, now Place) bool { return m.Planned() && now == Place{Host: m.To} }
+
+// WhereNow finds each guest of a batch whose executor has failed.
+func (k Batch) WhereNow(ctx context.Context, c command.Command) (moves []Move, places []Place, err error) {
 	var p Plan
 	if len(c.Plan) == 0 || deps.DecodePlan(c, &p) != nil || len(p.Moves) == 0 {
 		return nil, nil, deps.Undetermined("the result can be determined only on %s; "+
@@ -26,17 +38,23 @@ func (k Batch) WhereNow(ctx context.Context, c command.Command) (moves []Move, h
 		if len(running) > 1 {
 			return nil, nil, deps.Undetermined("guest %s is still migrating", m.Guest)
 		}
-		hosts = append(hosts, cmp.Or(running...))
+		host := cmp.Or(running...)
+		booted := slices.ContainsFunc(w.Copies, func(c lookup.Copy) bool { return c.Host == host && c.Booted })
+		places = append(places, Place{host, booted})
 	}
-	return p.Moves, hosts, nil
+	return p.Moves, places, nil
 }
 
 // InvestigateByHost judges a batch whose executor has failed by the host of each guest.
-func (k Batch) InvestigateByHost(ctx context.Context, c command.Command, reached func(m Move, host string) bool) (command.Verdict, error) {
-	moves, hosts, err := k.WhereNow(ctx, c)
+func (k Batch) InvestigateByHost(ctx context.Context, c command.Command, reached func(Move, Place) bool) (command.Verdict, error) {
+	moves, places, err := k.WhereNow(ctx, c)
 	var left []string
 	for i, m := range moves {
-		if !reached(m, hosts[i]) {
+		switch now := places[i]; {
+		case reached(m, now):
+		case now.Booted && now.Host != m.From:
+			left = append(left, m.Guest+" (started again on "+now.Host+")")
+		default:
 			left = append(left, m.Guest)
 		}
 	}
