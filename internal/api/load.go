@@ -13,6 +13,9 @@ type HostLoad struct {
 	Counters *LoadCounters           `json:"counters,omitempty"` // of the host's processors, physical disks and physical interfaces
 	Guests   map[string]LoadCounters `json:"guests,omitempty"`   // by UUID; a paused guest is absent
 	Problem  string                  `json:"problem,omitempty"`  // why something is missing
+
+	Memory     int64 `json:"memory,omitempty"`      // bytes that the host has
+	MemoryUsed int64 `json:"memory_used,omitempty"` // those of them that are not available to new guests
 }
 
 // LoadCounters are cumulative. Two samples yield a rate only if they have the same host and epoch, and the counter has
@@ -20,7 +23,7 @@ type HostLoad struct {
 type LoadCounters struct {
 	Epoch   string   `json:"epoch"`             // changes when the counters restart or a host's devices change
 	CPU     *int64   `json:"cpu,omitempty"`     // milliseconds of processor time, summed over all processors
-	Disk    *Traffic `json:"disk,omitempty"`    // absent while a guest is busy with another libvirt operation
+	Disk    *Traffic `json:"disk,omitempty"`    // absent while a guest hangs, or is busy with another libvirt operation
 	Network *Traffic `json:"network,omitempty"` // absent for a guest without an interface that libvirt can measure
 
 	// The remaining fields describe a guest.
