@@ -29,18 +29,19 @@ func (p *program) topCommand() *cli.Command {
 	return spec{
 		name:    "top",
 		args:    "[PATTERN...]",
-		summary: "Show the load of the running guests of the cluster",
-		text: "Refreshes in a terminal until you press q, and otherwise prints one table. A PATTERN selects names as in " +
+		summary: "Show the load of the running guests and of the hosts",
+		text: "Refreshes in a terminal until you press q, and otherwise prints once. A PATTERN selects names as in " +
 			"`virtlvm list`. CPU is the processor time of a guest, and WAIT the time that it waits for a processor; 100% is one " +
 			"processor. MEM is its resident memory. READ and WRITE are the bytes per second of its disks, and IN and OUT those of " +
 			"its interfaces. LATENCY is the mean duration of a disk request. LIMITED names the limits that hold it back: cpu, disk " +
-			"or network. `?` means that a value cannot be determined, and a warning says why.",
+			"or network. `?` means that a value cannot be determined, and a warning says why. A second table has a row for each " +
+			"host, with the traffic of its physical disks and interfaces. A host is `silent` if it is up but does not answer.",
 		example: "virtlvm top --sort iops --tag web",
 		flags: []cli.Flag{
 			valueFlag("sort", "Sort by `FIGURE`: "+strings.Join(sortKeys(), ", "), "limit, which puts limited guests first, then by CPU"),
 			tagFilterFlag("Show only"),
-			valueFlag("on", "Show only the guests that run on `HOST`", ""),
-			boolFlag("once", "Print one table, also in a terminal"),
+			valueFlag("on", "Show only `HOST` and the guests that run on it", ""),
+			boolFlag("once", "Print once, also in a terminal"),
 			valueFlag("interval", "Measure over `DURATION`", "1s, and 2s for each refresh"),
 		},
 		run: p.top,
@@ -81,7 +82,11 @@ func (p *program) top(c *cli.Context, patterns []string) error {
 		for _, gap := range ranking.Gaps {
 			warn(c, gap.String())
 		}
-		return p.rankedGuests(ranking.Guests)
+		if err := p.rankedGuests(ranking.Guests); err != nil {
+			return err
+		}
+		p.printf("\n")
+		return p.rankedHosts(ranking.Hosts)
 	})
 }
 
@@ -93,6 +98,7 @@ type ranker struct {
 
 	last  []api.HostLoad
 	began time.Time // of the last sample
+	peers api.Peers // as of the last change of the hosts in the samples
 }
 
 func (r *ranker) sample(c *cli.Context) error {
@@ -100,6 +106,14 @@ func (r *ranker) sample(c *cli.Context) error {
 	hosts, err := limited(c, quick, r.conn.Load)
 	if err != nil {
 		return err
+	}
+	hasSameHosts := slices.EqualFunc(hosts, r.last, func(a, b api.HostLoad) bool { return a.Host == b.Host })
+	if !hasSameHosts {
+		peers, err := limited(c, quick, r.conn.Peers)
+		if err != nil {
+			return err
+		}
+		r.peers = peers
 	}
 	r.last = hosts
 	return nil
@@ -120,6 +134,10 @@ func (r *ranker) next(c *cli.Context, defaultInterval time.Duration) (loadRankin
 
 	ranking := rank(before, r.last, r.selected)
 	sortGuests(ranking.Guests, r.key)
+	ranking.Hosts = rankHosts(before, r.last, r.peers)
+	if only := c.String("on"); only != "" {
+		ranking.Hosts = slices.DeleteFunc(ranking.Hosts, func(h rankedHost) bool { return h.Name != only })
+	}
 	return ranking, nil
 }
 
@@ -137,21 +155,29 @@ func (g rankedGuest) cells() []string {
 	if g.Problem != "" {
 		absent = unknownCell
 	}
-	figure := func(value *float64, format func(float64) string) string {
+	figure := figuresOr(absent)
+	return []string{
+		g.Name, g.Host, figure(g.CPU, busyShare), figure(g.CPUWait, busyShare), figure(g.Memory, roundBytes),
+		figure(g.IOPS, roundCount), figure(g.Read, roundBytes), figure(g.Written, roundBytes), figure(g.Latency, shortLatency),
+		figure(g.Received, roundBytes), figure(g.Sent, roundBytes), cmp.Or(strings.Join(g.Limited, ","), absent),
+	}
+}
+
+// figuresOr returns a function that formats a figure, or returns absent if there is none.
+func figuresOr(absent string) func(value *float64, format func(float64) string) string {
+	return func(value *float64, format func(float64) string) string {
 		if value == nil {
 			return absent
 		}
 		return format(*value)
 	}
-	processors := func(n float64) string { return fmt.Sprintf("%.0f%%", 100*n) }
-	count := func(n float64) string { return fmt.Sprintf("%.0f", n) }
-	size := func(bytes float64) string { return cmp.Or(shortSize(int64(bytes)), "0") }
-	return []string{
-		g.Name, g.Host, figure(g.CPU, processors), figure(g.CPUWait, processors), figure(g.Memory, size),
-		figure(g.IOPS, count), figure(g.Read, size), figure(g.Written, size), figure(g.Latency, shortLatency),
-		figure(g.Received, size), figure(g.Sent, size), cmp.Or(strings.Join(g.Limited, ","), absent),
-	}
 }
+
+func busyShare(processors float64) string { return fmt.Sprintf("%.0f%%", 100*processors) }
+
+func roundCount(n float64) string { return fmt.Sprintf("%.0f", n) }
+
+func roundBytes(bytes float64) string { return cmp.Or(shortSize(int64(bytes)), "0") }
 
 // shortLatency formats seconds, such as "0.25ms" or "12ms".
 func shortLatency(seconds float64) string {

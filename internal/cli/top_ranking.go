@@ -16,6 +16,7 @@ const problemOneSample = "it has been measured only once on this host, as after 
 // loadRanking is the JSON of `top`.
 type loadRanking struct {
 	Guests []rankedGuest `json:"guests"`
+	Hosts  []rankedHost  `json:"hosts"`
 	Gaps   []loadGap     `json:"gaps,omitempty"`
 }
 

@@ -54,7 +54,7 @@ func (p *program) refreshTop(c *cli.Context, ranker *ranker) error {
 	}
 }
 
-// topFrame returns the lines of one refresh. The gaps come first, because a long table is cut off.
+// topFrame returns the lines of one refresh. The gaps and hosts come first, because a long table is cut off.
 func topFrame(ranking loadRanking, failure error, key string, width int) ([]string, error) {
 	var text strings.Builder
 	frame := &program{out: bufio.NewWriter(&text), width: max(width-1, 1)}
@@ -66,6 +66,10 @@ func topFrame(ranking loadRanking, failure error, key string, width int) ([]stri
 		for _, gap := range ranking.Gaps {
 			frame.paragraph("warning: ", gap.String())
 		}
+		if err := frame.rankedHosts(ranking.Hosts); err != nil {
+			return nil, err
+		}
+		frame.printf("\n")
 		if err := frame.rankedGuests(ranking.Guests); err != nil {
 			return nil, err
 		}

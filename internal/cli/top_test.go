@@ -64,6 +64,35 @@ func TestTopRanksAndNamesGaps(t *testing.T) {
 	assert.Equal(t, []string{"hung", "kvm-a", "?", "?", "?", "?", "?", "?", "?", "?", "?", "?"}, rows[2])
 }
 
+func TestTopHasARowForEachHost(t *testing.T) {
+	sample := func(seconds int64) []api.HostLoad {
+		counters := &api.LoadCounters{Epoch: "1", CPU: new(2500 * seconds), Disk: &api.Traffic{In: seconds << 20}}
+		idle := api.HostLoad{
+			Host: "idle", Time: noon.Add(time.Duration(seconds) * time.Second), CPUs: 8, Counters: counters, Memory: 16 << 30, MemoryUsed: 1 << 30,
+		}
+		old := api.HostLoad{Host: "old", Time: idle.Time, CPUs: 4, Counters: counters, Guests: map[string]api.LoadCounters{"1": {}}}
+		return []api.HostLoad{idle, old, {Host: "silent", Problem: "the host does not answer"}}
+	}
+	peers := api.Peers{Known: []string{"dead", "old", "silent"}}
+	assert.Equal(t, [][]string{
+		{"dead", "down", "", "", "", "", "", "", "", "", ""},
+		{"idle", "up", "0", "8", "250%", "1G", "16G", "1M", "0", "", ""},
+		{"old", "up", "1", "4", "250%", "", "", "1M", "0", "", ""},
+		{"silent", "silent", "?", "?", "?", "?", "?", "?", "?", "?", "?"},
+	}, collect(rankHosts(sample(0), sample(2), peers), rankedHost.cells))
+
+	peers.Problem = "the lockspace cannot be read"
+	assert.Equal(t, rankedHost{Name: "dead", State: "unknown", Problem: peers.Problem}, rankHosts(nil, sample(2), peers)[0])
+
+	f := newFakeCluster(t)
+	f.respond(api.RouteLoad, sample(1))
+	f.respond(api.RoutePeers, api.Peers{Host: "idle", Peers: []api.Peer{{Name: "old"}}, Known: []string{"dead"}})
+	assert.Regexp(t, `(?m)^dead +down`, succeed(t, "top --interval 100ms"))
+	var ranking loadRanking
+	require.NoError(t, json.Unmarshal([]byte(succeed(t, "top --json --interval 100ms --on old")), &ranking))
+	assert.Equal(t, []string{"old"}, collect(ranking.Hosts, func(h rankedHost) string { return h.Name }))
+}
+
 func TestTopSelectsGuests(t *testing.T) {
 	f := newFakeCluster(t)
 	f.respond(api.RouteLoad, []api.HostLoad{

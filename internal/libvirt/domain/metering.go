@@ -22,8 +22,10 @@ type Metering struct {
 	// GuestQuota and ThreadQuota are the milliseconds of processor time per second for all of QEMU, and for each virtual processor.
 	GuestQuota, ThreadQuota int64
 	HasDisks                bool // other than removable drives
-	Budgets                 []DiskBudget
-	Interfaces              []MeteredInterface
+	// Devices are the block devices to which its disks write.
+	Devices    []string
+	Budgets    []DiskBudget
+	Interfaces []MeteredInterface
 }
 
 // DiskBudget has the limits that some disks share.
@@ -57,6 +59,7 @@ type meteredStatus struct {
 	Groups []libvirtxml.DomainDiskIOTune `xml:"domain>throttlegroups>throttlegroup"`
 	Disks  []struct {
 		Device  string                       `xml:"device,attr"`
+		Source  meteredDevice                `xml:"source"`
 		Target  meteredDevice                `xml:"target"`
 		Tune    *libvirtxml.DomainDiskIOTune `xml:"iotune"`
 		Filters []throttleFilter             `xml:"throttlefilters>throttlefilter"`
@@ -114,6 +117,9 @@ func parseMetering(doc []byte) (Metering, error) {
 	}
 	for _, disk := range status.Disks {
 		m.HasDisks = m.HasDisks || (disk.Device != "cdrom" && disk.Device != "floppy")
+		if disk.Source.Name != "" {
+			m.Devices = append(m.Devices, disk.Source.Name)
+		}
 	}
 	for _, i := range status.Interfaces {
 		limits := cmp.Or(i.Actual, i.Own, &meteredBandwidth{})

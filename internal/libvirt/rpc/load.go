@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -14,30 +15,41 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
 )
 
 const (
 	queryLoad = "query the load of the guests"
-	// stalledLoadTimeout is how long an unanswered query prevents the next one for the same guest.
-	stalledLoadTimeout = 10 * time.Minute
+	// forever is how long a reader waits. To give up would not free libvirt's worker, but only let further queries pile up.
+	forever = time.Duration(math.MaxInt64)
 	// parallelReaders share the guests of one sample.
 	parallelReaders = 4
 	// maxReaders includes those that earlier samples have left behind. Each occupies one of libvirt's 20 workers.
 	maxReaders = 6
+	// A guest is suspect if one of its waits has made no progress in this many further looks.
+	suspectLooks = 5
+	lookPause    = 10 * time.Millisecond
 )
 
-// Why a guest has no counters.
+// Why a guest has no counters of its disks and interfaces.
 const (
+	problemHalted  = "its QEMU process is stopped or frozen"
+	problemSuspect = "its QEMU or its storage makes no progress"
 	problemHung    = "its QEMU or libvirt does not answer"
 	problemUnasked = "libvirt has not delivered its counters"
 )
 
 // LoadMeter reads the counters of all running guests, and only on request.
 //
+// Processor time and memory come from the kernel, so every guest has them. Disks and interfaces come from libvirt.
+//
 // A hung QEMU or a waiting hook blocks the query for its guest, which then occupies one of libvirt's workers even after its client
 // has disconnected. So each guest is asked by itself, by one of a few readers with their own connections. A sample leaves a reader
-// behind that does not return, and later samples omit its guest without waiting, until libvirt has answered.
+// behind that does not return, and later samples skip its guest without waiting, until libvirt has answered.
+//
+// The kernel shows most hangs beforehand, so that any number of them leaves the readers to the healthy guests. A halted QEMU is not
+// asked. A suspect one, such as one whose LUN completes no request, may only be slow: these are asked last, and one at a time.
 type LoadMeter struct {
 	virt *Virt
 	// patience bounds a sample. One that makes no progress for a third of it ends early.
@@ -48,6 +60,8 @@ type LoadMeter struct {
 	readers    int             // that have not ended
 	connecting int             // readers whose connection libvirt has not accepted yet
 	awaited    map[string]bool // UUIDs of the guests whose query is in progress
+	// awaitsSuspect is set while one of those is suspect.
+	awaitsSuspect bool
 	// isSlow is set by an answer that has needed more than that third. The next sample then does not end early.
 	isSlow bool
 }
@@ -55,11 +69,11 @@ type LoadMeter struct {
 // LoadMeter returns a meter whose callers wait no longer than patience.
 func (v *Virt) LoadMeter(patience time.Duration) *LoadMeter {
 	o := v.o
-	o.Timeout = stalledLoadTimeout
+	o.Timeout = forever
 	return &LoadMeter{virt: &Virt{o}, patience: patience, awaited: map[string]bool{}}
 }
 
-// Read returns the counters by UUID. The map is the caller's, but what its values refer to is shared. A guest that was not read has a
+// Read returns the counters by UUID. The map is the caller's, but what its values refer to is shared. A guest that lacks some has a
 // problem, and the error is about the whole host. Read omits paused guests, so a migrating guest appears on only one host. It does
 // not start a libvirt daemon that has been stopped.
 func (m *LoadMeter) Read(ctx context.Context, from *running.Observer) (map[string]api.LoadCounters, error) {
@@ -76,7 +90,7 @@ func (m *LoadMeter) Read(ctx context.Context, from *running.Observer) (map[strin
 // loadSample is the work of one measurement. The meter's mutex guards its fields.
 type loadSample struct {
 	from     *running.Observer
-	queue    []running.Guest
+	queue    []meteredGuest // the suspect ones last
 	counters map[string]api.LoadCounters
 	readers  int // that have not ended
 	failure  error
@@ -91,28 +105,81 @@ func (s *loadSample) signal() {
 	}
 }
 
+// note says why a guest lacks counters.
+func (s *loadSample) note(g meteredGuest, problem string) {
+	c := s.counters[g.UUID]
+	c.Problem = problem
+	s.counters[g.UUID] = c
+}
+
+// survey reads what the kernel knows of the running guests, and returns those that libvirt may be asked about, in that order.
+func (s *loadSample) survey(now running.Snapshot) []meteredGuest {
+	var guests []meteredGuest
+	// In a fixed order, each guest has the same time between two samples.
+	for _, uuid := range slices.Sorted(maps.Keys(now.ByUUID)) {
+		g := meteredGuest{Guest: now.ByUUID[uuid]}
+		if g.State != "running" || g.Alive == running.Gone {
+			continue
+		}
+		var err error
+		g.Metering, err = domain.ParseMetering(g.XML)
+		g.waits = s.from.Waits(g.PID, g.Devices)
+		s.counters[uuid] = g.processCounters(s.from)
+		switch {
+		case err != nil:
+			s.note(g, err.Error())
+		case g.waits.IsHalted:
+			s.note(g, problemHalted)
+		default:
+			s.note(g, problemUnasked)
+			guests = append(guests, g)
+		}
+	}
+
+	s.awaitProgress(guests)
+	var healthy, suspects []meteredGuest
+	for _, g := range guests {
+		if !g.isSuspect() {
+			healthy = append(healthy, g)
+			continue
+		}
+		s.note(g, problemSuspect)
+		suspects = append(suspects, g)
+	}
+	return append(healthy, suspects...)
+}
+
+// awaitProgress drops the waits of the guests that end within a short time, as those of a busy guest do.
+func (s *loadSample) awaitProgress(guests []meteredGuest) {
+	for range suspectLooks {
+		if !slices.ContainsFunc(guests, meteredGuest.isSuspect) {
+			return
+		}
+		time.Sleep(lookPause)
+		for i, g := range guests {
+			if g.isSuspect() {
+				guests[i].waits = s.from.Waits(g.PID, g.Devices).Since(g.waits)
+			}
+		}
+	}
+}
+
+func (g meteredGuest) isSuspect() bool { return g.waits.IsPending() }
+
 func (m *LoadMeter) measure(ctx context.Context, from *running.Observer) (map[string]api.LoadCounters, error) {
 	now, err := from.Recent()
 	if err != nil {
 		return nil, fmt.Errorf("cannot %s: %w", queryLoad, err)
 	}
 	s := &loadSample{from: from, counters: map[string]api.LoadCounters{}, progress: make(chan struct{}, 1)}
-	var guests []running.Guest
-	for uuid, g := range now.ByUUID {
-		if g.State == "running" && g.Alive != running.Gone {
-			guests = append(guests, g)
-			s.counters[uuid] = unmeasured(g, problemUnasked)
-		}
-	}
-	// In a fixed order, each guest has the same time between two samples.
-	slices.SortFunc(guests, func(a, b running.Guest) int { return cmp.Compare(a.UUID, b.UUID) })
+	guests := s.survey(now)
 
 	var unreadable error
 	for _, file := range now.Unknown {
 		unreadable = errors.Join(unreadable, fmt.Errorf("cannot query the load of guest %s: %s", file.Name, file.Reason))
 	}
 	if len(guests) == 0 { // let an idle libvirt exit
-		return nil, unreadable
+		return s.counters, unreadable
 	}
 	stall, err := m.begin(ctx, s, guests)
 	if err == nil {
@@ -126,7 +193,7 @@ func (m *LoadMeter) measure(ctx context.Context, from *running.Observer) (map[st
 }
 
 // begin starts the readers of a sample, and returns how long it may make no progress.
-func (m *LoadMeter) begin(ctx context.Context, s *loadSample, guests []running.Guest) (stall time.Duration, _ error) {
+func (m *LoadMeter) begin(ctx context.Context, s *loadSample, guests []meteredGuest) (stall time.Duration, _ error) {
 	if !m.virt.serving() {
 		return 0, api.NewError(api.KindUnreachable, "cannot "+queryLoad+": libvirt is not running")
 	}
@@ -134,7 +201,7 @@ func (m *LoadMeter) begin(ctx context.Context, s *loadSample, guests []running.G
 	defer m.mu.Unlock()
 	for _, g := range guests {
 		if m.awaited[g.UUID] {
-			s.counters[g.UUID] = unmeasured(g, problemHung)
+			s.note(g, problemHung)
 			continue
 		}
 		s.queue = append(s.queue, g)
@@ -204,26 +271,35 @@ func (m *LoadMeter) runReader(ctx context.Context, s *loadSample) {
 }
 
 // take removes the next guest from the queue. It counts as hung until it has been read.
-func (m *LoadMeter) take(s *loadSample) (g running.Guest, found bool) {
+func (m *LoadMeter) take(s *loadSample) (g meteredGuest, found bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(s.queue) == 0 {
 		return g, false
 	}
 	g = s.queue[0]
+	if g.isSuspect() {
+		if m.awaitsSuspect {
+			return g, false
+		}
+		m.awaitsSuspect = true
+	}
 	s.queue = s.queue[1:]
 	m.awaited[g.UUID] = true
-	s.counters[g.UUID] = unmeasured(g, problemHung)
+	s.note(g, problemHung)
 	return g, true
 }
 
-func (m *LoadMeter) readGuest(l *libvirt.Libvirt, s *loadSample, g running.Guest) {
+func (m *LoadMeter) readGuest(l *libvirt.Libvirt, s *loadSample, g meteredGuest) {
 	began := time.Now()
 	counters, runs := m.virt.guestCounters(l, s.from, g)
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.awaited, g.UUID)
+	if g.isSuspect() {
+		m.awaitsSuspect = false
+	}
 	m.noteDuration(time.Since(began))
 	s.counters[g.UUID] = counters
 	if !runs {

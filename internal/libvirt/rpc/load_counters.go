@@ -24,80 +24,101 @@ const (
 	problemPull = "its disks cannot be read during a block pull"
 )
 
-// unmeasured describes a guest without counters.
-func unmeasured(g running.Guest, problem string) api.LoadCounters {
-	metering, _ := domain.ParseMetering(g.XML) //nolint:errcheck // the guest is named even without its tags
-	return api.LoadCounters{Epoch: strconv.Itoa(g.ID), Name: g.Name, Tags: metering.Tags, Problem: problem}
+// meteredGuest is a running guest in a sample.
+type meteredGuest struct {
+	running.Guest
+	domain.Metering
+	waits running.Waits
 }
 
-// guestCounters reads one guest. runs is false if it has been stopped or paused since its status file was read.
-func (v *Virt) guestCounters(l *libvirt.Libvirt, from *running.Observer, g running.Guest) (_ api.LoadCounters, runs bool) {
-	metering, err := domain.ParseMetering(g.XML)
-	if err != nil {
-		return unmeasured(g, err.Error()), true
+// processCounters returns what the kernel knows of a guest's QEMU. That needs neither libvirt nor a QEMU that answers.
+// What cannot be read stays absent, because the guest may just have ended.
+func (g meteredGuest) processCounters(from *running.Observer) api.LoadCounters {
+	c := api.LoadCounters{
+		Epoch: strconv.Itoa(g.ID), Name: g.Name, Tags: g.Tags, Time: time.Now(), CPUs: len(g.Threads), Limits: map[string]api.LimitCounter{},
 	}
-	c, runs := v.libvirtCounters(l, g, metering)
-	if c.Problem == problemBusy {
-		time.Sleep(busyPause)
-		c, runs = v.libvirtCounters(l, g, metering)
+	if ran, err := from.ProcessorTime(g.PID); err == nil {
+		c.CPU = new(ran.Milliseconds())
+		addLimit(&c, api.LimitedCPU, "all", g.GuestQuota, *c.CPU)
 	}
-	if !runs || c.Time.IsZero() {
-		return c, runs
+	if resident, err := from.Resident(g.PID); err == nil {
+		c.Memory = &resident
 	}
 
-	c.CPUs = len(metering.Threads)
-	c.Limits = map[string]api.LimitCounter{}
-	addProcess(&c, from, g.PID, metering)
-	if c.CPU != nil {
-		addLimit(&c, api.LimitedCPU, "all", metering.GuestQuota, *c.CPU)
+	threads := slices.Compact(slices.Sorted(slices.Values(g.Threads)))
+	var sum time.Duration
+	for _, thread := range threads {
+		ran, waited, err := from.Scheduled(g.PID, thread)
+		if err != nil {
+			return c
+		}
+		sum += waited
+		addLimit(&c, api.LimitedCPU, "thread "+strconv.Itoa(thread), g.ThreadQuota, ran.Milliseconds())
 	}
-	for _, budget := range metering.Budgets {
+	if len(threads) > 0 {
+		c.CPUWait = new(sum.Milliseconds())
+	}
+	return c
+}
+
+// guestCounters reads all counters of one guest. runs is false if it has been stopped or paused since its status file was read.
+func (v *Virt) guestCounters(l *libvirt.Libvirt, from *running.Observer, g meteredGuest) (_ api.LoadCounters, runs bool) {
+	c, runs := v.libvirtCounters(l, from, g)
+	if c.Problem == problemBusy {
+		time.Sleep(busyPause)
+		c, runs = v.libvirtCounters(l, from, g)
+	}
+	for _, budget := range g.Budgets {
 		addDiskLimits(&c, budget)
 	}
-	for _, i := range metering.Interfaces {
+	for _, i := range g.Interfaces {
 		if traffic, known := c.Interfaces[i.MAC]; known {
 			addLimit(&c, api.LimitedNetwork, i.MAC+" in", i.In, traffic.In)
 			addLimit(&c, api.LimitedNetwork, i.MAC+" out", i.Out, traffic.Out)
 		}
 	}
-	return c, true
+	return c, runs
 }
 
 // libvirtCounters makes one query. It omits the block statistics of a guest with a block pull.
-func (v *Virt) libvirtCounters(l *libvirt.Libvirt, g running.Guest, metering domain.Metering) (_ api.LoadCounters, runs bool) {
-	id, err := parseUUID(queryLoad, g.UUID)
-	if err != nil {
-		return unmeasured(g, err.Error()), true
-	}
-	dom := libvirt.Domain{Name: g.Name, UUID: id, ID: int32(g.ID)} //nolint:gosec // it comes from libvirt
-	groups := libvirt.DomainStatsCPUTotal | libvirt.DomainStatsInterface
-	isPulling := v.pulling(dom) != nil
-	if !isPulling {
-		groups |= libvirt.DomainStatsBlock
-	}
-	records, err := l.ConnectGetAllDomainStats([]libvirt.Domain{dom}, uint32(groups),
-		uint32(libvirt.ConnectGetAllDomainsStatsRunning|libvirt.ConnectGetAllDomainsStatsNowait))
+func (v *Virt) libvirtCounters(l *libvirt.Libvirt, from *running.Observer, g meteredGuest) (_ api.LoadCounters, runs bool) {
+	records, isPulling, err := v.deviceStats(l, g.Guest)
+	c := g.processCounters(from) // only now, so that all counters are of the same time
 	if err != nil && !libvirt.IsNotFound(err) {
-		return unmeasured(g, explain("query its load", err).Error()), true
+		c.Problem = explain("query its load", err).Error()
+		return c, true
 	}
 	if len(records) == 0 {
 		return api.LoadCounters{}, false
 	}
 
-	c := api.LoadCounters{Epoch: strconv.Itoa(int(records[0].Dom.ID)), Name: g.Name, Tags: metering.Tags, Time: time.Now()}
+	c.Epoch = strconv.Itoa(int(records[0].Dom.ID))
 	n, text := parameters(records[0].Params)
-	if ns, known := n[libvirt.DomainStatsCPUTime]; known {
-		c.CPU = new(time.Duration(ns).Milliseconds())
-	}
 	c.Disk, c.Disks = diskCounters(n, text)
-	c.Network, c.Interfaces = interfaceCounters(n, text, metering.Interfaces)
+	c.Network, c.Interfaces = interfaceCounters(n, text, g.Interfaces)
 	switch {
 	case isPulling:
 		c.Problem = problemPull
-	case c.Disk == nil && metering.HasDisks:
+	case c.Disk == nil && g.HasDisks:
 		c.Problem = problemBusy
 	}
 	return c, true
+}
+
+func (v *Virt) deviceStats(l *libvirt.Libvirt, g running.Guest) (_ []libvirt.DomainStatsRecord, isPulling bool, _ error) {
+	id, err := parseUUID(queryLoad, g.UUID)
+	if err != nil {
+		return nil, false, err
+	}
+	dom := libvirt.Domain{Name: g.Name, UUID: id, ID: int32(g.ID)} //nolint:gosec // it comes from libvirt
+	groups := libvirt.DomainStatsInterface
+	isPulling = v.pulling(dom) != nil
+	if !isPulling {
+		groups |= libvirt.DomainStatsBlock
+	}
+	records, err := l.ConnectGetAllDomainStats([]libvirt.Domain{dom}, uint32(groups),
+		uint32(libvirt.ConnectGetAllDomainsStatsRunning|libvirt.ConnectGetAllDomainsStatsNowait))
+	return records, isPulling, err
 }
 
 // diskCounters returns the bytes of all disks, and the counters of each. Both are nil if no disk has any.
@@ -145,27 +166,6 @@ func interfaceCounters(
 		}
 	}
 	return sum, each
-}
-
-// addProcess adds what the kernel knows of a guest's QEMU. libvirt would read the same files, but also send QEMU several commands.
-// What cannot be read stays absent, because the guest may just have ended.
-func addProcess(c *api.LoadCounters, from *running.Observer, pid int, metering domain.Metering) {
-	if resident, err := from.Resident(pid); err == nil {
-		c.Memory = &resident
-	}
-	threads := slices.Compact(slices.Sorted(slices.Values(metering.Threads)))
-	var sum time.Duration
-	for _, thread := range threads {
-		ran, waited, err := from.Scheduled(pid, thread)
-		if err != nil {
-			return
-		}
-		sum += waited
-		addLimit(c, api.LimitedCPU, "thread "+strconv.Itoa(thread), metering.ThreadQuota, ran.Milliseconds())
-	}
-	if len(threads) > 0 {
-		c.CPUWait = new(sum.Milliseconds())
-	}
 }
 
 func addDiskLimits(c *api.LoadCounters, budget domain.DiskBudget) {

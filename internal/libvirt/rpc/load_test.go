@@ -31,7 +31,7 @@ type meteredHost struct {
 func newMeteredHost(t *testing.T) meteredHost {
 	t.Helper()
 	run := newFake(t).dir
-	h := meteredHost{proc: t.TempDir()}
+	h := meteredHost{proc: filepath.Join(t.TempDir(), "proc")}
 	require.NoError(t, os.WriteFile(filepath.Join(run, "libvirtd.pid"), []byte(strconv.Itoa(os.Getpid())), 0o600))
 	require.NoError(t, os.Mkdir(filepath.Join(run, "libvirt"), 0o700))
 	h.fakeLibvirt = newFakeIn(t, filepath.Join(run, "libvirt"), both...)
@@ -55,10 +55,18 @@ func (h meteredHost) add(n int, state, private, public string) {
 		process + "/task/11/schedstat": "3000000000 20000000 7\n",
 		process + "/task/12/schedstat": "1000000000 5000000 7\n",
 	} {
-		require.NoError(h.t, os.MkdirAll(filepath.Dir(path), 0o700))
-		require.NoError(h.t, os.WriteFile(path, []byte(text), 0o600))
+		h.write(path, text)
 	}
 }
+
+func (h meteredHost) write(path, text string) {
+	h.t.Helper()
+	require.NoError(h.t, os.MkdirAll(filepath.Dir(path), 0o700))
+	require.NoError(h.t, os.WriteFile(path, []byte(text), 0o600))
+}
+
+// kernel writes a file below /proc, or with "../sys" below /sys.
+func (h meteredHost) kernel(name, text string) { h.write(filepath.Join(h.proc, name), text) }
 
 func (h meteredHost) meter(patience time.Duration) *LoadMeter {
 	return New(Options{Dir: h.dir, StatusDir: h.dir}).LoadMeter(patience)
@@ -87,7 +95,9 @@ func TestLoadMeter(t *testing.T) {
   <disk><target dev='vda'/>`+tune+`</disk><disk device='cdrom'><target dev='sda'/></disk><disk><target dev='vdb'/>`+tune+`</disk>
   <interface><mac address='52:54:00:00:00:01'/><target dev='vnet7'/><bandwidth><outbound average='8'/></bandwidth></interface>
 </devices>`)
-	h.set(procAllStats, statsAnswer(statsCounter("cpu.time", 7e9), statsCounter("block.count", 3),
+	h.kernel("1/cgroup", "0::/machine.slice/vm1.scope/libvirt/emulator\n")
+	h.kernel("../sys/fs/cgroup/machine.slice/vm1.scope/libvirt/cpu.stat", "usage_usec 7000000\nuser_usec 1\n")
+	h.set(procAllStats, statsAnswer(statsCounter("block.count", 3),
 		statsText("block.0.name", "vda"), statsCounter("block.0.rd.bytes", 10), statsCounter("block.0.wr.bytes", 20),
 		statsCounter("block.0.wr.reqs", 4), statsCounter("block.0.wr.times", 9000),
 		statsText("block.1.name", "sda"),
@@ -115,14 +125,14 @@ func TestLoadMeter(t *testing.T) {
 			"network 52:54:00:00:00:01 out":   {Resource: "network", Rate: 8000, Used: 40},
 		},
 	}}, all)
-	assert.Equal(t, statsRequest(2|16|32), h.last(procAllStats))
+	assert.Equal(t, statsRequest(16|32), h.last(procAllStats))
 }
 
 func TestLoadMeterSparesAGuestWithABlockPull(t *testing.T) {
 	for job, want := range map[string]struct {
 		groups  uint32
 		problem string
-	}{"pull": {2 | 16, problemPull}, "copy": {2 | 16 | 32, problemBusy}} {
+	}{"pull": {16, problemPull}, "copy": {16 | 32, problemBusy}} {
 		h := newMeteredHost(t)
 		h.add(1, "running", "<blockjobs><blockjob name='job' type='"+job+"'/></blockjobs>", "<devices><disk/></devices>")
 		h.set(procAllStats, statsAnswer(statsCounter("block.count", 1)))
@@ -152,7 +162,8 @@ func TestLoadMeterDoesNotStartLibvirt(t *testing.T) {
 	require.NoError(t, os.Remove(filepath.Join(h.dir, "../libvirtd.pid")))
 	all, err := h.meter(time.Minute).Read(ctx, h.observer)
 	require.ErrorContains(t, err, "libvirt is not running")
-	assert.Equal(t, api.LoadCounters{Epoch: "1", Name: "vm1", Problem: problemUnasked}, all[meteredUUID(1)])
+	assert.Equal(t, problemUnasked, all[meteredUUID(1)].Problem)
+	assert.Equal(t, new(int64(20)), all[meteredUUID(1)].CPU, "the kernel still answers")
 	assert.Zero(t, h.last(procAuthList))
 }
 
@@ -216,7 +227,65 @@ func TestLoadMeterOccupiesFewWorkersOfABlockedLibvirt(t *testing.T) {
 	defer release()
 	m := h.meter(300 * time.Millisecond)
 	h.awaitProblems(m, append(slices.Repeat([]string{problemHung}, maxReaders), problemUnasked)...)
-	_, err := m.Read(ctx, h.observer)
+	all, err := m.Read(ctx, h.observer)
 	require.ErrorContains(t, err, "libvirt timed out")
 	assert.LessOrEqual(t, queries.Load(), int32(maxReaders))
+	for _, c := range all {
+		assert.NotContains(t, []*int64{c.CPU, c.Memory}, (*int64)(nil), c.Name)
+	}
+}
+
+func TestLoadMeterDoesNotAskAboutHaltedGuests(t *testing.T) {
+	h := newMeteredHost(t)
+	for n := 1; n <= 21; n++ {
+		h.add(n, "running", "", "")
+	}
+	for n := 2; n <= 20; n++ {
+		h.kernel(fmt.Sprint(n, "/stat"), "1 (qemu) T"+strings.Repeat(" 1", 20))
+	}
+	h.kernel("21/cgroup", "0::/frozen\n")
+	h.kernel("../sys/fs/cgroup/frozen/cgroup.events", "populated 1\nfrozen 1\n")
+	queries, _ := h.hangFirst(0)
+	h.awaitProblems(h.meter(time.Minute), append(slices.Repeat([]string{problemHalted}, 20), "")...)
+	assert.EqualValues(t, 1, queries.Load())
+}
+
+func TestLoadMeterAsksOneSuspectAtATime(t *testing.T) {
+	const suspects = 20
+	for name, hang := range map[string]func(h meteredHost, process string){
+		"hung LUN": func(h meteredHost, _ string) {
+			h.kernel("../sys/dev/block/1:3/stat", "5 0 0 0 7 0 0 0 2 0 0 0 0 0 0 0 0\n") // /dev/null has these numbers
+		},
+		"in the kernel": func(h meteredHost, process string) { h.kernel(process+"/stat", "1 (qemu) D"+strings.Repeat(" 1", 20)) },
+		"global lock":   func(h meteredHost, process string) { h.kernel(process+"/wchan", "futex_wait_queue") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newMeteredHost(t)
+			for n := 2; n <= 1+suspects; n++ {
+				h.add(n, "running", "", "<devices><disk><source dev='/dev/null'/></disk></devices>")
+				h.kernel(fmt.Sprintf("%d/task/%[1]d/schedstat", n), "1 1 1\n")
+				hang(h, strconv.Itoa(n))
+			}
+			queries, release := h.hangFirst(1)
+			defer release()
+			m := h.meter(300 * time.Millisecond)
+			problems := append(slices.Repeat([]string{problemSuspect}, suspects-1), problemHung)
+			h.awaitProblems(m, problems...)
+			require.Eventually(t, func() bool { return queries.Load() == 1 }, time.Minute, time.Millisecond)
+
+			h.add(1, "running", "", "")
+			h.awaitProblems(m, append(problems, "")...)
+		})
+	}
+}
+
+func TestLoadMeterReadsSuspectsThatAreOnlySlow(t *testing.T) {
+	h := newMeteredHost(t)
+	h.kernel("../sys/dev/block/1:3/stat", "5 0 0 0 7 0 0 0 2 0 0 0 0 0 0 0 0\n")
+	for n := 1; n <= 8; n++ {
+		h.add(n, "running", "", "<devices><disk device='cdrom'><source dev='/dev/null'/></disk></devices>")
+	}
+	queries, _ := h.hangFirst(0)
+	h.awaitProblems(h.meter(time.Minute), make([]string, 8)...)
+	assert.EqualValues(t, 8, queries.Load())
 }

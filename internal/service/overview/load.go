@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/peer/hosts"
 )
 
@@ -97,6 +98,9 @@ func (c *Cluster) localLoad(ctx context.Context, _ string, _ struct{}) (api.Host
 	load := api.HostLoad{Time: c.Deps.Now(), Guests: guests}
 	var unread error
 	load.Counters, load.CPUs, unread = hostCounters(os.DirFS(cmp.Or(c.Deps.Resolver.Root, "/")))
-	load.Problem = problem(errors.Join(unasked, unread))
+	memory, unknown := placement.ReadMemory(c.Deps.Resolver.Root)
+	load.Memory = memory.Total
+	load.MemoryUsed = max(memory.Total-memory.Free, 0)
+	load.Problem = problem(errors.Join(unasked, unread, unknown))
 	return load, nil
 }

@@ -17,7 +17,7 @@ import (
 )
 
 func TestRegressionTop(t *testing.T) {
-	run(t, scenario{"ranking_and_gaps", topRanksAndNamesGaps, true})
+	run(t, scenario{"ranking_and_gaps", topRanksAndNamesGaps, true}, scenario{"beside_hung_guests", topBesideHungGuests, false})
 }
 
 // topGuest is a guest in the JSON of `virtlvm top`.
@@ -28,6 +28,7 @@ type topGuest struct {
 
 type topOutput struct {
 	Guests []topGuest
+	Hosts  []struct{ Name, State string }
 	Gaps   []struct{ Host, Problem string }
 }
 
@@ -97,6 +98,7 @@ func topRanksAndNamesGaps(e *env) {
 		if assert.Len(t, out.Gaps, 1) {
 			assert.Equal(t, e.b.Name, out.Gaps[0].Host)
 		}
+		assert.Contains(t, out.Hosts, struct{ Name, State string }{e.b.Name, "silent"})
 	})
 	e.value("top beside a silent host", e.took(e.a, "virtlvm top 2>&1"))
 	e.must(e.b, "systemctl kill --kill-whom=main -s CONT virtlvmd")
@@ -108,6 +110,23 @@ func topRanksAndNamesGaps(e *env) {
 	e.awaitTop(e.a, "--tag writer", func(t assert.TestingT, out topOutput) {
 		assert.Equal(t, e.b.Name, out.Guests[0].Host)
 		assert.Empty(t, out.Gaps)
+	})
+}
+
+// topBesideHungGuests stops more QEMU processes than the daemon has readers.
+func topBesideHungGuests(e *env) {
+	const hung = "$(for n in $(seq 7); do cat /run/libvirt/qemu/stuck$n.pid; echo; done)"
+	defer e.removeGuests("stuck")
+	e.createIdleGuests("stuck", 8, "--network none")
+	e.must(e.a, "kill -STOP "+hung)
+	defer e.must(e.a, "kill -CONT "+hung)
+	e.awaitTop(e.b, "stuck --sort name", func(t assert.TestingT, out topOutput) {
+		assert.Len(t, out.Guests, 8)
+		for _, g := range out.Guests {
+			assert.NotContains(t, []*float64{g.CPU, g.CPUWait, g.Memory}, (*float64)(nil), g.Name)
+			assert.Equal(t, g.Name == "stuck8", g.IOPS != nil, g.Name)
+		}
+		assert.Contains(t, out.Hosts, struct{ Name, State string }{e.b.Name, "up"})
 	})
 }
 
