@@ -68,9 +68,7 @@ func (p *program) hostWithHistory(h shownHost) error {
 		return nil
 	}
 	p.printf("\nLatest entries; see %s:\n", api.Advise("virtlvm log --on %s", h.Name))
-	return p.table("TIME|TYPE|OBJECT|DETAIL", collect(history.Entries, func(e api.LogEntry) []string {
-		return []string{stamp(e.Time), e.Type, e.Object, cmp.Or(e.Summary(), e.Result)}
-	}))
+	return p.logEntries(history.Entries)
 }
 
 // span formats the length of an uptime or outage.

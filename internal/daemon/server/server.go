@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/clusterlog"
 	"virtlvm/internal/service/audit"
 )
 
@@ -67,6 +68,8 @@ type Options struct {
 	Console func(context.Context, api.ConsoleRequest) (io.ReadWriteCloser, error)
 	// Report returns a file for a bug report.
 	Report func(context.Context, api.ReportRequest) (api.ReportPart, error)
+	// HostHistory answers api.RouteHostHistory.
+	HostHistory func(ctx context.Context, host string) (api.HostHistory, error)
 	// HA answers api.RouteHA.
 	HA func(context.Context) (api.HAStatus, error)
 	// ClusterSettings answers api.RouteClusterSettings.
@@ -87,6 +90,7 @@ type Options struct {
 	Overview   Overview
 	Notifier   Notifier
 	Audit      *audit.Log
+	History    *clusterlog.Log
 	Locks      Locks
 	Metrics    func(context.Context, io.Writer) error // writes the Prometheus text format
 	Checker    Checker
@@ -176,6 +180,8 @@ func (s *Server) routes() []route {
 		{"GET " + api.RouteEvents, AccessHistory, s.events},
 		{"GET " + api.RouteHooks, AccessHistory, s.hooks},
 		{"GET " + api.RouteAudit, AccessHistory, s.auditLog},
+		{"GET " + api.RouteLog, AccessHistory, s.clusterLog},
+		{"GET " + api.RouteHostHistory, AccessHistory, s.hostHistory},
 		{"GET " + api.RouteMetrics, AccessRead, s.metrics},
 		{"GET " + api.RoutePeers, AccessRead, s.peers},
 		{"POST " + api.RouteHook, AccessRoot, s.hook},

@@ -17,7 +17,7 @@ func (s *Server) vgRecovery(r *http.Request) (any, error) {
 // worksWithoutLockspaces reports whether a peer route must serve the last known hosts when no lockspace vouches for them.
 func worksWithoutLockspaces(pattern string) bool {
 	switch pattern {
-	case "POST " + api.RoutePeerAlarms, "POST " + api.RoutePeerMetadata, "POST " + api.CallReport.Path:
+	case "POST " + api.RoutePeerAlarms, "POST " + api.RoutePeerMetadata, "POST " + api.CallReport.Path, "POST " + api.RoutePeerSigns:
 		return true
 	}
 	return false

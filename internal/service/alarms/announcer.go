@@ -95,7 +95,9 @@ func (an *announcer) markRaised(d *document, updates []update, self string, now 
 		if story := an.stories[u.alarm.Key]; story != "" {
 			e.Text += "; " + story
 		}
-		d.Announced.put(u.alarm.Key, new(shortened(widened(u.alarm, u.known))), self, now)
+		announced := shortened(widened(u.alarm, u.known))
+		announced.Since = time.Time{} // a host with release 0.6.0 would drop it, and then have another document
+		d.Announced.put(u.alarm.Key, &announced, self, now)
 		events = append(events, e)
 	}
 	return events

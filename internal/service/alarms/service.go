@@ -32,6 +32,9 @@ type Options struct {
 	Send    func(context.Context, notify.Target, notify.Message) error
 	Now     func() time.Time
 	Log     *slog.Logger
+	History History
+	// Story, which may be nil, describes the open outage of a host, or returns "".
+	Story func(host string) string
 }
 
 // Service is the part of one host. Only one goroutine may call Run or Round.
@@ -42,6 +45,7 @@ type Service struct {
 	election  election
 	announcer announcer
 	courier   courier
+	ledger    ledger
 	workers   sync.WaitGroup
 }
 
@@ -95,6 +99,7 @@ func (s *Service) Round(ctx context.Context) {
 	standings := s.election.standings(found.standings)
 	standings[s.Host] = s.standing()
 	s.announcer.track(found)
+	s.announcer.stories = s.stories(found)
 	var doc document
 	queued := false
 	s.store.apply(func(st *state) {

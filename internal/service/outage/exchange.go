@@ -142,7 +142,6 @@ func (w *Watch) receive(host string, m message) {
 	for other, age := range m.Reached {
 		w.update(other, func(h *observed) { h.vouch(now.Add(-age)) })
 	}
-	w.Log.Heard(host)
 }
 
 // withSample returns a new list without the samples that have become too old.

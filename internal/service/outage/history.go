@@ -3,6 +3,7 @@ package outage
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -54,8 +55,20 @@ func (w *Watch) boots(host string) ([]api.LogEntry, error) {
 	return slices.DeleteFunc(entries, func(e api.LogEntry) bool { return e.Found == nil || e.Host != host }), nil
 }
 
-// LastWorked returns when a host was last known to work in one of its boots, or zero if that is unknown. boot may be empty.
-func (w *Watch) LastWorked(host, boot string) time.Time {
+// Lost takes a run that has ended with its host, before its restart changes the record. It returns when that host was last known to
+// work, or zero.
+func (w *Watch) Lost(run Run) time.Time {
+	if run.Boot != "" {
+		w.update(run.Host, func(h *observed) {
+			maps.DeleteFunc(h.lost, func(_ string, other Run) bool { return other.Boot != run.Boot })
+			h.lost[run.UUID] = run
+			h.judgeUntil = w.Now().Add(attention)
+		})
+	}
+	return w.lastWorkedIn(run.Host, run.Boot)
+}
+
+func (w *Watch) lastWorkedIn(host, boot string) time.Time {
 	outages, _ := w.outages(host) //nolint:errcheck // the observations remain
 	i := slices.IndexFunc(outages, func(o api.HostOutage) bool { return isDown(o) && (o.Boot == boot || o.Boot == "" || boot == "") })
 	if i >= 0 && (isOpen(outages[i]) || !outages[i].Booted.IsZero()) && !outages[i].Began.IsZero() {
@@ -149,11 +162,10 @@ func (w *Watch) fates(o api.HostOutage) ([]api.OutageGuest, error) {
 
 // guestEntries returns the starts and ends of a guest since a time, oldest first.
 func (w *Watch) guestEntries(guest api.OutageGuest, since time.Time) ([]api.LogEntry, error) {
-	f := api.LogFilter{AuditFilter: api.AuditFilter{Guest: guest.Name, Since: since, Limit: maxCrashes}}
+	f := api.LogFilter{AuditFilter: api.AuditFilter{Guest: guest.UUID, Since: since, Limit: maxCrashes}}
 	entries, err := w.Log.Find(f, slices.Concat(startTypes, endTypes, []string{api.LogGuestMoved})...)
 	slices.Reverse(entries)
-	isNamesake := func(e api.LogEntry) bool { return cmp.Or(e.UUIDs[guest.Name], guest.UUID) != guest.UUID }
-	return slices.DeleteFunc(entries, isNamesake), err
+	return entries, err
 }
 
 func isEnd(e api.LogEntry) bool { return slices.Contains(endTypes, e.Type) }

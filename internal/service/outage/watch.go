@@ -24,11 +24,10 @@ const attention = 3 * time.Minute
 
 // Log is the part of clusterlog.Log that has the outages.
 type Log interface {
-	Record(api.LogEntry)
-	Revise(api.LogEntry)
+	Record(api.LogEntry) api.LogEntry
+	Revise(api.LogEntry) api.LogEntry
 	Get(id string) (api.LogEntry, bool)
 	Find(f api.LogFilter, types ...string) ([]api.LogEntry, error)
-	Heard(host string)
 	Sync(context.Context)
 }
 
@@ -74,6 +73,8 @@ type observed struct {
 	hasLeft bool
 	// runs are its registered guests as they were when a lease began to fail. A restart changes their records.
 	runs []Run
+	// lost are those of one boot that this host has restarted, by UUID.
+	lost map[string]Run
 
 	misses     int       // calls that have failed since its last answer
 	quietSince time.Time // the first of them, or the last answer that another host has had, if that is later
@@ -122,7 +123,7 @@ func New(o Options) *Watch {
 func (w *Watch) of(host string) *observed {
 	if w.hosts[host] == nil {
 		// An earlier daemon may have left an outage open.
-		w.hosts[host] = &observed{leases: map[string]renewal{}, judgeUntil: w.Now().Add(time.Minute)}
+		w.hosts[host] = &observed{leases: map[string]renewal{}, lost: map[string]Run{}, judgeUntil: w.Now().Add(time.Minute)}
 	}
 	return w.hosts[host]
 }
@@ -143,6 +144,7 @@ func (w *Watch) snapshot(host string) observed {
 		known = *w.hosts[host]
 	}
 	known.leases = maps.Clone(known.leases)
+	known.lost = maps.Clone(known.lost)
 	return known
 }
 

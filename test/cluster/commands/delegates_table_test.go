@@ -59,7 +59,7 @@ func rolesOfTypes() (roles map[string]string, arguments map[string]string) {
 func rolesOfRoutes() map[string]string {
 	roles := map[string]string{}
 	for role, routes := range map[string]string{
-		api.RoleConsole:  "POST /v1/guests/console, GET /v1/commands/{id}, GET /v1/commands, GET /v1/events, GET /v1/audit",
+		api.RoleConsole:  "POST /v1/guests/console, GET /v1/commands/{id}, GET /v1/commands, GET /v1/events, GET /v1/audit, GET /v1/log",
 		api.RoleOperator: "POST /v1/commands, POST /v1/commands/plan, POST /v1/commands/{id}/cancel",
 		forEveryUser: `GET /metrics, GET /v1/access, GET /v1/access/grants, GET /v1/alarms, GET /v1/alarms/silences,
 			GET /v1/backup/policies, GET /v1/backup/status, GET /v1/cluster/capacity, GET /v1/cluster/disk,
@@ -69,7 +69,7 @@ func rolesOfRoutes() map[string]string {
 			GET /v1/openapi.yaml, GET /v1/peers, GET /v1/selftest, GET /v1/snapshots, GET /v1/space, GET /v1/status,
 			GET /v1/version, GET /v1/vgs, GET /v1/volumes, GET /v1/volumes/show`,
 		forNoDelegate: `GET /v1/backup/remotes, GET /v1/backups, GET /v1/check, GET /v1/check/alarms, GET /v1/cluster/commands,
-			GET /v1/handoff, GET /v1/hooks, GET /v1/notify, POST /v1/alarms/silence, POST /v1/alarms/unsilence,
+			GET /v1/handoff, GET /v1/hooks, GET /v1/hosts/history, GET /v1/notify, POST /v1/alarms/silence, POST /v1/alarms/unsilence,
 			POST /v1/backup/files/check, POST /v1/backup/files/close, POST /v1/backup/files/extract,
 			POST /v1/backup/files/list, POST /v1/backup/files/open, POST /v1/backup/remotes/set,
 			POST /v1/commands/{id}/resolve, POST /v1/hook, POST /v1/hosts/fenced, POST /v1/locks/transfer,
