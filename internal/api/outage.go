@@ -83,15 +83,14 @@ type HostOutage struct {
 
 // HostFigures are a sample of the state of a host. A figure that could not be read is absent.
 type HostFigures struct {
-	Time      time.Time `json:"time"`
-	Load      *float64  `json:"load,omitempty"`      // the load average of one minute
-	Memory    int64     `json:"memory,omitempty"`    // total bytes
-	Available *int64    `json:"available,omitempty"` // bytes of memory
-	// The percentages of the last ten seconds in which some task has waited for a processor, and all have waited for memory or I/O.
-	CPUPressure    *float64 `json:"cpu_pressure,omitempty"`
-	MemoryPressure *float64 `json:"memory_pressure,omitempty"`
-	IOPressure     *float64 `json:"io_pressure,omitempty"`
-	RenewalAge     *int64   `json:"renewal_age,omitempty"` // seconds since the renewal of its oldest host lease
+	Time           time.Time `json:"time"`
+	Load           *float64  `json:"load,omitempty"`            // the load average of one minute
+	Memory         int64     `json:"memory,omitempty"`          // total bytes
+	Available      *int64    `json:"available,omitempty"`       // bytes of memory
+	CPUPressure    *float64  `json:"cpu_pressure,omitempty"`    // percent of the last ten seconds in which a task has waited for a processor
+	MemoryPressure *float64  `json:"memory_pressure,omitempty"` // percent of them in which all tasks have waited for memory
+	IOPressure     *float64  `json:"io_pressure,omitempty"`     // percent of them in which all tasks have waited for I/O
+	RenewalAge     *int64    `json:"renewal_age,omitempty"`     // seconds since the renewal of its oldest host lease
 }
 
 // HostLine is a line from the system log of a host. It is untrusted text.

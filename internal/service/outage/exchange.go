@@ -59,8 +59,12 @@ func (w *Watch) answer(_ context.Context, caller string, q message) (message, er
 // Round exchanges the signs with the other live hosts, and brings the log up to date. It returns the least by which the clock of each
 // differs from that of this host.
 func (w *Watch) Round(ctx context.Context, others []string) (hosts.Answers[time.Duration], hosts.Missing) {
+	began := w.Now()
 	offsets, missing := w.call(ctx, others)
 	w.excuseIfCutOff(others)
+	for _, host := range missing.Hosts() {
+		w.update(host, func(h *observed) { h.checkedAt = began })
+	}
 	w.judgeAll(ctx)
 	return offsets, missing
 }

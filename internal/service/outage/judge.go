@@ -191,7 +191,7 @@ func (j *judgement) isNewlyLost(r renewal) bool {
 func (j *judgement) isSilent() bool {
 	isRenewing := func(r renewal) bool { return r.isLive() && r.seen.After(j.quietSince.Add(r.lag)) }
 	isAlive := len(j.leases) == 0 || j.anyLease(isRenewing) // a VG without lvmlockd has no leases
-	return isAlive && j.misses >= 2 && j.now.Sub(j.quietSince) >= silencePatience && j.quietSince.After(j.latest().Ended)
+	return isAlive && j.misses >= 2 && j.checkedAt.Sub(j.quietSince) >= silencePatience && j.quietSince.After(j.latest().Ended)
 }
 
 func (j *judgement) open(o api.HostOutage) error {

@@ -78,6 +78,7 @@ type observed struct {
 
 	misses     int       // calls that have failed since its last answer
 	quietSince time.Time // the first of them, or the last answer that another host has had, if that is later
+	checkedAt  time.Time // the start of the last complete round, in which the others have said whether they reach it
 	contact    string    // the outcome of those calls, or api.ContactAnswers
 
 	judgeUntil time.Time
@@ -100,6 +101,7 @@ type renewal struct {
 	left  bool
 	// seen is when this host last saw it renewed. It is zero if that was before the start of the daemon.
 	seen time.Time
+	mark int // lease.Host.LastLive
 	// lag is the time by which seen can follow the renewal.
 	lag time.Duration
 	// failedAt is when it was first found failing or expired.
@@ -196,14 +198,13 @@ func (w *Watch) noteLeases(tables map[string][]lease.Host) (failing []string) {
 	monotonic := w.Monotonic()
 	listed := map[[2]string]bool{}
 	for vg, table := range tables {
-		isCurrent := !slices.ContainsFunc(table, func(member lease.Host) bool { return isOwnRenewalOverdue(member, monotonic) })
 		for _, member := range table {
 			name := member.Name
 			if member.Self {
 				name = w.Host
 			}
 			listed[[2]string{name, vg}] = true
-			if h := w.of(name); (isCurrent || member.Self) && h.noteLease(vg, h.leases[vg].next(member, now, monotonic), now) {
+			if h := w.of(name); !isUnproven(member, table) && h.noteLease(vg, h.leases[vg].next(member, now, monotonic), now) {
 				failing = append(failing, name)
 			}
 		}
@@ -218,10 +219,13 @@ func (w *Watch) noteLeases(tables map[string][]lease.Host) (failing []string) {
 	return failing
 }
 
-// isOwnRenewalOverdue reports whether this host has stopped reading the lockspace. Its sanlock then takes all others for failing.
-func isOwnRenewalOverdue(member lease.Host, monotonic time.Duration) bool {
-	const twoRenewals = 4 // times the I/O timeout
-	return member.Self && member.LastLive > 0 && int(monotonic.Seconds())-member.LastLive > twoRenewals*member.IOTimeout
+// isUnproven reports whether a host seems to be failing only because this one has stopped reading the lockspace. sanlock reads it
+// with each renewal of its own.
+func isUnproven(member lease.Host, table []lease.Host) bool {
+	const missedRenewal = 3 // times the I/O timeout
+	self := slices.IndexFunc(table, func(h lease.Host) bool { return h.Self && h.LastLive > 0 })
+	isLost := renewal{state: member.State, left: member.Left}.isLost()
+	return isLost && self >= 0 && table[self].LastLive-member.LastLive <= missedRenewal*member.IOTimeout
 }
 
 // noteLease reports whether the lease has begun to fail.
@@ -253,13 +257,13 @@ func (r renewal) next(member lease.Host, now time.Time, monotonic time.Duration)
 	// For a host that it has never seen renew, sanlock reports the time of its first look.
 	reported := now.Add(time.Duration(member.LastLive)*time.Second - monotonic)
 	switch {
-	case member.LastLive > 0 && r.isLive():
-		r.seen = reported
-	case member.LastLive > 0 && wasSeen:
-		r.seen = latestOf(r.seen, reported)
-	case r.isLive(): // with dlm
-		r.seen = now
+	case member.LastLive == r.mark && wasSeen && r.lag > 0:
+	case r.isLive(): // with dlm, that is now
+		r.seen = latestOf(reported, now.Add(-r.lag))
+	case wasSeen:
+		r.seen = latestOf(reported, r.seen)
 	}
+	r.mark = member.LastLive
 
 	if !r.isLost() {
 		r.failedAt = time.Time{}

@@ -249,10 +249,10 @@ func TestOrdinaryTroubleIsNoOutage(t *testing.T) {
 func TestAShutdownIsNoFailure(t *testing.T) {
 	suite.Sweep(t)
 	withOutages(t, func(t *testing.T, f *rig.Fleet) {
-		f.Submit("kvm-a", api.KindHostDrain, api.DrainArgs{Host: "kvm-a", Shutdown: true})
-		for _, guest := range f.GuestsOn(f.A) {
-			require.NoError(t, f.A.Virt.Shutdown(ctx, guest))
-		}
+		require.NoError(t, f.A.Virt.Shutdown(ctx, "loose"))
+		f.A.GoingDown.Store(true)
+		drain := f.Submit("kvm-a", api.KindHostDrain, api.DrainArgs{Host: "kvm-a", Shutdown: true})
+		require.Empty(t, f.GuestsOn(f.A), drain.Error)
 		f.A.Node().Outages.ShutDown(ctx)
 		f.Cut(f.A) // even if it does not release its leases
 		time.Sleep(5 * time.Minute)
@@ -261,6 +261,7 @@ func TestAShutdownIsNoFailure(t *testing.T) {
 		assert.Equal(t, api.FateMoved, fates(o)["db"])
 		assert.Equal(t, api.FateDown, fates(o)["loose"])
 
+		f.A.GoingDown.Store(false)
 		f.PowerOn(f.A)
 		time.Sleep(2 * time.Minute)
 		assert.Equal(t, []string{"host.shutdown kvm-a", "host.returned kvm-a"}, hostEvents(f))
