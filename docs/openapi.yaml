@@ -1434,6 +1434,10 @@ components:
           description: Present while the alarm is silenced. Only /v1/alarms sets it.
           type: string
           format: date-time
+        since:
+          description: When it was first found. Absent in a status for an alarm that its other fields imply.
+          type: string
+          format: date-time
         title:
           type: string
     AssignArgs:
@@ -1566,7 +1570,7 @@ components:
           type: array
           items: {$ref: '#/components/schemas/AuditEntry'}
         missed:
-          description: the hosts whose entries are missing
+          description: the hosts whose entries may be incomplete
           type: array
           items: {$ref: '#/components/schemas/MissedHost'}
         more:
@@ -2910,6 +2914,34 @@ components:
           description: number of simultaneous migrations, at most 64; 4 by default
           type: integer
           format: int64
+    BootFindings:
+      description: BootFindings are what a host has found out about the end of its previous boot.
+      type: object
+      required: [boot, clean, watchdog]
+      properties:
+        boot:
+          description: the ID of the new boot
+          type: string
+        clean:
+          description: 'whether it was shut down: "yes", "no" or "unknown"'
+          type: string
+        last_entry:
+          description: The time of the last entry in the system log of the previous boot.
+          type: string
+          format: date-time
+        lines:
+          description: the last error lines of the previous boot, oldest first
+          type: array
+          items: {$ref: '#/components/schemas/HostLine'}
+        panic:
+          description: the kernel's message in pstore; untrusted text
+          type: string
+        previous:
+          description: the ID of the previous boot, if it is known
+          type: string
+        watchdog:
+          description: 'whether a watchdog reports that it has reset the host: "yes", "no" or "unknown"'
+          type: string
     BootTest:
       description: BootTest is what a backup.test has found.
       type: object
@@ -5558,6 +5590,10 @@ components:
         problem:
           description: why something is missing
           type: string
+        running_since:
+          description: When the guest was started, on whichever host. Absent unless it is running, and that is known.
+          type: string
+          format: date-time
         uuid:
           type: string
     GuestResumeRequest:
@@ -6439,6 +6475,40 @@ components:
           description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
           type: integer
           format: int64
+    HostFigures:
+      description: HostFigures are a sample of the state of a host. A figure that could not be read is absent.
+      type: object
+      required: [time]
+      properties:
+        available:
+          description: bytes of memory
+          type: integer
+          format: int64
+        cpu_pressure:
+          description: The percentages of the last ten seconds in which some task has waited for a processor, and all have waited for memory or I/O.
+          type: number
+          format: double
+        io_pressure:
+          type: number
+          format: double
+        load:
+          description: the load average of one minute
+          type: number
+          format: double
+        memory:
+          description: total bytes
+          type: integer
+          format: int64
+        memory_pressure:
+          type: number
+          format: double
+        renewal_age:
+          description: seconds since the renewal of its oldest host lease
+          type: integer
+          format: int64
+        time:
+          type: string
+          format: date-time
     HostLUN:
       description: HostLUN is a LUN as one host sees it.
       type: object
@@ -6457,6 +6527,19 @@ components:
           description: bytes
           type: integer
           format: int64
+    HostLine:
+      description: HostLine is a line from the system log of a host. It is untrusted text.
+      type: object
+      required: [time, source, text]
+      properties:
+        source:
+          description: such as "kernel", "sanlock", "wdmd" or "systemd"
+          type: string
+        text:
+          type: string
+        time:
+          type: string
+          format: date-time
     HostLoad:
       description: HostLoad is one sample of the counters of a host and its running guests.
       type: object
@@ -6476,6 +6559,14 @@ components:
             $ref: '#/components/schemas/LoadCounters'
         host:
           type: string
+        memory:
+          description: bytes that the host has
+          type: integer
+          format: int64
+        memory_used:
+          description: those of them that are not available to new guests
+          type: integer
+          format: int64
         problem:
           description: why something is missing
           type: string
@@ -6483,6 +6574,89 @@ components:
           description: of the sample, by the host's clock; absent if the host did not answer
           type: string
           format: date-time
+    HostOutage:
+      description: HostOutage is a period in which a host was down or silent. A time is absent if it is unknown, or has not come.
+      type: object
+      required: [id, host, type, noticed, cause, summary]
+      properties:
+        began:
+          description: when the host was last known to work
+          type: string
+          format: date-time
+        boot:
+          description: the ID of the boot in which it began
+          type: string
+        booted:
+          description: when it booted again
+          type: string
+          format: date-time
+        cause:
+          description: One of "shutdown", "storage", "network", "memory", "daemon", "kernel", "watchdog", "sudden" and "unknown".
+          type: string
+          enum: [shutdown, storage, network, memory, daemon, kernel, watchdog, sudden]
+        clean:
+          description: It has released its leases, or has announced its shutdown.
+          type: boolean
+        contact:
+          description: 'The outcome of the calls to it: "answers", "no-daemon" (SSH works), "no-route" (nothing responds) or "failed".'
+          type: string
+        ended:
+          description: when it returned, or its next outage began
+          type: string
+          format: date-time
+        evidence:
+          description: the reasons for it, which quote no line
+          type: array
+          items: {type: string}
+        expired:
+          description: when its leases were found expired
+          type: string
+          format: date-time
+        figures:
+          description: its last ones, oldest first
+          type: array
+          items: {$ref: '#/components/schemas/HostFigures'}
+        found:
+          description: what it has found after its next boot
+          allOf: [{$ref: '#/components/schemas/BootFindings'}]
+        guests:
+          description: those that it was running, by name
+          type: array
+          items: {$ref: '#/components/schemas/OutageGuest'}
+        host:
+          type: string
+        id:
+          description: of its entry in the log
+          type: string
+        last_answer:
+          description: of its daemon
+          type: string
+          format: date-time
+        last_renewal:
+          description: of its leases, as another host has observed it
+          type: string
+          format: date-time
+        lines:
+          description: its last error lines, oldest first
+          type: array
+          items: {$ref: '#/components/schemas/HostLine'}
+        noticed:
+          description: when the outage was recorded
+          type: string
+          format: date-time
+        outlived:
+          description: Its daemon has answered after the renewals had stopped.
+          type: boolean
+        summary:
+          description: the most likely cause in words
+          type: string
+        type:
+          description: 'of that entry: "host.failed", "host.silent" or "host.shutdown"'
+          type: string
+        vgs:
+          description: The volume groups in which it has stopped renewing its leases.
+          type: array
+          items: {type: string}
     HostRemoveArgs:
       description: HostRemoveArgs retires a host that is down.
       type: object
@@ -6821,7 +6995,7 @@ components:
           type: integer
           format: int64
         disk:
-          description: absent while a guest is busy with another libvirt operation
+          description: absent while a guest hangs, or is busy with another libvirt operation
           allOf: [{$ref: '#/components/schemas/Traffic'}]
         disks:
           description: by target
@@ -6940,6 +7114,106 @@ components:
         use:
           description: '"guest", "operator", "retained", "command" or "ending", if known'
           type: string
+    Log:
+      description: Log is the newest part of the log of the cluster.
+      type: object
+      required: [entries, cursor]
+      properties:
+        cursor:
+          description: As the parameter "after" of a request to the same host, it selects the entries that have arrived or changed since this answer.
+          type: integer
+          format: int64
+        entries:
+          description: newest first
+          type: array
+          items: {$ref: '#/components/schemas/LogEntry'}
+        gaps:
+          description: never in the answer to a request with "after"
+          type: array
+          items: {$ref: '#/components/schemas/LogGap'}
+        more:
+          description: further entries match
+          type: boolean
+    LogEntry:
+      description: LogEntry is something that a person has done, or an event.
+      type: object
+      required: [id, time, type, host]
+      properties:
+        command_id:
+          type: integer
+          format: int64
+        detail:
+          description: what has happened, or the outcome or the reason, abridged
+          type: string
+        down_seconds:
+          description: The length of the outage that the event has ended, in seconds. Absent if it is unknown.
+          type: integer
+          format: int64
+        event:
+          description: it has happened, and is not in the audit log
+          type: boolean
+        found:
+          description: What the host has found, in a host.booted. Delegates never see it.
+          allOf: [{$ref: '#/components/schemas/BootFindings'}]
+        guests:
+          description: all that it concerns
+          type: array
+          items: {type: string}
+        host:
+          description: that has recorded it
+          type: string
+        hosts:
+          description: The other hosts that it concerns, such as the one that has failed, or that has executed the command.
+          type: array
+          items: {type: string}
+        id:
+          description: stays the same when the entry changes, as at the end of its command
+          type: string
+        object:
+          type: string
+        origin:
+          type: string
+        outage:
+          description: What is known about the outage, in a host.failed, host.silent or host.shutdown. Delegates never see it.
+          allOf: [{$ref: '#/components/schemas/HostOutage'}]
+        plan:
+          type: boolean
+        repeats:
+          description: The number of events or refusals of a flood for which the entry stands. It describes the last of them.
+          type: integer
+          format: int64
+        result:
+          description: one of "running", "succeeded", "failed", "refused", "unknown"
+          type: string
+          enum: [running, succeeded, failed, refused, unknown]
+        time:
+          type: string
+          format: date-time
+        type:
+          description: What a person has done, as the command of an AuditEntry, or the type of an event, such as "guest.crashed" or "host.failed".
+          type: string
+        user:
+          description: The following fields are those of AuditEntry, and absent in an event.
+          type: string
+        uuids:
+          description: The UUIDs of those guests by name, as far as they could be found.
+          type: object
+          additionalProperties:
+            type: string
+    LogGap:
+      description: LogGap is a part of the log that may be missing.
+      type: object
+      required: [host, problem]
+      properties:
+        host:
+          description: whose entries it concerns
+          type: string
+        problem:
+          type: string
+        since:
+          description: absent if all of them may be missing
+          type: string
+          format: date-time
     MailSettings:
       description: MailSettings describe the delivery through an SMTP server.
       type: object
@@ -7069,6 +7343,10 @@ components:
           type: string
         problem:
           type: string
+        since:
+          description: 'Only in an AuditLog: the time from which its entries may be missing. Absent if all may be.'
+          type: string
+          format: date-time
     MoveArgs:
       description: MoveArgs moves a volume to another volume group, host or storage pool.
       type: object
@@ -7267,6 +7545,31 @@ components:
           type: string
           enum: [excluded, shareable, read-only, transient, passthrough LUN]
         target:
+          type: string
+    OutageGuest:
+      description: OutageGuest is a guest that a host was running when its outage began. Only /v1/hosts/history has the fields after the UUID.
+      type: object
+      required: [name]
+      properties:
+        crashed:
+          type: boolean
+        down_seconds:
+          description: absent if it is unknown
+          type: integer
+          format: int64
+        fate:
+          description: '"unknown", "survived", "down", "restarted", "started" or "moved"'
+          type: string
+        name:
+          type: string
+        "on":
+          description: the host on which it ran next
+          type: string
+        time:
+          description: since when it ran there
+          type: string
+          format: date-time
+        uuid:
           type: string
     PVMoveArgs:
       description: PVMoveArgs is a step of vg.reduce. It moves the extents of a volume off a LUN.
@@ -8320,7 +8623,7 @@ components:
           description: the host is out of placement
           type: boolean
         events:
-          description: recent incidents since the daemon started, newest first
+          description: the last 20 of a week in the log, newest first
           type: array
           items: {$ref: '#/components/schemas/Incident'}
         events_withheld:

@@ -72,7 +72,7 @@ type LogEntry struct {
 	// The following fields are those of AuditEntry, and absent in an event.
 	User      string `json:"user,omitempty"`
 	Origin    string `json:"origin,omitempty"`
-	CommandID int64  `json:"command_id,omitempty"`
+	CommandID int64  `json:"command_id,omitempty"` // in the journal of that host
 	Plan      bool   `json:"plan,omitempty"`
 	Result    string `json:"result,omitempty"` // one of "running", "succeeded", "failed", "refused", "unknown"
 

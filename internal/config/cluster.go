@@ -41,7 +41,7 @@ var Settings = []Setting{
 	}, {
 		Name: "keep-audit", Key: "journal.keep_audit", Placeholder: "PERIOD",
 		form: retentionForm(func(c *Config) *time.Duration { return &c.Journal.KeepAudit }),
-		Text: "Retention of the audit log, such as 730d", Wins: "The longest", Cautious: "3650d",
+		Text: "Retention of the log, such as 730d", Wins: "The longest", Cautious: "3650d",
 	}, {
 		Name: "thin-warn-percent", Key: "thin.warn_percent", Placeholder: "PERCENT",
 		form: percentAlarmForm(func(c *Config) *int64 { return &c.Thin.WarnPercent }),

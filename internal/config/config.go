@@ -142,7 +142,7 @@ type Metrics struct {
 // Journal bounds the database.
 type Journal struct {
 	Keep      time.Duration // retention of finished rows
-	KeepAudit time.Duration // retention of the audit log
+	KeepAudit time.Duration // retention of the log
 }
 
 // Log configures logging.

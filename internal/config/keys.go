@@ -60,7 +60,7 @@ var Sections = []Section{
 		key("keep", `"30d"`, duration(func(c *Config) *time.Duration { return &c.Journal.Keep }, time.Hour, 3650*24*time.Hour),
 			"Retention period for finished commands and hook calls."),
 		key("keep_audit", `"365d"`, duration(func(c *Config) *time.Duration { return &c.Journal.KeepAudit }, 24*time.Hour, 3650*24*time.Hour),
-			"Retention period for the audit log."),
+			"Retention period for the log, which includes the audit log."),
 	}},
 	{"log", "", []Key{
 		key("level", `"info"`, rule{set: setLevel}, "`\"debug\"`, `\"info\"`, `\"warn\"` or `\"error\"`."),

@@ -14,6 +14,7 @@ func alarmActions() map[string]action {
 	return map[string]action{
 		"alarm.list":    {1, (*administrator).listAlarms},
 		"alarm.silence": {1, (*administrator).silenceAlarm},
+		"log":           {1, (*administrator).readLog},
 		"audit":         {1, (*administrator).readAudit},
 		"notify.set":    {1, (*administrator).setTarget},
 	}
@@ -102,4 +103,22 @@ func (a *administrator) readAudit() {
 		}
 	}
 	a.tally.count("audit", true)
+}
+
+// readLog checks that the log says whose entries may be missing, and that the hosts which are up have the same entries.
+func (a *administrator) readLog() {
+	log := request[api.Log](a, a.anyHost(), api.RouteLog, nil)
+	if a.failed != "" && !slices.ContainsFunc(log.Gaps, func(gap api.LogGap) bool { return gap.Host == a.failed }) {
+		violated("the log does not report that it may lack entries of the failed host %s", a.failed)
+	}
+	other := request[api.Log](a, a.anyHost(), api.RouteLog, nil)
+	for _, e := range log.Entries {
+		if e.ID == "" || e.Type == "" || e.Host == "" {
+			violated("an entry of the log is incomplete: %+v", e)
+		}
+		if !other.More && !slices.ContainsFunc(other.Entries, func(copied api.LogEntry) bool { return copied.ID == e.ID }) {
+			violated("an entry of the log is missing on another host: %+v", e)
+		}
+	}
+	a.tally.count("log", true)
 }

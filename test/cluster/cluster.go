@@ -74,6 +74,7 @@ type Cluster struct {
 	watch  sync.Mutex
 	guests map[string]Guest                      // the watched guests, by name
 	runs   map[string]map[string]fakevirt.Change // status files by host and guest
+	lives  map[string]life                       // by UUID
 	skew   atomic.Int64                          // nanoseconds that the clock runs ahead
 }
 
@@ -193,6 +194,7 @@ func NewWith(t TB, o Options) *Cluster {
 		o.Timeout = 20 * time.Second
 	}
 	c := &Cluster{T: t, Hosts: map[string]*Host{}, Options: o, guests: map[string]Guest{}, runs: map[string]map[string]fakevirt.Change{}}
+	c.lives = map[string]life{}
 	dir := Scratch(t)
 	var err error
 	c.SAN, err = san.Create(filepath.Join(dir, "san"), san.Options{Hosts: o.Hosts, VGs: o.VGs, Now: c.Now, Alone: true})
@@ -312,6 +314,7 @@ func (h *Host) PowerCut() {
 	require.NoError(h.Cluster.T, os.RemoveAll(h.Virt.RunDir()))
 	h.Cluster.watch.Lock()
 	defer h.Cluster.watch.Unlock()
+	h.Cluster.cutLives(h.Name)
 	delete(h.Cluster.runs, h.Name)
 }
 

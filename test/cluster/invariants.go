@@ -39,6 +39,7 @@ func (c *Cluster) changed(host string, change fakevirt.Change) {
 	if c.runs[host] == nil {
 		c.runs[host] = map[string]fakevirt.Change{}
 	}
+	c.follow(host, c.runs[host][change.Guest], change)
 	if change.State == "" {
 		delete(c.runs[host], change.Guest)
 		return

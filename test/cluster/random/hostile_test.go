@@ -4,7 +4,9 @@ import (
 	"flag"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -47,13 +49,36 @@ func TestRecordIsRemovedAfterAnEarlyNotice(t *testing.T) {
 }
 
 func runDay(t *testing.T, seed uint64, day func(*rig.AdminSim, admin.Site) error) {
-	story, err := onSimulatedHosts(t, seed, day)
+	story, err := onSimulatedHosts(t, seed, func(sim *rig.AdminSim, site admin.Site) error {
+		if err := day(sim, site); err != nil {
+			return err
+		}
+		return checkLog(sim, site)
+	})
 	if err != nil {
 		t.Fatalf("%s\nreplay: make hostile SEED=%d SEQUENCES=1\nviolation: %v", story, seed, err)
 	}
 	if *rig.ShowStory {
 		t.Log(story)
 	}
+}
+
+// checkLog verifies that each host has each start, stop and crash of the day exactly once.
+func checkLog(sim *rig.AdminSim, site admin.Site) error {
+	sim.Wait(2 * time.Minute) // a host that has returned reports the guests that it has lost
+	for _, host := range site.Hosts {
+		if sim.Cluster.Hosts[host].Daemon() == nil {
+			continue
+		}
+		var log api.Log
+		if err := sim.Request(host, api.RouteLog, nil, &log); err != nil {
+			return err
+		}
+		if differences := sim.Cluster.CompareLives(log.Entries); differences != nil {
+			return fmt.Errorf("the log of %s is wrong: %s", host, strings.Join(differences, "\n"))
+		}
+	}
+	return nil
 }
 
 // TestPowerCuts cuts the power during each command type. It fails if a type is always refused. By default, it tests one

@@ -146,9 +146,11 @@ virsh dumpxml vm2 | sed "s/cache='none'/cache='unsafe'/; s/io='native'//" | virs
 	}, {
 		Page: "monitor",
 		Parts: []Part{{
-			Name:     "monitor",
-			Sections: []string{"Check health", "Get notified", "Silence an alarm", "Collect metrics", "Find out who did what"},
-			Given:    "echo secret >smtp; echo http://127.0.0.1:8065/hook >chat-url",
+			Name: "monitor",
+			Sections: []string{
+				"Check health", "Get notified", "Silence an alarm", "Collect metrics", "Find out what happened", "Find out who did what",
+			},
+			Given: "echo secret >smtp; echo http://127.0.0.1:8065/hook >chat-url",
 			Untyped: map[string]string{
 				"! virtlvm alarm list": "TestAlarms/conditions",
 				"notify test":          "TestHANotify/notifications",
