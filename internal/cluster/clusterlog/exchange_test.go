@@ -18,7 +18,7 @@ import (
 var three = []string{"a", "b", "c"}
 
 func TestEntriesOutliveTheirHost(t *testing.T) {
-	inWorld(t, three, func(w *world) {
+	inWorld(t, three, func(t *testing.T, w *world) {
 		w.kill("c")
 		w.hosts["b"].Record(event(api.LogGuestCrashed, "web", "one"))
 		w.hosts["b"].Record(api.LogEntry{Type: api.KindHostDrain, Result: api.AuditRunning, Detail: "two"})
@@ -38,7 +38,7 @@ func TestEntriesOutliveTheirHost(t *testing.T) {
 }
 
 func TestWipedHostGetsItsEntriesBack(t *testing.T) {
-	inWorld(t, three, func(w *world) {
+	inWorld(t, three, func(t *testing.T, w *world) {
 		w.hosts["b"].Record(api.LogEntry{Type: api.KindHostDrain, Result: api.AuditRunning})
 		settle()
 		w.kill("b")
@@ -57,7 +57,7 @@ func TestWipedHostGetsItsEntriesBack(t *testing.T) {
 }
 
 func TestIdleHostsSendNothing(t *testing.T) {
-	inWorld(t, three, func(w *world) {
+	inWorld(t, three, func(t *testing.T, w *world) {
 		w.hosts["a"].Record(event(api.LogGuestCrashed, "web", "one"))
 		time.Sleep(2 * retryPause)
 		w.with(func() { w.calls = 0 })
@@ -70,7 +70,7 @@ func TestIdleHostsSendNothing(t *testing.T) {
 func TestCopiesConverge(t *testing.T) {
 	for seed := range uint64(5) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			inWorld(t, three, func(w *world) {
+			inWorld(t, three, func(t *testing.T, w *world) {
 				random := rand.New(rand.NewPCG(seed, 0))
 				ids := map[string]bool{}
 				for step := range 60 {
@@ -103,7 +103,7 @@ func TestCopiesConverge(t *testing.T) {
 }
 
 func TestBacklogArrivesInBatches(t *testing.T) {
-	inWorld(t, []string{"a", "b"}, func(w *world) {
+	inWorld(t, []string{"a", "b"}, func(t *testing.T, w *world) {
 		w.kill("b")
 		var backlog []change
 		for n := range 3 * maxBatch / maxDetail {
@@ -118,7 +118,7 @@ func TestBacklogArrivesInBatches(t *testing.T) {
 }
 
 func TestDamagedLogIsReplacedFromTheOtherHosts(t *testing.T) {
-	inWorld(t, three, func(w *world) {
+	inWorld(t, three, func(t *testing.T, w *world) {
 		w.hosts["a"].Record(event(api.LogGuestCrashed, "web", "one"))
 		settle()
 		w.kill("a")
@@ -134,7 +134,7 @@ func TestDamagedLogIsReplacedFromTheOtherHosts(t *testing.T) {
 }
 
 func TestEntriesWaitForAFullDisk(t *testing.T) {
-	inWorld(t, []string{"a", "b"}, func(w *world) {
+	inWorld(t, []string{"a", "b"}, func(t *testing.T, w *world) {
 		a := w.hosts["a"]
 		settle()
 		execute := func(statement string) {
@@ -159,7 +159,7 @@ func TestEntriesWaitForAFullDisk(t *testing.T) {
 }
 
 func TestOlderHostIsAskedForItsAuditLog(t *testing.T) {
-	inWorld(t, []string{"a", "b"}, func(w *world) {
+	inWorld(t, []string{"a", "b"}, func(t *testing.T, w *world) {
 		w.with(func() {
 			w.hosts["b"].older = []api.AuditEntry{{Time: time.Now().Add(-time.Hour), Host: "b", Detail: "there"}}
 		})

@@ -42,7 +42,7 @@ type host struct {
 }
 
 // inWorld runs a test with hosts that are up, on the clock of synctest.
-func inWorld(t *testing.T, names []string, test func(*world)) {
+func inWorld(t *testing.T, names []string, test func(*testing.T, *world)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{t: t, hosts: map[string]*host{}}
@@ -57,7 +57,7 @@ func inWorld(t *testing.T, names []string, test func(*world)) {
 				w.hosts[name].stop()
 			}
 		}()
-		test(w)
+		test(t, w)
 	})
 }
 

@@ -17,7 +17,7 @@ import (
 var alone = []string{"a"}
 
 func TestFilters(t *testing.T) {
-	inWorld(t, []string{"a", "b"}, func(w *world) {
+	inWorld(t, []string{"a", "b"}, func(t *testing.T, w *world) {
 		start := time.Now()
 		for i, e := range []api.LogEntry{
 			{Type: api.KindGuestStart, User: "ann", Guests: []string{"web"}, Hosts: []string{"b"}, Detail: "1"},
@@ -58,7 +58,7 @@ func TestFilters(t *testing.T) {
 }
 
 func TestCursorBringsEachChangeOnce(t *testing.T) {
-	inWorld(t, []string{"a", "b"}, func(w *world) {
+	inWorld(t, []string{"a", "b"}, func(t *testing.T, w *world) {
 		f := api.LogFilter{AuditFilter: api.AuditFilter{Limit: 2}}
 		f.After = w.query("a", f).Cursor
 		next := func() []string {
@@ -81,7 +81,7 @@ func TestCursorBringsEachChangeOnce(t *testing.T) {
 }
 
 func TestEntriesOfAHostKeepTheirOrderIfItsClockIsSetBack(t *testing.T) {
-	inWorld(t, []string{"a", "b"}, func(w *world) {
+	inWorld(t, []string{"a", "b"}, func(t *testing.T, w *world) {
 		w.hosts["b"].Record(api.LogEntry{Detail: "first"})
 		w.with(func() { w.hosts["b"].ahead = -time.Hour })
 		w.hosts["b"].Record(api.LogEntry{Detail: "second"})
@@ -90,7 +90,7 @@ func TestEntriesOfAHostKeepTheirOrderIfItsClockIsSetBack(t *testing.T) {
 }
 
 func TestDelegateSeesOnlyItsGuestsWithoutDetails(t *testing.T) {
-	inWorld(t, alone, func(w *world) {
+	inWorld(t, alone, func(t *testing.T, w *world) {
 		a := w.hosts["a"]
 		a.Record(api.LogEntry{Type: api.KindGuestStart, Guests: []string{"web"}, Detail: "shown"})
 		a.Record(api.LogEntry{Type: api.KindHostDrain, Object: "secret", Guests: []string{"db", "web"}, Detail: "secret"})
@@ -117,7 +117,7 @@ func TestDelegateSeesOnlyItsGuestsWithoutDetails(t *testing.T) {
 }
 
 func TestFloodIsSummarizedAndHidesNothingElse(t *testing.T) {
-	inWorld(t, alone, func(w *world) {
+	inWorld(t, alone, func(t *testing.T, w *world) {
 		a := w.hosts["a"]
 		const flood = 1000
 		for n := range flood {
@@ -158,7 +158,7 @@ func TestFloodOfAHostSparesTheFailuresOfHosts(t *testing.T) {
 }
 
 func TestAuditFilesAreCopiedAndExpire(t *testing.T) {
-	inWorld(t, []string{"a", "b"}, func(w *world) {
+	inWorld(t, []string{"a", "b"}, func(t *testing.T, w *world) {
 		w.kill("a")
 		file := filepath.Join(w.hosts["a"].dir, "audit", "1999-12-31.jsonl")
 		require.NoError(t, os.Mkdir(filepath.Dir(file), 0o700))
@@ -197,7 +197,7 @@ func TestAuditFilesAreCopiedAndExpire(t *testing.T) {
 }
 
 func TestLogOfALaterReleaseIsLeftAlone(t *testing.T) {
-	inWorld(t, alone, func(w *world) {
+	inWorld(t, alone, func(t *testing.T, w *world) {
 		require.NoError(t, w.hosts["a"].store.update(func(w writer) error { return w.exec(`PRAGMA user_version = 99`) }))
 		w.kill("a")
 		w.start("a")

@@ -53,10 +53,14 @@ func (l *Log) addOlderHosts(ctx context.Context, q selection, missing hosts.Miss
 			}
 			return callAudit.Do(ctx, l.Peers, host, filter)
 		})
+	copied := map[string]bool{} // a host can have been downgraded
+	for _, e := range result.Entries {
+		copied[olderID(e)] = true
+	}
 	for _, audited := range slices.Concat(answers.Values()...) {
 		e := audited.LogEntry()
-		e.ID = fmt.Sprintf("%s/%d", e.Host, e.Time.UnixNano())
-		if hasWords(e, q.Text) && (q.On == "" || e.Concerns(q.On)) {
+		e.ID = olderID(e)
+		if !copied[e.ID] && hasWords(e, q.Text) && (q.On == "" || e.Concerns(q.On)) {
 			result.Entries = append(result.Entries, e)
 		}
 	}
@@ -69,3 +73,6 @@ func (l *Log) addOlderHosts(ctx context.Context, q selection, missing hosts.Miss
 	missing = slices.DeleteFunc(missing, func(m hosts.Failure) bool { return isOlder(m) && (q.onlyAudit || silent.Of(m.Host) != nil) })
 	return append(missing, silent...)
 }
+
+// olderID identifies an entry whose ID that release does not send.
+func olderID(e api.LogEntry) string { return fmt.Sprintf("%s/%d", e.Host, e.Time.UnixNano()) }

@@ -80,7 +80,9 @@ func (s *Service) enter(r report) {
 	for i, a := range r.Alarms {
 		r.Alarms[i].Since = current[a.Key].Since
 	}
-	s.store.apply(func(st *state) { st.Raised = current })
+	if !maps.EqualFunc(current, st.Raised, func(a, b raised) bool { return a.Entry == b.Entry }) {
+		s.store.apply(func(st *state) { st.Raised = current })
+	}
 }
 
 // logRaised logs the beginning of an alarm, unless another host has just done so.

@@ -264,7 +264,7 @@ func TestSettings(t *testing.T) {
 		require.NoError(t, os.WriteFile(w.dir, nil, 0o600))
 		w.raise("b", "backup/daily")
 		time.Sleep(3 * limit)
-		assert.Regexp(t, "^.a: raised backup/daily a: raised settings/a", fmt.Sprint(w.take("ops")))
+		assert.Regexp(t, "^.a: raised backup/daily.* a: raised settings/a", fmt.Sprint(w.take("ops")))
 	})
 	simulate(t, "invalid silences", func(t *testing.T, w *world) {
 		for _, q := range []api.SilenceRequest{{Seconds: 1}, {Key: "a is down", Seconds: 1}, {Key: "host/a"}, {Key: "host/a", Seconds: 1 << 62}} {

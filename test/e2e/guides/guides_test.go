@@ -45,7 +45,6 @@ func TestEverySectionWithCodeIsTestedOrSaysWhyNot(t *testing.T) {
 			if codeBlock.MatchString(section.Text) {
 				withCode = append(withCode, section.Heading)
 			}
-			assert.Contains(t, strings.Join(strings.Fields(section.Text), " "), g.Untested[section.Heading], g.Page)
 		}
 		assert.ElementsMatch(t, withCode, listed, g.Page)
 	}

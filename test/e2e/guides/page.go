@@ -16,7 +16,7 @@ type Guide struct {
 	Parts []Part
 	// Elsewhere has, by heading, the tests that run the same commands, as TestX or TestX/scenario, separated by spaces.
 	Elsewhere map[string]string
-	// Untested has, by heading, the words with which the section says why no test runs its commands.
+	// Untested has, by heading, why no test runs its commands. docs/reference/support.md tells users what has not run.
 	Untested map[string]string
 }
 

@@ -45,7 +45,7 @@ func forHosts() []Guide {
 			"Remove a host":    "TestLinuxSite/replicated_lun",
 			"Remove virtlvm":   "TestPackage/remove_running",
 		},
-		Untested: map[string]string{"Upgrade from Debian 12 to 13": "because their hosts have no repository"},
+		Untested: map[string]string{"Upgrade from Debian 12 to 13": "the test hosts have no repository"},
 	}}
 }
 
@@ -250,6 +250,6 @@ func forBackups() []Guide {
 			"Restore the guests":                "TestRegressionRestore/undo_and_lost_volumes TestClusterRestoreKeepsIntactDisks",
 			"Overwritten metadata":              "TestMetadataLoss/intact_leases",
 		},
-		Untested: map[string]string{"Move the global lock": "No test runs these steps, because"},
+		Untested: map[string]string{"Move the global lock": "it needs the real lvmlockd with a LUN that is gone for good"},
 	}}
 }

@@ -23,7 +23,7 @@ func historyIsPrivate(e *env) {
 virtlvm guest create private --image /root/private.raw --vg vg_san --memory 64M --network none --user-data /root/private.yaml`)
 	e.must(e.b, "virtlvm guest set private --description marker-text --plan && virtlvm guest set private --description marker-text")
 
-	history := []string{"audit", "command list", "command show 1", "events", "events --follow", "hooks", "guest handoff private"}
+	history := []string{"log", "audit", "command list", "command show 1", "events", "events --follow", "hooks", "guest handoff private"}
 	for _, command := range history {
 		assert.Contains(e, e.must(e.a, "! "+outsider+"virtlvm "+command+" 2>&1"), "only root and the group virtlvm may read the history")
 	}

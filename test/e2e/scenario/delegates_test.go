@@ -79,7 +79,7 @@ virtlvm guest create team-red --pxe --size 8M --memory 64M --network default --v
 	e.must(e.b, "virtlvm guest start team-red --on kvm-b")
 	e.until(e.a, as+"guest stop team-red --force")
 	e.must(e.b, "virtlvm guest start team-red --on kvm-a")
-	assert.NotContains(e, e.must(e.b, as+"audit 2>&1"), "the entries of kvm-a are missing")
+	assert.NotContains(e, e.must(e.b, as+"audit 2>&1"), "the entries of kvm-a")
 	// The old release rewrites the records of the guest and of the cluster.
 	e.must(e.a, "virtlvm snapshot create team-red two && virtlvm ha set --network-failover on && virtlvm ha set --network-failover off")
 

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
@@ -187,8 +188,13 @@ func upgradeRunning(e *env) {
 	defer e.must(e.a, "sed -i '/^# a line of the administrator$/d' /etc/virtlvm/virtlvm.toml")
 	hook := e.must(e.a, "stat -c %i /etc/libvirt/hooks/qemu")
 	calls, changes := e.history("kept", v)
+	const ownAudit = "virtlvm audit --limit 10000 --guest kept | grep -w kvm-a | grep -v ^warning | tr -s ' ' || true" // new in 0.3.0
+	audited := e.must(e.a, ownAudit)
 
 	upgrade()
+	for line := range strings.Lines(audited) {
+		assert.Contains(e, e.must(e.a, ownAudit), line, "the upgrade has lost an entry of the audit log")
+	}
 	require.Equal(e, was, e.processes("kept"))
 	require.NotEqual(e, hook, e.must(e.a, "stat -c %i /etc/libvirt/hooks/qemu"), "the hook was not replaced by another file")
 	require.Contains(e, e.must(e.a, "tail -n 1 /etc/virtlvm/virtlvm.toml"), "administrator")
@@ -283,6 +289,9 @@ func twoVersions(e *env) {
 	require.Zero(e, e.migrate(e.b, e.a, guest).Exit)
 
 	e.step(e.a, "virtlvm guest migrate "+guest+" --to-host kvm-b")
+	for _, h := range e.hosts[:2] {
+		e.until(h, "virtlvm audit --guest "+guest+" | tr '\\n' ' ' | grep -E 'kvm-a +guest.migrate .*kvm-b +libvirt.migrate'")
+	}
 	for _, host := range []string{"kvm-a", "kvm-b"} {
 		require.NotContains(e, e.step(e.b, "virtlvm guest migrate "+guest+" --to-host "+host+" 2>&1"), "clear text")
 	}

@@ -79,7 +79,7 @@ func providerResources(e *env) {
 	e.interruptApply("virtlvm command list | grep guest.create")
 	t.apply()
 	assert.Regexp(e, `(?s)<b> & \$HOME.*tags: +web.*protected`, e.must(e.a, "virtlvm guest show tf-web"))
-	e.must(e.b, `! grep -r s3cret /var/lib/virtlvm/audit && ! ssh kvm-a grep -r s3cret /var/lib/virtlvm/audit`)
+	e.must(e.b, `test -s /var/lib/virtlvm/log.db && ! grep -a s3cret /var/lib/virtlvm/log.db*`)
 
 	t.refuses("plan", "would shrink", `"16M"`, `"8M"`)
 	t.refuses("plan -destroy", "is protected")
