@@ -103,7 +103,7 @@ func (j *judgement) addBoot(o *api.HostOutage) {
 		isPartOfIt := o.Ended.IsZero() || !o.Booted.IsZero() || boot.Time.Before(o.Ended)
 		if follows && isPartOfIt && o.Found == nil {
 			o.Found = boot.Found
-			o.Booted = boot.Time
+			o.Booted = latestOf(boot.Time, o.Began, o.LastAnswer)
 		}
 	}
 	if o.Booted.IsZero() && o.Ended.IsZero() && j.hasRebooted(*o) {
@@ -180,7 +180,7 @@ func (j *judgement) recordCrashes(o api.HostOutage) error {
 		if isEnd(last) || last.Type == api.LogGuestMoved { // the host has lived to report that
 			continue
 		}
-		at := latestOf(cmp.Or(o.Began, o.Booted, o.Noticed), last.Time.Add(time.Millisecond))
+		at := latestOf(cmp.Or(o.Began, o.Booted, o.Noticed), last.Time).Add(time.Millisecond)
 		j.Log.Record(api.LogEntry{
 			ID: id, Time: at, Type: api.LogGuestCrashed, Event: true, Hosts: []string{j.host}, Object: guest.Name,
 			Guests: []string{guest.Name}, UUIDs: map[string]string{guest.Name: guest.UUID},

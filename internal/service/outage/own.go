@@ -176,6 +176,7 @@ func (w *Watch) recordBoot(ctx context.Context, at time.Time, find func(logged s
 	if slices.ContainsFunc(outages, func(o api.HostOutage) bool { return o.Boot == found.Previous && o.Type == api.LogHostShutDown }) {
 		found.Clean = api.Yes
 	}
+	at = latestOf(at, found.LastEntry.Add(time.Second)) // the clock may not have been set yet
 	found.Lines = lastThatFit(found.Lines, maxLineBytes)
 	w.Log.Record(api.LogEntry{
 		ID: bootID(w.Host, w.Boot), Time: at, Type: api.LogHostBooted, Event: true, Object: w.Host, Found: &found,

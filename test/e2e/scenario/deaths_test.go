@@ -114,15 +114,18 @@ func (d *death) remembered(cause string, events ...string) {
 	d.must(d.a, "systemctl restart virtlvmd")
 	d.must(d.victim, "systemctl start "+cluster.Units)
 	d.await(d.a, cause, hasEnded)
-	d.await(d.victim, cause, hasEnded)
+	o := d.await(d.victim, cause, hasEnded)
 	d.Log(d.must(d.a, "virtlvm host show kvm-c"))
 
 	var log api.Log
-	require.NoError(d, d.a.Ask(d.ctx, &log, "log", "--since", d.began.Add(-time.Minute).Format(time.RFC3339)))
+	require.NoError(d, d.a.Ask(d.ctx, &log, "log", "--since", d.began.Add(-5*time.Minute).Format(time.RFC3339), "--limit", "1000"))
 	var logged []string
 	for _, entry := range log.Entries {
-		isOfThisOutage := entry.Time.After(d.began) || entry.Outage != nil && entry.Outage.Noticed.After(d.began)
-		if (strings.HasPrefix(entry.Type, "host.") && entry.Event && isOfThisOutage) || entry.Type == api.LogGuestCrashed {
+		isOfThisOutage := entry.Time.After(d.began) || (entry.Outage != nil && entry.Outage.Noticed.After(d.began))
+		isAboutHost := entry.Event && strings.HasPrefix(entry.Type, "host.") && entry.Type != api.LogHostBooted
+		isTheBoot := entry.Found != nil && o.Found != nil && entry.Found.Boot == o.Found.Boot
+		isCrash := entry.Type == api.LogGuestCrashed && !entry.Time.Before(o.Began)
+		if (isAboutHost && isOfThisOutage) || isTheBoot || isCrash {
 			logged = append(logged, entry.Type+" "+entry.Object)
 		}
 	}
