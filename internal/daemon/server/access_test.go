@@ -28,6 +28,7 @@ func TestAccessTable(t *testing.T) {
 		"GET /v1/events":           AccessHistory,
 		"GET /v1/hooks":            AccessHistory,
 		"GET /v1/handoff":          AccessHistory,
+		"GET /v1/hosts/history":    AccessHistory,
 
 		"GET /v1/notify":         AccessWrite, // it shows addresses
 		"POST /v1/notify/set":    AccessRoot,  // the daemon connects to what the caller names

@@ -3,6 +3,7 @@ package signs
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"io/fs"
 	"os"
@@ -52,6 +53,9 @@ func (t Traces) Find(ctx context.Context, logged string) api.BootFindings {
 
 func (t Traces) readJournal(ctx context.Context, found *api.BootFindings) error {
 	last, boot, err := t.entries(ctx, "", "--boot=-1", "--lines=1")
+	if _, hasNone := errors.AsType[*run.ExitError](err); hasNone { // as without /var/log/journal
+		return nil
+	}
 	if err != nil || len(last) == 0 || len(boot) != 32 || withDashes(boot) == t.Boot {
 		return err
 	}
