@@ -217,7 +217,7 @@ func fateWithoutEnd(o api.HostOutage) string {
 		return api.FateMoved
 	case !o.Booted.IsZero():
 		return api.FateUnknown
-	case o.Contact == api.ContactAnswers, !isOpen(o):
+	case o.Contact == api.ContactAnswers && !o.Expired.IsZero(), !isOpen(o): // a watchdog fires before the expiry
 		return api.FateSurvived
 	}
 	return api.FateUnknown

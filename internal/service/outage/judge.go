@@ -243,7 +243,7 @@ func (j *judgement) revise(o api.HostOutage) {
 // differs reports whether a revision is worth a write on every host. Newer signs alone are not.
 func differs(a, b api.HostOutage) bool {
 	essence := func(o api.HostOutage) string {
-		return fmt.Sprint(o.Cause, o.Summary, o.Contact, o.Outlived, o.VGs, len(o.Guests), len(o.Figures) > 0, len(o.Lines) > 0,
+		return fmt.Sprint(o.Summary, len(o.Evidence), o.Contact, o.Outlived, o.VGs, len(o.Guests), len(o.Figures) > 0, len(o.Lines) > 0,
 			o.Found != nil, o.Began.IsZero(), o.Expired.IsZero(), o.Booted.IsZero(), o.Ended.IsZero())
 	}
 	return essence(a) != essence(b)

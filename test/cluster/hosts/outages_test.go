@@ -148,7 +148,7 @@ func TestLostStorageIsNamedBeforeAndAfterTheReset(t *testing.T) {
 		time.Sleep(time.Minute)
 		o := outageOfA(f)
 		assert.Equal(t, "it has lost its storage", o.Summary)
-		assert.Equal(t, api.FateSurvived, fates(o)["loose"])
+		assert.Equal(t, api.FateUnknown, fates(o)["loose"])
 
 		f.A.Node().Outages.AddLine(api.HostLine{Time: f.A.Now(), Source: signs.Wdmd, Text: "test failed rem 9"})
 		time.Sleep(time.Second) // less than a round
