@@ -108,7 +108,10 @@ func (w *Watch) History(host string) (api.HostHistory, error) {
 	if err != nil {
 		return history, fmt.Errorf("cannot read the log: %w", err)
 	}
-	history.Booted = w.bootTime(host)
+	hasShutDown := len(outages) > 0 && isOpen(outages[0]) && outages[0].Clean && outages[0].Booted.IsZero()
+	if !hasShutDown || host == w.Host { // its last answer is still recent
+		history.Booted = w.bootTime(host)
+	}
 	return history, nil
 }
 

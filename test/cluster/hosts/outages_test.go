@@ -255,6 +255,9 @@ func TestAShutdownIsNoFailure(t *testing.T) {
 		require.Empty(t, f.GuestsOn(f.A), drain.Error)
 		f.A.Node().Outages.ShutDown(ctx)
 		f.Cut(f.A) // even if it does not release its leases
+		history, err := f.Hosts[2].Node().HostHistory(ctx, "kvm-a")
+		require.NoError(t, err)
+		assert.Zero(t, history.Booted, "it has no uptime")
 		time.Sleep(5 * time.Minute)
 		o := outageOfA(f)
 		assert.Equal(t, api.CauseShutdown, o.Cause)
