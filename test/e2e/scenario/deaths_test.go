@@ -39,6 +39,9 @@ func newDeath(e *env) *death {
 	d := &death{env: e, victim: e.hosts[2]}
 	e.alarmGuest("dy-ha", "", e.volumeDisk("dy-ha"))
 	e.alarmGuest("dy-loose", "", e.volumeDisk("dy-loose"))
+	for _, h := range []*cluster.Host{e.a, e.b} { // kvm-c may lack their machine type
+		e.must(h, "virsh -q undefine dy-ha")
+	}
 	e.must(d.victim, "virtlvm guest register dy-ha && virtlvm ha enable dy-ha && virsh -q start dy-ha && virsh -q start dy-loose && sync")
 	for _, h := range []*cluster.Host{e.a, e.b} {
 		e.until(h, "virtlvm host show kvm-c | grep ^uptime:")
