@@ -61,6 +61,7 @@ func (h *Host) Launch() *Daemon {
 	}
 	if h.Cluster.Options.Memory {
 		d.Node.Registry.Yield = nil // without a database, there are no commands to interrupt
+		d.Node.Engine.Hooks.Witness = unwitnessed{}
 		require.NoError(t, d.Node.History.Close())
 	}
 	d.Node.Failover.Evaluate = d.Node.Supervisor.Evaluate

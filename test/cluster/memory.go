@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/journal"
+	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/san/lvm"
 	"virtlvm/test/san"
 )
@@ -279,3 +280,9 @@ func (m *Memory) left() (all []string) {
 	sort.Strings(all)
 	return all
 }
+
+// unwitnessed is the lifecycle.Witness of a host without databases, which has no log.
+type unwitnessed struct{}
+
+func (unwitnessed) Started(context.Context, api.HookCall, running.Run)       {}
+func (unwitnessed) Ended(context.Context, api.HookCall, running.Run, string) {}

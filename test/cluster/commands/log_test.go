@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
 )
@@ -20,11 +21,14 @@ func withLog(t *testing.T, test func(shell)) {
 	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := shell{t, rig.NewAdminSim(t, []string{"kvm-a", "kvm-b"})}
+		s.ok("volume create vg_san/base --size 4M")
 		s.ok("guest create web --image vg_san/base --vg vg_san --memory 48M --network none --ha")
 		s.ok("guest start web --on kvm-b")
 		test(s)
 	})
 }
+
+func (s shell) hostB() *cluster.Host { return s.sim.Cluster.Hosts["kvm-b"] }
 
 func (s shell) decode(line string, answer any) {
 	s.Helper()
@@ -44,7 +48,7 @@ func (s shell) types(line string) (all string) {
 
 func TestCrashAndRestartAreInTheLogOfEveryHost(t *testing.T) {
 	withLog(t, func(s shell) {
-		require.NoError(s, s.sim.B.Virt.Crash(ctx, "web"))
+		require.NoError(s, s.hostB().Virt.Crash(ctx, "web"))
 		time.Sleep(2 * time.Minute)
 		s.sim.Fail("kvm-b")
 
@@ -88,13 +92,13 @@ func TestFinishedMigrationStaysFinishedWithoutItsDestination(t *testing.T) {
 
 func TestPauseIsLoggedOnceWithItsLength(t *testing.T) {
 	withLog(t, func(s shell) {
-		require.NoError(s, s.sim.B.Virt.Suspend(ctx, "web"))
+		require.NoError(s, s.hostB().Virt.Suspend(ctx, "web"))
 		time.Sleep(5 * time.Minute)
-		s.sim.StopLoops[s.sim.B]()
-		s.sim.B.StopDaemon()
-		s.sim.Launch(s.sim.B)
+		s.sim.StopLoops[s.hostB()]()
+		s.hostB().StopDaemon()
+		s.sim.Launch(s.hostB())
 		time.Sleep(5 * time.Minute)
-		require.NoError(s, s.sim.B.Virt.Resume(ctx, "web"))
+		require.NoError(s, s.hostB().Virt.Resume(ctx, "web"))
 		time.Sleep(time.Minute)
 
 		assert.Equal(s, "guest.create guest.start guest.started guest.paused guest.resumed", s.types("log --guest web"))
@@ -108,13 +112,13 @@ func TestAlarmIsLoggedWithItsStartAndEnd(t *testing.T) {
 		s.ok("ha disable web")
 		time.Sleep(2 * time.Minute)
 		crashed := time.Now()
-		require.NoError(s, s.sim.B.Virt.Crash(ctx, "web"))
+		require.NoError(s, s.hostB().Virt.Crash(ctx, "web"))
 		time.Sleep(10 * time.Minute)
 		assert.Equal(s, "alarm.raised", s.types("log --guest web alarm"), "both hosts report it")
 
-		s.sim.StopLoops[s.sim.B]()
-		s.sim.B.StopDaemon()
-		s.sim.Launch(s.sim.B)
+		s.sim.StopLoops[s.hostB()]()
+		s.hostB().StopDaemon()
+		s.sim.Launch(s.hostB())
 		time.Sleep(5 * time.Minute)
 		alarms := s.sim.A.Node().Alarms.Alarms(ctx)
 		require.Len(s, alarms, 1)

@@ -24,7 +24,7 @@ func TestInterruptedDrainNamesTheRestartedGuests(t *testing.T) {
 		f.AwaitRunning(len(f.Policies))
 		time.Sleep(10 * time.Minute)
 
-		all, err := f.B.Node().Commands().List(ctx, api.CommandFilter{Limit: 100, Submitted: true})
+		all, err := f.Hosts[1].Node().Commands().List(ctx, api.CommandFilter{Limit: 100, Submitted: true})
 		require.NoError(t, err)
 		i := slices.IndexFunc(all, func(c api.Command) bool { return c.Kind == api.KindHostDrain })
 		for _, p := range f.Policies {
