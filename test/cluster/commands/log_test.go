@@ -21,7 +21,8 @@ func withLog(t *testing.T, test func(shell)) {
 	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := shell{t, rig.NewAdminSim(t, []string{"kvm-a", "kvm-b"})}
-		s.ok("volume create vg_san/base --size 4M")
+		s.ok("volume create vg_san/base --size 4M --thin")
+		s.ok("volume template vg_san/base")
 		s.ok("guest create web --image vg_san/base --vg vg_san --memory 48M --network none --ha")
 		s.ok("guest start web --on kvm-b")
 		test(s)
