@@ -110,6 +110,26 @@ paths:
           content:
             application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Host"}}}
         default: {$ref: "#/components/responses/Failure"}
+  /v1/hosts/history:
+    get:
+      operationId: getHostHistory
+      tags: [host]
+      summary: Show the outages of a host, with their causes
+      description: >-
+        Any host answers from its copy of the log, also about a host that is down or has been removed.
+        Error lines are untrusted text.
+      x-access: history
+      parameters:
+        - name: host
+          in: query
+          description: Name of the host. Without it, the answer has the latest outages of all hosts, and nothing else.
+          schema: {type: string}
+      responses:
+        "200":
+          description: Its last ten outages and entries, and the time of its boot.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/HostHistory"}}
+        default: {$ref: "#/components/responses/Failure"}
   /v1/hosts/fenced:
     post:
       operationId: declareFenced
@@ -6485,10 +6505,11 @@ components:
           type: integer
           format: int64
         cpu_pressure:
-          description: The percentages of the last ten seconds in which some task has waited for a processor, and all have waited for memory or I/O.
+          description: percent of the last ten seconds in which a task has waited for a processor
           type: number
           format: double
         io_pressure:
+          description: percent of them in which all tasks have waited for I/O
           type: number
           format: double
         load:
@@ -6500,6 +6521,7 @@ components:
           type: integer
           format: int64
         memory_pressure:
+          description: percent of them in which all tasks have waited for memory
           type: number
           format: double
         renewal_age:
@@ -6509,6 +6531,25 @@ components:
         time:
           type: string
           format: date-time
+    HostHistory:
+      description: HostHistory is what the log says about a host.
+      type: object
+      required: [outages]
+      properties:
+        booted:
+          description: absent if it is down, or the time is unknown
+          type: string
+          format: date-time
+        entries:
+          description: the latest, newest first
+          type: array
+          items: {$ref: '#/components/schemas/LogEntry'}
+        host:
+          type: string
+        outages:
+          description: the latest, newest first
+          type: array
+          items: {$ref: '#/components/schemas/HostOutage'}
     HostLUN:
       description: HostLUN is a LUN as one host sees it.
       type: object
@@ -7140,6 +7181,7 @@ components:
       required: [id, time, type, host]
       properties:
         command_id:
+          description: in the journal of that host
           type: integer
           format: int64
         detail:

@@ -182,6 +182,8 @@ func answerOf(route string) any {
 		return &[]api.Alarm{}
 	case api.RouteCapacity:
 		return &[]api.HostCapacity{}
+	case api.RouteHostHistory:
+		return &api.HostHistory{}
 	case api.RouteSilences:
 		return &[]api.Silence{}
 	case api.RouteSilence, api.RouteUnsilence, api.RouteNotifySet, api.RouteNotifyDelete, api.RouteBackupRemotesSet:

@@ -166,8 +166,9 @@ func (d *Daemon) start(ctx context.Context, listeners map[net.Listener]string) (
 	}
 	d.drainSpool(ctx)
 	d.GuestMonitor().OpenRuns()
+	outages := d.outageTasks()
 	d.serve(listeners)
-	d.Background.Start(ctx, d.tasks()...)
+	d.Background.Start(ctx, append(d.tasks(), outages...)...)
 	return nil
 }
 
@@ -210,6 +211,7 @@ func (d *Daemon) stop(cancel context.CancelFunc, patience time.Duration) error {
 	cancel()
 	d.Background.Wait(ctx, node.TaskCommands)
 	if d.hostGoesDown() {
+		d.announceShutdown()
 		down, done := context.WithTimeout(context.Background(), downPatience)
 		defer done()
 		d.Engine.Shutdown(down)

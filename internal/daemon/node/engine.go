@@ -69,7 +69,7 @@ func (n *Node) newLocks() *holders.Locks {
 	e := n.Engine
 	return holders.New(holders.Options{
 		Catalog: e.Catalog, Scope: e.Scope, Fencing: e.Fencing, Local: e.Reporter, Transfers: e.Transfers,
-		Journal: e.Executor, Events: e.Health, Leases: e.Locks, Peers: n.Peers, Hints: n.Store, Attr: n.LVM.Attr,
+		Journal: e.Executor, Leases: e.Locks, Peers: n.Peers, Hints: n.Store, Attr: n.LVM.Attr,
 		Drained: n.drained, Log: n.Log, Host: n.Host, Version: version.Version, Now: n.Now, Monotonic: n.Monotonic,
 	})
 }

@@ -52,6 +52,7 @@ import (
 	"virtlvm/internal/service/failover"
 	"virtlvm/internal/service/monitor"
 	"virtlvm/internal/service/notify"
+	"virtlvm/internal/service/outage"
 )
 
 // System is everything outside the daemon that the components use.
@@ -154,6 +155,7 @@ type Node struct {
 	Monitor    *monitor.Monitor
 	Mishaps    *monitor.Mishaps
 	History    *clusterlog.Log
+	Outages    *outage.Watch
 	Audit      *audit.Libvirt
 	Browsing   *browse.Sessions
 	Background task.Group
@@ -183,6 +185,7 @@ func New(s System) (*Node, error) {
 	n.Engine = engine.New(ports)
 	n.Engine.Inspector.Reported = n.storedProfiles().Guests
 	n.History = n.newHistory()
+	n.Outages = n.newOutages()
 	n.Background.AwaitScan = n.Engine.Signals.AwaitReady
 	n.LUNWatch = n.newLUNWatch()
 	n.Locks = n.newLocks()
@@ -220,6 +223,6 @@ func (n *Node) newAlarms() *alarms.Service {
 	return alarms.New(alarms.Options{
 		Host: n.Host, Path: model.FileAlarms.Path(n.Config().Paths.StateDir),
 		Observe: local.Observe, Removed: n.Engine.Scope.Removed, Peers: n.Peers, Send: n.Notify, Now: n.Now, Log: n.Log,
-		History: n.History,
+		History: n.History, Story: n.Outages.Story,
 	})
 }

@@ -52,7 +52,7 @@ func (n *Node) PeerRoutes() []api.PeerRoute {
 			api.CallFeature.Handle(hasFeature), n.Settings.PeerRoute(),
 			n.crashes().PeerRoute(), n.Deps().Lookup().SettleRoute(), n.Failover.PeerRoute(), n.Audit.PeerRoute(),
 			n.VGRecovery().PeerRoute(), n.Memory.PeerRoute(), n.Memory.RunRoute(), n.Trust.PeerRoute(),
-			n.Timeouts.PeerRoute(), access.CallRecheck.Handle(n.consoles.Recheck),
+			n.Timeouts.PeerRoute(), n.Outages.PeerRoute(), access.CallRecheck.Handle(n.consoles.Recheck),
 		},
 	)
 }

@@ -32,6 +32,7 @@ func (n *Node) ServerOptions() server.Options {
 		Selftest: func() (api.SelftestResult, error) { return selftest.Last(d) }, Report: n.reportPart, HA: n.Failover.Status,
 		Audit: n.Audit.Log, Heard: n.heard, PeerRoutes: n.PeerRoutes(), VGRecovery: n.VGRecovery().Recover, BackupFiles: n.Browsing,
 		Delegation: delegation.Service{Deps: d, Journal: n.Store, History: n.History}, ClusterSettings: n.Settings.Show, History: n.History,
+		HostHistory: n.HostHistory,
 	}
 }
 

@@ -68,6 +68,8 @@ type Options struct {
 	Console func(context.Context, api.ConsoleRequest) (io.ReadWriteCloser, error)
 	// Report returns a file for a bug report.
 	Report func(context.Context, api.ReportRequest) (api.ReportPart, error)
+	// HostHistory answers api.RouteHostHistory.
+	HostHistory func(ctx context.Context, host string) (api.HostHistory, error)
 	// HA answers api.RouteHA.
 	HA func(context.Context) (api.HAStatus, error)
 	// ClusterSettings answers api.RouteClusterSettings.
@@ -179,6 +181,7 @@ func (s *Server) routes() []route {
 		{"GET " + api.RouteHooks, AccessHistory, s.hooks},
 		{"GET " + api.RouteAudit, AccessHistory, s.auditLog},
 		{"GET " + api.RouteLog, AccessHistory, s.clusterLog},
+		{"GET " + api.RouteHostHistory, AccessHistory, s.hostHistory},
 		{"GET " + api.RouteMetrics, AccessRead, s.metrics},
 		{"GET " + api.RoutePeers, AccessRead, s.peers},
 		{"POST " + api.RouteHook, AccessRoot, s.hook},
