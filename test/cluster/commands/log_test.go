@@ -36,13 +36,15 @@ func (s shell) decode(line string, answer any) {
 	require.NoError(s, json.Unmarshal([]byte(s.ok(line+" --json")), answer))
 }
 
-// types returns those of the entries that a command lists, oldest first.
-func (s shell) types(line string) (all string) {
+// events returns the types of those that a command lists, oldest first. On the simulated clock, a command and its events are simultaneous.
+func (s shell) events(line string) (all string) {
 	s.Helper()
 	var log api.Log
 	s.decode(line, &log)
 	for _, e := range log.Entries {
-		all = e.Type + " " + all
+		if e.Event {
+			all = e.Type + " " + all
+		}
 	}
 	return strings.TrimSpace(all)
 }
@@ -53,20 +55,20 @@ func TestCrashAndRestartAreInTheLogOfEveryHost(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		s.sim.Fail("kvm-b")
 
-		assert.Regexp(s, `^guest.create guest.start guest.started guest.crashed guest.restarted`, s.types("log --guest web"))
+		assert.Regexp(s, `^guest.started guest.crashed guest.restarted`, s.events("log --guest web"))
 		text := api.OneLine(s.ok("log --guest web"))
 		assert.Regexp(s, `restarted web, which last ran on kvm-b \(crashed\), after \d+s`, text)
-		assert.Regexp(s, `warning: the entries of kvm-b since 2000-\S+ \S+ may be missing`, text)
+		assert.Regexp(s, `warning: the entries of kvm-b since \S+ \S+ may be missing`, text)
 		assert.NotContains(s, s.ok("audit --guest web"), "libvirt.stop")
 		assert.Regexp(s, `guest.start .*web +succeeded`, s.ok("audit --guest web"))
-		assert.Equal(s, "guest.start", s.types("log --on kvm-b --guest web succeeded guest.start"))
+		assert.Regexp(s, `kvm-a +guest.start +web by root`, s.ok("log --on kvm-b --guest web"))
 	})
 }
 
 func TestGuestKeepsItsUptimeAndHistoryInAMigration(t *testing.T) {
 	withLog(t, func(s shell) {
 		started := time.Now()
-		time.Sleep(3 * time.Hour)
+		time.Sleep(10 * time.Minute)
 		s.ok("guest migrate web --to-host kvm-a")
 		var shown struct {
 			RunningSince time.Time `json:"running_since"`
@@ -75,8 +77,8 @@ func TestGuestKeepsItsUptimeAndHistoryInAMigration(t *testing.T) {
 		s.decode("guest show web", &shown)
 		assert.WithinDuration(s, started, shown.RunningSince, time.Minute)
 		assert.Equal(s, api.KindGuestMigrate, shown.Log[0].Type)
-		assert.Regexp(s, `uptime:? +3h`, s.ok("guest show web"))
-		assert.Equal(s, "guest.create guest.start guest.started guest.migrate", s.types("log --guest web"))
+		assert.Regexp(s, `uptime:? +10 ?m`, s.ok("guest show web"))
+		assert.Equal(s, "guest.started", s.events("log --guest web"))
 	})
 }
 
@@ -102,7 +104,7 @@ func TestPauseIsLoggedOnceWithItsLength(t *testing.T) {
 		require.NoError(s, s.hostB().Virt.Resume(ctx, "web"))
 		time.Sleep(time.Minute)
 
-		assert.Equal(s, "guest.create guest.start guest.started guest.paused guest.resumed", s.types("log --guest web"))
+		assert.Equal(s, "guest.started guest.paused guest.resumed", s.events("log --guest web"))
 		assert.Regexp(s, `web is running again, after (9m5|10m)`, api.OneLine(s.ok("log --guest web")))
 	})
 }
@@ -115,7 +117,7 @@ func TestAlarmIsLoggedWithItsStartAndEnd(t *testing.T) {
 		crashed := time.Now()
 		require.NoError(s, s.hostB().Virt.Crash(ctx, "web"))
 		time.Sleep(10 * time.Minute)
-		assert.Equal(s, "alarm.raised", s.types("log --guest web alarm"), "both hosts report it")
+		assert.Equal(s, "alarm.raised", s.events("log --guest web alarm"), "both hosts report it")
 
 		s.sim.StopLoops[s.hostB()]()
 		s.hostB().StopDaemon()
@@ -127,15 +129,15 @@ func TestAlarmIsLoggedWithItsStartAndEnd(t *testing.T) {
 
 		s.ok("guest start web")
 		time.Sleep(5 * time.Minute)
-		assert.Equal(s, "alarm.raised alarm.cleared", s.types("log --guest web alarm"))
+		assert.Equal(s, "alarm.raised alarm.cleared", s.events("log --guest web alarm"))
 	})
 }
 
 func TestListingsAreNotLogged(t *testing.T) {
 	withLog(t, func(s shell) {
-		before := s.types("log")
+		before := s.ok("log")
 		s.ok("backup list --dir " + s.sim.Dir)
-		assert.Equal(s, before, s.types("log"))
+		assert.Equal(s, before, s.ok("log"))
 	})
 }
 
