@@ -76,6 +76,9 @@ func (c *Cluster) cutLives(host string) {
 func (c *Cluster) CompareLives(entries []api.LogEntry) (differences []string) {
 	c.watch.Lock()
 	defer c.watch.Unlock()
+	if len(c.lives) == 0 {
+		return []string{"no guest has run"}
+	}
 	for _, uuid := range slices.Sorted(maps.Keys(c.lives)) {
 		l := c.lives[uuid]
 		if strings.HasPrefix(l.name, api.TestGuestPrefix) {
