@@ -11,7 +11,8 @@ import { CommandDetails, Commands } from "./views/Commands.tsx";
 import { Grants } from "./views/Grants.tsx";
 import { GuestDetails } from "./views/GuestDetails.tsx";
 import { Guests, GuestsOfConcern } from "./views/Guests.tsx";
-import { Hosts } from "./views/Hosts.tsx";
+import { HostDetails, Hosts } from "./views/Hosts.tsx";
+import { Log } from "./views/Log.tsx";
 import { Notifications } from "./views/Notifications.tsx";
 import { Overview } from "./views/Overview.tsx";
 import { Storage } from "./views/Storage.tsx";
@@ -30,7 +31,7 @@ function Content({ view, name, at, only }: ReturnType<typeof useRoute>) {
       if (name) return <GuestDetails key={name} name={name} />;
       return only ? <GuestsOfConcern key={only} concern={only} /> : <Guests />;
     case "hosts":
-      return <Hosts />;
+      return name ? <HostDetails key={name} name={name} /> : <Hosts />;
     case "storage":
       return <Storage />;
     case "volumes":
@@ -41,6 +42,8 @@ function Content({ view, name, at, only }: ReturnType<typeof useRoute>) {
       return <Notifications />;
     case "access":
       return <Grants />;
+    case "log":
+      return <Log />;
     case "commands":
       if (!mayAct) return <WithheldHistory title="Commands" />;
       return name ? <CommandDetails id={Number(name)} host={at} /> : <Commands />;

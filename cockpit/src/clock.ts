@@ -9,3 +9,13 @@ export function useNow(interval: number): number {
   }, [interval]);
   return now;
 }
+
+/** Returns a text once the user has stopped changing it. */
+export function useDebounced(text: string): string {
+  const [settled, settle] = useState(text);
+  useEffect(() => {
+    const timer = setTimeout(() => settle(text), 300);
+    return () => clearTimeout(timer);
+  }, [text]);
+  return settled;
+}

@@ -20,6 +20,25 @@ export function formatDuration(seconds: number): string {
   return seconds < 7200 ? `${Math.round(seconds / 60)} min` : `${(seconds / 3600).toFixed(1)} h`;
 }
 
+const spanUnits = Object.entries({ d: 86_400, h: 3600, min: 60, s: 1 });
+
+/** Returns the two largest units of a period, such as "2 min 5 s" or "40 d 3 h". */
+export function formatSpan(seconds: number): string {
+  let left = Math.round(seconds);
+  const parts = spanUnits.map(([unit, length]) => {
+    const count = Math.floor(left / length);
+    left %= length;
+    return count > 0 ? `${count} ${unit}` : "";
+  });
+  const first = parts.findIndex(Boolean);
+  return first < 0
+    ? "0 s"
+    : parts
+        .slice(first, first + 2)
+        .join(" ")
+        .trim();
+}
+
 const dateTime = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium" });
 
 export const formatTime = (time: string) => dateTime.format(new Date(time));

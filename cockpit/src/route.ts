@@ -10,11 +10,12 @@ export const views = [
   "backups",
   "notifications",
   "access",
+  "log",
   "commands",
 ] as const;
 export type View = (typeof views)[number];
 
-export const viewsOfDelegate: readonly View[] = ["guests", "commands"];
+export const viewsOfDelegate: readonly View[] = ["guests", "log"];
 
 /** Returns the address of a view, or of one object in it. `at` is the host of a command, or the directory of backups. */
 export function href(view: View, name?: string | number, at?: string): string {
@@ -30,12 +31,13 @@ function subscribe(changed: () => void) {
   return () => removeEventListener("hashchange", changed);
 }
 
-/** An address outside of the offered views leads to the first. */
+/** An address outside of the offered views leads to the first. A single command, to which the log links, can always be opened. */
 export function useRoute(offered: readonly View[]): { view: View; name?: string; at?: string; only?: Concern } {
   const [path, query] = useSyncExternalStore(subscribe, () => location.hash).split("?");
-  const view = offered.find((other) => path === href(other));
-  if (!view) return { view: offered[0] ?? "overview" };
   const { name, at, only } = Object.fromEntries(new URLSearchParams(query));
+  const reachable: readonly View[] = name ? [...offered, "commands"] : offered;
+  const view = reachable.find((other) => path === href(other));
+  if (!view) return { view: offered[0] ?? "overview" };
   return { view, name, at, only: isConcern(only) ? only : undefined };
 }
 

@@ -150,10 +150,13 @@ test("a volume is created, and deleted only after its name was typed", async () 
 });
 
 test("a command is found and shows its history", async () => {
-  await visit(page, "Commands");
+  await visit(page, "Log");
   await row(page, "volume.delete").getByText("succeeded").first().waitFor();
-  await inspect(page, "audit");
-  await button(page, "All commands").click();
+  await inspect(page, "cluster-log");
+  await page.getByLabel("Search the log").fill("VOLUME.create data");
+  await row(page, "volume.delete").first().waitFor({ state: "detached" });
+  await row(page, "volume.create").first().waitFor();
+  await visit(page, "Commands");
   await page.getByLabel("Search commands").waitFor();
   await row(page, "volume.create").waitFor();
   await row(page, "kvm-a").first().waitFor();
@@ -483,8 +486,10 @@ test("a user without access to the read-write socket cannot act", async () => {
   }
   await visit(viewer, "Notifications");
   await viewer.getByText("Listing the targets needs administrative access").waitFor();
-  await visit(viewer, "Commands");
-  await viewer.getByText("Only root and the group virtlvm may read this history").waitFor();
+  for (const view of ["Log", "Commands"] as const) {
+    await visit(viewer, view);
+    await section(viewer, view).getByText("Only root and the group virtlvm may read this history").waitFor();
+  }
   await viewer.close();
 });
 
@@ -498,9 +503,19 @@ test("a host dies, and its protected guest is restarted", async () => {
   await section(page, "Alarms").getByText("kvm-a is down").waitFor();
   await cell("kvm-b", guest).waitFor();
   await inspect(page, "dead");
+
+  await visit(page, "Hosts", "kvm-a");
+  const outage = page.getByRole("article", { name: "kvm-a failed" });
+  await outage.getByText(`${guest} was restarted on kvm-b after an outage of`).waitFor();
+  await outage.getByText("kvm-a has not returned").waitFor();
+  await inspect(page, "cluster-outage");
+  await outage.getByRole("link", { name: guest }).first().click();
+  await row(page, "guest.restarted").waitFor();
+  await section(page, guest).getByText("Uptime").waitFor();
 });
 
 test("the dead host's alarm is silenced, and the host is removed", async () => {
+  await visit(page, "Overview");
   const alarm = section(page, "Alarms").locator(".pf-v6-c-alert", { hasText: "kvm-a is down" });
   await send(alarm, "Silence");
   await alarm.getByText("Silenced until").waitFor();

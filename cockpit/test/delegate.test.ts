@@ -29,10 +29,11 @@ const responses = {
   "/v1/access": access,
   "/v1/cluster/guests": { host: "kvm-a", guests: [guest("db"), guest("other"), guest("web")] },
   "/v1/snapshots": [snapshot("installed"), { ...snapshot("mine"), delegated: true }],
-  "/v1/audit": {
+  "/v1/log": {
+    cursor: 2,
     entries: [
-      { ...entry, host: "kvm-a", command: "guest.reboot" },
-      { ...entry, host: "kvm-b", command: "guest.stop" },
+      { ...entry, id: "a", host: "kvm-a", type: "guest.reboot" },
+      { ...entry, id: "b", host: "kvm-b", type: "guest.stop" },
     ],
   },
 };
@@ -52,7 +53,7 @@ after(async () => {
 
 test("a delegate gets their guests, with the actions of each role", async () => {
   await row(page, "web").waitFor();
-  assert.deepEqual(await page.getByRole("link").allInnerTexts(), ["Guests", "Commands", "db", "web"]);
+  assert.deepEqual(await page.getByRole("link").allInnerTexts(), ["Guests", "Log", "db", "web"]);
   assert.deepEqual(await buttonsOf(row(page, "db")), ["Console"]);
   assert.deepEqual(await buttonsOf(row(page, "web")), ["Console", "Shut down"]);
   assert.equal(await button(page, "Create guest").count(), 0);
@@ -85,10 +86,15 @@ test("a delegate opens a console and the history", async () => {
   await button(page, "Close").click();
   (await display).destroy();
 
-  await visit(page, "Commands");
+  await visit(page, "Log");
   await row(page, "guest.reboot").waitFor();
   assert.deepEqual(await page.getByRole("main").getByRole("link").allInnerTexts(), ["guest.reboot"]);
-  assert.equal(await button(page, "All commands").count(), 0);
+  await page.getByRole("link", { name: "guest.reboot" }).click();
+  await section(page, "Command 7: volume.copy").waitFor();
+
+  await visit(page, "Guests", "web");
+  await section(page, "History").getByText("guest.stop").waitFor();
+  assert.ok(!daemon.requested.some((path) => path.startsWith("/v1/hosts/history")));
 });
 
 test("an address leads a delegate to nothing else, and a revocation reaches the open page", async () => {

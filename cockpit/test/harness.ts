@@ -178,5 +178,7 @@ export async function inspect(page: Page, name: string) {
   if (!directory) return;
   await page.setViewportSize({ ...viewport, width: 768 });
   await save("narrow");
+  await page.setViewportSize({ ...viewport, width: 390 });
+  await save("phone");
   await page.setViewportSize(viewport);
 }

@@ -54,7 +54,7 @@ const steps: Record<string, (page: Page) => Promise<void>> = {
     await logIn(page, "alice");
     await leaveShell(page);
     await row(page, "ck-red").getByText("kvm-b").waitFor();
-    assert.deepEqual(await page.getByRole("link").allInnerTexts(), ["Guests", "Commands", "ck-red"]);
+    assert.deepEqual(await page.getByRole("link").allInnerTexts(), ["Guests", "Log", "ck-red"]);
     await typeIntoConsole(page, "ck-red");
     await visit(page, "Guests", "ck-red");
     await act(page, "Reboot");
@@ -64,7 +64,7 @@ const steps: Record<string, (page: Page) => Promise<void>> = {
     await page.evaluate(() => (location.hash = "#/guests?name=ck-blue"));
     await page.getByText("None of your groups has a grant for this guest").waitFor();
     assert.equal(await submitReboot(page, "ck-blue"), 403);
-    await visit(page, "Commands");
+    await visit(page, "Log");
     await row(page, "guest.reboot")
       .filter({ hasText: /alice.*ck-red.*succeeded/ })
       .waitFor();
@@ -84,7 +84,7 @@ const steps: Record<string, (page: Page) => Promise<void>> = {
     await enter(page, { Memory: "100T" });
     await page.getByText("no host has more than").waitFor();
 
-    await visit(page, "Commands");
+    await visit(page, "Log");
     await row(page, "guest.add-disk").getByRole("link").first().click();
     await page
       .getByRole("region")

@@ -564,31 +564,6 @@ test("the row of a policy has only its own failure, and shows a manual verificat
   assert.doesNotMatch(await row(page, "far").innerText(), /just now|ago/);
 });
 
-test("a search covers the whole audit log with its details, and a command names its user", async (t) => {
-  const entries = Array.from({ length: 10_100 }, (_, age) => ({
-    ...{ time: new Date(Date.UTC(2026, 0, 1) - 1000 * age).toISOString(), user: "alice", host: "kvm-a" },
-    ...{ command: "guest.stop", command_id: 7 + age, result: "succeeded" as const, detail: `reason-${age}.` },
-  }));
-  daemon.queries["/v1/audit"] = (parameters) => {
-    const older = entries.filter(({ time }) => time <= (parameters.get("until") ?? time));
-    const limit = Number(parameters.get("limit"));
-    return { entries: older.slice(0, limit), more: older.length > limit };
-  };
-  t.after(() => (daemon.queries = {}));
-  await visit(page, "Commands");
-  await page.getByText("of 500 rows").waitFor();
-  await page.getByLabel("Search entries").fill("alice");
-  await page.getByText("of 10100 rows").waitFor();
-  await page.getByLabel("Search entries").fill("reason-10099.");
-  await page.getByText("1 row").waitFor();
-  await page.getByLabel("Search entries").fill("");
-  await row(page, "reason-0.").getByRole("link").click();
-  await page
-    .getByRole("region")
-    .filter({ hasText: /Started by\s*alice/ })
-    .waitFor();
-});
-
 test("the browser's Back closes a dialog", async () => {
   daemon.respond(guests(guest("vm1", { state: "shut off", host: undefined })));
   await visit(page, "Guests", "vm1");

@@ -141,6 +141,7 @@ export class StubDaemon {
       ...{ "/v1/cluster/guests": { host: "kvm-a", guests: [] }, "/v1/volumes": [], "/v1/locks": [], "/v1/snapshots": [] },
       ...{ "/v1/cluster/load": [], "/v1/notify": [], "/v1/alarms/silences": [] },
       ...{ "/v1/audit": { entries: [] }, "/v1/cluster/commands": [], "/v1/commands/{id}": command() },
+      ...{ "/v1/log": { entries: [], cursor: 0 }, "/v1/hosts/history": { outages: [] } },
       "/v1/guests/settings": { cpus: 1, memory: GiB, protected: false },
       ...responses,
     };

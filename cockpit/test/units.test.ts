@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { parseHeaders } from "../src/actions/notifications.ts";
 import { forest, type TreeNode } from "../src/forest.ts";
-import { formatAge, formatPeriod, formatSize, parseInteger, parsePeriod, parseSize } from "../src/format.ts";
+import { formatAge, formatPeriod, formatSize, formatSpan, parseInteger, parsePeriod, parseSize } from "../src/format.ts";
 import { cockpitOf } from "../src/route.ts";
 import { withoutFlags, withUserNames } from "../src/wording.ts";
 
@@ -60,4 +60,14 @@ test("another host's Cockpit has the domain and port of this one", () => {
   assert.equal(cockpitOf("kvm-a", "kvm-a", page("https://192.0.2.1/admin")), "https://192.0.2.1/admin");
   assert.equal(cockpitOf("kvm-b", "kvm-a", page("https://kvm-a.example.org:8443")), "https://kvm-b.example.org:8443");
   assert.equal(cockpitOf("kvm-b", "kvm-a", page("https://kvm-a1:8443")), "https://kvm-b:9090");
+});
+
+test("a span has its two largest units", () => {
+  assert.deepEqual([0, 59.6, 125, 3601, 40 * 86_400 + 3 * 3600 + 7].map(formatSpan), [
+    "0 s",
+    "1 min",
+    "2 min 5 s",
+    "1 h",
+    "40 d 3 h",
+  ]);
 });

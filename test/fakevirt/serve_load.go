@@ -35,7 +35,7 @@ func (h *Host) allStats(args []byte) ([]byte, error) {
 		counter := func(name string, scale float64) []byte {
 			return xdr(name, typeULLong, hyper(Counter(name+g.Name, scale, time.Now())))
 		}
-		records = append(records, xdr(encodeDomain(g), 12, counter("cpu.time", 6e8),
+		records = append(records, xdr(encodeDomain(g), 11,
 			"block.count", typeULLong, hyper(1), "block.0.name", typeString, "vda",
 			counter("block.0.rd.bytes", 8e6), counter("block.0.rd.reqs", 400), counter("block.0.rd.times", 2e8),
 			counter("block.0.wr.bytes", 3e6), counter("block.0.wr.reqs", 200), counter("block.0.wr.times", 2e8),

@@ -41,6 +41,7 @@ const intervals: Partial<Record<GetRoute, number>> = {
   "/v1/backup/status": 30,
   "/v1/cluster/capacity": 30,
   "/v1/ha": 15,
+  "/v1/hosts/history": 15,
   "/v1/cluster/commands": 3,
   "/v1/cluster/networks": 60,
   "/v1/cluster/resources": 30,

@@ -16,8 +16,12 @@ function from(query: UseQueryResult<Alarm[]>, what: string): Alarm[] {
 }
 
 function Entry({ alarm, notifies }: { alarm: Alarm; notifies: boolean }) {
-  const { key, severity, title, detail, remedy, hosts, silenced_until: until } = alarm;
-  const notes = [hosts && `Reported by ${hosts.join(", ")}.`, until && `Silenced until ${formatTime(until)}.`];
+  const { key, severity, title, detail, remedy, hosts, since, silenced_until: until } = alarm;
+  const notes = [
+    since && `Since ${formatTime(since)}.`,
+    hosts && `Reported by ${hosts.join(", ")}.`,
+    until && `Silenced until ${formatTime(until)}.`,
+  ];
   return (
     <Alert variant={severity === "critical" ? "danger" : "warning"} isInline isPlain component="h3" title={title}>
       {detail && <p>{detail}</p>}

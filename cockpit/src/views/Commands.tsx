@@ -1,6 +1,5 @@
 import { ToggleGroup, ToggleGroupItem } from "@patternfly/react-core";
 import { useState } from "react";
-import { useIsDelegate } from "../api/access.ts";
 import { useAuditEntry } from "../api/audit.ts";
 import { useConnection, useLive } from "../api/session.ts";
 import type { Command, Schemas } from "../api/types.ts";
@@ -14,7 +13,6 @@ import { Facts, Section } from "../widgets/Section.tsx";
 import { State } from "../widgets/State.tsx";
 import { Warning } from "../widgets/Warning.tsx";
 import { withUserNames } from "../wording.ts";
-import { Audit } from "./Audit.tsx";
 
 const limit = 100;
 
@@ -28,11 +26,11 @@ function merge(hosts: Schemas["HostCommands"][]) {
 const abridge = (names: string[]) =>
   names.length > 3 ? `${names.slice(0, 2).join(", ")} and ${names.length - 2} more` : names.join(", ");
 
-const modes = ["Audit log", "All commands", "Steps and queries"] as const;
+const modes = ["All commands", "Steps and queries"] as const;
 
 export function Commands() {
-  const [mode, setMode] = useState<(typeof modes)[number]>("Audit log");
-  const actions = !useIsDelegate() && (
+  const [mode, setMode] = useState<(typeof modes)[number]>("All commands");
+  const actions = (
     <ToggleGroup isCompact aria-label="Entries">
       {modes.map((text) => (
         <ToggleGroupItem key={text} text={text} isSelected={mode === text} onChange={() => setMode(text)} />
@@ -41,7 +39,7 @@ export function Commands() {
   );
   return (
     <Section title="Commands" actions={actions}>
-      {mode === "Audit log" ? <Audit /> : <Journal steps={mode === "Steps and queries"} />}
+      <Journal steps={mode === "Steps and queries"} />
     </Section>
   );
 }

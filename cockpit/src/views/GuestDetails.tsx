@@ -11,6 +11,7 @@ import { current, Loaded } from "../widgets/Loaded.tsx";
 import { Message } from "../widgets/Message.tsx";
 import { Facts, Section } from "../widgets/Section.tsx";
 import { State } from "../widgets/State.tsx";
+import { Uptime } from "../widgets/Uptime.tsx";
 import { Warning } from "../widgets/Warning.tsx";
 import { BackupTimeline } from "./BackupTimeline.tsx";
 import { DiskCopies } from "./DiskCopies.tsx";
@@ -18,6 +19,7 @@ import { Disks } from "./Disks.tsx";
 import { ConsoleButton } from "./Display.tsx";
 import { mainActions, restartOf, Unreachable } from "./Guests.tsx";
 import { GuestLoad } from "./Load.tsx";
+import { History } from "./Log.tsx";
 import { Migrations } from "./Migrations.tsx";
 import { Settings } from "./Settings.tsx";
 import { Snapshots } from "./Snapshots.tsx";
@@ -35,6 +37,7 @@ function actionsOf(guest: Guest) {
 
 function Summary({ guest, resources }: { guest: Guest; resources?: Resources }) {
   const { ha } = guest;
+  const since = resources?.running_since;
   const lastBackup = useLastBackups()(guest.uuid);
   return (
     <div className="tiles">
@@ -42,6 +45,7 @@ function Summary({ guest, resources }: { guest: Guest; resources?: Resources }) 
         facts={{
           State: <State state={guest.state} />,
           Host: guest.host,
+          Uptime: since && <Uptime since={since} />,
           CPUs: resources?.cpus,
           Memory: resources?.memory && formatSize(resources.memory),
           Addresses: resources?.addresses?.map((nic, i) => (
@@ -101,6 +105,7 @@ function Details({ guest }: { guest: Guest }) {
       <Settings guest={guest} />
       <Snapshots guest={guest.name} />
       {!isDelegate && <BackupTimeline uuid={guest.uuid} current={guest.name} />}
+      <History guest={guest.name} uuid={guest.uuid} />
       {!isDelegate && <Migrations guest={guest.name} />}
     </>
   );

@@ -8,7 +8,7 @@
 // passed on to the hook.
 //
 // serve answers the RPC calls that define, start and query a guest, until it is terminated. If the host's root has a
-// proc directory, each QEMU gets a link there to its entry in /proc.
+// proc directory, each QEMU gets links there to its files in /proc.
 //
 // migrate takes the options of virsh. DESTINATION is a URI such as qemu+ssh://HOST/system. The file HOST in the
 // directory FAKEVIRT_PEERS contains that host's environment, as NAME=VALUE lines. If FAKEVIRT_STEP is set, that program
@@ -123,12 +123,26 @@ func (p linkedProcesses) Launch(spec fakevirt.Spec) (fakevirt.QEMU, error) {
 	if err != nil {
 		return nil, err
 	}
-	entry := "/proc/" + strconv.Itoa(qemu.PID())
-	err = os.Symlink(entry, filepath.Join(spec.Root, entry))
+	err = linkProcess(spec.Root, strconv.Itoa(qemu.PID()))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrExist) {
 		return nil, errors.Join(err, p.End(qemu.PID(), spec.UUID, true))
 	}
 	return qemu, nil
+}
+
+// linkProcess links the files of a process, except that it gets a cgroup of its own, whose counters the web demo simulates.
+func linkProcess(root, pid string) error {
+	dir := filepath.Join(root, "proc", pid)
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return err
+	}
+	files, err := os.ReadDir("/proc/" + pid)
+	for _, file := range files {
+		if file.Name() != "cgroup" {
+			err = errors.Join(err, os.Symlink(filepath.Join("/proc", pid, file.Name()), filepath.Join(dir, file.Name())))
+		}
+	}
+	return errors.Join(err, os.WriteFile(filepath.Join(dir, "cgroup"), []byte("0::/"+pid+"/emulator\n"), 0o600))
 }
 
 // cli is one command on its host.
