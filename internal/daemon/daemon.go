@@ -213,13 +213,14 @@ func (d *Daemon) stop(cancel context.CancelFunc, patience time.Duration) error {
 		down, done := context.WithTimeout(context.Background(), downPatience)
 		defer done()
 		d.Engine.Shutdown(down)
+		d.Registry.States().HandOverAll(down)
 	}
 	d.Engine.Queues.Drain(ctx)
 	d.peers.Close()
 	ending, ended := context.WithTimeout(ctx, taskPatience)
 	defer ended()
 	d.Background.Wait(ending)
-	return errors.Join(err, d.Store.Close())
+	return errors.Join(err, d.History.Close(), d.Store.Close())
 }
 
 // reload reads the configuration again. A bad one is refused and the old one stays.

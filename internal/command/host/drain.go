@@ -239,6 +239,7 @@ func (k drain) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ com
 		return leftAtShutdown(p, t), nil
 	}
 	k.warnSaved(ctx)
+	k.Registry.States().HandOverAll(ctx) // the host may be switched off before its next scan
 	k.DrainChanged(ctx)
 	if len(t.Failed) > 0 {
 		return deps.NotDone("%s is out of placement, but these guests were not migrated: %s%s; "+
@@ -273,7 +274,7 @@ func (k drain) warnSaved(ctx context.Context) {
 }
 
 func (k drain) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return k.InvestigateByHost(ctx, c, func(m bulk.Move, host string) bool { return m.Planned() && host == m.To })
+	return k.InvestigateByHost(ctx, c, bulk.HasMigrated)
 }
 
 func placeOn(host string) (string, error) {
