@@ -3,13 +3,26 @@ import type { Schemas } from "./api/types.ts";
 
 type Log = Schemas["Log"];
 
-/** Adds the entries that have arrived or changed since an earlier answer, and keeps the `limit` newest. */
-export function mergeLog(before: Log, changes: Log, limit: number): Log {
-  const changed = new Set(changes.entries.map(({ id }) => id));
-  // An entry of a host that was out of reach can be older than those that are shown.
-  const entries = [...changes.entries, ...before.entries.filter(({ id }) => !changed.has(id))];
-  const positions = new Map(before.entries.map(({ id }, position) => [id, position]));
-  const positionOf = (id: string) => positions.get(id) ?? -1;
-  entries.sort((a, b) => Date.parse(b.time) - Date.parse(a.time) || positionOf(a.id) - positionOf(b.id));
-  return { ...changes, entries: entries.slice(0, limit), more: Boolean(before.more) || entries.length > limit };
+/** Keeps the `limit` newest entries. */
+export const newest = (log: Log, limit: number): Log => ({
+  ...log,
+  entries: log.entries.slice(0, limit),
+  more: Boolean(log.more) || log.entries.length > limit,
+});
+
+/** Adds the entries that have arrived or changed since an earlier answer. The gaps remain, because the changes have none. */
+export function mergeLog(before: Log, changes: Log): Log {
+  const entries = [...before.entries];
+  for (const entry of [...changes.entries].reverse()) {
+    const known = entries.findIndex(({ id }) => id === entry.id);
+    if (known >= 0) {
+      entries[known] = entry;
+      continue;
+    }
+    // An entry of a host that was out of reach can be older than those that are shown.
+    const older = entries.findIndex(({ time }) => Date.parse(time) <= Date.parse(entry.time));
+    if (older >= 0) entries.splice(older, 0, entry);
+    else if (!before.more) entries.push(entry);
+  }
+  return { ...before, entries, cursor: changes.cursor };
 }

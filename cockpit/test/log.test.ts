@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { after, before, beforeEach, test } from "node:test";
 import type { Page } from "playwright-core";
 import type { LogEntry, Outage, Schemas } from "../src/api/types.ts";
-import { mergeLog } from "../src/log.ts";
+import { mergeLog, newest } from "../src/log.ts";
 import { stepsOf } from "../src/outage.ts";
 import { button, inspect, open, row, section, serve, stopAll, visit } from "./harness.ts";
 import { GiB, guest, host, StubDaemon } from "./stub.ts";
@@ -49,7 +49,8 @@ function answer(parameters: URLSearchParams): Schemas["Log"] {
     )
     .filter((entry) => entry.time <= (until ?? entry.time) && (!guest || entry.guests?.includes(guest)))
     .sort((a, b) => b.time.localeCompare(a.time));
-  return { entries: entries.slice(0, Number(limit)), more: entries.length > Number(limit), gaps, cursor: written.length };
+  const more = entries.length > Number(limit);
+  return { entries: entries.slice(0, Number(limit)), more, gaps: after ? [] : gaps, cursor: written.length };
 }
 
 const requests = () => daemon.requested.filter((path) => path.startsWith("/v1/log"));
@@ -82,9 +83,9 @@ test("changes replace their entries, and late ones find their place", () => {
   const [first, second, third] = [deed(1, "first"), deed(1, "second"), deed(5, "third")];
   const before = { entries: [third, second, first], cursor: 3 };
   const changes = { entries: [event(3, "late"), { ...first, result: "failed" as const }], cursor: 5 };
-  const merged = mergeLog(before, changes, 4);
-  assert.deepEqual(merged, { entries: [third, changes.entries[0], second, changes.entries[1]], cursor: 5, more: false });
-  assert.deepEqual(mergeLog(before, changes, 1), { entries: [third], cursor: 5, more: true });
+  const merged = mergeLog(before, changes);
+  assert.deepEqual(merged, { entries: [third, changes.entries[0], second, changes.entries[1]], cursor: 5 });
+  assert.deepEqual(newest(merged, 1), { entries: [third], cursor: 5, more: true });
 });
 
 test("a silent host that then fails has not returned", () => {
@@ -102,14 +103,15 @@ test("the log has events and commands as text, warns of gaps, and follows the ch
   assert.equal(await page.locator("img").count(), 0);
   await inspect(page, "log");
 
-  gaps = [];
   written.push(deed(200, "guest.stop", { result: "running" }));
   await row(page, "guest.stop").getByText("running").waitFor();
   written.push(deed(200, "guest.stop", { result: "failed" }));
   await row(page, "guest.stop").getByText("failed").waitFor();
   assert.deepEqual(await types(), ["guest.stop", "guest.restarted", "guest.crashed", "host.failed", "guest.start"]);
-  assert.equal(await page.getByText("may be missing").count(), 0);
-  assert.match(requests().at(-1) ?? "", /after=[56]/);
+  while (!requests().at(-1)?.includes("after=6")) await page.waitForTimeout(50);
+  assert.equal(await page.getByText("may be missing").count(), 1);
+  gaps = [];
+  await page.getByText("may be missing").waitFor({ state: "detached" });
 
   daemon.respond({ "/v1/audit": { entries: [{ ...deed(0, ""), command: "guest.stop", result: "failed" }] } });
   await row(page, "guest.stop").getByRole("link").click();

@@ -1,5 +1,5 @@
 import { keepPreviousData, useQuery, useQueryClient } from "@tanstack/react-query";
-import { mergeLog } from "../log.ts";
+import { mergeLog, newest } from "../log.ts";
 import { useAccess } from "./access.ts";
 import type { Client } from "./client.ts";
 import { useClient } from "./session.ts";
@@ -9,6 +9,15 @@ type Log = Schemas["Log"];
 
 /** The most entries that the daemon returns at once. */
 const mostEntries = 10_000;
+
+/**
+ * The milliseconds after which the entries are read anew. The changes lack the gaps, the entries of hosts with release 0.6.0,
+ * and the news that an entry no longer matches.
+ */
+const rereadAfter = 20_000;
+
+/** `readAt` is the browser's time at which all entries were read. */
+type Followed = Log & { readAt: number };
 
 export interface LogFilter {
   guest?: string;
@@ -34,21 +43,19 @@ async function read(client: Client, filter: LogFilter, limit: number, after?: nu
   return { ...log, entries: log.entries.filter((entry) => isWanted(entry, filter)) };
 }
 
-async function readNewest(client: Client, filter: LogFilter): Promise<Log> {
+async function readNewest(client: Client, filter: LogFilter): Promise<Followed> {
   for (let limit = filter.limit; ; limit = Math.min(10 * limit, mostEntries)) {
     const log = await read(client, filter, limit);
     const isEnough = !log.more || log.entries.length >= filter.limit || limit === mostEntries;
-    if (isEnough) return mergeLog({ ...log, entries: [] }, log, filter.limit);
+    if (isEnough) return { ...newest(log, filter.limit), readAt: performance.now() };
   }
 }
 
-async function update(client: Client, filter: LogFilter, before: Log): Promise<Log> {
-  // A command that ends may no longer match the search, and would then be missing from the changes.
-  const mayLeaveSearch = Boolean(filter.text) && before.entries.some(({ result }) => result === "running");
-  if (mayLeaveSearch) return readNewest(client, filter);
+async function update(client: Client, filter: LogFilter, before: Followed): Promise<Followed> {
+  if (performance.now() - before.readAt > rereadAfter) return readNewest(client, filter);
   const changes = await read(client, filter, filter.limit, before.cursor);
-  const hasBegunAnew = changes.cursor < before.cursor;
-  return changes.more || hasBegunAnew ? readNewest(client, filter) : mergeLog(before, changes, filter.limit);
+  if (changes.more) return readNewest(client, filter);
+  return { ...newest(mergeLog(before, changes), filter.limit), readAt: before.readAt };
 }
 
 /** Reads the newest entries that match, and then only what changes. Those of the previous filter remain until then. */
@@ -60,7 +67,7 @@ export function useLog(filter: LogFilter) {
   return useQuery({
     queryKey,
     queryFn: () => {
-      const { status, data } = cache.getQueryState<Log>(queryKey) ?? {};
+      const { status, data } = cache.getQueryState<Followed>(queryKey) ?? {};
       return status === "success" && data ? update(client, filter, data) : readNewest(client, filter);
     },
     refetchInterval: 3000,

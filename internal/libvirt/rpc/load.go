@@ -36,6 +36,7 @@ const (
 const (
 	problemHalted  = "its QEMU process is stopped or frozen"
 	problemSuspect = "its QEMU or its storage makes no progress"
+	problemIdle    = "its QEMU hangs or is idle, and is not asked while others hang"
 	problemHung    = "its QEMU or libvirt does not answer"
 	problemUnasked = "libvirt has not delivered its counters"
 )
@@ -50,6 +51,7 @@ const (
 //
 // The kernel shows most hangs beforehand, so that any number of them leaves the readers to the healthy guests. A halted QEMU is not
 // asked. A suspect one, such as one whose LUN completes no request, may only be slow: these are asked last, and one at a time.
+// Once other hangs have taken most readers, the rest serve only the guests whose main thread has run since the last sample.
 type LoadMeter struct {
 	virt *Virt
 	// patience bounds a sample. One that makes no progress for a third of it ends early.
@@ -62,6 +64,8 @@ type LoadMeter struct {
 	awaited    map[string]bool // UUIDs of the guests whose query is in progress
 	// awaitsSuspect is set while one of those is suspect.
 	awaitsSuspect bool
+	// ran has the processor time of each guest's main thread at the last sample, by UUID.
+	ran map[string]time.Duration
 	// isSlow is set by an answer that has needed more than that third. The next sample then does not end early.
 	isSlow bool
 }
@@ -199,13 +203,7 @@ func (m *LoadMeter) begin(ctx context.Context, s *loadSample, guests []meteredGu
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, g := range guests {
-		if m.awaited[g.UUID] {
-			s.note(g, problemHung)
-			continue
-		}
-		s.queue = append(s.queue, g)
-	}
+	m.enqueue(s, guests)
 	if m.connecting > 0 || m.readers == maxReaders {
 		return 0, explain(queryLoad, context.DeadlineExceeded)
 	}
@@ -221,6 +219,25 @@ func (m *LoadMeter) begin(ctx context.Context, s *loadSample, guests []meteredGu
 		return m.patience, nil
 	}
 	return m.patience / 3, nil
+}
+
+// enqueue selects the guests to ask. The caller holds the mutex.
+func (m *LoadMeter) enqueue(s *loadSample, guests []meteredGuest) {
+	areReadersScarce := len(m.awaited) >= parallelReaders
+	before := m.ran
+	m.ran = map[string]time.Duration{}
+	for _, g := range guests {
+		m.ran[g.UUID] = g.waits.Ran
+		isIdle := g.waits.Ran != 0 && g.waits.Ran == before[g.UUID]
+		switch {
+		case m.awaited[g.UUID]:
+			s.note(g, problemHung)
+		case areReadersScarce && isIdle:
+			s.note(g, problemIdle)
+		default:
+			s.queue = append(s.queue, g)
+		}
+	}
 }
 
 // await returns when all readers of a sample have ended, or it has taken too long.

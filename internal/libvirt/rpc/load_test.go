@@ -279,6 +279,24 @@ func TestLoadMeterAsksOneSuspectAtATime(t *testing.T) {
 	}
 }
 
+func TestLoadMeterKeepsItsLastReadersForActiveGuests(t *testing.T) {
+	const hung = 20
+	h := newMeteredHost(t)
+	for n := 2; n <= 1+hung; n++ {
+		h.add(n, "running", "", "")
+		h.kernel(fmt.Sprintf("%d/task/%[1]d/schedstat", n), "1 1 1\n")
+	}
+	queries, release := h.hangFirst(parallelReaders)
+	defer release()
+	m := h.meter(time.Hour)
+	problems := append(slices.Repeat([]string{problemIdle}, hung-parallelReaders), slices.Repeat([]string{problemHung}, parallelReaders)...)
+	go func() { _, _ = m.measure(ctx, h.observer) }() // unlike Read, it does not keep later samples waiting
+	require.Eventually(t, func() bool { return queries.Load() == parallelReaders }, time.Minute, time.Millisecond)
+
+	h.add(1, "running", "", "")
+	h.awaitProblems(m, append(problems, "")...)
+}
+
 func TestLoadMeterReadsSuspectsThatAreOnlySlow(t *testing.T) {
 	h := newMeteredHost(t)
 	h.kernel("../sys/dev/block/1:3/stat", "5 0 0 0 7 0 0 0 2 0 0 0 0 0 0 0 0\n")

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -16,6 +17,8 @@ import (
 type Waits struct {
 	// IsHalted is set while a signal, a debugger or the freezer of its cgroup keeps the process from running.
 	IsHalted bool
+	// Ran is the processor time of its main thread, which serves the monitor, or 0 if that is unknown.
+	Ran time.Duration
 	// pending has an item for its main thread if that is blocked, and for each device with requests in flight. An item contains a
 	// counter, so it changes with any progress.
 	pending []string
@@ -33,11 +36,10 @@ func (o *Observer) Waits(pid int, devices []string) Waits {
 	}
 
 	var w Waits
-	// The main thread serves the monitor. It waits for a futex while another thread has QEMU's global lock.
-	if stat.state == 'D' || waitsForFutex(dir) {
-		if ran, _, err := o.Scheduled(pid, pid); err == nil {
-			w.pending = append(w.pending, fmt.Sprint("main thread ", ran))
-		}
+	w.Ran, _, err = o.Scheduled(pid, pid)
+	isBlocked := stat.state == 'D' || waitsForFutex(dir) // the latter while another thread has QEMU's global lock
+	if err == nil && isBlocked {
+		w.pending = append(w.pending, fmt.Sprint("main thread ", w.Ran))
 	}
 	for _, device := range devices {
 		if completed, isBusy := o.requests(device); isBusy {
