@@ -45,7 +45,7 @@ func forHosts() []Guide {
 			"Remove a host":    "TestLinuxSite/replicated_lun",
 			"Remove virtlvm":   "TestPackage/remove_running",
 		},
-		Untested: map[string]string{"Upgrade from Debian 12 to 13": "because their hosts have no repository"},
+		Untested: map[string]string{"Upgrade from Debian 12 to 13": "the test hosts have no repository"},
 	}}
 }
 
@@ -146,9 +146,11 @@ virsh dumpxml vm2 | sed "s/cache='none'/cache='unsafe'/; s/io='native'//" | virs
 	}, {
 		Page: "monitor",
 		Parts: []Part{{
-			Name:     "monitor",
-			Sections: []string{"Check health", "Get notified", "Silence an alarm", "Collect metrics", "Find out who did what"},
-			Given:    "echo secret >smtp; echo http://127.0.0.1:8065/hook >chat-url",
+			Name: "monitor",
+			Sections: []string{
+				"Check health", "Get notified", "Silence an alarm", "Collect metrics", "Find out what happened", "Find out who did what",
+			},
+			Given: "echo secret >smtp; echo http://127.0.0.1:8065/hook >chat-url",
 			Untyped: map[string]string{
 				"! virtlvm alarm list": "TestAlarms/conditions",
 				"notify test":          "TestHANotify/notifications",
@@ -248,6 +250,6 @@ func forBackups() []Guide {
 			"Restore the guests":                "TestRegressionRestore/undo_and_lost_volumes TestClusterRestoreKeepsIntactDisks",
 			"Overwritten metadata":              "TestMetadataLoss/intact_leases",
 		},
-		Untested: map[string]string{"Move the global lock": "No test runs these steps, because"},
+		Untested: map[string]string{"Move the global lock": "it needs the real lvmlockd with a LUN that is gone for good"},
 	}}
 }
