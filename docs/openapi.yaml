@@ -110,6 +110,26 @@ paths:
           content:
             application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Host"}}}
         default: {$ref: "#/components/responses/Failure"}
+  /v1/hosts/history:
+    get:
+      operationId: getHostHistory
+      tags: [host]
+      summary: Show the outages of a host, with their causes
+      description: >-
+        Any host answers from its copy of the log, also about a host that is down or has been removed.
+        Error lines are untrusted text.
+      x-access: history
+      parameters:
+        - name: host
+          in: query
+          description: Name of the host. Without it, the answer has the latest outages of all hosts, and nothing else.
+          schema: {type: string}
+      responses:
+        "200":
+          description: Its last ten outages and entries, and the time of its boot.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/HostHistory"}}
+        default: {$ref: "#/components/responses/Failure"}
   /v1/hosts/fenced:
     post:
       operationId: declareFenced

@@ -10,8 +10,10 @@ import (
 	"virtlvm/internal/cluster/clusterlog"
 	"virtlvm/internal/cluster/guestsync"
 	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/daemon/server"
 	"virtlvm/internal/service/audit"
+	"virtlvm/internal/service/outage"
 )
 
 func (n *Node) newHistory() *clusterlog.Log {
@@ -39,7 +41,11 @@ func (n *Node) newAudit() *audit.Libvirt {
 // restartOf is audit.Libvirt.Restart.
 func (n *Node) restartOf(guest, uuid string) (_ audit.Restart, isRestarting bool) {
 	run, isRestarting := guestsync.RunBeforeRestart(n.Registry, uuid)
-	return audit.Restart{Text: guestsync.DescribeRestart(guest, run), From: run.Host.Name}, isRestarting
+	restart := audit.Restart{Text: guestsync.DescribeRestart(guest, run), From: run.Host.Name}
+	if run.Open || run.End == registration.EndHostFailed {
+		restart.HostWorked = n.Outages.Lost(outage.Run{Name: guest, UUID: uuid, Host: run.Host.Name, Boot: run.Host.Boot})
+	}
+	return restart, isRestarting
 }
 
 // ageOf is audit.Libvirt.Age. Of a call before this boot, it returns the least.

@@ -33,6 +33,8 @@ type Options struct {
 	Now     func() time.Time
 	Log     *slog.Logger
 	History History
+	// Story, which may be nil, describes the open outage of a host, or returns "".
+	Story func(host string) string
 }
 
 // Service is the part of one host. Only one goroutine may call Run or Round.
@@ -97,6 +99,7 @@ func (s *Service) Round(ctx context.Context) {
 	standings := s.election.standings(found.standings)
 	standings[s.Host] = s.standing()
 	s.announcer.track(found)
+	s.announcer.stories = s.stories(found)
 	var doc document
 	queued := false
 	s.store.apply(func(st *state) {

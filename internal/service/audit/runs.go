@@ -19,6 +19,8 @@ import (
 type Restart struct {
 	Text string
 	From string // the host of the last run
+	// HostWorked is when that host was last known to work, if it has failed. The crash may not be in the log yet.
+	HostWorked time.Time
 }
 
 // Started implements lifecycle.Witness.
@@ -36,6 +38,9 @@ func (v *Libvirt) Started(ctx context.Context, call api.HookCall, run running.Ru
 	case isRestarting:
 		e = asEvent(e, api.LogGuestRestarted, restart.Text)
 		e.Hosts = []string{restart.From}
+		if e.DownSeconds == 0 && !restart.HostWorked.IsZero() {
+			e.DownSeconds = v.secondsSince(restart.HostWorked)
+		}
 	case by.Ours:
 		e = asEvent(e, api.LogGuestStarted, "started "+call.Guest)
 	default:
@@ -53,7 +58,11 @@ func (v *Libvirt) downSeconds(ctx context.Context, uuid string) int64 {
 	if last.Type != api.LogGuestCrashed {
 		return 0
 	}
-	return max(int64(v.Log.Now().Sub(last.Time).Round(time.Second).Seconds()), 1)
+	return v.secondsSince(last.Time)
+}
+
+func (v *Libvirt) secondsSince(t time.Time) int64 {
+	return max(int64(v.Log.Now().Sub(t).Round(time.Second).Seconds()), 1)
 }
 
 // Ended implements lifecycle.Witness.
