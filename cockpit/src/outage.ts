@@ -6,8 +6,8 @@ export interface Step {
   /** Absent if it is unknown. */
   time?: string;
   tone: "bad" | "neutral" | "good";
-  /** The name with which the text begins, if it concerns a guest. */
-  guest?: string;
+  /** The names with which the text begins, if it concerns guests. */
+  guests?: string[];
   text: string;
 }
 
@@ -24,7 +24,7 @@ export const lengthOf = ({ began, noticed, ended }: Outage) => (ended ? secondsB
 function fateOf({ name, crashed, fate, on, time, down_seconds: down }: Schemas["OutageGuest"]): Step {
   const where = on ? ` on ${on}` : "";
   const after = down ? ` after an outage of ${formatSpan(down)}` : "";
-  const step = (tone: Step["tone"], text: string) => ({ time, tone, guest: name, text });
+  const step = (tone: Step["tone"], text: string) => ({ time, tone, guests: [name], text });
   switch (fate) {
     case "restarted":
       return step("good", `was restarted${where}${after}`);
@@ -45,7 +45,7 @@ function fateOf({ name, crashed, fate, on, time, down_seconds: down }: Schemas["
 export function stepsOf(outage: Outage, next?: Outage): Step[] {
   const { host, began, noticed, expired, booted, ended, guests = [] } = outage;
   const fates = guests.map(fateOf);
-  const crashes = guests.filter(({ crashed }) => crashed);
+  const crashes = guests.filter(({ crashed }) => crashed).map(({ name }) => name);
   const timed: Step[] = [
     ...(began ? [{ time: noticed, tone: "neutral", text: "The outage was noticed" } as const] : []),
     ...(expired ? [{ time: expired, tone: "neutral", text: `The leases of ${host} had expired` } as const] : []),
@@ -60,7 +60,7 @@ export function stepsOf(outage: Outage, next?: Outage): Step[] {
   timed.sort((a, b) => Date.parse(a.time ?? "") - Date.parse(b.time ?? ""));
 
   return [
-    ...crashes.map(({ name }): Step => ({ tone: "bad", guest: name, text: "crashed" })),
+    ...(crashes.length > 0 ? [{ tone: "bad" as const, guests: crashes, text: "crashed" }] : []),
     ...timed,
     ...fates.filter(({ time }) => !time),
     ...(ended ? [] : [{ tone: "bad", text: `${host} has not returned` } as const]),

@@ -45,7 +45,7 @@ function answer(parameters: URLSearchParams): Schemas["Log"] {
   const current = [...new Map(written.slice(Number(after)).map((entry) => [entry.id, entry])).values()];
   const entries = current
     .filter((entry) =>
-      text.split(" ").every((word) => Object.values(entry).some((value) => JSON.stringify(value ?? "").includes(word))),
+      text.split(" ").every((word) => Object.values(entry).some((value) => JSON.stringify([value]).includes(word))),
     )
     .filter((entry) => entry.time <= (until ?? entry.time) && (!guest || entry.guests?.includes(guest)))
     .sort((a, b) => b.time.localeCompare(a.time));
@@ -174,8 +174,7 @@ test("an entry leads to the timeline of its outage, and hosts and alarms have th
   await timeline.getByText("Most likely cause: it has lost its storage").waitFor();
   assert.deepEqual(await timeline.locator("ol > li > div > p:first-child").allInnerTexts(), [
     "kvm-b was last known to work",
-    "db crashed",
-    `${markup} crashed`,
+    `db, ${markup} crashed`,
     "The outage was noticed",
     "The leases of kvm-b had expired",
     "db was restarted on kvm-a after an outage of 2 min 25 s",

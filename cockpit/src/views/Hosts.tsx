@@ -141,10 +141,10 @@ export function Hosts() {
           {(all) => all.map((capacity) => <Forecast key={capacity.host} {...capacity} />)}
         </Loaded>
       </Section>
-      <Outages />
       <Failover />
       <ClusterSettings />
       <HostsLoad hosts={[...new Set(current(hosts)?.flatMap(({ name, state }) => (state === "dead" ? [] : name)))]} />
+      <Outages />
     </>
   );
 }

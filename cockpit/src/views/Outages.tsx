@@ -1,5 +1,5 @@
 import { Button, ExpandableSection, Title } from "@patternfly/react-core";
-import { useState, type ReactNode } from "react";
+import { Fragment, useState, type ReactNode } from "react";
 import { useClient, useLive } from "../api/session.ts";
 import type { Outage, Schemas } from "../api/types.ts";
 import { formatSize, formatSpan, formatTime } from "../format.ts";
@@ -77,13 +77,19 @@ function Cause({ outage: { summary, evidence = [], figures = [], lines, found } 
   );
 }
 
-function Item({ time, tone, guest, text, children }: Step & { children?: ReactNode }) {
+function Item({ time, tone, guests = [], text, children }: Step & { children?: ReactNode }) {
   return (
     <li className={tone}>
       <span className="subtle">{time && <time dateTime={time}>{formatTime(time)}</time>}</span>
       <div>
         <p>
-          {guest && <Link view="guests" name={guest} />} {text}
+          {guests.map((name, i) => (
+            <Fragment key={i}>
+              {i > 0 && ", "}
+              <Link view="guests" name={name} />
+            </Fragment>
+          ))}{" "}
+          {text}
         </p>
         {children}
       </div>
@@ -97,7 +103,9 @@ function Timeline({ outage, next }: { outage: Outage; next?: Outage }) {
   const title = `${titleOf(outage)}, ${formatTime(began)}`;
   return (
     <article aria-label={title}>
-      <Title headingLevel="h3">{title}</Title>
+      <Title headingLevel="h3" size="md">
+        {title}
+      </Title>
       <ol className="outage">
         <Item time={began} tone="bad" text={outage.began ? `${outage.host} was last known to work` : "The outage was noticed"}>
           <Cause outage={outage} />
