@@ -15,12 +15,9 @@ function shorten(advice: string): string {
   return first < 0 ? advice : parts.slice(0, first).join("");
 }
 
-/** The first clause says what has happened, so it is reworded and never dropped. */
+/** The first clause says what has happened, so it is reworded and never dropped. A command without its flags would be another command. */
 const reword = (statement: string) =>
-  statement.replace(token, (part) => {
-    if (part.startsWith("--")) return `“${part.slice(2).replaceAll("-", " ")}”`;
-    return isUserText(part) ? part : part.replace(/ --[a-z][^']*/, "");
-  });
+  statement.replace(token, (part) => (part.startsWith("--") ? `“${part.slice(2).replaceAll("-", " ")}”` : part));
 
 /**
  * Replaces the flags in a message with the labels of their fields, and leaves out the advice that needs any other flag.

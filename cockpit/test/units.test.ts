@@ -43,6 +43,7 @@ test("messages name fields instead of flags", () => {
     "vg is full; specify --to-vg": "vg is full; specify “Volume group”",
     "vm1 is running; shut it down, or use --force": "vm1 is running; shut it down",
     "created vg/a (not zeroed; see --zero)": "created vg/a",
+    "To undo it, run 'virtlvm backup restore wiki --undo'": "To undo it, run 'virtlvm backup restore wiki --undo'",
     "--linked needs a template": "“linked” needs a template",
     'invalid name "a --b"; rename a--b': 'invalid name "a --b"; rename a--b',
   })) {
