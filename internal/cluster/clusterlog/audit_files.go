@@ -98,8 +98,7 @@ func (l *Log) importFile(path string) error {
 	if err != nil {
 		return err
 	}
-	const step = 500 // a hook may be waiting to write
-	for changes := range slices.Chunk(changesIn(text), step) {
+	for changes := range slices.Chunk(changesIn(text), writeStep) {
 		if err := l.store.apply(changes); err != nil {
 			return err
 		}

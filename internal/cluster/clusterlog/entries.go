@@ -159,10 +159,9 @@ func (w writer) apply(c change) error {
 
 // prune removes the entries before a time, in steps that delay no other write for long.
 func (s *store) prune(ctx context.Context, before time.Time) error {
-	const step = 500
-	for removed := step; removed == step && ctx.Err() == nil; {
+	for removed := writeStep; removed == writeStep && ctx.Err() == nil; {
 		err := s.update(func(w writer) error {
-			old, err := w.records(`WHERE time < ? LIMIT ?`, before.UnixNano(), step)
+			old, err := w.records(`WHERE time < ? LIMIT ?`, before.UnixNano(), writeStep)
 			if err != nil {
 				return err
 			}

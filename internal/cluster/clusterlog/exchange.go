@@ -290,7 +290,8 @@ func (l *Log) receive(parts []part) error {
 			l.Revise(e)
 		}
 	}
-	if i := slices.IndexFunc(parts, func(p part) bool { return p.Host == l.Host }); i >= 0 {
+	wasLost := func(p part) bool { return p.Host == l.Host && p.Time.After(l.horizon()) } // and not removed here before there
+	if slices.ContainsFunc(parts, wasLost) {
 		l.noteLoss()
 	}
 	return nil

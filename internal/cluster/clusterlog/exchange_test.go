@@ -56,6 +56,18 @@ func TestWipedHostGetsItsEntriesBack(t *testing.T) {
 	})
 }
 
+func TestExpiredEntriesThatComeBackAreNoLoss(t *testing.T) {
+	inWorld(t, []string{"a", "b"}, func(t *testing.T, w *world) {
+		w.hosts["a"].Record(event(api.LogGuestCrashed, "web", "old"))
+		settle()
+		w.kill("a")
+		w.with(func() { w.hosts["a"].ahead = retention + time.Hour })
+		w.start("a")
+		settle()
+		assert.Empty(t, w.query("a", api.LogFilter{Text: api.LogEntriesLost}).Entries)
+	})
+}
+
 func TestIdleHostsSendNothing(t *testing.T) {
 	inWorld(t, three, func(t *testing.T, w *world) {
 		w.hosts["a"].Record(event(api.LogGuestCrashed, "web", "one"))

@@ -64,6 +64,9 @@ const (
 // maxUnwritten limits the changes that wait in memory for a disk that is full.
 const maxUnwritten = 10_000
 
+// writeStep limits the changes in one transaction, for which a hook may be waiting. A full disk fails only its commit.
+const writeStep = 100
+
 // Withdrawn is the result of a request that has only repeated an earlier one. Its entry is not listed.
 const Withdrawn = "repeated"
 
@@ -160,21 +163,20 @@ func (l *Log) write(changes ...change) {
 	room := maxUnwritten - len(l.unwritten)
 	l.unwritten = append(l.unwritten, changes[:min(len(changes), room)]...)
 	l.dropped += max(len(changes)-room, 0)
-	if len(l.unwritten) == 0 {
-		return
+	for len(l.unwritten) > 0 {
+		next := l.unwritten[:min(len(l.unwritten), writeStep)]
+		err := l.store.apply(next)
+		if err != nil && l.failure == nil {
+			l.Log.Error("cannot write the log; its new entries wait in memory", "err", err)
+			l.failedAt = next[0].entry.Time
+		}
+		l.failure = err
+		if err != nil {
+			return
+		}
+		l.unwritten = l.unwritten[len(next):]
+		l.Wake()
 	}
-
-	err := l.store.apply(l.unwritten)
-	if err != nil && l.failure == nil {
-		l.Log.Error("cannot write the log; its new entries wait in memory", "err", err)
-		l.failedAt = l.unwritten[0].entry.Time
-	}
-	l.failure = err
-	if err != nil {
-		return
-	}
-	l.unwritten = nil
-	l.Wake()
 }
 
 // flush writes the changes that are waiting, the summaries of floods, and what is known to be lost.

@@ -44,5 +44,9 @@ func (g Guests) settled(find finder) finder {
 func worksOn(c api.Command, guests []string, since time.Time) bool {
 	isCurrent := c.Finished.IsZero() || c.Finished.After(since)
 	isAbandoned := c.State == string(model.StateReconcileSkip)
-	return isCurrent && !isAbandoned && slices.ContainsFunc(c.Targets, func(target string) bool { return slices.Contains(guests, target) })
+	onlyReads := slices.Contains([]string{api.KindBackupCreate, api.KindBackupVerify, api.KindBackupCopy, api.KindBackupTest}, c.Kind)
+	if !isCurrent || isAbandoned || onlyReads { // backups can last all night
+		return false
+	}
+	return slices.ContainsFunc(c.Targets, func(target string) bool { return slices.Contains(guests, target) })
 }

@@ -198,6 +198,23 @@ func TestHandmadeUnderAGuest(t *testing.T) {
 	assert.Len(t, h.Engine().Status(ctx).Events, 1)
 }
 
+// A pass can come before the uevent.
+func TestHandmadeIsReportedIfItsRepairComesFirst(t *testing.T) {
+	suite.Ordinary(t)
+	_, h := one(t)
+	require.NoError(t, h.Virt.Start(ctx, "vm1"))
+	cluster.AwaitSettled(t, h)
+	h.Engine().Drift.Detect(ctx, true)
+	require.NoError(t, h.LVM.CloseVolume("vg_san", "vm1", 0))
+	_, err := h.Run("lvchange", "-an", "vg_san/vm1")
+	require.NoError(t, err)
+	h.Engine().Reconciler.ReconcileVG(ctx, "vg_san")
+	require.Equal(t, "ex", h.Mode("vm1"))
+	h.Engine().DevicesChanged(ctx)
+	events(t, h, "deactivated vg_san/vm1: deactivated on this host outside virtlvm: vg_san/vm1 (needed by guest vm1)")
+	assert.Len(t, h.Engine().Status(ctx).Events, 1)
+}
+
 // What a command makes is ours from the moment in which it is there, before its uuid is known.
 func TestMadeIsNotHandmade(t *testing.T) {
 	suite.Ordinary(t)
