@@ -208,7 +208,7 @@ func TestHandmadeIsReportedIfItsRepairComesFirst(t *testing.T) {
 	require.NoError(t, h.LVM.CloseVolume("vg_san", "vm1", 0))
 	_, err := h.Run("lvchange", "-an", "vg_san/vm1")
 	require.NoError(t, err)
-	h.Engine().Reconciler.ReconcileVG(ctx, "vg_san")
+	h.Node().Engine.Reconciler.ReconcileVG(ctx, "vg_san")
 	require.Equal(t, "ex", h.Mode("vm1"))
 	h.Engine().DevicesChanged(ctx)
 	events(t, h, "deactivated vg_san/vm1: deactivated on this host outside virtlvm: vg_san/vm1 (needed by guest vm1)")
