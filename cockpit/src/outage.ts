@@ -46,9 +46,11 @@ export function stepsOf(outage: Outage, next?: Outage): Step[] {
   const { host, began, noticed, expired, booted, ended, guests = [] } = outage;
   const fates = guests.map(fateOf);
   const crashes = guests.filter(({ crashed }) => crashed).map(({ name }) => name);
+  // The expiry can be recorded after a restart, which has found it by itself.
+  const isExpiryLate = fates.some(({ time = "" }) => Date.parse(time) < Date.parse(expired ?? ""));
   const timed: Step[] = [
     ...(began ? [{ time: noticed, tone: "neutral", text: "The outage was noticed" } as const] : []),
-    ...(expired ? [{ time: expired, tone: "neutral", text: `The leases of ${host} had expired` } as const] : []),
+    ...(expired && !isExpiryLate ? [{ time: expired, tone: "neutral", text: `The leases of ${host} had expired` } as const] : []),
     ...(booted ? [{ time: booted, tone: "neutral", text: `${host} booted` } as const] : []),
     ...fates.filter(({ time }) => time),
   ];

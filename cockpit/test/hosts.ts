@@ -79,7 +79,7 @@ const steps: Record<string, (page: Page) => Promise<void>> = {
     await typeIntoConsole(page, "ck-red");
     await visit(page, "Guests", "ck-red");
     await act(page, "Add disk", { Size: "32M" });
-    await row(page, "vg_san/ck-red-vdb").waitFor();
+    await section(page, "Disks").getByText("vg_san/ck-red-vdb").waitFor();
     await button(page, "Edit settings").click();
     await enter(page, { Memory: "100T" });
     await page.getByText("no host has more than").waitFor();

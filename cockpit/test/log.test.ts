@@ -94,6 +94,11 @@ test("a silent host that then fails has not returned", () => {
   assert.equal(stepsOf(silent, { ...outage, began: at(900) }).at(-1)?.text, "kvm-b returned after 5 min 30 s");
 });
 
+test("no guest seems to have been restarted before the leases of its host expired", () => {
+  const mentionsLeases = (expired: string) => stepsOf({ ...outage, expired }).some(({ text }) => text.includes("leases"));
+  assert.deepEqual([at(144), at(146)].map(mentionsLeases), [true, false]);
+});
+
 test("the log has events and commands as text, warns of gaps, and follows the changes", async () => {
   gaps = [{ host: "kvm-b", since: at(0), problem: "the host is down" }];
   await visit(page, "Log");

@@ -68,7 +68,8 @@ func TestTopHasARowForEachHost(t *testing.T) {
 	sample := func(seconds int64) []api.HostLoad {
 		counters := &api.LoadCounters{Epoch: "1", CPU: new(2500 * seconds), Disk: &api.Traffic{In: seconds << 20}}
 		idle := api.HostLoad{
-			Host: "idle", Time: noon.Add(time.Duration(seconds) * time.Second), CPUs: 8, Counters: counters, Memory: 16 << 30, MemoryUsed: 1 << 30,
+			Host: "idle", Time: noon.Add(time.Duration(seconds) * time.Second), CPUs: 8, Counters: counters,
+			Memory: 16 << 30, MemoryUsed: 1 << 30,
 		}
 		old := api.HostLoad{Host: "old", Time: idle.Time, CPUs: 4, Counters: counters, Guests: map[string]api.LoadCounters{"1": {}}}
 		return []api.HostLoad{idle, old, {Host: "silent", Problem: "the host does not answer"}}

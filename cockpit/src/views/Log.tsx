@@ -43,8 +43,9 @@ function Type({ entry: { type, event, plan, command_id: id, host } }: { entry: L
   );
 }
 
-function Detail({ entry: { detail, down_seconds: down, repeats, outage } }: { entry: LogEntry }) {
-  const notes = [down && `down for ${formatSpan(down)}`, repeats && `${repeats} times`].filter(Boolean);
+function Detail({ entry: { type, detail, down_seconds: down, repeats, outage } }: { entry: LogEntry }) {
+  const state = type.startsWith("alarm.") ? "raised" : "down";
+  const notes = [down && `${state} for ${formatSpan(down)}`, repeats && `${repeats} times`].filter(Boolean);
   return (
     <>
       {detail && <Message text={detail} />}
