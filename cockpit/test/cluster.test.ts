@@ -184,13 +184,14 @@ test("a guest is created from an image, changed, backed up, deleted and restored
   await confirm(page, "Create guest");
   await section(page, "new").getByText("512 MiB").waitFor();
   await act(page, "Add disk", { Size: "1G" });
-  await act(row(page, "vg_san/new-vdb"), "Resize", { "New size": "2G" });
-  await row(page, "vg_san/new-vdb").getByText("of 2 GiB").waitFor();
-  await act(row(page, "vg_san/new-vdb"), "Detach");
-  await row(page, "vg_san/new-vdb").waitFor({ state: "detached" });
+  const disk = section(page, "Disks").locator(row(page, "vg_san/new-vdb")); // the history names it too
+  await act(disk, "Resize", { "New size": "2G" });
+  await disk.getByText("of 2 GiB").waitFor();
+  await act(disk, "Detach");
+  await disk.waitFor({ state: "detached" });
   await act(page, "Attach volume", { Volume: "vg_san/new-vdb" });
-  await act(row(page, "vg_san/new-vdb"), "Detach");
-  await row(page, "vg_san/new-vdb").waitFor({ state: "detached" });
+  await act(disk, "Detach");
+  await disk.waitFor({ state: "detached" });
   await act(page, "Rename", { "New name": "app" });
   await act(section(page, "Backups of app"), "Back up", { Compress: true });
   await act(page, "Verify");
