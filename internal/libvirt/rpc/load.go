@@ -171,6 +171,7 @@ func (s *loadSample) awaitProgress(guests []meteredGuest) {
 func (g meteredGuest) isSuspect() bool { return g.waits.IsPending() }
 
 func (m *LoadMeter) measure(ctx context.Context, from *running.Observer) (map[string]api.LoadCounters, error) {
+	deadline := time.After(m.patience)
 	now, err := from.Recent()
 	if err != nil {
 		return nil, fmt.Errorf("cannot %s: %w", queryLoad, err)
@@ -187,7 +188,7 @@ func (m *LoadMeter) measure(ctx context.Context, from *running.Observer) (map[st
 	}
 	stall, err := m.begin(ctx, s, guests)
 	if err == nil {
-		m.await(s, stall)
+		m.await(s, stall, deadline)
 	}
 
 	m.mu.Lock()
@@ -241,8 +242,7 @@ func (m *LoadMeter) enqueue(s *loadSample, guests []meteredGuest) {
 }
 
 // await returns when all readers of a sample have ended, or it has taken too long.
-func (m *LoadMeter) await(s *loadSample, stall time.Duration) {
-	deadline := time.After(m.patience)
+func (m *LoadMeter) await(s *loadSample, stall time.Duration, deadline <-chan time.Time) {
 	for m.hasReaders(s) {
 		select {
 		case <-s.progress:
