@@ -52,11 +52,11 @@ function Lines({ title, lines = [] }: { title: string; lines?: Schemas["HostLine
   );
 }
 
-function Cause({ outage: { cause, summary, evidence = [], figures = [], lines, found } }: { outage: Outage }) {
+function Cause({ outage: { summary, evidence = [], figures = [], lines, found } }: { outage: Outage }) {
   return (
     <>
       <p>
-        <strong>Most likely cause:</strong> {cause === "unknown" ? cause : summary}
+        <strong>Most likely cause:</strong> {summary}
       </p>
       {evidence.length > 0 && (
         <ul className="evidence" aria-label="Evidence">
