@@ -148,7 +148,7 @@ func TestLostStorageIsNamedBeforeAndAfterTheReset(t *testing.T) {
 		time.Sleep(time.Minute)
 		o := outageOfA(f)
 		assert.Equal(t, "it has lost its storage", o.Summary)
-		assert.Equal(t, api.FateSurvived, fates(o)["loose"])
+		assert.Equal(t, api.FateUnknown, fates(o)["loose"])
 
 		f.A.Node().Outages.AddLine(api.HostLine{Time: f.A.Now(), Source: signs.Wdmd, Text: "test failed rem 9"})
 		time.Sleep(time.Second) // less than a round
@@ -255,6 +255,9 @@ func TestAShutdownIsNoFailure(t *testing.T) {
 		require.Empty(t, f.GuestsOn(f.A), drain.Error)
 		f.A.Node().Outages.ShutDown(ctx)
 		f.Cut(f.A) // even if it does not release its leases
+		history, err := f.Hosts[2].Node().HostHistory(ctx, "kvm-a")
+		require.NoError(t, err)
+		assert.Zero(t, history.Booted, "it has no uptime")
 		time.Sleep(5 * time.Minute)
 		o := outageOfA(f)
 		assert.Equal(t, api.CauseShutdown, o.Cause)
