@@ -62,7 +62,7 @@ type HostOutage struct {
 	Booted      time.Time `json:"booted,omitzero"`       // when it booted again
 	Ended       time.Time `json:"ended,omitzero"`        // when it returned, or its next outage began
 
-	// One of "shutdown", "storage", "network", "memory", "daemon", "kernel", "watchdog", "sudden" and "unknown".
+	// One of "shutdown", "storage", "network", "memory", "daemon", "kernel", "watchdog", "sudden", "unknown".
 	Cause    string   `json:"cause"`
 	Summary  string   `json:"summary"`            // the most likely cause in words
 	Evidence []string `json:"evidence,omitempty"` // the reasons for it, which quote no line

@@ -98,7 +98,7 @@ var testSupport = []string{
 
 // reserved lists the imports that only the given packages or files may use.
 var reserved = map[string][]string{
-	"github.com/mattn/go-sqlite3": {"internal/journal"},
+	"github.com/mattn/go-sqlite3": {"internal/journal", "internal/cluster/clusterlog"},
 	"virtlvm/internal/daemon":     {"cmd/...", "test/demo/simulated"},
 	// Others use the accessors of libvirt/domain and libvirt/running.
 	"encoding/xml": {
