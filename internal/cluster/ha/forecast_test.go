@@ -207,7 +207,7 @@ func (s *site) fail(ctx context.Context, failed *machine) time.Duration {
 			continue
 		}
 		e := &env.Env{
-			Host: h.name, Log: slog.New(slog.DiscardHandler), Uptime: func() time.Duration { return now },
+			Host: h.name, Log: slog.New(slog.DiscardHandler), Now: time.Now, Uptime: func() time.Duration { return now },
 			Branch: func(ctx context.Context, _ string) context.Context { return ctx },
 		}
 		supervisor := &Supervisor{

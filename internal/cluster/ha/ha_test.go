@@ -68,7 +68,7 @@ func (c *cluster) Reread(_ context.Context, _ string, uuids ...string) error {
 func (c *cluster) supervisor() (*Supervisor, func(time.Duration)) {
 	now := time.Hour
 	e := &env.Env{
-		Host: "b", Log: slog.New(slog.DiscardHandler), Uptime: func() time.Duration { return now },
+		Host: "b", Log: slog.New(slog.DiscardHandler), Now: time.Now, Uptime: func() time.Duration { return now },
 		Branch: func(ctx context.Context, _ string) context.Context { return ctx },
 	}
 	s := &Supervisor{Env: e, Health: health.NewBoard(e), Registry: c, Unable: func(context.Context) error { return nil }}

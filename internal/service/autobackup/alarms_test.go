@@ -19,7 +19,7 @@ import (
 )
 
 func TestAPolicyRaisesOneAlarmWithEveryCause(t *testing.T) {
-	e := &env.Env{}
+	e := &env.Env{Now: time.Now}
 	e.Log = slog.New(slog.DiscardHandler)
 	board := health.NewBoard(e)
 	d := policy.Document{Guests: map[string]policy.Guest{}}
@@ -55,7 +55,7 @@ func TestAFullShareIsNotCalledUnshared(t *testing.T) {
 	for why, want := range map[error]string{
 		syscall.ENOSPC: "backup-directory", syscall.EDQUOT: "backup-directory", backups.ErrUnshared: "backup-unshared",
 	} {
-		e := &env.Env{}
+		e := &env.Env{Now: time.Now}
 		e.Log = slog.New(slog.DiscardHandler)
 		board := health.NewBoard(e)
 		sharing := &Sharing{
