@@ -150,10 +150,13 @@ test("a volume is created, and deleted only after its name was typed", async () 
 });
 
 test("a command is found and shows its history", async () => {
-  await visit(page, "Commands");
+  await visit(page, "Log");
   await row(page, "volume.delete").getByText("succeeded").first().waitFor();
-  await inspect(page, "audit");
-  await button(page, "All commands").click();
+  await inspect(page, "cluster-log");
+  await page.getByLabel("Search the log").fill("VOLUME.create data");
+  await row(page, "volume.delete").first().waitFor({ state: "detached" });
+  await row(page, "volume.create").first().waitFor();
+  await visit(page, "Commands");
   await page.getByLabel("Search commands").waitFor();
   await row(page, "volume.create").waitFor();
   await row(page, "kvm-a").first().waitFor();
@@ -181,13 +184,14 @@ test("a guest is created from an image, changed, backed up, deleted and restored
   await confirm(page, "Create guest");
   await section(page, "new").getByText("512 MiB").waitFor();
   await act(page, "Add disk", { Size: "1G" });
-  await act(row(page, "vg_san/new-vdb"), "Resize", { "New size": "2G" });
-  await row(page, "vg_san/new-vdb").getByText("of 2 GiB").waitFor();
-  await act(row(page, "vg_san/new-vdb"), "Detach");
-  await row(page, "vg_san/new-vdb").waitFor({ state: "detached" });
+  const disk = section(page, "Disks").locator(row(page, "vg_san/new-vdb")); // the history names it too
+  await act(disk, "Resize", { "New size": "2G" });
+  await disk.getByText("of 2 GiB").waitFor();
+  await act(disk, "Detach");
+  await disk.waitFor({ state: "detached" });
   await act(page, "Attach volume", { Volume: "vg_san/new-vdb" });
-  await act(row(page, "vg_san/new-vdb"), "Detach");
-  await row(page, "vg_san/new-vdb").waitFor({ state: "detached" });
+  await act(disk, "Detach");
+  await disk.waitFor({ state: "detached" });
   await act(page, "Rename", { "New name": "app" });
   await act(section(page, "Backups of app"), "Back up", { Compress: true });
   await act(page, "Verify");
@@ -483,8 +487,10 @@ test("a user without access to the read-write socket cannot act", async () => {
   }
   await visit(viewer, "Notifications");
   await viewer.getByText("Listing the targets needs administrative access").waitFor();
-  await visit(viewer, "Commands");
-  await viewer.getByText("Only root and the group virtlvm may read this history").waitFor();
+  for (const view of ["Log", "Commands"] as const) {
+    await visit(viewer, view);
+    await section(viewer, view).getByText("Only root and the group virtlvm may read this history").waitFor();
+  }
   await viewer.close();
 });
 
@@ -498,9 +504,19 @@ test("a host dies, and its protected guest is restarted", async () => {
   await section(page, "Alarms").getByText("kvm-a is down").waitFor();
   await cell("kvm-b", guest).waitFor();
   await inspect(page, "dead");
+
+  await visit(page, "Hosts", "kvm-a");
+  const outage = page.getByRole("article", { name: "kvm-a failed" });
+  await outage.getByText(`${guest} was restarted on kvm-b after an outage of`).waitFor();
+  await outage.getByText("kvm-a has not returned").waitFor();
+  await inspect(page, "cluster-outage");
+  await outage.getByRole("link", { name: guest }).first().click();
+  await row(page, "guest.restarted").waitFor();
+  await section(page, guest).getByText("Uptime").waitFor();
 });
 
 test("the dead host's alarm is silenced, and the host is removed", async () => {
+  await visit(page, "Overview");
   const alarm = section(page, "Alarms").locator(".pf-v6-c-alert", { hasText: "kvm-a is down" });
   await send(alarm, "Silence");
   await alarm.getByText("Silenced until").waitFor();
