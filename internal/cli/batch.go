@@ -176,6 +176,7 @@ func (b batch) each(parallel int, work func(*guestRun) error) {
 				r.err = errors.New("it was not begun, because the command was interrupted")
 				if b.c.Err() == nil {
 					r.err = work(r)
+					b.skipIfNeedless(r)
 				}
 				ended.Add(1)
 				return nil
@@ -196,6 +197,18 @@ func (b batch) each(parallel int, work func(*guestRun) error) {
 			return
 		case <-time.After(b.p.pause / 4):
 		}
+	}
+}
+
+// skipIfNeedless turns a refusal into a skip if the guest is in the requested state.
+func (b batch) skipIfNeedless(r *guestRun) {
+	isMissing := r.command.ID == 0 && api.KindOf(r.err) == api.KindNotFound
+	if !isMissing || b.job.needlessIfMissing == nil {
+		return
+	}
+	r.skipped = b.job.needlessIfMissing(b.c, b.conn, r.name)
+	if r.skipped != "" {
+		r.err = nil
 	}
 }
 

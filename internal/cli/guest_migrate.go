@@ -31,6 +31,8 @@ func (p *program) guestMigrateCommand() *cli.Command {
 		switch {
 		case g.State != api.Unknown && g.Host == c.String("to-host"):
 			return "it is already on " + g.Host
+		case c.Bool("offline") && g.State == api.GuestShutOff && slices.Equal(g.DefinedOn, []string{c.String("to-host")}):
+			return "it is already on " + g.DefinedOn[0]
 		case c.Bool("offline"):
 			return ""
 		}

@@ -97,8 +97,8 @@ func optionalHosts(c *cli.Context, flag string) (hosts *[]string, err error) {
 func (p *program) haDisableCommand() *cli.Command {
 	job := guestJob{kind: api.KindHADisable, parallel: parallelCommands, trustsNames: true}
 	job.arguments = func(_ *cli.Context, guest string) (any, error) { return api.RegisterArgs{Guest: guest}, nil }
-	job.needless = func(_ *cli.Context, g api.ClusterGuest, named bool) string {
-		if !named && !g.Registered && g.Problem == "" {
+	job.needless = func(_ *cli.Context, g api.ClusterGuest, _ bool) string {
+		if !g.Registered && g.Problem == "" {
 			return "it is not registered"
 		}
 		return ""

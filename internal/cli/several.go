@@ -23,6 +23,8 @@ type guestJob struct {
 	configure func(c *cli.Context, job *guestJob) error
 	// needless returns why there is nothing to do for one of several guests, or "". named is false if a pattern or option has selected it.
 	needless func(c *cli.Context, g api.ClusterGuest, named bool) string
+	// needlessIfMissing, if set, is needless for a guest whose command was refused because something was not found.
+	needlessIfMissing func(c *cli.Context, conn *client.Client, guest string) string
 	// selected, if set, learns all selected guests before anything is done for any of them, and can refuse them.
 	selected func(*cli.Context, []api.ClusterGuest) error
 	// question, if it returns any text, is asked in a terminal. guests is "guest NAME", or "these N guests".

@@ -159,8 +159,18 @@ func configureRevert(c *cli.Context, job *guestJob) error {
 	return nil
 }
 
+// unlessSnapshotExists is a guestJob.needlessIfMissing. A list that cannot be read proves nothing.
+func unlessSnapshotExists(c *cli.Context, conn *client.Client, guest string) string {
+	name := c.String("name")
+	snapshots, err := limited(c, slow, func(ctx context.Context) ([]api.GuestSnapshot, error) { return conn.Snapshots(ctx, guest) })
+	if err != nil || slices.ContainsFunc(snapshots, func(s api.GuestSnapshot) bool { return s.Name == name }) {
+		return ""
+	}
+	return fmt.Sprintf("it has no snapshot %q", name)
+}
+
 func (p *program) snapshotDeleteCommand() *cli.Command {
-	job := guestJob{kind: api.KindSnapshotDelete, parallel: parallelCopies}
+	job := guestJob{kind: api.KindSnapshotDelete, parallel: parallelCopies, needlessIfMissing: unlessSnapshotExists}
 	job.arguments = func(c *cli.Context, guest string) (any, error) {
 		return api.GuestSnapshotArgs{Guest: guest, Name: c.String("name")}, nil
 	}
