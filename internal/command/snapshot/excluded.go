@@ -121,19 +121,20 @@ func (k base) driveChanges(
 	return replaced, added, nil
 }
 
-// presentDrives returns the usable <disk> elements of the definition of a stopped guest, by target.
+// presentDrives returns the usable <disk> elements of the guest's definition, by target.
 func (k base) presentDrives(ctx context.Context, guest *subject) (map[string]string, error) {
-	if guest.dom == nil || guest.running {
-		return map[string]string{}, nil
+	defined, err := k.onceStopped(guest)
+	if err != nil || defined == nil {
+		return map[string]string{}, err
 	}
-	doc, err := k.Local().Document(guest.dom.Name)
+	doc, err := k.Local().Document(defined.Name)
 	if err != nil {
 		return nil, err
 	}
 
 	var unusable []string
-	for _, disk := range guest.dom.Disks {
-		usable, err := k.usable(ctx, guest.dom, disk)
+	for _, disk := range defined.Disks {
+		usable, err := k.usable(ctx, defined, disk)
 		if err != nil {
 			return nil, err
 		}
@@ -150,6 +151,14 @@ func (k base) presentDrives(ctx context.Context, guest *subject) (map[string]str
 		delete(elements, target)
 	}
 	return elements, nil
+}
+
+// onceStopped returns the configuration that a guest has on this host when it does not run, or nil.
+func (k base) onceStopped(guest *subject) (*domain.Domain, error) {
+	if !guest.running {
+		return guest.dom, nil
+	}
+	return k.Local().Definition(guest.Guest, guest.UUID)
 }
 
 // usable reports whether the storage lets a guest start with a disk.
