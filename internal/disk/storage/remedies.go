@@ -55,6 +55,25 @@ func isProtected(v Volume, u api.VolumeUse) bool {
 	return u.Problem == "" && slices.Contains(v.records().Protected, u.UUID)
 }
 
+// isProtectedData excludes what a protected guest merely reads, such as an ISO image or a template.
+func isProtectedData(v Volume, u api.VolumeUse) bool {
+	isBorrowed := !v.InSnapshots() && (isBacking(v, u) || isReadDisk(v, u))
+	return isProtected(v, u) && !isBorrowed
+}
+
+func isReadDisk(v Volume, u api.VolumeUse) bool { return isDisk(v, u) && !isWrittenDisk(v, u) }
+
+// freeFromProtectedGuest leaves the protection on unless the volume has the guest's own data.
+func freeFromProtectedGuest(v Volume) string {
+	switch {
+	case len(v.allUses(isProtectedData)) > 0:
+		return sayFor(isProtectedData, "first turn that off with 'virtlvm guest set {guest} --unprotect'")(v)
+	case len(v.allUses(isReadDisk)) > 0:
+		return sayFor(isReadDisk, "first eject or detach it with 'virtlvm guest detach {guest} {volume} --persistent'")(v)
+	}
+	return flattenDependents(v)
+}
+
 // forEach lists the commands for the first few arguments.
 func forEach(arguments []string, advise func(argument string) string) string {
 	var commands []string

@@ -31,3 +31,22 @@ func TestPreviousVolumeThatIsAttachedReadOnlyIsDetached(t *testing.T) {
 	}
 	assert.Contains(t, detach(v), "'virtlvm guest detach web1 vg/old --persistent'")
 }
+
+func TestProtectionIsTurnedOffOnlyForTheGuestsOwnData(t *testing.T) {
+	for want, use := range map[string]api.VolumeUse{
+		"'virtlvm guest set web1 --unprotect'":          {Part: api.PartDisk, Role: string(model.RoleWritable)},
+		"'virtlvm guest detach web1 vg/a --persistent'": {Part: api.PartDisk, Role: string(model.RoleReadOnly)},
+		"'virtlvm volume flatten web1:vda'":             {Part: api.PartBacking, Role: string(model.RoleWritable)},
+	} {
+		use.Guest = "web1"
+		use.UUID = "1"
+		use.Target = "vda"
+		v := Volume{
+			Volume:  model.Volume{VG: "vg", LV: "a"},
+			Uses:    []api.VolumeUse{use},
+			Records: func() Records { return Records{Protected: []string{"1"}} },
+		}
+		assert.NotEmpty(t, ofProtectedGuest(v))
+		assert.Contains(t, freeFromProtectedGuest(v), want)
+	}
+}

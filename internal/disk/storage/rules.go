@@ -51,7 +51,6 @@ type rule struct {
 func rules() []rule {
 	const inUse, unsupported = api.KindInUse, api.KindUnsupported
 	resume := sayFor(isSaved, "start the guest with 'virtlvm guest start {guest}', and add --discard-saved to give up its saved memory")
-	unprotect := sayFor(isProtected, "first turn that off with 'virtlvm guest set {guest} --unprotect'")
 	return []rule{
 		{
 			^Operation(0), inUse, clusterRecord,
@@ -62,7 +61,7 @@ func rules() []rule {
 			say("wait until the data has been copied or, if the guest is shut off, copy it with 'virtlvm volume flatten {volume}'"),
 		},
 		{^Operation(0), inUse, guestRecord, removeRecord},
-		{Delete | Overwrite | Shrink, inUse, ofProtectedGuest, unprotect},
+		{Delete | Overwrite | Shrink, inUse, ofProtectedGuest, freeFromProtectedGuest},
 		{Delete, inUse, unlessReplaced(snapshotLayer), deleteSnapshots},
 		{Move | MoveLive, inUse, snapshotLayer, moveWithSnapshots},
 		{invalidate&^Delete | Protect | Flatten, inUse, snapshotLayer, deleteSnapshots},
