@@ -79,6 +79,11 @@ func (h *FS) Plan(ctx context.Context, path string, need int64, forQEMU bool) (T
 	if err != nil {
 		return Target{}, err
 	}
+	if forQEMU {
+		if err := h.checkQEMUEnters(ctx, filepath.Dir(path)); err != nil {
+			return Target{}, err
+		}
+	}
 	return t, nil
 }
 
