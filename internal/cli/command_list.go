@@ -107,9 +107,10 @@ func elapsed(c api.Command) string {
 	return duration(c.Finished.Sub(c.Created))
 }
 
-// exit returns the exit code of the command's program, or "".
+// exit returns the exit code of a step's program, or "".
 func exit(c api.Command) string {
-	if c.ExitCode < 0 || c.Finished.IsZero() {
+	isStep := c.Side == ""
+	if !isStep || c.ExitCode < 0 || c.Finished.IsZero() {
 		return ""
 	}
 	return number(c.ExitCode)

@@ -130,6 +130,9 @@ func scanCommand(rows *sql.Rows) (api.Command, error) {
 		c.Side, c.OnDisconnect = "", ""
 		return c, nil
 	}
+	if hasSucceeded := !c.Finished.IsZero() && c.Error == ""; hasSucceeded { // it has no program, so the row has -1
+		c.ExitCode = 0
+	}
 	c.Summary = summary.Lines(cmp.Or(c.Error, c.Outcome))
 	c.Error, c.Outcome = api.JoinWarnings(c.Error, c.Warnings), api.JoinWarnings(c.Outcome, c.Warnings)
 	c.Deadline, c.Changed, c.Next = fromMillis(deadline), fromMillis(changed), fromMillis(next)
