@@ -92,9 +92,12 @@ type Placer interface {
 	Place(ctx context.Context, args json.RawMessage) (host string, err error)
 }
 
-// Preempter is a Kind that takes precedence over other commands. The origin calls Preempt before it places and plans a
-// request, but not for a preview. Its warnings become those of a command that runs on the origin.
+// Preempter is a Kind that takes precedence over other commands. Its previews disregard the work that Preempt would end, so that
+// the origin can refuse a request before anything has given way to it.
 type Preempter interface {
+	// IsObstructed reports whether Preempt would interrupt anything. It changes nothing.
+	IsObstructed(ctx context.Context, args json.RawMessage) bool
+	// Preempt precedes the placement and the plan of a submission. Its warnings become those of a command that runs on the origin.
 	Preempt(ctx context.Context, args json.RawMessage)
 }
 

@@ -27,11 +27,8 @@ const longestTimeout = 30 * 24 * time.Hour
 func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest string) (api.Command, error) {
 	ctx = inOperation(view.New(ctx))
 	var preempted []api.Warning
-	if p, ok := m.Kinds[req.Kind].(Preempter); ok {
-		if err := m.permit(ctx, by, req.Kind, req.Args); err != nil {
-			return api.Command{}, err
-		}
-		p.Preempt(api.CollectWarnings(ctx, &preempted), confirmationOf(req.Args).args)
+	if err := m.preempt(ctx, req, by, &preempted); err != nil {
+		return api.Command{}, err
 	}
 	if err := m.place(WithCause(ctx, by), &req); err != nil {
 		return api.Command{}, err
@@ -71,6 +68,10 @@ func (m *Manager) Preview(ctx context.Context, req api.CommandRequest) (api.Comm
 	if view.BatchOf(ctx) == "" {
 		ctx = view.New(ctx)
 	}
+	return m.preview(ctx, req)
+}
+
+func (m *Manager) preview(ctx context.Context, req api.CommandRequest) (api.CommandPlan, error) {
 	if err := m.place(context.WithValue(ctx, assumedKey{}, req.Assume), &req); err != nil {
 		return api.CommandPlan{}, err
 	}

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lease"
@@ -44,9 +45,28 @@ const (
 	restartPullTimeout = 2 * time.Second
 )
 
-// Contended implements lifecycle.Registry. It reports whether a scheduled backup has given way to the start.
-func (r *Registry) Contended(ctx context.Context, guest string) bool {
-	return r.Yield != nil && r.Yield(ctx, guest)
+// Contended implements lifecycle.Registry. It reports whether a scheduled backup has given way to the start. It first makes those
+// checks of Starting that need no lock.
+func (r *Registry) Contended(ctx context.Context, dom *domain.Domain) (bool, error) {
+	if r.Yield == nil {
+		return false, nil
+	}
+	entry, isRegistered := r.Lookup(dom.UUID)
+	if !isRegistered {
+		return r.Yield(ctx, dom.Name), nil
+	}
+	if _, isLeased := r.engine.Locks.For(entry.Volume.VG).(*locking.Sanlock); isLeased {
+		if err := r.RequireWatchdog(ctx); err != nil {
+			return false, err
+		}
+	}
+
+	guest := r.readRegistration(ctx, dom.UUID, entry.Volume.VG)
+	hasConflicts := guest != nil && len(guest.Conflicts) > 0
+	if hasConflicts && guest.Run.SavedOn() == "" && !r.Restarting(dom.UUID) { // neither a resume nor a restart
+		return false, r.conflictError(dom.Name, guest)
+	}
+	return r.Yield(ctx, dom.Name), nil
 }
 
 // Starting implements lifecycle.Registry. It refuses a definition that is not the newest, brings the state up to date

@@ -32,6 +32,8 @@ type Host struct {
 	Shortcuts   Shortcuts
 	// Tagged returns the volumes that had a tag when they were last listed. It may be nil.
 	Tagged func(tag string) []model.Volume
+	// BackupGivesWay, if set, selects the guests whose backup job is disregarded, because it ends before the caller acts.
+	BackupGivesWay func(uuid string) bool
 }
 
 // Shortcuts find the guests with a name or a UUID without reading all others. Either function may be nil.
@@ -79,10 +81,19 @@ func (h Host) process(name string) (g running.Guest, present bool, err error) {
 	}
 	for _, g := range snap.ByUUID {
 		if g.Name == name && g.Alive != running.Gone {
-			return g, true, nil
+			return h.withoutYieldingBackup(g), true, nil
 		}
 	}
 	return g, false, nil
+}
+
+// withoutYieldingBackup returns a guest as it will be once its backup has given way.
+func (h Host) withoutYieldingBackup(g running.Guest) running.Guest {
+	if h.BackupGivesWay != nil && g.Job.Async == domain.JobBackup && h.BackupGivesWay(g.UUID) {
+		g.Job = running.Job{}
+		g.BlockJobs = false
+	}
+	return g
 }
 
 // Active returns a running or paused guest. It refuses one that libvirt is migrating, saving or backing up, but a block job concerns

@@ -40,7 +40,7 @@ func All(d deps.Deps) map[string]command.Kind {
 			kind = rootOnly{kind, cmp.Or(t.Access.Action, "run "+t.Name)}
 		}
 		if t.Preempts {
-			kind = urgent{kind, d, t.Name, t.Clear}
+			kind = urgent{kind, d, t.Name, t.Obstacles}
 		}
 		all[t.Name] = kind
 	}
@@ -86,20 +86,37 @@ func (k rootOnly) Plan(ctx context.Context, args json.RawMessage) (command.Plan,
 	return k.typed.Plan(ctx, args)
 }
 
+// urgent implements command.Preempter.
 type urgent struct {
 	typed
-	deps  deps.Deps
-	name  string
-	clear func(context.Context, json.RawMessage)
+	deps      deps.Deps
+	name      string
+	obstacles command.Preempter // besides the scheduled backups; may be nil
+}
+
+// claim selects the scheduled work that gives way to a request.
+func (k urgent) claim(args json.RawMessage) (claim backupcreate.Claim, hasClaim bool) {
+	var subject struct{ Guest, Host string }
+	if json.Unmarshal(args, &subject) != nil {
+		return claim, false
+	}
+	hasClaim = subject.Guest != "" || subject.Host != "" || k.name == api.KindClusterShutdown
+	return backupcreate.Claim{Guest: subject.Guest, Host: subject.Host, For: k.name}, hasClaim
+}
+
+func (k urgent) IsObstructed(ctx context.Context, args json.RawMessage) bool {
+	if claim, hasClaim := k.claim(args); hasClaim && backupcreate.WouldYield(ctx, k.deps, claim) {
+		return true
+	}
+	return k.obstacles != nil && k.obstacles.IsObstructed(ctx, args)
 }
 
 func (k urgent) Preempt(ctx context.Context, args json.RawMessage) {
-	var a struct{ Guest, Host string }
-	if json.Unmarshal(args, &a) == nil && (a.Guest+a.Host != "" || k.name == api.KindClusterShutdown) {
-		backupcreate.Yield(ctx, k.deps, backupcreate.Claim{Guest: a.Guest, Host: a.Host, For: k.name})
+	if claim, hasClaim := k.claim(args); hasClaim {
+		backupcreate.Yield(ctx, k.deps, claim)
 	}
-	if k.clear != nil {
-		k.clear(ctx, args)
+	if k.obstacles != nil {
+		k.obstacles.Preempt(ctx, args)
 	}
 }
 

@@ -64,6 +64,7 @@ func (k reboot) Place(ctx context.Context, a api.StopArgs) (string, error) {
 }
 
 func (k reboot) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {
+	k.Deps = deps.AheadOfBackups(ctx, k.Deps)
 	g, err := k.Lookup().Resolve(ctx, a.Guest)
 	if err == nil {
 		err = cmp.Or(g.CheckLocated(), g.CheckHere())
@@ -103,7 +104,7 @@ func (k reboot) check(ctx context.Context, g lookup.Guest, a api.StopArgs) error
 	case now.State != deps.StateRunning && !a.Force:
 		return deps.InUse("guest %s is %s, so it cannot shut down; run %s, or add --force",
 			a.Guest, now.State, api.Advise("virtlvm guest resume %s", a.Guest))
-	case k.busy(ctx, g.UUID) && !k.isOnlyBackfilled(ctx, g.UUID):
+	case k.busy(ctx, g.UUID) && !k.isOnlyBackfilled(ctx, g.UUID) && !deps.GivesWay(ctx, k.Deps, g.UUID):
 		return deps.InUse("another command is working on guest %s; see 'virtlvm command list'", a.Guest)
 	}
 	if err := k.checkStart(ctx, g, dom); err != nil {

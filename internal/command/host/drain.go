@@ -28,6 +28,7 @@ type drain struct{ bulk.Batch }
 func (drain) Place(_ context.Context, a api.DrainArgs) (string, error) { return placeOn(a.Host) }
 
 func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) {
+	k.Deps = deps.AheadOfBackups(ctx, k.Deps)
 	p, err := k.NewPlan(ctx, a.Host, a.Parallel, a.MigrationOptions)
 	if err != nil {
 		return command.Plan{}, err

@@ -68,14 +68,27 @@ func (k drain) abortJobs(ctx context.Context, g running.Guest) error {
 	return nil
 }
 
-// cancelCopies is the deps.Type.Clear of a drain. It does nothing unless this host is shutting down.
-func (k drain) cancelCopies(ctx context.Context, encoded json.RawMessage) {
+// copies are the deps.Type.Obstacles of a drain.
+type copies struct{ drain }
+
+// obstructedGuests returns the guests whose copies give way to a request. There are none unless this host is shutting down.
+func (k copies) obstructedGuests(ctx context.Context, encoded json.RawMessage) []running.Guest {
 	var args api.DrainArgs
 	isOwnShutdown := deps.DecodeArgs(encoded, &args) == nil && args.Shutdown && args.Host == k.Host && k.GoingDown()
 	if !isOwnShutdown {
-		return
+		return nil
 	}
-	guests := k.heldByCopies(ctx)
+	return k.heldByCopies(ctx)
+}
+
+// IsObstructed implements command.Preempter.
+func (k copies) IsObstructed(ctx context.Context, args json.RawMessage) bool {
+	return len(k.obstructedGuests(ctx, args)) > 0
+}
+
+// Preempt implements command.Preempter.
+func (k copies) Preempt(ctx context.Context, args json.RawMessage) {
+	guests := k.obstructedGuests(ctx, args)
 	if len(guests) == 0 || !k.othersStayUp(ctx) {
 		return
 	}

@@ -14,7 +14,7 @@ func Types(d deps.Deps) []deps.Type {
 	drainer := drain{bulk.Migrations(c, recordDrain)}
 	return []deps.Type{
 		{
-			Name: api.KindHostDrain, Access: deps.Members, Preempts: true, Clear: drainer.cancelCopies, Kind: deps.Typed(drainer),
+			Name: api.KindHostDrain, Access: deps.Members, Preempts: true, Obstacles: copies{drainer}, Kind: deps.Typed(drainer),
 			Recovery: deps.RecoveredAs(api.KindGuestMigrate),
 		},
 		{Name: api.KindHostEvacuate, Access: deps.Members, Kind: deps.Typed(evacuate{c, &refusals{}}), Recovery: deps.OnlyRunState},

@@ -13,8 +13,9 @@ import (
 type Registry interface {
 	// Preparing decides the start of any guest, registered or not, before its top images are locked.
 	Preparing(ctx context.Context, d *domain.Domain, images []inventory.Image) error
-	// Contended follows a start that has found a volume locked. It reports whether the holder has given way.
-	Contended(ctx context.Context, guest string) bool
+	// Contended follows a start that has found a volume locked. It reports whether the holder has given way. The holder
+	// is not asked if the start would be refused anyway; the error says why.
+	Contended(ctx context.Context, dom *domain.Domain) (bool, error)
 	// Starting decides a start or an incoming migration once the volumes are held.
 	Starting(ctx context.Context, d *domain.Domain) error
 	Started(ctx context.Context, uuid string)

@@ -157,7 +157,13 @@ func (hk *Hooks) mustBeGone(d *domain.Domain) error {
 func (hk *Hooks) acquire(ctx context.Context, request activation.Request, d *domain.Domain) ([]inventory.Image, error) {
 	request.Check = func(ctx context.Context, top []inventory.Image) error { return hk.Registry.Preparing(ctx, d, top) }
 	images, err := hk.Acquirer.AcquireDomain(ctx, request, hk.Resolver.Walks(d))
-	holderGaveWay := api.KindOf(err) == api.KindHeld && hk.Registry.Contended(ctx, d.Name)
+	if api.KindOf(err) != api.KindHeld {
+		return images, err
+	}
+	holderGaveWay, refusal := hk.Registry.Contended(ctx, d)
+	if refusal != nil {
+		return nil, api.WrapError(api.KindHeld, err.Error()+"; also, "+refusal.Error(), err)
+	}
 	if holderGaveWay {
 		return hk.Acquirer.AcquireDomain(ctx, request, hk.Resolver.Walks(d))
 	}

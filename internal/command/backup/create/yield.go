@@ -29,6 +29,8 @@ type Claim struct {
 	For   string `json:"for"`             // such as "guest.start"
 	// Tests restricts it to the tests, which take memory.
 	Tests bool `json:"tests,omitempty"`
+	// Probe only asks whether there is such work. A host with 0.6.0 ignores it and interrupts at once, which its plans require.
+	Probe bool `json:"probe,omitempty"`
 }
 
 // PeerRoute answers the Yield of another host.
@@ -38,6 +40,12 @@ func PeerRoute(d deps.Deps) api.PeerRoute {
 
 func answerYield(d deps.Deps) hosts.Handler[Claim, bool] {
 	return func(ctx context.Context, _ string, c Claim) (bool, error) { return c.interrupt(ctx, d), nil }
+}
+
+// WouldYield reports whether Yield would interrupt any command.
+func WouldYield(ctx context.Context, d deps.Deps, c Claim) bool {
+	c.Probe = true
+	return Yield(ctx, d, c)
 }
 
 // Yield interrupts commands, waits for their end, and reports whether there were any. Their policies repeat them. If a
@@ -65,12 +73,20 @@ func Yield(ctx context.Context, d deps.Deps, c Claim) bool {
 }
 
 func (c Claim) interrupt(ctx context.Context, d deps.Deps) bool {
-	return d.Commands().Interrupt(ctx, Interruption+": "+c.For, func(running command.Command) bool {
-		if running.Kind == api.KindBackupTest {
-			return c.Guest == ""
-		}
-		var p createPlan
-		return !c.Tests && running.Kind == api.KindBackupCreate && deps.DecodePlan(running, &p) == nil && p.Scheduled != nil &&
-			cmp.Or(c.Guest, p.Guest) == p.Guest && (c.For != api.KindGuestStart || !p.Running)
-	})
+	if c.Probe {
+		return slices.ContainsFunc(d.Commands().Executing(ctx), c.selects)
+	}
+	return d.Commands().Interrupt(ctx, Interruption+": "+c.For, c.selects)
+}
+
+func (c Claim) selects(running command.Command) bool {
+	if running.Kind == api.KindBackupTest {
+		return c.Guest == ""
+	}
+	var p createPlan
+	if c.Tests || !deps.IsScheduledBackup(running) || deps.DecodePlan(running, &p) != nil {
+		return false
+	}
+	isNeedless := c.For == api.KindGuestStart && p.Running
+	return cmp.Or(c.Guest, p.Guest) == p.Guest && !isNeedless
 }

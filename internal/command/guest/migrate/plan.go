@@ -52,6 +52,7 @@ type MigrationPlan struct {
 
 // Plan implements deps.Command.
 func (k Migration) Plan(ctx context.Context, args api.MigrateArgs) (command.Plan, error) {
+	k.Deps = deps.AheadOfBackups(ctx, k.Deps)
 	return k.PlanWithout(ctx, args, nil)
 }
 

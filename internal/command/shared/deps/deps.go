@@ -245,6 +245,8 @@ type Deps struct {
 	Commands func() *command.Manager
 	// Types is all.Types, which the command packages cannot import.
 	Types func(Deps) []Type
+
+	backupGivesWay func(uuid string) bool // see AheadOfBackups
 }
 
 // GuestTarget is a guest as a target of a command.

@@ -13,8 +13,9 @@ import (
 func (d Deps) Local() lookup.Host {
 	return lookup.Host{
 		Name: d.Host, Guests: d.Guests, Definitions: d.Definitions, Dir: d.Dirs.Definitions, Resolver: d.Resolver, Runs: running.RunsIn(d.Dirs.State),
-		Shortcuts: d.Shortcuts,
-		Tagged:    func(tag string) []model.Volume { return d.Engine.CachedTagged(tag) },
+		Shortcuts:      d.Shortcuts,
+		BackupGivesWay: d.backupGivesWay,
+		Tagged:         func(tag string) []model.Volume { return d.Engine.CachedTagged(tag) },
 	}
 }
 

@@ -1,11 +1,6 @@
 package deps
 
-import (
-	"context"
-	"encoding/json"
-
-	"virtlvm/internal/command"
-)
+import "virtlvm/internal/command"
 
 // Type declares a command type. Package all registers the results of every exported function of a command package that
 // has the signature func(Deps) []Type.
@@ -15,10 +10,11 @@ type Type struct {
 	Access Access
 	// Recovery is required.
 	Recovery Recovery
-	// Preempts lets the type interrupt the scheduled backups of the guest or host in its arguments.
+	// Preempts lets the type interrupt the scheduled backups of the guest or host in its arguments. If they would make its
+	// plan fail, that plan uses AheadOfBackups.
 	Preempts bool
-	// Clear, if set with Preempts, then interrupts whatever else is in the way of a request.
-	Clear func(ctx context.Context, args json.RawMessage)
+	// Obstacles, if set with Preempts, then interrupts whatever else is in the way of a request.
+	Obstacles command.Preempter
 	// Outdated is set by a type whose argument "volume" or "source" is an existing volume.
 	Outdated OutdatedRule
 }
