@@ -23,6 +23,8 @@ var (
 	link        = regexp.MustCompile(`\]\(([^)\s]+)\)`)
 	heading     = regexp.MustCompile(`(?m)^#+ (.+)$`)
 	punctuation = regexp.MustCompile(`[^\pL\pN _-]`)
+	// concatenation separates the parts of a string that is wrapped.
+	concatenation = regexp.MustCompile(`" *\+\s*"`)
 	// manualPath matches a page in the source or on a host, and a heading that a message names before it.
 	manualPath = regexp.MustCompile(`(?:'([A-Z][^'\n]*)' in /usr/share/)?\bdoc(s|/virtlvm)/([\w/-]+\.(?:md|yaml)(?:#[\w-]+)?)`)
 )
@@ -44,11 +46,13 @@ func resolves(tree fs.FS, target string) bool {
 	return err == nil && slices.ContainsFunc(headings, func(h []string) bool { return anchor == anchorOf(h[1]) })
 }
 
+func joinLiterals(source string) string { return concatenation.ReplaceAllString(source, "") }
+
 // namedPages returns the pages that a text names by their path in the source, and those that it names by their path on a host.
 // Both are relative to the manual.
 func namedPages(text string) (inSource, installed []string) {
 	// Man pages escape hyphens.
-	for _, m := range manualPath.FindAllStringSubmatch(strings.ReplaceAll(text, `\-`, "-"), -1) {
+	for _, m := range manualPath.FindAllStringSubmatch(strings.ReplaceAll(joinLiterals(text), `\-`, "-"), -1) {
 		section, isInSource, page := m[1], m[2] == "s", m[3]
 		if section != "" {
 			page += "#" + anchorOf(section)

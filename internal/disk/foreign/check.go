@@ -15,7 +15,7 @@ var ErrChanged = errors.New("the source has changed")
 
 // Remedy is the advice for a guest whose source has changed.
 const Remedy = "shut down the old guest, delete the new one and import it again; " +
-	"to rescue its data first, see \"If the source has changed\" in the guide Leave VMware or Proxmox"
+	"to rescue its data first, see 'Start at once' in /usr/share/doc/virtlvm/how-to/import-export.md"
 
 // Check returns nil unless a volume is still being imported, and this host cannot confirm that its sources are unchanged.
 func Check(ctx context.Context, files *hostfile.FS, v model.Volume) error {
