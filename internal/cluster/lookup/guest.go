@@ -112,7 +112,7 @@ func (g Guest) CheckHere() error {
 	case g.lockedElsewhere:
 		return g.unlocated
 	case g.Running() && g.Host != g.here:
-		return inUse("guest %s is running on %s; run the command there, or omit --host", g.asked, g.Host)
+		return inUse("guest %s is running on %s; repeat the command with --host %[2]s", g.asked, g.Host)
 	case g.Name != g.asked && g.Host == g.here:
 		return inUse("guest %s is named %s on %s, %s; use that name", g.asked, g.Name, g.Host, g.Origin)
 	}
@@ -132,8 +132,8 @@ func (g Guest) CheckCurrent() error {
 		return g.CheckCertain()
 	}
 	if differing := differences(local, g.Copy); len(differing) > 0 && g.dispute == "" {
-		return inUse("the definition of guest %s on %s is not the one on %s, %s: %s; omit --host, or %s",
-			g.asked, g.here, g.Host, g.Origin, strings.Join(differing, "; "), resolveAdvice(g.asked, "HOST"))
+		return inUse("the definition of guest %s on %s is not the one on %s, %s: %s; repeat the command with --host %s, or %s",
+			g.asked, g.here, g.Host, g.Origin, strings.Join(differing, "; "), g.Host, resolveAdvice(g.asked, "HOST"))
 	}
 	return nil
 }
@@ -141,7 +141,8 @@ func (g Guest) CheckCurrent() error {
 // CheckNotStale is for a command that replaces another host's copy with this host's, including its state files.
 func (g Guest) CheckNotStale() error {
 	if why := g.Stale(g.here); why != "" {
-		return inUse("the copy of guest %s on %s is outdated: %s; omit --host, or %s", g.asked, g.here, why, resolveAdvice(g.asked, "HOST"))
+		return inUse("the copy of guest %s on %s is outdated: %s; repeat the command with --host %s, or %s",
+			g.asked, g.here, why, g.Host, resolveAdvice(g.asked, "HOST"))
 	}
 	return nil
 }

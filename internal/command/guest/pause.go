@@ -35,7 +35,7 @@ func (k powerSwitch) find(ctx context.Context, name string) (instance, error) {
 		return instance{}, deps.InUse("guest %s is not running; start it with %s", name, api.Advise("virtlvm guest start %s", name))
 	}
 	if guest.Host != k.Host {
-		return instance{}, deps.InUse("guest %s is running on %s; run the command there, or omit --host", name, guest.Host)
+		return instance{}, deps.InUse("guest %s is running on %s; repeat the command with --host %[2]s", name, guest.Host)
 	}
 	return instance{Guest: guest.Name, UUID: guest.UUID, Host: k.Host}, nil
 }

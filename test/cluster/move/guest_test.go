@@ -411,7 +411,7 @@ func TestGuestMigrateOffline(t *testing.T) {
 	assert.Equal(t, "off", r.State(r.B, "vg_san/vm1"), "nobody held it")
 	require.NoError(t, r.B.Virt.Start(ctx, "vm1"))
 	_, err := r.Ask(r.A, api.KindGuestMigrate, offline)
-	require.EqualError(t, err, "guest vm1 is running on kvm-b; run the command there, or omit --host")
+	require.EqualError(t, err, "guest vm1 is running on kvm-b; repeat the command with --host kvm-b")
 	_, err = r.Ask(r.B, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-a", Offline: true})
 	require.EqualError(t, err, "guest vm1 is running on kvm-b; shut it down, or omit --offline")
 	require.NoError(t, r.B.Virt.Destroy(ctx, "vm1"))

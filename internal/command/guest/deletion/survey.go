@@ -141,7 +141,7 @@ func (k deleter) check(ctx context.Context, g lookup.Guest, keepsVolumes bool) (
 		return nil, err
 	}
 	if dom == nil {
-		return nil, deps.InUse("guest %s is not defined on %s; run the command on %s, or omit --host", g.Name, k.Host, g.Host)
+		return nil, deps.InUse("guest %s is not defined on %s; repeat the command with --host %s", g.Name, k.Host, g.Host)
 	}
 	return dom, nil
 }

@@ -111,7 +111,7 @@ func CheckDeparture(ctx context.Context, d deps.Deps, name, to, advice string) e
 	_, definedHere := guest.On(to)
 	savedElsewhere := guest.Saved && guest.Host != to
 	if !definedHere || savedElsewhere {
-		return deps.InUse("guest %s is on %s, %s; run the command there, or omit --host", name, guest.Host, guest.Origin)
+		return deps.InUse("guest %s is on %s, %s; repeat the command with --host %[2]s", name, guest.Host, guest.Origin)
 	}
 	return deps.BadRequest("guest %s is already on %s%s", name, to, advice)
 }

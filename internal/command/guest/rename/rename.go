@@ -121,7 +121,7 @@ func (k renamer) check(ctx context.Context, p plan) (lookup.Guest, error) {
 func (k renamer) checkHere(p plan) error {
 	dom, err := k.Local().Definition(p.From, p.UUID)
 	if err != nil || dom == nil {
-		return cmp.Or(err, deps.InUse("guest %s is not defined on %s; omit --host", p.From, k.Host))
+		return cmp.Or(err, deps.InUse("guest %s is not defined on %s; repeat the command on a host that defines it", p.From, k.Host))
 	}
 	all, err := k.Definitions()
 	for _, l := range gueststate.Locations(dom, k.Resolver) {
