@@ -124,8 +124,14 @@ func (m *Manager) lookAfter(ctx context.Context, e journal.Entry, began error) (
 	return m.cannotTell(ctx, e, reasonOf(v, err))
 }
 
-// judge looks where the work stands and lets the kind finish what has ended.
+// judge makes one attempt at a verdict. A failure has the first cause that any attempt has met.
 func (m *Manager) judge(ctx context.Context, e journal.Entry, began error) (Verdict, Status, error) {
+	v, s, err := m.attemptVerdict(ctx, e, began)
+	return m.keepFirstCause(e, v, s, began, err), s, err
+}
+
+// attemptVerdict looks where the work stands and lets the kind finish what has ended.
+func (m *Manager) attemptVerdict(ctx context.Context, e journal.Entry, began error) (Verdict, Status, error) {
 	kind, known := m.Kinds[e.Kind]
 	if !known {
 		return Verdict{}, Status{Where: Unknown}, fmt.Errorf("this virtlvmd does not support the command type %s", e.Kind)

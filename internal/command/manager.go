@@ -130,6 +130,7 @@ type task struct {
 	// When its origin has last said that it waits for what becomes of it here, see api.PeerCommand.
 	awaited time.Time
 	carried carried // until the command starts
+	setback setback // the first, unless the command has got past it
 	// position is zero until the command has looked at its queue.
 	position queuePosition
 	// causeOfChildren is that of its sub-commands, once it has looked for any.

@@ -32,6 +32,7 @@ type world struct {
 	slow     time.Duration  // Finish takes so long
 	resumes  bool           // Finish does what is missing, as kinds without a backend may
 	startErr error          // of Start
+	setbacks []error        // of the next calls of Finish
 	hidden   map[string]any // keys that Plan refuses
 	failPlan atomic.Bool    // the next plan fails for a passing reason
 
@@ -186,6 +187,11 @@ func (k fakeKind) Finish(_ context.Context, c Command, s Status) (v Verdict, err
 			delete(k.w.held, c.Key)
 		}
 	}()
+	if len(k.w.setbacks) > 0 {
+		err = k.w.setbacks[0]
+		k.w.setbacks = k.w.setbacks[1:]
+		return Verdict{Outcome: NotYet}, err
+	}
 	if k.w.shy > 0 {
 		k.w.shy--
 		return Verdict{Outcome: NotYet, Reason: "paused on both hosts"}, nil

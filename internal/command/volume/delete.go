@@ -48,8 +48,8 @@ func (k volumeErase) removeUnzeroed(
 		return command.Verdict{}, err
 	}
 	if !heldThroughout {
-		return k.fail(ctx, work, plan, "it may have been modified because the command lost its exclusive lock "+
-			"(this host restarted, or the lock was released manually); repeat the command to delete it anyway")
+		return k.fail(ctx, work, plan, "it may have been modified because the command lost its exclusive lock; "+
+			"repeat the command to delete it anyway")
 	}
 
 	err = k.Engine.Remove(k.locking(ctx, work.Key), work, volume)
