@@ -29,7 +29,7 @@ type Command struct {
 	Cause    string    `json:"cause"`               // initiator, such as "hook prepare vm1" or "operator uid 0"
 	Created  time.Time `json:"created"`
 	Finished time.Time `json:"finished,omitzero"`
-	ExitCode int       `json:"exit_code"` // exit status of a step's program; -1 if there is none
+	ExitCode int       `json:"exit_code"` // exit status of a step's program; 0 for another command that has succeeded; else -1
 	Stderr   string    `json:"stderr,omitempty"`
 	Error    string    `json:"error,omitempty"`   // why the command failed
 	Outcome  string    `json:"outcome,omitempty"` // human-readable result

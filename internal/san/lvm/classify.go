@@ -1,6 +1,7 @@
 package lvm
 
 import (
+	"regexp"
 	"cmp"
 	"errors"
 	"fmt"
@@ -78,8 +79,15 @@ func classifyExit(cmd run.Cmd, res run.Result, exit *run.ExitError) error {
 	return e
 }
 
-// lastMessage returns the last line that is not a warning.
+// metadataFull matches the line that precedes "Failed to write VG" (_vg_write_raw in format-text.c).
+var metadataFull = regexp.MustCompile(`exceeds maximum metadata size|too large for circular buffer`)
+
+// lastMessage returns the last line that is not a warning, unless an earlier one has the cause.
 func lastMessage(stderr string, code int) string {
+	if metadataFull.MatchString(stderr) {
+		return "the metadata area of the volume group is full; " +
+			"see 'Enlarge the metadata area' in /usr/share/doc/virtlvm/how-to/change-storage.md"
+	}
 	words := ""
 	for line := range strings.Lines(stderr) {
 		if line = strings.TrimSpace(line); line != "" && (words == "" || !isNotice(line)) {

@@ -21,6 +21,8 @@ type coverage struct {
 	warnings        bool        // WARN is an alarm too
 	shared          bool        // it concerns a VG, so all hosts find the same
 	by              *alarm.Type // reports the condition
+	// follows is a check whose failure makes this one fail too, and is an alarm already.
+	follows string
 }
 
 // coverages has an entry for every check. The zero value is for advice, and for faults that the command which meets them reports.
@@ -37,8 +39,9 @@ func coverages() map[string]coverage {
 		"lvm.drivers": full, "lvm.drbd": full, "lvm.rbd": full,
 		"lvm.missing_flag": by(alarm.Frozen), "lvm.sizes": by(alarm.LUNShort),
 
-		"sanlock.daemon": quick, "sanlock.watchdog": quick, "sanlock.host_name": full, "sanlock.names": none,
-		"sanlock.renewal": by(alarm.RenewalFailed), "sanlock.orphans": full, "dlm.fencing": full, "dlm.names": full,
+		"sanlock.daemon": quick, "sanlock.host_name": full, "sanlock.names": none,
+		"sanlock.watchdog": {repeated: true, quick: true, follows: "sanlock.renewal"},
+		"sanlock.renewal":  by(alarm.RenewalFailed), "sanlock.orphans": full, "dlm.fencing": full, "dlm.names": full,
 		"sanlock.timeouts": {repeated: true, quick: true, shared: true}, "sanlock.abandoned": full,
 
 		"libvirt.daemon": full, "libvirt.hook": full, "libvirt.hook_current": none, "libvirt.hook_seen": by(alarm.Unprotected),
@@ -124,11 +127,15 @@ func versions(root fs.FS, paths ...string) (all string) {
 	return all
 }
 
+func hasFailed(f *Facts, id string) bool {
+	return id != "" && slices.ContainsFunc(All(), func(c Check) bool { return c.ID == id && c.judge(f).State == api.CheckFail })
+}
+
 // alarmsOf evaluates either the quick or the other repeated checks.
 func alarmsOf(f *Facts, quick bool) (all []*alarm.Problem) {
 	covered := coverages()
 	for _, c := range All() {
-		if how := covered[c.ID]; how.repeated && how.quick == quick {
+		if how := covered[c.ID]; how.repeated && how.quick == quick && !hasFailed(f, how.follows) {
 			r := c.judge(f)
 			about := alarm.About{Name: c.ID, Detail: r.Detail, Remedy: r.Fix}
 			if r.State == api.CheckFail && how.shared {
