@@ -3580,7 +3580,7 @@ components:
           description: host that runs the command
           type: string
         exit_code:
-          description: exit status of a step's program; -1 if there is none
+          description: exit status of a step's program; 0 for another command that has succeeded; else -1
           type: integer
           format: int64
         finished:
@@ -6632,9 +6632,9 @@ components:
           type: string
           format: date-time
         cause:
-          description: One of "shutdown", "storage", "network", "memory", "daemon", "kernel", "watchdog", "sudden" and "unknown".
+          description: One of "shutdown", "storage", "network", "memory", "daemon", "kernel", "watchdog", "sudden", "unknown".
           type: string
-          enum: [shutdown, storage, network, memory, daemon, kernel, watchdog, sudden]
+          enum: [shutdown, storage, network, memory, daemon, kernel, watchdog, sudden, unknown]
         clean:
           description: It has released its leases, or has announced its shutdown.
           type: boolean
