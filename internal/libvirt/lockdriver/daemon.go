@@ -27,24 +27,42 @@ func Read(root fs.FS) (s State, err error) {
 	if s.Config, err = readConfig(root); err != nil {
 		return s, err
 	}
-	for _, name := range []string{"libvirtd", "virtqemud"} {
-		if err := s.readDaemon(root, name); err != nil {
-			return s, err
-		}
+	name, pid, err := Running(root)
+	if err != nil || name == "" {
+		return s, err
 	}
-	return s, nil
+	err = s.readDaemon(root, name, pid)
+	return s, err
 }
 
-// readDaemon finds a daemon by its PID file, because users can run their own under the same name.
-func (s *State) readDaemon(root fs.FS, name string) error {
-	pidFile := "/run/" + name + ".pid"
-	text, err := readOptional(root, pidFile)
-	pid, invalid := strconv.Atoi(strings.TrimSpace(text))
-	if err != nil || invalid != nil {
-		return err
+// Running returns the daemon that runs guests, or "". It finds that by its PID file, because users can run their own under the same
+// name. It is much cheaper than Read.
+func Running(root fs.FS) (name string, pid int, _ error) {
+	for _, name := range []string{"virtqemud", "libvirtd"} {
+		text, err := readOptional(root, pidFileOf(name))
+		if err != nil {
+			return "", 0, err
+		}
+		pid, invalid := strconv.Atoi(strings.TrimSpace(text))
+		if invalid != nil {
+			continue
+		}
+		program, err := readOptional(root, "/proc/"+strconv.Itoa(pid)+"/comm")
+		if err != nil {
+			return "", 0, err
+		}
+		if strings.TrimSpace(program) == name {
+			return name, pid, nil
+		}
 	}
+	return "", 0, nil
+}
+
+func pidFileOf(daemon string) string { return "/run/" + daemon + ".pid" }
+
+func (s *State) readDaemon(root fs.FS, name string, pid int) error {
 	maps, err := readOptional(root, "/proc/"+strconv.Itoa(pid)+"/maps")
-	if err != nil || !strings.Contains(maps, "/"+name) {
+	if err != nil || maps == "" { // it has just exited
 		return err
 	}
 	s.Daemon = name
@@ -53,7 +71,7 @@ func (s *State) readDaemon(root fs.FS, name string) error {
 	}
 	_, err = fs.Stat(root, Wrapper[1:])
 	s.Unwrapped = err == nil && s.Loaded == Lockd && !strings.Contains(maps, Wrapper)
-	s.Edited, err = newer(root, LockdConf, pidFile)
+	s.Edited, err = newer(root, LockdConf, pidFileOf(name))
 	return err
 }
 

@@ -32,8 +32,10 @@ func TestRunningDaemon(t *testing.T) {
 	maps := &fstest.MapFile{Data: []byte("/usr/bin/sleep\n")}
 	root := fstest.MapFS{
 		QEMUConf[1:]: {Data: []byte(`lock_manager = "lockd"`)}, "run/virtqemud.pid": {Data: []byte("9")}, "proc/9/maps": maps,
+		"proc/9/comm": {Data: []byte("sleep\n")},
 	}
 	assert.Empty(t, read(t, root).Daemon, "the PID was reused")
+	root["proc/9/comm"].Data = []byte("virtqemud\n")
 	maps.Data = []byte("/usr/sbin/virtqemud\n")
 	assert.True(t, read(t, root).NeedsRestart())
 	maps.Data = append(maps.Data, "/usr/lib64/libvirt/lock-driver/lockd.so (deleted)\n"...)

@@ -185,15 +185,11 @@ func (h Host) noteLibvirt() error {
 
 // runningLibvirt returns the name of the daemon that runs guests, or "", and a text that identifies its process.
 func (h Host) runningLibvirt() (daemon, process string, err error) {
-	state, err := lockdriver.Read(os.DirFS(h.path()))
-	if err != nil || state.Daemon == "" {
+	daemon, pid, err := lockdriver.Running(os.DirFS(h.path()))
+	if err != nil || daemon == "" {
 		return "", "", err
 	}
-	pid, err := os.ReadFile(h.path("/run", state.Daemon+".pid"))
-	if err != nil {
-		return "", "", fmt.Errorf("cannot identify %s: %w", state.Daemon, err)
-	}
-	return state.Daemon, h.BootID + " " + strings.TrimSpace(string(pid)) + "\n", nil
+	return daemon, fmt.Sprintf("%s %d\n", h.BootID, pid), nil
 }
 
 // olderLibvirt returns the name of libvirt's daemon if it has been running since before the link, or else "".

@@ -38,7 +38,7 @@ func (f fixture) write(file string, content []byte) {
 
 func (f fixture) startLibvirt(pid string) {
 	f.write("/run/libvirtd.pid", []byte(pid))
-	f.write("/proc/"+pid+"/maps", []byte("/usr/sbin/libvirtd"))
+	f.write("/proc/"+pid+"/comm", []byte("libvirtd\n"))
 }
 
 // administer installs an administrator's certificates for some roles.

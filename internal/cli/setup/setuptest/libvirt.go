@@ -35,6 +35,7 @@ func (m *Machine) LockDriver() lockdriver.State {
 // RestartLibvirt lets libvirtd load the configured lock driver.
 func (m *Machine) RestartLibvirt() {
 	m.Write("/run/libvirtd.pid", "300")
+	m.Write("/proc/300/comm", "libvirtd\n")
 	m.Write("/proc/300/maps", "/usr/sbin/libvirtd\n"+filepath.Dir(Driver)+"/"+m.LockDriver().Driver+".so\n")
 }
 
