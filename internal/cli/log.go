@@ -140,6 +140,15 @@ func (p *program) followLog(c *cli.Context, f api.LogFilter) error {
 		return err
 	}
 	defer done()
+	running := map[string]bool{} // by ID; such an entry changes when its command is accepted
+	isRepeated := func(e api.LogEntry) bool {
+		was := running[e.ID]
+		delete(running, e.ID)
+		if e.Result == api.AuditRunning {
+			running[e.ID] = true
+		}
+		return was && running[e.ID]
+	}
 	for failures := 0; ; {
 		log, err := conn.Log(c.Context, f)
 		const patience = 30
@@ -148,6 +157,7 @@ func (p *program) followLog(c *cli.Context, f api.LogFilter) error {
 		}
 		if err == nil {
 			failures = 0
+			log.Entries = slices.DeleteFunc(log.Entries, isRepeated)
 			if err := p.printFollowed(c, log); err != nil {
 				return err
 			}

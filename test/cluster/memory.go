@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/engine/lifecycle"
 	"virtlvm/internal/journal"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/san/lvm"
@@ -284,5 +285,6 @@ func (m *Memory) left() (all []string) {
 // unwitnessed is the lifecycle.Witness of a host without databases, which has no log.
 type unwitnessed struct{}
 
-func (unwitnessed) Started(context.Context, api.HookCall, running.Run)       {}
-func (unwitnessed) Ended(context.Context, api.HookCall, running.Run, string) {}
+func (unwitnessed) Started(context.Context, api.HookCall, running.Run) {}
+func (unwitnessed) Arriving(api.HookCall, running.Run, bool)           {}
+func (unwitnessed) Ended(context.Context, api.HookCall, lifecycle.End) {}

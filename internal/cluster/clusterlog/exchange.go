@@ -283,18 +283,26 @@ func (l *Log) receive(parts []part) error {
 	if err != nil {
 		return err
 	}
-	for _, e := range added {
-		if e.Host == l.Host && e.Result == api.AuditRunning && e.Time.Before(l.opened) {
-			e.Result = api.Unknown
-			e.Detail = "the host has lost its state before the end was recorded"
-			l.Revise(e)
+	for _, p := range added {
+		wasLost := p.Host == l.Host && p.Time.After(l.horizon()) // and not removed here before there
+		if !wasLost {
+			continue
 		}
-	}
-	wasLost := func(p part) bool { return p.Host == l.Host && p.Time.After(l.horizon()) } // and not removed here before there
-	if slices.ContainsFunc(parts, wasLost) {
+		for _, r := range p.Records {
+			l.abandon(r.entry)
+		}
 		l.noteLoss()
 	}
 	return nil
+}
+
+// abandon ends an entry whose command no daemon of this host can follow any more.
+func (l *Log) abandon(e api.LogEntry) {
+	if e.Result == api.AuditRunning && e.Time.Before(l.opened) {
+		e.Result = api.Unknown
+		e.Detail = "the host has lost its state before the end was recorded"
+		l.Revise(e)
+	}
 }
 
 // noteLoss records, once for each daemon, since when this host may have had entries that no other host has.

@@ -68,6 +68,20 @@ func TestExpiredEntriesThatComeBackAreNoLoss(t *testing.T) {
 	})
 }
 
+// Two exchanges can overlap, so that a host gets back what it has written meanwhile.
+func TestEchoOfOwnEntriesIsNoLoss(t *testing.T) {
+	inWorld(t, []string{"a", "b"}, func(t *testing.T, w *world) {
+		w.hosts["a"].Record(event(api.LogGuestCrashed, "web", "one"))
+		settle()
+		w.kill("a")
+		w.start("a")
+		echo, err := w.hosts["b"].store.compose(progress{})
+		require.NoError(t, err)
+		require.NoError(t, w.hosts["a"].receive(echo.Parts))
+		assert.Equal(t, []string{"one"}, w.copyOn("a"))
+	})
+}
+
 func TestIdleHostsSendNothing(t *testing.T) {
 	inWorld(t, three, func(t *testing.T, w *world) {
 		w.hosts["a"].Record(event(api.LogGuestCrashed, "web", "one"))

@@ -38,8 +38,9 @@ func keysOf(e api.LogEntry) []string {
 	}
 
 	keys = append(keys, keyType+e.Type)
+	isRoutine := slices.Contains([]string{api.LogGuestStarted, api.LogGuestStopped, GuestMigrated}, e.Type)
 	switch kind := kindOf(e); {
-	case kind == "alarm", e.Type == api.LogGuestStarted, e.Type == api.LogGuestStopped: // the status has the alarms themselves
+	case kind == "alarm", isRoutine: // the status has the alarms themselves
 	case kind == api.EventHost && e.Type != kind:
 		keys = append(keys, keyIncident)
 	default:

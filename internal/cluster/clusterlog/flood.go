@@ -24,7 +24,7 @@ type floods struct {
 }
 
 // subject is what a flood consists of. The object is empty for that of a whole host.
-type subject struct{ entryType, object string }
+type subject struct{ entryType, object, user string }
 
 // absorbs reports whether an entry has been added to a summary, and must not be stored.
 func (f *floods) absorbs(e api.LogEntry, now time.Time) bool {
@@ -33,12 +33,12 @@ func (f *floods) absorbs(e api.LogEntry, now time.Time) bool {
 	}
 	f.advance(now)
 
-	about := subject{e.Type, cmp.Or(e.Object, strings.Join(e.Guests, " "))}
+	about := subject{e.Type, cmp.Or(e.Object, strings.Join(e.Guests, " ")), e.User}
 	isAboutHost := strings.HasPrefix(e.Type, api.EventHost+".") // the floods of guests must not hide a failure
 	switch {
 	case f.inHour[about] >= maxPerHour:
 	case f.inDay >= maxPerDay && !isAboutHost:
-		about.object = ""
+		about = subject{entryType: e.Type}
 		e = api.LogEntry{ID: e.ID, Time: e.Time, Type: e.Type, Event: e.Event, Host: e.Host, Result: e.Result, Detail: e.Detail}
 	default:
 		f.inHour[about]++
@@ -47,7 +47,7 @@ func (f *floods) absorbs(e api.LogEntry, now time.Time) bool {
 	}
 
 	earlier := f.summaries[about]
-	e.ID = cmp.Or(earlier.ID, e.ID)
+	e.ID = cmp.Or(earlier.ID, e.ID+"/flood")
 	e.Repeats = earlier.Repeats + 1
 	f.summaries[about] = e
 	if f.changed == nil {

@@ -2,38 +2,63 @@ package clusterlog
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"virtlvm/internal/api"
 )
 
-// LastChange returns the latest start, stop or crash of a guest, or the zero entry. A stop that has followed a crash is part of that.
-func (l *Log) LastChange(uuid string) (api.LogEntry, error) {
-	const enough = 50 // refused starts have these types too
-	found, err := l.Find(api.LogFilter{AuditFilter: api.AuditFilter{Guest: uuid, Limit: enough}},
-		api.LogLibvirtStart, api.LogGuestStarted, api.LogGuestRestarted, api.LogLibvirtStop, api.LogGuestStopped, api.LogGuestCrashed)
-	var last api.LogEntry
-	for _, e := range found {
-		switch {
-		case !e.Event && e.Result != api.AuditSucceeded:
-		case last.Type == "" && e.Type == api.LogGuestStopped:
-			last = e
-		case last.Type == "", e.Type == api.LogGuestCrashed && last.Time.Sub(e.Time) < followsCrash:
-			return e, err
-		default:
-			return last, err
-		}
-	}
-	return last, err
+// GuestMigrated is the type of the event that the destination records when a live migration has completed.
+const GuestMigrated = "guest.migrated"
+
+// Prefixes of IDs that tell apart the entries of one type.
+const (
+	// Mishap is a guest.crashed after which the QEMU process goes on, such as a reset by the guest's watchdog.
+	Mishap = "mishap/"
+	// EndAfterMishap is the guest.stopped that a Mishap has caused.
+	EndAfterMishap = "end/mishap/"
+)
+
+// RunTypes returns the types of the entries for which IsStart or IsEnd can be true.
+func RunTypes() []string { return slices.Concat(startTypes(), endTypes()) }
+
+func startTypes() []string {
+	return []string{api.LogLibvirtStart, api.LogGuestStarted, api.LogGuestRestarted}
 }
 
-// followsCrash is how long libvirt or virtlvm takes at most to stop a guest whose operating system has crashed.
-const followsCrash = 2 * time.Minute
+func endTypes() []string {
+	return []string{api.LogLibvirtStop, api.LogGuestStopped, api.LogGuestCrashed}
+}
+
+// IsStart reports whether a run of a guest has begun with an entry.
+func IsStart(e api.LogEntry) bool {
+	return slices.Contains(startTypes(), e.Type) && (e.Event || e.Result == api.AuditSucceeded)
+}
+
+// IsEnd reports whether a run of a guest has ended with an entry.
+func IsEnd(e api.LogEntry) bool {
+	return slices.Contains(endTypes(), e.Type) && !strings.HasPrefix(e.ID, Mishap)
+}
+
+// IsCrash reports whether a run has ended with an entry although nobody has asked for that.
+func IsCrash(e api.LogEntry) bool {
+	return IsEnd(e) && (e.Type == api.LogGuestCrashed || strings.HasPrefix(e.ID, EndAfterMishap))
+}
+
+// LastChange returns the latest start or end of a guest, or the zero entry.
+func (l *Log) LastChange(uuid string) (api.LogEntry, error) {
+	const enough = 100 // refused starts and mishaps have these types too
+	found, err := l.Find(api.LogFilter{AuditFilter: api.AuditFilter{Guest: uuid, Limit: enough}}, RunTypes()...)
+	if i := slices.IndexFunc(found, func(e api.LogEntry) bool { return IsStart(e) || IsEnd(e) }); i >= 0 {
+		return found[i], err
+	}
+	return api.LogEntry{}, err
+}
 
 // LastStart returns the time of the latest start of a guest, unless the log has its end. The guest may have migrated since.
 func (l *Log) LastStart(uuid string) (time.Time, error) {
 	last, err := l.LastChange(uuid)
-	if !slices.Contains([]string{api.LogLibvirtStart, api.LogGuestStarted, api.LogGuestRestarted}, last.Type) {
+	if !IsStart(last) {
 		return time.Time{}, err
 	}
 	return last.Time, err

@@ -10,6 +10,7 @@ import (
 	"crypto/rand"
 	"log/slog"
 	"maps"
+	"regexp"
 	"slices"
 	"sync"
 	"time"
@@ -61,13 +62,16 @@ const (
 	maxDetail = 2000
 )
 
+// urlPassword matches a password in a URL, which an error can quote.
+var urlPassword = regexp.MustCompile(`(://[^/:@ ]*):[^/ ]*@`)
+
 // maxUnwritten limits the changes that wait in memory for a disk that is full.
 const maxUnwritten = 10_000
 
 // writeStep limits the changes in one transaction, for which a hook may be waiting. A full disk fails only its commit.
 const writeStep = 100
 
-// Withdrawn is the result of a request that has only repeated an earlier one. Its entry is not listed.
+// Withdrawn is the result of a request that has only repeated an earlier one, or is part of a summary. Its entry is not listed.
 const Withdrawn = "repeated"
 
 // New returns a log that opens no file yet.
@@ -111,7 +115,11 @@ func (l *Log) Revise(e api.LogEntry) api.LogEntry {
 	e.Time = cmp.Or(e.Time, l.Now().UTC())
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.write(change{entry: e, replaces: true})
+	stored := e
+	if !e.Event && l.floods.absorbs(e, l.Now()) { // a request that was refused after its entry was begun
+		stored = api.LogEntry{ID: e.ID, Time: e.Time, Host: e.Host, Result: Withdrawn}
+	}
+	l.write(change{entry: stored, replaces: true})
 	return e
 }
 
@@ -125,7 +133,7 @@ func (l *Log) completed(e api.LogEntry) api.LogEntry {
 	e.Hosts = slices.DeleteFunc(api.SortedSet(slices.Clone(e.Hosts)), func(host string) bool { return host == "" || host == e.Host })
 	e.Type = Abridge(e.Type, maxName)
 	e.Object = Abridge(e.Object, maxName)
-	e.Detail = Abridge(api.OneLine(e.Detail), maxDetail)
+	e.Detail = Abridge(urlPassword.ReplaceAllString(api.OneLine(e.Detail), "$1:***@"), maxDetail)
 
 	// Another team's guest can get such a name later.
 	uuids := map[string]string{}

@@ -141,6 +141,21 @@ func TestFloodIsSummarizedAndHidesNothingElse(t *testing.T) {
 	})
 }
 
+func TestRefusedSubmissionsAreSummarizedWithoutPasswords(t *testing.T) {
+	inWorld(t, alone, func(t *testing.T, w *world) {
+		a := w.hosts["a"]
+		for range 2 * maxPerHour {
+			e := a.Record(api.LogEntry{Type: api.KindGuestMigrate, Object: "web", Result: api.AuditRunning})
+			e.Result = api.AuditRefused
+			e.Detail = `invalid URI "qemu+ssh://root:s3c@ret@kvm-b/system"`
+			a.Revise(e)
+		}
+		entries := w.query("a", api.LogFilter{}).Entries
+		require.Len(t, entries, maxPerHour+1)
+		assert.Equal(t, `invalid URI "qemu+ssh://root:***@kvm-b/system", the last of 30 such entries`, entries[0].Summary())
+	})
+}
+
 func TestFloodOfAHostSparesTheFailuresOfHosts(t *testing.T) {
 	t.Parallel()
 	var f floods

@@ -4,8 +4,6 @@ import (
 	"database/sql"
 	"encoding/json"
 	"time"
-
-	"virtlvm/internal/api"
 )
 
 // source is one daemon of one host. A copy of the log has all its records up to Serial, or later versions of their entries.
@@ -102,18 +100,20 @@ func (t transaction) part(src source, after int64, room int) (p part, size int, 
 	return p, size, err
 }
 
-// merge stores the parts that continue what this copy has. It returns those of its entries that are new.
-func (s *store) merge(parts []part) (added []api.LogEntry, _ error) {
+// merge stores the parts that continue what this copy has. It returns those that were new to it, with the records that it has kept.
+func (s *store) merge(parts []part) (added []part, _ error) {
 	if len(parts) == 0 {
 		return nil, nil
 	}
 	err := s.update(func(w writer) error {
 		for _, p := range parts {
-			entries, err := w.merge(p)
+			kept, isNew, err := w.merge(p)
 			if err != nil {
 				return err
 			}
-			added = append(added, entries...)
+			if isNew {
+				added = append(added, part{source: p.source, Records: kept})
+			}
 		}
 		return nil
 	})
@@ -123,13 +123,14 @@ func (s *store) merge(parts []part) (added []api.LogEntry, _ error) {
 	return added, nil
 }
 
-func (w writer) merge(p part) (added []api.LogEntry, _ error) {
+func (w writer) merge(p part) (kept []record, isNew bool, _ error) {
 	var has int64
 	if err := w.row(`SELECT coalesce(max(serial), 0) FROM sources WHERE id = ?`, p.ID).Scan(&has); err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	if has < p.After { // the file was replaced after the sender had asked
-		return nil, nil
+	// The file can have been replaced since the sender has asked, and another exchange can have brought the part.
+	if has < p.After || has >= p.Serial {
+		return nil, false, nil
 	}
 
 	for _, r := range p.Records {
@@ -139,13 +140,13 @@ func (w writer) merge(p part) (added []api.LogEntry, _ error) {
 		}
 		isKept, err := w.mergeRecord(r)
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
 		if isKept {
-			added = append(added, r.entry)
+			kept = append(kept, r)
 		}
 	}
-	return added, w.advance(p.source)
+	return kept, true, w.advance(p.source)
 }
 
 func (w writer) mergeRecord(r record) (isKept bool, _ error) {

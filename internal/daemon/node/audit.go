@@ -35,7 +35,7 @@ func (n *Node) newAudit() *audit.Libvirt {
 		Cluster: n.Engine.Cluster, Publish: n.PublishAudit, Users: n.volumeUsers, Identify: n.identify,
 		Commands: func() audit.Commands { return n.Commands() },
 	})
-	return &audit.Libvirt{Log: log, Restart: n.restartOf, HasCrashed: n.Mishaps.IsRecent, Age: n.ageOf}
+	return &audit.Libvirt{Log: log, Restart: n.restartOf, HasCrashed: n.Mishaps.HasEnded, Age: n.ageOf}
 }
 
 // restartOf is audit.Libvirt.Restart.

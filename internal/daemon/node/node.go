@@ -204,6 +204,7 @@ func New(s System) (*Node, error) {
 	if err := n.Engine.Connect(collaborators); err != nil {
 		return nil, err
 	}
+	n.Engine.OnGuests(n.Audit.GuestsObserved)
 	n.Supervisor = n.newSupervisor()
 	n.Failover = n.newFailover()
 	n.Browsing = &browse.Sessions{Deps: n.Deps, RunDir: paths.RunDir}

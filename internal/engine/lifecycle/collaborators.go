@@ -66,9 +66,19 @@ type Bitmaps interface {
 type Witness interface {
 	// Started follows a start, but no arrival by migration.
 	Started(ctx context.Context, call api.HookCall, run running.Run)
-	// Ended receives the end of a run before that is stored. It omits a copy whose guest goes on running on another host.
-	// corrected is the reason that the EndingFunc has returned.
-	Ended(ctx context.Context, call api.HookCall, run running.Run, corrected string)
+	// Arriving announces a QEMU that waits for a live migration. isShared is set if that migration shares volumes.
+	Arriving(call api.HookCall, run running.Run, isShared bool)
+	// Ended receives the end of a run before that is stored.
+	Ended(ctx context.Context, call api.HookCall, end End)
+}
+
+// End is the end of a guest's QEMU process on this host.
+type End struct {
+	running.Run
+	// Corrected is the reason that the EndingFunc has returned.
+	Corrected string
+	// WasCopy is set for the source of a finished migration, and for the destination of a failed one.
+	WasCopy bool
 }
 
 // EndingFunc corrects libvirt's reason for the end of a guest, and describes the end if it is a failure.

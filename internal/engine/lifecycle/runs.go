@@ -22,7 +22,8 @@ func (hk *Hooks) markRun(uuid string) {
 // openRun is markRun for a guest that has started or arrived.
 func (hk *Hooks) openRun(ctx context.Context, call api.HookCall) {
 	guest, _ := hk.observe(call) //nolint:errcheck // the holds tell most arrivals
-	arrives := guest.Job.Async == running.JobIn || slices.ContainsFunc(hk.Tracker.Holds.HoldsBy(call.UUID), isIncoming)
+	isShared := slices.ContainsFunc(hk.Tracker.Holds.HoldsBy(call.UUID), isIncoming)
+	arrives := isShared || guest.Job.Async == running.JobIn
 	opened := running.Run{
 		Time: time.Now().UTC(), Boot: hk.BootID, Booted: !arrives,
 		ID: fmt.Sprintf("%s/%s/%d/%d", call.UUID, hk.BootID, call.Stamp.UptimeMillis, guest.ID), // the same if the hook repeats its call
@@ -37,9 +38,11 @@ func (hk *Hooks) openRun(ctx context.Context, call api.HookCall) {
 	if err != nil {
 		hk.Log.Warn("commands may take an older definition from another host", "err", err)
 	}
-	if !arrives {
-		hk.Witness.Started(ctx, call, opened)
+	if arrives {
+		hk.Witness.Arriving(call, opened, isShared)
+		return
 	}
+	hk.Witness.Started(ctx, call, opened)
 }
 
 func (hk *Hooks) observe(call api.HookCall) (running.Guest, error) {
@@ -61,9 +64,7 @@ func (hk *Hooks) closeRun(ctx context.Context, uuid string, call api.HookCall) (
 		run.Boot = ""
 		run.End = hk.Memory.ReasonOf(call)
 		reason, run.Failure = hk.Ending(uuid, call)
-		if !hk.wasCopy(uuid, *run) {
-			hk.Witness.Ended(ctx, call, *run, reason)
-		}
+		hk.Witness.Ended(ctx, call, End{Run: *run, Corrected: reason, WasCopy: hk.wasCopy(uuid, *run)})
 	})
 	if err != nil {
 		hk.Log.Warn("the guest may be reported as down", "err", err)
@@ -83,7 +84,7 @@ func (hk *Hooks) wasCopy(uuid string, run running.Run) bool {
 	case run.End == running.EndFailed:
 		return !run.Booted
 	}
-	return slices.ContainsFunc(holds, isIncoming) && run.End == running.EndCrashed
+	return slices.ContainsFunc(holds, isIncoming) && !run.ProvesArrival()
 }
 
 // markEnd repeats markRun for a guest that has stopped here, because the destination of a failed migration has marked

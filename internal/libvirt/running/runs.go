@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -117,4 +118,9 @@ func (r Runs) Prune(exists func(uuid string) bool) (failed error) {
 		}
 	}
 	return failed
+}
+
+// ProvesArrival reports whether a run has ended in a way that an unfinished incoming migration cannot.
+func (r Run) ProvesArrival() bool {
+	return slices.Contains([]string{"shutdown", "saved", EndMigrated}, r.End)
 }

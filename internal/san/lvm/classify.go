@@ -1,10 +1,10 @@
 package lvm
 
 import (
-	"regexp"
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 

@@ -20,7 +20,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/clusterlog"
-	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/engine/lifecycle"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -172,7 +172,12 @@ func TestHookCallsBecomeEntries(t *testing.T) {
 			calls: "stopped release", virsh: "destroy --domain=" + uuid, want: []string{nameless + " libvirt.stop web succeeded"},
 		},
 		"migration": {
-			calls: "migrate " + start, virsh: "migrate --live web", want: []string{nameless + " libvirt.migrate web succeeded"},
+			calls: "migrate " + start + " pass", virsh: "migrate --live web",
+			want: []string{"- guest.migrated web", nameless + " libvirt.migrate web succeeded"},
+		},
+		"migration in progress": {calls: "migrate " + start, want: []string{"- libvirt.migrate web running"}},
+		"cancelled migration": {
+			calls: "migrate " + start + " stopped release", end: "destroyed", want: []string{"- libvirt.migrate web failed"},
 		},
 		"refused migration": {calls: "migrate! " + start, want: []string{"- libvirt.start web succeeded", "- libvirt.migrate web refused"}},
 		"beside a backup":   {calls: "stopped release", command: api.KindBackupCreate, want: []string{"- libvirt.stop web succeeded"}},
@@ -206,18 +211,21 @@ func TestHookCallsBecomeEntries(t *testing.T) {
 			call := api.HookCall{Guest: "web", UUID: uuid, Op: op, XML: doc}
 			verdict := v.Hook(t.Context(), call, func() api.HookVerdict { // as the engine does
 				run := running.Run{ID: "1", End: c.end}
-				if op == api.OpStarted && !strings.HasPrefix(c.calls, "migrate ") {
+				switch {
+				case op == api.OpStarted && strings.HasPrefix(c.calls, "migrate "):
+					v.Arriving(call, run, false)
+				case op == api.OpStarted:
 					v.Started(t.Context(), call, run)
-				}
-				if op == api.OpRelease && hasRun && c.end != running.EndMigrated {
-					v.Ended(t.Context(), call, run, c.end)
+				case op == api.OpRelease && hasRun:
+					v.Ended(t.Context(), call, lifecycle.End{Run: run, Corrected: c.end, WasCopy: c.end == running.EndMigrated})
+				case op == "pass":
+					arrived := running.Guest{Alive: running.Alive}
+					v.GuestsObserved(t.Context(), running.Snapshot{ByUUID: map[string]running.Guest{uuid: arrived}})
 				}
 				return api.HookVerdict{Allow: !refused}
 			})
 			require.Equal(t, !refused, verdict.Allow)
-			if v.work.Wait(); word == "migrate" {
-				doc, _ = domain.WithGrant(doc, domain.Grant{ID: "1", From: "kvm-b"})
-			}
+			v.work.Wait()
 		}
 		assert.Equal(t, c.want, f.lines(api.AuditFilter{}), name)
 	}
@@ -232,11 +240,11 @@ func TestStartAfterACrashHasTheLengthOfTheOutage(t *testing.T) {
 			Restart: func(string, string) (Restart, bool) { return Restart{}, false },
 		}
 		call := api.HookCall{Guest: "web", UUID: uuid, Spooled: true}
-		v.Ended(t.Context(), call, running.Run{ID: "1", End: "shutdown", Failure: "a signal"}, running.EndCrashed)
+		v.Ended(t.Context(), call, lifecycle.End{Run: running.Run{ID: "1", End: "shutdown", Failure: "a signal"}, Corrected: running.EndCrashed})
 		time.Sleep(5 * time.Second)
 		v.Started(t.Context(), call, running.Run{ID: "2"})
 		time.Sleep(time.Hour)
-		v.Ended(t.Context(), call, running.Run{ID: "2", End: "destroyed"}, "destroyed")
+		v.Ended(t.Context(), call, lifecycle.End{Run: running.Run{ID: "2", End: "destroyed"}})
 		v.Started(t.Context(), call, running.Run{ID: "3"})
 
 		var summaries []string

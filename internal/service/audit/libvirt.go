@@ -45,22 +45,25 @@ type Libvirt struct {
 	Log *Log
 	// Restart describes the automatic restart of a guest on this host, if one is in progress.
 	Restart func(guest, uuid string) (_ Restart, isRestarting bool)
-	// HasCrashed reports whether a crash of the guest's operating system has just got its own entry.
+	// HasCrashed reports whether the end of a guest is due to a crash that has its own entry.
 	HasCrashed func(uuid string) bool
 	// Age returns how long ago a hook was called, which is long if the call was spooled.
 	Age func(api.Stamp) time.Duration
 
 	mu       sync.Mutex
 	attempts map[string]*attempt // by UUID
+	arrivals map[string]arrival  // likewise
 	work     sync.WaitGroup
 }
 
 // attempt is a start or an incoming migration that has not succeeded yet, or a stop before its release hook.
 type attempt struct {
 	action
-	began   time.Time
-	actor   func() actor // waits for the search
-	refused bool
+	began time.Time
+	// answered is when the migrate hook was allowed.
+	answered time.Time
+	actor    func() actor // waits for the search
+	refused  bool
 }
 
 // PeerRoute answers the destination of a migration.
@@ -86,8 +89,8 @@ func (v *Libvirt) Hook(ctx context.Context, call api.HookCall, decide func() api
 	case !verdict.Allow:
 		a.refused = true // libvirt goes on to call "stopped"
 		v.record(a, api.AuditRefused, verdict.Message)
-	case call.Op == api.OpStarted && a.Command == api.LogLibvirtMigrate: // Started has recorded a start
-		v.record(a, api.AuditSucceeded, "")
+	case call.Op == "migrate":
+		a.answered = v.Log.Now()
 	case call.Op == api.OpStopped:
 		v.record(a, api.AuditFailed, "")
 	}
@@ -110,7 +113,7 @@ func (v *Libvirt) attemptOf(ctx context.Context, call api.HookCall, uuid string)
 	case "prepare":
 		begins = api.LogLibvirtStart
 		isPending := a != nil && !a.refused && v.Log.Now().Sub(a.began) < betweenCalls
-		if isPending && (a.Command == api.LogLibvirtStart || (a.Command == api.LogLibvirtMigrate && hasGrant(call))) {
+		if isPending && (a.Command == api.LogLibvirtStart || a.continuesWith(call, v.Log.Now())) {
 			begins = ""
 		}
 	case "stopped":
@@ -142,6 +145,12 @@ func (v *Libvirt) search(ctx context.Context, a action) func() actor {
 		<-done
 		return found
 	}
+}
+
+// continuesWith reports whether a prepare hook belongs to a migration. Only a guest with managed volumes has a grant.
+func (a *attempt) continuesWith(prepare api.HookCall, now time.Time) bool {
+	const atOnce = 5 * time.Second // a start can follow an offline migration
+	return a.Command == api.LogLibvirtMigrate && (hasGrant(prepare) || now.Sub(a.answered) < atOnce)
 }
 
 func hasGrant(call api.HookCall) bool {

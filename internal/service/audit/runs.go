@@ -9,6 +9,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/clusterlog"
+	"virtlvm/internal/engine/lifecycle"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -31,9 +33,9 @@ func (v *Libvirt) Started(ctx context.Context, call api.HookCall, run running.Ru
 	start := action{api.LogLibvirtStart, call.Guest, call.UUID}
 	e := start.entry()
 	e.ID = "start/" + run.ID
-	e.DownSeconds = v.downSeconds(ctx, call.UUID)
-
 	restart, isRestarting := v.Restart(call.Guest, call.UUID)
+	e.DownSeconds = v.downSeconds(ctx, call.UUID, isRestarting)
+
 	switch by := v.actorOf(ctx, start); {
 	case isRestarting:
 		e = asEvent(e, api.LogGuestRestarted, restart.Text)
@@ -51,11 +53,11 @@ func (v *Libvirt) Started(ctx context.Context, call api.HookCall, run running.Ru
 	v.Log.record(e)
 }
 
-// downSeconds returns the length of the outage that a start ends, if the guest's last run has ended in a crash.
-func (v *Libvirt) downSeconds(ctx context.Context, uuid string) int64 {
+// downSeconds returns the length of the outage that a start ends, if it is automatic or follows a crash.
+func (v *Libvirt) downSeconds(ctx context.Context, uuid string, isAutomatic bool) int64 {
 	last, err := v.Log.History.LastChange(uuid)
 	tolerate.Log(ctx, "read the log", err)
-	if last.Type != api.LogGuestCrashed {
+	if isOutage := clusterlog.IsCrash(last) || (isAutomatic && clusterlog.IsEnd(last)); !isOutage {
 		return 0
 	}
 	return v.secondsSince(last.Time)
@@ -66,22 +68,26 @@ func (v *Libvirt) secondsSince(t time.Time) int64 {
 }
 
 // Ended implements lifecycle.Witness.
-func (v *Libvirt) Ended(ctx context.Context, call api.HookCall, run running.Run, corrected string) {
-	if strings.HasPrefix(call.Guest, api.TestGuestPrefix) {
+func (v *Libvirt) Ended(ctx context.Context, call api.HookCall, end lifecycle.End) {
+	hasArrived := v.endArrival(call.UUID, end)
+	if !hasArrived || end.WasCopy || strings.HasPrefix(call.Guest, api.TestGuestPrefix) {
 		return
 	}
+	run := end.Run
 	stop := action{api.LogLibvirtStop, call.Guest, call.UUID}
 	e := stop.entry()
-	e.ID = "end/" + cmp.Or(run.ID, fmt.Sprintf("%s/%s/%d", call.UUID, call.Stamp.BootID, call.Stamp.UptimeMillis))
+	runID := cmp.Or(run.ID, fmt.Sprintf("%s/%s/%d", call.UUID, call.Stamp.BootID, call.Stamp.UptimeMillis))
+	e.ID = "end/" + runID
 	if call.Spooled {
 		e.Time = v.Log.Now().Add(-v.Age(call.Stamp))
 	}
 
-	hasFailed := corrected == running.EndCrashed || run.End == running.EndCrashed || run.End == running.EndFailed
+	hasFailed := end.Corrected == running.EndCrashed || run.End == running.EndCrashed || run.End == running.EndFailed
 	how := cmp.Or(run.Failure, "libvirt's reason is "+cmp.Or(run.End, api.Unknown))
 	switch {
 	case hasFailed && v.HasCrashed(call.UUID):
 		e = asEvent(e, api.LogGuestStopped, call.Guest+" has stopped: "+how)
+		e.ID = clusterlog.EndAfterMishap + runID
 	case hasFailed:
 		e = asEvent(e, api.LogGuestCrashed, call.Guest+" has crashed: "+how)
 	default:

@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"crypto/rand"
 	"maps"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
+	"virtlvm/internal/cluster/clusterlog"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/libvirt/running"
@@ -41,6 +43,8 @@ type Mishap struct {
 	At         time.Time
 	Handled    bool
 	screenshot string // path
+	// isOver is set when its run has ended, and hasEnded if that was due to it.
+	isOver, hasEnded bool
 }
 
 // Add records an event.
@@ -75,7 +79,9 @@ func (ms *Mishaps) log(m rpc.Mishap) {
 	if m.Watchdog != "" {
 		text = m.Guest + " has hung, and its watchdog has fired with the action " + m.Watchdog
 	}
-	ms.Record(guestEvent(api.LogGuestCrashed, m.Guest, m.UUID, text))
+	entry := guestEvent(api.LogGuestCrashed, m.Guest, m.UUID, text)
+	entry.ID = clusterlog.Mishap + rand.Text()
+	ms.Record(entry)
 }
 
 func guestEvent(eventType, guest, uuid, text string) api.LogEntry {
@@ -84,11 +90,11 @@ func guestEvent(eventType, guest, uuid, text string) api.LogEntry {
 	}
 }
 
-// IsRecent reports whether an event can be the cause of a guest's end.
-func (ms *Mishaps) IsRecent(uuid string) bool {
+// HasEnded reports whether an event has caused the end of a guest that Ending has last been given.
+func (ms *Mishaps) HasEnded(uuid string) bool {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
-	return ms.Now().Sub(ms.last[uuid].At) < crashWindow
+	return ms.last[uuid].hasEnded
 }
 
 func (ms *Mishaps) put(m Mishap) {
@@ -140,13 +146,33 @@ func (ms *Mishaps) recent(guests []running.Guest) (all []*alarm.Problem) {
 
 // Ending serves lifecycle.EndingFunc. libvirt can take the stop by a watchdog for a shutdown, and before 10.5 gives no reason.
 func (ms *Mishaps) Ending(uuid, guest, reason string) (corrected, failure string) {
-	const crashed = registration.EndCrashed
 	ms.mu.Lock()
 	m := ms.last[uuid]
 	ms.mu.Unlock()
-	recent, unstated := ms.Now().Sub(m.At) < crashWindow, reason == "" || reason == "-"
+	corrected, failure = ms.explain(m, guest, reason)
+
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	if last, isKnown := ms.last[uuid]; isKnown {
+		last.isOver = true
+		last.hasEnded = failure == endByWatchdog || failure == endByPanic
+		ms.last[uuid] = last
+	}
+	return corrected, failure
+}
+
+// The failures that an event causes.
+const (
+	endByWatchdog = "its watchdog has stopped it"
+	endByPanic    = "its operating system has crashed"
+)
+
+func (ms *Mishaps) explain(m Mishap, guest, reason string) (corrected, failure string) {
+	const crashed = registration.EndCrashed
+	recent := !m.isOver && ms.Now().Sub(m.At) < crashWindow
+	unstated := reason == "" || reason == "-"
 	if recent && (m.Watchdog == "poweroff" || m.Watchdog == "shutdown") && (unstated || reason == "shutdown" || reason == crashed) {
-		return crashed, "its watchdog has stopped it"
+		return crashed, endByWatchdog
 	}
 	if !unstated && reason != crashed {
 		return reason, ""
@@ -155,7 +181,7 @@ func (ms *Mishaps) Ending(uuid, guest, reason string) (corrected, failure string
 	case line == "" && unstated:
 		return reason, ""
 	case recent && m.Watchdog == "":
-		return reason, "its operating system has crashed"
+		return reason, endByPanic
 	case line == "", strings.HasSuffix(line, "reason=crashed"): // QEMU has left no message
 		return reason, "its QEMU process has crashed"
 	default:

@@ -83,3 +83,13 @@ func TestEnding(t *testing.T) {
 		assert.Contains(t, failure, tt.failureBegins, name)
 	}
 }
+
+func TestMishapExplainsOnlyTheEndOfItsOwnRun(t *testing.T) {
+	ms := &Mishaps{Now: time.Now, Crash: func(string, time.Time) string { return "reason=crashed" }, Record: func(api.LogEntry) {}}
+	ms.Add(rpc.Mishap{Guest: "web", UUID: "u"})
+	for _, want := range []string{endByPanic, "its QEMU process has crashed"} {
+		_, failure := ms.Ending("u", "web", "crashed")
+		assert.Equal(t, want, failure)
+		assert.Equal(t, want == endByPanic, ms.HasEnded("u"))
+	}
+}

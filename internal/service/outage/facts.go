@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/clusterlog"
 )
 
 // withFacts adds to an outage what this host knows of it. A fact is only added or renewed, so observers never undo each other's.
@@ -173,11 +174,12 @@ func (j *judgement) recordCrashes(o api.HostOutage) error {
 		if _, isRecorded := j.Log.Get(id); isRecorded {
 			continue
 		}
-		last, err := j.lastOnHost(o, guest)
+		entries, err := j.guestEntries(guest, cmp.Or(o.Began, o.Booted, o.Noticed).Add(-staleness))
 		if err != nil {
 			return err
 		}
-		if isEnd(last) || last.Type == api.LogGuestMoved { // the host has lived to report that
+		last := lastOnHost(o, entries)
+		if hasLeft(o, last) {
 			continue
 		}
 		at := latestOf(cmp.Or(o.Began, o.Booted, o.Noticed), last.Time).Add(time.Millisecond)
@@ -190,16 +192,26 @@ func (j *judgement) recordCrashes(o api.HostOutage) error {
 	return nil
 }
 
-// lastOnHost returns the last start or end of a guest that the failed host has recorded around the beginning of its outage.
-func (j *judgement) lastOnHost(o api.HostOutage, guest api.OutageGuest) (api.LogEntry, error) {
-	entries, err := j.guestEntries(guest, cmp.Or(o.Began, o.Booted, o.Noticed).Add(-staleness))
-	for _, e := range slices.Backward(entries) {
-		isOfLaterBoot := !o.Booted.IsZero() && e.Time.After(o.Booted)
-		if e.Host == j.host && !isOfLaterBoot {
-			return e, err
+// lastOnHost returns the last entry with which a guest has come to the failed host or has left it, or the zero entry. entries are
+// those from around the beginning of the outage, oldest first.
+func lastOnHost(o api.HostOutage, entries []api.LogEntry) (last api.LogEntry) {
+	for _, e := range entries {
+		isThere := e.Host == o.Host && (o.Booted.IsZero() || !e.Time.After(o.Booted))
+		isLaterRun := !isThere && clusterlog.IsStart(e) && e.Time.After(o.Began) && !hasLeft(o, last)
+		changesRun := clusterlog.IsStart(e) || clusterlog.IsEnd(e) || e.Type == api.LogGuestMoved
+		switch {
+		case isLaterRun:
+			return last
+		case isThere && (changesRun || hasArrived(e)), e.Host != o.Host && hasArrived(e):
+			last = e
 		}
 	}
-	return api.LogEntry{}, err
+	return last
+}
+
+// hasLeft reports whether the result of lastOnHost shows that the guest was no longer on the failed host.
+func hasLeft(o api.HostOutage, last api.LogEntry) bool {
+	return clusterlog.IsEnd(last) || last.Type == api.LogGuestMoved || (hasArrived(last) && last.Host != o.Host)
 }
 
 func crashID(o api.HostOutage, uuid string) string { return o.ID + "/crashed/" + uuid }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/clusterlog"
 )
 
 // Limits of what is read from the log.
@@ -23,8 +24,6 @@ const (
 
 var (
 	outageTypes = []string{api.LogHostFailed, api.LogHostSilent, api.LogHostShutDown}
-	startTypes  = []string{api.LogGuestStarted, api.LogGuestRestarted, api.LogLibvirtStart}
-	endTypes    = []string{api.LogGuestCrashed, api.LogGuestStopped, api.LogLibvirtStop}
 )
 
 func filter(limit int, host string) api.LogFilter {
@@ -163,19 +162,15 @@ func (w *Watch) fates(o api.HostOutage) ([]api.OutageGuest, error) {
 	return guests, nil
 }
 
-// guestEntries returns the starts and ends of a guest since a time, oldest first.
+// guestEntries returns the starts, migrations and ends of a guest since a time, oldest first.
 func (w *Watch) guestEntries(guest api.OutageGuest, since time.Time) ([]api.LogEntry, error) {
 	f := api.LogFilter{AuditFilter: api.AuditFilter{Guest: guest.UUID, Since: since, Limit: maxCrashes}}
-	entries, err := w.Log.Find(f, slices.Concat(startTypes, endTypes, []string{api.LogGuestMoved})...)
+	entries, err := w.Log.Find(f, append(clusterlog.RunTypes(), clusterlog.GuestMigrated, api.LogGuestMoved)...)
 	slices.Reverse(entries)
 	return entries, err
 }
 
-func isEnd(e api.LogEntry) bool { return slices.Contains(endTypes, e.Type) }
-
-func isStart(e api.LogEntry) bool {
-	return slices.Contains(startTypes, e.Type) && e.Result != api.AuditFailed && e.Result != api.AuditRefused
-}
+func hasArrived(e api.LogEntry) bool { return e.Type == clusterlog.GuestMigrated }
 
 // fateOf follows a guest through its entries, which are oldest first. run is zero unless it is registered and has an open run.
 func fateOf(guest api.OutageGuest, o api.HostOutage, entries []api.LogEntry, run Run) api.OutageGuest {
@@ -187,12 +182,16 @@ func fateOf(guest api.OutageGuest, o api.HostOutage, entries []api.LogEntry, run
 			guest.Fate = api.FateMoved
 			guest.On = run.Host
 		}
+		if last := lastOnHost(o, entries); hasArrived(last) && last.Host != o.Host && isDown(o) {
+			guest.Fate = api.FateMoved
+			guest.On = last.Host
+		}
 		return guest
 	}
 
-	guest.Crashed = entries[end].Type == api.LogGuestCrashed
+	guest.Crashed = clusterlog.IsCrash(entries[end])
 	later := entries[end+1:]
-	next := slices.IndexFunc(later, isStart)
+	next := slices.IndexFunc(later, clusterlog.IsStart)
 	if next < 0 {
 		guest.Fate = api.FateDown
 		if runsElsewhere { // on a host with 0.6.0, which records nothing
@@ -238,9 +237,9 @@ func endOfRun(guest api.OutageGuest, o api.HostOutage, entries []api.LogEntry) i
 			continue
 		}
 		isBeforeOutage := e.Time.Before(o.Began)
-		if isStart(e) && isBeforeOutage {
+		if (clusterlog.IsStart(e) || hasArrived(e)) && isBeforeOutage {
 			end = -1
-		} else if isEnd(e) && end < 0 {
+		} else if clusterlog.IsEnd(e) && end < 0 {
 			end = i
 		}
 	}

@@ -76,9 +76,9 @@ func TestGuestKeepsItsUptimeAndHistoryInAMigration(t *testing.T) {
 		}
 		s.decode("guest show web", &shown)
 		assert.WithinDuration(s, started, shown.RunningSince, time.Minute)
-		assert.Equal(s, api.KindGuestMigrate, shown.Log[0].Type)
+		assert.Contains(s, shown.Log[0].Type, api.KindGuestMigrate)
 		assert.Regexp(s, `uptime:? +10 ?m`, s.ok("guest show web"))
-		assert.Equal(s, "guest.started", s.events("log --guest web"))
+		assert.Equal(s, "guest.started guest.migrated", s.events("log --guest web"))
 	})
 }
 

@@ -38,6 +38,7 @@ func logHasEachRunOnce(e *env) {
 	defer e.must(e.b, "systemctl stop follow-log; rm /run/followed")
 
 	e.step(e.a, "virsh start logged && virsh migrate --live logged qemu+ssh://kvm-b/system")
+	e.until(e.a, "virtlvm log --guest logged | grep 'libvirt.migrate.*succeeded'")
 	e.step(e.b, "kill -KILL $(cat /run/libvirt/qemu/logged.pid)")
 	e.until(e.b, "virsh domstate logged | grep 'shut off'")
 	e.step(e.a, "sleep 1; virtlvm guest start logged --on kvm-a && virsh suspend logged")
@@ -56,7 +57,7 @@ func logHasEachRunOnce(e *env) {
 		assert.Equal(e, entry.Type == api.LogGuestStarted, entry.DownSeconds > 0 && strings.HasPrefix(entry.ID, "start/"), entry)
 	}
 	assert.Equal(e, []string{
-		"kvm-a libvirt.start", "kvm-b libvirt.migrate", "kvm-b guest.crashed", "kvm-a guest.start", "kvm-a guest.started",
-		"kvm-a guest.paused", "kvm-a guest.resumed", "kvm-a libvirt.stop",
+		"kvm-a libvirt.start", "kvm-b libvirt.migrate", "kvm-b guest.migrated", "kvm-b guest.crashed", "kvm-a guest.start",
+		"kvm-a guest.started", "kvm-a guest.paused", "kvm-a guest.resumed", "kvm-a libvirt.stop",
 	}, types, e.must(e.b, "virtlvm log --guest logged"))
 }
