@@ -22,9 +22,7 @@ const (
 	maxCrashes  = 5000
 )
 
-var (
-	outageTypes = []string{api.LogHostFailed, api.LogHostSilent, api.LogHostShutDown}
-)
+var outageTypes = []string{api.LogHostFailed, api.LogHostSilent, api.LogHostShutDown}
 
 func filter(limit int, host string) api.LogFilter {
 	return api.LogFilter{AuditFilter: api.AuditFilter{Limit: limit}, On: host}

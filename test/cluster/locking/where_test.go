@@ -208,8 +208,11 @@ func TestHandmadeIsReportedIfItsRepairComesFirst(t *testing.T) {
 	require.NoError(t, h.LVM.CloseVolume("vg_san", "vm1", 0))
 	_, err := h.Run("lvchange", "-an", "vg_san/vm1")
 	require.NoError(t, err)
-	h.Node().Engine.Reconciler.ReconcileVG(ctx, "vg_san")
-	require.Equal(t, "ex", h.Mode("vm1"))
+	require.Eventually(t, func() bool {
+		h.Node().Engine.Tracker.Sync(ctx, "")
+		h.Node().Engine.Reconciler.ReconcileVG(ctx, "vg_san")
+		return h.Mode("vm1") == "ex"
+	}, cluster.Patience, 10*time.Millisecond)
 	h.Engine().DevicesChanged(ctx)
 	events(t, h, "deactivated vg_san/vm1: deactivated on this host outside virtlvm: vg_san/vm1 (needed by guest vm1)")
 	assert.Len(t, h.Engine().Status(ctx).Events, 1)
