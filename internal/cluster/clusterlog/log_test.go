@@ -19,6 +19,8 @@ var alone = []string{"a"}
 func TestFilters(t *testing.T) {
 	inWorld(t, []string{"a", "b"}, func(t *testing.T, w *world) {
 		start := time.Now()
+		past := start.AddDate(-900, 0, 0)
+		future := start.AddDate(900, 0, 0)
 		for i, e := range []api.LogEntry{
 			{Type: api.KindGuestStart, User: "ann", Guests: []string{"web"}, Hosts: []string{"b"}, Detail: "1"},
 			{Type: api.KindGuestRename, User: "root", Origin: "bob@pc from 10.0.0.1", Guests: []string{"web", "www"}, Detail: "2"},
@@ -42,7 +44,7 @@ func TestFilters(t *testing.T) {
 			"a host":           {api.LogFilter{On: "b"}, "13"},
 			"a guest and host": {api.LogFilter{AuditFilter: api.AuditFilter{Guest: "web"}, On: "b"}, "1"},
 			"a period":         {api.LogFilter{AuditFilter: api.AuditFilter{Since: start.Add(time.Hour), Until: start.Add(2 * time.Hour)}}, "23"},
-			"remote times":     {api.LogFilter{AuditFilter: api.AuditFilter{Since: start.AddDate(-900, 0, 0), Until: start.AddDate(900, 0, 0)}}, "1234"},
+			"remote times":     {api.LogFilter{AuditFilter: api.AuditFilter{Since: past, Until: future}}, "1234"},
 			"the newest":       {api.LogFilter{AuditFilter: api.AuditFilter{Guest: "www", Limit: 2}}, "24"},
 			"words":            {api.LogFilter{Text: ` über CRASHED "100%" <b>`}, "3"},
 			"a wildcard":       {api.LogFilter{Text: "w_b"}, ""},

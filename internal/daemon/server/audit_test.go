@@ -54,7 +54,9 @@ func TestAuditHasRefusalsButNoSecrets(t *testing.T) {
 	t.Parallel()
 	var entries []api.AuditEntry
 	quiet, dir := slog.New(slog.DiscardHandler), t.TempDir()
-	history := clusterlog.New(clusterlog.Options{Path: dir + "/log.db", Now: time.Now, Log: quiet, Identify: func(string) string { return "" }})
+	history := clusterlog.New(clusterlog.Options{
+		Path: dir + "/log.db", Now: time.Now, Log: quiet, Identify: func(string) string { return "" },
+	})
 	defer history.Close()
 	s := New(Options{
 		Engine: &fakeEngine{}, Commands: refusingCommands{}, Notifier: rejectingNotifier{},

@@ -45,7 +45,8 @@ func TestDiagnose(t *testing.T) {
 	outlived := func(o *api.HostOutage) { o.Outlived = true }
 	noSigns := func(o *api.HostOutage) { o.Figures = nil }
 	renewal := lineAt(20*time.Second, "sanlock", "2027-01-09 03:00:20 812 [901]: s1 renewal error -202 delta_length 10 last_success 781")
-	reset := lineAt(80*time.Second, "wdmd", "test failed rem 50 now 862 ping 851 close 861 renewal 781 expire 861 client 640 sanlock_lvm_vg_san:3")
+	reset := lineAt(80*time.Second, "wdmd",
+		"test failed rem 50 now 862 ping 851 close 861 renewal 781 expire 861 client 640 sanlock_lvm_vg_san:3")
 	device := lineAt(5*time.Second, "kernel", "I/O error, dev sdb, sector 2048 op 0x0:(READ) flags 0x0 phys_seg 1 prio class 2")
 	oom := lineAt(-30*time.Second, "kernel", "Out of memory: Killed process 812 (qemu-system-x86) total-vm:9000000kB")
 	earlier := func(line api.HostLine) api.HostLine {
@@ -69,9 +70,11 @@ func TestDiagnose(t *testing.T) {
 		"storage and memory":   {[]change{logs(oom, renewal)}, api.CauseStorage, "could not renew"},
 		"storage with network": {[]change{finds(api.BootFindings{Lines: []api.HostLine{renewal}})}, api.CauseStorage, "could not renew"},
 		"killed processes":     {[]change{logs(oom)}, api.CauseMemory, "has killed"},
-		"no memory":            {[]change{figures(func(f *api.HostFigures) { *f.Available = 20 << 20 })}, api.CauseMemory, "only 20 of 65536 MiB"},
-		"huge pages":           {[]change{figures(func(f *api.HostFigures) { *f.Available = 1 << 30 })}, api.CauseSudden, "no trouble"},
-		"thrashing":            {[]change{figures(func(f *api.HostFigures) { f.MemoryPressure = new(85.0) })}, api.CauseMemory, "85%"},
+		"no memory": {
+			[]change{figures(func(f *api.HostFigures) { *f.Available = 20 << 20 })}, api.CauseMemory, "only 20 of 65536 MiB",
+		},
+		"huge pages": {[]change{figures(func(f *api.HostFigures) { *f.Available = 1 << 30 })}, api.CauseSudden, "no trouble"},
+		"thrashing":  {[]change{figures(func(f *api.HostFigures) { f.MemoryPressure = new(85.0) })}, api.CauseMemory, "85%"},
 		"limit of a cgroup": {
 			[]change{logs(lineAt(0, "kernel", "Memory cgroup out of memory: Killed process 9 (Out of memory)"))}, api.CauseSudden, "no trouble",
 		},
@@ -91,10 +94,12 @@ func TestDiagnose(t *testing.T) {
 		"daemon without memory": {[]change{silent, contact(api.ContactNoDaemon), logs(oom)}, api.CauseMemory, "has killed"},
 		"wrong SSH key":         {[]change{silent, contact(api.ContactFailed)}, api.CauseUnknown, "without a clear reason"},
 		"no signs":              {[]change{noSigns}, api.CauseUnknown, "no host has signs"},
-		"old signs":             {[]change{figures(func(f *api.HostFigures) { f.Time = began.Add(-time.Hour) })}, api.CauseUnknown, "no host has"},
-		"not called yet":        {[]change{contact("")}, api.CauseUnknown, "unknown"},
-		"running without both":  {[]change{contact(api.ContactNoDaemon)}, api.CauseUnknown, "accepts SSH"},
-		"no journal":            {[]change{noSigns, finds(api.BootFindings{Clean: api.Unknown})}, api.CauseUnknown, "no journal"},
+		"old signs": {
+			[]change{figures(func(f *api.HostFigures) { f.Time = began.Add(-time.Hour) })}, api.CauseUnknown, "no host has",
+		},
+		"not called yet":       {[]change{contact("")}, api.CauseUnknown, "unknown"},
+		"running without both": {[]change{contact(api.ContactNoDaemon)}, api.CauseUnknown, "accepts SSH"},
+		"no journal":           {[]change{noSigns, finds(api.BootFindings{Clean: api.Unknown})}, api.CauseUnknown, "no journal"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := api.HostOutage{

@@ -182,7 +182,8 @@ func deathOfDaemon(e *env) {
 // deathByStorage has no kill command, so only the watchdog can end the guests.
 func deathByStorage(e *env) {
 	d := newDeath(e)
-	e.must(d.victim, "cp /etc/lvm/lvm.conf /srv && sed -i /lease-lost/d /etc/lvm/lvm.conf && sync && dmsetup wipe_table "+cluster.VG+"-lvmlock")
+	e.must(d.victim, "cp /etc/lvm/lvm.conf /srv && sed -i /lease-lost/d /etc/lvm/lvm.conf && sync && "+
+		"dmsetup wipe_table "+cluster.VG+"-lvmlock")
 	_, err := d.victim.Ended(e.ctx, time.Now())
 	require.NoError(e, err)
 	o := d.failed(api.CauseStorage)

@@ -31,7 +31,7 @@ virsh -q destroy ledger 3</dev/vg_san/ledger-vda`)
 	newest := e.must(e.b, "sha256sum <"+variables)
 	require.NoError(e, e.b.Kill())
 
-	e.until(e.a, "virtlvm host list | grep -E '^kvm-b .* dead '")
+	e.until(e.a, "virtlvm host list | grep ^kvm-b | grep -w dead")
 	e.step(e.a, "virsh -q start --paused ledger")
 	require.Equal(e, newest, e.must(e.a, "sha256sum <"+variables))
 
