@@ -49,7 +49,7 @@ func Node(socket string, index int) qemuimg.Node {
 // Serve exports files until use returns. If a file cannot be read, the context of use ends. That error is the result, because
 // QEMU sees only EIO.
 func Serve(ctx context.Context, files []File, use func(ctx context.Context, socket string) error) error {
-	dir, err := os.MkdirTemp(qemuimg.SocketsDir(), "virtlvm-nbd-")
+	dir, err := os.MkdirTemp("", "virtlvm-nbd-")
 	if err != nil {
 		return err
 	}

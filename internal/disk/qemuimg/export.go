@@ -25,7 +25,7 @@ func (i Image) export(socket string) []string {
 // WithExport calls use with a private socket on which qemu-nbd serves an image read-only, and returns when that has exited.
 // run must run the command line until its context ends, and then kill the program.
 func WithExport(ctx context.Context, image Image, run func(context.Context, []string) error, use func(socket string) error) error {
-	dir, err := os.MkdirTemp(SocketsDir(), "virtlvm-nbd-")
+	dir, err := os.MkdirTemp("", "virtlvm-nbd-")
 	if err != nil {
 		return fmt.Errorf("cannot create a socket for %s: %w", NBDServer, err)
 	}

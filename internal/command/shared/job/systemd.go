@@ -2,10 +2,8 @@ package job
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
-	"slices"
 	"syscall"
 	"time"
 
@@ -13,7 +11,6 @@ import (
 	godbus "github.com/godbus/dbus/v5"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/disk/qemuimg"
 )
 
 // slice contains all jobs, so that `systemctl edit virtlvm.slice` can limit their resources.
@@ -77,25 +74,17 @@ func properties(u Unit) []dbus.Property {
 	prop := func(name string, value any) dbus.Property {
 		return dbus.Property{Name: name, Value: godbus.MakeVariant(value)}
 	}
-	sockets := socketsOf(u.Name)
 	return []dbus.Property{
 		dbus.PropDescription(u.Description),
 		dbus.PropExecStart(u.Argv, false),
 		dbus.PropType("exec"), // fail the start if the program cannot be executed
 		dbus.PropRemainAfterExit(true),
-		prop("Environment", append(slices.Clip(u.Env), qemuimg.SocketsVariable+"=/run/"+sockets)),
-		prop("RuntimeDirectory", []string{sockets}),
-		prop("RuntimeDirectoryMode", uint32(0o700)),
+		prop("Environment", u.Env),
 		prop("UMask", uint32(0o077)),
 		// Signal every process, but never send SIGKILL: a step may have to thaw a guest or to abort a job of libvirt.
 		prop("KillMode", "control-group"),
 		prop("SendSIGKILL", false),
 	}
-}
-
-// socketsOf names the directory in /run for the sockets of a unit. The path of a socket has at most 107 bytes, too few for its name.
-func socketsOf(unit string) string {
-	return fmt.Sprintf("virtlvm-job-%.12x", sha256.Sum256([]byte(unit)))
 }
 
 // ordering stops a job at shutdown, before the daemon and the lock services.
