@@ -71,7 +71,8 @@ const maxUnwritten = 10_000
 // writeStep limits the changes in one transaction, for which a hook may be waiting. A full disk fails only its commit.
 const writeStep = 100
 
-// Withdrawn is the result of a request that has only repeated an earlier one, or is part of a summary. Its entry is not listed.
+// Withdrawn is the result of an entry that is not listed: a request that has only repeated an earlier one or is part of a summary,
+// or an event that has proved wrong.
 const Withdrawn = "repeated"
 
 // New returns a log that opens no file yet.

@@ -171,15 +171,17 @@ func (j *judgement) recordCrashes(o api.HostOutage) error {
 	}
 	for _, guest := range o.Guests {
 		id := crashID(o, guest.UUID)
-		if _, isRecorded := j.Log.Get(id); isRecorded {
-			continue
-		}
+		recorded, isRecorded := j.Log.Get(id)
 		entries, err := j.guestEntries(guest, cmp.Or(o.Began, o.Booted, o.Noticed).Add(-staleness))
 		if err != nil {
 			return err
 		}
-		last := lastOnHost(o, entries)
-		if hasLeft(o, last) {
+		last := lastOnHost(o, slices.DeleteFunc(entries, func(e api.LogEntry) bool { return e.ID == id }))
+		if isRecorded && recorded.Result == "" && hasLeft(o, last) { // the host has brought back its last entries
+			recorded.Result = clusterlog.Withdrawn
+			j.Log.Revise(recorded)
+		}
+		if isRecorded || hasLeft(o, last) {
 			continue
 		}
 		at := latestOf(cmp.Or(o.Began, o.Booted, o.Noticed), last.Time).Add(time.Millisecond)

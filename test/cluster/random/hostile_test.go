@@ -48,6 +48,13 @@ func TestRecordIsRemovedAfterAnEarlyNotice(t *testing.T) {
 	runDay(t, seed, func(sim *rig.AdminSim, site admin.Site) error { return admin.SilentDay(sim, site, seed, admin.Tally{}) })
 }
 
+// With this seed, a host loses power just after a guest's stop, before the other host has that entry.
+func TestCrashIsWithdrawnIfItsHostReturnsWithAStop(t *testing.T) {
+	suite.Ordinary(t)
+	const seed = 1211410
+	runDay(t, seed, func(sim *rig.AdminSim, site admin.Site) error { return admin.HostileDay(sim, site, seed, admin.Tally{}) })
+}
+
 func runDay(t *testing.T, seed uint64, day func(*rig.AdminSim, admin.Site) error) {
 	story, err := onSimulatedHosts(t, seed, func(sim *rig.AdminSim, site admin.Site) error {
 		if err := day(sim, site); err != nil {
