@@ -156,7 +156,7 @@ func (db *database) transact(work func(transaction) error) error {
 	if err != nil {
 		return err
 	}
-	defer tx.Rollback() //nolint:errcheck // it does nothing after the commit
+	defer tx.Rollback() // it does nothing after the commit
 	if err := work(transaction{tx}); err != nil {
 		return err
 	}

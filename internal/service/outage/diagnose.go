@@ -54,11 +54,11 @@ type facts struct {
 // evidence collects the statements that are true.
 type evidence []string
 
-func (e evidence) when(isTrue bool, format string, args ...any) evidence {
+func (e evidence) when(isTrue bool, statement string) evidence {
 	if !isTrue {
 		return e
 	}
-	return append(e, fmt.Sprintf(format, args...))
+	return append(e, statement)
 }
 
 // logged reports whether the host has logged a line on a topic shortly before the outage began, or since.

@@ -141,7 +141,7 @@ func (j *judgement) addGuests(o *api.HostOutage) {
 	}
 	if !o.Clean && o.Type != api.LogHostShutDown && o.Ended.IsZero() {
 		guests = slices.Concat(guests, j.lifeOf(*o).guests)
-		for _, run := range slices.Concat(j.runs, j.Runs(), slices.Collect(maps.Values(j.observed.lost))) {
+		for _, run := range slices.Concat(j.runs, j.Runs(), slices.Collect(maps.Values(j.lost))) {
 			isOfThatBoot := run.Boot == o.Boot || (o.Booted.IsZero() && (run.Boot == "" || o.Boot == ""))
 			if run.Host == j.host && isOfThatBoot {
 				guests = append(guests, api.OutageGuest{Name: run.Name, UUID: run.UUID})

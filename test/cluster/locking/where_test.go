@@ -204,7 +204,7 @@ func TestHandmadeIsReportedIfItsRepairComesFirst(t *testing.T) {
 	_, h := one(t)
 	require.NoError(t, h.Virt.Start(ctx, "vm1"))
 	cluster.AwaitSettled(t, h)
-	h.Engine().Drift.Detect(ctx, true)
+	h.Engine().Detect(ctx, true)
 	require.NoError(t, h.LVM.CloseVolume("vg_san", "vm1", 0))
 	_, err := h.Run("lvchange", "-an", "vg_san/vm1")
 	require.NoError(t, err)

@@ -52,7 +52,9 @@ func TestRecordIsRemovedAfterAnEarlyNotice(t *testing.T) {
 func TestCrashIsWithdrawnIfItsHostReturnsWithAStop(t *testing.T) {
 	suite.Ordinary(t)
 	const seed = 1211410
-	runDay(t, seed, func(sim *rig.AdminSim, site admin.Site) error { return admin.HostileDay(sim, site, seed, admin.Tally{}) })
+	runDay(t, seed, func(sim *rig.AdminSim, site admin.Site) error {
+		return admin.HostileDay(sim, site, seed, admin.Tally{})
+	})
 }
 
 func runDay(t *testing.T, seed uint64, day func(*rig.AdminSim, admin.Site) error) {
