@@ -48,6 +48,9 @@ func (p *pauses) find(ctx context.Context) ([]*alarm.Problem, error) {
 		current, isKnown := p.open[guest.UUID]
 		isKnown = isKnown && current.id == guest.ID
 		cause := pauseCause(guest)
+		if cause != "" && p.migratedAway(guest.UUID) { // the gate keeps a source paused, and the engine says why
+			cause = ""
+		}
 		if !isKnown && cause != "" {
 			current = p.begin(ctx, guest)
 		}

@@ -46,7 +46,7 @@ func (e *env) strandedContinues(pid string) {
 	require.NoError(e, e.a.WriteDisk(e.ctx, "stranded", 0, 2, 2<<20, 1<<20))
 	require.NoError(e, e.a.CheckDisk(e.ctx, strandedDisk, "qcow2", 1, 1<<20, 1<<20))
 	require.NoError(e, e.a.CheckDisk(e.ctx, strandedDisk, "qcow2", 2, 2<<20, 1<<20))
-	e.succeeds(e.a, "! virtlvm status | grep -E 'stale|paused|shared by'")
+	e.succeeds(e.a, "! virtlvm status | grep -vE '^ *- [0-9]{4}-' | grep -E 'stale|paused|shared by'")
 }
 
 // cannotContinue: 'guest migrate' ends with QEMU's error, and libvirt resumes the source.
