@@ -59,6 +59,7 @@ func TestCrashIsWithdrawnIfItsHostReturnsWithAStop(t *testing.T) {
 
 func runDay(t *testing.T, seed uint64, day func(*rig.AdminSim, admin.Site) error) {
 	story, err := onSimulatedHosts(t, seed, func(sim *rig.AdminSim, site admin.Site) error {
+		sim.ReportsBoots = true
 		if err := day(sim, site); err != nil {
 			return err
 		}

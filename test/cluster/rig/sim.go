@@ -43,6 +43,8 @@ type AdminSim struct {
 	// rawSizes has the sizes of the raw volumes of running guests, as QEMU knows them.
 	rawSizes sync.Map
 	Writer   numberWriter
+	// ReportsBoots lets a host that recovers tell the others which guests it has lost, as the daemon of a real host does.
+	ReportsBoots bool
 }
 
 // NewAdminSim creates simulated hosts and starts their loops. It must be called in a synctest bubble.
@@ -337,11 +339,30 @@ func (s *AdminSim) Readmit(host string) {
 	}
 }
 
+func (s *AdminSim) reportBoot(h *cluster.Host, previous string) {
+	n := h.Node()
+	lost, err := n.LostGuests()
+	require.NoError(s.T, err)
+	found := api.BootFindings{Boot: h.BootID(), Previous: previous, Clean: api.No, Watchdog: api.No}
+	d := h.Daemon()
+	running, cancel := context.WithCancel(ctx)
+	go func() {
+		<-d.Dead
+		cancel()
+	}()
+	go n.Outages.Booted(running, h.Now(), lost, func(string) api.BootFindings { return found })
+}
+
 // Recover implements admin.Driver.
 func (s *AdminSim) Recover(host string) {
-	s.Cluster.Hosts[host].PowerOn()
-	_, _ = s.Cluster.Hosts[host].Run("vgchange", "--lockstart") // as lvmlocks.service does, for new VGs too
-	s.Launch(s.Cluster.Hosts[host])
+	h := s.Cluster.Hosts[host]
+	previous := h.BootID()
+	h.PowerOn()
+	_, _ = h.Run("vgchange", "--lockstart") // as lvmlocks.service does, for new VGs too
+	s.Launch(h)
+	if s.ReportsBoots {
+		s.reportBoot(h, previous)
+	}
 	time.Sleep(20 * time.Second) // the other hosts see its new generation
 }
 
