@@ -16,7 +16,7 @@ import (
 func withCertificates(t *testing.T) *host {
 	h := newHost(t)
 	h.write("run/libvirtd.pid", "10", 0o644)
-	h.write("proc/10/maps", "/usr/sbin/libvirtd", 0o644)
+	h.write("proc/10/comm", "libvirtd\n", 0o644)
 	authority, err := pki.NewAuthority("kvm-a")
 	require.NoError(t, err)
 	own, err := authority.Issue("kvm-a", time.Now().AddDate(1, 0, 0))
