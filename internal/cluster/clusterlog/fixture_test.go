@@ -128,7 +128,8 @@ func (w *world) call(ctx context.Context, from, to, path string, in, out any) er
 	var isCut bool
 	w.with(func() {
 		w.calls++
-		target = *w.hosts[to]
+		callee := w.hosts[to]
+		target = host{Log: callee.Log, isCut: callee.isCut, older: callee.older}
 		isCut = target.isCut || w.hosts[from].isCut || target.Log == nil
 	})
 	var answer any
