@@ -19,12 +19,15 @@ const (
 )
 
 // isBrief reports whether the commands of a type usually end within seconds, so that it is worth waiting for one.
-func isBrief(kind string) bool {
+func (m *Manager) isBrief(kind string) bool {
+	if declared, ok := m.Kinds[kind].(Briefer); ok && declared.IsBrief() {
+		return true
+	}
 	switch kind {
 	case api.KindGuestSet, api.KindGuestAttach, api.KindGuestDetach, api.KindGuestAddDisk, api.KindGuestRename,
 		api.KindGuestRegister, api.KindGuestUnregister, api.KindGuestResolve, api.KindHAEnable, api.KindHADisable,
 		api.KindSnapshotCreate, api.KindSnapshotRevert, api.KindVolumeResize, api.KindGuestPause,
-		api.KindHASet, api.KindBackupPolicySet, api.KindBackupPolicyDelete, api.KindBackupExclude:
+		api.KindBackupPolicySet, api.KindBackupPolicyDelete, api.KindBackupExclude:
 		return true
 	}
 	return false
@@ -74,7 +77,7 @@ func (m *Manager) holderOf(ctx context.Context, kind string, targets []Target) (
 
 // outlast waits for the end of a brief command, and reports whether it has come.
 func (m *Manager) outlast(ctx context.Context, holder journal.Entry) bool {
-	if !isBrief(holder.Kind) || lost(holder.State) {
+	if !m.isBrief(holder.Kind) || lost(holder.State) {
 		return false
 	}
 

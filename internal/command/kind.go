@@ -58,6 +58,11 @@ type Tender interface {
 	Tend(ctx context.Context, c Command, s Status) error
 }
 
+// Briefer is a Kind that says whether its commands usually end within seconds.
+type Briefer interface {
+	IsBrief() bool
+}
+
 // Plan is a validated request.
 type Plan struct {
 	// Targets exclude other unfinished commands with the same target, unless both only read it.

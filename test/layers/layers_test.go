@@ -53,6 +53,7 @@ var layers = []string{
 
 	"command",
 	"command/shared/job/...",
+	"command/kind",
 	"command/shared/deps",
 	"command/shared/...",
 	"command/guest/migrate/...",

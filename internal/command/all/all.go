@@ -50,6 +50,7 @@ func All(d deps.Deps) map[string]command.Kind {
 // typed is what deps.Typed returns.
 type typed interface {
 	command.Kind
+	command.Briefer
 	command.Explainer
 	command.Placer
 	command.Tender

@@ -6,6 +6,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/departure"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 )
 
@@ -22,9 +23,24 @@ import (
 // effect. The origin does the same while the executor is unavailable.
 type settings struct{ deps.Deps }
 
-func (settings) Place(context.Context, api.HASetArgs) (string, error) { return "", nil }
+type settingsRun = kind.Run[api.HASetArgs]
 
-func (k settings) Plan(ctx context.Context, args api.HASetArgs) (command.Plan, error) {
+func (k settings) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.HASetArgs, api.HASetArgs]{
+		Brief:     true,
+		Plan:      k.plan,
+		Explain:   k.Explain,
+		Action:    func(api.HASetArgs) string { return "change the HA settings" },
+		Work:      kind.Direct(k.store),
+		Judge:     k.judge,
+		Unplanned: func(args api.HASetArgs) api.HASetArgs { return args },
+		Result: func(_ context.Context, r *settingsRun) any {
+			return api.HASetResult{NetworkFailover: *r.Plan.NetworkFailover}
+		},
+	})
+}
+
+func (k settings) plan(ctx context.Context, args api.HASetArgs) (command.Plan, error) {
 	if args.NetworkFailover == nil {
 		return command.Plan{}, deps.BadRequest("no setting is specified")
 	}
@@ -42,54 +58,38 @@ func (k settings) Plan(ctx context.Context, args api.HASetArgs) (command.Plan, e
 	return command.Plan{Targets: []command.Target{deps.GuestTarget("ha settings", "HA settings")}, Record: args}, nil
 }
 
-func (k settings) Finish(ctx context.Context, cmd command.Command, args api.HASetArgs, _ command.Status) (command.Verdict, error) {
-	err := k.store(ctx, cmd.Key, args)
-	if deps.Retryable(ctx, err) && cmd.Cancelled == "" {
-		return command.Verdict{}, err
-	}
-	if err != nil {
-		return k.Conclude(ctx, cmd.Key, deps.NotDone("cannot change the HA settings: %v", err))
-	}
-	return k.Conclude(ctx, cmd.Key, inEffect(args))
-}
-
-// store writes the settings to the cluster's record, for the command with a key.
-func (k settings) store(ctx context.Context, key string, args api.HASetArgs) error {
+// store writes the settings to the cluster's record.
+func (k settings) store(ctx context.Context, r *settingsRun) error {
 	vgs, err := k.OpenVGs(ctx)
 	if err != nil {
-		return err
+		return r.Fail(ctx, err)
 	}
-	return departure.Update(ctx, k.Records(), key, vgs, func(board *departure.Board) { board.Network = *args.NetworkFailover })
+	err = departure.Update(ctx, k.Records(), r.Key, vgs, func(board *departure.Board) { board.Network = *r.Plan.NetworkFailover })
+	if err != nil {
+		return r.Fail(ctx, err)
+	}
+	return inEffect(r.Plan)
 }
 
-// inEffect returns the verdict on a command whose settings are stored.
-func inEffect(args api.HASetArgs) command.Verdict {
-	state := "off"
+// inEffect ends a command whose settings are stored.
+func inEffect(args api.HASetArgs) error {
 	if *args.NetworkFailover {
-		state = "on"
+		return kind.Done("network failover is on")
 	}
-	return deps.Done("network failover is %s", state)
+	return kind.Done("network failover is off")
 }
 
-func (k settings) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	var args api.HASetArgs
-	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
-		return command.Verdict{}, err
-	}
+func (k settings) judge(ctx context.Context, r *settingsRun) error {
 	if _, err := k.OpenVGs(ctx); err != nil { // without them, the record would seem not to exist
-		return command.Verdict{}, err
+		return err
 	}
 	board, err := departure.Read(ctx, k.Records())
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 
-	if args.NetworkFailover == nil || board.Network != *args.NetworkFailover {
-		return deps.NotDone("%s failed before it had changed the HA settings; repeat the command", cmd.Executor), nil
+	if r.Plan.NetworkFailover == nil || board.Network != *r.Plan.NetworkFailover {
+		return kind.Failed("%s failed before it had changed the HA settings; repeat the command", r.Executor)
 	}
-	return inEffect(args), nil
-}
-
-func (settings) Result(_ context.Context, _ command.Command, args api.HASetArgs) any {
-	return api.HASetResult{NetworkFailover: *args.NetworkFailover}
+	return inEffect(r.Plan)
 }

@@ -13,6 +13,6 @@ func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{Name: api.KindHAEnable, Access: deps.Members, Kind: deps.Direct(enable{base}), Recovery: deps.OnlyMetadata},
 		{Name: api.KindHADisable, Access: deps.Members, Kind: deps.Direct(disable{base}), Recovery: deps.OnlyMetadata},
-		{Name: api.KindHASet, Access: deps.Members, Kind: deps.Direct(settings{d}), Recovery: deps.OnlyMetadata},
+		{Name: api.KindHASet, Access: deps.Members, Kind: settings{d}.declare(), Recovery: deps.OnlyMetadata},
 	}
 }

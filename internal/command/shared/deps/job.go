@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/engine/message"
@@ -26,19 +27,7 @@ func (d Deps) Cancel(ctx context.Context, c command.Command) error { return d.Jo
 
 // JobStatus turns the state of a job into a Status.
 func JobStatus(ctx context.Context, jobs Jobs, key string) (command.Status, job.Report) {
-	r, err := jobs.Status(ctx, key)
-	if err != nil {
-		return command.Status{Where: command.Unknown, Reason: api.OneLine(err.Error())}, r
-	}
-	s := command.Status{Where: command.Running, Progress: r.Progress}
-	switch r.State {
-	case job.Exited:
-		s.Where, s.Reason = command.Ended, r.String()
-	case job.Gone:
-		s.Where, s.Reason = command.Gone, r.String()
-	case job.Running:
-	}
-	return s, r
+	return kind.JobStatus(ctx, jobs, key)
 }
 
 // JobAwaiter returns command.Options.AwaitJob, or nil for simulated jobs, which are only polled.

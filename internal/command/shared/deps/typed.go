@@ -39,6 +39,8 @@ func Typed[A, P any](c Command[A, P]) command.Kind { return typed[A, P]{c} }
 
 type typed[A, P any] struct{ Command[A, P] }
 
+func (typed[A, P]) IsBrief() bool { return false }
+
 func (t typed[A, P]) Place(ctx context.Context, args json.RawMessage) (string, error) {
 	var a A
 	if DecodeArgs(args, &a) != nil {

@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 )
 
@@ -112,3 +113,16 @@ func (Of[P]) Start(context.Context, command.Command, P) error { return nil }
 func (o Of[P]) Status(ctx context.Context, c command.Command, _ P) (command.Status, error) {
 	return o.Runner.Status(ctx, c)
 }
+
+// Work is that of a command that consists only of steps, which finish submits.
+func Work[P any](steps Runner, finish func(context.Context, *kind.Run[P]) error) kind.Work[P] {
+	return kind.Work[P]{
+		Status:       func(ctx context.Context, r *kind.Run[P]) (command.Status, error) { return steps.Status(ctx, r.Command) },
+		WhileRunning: func(ctx context.Context, r *kind.Run[P]) error { return steps.Tend(ctx, r.Command, r.Status) },
+		Finish:       finish,
+		Cancel:       func(ctx context.Context, r *kind.Run[P]) error { return steps.Cancel(ctx, r.Command) },
+	}
+}
+
+// StepRuns is the outcome after Submit has succeeded.
+func StepRuns() error { return kind.Waiting("a step is running") }

@@ -1,0 +1,60 @@
+package kind
+
+import (
+	"errors"
+	"fmt"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+)
+
+// outcome is what Work.Finish and Type.Judge return to end an attempt. It is an error so that it passes through helpers, as
+// fs.SkipDir does. Any other error means that the attempt is repeated, and nil a success whose result consists of the notes.
+type outcome struct{ verdict command.Verdict }
+
+func (o outcome) Error() string { return o.verdict.Reason }
+
+// Done ends a command as a success.
+func Done(format string, args ...any) error {
+	return outcome{command.Verdict{Outcome: command.Done, Reason: fmt.Sprintf(format, args...)}}
+}
+
+// Failed ends a command as a failure, without a retry. For an error of the work, use Attempt.Fail.
+func Failed(format string, args ...any) error {
+	return outcome{command.Verdict{Outcome: command.NotDone, Reason: api.OneLine(fmt.Sprintf(format, args...))}}
+}
+
+// Undecided says that the outcome is not known yet. The attempt is repeated after growing pauses.
+func Undecided(format string, args ...any) error {
+	return outcome{command.Verdict{Outcome: command.NotYet, Reason: api.OneLine(fmt.Sprintf(format, args...))}}
+}
+
+// Waiting says that the command proceeds without a fault, for as long as that takes.
+func Waiting(format string, args ...any) error {
+	return outcome{command.Verdict{Outcome: command.NotYet, Reason: api.OneLine(fmt.Sprintf(format, args...)), Running: true}}
+}
+
+// NeverAcknowledged is the outcome if an unavailable executor may have accepted a command that left no evidence.
+func NeverAcknowledged(c command.Command, evidence string) error {
+	return Undecided("%s did not acknowledge the command, and the result cannot be determined from this host; "+
+		"check %s, then run 'virtlvm command resolve ID'", c.Executor, evidence)
+}
+
+// OutcomeOf returns what the return value of Work.Finish or Type.Judge means. That of a mere error is command.NotYet.
+func OutcomeOf(returned error) command.Outcome {
+	verdict, err := verdictOf(returned)
+	if err != nil {
+		return command.NotYet
+	}
+	return verdict.Outcome
+}
+
+func verdictOf(returned error) (command.Verdict, error) {
+	if returned == nil {
+		return command.Verdict{Outcome: command.Done}, nil
+	}
+	if ended, isOutcome := errors.AsType[outcome](returned); isOutcome {
+		return ended.verdict, nil
+	}
+	return command.Verdict{}, returned
+}
