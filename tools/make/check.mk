@@ -8,7 +8,7 @@ CGO_PACKAGES := $(addprefix virtlvm/internal/backup/,nbd guestfs)
 check-lines check-lint: export GOFLAGS += $(CGO_PACKAGES:%=-gcflags=%=-D=$(firstword $(shell pwd | cksum)))
 
 .PHONY: check
-check: check-format check-lines check-lint check-driver check-scripts check-modules check-units check-docs check-man check-alerts check-vulnerabilities
+check: check-format check-style check-lines check-lint check-driver check-scripts check-modules check-units check-docs check-man check-alerts check-vulnerabilities
 	@echo "check: ok"
 
 .PHONY: check-format
@@ -19,6 +19,12 @@ check-format: setup
 .PHONY: format
 format: setup
 	$(TOOL) gofumpt -w cmd hooks internal packaging sql test
+	$(GO) test -vet=off -count=1 ./test/layers -run '^TestStyleOnlyImproves$$' -style.lower
+
+# Older code has multiple assignments and unnamed long conditions; no package may gain one.
+.PHONY: check-style
+check-style: setup
+	$(GO) test -vet=off ./test/layers -run '^TestStyleOnlyImproves$$'
 
 # Older lines may be longer, until they change. The linter compares with this commit. Keep it recent: across too many
 # added and deleted files, git stops detecting renames, and the lines of a moved file count as new.
