@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"virtlvm/internal/api"
@@ -54,9 +53,6 @@ func (m *Manager) wakeParent(child journal.Entry) {
 		}
 	}
 }
-
-// IsChild reports whether another command has submitted this one.
-func (c Command) IsChild() bool { return strings.Contains(c.Cause, ", ") }
 
 // ChildState summarizes the state of a sub-command.
 type ChildState int

@@ -21,8 +21,6 @@ var delegateCause = regexp.MustCompile(`^ in ([^ ,]+) for ([^ ,]+)`)
 // argDelegated is what an origin with release 0.6.0 adds to the arguments of a delegate's command.
 const argDelegated = "delegated"
 
-type delegateKey struct{}
-
 // DelegateCause returns the cause of a request from a delegate, such as "operator uid 1001 (ann) in red/qa for UUID".
 func DelegateCause(uid uint32, name string, delegate api.Delegate) string {
 	var groups []string
@@ -32,65 +30,53 @@ func DelegateCause(uid uint32, name string, delegate api.Delegate) string {
 	return UserCause(uid, name) + " in " + strings.Join(groups, "/") + " for " + delegate.Guest
 }
 
-// DelegateIn returns the delegate that a cause names.
-func DelegateIn(cause string) (delegate api.Delegate, isDelegated bool) {
-	user := userCause.FindStringSubmatch(cause)
-	if user == nil || !strings.HasPrefix(user[3], " in ") {
-		return api.Delegate{}, false
+// parseDelegate returns the delegate in what follows a UserCause, or nil if there is none.
+func parseDelegate(rest string) *api.Delegate {
+	if !strings.HasPrefix(rest, " in ") {
+		return nil
 	}
-	match := delegateCause.FindStringSubmatch(user[3])
+	match := delegateCause.FindStringSubmatch(rest)
 	if match == nil { // it has no rights
-		return api.Delegate{}, true
+		return &api.Delegate{}
 	}
-	delegate.Guest = match[2]
+	delegate := api.Delegate{Guest: match[2]}
 	for escaped := range strings.SplitSeq(match[1], "/") {
 		if group, err := url.PathUnescape(escaped); err == nil {
 			delegate.Groups = append(delegate.Groups, group)
 		}
 	}
-	return delegate, true
+	return &delegate
 }
 
 // IsFromDelegate reports whether a cause is that of a request which this host has received from a delegate with a user ID.
 func IsFromDelegate(cause string, uid uint32) bool {
-	_, isDelegated := DelegateIn(cause)
-	member := memberIn(cause)
-	return isDelegated && member.isLocal && member.uid == uid
+	c := CallerIn(cause)
+	return c.delegate != nil && c.member.isLocal && c.member.uid == uid
 }
 
 // DelegateOf returns the delegate whose request is being planned or carried out.
-func DelegateOf(ctx context.Context) (api.Delegate, bool) {
-	delegate, isDelegated := ctx.Value(delegateKey{}).(api.Delegate)
-	return delegate, isDelegated
-}
+func DelegateOf(ctx context.Context) (api.Delegate, bool) { return callerOf(ctx).Delegate() }
 
 // WithDelegate sets the result of DelegateOf.
 func WithDelegate(ctx context.Context, delegate api.Delegate) context.Context {
-	return context.WithValue(ctx, delegateKey{}, delegate)
+	return withCaller(ctx, Caller{role: roleMember, delegate: &delegate})
 }
 
-// withDelegateIn derives DelegateOf from a cause. A preview that a command makes for itself has none, and keeps that of the command.
-func withDelegateIn(ctx context.Context, cause string) context.Context {
-	if cause == "" {
-		return ctx
-	}
-	if delegate, isDelegated := DelegateIn(cause); isDelegated {
-		return WithDelegate(ctx, delegate)
-	}
-	return context.WithValue(ctx, delegateKey{}, nil)
-}
-
-// permit refuses the request of a delegate unless its grants allow it now.
+// permit refuses a request without a caller, and that of a delegate unless its grants allow it now. Only a preview that a command makes
+// for itself may lack a cause, and that command has been permitted.
 func (m *Manager) permit(ctx context.Context, cause, kind string, args json.RawMessage) error {
-	delegate, isDelegated := DelegateIn(cause)
-	if !isDelegated {
+	if cause == "" && callerOf(ctx).role == roleNone {
+		return api.Errorf(api.KindForbidden, "permission denied: the request for %s names no caller", kind)
+	}
+	c := CallerIn(cause)
+	if c.delegate == nil {
 		return nil
 	}
-	isRestart := kind == api.KindGuestStart && Command{Cause: cause}.IsChild()
+	isRestart := kind == api.KindGuestStart && len(c.parents) > 0
 	if isRestart { // a reboot or a rollback must not leave the guest shut off
 		return nil
 	}
-	return m.Permit(ctx, delegate, kind, confirmationOf(args).args)
+	return m.Permit(ctx, *c.delegate, kind, confirmationOf(args).args)
 }
 
 // permitStart is permit for a command that has been accepted, and now excludes the others for its targets.
@@ -103,7 +89,7 @@ func (m *Manager) permitStart(ctx context.Context, e journal.Entry) error {
 // unmarkDelegated removes argDelegated.
 func unmarkDelegated(cause string, args json.RawMessage) json.RawMessage {
 	var fields map[string]json.RawMessage
-	if _, isDelegated := DelegateIn(cause); !isDelegated || json.Unmarshal(args, &fields) != nil || fields == nil {
+	if CallerIn(cause).delegate == nil || json.Unmarshal(args, &fields) != nil || fields == nil {
 		return args // every executor refuses what is not an object
 	}
 	delete(fields, argDelegated)

@@ -23,7 +23,7 @@ func (m *Manager) execute(ctx context.Context, e journal.Entry) (pause time.Dura
 		return lookPause, true
 	}
 	defer leave()
-	ctx = m.trackWaits(withDelegateIn(ctx, e.Cause), e)
+	ctx = m.trackWaits(withCaller(ctx, CallerIn(e.Cause).atWork()), e)
 	ctx = WithPlanner(ctx, journalled{m, e})
 	ctx = operation.With(ctx, m.operationOf(e.ID))
 	wasDown := e.BootID != m.BootID // this host, since the command was accepted

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"virtlvm/internal/base/account"
@@ -19,9 +17,6 @@ const nobodysID = math.MaxInt32 - 1
 // Nameless stands for a member without an account where a name is required. No account can have a colon in its name.
 const Nameless = ":"
 
-// userCause matches the beginning of a result of UserCause.
-var userCause = regexp.MustCompile(`^operator uid (\d+)(?: \(([^(),]+)\))?(.*)`)
-
 // Member is a caller other than root.
 type Member struct {
 	// Name is that of the account on the host that received the request. It is empty if there is none, or that host has not stated it.
@@ -29,12 +24,8 @@ type Member struct {
 
 	isLocal bool // this host received the request, so uid is valid here
 	uid     uint32
+	groups  []uint32 // of the calling process
 }
-
-type (
-	memberKey struct{}
-	groupsKey struct{}
-)
 
 // UserCause returns the cause of a request from a member. It includes the name, because the user ID can differ on other hosts.
 func UserCause(uid uint32, name string) string {
@@ -45,30 +36,25 @@ func UserCause(uid uint32, name string) string {
 	return cause + " (" + name + ")"
 }
 
-// memberIn derives the member from a cause. Each executor appends " on ORIGIN" to one that it receives.
-func memberIn(cause string) Member {
-	match := userCause.FindStringSubmatch(cause)
-	if match == nil {
-		return Member{}
-	}
-	uid, err := strconv.ParseUint(match[1], 10, 32)
-	return Member{Name: match[2], uid: uint32(uid), isLocal: err == nil && !strings.Contains(match[3], " on ")}
-}
-
 // MemberOf returns the member who submitted the command that is being planned. There is none for root, or for the daemon's own work.
-func MemberOf(ctx context.Context) (Member, bool) {
-	member, found := ctx.Value(memberKey{}).(Member)
-	return member, found && !ByRoot(ctx)
+func MemberOf(ctx context.Context) (member Member, isMember bool) {
+	c := callerOf(ctx)
+	return c.member, c.role == roleMember || c.role == roleNone
 }
 
-// WithMember sets the result of MemberOf.
+// WithMember sets the result of MemberOf, unless the caller is root.
 func WithMember(ctx context.Context, member Member) context.Context {
-	return context.WithValue(ctx, memberKey{}, member)
+	if ByRoot(ctx) {
+		return ctx
+	}
+	return withCaller(ctx, Caller{role: roleMember, member: member})
 }
 
 // WithGroups adds the groups of the calling process, which its account need not list, to those of a local member.
 func WithGroups(ctx context.Context, groups []uint32) context.Context {
-	return context.WithValue(ctx, groupsKey{}, groups)
+	c := callerOf(ctx)
+	c.member.groups = groups
+	return withCaller(ctx, c)
 }
 
 // Account returns the member's identity on this host. For a request from another host, that is the account with the same name.
@@ -96,7 +82,6 @@ func (m Member) localAccount(ctx context.Context) (account.Account, error) {
 	} else if err != nil {
 		return found, err
 	}
-	ofProcess, _ := ctx.Value(groupsKey{}).([]uint32)
-	found.Groups = slices.Concat(found.Groups, ofProcess)
+	found.Groups = slices.Concat(found.Groups, m.groups)
 	return found, nil
 }

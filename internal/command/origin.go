@@ -106,7 +106,7 @@ func (m *Manager) investigate(ctx context.Context, e journal.Entry, report api.P
 	defer leave()
 	cmd := m.command(e)
 	cmd.Disowned = asked == nil && !hasPlan(report)
-	return kind.Investigate(ctx, cmd)
+	return kind.Investigate(withCaller(ctx, CallerIn(e.Cause).atWork()), cmd)
 }
 
 // ask asks the executor, or with CallCommand makes it run the command. waits: the answer decides whether

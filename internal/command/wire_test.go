@@ -389,7 +389,7 @@ func TestPeerRequestsAreJournalled(t *testing.T) {
 	simulate(t, func(s *sim) {
 		b := s.hosts["b"].m()
 		good, bad := json.RawMessage(`{"volume":"v"}`), json.RawMessage(`{"volume":"v","refuse":"it is open"}`)
-		_, err := b.Preview(ctx, api.CommandRequest{Kind: "copy", Args: good}) // an operator's here
+		_, err := b.Preview(ctx, api.CommandRequest{Kind: "copy", Args: good, Cause: "operator uid 0"}) // an operator's here
 		require.NoError(t, err)
 		_, err = b.PeerRun(ctx, "a", api.PeerCommand{Sequence: 1, Kind: "copy", Args: bad})
 		require.Error(t, err)

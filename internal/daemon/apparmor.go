@@ -63,7 +63,7 @@ func (e confiningEngine) allowBacking(ctx context.Context, doc []byte) (refused 
 			}
 			if name := e.deps.Local().ImageName(s); slices.ContainsFunc(held, func(h model.Hold) bool { return h.Name == name }) {
 				allowed[deps.Device(name)] = apparmor.Read
-			} else if path, err := e.deps.UserFiles().GuestFile(command.WithRoot(ctx, false), s.Path); err == nil {
+			} else if path, err := e.deps.UserFiles().GuestFile(command.AsDaemon(ctx), s.Path); err == nil {
 				allowed[path] = apparmor.Read
 			} else {
 				refused = err

@@ -133,7 +133,7 @@ func PeerRoutes(d deps.Deps) []api.PeerRoute {
 	)
 	for i, route := range routes {
 		routes[i].Handle = func(ctx context.Context, peer string, decode func(any) error) (any, error) {
-			return route.Handle(view.New(ctx), peer, decode)
+			return route.Handle(view.New(command.AsDaemon(ctx)), peer, decode)
 		}
 	}
 	return routes

@@ -5,6 +5,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/calendar"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/service/autobackup"
 )
@@ -25,7 +26,7 @@ func (n *Node) RenewBackups() {
 			RemotePlaces: func(ctx context.Context, p api.BackupPolicy) []backups.Place { return backups.RemotePlaces(ctx, d, p) },
 		},
 		CheckDirectory: func(ctx context.Context, p api.BackupPolicy) error {
-			_, _, err := d.BackupRoots().BackupMount(ctx, p.Dir, p.Mount)
+			_, _, err := d.BackupRoots().BackupMount(command.WithRoot(ctx, true), p.Dir, p.Mount) // only root sets a policy
 			return err
 		},
 	}))

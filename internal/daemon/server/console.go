@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/duplex"
+	"virtlvm/internal/command"
 )
 
 const maxConsoleRequest = 4 << 10
@@ -17,7 +18,7 @@ func (s *Server) console(r *http.Request) (any, error) {
 	if err := decode(r, maxConsoleRequest, &q); err != nil {
 		return nil, err
 	}
-	return s.openConsole(r, q)
+	return s.openConsole(r.WithContext(command.AsDaemon(r.Context())), q)
 }
 
 func (s *Server) openConsole(r *http.Request, q api.ConsoleRequest) (stream, error) {

@@ -145,7 +145,7 @@ func (s *Server) cancelDelegated(r *http.Request) (any, error) {
 		return nil, err
 	}
 
-	delegate, isDelegated := command.DelegateIn(submitted.Cause)
+	delegate, isDelegated := command.CallerIn(submitted.Cause).Delegate()
 	isOperator := slices.ContainsFunc(guests, func(g api.GuestAccess) bool { return g.UUID == delegate.Guest && g.Role == api.RoleOperator })
 	if !isDelegated || !isOperator {
 		return nil, api.Errorf(api.KindForbidden, "permission denied: cannot cancel command %d; "+

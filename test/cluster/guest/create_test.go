@@ -305,7 +305,7 @@ func TestUserDataReachesOnlyTheSeed(t *testing.T) {
 		_, err := m.Request(ctx, request("#cloud-config\n- "+password), "operator uid 0")
 		require.ErrorContains(t, err, "invalid user-data")
 		valid := request("#cloud-config\npassword: " + password)
-		plan, err := m.Preview(ctx, valid)
+		plan, err := m.Preview(command.AsDaemon(ctx), valid)
 		require.NoError(t, err)
 		assert.Contains(t, plan.Definition, "<name>web</name>")
 		c, err := m.Request(ctx, valid, "operator uid 0")

@@ -203,7 +203,7 @@ func TestConfirmedInterfaceIsAdded(t *testing.T) {
 		addBridge(t, s.A, "1")
 		addBridge(t, s.B, "1")
 		args := map[string]any{"guest": "vm1", "add_networks": []string{"br0"}, "boot": []string{"network", "disk"}, "protect": true}
-		plan, err := s.A.Node().Commands().Preview(ctx, command.NewRequest(api.KindGuestSet, "", args))
+		plan, err := s.A.Node().Commands().Preview(command.AsDaemon(ctx), command.NewRequest(api.KindGuestSet, "", args))
 		require.NoError(t, err)
 		var properties []string
 		for _, change := range plan.Changes {

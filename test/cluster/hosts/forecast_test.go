@@ -129,7 +129,7 @@ func TestOvercommitWarnsInThePlanAndTheResult(t *testing.T) {
 	setTotalMemory(r.Rig, r.A, 90)
 	const warning = "guest vm1 overcommits the memory of kvm-a: its guests would have 96.00 MiB of memory, and the limit is 90.00 MiB"
 	args := api.StartArgs{Guest: "vm1", On: "kvm-a"}
-	plan, err := r.On[r.B].Preview(ctx, command.NewRequest(api.KindGuestStart, "", args))
+	plan, err := r.On[r.B].Preview(command.AsDaemon(ctx), command.NewRequest(api.KindGuestStart, "", args))
 	require.NoError(t, err)
 	require.Len(t, plan.Warnings, 1)
 	assert.Contains(t, plan.Warnings[0].Message, warning)
@@ -172,7 +172,7 @@ func TestDelegateLearnsNothingAboutTheProtectionOfOthers(t *testing.T) {
 	collecting := api.CollectWarnings(ctx, &warnings)
 	deps.WarnOfUnprotected(command.WithDelegate(collecting, api.Delegate{}), r.A.Node().Deps(), ha.Change{Drained: "kvm-b"})
 	assert.Empty(t, warnings)
-	deps.WarnOfUnprotected(collecting, r.A.Node().Deps(), ha.Change{Drained: "kvm-b"})
+	deps.WarnOfUnprotected(command.AsDaemon(collecting), r.A.Node().Deps(), ha.Change{Drained: "kvm-b"})
 	assert.Len(t, warnings, 1)
 }
 

@@ -155,7 +155,7 @@ func TestAShutdownWaitsForASilentDestination(t *testing.T) {
 		f.A.GoingDown.Store(true)
 		f.A.Isolate()
 		args := api.DrainArgs{Host: "kvm-a", Shutdown: true}
-		_, err := f.A.Node().Commands().Preview(ctx, command.NewRequest(api.KindHostDrain, "", args))
+		_, err := f.A.Node().Commands().Preview(command.AsDaemon(ctx), command.NewRequest(api.KindHostDrain, "", args))
 		assert.True(t, api.MayPass(err), err)
 		args.Elapsed = 300
 		assert.Contains(t, f.Submit("kvm-a", api.KindHostDrain, args).Error, "these guests stop with kvm-a")

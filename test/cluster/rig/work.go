@@ -110,7 +110,7 @@ func (w *Work) Once() (v command.Verdict, s command.Status) {
 		}
 	}()
 	k := w.Rig.Kind(w.Host, w.Kind)
-	ctx := command.WithPlanner(api.CollectWarnings(ctx, &w.warnings), w)
+	ctx := command.WithPlanner(api.CollectWarnings(command.AsDaemon(ctx), &w.warnings), w)
 	var began error
 	if !w.Begun {
 		w.Begun = true
