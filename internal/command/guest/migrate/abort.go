@@ -7,7 +7,6 @@ import (
 
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/migration"
 )
 
@@ -23,15 +22,6 @@ const (
 	// cleanupTime is how long the hosts usually take at most to remove what an aborted migration has left.
 	cleanupTime = time.Minute
 )
-
-// Cancel implements deps.Command.
-func (k Migration) Cancel(ctx context.Context, cmd command.Command) error {
-	var plan MigrationPlan
-	if err := deps.DecodeKnownPlan(cmd, &plan); err != nil {
-		return err
-	}
-	return k.BeginAbort(ctx, cmd, plan)
-}
 
 // BeginAbort makes the first attempt to end the job of a cancelled command. Converge makes the others.
 func (k Migration) BeginAbort(ctx context.Context, cmd command.Command, plan MigrationPlan) error {
@@ -94,23 +84,23 @@ func (k Migration) abort(ctx context.Context, cmd command.Command, plan Migratio
 	return k.Jobs.Stop(ctx, cmd.Key)
 }
 
-// judgeAborted concludes an aborted migration whose destination is silent, without waiting for its locks to expire. The evidence
-// is QEMU's: it has never sent the whole guest. The result is false if that is unknown, or if the destination answers.
-func (k Migration) judgeAborted(ctx context.Context, cmd command.Command, plan MigrationPlan) (command.Verdict, bool) {
+// stayedAfterAbort reports whether an aborted migration has failed although its destination is silent, without waiting for the locks
+// to expire. The evidence is QEMU's: it has never sent the whole guest. It is false if that is unknown, or if the destination answers.
+func (k Migration) stayedAfterAbort(ctx context.Context, cmd command.Command, plan MigrationPlan) bool {
 	if !k.wasAborted(cmd) {
-		return command.Verdict{}, false
+		return false
 	}
 	source, err := k.presenceHere(plan.query())
 	if err != nil || !source.isSettled(plan) {
-		return command.Verdict{}, false
+		return false
 	}
 
 	short, cancel := context.WithTimeout(ctx, destinationPatience)
 	defer cancel()
 	if _, err := k.presenceOn(short, plan.To, plan.query()); err == nil {
-		return command.Verdict{}, false
+		return false
 	}
 	stayed, err := k.Engine.NeverSwitchedOver(ctx, plan.UUID)
-	tolerate.Log(ctx, "read the status of an aborted migration", err) // Judge then waits for the locks
-	return deps.NotDone("%s is still on %s, and %s does not respond", plan.Guest, plan.From, plan.To), stayed
+	tolerate.Log(ctx, "read the status of an aborted migration", err) // JudgeLive then waits for the locks
+	return stayed
 }

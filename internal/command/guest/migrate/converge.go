@@ -12,7 +12,6 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/config"
 	"virtlvm/internal/engine/migration"
 	"virtlvm/internal/libvirt/rpc"
@@ -141,15 +140,6 @@ func (k Migration) saveConvergence(cmd command.Command, state convergence) error
 	return k.convergenceFile(cmd).Write(state)
 }
 
-// Tend implements command.Tender.
-func (k Migration) Tend(ctx context.Context, cmd command.Command, _ command.Status) error {
-	var plan MigrationPlan
-	if err := deps.DecodePlan(cmd, &plan); err != nil {
-		return err
-	}
-	return k.Converge(ctx, cmd, plan)
-}
-
 // Converge raises the downtime of a running migration that has stalled, and aborts one that is cancelled or cannot complete.
 func (k Migration) Converge(ctx context.Context, cmd command.Command, plan MigrationPlan) error {
 	if plan.Offline {
@@ -169,7 +159,8 @@ func (k Migration) Converge(ctx context.Context, cmd command.Command, plan Migra
 		return nil
 	}
 
-	if stage, err := k.Engine.MigrationStage(plan.UUID); err == nil && stage == migration.Preparing {
+	stage, stageErr := k.Engine.MigrationStage(plan.UUID)
+	if stageErr == nil && stage == migration.Preparing {
 		state.SentAt = stats.Elapsed // the hooks have their own deadlines
 	}
 	limit := k.maxDowntime(plan)

@@ -30,8 +30,9 @@ func (k Migration) checkMemory(ctx context.Context, plan *MigrationPlan, definit
 	fit := load.Fit(size)
 	lack := fit.Against(0)
 	plan.Overcommits = fit.Overcommits(0)
+	usesHugePages := fit.PageSize != 0 && load.DefaultPage != 0
 	switch {
-	case lack != "" && fit.PageSize != 0 && load.DefaultPage != 0:
+	case lack != "" && usesHugePages:
 		return errors.New(lack + "; reserve more pages there, or choose another host")
 	case plan.Overcommits:
 		fit.WarnOfOvercommit(ctx, plan.Guest, plan.To)

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/rules"
@@ -26,8 +27,8 @@ import (
 //  2. If the guest is paused and has an NVRAM file that QEMU would leave outdated, Start copies that file. For this, it
 //     first defines the guest on the destination if necessary.
 //  3. Start runs 'virsh migrate --live' in a job.
-//  4. While the job runs, Tend raises the allowed downtime, or aborts a migration that is cancelled or cannot complete.
-//  5. Finish finds out where the guest is. After a failure, it withdraws the definition of step 2.
+//  4. While the job runs, Converge raises the allowed downtime, or aborts a migration that is cancelled or cannot complete.
+//  5. Conclude finds out where the guest is. After a failure, it withdraws the definition of step 2.
 //
 // Commit point: the switchover, which libvirt performs during the job. The command stores nothing about it. The evidence
 // is the guest's location, together with the exit record of the job.
@@ -35,21 +36,84 @@ import (
 // After a crash: the job outlives the daemon, and the next daemon continues with steps 4 and 5. It does not repeat
 // Start, so the command fails if the job had not been started. If the source host fails before the switchover, the guest
 // stops with it; afterwards, the guest keeps running on the destination. An origin on another host finds out which by
-// calling Investigate, and the source runs step 5 when it returns. Both hosts use the same disks, so nothing has to be
+// calling Judge, and the source runs step 5 when it returns. Both hosts use the same disks, so nothing has to be
 // undone on the storage, and the engine, not the command, completes the handoff of the locks.
 type Migration struct{ deps.Deps }
 
-// Place implements deps.Command.
-func (k Migration) Place(ctx context.Context, args api.MigrateArgs) (string, error) {
-	return k.HostOf(ctx, args.Guest)
+type migrationRun = kind.Run[MigrationPlan]
+
+func (k Migration) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.MigrateArgs, MigrationPlan]{
+		Place: func(ctx context.Context, args api.MigrateArgs) (string, error) { return k.HostOf(ctx, args.Guest) },
+		Plan:  k.Plan,
+		Explain: func(ctx context.Context, d *command.Description, plan MigrationPlan) error {
+			plan.Explain(ctx, d)
+			return nil
+		},
+		Work:      k.Work,
+		Judge:     func(ctx context.Context, r *migrationRun) error { return k.Judge(ctx, r.Attempt, r.Plan) },
+		Unplanned: func(args api.MigrateArgs) MigrationPlan { return MigrationPlan{MigrateArgs: args} },
+		Result:    func(_ context.Context, r *migrationRun) any { return r.Plan.Result() },
+	})
 }
 
-// Start implements deps.Command.
-func (k Migration) Start(ctx context.Context, cmd command.Command, plan MigrationPlan) error {
+// Protocol has the steps in which a live and a cold migration differ.
+type Protocol struct {
+	Start  func(context.Context, command.Command, MigrationPlan) error
+	Status func(context.Context, command.Command, MigrationPlan) command.Status
+	// Conclude takes the last steps once the job has ended with the given report.
+	Conclude func(context.Context, *kind.Attempt, MigrationPlan, job.Report) Conclusion
+}
+
+// Protocol returns the steps for a plan.
+func (k Migration) Protocol(plan MigrationPlan) Protocol {
 	if plan.Offline {
-		return k.startOffline(ctx, cmd, plan)
+		return Protocol{Start: k.startOffline, Status: k.jobStatus, Conclude: k.concludeOffline}
 	}
-	return k.startLive(ctx, cmd, plan)
+	return Protocol{Start: k.startLive, Status: k.liveStatus, Conclude: k.concludeLive}
+}
+
+// Work returns the work of a command that consists only of a migration.
+func (k Migration) Work(plan MigrationPlan) kind.Work[MigrationPlan] {
+	protocol := k.Protocol(plan)
+	return kind.Work[MigrationPlan]{
+		Start: func(ctx context.Context, r *migrationRun) error { return protocol.Start(ctx, r.Command, r.Plan) },
+		Status: func(ctx context.Context, r *migrationRun) (command.Status, error) {
+			return protocol.Status(ctx, r.Command, r.Plan), nil
+		},
+		WhileRunning: func(ctx context.Context, r *migrationRun) error { return k.Converge(ctx, r.Command, r.Plan) },
+		Finish: func(ctx context.Context, r *migrationRun) error {
+			report, err := deps.JobResult(ctx, k.Jobs, r.Key)
+			if err != nil {
+				return err
+			}
+			return protocol.Conclude(ctx, r.Attempt, r.Plan, report).Adopt(r.Attempt)
+		},
+		Cancel: func(ctx context.Context, r *migrationRun) error { return k.BeginAbort(ctx, r.Command, r.Plan) },
+	}
+}
+
+// Conclusion keeps the outcome of a migration together with its notes, so that a caller that also copies disks can overrule both.
+type Conclusion struct {
+	// Outcome is what kind.Work.Finish returns.
+	Outcome error
+	Notes   []string
+	// Result is that of a success, if more is known than the plan says.
+	Result *api.MoveResult
+}
+
+// Is reports whether the conclusion has the given outcome.
+func (c Conclusion) Is(outcome command.Outcome) bool { return kind.OutcomeOf(c.Outcome) == outcome }
+
+// Adopt makes the conclusion that of an attempt, and returns the outcome.
+func (c Conclusion) Adopt(r *kind.Attempt) error {
+	for _, note := range c.Notes {
+		r.Note("%s", api.OneLine(note))
+	}
+	if c.Result != nil {
+		r.SetResult(*c.Result)
+	}
+	return c.Outcome
 }
 
 func (k Migration) startLive(ctx context.Context, cmd command.Command, plan MigrationPlan) error {
@@ -104,16 +168,20 @@ func (k Migration) startJob(ctx context.Context, cmd command.Command, plan Migra
 	return deps.StartJob(ctx, k.Jobs, cmd.Key, fmt.Sprintf("migrate %s to %s", plan.Guest, plan.To), job.Steps("migrating", argv))
 }
 
-// Status implements deps.Command.
-func (k Migration) Status(ctx context.Context, cmd command.Command, plan MigrationPlan) (command.Status, error) {
-	status, _ := deps.JobStatus(ctx, k.Jobs, cmd.Key)
-	if status.Where != command.Running {
-		return status, nil
+// jobStatus reports the job that runs virsh.
+func (k Migration) jobStatus(ctx context.Context, cmd command.Command, _ MigrationPlan) command.Status {
+	status, _ := kind.JobStatus(ctx, k.Jobs, cmd.Key)
+	if status.Where == command.Running {
+		status.Progress.Phase = "migrating"
 	}
+	return status
+}
 
-	status.Progress.Phase = "migrating"
-	if plan.Offline {
-		return status, nil
+// liveStatus is jobStatus with the progress that libvirt reports.
+func (k Migration) liveStatus(ctx context.Context, cmd command.Command, plan MigrationPlan) command.Status {
+	status := k.jobStatus(ctx, cmd, plan)
+	if status.Where != command.Running {
+		return status
 	}
 
 	// libvirt does not respond during a hook or a restart, but the migration continues.
@@ -121,7 +189,7 @@ func (k Migration) Status(ctx context.Context, cmd command.Command, plan Migrati
 	if err == nil && stats.Active {
 		status.Progress = liveProgress(status.Progress, stats)
 	}
-	return status, nil
+	return status
 }
 
 // liveProgress adds libvirt's statistics to the progress of the job. Only the first pass over the memory has a total.
@@ -142,79 +210,77 @@ func liveProgress(progress model.Progress, stats rpc.Job) model.Progress {
 	return progress
 }
 
-// Finish implements deps.Command.
-func (k Migration) Finish(ctx context.Context, cmd command.Command, plan MigrationPlan, status command.Status) (command.Verdict, error) {
-	report, err := deps.JobResult(ctx, k.Jobs, cmd.Key)
-	if err != nil {
-		return command.Verdict{}, err
-	}
-	if plan.Offline {
-		return k.finishOffline(ctx, cmd, plan, report, status.Began)
-	}
-	return k.finishLive(ctx, cmd, plan, report, status.Began)
-}
-
-// finishLive lets the guest's location decide, unless the guest has arrived and already left again. startErr is the
-// error of Start, if it is known.
-func (k Migration) finishLive(
-	ctx context.Context, cmd command.Command, plan MigrationPlan, report job.Report, startErr error,
-) (command.Verdict, error) {
+// concludeLive lets the guest's location decide, unless the guest has arrived and already left again.
+func (k Migration) concludeLive(ctx context.Context, r *kind.Attempt, plan MigrationPlan, report job.Report) Conclusion {
 	_ = os.RemoveAll(k.xmlDir(plan)) // the next migration overwrites what remains
 
-	verdict, err := k.judgeLive(ctx, cmd, plan)
-	if err != nil {
-		return verdict, err
+	if k.stayedAfterAbort(ctx, r.Command, plan) {
+		location := fmt.Sprintf("%s is still on %s, and %s does not respond", plan.Guest, plan.From, plan.To)
+		return k.concludeNotArrived(ctx, r, plan, report, location)
 	}
 
-	if verdict.Outcome == command.NotYet && k.sourceIsStale(plan) {
-		return k.judgeStaleSource(ctx, plan, deps.FailureReason(k.Jobs, cmd, report, startErr)), nil
-	}
-	if verdict.Outcome == command.NotDone {
-		if report.OK() { // virsh reported success; later events are not a failure
-			return deps.Done("%s was migrated to %s, but is no longer running there", plan.Guest, plan.To), nil
-		}
-		why := deps.FailureReason(k.Jobs, cmd, report, startErr)
-		if aborted := k.loadConvergence(cmd).Aborted; aborted != "" {
-			why = "the migration was aborted because " + aborted
-		}
-		verdict.Reason += ": " + why
+	judged := Conclusion{Outcome: k.JudgeLive(ctx, plan)}
+	switch {
+	case judged.Is(command.Done):
+		return k.concludeArrived(ctx, r.Command, plan, judged)
+	case judged.Is(command.NotDone):
+		return k.concludeNotArrived(ctx, r, plan, report, judged.Outcome.Error())
+	case api.KindOf(judged.Outcome) == api.KindUnknown: // no host has been asked
+		return judged
 	}
 
-	if verdict.Outcome != command.NotYet {
-		k.endClaim(ctx, plan)
+	isExpected := k.isCleaningUp(ctx, r.Command)
+	if k.sourceIsStale(plan) {
+		failure := deps.FailureReason(k.Jobs, r.Command, report, r.Status.Began)
+		return Conclusion{Outcome: k.judgeStaleSource(ctx, plan, failure)}
 	}
-	verdict.Reason += k.concludeLiveState(ctx, cmd, plan, verdict.Outcome)
-	if verdict.Outcome == command.Done {
-		rules.ConcludeMigration(ctx, k.Deps, plan.UUID, plan.To, plan.With)
-		return k.withTimes(ctx, cmd, plan, verdict)
+	if isExpected {
+		return Conclusion{Outcome: kind.Waiting("%s", judged.Outcome.Error())}
 	}
-	return verdict, nil
+	return judged
 }
 
-func (k Migration) judgeLive(ctx context.Context, cmd command.Command, plan MigrationPlan) (command.Verdict, error) {
-	if verdict, isKnown := k.judgeAborted(ctx, cmd, plan); isKnown {
-		return verdict, nil
+// concludeArrived takes the last steps of a live migration that has succeeded.
+func (k Migration) concludeArrived(ctx context.Context, cmd command.Command, plan MigrationPlan, arrival Conclusion) Conclusion {
+	k.endClaim(ctx, plan)
+	plan.issueWarnings(ctx)
+	if len(plan.State) > 0 {
+		arrival.Notes = k.replacedStateNotes(ctx, cmd, plan)
 	}
-	verdict, err := k.Judge(ctx, plan)
-	if err == nil && verdict.Outcome == command.NotYet {
-		verdict.Running = k.isCleaningUp(ctx, cmd)
-	}
-	return verdict, err
+	rules.ConcludeMigration(ctx, k.Deps, plan.UUID, plan.To, plan.With)
+	return k.withTimes(ctx, cmd, plan, arrival)
 }
 
-// Investigate implements deps.Command. Without a plan, the guest is identified by name.
-func (k Migration) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	plan := MigrationPlan{From: cmd.Executor}
-	if err := deps.DecodePlanOrArgs(cmd, &plan, &plan.MigrateArgs); err != nil {
-		return command.Verdict{}, err
+// concludeNotArrived ends a live migration whose guest is not on the destination. location says where it is.
+func (k Migration) concludeNotArrived(
+	ctx context.Context, r *kind.Attempt, plan MigrationPlan, report job.Report, location string,
+) Conclusion {
+	if report.OK() { // virsh reported success; later events are not a failure
+		return Conclusion{Outcome: kind.Done("%s was migrated to %s, but is no longer running there", plan.Guest, plan.To)}
+	}
+	why := deps.FailureReason(k.Jobs, r.Command, report, r.Status.Began)
+	if aborted := k.loadConvergence(r.Command).Aborted; aborted != "" {
+		why = "the migration was aborted because " + aborted
+	}
+
+	k.endClaim(ctx, plan)
+	failure := Conclusion{Outcome: kind.Failed("%s: %s", location, why)}
+	if !plan.KeepDefinition {
+		failure.Notes = k.WithdrawStateSentAhead(ctx, r.Command, plan)
+	}
+	return failure
+}
+
+// Judge determines the outcome while the source is unavailable. Without a plan, the guest is identified by name.
+func (k Migration) Judge(ctx context.Context, r *kind.Attempt, plan MigrationPlan) error {
+	if !r.IsPlanned {
+		plan.From = r.Executor
 	}
 	if plan.Offline {
-		return k.investigateOffline(ctx, cmd, plan)
+		return k.judgeOffline(ctx, r, plan)
 	}
-	return k.Judge(ctx, plan)
+	return k.JudgeLive(ctx, plan)
 }
 
-// Result implements deps.Command.
-func (Migration) Result(_ context.Context, _ command.Command, plan MigrationPlan) any {
-	return api.MoveResult{Guest: plan.Guest, Host: plan.To}
-}
+// Result returns the typed result of a migration whose times are unknown.
+func (p MigrationPlan) Result() api.MoveResult { return api.MoveResult{Guest: p.Guest, Host: p.To} }

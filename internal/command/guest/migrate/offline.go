@@ -3,6 +3,7 @@ package migrate
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -10,6 +11,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 )
@@ -21,21 +23,21 @@ import (
 //
 //  1. Start runs 'virsh migrate --offline' in a job, which copies the definition. With --undefine-source, virsh also
 //     undefines the source, unless the plan is Stateful: it would delete the TPM state.
-//  2. If the plan is Stateful, Finish sends the state, which the destination stores and verifies.
-//  3. If the plan is Stateful and has --undefine-source, Finish undefines the source, provided that the guest was not
+//  2. If the plan is Stateful, Conclude sends the state, which the destination stores and verifies.
+//  3. If the plan is Stateful and has --undefine-source, Conclude undefines the source, provided that the guest was not
 //     started or redefined there. It sends any state that has changed since step 2, and only then deletes the source's copy.
-//  4. Finish makes the destination's copy of the guest the current one. A failure is only a warning.
-//  5. Finish transfers the locks. A lock that cannot be transferred is only mentioned in the result.
+//  4. Conclude makes the destination's copy of the guest the current one. A failure is only a warning.
+//  5. Conclude transfers the locks. A lock that cannot be transferred is only mentioned in the result.
 //
 // Commit point: the removal of the source's definition, in step 1 or 3. Until then the source keeps the guest with all
 // its state, and a failure in step 2 or 3 withdraws a definition that step 1 has created. If the state cannot be sent
 // afterwards, the command fails and names the source's state files, which remain. Without --undefine-source, the source
 // gives nothing up, and the command has succeeded once the destination has the definition and the state.
 //
-// After a crash: the job outlives the daemon. The source calls Finish again when its daemon or host returns, and steps 2
+// After a crash: the job outlives the daemon. The source calls Conclude again when its daemon or host returns, and steps 2
 // to 5 can be repeated: the destination keeps a receipt, so it never overwrites state that the guest has changed there.
 // If virsh did not report success, definitionHasMoved decides between those steps and a failure, which leaves the guest
-// on the source. While the source host is down, an origin on another host calls investigateOffline, which changes nothing.
+// on the source. While the source host is down, an origin on another host calls judgeOffline, which changes nothing.
 
 func (k Migration) startOffline(ctx context.Context, cmd command.Command, plan MigrationPlan) error {
 	if err := k.checkStateIsPlanned(plan); err != nil {
@@ -54,51 +56,35 @@ func offlineCommandLine(plan MigrationPlan) []string {
 	return append(argv, plan.UUID, plan.URI)
 }
 
-// finishOffline checks the definitions on both hosts unless virsh reported success, then moves the state and the
-// locks. startErr is the error of Start, if it is known.
-func (k Migration) finishOffline(
-	ctx context.Context, cmd command.Command, plan MigrationPlan, report job.Report, startErr error,
-) (command.Verdict, error) {
+// concludeOffline checks the definitions on both hosts unless virsh reported success, then moves the state and the locks.
+func (k Migration) concludeOffline(ctx context.Context, r *kind.Attempt, plan MigrationPlan, report job.Report) Conclusion {
 	if !report.OK() {
 		moved, err := k.definitionHasMoved(ctx, plan)
 		if err != nil {
-			return command.Verdict{}, err
+			return Conclusion{Outcome: err}
 		}
 		if !moved {
-			why := deps.FailureReason(k.Jobs, cmd, report, startErr)
-			return deps.NotDone("cannot migrate %s to %s: %s", plan.Guest, plan.To, why), nil
+			why := deps.FailureReason(k.Jobs, r.Command, report, r.Status.Began)
+			return Conclusion{Outcome: kind.Failed("cannot migrate %s to %s: %s", plan.Guest, plan.To, why)}
 		}
 	}
 
-	var notes string
-	if plan.Stateful {
-		var err error
-		notes, err = k.moveState(ctx, cmd, plan)
-		if err != nil {
-			if shouldRetryState(ctx, cmd, err) {
-				return command.Verdict{}, err
-			}
-			if !plan.KeepDefinition {
-				notes += k.withdraw(ctx, cmd, plan)
-			}
-			return deps.NotDone("cannot migrate %s to %s: %v%s", plan.Guest, plan.To, err, notes), nil
+	notes, err := k.moveState(ctx, r.Command, plan)
+	if r.Retries(ctx, err) { // a cancellation is too late now, and only ends the wait for a destination that does not respond
+		return Conclusion{Outcome: err}
+	}
+	if err != nil {
+		if !plan.KeepDefinition {
+			notes = append(notes, k.withdraw(ctx, r.Command, plan)...)
 		}
+		return Conclusion{Outcome: kind.Failed("cannot migrate %s to %s: %v", plan.Guest, plan.To, err), Notes: notes}
 	}
 
 	// The copies are equal now, so this matters only for later edits.
 	claimErr := k.Editor().HandOver(ctx, definition.Guest{Name: plan.Guest, UUID: plan.UUID}, plan.To)
 	tolerate.Warn(ctx, "make "+plan.To+" the host of guest "+plan.Guest, claimErr)
 
-	return k.transferLocks(ctx, cmd, plan, notes)
-}
-
-// shouldRetryState reports whether moveState is to be repeated after an error. A cancellation is too late once the
-// definition has arrived, and only ends the wait for a destination that does not respond.
-func shouldRetryState(ctx context.Context, cmd command.Command, err error) bool {
-	if ctx.Err() != nil { // the daemon is stopping
-		return true
-	}
-	return cmd.Cancelled == "" && deps.Retryable(ctx, err)
+	return k.transferLocks(ctx, r.Command, plan, notes)
 }
 
 // definitionHasMoved reports whether the definition has certainly moved although virsh did not report success.
@@ -123,16 +109,16 @@ func (k Migration) definitionHasMoved(ctx context.Context, plan MigrationPlan) (
 	return there.Defined, nil
 }
 
-// transferLocks hands the guest's retained locks to the destination and returns the verdict, which ends with the notes.
-func (k Migration) transferLocks(ctx context.Context, cmd command.Command, plan MigrationPlan, notes string) (command.Verdict, error) {
+// transferLocks hands the guest's retained locks to the destination and concludes the migration, with the given notes.
+func (k Migration) transferLocks(ctx context.Context, cmd command.Command, plan MigrationPlan, notes []string) Conclusion {
 	var transferred []string
 	for _, volume := range plan.Volumes {
 		lock, err := k.Locks.Show(ctx, volume)
 		if err != nil {
-			return command.Verdict{}, err
+			return Conclusion{Outcome: err}
 		}
 		if lock.Known == api.KnownUnknown || lock.Converting {
-			return deps.NotYet("cannot determine which host holds %s: %s", volume, lock.Problem), nil
+			return Conclusion{Outcome: kind.Undecided("cannot determine which host holds %s: %s", volume, lock.Problem)}
 		}
 
 		others := holdersExcept(lock, plan.To)
@@ -143,11 +129,12 @@ func (k Migration) transferLocks(ctx context.Context, cmd command.Command, plan 
 			continue
 		}
 
-		if err := k.TransferLock(ctx, cmd, volume, plan.To); err != nil {
-			if api.KindOf(err) == api.KindUnknown {
-				return command.Verdict{}, err
-			}
-			notes += fmt.Sprintf("; the lock of %s remains on %s: %v", volume, strings.Join(others, ", "), err)
+		err = k.TransferLock(ctx, cmd, volume, plan.To)
+		if api.KindOf(err) == api.KindUnknown {
+			return Conclusion{Outcome: err}
+		}
+		if err != nil {
+			notes = append(notes, fmt.Sprintf("the lock of %s remains on %s: %v", volume, strings.Join(others, ", "), err))
 			continue
 		}
 		transferred = append(transferred, volume)
@@ -158,9 +145,9 @@ func (k Migration) transferLocks(ctx context.Context, cmd command.Command, plan 
 		text += ", and no longer on " + plan.From
 	}
 	if len(transferred) > 0 {
-		text += "; the lock of " + strings.Join(transferred, ", ") + " was transferred"
+		notes = slices.Insert(notes, 0, "the lock of "+strings.Join(transferred, ", ")+" was transferred")
 	}
-	return deps.Done("%s%s", text, notes), nil
+	return Conclusion{Outcome: kind.Done("%s", text), Notes: notes}
 }
 
 // holdersExcept lists the holders of a lock other than host.
@@ -177,21 +164,21 @@ func holdersExcept(lock api.Lock, host string) []string {
 // isHeld reports whether any named host holds a lock.
 func isHeld(lock api.Lock) bool { return len(holdersExcept(lock, "")) > 0 }
 
-// investigateOffline accepts a definition on the destination as success only if there was none before.
-func (k Migration) investigateOffline(ctx context.Context, cmd command.Command, plan MigrationPlan) (command.Verdict, error) {
+// judgeOffline accepts a definition on the destination as success only if there was none before.
+func (k Migration) judgeOffline(ctx context.Context, r *kind.Attempt, plan MigrationPlan) error {
 	if plan.To == k.Host {
 		defined, err := k.isDefinedHere(plan)
 		if err != nil {
-			return command.Verdict{}, err
+			return err
 		}
-		return verdictWithoutSource(cmd, plan, defined), nil
+		return judgeWithoutSource(r, plan, defined)
 	}
 
 	there, err := api.CallGuest.Do(ctx, k.Peers, plan.To, plan.query())
 	if err != nil {
-		return deps.NotYet("cannot ask %s whether %s is defined there: %v", plan.To, plan.Guest, err), nil
+		return kind.Undecided("cannot ask %s whether %s is defined there: %v", plan.To, plan.Guest, err)
 	}
-	return verdictWithoutSource(cmd, plan, there.Defined), nil
+	return judgeWithoutSource(r, plan, there.Defined)
 }
 
 // isDefinedHere reports whether this host has the guest. If the plan has no UUID, the name suffices.
@@ -206,21 +193,21 @@ func (k Migration) isDefinedHere(plan MigrationPlan) (bool, error) {
 	return plan.UUID == "" || dom.UUID == plan.UUID, nil
 }
 
-// verdictWithoutSource judges a cold migration by whether the destination has a definition of the guest.
-func verdictWithoutSource(cmd command.Command, plan MigrationPlan, definedThere bool) command.Verdict {
-	source := cmd.Executor
-	mayBeOlder := plan.Defined || len(cmd.Plan) == 0
+// judgeWithoutSource judges a cold migration by whether the destination has a definition of the guest.
+func judgeWithoutSource(r *kind.Attempt, plan MigrationPlan, definedThere bool) error {
+	source := r.Executor
+	mayBeOlder := plan.Defined || !r.IsPlanned
 
 	switch {
 	case !definedThere:
-		return deps.NotDone("cannot migrate %s to %s: %s is unavailable, and the guest is not defined on %s",
+		return kind.Failed("cannot migrate %s to %s: %s is unavailable, and the guest is not defined on %s",
 			plan.Guest, plan.To, source, plan.To)
 	case mayBeOlder:
-		return deps.NotYet("%s is unavailable; guest %s is defined on %s, but that definition may be an older one: "+
+		return kind.Undecided("%s is unavailable; guest %s is defined on %s, but that definition may be an older one: "+
 			"compare it with the one on %s, then run 'virtlvm command resolve ID'", source, plan.Guest, plan.To, source)
 	case len(plan.State) > 0:
-		return deps.NotYet("%s is down; guest %s is defined on %s, but its TPM or NVRAM state may not have arrived: "+
+		return kind.Undecided("%s is down; guest %s is defined on %s, but its TPM or NVRAM state may not have arrived: "+
 			"wait for %s, or check the state and run 'virtlvm command resolve ID'", source, plan.Guest, plan.To, source)
 	}
-	return deps.Done("guest %s is defined on %s; %s is unavailable, and its locks expire if it is down", plan.Guest, plan.To, source)
+	return kind.Done("guest %s is defined on %s; %s is unavailable, and its locks expire if it is down", plan.Guest, plan.To, source)
 }

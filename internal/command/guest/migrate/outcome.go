@@ -7,7 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/libvirt/running"
@@ -30,12 +30,12 @@ func (g presence) isSettled(plan MigrationPlan) bool {
 }
 
 // arrival judges a guest that is settled on the destination. An automatic restart can have brought it there.
-func (g presence) arrival(plan MigrationPlan) command.Verdict {
+func (g presence) arrival(plan MigrationPlan) error {
 	if g.Booted {
-		return deps.NotDone("%s has stopped meanwhile, and was started again on %s; see %s",
+		return kind.Failed("%s has stopped meanwhile, and was started again on %s; see %s",
 			plan.Guest, plan.To, api.Advise("virtlvm log --guest %s", plan.Guest))
 	}
-	return deps.Done("%s is running on %s", plan.Guest, plan.To)
+	return kind.Done("%s is running on %s", plan.Guest, plan.To)
 }
 
 // query names the guest to other hosts.
@@ -46,8 +46,9 @@ func (p MigrationPlan) query() api.GuestQuery {
 	return api.GuestQuery{UUID: p.UUID}
 }
 
-// Judge determines the outcome of a live migration. It locates the guest on the source or the destination, or else on any host.
-func (k Migration) Judge(ctx context.Context, plan MigrationPlan) (command.Verdict, error) {
+// JudgeLive determines the outcome of a live migration. It locates the guest on the source or the destination, or else on any host.
+// It returns an outcome of package kind, or an error with api.KindUnknown if it cannot list the hosts.
+func (k Migration) JudgeLive(ctx context.Context, plan MigrationPlan) error {
 	source, sourceErr := k.presenceOn(ctx, plan.From, plan.query())
 	destination, destinationErr := k.presenceOn(ctx, plan.To, plan.query())
 
@@ -55,7 +56,7 @@ func (k Migration) Judge(ctx context.Context, plan MigrationPlan) (command.Verdi
 		return k.judgeByAllHosts(ctx, plan)
 	}
 	if source.migrating {
-		return deps.NotYet("libvirt is still migrating %s", plan.Guest), nil
+		return kind.Undecided("libvirt is still migrating %s", plan.Guest)
 	}
 	if destinationErr != nil {
 		return k.judgeWithoutDestination(ctx, plan, source)
@@ -63,16 +64,16 @@ func (k Migration) Judge(ctx context.Context, plan MigrationPlan) (command.Verdi
 
 	switch {
 	case source.Present && destination.Present:
-		return deps.NotYet("%s has a QEMU process on both %s (%s) and %s (%s)",
-			plan.Guest, plan.From, source.State, plan.To, destination.State), nil
+		return kind.Undecided("%s has a QEMU process on both %s (%s) and %s (%s)",
+			plan.Guest, plan.From, source.State, plan.To, destination.State)
 	case destination.isSettled(plan):
-		return destination.arrival(plan), nil
+		return destination.arrival(plan)
 	case source.isSettled(plan):
-		return deps.NotDone("%s is still on %s", plan.Guest, plan.From), nil
+		return kind.Failed("%s is still on %s", plan.Guest, plan.From)
 	case source.Present:
-		return deps.NotYet("%s is %s on %s", plan.Guest, source.State, plan.From), nil
+		return kind.Undecided("%s is %s on %s", plan.Guest, source.State, plan.From)
 	case destination.Present:
-		return deps.NotYet("%s is %s on %s", plan.Guest, destination.State, plan.To), nil
+		return kind.Undecided("%s is %s on %s", plan.Guest, destination.State, plan.To)
 	}
 	return k.judgeByAllHosts(ctx, plan)
 }
@@ -83,28 +84,29 @@ func (k Migration) sourceIsStale(plan MigrationPlan) bool {
 }
 
 // judgeStaleSource ends a migration whose source remains until an administrator destroys it. failure is that of virsh.
-func (k Migration) judgeStaleSource(ctx context.Context, plan MigrationPlan, failure string) command.Verdict {
+func (k Migration) judgeStaleSource(ctx context.Context, plan MigrationPlan, failure string) error {
 	destination, err := k.presenceOn(ctx, plan.To, plan.query())
 	if err != nil {
-		return deps.NotYet("%s has announced its takeover of %s, but does not respond: %v", plan.To, plan.Guest, err)
+		return kind.Undecided("%s has announced its takeover of %s, but does not respond: %v", plan.To, plan.Guest, err)
 	}
 	if destination.isSettled(plan) {
-		return deps.Done("%s is running on %s, but a stale copy remains on %s; run %s",
+		return kind.Done("%s is running on %s, but a stale copy remains on %s; run %s",
 			plan.Guest, plan.To, plan.From, api.AdviseOn(plan.From, "virsh destroy %s", plan.Guest))
 	}
 	if destination.Present {
-		return deps.NotYet("%s is %s on %s", plan.Guest, destination.State, plan.To)
+		return kind.Undecided("%s is %s on %s", plan.Guest, destination.State, plan.To)
 	}
-	return deps.NotDone("%s has ended on %s, and is paused on %s (see 'virtlvm status' there): %s", plan.Guest, plan.To, plan.From, failure)
+	return kind.Failed("%s has ended on %s, and is paused on %s (see %s there): %s",
+		plan.Guest, plan.To, plan.From, api.Advise("virtlvm status"), failure)
 }
 
 // judgeWithoutDestination is for a destination that has not answered. Exclusive locks on the source rule it out.
-func (k Migration) judgeWithoutDestination(ctx context.Context, plan MigrationPlan, source presence) (command.Verdict, error) {
+func (k Migration) judgeWithoutDestination(ctx context.Context, plan MigrationPlan, source presence) error {
 	if source.isSettled(plan) && k.sourceHoldsExclusively(ctx, plan) {
-		return deps.NotDone("%s is still on %s, which holds its volumes exclusively", plan.Guest, plan.From), nil
+		return kind.Failed("%s is still on %s, which holds its volumes exclusively", plan.Guest, plan.From)
 	}
 	if source.Present {
-		return deps.NotYet("%s is %s on %s", plan.Guest, source.State, plan.From), nil
+		return kind.Undecided("%s is %s on %s", plan.Guest, source.State, plan.From)
 	}
 	return k.judgeByAllHosts(ctx, plan)
 }
@@ -173,10 +175,10 @@ func (k Migration) sourceHoldsExclusively(ctx context.Context, plan MigrationPla
 // judgeByAllHosts queries every live host. It includes the source and the destination unless they are known to be
 // powered off, because liveness is unknown without lvmlockd. An unreachable host may be running the guest, and so may a
 // member of an unreadable lockspace.
-func (k Migration) judgeByAllHosts(ctx context.Context, plan MigrationPlan) (command.Verdict, error) {
+func (k Migration) judgeByAllHosts(ctx context.Context, plan MigrationPlan) error {
 	hosts, listErr := k.Engine.LiveHosts(ctx, plan.VGs...)
 	if listErr != nil && len(hosts) == 0 {
-		return command.Verdict{}, deps.Undetermined("cannot determine which hosts are alive: %v", listErr)
+		return deps.Undetermined("cannot determine which hosts are alive: %v", listErr)
 	}
 	for _, host := range []string{plan.From, plan.To} {
 		if !slices.Contains(hosts, host) && !k.Engine.Off(ctx, host) {
@@ -189,13 +191,13 @@ func (k Migration) judgeByAllHosts(ctx context.Context, plan MigrationPlan) (com
 	for _, host := range hosts {
 		guest, err := k.presenceOn(ctx, host, plan.query())
 		if err != nil {
-			return deps.NotYet("%s may be up, but did not report whether %s is running there: %v", host, plan.Guest, err), nil
+			return kind.Undecided("%s may be up, but did not report whether %s is running there: %v", host, plan.Guest, err)
 		}
 		if !guest.Present {
 			continue
 		}
 		if foundOn != "" {
-			return deps.NotYet("%s has a QEMU process on both %s and %s", plan.Guest, foundOn, host), nil
+			return kind.Undecided("%s has a QEMU process on both %s and %s", plan.Guest, foundOn, host)
 		}
 		foundOn = host
 		found = guest
@@ -203,14 +205,14 @@ func (k Migration) judgeByAllHosts(ctx context.Context, plan MigrationPlan) (com
 
 	switch {
 	case foundOn == "" && listErr != nil:
-		return deps.NotYet("%s is not running on %s, but the list of hosts is incomplete: %v",
-			plan.Guest, strings.Join(hosts, ", "), listErr), nil
+		return kind.Undecided("%s is not running on %s, but the list of hosts is incomplete: %v",
+			plan.Guest, strings.Join(hosts, ", "), listErr)
 	case foundOn == "":
-		return deps.NotDone("%s has stopped: it is not running on any host", plan.Guest), nil
+		return kind.Failed("%s has stopped: it is not running on any host", plan.Guest)
 	case !found.isSettled(plan):
-		return deps.NotYet("%s is %s on %s", plan.Guest, found.State, foundOn), nil
+		return kind.Undecided("%s is %s on %s", plan.Guest, found.State, foundOn)
 	case foundOn == plan.To:
-		return found.arrival(plan), nil
+		return found.arrival(plan)
 	}
-	return deps.NotDone("%s is running on %s", plan.Guest, foundOn), nil
+	return kind.Failed("%s is running on %s", plan.Guest, foundOn)
 }

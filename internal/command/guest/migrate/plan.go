@@ -45,12 +45,30 @@ type MigrationPlan struct {
 	Overcommits bool               `json:"overcommits,omitempty"`
 	// Options are further options of 'virsh migrate'. They are not stored; a caller sets them just before Start.
 	Options []string `json:"-"`
-	// KeepDefinition keeps Finish from withdrawing the destination's definition after a failure, which the caller then
-	// does. It is not stored; a caller sets it just before Finish.
+	// KeepDefinition keeps Conclude from withdrawing the destination's definition after a failure, which the caller then
+	// does. It is not stored; a caller sets it just before Conclude.
 	KeepDefinition bool `json:"-"`
 }
 
-// Plan implements deps.Command.
+// Explain adds the change of host to a description.
+func (p MigrationPlan) Explain(ctx context.Context, d *command.Description) {
+	guest := command.GuestObject(p.Guest, p.UUID)
+	if p.Offline {
+		d.Change(guest, api.PropertyState, "shut off on "+p.From, "shut off on "+p.To)
+	} else {
+		d.Change(guest, api.PropertyState, command.StateOn(p.From), command.StateOn(p.To))
+	}
+	p.issueWarnings(ctx)
+}
+
+func (p MigrationPlan) issueWarnings(ctx context.Context) {
+	_, warnings := api.SplitWarnings(p.Warnings, nil) // the stored plan has them in one string
+	for _, warning := range warnings {
+		api.Warn(ctx, api.WarnState, p.To, "%s", warning.Message)
+	}
+}
+
+// Plan plans a migration whose destination has access to all disks.
 func (k Migration) Plan(ctx context.Context, args api.MigrateArgs) (command.Plan, error) {
 	k.Deps = deps.AheadOfBackups(ctx, k.Deps)
 	return k.PlanWithout(ctx, args, nil)

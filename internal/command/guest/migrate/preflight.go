@@ -41,10 +41,11 @@ func (k Migration) preflight(ctx context.Context, plan *MigrationPlan, guest *do
 		return nil, plan.refusal(err)
 	}
 
-	if !plan.Offline {
-		if err := k.checkHardware(ctx, plan); err != nil {
-			return nil, plan.refusal(err)
-		}
+	if plan.Offline {
+		return stateRows, nil
+	}
+	if err := k.checkHardware(ctx, plan); err != nil {
+		return nil, plan.refusal(err)
 	}
 	return stateRows, nil
 }
@@ -62,11 +63,11 @@ func (k Migration) checkNewerNeeds(ctx context.Context, plan *MigrationPlan, nee
 
 // refusal turns the error of a preflight check into that of the command. An error without a kind counts as unsupported.
 func (p MigrationPlan) refusal(err error) error {
-	kind := api.KindOf(err)
-	if kind == api.KindInternal {
-		kind = api.KindUnsupported
+	cause := api.KindOf(err)
+	if cause == api.KindInternal {
+		cause = api.KindUnsupported
 	}
-	return api.NewError(kind, api.OneLine(fmt.Sprintf("cannot migrate %s to %s: %v", p.Guest, p.To, err)))
+	return api.NewError(cause, api.OneLine(fmt.Sprintf("cannot migrate %s to %s: %v", p.Guest, p.To, err)))
 }
 
 // checkHardware fails if the destination cannot take over the CPU of the running guest, and warns if it lacks the memory.

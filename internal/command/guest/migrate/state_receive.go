@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/definition"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
@@ -33,12 +34,12 @@ type stateAnswer struct {
 	Replaced []string `json:"replaced,omitempty"`
 }
 
-// note tells the administrator where the destination host keeps the state that was replaced, or returns "".
-func (a stateAnswer) note(host string) string {
+// notes tells the administrator where the destination host keeps the state that was replaced, if there is any.
+func (a stateAnswer) notes(host string) []string {
 	if len(a.Replaced) == 0 {
-		return ""
+		return nil
 	}
-	return fmt.Sprintf("; different state that was already on %s is kept there as %s", host, strings.Join(a.Replaced, ", "))
+	return []string{fmt.Sprintf("different state that was already on %s is kept there as %s", host, strings.Join(a.Replaced, ", "))}
 }
 
 // stateReceiver is the destination's side of a state transfer.
@@ -104,8 +105,9 @@ func (r *stateReceiver) receive(ctx context.Context, _ string, request stateRequ
 	return withDelivery(r, request, func(target delivery) (stateAnswer, error) {
 		err := r.store(ctx, target, request)
 		answer := r.describe(target, request.Command) // a failed attempt may have replaced state too
-		if err != nil && !deps.Retryable(ctx, err) {
-			return answer, deps.Unsupported("%v%s", err, answer.note(r.Host))
+		if err != nil && !kind.IsTransient(ctx, err) {
+			clauses := append([]string{err.Error()}, answer.notes(r.Host)...)
+			return answer, deps.Unsupported("%s", strings.Join(clauses, "; "))
 		}
 		return answer, err
 	})

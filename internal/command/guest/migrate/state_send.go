@@ -56,34 +56,37 @@ func (k Migration) sendState(ctx context.Context, cmd command.Command, plan Migr
 }
 
 // moveState completes a cold migration once the destination has the definition: it copies the state, undefines the
-// source, and only then deletes the source's copy. It can be repeated after a crash at any point. The note is for the
+// source, and only then deletes the source's copy. It can be repeated after a crash at any point. The notes are for the
 // result, and can accompany an error.
-func (k Migration) moveState(ctx context.Context, cmd command.Command, plan MigrationPlan) (note string, err error) {
+func (k Migration) moveState(ctx context.Context, cmd command.Command, plan MigrationPlan) (notes []string, err error) {
+	if !plan.Stateful {
+		return nil, nil
+	}
 	if err := k.checkSource(plan); err != nil {
-		return "", err
+		return nil, err
 	}
 	_, answer, err := k.sendState(ctx, cmd, plan)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 
 	if err := k.checkSource(plan); err != nil {
-		return answer.note(plan.To), err
+		return answer.notes(plan.To), err
 	}
 	if plan.UndefineSource {
 		if err := k.Editor().Edit(ctx, cmd.Key, definition.Guest{Name: plan.Guest, UUID: plan.UUID}, definition.Undefine()); err != nil {
-			return answer.note(plan.To), err
+			return answer.notes(plan.To), err
 		}
 	}
 
 	// The guest may have been started and stopped since the first copy.
 	sent, answer, err := k.sendState(ctx, cmd, plan)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	if len(sent) > 0 {
 		names := slices.Sorted(maps.Keys(sent))
-		note = fmt.Sprintf("; its %s state was copied and verified", strings.Join(names, " and "))
+		notes = append(notes, fmt.Sprintf("its %s state was copied and verified", strings.Join(names, " and ")))
 	}
 
 	for _, location := range plan.State {
@@ -91,10 +94,10 @@ func (k Migration) moveState(ctx context.Context, cmd command.Command, plan Migr
 			continue
 		}
 		if err := k.removeState(plan, location, answer); err != nil {
-			note += fmt.Sprintf("; %s remains on %s: %v", location.Path, plan.From, err)
+			notes = append(notes, fmt.Sprintf("%s remains on %s: %v", location.Path, plan.From, err))
 		}
 	}
-	return note + answer.note(plan.To), nil
+	return append(notes, answer.notes(plan.To)...), nil
 }
 
 // checkSource fails if the guest has been started, saved or redefined on this host since the plan, or if undefining it
@@ -146,27 +149,27 @@ func (k Migration) removeState(plan MigrationPlan, location gueststate.Location,
 }
 
 // withdraw removes the definition that a failed migration has created on the destination, provided that the source
-// still has the guest. It returns a note on what remains.
-func (k Migration) withdraw(ctx context.Context, cmd command.Command, plan MigrationPlan) string {
+// still has the guest. It returns notes on what remains.
+func (k Migration) withdraw(ctx context.Context, cmd command.Command, plan MigrationPlan) []string {
 	if _, _, err := k.Local().Find(plan.Guest); err != nil {
-		note := fmt.Sprintf("; the guest may be defined on %s only", plan.To)
+		notes := []string{fmt.Sprintf("the guest may be defined on %s only", plan.To)}
 		for _, location := range plan.State {
-			note += fmt.Sprintf("; check %s on %s for newer state", location.Path, plan.From)
+			notes = append(notes, fmt.Sprintf("check %s on %s for newer state", location.Path, plan.From))
 		}
-		return note
+		return notes
 	}
 
-	note := fmt.Sprintf("; the guest and its state remain on %s", plan.From)
+	notes := []string{fmt.Sprintf("the guest and its state remain on %s", plan.From)}
 	if plan.Defined { // the definition there is older than the migration
-		return note
+		return notes
 	}
 
 	err := callWithdraw.Send(ctx, k.Peers, plan.To, stateRequest{UUID: plan.UUID, Command: cmd.Key})
 	notDefinedThere := api.KindOf(err) == api.KindBadRequest
 	if err != nil && !notDefinedThere {
-		note += fmt.Sprintf("; it may also be defined on %s, with different state (%v)", plan.To, err)
+		notes = append(notes, fmt.Sprintf("it may also be defined on %s, with different state (%v)", plan.To, err))
 	}
-	return note
+	return notes
 }
 
 // sendStateAhead copies the state that QEMU would not write, before the job of a live migration is started.
@@ -186,42 +189,22 @@ func (k Migration) sendStateAhead(ctx context.Context, cmd command.Command, plan
 }
 
 // WithdrawStateSentAhead withdraws the definition that a failed live migration may have sent ahead with the guest's state,
-// and returns what the result must mention. It is for a caller that sets KeepDefinition, or does not call Finish.
-func (k Migration) WithdrawStateSentAhead(ctx context.Context, cmd command.Command, plan MigrationPlan) string {
+// and returns what the result must mention. It is for a caller that sets KeepDefinition, or does not call Conclude.
+func (k Migration) WithdrawStateSentAhead(ctx context.Context, cmd command.Command, plan MigrationPlan) []string {
 	if plan.Offline || len(plan.State) == 0 {
-		return ""
+		return nil
 	}
-	note := k.replacedStateNote(ctx, cmd, plan) // needs the definition
-	return note + k.withdraw(ctx, cmd, plan)
+	notes := k.replacedStateNotes(ctx, cmd, plan) // needs the definition
+	return append(notes, k.withdraw(ctx, cmd, plan)...)
 }
 
-// concludeLiveState issues the plan's warnings after a successful live migration, and withdraws the definition of
-// sendStateAhead after a failed one. It returns what the result must mention.
-func (k Migration) concludeLiveState(ctx context.Context, cmd command.Command, plan MigrationPlan, outcome command.Outcome) string {
-	if outcome == command.NotDone && !plan.KeepDefinition {
-		return k.WithdrawStateSentAhead(ctx, cmd, plan)
-	}
-	if outcome != command.Done {
-		return ""
-	}
-
-	_, warnings := api.SplitWarnings(plan.Warnings, nil) // the stored plan has them in one string
-	for _, warning := range warnings {
-		api.Warn(ctx, api.WarnState, plan.To, "%s", warning.Message)
-	}
-	if len(plan.State) == 0 {
-		return ""
-	}
-	return k.replacedStateNote(ctx, cmd, plan)
-}
-
-// replacedStateNote tells the administrator where the destination keeps state that the migration has replaced. It is
+// replacedStateNotes tells the administrator where the destination keeps state that the migration has replaced. It is
 // empty if there is none, or the destination does not say.
-func (k Migration) replacedStateNote(ctx context.Context, cmd command.Command, plan MigrationPlan) string {
+func (k Migration) replacedStateNotes(ctx context.Context, cmd command.Command, plan MigrationPlan) []string {
 	// A request without a bundle stores nothing.
 	answer, err := callState.Do(ctx, k.Peers, plan.To, stateRequest{UUID: plan.UUID, Command: cmd.Key})
 	if err != nil {
-		return ""
+		return nil
 	}
-	return answer.note(plan.To)
+	return answer.notes(plan.To)
 }

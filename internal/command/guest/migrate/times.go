@@ -22,19 +22,18 @@ func (k Migration) answerTimes(ctx context.Context, _ string, query api.GuestQue
 	return api.MoveResult{Duration: stats.Elapsed.Milliseconds(), Downtime: stats.Downtime.Milliseconds()}, nil
 }
 
-// withTimes completes the verdict on a successful live migration. The times are omitted if the destination does not report them.
-func (k Migration) withTimes(
-	ctx context.Context, cmd command.Command, plan MigrationPlan, verdict command.Verdict,
-) (command.Verdict, error) {
+// withTimes completes the conclusion of a successful live migration. The times are omitted if the destination does not report them.
+func (k Migration) withTimes(ctx context.Context, cmd command.Command, plan MigrationPlan, arrival Conclusion) Conclusion {
 	result, err := callTimes.Do(ctx, k.Peers, plan.To, plan.query())
 	if err == nil && result.Duration > 0 {
-		verdict.Reason += "; the migration took " + deps.MigrationTimes(result)
+		arrival.Notes = append(arrival.Notes, "the migration took "+deps.MigrationTimes(result))
 	}
 	if throttle := k.loadConvergence(cmd).Throttle; throttle > 1 {
-		verdict.Reason += fmt.Sprintf("; the guest was throttled by up to %d%%", throttle)
+		arrival.Notes = append(arrival.Notes, fmt.Sprintf("the guest was throttled by up to %d%%", throttle))
 	}
 
 	result.Guest = plan.Guest
 	result.Host = plan.To
-	return deps.WithResult(verdict, result)
+	arrival.Result = &result
+	return arrival
 }

@@ -18,7 +18,7 @@ func Types(d deps.Deps) []deps.Type {
 			Name:     api.KindGuestMigrate,
 			Access:   deps.Members,
 			Preempts: true,
-			Kind:     deps.Typed(Migration{d}),
+			Kind:     Migration{d}.declare(),
 			Recovery: deps.NoRecovery("both hosts use the same disks, and the handoff decides which of them may write"),
 		},
 	}

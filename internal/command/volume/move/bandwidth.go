@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 )
@@ -52,7 +51,8 @@ func (p movePlan) isSmallerShare(limit, copies int64) bool {
 }
 
 // shareBandwidth gives the shares of completed copies to the remaining mirrors.
-func (k mover) shareBandwidth(ctx context.Context, cmd command.Command, plan movePlan) error {
+func (k mover) shareBandwidth(ctx context.Context, r *moveRun) error {
+	plan := r.Plan
 	isShared := plan.Bandwidth > 0 && plan.hasLiveDisks() && plan.bandwidthShares() > 1
 	if !isShared {
 		return nil
@@ -64,7 +64,7 @@ func (k mover) shareBandwidth(ctx context.Context, cmd command.Command, plan mov
 
 	copies := int64(len(targets))
 	if plan.Relocation != nil && plan.hasJob() {
-		report, err := k.Jobs.Status(ctx, cmd.Key)
+		report, err := k.Jobs.Status(ctx, r.Key)
 		if err != nil {
 			return err
 		}

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/base/directio"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/peer/hosts"
@@ -60,7 +61,8 @@ func (k mover) surveyDevice(ctx context.Context, query api.DeviceQuery) deviceSu
 		}
 	}
 	if claims.Any() {
-		survey.refusal = deps.InUse("%s; find it with 'lsblk' there, and unmount or deactivate it", claims.Describe("%[2]s on %[1]s"))
+		survey.refusal = deps.InUse("%s; find it with %s there, and unmount or deactivate it",
+			claims.Describe("%[2]s on %[1]s"), api.Advise("lsblk"))
 	}
 	return survey
 }
@@ -151,7 +153,7 @@ func (k mover) barStarts(ctx context.Context, query api.DeviceQuery) (active boo
 	}
 
 	active, err = k.Virt.Active(ctx, query.Guest)
-	if deps.OutcomeUnknown(ctx, err) {
+	if kind.IsOutcomeOpen(ctx, err) {
 		return false, err
 	}
 	if !deps.IsNotFound(err) {

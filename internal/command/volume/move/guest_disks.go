@@ -83,7 +83,8 @@ func (k guestMove) planToStorage(ctx context.Context, args api.GuestMoveArgs) (c
 	var stays []api.PlannedVolume
 	for _, disk := range disks {
 		why := k.whyStays(ctx, disk, to, len(args.Disks) > 0)
-		switch left := fmt.Sprintf("%s (%s)", disk.Target, disk.name); why {
+		left := fmt.Sprintf("%s (%s)", disk.Target, disk.name)
+		switch why {
 		case unselectedFile:
 			plan.Left = append(plan.Left, left)
 		case unselectedDevice:
@@ -119,8 +120,8 @@ func nothingToMove(args api.GuestMoveArgs, to destination, plan movePlan) error 
 	if to.dir != "" {
 		movable += " or file"
 	}
-	return deps.BadRequest("guest %s has no disk to move to %s: each disk is already there or is not a writable %s%s",
-		args.Guest, cmp.Or(args.ToVG, args.ToDir), movable, plan.leftNote())
+	return deps.BadRequest("guest %s has no disk to move to %s: each disk is already there or is not a writable %s",
+		args.Guest, cmp.Or(args.ToVG, args.ToDir), withNotes(movable, plan.leftNotes()))
 }
 
 // destinationOf checks the destination of a request, and resolves its directory.
@@ -242,15 +243,15 @@ func (k mover) planDisk(ctx context.Context, plan *movePlan, disk moveDisk, from
 	return k.planVolumeSource(ctx, plan, &disk, from.volume, to)
 }
 
-// leftNote names the disks that have stayed only because they were not selected.
-func (p movePlan) leftNote() string {
-	var note string
+// leftNotes names the disks that have stayed only because they were not selected.
+func (p movePlan) leftNotes() []string {
+	var notes []string
 	if len(p.Left) > 0 {
-		note = fmt.Sprintf("; disks in files were not moved: %s; select them with --disk", strings.Join(p.Left, ", "))
+		notes = append(notes, fmt.Sprintf("disks in files were not moved: %s; select them with --disk", strings.Join(p.Left, ", ")))
 	}
 	if len(p.LeftDevices) > 0 {
-		note += fmt.Sprintf("; disks on block devices were not moved: %s; select them with --disk and --to-vg",
-			strings.Join(p.LeftDevices, ", "))
+		notes = append(notes, fmt.Sprintf("disks on block devices were not moved: %s; select them with --disk and --to-vg",
+			strings.Join(p.LeftDevices, ", ")))
 	}
-	return note
+	return notes
 }

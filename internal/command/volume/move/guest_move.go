@@ -2,13 +2,14 @@ package move
 
 import (
 	"context"
-	"encoding/json"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/guest/migrate"
 	"virtlvm/internal/command/guest/migrate/withvolumes"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/sequence"
 )
 
 // guestMove implements guest.move: it moves a guest's disks to a VG or directory, all or none, or migrates the guest.
@@ -27,6 +28,23 @@ type guestMovePlan struct {
 	Flatten []api.FlattenArgs   `json:"flatten,omitempty"`
 	// Prune lists the sources that are deleted after all other stages.
 	Prune []string `json:"prune,omitempty"`
+
+	// request is all that is known of a command whose executor never replied.
+	request api.GuestMoveArgs
+}
+
+type guestMoveRun = kind.Run[guestMovePlan]
+
+func (k guestMove) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.GuestMoveArgs, guestMovePlan]{
+		Place:     func(ctx context.Context, args api.GuestMoveArgs) (string, error) { return k.HostOf(ctx, args.Guest) },
+		Plan:      k.Plan,
+		Explain:   k.explain,
+		Work:      k.chooseForm,
+		Judge:     k.judgeForm,
+		Unplanned: func(args api.GuestMoveArgs) guestMovePlan { return guestMovePlan{request: args} },
+		Result:    func(_ context.Context, r *guestMoveRun) any { return r.Plan.resultOfForm() },
+	})
 }
 
 // migration returns the migration that leaves the disks where they are.
@@ -35,7 +53,7 @@ func (k guestMove) migration() migrate.Migration { return migrate.Migration(k.mo
 // movesDisks reports whether a request has a destination for the guest's disks.
 func movesDisks(args api.GuestMoveArgs) bool { return args.ToVG != "" || args.ToDir != "" }
 
-// Plan implements deps.Command.
+// Plan selects the form of a move.
 func (k guestMove) Plan(ctx context.Context, args api.GuestMoveArgs) (command.Plan, error) {
 	if err := checkGuestMoveArgs(args); err != nil {
 		return command.Plan{}, err
@@ -124,143 +142,118 @@ func (k guestMove) planToHost(ctx context.Context, args api.GuestMoveArgs) (comm
 	return plan, err
 }
 
-// Start implements deps.Command.
-func (k guestMove) Start(ctx context.Context, cmd command.Command, plan guestMovePlan) error {
-	switch {
-	case plan.Stages != nil:
-		return nil // Finish submits the stages
-	case plan.WithVolumes != nil:
-		return k.withVolumes().Start(ctx, cmd, *plan.WithVolumes)
-	case plan.Migration != nil:
-		return k.migration().Start(ctx, cmd, *plan.Migration)
-	}
-	return k.mover.Start(ctx, cmd, plan.movePlan)
-}
-
-// Status implements deps.Command.
-func (k guestMove) Status(ctx context.Context, cmd command.Command, plan guestMovePlan) (command.Status, error) {
-	switch {
-	case plan.Stages != nil:
-		return k.stages().Status(ctx, cmd)
-	case plan.WithVolumes != nil:
-		return k.withVolumes().Status(ctx, cmd, *plan.WithVolumes)
-	case plan.Migration != nil:
-		return k.migration().Status(ctx, cmd, *plan.Migration)
-	}
-	return k.mover.Status(ctx, cmd, plan.movePlan)
-}
-
-// Finish implements deps.Command.
-func (k guestMove) Finish(ctx context.Context, cmd command.Command, plan guestMovePlan, status command.Status) (command.Verdict, error) {
-	switch {
-	case plan.Stages != nil:
-		return k.finishStages(ctx, cmd, plan)
-	case plan.WithVolumes != nil:
-		return k.withVolumes().Finish(ctx, cmd, *plan.WithVolumes, status)
-	case plan.Migration != nil:
-		return k.migration().Finish(ctx, cmd, *plan.Migration, status)
-	}
-
-	verdict, err := k.mover.Finish(ctx, cmd, plan.movePlan, status)
-	if verdict.Outcome == command.Done {
-		verdict.Reason += plan.leftNote()
-	}
-	return verdict, err
-}
-
-// Cancel implements deps.Command.
-func (k guestMove) Cancel(ctx context.Context, cmd command.Command) error {
-	var plan guestMovePlan
-	if err := deps.DecodeKnownPlan(cmd, &plan); err != nil {
-		return err
-	}
-	if plan.Stages != nil {
-		return k.stages().Cancel(ctx, cmd)
+func (k guestMove) explain(ctx context.Context, d *command.Description, plan guestMovePlan) error {
+	plan.explain(d)
+	if plan.Migration != nil {
+		plan.Migration.Explain(ctx, d)
 	}
 	if plan.WithVolumes != nil {
-		return k.migration().BeginAbort(ctx, cmd, plan.WithVolumes.MigrationPlan)
+		plan.WithVolumes.Explain(ctx, d)
 	}
-	if plan.Migration != nil {
-		return k.migration().BeginAbort(ctx, cmd, *plan.Migration)
-	}
-	return k.mover.Cancel(ctx, cmd)
-}
-
-// Investigate implements deps.Command.
-func (k guestMove) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	if len(cmd.Plan) == 0 {
-		return k.investigateWithoutPlan(ctx, cmd)
-	}
-
-	// A plan that cannot be decoded is reported by the Investigate to which it is passed below.
-	var plan guestMovePlan
-	err := deps.DecodePlan(cmd, &plan)
-	if err == nil && plan.WithVolumes != nil {
-		return k.withVolumes().Investigate(ctx, cmd, *plan.WithVolumes)
-	}
-	if plan.Stages != nil {
-		return deps.NotDone("%s is unavailable; see %s for what has moved",
-			cmd.Executor, api.Advise("virtlvm guest show %s", plan.Stages[0].Guest)), nil
-	}
-
-	// A migration decodes its part of the plan itself.
-	var encoded struct{ Migration json.RawMessage }
-	err = deps.DecodePlan(cmd, &encoded)
-	if err == nil && encoded.Migration != nil {
-		cmd.Plan = encoded.Migration
-		return k.migration().Investigate(ctx, cmd)
-	}
-	return k.mover.Investigate(ctx, cmd)
-}
-
-// investigateWithoutPlan judges a command whose executor never replied. The only evidence is a guest that is running on
-// the destination of a migration.
-func (k guestMove) investigateWithoutPlan(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	var args api.GuestMoveArgs
-	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
-		return command.Verdict{}, err
-	}
-
-	if args.ToHost != "" && !movesDisks(args) {
-		assumed := migrate.MigrationPlan{From: cmd.Executor, MigrateArgs: api.MigrateArgs{Guest: args.Guest, To: args.ToHost}}
-		verdict, err := k.migration().Judge(ctx, assumed)
-		if err != nil || verdict.Outcome == command.Done {
-			return verdict, err
+	for _, stage := range plan.Stages {
+		if stage.ToHost != "" {
+			d.Change(command.GuestObject(stage.Guest, ""), "host", k.Host, stage.ToHost)
 		}
 	}
-	return deps.NeverAcknowledged(cmd, "guest "+args.Guest), nil
-}
-
-// Place implements deps.Command.
-func (k guestMove) Place(ctx context.Context, args api.GuestMoveArgs) (string, error) {
-	return k.HostOf(ctx, args.Guest)
-}
-
-// Result implements deps.Command.
-func (k guestMove) Result(ctx context.Context, cmd command.Command, plan guestMovePlan) any {
-	switch {
-	case plan.WithVolumes != nil:
-		return k.withVolumes().Result(ctx, cmd, *plan.WithVolumes)
-	case plan.Migration != nil:
-		return k.migration().Result(ctx, cmd, *plan.Migration)
+	for _, flatten := range plan.Flatten {
+		d.Change(command.Object{Name: "volume " + flatten.Volume}, "backing images", "needed", "")
 	}
-	return k.mover.Result(ctx, cmd, plan.movePlan)
+	for _, name := range plan.Prune {
+		source, err := k.Engine.Lookup(ctx, name)
+		if err != nil {
+			return err
+		}
+		d.Lose(command.VolumeObject(name, source.ID), "the original, once the guest uses the copy").Detail = api.FormatSize(source.Size)
+	}
+	return nil
 }
 
-// Tend implements command.Tender.
-func (k guestMove) Tend(ctx context.Context, cmd command.Command, status command.Status) error {
-	var plan guestMovePlan
-	if err := deps.DecodePlan(cmd, &plan); err != nil {
-		return err
-	}
-
+// chooseForm returns the work for the form of a plan.
+func (k guestMove) chooseForm(plan guestMovePlan) kind.Work[guestMovePlan] {
 	switch {
 	case plan.Stages != nil:
-		return k.stages().Tend(ctx, cmd, status)
-	case plan.Migration != nil:
-		return k.migration().Converge(ctx, cmd, *plan.Migration)
+		return sequence.Work(k.stages(), k.finishStages)
 	case plan.WithVolumes != nil:
-		return k.withVolumes().Advance(ctx, cmd, *plan.WithVolumes)
+		return workOn(*plan.WithVolumes, k.withVolumes().Work())
+	case plan.Migration != nil:
+		return workOn(*plan.Migration, k.migration().Work(*plan.Migration))
 	}
-	return k.shareBandwidth(ctx, cmd, plan.movePlan)
+	work := k.chooseWork(plan.movePlan)
+	work.Finish = notingLeftDisks(work.Finish)
+	return workOn(plan.movePlan, work)
+}
+
+// notingLeftDisks ends the result of a success with the disks that were not selected.
+func notingLeftDisks(finish func(context.Context, *moveRun) error) func(context.Context, *moveRun) error {
+	return func(ctx context.Context, r *moveRun) error {
+		outcome := finish(ctx, r)
+		if kind.OutcomeOf(outcome) == command.Done {
+			noteAll(r.Attempt, r.Plan.leftNotes())
+		}
+		return outcome
+	}
+}
+
+// workOn turns the work for one form of a plan into that of the command.
+func workOn[P any](form P, work kind.Work[P]) kind.Work[guestMovePlan] {
+	runOf := func(r *guestMoveRun) *kind.Run[P] { return &kind.Run[P]{Attempt: r.Attempt, Plan: form} }
+	adapt := func(step func(context.Context, *kind.Run[P]) error) func(context.Context, *guestMoveRun) error {
+		if step == nil {
+			return nil
+		}
+		return func(ctx context.Context, r *guestMoveRun) error { return step(ctx, runOf(r)) }
+	}
+
+	whole := kind.Work[guestMovePlan]{
+		Start:        adapt(work.Start),
+		WhileRunning: adapt(work.WhileRunning),
+		Finish:       adapt(work.Finish),
+		Cancel:       adapt(work.Cancel),
+	}
+	if work.Status != nil {
+		whole.Status = func(ctx context.Context, r *guestMoveRun) (command.Status, error) { return work.Status(ctx, runOf(r)) }
+	}
+	return whole
+}
+
+// judgeForm determines the outcome while the executor is unavailable.
+func (k guestMove) judgeForm(ctx context.Context, r *guestMoveRun) error {
+	plan := r.Plan
+	switch {
+	case !r.IsPlanned:
+		return k.judgeRequest(ctx, r.Command, plan.request)
+	case plan.Stages != nil:
+		return kind.Failed("%s is unavailable; see %s for what has moved",
+			r.Executor, api.Advise("virtlvm guest show %s", plan.Stages[0].Guest))
+	case plan.WithVolumes != nil:
+		return k.withVolumes().Judge(ctx, r.Attempt, *plan.WithVolumes)
+	case plan.Migration != nil:
+		return k.migration().Judge(ctx, r.Attempt, *plan.Migration)
+	}
+	return k.judge(ctx, r.Command, plan.movePlan)
+}
+
+// judgeRequest judges a command whose executor never replied. The only evidence is a guest that is running on the
+// destination of a migration.
+func (k guestMove) judgeRequest(ctx context.Context, cmd command.Command, args api.GuestMoveArgs) error {
+	if args.ToHost != "" && !movesDisks(args) {
+		assumed := migrate.MigrationPlan{From: cmd.Executor, MigrateArgs: api.MigrateArgs{Guest: args.Guest, To: args.ToHost}}
+		judged := k.migration().JudgeLive(ctx, assumed)
+		hostsAreUnknown := api.KindOf(judged) == api.KindUnknown
+		if hostsAreUnknown || kind.OutcomeOf(judged) == command.Done {
+			return judged
+		}
+	}
+	return kind.NeverAcknowledged(cmd, "guest "+args.Guest)
+}
+
+// resultOfForm returns the typed result of a success. A staged move sets its own.
+func (p guestMovePlan) resultOfForm() api.MoveResult {
+	switch {
+	case p.WithVolumes != nil:
+		return p.WithVolumes.ResultWith(p.WithVolumes.Result())
+	case p.Migration != nil:
+		return p.Migration.Result()
+	}
+	return p.result()
 }

@@ -1,6 +1,7 @@
 package move
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/sequence"
 )
@@ -110,16 +112,17 @@ func (p guestMovePlan) stageRequests() []api.CommandRequest {
 func (k guestMove) stages() sequence.Runner { return sequence.Runner{Deps: k.Deps} }
 
 // finishStages submits the next stage, or combines the results of all.
-func (k guestMove) finishStages(ctx context.Context, cmd command.Command, plan guestMovePlan) (command.Verdict, error) {
-	done, _, err := k.stages().Steps(ctx, cmd)
+func (k guestMove) finishStages(ctx context.Context, r *guestMoveRun) error {
+	plan := r.Plan
+	done, _, err := k.stages().Steps(ctx, r.Command)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 	var texts []string // of the stages that have succeeded
 	var result api.MoveResult
 	for _, stage := range done {
 		if stage.Status != command.ChildDone {
-			return stageFailed(stage.Result(), texts), nil
+			return stageFailed(r, texts, "%s", stage.Result())
 		}
 		texts = append(texts, stage.Result())
 		result = withStageResult(result, stage.Answer)
@@ -127,24 +130,26 @@ func (k guestMove) finishStages(ctx context.Context, cmd command.Command, plan g
 
 	requests := plan.stageRequests()
 	if len(done) == len(requests) {
-		return deps.WithResult(deps.Done("%s", plan.withoutPruned(strings.Join(texts, "; "))), result)
+		r.SetResult(result)
+		return kind.Done("%s", plan.withoutPruned(strings.Join(texts, "; ")))
 	}
 	next := requests[len(done)]
-	if cmd.Cancelled != "" {
-		return stageFailed("it was cancelled before "+next.Kind+" began", texts), nil
+	if r.Cancelled != "" {
+		return stageFailed(r, texts, "it was cancelled before %s began", next.Kind)
 	}
-	if cmd.Rebooted && next.Kind == api.KindVolumePrune { // somebody may have come to rely on the sources since
-		return stageFailed(k.Host+" was restarted, so the sources were kept; delete them with 'virtlvm volume prune'", texts), nil
+	if r.Rebooted && next.Kind == api.KindVolumePrune { // somebody may have come to rely on the sources since
+		return stageFailed(r, texts, "%s was restarted, so the sources were kept; delete them with %s",
+			k.Host, api.Advise("virtlvm volume prune"))
 	}
 	if next.Kind == api.KindVolumePrune && plan.Stages[0].ToHost == "" { // another host's storage may be invisible here
 		if err := k.checkMoved(ctx, result.Disks); err != nil {
-			return stageFailed(fmt.Sprintf("the sources were kept, because %v", err), texts), ctx.Err()
+			return cmp.Or(ctx.Err(), stageFailed(r, texts, "the sources were kept, because %v", err))
 		}
 	}
-	if err := k.stages().Submit(ctx, cmd, done, next); err != nil {
-		return stageFailed(err.Error(), texts), ctx.Err()
+	if err := k.stages().Submit(ctx, r.Command, done, next); err != nil {
+		return cmp.Or(ctx.Err(), stageFailed(r, texts, "%v", err))
 	}
-	return sequence.Submitted(), nil
+	return sequence.StepRuns()
 }
 
 // checkMoved fails if a disk's new file cannot be read, or its new volume is missing. The prune knows of neither; it
@@ -189,9 +194,10 @@ func (p guestMovePlan) withoutPruned(text string) string {
 	return strings.Join(clauses, "; ")
 }
 
-// stageFailed is the verdict after a failed stage. It also reports what the earlier stages have done.
-func stageFailed(reason string, earlier []string) command.Verdict {
-	return deps.NotDone("%s", strings.Join(append([]string{reason}, earlier...), "; "))
+// stageFailed ends the sequence. It also reports what the earlier stages have done.
+func stageFailed(r *guestMoveRun, earlier []string, format string, args ...any) error {
+	noteAll(r.Attempt, earlier)
+	return kind.Failed(format, args...)
 }
 
 // withStageResult adds the encoded result of a stage to that of the earlier ones. Its disks are appended, and its other

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/rpc"
@@ -54,7 +55,8 @@ func (k mover) planLightweight(ctx context.Context, plan movePlan, src model.Vol
 }
 
 // finishLightweight makes the definition of each guest refer to the volume by its new pool.
-func (k mover) finishLightweight(ctx context.Context, cmd command.Command, plan movePlan) (command.Verdict, error) {
+func (k mover) finishLightweight(ctx context.Context, r *moveRun) error {
+	plan := r.Plan
 	disk := plan.Disks[0]
 	lv := disk.Volume[len(deps.VGOf(disk.Volume))+1:]
 	wanted := rpc.DiskSource{Pool: plan.ToPool, Volume: lv}
@@ -63,22 +65,22 @@ func (k mover) finishLightweight(ctx context.Context, cmd command.Command, plan 
 	for _, user := range disk.Users {
 		guest := definition.Guest{Name: user.Guest, UUID: user.UUID}
 		change := definition.Drive(user.Target, disk.Volume, func(turn *definition.Turn) error {
-			return k.setPool(ctx, cmd, turn, disk, user, wanted)
+			return k.setPool(ctx, r.Command, turn, disk, user, wanted)
 		})
-		err := k.Editor().Edit(ctx, cmd.Key, guest, change.WhereverItRuns())
-		if deps.OutcomeUnknown(ctx, err) {
-			return command.Verdict{}, err
+		err := k.Editor().Edit(ctx, r.Key, guest, change.WhereverItRuns())
+		if kind.IsOutcomeOpen(ctx, err) { // even after a cancellation, because the definition may have changed
+			return err
 		}
-		k.Editor().Unlock(ctx, cmd.Key, guest) // an interrupted attempt may have locked it
+		k.Editor().Unlock(ctx, r.Key, guest) // an interrupted attempt may have locked it
 		if record.Locked(err) {
-			return deps.NotDone("cannot rename disk %s of guest %s: %v", user.Target, user.Guest, err), nil
+			return kind.Failed("cannot rename disk %s of guest %s: %v", user.Target, user.Guest, err)
 		}
 		if err != nil {
-			return command.Verdict{}, err
+			return err
 		}
 		texts = append(texts, fmt.Sprintf("disk %s of guest %s is %s of storage pool %s", user.Target, user.Guest, lv, plan.ToPool))
 	}
-	return deps.Done("%s", strings.Join(texts, ", ")), nil
+	return kind.Done("%s", strings.Join(texts, ", "))
 }
 
 // setPool makes this host's definition of a guest refer to a volume by its new pool. A refusal is of kind in_use.

@@ -4,11 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -23,9 +22,9 @@ type liveDisk struct {
 type livePhase int
 
 const (
-	phaseCopying  livePhase = iota // a mirror is not synchronized yet
-	phaseAborting                  // the move was cancelled or a mirror has failed, and no disk has pivoted
-	phaseSettling                  // every remaining mirror is synchronized, or none remains
+	phaseCopying   livePhase = iota // a mirror is not synchronized yet
+	phaseAborting                   // the move was cancelled or a mirror has failed, and no disk has pivoted
+	phaseSwitching                  // every remaining mirror is synchronized, or none remains
 )
 
 func livePhaseOf(disks []liveDisk, cancelled bool) livePhase {
@@ -50,124 +49,133 @@ func livePhaseOf(disks []liveDisk, cancelled bool) livePhase {
 	case anyBehind:
 		return phaseCopying
 	}
-	return phaseSettling
+	return phaseSwitching
 }
 
 // finishLive concludes a live move. The running guest's disks decide the outcome or, if it has stopped, its
 // definition, which libvirt updates at the pivot. No disk pivots until all are synchronized.
-func (k mover) finishLive(ctx context.Context, cmd command.Command, plan movePlan, status command.Status) (command.Verdict, error) {
+func (k mover) finishLive(ctx context.Context, r *kind.Attempt, plan movePlan) error {
 	var disks []liveDisk
 	for _, disk := range plan.Disks {
-		dst, err := k.observeDest(ctx, cmd.Key, disk)
+		dst, err := k.observeDest(ctx, r.Key, disk)
 		if err != nil {
-			return command.Verdict{}, err
+			return err
 		}
 		inGuest, err := k.observeLive(plan, disk, dst.ID)
 		if err != nil {
-			return command.Verdict{}, err
+			return err
 		}
 
 		if inGuest.foreignJob {
-			return deps.NotYet("waiting for another block job on disk %s of guest %s to finish", disk.target(), plan.Guest), nil
+			return kind.Undecided("waiting for another block job on disk %s of guest %s to finish", disk.target(), plan.Guest)
 		}
 		fileIsGone := disk.toFile() && !dst.exists
 		if inGuest.mirroring && fileIsGone { // QEMU keeps writing to a deleted file
-			return deps.NotYet("%s has become unavailable", disk.Dest), k.Virt.AbortBlockJob(ctx, plan.UUID, disk.target())
+			if err := k.Virt.AbortBlockJob(ctx, plan.UUID, disk.target()); err != nil {
+				return err
+			}
+			return kind.Undecided("%s has become unavailable", disk.Dest)
 		}
 		disks = append(disks, liveDisk{moveDisk: disk, diskStatus: inGuest, dst: dst})
 	}
 
-	phase := livePhaseOf(disks, cmd.Cancelled != "")
-	if phase == phaseSettling {
-		return k.settleDisks(ctx, cmd, plan, disks, status)
+	phase := livePhaseOf(disks, r.Cancelled != "")
+	if phase == phaseSwitching {
+		return k.switchOrRollBack(ctx, r, plan, disks)
 	}
 
 	// An earlier attempt may have paused the guest. A switch of no disks resumes it.
-	if err := k.commitSwitch(ctx, plan.work(cmd.Key), plan, disks, nil); err != nil {
-		return command.Verdict{}, err
+	if err := k.commitSwitch(ctx, plan.work(r.Key), plan, disks, nil); err != nil {
+		return err
 	}
 	if phase == phaseAborting {
-		return deps.NotYet("the copy of %s is being aborted", sourceNames(plan.Disks)), k.abortMirrors(ctx, plan)
+		if err := k.abortMirrors(ctx, plan); err != nil {
+			return err
+		}
+		return kind.Undecided("the copy of %s is being aborted", sourceNames(plan.Disks))
 	}
-	return deps.NotYet("the copy of %s is not synchronized yet", sourceNames(plan.Disks)), nil
+	return kind.Undecided("the copy of %s is not synchronized yet", sourceNames(plan.Disks))
 }
 
-// settleDisks pivots the synchronized disks, then completes or rolls back each disk.
-func (k mover) settleDisks(
-	ctx context.Context, cmd command.Command, plan movePlan, disks []liveDisk, status command.Status,
-) (command.Verdict, error) {
+// switchOrRollBack pivots the synchronized disks, then completes or rolls back each disk.
+func (k mover) switchOrRollBack(ctx context.Context, r *kind.Attempt, plan movePlan, disks []liveDisk) error {
 	// Pivot all disks first: a guest's locks are not released while it has a block job.
-	work := plan.work(cmd.Key)
+	work := plan.work(r.Key)
 	if err := k.pivot(ctx, work, plan, disks); err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 
 	var result liveResult
 	for _, disk := range disks {
-		outcome, reason, err := k.judgeArrival(ctx, disk, cmd.Key)
+		outcome, reason, err := k.judgeArrival(ctx, disk, r.Key)
 		if err != nil {
-			return command.Verdict{}, err
+			return err
 		}
 
 		switch outcome {
 		case arrivalUnknown:
-			return deps.NotYet("%s, and it cannot be determined whether %s or %s has the current data; "+
-				"check both and the guest's definition, then run 'virtlvm command resolve ID'", disk.location, disk.Volume, disk.Dest), nil
+			return kind.Undecided("%s, and it cannot be determined whether %s or %s has the current data; "+
+				"check both and the guest's definition, then run 'virtlvm command resolve ID'", disk.location, disk.Volume, disk.Dest)
 
 		case arrived:
-			wait, err := k.completeLive(ctx, cmd, plan, disk, &result.defined)
-			if err != nil || wait != "" {
-				return deps.NotYet("%s", wait), err
+			wait, err := k.completeLive(ctx, r.Command, plan, disk, &result.defined)
+			if err != nil {
+				return err
 			}
-			leftover := disk.leftoverNote(cmd.Key, "is inactive and marked")
-			result.moved = append(result.moved, fmt.Sprintf("disk %s of guest %s is on %s; %s", disk.target(), plan.Guest, disk.Dest, leftover))
+			if wait != "" {
+				return kind.Undecided("%s", wait)
+			}
+			leftover := disk.leftoverNote(r.Key, "is inactive and marked")
+			result.moved = append(result.moved, fmt.Sprintf("disk %s of guest %s is on %s", disk.target(), plan.Guest, disk.Dest), leftover)
 
 		case notArrived:
 			late, err := k.beginsLate(ctx, plan, disk)
-			if err != nil || late {
-				return deps.NotYet("libvirt has only just started to copy %s", disk.Volume), err
+			if err != nil {
+				return err
+			}
+			if late {
+				return kind.Undecided("libvirt has only just started to copy %s", disk.Volume)
 			}
 			note, err := k.rollBack(ctx, work, disk)
 			if err != nil {
-				return command.Verdict{}, err
+				return err
 			}
 			result.failed = append(result.failed, disk.moveDisk)
-			result.notes += note
+			result.notes = append(result.notes, note)
 			result.reason = reason
 		}
 	}
-	return result.verdict(cmd, plan, status), nil
+	return result.outcome(r, plan)
 }
 
 // liveResult collects what has become of the disks of a live move.
 type liveResult struct {
-	moved   []string     // a sentence for each disk that is on its destination
+	moved   []string     // the clauses about the disks that are on their destinations
 	defined redefinition // the update of the definitions for those disks
 	failed  []moveDisk   // the disks that were rolled back
 	reason  string       // why the last of them has failed
-	notes   string       // what remains of their destinations
+	notes   []string     // what remains of their destinations
 }
 
-// verdict reports a failure if any disk was rolled back, and then also names the disks that have moved.
-func (r liveResult) verdict(cmd command.Command, plan movePlan, status command.Status) command.Verdict {
-	moved := strings.Join(r.moved, "; ")
-	if len(r.failed) == 0 {
-		return r.defined.verdict(moved)
+// outcome is a failure if any disk was rolled back, and then also names the disks that have moved.
+func (l liveResult) outcome(r *kind.Attempt, plan movePlan) error {
+	if len(l.failed) == 0 {
+		return l.defined.outcome(r, l.moved)
 	}
 
-	reason := r.reason
+	reason := l.reason
 	switch {
-	case cmd.Cancelled != "":
-		reason = cmd.Cancellation()
-	case status.Began != nil:
-		reason = status.Began.Error()
+	case r.Cancelled != "":
+		reason = r.Cancellation()
+	case r.Status.Began != nil:
+		reason = r.Status.Began.Error()
 	}
-	notes := r.notes
-	if len(r.moved) > 0 {
-		notes += "; however, " + moved + r.defined.notes
+	noteAll(r, l.notes)
+	if len(l.moved) > 0 {
+		r.Note("however, %s", l.moved[0])
+		noteAll(r, slices.Concat(l.moved[1:], l.defined.notes))
 	}
-	return deps.NotDone("cannot move %s: %s; guest %s continues to use %s%s",
-		fromTo(r.failed), reason, plan.Guest, sourceNames(r.failed), notes)
+	return kind.Failed("cannot move %s: %s; guest %s continues to use %s", fromTo(l.failed), reason, plan.Guest, sourceNames(l.failed))
 }
 
 // arrival says whether a disk without a mirror is on its destination.
@@ -240,7 +248,7 @@ func (k mover) beginsLate(ctx context.Context, plan movePlan, disk liveDisk) (bo
 		return false, nil
 	}
 	blockJob, err := k.Virt.BlockJob(ctx, plan.UUID, disk.target())
-	if deps.OutcomeUnknown(ctx, err) {
+	if kind.IsOutcomeOpen(ctx, err) {
 		return false, err
 	}
 	return err == nil && blockJob.Found && blockJob.Copy, nil
@@ -328,5 +336,5 @@ func (k mover) rollBack(ctx context.Context, work activation.Work, disk liveDisk
 	if err := k.Engine.Settle(ctx, work.Guest); err != nil {
 		return "", err
 	}
-	return k.output(work, disk.moveDisk).Discard(ctx)
+	return discard(ctx, k.output(work, disk.moveDisk))
 }

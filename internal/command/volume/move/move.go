@@ -2,13 +2,14 @@ package move
 
 import (
 	"context"
-	"errors"
 	"slices"
+	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/disk/capacity"
+	"virtlvm/internal/command/shared/dest"
 )
 
 // mover is the common part of volume.move, volume.relocate and guest.move. A move has one of three tiers.
@@ -20,87 +21,86 @@ import (
 // A transfer moves only the lock. A lightweight move changes only the definition.
 type mover struct{ deps.Deps }
 
-// Start implements deps.Command.
-func (k mover) Start(ctx context.Context, cmd command.Command, plan movePlan) error {
-	if slices.ContainsFunc(plan.Disks, func(disk moveDisk) bool { return disk.Sparse }) {
-		ctx = capacity.Compacting(ctx)
-	}
-	switch {
-	case plan.Tier == api.TierTransfer:
-		return k.TransferLock(ctx, cmd, plan.Disks[0].Volume, plan.ToHost)
-	case plan.Tier == api.TierLightweight:
-		return nil // Finish does all the work
-	case plan.Relocation != nil:
-		return k.startRelocation(ctx, cmd, plan)
-	case plan.running():
-		return k.startLive(ctx, cmd, plan)
-	}
-	return k.startOffline(ctx, cmd, plan, nil)
-}
+type moveRun = kind.Run[movePlan]
 
-// Status implements deps.Command.
-func (k mover) Status(ctx context.Context, cmd command.Command, plan movePlan) (command.Status, error) {
+// chooseWork returns the work for a plan. That for the plan of an unacknowledged command has nothing to cancel.
+func (k mover) chooseWork(plan movePlan) kind.Work[movePlan] {
 	switch {
+	case plan.Tier == api.TierTransfer: // it takes only seconds, so it cannot be cancelled
+		return kind.Work[movePlan]{Start: k.startTransfer, Finish: k.afterRecovery(k.finishTransfer)}
 	case plan.Tier != api.TierFull:
-		return command.Status{Where: command.Ended}, nil
+		return kind.Work[movePlan]{Finish: k.afterRecovery(k.finishLightweight)}
 	case plan.Relocation != nil:
-		return k.relocationStatus(ctx, cmd, plan), nil
+		return k.relocationWork()
 	case plan.running():
-		return k.liveStatus(ctx, plan), nil
+		return k.liveWork()
 	}
-	status, _ := deps.JobStatus(ctx, k.Jobs, cmd.Key)
-	return status, nil
+	return k.offlineWork()
 }
 
-// Tend implements command.Tender.
-func (k mover) Tend(ctx context.Context, cmd command.Command, _ command.Status) error {
-	var plan movePlan
-	if err := deps.DecodePlan(cmd, &plan); err != nil {
+func (k mover) liveWork() kind.Work[movePlan] {
+	return kind.Work[movePlan]{
+		Start:        func(ctx context.Context, r *moveRun) error { return k.startLive(ctx, r.Command, r.Plan) },
+		Status:       func(ctx context.Context, r *moveRun) (command.Status, error) { return k.liveStatus(ctx, r.Plan), nil },
+		WhileRunning: k.shareBandwidth,
+		Finish:       k.afterRecovery(k.finishPlain),
+		Cancel:       func(ctx context.Context, r *moveRun) error { return k.abortMirrors(ctx, r.Plan) },
+	}
+}
+
+func (k mover) offlineWork() kind.Work[movePlan] {
+	start := func(ctx context.Context, r *moveRun) error { return k.startOffline(ctx, r.Command, r.Plan, nil) }
+	return kind.Job(k.Jobs, start, k.afterRecovery(k.finishPlain))
+}
+
+func (k mover) relocationWork() kind.Work[movePlan] {
+	return kind.Work[movePlan]{
+		Start:        k.startRelocation,
+		Status:       k.relocationStatus,
+		WhileRunning: k.shareBandwidth,
+		Finish:       k.afterRecovery(k.finishRelocation),
+		Cancel:       k.cancelRelocation,
+	}
+}
+
+// afterRecovery lets recoverAfterReturn precede each call of finish.
+func (k mover) afterRecovery(finish func(context.Context, *moveRun) error) func(context.Context, *moveRun) error {
+	return func(ctx context.Context, r *moveRun) error {
+		if err := k.recoverAfterReturn(ctx, r.Command, r.Plan); err != nil {
+			return err
+		}
+		return finish(ctx, r)
+	}
+}
+
+// finishPlain ends a full move of nothing but disks.
+func (k mover) finishPlain(ctx context.Context, r *moveRun) error {
+	outcome := k.finishDisks(ctx, r)
+	if kind.OutcomeOf(outcome) != command.Done {
+		return outcome
+	}
+	if err := r.Release(ctx); err != nil {
 		return err
 	}
-	return k.shareBandwidth(ctx, cmd, plan)
+	k.fitCaches(ctx, r.Key, r.Plan)
+	return outcome
 }
 
-// Finish implements deps.Command.
-func (k mover) Finish(ctx context.Context, cmd command.Command, plan movePlan, status command.Status) (command.Verdict, error) {
-	if err := k.recoverAfterReturn(ctx, cmd, plan); err != nil {
-		return command.Verdict{}, err
-	}
-
-	switch {
-	case plan.Tier == api.TierTransfer:
-		return k.judgeTransfer(ctx, plan, status.Began)
-	case plan.Tier == api.TierLightweight:
-		return k.finishLightweight(ctx, cmd, plan)
-	case plan.Relocation != nil:
-		return k.finishRelocation(ctx, cmd, plan, status)
-	}
-
-	verdict, err := k.finishDisks(ctx, cmd, plan, status)
-	if err != nil || verdict.Outcome == command.NotYet {
-		return verdict, err
-	}
-	verdict, err = k.Conclude(ctx, cmd.Key, verdict)
-	if err != nil {
-		return verdict, err
-	}
-	if verdict.Outcome == command.Done {
-		k.fitCaches(ctx, cmd.Key, plan)
-	}
-	return verdict, nil
-}
-
-// finishDisks commits or aborts a full move, but keeps the command's holds.
-func (k mover) finishDisks(ctx context.Context, cmd command.Command, plan movePlan, status command.Status) (command.Verdict, error) {
+// finishDisks commits or aborts the disks of a full move, but keeps the command's holds. The text of a success is in its notes, so
+// it remains if a relocation fails afterwards.
+func (k mover) finishDisks(ctx context.Context, r *moveRun) error {
 	finish := k.finishOffline
-	if plan.running() {
+	if r.Plan.running() {
 		finish = k.finishLive
 	}
-	verdict, err := finish(ctx, cmd, plan, status)
-	if err != nil || verdict.Outcome == command.NotYet {
-		return verdict, err
+	outcome := finish(ctx, r.Attempt, r.Plan)
+	if kind.OutcomeOf(outcome) == command.NotYet {
+		return outcome
 	}
-	return verdict, k.Intents().EndIntent(ctx, plan.work(cmd.Key), plan.Owner.UUID)
+	if err := k.Intents().EndIntent(ctx, r.Plan.work(r.Key), r.Plan.Owner.UUID); err != nil {
+		return err
+	}
+	return outcome
 }
 
 // fitCaches sizes the metadata cache of the qcow2 disks that were raw, or files, before the move.
@@ -115,40 +115,56 @@ func (k mover) fitCaches(ctx context.Context, key string, plan movePlan) {
 	}
 }
 
-// Cancel implements deps.Command. It is not an error if a copy has already ended.
-func (k mover) Cancel(ctx context.Context, cmd command.Command) error {
-	var plan movePlan
-	if err := deps.DecodeKnownPlan(cmd, &plan); err != nil {
-		return err
-	}
-
-	switch {
-	case plan.Tier != api.TierFull:
-		return nil // it takes only seconds
-	case plan.running() && plan.Relocation != nil:
-		return errors.Join(k.abortMirrors(ctx, plan), k.Jobs.Stop(ctx, cmd.Key))
-	case plan.running():
-		return k.abortMirrors(ctx, plan)
-	}
-	return k.Jobs.Stop(ctx, cmd.Key)
-}
-
-// Result implements deps.Command.
-func (mover) Result(_ context.Context, _ command.Command, plan movePlan) any {
-	result := api.MoveResult{Host: plan.ToHost}
-	if users := plan.users(); len(users) == 1 {
+// result lists what a successful move has copied.
+func (p movePlan) result() api.MoveResult {
+	result := api.MoveResult{Host: p.ToHost}
+	if users := p.users(); len(users) == 1 {
 		result.Guest = users[0].Guest
 	}
 
-	for _, disk := range plan.Disks {
+	for _, disk := range p.Disks {
 		if disk.Dest != "" {
 			result.Disks = append(result.Disks, api.MovedDisk{From: disk.Volume, To: disk.Dest, Target: disk.target(), Format: disk.ToFormat})
 		}
 	}
-	if plan.Relocation != nil {
-		for _, img := range plan.Relocation.Images {
+	if p.Relocation != nil {
+		for _, img := range p.Relocation.Images {
 			result.Disks = append(result.Disks, api.MovedDisk{From: img.Volume, To: img.Dest, Format: img.Format})
 		}
 	}
 	return result
+}
+
+func moveResult(_ context.Context, r *moveRun) any { return r.Plan.result() }
+
+func explainMove(_ context.Context, d *command.Description, plan movePlan) error {
+	plan.explain(d)
+	return nil
+}
+
+func (p movePlan) explain(d *command.Description) {
+	d.AddVolumeTable()
+	for _, disk := range p.Disks {
+		if disk.Format != "" && disk.ToFormat != "" {
+			d.Change(command.VolumeObject(disk.Volume, disk.SourceID), "format", disk.Format, disk.ToFormat)
+		}
+	}
+}
+
+// noteAll adds clauses to the result of a command.
+func noteAll(r *kind.Attempt, notes []string) {
+	for _, note := range notes {
+		r.Note("%s", note)
+	}
+}
+
+// withNotes joins a text and its notes, where they are not the result of a command.
+func withNotes(text string, notes []string) string {
+	return strings.Join(slices.Concat([]string{text}, notes), "; ")
+}
+
+// discard removes an incomplete destination. The note says what remains of it, or is empty.
+func discard(ctx context.Context, output dest.Dest) (note string, err error) {
+	note, err = output.Discard(ctx)
+	return api.OneLine(strings.TrimPrefix(note, "; ")), err
 }

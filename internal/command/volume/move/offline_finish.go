@@ -4,10 +4,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
 )
@@ -20,46 +19,46 @@ type offlineDisk struct {
 }
 
 // finishOffline commits or aborts an offline move, by the protocol in offline.go.
-func (k mover) finishOffline(ctx context.Context, cmd command.Command, plan movePlan, status command.Status) (command.Verdict, error) {
-	report, err := deps.JobResult(ctx, k.Jobs, cmd.Key)
+func (k mover) finishOffline(ctx context.Context, r *kind.Attempt, plan movePlan) error {
+	report, err := deps.JobResult(ctx, k.Jobs, r.Key)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 
 	var disks []offlineDisk
 	for _, disk := range plan.Disks {
-		dst, err := k.observeDest(ctx, cmd.Key, disk)
+		dst, err := k.observeDest(ctx, r.Key, disk)
 		if err != nil {
-			return command.Verdict{}, err
+			return err
 		}
 		// A failed job commits nothing, so the move can then be aborted without access to a source file.
 		sourceIsNeeded := !disk.fromFile() || disk.fromDevice() || report.OK()
-		src, err := k.observeSource(ctx, cmd.Key, disk)
+		src, err := k.observeSource(ctx, r.Key, disk)
 		if err != nil && sourceIsNeeded {
-			return command.Verdict{}, err
+			return err
 		}
 		if disk.toFile() && src.committed && !dst.exists {
-			return disk.missingVerdict(), nil
+			return disk.missingCopy()
 		}
 		disks = append(disks, offlineDisk{moveDisk: disk, src: src, dst: dst})
 	}
 
 	if slices.ContainsFunc(disks, offlineDisk.decided) {
-		return k.followDecided(ctx, cmd, plan, disks)
+		return k.completeDecided(ctx, r, plan, disks)
 	}
 
-	if !report.OK() || cmd.Cancelled != "" {
-		return k.abortOffline(ctx, cmd, plan, disks, deps.FailureReason(k.Jobs, cmd, report, status.Began))
+	if !report.OK() || r.Cancelled != "" {
+		return k.abortOffline(ctx, r, plan, disks, deps.FailureReason(k.Jobs, r.Command, report, r.Status.Began))
 	}
 
-	reason, err := k.prepareCommit(ctx, cmd.Key, plan, disks)
+	reason, err := k.prepareCommit(ctx, r.Key, plan, disks)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 	if reason != "" {
-		return k.abortOffline(ctx, cmd, plan, disks, reason)
+		return k.abortOffline(ctx, r, plan, disks, reason)
 	}
-	return k.commitOffline(ctx, cmd, plan, disks)
+	return k.commitOffline(ctx, r, plan, disks)
 }
 
 // decided reports whether the move of this disk is committed. Once the copy is complete, the source may have been
@@ -77,16 +76,16 @@ func anyComplete(disks []offlineDisk) bool {
 	return slices.ContainsFunc(disks, func(disk offlineDisk) bool { return disk.dst.complete() })
 }
 
-// missingVerdict is the verdict for a committed move whose destination file cannot be found.
-func (d moveDisk) missingVerdict() command.Verdict {
-	return deps.NotYet("%s, the copy of %s, is missing; mount its file system, or check both and run 'virtlvm command resolve ID'",
+// missingCopy is the outcome for a committed move whose destination file cannot be found.
+func (d moveDisk) missingCopy() error {
+	return kind.Undecided("%s, the copy of %s, is missing; mount its file system, or check both and run 'virtlvm command resolve ID'",
 		d.Dest, d.Volume)
 }
 
 // keptNote returns the note for a verified copy whose move may have been committed. The evidence is lost if the
 // administrator has since deleted or overwritten the source.
 func (d moveDisk) keptNote() string {
-	return fmt.Sprintf("; %s was kept because it may be the only complete copy of %s: check both before you delete either", d.Dest, d.Volume)
+	return fmt.Sprintf("%s was kept because it may be the only complete copy of %s: check both before you delete either", d.Dest, d.Volume)
 }
 
 // prepareCommit secures the disks, stores the intent and withdraws the source files, or returns why the move must be
@@ -98,7 +97,7 @@ func (k mover) prepareCommit(ctx context.Context, key string, plan movePlan, dis
 	}
 
 	_, err = k.storeIntent(ctx, plan.work(key), plan)
-	if err != nil && !deps.Retryable(ctx, err) {
+	if err != nil && !kind.IsTransient(ctx, err) {
 		return err.Error(), nil
 	}
 	if err != nil {
@@ -171,13 +170,13 @@ func (k mover) checkStillLocked(ctx context.Context, work activation.Work, name 
 	return "", nil
 }
 
-// followDecided completes a committed move after a crash, provided that the remaining disks are unchanged.
-func (k mover) followDecided(ctx context.Context, cmd command.Command, plan movePlan, disks []offlineDisk) (command.Verdict, error) {
+// completeDecided completes a committed move after a crash, provided that the remaining disks are unchanged.
+func (k mover) completeDecided(ctx context.Context, r *kind.Attempt, plan movePlan, disks []offlineDisk) error {
 	allWereSuperseded := anyComplete(disks)
 	var remaining []offlineDisk
 	for _, disk := range disks {
 		if disk.toFile() && !disk.dst.exists {
-			return disk.missingVerdict(), nil
+			return disk.missingCopy()
 		}
 		deletedAfterCommit := allWereSuperseded && !disk.src.exists
 		if !disk.decided() && !deletedAfterCommit {
@@ -185,35 +184,35 @@ func (k mover) followDecided(ctx context.Context, cmd command.Command, plan move
 		}
 	}
 
-	reason, err := k.secureDisks(ctx, cmd.Key, plan, remaining)
+	reason, err := k.secureDisks(ctx, r.Key, plan, remaining)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 	if reason == "" {
-		reason, err = k.withdrawFiles(ctx, cmd.Key, remaining)
+		reason, err = k.withdrawFiles(ctx, r.Key, remaining)
 		if err != nil {
-			return command.Verdict{}, err
+			return err
 		}
 	}
 	if reason != "" {
-		return deps.NotYet("only some of the disks have moved, and %s; "+
-			"check all volumes and the guest definitions, then run 'virtlvm command resolve ID'", reason), nil
+		return kind.Undecided("only some of the disks have moved, and %s; "+
+			"check all volumes and the guest definitions, then run 'virtlvm command resolve ID'", reason)
 	}
-	return k.commitOffline(ctx, cmd, plan, disks)
+	return k.commitOffline(ctx, r, plan, disks)
 }
 
 // commitOffline marks all copies as verified, supersedes all sources, and then completes each copy and updates the
 // definitions.
-func (k mover) commitOffline(ctx context.Context, cmd command.Command, plan movePlan, disks []offlineDisk) (command.Verdict, error) {
-	work := plan.work(cmd.Key)
-	pivotTag := model.TagPivot + cmd.Key
+func (k mover) commitOffline(ctx context.Context, r *kind.Attempt, plan movePlan, disks []offlineDisk) error {
+	work := plan.work(r.Key)
+	pivotTag := model.TagPivot + r.Key
 
 	for _, disk := range disks {
 		if !disk.dst.incomplete {
 			continue // the copy is gone, or already complete
 		}
 		if err := k.markPivot(ctx, work, disk.moveDisk, disk.dst); err != nil {
-			return command.Verdict{}, err
+			return err
 		}
 	}
 
@@ -223,7 +222,7 @@ func (k mover) commitOffline(ctx context.Context, cmd command.Command, plan move
 			continue // its source may be in use again
 		}
 		if err := k.supersede(ctx, work, disk.moveDisk, pivotTag); err != nil {
-			return command.Verdict{}, err
+			return err
 		}
 	}
 
@@ -231,55 +230,52 @@ func (k mover) commitOffline(ctx context.Context, cmd command.Command, plan move
 	var defined redefinition
 	for _, disk := range disks {
 		if err := k.markComplete(ctx, work, plan, disk.moveDisk, disk.dst, &defined); err != nil {
-			return command.Verdict{}, err
+			return err
 		}
 		if err := k.retagSource(ctx, work, disk.moveDisk, nil, []string{pivotTag}); err != nil {
-			return command.Verdict{}, err
+			return err
 		}
-		moved = append(moved, disk.movedText(cmd.Key))
+		moved = append(moved, disk.movedText(), disk.leftoverNote(r.Key, "is marked"))
 	}
-	return defined.verdict(strings.Join(moved, "; ")), nil
+	return defined.outcome(r, moved)
 }
 
 // movedText describes a disk whose offline move is complete.
-func (d offlineDisk) movedText(key string) string {
+func (d offlineDisk) movedText() string {
 	text := fmt.Sprintf("%s is a verified copy of %s", d.Dest, d.Volume)
 	for _, user := range d.Users {
 		text += fmt.Sprintf(", and is disk %s of guest %s", user.Target, user.Guest)
 	}
-	return text + "; " + d.leftoverNote(key, "is marked")
+	return text
 }
 
 // abortOffline gives source files their names back, and removes the copies that are certainly not needed.
-func (k mover) abortOffline(
-	ctx context.Context, cmd command.Command, plan movePlan, disks []offlineDisk, reason string,
-) (command.Verdict, error) {
+func (k mover) abortOffline(ctx context.Context, r *kind.Attempt, plan movePlan, disks []offlineDisk, reason string) error {
 	k.ZeroFirst = k.ZeroFirst.Pinned() // Discard must zero only a copy that giveUp has marked
-	work := plan.work(cmd.Key)
-	var notes string
+	work := plan.work(r.Key)
 	for _, disk := range disks {
 		if disk.fromDevice() {
 			if err := k.unmanagedSource(work, disk.moveDisk).reinstate(ctx); err != nil {
-				return command.Verdict{}, err
+				return err
 			}
 		} else if disk.fromFile() {
-			notes += k.sourceFile(cmd.Key, disk.moveDisk).restore(ctx)
+			k.sourceFile(r.Key, disk.moveDisk).restore(ctx, r)
 		}
 		if k.mayBeOnlyCopy(work, disk) {
-			notes += disk.keptNote()
+			r.Note("%s", disk.keptNote())
 			continue
 		}
 
 		if err := k.giveUp(ctx, work, disk); err != nil {
-			return command.Verdict{}, err
+			return err
 		}
-		note, err := k.output(work, disk.moveDisk).Discard(ctx)
+		note, err := discard(ctx, k.output(work, disk.moveDisk))
 		if err != nil {
-			return command.Verdict{}, err
+			return err
 		}
-		notes += note
+		r.Note("%s", note)
 	}
-	return deps.NotDone("cannot move %s: %s%s", fromTo(plan.Disks), reason, notes), nil
+	return kind.Failed("cannot move %s: %s", fromTo(plan.Disks), reason)
 }
 
 // giveUp marks a copy as undone if it will be zeroed before its removal. The reason for an abort can pass, and a later

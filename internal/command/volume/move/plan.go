@@ -112,7 +112,7 @@ func (p movePlan) thinNote(disk moveDisk, content storage.Volume) string {
 		return ""
 	}
 
-	remedy := ": run " + api.Advise("virtlvm volume compact %s", disk.Dest) + " when the guest is shut off"
+	remedy := fmt.Sprintf(": run %s when the guest is shut off", api.Advise("virtlvm volume compact %s", disk.Dest))
 	switch {
 	case disk.Format == deps.FormatRaw && disk.fromDevice():
 		return "; QEMU copies every block of a raw device" + remedy
@@ -175,11 +175,11 @@ func (k mover) describeMovable(ctx context.Context, plan movePlan, disk *moveDis
 	if err != nil {
 		return content, err
 	}
-	return content, k.settleFormats(ctx, plan, disk, content)
+	return content, k.completeFormats(ctx, plan, disk, content)
 }
 
-// settleFormats completes the disk's formats, or refuses a conversion that would lose something.
-func (k mover) settleFormats(ctx context.Context, plan movePlan, disk *moveDisk, content storage.Volume) error {
+// completeFormats completes the disk's formats, or refuses a conversion that would lose something.
+func (k mover) completeFormats(ctx context.Context, plan movePlan, disk *moveDisk, content storage.Volume) error {
 	disk.Format = content.Image.Format
 	if err := deps.CheckFormat(&disk.ToFormat, disk.Format); err != nil {
 		return err
@@ -283,11 +283,11 @@ func (k mover) checkNameIsFree(ctx context.Context, disk moveDisk) error {
 		return err
 	}
 
-	option := api.Advise("virtlvm volume move %s --to-vg %s --name NAME", disk.Volume, existing.VG)
 	if disk.fromFile() || disk.Root != "" { // a disk with snapshots moves only with its guest
-		option = "--disk and --name"
+		return deps.Taken(existing, "specify another name with --disk and --name")
 	}
-	return deps.Taken(existing, "specify another name with "+option)
+	rename := api.Advise("virtlvm volume move %s --to-vg %s --name NAME", disk.Volume, existing.VG)
+	return deps.Taken(existing, fmt.Sprintf("specify another name with %s", rename))
 }
 
 // checkMovable refuses an incomplete, superseded or shared volume.

@@ -20,7 +20,7 @@ func (k mover) planDevice(ctx context.Context, disk *moveDisk, device domain.Dis
 	}
 	if device.Device == "lun" {
 		return deps.Unsupported("disk %s passes SCSI commands to %s, which a volume cannot take; "+
-			"change device='lun' to device='disk' with 'virsh edit', and restart the guest", device.Target, disk.Volume)
+			"change device='lun' to device='disk' with %s, and restart the guest", device.Target, disk.Volume, api.Advise("virsh edit"))
 	}
 
 	stack, err := lun.Host{}.Stack(k.Host)

@@ -126,7 +126,7 @@ func (k mover) describeMovableFile(
 			return content, err
 		}
 	}
-	return content, k.settleFormats(ctx, plan, disk, content)
+	return content, k.completeFormats(ctx, plan, disk, content)
 }
 
 // checkSoleUser refuses an image that is more than one disk of one guest. No lock would keep its users apart in a file.
@@ -189,8 +189,8 @@ func (d moveDisk) fileNote(content storage.Volume) string {
 		note = fmt.Sprintf("; the disk grows by %s to a whole number of extents", api.FormatSize(growth))
 	}
 	if len(content.Backing) > 0 && d.involvesFile() {
-		note += fmt.Sprintf("; %s still needs the backing image %s, until it is flattened, as by 'virsh blockpull'",
-			d.Dest, content.Backing[0].Path)
+		note += fmt.Sprintf("; %s still needs the backing image %s, until it is flattened, as by %s",
+			d.Dest, content.Backing[0].Path, api.Advise("virsh blockpull"))
 	}
 	return note
 }

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -41,7 +42,7 @@ import (
 func Recover(ctx context.Context, d deps.Deps, work activation.Work, intent *record.Intent) error {
 	k := mover{d}
 	var plan movePlan
-	if err := deps.DecodePlan(command.Command{Key: work.Key, Plan: intent.Plan}, &plan); err != nil {
+	if err := kind.DecodePlan(command.Command{Key: work.Key, Plan: intent.Plan}, &plan); err != nil {
 		return err
 	}
 	disks, err := k.observeInterrupted(ctx, work.Key, plan)
@@ -192,7 +193,7 @@ func (k mover) rollForward(ctx context.Context, work activation.Work, plan moveP
 		api.Warn(ctx, api.WarnLeftover, "", "%s", disk.deviceLeftover())
 	}
 	if defined.failed {
-		api.Warn(ctx, api.WarnNotUpdated, "", "not every definition could be updated%s", defined.notes)
+		api.Warn(ctx, api.WarnNotUpdated, "", "%s", withNotes("not every definition could be updated", defined.notes))
 	}
 	return k.retagSource(ctx, work, disk.moveDisk, nil, []string{model.TagPivot + work.Key})
 }

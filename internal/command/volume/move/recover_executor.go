@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
@@ -18,7 +19,7 @@ import (
 // destination volume is tagged as outdated first, but a file has no tags. Once it is back, the executor must therefore not
 // take its own definition for proof that the file is current.
 
-// recoverAfterReturn precedes every Finish. It settles the executor's own intent, and fails while such a definition
+// recoverAfterReturn precedes every Finish. It completes or undoes the executor's own intent, and fails while such a definition
 // could decide the move.
 func (k mover) recoverAfterReturn(ctx context.Context, cmd command.Command, plan movePlan) error {
 	doubted, err := k.doubtedFiles(ctx, cmd.Key, plan)
@@ -39,7 +40,7 @@ func (k mover) recoverAfterReturn(ctx context.Context, cmd command.Command, plan
 	if err := k.recoverOwn(ctx, cmd.Key, plan); err != nil {
 		return err
 	}
-	return k.followRecord(ctx, cmd.Key, plan)
+	return k.installStoredDefinition(ctx, cmd.Key, plan)
 }
 
 // doubtedFiles returns the disks of a live move that only this host's definition has on their destination files: the
@@ -81,9 +82,9 @@ func (k mover) doubtedFiles(ctx context.Context, key string, plan movePlan) ([]m
 	return doubted, nil
 }
 
-// followRecord installs the stored definition of a registered guest, unless the record takes this host's. It fails
+// installStoredDefinition installs the stored definition of a registered guest, unless the record takes this host's. It fails
 // while the two disagree about a doubted file.
-func (k mover) followRecord(ctx context.Context, key string, plan movePlan) error {
+func (k mover) installStoredDefinition(ctx context.Context, key string, plan movePlan) error {
 	tolerate.Log(ctx, "update a guest from its record", k.Registry.Refresh(ctx, plan.UUID)) // the result is verified below
 	doubted, err := k.doubtedFiles(ctx, key, plan)
 	if err != nil || len(doubted) == 0 {
@@ -118,10 +119,11 @@ func (k mover) checkNoLaterRun(ctx context.Context, plan movePlan, disk moveDisk
 		return err
 	}
 	return deps.Undetermined("guest %s has run on %s since, so %s may be newer than %s, which its definition on %s has; "+
-		"correct that definition with 'virsh edit', then run 'virtlvm command resolve ID'", plan.Guest, host, disk.Volume, disk.Dest, k.Host)
+		"correct that definition with %s, then run 'virtlvm command resolve ID'",
+		plan.Guest, host, disk.Volume, disk.Dest, k.Host, api.Advise("virsh edit"))
 }
 
-// recoverOwn settles the executor's own intent if the guest has stopped during a live move, or the host has restarted.
+// recoverOwn completes or undoes the executor's own intent if the guest has stopped during a live move, or the host has restarted.
 func (k mover) recoverOwn(ctx context.Context, key string, plan movePlan) error {
 	guests, err := k.Guests.Observe()
 	if err != nil {

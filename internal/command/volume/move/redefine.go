@@ -3,12 +3,13 @@ package move
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/peer/hosts"
@@ -16,7 +17,7 @@ import (
 
 // redefinition is the result of updating the definitions of a cluster.
 type redefinition struct {
-	notes  string
+	notes  []string
 	failed bool // a definition on a reachable host still uses the source
 }
 
@@ -58,14 +59,15 @@ func (k mover) redefineOnPeers(ctx context.Context, req api.RedefineFileRequest,
 	if !registered { // otherwise the edit of its definition has reported these hosts
 		for _, missed := range missing {
 			api.Warn(ctx, api.WarnNotUpdated, missed.Host,
-				"definitions on %s were not updated (%s): if a guest there uses %s, change it to %s with %s or 'virsh edit'",
+				"definitions on %s were not updated (%s): if a guest there uses %s, change it to %s with %s or %s",
 				missed.Host, api.OneLine(missed.Err.Error()), disk.Volume, pathOf(disk.Dest),
-				api.Advise("virtlvm guest resolve GUEST --keep %s", k.Host))
+				api.Advise("virtlvm guest resolve GUEST --keep %s", k.Host), api.Advise("virsh edit"))
 		}
 	}
 	for _, answer := range answers {
 		if updated := answer.Value.Updated; len(updated) > 0 {
-			result.notes += fmt.Sprintf("; %s is now also in the definition of %s on %s", disk.Dest, strings.Join(updated, ", "), answer.Host)
+			note := fmt.Sprintf("%s is now also in the definition of %s on %s", disk.Dest, strings.Join(updated, ", "), answer.Host)
+			result.notes = append(result.notes, note)
 		}
 		result.fail(answer.Value.Failed)
 		warnOfDoubts(ctx, answer.Host, answer.Value)
@@ -127,19 +129,21 @@ func (k mover) sourceReused(ctx context.Context, key string, disk moveDisk) (boo
 }
 
 // fail records the definitions that a host could not update, with one message for each.
-func (r *redefinition) fail(messages []string) {
+func (d *redefinition) fail(messages []string) {
 	for _, message := range messages {
-		r.notes += "; " + message
-		r.failed = true
+		d.notes = append(d.notes, api.OneLine(message))
+		d.failed = true
 	}
 }
 
-// verdict returns the verdict of a move whose data has arrived: it has not succeeded if it leaves a guest unable to start.
-func (r *redefinition) verdict(moved string) command.Verdict {
-	if r.failed {
-		return deps.NotDone("the data was moved, but not every definition could be updated%s; %s", r.notes, moved)
+// outcome ends a move whose data has arrived: it has not succeeded if it leaves a guest unable to start. A success has only notes.
+func (d *redefinition) outcome(r *kind.Attempt, moved []string) error {
+	if d.failed {
+		noteAll(r, slices.Concat(d.notes, moved))
+		return kind.Failed("the data was moved, but not every definition could be updated")
 	}
-	return deps.Done("%s%s", moved, r.notes)
+	noteAll(r, slices.Concat(moved, d.notes))
+	return nil
 }
 
 // checkRedefinable refuses a move that a definition on another host could not follow.

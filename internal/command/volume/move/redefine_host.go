@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/libvirt/domain"
@@ -45,13 +46,13 @@ func (k mover) redefineHere(
 
 	for _, dom := range definitions {
 		for _, disk := range dom.Disks {
-			was, err := k.followMove(ctx, req, dom, disk, verify)
-			if was != onOther && deps.Retryable(ctx, err) {
+			was, err := k.redefineDisk(ctx, req, dom, disk, verify)
+			if was != onOther && kind.IsTransient(ctx, err) {
 				return answer, err
 			}
 			if err != nil {
-				failure := fmt.Sprintf("guest %s on %s cannot start until disk %s is changed to %s with 'virsh edit': %v",
-					dom.Name, k.Host, disk.Target, pathOf(req.To), err)
+				failure := fmt.Sprintf("guest %s on %s cannot start until disk %s is changed to %s with %s: %v",
+					dom.Name, k.Host, disk.Target, pathOf(req.To), api.Advise("virsh edit"), err)
 				answer.Failed = append(answer.Failed, failure)
 				continue
 			}
@@ -60,7 +61,8 @@ func (k mover) redefineHere(
 			}
 			if was == onOther && k.mayBeOnDevice(ctx, req, dom, disk) {
 				doubt := fmt.Sprintf("disk %s of guest %s on %s still refers to %s; if that is the same device as %s, "+
-					"change it to %s with 'virsh edit'", disk.Target, dom.Name, k.Host, k.locate(disk.Source), req.From.Name, pathOf(req.To))
+					"change it to %s with %s",
+					disk.Target, dom.Name, k.Host, k.locate(disk.Source), req.From.Name, pathOf(req.To), api.Advise("virsh edit"))
 				answer.Doubts = append(answer.Doubts, doubt)
 			}
 		}
@@ -68,9 +70,9 @@ func (k mover) redefineHere(
 	return answer, nil
 }
 
-// followMove updates one disk of a definition if the move concerns it. Even with an error, it returns where the disk
+// redefineDisk updates one disk of a definition if the move concerns it. Even with an error, it returns where the disk
 // was before: onSource, onDest, or onOther if it is not known to be on either.
-func (k mover) followMove(
+func (k mover) redefineDisk(
 	ctx context.Context, req api.RedefineFileRequest, dom *domain.Domain, disk domain.Disk, verify func() error,
 ) (was diskAt, err error) {
 	moved, err := k.hasMoved(ctx, req, dom.UUID, disk)

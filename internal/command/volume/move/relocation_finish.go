@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -14,6 +13,7 @@ import (
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/disk/chain"
@@ -22,42 +22,46 @@ import (
 )
 
 // finishRelocation lets the disks switch once the images are ready. Each disk takes its images along; see adoptCopies.
-func (k mover) finishRelocation(ctx context.Context, cmd command.Command, plan movePlan, status command.Status) (command.Verdict, error) {
-	work := plan.work(cmd.Key)
-	if cmd.Rebooted && !plan.Relocation.hasGuest() {
+func (k mover) finishRelocation(ctx context.Context, r *moveRun) error {
+	if r.Rebooted && !r.Plan.Relocation.hasGuest() {
 		k.handOverDefinitions(ctx)
 	}
-	failure, err := k.linkCopies(ctx, cmd, plan, status)
+	failure, err := k.linkCopies(ctx, r.Command, r.Plan, r.Status)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 
-	verdict := command.Verdict{Outcome: command.Done}
-	if len(plan.Disks) > 0 {
-		verdict, err = k.finishDisks(ctx, abortedBy(cmd, failure), plan, status)
-		if err != nil || verdict.Outcome == command.NotYet {
-			return verdict, err
+	outcome := k.switchAll(ctx, r, failure)
+	if kind.OutcomeOf(outcome) == command.NotYet {
+		return outcome
+	}
+	if err := k.discardIncomplete(ctx, r); err != nil {
+		return err
+	}
+	return outcome
+}
+
+// switchAll switches the disks, and then everything else. failure is why the copies cannot be used, if they cannot.
+func (k mover) switchAll(ctx context.Context, r *moveRun, failure string) error {
+	if len(r.Plan.Disks) > 0 {
+		r.Command = abortedBy(r.Command, failure)
+		outcome := k.finishDisks(ctx, r)
+		if kind.OutcomeOf(outcome) != command.Done {
+			return outcome
 		}
 	}
 
-	if verdict.Outcome == command.Done {
-		note, err := k.finishRest(ctx, work, plan, failure)
-		if deps.Retryable(ctx, err) {
-			return command.Verdict{}, err
-		}
-		if err != nil {
-			verdict.Outcome = command.NotDone
-			note = "; the move is incomplete: " + err.Error()
-		}
-		verdict.Reason = strings.TrimPrefix(verdict.Reason+note, "; ")
+	r.Committed() // the disks have switched, and an interrupted attempt may have switched images too
+	notes, err := k.finishRest(ctx, r.Plan.work(r.Key), r.Plan, failure)
+	if r.Retries(ctx, err) {
+		return err
 	}
-
-	notes, err := k.discardIncomplete(ctx, work, plan.Relocation.Images)
 	if err != nil {
-		return command.Verdict{}, err
+		r.Note("the move is incomplete: %v", err)
+		return kind.Failed("") // the notes begin with the disks that have moved
 	}
-	verdict.Reason += notes
-	return k.Conclude(ctx, cmd.Key, verdict)
+	noteAll(r.Attempt, notes)
+	return nil
 }
 
 // handOverDefinitions updates the records with the definitions that were changed on this host, before the next move
@@ -80,25 +84,25 @@ func abortedBy(cmd command.Command, failure string) command.Command {
 	return cmd
 }
 
-// discardIncomplete removes the copies that were not committed, overlays first. The notes say what remains.
-func (k mover) discardIncomplete(ctx context.Context, work activation.Work, images []image) (notes string, err error) {
-	for _, img := range slices.Backward(images) {
-		output := dest.NewVolume(k.Deps, work, img.Dest)
+// discardIncomplete removes the copies that were not committed, overlays first, and notes what remains.
+func (k mover) discardIncomplete(ctx context.Context, r *moveRun) error {
+	for _, img := range slices.Backward(r.Plan.Relocation.Images) {
+		output := dest.NewVolume(k.Deps, r.Plan.work(r.Key), img.Dest)
 		state, _, err := output.State(ctx)
 		if err != nil {
-			return "", err
+			return err
 		}
 		if state != dest.Incomplete {
 			continue
 		}
 
-		note, err := output.Discard(ctx)
+		note, err := discard(ctx, output)
 		if err != nil {
-			return "", err
+			return err
 		}
-		notes += note
+		r.Note("%s", note)
 	}
-	return notes, nil
+	return nil
 }
 
 // linkCopies gives the verified copies their new backing images, or returns why they cannot be used.
@@ -303,32 +307,32 @@ func (k mover) redefineChain(ctx context.Context, key string, disk moveDisk) err
 
 // finishRest switches the images that no disk has taken along, and moves the record. failure is why the copies cannot be
 // used, if they cannot.
-func (k mover) finishRest(ctx context.Context, work activation.Work, plan movePlan, failure string) (note string, err error) {
+func (k mover) finishRest(ctx context.Context, work activation.Work, plan movePlan, failure string) ([]string, error) {
 	reloc := plan.Relocation
-	note, err = k.switchRemainingImages(ctx, work, plan, failure)
+	notes, err := k.switchRemainingImages(ctx, work, plan, failure)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	note += reloc.copiesNote()
+	notes = append(notes, reloc.copiesNotes()...)
 	if reloc.Record == "" {
-		return note, nil
+		return notes, nil
 	}
 
 	// The removal of the original is the last step of a record's move.
 	if _, err := k.Engine.Lookup(ctx, reloc.Record); deps.IsNotFound(err) {
-		return note, nil
+		return notes, nil
 	}
 	if len(k.Engine.HoldsBy(reloc.UUID)) > 0 {
 		work.Guest = reloc.UUID // the guest holds volumes here, so the command acts on its behalf
 	}
 	if err := k.Registry.MoveRecord(ctx, work, reloc.UUID, reloc.RecordVG); err != nil {
-		return "", err
+		return nil, err
 	}
-	return note + "; the record is in " + reloc.RecordVG, nil
+	return append(notes, "the record is in "+reloc.RecordVG), nil
 }
 
 // switchRemainingImages switches the snapshot layers that no disk carries or, without a guest, all images.
-func (k mover) switchRemainingImages(ctx context.Context, work activation.Work, plan movePlan, failure string) (note string, err error) {
+func (k mover) switchRemainingImages(ctx context.Context, work activation.Work, plan movePlan, failure string) ([]string, error) {
 	reloc := plan.Relocation
 	remaining := reloc.withAncestors(func(img image) bool {
 		if !reloc.hasGuest() {
@@ -340,26 +344,27 @@ func (k mover) switchRemainingImages(ctx context.Context, work activation.Work, 
 
 	switch {
 	case len(remaining) == 0:
-		return "", nil
+		return nil, nil
 	case failure != "":
-		return "", errors.New(failure)
+		return nil, errors.New(failure)
 	case !reloc.hasGuest():
 		return k.replaceVolume(ctx, work, reloc)
 	}
-	return "", k.adoptImages(ctx, work, reloc, remaining, map[string]model.Volume{})
+	return nil, k.adoptImages(ctx, work, reloc, remaining, map[string]model.Volume{})
 }
 
-// copiesNote lists the copies of the images, and what has become of their originals.
-func (r *relocation) copiesNote() string {
-	var note string
+// copiesNotes lists the copies of the images, and what has become of their originals.
+func (r *relocation) copiesNotes() []string {
+	var notes []string
 	for _, img := range r.Images {
-		note += fmt.Sprintf("; %s is a verified copy of %s", img.Dest, img.Volume)
+		note := fmt.Sprintf("%s is a verified copy of %s", img.Dest, img.Volume)
 		switch {
 		case img.isSnapshotLayer():
 			note += noteRemains
 		case r.hasGuest():
 			note += deps.KeptBase
 		}
+		notes = append(notes, note)
 	}
-	return note
+	return notes
 }

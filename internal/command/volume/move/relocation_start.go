@@ -10,10 +10,12 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -21,8 +23,12 @@ import (
 
 // startRelocation starts to copy the images and the disks. For a running guest, the job runs beside the mirrors, whose
 // new backing chain QEMU opens only at the pivot.
-func (k mover) startRelocation(ctx context.Context, cmd command.Command, plan movePlan) error {
-	work := plan.work(cmd.Key)
+func (k mover) startRelocation(ctx context.Context, r *moveRun) error {
+	plan := r.Plan
+	if slices.ContainsFunc(plan.Disks, func(disk moveDisk) bool { return disk.Sparse }) {
+		ctx = capacity.Compacting(ctx)
+	}
+	work := plan.work(r.Key)
 	reloc := plan.Relocation
 	if reloc.Tree != "" {
 		if err := k.lockSnapshots(ctx, work, reloc); err != nil {
@@ -40,16 +46,16 @@ func (k mover) startRelocation(ctx context.Context, cmd command.Command, plan mo
 	}
 
 	if plan.hasOfflineDisks() {
-		return k.startOffline(ctx, cmd, plan, copies)
+		return k.startOffline(ctx, r.Command, plan, copies)
 	}
-	if err := k.startLive(ctx, cmd, plan); err != nil {
+	if err := k.startLive(ctx, r.Command, plan); err != nil {
 		return err
 	}
 	if len(copies) == 0 {
 		return nil
 	}
 	steps := step.SideBySide(plan.Bandwidth, copies...)
-	return deps.StartJob(ctx, k.Jobs, cmd.Key, "copy "+reloc.lastImage().Volume+" with its backing images", steps)
+	return deps.StartJob(ctx, k.Jobs, r.Key, "copy "+reloc.lastImage().Volume+" with its backing images", steps)
 }
 
 // lockSnapshots locks the guest's record, if it has one, which excludes snapshot commands. It fails if the snapshots are
@@ -189,17 +195,26 @@ func (p movePlan) hasLiveDisks() bool { return p.running() && len(p.Disks) > 0 }
 func (p movePlan) hasJob() bool { return len(p.Relocation.Images) > 0 || p.hasOfflineDisks() }
 
 // relocationStatus reports the job until it has succeeded, and then the mirrors.
-func (k mover) relocationStatus(ctx context.Context, cmd command.Command, plan movePlan) command.Status {
+func (k mover) relocationStatus(ctx context.Context, r *moveRun) (command.Status, error) {
+	plan := r.Plan
 	status := command.Status{Where: command.Ended}
 	if plan.hasJob() {
 		var report job.Report
-		status, report = deps.JobStatus(ctx, k.Jobs, cmd.Key)
+		status, report = kind.JobStatus(ctx, k.Jobs, r.Key)
 		if !report.OK() {
-			return status
+			return status, nil
 		}
 	}
 	if plan.hasLiveDisks() {
-		return k.liveStatus(ctx, plan)
+		return k.liveStatus(ctx, plan), nil
 	}
-	return status
+	return status, nil
+}
+
+// cancelRelocation stops the job and the mirrors. It is not an error if a copy has already ended.
+func (k mover) cancelRelocation(ctx context.Context, r *moveRun) error {
+	if !r.Plan.running() {
+		return k.Jobs.Stop(ctx, r.Key)
+	}
+	return errors.Join(k.abortMirrors(ctx, r.Plan), k.Jobs.Stop(ctx, r.Key))
 }

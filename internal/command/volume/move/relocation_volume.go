@@ -14,40 +14,40 @@ import (
 
 // replaceVolume switches to the copy of a volume that is no guest's own disk, such as a template or a medium. It fails
 // if that leaves a guest on a reachable host unable to start.
-func (k mover) replaceVolume(ctx context.Context, work activation.Work, reloc *relocation) (note string, err error) {
+func (k mover) replaceVolume(ctx context.Context, work activation.Work, reloc *relocation) (notes []string, err error) {
 	subject := *reloc.lastImage()
 	src, err := k.Engine.Lookup(ctx, subject.Volume)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	content, err := k.describeReplaceable(ctx, src)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 
 	copies := map[string]model.Volume{}
 	if err := k.adoptImages(ctx, work, reloc, reloc.Images, copies); err != nil {
-		return "", err
+		return nil, err
 	}
 	if err := k.retire(ctx, work, src); err != nil {
-		return "", err
+		return nil, err
 	}
 
 	replacement := copies[deps.Device(subject.Volume)]
 	if len(content.Uses) == 0 || replacement.HasTag(model.TagSuperseded) {
-		return "", nil
+		return nil, nil
 	}
 
 	// The backing chain is declared first, because a repetition finds the guests by the source.
 	if len(reloc.Backing) > 0 {
 		if _, err := k.Redeclare(ctx, work.Key, src, reloc.Backing); err != nil {
-			return "", err
+			return nil, err
 		}
 	}
 	var defined redefinition
 	disk := moveDisk{Volume: subject.Volume, SourceID: subject.ID, Dest: subject.Dest, Format: subject.Format, ToFormat: subject.Format}
 	if err := k.redefineAll(ctx, work.Key, disk, &defined); err != nil {
-		return "", err
+		return nil, err
 	}
 
 	for _, use := range content.Uses {
@@ -55,23 +55,24 @@ func (k mover) replaceVolume(ctx context.Context, work activation.Work, reloc *r
 			continue
 		}
 		guestWork := activation.Work{Key: work.Key, Guest: use.UUID}
-		if err := k.followVolume(ctx, guestWork, use, subject, replacement); err != nil {
+		if err := k.exchangeVolume(ctx, guestWork, use, subject, replacement); err != nil {
 			api.Warn(ctx, api.WarnNotUpdated, k.Host, "guest %s still refers to %s: %v", use.Guest, subject.Volume, err)
 		}
 	}
 
 	if err := ctx.Err(); err != nil {
-		return "", err
+		return nil, err
 	}
 	if defined.failed {
-		return "", fmt.Errorf("%s was copied to %s, but not every definition could be updated%s", subject.Volume, subject.Dest, defined.notes)
+		return nil, fmt.Errorf("%s was copied to %s, but not every definition could be updated; %s",
+			subject.Volume, subject.Dest, strings.Join(defined.notes, "; "))
 	}
 	return defined.notes, nil
 }
 
-// followVolume updates a guest's snapshots or, if it is running, the medium in its drive. QEMU cannot exchange any other
+// exchangeVolume updates a guest's snapshots or, if it is running, the medium in its drive. QEMU cannot exchange any other
 // read-only disk.
-func (k mover) followVolume(ctx context.Context, work activation.Work, use api.VolumeUse, img image, replacement model.Volume) error {
+func (k mover) exchangeVolume(ctx context.Context, work activation.Work, use api.VolumeUse, img image, replacement model.Volume) error {
 	oldPath := deps.Device(img.Volume)
 	if !use.Running {
 		return k.updateTree(ctx, work, use.UUID, map[string]model.Volume{oldPath: replacement})

@@ -2,8 +2,8 @@ package move
 
 import (
 	"context"
-	"fmt"
 
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/disk/hostfile"
 )
 
@@ -113,11 +113,10 @@ func (f sourceFile) reinstate(ctx context.Context) error {
 	return err
 }
 
-// restore is reinstate for an aborted move. It returns a note rather than wait for a file server.
-func (f sourceFile) restore(ctx context.Context) (note string) {
+// restore is reinstate for an aborted move. It adds a note rather than wait for a file server.
+func (f sourceFile) restore(ctx context.Context, r *kind.Attempt) {
 	found, err := f.rename(ctx, "")
 	if err != nil || !found {
-		return fmt.Sprintf("; %s is unavailable: if its name now ends in %s, rename it back", f.Path, f.key)
+		r.Note("%s is unavailable: if its name now ends in %s, rename it back", f.Path, f.key)
 	}
-	return ""
 }

@@ -31,6 +31,9 @@ type movePlan struct {
 	Owner deps.User `json:"owner,omitzero"`
 	// Relocation is set if the move includes more than the disks.
 	Relocation *relocation `json:"relocation,omitempty"`
+
+	// volumeRequest is all that is known of a volume.move whose executor never replied.
+	volumeRequest api.MoveArgs
 }
 
 // moveDisk is one volume, file or block device that moves.

@@ -7,6 +7,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 )
 
@@ -32,21 +33,29 @@ func (k mover) planTransfer(ctx context.Context, plan movePlan, src model.Volume
 	}, nil
 }
 
+func (k mover) startTransfer(ctx context.Context, r *moveRun) error {
+	return k.TransferLock(ctx, r.Command, r.Plan.Disks[0].Volume, r.Plan.ToHost)
+}
+
+func (k mover) finishTransfer(ctx context.Context, r *moveRun) error {
+	return k.judgeTransfer(ctx, r.Plan, r.Status.Began)
+}
+
 // judgeTransfer determines the outcome of a transfer from the lease. startErr is the error of Start, if there was one.
-func (k mover) judgeTransfer(ctx context.Context, plan movePlan, startErr error) (command.Verdict, error) {
+func (k mover) judgeTransfer(ctx context.Context, plan movePlan, startErr error) error {
 	volume := plan.Disks[0].Volume
 	lock, err := k.Locks.Show(ctx, volume)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 	if lock.Known == api.KnownUnknown || lock.Converting {
-		return deps.NotYet("cannot determine which host holds %s: %s", volume, lock.Problem), nil
+		return kind.Undecided("cannot determine which host holds %s: %s", volume, lock.Problem)
 	}
 
 	var holders []string
 	for _, host := range lock.Hosts {
 		if host.Host == plan.ToHost && host.Mode == string(model.ModeEX) {
-			return deps.Done("the lock of %s is on %s", volume, plan.ToHost), nil
+			return kind.Done("the lock of %s is on %s", volume, plan.ToHost)
 		}
 		if host.Mode != string(model.ModeOff) {
 			holders = append(holders, host.Host)
@@ -58,7 +67,7 @@ func (k mover) judgeTransfer(ctx context.Context, plan movePlan, startErr error)
 		state = strings.Join(holders, ", ") + " holds it"
 	}
 	if startErr != nil {
-		return deps.NotDone("cannot transfer the lock of %s to %s: %v; %s", volume, plan.ToHost, startErr, state), nil
+		return kind.Failed("cannot transfer the lock of %s to %s: %v; %s", volume, plan.ToHost, startErr, state)
 	}
-	return deps.NotDone("the lock of %s is not on %s: %s", volume, plan.ToHost, state), nil
+	return kind.Failed("the lock of %s is not on %s: %s", volume, plan.ToHost, state)
 }

@@ -24,18 +24,18 @@ import (
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{
-			Name: api.KindVolumeMove, Access: deps.Members, Kind: deps.Typed(volumeMove{mover{d}}),
+			Name: api.KindVolumeMove, Access: deps.Members, Kind: volumeMove{mover{d}}.declare(),
 			Recovery: deps.Recovery{Intent: Recover}, Outdated: deps.RefusesOutdated,
 		},
 		{
-			Name: api.KindVolumeRelocate, Access: deps.Members, Kind: deps.Typed(volumeRelocate{mover{d}}),
+			Name: api.KindVolumeRelocate, Access: deps.Members, Kind: volumeRelocate{mover{d}}.declare(),
 			Recovery: deps.RecoveredAs(api.KindVolumeMove),
 		},
 	}
 }
 
 // GuestKind returns the implementation of guest.move, which package guest declares.
-func GuestKind(d deps.Deps) command.Kind { return deps.Typed(guestMove{mover{d}}) }
+func GuestKind(d deps.Deps) command.Kind { return guestMove{mover{d}}.declare() }
 
 // The peer calls of a move.
 var (

@@ -7,13 +7,31 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 )
 
 // volumeMove implements volume.move: it moves one volume to another VG or storage pool, or its lock to another host.
 type volumeMove struct{ mover }
 
-// Place implements deps.Command. A volume is moved by the host that holds it, or else by one that defines its guest.
+func (k volumeMove) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.MoveArgs, movePlan]{
+		Place:   k.Place,
+		Plan:    k.Plan,
+		Explain: explainMove,
+		Work:    k.chooseWork,
+		Judge: func(ctx context.Context, r *moveRun) error {
+			if !r.IsPlanned {
+				return k.judgeRequest(ctx, r.Command, r.Plan.volumeRequest)
+			}
+			return k.judge(ctx, r.Command, r.Plan)
+		},
+		Unplanned: func(args api.MoveArgs) movePlan { return movePlan{volumeRequest: args} },
+		Result:    moveResult,
+	})
+}
+
+// Place selects the host that holds the volume, or else one that defines its guest.
 func (k volumeMove) Place(ctx context.Context, args api.MoveArgs) (string, error) {
 	if args.Volume == "" {
 		return "", nil // Plan reports bad arguments
@@ -29,7 +47,7 @@ func (k volumeMove) Place(ctx context.Context, args api.MoveArgs) (string, error
 	return k.HomeOf(ctx, args.Volume), nil
 }
 
-// Plan implements deps.Command.
+// Plan selects the tier of a move, and plans it.
 func (k volumeMove) Plan(ctx context.Context, args api.MoveArgs) (command.Plan, error) {
 	if err := deps.CheckBandwidth(args.Bandwidth); err != nil {
 		return command.Plan{}, err
@@ -67,7 +85,9 @@ func (k volumeMove) Plan(ctx context.Context, args api.MoveArgs) (command.Plan, 
 		return k.planLightweight(ctx, plan, src)
 	}
 	hasRecordedFormat := args.FromFormat == "" || args.FromFormat == src.Format()
-	if guest := k.snapshottedGuest(ctx, src); guest != "" && args.ToPool == "" && toVG != src.VG && hasRecordedFormat {
+	namesOtherVG := args.ToPool == "" && toVG != src.VG
+	guest := k.snapshottedGuest(ctx, src)
+	if guest != "" && namesOtherVG && hasRecordedFormat {
 		return guestMove(k).planToStorage(ctx, api.GuestMoveArgs{
 			Guest: guest, Disks: []string{src.Name()}, ToVG: toVG, Name: args.Name, Format: args.Format, Thin: args.Thin,
 			MigrationOptions: api.MigrationOptions{Bandwidth: args.Bandwidth},
@@ -123,39 +143,30 @@ func tierOf(args api.MoveArgs, src model.Volume, toVG string) (string, error) {
 	return api.TierFull, nil
 }
 
-// Investigate implements deps.Command. Without a plan it relies on the command's tag, which a new volume has from its
-// creation.
-func (k volumeMove) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	if len(cmd.Plan) > 0 {
-		return k.mover.Investigate(ctx, cmd)
-	}
-
-	var args api.MoveArgs
-	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
-		return command.Verdict{}, err
-	}
+// judgeRequest judges a command without a plan. It relies on the command's tag, which a new volume has from its creation.
+func (k volumeMove) judgeRequest(ctx context.Context, cmd command.Command, args api.MoveArgs) error {
 	vg, lv, err := deps.SplitName(args.Volume)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 	disk := moveDisk{Volume: vg + "/" + lv}
 	if args.ToVG == "" && args.ToPool == "" {
 		return k.judgeTransfer(ctx, movePlan{Disks: []moveDisk{disk}, ToHost: args.ToHost}, nil)
 	}
 	if args.ToVG == "" || args.ToVG == vg {
-		return deps.NeverAcknowledged(cmd, "the definitions of its guests"), nil
+		return kind.NeverAcknowledged(cmd, "the definitions of its guests")
 	}
 
 	disk.Dest = args.ToVG + "/" + cmp.Or(args.Name, lv)
 	dst, err := k.observeDest(ctx, cmd.Key, disk)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 	switch {
 	case !dst.created:
-		return nothingCreated(cmd, disk), nil
+		return nothingCreated(cmd, disk)
 	case !dst.incomplete:
-		return deps.Done("%s contains the data of %s", disk.Dest, disk.Volume), nil
+		return kind.Done("%s contains the data of %s", disk.Dest, disk.Volume)
 	}
-	return deps.NeverAcknowledged(cmd, disk.Volume+" and "+disk.Dest), nil
+	return kind.NeverAcknowledged(cmd, disk.Volume+" and "+disk.Dest)
 }

@@ -3,12 +3,14 @@ package move
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"path"
 	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/disk/chain"
@@ -21,7 +23,19 @@ import (
 // disk, together with what depends on them. relocation.go describes the protocol.
 type volumeRelocate struct{ mover }
 
-// Place implements deps.Command.
+func (k volumeRelocate) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.RelocateArgs, movePlan]{
+		Place:    k.Place,
+		Plan:     k.Plan,
+		Explain:  explainMove,
+		Work:     k.chooseWork,
+		Judge:    func(ctx context.Context, r *moveRun) error { return k.judge(ctx, r.Command, r.Plan) },
+		Evidence: func(api.RelocateArgs) string { return fmt.Sprint(api.Advise("virtlvm volume list")) },
+		Result:   moveResult,
+	})
+}
+
+// Place selects the host of the guest, or else of the volume.
 func (k volumeRelocate) Place(ctx context.Context, args api.RelocateArgs) (string, error) {
 	if args.Guest != "" {
 		return k.HostOf(ctx, args.Guest)
@@ -29,7 +43,7 @@ func (k volumeRelocate) Place(ctx context.Context, args api.RelocateArgs) (strin
 	return k.HomeOf(ctx, args.Volume), nil
 }
 
-// Plan implements deps.Command.
+// Plan plans the relocation of a guest or of a volume.
 func (k volumeRelocate) Plan(ctx context.Context, args api.RelocateArgs) (command.Plan, error) {
 	if err := deps.CheckBandwidth(args.Bandwidth); err != nil {
 		return command.Plan{}, err
@@ -54,7 +68,7 @@ func (k volumeRelocate) Plan(ctx context.Context, args api.RelocateArgs) (comman
 	}
 	if len(plan.Disks) == 0 && plan.Relocation.empty() {
 		return command.Plan{}, deps.BadRequest("%s uses none of the selected volumes as a writable disk or below one; "+
-			"check its definitions with 'virtlvm status'", cmp.Or(args.Guest, args.Volume))
+			"check its definitions with %s", cmp.Or(args.Guest, args.Volume), api.Advise("virtlvm status"))
 	}
 
 	assembled, err := k.assemblePlan(ctx, plan, args.ToVG, nil)
@@ -191,12 +205,4 @@ func (k mover) checkRecordVG(ctx context.Context, recordVolume model.Volume, vg 
 	}
 	return deps.BadRequest("the record %s can move only to another volume group with the lock type %s",
 		recordVolume.Name(), recordVolume.LockType)
-}
-
-// Investigate implements deps.Command.
-func (k volumeRelocate) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	if len(cmd.Plan) == 0 {
-		return deps.NeverAcknowledged(cmd, "'virtlvm volume list'"), nil
-	}
-	return k.mover.Investigate(ctx, cmd)
 }

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/libvirt/domain"
@@ -17,75 +18,76 @@ import (
 
 // commit marks the sources as superseded, and then the copies as complete. It fails the command instead, and keeps both
 // sets of disks, if a source has come back into use, and waits while that is unknown. It can be repeated.
-func (k Mover) commit(ctx context.Context, cmd command.Command, plan Plan, verdict command.Verdict) (command.Verdict, error) {
+func (k Mover) commit(ctx context.Context, cmd command.Command, plan Plan, arrival conclusion) (conclusion, error) {
 	err := k.checkFiles(ctx, cmd, plan)
-	if deps.Retryable(ctx, err) {
-		return deps.NotYet("%v", err), nil
+	if kind.IsTransient(ctx, err) {
+		return conclusion{Outcome: kind.Undecided("%v", err)}, nil
 	}
 	if err != nil {
-		return deps.NotDone("cannot migrate %s to %s: %v; the guest is now defined only on %[2]s, where its copies may be outdated: "+
-			"to keep the disks on %[4]s, define it there again%s", plan.Guest, plan.To, err, plan.From, plan.leftovers()), nil
+		failure := kind.Failed("cannot migrate %s to %s: %v; the guest is now defined only on %[2]s, where its copies may be outdated: "+
+			"to keep the disks on %[4]s, define it there again", plan.Guest, plan.To, err, plan.From)
+		return conclusion{Outcome: failure, Notes: plan.leftovers()}, nil
 	}
 	sources, err := k.readSources(ctx, cmd, plan)
 	if err != nil {
-		return verdict, err
+		return conclusion{}, err
 	}
 	if len(sources.usable) > 0 {
-		return deps.NotDone("guest %s reached %s, but %s has since been put back into use%s",
-			plan.Guest, plan.To, sources.usable[0].Name(), plan.leftovers()), nil
+		failure := kind.Failed("guest %s reached %s, but %s has since been put back into use", plan.Guest, plan.To, sources.usable[0].Name())
+		return conclusion{Outcome: failure, Notes: plan.leftovers()}, nil
 	}
 
 	err = k.undefine(ctx, cmd.Key, plan)
 	if err != nil && slices.ContainsFunc(k.Engine.HoldsBy(plan.UUID), handoff.Stale) {
-		return deps.NotYet("%s", verdict.Reason), nil // it says how to end the stale source domain
+		return conclusion{Outcome: kind.Undecided("%s", arrival.Outcome.Error())}, nil // it says how to end the stale source domain
 	}
 	if err != nil {
-		return verdict, err
+		return conclusion{}, err
 	}
 	for _, img := range plan.Images {
-		note, err := k.commitImage(ctx, cmd, plan, img)
+		notes, err := k.commitImage(ctx, cmd, plan, img)
 		if err != nil {
-			return verdict, err
+			return conclusion{}, err
 		}
-		verdict.Reason += note
+		arrival.Notes = append(arrival.Notes, notes...)
 	}
 	if len(plan.Shared) > 0 {
-		verdict.Reason += "; not copied because both hosts have access: " + strings.Join(plan.Shared, ", ")
+		arrival.Notes = append(arrival.Notes, "not copied because both hosts have access: "+strings.Join(plan.Shared, ", "))
 	}
 
 	if err := callCommit.Send(ctx, k.peers(), plan.To, plan.request(cmd)); err != nil {
-		return verdict, err
+		return conclusion{}, err
 	}
-	if err := k.unmarkRetired(ctx, cmd, plan); err != nil {
-		return verdict, err
+	if arrival.Result != nil {
+		arrival.Result = new(plan.ResultWith(*arrival.Result))
 	}
-	return deps.WithResult(verdict, plan.result(verdict.Answer))
+	return arrival, k.unmarkRetired(ctx, cmd, plan)
 }
 
-// commitImage supersedes the source of a disk, and leaves that of a template alone. It returns a note for the result.
-func (k Mover) commitImage(ctx context.Context, cmd command.Command, plan Plan, img image) (string, error) {
+// commitImage supersedes the source of a disk, and leaves that of a template alone. It returns notes for the result.
+func (k Mover) commitImage(ctx context.Context, cmd command.Command, plan Plan, img image) ([]string, error) {
 	if img.Copy.Exists {
-		return fmt.Sprintf("; %s is identical to %s and was reused", img.Copy.name(), img.name()), nil
+		return []string{fmt.Sprintf("%s is identical to %s and was reused", img.Copy.name(), img.name())}, nil
 	}
 	if img.Copy.Template {
-		return fmt.Sprintf("; %s was copied to %s", img.name(), img.Copy.name()), nil
+		return []string{fmt.Sprintf("%s was copied to %s", img.name(), img.Copy.name())}, nil
 	}
 
 	remains, err := k.supersede(ctx, cmd, plan, img)
 	if err != nil {
 		mustBeMarked := img.Guarded && !deps.IsNotFound(err)
-		worthRetrying := img.managed() && deps.Retryable(ctx, err)
+		worthRetrying := img.managed() && kind.IsTransient(ctx, err)
 		if mustBeMarked || worthRetrying {
-			return "", err
+			return nil, err
 		}
 		remains = fmt.Sprintf("%s, which is outdated but could not be marked (%v)", img.name(), err)
 	}
 
-	note := fmt.Sprintf("; disk %s is now %s, and its source remains on %s as %s", img.Disk, img.Copy.name(), plan.From, remains)
+	notes := []string{fmt.Sprintf("disk %s is now %s, and its source remains on %s as %s", img.Disk, img.Copy.name(), plan.From, remains)}
 	if growth := img.Copy.growth(); growth > 0 {
-		note += fmt.Sprintf("; the disk grew by %s to a whole number of extents", api.FormatSize(growth))
+		notes = append(notes, fmt.Sprintf("the disk grew by %s to a whole number of extents", api.FormatSize(growth)))
 	}
-	return note, nil
+	return notes, nil
 }
 
 // checkFiles fails if a stopped guest's source file came into use after the last check. Nothing prevents a start from
@@ -97,7 +99,7 @@ func (k Mover) checkFiles(ctx context.Context, cmd command.Command, plan Plan) e
 		}
 
 		err := k.recheckFile(ctx, cmd, img)
-		if deps.Retryable(ctx, err) {
+		if kind.IsTransient(ctx, err) {
 			return deps.Undetermined("cannot determine whether %s was written after it was copied to %s: %v; "+
 				"make it available again, or check both and run 'virtlvm command resolve ID'", img.name(), plan.To, err)
 		}

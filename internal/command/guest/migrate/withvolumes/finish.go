@@ -3,83 +3,91 @@ package withvolumes
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/guest/migrate"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/libvirt/domain"
 )
 
-// Finish implements deps.Command.
-func (k Mover) Finish(ctx context.Context, cmd command.Command, plan Plan, status command.Status) (command.Verdict, error) {
-	verdict, err := k.settle(ctx, cmd, plan, status)
+// finish ends the command, and removes its workspace last.
+func (k Mover) finish(ctx context.Context, r *moveRun) error {
+	ended, err := k.commitOrRollBack(ctx, r.Attempt, r.Plan)
 	if err != nil {
-		return verdict, err
+		return err
 	}
-	if verdict.Outcome == command.NotYet {
-		return verdict, nil
+	outcome := ended.Adopt(r.Attempt)
+	if ended.Is(command.NotYet) {
+		return outcome
 	}
 
-	verdict, err = k.Conclude(ctx, cmd.Key, verdict)
-	if err != nil {
-		return verdict, err
+	if err := r.Release(ctx); err != nil { // a repetition needs the checkpoint
+		return err
 	}
-	return verdict, os.RemoveAll(string(k.workspace(cmd)))
+	if err := os.RemoveAll(string(k.workspace(r.Command))); err != nil {
+		return err
+	}
+	return outcome
 }
 
-// settle decides which set of disks is the guest's, and disposes of the other.
-func (k Mover) settle(ctx context.Context, cmd command.Command, plan Plan, status command.Status) (command.Verdict, error) {
+// conclusion is how an attempt ends. A later step of the attempt can replace it, together with its notes.
+type conclusion = migrate.Conclusion
+
+// commitOrRollBack decides which set of disks is the guest's, and disposes of the other.
+func (k Mover) commitOrRollBack(ctx context.Context, r *kind.Attempt, plan Plan) (conclusion, error) {
+	cmd := r.Command
 	report, err := deps.JobResult(ctx, k.Jobs, cmd.Key)
 	if err != nil {
-		return command.Verdict{}, err
+		return conclusion{}, err
 	}
 	progress, _ := k.workspace(cmd).load()
-	progress.Failure = cmp.Or(progress.Failure, deps.FailureReason(k.Jobs, cmd, report, status.Began))
+	progress.Failure = cmp.Or(progress.Failure, deps.FailureReason(k.Jobs, cmd, report, r.Status.Began))
 
-	// An error of judge is returned last: if the destination is gone for good, the command must still be able to give up.
-	verdict := deps.NotDone("cannot migrate %s to %s: %s", plan.Guest, plan.To, progress.Failure)
-	var judgeErr error
+	// An open outcome is returned last: if the destination is gone for good, the command must still be able to give up.
+	ended := conclusion{Outcome: kind.Failed("cannot migrate %s to %s: %s", plan.Guest, plan.To, progress.Failure)}
 	if mayHaveMigrated(report) {
-		verdict, judgeErr = k.judge(ctx, cmd, plan, status)
+		ended = k.concludeMigration(ctx, r, plan, report)
 	}
 
 	// If the job of a live migration has failed, the guest may have reached the destination by other means, with its old disks.
-	arrived := judgeErr == nil && verdict.Outcome == command.Done
+	arrived := ended.Is(command.Done)
 	arrivalIsProof := report.OK() || plan.Offline || len(plan.disks()) == 0
 	if arrived && arrivalIsProof {
-		return k.commit(ctx, cmd, plan, verdict)
+		return k.commit(ctx, cmd, plan, ended)
 	}
 
 	there, err := callUsage.Do(ctx, k.peers(), plan.To, plan.request(cmd))
 	if err != nil {
-		return k.retryOrGiveUp(ctx, cmd, plan, report, progress, verdict, err)
+		return k.retryOrGiveUp(ctx, cmd, plan, report, progress, err)
 	}
 	if arrived {
 		if there.Running || there.Defined {
-			return k.commit(ctx, cmd, plan, verdict)
+			return k.commit(ctx, cmd, plan, ended)
 		}
-		verdict = deps.NotDone("the migration of %s was interrupted, and it is running on %s without the copies", plan.Guest, plan.To)
+		failure := kind.Failed("the migration of %s was interrupted, and it is running on %s without the copies", plan.Guest, plan.To)
+		ended = conclusion{Outcome: failure}
 	}
 
-	if judgeErr == nil && verdict.Outcome == command.NotDone {
-		verdict, err = k.rollBack(ctx, cmd, plan, verdict, there)
+	if ended.Is(command.NotDone) {
+		ended, err = k.rollBack(ctx, cmd, plan, ended, there)
 		if err != nil {
-			return k.retryOrGiveUp(ctx, cmd, plan, report, progress, verdict, err)
+			return k.retryOrGiveUp(ctx, cmd, plan, report, progress, err)
 		}
 	}
 
-	if !report.OK() { // a repetition needs the reason of the failure, and must wait for the destination anew
-		progress.Silent = time.Time{}
-		if err := k.workspace(cmd).save(progress); err != nil {
-			return verdict, err
-		}
+	if report.OK() {
+		return ended, nil
 	}
-	return verdict, judgeErr
+	// A repetition needs the reason of the failure, and must wait for the destination anew.
+	progress.Silent = time.Time{}
+	return ended, k.workspace(cmd).save(progress)
 }
 
 // mayHaveMigrated reports whether virsh has run, or may have.
@@ -91,19 +99,20 @@ func mayHaveMigrated(report job.Report) bool {
 // error, so that Finish is repeated. But a guest that libvirt has left on this host need not wait for a destination that
 // may never return: it gets its sources back, and the copies are left behind.
 func (k Mover) retryOrGiveUp(
-	ctx context.Context, cmd command.Command, plan Plan, report job.Report, progress checkpoint, verdict command.Verdict, cause error,
-) (command.Verdict, error) {
+	ctx context.Context, cmd command.Command, plan Plan, report job.Report, progress checkpoint, cause error,
+) (conclusion, error) {
 	failedForGood := progress.recordAttempt(ctx, cause, k.Now())
 	if failedForGood && k.neverLeft(plan, report) {
-		verdict = deps.NotDone("cannot migrate %s to %s: %s; the guest keeps its disks on %s%s (%v)",
-			plan.Guest, plan.To, progress.Failure, plan.From, plan.leftovers(), cause)
-		return verdict, k.unmarkLeaving(ctx, cmd, plan)
+		remains := append([]string{"the guest keeps its disks on " + plan.From}, plan.leftovers()...)
+		failure := kind.Failed("cannot migrate %s to %s: %s; %s (%v)",
+			plan.Guest, plan.To, progress.Failure, strings.Join(remains, "; "), cause)
+		return conclusion{Outcome: failure}, k.unmarkLeaving(ctx, cmd, plan)
 	}
 
 	if err := k.workspace(cmd).save(progress); err != nil {
-		return verdict, err
+		return conclusion{}, err
 	}
-	return verdict, cause
+	return conclusion{}, cause
 }
 
 // neverLeft reports whether this host can tell, without the destination, that the migration has failed.
@@ -156,48 +165,43 @@ func (k Mover) usesSources(plan Plan, dom *domain.Domain) bool {
 	return true
 }
 
-// judge completes the migration itself. A stopped guest leaves this host only if its copies are still current.
-func (k Mover) judge(ctx context.Context, cmd command.Command, plan Plan, status command.Status) (command.Verdict, error) {
+// concludeMigration completes the migration itself. A stopped guest leaves this host only if its copies are still current.
+func (k Mover) concludeMigration(ctx context.Context, r *kind.Attempt, plan Plan, report job.Report) conclusion {
 	_, _, findErr := k.Local().Find(plan.Guest)
 	hasLeft := deps.IsNotFound(findErr)
 	if plan.Offline && !hasLeft {
-		err := k.checkSources(ctx, cmd, plan)
-		if deps.Retryable(ctx, err) {
-			return command.Verdict{}, err
+		err := k.checkSources(ctx, r.Command, plan)
+		if kind.IsTransient(ctx, err) { // even after a cancellation, because virsh may have defined the guest on the destination
+			return conclusion{Outcome: err}
 		}
 		if err != nil {
-			return deps.NotDone("cannot migrate %s to %s: %v", plan.Guest, plan.To, err), nil
+			return conclusion{Outcome: kind.Failed("cannot migrate %s to %s: %v", plan.Guest, plan.To, err)}
 		}
 	}
 
 	// The destination's definition is the evidence that the guest may have written the copies, so only discardCopies may
 	// remove it. A cold migration without copies of disks withdraws its definition itself.
 	plan.KeepDefinition = !plan.Offline || len(plan.disks()) > 0
-	return k.migration().Finish(ctx, cmd, plan.MigrationPlan, status)
+	return k.protocol(plan).Conclude(ctx, r, plan.MigrationPlan, report)
 }
 
-// Investigate implements deps.Command. Only the source can complete a migration whose guest has arrived.
-func (k Mover) Investigate(ctx context.Context, cmd command.Command, plan Plan) (command.Verdict, error) {
-	waitForSource := deps.NotYet("guest %s has reached %s, but its copies there remain marked as incomplete until %s finishes the command; "+
-		"wait for that host, or check the guest and run 'virtlvm command resolve ID'", plan.Guest, plan.To, plan.From)
-	there, err := k.askUsage(ctx, cmd, plan)
+// Judge determines the outcome while the source is unavailable. Only the source can complete a migration whose guest has arrived.
+func (k Mover) Judge(ctx context.Context, r *kind.Attempt, plan Plan) error {
+	there, err := k.askUsage(ctx, r.Command, plan)
 	if err != nil {
-		return waitForSource, err
+		return err
 	}
 	if there.Defined || there.Running {
-		return waitForSource, nil
+		return kind.Undecided("guest %s has reached %s, but its copies there remain marked as incomplete until %s finishes the command; "+
+			"wait for that host, or check the guest and run 'virtlvm command resolve ID'", plan.Guest, plan.To, plan.From)
 	}
 
 	// The guest does not use the copies, so the command is judged as a plain migration.
-	cmd.Plan, err = json.Marshal(plan.MigrationPlan)
-	if err != nil {
-		return command.Verdict{}, err
+	judged := conclusion{Outcome: k.migration().Judge(ctx, r, plan.MigrationPlan)}
+	if judged.Is(command.NotDone) {
+		judged.Notes = plan.leftovers()
 	}
-	verdict, err := k.migration().Investigate(ctx, cmd)
-	if verdict.Outcome == command.NotDone {
-		verdict.Reason += plan.leftovers()
-	}
-	return verdict, err
+	return judged.Adopt(r)
 }
 
 // askUsage asks the destination, which may be this host, what the guest has done with the copies.

@@ -38,7 +38,7 @@ func (k Mover) launch(ctx context.Context, cmd command.Command, plan Plan) error
 	if err := k.markLeaving(ctx, cmd, plan); err != nil {
 		return err
 	}
-	return k.migration().Start(ctx, cmd, plan.MigrationPlan)
+	return k.protocol(plan).Start(ctx, cmd, plan.MigrationPlan)
 }
 
 // prepareOptions writes the guest's XML for the destination, and returns the options of 'virsh migrate' that name it and

@@ -11,7 +11,6 @@ package withvolumes
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"os"
 	"slices"
@@ -22,6 +21,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/guest/migrate"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/disk/hostfile"
@@ -37,11 +37,11 @@ import (
 //
 //  1. Start acquires the source volumes that this host sends itself, and builds an empty image for each disk that QEMU
 //     will fill.
-//  2. Advance sends the images a part at a time (send.go), and notes its progress in a checkpoint. The destination reads
+//  2. advance sends the images a part at a time (send.go), and notes its progress in a checkpoint. The destination reads
 //     every chunk back. A template is complete once it has been sent; the copy of a disk remains marked as incomplete.
-//  3. Advance checks the sources again, announces a live migration to the destination, and tags the guarded sources as
+//  3. advance checks the sources again, announces a live migration to the destination, and tags the guarded sources as
 //     superseded and leaving (sources.go). It then starts the migration with the paths of the copies (launch.go).
-//  4. While the job runs, Advance checks that the destination responds, and extends the copies that QEMU fills.
+//  4. While the job runs, advance checks that the destination responds, and extends the copies that QEMU fills.
 //  5. Finish determines whether the guest has arrived with the copies (finish.go).
 //  6. If it has, commit removes any definition that is left here, retires the sources, has the destination mark the
 //     copies as complete, and removes the command's key from the sources. If it has not, rollBack has the destination
@@ -127,8 +127,29 @@ func (p Plan) newPath(path string) string {
 
 func (k Mover) migration() migrate.Migration { return migrate.Migration{Deps: k.Deps} }
 
-// Start acquires the sources and builds the empty images. Advance does the rest.
-func (k Mover) Start(ctx context.Context, cmd command.Command, plan Plan) error {
+func (k Mover) protocol(plan Plan) migrate.Protocol {
+	return k.migration().Protocol(plan.MigrationPlan)
+}
+
+type moveRun = kind.Run[Plan]
+
+// Work returns the work of the command.
+func (k Mover) Work() kind.Work[Plan] {
+	return kind.Work[Plan]{
+		Start: func(ctx context.Context, r *moveRun) error { return k.start(ctx, r.Command, r.Plan) },
+		Status: func(ctx context.Context, r *moveRun) (command.Status, error) {
+			return k.status(ctx, r.Command, r.Plan), nil
+		},
+		WhileRunning: func(ctx context.Context, r *moveRun) error { return k.advance(ctx, r.Command, r.Plan) },
+		Finish:       k.finish,
+		Cancel: func(ctx context.Context, r *moveRun) error {
+			return k.migration().BeginAbort(ctx, r.Command, r.Plan.MigrationPlan)
+		},
+	}
+}
+
+// start acquires the sources and builds the empty images. advance does the rest.
+func (k Mover) start(ctx context.Context, cmd command.Command, plan Plan) error {
 	workspace := k.workspace(cmd)
 	if err := os.MkdirAll(string(workspace), 0o700); err != nil {
 		return err
@@ -193,18 +214,18 @@ func (k Mover) launched(ctx context.Context, cmd command.Command) bool {
 	return err != nil || report.Why != job.Missing
 }
 
-// Status implements deps.Command.
-func (k Mover) Status(ctx context.Context, cmd command.Command, plan Plan) (command.Status, error) {
+// status reports the transfer of the images, and then the migration.
+func (k Mover) status(ctx context.Context, cmd command.Command, plan Plan) command.Status {
 	if k.launched(ctx, cmd) {
-		return k.migration().Status(ctx, cmd, plan.MigrationPlan)
+		return k.protocol(plan).Status(ctx, cmd, plan.MigrationPlan)
 	}
 
 	progress, found := k.workspace(cmd).load()
 	hasFailed := !found || progress.Failure != ""
 	if hasFailed || cmd.Cancelled != "" {
-		return command.Status{Where: command.Gone}, nil
+		return command.Status{Where: command.Gone}
 	}
-	return command.Status{Where: command.Running, Busy: progress.Silent.IsZero(), Progress: plan.copyProgress(progress)}, nil
+	return command.Status{Where: command.Running, Busy: progress.Silent.IsZero(), Progress: plan.copyProgress(progress)}
 }
 
 // copyProgress counts the bytes of the images that this host sends, without the empty ones.
@@ -224,9 +245,9 @@ func (p Plan) copyProgress(reached checkpoint) model.Progress {
 	return progress
 }
 
-// Advance takes a running command one step further: it sends a part of an image, starts the migration, or checks that
+// advance takes a running command one step further: it sends a part of an image, starts the migration, or checks that
 // the destination still responds. The error of such a step goes into the checkpoint, where Status and Finish find it.
-func (k Mover) Advance(ctx context.Context, cmd command.Command, plan Plan) error {
+func (k Mover) advance(ctx context.Context, cmd command.Command, plan Plan) error {
 	workspace := k.workspace(cmd)
 	progress, _ := workspace.load()
 	before := progress
@@ -285,19 +306,15 @@ func (k Mover) probe(ctx context.Context, cmd command.Command, plan Plan) error 
 	defer cancel()
 
 	err := callUsage.Send(ctx, k.Peers, plan.To, request{Key: cmd.Key})
-	if deps.Retryable(ctx, err) {
+	if kind.IsTransient(ctx, err) {
 		return err
 	}
 	return nil // even a refusal is a response
 }
 
-// Result implements deps.Command.
-func (Mover) Result(_ context.Context, _ command.Command, plan Plan) any { return plan.result(nil) }
-
-// result adds the disks to the answer of the migration, which is optional.
-func (p Plan) result(migration json.RawMessage) api.MoveResult {
-	result := api.MoveResult{Guest: p.Guest, Host: p.To}
-	_ = json.Unmarshal(migration, &result) //nolint:errcheck // only the statistics depend on it
+// ResultWith adds the disks to the result of the migration.
+func (p Plan) ResultWith(migration api.MoveResult) api.MoveResult {
+	result := migration
 	for _, img := range p.disks() {
 		result.Disks = append(result.Disks, api.MovedDisk{From: img.name(), To: img.Copy.name(), Target: img.Disk, Format: img.Layer.Format})
 	}

@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/guest/migrate"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/prereq"
 )
@@ -48,7 +49,7 @@ func (r *receiver) isOpenElsewhere(ctx context.Context, path string) (bool, erro
 	}
 
 	lockErr := r.Files.Unlocked(ctx, file)
-	if deps.Retryable(ctx, lockErr) {
+	if kind.IsTransient(ctx, lockErr) {
 		return false, lockErr
 	}
 	return lockErr != nil, nil
@@ -143,7 +144,7 @@ func (r *receiver) sizeNewVolume(ctx context.Context, replica *replica, extentSi
 
 	if replica.Mirrored && replica.growth() > 0 {
 		return deps.BadRequest("QEMU needs a destination of the same size, but %s would be %d bytes larger to fill its last extent; "+
-			"extend the disk by that amount with 'virsh blockresize', or shut down the guest", replica.Volume, replica.growth())
+			"extend the disk by that amount with %s, or shut down the guest", replica.Volume, replica.growth(), api.Advise("virsh blockresize"))
 	}
 	return nil
 }

@@ -3,7 +3,7 @@ package withvolumes
 import (
 	"cmp"
 	"context"
-	"errors"
+	"fmt"
 	"path/filepath"
 	"slices"
 
@@ -26,9 +26,9 @@ type planner struct {
 	unmatched []string
 }
 
-var errIncompleteAnswer = errors.New("the destination's answer is incomplete; compare 'virtlvm version' on both hosts")
+var errIncompleteAnswer = fmt.Errorf("the destination's answer is incomplete; compare %s on both hosts", api.Advise("virtlvm version"))
 
-// Plan implements deps.Command.
+// Plan plans the copies and the migration.
 func (k Mover) Plan(ctx context.Context, args api.GuestMoveArgs) (command.Plan, error) {
 	if err := checkArgs(args); err != nil {
 		return command.Plan{}, err

@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command/guest/migrate"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/migration"
@@ -118,7 +119,7 @@ func (r *receiver) seal(ctx context.Context, req request) error {
 			return err
 		}
 	}
-	_, err := deps.ReleaseHolds(ctx, r.Engine, req.Key)
+	_, err := releaseHolds(ctx, r.Engine, req.Key)
 	return err
 }
 
@@ -253,7 +254,7 @@ func (r *receiver) discard(ctx context.Context, req request) (string, error) {
 		}
 	}
 
-	var notes string
+	var notes string                                      // the answer continues a sentence of the source
 	for _, replica := range slices.Backward(req.Copies) { // the disks before their templates
 		if replica.Exists {
 			continue
@@ -265,6 +266,19 @@ func (r *receiver) discard(ctx context.Context, req request) (string, error) {
 		notes += note
 	}
 
-	note, err := deps.ReleaseHolds(ctx, r.Engine, req.Key)
-	return notes + note, err
+	stillOpen, err := releaseHolds(ctx, r.Engine, req.Key)
+	if stillOpen != "" {
+		notes += "; " + stillOpen
+	}
+	return notes, err
+}
+
+// releaseHolds releases the holds of a command that this host does not execute. The note names the volumes that are still open,
+// which the engine deactivates later.
+func releaseHolds(ctx context.Context, holds kind.Holds, key string) (note string, err error) {
+	err = holds.ReleaseHolds(ctx, key)
+	if api.KindOf(err) == api.KindInUse {
+		return err.Error(), nil
+	}
+	return "", err
 }

@@ -48,7 +48,7 @@ func Interrupted(volume model.Volume) string {
 func Recover(ctx context.Context, d deps.Deps, uuid string, disk model.Volume) error {
 	r := recovery{Deps: d, uuid: uuid, work: activation.Work{Key: Interrupted(disk)}}
 	err := r.run(ctx, disk)
-	_, releaseErr := deps.ReleaseHolds(context.WithoutCancel(ctx), d.Engine, r.work.Key)
+	_, releaseErr := releaseHolds(context.WithoutCancel(ctx), d.Engine, r.work.Key)
 	return errors.Join(err, releaseErr)
 }
 

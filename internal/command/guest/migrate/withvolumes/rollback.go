@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 )
 
@@ -55,9 +56,7 @@ func (k Mover) aftermathOf(plan Plan, sources sourceTags, there usage) (aftermat
 }
 
 // rollBack removes the copies after a failure, unless they may contain the guest's latest data.
-func (k Mover) rollBack(
-	ctx context.Context, cmd command.Command, plan Plan, failure command.Verdict, there usage,
-) (command.Verdict, error) {
+func (k Mover) rollBack(ctx context.Context, cmd command.Command, plan Plan, failure conclusion, there usage) (conclusion, error) {
 	sources, err := k.readSources(ctx, cmd, plan)
 	if err != nil {
 		return failure, err
@@ -69,15 +68,17 @@ func (k Mover) rollBack(
 
 	switch state {
 	case copiesChosen:
-		return k.commit(ctx, cmd, plan, deps.Done("guest %s is defined on %s with the copies of its disks", plan.Guest, plan.To))
+		arrival := kind.Done("guest %s is defined on %s with the copies of its disks", plan.Guest, plan.To)
+		return k.commit(ctx, cmd, plan, conclusion{Outcome: arrival})
 	case guestGone: // a start decides about the sources
-		failure.Reason += plan.leftovers()
+		failure.Notes = append(failure.Notes, plan.leftovers()...)
 		return failure, nil
 	case mayHaveRunOnBoth:
-		return deps.NotYet("guest %s may have run on both %s and %s, each with its own disks; stop and undefine it on the host whose disks "+
-			"you do not want (unregister it first, if it is registered), and the command will finish", plan.Guest, plan.From, plan.To), nil
+		choose := kind.Undecided("guest %s may have run on both %s and %s, each with its own disks; stop and undefine it on the host "+
+			"whose disks you do not want (unregister it first, if it is registered), and the command will finish", plan.Guest, plan.From, plan.To)
+		return conclusion{Outcome: choose}, nil
 	case copiesInUse:
-		return deps.NotYet("guest %s still uses the incomplete copies on %s", plan.Guest, plan.To), nil
+		return conclusion{Outcome: kind.Undecided("guest %s still uses the incomplete copies on %s", plan.Guest, plan.To)}, nil
 	case copiesUnused:
 		return k.discardCopies(ctx, cmd, plan, failure, sources.leaving)
 	}
@@ -87,8 +88,8 @@ func (k Mover) rollBack(
 // discardCopies has the destination remove the definition that the migration has left there and the copies, and then
 // makes the leaving sources the guest's disks again.
 func (k Mover) discardCopies(
-	ctx context.Context, cmd command.Command, plan Plan, failure command.Verdict, leaving []model.Volume,
-) (command.Verdict, error) {
+	ctx context.Context, cmd command.Command, plan Plan, failure conclusion, leaving []model.Volume,
+) (conclusion, error) {
 	if len(leaving) > 0 && !k.stayed(plan) {
 		if err := k.checkNotMovedOn(ctx, plan); err != nil {
 			return failure, err
@@ -96,13 +97,13 @@ func (k Mover) discardCopies(
 	}
 
 	// A definition that was sent ahead still has the old disks, so callDiscard would not recognize it.
-	failure.Reason += k.migration().WithdrawStateSentAhead(ctx, cmd, plan.MigrationPlan)
+	failure.Notes = append(failure.Notes, k.migration().WithdrawStateSentAhead(ctx, cmd, plan.MigrationPlan)...)
 
 	note, err := callDiscard.Do(ctx, k.peers(), plan.To, plan.request(cmd))
 	if err != nil {
 		return failure, err
 	}
-	failure.Reason += "; the guest keeps its disks on " + plan.From + note
+	failure.Notes = append(failure.Notes, "the guest keeps its disks on "+plan.From+note)
 	return failure, keepSources(ctx, k.Deps, plan.leaving(cmd), leaving)
 }
 
@@ -125,8 +126,8 @@ func (k Mover) checkNotMovedOn(ctx context.Context, plan Plan) error {
 	return answers.Err()
 }
 
-// leftovers returns a note that names the copies that a failed command has not removed, or "".
-func (p Plan) leftovers() string {
+// leftovers returns a note that names the copies that a failed command has not removed, if there are any.
+func (p Plan) leftovers() []string {
 	var names []string
 	for _, img := range p.Images {
 		if !img.Copy.Exists {
@@ -134,8 +135,9 @@ func (p Plan) leftovers() string {
 		}
 	}
 	if len(names) == 0 {
-		return ""
+		return nil
 	}
-	return fmt.Sprintf("; copies that are marked as incomplete may remain on %s: %s; delete them there unless the guest uses them",
+	note := fmt.Sprintf("copies that are marked as incomplete may remain on %s: %s; delete them there unless the guest uses them",
 		p.To, strings.Join(names, ", "))
+	return []string{note}
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/kind"
 )
 
 // patience is how long a host or file system may fail to respond before the command gives up.
@@ -29,7 +29,7 @@ type checkpoint struct {
 // recordAttempt records the result of an attempt, and reports whether it has failed for good: with an error that is not
 // retryable, or with one that has lasted longer than patience.
 func (c *checkpoint) recordAttempt(ctx context.Context, err error, now time.Time) (failedForGood bool) {
-	if !deps.Retryable(ctx, err) {
+	if !kind.IsTransient(ctx, err) {
 		c.Silent = time.Time{}
 		return err != nil
 	}
