@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -132,6 +133,14 @@ func CheckDeparture(ctx context.Context, d deps.Deps, name, to, advice string) e
 		return deps.InUse("guest %s is on %s, %s; repeat the command with --host %[2]s", name, guest.Host, guest.Origin)
 	}
 	return deps.BadRequest("guest %s is already on %s%s", name, to, advice)
+}
+
+// StopFirstNotes returns the notes of a preview whose submission an obstacle refuses while the guest runs. obstacle may be nil.
+func StopFirstNotes(guest string, obstacle error) []string {
+	if obstacle == nil {
+		return nil
+	}
+	return []string{fmt.Sprintf("guest %s must be stopped first: %v", guest, obstacle)}
 }
 
 // notRunning improves the refusal of a guest that does not run on this host, if it is shut off.

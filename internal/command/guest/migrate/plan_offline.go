@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"context"
+	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -23,7 +24,7 @@ func (k Migration) planOffline(ctx context.Context, plan MigrationPlan) (command
 	if err := k.checkAllowed(ctx, guest.UUID, plan); err != nil {
 		return command.Plan{}, err
 	}
-	dom, err := k.stoppedGuest(plan)
+	dom, isRunning, err := k.coldGuest(ctx, plan)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -40,7 +41,10 @@ func (k Migration) planOffline(ctx context.Context, plan MigrationPlan) (command
 	if err := guest.CheckNotStale(); err != nil {
 		return command.Plan{}, err
 	}
-	if err := k.Registry.States().Fetch(ctx, plan.Guest); err != nil {
+	var notes []string
+	if isRunning { // so this host has the newest state
+		notes = StopFirstNotes(plan.Guest, k.stillRunning(plan))
+	} else if err := k.Registry.States().Fetch(ctx, plan.Guest); err != nil {
 		return command.Plan{}, err
 	}
 	stateRows, err := k.preflight(ctx, &plan, dom)
@@ -56,30 +60,51 @@ func (k Migration) planOffline(ctx context.Context, plan MigrationPlan) (command
 	if err != nil {
 		return command.Plan{}, err
 	}
-	return command.Plan{Targets: targets, Record: plan, Backend: true, Volumes: append(lockRows, stateRows...)}, nil
+	return command.Plan{Targets: targets, Record: plan, Backend: true, Volumes: append(lockRows, stateRows...), Notes: notes}, nil
 }
 
-// stoppedGuest returns the guest's definition on this host, or the reason why it cannot be migrated cold.
-func (k Migration) stoppedGuest(plan MigrationPlan) (*domain.Domain, error) {
-	dom, running, err := k.Local().Find(plan.Guest)
+// coldGuest returns the guest's definition on this host, or the reason why it cannot be migrated cold. Only a preview accepts a
+// running guest, and only if stopping it would suffice.
+func (k Migration) coldGuest(ctx context.Context, plan MigrationPlan) (dom *domain.Domain, isRunning bool, err error) {
+	dom, isRunning, err = k.Local().Find(plan.Guest)
 	if err != nil {
-		return nil, err
+		return nil, false, err
+	}
+	if !isRunning {
+		return dom, false, k.checkCold(plan, dom)
+	}
+	if command.IsSubmitted(ctx) {
+		return nil, true, k.stillRunning(plan)
 	}
 
+	defined, err := k.Local().Defined(plan.Guest)
+	if err != nil {
+		return nil, true, err
+	}
+	if defined == nil || k.checkCold(plan, defined) != nil {
+		return nil, true, k.stillRunning(plan)
+	}
+	return defined, true, nil
+}
+
+func (k Migration) stillRunning(plan MigrationPlan) error {
+	return deps.InUse("guest %s is running on %s; shut it down, or omit --offline", plan.Guest, k.Host)
+}
+
+// checkCold refuses a definition that cannot be migrated cold.
+func (k Migration) checkCold(plan MigrationPlan, dom *domain.Domain) error {
 	switch {
-	case running:
-		return nil, deps.InUse("guest %s is running on %s; shut it down, or omit --offline", plan.Guest, k.Host)
 	case dom.Saved:
-		return nil, deps.SavedImage(plan.Guest, k.Host, "its disks")
+		return deps.SavedImage(plan.Guest, k.Host, "its disks")
 	case k.Registered(dom.UUID):
-		return nil, deps.BadRequest("guest %s is registered, so %s already has its definition and state; run %s, or unregister it first",
+		return deps.BadRequest("guest %s is registered, so %s already has its definition and state; run %s, or unregister it first",
 			plan.Guest, plan.To, api.Advise("virtlvm guest start %s --on %s", plan.Guest, plan.To))
 	case dom.Err != nil:
-		return nil, deps.Unsupported("cannot migrate %s: %v", plan.Guest, dom.Err)
+		return deps.Unsupported("cannot migrate %s: %v", plan.Guest, dom.Err)
 	case plan.AutoConverge:
-		return nil, deps.BadRequest("guest %s is shut off; --auto-converge applies only to live migration", plan.Guest)
+		return deps.BadRequest("guest %s is shut off; --auto-converge applies only to live migration", plan.Guest)
 	}
-	return dom, nil
+	return nil
 }
 
 // planLockTransfers records in the plan the volumes that the guest locks exclusively. It returns the targets of the command,
@@ -102,7 +127,7 @@ func (k Migration) planLockTransfers(
 			continue
 		}
 
-		reason, err := k.transferReason(ctx, volume, plan.To)
+		reason, err := k.transferReason(ctx, *plan, volume)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -121,17 +146,23 @@ func (k Migration) planLockTransfers(
 }
 
 // transferReason describes, for --plan, what happens to the lock of a volume. It fails if the lock cannot be transferred.
-func (k Migration) transferReason(ctx context.Context, volume model.Volume, to string) (string, error) {
+func (k Migration) transferReason(ctx context.Context, plan MigrationPlan, volume model.Volume) (string, error) {
+	const isFree = "shared volume group; the lock is free and is acquired when the guest starts"
+	isVolume := func(hold model.Hold) bool { return hold.Volume == volume.ID }
+	if !command.IsSubmitted(ctx) && slices.ContainsFunc(k.Engine.HoldsBy(plan.UUID), isVolume) {
+		return isFree, nil // once the guest has been stopped
+	}
+
 	lock, err := k.Locks.Show(ctx, volume.Name())
 	if err != nil {
 		return "", err
 	}
-	reason, err := deps.TransferReason(lock, to)
+	reason, err := deps.TransferReason(lock, plan.To)
 	if err != nil {
 		return "", err
 	}
 	if !isHeld(lock) {
-		return "shared volume group; the lock is free and is acquired when the guest starts", nil
+		return isFree, nil
 	}
 	return reason, nil
 }

@@ -47,7 +47,9 @@ func (k guestMove) planFlattening(ctx context.Context, args api.GuestMoveArgs) (
 			topPlan.Volumes[i].Reason += "; the command then flattens it"
 		}
 	}
-	return stagedPlan(plan, topPlan.Volumes), true, nil
+	staged = stagedPlan(plan, topPlan.Volumes)
+	staged.Notes = topPlan.Notes
+	return staged, true, nil
 }
 
 // sortChains returns the targets of the moving disks that have backing images. A disk is flattened if its chain includes a

@@ -50,7 +50,9 @@ func (k guestMove) planStages(ctx context.Context, args api.GuestMoveArgs) (plan
 	if args.ToVG != "" && len(args.Disks) > 0 {
 		diskPlan, diskErr := k.Plan(ctx, diskStage)
 		_, hostErr := k.Plan(ctx, hostStage)
-		if diskErr == nil && hostErr == nil {
+		disks, isPlanned := diskPlan.Record.(movePlan)
+		canMoveDisks := diskErr == nil && isPlanned && disks.liveObstacle == nil // a preview must choose as a submission does
+		if canMoveDisks && hostErr == nil {
 			return stagedPlan(guestMovePlan{Stages: []api.GuestMoveArgs{diskStage, hostStage}}, diskPlan.Volumes), true
 		}
 	}

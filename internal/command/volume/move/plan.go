@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/guest/migrate"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -52,6 +53,9 @@ func (k mover) planCopy(ctx context.Context, plan *movePlan, disk *moveDisk, con
 		planDest = k.planDestFile
 	}
 	if err := planDest(ctx, *plan, disk, content, to.nameFor(*plan, *disk)); err != nil {
+		return err
+	}
+	if err := k.checkLiveDevice(ctx, plan, *disk, content); err != nil {
 		return err
 	}
 	if err := k.checkDefinitions(ctx, *disk); err != nil {
@@ -262,11 +266,6 @@ func (k mover) planDestVolume(ctx context.Context, plan movePlan, disk *moveDisk
 			"so the move would change it; extend it first with %s",
 			src.Name(), src.Size, vg, extent, api.Advise("virtlvm volume resize %s --size +%dB", src.Name(), extent))
 	}
-	if disk.fromDevice() && plan.running() {
-		if err := disk.checkDeviceFits(src, extent); err != nil {
-			return err
-		}
-	}
 	if disk.room > free {
 		return k.Sizer().NoRoom(ctx, vg, disk.room, free)
 	}
@@ -305,12 +304,31 @@ func checkMovable(volume model.Volume) error {
 	return nil
 }
 
+// refuseLive returns the refusal of a move that would be possible if its guest were stopped. A preview records it instead.
+func (p *movePlan) refuseLive(ctx context.Context, refusal error) error {
+	if command.IsSubmitted(ctx) {
+		return refusal
+	}
+	p.liveObstacle = cmp.Or(p.liveObstacle, refusal)
+	return nil
+}
+
+// checkLockDriver refuses a live move after whose switch libvirt would not resume the guest.
+func (k mover) checkLockDriver(ctx context.Context, plan *movePlan) error {
+	if !plan.running() {
+		return nil
+	}
+	err := deps.CheckPausedImage(k.Deps, "move the disks of running guest "+plan.Guest, "shut it down first")
+	if api.KindOf(err) == api.KindUnsupported {
+		return plan.refuseLive(ctx, err)
+	}
+	return err
+}
+
 // assemblePlan builds the command's plan for a full move whose disks are planned. stays lists the disks that do not move.
 func (k mover) assemblePlan(ctx context.Context, plan movePlan, toVG string, stays []api.PlannedVolume) (command.Plan, error) {
-	if plan.running() {
-		if err := deps.CheckPausedImage(k.Deps, "move the disks of running guest "+plan.Guest, "shut it down first"); err != nil {
-			return command.Plan{}, err
-		}
+	if err := k.checkLockDriver(ctx, &plan); err != nil {
+		return command.Plan{}, err
 	}
 
 	var targets []command.Target
@@ -344,14 +362,15 @@ func (k mover) assemblePlan(ctx context.Context, plan movePlan, toVG string, sta
 		targets = append(targets, deps.GuestTarget(user.UUID, user.Guest))
 		plan.Owner = cmp.Or(plan.Owner, deps.User(user)) // the first guest gets the intent
 	}
-	return command.Plan{Targets: targets, Record: plan, Backend: true, Volumes: volumes}, nil
+	notes := migrate.StopFirstNotes(plan.Guest, plan.liveObstacle)
+	return command.Plan{Targets: targets, Record: plan, Backend: true, Volumes: volumes, Notes: notes}, nil
 }
 
 // reason explains how a disk is moved, for --plan.
 func (p movePlan) reason(disk moveDisk) string {
 	how := "the guest is shut off: qemu-img copies and verifies the data"
 	switch {
-	case p.running():
+	case p.running() && p.liveObstacle == nil:
 		how = fmt.Sprintf("guest %s is running: libvirt mirrors the disk and then pivots", p.Guest)
 	case len(disk.Users) == 0:
 		how = "no guest on this host uses the volume: qemu-img copies and verifies the data"

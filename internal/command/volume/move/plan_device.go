@@ -76,16 +76,24 @@ func (k mover) describeDeviceUses(ctx context.Context, plan movePlan, disk *move
 	return survey.refusal
 }
 
-// checkDeviceFits refuses a live move for which the source device would have to grow; see growDisk.
-func (d moveDisk) checkDeviceFits(content storage.Volume, extent int64) error {
-	if d.growth(content, d.room) == 0 {
+// checkLiveDevice refuses a live move for which a source device would have to grow; see growDisk.
+func (k mover) checkLiveDevice(ctx context.Context, plan *movePlan, disk moveDisk, content storage.Volume) error {
+	isMirroredDevice := disk.fromDevice() && plan.running()
+	if !isMirroredDevice || disk.growth(content, disk.room) == 0 {
 		return nil
 	}
+	vg := deps.VGOf(disk.Dest)
+	extent, _, err := k.Engine.ExtentSize(ctx, vg)
+	if err != nil {
+		return err
+	}
+
 	remedy := "shut down the guest"
 	if !content.Image.Encrypted() {
 		remedy += ", or specify --to-format qcow2"
 	}
-	return deps.BadRequest("the size of the disk on %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), "+
+	refusal := deps.BadRequest("the size of the disk on %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), "+
 		"and QEMU copies a running guest's disk only to one of the same size; %s",
-		d.Volume, content.VirtualSize(), deps.VGOf(d.Dest), extent, remedy)
+		disk.Volume, content.VirtualSize(), vg, extent, remedy)
+	return plan.refuseLive(ctx, refusal)
 }

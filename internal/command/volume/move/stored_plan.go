@@ -32,6 +32,8 @@ type movePlan struct {
 	// Relocation is set if the move includes more than the disks.
 	Relocation *relocation `json:"relocation,omitempty"`
 
+	// liveObstacle is set in a preview if the running guest must be stopped first. It is the refusal of a submission.
+	liveObstacle error
 	// volumeRequest is all that is known of a volume.move whose executor never replied.
 	volumeRequest api.MoveArgs
 }

@@ -24,6 +24,8 @@ type planner struct {
 	plan Plan
 	// unmatched are the values of --disk that no disk has matched yet.
 	unmatched []string
+	// liveObstacle is set in a preview if the running guest must be stopped first. It is the refusal of a submission.
+	liveObstacle error
 }
 
 var errIncompleteAnswer = fmt.Errorf("the destination's answer is incomplete; compare %s on both hosts", api.Advise("virtlvm version"))
@@ -43,9 +45,21 @@ func (k Mover) Plan(ctx context.Context, args api.GuestMoveArgs) (command.Plan, 
 
 	planner := &planner{Mover: k, args: args, dom: dom, live: live, unmatched: slices.Clone(args.Disks)}
 	if err := deps.Refusal(planner.planCopies(ctx)); err != nil {
-		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot migrate %s to %s: %v", args.Guest, args.ToHost, err)
+		return command.Plan{}, planner.refusal(err)
 	}
-	return planner.planMigration(ctx)
+	whole, err := planner.planMigration(ctx)
+	if planner.liveObstacle == nil {
+		return whole, err
+	}
+	if err != nil { // stopping the guest would not suffice
+		return command.Plan{}, planner.refusal(planner.liveObstacle)
+	}
+	whole.Notes = migrate.StopFirstNotes(args.Guest, planner.liveObstacle)
+	return whole, nil
+}
+
+func (pl *planner) refusal(err error) error {
+	return api.Errorf(api.KindOf(err), "cannot migrate %s to %s: %v", pl.args.Guest, pl.args.ToHost, err)
 }
 
 func checkArgs(args api.GuestMoveArgs) error {
@@ -131,6 +145,10 @@ func (pl *planner) place(ctx context.Context) error {
 		wanted.User = cmp.Or(member.Name, command.Nameless)
 	}
 	placed, err := callPlace.Do(ctx, pl.peers(), pl.args.ToHost, wanted)
+	mayNeedStop := pl.live && api.KindOf(err) == api.KindBadRequest
+	if mayNeedStop && !command.IsSubmitted(ctx) {
+		placed, err = pl.placeAsStopped(ctx, wanted, err)
+	}
 	if err != nil {
 		return err
 	}
@@ -147,6 +165,20 @@ func (pl *planner) place(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// placeAsStopped lets a preview go on if the destination has refused the copies only because QEMU would fill them.
+func (pl *planner) placeAsStopped(ctx context.Context, wanted placement, refusal error) ([]replica, error) {
+	for i := range wanted.Copies {
+		wanted.Copies[i].Mirrored = false
+	}
+	placed, err := callPlace.Do(ctx, pl.peers(), pl.args.ToHost, wanted)
+	if err != nil {
+		return nil, refusal
+	}
+	pl.live = false
+	pl.liveObstacle = refusal
+	return placed, nil
 }
 
 // checkDefinition refuses the copies if libvirt would not accept a definition with their paths.
