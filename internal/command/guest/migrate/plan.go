@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -45,12 +46,30 @@ type MigrationPlan struct {
 	Overcommits bool               `json:"overcommits,omitempty"`
 	// Options are further options of 'virsh migrate'. They are not stored; a caller sets them just before Start.
 	Options []string `json:"-"`
-	// KeepDefinition keeps Finish from withdrawing the destination's definition after a failure, which the caller then
-	// does. It is not stored; a caller sets it just before Finish.
+	// KeepDefinition keeps Conclude from withdrawing the destination's definition after a failure, which the caller then
+	// does. It is not stored; a caller sets it just before Conclude.
 	KeepDefinition bool `json:"-"`
 }
 
-// Plan implements deps.Command.
+// Explain adds the change of host to a description.
+func (p MigrationPlan) Explain(ctx context.Context, d *command.Description) {
+	guest := command.GuestObject(p.Guest, p.UUID)
+	if p.Offline {
+		d.Change(guest, api.PropertyState, "shut off on "+p.From, "shut off on "+p.To)
+	} else {
+		d.Change(guest, api.PropertyState, command.StateOn(p.From), command.StateOn(p.To))
+	}
+	p.issueWarnings(ctx)
+}
+
+func (p MigrationPlan) issueWarnings(ctx context.Context) {
+	_, warnings := api.SplitWarnings(p.Warnings, nil) // the stored plan has them in one string
+	for _, warning := range warnings {
+		api.Warn(ctx, api.WarnState, p.To, "%s", warning.Message)
+	}
+}
+
+// Plan plans a migration whose destination has access to all disks.
 func (k Migration) Plan(ctx context.Context, args api.MigrateArgs) (command.Plan, error) {
 	k.Deps = deps.AheadOfBackups(ctx, k.Deps)
 	return k.PlanWithout(ctx, args, nil)
@@ -114,6 +133,14 @@ func CheckDeparture(ctx context.Context, d deps.Deps, name, to, advice string) e
 		return deps.InUse("guest %s is on %s, %s; repeat the command with --host %[2]s", name, guest.Host, guest.Origin)
 	}
 	return deps.BadRequest("guest %s is already on %s%s", name, to, advice)
+}
+
+// StopFirstNotes returns the notes of a preview whose submission an obstacle refuses while the guest runs. obstacle may be nil.
+func StopFirstNotes(guest string, obstacle error) []string {
+	if obstacle == nil {
+		return nil
+	}
+	return []string{fmt.Sprintf("guest %s must be stopped first: %v", guest, obstacle)}
 }
 
 // notRunning improves the refusal of a guest that does not run on this host, if it is shut off.

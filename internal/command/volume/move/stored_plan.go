@@ -31,6 +31,11 @@ type movePlan struct {
 	Owner deps.User `json:"owner,omitzero"`
 	// Relocation is set if the move includes more than the disks.
 	Relocation *relocation `json:"relocation,omitempty"`
+
+	// liveObstacle is set in a preview if the running guest must be stopped first. It is the refusal of a submission.
+	liveObstacle error
+	// volumeRequest is all that is known of a volume.move whose executor never replied.
+	volumeRequest api.MoveArgs
 }
 
 // moveDisk is one volume, file or block device that moves.
