@@ -37,7 +37,9 @@ import (
 // point, only the holds remain to be released.
 type volumeCopy struct{ deps.Deps }
 
-// Place implements produce.Producer. It selects the holder of the source, or else that of the destination.
+var _ produce.Placer[api.CopyArgs] = volumeCopy{}
+
+// Place implements produce.Placer. It selects the holder of the source, or else that of the destination.
 func (k volumeCopy) Place(ctx context.Context, args api.CopyArgs) (string, error) {
 	if host := k.ReaderOf(ctx, args.Source); host != "" {
 		return host, nil
@@ -129,6 +131,8 @@ func (k volumeCopy) planNew(ctx context.Context, plan *deps.CopyPlan) (command.T
 	}
 	return deps.PlannedTarget(plan.Destination), nil
 }
+
+func (volumeCopy) Unplanned(args api.CopyArgs) deps.CopyPlan { return deps.CopyPlan{CopyArgs: args} }
 
 func (k volumeCopy) Product(cmd command.Command, plan deps.CopyPlan) produce.Product {
 	return produce.Product{

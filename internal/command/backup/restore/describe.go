@@ -15,7 +15,7 @@ import (
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
-// Explain implements deps.Command. Each plan generates other names for the new volumes, so those are only details.
+// Explain implements produce.Producer. Each plan generates other names for the new volumes, so those are only details.
 func (k restorer) Explain(ctx context.Context, d *command.Description, p plan) error {
 	source := fmt.Sprintf("backup %s of %s", p.Backup, backups.TimeOf(p.Backup))
 	if !p.restoresGuest() {
@@ -161,8 +161,7 @@ func (s Settings) describe(d *command.Description, guest command.Object) {
 	}
 }
 
-// Explain implements deps.Command.
-func (k undoer) Explain(_ context.Context, d *command.Description, p undoPlan) error {
+func (k undoer) explain(_ context.Context, d *command.Description, p undoPlan) error {
 	guest := command.GuestObject(p.Name, p.UUID)
 	d.Lose(guest, "its changes since the restore of backup "+p.Backup+", which remain only in the restored volumes")
 	d.Change(command.Object{Name: "restore of backup " + p.Backup, ID: p.Restore}, "state", "in effect", "undone")
@@ -178,8 +177,7 @@ func (k undoer) Explain(_ context.Context, d *command.Description, p undoPlan) e
 	return deps.DescribeReplacement(d, guest, present, p.undone)
 }
 
-// Explain implements deps.Command.
-func (k tester) Explain(_ context.Context, d *command.Description, p testPlan) error {
+func (k tester) explain(_ context.Context, d *command.Description, p testPlan) error {
 	d.Change(backups.Object(p.Backup, p.Original.UUID), "test result", "", "that of a boot on "+k.Host)
 	return nil
 }

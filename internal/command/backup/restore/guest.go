@@ -209,7 +209,7 @@ func (k restorer) checkHosts(ctx context.Context, p plan) (elsewhere []string, s
 	}
 	if g.SavedOn != "" {
 		return nil, nil, deps.InUse("guest %s has a managed-save image on %s, which would corrupt the restored disks; "+
-			"discard it with 'virsh managedsave-remove'", p.Name, g.SavedOn)
+			"discard it with %s", p.Name, g.SavedOn, api.Advise("virsh managedsave-remove"))
 	}
 	if err := g.CheckRefreshed(); err != nil && !p.Lost.Record {
 		return nil, nil, err

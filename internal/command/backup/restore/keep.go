@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/loss"
+	"virtlvm/internal/command/shared/produce"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/gueststate"
@@ -75,7 +76,7 @@ func (k restorer) checkKeepable(ctx context.Context, p plan, b backupdir.Backup)
 		return err
 	}
 	if p.Remains.Doubt != "" {
-		return deps.InUse("%s; see 'virtlvm volume list', or omit --keep-disks to get the data of the backup", p.Remains.Doubt)
+		return deps.InUse("%s; see %s, or omit --keep-disks to get the data of the backup", p.Remains.Doubt, api.Advise("virtlvm volume list"))
 	}
 	if len(p.Remains.Disks) == 0 {
 		return api.NewError(api.KindNotFound, "none of them is left and unused; omit --keep-disks to get the data of the backup")
@@ -218,11 +219,13 @@ func (k restorer) prepareKept(ctx context.Context, w activation.Work, p plan) er
 
 // installKept is Install for a guest without new volumes. No output shows that it has been done, so it may be repeated after the
 // guest has run, and must then change nothing.
-func (k restorer) installKept(ctx context.Context, w activation.Work, p plan) (note string, _ error) {
-	note = k.notes(ctx, p, w.Key)
+func (k restorer) installKept(ctx context.Context, w activation.Work, p plan) (produce.Notes, error) {
+	notes := k.notes(ctx, p, w.Key)
 	if k.Registered(p.UUID) {
-		return note + "; it is registered", nil
+		notes.Add("it is registered")
+		return notes, nil
 	}
 	registered, err := k.newGuest(p).RegisterIfPossible(ctx, w)
-	return note + registered, err
+	notes.Continue(registered)
+	return notes, err
 }

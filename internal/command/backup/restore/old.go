@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -48,7 +49,8 @@ func (k restorer) planOld(ctx context.Context, p *plan, present *domain.Domain, 
 		usedByOther := slices.ContainsFunc(uses, func(u api.VolumeUse) bool { return u.Guest != p.Name })
 		owner, owned := v.OwningGuest()
 		ownedByOther := owned && owner != p.UUID
-		if usedByOther || ownedByOther || !startable(v) || p.Lost.Has(v.Name()) {
+		isAnothers := usedByOther || ownedByOther
+		if isAnothers || !startable(v) || p.Lost.Has(v.Name()) {
 			continue
 		}
 		if p.Lost.Strands(v.Name()) {
@@ -123,11 +125,11 @@ func droppedNote(t command.Target) string {
 func (k restorer) attributeDropped(ctx context.Context, w activation.Work, p plan) error {
 	for _, t := range p.Dropped {
 		err := k.tagUnlessReplaced(ctx, w, t, model.TagGuest+p.UUID)
-		if deps.Retryable(ctx, err) {
+		if kind.IsTransient(ctx, err) {
 			return err
 		}
 		if err != nil && !deps.IsNotFound(err) {
-			api.Warn(ctx, api.WarnOther, "", "cannot tag %s, so 'virtlvm guest delete' will not list it: %v", t.Name, err)
+			api.Warn(ctx, api.WarnOther, "", "cannot tag %s, so %s will not list it: %v", t.Name, api.Advise("virtlvm guest delete"), err)
 		}
 	}
 	return nil

@@ -106,7 +106,7 @@ func (k restorer) repo(p plan) backupdir.Repo {
 
 func (k restorer) reader() backupdir.Reader { return backupdir.Reader{FS: k.Files, Secrets: k.Virt} }
 
-func (restorer) Place(context.Context, api.BackupRestoreArgs) (string, error) { return "", nil }
+func (restorer) Unplanned(api.BackupRestoreArgs) plan { return plan{} }
 
 // restoresGuest is false for the restore of a single disk.
 func (p plan) restoresGuest() bool { return p.Only == "" }
@@ -177,7 +177,8 @@ func (k restorer) plan(ctx context.Context, a api.BackupRestoreArgs, p plan, b b
 		api.Warn(ctx, api.WarnOther, "", "the checksums of backup %s are ignored, so its disks may contain damaged data", b.ID)
 	}
 	if test := k.repo(p).Test(ctx, b.ID); test != nil && test.Result == api.TestFailed {
-		api.Warn(ctx, api.WarnOther, "", "backup %s did not boot in its test; 'virtlvm backup list' shows the results of the others", b.ID)
+		api.Warn(ctx, api.WarnOther, "", "backup %s did not boot in its test; %s shows the results of the others",
+			b.ID, api.Advise("virtlvm backup list"))
 	}
 
 	out := command.Plan{Once: true, Backend: true, Backups: []api.PlannedBackup{{ID: b.ID, Created: b.Created, Keep: true}}}

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/gueststate"
@@ -150,16 +151,16 @@ func (k restorer) dropPrevious(ctx context.Context, w activation.Work, p plan) e
 		h.Pending = nil
 		return nil
 	})
-	if deps.Retryable(ctx, err) {
+	if kind.IsTransient(ctx, err) { // a clean-up is repeated also in a cancelled command
 		return err
 	}
 	return nil // nothing reads it
 }
 
 // commitPrevious makes this restore the one to undo, and sets aside the snapshots if they have lost layers.
-func (k restorer) commitPrevious(ctx context.Context, w activation.Work, p plan) (note string, err error) {
+func (k restorer) commitPrevious(ctx context.Context, w activation.Work, p plan) (canUndo bool, err error) {
 	if p.Current == "" && len(p.Old) == 0 {
-		return "", nil
+		return false, nil
 	}
 	err = changeHistory(ctx, k.Deps, w, p.UUID, func(writer *record.Writer, h *history) error {
 		if h.Last == nil || h.Last.Command != w.Key {
@@ -170,9 +171,7 @@ func (k restorer) commitPrevious(ctx context.Context, w activation.Work, p plan)
 			h.Last = nil
 			return nil
 		}
-		if len(p.Lost.Volumes) == 0 && len(p.Lost.VGs) == 0 {
-			note = "; to undo the restore, run " + api.Advise("virtlvm backup restore %s --undo", p.Name)
-		}
+		canUndo = len(p.Lost.Volumes) == 0 && len(p.Lost.VGs) == 0
 
 		tree, err := record.Snapshots.Read(writer.Record)
 		if p.losesSnapshots(tree) {
@@ -182,7 +181,7 @@ func (k restorer) commitPrevious(ctx context.Context, w activation.Work, p plan)
 		}
 		return err
 	})
-	return note, err
+	return canUndo, err
 }
 
 // UndoNeeds reports whether a volume is one to which 'backup restore --undo' would return its guest.

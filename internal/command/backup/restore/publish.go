@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/produce"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -32,19 +33,19 @@ func (k restorer) Published(_ context.Context, p plan) (bool, error) {
 }
 
 // Publish implements produce.Publisher.
-func (k restorer) Publish(ctx context.Context, w activation.Work, p plan) (string, error) {
+func (k restorer) Publish(ctx context.Context, w activation.Work, p plan) (produce.Notes, error) {
 	if !p.restoresGuest() {
-		return "", nil
+		return nil, nil
 	}
 	if !p.New {
 		if err := k.replaceLost(ctx, w, p); err != nil {
-			return "", err
+			return nil, err
 		}
 		for _, t := range slices.Concat(p.Old, p.Dropped) {
 			deps.RecordFormat(ctx, k.Deps, w, t.Name)
 		}
 		if err := k.prepareKept(ctx, w, p); err != nil {
-			return "", err
+			return nil, err
 		}
 		beside := append(p.oldNames(), p.keptNames()...)
 		if p.Current != "" { // the undo needs a record
@@ -52,24 +53,24 @@ func (k restorer) Publish(ctx context.Context, w activation.Work, p plan) (strin
 		}
 		user := deps.User{Guest: p.Name, UUID: p.UUID}
 		if _, err := k.Intents().Intend(ctx, w, user, api.KindBackupRestore, p, beside); err != nil {
-			return "", err
+			return nil, err
 		}
 		if err := k.savePrevious(ctx, w, p); err != nil {
-			return "", err
+			return nil, err
 		}
 	}
 
-	note, err := k.readdress(ctx, p)
+	notes, err := k.readdress(ctx, p)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 
 	present, _ := k.defined(p) //nolint:errcheck // in doubt, the names are locked
 	hasItsName := present != nil && present.Name == p.Name
 	if hasItsName {
-		return note, k.define(ctx, w.Key, p)
+		return notes, k.define(ctx, w.Key, p)
 	}
-	return note, k.WithNames(ctx, w, func() error { return k.define(ctx, w.Key, p) })
+	return notes, k.WithNames(ctx, w, func() error { return k.define(ctx, w.Key, p) })
 }
 
 // define repeats the checks of the other hosts, and passes the commit point.
@@ -107,39 +108,44 @@ func (k restorer) Withdraw(ctx context.Context, w activation.Work, p plan) (stri
 
 // Install implements produce.Publisher. It supersedes the old volumes, writes the NVRAM and TPM state, and updates the
 // other hosts or registers the guest.
-func (k restorer) Install(ctx context.Context, w activation.Work, p plan) (note string, _ error) {
+func (k restorer) Install(ctx context.Context, w activation.Work, p plan) (produce.Notes, error) {
 	if p.AllowDamaged {
 		backups.WarnSalvaged(ctx, k.Deps, w.Key)
 		backups.Review(ctx, k.Deps, p.Dir)
 	}
 	if !p.restoresGuest() {
-		return "", nil
+		return nil, nil
 	}
 	if p.copiesNothing() {
 		return k.installKept(ctx, w, p)
 	}
 	if err := k.checkNotOvertaken(ctx, w, p); err != nil {
-		return "", err
+		return nil, err
 	}
 	if err := k.checkStillIntended(ctx, w, p); err != nil {
-		return "", err
+		return nil, err
 	}
 	if err := k.supersedeOld(ctx, w, p); err != nil {
-		return "", err
+		return nil, err
 	}
 	if err := k.attributeDropped(ctx, w, p); err != nil {
-		return "", err
+		return nil, err
 	}
 	if err := k.restoreState(ctx, w.Key, p); err != nil {
-		return "", err
+		return nil, err
 	}
-	undo, err := k.commitPrevious(ctx, w, p)
+	canUndo, err := k.commitPrevious(ctx, w, p)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	note = k.notes(ctx, p, w.Key) + undo
+
+	notes := k.notes(ctx, p, w.Key)
+	if canUndo {
+		notes.Add("to undo the restore, run %s", api.Advise("virtlvm backup restore %s --undo", p.Name))
+	}
 	registered, err := k.share(ctx, w, p)
-	return note + registered, err
+	notes.Continue(registered)
+	return notes, err
 }
 
 // share updates the other hosts, and registers a new guest. If no live host has a copy, the registration comes first: a host that

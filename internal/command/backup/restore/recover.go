@@ -7,6 +7,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/engine/activation"
@@ -17,7 +18,7 @@ func Recover(ctx context.Context, d deps.Deps, w activation.Work, intent *record
 	k := restorer{Deps: d}
 	c := command.Command{Key: w.Key, Plan: intent.Plan}
 	var p plan
-	if err := deps.DecodePlan(c, &p); err != nil {
+	if err := kind.DecodePlan(c, &p); err != nil {
 		return err
 	}
 	outputs := k.Product(c, p).Outputs

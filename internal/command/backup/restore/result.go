@@ -62,7 +62,7 @@ func (k restorer) Product(c command.Command, p plan) produce.Product {
 		out.Action = "restore the guest"
 	}
 	for _, s := range p.kept() {
-		out.Success += fmt.Sprintf("; %s is %s, with its present data", s.Target, s.Volume.Name)
+		out.Notes.Add("%s is %s, with its present data", s.Target, s.Volume.Name)
 	}
 	for _, d := range p.Disks {
 		tags := slices.Concat(d.layer().Tags(), d.Tags, p.originTags(k.Now()))
@@ -71,31 +71,31 @@ func (k restorer) Product(c command.Command, p plan) produce.Product {
 		v.KeepSize = d.Overlay
 		v.Guest = out.Guest
 		out.Outputs = append(out.Outputs, v)
-		out.Success += fmt.Sprintf("; %s is %s", d.Target, d.To)
+		out.Notes.Add("%s is %s", d.Target, d.To)
 	}
 	if len(p.Old) > 0 {
-		out.Success += "; previous volumes, kept and marked as superseded: " + strings.Join(p.oldNames(), ", ")
+		out.Notes.Add("previous volumes, kept and marked as superseded: %s", strings.Join(p.oldNames(), ", "))
 	}
 	if p.Lost.Any() {
-		out.Success += "; it had lost " + p.Lost.String()
+		out.Notes.Add("it had lost %s", p.Lost.String())
 	}
 	if len(p.Stranded) > 0 {
-		out.Success += "; previous volumes, kept as they are: " + strings.Join(p.Stranded, ", ")
+		out.Notes.Add("previous volumes, kept as they are: %s", strings.Join(p.Stranded, ", "))
 	}
 	for _, name := range p.Bases {
-		out.Success += "; the guest no longer uses the backing image " + name + deps.KeptBase
+		out.Notes.Add("the guest no longer uses the backing image %s%s", name, deps.KeptBase)
 	}
 	for _, t := range p.Dropped {
-		out.Success += "; " + droppedNote(t)
+		out.Notes.Add("%s", droppedNote(t))
 	}
 	if len(p.NotInherited) > 0 {
-		out.Success += "; " + membership.NotInherited(p.NotInherited)
+		out.Notes.Add("%s", membership.NotInherited(p.NotInherited))
 	}
 	return out
 }
 
 // notes describes what only the executor can observe.
-func (k restorer) notes(ctx context.Context, p plan, key string) (text string) {
+func (k restorer) notes(ctx context.Context, p plan, key string) (notes produce.Notes) {
 	if derive.SimplifyName(p.Name) != p.Name {
 		api.Warn(ctx, api.WarnOther, "", "AppArmor does not let a guest with this name start; run %s",
 			api.Advise("virtlvm guest rename %s NAME", p.Name))
@@ -103,7 +103,7 @@ func (k restorer) notes(ctx context.Context, p plan, key string) (text string) {
 	dom, err := k.defined(p)
 	tolerate.Warn(ctx, "check that the restored disks are attached", err)
 	if dom == nil {
-		return ""
+		return nil
 	}
 	for _, d := range p.Disks {
 		if !d.attachedTo(dom) {
@@ -115,14 +115,14 @@ func (k restorer) notes(ctx context.Context, p plan, key string) (text string) {
 		if slices.ContainsFunc(dom.Drives, func(d domain.Drive) bool { return d.Target == target }) {
 			result = "it keeps its current content"
 		}
-		text += fmt.Sprintf("; disk %s was left out of the backup, so %s", target, result)
+		notes.Add("disk %s was left out of the backup, so %s", target, result)
 	}
 	for _, l := range gueststate.Locations(dom, k.Resolver) {
 		for _, name := range gueststate.Replaced(k.Resolver.Root+l.Path, key) {
-			text += fmt.Sprintf("; the previous %s state is in %s", l.Name, strings.TrimPrefix(name, k.Resolver.Root))
+			notes.Add("the previous %s state is in %s", l.Name, strings.TrimPrefix(name, k.Resolver.Root))
 		}
 	}
-	return text
+	return notes
 }
 
 // Result implements produce.Producer.

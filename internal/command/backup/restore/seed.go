@@ -6,6 +6,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/produce"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/libvirt/domain"
@@ -67,37 +68,40 @@ func (p plan) seedVolume(dom *domain.Domain) string {
 
 // readdress writes the planned addresses to the restored seed, and returns a note for the result. The guest also renders its
 // network configuration anew if it has always used DHCP, because that names the MAC addresses of the original too.
-func (k restorer) readdress(ctx context.Context, p plan) (note string, _ error) {
+func (k restorer) readdress(ctx context.Context, p plan) (notes produce.Notes, _ error) {
 	if p.Seed == nil {
-		return "", nil
+		return nil, nil
 	}
 	g, err := k.readGuest(ctx, p)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	content, err := k.provision().ReadSeed(ctx, p.Seed.Volume)
 	if err != nil { // the disks are worth more
 		api.Warn(ctx, api.WarnOther, "", "guest %s keeps the network configuration of the original, because its seed %s cannot be read: %v",
 			p.Name, p.Seed.Volume, err)
-		return "", nil
+		return nil, nil
 	}
 	hasOwnConfig := content.NetworkConfig != "" && len(content.Addresses()) == 0
 	if hasOwnConfig && p.Seed.Addresses.NetworkConfig == "" {
-		return "; cloud-init keeps the network-config of the original", nil
+		notes.Add("cloud-init keeps the network-config of the original")
+		return notes, nil
 	}
 
 	content.NetworkConfig = p.Seed.Addresses.NetworkConfig
 	content.Revisions.Network = p.UUID
 	if err := seed.Write(ctx, k.Resolver.Root+deps.Device(p.Seed.Volume), content); err != nil {
-		return "", err
+		return nil, err
 	}
 	if obstacle := provision.UpdateObstacle(content, g.xml); obstacle != "" {
 		api.Warn(ctx, api.WarnOther, "", "guest %s ignores the new addresses in its seed if it has booted before, because %s; "+
 			"change them inside the guest", p.Name, obstacle)
-		return "", nil
+		return nil, nil
 	}
 	if p.Seed.Addresses.Summary == "" {
-		return "; cloud-init configures it for DHCP", nil
+		notes.Add("cloud-init configures it for DHCP")
+		return notes, nil
 	}
-	return "; cloud-init gives it " + p.Seed.Addresses.Summary, nil
+	notes.Add("cloud-init gives it %s", p.Seed.Addresses.Summary)
+	return notes, nil
 }

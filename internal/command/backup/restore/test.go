@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain/derive"
@@ -24,6 +25,20 @@ import (
 
 // tester implements backup.test. It runs a transient guest on scratch overlays, which are based on the backup.
 type tester struct{ deps.Deps }
+
+type testRun = kind.Run[testPlan]
+
+func (k tester) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.BackupTestArgs, testPlan]{
+		Place:   k.place,
+		Plan:    k.plan,
+		Explain: k.explain,
+		Work:    kind.Always(kind.Job(k.Jobs, k.start, k.finish)),
+		Judge: func(_ context.Context, r *testRun) error {
+			return kind.Failed("%s became unavailable before it reported the result of the test; repeat the command", r.Executor)
+		},
+	})
+}
 
 // testPlan is the stored plan. Its embedded part describes the transient guest.
 type testPlan struct {
@@ -38,9 +53,9 @@ type testPlan struct {
 	State []string `json:"state,omitempty"`
 }
 
-// Place implements deps.Command. If this host lacks the memory, it selects the one with the most that has the backup's files
-// and secrets. Plan reports all errors.
-func (k tester) Place(ctx context.Context, a api.BackupTestArgs) (string, error) {
+// place selects, if this host lacks the memory, the one with the most that has the backup's files and secrets. The plan reports
+// all errors.
+func (k tester) place(ctx context.Context, a api.BackupTestArgs) (string, error) {
 	selected, err := k.selectBackup(ctx, a)
 	if err != nil {
 		return "", ctx.Err()
@@ -66,7 +81,7 @@ func (k tester) Place(ctx context.Context, a api.BackupTestArgs) (string, error)
 	return best.Host, nil
 }
 
-func (k tester) Plan(ctx context.Context, a api.BackupTestArgs) (command.Plan, error) {
+func (k tester) plan(ctx context.Context, a api.BackupTestArgs) (command.Plan, error) {
 	if a.Timeout < 0 || a.Timeout > 24*60*60 {
 		return command.Plan{}, deps.BadRequest("invalid boot timeout of %d seconds; specify at most 24 hours", a.Timeout)
 	}

@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
@@ -27,15 +28,17 @@ import (
 
 func (k tester) definitionFile(p testPlan) string { return filepath.Join(k.Dirs.State, p.Name+".xml") }
 
-func (k tester) Start(ctx context.Context, c command.Command, p testPlan) error {
-	if s, _ := deps.JobStatus(ctx, k.Jobs, c.Key); s.Where == command.Running || s.Where == command.Ended {
+func (k tester) start(ctx context.Context, r *testRun) error {
+	p := r.Plan
+	status, _ := kind.JobStatus(ctx, k.Jobs, r.Key)
+	if status.Where == command.Running || status.Where == command.Ended {
 		return nil
 	}
 	b, err := restorer(k).repo(p.plan).Checker(backupdir.Headers).Open(ctx, p.Backup)
 	if err != nil {
 		return err
 	}
-	w := activation.Work{Key: c.Key, Guest: p.UUID}
+	w := activation.Work{Key: r.Key, Guest: p.UUID}
 	var unfilled []step.BackupOverlay
 	for i, d := range p.Disks {
 		v, err := k.createOverlay(ctx, w, d, b.Chain(d.Target))
@@ -47,7 +50,7 @@ func (k tester) Start(ctx context.Context, c command.Command, p testPlan) error 
 			unfilled = append(unfilled, step.NewBackupOverlay(d.Target, d.Base, v))
 		}
 	}
-	if err := k.writeGuest(ctx, c.Key, p); err != nil {
+	if err := k.writeGuest(ctx, r.Key, p); err != nil {
 		return err
 	}
 
@@ -62,7 +65,7 @@ func (k tester) Start(ctx context.Context, c command.Command, p testPlan) error 
 		Memory:     p.Memory,
 		Root:       k.Resolver.Root,
 	}
-	return deps.StartJob(ctx, k.Jobs, c.Key, "test backup "+p.Backup, job.Steps("booting", boot.Step()))
+	return deps.StartJob(ctx, k.Jobs, r.Key, "test backup "+p.Backup, job.Steps("booting", boot.Step()))
 }
 
 // writeGuest writes the NVRAM and TPM state and the definition of the transient guest.
@@ -102,80 +105,78 @@ func (k tester) createOverlay(ctx context.Context, w activation.Work, d disk, c 
 	return v, restorer(k).reader().CopyKeys(ctx, c, k.Resolver.Root+device, deps.FormatQcow2)
 }
 
-func (k tester) Status(ctx context.Context, c command.Command, _ testPlan) (command.Status, error) {
-	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
-	return s, nil
-}
-
-func (k tester) Finish(ctx context.Context, c command.Command, p testPlan, s command.Status) (command.Verdict, error) {
+func (k tester) finish(ctx context.Context, r *testRun) error {
+	p := r.Plan
 	var seen step.BootResult
-	failure, err := backups.JobResult(ctx, k.Deps, c, s, &seen)
+	failure, err := backups.JobResult(ctx, k.Deps, r.Command, r.Status, &seen)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
-	if err := k.cleanUp(ctx, c, p); err != nil {
-		return command.Verdict{}, err
+	if err := k.cleanUp(ctx, r); err != nil {
+		return err
 	}
 	if failure != "" {
 		backups.Review(ctx, k.Deps, p.Dir)
-		return deps.NotDone("cannot test %s: %s", p.subject(), failure), nil
+		return kind.Failed("cannot test %s: %s", p.subject(), failure)
 	}
 
-	verdict := p.judge(seen)
-	k.record(ctx, c, p, verdict, seen.Agent)
-	result := api.BackupTestResult{Guest: p.Original.Guest, Backup: p.Backup, Confirmed: seen.Agent, Screenshot: seen.Screenshot}
-	return deps.WithResult(verdict, result)
+	outcome := p.outcomeOf(seen)
+	k.record(ctx, r.Command, p, outcome, seen.Agent)
+	r.SetResult(api.BackupTestResult{Guest: p.Original.Guest, Backup: p.Backup, Confirmed: seen.Agent, Screenshot: seen.Screenshot})
+	return outcome
 }
 
 func (p testPlan) subject() string {
 	return fmt.Sprintf("backup %s of guest %s", p.Backup, p.Original.Guest)
 }
 
-// judge returns the verdict on a guest that has run.
-func (p testPlan) judge(seen step.BootResult) command.Verdict {
+// outcomeOf returns kind.Done or kind.Failed for a guest that has run.
+func (p testPlan) outcomeOf(seen step.BootResult) error {
 	screen := "its screen is in " + seen.Screenshot
 	if seen.Screenshot == "" {
 		screen = "there is no screenshot: " + seen.NoScreenshot
 	}
 	switch {
 	case seen.Agent:
-		return deps.Done("%s has booted, and its guest agent has connected; %s", p.subject(), screen)
+		return kind.Done("%s has booted, and its guest agent has connected; %s", p.subject(), screen)
 	case seen.Stopped:
-		return deps.NotDone("%s did not boot: the guest stopped or paused; %s", p.subject(), screen)
+		return kind.Failed("%s did not boot: the guest stopped or paused; %s", p.subject(), screen)
 	case p.Agent:
-		return deps.NotDone("%s did not boot: its guest agent has not connected within %s; %s", p.subject(), p.Timeout, screen)
+		return kind.Failed("%s did not boot: its guest agent has not connected within %s; %s", p.subject(), p.Timeout, screen)
 	}
-	return deps.Done("%s has run for %s, but its boot is unconfirmed without a guest agent; %s", p.subject(), p.Timeout, screen)
+	return kind.Done("%s has run for %s, but its boot is unconfirmed without a guest agent; %s", p.subject(), p.Timeout, screen)
 }
 
 // record stores a result with its backup. The guest's status shows that of its latest tested backup.
-func (k tester) record(ctx context.Context, c command.Command, p testPlan, v command.Verdict, confirmed bool) {
+func (k tester) record(ctx context.Context, c command.Command, p testPlan, outcome error, confirmed bool) {
 	result := api.BootTest{Time: k.Now().UTC(), Result: api.TestUnconfirmed}
 	var failure string
-	if v.Outcome != command.Done {
+	if kind.OutcomeOf(outcome) != command.Done {
 		result.Result = api.TestFailed
-		failure = v.Reason
+		failure = outcome.Error()
 	} else if confirmed {
 		result.Result = api.TestBooted
 	}
 
 	r := restorer(k).repo(p.plan)
 	if err := r.SetTest(ctx, p.Backup, result); err != nil {
-		api.Warn(ctx, api.WarnOther, "", "'virtlvm backup list' does not show the result: %v", err)
+		api.Warn(ctx, api.WarnOther, "", "%s does not show the result: %v", api.Advise("virtlvm backup list"), err)
 	}
 	ids, unread := r.IDs(ctx)
 	tolerate.Warn(ctx, "list the backups", unread)
 	later := slices.DeleteFunc(ids, func(id string) bool { return id <= p.Backup })
 	if !slices.ContainsFunc(later, func(id string) bool { return r.Test(ctx, id) != nil }) {
 		t := policy.Test{
-			BootTest: result, Guest: p.Original.Guest, UUID: p.Original.UUID, Host: k.Host, Dir: filepath.Dir(p.Dir), Failure: failure, Later: later,
+			BootTest: result, Guest: p.Original.Guest, UUID: p.Original.UUID, Host: k.Host, Dir: filepath.Dir(p.Dir),
+			Failure: failure, Later: later,
 		}
 		backups.UpdateStatus(ctx, k.Deps, c, func(d policy.Document) { d.SetTest(t) })
 	}
 }
 
 // cleanUp removes all that the transient guest has used, once libvirt has destroyed it.
-func (k tester) cleanUp(ctx context.Context, c command.Command, p testPlan) error {
+func (k tester) cleanUp(ctx context.Context, r *testRun) error {
+	p := r.Plan
 	now, err := k.Guests.Observe()
 	hasExited := err == nil && now.Liveness(p.UUID, p.Name) == running.Gone
 	if !hasExited || len(k.Engine.HoldsBy(p.UUID)) > 0 {
@@ -193,16 +194,8 @@ func (k tester) cleanUp(ctx context.Context, c command.Command, p testPlan) erro
 	if err != nil {
 		api.Warn(ctx, api.WarnLeftover, k.Host, "files of the test guest remain: %v", err)
 	}
-	if err := k.Scratch().RemoveScratch(ctx, activation.Work{Key: c.Key, Guest: p.UUID}); err != nil {
+	if err := k.Scratch().RemoveScratch(ctx, activation.Work{Key: r.Key, Guest: p.UUID}); err != nil {
 		return err
 	}
-	_, err = deps.ReleaseHolds(ctx, k.Engine, c.Key)
-	return err
+	return r.Release(ctx) // they must not last while the result is written to a file server
 }
-
-func (tester) Investigate(_ context.Context, c command.Command) (command.Verdict, error) {
-	return deps.NotDone("%s became unavailable before it reported the result of the test; repeat the command", c.Executor), nil
-}
-
-// Result implements deps.Command. Finish has attached the result.
-func (tester) Result(context.Context, command.Command, testPlan) any { return nil }

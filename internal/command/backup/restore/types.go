@@ -13,7 +13,7 @@ func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{
 			Name: api.KindBackupTest, Access: deps.Root("test a backup, because that runs its guest definition"),
-			Kind:     deps.Typed(tester{d}),
+			Kind:     tester{d}.declare(),
 			Recovery: deps.NoRecovery("its guest is transient, and the daemons remove its scratch volumes"),
 		},
 		{
@@ -25,7 +25,7 @@ func Types(d deps.Deps) []deps.Type {
 		{
 			Name:     api.KindBackupUndo,
 			Access:   deps.Root("undo a restore, because the previous guest definition can grant access to any file on the host"),
-			Kind:     deps.Stepwise(undoer{d}),
+			Kind:     undoer{d}.declare(),
 			Recovery: deps.Recovery{Intent: recoverUndo},
 		},
 	}

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
 )
@@ -29,6 +29,20 @@ import (
 // After a crash: before the commit point, the guest stays as it is. After it, the executor continues when it returns, unless 'guest
 // start' or an automatic restart on another host has done so. Step 3 is not repeated once step 4 has begun, because the guest may have run.
 type undoer struct{ deps.Deps }
+
+type undoRun = kind.Run[undoPlan]
+
+func (k undoer) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.BackupUndoArgs, undoPlan]{
+		Place:    func(ctx context.Context, a api.BackupUndoArgs) (string, error) { return k.HostOf(ctx, a.Guest) },
+		Plan:     k.plan,
+		Explain:  k.explain,
+		Work:     kind.Stepwise(k.finish),
+		Judge:    k.judge,
+		Evidence: func(api.BackupUndoArgs) string { return "the disks of the guest" },
+		Result:   undoResult,
+	})
+}
 
 // undoState is how far an undo has come.
 type undoState int
@@ -87,32 +101,36 @@ func (k undoer) countSuperseded(ctx context.Context, targets []command.Target) (
 	return count, nil
 }
 
-func (k undoer) Finish(ctx context.Context, c command.Command, p undoPlan, _ command.Status) (command.Verdict, error) {
-	w := activation.Work{Key: c.Key}
-	failure := k.run(ctx, c, w, p)
-	if deps.Retryable(ctx, failure) && c.Cancelled == "" {
-		return command.Verdict{}, failure
+func (k undoer) finish(ctx context.Context, r *undoRun) error {
+	p := r.Plan
+	failure := k.run(ctx, r.Command, r.Owner(), p)
+	if r.Retries(ctx, failure) { // a cancellation ends the retries even after the commit point, because a start finishes the undo
+		return failure
 	}
-	state, _, err := k.stateOfUndo(ctx, c.Key, p)
+	state, _, err := k.stateOfUndo(ctx, r.Key, p)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 	if state == undoCommitted || state == undoInstalled { // the intent stays
-		return k.Conclude(ctx, c.Key, deps.NotDone("cannot finish undoing the restore of guest %s: %v; correct that, and run %s",
-			p.Name, failure, api.Advise("virtlvm guest start %s", p.Name)))
+		return kind.Failed("cannot finish undoing the restore of guest %s: %v; correct that, and run %s",
+			p.Name, failure, api.Advise("virtlvm guest start %s", p.Name))
 	}
-	if err := k.Intents().EndIntent(ctx, w, p.UUID); err != nil {
-		return command.Verdict{}, err
+
+	if err := k.Intents().EndIntent(ctx, r.Owner(), p.UUID); err != nil {
+		return err
 	}
 	if state == undoNotBegun {
-		return k.Conclude(ctx, c.Key, deps.NotDone("cannot undo the restore of guest %s: %v", p.Name, failure))
+		return kind.Failed("cannot undo the restore of guest %s: %v", p.Name, failure)
 	}
-	return k.Conclude(ctx, c.Key, p.done())
+	return undoDone(r)
 }
 
-func (p undoPlan) done() command.Verdict {
-	first := "guest " + p.Name + " is as it was before the restore of backup " + p.Backup
-	return deps.Done("%s", strings.Join(append([]string{first}, p.changes()...), "; "))
+// undoDone ends an undo as a success.
+func undoDone(r *undoRun) error {
+	for _, change := range r.Plan.changes() {
+		r.Note("%s", change)
+	}
+	return kind.Done("guest %s is as it was before the restore of backup %s", r.Plan.Name, r.Plan.Backup)
 }
 
 func (k undoer) run(ctx context.Context, c command.Command, w activation.Work, p undoPlan) error {
@@ -211,7 +229,7 @@ func (k undoer) install(ctx context.Context, w activation.Work, p undoPlan, last
 // recoverUndo completes an undo that has passed its commit point.
 func recoverUndo(ctx context.Context, d deps.Deps, w activation.Work, intent *record.Intent) error {
 	var p undoPlan
-	if err := deps.DecodePlan(command.Command{Key: w.Key, Plan: intent.Plan}, &p); err != nil {
+	if err := kind.DecodePlan(command.Command{Key: w.Key, Plan: intent.Plan}, &p); err != nil {
 		return err
 	}
 	k := undoer{d}
@@ -222,31 +240,25 @@ func recoverUndo(ctx context.Context, d deps.Deps, w activation.Work, intent *re
 	return k.complete(ctx, w, p, state, last)
 }
 
-func (k undoer) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	if len(c.Plan) == 0 {
-		return deps.NeverAcknowledged(c, "the disks of the guest"), nil
-	}
-	var p undoPlan
-	if err := deps.DecodePlan(c, &p); err != nil {
-		return command.Verdict{}, err
-	}
-	state, _, err := k.stateOfUndo(ctx, c.Key, p)
+func (k undoer) judge(ctx context.Context, r *undoRun) error {
+	state, _, err := k.stateOfUndo(ctx, r.Key, r.Plan)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 	switch state {
 	case undoEnded:
-		return p.done(), nil
+		return undoDone(r)
 	case undoNotBegun:
-		return deps.NotDone("%s became unavailable before it had changed guest %s; repeat the command", c.Executor, p.Name), nil
+		return kind.Failed("%s became unavailable before it had changed guest %s; repeat the command", r.Executor, r.Plan.Name)
 	default: // undoCommitted, undoInstalled
-		return deps.NotDone("%s became unavailable; %s finishes undoing the restore",
-			c.Executor, api.Advise("virtlvm guest start %s", p.Name)), nil
+		return kind.Failed("%s became unavailable; %s finishes undoing the restore",
+			r.Executor, api.Advise("virtlvm guest start %s", r.Plan.Name))
 	}
 }
 
-func (undoer) Result(_ context.Context, c command.Command, p undoPlan) any {
+func undoResult(_ context.Context, r *undoRun) any {
+	p := r.Plan
 	return api.BackupUndoResult{
-		Guest: p.Name, UUID: p.UUID, Host: c.Executor, Backup: p.Backup, Volumes: namesOf(p.Previous), Replaced: namesOf(p.Restored),
+		Guest: p.Name, UUID: p.UUID, Host: r.Executor, Backup: p.Backup, Volumes: namesOf(p.Previous), Replaced: namesOf(p.Restored),
 	}
 }

@@ -53,11 +53,7 @@ func (p undoPlan) definition(last *previous) ([]byte, error) {
 	return derive.Renamed(doc, p.Name)
 }
 
-func (k undoer) Place(ctx context.Context, a api.BackupUndoArgs) (string, error) {
-	return k.HostOf(ctx, a.Guest)
-}
-
-func (k undoer) Plan(ctx context.Context, a api.BackupUndoArgs) (command.Plan, error) {
+func (k undoer) plan(ctx context.Context, a api.BackupUndoArgs) (command.Plan, error) {
 	present, err := k.stoppedGuest(ctx, a.Guest)
 	if err != nil {
 		return command.Plan{}, err

@@ -6,6 +6,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"uuid"
@@ -14,6 +16,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/membership"
 	"virtlvm/internal/command/shared/produce"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/libvirt/domain"
@@ -29,7 +32,10 @@ func Types(d deps.Deps) []deps.Type {
 
 type guestClone struct{ deps.Deps }
 
-var _ produce.Publisher[plan] = guestClone{}
+var (
+	_ produce.Placer[api.CloneArgs] = guestClone{}
+	_ produce.Publisher[plan]       = guestClone{}
+)
 
 // plan is the stored plan.
 type plan struct {
@@ -50,9 +56,7 @@ type plan struct {
 }
 
 // copies reports whether any disk needs a job.
-func (p plan) copies() bool {
-	return slices.ContainsFunc(p.Disks, func(d disk) bool { return !d.Overlay && !d.Reseed })
-}
+func (p plan) copies() bool { return slices.ContainsFunc(p.Disks, disk.needsJob) }
 
 func (p plan) newVolumes() (names []string) {
 	for _, d := range p.Disks {
@@ -65,12 +69,14 @@ func (k guestClone) Place(ctx context.Context, a api.CloneArgs) (string, error) 
 	return k.HostOf(ctx, a.Guest)
 }
 
+func (guestClone) Unplanned(a api.CloneArgs) plan { return plan{CloneArgs: a} }
+
 func (k guestClone) Plan(ctx context.Context, a api.CloneArgs) (command.Plan, error) {
 	p, err := newPlan(ctx, a)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	g, err := k.checkHosts(ctx, p)
+	original, err := k.checkHosts(ctx, p)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -81,44 +87,62 @@ func (k guestClone) Plan(ctx context.Context, a api.CloneArgs) (command.Plan, er
 	p.Digest = src.digest()
 	p.NotInherited = k.withheld(src, a)
 	if src.snapshot == nil {
-		api.WarnAll(ctx, api.WarnNotChecked, g.Caveats())
+		api.WarnAll(ctx, api.WarnNotChecked, original.Caveats())
 	}
 	warn(ctx, src)
+
 	kept, err := k.planDisks(ctx, &p, src.Domain)
-	for i := 0; err == nil && i < len(p.Disks); i++ {
-		err = k.admit(ctx, &p.Disks[i])
-	}
-	if err == nil {
-		err = k.planOptions(ctx, &p, src)
-	}
-	if err == nil {
-		p.State, err = k.planState(p, src)
-	}
-	if err == nil {
-		err = k.checkVolumes(ctx, p, src)
-	}
-	if err == nil {
-		err = k.newGuest(p).CheckRegistrable(ctx, p.newVolumes(), g.Hosts.Silent)
-	}
 	if err != nil {
 		return command.Plan{}, err
 	}
-	reader := deps.GuestTarget(src.UUID, src.Name)
-	if src.snapshot != nil { // the guest can be stopped, migrated and backed up meanwhile
-		reader = deps.GuestTarget("snapshot of "+src.UUID, src.Name)
+	if err := k.completePlan(ctx, &p, src); err != nil {
+		return command.Plan{}, err
 	}
-	reader.Shared = true
-	out := command.Plan{Targets: []command.Target{reader, deps.GuestTarget("name "+a.Name, a.Name)}, Once: true, Backend: p.copies()}
+	if err := k.newGuest(p).CheckRegistrable(ctx, p.newVolumes(), original.Hosts.Silent); err != nil {
+		return command.Plan{}, err
+	}
+
+	out := command.Plan{Targets: p.targets(src), Record: p, Once: true, Backend: p.copies()}
 	for _, d := range p.Disks {
-		if d.locksSource() {
-			out.Targets = append(out.Targets, command.Target{Volume: d.Copy.SourceID, Name: d.From, Shared: d.Copy.Shared})
-		}
-		out.Targets, out.Volumes = append(out.Targets, deps.PlannedTarget(d.To)), append(out.Volumes, d.planned(a.Guest))
+		out.Volumes = append(out.Volumes, d.planned(a.Guest))
 	}
 	out.Volumes = append(out.Volumes, kept...)
-	out.Record = p
 	out.Notes, err = k.newGuest(p).Notes(ctx, p.newVolumes(), p.NotInherited)
 	return out, err
+}
+
+// completePlan adds and checks what depends on the planned disks.
+func (k guestClone) completePlan(ctx context.Context, p *plan, src source) (err error) {
+	for i := range p.Disks {
+		if err := k.admit(ctx, &p.Disks[i]); err != nil {
+			return err
+		}
+	}
+	if err := k.planOptions(ctx, p, src); err != nil {
+		return err
+	}
+	p.State, err = k.planState(*p, src)
+	if err != nil {
+		return err
+	}
+	return k.checkVolumes(ctx, *p, src)
+}
+
+func (p plan) targets(src source) []command.Target {
+	original := deps.GuestTarget(src.UUID, src.Name)
+	if src.snapshot != nil { // the guest can be stopped, migrated and backed up meanwhile
+		original = deps.GuestTarget("snapshot of "+src.UUID, src.Name)
+	}
+	original.Shared = true
+
+	targets := []command.Target{original, deps.GuestTarget("name "+p.Name, p.Name)}
+	for _, d := range p.Disks {
+		if d.locksSource() {
+			targets = append(targets, command.Target{Volume: d.Copy.SourceID, Name: d.From, Shared: d.Copy.Shared})
+		}
+		targets = append(targets, deps.PlannedTarget(d.To))
+	}
+	return targets
 }
 
 // newPlan checks the arguments that depend on nothing else.
@@ -143,10 +167,25 @@ func warn(ctx context.Context, src source) {
 	if len(src.omitted) > 0 {
 		api.Warn(ctx, api.WarnOther, "", "the clone lacks the disks that are not in the snapshot: %s", strings.Join(src.omitted, ", "))
 	}
-	if o, _ := domain.ReadOutline(src.xml); len(o.Ports) > 0 { //nolint:errcheck // it has just been parsed
-		api.Warn(ctx, api.WarnOther, "", "the clone also listens on port %s, so it cannot run on the same host as %s; "+
-			"change that with 'virsh edit'", strings.Join(o.Ports, ", "), src.Name)
+	outline, _ := domain.ReadOutline(src.xml) //nolint:errcheck // it has just been parsed
+	if len(outline.Ports) > 0 {
+		api.Warn(ctx, api.WarnOther, "", "the clone also listens on port %s, so it cannot run on the same host as %s; change that with %s",
+			strings.Join(outline.Ports, ", "), src.Name, api.Advise("virsh edit"))
 	}
+}
+
+// withheld lists the settings of the source that the clone does not get.
+func (k guestClone) withheld(src source, a api.CloneArgs) []string {
+	entry, _ := k.Registry.Lookup(src.UUID)
+	isRestarted := entry.Guest != nil && entry.Guest.HA != nil
+	_, err := os.Lstat(filepath.Join(k.Dirs.Definitions, "autostart", src.Name+".xml"))
+	return membership.Withheld{
+		Tags:      slices.DeleteFunc(slices.Clone(src.Tags), func(tag string) bool { return slices.Contains(a.Tags, tag) }),
+		Restart:   isRestarted && !a.HA,
+		Rules:     entry.Rules(),
+		KeptHosts: membership.KeptHosts(entry.Rules().Hosts, src.xml),
+		Autostart: err == nil,
+	}.List()
 }
 
 // planDisks adds the disks that get a new volume to the plan, and returns those that both guests will use.
@@ -164,7 +203,7 @@ func (k guestClone) planDisks(ctx context.Context, p *plan, src *domain.Domain) 
 		}
 		if from.Transient {
 			return nil, deps.Unsupported("cannot clone disk %s of guest %s: libvirt supports <transient/> only for files; "+
-				"detach the disk, or remove that element with 'virsh edit'", from.Target, src.Name)
+				"detach the disk, or remove that element with %s", from.Target, src.Name, api.Advise("virsh edit"))
 		}
 		d, needed, err := k.planDisk(ctx, *p, src, from)
 		if err != nil {
@@ -174,15 +213,23 @@ func (k guestClone) planDisks(ctx context.Context, p *plan, src *domain.Domain) 
 			p.Disks = append(p.Disks, d)
 		}
 	}
-	if p.Linked && !slices.ContainsFunc(p.Disks, func(d disk) bool { return d.Backing != "" }) {
-		example := "VG/LV"
-		if len(p.Disks) > 0 && p.Disks[0].File == nil {
-			example = p.Disks[0].From
-		}
-		return nil, deps.BadRequest("no writable disk of guest %s is a template; run %s first, or omit --linked",
-			src.Name, api.Advise("virtlvm volume template %s", example))
+	if err := p.checkLinked(src.Name); err != nil {
+		return nil, err
 	}
 	return kept, k.planNewSeed(ctx, p, src)
+}
+
+// checkLinked refuses --linked if no disk of the clone would have a backing image.
+func (p plan) checkLinked(original string) error {
+	if !p.Linked || slices.ContainsFunc(p.Disks, func(d disk) bool { return d.Backing != "" }) {
+		return nil
+	}
+	example := "VG/LV"
+	if len(p.Disks) > 0 && p.Disks[0].File == nil {
+		example = p.Disks[0].From
+	}
+	return deps.BadRequest("no writable disk of guest %s is a template; run %s first, or omit --linked",
+		original, api.Advise("virtlvm volume template %s", example))
 }
 
 // checkVolumes verifies that the sources are free, and that the new volumes fit.
@@ -194,8 +241,12 @@ func (k guestClone) checkVolumes(ctx context.Context, p plan, src source) error 
 		}
 		vg := deps.VGOf(d.To)
 		extent, free, err := k.Engine.ExtentSize(ctx, vg)
-		if need[vg] += deps.RoundUp(d.Need, extent); err != nil || need[vg] > free {
-			return cmp.Or(err, k.Sizer().NoRoom(ctx, vg, need[vg], free))
+		if err != nil {
+			return err
+		}
+		need[vg] += deps.RoundUp(d.Need, extent)
+		if need[vg] > free {
+			return k.Sizer().NoRoom(ctx, vg, need[vg], free)
 		}
 	}
 	return nil

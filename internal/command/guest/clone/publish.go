@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/membership"
+	"virtlvm/internal/command/shared/produce"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -19,20 +20,21 @@ func (k guestClone) Published(_ context.Context, p plan) (bool, error) {
 }
 
 // Publish implements produce.Publisher. It writes the overlays and the variable stores, and then defines the guest.
-func (k guestClone) Publish(ctx context.Context, w activation.Work, p plan) (note string, err error) {
+func (k guestClone) Publish(ctx context.Context, w activation.Work, p plan) (notes produce.Notes, err error) {
 	for _, d := range p.Disks {
-		if d.Overlay {
+		switch {
+		case d.Overlay:
 			err = k.Images.Create(ctx, deps.Device(d.To), qemuimg.ImageSpec{Size: d.Virtual}.Over(d.Backing, d.Copy.Format))
-		} else if d.Seed {
-			note, err = k.reidentify(ctx, p, d)
-		} else if d.File != nil { // no lock protects it
+		case d.Seed:
+			notes, err = k.reidentify(ctx, p, d)
+		case d.File != nil: // no lock protects it
 			err = deps.Refusal(k.Files.Unchanged(ctx, *d.File))
 		}
 		if err != nil {
-			return "", err
+			return nil, err
 		}
 	}
-	return note, k.WithNames(ctx, w, func() error { return k.define(ctx, w, p) })
+	return notes, k.WithNames(ctx, w, func() error { return k.define(ctx, w, p) })
 }
 
 func (k guestClone) define(ctx context.Context, w activation.Work, p plan) error {
@@ -57,8 +59,10 @@ func (k guestClone) define(ctx context.Context, w activation.Work, p plan) error
 }
 
 // Install implements produce.Publisher. It registers the guest.
-func (k guestClone) Install(ctx context.Context, w activation.Work, p plan) (string, error) {
-	return k.newGuest(p).RegisterIfPossible(ctx, w)
+func (k guestClone) Install(ctx context.Context, w activation.Work, p plan) (notes produce.Notes, _ error) {
+	registered, err := k.newGuest(p).RegisterIfPossible(ctx, w)
+	notes.Continue(registered)
+	return notes, err
 }
 
 func (k guestClone) newGuest(p plan) membership.NewGuest {

@@ -32,19 +32,19 @@ func (k guestClone) Product(c command.Command, p plan) produce.Product {
 	for _, d := range p.Disks {
 		tags := model.WithDisk(d.Copy.Tags, model.NewDisk(p.UUID, d.To))
 		out.Outputs = append(out.Outputs, dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, d.To, tags...))
-		out.Success += fmt.Sprintf("; %s is %s (%s)", d.Target, d.To, d.method())
+		out.Notes.Add("%s is %s (%s)", d.Target, d.To, d.method())
 	}
 	for _, i := range p.Interfaces {
 		if !i.Remove {
-			out.Success += "; it is connected to " + i.Network + i.Segment()
+			out.Notes.Add("it is connected to %s%s", i.Network, i.Segment())
 		}
 	}
-	out.Success += p.Seed.Note()
+	out.Notes.Continue(p.Seed.Note())
 	if len(p.Shared) > 0 {
-		out.Success += "; shareable disks that both guests write: " + strings.Join(p.Shared, ", ")
+		out.Notes.Add("shareable disks that both guests write: %s", strings.Join(p.Shared, ", "))
 	}
 	if len(p.NotInherited) > 0 {
-		out.Success += "; " + membership.NotInherited(p.NotInherited)
+		out.Notes.Add("%s", membership.NotInherited(p.NotInherited))
 	}
 	return out
 }
@@ -56,36 +56,50 @@ func (k guestClone) Prepare(ctx context.Context, w activation.Work, p plan, outp
 	}
 	var copies []step.Disk
 	for i, d := range disks {
-		spec := dest.Spec{Format: d.Format, Size: d.Need}
-		if d.File != nil {
-			spec.Copied = d.Virtual
-		}
-		to, err := outputs[i].Create(ctx, spec)
+		to, err := k.createVolume(ctx, p, d, outputs[i])
 		if err != nil {
 			return nil, err
 		}
-		if d.Seed && p.Seed != nil { // the confidential arguments are not available later
-			if err := k.writeChangedSeed(ctx, p, d); err != nil {
-				return nil, err
-			}
-		}
-		if d.Overlay || d.Reseed {
+		if !d.needsJob() {
 			continue
 		}
-
-		var steps []job.Step
-		source := dest.Image{Deps: k.Deps, Volume: d.content.Volume, Qcow2: d.Copy.KeepsImage}
-		if d.File != nil {
-			source.File = *d.File
-			steps = append(steps, job.Step{Argv: step.CheckStep(imagefile.Image{File: *d.File, Format: d.content.Image.Format})})
-		}
-		filling, err := to.FillFrom(ctx, source, d.Copy.Copy(), cmp.Or(d.head, d.Virtual))
+		steps, err := k.copySteps(ctx, d, to)
 		if err != nil {
 			return nil, err
 		}
-		copies = append(copies, step.Disk{Name: d.To, Steps: append(steps, filling...)})
+		copies = append(copies, step.Disk{Name: d.To, Steps: steps})
 	}
 	return step.SideBySide(p.Bandwidth, copies...), nil
+}
+
+// needsJob is false for a volume that the daemon writes itself.
+func (d disk) needsJob() bool { return !d.Overlay && !d.Reseed }
+
+// createVolume writes a changed seed at once, because the confidential arguments are not available later.
+func (k guestClone) createVolume(ctx context.Context, p plan, d disk, out dest.Dest) (dest.Target, error) {
+	spec := dest.Spec{Format: d.Format, Size: d.Need}
+	if d.File != nil {
+		spec.Copied = d.Virtual
+	}
+	to, err := out.Create(ctx, spec)
+	if err != nil {
+		return to, err
+	}
+	if d.Seed && p.Seed != nil {
+		return to, k.writeChangedSeed(ctx, p, d)
+	}
+	return to, nil
+}
+
+func (k guestClone) copySteps(ctx context.Context, d disk, to dest.Target) ([]job.Step, error) {
+	var steps []job.Step
+	source := dest.Image{Deps: k.Deps, Volume: d.content.Volume, Qcow2: d.Copy.KeepsImage}
+	if d.File != nil {
+		source.File = *d.File
+		steps = append(steps, job.Step{Argv: step.CheckStep(imagefile.Image{File: *d.File, Format: d.content.Image.Format})})
+	}
+	filling, err := to.FillFrom(ctx, source, d.Copy.Copy(), cmp.Or(d.head, d.Virtual))
+	return append(steps, filling...), err
 }
 
 // acquireSources acquires the source volumes and their chains, and plans the disks again under these locks.
@@ -113,10 +127,7 @@ func (k guestClone) acquireSources(ctx context.Context, w activation.Work, p pla
 	if _, err := k.planDisks(ctx, &now, src.Domain); err != nil {
 		return nil, err
 	}
-	if !slices.EqualFunc(p.Disks, now.Disks, func(a, b disk) bool {
-		return a.ClonedDisk == b.ClonedDisk && a.Virtual == b.Virtual && a.Copy.CopyArgs == b.Copy.CopyArgs &&
-			a.Copy.SourceID == b.Copy.SourceID && slices.Equal(a.Copy.Tags, b.Copy.Tags)
-	}) {
+	if !slices.EqualFunc(p.Disks, now.Disks, isSameCopy) {
 		return nil, changed("a disk of guest " + p.Guest)
 	}
 	for _, d := range now.Disks {
@@ -125,6 +136,12 @@ func (k guestClone) acquireSources(ctx context.Context, w activation.Work, p pla
 		}
 	}
 	return now.Disks, nil
+}
+
+func isSameCopy(a, b disk) bool {
+	hasSameSource := a.Copy.SourceID == b.Copy.SourceID && a.Copy.CopyArgs == b.Copy.CopyArgs
+	hasSameResult := a.ClonedDisk == b.ClonedDisk && a.Virtual == b.Virtual && slices.Equal(a.Copy.Tags, b.Copy.Tags)
+	return hasSameSource && hasSameResult
 }
 
 func (k guestClone) Result(_ context.Context, c command.Command, p plan) any {

@@ -6,6 +6,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/produce"
 	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
@@ -53,39 +54,42 @@ func (k guestClone) writeChangedSeed(ctx context.Context, p plan, d disk) (err e
 
 // reidentify gives the copy of a cloud-init seed the clone's instance ID and host name, so that cloud-init treats the
 // clone as a new machine.
-func (k guestClone) reidentify(ctx context.Context, p plan, d disk) (note string, err error) {
+func (k guestClone) reidentify(ctx context.Context, p plan, d disk) (notes produce.Notes, err error) {
 	device := k.Resolver.Root + deps.Device(d.To)
 	if d.Reseed && p.Seed == nil {
 		content, err := k.readSeed(ctx, d.From)
 		if err != nil {
-			return "", err
+			return nil, err
 		}
 		if err := seed.Write(ctx, device, content); err != nil {
-			return "", err
+			return nil, err
 		}
 	}
 	var hadAddresses bool
 	if !p.SetsAddresses() && p.NetworkConfig == "" {
 		hadAddresses, err = seed.DropAddresses(ctx, device)
 		if err != nil {
-			return "", err
+			return nil, err
 		}
 	}
 	found, err := seed.Reidentify(ctx, device, seed.Identity{UUID: p.UUID, Name: p.Name})
 	if !found {
 		api.Warn(ctx, api.WarnOther, "", "%s no longer contains the cloud-init seed, so the clone keeps the instance ID of %s", d.Target, p.Guest)
-		return "", err
+		return nil, err
 	}
-	const renewed = "; cloud-init gets a new instance ID and host name"
+
+	const renewed = "cloud-init gets a new instance ID and host name"
 	switch {
 	case d.isNewSeed():
-		return "", nil
 	case hadAddresses:
-		return renewed + "; it uses DHCP in place of the addresses of " + p.Guest, nil
+		notes.Add(renewed)
+		notes.Add("it uses DHCP in place of the addresses of %s", p.Guest)
 	case p.Seed != nil:
-		return renewed, nil
+		notes.Add(renewed)
+	default:
+		notes.Add(renewed + ", with the same user-data and network configuration")
 	}
-	return renewed + ", with the same user-data and network configuration", nil
+	return notes, nil
 }
 
 // readSeed reads a seed without a lock.

@@ -40,7 +40,7 @@ func (k guestClone) readSnapshot(ctx context.Context, guest, name string) (sourc
 			for _, layer := range tree.Chain(snap.Disks[d.Target]) {
 				chains[d.Target] = append(chains[d.Target], layer.Image)
 			}
-		case !d.Drive() || d.Role != model.RoleWritable:
+		case !d.Drive() || d.Role != model.RoleWritable: // it stays as it is
 		case d.Serial == seed.Serial && presentSeed(present) != "":
 			chains[d.Target] = []api.Image{{Path: presentSeed(present), Format: deps.FormatRaw}}
 		default:

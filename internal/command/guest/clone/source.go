@@ -49,10 +49,12 @@ func (k guestClone) readSource(ctx context.Context, a api.CloneArgs) (s source, 
 	if err := checkShutOff(name, k.Host, running, dom.Saved); err != nil {
 		return s, err
 	}
-	if s.xml, err = k.Local().Document(dom.Name); err != nil {
+	s.xml, err = k.Local().Document(dom.Name)
+	if err != nil {
 		return s, err
 	}
-	if s.Domain, err = domain.Parse(s.xml); err != nil {
+	s.Domain, err = domain.Parse(s.xml)
+	if err != nil {
 		return s, deps.Undetermined("cannot read the definition of guest %s on %s: %v", name, k.Host, err)
 	}
 	return s, nil
@@ -61,10 +63,13 @@ func (k guestClone) readSource(ctx context.Context, a api.CloneArgs) (s source, 
 // plannedSource is readSource for an accepted command.
 func (k guestClone) plannedSource(ctx context.Context, p plan) (source, error) {
 	s, err := k.readSource(ctx, p.CloneArgs)
-	if err == nil && s.digest() != p.Digest {
-		err = changed("the definition of guest " + p.Guest)
+	if err != nil {
+		return s, err
 	}
-	return s, err
+	if s.digest() != p.Digest {
+		return s, changed("the definition of guest " + p.Guest)
+	}
+	return s, nil
 }
 
 func changed(what string) error {
@@ -77,7 +82,8 @@ func checkShutOff(guest, host string, running, saved bool) error {
 		return deps.InUse("guest %s is running on %s; shut it down before you clone it, or take a snapshot with %s and add --snapshot NAME",
 			guest, host, api.Advise("virtlvm snapshot create %s NAME", guest))
 	case saved:
-		return deps.InUse("guest %s has a managed-save image on %s, so its disks are not consistent; start it and shut it down before you clone it", guest, host)
+		return deps.InUse("guest %s has a managed-save image on %s, so its disks are not consistent; "+
+			"start it and shut it down before you clone it", guest, host)
 	}
 	return nil
 }
@@ -85,33 +91,43 @@ func checkShutOff(guest, host string, running, saved bool) error {
 // checkHosts verifies on all live hosts that this host has the current copy of the source, that it is shut off, and that
 // no guest has the new name. It reports a silent host that it must wait for, as api.KindUnknown, only if no other host objects.
 func (k guestClone) checkHosts(ctx context.Context, p plan) (lookup.Guest, error) {
-	if p.Snapshot == "" {
-		if err := k.Registry.States().Fetch(ctx, p.Guest); err != nil {
-			return lookup.Guest{}, err
+	if p.Snapshot != "" { // a snapshot is the same on every host, and whatever its guest does
+		g, err := k.Lookup().Resolve(ctx, p.Guest)
+		if err != nil {
+			return g, err
 		}
+		return g, k.checkName(ctx, p)
+	}
+
+	if err := k.Registry.States().Fetch(ctx, p.Guest); err != nil {
+		return lookup.Guest{}, err
 	}
 	g, err := k.Lookup().Resolve(ctx, p.Guest)
-	if err == nil && p.Snapshot == "" { // a snapshot is the same on every host, and whatever its guest does
-		err = cmp.Or(checkShutOff(p.Guest, cmp.Or(g.SavedOn, g.Host), g.Running(), g.SavedOn != ""), g.CheckCurrent())
-	}
 	if err != nil {
 		return g, err
 	}
-	clone, err := k.Lookup().Identify(ctx, lookup.Query{Name: p.Name, UUID: p.UUID})
-	if api.KindOf(err) == api.KindNotFound {
-		err = nil
-	}
-	if err != nil {
+	if err := checkShutOff(p.Guest, cmp.Or(g.SavedOn, g.Host), g.Running(), g.SavedOn != ""); err != nil {
 		return g, err
 	}
-	judge := deps.SilenceOf(k.Deps)
-	if err := judge.CheckName(ctx, clone, p.Name, p.UUID); err != nil || p.Snapshot != "" {
+	if err := g.CheckCurrent(); err != nil {
 		return g, err
 	}
-	if err := judge.CheckGuest(ctx, g); err != nil {
+	if err := k.checkName(ctx, p); err != nil {
+		return g, err
+	}
+	if err := deps.SilenceOf(k.Deps).CheckGuest(ctx, g); err != nil {
 		return g, deps.Undetermined("cannot clone guest %s: %v", p.Guest, err)
 	}
 	return g, nil
+}
+
+// checkName verifies that no other guest has the name of the clone.
+func (k guestClone) checkName(ctx context.Context, p plan) error {
+	clone, err := k.Lookup().Identify(ctx, lookup.Query{Name: p.Name, UUID: p.UUID})
+	if err != nil && api.KindOf(err) != api.KindNotFound {
+		return err
+	}
+	return deps.SilenceOf(k.Deps).CheckName(ctx, clone, p.Name, p.UUID)
 }
 
 // definition returns the XML of the new guest.

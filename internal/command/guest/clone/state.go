@@ -77,14 +77,17 @@ func (k guestClone) readState(src source, f stateFile) (gueststate.Item, error) 
 
 func (k guestClone) copyState(src source, f stateFile, key string) error {
 	item, err := k.readState(src, f)
-	if err == nil && item.Digest != f.Digest {
-		err = changed(f.From)
-	}
-	if err == nil {
-		err = k.checkUnused(f.To, f.Digest)
-	}
-	if err != nil || !item.Exists() {
+	if err != nil {
 		return err
+	}
+	if item.Digest != f.Digest {
+		return changed(f.From)
+	}
+	if err := k.checkUnused(f.To, f.Digest); err != nil {
+		return err
+	}
+	if !item.Exists() {
+		return nil
 	}
 	return gueststate.Restore(k.Resolver.Root+f.To, item, key)
 }

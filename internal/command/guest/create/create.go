@@ -25,6 +25,9 @@ import (
 // defaultSize is the size of an empty system disk, in bytes, unless it is specified.
 const defaultSize = 20 << 30
 
+// cdBus is the bus of the drives for installation media.
+const cdBus = "sata"
+
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
@@ -35,34 +38,26 @@ func Types(d deps.Deps) []deps.Type {
 	}
 }
 
-// guestCreate implements guest.create.
+// guestCreate implements guest.create. It runs on the host that was asked, because a path is meaningful only there.
 type guestCreate struct{ provision.Base }
 
-// Place implements produce.Producer. A path is meaningful only on the host that was asked.
-func (guestCreate) Place(context.Context, api.GuestCreateArgs) (string, error) { return "", nil }
+func (guestCreate) Unplanned(a api.GuestCreateArgs) provision.Plan {
+	return provision.Plan{Name: a.Name}
+}
 
 func (k guestCreate) Plan(ctx context.Context, a api.GuestCreateArgs) (command.Plan, error) {
+	if err := checkCreateArgs(a); err != nil {
+		return command.Plan{}, err
+	}
 	cloudInit, err := provision.PlanSeed(ctx, a.SSHKeys, a.UserData, a.NetworkConfig, a.Addressing)
-	if err = cmp.Or(checkCreateArgs(a), err); err != nil {
+	if err != nil {
 		return command.Plan{}, err
 	}
-	if isVolume(a.Image) {
-		vg, _, err := deps.SplitName(a.Image)
-		if a.VG = cmp.Or(a.VG, vg); err != nil {
-			return command.Plan{}, err
-		}
-	}
-	s := provision.Spec{
-		Name: a.Name, VG: a.VG, Memory: cmp.Or(a.Memory, provision.DefaultMemory), CPUs: cmp.Or(a.CPUs, 1),
-		UEFI: a.UEFI, TPM: a.TPM, HA: a.HA, Start: a.Start,
-		CPU: a.CPU, Machine: a.Machine,
-	}
-	if a.OS == provision.OSWindows { // the requirements of Windows 11
-		s.Windows, s.UEFI, s.SecureBoot, s.TPM, s.Memory, s.CPUs = true, true, true, true, cmp.Or(a.Memory, 4<<30), cmp.Or(a.CPUs, 2)
-	}
-	if s.Tags, err = provision.GuestTags(a.Tags); err != nil {
+	s, err := specOf(a)
+	if err != nil {
 		return command.Plan{}, err
 	}
+
 	d, err := k.NewDraft(ctx, s)
 	if err != nil {
 		return command.Plan{}, err
@@ -73,26 +68,65 @@ func (k guestCreate) Plan(ctx context.Context, a api.GuestCreateArgs) (command.P
 	if err := d.SetLimits(a.LimitChange); err != nil {
 		return command.Plan{}, err
 	}
-	d.AddSpareDrive()
-	err = addInterfaces(d, a)
-	if err == nil && a.SetsAddresses() {
-		err = k.planAddresses(ctx, d, cloudInit, a.Addressing)
-	}
-	if err == nil {
-		err = k.addSystemDisk(ctx, d, a)
-	}
-	for _, medium := range []string{a.CDROM, a.Drivers} {
-		if err == nil && medium != "" {
-			err = k.addCDROM(ctx, d, medium, a.Bandwidth)
-		}
-	}
-	if err == nil && cloudInit != nil {
-		err = k.addSeed(ctx, d, cloudInit)
-	}
-	if err != nil {
+	if err := k.addDevices(ctx, d, a, cloudInit); err != nil {
 		return command.Plan{}, err
 	}
 	return k.CompletePlan(ctx, d)
+}
+
+// specOf returns the guest that the arguments ask for, without its devices.
+func specOf(a api.GuestCreateArgs) (s provision.Spec, err error) {
+	s = provision.Spec{
+		Name: a.Name, VG: a.VG, Memory: cmp.Or(a.Memory, provision.DefaultMemory), CPUs: cmp.Or(a.CPUs, 1),
+		UEFI: a.UEFI, TPM: a.TPM, HA: a.HA, Start: a.Start,
+		CPU: a.CPU, Machine: a.Machine,
+	}
+	if isVolume(a.Image) {
+		vg, _, err := deps.SplitName(a.Image)
+		if err != nil {
+			return s, err
+		}
+		s.VG = cmp.Or(a.VG, vg)
+	}
+	if a.OS == provision.OSWindows { // the requirements of Windows 11
+		s.Windows = true
+		s.UEFI = true
+		s.SecureBoot = true
+		s.TPM = true
+		s.Memory = cmp.Or(a.Memory, 4<<30)
+		s.CPUs = cmp.Or(a.CPUs, 2)
+	}
+	s.Tags, err = provision.GuestTags(a.Tags)
+	return s, err
+}
+
+// addDevices adds the interfaces and drives. cloudInit is nil for a guest without a seed.
+func (k guestCreate) addDevices(ctx context.Context, d *provision.Draft, a api.GuestCreateArgs, cloudInit *provision.SeedPlan) error {
+	d.AddSpareDrive()
+	if err := addInterfaces(d, a); err != nil {
+		return err
+	}
+	if a.SetsAddresses() {
+		if err := k.planAddresses(ctx, d, cloudInit, a.Addressing); err != nil {
+			return err
+		}
+	}
+
+	if err := k.addSystemDisk(ctx, d, a); err != nil {
+		return err
+	}
+	for _, medium := range []string{a.CDROM, a.Drivers} {
+		if medium == "" {
+			continue
+		}
+		if err := k.addCDROM(ctx, d, medium, a.Bandwidth); err != nil {
+			return err
+		}
+	}
+	if cloudInit == nil {
+		return nil
+	}
+	return k.addSeed(ctx, d, cloudInit)
 }
 
 // lacksVirtio reports whether the guest's installer would have no driver for a virtio device.
@@ -103,27 +137,29 @@ func lacksVirtio(a api.GuestCreateArgs) bool {
 func isVolume(source string) bool { return source != "" && !filepath.IsAbs(source) }
 
 func checkCreateArgs(a api.GuestCreateArgs) error {
+	isTooSmall := a.Size != 0 && a.Size < deps.Mebibyte
 	switch {
 	case a.Image == "" && a.CDROM == "" && !a.PXE:
 		return deps.BadRequest("specify the content of the disk with --image, or an installation medium with --cdrom, or --pxe")
 	case a.Linked && !isVolume(a.Image):
-		return deps.BadRequest("--linked requires a template as --image; " +
-			"create one with 'virtlvm volume import FILE VG/LV' and 'virtlvm volume template VG/LV'")
+		return deps.BadRequest("--linked requires a template as --image; create one with %s and %s",
+			api.Advise("virtlvm volume import FILE VG/LV"), api.Advise("virtlvm volume template VG/LV"))
 	case !isVolume(a.Image) && strings.EqualFold(filepath.Ext(a.Image), ".iso"):
 		return deps.BadRequest("%s is an installation medium; specify it with --cdrom", a.Image)
 	case !isVolume(a.Image) && slices.Contains([]string{".ova", ".ovf", ".vmx"}, strings.ToLower(filepath.Ext(a.Image))):
 		return deps.BadRequest("%s describes a whole guest; use %s", a.Image, api.Advise("virtlvm guest import %s", a.Image))
-	case a.Size != 0 && a.Size < deps.Mebibyte, a.Size > deps.MaxSize:
+	case isTooSmall || a.Size > deps.MaxSize:
 		return deps.BadRequest("invalid disk size of %s; specify at least 1 MiB, with a unit such as 20G", api.FormatSize(a.Size))
 	}
 	return cmp.Or(provision.CheckNetworks(a.Networks), deps.CheckBandwidth(a.Bandwidth), provision.CheckOS(a.OS))
 }
 
 func addInterfaces(d *provision.Draft, a api.GuestCreateArgs) error {
-	networks, model := a.Networks, "virtio"
+	model := "virtio"
 	if lacksVirtio(a) {
 		model = "e1000e"
 	}
+	networks := a.Networks
 	if len(networks) == 0 {
 		networks = []string{""}
 	}
@@ -135,18 +171,24 @@ func addInterfaces(d *provision.Draft, a api.GuestCreateArgs) error {
 			return err
 		}
 	}
-	if all := d.Domain.Devices.Interfaces; a.PXE && len(all) == 0 {
-		return deps.BadRequest("--pxe requires a network")
-	} else if a.PXE {
-		all[0].Boot = &libvirtxml.DomainDeviceBoot{Order: 3}
+	if !a.PXE {
+		return nil
 	}
+
+	all := d.Domain.Devices.Interfaces
+	if len(all) == 0 {
+		return deps.BadRequest("--pxe requires a network")
+	}
+	all[0].Boot = &libvirtxml.DomainDeviceBoot{Order: 3}
 	return nil
 }
 
 func (k guestCreate) addSystemDisk(ctx context.Context, d *provision.Draft, a api.GuestCreateArgs) error {
-	target, bus := "vda", "virtio"
+	target := "vda"
+	bus := "virtio"
 	if lacksVirtio(a) {
-		target, bus = "sda", "sata"
+		target = "sda"
+		bus = "sata"
 		d.Warnings = append(d.Warnings,
 			"without a second --cdrom with the virtio drivers, the guest has a SATA disk and an emulated network card, which are slower")
 	}
@@ -155,8 +197,8 @@ func (k guestCreate) addSystemDisk(ctx context.Context, d *provision.Draft, a ap
 		return err
 	}
 	if p.Encrypted {
-		return deps.Unsupported("%s is encrypted; copy it with %s, and attach it with 'virtlvm guest attach GUEST VG/LV --secret UUID'",
-			a.Image, api.Advise("virtlvm volume import %s VG/LV", a.Image))
+		return deps.Unsupported("%s is encrypted; copy it with %s, and attach it with %s",
+			a.Image, api.Advise("virtlvm volume import %s VG/LV", a.Image), api.Advise("virtlvm guest attach GUEST VG/LV --secret UUID"))
 	}
 	p.Bandwidth = a.Bandwidth
 	d.AddDisk(provision.Disk{Target: target, Plan: p}, bus).Boot = &libvirtxml.DomainDeviceBoot{Order: 1}
@@ -181,49 +223,67 @@ func (k guestCreate) planSystemDisk(ctx context.Context, a api.GuestCreateArgs, 
 
 // addCDROM adds a medium. The guest boots from the first as long as its disk is not bootable. A file is copied
 // to the shared storage.
-func (k guestCreate) addCDROM(ctx context.Context, d *provision.Draft, medium string, bandwidth int64) error {
-	const bus = "sata"
-	drives, target := d.Domain.Devices.Disks, d.FreeTarget(bus)
-	var x *libvirtxml.DomainDisk
+func (k guestCreate) addCDROM(ctx context.Context, d *provision.Draft, medium string, bandwidth int64) (err error) {
+	isFirst := len(d.Domain.Devices.Disks) == 1
+	var drive *libvirtxml.DomainDisk
 	if isVolume(medium) {
-		v, err := k.Engine.Lookup(ctx, medium)
-		if err != nil {
-			return err
-		}
-		content, err := k.Describe(ctx, v, "", storage.Copy)
-		if err == nil {
-			err = deps.CheckCurrent(v)
-		}
-		if err == nil {
-			err = k.UnlessRetained(ctx, v, k.Readable(ctx, v, true))
-		}
-		if err != nil {
-			return err
-		}
-		chain, err := k.Admit(ctx, content.Layers(), 1)
-		if err != nil {
-			return err
-		}
-		if use, isWritten := content.Rival(d.UUID, true); isWritten {
-			return deps.InUse("%s %s, which could not run beside the new guest; use a copy, or first run %s",
-				v.Name(), storage.Describe(use), api.Advise("virtlvm guest detach %s %s", use.Guest, use.Target))
-		}
-		x = d.AddDrive(target, bus, v.Name(), content.Image.Format)
-		x.BackingStore, d.Medium, d.OtherMedium = rpc.BackingStore(chain), deps.VolumeTarget(v, true), d.Medium
+		drive, err = k.addMediumOnVolume(ctx, d, medium)
 	} else {
-		p, err := k.Ingest().File(ctx, api.ImportArgs{
-			Source: medium, Volume: k.NewDiskName(ctx, d.VG, d.Name, target), ToFormat: deps.FormatRaw, Bandwidth: bandwidth,
-		}, 0)
-		if err != nil {
-			return err
-		}
-		p.Tags = append(p.Tags, model.TagMedium, model.TagGuest+d.UUID)
-		x = d.AddDisk(provision.Disk{Target: target, Plan: p}, bus)
+		drive, err = k.addCopiedMedium(ctx, d, medium, bandwidth)
 	}
-	x.Device, x.ReadOnly = "cdrom", &libvirtxml.DomainDiskReadOnly{}
-	if len(drives) == 1 {
-		x.Boot = &libvirtxml.DomainDeviceBoot{Order: 2}
+	if err != nil {
+		return err
 	}
-	x.Source.StartupPolicy = "optional" // backups omit the medium, and a restored guest must start without it
+
+	drive.Device = "cdrom"
+	drive.ReadOnly = &libvirtxml.DomainDiskReadOnly{}
+	if isFirst {
+		drive.Boot = &libvirtxml.DomainDeviceBoot{Order: 2}
+	}
+	drive.Source.StartupPolicy = "optional" // backups omit the medium, and a restored guest must start without it
 	return nil
+}
+
+func (k guestCreate) addMediumOnVolume(ctx context.Context, d *provision.Draft, name string) (*libvirtxml.DomainDisk, error) {
+	v, err := k.Engine.Lookup(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	content, err := k.Describe(ctx, v, "", storage.Copy)
+	if err != nil {
+		return nil, err
+	}
+	if err := deps.CheckCurrent(v); err != nil {
+		return nil, err
+	}
+	if err := k.UnlessRetained(ctx, v, k.Readable(ctx, v, true)); err != nil {
+		return nil, err
+	}
+	chain, err := k.Admit(ctx, content.Layers(), 1)
+	if err != nil {
+		return nil, err
+	}
+	if use, isWritten := content.Rival(d.UUID, true); isWritten {
+		return nil, deps.InUse("%s %s, which could not run beside the new guest; use a copy, or first run %s",
+			v.Name(), storage.Describe(use), api.Advise("virtlvm guest detach %s %s", use.Guest, use.Target))
+	}
+
+	drive := d.AddDrive(d.FreeTarget(cdBus), cdBus, v.Name(), content.Image.Format)
+	drive.BackingStore = rpc.BackingStore(chain)
+	d.OtherMedium = d.Medium
+	d.Medium = deps.VolumeTarget(v, true)
+	return drive, nil
+}
+
+func (k guestCreate) addCopiedMedium(
+	ctx context.Context, d *provision.Draft, file string, bandwidth int64,
+) (*libvirtxml.DomainDisk, error) {
+	target := d.FreeTarget(cdBus)
+	args := api.ImportArgs{Source: file, Volume: k.NewDiskName(ctx, d.VG, d.Name, target), ToFormat: deps.FormatRaw, Bandwidth: bandwidth}
+	p, err := k.Ingest().File(ctx, args, 0)
+	if err != nil {
+		return nil, err
+	}
+	p.Tags = append(p.Tags, model.TagMedium, model.TagGuest+d.UUID)
+	return d.AddDisk(provision.Disk{Target: target, Plan: p}, cdBus), nil
 }

@@ -44,7 +44,12 @@ const (
 
 // prefersI440FX is true for a guest that has it, unless Secure Boot needs Q35. With a BIOS, it is also closest to the chipset of
 // VMware and VirtualBox, and has IDE.
-func prefersI440FX(g appliance.Guest) bool { return !g.Q35 && (!g.UEFI || g.I440FX && !g.SecureBoot) }
+func prefersI440FX(g appliance.Guest) bool {
+	if g.Q35 {
+		return false
+	}
+	return !g.UEFI || (g.I440FX && !g.SecureBoot)
+}
 
 // optionalDevices returns the devices of a source that some builds of QEMU lack.
 func optionalDevices(g appliance.Guest) (devices []string) {
@@ -80,8 +85,10 @@ func (h *hardware) converted() bool { return h.Import.Conversion != nil }
 
 // noteChipset names a chipset that differs from the source's.
 func (h *hardware) noteChipset() {
+	g := h.source
+	q35 := platform.Family(h.Domain.OS.Type.Machine) == platform.Q35
 	var change string
-	switch g, q35 := h.source, platform.Family(h.Domain.OS.Type.Machine) == platform.Q35; {
+	switch {
 	case q35 == g.Q35:
 		return
 	case !q35:
@@ -99,7 +106,8 @@ func (h *hardware) noteChipset() {
 func (h *hardware) setProcessorAndClock() {
 	g := h.source
 	h.Domain.CPU.Topology = &libvirtxml.DomainCPUTopology{Sockets: g.CPUs / g.Cores / g.Threads, Cores: g.Cores, Threads: g.Threads}
-	if h.Domain.Clock.Offset = "utc"; g.LocalTime {
+	h.Domain.Clock.Offset = "utc"
+	if g.LocalTime {
 		h.Domain.Clock.Offset = "localtime"
 	}
 }
@@ -112,10 +120,11 @@ func (h *hardware) addInterfaces(networks map[string]string) error {
 			continue
 		}
 		model := nic.Model
+		isKnown := slices.Contains(provision.CommonNICs, model) || slices.Contains(optionalNICs, model)
 		switch {
 		case h.converted():
 			model = "virtio"
-		case !slices.Contains(provision.CommonNICs, model) && !slices.Contains(optionalNICs, model) || slices.Contains(h.lacking, model):
+		case !isKnown || slices.Contains(h.lacking, model):
 			model = fallbackNIC
 			if nic.Model != "" {
 				h.Import.Replaced = append(h.Import.Replaced, fmt.Sprintf("interface %d is %s instead of %s", i+1, model, nic.Model))
@@ -149,14 +158,17 @@ func (h *hardware) addInterfaces(networks map[string]string) error {
 func (h *hardware) controller(d appliance.Disk) appliance.Controller {
 	e, emulated := emulations[d.Controller]
 	hasIDE := platform.Family(h.Domain.OS.Type.Machine) == platform.I440FX && h.disksNamed("hd") < ideDrives
+	isBootable := !h.source.UEFI && !slices.Contains(h.lacking, e.device)
+	isAvailable := emulated && (e.device == "" || isBootable)
+	suitsIDE := !h.source.HasSATA && d.Controller != appliance.NVMe && len(h.source.Disks) <= ideDrives
 	switch {
 	case h.converted():
 		return appliance.Virtio
 	case d.Controller == appliance.IDE && hasIDE:
 		return appliance.IDE
-	case d.Controller != appliance.IDE && emulated && (e.device == "" || !h.source.UEFI && !slices.Contains(h.lacking, e.device)):
+	case d.Controller != appliance.IDE && isAvailable:
 		return d.Controller
-	case hasIDE && !h.source.HasSATA && d.Controller != appliance.NVMe && len(h.source.Disks) <= ideDrives:
+	case hasIDE && suitsIDE:
 		return appliance.IDE
 	}
 	return appliance.SATA
@@ -189,7 +201,8 @@ func (h *hardware) nextTarget(c appliance.Controller) string {
 
 // attach adds the volume for the source's disk with an index.
 func (h *hardware) attach(v provision.Disk, c appliance.Controller, index int) {
-	from, e := h.source.Disks[index], emulations[c]
+	from := h.source.Disks[index]
+	e := emulations[c]
 	if c != from.Controller && !h.converted() {
 		h.Import.Replaced = append(h.Import.Replaced, fmt.Sprintf("%s is on %s instead of %s", v.Target, c, from.Controller))
 	}
@@ -198,7 +211,8 @@ func (h *hardware) attach(v provision.Disk, c appliance.Controller, index int) {
 	}
 	x := h.AddDisk(v, e.bus)
 	order := index + 1
-	switch first := slices.IndexFunc(h.source.Disks, func(d appliance.Disk) bool { return d.Boot }); {
+	first := slices.IndexFunc(h.source.Disks, func(d appliance.Disk) bool { return d.Boot })
+	switch {
 	case index == first:
 		order = 1
 	case index < first:
@@ -208,7 +222,8 @@ func (h *hardware) attach(v provision.Disk, c appliance.Controller, index int) {
 	if from.Serial != "" && c != from.Controller && e.bus != emulations[from.Controller].bus {
 		h.Import.Replaced = append(h.Import.Replaced, v.Target+" is on another bus, so its name in /dev/disk/by-id may change")
 	}
-	if x.Serial = from.Serial; from.ReadOnly && (e.bus == "ide" || e.bus == "sata") {
+	x.Serial = from.Serial
+	if from.ReadOnly && (e.bus == "ide" || e.bus == "sata") {
 		h.Import.Dropped = append(h.Import.Dropped, "the write protection of "+v.Target)
 	} else if from.ReadOnly {
 		x.ReadOnly = &libvirtxml.DomainDiskReadOnly{}
@@ -223,10 +238,13 @@ func (h *hardware) attach(v provision.Disk, c appliance.Controller, index int) {
 func (h *hardware) scsiAddress(model string) *libvirtxml.DomainAddressDrive {
 	i := slices.IndexFunc(h.scsi, func(c scsiController) bool { return c.model == model && c.disks < scsiTargets })
 	if i < 0 {
-		i, h.scsi = len(h.scsi), append(h.scsi, scsiController{model: model})
+		i = len(h.scsi)
+		h.scsi = append(h.scsi, scsiController{model: model})
 	}
-	index, target := uint(i), h.scsi[i].disks
-	if h.scsi[i].disks++; target == 0 {
+	index := uint(i)
+	target := h.scsi[i].disks
+	h.scsi[i].disks++
+	if target == 0 {
 		h.Domain.Devices.Controllers = append(h.Domain.Devices.Controllers,
 			libvirtxml.DomainController{Type: "scsi", Index: &index, Model: model})
 	}

@@ -35,11 +35,14 @@ func Types(d deps.Deps) []deps.Type {
 	}
 }
 
-// guestImport implements guest.import.
+// guestImport implements guest.import. It runs on the host that was asked, because a path is meaningful only there.
 type guestImport struct{ provision.Base }
 
-// Place implements produce.Producer. A path is meaningful only on the host that was asked.
-func (guestImport) Place(context.Context, api.GuestImportArgs) (string, error) { return "", nil }
+var _ produce.Publisher[provision.Plan] = guestImport{}
+
+func (guestImport) Unplanned(a api.GuestImportArgs) provision.Plan {
+	return provision.Plan{Name: a.Name}
+}
 
 func (k guestImport) Plan(ctx context.Context, a api.GuestImportArgs) (command.Plan, error) {
 	d, err := k.draft(ctx, a)
@@ -50,7 +53,8 @@ func (k guestImport) Plan(ctx context.Context, a api.GuestImportArgs) (command.P
 	if a.KeepUUID {
 		out.Targets = append(out.Targets, deps.GuestTarget("uuid "+d.UUID, d.Name))
 	}
-	out.Backend, out.Notes = true, slices.Concat(d.Import.Changes(), d.Moved, sourceNotes(d.Plan), out.Notes)
+	out.Backend = true
+	out.Notes = slices.Concat(d.Import.Changes(), d.Moved, sourceNotes(d.Plan), out.Notes)
 	return out, err
 }
 
@@ -76,11 +80,14 @@ func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*provisi
 		}
 	}
 	name, err := guestName(a, g)
-	if err == nil && a.KeepUUID {
-		p.KeptUUID, err = g.UUID, k.CheckUUID(ctx, g.UUID, "")
-	}
 	if err != nil {
 		return nil, err
+	}
+	if a.KeepUUID {
+		if err := k.CheckUUID(ctx, g.UUID, ""); err != nil {
+			return nil, err
+		}
+		p.KeptUUID = g.UUID
 	}
 	tags, err := provision.GuestTags(a.Tags)
 	if err != nil {
@@ -89,43 +96,51 @@ func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*provisi
 	d, err := k.NewDraft(ctx, provision.Spec{
 		Name: name, VG: a.VG, CPU: a.CPU, Machine: a.Machine, Legacy: prefersI440FX(g), Memory: g.Memory, CPUs: g.CPUs,
 		UEFI: g.UEFI, SecureBoot: g.SecureBoot, TPM: g.TPM, HA: a.HA, Start: a.Start || a.StartNow,
-		Windows: a.OS == provision.OSWindows || a.OS == "" && g.Windows, UUID: p.KeptUUID, Tags: tags,
+		Windows: a.OS == provision.OSWindows || (a.OS == "" && g.Windows), UUID: p.KeptUUID, Tags: tags,
 	})
 	if err != nil {
 		return nil, err
 	}
-	p.Descriptor, p.Digests, p.Dropped, p.Protect = g.Descriptor, g.Digests, g.Dropped, g.Protected
+	p.Descriptor = g.Descriptor
+	p.Digests = g.Digests
+	p.Dropped = g.Dropped
+	p.Protect = g.Protected
 	if a.Name == "" && derive.SimplifyName(g.Name) != g.Name {
 		p.Replaced = append(p.Replaced,
 			fmt.Sprintf("the name %q became %q, because AppArmor does not allow some of its characters", g.Name, name))
 	}
 	d.Import = p
+	return d, k.addDevices(ctx, d, a, g)
+}
+
+// addDevices gives a draft the firmware state, interfaces and disks of its source.
+func (k guestImport) addDevices(ctx context.Context, d *provision.Draft, a api.GuestImportArgs, g appliance.Guest) error {
 	networks, err := d.MapNetworks(g.NICs, a.Networks)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	lacking, err := k.InspectHosts(ctx, d.Names, provision.HostQuery{UUID: d.UUID, Devices: optionalDevices(g)})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	hw := hardware{Draft: d, source: g, lacking: lacking}
 	if err := k.keepVariables(ctx, &hw); err != nil {
-		return nil, err
+		return err
 	}
 	hw.setProcessorAndClock()
 	hw.setIdentity()
 	if err := hw.addInterfaces(networks); err != nil {
-		return nil, err
+		return err
 	}
 	for i, from := range g.Disks {
 		model := hw.controller(from)
 		if err := hw.checkSectors(i, model); err != nil {
-			return nil, err
+			return err
 		}
 		target := hw.nextTarget(model)
 		p, err := k.planDisk(ctx, from, k.NewDiskName(ctx, d.VG, d.Name, target), a)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		hw.attach(provision.Disk{Target: target, Plan: p, Packed: from.Packed}, model, i)
 	}
@@ -135,7 +150,7 @@ func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*provisi
 	if a.Convert {
 		d.Import.Conversion.Domain, err = conversionDomain(d.Disks, g)
 	}
-	return d, err
+	return err
 }
 
 // read describes a source that the caller may read.
@@ -146,7 +161,8 @@ func (k guestImport) read(ctx context.Context, a api.GuestImportArgs) (appliance
 	}
 	r := appliance.Reader{Files: k.Files, Stat: k.UserFiles().StatSource, Storages: map[string]string{}}
 	for _, mapping := range a.Storages {
-		switch name, dir, _ := strings.Cut(mapping, "="); {
+		name, dir, _ := strings.Cut(mapping, "=")
+		switch {
 		case !command.ByRoot(ctx):
 			return appliance.Guest{}, deps.RootOnly("specify --storage")
 		case name == "" || !filepath.IsAbs(dir) || r.Storages[name] != "":
@@ -209,18 +225,19 @@ func (k guestImport) planDisk(ctx context.Context, from appliance.Disk, volume s
 
 func (k guestImport) Product(c command.Command, p provision.Plan) produce.Product {
 	out := k.Base.Product(c, p)
-	out.Action, out.NoJob = "import guest "+p.Name, false
+	out.Action = "import guest " + p.Name
+	out.NoJob = false
 	if p.Import.Conversion != nil {
-		out.Success += "; virt-v2v installed virtio drivers"
+		out.Notes.Add("virt-v2v installed virtio drivers")
 	}
 	for _, replaced := range p.Import.Replaced {
-		out.Success += "; " + replaced
+		out.Notes.Add("%s", replaced)
 	}
 	if len(p.Import.Dropped) > 0 {
-		out.Success += "; dropped " + strings.Join(p.Import.Dropped, ", ")
+		out.Notes.Add("dropped %s", strings.Join(p.Import.Dropped, ", "))
 	}
-	for _, note := range sourceNotes(p) {
-		out.Success += "; " + note
+	if needsSource(p) {
+		out.Notes.Add(sourceNote, api.Advise("virtlvm guest show %s", p.Name))
 	}
 	if disks := p.Import.Excluded; len(disks) > 0 {
 		out.Optional = append(out.Optional, command.NewRequest(api.KindBackupExclude, "", api.BackupExcludeArgs{Guest: p.Name, Disks: disks}))
@@ -248,16 +265,24 @@ func (k guestImport) Prepare(ctx context.Context, w activation.Work, p provision
 	return append(steps, converting...), err
 }
 
-// Publish implements produce.Publisher. Another guest may have taken a MAC address during the copy.
-func (k guestImport) Publish(ctx context.Context, w activation.Work, p provision.Plan) (note string, err error) {
-	if len(p.Import.MACs) > 0 {
-		live, _, err := k.Engine.Membership(ctx, p.VG)
-		if err == nil {
-			_, err = k.InspectHosts(ctx, append(live, k.Host), provision.HostQuery{UUID: p.UUID, MACs: p.Import.MACs})
-		}
-		if api.KindOf(err) == api.KindInUse { // as for the name, a host that has failed must not block the command
-			return "", err
-		}
+// Publish implements produce.Publisher.
+func (k guestImport) Publish(ctx context.Context, w activation.Work, p provision.Plan) (produce.Notes, error) {
+	err := k.checkMACs(ctx, p)
+	if api.KindOf(err) == api.KindInUse { // as for the name, a host that has failed must not block the command
+		return nil, err
 	}
 	return k.Base.Publish(ctx, w, p)
+}
+
+// checkMACs verifies that no other guest has taken a MAC address during the copy.
+func (k guestImport) checkMACs(ctx context.Context, p provision.Plan) error {
+	if len(p.Import.MACs) == 0 {
+		return nil
+	}
+	live, _, err := k.Engine.Membership(ctx, p.VG)
+	if err != nil {
+		return err
+	}
+	_, err = k.InspectHosts(ctx, append(live, k.Host), provision.HostQuery{UUID: p.UUID, MACs: p.Import.MACs})
+	return err
 }

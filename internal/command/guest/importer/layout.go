@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -31,7 +32,8 @@ func (h *hardware) checkSectors(index int, c appliance.Controller) error {
 
 // presentAlike gives a disk the sectors, the geometry and the names that it has in the source, as far as its bus has them.
 func (h *hardware) presentAlike(x *libvirtxml.DomainDisk, from appliance.Disk) {
-	layout, bus := from.Layout, x.Target.Bus
+	layout := from.Layout
+	bus := x.Target.Bus
 	if layout.LogicalSector != 0 || layout.PhysicalSector != 0 {
 		x.BlockIO = &libvirtxml.DomainDiskBlockIO{
 			LogicalBlockSize:  uint(layout.LogicalSector),
@@ -57,6 +59,21 @@ func (h *hardware) presentAlike(x *libvirtxml.DomainDisk, from appliance.Disk) {
 	x.Product = kept.Product
 	if kept != from.Names {
 		h.Import.Dropped = append(h.Import.Dropped, "the WWN, vendor or product name of "+x.Target.Dev+", so its name in /dev/disk/by-id changes")
+	}
+}
+
+// setIdentity keeps what identifies the guest to its own software, or says that it does not.
+func (h *hardware) setIdentity() {
+	g := h.source
+	h.Domain.GenID.Value = cmp.Or(g.GenID, h.Domain.GenID.Value)
+	switch {
+	case h.Import.KeptUUID == "" && g.UUID+g.Serial != "":
+		h.Import.Dropped = append(h.Import.Dropped, "the BIOS UUID and serial number (--keep-uuid keeps them)")
+	case g.Serial != "":
+		h.Domain.OS.SMBios = &libvirtxml.DomainSMBios{Mode: "sysinfo"}
+		h.Domain.SysInfo = []libvirtxml.DomainSysInfo{{SMBIOS: &libvirtxml.DomainSysInfoSMBIOS{
+			System: &libvirtxml.DomainSysInfoSystem{Entry: []libvirtxml.DomainSysInfoEntry{{Name: "serial", Value: g.Serial}}},
+		}}}
 	}
 }
 

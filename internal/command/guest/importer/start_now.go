@@ -2,6 +2,7 @@ package importer
 
 import (
 	"context"
+	"fmt"
 	"path/filepath"
 	"slices"
 
@@ -88,13 +89,20 @@ func (k guestImport) checkWatches(ctx context.Context, host string, isDown bool)
 // defers reports whether a disk is copied after the start. A read-only one is not, because its guest has no exclusive lock.
 func defers(a api.GuestImportArgs, disk appliance.Disk) bool { return a.StartNow && !disk.ReadOnly }
 
-// sourceNotes say how long a guest needs its source, if it does.
+// needsSource reports whether the guest runs from its source until its disks are copied.
+func needsSource(p provision.Plan) bool {
+	return slices.ContainsFunc(p.Disks, func(d provision.Disk) bool { return len(d.Below) > 0 })
+}
+
+// sourceNote says how long a guest needs its source. Its argument is the command that shows the guest.
+const sourceNote = "the disks are copied while the guest runs, so keep the source unchanged until %s says that it is no longer needed"
+
+// sourceNotes returns the sourceNote for a plan, if it applies.
 func sourceNotes(p provision.Plan) []string {
-	if !slices.ContainsFunc(p.Disks, func(d provision.Disk) bool { return len(d.Below) > 0 }) {
+	if !needsSource(p) {
 		return nil
 	}
-	return []string{"the disks are copied while the guest runs, so keep the source unchanged until " +
-		api.Advise("virtlvm guest show %s", p.Name) + " says that it is no longer needed"}
+	return []string{fmt.Sprintf(sourceNote, api.Advise("virtlvm guest show %s", p.Name))}
 }
 
 // keepLabels forbids libvirt to change the owner and the label of the files below imported disks.

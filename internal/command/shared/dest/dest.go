@@ -66,12 +66,16 @@ func (t Target) Path() string { return t.image.Name }
 // Fill returns the steps that copy size bytes from a source to the target, and verify them. files are those that the
 // source's name refers to.
 func (t Target) Fill(c qemuimg.Copy, size int64, files ...hostfile.File) []job.Step {
-	c.To.Name, c.To.Direct, c.Create = t.image.Name, t.image.Direct, t.File.Path != ""
+	c.To.Name = t.image.Name
+	c.To.Direct = t.image.Direct
+	c.Create = t.File.Path != ""
+
 	var steps []job.Step
 	switch {
 	case c.Create:
 	case c.To.Format == storage.Qcow2:
-		steps, c.Empty = job.Steps("", c.Format(size)), true // otherwise qemu-img writes tables for all empty space
+		steps = job.Steps("", c.Format(size))
+		c.Empty = true // otherwise qemu-img writes tables for all empty space
 	case t.Volume.Size != size:
 		c.Size = size
 	}

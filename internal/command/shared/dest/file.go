@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/qemuimg"
@@ -31,10 +33,12 @@ func (File) State(context.Context) (State, model.Volume, error) { return Unknown
 
 // Commit implements Dest. It releases the command's holds first: they must not last while a file server is down.
 func (d File) Commit(ctx context.Context) (lost string, err error) {
-	if _, err := deps.ReleaseHolds(ctx, d.Engine, d.Key); err != nil {
+	err = d.Engine.ReleaseHolds(ctx, d.Key)
+	if err != nil && api.KindOf(err) != api.KindInUse { // the engine deactivates an open volume later
 		return "", err
 	}
-	if err = d.Files.Commit(ctx, d.Target, d.Key); err != nil && !deps.OutcomeUnknown(ctx, err) {
+	err = d.Files.Commit(ctx, d.Target, d.Key)
+	if err != nil && !kind.IsOutcomeOpen(ctx, err) {
 		return err.Error(), nil
 	}
 	return "", err

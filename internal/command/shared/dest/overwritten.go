@@ -28,11 +28,9 @@ func (d Overwritten) Create(ctx context.Context, s Spec) (Target, error) {
 	if err != nil {
 		return Target{}, err
 	}
-	if missing := s.Size - v.Size; missing > 0 {
-		if _, free, err := d.Engine.ExtentSize(ctx, v.VG); err != nil || missing > free {
-			return Target{}, cmp.Or(err, d.Sizer().NoRoom(ctx, v.VG, missing, free))
-		}
-		if v, err = d.MakeRoom(ctx, d.Work, v, s.Size); err != nil {
+	if s.Size > v.Size {
+		v, err = d.extend(ctx, v, s.Size)
+		if err != nil {
 			return Target{}, err
 		}
 	}
@@ -41,10 +39,22 @@ func (d Overwritten) Create(ctx context.Context, s Spec) (Target, error) {
 	return VolumeTarget(v), d.Engine.Retag(ctx, d.Work, v, []string{d.incompleteTag()}, erased)
 }
 
+func (d Overwritten) extend(ctx context.Context, v model.Volume, size int64) (model.Volume, error) {
+	_, free, err := d.Engine.ExtentSize(ctx, v.VG)
+	if err != nil {
+		return v, err
+	}
+	if missing := size - v.Size; missing > free {
+		return v, d.Sizer().NoRoom(ctx, v.VG, missing, free)
+	}
+	return d.MakeRoom(ctx, d.Work, v, size)
+}
+
 // State implements Dest. The volume has the same tags before Create as after Commit.
 func (d Overwritten) State(ctx context.Context) (State, model.Volume, error) {
 	v, err := d.Engine.Lookup(ctx, d.Name)
-	if deps.IsNotFound(err) || err == nil && v.ID != cmp.Or(d.ID, v.ID) {
+	isAnother := err == nil && v.ID != cmp.Or(d.ID, v.ID)
+	if deps.IsNotFound(err) || isAnother {
 		return Absent, model.Volume{}, nil
 	}
 	state := d.stateOf(v)
@@ -74,12 +84,16 @@ func (d Overwritten) Commit(ctx context.Context) (lost string, err error) {
 // Discard implements Dest. The volume remains tagged as incomplete if it may have been written.
 func (d Overwritten) Discard(ctx context.Context) (note string, err error) {
 	state, v, err := d.State(ctx)
-	if err != nil || state != Incomplete {
-		if err == nil && state == Absent {
-			note = "; " + d.Name + " was removed or replaced"
-		}
-		return note, err
+	if err != nil {
+		return "", err
 	}
+	if state == Absent {
+		return "; " + d.Name + " was removed or replaced", nil
+	}
+	if state != Incomplete {
+		return "", nil
+	}
+
 	r, err := deps.JobResult(ctx, d.Jobs, d.Work.Key)
 	if err != nil {
 		return "", err

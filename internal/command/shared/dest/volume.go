@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
 )
@@ -43,22 +44,27 @@ func (d Volume) Create(ctx context.Context, s Spec) (Target, error) {
 		return Target{}, err
 	}
 	v, err := d.Engine.Create(ctx, d.Work, d.Name, deps.RoundUp(s.Size, extent), slices.Concat(s.Tags, model.LeftoverTags(d.Guest))...)
+	if err != nil {
+		return VolumeTarget(v), err
+	}
+
 	if s.Format == deps.FormatRaw {
 		s.Copied = cmp.Or(s.Copied, s.Size)
 	}
-	if err == nil && 0 < s.Copied && s.Copied < v.Size {
-		const largestCluster = 2 * deps.Mebibyte
-		head := v
-		head.Size = min(v.Size, deps.RoundUp(deps.RoundUp(s.Copied+largestCluster, deps.Mebibyte), extent))
-		err = d.Zeroer().ZeroRange(ctx, head, s.Copied/deps.Mebibyte*deps.Mebibyte)
+	if s.Copied <= 0 || s.Copied >= v.Size {
+		return VolumeTarget(v), nil
 	}
-	return VolumeTarget(v), err
+	const largestCluster = 2 * deps.Mebibyte
+	head := v
+	head.Size = min(v.Size, deps.RoundUp(deps.RoundUp(s.Copied+largestCluster, deps.Mebibyte), extent))
+	return VolumeTarget(v), d.Zeroer().ZeroRange(ctx, head, s.Copied/deps.Mebibyte*deps.Mebibyte)
 }
 
 // State implements Dest.
 func (d Volume) State(ctx context.Context) (State, model.Volume, error) {
 	v, err := d.Engine.Lookup(ctx, d.Name)
-	if deps.IsNotFound(err) || err == nil && !v.HasTag(model.TagCommand+d.Work.Key) {
+	isAnother := err == nil && !v.HasTag(model.TagCommand+d.Work.Key)
+	if deps.IsNotFound(err) || isAnother {
 		return Absent, model.Volume{}, nil
 	}
 	return d.stateOf(v), v, err
@@ -120,7 +126,7 @@ func (d Volume) Discard(ctx context.Context) (note string, err error) {
 	if d.ZeroFirst(ctx, deps.VGOf(d.Name)) {
 		wipe = func(v model.Volume) error {
 			err := d.Zeroer().ZeroRange(ctx, v, 0)
-			if err != nil && !deps.OutcomeUnknown(ctx, err) {
+			if err != nil && !kind.IsOutcomeOpen(ctx, err) {
 				return deps.InUse("%v", err)
 			}
 			return err

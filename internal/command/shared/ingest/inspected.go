@@ -3,6 +3,7 @@ package ingest
 import (
 	"context"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/imagefile"
 )
@@ -13,10 +14,11 @@ func (k Planner) Inspected(
 	ctx context.Context, image imagefile.Description, volume string, capacity int64, backing ...imagefile.Description,
 ) (Plan, error) {
 	p := thinPlan(volume, 0)
-	p.Source, p.Format = image.File.Name(), image.Format
+	p.Source = image.File.Name()
+	p.Format = image.Format
 	for _, layer := range append([]imagefile.Description{image}, backing...) {
 		if layer.Header.Keys.Length > 0 {
-			return p, deps.Unsupported("%s is encrypted; decrypt it with 'qemu-img convert' first", layer.File.Name())
+			return p, deps.Unsupported("%s is encrypted; decrypt it with %s first", layer.File.Name(), api.Advise("qemu-img convert"))
 		}
 		for _, f := range layer.Files() {
 			if err := k.Files.Idle(ctx, f); err != nil {

@@ -33,7 +33,8 @@ func (k Planner) addImage(ctx context.Context, p *Plan, path, format string) (im
 		return imagefile.Description{}, err
 	}
 	if slices.ContainsFunc(p.Images, func(i imagefile.Image) bool { return i.File.Path == f.Path }) {
-		return imagefile.Description{}, deps.BadRequest("the backing chain of %s contains a loop; repair it with 'qemu-img rebase -u'", p.Source)
+		return imagefile.Description{}, deps.BadRequest("the backing chain of %s contains a loop; repair it with %s",
+			p.Source, api.Advise("qemu-img rebase -u"))
 	}
 	d, err := imagefile.Inspect(ctx, k.Files, f, format, func(role, name string) (hostfile.File, error) {
 		path, err := p.external(f, role, name)
@@ -48,43 +49,58 @@ func (k Planner) addImage(ctx context.Context, p *Plan, path, format string) (im
 }
 
 // addBacking returns an empty description if the rest of the chain is on managed volumes.
-func (k Planner) addBacking(ctx context.Context, p *Plan, above imagefile.Description) (d imagefile.Description, err error) {
+func (k Planner) addBacking(ctx context.Context, p *Plan, above imagefile.Description) (d imagefile.Description, _ error) {
 	path, err := p.external(above.File, "backing file", above.Header.Backing)
 	if err != nil {
 		return d, err
 	}
 	format := above.Header.BackingFormat
 	if !imagefile.Supported(format) { // a guest may have written a header to a raw backing file
-		return d, deps.Unsupported("%s declares no supported format for its backing file; set it with 'qemu-img rebase -u -F'", above.File.Path)
+		return d, deps.Unsupported("%s declares no supported format for its backing file; set it with %s",
+			above.File.Path, api.Advise("qemu-img rebase -u -F"))
 	}
-	v, managed, err := k.managedVolume(ctx, path)
-	if managed {
-		_, err = k.addTemplates(ctx, p, v, format)
-	} else if err == nil {
-		d, err = k.addImage(ctx, p, path, format)
-	}
-	if d.Header.Keys.Length > 0 {
-		err = deps.Unsupported("%s is encrypted; merge the chain with 'qemu-img convert' first", path)
-	}
+
+	d, err = k.addLayer(ctx, p, path, format)
 	if err != nil {
-		err = api.Errorf(api.KindOf(err), "backing file of %s: %v", above.File.Path, err)
+		return d, api.Errorf(api.KindOf(err), "backing file of %s: %v", above.File.Path, err)
+	}
+	return d, nil
+}
+
+// addLayer adds a backing file, or a managed volume with its own chain.
+func (k Planner) addLayer(ctx context.Context, p *Plan, path, format string) (d imagefile.Description, _ error) {
+	v, managed, err := k.managedVolume(ctx, path)
+	if err != nil {
+		return d, err
+	}
+	if managed {
+		_, err := k.addTemplates(ctx, p, v, format)
+		return d, err
+	}
+
+	d, err = k.addImage(ctx, p, path, format)
+	if d.Header.Keys.Length > 0 {
+		return d, deps.Unsupported("%s is encrypted; merge the chain with %s first", path, api.Advise("qemu-img convert"))
 	}
 	return d, err
 }
 
 func (k Planner) addTemplates(ctx context.Context, p *Plan, v model.Volume, format string) (storage.Volume, error) {
 	content, err := k.Describe(ctx, v, format, storage.Clone)
-	if err == nil {
-		err = k.Readable(ctx, v, true)
-	}
 	if err != nil {
 		return content, err
 	}
-	if p.Chain, err = k.AdmitPortable(ctx, content); err != nil {
+	if err := k.Readable(ctx, v, true); err != nil {
 		return content, err
 	}
+	p.Chain, err = k.AdmitPortable(ctx, content)
+	if err != nil {
+		return content, err
+	}
+
 	for _, l := range content.Layers() {
-		if v, err = k.Engine.Lookup(ctx, l.Volume); err != nil {
+		v, err := k.Engine.Lookup(ctx, l.Volume)
+		if err != nil {
 			return content, err
 		}
 		p.Templates = append(p.Templates, template{v.Name(), v.ID, l.Format})
@@ -97,9 +113,11 @@ func (p Plan) external(image hostfile.File, role, name string) (string, error) {
 	first, _, _ := strings.Cut(name, "/")
 	switch {
 	case !p.AllowExternal:
-		return "", deps.BadRequest("%s names the %s %q; if you trust the image, repeat the command as root with --allow-external", image.Path, role, name)
+		return "", deps.BadRequest("%s names the %s %q; if you trust the image, repeat the command as root with --allow-external",
+			image.Path, role, name)
 	case name == "" || strings.Contains(first, ":"): // a protocol such as nbd: or json:
-		return "", deps.Unsupported("the %s %q of %s is not a local file; make the image self-contained with 'qemu-img convert' first", role, name, image.Path)
+		return "", deps.Unsupported("the %s %q of %s is not a local file; make the image self-contained with %s first",
+			role, name, image.Path, api.Advise("qemu-img convert"))
 	case filepath.IsAbs(name):
 		return name, nil
 	}
@@ -109,11 +127,12 @@ func (p Plan) external(image hostfile.File, role, name string) (string, error) {
 // IdleFile resolves a source that nothing is writing to. A managed volume must not be read without its lock.
 func (k Planner) IdleFile(ctx context.Context, path string) (hostfile.File, error) {
 	f, fileErr := k.UserFiles().SourceFile(ctx, path)
-	switch v, managed, err := k.managedVolume(ctx, cmp.Or(f.Path, path)); {
-	case managed:
+	v, managed, err := k.managedVolume(ctx, cmp.Or(f.Path, path))
+	if managed {
 		return f, deps.BadRequest("%s is the managed volume %s; use %s", path, v.Name(), api.Advise("virtlvm volume copy %s VG/LV", v.Name()))
-	case fileErr != nil || err != nil:
-		return f, cmp.Or(fileErr, err)
+	}
+	if err := cmp.Or(fileErr, err); err != nil {
+		return f, err
 	}
 	return f, k.Files.Idle(ctx, f)
 }
@@ -129,7 +148,8 @@ func (k Planner) managedVolume(ctx context.Context, path string) (v model.Volume
 	if err != nil || !isLV {
 		return v, false, err
 	}
-	if v, err = k.Engine.Lookup(ctx, ref.VG+"/"+ref.LV); api.KindOf(err) == api.KindOutOfScope {
+	v, err = k.Engine.Lookup(ctx, ref.VG+"/"+ref.LV)
+	if api.KindOf(err) == api.KindOutOfScope {
 		return v, false, nil
 	}
 	return v, err == nil, err

@@ -18,28 +18,14 @@ import (
 // Prepare acquires the templates, creates the volume, and returns the steps that fill and verify it. A volume without a
 // source and an overlay on a template need none.
 func (k Planner) Prepare(ctx context.Context, w activation.Work, p Plan, out dest.Dest) ([]job.Step, error) {
-	for _, t := range p.Templates {
-		v, err := deps.AcquirePlanned(ctx, k.Engine, w, t.Volume, t.ID, model.RoleBacking)
-		if err == nil {
-			err = deps.CheckCurrent(v)
-		}
-		if err != nil {
-			return nil, err
-		}
+	if err := k.acquireTemplates(ctx, w, p); err != nil {
+		return nil, err
 	}
-	spec := dest.Spec{Format: p.ToFormat, Size: p.Need}
-	if backing, found := (model.Volume{Tags: p.Tags}).HasTagOf(model.TagBacking); found {
-		spec.Tags = []string{model.TagBacking + backing} // from the start, so that a deletion of that volume sees it
-	}
-	to, err := out.Create(ctx, spec)
-	for _, t := range p.Templates {
-		if err == nil && len(spec.Tags) > 0 && deps.VGOf(t.Volume) != to.Volume.VG {
-			err = k.ConfirmReference(ctx, w, t.Volume, t.ID)
-		}
-	}
+	to, err := k.createVolume(ctx, w, p, out)
 	if err != nil {
 		return nil, err
 	}
+
 	var files []hostfile.File
 	for _, image := range p.Images {
 		files = append(files, image.Files()...)
@@ -62,12 +48,50 @@ func (k Planner) Prepare(ctx context.Context, w activation.Work, p Plan, out des
 	), nil
 }
 
+func (k Planner) acquireTemplates(ctx context.Context, w activation.Work, p Plan) error {
+	for _, t := range p.Templates {
+		v, err := deps.AcquirePlanned(ctx, k.Engine, w, t.Volume, t.ID, model.RoleBacking)
+		if err != nil {
+			return err
+		}
+		if err := deps.CheckCurrent(v); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// createVolume gives an overlay the tag of its backing volume from the start, so that a deletion of that volume sees it.
+func (k Planner) createVolume(ctx context.Context, w activation.Work, p Plan, out dest.Dest) (dest.Target, error) {
+	spec := dest.Spec{Format: p.ToFormat, Size: p.Need}
+	backing, isOverlay := model.Volume{Tags: p.Tags}.HasTagOf(model.TagBacking)
+	if isOverlay {
+		spec.Tags = []string{model.TagBacking + backing}
+	}
+	to, err := out.Create(ctx, spec)
+	if err != nil || !isOverlay {
+		return to, err
+	}
+
+	for _, t := range p.Templates {
+		if deps.VGOf(t.Volume) == to.Volume.VG {
+			continue
+		}
+		if err := k.ConfirmReference(ctx, w, t.Volume, t.ID); err != nil {
+			return to, err
+		}
+	}
+	return to, nil
+}
+
 // copy describes the source with its whole chain, and returns the number of bytes to copy.
 func (p Plan) copy() (qemuimg.Copy, int64) {
 	if p.Bytewise {
 		file := p.Images[0].File
-		p.Images, p.Templates = []imagefile.Image{{File: file, Format: deps.FormatRaw}}, nil
-		p.ToFormat, p.Size = deps.FormatRaw, deps.RoundUp(file.Size, deps.Sector)
+		p.Images = []imagefile.Image{{File: file, Format: deps.FormatRaw}}
+		p.Templates = nil
+		p.ToFormat = deps.FormatRaw
+		p.Size = deps.RoundUp(file.Size, deps.Sector)
 	}
 	var chain qemuimg.Node
 	for _, t := range slices.Backward(p.Templates) {

@@ -17,7 +17,8 @@ func (k Planner) Template(ctx context.Context, from model.Volume, volume string,
 		return Plan{}, err
 	}
 	p := thinPlan(volume, size)
-	p.Source, p.Empty = from.Name(), linked
+	p.Source = from.Name()
+	p.Empty = linked
 	content, err := k.addTemplates(ctx, &p, from, "")
 	if err != nil {
 		return p, err
@@ -31,10 +32,10 @@ func (k Planner) Template(ctx context.Context, from model.Volume, volume string,
 		return p, err
 	}
 	p.Tags = append(p.Tags, model.TagBacking+from.ID.LV)
-	err = p.setSize(content.VirtualSize())
-	if err == nil {
-		err = k.planEmpty(ctx, &p)
+	if err := p.setSize(content.VirtualSize()); err != nil {
+		return p, err
 	}
+	err = k.planEmpty(ctx, &p)
 	return p, err
 }
 

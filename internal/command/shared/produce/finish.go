@@ -4,160 +4,105 @@ import (
 	"cmp"
 	"context"
 	"os"
-	"slices"
 	"strings"
 
-	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
-	"virtlvm/internal/engine/activation"
 )
 
-// Finish implements deps.Command. It does not access the sources, whose server may be gone.
-func (k sequence[A, P]) Finish(ctx context.Context, c command.Command, p P, s command.Status) (v command.Verdict, err error) {
-	product := k.Product(c, p)
-	defer func() {
-		if err == nil && v.Outcome != command.NotYet && product.Temporary != "" {
-			_ = os.RemoveAll(product.Temporary) // it also expires
-		}
-	}()
+// finish does not access the sources, whose server may be gone.
+func (k sequence[A, P]) finish(ctx context.Context, r *kind.Run[P]) error {
+	product := k.Product(r.Command, r.Plan)
+	outcome := k.conclude(ctx, r, product)
+	if product.Temporary == "" || kind.OutcomeOf(outcome) == command.NotYet {
+		return outcome
+	}
+
+	if err := r.Release(ctx); err != nil { // the next attempt still needs the directory
+		return err
+	}
+	_ = os.RemoveAll(product.Temporary) // it also expires
+	return outcome
+}
+
+func (k sequence[A, P]) conclude(ctx context.Context, r *kind.Run[P], product Product) error {
 	if k.publisher != nil {
-		return k.finishGuest(ctx, c, p, s, product)
+		return k.concludeGuest(ctx, r, product)
 	}
-	failure, err := k.failure(ctx, c, s, product)
+	failure, err := k.jobFailure(ctx, r.Attempt, product)
 	if err != nil {
-		return command.Verdict{}, err
-	}
-	return product.Conclude(ctx, k.Deps, c, failure)
-}
-
-// failure ensures that the job can no longer run, and returns why the outputs are not valid, if they are not.
-func (k sequence[A, P]) failure(ctx context.Context, c command.Command, s command.Status, product Product) (string, error) {
-	if !product.NoJob {
-		if r, err := deps.JobResult(ctx, k.Jobs, c.Key); err != nil || !r.OK() {
-			return deps.FailureReason(k.Jobs, c, r, s.Began), err
-		}
-	} else if s.Began != nil {
-		return s.Began.Error(), nil
-	}
-	return "", nil
-}
-
-// Conclude commits the outputs, or discards them if there is a failure, and releases the command's holds.
-func (p Product) Conclude(ctx context.Context, d deps.Deps, c command.Command, failure string) (_ command.Verdict, err error) {
-	var note string
-	if failure == "" {
-		if note, failure, err = p.commit(ctx, d, c); err != nil {
-			return command.Verdict{}, err
-		}
-	}
-	if failure == "" {
-		return d.Conclude(ctx, c.Key, deps.Done("%s%s", p.Success, note))
-	}
-	for _, out := range p.Outputs {
-		note, err := out.Discard(ctx)
-		if err != nil {
-			return command.Verdict{}, err
-		}
-		failure += note
-	}
-	return d.Conclude(ctx, c.Key, p.failed(failure))
-}
-
-func (p Product) failed(reason string) command.Verdict {
-	return deps.NotDone("cannot %s: %s", p.Action, reason)
-}
-
-// commit commits every output that it can. lost says why it could not commit the others.
-func (p Product) commit(ctx context.Context, d deps.Deps, c command.Command) (note, lost string, _ error) {
-	var reasons []string
-	for _, out := range p.Outputs {
-		state, v, err := out.State(ctx)
-		if err != nil {
-			return "", "", err
-		}
-		if state != dest.Incomplete && v.LV != "" { // committed before a crash
-			note = cmp.Or(note, d.WrittenSinceNote(activation.Work{Key: c.Key}, v))
-		}
-		if lost, err = out.Commit(ctx); err != nil {
-			return "", "", err
-		} else if lost != "" {
-			reasons = append(reasons, lost)
-		}
-	}
-	return note, strings.Join(reasons, "; "), nil
-}
-
-// finishGuest is Finish for a Publisher.
-func (k sequence[A, P]) finishGuest(ctx context.Context, c command.Command, p P, s command.Status, product Product) (command.Verdict, error) {
-	w := activation.Work{Key: c.Key}
-	outputs, err := product.observe(ctx)
-	if err != nil {
-		return command.Verdict{}, err
-	}
-	installed := slices.ContainsFunc(outputs, func(o output) bool {
-		return o.state != dest.Absent && !o.volume.HasTag(model.TagIncomplete+c.Key)
-	})
-	published, err := k.publisher.Published(ctx, p)
-	var note, failure string
-	if err == nil && !published {
-		// The guest may have been changed since a command that had done everything. Less proves nothing, because an erase
-		// also removes the tag.
-		finished := installed && len(outputs.in(dest.Incomplete)) == 0
-		if failure, err = k.failure(ctx, c, s, product); err == nil && failure == "" && !finished {
-			note, failure, err = k.publish(ctx, c, p, outputs)
-		}
-	}
-	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 	if failure != "" {
-		if note, err = k.publisher.Withdraw(ctx, w, p); err != nil {
-			return command.Verdict{}, err
-		}
-		if err := k.Intents().EndIntent(ctx, w, product.Guest); err != nil {
-			return command.Verdict{}, err
-		}
-		return product.Conclude(deps.SilenceOf(k.Deps).Discarding(ctx), k.Deps, c, failure+note)
+		return product.Discard(ctx, failure)
 	}
-	var more, lost string
-	if !installed {
-		more, err = k.publisher.Install(ctx, w, p)
-	}
-	if err == nil {
-		_, lost, err = product.commit(ctx, k.Deps, c)
-	}
-	if !deps.Retryable(ctx, err) {
-		err = cmp.Or(k.Intents().EndIntent(ctx, w, product.Guest), err)
-	}
-	switch {
-	case deps.Retryable(ctx, err):
-		return command.Verdict{}, err
-	case err != nil:
-		lost = err.Error()
-	case lost == "":
-		v, err := k.Conclude(ctx, c.Key, deps.Done("%s%s%s", product.Success, note, more))
-		if err != nil {
-			return v, err
-		}
-		return k.runNext(ctx, c, v, product)
-	}
-	return k.Conclude(ctx, c.Key, product.failed(lost+"; the guest is defined on "+k.Host+" but cannot start: repeat the command, after undefining the guest if it is a new one, and delete what remains of "+outputs.String()))
+	return product.Commit(ctx, k.Deps, r.Attempt)
 }
 
-// publish passes the commit point, or returns why the command has failed.
-func (k sequence[A, P]) publish(ctx context.Context, c command.Command, p P, outputs observed) (note, failure string, err error) {
-	if c.Cancelled != "" {
-		return "", c.Cancellation(), nil
+// jobFailure ensures that the job can no longer run, and returns why the outputs are not valid, if they are not.
+func (k sequence[A, P]) jobFailure(ctx context.Context, a *kind.Attempt, product Product) (string, error) {
+	startErr := a.Status.Began
+	if product.NoJob && startErr != nil {
+		return startErr.Error(), nil
 	}
-	w := activation.Work{Key: c.Key}
-	// Holds end with a reboot, and when a rollback begins.
-	if i := slices.IndexFunc(outputs, func(o output) bool { return !k.Holds(w, o.volume) }); i >= 0 {
-		return "", "the command was interrupted before " + outputs[i].name + " was complete; repeat it", nil
+	if product.NoJob {
+		return "", nil
 	}
-	if note, err = k.publisher.Publish(ctx, w, p); err != nil && !deps.Retryable(ctx, err) {
-		return "", err.Error(), nil
+
+	report, err := deps.JobResult(ctx, k.Jobs, a.Key)
+	if err != nil || report.OK() {
+		return "", err
 	}
-	return note, "", err
+	return deps.FailureReason(k.Jobs, a.Command, report, startErr), nil
+}
+
+// Commit ends a command whose outputs have been filled. It fails the command if one of them is lost.
+func (p Product) Commit(ctx context.Context, d deps.Deps, a *kind.Attempt) error {
+	writtenSince, lost, err := p.commitOutputs(ctx, d, a)
+	if err != nil {
+		return err
+	}
+	if lost != "" {
+		return p.Discard(ctx, lost)
+	}
+	p.Notes.Continue(writtenSince)
+	return p.done(a)
+}
+
+// Discard removes the outputs, and ends the command as a failure.
+func (p Product) Discard(ctx context.Context, failure string) error {
+	for _, out := range p.Outputs {
+		remains, err := out.Discard(ctx)
+		if err != nil {
+			return err
+		}
+		failure += remains
+	}
+	return p.failed(failure)
+}
+
+// commitOutputs commits every output that it can. lost says why it could not commit the others.
+func (p Product) commitOutputs(ctx context.Context, d deps.Deps, a *kind.Attempt) (writtenSince, lost string, _ error) {
+	var reasons []string
+	for _, out := range p.Outputs {
+		state, volume, err := out.State(ctx)
+		if err != nil {
+			return "", "", err
+		}
+		wasCommittedEarlier := state != dest.Incomplete && volume.LV != ""
+		if wasCommittedEarlier {
+			writtenSince = cmp.Or(writtenSince, d.WrittenSinceNote(a.Owner(), volume))
+		}
+
+		reason, err := out.Commit(ctx)
+		if err != nil {
+			return "", "", err
+		}
+		if reason != "" {
+			reasons = append(reasons, reason)
+		}
+	}
+	return writtenSince, strings.Join(reasons, "; "), nil
 }

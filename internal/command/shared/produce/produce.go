@@ -4,33 +4,39 @@ package produce
 
 import (
 	"context"
-	"encoding/json"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/engine/activation"
 )
 
-// Producer is a command type with arguments A and a stored plan P. Place, Plan, Explain and Result are those of deps.Command.
+// Producer is a command type with arguments A and a stored plan P. Plan, Explain, Unplanned and Result are those of kind.Type.
 type Producer[A, P any] interface {
-	Place(ctx context.Context, args A) (host string, err error)
 	Plan(ctx context.Context, args A) (command.Plan, error)
 	Explain(ctx context.Context, d *command.Description, p P) error
-	// Product describes the command without any I/O. If the executor never replied, p is decoded from the arguments.
+	Unplanned(args A) P
+	// Product describes the command without any I/O. If the executor never replied, p is that of Unplanned.
 	Product(c command.Command, p P) Product
 	// Prepare locks the sources and checks them again, creates the outputs, and returns the steps that fill them.
 	Prepare(ctx context.Context, w activation.Work, p P, outputs []dest.Dest) ([]job.Step, error)
 	Result(ctx context.Context, c command.Command, p P) any
 }
 
+// Placer is a Producer that selects its executor. Any other runs on the host that was asked.
+type Placer[A any] interface {
+	Place(ctx context.Context, args A) (host string, err error)
+}
+
 // Product describes what a command creates.
 type Product struct {
 	Outputs []dest.Dest
 	Action  string // such as "import a.img to vg/a"; it names the job and starts the reason of a failure
-	Success string // the reason of the verdict
+	Success string // the summary of the result
+	Notes   Notes  // they follow Success
 	NoJob   bool   // Prepare returns no steps
 	Guest   string // UUID of the guest in whose record Publish stores an intent
 	// Temporary is a local directory that is removed when the command ends.
@@ -47,17 +53,31 @@ type Publisher[P any] interface {
 	// Published reports whether the commit point has been passed.
 	Published(ctx context.Context, p P) (bool, error)
 	// Publish passes it. The job has succeeded, and the command has held all outputs without interruption.
-	Publish(ctx context.Context, w activation.Work, p P) (note string, err error)
+	Publish(ctx context.Context, w activation.Work, p P) (Notes, error)
 	// Install does what remains before the guest may start. It is not repeated once an output has been committed.
-	Install(ctx context.Context, w activation.Work, p P) (note string, err error)
-	// Withdraw removes what a failed Publish has left. The note says what remains.
+	Install(ctx context.Context, w activation.Work, p P) (Notes, error)
+	// Withdraw removes what a failed Publish has left. The note, which starts with a semicolon, says what remains.
 	Withdraw(ctx context.Context, w activation.Work, p P) (note string, err error)
 }
 
-// Kind turns a Producer, which may also be a Publisher, into a command type.
+// Kind turns a Producer, which may also be a Placer and a Publisher, into a command type.
 func Kind[A, P any](d deps.Deps, p Producer[A, P]) command.Kind {
 	publisher, _ := p.(Publisher[P])
-	return deps.Typed(sequence[A, P]{d, p, publisher})
+	k := sequence[A, P]{d, p, publisher}
+	declared := kind.Type[A, P]{
+		Plan:    p.Plan,
+		Explain: p.Explain,
+		Work:    k.work,
+		Judge: func(ctx context.Context, r *kind.Run[P]) error {
+			return p.Product(r.Command, r.Plan).Judge(ctx, d, r.Attempt)
+		},
+		Unplanned: p.Unplanned,
+		Result:    func(ctx context.Context, r *kind.Run[P]) any { return p.Result(ctx, r.Command, r.Plan) },
+	}
+	if placer, isPlaced := p.(Placer[A]); isPlaced {
+		declared.Place = placer.Place
+	}
+	return kind.New(d.Engine, declared)
 }
 
 type sequence[A, P any] struct {
@@ -66,29 +86,19 @@ type sequence[A, P any] struct {
 	publisher Publisher[P] // nil if there is none
 }
 
-func (k sequence[A, P]) Start(ctx context.Context, c command.Command, p P) error {
-	product := k.Product(c, p)
-	steps, err := k.Prepare(ctx, activation.Work{Key: c.Key}, p, product.Outputs)
+func (k sequence[A, P]) work(p P) kind.Work[P] {
+	work := kind.Job(k.Jobs, k.start, k.finish)
+	if k.Product(command.Command{}, p).NoJob {
+		work.Status = nil
+	}
+	return work
+}
+
+func (k sequence[A, P]) start(ctx context.Context, r *kind.Run[P]) error {
+	product := k.Product(r.Command, r.Plan)
+	steps, err := k.Prepare(ctx, r.Owner(), r.Plan, product.Outputs)
 	if err != nil || product.NoJob {
 		return err
 	}
-	return deps.StartJob(ctx, k.Jobs, c.Key, product.Action, steps)
-}
-
-func (k sequence[A, P]) Status(ctx context.Context, c command.Command, p P) (command.Status, error) {
-	if k.Product(c, p).NoJob {
-		return command.Status{Where: command.Ended}, nil
-	}
-	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
-	return s, nil
-}
-
-func (k sequence[A, P]) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	var p P
-	if len(c.Plan) == 0 {
-		_ = json.Unmarshal(c.Args, &p) //nolint:errcheck // fields that only the arguments have are of no use here
-	} else if err := deps.DecodePlan(c, &p); err != nil {
-		return command.Verdict{}, err
-	}
-	return k.Product(c, p).Investigate(ctx, k.Deps, c)
+	return deps.StartJob(ctx, k.Jobs, r.Key, product.Action, steps)
 }

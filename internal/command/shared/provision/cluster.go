@@ -24,7 +24,8 @@ func PeerRoutes(d deps.Deps) []api.PeerRoute {
 }
 
 func (k Base) platform(ctx context.Context, _ string, _ api.None) (h platform.Host, err error) {
-	if h, err = k.Virt.Platform(ctx); err != nil {
+	h, err = k.Virt.Platform(ctx)
+	if err != nil {
 		return h, err
 	}
 	h.Cgroups = platform.ReadCgroups(k.Resolver.Root)
@@ -35,7 +36,8 @@ func (k Base) platform(ctx context.Context, _ string, _ api.None) (h platform.Ho
 	}
 	if _, err := os.Stat(k.Resolver.Root + "/sys/class/net/ovs-system"); err == nil {
 		res, err := k.Virsh.Run(ctx, run.Cmd{Name: "ovs-vsctl", Args: []string{"--timeout=10", "list-br"}})
-		if h.Switches = strings.Fields(string(res.Stdout)); err != nil { // other networks remain usable
+		h.Switches = strings.Fields(string(res.Stdout))
+		if err != nil { // other networks remain usable
 			k.Log.Warn("cannot list the Open vSwitch bridges", "err", err)
 		}
 	}

@@ -57,7 +57,9 @@ func (d *Draft) newDomain(s Spec) (dom *libvirtxml.Domain, err error) {
 	if err != nil {
 		return nil, err
 	}
-	dom.Type, dom.Name, dom.UUID = d.Hosts[0].Type, d.Name, d.UUID
+	dom.Type = d.Hosts[0].Type
+	dom.Name = d.Name
+	dom.UUID = d.UUID
 	dom.Memory = &libvirtxml.DomainMemory{
 		Value: uint(deps.RoundUp(s.Memory, deps.Mebibyte) / deps.Mebibyte), //nolint:gosec // checked by NewDraft
 		Unit:  "MiB",
@@ -65,13 +67,15 @@ func (d *Draft) newDomain(s Spec) (dom *libvirtxml.Domain, err error) {
 	dom.VCPU = &libvirtxml.DomainVCPU{Value: uint(s.CPUs)}
 	dom.OS = &libvirtxml.DomainOS{Type: &libvirtxml.DomainOSType{Arch: platform.Arch, Machine: machine, Type: "hvm"}}
 	if s.UEFI {
-		dom.OS.Firmware, dom.OS.FirmwareInfo = "efi", &libvirtxml.DomainOSFirmwareInfo{
+		dom.OS.Firmware = "efi"
+		dom.OS.FirmwareInfo = &libvirtxml.DomainOSFirmwareInfo{
 			Features: []libvirtxml.DomainOSFirmwareFeature{
 				{Name: "enrolled-keys", Enabled: map[bool]string{true: "yes", false: "no"}[s.SecureBoot]},
 			},
 		}
 	}
-	if dom.GenID = (&libvirtxml.DomainGenID{Value: uuid.NewV4().String()}); s.Windows {
+	dom.GenID = &libvirtxml.DomainGenID{Value: uuid.NewV4().String()}
+	if s.Windows {
 		d.enlighten(dom)
 	}
 	if platform.All(d.Hosts, platform.Host.ReportsFreePages) {
@@ -88,7 +92,8 @@ func (d *Draft) newDomain(s Spec) (dom *libvirtxml.Domain, err error) {
 		dom.Devices.Controllers = append(dom.Devices.Controllers,
 			slices.Repeat([]libvirtxml.DomainController{{Type: "pci", Model: "pcie-root-port"}}, rootPorts)...)
 	}
-	if dom.CPU, err = d.ChooseCPU(s); err != nil {
+	dom.CPU, err = d.ChooseCPU(s)
+	if err != nil {
 		return nil, err
 	}
 	dom.CPU.Topology = &libvirtxml.DomainCPUTopology{Sockets: 1, Cores: s.CPUs, Threads: 1} // Windows limits the sockets
@@ -100,7 +105,8 @@ func (d *Draft) newDomain(s Spec) (dom *libvirtxml.Domain, err error) {
 
 func (d *Draft) enlighten(dom *libvirtxml.Domain) {
 	dom.Clock.Offset = "localtime"
-	if dom.Features.HyperV = platform.HyperV(d.Hosts); dom.Features.HyperV == nil {
+	dom.Features.HyperV = platform.HyperV(d.Hosts)
+	if dom.Features.HyperV == nil {
 		d.Warnings = append(d.Warnings, "no Hyper-V feature is available on all hosts, so Windows runs more slowly")
 		return
 	}
@@ -147,17 +153,20 @@ func (d *Draft) definition() (string, error) {
 		return "", err
 	}
 	doc, _, err := derive.Tuned([]byte(text), t)
-	if err == nil {
-		doc, err = derive.WithTags(doc, d.tags)
-	}
-	if err == nil {
-		doc, err = d.additions.Apply(doc)
-	}
-	var tuned libvirtxml.Domain // restores the indentation
-	if err == nil {
-		err = tuned.Unmarshal(string(doc))
-	}
 	if err != nil {
+		return "", err
+	}
+	doc, err = derive.WithTags(doc, d.tags)
+	if err != nil {
+		return "", err
+	}
+	doc, err = d.additions.Apply(doc)
+	if err != nil {
+		return "", err
+	}
+
+	var tuned libvirtxml.Domain // restores the indentation
+	if err := tuned.Unmarshal(string(doc)); err != nil {
 		return "", err
 	}
 	return tuned.Marshal()

@@ -57,20 +57,21 @@ func (k Base) NewDraft(ctx context.Context, s Spec) (*Draft, error) {
 		checked <- k.checkName(ctx, p)
 	}(d.Plan)
 	d.Cluster, err = k.Survey(ctx, live, down)
-	if err = cmp.Or(<-checked, unlisted, err); err != nil {
+	if err := cmp.Or(<-checked, unlisted, err); err != nil {
 		return nil, err
 	}
-	err = d.Check(s)
-	if err == nil {
-		err = k.checkNVRAM(s)
+
+	if err := d.Check(s); err != nil {
+		return nil, err
 	}
-	if err == nil {
-		err = k.checkHA(ctx, d.Plan)
+	if err := k.checkNVRAM(s); err != nil {
+		return nil, err
 	}
+	if err := k.checkHA(ctx, d.Plan); err != nil {
+		return nil, err
+	}
+	d.Domain, err = d.newDomain(s)
 	if err != nil {
-		return nil, err
-	}
-	if d.Domain, err = d.newDomain(s); err != nil {
 		return nil, err
 	}
 	if !s.Start {
@@ -91,7 +92,7 @@ func (k Base) chooseVG(ctx context.Context, name string) (lvm.VG, error) {
 	case err != nil:
 		return lvm.VG{}, err
 	case len(managed) == 0:
-		return lvm.VG{}, deps.BadRequest("%s has no managed volume group; create or join one with 'virtlvm setup'", k.Host)
+		return lvm.VG{}, deps.BadRequest("%s has no managed volume group; create or join one with %s", k.Host, api.Advise("virtlvm setup"))
 	case len(managed) > 1:
 		return lvm.VG{}, deps.BadRequest("there are several volume groups (%s); select one with --vg", strings.Join(managed, ", "))
 	}
@@ -123,7 +124,9 @@ func (k Base) checkName(ctx context.Context, p Plan) error {
 	if err == nil && !p.Register {
 		err = silence.Wait(g.Hosts.Silent, silence.NameUnrecorded)
 	}
-	if e, found := k.Registry.Lookup(p.Name); found && e.UUID != p.UUID && api.KindOf(err) != api.KindInUse {
+	entry, found := k.Registry.Lookup(p.Name)
+	isAnothers := found && entry.UUID != p.UUID
+	if isAnothers && api.KindOf(err) != api.KindInUse {
 		return deps.InUse("another guest named %s is registered; specify an unused name", p.Name)
 	}
 	return err
@@ -155,7 +158,8 @@ func (k Base) CompletePlan(ctx context.Context, d *Draft) (out command.Plan, err
 	if err := k.checkVolumes(ctx, d.Plan); err != nil {
 		return out, err
 	}
-	if d.Definition, err = d.definition(); err != nil {
+	d.Definition, err = d.definition()
+	if err != nil {
 		return out, err
 	}
 	if err := k.CheckHardware(ctx, d); err != nil {
@@ -178,9 +182,12 @@ func (k Base) CompletePlan(ctx context.Context, d *Draft) (out command.Plan, err
 			Volume: disk.Source, Guest: d.Name, Disk: disk.Target, Tier: api.TierLightweight, To: disk.Volume, Reason: disk.method(),
 		}
 		if disk.copied() {
-			v.Tier, v.Bytes, out.Backend = api.TierFull, disk.Size, true
+			v.Tier = api.TierFull
+			v.Bytes = disk.Size
+			out.Backend = true
 		}
-		out.Targets, out.Volumes = append(out.Targets, disk.Targets()...), append(out.Volumes, v)
+		out.Targets = append(out.Targets, disk.Targets()...)
+		out.Volumes = append(out.Volumes, v)
 	}
 	out.Record = d.Plan
 	return out, nil

@@ -1,13 +1,15 @@
 package provision
 
 import (
+	"context"
+
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 )
 
-// Explain adds the new guest to a description.
-func (p Plan) Explain(d *command.Description) error {
+// Explain implements produce.Producer. It adds the new guest to a description, and gives the warnings of ExplainStart.
+func (k Base) Explain(ctx context.Context, d *command.Description, p Plan) error {
 	if err := deps.DescribeNewGuest(d, p.Name, []byte(p.Definition)); err != nil {
 		return err
 	}
@@ -21,5 +23,5 @@ func (p Plan) Explain(d *command.Description) error {
 		d.Change(guest, "CD medium", "", medium.Name)
 	}
 	p.followUp().Explain(d)
-	return nil
+	return k.ExplainStart(ctx, p.followUp(), p.UUID, p.VG, []byte(p.Definition))
 }

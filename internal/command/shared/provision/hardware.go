@@ -17,17 +17,21 @@ import (
 // chooseMachine returns a versioned machine type that all hosts have.
 func (d *Draft) chooseMachine(s Spec) (string, error) {
 	wanted := cmp.Or(s.Machine, platform.Q35)
-	if old := platform.Machine(d.Hosts, platform.I440FX); wanted == "i440fx" ||
-		s.Machine == "" && s.Legacy && old != "" && !platform.Deprecated(d.Hosts, old) {
+	prefersLegacy := s.Machine == "" && s.Legacy
+	legacy := platform.Machine(d.Hosts, platform.I440FX)
+	hasLegacy := legacy != "" && !platform.Deprecated(d.Hosts, legacy)
+	if wanted == "i440fx" || (prefersLegacy && hasLegacy) {
 		wanted = platform.I440FX
-	} else if s.Machine == "" && s.Legacy {
+	} else if prefersLegacy {
 		d.Warnings = append(d.Warnings,
 			"the guest has the chipset Q35, because i440FX is deprecated or missing; if it does not boot, import it with --machine pc")
 	}
 	machine := platform.Machine(d.Hosts, wanted)
-	switch family := platform.Family(wanted); {
+	family := platform.Family(wanted)
+	switch {
 	case family == "":
-		return "", deps.BadRequest("invalid machine type %q; specify q35, pc, or one of their versions from 'virsh capabilities'", s.Machine)
+		return "", deps.BadRequest("invalid machine type %q; specify q35, pc, or one of their versions from %s",
+			s.Machine, api.Advise("virsh capabilities"))
 	case machine == "":
 		return "", deps.Unsupported("no %s machine type is supported by all hosts; "+
 			"install the same QEMU version on every host, or specify another --machine", wanted)

@@ -56,11 +56,14 @@ func (k Base) InspectHosts(ctx context.Context, names []string, q HostQuery) (la
 func (k Base) answerImport(ctx context.Context, _ string, q HostQuery) (a hostAnswer, err error) {
 	if len(q.MACs) > 0 {
 		a.Owners, err = k.macOwners(q)
+		if err != nil {
+			return a, err
+		}
 	}
-	if err == nil && len(q.Devices) > 0 {
+	if len(q.Devices) > 0 {
 		a.Lacking = k.lackingDevices(ctx, q.Devices)
 	}
-	return a, err
+	return a, nil
 }
 
 // macElement matches XML as libvirt writes it.

@@ -50,8 +50,8 @@ func (c Cluster) defaultNetwork() (string, error) {
 	}
 	switch len(all) {
 	case 0:
-		return "", deps.BadRequest("no network is active on all hosts; " +
-			"on each, run 'virsh net-start default' and 'virsh net-autostart default' or create a bridge, or specify --network none")
+		return "", deps.BadRequest("no network is active on all hosts; on each, run %s and %s or create a bridge, or specify --network none",
+			api.Advise("virsh net-start default"), api.Advise("virsh net-autostart default"))
 	case 1:
 		return all[0], nil
 	}
@@ -67,47 +67,54 @@ func (c Cluster) connect(i *derive.Interface, text string) error {
 		return func(h platform.Host) bool { return slices.Contains(of(h), name) }
 	}
 	isSwitch := on(func(h platform.Host) []string { return h.Switches })
-	switch i.Network = name; {
+	i.Network = name
+	switch {
 	case !onlyBridge && slices.ContainsFunc(c.Hosts, on(networksOf)):
 		if hosts := c.Lacking(on(networksOf)); hosts != "" {
-			return deps.BadRequest("network %s is not active on %s; define it with 'virsh net-define' if necessary, and run %s",
-				name, hosts, c.adviseStart(name))
+			return deps.BadRequest("network %s is not active on %s; define it with %s if necessary, and run %s",
+				name, hosts, api.Advise("virsh net-define"), c.adviseStart(name))
 		}
 		i.Type = "network"
 	case !onlyNetwork && slices.ContainsFunc(c.Hosts, on(bridgesOf)):
 		if hosts := c.Lacking(on(bridgesOf)); hosts != "" {
 			return deps.BadRequest("bridge %s does not exist on %s; create it there", name, hosts)
 		}
-		i.Type, i.Switch = "bridge", slices.ContainsFunc(c.Hosts, isSwitch)
+		i.Type = "bridge"
+		i.Switch = slices.ContainsFunc(c.Hosts, isSwitch)
 		if hosts := c.Lacking(isSwitch); i.Switch && hosts != "" {
 			return deps.BadRequest("%s is a Linux bridge on %s, but an Open vSwitch bridge elsewhere; "+
 				"define a libvirt network for it on each host", name, hosts)
 		}
 	default:
 		available := strings.Join(slices.Concat(c.common(networksOf), c.common(bridgesOf)), ", ")
-		return deps.BadRequest("no active network or bridge is named %q (available: %s); see 'virsh net-list --all'",
-			name, cmp.Or(available, "none"))
+		return deps.BadRequest("no active network or bridge is named %q (available: %s); see %s",
+			name, cmp.Or(available, "none"), api.Advise("virsh net-list --all"))
 	}
 	return nil
 }
 
 // ResolveInterface applies a value of --network to an interface, which keeps what the value does not state.
-func (c Cluster) ResolveInterface(from api.GuestInterface, text string) (i derive.Interface, err error) {
+func (c Cluster) ResolveInterface(from api.GuestInterface, text string) (derive.Interface, error) {
 	name, options := splitNetwork(text)
-	if i, err = withOptions(from, options); err != nil {
+	i, err := withOptions(from, options)
+	if err != nil {
 		return i, deps.BadRequest("invalid network %q: %v", text, err)
 	}
 	if name == "" && from.Network == "" {
 		name, err = c.defaultNetwork()
+		if err != nil {
+			return i, err
+		}
 	}
-	if err == nil {
-		err = c.connect(&i, cmp.Or(name, from.Network))
+
+	if err := c.connect(&i, cmp.Or(name, from.Network)); err != nil {
+		return i, err
 	}
-	if err == nil && i.PortGroup != "" && i.Type != "network" {
-		err = deps.BadRequest("%s is a bridge, so it has no port group %q; specify a libvirt network, or add ,portgroup=none",
+	if i.PortGroup != "" && i.Type != "network" {
+		return i, deps.BadRequest("%s is a bridge, so it has no port group %q; specify a libvirt network, or add ,portgroup=none",
 			i.Network, i.PortGroup)
 	}
-	return i, err
+	return i, nil
 }
 
 // AddInterface connects the guest to a network, or to the default one if text names none.
@@ -116,20 +123,26 @@ func (d *Draft) AddInterface(text string, from api.GuestInterface) error {
 	if err != nil {
 		return err
 	}
-	var nic libvirtxml.DomainInterface
 	element, _, err := i.Element([]byte("<domain/>"))
-	if err == nil {
-		err = nic.Unmarshal(element)
+	if err != nil {
+		return err
 	}
-	d.Domain.Devices.Interfaces, d.Interfaces = append(d.Domain.Devices.Interfaces, nic), append(d.Interfaces, i)
+	var nic libvirtxml.DomainInterface
+	if err := nic.Unmarshal(element); err != nil {
+		return err
+	}
+
+	d.Domain.Devices.Interfaces = append(d.Domain.Devices.Interfaces, nic)
+	d.Interfaces = append(d.Interfaces, i)
 	d.Note += "; it is connected to " + i.Network + i.Segment()
-	return err
+	return nil
 }
 
 // CheckInterfaces refuses a MAC address that is in use, a VLAN or port group that a host would ignore, and a limit
 // that it cannot apply.
 func (k Base) CheckInterfaces(ctx context.Context, c Cluster, uuid string, all []derive.Interface) error {
-	q, macs := prereq.Query{UUID: uuid}, []string{}
+	q := prereq.Query{UUID: uuid}
+	macs := []string{}
 	for _, i := range all {
 		if err := k.checkNetworkLimit(ctx, c, i); err != nil {
 			return err
@@ -139,7 +152,8 @@ func (k Base) CheckInterfaces(ctx context.Context, c Cluster, uuid string, all [
 		}
 		if slices.Contains(macs, i.MAC) {
 			return deps.BadRequest("the MAC address %s is specified twice", i.MAC)
-		} else if i.MAC != "" && !i.Remove {
+		}
+		if i.MAC != "" && !i.Remove {
 			macs = append(macs, i.MAC)
 		}
 	}

@@ -48,15 +48,19 @@ func parseMappings(names, mappings []string) (mapped map[string]string, others s
 	for _, m := range mappings {
 		var previous, to string
 		name, _ := splitNetwork(m)
-		switch i := slices.IndexFunc(longestFirst, func(name string) bool { return strings.HasPrefix(m, name+"=") }); {
+		i := slices.IndexFunc(longestFirst, func(name string) bool { return strings.HasPrefix(m, name+"=") })
+		switch {
 		case i >= 0:
 			old := longestFirst[i]
-			previous, to = mapped[old], m[len(old)+1:]
+			previous = mapped[old]
+			to = m[len(old)+1:]
 			mapped[old] = to
 		case strings.Contains(strings.TrimPrefix(strings.TrimPrefix(name, "bridge="), "network="), "="):
 			return nil, "", deps.BadRequest("--network %q matches no network of the source, which has %q", m, names)
 		default:
-			previous, to, others = others, m, m
+			previous = others
+			to = m
+			others = m
 		}
 		if to == "" || previous != "" {
 			return nil, "", deps.BadRequest("invalid --network %q; specify one new network, or none, for each network of the source", m)

@@ -34,7 +34,8 @@ func withOptions(from api.GuestInterface, options []string) (derive.Interface, e
 	seen := map[string]bool{}
 	for _, option := range options {
 		key, value, _ := strings.Cut(option, "=")
-		key, value = strings.Replace(strings.ToLower(strings.TrimSpace(key)), "tag", "vlan", 1), strings.TrimSpace(value)
+		key = strings.Replace(strings.ToLower(strings.TrimSpace(key)), "tag", "vlan", 1)
+		value = strings.TrimSpace(value)
 		if value == "" || seen[key] {
 			return i, fmt.Errorf("specify %s once, with a value", key)
 		}
@@ -48,30 +49,36 @@ func withOptions(from api.GuestInterface, options []string) (derive.Interface, e
 }
 
 func setOption(i *derive.Interface, key, value string) (err error) {
-	switch lower := strings.ToLower(value); key {
+	lower := strings.ToLower(value)
+	switch key {
 	case "vlan":
 		var ids []int
-		if ids, err = parseVLANs(lower); len(ids) > 1 {
+		ids, err = parseVLANs(lower)
+		if len(ids) > 1 {
 			return errors.New("specify several VLANs with trunk=")
 		}
 		i.VLAN = cmp.Or(ids...)
 	case "trunk":
 		i.Trunk, err = parseVLANs(lower)
 	case "portgroup":
-		if i.PortGroup = value; value == NoNetwork {
+		i.PortGroup = value
+		if value == NoNetwork {
 			i.PortGroup = ""
 		}
 	case "model":
-		if i.Model = lower; !slices.Contains(CommonNICs, lower) {
+		i.Model = lower
+		if !slices.Contains(CommonNICs, lower) {
 			return fmt.Errorf("the model must be one of %s", strings.Join(CommonNICs, ", "))
 		}
 	case "mac":
 		mac, _ := net.ParseMAC(value) //nolint:errcheck // refused below
-		if i.MAC = mac.String(); len(mac) != 6 || mac[0]&1 != 0 || slices.Max(mac) == 0 {
+		i.MAC = mac.String()
+		if len(mac) != 6 || mac[0]&1 != 0 || slices.Max(mac) == 0 {
 			return errors.New("the MAC address must be a unicast address such as 52:54:00:12:34:56")
 		}
 	case "link":
-		if i.Down = lower == "down"; !i.Down && lower != "up" {
+		i.Down = lower == "down"
+		if !i.Down && lower != "up" {
 			return errors.New("the link must be up or down")
 		}
 	case "limit":

@@ -102,11 +102,3 @@ func (k Base) ExplainStart(ctx context.Context, f FollowUp, uuid, vg string, def
 	deps.WarnOfUnprotected(ctx, k.Deps, change)
 	return nil
 }
-
-// ExplainPlan is Plan.Explain with the warnings of ExplainStart.
-func (k Base) ExplainPlan(ctx context.Context, d *command.Description, p Plan) error {
-	if err := p.Explain(d); err != nil {
-		return err
-	}
-	return k.ExplainStart(ctx, p.followUp(), p.UUID, p.VG, []byte(p.Definition))
-}

@@ -23,7 +23,7 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// Base implements produce.Producer, except for Place and Plan, and produce.Publisher.
+// Base implements produce.Producer, except for Plan and Unplanned, and produce.Publisher.
 type Base struct{ deps.Deps }
 
 var _ produce.Publisher[Plan] = Base{}
@@ -58,7 +58,9 @@ type Disk struct {
 	Packed imagefile.Image `json:"packed,omitzero"`
 }
 
-func (d Disk) copied() bool { return !d.Empty && d.Seed == nil || d.Packed.File.Path != "" }
+func (d Disk) isPacked() bool { return d.Packed.File.Path != "" }
+
+func (d Disk) copied() bool { return d.isPacked() || (!d.Empty && d.Seed == nil) }
 
 func (d Disk) method() string {
 	switch {
@@ -87,9 +89,9 @@ func (k Base) Product(c command.Command, p Plan) produce.Product {
 		v := dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, d.Volume, tags...)
 		v.KeepSize = !d.copied()
 		out.Outputs = append(out.Outputs, v)
-		out.Success += fmt.Sprintf("; %s is %s (%s, %s)", d.Target, d.Volume, api.FormatSize(d.Size), d.method())
+		out.Notes.Add("%s is %s (%s, %s)", d.Target, d.Volume, api.FormatSize(d.Size), d.method())
 	}
-	out.Success += p.Note
+	out.Notes.Continue(p.Note)
 	out.Next = p.followUp().Requests()
 	return out
 }
@@ -97,32 +99,38 @@ func (k Base) Product(c command.Command, p Plan) produce.Product {
 func (p Plan) followUp() FollowUp { return FollowUp{Guest: p.Name, HA: p.HA, Start: p.Start} }
 
 // Prepare implements produce.Producer. It writes a seed at once, and returns the steps that copy the other disks.
-func (k Base) Prepare(ctx context.Context, w activation.Work, p Plan, outputs []dest.Dest) (_ []job.Step, err error) {
+func (k Base) Prepare(ctx context.Context, w activation.Work, p Plan, outputs []dest.Dest) ([]job.Step, error) {
 	var disks []step.Disk
 	var bandwidth int64
 	for i, d := range p.Disks {
-		var more []job.Step
-		if d.Seed != nil {
-			err = k.writeSeed(ctx, p, d, outputs[i])
-		} else {
-			more, err = k.Ingest().Prepare(ctx, w, d.Plan, outputs[i])
-		}
-		if err == nil && d.Packed.File.Path != "" {
-			var v model.Volume
-			v, err = k.Engine.Lookup(ctx, d.Volume)
-			unpack := step.Unpack{
-				Image: d.Packed, Temporary: k.JobFile(w.Key, "unpacked"),
-				Device: deps.Device(d.Volume), Size: d.Size, Bandwidth: d.Bandwidth,
-			}
-			more = job.Steps("decompressing", step.SameStep(v), unpack.Step(), step.UnchangedStep(d.Packed.File))
-		}
+		steps, err := k.prepareDisk(ctx, w, p, d, outputs[i])
 		if err != nil {
 			return nil, err
 		}
-		disks = append(disks, step.Disk{Name: d.Volume, Steps: more})
+		disks = append(disks, step.Disk{Name: d.Volume, Steps: steps})
 		bandwidth = max(bandwidth, d.Bandwidth)
 	}
 	return step.SideBySide(bandwidth, disks...), nil
+}
+
+func (k Base) prepareDisk(ctx context.Context, w activation.Work, p Plan, d Disk, out dest.Dest) ([]job.Step, error) {
+	if d.Seed != nil {
+		return nil, k.writeSeed(ctx, p, d, out)
+	}
+	steps, err := k.Ingest().Prepare(ctx, w, d.Plan, out)
+	if err != nil || !d.isPacked() {
+		return steps, err
+	}
+
+	v, err := k.Engine.Lookup(ctx, d.Volume)
+	if err != nil {
+		return nil, err
+	}
+	unpack := step.Unpack{
+		Image: d.Packed, Temporary: k.JobFile(w.Key, "unpacked"),
+		Device: deps.Device(d.Volume), Size: d.Size, Bandwidth: d.Bandwidth,
+	}
+	return job.Steps("decompressing", step.SameStep(v), unpack.Step(), step.UnchangedStep(d.Packed.File)), nil
 }
 
 // Ingest returns the planner for the content of new volumes.

@@ -11,15 +11,17 @@ import (
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/membership"
+	"virtlvm/internal/command/shared/produce"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
 )
 
 // Published implements produce.Publisher.
 func (k Base) Published(ctx context.Context, p Plan) (bool, error) {
-	if lost := k.lostUUID(ctx, p) != nil; lost {
+	if k.lostUUID(ctx, p) != nil {
 		return false, nil
 	}
 	if !p.Register {
@@ -38,34 +40,42 @@ func (k Base) defined(p Plan) (bool, error) {
 }
 
 // Publish implements produce.Publisher.
-func (k Base) Publish(ctx context.Context, w activation.Work, p Plan) (note string, err error) {
-	err = k.WithNames(ctx, w, func() error {
-		// The plan has accounted for every host. One that has failed since must not block the command.
-		err := k.lostUUID(ctx, p)
-		if err == nil {
-			err = k.checkName(ctx, p)
-		}
-		if err != nil && api.KindOf(err) != api.KindUnknown {
-			return err
-		}
-		return k.Editor().Edit(ctx, w.Key, definition.Guest{Name: p.Name, UUID: p.UUID}, definition.Define([]byte(p.Definition)))
-	})
-	if err == nil {
-		err = k.writeVariables(ctx, p)
+func (k Base) Publish(ctx context.Context, w activation.Work, p Plan) (produce.Notes, error) {
+	if err := k.WithNames(ctx, w, func() error { return k.define(ctx, w, p) }); err != nil {
+		return nil, err
+	}
+	if err := k.writeVariables(ctx, p); err != nil {
+		return nil, err
 	}
 	for _, medium := range []command.Target{p.Medium, p.OtherMedium} {
-		if err == nil && medium.Name != "" {
-			err = k.ConfirmReference(ctx, w, medium.Name, medium.Volume)
+		if medium.Name == "" {
+			continue
+		}
+		if err := k.ConfirmReference(ctx, w, medium.Name, medium.Volume); err != nil {
+			return nil, err
 		}
 	}
-	if err != nil || !p.Register {
-		return "", err
+
+	if !p.Register {
+		return nil, nil
 	}
-	return "", k.newGuest(p).Register(ctx, w, p.VG)
+	return nil, k.newGuest(p).Register(ctx, w, p.VG)
+}
+
+// define repeats the checks of the guest's identity, and defines it on this host.
+func (k Base) define(ctx context.Context, w activation.Work, p Plan) error {
+	if err := k.lostUUID(ctx, p); err != nil {
+		return err
+	}
+	// The plan has accounted for every host. One that has failed since must not block the command.
+	if err := k.checkName(ctx, p); err != nil && api.KindOf(err) != api.KindUnknown {
+		return err
+	}
+	return k.Editor().Edit(ctx, w.Key, definition.Guest{Name: p.Name, UUID: p.UUID}, definition.Define([]byte(p.Definition)))
 }
 
 // Install implements produce.Publisher. Nothing follows the commit point.
-func (Base) Install(context.Context, activation.Work, Plan) (string, error) { return "", nil }
+func (Base) Install(context.Context, activation.Work, Plan) (produce.Notes, error) { return nil, nil }
 
 // Withdraw implements produce.Publisher.
 func (k Base) Withdraw(ctx context.Context, w activation.Work, p Plan) (note string, err error) {
@@ -74,16 +84,19 @@ func (k Base) Withdraw(ctx context.Context, w activation.Work, p Plan) (note str
 		return "", err
 	}
 	if p.Register {
-		if note, err = deps.KeptNote(record.VolumeName(p.VG, p.UUID), k.discardRecord(ctx, w, p)); err != nil {
+		note, err = deps.KeptNote(record.VolumeName(p.VG, p.UUID), k.discardRecord(ctx, w, p))
+		if err != nil {
 			return "", err
 		}
 	}
-	if defined {
-		tolerate.Warn(ctx, "remove the UEFI variables of guest "+p.Name, k.removeVariables(p))
-		err = k.Editor().Edit(ctx, w.Key, definition.Guest{Name: p.Name, UUID: p.UUID}, definition.Undefine())
-		if err != nil && !deps.Retryable(ctx, err) {
-			return fmt.Sprintf("%s; its definition remains on %s: %v", note, k.Host, err), nil
-		}
+	if !defined {
+		return note, nil
+	}
+
+	tolerate.Warn(ctx, "remove the UEFI variables of guest "+p.Name, k.removeVariables(p))
+	err = k.Editor().Edit(ctx, w.Key, definition.Guest{Name: p.Name, UUID: p.UUID}, definition.Undefine())
+	if err != nil && !kind.IsTransient(ctx, err) { // a clean-up is repeated also in a cancelled command
+		return fmt.Sprintf("%s; its definition remains on %s: %v", note, k.Host, err), nil
 	}
 	return note, err
 }

@@ -50,7 +50,8 @@ func CheckSize(memory int64, cpus int) error {
 
 // GuestTags checks and sorts all tags of one guest. The result is never nil.
 func GuestTags(tags []string) ([]string, error) {
-	if tags = append([]string{}, api.SortedSet(tags)...); len(tags) > api.MaxTags {
+	tags = append([]string{}, api.SortedSet(tags)...)
+	if len(tags) > api.MaxTags {
 		return nil, deps.BadRequest("a guest can have at most %d tags; remove some", api.MaxTags)
 	}
 	return tags, api.CheckTags(tags...)

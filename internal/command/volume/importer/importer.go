@@ -25,10 +25,10 @@ func Types(d deps.Deps) []deps.Type {
 	}
 }
 
+// volumeImport runs on the host that was asked, because the path is meaningful only there.
 type volumeImport struct{ deps.Deps }
 
-// Place implements produce.Producer. The path is meaningful only on the host that was asked.
-func (volumeImport) Place(context.Context, api.ImportArgs) (string, error) { return "", nil }
+func (volumeImport) Unplanned(a api.ImportArgs) ingest.Plan { return ingest.Plan{ImportArgs: a} }
 
 func (k volumeImport) Product(c command.Command, p ingest.Plan) produce.Product {
 	return produce.Product{
@@ -39,7 +39,7 @@ func (k volumeImport) Product(c command.Command, p ingest.Plan) produce.Product 
 }
 
 func (k volumeImport) Plan(ctx context.Context, a api.ImportArgs) (command.Plan, error) {
-	if parsed, err := uuid.Parse(a.MediumOf); a.MediumOf != "" && (err != nil || parsed.String() != a.MediumOf) {
+	if a.MediumOf != "" && !isCanonicalUUID(a.MediumOf) {
 		return command.Plan{}, deps.BadRequest("invalid medium_of %.60q; specify the UUID of a guest", a.MediumOf)
 	}
 	p, err := ingest.Planner(k).File(ctx, a, 0)
@@ -52,6 +52,16 @@ func (k volumeImport) Plan(ctx context.Context, a api.ImportArgs) (command.Plan,
 	return command.Plan{Targets: p.Targets(), Record: p, Backend: true, Volumes: []api.PlannedVolume{
 		{Volume: p.Source, Tier: api.TierFull, To: p.Volume, Bytes: p.Size, Reason: "the source is " + p.SourceFormat() + p.Note},
 	}}, nil
+}
+
+func isCanonicalUUID(text string) bool {
+	parsed, err := uuid.Parse(text)
+	return err == nil && parsed.String() == text
+}
+
+func (volumeImport) Explain(_ context.Context, d *command.Description, p ingest.Plan) error {
+	d.Change(command.NewVolumeObject(p.Volume), "content", "", "a copy of "+p.Source).Detail = api.FormatSize(p.Size)
+	return nil
 }
 
 func (k volumeImport) Prepare(ctx context.Context, w activation.Work, p ingest.Plan, outputs []dest.Dest) ([]job.Step, error) {

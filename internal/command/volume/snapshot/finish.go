@@ -5,45 +5,66 @@ import (
 	"fmt"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/command/shared/livecopy"
 	"virtlvm/internal/command/shared/produce"
 )
 
-func (k volumeSnapshot) Finish(ctx context.Context, c command.Command, p snapshotPlan, s command.Status) (command.Verdict, error) {
-	r, err := deps.JobResult(ctx, k.Jobs, c.Key)
+// finishIdle ends the copy of a volume that no guest writes.
+func (k volumeSnapshot) finishIdle(ctx context.Context, r *snapshotRun) error {
+	report, err := deps.JobResult(ctx, k.Jobs, r.Key)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
-	frozen := ""
-	if p.Agent {
-		if frozen, err = livecopy.Thaw(ctx, k.Deps, c, r, p.UUID, p.Guest); err != nil {
-			return command.Verdict{}, err
-		}
+	if !report.OK() {
+		return k.product(r).Discard(ctx, deps.FailureReason(k.Jobs, r.Command, report, r.Status.Began))
 	}
-	if p.running() && !p.toFile() { // ends the guest's hold on the backup target
-		if err := k.Engine.Settle(ctx, p.UUID); err != nil {
-			return command.Verdict{}, err
-		}
-	}
-	product, failure := k.product(c, p), ""
-	product.Success += ", " + k.how(c.Key, p) + p.Note + frozen + p.fetchNote(c)
-	if !r.OK() {
-		if p.running() {
-			livecopy.Resume(ctx, k.Deps, p.UUID, p.Guest)
-		}
-		failure = deps.FailureReason(k.Jobs, c, r, s.Began) + frozen
-	}
-	return product.Conclude(ctx, k.Deps, c, failure)
+	return k.commit(ctx, r, "verified", "")
 }
 
-// how describes the consistency of the snapshot.
-func (k volumeSnapshot) how(key string, p snapshotPlan) string {
-	if !p.running() {
-		return "verified"
+// finishRunning ends the backup of a running guest's disk.
+func (k volumeSnapshot) finishRunning(ctx context.Context, r *snapshotRun) error {
+	p := r.Plan
+	report, err := deps.JobResult(ctx, k.Jobs, r.Key)
+	if err != nil {
+		return err
 	}
+	var stillFrozen string
+	if p.Agent {
+		stillFrozen, err = livecopy.Thaw(ctx, k.Deps, r.Command, report, p.UUID, p.Guest)
+		if err != nil {
+			return err
+		}
+	}
+	if !p.toFile() { // ends the guest's hold on the backup target
+		if err := k.Engine.Settle(ctx, p.UUID); err != nil {
+			return err
+		}
+	}
+
+	if !report.OK() {
+		livecopy.Resume(ctx, k.Deps, p.UUID, p.Guest)
+		return k.product(r).Discard(ctx, deps.FailureReason(k.Jobs, r.Command, report, r.Status.Began)+stillFrozen)
+	}
+	return k.commit(ctx, r, k.consistency(r.Key, p), stillFrozen)
+}
+
+// commit ends a command whose job has succeeded. stillFrozen is the note of livecopy.Thaw.
+func (k volumeSnapshot) commit(ctx context.Context, r *snapshotRun, how, stillFrozen string) error {
+	p := r.Plan
+	product := k.product(r)
+	product.Success += ", " + how
+	product.Notes.Continue(p.Note + stillFrozen)
+	if p.isElsewhere(r.Command) {
+		product.Notes.Add("unless %s shares that directory, fetch the file with %s",
+			r.Origin, api.Advise("scp -p %s:%s %s", r.Executor, p.To, p.To))
+	}
+	return product.Commit(ctx, k.Deps, r.Attempt)
+}
+
+// consistency describes the snapshot of a running guest's disk.
+func (k volumeSnapshot) consistency(key string, p snapshotPlan) string {
 	switch {
 	case livecopy.WasFrozen(k.Jobs, key):
 		return fmt.Sprintf("taken while guest %s was running, with its file systems frozen", p.Guest)
@@ -56,13 +77,14 @@ func (k volumeSnapshot) how(key string, p snapshotPlan) string {
 	return fmt.Sprintf("taken while guest %s was running; the guest agent is unavailable, so the snapshot is crash-consistent", p.Guest)
 }
 
-func (k volumeSnapshot) product(c command.Command, p snapshotPlan) produce.Product {
+func (k volumeSnapshot) product(r *snapshotRun) produce.Product {
+	p := r.Plan
 	to := p.To
-	if p.isElsewhere(c) {
-		to += " on " + c.Executor
+	if p.isElsewhere(r.Command) {
+		to += " on " + r.Executor
 	}
 	out := produce.Product{
-		Outputs: []dest.Dest{k.output(p.work(c.Key), p)},
+		Outputs: []dest.Dest{k.output(p.work(r.Key), p)},
 		Action:  p.action(), Success: fmt.Sprintf("%s is a snapshot of %s", to, p.Volume),
 	}
 	if p.Export {
@@ -78,20 +100,16 @@ func (p snapshotPlan) action() string {
 	return fmt.Sprintf("create snapshot %s of %s", p.To, p.Volume)
 }
 
-// Investigate implements deps.Command. It reads the tags of a destination volume. A file cannot be checked from
-// another host.
-func (k volumeSnapshot) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	var p snapshotPlan
-	if err := deps.DecodePlanOrArgs(c, &p, &p.SnapshotArgs); err != nil {
-		return command.Verdict{}, err
-	}
-	return k.product(c, p).Investigate(ctx, k.Deps, c)
+// judge reads the tags of a destination volume. A file cannot be checked from another host.
+func (k volumeSnapshot) judge(ctx context.Context, r *snapshotRun) error {
+	return k.product(r).Judge(ctx, k.Deps, r.Attempt)
 }
 
-func (k volumeSnapshot) Result(_ context.Context, c command.Command, p snapshotPlan) any {
-	result := api.SnapshotResult{Volume: p.Volume, To: p.To, Guest: p.Guest, Frozen: livecopy.WasFrozen(k.Jobs, c.Key)}
-	if p.isElsewhere(c) {
-		result.Host = c.Executor
+func (k volumeSnapshot) result(_ context.Context, r *snapshotRun) any {
+	p := r.Plan
+	result := api.SnapshotResult{Volume: p.Volume, To: p.To, Guest: p.Guest, Frozen: livecopy.WasFrozen(k.Jobs, r.Key)}
+	if p.isElsewhere(r.Command) {
+		result.Host = r.Executor
 	}
 	return result
 }

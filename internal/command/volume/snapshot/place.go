@@ -11,6 +11,14 @@ import (
 	"virtlvm/internal/disk/hostfile"
 )
 
+// place selects the executor. A volume is copied on the host that holds it.
+func (k volumeSnapshot) place(ctx context.Context, a api.SnapshotArgs) (string, error) {
+	if filepath.IsAbs(a.To) {
+		return k.placeFile(ctx, a.Volume, a.To)
+	}
+	return k.ReaderOf(ctx, a.Volume), nil
+}
+
 // placeFile selects the host that copies a volume to a file. That is the one that was asked, unless a guest writes the volume on
 // another one. The path must then be free here too, or the caller would take an old file for the copy.
 func (k volumeSnapshot) placeFile(ctx context.Context, volume, file string) (string, error) {
@@ -64,12 +72,4 @@ func (k volumeSnapshot) explainHeld(ctx context.Context, p snapshotPlan, refusal
 // isElsewhere reports whether the file of a command is on another host than its caller.
 func (p snapshotPlan) isElsewhere(c command.Command) bool {
 	return p.toFile() && c.Executor != "" && c.Origin != c.Executor
-}
-
-// fetchNote says how the caller gets a file that another host has created.
-func (p snapshotPlan) fetchNote(c command.Command) string {
-	if !p.isElsewhere(c) {
-		return ""
-	}
-	return "; unless " + c.Origin + " shares that directory, fetch the file with " + api.Advise("scp -p %s:%s %s", c.Executor, p.To, p.To)
 }

@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/command/shared/job"
@@ -21,17 +22,36 @@ import (
 	"virtlvm/internal/libvirt/rpc"
 )
 
-// Place implements deps.Command. A volume is copied on the host that holds it.
-func (k volumeSnapshot) Place(ctx context.Context, a api.SnapshotArgs) (string, error) {
-	if strings.HasPrefix(a.To, "/") {
-		return k.placeFile(ctx, a.Volume, a.To)
-	}
-	return k.ReaderOf(ctx, a.Volume), nil
-}
-
 // volumeSnapshot implements volume.snapshot: a full point-in-time copy to a new volume or file. The disk of a running
 // guest is copied by a libvirt push backup; an idle volume is copied and verified by a job.
 type volumeSnapshot struct{ deps.Deps }
+
+type snapshotRun = kind.Run[snapshotPlan]
+
+func (k volumeSnapshot) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.SnapshotArgs, snapshotPlan]{
+		Place: k.place,
+		Plan: func(ctx context.Context, a api.SnapshotArgs) (command.Plan, error) {
+			return k.plan(ctx, snapshotPlan{SnapshotArgs: a})
+		},
+		Explain:   explain,
+		Work:      k.work,
+		Judge:     k.judge,
+		Unplanned: func(a api.SnapshotArgs) snapshotPlan { return snapshotPlan{SnapshotArgs: a} },
+		Result:    k.result,
+	})
+}
+
+func (k volumeSnapshot) work(p snapshotPlan) kind.Work[snapshotPlan] {
+	if !p.running() {
+		return kind.Job(k.Jobs, k.starter(k.prepareIdle), k.finishIdle)
+	}
+	work := kind.Job(k.Jobs, k.starter(k.prepareRunning), k.finishRunning)
+	work.Status = func(ctx context.Context, r *snapshotRun) (command.Status, error) {
+		return livecopy.Status(ctx, k.Deps, r.Command, p.UUID), nil
+	}
+	return work
+}
 
 // snapshotPlan is the stored plan.
 type snapshotPlan struct {
@@ -99,10 +119,6 @@ func (p snapshotPlan) copy() deps.CopyPlan {
 	}
 }
 
-func (k volumeSnapshot) Plan(ctx context.Context, a api.SnapshotArgs) (command.Plan, error) {
-	return k.plan(ctx, snapshotPlan{SnapshotArgs: a})
-}
-
 func (k volumeSnapshot) plan(ctx context.Context, p snapshotPlan) (command.Plan, error) {
 	if err := deps.CheckBandwidth(p.Bandwidth); err != nil {
 		return command.Plan{}, err
@@ -111,7 +127,9 @@ func (k volumeSnapshot) plan(ctx context.Context, p snapshotPlan) (command.Plan,
 	if err != nil {
 		return command.Plan{}, err
 	}
-	p.Volume, p.SourceID, p.Size = src.Name(), src.ID, src.Size
+	p.Volume = src.Name()
+	p.SourceID = src.ID
+	p.Size = src.Size
 	if err := k.planSource(ctx, &p, src); err != nil {
 		return command.Plan{}, k.explainHeld(ctx, p, err)
 	}
@@ -120,20 +138,31 @@ func (k volumeSnapshot) plan(ctx context.Context, p snapshotPlan) (command.Plan,
 		targets = append(targets, deps.GuestTarget(p.UUID, p.Guest))
 	}
 	if p.toFile() {
-		var t hostfile.Target
-		t, err = k.planFile(ctx, p)
-		p.To, p.FSType = t.Path, t.FSType
+		file, err := k.planFile(ctx, p)
+		if err != nil {
+			return command.Plan{}, err
+		}
+		p.To = file.Path
+		p.FSType = file.FSType
 	} else {
-		var dst command.Target
-		dst, err = k.planVolume(ctx, &p)
-		targets = append(targets, dst)
-	}
-	if err != nil {
-		return command.Plan{}, err
+		destination, err := k.planVolume(ctx, &p)
+		if err != nil {
+			return command.Plan{}, err
+		}
+		targets = append(targets, destination)
 	}
 	return command.Plan{Targets: targets, Record: p, Backend: true, Volumes: []api.PlannedVolume{
 		{Volume: p.Volume, Guest: p.Guest, Disk: p.Target, Tier: api.TierFull, To: p.To, Bytes: p.Size, Reason: "point-in-time copy" + p.Note},
 	}}, nil
+}
+
+func explain(_ context.Context, d *command.Description, p snapshotPlan) error {
+	destination := command.NewVolumeObject(p.To)
+	if p.toFile() {
+		destination = command.Object{Name: "file " + p.To}
+	}
+	d.Change(destination, "content", "", "a copy of "+p.Volume).ID = p.SourceID.LV
+	return nil
 }
 
 // planSource requires that the volume is idle, or is written by one running guest on this host.
@@ -151,7 +180,9 @@ func (k volumeSnapshot) planSource(ctx context.Context, p *snapshotPlan, src mod
 		plan.ToFormat = cmp.Or(plan.ToFormat, deps.FormatQcow2) // compacted, where that loses nothing
 	}
 	content, err := k.DescribeSource(ctx, &plan, src, filepath.Dir(p.path("")))
-	p.Format, p.ToFormat, p.Tags = plan.Format, plan.ToFormat, plan.Tags
+	p.Format = plan.Format
+	p.ToFormat = plan.ToFormat
+	p.Tags = plan.Tags
 	p.KeepsImage = plan.KeepsImage
 	if plan.Bytewise() && len(content.Backing) > 0 {
 		p.Note = "; it needs the backing image " + content.Backing[0].Path
@@ -170,16 +201,20 @@ func (k volumeSnapshot) planGuest(ctx context.Context, p *snapshotPlan, src mode
 	if p.Bandwidth > 0 {
 		return deps.BadRequest("libvirt cannot limit the bandwidth of a running guest's backup; omit --bandwidth, or shut down guest %s", g.Name)
 	}
-	p.Guest, p.UUID, p.SharedWith, p.Agent = g.Name, g.UUID, g.UUID, domain.HasAgent(g.XML)
-	if p.NoFreeze = p.Agent && deps.NoFreeze(ctx, k.Deps, g.UUID); p.NoFreeze {
-		p.Agent = false
-	}
+	p.Guest = g.Name
+	p.UUID = g.UUID
+	p.SharedWith = g.UUID
+	hasAgent := domain.HasAgent(g.XML)
+	p.NoFreeze = hasAgent && deps.NoFreeze(ctx, k.Deps, g.UUID)
+	p.Agent = hasAgent && !p.NoFreeze
+
 	content, err := k.runningSource(ctx, p, src)
 	if h := content.Image.Header; h.Snapshots+h.Bitmaps > 0 {
 		p.Note = "; it contains the current data only: internal snapshots and dirty bitmaps remain in " + src.Name()
 	}
 	content.Image.Format = p.ToFormat
-	if p.Tags = content.Image.Tags(); content.Thin() {
+	p.Tags = content.Image.Tags()
+	if content.Thin() {
 		p.Tags = deps.WithThin(p.Tags, content.Image.Header.Size)
 	}
 	return err
@@ -188,23 +223,28 @@ func (k volumeSnapshot) planGuest(ctx context.Context, p *snapshotPlan, src mode
 // runningSource describes the disk of the running guest, and completes the plan's target and formats.
 func (k volumeSnapshot) runningSource(ctx context.Context, p *snapshotPlan, src model.Volume) (storage.Volume, error) {
 	content, err := k.Describe(ctx, src, p.Format, storage.SnapshotLive)
-	if err == nil {
-		err = deps.CheckFormat(&p.ToFormat, content.Image.Format)
-	}
 	if err != nil {
 		return content, err
 	}
-	use, err := deps.RunningUse(content, p.Guest)
-	p.Target, p.Format = use.Target, content.Image.Format
-	if err == nil && content.Image.Encrypted() && p.Format != p.ToFormat {
-		err = content.Check(storage.Convert)
+	if err := deps.CheckFormat(&p.ToFormat, content.Image.Format); err != nil {
+		return content, err
 	}
-	return content, err
+	use, err := deps.RunningUse(content, p.Guest)
+	if err != nil {
+		return content, err
+	}
+
+	p.Target = use.Target
+	p.Format = content.Image.Format
+	if content.Image.Encrypted() && p.Format != p.ToFormat {
+		return content, content.Check(storage.Convert)
+	}
+	return content, nil
 }
 
-func (k volumeSnapshot) planVolume(ctx context.Context, p *snapshotPlan) (command.Target, error) {
-	var err error
-	if p.To, err = k.UnusedName(ctx, p.To); err != nil {
+func (k volumeSnapshot) planVolume(ctx context.Context, p *snapshotPlan) (_ command.Target, err error) {
+	p.To, err = k.UnusedName(ctx, p.To)
+	if err != nil {
 		return command.Target{}, err
 	}
 	vg := deps.VGOf(p.To)
@@ -234,25 +274,27 @@ func (p snapshotPlan) fits(virtual, extent int64) error {
 	return nil
 }
 
-func (k volumeSnapshot) Start(ctx context.Context, c command.Command, p snapshotPlan) error {
-	prepare := k.prepareIdle
-	if p.running() {
-		prepare = k.prepareRunning
+// preparation creates the destination, and returns the steps of the job.
+type preparation func(context.Context, activation.Work, snapshotPlan) ([]job.Step, error)
+
+// starter returns the function that starts the job of a preparation.
+func (k volumeSnapshot) starter(prepare preparation) func(context.Context, *snapshotRun) error {
+	return func(ctx context.Context, r *snapshotRun) error {
+		steps, err := prepare(ctx, r.Plan.work(r.Key), r.Plan)
+		if err != nil {
+			return err
+		}
+		return deps.StartJob(ctx, k.Jobs, r.Key, r.Plan.action(), steps)
 	}
-	steps, err := prepare(ctx, p.work(c.Key), p)
-	if err != nil {
-		return err
-	}
-	return deps.StartJob(ctx, k.Jobs, c.Key, p.action(), steps)
 }
 
 // prepareIdle acquires the source, creates the destination and returns the steps of the job.
 func (k volumeSnapshot) prepareIdle(ctx context.Context, w activation.Work, p snapshotPlan) ([]job.Step, error) {
 	src, err := deps.AcquirePlanned(ctx, k.Engine, w, p.Volume, p.SourceID, p.copy().Role())
-	if err == nil {
-		err = p.checkSource(src)
-	}
 	if err != nil {
+		return nil, err
+	}
+	if err := p.checkSource(src); err != nil {
 		return nil, err
 	}
 	plan := p.copy()
@@ -274,10 +316,10 @@ func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Work, p
 		return nil, err
 	}
 	content, err := k.runningSource(ctx, &p, src)
-	if err == nil {
-		err = k.ActivatePaused(ctx, p.UUID)
-	}
 	if err != nil {
+		return nil, err
+	}
+	if err := k.ActivatePaused(ctx, p.UUID); err != nil {
 		return nil, err
 	}
 	doc, err := rpc.BackupXML(rpc.BackupDisk{Target: p.Target, To: p.path(w.Key), Format: p.ToFormat, Encryption: content.Image.Encryption})
@@ -309,10 +351,10 @@ func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Work, p
 		return nil, err
 	}
 	extent, _, err := k.Engine.ExtentSize(ctx, deps.VGOf(p.To))
-	if err == nil {
-		err = p.fits(need, extent)
-	}
 	if err != nil {
+		return nil, err
+	}
+	if err := p.fits(need, extent); err != nil {
 		return nil, err
 	}
 	if _, err := k.output(w, p).Create(ctx, dest.Spec{Format: p.ToFormat, Size: need}); err != nil {
@@ -326,12 +368,4 @@ func (k volumeSnapshot) output(w activation.Work, p snapshotPlan) dest.Dest {
 		return dest.File{Deps: k.Deps, Key: w.Key, Target: p.file()}
 	}
 	return dest.NewVolume(k.Deps, w, p.To, p.Tags...)
-}
-
-func (k volumeSnapshot) Status(ctx context.Context, c command.Command, p snapshotPlan) (command.Status, error) {
-	if p.running() {
-		return livecopy.Status(ctx, k.Deps, c, p.UUID), nil
-	}
-	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
-	return s, nil
 }

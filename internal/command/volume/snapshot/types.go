@@ -11,11 +11,11 @@ import (
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{
-			Name: api.KindVolumeSnapshot, Access: deps.Members, Kind: deps.Typed(volumeSnapshot{d}), Recovery: deps.OnlyCreates,
+			Name: api.KindVolumeSnapshot, Access: deps.Members, Kind: volumeSnapshot{d}.declare(), Recovery: deps.OnlyCreates,
 			Outdated: deps.WarnsOfOutdated,
 		},
 		{
-			Name: api.KindVolumeExport, Access: deps.Members, Kind: deps.Typed(volumeExport{volumeSnapshot{d}}), Recovery: deps.OnlyCreates,
+			Name: api.KindVolumeExport, Access: deps.Members, Kind: volumeExport{volumeSnapshot{d}}.declare(), Recovery: deps.OnlyCreates,
 			Outdated: deps.WarnsOfOutdated,
 		},
 	}
