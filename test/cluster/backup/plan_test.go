@@ -97,6 +97,30 @@ func TestPlansOfARestoreAndItsUndo(t *testing.T) {
 	})
 }
 
+func TestRestoreIsPlannedWhileItsGuestRuns(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		s.AddGuest(1)
+		takeBackup(s)
+		for _, request := range []struct {
+			kind string
+			args any
+		}{
+			{api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm1", Dir: s.Dir}},
+			{api.KindBackupUndo, undoVM1},
+		} {
+			s.Must(api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-a"})
+			plan := showPlan(s, request.kind, request.args)
+			assert.Contains(t, plan.Notes, "guest vm1 is running on kvm-a, and must be stopped first with 'virtlvm guest stop vm1'")
+			assert.Contains(t, plan.changes(), "purpose: disk -> leftover")
+			assert.Contains(t, plan.confirm(), "is running on kvm-a; shut it down")
+
+			s.Must(api.KindGuestStop, api.StopArgs{Guest: "vm1", Force: true})
+			require.Empty(t, plan.confirm(), "the plan is that of the stopped guest")
+		}
+	})
+}
+
 func TestPlansNameTheBackupsThatGo(t *testing.T) {
 	suite.Ordinary(t)
 	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {

@@ -204,7 +204,8 @@ func (k restorer) checkHosts(ctx context.Context, p plan) (elsewhere []string, s
 	if err != nil && api.KindOf(err) != api.KindNotFound {
 		return nil, nil, deps.Refusal(err)
 	}
-	if g.Running() {
+	isPreviewedRunning := p.runsOn != "" && p.runsOn == g.Host
+	if g.Running() && !isPreviewedRunning {
 		return nil, nil, deps.InUse("guest %s is running on %s; shut it down, or restore to a new guest with --name", p.Name, g.Host)
 	}
 	if g.SavedOn != "" {

@@ -74,7 +74,7 @@ func (k restorer) succeed(ctx context.Context, p *plan, disks model.Disks, saved
 			api.Warn(ctx, api.WarnOther, "", "%s was disk %s at the backup; it stays as it is, and %s is a new disk", v.Name(), d.Target, d.To)
 			return model.NewUnassignedDisk(d.To, uuid.NewV4().String()), nil
 		}
-		if err := k.UnlessRetained(ctx, v, k.Readable(ctx, v, false)); err != nil {
+		if err := k.checkLockable(ctx, *p, v); err != nil {
 			return saved, err
 		}
 		p.Old = append(p.Old, deps.VolumeTarget(v, false))

@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/loss"
 	"virtlvm/internal/disk/chain"
@@ -48,8 +49,12 @@ func (k restorer) planLoss(ctx context.Context, a api.BackupRestoreArgs, p *plan
 			return g, err
 		}
 	}
-	if g.Running() { // checkHosts refuses it
-		return g, nil
+	if g.Running() {
+		outlastsItsStop := g.Defined && g.UUID == p.UUID
+		if !command.IsPreview(ctx) || !outlastsItsStop { // checkHosts refuses it
+			return g, nil
+		}
+		p.runsOn = g.Host
 	}
 	local, _ := g.On(k.Host)
 	p.Lost, err = loss.Assess(ctx, k.Deps, p.UUID, loss.VolumesOf(slices.Concat(g.Disks, local.Disks)))

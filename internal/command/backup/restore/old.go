@@ -60,7 +60,7 @@ func (k restorer) planOld(ctx context.Context, p *plan, present *domain.Domain, 
 		if err := k.CheckAllLUNs(ctx, v.VG); err != nil {
 			return err
 		}
-		if err := k.UnlessRetained(ctx, v, k.Readable(ctx, v, false)); err != nil {
+		if err := k.checkLockable(ctx, *p, v); err != nil {
 			return err
 		}
 		p.Old = append(p.Old, deps.VolumeTarget(v, false))
@@ -75,6 +75,14 @@ func (k restorer) planOld(ctx context.Context, p *plan, present *domain.Domain, 
 			"restore it with --host %[2]s, or undefine it there", p.Name, unaccounted[0])
 	}
 	return nil
+}
+
+// checkLockable verifies that the restore can lock a volume that it supersedes. A guest that still runs holds its own.
+func (k restorer) checkLockable(ctx context.Context, p plan, v model.Volume) error {
+	if p.runsOn != "" {
+		return nil
+	}
+	return k.UnlessRetained(ctx, v, k.Readable(ctx, v, false))
 }
 
 // oldBases returns plan.Bases, as far as the chains can be read. No later command connects them with the guest.

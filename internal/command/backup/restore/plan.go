@@ -98,6 +98,9 @@ type plan struct {
 	AllowDamaged bool  `json:"allow_damaged,omitempty"`
 	// Test selects the definition for backup.test.
 	Test bool `json:"test,omitempty"`
+
+	// runsOn is set only in a preview, which shows what a restore would do once the guest is stopped on that host.
+	runsOn string
 }
 
 func (k restorer) repo(p plan) backupdir.Repo {
@@ -191,7 +194,9 @@ func (k restorer) plan(ctx context.Context, a api.BackupRestoreArgs, p plan, b b
 		if err != nil {
 			return command.Plan{}, err
 		}
-		out.Notes = slices.Concat(p.remainsNotes(a), p.replacements(), omissions(ctx, p, b), notes, p.Seed.notes())
+		out.Notes = slices.Concat(
+			stopFirst(p.Name, p.runsOn), p.remainsNotes(a), p.replacements(), omissions(ctx, p, b), notes, p.Seed.notes(),
+		)
 		if p.Current != "" || p.buries() {
 			out.Guests = []api.PlannedGuest{{Guest: p.Name, Reason: "replaced with backup " + p.Backup}}
 		}
@@ -212,6 +217,15 @@ func (k restorer) plan(ctx context.Context, a api.BackupRestoreArgs, p plan, b b
 	}
 	out.Record = p
 	return out, nil
+}
+
+// stopFirst returns the note of a preview for a guest that runs on a host, if there is one.
+func stopFirst(guest, host string) []string {
+	if host == "" {
+		return nil
+	}
+	return []string{fmt.Sprintf("guest %s is running on %s, and must be stopped first with %s",
+		guest, host, api.Advise("virtlvm guest stop %s", guest))}
 }
 
 // replacements describes what an existing guest gives up.

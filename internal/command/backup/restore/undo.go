@@ -161,7 +161,7 @@ func (k undoer) begin(ctx context.Context, c command.Command, w activation.Work,
 	if _, err := restorer(k).acquireOld(ctx, w, plan{Old: slices.Concat(p.Previous, p.Restored)}); err != nil {
 		return err
 	}
-	present, err := k.stoppedGuest(ctx, p.Name)
+	present, _, err := k.currentGuest(ctx, p.Name, false)
 	if err != nil {
 		return deps.InUse("%v", err) // an unreachable host must not keep the guest locked
 	}

@@ -54,7 +54,7 @@ func (p undoPlan) definition(last *previous) ([]byte, error) {
 }
 
 func (k undoer) plan(ctx context.Context, a api.BackupUndoArgs) (command.Plan, error) {
-	present, err := k.stoppedGuest(ctx, a.Guest)
+	present, runsOn, err := k.currentGuest(ctx, a.Guest, command.IsPreview(ctx))
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -81,7 +81,7 @@ func (k undoer) plan(ctx context.Context, a api.BackupUndoArgs) (command.Plan, e
 	notes := []string{fmt.Sprintf("guest %s gets back the disks, definition, NVRAM and TPM state that backup %s replaced on %s UTC",
 		p.Name, p.Backup, h.Last.Time.Format(time.DateTime))}
 	targets := slices.Concat([]command.Target{deps.GuestTarget(p.UUID, p.Name)}, p.Previous, p.Restored)
-	return command.Plan{Once: true, Record: p, Targets: targets, Notes: append(notes, p.changes()...)}, nil
+	return command.Plan{Once: true, Record: p, Targets: targets, Notes: slices.Concat(stopFirst(p.Name, runsOn), notes, p.changes())}, nil
 }
 
 // changes describes what happens to the volumes.
@@ -98,22 +98,26 @@ func (p undoPlan) changes() (all []string) {
 	return all
 }
 
-// stoppedGuest returns this host's definition of a guest, if that is certainly current and the guest is shut off.
-func (k undoer) stoppedGuest(ctx context.Context, name string) (*domain.Domain, error) {
+// currentGuest returns this host's definition of a guest, if that is certainly current. The guest must be shut off unless mayRun
+// is set, as for a preview.
+func (k undoer) currentGuest(ctx context.Context, name string, mayRun bool) (_ *domain.Domain, runsOn string, _ error) {
 	g, err := k.Lookup().Resolve(ctx, name)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	if g.Running() {
-		return nil, deps.InUse("guest %s is running on %s; shut it down first", name, g.Host)
+		runsOn = g.Host
+	}
+	if g.Running() && !mayRun {
+		return nil, "", deps.InUse("guest %s is running on %s; shut it down first", name, g.Host)
 	}
 	for _, check := range []func() error{g.CheckCurrent, g.CheckCertain, g.CheckNotSaved, g.CheckLocated} {
 		if err := check(); err != nil {
-			return nil, err
+			return nil, "", err
 		}
 	}
 	dom, _, err := k.Local().Find(name)
-	return dom, err
+	return dom, runsOn, err
 }
 
 func (k undoer) planUndo(ctx context.Context, present *domain.Domain, last *previous) (undoPlan, error) {
