@@ -105,6 +105,7 @@ func TestPlanOfARestoreInventsNoName(t *testing.T) {
 		plan := mustPlan(s, "kvm-a", api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm1", Dir: s.Dir})
 		require.Len(t, plan.Volumes, 1)
 		assert.Equal(t, "vg_san/vm1-vda-rXXXXXX", plan.Volumes[0].To)
+		assert.Contains(t, plan.Targets, plan.Volumes[0].To)
 	})
 }
 

@@ -70,6 +70,14 @@ func (p plan) shownName(d disk) string {
 	return restoredSuffix.ReplaceAllString(d.To, "-rXXXXXX")
 }
 
+// nameFor returns the shownName of a new volume in a preview, and its real name in a submission.
+func (p plan) nameFor(ctx context.Context, d disk) string {
+	if command.IsPreview(ctx) {
+		return p.shownName(d)
+	}
+	return d.To
+}
+
 // describeReplacement compares an existing guest with its backup. What cannot be read must not prevent the restore that repairs it.
 func (k restorer) describeReplacement(ctx context.Context, d *command.Description, p plan, restored guest) error {
 	replaced := command.GuestObject(p.Name, p.UUID)

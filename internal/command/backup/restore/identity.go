@@ -71,7 +71,8 @@ func (k restorer) succeed(ctx context.Context, p *plan, disks model.Disks, saved
 		usedOnlyByGuest := attached && !usedByOthers
 		isReplaceable := usedOnlyByGuest && startable(v) && saved.Owner != ""
 		if !isReplaceable {
-			api.Warn(ctx, api.WarnOther, "", "%s was disk %s at the backup; it stays as it is, and %s is a new disk", v.Name(), d.Target, d.To)
+			api.Warn(ctx, api.WarnOther, "", "%s was disk %s at the backup; it stays as it is, and %s is a new disk",
+				v.Name(), d.Target, p.nameFor(ctx, d))
 			return model.NewUnassignedDisk(d.To, uuid.NewV4().String()), nil
 		}
 		if err := k.checkLockable(ctx, *p, v); err != nil {

@@ -209,7 +209,7 @@ func (k restorer) plan(ctx context.Context, a api.BackupRestoreArgs, p plan, b b
 	}
 
 	for _, d := range p.Disks {
-		out.Targets = append(out.Targets, deps.PlannedTarget(d.To))
+		out.Targets = append(out.Targets, deps.PlannedTarget(p.nameFor(ctx, d)))
 		out.Volumes = append(out.Volumes, api.PlannedVolume{
 			Volume: d.From, Guest: p.Name, Disk: d.Target, Tier: api.TierFull, To: p.shownName(d), Reason: "backup " + p.Backup,
 			Bytes: k.amountToCopy(ctx, p, b.Chain(d.Target)),
