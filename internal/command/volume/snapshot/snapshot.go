@@ -79,6 +79,8 @@ type snapshotPlan struct {
 	Template bool `json:"template,omitempty"`
 	// FSType is that of hostfile.Target.
 	FSType int64 `json:"fs_type,omitempty"`
+
+	rawSize int64 // bytes in a raw copy of a running guest's disk; not stored
 }
 
 // checkSource lets only an export read a superseded volume. Regular snapshots of it would silently be outdated.
@@ -212,6 +214,9 @@ func (k volumeSnapshot) planGuest(ctx context.Context, p *snapshotPlan, src mode
 	if h := content.Image.Header; h.Snapshots+h.Bitmaps > 0 {
 		p.Note = "; it contains the current data only: internal snapshots and dirty bitmaps remain in " + src.Name()
 	}
+	if !content.Thin() {
+		p.rawSize = content.VirtualSize() + content.Image.Header.Keys.Length
+	}
 	content.Image.Format = p.ToFormat
 	p.Tags = content.Image.Tags()
 	if content.Thin() {
@@ -261,7 +266,7 @@ func (k volumeSnapshot) planVolume(ctx context.Context, p *snapshotPlan) (_ comm
 			return command.Target{}, err
 		}
 	}
-	return deps.PlannedTarget(p.To), nil
+	return deps.PlannedTarget(p.To), p.fits(p.rawSize, extent)
 }
 
 // fits checks the size of a raw target, which QEMU requires to equal that of the disk.
