@@ -76,7 +76,8 @@ func (k restorer) checkKeepable(ctx context.Context, p plan, b backupdir.Backup)
 		return err
 	}
 	if p.Remains.Doubt != "" {
-		return deps.InUse("%s; see %s, or omit --keep-disks to get the data of the backup", p.Remains.Doubt, api.Advise("virtlvm volume list"))
+		return deps.InUse("%s; see %s, or omit --keep-disks to get the data of the backup",
+			p.Remains.Doubt, api.Advise("virtlvm volume list"))
 	}
 	if len(p.Remains.Disks) == 0 {
 		return api.NewError(api.KindNotFound, "none of them is left and unused; omit --keep-disks to get the data of the backup")

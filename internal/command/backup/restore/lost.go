@@ -72,7 +72,8 @@ func (k restorer) planLoss(ctx context.Context, a api.BackupRestoreArgs, p *plan
 		p.GuestTags = new(append([]string{}, g.Tags...))
 	}
 	if _, err := k.Policies().ReadIfListed(ctx); err != nil {
-		api.Warn(ctx, api.WarnProtection, "", "%v; if they are lost, %s brings them back", err, api.Advise("virtlvm cluster restore --from DIR"))
+		api.Warn(ctx, api.WarnProtection, "", "%v; if they are lost, %s brings them back",
+			err, api.Advise("virtlvm cluster restore --from DIR"))
 	}
 	return g, nil
 }

@@ -51,7 +51,8 @@ func (k restorer) Product(c command.Command, p plan) produce.Product {
 	}
 	out.Optional = p.Requests(p.Name)
 	if p.Start {
-		out.Success = fmt.Sprintf("guest %s was defined on %s with backup %s, which is copied while the guest runs", p.Name, c.Executor, p.Backup)
+		out.Success = fmt.Sprintf("guest %s was defined on %s with backup %s, which is copied while the guest runs",
+			p.Name, c.Executor, p.Backup)
 		out.Next = append(out.Next, command.NewRequest(api.KindGuestStart, "", api.StartArgs{Guest: p.Name, On: c.Executor}))
 	}
 	if p.KeepDisks {

@@ -194,7 +194,8 @@ func (k undoer) planPrevious(ctx context.Context, p *undoPlan, then *domain.Doma
 	}
 	for _, source := range d.Backing {
 		if _, _, err := k.VolumeOf(ctx, then, domain.Disk{Target: d.Target, Source: source}); err != nil {
-			return deps.InUse("the backing chain of %s has changed: %v; see %s", v.Name(), err, api.Advise("virtlvm volume show %s", v.Name()))
+			return deps.InUse("the backing chain of %s has changed: %v; see %s",
+				v.Name(), err, api.Advise("virtlvm volume show %s", v.Name()))
 		}
 	}
 

@@ -51,7 +51,8 @@ func (k guestClone) checkRestart(ctx context.Context, p plan) error {
 		return err
 	}
 	if obstacle != "" {
-		return deps.Unsupported("automatic restart requires a registered guest, and %s cannot be one, because %s; omit --ha", p.Name, obstacle)
+		return deps.Unsupported("automatic restart requires a registered guest, and %s cannot be one, because %s; omit --ha",
+			p.Name, obstacle)
 	}
 	return k.provision().CheckRestart(ctx, deps.VGOf(p.Disks[0].To))
 }

@@ -74,7 +74,8 @@ func (k guestClone) reidentify(ctx context.Context, p plan, d disk) (notes produ
 	}
 	found, err := seed.Reidentify(ctx, device, seed.Identity{UUID: p.UUID, Name: p.Name})
 	if !found {
-		api.Warn(ctx, api.WarnOther, "", "%s no longer contains the cloud-init seed, so the clone keeps the instance ID of %s", d.Target, p.Guest)
+		api.Warn(ctx, api.WarnOther, "", "%s no longer contains the cloud-init seed, so the clone keeps the instance ID of %s",
+			d.Target, p.Guest)
 		return nil, err
 	}
 

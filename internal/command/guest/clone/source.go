@@ -139,7 +139,10 @@ func (p plan) definition(src source) ([]byte, error) {
 			continue
 		}
 		chains[d.Target] = d.Chain
-		g.Disks[d.Target] = derive.Disk{Device: deps.Device(d.To), Format: d.Format, Size: d.Virtual, SameChain: !d.Overlay && d.Copy.Bytewise()}
+		g.Disks[d.Target] = derive.Disk{
+			Device: deps.Device(d.To), Format: d.Format, Size: d.Virtual,
+			SameChain: !d.Overlay && d.Copy.Bytewise(),
+		}
 	}
 	doc, err := derive.Definition(src.xml, g)
 	if err != nil {

@@ -166,7 +166,8 @@ func (k guestImport) read(ctx context.Context, a api.GuestImportArgs) (appliance
 		case !command.ByRoot(ctx):
 			return appliance.Guest{}, deps.RootOnly("specify --storage")
 		case name == "" || !filepath.IsAbs(dir) || r.Storages[name] != "":
-			return appliance.Guest{}, deps.BadRequest("invalid --storage %q; specify NAME=DIR with an absolute path, once for each storage", mapping)
+			return appliance.Guest{}, deps.BadRequest("invalid --storage %q; specify NAME=DIR with an absolute path, once for each storage",
+				mapping)
 		default:
 			r.Storages[name] = dir
 		}
@@ -240,10 +241,12 @@ func (k guestImport) Product(c command.Command, p provision.Plan) produce.Produc
 		out.Notes.Add(sourceNote, api.Advise("virtlvm guest show %s", p.Name))
 	}
 	if disks := p.Import.Excluded; len(disks) > 0 {
-		out.Optional = append(out.Optional, command.NewRequest(api.KindBackupExclude, "", api.BackupExcludeArgs{Guest: p.Name, Disks: disks}))
+		exclusion := api.BackupExcludeArgs{Guest: p.Name, Disks: disks}
+		out.Optional = append(out.Optional, command.NewRequest(api.KindBackupExclude, "", exclusion))
 	}
 	if p.Import.Protect {
-		out.Optional = append(out.Optional, command.NewRequest(api.KindGuestSet, "", api.GuestSetArgs{Guest: p.Name, Protect: &p.Import.Protect}))
+		protection := api.GuestSetArgs{Guest: p.Name, Protect: new(true)}
+		out.Optional = append(out.Optional, command.NewRequest(api.KindGuestSet, "", protection))
 	}
 	return out
 }

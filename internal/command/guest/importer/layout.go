@@ -41,7 +41,9 @@ func (h *hardware) presentAlike(x *libvirtxml.DomainDisk, from appliance.Disk) {
 		}
 	}
 	if layout.Cylinders != 0 {
-		x.Geometry = &libvirtxml.DomainDiskGeometry{Cylinders: uint(layout.Cylinders), Headers: uint(layout.Heads), Sectors: uint(layout.Sectors)}
+		x.Geometry = &libvirtxml.DomainDiskGeometry{
+			Cylinders: uint(layout.Cylinders), Headers: uint(layout.Heads), Sectors: uint(layout.Sectors),
+		}
 		if bus == "ide" {
 			x.Geometry.Trans = layout.Translation
 		}
@@ -58,7 +60,8 @@ func (h *hardware) presentAlike(x *libvirtxml.DomainDisk, from appliance.Disk) {
 	x.Vendor = kept.Vendor
 	x.Product = kept.Product
 	if kept != from.Names {
-		h.Import.Dropped = append(h.Import.Dropped, "the WWN, vendor or product name of "+x.Target.Dev+", so its name in /dev/disk/by-id changes")
+		h.Import.Dropped = append(h.Import.Dropped,
+			"the WWN, vendor or product name of "+x.Target.Dev+", so its name in /dev/disk/by-id changes")
 	}
 }
 

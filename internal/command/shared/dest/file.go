@@ -25,7 +25,8 @@ func (d File) String() string { return d.Target.Path }
 func (d File) Create(ctx context.Context, _ Spec) (Target, error) {
 	part := d.Target.Part(d.Key)
 	// With dirty pages, qemu-img could not exit and close its source while an NFS server is down.
-	return Target{File: part, image: qemuimg.Image{Name: part.Ref(), Direct: d.Target.OnNFS()}}, d.Files.Create(ctx, d.Target, d.Key, 0, nil)
+	image := qemuimg.Image{Name: part.Ref(), Direct: d.Target.OnNFS()}
+	return Target{File: part, image: image}, d.Files.Create(ctx, d.Target, d.Key, 0, nil)
 }
 
 // State implements Dest. Only the command's own host is known to have the directory.

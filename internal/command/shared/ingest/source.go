@@ -129,7 +129,8 @@ func (k Planner) IdleFile(ctx context.Context, path string) (hostfile.File, erro
 	f, fileErr := k.UserFiles().SourceFile(ctx, path)
 	v, managed, err := k.managedVolume(ctx, cmp.Or(f.Path, path))
 	if managed {
-		return f, deps.BadRequest("%s is the managed volume %s; use %s", path, v.Name(), api.Advise("virtlvm volume copy %s VG/LV", v.Name()))
+		return f, deps.BadRequest("%s is the managed volume %s; use %s",
+			path, v.Name(), api.Advise("virtlvm volume copy %s VG/LV", v.Name()))
 	}
 	if err := cmp.Or(fileErr, err); err != nil {
 		return f, err

@@ -120,7 +120,8 @@ func (k Base) nameServers(ctx context.Context, subnets []parse.Subnet) (servers 
 		}
 	}
 	if len(servers) == 0 {
-		api.Warn(ctx, api.WarnOther, "", "%s uses no name server that the guest could reach, so it gets none; specify one with --dns", k.Host)
+		api.Warn(ctx, api.WarnOther, "", "%s uses no name server that the guest could reach, so it gets none; specify one with --dns",
+			k.Host)
 	}
 	return servers, nil
 }

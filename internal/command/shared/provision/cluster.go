@@ -120,7 +120,8 @@ func (c Cluster) Check(s Spec) error {
 		problems = append(problems, "libvirt on "+hosts+" cannot emulate a TPM; install the packages swtpm and swtpm-tools")
 	}
 	if hosts := c.Lacking(func(h platform.Host) bool { return h.MaxCPUs == 0 || s.CPUs <= h.MaxCPUs }); hosts != "" {
-		problems = append(problems, fmt.Sprintf("%s cannot run a guest with %d CPUs; specify at most %s", hosts, s.CPUs, c.describeMostCPUs()))
+		problems = append(problems, fmt.Sprintf("%s cannot run a guest with %d CPUs; specify at most %s",
+			hosts, s.CPUs, c.describeMostCPUs()))
 	}
 	if len(problems) > 0 {
 		return deps.Unsupported("%s", strings.Join(problems, "; also, "))

@@ -58,7 +58,8 @@ func (d *Draft) ChooseCPU(s Spec) (*libvirtxml.DomainCPU, error) {
 
 func (d *Draft) warnIfDeprecated(what, name string) {
 	if platform.Deprecated(d.Hosts, name) {
-		d.Warnings = append(d.Warnings, fmt.Sprintf("the %s %s is deprecated, so the guest may not start after an upgrade of QEMU", what, name))
+		d.Warnings = append(d.Warnings, fmt.Sprintf("the %s %s is deprecated, so the guest may not start after an upgrade of QEMU",
+			what, name))
 	}
 }
 

@@ -82,7 +82,8 @@ func (k Base) Product(c command.Command, p Plan) produce.Product {
 		NoJob:   !slices.ContainsFunc(p.Disks, Disk.copied),
 	}
 	if !p.Register {
-		out.Success = fmt.Sprintf("guest %s was created, and %s", p.Name, membership.NotRegistered(c.Executor, p.VG+" does not use sanlock"))
+		out.Success = fmt.Sprintf("guest %s was created, and %s",
+			p.Name, membership.NotRegistered(c.Executor, p.VG+" does not use sanlock"))
 	}
 	for _, d := range p.Disks {
 		tags := model.WithDisk(d.Tags, model.NewDisk(p.UUID, c.Key+d.Volume))

@@ -153,9 +153,12 @@ func (k volumeSnapshot) plan(ctx context.Context, p snapshotPlan) (command.Plan,
 		}
 		targets = append(targets, destination)
 	}
-	return command.Plan{Targets: targets, Record: p, Backend: true, Volumes: []api.PlannedVolume{
-		{Volume: p.Volume, Guest: p.Guest, Disk: p.Target, Tier: api.TierFull, To: p.To, Bytes: p.Size, Reason: "point-in-time copy" + p.Note},
-	}}, nil
+
+	copied := api.PlannedVolume{
+		Volume: p.Volume, Guest: p.Guest, Disk: p.Target, Tier: api.TierFull, To: p.To, Bytes: p.Size,
+		Reason: "point-in-time copy" + p.Note,
+	}
+	return command.Plan{Targets: targets, Record: p, Backend: true, Volumes: []api.PlannedVolume{copied}}, nil
 }
 
 func explain(_ context.Context, d *command.Description, p snapshotPlan) error {
@@ -201,7 +204,8 @@ func (k volumeSnapshot) planGuest(ctx context.Context, p *snapshotPlan, src mode
 		return err
 	}
 	if p.Bandwidth > 0 {
-		return deps.BadRequest("libvirt cannot limit the bandwidth of a running guest's backup; omit --bandwidth, or shut down guest %s", g.Name)
+		return deps.BadRequest("libvirt cannot limit the bandwidth of a running guest's backup; omit --bandwidth, or shut down guest %s",
+			g.Name)
 	}
 	p.Guest = g.Name
 	p.UUID = g.UUID
