@@ -204,12 +204,13 @@ func (k restorer) checkHosts(ctx context.Context, p plan) (elsewhere []string, s
 	if err != nil && api.KindOf(err) != api.KindNotFound {
 		return nil, nil, deps.Refusal(err)
 	}
-	if g.Running() {
+	isPreviewedRunning := p.runsOn != "" && p.runsOn == g.Host
+	if g.Running() && !isPreviewedRunning {
 		return nil, nil, deps.InUse("guest %s is running on %s; shut it down, or restore to a new guest with --name", p.Name, g.Host)
 	}
 	if g.SavedOn != "" {
 		return nil, nil, deps.InUse("guest %s has a managed-save image on %s, which would corrupt the restored disks; "+
-			"discard it with 'virsh managedsave-remove'", p.Name, g.SavedOn)
+			"discard it with %s", p.Name, g.SavedOn, api.Advise("virsh managedsave-remove"))
 	}
 	if err := g.CheckRefreshed(); err != nil && !p.Lost.Record {
 		return nil, nil, err

@@ -98,6 +98,9 @@ type plan struct {
 	AllowDamaged bool  `json:"allow_damaged,omitempty"`
 	// Test selects the definition for backup.test.
 	Test bool `json:"test,omitempty"`
+
+	// runsOn is set only in a preview, which shows what a restore would do once the guest is stopped on that host.
+	runsOn string
 }
 
 func (k restorer) repo(p plan) backupdir.Repo {
@@ -106,7 +109,7 @@ func (k restorer) repo(p plan) backupdir.Repo {
 
 func (k restorer) reader() backupdir.Reader { return backupdir.Reader{FS: k.Files, Secrets: k.Virt} }
 
-func (restorer) Place(context.Context, api.BackupRestoreArgs) (string, error) { return "", nil }
+func (restorer) Unplanned(api.BackupRestoreArgs) plan { return plan{} }
 
 // restoresGuest is false for the restore of a single disk.
 func (p plan) restoresGuest() bool { return p.Only == "" }
@@ -177,7 +180,8 @@ func (k restorer) plan(ctx context.Context, a api.BackupRestoreArgs, p plan, b b
 		api.Warn(ctx, api.WarnOther, "", "the checksums of backup %s are ignored, so its disks may contain damaged data", b.ID)
 	}
 	if test := k.repo(p).Test(ctx, b.ID); test != nil && test.Result == api.TestFailed {
-		api.Warn(ctx, api.WarnOther, "", "backup %s did not boot in its test; 'virtlvm backup list' shows the results of the others", b.ID)
+		api.Warn(ctx, api.WarnOther, "", "backup %s did not boot in its test; %s shows the results of the others",
+			b.ID, api.Advise("virtlvm backup list"))
 	}
 
 	out := command.Plan{Once: true, Backend: true, Backups: []api.PlannedBackup{{ID: b.ID, Created: b.Created, Keep: true}}}
@@ -190,7 +194,9 @@ func (k restorer) plan(ctx context.Context, a api.BackupRestoreArgs, p plan, b b
 		if err != nil {
 			return command.Plan{}, err
 		}
-		out.Notes = slices.Concat(p.remainsNotes(a), p.replacements(), omissions(ctx, p, b), notes, p.Seed.notes())
+		out.Notes = slices.Concat(
+			stopFirst(p.Name, p.runsOn), p.remainsNotes(a), p.replacements(), omissions(ctx, p, b), notes, p.Seed.notes(),
+		)
 		if p.Current != "" || p.buries() {
 			out.Guests = []api.PlannedGuest{{Guest: p.Name, Reason: "replaced with backup " + p.Backup}}
 		}
@@ -203,7 +209,7 @@ func (k restorer) plan(ctx context.Context, a api.BackupRestoreArgs, p plan, b b
 	}
 
 	for _, d := range p.Disks {
-		out.Targets = append(out.Targets, deps.PlannedTarget(d.To))
+		out.Targets = append(out.Targets, deps.PlannedTarget(p.nameFor(ctx, d)))
 		out.Volumes = append(out.Volumes, api.PlannedVolume{
 			Volume: d.From, Guest: p.Name, Disk: d.Target, Tier: api.TierFull, To: p.shownName(d), Reason: "backup " + p.Backup,
 			Bytes: k.amountToCopy(ctx, p, b.Chain(d.Target)),
@@ -211,6 +217,15 @@ func (k restorer) plan(ctx context.Context, a api.BackupRestoreArgs, p plan, b b
 	}
 	out.Record = p
 	return out, nil
+}
+
+// stopFirst returns the note of a preview for a guest that runs on a host, if there is one.
+func stopFirst(guest, host string) []string {
+	if host == "" {
+		return nil
+	}
+	return []string{fmt.Sprintf("guest %s is running on %s, and must be stopped first with %s",
+		guest, host, api.Advise("virtlvm guest stop %s", guest))}
 }
 
 // replacements describes what an existing guest gives up.

@@ -24,7 +24,8 @@ func PeerRoutes(d deps.Deps) []api.PeerRoute {
 }
 
 func (k Base) platform(ctx context.Context, _ string, _ api.None) (h platform.Host, err error) {
-	if h, err = k.Virt.Platform(ctx); err != nil {
+	h, err = k.Virt.Platform(ctx)
+	if err != nil {
 		return h, err
 	}
 	h.Cgroups = platform.ReadCgroups(k.Resolver.Root)
@@ -35,7 +36,8 @@ func (k Base) platform(ctx context.Context, _ string, _ api.None) (h platform.Ho
 	}
 	if _, err := os.Stat(k.Resolver.Root + "/sys/class/net/ovs-system"); err == nil {
 		res, err := k.Virsh.Run(ctx, run.Cmd{Name: "ovs-vsctl", Args: []string{"--timeout=10", "list-br"}})
-		if h.Switches = strings.Fields(string(res.Stdout)); err != nil { // other networks remain usable
+		h.Switches = strings.Fields(string(res.Stdout))
+		if err != nil { // other networks remain usable
 			k.Log.Warn("cannot list the Open vSwitch bridges", "err", err)
 		}
 	}
@@ -118,7 +120,8 @@ func (c Cluster) Check(s Spec) error {
 		problems = append(problems, "libvirt on "+hosts+" cannot emulate a TPM; install the packages swtpm and swtpm-tools")
 	}
 	if hosts := c.Lacking(func(h platform.Host) bool { return h.MaxCPUs == 0 || s.CPUs <= h.MaxCPUs }); hosts != "" {
-		problems = append(problems, fmt.Sprintf("%s cannot run a guest with %d CPUs; specify at most %s", hosts, s.CPUs, c.describeMostCPUs()))
+		problems = append(problems, fmt.Sprintf("%s cannot run a guest with %d CPUs; specify at most %s",
+			hosts, s.CPUs, c.describeMostCPUs()))
 	}
 	if len(problems) > 0 {
 		return deps.Unsupported("%s", strings.Join(problems, "; also, "))
