@@ -12,20 +12,20 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/san/lun"
 )
 
 // adder implements vg.create and vg.extend. It labels the LUN with a planned UUID, and uses it only once every host has
-// read that label.
+// read that label. vg.extend asks only the hosts of the existing VG, and ends with vgextend instead of vgcreate.
 type adder struct {
-	change[api.VGDeviceArgs]
+	san
 	create bool
 }
 
-// newCreator returns the implementation of vg.create.
-func newCreator(s san) adder {
-	return adder{change: change[api.VGDeviceArgs]{s}, create: true}
+func (k adder) declare() command.Kind {
+	return declareChange(k.san, k.finish, kind.Type[api.VGDeviceArgs, plan]{Plan: k.Plan, Explain: k.Explain, Judge: k.judge})
 }
 
 func (k adder) hosts(ctx context.Context, p plan) (cluster, error) {
@@ -41,16 +41,18 @@ func (k adder) Plan(ctx context.Context, a api.VGDeviceArgs) (command.Plan, erro
 		return command.Plan{}, err
 	}
 	hosts, err := k.hosts(ctx, p)
-	if err == nil {
-		p.LUN, err = k.probe(ctx, hosts, a.Device)
+	if err != nil {
+		return command.Plan{}, err
 	}
+	p.LUN, err = k.probe(ctx, hosts, a.Device)
 	if err != nil {
 		return command.Plan{}, err
 	}
 	id := rand.Text() + rand.Text()
 	p.PV = strings.Join([]string{id[:6], id[6:10], id[10:14], id[14:18], id[18:22], id[22:26], id[26:32]}, "-")
 	hosts.warn(ctx)
-	return p.encode(targetSpace, fmt.Sprintf("%s, %s, becomes part of %s on %s", label(p.LUN), api.FormatSize(p.LUN.Size), p.VG, hosts))
+	note := fmt.Sprintf("%s, %s, becomes part of %s on %s", label(p.LUN), api.FormatSize(p.LUN.Size), p.VG, hosts)
+	return p.accepted(targetSpace, note), nil
 }
 
 func (k adder) planGroup(ctx context.Context, vg string) (p plan, _ error) {
@@ -80,10 +82,10 @@ func (k adder) planGroup(ctx context.Context, vg string) (p plan, _ error) {
 // probe verifies that a LUN is blank. Without a WWID, the other hosts can find it only by its label.
 func (k adder) probe(ctx context.Context, hosts cluster, device string) (lun.Device, error) {
 	d, err := k.find(ctx, device)
-	if err == nil {
-		err = k.LUNs.RequireBlank(ctx, []string{d.Path}, k.create)
-	}
 	if err != nil {
+		return d, err
+	}
+	if err := k.LUNs.RequireBlank(ctx, []string{d.Path}, k.create); err != nil {
 		return d, err
 	}
 	q := request{Op: opProbe, LUN: d}
@@ -96,34 +98,55 @@ func (k adder) probe(ctx context.Context, hosts cluster, device string) (lun.Dev
 	return d, nil
 }
 
-func (k adder) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
+func (k adder) finish(ctx context.Context, r *run) error {
+	p := r.Plan
 	hosts, err := k.hosts(ctx, p)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
-	failure := k.add(ctx, c, p, hosts)
-	added, err := k.added(ctx, p)
-	if err != nil || !added && deps.OutcomeUnknown(ctx, failure) {
-		return command.Verdict{}, cmp.Or(err, failure)
+	failure := k.add(ctx, r.Command, p, hosts)
+	isAdded, err := k.added(ctx, p)
+	if err != nil {
+		return err
 	}
-	if !added {
-		cluster{}.warn(ctx, hosts.erase(ctx, p.PV))
-		return deps.NotDone("cannot use %s for volume group %s: %v", label(p.LUN), p.VG, failure), ctx.Err()
+	if !isAdded {
+		return k.undo(ctx, p, hosts, failure)
 	}
-	if err = hosts.tell(ctx, request{Op: opJoin, VG: p.VG}); err == nil && k.create {
-		err = k.awaitMembers(ctx, p.VG, len(hosts.live))
+
+	hosts.warn(ctx, k.join(ctx, p.VG, hosts))
+	free := api.FormatSize(k.result(ctx, p.VG).Free)
+	return unlessStopping(ctx, kind.Done("volume group %s includes %s on %s, and has %s free", p.VG, label(p.LUN), hosts, free))
+}
+
+// undo makes the LUN blank again, and fails the command. Even a cancelled one first waits while LVM may still add the LUN.
+func (k adder) undo(ctx context.Context, p plan, hosts cluster, failure error) error {
+	if kind.IsOutcomeOpen(ctx, failure) {
+		return failure
 	}
-	hosts.warn(ctx, err)
-	return deps.Done("volume group %s includes %s on %s, and has %s free", p.VG, label(p.LUN), hosts,
-		api.FormatSize(k.result(ctx, p.VG).Free)), ctx.Err()
+	cluster{}.warn(ctx, hosts.erase(ctx, p.PV))
+	return unlessStopping(ctx, kind.Failed("cannot use %s for volume group %s: %v", label(p.LUN), p.VG, failure))
+}
+
+// join starts the lockspace on all hosts.
+func (k adder) join(ctx context.Context, vg string, hosts cluster) error {
+	if err := hosts.tell(ctx, request{Op: opJoin, VG: vg}); err != nil {
+		return err
+	}
+	if !k.create {
+		return nil
+	}
+	return k.awaitMembers(ctx, vg, len(hosts.live))
 }
 
 func (k adder) add(ctx context.Context, c command.Command, p plan, hosts cluster) error {
+	if err := cancelled(c); err != nil {
+		return err
+	}
 	pv, err := k.FindPV(ctx, p.PV)
-	if errors.Is(err, deps.ErrNoPV) && c.Cancelled == "" {
+	if errors.Is(err, deps.ErrNoPV) {
 		pv.Name, err = k.writeLabel(ctx, p, hosts)
 	}
-	if err = cmp.Or(cancelled(c), err); err != nil || pv.VG != "" {
+	if err != nil || pv.VG != "" {
 		return err
 	}
 	if err := hosts.others().tell(ctx, request{Op: opAdmit, PV: p.PV, LUN: p.LUN}); err != nil {
@@ -142,10 +165,10 @@ func (k adder) add(ctx context.Context, c command.Command, p plan, hosts cluster
 // writeLabel also adds the LUN to this host's devices file. Without --yes, LVM itself refuses a signature too.
 func (k adder) writeLabel(ctx context.Context, p plan, hosts cluster) (path string, _ error) {
 	d, err := k.probe(ctx, hosts, cmp.Or(p.LUN.WWID, p.LUN.Path))
-	if err == nil {
-		err = sameSize(d, p.LUN)
-	}
 	if err != nil {
+		return "", err
+	}
+	if err := sameSize(d, p.LUN); err != nil {
 		return "", err
 	}
 	return d.Path, k.ChangeStorage(ctx, "pvcreate", "--uuid", p.PV, "--norestorefile", lun.MetadataOption, d.Path)
@@ -163,17 +186,20 @@ func (k adder) added(ctx context.Context, p plan) (bool, error) {
 func (s san) awaitMembers(ctx context.Context, vg string, n int) error {
 	return deps.Retry(ctx, 90, func() error {
 		joined, err := s.hostsOf(view.New(ctx), vg)
-		if err == nil && len(joined.live) < n {
-			err = fmt.Errorf("so far, the lockspace lists only %s; see 'virtlvm host list'", joined)
+		if err != nil {
+			return err
 		}
-		return err
+		if len(joined.live) < n {
+			return fmt.Errorf("so far, the lockspace lists only %s; see %s", joined, api.Advise("virtlvm host list"))
+		}
+		return nil
 	}, "")
 }
 
-func (k adder) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	v, err := investigate(c, func(p plan) (bool, error) { return k.added(ctx, p) })
-	if v.Outcome == command.NotDone {
-		v.Reason += "; if 'pvs' lists the LUN without a volume group, run 'pvremove' on it first"
+func (k adder) judge(ctx context.Context, r *run) error {
+	judged := judgeBy(k.added)(ctx, r)
+	if kind.OutcomeOf(judged) == command.NotDone {
+		r.Note("if %s lists the LUN without a volume group, run %s on it first", api.Advise("pvs"), api.Advise("pvremove"))
 	}
-	return v, err
+	return judged
 }

@@ -9,25 +9,38 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 )
 
 // evacuator implements vg.evacuate. A plan without a destination reopens the VG.
-type evacuator struct{ change[api.VGEvacuateArgs] }
+type evacuator struct{ san }
+
+func (k evacuator) declare() command.Kind {
+	return declareChange(k.san, k.finish, kind.Type[api.VGEvacuateArgs, plan]{Plan: k.Plan, Explain: k.Explain, Judge: judgeBy(k.isReached)})
+}
 
 func (k evacuator) Plan(ctx context.Context, a api.VGEvacuateArgs) (command.Plan, error) {
 	p, err := k.planFor(ctx, a.VG)
-	switch err = cmp.Or(err, deps.CheckBandwidth(a.Bandwidth)); {
-	case err != nil:
+	if err != nil {
 		return command.Plan{}, err
-	case a.Reopen == (a.ToVG != ""):
+	}
+	if err := deps.CheckBandwidth(a.Bandwidth); err != nil {
+		return command.Plan{}, err
+	}
+	hasDestination := a.ToVG != ""
+	switch {
+	case a.Reopen == hasDestination:
 		return command.Plan{}, deps.BadRequest("specify either a destination with --to-vg, or --reopen")
 	case a.Reopen:
-		return p.encode(targetVolumes, p.VG+" takes new volumes again")
+		return p.accepted(targetVolumes, p.VG+" takes new volumes again"), nil
 	case a.ToVG == a.VG:
-		return command.Plan{}, deps.BadRequest("the destination must be another volume group than %s; see 'virtlvm vg list'", a.VG)
+		return command.Plan{}, deps.BadRequest("the destination must be another volume group than %s; see %s",
+			a.VG, api.Advise("virtlvm vg list"))
 	}
-	p.ToVG, p.Bandwidth = a.ToVG, a.Bandwidth
+
+	p.ToVG = a.ToVG
+	p.Bandwidth = a.Bandwidth
 	now, err := k.Survey(ctx, p.Goal)
 	if err != nil {
 		return command.Plan{}, err
@@ -36,9 +49,10 @@ func (k evacuator) Plan(ctx context.Context, a api.VGEvacuateArgs) (command.Plan
 	if err := k.checkDestination(ctx, p, need); err != nil {
 		return command.Plan{}, err
 	}
-	out, err := p.encode(targetVolumes, p.VG+" takes no new volumes from now on")
-	out.Volumes, out.Backend = volumes, true
-	return out, err
+	accepted := p.accepted(targetVolumes, p.VG+" takes no new volumes from now on")
+	accepted.Volumes = volumes
+	accepted.Backend = true
+	return accepted, nil
 }
 
 func (k evacuator) checkDestination(ctx context.Context, p plan, need int64) error {
@@ -48,10 +62,12 @@ func (k evacuator) checkDestination(ctx context.Context, p plan, need int64) err
 	closed, err := k.closed(ctx, p.ToVG)
 	from, fromErr := k.Engine.Space(ctx, p.VG)
 	to, toErr := k.Engine.Space(ctx, p.ToVG)
-	to.Growth += from.Growth
-	switch err = cmp.Or(err, fromErr, toErr); {
-	case err != nil:
+	if err := cmp.Or(err, fromErr, toErr); err != nil {
 		return err
+	}
+
+	to.Growth += from.Growth
+	switch {
 	case closed:
 		return deps.InUse("volume group %s takes no new volumes; run %s first", p.ToVG, api.Advise("virtlvm vg evacuate %s --reopen", p.ToVG))
 	case need > 0 && need+to.Reserve() > to.Free:
@@ -67,14 +83,15 @@ func (s san) closed(ctx context.Context, vg string) (bool, error) {
 
 // setClosed changes whether a VG takes new volumes.
 func (s san) setClosed(ctx context.Context, vg string, want bool) error {
-	if closed, err := s.closed(ctx, vg); err != nil || closed == want {
+	closed, err := s.closed(ctx, vg)
+	if err != nil || closed == want {
 		return err
 	}
 	option := "--deltag"
 	if want {
 		option = "--addtag"
 	}
-	err := s.ChangeStorage(ctx, "vgchange", option, model.TagEvacuating, vg)
+	err = s.ChangeStorage(ctx, "vgchange", option, model.TagEvacuating, vg)
 	hosts, unread := s.hostsOf(ctx, vg)
 	tolerate.Log(ctx, "list the hosts", unread)
 	// Otherwise at a host's next pass; what it creates until then moves too.
@@ -82,32 +99,35 @@ func (s san) setClosed(ctx context.Context, vg string, want bool) error {
 	return err
 }
 
-func (k evacuator) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
+func (k evacuator) finish(ctx context.Context, r *run) error {
+	p := r.Plan
 	if err := k.setClosed(ctx, p.VG, p.ToVG != ""); err != nil {
 		return failed(ctx, "tag", p.VG, err)
 	}
 	if p.ToVG == "" {
-		return deps.Done("volume group %s takes new volumes", p.VG), nil
+		return kind.Done("volume group %s takes new volumes", p.VG)
 	}
-	switch v, err := k.Advance(ctx, c, p.Goal); {
-	case err != nil || v.Outcome == command.NotYet:
-		return v, err
-	case v.Outcome == command.NotDone:
-		return deps.NotDone("volume group %s is not empty: %s; it takes no new volumes until %s",
-			p.VG, v.Reason, api.Advise("virtlvm vg evacuate %s --reopen", p.VG)), nil
-	default:
-		return deps.Done("everything in volume group %s has moved to %s; remove it with %s%s",
-			p.VG, p.ToVG, api.Advise("virtlvm vg remove %s", p.VG), v.Reason), nil
+
+	unfinished, err := k.Advance(ctx, r.Command, p.Goal)
+	if err != nil {
+		return err
 	}
+	if unfinished != "" {
+		return kind.Failed("volume group %s is not empty: %s; it takes no new volumes until %s",
+			p.VG, unfinished, api.Advise("virtlvm vg evacuate %s --reopen", p.VG))
+	}
+	return kind.Done("everything in volume group %s has moved to %s; remove it with %s", p.VG, p.ToVG, api.Advise("virtlvm vg remove %s", p.VG))
 }
 
-func (k evacuator) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return investigate(c, func(p plan) (bool, error) {
-		closed, err := k.closed(ctx, p.VG)
-		if p.ToVG == "" || err != nil {
-			return !closed, err
-		}
-		g, err := k.group(ctx, p.VG)
-		return closed && g.Volumes == 0, err
-	})
+// isReached reports whether the VG is open again, or closed and empty, as the plan demands.
+func (k evacuator) isReached(ctx context.Context, p plan) (bool, error) {
+	g, err := k.group(ctx, p.VG)
+	if err != nil {
+		return false, err
+	}
+	isClosed := slices.Contains(g.Tags, model.TagEvacuating)
+	if p.ToVG == "" {
+		return !isClosed, nil
+	}
+	return isClosed && g.Volumes == 0, nil
 }

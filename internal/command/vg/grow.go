@@ -9,12 +9,16 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/san/lun"
 )
 
 // grower implements vg.grow.
-type grower struct{ change[api.VGArgs] }
+type grower struct{ san }
+
+func (k grower) declare() command.Kind {
+	return declareChange(k.san, k.finish, kind.Type[api.VGArgs, plan]{Plan: k.Plan, Explain: k.Explain, Judge: judgeBy(k.hasGrown)})
+}
 
 func (k grower) Plan(ctx context.Context, a api.VGArgs) (command.Plan, error) {
 	p, err := k.planFor(ctx, a.VG)
@@ -22,30 +26,40 @@ func (k grower) Plan(ctx context.Context, a api.VGArgs) (command.Plan, error) {
 		return command.Plan{}, err
 	}
 	hosts, err := k.hostsOf(ctx, p.VG)
-	if err == nil {
-		err = hosts.tell(ctx, request{})
-	}
 	if err != nil {
 		return command.Plan{}, err
 	}
+	if err := hosts.tell(ctx, request{}); err != nil {
+		return command.Plan{}, err
+	}
 	hosts.warn(ctx)
-	return p.encode(targetSpace, fmt.Sprintf("the LUNs of %s are rescanned on %s, and it grows if all see the same sizes", p.VG, hosts))
+	note := fmt.Sprintf("the LUNs of %s are rescanned on %s, and it grows if all see the same sizes", p.VG, hosts)
+	return p.accepted(targetSpace, note), nil
 }
 
-func (k grower) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
-	hosts, err := k.hostsOf(ctx, p.VG)
-	if err = cmp.Or(cancelled(c), err); err == nil {
-		err = k.grow(ctx, hosts, p.VG)
+func (k grower) finish(ctx context.Context, r *run) error {
+	p := r.Plan
+	if err := cancelled(r.Command); err != nil {
+		return failed(ctx, "grow", p.VG, err)
 	}
+	hosts, err := k.hostsOf(ctx, p.VG)
 	if err != nil {
 		return failed(ctx, "grow", p.VG, err)
 	}
+	if err := k.grow(ctx, hosts, p.VG); err != nil {
+		return failed(ctx, "grow", p.VG, err)
+	}
+
 	g, err := k.group(ctx, p.VG)
+	if err != nil {
+		return err
+	}
+	before := api.FormatSize(p.Size)
 	if g.Size <= p.Size {
-		return deps.Done("volume group %s remains at %s, because none of its LUNs has grown", p.VG, api.FormatSize(p.Size)), err
+		return kind.Done("volume group %s remains at %s, because none of its LUNs has grown", p.VG, before)
 	}
 	hosts.warn(ctx, hosts.tell(ctx, request{Op: opSurvey}))
-	return deps.Done("volume group %s has grown from %s to %s on %s", p.VG, api.FormatSize(p.Size), api.FormatSize(g.Size), hosts), ctx.Err()
+	return unlessStopping(ctx, kind.Done("volume group %s has grown from %s to %s on %s", p.VG, before, api.FormatSize(g.Size), hosts))
 }
 
 func (k grower) grow(ctx context.Context, hosts cluster, vg string) error {
@@ -62,11 +76,16 @@ func (k grower) grow(ctx context.Context, hosts cluster, vg string) error {
 		}
 	}
 	for _, pv := range answers[0].PVs {
-		if pv.Device.Size-pv.Start >= pv.Size+g.ExtentSize && err == nil { // the size is explicit because the LUN may grow again
-			err = k.ChangeStorage(ctx, "pvresize", "--setphysicalvolumesize", strconv.FormatInt(pv.Device.Size, 10)+"b", pv.Name)
+		gainsExtent := pv.Device.Size-pv.Start >= pv.Size+g.ExtentSize
+		if !gainsExtent {
+			continue
+		}
+		size := strconv.FormatInt(pv.Device.Size, 10) + "b" // explicit, because the LUN may grow again
+		if err := k.ChangeStorage(ctx, "pvresize", "--setphysicalvolumesize", size, pv.Name); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // pv returns the zero PV if a host does not list it.
@@ -77,9 +96,7 @@ func (a answer) pv(uuid string) lun.PV {
 	return lun.PV{}
 }
 
-func (k grower) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return investigate(c, func(p plan) (bool, error) {
-		g, err := k.group(ctx, p.VG)
-		return g.Size > p.Size, err
-	})
+func (k grower) hasGrown(ctx context.Context, p plan) (bool, error) {
+	g, err := k.group(ctx, p.VG)
+	return g.Size > p.Size, err
 }

@@ -69,46 +69,64 @@ func (s san) ask(ctx context.Context, host string, q request) (answer, error) {
 	return answer{PVs: pvs}, nil
 }
 
-func (s san) serve(ctx context.Context, q request) (_ []lun.PV, err error) {
+func (s san) serve(ctx context.Context, q request) ([]lun.PV, error) {
 	switch q.Op {
 	case "":
+		return nil, nil
 	case opList:
 		return s.LUNs.PVs(ctx)
 	case opResize:
 		return s.resize(ctx, q.VG)
 	case opProbe:
-		var d lun.Device
-		if d, err = s.find(ctx, q.LUN.WWID); err == nil {
-			err = sameSize(d, q.LUN)
-			if err == nil {
-				err = s.LUNs.RequireBlank(ctx, []string{d.Path}, false)
-			}
-		}
+		return nil, s.checkBlank(ctx, q.LUN)
 	case opAdmit:
-		err = s.admit(ctx, q.PV, q.LUN)
+		return nil, s.admit(ctx, q.PV, q.LUN)
 	case opDismiss:
-		err = s.LUNs.Dismiss(ctx, q.PV)
-	case opJoin, opLeave:
-		if _, err = s.Engine.ManagedVGs(ctx, q.VG); err == nil && q.Op == opJoin {
-			err = deps.Retry(ctx, 3, func() error { return s.Lockspaces.Join(ctx, q.VG) }, "") // udev can be late
-		} else if err == nil {
-			err = s.Lockspaces.Leave(ctx, q.VG)
-		}
+		return nil, s.LUNs.Dismiss(ctx, q.PV)
+	case opJoin:
+		return nil, s.joinLockspace(ctx, q.VG)
+	case opLeave:
+		return nil, s.leaveLockspace(ctx, q.VG)
 	case opSurvey:
 		s.Lockspaces.Survey(ctx)
-	default:
-		err = fmt.Errorf("it does not support the operation %q; upgrade it", q.Op)
+		return nil, nil
 	}
-	return nil, err
+	return nil, fmt.Errorf("it does not support the operation %q; upgrade it", q.Op)
+}
+
+// checkBlank verifies that this host sees the LUN of another with the same size, and that it is blank.
+func (s san) checkBlank(ctx context.Context, want lun.Device) error {
+	d, err := s.find(ctx, want.WWID)
+	if err != nil {
+		return err
+	}
+	if err := sameSize(d, want); err != nil {
+		return err
+	}
+	return s.LUNs.RequireBlank(ctx, []string{d.Path}, false)
+}
+
+func (s san) joinLockspace(ctx context.Context, vg string) error {
+	if _, err := s.Engine.ManagedVGs(ctx, vg); err != nil {
+		return err
+	}
+	return deps.Retry(ctx, 3, func() error { return s.Lockspaces.Join(ctx, vg) }, "") // udev can be late
+}
+
+func (s san) leaveLockspace(ctx context.Context, vg string) error {
+	if _, err := s.Engine.ManagedVGs(ctx, vg); err != nil {
+		return err
+	}
+	return s.Lockspaces.Leave(ctx, vg)
 }
 
 // find returns a device with its current size.
 func (s san) find(ctx context.Context, device string) (lun.Device, error) {
 	d, err := s.LUNs.Find(ctx, device)
-	if err == nil {
-		err = s.LUNs.Resize(ctx, d)
-	}
 	if err != nil {
+		return d, err
+	}
+	if err := s.LUNs.Resize(ctx, d); err != nil {
 		return d, err
 	}
 	return s.LUNs.Find(ctx, d.Path)
@@ -116,7 +134,8 @@ func (s san) find(ctx context.Context, device string) (lun.Device, error) {
 
 func sameSize(d, want lun.Device) error {
 	if d.Size != want.Size {
-		return deps.InUse("%s has %s there instead of %s; check the LUN on the array, and its paths", d.Path, api.FormatSize(d.Size), api.FormatSize(want.Size))
+		return deps.InUse("%s has %s there instead of %s; check the LUN on the array, and its paths",
+			d.Path, api.FormatSize(d.Size), api.FormatSize(want.Size))
 	}
 	return nil
 }
@@ -125,10 +144,10 @@ func sameSize(d, want lun.Device) error {
 func (s san) admit(ctx context.Context, uuid string, want lun.Device) error {
 	if want.WWID != "" {
 		d, err := s.find(ctx, want.WWID)
-		if err == nil {
-			err = s.LUNs.Admit(ctx, d)
-		}
 		if err != nil {
+			return err
+		}
+		if err := s.LUNs.Admit(ctx, d); err != nil {
 			return err
 		}
 	}
@@ -160,7 +179,8 @@ func (s san) resize(ctx context.Context, vg string) ([]lun.PV, error) {
 		if pv.Device.Path == "" {
 			return nil, fmt.Errorf("%s: %w", pv.UUID, deps.ErrNoPV)
 		}
-		if pvs[i].Device, err = s.find(ctx, pv.Device.Path); err != nil {
+		pvs[i].Device, err = s.find(ctx, pv.Device.Path)
+		if err != nil {
 			break
 		}
 	}
@@ -179,18 +199,20 @@ func (s san) hostsOf(ctx context.Context, vg string) (cluster, error) {
 	live, down, err := s.Engine.Membership(ctx)
 	c := cluster{s, []string{s.Host}, down}
 	for _, host := range live {
-		switch h, member := joined[host][vg]; {
+		lease, isMember := joined[host][vg]
+		isLiveMember := isMember && lease.State != model.HostDead
+		switch {
 		case host == s.Host:
-		case vg == "" || member && h.State != model.HostDead:
+		case vg == "" || isLiveMember:
 			c.live = append(c.live, host)
-		case member:
+		case isMember:
 			c.down = append(c.down, host)
 		}
 	}
-	if err = cmp.Or(err, unread); err != nil {
-		err = api.NewError(api.KindLocking, "the hosts of the cluster cannot be determined: "+api.OneLine(err.Error()))
+	if err := cmp.Or(err, unread); err != nil {
+		return c, api.NewError(api.KindLocking, "the hosts of the cluster cannot be determined: "+api.OneLine(err.Error()))
 	}
-	return c, err
+	return c, nil
 }
 
 // askAll sends a request to all live hosts at once. The answers are in their order, this host's first.
@@ -229,7 +251,8 @@ func (c cluster) String() string { return strings.Join(slices.Sorted(slices.Valu
 // warn reports the hosts that are down, and those that could not follow a change.
 func (c cluster) warn(ctx context.Context, errs ...error) {
 	for _, host := range c.down {
-		api.Warn(ctx, api.WarnNotUpdated, host, "%s is down; when it returns, it catches up or reports a problem in 'virtlvm status'", host)
+		api.Warn(ctx, api.WarnNotUpdated, host, "%s is down; when it returns, it catches up or reports a problem in %s",
+			host, api.Advise("virtlvm status"))
 	}
 	if err := errors.Join(errs...); err != nil {
 		api.Warn(ctx, api.WarnNotUpdated, "", "%v", err)
@@ -247,7 +270,8 @@ func (c cluster) erase(ctx context.Context, uuid string) error {
 	}
 	// A devices file finds the entry by the label, but hides a device without an entry from pvremove.
 	missed := c.others().tell(ctx, request{Op: opDismiss, PV: uuid})
-	if err = c.LUNs.Dismiss(ctx, uuid); pv.Name != "" {
+	err = c.LUNs.Dismiss(ctx, uuid)
+	if pv.Name != "" {
 		err = cmp.Or(c.ChangeStorage(ctx, "pvremove", "--devices", pv.Name, pv.Name), err)
 	}
 	return cmp.Or(err, missed)

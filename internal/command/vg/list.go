@@ -39,7 +39,8 @@ func (s san) list(ctx context.Context) ([]api.VolumeGroup, error) {
 				vg.LUNs = append(vg.LUNs, hosts.describe(ctx, pv, answers))
 			}
 		}
-		all, err = append(all, vg), cmp.Or(err, unread)
+		all = append(all, vg)
+		err = cmp.Or(err, unread)
 	}
 	return all, err
 }
@@ -52,7 +53,8 @@ func (c cluster) describe(ctx context.Context, pv lun.PV, answers []answer) api.
 		there := a.pv(pv.UUID)
 		d := there.Device
 		l.WWID = cmp.Or(l.WWID, d.WWID)
-		l.Hosts = append(l.Hosts, api.HostLUN{Host: c.live[i], Device: d.Path, Size: d.Size, Paths: d.Paths, Problem: cmp.Or(a.Problem, there.Problem())})
+		problem := cmp.Or(a.Problem, there.Problem())
+		l.Hosts = append(l.Hosts, api.HostLUN{Host: c.live[i], Device: d.Path, Size: d.Size, Paths: d.Paths, Problem: problem})
 	}
 	for _, host := range c.down {
 		l.Hosts = append(l.Hosts, api.HostLUN{Host: host, Problem: "the host is down"})

@@ -1,7 +1,6 @@
 package vg
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -9,6 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/engine/activation"
@@ -23,8 +23,22 @@ type extentPlan struct {
 	Guest string `json:"guest,omitempty"` // UUID of the one that holds the volume
 }
 
-func (k extentMover) Place(ctx context.Context, a api.PVMoveArgs) (string, error) {
-	return k.HolderOf(ctx, a.Volume), nil
+type extentRun = kind.Run[extentPlan]
+
+func (k extentMover) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.PVMoveArgs, extentPlan]{
+		Place: func(ctx context.Context, args api.PVMoveArgs) (string, error) {
+			return k.HolderOf(ctx, args.Volume), nil
+		},
+		Plan:      k.Plan,
+		Explain:   k.Explain,
+		Work:      kind.Always(kind.Job(k.Jobs, k.start, k.finish)),
+		Judge:     k.judge,
+		Unplanned: func(args api.PVMoveArgs) extentPlan { return extentPlan{PVMoveArgs: args} },
+		Result: func(ctx context.Context, r *extentRun) any {
+			return newSAN(k.Deps).result(ctx, deps.VGOf(r.Plan.Volume))
+		},
+	})
 }
 
 func (k extentMover) Plan(ctx context.Context, a api.PVMoveArgs) (command.Plan, error) {
@@ -32,13 +46,19 @@ func (k extentMover) Plan(ctx context.Context, a api.PVMoveArgs) (command.Plan, 
 		return command.Plan{}, err
 	}
 	v, pv, there, err := k.observe(ctx, a)
-	if err != nil || !there {
-		return command.Plan{}, cmp.Or(err, deps.BadRequest("%s has no extents on %s", a.Volume, pv.Name))
+	if err != nil {
+		return command.Plan{}, err
 	}
-	p, targets := extentPlan{PVMoveArgs: a}, []command.Target{deps.VolumeTarget(v, false)}
+	if !there {
+		return command.Plan{}, deps.BadRequest("%s has no extents on %s", a.Volume, pv.Name)
+	}
+
+	p := extentPlan{PVMoveArgs: a}
+	targets := []command.Target{deps.VolumeTarget(v, false)}
 	for _, h := range k.Engine.HoldsOf(v.ID) {
 		if model.IsGuest(h.Owner) {
-			p.Guest, targets = h.Owner, append(targets, deps.GuestTarget(h.Owner, h.Guest))
+			p.Guest = h.Owner
+			targets = append(targets, deps.GuestTarget(h.Owner, h.Guest))
 		}
 	}
 	return command.Plan{Targets: targets, Record: p, Backend: true, Once: true}, k.obstacle(ctx, v)
@@ -53,9 +73,11 @@ func (k extentMover) obstacle(ctx context.Context, v model.Volume) error {
 
 // observe reports whether the volume still depends on the physical volume.
 func (k extentMover) observe(ctx context.Context, a api.PVMoveArgs) (v model.Volume, pv lun.PV, there bool, err error) {
-	if v, err = k.Engine.Lookup(ctx, a.Volume); err == nil {
-		pv, err = k.FindPV(ctx, a.PV)
+	v, err = k.Engine.Lookup(ctx, a.Volume)
+	if err != nil {
+		return v, pv, false, err
 	}
+	pv, err = k.FindPV(ctx, a.PV)
 	if errors.Is(err, deps.ErrNoPV) && k.wasRemoved(ctx, a.PV) {
 		return v, lun.PV{Name: a.PV}, false, nil
 	}
@@ -72,74 +94,76 @@ func (k extentMover) wasRemoved(ctx context.Context, uuid string) bool {
 	return err == nil && !slices.ContainsFunc(all, func(pv lun.PV) bool { return pv.UUID == uuid })
 }
 
-func (k extentMover) Start(ctx context.Context, c command.Command, p extentPlan) error {
-	v, err := k.Engine.Acquire(ctx, activation.Work{Key: c.Key, Guest: p.Guest}, p.Volume, model.RoleMirror)
+// acquire locks the volume, beside the guest that holds it.
+func (k extentMover) acquire(ctx context.Context, r *extentRun) (model.Volume, error) {
+	return k.Engine.Acquire(ctx, activation.Work{Key: r.Key, Guest: r.Plan.Guest}, r.Plan.Volume, model.RoleMirror)
+}
+
+func (k extentMover) start(ctx context.Context, r *extentRun) error {
+	v, err := k.acquire(ctx, r)
 	if err != nil {
 		return err
 	}
-	pv, err := k.FindPV(ctx, p.PV)
-	if err == nil {
-		err = k.obstacle(ctx, v)
-	}
+	pv, err := k.FindPV(ctx, r.Plan.PV)
 	if err != nil {
 		return err
 	}
-	return deps.StartJob(ctx, k.Jobs, c.Key, "move "+p.Volume+" off "+pv.Name, job.Steps("moving extents", []string{"pvmove", "--interval", "1", "--name", p.Volume, pv.Name}))
-}
-
-func (k extentMover) Status(ctx context.Context, c command.Command, _ extentPlan) (command.Status, error) {
-	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
-	return s, nil
-}
-
-func (k extentMover) Finish(ctx context.Context, c command.Command, p extentPlan, s command.Status) (command.Verdict, error) {
-	r, err := deps.JobResult(ctx, k.Jobs, c.Key)
-	if err != nil {
-		return command.Verdict{}, err
+	if err := k.obstacle(ctx, v); err != nil {
+		return err
 	}
-	v, pv, there, err := k.observe(ctx, p.PVMoveArgs)
+	pvmove := []string{"pvmove", "--interval", "1", "--name", r.Plan.Volume, pv.Name}
+	return deps.StartJob(ctx, k.Jobs, r.Key, "move "+r.Plan.Volume+" off "+pv.Name, job.Steps("moving extents", pvmove))
+}
+
+func (k extentMover) finish(ctx context.Context, r *extentRun) error {
+	name := r.Plan.Volume
+	report, err := deps.JobResult(ctx, k.Jobs, r.Key)
+	if err != nil {
+		return err
+	}
+	v, pv, there, err := k.observe(ctx, r.Plan.PVMoveArgs)
 	if deps.IsNotFound(err) {
-		return k.Conclude(ctx, c.Key, deps.NotDone("%s was removed", p.Volume))
-	}
-	if err == nil && v.Moving { // lvmpolld would continue without the job
-		if _, err := k.Engine.Acquire(ctx, activation.Work{Key: c.Key, Guest: p.Guest}, p.Volume, model.RoleMirror); err != nil {
-			return k.leaveMoving(ctx, c, p, pv, err)
-		}
-		err = k.ChangeStorage(ctx, "pvmove", "--abort", "--name", p.Volume, pv.Name)
+		return kind.Failed("%s was removed", name)
 	}
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
+	if v.Moving { // lvmpolld would continue without the job
+		if err := k.abort(ctx, r, pv); err != nil {
+			return err
+		}
+	}
+
 	if uuid, isRecord := v.HasTagOf(model.TagRecord); isRecord {
 		k.Registry.AnnounceRecord(ctx, uuid, v.VG)
 	}
 	if there {
-		return k.Conclude(ctx, c.Key, deps.NotDone("cannot move %s off %s: %s", p.Volume, pv.Name, deps.FailureReason(k.Jobs, c, r, s.Began)))
+		return kind.Failed("cannot move %s off %s: %s", name, pv.Name, deps.FailureReason(k.Jobs, r.Command, report, r.Status.Began))
 	}
-	return k.Conclude(ctx, c.Key, deps.Done("moved %s off %s", p.Volume, pv.Name))
+	return kind.Done("moved %s off %s", name, pv.Name)
 }
 
-// leaveMoving concludes a command whose move cannot be aborted without the volume's lock. A cause that may pass repeats Finish.
-func (k extentMover) leaveMoving(ctx context.Context, c command.Command, p extentPlan, pv lun.PV, cause error) (command.Verdict, error) {
-	if deps.Retryable(ctx, cause) {
-		return command.Verdict{}, cause
+// abort ends LVM's move. That needs the volume's lock, without which the command fails.
+func (k extentMover) abort(ctx context.Context, r *extentRun, pv lun.PV) error {
+	r.Committed() // the abort is what a cancellation asks for
+	_, err := k.acquire(ctx, r)
+	if r.Retries(ctx, err) {
+		return err
 	}
-	return k.Conclude(ctx, c.Key, deps.NotDone("the move of %s off %s is unfinished, and LVM may continue it, because it cannot be "+
-		"aborted: %v; repeat the command to complete it", p.Volume, pv.Name, cause))
+	if err != nil {
+		return kind.Failed("the move of %s off %s is unfinished, and LVM may continue it, because it cannot be aborted: %v; "+
+			"repeat the command to complete it", r.Plan.Volume, pv.Name, err)
+	}
+	return k.ChangeStorage(ctx, "pvmove", "--abort", "--name", r.Plan.Volume, pv.Name)
 }
 
-func (k extentMover) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	var a api.PVMoveArgs
-	if err := deps.DecodeArgs(c.Args, &a); err != nil {
-		return command.Verdict{}, err
-	}
-	_, pv, there, err := k.observe(ctx, a)
+func (k extentMover) judge(ctx context.Context, r *extentRun) error {
+	_, pv, there, err := k.observe(ctx, r.Plan.PVMoveArgs)
 	if there || deps.IsNotFound(err) {
-		return deps.NotDone("%s became unavailable before %s had moved; repeat the command", c.Executor, a.Volume), nil
+		return kind.Failed("%s became unavailable before %s had moved; repeat the command", r.Executor, r.Plan.Volume)
 	}
-	return deps.Done("moved %s off %s", a.Volume, pv.Name), err
-}
-
-func (k extentMover) Result(ctx context.Context, _ command.Command, p extentPlan) any {
-	return newSAN(k.Deps).result(ctx, deps.VGOf(p.Volume))
+	if err != nil {
+		return err
+	}
+	return kind.Done("moved %s off %s", r.Plan.Volume, pv.Name)
 }

@@ -9,18 +9,24 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/san/lun"
 )
 
 // reducer implements vg.reduce.
-type reducer struct{ change[api.VGDeviceArgs] }
+type reducer struct{ san }
+
+func (k reducer) declare() command.Kind {
+	return declareChange(k.san, k.finish, kind.Type[api.VGDeviceArgs, plan]{Plan: k.Plan, Explain: k.Explain, Judge: judgeBy(k.isRemoved)})
+}
 
 func (k reducer) Plan(ctx context.Context, a api.VGDeviceArgs) (command.Plan, error) {
 	p, err := k.planFor(ctx, a.VG)
-	if err == nil {
-		p.LUN, err = k.LUNs.Find(ctx, a.Device)
+	if err != nil {
+		return command.Plan{}, err
 	}
+	p.LUN, err = k.LUNs.Find(ctx, a.Device)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -38,14 +44,16 @@ func (k reducer) Plan(ctx context.Context, a api.VGDeviceArgs) (command.Plan, er
 		return command.Plan{}, err
 	}
 	volumes, _ := now.Describe(ctx)
-	if need := pv.Used + now.Detour(ctx) + space.Reserve(); need > free {
+	need := pv.Used + now.Detour(ctx) + space.Reserve()
+	if need > free {
 		return command.Plan{}, deps.BadRequest("the other LUNs of %s have %s free, but need %s, "+
 			"including temporary copies and the reserve for thin volumes; add a LUN with %s",
 			p.VG, api.FormatSize(free), api.FormatSize(need), api.Advise("virtlvm vg extend %s DEVICE", p.VG))
 	}
-	out, err := p.encode(targetVolumes, label(p.LUN)+" is removed from "+p.VG)
-	out.Volumes, out.Backend = volumes, true
-	return out, err
+	accepted := p.accepted(targetVolumes, label(p.LUN)+" is removed from "+p.VG)
+	accepted.Volumes = volumes
+	accepted.Backend = true
+	return accepted, nil
 }
 
 // removable returns the physical volume of the LUN, and the free space of the others.
@@ -74,49 +82,61 @@ func (k reducer) removable(ctx context.Context, p plan) (found lun.PV, free int6
 	return found, free, err
 }
 
-func (k reducer) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
-	pv, member, err := k.member(ctx, p)
+func (k reducer) finish(ctx context.Context, r *run) error {
+	p := r.Plan
+	pv, isMember, err := k.member(ctx, p)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
-	var v command.Verdict
-	if member {
-		if v, err = k.empty(ctx, c, p, pv); err != nil || v.Outcome == command.NotYet {
-			return v, err
+	if isMember {
+		err := k.emptyAndRemove(ctx, r, pv)
+		if kind.OutcomeOf(err) == command.NotDone { // thin volumes may need its space
+			cluster{}.warn(ctx, k.reopen(ctx, p.PV))
+			return unlessStopping(ctx, err)
+		}
+		if err != nil {
+			return err
 		}
 	}
-	if v.Outcome == command.NotDone { // thin volumes may need its space
-		if pv, err = k.FindPV(ctx, p.PV); err == nil && !pv.Allocatable() {
-			err = k.ChangeStorage(ctx, "pvchange", "--allocatable", "y", pv.Name)
-		}
-		cluster{}.warn(ctx, err)
-		return v, ctx.Err()
-	}
+
 	hosts, err := k.hostsOf(ctx, p.VG)
 	hosts.warn(ctx, err, hosts.erase(ctx, p.PV))
-	return deps.Done("removed %s from volume group %s; it can be unmapped on the array%s%s", label(p.LUN), p.VG, unmapAdvice(p.LUN), v.Reason), ctx.Err()
+	done := kind.Done("removed %s from volume group %s; it can be unmapped on the array%s", label(p.LUN), p.VG, unmapAdvice(p.LUN))
+	return unlessStopping(ctx, done)
 }
 
-// empty takes the next step, or removes the physical volume from the VG.
-func (k reducer) empty(ctx context.Context, c command.Command, p plan, pv lun.PV) (v command.Verdict, err error) {
-	if pv.Device.Path == "" {
-		return failed(ctx, "reduce", p.VG, deps.ErrNoPV)
+// reopen lets LVM allocate space on a physical volume again.
+func (k reducer) reopen(ctx context.Context, uuid string) error {
+	pv, err := k.FindPV(ctx, uuid)
+	if err != nil || pv.Allocatable() {
+		return err
 	}
-	if pv.Allocatable() && c.Cancelled == "" {
+	return k.ChangeStorage(ctx, "pvchange", "--allocatable", "y", pv.Name)
+}
+
+// emptyAndRemove takes the next step. It returns nil once it has removed the physical volume from the VG.
+func (k reducer) emptyAndRemove(ctx context.Context, r *run, pv lun.PV) error {
+	vg := r.Plan.VG
+	if pv.Device.Path == "" {
+		return failed(ctx, "reduce", vg, deps.ErrNoPV)
+	}
+	if pv.Allocatable() && r.Cancelled == "" {
 		if err := k.ChangeStorage(ctx, "pvchange", "--allocatable", "n", pv.Name); err != nil {
-			return failed(ctx, "reduce", p.VG, err)
+			return failed(ctx, "reduce", vg, err)
 		}
 	}
-	if v, err = k.Advance(ctx, c, p.Goal); err != nil || v.Outcome == command.NotYet {
-		return v, err
-	}
-	if err = errors.New(v.Reason); v.Outcome == command.Done {
-		err = k.ChangeStorage(ctx, "vgreduce", p.VG, pv.Name)
-	}
+
+	unfinished, err := k.Advance(ctx, r.Command, r.Plan.Goal)
 	if err != nil {
-		return failed(ctx, "reduce", p.VG, err)
+		return err
 	}
-	return v, nil
+	if unfinished != "" {
+		return failed(ctx, "reduce", vg, errors.New(unfinished))
+	}
+	if err := k.ChangeStorage(ctx, "vgreduce", vg, pv.Name); err != nil {
+		return failed(ctx, "reduce", vg, err)
+	}
+	return nil
 }
 
 // member reports whether the VG still has the physical volume, visible or not.
@@ -129,9 +149,7 @@ func (k reducer) member(ctx context.Context, p plan) (lun.PV, bool, error) {
 	return pv, pv.UUID != "", err
 }
 
-func (k reducer) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return investigate(c, func(p plan) (bool, error) {
-		_, member, err := k.member(ctx, p)
-		return !member, err
-	})
+func (k reducer) isRemoved(ctx context.Context, p plan) (bool, error) {
+	_, isMember, err := k.member(ctx, p)
+	return !isMember, err
 }

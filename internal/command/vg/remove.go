@@ -12,27 +12,33 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/san/lun"
 )
 
 // remover implements vg.remove.
-type remover struct{ change[api.VGArgs] }
+type remover struct{ san }
+
+func (k remover) declare() command.Kind {
+	return declareChange(k.san, k.finish, kind.Type[api.VGArgs, plan]{Plan: k.Plan, Explain: k.Explain, Judge: judgeBy(k.gone)})
+}
 
 func (k remover) Plan(ctx context.Context, a api.VGArgs) (command.Plan, error) {
 	p, err := k.planFor(ctx, a.VG)
-	if err == nil {
-		err = k.checkEmpty(ctx, p.VG)
-	}
 	if err != nil {
+		return command.Plan{}, err
+	}
+	if err := k.checkEmpty(ctx, p.VG); err != nil {
 		return command.Plan{}, err
 	}
 	hosts, err := k.hostsOf(ctx, p.VG)
 	pvs, unread := k.pvsOf(ctx, p.VG)
 	global, unknown := k.LUNs.GlobalLock(ctx)
-	if err = cmp.Or(err, unread, unknown); err == nil {
-		p.Heir, err = k.successor(ctx, p.VG)
+	if err := cmp.Or(err, unread, unknown); err != nil {
+		return command.Plan{}, err
 	}
+	successor, err := k.successor(ctx, p.VG)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -44,12 +50,12 @@ func (k remover) Plan(ctx context.Context, a api.VGArgs) (command.Plan, error) {
 		p.PVs = append(p.PVs, pv.UUID)
 		notes = append(notes, label(pv.Device)+" loses its label, but its data is not erased")
 	}
-	if p.Hosts = hosts.live; global == p.VG {
+	p.Hosts = hosts.live
+	if global == p.VG {
+		p.Heir = successor
 		notes = append(notes, "the global lock moves to "+p.Heir)
-	} else {
-		p.Heir = ""
 	}
-	return p.encode(targetVolumes, notes...)
+	return p.accepted(targetVolumes, notes...), nil
 }
 
 func (k remover) checkEmpty(ctx context.Context, vg string) error {
@@ -75,48 +81,68 @@ func (k remover) successor(ctx context.Context, vg string) (string, error) {
 		if unread != nil {
 			return "", unread
 		}
-		if name != vg && g.LockType == old.LockType && !slices.Contains(g.Tags, model.TagEvacuating) {
-			if err = k.CheckAllFollow(ctx, vg, name); err == nil {
-				return name, nil
-			}
+		isSuitable := name != vg && g.LockType == old.LockType && !slices.Contains(g.Tags, model.TagEvacuating)
+		if !isSuitable {
+			continue
+		}
+		err = k.CheckAllFollow(ctx, vg, name)
+		if err == nil {
+			return name, nil
 		}
 	}
 	return "", cmp.Or(err, deps.InUse("%s is the last shared volume group that is not being evacuated, and the cluster needs one; "+
-		"first run 'virtlvm vg create NAME DEVICE'", vg))
+		"first run %s", vg, api.Advise("virtlvm vg create NAME DEVICE")))
 }
 
-func (k remover) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
-	hosts, err := k.hostsOf(ctx, "")
-	gone, unknown := k.gone(ctx, p)
-	if err != nil && !gone || unknown != nil {
-		return command.Verdict{}, cmp.Or(unknown, err)
+func (k remover) finish(ctx context.Context, r *run) error {
+	p := r.Plan
+	hosts, unlisted := k.hostsOf(ctx, "")
+	isGone, err := k.gone(ctx, p)
+	if err != nil {
+		return err
+	}
+	if unlisted != nil && !isGone {
+		return unlisted
 	}
 	hosts.live = slices.DeleteFunc(slices.Clone(p.Hosts), func(h string) bool { return slices.Contains(hosts.down, h) })
-	if !gone {
-		if err := k.remove(ctx, c, p, hosts); err != nil {
-			if !deps.OutcomeUnknown(ctx, err) {
-				hosts.warn(ctx, hosts.tell(ctx, request{Op: opJoin, VG: p.VG}))
-			}
-			return failed(ctx, "remove", p.VG, err)
+	if !isGone {
+		if err := k.remove(ctx, r.Command, p, hosts); err != nil {
+			return k.rejoin(ctx, p.VG, hosts, err)
 		}
 	}
-	missed, note := []error{hosts.tell(ctx, request{Op: opSurvey})}, unmapAdvice(p.Devices...)
+
+	missed := []error{hosts.tell(ctx, request{Op: opSurvey})}
 	for _, uuid := range p.PVs {
 		missed = append(missed, hosts.erase(ctx, uuid))
 	}
-	if p.Heir != "" {
-		note += "; the global lock is in " + p.Heir
-	}
 	hosts.warn(ctx, missed...)
-	return deps.Done("removed volume group %s on %s; its LUNs can be unmapped on the array%s", p.VG, hosts, note), ctx.Err()
+	if p.Heir != "" {
+		r.Note("the global lock is in %s", p.Heir)
+	}
+	done := kind.Done("removed volume group %s on %s; its LUNs can be unmapped on the array%s", p.VG, hosts, unmapAdvice(p.Devices...))
+	return unlessStopping(ctx, done)
+}
+
+// rejoin starts the lockspace again and fails the command, unless LVM may still remove the VG.
+func (k remover) rejoin(ctx context.Context, vg string, hosts cluster, failure error) error {
+	if kind.IsOutcomeOpen(ctx, failure) {
+		return failure
+	}
+	hosts.warn(ctx, hosts.tell(ctx, request{Op: opJoin, VG: vg}))
+	return failed(ctx, "remove", vg, failure)
 }
 
 func (k remover) remove(ctx context.Context, c command.Command, p plan, hosts cluster) error {
 	global, err := k.LUNs.GlobalLock(ctx)
-	if err == nil && global == "" { // an interrupted move comes before anything that can fail
-		err = k.moveGlobalLock(ctx, p)
+	if err != nil {
+		return err
 	}
-	if err := cmp.Or(err, cancelled(c)); err != nil {
+	if global == "" { // an interrupted move comes before anything that can fail
+		if err := k.moveGlobalLock(ctx, p); err != nil {
+			return err
+		}
+	}
+	if err := cancelled(c); err != nil {
 		return err
 	}
 	if err := k.checkEmpty(ctx, p.VG); err != nil {
@@ -146,17 +172,19 @@ func (k remover) vgremove(ctx context.Context, vg string) error {
 	if err := cmp.Or(unread, err); err != nil {
 		return err
 	}
-	if g.LockType != model.LockSanlock || version != "2.03.31" && version != "2.03.32" {
+	wouldHang := g.LockType == model.LockSanlock && (version == "2.03.31" || version == "2.03.32")
+	if !wouldHang {
 		return k.ChangeStorage(ctx, "vgremove", vg)
 	}
 	hosts, err := k.Engine.Hosts(ctx)
 	if _, listed := hosts[k.Host][vg]; !listed {
 		cluster{}.warn(ctx, err)
-		return deps.InUse("the hosts in its lockspace cannot be determined; see 'virtlvm host list'")
+		return deps.InUse("the hosts in its lockspace cannot be determined; see %s", api.Advise("virtlvm host list"))
 	}
 	var commands []string
 	for name, joined := range hosts {
-		if h, member := joined[vg]; member && name != k.Host && h.State != model.HostDead {
+		lease, isMember := joined[vg]
+		if isMember && name != k.Host && lease.State != model.HostDead {
 			commands = append(commands, api.AdviseOn(name, "vgchange --lockstop %s", vg))
 		}
 	}
@@ -170,24 +198,33 @@ func (k remover) vgremove(ctx context.Context, vg string) error {
 func (k remover) moveGlobalLock(ctx context.Context, p plan) error {
 	return deps.Retry(ctx, 30, func() error {
 		global, err := k.LUNs.GlobalLock(ctx)
-		if err != nil || p.Heir == "" || global != "" && global != p.VG {
+		if err != nil {
 			return err
 		}
-		if global == p.VG {
-			err = k.ChangeStorage(ctx, "lvmlockctl", "--gl-disable", p.VG)
+		isElsewhere := global != "" && global != p.VG
+		if p.Heir == "" || isElsewhere {
+			return nil
 		}
-		if err == nil {
-			err = k.ChangeStorage(ctx, "lvmlockctl", "--gl-enable", p.Heir)
-		}
-		var unread error
-		global, unread = k.LUNs.GlobalLock(ctx)
-		tolerate.Log(ctx, "find the global lock", unread)
+
+		failure := k.switchGlobalLock(ctx, global, p.Heir)
+		global, err = k.LUNs.GlobalLock(ctx)
+		tolerate.Log(ctx, "find the global lock", err)
 		if global != p.Heir {
-			cluster{}.warn(ctx, err)
-			return fmt.Errorf("the global lock has not moved to %s; see 'virtlvm check'", p.Heir)
+			cluster{}.warn(ctx, failure)
+			return fmt.Errorf("the global lock has not moved to %s; see %s", p.Heir, api.Advise("virtlvm check"))
 		}
 		return nil
 	}, "")
+}
+
+// switchGlobalLock disables the global lock in one VG, unless that is "", and enables it in another.
+func (k remover) switchGlobalLock(ctx context.Context, from, to string) error {
+	if from != "" {
+		if err := k.ChangeStorage(ctx, "lvmlockctl", "--gl-disable", from); err != nil {
+			return err
+		}
+	}
+	return k.ChangeStorage(ctx, "lvmlockctl", "--gl-enable", to)
 }
 
 // gone reports whether the VG was removed. It is not enough that it is invisible.
@@ -200,8 +237,4 @@ func (k remover) gone(ctx context.Context, p plan) (bool, error) {
 		return false, deps.Undetermined("this host does not see the LUNs of %s: %v", p.VG, err)
 	}
 	return true, nil
-}
-
-func (k remover) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return investigate(c, func(p plan) (bool, error) { return k.gone(ctx, p) })
 }

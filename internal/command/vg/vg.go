@@ -3,14 +3,15 @@
 package vg
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/sequence"
 	"virtlvm/internal/command/shared/vacate"
 	"virtlvm/internal/san/lun"
 	"virtlvm/internal/san/lvm"
@@ -18,35 +19,24 @@ import (
 
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
-	s, root := newSAN(d), deps.Root("change a volume group")
+	s := newSAN(d)
+	root := deps.Root("change a volume group")
 	atomic := deps.NoRecovery("LVM commits each change of a volume group atomically, and no data moves")
 	return []deps.Type{
+		{Name: api.KindVGCreate, Access: root, Kind: adder{san: s, create: true}.declare(), Recovery: atomic},
+		{Name: api.KindVGExtend, Access: root, Kind: adder{san: s}.declare(), Recovery: atomic},
+		{Name: api.KindVGGrow, Access: root, Kind: grower{s}.declare(), Recovery: atomic},
 		{
-			Name: api.KindVGCreate, Access: root, Kind: deps.Typed(newCreator(s)),
-			Recovery: atomic,
-		},
-		{
-			Name: api.KindVGExtend, Access: root, Kind: deps.Typed(newExtender(s)),
-			Recovery: atomic,
-		},
-		{
-			Name: api.KindVGGrow, Access: root, Kind: deps.Typed(grower{change[api.VGArgs]{s}}),
-			Recovery: atomic,
-		},
-		{
-			Name: api.KindVGReduce, Access: root, Kind: deps.Typed(reducer{change[api.VGDeviceArgs]{s}}),
+			Name: api.KindVGReduce, Access: root, Kind: reducer{s}.declare(),
 			Recovery: deps.RecoveredAs(api.KindVolumeRelocate, api.KindVolumePVMove),
 		},
 		{
-			Name: api.KindVGEvacuate, Access: root, Kind: deps.Typed(evacuator{change[api.VGEvacuateArgs]{s}}),
+			Name: api.KindVGEvacuate, Access: root, Kind: evacuator{s}.declare(),
 			Recovery: deps.RecoveredAs(api.KindVolumeRelocate),
 		},
+		{Name: api.KindVGRemove, Access: root, Kind: remover{s}.declare(), Recovery: atomic},
 		{
-			Name: api.KindVGRemove, Access: root, Kind: deps.Typed(remover{change[api.VGArgs]{s}}),
-			Recovery: atomic,
-		},
-		{
-			Name: api.KindVolumePVMove, Access: root, Kind: deps.Typed(extentMover{d}),
+			Name: api.KindVolumePVMove, Access: root, Kind: extentMover{d}.declare(),
 			Recovery: deps.NoRecovery("LVM records the progress of pvmove in the volume group, and keeps the data in between"),
 		},
 	}
@@ -69,8 +59,11 @@ type plan struct {
 	Heir    string       `json:"heir,omitempty"`
 }
 
-func (p plan) encode(target string, notes ...string) (command.Plan, error) {
-	return command.Plan{Targets: []command.Target{deps.GuestTarget(target+" "+p.VG, p.VG)}, Record: p, Notes: notes, Once: true}, nil
+type run = kind.Run[plan]
+
+// accepted returns the plan of a command that reserves one of the targets of its VG.
+func (p plan) accepted(target string, notes ...string) command.Plan {
+	return command.Plan{Targets: []command.Target{deps.GuestTarget(target+" "+p.VG, p.VG)}, Record: p, Notes: notes, Once: true}
 }
 
 // Targets in a VG. They differ so that space can be added while volumes move.
@@ -79,19 +72,12 @@ const (
 	targetVolumes = "volumes of"
 )
 
-// change implements the common part of deps.Command.
-type change[A any] struct{ san }
-
-func (change[A]) Place(context.Context, A) (string, error) { return "", nil }
-
-func (change[A]) Start(context.Context, command.Command, plan) error { return nil }
-
-func (k change[A]) Status(ctx context.Context, c command.Command, _ plan) (command.Status, error) {
-	return k.Sequence.Status(ctx, c)
-}
-
-func (k change[A]) Result(ctx context.Context, _ command.Command, p plan) any {
-	return k.result(ctx, p.VG)
+// declareChange adds what the commands for a VG have in common to the declaration of one.
+func declareChange[A any](s san, finish func(context.Context, *run) error, declared kind.Type[A, plan]) command.Kind {
+	declared.Work = kind.Always(sequence.Work(s.Runner, finish))
+	declared.Evidence = func(A) string { return api.Advise("virtlvm vg list") }
+	declared.Result = func(ctx context.Context, r *run) any { return s.result(ctx, r.Plan.VG) }
+	return kind.New(s.Engine, declared)
 }
 
 func (s san) result(ctx context.Context, vg string) api.VGResult {
@@ -121,12 +107,18 @@ func (s san) planFor(ctx context.Context, vg string) (plan, error) {
 	if err := checkName(vg); err != nil {
 		return plan{}, err
 	}
-	_, unmanaged := s.Engine.ManagedVGs(ctx, vg)
-	g, err := s.group(ctx, vg)
-	if err = cmp.Or(unmanaged, err); err == nil && g.LockType == "none" {
-		err = deps.Unsupported("volume group %s does not use lvmlockd, so nothing protects its metadata from other hosts; change it with LVM while they are idle", vg)
+	if _, err := s.Engine.ManagedVGs(ctx, vg); err != nil {
+		return plan{}, err
 	}
-	return plan{Goal: vacate.Goal{VG: vg}, Size: g.Size}, err
+	g, err := s.group(ctx, vg)
+	if err != nil {
+		return plan{}, err
+	}
+	if g.LockType == "none" {
+		return plan{}, deps.Unsupported("volume group %s does not use lvmlockd, so nothing protects its metadata from other hosts; "+
+			"change it with LVM while they are idle", vg)
+	}
+	return plan{Goal: vacate.Goal{VG: vg}, Size: g.Size}, nil
 }
 
 // pvsOf returns the physical volumes of a VG.
@@ -135,12 +127,21 @@ func (s san) pvsOf(ctx context.Context, vg string) ([]lun.PV, error) {
 	return slices.DeleteFunc(all, func(pv lun.PV) bool { return pv.VG != vg }), err
 }
 
-// failed ends a command, unless the error leaves its outcome open.
-func failed(ctx context.Context, action, vg string, err error) (command.Verdict, error) {
-	if deps.OutcomeUnknown(ctx, err) {
-		return command.Verdict{}, err
+// failed ends a command, unless the error leaves its outcome open. Unlike the retry rule, it waits for that outcome even after a
+// cancellation, because LVM may still change the VG. It does not wait for an unreachable host, without which nothing has changed.
+func failed(ctx context.Context, action, vg string, err error) error {
+	if kind.IsOutcomeOpen(ctx, err) {
+		return err
 	}
-	return deps.NotDone("cannot %s volume group %s: %v", action, vg, err), nil
+	return kind.Failed("cannot %s volume group %s: %v", action, vg, err)
+}
+
+// unlessStopping ends a command whose last steps only warn of their failures. If this daemon is stopping, the next one repeats them.
+func unlessStopping(ctx context.Context, outcome error) error {
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return outcome
 }
 
 func cancelled(c command.Command) error {
@@ -150,17 +151,16 @@ func cancelled(c command.Command) error {
 	return nil
 }
 
-// investigate is deps.Command.Investigate for a command that has succeeded if the storage is in a certain state.
-func investigate(c command.Command, reached func(plan) (bool, error)) (command.Verdict, error) {
-	var p plan
-	if len(c.Plan) == 0 {
-		return deps.NeverAcknowledged(c, "'virtlvm vg list'"), nil
+// judgeBy returns the Judge of a command that has succeeded if the storage is in a certain state.
+func judgeBy(isReached func(context.Context, plan) (bool, error)) func(context.Context, *run) error {
+	return func(ctx context.Context, r *run) error {
+		isDone, err := isReached(ctx, r.Plan)
+		if err != nil {
+			return err
+		}
+		if isDone {
+			return kind.Done("volume group %s was changed as requested; see %s", r.Plan.VG, api.Advise("virtlvm vg list"))
+		}
+		return kind.Failed("%s became unavailable before it had finished with volume group %s; repeat the command", r.Executor, r.Plan.VG)
 	}
-	if err := deps.DecodePlan(c, &p); err != nil {
-		return command.Verdict{}, err
-	}
-	if done, err := reached(p); done || err != nil {
-		return deps.Done("volume group %s was changed as requested; see 'virtlvm vg list'", p.VG), err
-	}
-	return deps.NotDone("%s became unavailable before it had finished with volume group %s; repeat the command", c.Executor, p.VG), nil
 }

@@ -17,7 +17,8 @@ import (
 // CatchUp makes the LUNs usable that other hosts have added or grown without this one. It returns what is still wrong,
 // and whether any host has answered. inScope selects the VGs.
 func CatchUp(ctx context.Context, d deps.Deps, inScope func(vg string) bool) (compared bool, problems []*alarm.Problem) {
-	s, seen := newSAN(d), map[string]bool{}
+	s := newSAN(d)
+	seen := map[string]bool{}
 	hosts, unread := s.hostsOf(ctx, "")
 	tolerate.Log(ctx, "list the hosts", unread)          // any host will do
 	answers, _ := hosts.askAll(ctx, request{Op: opList}) //nolint:errcheck // each answer has its problem
@@ -29,8 +30,10 @@ func CatchUp(ctx context.Context, d deps.Deps, inScope func(vg string) bool) (co
 		compared = compared || a.Problem == ""
 		for _, pv := range a.PVs {
 			known := slices.Contains(managed, pv.VG)
-			wanted := known || inScope(pv.VG) && slices.Contains(strings.Split(pv.VGTags, ","), model.TagAllHosts)
-			if !wanted || seen[pv.UUID] || pv.Problem() != "" || answers[0].pv(pv.UUID).Problem() == "" {
+			isForAllHosts := slices.Contains(strings.Split(pv.VGTags, ","), model.TagAllHosts)
+			isWanted := known || (inScope(pv.VG) && isForAllHosts)
+			worksOnlyThere := pv.Problem() == "" && answers[0].pv(pv.UUID).Problem() != ""
+			if !isWanted || !worksOnlyThere || seen[pv.UUID] {
 				continue
 			}
 			seen[pv.UUID] = true
@@ -52,7 +55,8 @@ func ManualMoves(ctx context.Context, d deps.Deps) (problems []*alarm.Problem) {
 	tolerate.Log(ctx, "list the volumes", err) // the engine reports that LVM fails
 	for _, v := range all {
 		holds := d.Engine.HoldsOf(v.ID)
-		if !v.Moving || !v.Thin() && slices.ContainsFunc(holds, func(h model.Hold) bool { _, _, ours := model.CommandOf(h.Owner); return ours }) {
+		isMovedByCommand := !v.Thin() && slices.ContainsFunc(holds, isOfCommand)
+		if !v.Moving || isMovedByCommand {
 			continue
 		}
 		effect := "cannot migrate"
@@ -67,4 +71,9 @@ func ManualMoves(ctx context.Context, d deps.Deps) (problems []*alarm.Problem) {
 		}
 	}
 	return problems
+}
+
+func isOfCommand(hold model.Hold) bool {
+	_, _, isCommand := model.CommandOf(hold.Owner)
+	return isCommand
 }

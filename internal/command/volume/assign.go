@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
 )
@@ -29,7 +30,20 @@ func (p assignPlan) summary() string {
 	return p.Volume + " belongs to guest " + p.Guest
 }
 
-func (volumeAssign) Place(context.Context, api.AssignArgs) (string, error) { return "", nil }
+type assignRun = kind.Run[assignPlan]
+
+func (k volumeAssign) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.AssignArgs, assignPlan]{
+		Plan:    k.Plan,
+		Explain: k.Explain,
+		Action:  func(plan assignPlan) string { return "assign " + plan.Volume },
+		Work:    kind.Direct(k.finish),
+		Judge:   k.judge,
+		Result: func(_ context.Context, r *assignRun) any {
+			return api.AssignResult{Volume: r.Plan.Volume, Disk: r.Plan.Disk}
+		},
+	})
+}
 
 func (k volumeAssign) Plan(ctx context.Context, args api.AssignArgs) (command.Plan, error) {
 	if err := api.CheckDiskLabel(args.Label); err != nil {
@@ -112,19 +126,15 @@ func checkOwner(owner, label string) error {
 	return api.CheckDiskLabel(label)
 }
 
-func (k volumeAssign) Finish(ctx context.Context, cmd command.Command, plan assignPlan, _ command.Status) (command.Verdict, error) {
-	err := k.apply(ctx, cmd, plan)
-	if deps.OutcomeUnknown(ctx, err) {
-		return command.Verdict{}, err
+func (k volumeAssign) finish(ctx context.Context, r *assignRun) error {
+	if err := k.apply(ctx, r.Owner(), r.Plan); err != nil {
+		return r.Fail(ctx, err)
 	}
-	if err != nil {
-		return deps.NotDone("cannot assign %s: %v", plan.Volume, err), nil
-	}
-	return deps.Done("%s", plan.summary()), nil
+	return kind.Done("%s", r.Plan.summary())
 }
 
 // apply tags all volumes that store the disk. A new ID is given only to the named volume.
-func (k volumeAssign) apply(ctx context.Context, cmd command.Command, plan assignPlan) error {
+func (k volumeAssign) apply(ctx context.Context, work activation.Work, plan assignPlan) error {
 	volume, err := deps.LookupPlanned(ctx, k.Engine, plan.Volume, plan.ID)
 	if err != nil {
 		return err
@@ -140,13 +150,9 @@ func (k volumeAssign) apply(ctx context.Context, cmd command.Command, plan assig
 	}
 
 	disk := model.Disk{ID: plan.Disk.ID, Owner: plan.Disk.Owner, Label: plan.Disk.Label}
-	return deps.SetDisk(ctx, k.Deps, activation.Work{Key: cmd.Key}, volumes, disk)
+	return deps.SetDisk(ctx, k.Deps, work, volumes, disk)
 }
 
-func (volumeAssign) Investigate(_ context.Context, cmd command.Command) (command.Verdict, error) {
-	return deps.NotDone("%s failed before it had confirmed the assignment; repeat the command", cmd.Executor), nil
-}
-
-func (volumeAssign) Result(_ context.Context, _ command.Command, plan assignPlan) any {
-	return api.AssignResult{Volume: plan.Volume, Disk: plan.Disk}
+func (volumeAssign) judge(_ context.Context, r *assignRun) error {
+	return kind.Failed("%s failed before it had confirmed the assignment; repeat the command", r.Executor)
 }

@@ -7,6 +7,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
@@ -45,7 +46,8 @@ type compactPlan struct {
 	api.CompactArgs
 	ID  model.VolumeID `json:"id"`
 	Old int64          `json:"old"` // size of the volume before
-	// Scratch is the size of the scratch volume, or 0 if there is no job. Note then gives the reason.
+	// Scratch is the size of the scratch volume, or 0 if there is no job. Note then gives the reason, with the separator
+	// that joins it to the result.
 	Scratch int64  `json:"scratch,omitempty"`
 	Note    string `json:"note,omitempty"`
 	// Live is set if the volume is compacted by moving it twice, as the disk of a running guest must be.
@@ -55,8 +57,15 @@ type compactPlan struct {
 // rewrites reports whether the command has a job that rewrites the image.
 func (p compactPlan) rewrites() bool { return p.Scratch > 0 }
 
-func (k volumeCompact) Place(ctx context.Context, args api.CompactArgs) (string, error) {
-	return k.ReaderOf(ctx, args.Volume), nil
+type compactRun = kind.Run[compactPlan]
+
+// work returns that of an idle volume.
+func (k volumeCompact) work(plan compactPlan) kind.Work[compactPlan] {
+	work := kind.Job(k.Jobs, k.start, k.finish)
+	if !plan.rewrites() {
+		work.Status = nil
+	}
+	return work
 }
 
 func (k volumeCompact) Plan(ctx context.Context, args api.CompactArgs) (command.Plan, error) {
@@ -184,13 +193,13 @@ func (k volumeCompact) acquire(ctx context.Context, work activation.Work, plan c
 	return deps.AcquirePlanned(ctx, k.Engine, work, plan.Volume, plan.ID, model.RoleWritable)
 }
 
-func (k volumeCompact) Start(ctx context.Context, cmd command.Command, plan compactPlan) error {
-	work := activation.Work{Key: cmd.Key}
-	volume, err := k.acquire(ctx, work, plan)
+func (k volumeCompact) start(ctx context.Context, r *compactRun) error {
+	work := r.Owner()
+	volume, err := k.acquire(ctx, work, r.Plan)
 	if err != nil {
 		return err
 	}
-	if !plan.rewrites() {
+	if !r.Plan.rewrites() {
 		return nil
 	}
 
@@ -198,14 +207,14 @@ func (k volumeCompact) Start(ctx context.Context, cmd command.Command, plan comp
 		return err
 	}
 	if !k.Holds(work, volume) { // a removal releases all holds
-		volume, err = k.acquire(ctx, work, plan)
+		volume, err = k.acquire(ctx, work, r.Plan)
 		if err != nil {
 			return err
 		}
 	}
 
 	// The checks of Plan are repeated under the lock.
-	content, err := k.compactable(deps.SilenceOf(k.Deps).Locking(ctx, work), volume, plan.Format)
+	content, err := k.compactable(deps.SilenceOf(k.Deps).Locking(ctx, work), volume, r.Plan.Format)
 	if err != nil {
 		return err
 	}
@@ -216,14 +225,14 @@ func (k volumeCompact) Start(ctx context.Context, cmd command.Command, plan comp
 		return err
 	}
 
-	scratch, err := k.Engine.Create(capacity.Compacting(ctx), work, scratchName(volume), plan.Scratch, model.TagCompacts+volume.LV)
+	scratch, err := k.Engine.Create(capacity.Compacting(ctx), work, scratchName(volume), r.Plan.Scratch, model.TagCompacts+volume.LV)
 	if err != nil {
 		return err
 	}
 	if err := k.CreateTarget(ctx, content, deps.Device(scratch.Name()), deps.FormatQcow2, true); err != nil {
 		return err
 	}
-	return deps.StartJob(ctx, k.Jobs, cmd.Key, "compact "+plan.Volume, rewriteSteps(content, scratch, plan.Bandwidth))
+	return deps.StartJob(ctx, k.Jobs, r.Key, "compact "+r.Plan.Volume, rewriteSteps(content, scratch, r.Plan.Bandwidth))
 }
 
 // rewriteSteps returns the steps that copy an image to the scratch volume and verify it. Both images have the same backing chain.
@@ -245,12 +254,4 @@ func rewriteSteps(content storage.Volume, scratch model.Volume, bandwidth int64)
 		rewrite.Backing = content.Backing[0].Path
 	}
 	return append(job.Steps("", step.SameStep(content.Volume, scratch)), step.CopySteps(rewrite, scratch.Size)...)
-}
-
-func (k volumeCompact) Status(ctx context.Context, cmd command.Command, plan compactPlan) (command.Status, error) {
-	if !plan.rewrites() {
-		return command.Status{Where: command.Ended}, nil
-	}
-	status, _ := deps.JobStatus(ctx, k.Jobs, cmd.Key)
-	return status, nil
 }

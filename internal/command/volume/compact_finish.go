@@ -9,37 +9,39 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 )
 
-func (k volumeCompact) Finish(ctx context.Context, cmd command.Command, plan compactPlan, status command.Status) (command.Verdict, error) {
-	failure, err := k.rewriteFailure(ctx, cmd, plan, status.Began)
+func (k volumeCompact) finish(ctx context.Context, r *compactRun) error {
+	failure, err := k.rewriteFailure(ctx, r.Command, r.Plan, r.Status.Began)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 	if failure == nil {
-		failure = k.apply(ctx, cmd, plan)
-		if deps.OutcomeUnknown(ctx, failure) {
-			return command.Verdict{}, failure
+		failure = k.apply(ctx, r.Command, r.Plan)
+		// Even a cancelled command waits for the outcome, because the volume may be tagged, overwritten in part or reduced.
+		if kind.IsOutcomeOpen(ctx, failure) {
+			return failure
 		}
 	}
 
-	volume, err := k.reread(ctx, plan)
+	volume, err := k.reread(ctx, r.Plan)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
-	note, err := k.removeScratch(ctx, activation.Work{Key: cmd.Key}, volume)
+	note, err := k.removeScratch(ctx, r.Owner(), volume)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 
 	// An attempt before a crash may have reduced the volume, although this one has failed.
-	if failure != nil && !plan.reduced(volume) {
-		return k.Conclude(ctx, cmd.Key, deps.NotDone("cannot compact %s: %v%s", plan.Volume, failure, note))
+	if failure != nil && !r.Plan.reduced(volume) {
+		return kind.Failed("cannot compact %s: %v%s", r.Plan.Volume, failure, note)
 	}
-	return k.Conclude(ctx, cmd.Key, deps.Done("%s%s", plan.summary(volume), note))
+	return kind.Done("%s%s", r.Plan.summary(volume), note)
 }
 
 // rewriteFailure ensures that the job has ended, and returns why it has failed, if it has. Without a job, the failure is
@@ -140,35 +142,31 @@ func (k volumeCompact) reduce(ctx context.Context, work activation.Work, plan co
 	return k.Trim(ctx, work, volume, content.VirtualSize(), k.ZeroFirst(ctx, volume.VG))
 }
 
-// Investigate implements deps.Command. It uses the size and the tags, which are the same on every host.
-func (k volumeCompact) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	var plan compactPlan
-	if err := deps.DecodePlanOrArgs(cmd, &plan, &plan.CompactArgs); err != nil {
-		return command.Verdict{}, err
-	}
-	volume, err := k.Engine.Lookup(ctx, plan.Volume)
+// judge uses the size and the tags, which are the same on every host.
+func (k volumeCompact) judge(ctx context.Context, r *compactRun) error {
+	volume, err := k.Engine.Lookup(ctx, r.Plan.Volume)
 	if deps.IsNotFound(err) {
-		return deps.NotDone("cannot compact %s: it was removed", plan.Volume), nil
+		return kind.Failed("cannot compact %s: it was removed", r.Plan.Volume)
 	}
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 
 	switch {
-	case plan.reduced(volume):
-		return deps.Done("%s", plan.summary(volume)), nil
-	case k.LeftByExecutor(ctx, cmd, volume) != nil:
-		return deps.NotYet("the command may still be running: %s is locked", plan.Volume), nil
+	case r.Plan.reduced(volume):
+		return kind.Done("%s", r.Plan.summary(volume))
+	case k.LeftByExecutor(ctx, r.Command, volume) != nil:
+		return kind.Undecided("the command may still be running: %s is locked", r.Plan.Volume)
 	case volume.HasTag(model.TagCompacting):
-		return deps.NotDone("cannot compact %s: %s is unavailable%s", plan.Volume, cmd.Executor, resumeNote(volume)), nil
-	case len(cmd.Plan) == 0:
-		return deps.NeverAcknowledged(cmd, plan.Volume), nil
+		return kind.Failed("cannot compact %s: %s is unavailable%s", r.Plan.Volume, r.Executor, resumeNote(volume))
+	case !r.IsPlanned:
+		return kind.NeverAcknowledged(r.Command, r.Plan.Volume)
 	}
-	return deps.NotDone("cannot compact %s: %s is unavailable; the data is intact: repeat the command", plan.Volume, cmd.Executor), nil
+	return kind.Failed("cannot compact %s: %s is unavailable; the data is intact: repeat the command", r.Plan.Volume, r.Executor)
 }
 
-func (k volumeCompact) Result(ctx context.Context, _ command.Command, plan compactPlan) any {
-	volume, err := k.Engine.Lookup(ctx, plan.Volume)
+func (k volumeCompact) result(ctx context.Context, r *compactRun) any {
+	volume, err := k.Engine.Lookup(ctx, r.Plan.Volume)
 	tolerate.Warn(ctx, "describe the volume in the result", err)
-	return deps.VolumeResult(plan.Volume, volume, deps.FormatQcow2, volume.TaggedSize())
+	return deps.VolumeResult(r.Plan.Volume, volume, deps.FormatQcow2, volume.TaggedSize())
 }

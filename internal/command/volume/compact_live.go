@@ -1,7 +1,6 @@
 package volume
 
 import (
-	"cmp"
 	"context"
 	"path"
 	"strings"
@@ -10,7 +9,9 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/sequence"
 	"virtlvm/internal/command/shared/vacate"
 )
 
@@ -30,7 +31,26 @@ import (
 // from the volumes as they are then, and so does a repetition of the command on any host, even if only the interim volume exists.
 type compactor struct{ volumeCompact }
 
-func (k compactor) sequence() vacate.Sequence { return vacate.New(k.Deps) }
+func (k compactor) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.CompactArgs, compactPlan]{
+		Place: func(ctx context.Context, args api.CompactArgs) (string, error) {
+			return k.ReaderOf(ctx, args.Volume), nil
+		},
+		Plan:      k.Plan,
+		Explain:   k.Explain,
+		Work:      k.work,
+		Judge:     k.judge,
+		Unplanned: func(args api.CompactArgs) compactPlan { return compactPlan{CompactArgs: args} },
+		Result:    k.result,
+	})
+}
+
+func (k compactor) work(plan compactPlan) kind.Work[compactPlan] {
+	if plan.Live {
+		return sequence.Work(sequence.Runner{Deps: k.Deps}, k.finishLive)
+	}
+	return k.volumeCompact.work(plan)
+}
 
 func (k compactor) Plan(ctx context.Context, args api.CompactArgs) (command.Plan, error) {
 	if err := deps.CheckBandwidth(args.Bandwidth); err != nil {
@@ -100,78 +120,43 @@ func (k compactor) checkLive(ctx context.Context, volume model.Volume, format st
 	return nil
 }
 
-func (k compactor) Start(ctx context.Context, cmd command.Command, plan compactPlan) error {
-	if plan.Live {
-		return nil // Finish submits the steps
-	}
-	return k.volumeCompact.Start(ctx, cmd, plan)
-}
-
-func (k compactor) Status(ctx context.Context, cmd command.Command, plan compactPlan) (command.Status, error) {
-	if plan.Live {
-		return k.sequence().Status(ctx, cmd)
-	}
-	return k.volumeCompact.Status(ctx, cmd, plan)
-}
-
-// livePlan decodes the plan of a command. live is false if the plan is missing, unreadable or for an idle volume.
-func livePlan(cmd command.Command) (plan compactPlan, live bool) {
-	err := deps.DecodeKnownPlan(cmd, &plan)
-	return plan, err == nil && plan.Live
-}
-
-func (k compactor) Tend(ctx context.Context, cmd command.Command, status command.Status) error {
-	if _, live := livePlan(cmd); live {
-		return k.sequence().Tend(ctx, cmd, status)
-	}
-	return nil
-}
-
-func (k compactor) Cancel(ctx context.Context, cmd command.Command) error {
-	if _, live := livePlan(cmd); live {
-		return k.sequence().Cancel(ctx, cmd)
-	}
-	return k.volumeCompact.Cancel(ctx, cmd)
-}
-
-func (k compactor) Finish(ctx context.Context, cmd command.Command, plan compactPlan, status command.Status) (command.Verdict, error) {
-	if !plan.Live {
-		return k.volumeCompact.Finish(ctx, cmd, plan, status)
-	}
-
+func (k compactor) finishLive(ctx context.Context, r *compactRun) error {
+	plan := r.Plan
 	goal := vacate.Goal{VG: deps.VGOf(plan.Volume), LV: path.Base(plan.Volume), Compact: plan.ID, Bandwidth: plan.Bandwidth}
-	verdict, err := k.sequence().Advance(ctx, cmd, goal)
-	if err != nil || verdict.Outcome == command.NotYet {
-		return verdict, err
+	unfinished, err := vacate.New(k.Deps).Advance(ctx, r.Command, goal)
+	if err != nil {
+		return err
+	}
+	if unfinished != "" {
+		return kind.Failed("cannot compact %s: %s", plan.Volume, unfinished)
 	}
 
 	volume, err := k.Engine.Lookup(ctx, plan.Volume)
-	if verdict.Outcome == command.NotDone || deps.IsNotFound(err) {
-		return deps.NotDone("cannot compact %s: %s", plan.Volume, cmp.Or(verdict.Reason, "it was removed")), nil
+	if deps.IsNotFound(err) {
+		return kind.Failed("cannot compact %s: it was removed", plan.Volume)
 	}
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
-	return deps.Done("%s%s", plan.summary(volume), verdict.Reason), nil
+	return kind.Done("%s", plan.summary(volume))
 }
 
-// Investigate implements deps.Command. A live compaction has succeeded if another volume has the planned name, and no
+// judge takes a live compaction for a success if another volume has the planned name, and no
 // interim volume remains.
-func (k compactor) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	plan, live := livePlan(cmd)
-	if !live {
-		return k.volumeCompact.Investigate(ctx, cmd)
+func (k compactor) judge(ctx context.Context, r *compactRun) error {
+	if !r.Plan.Live {
+		return k.volumeCompact.judge(ctx, r)
 	}
 
-	volume, err := k.Engine.Lookup(ctx, plan.Volume)
-	_, interimErr := k.Engine.Lookup(ctx, plan.Volume+model.InterimSuffix)
+	volume, err := k.Engine.Lookup(ctx, r.Plan.Volume)
+	_, interimErr := k.Engine.Lookup(ctx, r.Plan.Volume+model.InterimSuffix)
 	if err != nil && !deps.IsNotFound(err) {
-		return command.Verdict{}, err
+		return err
 	}
 
-	replaced := err == nil && volume.ID != plan.ID
+	replaced := err == nil && volume.ID != r.Plan.ID
 	if replaced && deps.IsNotFound(interimErr) {
-		return deps.Done("%s", plan.summary(volume)), nil
+		return kind.Done("%s", r.Plan.summary(volume))
 	}
-	return deps.NotDone("cannot compact %s: %s is unavailable; repeat the command", plan.Volume, cmd.Executor), nil
+	return kind.Failed("cannot compact %s: %s is unavailable; repeat the command", r.Plan.Volume, r.Executor)
 }

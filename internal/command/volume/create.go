@@ -7,6 +7,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
@@ -39,6 +40,24 @@ type createPlan struct {
 
 // virtualSize returns the size of the disk in a qcow2 image.
 func (p createPlan) virtualSize() int64 { return deps.RoundUp(p.Size, deps.Sector) }
+
+type createRun = kind.Run[createPlan]
+
+func (k volumeCreate) declare() command.Kind {
+	work := kind.Job(k.Jobs, nil, k.finish)
+	work.Status = func(ctx context.Context, r *createRun) (command.Status, error) {
+		return k.Zeroer().ZeroingStatus(ctx, r.Key, 0, r.Plan.Room), nil
+	}
+	return kind.New(k.Engine, kind.Type[api.CreateArgs, createPlan]{
+		Place:     k.Place,
+		Plan:      k.Plan,
+		Explain:   k.Explain,
+		Work:      kind.Always(work),
+		Judge:     k.judge,
+		Unplanned: func(args api.CreateArgs) createPlan { return createPlan{CreateArgs: args} },
+		Result:    k.result,
+	})
+}
 
 func (k volumeCreate) Plan(ctx context.Context, args api.CreateArgs) (command.Plan, error) {
 	plan := createPlan{CreateArgs: args}

@@ -8,87 +8,76 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/command/shared/produce"
-	"virtlvm/internal/engine/activation"
 )
 
-// Finish implements deps.Command. It resumes after a crash and rolls back after a failure.
-func (k volumeCreate) Finish(ctx context.Context, cmd command.Command, plan createPlan, status command.Status) (command.Verdict, error) {
-	work := activation.Work{Key: cmd.Key}
-	output := dest.NewVolume(k.Deps, work, plan.Volume)
+// finish resumes after a crash and rolls back after a failure.
+func (k volumeCreate) finish(ctx context.Context, r *createRun) error {
+	output := dest.NewVolume(k.Deps, r.Owner(), r.Plan.Volume)
 	state, volume, err := output.State(ctx)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 
-	failure := status.Began
+	failure := r.Status.Began
 	if state == dest.Foreign {
 		failure = deps.InUse("this host went down, and another command has since modified it")
 	}
-	if state == dest.Absent && failure == nil && plan.Format == deps.FormatRaw {
-		failure = k.Zeroer().CheckUnbegun(ctx, cmd.Key)
+	mayNeedZeroing := state == dest.Absent && r.Plan.Format == deps.FormatRaw
+	if mayNeedZeroing && failure == nil {
+		failure = k.Zeroer().CheckUnbegun(ctx, r.Key)
 	}
-	mayContinue := failure == nil && cmd.Cancelled == ""
+	mayContinue := failure == nil && r.Cancelled == ""
 	if state != dest.Complete && mayContinue {
-		failure = k.create(ctx, cmd, plan)
+		failure = k.create(ctx, r.Command, r.Plan)
 		if ctx.Err() != nil {
-			return command.Verdict{}, ctx.Err()
+			return ctx.Err()
 		}
 		state, volume, err = output.State(ctx)
 		if err != nil {
-			return command.Verdict{}, err
+			return err
 		}
 	}
 
 	// The tags decide, whatever create has returned.
 	if state == dest.Complete {
-		return k.complete(ctx, work, plan, volume)
+		return k.complete(ctx, r, volume)
 	}
-	if failure == nil || cmd.Cancelled != "" {
-		return k.rollBack(ctx, work, plan, state, cmd.Cancellation())
+	if failure == nil || r.Cancelled != "" {
+		return k.rollBack(ctx, r, state, r.Cancellation())
 	}
-	if kind := api.KindOf(failure); kind == api.KindUnknown || kind == api.KindStuck {
-		return command.Verdict{}, failure // Finish is repeated
+	if r.Retries(ctx, failure) {
+		return failure
 	}
-	return k.rollBack(ctx, work, plan, state, failure.Error())
+	return k.rollBack(ctx, r, state, failure.Error())
 }
 
 // rollBack removes the incomplete volume, if there is one, and fails the command for a reason.
-func (k volumeCreate) rollBack(
-	ctx context.Context, work activation.Work, plan createPlan, state dest.State, reason string,
-) (command.Verdict, error) {
-	var keptNote string
-	if state != dest.Absent {
-		var err error
-		keptNote, err = deps.KeptNote(plan.Volume, k.Engine.RemoveIncomplete(ctx, work, plan.Volume, nil))
-		if err != nil {
-			return command.Verdict{}, err
-		}
+func (k volumeCreate) rollBack(ctx context.Context, r *createRun, state dest.State, reason string) error {
+	name := r.Plan.Volume
+	if state == dest.Absent {
+		return kind.Failed("cannot create %s: %s", name, reason)
 	}
-
-	heldNote, err := deps.ReleaseHolds(ctx, k.Engine, work.Key)
+	keptNote, err := deps.KeptNote(name, k.Engine.RemoveIncomplete(ctx, r.Owner(), name, nil))
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
-	return deps.NotDone("cannot create %s: %s%s%s", plan.Volume, reason, keptNote, heldNote), nil
+	return kind.Failed("cannot create %s: %s%s", name, reason, keptNote)
 }
 
-// complete retains the volume's exclusive lock and releases the other holds.
-func (k volumeCreate) complete(ctx context.Context, work activation.Work, plan createPlan, volume model.Volume) (command.Verdict, error) {
-	k.Engine.RetainVolume(ctx, work, volume)
-	heldNote, err := deps.ReleaseHolds(ctx, k.Engine, work.Key)
-	if err != nil {
-		return command.Verdict{}, err
-	}
+// complete retains the volume's exclusive lock, which then outlasts the command's holds.
+func (k volumeCreate) complete(ctx context.Context, r *createRun, volume model.Volume) error {
+	k.Engine.RetainVolume(ctx, r.Owner(), volume)
+	r.SetResult(r.Plan.result(volume))
 
-	summary := plan.summary(volume)
-	if plan.Secret != "" {
-		summary += ", encrypted with secret " + plan.Secret
+	summary := r.Plan.summary(volume)
+	if r.Plan.Secret != "" {
+		summary += ", encrypted with secret " + r.Plan.Secret
 	}
-	done := deps.Done("%s, locked exclusively on %s%s", summary, k.Host, heldNote)
-	return deps.WithResult(done, plan.result(volume))
+	return kind.Done("%s, locked exclusively on %s", summary, k.Host)
 }
 
 // summary describes the new volume, including any rounding.
@@ -108,24 +97,30 @@ func (p createPlan) summary(volume model.Volume) string {
 	return fmt.Sprintf("created %s (%s)", name, size)
 }
 
-// Investigate implements deps.Command. It uses the tags, which are the same on every host.
-func (k volumeCreate) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	var args api.CreateArgs
-	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
-		return command.Verdict{}, err
-	}
+// judge uses the tags, which are the same on every host.
+func (k volumeCreate) judge(ctx context.Context, r *createRun) error {
+	name := r.Plan.Volume
 	product := produce.Product{
-		Outputs: []dest.Dest{dest.NewVolume(k.Deps, activation.Work{Key: cmd.Key}, args.Volume)},
-		Action:  "create " + args.Volume,
-		Success: "created " + args.Volume,
+		Outputs: []dest.Dest{dest.NewVolume(k.Deps, r.Owner(), name)},
+		Action:  "create " + name,
+		Success: "created " + name,
 	}
-	return product.Investigate(ctx, k.Deps, cmd)
+	verdict, err := product.Investigate(ctx, k.Deps, r.Command)
+	switch {
+	case err != nil:
+		return err
+	case verdict.Outcome == command.Done:
+		return kind.Done("%s", verdict.Reason)
+	case verdict.Outcome == command.NotDone:
+		return kind.Failed("%s", verdict.Reason)
+	}
+	return kind.Undecided("%s", verdict.Reason)
 }
 
-func (k volumeCreate) Result(ctx context.Context, _ command.Command, plan createPlan) any {
-	volume, err := k.Engine.Lookup(ctx, plan.Volume)
+func (k volumeCreate) result(ctx context.Context, r *createRun) any {
+	volume, err := k.Engine.Lookup(ctx, r.Plan.Volume)
 	tolerate.Warn(ctx, "describe the volume in the result", err)
-	return plan.result(volume)
+	return r.Plan.result(volume)
 }
 
 func (p createPlan) result(volume model.Volume) api.VolumeResult {

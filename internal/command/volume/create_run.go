@@ -12,13 +12,6 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
-// Start implements deps.Command. It does nothing, because Finish does all the work.
-func (volumeCreate) Start(context.Context, command.Command, createPlan) error { return nil }
-
-func (k volumeCreate) Status(ctx context.Context, cmd command.Command, plan createPlan) (command.Status, error) {
-	return k.Zeroer().ZeroingStatus(ctx, cmd.Key, 0, plan.Room), nil
-}
-
 // create runs the steps that remain up to the commit point. It returns deps.ErrZeroing while a job zeroes the volume.
 func (k volumeCreate) create(ctx context.Context, cmd command.Command, plan createPlan) error {
 	work := activation.Work{Key: cmd.Key}

@@ -18,8 +18,7 @@ func followsOwner(args api.CreateArgs) bool {
 	return hasGuest && args.Encrypting == api.Encrypting{}
 }
 
-// Place implements deps.Command. A volume is created on the host that was asked, unless that needs the definition and the
-// secrets of its guest.
+// Place selects the host that was asked, unless the volume needs the definition and the secrets of its guest.
 func (k volumeCreate) Place(ctx context.Context, args api.CreateArgs) (string, error) {
 	if !followsOwner(args) || checkOwner(args.Owner, args.Label) != nil { // Plan reports an invalid one
 		return "", nil

@@ -7,11 +7,12 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
 )
 
-// newDelete returns the implementation of volume.delete. It shares its plan, its checks and its job with volume.erase.
+// declareDelete declares volume.delete. It shares its plan, its checks and its job with volume.erase.
 //
 // Steps:
 //  1. Unless the volume is to be zeroed, Start tries to remove it without activating it. If it can, the command is done.
@@ -26,59 +27,65 @@ import (
 // After a crash: a volume that no longer exists counts as deleted. A restarted daemon continues. A restarted host has lost
 // the lock, so a guest may have written to the volume: the executor removes it only if it was zeroed completely and still
 // has this command's incomplete tag, and otherwise fails the command. A repetition on any host resumes the zeroing.
-func newDelete(d deps.Deps, marks *markTimer) volumeErase {
-	return volumeErase{Deps: d, remove: true, marks: marks}
+func declareDelete(d deps.Deps, marks *markTimer) command.Kind {
+	return declareErasure(volumeErase{Deps: d, remove: true, marks: marks}, func(args api.DeleteArgs) erasePlan {
+		return erasePlan{Volume: args.Volume, Zero: args.Zero, Throttle: args.Throttle, Discard: args.Discard, Leftover: args.Leftover}
+	})
 }
 
 // removeUnzeroed removes a volume without zeroing it. Retries can continue for hours, so the command must have held the
-// volume without interruption. startErr is the error of Start.
-func (k volumeErase) removeUnzeroed(
-	ctx context.Context, cmd command.Command, plan erasePlan, volume model.Volume, startErr error,
-) (command.Verdict, error) {
-	work := activation.Work{Key: cmd.Key}
-	if cmd.Cancelled != "" {
-		return k.fail(ctx, work, plan, cmd.Cancellation())
+// volume without interruption.
+func (k volumeErase) removeUnzeroed(ctx context.Context, r *eraseRun) error {
+	volume, exists, err := k.findPlanned(ctx, r.Plan)
+	if err != nil {
+		return err
 	}
-	if startErr != nil {
-		return k.fail(ctx, work, plan, startErr.Error())
+	if !exists {
+		return r.Plan.deleted()
+	}
+	if r.Cancelled != "" {
+		return k.failed(r.Plan, r.Cancellation())
+	}
+	if r.Status.Began != nil {
+		return k.failed(r.Plan, r.Status.Began.Error())
 	}
 
-	heldThroughout, err := k.HeldExclusively(ctx, work, volume)
+	heldThroughout, err := k.HeldExclusively(ctx, r.Owner(), volume)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 	if !heldThroughout {
-		return k.fail(ctx, work, plan, "it may have been modified because the command lost its exclusive lock; "+
+		return k.failed(r.Plan, "it may have been modified because the command lost its exclusive lock; "+
 			"repeat the command to delete it anyway")
 	}
 
-	err = k.Engine.Remove(k.locking(ctx, work.Key), work, volume)
+	err = k.Engine.Remove(k.locking(ctx, r.Key), r.Owner(), volume)
 	if removalRefused(err) {
-		return k.fail(ctx, work, plan, err.Error())
+		return k.failed(r.Plan, err.Error())
 	}
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
-	return plan.deleted(), nil
+	return r.Plan.deleted()
 }
 
 // removeZeroed removes a volume that the job has zeroed. If the removal is refused, the volume is left as an erased one.
-func (k volumeErase) removeZeroed(ctx context.Context, work activation.Work, plan erasePlan, volume model.Volume) (command.Verdict, error) {
+func (k volumeErase) removeZeroed(ctx context.Context, work activation.Work, plan erasePlan, volume model.Volume) error {
 	if !volume.HasTag(model.TagIncomplete + work.Key) {
-		return k.fail(ctx, work, plan, "it was modified after it had been zeroed, so it was kept")
+		return k.failed(plan, "it was modified after it had been zeroed, so it was kept")
 	}
 
 	removeErr := k.Engine.Remove(k.locking(ctx, work.Key), work, volume)
 	if removalRefused(removeErr) {
 		if err := k.markComplete(ctx, work, volume); err != nil {
-			return command.Verdict{}, err
+			return err
 		}
-		return k.fail(ctx, work, plan, fmt.Sprintf("%v; the volume was zeroed but still exists", removeErr))
+		return k.failed(plan, fmt.Sprintf("%v; the volume was zeroed but still exists", removeErr))
 	}
 	if removeErr != nil {
-		return command.Verdict{}, removeErr
+		return removeErr
 	}
-	return plan.deleted(), nil
+	return plan.deleted()
 }
 
 // removalRefused reports whether an error of Engine.Remove is one against which a retry does not help.
@@ -90,11 +97,11 @@ func removalRefused(err error) bool {
 	return false
 }
 
-// deleted returns the verdict on a volume that no longer exists.
-func (p erasePlan) deleted() command.Verdict {
+// deleted ends a command whose volume no longer exists.
+func (p erasePlan) deleted() error {
 	zeroed := ""
 	if p.Zero {
 		zeroed = " after zeroing it" + p.zeroingNote()
 	}
-	return deps.Done("deleted %s%s", p.Volume, zeroed)
+	return kind.Done("deleted %s%s", p.Volume, zeroed)
 }

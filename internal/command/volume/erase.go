@@ -3,12 +3,12 @@ package volume
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
@@ -21,7 +21,7 @@ import (
 // Steps:
 //  1. Start acquires the volume exclusively, and repeats the checks under that lock.
 //  2. It tags the volume as incomplete, and records in another tag the offset up to which it has been zeroed.
-//  3. A job zeroes the volume, and discards its blocks if that was requested. Tend updates the offset periodically.
+//  3. A job zeroes the volume, and discards its blocks if that was requested. The offset is updated periodically.
 //  4. Finish gives a thin volume an empty image.
 //  5. It removes the incomplete tag, the offset and the tags that described the old content.
 //
@@ -40,8 +40,41 @@ type volumeErase struct {
 	marks  *markTimer
 }
 
-// newErase returns the implementation of volume.erase.
-func newErase(d deps.Deps, marks *markTimer) volumeErase { return volumeErase{Deps: d, marks: marks} }
+type eraseRun = kind.Run[erasePlan]
+
+func declareErase(d deps.Deps, marks *markTimer) command.Kind {
+	return declareErasure(volumeErase{Deps: d, marks: marks}, func(args api.EraseArgs) erasePlan {
+		return erasePlan{Volume: args.Volume, Throttle: args.Throttle, Discard: args.Discard}
+	})
+}
+
+// declareErasure declares volume.erase or volume.delete. requested returns a plan that contains only the arguments.
+func declareErasure[A any](k volumeErase, requested func(A) erasePlan) command.Kind {
+	return kind.New(k.Engine, kind.Type[A, erasePlan]{
+		Place:     func(ctx context.Context, args A) (string, error) { return k.place(ctx, requested(args)), nil },
+		Plan:      func(ctx context.Context, args A) (command.Plan, error) { return k.plan(ctx, requested(args)) },
+		Explain:   k.Explain,
+		Work:      k.work,
+		Judge:     k.judge,
+		Unplanned: requested,
+		Result: func(_ context.Context, r *eraseRun) any {
+			return api.EraseResult{Volume: r.Plan.Volume, Size: r.Plan.Size, Zeroed: r.Plan.Zero, Deleted: k.remove}
+		},
+	})
+}
+
+// work can stop a job in either case, because the arguments alone do not tell whether the volume is zeroed.
+func (k volumeErase) work(plan erasePlan) kind.Work[erasePlan] {
+	if !plan.Zero {
+		work := kind.Job(k.Jobs, k.start, k.removeUnzeroed)
+		work.Status = nil
+		return work
+	}
+	work := kind.Job(k.Jobs, k.start, k.finishZeroing)
+	work.Status = k.status
+	work.WhileRunning = k.recordOffset
+	return work
+}
 
 // verb names the command in messages.
 func (k volumeErase) verb() string {
@@ -80,21 +113,20 @@ func (p erasePlan) matches(volume model.Volume) bool {
 	return isRequested && volume.ID == p.ID && volume.Size == p.Size
 }
 
-func (k volumeErase) Place(ctx context.Context, args json.RawMessage) (string, error) {
-	plan, err := k.parseArgs(args)
-	if err != nil {
-		return "", nil //nolint:nilerr // Plan reports it
+func (k volumeErase) place(ctx context.Context, plan erasePlan) string {
+	if plan.checkThrottle() != nil {
+		return "" // plan reports it
 	}
 	ctx = inventory.Together(ctx)
 	if holder := k.Locks.Holder(ctx, plan.Volume); holder != "" {
-		return holder, nil
+		return holder
 	}
-	return k.hostOfRecord(ctx, plan.Volume), nil
+	return k.hostOfRecord(ctx, plan.Volume)
 }
 
-func (k volumeErase) Plan(ctx context.Context, args json.RawMessage) (command.Plan, error) {
-	plan, err := k.parseArgs(args)
-	if err != nil {
+// plan completes a plan that contains only the arguments.
+func (k volumeErase) plan(ctx context.Context, plan erasePlan) (command.Plan, error) {
+	if err := plan.checkThrottle(); err != nil {
 		return command.Plan{}, err
 	}
 	volume, err := k.Engine.Lookup(inventory.Together(ctx), plan.Volume)
@@ -128,27 +160,11 @@ func (k volumeErase) Plan(ctx context.Context, args json.RawMessage) (command.Pl
 	return command.Plan{Targets: targets, Record: plan, Backend: plan.Zero, Notes: []string{note}}, nil
 }
 
-// parseArgs returns a plan that contains only the validated arguments.
-func (k volumeErase) parseArgs(encoded json.RawMessage) (erasePlan, error) {
-	var plan erasePlan
-	if k.remove {
-		var args api.DeleteArgs
-		if err := deps.DecodeArgs(encoded, &args); err != nil {
-			return erasePlan{}, err
-		}
-		plan = erasePlan{Volume: args.Volume, Zero: args.Zero, Throttle: args.Throttle, Discard: args.Discard, Leftover: args.Leftover}
-	} else {
-		var args api.EraseArgs
-		if err := deps.DecodeArgs(encoded, &args); err != nil {
-			return erasePlan{}, err
-		}
-		plan = erasePlan{Volume: args.Volume, Throttle: args.Throttle, Discard: args.Discard}
+func (p erasePlan) checkThrottle() error {
+	if p.Throttle < 0 || p.Throttle > maxThrottle {
+		return deps.BadRequest("invalid throttle %d MiB/s; specify a positive limit, or 0 for no limit", p.Throttle)
 	}
-
-	if plan.Throttle < 0 || plan.Throttle > maxThrottle {
-		return erasePlan{}, deps.BadRequest("invalid throttle %d MiB/s; specify a positive limit, or 0 for no limit", plan.Throttle)
-	}
-	return plan, nil
+	return nil
 }
 
 // checkExpendable refuses a volume whose data anything depends on.
@@ -170,12 +186,12 @@ func (k volumeErase) checkIdle(ctx context.Context, volume model.Volume) error {
 	return k.Engine.Free(ctx, activation.Work{}, volume, model.RoleWritable)
 }
 
-func (k volumeErase) Start(ctx context.Context, cmd command.Command, plan erasePlan) error {
-	work := activation.Work{Key: cmd.Key}
+func (k volumeErase) start(ctx context.Context, r *eraseRun) error {
+	work := r.Owner()
 	together := inventory.Together(ctx)
-	listed, err := k.Engine.Lookup(together, plan.Volume) // Acquire reports a lookup that fails
-	unchanged := err == nil && plan.matches(listed)
-	if unchanged && !plan.Zero {
+	listed, err := k.Engine.Lookup(together, r.Plan.Volume) // Acquire reports a lookup that fails
+	unchanged := err == nil && r.Plan.matches(listed)
+	if unchanged && !r.Plan.Zero {
 		removed, err := k.Engine.RemoveIdle(ctx, work, listed)
 		if err != nil {
 			return err
@@ -185,22 +201,22 @@ func (k volumeErase) Start(ctx context.Context, cmd command.Command, plan eraseP
 		}
 	}
 
-	volume, err := k.Engine.Acquire(together, work, plan.Volume, model.RoleWritable)
+	volume, err := k.Engine.Acquire(together, work, r.Plan.Volume, model.RoleWritable)
 	if err != nil {
 		return err
 	}
-	if err := k.checkUnderLock(ctx, cmd.Key, plan, volume); err != nil {
+	if err := k.checkUnderLock(ctx, r.Key, r.Plan, volume); err != nil {
 		return err
 	}
-	if !plan.Zero {
+	if !r.Plan.Zero {
 		return nil // Finish removes it
 	}
 
-	if err := k.mark(ctx, cmd.Key, volume, plan.From); err != nil {
+	if err := k.mark(ctx, r.Key, volume, r.Plan.From); err != nil {
 		return err
 	}
-	k.marks.written(cmd.Key, plan.From, k.Now())
-	return deps.StartJob(ctx, k.Jobs, cmd.Key, "fill "+plan.Volume+" with zeros", plan.steps())
+	k.marks.written(r.Key, r.Plan.From, k.Now())
+	return deps.StartJob(ctx, k.Jobs, r.Key, "fill "+r.Plan.Volume+" with zeros", r.Plan.steps())
 }
 
 // checkUnderLock repeats the checks of Plan for the command with a key, now that it holds the volume.

@@ -7,52 +7,46 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/engine/activation"
 )
 
-// Finish implements deps.Command. A volume to be zeroed is removed only if the job has succeeded.
-func (k volumeErase) Finish(ctx context.Context, cmd command.Command, plan erasePlan, status command.Status) (command.Verdict, error) {
-	volume, exists, err := k.findPlanned(ctx, plan)
+// finishZeroing removes a volume that is to be deleted only if the job has succeeded.
+func (k volumeErase) finishZeroing(ctx context.Context, r *eraseRun) error {
+	volume, exists, err := k.findPlanned(ctx, r.Plan)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
-	if !plan.Zero {
-		if !exists {
-			return k.Conclude(ctx, cmd.Key, plan.deleted())
-		}
-		return k.removeUnzeroed(ctx, cmd, plan, volume, status.Began)
-	}
-
-	report, err := deps.JobResult(ctx, k.Jobs, cmd.Key)
+	report, err := deps.JobResult(ctx, k.Jobs, r.Key)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
-	k.marks.forget(cmd.Key)
+	k.marks.forget(r.Key)
 
-	work := activation.Work{Key: cmd.Key}
+	work := r.Owner()
 	zeroed := report.OK()
 	if !exists {
 		if zeroed && k.remove {
-			return k.Conclude(ctx, cmd.Key, plan.deleted())
+			return r.Plan.deleted()
 		}
-		return k.fail(ctx, work, plan, deps.FailureReason(k.Jobs, cmd, report, status.Began)+"; it was removed or replaced")
+		r.Note("it was removed or replaced")
+		return k.failed(r.Plan, deps.FailureReason(k.Jobs, r.Command, report, r.Status.Began))
 	}
 
 	switch {
-	case zeroed && volume.Size > plan.Size:
-		return k.failZeroing(ctx, work, plan, volume, report, "it was extended during the command")
-	case volume.IncompleteByOther(cmd.Key):
-		return k.fail(ctx, work, plan, "another command has since modified it, so it was left unchanged")
+	case zeroed && volume.Size > r.Plan.Size:
+		return k.failZeroing(ctx, r, volume, report, "it was extended during the command")
+	case volume.IncompleteByOther(r.Key):
+		return k.failed(r.Plan, "another command has since modified it, so it was left unchanged")
 	case !zeroed:
-		return k.failZeroing(ctx, work, plan, volume, report, deps.FailureReason(k.Jobs, cmd, report, status.Began))
+		return k.failZeroing(ctx, r, volume, report, deps.FailureReason(k.Jobs, r.Command, report, r.Status.Began))
 	case k.remove:
-		return k.removeZeroed(ctx, work, plan, volume)
+		return k.removeZeroed(ctx, work, r.Plan, volume)
 	}
-	return k.commitErase(ctx, work, plan, volume)
+	return k.commitErase(ctx, work, r.Plan, volume)
 }
 
 // findPlanned looks up the volume. exists is false if it was removed or replaced. A plan that consists only of the
@@ -69,23 +63,21 @@ func (k volumeErase) findPlanned(ctx context.Context, plan erasePlan) (volume mo
 	return volume, idUnknown || volume.ID == plan.ID, nil
 }
 
-// fail releases the holds and fails the command for a reason.
-func (k volumeErase) fail(ctx context.Context, work activation.Work, plan erasePlan, reason string) (command.Verdict, error) {
-	return k.Conclude(ctx, work.Key, deps.NotDone("cannot %s %s: %s", k.verb(), plan.Volume, reason))
+func (k volumeErase) failed(plan erasePlan, reason string) error {
+	return kind.Failed("cannot %s %s: %s", k.verb(), plan.Volume, reason)
 }
 
 // commitErase commits the erase by removing the tags, unless an attempt before a crash has done so.
-func (k volumeErase) commitErase(ctx context.Context, work activation.Work, plan erasePlan, volume model.Volume) (command.Verdict, error) {
+func (k volumeErase) commitErase(ctx context.Context, work activation.Work, plan erasePlan, volume model.Volume) error {
 	var writtenSince string
 	if volume.HasTag(model.TagIncomplete + work.Key) {
 		if err := k.markComplete(ctx, work, volume); err != nil {
-			return command.Verdict{}, err
+			return err
 		}
 	} else {
 		writtenSince = k.WrittenSinceNote(work, volume)
 	}
-	done := deps.Done("erased %s (%s)%s%s", plan.Volume, api.FormatSize(plan.Size), plan.zeroingNote(), writtenSince)
-	return k.Conclude(ctx, work.Key, done)
+	return kind.Done("erased %s (%s)%s%s", plan.Volume, api.FormatSize(plan.Size), plan.zeroingNote(), writtenSince)
 }
 
 // zeroingNote mentions a resumed erase and a discard.
@@ -138,75 +130,56 @@ func (k volumeErase) untag(ctx context.Context, work activation.Work, volume mod
 }
 
 // failZeroing fails a command that has not zeroed the whole volume. It keeps the volume, and records how much of it was zeroed.
-func (k volumeErase) failZeroing(
-	ctx context.Context, work activation.Work, plan erasePlan, volume model.Volume, report job.Report, reason string,
-) (command.Verdict, error) {
-	if !volume.HasTag(model.TagIncomplete + work.Key) { // untouched, or modified by another command
-		return k.fail(ctx, work, plan, reason)
+func (k volumeErase) failZeroing(ctx context.Context, r *eraseRun, volume model.Volume, report job.Report, reason string) error {
+	failed := k.failed(r.Plan, reason)
+	if !volume.HasTag(model.TagIncomplete + r.Key) { // untouched, or modified by another command
+		return failed
 	}
 
-	dataIntact := !deps.MayHaveWritten(report) && !plan.Was
+	dataIntact := !deps.MayHaveWritten(report) && !r.Plan.Was
 	if dataIntact {
-		if err := k.untag(ctx, work, volume, deps.EraseTags(volume)); err != nil {
-			return command.Verdict{}, err
+		if err := k.untag(ctx, r.Owner(), volume, deps.EraseTags(volume)); err != nil {
+			return err
 		}
-		return k.fail(ctx, work, plan, reason)
+		return failed
 	}
 
 	recorded, _ := zeroedTo(volume)
-	offset := max(recorded, k.reportedOffset(work.Key, plan))
-	if err := k.mark(ctx, work.Key, volume, offset); err != nil {
-		return command.Verdict{}, err
+	offset := max(recorded, k.reportedOffset(r.Key, r.Plan))
+	if err := k.mark(ctx, r.Key, volume, offset); err != nil {
+		return err
 	}
-	return k.fail(ctx, work, plan, fmt.Sprintf(
-		"%s; %s of %s were zeroed; the volume remains incomplete, so no guest can start from it: repeat the command on any host to resume",
-		reason, api.FormatSize(offset), api.FormatSize(plan.Size)))
+	r.Note("%s of %s were zeroed", api.FormatSize(offset), api.FormatSize(r.Plan.Size))
+	r.Note("the volume remains incomplete, so no guest can start from it: repeat the command on any host to resume")
+	return failed
 }
 
-// Investigate implements deps.Command. It uses the volume's existence and tags, which are the same on every host.
-func (k volumeErase) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	plan, err := k.planOrArgs(cmd)
+// judge uses the volume's existence and tags, which are the same on every host.
+func (k volumeErase) judge(ctx context.Context, r *eraseRun) error {
+	volume, exists, err := k.findPlanned(ctx, r.Plan)
 	if err != nil {
-		return command.Verdict{}, err
-	}
-	volume, exists, err := k.findPlanned(ctx, plan)
-	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 	if !exists {
 		if k.remove {
-			return deps.Done("deleted %s", plan.Volume), nil
+			return kind.Done("deleted %s", r.Plan.Volume)
 		}
-		return deps.NotDone("cannot %s %s: it was removed or replaced", k.verb(), plan.Volume), nil
+		return kind.Failed("cannot %s %s: it was removed or replaced", k.verb(), r.Plan.Volume)
 	}
-	if err := k.LeftByExecutor(ctx, cmd, volume); err != nil {
-		return deps.NotYet("the command may still be running: %v", err), nil
+	if err := k.LeftByExecutor(ctx, r.Command, volume); err != nil {
+		return kind.Undecided("the command may still be running: %v", err)
 	}
 
-	if volume.HasTag(model.TagIncomplete + cmd.Key) {
+	if volume.HasTag(model.TagIncomplete + r.Key) {
 		zeroed, _ := zeroedTo(volume)
-		return deps.NotDone("cannot %s %s: %s is unavailable; %s of %s were zeroed, and no guest can start from the volume: "+
+		return kind.Failed("cannot %s %s: %s is unavailable; %s of %s were zeroed, and no guest can start from the volume: "+
 			"repeat the command on any host to resume",
-			k.verb(), plan.Volume, cmd.Executor, api.FormatSize(zeroed), api.FormatSize(volume.Size)), nil
+			k.verb(), r.Plan.Volume, r.Executor, api.FormatSize(zeroed), api.FormatSize(volume.Size))
 	}
 	if k.remove {
-		return deps.NotDone("cannot %s %s: %s is unavailable, and the volume still exists", k.verb(), plan.Volume, cmd.Executor), nil
+		return kind.Failed("cannot %s %s: %s is unavailable, and the volume still exists", k.verb(), r.Plan.Volume, r.Executor)
 	}
 	// The volume lacks the incomplete tag both before and after an erase.
-	return deps.NotYet("%s is unavailable, and it cannot be determined whether %s was zeroed; "+
-		"check or erase it again, then run 'virtlvm command resolve ID'", cmd.Executor, plan.Volume), nil
-}
-
-// planOrArgs returns the stored plan, or the arguments if the executor never replied.
-func (k volumeErase) planOrArgs(cmd command.Command) (erasePlan, error) {
-	if len(cmd.Plan) == 0 {
-		return k.parseArgs(cmd.Args)
-	}
-	var plan erasePlan
-	err := deps.DecodePlan(cmd, &plan)
-	return plan, err
-}
-
-func (k volumeErase) Result(_ context.Context, _ command.Command, plan erasePlan) any {
-	return api.EraseResult{Volume: plan.Volume, Size: plan.Size, Zeroed: plan.Zero, Deleted: k.remove}
+	return kind.Undecided("%s is unavailable, and it cannot be determined whether %s was zeroed; "+
+		"check or erase it again, then run 'virtlvm command resolve ID'", r.Executor, r.Plan.Volume)
 }

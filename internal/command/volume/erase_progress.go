@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job/step"
 	"virtlvm/internal/engine/activation"
@@ -18,13 +19,10 @@ import (
 // phaseChecking is the phase in which a resumed erase reads the part that was zeroed.
 const phaseChecking = "checking"
 
-func (k volumeErase) Status(ctx context.Context, cmd command.Command, plan erasePlan) (command.Status, error) {
-	if !plan.Zero {
-		return command.Status{Where: command.Ended}, nil
-	}
-	status, _ := deps.JobStatus(ctx, k.Jobs, cmd.Key)
+func (k volumeErase) status(ctx context.Context, r *eraseRun) (command.Status, error) {
+	status, _ := kind.JobStatus(ctx, k.Jobs, r.Key)
 	if status.Where == command.Running {
-		status.Progress = k.progress(cmd.Key, plan)
+		status.Progress = k.progress(r.Key, r.Plan)
 	}
 	return status, nil
 }
@@ -91,29 +89,25 @@ func (k volumeErase) mark(ctx context.Context, key string, volume model.Volume, 
 	return k.Engine.Retag(ctx, activation.Work{Key: key}, volume, add, deps.EraseTags(volume, add...))
 }
 
-// Tend implements command.Tender. It periodically records the offset in a tag.
-func (k volumeErase) Tend(ctx context.Context, cmd command.Command, status command.Status) error {
-	offset := status.Progress.Done
-	if status.Progress.Phase == phaseChecking || !k.marks.due(cmd.Key, offset, k.Now()) {
+// recordOffset periodically records the offset in a tag.
+func (k volumeErase) recordOffset(ctx context.Context, r *eraseRun) error {
+	offset := r.Status.Progress.Done
+	if r.Status.Progress.Phase == phaseChecking || !k.marks.due(r.Key, offset, k.Now()) {
 		return nil
 	}
 
-	var plan erasePlan
-	if err := deps.DecodePlan(cmd, &plan); err != nil {
-		return err
-	}
-	volume, err := k.Engine.Lookup(ctx, plan.Volume)
+	volume, err := k.Engine.Lookup(ctx, r.Plan.Volume)
 	if err != nil {
 		return err
 	}
-	if volume.ID != plan.ID || !volume.HasTag(model.TagIncomplete+cmd.Key) {
+	if volume.ID != r.Plan.ID || !volume.HasTag(model.TagIncomplete+r.Key) {
 		return nil // Finish deals with the change
 	}
 
-	if err := k.mark(ctx, cmd.Key, volume, offset); err != nil {
+	if err := k.mark(ctx, r.Key, volume, offset); err != nil {
 		return err
 	}
-	k.marks.written(cmd.Key, offset, k.Now())
+	k.marks.written(r.Key, offset, k.Now())
 	return nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
@@ -94,8 +95,33 @@ func OnlyLive(ctx context.Context) context.Context {
 	return context.WithValue(ctx, onlyLiveKey{}, true)
 }
 
-func (k volumeFlatten) Place(ctx context.Context, args api.FlattenArgs) (string, error) {
-	return k.HomeOf(ctx, args.Volume), nil // that host has the guest's secrets and backing files
+type flattenRun = kind.Run[flattenPlan]
+
+func (k volumeFlatten) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.FlattenArgs, flattenPlan]{
+		Place: func(ctx context.Context, args api.FlattenArgs) (string, error) {
+			return k.HomeOf(ctx, args.Volume), nil // that host has the guest's secrets and backing files
+		},
+		Plan:      k.Plan,
+		Explain:   k.Explain,
+		Work:      k.work,
+		Judge:     k.judge,
+		Unplanned: func(args api.FlattenArgs) flattenPlan { return flattenPlan{FlattenArgs: args} },
+		Result:    k.result,
+	})
+}
+
+func (k volumeFlatten) work(plan flattenPlan) kind.Work[flattenPlan] {
+	work := kind.Job(k.Jobs, k.start, k.finish)
+	work.Status = k.jobStatus
+	if plan.live() {
+		work.Status = k.pullStatus
+		work.Cancel = k.abortPull
+	}
+	if !plan.copies() {
+		work.Status = nil
+	}
+	return work
 }
 
 func (k volumeFlatten) Plan(ctx context.Context, args api.FlattenArgs) (command.Plan, error) {

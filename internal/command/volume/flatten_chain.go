@@ -175,7 +175,7 @@ func (k volumeFlatten) checkDeclared(ctx context.Context, content storage.Volume
 		return nil
 	}
 	return deps.InUse("the image headers of %s name the backing chain %q, but a guest's definition declares %q; "+
-		"correct or remove its <backingStore> with 'virsh edit'", content.Name(), inHeaders, declared)
+		"correct or remove its <backingStore> with %s", content.Name(), inHeaders, declared, api.Advise("virsh edit"))
 }
 
 // managed reports whether a layer is a volume in a managed VG.

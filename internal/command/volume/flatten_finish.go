@@ -15,54 +15,57 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/foreign"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 )
 
-func (k volumeFlatten) Finish(ctx context.Context, cmd command.Command, plan flattenPlan, status command.Status) (command.Verdict, error) {
-	failure, err := k.copyFailure(ctx, cmd, plan, status.Began)
+func (k volumeFlatten) finish(ctx context.Context, r *flattenRun) error {
+	failure, err := k.copyFailure(ctx, r.Command, r.Plan, r.Status.Began)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
-	volume, err := k.Engine.Lookup(ctx, plan.Volume)
+	volume, err := k.Engine.Lookup(ctx, r.Plan.Volume)
 	if err != nil && !deps.IsNotFound(err) {
-		return command.Verdict{}, err
+		return err
 	}
-	if volume.ID != plan.ID {
-		return k.Conclude(ctx, cmd.Key, plan.failed("it was removed or replaced"))
+	if volume.ID != r.Plan.ID {
+		return r.Plan.failed("it was removed or replaced")
 	}
-	if err := k.giveBack(ctx, activation.Work{Key: cmd.Key}, plan, volume); err != nil {
-		return command.Verdict{}, err
+	if err := k.giveBack(ctx, r.Owner(), r.Plan, volume); err != nil {
+		return err
 	}
 
-	if failure == nil && plan.live() { // until the flush, a crash would lose what was pulled
-		failure = k.flush(ctx, plan)
-		if deps.Retryable(ctx, failure) {
-			return command.Verdict{}, failure
+	if failure == nil && r.Plan.live() { // until the flush, a crash would lose what was pulled
+		r.Committed() // QEMU has changed the header, which a cancellation cannot take back
+		failure = k.flush(ctx, r.Plan)
+		if r.Retries(ctx, failure) {
+			return failure
 		}
 	}
-	if failure == nil && k.lostLock(cmd, plan, volume) {
-		return k.completeIfStillFlat(ctx, cmd, plan, volume)
+	if failure == nil && k.lostLock(r.Command, r.Plan, volume) {
+		return k.completeIfStillFlat(ctx, r, volume)
 	}
 	if failure == nil {
-		return k.complete(ctx, cmd, plan, volume)
+		return k.complete(ctx, r, volume)
 	}
 
-	switch k.stateAfterFailure(ctx, plan, volume) {
+	switch k.stateAfterFailure(ctx, r.Plan, volume) {
 	case copyDurable:
-		return k.completeIfStillFlat(ctx, cmd, plan, volume)
+		return k.completeIfStillFlat(ctx, r, volume)
 	case pullUnrecorded:
-		return k.finishUnrecordedPull(ctx, cmd, plan, volume, failure)
+		return k.finishUnrecordedPull(ctx, r, volume, failure)
 	default: // chainInUse, pullUnflushed
-		if status.Began != nil {
-			return k.Conclude(ctx, cmd.Key, plan.failedIntact(failure))
+		if r.Status.Began != nil {
+			return r.Plan.failedIntact(failure)
 		}
-		if err := k.confirmSource(ctx, activation.Work{Key: cmd.Key}, plan, volume); errors.Is(err, foreign.ErrChanged) {
-			return k.Conclude(ctx, cmd.Key, plan.failed(err.Error()))
+		err := k.confirmSource(ctx, r.Owner(), r.Plan, volume)
+		if errors.Is(err, foreign.ErrChanged) {
+			return r.Plan.failed(err.Error())
 		}
-		return k.Conclude(ctx, cmd.Key, plan.failedIntact(failure))
+		return r.Plan.failedIntact(failure)
 	}
 }
 
@@ -149,63 +152,62 @@ func (k volumeFlatten) lostLock(cmd command.Command, plan flattenPlan, volume mo
 // completeIfStillFlat is complete for a volume that others may have used. It may be an overlay again, or have a block pull
 // on another host that is not flushed. No lock is taken, because it would refuse an automatic restart. Instead the tags
 // are read after the header: a pull has its link tag from before it changes the header until it is flushed.
-func (k volumeFlatten) completeIfStillFlat(
-	ctx context.Context, cmd command.Command, plan flattenPlan, volume model.Volume,
-) (command.Verdict, error) {
+func (k volumeFlatten) completeIfStillFlat(ctx context.Context, r *flattenRun, volume model.Volume) error {
 	backing, err := k.StoredBacking(ctx, volume)
 	if err != nil && !errors.Is(err, storage.ErrFormat) { // a raw volume has no header
-		return command.Verdict{}, err
+		return err
 	}
 	view.Refresh(ctx)
-	volume, err = k.Engine.Lookup(ctx, plan.Volume)
+	volume, err = k.Engine.Lookup(ctx, r.Plan.Volume)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 
-	if volume.ID != plan.ID || backing != "" || k.mayAwaitFlush(ctx, volume) {
-		return k.Conclude(ctx, cmd.Key, plan.failed("it has been used since the command lost its lock, and may need its backing chain; "+
-			"keep that chain, and repeat the command"))
+	if volume.ID != r.Plan.ID || backing != "" || k.mayAwaitFlush(ctx, volume) {
+		return r.Plan.failed("it has been used since the command lost its lock, and may need its backing chain; " +
+			"keep that chain, and repeat the command")
 	}
-	return k.complete(ctx, cmd, plan, volume)
+	return k.complete(ctx, r, volume)
 }
 
 // complete ends a command that has passed its commit point.
-func (k volumeFlatten) complete(ctx context.Context, cmd command.Command, plan flattenPlan, volume model.Volume) (command.Verdict, error) {
-	work := activation.Work{Key: cmd.Key}
-	if err := k.confirmSource(ctx, work, plan, volume); err != nil {
-		return k.Conclude(ctx, cmd.Key, plan.failed(err.Error()))
+func (k volumeFlatten) complete(ctx context.Context, r *flattenRun, volume model.Volume) error {
+	r.Committed()
+	if err := k.confirmSource(ctx, r.Owner(), r.Plan, volume); err != nil {
+		return r.Plan.failed(err.Error())
 	}
 
-	err := k.unlink(ctx, work, plan, volume)
-	if deps.Retryable(ctx, err) {
-		return command.Verdict{}, err
+	err := k.unlink(ctx, r.Owner(), r.Plan, volume)
+	if r.Retries(ctx, err) {
+		return err
 	}
 	if err != nil {
-		reason := fmt.Sprintf("its data is complete, but references to its backing chain remain: %v; "+
-			"correct the cause, then repeat the command", err)
-		return k.Conclude(ctx, cmd.Key, plan.failed(reason))
+		r.Note("correct the cause, then repeat the command")
+		return r.Plan.failed("its data is complete, but references to its backing chain remain: " + err.Error())
 	}
-	return k.Conclude(ctx, cmd.Key, deps.Done("%s%s", plan.summary(), k.deletionAdvice(ctx, plan)))
+	k.adviseDeletion(ctx, r)
+	return kind.Done("%s", r.Plan.summary())
 }
 
-// deletionAdvice says how to delete the nearest of the former backing images, if nothing needs it any more.
-func (k volumeFlatten) deletionAdvice(ctx context.Context, plan flattenPlan) string {
-	name := cmp.Or(plan.formerBacking()...)
+// adviseDeletion notes how to delete the nearest of the former backing images, if nothing needs it any more.
+func (k volumeFlatten) adviseDeletion(ctx context.Context, r *flattenRun) {
+	name := cmp.Or(r.Plan.formerBacking()...)
 	if name == "" || filepath.IsAbs(name) {
-		return ""
+		return
 	}
 	image, err := k.Engine.Lookup(ctx, name)
 	if err != nil {
-		return ""
+		return
 	}
 	content := k.Engine.Describe(ctx, image, "")
 	if len(content.Uses) > 0 || content.Check(storage.Delete) != nil {
-		return ""
+		return
 	}
 	if image.Template() {
-		return fmt.Sprintf("; to delete the template %s, first run %s", name, api.Advise("virtlvm volume template --undo %s", name))
+		r.Note("to delete the template %s, first run %s", name, api.Advise("virtlvm volume template --undo %s", name))
+		return
 	}
-	return fmt.Sprintf("; nothing else needs %s, so %s can free its space", name, api.Advise("virtlvm volume delete %s", name))
+	r.Note("nothing else needs %s, so %s can free its space", name, api.Advise("virtlvm volume delete %s", name))
 }
 
 // unlink removes what still ties a flat volume to its former chain. The backing tag goes last, because it protects
@@ -269,12 +271,12 @@ func (k volumeFlatten) unpinBackup(ctx context.Context, plan flattenPlan, volume
 	tolerate.Log(ctx, "remove the pin of a backup", repo.Unpin(ctx, backupdir.Pin{ID: cmp.Or(plan.Backup, id), Volume: volume.ID}))
 }
 
-func (p flattenPlan) failed(reason string) command.Verdict {
-	return deps.NotDone("cannot flatten %s: %s", p.Volume, reason)
+func (p flattenPlan) failed(reason string) error {
+	return kind.Failed("cannot flatten %s: %s", p.Volume, reason)
 }
 
-// failedIntact returns the verdict on a failure after which the volume still has its chain, or gets it back.
-func (p flattenPlan) failedIntact(failure error) command.Verdict {
+// failedIntact ends a command with a failure after which the volume still has its chain, or gets it back.
+func (p flattenPlan) failedIntact(failure error) error {
 	return p.failed(fmt.Sprintf("%v; its data and backing chain are intact", failure))
 }
 
@@ -289,37 +291,33 @@ func (p flattenPlan) summary() string {
 	return fmt.Sprintf("flattened %s; it no longer depends on %s", p.Volume, strings.Join(former, ", "))
 }
 
-// Investigate implements deps.Command. It uses the header and the tags, which are the same on every host.
-func (k volumeFlatten) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	var plan flattenPlan
-	if err := deps.DecodePlanOrArgs(cmd, &plan, &plan.FlattenArgs); err != nil {
-		return command.Verdict{}, err
-	}
-	volume, err := k.Engine.Lookup(ctx, plan.Volume)
+// judge uses the header and the tags, which are the same on every host.
+func (k volumeFlatten) judge(ctx context.Context, r *flattenRun) error {
+	volume, err := k.Engine.Lookup(ctx, r.Plan.Volume)
 	if err != nil && !deps.IsNotFound(err) {
-		return command.Verdict{}, err
+		return err
 	}
-	replaced := len(cmd.Plan) > 0 && volume.ID != plan.ID
+	replaced := r.IsPlanned && volume.ID != r.Plan.ID
 	if deps.IsNotFound(err) || replaced {
-		return plan.failed("it was removed or replaced"), nil
+		return r.Plan.failed("it was removed or replaced")
 	}
 
-	content := k.Engine.Describe(ctx, volume, plan.Format)
+	content := k.Engine.Describe(ctx, volume, r.Plan.Format)
 	imageIsFlat := content.FormatErr == nil && content.HeaderErr == nil && !needsCopy(content)
 	chainDeclared := slices.ContainsFunc(content.Uses, func(use api.VolumeUse) bool { return len(use.Backing) > 0 })
 	chainTagged := hasLink(volume) || len(backingTags(volume)) > 0
 	if imageIsFlat && !chainDeclared && !chainTagged {
-		return deps.Done("%s", plan.summary()), nil
+		return kind.Done("%s", r.Plan.summary())
 	}
 
-	if k.LeftByExecutor(ctx, cmd, volume) != nil {
-		return deps.NotYet("the command may still be running: %s is locked", plan.Volume), nil
+	if k.LeftByExecutor(ctx, r.Command, volume) != nil {
+		return kind.Undecided("the command may still be running: %s is locked", r.Plan.Volume)
 	}
-	return plan.failed(cmd.Executor + " is unavailable; the data is intact: repeat the command"), nil
+	return r.Plan.failed(r.Executor + " is unavailable; the data is intact: repeat the command")
 }
 
-func (k volumeFlatten) Result(ctx context.Context, _ command.Command, plan flattenPlan) any {
-	volume, err := k.Engine.Lookup(ctx, plan.Volume)
+func (k volumeFlatten) result(ctx context.Context, r *flattenRun) any {
+	volume, err := k.Engine.Lookup(ctx, r.Plan.Volume)
 	tolerate.Warn(ctx, "describe the volume in the result", err)
-	return api.FlattenResult{Volume: plan.Volume, Size: volume.Size, FormerBacking: plan.formerBacking()}
+	return api.FlattenResult{Volume: r.Plan.Volume, Size: volume.Size, FormerBacking: r.Plan.formerBacking()}
 }

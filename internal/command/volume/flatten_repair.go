@@ -3,7 +3,6 @@ package volume
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -107,24 +106,23 @@ func (p flattenPlan) flushed(volume model.Volume) bool {
 }
 
 // finishUnrecordedPull ends a command in the state pullUnrecorded. failure is why the pull is not known to have succeeded.
-func (k volumeFlatten) finishUnrecordedPull(
-	ctx context.Context, cmd command.Command, plan flattenPlan, volume model.Volume, failure error,
-) (command.Verdict, error) {
-	dataComplete, err := k.restoreChain(ctx, cmd, plan)
-	if deps.Retryable(ctx, err) {
-		return command.Verdict{}, err
+func (k volumeFlatten) finishUnrecordedPull(ctx context.Context, r *flattenRun, volume model.Volume, failure error) error {
+	plan := r.Plan
+	r.Committed() // the header has lost the chain, so even a cancelled command must put it back
+	dataComplete, err := k.restoreChain(ctx, r.Command, plan)
+	if r.Retries(ctx, err) {
+		return err
 	}
 	if err != nil {
-		reason := fmt.Sprintf("the end of the block pull was not flushed, so it may lack data, and its header cannot be repaired: %v; "+
-			"keep %s, stop guest %s, and name the backing image again with 'qemu-img rebase -u' and 'virsh edit'",
-			err, strings.Join(plan.Backing, ", "), plan.User.Guest)
-		return k.Conclude(ctx, cmd.Key, plan.failed(reason))
+		r.Note("keep %s, stop guest %s, and name the backing image again with %s and %s",
+			strings.Join(plan.Backing, ", "), plan.User.Guest, api.Advise("qemu-img rebase -u"), api.Advise("virsh edit"))
+		return plan.failed("the end of the block pull was not flushed, so it may lack data, and its header cannot be repaired: " + err.Error())
 	}
 
 	if dataComplete {
-		return k.complete(ctx, cmd, plan, volume)
+		return k.complete(ctx, r, volume)
 	}
-	return k.Conclude(ctx, cmd.Key, plan.failedIntact(failure))
+	return plan.failedIntact(failure)
 }
 
 // restoreChain undoes a block pull that an earlier release has started, unless all its data is on the storage.

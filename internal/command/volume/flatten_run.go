@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
@@ -18,29 +19,29 @@ import (
 	"virtlvm/internal/libvirt/running"
 )
 
-func (k volumeFlatten) Start(ctx context.Context, cmd command.Command, plan flattenPlan) error {
-	work := activation.Work{Key: cmd.Key}
-	volume, err := k.heldVolume(ctx, work, plan)
+func (k volumeFlatten) start(ctx context.Context, r *flattenRun) error {
+	work := r.Owner()
+	volume, err := k.heldVolume(ctx, work, r.Plan)
 	if err != nil {
 		return err
 	}
-	if !plan.copies() {
+	if !r.Plan.copies() {
 		return nil
 	}
 
 	// The checks of Plan are repeated under the lock.
-	content, err := k.flattenable(ctx, plan, volume)
+	content, err := k.flattenable(ctx, r.Plan, volume)
 	if err != nil {
 		return err
 	}
 	if !needsCopy(content) {
 		return nil
 	}
-	if !slices.Equal(layerNames(content.Backing), plan.Backing) {
+	if !slices.Equal(layerNames(content.Backing), r.Plan.Backing) {
 		return deps.InUse("its backing chain changed after the command was submitted; repeat the command")
 	}
 
-	need, err := k.room(ctx, plan, content)
+	need, err := k.room(ctx, r.Plan, content)
 	if err != nil {
 		return err
 	}
@@ -48,10 +49,10 @@ func (k volumeFlatten) Start(ctx context.Context, cmd command.Command, plan flat
 		return err
 	}
 
-	if plan.live() {
-		return k.startPull(ctx, plan, cmp.Or(plan.Bandwidth, volume.RestoringRate()))
+	if r.Plan.live() {
+		return k.startPull(ctx, r.Plan, cmp.Or(r.Plan.Bandwidth, volume.RestoringRate()))
 	}
-	return k.startJob(ctx, work, plan, content)
+	return k.startJob(ctx, work, r.Plan, content)
 }
 
 // heldVolume returns the planned volume. It acquires an idle one; any other is held by its guest.
@@ -84,7 +85,7 @@ func (k volumeFlatten) startJob(ctx context.Context, work activation.Work, plan 
 	}
 
 	bandwidth := cmp.Or(plan.Bandwidth, content.RestoringRate())
-	copying := job.Step{Argv: step.FlattenStep(content, plan.Bytes, bandwidth), Phase: "copying", Bytes: plan.Bytes}
+	copying := job.Step{Argv: step.FlattenStep(content, plan.Bytes, bandwidth), Phase: phaseCopying, Bytes: plan.Bytes}
 	steps := append(job.Steps("", step.SameStep(content.Volume)), copying)
 	return deps.StartJob(ctx, k.Jobs, work.Key, "flatten "+content.Name(), steps)
 }
@@ -131,7 +132,7 @@ func (k volumeFlatten) liveDisk(ctx context.Context, plan flattenPlan) (*domain.
 	if restarted {
 		return nil, blockJob, nil
 	}
-	if deps.Retryable(ctx, libvirtErr) {
+	if kind.IsTransient(ctx, libvirtErr) {
 		return nil, blockJob, libvirtErr
 	}
 
@@ -154,47 +155,36 @@ func (k volumeFlatten) liveDisk(ctx context.Context, plan flattenPlan) (*domain.
 	return nil, blockJob, nil
 }
 
-func (k volumeFlatten) Status(ctx context.Context, cmd command.Command, plan flattenPlan) (command.Status, error) {
-	if !plan.copies() {
-		return command.Status{Where: command.Ended}, nil
-	}
+// phaseCopying is the only phase that a flatten shows.
+const phaseCopying = "copying"
 
-	var status command.Status
-	if plan.live() {
-		status = k.pullStatus(ctx, plan)
-	} else {
-		status, _ = deps.JobStatus(ctx, k.Jobs, cmd.Key)
-	}
-	status.Progress.Phase = "copying"
+func (k volumeFlatten) jobStatus(ctx context.Context, r *flattenRun) (command.Status, error) {
+	status, _ := kind.JobStatus(ctx, k.Jobs, r.Key)
+	status.Progress.Phase = phaseCopying
 	return status, nil
 }
 
-func (k volumeFlatten) pullStatus(ctx context.Context, plan flattenPlan) command.Status {
-	disk, blockJob, err := k.liveDisk(ctx, plan)
+func (k volumeFlatten) pullStatus(ctx context.Context, r *flattenRun) (command.Status, error) {
+	progress := model.Progress{Phase: phaseCopying}
+	disk, blockJob, err := k.liveDisk(ctx, r.Plan)
 	if err != nil {
-		return command.Status{Where: command.Unknown, Reason: api.OneLine(err.Error())}
+		return command.Status{Where: command.Unknown, Reason: api.OneLine(err.Error()), Progress: progress}, nil
 	}
 	if !pulling(disk) {
-		return command.Status{Where: command.Ended}
+		return command.Status{Where: command.Ended, Progress: progress}, nil
 	}
-	return command.Status{Where: command.Running, Progress: model.Progress{Done: blockJob.Done, Total: blockJob.End}}
+	progress.Done = blockJob.Done
+	progress.Total = blockJob.End
+	return command.Status{Where: command.Running, Progress: progress}, nil
 }
 
-func (k volumeFlatten) Cancel(ctx context.Context, cmd command.Command) error {
-	var plan flattenPlan
-	if err := deps.DecodeKnownPlan(cmd, &plan); err != nil {
-		return err
-	}
-	if !plan.live() {
-		return k.Jobs.Stop(ctx, cmd.Key)
-	}
-
-	disk, _, err := k.liveDisk(ctx, plan)
+func (k volumeFlatten) abortPull(ctx context.Context, r *flattenRun) error {
+	disk, _, err := k.liveDisk(ctx, r.Plan)
 	if err != nil {
 		return err
 	}
 	if !pulling(disk) {
 		return nil
 	}
-	return k.Virt.AbortBlockJob(ctx, plan.User.UUID, plan.User.Target)
+	return k.Virt.AbortBlockJob(ctx, r.Plan.User.UUID, r.Plan.User.Target)
 }

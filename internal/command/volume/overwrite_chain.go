@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/disk/storage"
@@ -116,7 +117,7 @@ func (d redeclared) Commit(ctx context.Context) (lost string, err error) {
 
 	if state == dest.Incomplete {
 		stale, err := d.Redeclare(ctx, d.Work.Key, volume, d.backing)
-		if deps.Retryable(ctx, err) {
+		if kind.IsTransient(ctx, err) {
 			return "", err
 		}
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/backup/restore"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/sequence"
 	"virtlvm/internal/engine/activation"
@@ -26,7 +27,7 @@ import (
 //
 // After a crash: a restarted daemon continues. After a restart of the host, no further deletion begins, and the command
 // can be repeated on any host.
-type volumePrune struct{ sequence.Of[prunePlan] }
+type volumePrune struct{ sequence.Runner }
 
 // prunePlan is the stored plan.
 type prunePlan struct {
@@ -40,8 +41,18 @@ type leftover struct {
 	Size int64          `json:"size"`
 }
 
-// Place implements deps.Command. Each deletion selects its own host.
-func (volumePrune) Place(context.Context, api.PruneArgs) (string, error) { return "", nil }
+type pruneRun = kind.Run[prunePlan]
+
+// declare has no Place, because each deletion selects its own host.
+func (k volumePrune) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.PruneArgs, prunePlan]{
+		Plan:    k.Plan,
+		Explain: k.Explain,
+		Work:    kind.Always(sequence.Work(k.Runner, k.finish)),
+		Judge:   k.judge,
+		Result:  func(_ context.Context, r *pruneRun) any { return r.Plan.result() },
+	})
+}
 
 func (k volumePrune) Plan(ctx context.Context, args api.PruneArgs) (command.Plan, error) {
 	all, err := k.Engine.ManagedVolumes(ctx)
@@ -105,7 +116,6 @@ func (k volumePrune) warnOfReplaced(ctx context.Context, v model.Volume) {
 	}
 }
 
-// Explain implements deps.Command.
 func (volumePrune) Explain(_ context.Context, d *command.Description, plan prunePlan) error {
 	for _, v := range plan.Doomed {
 		d.Lose(command.VolumeObject(v.Name, v.ID), "all its data").Detail = api.FormatSize(v.Size)
@@ -202,7 +212,7 @@ func (k volumePrune) keepLocked(ctx context.Context, vols []model.Volume, kept m
 		if refusal == nil {
 			continue
 		}
-		if kind := api.KindOf(refusal); kind != api.KindHeld && kind != api.KindInUse {
+		if cause := api.KindOf(refusal); cause != api.KindHeld && cause != api.KindInUse {
 			return refusal
 		}
 		kept[v.Name()] = refusal.Error()
@@ -222,50 +232,55 @@ func (k volumePrune) guestOf(v model.Volume) string {
 	return ""
 }
 
-func (k volumePrune) Finish(ctx context.Context, cmd command.Command, plan prunePlan, _ command.Status) (command.Verdict, error) {
-	steps, _, err := k.Steps(ctx, cmd)
+func (k volumePrune) finish(ctx context.Context, r *pruneRun) error {
+	steps, _, err := k.Steps(ctx, r.Command)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 
 	// A refused deletion is tried again after each step, because only its header may show that a volume is an overlay.
 	var failures []string
-	for _, v := range plan.Doomed {
-		if i := slices.IndexFunc(steps, func(step command.Child) bool { return step.Subject() == v.Name }); i >= 0 {
+	for _, v := range r.Plan.Doomed {
+		i := slices.IndexFunc(steps, func(step command.Child) bool { return step.Subject() == v.Name })
+		if i >= 0 {
 			if steps[i].Status != command.ChildDone {
 				failures = append(failures, cmp.Or(steps[i].Result(), "the deletion of "+v.Name+" has not ended"))
 			}
 			continue
 		}
-		if why := k.Halted(cmd); why != "" {
-			return deps.NotDone("not all leftovers were deleted: %s; repeat the command", why), nil
+		if why := k.Halted(r.Command); why != "" {
+			return kind.Failed("not all leftovers were deleted: %s; repeat the command", why)
 		}
-		err := k.Submit(ctx, cmd, steps, command.NewRequest(api.KindVolumeDelete, "", api.DeleteArgs{Volume: v.Name, Leftover: v.ID.LV}))
+		deletion := command.NewRequest(api.KindVolumeDelete, "", api.DeleteArgs{Volume: v.Name, Leftover: v.ID.LV})
+		err := k.Submit(ctx, r.Command, steps, deletion)
 		if err == nil {
-			return sequence.Submitted(), nil
+			return sequence.StepRuns()
 		}
 		if !deps.IsNotFound(err) {
 			failures = append(failures, err.Error())
 		}
 	}
 	if len(failures) > 0 {
+		if ctx.Err() != nil { // the refusals prove nothing
+			return ctx.Err()
+		}
 		const mostNamed = 5
 		named := strings.Join(failures[:min(len(failures), mostNamed)], "; also, ")
-		return deps.NotDone("cannot delete %d of %d leftovers: %s", len(failures), len(plan.Doomed), named), ctx.Err()
+		return kind.Failed("cannot delete %d of %d leftovers: %s", len(failures), len(r.Plan.Doomed), named)
 	}
-	return plan.done(), nil
+	return pruned(r)
 }
 
-func (p prunePlan) done() command.Verdict {
-	result := p.result()
-	parts := []string{"there is no leftover to delete"}
-	if len(result.Deleted) > 0 {
-		parts[0] = fmt.Sprintf("freed %s by deleting %s", api.FormatSize(result.Freed), strings.Join(result.Deleted, ", "))
+// pruned ends a command whose leftovers are gone.
+func pruned(r *pruneRun) error {
+	for _, kept := range r.Plan.Kept {
+		r.Note("kept %s (%s)", kept.Volume, kept.Reason)
 	}
-	for _, kept := range p.Kept {
-		parts = append(parts, fmt.Sprintf("kept %s (%s)", kept.Volume, kept.Reason))
+	result := r.Plan.result()
+	if len(result.Deleted) == 0 {
+		return kind.Done("there is no leftover to delete")
 	}
-	return deps.Done("%s", strings.Join(parts, "; "))
+	return kind.Done("freed %s by deleting %s", api.FormatSize(result.Freed), strings.Join(result.Deleted, ", "))
 }
 
 func (p prunePlan) result() api.PruneResult {
@@ -277,28 +292,20 @@ func (p prunePlan) result() api.PruneResult {
 	return result
 }
 
-// Investigate implements deps.Command. The command has succeeded if all its volumes are gone.
-func (k volumePrune) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	var plan prunePlan
-	if err := deps.DecodeKnownPlan(cmd, &plan); err != nil {
-		return command.Verdict{}, err
+// judge takes the command for a success if all its volumes are gone.
+func (k volumePrune) judge(ctx context.Context, r *pruneRun) error {
+	failed := kind.Failed("%s became unavailable, so some leftovers may remain; repeat the command", r.Executor)
+	if !r.IsPlanned {
+		return failed
 	}
-	failed := deps.NotDone("%s became unavailable, so some leftovers may remain; repeat the command", cmd.Executor)
-	if len(cmd.Plan) == 0 {
-		return failed, nil
-	}
-	for _, doomed := range plan.Doomed {
+	for _, doomed := range r.Plan.Doomed {
 		v, err := k.Engine.Lookup(ctx, doomed.Name)
 		if err != nil && !deps.IsNotFound(err) {
-			return command.Verdict{}, err
+			return err
 		}
 		if v.ID == doomed.ID {
-			return failed, nil
+			return failed
 		}
 	}
-	return plan.done(), nil
-}
-
-func (volumePrune) Result(_ context.Context, _ command.Command, plan prunePlan) any {
-	return plan.result()
+	return pruned(r)
 }

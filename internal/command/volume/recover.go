@@ -30,9 +30,12 @@ func Recover(ctx context.Context, d deps.Deps, _ string, volume model.Volume) er
 func finishInterrupted(ctx context.Context, d deps.Deps, volume model.Volume) error {
 	work := activation.Work{Key: Interrupted(volume)}
 	err := takeOver(ctx, d, work, volume.Name())
-	_, releaseErr := deps.ReleaseHolds(context.WithoutCancel(ctx), d.Engine, work.Key)
+	releaseErr := d.Engine.ReleaseHolds(context.WithoutCancel(ctx), work.Key)
 	if err != nil {
 		return err
+	}
+	if api.KindOf(releaseErr) == api.KindInUse { // the engine deactivates an open volume later
+		return nil
 	}
 	return releaseErr
 }

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
@@ -57,8 +58,21 @@ type resizePlan struct {
 	lossDetail string // for Explain
 }
 
-func (k volumeResize) Place(ctx context.Context, args api.ResizeArgs) (string, error) {
-	return k.HomeOf(ctx, args.Volume), nil // that host has the guest's secrets and backing files
+type resizeRun = kind.Run[resizePlan]
+
+func (k volumeResize) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.ResizeArgs, resizePlan]{
+		Brief: true,
+		Place: func(ctx context.Context, args api.ResizeArgs) (string, error) {
+			return k.HomeOf(ctx, args.Volume), nil // that host has the guest's secrets and backing files
+		},
+		Plan:      k.Plan,
+		Explain:   k.Explain,
+		Work:      kind.Always(kind.Work[resizePlan]{Start: k.start, Status: k.status, Finish: k.finish, Cancel: k.cancel}),
+		Judge:     k.judge,
+		Unplanned: func(args api.ResizeArgs) resizePlan { return resizePlan{ResizeArgs: args} },
+		Result:    func(_ context.Context, r *resizeRun) any { return r.Plan.result() },
+	})
 }
 
 func (k volumeResize) Plan(ctx context.Context, args api.ResizeArgs) (plan command.Plan, err error) {
@@ -83,7 +97,8 @@ func (k volumeResize) planNow(ctx context.Context, args api.ResizeArgs) (command
 
 	// Start undoes an interrupted extension, so the checks must see neither its space nor its tags.
 	var unfinished int64
-	if key := Interrupted(volume); volume.HasTag(model.TagExtending + key) {
+	key := Interrupted(volume)
+	if volume.HasTag(model.TagExtending + key) {
 		plan.Resumes = true
 		oldSize, _ := sizeBefore(volume, key)
 		volume = withoutTags(volume, extensionTags(key, oldSize))
@@ -122,14 +137,14 @@ func (k volumeResize) planNow(ctx context.Context, args api.ResizeArgs) (command
 
 	note := fmt.Sprintf("the disk on %s gets a size of %s", plan.Volume, api.FormatSize(plan.Size))
 	if plan.Shrink {
-		loss := k.describeLoss(ctx, plan, content)
-		note += ", and any data beyond that is lost" + loss
-		plan.lossDetail = strings.TrimPrefix(loss, "; ")
+		details := k.describeLoss(ctx, plan, content)
+		note = strings.Join(append([]string{note + ", and any data beyond that is lost"}, details...), "; ")
+		plan.lossDetail = strings.Join(details, "; ")
 	}
 	return command.Plan{Targets: targets, Record: plan, Once: true, Notes: []string{note}}, nil
 }
 
-// Explain implements deps.Command. A confirmed extension by an amount holds for any size.
+// Explain describes an extension by an amount so that its confirmation holds for any size.
 func (volumeResize) Explain(_ context.Context, d *command.Description, plan resizePlan) error {
 	volume := command.VolumeObject(plan.Volume, plan.ID)
 	from := api.FormatSize(plan.From)
@@ -147,19 +162,19 @@ func (volumeResize) Explain(_ context.Context, d *command.Description, plan resi
 }
 
 // describeLoss names the guest of a disk that shrinks, and says how much data its qcow2 image has beyond the new size.
-func (k volumeResize) describeLoss(ctx context.Context, plan resizePlan, content storage.Volume) (text string) {
+func (k volumeResize) describeLoss(ctx context.Context, plan resizePlan, content storage.Volume) (details []string) {
 	if use, found := content.Use(api.PartDisk); found {
-		text = fmt.Sprintf("; it is disk %s of guest %s", use.Target, use.Guest)
+		details = append(details, fmt.Sprintf("it is disk %s of guest %s", use.Target, use.Guest))
 	}
 	if content.Image.Format != deps.FormatQcow2 {
-		return text
+		return details
 	}
 	beyond, err := storage.MappedBeyond(k.Sizer().Reader(ctx, content.Volume), plan.Size)
 	tolerate.Warn(ctx, "determine the data beyond the new size", err)
 	if beyond > 0 {
-		text += "; at least " + api.FormatSize(beyond) + " of data is allocated beyond the new size"
+		details = append(details, "at least "+api.FormatSize(beyond)+" of data is allocated beyond the new size")
 	}
-	return text
+	return details
 }
 
 // withoutTags returns a copy of a volume that lacks some tags.
@@ -303,17 +318,17 @@ func mayUncoverBacking(content storage.Volume) bool {
 	return content.Backing[0].Header.Size > content.VirtualSize()
 }
 
-// Start implements deps.Command. It acquires a volume that may shrink; Finish does the rest.
-func (k volumeResize) Start(ctx context.Context, cmd command.Command, plan resizePlan) error {
-	if plan.Resumes {
-		if err := k.endInterrupted(ctx, plan.Volume); err != nil {
+// start acquires a volume that may shrink; Finish does the rest.
+func (k volumeResize) start(ctx context.Context, r *resizeRun) error {
+	if r.Plan.Resumes {
+		if err := k.endInterrupted(ctx, r.Plan.Volume); err != nil {
 			return err
 		}
 	}
-	if !plan.Shrink {
+	if !r.Plan.Shrink {
 		return nil
 	}
-	_, err := k.acquire(ctx, cmd.Key, plan)
+	_, err := k.acquire(ctx, r.Key, r.Plan)
 	return err
 }
 
@@ -329,6 +344,6 @@ func (k volumeResize) endInterrupted(ctx context.Context, name string) error {
 	return finishInterrupted(ctx, k.Deps, volume)
 }
 
-func (k volumeResize) Status(ctx context.Context, cmd command.Command, plan resizePlan) (command.Status, error) {
-	return k.Zeroer().ZeroingStatus(ctx, cmd.Key, plan.Old, plan.Room), nil
+func (k volumeResize) status(ctx context.Context, r *resizeRun) (command.Status, error) {
+	return k.Zeroer().ZeroingStatus(ctx, r.Key, r.Plan.Old, r.Plan.Room), nil
 }

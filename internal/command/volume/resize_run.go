@@ -9,53 +9,73 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 )
 
+// resized describes a resize that has succeeded.
+type resized struct {
+	volumeSize int64
+	user       *deps.User // nil if no guest runs with the volume
+}
+
+// sizeChangeError is an error of Engine.Resize, which says itself what could not be done to the volume.
+type sizeChangeError struct{ error }
+
+func (e sizeChangeError) Unwrap() error { return e.error }
+
+// changeSize extends or reduces the volume itself.
+func (k volumeResize) changeSize(ctx context.Context, work activation.Work, volume model.Volume, size int64) error {
+	if err := k.Engine.Resize(ctx, work, volume, size); err != nil {
+		return sizeChangeError{err}
+	}
+	return nil
+}
+
 // run runs the steps that remain, and describes the result. It makes a provisional plan final. startErr is the error of Start.
 func (k volumeResize) run(
 	ctx context.Context, cmd command.Command, plan *resizePlan, volume model.Volume, startErr error,
-) (summary string, err error) {
+) (done resized, err error) {
 	if volume.ID != plan.ID {
-		return "", deps.InUse("%s was replaced by another volume after the command was submitted; repeat the command", plan.Volume)
+		return resized{}, deps.InUse("%s was replaced by another volume after the command was submitted; repeat the command", plan.Volume)
 	}
 	if volume.HasTag(model.TagIncomplete + cmd.Key) { // an earlier attempt has begun an extension with zeroing
 		if err := k.zeroAdded(ctx, cmd, *plan, volume); err != nil {
-			return "", err
+			return resized{}, err
 		}
 	}
 	// A cancellation takes effect only while nothing has changed.
 	mayBeUntouched := plan.Provisional || volume.Size == plan.Old
-	if cmd.Cancelled != "" && mayBeUntouched && !k.resized(ctx, *plan, volume) {
-		return "", fmt.Errorf("it was cancelled: %s", cmd.Cancelled)
+	if cmd.Cancelled != "" && mayBeUntouched && !k.hasResized(ctx, *plan, volume) {
+		return resized{}, fmt.Errorf("it was cancelled: %s", cmd.Cancelled)
 	}
 
 	user, err := k.UserOf(volume)
 	if err != nil {
-		return "", err
+		return resized{}, err
 	}
 	if user != nil {
-		summary, err = k.resizeHeld(ctx, cmd, plan, volume, user)
+		done, err = k.resizeHeld(ctx, cmd, plan, volume, user)
 	} else {
-		summary, err = k.resizeIdle(ctx, cmd, plan, volume, startErr)
+		done, err = k.resizeIdle(ctx, cmd, plan, volume, startErr)
 	}
 	if err != nil {
-		return "", err
+		return resized{}, err
 	}
 
 	if volume.Thin() && plan.Format == deps.FormatQcow2 {
 		if err := markThin(ctx, k.Deps, activation.Work{Key: cmd.Key}, volume, plan.Size); err != nil {
-			return "", err
+			return resized{}, err
 		}
 	}
-	return summary, nil
+	return done, nil
 }
 
-// resized reports whether the command has given the image its new size: the daemon may have stopped between that and the verdict.
-func (k volumeResize) resized(ctx context.Context, plan resizePlan, volume model.Volume) bool {
+// hasResized reports whether the command has given the image its new size: the daemon may have stopped between that and the verdict.
+func (k volumeResize) hasResized(ctx context.Context, plan resizePlan, volume model.Volume) bool {
 	if plan.Provisional && plan.Relative { // any change is that of another command
 		return false
 	}
@@ -69,27 +89,27 @@ func (k volumeResize) resized(ctx context.Context, plan resizePlan, volume model
 // resizeIdle acquires and resizes a volume that no guest runs with on this host.
 func (k volumeResize) resizeIdle(
 	ctx context.Context, cmd command.Command, plan *resizePlan, volume model.Volume, startErr error,
-) (summary string, err error) {
-	if plan.Format == deps.FormatRaw && k.resized(ctx, *plan, volume) {
-		return plan.summary(nil, volume.Size), nil // done before a crash; another host may hold it now
+) (done resized, err error) {
+	if plan.Format == deps.FormatRaw && k.hasResized(ctx, *plan, volume) {
+		return resized{volumeSize: volume.Size}, nil // done before a crash; another host may hold it now
 	}
 
 	work := activation.Work{Key: cmd.Key}
 	if plan.Shrink {
 		if err := k.checkHeldThroughout(ctx, work, volume, startErr); err != nil {
-			if !deps.OutcomeUnknown(ctx, err) && k.resized(ctx, *plan, volume) {
-				return plan.summary(nil, volume.Size), nil // done before the lock was lost
+			if !kind.IsOutcomeOpen(ctx, err) && k.hasResized(ctx, *plan, volume) {
+				return resized{volumeSize: volume.Size}, nil // done before the lock was lost
 			}
-			return "", err
+			return resized{}, err
 		}
 	}
 
 	volume, err = k.acquire(ctx, cmd.Key, *plan)
 	if err != nil {
-		return "", err
+		return resized{}, err
 	}
 	if err := deps.CheckCurrent(volume); err != nil {
-		return "", err
+		return resized{}, err
 	}
 	return k.resizeHeld(ctx, cmd, plan, volume, nil)
 }
@@ -114,50 +134,50 @@ func (k volumeResize) checkHeldThroughout(ctx context.Context, work activation.W
 // of Plan under that lock.
 func (k volumeResize) resizeHeld(
 	ctx context.Context, cmd command.Command, plan *resizePlan, volume model.Volume, user *deps.User,
-) (summary string, err error) {
+) (done resized, err error) {
 	content, err := k.resizable(ctx, volume, plan.Format)
 	if err != nil {
-		return "", err
+		return resized{}, err
 	}
 	if plan.Provisional {
-		if err := k.settle(ctx, cmd, plan, content, user); err != nil {
-			return "", err
+		if err := k.finalizePlan(ctx, cmd, plan, content, user); err != nil {
+			return resized{}, err
 		}
 	}
 	if plan.Room == 0 { // an older release has made the plan
 		if _, err := k.planRoom(ctx, plan, content); err != nil {
-			return "", err
+			return resized{}, err
 		}
 	}
 
 	shrinks := plan.Size < content.VirtualSize()
 	if shrinks && content.Size != plan.Old && content.Size != plan.Room { // the only check of a plan of an older release
-		return "", deps.InUse("it was resized by another command")
+		return resized{}, deps.InUse("it was resized by another command")
 	}
 	if err := checkDirection(*plan, content, user); err != nil {
-		return "", err
+		return resized{}, err
 	}
 
 	// Only a raw volume is reduced: a smaller qcow2 image may still have clusters at the end of its volume.
 	work := activation.Work{Key: cmd.Key}
 	if shrinks && plan.Format == deps.FormatRaw {
-		if err := k.Engine.Resize(ctx, work, content.Volume, plan.Room); err != nil {
-			return "", err
+		if err := k.changeSize(ctx, work, content.Volume, plan.Room); err != nil {
+			return resized{}, err
 		}
-		return plan.summary(nil, plan.Room), nil
+		return resized{volumeSize: plan.Room}, nil
 	}
 
 	content.Backing, err = k.acquireChain(ctx, work, content.Backing, user)
 	if err != nil {
-		return "", err
+		return resized{}, err
 	}
 	if err := k.extend(ctx, cmd, *plan, content.Volume); err != nil {
-		return "", err
+		return resized{}, err
 	}
 	if err := k.resizeDisk(ctx, *plan, content, user); err != nil {
-		return "", err
+		return resized{}, err
 	}
-	return plan.summary(user, max(plan.Room, content.Size)), nil
+	return resized{volumeSize: max(plan.Room, content.Size), user: user}, nil
 }
 
 // acquireChain acquires and returns the backing chain with which qemu-img opens an idle image. It returns none if a
@@ -197,7 +217,7 @@ func (k volumeResize) resizeDisk(ctx context.Context, plan resizePlan, content s
 func (k volumeResize) resizeImage(ctx context.Context, content storage.Volume, size int64) error {
 	shrinks := size < content.VirtualSize()
 	if shrinks && len(content.Bitmaps) < content.Image.Header.Bitmaps {
-		return deps.BadRequest("its dirty bitmaps cannot be read; check the image with 'qemu-img check'")
+		return deps.BadRequest("its dirty bitmaps cannot be read; check the image with %s", api.Advise("qemu-img check"))
 	}
 	key, err := passphrase(ctx, k.Deps, content, "resize")
 	if err != nil {

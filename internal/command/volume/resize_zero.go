@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
 )
@@ -37,7 +38,7 @@ func (k volumeResize) extend(ctx context.Context, cmd command.Command, plan resi
 	if plan.Format == deps.FormatRaw && plan.Room > plan.Old && !plan.NoZero {
 		return k.extendAndZero(ctx, cmd, plan, volume)
 	}
-	return k.Engine.Resize(ctx, activation.Work{Key: cmd.Key}, volume, plan.Room)
+	return k.changeSize(ctx, activation.Work{Key: cmd.Key}, volume, plan.Room)
 }
 
 // extendAndZero enlarges a raw volume and zeroes the added space. Until that is done the volume is tagged as incomplete,
@@ -54,8 +55,8 @@ func (k volumeResize) extendAndZero(ctx context.Context, cmd command.Command, pl
 		return err
 	}
 
-	resizeErr := k.Engine.Resize(ctx, work, volume, plan.Room)
-	if deps.OutcomeUnknown(ctx, resizeErr) {
+	resizeErr := k.changeSize(ctx, work, volume, plan.Room)
+	if kind.IsOutcomeOpen(ctx, resizeErr) {
 		return resizeErr
 	}
 	if resizeErr == nil {
@@ -81,7 +82,7 @@ func (k volumeResize) zeroAdded(ctx context.Context, cmd command.Command, plan r
 	if failure == nil {
 		return k.endExtension(ctx, work, plan, volume)
 	}
-	if deps.OutcomeUnknown(ctx, failure) {
+	if kind.IsOutcomeOpen(ctx, failure) {
 		return failure
 	}
 
@@ -134,7 +135,7 @@ func (k volumeResize) undoExtension(ctx context.Context, work activation.Work, p
 func withdrawAdded(ctx context.Context, d deps.Deps, work activation.Work, volume model.Volume, oldSize int64) error {
 	if volume.Size > oldSize {
 		err := d.Engine.Resize(ctx, work, volume, oldSize)
-		if err != nil && !deps.OutcomeUnknown(ctx, err) {
+		if err != nil && !kind.IsOutcomeOpen(ctx, err) {
 			api.Warn(ctx, api.WarnOther, "", "%s keeps its added space, which is zeroed: %v", volume.Name(), err)
 			err = d.Zeroer().ZeroRange(ctx, volume, oldSize)
 		}
@@ -145,19 +146,15 @@ func withdrawAdded(ctx context.Context, d deps.Deps, work activation.Work, volum
 	return d.Engine.Retag(ctx, work, volume, nil, extensionTags(work.Key, oldSize))
 }
 
-// Cancel implements deps.Command. The zeroing continues if a running guest has the volume, which then cannot be reduced again.
-func (k volumeResize) Cancel(ctx context.Context, cmd command.Command) error {
-	var plan resizePlan
-	if err := deps.DecodePlanOrArgs(cmd, &plan, &plan.ResizeArgs); err != nil {
-		return err
-	}
-	hasGuest := slices.ContainsFunc(k.Engine.HoldsOf(plan.ID), func(hold model.Hold) bool {
+// cancel lets the zeroing continue if a running guest has the volume, which then cannot be reduced again.
+func (k volumeResize) cancel(ctx context.Context, r *resizeRun) error {
+	hasGuest := slices.ContainsFunc(k.Engine.HoldsOf(r.Plan.ID), func(hold model.Hold) bool {
 		return model.IsGuest(hold.Owner) && hold.Phase == model.PhaseHeld
 	})
 	if hasGuest {
 		return nil
 	}
-	return k.Deps.Cancel(ctx, cmd)
+	return k.Jobs.Stop(ctx, r.Key)
 }
 
 // checkAddedUnused returns nil if it is certain that nobody has been able to write to the added space.

@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -20,7 +21,7 @@ type volumeTemplate struct{ deps.Deps }
 type templatePlan struct {
 	api.TemplateArgs
 	ID model.VolumeID `json:"id"`
-	// Note describes the consequences for the administrator.
+	// Note describes the consequences for the administrator. It is stored with the separator that joins it to the result.
 	Note string `json:"note,omitempty"`
 }
 
@@ -58,15 +59,30 @@ func (p templatePlan) tagChanges(volume model.Volume) (add, remove []string) {
 	return add, remove
 }
 
-func (p templatePlan) done() command.Verdict {
+func (p templatePlan) done() error {
 	if p.Undo {
-		return deps.Done("%s is an ordinary volume", p.Volume)
+		return kind.Done("%s is an ordinary volume", p.Volume)
 	}
-	return deps.Done("%s is a template%s", p.Volume, p.Note)
+	return kind.Done("%s is a template%s", p.Volume, p.Note)
 }
 
-func (k volumeTemplate) Place(ctx context.Context, args api.TemplateArgs) (string, error) {
-	return k.HolderOf(ctx, args.Volume), nil
+type templateRun = kind.Run[templatePlan]
+
+func (k volumeTemplate) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.TemplateArgs, templatePlan]{
+		Place: func(ctx context.Context, args api.TemplateArgs) (string, error) {
+			return k.HolderOf(ctx, args.Volume), nil
+		},
+		Plan:      k.Plan,
+		Explain:   k.Explain,
+		Action:    func(plan templatePlan) string { return "change the template status of " + plan.Volume },
+		Work:      kind.Direct(k.finish),
+		Judge:     k.judge,
+		Unplanned: func(args api.TemplateArgs) templatePlan { return templatePlan{TemplateArgs: args} },
+		Result: func(_ context.Context, r *templateRun) any {
+			return api.TemplateResult{Volume: r.Plan.Volume, Template: !r.Plan.Undo}
+		},
+	})
 }
 
 func (k volumeTemplate) Plan(ctx context.Context, args api.TemplateArgs) (command.Plan, error) {
@@ -137,19 +153,15 @@ func lacksQcow2Header(ctx context.Context, d deps.Deps, volume model.Volume) boo
 	return errors.Is(d.Engine.Describe(ctx, volume, deps.FormatQcow2).HeaderErr, storage.ErrFormat)
 }
 
-func (k volumeTemplate) Finish(ctx context.Context, cmd command.Command, plan templatePlan, _ command.Status) (command.Verdict, error) {
-	err := k.apply(ctx, cmd, plan)
-	if deps.OutcomeUnknown(ctx, err) {
-		return command.Verdict{}, err
+func (k volumeTemplate) finish(ctx context.Context, r *templateRun) error {
+	if err := k.apply(ctx, r.Owner(), r.Plan); err != nil {
+		return r.Fail(ctx, err)
 	}
-	if err != nil {
-		return k.Conclude(ctx, cmd.Key, deps.NotDone("cannot change the template status of %s: %v", plan.Volume, err))
-	}
-	return k.Conclude(ctx, cmd.Key, plan.done())
+	return r.Plan.done()
 }
 
 // apply changes the tags, unless that has been done. It repeats the checks of Plan under the lock.
-func (k volumeTemplate) apply(ctx context.Context, cmd command.Command, plan templatePlan) error {
+func (k volumeTemplate) apply(ctx context.Context, work activation.Work, plan templatePlan) error {
 	volume, err := deps.LookupPlanned(ctx, k.Engine, plan.Volume, plan.ID)
 	if err != nil {
 		return err
@@ -158,7 +170,6 @@ func (k volumeTemplate) apply(ctx context.Context, cmd command.Command, plan tem
 		return nil
 	}
 
-	work := activation.Work{Key: cmd.Key}
 	volume, err = deps.AcquirePlanned(ctx, k.Engine, work, plan.Volume, plan.ID, plan.role())
 	if err != nil {
 		return err
@@ -171,24 +182,16 @@ func (k volumeTemplate) apply(ctx context.Context, cmd command.Command, plan tem
 	return k.Engine.Retag(ctx, work, volume, add, remove)
 }
 
-// Investigate implements deps.Command. It uses the tags, which are the same on every host.
-func (k volumeTemplate) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	var plan templatePlan
-	if err := deps.DecodePlanOrArgs(cmd, &plan, &plan.TemplateArgs); err != nil {
-		return command.Verdict{}, err
-	}
-	volume, err := k.Engine.Lookup(ctx, plan.Volume)
+// judge uses the tags, which are the same on every host.
+func (k volumeTemplate) judge(ctx context.Context, r *templateRun) error {
+	volume, err := k.Engine.Lookup(ctx, r.Plan.Volume)
 	if err != nil && !deps.IsNotFound(err) {
-		return command.Verdict{}, err
+		return err
 	}
 
 	exists := err == nil
-	if exists && plan.reached(volume) {
-		return plan.done(), nil
+	if exists && r.Plan.reached(volume) {
+		return r.Plan.done()
 	}
-	return deps.NotDone("cannot change the template status of %s: %s became unavailable; repeat the command", plan.Volume, cmd.Executor), nil
-}
-
-func (volumeTemplate) Result(_ context.Context, _ command.Command, plan templatePlan) any {
-	return api.TemplateResult{Volume: plan.Volume, Template: !plan.Undo}
+	return kind.Failed("cannot change the template status of %s: %s became unavailable; repeat the command", r.Plan.Volume, r.Executor)
 }

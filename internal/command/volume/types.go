@@ -12,18 +12,18 @@ import (
 func Types(d deps.Deps) []deps.Type {
 	marks := newMarkTimer()
 	return []deps.Type{
-		{Name: api.KindVolumeCreate, Access: deps.Members, Kind: deps.Typed(volumeCreate{d}), Recovery: deps.OnlyCreates},
+		{Name: api.KindVolumeCreate, Access: deps.Members, Kind: volumeCreate{d}.declare(), Recovery: deps.OnlyCreates},
 		{
-			Name: api.KindVolumeResize, Access: deps.Members, Kind: deps.Typed(volumeResize{d}),
+			Name: api.KindVolumeResize, Access: deps.Members, Kind: volumeResize{d}.declare(),
 			Recovery: deps.Recovery{Interrupted: Interrupted, Volume: Recover}, Outdated: deps.RefusesOutdated,
 		},
 		{
-			Name: api.KindVolumeCompact, Access: deps.Members, Kind: deps.Typed(compactor{volumeCompact{d}}),
+			Name: api.KindVolumeCompact, Access: deps.Members, Kind: compactor{volumeCompact{d}}.declare(),
 			Recovery: deps.Recovery{Interrupted: Interrupted, Volume: Recover, As: []string{api.KindVolumeRelocate}},
 			Outdated: deps.RefusesOutdated,
 		},
 		{
-			Name: api.KindVolumeFlatten, Access: deps.Members, Kind: deps.Typed(volumeFlatten{d}),
+			Name: api.KindVolumeFlatten, Access: deps.Members, Kind: volumeFlatten{d}.declare(),
 			Recovery: deps.Recovery{Chain: RecoverPull}, Outdated: deps.WarnsOfOutdated,
 		},
 		{
@@ -32,23 +32,23 @@ func Types(d deps.Deps) []deps.Type {
 			Outdated: deps.WarnsOfOutdated,
 		},
 		{
-			Name: api.KindVolumeTemplate, Access: deps.Members, Kind: deps.Direct(volumeTemplate{d}), Recovery: deps.OnlyMetadata,
+			Name: api.KindVolumeTemplate, Access: deps.Members, Kind: volumeTemplate{d}.declare(), Recovery: deps.OnlyMetadata,
 			Outdated: deps.WarnsOfOutdated,
 		},
 		{
-			Name: api.KindVolumeAssign, Access: deps.Members, Kind: deps.Direct(volumeAssign{d}), Recovery: deps.OnlyMetadata,
+			Name: api.KindVolumeAssign, Access: deps.Members, Kind: volumeAssign{d}.declare(), Recovery: deps.OnlyMetadata,
 			Outdated: deps.WarnsOfOutdated,
 		},
 		{
-			Name: api.KindVolumeErase, Access: deps.Members, Kind: deps.Typed(newErase(d, marks)), Recovery: deps.OnlyDestroys,
+			Name: api.KindVolumeErase, Access: deps.Members, Kind: declareErase(d, marks), Recovery: deps.OnlyDestroys,
 			Outdated: deps.WarnsOfOutdated,
 		},
 		{
-			Name: api.KindVolumeDelete, Access: deps.Members, Kind: deps.Typed(newDelete(d, marks)), Recovery: deps.OnlyDestroys,
+			Name: api.KindVolumeDelete, Access: deps.Members, Kind: declareDelete(d, marks), Recovery: deps.OnlyDestroys,
 			Outdated: deps.DisposesOfOutdated,
 		},
 		{
-			Name: api.KindVolumePrune, Access: deps.Members, Kind: deps.Typed(volumePrune{sequence.New[prunePlan](d)}),
+			Name: api.KindVolumePrune, Access: deps.Members, Kind: volumePrune{sequence.Runner{Deps: d}}.declare(),
 			Recovery: deps.OnlyDestroys,
 		},
 	}

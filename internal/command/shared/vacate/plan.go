@@ -20,31 +20,37 @@ func (s Survey) Describe(ctx context.Context) (plan []api.PlannedVolume, need in
 	pinned := s.pinned(ctx)
 	pending := s.Engine.DescribeAll(ctx, s.Pending)
 	unrepaired := withUnusedLayers(pending)
-	for _, content := range pending {
-		v := content.Volume
-		row := api.PlannedVolume{Volume: v.Name(), Guest: strings.Join(Guests(content), ", "), Tier: api.TierFull, To: cmp.Or(s.ToVG, s.VG), Bytes: v.Size}
-		err := pinned[v.Name()]
-		if err == nil {
-			err = cmp.Or(s.obstacle(content), awaitsRepair(content, unrepaired))
-		}
-		switch {
-		case s.PV != "" && deps.PVMoveObstacle(content) == nil:
-			row.Reason = "pvmove moves it"
-		case err != nil:
-			row.Tier, row.To, row.Bytes, row.Reason = api.TierStays, "", 0, "cannot move: "+err.Error()
-		case s.Copied(v):
-			row.Tier, row.Bytes, row.Reason = api.TierLightweight, 0, "its copy exists"
-		case s.ToVG == "":
-			row.Reason = "it is in use, so it is copied twice, to keep its name"
-		default:
-			row.Reason = "it is copied, and the original is deleted"
-		}
-		plan, need = append(plan, row), need+row.Bytes
+	for _, v := range pending {
+		row := s.describeMove(v, cmp.Or(pinned[v.Name()], s.obstacle(v), awaitsRepair(v, unrepaired)))
+		plan = append(plan, row)
+		need += row.Bytes
 	}
 	for _, v := range s.Spent {
 		plan = append(plan, api.PlannedVolume{Volume: v.Name(), Tier: api.TierDelete, Reason: "an earlier move has left it"})
 	}
 	return plan, need
+}
+
+// describeMove returns the row of a pending volume. obstacle is what would refuse its copy, if anything.
+func (s Survey) describeMove(v storage.Volume, obstacle error) api.PlannedVolume {
+	row := api.PlannedVolume{
+		Volume: v.Name(), Guest: strings.Join(Guests(v), ", "), Tier: api.TierFull, To: cmp.Or(s.ToVG, s.VG), Bytes: v.Volume.Size,
+	}
+	switch {
+	case s.PV != "" && deps.PVMoveObstacle(v) == nil:
+		row.Reason = "pvmove moves it"
+	case obstacle != nil:
+		return api.PlannedVolume{Volume: row.Volume, Guest: row.Guest, Tier: api.TierStays, Reason: "cannot move: " + obstacle.Error()}
+	case s.Copied(v.Volume):
+		row.Tier = api.TierLightweight
+		row.Bytes = 0
+		row.Reason = "its copy exists"
+	case s.ToVG == "":
+		row.Reason = "it is in use, so it is copied twice, to keep its name"
+	default:
+		row.Reason = "it is copied, and the original is deleted"
+	}
+	return row
 }
 
 // withUnusedLayers returns the guests whose snapshots have yet to remove one of some volumes.
@@ -70,17 +76,19 @@ func awaitsRepair(v storage.Volume, unrepaired []string) error {
 // obstacle predicts the refusals that no other step will remove.
 func (s Survey) obstacle(v storage.Volume) error {
 	name := v.CopyName(cmp.Or(s.ToVG, s.VG))
-	if other := s.find(func(o model.Volume) bool { return o.Name() == name }); other.VG != "" && !other.CopyOf(v.Volume) {
+	namesake := s.find(func(o model.Volume) bool { return o.Name() == name })
+	if exists(namesake) && !namesake.CopyOf(v.Volume) {
 		return deps.InUse("%s already exists", name)
 	}
 	if isRecord(v.Volume) {
 		return nil
 	}
 	for _, u := range v.Uses {
+		isSharedForWriting := u.Running && u.Role == string(model.RoleShareable)
 		switch {
 		case u.Saved:
 			return deps.SavedImage(u.Guest, u.Host, v.Name())
-		case u.Part == api.PartDevice, u.Part == api.PartData, u.Running && u.Role == string(model.RoleShareable):
+		case u.Part == api.PartDevice, u.Part == api.PartData, isSharedForWriting:
 			return deps.InUse("it %s", storage.Describe(u))
 		}
 	}
@@ -89,17 +97,23 @@ func (s Survey) obstacle(v storage.Volume) error {
 
 // Detour estimates the temporary space for the volumes that pvmove cannot move: one guest's images exist twice.
 func (s Survey) Detour(ctx context.Context) (most int64) {
-	byGuest, copied := map[string]int64{}, map[string]bool{}
-	for _, v := range s.Engine.DescribeAll(ctx, slices.DeleteFunc(slices.Clone(s.all), func(v model.Volume) bool { return v.VG != s.VG })) {
-		moves := deps.PVMoveObstacle(v) != nil && slices.ContainsFunc(s.Pending, func(o model.Volume) bool { return o.ID == v.ID })
+	sizes := map[string]int64{} // by guest
+	hasCopy := map[string]bool{}
+	for _, v := range s.Engine.DescribeAll(ctx, inVG(s.all, s.VG)) {
+		isPending := slices.ContainsFunc(s.Pending, func(o model.Volume) bool { return o.ID == v.ID })
+		isCopied := isPending && deps.PVMoveObstacle(v) != nil
+		isOverlay := len(v.Backing) > 0 // it follows its backing image
 		for _, guest := range Guests(v) {
-			if copied[guest] = copied[guest] || moves; moves || len(v.Backing) > 0 { // an overlay follows its backing image
-				byGuest[guest] += v.Size
+			if isCopied {
+				hasCopy[guest] = true
 			}
-			if copied[guest] {
-				most = max(most, byGuest[guest])
+			if isCopied || isOverlay {
+				sizes[guest] += v.Size
 			}
 		}
+	}
+	for guest := range hasCopy {
+		most = max(most, sizes[guest])
 	}
 	return most
 }
@@ -107,30 +121,8 @@ func (s Survey) Detour(ctx context.Context) (most int64) {
 // pinned returns the volumes that must keep their paths because one of unknown format looks like their overlay. Its
 // header can be guest data, so it can be neither rewritten nor ignored.
 func (s Survey) pinned(ctx context.Context) map[string]error {
-	var suspects []model.Volume
-	var below []string
-	readers, pinned := map[string]func(string) storage.Reader{}, map[string]error{}
-	for _, v := range s.all {
-		if s.ToVG == "" || v.Format() != "" || v.HasTag(model.TagSuperseded) || deps.CheckComplete(v) != nil {
-			continue
-		}
-		if readers[v.VG] == nil {
-			readers[v.VG] = s.Engine.Readers(ctx, s.Resolver.Root, v.VG)
-		}
-		start, _ := readers[v.VG](v.LV)(storage.Range{Length: 64 << 10}) //nolint:errcheck // other types of LV cannot be read here
-		h, err := storage.ParseHeader(start, storage.Qcow2)
-		if err != nil || h.Backing == "" {
-			continue
-		}
-		if !filepath.IsAbs(h.Backing) {
-			h.Backing = filepath.Join(deps.Device(v.VG), h.Backing)
-		}
-		parent, _, unread := s.VolumeOf(ctx, &domain.Domain{}, domain.Disk{Source: domain.Source{Path: h.Backing}})
-		tolerate.Warn(ctx, "check for overlays of unknown format", unread)
-		if parent.VG == s.VG {
-			suspects, below = append(suspects, v), append(below, parent.Name())
-		}
-	}
+	suspects, below := s.possibleOverlays(ctx)
+	pinned := map[string]error{}
 	for i, v := range s.Engine.DescribeAll(ctx, suspects) {
 		if len(v.Uses) == 0 && !v.InSnapshots() {
 			pinned[below[i]] = deps.InUse("%s has no known format, but looks like an overlay of it; run %s, or tag it as raw",
@@ -138,4 +130,43 @@ func (s Survey) pinned(ctx context.Context) map[string]error {
 		}
 	}
 	return pinned
+}
+
+// possibleOverlays returns the volumes without a format tag whose header names a volume that changes its path, and those names.
+func (s Survey) possibleOverlays(ctx context.Context) (suspects []model.Volume, below []string) {
+	if s.ToVG == "" { // every volume keeps its path
+		return nil, nil
+	}
+	readers := map[string]func(string) storage.Reader{} // by VG
+	for _, v := range s.all {
+		isUsable := !v.HasTag(model.TagSuperseded) && isComplete(v)
+		if v.Format() != "" || !isUsable {
+			continue
+		}
+		if readers[v.VG] == nil {
+			readers[v.VG] = s.Engine.Readers(ctx, s.Resolver.Root, v.VG)
+		}
+		parent := s.apparentBacking(ctx, v, readers[v.VG](v.LV))
+		if parent.VG == s.VG {
+			suspects = append(suspects, v)
+			below = append(below, parent.Name())
+		}
+	}
+	return suspects, below
+}
+
+// apparentBacking returns the backing volume that a volume would have as a qcow2 image, or the zero Volume.
+func (s Survey) apparentBacking(ctx context.Context, v model.Volume, read storage.Reader) model.Volume {
+	start, _ := read(storage.Range{Length: 64 << 10}) //nolint:errcheck // other types of LV cannot be read here
+	header, err := storage.ParseHeader(start, storage.Qcow2)
+	if err != nil || header.Backing == "" {
+		return model.Volume{}
+	}
+	backing := header.Backing
+	if !filepath.IsAbs(backing) {
+		backing = filepath.Join(deps.Device(v.VG), backing)
+	}
+	parent, _, err := s.VolumeOf(ctx, &domain.Domain{}, domain.Disk{Source: domain.Source{Path: backing}})
+	tolerate.Warn(ctx, "check for overlays of unknown format", err)
+	return parent
 }

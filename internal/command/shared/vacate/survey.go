@@ -18,7 +18,8 @@ import (
 type Survey struct {
 	deps.Deps
 	Goal
-	all []model.Volume
+	all     []model.Volume
+	selects func(model.Volume) bool
 	// Pending are still to move, the records last.
 	Pending []model.Volume
 	// Spent are to be deleted: originals whose copies have taken over, and copies that were never completed.
@@ -28,41 +29,90 @@ type Survey struct {
 }
 
 // Survey lists the volumes.
-func (s Sequence) Survey(ctx context.Context, goal Goal) (now Survey, err error) {
-	now = Survey{Deps: s.Deps, Goal: goal}
+func (s Sequence) Survey(ctx context.Context, goal Goal) (Survey, error) {
 	if _, err := s.Engine.Space(ctx, goal.VG); err != nil { // an invisible VG is not an empty one
-		return now, err
+		return Survey{}, err
 	}
-	selected, err := s.selection(ctx, goal)
+	selects, err := s.selection(ctx, goal)
 	if err != nil {
-		return now, err
+		return Survey{}, err
 	}
-	if now.all, err = s.Engine.ManagedVolumes(ctx); err != nil {
-		return now, err
+	all, err := s.Engine.ManagedVolumes(ctx)
+	if err != nil {
+		return Survey{}, err
 	}
-	var records []model.Volume
-	for _, v := range now.all {
-		twin := now.find(func(o model.Volume) bool { return o.CopyOf(v) && (o.Interim() || v.Interim()) })
-		original := now.find(v.CopyOf)
-		detour := (v.Interim() || twin.VG != "" || original.Interim()) && (goal.LV == "" || v.VG == goal.VG && strings.TrimSuffix(v.LV, model.InterimSuffix) == goal.LV)
-		switch {
-		case isRecord(v):
-			if selected(v) {
-				records = append(records, v)
-			}
-		// What a move to another VG has left is not for the removal of a LUN to delete.
-		case (selected(v) && goal.PV == "" || detour) && now.replaced(v), (selected(original) || detour) && now.abandoned(v):
-			now.Spent = append(now.Spent, v)
-		case selected(v), detour && twin.Interim() && deps.CheckComplete(twin) == nil:
-			now.Pending = append(now.Pending, v)
-		case detour && v.Interim():
-			now.interim = append(now.interim, v)
-		}
-	}
-	now.Pending = append(now.Pending, records...)
+
+	now := Survey{Deps: s.Deps, Goal: goal, all: all, selects: selects}
+	now.classify()
 	return now, nil
 }
 
+// classify fills the lists of the survey.
+func (s *Survey) classify() {
+	var records []model.Volume
+	for _, v := range s.all {
+		switch {
+		case isRecord(v):
+			if s.selects(v) {
+				records = append(records, v)
+			}
+		case s.isSpent(v):
+			s.Spent = append(s.Spent, v)
+		case s.mustMove(v):
+			s.Pending = append(s.Pending, v)
+		case s.isOnDetour(v) && v.Interim():
+			s.interim = append(s.interim, v)
+		}
+	}
+	s.Pending = append(s.Pending, records...)
+}
+
+// isSpent reports whether a volume is to be deleted: an original that its copy has replaced, or an abandoned copy. Either must
+// belong to a move that serves the goal.
+func (s Survey) isSpent(v model.Volume) bool {
+	isOnDetour := s.isOnDetour(v)
+	removesLUN := s.PV != "" // what a move to another VG has left is not for the removal of a LUN to delete
+	isOwnOriginal := s.selects(v) && !removesLUN
+	if (isOwnOriginal || isOnDetour) && s.replaced(v) {
+		return true
+	}
+	isOwnCopy := s.selects(s.originalOf(v))
+	return (isOwnCopy || isOnDetour) && s.abandoned(v)
+}
+
+// mustMove reports whether the goal selects a volume, or its move to an interim volume has been interrupted after the copy.
+func (s Survey) mustMove(v model.Volume) bool {
+	if s.selects(v) {
+		return true
+	}
+	copied := s.detourCopyOf(v)
+	return s.isOnDetour(v) && copied.Interim() && isComplete(copied)
+}
+
+// isOnDetour reports whether a volume takes part in the two moves by which a disk keeps its name, as the source or the destination of
+// either. A compaction deals only with the detour of its own volume.
+func (s Survey) isOnDetour(v model.Volume) bool {
+	takesPart := v.Interim() || exists(s.detourCopyOf(v)) || s.originalOf(v).Interim()
+	if s.LV == "" {
+		return takesPart
+	}
+	isCompacted := v.VG == s.VG && strings.TrimSuffix(v.LV, model.InterimSuffix) == s.LV
+	return takesPart && isCompacted
+}
+
+// detourCopyOf returns the copy of a volume if either is an interim volume, and otherwise the zero Volume.
+func (s Survey) detourCopyOf(v model.Volume) model.Volume {
+	return s.find(func(other model.Volume) bool { return other.CopyOf(v) && (other.Interim() || v.Interim()) })
+}
+
+// originalOf returns the volume of which another is a copy, or the zero Volume.
+func (s Survey) originalOf(v model.Volume) model.Volume { return s.find(v.CopyOf) }
+
+func exists(v model.Volume) bool { return v.VG != "" }
+
+func isComplete(v model.Volume) bool { return deps.CheckComplete(v) == nil }
+
+// selection returns the test for the volumes that a goal names.
 func (s Sequence) selection(ctx context.Context, goal Goal) (func(model.Volume) bool, error) {
 	switch {
 	case goal.LV != "":
@@ -75,7 +125,10 @@ func (s Sequence) selection(ctx context.Context, goal Goal) (func(model.Volume) 
 		return nil, err
 	}
 	names, err := s.LUNs.Residents(ctx, pv)
-	return func(v model.Volume) bool { return v.VG == goal.VG && (v.Moving || slices.Contains(names, v.LV)) }, err
+	if err != nil {
+		return nil, err
+	}
+	return func(v model.Volume) bool { return v.VG == goal.VG && (v.Moving || slices.Contains(names, v.LV)) }, nil
 }
 
 func isRecord(v model.Volume) bool { return strings.HasPrefix(v.LV, model.RecordLV("")) }
@@ -90,7 +143,7 @@ func (s Survey) find(matches func(model.Volume) bool) model.Volume {
 
 // Copied reports whether a volume has a complete copy.
 func (s Survey) Copied(v model.Volume) bool {
-	return slices.ContainsFunc(s.all, func(o model.Volume) bool { return o.CopyOf(v) && deps.CheckComplete(o) == nil })
+	return slices.ContainsFunc(s.all, func(o model.Volume) bool { return o.CopyOf(v) && isComplete(o) })
 }
 
 // copiedBy reports whether one of some steps has created the copy of a volume.
@@ -102,16 +155,22 @@ func (s Survey) copiedBy(steps []command.Child, name string) bool {
 	})
 }
 
+// replaced reports whether a complete copy has taken over from a volume, and no overlay can still be based on it.
 func (s Survey) replaced(v model.Volume) bool {
-	_, layer := v.HasTagOf(model.TagLayer)
-	return v.HasTag(model.TagSuperseded) && !v.HasTag(model.TagShared) && !layer && s.Copied(v)
+	_, isLayer := v.HasTagOf(model.TagLayer)
+	mayBeBacking := isLayer || v.HasTag(model.TagShared)
+	return v.HasTag(model.TagSuperseded) && !mayBeBacking && s.Copied(v)
 }
 
 // abandoned reports whether a volume is a copy to which no guest can have switched. Its lock protects one in progress.
 func (s Survey) abandoned(v model.Volume) bool {
-	key, _ := v.HasTagOf(model.TagCommand)
-	return v.HasTag(model.TagIncomplete+key) && !v.IncompleteByOther(key) && s.find(v.CopyOf).VG != "" &&
-		!slices.ContainsFunc(s.all, func(o model.Volume) bool { return o.HasTag(model.TagPivot + key) })
+	creator, _ := v.HasTagOf(model.TagCommand)
+	wasNeverCompleted := v.HasTag(model.TagIncomplete+creator) && !v.IncompleteByOther(creator)
+	if !wasNeverCompleted || !exists(s.originalOf(v)) {
+		return false
+	}
+	mayHavePivoted := slices.ContainsFunc(s.all, func(other model.Volume) bool { return other.HasTag(model.TagPivot + creator) })
+	return !mayHavePivoted
 }
 
 // candidates yields the possible next steps in order of preference, each with the volume that it serves.
@@ -123,7 +182,8 @@ func (s Survey) candidates(ctx context.Context) iter.Seq2[string, api.CommandReq
 			}
 		}
 		for i, v := range slices.Concat(s.Pending, s.interim) {
-			for _, req := range s.stepsFor(ctx, v, i >= len(s.Pending)) {
+			isInterim := i >= len(s.Pending)
+			for _, req := range s.stepsFor(ctx, v, isInterim) {
 				if !yield(v.Name(), req) {
 					return
 				}
@@ -133,33 +193,60 @@ func (s Survey) candidates(ctx context.Context) iter.Seq2[string, api.CommandReq
 }
 
 // stepsFor returns the steps that move a volume or, first, what is based on it.
-func (s Survey) stepsFor(ctx context.Context, v model.Volume, interim bool) (steps []api.CommandRequest) {
+func (s Survey) stepsFor(ctx context.Context, v model.Volume, isInterim bool) []api.CommandRequest {
 	content := storage.Volume{Volume: v}
 	if !isRecord(v) {
 		content = s.Engine.Describe(ctx, v, "")
 	}
-	if s.PV != "" && !interim && (!s.Copied(v) || s.replaced(v)) && (v.Moving || deps.PVMoveObstacle(content) == nil) {
-		return append(steps, command.NewRequest(api.KindVolumePVMove, "", api.PVMoveArgs{Volume: v.Name(), PV: s.PV}))
+	if !isInterim && s.needsPVMove(content) {
+		return []api.CommandRequest{command.NewRequest(api.KindVolumePVMove, "", api.PVMoveArgs{Volume: v.Name(), PV: s.PV})}
 	}
-	a := api.RelocateArgs{Bandwidth: s.Bandwidth, Compact: s.LV != ""}
-	switch {
-	case interim:
-		a.Volumes = around(s.interim, v)
-	case s.ToVG != "" && v.VG == s.VG:
-		a.FromVG, a.ToVG = s.VG, s.ToVG
-	default:
-		a.Volumes = around(slices.DeleteFunc(slices.Clone(s.Pending), func(o model.Volume) bool { return o.VG != v.VG }), v)
+
+	var steps []api.CommandRequest
+	args := s.relocation(v, isInterim)
+	for _, guest := range Guests(content) {
+		args.Guest = guest
+		steps = append(steps, command.NewRequest(api.KindVolumeRelocate, "", args))
 	}
-	guests := Guests(content)
-	for _, a.Guest = range guests {
-		steps = append(steps, command.NewRequest(api.KindVolumeRelocate, "", a))
+	if len(steps) > 0 {
+		return steps
 	}
-	if a.Guest = ""; len(guests) == 0 {
-		for _, a.Volume = range append(content.Overlays, v.Name()) {
-			steps = append(steps, command.NewRequest(api.KindVolumeRelocate, "", a))
-		}
+	for _, name := range append(content.Overlays, v.Name()) {
+		args.Volume = name
+		steps = append(steps, command.NewRequest(api.KindVolumeRelocate, "", args))
 	}
 	return steps
+}
+
+// needsPVMove reports whether pvmove, instead of a copy, takes a volume off the LUN of the goal.
+func (s Survey) needsPVMove(v storage.Volume) bool {
+	if s.PV == "" {
+		return false
+	}
+	awaitsSwitchToCopy := s.Copied(v.Volume) && !s.replaced(v.Volume)
+	if awaitsSwitchToCopy {
+		return false
+	}
+	return v.Moving || deps.PVMoveObstacle(v) == nil
+}
+
+// relocation returns the arguments that say where a volume goes, and which others may go with it.
+func (s Survey) relocation(v model.Volume, isInterim bool) api.RelocateArgs {
+	args := api.RelocateArgs{Bandwidth: s.Bandwidth, Compact: s.LV != ""}
+	switch {
+	case isInterim:
+		args.Volumes = around(s.interim, v)
+	case s.ToVG != "" && v.VG == s.VG:
+		args.FromVG = s.VG
+		args.ToVG = s.ToVG
+	default:
+		args.Volumes = around(inVG(s.Pending, v.VG), v)
+	}
+	return args
+}
+
+func inVG(volumes []model.Volume, vg string) []model.Volume {
+	return slices.DeleteFunc(slices.Clone(volumes), func(v model.Volume) bool { return v.VG != vg })
 }
 
 // around returns the names of as many volumes next to v as the arguments of a command can hold.
@@ -172,7 +259,8 @@ func around(all []model.Volume, v model.Volume) []string {
 // Guests returns those that must switch when a volume moves.
 func Guests(v storage.Volume) (names []string) {
 	for _, u := range v.Uses {
-		if u.Part == api.PartBacking || u.Part == api.PartDisk && u.Role == string(model.RoleWritable) && !v.Retired() {
+		isCurrentDisk := u.Part == api.PartDisk && u.Role == string(model.RoleWritable) && !v.Retired()
+		if isCurrentDisk || u.Part == api.PartBacking {
 			names = append(names, u.Guest)
 		}
 	}

@@ -4,6 +4,7 @@
 package vacate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -34,68 +35,102 @@ type Sequence struct{ sequence.Runner }
 // New returns a Sequence.
 func New(d deps.Deps) Sequence { return Sequence{sequence.Runner{Deps: d}} }
 
-// Advance submits the next step, and is NotYet if there was one. It is Done when the goal is reached, and otherwise names
-// what remains.
-func (s Sequence) Advance(ctx context.Context, c command.Command, goal Goal) (command.Verdict, error) {
+// Advance submits the next step, and then returns sequence.StepRuns. If there is none, unfinished says what remains and why, and is
+// empty if the goal is reached.
+func (s Sequence) Advance(ctx context.Context, c command.Command, goal Goal) (unfinished string, err error) {
 	if c.Cancelled != "" {
-		return deps.NotDone("what has moved so far stays there; repeat the command to continue"), nil
+		return "what has moved so far stays there; repeat the command to continue", nil
 	}
 	done, _, err := s.Steps(ctx, c)
 	if err != nil {
-		return command.Verdict{}, err
+		return "", err
 	}
 	now, err := s.Survey(ctx, goal)
 	if err != nil {
-		return command.Verdict{}, err
+		return "", err
 	}
-	obstacles, refused, pinned := map[string]string{}, map[string]string{}, now.pinned(ctx)
+
+	obstacles, isSubmitted := s.submitNext(ctx, c, done, now)
+	switch {
+	case isSubmitted:
+		return "", sequence.StepRuns()
+	case ctx.Err() != nil: // the refusals prove nothing
+		return "", ctx.Err()
+	case len(obstacles) > 0:
+		return summarize(obstacles) + "; correct that, and repeat the command", nil
+	}
+	return "", nil
+}
+
+// submitNext submits the first candidate that is accepted. If none is, it returns the first obstacle of each volume.
+func (s Sequence) submitNext(
+	ctx context.Context, c command.Command, done []command.Child, now Survey,
+) (obstacles map[string]string, isSubmitted bool) {
+	obstacles = map[string]string{}
+	refusals := map[string]string{} // by request, because one step can serve several volumes
+	pinned := now.pinned(ctx)
 	for volume, req := range now.candidates(ctx) {
 		if pinned[volume] != nil {
 			obstacles[volume] = pinned[volume].Error()
 			continue
 		}
-		id := req.Kind + string(req.Args)
-		if refused[id] == "" {
-			refused[id] = exhausted(done, req)
-		}
-		if refused[id] == "" {
+
+		request := req.Kind + string(req.Args)
+		refusal := cmp.Or(refusals[request], exhausted(done, req))
+		if refusal == "" {
 			err := s.Submit(ctx, c, done, req)
 			if err == nil {
-				if req.Kind == api.KindVolumeDelete && !now.copiedBy(done, volume) {
-					api.Warn(ctx, api.WarnLeftover, "", "step %d deletes %s, which an earlier move had left", len(done)+1, volume)
-				}
-				return sequence.Submitted(), nil
+				now.warnOfDeletion(ctx, done, req, volume)
+				return nil, true
 			}
-			refused[id] = err.Error()
+			refusal = err.Error()
 		}
-		if obstacles[volume] == "" {
-			obstacles[volume] = refused[id]
-		}
+		refusals[request] = refusal
+		obstacles[volume] = cmp.Or(obstacles[volume], refusal)
 	}
-	if len(obstacles) > 0 {
-		return deps.NotDone("%s; correct that, and repeat the command", summarize(obstacles)), ctx.Err()
+	return obstacles, false
+}
+
+// warnOfDeletion warns if the step after those in done deletes a volume that they have not copied.
+func (s Survey) warnOfDeletion(ctx context.Context, done []command.Child, step api.CommandRequest, volume string) {
+	if step.Kind == api.KindVolumeDelete && !s.copiedBy(done, volume) {
+		api.Warn(ctx, api.WarnLeftover, "", "step %d deletes %s, which an earlier move had left", len(done)+1, volume)
 	}
-	return command.Verdict{Outcome: command.Done}, ctx.Err()
 }
 
 // exhausted returns why a step is not tried again, or "". Names recur, so a step can be needed more than once, and one
 // that was refused may succeed after others.
 func exhausted(done []command.Child, req api.CommandRequest) (why string) {
-	const mostRuns, mostFailures = 6, 2
-	runs, failures, progressed := 0, 0, false
-	for _, c := range done {
-		succeeded := c.Status == command.ChildDone
-		if progressed = progressed || succeeded; c.Kind != req.Kind || string(c.Args) != string(req.Args) {
+	const (
+		mostRuns     = 6
+		mostFailures = 2
+	)
+	var runs, failures int
+	hasProgressed := false // any step has succeeded since this one last failed
+	for _, step := range done {
+		hasSucceeded := step.Status == command.ChildDone
+		if hasSucceeded {
+			hasProgressed = true
+		}
+		if step.Kind != req.Kind || string(step.Args) != string(req.Args) {
 			continue
 		}
-		if runs, why = runs+1, fmt.Sprintf("command %d has not had the expected effect", c.ID); !succeeded {
-			failures, progressed, why = failures+1, false, fmt.Sprintf("command %d: %s", c.ID, c.Result())
+
+		runs++
+		if hasSucceeded {
+			why = fmt.Sprintf("command %d has not had the expected effect", step.ID)
+			continue
 		}
+		failures++
+		hasProgressed = false
+		why = fmt.Sprintf("command %d: %s", step.ID, step.Result())
 	}
-	if runs < mostRuns && (failures == 0 || failures < mostFailures && progressed) {
-		return ""
+
+	wouldFailAgain := failures > 0 && !hasProgressed
+	if runs >= mostRuns || failures >= mostFailures || wouldFailAgain {
+		return why
 	}
-	return why
+	return ""
 }
 
 // summarize states each reason once, with its volumes.

@@ -8,16 +8,19 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 )
 
-// settle makes a provisional plan final, while the volume is locked. An extension is planned again if another command has
+// finalizePlan makes a provisional plan final, while the volume is locked. An extension is planned again if another command has
 // changed the size. A shrink is refused then, because it would discard other data than the user has meant.
-func (k volumeResize) settle(ctx context.Context, cmd command.Command, plan *resizePlan, content storage.Volume, user *deps.User) error {
-	var args api.ResizeArgs
-	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
+func (k volumeResize) finalizePlan(
+	ctx context.Context, cmd command.Command, plan *resizePlan, content storage.Volume, user *deps.User,
+) error {
+	var args api.ResizeArgs // the plan has only the rounded, absolute size
+	if err := kind.DecodeArgs(cmd.Args, &args); err != nil {
 		return err
 	}
 	size := content.VirtualSize()
