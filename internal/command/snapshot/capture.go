@@ -94,7 +94,7 @@ func (k base) captureDisk(ctx context.Context, guest *subject, disk domain.Disk)
 
 // checkDepth refuses to give a disk a chain with a number of images, unless all hosts can run it.
 func (k base) checkDepth(ctx context.Context, guest *subject, target string, images int) error {
-	remedy := "delete one of the snapshots that " + api.Advise("virtlvm snapshot list %s", guest.Guest) + " shows"
+	remedy := fmt.Sprintf("delete one of the snapshots that %s shows", api.Advise("virtlvm snapshot list %s", guest.Guest))
 	return deps.DepthsOf(k.Deps).Check(ctx, fmt.Sprintf("disk %s of guest %s", target, guest.Guest), images, remedy)
 }
 
@@ -114,14 +114,15 @@ func obstacle(uuid string, disk domain.Disk, content storage.Volume) string {
 	case owned && owner != uuid:
 		return "belongs to the snapshots of guest " + owner + "; delete those first"
 	case !isPlainVolume || content.Origin != "":
-		return "is of a type that LVM cannot lock in shared mode; move it with " +
-			api.Advise("virtlvm volume move %s --to-vg VG", content.Name())
+		return fmt.Sprintf("is of a type that LVM cannot lock in shared mode; move it with %s",
+			api.Advise("virtlvm volume move %s --to-vg VG", content.Name()))
 	case content.Image.Header.Snapshots > 0:
-		return "has internal snapshots; delete them with 'virsh snapshot-delete' first"
+		return fmt.Sprintf("has internal snapshots; delete them with %s first", api.Advise("virsh snapshot-delete"))
 	case content.Image.Encrypted() && content.Image.Encryption.Format == "":
-		return "is encrypted, but has no <encryption> element; add it with 'virsh edit'"
+		return fmt.Sprintf("is encrypted, but has no <encryption> element; add it with %s", api.Advise("virsh edit"))
 	case slices.ContainsFunc(content.Backing, undeclarable):
-		return "has a backing image on the network, in a slice or with a data file; flatten it with 'virsh blockpull' first"
+		return fmt.Sprintf("has a backing image on the network, in a slice or with a data file; flatten it with %s first",
+			api.Advise("virsh blockpull"))
 	}
 	return ""
 }

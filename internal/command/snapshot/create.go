@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/libvirt/domain"
@@ -27,27 +28,46 @@ import (
 //  4. Tag the active layers as frozen.
 //  5. Switch the guest to the overlays. For a stopped guest, that changes the definition on this host. A running one is
 //     switched by libvirt, while its agent, if any, keeps the file systems frozen.
-//  6. Settle: update the definitions on all hosts, and store the tree with the snapshot and without the intent.
+//  6. Update the definitions on all hosts, and store the tree with the snapshot and without the intent.
 //
 // Commit point: while the guest runs, libvirt's switch in step 5. Otherwise the first tag in step 4, from which no host can
 // start the guest from its previous disks. If the tags or the change of the definition fail for certain, abort withdraws
 // Pending.Ready, and the operation is undone unless the definition has an overlay.
 //
-// After a crash: before the commit point, the guest's disks are unchanged, and settle removes the overlays and the tags.
-// After it, settle repeats steps 4 and 6. It also thaws a guest that still runs. Finish calls settle when the daemon
+// After a crash: before the commit point, the guest's disks are unchanged, and completeOrUndo removes the overlays and the tags.
+// After it, that function repeats steps 4 and 6. It also thaws a guest that still runs. Finish calls it when the daemon
 // returns. If the host stays down, Recover does before the guest's next start, and so does the next snapshot command on
 // any host.
 type creation struct {
 	switcher
-	// settled passes verdicts from Start to Finish by command key. Without one, Finish locks and reads the record again.
-	settled *sync.Map
+	// completed passes a completedSwitch from Start to Finish by command key. Without one, Finish locks and reads the record again.
+	completed *sync.Map
+}
+
+// completedSwitch is what the result says about a switch that Start has completed.
+type completedSwitch struct {
+	tree  *chain.Tree
+	notes []string
 }
 
 // defaultNameLayout formats the time after which a snapshot is named by default.
 const defaultNameLayout = "20060102T150405Z"
 
-func (k creation) Place(ctx context.Context, args api.SnapshotCreateArgs) (string, error) {
-	return k.place(ctx, args.Guest)
+func (k creation) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.SnapshotCreateArgs, switchPlan]{
+		Brief: true,
+		Place: func(ctx context.Context, args api.SnapshotCreateArgs) (string, error) {
+			return k.HostOf(ctx, args.Guest)
+		},
+		Plan:    k.Plan,
+		Explain: k.Explain,
+		Work:    switchWork(k.start, k.finish),
+		Judge:   k.judge,
+		Unplanned: func(args api.SnapshotCreateArgs) switchPlan {
+			return switchPlan{SnapshotCreateArgs: args, Op: chain.Create}
+		},
+		Result: switchResult,
+	})
 }
 
 func (k creation) Plan(ctx context.Context, args api.SnapshotCreateArgs) (command.Plan, error) {
@@ -66,7 +86,7 @@ func (k creation) Plan(ctx context.Context, args api.SnapshotCreateArgs) (comman
 	if args.Name == "" {
 		args.Name = guest.unusedName(timestamp)
 	}
-	if guest.Pending == nil { // otherwise Start checks the settled state
+	if guest.Pending == nil { // otherwise Start checks the state in which that operation ends
 		if _, err := k.intend(ctx, guest, args); err != nil {
 			return command.Plan{}, err
 		}
@@ -75,7 +95,7 @@ func (k creation) Plan(ctx context.Context, args api.SnapshotCreateArgs) (comman
 	plan := switchPlan{SnapshotCreateArgs: args, Op: chain.Create}
 	api.WarnAll(ctx, api.WarnNotChecked, guest.current.Caveats())
 	if excluded := k.excluded(guest); len(excluded) > 0 {
-		plan.Note = "; not included because of snapshot='no': " + strings.Join(excluded, ", ")
+		plan.Note = storedNote("not included because of snapshot='no': " + strings.Join(excluded, ", "))
 	}
 	return k.accept(guest, plan)
 }
@@ -87,8 +107,9 @@ func (k creation) findForPlan(ctx context.Context, args api.SnapshotCreateArgs) 
 		return nil, err
 	}
 	_, mustCount := command.DelegateOf(ctx)
+	needsRecord := args.Name == "" || mustCount
 	guest, err := k.identify(ctx, args.Guest)
-	if err == nil && guest.running && args.Name != "" && !mustCount {
+	if err == nil && guest.running && !needsRecord {
 		return guest, nil
 	}
 	return k.find(ctx, args.Guest)
@@ -144,8 +165,8 @@ func (k creation) check(guest *subject, name string) error {
 			guest.Guest, k.Host, api.Advise("virtlvm snapshot repair %s", guest.Guest))
 	case guest.outdated != "":
 		return deps.InUse("the definition of guest %s on %s refers to %s, which is missing or outdated; "+
-			"run %s, or correct it with 'virsh edit'",
-			guest.Guest, k.Host, guest.outdated, api.Advise("virtlvm snapshot repair %s", guest.Guest))
+			"run %s, or correct it with %s",
+			guest.Guest, k.Host, guest.outdated, api.Advise("virtlvm snapshot repair %s", guest.Guest), api.Advise("virsh edit"))
 	}
 	return guest.current.CheckCurrent()
 }
@@ -164,23 +185,23 @@ func (k creation) shouldFreeze(ctx context.Context, guest *subject) (bool, error
 	return agentCanAnswer && !deps.NoFreeze(ctx, k.Deps, guest.UUID), nil
 }
 
-func (k creation) Start(ctx context.Context, cmd command.Command, plan switchPlan) error {
-	guest, done, err := k.openPlanned(ctx, cmd.Key, plan)
+func (k creation) start(ctx context.Context, r *switchRun) error {
+	guest, done, err := k.openPlanned(ctx, r.Key, r.Plan)
 	if err != nil || done {
 		return err
 	}
-	if err := k.checkDelegate(ctx, guest, chain.Create, plan.Name); err != nil {
+	if err := k.checkDelegate(ctx, guest, chain.Create, r.Plan.Name); err != nil {
 		return err
 	}
 	if err := k.recordModifications(ctx, guest); err != nil {
 		return err
 	}
 
-	pending, err := k.intend(ctx, guest, plan.SnapshotCreateArgs)
+	pending, err := k.intend(ctx, guest, r.Plan.SnapshotCreateArgs)
 	if err != nil {
 		return err
 	}
-	pending.New.Command = cmd.Key
+	pending.New.Command = r.Key
 	if err := k.Registry.States().Fetch(ctx, guest.Guest); err != nil { // the guest may have run elsewhere since the plan
 		return err
 	}
@@ -198,12 +219,12 @@ func (k creation) Start(ctx context.Context, cmd command.Command, plan switchPla
 	if err := k.switchLive(ctx, guest); err != nil {
 		return err
 	}
-	return k.settleLive(ctx, guest, plan)
+	return k.completeLive(ctx, guest)
 }
 
-// settleLive completes a switch while the record is open and the LVM reports are recent. Unless the guest still runs and
+// completeLive completes a switch while the record is open and the LVM reports are recent. Unless the guest still runs and
 // has its overlays, it leaves the decision to Finish.
-func (k creation) settleLive(ctx context.Context, guest *subject, plan switchPlan) error {
+func (k creation) completeLive(ctx context.Context, guest *subject) error {
 	if err := k.rereadDomain(guest); err != nil {
 		return err
 	}
@@ -211,21 +232,22 @@ func (k creation) settleLive(ctx context.Context, guest *subject, plan switchPla
 		return nil
 	}
 
-	note, err := k.settle(ctx, guest)
+	notes, err := k.completeOrUndo(ctx, guest)
 	if err != nil {
 		return err
 	}
-	verdict := plan.success(guest.Tree)
-	verdict.Reason += note
-	k.settled.Store(guest.work.Key, verdict)
+	k.completed.Store(guest.work.Key, completedSwitch{guest.Tree, notes})
 	return nil
 }
 
-func (k creation) Finish(ctx context.Context, cmd command.Command, plan switchPlan, status command.Status) (command.Verdict, error) {
-	if verdict, ok := k.settled.LoadAndDelete(cmd.Key); ok {
-		return k.Conclude(ctx, cmd.Key, verdict.(command.Verdict))
+func (k creation) finish(ctx context.Context, r *switchRun) error {
+	passed, _ := k.completed.LoadAndDelete(r.Key)
+	completed, isCompleted := passed.(completedSwitch)
+	if !isCompleted {
+		return k.switcher.finish(ctx, r)
 	}
-	return k.switcher.Finish(ctx, cmd, plan, status)
+	addNotes(r.Attempt, completed.notes)
+	return r.Plan.success(completed.tree)
 }
 
 // recordModifications replaces the tag of a layer that virsh has written with a mark on the existing snapshots,
@@ -273,7 +295,7 @@ func (k creation) switchLive(ctx context.Context, guest *subject) error {
 
 	switchErr := k.captureAndSwitch(ctx, guest)
 
-	// Thaw whatever has failed, even in a cancelled command. If that fails too, the flag stays, and settle tries again.
+	// Thaw whatever has failed, even in a cancelled command. If that fails too, the flag stays, and Finish tries again.
 	if pending.Thaw {
 		thawErr := k.Virt.Thaw(context.WithoutCancel(ctx), guest.UUID)
 		pending.Thaw = !rpc.IsThawed(thawErr)

@@ -127,7 +127,7 @@ func (s *subject) checkAllowance(most int) error {
 	case len(names) < most:
 		return nil
 	case most == 0:
-		return access.Denied("your grants allow no snapshot of guest %s; see 'virtlvm access list'", s.Guest)
+		return access.Denied("your grants allow no snapshot of guest %s; see %s", s.Guest, api.Advise("virtlvm access list"))
 	}
 	return access.Denied("delegates have reached their limit of %d on the snapshots of guest %s; delete one of these first: %s",
 		most, s.Guest, strings.Join(names, ", "))

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/libvirt/domain"
@@ -40,16 +42,33 @@ func (p deletePlan) existsIn(tree *chain.Tree) bool {
 	return snap.Command == p.Creator || p.Creator == ""
 }
 
-func (p deletePlan) success(note string) command.Verdict {
-	return deps.Done("deleted snapshot %q of guest %s%s", p.Name, p.Guest, note)
+func (p deletePlan) success() error { return p.successWith(nil) }
+
+// successWith also reports what the steps have noted in mergeState.Notes.
+func (p deletePlan) successWith(storedNotes []string) error {
+	return kind.Done("deleted snapshot %q of guest %s%s", p.Name, p.Guest, strings.Join(storedNotes, ""))
 }
 
-func (p deletePlan) failure(why error, note string) command.Verdict {
-	return deps.NotDone("cannot delete snapshot %q of guest %s: %v%s", p.Name, p.Guest, why, note)
+func (p deletePlan) failure(why error) error {
+	return kind.Failed("cannot delete snapshot %q of guest %s: %v", p.Name, p.Guest, why)
 }
 
-func (k deletion) Place(ctx context.Context, args api.GuestSnapshotArgs) (string, error) {
-	return k.place(ctx, args.Guest)
+type deleteRun = kind.Run[deletePlan]
+
+func (k deletion) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.GuestSnapshotArgs, deletePlan]{
+		Place: func(ctx context.Context, args api.GuestSnapshotArgs) (string, error) {
+			return k.HostOf(ctx, args.Guest)
+		},
+		Plan:      k.Plan,
+		Explain:   k.Explain,
+		Work:      kind.Always(kind.Work[deletePlan]{Start: k.start, Status: k.status, Finish: k.finish, Cancel: k.cancel}),
+		Judge:     k.judge,
+		Unplanned: func(args api.GuestSnapshotArgs) deletePlan { return deletePlan{GuestSnapshotArgs: args} },
+		Result: func(_ context.Context, r *deleteRun) any {
+			return api.GuestSnapshotResult{Guest: r.Plan.Guest, Name: r.Plan.Name}
+		},
+	})
 }
 
 func (k deletion) Plan(ctx context.Context, args api.GuestSnapshotArgs) (command.Plan, error) {
@@ -90,44 +109,44 @@ func (k deletion) Plan(ctx context.Context, args api.GuestSnapshotArgs) (command
 	return command.Plan{Targets: guest.targets(), Record: plan, Backend: true, Notes: notes}, nil
 }
 
-func (k deletion) Start(ctx context.Context, cmd command.Command, plan deletePlan) error {
-	guest, err := k.open(ctx, cmd.Key, plan.Guest)
+func (k deletion) start(ctx context.Context, r *deleteRun) error {
+	guest, err := k.open(ctx, r.Key, r.Plan.Guest)
 	if err != nil {
 		return err
 	}
-	if !plan.existsIn(guest.Tree) {
+	if !r.Plan.existsIn(guest.Tree) {
 		return nil
 	}
-	if err := k.checkDelegate(ctx, guest, chain.Delete, plan.Name); err != nil {
+	if err := k.checkDelegate(ctx, guest, chain.Delete, r.Plan.Name); err != nil {
 		return err
 	}
-	if err := k.checkGuest(guest, plan.Name); err != nil {
+	if err := k.checkGuest(guest, r.Plan.Name); err != nil {
 		return err
 	}
 
 	if guest.Pending == nil {
-		k.followPulls(ctx, guest)
+		k.recordPulls(ctx, guest)
 		k.reclaim(ctx, guest)
-		guest.Pending = &chain.Pending{Op: chain.Delete, Snapshot: plan.Name}
+		guest.Pending = &chain.Pending{Op: chain.Delete, Snapshot: r.Plan.Name}
 	}
-	guest.Pending.Command = cmd.Key
+	guest.Pending.Command = r.Key
 	guest.Pending.Host = k.Host
 	return k.save(ctx, guest)
 }
 
-func (k deletion) Status(ctx context.Context, cmd command.Command, plan deletePlan) (command.Status, error) {
+func (k deletion) status(ctx context.Context, r *deleteRun) (command.Status, error) {
 	// A cancelled command does not wait for its block job, which Finish aborts.
-	dom, running, _ := k.Local().Find(plan.Guest) //nolint:errcheck // Finish reports errors
-	if running && cmd.Cancelled == "" {
+	dom, running, _ := k.Local().Find(r.Plan.Guest) //nolint:errcheck // Finish reports errors
+	if running && r.Cancelled == "" {
 		if progress, copying := k.blockCommitProgress(ctx, dom); copying {
 			return command.Status{Where: command.Running, Progress: progress}, nil
 		}
 	}
 
 	for _, phase := range []string{phaseMerge, phaseZero} {
-		id, running, err := k.currentJob(ctx, cmd.Key, phase)
+		id, running, err := k.currentJob(ctx, r.Key, phase)
 		if running || err != nil {
-			status, _ := deps.JobStatus(ctx, k.Jobs, id)
+			status, _ := kind.JobStatus(ctx, k.Jobs, id)
 			return command.Status{Where: command.Running, Progress: status.Progress}, err
 		}
 	}
@@ -145,57 +164,58 @@ func (k deletion) blockCommitProgress(ctx context.Context, dom *domain.Domain) (
 	return model.Progress{}, false
 }
 
-// Cancel implements deps.Command. Finish aborts a block job, so that this cannot race with the pivot. Zeroing continues,
-// because the guest cannot start until it is complete.
-func (k deletion) Cancel(ctx context.Context, cmd command.Command) error {
-	id, running, err := k.currentJob(ctx, cmd.Key, phaseMerge)
+// cancel stops the job of an offline merge. Finish aborts a block job, so that this cannot race with the pivot. Zeroing
+// continues, because the guest cannot start until it is complete.
+func (k deletion) cancel(ctx context.Context, r *deleteRun) error {
+	id, running, err := k.currentJob(ctx, r.Key, phaseMerge)
 	if !running {
 		return err
 	}
 	return k.Jobs.Stop(ctx, id)
 }
 
-func (k deletion) Finish(ctx context.Context, cmd command.Command, plan deletePlan, status command.Status) (command.Verdict, error) {
-	verdict, err := k.resume(ctx, cmd, plan, status.Began)
+func (k deletion) finish(ctx context.Context, r *deleteRun) error {
+	err := k.resume(ctx, r)
 	if errors.Is(err, errMerging) {
-		return command.Verdict{Outcome: command.NotYet, Reason: err.Error(), Running: true}, nil
+		return kind.Waiting("%v", err)
 	}
-	if err != nil { // keep the holds, which may protect a job
-		return verdict, err
-	}
-	return k.Conclude(ctx, cmd.Key, verdict)
+	return err
 }
 
-// resume continues the deletion if the record has it as pending, and otherwise finds out how it has ended. startErr is the
-// error of Start, if any.
-func (k deletion) resume(ctx context.Context, cmd command.Command, plan deletePlan, startErr error) (command.Verdict, error) {
-	hasHolds := slices.Contains(k.Engine.Holding(), cmd.Key)
-	guest, err := k.reopen(ctx, cmd.Key, plan.Guest, hasHolds)
+// resume continues the deletion if the record has it as pending, and otherwise finds out how it has ended.
+func (k deletion) resume(ctx context.Context, r *deleteRun) error {
+	hasHolds := slices.Contains(k.Engine.Holding(), r.Key)
+	guest, err := k.reopen(ctx, r.Key, r.Plan.Guest, hasHolds)
 	if deps.IsNotFound(err) {
-		return k.withoutRecord(ctx, cmd, plan)
+		return k.withoutRecord(ctx, r)
 	}
-	if api.KindOf(err) == api.KindHeld && !hasHolds && k.elsewhere(ctx, plan.Guest) {
-		return plan.failure(errors.New("the guest was restarted on another host"), "; repeat the command"), nil
+	if api.KindOf(err) == api.KindHeld && !hasHolds && k.elsewhere(ctx, r.Plan.Guest) {
+		r.Note("repeat the command")
+		return r.Plan.failure(errors.New("the guest was restarted on another host"))
 	}
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 
 	switch {
 	case !hasHolds && !guest.stored:
-		return k.withoutRecord(ctx, cmd, plan)
-	case guest.hasPending(cmd.Key):
-		m := &merger{deletion: k, guest: guest, cmd: cmd, plan: plan}
+		return k.withoutRecord(ctx, r)
+	case guest.hasPending(r.Key):
+		m := &merger{deletion: k, guest: guest, cmd: r.Attempt, plan: r.Plan}
 		return m.run(ctx)
-	case plan.existsIn(guest.Tree):
+	case r.Plan.existsIn(guest.Tree):
 		k.catchUp(ctx, guest)
-		return plan.failure(cmp.Or(startErr, errors.New("the command was interrupted; repeat it")), ""), nil
+		return r.Plan.failure(cmp.Or(r.Status.Began, errors.New("the command was interrupted; repeat it")))
 	}
 
 	// The snapshot is gone, but an empty record may remain.
-	tidyPlan := switchPlan{SnapshotCreateArgs: api.SnapshotCreateArgs{Guest: plan.Guest}}
-	_, note, err := switcher(k).settleOwn(ctx, cmd.Key, tidyPlan)
-	return plan.success(note), err
+	tidyPlan := switchPlan{SnapshotCreateArgs: api.SnapshotCreateArgs{Guest: r.Plan.Guest}}
+	_, notes, err := switcher(k).endOwn(ctx, r.Key, tidyPlan)
+	if err != nil {
+		return err
+	}
+	addNotes(r.Attempt, notes)
+	return r.Plan.success()
 }
 
 // reopen reads the guest of a deletion. It locks the record only if the command has holds or is pending there.
@@ -224,46 +244,43 @@ func (k deletion) elsewhere(ctx context.Context, name string) bool {
 }
 
 // withoutRecord judges a deletion whose record was not found. That proves nothing if its VG is unavailable.
-func (k deletion) withoutRecord(ctx context.Context, cmd command.Command, plan deletePlan) (command.Verdict, error) {
-	if plan.Record == "" {
-		return deps.NeverAcknowledged(cmd, api.Advise("virtlvm snapshot list %s", plan.Guest)), nil
+func (k deletion) withoutRecord(ctx context.Context, r *deleteRun) error {
+	if r.Plan.Record == "" {
+		return kind.NeverAcknowledged(r.Command, api.Advise("virtlvm snapshot list %s", r.Plan.Guest))
 	}
 
-	_, err := k.Engine.Lookup(ctx, plan.Record)
+	_, err := k.Engine.Lookup(ctx, r.Plan.Record)
 	if deps.IsNotFound(err) {
-		return plan.success(""), nil
-	}
-	return plan.failure(errors.New("the guest was renamed or replaced"), "; see 'virtlvm snapshot list'"), err
-}
-
-func (k deletion) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	var plan deletePlan
-	if err := deps.DecodePlanOrArgs(cmd, &plan, &plan.GuestSnapshotArgs); err != nil {
-		return command.Verdict{}, err
-	}
-
-	guest, err := k.load(ctx, plan.Guest)
-	if deps.IsNotFound(err) {
-		return k.withoutRecord(ctx, cmd, plan)
+		return r.Plan.success()
 	}
 	if err != nil {
-		return command.Verdict{}, err
+		return err
+	}
+	r.Note("see %s", api.Advise("virtlvm snapshot list"))
+	return r.Plan.failure(errors.New("the guest was renamed or replaced"))
+}
+
+func (k deletion) judge(ctx context.Context, r *deleteRun) error {
+	guest, err := k.load(ctx, r.Plan.Guest)
+	if deps.IsNotFound(err) {
+		return k.withoutRecord(ctx, r)
+	}
+	if err != nil {
+		return err
 	}
 
 	switch {
 	case !guest.stored:
-		return k.withoutRecord(ctx, cmd, plan)
-	case !plan.existsIn(guest.Tree):
-		return plan.success(""), nil
-	case cmd.Disowned && !guest.hasPending(cmd.Key): // without the intent, it has no job
-		return plan.failure(errors.New(cmd.Executor+" has no record of the command"), "; repeat it"), nil
-	case !k.Engine.Off(ctx, cmd.Executor):
-		return deps.NotYet("%s may still be deleting the snapshot; see %s",
-			cmd.Executor, api.Advise("virtlvm snapshot list %s", plan.Guest)), nil
+		return k.withoutRecord(ctx, r)
+	case !r.Plan.existsIn(guest.Tree):
+		return r.Plan.success()
+	case r.Disowned && !guest.hasPending(r.Key): // without the intent, it has no job
+		r.Note("repeat it")
+		return r.Plan.failure(errors.New(r.Executor + " has no record of the command"))
+	case !k.Engine.Off(ctx, r.Executor):
+		return kind.Undecided("%s may still be deleting the snapshot; see %s",
+			r.Executor, api.Advise("virtlvm snapshot list %s", r.Plan.Guest))
 	}
-	return plan.failure(errors.New(cmd.Executor+" failed"), "; repeat the command on any host"), nil
-}
-
-func (deletion) Result(_ context.Context, _ command.Command, plan deletePlan) any {
-	return api.GuestSnapshotResult{Guest: plan.Guest, Name: plan.Name}
+	r.Note("repeat the command on any host")
+	return r.Plan.failure(errors.New(r.Executor + " failed"))
 }

@@ -42,7 +42,7 @@ func (k deletion) checkGuest(guest *subject, name string) error {
 	}
 	if libvirtSnapshots > 0 {
 		return deps.InUse("guest %s also has libvirt snapshots, which a merge would invalidate; "+
-			"remove them first with 'virsh snapshot-delete'", guest.Guest)
+			"remove them first with %s", guest.Guest, api.Advise("virsh snapshot-delete"))
 	}
 
 	if !guest.running {
@@ -64,7 +64,7 @@ func (s *subject) downHost() (host string, found bool) {
 
 // checkSteps refuses a deletion before its first step if a later one would be refused.
 func (k deletion) checkSteps(ctx context.Context, guest *subject, name string) error {
-	k.followPulls(ctx, guest)
+	k.recordPulls(ctx, guest)
 	k.reclaim(ctx, guest)
 
 	merged := guest.Clone()
@@ -147,7 +147,7 @@ func checkImages(top, below storage.Volume, switching bool) error {
 		return deps.Unsupported("%s has internal snapshots, which a merge would lose; delete them first", top.Name())
 	case header.Unrecognised != "" || header.External:
 		feature := cmp.Or(header.Unrecognised, "an external data file")
-		return deps.Unsupported("cannot merge %s, which has %s; check it with 'qemu-img info'", top.Name(), feature)
+		return deps.Unsupported("cannot merge %s, which has %s; check it with %s", top.Name(), feature, api.Advise("qemu-img info"))
 	case header.Size < below.Image.Header.Size:
 		return deps.Unsupported("%s was shrunk after the snapshot, so a merge would expose old data; grow it to %d bytes first",
 			top.Name(), below.Image.Header.Size)
@@ -212,7 +212,7 @@ func (s *subject) unrecordedOverlayRemedy(use api.VolumeUse) string {
 		return fmt.Sprintf("the definition on %s no longer has that disk, so first run %s",
 			s.current.Host, api.Advise("virtlvm guest resolve %s --keep %s", s.Guest, s.current.Host))
 	}
-	return "run " + api.Advise("virtlvm snapshot repair %s", s.Guest) + " first"
+	return fmt.Sprintf("run %s first", api.Advise("virtlvm snapshot repair %s", s.Guest))
 }
 
 // checkDependents refuses a layer that anything but the guest's writable disks uses, or that has an overlay outside the record.

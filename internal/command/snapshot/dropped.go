@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/libvirt/domain"
@@ -24,19 +25,22 @@ func (k base) dropped(ctx context.Context, guest *subject, next *domain.Domain) 
 	return layers
 }
 
-// attributeDropped tags the volumes that the pending revert drops, so that guest.delete accounts for them. It returns a note
+// attributeDropped tags the volumes that the pending revert drops, so that guest.delete accounts for them. It returns notes
 // for the result.
-func (k base) attributeDropped(ctx context.Context, guest *subject) (string, error) {
-	var notes string
+func (k base) attributeDropped(ctx context.Context, guest *subject) ([]string, error) {
+	var notes []string
 	for _, target := range slices.Sorted(maps.Keys(guest.Pending.Dropped)) {
 		note, err := k.tagDropped(ctx, guest, target)
-		if deps.Retryable(ctx, err) {
-			return "", err
+		if kind.IsTransient(ctx, err) {
+			return nil, err
 		}
 		if err != nil { // the revert is past its commit point
-			api.Warn(ctx, api.WarnOther, "", "cannot tag the former disk %s, so 'virtlvm guest delete' will not list it: %v", target, err)
+			api.Warn(ctx, api.WarnOther, "", "cannot tag the former disk %s, so %s will not list it: %v",
+				target, api.Advise("virtlvm guest delete"), err)
 		}
-		notes += note
+		if note != "" {
+			notes = append(notes, note)
+		}
 	}
 	return notes, nil
 }
@@ -59,7 +63,7 @@ func (k base) tagDropped(ctx context.Context, guest *subject, target string) (no
 		fate = ", marked as superseded"
 		tags = guest.leftoverTags()
 	}
-	note = fmt.Sprintf("; %s, which was %s, is kept", volume.Name(), target)
+	note = fmt.Sprintf("%s, which was %s, is kept", volume.Name(), target)
 	if err := k.Engine.Retag(ctx, guest.work, volume, tags, nil); err != nil {
 		return note, err
 	}

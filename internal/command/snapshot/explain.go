@@ -64,7 +64,7 @@ func (k rollback) Explain(ctx context.Context, d *command.Description, plan roll
 func (k reversion) explain(ctx context.Context, d *command.Description, guest *subject, name, keepAs string) error {
 	object := command.GuestObject(guest.Guest, guest.UUID)
 	snap := guest.Find(name)
-	if snap == nil || guest.Pending != nil { // the details follow from how that operation is settled
+	if snap == nil || guest.Pending != nil { // the details follow from how that operation ends
 		d.Change(object, "content", "", fmt.Sprintf("snapshot %q", name)).Detail = "after an interrupted snapshot command is settled"
 		d.Lose(object, "the changes that are in no snapshot")
 		return nil

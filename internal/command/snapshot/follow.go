@@ -49,8 +49,8 @@ func (s *subject) readByOtherDisk(path, top string) bool {
 	return false
 }
 
-// followPivots corrects the active layers from the tags, for a guest whose current definition is not available.
-func (k base) followPivots(ctx context.Context, guest *subject) error {
+// recordPivots corrects the active layers from the tags, for a guest whose current definition is not available.
+func (k base) recordPivots(ctx context.Context, guest *subject) error {
 	for disk, top := range guest.Active {
 		for top != "" { // a disk may have been pivoted several times
 			next, _, err := k.pivotTarget(ctx, guest, top)
@@ -84,9 +84,9 @@ func (k base) discardDeadLeaves(ctx context.Context, guest *subject) error {
 	return nil
 }
 
-// followCommits updates the tree for the layers that manual pivots have made writable again. They contain data that is
+// recordCommits updates the tree for the layers that manual pivots have made writable again. They contain data that is
 // in no snapshot, whether or not their disk is still attached.
-func (k base) followCommits(ctx context.Context, guest *subject) error {
+func (k base) recordCommits(ctx context.Context, guest *subject) error {
 	var thawed []string
 	for path, layer := range guest.Layers {
 		recordedAsFrozen := len(guest.Children(path)) > 0 || guest.Frozen(path)
@@ -149,9 +149,9 @@ func (k deletion) reclaimable(ctx context.Context, guest *subject, layer chain.L
 	return content.Frozen() && !ownedByOther
 }
 
-// followPulls separates the detached disks that 'virsh blockpull' has made independent. No definition shows that any
+// recordPulls separates the detached disks that 'virsh blockpull' has made independent. No definition shows that any
 // more, and a commit would expose the old data wherever the guest has since discarded blocks.
-func (k deletion) followPulls(ctx context.Context, guest *subject) {
+func (k deletion) recordPulls(ctx context.Context, guest *subject) {
 	for path, layer := range guest.Layers {
 		if !guest.Detached(path) || !layer.Generated() || layer.Parent == "" {
 			continue

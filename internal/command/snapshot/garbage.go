@@ -7,21 +7,25 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/activation"
 )
 
-// collect disposes of the garbage and saves the tree. released is a note about the volumes that were kept on purpose. A volume
+// collect disposes of the garbage and saves the tree. released are notes about the volumes that were kept on purpose. A volume
 // that cannot be removed stays listed for the next command, and has a message in remaining.
-func (k base) collect(ctx context.Context, guest *subject) (released string, remaining []string, err error) {
+func (k base) collect(ctx context.Context, guest *subject) (released, remaining []string, err error) {
 	var kept []chain.Layer
 	for _, layer := range guest.Garbage {
 		note, err := k.dispose(ctx, guest, layer)
-		if deps.Retryable(ctx, err) {
-			return "", nil, err
+		if kind.IsTransient(ctx, err) {
+			return nil, nil, err
 		}
-		released += note
+		if note != "" {
+			released = append(released, note)
+		}
 		if err != nil {
 			kept = append(kept, layer)
 			remaining = append(remaining, fmt.Sprintf("the unused layer %s remains: %v; once that is resolved, remove it with %s",
@@ -34,7 +38,7 @@ func (k base) collect(ctx context.Context, guest *subject) (released string, rem
 }
 
 // tidyUp collects the garbage at the end of a command, and warns about what remains.
-func (k base) tidyUp(ctx context.Context, guest *subject) (note string, err error) {
+func (k base) tidyUp(ctx context.Context, guest *subject) (notes []string, err error) {
 	released, remaining, err := k.collect(ctx, guest)
 	api.WarnAll(ctx, api.WarnLeftover, remaining)
 	return released, err
@@ -56,14 +60,14 @@ func (k base) dispose(ctx context.Context, guest *subject, layer chain.Layer) (n
 
 	switch {
 	case !volume.Retired():
-		note = fmt.Sprintf("; %s is kept, because it may have been written since its snapshot", layer.Volume)
+		note = fmt.Sprintf("%s is kept, because it may have been written since its snapshot", layer.Volume)
 		return k.keep(ctx, guest, volume, guest.unattachedTags(), guest.layerTags(), note)
 	case isLowestLayer:
 		return k.releaseDisk(ctx, guest, layer, volume)
 	case !isSnapshotOverlay:
 		// Its backing image changes or disappears, so it is no longer a valid image.
 		obsolete := append(deps.ContentTags(volume), guest.layerTags()...)
-		note = fmt.Sprintf("; %s was not created by virtlvm, so it is kept although it is no longer needed", layer.Volume)
+		note = fmt.Sprintf("%s was not created by virtlvm, so it is kept although it is no longer needed", layer.Volume)
 		return k.keep(ctx, guest, volume, guest.leftoverTags(), obsolete, note)
 	}
 
@@ -112,13 +116,13 @@ func (k base) releaseDisk(ctx context.Context, guest *subject, layer chain.Layer
 	var tags []string
 	switch {
 	case newer != "":
-		note = fmt.Sprintf("; %s is kept, but its newer data is in %s", layer.Volume, newer)
+		note = fmt.Sprintf("%s is kept, but its newer data is in %s", layer.Volume, newer)
 		tags = guest.leftoverTags()
 	case volume.HasTag(model.TagModified) && volume.Frozen(): // it was the guest's disk again, until virsh added an overlay
-		note = fmt.Sprintf("; %s is kept, but is outdated", layer.Volume)
+		note = fmt.Sprintf("%s is kept, but is outdated", layer.Volume)
 		tags = guest.leftoverTags()
 	default:
-		note = fmt.Sprintf("; %s is kept as an unattached volume", layer.Volume)
+		note = fmt.Sprintf("%s is kept as an unattached volume", layer.Volume)
 		tags = guest.unattachedTags()
 	}
 	return k.keep(ctx, guest, volume, tags, guest.layerTags(), note)
@@ -172,4 +176,29 @@ func (k base) describeLayer(ctx context.Context, guest *subject, volume model.Vo
 		return k.Engine.Describe(judge.Planning(ctx), volume, format)
 	}
 	return k.Engine.Describe(judge.Locking(ctx, guest.work), volume, format)
+}
+
+// dropLayer removes a snapshot layer that nothing depends on, subject to zero_on_delete. The command keeps its
+// other holds.
+func (k base) dropLayer(ctx context.Context, work activation.Work, volume model.Volume) error {
+	if k.ZeroFirst(ctx, volume.VG) {
+		if err := k.zeroLayer(ctx, work, volume); err != nil {
+			return err
+		}
+	}
+	return k.Engine.RemoveOwned(ctx, work, volume)
+}
+
+// zeroLayer erases a volume, provided that it is still tagged as a guest's, and that only the command holds it.
+func (k base) zeroLayer(ctx context.Context, work activation.Work, volume model.Volume) error {
+	held, err := deps.AcquirePlanned(ctx, k.Engine, work, volume.Name(), volume.ID, model.RoleMirror)
+	if err != nil {
+		return err
+	}
+
+	_, owned := held.OwningGuest()
+	if !owned || len(k.Engine.HoldsOf(volume.ID)) > 1 {
+		return deps.InUse("%s is in use and was not erased", volume.Name())
+	}
+	return k.Zeroer().ZeroRange(ctx, held, 0)
 }

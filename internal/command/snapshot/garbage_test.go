@@ -73,10 +73,10 @@ func TestDroppedDiskIsReportedAsItIsTagged(t *testing.T) {
 
 	note, err := base{deps.Deps{Engine: engine}}.tagDropped(t.Context(), guest, "vdb")
 	require.NoError(t, err)
-	assert.Equal(t, "; vg/data, which was vdb, is kept as an unattached volume", note)
+	assert.Equal(t, "vg/data, which was vdb, is kept as an unattached volume", note)
 
 	engine.retagErr = errRetag
 	note, err = base{deps.Deps{Engine: engine}}.tagDropped(t.Context(), guest, "vdb")
 	require.ErrorIs(t, err, errRetag)
-	assert.Equal(t, "; vg/data, which was vdb, is kept", note)
+	assert.Equal(t, "vg/data, which was vdb, is kept", note)
 }

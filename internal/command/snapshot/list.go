@@ -48,20 +48,28 @@ func (k base) listAll(ctx context.Context) ([]api.GuestSnapshot, error) {
 			continue
 		}
 		seen[uuid] = true
-		guest := &subject{}
-		guest.dom, _ = k.Local().Definition("", uuid) //nolint:errcheck // the record has a name too
-		stored, err := k.Records().Read(ctx, uuid, v.VG)
-		if err == nil {
-			err = guest.adopt(stored)
+		listed, err := k.listRecord(ctx, uuid, v.VG)
+		if err != nil && !errors.Is(err, record.ErrNone) {
+			listed = []api.GuestSnapshot{{Guest: uuid, Disks: []api.SnapshotDisk{}, Problem: api.OneLine(err.Error())}}
 		}
-		if err == nil {
-			all = append(all, k.listOf(ctx, guest)...)
-		} else if !errors.Is(err, record.ErrNone) {
-			all = append(all, api.GuestSnapshot{Guest: uuid, Disks: []api.SnapshotDisk{}, Problem: api.OneLine(err.Error())})
-		}
+		all = append(all, listed...)
 	}
 	slices.SortStableFunc(all, func(a, b api.GuestSnapshot) int { return cmp.Compare(a.Guest, b.Guest) })
 	return all, nil
+}
+
+// listRecord describes the snapshots in the record of the guest with a UUID.
+func (k base) listRecord(ctx context.Context, uuid, vg string) ([]api.GuestSnapshot, error) {
+	stored, err := k.Records().Read(ctx, uuid, vg)
+	if err != nil {
+		return nil, err
+	}
+	guest := &subject{}
+	guest.dom, _ = k.Local().Definition("", uuid) //nolint:errcheck // the record has a name too
+	if err := guest.adopt(stored); err != nil {
+		return nil, err
+	}
+	return k.listOf(ctx, guest), nil
 }
 
 // listOf includes a snapshot that is being created.

@@ -82,11 +82,11 @@ func (m *merger) collectEarly(ctx context.Context) error {
 	}
 
 	released, _, err := m.collect(ctx, m.guest)
-	m.note(released)
+	m.note(released...)
 	if err != nil {
 		return err
 	}
-	if released == "" {
+	if len(released) == 0 {
 		return nil
 	}
 	return m.store(ctx) // the note must survive until the result
@@ -111,7 +111,7 @@ func (m *merger) promote(ctx context.Context) error {
 	}
 	if m.guest.Writable(m.Base.Path) {
 		remove = append(remove, model.FrozenTags()...)
-		m.note(fmt.Sprintf("; %s replaces %s", m.Base.Volume, m.Top.Volume))
+		m.note(fmt.Sprintf("%s replaces %s", m.Base.Volume, m.Top.Volume))
 		if err := m.redefine(ctx, m.guest, m.guest.Tree); err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/libvirt/domain"
@@ -134,7 +135,8 @@ func (k deletion) depthOf(disk domain.Disk, layer chain.Layer) int {
 // reobserve returns the live disk after libvirt has processed all earlier requests, even those that timed out.
 func (m *merger) reobserve(ctx context.Context) (liveDisk, error) {
 	previous, _ := m.liveDisk()
-	if _, err := m.Virt.BlockJob(ctx, m.guest.UUID, previous.Target); deps.Retryable(ctx, err) {
+	_, err := m.Virt.BlockJob(ctx, m.guest.UUID, previous.Target)
+	if kind.IsTransient(ctx, err) {
 		return liveDisk{}, err
 	}
 
@@ -204,7 +206,7 @@ func (m *merger) startLive(ctx context.Context, disk liveDisk) error {
 		return err
 	}
 	if err := m.Virt.BlockCommit(ctx, m.guest.UUID, disk.Target, disk.topDepth); err != nil {
-		if !deps.Retryable(ctx, err) && m.neverStarted(ctx, disk.topDepth) {
+		if !kind.IsTransient(ctx, err) && m.neverStarted(ctx, disk.topDepth) {
 			m.guest.Find(m.plan.Name).Damage = previousDamage
 		}
 		return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
 )
@@ -29,7 +30,7 @@ type mergeState struct {
 	Paused bool `json:"paused,omitempty"`
 	// Applied is set once the tree no longer has the top layer.
 	Applied bool `json:"applied,omitempty"`
-	// Notes collects what the result says about all steps.
+	// Notes collects what the result says about all steps; see storedNote.
 	Notes []string `json:"notes,omitempty"`
 }
 
@@ -73,7 +74,7 @@ func (m *merger) restore() error {
 	if len(doc) == 0 {
 		return nil
 	}
-	return deps.DecodeArgs(doc, &m.mergeState)
+	return kind.DecodeArgs(doc, &m.mergeState) // strictly, because a newer release may have stored more
 }
 
 // store writes the state and the tree to the record. Any failure is retryable, so that the next call of Finish continues

@@ -4,11 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
 )
@@ -33,12 +32,12 @@ import (
 //
 // After a crash: the guest has all its data, in the top layer before the commit point and in the base after it. When the
 // daemon returns, Finish continues from the record. If the host stays down, a repeated deletion on any host takes over the
-// intent, or Recover settles the current step before the guest's next start.
+// intent, or Recover completes or undoes the current step before the guest's next start.
 type merger struct {
 	deletion
 	mergeState
 	guest *subject
-	cmd   command.Command
+	cmd   *kind.Attempt
 	plan  deletePlan
 }
 
@@ -46,17 +45,19 @@ type merger struct {
 var errMerging = deps.Undetermined("the merge is in progress")
 
 // run advances the deletion as far as it can without waiting. It returns errMerging while a job is running.
-func (m *merger) run(ctx context.Context) (command.Verdict, error) {
+func (m *merger) run(ctx context.Context) error {
 	if err := m.restore(); err != nil {
-		return m.plan.failure(err, "; if a newer release began the deletion, upgrade virtlvm on this host"), nil
+		m.cmd.Note("if a newer release began the deletion, upgrade virtlvm on this host")
+		return m.plan.failure(err)
 	}
 	if err := m.checkHolds(ctx); err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 
+	m.cmd.Committed() // the steps themselves heed a cancellation, at the points where the layers are consistent
 	err := m.advance(ctx)
-	if deps.Retryable(ctx, err) {
-		return command.Verdict{}, err
+	if m.cmd.Retries(ctx, err) {
+		return err
 	}
 	if err != nil {
 		return m.abandon(ctx, err)
@@ -65,17 +66,21 @@ func (m *merger) run(ctx context.Context) (command.Verdict, error) {
 	m.guest.Forget(m.plan.Name)
 	m.guest.Pending = nil
 	if err := m.disown(ctx); err != nil {
-		return command.Verdict{}, err
+		return err
 	}
-	note, err := m.tidyUp(ctx, m.guest)
-	return m.plan.success(strings.Join(m.Notes, "") + note), err
+	notes, err := m.tidyUp(ctx, m.guest)
+	if err != nil {
+		return err
+	}
+	addNotes(m.cmd, notes)
+	return m.plan.successWith(m.Notes)
 }
 
 // checkHolds discards the current attempt if others may have had access to the layers. If the guest has started or
 // stopped, it releases the holds, because only those of a stopped guest prevent its start.
 func (m *merger) checkHolds(ctx context.Context) error {
 	if m.guestStartedOrStopped() {
-		if _, err := deps.ReleaseHolds(ctx, m.Engine, m.cmd.Key); err != nil {
+		if err := m.releaseHolds(ctx, m.cmd.Key); err != nil {
 			return err
 		}
 		return errMerging
@@ -222,8 +227,9 @@ func (m *merger) commit(ctx context.Context) error {
 	return m.commitOffline(ctx)
 }
 
-// note adds a text to the result, once.
-func (m *merger) note(text string) {
+// note adds clauses to the result, once.
+func (m *merger) note(clauses ...string) {
+	text := storedNote(clauses...)
 	if !slices.Contains(m.Notes, text) {
 		m.Notes = append(m.Notes, text)
 	}
@@ -241,7 +247,7 @@ func (m *merger) disown(ctx context.Context) error {
 		}
 
 		if overlays := m.guest.Children(path); len(overlays) > 1 {
-			m.note(fmt.Sprintf("; %s remains the backing image of %s and %s; %s makes one independent",
+			m.note(fmt.Sprintf("%s remains the backing image of %s and %s; %s makes one independent",
 				layer.Volume, overlays[0].Volume, overlays[1].Volume, api.Advise("virtlvm volume flatten %s", overlays[0].Volume)))
 		}
 		if err := m.retag(ctx, layer, nil, []string{model.TagLayer + m.guest.UUID, model.TagModified}); err != nil {
@@ -252,22 +258,30 @@ func (m *merger) disown(ctx context.Context) error {
 }
 
 // abandon ends a failed deletion. If the tree still describes the layers, other commands are admitted again.
-func (m *merger) abandon(ctx context.Context, why error) (command.Verdict, error) {
+func (m *merger) abandon(ctx context.Context, why error) error {
 	if m.stage() == stepCommitting {
 		if err := m.stopJobs(ctx); err != nil {
-			return command.Verdict{}, err
+			return err
 		}
 	}
 
 	mustStayPending := m.Binding || m.zeroing()
 	if mustStayPending {
-		return m.plan.failure(why, "; no data was lost, but the guest may not start until you repeat the command"), m.store(ctx)
+		if err := m.store(ctx); err != nil {
+			return err
+		}
+		m.cmd.Note("no data was lost, but the guest may not start until you repeat the command")
+		return m.plan.failure(why)
 	}
 
-	note := "; the snapshot is intact"
-	if m.guest.Find(m.plan.Name).Damage != "" {
-		note = "; the guest's data is intact, but it can no longer be reverted to this snapshot: repeat the command"
-	}
 	m.guest.Pending = nil
-	return m.plan.failure(why, note), m.save(ctx, m.guest)
+	if err := m.save(ctx, m.guest); err != nil {
+		return err
+	}
+	if m.guest.Find(m.plan.Name).Damage == "" {
+		m.cmd.Note("the snapshot is intact")
+	} else {
+		m.cmd.Note("the guest's data is intact, but it can no longer be reverted to this snapshot: repeat the command")
+	}
+	return m.plan.failure(why)
 }

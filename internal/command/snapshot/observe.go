@@ -23,11 +23,11 @@ func (k base) observe(ctx context.Context, guest *subject) error {
 		return err
 	}
 	if !guest.hasCurrentDefinition() {
-		if err := k.followPivots(ctx, guest); err != nil {
+		if err := k.recordPivots(ctx, guest); err != nil {
 			return err
 		}
 	}
-	return k.followCommits(ctx, guest)
+	return k.recordCommits(ctx, guest)
 }
 
 // observeChains records the chains that the guest actually has. Disks that are in no snapshot stay out of the tree. If the

@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/definition"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/qemuimg"
@@ -64,10 +65,10 @@ func (k base) switchStopped(ctx context.Context, guest *subject) error {
 	return nil
 }
 
-// abort has settle undo the pending operation, provided that a step has certainly failed. It returns the failure of that
+// abort has completeOrUndo undo the pending operation, provided that a step has certainly failed. It returns the failure of that
 // step, or the error of saving the record.
 func (k base) abort(ctx context.Context, guest *subject, failure error) error {
-	if deps.OutcomeUnknown(ctx, failure) {
+	if kind.IsOutcomeOpen(ctx, failure) {
 		return failure
 	}
 

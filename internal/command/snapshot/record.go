@@ -45,7 +45,7 @@ func (k base) loadUndefined(ctx context.Context, name string) (*subject, error) 
 	stored, err := k.Records().Find(ctx, name)
 	if errors.Is(err, record.ErrNone) {
 		return nil, api.Errorf(api.KindNotFound,
-			"guest %s is not defined on %s and has no snapshots; check the name with 'virtlvm list'", name, k.Host)
+			"guest %s is not defined on %s and has no snapshots; check the name with %s", name, k.Host, api.Advise("virtlvm list"))
 	}
 	if err != nil {
 		return nil, err

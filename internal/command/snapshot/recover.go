@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/engine/activation"
@@ -19,15 +20,15 @@ import (
 //
 // Steps:
 //  1. Lock the record. Stop if no operation is pending, or if the guest runs.
-//  2. Settle a create or revert. That is all for those.
-//  3. For a deletion, settle its current step: complete a commit whose base the guest may have written, and undo any other.
+//  2. Complete or undo a create or revert. That is all for those.
+//  3. For a deletion, end its current step: complete a commit whose base the guest may have written, and undo any other.
 //  4. Store the deletion without a current step.
 //  5. If no step is left and no garbage must be zeroed, finish the deletion. Otherwise remove its intent, and warn that the
 //     snapshot still exists.
 //
 // Commit point: none of its own. The commit point of the interrupted operation decides between completing and undoing it.
 //
-// After a crash: the intent stays in the record until the guest's disks are settled, and each step does only what is missing.
+// After a crash: the intent stays in the record until the guest's disks are consistent, and each step does only what is missing.
 // The next start of the guest, on any host, repeats the recovery.
 func Recover(ctx context.Context, d deps.Deps, work activation.Work, _ *record.Intent) error {
 	k := base{d}
@@ -48,14 +49,14 @@ func Recover(ctx context.Context, d deps.Deps, work activation.Work, _ *record.I
 	}
 
 	if guest.Pending.Op != chain.Delete {
-		_, err := k.settle(ctx, guest)
+		_, err := k.completeOrUndo(ctx, guest)
 		return err
 	}
 
 	m := &merger{
 		deletion: deletion{k},
 		guest:    guest,
-		cmd:      command.Command{Key: work.Key},
+		cmd:      &kind.Attempt{Command: command.Command{Key: work.Key}},
 		plan:     deletePlan{GuestSnapshotArgs: api.GuestSnapshotArgs{Guest: guest.Guest, Name: guest.Pending.Snapshot}},
 	}
 	if err := m.restore(); err != nil {
@@ -64,10 +65,10 @@ func Recover(ctx context.Context, d deps.Deps, work activation.Work, _ *record.I
 	return m.recoverDeletion(ctx)
 }
 
-// recoverDeletion settles the current step, and ends the deletion.
+// recoverDeletion ends the current step, and then the deletion.
 func (m *merger) recoverDeletion(ctx context.Context) error {
 	if m.Commits() {
-		if err := m.settleStep(ctx); err != nil {
+		if err := m.endStep(ctx); err != nil {
 			return err
 		}
 	}
@@ -80,8 +81,11 @@ func (m *merger) recoverDeletion(ctx context.Context) error {
 	mustErase := slices.ContainsFunc(m.guest.Garbage, func(layer chain.Layer) bool { return m.ZeroFirst(ctx, deps.VGOf(layer.Volume)) })
 	hasSteps := len(m.guest.Deletion(m.plan.Name)) > 0
 	if !hasSteps && !mustErase {
-		_, err := m.run(ctx)
-		return err
+		ended := m.run(ctx)
+		if kind.OutcomeOf(ended) == command.NotYet {
+			return ended
+		}
+		return nil // the start is not concerned with the result of the deletion
 	}
 
 	api.Warn(ctx, api.WarnRecovered, "", "snapshot %q of guest %s still exists; repeat %s",
@@ -90,8 +94,8 @@ func (m *merger) recoverDeletion(ctx context.Context) error {
 	return m.save(ctx, m.guest)
 }
 
-// settleStep completes a commit whose base the guest may have written, and undoes any other.
-func (m *merger) settleStep(ctx context.Context) error {
+// endStep completes a commit whose base the guest may have written, and undoes any other.
+func (m *merger) endStep(ctx context.Context) error {
 	if m.stage() == stepApplied {
 		return m.promote(ctx)
 	}
@@ -104,14 +108,14 @@ func (m *merger) settleStep(ctx context.Context) error {
 	}
 
 	if m.guest.Writable(m.Top.Path) {
-		return m.settleTopImage(ctx)
+		return m.endTopImageCommit(ctx)
 	}
 	return m.undoRelink(ctx)
 }
 
-// settleTopImage settles the commit of a disk's top image, which the deletion may have tagged as superseded. It completes
+// endTopImageCommit ends the commit of a disk's top image, which the deletion may have tagged as superseded. It completes
 // the step if a definition shows a pivot, and otherwise removes that tag.
-func (m *merger) settleTopImage(ctx context.Context) error {
+func (m *merger) endTopImageCommit(ctx context.Context) error {
 	top, err := m.requireVolume(ctx, m.Top)
 	if err != nil {
 		return err
@@ -130,7 +134,7 @@ func (m *merger) settleTopImage(ctx context.Context) error {
 	}
 
 	// Wait for the answer of the host that has pivoted, unless it is off.
-	if deps.Retryable(ctx, lookupErr) && !m.Engine.Off(ctx, m.PivotHost) {
+	if kind.IsTransient(ctx, lookupErr) && !m.Engine.Off(ctx, m.PivotHost) {
 		return lookupErr
 	}
 	// Without evidence, the guest has remained paused.
@@ -188,7 +192,7 @@ func (m *merger) undoRelink(ctx context.Context) error {
 	return m.redefine(ctx, m.guest, m.guest.Tree)
 }
 
-// catchUp corrects this host's definition of an unregistered guest after another host has settled its command.
+// catchUp corrects this host's definition of an unregistered guest after another host has completed or undone its command.
 func (k base) catchUp(ctx context.Context, guest *subject) {
 	if guest.running || k.Registered(guest.UUID) {
 		return

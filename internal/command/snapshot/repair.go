@@ -8,13 +8,14 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 )
 
 // repair is snapshot.repair. It brings the definitions of a guest in line with its layers.
 //
 // Steps:
-//  1. Lock the record, and settle an interrupted create or revert. Refuse a guest with an unfinished deletion.
+//  1. Lock the record, and complete or undo an interrupted create or revert. Refuse a guest with an unfinished deletion.
 //  2. Point the definitions on all hosts at the current layers. If this host has no definition, first give it that of the
 //     current snapshot.
 //  3. Dispose of the garbage, even if step 2 has failed, and store the tree.
@@ -25,8 +26,21 @@ import (
 // returns, and so does another repair on any host.
 type repair struct{ switcher }
 
-func (k repair) Place(ctx context.Context, args api.SnapshotRepairArgs) (string, error) {
-	return k.place(ctx, args.Guest)
+func (k repair) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.SnapshotRepairArgs, switchPlan]{
+		Place: func(ctx context.Context, args api.SnapshotRepairArgs) (string, error) {
+			return k.HostOf(ctx, args.Guest)
+		},
+		Plan:    k.Plan,
+		Explain: k.Explain,
+		Action:  func(plan switchPlan) string { return "repair guest " + plan.Guest },
+		Work:    kind.Stepwise(k.finish), // it can be repeated at any time
+		Judge:   k.judge,
+		Unplanned: func(args api.SnapshotRepairArgs) switchPlan {
+			return switchPlan{SnapshotCreateArgs: api.SnapshotCreateArgs{Guest: args.Guest}}
+		},
+		Result: switchResult,
+	})
 }
 
 func (k repair) Plan(ctx context.Context, args api.SnapshotRepairArgs) (command.Plan, error) {
@@ -41,39 +55,32 @@ func (k repair) Plan(ctx context.Context, args api.SnapshotRepairArgs) (command.
 	return k.accept(guest, switchPlan{})
 }
 
-// Start implements deps.Command. Finish does the work, which can be repeated at any time.
-func (repair) Start(context.Context, command.Command, switchPlan) error { return nil }
-
-func (k repair) Finish(ctx context.Context, cmd command.Command, plan switchPlan, _ command.Status) (command.Verdict, error) {
-	note, err := k.run(ctx, cmd.Key, plan)
-	if deps.Retryable(ctx, err) {
-		return command.Verdict{}, err
-	}
+func (k repair) finish(ctx context.Context, r *switchRun) error {
+	r.Committed() // each step only completes what is missing, which a cancellation must not leave half done
+	notes, err := k.run(ctx, r.Key, r.Plan)
 	if err != nil {
-		return k.Conclude(ctx, cmd.Key, deps.NotDone("cannot repair guest %s: %v", plan.Guest, err))
+		return r.Fail(ctx, err)
 	}
-
-	verdict := deps.Done("the definitions of guest %s refer to its current layers", plan.Guest)
-	verdict.Reason += note
-	return k.Conclude(ctx, cmd.Key, verdict)
+	addNotes(r.Attempt, notes)
+	return kind.Done("the definitions of guest %s refer to its current layers", r.Plan.Guest)
 }
 
-// run performs the steps of a repair, and returns a note for the result.
-func (k repair) run(ctx context.Context, key string, plan switchPlan) (string, error) {
+// run performs the steps of a repair, and returns notes for the result.
+func (k repair) run(ctx context.Context, key string, plan switchPlan) ([]string, error) {
 	guest, done, err := k.openPlanned(ctx, key, plan)
 	if err != nil || done {
-		return "", err
+		return nil, err
 	}
 
 	publishErr := k.publish(ctx, guest)
 	if k.isGone(guest) { // its last restore cannot be undone, and must not keep the record alive
 		delete(guest.record.Sections, model.SectionPrevious.Name)
 	}
-	note, tidyErr := k.tidyUp(ctx, guest)
+	notes, tidyErr := k.tidyUp(ctx, guest)
 	if publishErr != nil {
-		return "", publishErr
+		return nil, publishErr
 	}
-	return note, tidyErr
+	return notes, tidyErr
 }
 
 // isGone reports whether nothing but its record is left of a guest, as after virsh undefine.

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/engine/activation"
@@ -29,7 +30,7 @@ import (
 //  4. Tag the layers to discard as superseded.
 //  5. Replace the definition and the state files on this host. If that changes a MAC address, adapt the cloud-init seed. After a
 //     crash in between, 'guest show' lists an address without an interface.
-//  6. Settle: replace them on all hosts, tag the volumes that the guest loses although they are in no snapshot, and store
+//  6. Replace them on all hosts, tag the volumes that the guest loses although they are in no snapshot, and store
 //     the tree without the intent, and with the discarded layers as garbage.
 //  7. Dispose of the garbage.
 //
@@ -37,14 +38,27 @@ import (
 // layer to discard, it is Pending.Ready. If step 4 or 5 fails for certain, abort withdraws Pending.Ready, and the operation
 // is undone unless the definition has an overlay.
 //
-// After a crash: before the commit point, the guest has all its changes, and settle removes the overlays. After it, settle
-// repeats steps 4, 6 and 7. Finish calls settle when the daemon returns. If the host stays down, Recover does before the
+// After a crash: before the commit point, the guest has all its changes, and completeOrUndo removes the overlays. After it, that
+// function repeats steps 4, 6 and 7. Finish calls it when the daemon returns. If the host stays down, Recover does before the
 // guest's next start, and so does the next snapshot command on any host. Garbage stays in the record until a later snapshot
 // command has disposed of it.
 type reversion struct{ switcher }
 
-func (k reversion) Place(ctx context.Context, args api.GuestSnapshotArgs) (string, error) {
-	return k.place(ctx, args.Guest)
+func (k reversion) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.GuestSnapshotArgs, switchPlan]{
+		Brief: true,
+		Place: func(ctx context.Context, args api.GuestSnapshotArgs) (string, error) {
+			return k.HostOf(ctx, args.Guest)
+		},
+		Plan:    k.Plan,
+		Explain: k.Explain,
+		Work:    switchWork(k.start, k.finish),
+		Judge:   k.judge,
+		Unplanned: func(args api.GuestSnapshotArgs) switchPlan {
+			return switchPlan{SnapshotCreateArgs: api.SnapshotCreateArgs{Guest: args.Guest, Name: args.Name}, Op: chain.Revert}
+		},
+		Result: switchResult,
+	})
 }
 
 func (k reversion) Plan(ctx context.Context, args api.GuestSnapshotArgs) (command.Plan, error) {
@@ -59,17 +73,17 @@ func (k reversion) Plan(ctx context.Context, args api.GuestSnapshotArgs) (comman
 	}
 	plan.Subjects = guest.revertSubjects(plan.Name)
 	snap := &chain.Snapshot{Name: plan.Name}
-	if guest.Pending == nil { // otherwise Start checks the settled state
+	if guest.Pending == nil { // otherwise Start checks the state in which that operation ends
 		snap, err = k.check(ctx, guest, plan.Name)
 		if err != nil {
 			return command.Plan{}, err
 		}
 	}
 	if excluded := k.excluded(guest); len(excluded) > 0 {
-		plan.Note = "; not reverted because of snapshot='no': " + strings.Join(excluded, ", ")
+		plan.Note = storedNote("not reverted because of snapshot='no': " + strings.Join(excluded, ", "))
 	}
-	if guest.Pending == nil {
-		plan.Note += k.delegatedNote(guest, snap)
+	if guest.Pending == nil && guest.byDelegate {
+		plan.Note += storedNote(k.delegatedNote(guest, snap))
 	}
 
 	accepted, err := k.accept(guest, plan)
@@ -129,7 +143,7 @@ func (k reversion) check(ctx context.Context, guest *subject, name string) (*cha
 	}
 	if len(k.revertedDisks(guest, snap)) == 0 && snap.Damage == "" {
 		return nil, deps.BadRequest("all disks of snapshot %q of guest %s are now marked snapshot='no'; "+
-			"remove that attribute with 'virsh edit' to revert them", name, guest.Guest)
+			"remove that attribute with %s to revert them", name, guest.Guest, api.Advise("virsh edit"))
 	}
 
 	damage, err := deps.SnapshotDamage(ctx, k.Engine, guest.Tree, snap)
@@ -157,23 +171,23 @@ func (k reversion) checkDepths(ctx context.Context, guest *subject, snap *chain.
 	return nil
 }
 
-func (k reversion) Start(ctx context.Context, cmd command.Command, plan switchPlan) error {
-	guest, done, err := k.openPlanned(ctx, cmd.Key, plan)
+func (k reversion) start(ctx context.Context, r *switchRun) error {
+	guest, done, err := k.openPlanned(ctx, r.Key, r.Plan)
 	if err != nil || done {
 		return err
 	}
-	if err := k.checkDelegate(ctx, guest, chain.Revert, plan.Name); err != nil {
+	if err := k.checkDelegate(ctx, guest, chain.Revert, r.Plan.Name); err != nil {
 		return err
 	}
-	if err := plan.Subjects.checkSnapshot(guest, plan.Name); err != nil {
+	if err := r.Plan.Subjects.checkSnapshot(guest, r.Plan.Name); err != nil {
 		return err
 	}
-	if cmd.Confirmed {
-		if err := plan.Subjects.checkChanges(guest, plan.Name); err != nil {
+	if r.Confirmed {
+		if err := r.Plan.Subjects.checkChanges(guest, r.Plan.Name); err != nil {
 			return err
 		}
 	}
-	snap, err := k.check(ctx, guest, plan.Name)
+	snap, err := k.check(ctx, guest, r.Plan.Name)
 	if err != nil {
 		return err
 	}
@@ -194,7 +208,7 @@ func (k reversion) Start(ctx context.Context, cmd command.Command, plan switchPl
 	if err := k.switchStopped(ctx, guest); err != nil {
 		return err
 	}
-	err = k.followInterfaces(ctx, guest, pending.New.Definition, macs)
+	err = k.updateSeed(ctx, guest, pending.New.Definition, macs)
 	tolerate.Warn(ctx, "give the addresses in the cloud-init seed to the reverted interfaces", err)
 	return nil
 }

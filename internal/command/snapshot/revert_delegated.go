@@ -130,9 +130,6 @@ func (k base) virtualSize(ctx context.Context, layer chain.Layer) (int64, error)
 
 // delegatedNote says for the result what the revert of a delegate leaves as it is.
 func (k base) delegatedNote(guest *subject, snap *chain.Snapshot) string {
-	if !guest.byDelegate {
-		return ""
-	}
 	restored := k.revertedDisks(guest, snap)
 	excluded := k.excluded(guest)
 	var kept []string
@@ -142,7 +139,7 @@ func (k base) delegatedNote(guest *subject, snap *chain.Snapshot) string {
 		}
 	}
 	if len(kept) == 0 {
-		return "; it keeps its present settings and devices"
+		return "it keeps its present settings and devices"
 	}
-	return "; it keeps its present settings and devices, and the data of " + strings.Join(kept, ", ")
+	return "it keeps its present settings and devices, and the data of " + strings.Join(kept, ", ")
 }

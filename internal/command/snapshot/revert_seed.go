@@ -36,8 +36,8 @@ func (k reversion) replacedMACs(guest *subject, reverted string) (map[string]str
 	return replaced, nil
 }
 
-// followInterfaces keeps the addresses in the cloud-init seed, which no snapshot contains, with the interfaces of a reverted guest.
-func (k reversion) followInterfaces(ctx context.Context, guest *subject, reverted string, replaced map[string]string) error {
+// updateSeed keeps the addresses in the cloud-init seed, which no snapshot contains, with the interfaces of a reverted guest.
+func (k reversion) updateSeed(ctx context.Context, guest *subject, reverted string, replaced map[string]string) error {
 	if len(replaced) == 0 {
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/sequence"
 	"virtlvm/internal/disk/chain"
@@ -26,9 +27,7 @@ import (
 //
 // After a crash: each step has its own recovery. A restarted daemon continues. After a restart of the host no further step
 // begins, so the guest can remain shut off.
-type rollback struct {
-	sequence.Of[rollbackPlan]
-}
+type rollback struct{ sequence.Runner }
 
 // rollbackPlan is the stored plan. Its Name is never empty.
 type rollbackPlan struct {
@@ -40,8 +39,20 @@ type rollbackPlan struct {
 	subject *subject // as planned; not stored
 }
 
-func (k rollback) Place(ctx context.Context, args api.RollbackArgs) (string, error) {
-	return k.HostOf(ctx, args.Guest)
+type rollbackRun = kind.Run[rollbackPlan]
+
+func (k rollback) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.RollbackArgs, rollbackPlan]{
+		Place:     func(ctx context.Context, args api.RollbackArgs) (string, error) { return k.HostOf(ctx, args.Guest) },
+		Plan:      k.Plan,
+		Explain:   k.Explain,
+		Work:      kind.Always(sequence.Work(k.Runner, k.finish)),
+		Judge:     k.judge,
+		Unplanned: func(args api.RollbackArgs) rollbackPlan { return rollbackPlan{RollbackArgs: args} },
+		Result: func(_ context.Context, r *rollbackRun) any {
+			return api.GuestSnapshotResult{Guest: r.Plan.Guest, Name: r.Plan.Name}
+		},
+	})
 }
 
 func (k rollback) Plan(ctx context.Context, args api.RollbackArgs) (command.Plan, error) {
@@ -128,42 +139,46 @@ func (p rollbackPlan) requests(host string) (all []api.CommandRequest) {
 	return append(all, command.NewRequest(api.KindSnapshotRevert, host, api.GuestSnapshotArgs{Guest: p.Guest, Name: p.Name}))
 }
 
-func (k rollback) Finish(ctx context.Context, cmd command.Command, plan rollbackPlan, _ command.Status) (command.Verdict, error) {
-	steps, last, err := k.Steps(ctx, cmd)
+func (k rollback) finish(ctx context.Context, r *rollbackRun) error {
+	steps, last, err := k.Steps(ctx, r.Command)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 	if last.Kind == api.KindGuestStart {
-		return plan.verdict(steps, k.Halted(cmd)), nil
+		return r.Plan.outcome(steps, k.Halted(r.Command))
 	}
 
-	requests := plan.requests(k.Host)
-	obstacle := k.Halted(cmd)
+	requests := r.Plan.requests(k.Host)
+	obstacle := k.Halted(r.Command)
 	mayContinue := len(steps) == 0 || last.Status == command.ChildDone
 	if obstacle == "" && mayContinue && len(steps) < len(requests) {
-		err := k.submitStep(ctx, cmd, steps, plan, requests[len(steps)])
+		err := k.submitStep(ctx, r.Command, steps, r.Plan, requests[len(steps)])
 		if err == nil {
-			return sequence.Submitted(), nil
+			return sequence.StepRuns()
 		}
 		obstacle = err.Error()
 	}
 	if ctx.Err() != nil {
-		return command.Verdict{}, ctx.Err()
+		return ctx.Err()
 	}
 
 	wasStopped := hasSucceeded(steps, api.KindGuestStop)
 	isReverted := hasSucceeded(steps, api.KindSnapshotRevert)
-	needsStart := plan.Start && (wasStopped || isReverted)
-	if !needsStart || cmd.Rebooted {
-		return plan.verdict(steps, obstacle), nil
+	needsStart := r.Plan.Start && (wasStopped || isReverted)
+	if !needsStart || r.Rebooted {
+		return r.Plan.outcome(steps, obstacle)
 	}
-	if obstacle != "" { // the verdict after the start cannot repeat a refusal
+	if obstacle != "" { // the result after the start cannot repeat a refusal
 		api.Warn(ctx, api.WarnOther, "", "%s", obstacle)
 	}
-	if err := k.start(ctx, cmd, steps, plan); err != nil {
-		return plan.verdict(steps, err.Error()), ctx.Err()
+	err = k.start(ctx, r.Command, steps, r.Plan)
+	if err == nil {
+		return sequence.StepRuns()
 	}
-	return sequence.Submitted(), nil
+	if ctx.Err() != nil { // the refusal proves nothing
+		return ctx.Err()
+	}
+	return r.Plan.outcome(steps, err.Error())
 }
 
 // submitStep binds the revert of a confirmed command to what that has shown, because the shutdown can take minutes.
@@ -208,19 +223,19 @@ func (k rollback) start(ctx context.Context, cmd command.Command, done []command
 	return k.Submit(ctx, cmd, done, command.NewRequest(api.KindGuestStart, "", api.StartArgs{Guest: plan.Guest}))
 }
 
-func hasSucceeded(steps []command.Child, kind string) bool {
-	return slices.ContainsFunc(steps, func(step command.Child) bool { return step.Kind == kind && step.Status == command.ChildDone })
+func hasSucceeded(steps []command.Child, name string) bool {
+	return slices.ContainsFunc(steps, func(step command.Child) bool { return step.Kind == name && step.Status == command.ChildDone })
 }
 
-// verdict reports all steps. obstacle is why no further one was submitted, if anything prevented that.
-func (p rollbackPlan) verdict(steps []command.Child, obstacle string) command.Verdict {
+// outcome reports all steps. obstacle is why no further one was submitted, if anything prevented that.
+func (p rollbackPlan) outcome(steps []command.Child, obstacle string) error {
 	var results []string
 	for _, step := range steps {
 		results = append(results, step.Result())
 	}
 	isReverted := hasSucceeded(steps, api.KindSnapshotRevert)
 	if isReverted && p.Start == hasSucceeded(steps, api.KindGuestStart) {
-		return deps.Done("%s", strings.Join(results, "; "))
+		return kind.Done("%s", strings.Join(results, "; "))
 	}
 	failure := "guest " + p.Guest + " was not reverted"
 	if isReverted {
@@ -229,19 +244,10 @@ func (p rollbackPlan) verdict(steps []command.Child, obstacle string) command.Ve
 	if obstacle != "" {
 		results = append(results, obstacle)
 	}
-	return deps.NotDone("%s: %s", failure, strings.Join(results, "; "))
+	return kind.Failed("%s: %s", failure, strings.Join(results, "; "))
 }
 
-// Investigate implements deps.Command.
-func (rollback) Investigate(_ context.Context, cmd command.Command) (command.Verdict, error) {
-	var args api.RollbackArgs
-	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
-		return command.Verdict{}, err
-	}
-	return deps.NotDone("%s became unavailable, so guest %s may be shut off, and may have been reverted; see %s",
-		cmp.Or(cmd.Executor, "its host"), args.Guest, api.Advise("virtlvm snapshot list %s", args.Guest)), nil
-}
-
-func (rollback) Result(_ context.Context, _ command.Command, plan rollbackPlan) any {
-	return api.GuestSnapshotResult{Guest: plan.Guest, Name: plan.Name}
+func (rollback) judge(_ context.Context, r *rollbackRun) error {
+	return kind.Failed("%s became unavailable, so guest %s may be shut off, and may have been reverted; see %s",
+		cmp.Or(r.Executor, "its host"), r.Plan.Guest, api.Advise("virtlvm snapshot list %s", r.Plan.Guest))
 }

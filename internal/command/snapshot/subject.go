@@ -83,7 +83,7 @@ func (s *subject) checkNoDeletion() error {
 
 // checkDestroyable refuses to discard or merge layers unless this host knows the guest's current disks.
 func (s *subject) checkDestroyable() error {
-	if s.Pending != nil { // the definitions differ until the operation is settled
+	if s.Pending != nil { // the definitions differ until the operation is completed or undone
 		return nil
 	}
 	if err := s.current.CheckCertain(); err != nil {
@@ -91,9 +91,6 @@ func (s *subject) checkDestroyable() error {
 	}
 	return s.current.CheckCurrent()
 }
-
-// place selects the host with the current copy of the guest.
-func (k base) place(ctx context.Context, name string) (string, error) { return k.HostOf(ctx, name) }
 
 // find returns a guest that this host can work on. It changes nothing.
 func (k base) find(ctx context.Context, name string) (*subject, error) {
@@ -104,8 +101,8 @@ func (k base) find(ctx context.Context, name string) (*subject, error) {
 	return guest, k.observe(ctx, guest)
 }
 
-// open returns a guest that this host can work on, with its record locked for the command with a key. It first settles an
-// interrupted create or revert, so only a deletion can still be pending.
+// open returns a guest that this host can work on, with its record locked for the command with a key. It first completes or
+// undoes an interrupted create or revert, so only a deletion can still be pending.
 func (k base) open(ctx context.Context, key, name string) (*subject, error) {
 	guest, err := k.resolve(ctx, name, k.identify)
 	if err != nil {
@@ -119,7 +116,8 @@ func (k base) open(ctx context.Context, key, name string) (*subject, error) {
 		return nil, err
 	}
 	if changed { // by the previous holder of the lock
-		if guest, err = k.resolve(ctx, name, k.identify); err != nil {
+		guest, err = k.resolve(ctx, name, k.identify)
+		if err != nil {
 			return nil, err
 		}
 		if err := k.lock(ctx, key, guest); err != nil {
@@ -130,11 +128,11 @@ func (k base) open(ctx context.Context, key, name string) (*subject, error) {
 		return guest, k.observe(ctx, guest)
 	}
 
-	// Settling can change the definition and acquires layers, so start again afterwards.
-	if _, err := k.settle(ctx, guest); err != nil {
+	// That can change the definition and acquires layers, so start again afterwards.
+	if _, err := k.completeOrUndo(ctx, guest); err != nil {
 		return nil, err
 	}
-	if _, err := deps.ReleaseHolds(ctx, k.Engine, key); err != nil {
+	if err := k.releaseHolds(ctx, key); err != nil {
 		return nil, err
 	}
 	return k.open(ctx, key, name)

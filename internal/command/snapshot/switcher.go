@@ -4,18 +4,18 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
 )
 
 // switcher is the common part of the commands that switch a guest to new overlays. Start makes the only attempt, and
-// Finish settles it, so a host that returns after a long outage begins nothing. The types creation and reversion describe
+// Finish completes or undoes it, so a host that returns after a long outage begins nothing. The types creation and reversion describe
 // the protocols.
 type switcher struct{ base }
 
@@ -25,11 +25,22 @@ type switchPlan struct {
 	UUID string          `json:"uuid"`
 	VG   string          `json:"vg"` // the VG of the record
 	Op   chain.Operation `json:"op,omitempty"`
-	Note string          `json:"note,omitempty"` // appended to the result
+	Note string          `json:"note,omitempty"` // appended to the result; see storedNote
 	// Subjects is set for a revert.
 	Subjects *revertSubjects `json:"subjects,omitempty"`
 
 	subject *subject // as planned; not stored
+}
+
+type switchRun = kind.Run[switchPlan]
+
+// switchWork is that of a command that start attempts. It is too short to be cancelled.
+func switchWork(start, finish func(context.Context, *switchRun) error) func(switchPlan) kind.Work[switchPlan] {
+	return kind.Always(kind.Work[switchPlan]{Start: start, Finish: finish})
+}
+
+func switchResult(_ context.Context, r *switchRun) any {
+	return api.GuestSnapshotResult{Guest: r.Plan.Guest, Name: r.Plan.Name}
 }
 
 // accept completes a plan with the identity of the guest, unless that has an unfinished deletion.
@@ -59,41 +70,36 @@ func (k switcher) openPlanned(ctx context.Context, key string, plan switchPlan) 
 	if guest.UUID != plan.UUID {
 		return nil, false, deps.InUse("guest %s was replaced after the command was submitted; repeat the command", plan.Guest)
 	}
-	if err := guest.checkNoDeletion(); err != nil { // open has settled any other operation
+	if err := guest.checkNoDeletion(); err != nil { // open has ended any other operation
 		return nil, false, err
 	}
 	return guest, false, nil
 }
 
-func (switcher) Status(context.Context, command.Command, switchPlan) (command.Status, error) {
-	return command.Status{Where: command.Gone}, nil
-}
-
-// Cancel implements deps.Command. The work is too short to be interrupted.
-func (switcher) Cancel(context.Context, command.Command) error { return nil }
-
-func (k switcher) Finish(ctx context.Context, cmd command.Command, plan switchPlan, status command.Status) (command.Verdict, error) {
-	guest, note, err := k.settleOwn(ctx, cmd.Key, plan)
+func (k switcher) finish(ctx context.Context, r *switchRun) error {
+	r.Committed() // the attempt is over, and a cancellation must not leave its intent in the record
+	guest, notes, err := k.endOwn(ctx, r.Key, r.Plan)
 	lockingUnavailable := api.KindOf(err) == api.KindLocking // for example, before the lockspace has started
-	if deps.Retryable(ctx, err) || lockingUnavailable {
-		return command.Verdict{}, err
-	}
-	if err != nil {
-		note = fmt.Sprintf("; %v; once that is resolved, run %s", err, api.Advise("virtlvm snapshot repair %s", plan.Guest))
+	if r.Retries(ctx, err) || lockingUnavailable {
+		return err
 	}
 
-	// The record alone decides the verdict. An error after the operation was stored is only a note.
-	verdict := plan.failure(cmp.Or(status.Began, errors.New("the command was interrupted")))
-	if guest != nil && guest.Tree != nil && guest.hasCompleted(cmd.Key) {
-		verdict = plan.success(guest.Tree)
+	// The record alone decides the outcome. An error after the operation was stored is only a note.
+	if err != nil {
+		r.Note("%v; once that is resolved, run %s", err, api.Advise("virtlvm snapshot repair %s", r.Plan.Guest))
+	} else {
+		addNotes(r.Attempt, notes)
 	}
-	verdict.Reason += note
-	return k.Conclude(ctx, cmd.Key, verdict)
+	isRead := guest != nil && guest.Tree != nil
+	if isRead && guest.hasCompleted(r.Key) {
+		return r.Plan.success(guest.Tree)
+	}
+	return r.Plan.failure(cmp.Or(r.Status.Began, errors.New("the command was interrupted")))
 }
 
-// settleOwn settles what the command has left in the record, unless another command has done so. It returns the guest even
-// with an error, if that could be read.
-func (k switcher) settleOwn(ctx context.Context, key string, plan switchPlan) (guest *subject, note string, err error) {
+// endOwn completes or undoes what the command has left in the record, unless another command has done so. It returns the guest
+// even with an error, if that could be read.
+func (k switcher) endOwn(ctx context.Context, key string, plan switchPlan) (guest *subject, notes []string, err error) {
 	hasHolds := len(k.Engine.HoldsBy(model.CommandOwner(key, plan.UUID))) > 0
 	read := k.load
 	if hasHolds {
@@ -101,32 +107,32 @@ func (k switcher) settleOwn(ctx context.Context, key string, plan switchPlan) (g
 	}
 	guest, err = read(ctx, plan.Guest)
 	if err != nil {
-		return guest, "", err
+		return guest, nil, err
 	}
-	if !hasHolds && !guest.needsSettling(key) {
+	if !hasHolds && !guest.hasWorkFor(key) {
 		k.catchUp(ctx, guest)
-		return guest, "", nil
+		return guest, nil, nil
 	}
 
 	err = k.lock(ctx, key, guest)
 	if record.Locked(err) && !guest.hasPending(key) { // the guest runs elsewhere by now
-		return guest, "", nil
+		return guest, nil, nil
 	}
 	if err != nil {
-		return guest, "", err
+		return guest, nil, err
 	}
 
 	switch {
 	case guest.hasPending(key):
-		note, err = k.settle(ctx, guest)
+		notes, err = k.completeOrUndo(ctx, guest)
 	case guest.untidy():
-		note, err = k.tidyUp(ctx, guest)
+		notes, err = k.tidyUp(ctx, guest)
 	}
-	return guest, note, err
+	return guest, notes, err
 }
 
-// needsSettling reports whether the command with a key must lock the record before it ends.
-func (s *subject) needsSettling(key string) bool {
+// hasWorkFor reports whether the command with a key must lock the record before it ends.
+func (s *subject) hasWorkFor(key string) bool {
 	if !s.stored {
 		return false
 	}
@@ -141,21 +147,19 @@ func (s *subject) untidy() bool {
 	return len(s.Garbage) > 0 || len(s.Snapshots) == 0
 }
 
-func (p switchPlan) failure(why error) command.Verdict {
+func (p switchPlan) failure(why error) error {
 	if p.Op == chain.Revert {
-		return deps.NotDone("cannot revert guest %s to snapshot %q: %v", p.Guest, p.Name, why)
+		return kind.Failed("cannot revert guest %s to snapshot %q: %v", p.Guest, p.Name, why)
 	}
-	return deps.NotDone("cannot create snapshot %q of guest %s: %v", p.Name, p.Guest, why)
+	return kind.Failed("cannot create snapshot %q of guest %s: %v", p.Name, p.Guest, why)
 }
 
-func (p switchPlan) success(tree *chain.Tree) command.Verdict {
+func (p switchPlan) success(tree *chain.Tree) error {
 	if p.Op == chain.Revert {
-		return deps.Done("reverted guest %s to snapshot %q%s", p.Guest, p.Name, p.Note)
+		return kind.Done("reverted guest %s to snapshot %q%s", p.Guest, p.Name, p.Note)
 	}
 
-	verdict := deps.Done("created snapshot %q of guest %s", p.Name, p.Guest)
-	verdict.Reason += consistencyNote(tree.Find(p.Name)) + p.Note
-	return verdict
+	return kind.Done("created snapshot %q of guest %s%s%s", p.Name, p.Guest, consistencyNote(tree.Find(p.Name)), p.Note)
 }
 
 // consistencyNote says how consistent the snapshot of a running guest is. snap is nil if it has been deleted since.
@@ -166,38 +170,30 @@ func consistencyNote(snap *chain.Snapshot) string {
 	case snap.Quiesced:
 		return " with its file systems frozen"
 	case snap.Running:
-		return "; no guest agent froze the file systems, so it is crash-consistent"
+		return storedNote("no guest agent froze the file systems, so it is crash-consistent") // it precedes switchPlan.Note
 	}
 	return ""
 }
 
-func (k switcher) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	plan := switchPlan{Op: chain.Create}
-	if cmd.Kind == api.KindSnapshotRevert {
-		plan.Op = chain.Revert
-	}
-	if err := deps.DecodePlanOrArgs(cmd, &plan, &plan.SnapshotCreateArgs); err != nil {
-		return command.Verdict{}, err
-	}
-
-	guest, err := k.loadEvidence(ctx, plan)
+func (k switcher) judge(ctx context.Context, r *switchRun) error {
+	guest, err := k.loadEvidence(ctx, r.Plan)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 
 	switch {
-	case guest.hasCompleted(cmd.Key):
-		return plan.success(guest.Tree), nil
-	case plan.VG == "" && guest.vg == "":
-		return deps.NeverAcknowledged(cmd, "the snapshots of guest "+plan.Guest), nil
-	case !cmd.Disowned && !k.Engine.Off(ctx, cmd.Executor):
-		return deps.NotYet("%s may still be running the command; see %s",
-			cmd.Executor, api.Advise("virtlvm snapshot list %s", plan.Guest)), nil
-	case guest.hasPending(cmd.Key):
-		return deps.NotDone("%s failed during the command; the next start of the guest completes or undoes it, and so does %s",
-			cmd.Executor, api.Advise("virtlvm snapshot repair %s", plan.Guest)), nil
+	case guest.hasCompleted(r.Key):
+		return r.Plan.success(guest.Tree)
+	case r.Plan.VG == "" && guest.vg == "":
+		return kind.NeverAcknowledged(r.Command, "the snapshots of guest "+r.Plan.Guest)
+	case !r.Disowned && !k.Engine.Off(ctx, r.Executor):
+		return kind.Undecided("%s may still be running the command; see %s",
+			r.Executor, api.Advise("virtlvm snapshot list %s", r.Plan.Guest))
+	case guest.hasPending(r.Key):
+		return kind.Failed("%s failed during the command; the next start of the guest completes or undoes it, and so does %s",
+			r.Executor, api.Advise("virtlvm snapshot repair %s", r.Plan.Guest))
 	}
-	return deps.NotDone("%s failed before the command finished; repeat it", cmd.Executor), nil
+	return kind.Failed("%s failed before the command finished; repeat it", r.Executor)
 }
 
 // loadEvidence reads the guest of another host's command. Without a record, the tree is empty. It fails if the record may
@@ -217,8 +213,4 @@ func (k switcher) loadEvidence(ctx context.Context, plan switchPlan) (*subject, 
 		}
 	}
 	return guest, nil
-}
-
-func (switcher) Result(_ context.Context, _ command.Command, plan switchPlan) any {
-	return api.GuestSnapshotResult{Guest: plan.Guest, Name: plan.Name}
 }

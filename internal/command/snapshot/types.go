@@ -1,11 +1,14 @@
 // Package snapshot implements the snapshots of guests. Their record is on the shared storage, and contains the intent
-// of an unfinished command, so that any host can settle it.
+// of an unfinished command, so that any host can complete or undo it.
 package snapshot
 
 import (
+	"context"
+	"strings"
 	"sync"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/sequence"
 )
@@ -17,24 +20,48 @@ type base struct{ deps.Deps }
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{
-			Name: api.KindSnapshotCreate, Access: deps.Members, Kind: deps.Typed(creation{switcher{base{d}}, new(sync.Map)}),
+			Name: api.KindSnapshotCreate, Access: deps.Members, Kind: creation{switcher{base{d}}, new(sync.Map)}.declare(),
 			Recovery: deps.Recovery{Intent: Recover},
 		},
 		{
-			Name: api.KindSnapshotRevert, Access: deps.Members, Kind: deps.Typed(reversion{switcher{base{d}}}),
+			Name: api.KindSnapshotRevert, Access: deps.Members, Kind: reversion{switcher{base{d}}}.declare(),
 			Recovery: deps.Recovery{Intent: Recover},
 		},
 		{
-			Name: api.KindSnapshotRollback, Access: deps.Members, Kind: deps.Typed(rollback{sequence.New[rollbackPlan](d)}),
+			Name: api.KindSnapshotRollback, Access: deps.Members, Kind: rollback{sequence.Runner{Deps: d}}.declare(),
 			Recovery: deps.RecoveredAs(api.KindSnapshotCreate, api.KindSnapshotRevert),
 		},
 		{
-			Name: api.KindSnapshotDelete, Access: deps.Members, Kind: deps.Typed(deletion{base{d}}),
+			Name: api.KindSnapshotDelete, Access: deps.Members, Kind: deletion{base{d}}.declare(),
 			Recovery: deps.Recovery{Intent: Recover},
 		},
 		{
-			Name: api.KindSnapshotRepair, Access: deps.Members, Kind: deps.Typed(repair{switcher{base{d}}}),
+			Name: api.KindSnapshotRepair, Access: deps.Members, Kind: repair{switcher{base{d}}}.declare(),
 			Recovery: deps.RecoveredAs(api.KindSnapshotCreate, api.KindSnapshotRevert),
 		},
 	}
+}
+
+// releaseHolds releases the holds of a command that goes on to acquire others. The engine deactivates open volumes later.
+func (k base) releaseHolds(ctx context.Context, key string) error {
+	err := k.Engine.ReleaseHolds(ctx, key)
+	if api.KindOf(err) == api.KindInUse {
+		return nil
+	}
+	return err
+}
+
+func addNotes(a *kind.Attempt, notes []string) {
+	for _, note := range notes {
+		a.Note("%s", note)
+	}
+}
+
+// storedNote returns clauses in the form in which plans and records keep them: each after the separator that joins it to a result.
+func storedNote(clauses ...string) string {
+	var text strings.Builder
+	for _, clause := range clauses {
+		text.WriteString("; " + clause)
+	}
+	return text.String()
 }

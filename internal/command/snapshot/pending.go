@@ -7,26 +7,27 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/definition"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/rpc"
 )
 
-// settle completes or undoes the pending create or revert, which any host may have begun. It returns a note for the result.
-func (k base) settle(ctx context.Context, guest *subject) (string, error) {
+// completeOrUndo completes or undoes the pending create or revert, which any host may have begun. It returns notes for the result.
+func (k base) completeOrUndo(ctx context.Context, guest *subject) ([]string, error) {
 	if err := k.awaitGuest(ctx, guest); err != nil {
-		return "", err
+		return nil, err
 	}
 	retired, err := k.holdRetired(ctx, guest)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 
 	if guest.pastCommitPoint(retired) {
 		return k.complete(ctx, guest, retired)
 	}
-	return "", k.undo(ctx, guest, retired)
+	return nil, k.undo(ctx, guest, retired)
 }
 
 // pastCommitPoint reports whether the pending create or revert must be completed. retired are the volumes of its retired
@@ -66,7 +67,7 @@ func (k base) awaitGuest(ctx context.Context, guest *subject) error {
 
 	if guest.Pending.Thaw {
 		err := k.Virt.Thaw(ctx, guest.UUID)
-		if deps.Retryable(ctx, err) {
+		if kind.IsTransient(ctx, err) {
 			return err
 		}
 		if !rpc.IsThawed(err) {
@@ -79,7 +80,8 @@ func (k base) awaitGuest(ctx context.Context, guest *subject) error {
 
 	// Only the arrival of an answer matters: it follows the earlier requests about the guest.
 	for target := range guest.Pending.Overlays {
-		if _, err := k.Virt.Capacity(ctx, guest.UUID, target); deps.Retryable(ctx, err) {
+		_, err := k.Virt.Capacity(ctx, guest.UUID, target)
+		if kind.IsTransient(ctx, err) {
 			return err
 		}
 	}
@@ -151,42 +153,42 @@ func (k base) retire(ctx context.Context, guest *subject, retired []model.Volume
 	return nil
 }
 
-// complete performs what follows the commit point of a create or revert, and returns a note for the result. It can be repeated.
-func (k base) complete(ctx context.Context, guest *subject, retired []model.Volume) (string, error) {
+// complete performs what follows the commit point of a create or revert, and returns notes for the result. It can be repeated.
+func (k base) complete(ctx context.Context, guest *subject, retired []model.Volume) ([]string, error) {
 	if err := k.retire(ctx, guest, retired); err != nil {
-		return "", err
+		return nil, err
 	}
 	if guest.running { // the guest must hold its overlays before the command releases them
 		if err := k.Engine.Settle(ctx, guest.UUID); err != nil {
-			return "", deps.Undetermined("%v", err)
+			return nil, deps.Undetermined("%v", err)
 		}
 	}
 
 	change, err := k.pendingChange(ctx, guest)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	if err := k.edit(ctx, guest, definition.Switch(change)); err != nil {
-		return "", err
+		return nil, err
 	}
-	droppedNote, err := k.attributeDropped(ctx, guest)
+	droppedNotes, err := k.attributeDropped(ctx, guest)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 
-	// The caller's tree decides the verdict, so it changes only once the new one is stored.
+	// The caller's tree decides the outcome, so it changes only once the new one is stored.
 	next := *guest
 	next.Tree = guest.Applied()
 	if err := k.save(ctx, &next); err != nil {
-		return "", err
+		return nil, err
 	}
 	guest.Tree = next.Tree
 
 	if len(guest.Garbage) == 0 {
-		return droppedNote, nil
+		return droppedNotes, nil
 	}
-	garbageNote, err := k.tidyUp(ctx, guest)
-	return droppedNote + garbageNote, err
+	garbageNotes, err := k.tidyUp(ctx, guest)
+	return append(droppedNotes, garbageNotes...), err
 }
 
 // undo removes the overlays, the tags and the intent of a create or revert. It can be repeated.
