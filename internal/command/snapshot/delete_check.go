@@ -141,7 +141,8 @@ func checkImages(top, below storage.Volume, switching bool) error {
 		return deps.InUse("%s may have been written after its overlay %s, so a merge could overwrite newer data; "+
 			"if it was not, restore its tags with %s, and otherwise remove the overlay with %s",
 			below.Name(), top.Name(),
-			api.Advise("lvchange --addtag %s --addtag %s --deltag %s %s", model.TagFrozen, model.TagShared, model.TagModified, below.Name()),
+			api.Advise("lvchange --addtag %s --addtag %s --deltag %s %s",
+				model.TagFrozen, model.TagShared, model.TagModified, below.Name()),
 			api.Advise("lvremove %s", top.Name()))
 	case header.Snapshots > 0:
 		return deps.Unsupported("%s has internal snapshots, which a merge would lose; delete them first", top.Name())

@@ -14,7 +14,7 @@ import (
 
 // excluded returns the targets of the writable disks that the guest or its definition marks snapshot='no'.
 func (k base) excluded(guest *subject) []string {
-	defined, _ := k.Local().Definition(guest.Guest, guest.UUID) //nolint:errcheck // an unreadable definition is reported when it is captured
+	defined, _ := k.Local().Definition(guest.Guest, guest.UUID) //nolint:errcheck // the capture reports an unreadable definition
 
 	var targets []string
 	for _, dom := range []*domain.Domain{guest.dom, defined} {

@@ -20,7 +20,7 @@ import (
 // before then.
 //
 // Steps:
-//  1. deletion.Start stores the intent, chain.Pending.
+//  1. Start stores the intent, chain.Pending.
 //  2. Take the next step from the tree, and check it. If it commits, copy the data and redirect the readers of the top layer.
 //  3. Apply the step: store the tree with the top layer as garbage, and mergeState.Applied.
 //  4. After a commit, give the base the tags and the role of the top layer.
@@ -274,11 +274,12 @@ func (m *merger) abandon(ctx context.Context, why error) error {
 		return m.plan.failure(why)
 	}
 
+	isIntact := m.guest.Find(m.plan.Name).Damage == ""
 	m.guest.Pending = nil
 	if err := m.save(ctx, m.guest); err != nil {
 		return err
 	}
-	if m.guest.Find(m.plan.Name).Damage == "" {
+	if isIntact {
 		m.cmd.Note("the snapshot is intact")
 	} else {
 		m.cmd.Note("the guest's data is intact, but it can no longer be reverted to this snapshot: repeat the command")

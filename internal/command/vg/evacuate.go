@@ -17,7 +17,9 @@ import (
 type evacuator struct{ san }
 
 func (k evacuator) declare() command.Kind {
-	return declareChange(k.san, k.finish, kind.Type[api.VGEvacuateArgs, plan]{Plan: k.Plan, Explain: k.Explain, Judge: judgeBy(k.isReached)})
+	return declareChange(k.san, k.finish, kind.Type[api.VGEvacuateArgs, plan]{
+		Plan: k.Plan, Explain: k.Explain, Judge: judgeBy(k.isReached),
+	})
 }
 
 func (k evacuator) Plan(ctx context.Context, a api.VGEvacuateArgs) (command.Plan, error) {
@@ -69,7 +71,8 @@ func (k evacuator) checkDestination(ctx context.Context, p plan, need int64) err
 	to.Growth += from.Growth
 	switch {
 	case closed:
-		return deps.InUse("volume group %s takes no new volumes; run %s first", p.ToVG, api.Advise("virtlvm vg evacuate %s --reopen", p.ToVG))
+		return deps.InUse("volume group %s takes no new volumes; run %s first",
+			p.ToVG, api.Advise("virtlvm vg evacuate %s --reopen", p.ToVG))
 	case need > 0 && need+to.Reserve() > to.Free:
 		return deps.NoSpace(p.ToVG, need+to.Reserve(), to.Free)
 	}
@@ -116,7 +119,8 @@ func (k evacuator) finish(ctx context.Context, r *run) error {
 		return kind.Failed("volume group %s is not empty: %s; it takes no new volumes until %s",
 			p.VG, unfinished, api.Advise("virtlvm vg evacuate %s --reopen", p.VG))
 	}
-	return kind.Done("everything in volume group %s has moved to %s; remove it with %s", p.VG, p.ToVG, api.Advise("virtlvm vg remove %s", p.VG))
+	return kind.Done("everything in volume group %s has moved to %s; remove it with %s",
+		p.VG, p.ToVG, api.Advise("virtlvm vg remove %s", p.VG))
 }
 
 // isReached reports whether the VG is open again, or closed and empty, as the plan demands.

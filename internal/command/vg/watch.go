@@ -65,7 +65,8 @@ func ManualMoves(ctx context.Context, d deps.Deps) (problems []*alarm.Problem) {
 		}
 		for _, h := range holds {
 			if model.IsGuest(h.Owner) {
-				about := alarm.About{Guest: h.Guest, VG: v.VG, Volume: v.Name(), Detail: fmt.Sprintf("guest %s %s until that ends", h.Guest, effect)}
+				detail := fmt.Sprintf("guest %s %s until that ends", h.Guest, effect)
+				about := alarm.About{Guest: h.Guest, VG: v.VG, Volume: v.Name(), Detail: detail}
 				problems = append(problems, alarm.ManualMove.Raise(about))
 			}
 		}

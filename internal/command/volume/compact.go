@@ -123,7 +123,8 @@ func checkMayBeThin(volume model.Volume, content storage.Volume) error {
 		return deps.Unsupported("%s is a template and may be active on several hosts; run %s first",
 			name, api.Advise("virtlvm volume template --undo %s", name))
 	case content.Image.Format != deps.FormatQcow2:
-		return deps.Unsupported("%s is raw, and only qcow2 volumes can be compacted; convert it by moving it to another volume group with %s",
+		return deps.Unsupported("%s is raw, and only qcow2 volumes can be compacted; "+
+			"convert it by moving it to another volume group with %s",
 			name, api.Advise("virtlvm volume move %s --to-vg VG --thin", name))
 	case volume.Format() == deps.FormatRaw:
 		return deps.Unsupported("%s is tagged as raw; correct its tag %s first", name, model.TagFormat)

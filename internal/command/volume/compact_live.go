@@ -115,7 +115,8 @@ func (k compactor) checkLive(ctx context.Context, volume model.Volume, format st
 		return err
 	}
 	if content.Image.Header.Snapshots > 0 {
-		return deps.InUse("cannot compact %s, because a live copy would lose its internal snapshots; shut down the guest first", volume.Name())
+		return deps.InUse("cannot compact %s, because a live copy would lose its internal snapshots; shut down the guest first",
+			volume.Name())
 	}
 	return nil
 }

@@ -178,7 +178,8 @@ func (k volumeFlatten) Plan(ctx context.Context, args api.FlattenArgs) (command.
 		plan.PID = guest.PID
 		targets = append(targets, deps.GuestTarget(user.UUID, user.Guest))
 	}
-	return command.Plan{Targets: targets, Record: plan, Volumes: []api.PlannedVolume{plan.describe()}, Backend: plan.copies(), Once: true}, nil
+	rows := []api.PlannedVolume{plan.describe()}
+	return command.Plan{Targets: targets, Record: plan, Volumes: rows, Backend: plan.copies(), Once: true}, nil
 }
 
 // checkPull refuses a block pull that could crash the guest.
@@ -188,7 +189,8 @@ func (k volumeFlatten) checkPull(ctx context.Context, plan flattenPlan, content 
 	}
 	err := k.Images.CheckPull(ctx, content.Image.Header.Options)
 	if errors.Is(err, qemuimg.ErrPullCrashes) {
-		return deps.InUse("cannot flatten %s while guest %s runs on %s: %v; stop the guest first, or migrate it to a host with a later QEMU",
+		return deps.InUse("cannot flatten %s while guest %s runs on %s: %v; "+
+			"stop the guest first, or migrate it to a host with a later QEMU",
 			plan.Volume, plan.User.Guest, k.Host, err)
 	}
 	return err

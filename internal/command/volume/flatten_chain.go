@@ -55,7 +55,8 @@ func (k volumeFlatten) flattenable(ctx context.Context, plan flattenPlan, volume
 	}
 	if len(content.Backing) == 0 && content.Image.Header.Backing != "" {
 		return storage.Volume{}, deps.Unsupported(
-			"guest %s runs without the backing image that the header of %s names; shut down the guest first", plan.User.Guest, volume.Name())
+			"guest %s runs without the backing image that the header of %s names; shut down the guest first",
+			plan.User.Guest, volume.Name())
 	}
 	return content, nil
 }

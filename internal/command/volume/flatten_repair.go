@@ -116,7 +116,8 @@ func (k volumeFlatten) finishUnrecordedPull(ctx context.Context, r *flattenRun, 
 	if err != nil {
 		r.Note("keep %s, stop guest %s, and name the backing image again with %s and %s",
 			strings.Join(plan.Backing, ", "), plan.User.Guest, api.Advise("qemu-img rebase -u"), api.Advise("virsh edit"))
-		return plan.failed("the end of the block pull was not flushed, so it may lack data, and its header cannot be repaired: " + err.Error())
+		return plan.failed("the end of the block pull was not flushed, so it may lack data, " +
+			"and its header cannot be repaired: " + err.Error())
 	}
 
 	if dataComplete {

@@ -227,7 +227,8 @@ func (k volumeResize) planSize(ctx context.Context, plan *resizePlan, content st
 	}
 	if plan.Subtract {
 		if plan.Size >= currentSize {
-			return deps.BadRequest("cannot shrink %s by %s: its size is %s", content.Name(), api.FormatSize(plan.Size), api.FormatSize(currentSize))
+			return deps.BadRequest("cannot shrink %s by %s: its size is %s",
+				content.Name(), api.FormatSize(plan.Size), api.FormatSize(currentSize))
 		}
 		plan.Size = currentSize - plan.Size
 		plan.Subtract = false
