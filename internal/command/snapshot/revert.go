@@ -72,9 +72,14 @@ func (k reversion) Plan(ctx context.Context, args api.GuestSnapshotArgs) (comman
 		return command.Plan{}, err
 	}
 	plan.Subjects = guest.revertSubjects(plan.Name)
+	mustStop := guest.running && !command.IsSubmitted(ctx)
+	checked := guest
+	if mustStop {
+		checked = guest.asStopped()
+	}
 	snap := &chain.Snapshot{Name: plan.Name}
 	if guest.Pending == nil { // otherwise Start checks the state in which that operation ends
-		snap, err = k.check(ctx, guest, plan.Name)
+		snap, err = k.check(ctx, checked, plan.Name)
 		if err != nil {
 			return command.Plan{}, err
 		}
@@ -91,8 +96,21 @@ func (k reversion) Plan(ctx context.Context, args api.GuestSnapshotArgs) (comman
 		return command.Plan{}, err
 	}
 	accepted.Notes = []string{k.describe(guest, snap, "") + plan.Note}
+	if mustStop {
+		accepted.Notes = append(accepted.Notes, guest.stopFirst())
+	}
 	return accepted, nil
 }
+
+// asStopped returns a copy of a guest for the checks of a revert that follows its shutdown.
+func (s *subject) asStopped() *subject {
+	stopped := *s
+	stopped.running = false
+	return &stopped
+}
+
+// stopFirst is the note of a preview whose submission is refused while the guest runs.
+func (s *subject) stopFirst() string { return "guest " + s.Guest + " must be stopped first" }
 
 // revertTarget returns the name of the requested snapshot, or else that of the current one.
 func (s *subject) revertTarget(requested string) (string, error) {

@@ -61,7 +61,9 @@ func (k rollback) Plan(ctx context.Context, args api.RollbackArgs) (command.Plan
 	if err != nil {
 		return command.Plan{}, err
 	}
-	plan := rollbackPlan{RollbackArgs: args, Running: guest.running, subject: guest}
+	stopsGuest := guest.running && (args.Start || args.Force)
+	mustStop := guest.running && !stopsGuest && !command.IsSubmitted(ctx)
+	plan := rollbackPlan{RollbackArgs: args, Running: stopsGuest, subject: guest}
 	plan.Name, err = guest.revertTarget(args.Name) // step 2 changes the current snapshot
 	if err != nil {
 		return command.Plan{}, err
@@ -72,9 +74,11 @@ func (k rollback) Plan(ctx context.Context, args api.RollbackArgs) (command.Plan
 	}
 
 	// Whatever would refuse the revert must do so before the guest is stopped.
-	stopped := *guest
-	stopped.running = guest.running && !args.Start && !args.Force
-	snap, err := revert.check(ctx, &stopped, plan.Name)
+	checked := guest
+	if stopsGuest || mustStop {
+		checked = guest.asStopped()
+	}
+	snap, err := revert.check(ctx, checked, plan.Name)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -87,6 +91,9 @@ func (k rollback) Plan(ctx context.Context, args api.RollbackArgs) (command.Plan
 			return command.Plan{}, err
 		}
 		notes = append(notes, "the guest is running, and is stopped first")
+	}
+	if mustStop {
+		notes = append(notes, guest.stopFirst())
 	}
 
 	// The guest itself is the target of the steps.

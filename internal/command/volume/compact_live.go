@@ -68,7 +68,7 @@ func (k compactor) Plan(ctx context.Context, args api.CompactArgs) (command.Plan
 	if user == nil && !volume.Interim() {
 		return k.volumeCompact.Plan(ctx, args)
 	}
-	return k.planLive(ctx, args, volume)
+	return k.planLive(ctx, args, volume, user)
 }
 
 // findSource returns the volume to compact: the named one, or the interim volume with which an earlier compaction of it
@@ -93,32 +93,30 @@ func (k compactor) findSource(ctx context.Context, name string) (source model.Vo
 	return interim, true, nil
 }
 
-// planLive plans the moves of a volume that a guest runs with, or of an interim volume.
-func (k compactor) planLive(ctx context.Context, args api.CompactArgs, volume model.Volume) (command.Plan, error) {
+// planLive plans the moves of a volume that user runs with, or of an interim volume, for which user may be nil.
+func (k compactor) planLive(ctx context.Context, args api.CompactArgs, volume model.Volume, user *deps.User) (command.Plan, error) {
 	args.Volume = volume.Name()
+	var mustStop string
 	if volume.Interim() {
 		args.Volume = strings.TrimSuffix(args.Volume, model.InterimSuffix)
-	} else if err := k.checkLive(ctx, volume, args.Format); err != nil {
-		return command.Plan{}, err
+	} else {
+		content, err := k.compactable(deps.SilenceOf(k.Deps).Planning(ctx), volume, args.Format)
+		if err != nil {
+			return command.Plan{}, err
+		}
+		if content.Image.Header.Snapshots > 0 {
+			mustStop = user.Guest
+		}
+	}
+	if mustStop != "" && !isPreview(ctx) {
+		return command.Plan{}, deps.InUse("cannot compact %s, because a live copy would lose its internal snapshots; "+
+			"shut down the guest first", volume.Name())
 	}
 
 	// The volume itself cannot be the target, because it is the target of the steps.
 	targets := []command.Target{deps.GuestTarget("compaction of "+args.Volume, args.Volume)}
 	plan := compactPlan{CompactArgs: args, ID: volume.ID, Old: volume.Size, Live: true}
-	return command.Plan{Targets: targets, Record: plan, Backend: true, Once: true}, nil
-}
-
-// checkLive refuses a volume that cannot be compacted while its guest runs.
-func (k compactor) checkLive(ctx context.Context, volume model.Volume, format string) error {
-	content, err := k.compactable(deps.SilenceOf(k.Deps).Planning(ctx), volume, format)
-	if err != nil {
-		return err
-	}
-	if content.Image.Header.Snapshots > 0 {
-		return deps.InUse("cannot compact %s, because a live copy would lose its internal snapshots; shut down the guest first",
-			volume.Name())
-	}
-	return nil
+	return command.Plan{Targets: targets, Record: plan, Backend: true, Once: true, Notes: stopFirst(mustStop)}, nil
 }
 
 func (k compactor) finishLive(ctx context.Context, r *compactRun) error {

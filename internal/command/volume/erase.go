@@ -146,10 +146,16 @@ func (k volumeErase) plan(ctx context.Context, plan erasePlan) (command.Plan, er
 		return command.Plan{}, deps.BadRequest("--discard requires --zero")
 	}
 
+	var mustStop string
+	if hold, isHeld := k.guestHold(volume); isHeld && isPreview(ctx) {
+		mustStop = hold.Guest
+	}
 	idle := make(chan error, 1)
 	go func() { // while the other hosts look for dependents
 		defer close(idle)
-		idle <- k.checkIdle(ctx, volume)
+		if mustStop == "" {
+			idle <- k.checkIdle(ctx, volume)
+		}
 	}()
 	if err := cmp.Or(k.checkExpendable(k.planning(ctx), volume), <-idle); err != nil {
 		return command.Plan{}, err
@@ -157,7 +163,7 @@ func (k volumeErase) plan(ctx context.Context, plan erasePlan) (command.Plan, er
 
 	note := fmt.Sprintf("%s (%s) is %sd, and all its data is lost", plan.Volume, api.FormatSize(plan.Size), k.verb())
 	targets := []command.Target{deps.VolumeTarget(volume, false)}
-	return command.Plan{Targets: targets, Record: plan, Backend: plan.Zero, Notes: []string{note}}, nil
+	return command.Plan{Targets: targets, Record: plan, Backend: plan.Zero, Notes: append([]string{note}, stopFirst(mustStop)...)}, nil
 }
 
 func (p erasePlan) checkThrottle() error {
@@ -177,13 +183,21 @@ func (k volumeErase) checkExpendable(ctx context.Context, volume model.Volume) e
 
 // checkIdle refuses a volume that a guest holds here, or that cannot be locked exclusively.
 func (k volumeErase) checkIdle(ctx context.Context, volume model.Volume) error {
-	for _, hold := range k.Engine.HoldsOf(volume.ID) {
-		if model.IsGuest(hold.Owner) {
-			return deps.InUse("%s is in use on this host (%s) by %s as a %s disk; first stop it with %s",
-				volume.Name(), k.Host, hold.Subject(), hold.Role, api.Advise("virtlvm guest stop %s", hold.Guest))
-		}
+	if hold, isHeld := k.guestHold(volume); isHeld {
+		return deps.InUse("%s is in use on this host (%s) by %s as a %s disk; first stop it with %s",
+			volume.Name(), k.Host, hold.Subject(), hold.Role, api.Advise("virtlvm guest stop %s", hold.Guest))
 	}
 	return k.Engine.Free(ctx, activation.Work{}, volume, model.RoleWritable)
+}
+
+// guestHold returns the hold of a guest of this host on a volume.
+func (k volumeErase) guestHold(volume model.Volume) (_ model.Hold, isHeld bool) {
+	for _, hold := range k.Engine.HoldsOf(volume.ID) {
+		if model.IsGuest(hold.Owner) {
+			return hold, true
+		}
+	}
+	return model.Hold{}, false
 }
 
 func (k volumeErase) start(ctx context.Context, r *eraseRun) error {

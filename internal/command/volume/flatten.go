@@ -167,8 +167,10 @@ func (k volumeFlatten) Plan(ctx context.Context, args api.FlattenArgs) (command.
 	}
 
 	targets := []command.Target{deps.VolumeTarget(volume, false)}
+	var mustStop string
 	if plan.live() {
-		if err := k.checkPull(ctx, plan, content); err != nil {
+		mustStop, err = k.checkPull(ctx, plan, content)
+		if err != nil {
 			return command.Plan{}, err
 		}
 		guest, err := k.Local().RunningWith(user.Guest, volume)
@@ -179,21 +181,24 @@ func (k volumeFlatten) Plan(ctx context.Context, args api.FlattenArgs) (command.
 		targets = append(targets, deps.GuestTarget(user.UUID, user.Guest))
 	}
 	rows := []api.PlannedVolume{plan.describe()}
-	return command.Plan{Targets: targets, Record: plan, Volumes: rows, Backend: plan.copies(), Once: true}, nil
+	return command.Plan{Targets: targets, Record: plan, Volumes: rows, Backend: plan.copies(), Once: true, Notes: stopFirst(mustStop)}, nil
 }
 
-// checkPull refuses a block pull that could crash the guest.
-func (k volumeFlatten) checkPull(ctx context.Context, plan flattenPlan, content storage.Volume) error {
+// checkPull refuses a block pull that could crash the guest. For a preview, it returns the name of that guest instead.
+func (k volumeFlatten) checkPull(ctx context.Context, plan flattenPlan, content storage.Volume) (mustStop string, err error) {
 	if !needsCopy(content) {
-		return nil
+		return "", nil
 	}
-	err := k.Images.CheckPull(ctx, content.Image.Header.Options)
+	err = k.Images.CheckPull(ctx, content.Image.Header.Options)
 	if errors.Is(err, qemuimg.ErrPullCrashes) {
-		return deps.InUse("cannot flatten %s while guest %s runs on %s: %v; "+
+		if isPreview(ctx) {
+			return plan.User.Guest, nil
+		}
+		return "", deps.InUse("cannot flatten %s while guest %s runs on %s: %v; "+
 			"stop the guest first, or migrate it to a host with a later QEMU",
 			plan.Volume, plan.User.Guest, k.Host, err)
 	}
-	return err
+	return "", err
 }
 
 // checkIdle returns nil if this host can lock a volume that no guest runs with here, and a job can read its chain.

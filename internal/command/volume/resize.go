@@ -135,13 +135,22 @@ func (k volumeResize) planNow(ctx context.Context, args api.ResizeArgs) (command
 		return command.Plan{}, err
 	}
 
+	var mustStop string
+	if plan.Shrink && user != nil && isPreview(ctx) {
+		mustStop = user.Guest
+		user = nil
+	}
+	if err := checkDirection(plan, content, user); err != nil {
+		return command.Plan{}, err
+	}
+
 	note := fmt.Sprintf("the disk on %s gets a size of %s", plan.Volume, api.FormatSize(plan.Size))
 	if plan.Shrink {
 		details := k.describeLoss(ctx, plan, content)
 		note = strings.Join(append([]string{note + ", and any data beyond that is lost"}, details...), "; ")
 		plan.lossDetail = strings.Join(details, "; ")
 	}
-	return command.Plan{Targets: targets, Record: plan, Once: true, Notes: []string{note}}, nil
+	return command.Plan{Targets: targets, Record: plan, Once: true, Notes: append([]string{note}, stopFirst(mustStop)...)}, nil
 }
 
 // Explain describes an extension by an amount so that its confirmation holds for any size.
@@ -213,8 +222,8 @@ func (k volumeResize) checkIdle(ctx context.Context, volume model.Volume, conten
 	return err
 }
 
-// planSize makes the size absolute and checks it. user is nil if no guest runs with the volume. unfinished is the space
-// of an interrupted extension, which becomes free.
+// planSize makes the size absolute and checks the room for it. user is nil if no guest runs with the volume. unfinished is
+// the space of an interrupted extension, which becomes free.
 func (k volumeResize) planSize(ctx context.Context, plan *resizePlan, content storage.Volume, user *deps.User, unfinished int64) error {
 	currentSize := content.VirtualSize()
 	sumTooLarge := plan.Add && plan.Size > deps.MaxSize-currentSize
@@ -252,7 +261,7 @@ func (k volumeResize) planSize(ctx context.Context, plan *resizePlan, content st
 	if added := plan.Room - content.Size; added > free {
 		return k.Sizer().NoRoom(ctx, content.VG, added, free)
 	}
-	return checkDirection(*plan, content, user)
+	return nil
 }
 
 // planRoom rounds the plan's size, sets its Room to the space that this size needs, and returns the free space of the VG.

@@ -44,6 +44,9 @@ func (k volumeResize) finalizePlan(
 		if err := k.planSize(ctx, &final, content, user, 0); err != nil {
 			return err
 		}
+		if err := checkDirection(final, content, user); err != nil {
+			return err
+		}
 	}
 	if err := command.Amend(ctx, final); err != nil {
 		return err

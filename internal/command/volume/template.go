@@ -23,6 +23,13 @@ type templatePlan struct {
 	ID model.VolumeID `json:"id"`
 	// Note describes the consequences for the administrator. It is stored with the separator that joins it to the result.
 	Note string `json:"note,omitempty"`
+
+	consequence string // Note without that separator, for Explain
+}
+
+func (p *templatePlan) setNote(format string, args ...any) {
+	p.consequence = fmt.Sprintf(format, args...)
+	p.Note = "; " + p.consequence
 }
 
 // role returns the role in which the volume is acquired. It excludes writers from a new template, and all users from a former one.
@@ -96,36 +103,40 @@ func (k volumeTemplate) Plan(ctx context.Context, args api.TemplateArgs) (comman
 
 	args.Volume = volume.Name()
 	plan := templatePlan{TemplateArgs: args, ID: volume.ID}
-	if err := k.check(ctx, &plan, volume); err != nil {
+	mustStop, err := k.check(ctx, &plan, volume, isPreview(ctx))
+	if err != nil {
 		return command.Plan{}, err
 	}
-	if !plan.reached(volume) {
+	if !plan.reached(volume) && mustStop == "" {
 		if err := k.Engine.Free(ctx, activation.Work{}, volume, plan.role()); err != nil {
 			return command.Plan{}, err
 		}
 	}
-	return command.Plan{Targets: []command.Target{deps.VolumeTarget(volume, false)}, Record: plan}, nil
+	return command.Plan{Targets: []command.Target{deps.VolumeTarget(volume, false)}, Record: plan, Notes: stopFirst(mustStop)}, nil
 }
 
-// check validates the change. For a new template, it also completes the plan's format and note.
-func (k volumeTemplate) check(ctx context.Context, plan *templatePlan, volume model.Volume) error {
+// check validates the change. For a new template, it also completes the plan's format and note. It refuses the volume of a running
+// guest, except for a preview, for which it returns that guest's name.
+func (k volumeTemplate) check(ctx context.Context, plan *templatePlan, volume model.Volume, forPreview bool) (mustStop string, err error) {
 	if !plan.Undo {
-		return k.checkNewTemplate(ctx, plan, volume)
+		return k.checkNewTemplate(ctx, plan, volume, forPreview)
 	}
 	if plan.reached(volume) {
-		return nil
+		return "", nil
 	}
-	return k.Engine.Describe(ctx, volume, "").Check(storage.Unprotect)
+	return "", k.Engine.Describe(ctx, volume, "").Check(storage.Unprotect)
 }
 
 // checkNewTemplate validates a future template and determines the format to record, which must outlive the guest that declares it.
-func (k volumeTemplate) checkNewTemplate(ctx context.Context, plan *templatePlan, volume model.Volume) error {
+func (k volumeTemplate) checkNewTemplate(
+	ctx context.Context, plan *templatePlan, volume model.Volume, forPreview bool,
+) (mustStop string, err error) {
 	content, describeErr := k.Describe(ctx, volume, plan.Format, storage.Protect)
 	if err := deps.CheckCurrent(volume); err != nil {
-		return err
+		return "", err
 	}
 	if describeErr != nil {
-		return describeErr
+		return "", describeErr
 	}
 
 	for _, use := range content.Uses {
@@ -133,10 +144,13 @@ func (k volumeTemplate) checkNewTemplate(ctx context.Context, plan *templatePlan
 		if !isWritableDisk {
 			continue
 		}
-		if use.Running {
-			return deps.InUse("%s %s; shut down the guest first", volume.Name(), storage.Describe(use))
+		if use.Running && !forPreview {
+			return "", deps.InUse("%s %s; shut down the guest first", volume.Name(), storage.Describe(use))
 		}
-		plan.Note = fmt.Sprintf("; guest %s can be cloned, but cannot start until you run %s",
+		if use.Running {
+			mustStop = use.Guest
+		}
+		plan.setNote("guest %s can be cloned, but cannot start until you run %s",
 			use.Guest, api.Advise("virtlvm volume template --undo %s", volume.Name()))
 	}
 
@@ -144,9 +158,9 @@ func (k volumeTemplate) checkNewTemplate(ctx context.Context, plan *templatePlan
 	if content.Declared || lacksQcow2Header(ctx, k.Deps, volume) {
 		plan.Format = content.Image.Format
 	} else {
-		plan.Note = "; its format is not declared, so overlays will treat it as qcow2 unless you repeat the command with --format"
+		plan.setNote("its format is not declared, so overlays will treat it as qcow2 unless you repeat the command with --format")
 	}
-	return nil
+	return mustStop, nil
 }
 
 func lacksQcow2Header(ctx context.Context, d deps.Deps, volume model.Volume) bool {
@@ -174,7 +188,7 @@ func (k volumeTemplate) apply(ctx context.Context, work activation.Work, plan te
 	if err != nil {
 		return err
 	}
-	if err := k.check(ctx, &plan, volume); err != nil {
+	if _, err := k.check(ctx, &plan, volume, false); err != nil {
 		return err
 	}
 
