@@ -52,6 +52,8 @@ type compactPlan struct {
 	Note    string `json:"note,omitempty"`
 	// Live is set if the volume is compacted by moving it twice, as the disk of a running guest must be.
 	Live bool `json:"live,omitempty"`
+
+	obstacle string // why the image is not rewritten, for Explain
 }
 
 // rewrites reports whether the command has a job that rewrites the image.
@@ -175,6 +177,7 @@ func (k volumeCompact) planRewrite(ctx context.Context, plan *compactPlan, volum
 		obstacle = fmt.Sprintf("that needs %s of free space in %s", api.FormatSize(need), volume.VG)
 	}
 	if obstacle != "" {
+		plan.obstacle = obstacle
 		plan.Note = "; space within the image was not reclaimed because " + obstacle
 		return nil
 	}

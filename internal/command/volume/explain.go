@@ -48,6 +48,9 @@ func (k volumeErase) Explain(_ context.Context, d *command.Description, plan era
 func (volumeCompact) Explain(_ context.Context, d *command.Description, plan compactPlan) error {
 	change := d.Change(command.VolumeObject(plan.Volume, plan.ID), "allocation", "as it has grown", "as much as its data needs")
 	change.Detail = "now " + api.FormatSize(plan.Old)
+	if plan.obstacle != "" {
+		change.Detail += "; space within the image is not reclaimed because " + plan.obstacle
+	}
 	return nil
 }
 
@@ -61,7 +64,7 @@ func (k volumeTemplate) Explain(ctx context.Context, d *command.Description, pla
 	if err != nil || plan.reached(volume) {
 		return err
 	}
-	d.Change(command.VolumeObject(plan.Volume, plan.ID), "template", api.YesNo(plan.Undo), api.YesNo(!plan.Undo))
+	d.Change(command.VolumeObject(plan.Volume, plan.ID), "template", api.YesNo(plan.Undo), api.YesNo(!plan.Undo)).Detail = plan.consequence
 	return nil
 }
 
