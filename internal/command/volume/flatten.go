@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
@@ -94,8 +95,33 @@ func OnlyLive(ctx context.Context) context.Context {
 	return context.WithValue(ctx, onlyLiveKey{}, true)
 }
 
-func (k volumeFlatten) Place(ctx context.Context, args api.FlattenArgs) (string, error) {
-	return k.HomeOf(ctx, args.Volume), nil // that host has the guest's secrets and backing files
+type flattenRun = kind.Run[flattenPlan]
+
+func (k volumeFlatten) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.FlattenArgs, flattenPlan]{
+		Place: func(ctx context.Context, args api.FlattenArgs) (string, error) {
+			return k.HomeOf(ctx, args.Volume), nil // that host has the guest's secrets and backing files
+		},
+		Plan:      k.Plan,
+		Explain:   k.Explain,
+		Work:      k.work,
+		Judge:     k.judge,
+		Unplanned: func(args api.FlattenArgs) flattenPlan { return flattenPlan{FlattenArgs: args} },
+		Result:    k.result,
+	})
+}
+
+func (k volumeFlatten) work(plan flattenPlan) kind.Work[flattenPlan] {
+	work := kind.Job(k.Jobs, k.start, k.finish)
+	work.Status = k.jobStatus
+	if plan.live() {
+		work.Status = k.pullStatus
+		work.Cancel = k.abortPull
+	}
+	if !plan.copies() {
+		work.Status = nil
+	}
+	return work
 }
 
 func (k volumeFlatten) Plan(ctx context.Context, args api.FlattenArgs) (command.Plan, error) {
@@ -141,8 +167,10 @@ func (k volumeFlatten) Plan(ctx context.Context, args api.FlattenArgs) (command.
 	}
 
 	targets := []command.Target{deps.VolumeTarget(volume, false)}
+	var mustStop string
 	if plan.live() {
-		if err := k.checkPull(ctx, plan, content); err != nil {
+		mustStop, err = k.checkPull(ctx, plan, content)
+		if err != nil {
 			return command.Plan{}, err
 		}
 		guest, err := k.Local().RunningWith(user.Guest, volume)
@@ -152,20 +180,25 @@ func (k volumeFlatten) Plan(ctx context.Context, args api.FlattenArgs) (command.
 		plan.PID = guest.PID
 		targets = append(targets, deps.GuestTarget(user.UUID, user.Guest))
 	}
-	return command.Plan{Targets: targets, Record: plan, Volumes: []api.PlannedVolume{plan.describe()}, Backend: plan.copies(), Once: true}, nil
+	rows := []api.PlannedVolume{plan.describe()}
+	return command.Plan{Targets: targets, Record: plan, Volumes: rows, Backend: plan.copies(), Once: true, Notes: stopFirst(mustStop)}, nil
 }
 
-// checkPull refuses a block pull that could crash the guest.
-func (k volumeFlatten) checkPull(ctx context.Context, plan flattenPlan, content storage.Volume) error {
+// checkPull refuses a block pull that could crash the guest. For a preview, it returns the name of that guest instead.
+func (k volumeFlatten) checkPull(ctx context.Context, plan flattenPlan, content storage.Volume) (mustStop string, err error) {
 	if !needsCopy(content) {
-		return nil
+		return "", nil
 	}
-	err := k.Images.CheckPull(ctx, content.Image.Header.Options)
+	err = k.Images.CheckPull(ctx, content.Image.Header.Options)
 	if errors.Is(err, qemuimg.ErrPullCrashes) {
-		return deps.InUse("cannot flatten %s while guest %s runs on %s: %v; stop the guest first, or migrate it to a host with a later QEMU",
+		if isPreview(ctx) {
+			return plan.User.Guest, nil
+		}
+		return "", deps.InUse("cannot flatten %s while guest %s runs on %s: %v; "+
+			"stop the guest first, or migrate it to a host with a later QEMU",
 			plan.Volume, plan.User.Guest, k.Host, err)
 	}
-	return err
+	return "", err
 }
 
 // checkIdle returns nil if this host can lock a volume that no guest runs with here, and a job can read its chain.

@@ -55,7 +55,8 @@ func (k volumeFlatten) flattenable(ctx context.Context, plan flattenPlan, volume
 	}
 	if len(content.Backing) == 0 && content.Image.Header.Backing != "" {
 		return storage.Volume{}, deps.Unsupported(
-			"guest %s runs without the backing image that the header of %s names; shut down the guest first", plan.User.Guest, volume.Name())
+			"guest %s runs without the backing image that the header of %s names; shut down the guest first",
+			plan.User.Guest, volume.Name())
 	}
 	return content, nil
 }
@@ -175,7 +176,7 @@ func (k volumeFlatten) checkDeclared(ctx context.Context, content storage.Volume
 		return nil
 	}
 	return deps.InUse("the image headers of %s name the backing chain %q, but a guest's definition declares %q; "+
-		"correct or remove its <backingStore> with 'virsh edit'", content.Name(), inHeaders, declared)
+		"correct or remove its <backingStore> with %s", content.Name(), inHeaders, declared, api.Advise("virsh edit"))
 }
 
 // managed reports whether a layer is a volume in a managed VG.

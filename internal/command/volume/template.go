@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -20,8 +21,15 @@ type volumeTemplate struct{ deps.Deps }
 type templatePlan struct {
 	api.TemplateArgs
 	ID model.VolumeID `json:"id"`
-	// Note describes the consequences for the administrator.
+	// Note describes the consequences for the administrator. It is stored with the separator that joins it to the result.
 	Note string `json:"note,omitempty"`
+
+	consequence string // Note without that separator, for Explain
+}
+
+func (p *templatePlan) setNote(format string, args ...any) {
+	p.consequence = fmt.Sprintf(format, args...)
+	p.Note = "; " + p.consequence
 }
 
 // role returns the role in which the volume is acquired. It excludes writers from a new template, and all users from a former one.
@@ -58,15 +66,30 @@ func (p templatePlan) tagChanges(volume model.Volume) (add, remove []string) {
 	return add, remove
 }
 
-func (p templatePlan) done() command.Verdict {
+func (p templatePlan) done() error {
 	if p.Undo {
-		return deps.Done("%s is an ordinary volume", p.Volume)
+		return kind.Done("%s is an ordinary volume", p.Volume)
 	}
-	return deps.Done("%s is a template%s", p.Volume, p.Note)
+	return kind.Done("%s is a template%s", p.Volume, p.Note)
 }
 
-func (k volumeTemplate) Place(ctx context.Context, args api.TemplateArgs) (string, error) {
-	return k.HolderOf(ctx, args.Volume), nil
+type templateRun = kind.Run[templatePlan]
+
+func (k volumeTemplate) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.TemplateArgs, templatePlan]{
+		Place: func(ctx context.Context, args api.TemplateArgs) (string, error) {
+			return k.HolderOf(ctx, args.Volume), nil
+		},
+		Plan:      k.Plan,
+		Explain:   k.Explain,
+		Action:    func(plan templatePlan) string { return "change the template status of " + plan.Volume },
+		Work:      kind.Direct(k.finish),
+		Judge:     k.judge,
+		Unplanned: func(args api.TemplateArgs) templatePlan { return templatePlan{TemplateArgs: args} },
+		Result: func(_ context.Context, r *templateRun) any {
+			return api.TemplateResult{Volume: r.Plan.Volume, Template: !r.Plan.Undo}
+		},
+	})
 }
 
 func (k volumeTemplate) Plan(ctx context.Context, args api.TemplateArgs) (command.Plan, error) {
@@ -80,36 +103,40 @@ func (k volumeTemplate) Plan(ctx context.Context, args api.TemplateArgs) (comman
 
 	args.Volume = volume.Name()
 	plan := templatePlan{TemplateArgs: args, ID: volume.ID}
-	if err := k.check(ctx, &plan, volume); err != nil {
+	mustStop, err := k.check(ctx, &plan, volume, isPreview(ctx))
+	if err != nil {
 		return command.Plan{}, err
 	}
-	if !plan.reached(volume) {
+	if !plan.reached(volume) && mustStop == "" {
 		if err := k.Engine.Free(ctx, activation.Work{}, volume, plan.role()); err != nil {
 			return command.Plan{}, err
 		}
 	}
-	return command.Plan{Targets: []command.Target{deps.VolumeTarget(volume, false)}, Record: plan}, nil
+	return command.Plan{Targets: []command.Target{deps.VolumeTarget(volume, false)}, Record: plan, Notes: stopFirst(mustStop)}, nil
 }
 
-// check validates the change. For a new template, it also completes the plan's format and note.
-func (k volumeTemplate) check(ctx context.Context, plan *templatePlan, volume model.Volume) error {
+// check validates the change. For a new template, it also completes the plan's format and note. It refuses the volume of a running
+// guest, except for a preview, for which it returns that guest's name.
+func (k volumeTemplate) check(ctx context.Context, plan *templatePlan, volume model.Volume, forPreview bool) (mustStop string, err error) {
 	if !plan.Undo {
-		return k.checkNewTemplate(ctx, plan, volume)
+		return k.checkNewTemplate(ctx, plan, volume, forPreview)
 	}
 	if plan.reached(volume) {
-		return nil
+		return "", nil
 	}
-	return k.Engine.Describe(ctx, volume, "").Check(storage.Unprotect)
+	return "", k.Engine.Describe(ctx, volume, "").Check(storage.Unprotect)
 }
 
 // checkNewTemplate validates a future template and determines the format to record, which must outlive the guest that declares it.
-func (k volumeTemplate) checkNewTemplate(ctx context.Context, plan *templatePlan, volume model.Volume) error {
+func (k volumeTemplate) checkNewTemplate(
+	ctx context.Context, plan *templatePlan, volume model.Volume, forPreview bool,
+) (mustStop string, err error) {
 	content, describeErr := k.Describe(ctx, volume, plan.Format, storage.Protect)
 	if err := deps.CheckCurrent(volume); err != nil {
-		return err
+		return "", err
 	}
 	if describeErr != nil {
-		return describeErr
+		return "", describeErr
 	}
 
 	for _, use := range content.Uses {
@@ -117,10 +144,13 @@ func (k volumeTemplate) checkNewTemplate(ctx context.Context, plan *templatePlan
 		if !isWritableDisk {
 			continue
 		}
-		if use.Running {
-			return deps.InUse("%s %s; shut down the guest first", volume.Name(), storage.Describe(use))
+		if use.Running && !forPreview {
+			return "", deps.InUse("%s %s; shut down the guest first", volume.Name(), storage.Describe(use))
 		}
-		plan.Note = fmt.Sprintf("; guest %s can be cloned, but cannot start until you run %s",
+		if use.Running {
+			mustStop = use.Guest
+		}
+		plan.setNote("guest %s can be cloned, but cannot start until you run %s",
 			use.Guest, api.Advise("virtlvm volume template --undo %s", volume.Name()))
 	}
 
@@ -128,28 +158,24 @@ func (k volumeTemplate) checkNewTemplate(ctx context.Context, plan *templatePlan
 	if content.Declared || lacksQcow2Header(ctx, k.Deps, volume) {
 		plan.Format = content.Image.Format
 	} else {
-		plan.Note = "; its format is not declared, so overlays will treat it as qcow2 unless you repeat the command with --format"
+		plan.setNote("its format is not declared, so overlays will treat it as qcow2 unless you repeat the command with --format")
 	}
-	return nil
+	return mustStop, nil
 }
 
 func lacksQcow2Header(ctx context.Context, d deps.Deps, volume model.Volume) bool {
 	return errors.Is(d.Engine.Describe(ctx, volume, deps.FormatQcow2).HeaderErr, storage.ErrFormat)
 }
 
-func (k volumeTemplate) Finish(ctx context.Context, cmd command.Command, plan templatePlan, _ command.Status) (command.Verdict, error) {
-	err := k.apply(ctx, cmd, plan)
-	if deps.OutcomeUnknown(ctx, err) {
-		return command.Verdict{}, err
+func (k volumeTemplate) finish(ctx context.Context, r *templateRun) error {
+	if err := k.apply(ctx, r.Owner(), r.Plan); err != nil {
+		return r.Fail(ctx, err)
 	}
-	if err != nil {
-		return k.Conclude(ctx, cmd.Key, deps.NotDone("cannot change the template status of %s: %v", plan.Volume, err))
-	}
-	return k.Conclude(ctx, cmd.Key, plan.done())
+	return r.Plan.done()
 }
 
 // apply changes the tags, unless that has been done. It repeats the checks of Plan under the lock.
-func (k volumeTemplate) apply(ctx context.Context, cmd command.Command, plan templatePlan) error {
+func (k volumeTemplate) apply(ctx context.Context, work activation.Work, plan templatePlan) error {
 	volume, err := deps.LookupPlanned(ctx, k.Engine, plan.Volume, plan.ID)
 	if err != nil {
 		return err
@@ -158,12 +184,11 @@ func (k volumeTemplate) apply(ctx context.Context, cmd command.Command, plan tem
 		return nil
 	}
 
-	work := activation.Work{Key: cmd.Key}
 	volume, err = deps.AcquirePlanned(ctx, k.Engine, work, plan.Volume, plan.ID, plan.role())
 	if err != nil {
 		return err
 	}
-	if err := k.check(ctx, &plan, volume); err != nil {
+	if _, err := k.check(ctx, &plan, volume, false); err != nil {
 		return err
 	}
 
@@ -171,24 +196,16 @@ func (k volumeTemplate) apply(ctx context.Context, cmd command.Command, plan tem
 	return k.Engine.Retag(ctx, work, volume, add, remove)
 }
 
-// Investigate implements deps.Command. It uses the tags, which are the same on every host.
-func (k volumeTemplate) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	var plan templatePlan
-	if err := deps.DecodePlanOrArgs(cmd, &plan, &plan.TemplateArgs); err != nil {
-		return command.Verdict{}, err
-	}
-	volume, err := k.Engine.Lookup(ctx, plan.Volume)
+// judge uses the tags, which are the same on every host.
+func (k volumeTemplate) judge(ctx context.Context, r *templateRun) error {
+	volume, err := k.Engine.Lookup(ctx, r.Plan.Volume)
 	if err != nil && !deps.IsNotFound(err) {
-		return command.Verdict{}, err
+		return err
 	}
 
 	exists := err == nil
-	if exists && plan.reached(volume) {
-		return plan.done(), nil
+	if exists && r.Plan.reached(volume) {
+		return r.Plan.done()
 	}
-	return deps.NotDone("cannot change the template status of %s: %s became unavailable; repeat the command", plan.Volume, cmd.Executor), nil
-}
-
-func (volumeTemplate) Result(_ context.Context, _ command.Command, plan templatePlan) any {
-	return api.TemplateResult{Volume: plan.Volume, Template: !plan.Undo}
+	return kind.Failed("cannot change the template status of %s: %s became unavailable; repeat the command", r.Plan.Volume, r.Executor)
 }
