@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 )
 
@@ -57,9 +58,18 @@ func (p grantPlan) appliedTo(present api.Grant) api.Grant {
 	return next
 }
 
-func (grant) Place(context.Context, api.AccessGrantArgs) (string, error) { return "", nil }
+func (k grant) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.AccessGrantArgs, grantPlan]{
+		Plan:      k.plan,
+		Explain:   k.explain,
+		Action:    func(plan grantPlan) string { return "grant access to group " + plan.Group },
+		Work:      kind.Direct(k.store),
+		Judge:     k.judge,
+		Unplanned: func(args api.AccessGrantArgs) grantPlan { return grantPlan{AccessGrantArgs: args} },
+	})
+}
 
-func (k grant) Plan(ctx context.Context, args api.AccessGrantArgs) (command.Plan, error) {
+func (k grant) plan(ctx context.Context, args api.AccessGrantArgs) (command.Plan, error) {
 	if err := checkGrant(args); err != nil {
 		return command.Plan{}, err
 	}
@@ -111,8 +121,7 @@ func (k grant) guestsWith(ctx context.Context, tag string) (names []string) {
 	return names
 }
 
-// Explain implements deps.Command.
-func (grant) Explain(_ context.Context, d *command.Description, plan grantPlan) error {
+func (grant) explain(_ context.Context, d *command.Description, plan grantPlan) error {
 	next := plan.appliedTo(plan.before)
 	d.Change(objectOf(next), "role", plan.before.Role, next.Role).Detail = strings.Join(plan.guests, ", ")
 	d.Change(objectOf(next), "snapshots of each guest", snapshotsOf(plan.before), snapshotsOf(next))
@@ -126,54 +135,37 @@ func snapshotsOf(g api.Grant) string {
 	return strconv.Itoa(g.MaxSnapshots)
 }
 
-func (k grant) Finish(ctx context.Context, cmd command.Command, plan grantPlan, _ command.Status) (command.Verdict, error) {
+func (k grant) store(ctx context.Context, r *kind.Run[grantPlan]) error {
 	var stored api.Grant
-	err := k.update(ctx, cmd.Key, func(all []api.Grant) []api.Grant {
-		stored = plan.appliedTo(plan.presentIn(all))
-		return append(slices.DeleteFunc(all, plan.concerns), stored)
+	err := k.update(ctx, r.Key, func(all []api.Grant) []api.Grant {
+		stored = r.Plan.appliedTo(r.Plan.presentIn(all))
+		return append(slices.DeleteFunc(all, r.Plan.concerns), stored)
 	})
-	if deps.Retryable(ctx, err) && cmd.Cancelled == "" {
-		return command.Verdict{}, err
-	}
 	if err != nil {
-		return k.Conclude(ctx, cmd.Key, deps.NotDone("cannot grant access to group %s: %v", plan.Group, err))
+		return r.Fail(ctx, err)
 	}
-
-	verdict, err := deps.WithResult(granted(stored), stored)
-	if err != nil {
-		return command.Verdict{}, err
-	}
-	return k.Conclude(ctx, cmd.Key, verdict)
+	return granted(r.Attempt, stored)
 }
 
-func granted(g api.Grant) command.Verdict {
-	verdict := deps.Done("group %s has the role %s on the guests with the tag %s", g.Group, g.Role, g.Tag)
+// granted ends a command whose grant is stored.
+func granted(r *kind.Attempt, g api.Grant) error {
+	r.SetResult(g)
+	limit := ""
 	if g.Role == api.RoleOperator {
-		verdict.Reason += fmt.Sprintf(", with a limit of %d on the snapshots of each", g.MaxSnapshots)
+		limit = fmt.Sprintf(", with a limit of %d on the snapshots of each", g.MaxSnapshots)
 	}
-	return verdict
+	return kind.Done("group %s has the role %s on the guests with the tag %s%s", g.Group, g.Role, g.Tag, limit)
 }
 
-// Investigate implements deps.Command. The command has succeeded if it would change nothing.
-func (k grant) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	var plan grantPlan
-	if err := deps.DecodeArgs(cmd.Args, &plan.AccessGrantArgs); err != nil {
-		return command.Verdict{}, err
-	}
+// judge finds a success if the command would change nothing.
+func (k grant) judge(ctx context.Context, r *kind.Run[grantPlan]) error {
 	all, err := k.read(ctx)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
-	present := plan.presentIn(all)
-	if plan.appliedTo(present) != present {
-		return deps.NotDone("%s failed before it had stored the grant; repeat the command", cmd.Executor), nil
+	present := r.Plan.presentIn(all)
+	if r.Plan.appliedTo(present) != present {
+		return kind.Failed("%s failed before it had stored the grant; repeat the command", r.Executor)
 	}
-	return granted(present), nil
-}
-
-// Result implements deps.Command, for a command whose outcome Investigate has found.
-func (k grant) Result(ctx context.Context, _ command.Command, plan grantPlan) any {
-	all, err := k.read(ctx)
-	tolerate.Log(ctx, "read a stored grant", err)
-	return plan.appliedTo(plan.presentIn(all))
+	return granted(r.Attempt, present)
 }

@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/access"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/peer/hosts"
 )
@@ -38,10 +39,22 @@ func (p revokePlan) subject() string {
 	return "group " + p.Group + " has no grant for the tag " + p.Tag
 }
 
-func (revoke) Place(context.Context, api.AccessRevokeArgs) (string, error) { return "", nil }
+func (k revoke) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.AccessRevokeArgs, revokePlan]{
+		Plan:      k.plan,
+		Explain:   k.explain,
+		Action:    func(plan revokePlan) string { return "revoke the access of group " + plan.Group },
+		Work:      kind.Direct(k.remove),
+		Judge:     k.judge,
+		Unplanned: func(args api.AccessRevokeArgs) revokePlan { return revokePlan{AccessRevokeArgs: args} },
+		Result: func(_ context.Context, r *kind.Run[revokePlan]) any {
+			return api.AccessRevokeResult{Revoked: r.Plan.Revoked}
+		},
+	})
+}
 
-// Plan implements deps.Command. The group need not exist any more.
-func (k revoke) Plan(ctx context.Context, args api.AccessRevokeArgs) (command.Plan, error) {
+// plan accepts a group that no longer exists.
+func (k revoke) plan(ctx context.Context, args api.AccessRevokeArgs) (command.Plan, error) {
 	if args.Group == "" {
 		return command.Plan{}, deps.BadRequest("no group is specified")
 	}
@@ -53,32 +66,28 @@ func (k revoke) Plan(ctx context.Context, args api.AccessRevokeArgs) (command.Pl
 	plan := revokePlan{AccessRevokeArgs: args}
 	plan.Revoked = slices.DeleteFunc(all, func(g api.Grant) bool { return !plan.concerns(g) })
 	if len(plan.Revoked) == 0 {
-		return command.Plan{}, api.Errorf(api.KindNotFound, "%s; see 'virtlvm access list'", plan.subject())
+		return command.Plan{}, api.Errorf(api.KindNotFound, "%s; see %s", plan.subject(), api.Advise("virtlvm access list"))
 	}
 	return command.Plan{Targets: targets(args.Group), Record: plan}, nil
 }
 
-// Explain implements deps.Command.
-func (revoke) Explain(_ context.Context, d *command.Description, plan revokePlan) error {
+func (revoke) explain(_ context.Context, d *command.Description, plan revokePlan) error {
 	for _, g := range plan.Revoked {
 		d.Change(objectOf(g), "role", g.Role, "")
 	}
 	return nil
 }
 
-func (k revoke) Finish(ctx context.Context, cmd command.Command, plan revokePlan, _ command.Status) (command.Verdict, error) {
-	err := k.update(ctx, cmd.Key, func(all []api.Grant) []api.Grant { return slices.DeleteFunc(all, plan.concerns) })
-	if deps.Retryable(ctx, err) && cmd.Cancelled == "" {
-		return command.Verdict{}, err
-	}
+func (k revoke) remove(ctx context.Context, r *kind.Run[revokePlan]) error {
+	err := k.update(ctx, r.Key, func(all []api.Grant) []api.Grant { return slices.DeleteFunc(all, r.Plan.concerns) })
 	if err != nil {
-		return k.Conclude(ctx, cmd.Key, deps.NotDone("cannot revoke the access of group %s: %v", plan.Group, err))
+		return r.Fail(ctx, err)
 	}
 	k.closeConsoles(ctx)
-	return k.Conclude(ctx, cmd.Key, plan.success())
+	return r.Plan.success()
 }
 
-func (p revokePlan) success() command.Verdict { return deps.Done("%s any more", p.subject()) }
+func (p revokePlan) success() error { return kind.Done("%s any more", p.subject()) }
 
 // closeConsoles names the hosts that may still have one open, and those that are down.
 func (k revoke) closeConsoles(ctx context.Context) {
@@ -88,26 +97,18 @@ func (k revoke) closeConsoles(ctx context.Context) {
 		api.Warn(ctx, api.WarnNotChecked, silent.Host, "a console that is open on %s may last another minute: %v", silent.Host, silent.Err)
 	}
 	if len(group.Down) > 0 {
-		api.Warn(ctx, api.WarnOther, "", "these hosts are down, and apply the revocation when they return: %s", strings.Join(group.Down, ", "))
+		api.Warn(ctx, api.WarnOther, "", "these hosts are down, and apply the revocation when they return: %s",
+			strings.Join(group.Down, ", "))
 	}
 }
 
-// Investigate implements deps.Command.
-func (k revoke) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	var plan revokePlan
-	if err := deps.DecodeArgs(cmd.Args, &plan.AccessRevokeArgs); err != nil {
-		return command.Verdict{}, err
-	}
+func (k revoke) judge(ctx context.Context, r *kind.Run[revokePlan]) error {
 	all, err := k.read(ctx)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
-	if slices.ContainsFunc(all, plan.concerns) {
-		return deps.NotDone("%s failed before it had removed the grant; repeat the command", cmd.Executor), nil
+	if slices.ContainsFunc(all, r.Plan.concerns) {
+		return kind.Failed("%s failed before it had removed the grant; repeat the command", r.Executor)
 	}
-	return plan.success(), nil
-}
-
-func (revoke) Result(_ context.Context, _ command.Command, plan revokePlan) any {
-	return api.AccessRevokeResult{Revoked: plan.Revoked}
+	return r.Plan.success()
 }

@@ -23,8 +23,8 @@ import (
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
-		{Name: api.KindAccessGrant, Access: deps.Root("grant access"), Kind: deps.Direct(grant{base{d}}), Recovery: deps.OnlyMetadata},
-		{Name: api.KindAccessRevoke, Access: deps.Root("revoke access"), Kind: deps.Direct(revoke{base{d}}), Recovery: deps.OnlyMetadata},
+		{Name: api.KindAccessGrant, Access: deps.Root("grant access"), Kind: grant{base{d}}.declare(), Recovery: deps.OnlyMetadata},
+		{Name: api.KindAccessRevoke, Access: deps.Root("revoke access"), Kind: revoke{base{d}}.declare(), Recovery: deps.OnlyMetadata},
 	}
 }
 

@@ -7,18 +7,32 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/membership"
 )
 
 // disable implements ha.disable. It follows the protocol of enable, but removes the policy from the guest's record.
 type disable struct{ membership.Base }
 
-func (k disable) Place(ctx context.Context, args api.RegisterArgs) (string, error) {
+func (k disable) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.RegisterArgs, membership.Plan]{
+		Brief:    true,
+		Place:    k.place,
+		Plan:     k.plan,
+		Explain:  k.explain,
+		Action:   func(plan membership.Plan) string { return "disable automatic restart of " + plan.Guest },
+		Work:     kind.Direct(k.finish),
+		Judge:    k.judge,
+		Evidence: membership.Evidence[api.RegisterArgs],
+		Result:   membership.Result,
+	})
+}
+
+func (k disable) place(ctx context.Context, args api.RegisterArgs) (string, error) {
 	return k.RecordHolder(ctx, args.Guest), nil
 }
 
-func (k disable) Plan(ctx context.Context, args api.RegisterArgs) (command.Plan, error) {
+func (k disable) plan(ctx context.Context, args api.RegisterArgs) (command.Plan, error) {
 	entry, err := k.FindReadable(ctx, args.Guest)
 	if err != nil {
 		return command.Plan{}, err
@@ -47,18 +61,18 @@ func warnOfEndingRules(ctx context.Context, entry registration.Entry) {
 	}
 }
 
-func (k disable) Finish(ctx context.Context, cmd command.Command, plan membership.Plan, _ command.Status) (command.Verdict, error) {
-	err := changeRegistration(ctx, k.Deps, plan.UUID, func(guest *registration.Guest) error {
+func (k disable) finish(ctx context.Context, r *membership.Run) error {
+	err := changeRegistration(ctx, k.Deps, r.Plan.UUID, func(guest *registration.Guest) error {
 		guest.SetPolicy(nil)
 		guest.Run.Attempts = nil
 		return nil
 	})
-	done := deps.Done("guest %s is not restarted automatically", plan.Guest)
-	return k.ConcludeWork(ctx, cmd, "disable automatic restart of "+plan.Guest, done, err)
+	if err != nil {
+		return r.Fail(ctx, err)
+	}
+	return kind.Done("guest %s is not restarted automatically", r.Plan.Guest)
 }
 
-func (k disable) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	return k.InvestigateRecord(ctx, cmd, func(entry registration.Entry, _ membership.Plan) bool {
-		return entry.Guest != nil && entry.Guest.HA == nil
-	})
+func (k disable) judge(ctx context.Context, r *membership.Run) error {
+	return k.JudgeByRecord(ctx, r, func(entry registration.Entry) bool { return entry.Guest != nil && entry.Guest.HA == nil })
 }

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/membership"
 	"virtlvm/internal/command/shared/rules"
@@ -39,11 +40,25 @@ const (
 // only judges the command by the policy in the record, as the origin does while the executor is unavailable.
 type enable struct{ membership.Base }
 
-func (k enable) Place(ctx context.Context, args api.HAArgs) (string, error) {
+func (k enable) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.HAArgs, membership.Plan]{
+		Brief:    true,
+		Place:    k.place,
+		Plan:     k.plan,
+		Explain:  k.explain,
+		Action:   func(plan membership.Plan) string { return "enable automatic restart of " + plan.Guest },
+		Work:     kind.Direct(k.finish),
+		Judge:    k.judge,
+		Evidence: membership.Evidence[api.HAArgs],
+		Result:   membership.Result,
+	})
+}
+
+func (k enable) place(ctx context.Context, args api.HAArgs) (string, error) {
 	return k.RecordHolder(ctx, args.Guest), nil
 }
 
-func (k enable) Plan(ctx context.Context, args api.HAArgs) (command.Plan, error) {
+func (k enable) plan(ctx context.Context, args api.HAArgs) (command.Plan, error) {
 	entry, err := k.FindReadable(ctx, args.Guest)
 	if err != nil {
 		// Do not advise a registration that would be refused.
@@ -191,23 +206,35 @@ func (k enable) checkHostWatchdogs(ctx context.Context, entry registration.Entry
 	})
 }
 
-func (k enable) Finish(ctx context.Context, cmd command.Command, plan membership.Plan, _ command.Status) (command.Verdict, error) {
+// argsOf returns the request. The plan has only the resulting policy, and so does not say which of its parts are to change.
+func argsOf(r *membership.Run) (api.HAArgs, error) {
 	var args api.HAArgs
-	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
-		return command.Verdict{}, err
+	err := kind.DecodeArgs(r.Args, &args)
+	return args, err
+}
+
+func (k enable) finish(ctx context.Context, r *membership.Run) error {
+	args, err := argsOf(r)
+	if err != nil {
+		return err
 	}
 
-	done := k.successVerdict(ctx, cmd, plan)
-	err := changeRegistration(ctx, k.Deps, plan.UUID, func(guest *registration.Guest) error {
+	before := k.exposureOf(ctx, r)
+	err = changeRegistration(ctx, k.Deps, r.Plan.UUID, func(guest *registration.Guest) error {
 		// A guest that has failed is restarted, because its alarm ends. Any other one that is shut off stays so.
-		if guest.HA == nil && !guest.Run.Open && !guest.Run.HasFailed() {
+		isShutOff := !guest.Run.Open && !guest.Run.HasFailed()
+		if guest.HA == nil && isShutOff {
 			guest.Run.Wanted = false
 		}
 		guest.SetPolicy(updatedPolicy(guest, args))
 		guest.Run.Attempts = nil
 		return nil
 	})
-	return k.ConcludeWork(ctx, cmd, "enable automatic restart of "+plan.Guest, done, err)
+	if err != nil {
+		return r.Fail(ctx, err)
+	}
+	before.note(r)
+	return kind.Done("automatic restart is enabled for guest %s", r.Plan.Guest)
 }
 
 // changeRegistration waits briefly for another command that has the guest's record.
@@ -218,36 +245,52 @@ func changeRegistration(ctx context.Context, d deps.Deps, uuid string, change fu
 	})
 }
 
-// successVerdict returns the verdict on a success. It names the outages that the guest is still exposed to.
-func (k enable) successVerdict(ctx context.Context, cmd command.Command, plan membership.Plan) command.Verdict {
-	verdict := deps.Done("automatic restart is enabled for guest %s", plan.Guest)
-	entry, _ := k.Registry.Lookup(plan.UUID)
-	if entry.Guest == nil {
-		return verdict
-	}
-
-	switch run := entry.Guest.Run; {
-	case run.HasFailed():
-		verdict.Reason += "; it has failed, so it is restarted now"
-	case cmd.IsChild(): // its parent may start the guest next
-	case !run.Open && (entry.Guest.HA == nil || !run.Wanted):
-		verdict.Reason += "; it is shut off, and stays so until you run " + api.Advise("virtlvm guest start %s", plan.Guest)
-	}
-	if board, err := departure.Read(ctx, k.Records()); err == nil && !board.Network {
-		verdict.Reason += "; to move it when its host loses the network, run 'virtlvm ha set --network-failover on'"
-	}
-	if dom, err := domain.Parse([]byte(entry.Guest.Definition.XML)); err == nil && !dom.Panic.Device {
-		verdict.Reason += "; to restart it after a kernel panic, run " + api.Advise("virtlvm guest set %s --panic-device", plan.Guest)
-	}
-	return verdict
+// exposure is what becomes of a guest that does not run, and the outages against which the policy alone does not help.
+type exposure struct {
+	hasFailed            bool
+	staysShutOff         bool
+	lacksNetworkFailover bool
+	lacksPanicDevice     bool
 }
 
-func (k enable) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	var args api.HAArgs
-	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
-		return command.Verdict{}, err
+// exposureOf must precede the change of the policy.
+func (k enable) exposureOf(ctx context.Context, r *membership.Run) exposure {
+	entry, _ := k.Registry.Lookup(r.Plan.UUID)
+	if entry.Guest == nil {
+		return exposure{}
 	}
-	return k.InvestigateRecord(ctx, cmd, func(entry registration.Entry, _ membership.Plan) bool {
+	run := entry.Guest.Run
+	isAwaited := entry.Guest.HA != nil && run.Wanted
+	board, boardErr := departure.Read(ctx, k.Records())
+	dom, domErr := domain.Parse([]byte(entry.Guest.Definition.XML))
+	return exposure{
+		hasFailed:            run.HasFailed(),
+		staysShutOff:         !run.Open && !isAwaited && !r.IsChild(), // a parent may start the guest next
+		lacksNetworkFailover: boardErr == nil && !board.Network,
+		lacksPanicDevice:     domErr == nil && !dom.Panic.Device,
+	}
+}
+
+func (e exposure) note(r *membership.Run) {
+	if e.hasFailed {
+		r.Note("it has failed, so it is restarted now")
+	} else if e.staysShutOff {
+		r.Note("it is shut off, and stays so until you run %s", api.Advise("virtlvm guest start %s", r.Plan.Guest))
+	}
+	if e.lacksNetworkFailover {
+		r.Note("to move it when its host loses the network, run %s", api.Advise("virtlvm ha set --network-failover on"))
+	}
+	if e.lacksPanicDevice {
+		r.Note("to restart it after a kernel panic, run %s", api.Advise("virtlvm guest set %s --panic-device", r.Plan.Guest))
+	}
+}
+
+func (k enable) judge(ctx context.Context, r *membership.Run) error {
+	args, err := argsOf(r)
+	if err != nil {
+		return err
+	}
+	return k.JudgeByRecord(ctx, r, func(entry registration.Entry) bool {
 		return entry.Guest != nil && reflect.DeepEqual(entry.Guest.HA, updatedPolicy(entry.Guest, args))
 	})
 }

@@ -13,7 +13,7 @@ import (
 	"virtlvm/internal/command/shared/membership"
 )
 
-func (k enable) Explain(ctx context.Context, d *command.Description, p membership.Plan) error {
+func (k enable) explain(ctx context.Context, d *command.Description, p membership.Plan) error {
 	entry, err := k.FindReadable(ctx, p.Guest)
 	if err != nil {
 		return err
@@ -33,7 +33,7 @@ func (k enable) Explain(ctx context.Context, d *command.Description, p membershi
 	return nil
 }
 
-func (k disable) Explain(ctx context.Context, d *command.Description, p membership.Plan) error {
+func (k disable) explain(ctx context.Context, d *command.Description, p membership.Plan) error {
 	entry, err := k.FindReadable(ctx, p.Guest)
 	if err != nil {
 		return err
@@ -48,7 +48,7 @@ func (k disable) Explain(ctx context.Context, d *command.Description, p membersh
 	return nil
 }
 
-func (k settings) Explain(ctx context.Context, d *command.Description, args api.HASetArgs) error {
+func (k settings) explain(ctx context.Context, d *command.Description, args api.HASetArgs) error {
 	board, err := departure.Read(ctx, k.Records())
 	if err != nil {
 		return err

@@ -29,7 +29,7 @@ func (k settings) declare() command.Kind {
 	return kind.New(k.Engine, kind.Type[api.HASetArgs, api.HASetArgs]{
 		Brief:     true,
 		Plan:      k.plan,
-		Explain:   k.Explain,
+		Explain:   k.explain,
 		Action:    func(api.HASetArgs) string { return "change the HA settings" },
 		Work:      kind.Direct(k.store),
 		Judge:     k.judge,

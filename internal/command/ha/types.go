@@ -11,8 +11,8 @@ import (
 func Types(d deps.Deps) []deps.Type {
 	base := membership.Base{Deps: d}
 	return []deps.Type{
-		{Name: api.KindHAEnable, Access: deps.Members, Kind: deps.Direct(enable{base}), Recovery: deps.OnlyMetadata},
-		{Name: api.KindHADisable, Access: deps.Members, Kind: deps.Direct(disable{base}), Recovery: deps.OnlyMetadata},
+		{Name: api.KindHAEnable, Access: deps.Members, Kind: enable{base}.declare(), Recovery: deps.OnlyMetadata},
+		{Name: api.KindHADisable, Access: deps.Members, Kind: disable{base}.declare(), Recovery: deps.OnlyMetadata},
 		{Name: api.KindHASet, Access: deps.Members, Kind: settings{d}.declare(), Recovery: deps.OnlyMetadata},
 	}
 }

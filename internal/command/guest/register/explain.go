@@ -11,7 +11,7 @@ import (
 	"virtlvm/internal/libvirt/gueststate"
 )
 
-func (register) Explain(_ context.Context, d *command.Description, p membership.Plan) error {
+func (register) explain(_ context.Context, d *command.Description, p membership.Plan) error {
 	isRegistered := len(p.Disks) == 0
 	if isRegistered {
 		return nil
@@ -20,7 +20,7 @@ func (register) Explain(_ context.Context, d *command.Description, p membership.
 	return nil
 }
 
-func (k unregister) Explain(_ context.Context, d *command.Description, p membership.Plan) error {
+func (k unregister) explain(_ context.Context, d *command.Description, p membership.Plan) error {
 	guest := command.GuestObject(p.Guest, p.UUID)
 	change := d.Change(guest, "registration", "in "+p.RecordVG(), "")
 	if !p.Stranded {
@@ -29,7 +29,7 @@ func (k unregister) Explain(_ context.Context, d *command.Description, p members
 	return nil
 }
 
-func (k resolve) Explain(_ context.Context, d *command.Description, p membership.Plan) error {
+func (k resolve) explain(_ context.Context, d *command.Description, p membership.Plan) error {
 	guest := command.GuestObject(p.Guest, p.UUID)
 	kept := "the stored one"
 	if p.Keep != "" {
@@ -56,7 +56,7 @@ func (k resolve) Explain(_ context.Context, d *command.Description, p membership
 	return nil
 }
 
-func (reset) Explain(_ context.Context, d *command.Description, p membership.Plan) error {
+func (reset) explain(_ context.Context, d *command.Description, p membership.Plan) error {
 	for _, name := range p.State {
 		what := "its UEFI variables, with the boot entries and enrolled keys"
 		if name == gueststate.TPM {

@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/membership"
 	"virtlvm/internal/engine/activation"
@@ -32,8 +33,22 @@ import (
 // A restarted host only judges the command by the record, as the origin does while the executor is unavailable.
 type register struct{ membership.Base }
 
-// Place implements deps.Command. The current copy of the guest is the one to register.
-func (k register) Place(ctx context.Context, args api.RegisterArgs) (string, error) {
+func (k register) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.RegisterArgs, membership.Plan]{
+		Brief:    true,
+		Place:    k.place,
+		Plan:     k.plan,
+		Explain:  k.explain,
+		Action:   func(plan membership.Plan) string { return "register " + plan.Guest },
+		Work:     kind.Direct(k.finish),
+		Judge:    k.judge,
+		Evidence: membership.Evidence[api.RegisterArgs],
+		Result:   membership.Result,
+	})
+}
+
+// place selects the current copy of the guest, which is the one to register.
+func (k register) place(ctx context.Context, args api.RegisterArgs) (string, error) {
 	if args.Renew {
 		return k.lastHost(ctx, args.Guest), nil
 	}
@@ -43,7 +58,7 @@ func (k register) Place(ctx context.Context, args api.RegisterArgs) (string, err
 	return k.HostOf(ctx, args.Guest)
 }
 
-func (k register) Plan(ctx context.Context, args api.RegisterArgs) (command.Plan, error) {
+func (k register) plan(ctx context.Context, args api.RegisterArgs) (command.Plan, error) {
 	if args.Renew {
 		return k.planRenewal(ctx, args.Guest)
 	}
@@ -60,8 +75,8 @@ func (k register) Plan(ctx context.Context, args api.RegisterArgs) (command.Plan
 
 	// The name is registered already, so there is nothing to do, unless it is the name of a different guest.
 	if dom, _, err := k.Local().Find(args.Guest); err == nil && dom.UUID != entry.UUID {
-		return command.Plan{}, deps.InUse("another guest named %s is registered (UUID %s); rename this one with 'virsh domrename'",
-			args.Guest, entry.UUID)
+		return command.Plan{}, deps.InUse("another guest named %s is registered (UUID %s); rename this one with %s",
+			args.Guest, entry.UUID, api.Advise("virsh domrename"))
 	}
 	return membership.PlanFor(entry).CommandPlan(), nil
 }
@@ -117,7 +132,7 @@ func (k register) checkCurrentCopy(ctx context.Context, name string, guest looku
 	}
 	if outdated {
 		return deps.InUse("cannot register %s: its definition on %s has a disk that is missing or outdated; "+
-			"start the host on which it last ran, or correct it with 'virsh edit'", name, guest.Host)
+			"start the host on which it last ran, or correct it with %s", name, guest.Host, api.Advise("virsh edit"))
 	}
 	return nil
 }
@@ -130,7 +145,7 @@ func (k register) eligibleDisks(ctx context.Context, dom *domain.Domain, running
 		return nil, err
 	}
 	if defined == nil || defined.UUID != dom.UUID {
-		return nil, deps.BadRequest("it is transient; give it a definition on %s with 'virsh define'", k.Host)
+		return nil, deps.BadRequest("it is transient; give it a definition on %s with %s", k.Host, api.Advise("virsh define"))
 	}
 
 	disks, err := k.ExclusiveDisks(ctx, dom)
@@ -178,12 +193,14 @@ func (k register) checkSavedImage(ctx context.Context, dom *domain.Domain, disks
 	return nil
 }
 
-func (k register) Finish(ctx context.Context, cmd command.Command, plan membership.Plan, _ command.Status) (command.Verdict, error) {
-	if len(plan.Disks) == 0 {
-		return deps.Done("guest %s is already registered", plan.Guest), nil
+func (k register) finish(ctx context.Context, r *membership.Run) error {
+	if len(r.Plan.Disks) == 0 {
+		return kind.Done("guest %s is already registered", r.Plan.Guest)
 	}
-	err := k.apply(ctx, cmd, plan)
-	return k.ConcludeWork(ctx, cmd, "register "+plan.Guest, deps.Done("guest %s is registered", plan.Guest), err)
+	if err := k.apply(ctx, r.Command, r.Plan); err != nil {
+		return r.Fail(ctx, err)
+	}
+	return kind.Done("guest %s is registered", r.Plan.Guest)
 }
 
 func (k register) apply(ctx context.Context, cmd command.Command, plan membership.Plan) error {
@@ -214,6 +231,6 @@ func (k register) apply(ctx context.Context, cmd command.Command, plan membershi
 	return nil
 }
 
-func (k register) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	return k.InvestigateRecord(ctx, cmd, func(entry registration.Entry, _ membership.Plan) bool { return entry.Guest != nil })
+func (k register) judge(ctx context.Context, r *membership.Run) error {
+	return k.JudgeByRecord(ctx, r, func(entry registration.Entry) bool { return entry.Guest != nil })
 }

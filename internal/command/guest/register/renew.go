@@ -29,7 +29,7 @@ func (k register) planRenewal(ctx context.Context, name string) (command.Plan, e
 	case len(lost.Volumes) > 0:
 		return command.Plan{}, deps.InUse("guest %s has lost %s; run %s", name, lost, message.Restore(name))
 	case !lost.Record && k.Registered(guest.UUID):
-		return k.Plan(ctx, api.RegisterArgs{Guest: name})
+		return k.plan(ctx, api.RegisterArgs{Guest: name})
 	case guest.Running():
 		return command.Plan{}, deps.InUse("guest %s is running on %s, and may hold its record; shut it down first", name, guest.Host)
 	}
@@ -40,7 +40,8 @@ func (k register) planRenewal(ctx context.Context, name string) (command.Plan, e
 		return command.Plan{}, err
 	}
 	if differences := guest.Differences(); guest.Registered && len(differences) > 0 {
-		return command.Plan{}, deps.InUse("the definitions of guest %s differ: %s; correct that with 'virsh edit'", name, differences[0])
+		return command.Plan{}, deps.InUse("the definitions of guest %s differ: %s; correct that with %s",
+			name, differences[0], api.Advise("virsh edit"))
 	}
 
 	dom, _, err := k.Local().Find(name)

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/membership"
 	"virtlvm/internal/libvirt/domain"
@@ -31,11 +32,22 @@ import (
 // and deletes nothing, because the guest may have new state by then.
 type reset struct{ membership.Base }
 
-func (k reset) Place(ctx context.Context, args api.ResetStateArgs) (string, error) {
+func (k reset) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.ResetStateArgs, membership.Plan]{
+		Place:   k.place,
+		Plan:    k.plan,
+		Explain: k.explain,
+		Action:  func(plan membership.Plan) string { return "reset the state of " + plan.Guest },
+		Work:    kind.Direct(k.finish),
+		Judge:   k.judge,
+	})
+}
+
+func (k reset) place(ctx context.Context, args api.ResetStateArgs) (string, error) {
 	return k.HostOf(ctx, args.Guest)
 }
 
-func (k reset) Plan(ctx context.Context, args api.ResetStateArgs) (command.Plan, error) {
+func (k reset) plan(ctx context.Context, args api.ResetStateArgs) (command.Plan, error) {
 	if !args.NVRAM && !args.TPM {
 		return command.Plan{}, deps.BadRequest("select the state of guest %s to reset with --nvram, --tpm or both", args.Guest)
 	}
@@ -89,7 +101,7 @@ func (k reset) selectedState(dom *domain.Domain, args api.ResetStateArgs) ([]str
 		return nil, deps.BadRequest("it has no emulated TPM that keeps its state in files; omit --tpm")
 	}
 	if args.NVRAM && !slices.Contains(names, gueststate.NVRAM) {
-		return nil, deps.Unsupported("its NVRAM is not in a file; use 'virsh start --reset-nvram'")
+		return nil, deps.Unsupported("its NVRAM is not in a file; use %s", api.Advise("virsh start --reset-nvram"))
 	}
 	return names, nil
 }
@@ -101,7 +113,8 @@ func (k reset) checkStopped(ctx context.Context, plan membership.Plan) (lookup.H
 		return lookup.Hosts{}, err
 	}
 	if guest.Running() {
-		return lookup.Hosts{}, deps.InUse("it is running on %s; stop it with %s", guest.Host, api.Advise("virtlvm guest stop %s", plan.Guest))
+		return lookup.Hosts{}, deps.InUse("it is running on %s; stop it with %s",
+			guest.Host, api.Advise("virtlvm guest stop %s", plan.Guest))
 	}
 	if guest.SavedOn != "" {
 		return lookup.Hosts{}, deps.InUse("it has a managed-save image on %s; start it with %s, with or without --discard-saved, "+
@@ -126,22 +139,20 @@ func (k reset) checkStoppedByLock(ctx context.Context, plan membership.Plan, sil
 	disks, err := k.ExclusiveDisks(ctx, dom)
 	tolerate.Log(ctx, "find the disks of a guest", err) // without any, it is unknown whether the guest runs
 	if len(disks) == 0 {
-		return deps.Undetermined("cannot determine whether it is running: %s; see 'virtlvm host list'", api.OneLine(silence.Error()))
+		return deps.Undetermined("cannot determine whether it is running: %s; see %s",
+			api.OneLine(silence.Error()), api.Advise("virtlvm host list"))
 	}
 	return checkLockable(ctx, k.Deps, plan.UUID, disks[0])
 }
 
-func (k reset) Finish(ctx context.Context, cmd command.Command, plan membership.Plan, _ command.Status) (command.Verdict, error) {
-	notReached, note, err := k.apply(ctx, cmd.Key, plan)
-	done := deps.Done("the %s state of guest %s was reset", strings.Join(plan.State, " and "), plan.Guest)
-	if note != "" {
-		done.Reason += "; " + note
+func (k reset) finish(ctx context.Context, r *membership.Run) error {
+	notReached, note, err := k.apply(ctx, r.Key, r.Plan)
+	if err != nil {
+		return r.Fail(ctx, err)
 	}
-	verdict, err := k.ConcludeWork(ctx, cmd, "reset the state of "+plan.Guest, done, err)
-	if err != nil || verdict.Outcome != command.Done {
-		return verdict, err
-	}
-	return deps.WithResult(verdict, api.ResetStateResult{Guest: plan.Guest, UUID: plan.UUID, NotReached: notReached})
+	r.Note("%s", note)
+	r.SetResult(api.ResetStateResult{Guest: r.Plan.Guest, UUID: r.Plan.UUID, NotReached: notReached})
+	return kind.Done("the %s state of guest %s was reset", strings.Join(r.Plan.State, " and "), r.Plan.Guest)
 }
 
 // apply resets the state, and returns the hosts on which it could not. It warns of them even if the reset fails. The note
@@ -187,12 +198,8 @@ func unreachedHosts(hosts lookup.Hosts) map[string]string {
 	return reasons
 }
 
-// Investigate implements deps.Command. Missing state does not show which hosts were reached.
-func (reset) Investigate(_ context.Context, cmd command.Command) (command.Verdict, error) {
-	return deps.NotDone("%s became unavailable, and may not have reset the state on every host; "+
-		"run the command again while the guest is stopped", cmd.Executor), nil
-}
-
-func (reset) Result(_ context.Context, _ command.Command, plan membership.Plan) any {
-	return api.ResetStateResult{Guest: plan.Guest, UUID: plan.UUID}
+// judge always finds a failure, because missing state does not show which hosts were reached.
+func (reset) judge(_ context.Context, r *membership.Run) error {
+	return kind.Failed("%s became unavailable, and may not have reset the state on every host; "+
+		"run the command again while the guest is stopped", r.Executor)
 }

@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/membership"
 )
@@ -32,14 +33,42 @@ import (
 // command then counts as done only for conflicting edits, and only if the record has no conflict left and awaits no edit.
 type resolve struct{ membership.Base }
 
-func (k resolve) Place(ctx context.Context, args api.ResolveEditArgs) (string, error) {
+func (k resolve) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.ResolveEditArgs, membership.Plan]{
+		Brief:    true,
+		Place:    k.place,
+		Plan:     k.plan,
+		Explain:  k.explain,
+		Action:   k.action,
+		Work:     k.work,
+		Judge:    k.judge,
+		Evidence: membership.Evidence[api.ResolveEditArgs],
+		Result:   membership.Result,
+	})
+}
+
+func (resolve) action(plan membership.Plan) string {
+	if resolvesCopies(plan) {
+		return "resolve the definitions of " + plan.Guest
+	}
+	return "resolve the edits of " + plan.Guest
+}
+
+func (k resolve) work(plan membership.Plan) kind.Work[membership.Plan] {
+	if resolvesCopies(plan) {
+		return kind.Direct(k.finishCopies)(plan)
+	}
+	return kind.Direct(k.finishEdits)(plan)
+}
+
+func (k resolve) place(ctx context.Context, args api.ResolveEditArgs) (string, error) {
 	if k.selectsCopy(ctx, args) {
 		return args.Keep, nil
 	}
 	return k.RecordHolder(ctx, args.Guest), nil
 }
 
-func (k resolve) Plan(ctx context.Context, args api.ResolveEditArgs) (command.Plan, error) {
+func (k resolve) plan(ctx context.Context, args api.ResolveEditArgs) (command.Plan, error) {
 	if k.selectsCopy(ctx, args) {
 		return k.planCopies(ctx, args)
 	}
@@ -80,33 +109,30 @@ func (k resolve) Plan(ctx context.Context, args api.ResolveEditArgs) (command.Pl
 	return plan.CommandPlan(), nil
 }
 
-func (k resolve) Finish(ctx context.Context, cmd command.Command, plan membership.Plan, _ command.Status) (command.Verdict, error) {
-	if resolvesCopies(plan) {
-		return k.finishCopies(ctx, cmd, plan)
-	}
-
+func (k resolve) finishEdits(ctx context.Context, r *membership.Run) error {
+	plan := r.Plan
 	var err error
 	if plan.Switches {
-		err = k.chooseDisks(ctx, cmd.Key, plan)
+		err = k.chooseDisks(ctx, r.Key, plan)
 	} else {
 		err = k.Registry.Resolve(ctx, plan.UUID, plan.Keep)
 	}
-
-	done := deps.Done("guest %s keeps its stored definition%s", plan.Guest, plan.Note)
-	if plan.Keep != "" {
-		done = deps.Done("guest %s has the definition that was edited on %s%s", plan.Guest, plan.Keep, plan.Note)
+	if err != nil {
+		return r.Fail(ctx, err)
 	}
-	return k.ConcludeWork(ctx, cmd, "resolve the edits of "+plan.Guest, done, err)
+
+	if plan.Keep != "" {
+		return kind.Done("guest %s has the definition that was edited on %s%s", plan.Guest, plan.Keep, plan.Note)
+	}
+	return kind.Done("guest %s keeps its stored definition%s", plan.Guest, plan.Note)
 }
 
-func (k resolve) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	var plan membership.Plan
-	err := deps.DecodePlan(cmd, &plan) // InvestigateRecord deals with a missing or unreadable plan
-	if err == nil && resolvesCopies(plan) {
-		return deps.NotDone("%s became unavailable, so other hosts may still have their own disks for guest %s; see 'virtlvm status'",
-			cmd.Executor, plan.Guest), nil
+func (k resolve) judge(ctx context.Context, r *membership.Run) error {
+	if resolvesCopies(r.Plan) {
+		return kind.Failed("%s became unavailable, so other hosts may still have their own disks for guest %s; see %s",
+			r.Executor, r.Plan.Guest, api.Advise("virtlvm status"))
 	}
-	return k.InvestigateRecord(ctx, cmd, conflictsResolved)
+	return k.JudgeByRecord(ctx, r, func(entry registration.Entry) bool { return conflictsResolved(entry, r.Plan) })
 }
 
 // conflictsResolved is the membership.Goal of guest.resolve. The record does not show whether a switch was decided.

@@ -7,6 +7,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/membership"
 )
@@ -38,7 +39,7 @@ func (k resolve) planCopies(ctx context.Context, args api.ResolveEditArgs) (comm
 	case args.Keep != k.Host:
 		return command.Plan{}, deps.BadRequest("the definition to keep is on %s, not on %s; omit --host", args.Keep, k.Host)
 	case !kept.Defined:
-		return command.Plan{}, deps.BadRequest("guest %s is not defined on %s; see 'virtlvm list'", args.Guest, k.Host)
+		return command.Plan{}, deps.BadRequest("guest %s is not defined on %s; see %s", args.Guest, k.Host, api.Advise("virtlvm list"))
 	case guest.SavedOn != "" && guest.SavedOn != k.Host:
 		return command.Plan{}, guest.CheckNotSaved()
 	}
@@ -55,10 +56,11 @@ func (k resolve) planCopies(ctx context.Context, args api.ResolveEditArgs) (comm
 	return plan.CommandPlan(), nil
 }
 
-func (k resolve) finishCopies(ctx context.Context, cmd command.Command, plan membership.Plan) (command.Verdict, error) {
-	err := k.spreadCopy(ctx, cmd.Key, plan)
-	done := deps.Done("guest %s has the disks that are defined on %s%s", plan.Guest, plan.Keep, plan.Note)
-	return k.ConcludeWork(ctx, cmd, "resolve the definitions of "+plan.Guest, done, err)
+func (k resolve) finishCopies(ctx context.Context, r *membership.Run) error {
+	if err := k.spreadCopy(ctx, r.Key, r.Plan); err != nil {
+		return r.Fail(ctx, err)
+	}
+	return kind.Done("guest %s has the disks that are defined on %s%s", r.Plan.Guest, r.Plan.Keep, r.Plan.Note)
 }
 
 // spreadCopy makes the disks of this host's copy those of the guest on every host. That copy keeps its own NVRAM and TPM state

@@ -42,8 +42,8 @@ func (k resolve) checkChoice(ctx context.Context, entry registration.Entry, choi
 	}
 
 	if len(current) == 0 {
-		return fmt.Sprintf("; it %s, so run %s or correct it with 'virsh edit'",
-			defect, api.Advise("virtlvm snapshot repair %s", entry.Name)), nil
+		return fmt.Sprintf("; it %s, so run %s or correct it with %s",
+			defect, api.Advise("virtlvm snapshot repair %s", entry.Name), api.Advise("virsh edit")), nil
 	}
 	return "", deps.InUse("the chosen definition of guest %s %s; specify --keep %s, and then repeat the edit",
 		entry.Name, defect, strings.Join(current, " or --keep "))
@@ -56,8 +56,8 @@ func (k resolve) checkCopy(ctx context.Context, kept lookup.Copy) error {
 		return err
 	}
 	return deps.InUse("the definition of guest %s on %s has a disk that is missing or outdated; "+
-		"keep that of another host, run %s, or correct it with 'virsh edit'",
-		kept.Name, k.Host, api.Advise("virtlvm snapshot repair %s", kept.Name))
+		"keep that of another host, run %s, or correct it with %s",
+		kept.Name, k.Host, api.Advise("virtlvm snapshot repair %s", kept.Name), api.Advise("virsh edit"))
 }
 
 // defectOf says why the guest cannot start with a definition, or returns "".

@@ -12,11 +12,11 @@ import (
 func Types(d deps.Deps) []deps.Type {
 	base := membership.Base{Deps: d}
 	return []deps.Type{
-		{Name: api.KindGuestRegister, Access: deps.Members, Kind: deps.Direct(register{base}), Recovery: deps.OnlyMetadata},
-		{Name: api.KindGuestUnregister, Access: deps.Members, Kind: deps.Direct(unregister{base}), Recovery: deps.OnlyMetadata},
-		{Name: api.KindGuestResolve, Access: deps.Members, Kind: deps.Direct(resolve{base}), Recovery: deps.OnlyMetadata},
+		{Name: api.KindGuestRegister, Access: deps.Members, Kind: register{base}.declare(), Recovery: deps.OnlyMetadata},
+		{Name: api.KindGuestUnregister, Access: deps.Members, Kind: unregister{base}.declare(), Recovery: deps.OnlyMetadata},
+		{Name: api.KindGuestResolve, Access: deps.Members, Kind: resolve{base}.declare(), Recovery: deps.OnlyMetadata},
 		{
-			Name: api.KindGuestResetState, Access: deps.Members, Kind: deps.Direct(reset{base}),
+			Name: api.KindGuestResetState, Access: deps.Members, Kind: reset{base}.declare(),
 			Recovery: deps.NoRecovery("it changes no disk, and only discards state that the administrator has given up"),
 		},
 	}

@@ -7,6 +7,7 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/membership"
 	"virtlvm/internal/engine/activation"
@@ -32,8 +33,29 @@ import (
 // If the record's VG is not found, none of this applies. Every host is then told to forget the registration, and keeps its copy.
 type unregister struct{ membership.Base }
 
-// Place implements deps.Command. A saved guest stays with its image, if that host responds.
-func (k unregister) Place(ctx context.Context, args api.RegisterArgs) (string, error) {
+func (k unregister) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.RegisterArgs, membership.Plan]{
+		Brief:    true,
+		Place:    k.place,
+		Plan:     k.plan,
+		Explain:  k.explain,
+		Action:   func(plan membership.Plan) string { return "unregister " + plan.Guest },
+		Work:     k.work,
+		Judge:    k.judge,
+		Evidence: membership.Evidence[api.RegisterArgs],
+		Result:   membership.Result,
+	})
+}
+
+func (k unregister) work(plan membership.Plan) kind.Work[membership.Plan] {
+	if plan.Stranded {
+		return kind.Direct(k.abandon)(plan)
+	}
+	return kind.Direct(k.finish)(plan)
+}
+
+// place keeps a saved guest with its image, if that host responds.
+func (k unregister) place(ctx context.Context, args api.RegisterArgs) (string, error) {
 	entry, _ := k.FindRegistered(ctx, args.Guest) //nolint:errcheck // Plan reports the error
 	if isReadable(entry) {
 		host := entry.Guest.Run.SavedOn()
@@ -52,7 +74,7 @@ func (k unregister) responds(ctx context.Context, host, uuid string) bool {
 	return host == k.Host || api.CallGuest.Send(ctx, k.Peers, host, api.GuestQuery{UUID: uuid}) == nil
 }
 
-func (k unregister) Plan(ctx context.Context, args api.RegisterArgs) (command.Plan, error) {
+func (k unregister) plan(ctx context.Context, args api.RegisterArgs) (command.Plan, error) {
 	// A guest whose record is in a missing VG may not be found, so the local definition identifies it then.
 	entry, findErr := k.FindRegistered(ctx, args.Guest)
 	dom, _, localErr := k.Local().Find(args.Guest)
@@ -92,18 +114,20 @@ func (k unregister) checkDispensable(entry registration.Entry) error {
 	return nil
 }
 
-func (k unregister) Finish(ctx context.Context, cmd command.Command, plan membership.Plan, _ command.Status) (command.Verdict, error) {
-	action := "unregister " + plan.Guest
-	if plan.Stranded {
-		err := k.Registry.Abandon(ctx, plan.UUID, plan.RecordVG())
-		done := deps.Done("guest %s is no longer registered; volume group %s with its record was not found, "+
-			"so every host keeps its definition and state", plan.Guest, plan.RecordVG())
-		return k.ConcludeWork(ctx, cmd, action, done, err)
+// abandon has every host forget a registration whose VG is not found.
+func (k unregister) abandon(ctx context.Context, r *membership.Run) error {
+	if err := k.Registry.Abandon(ctx, r.Plan.UUID, r.Plan.RecordVG()); err != nil {
+		return r.Fail(ctx, err)
 	}
+	return kind.Done("guest %s is no longer registered; volume group %s with its record was not found, "+
+		"so every host keeps its definition and state", r.Plan.Guest, r.Plan.RecordVG())
+}
 
-	err := k.apply(ctx, cmd, plan)
-	done := deps.Done("guest %s is no longer registered; %s has its newest definition and state", plan.Guest, k.Host)
-	return k.ConcludeWork(ctx, cmd, action, done, err)
+func (k unregister) finish(ctx context.Context, r *membership.Run) error {
+	if err := k.apply(ctx, r.Command, r.Plan); err != nil {
+		return r.Fail(ctx, err)
+	}
+	return kind.Done("guest %s is no longer registered; %s has its newest definition and state", r.Plan.Guest, k.Host)
 }
 
 func (k unregister) apply(ctx context.Context, cmd command.Command, plan membership.Plan) error {
@@ -117,12 +141,10 @@ func (k unregister) apply(ctx context.Context, cmd command.Command, plan members
 	return k.Local().Runs.Mark(plan.UUID) // a host that was down may have run it with an older definition
 }
 
-func (k unregister) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	var plan membership.Plan
-	err := deps.DecodePlan(cmd, &plan) // InvestigateRecord deals with a missing or unreadable plan
-	if err == nil && plan.Stranded {   // there is no record to judge it by
-		return deps.NotDone("%s became unavailable, so some hosts may still consider guest %s registered; repeat the command on those",
-			cmd.Executor, plan.Guest), nil
+func (k unregister) judge(ctx context.Context, r *membership.Run) error {
+	if r.Plan.Stranded { // there is no record to judge it by
+		return kind.Failed("%s became unavailable, so some hosts may still consider guest %s registered; repeat the command on those",
+			r.Executor, r.Plan.Guest)
 	}
-	return k.InvestigateRecord(ctx, cmd, func(entry registration.Entry, _ membership.Plan) bool { return entry.Guest == nil })
+	return k.JudgeByRecord(ctx, r, func(entry registration.Entry) bool { return entry.Guest == nil })
 }

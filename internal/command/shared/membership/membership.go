@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/loss"
 	"virtlvm/internal/libvirt/domain"
@@ -39,9 +40,12 @@ type Plan struct {
 	Rules api.PlacementRules `json:"rules,omitzero"`
 	// State lists what guest.reset-state discards, by gueststate.Location.Name.
 	State []string `json:"state,omitempty"`
-	// Note is appended to the verdict of guest.resolve.
+	// Note is appended to the result of guest.resolve. Each of its clauses begins with a semicolon.
 	Note string `json:"note,omitempty"`
 }
+
+// Run is one call of the work of these commands.
+type Run = kind.Run[Plan]
 
 // PlanFor returns the plan of a command for a registered guest.
 func PlanFor(entry registration.Entry) Plan {
@@ -73,8 +77,8 @@ func (k Base) FindRegistered(ctx context.Context, guest string) (registration.En
 			return entry, nil
 		}
 	}
-	return registration.Entry{}, api.Errorf(api.KindNotFound, "guest %s is not registered; check the name with 'virtlvm list', or run %s",
-		guest, api.Advise("virtlvm guest register %s", guest))
+	return registration.Entry{}, api.Errorf(api.KindNotFound, "guest %s is not registered; check the name with %s, or run %s",
+		guest, api.Advise("virtlvm list"), api.Advise("virtlvm guest register %s", guest))
 }
 
 // FindReadable returns a registered guest whose record has been read, so that the entry's Guest is not nil.
@@ -93,7 +97,7 @@ func (k Base) FindReadable(ctx context.Context, guest string) (registration.Entr
 }
 
 func notReadYet(guest string) error {
-	return deps.Undetermined("the record of guest %s has not been read yet; see 'virtlvm status'", guest)
+	return deps.Undetermined("the record of guest %s has not been read yet; see %s", guest, api.Advise("virtlvm status"))
 }
 
 // RecordHolder returns the host that has locked the record of a guest, which is the only one that can change it, or "".
@@ -133,57 +137,36 @@ func (k Base) ExclusiveDisks(ctx context.Context, dom *domain.Domain) ([]model.V
 	return exclusive, nil
 }
 
-// ConcludeWork turns err, the result of a command's work, into its verdict, and releases its holds. action names the work
-// in a failure, and done is the verdict on a success. If a retry may help and the command is not cancelled, it returns
-// err instead, so that Finish is repeated.
-func (k Base) ConcludeWork(
-	ctx context.Context, cmd command.Command, action string, done command.Verdict, err error,
-) (command.Verdict, error) {
-	if deps.Retryable(ctx, err) && cmd.Cancelled == "" {
-		return command.Verdict{}, err
-	}
-	if err != nil {
-		return k.Conclude(ctx, cmd.Key, deps.NotDone("cannot %s: %v", action, err))
-	}
-	return k.Conclude(ctx, cmd.Key, done)
-}
-
-// Goal reports whether a guest's registration shows the effect of the command with a plan. The entry is zero if the guest is
+// Goal reports whether a guest's registration shows the effect of a command. The entry is zero if the guest is
 // not registered. Otherwise its record has been read, and its Guest is not nil.
-type Goal func(entry registration.Entry, plan Plan) bool
+type Goal func(entry registration.Entry) bool
 
-// InvestigateRecord judges a command whose executor is lost by the record, which is the same on every host.
-func (k Base) InvestigateRecord(ctx context.Context, cmd command.Command, reached Goal) (command.Verdict, error) {
-	if len(cmd.Plan) == 0 {
-		return deps.NeverAcknowledged(cmd, "'virtlvm list'"), nil
-	}
-	var plan Plan
-	if err := deps.DecodePlan(cmd, &plan); err != nil {
-		return command.Verdict{}, err
-	}
+// Evidence is the kind.Type.Evidence of a command that JudgeByRecord judges.
+func Evidence[A any](A) string { return api.Advise("virtlvm list") }
 
+// JudgeByRecord judges a command whose executor is lost by the record, which is the same on every host.
+func (k Base) JudgeByRecord(ctx context.Context, r *Run, reached Goal) error {
 	// A missing registration proves nothing unless the record's VG can be read.
-	volume, err := k.Engine.Lookup(ctx, plan.Record)
+	volume, err := k.Engine.Lookup(ctx, r.Plan.Record)
 	if err != nil && !deps.IsNotFound(err) {
-		return command.Verdict{}, err
+		return err
 	}
-	entry, findErr := k.FindRegistered(ctx, plan.UUID)
+	entry, findErr := k.FindRegistered(ctx, r.Plan.UUID)
 	if entry.Err != nil {
-		return command.Verdict{}, entry.Err
+		return entry.Err
 	}
 	isRegistered := findErr == nil || volume.HasTag(model.TagRegistered)
 	if isRegistered && entry.Guest == nil {
-		return command.Verdict{}, notReadYet(plan.Guest)
+		return notReadYet(r.Plan.Guest)
 	}
 
-	if reached(entry, plan) {
-		return deps.Done("the record of guest %s was updated before %s became unavailable", plan.Guest, cmd.Executor), nil
+	if reached(entry) {
+		return kind.Done("the record of guest %s was updated before %s became unavailable", r.Plan.Guest, r.Executor)
 	}
-	return deps.NotDone("%s became unavailable before it had updated the record of guest %s; repeat the command",
-		cmd.Executor, plan.Guest), nil
+	return kind.Failed("%s became unavailable before it had updated the record of guest %s; repeat the command", r.Executor, r.Plan.Guest)
 }
 
-// Result implements deps.DirectCommand.
-func (Base) Result(_ context.Context, cmd command.Command, plan Plan) any {
-	return api.RegisterResult{Guest: plan.Guest, UUID: plan.UUID, Registered: cmd.Kind != api.KindGuestUnregister}
+// Result is the kind.Type.Result of these commands.
+func Result(_ context.Context, r *Run) any {
+	return api.RegisterResult{Guest: r.Plan.Guest, UUID: r.Plan.UUID, Registered: r.Kind != api.KindGuestUnregister}
 }

@@ -8,6 +8,8 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/cluster/silence"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -36,7 +38,7 @@ func (g NewGuest) Register(ctx context.Context, w activation.Work, vg string) er
 		return err
 	}
 	failure := g.Registry.Register(ctx, w, g.UUID, g.Name, vg, hosts...)
-	if failure == nil || deps.Retryable(ctx, failure) {
+	if failure == nil || kind.IsTransient(ctx, failure) {
 		return failure
 	}
 
@@ -77,7 +79,7 @@ func (g NewGuest) RegisterIfPossible(ctx context.Context, w activation.Work) (no
 	}
 
 	vg, err := g.recordVG(ctx, dom)
-	if deps.Retryable(ctx, err) {
+	if kind.IsTransient(ctx, err) {
 		return "", err
 	}
 	if err != nil {
@@ -86,7 +88,7 @@ func (g NewGuest) RegisterIfPossible(ctx context.Context, w activation.Work) (no
 	}
 
 	err = g.Register(ctx, w, vg)
-	if deps.Retryable(ctx, err) {
+	if kind.IsTransient(ctx, err) {
 		return "", err
 	}
 	if err != nil {
@@ -145,6 +147,18 @@ func (g NewGuest) Obstacle(ctx context.Context, volumes []string) (string, error
 		return "", err
 	}
 	return obstacle(groups, volumes), nil
+}
+
+// CheckRegistrable makes a guest with these new volumes wait for the silent hosts, unless a record will show them its name.
+func (g NewGuest) CheckRegistrable(ctx context.Context, volumes []string, silent map[string]error) error {
+	if len(silent) == 0 {
+		return nil
+	}
+	obstacle, err := g.Obstacle(ctx, volumes)
+	if err != nil || obstacle == "" {
+		return err
+	}
+	return silence.Wait(silent, silence.NameUnrecorded)
 }
 
 // obstacle predicts the refusal of recordVG for volumes that do not exist yet, or returns "".
