@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
@@ -133,8 +134,8 @@ func (k deleter) addDisk(ctx context.Context, inv *collection, g lookup.Guest, d
 	}
 	mayDelete := managed && !keep
 	if mayDelete && len(d.Unknown) > 0 {
-		return deps.Unsupported("disk %s has %s, which virtlvm does not recognise; remove that with 'virsh edit', or specify --keep-volumes",
-			d.Target, strings.Join(d.Unknown, ", "))
+		return deps.Unsupported("disk %s has %s, which virtlvm does not recognise; remove that with %s, or specify --keep-volumes",
+			d.Target, strings.Join(d.Unknown, ", "), api.Advise("virsh edit"))
 	}
 	layers, unread := k.Engine.Chain(ctx, d)
 	if mayDelete {

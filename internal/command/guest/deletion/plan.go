@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/silence"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/inventory"
 )
@@ -19,14 +20,33 @@ import (
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
-		{Name: api.KindGuestDelete, Access: deps.Members, Kind: deps.Typed(deleter{d}), Recovery: deps.OnlyDestroys},
+		{Name: api.KindGuestDelete, Access: deps.Members, Kind: deleter{d}.declare(), Recovery: deps.OnlyDestroys},
 	}
 }
 
 type deleter struct{ deps.Deps }
 
-// judge decides what the command may do without a silent host.
-func (k deleter) judge() silence.Judge {
+type run = kind.Run[plan]
+
+func (k deleter) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.GuestDeleteArgs, plan]{
+		Place:   k.place,
+		Plan:    k.plan,
+		Explain: k.explain,
+		Work: kind.Always(kind.Work[plan]{
+			Start:  k.start,
+			Status: k.status,
+			Finish: k.finish,
+			Cancel: func(ctx context.Context, r *run) error { return k.Jobs.Stop(ctx, r.Key) },
+		}),
+		Judge:    k.judge,
+		Evidence: func(api.GuestDeleteArgs) string { return api.Advise("virtlvm list") },
+		Result:   func(_ context.Context, r *run) any { return r.Plan.result() },
+	})
+}
+
+// silenceJudge decides what the command may do without a silent host.
+func (k deleter) silenceJudge() silence.Judge {
 	judge := deps.SilenceOf(k.Deps)
 	judge.DiscardsMemory = true
 	return judge
@@ -102,20 +122,18 @@ func (p plan) destroyed() []string {
 	return parts
 }
 
-// Place implements deps.Command.
-func (k deleter) Place(ctx context.Context, a api.GuestDeleteArgs) (string, error) {
+func (k deleter) place(ctx context.Context, a api.GuestDeleteArgs) (string, error) {
 	return k.HostOf(lookup.Once(ctx), a.Guest)
 }
 
-// Plan implements deps.Command.
-func (k deleter) Plan(ctx context.Context, a api.GuestDeleteArgs) (command.Plan, error) {
+func (k deleter) plan(ctx context.Context, a api.GuestDeleteArgs) (command.Plan, error) {
 	if a.Disks != nil && len(a.Disks) == 0 {
 		return command.Plan{}, deps.BadRequest("the list of disks is empty; to delete none, specify keep_volumes")
 	}
 	if a.Discard && a.KeepVolumes {
 		return command.Plan{}, deps.BadRequest("--discard and --keep-volumes cannot be used together")
 	}
-	ctx = k.judge().Planning(lookup.Once(inventory.AmongOthers(ctx)))
+	ctx = k.silenceJudge().Planning(lookup.Once(inventory.AmongOthers(ctx)))
 	p, err := k.survey(ctx, lookup.Query{Name: a.Guest}, scope{Keep: a.KeepVolumes, Disks: a.Disks})
 	if err != nil {
 		return command.Plan{}, err
@@ -126,8 +144,7 @@ func (k deleter) Plan(ctx context.Context, a api.GuestDeleteArgs) (command.Plan,
 	return p.describe(), nil
 }
 
-// Explain implements deps.Command.
-func (deleter) Explain(_ context.Context, d *command.Description, p plan) error {
+func (deleter) explain(_ context.Context, d *command.Description, p plan) error {
 	what := "its definition, snapshots, NVRAM and TPM state"
 	if p.KeptState != "" {
 		what = "its definition and snapshots"

@@ -1,16 +1,11 @@
 package deletion
 
 import (
-	"context"
 	"fmt"
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command"
 )
-
-// Result implements deps.Command.
-func (deleter) Result(_ context.Context, _ command.Command, p plan) any { return p.result() }
 
 func (p plan) result() api.GuestDeleteResult {
 	r := api.GuestDeleteResult{Guest: p.Guest, UUID: p.UUID, KeptState: p.KeptState}

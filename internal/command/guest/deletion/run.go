@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/inventory"
@@ -51,10 +52,11 @@ func (k deleter) existing(ctx context.Context, p plan, selected func(image) bool
 	return volumes, nil
 }
 
-// Start implements deps.Command.
-func (k deleter) Start(ctx context.Context, c command.Command, p plan) error {
+// start does steps 1 and 2.
+func (k deleter) start(ctx context.Context, r *run) error {
 	ctx = inventory.AmongOthers(ctx)
-	w := activation.Work{Key: c.Key}
+	p := r.Plan
+	w := r.Owner()
 	if err := k.lockAndCompare(ctx, w, p); err != nil {
 		return err
 	}
@@ -64,7 +66,7 @@ func (k deleter) Start(ctx context.Context, c command.Command, p plan) error {
 		if err != nil {
 			return err
 		}
-		return k.Engine.Retag(ctx, w, writer.Volume, []string{p.mark(c.Key)}, nil)
+		return k.Engine.Retag(ctx, w, writer.Volume, []string{p.mark(r.Key)}, nil)
 	}
 
 	doomed, err := k.existing(ctx, p, isDoomed)
@@ -90,11 +92,11 @@ func (k deleter) lockAndCompare(ctx context.Context, w activation.Work, p plan) 
 		return err
 	}
 
-	now, err := k.survey(k.judge().Locking(ctx, w), p.query(), p.scope)
+	now, err := k.survey(k.silenceJudge().Locking(ctx, w), p.query(), p.scope)
 	if err != nil {
 		return err
 	}
-	if err := k.judge().Lock(ctx, w, p.UUID, now.silent); err != nil { // also the disks that stay
+	if err := k.silenceJudge().Lock(ctx, w, p.UUID, now.silent); err != nil { // also the disks that stay
 		return err
 	}
 	hasNewRecord := now.record.VG != "" && !k.Holds(w, now.record)
@@ -120,11 +122,12 @@ func (k deleter) markAll(ctx context.Context, w activation.Work, p plan, volumes
 	return k.Engine.RetagAll(ctx, w, volumes, add, slices.Sorted(maps.Keys(remove)))
 }
 
-// Status implements deps.Command. Only the zeroing runs in a job.
-func (k deleter) Status(ctx context.Context, c command.Command, p plan) (command.Status, error) {
-	if p.zeroes() {
-		if s, _ := deps.JobStatus(ctx, k.Jobs, c.Key); s.Where == command.Running {
-			return s, nil
+// status observes the zeroing, which is all that runs in a job.
+func (k deleter) status(ctx context.Context, r *run) (command.Status, error) {
+	if r.Plan.zeroes() {
+		status, _ := kind.JobStatus(ctx, k.Jobs, r.Key)
+		if status.Where == command.Running {
+			return status, nil
 		}
 	}
 	return command.Status{Where: command.Ended}, nil
@@ -179,89 +182,75 @@ func (k deleter) progressByRecord(ctx context.Context, key string, p plan, start
 	return uncommitted, err
 }
 
-// Finish implements deps.Command.
-func (k deleter) Finish(ctx context.Context, c command.Command, p plan, s command.Status) (command.Verdict, error) {
+// finish does steps 3 to 5. A cancellation ends its retries even after the commit point, because any host can finish the deletion.
+func (k deleter) finish(ctx context.Context, r *run) error {
 	ctx = inventory.AmongOthers(ctx)
+	p := r.Plan
 	remaining, err := k.existing(ctx, p, isDoomed)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
-	reached, err := k.progressOf(ctx, c.Key, p, remaining, s.Began)
+	reached, err := k.progressOf(ctx, r.Key, p, remaining, r.Status.Began)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 	if reached == uncommitted {
-		return k.abort(ctx, activation.Work{Key: c.Key}, p, s.Began)
+		return k.abort(ctx, r)
 	}
 
-	missed, err := k.rollForward(ctx, c, p, remaining)
-	if continuesLater(ctx, c, err) {
-		return command.Verdict{}, err
+	missed, err := k.rollForward(ctx, r.Command, p, remaining)
+	if errors.Is(err, deps.ErrZeroing) { // even a cancelled command waits for its job
+		return err
+	}
+	if r.Retries(ctx, err) {
+		return err
 	}
 	if err != nil {
-		return k.Conclude(ctx, c.Key,
-			deps.NotDone("the deletion of guest %s is incomplete: %v; to finish it, repeat the command on any host", p.Guest, err))
+		return kind.Failed("the deletion of guest %s is incomplete: %v; to finish it, repeat the command on any host", p.Guest, err)
 	}
 
 	api.WarnMissed(ctx, missed, "it removes its copy of the guest when it can")
-	verdict, err := k.Conclude(ctx, c.Key, deps.Done("%s", p.summary()))
-	if err != nil {
-		return verdict, err
-	}
 	result := p.result()
 	result.NotReached = slices.Sorted(maps.Keys(missed))
-	return deps.WithResult(verdict, result)
-}
-
-// continuesLater reports whether Finish must be called again after an error. A cancellation ends the retries, but waits for the job.
-func continuesLater(ctx context.Context, c command.Command, err error) bool {
-	if errors.Is(err, deps.ErrZeroing) {
-		return true
-	}
-	givesUp := c.Cancelled != "" && ctx.Err() == nil
-	return deps.Retryable(ctx, err) && !givesUp
+	r.SetResult(result)
+	return kind.Done("%s", p.summary())
 }
 
 // abort ends a command that has not reached its commit point.
-func (k deleter) abort(ctx context.Context, w activation.Work, p plan, startErr error) (command.Verdict, error) {
-	if err := k.Records().RemoveIfEmpty(ctx, w, p.UUID); deps.Retryable(ctx, err) {
-		return command.Verdict{}, err
+func (k deleter) abort(ctx context.Context, r *run) error {
+	err := k.Records().RemoveIfEmpty(ctx, r.Owner(), r.Plan.UUID)
+	if kind.IsTransient(ctx, err) {
+		return err
 	}
-	reason := cmp.Or(startErr, errors.New("the command was interrupted; repeat it"))
-	return k.Conclude(ctx, w.Key, deps.NotDone("guest %s was not deleted: %v", p.Guest, reason))
+	reason := cmp.Or(r.Status.Began, errors.New("the command was interrupted; repeat it"))
+	return kind.Failed("guest %s was not deleted: %v", r.Plan.Guest, reason)
 }
 
-// Investigate implements deps.Command.
-func (k deleter) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	if len(c.Plan) == 0 {
-		return deps.NeverAcknowledged(c, "'virtlvm list'"), nil
-	}
-	var p plan
-	if err := deps.DecodePlan(c, &p); err != nil {
-		return command.Verdict{}, err
-	}
+func (k deleter) judge(ctx context.Context, r *run) error {
+	p := r.Plan
 	remaining, err := k.existing(ctx, p, isDoomed)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
-	if !p.deletesVolumes() && slices.Equal(p.Hosts, []string{c.Executor}) {
-		return deps.NotYet("only %s defines guest %s, and it is unavailable", c.Executor, p.Guest), nil
+	if !p.deletesVolumes() && slices.Equal(p.Hosts, []string{r.Executor}) {
+		return kind.Undecided("only %s defines guest %s, and it is unavailable", r.Executor, p.Guest)
 	}
 
-	reached, err := k.progressOf(ctx, c.Key, p, remaining, nil)
+	reached, err := k.progressOf(ctx, r.Key, p, remaining, nil)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 	if reached == uncommitted {
-		return deps.NotDone("%s became unavailable before it had deleted anything of guest %s; repeat the command", c.Executor, p.Guest), nil
+		return kind.Failed("%s became unavailable before it had deleted anything of guest %s; repeat the command", r.Executor, p.Guest)
 	}
 
 	_, err = k.find(ctx, p.query())
 	guestIsGone := api.KindOf(err) == api.KindNotFound
 	if guestIsGone && len(remaining) == 0 {
-		api.Warn(ctx, api.WarnNotUpdated, c.Executor, "%s became unavailable, and removes its copy of the guest when it returns", c.Executor)
-		return deps.Done("%s", p.summary()), nil
+		api.Warn(ctx, api.WarnNotUpdated, r.Executor, "%s became unavailable, and removes its copy of the guest when it returns",
+			r.Executor)
+		return kind.Done("%s", p.summary())
 	}
-	return deps.NotDone("the deletion of guest %s is incomplete, because %s became unavailable; to finish it, repeat the command on any host",
-		p.Guest, c.Executor), nil
+	return kind.Failed("the deletion of guest %s is incomplete, because %s became unavailable; to finish it, repeat the command on any host",
+		p.Guest, r.Executor)
 }

@@ -98,7 +98,8 @@ func (k deleter) find(ctx context.Context, q lookup.Query) (lookup.Guest, error)
 		return g, err
 	}
 	if rec.Volume.HasTag(model.TagRegistered) {
-		return g, deps.Undetermined("guest %s is registered, but no host has its definition yet; see 'virtlvm status'", rec.Name)
+		return g, deps.Undetermined("guest %s is registered, but no host has its definition yet; see %s",
+			rec.Name, api.Advise("virtlvm status"))
 	}
 	return g, nil
 }
@@ -118,7 +119,7 @@ func (k deleter) check(ctx context.Context, g lookup.Guest, keepsVolumes bool) (
 	if err := k.CheckShutOff(answering, "delete"); err != nil {
 		return nil, err
 	}
-	if err := k.judge().CheckGuest(ctx, g); err != nil {
+	if err := k.silenceJudge().CheckGuest(ctx, g); err != nil {
 		return nil, deps.Undetermined("cannot delete guest %s: %v", g.Name, err)
 	}
 	if err := g.CheckCurrent(); err != nil {
