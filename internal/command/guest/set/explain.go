@@ -13,8 +13,7 @@ import (
 	"virtlvm/internal/libvirt/platform"
 )
 
-// Explain implements deps.Command.
-func (guestSet) Explain(ctx context.Context, d *command.Description, plan setPlan) error {
+func (guestSet) explain(ctx context.Context, d *command.Description, plan setPlan) error {
 	guest := command.GuestObject(plan.Guest, plan.UUID)
 	if plan.Edit != nil {
 		if err := describeEdit(d, guest, plan); err != nil {

@@ -19,8 +19,7 @@ import (
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
-// Place implements deps.Command.
-func (k guestSet) Place(ctx context.Context, args api.GuestSetArgs) (string, error) {
+func (k guestSet) place(ctx context.Context, args api.GuestSetArgs) (string, error) {
 	host, err := k.HostOf(lookup.Once(ctx), args.Guest)
 	if err != nil {
 		return "", err
@@ -42,8 +41,8 @@ func (k guestSet) checkKeepsInstance(ctx context.Context, host string, args requ
 		"upgrade virtlvm there, or migrate the guest", host))
 }
 
-// Plan implements deps.Command. It runs a second time under the lock.
-func (k guestSet) Plan(ctx context.Context, arguments api.GuestSetArgs) (command.Plan, error) {
+// plan runs a second time under the lock.
+func (k guestSet) plan(ctx context.Context, arguments api.GuestSetArgs) (command.Plan, error) {
 	args := request(arguments)
 	if args.isEmpty() {
 		return command.Plan{}, deps.BadRequest("no setting of guest %s is specified", args.Guest)
@@ -54,7 +53,11 @@ func (k guestSet) Plan(ctx context.Context, arguments api.GuestSetArgs) (command
 	}
 
 	plan := setPlan{Guest: guest.Name, UUID: guest.UUID, Provisional: true}
-	if err := k.planSettings(ctx, &plan, guest, args); err != nil {
+	err = k.planSettings(ctx, &plan, guest, args)
+	if err != nil && command.IsReplan(ctx) { // the result of the command names the guest
+		return command.Plan{}, err
+	}
+	if err != nil {
 		return command.Plan{}, refusal(args.Guest, err)
 	}
 	k.warnOfUnprotected(ctx, plan)
@@ -248,7 +251,7 @@ func planCDDrive(edit *derive.Edit, guest lookup.Guest, dom *domain.Domain, hard
 	edit.CDDrive = derive.FreeTarget(bus, func(name string) bool { return guest.HasTarget(name) || hardware.HasDrive(name) })
 	slot, err := hardware.Place(edit.CDDrive, bus)
 	if err != nil {
-		return deps.Unsupported("%v; add the CD drive with 'virsh edit'", err)
+		return deps.Unsupported("%v; add the CD drive with %s", err, api.Advise("virsh edit"))
 	}
 	edit.CDSlot = slot
 	return nil

@@ -120,7 +120,8 @@ func (k guestSet) followInterfaces(ctx context.Context, plan *setPlan, guest loo
 		return err
 	}
 	err = k.planReseed(ctx, plan, guest, api.SeedChange{})
-	if kind := api.KindOf(err); kind == api.KindUnsupported || kind == api.KindBadRequest {
+	isRefused := api.KindOf(err) == api.KindUnsupported || api.KindOf(err) == api.KindBadRequest
+	if isRefused {
 		api.Warn(ctx, api.WarnOther, "", "any address from --ip stays with the previous MAC address of guest %s: %v", guest.Name, err)
 		return nil
 	}
@@ -142,7 +143,8 @@ func (k guestSet) seedVolume(ctx context.Context, dom *domain.Domain) (model.Vol
 	}
 	if managed && deps.FormatOf(disk.Source) != deps.FormatRaw {
 		return model.Volume{}, deps.Unsupported("its seed is not raw; convert it with %s",
-			api.Advise("virtlvm guest move %s --disk %s --to-vg %s --name %s-raw --to-format raw", dom.Name, disk.Target, volume.VG, volume.LV))
+			api.Advise("virtlvm guest move %s --disk %s --to-vg %s --name %s-raw --to-format raw",
+				dom.Name, disk.Target, volume.VG, volume.LV))
 	}
 	isPlainRaw := deps.FormatOf(disk.Source) == deps.FormatRaw && disk.Source.Encryption == nil
 	if !managed || !isPlainRaw || volume.Template() {
@@ -173,7 +175,8 @@ func (k guestSet) presentSeed(ctx context.Context, volume model.Volume, change a
 	replacesNetwork := change.NetworkConfig != nil || change.IPs != nil
 	replacesAll := change.SSHKeys != nil && change.UserData != nil && replacesNetwork
 	if isDamaged && !replacesAll {
-		return seed.Content{}, false, deps.BadRequest("%s: %v; specify all of --ssh-key, --user-data and --network-config", volume.Name(), err)
+		return seed.Content{}, false, deps.BadRequest("%s: %v; specify all of --ssh-key, --user-data and --network-config",
+			volume.Name(), err)
 	}
 	return content, isDamaged, nil
 }
@@ -223,7 +226,8 @@ func changedText(ctx context.Context, name, present string, redacted *string) (s
 	}
 	text, available := command.Confidential(ctx, name)
 	if !available && *redacted != "" {
-		return "", deps.BadRequest("%s is not a string, or was lost in an interruption because it is not journalled; repeat the command", name)
+		return "", deps.BadRequest("%s is not a string, or was lost in an interruption because it is not journalled; repeat the command",
+			name)
 	}
 	return text, nil
 }
@@ -282,6 +286,6 @@ func (k guestSet) ensureSeed(ctx context.Context, cmd command.Command, plan setP
 }
 
 // seedError drops the kind of an error, because Finish could not write the seed if it were repeated.
-func seedError(guest string, err error) error {
-	return errors.New("cannot write its cloud-init seed: " + withoutPrefix(guest, err))
+func seedError(err error) error {
+	return api.Errorf(api.KindInternal, "cannot write its cloud-init seed: %v", err)
 }

@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/command/shared/rules"
@@ -28,7 +29,7 @@ import (
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{
-			Name: api.KindGuestSet, Access: deps.Members, Kind: deps.Typed(guestSet{provision.Base{Deps: d}}),
+			Name: api.KindGuestSet, Access: deps.Members, Kind: guestSet{provision.Base{Deps: d}}.declare(),
 			Recovery: deps.NoRecovery("it replaces definitions and UEFI variables atomically, and a repetition completes a cloud-init seed"),
 		},
 	}
@@ -81,38 +82,50 @@ type setPlan struct {
 
 func (p setPlan) subject() definition.Guest { return definition.Guest{Name: p.Guest, UUID: p.UUID} }
 
-// Start implements deps.Command. It does steps 2 and 3 if a seed is requested, because Finish lacks the confidential arguments.
-func (k guestSet) Start(ctx context.Context, cmd command.Command, plan setPlan) error {
+type run = kind.Run[setPlan]
+
+func (k guestSet) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.GuestSetArgs, setPlan]{
+		Brief:   true,
+		Place:   k.place,
+		Plan:    k.plan,
+		Explain: k.explain,
+		Work:    kind.Always(kind.Work[setPlan]{Start: k.start, Finish: k.finish}),
+		Judge:   func(_ context.Context, r *run) error { return interrupted(r) },
+	})
+}
+
+// requestOf returns the arguments. The plan lacks which tags are added and removed, and a seed that needed no change when it was made.
+func requestOf(r *run) (request, error) {
 	var args request
-	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
+	err := kind.DecodeArgs(r.Args, &args)
+	return args, err
+}
+
+// start does steps 2 and 3 if a seed is requested, because finish lacks the confidential arguments.
+func (k guestSet) start(ctx context.Context, r *run) error {
+	args, err := requestOf(r)
+	if err != nil {
 		return err
 	}
-	if !args.changesSeed() || cmd.Rebooted {
+	if !args.changesSeed() || r.Rebooted {
 		return nil
 	}
 
-	if plan.Provisional {
-		if err := k.settle(ctx, cmd, &plan); err != nil {
+	if r.Plan.Provisional {
+		if err := k.finalizePlan(ctx, r); err != nil {
 			return err
 		}
 	}
-	return k.writeSeed(ctx, cmd, plan)
+	return k.writeSeed(ctx, r.Command, r.Plan)
 }
 
-// Status implements deps.Command.
-func (guestSet) Status(context.Context, command.Command, setPlan) (command.Status, error) {
-	return command.Status{Where: command.Ended}, nil
-}
-
-// Cancel implements deps.Command.
-func (guestSet) Cancel(context.Context, command.Command) error { return nil }
-
-// settle does step 2.
-func (k guestSet) settle(ctx context.Context, cmd command.Command, plan *setPlan) error {
-	if cmd.Cancelled != "" {
-		return deps.BadRequest("%s", cmd.Cancellation())
+// finalizePlan does step 2.
+func (k guestSet) finalizePlan(ctx context.Context, r *run) error {
+	if r.Cancelled != "" {
+		return deps.BadRequest("%s", r.Cancellation())
 	}
-	if err := k.Editor().Lock(ctx, cmd.Key, plan.subject()); err != nil {
+	if err := k.Editor().Lock(ctx, r.Key, r.Plan.subject()); err != nil {
 		return err
 	}
 
@@ -124,48 +137,45 @@ func (k guestSet) settle(ctx context.Context, cmd command.Command, plan *setPlan
 	if err := command.Amend(ctx, final); err != nil {
 		return err
 	}
-	*plan = final
+	r.Plan = final
 	return nil
 }
 
-// Finish implements deps.Command.
-func (k guestSet) Finish(ctx context.Context, cmd command.Command, plan setPlan, status command.Status) (command.Verdict, error) {
-	if cmd.Rebooted {
-		return k.Conclude(ctx, cmd.Key, interrupted(cmd))
+func (k guestSet) finish(ctx context.Context, r *run) error {
+	if r.Rebooted {
+		return interrupted(r)
 	}
 
-	failure := k.apply(ctx, cmd, &plan, status.Began)
+	failure := k.apply(ctx, r)
 	if ctx.Err() != nil {
-		return command.Verdict{}, ctx.Err()
+		return ctx.Err()
 	}
-	if deps.OutcomeUnknown(ctx, failure) && cmd.Cancelled == "" {
-		return command.Verdict{}, failure
+	// The command does not wait for an unreachable daemon, because its lock would keep the guest from being restarted.
+	if kind.IsOutcomeOpen(ctx, failure) && r.Retries(ctx, failure) {
+		return failure
 	}
 
-	k.Editor().Unlock(ctx, cmd.Key, plan.subject())
+	k.Editor().Unlock(ctx, r.Key, r.Plan.subject())
 	if failure != nil {
-		return k.Conclude(ctx, cmd.Key, deps.NotDone("%v", refusal(plan.Guest, failure)))
+		return kind.Failed("%v", refusal(r.Plan.Guest, failure))
 	}
-	verdict, err := k.successVerdict(ctx, plan)
-	if err != nil {
-		return command.Verdict{}, err
-	}
-	return k.Conclude(ctx, cmd.Key, verdict)
+	return k.succeed(ctx, r)
 }
 
-// apply does the steps that remain. startErr is the error of Start, if that is known.
-func (k guestSet) apply(ctx context.Context, cmd command.Command, plan *setPlan, startErr error) error {
-	if startErr != nil {
-		return seedError(plan.Guest, startErr)
+// apply does the steps that remain.
+func (k guestSet) apply(ctx context.Context, r *run) error {
+	if r.Status.Began != nil {
+		return seedError(r.Status.Began)
 	}
+	plan := &r.Plan
 	isFresh := plan.Provisional
 	if isFresh {
-		if err := k.settle(ctx, cmd, plan); err != nil {
+		if err := k.finalizePlan(ctx, r); err != nil {
 			return err
 		}
 	}
-	if err := k.ensureSeed(ctx, cmd, *plan); err != nil {
-		return seedError(plan.Guest, err)
+	if err := k.ensureSeed(ctx, r.Command, *plan); err != nil {
+		return seedError(err)
 	}
 
 	if plan.Edit != nil {
@@ -174,13 +184,13 @@ func (k guestSet) apply(ctx context.Context, cmd command.Command, plan *setPlan,
 				return err
 			}
 		}
-		if err := k.editDefinition(ctx, cmd, plan); err != nil {
+		if err := k.editDefinition(ctx, r); err != nil {
 			return err
 		}
 		k.editLive(ctx, plan)
 	}
 	if plan.BootKeys != nil {
-		if err := k.updateBootKeys(ctx, cmd, plan); err != nil {
+		if err := k.updateBootKeys(ctx, r.Command, plan); err != nil {
 			return err
 		}
 	}
@@ -189,17 +199,18 @@ func (k guestSet) apply(ctx context.Context, cmd command.Command, plan *setPlan,
 			return err
 		}
 	}
-	return k.storeRecorded(ctx, cmd, *plan)
+	return k.storeRecorded(ctx, r.Command, *plan)
 }
 
 // editDefinition derives the tags once more, because the plan has the whole list. A command that is repeated after it has unlocked
 // the guest would otherwise remove those that others have added since.
-func (k guestSet) editDefinition(ctx context.Context, cmd command.Command, plan *setPlan) error {
-	var args request
-	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
+func (k guestSet) editDefinition(ctx context.Context, r *run) error {
+	args, err := requestOf(r)
+	if err != nil {
 		return err
 	}
-	return k.Editor().Edit(ctx, cmd.Key, plan.subject(), definition.Settings(func(now definition.Current) (*derive.Edit, error) {
+	plan := &r.Plan
+	return k.Editor().Edit(ctx, r.Key, plan.subject(), definition.Settings(func(now definition.Current) (*derive.Edit, error) {
 		if plan.Edit.Tags == nil {
 			return plan.Edit, nil
 		}
@@ -251,42 +262,29 @@ func (k guestSet) pending(ctx context.Context, plan setPlan) []string {
 	return settings.Pending
 }
 
-func (k guestSet) successVerdict(ctx context.Context, plan setPlan) (command.Verdict, error) {
+func (k guestSet) succeed(ctx context.Context, r *run) error {
+	plan := r.Plan
 	pending := k.pending(ctx, plan)
+	warnOfPending(ctx, plan.Guest, pending)
+	r.SetResult(api.GuestSetResult{Guest: plan.Guest, Changes: plan.Changes, Pending: pending})
+	if len(plan.Changes) == 0 {
+		return kind.Done("nothing changed: guest %s already has these settings", plan.Guest)
+	}
+	return kind.Done("changed guest %s; %s", plan.Guest, strings.Join(plan.Changes, "; "))
+}
+
+func warnOfPending(ctx context.Context, guest string, pending []string) {
 	if len(pending) > 0 {
 		api.Warn(ctx, api.WarnPending, "", "pending until %s: %s",
-			api.Advise("virtlvm guest reboot %s", plan.Guest), strings.Join(pending, ", "))
+			api.Advise("virtlvm guest reboot %s", guest), strings.Join(pending, ", "))
 	}
-
-	verdict := deps.Done("changed guest %s; %s", plan.Guest, strings.Join(plan.Changes, "; "))
-	if len(plan.Changes) == 0 {
-		verdict = deps.Done("nothing changed: guest %s already has these settings", plan.Guest)
-	}
-	return deps.WithResult(verdict, api.GuestSetResult{Guest: plan.Guest, Changes: plan.Changes, Pending: pending})
 }
 
 // refusal names the guest in an error.
 func refusal(guest string, err error) error {
-	return api.NewError(api.KindOf(err), prefixFor(guest)+withoutPrefix(guest, err))
+	return api.Errorf(api.KindOf(err), "cannot change guest %s: %v", guest, err)
 }
 
-func prefixFor(guest string) string { return "cannot change guest " + guest + ": " }
-
-// withoutPrefix returns the bare reason of an error, which may be the refusal of the second plan.
-func withoutPrefix(guest string, err error) string {
-	return strings.TrimPrefix(err.Error(), prefixFor(guest))
-}
-
-// Investigate implements deps.Command.
-func (guestSet) Investigate(_ context.Context, cmd command.Command) (command.Verdict, error) {
-	return interrupted(cmd), nil
-}
-
-func interrupted(cmd command.Command) command.Verdict {
-	return deps.NotDone("%s failed before it had confirmed the change; repeat the command, which changes only what is missing", cmd.Executor)
-}
-
-// Result implements deps.Command. Finish attaches the result itself, because it knows the final plan.
-func (guestSet) Result(_ context.Context, _ command.Command, plan setPlan) any {
-	return api.GuestSetResult{Guest: plan.Guest, Changes: plan.Changes}
+func interrupted(r *run) error {
+	return kind.Failed("%s failed before it had confirmed the change; repeat the command, which changes only what is missing", r.Executor)
 }

@@ -45,6 +45,7 @@ func (k guestSet) warnIfUnprotected(ctx context.Context, dom *domain.Domain, tag
 	policies, unread := k.Policies().ReadIfListed(ctx)
 	tolerate.Warn(ctx, "check the effect on scheduled backups", unread)
 	if policies.Protects(dom.UUID, dom.Name, dom.Tags) && !policies.Protects(dom.UUID, dom.Name, tags) {
-		api.Warn(ctx, api.WarnProtection, "", "no backup policy selects guest %s any more; see 'virtlvm backup policy list'", dom.Name)
+		api.Warn(ctx, api.WarnProtection, "", "no backup policy selects guest %s any more; see %s",
+			dom.Name, api.Advise("virtlvm backup policy list"))
 	}
 }
