@@ -1,12 +1,14 @@
 package guest
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/sequence"
 	"virtlvm/internal/libvirt/domain"
@@ -23,7 +25,7 @@ import (
 //
 // After a crash: a restarted daemon continues. After a restart of the host no further step begins, so an empty, unattached
 // volume can remain, which the result names.
-type addDisk struct{ sequence.Of[addDiskPlan] }
+type addDisk struct{ sequence.Runner }
 
 // addDiskPlan is the stored plan.
 type addDiskPlan struct {
@@ -33,11 +35,19 @@ type addDiskPlan struct {
 	AnyTarget bool `json:"any_target,omitempty"`
 }
 
-func (k addDisk) Place(ctx context.Context, a api.AddDiskArgs) (string, error) {
-	return k.HostOf(ctx, a.Guest)
+func (k addDisk) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.AddDiskArgs, addDiskPlan]{
+		Brief:     true,
+		Place:     func(ctx context.Context, a api.AddDiskArgs) (string, error) { return k.HostOf(ctx, a.Guest) },
+		Plan:      k.plan,
+		Explain:   k.explain,
+		Work:      kind.Always(sequence.Work(k.Runner, k.finish)),
+		Judge:     k.judge,
+		Unplanned: func(a api.AddDiskArgs) addDiskPlan { return addDiskPlan{Attach: api.AttachArgs{Guest: a.Guest}} },
+	})
 }
 
-func (k addDisk) Plan(ctx context.Context, a api.AddDiskArgs) (command.Plan, error) {
+func (k addDisk) plan(ctx context.Context, a api.AddDiskArgs) (command.Plan, error) {
 	attach := attachPlan{AttachArgs: api.AttachArgs{Guest: a.Guest, Volume: "a new disk", Target: a.Target, Bus: a.Bus, Config: a.Config}}
 	s, err := subjectOf(ctx, k.Deps, a.Guest, !a.Config, &attach.Live, &attach.Config)
 	if err != nil {
@@ -93,7 +103,8 @@ func (k addDisk) vgFor(ctx context.Context, a api.AddDiskArgs, dom *domain.Domai
 	return vg, err
 }
 
-func (k addDisk) Finish(ctx context.Context, c command.Command, p addDiskPlan, _ command.Status) (command.Verdict, error) {
+func (k addDisk) finish(ctx context.Context, r *kind.Run[addDiskPlan]) error {
+	p := r.Plan
 	attach := p.Attach
 	if p.AnyTarget {
 		attach.Target = ""
@@ -106,14 +117,14 @@ func (k addDisk) Finish(ctx context.Context, c command.Command, p addDiskPlan, _
 		action: "add a disk to guest " + p.Attach.Guest,
 		note:   p.encryptionNote(),
 	}
-	verdict, err := steps.advance(ctx, c)
-	if err != nil || verdict.Outcome != command.NotDone {
-		return verdict, err
+	outcome := steps.advance(ctx, r.Attempt)
+	if kind.OutcomeOf(outcome) != command.NotDone {
+		return outcome
 	}
-	if k.createUnderAnotherName(ctx, c, p) {
-		return sequence.Submitted(), nil
+	if k.createUnderAnotherName(ctx, r.Command, p) {
+		return sequence.StepRuns()
 	}
-	return verdict, ctx.Err()
+	return cmp.Or(ctx.Err(), outcome)
 }
 
 // createUnderAnotherName repeats step 1 if a command on another host has taken the name of the volume first. It reports whether
@@ -140,20 +151,11 @@ func (p addDiskPlan) encryptionNote() string {
 	if p.Create.Secret == "" {
 		return ""
 	}
-	return "; it is encrypted with secret " + p.Create.Secret
+	return "it is encrypted with secret " + p.Create.Secret
 }
 
-// Investigate implements deps.Command. Only the executor's libvirt knows how far the attachment has come.
-func (addDisk) Investigate(_ context.Context, c command.Command) (command.Verdict, error) {
-	var a api.AddDiskArgs
-	if err := deps.DecodeArgs(c.Args, &a); err != nil {
-		return command.Verdict{}, err
-	}
-	return deps.NotDone("%s became unavailable; before you repeat the command, look for the disk with %s",
-		c.Executor, api.Advise("virtlvm volume list --guest %s", a.Guest)), nil
-}
-
-// Result implements deps.Command. Finish passes on the result of the attachment instead.
-func (addDisk) Result(_ context.Context, _ command.Command, p addDiskPlan) any {
-	return api.DiskResult{Guest: p.Attach.Guest, Volume: p.Attach.Volume, Target: p.Attach.Target, Config: true}
+// judge always finds a failure, because only the executor's libvirt knows how far the attachment has come.
+func (addDisk) judge(_ context.Context, r *kind.Run[addDiskPlan]) error {
+	return kind.Failed("%s became unavailable; before you repeat the command, look for the disk with %s",
+		r.Executor, api.Advise("virtlvm volume list --guest %s", r.Plan.Attach.Guest))
 }

@@ -13,19 +13,24 @@ var callAddresses = api.PeerCall[api.GuestQuery, []api.GuestAddress]{Path: "/v1/
 
 // Addresses returns the handler of api.RouteGuestAddresses.
 func Addresses(d deps.Deps) func(ctx context.Context, guest string) ([]api.GuestAddress, error) {
-	return func(ctx context.Context, guest string) (all []api.GuestAddress, _ error) {
-		g, err := d.Lookup().Resolve(view.Ensure(ctx), guest)
-		switch {
-		case err != nil:
-		case !g.Running():
-			err = g.CheckLocated()
-		case g.Host == d.Host:
-			all, err = d.Virt.Addresses(ctx, g.UUID)
-		default:
-			all, err = callAddresses.Do(ctx, d.Peers, g.Host, api.GuestQuery{UUID: g.UUID})
-		}
+	return func(ctx context.Context, guest string) ([]api.GuestAddress, error) {
+		all, err := addressesOf(ctx, d, guest)
 		return append([]api.GuestAddress{}, all...), err
 	}
+}
+
+func addressesOf(ctx context.Context, d deps.Deps, name string) ([]api.GuestAddress, error) {
+	guest, err := d.Lookup().Resolve(view.Ensure(ctx), name)
+	if err != nil {
+		return nil, err
+	}
+	if !guest.Running() {
+		return nil, guest.CheckLocated()
+	}
+	if guest.Host == d.Host {
+		return d.Virt.Addresses(ctx, guest.UUID)
+	}
+	return callAddresses.Do(ctx, d.Peers, guest.Host, api.GuestQuery{UUID: guest.UUID})
 }
 
 func addressRoute(d deps.Deps) api.PeerRoute {

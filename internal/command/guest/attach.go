@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -41,7 +42,7 @@ type attachPlan struct {
 	// SecretUsage is that of rpc.Disk.
 	SecretUsage string `json:",omitempty"`
 
-	// These are only for Describe.
+	// These are only for Explain.
 	isRunning      bool
 	previousMedium string
 }
@@ -67,7 +68,27 @@ func (p attachPlan) role() model.Role {
 	return model.RoleWritable
 }
 
-func (k guestAttach) Plan(ctx context.Context, a api.AttachArgs) (command.Plan, error) {
+type attachRun = kind.Run[attachPlan]
+
+func (k guestAttach) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.AttachArgs, attachPlan]{
+		Brief:   true,
+		Place:   func(ctx context.Context, a api.AttachArgs) (string, error) { return k.HostOf(ctx, a.Guest) },
+		Plan:    k.plan,
+		Explain: k.explain,
+		Work:    kind.Stepwise(k.finish),
+		Judge: func(ctx context.Context, r *attachRun) error {
+			return judgeDrive(ctx, k.Deps, r.Executor, r.Plan.Guest, r.Plan.Live && !r.Plan.Config)
+		},
+		Unplanned: func(a api.AttachArgs) attachPlan { return attachPlan{AttachArgs: a} },
+		Result: func(_ context.Context, r *attachRun) any {
+			p := r.Plan
+			return api.DiskResult{Guest: p.Guest, Volume: p.Volume, Target: p.Target, Live: p.Live, Config: p.Config}
+		},
+	})
+}
+
+func (k guestAttach) plan(ctx context.Context, a api.AttachArgs) (command.Plan, error) {
 	p := attachPlan{AttachArgs: a}
 	s, err := subjectOf(ctx, k.Deps, p.Guest, p.Persistent, &p.Live, &p.Config)
 	if err != nil {
@@ -82,7 +103,9 @@ func (k guestAttach) Plan(ctx context.Context, a api.AttachArgs) (command.Plan, 
 	if err != nil {
 		return command.Plan{}, err
 	}
-	p.Volume, p.ID, p.UUID = v.Name(), v.ID, s.uuid
+	p.Volume = v.Name()
+	p.ID = v.ID
+	p.UUID = s.uuid
 	if err := k.planRemainder(&p, s); err != nil {
 		return command.Plan{}, err
 	}
@@ -101,7 +124,8 @@ func (k guestAttach) Plan(ctx context.Context, a api.AttachArgs) (command.Plan, 
 	if err := k.planSlot(&p, s); err != nil {
 		return command.Plan{}, err
 	}
-	return command.Plan{Targets: []command.Target{deps.VolumeTarget(v, p.ReadOnly), deps.GuestTarget(p.UUID, p.Guest)}, Record: p}, nil
+	targets := []command.Target{deps.VolumeTarget(v, p.ReadOnly), deps.GuestTarget(p.UUID, p.Guest)}
+	return command.Plan{Targets: targets, Record: p}, nil
 }
 
 // checkResumable refuses a hot-plug after which a paused guest could not resume.
@@ -138,14 +162,17 @@ func (k guestAttach) planVolume(ctx context.Context, p *attachPlan, v model.Volu
 		return err
 	}
 	for _, h := range k.Engine.HoldsOf(v.ID) {
-		if h.Owner != p.UUID && model.IsGuest(h.Owner) && (!p.ReadOnly || h.Mode == model.ModeEX) {
+		isOtherGuest := h.Owner != p.UUID && model.IsGuest(h.Owner)
+		conflicts := !p.ReadOnly || h.Mode == model.ModeEX
+		if isOtherGuest && conflicts {
 			return api.Errorf(api.KindHeld, "%s is in use on this host (%s) by %s as a %s disk", v.Name(), k.Host, h.Subject(), h.Role)
 		}
 	}
 	content, err := k.attachable(ctx, *p, v)
 	if err == nil || content.HeaderErr != nil { // the refusal reveals nothing about a foreign file
 		chain, refused := k.AdmitPortable(ctx, content)
-		p.Chain, err = chain, cmp.Or(refused, err)
+		p.Chain = chain
+		err = cmp.Or(refused, err)
 	}
 	if err != nil {
 		return err
@@ -161,7 +188,8 @@ func (k guestAttach) planVolume(ctx context.Context, p *attachPlan, v model.Volu
 		k.warnUndeclared(ctx, v)
 	}
 	p.Format = content.Image.Format
-	p.Cache, p.Version2 = definition.MetadataCache(content.Layers()...), definition.Version2(content.Layers()...)
+	p.Cache = definition.MetadataCache(content.Layers()...)
+	p.Version2 = definition.Version2(content.Layers()...)
 	return k.planSecret(ctx, p, content)
 }
 
@@ -187,7 +215,8 @@ func (k guestAttach) attachable(ctx context.Context, p attachPlan, v model.Volum
 	content, err := k.Describe(ctx, v, p.Format, op)
 	// No guest writes an outdated layer, so any may read it.
 	harmless := p.ReadOnly && (v.Frozen() || v.HasTag(model.TagSuperseded))
-	if guest, ok := v.HasTagOf(model.TagLayer); ok && guest != p.UUID && !harmless {
+	guest, isLayer := v.HasTagOf(model.TagLayer)
+	if isLayer && guest != p.UUID && !harmless {
 		if !content.InSnapshots() {
 			return content, deps.InUse("%s is still tagged as a snapshot layer of guest %s; run %s first",
 				v.Name(), guest, api.Advise("virtlvm volume flatten %s", v.Name()))
@@ -209,35 +238,58 @@ func (k guestAttach) planSecret(ctx context.Context, p *attachPlan, v storage.Vo
 	case secret.UUID+secret.Usage == "":
 		return deps.BadRequest("%s is encrypted; specify its libvirt secret with --secret", v.Name())
 	}
-	if p.Secret, err = k.Virt.SecretUUID(ctx, secret); err != nil {
-		return api.Errorf(api.KindOf(err), "%s is encrypted, and %s %v; see 'virsh secret-define'", v.Name(), k.Host, err)
+	p.Secret, err = k.Virt.SecretUUID(ctx, secret)
+	if err != nil {
+		return api.Errorf(api.KindOf(err), "%s is encrypted, and %s %v; see %s", v.Name(), k.Host, err, api.Advise("virsh secret-define"))
 	}
 	return nil
 }
 
-func (k guestAttach) Finish(ctx context.Context, c command.Command, p attachPlan, _ command.Status) (command.Verdict, error) {
-	if c.Rebooted {
-		return k.finishRebooted(ctx, c, p)
+// matchEncryption compares the encryption of a disk with that of the guest's other disks. If they name its secret by usage, so does
+// the disk, because the UUID of such a secret can differ between hosts.
+func (k guestAttach) matchEncryption(ctx context.Context, p *attachPlan, s subject) error {
+	secret, encrypted := deps.GuestSecret(s.defined, s.running)
+	if !encrypted || p.CDROM {
+		return nil
 	}
-	err := k.attach(ctx, c, p)
+	if p.Secret == "" && !p.ReadOnly {
+		api.Warn(ctx, api.WarnProtection, "", "unlike other disks of guest %s, %s is not encrypted", p.Guest, p.Volume)
+	}
+	if p.Secret == "" || secret.UUID != "" {
+		return nil
+	}
+
+	uuid, err := k.Virt.SecretUUID(ctx, secret)
+	if deps.IsNotFound(err) {
+		return nil
+	}
+	if uuid == p.Secret {
+		p.SecretUsage = secret.Usage
+	}
+	return err
+}
+
+// finish repeats a call that may still take effect even after a cancellation, because the volume must not be released while QEMU can
+// get it. It undoes the command after any other error.
+func (k guestAttach) finish(ctx context.Context, r *attachRun) error {
+	if r.Rebooted {
+		return k.finishRebooted(ctx, r)
+	}
+	err := k.attach(ctx, r.Command, r.Plan)
 	if errors.Is(err, errTargetTaken) {
-		err = k.attachAtFreeTarget(ctx, c, &p)
+		err = k.attachAtFreeTarget(ctx, r)
 	}
-	if deps.OutcomeUnknown(ctx, err) {
-		return command.Verdict{}, err
+	if kind.IsOutcomeOpen(ctx, err) {
+		return err
 	}
 	if err != nil {
-		return k.undo(ctx, c, p, err)
+		return k.undo(ctx, r, err)
 	}
-	verdict, err := k.complete(ctx, c, p)
-	if err != nil {
-		return verdict, err
-	}
-	return deps.WithResult(verdict, k.Result(ctx, c, p)) // the caller has the plan with the former target
+	return k.complete(ctx, r.Attempt, r.Plan)
 }
 
 // attachAtFreeTarget plans the command again under the lock. That fails if the user has specified or confirmed the target.
-func (k guestAttach) attachAtFreeTarget(ctx context.Context, c command.Command, p *attachPlan) error {
+func (k guestAttach) attachAtFreeTarget(ctx context.Context, r *attachRun) error {
 	next, err := command.Replan[attachPlan](view.New(ctx))
 	if err != nil {
 		return err
@@ -245,63 +297,68 @@ func (k guestAttach) attachAtFreeTarget(ctx context.Context, c command.Command, 
 	if err := command.Amend(ctx, next); err != nil {
 		return err
 	}
-	*p = next
-	return k.attach(ctx, c, next)
+	r.Plan = next
+	return k.attach(ctx, r.Command, next)
 }
 
 // finishRebooted ends a command whose host has restarted. It may have been reported as failed, and repeated on another
 // host, so the disk is neither added nor taken back. The guest has stopped, so only the definition counts.
-func (k guestAttach) finishRebooted(ctx context.Context, c command.Command, p attachPlan) (command.Verdict, error) {
-	_, config, err := observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID)
+func (k guestAttach) finishRebooted(ctx context.Context, r *attachRun) error {
+	p := r.Plan
+	_, config, err := k.observe(p)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 	if !p.Config || !config {
-		return k.Conclude(ctx, c.Key, deps.NotDone("cannot attach %s to guest %s: %s was restarted during the command; repeat it",
-			p.Volume, p.Guest, k.Host))
+		return kind.Failed("cannot attach %s to guest %s: %s was restarted during the command; repeat it", p.Volume, p.Guest, k.Host)
 	}
 
-	err = k.ConfirmReference(ctx, p.work(c.Key), p.Volume, p.ID)
+	err = k.ConfirmReference(ctx, p.work(r.Key), p.Volume, p.ID)
 	if deps.IsNotFound(err) || api.KindOf(err) == api.KindInUse {
-		return k.Conclude(ctx, c.Key, deps.NotDone("cannot attach %s to guest %s: %v; disk %s remains in the definition on %s",
-			p.Volume, p.Guest, err, p.Target, k.Host))
+		return kind.Failed("cannot attach %s to guest %s: %v; disk %s remains in the definition on %s",
+			p.Volume, p.Guest, err, p.Target, k.Host)
 	}
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 	p.Live = false
-	return k.complete(ctx, c, p)
+	return k.complete(ctx, r.Attempt, p)
+}
+
+// observe reports whether the running guest and the definition have the disk.
+func (k guestAttach) observe(p attachPlan) (live, config bool, err error) {
+	return observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID)
 }
 
 // complete ends a command that has attached the disk on this host.
-func (k guestAttach) complete(ctx context.Context, c command.Command, p attachPlan) (command.Verdict, error) {
+func (k guestAttach) complete(ctx context.Context, r *kind.Attempt, p attachPlan) error {
 	if p.Config {
-		if err := spreadDrive(ctx, k.Deps, c.Key, p.guest(), p.Target, p.Volume); err != nil {
-			return command.Verdict{}, err
+		if err := spreadDrive(ctx, k.Deps, r.Key, p.guest(), p.Target, p.Volume); err != nil {
+			return err
 		}
 	}
-	note, err := deps.ReleaseHolds(ctx, k.Engine, c.Key)
-	if err != nil {
-		return command.Verdict{}, err
+	if p.NewDrive {
+		r.Note("the drive is new, on the bus %s", p.Slot.Bus)
 	}
+	if err := r.Release(ctx); err != nil {
+		return err
+	}
+
 	v, unread := k.Engine.Lookup(ctx, p.Volume)
 	tolerate.Warn(ctx, "remove the tag that marks the volume as detached", unread)
 	if v.HasTag(model.TagDetached + p.UUID) {
-		err := k.Engine.Retag(ctx, p.work(c.Key), v, nil, []string{model.TagDetached + p.UUID})
+		err := k.Engine.Retag(ctx, p.work(r.Key), v, nil, []string{model.TagDetached + p.UUID})
 		tolerate.Warn(ctx, "remove the tag that marks the volume as detached", err)
 	}
-	if p.NewDrive {
-		note = "; the drive is new, on the bus " + p.Slot.Bus + note
-	}
 	if p.CDROM {
-		return deps.Done("inserted %s into CD drive %s of guest %s%s%s", p.Volume, p.Target, p.Guest, places(p.Live, p.Config), note), nil
+		return kind.Done("inserted %s into CD drive %s of guest %s%s", p.Volume, p.Target, p.Guest, places(p.Live, p.Config))
 	}
-	return deps.Done("guest %s now uses %s as disk %s%s%s", p.Guest, p.Volume, p.Target, places(p.Live, p.Config), note), nil
+	return kind.Done("guest %s now uses %s as disk %s%s", p.Guest, p.Volume, p.Target, places(p.Live, p.Config))
 }
 
 // attach runs the remaining steps. It changes the definition first, because that is easier to undo.
 func (k guestAttach) attach(ctx context.Context, c command.Command, p attachPlan) error {
-	live, config, err := observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID)
+	live, config, err := k.observe(p)
 	if err != nil {
 		return err
 	}
@@ -330,6 +387,11 @@ func (k guestAttach) attach(ctx context.Context, c command.Command, p attachPlan
 			return err
 		}
 	}
+	return k.confirmHeld(ctx, p)
+}
+
+// confirmHeld returns nil once the hold has passed to the running guest.
+func (k guestAttach) confirmHeld(ctx context.Context, p attachPlan) error {
 	if err := k.Engine.Settle(ctx, p.UUID); err != nil {
 		return deps.Undetermined("%v", err)
 	}
@@ -338,7 +400,8 @@ func (k guestAttach) attach(ctx context.Context, c command.Command, p attachPlan
 			return nil
 		}
 	}
-	if live, _, err := observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID); err == nil && !live {
+	live, _, err := k.observe(p)
+	if err == nil && !live {
 		return fmt.Errorf("guest %s has stopped, or the disk was detached again", p.Guest)
 	}
 	return deps.Undetermined("guest %s does not hold the lock on %s yet", p.Guest, p.Volume)
@@ -348,62 +411,57 @@ func (k guestAttach) attach(ctx context.Context, c command.Command, p attachPlan
 func (k guestAttach) take(ctx context.Context, c command.Command, p attachPlan) error {
 	w := p.work(c.Key)
 	v, err := k.Engine.Acquire(ctx, w, p.Volume, p.role())
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case v.ID != p.ID:
+	}
+	if v.ID != p.ID {
 		return deps.InUse("%s was replaced by another volume after the command was submitted; repeat the command", p.Volume)
 	}
-	if err := p.fit(v); err != nil || p.Format != deps.FormatQcow2 { // checked again under the lock
+	if err := p.fit(v); err != nil { // checked again under the lock
 		return err
 	}
+	if p.Format != deps.FormatQcow2 {
+		return nil
+	}
+
 	content, err := k.attachable(ctx, p, v)
-	if err == nil && p.Chain == nil { // planned by an earlier release
-		_, err = k.AdmitPortable(ctx, content)
-	}
-	if err == nil {
-		err = deps.StillAdmitted(content.Layers(), p.Chain)
-	}
 	if err != nil {
+		return err
+	}
+	if p.Chain == nil { // planned by an earlier release
+		if _, err := k.AdmitPortable(ctx, content); err != nil {
+			return err
+		}
+	}
+	if err := deps.StillAdmitted(content.Layers(), p.Chain); err != nil {
 		return err
 	}
 	return k.AcquireLayers(ctx, w, content.Backing)
 }
 
 // undo removes the disk from the definition and releases the volume.
-func (k guestAttach) undo(ctx context.Context, c command.Command, p attachPlan, why error) (command.Verdict, error) {
-	live, config, err := observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID)
+func (k guestAttach) undo(ctx context.Context, r *attachRun, why error) error {
+	p := r.Plan
+	live, config, err := k.observe(p)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
-	if (live || !p.Live && c.Cancelled == "") && (config || !p.Config) {
-		return command.Verdict{}, deps.Undetermined("guest %s has disk %s although libvirt reported an error: %v", p.Guest, p.Target, why)
+	needsNoHotplug := !p.Live && r.Cancelled == ""
+	isGuestDone := live || needsNoHotplug
+	isDefinitionDone := config || !p.Config
+	if isGuestDone && isDefinitionDone {
+		return deps.Undetermined("guest %s has disk %s although libvirt reported an error: %v", p.Guest, p.Target, why)
 	}
-	note := ""
+
 	if p.Config && config && !live {
-		if err := k.restoreDefinition(ctx, c.Key, p); deps.OutcomeUnknown(ctx, err) {
-			return command.Verdict{}, err
-		} else if err != nil {
-			note = fmt.Sprintf("; the disk remains in the definition: %v", err)
+		err := k.restoreDefinition(ctx, r.Key, p)
+		if kind.IsOutcomeOpen(ctx, err) {
+			return err
+		}
+		if err != nil {
+			r.Note("the disk remains in the definition: %s", api.OneLine(err.Error()))
 		}
 	}
-	k.Editor().Unlock(ctx, c.Key, p.guest())
-	return k.Conclude(ctx, c.Key, deps.NotDone("cannot attach %s to guest %s: %v%s", p.Volume, p.Guest, why, note))
-}
-
-// Investigate implements deps.Command: only the executor's libvirt knows.
-func (k guestAttach) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	var p attachPlan
-	if err := deps.DecodePlanOrArgs(c, &p, &p.AttachArgs); err != nil {
-		return command.Verdict{}, err
-	}
-	return gone(ctx, k.Deps, c, p.Guest, p.Live && !p.Config)
-}
-
-func (k guestAttach) Place(ctx context.Context, a api.AttachArgs) (string, error) {
-	return k.HostOf(ctx, a.Guest)
-}
-
-func (guestAttach) Result(_ context.Context, _ command.Command, p attachPlan) any {
-	return api.DiskResult{Guest: p.Guest, Volume: p.Volume, Target: p.Target, Live: p.Live, Config: p.Config}
+	k.Editor().Unlock(ctx, r.Key, p.guest())
+	return kind.Failed("cannot attach %s to guest %s: %v", p.Volume, p.Guest, why)
 }

@@ -32,32 +32,53 @@ func (k guestAttach) diskWith(doc *domain.Domain, p *attachPlan) (domain.Disk, e
 // adds it to the other one at the same target.
 func (k guestAttach) planRemainder(p *attachPlan, s subject) error {
 	live, err := k.diskWith(s.running, p)
-	defined, failed := k.diskWith(s.defined, p)
-	twin, other := live, s.defined
-	switch {
-	case err != nil, failed != nil:
-		return cmp.Or(err, failed)
-	case p.Live && live.Target == "" && defined.Target != "":
-		twin, other = defined, s.running
-	case !p.Config || live.Target == "" || defined.Target != "":
-		return nil
+	if err != nil {
+		return err
 	}
-	drive := driveOf(other, twin.Target)
-	fits := twin.Drive() && drive.Target == "" && !p.CDROM && (p.ReadOnly == (twin.Role == model.RoleReadOnly) || !p.Live || !p.Config)
-	if twin.Device == deviceCDROM {
-		fits = drive.Device == deviceCDROM && (p.Target != "" || p.CDROM && drive.Empty)
+	defined, err := k.diskWith(s.defined, p)
+	if err != nil {
+		return err
 	}
-	if fits && cmp.Or(p.Target, twin.Target) == twin.Target {
-		p.Target, p.Live, p.Config = twin.Target, other == s.running, other == s.defined
+
+	isOnlyDefined := live.Target == "" && defined.Target != ""
+	isOnlyLive := live.Target != "" && defined.Target == ""
+	if p.Live && isOnlyDefined && p.canMirror(defined, s.running) {
+		p.Target = defined.Target
+		p.Config = false
+	}
+	if p.Config && isOnlyLive && p.canMirror(live, s.defined) {
+		p.Target = live.Target
+		p.Live = false
 	}
 	return nil
+}
+
+// canMirror reports whether the request allows a configuration to get a disk as the other configuration has it.
+func (p attachPlan) canMirror(twin domain.Disk, lacking *domain.Domain) bool {
+	if p.Target != "" && p.Target != twin.Target {
+		return false
+	}
+	drive := driveOf(lacking, twin.Target)
+	if twin.Device == deviceCDROM {
+		isWanted := p.Target != "" || (p.CDROM && drive.Empty)
+		return isCDDrive(drive) && isWanted
+	}
+	isFreeDiskSlot := twin.Drive() && drive.Target == ""
+	changesBoth := p.Live && p.Config
+	hasSameAccess := p.ReadOnly == (twin.Role == model.RoleReadOnly)
+	allowsAccess := hasSameAccess || !changesBoth
+	return isFreeDiskSlot && !p.CDROM && allowsAccess
 }
 
 // checkAbsent refuses a volume that is already where the command would add it.
 func (k guestAttach) checkAbsent(p *attachPlan, s subject) error {
 	for _, doc := range s.affected(p.Live, p.Config) {
-		if disk, err := k.diskWith(doc, p); err != nil || disk.Target != "" {
-			return cmp.Or(err, deps.InUse("guest %s already uses %s as disk %s", p.Guest, p.Volume, disk.Target))
+		disk, err := k.diskWith(doc, p)
+		if err != nil {
+			return err
+		}
+		if disk.Target != "" {
+			return deps.InUse("guest %s already uses %s as disk %s", p.Guest, p.Volume, disk.Target)
 		}
 	}
 	return nil
@@ -65,10 +86,11 @@ func (k guestAttach) checkAbsent(p *attachPlan, s subject) error {
 
 // planSlot chooses the bus, target and address of a disk.
 func (k guestAttach) planSlot(p *attachPlan, s subject) error {
-	prefix := derive.TargetPrefix(p.Bus)
-	switch err := k.checkAbsent(p, s); {
-	case err != nil:
+	if err := k.checkAbsent(p, s); err != nil {
 		return err
+	}
+	prefix := derive.TargetPrefix(p.Bus)
+	switch {
 	case p.changesMedium() && p.Bus != "":
 		return deps.BadRequest("the medium is inserted into the existing CD drive %s; omit --bus", p.Target)
 	case p.changesMedium():
@@ -86,14 +108,16 @@ func (k guestAttach) planSlot(p *attachPlan, s subject) error {
 	}
 	bus := cmp.Or(p.Bus, h.DiskBus(p.Target))
 	if p.NewDrive {
-		if bus, err = p.busOfNewDrive(h); err != nil {
+		bus, err = p.busOfNewDrive(h)
+		if err != nil {
 			return err
 		}
 	}
 	if err := k.planTarget(p, s, bus); err != nil {
 		return err
 	}
-	if p.Slot, err = h.Place(p.Target, bus); err != nil {
+	p.Slot, err = h.Place(p.Target, bus)
+	if err != nil {
 		return deps.Unsupported("cannot attach %s to guest %s: %v; specify another --bus", p.Volume, p.Guest, err)
 	}
 	if !p.Live {

@@ -9,8 +9,7 @@ import (
 	"virtlvm/internal/command"
 )
 
-// Explain implements deps.Command.
-func (guestAttach) Explain(_ context.Context, d *command.Description, p attachPlan) error {
+func (guestAttach) explain(_ context.Context, d *command.Description, p attachPlan) error {
 	content := p.Volume
 	if p.ReadOnly && !p.CDROM {
 		content += ", read-only"
@@ -20,8 +19,7 @@ func (guestAttach) Explain(_ context.Context, d *command.Description, p attachPl
 	return nil
 }
 
-// Explain implements deps.Command.
-func (guestDetach) Explain(_ context.Context, d *command.Description, p detachPlan) error {
+func (guestDetach) explain(_ context.Context, d *command.Description, p detachPlan) error {
 	drive := nameOfDrive(p.Target, p.Eject) + period(p.Live, p.Config, p.isRunning)
 	change := d.Change(command.GuestObject(p.Guest, p.UUID), drive, cmp.Or(p.Volume, "a medium"), "")
 	if p.Volume != "" {
@@ -30,8 +28,7 @@ func (guestDetach) Explain(_ context.Context, d *command.Description, p detachPl
 	return nil
 }
 
-// Explain implements deps.Command.
-func (addDisk) Explain(_ context.Context, d *command.Description, p addDiskPlan) error {
+func (addDisk) explain(_ context.Context, d *command.Description, p addDiskPlan) error {
 	content := "a new thin volume of " + api.FormatSize(p.Create.Size)
 	if p.Create.Secret != "" {
 		content += ", encrypted"

@@ -6,6 +6,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/ingest"
 	"virtlvm/internal/command/shared/sequence"
@@ -22,7 +23,7 @@ import (
 //
 // After a crash: a restarted daemon continues. After a restart of the host no further step begins, so the volume can remain
 // until the guest is deleted. The result names it.
-type insert struct{ sequence.Of[insertPlan] }
+type insert struct{ sequence.Runner }
 
 // insertPlan is the stored plan.
 type insertPlan struct {
@@ -63,10 +64,18 @@ func (k guestAttach) planDrive(ctx context.Context, _ string, args api.AttachArg
 	return plannedDrive{UUID: s.uuid, Target: plan.Target, Medium: plan.previousMedium, VG: vg}, err
 }
 
-// Place implements deps.Command. The path is meaningful only on the host that was asked.
-func (insert) Place(context.Context, api.InsertArgs) (string, error) { return "", nil }
+// declare has no Place, because the path is meaningful only on the host that was asked.
+func (k insert) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.InsertArgs, insertPlan]{
+		Plan:      k.plan,
+		Explain:   k.explain,
+		Work:      kind.Always(sequence.Work(k.Runner, k.finish)),
+		Judge:     k.judge,
+		Unplanned: func(args api.InsertArgs) insertPlan { return insertPlan{Attach: api.AttachArgs{Guest: args.Guest}} },
+	})
+}
 
-func (k insert) Plan(ctx context.Context, args api.InsertArgs) (command.Plan, error) {
+func (k insert) plan(ctx context.Context, args api.InsertArgs) (command.Plan, error) {
 	if args.File == "" {
 		return command.Plan{}, deps.BadRequest("no file is specified")
 	}
@@ -108,37 +117,28 @@ func (k insert) findDrive(ctx context.Context, args api.AttachArgs) (plannedDriv
 	return callDrive.Do(ctx, k.Peers, host, args)
 }
 
-// Explain implements deps.Command.
-func (insert) Explain(_ context.Context, d *command.Description, plan insertPlan) error {
+func (insert) explain(_ context.Context, d *command.Description, plan insertPlan) error {
 	guest := command.GuestObject(plan.Attach.Guest, plan.drive.UUID)
 	change := d.Change(guest, nameOfDrive(plan.drive.Target, true), plan.drive.Medium, "a copy of "+plan.Import.Source)
 	change.Detail = plan.Import.Volume
 	return nil
 }
 
-func (k insert) Finish(ctx context.Context, cmd command.Command, plan insertPlan, _ command.Status) (command.Verdict, error) {
+func (k insert) finish(ctx context.Context, r *kind.Run[insertPlan]) error {
+	plan := r.Plan
 	steps := newVolume{
 		Runner: k.Runner,
 		create: command.NewRequest(api.KindVolumeImport, k.Host, plan.Import),
 		attach: command.NewRequest(api.KindGuestAttach, "", plan.Attach),
 		volume: plan.Import.Volume,
 		action: "insert " + plan.Import.Source + " into guest " + plan.Attach.Guest,
-		note:   "; the volume is a copy of " + plan.Import.Source + ", and is deleted with the guest",
+		note:   "the volume is a copy of " + plan.Import.Source + ", and is deleted with the guest",
 	}
-	return steps.advance(ctx, cmd)
+	return steps.advance(ctx, r.Attempt)
 }
 
-// Investigate implements deps.Command. Only the executor knows how far the steps have come.
-func (insert) Investigate(_ context.Context, cmd command.Command) (command.Verdict, error) {
-	var args api.InsertArgs
-	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
-		return command.Verdict{}, err
-	}
-	return deps.NotDone("%s became unavailable; before you repeat the command, look for the medium with %s",
-		cmd.Executor, api.Advise("virtlvm guest show %s", args.Guest)), nil
-}
-
-// Result implements deps.Command. Finish passes on the result of the attachment instead.
-func (insert) Result(_ context.Context, _ command.Command, plan insertPlan) any {
-	return api.DiskResult{Guest: plan.Attach.Guest, Volume: plan.Attach.Volume, Target: plan.Attach.Target}
+// judge always finds a failure, because only the executor knows how far the steps have come.
+func (insert) judge(_ context.Context, r *kind.Run[insertPlan]) error {
+	return kind.Failed("%s became unavailable; before you repeat the command, look for the medium with %s",
+		r.Executor, api.Advise("virtlvm guest show %s", r.Plan.Attach.Guest))
 }

@@ -28,5 +28,5 @@ func (i instance) setAction(event, action string) []string {
 
 func unknownGuest(name string) error {
 	return api.Errorf(api.KindNotFound,
-		"guest %q is neither running nor defined on any host that answers; see 'virtlvm list'", name)
+		"guest %q is neither running nor defined on any host that answers; see %s", name, api.Advise("virtlvm list"))
 }

@@ -25,7 +25,8 @@ func driveOf(doc *domain.Domain, target string) domain.Drive {
 
 // planMedium decides whether the volume becomes the medium of a CD drive, and of which one.
 func (k guestAttach) planMedium(ctx context.Context, p *attachPlan, s subject) (err error) {
-	if p.Persistent && p.Live && p.Config && s.awaitsDrive(p.AttachArgs) {
+	changesBoth := p.Live && p.Config
+	if p.Persistent && changesBoth && s.awaitsDrive(p.AttachArgs) {
 		p.Live = false
 		api.Warn(ctx, api.WarnPending, "", "the guest gets the CD drive and its medium with %s",
 			api.Advise("virtlvm guest reboot %s", p.Guest))
@@ -50,13 +51,16 @@ func (k guestAttach) planMedium(ctx context.Context, p *attachPlan, s subject) (
 	}
 	switch {
 	case drives == 0 && p.CDROM:
-		return deps.BadRequest("guest %s has no CD drive %s; 'virsh domblklist --details' lists its drives", p.Guest, p.Target)
+		return deps.BadRequest("guest %s has no CD drive %s; %s lists its drives",
+			p.Guest, p.Target, api.Advise("virsh domblklist --details"))
 	case drives == 0:
 		return nil
 	case drives < len(docs):
-		return deps.BadRequest("CD drive %s is not in both the running guest %s and its definition; specify either --live or --config", p.Target, p.Guest)
+		return deps.BadRequest("CD drive %s is not in both the running guest %s and its definition; "+
+			"specify either --live or --config", p.Target, p.Guest)
 	}
-	p.CDROM, p.ReadOnly = true, true
+	p.CDROM = true
+	p.ReadOnly = true
 	p.previousMedium = s.mediumIn(p.Target, p.Live, p.Config)
 	if p.Config {
 		p.PreviousDrive, err = k.Virt.Drive(ctx, p.UUID, p.Target, rpc.InDefinition)
@@ -107,7 +111,8 @@ func (s subject) awaitsDrive(a api.AttachArgs) bool {
 // emptyCDDrive returns the first CD drive that is empty in every document, or "".
 func emptyCDDrive(docs []*domain.Domain) string {
 	for _, d := range docs[0].Drives {
-		if d.Device == deviceCDROM && !slices.ContainsFunc(docs, func(doc *domain.Domain) bool { return !driveOf(doc, d.Target).Empty }) {
+		isTaken := func(doc *domain.Domain) bool { return !driveOf(doc, d.Target).Empty }
+		if isCDDrive(d) && !slices.ContainsFunc(docs, isTaken) {
 			return d.Target
 		}
 	}

@@ -6,7 +6,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/sequence"
 )
 
@@ -16,37 +16,42 @@ type newVolume struct {
 	create, attach api.CommandRequest
 	volume         string
 	action         string // completes "cannot"
-	note           string // is appended to a success
+	note           string // follows a success
 }
 
-// advance is deps.Command.Finish.
-func (n newVolume) advance(ctx context.Context, c command.Command) (command.Verdict, error) {
-	steps, last, err := n.Steps(ctx, c)
+// advance is kind.Work.Finish. The result of a success is that of the attachment.
+func (n newVolume) advance(ctx context.Context, r *kind.Attempt) error {
+	steps, last, err := n.Steps(ctx, r.Command)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 	succeeded := last.Status == command.ChildDone
 	switch last.Kind {
 	case "":
-		if why := n.submitUnlessHalted(ctx, c, steps, n.create); why != "" {
-			return n.failed(why), ctx.Err()
+		if why := n.submitUnlessHalted(ctx, r.Command, steps, n.create); why != "" {
+			return n.fail(ctx, why)
 		}
 	case n.create.Kind:
 		if !succeeded {
-			return n.failed(last.Result()), nil
+			return n.fail(ctx, last.Result())
 		}
-		if why := n.submitUnlessHalted(ctx, c, steps, n.attach); why != "" {
-			return n.undo(ctx, c, steps, why)
+		if why := n.submitUnlessHalted(ctx, r.Command, steps, n.attach); why != "" {
+			return n.undo(ctx, r, steps, why)
 		}
 	case api.KindGuestAttach:
 		if !succeeded {
-			return n.undo(ctx, c, steps, last.Result())
+			return n.undo(ctx, r, steps, last.Result())
 		}
-		return deps.WithResult(deps.Done("%s%s", last.Result(), n.note), last.Answer)
+		r.Note("%s", n.note)
+		r.SetResult(last.Answer)
+		return kind.Done("%s", last.Result())
 	default:
-		return n.failed(n.whyUndone(c, steps) + n.remainder(succeeded)), nil
+		if !succeeded {
+			n.noteRemainder(r)
+		}
+		return n.fail(ctx, n.whyUndone(r.Command, steps))
 	}
-	return sequence.Submitted(), nil
+	return sequence.StepRuns()
 }
 
 // submitUnlessHalted returns why a step was not submitted, or "".
@@ -61,18 +66,20 @@ func (n newVolume) submitUnlessHalted(ctx context.Context, c command.Command, do
 }
 
 // undo deletes the new volume. It leaves it after a restart of the host, because somebody may have used it since.
-func (n newVolume) undo(ctx context.Context, c command.Command, done []command.Child, why string) (command.Verdict, error) {
-	if c.Rebooted || ctx.Err() != nil {
-		return n.failed(why + n.remainder(false)), ctx.Err()
+func (n newVolume) undo(ctx context.Context, r *kind.Attempt, done []command.Child, why string) error {
+	if r.Rebooted || ctx.Err() != nil {
+		n.noteRemainder(r)
+		return n.fail(ctx, why)
 	}
 	if done[len(done)-1].Kind != api.KindGuestAttach { // no step records the reason
 		api.Warn(ctx, api.WarnOther, "", "%s", why)
 	}
-	err := n.Submit(ctx, c, done, command.NewRequest(api.KindVolumeDelete, n.Host, api.DeleteArgs{Volume: n.volume}))
+	err := n.Submit(ctx, r.Command, done, command.NewRequest(api.KindVolumeDelete, n.Host, api.DeleteArgs{Volume: n.volume}))
 	if err != nil {
-		return n.failed(why + n.remainder(false)), ctx.Err()
+		n.noteRemainder(r)
+		return n.fail(ctx, why)
 	}
-	return sequence.Submitted(), nil
+	return sequence.StepRuns()
 }
 
 // whyUndone returns the reason for the deletion.
@@ -83,13 +90,11 @@ func (n newVolume) whyUndone(c command.Command, steps []command.Child) string {
 	return cmp.Or(n.Halted(c), "its attachment was refused")
 }
 
-func (n newVolume) failed(why string) command.Verdict {
-	return deps.NotDone("cannot %s: %s", n.action, why)
+// fail leaves the command to the next daemon if this one is stopping, which may be the reason.
+func (n newVolume) fail(ctx context.Context, why string) error {
+	return cmp.Or(ctx.Err(), kind.Failed("cannot %s: %s", n.action, why))
 }
 
-func (n newVolume) remainder(deleted bool) string {
-	if deleted {
-		return ""
-	}
-	return "; its volume remains: see " + api.Advise("virtlvm volume show %s", n.volume)
+func (n newVolume) noteRemainder(r *kind.Attempt) {
+	r.Note("its volume remains: see %s", api.Advise("virtlvm volume show %s", n.volume))
 }

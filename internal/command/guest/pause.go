@@ -7,6 +7,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/running"
 )
@@ -18,7 +19,7 @@ type pause struct{ powerSwitch }
 // powerSwitch is what guest.pause and guest.resume share. Their plan is the guest on this host.
 type powerSwitch struct{ deps.Deps }
 
-func (k powerSwitch) Place(ctx context.Context, args api.PauseArgs) (string, error) {
+func (k powerSwitch) place(ctx context.Context, args api.PauseArgs) (string, error) {
 	return k.HostOf(ctx, args.Guest)
 }
 
@@ -62,7 +63,8 @@ func (k powerSwitch) observe(ctx context.Context, guest instance) (running.Guest
 		}
 	}
 	if k.hasHoldIn(guest, model.PhaseIncoming) || k.hasHoldIn(guest, model.PhaseLent) {
-		return now, deps.InUse("its migration is not settled, so the copy on %s may be outdated; see 'virtlvm status' there", k.Host)
+		return now, deps.InUse("its migration is not settled, so the copy on %s may be outdated; see %s there",
+			k.Host, api.Advise("virtlvm status"))
 	}
 	return now, nil
 }
@@ -71,23 +73,33 @@ func (k powerSwitch) hasHoldIn(guest instance, phase model.Phase) bool {
 	return slices.ContainsFunc(k.Engine.HoldsBy(guest.UUID), func(h model.Hold) bool { return h.Phase == phase })
 }
 
-// Investigate implements deps.Command.
-func (powerSwitch) Investigate(_ context.Context, cmd command.Command) (command.Verdict, error) {
-	var args api.PauseArgs
-	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
-		return command.Verdict{}, err
-	}
-	return deps.NotDone("%s failed before it had confirmed the change; see %s",
-		cmd.Executor, api.Advise("virtlvm guest show %s", args.Guest)), nil
+func (powerSwitch) judge(_ context.Context, r *kind.Run[instance]) error {
+	return kind.Failed("%s failed before it had confirmed the change; see %s",
+		r.Executor, api.Advise("virtlvm guest show %s", r.Plan.Guest))
 }
 
-func (powerSwitch) Result(_ context.Context, _ command.Command, guest instance) any {
-	return api.PauseResult{Guest: guest.Guest, Host: guest.Host}
+func (powerSwitch) unplanned(args api.PauseArgs) instance { return instance{Guest: args.Guest} }
+
+func (powerSwitch) result(_ context.Context, r *kind.Run[instance]) any {
+	return api.PauseResult{Guest: r.Plan.Guest, Host: r.Plan.Host}
 }
 
 func pausedOn(host string) string { return "paused on " + host }
 
-func (k pause) Plan(ctx context.Context, args api.PauseArgs) (command.Plan, error) {
+func (k pause) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.PauseArgs, instance]{
+		Brief:     true,
+		Place:     k.place,
+		Plan:      k.plan,
+		Explain:   k.explain,
+		Work:      kind.Direct(k.finish),
+		Judge:     k.judge,
+		Unplanned: k.unplanned,
+		Result:    k.result,
+	})
+}
+
+func (k pause) plan(ctx context.Context, args api.PauseArgs) (command.Plan, error) {
 	guest, err := k.find(ctx, args.Guest)
 	if err != nil {
 		return command.Plan{}, err
@@ -109,8 +121,7 @@ func (k pause) isNeeded(ctx context.Context, guest instance) (bool, error) {
 	return now.State == deps.StateRunning, nil
 }
 
-// Explain implements deps.Command.
-func (k pause) Explain(ctx context.Context, d *command.Description, guest instance) error {
+func (k pause) explain(ctx context.Context, d *command.Description, guest instance) error {
 	isNeeded, err := k.isNeeded(ctx, guest)
 	if isNeeded {
 		d.Change(command.GuestObject(guest.Guest, guest.UUID), api.PropertyState, command.StateOn(guest.Host), pausedOn(guest.Host))
@@ -118,15 +129,15 @@ func (k pause) Explain(ctx context.Context, d *command.Description, guest instan
 	return err
 }
 
-func (k pause) Finish(ctx context.Context, cmd command.Command, guest instance, _ command.Status) (command.Verdict, error) {
-	err := k.apply(ctx, guest)
-	if deps.OutcomeUnknown(ctx, err) {
-		return command.Verdict{}, err
+func (k pause) finish(ctx context.Context, r *kind.Run[instance]) error {
+	err := k.apply(ctx, r.Plan)
+	if kind.IsOutcomeOpen(ctx, err) {
+		return err
 	}
 	if err != nil {
-		return k.Conclude(ctx, cmd.Key, deps.NotDone("cannot pause guest %s: %v", guest.Guest, err))
+		return kind.Failed("cannot pause guest %s: %v", r.Plan.Guest, err)
 	}
-	return k.Conclude(ctx, cmd.Key, deps.Done("guest %s is %s", guest.Guest, pausedOn(guest.Host)))
+	return kind.Done("guest %s is %s", r.Plan.Guest, pausedOn(r.Plan.Host))
 }
 
 func (k pause) apply(ctx context.Context, guest instance) error {

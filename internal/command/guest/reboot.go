@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/libvirt/domain"
@@ -59,23 +59,35 @@ func (k stop) interruptReboot(ctx context.Context, uuid string) {
 	}
 }
 
-func (k reboot) Place(ctx context.Context, a api.StopArgs) (string, error) {
-	return k.HostOf(ctx, a.Guest)
+type rebootRun = kind.Run[rebootPlan]
+
+func (k reboot) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.StopArgs, rebootPlan]{
+		Place:     func(ctx context.Context, a api.StopArgs) (string, error) { return k.HostOf(ctx, a.Guest) },
+		Plan:      k.plan,
+		Explain:   k.explain,
+		Work:      kind.Always(kind.Work[rebootPlan]{Finish: k.finish, Cancel: k.cancel}),
+		Judge:     k.judge,
+		Unplanned: func(a api.StopArgs) rebootPlan { return rebootPlan{StopArgs: a} },
+		Result: func(_ context.Context, r *rebootRun) any {
+			return api.StartResult{Guest: r.Plan.Guest, Host: r.Executor, Hosts: []api.HostVerdict{}}
+		},
+	})
 }
 
-func (k reboot) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {
+func (k reboot) plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {
 	k.Deps = deps.AheadOfBackups(ctx, k.Deps)
 	g, err := k.Lookup().Resolve(ctx, a.Guest)
-	if err == nil {
-		err = cmp.Or(g.CheckLocated(), g.CheckHere())
-	}
-	if err == nil {
-		err = k.check(ctx, g, a)
-	}
 	if err != nil {
 		return command.Plan{}, err
 	}
-	out, err := stop(k).Plan(ctx, a)
+	if err := cmp.Or(g.CheckLocated(), g.CheckHere()); err != nil {
+		return command.Plan{}, err
+	}
+	if err := k.check(ctx, g, a); err != nil {
+		return command.Plan{}, err
+	}
+	out, err := stop(k).plan(ctx, a)
 	if err != nil {
 		return out, err
 	}
@@ -87,6 +99,15 @@ func (k reboot) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) 
 	out.Guests[0].Reason += ", and then started again"
 	out.Record = rebootPlan{a, g.UUID}
 	return out, nil
+}
+
+func (k reboot) explain(_ context.Context, d *command.Description, p rebootPlan) error {
+	guest := command.GuestObject(p.Guest, p.UUID)
+	d.Change(guest, api.PropertyState, command.StateOn(k.Host), "restarted on "+k.Host)
+	if p.Force {
+		d.Lose(guest, unwritten)
+	}
+	return nil
 }
 
 // check refuses a guest that would not stop, or not start again.
@@ -105,7 +126,7 @@ func (k reboot) check(ctx context.Context, g lookup.Guest, a api.StopArgs) error
 		return deps.InUse("guest %s is %s, so it cannot shut down; run %s, or add --force",
 			a.Guest, now.State, api.Advise("virtlvm guest resume %s", a.Guest))
 	case k.busy(ctx, g.UUID) && !k.isOnlyBackfilled(ctx, g.UUID) && !deps.GivesWay(ctx, k.Deps, g.UUID):
-		return deps.InUse("another command is working on guest %s; see 'virtlvm command list'", a.Guest)
+		return deps.InUse("another command is working on guest %s; see %s", a.Guest, api.Advise("virtlvm command list"))
 	}
 	if err := k.checkStart(ctx, g, dom); err != nil {
 		return api.Errorf(api.KindOf(err), "guest %s was not shut down, because it could not start again: %v", a.Guest, err)
@@ -128,7 +149,8 @@ func (k reboot) checkStart(ctx context.Context, g lookup.Guest, dom *domain.Doma
 	if _, err := start(k).choose(ctx, api.StartArgs{Guest: g.Name, On: k.Host}, present); err != nil {
 		return err
 	}
-	if e, _ := k.Registry.Lookup(g.UUID); e.Guest != nil && len(e.Guest.Conflicts) > 0 {
+	e, _ := k.Registry.Lookup(g.UUID)
+	if e.Guest != nil && len(e.Guest.Conflicts) > 0 {
 		hosts := strings.Join(e.Guest.ConflictHosts(), " and ")
 		return deps.InUse("its definition has conflicting edits from %s; choose with %s",
 			hosts, api.Advise("virtlvm guest resolve %s --keep HOST", g.Name))
@@ -142,91 +164,119 @@ func (k reboot) checkStart(ctx context.Context, g lookup.Guest, dom *domain.Doma
 	return err
 }
 
-// Start implements deps.Command. Finish submits the steps.
-func (reboot) Start(context.Context, command.Command, rebootPlan) error { return nil }
-
-func (reboot) Status(context.Context, command.Command, rebootPlan) (command.Status, error) {
-	return command.Status{Where: command.Ended}, nil
-}
-
 func rebootKey(c command.Command, step string) string { return "command " + c.Key + " " + step }
 
-// Cancel implements deps.Command. It ends the wait for the shutdown.
-func (k reboot) Cancel(ctx context.Context, c command.Command) error {
-	children := k.Commands().Children(c)
-	child, err := children.Find(ctx, rebootKey(c, "stop"))
+// cancel ends the wait for the shutdown.
+func (k reboot) cancel(ctx context.Context, r *rebootRun) error {
+	children := k.Commands().Children(r.Command)
+	child, err := children.Find(ctx, rebootKey(r.Command, "stop"))
 	return errors.Join(err, children.Cancel(ctx, child))
 }
 
-func (k reboot) Finish(ctx context.Context, c command.Command, p rebootPlan, _ command.Status) (command.Verdict, error) {
-	v := deps.NotDone("%s was restarted during the reboot of guest %s; see %s",
-		k.Host, p.Guest, api.Advise("virtlvm guest show %s", p.Guest))
+func (k reboot) finish(ctx context.Context, r *rebootRun) error {
+	outcome := k.advance(ctx, r)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if kind.OutcomeOf(outcome) == command.NotYet {
+		return outcome
+	}
+
 	end := registration.EndRebootFailed
-	if !c.Rebooted {
-		v = k.advance(ctx, c, p)
-	}
-	if v.Outcome == command.NotYet || ctx.Err() != nil {
-		return v, ctx.Err()
-	}
-	if stoppedInstead(c) {
+	if stoppedInstead(r.Command) {
 		end = registration.EndStopped
 	}
-	return v, k.Registry.EndReboot(ctx, p.UUID, end)
+	if err := k.Registry.EndReboot(ctx, r.Plan.UUID, end); err != nil {
+		return err
+	}
+	return outcome
 }
 
-func (k reboot) advance(ctx context.Context, c command.Command, p rebootPlan) command.Verdict {
+// advance submits the next step, and always returns an outcome.
+func (k reboot) advance(ctx context.Context, r *rebootRun) error {
+	p := r.Plan
+	if r.Rebooted {
+		return kind.Failed("%s was restarted during the reboot of guest %s; see %s",
+			k.Host, p.Guest, api.Advise("virtlvm guest show %s", p.Guest))
+	}
 	guest := instance{Guest: p.Guest, UUID: p.UUID, Host: k.Host}
 	ctx = context.WithValue(ctx, rebootingKey{}, guest)
-	children := k.Commands().Children(c)
-	child, err := children.Find(ctx, rebootKey(c, "stop"))
-	if err == nil && child.Status == command.ChildAbsent {
-		err = k.Registry.BeginReboot(p.UUID)
-	}
-	if err == nil {
-		child, err = children.Follow(ctx, c, rebootKey(c, "stop"), command.NewRequest(api.KindGuestStop, k.Host, p.StopArgs))
-	}
-	if now, err := k.Commands().View(ctx, c.ID, false); child.Status == command.ChildRunning || err == nil && now.Cancelled != c.Cancelled {
+
+	stopping, stopErr := k.shutDown(ctx, r)
+	if stopping.Status == command.ChildRunning || k.isNewlyCancelled(ctx, r.Command) {
 		return rebooting()
 	}
-	if stoppedInstead(c) {
-		return deps.NotDone("guest %s was not rebooted, because it is being stopped", p.Guest)
+	if stoppedInstead(r.Command) {
+		return kind.Failed("guest %s was not rebooted, because it is being stopped", p.Guest)
 	}
-	begun, ignored := children.Find(ctx, rebootKey(c, "start"))
-	tolerate.Log(ctx, "find a sub-command", ignored)
-	if child.Status == command.ChildDone || begun.Status != command.ChildAbsent {
-		return k.startAgain(ctx, c, guest)
+	starting, unread := k.Commands().Children(r.Command).Find(ctx, rebootKey(r.Command, "start"))
+	tolerate.Log(ctx, "find a sub-command", unread)
+	if stopping.Status == command.ChildDone || starting.Status != command.ChildAbsent {
+		return k.startAgain(ctx, r.Command, guest)
 	}
-	v := deps.NotDone("guest %s was not rebooted: %v", p.Guest, failure(child, err))
-	if child.Status == command.ChildAbsent {
-		return v
+
+	notRebooted := kind.Failed("guest %s was not rebooted: %v", p.Guest, failure(stopping, stopErr))
+	if stopping.Status == command.ChildAbsent {
+		return notRebooted
 	}
-	request, unread := k.Jobs.Status(ctx, child.Key())
+	request, unread := k.Jobs.Status(ctx, stopping.Key())
 	tolerate.Log(ctx, "read the result of a shutdown request", unread)
+	var isCovered bool
+	var coverErr error
 	if request.OK() && !p.Force {
-		v.Reason += k.coverLateShutdown(ctx, guest)
+		isCovered, coverErr = k.coverLateShutdown(ctx, guest)
 	}
-	switch now, err := k.Local().Running(p.Guest); {
-	case deps.IsNotFound(err): // it has stopped after all
-		return k.startAgain(ctx, c, guest)
-	case now.State == "shutdown":
+
+	now, err := k.Local().Running(p.Guest)
+	if deps.IsNotFound(err) { // it has stopped after all
+		return k.startAgain(ctx, r.Command, guest)
+	}
+	if now.State == "shutdown" {
 		return rebooting()
 	}
-	return v
+	if isCovered {
+		r.Note("if it still shuts down, it boots again, but without its pending changes")
+	}
+	if coverErr != nil {
+		r.Note("if it still shuts down, start it with %s (%s)",
+			api.Advise("virtlvm guest start %s", p.Guest), api.OneLine(coverErr.Error()))
+	}
+	return notRebooted
 }
 
-func rebooting() command.Verdict {
-	return command.Verdict{Outcome: command.NotYet, Reason: "the guest is rebooting", Running: true}
+// shutDown submits the stop unless that has been done, and waits for it for a while.
+func (k reboot) shutDown(ctx context.Context, r *rebootRun) (command.Child, error) {
+	children := k.Commands().Children(r.Command)
+	key := rebootKey(r.Command, "stop")
+	child, err := children.Find(ctx, key)
+	if err != nil {
+		return child, err
+	}
+	if child.Status == command.ChildAbsent {
+		if err := k.Registry.BeginReboot(r.Plan.UUID); err != nil {
+			return child, err
+		}
+	}
+	return children.Follow(ctx, r.Command, key, command.NewRequest(api.KindGuestStop, k.Host, r.Plan.StopArgs))
 }
+
+// isNewlyCancelled reports whether a cancellation has arrived during this attempt. The next one then knows its reason.
+func (k reboot) isNewlyCancelled(ctx context.Context, c command.Command) bool {
+	now, err := k.Commands().View(ctx, c.ID, false)
+	return err == nil && now.Cancelled != c.Cancelled
+}
+
+func rebooting() error { return kind.Waiting("the guest is rebooting") }
 
 func failure(child command.Child, err error) error { return cmp.Or(err, errors.New(child.Result())) }
 
 // coverLateShutdown turns the request to shut down, which cannot be withdrawn, into one to reboot. libvirt then resets the guest
-// when it powers off, however late, unless it is asked to stop the guest meanwhile. The result is a note for the user.
-func (k reboot) coverLateShutdown(ctx context.Context, guest instance) string {
+// when it powers off, however late, unless it is asked to stop the guest meanwhile.
+func (k reboot) coverLateShutdown(ctx context.Context, guest instance) (isCovered bool, _ error) {
 	now, _ := k.Local().Running(guest.Guest) //nolint:errcheck // a guest that is not running has no XML
 	dom, err := domain.ParseStatus(now.XML)
 	if err != nil || dom.Power.NoButton {
-		return ""
+		return false, nil //nolint:nilerr // it is not running, or has not received the request
 	}
 	lines := [][]string{guest.virsh("reboot", "--mode", "acpi")}
 	if dom.Power.StopsOnReboot {
@@ -234,43 +284,35 @@ func (k reboot) coverLateShutdown(ctx context.Context, guest instance) string {
 	}
 	for _, argv := range lines {
 		if _, err := k.Virsh.Run(ctx, run.Cmd{Name: argv[0], Args: argv[1:]}); err != nil {
-			return fmt.Sprintf("; if it still shuts down, start it with %s (%s)",
-				api.Advise("virtlvm guest start %s", guest.Guest), api.OneLine(err.Error()))
+			return false, err
 		}
 	}
-	return "; if it still shuts down, it boots again, but without its pending changes"
+	return true, nil
 }
 
 // startAgain ignores a cancellation, which must not leave the guest stopped. It waits for a command that has taken the guest meanwhile.
-func (k reboot) startAgain(ctx context.Context, c command.Command, guest instance) command.Verdict {
+func (k reboot) startAgain(ctx context.Context, c command.Command, guest instance) error {
 	c.Cancelled = ""
 	request := command.NewRequest(api.KindGuestStart, k.Host, api.StartArgs{Guest: guest.Guest, On: k.Host})
 	wasBusy := k.busy(ctx, guest.UUID)
 	child, err := k.Commands().Children(c).Follow(ctx, c, rebootKey(c, "start"), request)
-	if child.Status == command.ChildRunning || child.Status == command.ChildAbsent && (wasBusy || k.busy(ctx, guest.UUID)) {
+	awaitsOtherCommand := child.Status == command.ChildAbsent && (wasBusy || k.busy(ctx, guest.UUID))
+	if child.Status == command.ChildRunning || awaitsOtherCommand {
 		return rebooting()
 	}
 	here, unread := k.Ask(ctx, k.Host, guest.query())
 	tolerate.Log(ctx, "observe a rebooted guest", unread)
 	if child.Status != command.ChildDone && !here.Running() {
-		return deps.NotDone("guest %s was shut down, but did not start again: %v", guest.Guest, failure(child, err))
+		return kind.Failed("guest %s was shut down, but did not start again: %v", guest.Guest, failure(child, err))
 	}
-	return deps.Done("guest %s was rebooted on %s", guest.Guest, k.Host)
+	return kind.Done("guest %s was rebooted on %s", guest.Guest, k.Host)
 }
 
 func (k reboot) busy(ctx context.Context, uuid string) bool {
 	return k.Commands().WorksOn(ctx, deps.GuestTarget(uuid, "").Volume)
 }
 
-func (reboot) Investigate(_ context.Context, c command.Command) (command.Verdict, error) {
-	var p rebootPlan
-	if err := deps.DecodePlanOrArgs(c, &p, &p.StopArgs); err != nil {
-		return command.Verdict{}, err
-	}
-	return deps.NotDone("%s failed during the reboot; unless the guest restarts automatically, run %s",
-		c.Executor, api.Advise("virtlvm guest start %s", p.Guest)), nil
-}
-
-func (reboot) Result(_ context.Context, c command.Command, p rebootPlan) any {
-	return api.StartResult{Guest: p.Guest, Host: c.Executor, Hosts: []api.HostVerdict{}}
+func (reboot) judge(_ context.Context, r *rebootRun) error {
+	return kind.Failed("%s failed during the reboot; unless the guest restarts automatically, run %s",
+		r.Executor, api.Advise("virtlvm guest start %s", r.Plan.Guest))
 }

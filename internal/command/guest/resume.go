@@ -6,6 +6,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/gate"
 	"virtlvm/internal/libvirt/running"
@@ -15,7 +16,19 @@ import (
 // the checks of the gate itself, which may be off; only the gate makes them at the moment of the resume.
 type resume struct{ powerSwitch }
 
-func (k resume) Plan(ctx context.Context, args api.PauseArgs) (command.Plan, error) {
+func (k resume) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.PauseArgs, instance]{
+		Place:     k.place,
+		Plan:      k.plan,
+		Explain:   k.explain,
+		Work:      kind.Direct(k.finish),
+		Judge:     k.judge,
+		Unplanned: k.unplanned,
+		Result:    k.result,
+	})
+}
+
+func (k resume) plan(ctx context.Context, args api.PauseArgs) (command.Plan, error) {
 	guest, err := k.find(ctx, args.Guest)
 	if err != nil {
 		return command.Plan{}, err
@@ -48,7 +61,8 @@ func (k resume) isNeeded(ctx context.Context, guest instance) (bool, error) {
 		return false, deps.InUse("%s", state.Halt)
 	}
 	if state.Bar != "" {
-		return false, deps.InUse("a command is switching its disks; see 'virtlvm command list', and retry when that has finished")
+		return false, deps.InUse("a command is switching its disks; see %s, and retry when that has finished",
+			api.Advise("virtlvm command list"))
 	}
 	return true, nil
 }
@@ -62,7 +76,7 @@ func checkReason(now running.Guest) error {
 	case now.State == "pmsuspended":
 		return deps.InUse("it has suspended itself; wake it with %s", api.Advise("virsh dompmwakeup %s", now.Name))
 	case now.State != deps.StatePaused || !slices.Contains(resumable, now.Reason):
-		return deps.InUse("it is %s (%s); see 'virtlvm status' on its host", now.State, now.Reason)
+		return deps.InUse("it is %s (%s); see %s on its host", now.State, now.Reason, api.Advise("virtlvm status"))
 	}
 	return nil
 }
@@ -77,8 +91,7 @@ func (k resume) isAboutToMigrate(ctx context.Context, guest instance) bool {
 	})
 }
 
-// Explain implements deps.Command.
-func (k resume) Explain(ctx context.Context, d *command.Description, guest instance) error {
+func (k resume) explain(ctx context.Context, d *command.Description, guest instance) error {
 	isNeeded, err := k.isNeeded(ctx, guest)
 	if isNeeded {
 		d.Change(command.GuestObject(guest.Guest, guest.UUID), api.PropertyState, pausedOn(guest.Host), command.StateOn(guest.Host))
@@ -86,15 +99,15 @@ func (k resume) Explain(ctx context.Context, d *command.Description, guest insta
 	return err
 }
 
-func (k resume) Finish(ctx context.Context, cmd command.Command, guest instance, _ command.Status) (command.Verdict, error) {
-	err := k.apply(ctx, guest)
-	if deps.OutcomeUnknown(ctx, err) {
-		return command.Verdict{}, err
+func (k resume) finish(ctx context.Context, r *kind.Run[instance]) error {
+	err := k.apply(ctx, r.Plan)
+	if kind.IsOutcomeOpen(ctx, err) {
+		return err
 	}
 	if err != nil {
-		return k.Conclude(ctx, cmd.Key, deps.NotDone("cannot resume guest %s: %v", guest.Guest, err))
+		return kind.Failed("cannot resume guest %s: %v", r.Plan.Guest, err)
 	}
-	return k.Conclude(ctx, cmd.Key, deps.Done("guest %s is running on %s", guest.Guest, guest.Host))
+	return kind.Done("guest %s is running on %s", r.Plan.Guest, r.Plan.Host)
 }
 
 func (k resume) apply(ctx context.Context, guest instance) error {

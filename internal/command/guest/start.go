@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/locate"
@@ -44,14 +45,30 @@ type startPlan struct {
 	rules  placement.Rules
 }
 
-func (k start) Place(ctx context.Context, a api.StartArgs) (string, error) {
+type startRun = kind.Run[startPlan]
+
+func (k start) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.StartArgs, startPlan]{
+		Place:     k.place,
+		Plan:      k.plan,
+		Explain:   k.explain,
+		Work:      kind.Always(kind.Work[startPlan]{Start: k.begin, Status: k.status, Finish: k.finish, Cancel: k.cancel}),
+		Judge:     k.judge,
+		Unplanned: func(a api.StartArgs) startPlan { return startPlan{instance: instance{Guest: a.Guest, Host: a.On}} },
+		Result: func(_ context.Context, r *startRun) any {
+			return api.StartResult{Guest: r.Plan.Guest, Host: r.Plan.Host, Hosts: r.Plan.Hosts}
+		},
+	})
+}
+
+func (k start) place(ctx context.Context, a api.StartArgs) (string, error) {
 	if a.On == "" {
 		starting := k.startsUnderWay(ctx, a.Guest)
 		p, err := k.choose(ctx, a, nil, starting...)
 		if err != nil || command.IsPreview(ctx) {
 			return p.Host, err
 		}
-		return cmp.Or(k.settle(ctx, p, starting), p.Host), nil
+		return cmp.Or(k.claimHost(ctx, p, starting), p.Host), nil
 	}
 	if err := k.LiveHosts(ctx).Check(a.On); err != nil {
 		return "", err
@@ -59,8 +76,8 @@ func (k start) Place(ctx context.Context, a api.StartArgs) (string, error) {
 	return a.On, nil
 }
 
-// Plan implements deps.Command. The executor starts the guest if it is fit, even if another host has become better.
-func (k start) Plan(ctx context.Context, a api.StartArgs) (command.Plan, error) {
+// plan has the executor start the guest if it is fit, even if another host has become better.
+func (k start) plan(ctx context.Context, a api.StartArgs) (command.Plan, error) {
 	if guest, ok := rebootOf(ctx); ok {
 		return k.planAgain(ctx, guest)
 	}
@@ -78,7 +95,8 @@ func (k start) planHere(ctx context.Context, a api.StartArgs) (command.Plan, err
 	}
 	i := slices.IndexFunc(p.Hosts, func(v api.HostVerdict) bool { return v.Host == k.Host })
 	if i < 0 {
-		return command.Plan{}, deps.BadRequest("cannot start guest %s on %s from a command that runs on %s; omit --host", a.Guest, a.On, k.Host)
+		return command.Plan{}, deps.BadRequest("cannot start guest %s on %s from a command that runs on %s; omit --host",
+			a.Guest, a.On, k.Host)
 	}
 	p.Host = k.Host
 	reason := p.Hosts[i].Reason
@@ -125,6 +143,15 @@ func (p startPlan) plan(reason string) (command.Plan, error) {
 	}, nil
 }
 
+func (start) explain(_ context.Context, d *command.Description, p startPlan) error {
+	guest := command.GuestObject(p.Guest, p.UUID)
+	d.Change(guest, api.PropertyState, command.StateOn(""), command.StateOn(p.Host))
+	if len(p.Images) > 0 {
+		d.Lose(guest, "its saved memory on "+strings.Join(p.Images, " and "))
+	}
+	return nil
+}
+
 // choose selects a host for a guest that runs nowhere. Before a reboot, present is the XML of the guest, which still runs on a.On.
 // The guests in starting count as running on their hosts.
 func (k start) choose(ctx context.Context, a api.StartArgs, present []byte, starting ...instance) (p startPlan, err error) {
@@ -139,7 +166,8 @@ func (k start) choose(ctx context.Context, a api.StartArgs, present []byte, star
 		running = slices.DeleteFunc(running, func(host string) bool { return host == a.On })
 	}
 	hosts := live.Names
-	switch there, _ := w.On(cmp.Or(running...)); {
+	there, _ := w.On(cmp.Or(running...))
+	switch {
 	case len(running) == 1 && there.State == deps.StatePaused:
 		return p, deps.InUse("%v, but its CPUs are paused; to let it continue, run %s",
 			runsAlready(a.Guest, running), api.Advise("virtlvm guest resume %s", a.Guest))
@@ -154,9 +182,13 @@ func (k start) choose(ctx context.Context, a api.StartArgs, present []byte, star
 		hosts = []string{a.On}
 	}
 	var saved []string
-	if p.Discard = a.DiscardSaved; p.Discard {
+	p.Discard = a.DiscardSaved
+	if p.Discard {
 		p.Images = w.WithImage()
-	} else if saved = k.SavedOn(ctx, a.Guest, w); len(saved) > 0 {
+	} else {
+		saved = k.SavedOn(ctx, a.Guest, w)
+	}
+	if len(saved) > 0 {
 		if err := checkResumable(a, saved, w); err != nil {
 			return p, err
 		}
@@ -169,7 +201,8 @@ func (k start) choose(ctx context.Context, a api.StartArgs, present []byte, star
 	if present != nil {
 		survey[0].Fits[0] = survey[0].Fits[0].Replacing(present)
 	}
-	if p.UUID, err = k.narrow(ctx, a, survey, w, saved); err != nil {
+	p.UUID, err = k.narrow(ctx, a, survey, w, saved)
+	if err != nil {
 		return p, err
 	}
 	var inForce placement.Rules
@@ -182,7 +215,9 @@ func (k start) choose(ctx context.Context, a api.StartArgs, present []byte, star
 	p.survey = survey
 	p.rules = inForce
 	choice := k.chooseBeside(survey, inForce, starting)
-	if p.Host, p.Hosts = choice.Host, choice.Hosts; p.Host == "" {
+	p.Host = choice.Host
+	p.Hosts = choice.Hosts
+	if p.Host == "" {
 		if len(saved) > 0 {
 			return p, deps.Unsupported("cannot resume guest %s on %s; %s", a.Guest, choice, discardAdvice)
 		}
@@ -301,10 +336,11 @@ const discardAdvice = "to boot it without its saved memory, add --discard-saved"
 
 // checkResumable fails unless a saved guest can be started on the one host that has its image.
 func checkResumable(a api.StartArgs, saved []string, w lookup.Answers) error {
-	switch _, answered := w.On(saved[0]); {
+	_, answered := w.On(saved[0])
+	switch {
 	case len(saved) > 1:
-		return deps.InUse("guest %s has managed-save images on %s; remove the outdated ones with 'virsh managedsave-remove' or, %s",
-			a.Guest, strings.Join(saved, " and "), discardAdvice)
+		return deps.InUse("guest %s has managed-save images on %s; remove the outdated ones with %s or, %s",
+			a.Guest, strings.Join(saved, " and "), api.Advise("virsh managedsave-remove"), discardAdvice)
 	case !answered:
 		return deps.InUse("guest %s has a managed-save image on %s, which does not respond; wait for that host or, %s",
 			a.Guest, saved[0], discardAdvice)
@@ -322,8 +358,10 @@ func (k start) narrow(
 	stateful := false
 	for _, c := range survey {
 		fit := &c.Fits[0]
-		if uuid = cmp.Or(uuid, fit.UUID); fit.UUID != "" && fit.UUID != uuid {
-			return "", deps.BadRequest("different guests are named %s on %s; select the host with --on", a.Guest, strings.Join(w.Defined(), " and "))
+		uuid = cmp.Or(uuid, fit.UUID)
+		if fit.UUID != "" && fit.UUID != uuid {
+			return "", deps.BadRequest("different guests are named %s on %s; select the host with --on",
+				a.Guest, strings.Join(w.Defined(), " and "))
 		}
 		stateful = stateful || fit.Stateful
 		if e, _ := k.Registry.Lookup(fit.UUID); e.Guest != nil && e.Guest.StateHost() != c.Host {
@@ -333,7 +371,9 @@ func (k start) narrow(
 			fit.Problems = []string{"the guest has a managed-save image on " + saved[0]}
 		}
 	}
-	if a.On != "" || len(saved) > 0 || len(w.Defined()) == 1 && w.Err() == nil || k.Registered(uuid) {
+	isHostGiven := a.On != "" || len(saved) > 0
+	hasOneCopy := len(w.Defined()) == 1 && w.Err() == nil
+	if isHostGiven || hasOneCopy || k.Registered(uuid) {
 		return uuid, nil
 	}
 	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: a.Guest, UUID: uuid})
@@ -355,7 +395,8 @@ func (k start) narrow(
 	return uuid, nil
 }
 
-func (k start) Start(ctx context.Context, c command.Command, p startPlan) error {
+func (k start) begin(ctx context.Context, r *startRun) error {
+	p := r.Plan
 	k.announce(ctx, p)
 	if p.Discard {
 		if err := k.Registry.DiscardSaved(ctx, p.UUID, p.Images); err != nil {
@@ -365,7 +406,7 @@ func (k start) Start(ctx context.Context, c command.Command, p startPlan) error 
 	if err := k.prepare(ctx, p); err != nil {
 		return err
 	}
-	return k.launch(ctx, c, p)
+	return k.launch(ctx, r.Command, p)
 }
 
 // prepare brings this host's definition up to date, and ends what a failed host has left unfinished.
@@ -384,66 +425,58 @@ func (k start) launch(ctx context.Context, c command.Command, p startPlan) error
 	return deps.StartJob(ctx, k.Jobs, p.jobOf(c), "start "+p.Guest, []job.Step{step})
 }
 
-func (k start) Status(ctx context.Context, c command.Command, p startPlan) (command.Status, error) {
-	s, _ := deps.JobStatus(ctx, k.Jobs, p.jobOf(c))
-	return s, nil
+func (k start) status(ctx context.Context, r *startRun) (command.Status, error) {
+	status, _ := kind.JobStatus(ctx, k.Jobs, r.Plan.jobOf(r.Command))
+	return status, nil
 }
 
-// Cancel implements deps.Command. libvirt completes a start even if virsh is stopped, so the command awaits the result of
-// the attempt in progress, and only makes no other.
-func (k start) Cancel(_ context.Context, c command.Command) error {
-	var p startPlan
-	var a api.StartArgs
-	if err := deps.DecodePlanOrArgs(c, &p, &a); err != nil {
-		return err
-	}
-	_, err := k.Jobs.Revoke(p.jobOf(c))
+// cancel only prevents further attempts. libvirt completes a start even if virsh is stopped, so the command awaits the result of the
+// attempt in progress.
+func (k start) cancel(_ context.Context, r *startRun) error {
+	_, err := k.Jobs.Revoke(r.Plan.jobOf(r.Command))
 	return err
 }
 
-func (k start) Finish(ctx context.Context, c command.Command, p startPlan, s command.Status) (command.Verdict, error) {
+func (k start) finish(ctx context.Context, r *startRun) error {
+	p := r.Plan
 	k.withdraw(ctx, p) // libvirt's status file shows a guest that has started
-	r, err := deps.JobResult(ctx, k.Jobs, p.jobOf(c))
+	report, err := deps.JobResult(ctx, k.Jobs, p.jobOf(r.Command))
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
-	if !r.OK() {
+	if !report.OK() {
 		there, err := k.Ask(ctx, p.Host, p.query())
 		if err != nil {
-			return command.Verdict{}, err
+			return err
 		}
 		if !there.Running() {
-			return k.repeatOrFail(ctx, c, p, k.whyFailed(c, p, r, s.Began))
+			return k.repeatOrFail(ctx, r.Command, p, k.whyFailed(r.Command, p, report, r.Status.Began))
 		}
 	}
+
 	rules.Warn(ctx, rules.Of(ctx, k.Deps, p.UUID, nil), p.Host) // another command may have placed a member meanwhile
-	v := deps.Done("guest %s was started on %s", p.Guest, p.Host)
 	if len(p.Images) > 0 {
-		v.Reason += "; discarded its managed-save image on " + strings.Join(p.Images, ", ")
+		r.Note("discarded its managed-save image on %s", strings.Join(p.Images, ", "))
 	}
 	if len(p.Hosts) > 1 {
-		v.Reason += "; considered " + placement.Choice{Hosts: p.Hosts}.String()
+		r.Note("considered %s", placement.Choice{Hosts: p.Hosts})
 	}
-	return v, nil
+	return kind.Done("guest %s was started on %s", p.Guest, p.Host)
 }
 
-func (k start) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	var p startPlan
-	var a api.StartArgs
-	if err := deps.DecodePlanOrArgs(c, &p, &a); err != nil {
-		return command.Verdict{}, err
+func (k start) judge(ctx context.Context, r *startRun) error {
+	p := r.Plan
+	host := cmp.Or(p.Host, r.Executor)
+	answers := k.Lookup().Locate(ctx, p.query())
+	running := answers.Running()
+	if slices.Contains(running, host) {
+		return kind.Done("guest %s is running on %s", p.Guest, host)
 	}
-	p.Guest, p.Host = cmp.Or(p.Guest, a.Guest), cmp.Or(p.Host, a.On, c.Executor)
-	w := k.Lookup().Locate(ctx, p.query())
-	switch running := w.Running(); {
-	case slices.Contains(running, p.Host):
-		return deps.Done("guest %s is running on %s", p.Guest, p.Host), nil
-	case len(running) > 0:
-		return deps.NotDone("guest %s is running on %s, not on %s", p.Guest, running[0], p.Host), nil
+	if len(running) > 0 {
+		return kind.Failed("guest %s is running on %s, not on %s", p.Guest, running[0], host)
 	}
-	return deps.NotDone("guest %s is not running on any host", p.Guest), k.Lookup().CheckLocated(ctx, p.Guest, w)
-}
-
-func (start) Result(_ context.Context, _ command.Command, p startPlan) any {
-	return api.StartResult{Guest: p.Guest, Host: p.Host, Hosts: p.Hosts}
+	if err := k.Lookup().CheckLocated(ctx, p.Guest, answers); err != nil {
+		return err
+	}
+	return kind.Failed("guest %s is not running on any host", p.Guest)
 }

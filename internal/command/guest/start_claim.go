@@ -17,8 +17,8 @@ func (p startPlan) claim() placement.Claim {
 
 func (p startPlan) withdrawal() placement.Claim { return placement.Claim{Owner: "start " + p.Guest} }
 
-// settle claims the chosen host, so that starts which are submitted at the same moment, on any hosts, count against each other.
-func (k start) settle(ctx context.Context, p startPlan, starting []instance) string {
+// claimHost claims the chosen host, so that starts which are submitted at the same moment, on any hosts, count against each other.
+func (k start) claimHost(ctx context.Context, p startPlan, starting []instance) string {
 	choose := func(rules placement.Rules) placement.Choice { return k.chooseBeside(p.survey, rules, starting) }
 	return k.Placement().Settle(ctx, k.Peers, p.survey, p.rules, p.claim(), choose).Host
 }

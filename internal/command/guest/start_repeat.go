@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/engine/message"
@@ -33,27 +35,27 @@ func (k start) whyFailed(c command.Command, p startPlan, r job.Report, began err
 }
 
 // repeatOrFail deals with a job that has not started the guest.
-func (k start) repeatOrFail(ctx context.Context, c command.Command, p startPlan, reason string) (command.Verdict, error) {
+func (k start) repeatOrFail(ctx context.Context, c command.Command, p startPlan, reason string) error {
 	if p.Refused.IsZero() {
 		p.Refused = k.Now()
 	}
 	metCommand := strings.Contains(reason, model.RecordLV(p.UUID)+" is held") && strings.Contains(reason, "is used by command")
 	isWanted := c.Cancelled == "" && !c.Rebooted
 	if !metCommand || !isWanted || k.Now().Sub(p.Refused) >= wait.Patience {
-		return p.failed(reason), nil
+		return p.failed(reason)
 	}
 
 	if err := k.prepare(ctx, p); err != nil {
-		return p.failed(err.Error()), ctx.Err()
+		return cmp.Or(ctx.Err(), p.failed(err.Error()))
 	}
 	p.Repeats++
 	if err := command.Amend(ctx, p); err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 	tolerate.Log(ctx, "repeat the start of a guest", k.launch(ctx, c, p)) // the state of the job decides
-	return command.Again(), nil
+	return kind.Waiting("another command came first")
 }
 
-func (p startPlan) failed(reason string) command.Verdict {
-	return deps.NotDone("cannot start guest %s on %s: %s", p.Guest, p.Host, reason)
+func (p startPlan) failed(reason string) error {
+	return kind.Failed("cannot start guest %s on %s: %s", p.Guest, p.Host, reason)
 }

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/locate"
@@ -40,6 +41,21 @@ type stopPlan struct {
 	Deaf     bool   `json:"deaf,omitempty"`
 }
 
+type stopRun = kind.Run[stopPlan]
+
+// declare has no Cancel, because a request cannot be withdrawn from the guest. After a cancellation, status only stops waiting.
+func (k stop) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.StopArgs, stopPlan]{
+		Place:     k.place,
+		Plan:      k.plan,
+		Explain:   k.explain,
+		Work:      kind.Always(kind.Work[stopPlan]{Start: k.begin, Status: k.status, Finish: k.finish}),
+		Judge:     k.judge,
+		Unplanned: func(a api.StopArgs) stopPlan { return stopPlan{instance: instance{Guest: a.Guest}} },
+		Result:    func(_ context.Context, r *stopRun) any { return api.StopResult{Guest: r.Plan.Guest, Host: r.Plan.Host} },
+	})
+}
+
 type restartingKey struct{}
 
 // ForRestart marks the stops that are submitted with a context as part of a restart. No client can claim that.
@@ -67,12 +83,13 @@ func (k stop) observePower(p *stopPlan) {
 	case dom.Power.NoButton && domain.HasAgent(g.XML):
 		p.Obstacle = "it has no ACPI, so it may halt without powering off"
 	case dom.Power.NoButton:
-		p.Obstacle, p.Deaf = "it has neither ACPI nor a connected guest agent, so it does not receive a request to shut down", true
+		p.Obstacle = "it has neither ACPI nor a connected guest agent, so it does not receive a request to shut down"
+		p.Deaf = true
 	}
 }
 
-// Place implements deps.Command. A stopped guest is handled by a host that defines it.
-func (k stop) Place(ctx context.Context, a api.StopArgs) (string, error) {
+// place leaves a stopped guest to a host that defines it.
+func (k stop) place(ctx context.Context, a api.StopArgs) (string, error) {
 	q := locate.Query(a.Guest, "")
 	if here, _ := k.Ask(ctx, k.Host, q); here.Running() || a.Guest == "" { //nolint:errcheck // locate asks again
 		return "", nil
@@ -92,14 +109,15 @@ func (k stop) Place(ctx context.Context, a api.StopArgs) (string, error) {
 	return hosts[0], nil
 }
 
-// Plan implements deps.Command. Its target excludes no other command, so that a stop is never refused for one.
-func (k stop) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {
-	switch err := deps.CheckShutdownTimeout(a.Timeout); {
-	case a.Guest == "":
+// plan has a target that excludes no other command, so that a stop is never refused for one.
+func (k stop) plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {
+	if a.Guest == "" {
 		return command.Plan{}, deps.BadRequest("no guest is specified")
-	case err != nil:
+	}
+	if err := deps.CheckShutdownTimeout(a.Timeout); err != nil {
 		return command.Plan{}, err
-	case a.Force && a.Timeout != 0:
+	}
+	if a.Force && a.Timeout != 0 {
 		return command.Plan{}, deps.BadRequest("--force stops guest %s immediately; omit --shutdown-timeout", a.Guest)
 	}
 	i, err := k.find(ctx, a.Guest)
@@ -125,7 +143,24 @@ func (k stop) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {
 	}
 	target := deps.GuestTarget("stop "+p.Guest, p.Guest)
 	target.Shared = true
-	return command.Plan{Targets: []command.Target{target}, Record: p, Backend: p.Host != "", Once: true, Guests: []api.PlannedGuest{row}}, nil
+	return command.Plan{
+		Targets: []command.Target{target}, Record: p, Backend: p.Host != "", Once: true, Guests: []api.PlannedGuest{row},
+	}, nil
+}
+
+// unwritten is what a guest loses if it is powered off.
+const unwritten = "whatever it has not written to its disks"
+
+func (stop) explain(_ context.Context, d *command.Description, p stopPlan) error {
+	if p.Host == "" {
+		return nil
+	}
+	guest := command.GuestObject(p.Guest, p.UUID)
+	d.Change(guest, api.PropertyState, command.StateOn(p.Host), command.StateOn(""))
+	if p.Force {
+		d.Lose(guest, unwritten)
+	}
+	return nil
 }
 
 // find depends on other hosts only if the guest does not run on this one.
@@ -138,7 +173,8 @@ func (k stop) find(ctx context.Context, name string) (i instance, err error) {
 		}
 	}
 	w := k.Lookup().Locate(ctx, i.query())
-	switch running := w.Running(); {
+	running := w.Running()
+	switch {
 	case slices.Contains(running, k.Host):
 		here, _ := w.On(k.Host)
 		i.Host = k.Host
@@ -157,7 +193,8 @@ func (k stop) find(ctx context.Context, name string) (i instance, err error) {
 	return i, k.Lookup().CheckLocated(ctx, name, w)
 }
 
-func (k stop) Start(ctx context.Context, c command.Command, p stopPlan) error {
+func (k stop) begin(ctx context.Context, r *stopRun) error {
+	p := r.Plan
 	if !p.Reboot {
 		k.Registry.CancelLeaving(p.UUID, "")
 	}
@@ -171,7 +208,7 @@ func (k stop) Start(ctx context.Context, c command.Command, p stopPlan) error {
 	}
 	if p.Host == k.Host && !p.Reboot {
 		// After a failure, the release hook still records the stop.
-		tolerate.Log(ctx, "record the request to stop a guest", k.Registry.RequestStop(ctx, c.Key, p.UUID, p.Timeout+stopMargin))
+		tolerate.Log(ctx, "record the request to stop a guest", k.Registry.RequestStop(ctx, r.Key, p.UUID, p.Timeout+stopMargin))
 	}
 	lines := [][]string{p.virsh("shutdown")}
 	switch {
@@ -180,82 +217,96 @@ func (k stop) Start(ctx context.Context, c command.Command, p stopPlan) error {
 	case p.Restarts && !p.Deaf:
 		lines = slices.Insert(lines, 0, p.setAction("poweroff", "destroy"))
 	}
-	return deps.StartJob(ctx, k.Jobs, c.Key, "stop "+p.Guest, job.Steps("stopping", lines...))
+	return deps.StartJob(ctx, k.Jobs, r.Key, "stop "+p.Guest, job.Steps("stopping", lines...))
 }
 
-// Status implements deps.Command. It also waits for the release of the volumes, so that a start elsewhere can follow.
-func (k stop) Status(ctx context.Context, c command.Command, p stopPlan) (command.Status, error) {
+// status also waits for the release of the volumes, so that a start elsewhere can follow.
+func (k stop) status(ctx context.Context, r *stopRun) (command.Status, error) {
+	p := r.Plan
 	if p.Host == "" {
 		return command.Status{Where: command.Ended}, nil
 	}
-	s, r := deps.JobStatus(ctx, k.Jobs, c.Key)
-	if r.OK() && c.Cancelled == "" && k.Now().Sub(c.Created) < p.Timeout {
-		there, err := k.Ask(ctx, p.Host, p.query())
-		if p.Deaf && there.Running() {
-			return s, nil
-		}
-		if err != nil || there.Running() || len(k.Engine.HoldsBy(p.UUID)) > 0 {
-			s.Where, s.Progress.Phase = command.Running, "waiting for the guest to shut down"
-			if err == nil && !there.Running() {
-				s.Progress.Phase = "waiting for the release of the guest's volumes"
-			}
-		}
+	status, request := kind.JobStatus(ctx, k.Jobs, r.Key)
+	hasTime := r.Cancelled == "" && k.Now().Sub(r.Created) < p.Timeout
+	if !request.OK() || !hasTime {
+		return status, nil
 	}
-	return s, nil
+
+	there, err := k.Ask(ctx, p.Host, p.query())
+	if p.Deaf && there.Running() {
+		return status, nil
+	}
+	mayRun := err != nil || there.Running()
+	if mayRun {
+		status.Where = command.Running
+		status.Progress.Phase = "waiting for the guest to shut down"
+	} else if len(k.Engine.HoldsBy(p.UUID)) > 0 {
+		status.Where = command.Running
+		status.Progress.Phase = "waiting for the release of the guest's volumes"
+	}
+	return status, nil
 }
 
-// Cancel implements deps.Command. A request cannot be withdrawn from the guest; Status only stops waiting.
-func (stop) Cancel(context.Context, command.Command) error { return nil }
-
-func (k stop) Finish(ctx context.Context, c command.Command, p stopPlan, s command.Status) (command.Verdict, error) {
-	var r job.Report
-	var err error
+func (k stop) finish(ctx context.Context, r *stopRun) error {
+	p := r.Plan
+	var request job.Report
 	if p.Host != "" {
-		if r, err = deps.JobResult(ctx, k.Jobs, c.Key); err != nil {
-			return command.Verdict{}, err
-		}
-	}
-	if k.mayMeetStart(c, p, r) {
-		verdict, err := k.outlastStarts(ctx, c, p)
+		var err error
+		request, err = deps.JobResult(ctx, k.Jobs, r.Key)
 		if err != nil {
-			return command.Verdict{}, err
-		}
-		if verdict != nil {
-			return *verdict, nil
+			return err
 		}
 	}
-	w := k.Lookup().Locate(ctx, p.query())
-	there, answered := w.On(p.Host)
-	if there.Running() && !p.Reboot {
-		tolerate.Log(ctx, "record that a guest keeps running", k.Registry.WithdrawStop(ctx, c.Key, p.UUID)) // the registry repeats it
+	if k.mayMeetStart(r.Command, p, request) {
+		if outcome := k.outlastStarts(ctx, r); outcome != nil {
+			return outcome
+		}
 	}
-	if p.Host == k.Host && answered && !there.Running() {
+
+	answers := k.Lookup().Locate(ctx, p.query())
+	there, answered := answers.On(p.Host)
+	if there.Running() {
+		if !p.Reboot { // the registry repeats it
+			tolerate.Log(ctx, "record that a guest keeps running", k.Registry.WithdrawStop(ctx, r.Key, p.UUID))
+		}
+		return k.stillRuns(r, request)
+	}
+	if p.Host == k.Host && answered {
 		k.awaitCopies(ctx, p.UUID)
 	}
-	switch running := w.Running(); {
-	case there.Running() && p.Obstacle != "" && k.Now().Sub(c.Created) >= p.Timeout:
-		return deps.NotDone("guest %s did not shut down within %s and is still running on %s: %s; power it off with --force",
-			p.Guest, p.Timeout, p.Host, p.Obstacle), nil
-	case there.Running() && p.Obstacle != "" && c.Cancelled == "":
-		return deps.NotDone("cannot stop guest %s on %s: %s; correct that, or power it off with --force", p.Guest, p.Host, p.Obstacle), nil
-	case there.Running() && !r.OK():
-		return deps.NotDone("cannot stop guest %s on %s: %s", p.Guest, p.Host, deps.FailureReason(k.Jobs, c, r, s.Began)), nil
-	case there.Running() && (c.Cancelled != "" || p.Force):
-		return deps.NotDone("guest %s is still running on %s, but may yet stop", p.Guest, p.Host), nil
-	case there.Running():
-		return deps.NotDone("guest %s did not shut down within %s and is still running on %s; wait, or power it off with --force",
-			p.Guest, p.Timeout, p.Host), nil
-	case len(running) > 0:
-		return deps.NotDone("guest %s is now running on %s; repeat the command", p.Guest, running[0]), nil
-	case r.OK() && answered && p.Force:
-		return deps.Done("guest %s was stopped on %s; it was powered off at once, without a shutdown", p.Guest, p.Host), nil
-	case r.OK() && answered:
-		return deps.Done("guest %s was stopped on %s", p.Guest, p.Host), nil
+	if running := answers.Running(); len(running) > 0 {
+		return kind.Failed("guest %s is now running on %s; repeat the command", p.Guest, running[0])
 	}
-	if err := k.Lookup().CheckLocated(ctx, p.Guest, w); err != nil {
-		return command.Verdict{}, err
+	if request.OK() && answered {
+		if p.Force {
+			r.Note("it was powered off at once, without a shutdown")
+		}
+		return kind.Done("guest %s was stopped on %s", p.Guest, p.Host)
 	}
-	return k.keepStopped(ctx, c, p, k.SavedOn(ctx, p.Guest, w), w.Defined())
+
+	if err := k.Lookup().CheckLocated(ctx, p.Guest, answers); err != nil {
+		return err
+	}
+	return k.keepStopped(ctx, r, k.SavedOn(ctx, p.Guest, answers), answers.Defined())
+}
+
+// stillRuns says why a guest has not stopped.
+func (k stop) stillRuns(r *stopRun, request job.Report) error {
+	p := r.Plan
+	switch {
+	case p.Obstacle != "" && k.Now().Sub(r.Created) >= p.Timeout:
+		return kind.Failed("guest %s did not shut down within %s and is still running on %s: %s; power it off with --force",
+			p.Guest, p.Timeout, p.Host, p.Obstacle)
+	case p.Obstacle != "" && r.Cancelled == "":
+		return kind.Failed("cannot stop guest %s on %s: %s; correct that, or power it off with --force", p.Guest, p.Host, p.Obstacle)
+	case !request.OK():
+		return kind.Failed("cannot stop guest %s on %s: %s",
+			p.Guest, p.Host, deps.FailureReason(k.Jobs, r.Command, request, r.Status.Began))
+	case r.Cancelled != "" || p.Force:
+		return kind.Failed("guest %s is still running on %s, but may yet stop", p.Guest, p.Host)
+	}
+	return kind.Failed("guest %s did not shut down within %s and is still running on %s; wait, or power it off with --force",
+		p.Guest, p.Timeout, p.Host)
 }
 
 // awaitCopies lets the copies that have lost their QEMU end. Until then, they keep other commands from the guest, even a start.
@@ -269,42 +320,38 @@ func (k stop) awaitCopies(ctx context.Context, uuid string) {
 }
 
 // keepStopped cancels the automatic restart of a guest that has stopped for another reason, such as a host failure.
-func (k stop) keepStopped(ctx context.Context, c command.Command, p stopPlan, saved, hosts []string) (command.Verdict, error) {
-	v := deps.Done("guest %s is not running", p.Guest)
-	if len(saved) > 0 {
-		v.Reason += "; it keeps its managed-save image on " + strings.Join(saved, " and ") +
-			", from which it resumes unless you start it with --discard-saved"
-	}
+func (k stop) keepStopped(ctx context.Context, r *stopRun, saved, hosts []string) error {
+	p := r.Plan
 	if p.UUID != "" && !p.Reboot {
 		k.Lookup().Settle(ctx, p.UUID, hosts)
-		if err := k.Registry.SetStopped(ctx, p.UUID); deps.OutcomeUnknown(ctx, err) {
-			return command.Verdict{}, err
-		} else if err != nil {
-			v = deps.NotDone("guest %s is not running, but may be restarted automatically: %v", p.Guest, err)
+		err := k.Registry.SetStopped(ctx, p.UUID)
+		if kind.IsOutcomeOpen(ctx, err) { // even after a cancellation, because the record decides whether the guest is restarted
+			return err
+		}
+		if err != nil {
+			return kind.Failed("guest %s is not running, but may be restarted automatically: %v", p.Guest, err)
 		}
 	}
-	return k.Conclude(ctx, c.Key, v)
+	if len(saved) > 0 {
+		r.Note("it keeps its managed-save image on %s, from which it resumes unless you start it with --discard-saved",
+			strings.Join(saved, " and "))
+	}
+	return kind.Done("guest %s is not running", p.Guest)
 }
 
-// Investigate implements deps.Command. A registered guest that died with its host may be about to restart.
-func (k stop) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	var p stopPlan
-	var a api.StopArgs
-	if err := deps.DecodePlanOrArgs(c, &p, &a); err != nil {
-		return command.Verdict{}, err
-	}
-	p.Guest = cmp.Or(p.Guest, a.Guest)
-	w := k.Lookup().Locate(ctx, p.query())
-	if running := w.Running(); len(running) > 0 {
-		return deps.NotDone("guest %s is running on %s; repeat the command", p.Guest, running[0]), nil
+// judge finds a failure for a registered guest that has died with its host, because it may be about to restart.
+func (k stop) judge(ctx context.Context, r *stopRun) error {
+	p := r.Plan
+	answers := k.Lookup().Locate(ctx, p.query())
+	if running := answers.Running(); len(running) > 0 {
+		return kind.Failed("guest %s is running on %s; repeat the command", p.Guest, running[0])
 	}
 	if k.Registered(p.Guest) {
-		return deps.NotDone("%s failed while stopping guest %s, which may be restarted automatically; repeat the command",
-			c.Executor, p.Guest), nil
+		return kind.Failed("%s failed while stopping guest %s, which may be restarted automatically; repeat the command",
+			r.Executor, p.Guest)
 	}
-	return deps.Done("guest %s is not running", p.Guest), k.Lookup().CheckLocated(ctx, p.Guest, w)
-}
-
-func (stop) Result(_ context.Context, _ command.Command, p stopPlan) any {
-	return api.StopResult{Guest: p.Guest, Host: p.Host}
+	if err := k.Lookup().CheckLocated(ctx, p.Guest, answers); err != nil {
+		return err
+	}
+	return kind.Done("guest %s is not running", p.Guest)
 }

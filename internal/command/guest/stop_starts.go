@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/engine/hold"
@@ -75,7 +77,8 @@ func (k stop) cancelStartsHere(ctx context.Context, _ string, guest instance) (s
 		return phaseNone, err
 	}
 	g, listed := now.ByUUID[guest.UUID]
-	switch hasProcess := listed && g.Alive != running.Gone; {
+	hasProcess := listed && g.Alive != running.Gone
+	switch {
 	case hasProcess && isLaunching(g):
 		return phaseLaunching, nil
 	case hasProcess && g.State == deps.StateRunning && g.Reason == "booted":
@@ -143,18 +146,20 @@ func (k stop) mayMeetStart(c command.Command, p stopPlan, request job.Report) bo
 	return isDeliberate && !request.OK() && p.UUID != "" && k.Commands() != nil
 }
 
-// outlastStarts carries out all steps. It returns nil if they leave the verdict to Finish.
-func (k stop) outlastStarts(ctx context.Context, c command.Command, p stopPlan) (*command.Verdict, error) {
+// outlastStarts carries out all steps. It returns nil if they leave the outcome to finish.
+func (k stop) outlastStarts(ctx context.Context, r *stopRun) error {
+	c := r.Command
+	p := r.Plan
 	child, err := k.Commands().Children(c).Find(ctx, startedKey(c))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if child.Status != command.ChildAbsent {
-		return k.stopStarted(ctx, c, p, child.Executor, p.Force)
+		return k.stopStarted(ctx, r, child.Executor, p.Force)
 	}
 
 	if c.Cancelled != "" {
-		return nil, nil //nolint:nilnil // a cancelled stop cancels no start
+		return nil // a cancelled stop cancels no start
 	}
 
 	defer api.WaitingFor(ctx, "the end of the guest's start")()
@@ -169,23 +174,23 @@ func (k stop) outlastStarts(ctx context.Context, c command.Command, p stopPlan) 
 			wasStarting := last[host] != phaseNone
 			hasJustStarted := p.Host == "" && elapsed < justBooted
 			if !wasStarting && !hasJustStarted {
-				return nil, nil //nolint:nilnil // Finish reports that it runs
+				return nil // finish reports that it runs
 			}
 			cannotListen := wasStarting && now[host] == phaseBooted && elapsed < justBooted
-			return k.stopStarted(ctx, c, p, host, p.Force || cannotListen)
+			return k.stopStarted(ctx, r, host, p.Force || cannotListen)
 		}
 		if host := now.hostIn(phaseLaunching); host != "" && p.Force {
 			if p.Host != "" {
-				return nil, nil //nolint:nilnil // Finish reports why libvirt has not ended the process
+				return nil // finish reports why libvirt has not ended the process
 			}
-			return k.stopStarted(ctx, c, p, host, true)
+			return k.stopStarted(ctx, r, host, true)
 		}
 
 		starter := now.hostIn(phasePreparing, phaseLaunching)
 		if starter == "" {
 			isLocked := record.Locked(k.forbidRestart(ctx, p))
 			if !isLocked || elapsed >= recordPatience {
-				return nil, nil //nolint:nilnil // Finish records the stop, or reports why it cannot
+				return nil // finish records the stop, or reports why it cannot
 			}
 		} else {
 			if last == nil { // until the restart has locked the record, this makes the hook refuse it
@@ -194,13 +199,13 @@ func (k stop) outlastStarts(ctx context.Context, c command.Command, p stopPlan) 
 			last = now
 			lastAsked = asked
 			if !k.keepsWaiting(ctx, c, p) {
-				return new(deps.NotDone("guest %s is still starting on %s, and may yet run; repeat the command, or add --force",
-					p.Guest, starter)), nil
+				return kind.Failed("guest %s is still starting on %s, and may yet run; repeat the command, or add --force",
+					p.Guest, starter)
 			}
 		}
 
 		if !wait.Sleep(ctx, startPause) {
-			return nil, ctx.Err()
+			return ctx.Err()
 		}
 		view.Refresh(ctx)
 	}
@@ -224,20 +229,24 @@ func (k stop) keepsWaiting(ctx context.Context, c command.Command, p stopPlan) b
 func startedKey(c command.Command) string { return "command " + c.Key + " started" }
 
 // stopStarted is step 3.
-func (k stop) stopStarted(ctx context.Context, c command.Command, p stopPlan, host string, force bool) (*command.Verdict, error) {
-	args := api.StopArgs{Guest: p.Guest, Force: force}
+func (k stop) stopStarted(ctx context.Context, r *stopRun, host string, force bool) error {
+	args := api.StopArgs{Guest: r.Plan.Guest, Force: force}
 	if !force {
-		args.Timeout = int64(p.Timeout.Seconds())
+		args.Timeout = int64(r.Plan.Timeout.Seconds())
 	}
-	child, err := k.Commands().Children(c).Follow(ctx, c, startedKey(c), command.NewRequest(api.KindGuestStop, host, args))
+	request := command.NewRequest(api.KindGuestStop, host, args)
+	child, err := k.Commands().Children(r.Command).Follow(ctx, r.Command, startedKey(r.Command), request)
 	switch child.Status {
 	case command.ChildRunning:
-		return &command.Verdict{Outcome: command.NotYet, Reason: "the guest is stopping", Running: true}, nil
+		return kind.Waiting("the guest is stopping")
 	case command.ChildDone:
-		return &command.Verdict{Outcome: command.Done, Reason: child.Result(), Answer: child.Answer}, nil
+		if child.Answer != nil {
+			r.SetResult(child.Answer)
+		}
+		return kind.Done("%s", child.Result())
 	case command.ChildAbsent:
-		return new(deps.NotDone("guest %s has started on %s, and cannot be stopped: %v", p.Guest, host, err)), ctx.Err()
+		return cmp.Or(ctx.Err(), kind.Failed("guest %s has started on %s, and cannot be stopped: %v", r.Plan.Guest, host, err))
 	default:
-		return new(deps.NotDone("%s", child.Result())), nil
+		return kind.Failed("%s", child.Result())
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
-	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
@@ -26,29 +26,41 @@ type subject struct {
 // subjectOf finds a guest by name and resolves --live and --config. It refuses a guest with an active libvirt job, other
 // than a block job.
 func subjectOf(ctx context.Context, d deps.Deps, name string, persistent bool, live, config *bool) (s subject, err error) {
-	if s.current, err = d.Lookup().Resolve(ctx, name); err != nil {
+	s.current, err = d.Lookup().Resolve(ctx, name)
+	if err != nil {
 		return s, err
 	}
 	if persistent {
-		*live, *config = *live || s.current.Running(), true
+		*live = *live || s.current.Running()
+		*config = true
 	}
-	if err := s.current.CheckLocated(); err != nil && (persistent || *live || !*config) {
+
+	isOnlyDefinition := *config && !*live
+	unlocated := s.current.CheckLocated()
+	if unlocated != nil && (persistent || !isOnlyDefinition) {
+		return s, unlocated
+	}
+	runsElsewhere := s.current.Running() && s.current.Host != d.Host
+	anyHostWillDo := isOnlyDefinition && (runsElsewhere || unlocated != nil)
+	if err := s.current.CheckHere(); err != nil && !anyHostWillDo {
 		return s, err
 	}
-	elsewhere := s.current.Running() && s.current.Host != d.Host || s.current.CheckLocated() != nil
-	if err := s.current.CheckHere(); err != nil && (!elsewhere || !*config || *live) { // its definition can be changed on any host
-		return s, err
-	}
-	if s.defined, err = d.Local().Defined(name); err != nil {
-		return s, err
-	}
-	dom, running, err := d.Local().Find(name)
-	if err == nil && running {
-		g, busy := d.Local().Active(name)
-		s.running, s.status, err = dom, g.XML, busy
-	}
+
+	s.defined, err = d.Local().Defined(name)
 	if err != nil {
 		return s, err
+	}
+	dom, isRunning, err := d.Local().Find(name)
+	if err != nil {
+		return s, err
+	}
+	if isRunning {
+		active, err := d.Local().Active(name)
+		if err != nil {
+			return s, err
+		}
+		s.running = dom
+		s.status = active.XML
 	}
 	s.uuid = dom.UUID
 	return s, s.where(name, d.Host, live, config)
@@ -58,7 +70,8 @@ func subjectOf(ctx context.Context, d deps.Deps, name string, persistent bool, l
 func (s subject) hardware(d deps.Deps) (_ *derive.Hardware, err error) {
 	var definition []byte
 	if s.defined != nil {
-		if definition, err = d.Local().Document(s.defined.Name); err != nil {
+		definition, err = d.Local().Document(s.defined.Name)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -87,7 +100,8 @@ func observeDisk(d deps.Deps, guest, uuid, name, volume string, id model.VolumeI
 		return false, false, deps.Undetermined("cannot determine the state of guest %s: %v", guest, err)
 	}
 	has := func(doc *domain.Domain) (bool, error) {
-		if drive := driveOf(doc, name); volume == "" {
+		if volume == "" {
+			drive := driveOf(doc, name)
 			return drive.Device == deviceCDROM && !drive.Empty, nil
 		}
 		for _, disk := range doc.Disks {
@@ -105,7 +119,8 @@ func observeDisk(d deps.Deps, guest, uuid, name, volume string, id model.VolumeI
 		if err != nil {
 			return false, false, deps.Undetermined("cannot read the disks of guest %s: %v", guest, err)
 		}
-		if live, err = has(doc); err != nil {
+		live, err = has(doc)
+		if err != nil {
 			return false, false, err
 		}
 	case running.Gone:
@@ -128,14 +143,14 @@ func places(live, config bool) string {
 	return ""
 }
 
-// gone returns the verdict for an unavailable executor. A live-only change ended with the host; a definition must be
-// checked there.
-func gone(ctx context.Context, d deps.Deps, c command.Command, guest string, liveOnly bool) (command.Verdict, error) {
-	if !liveOnly || !d.Engine.Off(ctx, c.Executor) {
-		return deps.NotYet("the result can be determined only on %s; check guest %s there with 'virsh dumpxml', "+
-			"then run 'virtlvm command resolve ID'", c.Executor, guest), nil
+// judgeDrive judges a change of a drive whose executor is unavailable. A live-only change has ended with the host; a definition
+// must be checked there.
+func judgeDrive(ctx context.Context, d deps.Deps, executor, guest string, liveOnly bool) error {
+	if liveOnly && d.Engine.Off(ctx, executor) {
+		return kind.Failed("%s is powered off, so guest %s has stopped", executor, guest)
 	}
-	return deps.NotDone("%s is powered off, so guest %s has stopped", c.Executor, guest), nil
+	return kind.Undecided("the result can be determined only on %s; check guest %s there with %s, "+
+		"then run 'virtlvm command resolve ID'", executor, guest, api.Advise("virsh dumpxml"))
 }
 
 // affected lists the documents that --live and --config select.

@@ -10,23 +10,22 @@ import (
 
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
-	c := locate.Locator{Deps: d}
+	locator := locate.Locator{Deps: d}
+	steps := sequence.Runner{Deps: d}
 	return []deps.Type{
-		{Name: api.KindGuestStart, Access: deps.Members, Preempts: true, Kind: deps.Typed(start{c}), Recovery: deps.OnlyRunState},
-		{Name: api.KindGuestStop, Access: deps.Members, Kind: deps.Typed(stop{c}), Recovery: deps.OnlyRunState},
-		{Name: api.KindGuestReboot, Access: deps.Members, Preempts: true, Kind: deps.Typed(reboot{c}), Recovery: deps.OnlyRunState},
-		{Name: api.KindGuestPause, Access: deps.Members, Preempts: true, Kind: deps.Direct(pause{powerSwitch{d}}), Recovery: deps.OnlyRunState},
-		{Name: api.KindGuestResume, Access: deps.Members, Kind: deps.Direct(resume{powerSwitch{d}}), Recovery: deps.OnlyRunState},
+		{Name: api.KindGuestStart, Access: deps.Members, Preempts: true, Kind: start{locator}.declare(), Recovery: deps.OnlyRunState},
+		{Name: api.KindGuestStop, Access: deps.Members, Kind: stop{locator}.declare(), Recovery: deps.OnlyRunState},
+		{Name: api.KindGuestReboot, Access: deps.Members, Preempts: true, Kind: reboot{locator}.declare(), Recovery: deps.OnlyRunState},
+		{Name: api.KindGuestPause, Access: deps.Members, Preempts: true, Kind: pause{powerSwitch{d}}.declare(),
+			Recovery: deps.OnlyRunState},
+		{Name: api.KindGuestResume, Access: deps.Members, Kind: resume{powerSwitch{d}}.declare(), Recovery: deps.OnlyRunState},
 		{
-			Name: api.KindGuestAttach, Access: deps.Members, Kind: deps.Stepwise(guestAttach{d}), Recovery: deps.OnlyMetadata,
+			Name: api.KindGuestAttach, Access: deps.Members, Kind: guestAttach{d}.declare(), Recovery: deps.OnlyMetadata,
 			Outdated: deps.WarnsOfOutdated,
 		},
-		{
-			Name: api.KindGuestAddDisk, Access: deps.Members, Kind: deps.Typed(addDisk{sequence.New[addDiskPlan](d)}),
-			Recovery: deps.OnlyCreates,
-		},
-		{Name: api.KindGuestInsert, Access: deps.Members, Kind: deps.Typed(insert{sequence.New[insertPlan](d)}), Recovery: deps.OnlyCreates},
-		{Name: api.KindGuestDetach, Access: deps.Members, Kind: deps.Stepwise(guestDetach{d}), Recovery: deps.OnlyMetadata},
+		{Name: api.KindGuestAddDisk, Access: deps.Members, Kind: addDisk{steps}.declare(), Recovery: deps.OnlyCreates},
+		{Name: api.KindGuestInsert, Access: deps.Members, Kind: insert{steps}.declare(), Recovery: deps.OnlyCreates},
+		{Name: api.KindGuestDetach, Access: deps.Members, Kind: guestDetach{d}.declare(), Recovery: deps.OnlyMetadata},
 	}
 }
 
