@@ -6,7 +6,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdiff"
 	"virtlvm/internal/command/shared/membership"
 	"virtlvm/internal/libvirt/gueststate"
 )
@@ -49,7 +49,7 @@ func (k resolve) explain(_ context.Context, d *command.Description, p membership
 			continue
 		}
 		d.Lose(command.Object{Name: guest.Name, ID: stored.Digest}, "the stored definition, from "+cmp.Or(stored.Host, api.Unknown))
-		if err := deps.DescribeDefinition(d, guest, []byte(stored.XML), []byte(conflict.XML)); err != nil {
+		if err := guestdiff.Definition(d, guest, []byte(stored.XML), []byte(conflict.XML)); err != nil {
 			return err
 		}
 	}

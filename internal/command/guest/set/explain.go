@@ -8,7 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdiff"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/platform"
 )
@@ -67,7 +67,7 @@ func describeEdit(d *command.Description, guest command.Object, plan setPlan) er
 		}
 	}
 
-	deps.DescribeSettings(d, guest, from, to)
+	guestdiff.Settings(d, guest, from, to)
 	markLiveChanges(d, plan)
 	for _, nic := range added {
 		d.Change(guest, newInterface, "", nic.String())

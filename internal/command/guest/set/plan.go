@@ -30,7 +30,7 @@ func (k guestSet) place(ctx context.Context, args api.GuestSetArgs) (string, err
 // checkKeepsInstance refuses to have new keys or addresses written by a host that would make the guest repeat its first boot for them.
 func (k guestSet) checkKeepsInstance(ctx context.Context, host string, args request) error {
 	isRemote := host != "" && host != k.Host
-	if !isRemote || !args.changesSeed() || args.UserData != nil {
+	if !isRemote || !args.changes(derive.InSeed) || args.UserData != nil {
 		return nil
 	}
 	isCurrent, err := api.CallFeature.Do(ctx, k.Peers, host, api.FeatureHostFailures)
@@ -65,7 +65,7 @@ func (k guestSet) plan(ctx context.Context, arguments api.GuestSetArgs) (command
 }
 
 func (k guestSet) planSettings(ctx context.Context, plan *setPlan, guest lookup.Guest, args request) error {
-	if args.changesDefinition() {
+	if args.changes(derive.InDefinition) {
 		if err := k.planEdit(ctx, plan, guest, args); err != nil {
 			return err
 		}
@@ -73,12 +73,12 @@ func (k guestSet) planSettings(ctx context.Context, plan *setPlan, guest lookup.
 	if err := k.planSeed(ctx, plan, guest, args); err != nil {
 		return err
 	}
-	if args.UpdateBootKeys {
+	if args.changes(derive.InVariables) {
 		if err := k.planBootKeys(ctx, plan, guest); err != nil {
 			return err
 		}
 	}
-	if args.changesRules() {
+	if args.changes(derive.InRules) {
 		if err := k.planRules(ctx, plan, args.RuleChange); err != nil {
 			return err
 		}
@@ -87,7 +87,7 @@ func (k guestSet) planSettings(ctx context.Context, plan *setPlan, guest lookup.
 }
 
 func (k guestSet) planSeed(ctx context.Context, plan *setPlan, guest lookup.Guest, args request) error {
-	if args.changesSeed() {
+	if args.changes(derive.InSeed) {
 		return k.planReseed(ctx, plan, guest, args.SeedChange)
 	}
 	return k.followInterfaces(ctx, plan, guest)
@@ -108,7 +108,7 @@ func (k guestSet) targetsOf(ctx context.Context, plan setPlan, args request) []c
 	if plan.Live != nil && k.limitsCopiedGuest(ctx, plan) {
 		guest = deps.GuestTarget("limits of "+plan.UUID, plan.Guest)
 	}
-	guest.Queued = !args.changesSeed() && plan.Seed == nil // whether the seed is a target depends on the commands ahead
+	guest.Queued = !args.changes(derive.InSeed) && plan.Seed == nil // whether the seed is a target depends on the commands ahead
 	if plan.Seed == nil {
 		return []command.Target{guest}
 	}

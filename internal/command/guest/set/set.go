@@ -1,8 +1,8 @@
 // Package set implements guest.set, which changes the hardware and other settings of a guest. It also answers the queries for
 // the present settings, and for the disks that would gain from tuning.
 //
-// To add a setting, name its argument in request.go, plan it in plan.go, and list it in explain.go. A setting of the definition
-// is then part of the plan's Edit. Any other one also needs a step in apply.
+// To add a setting, give it a row in derive/setting_table.go, and plan it in plan.go. A setting of the definition is then part of the
+// plan's Edit. Any other one also needs a step in apply, and a line in explain.go.
 package set
 
 import (
@@ -108,7 +108,7 @@ func (k guestSet) start(ctx context.Context, r *run) error {
 	if err != nil {
 		return err
 	}
-	if !args.changesSeed() || r.Rebooted {
+	if !args.changes(derive.InSeed) || r.Rebooted {
 		return nil
 	}
 

@@ -108,8 +108,8 @@ func (k guestSet) grow(ctx context.Context, plan setPlan) {
 // markLiveChanges notes which of the described changes need no restart.
 func markLiveChanges(d *command.Description, plan setPlan) {
 	isLive := map[string]bool{
-		"CPUs":   plan.Grow.CPUs != 0 && plan.Grow.CPUs == plan.reached.CPUs,
-		"memory": plan.Grow.Memory != 0 && plan.Grow.Memory == plan.reached.Memory,
+		derive.SettingCPUs:   plan.Grow.CPUs != 0 && plan.Grow.CPUs == plan.reached.CPUs,
+		derive.SettingMemory: plan.Grow.Memory != 0 && plan.Grow.Memory == plan.reached.Memory,
 	}
 	for i, change := range d.Changes {
 		if isLive[change.Property] {

@@ -142,38 +142,6 @@ func quotaOf(root *etree.Element) string {
 	return strings.Join(parts, " and ")
 }
 
-// limitDifferences is the part of Differences about limits, except those that the description of an interface contains.
-func limitDifferences(old, wanted *etree.Element) []string {
-	all := diskLimitDifferences(old, wanted)
-	differ := func(what, from, to string) {
-		if from != to {
-			all = append(all, what+": "+changeText(from, to))
-		}
-	}
-
-	from := cpuWeightOf(old)
-	to := cpuWeightOf(wanted)
-	isLive := old.Parent().Tag == "domstatus"
-	if isLive && from == DefaultCPUWeight && to == 0 { // a running guest cannot lose its weight, only get the default one
-		from = 0
-	}
-	differ("CPU weight", weightText(from), weightText(to))
-	differ("CPU time", quotaOf(old), quotaOf(wanted))
-	for _, nic := range wanted.FindElements("devices/interface") {
-		if was := findDevice(old, "interface", deviceName(nic)); was != nil {
-			differ("limits of interface "+deviceName(nic), unevenLimitOf(was), unevenLimitOf(nic))
-		}
-	}
-	return all
-}
-
-func weightText(weight int) string {
-	if weight == 0 {
-		return ""
-	}
-	return strconv.Itoa(weight)
-}
-
 // WithLimitsOf returns an earlier definition of a guest with the limits of its present one, or the argument itself if it has them.
 // An unreadable present definition has none to keep.
 func WithLimitsOf(definition, present []byte) ([]byte, error) {

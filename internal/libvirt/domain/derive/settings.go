@@ -98,48 +98,6 @@ func deviceName(e *etree.Element) string {
 	return cmp.Or(strings.ToLower(attrAt(e, "mac", "address")), attrAt(e, "target", "dev"), e.Tag)
 }
 
-// Differences describes what a definition changes in an earlier definition or in the status file of the running guest.
-// Added and removed disks are not included.
-func Differences(earlier, definition []byte) (all []string, _ error) {
-	before, err := read(earlier)
-	after, failed := read(definition)
-	if err = cmp.Or(err, failed); err != nil {
-		return nil, err
-	}
-	from, to := settingsOf(domainOf(before)), settingsOf(after.Root())
-	differ := func(what, from, to string) {
-		if from != to {
-			all = append(all, fmt.Sprintf("%s: %s instead of %s", what, cmp.Or(to, "none"), cmp.Or(from, "none")))
-		}
-	}
-	old, wanted := domainOf(before), after.Root()
-	compareSizes(old, wanted, differ)
-	if !sameCPU(before, at(after.Root(), "cpu")) {
-		differ("CPU", map[bool]string{false: from.CPU, true: "the same with other features"}[from.CPU == to.CPU], to.CPU)
-	}
-	differ("boot order", strings.Join(from.Boot, ","), strings.Join(to.Boot, ","))
-	differ("description", fmt.Sprintf("%q", from.Description), fmt.Sprintf("%q", to.Description))
-	differ("CD drives", strings.Join(from.CDDrives, ","), strings.Join(to.CDDrives, ","))
-	differ("panic device", panicSetting(old), panicSetting(wanted))
-	interfaces := map[string]string{}
-	for _, i := range from.Interfaces {
-		interfaces[i.MAC] = i.String()
-	}
-	for _, i := range to.Interfaces {
-		differ("interface "+i.MAC, interfaces[i.MAC], i.String())
-		delete(interfaces, i.MAC)
-	}
-	for _, mac := range slices.Sorted(maps.Keys(interfaces)) {
-		differ("interface "+mac, interfaces[mac], "")
-	}
-	for _, disk := range wanted.FindElements("devices/disk") {
-		if was := findDevice(old, "disk", targetOf(disk)); was != nil && tuningOf(old, was) != tuningOf(wanted, disk) {
-			all = append(all, "settings of disk "+targetOf(disk))
-		}
-	}
-	return append(all, limitDifferences(old, wanted)...), nil
-}
-
 func findDevice(root *etree.Element, tag, name string) *etree.Element {
 	for _, e := range root.FindElements("devices/" + tag) {
 		if deviceName(e) == name {

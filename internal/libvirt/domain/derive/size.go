@@ -218,7 +218,8 @@ func removePlainCell(root *etree.Element) {
 	}
 	isSpecial := func(a etree.Attr) bool { return !slices.Contains([]string{"id", "cpus", "memory", "unit"}, a.Key) }
 	exists := func(path string) bool { return root.FindElement(path) != nil }
-	references := []string{"numatune/memnode", "memoryBacking/hugepages/page[@nodeset]", "devices/*/target/node", "devices/*/acpi[@nodeset]"}
+	references := []string{"numatune/memnode", "memoryBacking/hugepages/page[@nodeset]", "devices/*/target/node",
+		"devices/*/acpi[@nodeset]"}
 	if !slices.ContainsFunc(cells[0].Attr, isSpecial) && !slices.ContainsFunc(references, exists) {
 		remove(root, "cpu/numa")
 	}
@@ -309,32 +310,6 @@ func cellsOf(root *etree.Element) string {
 		cells = append(cells, mebibytes(size)+" with CPUs "+cell.SelectAttrValue("cpus", "none"))
 	}
 	return strings.Join(cells, " and ")
-}
-
-// compareSizes passes the CPUs and memory of two guests to differ. It leaves out what follows from another difference.
-func compareSizes(old, wanted *etree.Element, differ func(what, from, to string)) {
-	from := sizeOf(old)
-	to := sizeOf(wanted)
-	fromLimits := limitsOf(old)
-	toLimits := limitsOf(wanted)
-	differ("CPUs", strconv.Itoa(from.CPUs), strconv.Itoa(to.CPUs))
-	differ("memory", mebibytes(from.Memory), mebibytes(to.Memory))
-	if !limitFollows(from.CPUs, fromLimits.CPUs, to.CPUs, toLimits.CPUs) {
-		differ("maximum CPUs", strconv.Itoa(fromLimits.CPUs), strconv.Itoa(toLimits.CPUs))
-	}
-	if !limitFollows(from.Memory, fromLimits.Memory, to.Memory, toLimits.Memory) {
-		differ("maximum memory", mebibytes(fromLimits.Memory), mebibytes(toLimits.Memory))
-	}
-	if from.CPUs == to.CPUs && fromLimits.CPUs == toLimits.CPUs {
-		differ("CPU topology", topologyOf(old), topologyOf(wanted))
-	}
-	if from == to && fromLimits == toLimits {
-		differ("NUMA cells", cellsOf(old), cellsOf(wanted))
-	}
-	// A guest without a balloon driver keeps more than the definition gives it, and a virtio-mem device can hold back some.
-	if from.Memory == to.Memory && currentMemory(old) < currentMemory(wanted) && hasOnlyDIMMs(old) {
-		differ("current memory", mebibytes(currentMemory(old)), mebibytes(currentMemory(wanted)))
-	}
 }
 
 // limitFollows reports whether a maximum differs only because it equals a new size.
