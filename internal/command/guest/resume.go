@@ -21,6 +21,7 @@ func (k resume) declare() command.Kind {
 		Place:     k.place,
 		Plan:      k.plan,
 		Explain:   k.explain,
+		Action:    func(guest instance) string { return "resume guest " + guest.Guest },
 		Work:      kind.Direct(k.finish),
 		Judge:     k.judge,
 		Unplanned: k.unplanned,
@@ -100,12 +101,8 @@ func (k resume) explain(ctx context.Context, d *command.Description, guest insta
 }
 
 func (k resume) finish(ctx context.Context, r *kind.Run[instance]) error {
-	err := k.apply(ctx, r.Plan)
-	if kind.IsOutcomeOpen(ctx, err) {
-		return err
-	}
-	if err != nil {
-		return kind.Failed("cannot resume guest %s: %v", r.Plan.Guest, err)
+	if err := k.apply(ctx, r.Plan); err != nil {
+		return r.Fail(ctx, err)
 	}
 	return kind.Done("guest %s is running on %s", r.Plan.Guest, r.Plan.Host)
 }
