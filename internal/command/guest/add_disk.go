@@ -56,7 +56,9 @@ func (k addDisk) plan(ctx context.Context, a api.AddDiskArgs) (command.Plan, err
 	if err := (guestAttach{k.Deps}).checkResumable(attach); err != nil {
 		return command.Plan{}, err
 	}
-	if err := (guestAttach{k.Deps}).planSlot(&attach, s); err != nil {
+	err = guestAttach{k.Deps}.planSlot(&attach, s)
+	notes, err := s.deferToStop(ctx, err, attach.Config)
+	if err != nil {
 		return command.Plan{}, err
 	}
 	vg, err := k.vgFor(ctx, a, s.defined)
@@ -89,7 +91,7 @@ func (k addDisk) plan(ctx context.Context, a api.AddDiskArgs) (command.Plan, err
 	if secret != "" {
 		note += ", encrypted with secret " + secret
 	}
-	return command.Plan{Targets: targets, Record: plan, Notes: []string{note}, Backend: true, Once: true}, nil
+	return command.Plan{Targets: targets, Record: plan, Notes: append(notes, note), Backend: true, Once: true}, nil
 }
 
 func (k addDisk) vgFor(ctx context.Context, a api.AddDiskArgs, dom *domain.Domain) (string, error) {

@@ -121,11 +121,13 @@ func (k guestAttach) plan(ctx context.Context, a api.AttachArgs) (command.Plan, 
 	if err := k.matchEncryption(ctx, &p, s); err != nil {
 		return command.Plan{}, err
 	}
-	if err := k.planSlot(&p, s); err != nil {
+	err = k.planSlot(&p, s)
+	notes, err := s.deferToStop(ctx, err, p.Config)
+	if err != nil {
 		return command.Plan{}, err
 	}
 	targets := []command.Target{deps.VolumeTarget(v, p.ReadOnly), deps.GuestTarget(p.UUID, p.Guest)}
-	return command.Plan{Targets: targets, Record: p}, nil
+	return command.Plan{Targets: targets, Notes: notes, Record: p}, nil
 }
 
 // checkResumable refuses a hot-plug after which a paused guest could not resume.

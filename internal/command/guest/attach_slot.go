@@ -124,8 +124,8 @@ func (k guestAttach) planSlot(p *attachPlan, s subject) error {
 		return nil
 	}
 	if err := h.CheckHotplug(p.Slot); err != nil {
-		return deps.Unsupported("cannot attach %s to the running guest %s: %v; attach it with --config and reboot the guest, "+
-			"or specify another --bus for which the guest has a driver", p.Volume, p.Guest, err)
+		return noHotplug{deps.Unsupported("cannot attach %s to the running guest %s: %v; attach it with --config and reboot the guest, "+
+			"or specify another --bus for which the guest has a driver", p.Volume, p.Guest, err)}
 	}
 	return nil
 }

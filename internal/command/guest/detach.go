@@ -135,13 +135,15 @@ func (k guestDetach) plan(ctx context.Context, a api.DetachArgs) (command.Plan, 
 	if err := k.checkNotCopied(p, s); err != nil {
 		return command.Plan{}, err
 	}
-	if err := k.checkHardware(ctx, p, s); err != nil {
+	err = k.checkHardware(ctx, p, s)
+	notes, err := s.deferToStop(ctx, err, p.Config)
+	if err != nil {
 		return command.Plan{}, err
 	}
 	isDiskOfRunningGuest := !p.Config && !p.Eject
 	p.Spare = isDiskOfRunningGuest && s.defined != nil && k.has(ctx, p, s.defined)
 	k.warnOfLostBackups(ctx, p, doc)
-	return command.Plan{Targets: targets, Record: p}, nil
+	return command.Plan{Targets: targets, Notes: notes, Record: p}, nil
 }
 
 func (k guestDetach) warnOfLostBackups(ctx context.Context, p detachPlan, doc *domain.Domain) {
@@ -241,8 +243,8 @@ func (k guestDetach) checkHardware(ctx context.Context, p detachPlan, s subject)
 		return nil
 	}
 	if err := h.CheckUnplug(p.Target); err != nil {
-		return deps.Unsupported("cannot detach disk %s from the running guest %s: %v; detach it with --config, and reboot the guest",
-			p.Target, p.Guest, err)
+		return noHotplug{deps.Unsupported("cannot detach disk %s from the running guest %s: %v; detach it with --config, and reboot the guest",
+			p.Target, p.Guest, err)}
 	}
 	return nil
 }

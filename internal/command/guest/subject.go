@@ -2,6 +2,7 @@ package guest
 
 import (
 	"context"
+	"errors"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -9,6 +10,7 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/running"
@@ -179,3 +181,18 @@ func (s subject) warnDefinedElsewhere(ctx context.Context, d deps.Deps) {
 		}
 	}
 }
+
+// deferToStop turns the refusal to plug or unplug a disk into the notes of a preview, if the request also changes the definition and
+// would therefore succeed once the guest has stopped. Otherwise it returns the refusal.
+func (s subject) deferToStop(ctx context.Context, refusal error, config bool) (notes []string, _ error) {
+	_, needsStop := errors.AsType[noHotplug](refusal)
+	if needsStop && config && stopfirst.Applies(ctx, s.current) {
+		return append(stopfirst.Notes(s.current), refusal.Error()), nil
+	}
+	return nil, refusal
+}
+
+// noHotplug is a refusal that applies only while the guest runs.
+type noHotplug struct{ error }
+
+func (e noHotplug) Unwrap() error { return e.error }

@@ -20,11 +20,15 @@ import (
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
-		{Name: api.KindGuestDelete, Access: deps.Members, Kind: deleter{d}.declare(), Recovery: deps.OnlyDestroys},
+		{Name: api.KindGuestDelete, Access: deps.Members, Kind: deleter{Deps: d}.declare(), Recovery: deps.OnlyDestroys},
 	}
 }
 
-type deleter struct{ deps.Deps }
+type deleter struct {
+	deps.Deps
+	// isPlanning is set only in plan, so that the survey under the locks never accepts a running guest.
+	isPlanning bool
+}
 
 type run = kind.Run[plan]
 
@@ -66,8 +70,9 @@ type plan struct {
 	KeptState string `json:"kept_state,omitempty"`
 	scope
 
-	record model.Volume     // zero if there is none
-	silent map[string]error // the live hosts that have not answered
+	record    model.Volume     // zero if there is none
+	silent    map[string]error // the live hosts that have not answered
+	stopNotes []string         // set in the preview for a running guest
 }
 
 // image is a volume or file of the guest.
@@ -134,6 +139,7 @@ func (k deleter) plan(ctx context.Context, a api.GuestDeleteArgs) (command.Plan,
 		return command.Plan{}, deps.BadRequest("--discard and --keep-volumes cannot be used together")
 	}
 	ctx = k.silenceJudge().Planning(lookup.Once(inventory.AmongOthers(ctx)))
+	k.isPlanning = true
 	p, err := k.survey(ctx, lookup.Query{Name: a.Guest}, scope{Keep: a.KeepVolumes, Disks: a.Disks})
 	if err != nil {
 		return command.Plan{}, err
@@ -167,6 +173,7 @@ func (p plan) describe() command.Plan {
 	}
 	out := command.Plan{
 		Record:  p,
+		Notes:   p.stopNotes,
 		Once:    true,
 		Backend: p.zeroes(),
 		Targets: []command.Target{deps.GuestTarget(p.UUID, p.Guest)},

@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -31,7 +32,8 @@ func (k deleter) survey(ctx context.Context, q lookup.Query, s scope) (plan, err
 	if err != nil {
 		return plan{}, g.Unconfirmed(err)
 	}
-	dom, err := k.check(ctx, g, s.Keep)
+	assumesStop := k.isPlanning && stopfirst.Applies(ctx, g)
+	dom, err := k.check(ctx, g, s.Keep, assumesStop)
 	if err != nil {
 		return plan{}, err
 	}
@@ -41,6 +43,9 @@ func (k deleter) survey(ctx context.Context, q lookup.Query, s scope) (plan, err
 	}
 
 	p := plan{Guest: cmp.Or(g.Name, g.UUID), UUID: g.UUID, scope: s, Notes: notes(g, dom), record: rec.Volume, silent: g.Hosts.Silent}
+	if assumesStop {
+		p.stopNotes = stopfirst.Notes(g)
+	}
 	for _, c := range g.Copies {
 		p.Hosts = append(p.Hosts, c.Host)
 	}
@@ -105,7 +110,7 @@ func (k deleter) find(ctx context.Context, q lookup.Query) (lookup.Guest, error)
 }
 
 // check refuses a guest that is protected or may be running, or whose disks are not known. It returns the definition, if there is one.
-func (k deleter) check(ctx context.Context, g lookup.Guest, keepsVolumes bool) (*domain.Domain, error) {
+func (k deleter) check(ctx context.Context, g lookup.Guest, keepsVolumes, assumesStop bool) (*domain.Domain, error) {
 	protected, err := k.Protected(ctx, g.UUID)
 	if err != nil {
 		return nil, err
@@ -116,8 +121,10 @@ func (k deleter) check(ctx context.Context, g lookup.Guest, keepsVolumes bool) (
 	}
 	answering := g
 	answering.Hosts.Silent = nil
-	if err := k.CheckShutOff(answering, "delete"); err != nil {
-		return nil, err
+	if !assumesStop {
+		if err := k.CheckShutOff(answering, "delete"); err != nil {
+			return nil, err
+		}
 	}
 	if err := k.silenceJudge().CheckGuest(ctx, g); err != nil {
 		return nil, deps.Undetermined("cannot delete guest %s: %v", g.Name, err)

@@ -49,8 +49,11 @@ func (k deleter) planKeptState(ctx context.Context, p plan, dom *domain.Domain) 
 	if !hasTPM || !p.keepsData(dom) {
 		return "", nil
 	}
-	if err := k.Registry.States().Fetch(ctx, p.Guest); err != nil {
-		return "", err
+	runsHere := len(p.stopNotes) > 0 // so this host has the newest state
+	if !runsHere {
+		if err := k.Registry.States().Fetch(ctx, p.Guest); err != nil {
+			return "", err
+		}
 	}
 	state, err := k.unlockingState(ctx, p)
 	if err != nil || len(state) == 0 {

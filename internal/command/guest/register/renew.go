@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/loss"
 	"virtlvm/internal/command/shared/membership"
+	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/engine/message"
 )
 
@@ -30,7 +31,7 @@ func (k register) planRenewal(ctx context.Context, name string) (command.Plan, e
 		return command.Plan{}, deps.InUse("guest %s has lost %s; run %s", name, lost, message.Restore(name))
 	case !lost.Record && k.Registered(guest.UUID):
 		return k.plan(ctx, api.RegisterArgs{Guest: name})
-	case guest.Running():
+	case guest.Running() && !stopfirst.Applies(ctx, guest):
 		return command.Plan{}, deps.InUse("guest %s is running on %s, and may hold its record; shut it down first", name, guest.Host)
 	}
 	if err := guest.CheckNotSavedElsewhere(); err != nil {
@@ -48,7 +49,7 @@ func (k register) planRenewal(ctx context.Context, name string) (command.Plan, e
 	if err != nil {
 		return command.Plan{}, err
 	}
-	disks, err := k.eligibleDisks(ctx, dom, false)
+	disks, err := k.eligibleDisks(ctx, dom, guest.Running())
 	if err != nil {
 		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot register %s: %v", name, err)
 	}
@@ -67,7 +68,11 @@ func (k register) planRenewal(ctx context.Context, name string) (command.Plan, e
 		Guest: dom.Name, UUID: dom.UUID, Record: record.VolumeName(vg, dom.UUID), Disks: model.Names(disks),
 		Lost: lost, Policy: remembered.HA, Rules: remembered.Rules,
 	}
-	return plan.CommandPlan(), nil
+	planned := plan.CommandPlan()
+	if guest.Running() {
+		planned.Notes = stopfirst.Notes(guest)
+	}
+	return planned, nil
 }
 
 // lastHost returns the host on which a guest has run last, and which therefore has its newest NVRAM and TPM state, or "".

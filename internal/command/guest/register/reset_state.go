@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/membership"
+	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 )
@@ -68,14 +69,33 @@ func (k reset) plan(ctx context.Context, args api.ResetStateArgs) (command.Plan,
 		return api.Errorf(api.KindOf(err), "cannot reset the state of %s: %v", dom.Name, err)
 	}
 	plan := membership.Plan{Guest: dom.Name, UUID: dom.UUID}
-	if _, err := k.checkStopped(ctx, plan); err != nil {
+	notes, err := k.requireStop(ctx, plan)
+	if err != nil {
 		return command.Plan{}, refuse(err)
 	}
 	plan.State, err = k.selectedState(dom, args)
 	if err != nil {
 		return command.Plan{}, refuse(err)
 	}
-	return plan.CommandPlan(), nil
+	planned := plan.CommandPlan()
+	planned.Notes = notes
+	return planned, nil
+}
+
+// requireStop is checkStopped for a plan. It returns the notes of a preview for a running guest.
+func (k reset) requireStop(ctx context.Context, plan membership.Plan) (notes []string, _ error) {
+	guest, err := k.identify(ctx, plan)
+	if err != nil {
+		return nil, err
+	}
+	if stopfirst.Applies(ctx, guest) {
+		return stopfirst.Notes(guest), nil
+	}
+	return nil, k.checkStopped(ctx, plan, guest)
+}
+
+func (k reset) identify(ctx context.Context, plan membership.Plan) (lookup.Guest, error) {
+	return k.Lookup().Identify(ctx, lookup.Query{Name: plan.Guest, UUID: plan.UUID})
 }
 
 // selectedState returns the names of the state to reset. It refuses state that the guest does not keep in files.
@@ -106,27 +126,21 @@ func (k reset) selectedState(dom *domain.Domain, args api.ResetStateArgs) ([]str
 	return names, nil
 }
 
-// checkStopped fails unless the guest is shut off and not saved. It returns which hosts have answered.
-func (k reset) checkStopped(ctx context.Context, plan membership.Plan) (lookup.Hosts, error) {
-	guest, err := k.Lookup().Identify(ctx, lookup.Query{Name: plan.Guest, UUID: plan.UUID})
-	if err != nil {
-		return lookup.Hosts{}, err
-	}
+// checkStopped fails unless the guest is shut off and not saved.
+func (k reset) checkStopped(ctx context.Context, plan membership.Plan, guest lookup.Guest) error {
 	if guest.Running() {
-		return lookup.Hosts{}, deps.InUse("it is running on %s; stop it with %s",
+		return deps.InUse("it is running on %s; stop it with %s",
 			guest.Host, api.Advise("virtlvm guest stop %s", plan.Guest))
 	}
 	if guest.SavedOn != "" {
-		return lookup.Hosts{}, deps.InUse("it has a managed-save image on %s; start it with %s, with or without --discard-saved, "+
+		return deps.InUse("it has a managed-save image on %s; start it with %s, with or without --discard-saved, "+
 			"and stop it first", guest.SavedOn, api.Advise("virtlvm guest start %s", plan.Guest))
 	}
 
 	if silence := guest.Hosts.Err(); silence != nil {
-		if err := k.checkStoppedByLock(ctx, plan, silence); err != nil {
-			return lookup.Hosts{}, err
-		}
+		return k.checkStoppedByLock(ctx, plan, silence)
 	}
-	return guest.Hosts, nil
+	return nil
 }
 
 // checkStoppedByLock uses the lock of a disk to show that the guest does not run on a host that has not answered. silence
@@ -158,8 +172,11 @@ func (k reset) finish(ctx context.Context, r *membership.Run) error {
 // apply resets the state, and returns the hosts on which it could not. It warns of them even if the reset fails. The note
 // says where the TPM state is kept, which may be the only key to the guest's disks.
 func (k reset) apply(ctx context.Context, key string, plan membership.Plan) (notReached []string, note string, err error) {
-	hosts, err := k.checkStopped(ctx, plan)
+	guest, err := k.identify(ctx, plan)
 	if err != nil {
+		return nil, "", err
+	}
+	if err := k.checkStopped(ctx, plan, guest); err != nil {
 		return nil, "", err
 	}
 	if slices.Contains(plan.State, gueststate.TPM) {
@@ -171,8 +188,8 @@ func (k reset) apply(ctx context.Context, key string, plan membership.Plan) (not
 		}
 	}
 
-	reasons := unreachedHosts(hosts)
-	failed, resetErr := k.Registry.ResetState(ctx, plan.UUID, plan.State, hosts.Answered)
+	reasons := unreachedHosts(guest.Hosts)
+	failed, resetErr := k.Registry.ResetState(ctx, plan.UUID, plan.State, guest.Hosts.Answered)
 	maps.Copy(reasons, failed)
 
 	consequence := "if the guest is defined there, run the command again before you start it there"

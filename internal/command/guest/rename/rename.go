@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/gueststate"
 )
@@ -70,7 +71,17 @@ func (k renamer) plan(ctx context.Context, args api.GuestRenameArgs) (command.Pl
 		return command.Plan{}, deps.BadRequest("guest %s already has that name", p.To)
 	}
 
-	guest, err = k.check(ctx, p)
+	guest, err = k.identify(ctx, p)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	var notes []string
+	if stopfirst.Applies(ctx, guest) {
+		notes = stopfirst.Notes(guest)
+		err = cmp.Or(k.checkCopies(p, guest), k.checkHere(p))
+	} else {
+		err = k.check(p, guest)
+	}
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -84,6 +95,7 @@ func (k renamer) plan(ctx context.Context, args api.GuestRenameArgs) (command.Pl
 	return command.Plan{
 		Targets: []command.Target{deps.GuestTarget(p.UUID, p.From), deps.GuestTarget("name "+p.To, p.To)},
 		Guests:  []api.PlannedGuest{{Guest: p.From, Reason: reason}},
+		Notes:   notes,
 		Record:  p,
 	}, nil
 }
@@ -115,22 +127,23 @@ func writable(g lookup.Guest) (images []string) {
 	return images
 }
 
-// check returns the guest if it can get its new name now.
-func (k renamer) check(ctx context.Context, p plan) (lookup.Guest, error) {
-	guest, err := k.Lookup().Identify(ctx, lookup.Query{Name: p.To, UUID: p.UUID})
-	if err != nil {
-		return guest, err
-	}
+// identify also finds the guests that have the new name.
+func (k renamer) identify(ctx context.Context, p plan) (lookup.Guest, error) {
+	return k.Lookup().Identify(ctx, lookup.Query{Name: p.To, UUID: p.UUID})
+}
+
+// check refuses a guest that cannot get its new name now.
+func (k renamer) check(p plan, guest lookup.Guest) error {
 	if err := k.CheckShutOff(guest, "rename"); err != nil {
-		return guest, err
+		return err
 	}
 	if err := k.checkCopies(p, guest); err != nil {
-		return guest, err
+		return err
 	}
 	if err := k.checkRunEnded(p); err != nil {
-		return guest, err
+		return err
 	}
-	return guest, k.checkHere(p)
+	return k.checkHere(p)
 }
 
 // checkCopies refuses a name that is taken, and a guest that is saved or whose definition is in doubt.

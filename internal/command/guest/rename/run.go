@@ -117,9 +117,13 @@ func (k renamer) prepare(ctx context.Context, r *run) error {
 		return err
 	}
 
-	guest, err := k.check(ctx, r.Plan)
+	// Nothing has changed, so the command need not wait for an error to pass.
+	guest, err := k.identify(ctx, r.Plan)
 	if err != nil {
-		return deps.InUse("%v", err) // nothing has changed, so the command need not wait
+		return deps.InUse("%v", err)
+	}
+	if err := k.check(r.Plan, guest); err != nil {
+		return deps.InUse("%v", err)
 	}
 	for _, c := range guest.Copies {
 		if r.Plan.awaitsName(c) && !slices.Contains(r.Plan.Names, c.Name) {
@@ -218,7 +222,7 @@ func (k renamer) install(ctx context.Context, p plan) (missed map[string]error, 
 
 func (k renamer) judge(ctx context.Context, r *run) error {
 	p := r.Plan
-	guest, err := k.Lookup().Identify(ctx, lookup.Query{Name: p.To, UUID: p.UUID})
+	guest, err := k.identify(ctx, p)
 	if api.KindOf(err) == api.KindNotFound {
 		return kind.Undecided("only %s defines guest %s, and it is unavailable", r.Executor, p.From)
 	}

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/bootkeys"
@@ -40,12 +41,19 @@ func (k guestSet) planBootKeys(ctx context.Context, plan *setPlan, guest lookup.
 	if !outline.UEFI {
 		return deps.BadRequest("it does not use UEFI, so it has no Secure Boot; omit --update-boot-keys")
 	}
-	if guest.Running() {
+	if stopfirst.Applies(ctx, guest) {
+		plan.notes = append(plan.notes, stopfirst.Notes(guest)...)
+	} else if guest.Running() {
 		return deps.InUse("its Secure Boot keys cannot change while it runs on %s; run %s first",
 			guest.Host, api.Advise("virtlvm guest stop %s", guest.Name))
 	}
 
-	dom, store, err := k.newestVariables(ctx, *plan)
+	if !guest.Running() { // otherwise it runs here, where its variables are the newest
+		if err := k.fetchState(ctx, *plan); err != nil {
+			return err
+		}
+	}
+	dom, store, err := k.Variables(plan.Guest)
 	if err != nil {
 		return err
 	}
@@ -62,15 +70,12 @@ func (k guestSet) planBootKeys(ctx context.Context, plan *setPlan, guest lookup.
 	return nil
 }
 
-// newestVariables first gives this host the newest state of the guest.
-func (k guestSet) newestVariables(ctx context.Context, plan setPlan) (*domain.Domain, bootkeys.Store, error) {
+// fetchState gives this host the newest state of the guest.
+func (k guestSet) fetchState(ctx context.Context, plan setPlan) error {
 	if err := k.Registry.Refresh(ctx, plan.UUID); err != nil {
-		return nil, bootkeys.Store{}, err
+		return err
 	}
-	if err := k.Registry.States().Fetch(ctx, plan.Guest); err != nil {
-		return nil, bootkeys.Store{}, err
-	}
-	return k.Variables(plan.Guest)
+	return k.Registry.States().Fetch(ctx, plan.Guest)
 }
 
 // updateBootKeys derives the variables again, because the plan must not store them. It adds the way back to plan.Changes.
@@ -78,7 +83,10 @@ func (k guestSet) updateBootKeys(ctx context.Context, cmd command.Command, plan 
 	if err := k.excludeOtherHosts(ctx, cmd, *plan); err != nil {
 		return err
 	}
-	_, store, err := k.newestVariables(ctx, *plan)
+	if err := k.fetchState(ctx, *plan); err != nil {
+		return err
+	}
+	_, store, err := k.Variables(plan.Guest)
 	if err != nil {
 		return err
 	}

@@ -75,6 +75,7 @@ type setPlan struct {
 	// Provisional is set until step 2. The command has changed nothing until then.
 	Provisional bool `json:"provisional,omitempty"`
 
+	notes         []string           // of the preview
 	before, after []byte             // the definition without and with Edit, for Explain
 	reached       api.GuestSize      // the size of the running guest after Grow, for Explain
 	grown         placement.Resident // the running guest after Grow, if that adds memory
