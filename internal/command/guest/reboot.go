@@ -103,7 +103,11 @@ func (k reboot) plan(ctx context.Context, a api.StopArgs) (command.Plan, error) 
 
 func (k reboot) explain(_ context.Context, d *command.Description, p rebootPlan) error {
 	guest := command.GuestObject(p.Guest, p.UUID)
-	d.Change(guest, api.PropertyState, command.StateOn(k.Host), "restarted on "+k.Host)
+	change := d.Change(guest, api.PropertyState, command.StateOn(k.Host), "restarted on "+k.Host)
+	now, err := k.Local().Running(p.Guest)
+	if err == nil && !domain.HasAgent(now.XML) {
+		change.Detail = "it has no connected guest agent that a rolling reboot could wait for"
+	}
 	if p.Force {
 		d.Lose(guest, unwritten)
 	}

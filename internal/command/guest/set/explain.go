@@ -13,10 +13,16 @@ import (
 	"virtlvm/internal/libvirt/platform"
 )
 
-func (guestSet) explain(ctx context.Context, d *command.Description, plan setPlan) error {
+func (k guestSet) explain(ctx context.Context, d *command.Description, plan setPlan) error {
 	guest := command.GuestObject(plan.Guest, plan.UUID)
 	if plan.Edit != nil {
 		if err := describeEdit(d, guest, plan); err != nil {
+			return err
+		}
+		if err := k.describeAccess(ctx, d, guest, plan); err != nil {
+			return err
+		}
+		if err := predictPending(ctx, plan); err != nil {
 			return err
 		}
 	}
@@ -73,6 +79,23 @@ func describeEdit(d *command.Description, guest command.Object, plan setPlan) er
 		d.Change(guest, newInterface, "", nic.String())
 	}
 	return describeTuning(d, guest, plan)
+}
+
+// predictPending gives the warning of the result about what a running guest gets only with a reboot.
+func predictPending(ctx context.Context, plan setPlan) error {
+	if len(plan.status) == 0 {
+		return nil
+	}
+	reaches := plan.reachesSize()
+	waits := func(setting derive.Setting) bool {
+		if isReached, isSize := reaches[setting.Name]; isSize {
+			return !isReached
+		}
+		return !setting.AppliesLive
+	}
+	pending, err := derive.DifferencesIn(plan.status, plan.after, waits)
+	warnOfPending(ctx, plan.Guest, pending)
+	return err
 }
 
 // describeRemovedDiscards names the disks that lose settings with which the QEMU of a host can corrupt data.

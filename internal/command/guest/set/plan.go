@@ -214,6 +214,7 @@ func bootOrder(names []string) []string {
 // planDevices plans what depends on the devices that the guest has.
 func (k guestSet) planDevices(ctx context.Context, plan *setPlan, guest lookup.Guest, dom *domain.Domain, args request) error {
 	live, _ := k.Local().Running(guest.Name) //nolint:errcheck // editable has checked it
+	plan.status = live.XML
 	hardware, err := derive.ReadHardware(live.XML, plan.before)
 	if err != nil {
 		return err

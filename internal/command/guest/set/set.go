@@ -77,6 +77,7 @@ type setPlan struct {
 
 	notes         []string           // of the preview
 	before, after []byte             // the definition without and with Edit, for Explain
+	status        []byte             // the status file of the running guest, for Explain
 	reached       api.GuestSize      // the size of the running guest after Grow, for Explain
 	grown         placement.Resident // the running guest after Grow, if that adds memory
 }

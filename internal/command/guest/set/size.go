@@ -52,6 +52,10 @@ func (k guestSet) planGrowth(ctx context.Context, plan *setPlan, draft *provisio
 	for _, obstacle := range growth.Obstacles {
 		api.Warn(ctx, api.WarnPending, "", "the running guest %s %s", plan.Guest, obstacle)
 	}
+	if growth.To.Memory > growth.From.Memory {
+		plan.notes = append(plan.notes, fmt.Sprintf("the running guest %s grows to %s of memory at once, and can shrink only with a reboot",
+			plan.Guest, api.FormatSize(growth.To.Memory)))
+	}
 	plan.Grow = wanted
 	plan.reached = growth.To
 	return nil
@@ -105,12 +109,17 @@ func (k guestSet) grow(ctx context.Context, plan setPlan) {
 	}
 }
 
+// reachesSize reports, for the CPUs and for the memory, whether the running guest gets all that is requested.
+func (p setPlan) reachesSize() map[string]bool {
+	return map[string]bool{
+		derive.SettingCPUs:   p.Grow.CPUs != 0 && p.Grow.CPUs == p.reached.CPUs,
+		derive.SettingMemory: p.Grow.Memory != 0 && p.Grow.Memory == p.reached.Memory,
+	}
+}
+
 // markLiveChanges notes which of the described changes need no restart.
 func markLiveChanges(d *command.Description, plan setPlan) {
-	isLive := map[string]bool{
-		derive.SettingCPUs:   plan.Grow.CPUs != 0 && plan.Grow.CPUs == plan.reached.CPUs,
-		derive.SettingMemory: plan.Grow.Memory != 0 && plan.Grow.Memory == plan.reached.Memory,
-	}
+	isLive := plan.reachesSize()
 	for i, change := range d.Changes {
 		if isLive[change.Property] {
 			d.Changes[i].Detail = api.DetailLive

@@ -6,9 +6,12 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/access"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
 )
 
 // planTags returns all tags that the guest is to have, or nil if the arguments concern none.
@@ -47,5 +50,32 @@ func (k guestSet) warnIfUnprotected(ctx context.Context, dom *domain.Domain, tag
 	if policies.Protects(dom.UUID, dom.Name, dom.Tags) && !policies.Protects(dom.UUID, dom.Name, tags) {
 		api.Warn(ctx, api.WarnProtection, "", "no backup policy selects guest %s any more; see %s",
 			dom.Name, api.Advise("virtlvm backup policy list"))
+	}
+}
+
+// describeAccess names the grants that begin or cease to apply to a guest with its tags.
+func (k guestSet) describeAccess(ctx context.Context, d *command.Description, guest command.Object, plan setPlan) error {
+	if plan.Edit.Tags == nil {
+		return nil
+	}
+	now, err := derive.Settings(plan.before)
+	if err != nil {
+		return err
+	}
+	grants, unread := access.Read(ctx, k.Records())
+	tolerate.Warn(ctx, "check the effect on grants", unread)
+	describeGrants(d, guest, grants, now.Tags, *plan.Edit.Tags)
+	return nil
+}
+
+func describeGrants(d *command.Description, guest command.Object, grants []api.Grant, from, to []string) {
+	for _, grant := range grants {
+		roleWith := func(tags []string) string {
+			if slices.Contains(tags, grant.Tag) {
+				return grant.Role
+			}
+			return ""
+		}
+		d.Change(guest, "role of group "+grant.Group+" by tag "+grant.Tag, roleWith(from), roleWith(to))
 	}
 }
