@@ -17,7 +17,7 @@ import (
 // A snapshot or a move changes only one of the conflicting definitions of a guest. The others keep the previous images.
 
 // checkChoice refuses to keep an outdated definition in place of a current one. If all are outdated, the conflict must
-// still be able to end, so it returns a note for the verdict instead. choice is a host with a conflict, or api.KeepStored.
+// still be able to end, so it returns a note for the result instead. choice is a host with a conflict, or api.KeepStored.
 func (k resolve) checkChoice(ctx context.Context, entry registration.Entry, choice string) (note string, _ error) {
 	definitions := map[string]registration.Definition{api.KeepStored: entry.Guest.Definition}
 	for _, conflict := range entry.Guest.Conflicts {

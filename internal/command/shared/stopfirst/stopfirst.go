@@ -11,10 +11,15 @@ import (
 	"virtlvm/internal/command"
 )
 
-// Applies reports, in Plan, whether a guest is to be planned as if it had stopped. A transient one would be gone by then.
+// Applies reports, in Plan, whether a guest is to be planned as if it had stopped. It is false for a preview that the plan of a
+// submission asks for.
 func Applies(ctx context.Context, guest lookup.Guest) bool {
-	isKnownToRun := guest.Running() && guest.State != api.Unknown
-	return !command.IsSubmitted(ctx) && isKnownToRun && guest.Defined
+	return command.IsPreview(ctx) && !command.IsSubmitted(ctx) && outlastsStop(guest)
+}
+
+// outlastsStop reports whether a guest is known to run, and is not transient.
+func outlastsStop(guest lookup.Guest) bool {
+	return guest.Running() && guest.State != api.Unknown && guest.Defined
 }
 
 // Notes returns the notes of a plan to which Applies applies.

@@ -9,7 +9,7 @@ import (
 	"virtlvm/internal/cluster/lookup"
 )
 
-func TestAppliesToADefinedGuestThatRuns(t *testing.T) {
+func TestAppliesOnlyToThePreviewForADefinedGuestThatRuns(t *testing.T) {
 	guestIn := func(state string, isDefined bool) (guest lookup.Guest) {
 		guest.Name = "vm1"
 		guest.Host = "kvm-a"
@@ -18,10 +18,11 @@ func TestAppliesToADefinedGuestThatRuns(t *testing.T) {
 		return guest
 	}
 
-	assert.True(t, Applies(t.Context(), guestIn("running", true)))
-	assert.False(t, Applies(t.Context(), guestIn("running", false)), "transient")
-	assert.False(t, Applies(t.Context(), guestIn("", true)), "shut off")
-	assert.False(t, Applies(t.Context(), guestIn(api.Unknown, true)))
+	assert.True(t, outlastsStop(guestIn("running", true)))
+	assert.False(t, outlastsStop(guestIn("running", false)), "transient")
+	assert.False(t, outlastsStop(guestIn("", true)), "shut off")
+	assert.False(t, outlastsStop(guestIn(api.Unknown, true)))
+	assert.False(t, Applies(t.Context(), guestIn("running", true)), "not a preview")
 	assert.Equal(t, []string{"guest vm1 is running on kvm-a, and must be stopped first with 'virtlvm guest stop vm1'"},
 		Notes(guestIn("running", true)))
 }
