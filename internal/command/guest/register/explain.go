@@ -6,12 +6,12 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdiff"
 	"virtlvm/internal/command/shared/membership"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
-func (register) Explain(_ context.Context, d *command.Description, p membership.Plan) error {
+func (register) explain(_ context.Context, d *command.Description, p membership.Plan) error {
 	isRegistered := len(p.Disks) == 0
 	if isRegistered {
 		return nil
@@ -20,7 +20,7 @@ func (register) Explain(_ context.Context, d *command.Description, p membership.
 	return nil
 }
 
-func (k unregister) Explain(_ context.Context, d *command.Description, p membership.Plan) error {
+func (k unregister) explain(_ context.Context, d *command.Description, p membership.Plan) error {
 	guest := command.GuestObject(p.Guest, p.UUID)
 	change := d.Change(guest, "registration", "in "+p.RecordVG(), "")
 	if !p.Stranded {
@@ -29,7 +29,7 @@ func (k unregister) Explain(_ context.Context, d *command.Description, p members
 	return nil
 }
 
-func (k resolve) Explain(_ context.Context, d *command.Description, p membership.Plan) error {
+func (k resolve) explain(_ context.Context, d *command.Description, p membership.Plan) error {
 	guest := command.GuestObject(p.Guest, p.UUID)
 	kept := "the stored one"
 	if p.Keep != "" {
@@ -49,14 +49,14 @@ func (k resolve) Explain(_ context.Context, d *command.Description, p membership
 			continue
 		}
 		d.Lose(command.Object{Name: guest.Name, ID: stored.Digest}, "the stored definition, from "+cmp.Or(stored.Host, api.Unknown))
-		if err := deps.DescribeDefinition(d, guest, []byte(stored.XML), []byte(conflict.XML)); err != nil {
+		if err := guestdiff.Definition(d, guest, []byte(stored.XML), []byte(conflict.XML)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (reset) Explain(_ context.Context, d *command.Description, p membership.Plan) error {
+func (reset) explain(_ context.Context, d *command.Description, p membership.Plan) error {
 	for _, name := range p.State {
 		what := "its UEFI variables, with the boot entries and enrolled keys"
 		if name == gueststate.TPM {

@@ -19,8 +19,7 @@ import (
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
-// Place implements deps.Command.
-func (k guestSet) Place(ctx context.Context, args api.GuestSetArgs) (string, error) {
+func (k guestSet) place(ctx context.Context, args api.GuestSetArgs) (string, error) {
 	host, err := k.HostOf(lookup.Once(ctx), args.Guest)
 	if err != nil {
 		return "", err
@@ -31,7 +30,7 @@ func (k guestSet) Place(ctx context.Context, args api.GuestSetArgs) (string, err
 // checkKeepsInstance refuses to have new keys or addresses written by a host that would make the guest repeat its first boot for them.
 func (k guestSet) checkKeepsInstance(ctx context.Context, host string, args request) error {
 	isRemote := host != "" && host != k.Host
-	if !isRemote || !args.changesSeed() || args.UserData != nil {
+	if !isRemote || !args.changes(derive.InSeed) || args.UserData != nil {
 		return nil
 	}
 	isCurrent, err := api.CallFeature.Do(ctx, k.Peers, host, api.FeatureHostFailures)
@@ -42,8 +41,8 @@ func (k guestSet) checkKeepsInstance(ctx context.Context, host string, args requ
 		"upgrade virtlvm there, or migrate the guest", host))
 }
 
-// Plan implements deps.Command. It runs a second time under the lock.
-func (k guestSet) Plan(ctx context.Context, arguments api.GuestSetArgs) (command.Plan, error) {
+// plan runs a second time under the lock.
+func (k guestSet) plan(ctx context.Context, arguments api.GuestSetArgs) (command.Plan, error) {
 	args := request(arguments)
 	if args.isEmpty() {
 		return command.Plan{}, deps.BadRequest("no setting of guest %s is specified", args.Guest)
@@ -54,15 +53,19 @@ func (k guestSet) Plan(ctx context.Context, arguments api.GuestSetArgs) (command
 	}
 
 	plan := setPlan{Guest: guest.Name, UUID: guest.UUID, Provisional: true}
-	if err := k.planSettings(ctx, &plan, guest, args); err != nil {
+	err = k.planSettings(ctx, &plan, guest, args)
+	if err != nil && command.IsReplan(ctx) { // the result of the command names the guest
+		return command.Plan{}, err
+	}
+	if err != nil {
 		return command.Plan{}, refusal(args.Guest, err)
 	}
 	k.warnOfUnprotected(ctx, plan)
-	return command.Plan{Targets: k.targetsOf(ctx, plan, args), Guests: rowsOf(plan), Record: plan}, nil
+	return command.Plan{Targets: k.targetsOf(ctx, plan, args), Guests: rowsOf(plan), Notes: plan.notes, Record: plan}, nil
 }
 
 func (k guestSet) planSettings(ctx context.Context, plan *setPlan, guest lookup.Guest, args request) error {
-	if args.changesDefinition() {
+	if args.changes(derive.InDefinition) {
 		if err := k.planEdit(ctx, plan, guest, args); err != nil {
 			return err
 		}
@@ -70,12 +73,12 @@ func (k guestSet) planSettings(ctx context.Context, plan *setPlan, guest lookup.
 	if err := k.planSeed(ctx, plan, guest, args); err != nil {
 		return err
 	}
-	if args.UpdateBootKeys {
+	if args.changes(derive.InVariables) {
 		if err := k.planBootKeys(ctx, plan, guest); err != nil {
 			return err
 		}
 	}
-	if args.changesRules() {
+	if args.changes(derive.InRules) {
 		if err := k.planRules(ctx, plan, args.RuleChange); err != nil {
 			return err
 		}
@@ -84,7 +87,7 @@ func (k guestSet) planSettings(ctx context.Context, plan *setPlan, guest lookup.
 }
 
 func (k guestSet) planSeed(ctx context.Context, plan *setPlan, guest lookup.Guest, args request) error {
-	if args.changesSeed() {
+	if args.changes(derive.InSeed) {
 		return k.planReseed(ctx, plan, guest, args.SeedChange)
 	}
 	return k.followInterfaces(ctx, plan, guest)
@@ -105,7 +108,7 @@ func (k guestSet) targetsOf(ctx context.Context, plan setPlan, args request) []c
 	if plan.Live != nil && k.limitsCopiedGuest(ctx, plan) {
 		guest = deps.GuestTarget("limits of "+plan.UUID, plan.Guest)
 	}
-	guest.Queued = !args.changesSeed() && plan.Seed == nil // whether the seed is a target depends on the commands ahead
+	guest.Queued = !args.changes(derive.InSeed) && plan.Seed == nil // whether the seed is a target depends on the commands ahead
 	if plan.Seed == nil {
 		return []command.Target{guest}
 	}
@@ -211,6 +214,7 @@ func bootOrder(names []string) []string {
 // planDevices plans what depends on the devices that the guest has.
 func (k guestSet) planDevices(ctx context.Context, plan *setPlan, guest lookup.Guest, dom *domain.Domain, args request) error {
 	live, _ := k.Local().Running(guest.Name) //nolint:errcheck // editable has checked it
+	plan.status = live.XML
 	hardware, err := derive.ReadHardware(live.XML, plan.before)
 	if err != nil {
 		return err
@@ -248,7 +252,7 @@ func planCDDrive(edit *derive.Edit, guest lookup.Guest, dom *domain.Domain, hard
 	edit.CDDrive = derive.FreeTarget(bus, func(name string) bool { return guest.HasTarget(name) || hardware.HasDrive(name) })
 	slot, err := hardware.Place(edit.CDDrive, bus)
 	if err != nil {
-		return deps.Unsupported("%v; add the CD drive with 'virsh edit'", err)
+		return deps.Unsupported("%v; add the CD drive with %s", err, api.Advise("virsh edit"))
 	}
 	edit.CDSlot = slot
 	return nil
