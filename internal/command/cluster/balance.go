@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/bulk"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
@@ -21,7 +22,15 @@ import (
 // balance implements cluster.balance.
 type balance struct{ bulk.Batch }
 
-func (balance) Place(context.Context, api.BalanceArgs) (string, error) { return "", nil }
+func (k balance) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.BalanceArgs, bulk.Plan]{
+		Plan:    k.plan,
+		Explain: k.Explain,
+		Work:    kind.Always(k.Work(k.conclude)),
+		Judge:   k.JudgeByHost(bulk.HasMigrated),
+		Result:  k.Result,
+	})
+}
 
 // mobility is what the hosts have said about a guest that a balance wants to move.
 type mobility struct {
@@ -30,8 +39,8 @@ type mobility struct {
 	accepted string            // the last destination for which the migration was planned successfully
 }
 
-// Plan implements deps.Command. Only the guests that would move are examined; a refusal repeats the choice.
-func (k balance) Plan(ctx context.Context, a api.BalanceArgs) (command.Plan, error) {
+// plan examines only the guests that would move; a refusal repeats the choice.
+func (k balance) plan(ctx context.Context, a api.BalanceArgs) (command.Plan, error) {
 	p, err := k.NewPlan(ctx, k.Host, a.Parallel, a.MigrationOptions)
 	if err != nil {
 		return command.Plan{}, err
@@ -40,13 +49,15 @@ func (k balance) Plan(ctx context.Context, a api.BalanceArgs) (command.Plan, err
 	for host, err := range missing {
 		p.Notes = append(p.Notes, fmt.Sprintf("%s is left out: %s", host, api.OneLine(err.Error())))
 	}
-	known, current := map[string]*mobility{}, k.Registry.Members(ctx)
+	known := map[string]*mobility{}
+	current := k.Registry.Members(ctx)
 	var hosts []string
 	for _, l := range loads {
 		hosts = append(hosts, l.Host)
 		for _, g := range l.Guests {
 			if known[g.UUID] != nil {
-				return command.Plan{}, deps.InUse("cannot balance the cluster while guest %s is migrating; repeat the command afterwards", g.Name)
+				return command.Plan{}, deps.InUse("cannot balance the cluster while guest %s is migrating; repeat the command afterwards",
+					g.Name)
 			}
 			known[g.UUID] = &mobility{}
 			current.Put(g.UUID, l.Host)
@@ -61,7 +72,8 @@ func (k balance) Plan(ctx context.Context, a api.BalanceArgs) (command.Plan, err
 			with := rulesOf(moves[i].UUID).MateNames()
 			p.Moves[i] = k.check(ctx, p, moves[i], with, hosts, known[moves[i].UUID])
 		})
-		if !slices.ContainsFunc(p.Moves, func(m bulk.Move) bool { return m.To != "" && known[m.UUID].accepted != m.To }) {
+		isRefused := func(m bulk.Move) bool { return m.To != "" && known[m.UUID].accepted != m.To }
+		if !slices.ContainsFunc(p.Moves, isRefused) {
 			for _, violation := range layout.Violations() {
 				p.Notes = append(p.Notes, violation.Condition()+", and no migration can correct that")
 			}
@@ -77,15 +89,7 @@ func (k balance) Plan(ctx context.Context, a api.BalanceArgs) (command.Plan, err
 // check has the hosts evaluate a move, and notes their answers.
 func (k balance) check(ctx context.Context, p bulk.Plan, wanted placement.Move, with, hosts []string, g *mobility) bulk.Move {
 	if g.against == nil {
-		var err error
-		g.live, err = k.Examine(ctx, wanted.From, wanted.Name)
-		g.live.Name, g.against = wanted.Name, map[string]string{}
-		others := slices.DeleteFunc(slices.Clone(hosts), func(host string) bool { return host == wanted.From })
-		for _, c := range k.Placement().Survey(k.ForPreviews(ctx, p), k.Peers, others, g.live.Guest) {
-			if g.against[c.Host] = cmp.Or(c.Fits[0].Against(0), c.Fits[0].Disconnection(), c.Fits[0].Risk); err != nil {
-				g.against[c.Host] = api.OneLine(err.Error())
-			}
-		}
+		k.examine(ctx, p, wanted, hosts, g)
 	}
 	m := bulk.Move{
 		PlannedGuest: api.PlannedGuest{Guest: wanted.Name, From: wanted.From, To: wanted.To, Reason: wanted.Reason},
@@ -102,6 +106,21 @@ func (k balance) check(ctx context.Context, p bulk.Plan, wanted placement.Move, 
 	return m
 }
 
+// examine asks what speaks against each other host as the destination of a guest.
+func (k balance) examine(ctx context.Context, p bulk.Plan, wanted placement.Move, hosts []string, g *mobility) {
+	live, immobile := k.Examine(ctx, wanted.From, wanted.Name)
+	g.live = live
+	g.live.Name = wanted.Name
+	g.against = map[string]string{}
+	others := slices.DeleteFunc(slices.Clone(hosts), func(host string) bool { return host == wanted.From })
+	for _, c := range k.Placement().Survey(k.ForPreviews(ctx, p), k.Peers, others, g.live.Guest) {
+		g.against[c.Host] = cmp.Or(c.Fits[0].Against(0), c.Fits[0].Disconnection(), c.Fits[0].Risk)
+		if immobile != nil {
+			g.against[c.Host] = api.OneLine(immobile.Error())
+		}
+	}
+}
+
 // refusals describes the guests that should have moved.
 func refusals(known map[string]*mobility) (notes []string) {
 	for _, g := range known {
@@ -113,23 +132,15 @@ func refusals(known map[string]*mobility) (notes []string) {
 	return notes
 }
 
-func (k balance) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ command.Status) (command.Verdict, error) {
-	t, err := k.Tally(ctx, c, p)
-	if err != nil {
-		return command.Verdict{}, err
+func (balance) conclude(ctx context.Context, r *bulk.Run, t bulk.Tally) error {
+	api.WarnAll(ctx, api.WarnPlacement, r.Plan.Notes)
+	if len(t.Failed) > 0 {
+		bulk.NoteList(r.Attempt, "migrated ", t.Destinations())
+		r.Note("correct the cause and repeat the command")
+		return kind.Failed("these guests were not migrated: %s", t.Failures())
 	}
-	k.Forget(c)
-	api.WarnAll(ctx, api.WarnPlacement, p.Notes)
-	switch {
-	case len(t.Failed) > 0:
-		return deps.NotDone("these guests were not migrated: %s%s; correct the cause and repeat the command",
-			t.Failures(), bulk.List("; migrated ", t.Destinations())), nil
-	case len(t.Moved) == 0:
-		return deps.Done("no migration would improve the balance"), nil
+	if len(t.Moved) == 0 {
+		return kind.Done("no migration would improve the balance")
 	}
-	return deps.Done("%s", bulk.List("migrated ", t.Destinations())), nil
-}
-
-func (k balance) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return k.InvestigateByHost(ctx, c, bulk.HasMigrated)
+	return kind.Done("%s", bulk.List("migrated ", t.Destinations()))
 }

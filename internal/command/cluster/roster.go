@@ -47,7 +47,8 @@ const inRecord = "(record)"
 // latestStarts returns the time of a guest's latest start according to its record, or else according to each of its copies.
 func latestStarts(d deps.Deps, uuid string, copies []lookup.Copy) map[string]time.Time {
 	starts := map[string]time.Time{}
-	switch e, registered := d.Registry.Lookup(uuid); {
+	e, registered := d.Registry.Lookup(uuid)
+	switch {
 	case !registered:
 		for _, c := range copies {
 			starts[c.Host] = c.Started
@@ -64,7 +65,9 @@ func latestStarts(d deps.Deps, uuid string, copies []lookup.Copy) map[string]tim
 func (g stoppedGuest) hasStartedSince(starts map[string]time.Time) bool {
 	for source, at := range starts {
 		listed, isListed := g.Starts[source]
-		if (isListed && !at.Equal(listed)) || (!isListed && at.After(g.Time)) {
+		hasChanged := isListed && !at.Equal(listed)
+		isLater := !isListed && at.After(g.Time)
+		if hasChanged || isLater {
 			return true
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/bulk"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
@@ -29,10 +30,12 @@ func newShutdown(c locate.Locator) shutdown {
 	k := shutdown{listed: &sync.Map{}, Batch: bulk.New(c, bulk.Action{
 		Noun: "shutdown", Verb: "stop", Ongoing: "stopping", Past: "stopped",
 		Request: func(p bulk.Plan, m bulk.Move) api.CommandRequest {
-			a, executor := api.StopArgs{Guest: m.Guest, Timeout: p.Timeout}, ""
+			a := api.StopArgs{Guest: m.Guest, Timeout: p.Timeout}
 			if m.Retry > 0 {
-				a.Force, a.Timeout = true, 0
+				a.Force = true
+				a.Timeout = 0
 			}
+			var executor string
 			if slices.ContainsFunc(p.Moves, func(o bulk.Move) bool { return o.Guest == m.Guest && o.UUID != m.UUID }) {
 				executor = m.From
 			}
@@ -45,16 +48,24 @@ func newShutdown(c locate.Locator) shutdown {
 			return fmt.Errorf("%s was restarted during the shutdown", k.Host)
 		}
 		if _, tried := k.listed.Load(c.Key); !tried {
-			k.listed.Store(c.Key, k.list(ctx, c, p.Moves)) // a failure must not prevent the stops; Finish tries again
+			k.listed.Store(c.Key, k.list(ctx, c, p.Moves)) // a failure must not prevent the stops; conclude tries again
 		}
 		return ctx.Err()
 	}
 	return k
 }
 
-func (shutdown) Place(context.Context, api.ShutdownArgs) (string, error) { return "", nil }
+func (k shutdown) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.ShutdownArgs, bulk.Plan]{
+		Plan:    k.plan,
+		Explain: k.Explain,
+		Work:    kind.Always(k.Work(k.conclude)),
+		Judge:   k.judge,
+		Result:  k.Result,
+	})
+}
 
-func (k shutdown) Plan(ctx context.Context, a api.ShutdownArgs) (command.Plan, error) {
+func (k shutdown) plan(ctx context.Context, a api.ShutdownArgs) (command.Plan, error) {
 	const parallelPerHost = 32
 	if err := deps.CheckShutdownTimeout(a.Timeout); err != nil {
 		return command.Plan{}, err
@@ -85,7 +96,10 @@ func (k shutdown) active(all census) []bulk.Move {
 		}
 		e, registered := k.Registry.Lookup(c.UUID)
 		m := bulk.Move{UUID: cmp.Or(c.UUID, c.Name), Stops: true, Persistent: c.Defined || registered, Stage: e.Policy().Priority}
-		if m.Guest, m.From, m.Reason = c.Name, c.Host, fmt.Sprint("priority ", m.Stage); !m.Persistent {
+		m.Guest = c.Name
+		m.From = c.Host
+		m.Reason = fmt.Sprint("priority ", m.Stage)
+		if !m.Persistent {
 			m.Reason += "; it is transient, so it cannot be started again"
 		}
 		byUUID[m.UUID] = m
@@ -132,26 +146,56 @@ func (k shutdown) list(ctx context.Context, c command.Command, moves []bulk.Move
 	})
 }
 
-// Finish implements deps.Command. The shutdown has succeeded only if no host has a guest left.
-func (k shutdown) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ command.Status) (command.Verdict, error) {
-	t, err := k.Tally(ctx, c, p)
-	if err != nil {
-		return command.Verdict{}, err
-	}
-	next := "'virtlvm cluster start' starts the guests again"
+// conclude reports a success only if no host has a guest left.
+func (k shutdown) conclude(ctx context.Context, r *bulk.Run, t bulk.Tally) error {
 	all := takeCensus(view.New(ctx), k.Deps)
+	unstored := k.completeList(ctx, r, t, all)
+	if unstored != nil {
+		api.Warn(ctx, api.WarnOther, "", "the list of guests was not stored (%v)", unstored)
+	}
+	noteNextStep := func() {
+		if unstored != nil {
+			r.Note("start each guest yourself%s", bulk.List(": ", names(t.Moved)))
+			return
+		}
+		r.Note("%s starts the guests again", api.Advise("virtlvm cluster start"))
+	}
+
+	left := k.leftRunning(ctx, r.Plan, t, all)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if len(left.Failed) > 0 {
+		noteNextStep()
+		return kind.Failed("these guests may still be running: %s; repeat the command before you power off the hosts", left.Failures())
+	}
+
+	forced := names(slices.DeleteFunc(slices.Clone(t.Moved), func(m bulk.Move) bool { return m.Retry == 0 }))
+	if len(forced) > 0 {
+		api.Warn(ctx, api.WarnOther, "", "these guests did not shut down, and may need a file system check%s", bulk.List(": ", forced))
+	}
+	bulk.NoteList(r.Attempt, "stopped ", names(r.Plan.Moves))
+	bulk.NoteList(r.Attempt, "powered off by force: ", forced)
+	noteNextStep()
+	return kind.Done("no guest is running, and the hosts can be powered off")
+}
+
+// completeList stores what the roster still lacks.
+func (k shutdown) completeList(ctx context.Context, r *bulk.Run, t bulk.Tally, all census) error {
 	unlisted := k.restartedBeforeStop(t.Moved, all)
-	if failure, tried := k.listed.LoadAndDelete(c.Key); !tried || failure != nil {
-		unlisted = slices.Concat(p.Moves, unlisted)
+	failure, tried := k.listed.LoadAndDelete(r.Key)
+	if !tried || failure != nil {
+		unlisted = slices.Concat(r.Plan.Moves, unlisted)
 	}
-	if err := k.list(ctx, c, unlisted); err != nil {
-		api.Warn(ctx, api.WarnOther, "", "the list of guests was not stored (%v)", err)
-		next = "start each guest yourself" + bulk.List(": ", names(t.Moved))
-	}
+	return k.list(ctx, r.Command, unlisted)
+}
+
+// leftRunning returns the guests that may still run, as failures.
+func (k shutdown) leftRunning(ctx context.Context, p bulk.Plan, t bulk.Tally, all census) bulk.Tally {
 	left := bulk.Tally{Failed: map[string]string{}}
 	for _, m := range k.active(all) {
 		// If libvirt's hook names no reason, as on Debian 12, the guest's host stores the stop only some seconds later.
-		stopped := m.From == "" && slices.ContainsFunc(t.Moved, func(o bulk.Move) bool { return o.UUID == m.UUID })
+		stopped := m.From == "" && contains(t.Moved, m)
 		if stopped && k.Registry.SetStopped(ctx, m.UUID) == nil {
 			continue
 		}
@@ -161,17 +205,7 @@ func (k shutdown) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ 
 	for host, err := range all.Silent {
 		left.Failed["those of "+host] = api.OneLine(err.Error())
 	}
-	k.Forget(c)
-	if len(left.Failed) > 0 {
-		return deps.NotDone("these guests may still be running: %s; repeat the command before you power off the hosts; %s",
-			left.Failures(), next), ctx.Err()
-	}
-	forced := slices.DeleteFunc(t.Moved, func(m bulk.Move) bool { return m.Retry == 0 })
-	if len(forced) > 0 {
-		api.Warn(ctx, api.WarnOther, "", "these guests did not shut down, and may need a file system check%s", bulk.List(": ", names(forced)))
-	}
-	return deps.Done("no guest is running, and the hosts can be powered off%s%s; %s",
-		bulk.List("; stopped ", names(p.Moves)), bulk.List("; powered off by force: ", names(forced)), next), ctx.Err()
+	return left
 }
 
 func names(moves []bulk.Move) (all []string) {
@@ -181,12 +215,12 @@ func names(moves []bulk.Move) (all []string) {
 	return all
 }
 
-func (k shutdown) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+func (k shutdown) judge(ctx context.Context, r *bulk.Run) error {
 	all := takeCensus(ctx, k.Deps)
 	moves := k.active(all)
 	if len(moves)+len(all.Silent) > 0 {
-		return deps.NotDone("%s failed during the shutdown%s; repeat the command",
-			c.Executor, bulk.List(", and these guests are not stopped: ", names(moves))), nil
+		return kind.Failed("%s failed during the shutdown%s; repeat the command",
+			r.Executor, bulk.List(", and these guests are not stopped: ", names(moves)))
 	}
-	return deps.Done("no guest is running"), nil
+	return kind.Done("no guest is running")
 }

@@ -14,8 +14,8 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/bulk"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/command/shared/rules"
 )
@@ -69,9 +69,19 @@ func newStart(c locate.Locator) start {
 	})}
 }
 
-func (start) Place(context.Context, api.ClusterStartArgs) (string, error) { return "", nil }
+func (k start) declare() command.Kind {
+	work := k.Work(k.conclude)
+	work.Start = k.markWanted
+	return kind.New(k.Engine, kind.Type[api.ClusterStartArgs, bulk.Plan]{
+		Plan:    k.plan,
+		Explain: k.Explain,
+		Work:    kind.Always(work),
+		Judge:   k.JudgeByHost(func(m bulk.Move, now bulk.Place) bool { return now.Host != "" || staysOff(m) }),
+		Result:  k.Result,
+	})
+}
 
-func (k start) Plan(ctx context.Context, _ api.ClusterStartArgs) (command.Plan, error) {
+func (k start) plan(ctx context.Context, _ api.ClusterStartArgs) (command.Plan, error) {
 	const parallelPerHost = 8
 	stopped, err := readRoster(ctx, k.Deps)
 	if err != nil {
@@ -118,12 +128,17 @@ func (k start) Plan(ctx context.Context, _ api.ClusterStartArgs) (command.Plan, 
 func (k start) find(ctx context.Context, uuid string, g stoppedGuest, all census) (m bulk.Move) {
 	copies := all.byUUID[uuid]
 	e, registered := k.Registry.Lookup(uuid)
-	m.UUID, m.Guest, m.Stage, m.Delay = uuid, cmp.Or(e.Name, g.Name), -e.Policy().Priority, e.Policy().Delay
+	m.UUID = uuid
+	m.Guest = cmp.Or(e.Name, g.Name)
+	m.Stage = -e.Policy().Priority
+	m.Delay = e.Policy().Delay
 	m.Starts = latestStarts(k.Deps, uuid, copies)
 	m.Listed = g.Time
-	switch running := slices.IndexFunc(copies, lookup.Copy.Running); {
+	running := slices.IndexFunc(copies, lookup.Copy.Running)
+	switch {
 	case running >= 0:
-		m.From, m.Reason = copies[running].Host, alreadyRunning
+		m.From = copies[running].Host
+		m.Reason = alreadyRunning
 	case g.hasStartedSince(m.Starts):
 		m.Reason = startedSince
 	case g.Wanted && e.Guest != nil && !isWanted(e):
@@ -137,36 +152,46 @@ func (k start) find(ctx context.Context, uuid string, g stoppedGuest, all census
 	case len(copies) == 0:
 		m.Reason = deleted
 	default:
-		current, err := k.Lookup().Identify(ctx, lookup.Query{UUID: uuid})
-		if err == nil && current.Disputed() {
-			err = current.CheckCertain()
-		}
-		if err != nil {
+		if err := k.placeUnregistered(ctx, &m, g.Host, copies); err != nil {
 			m.Reason = api.OneLine(err.Error())
-			return m
-		}
-		m.Guest, m.To = current.Name, current.Host
-		_, defined := current.On(g.Host)
-		saved := slices.ContainsFunc(copies, func(c lookup.Copy) bool { return c.Saved })
-		if defined && current.Stale(g.Host) == "" && !saved {
-			m.To = g.Host
 		}
 	}
 	return m
 }
 
-// Start implements deps.Command. It does step 1, whose failure must not prevent the starts.
-func (k start) Start(ctx context.Context, c command.Command, p bulk.Plan) error {
-	wanted := k.want(ctx, slices.DeleteFunc(slices.Clone(p.Moves), isExcused), true)
+// placeUnregistered chooses the host that has stopped a guest, unless its copy cannot be started in place of the current one.
+func (k start) placeUnregistered(ctx context.Context, m *bulk.Move, stoppedOn string, copies []lookup.Copy) error {
+	current, err := k.Lookup().Identify(ctx, lookup.Query{UUID: m.UUID})
+	if err != nil {
+		return err
+	}
+	if current.Disputed() {
+		if err := current.CheckCertain(); err != nil {
+			return err
+		}
+	}
+	m.Guest = current.Name
+	m.To = current.Host
+	_, defined := current.On(stoppedOn)
+	saved := slices.ContainsFunc(copies, func(c lookup.Copy) bool { return c.Saved })
+	if defined && current.Stale(stoppedOn) == "" && !saved {
+		m.To = stoppedOn
+	}
+	return nil
+}
+
+// markWanted is step 1, whose failure must not prevent the starts.
+func (k start) markWanted(ctx context.Context, r *bulk.Run) error {
+	wanted := k.want(ctx, slices.DeleteFunc(slices.Clone(r.Plan.Moves), isExcused), true)
 	if len(wanted) == 0 {
 		return ctx.Err()
 	}
-	err := updateRoster(ctx, k.Deps, c, func(guests map[string]stoppedGuest) {
+	err := updateRoster(ctx, k.Deps, r.Command, func(guests map[string]stoppedGuest) {
 		for _, m := range wanted {
 			noteWanted(guests, m, true)
 		}
 	})
-	tolerate.Log(ctx, "note the wanted guests", err) // Finish does so again
+	tolerate.Log(ctx, "note the wanted guests", err) // conclude does so again
 	return ctx.Err()
 }
 
@@ -177,20 +202,18 @@ func hasEntry(guests map[string]stoppedGuest, m bulk.Move) bool {
 }
 
 func noteWanted(guests map[string]stoppedGuest, m bulk.Move, wanted bool) {
-	if g := guests[m.UUID]; hasEntry(guests, m) {
+	if hasEntry(guests, m) {
+		g := guests[m.UUID]
 		g.Wanted = wanted
 		guests[m.UUID] = g
 	}
 }
 
-// Finish implements deps.Command. The roster keeps the guests that failed, so that a repetition tries them again.
-func (k start) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ command.Status) (command.Verdict, error) {
+// conclude is steps 3 and 4. The roster keeps the guests that failed, so that a repetition tries them again.
+func (k start) conclude(ctx context.Context, r *bulk.Run, t bulk.Tally) error {
+	p := r.Plan
 	if len(p.Moves) == 0 {
-		return deps.Done(noneWaiting), nil
-	}
-	t, err := k.Tally(ctx, c, p)
-	if err != nil {
-		return command.Verdict{}, err
+		return kind.Done(noneWaiting)
 	}
 	var failed, stopped []bulk.Move
 	for _, m := range p.Moves {
@@ -199,7 +222,7 @@ func (k start) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ com
 		case t.Failed[label] == "":
 		case k.needsNoStart(ctx, m):
 			delete(t.Failed, label)
-		case k.StoppedDuring(ctx, c, m.Guest):
+		case k.StoppedDuring(ctx, r.Command, m.Guest):
 			delete(t.Failed, label)
 			stopped = append(stopped, m)
 		default:
@@ -208,12 +231,12 @@ func (k start) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ com
 	}
 
 	var retried []bulk.Move
-	if c.Cancelled == "" {
+	if r.Cancelled == "" {
 		retried = k.want(ctx, failed, false)
 	} else {
 		retried = k.leftToRestart(ctx, failed)
 	}
-	err = updateRoster(ctx, k.Deps, c, func(guests map[string]stoppedGuest) {
+	err := updateRoster(ctx, k.Deps, r.Command, func(guests map[string]stoppedGuest) {
 		for _, m := range p.Moves {
 			if hasEntry(guests, m) && !contains(failed, m) {
 				delete(guests, m.UUID)
@@ -225,12 +248,14 @@ func (k start) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ com
 		api.Warn(ctx, api.WarnOther, "", "the list of stopped guests was not updated (%v); repeat the command", err)
 	}
 	k.withdraw(ctx, stopped)
-	if c.Cancelled != "" {
+	if r.Cancelled != "" {
 		k.withdraw(ctx, failed)
 	}
 
-	k.Forget(c)
-	return startVerdict(p, t, stopped, retried), ctx.Err()
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return startOutcome(r, t, stopped, retried)
 }
 
 func contains(moves []bulk.Move, m bulk.Move) bool {
@@ -239,30 +264,29 @@ func contains(moves []bulk.Move, m bulk.Move) bool {
 
 const noneWaiting = "no guest is waiting to be started after a cluster shutdown"
 
-func startVerdict(p bulk.Plan, t bulk.Tally, stopped, retried []bulk.Move) command.Verdict {
+func startOutcome(r *bulk.Run, t bulk.Tally, stopped, retried []bulk.Move) error {
 	byReason := map[string][]string{}
-	for _, m := range p.Moves {
+	for _, m := range r.Plan.Moves {
 		byReason[m.Reason] = append(byReason[m.Reason], m.Guest)
 	}
-	notes := bulk.List("; started ", names(t.Moved)) + bulk.List("; no longer defined: ", byReason[deleted]) +
-		bulk.List("; left out, because they have been started since the shutdown: ", byReason[startedSince]) +
-		bulk.List("; stopped meanwhile: ", append(byReason[stoppedSince], names(stopped)...))
+	bulk.NoteList(r.Attempt, "started ", names(t.Moved))
+	bulk.NoteList(r.Attempt, "no longer defined: ", byReason[deleted])
+	bulk.NoteList(r.Attempt, "left out, because they have been started since the shutdown: ", byReason[startedSince])
+	bulk.NoteList(r.Attempt, "stopped meanwhile: ", append(byReason[stoppedSince], names(stopped)...))
 
 	if len(t.Failed) > 0 {
-		notes += bulk.List("; the automatic restart keeps trying to start ", names(retried))
-		return deps.NotDone("these guests were not started: %s%s; correct the cause and repeat the command", t.Failures(), notes)
+		bulk.NoteList(r.Attempt, "the automatic restart keeps trying to start ", names(retried))
+		r.Note("correct the cause and repeat the command")
+		return kind.Failed("these guests were not started: %s", t.Failures())
 	}
-	if !slices.ContainsFunc(p.Moves, func(m bulk.Move) bool { return !staysOff(m) }) {
-		return deps.Done("%s%s", noneWaiting, notes)
+	isAnyWanted := slices.ContainsFunc(r.Plan.Moves, func(m bulk.Move) bool { return !staysOff(m) })
+	if !isAnyWanted {
+		return kind.Done(noneWaiting)
 	}
-	return deps.Done("the guests are running again%s", notes)
+	return kind.Done("the guests are running again")
 }
 
 // needsNoStart reports whether a guest is excused or running.
 func (k start) needsNoStart(ctx context.Context, m bulk.Move) bool {
 	return isExcused(m) || len(k.Lookup().Locate(ctx, locate.Query(m.Guest, m.UUID)).Running()) > 0
-}
-
-func (k start) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return k.InvestigateByHost(ctx, c, func(m bulk.Move, now bulk.Place) bool { return now.Host != "" || staysOff(m) })
 }

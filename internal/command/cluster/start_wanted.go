@@ -47,7 +47,8 @@ func (k start) selectRegistered(
 			return
 		}
 		tolerate.Log(ctx, "read a guest record again", k.Registry.Reread(ctx, e.Volume.VG, e.UUID)) // a change reads it under the lock
-		if e, _ = k.Registry.Lookup(e.UUID); e.Guest != nil {
+		e, _ = k.Registry.Lookup(e.UUID)
+		if e.Guest != nil {
 			isSelected[i] = selects(moves[i], e)
 		}
 	})

@@ -13,13 +13,13 @@ func Types(d deps.Deps) []deps.Type {
 	c := locate.Locator{Deps: d}
 	return []deps.Type{
 		{
-			Name: api.KindClusterBalance, Access: deps.Members, Kind: deps.Typed(balance{bulk.Migrations(c, nil)}),
+			Name: api.KindClusterBalance, Access: deps.Members, Kind: balance{bulk.Migrations(c, nil)}.declare(),
 			Recovery: deps.RecoveredAs(api.KindGuestMigrate),
 		},
 		{
-			Name: api.KindClusterShutdown, Access: deps.Members, Preempts: true, Kind: deps.Typed(newShutdown(c)),
+			Name: api.KindClusterShutdown, Access: deps.Members, Preempts: true, Kind: newShutdown(c).declare(),
 			Recovery: deps.OnlyRunState,
 		},
-		{Name: api.KindClusterStart, Access: deps.Members, Kind: deps.Typed(newStart(c)), Recovery: deps.OnlyRunState},
+		{Name: api.KindClusterStart, Access: deps.Members, Kind: newStart(c).declare(), Recovery: deps.OnlyRunState},
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/bulk"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
@@ -25,9 +26,18 @@ import (
 // drain implements host.drain on the host that is drained.
 type drain struct{ bulk.Batch }
 
-func (drain) Place(_ context.Context, a api.DrainArgs) (string, error) { return placeOn(a.Host) }
+func (k drain) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.DrainArgs, bulk.Plan]{
+		Place:   func(_ context.Context, a api.DrainArgs) (string, error) { return placeOn(a.Host) },
+		Plan:    k.plan,
+		Explain: k.explain,
+		Work:    kind.Always(k.Work(k.conclude)),
+		Judge:   k.JudgeByHost(bulk.HasMigrated),
+		Result:  k.Result,
+	})
+}
 
-func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) {
+func (k drain) plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) {
 	k.Deps = deps.AheadOfBackups(ctx, k.Deps)
 	p, err := k.NewPlan(ctx, a.Host, a.Parallel, a.MigrationOptions)
 	if err != nil {
@@ -44,15 +54,9 @@ func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) 
 				k.Host, api.Advise("virtlvm host drain %s", k.Host))
 		}
 	}
-	live := k.LiveHosts(ctx)
-	hosts := slices.DeleteFunc(slices.Clone(live.Names), func(host string) bool { return host == k.Host })
-	if a.To == k.Host {
-		return command.Plan{}, deps.BadRequest("cannot drain %s to itself; specify another host with --to-host", a.To)
-	} else if a.To != "" {
-		if err := live.Check(a.To); err != nil {
-			return command.Plan{}, err
-		}
-		hosts = []string{a.To}
+	hosts, err := k.destinations(ctx, a.To)
+	if err != nil {
+		return command.Plan{}, err
 	}
 	running, err := k.runningHere()
 	if err != nil {
@@ -79,7 +83,8 @@ func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) 
 			continue
 		}
 		c.Persistent = live.Persistent
-		candidates, asked = append(candidates, c), append(asked, live.Guest)
+		candidates = append(candidates, c)
+		asked = append(asked, live.Guest)
 	}
 	if len(candidates) > 0 {
 		k.assign(ctx, p, k.Placement().Survey(ctx, k.Peers, hosts, asked...), candidates)
@@ -96,6 +101,18 @@ func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) 
 		k.WarnOfUnprotected(ctx, p, ha.Change{Drained: k.Host})
 	}
 	return p.CommandPlan()
+}
+
+// destinations returns the requested host, or else all other live ones.
+func (k drain) destinations(ctx context.Context, requested string) ([]string, error) {
+	live := k.LiveHosts(ctx)
+	if requested == "" {
+		return without(live.Names, k.Host), nil
+	}
+	if requested == k.Host {
+		return nil, deps.BadRequest("cannot drain %s to itself; specify another host with --to-host", requested)
+	}
+	return []string{requested}, live.Check(requested)
 }
 
 // awaitChance postpones the drain of a shutdown while no guest can move, but one may soon. 'host leave' repeats the request.
@@ -174,23 +191,32 @@ func (k drain) assign(ctx context.Context, p bulk.Plan, survey placement.Survey,
 			}
 			return
 		}
-		env.Do(env.Few, len(unchecked), func(i int) {
-			c := unchecked[i]
-			fit := &survey.Host(c.To).Fits[c.index]
-			before := fit.Problems
-			fit.Problems = []string{"the migration was not checked"} // every round makes progress, however the check ends
-			there, err := k.Ask(ctx, c.To, locate.Query(c.Guest, c.UUID))
-			if err == nil {
-				err = k.Preview(ctx, p, c.Move)
-			}
-			if err != nil {
-				fit.Problems = []string{err.Error()}
-				c.delayed = c.delayed || api.MayPass(err)
-				return
-			}
-			fit.Problems, c.accepted, c.Temporary = before, c.To, c.Persistent && !there.Defined
-		})
+		env.Do(env.Few, len(unchecked), func(i int) { k.check(ctx, p, survey, unchecked[i]) })
 	}
+}
+
+// check has guest.migrate plan the move of a candidate. A refusal becomes a problem of the destination in the survey.
+func (k drain) check(ctx context.Context, p bulk.Plan, survey placement.Survey, c *candidate) {
+	fit := &survey.Host(c.To).Fits[c.index]
+	before := fit.Problems
+	fit.Problems = []string{"the migration was not checked"} // every round makes progress, however the check ends
+	ruleOut := func(err error) {
+		fit.Problems = []string{err.Error()}
+		c.delayed = c.delayed || api.MayPass(err)
+	}
+
+	there, err := k.Ask(ctx, c.To, locate.Query(c.Guest, c.UUID))
+	if err != nil {
+		ruleOut(err)
+		return
+	}
+	if err := k.Preview(ctx, p, c.Move); err != nil {
+		ruleOut(err)
+		return
+	}
+	fit.Problems = before
+	c.accepted = c.To
+	c.Temporary = c.Persistent && !there.Defined
 }
 
 // expectedMembers is Members with the guests that other commands are bringing to the hosts. A shutdown has no time to ask for those.
@@ -218,44 +244,42 @@ func recordDrain(mark *placement.Mark, p bulk.Plan, now time.Time) {
 	}
 }
 
-// Finish implements deps.Command. The drain has succeeded only if every guest has migrated and none has arrived.
-func (k drain) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ command.Status) (command.Verdict, error) {
-	t, err := k.Tally(ctx, c, p)
-	if err != nil {
-		return command.Verdict{}, err
-	}
+// conclude reports a success only if every guest has migrated and none has arrived.
+func (k drain) conclude(ctx context.Context, r *bulk.Run, t bulk.Tally) error {
+	p := r.Plan
 	running, err := k.runningHere()
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
-	k.Forget(c)
-	if err := k.Prepare(ctx, c, p); err != nil {
-		return deps.NotDone("cannot drain %s: %v", p.Host, err), nil
+	if err := k.Prepare(ctx, r.Command, p); err != nil {
+		return kind.Failed("cannot drain %s: %v", p.Host, err)
 	}
 	for name := range running {
 		t.Failed[name] = cmp.Or(t.Failed[name], "it started or arrived during the drain")
 	}
-	moved := t.Destinations()
+	bulk.NoteList(r.Attempt, "migrated ", t.Destinations())
 	if p.Boot != "" {
-		return leftAtShutdown(p, t), nil
+		return leftAtShutdown(p, t)
 	}
+
 	k.warnSaved(ctx)
 	k.Registry.States().HandOverAll(ctx) // the host may be switched off before its next scan
 	k.DrainChanged(ctx)
 	if len(t.Failed) > 0 {
-		return deps.NotDone("%s is out of placement, but these guests were not migrated: %s%s; "+
-			"stop them, or correct the cause and repeat the command, or undo it with %s",
-			p.Host, t.Failures(), bulk.List("; migrated ", moved), api.Advise("virtlvm host restore %s", p.Host)), nil
+		r.Note("stop them, or correct the cause and repeat the command, or undo it with %s", api.Advise("virtlvm host restore %s", p.Host))
+		return kind.Failed("%s is out of placement, but these guests were not migrated: %s", p.Host, t.Failures())
 	}
-	return deps.Done("%s is drained%s", p.Host, cmp.Or(bulk.List("; migrated ", moved), "; no guest was running")), nil
+	if len(t.Moved) == 0 {
+		r.Note("no guest was running")
+	}
+	return kind.Done("%s is drained", p.Host)
 }
 
-func leftAtShutdown(p bulk.Plan, t bulk.Tally) command.Verdict {
-	moved := bulk.List("; migrated ", t.Destinations())
+func leftAtShutdown(p bulk.Plan, t bulk.Tally) error {
 	if len(t.Failed) > 0 {
-		return deps.NotDone("these guests stop with %s: %s%s", p.Host, t.Failures(), moved)
+		return kind.Failed("these guests stop with %s: %s", p.Host, t.Failures())
 	}
-	return deps.Done("no guest is left on %s%s", p.Host, moved)
+	return kind.Done("no guest is left on %s", p.Host)
 }
 
 // warnSaved names the guests that stay behind with their managed-save images.
@@ -272,10 +296,6 @@ func (k drain) warnSaved(ctx context.Context) {
 		api.Warn(ctx, api.WarnPlacement, k.Host, "these guests are saved here, and can resume only after %s: %s",
 			api.Advise("virtlvm host restore %s", k.Host), strings.Join(names, ", "))
 	}
-}
-
-func (k drain) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return k.InvestigateByHost(ctx, c, bulk.HasMigrated)
 }
 
 func placeOn(host string) (string, error) {

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/libvirt/domain"
@@ -74,7 +75,10 @@ type copies struct{ drain }
 // obstructedGuests returns the guests whose copies give way to a request. There are none unless this host is shutting down.
 func (k copies) obstructedGuests(ctx context.Context, encoded json.RawMessage) []running.Guest {
 	var args api.DrainArgs
-	isOwnShutdown := deps.DecodeArgs(encoded, &args) == nil && args.Shutdown && args.Host == k.Host && k.GoingDown()
+	if kind.DecodeArgs(encoded, &args) != nil {
+		return nil
+	}
+	isOwnShutdown := args.Shutdown && args.Host == k.Host && k.GoingDown()
 	if !isOwnShutdown {
 		return nil
 	}
@@ -118,7 +122,7 @@ func (k copies) Preempt(ctx context.Context, args json.RawMessage) {
 // heldByCopies returns the guests that have a copy, and no device that prevents their migration anyway.
 func (k drain) heldByCopies(ctx context.Context) (guests []running.Guest) {
 	now, err := k.Guests.Observe()
-	tolerate.Log(ctx, "observe the guests", err) // Plan reports it
+	tolerate.Log(ctx, "observe the guests", err) // the plan reports it
 	commands := k.Commands().Executing(ctx)
 	for uuid, g := range now.ByUUID {
 		copiesGuest := func(c command.Command) bool { return deps.CopiesDisksOf(c, uuid) }

@@ -14,8 +14,8 @@ import (
 	"virtlvm/internal/cluster/departure"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/bulk"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/engine/env"
 )
@@ -32,6 +32,21 @@ const (
 type evacuate struct {
 	locate.Locator
 	refusals *refusals
+}
+
+type evacuateRun = kind.Run[evacuatePlan]
+
+func (k evacuate) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.EvacuateHostArgs, evacuatePlan]{
+		Plan:    k.plan,
+		Explain: k.explain,
+		// After a cancellation, advance withdraws the request, unless the host has begun.
+		Work:  kind.Always(kind.Work[evacuatePlan]{Status: k.status, WhileRunning: k.advance, Finish: k.finish}),
+		Judge: k.judge,
+		Result: func(ctx context.Context, r *evacuateRun) any {
+			return api.HostResult{Host: r.Plan.Host, Guests: k.moved(ctx, r.Plan)}
+		},
+	})
 }
 
 // request returns the command's entry on the board, or nil.
@@ -55,55 +70,61 @@ func (k evacuate) update(ctx context.Context, c command.Command, change func(*de
 	return departure.Update(ctx, k.Records(), c.Key, vgs, change)
 }
 
-// Start implements deps.Command. Tend does the work.
-func (evacuate) Start(context.Context, command.Command, evacuatePlan) error { return nil }
-
-// Cancel implements deps.Command. Tend withdraws the request, unless the host has begun.
-func (evacuate) Cancel(context.Context, command.Command) error { return nil }
-
-func (k evacuate) Status(ctx context.Context, c command.Command, p evacuatePlan) (command.Status, error) {
+func (k evacuate) status(ctx context.Context, r *evacuateRun) (command.Status, error) {
+	p := r.Plan
 	b, err := departure.Read(ctx, k.Records())
 	if err != nil {
 		return command.Status{}, err
 	}
-	running := func(phase string) (command.Status, error) {
-		return command.Status{Where: command.Running, Progress: model.Progress{Phase: phase}}, nil
+	ended := command.Status{Where: command.Ended}
+	running := func(phase string) command.Status {
+		return command.Status{Where: command.Running, Progress: model.Progress{Phase: phase}}
 	}
-	switch d := p.request(c, b); {
-	case k.Now().Sub(c.Created) > answerTime+time.Duration(p.Timeout)*time.Second+departure.RestartTime+reportTime:
-	case d == nil && k.asking(c), d != nil && d.Phase == departure.Asked:
-		return running("waiting for " + p.Host + " to answer through the shared storage")
-	case d != nil && (d.Phase == departure.Begun || k.starting(ctx, c, p)):
-		return running(fmt.Sprintf("%d of %d guests restarted", len(k.moved(ctx, p)), len(d.Guests)))
+
+	limit := answerTime + time.Duration(p.Timeout)*time.Second + departure.RestartTime + reportTime
+	if k.Now().Sub(r.Created) > limit {
+		return ended, nil
 	}
-	return command.Status{Where: command.Ended}, nil
+	d := p.request(r.Command, b)
+	if d == nil && !k.asking(r.Command) {
+		return ended, nil
+	}
+	if !isAnswered(d) {
+		return running("waiting for " + p.Host + " to answer through the shared storage"), nil
+	}
+	if d.Phase == departure.Begun || k.starting(ctx, r.Command, p) {
+		return running(fmt.Sprintf("%d of %d guests restarted", len(k.moved(ctx, p)), len(d.Guests))), nil
+	}
+	return ended, nil
 }
 
-// Tend implements command.Tender.
-func (k evacuate) Tend(ctx context.Context, c command.Command, _ command.Status) error {
-	var p evacuatePlan
-	if err := deps.DecodePlan(c, &p); err != nil {
-		return err
-	}
+func isAnswered(request *departure.Departure) bool {
+	return request != nil && request.Phase != departure.Asked
+}
+
+// advance negotiates with the host, and then starts the guests that it has stopped.
+func (k evacuate) advance(ctx context.Context, r *evacuateRun) error {
+	p := r.Plan
 	b, err := departure.Read(ctx, k.Records())
 	if err != nil {
 		return err
 	}
-	if d := p.request(c, b); d != nil && d.Phase != departure.Asked {
-		env.Do(env.Few, len(p.Guests), func(i int) { k.startAgain(ctx, c, p.Guests[i]) })
+	if isAnswered(p.request(r.Command, b)) {
+		env.Do(env.Few, len(p.Guests), func(i int) { k.startAgain(ctx, r.Command, p.Guests[i]) })
 		return nil
 	}
-	if !k.negotiate(c, p, b) {
+	if !k.negotiate(r.Command, p, b) {
 		return nil
 	}
-	return k.update(ctx, c, func(b *departure.Board) { k.negotiate(c, p, b) })
+	return k.update(ctx, r.Command, func(b *departure.Board) { k.negotiate(r.Command, p, b) })
 }
 
 // negotiate posts, confirms or withdraws the request, and reports whether it has changed the board.
 func (k evacuate) negotiate(c command.Command, p evacuatePlan, b *departure.Board) bool {
-	other, own := b.Departures[p.Host], p.request(c, b)
+	other := b.Departures[p.Host]
+	own := p.request(c, b)
 	switch {
-	case own != nil && own.Phase != departure.Asked:
+	case isAnswered(own):
 		return false
 	case !k.asking(c):
 		if own != nil {
@@ -140,99 +161,128 @@ func (k evacuate) current(ctx context.Context, g evacuee) *registration.Guest {
 // unattended reports whether the host has stopped a guest that no supervisor restarts.
 func (k evacuate) unattended(ctx context.Context, g evacuee) bool {
 	now := k.current(ctx, g)
-	return g.To != "" && now != nil && now.HA == nil && now.Run.Wanted && now.Run.End == registration.EndEvacuated
+	if g.To == "" || now == nil {
+		return false
+	}
+	return now.HA == nil && now.Run.Wanted && now.Run.End == registration.EndEvacuated
+}
+
+// hasLeft reports whether a guest has completed its start on another host.
+func hasLeft(g *registration.Guest, host string) bool {
+	return g.Run.Open && !g.Run.Starting && g.Run.Host.Name != host
 }
 
 // moved returns the guests that run on another host.
 func (k evacuate) moved(ctx context.Context, p evacuatePlan) []api.MigratedGuest {
 	all := []api.MigratedGuest{}
 	for _, g := range p.Guests {
-		if now := k.current(ctx, g); now != nil && now.Run.Open && !now.Run.Starting && now.Run.Host.Name != p.Host {
+		now := k.current(ctx, g)
+		if now != nil && hasLeft(now, p.Host) {
 			all = append(all, api.MigratedGuest{Guest: g.Guest, From: p.Host, To: now.Run.Host.Name})
 		}
 	}
 	return all
 }
 
-func (k evacuate) Finish(ctx context.Context, c command.Command, p evacuatePlan, _ command.Status) (command.Verdict, error) {
+func (k evacuate) finish(ctx context.Context, r *evacuateRun) error {
+	p := r.Plan
 	b, err := departure.Read(ctx, k.Records())
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
-	d := p.request(c, b)
-	if d != nil && d.Phase != departure.Begun {
-		err = k.update(ctx, c, func(b *departure.Board) {
-			if d = p.request(c, b); d != nil && d.Phase != departure.Begun {
+	d := p.request(r.Command, b)
+	if isRemovable(d) {
+		err = k.update(ctx, r.Command, func(b *departure.Board) {
+			d = p.request(r.Command, b)
+			if isRemovable(d) {
 				delete(b.Departures, p.Host)
 			}
 		})
 	}
 	if ctx.Err() != nil {
-		return command.Verdict{}, ctx.Err()
+		return ctx.Err()
 	}
 	tolerate.Warn(ctx, "remove the request from the shared storage, where it expires by itself", err)
-	defer k.refusals.forget(c, p)
-	return k.Conclude(ctx, c.Key, k.judge(ctx, c, p, d))
+	defer k.refusals.forget(r.Command, p)
+	return k.conclude(ctx, r, d)
 }
 
-func (k evacuate) judge(ctx context.Context, c command.Command, p evacuatePlan, d *departure.Departure) command.Verdict {
-	t, left := bulk.Tally{Failed: map[string]string{}}, k.moved(ctx, p)
-	for _, m := range left {
+// isRemovable reports whether a request exists, and its host is not working on it.
+func isRemovable(request *departure.Departure) bool {
+	return request != nil && request.Phase != departure.Begun
+}
+
+// conclude determines the outcome from the last state of the request, which may be nil.
+func (k evacuate) conclude(ctx context.Context, r *evacuateRun, d *departure.Departure) error {
+	p := r.Plan
+	t := bulk.Tally{Failed: map[string]string{}}
+	for _, m := range k.moved(ctx, p) {
 		t.Moved = append(t.Moved, bulk.Move{PlannedGuest: api.PlannedGuest{Guest: m.Guest, To: m.To}})
 	}
-	switch answered := d != nil && d.Phase != departure.Asked; {
-	case !answered && len(left) > 0:
-		return deps.NotDone("%s has not confirmed its drain%s; see 'virtlvm ha status', and repeat the command",
-			p.Host, bulk.List("; restarted ", t.Destinations()))
-	case !answered && (c.Cancelled != "" || c.Rebooted):
-		return deps.NotDone("the request to %s was withdrawn", p.Host)
-	case !answered:
-		return deps.NotDone("%s has not answered through the shared storage within %s: its virtlvmd is not running; "+
-			"stop its guests on its console, or power it off", p.Host, answerTime)
+	bulk.NoteList(r.Attempt, "restarted ", t.Destinations())
+	if !isAnswered(d) {
+		return unanswered(r, t)
 	}
+
 	for name, reason := range d.Remaining {
 		t.Failed[name] = cmp.Or(reason, "it has started there meanwhile")
 	}
 	for _, g := range p.Guests {
-		if reason := k.failure(ctx, c, g, d); reason != "" {
+		if reason := k.failure(ctx, r.Command, g, d); reason != "" {
 			t.Failed[g.Guest] = reason
 		}
 	}
-	restarted := bulk.List("; restarted ", t.Destinations())
 	if len(t.Failed) > 0 {
-		return deps.NotDone("%s is out of placement, but these guests were not restarted elsewhere: %s%s; %s returns it to service",
-			p.Host, t.Failures(), restarted, api.Advise("virtlvm host restore %s", p.Host))
+		r.Note("%s returns it to service", api.Advise("virtlvm host restore %s", p.Host))
+		return kind.Failed("%s is out of placement, but these guests were not restarted elsewhere: %s", p.Host, t.Failures())
 	}
-	return deps.Done("%s is drained%s", p.Host, cmp.Or(restarted, "; no guest was running"))
+	if len(t.Moved) == 0 {
+		r.Note("no guest was running")
+	}
+	return kind.Done("%s is drained", p.Host)
+}
+
+// unanswered fails a command whose request has no answer.
+func unanswered(r *evacuateRun, t bulk.Tally) error {
+	if len(t.Moved) > 0 {
+		r.Note("see %s, and repeat the command", api.Advise("virtlvm ha status"))
+		return kind.Failed("%s has not confirmed its drain", r.Plan.Host)
+	}
+	if r.Cancelled != "" || r.Rebooted {
+		return kind.Failed("the request to %s was withdrawn", r.Plan.Host)
+	}
+	return kind.Failed("%s has not answered through the shared storage within %s: its virtlvmd is not running; "+
+		"stop its guests on its console, or power it off", r.Plan.Host, answerTime)
 }
 
 // failure returns why a guest does not run on another host, or "" if it does or was stopped on purpose.
 func (k evacuate) failure(ctx context.Context, c command.Command, g evacuee, d *departure.Departure) string {
-	switch now := k.current(ctx, g); {
-	case now == nil, !now.Run.Wanted, now.Run.Open && !now.Run.Starting && now.Run.Host.Name != g.From:
+	now := k.current(ctx, g)
+	switch {
+	case now == nil, !now.Run.Wanted, hasLeft(now, g.From):
 		return ""
 	case g.To == "":
 		return g.Reason
 	case now.Run.Open && now.Run.Host.Name == g.From:
 		return cmp.Or(d.Remaining[g.Guest], "it is still running there")
 	case now.HA != nil:
-		return "it is stopped, and its automatic restart has not succeeded yet; see 'virtlvm ha status'"
+		return fmt.Sprintf("it is stopped, and its automatic restart has not succeeded yet; see %s", api.Advise("virtlvm ha status"))
 	}
 	child, err := k.Commands().Children(c).Find(ctx, startKey(c, g, true))
 	tolerate.Log(ctx, "find a sub-command", err)
 	if child.Status == command.ChildFailed {
 		return "it is stopped: " + child.Result()
 	}
-	if refused := k.refusals.of(c, g); child.Status == command.ChildAbsent && refused.reason != "" {
+	refused := k.refusals.of(c, g)
+	if child.Status == command.ChildAbsent && refused.reason != "" {
 		return "it is stopped: " + refused.reason
 	}
-	return "it is stopped; start it with " + api.Advise("virtlvm guest start %s", g.Guest)
+	return fmt.Sprintf("it is stopped; start it with %s", api.Advise("virtlvm guest start %s", g.Guest))
 }
 
-func (k evacuate) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return deps.NotDone("%s failed during the drain; see 'virtlvm list', and repeat the command", c.Executor), ctx.Err()
-}
-
-func (k evacuate) Result(ctx context.Context, _ command.Command, p evacuatePlan) any {
-	return api.HostResult{Host: p.Host, Guests: k.moved(ctx, p)}
+func (evacuate) judge(ctx context.Context, r *evacuateRun) error {
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return kind.Failed("%s failed during the drain; see %s, and repeat the command", r.Executor, api.Advise("virtlvm list"))
 }

@@ -32,10 +32,8 @@ type evacuee struct {
 	fit placement.Fit // on its destination, while the plan is made
 }
 
-func (evacuate) Place(context.Context, api.EvacuateHostArgs) (string, error) { return "", nil }
-
-// Plan implements deps.Command. It learns the host's guests from their records.
-func (k evacuate) Plan(ctx context.Context, a api.EvacuateHostArgs) (command.Plan, error) {
+// plan learns the host's guests from their records.
+func (k evacuate) plan(ctx context.Context, a api.EvacuateHostArgs) (command.Plan, error) {
 	if a.Timeout < 0 || a.Timeout > longestEvacuationTimeout {
 		return command.Plan{}, deps.BadRequest("invalid shutdown timeout of %d seconds; specify at most 30 minutes", a.Timeout)
 	}
@@ -54,7 +52,7 @@ func (k evacuate) Plan(ctx context.Context, a api.EvacuateHostArgs) (command.Pla
 		return e.Guest == nil || !e.Guest.Run.Open || e.Guest.Run.Host.Name != a.Host
 	})
 	slices.SortStableFunc(entries, func(x, y registration.Entry) int { return cmp.Compare(y.Policy().Priority, x.Policy().Priority) })
-	others := slices.DeleteFunc(live.Names, func(host string) bool { return host == a.Host })
+	others := without(live.Names, a.Host)
 	p := evacuatePlan{a.Host, cmp.Or(a.Timeout, api.DefaultEvacuationTimeout), k.destinations(ctx, entries, others)}
 	plan := command.Plan{Targets: []command.Target{deps.GuestTarget("host "+a.Host, a.Host)}, Record: p, Backend: true, Once: true}
 	for _, g := range p.Guests {
@@ -96,15 +94,18 @@ func (k evacuate) destinations(ctx context.Context, entries []registration.Entry
 		proved.Prove = true
 		asked = append(asked, proved)
 	}
-	survey, layout, watchdogs := k.Placement().Survey(ctx, k.Peers, hosts, asked...), k.Members(ctx), map[string]map[string]error{}
+	survey := k.Placement().Survey(ctx, k.Peers, hosts, asked...)
+	layout := k.Members(ctx)
+	watchdogs := map[string]map[string]error{}
 	var requests []placement.Request
 	for i, e := range entries {
-		if vg := e.Volume.VG; e.Guest.HA != nil && watchdogs[vg] == nil {
+		vg := e.Volume.VG
+		if e.Guest.HA != nil && watchdogs[vg] == nil {
 			watchdogs[vg] = k.Registry.Watchdogs(ctx, vg)
 		}
 		for _, c := range survey {
 			c.Fits[i] = c.Fits[i].Installing()
-			if err := watchdogs[e.Volume.VG][c.Host]; err != nil && e.Guest.HA != nil {
+			if err := watchdogs[vg][c.Host]; err != nil && e.Guest.HA != nil {
 				c.Fits[i].Problems = []string{err.Error()}
 			}
 		}
@@ -132,10 +133,10 @@ func (k evacuate) destinations(ctx context.Context, entries []registration.Entry
 // obstacle returns why a guest could start on no other host, or "".
 func (k evacuate) obstacle(e registration.Entry) string {
 	dom, err := domain.Parse([]byte(e.Guest.Definition.XML))
-	switch err = cmp.Or(e.Err, err); {
-	case err != nil:
+	if err := cmp.Or(e.Err, err); err != nil {
 		return api.OneLine(err.Error())
-	case e.Guest.HA == nil && len(e.Guest.Conflicts) > 0:
+	}
+	if e.Guest.HA == nil && len(e.Guest.Conflicts) > 0 {
 		return "its definition has conflicting edits"
 	}
 	return k.Registry.LocalDisk(dom)

@@ -11,18 +11,18 @@ import (
 
 func hostObject(name string) command.Object { return command.Object{Name: "host " + name} }
 
-func (k drain) Explain(ctx context.Context, d *command.Description, p bulk.Plan) error {
+func (k drain) explain(ctx context.Context, d *command.Description, p bulk.Plan) error {
 	d.Change(hostObject(p.Host), "takes guests", "", api.No)
 	k.warnSaved(ctx)
-	return k.Batch.Explain(ctx, d, p)
+	return k.Explain(ctx, d, p)
 }
 
-func (k restore) Explain(ctx context.Context, d *command.Description, p bulk.Plan) error {
+func (k restore) explain(ctx context.Context, d *command.Description, p bulk.Plan) error {
 	d.Change(hostObject(p.Host), "takes guests", "", api.Yes)
-	return k.Batch.Explain(ctx, d, p)
+	return k.Explain(ctx, d, p)
 }
 
-func (evacuate) Explain(_ context.Context, d *command.Description, p evacuatePlan) error {
+func (evacuate) explain(_ context.Context, d *command.Description, p evacuatePlan) error {
 	d.Change(hostObject(p.Host), "takes guests", "", api.No)
 	for _, g := range p.Guests {
 		if g.To == "" {
@@ -35,7 +35,7 @@ func (evacuate) Explain(_ context.Context, d *command.Description, p evacuatePla
 	return nil
 }
 
-func (remove) Explain(_ context.Context, d *command.Description, p removePlan) error {
+func (remove) explain(_ context.Context, d *command.Description, p removePlan) error {
 	d.Change(hostObject(p.Host), "member of the cluster", api.Yes, api.No)
 	d.Lose(hostObject(p.Host), "its peer keys, and the notices that wait for it")
 	for _, secret := range p.soleSecrets {

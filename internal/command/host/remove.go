@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/peer/hosts"
@@ -25,7 +26,7 @@ import (
 // callForget takes the api.HostRemoveArgs of a host whose VGs have been tagged.
 var callForget = api.PeerCall[api.HostRemoveArgs, api.None]{Path: "/v1/peer/host/forget"}
 
-// remove implements host.remove. It does its work in Finish, which observes first and can be repeated. The VG tags
+// remove implements host.remove. Its work observes first and can be repeated. The VG tags
 // come first, so that no host leaves new notices behind the clean-up.
 type remove struct{ locate.Locator }
 
@@ -35,9 +36,21 @@ type removePlan struct {
 	soleSecrets []soleSecret
 }
 
-func (remove) Place(context.Context, api.HostRemoveArgs) (string, error) { return "", nil }
+type removeRun = kind.Run[removePlan]
 
-func (k remove) Plan(ctx context.Context, a api.HostRemoveArgs) (command.Plan, error) {
+func (k remove) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.HostRemoveArgs, removePlan]{
+		Plan:    k.plan,
+		Explain: k.explain,
+		Work:    kind.Direct(k.finish),
+		Judge:   k.judge,
+		Result: func(_ context.Context, r *removeRun) any {
+			return api.HostResult{Host: r.Plan.Host, Guests: []api.MigratedGuest{}}
+		},
+	})
+}
+
+func (k remove) plan(ctx context.Context, a api.HostRemoveArgs) (command.Plan, error) {
 	if err := api.CheckHostName(a.Host); err != nil {
 		return command.Plan{}, deps.BadRequest("%v", err)
 	}
@@ -64,7 +77,8 @@ func (k remove) Plan(ctx context.Context, a api.HostRemoveArgs) (command.Plan, e
 		a.Host, strings.Join(slices.Sorted(maps.Keys(vgs)), ", "))}
 	for _, e := range restricted {
 		hosts := without(e.Rules().Hosts, a.Host)
-		if notes = append(notes, fmt.Sprintf("guest %s may then run on %s", e.Name, strings.Join(hosts, ", "))); len(hosts) == 1 {
+		notes = append(notes, fmt.Sprintf("guest %s may then run on %s", e.Name, strings.Join(hosts, ", ")))
+		if len(hosts) == 1 {
 			api.Warn(ctx, api.WarnProtection, "", "guest %s may run only on %s, and stays down if that host fails; see %s",
 				e.Name, hosts[0], api.Advise("virtlvm guest set %s --hosts LIST", e.Name))
 		}
@@ -88,13 +102,13 @@ func (k remove) lockspacesOf(ctx context.Context, host string) (map[string]lease
 	case err != nil:
 		return nil, api.NewError(api.KindLocking, "it cannot be determined whether it is down: "+api.OneLine(err.Error()))
 	case all[host] == nil:
-		return nil, api.NewError(api.KindNotFound,
-			"it is in no lockspace; see 'virtlvm host list', or delete it from virtlvm.toml if only that names it")
+		return nil, api.Errorf(api.KindNotFound,
+			"it is in no lockspace; see %s, or delete it from virtlvm.toml if only that names it", api.Advise("virtlvm host list"))
 	}
 	for vg, h := range all[host] {
 		if h.State != model.HostDead {
 			return nil, deps.InUse("its state in the lockspace of %s is %s; "+
-				"drain it, power it off, and wait until 'virtlvm host list' shows it as dead", vg, h.State)
+				"drain it, power it off, and wait until %s shows it as dead", vg, h.State, api.Advise("virtlvm host list"))
 		}
 	}
 	return all[host], nil
@@ -116,7 +130,8 @@ func (k remove) checkSilent(ctx context.Context, host string) error {
 func (k remove) restricted(ctx context.Context, host string) (guests []registration.Entry, _ error) {
 	k.Registry.Rescan(ctx)
 	for _, e := range k.Registry.Entries() {
-		switch hosts := e.Rules().Hosts; {
+		hosts := e.Rules().Hosts
+		switch {
 		case e.Err != nil:
 			api.Warn(ctx, api.WarnNotChecked, "", "the allowed hosts of guest %s cannot be determined: %v", cmp.Or(e.Name, e.UUID), e.Err)
 		case !slices.Contains(hosts, host):
@@ -169,22 +184,27 @@ func (k remove) warnStranded(ctx context.Context, host string) {
 	}
 }
 
-func (k remove) Finish(ctx context.Context, c command.Command, p removePlan, _ command.Status) (command.Verdict, error) {
-	err := k.tag(ctx, p.Host)
-	if err == nil {
-		k.tellAll(ctx, p.HostRemoveArgs)
-		err = k.Registry.DropNotices(ctx, p.Host)
+func (k remove) finish(ctx context.Context, r *removeRun) error {
+	err := k.expel(ctx, r)
+	if r.Retries(ctx, err) {
+		return err
 	}
-	if err == nil {
-		err = k.disallow(ctx, c, p.Host)
+	if err != nil {
+		return kind.Failed("cannot remove host %s: %v; correct that, and repeat the command", r.Plan.Host, api.OneLine(err.Error()))
 	}
-	switch {
-	case deps.Retryable(ctx, err) && c.Cancelled == "":
-		return command.Verdict{}, err
-	case err != nil:
-		return deps.NotDone("cannot remove host %s: %s; correct that, and repeat the command", p.Host, api.OneLine(err.Error())), nil
+	return kind.Done("removed host %s; revoke its access to the LUNs, and root's own SSH key", r.Plan.Host)
+}
+
+// expel marks the host as removed, and deletes what refers to it.
+func (k remove) expel(ctx context.Context, r *removeRun) error {
+	if err := k.tag(ctx, r.Plan.Host); err != nil {
+		return err
 	}
-	return deps.Done("removed host %s; revoke its access to the LUNs, and root's own SSH key", p.Host), nil
+	k.tellAll(ctx, r.Plan.HostRemoveArgs)
+	if err := k.Registry.DropNotices(ctx, r.Plan.Host); err != nil {
+		return err
+	}
+	return k.disallow(ctx, r.Command, r.Plan.Host)
 }
 
 // untagged returns the tags that the VGs still need, by VG.
@@ -193,7 +213,8 @@ func (k remove) untagged(ctx context.Context, host string) (map[string]string, e
 	groups, unread := k.Engine.Groups(ctx)
 	missing := map[string]string{}
 	for _, g := range groups {
-		if h, listed := entries[g.Name]; listed && !slices.Contains(g.Tags, model.RemovalTag(host, h.Gen)) {
+		h, listed := entries[g.Name]
+		if listed && !slices.Contains(g.Tags, model.RemovalTag(host, h.Gen)) {
 			missing[g.Name] = model.RemovalTag(host, h.Gen)
 		}
 	}
@@ -203,12 +224,15 @@ func (k remove) untagged(ctx context.Context, host string) (map[string]string, e
 func (k remove) tag(ctx context.Context, host string) error {
 	defer view.Refresh(ctx)
 	missing, err := k.untagged(ctx, host)
+	if err != nil {
+		return err
+	}
 	for _, vg := range slices.Sorted(maps.Keys(missing)) {
-		if err == nil {
-			err = k.ChangeStorage(ctx, "vgchange", "--addtag", missing[vg], vg)
+		if err := k.ChangeStorage(ctx, "vgchange", "--addtag", missing[vg], vg); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // tellAll has the live hosts forget the removed one.
@@ -252,7 +276,8 @@ func (k remove) disallow(ctx context.Context, c command.Command, host string) er
 	}
 	for _, e := range guests {
 		request := command.NewRequest(api.KindGuestSet, "", api.GuestSetArgs{Guest: e.Name, RuleChange: api.RuleChange{RemoveHost: host}})
-		switch child, err := k.Commands().Children(c).Follow(ctx, c, c.Key+"-"+e.UUID, request); {
+		child, err := k.Commands().Children(c).Follow(ctx, c, c.Key+"-"+e.UUID, request)
+		switch {
 		case err != nil:
 			return err
 		case child.Status == command.ChildRunning:
@@ -264,11 +289,7 @@ func (k remove) disallow(ctx context.Context, c command.Command, host string) er
 	return nil
 }
 
-// Investigate implements deps.Command. The keys on the other hosts leave no evidence, so only a repetition is certain.
-func (remove) Investigate(_ context.Context, c command.Command) (command.Verdict, error) {
-	return deps.NotDone("%s became unavailable during the removal of a host; repeat the command", c.Executor), nil
-}
-
-func (remove) Result(_ context.Context, _ command.Command, p removePlan) any {
-	return api.HostResult{Host: p.Host, Guests: []api.MigratedGuest{}}
+// judge always asks for a repetition, because the keys on the other hosts leave no evidence.
+func (remove) judge(_ context.Context, r *removeRun) error {
+	return kind.Failed("%s became unavailable during the removal of a host; repeat the command", r.Executor)
 }

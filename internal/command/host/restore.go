@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/bulk"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
@@ -32,11 +33,24 @@ func isExcuse(reason string) bool {
 	return reason == notRunning || reason == keptApart || reason == keptTogether
 }
 
-func (restore) Place(_ context.Context, a api.HostRestoreArgs) (string, error) {
-	return placeOn(a.Host)
+func (k restore) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.HostRestoreArgs, bulk.Plan]{
+		Place:   func(_ context.Context, a api.HostRestoreArgs) (string, error) { return placeOn(a.Host) },
+		Plan:    k.plan,
+		Explain: k.explain,
+		Work:    kind.Always(k.Work(k.conclude)),
+		Judge:   k.judge,
+		Result:  k.Result,
+	})
 }
 
-func (k restore) Plan(ctx context.Context, a api.HostRestoreArgs) (command.Plan, error) {
+// keepAway makes a guest stay where it is.
+func keepAway(m *bulk.Move, reason string) {
+	m.To = ""
+	m.Reason = reason
+}
+
+func (k restore) plan(ctx context.Context, a api.HostRestoreArgs) (command.Plan, error) {
 	p, err := k.NewPlan(ctx, a.Host, a.Parallel, a.MigrationOptions)
 	if err != nil {
 		return command.Plan{}, err
@@ -49,10 +63,12 @@ func (k restore) Plan(ctx context.Context, a api.HostRestoreArgs) (command.Plan,
 	moves := make([]bulk.Move, len(mark.Guests))
 	layout := k.Members(ctx)
 	env.Do(env.Few, len(moves), func(i int) {
-		g, m := mark.Guests[i], &moves[i]
-		m.Guest, m.UUID = g.Name, g.UUID
+		g := mark.Guests[i]
+		m := &moves[i]
+		m.Guest = g.Name
+		m.UUID = g.UUID
 		if err := k.planReturn(ctx, p, g, m, k.Rules(g.UUID, layout)); err != nil {
-			m.To, m.Reason = "", api.OneLine(err.Error())
+			keepAway(m, api.OneLine(err.Error()))
 		}
 	})
 	p.Moves = slices.DeleteFunc(moves, func(m bulk.Move) bool { return m.From == k.Host })
@@ -75,12 +91,17 @@ func (k restore) planReturn(ctx context.Context, p bulk.Plan, g placement.Moved,
 	if len(running) > 1 {
 		return errors.New("it is migrating between " + strings.Join(running, " and "))
 	}
-	if m.From, m.To, m.Reason = running[0], k.Host, "it ran here before the drain"; m.From == k.Host {
+	m.From = running[0]
+	m.To = k.Host
+	m.Reason = "it ran here before the drain"
+	if m.From == k.Host {
 		return nil
 	}
 	m.With = inForce.MateNames()
 	m.Persistent = slices.Contains(w.Defined(), m.From)
-	if m.Undefine = m.Persistent && g.Temporary && g.To == m.From && !k.Registered(g.UUID); m.Undefine && k.Preview(ctx, p, *m) == nil {
+	wasDefinedByDrain := m.Persistent && g.Temporary && g.To == m.From
+	m.Undefine = wasDefinedByDrain && !k.Registered(g.UUID)
+	if m.Undefine && k.Preview(ctx, p, *m) == nil {
 		return nil
 	}
 	m.Undefine = false // it would lose checkpoints, for example
@@ -93,18 +114,21 @@ func (k restore) checkFit(ctx context.Context, moves []bulk.Move, layout func() 
 	var asked []placement.Guest
 	for i, m := range moves {
 		inForce := k.Rules(m.UUID, layout)
-		switch here := inForce.Judge(k.Host); {
+		here := inForce.Judge(k.Host)
+		switch {
 		case m.To == "":
 		case here.Forbidden:
-			moves[i].To, moves[i].Reason = "", k.Host+" is not one of its allowed hosts"
+			keepAway(&moves[i], k.Host+" is not one of its allowed hosts")
 		case len(here.Beside) > len(inForce.Judge(m.From).Beside):
-			moves[i].To, moves[i].Reason = "", keptApart
+			keepAway(&moves[i], keptApart)
 		default:
 			inForce.Put(k.Host)
 			live, unknown := k.Examine(ctx, m.From, m.Guest) // if that host does not answer, the definition here must do
-			if _, err := os.Stat(k.Local().Path(m.Guest)); err == nil || unknown == nil {
+			_, undefined := os.Stat(k.Local().Path(m.Guest))
+			if undefined == nil || unknown == nil {
 				live.Name = m.Guest
-				checked, asked = append(checked, &moves[i]), append(asked, live.Guest)
+				checked = append(checked, &moves[i])
+				asked = append(asked, live.Guest)
 			}
 		}
 	}
@@ -113,7 +137,7 @@ func (k restore) checkFit(ctx context.Context, moves []bulk.Move, layout func() 
 	promised := map[placement.Pool]int64{}
 	for i, fit := range local.Evaluate(ctx, asked...) {
 		if against := fit.Against(promised[fit.Pool()]); against != "" {
-			checked[i].To, checked[i].Reason = "", against
+			keepAway(checked[i], against)
 			k.Rules(checked[i].UUID, layout).Put(checked[i].From)
 			continue
 		}
@@ -126,21 +150,16 @@ func (k restore) checkFit(ctx context.Context, moves []bulk.Move, layout func() 
 func (k restore) keepTogether(moves []bulk.Move, layout func() placement.Layout) {
 	for i, m := range moves {
 		if m.To != "" && len(k.Rules(m.UUID, layout).Judge(m.From).Joined) > 0 {
-			moves[i].To = ""
-			moves[i].Reason = keptTogether
+			keepAway(&moves[i], keptTogether)
 		}
 	}
 }
 
 func recordRestore(mark *placement.Mark, _ bulk.Plan, _ time.Time) { mark.Drained = time.Time{} }
 
-// Finish implements deps.Command. The mark keeps the guests that failed, so that a repetition tries them again.
-func (k restore) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ command.Status) (command.Verdict, error) {
-	t, err := k.Tally(ctx, c, p)
-	if err != nil {
-		return command.Verdict{}, err
-	}
-	k.Forget(c)
+// conclude leaves the guests that failed in the mark, so that a repetition tries them again.
+func (k restore) conclude(ctx context.Context, r *bulk.Run, t bulk.Tally) error {
+	p := r.Plan
 	defer k.DrainChanged(ctx)
 	var moved []string
 	excused := map[string][]string{}
@@ -153,38 +172,45 @@ func (k restore) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ c
 			delete(t.Failed, p.Label(m.Guest, m.UUID))
 		}
 	}
-	if err := k.UpdateMark(func(mark *placement.Mark) {
+	err := k.UpdateMark(func(mark *placement.Mark) {
 		recordRestore(mark, p, time.Time{})
 		mark.Guests = slices.DeleteFunc(mark.Guests, func(g placement.Moved) bool { return t.Failed[p.Label(g.Name, g.UUID)] == "" })
 		if len(mark.Guests) == 0 {
 			mark.Return = ""
 		}
-	}); err != nil {
-		return deps.NotDone("cannot restore %s: %v", p.Host, err), nil
+	})
+	if err != nil {
+		return kind.Failed("cannot restore %s: %v", p.Host, err)
 	}
-	notes := bulk.List("; migrated ", moved) + bulk.List("; no longer running: ", excused[notRunning]) +
-		bulk.List("; kept apart from their groups: ", excused[keptApart]) +
-		bulk.List("; kept together with their groups: ", excused[keptTogether])
+
+	bulk.NoteList(r.Attempt, "migrated ", moved)
+	bulk.NoteList(r.Attempt, "no longer running: ", excused[notRunning])
+	bulk.NoteList(r.Attempt, "kept apart from their groups: ", excused[keptApart])
+	bulk.NoteList(r.Attempt, "kept together with their groups: ", excused[keptTogether])
 	if len(t.Failed) > 0 {
-		return deps.NotDone("%s is in service, but these guests did not return: %s%s; "+
-			"leave them where they are, or correct the cause and repeat the command", p.Host, t.Failures(), notes), nil
+		r.Note("leave them where they are, or correct the cause and repeat the command")
+		return kind.Failed("%s is in service, but these guests did not return: %s", p.Host, t.Failures())
 	}
-	return deps.Done("%s is in service%s", p.Host, notes), nil
+	return kind.Done("%s is in service", p.Host)
 }
 
-func (k restore) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	moves, places, err := k.WhereNow(ctx, c)
+func (k restore) judge(ctx context.Context, r *bulk.Run) error {
+	places, err := k.WhereNow(ctx, r)
+	if err != nil {
+		return err
+	}
 	var away []string
-	for i, m := range moves {
-		if places[i].Host != c.Executor && !isExcuse(m.Reason) {
+	for i, m := range r.Plan.Moves {
+		if places[i].Host != r.Executor && !isExcuse(m.Reason) {
 			away = append(away, m.Guest)
 		}
 	}
-	switch {
-	case len(away) > 0:
-		return deps.NotDone("the restore of %s was interrupted; not running there: %s", c.Executor, strings.Join(away, ", ")), err
-	case !slices.ContainsFunc(places, func(now bulk.Place) bool { return now.Host == c.Executor }):
-		return deps.NotYet("the result can be determined only on %s", c.Executor), err
+	if len(away) > 0 {
+		return kind.Failed("the restore of %s was interrupted; not running there: %s", r.Executor, strings.Join(away, ", "))
 	}
-	return deps.Done("the guests of %s have returned", c.Executor), err
+	hasAnyReturned := slices.ContainsFunc(places, func(now bulk.Place) bool { return now.Host == r.Executor })
+	if !hasAnyReturned {
+		return kind.Undecided("the result can be determined only on %s", r.Executor)
+	}
+	return kind.Done("the guests of %s have returned", r.Executor)
 }

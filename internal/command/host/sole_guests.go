@@ -85,7 +85,7 @@ func (k remove) warnSoleGuests(ctx context.Context, host string) {
 	}
 	if guests == nil {
 		api.Warn(ctx, api.WarnNotChecked, host, "%s has never reported its guests to %s, so any that only it defines is lost unnamed; "+
-			"'virtlvm vg space' then lists its disks as unattached", host, k.Host)
+			"%s then lists its disks as unattached", host, k.Host, api.Advise("virtlvm vg space"))
 		return
 	}
 
@@ -105,8 +105,9 @@ func (k remove) warnSoleGuests(ctx context.Context, host string) {
 		}
 		api.Warn(ctx, api.WarnState, host, "guest %s is lost with %s, which alone defines it, but its volumes stay: %s; "+
 			"to keep it, start that host and run %s before the removal, or define it from a backup with %s, "+
-			"or build it again from its system disk with 'virtlvm volume template VOLUME' and %s",
+			"or build it again from its system disk with %s and %s",
 			guest.Name, host, strings.Join(guest.Volumes, ", "), api.Advise("virtlvm guest register %s", name),
-			api.Advise("virtlvm backup restore %s --keep-disks", name), api.Advise("virtlvm guest create %s --image VOLUME", name))
+			api.Advise("virtlvm backup restore %s --keep-disks", name), api.Advise("virtlvm volume template VOLUME"),
+			api.Advise("virtlvm guest create %s --image VOLUME", name))
 	}
 }

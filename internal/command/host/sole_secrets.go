@@ -37,7 +37,8 @@ func (k remove) checkSecrets(ctx context.Context, args api.HostRemoveArgs) ([]so
 		return sole, nil
 	}
 	return nil, deps.InUse("no other host is known to have its copy of %s; start %s and run %s; if that does not copy the secret, "+
-		"define it from your own copy or that in %s there; to give up what it encrypts, run %s", strings.Join(needed, ", or of "), args.Host,
+		"define it from your own copy or that in %s there; to give up what it encrypts, run %s",
+		strings.Join(needed, ", or of "), args.Host,
 		api.Advise("virtlvm host sync %s", k.Host), objects.SecretDir, api.Advise("virtlvm host remove %s --lose-secrets", args.Host))
 }
 

@@ -10,13 +10,14 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/needs"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/objects"
 	"virtlvm/internal/peer/hosts"
 )
 
-// synchronize implements host.sync on the host that receives. Explain and Finish make the same visit, as a preview or for real. It
-// only adds what is missing, so a repetition completes an interrupted one. The stored plan is the arguments.
+// synchronize implements host.sync on the host that receives. Its plan and its work make the same visit, as a preview or for real.
+// It only adds what is missing, so a repetition completes an interrupted one. The stored plan is the arguments.
 type synchronize struct{ deps.Deps }
 
 // Changes to an object.
@@ -42,18 +43,26 @@ type syncChange struct {
 	detail string
 }
 
-func (synchronize) Place(_ context.Context, args api.HostSyncArgs) (string, error) {
-	return placeOn(args.Host)
+type syncRun = kind.Run[api.HostSyncArgs]
+
+func (k synchronize) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.HostSyncArgs, api.HostSyncArgs]{
+		Place:   func(_ context.Context, args api.HostSyncArgs) (string, error) { return placeOn(args.Host) },
+		Plan:    k.plan,
+		Explain: k.explain,
+		Work:    kind.Direct(k.finish),
+		Judge:   k.judge,
+	})
 }
 
-func (k synchronize) Plan(_ context.Context, args api.HostSyncArgs) (command.Plan, error) {
+func (k synchronize) plan(_ context.Context, args api.HostSyncArgs) (command.Plan, error) {
 	if args.Host != k.Host {
 		return command.Plan{}, deps.BadRequest("only %s can sync itself; omit --host", args.Host)
 	}
 	return command.Plan{Targets: []command.Target{deps.GuestTarget("sync of "+args.Host, args.Host)}, Record: args}, nil
 }
 
-func (k synchronize) Explain(ctx context.Context, d *command.Description, _ api.HostSyncArgs) error {
+func (k synchronize) explain(ctx context.Context, d *command.Description, _ api.HostSyncArgs) error {
 	v := &visit{Deps: k.Deps, isPreview: true}
 	if err := v.run(ctx); err != nil {
 		return err
@@ -68,16 +77,17 @@ func (k synchronize) Explain(ctx context.Context, d *command.Description, _ api.
 	return nil
 }
 
-func (k synchronize) Finish(ctx context.Context, _ command.Command, _ api.HostSyncArgs, _ command.Status) (command.Verdict, error) {
+// finish reports every failure without a retry, because the administrator must see what has not arrived.
+func (k synchronize) finish(ctx context.Context, r *syncRun) error {
 	v := &visit{Deps: k.Deps}
 	if err := v.run(ctx); err != nil {
 		v.failures = append(v.failures, api.OneLine(err.Error()))
 	}
 	if ctx.Err() != nil {
-		return command.Verdict{}, ctx.Err()
+		return ctx.Err()
 	}
 	if len(v.failures) > 0 {
-		return deps.NotDone("cannot sync host %s completely: %s; then repeat the command", k.Host, strings.Join(v.failures, "; also, ")), nil
+		return kind.Failed("cannot sync host %s completely: %s; then repeat the command", k.Host, strings.Join(v.failures, "; also, "))
 	}
 
 	result := api.HostSyncResult{Host: k.Host, Changes: []string{}, Manual: append([]string{}, v.manual...)}
@@ -89,19 +99,15 @@ func (k synchronize) Finish(ctx context.Context, _ command.Command, _ api.HostSy
 		summary = strings.Join(result.Changes, ", ")
 	}
 	if len(result.Manual) > 0 {
-		summary += "; the warnings say what is left to do"
+		r.Note("the warnings say what is left to do")
 	}
-	return deps.WithResult(deps.Done("synced host %s: %s", k.Host, summary), result)
+	r.SetResult(result)
+	return kind.Done("synced host %s: %s", k.Host, summary)
 }
 
-// Investigate implements deps.Command. Only the executor's libvirt shows what has arrived.
-func (synchronize) Investigate(_ context.Context, c command.Command) (command.Verdict, error) {
-	return deps.NotDone("%s became unavailable during its sync; repeat the command", c.Executor), nil
-}
-
-// Result implements deps.Command. Finish supplies the result itself.
-func (synchronize) Result(_ context.Context, _ command.Command, args api.HostSyncArgs) any {
-	return api.HostSyncResult{Host: args.Host, Changes: []string{}, Manual: []string{}}
+// judge always asks for a repetition, because only the executor's libvirt shows what has arrived.
+func (synchronize) judge(_ context.Context, r *syncRun) error {
+	return kind.Failed("%s became unavailable during its sync; repeat the command", r.Executor)
 }
 
 func (v *visit) run(ctx context.Context) error {

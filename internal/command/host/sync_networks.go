@@ -47,8 +47,10 @@ func (v *visit) syncNetwork(ctx context.Context, copies []networkCopy, own []obj
 			object, model.host, api.Advise("virsh net-dumpxml %s", model.Name))
 		return
 	}
-	if i := slices.IndexFunc(copies, func(c networkCopy) bool { return c.Digest != model.Digest }); i >= 0 && !isDefined {
-		v.leave("%s differs between %s and %s, so it is not copied; define it with 'virsh net-define'", object, model.host, copies[i].host)
+	differing := slices.IndexFunc(copies, func(c networkCopy) bool { return c.Digest != model.Digest })
+	if differing >= 0 && !isDefined {
+		v.leave("%s differs between %s and %s, so it is not copied; define it with %s",
+			object, model.host, copies[differing].host, api.Advise("virsh net-define"))
 		return
 	}
 	if !isDefined {

@@ -14,16 +14,16 @@ func Types(d deps.Deps) []deps.Type {
 	drainer := drain{bulk.Migrations(c, recordDrain)}
 	return []deps.Type{
 		{
-			Name: api.KindHostDrain, Access: deps.Members, Preempts: true, Obstacles: copies{drainer}, Kind: deps.Typed(drainer),
+			Name: api.KindHostDrain, Access: deps.Members, Preempts: true, Obstacles: copies{drainer}, Kind: drainer.declare(),
 			Recovery: deps.RecoveredAs(api.KindGuestMigrate),
 		},
-		{Name: api.KindHostEvacuate, Access: deps.Members, Kind: deps.Typed(evacuate{c, &refusals{}}), Recovery: deps.OnlyRunState},
+		{Name: api.KindHostEvacuate, Access: deps.Members, Kind: evacuate{c, &refusals{}}.declare(), Recovery: deps.OnlyRunState},
 		{
-			Name: api.KindHostRestore, Access: deps.Members, Kind: deps.Typed(restore{bulk.Migrations(c, recordRestore)}),
+			Name: api.KindHostRestore, Access: deps.Members, Kind: restore{bulk.Migrations(c, recordRestore)}.declare(),
 			Recovery: deps.RecoveredAs(api.KindGuestMigrate),
 		},
-		{Name: api.KindHostRemove, Access: deps.Root("remove a host"), Kind: deps.Direct(remove{c}), Recovery: deps.OnlyMetadata},
-		{Name: api.KindHostSync, Access: deps.Root("sync a host"), Kind: deps.Direct(synchronize{d}), Recovery: deps.OnlyMetadata},
+		{Name: api.KindHostRemove, Access: deps.Root("remove a host"), Kind: remove{c}.declare(), Recovery: deps.OnlyMetadata},
+		{Name: api.KindHostSync, Access: deps.Root("sync a host"), Kind: synchronize{d}.declare(), Recovery: deps.OnlyMetadata},
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/command/kind"
 )
 
 // leaveOut accounts for a guest that is not restored, and reports whether the cluster lacks it.
@@ -34,8 +35,8 @@ func (p *planner) accountPresent(g saved) api.GuestAccount {
 	return account
 }
 
-// settle corrects the planned account by the restores that have failed.
-func (t tally) settle(planned []api.GuestAccount) (all []api.GuestAccount) {
+// correctAccounts corrects the planned account by the restores that have failed.
+func (t tally) correctAccounts(planned []api.GuestAccount) (all []api.GuestAccount) {
 	for _, g := range planned {
 		if g.State == api.AccountRestored && slices.Contains(t.spared, g.Guest) {
 			g = api.GuestAccount{Guest: g.Guest, UUID: g.UUID, State: api.AccountPresent}
@@ -53,8 +54,8 @@ func describeData(g api.GuestAccount) string {
 	return fmt.Sprintf("backup %s of %s UTC", g.Backup, g.Time.UTC().Format(time.DateTime))
 }
 
-// describeAccounts continues the summary. The plan has the backup of each guest, and warnings and errors have the reasons.
-func describeAccounts(all []api.GuestAccount) (text string) {
+// noteAccounts continues the summary. The plan has the backup of each guest, and warnings and errors have the reasons.
+func noteAccounts(a *kind.Attempt, all []api.GuestAccount) {
 	var times []string
 	names := map[string][]string{}
 	for _, g := range all {
@@ -65,12 +66,11 @@ func describeAccounts(all []api.GuestAccount) (text string) {
 	}
 	if len(times) > 0 {
 		span := slices.Compact([]string{slices.Min(times), slices.Max(times)})
-		text = "; the restored data is from " + strings.Join(span, " to ") + " UTC"
+		a.Note("the restored data is from %s UTC", strings.Join(span, " to "))
 	}
 	for _, state := range []string{api.AccountMissing, api.AccountSkipped} {
 		if len(names[state]) > 0 {
-			text += "; " + state + ": " + strings.Join(names[state], ", ")
+			a.Note("%s: %s", state, strings.Join(names[state], ", "))
 		}
 	}
-	return text
 }

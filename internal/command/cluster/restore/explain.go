@@ -9,8 +9,8 @@ import (
 	"virtlvm/internal/command"
 )
 
-// Explain leaves out the host that copies each guest, which follows from the memory that is available at the moment.
-func (k restorer) Explain(ctx context.Context, d *command.Description, p plan) error {
+// explain leaves out the host that copies each guest, which follows from the memory that is available at the moment.
+func (k restorer) explain(ctx context.Context, d *command.Description, p plan) error {
 	for _, account := range p.Guests {
 		if account.State != api.AccountRestored {
 			continue
@@ -36,7 +36,7 @@ func (k restorer) Explain(ctx context.Context, d *command.Description, p plan) e
 
 func warnSuspended(ctx context.Context, policies []string) {
 	if len(policies) > 0 {
-		api.Warn(ctx, api.WarnProtection, "", "these backup policies are suspended: %s; resume each with 'virtlvm backup policy "+
-			"set NAME --resume'", strings.Join(policies, ", "))
+		api.Warn(ctx, api.WarnProtection, "", "these backup policies are suspended: %s; resume each with %s",
+			strings.Join(policies, ", "), api.Advise("virtlvm backup policy set NAME --resume"))
 	}
 }

@@ -69,7 +69,8 @@ func (h history) supersedes(later census, e backupdir.Entry) bool {
 	// The guest of the later backup existed before, so its own cluster would have listed it.
 	stranger := len(e.Cluster.Hosts) > 0 && later.first.Before(at.Add(-time.Second)) && !lists(e, later.UUID)
 	recovering := slices.ContainsFunc(h.recoveries, func(t time.Time) bool { return !e.Created.After(t) && later.Created.After(t) })
-	return !later.Created.Before(at) && slices.Contains(later.Cluster.Hosts, e.Host) && !otherWriter && !stranger && !recovering
+	isSameCluster := slices.Contains(later.Cluster.Hosts, e.Host) && !otherWriter && !stranger
+	return isSameCluster && !later.Created.Before(at) && !recovering
 }
 
 // deleted reports whether the latest list of a guest's cluster lacks it.

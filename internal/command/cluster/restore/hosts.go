@@ -31,7 +31,8 @@ type outside struct {
 }
 
 func outsideOf(g saved) (o outside) {
-	o.secrets, o.devices = backuprestore.SecretsOf(g.Manifest), bytes.Contains(g.definition, []byte("<hostdev "))
+	o.secrets = backuprestore.SecretsOf(g.Manifest)
+	o.devices = bytes.Contains(g.definition, []byte("<hostdev "))
 	dom, err := domain.Parse(g.definition)
 	if err != nil {
 		return o // its restore reports that
@@ -56,7 +57,8 @@ func survey(ctx context.Context, d deps.Deps, from source, guests []saved) *host
 		for _, m := range o.media {
 			n.Files = append(n.Files, m.Source.Path)
 		}
-		n.Files, n.Secrets = append(n.Files, g.file), append(n.Secrets, o.secrets...)
+		n.Files = append(n.Files, g.file)
+		n.Secrets = append(n.Secrets, o.secrets...)
 	}
 	n.Files = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(n.Files))), func(path string) bool { return path == "" })
 	if n.Remote != "" && len(guests) > 0 {
@@ -66,7 +68,8 @@ func survey(ctx context.Context, d deps.Deps, from source, guests []saved) *host
 	}
 	h := &hosts{Deps: d, all: n.Survey(ctx, d), promised: map[string]int64{}}
 	for i, r := range h.all {
-		if r.Problem == "" && from.dir != "" && !slices.ContainsFunc(guests, func(g saved) bool { return !slices.Contains(r.Missing, g.file) }) {
+		hasAnyBackup := slices.ContainsFunc(guests, func(g saved) bool { return !slices.Contains(r.Missing, g.file) })
+		if r.Problem == "" && from.dir != "" && !hasAnyBackup {
 			h.all[i].Problem = "it does not have the backups in " + from.dir
 		}
 		if h.all[i].Problem != "" {
@@ -78,7 +81,8 @@ func survey(ctx context.Context, d deps.Deps, from source, guests []saved) *host
 
 // choose selects the host that lacks the least for a guest, and then the one with the smallest share of its memory promised.
 func (h *hosts) choose(ctx context.Context, g saved, mapped map[string]string) (host, problem string) {
-	o, keys := outsideOf(g), backuprestore.SecretsOf(g.Manifest)
+	o := outsideOf(g)
+	keys := backuprestore.SecretsOf(g.Manifest)
 	memory, _, err := placement.RequiredMemory(g.definition)
 	if err != nil {
 		api.Warn(ctx, api.WarnPlacement, "", "guest %s is placed regardless of its memory: %v", g.name, err)
@@ -89,9 +93,10 @@ func (h *hosts) choose(ctx context.Context, g saved, mapped map[string]string) (
 	for _, r := range h.all {
 		if r.Problem != "" || slices.Contains(r.Missing, g.file) {
 			continue
-		} else if lacking := r.Lacks(keys); len(lacking) > 0 {
-			problem = "no host has the secret " + strings.Join(lacking, " or ") +
-				" of its disks; define it with 'virsh secret-define' and 'virsh secret-set-value'"
+		}
+		if lacking := r.Lacks(keys); len(lacking) > 0 {
+			problem = fmt.Sprintf("no host has the secret %s of its disks; define it with %s and %s",
+				strings.Join(lacking, " or "), api.Advise("virsh secret-define"), api.Advise("virsh secret-set-value"))
 			continue
 		}
 		rank := []float64{
@@ -105,7 +110,8 @@ func (h *hosts) choose(ctx context.Context, g saved, mapped map[string]string) (
 			rank[0] = -1 // only that host may know the disks that the backup lacks
 		}
 		if bestRank == nil || slices.Compare(rank, bestRank) < 0 {
-			best, bestRank = r, rank
+			best = r
+			bestRank = rank
 		}
 	}
 	if bestRank == nil {
@@ -135,7 +141,9 @@ func (h *hosts) lacks(ctx context.Context, r backuprestore.Readiness, g saved, m
 	}
 	for _, m := range o.media {
 		_, exists, err := h.VolumeOf(ctx, &domain.Domain{Name: g.name}, m)
-		if (err != nil || !exists) && (m.Source.Path == "" || slices.Contains(r.Missing, m.Source.Path)) {
+		isVolume := err == nil && exists
+		isFile := m.Source.Path != "" && !slices.Contains(r.Missing, m.Source.Path)
+		if !isVolume && !isFile {
 			all = append(all, fmt.Sprintf("the %s %s", m.Device, m.Source))
 		}
 	}

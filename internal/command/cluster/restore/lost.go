@@ -13,7 +13,6 @@ import (
 	"virtlvm/internal/command"
 	backuprestore "virtlvm/internal/command/backup/restore"
 	"virtlvm/internal/command/shared/loss"
-	"virtlvm/internal/engine/activation"
 )
 
 // damage is what a guest that exists has lost.
@@ -163,16 +162,15 @@ func (p *planner) planClusterRecord(ctx context.Context) {
 	}
 }
 
-// Start implements deps.Command. It replaces a lost record of the cluster, which the tasks may need. Tend submits them.
-func (k restorer) Start(ctx context.Context, c command.Command, p plan) error {
-	if !p.Lost.Record {
+// renewRecord replaces a lost record of the cluster, which the tasks may need.
+func (k restorer) renewRecord(ctx context.Context, r *run) error {
+	if !r.Plan.Lost.Record {
 		return nil
 	}
 	vg, err := loss.Refuge(ctx, k.Deps)
 	if err != nil {
 		return err
 	}
-	w := activation.Work{Key: c.Key}
-	defer k.Engine.ReleaseVolume(context.WithoutCancel(ctx), w, model.RecordLV(model.ClusterRecord))
-	return p.Lost.Renew(ctx, k.Deps, w, model.ClusterRecord, "", vg)
+	defer k.Engine.ReleaseVolume(context.WithoutCancel(ctx), r.Owner(), model.RecordLV(model.ClusterRecord))
+	return r.Plan.Lost.Renew(ctx, k.Deps, r.Owner(), model.ClusterRecord, "", vg)
 }

@@ -58,7 +58,7 @@ func (k restorer) checkArgs(ctx context.Context, a api.ClusterRestoreArgs) error
 	return cmp.Or(err, deps.CheckBandwidth(a.Bandwidth), policy.CheckPatterns(slices.Concat(a.Guests, a.Except)))
 }
 
-func (k restorer) Plan(ctx context.Context, a api.ClusterRestoreArgs) (_ command.Plan, err error) {
+func (k restorer) plan(ctx context.Context, a api.ClusterRestoreArgs) (_ command.Plan, err error) {
 	if err := k.checkArgs(ctx, a); err != nil {
 		return command.Plan{}, err
 	}
@@ -68,7 +68,8 @@ func (k restorer) Plan(ctx context.Context, a api.ClusterRestoreArgs) (_ command
 		return command.Plan{}, err
 	}
 	var all []saved
-	if p.source, all, err = (reader{k.Deps, a.AsOf, a.Cluster, p.recoveries()}).read(ctx, a.From); err != nil {
+	p.source, all, err = reader{k.Deps, a.AsOf, a.Cluster, p.recoveries()}.read(ctx, a.From)
+	if err != nil {
 		return command.Plan{}, err
 	}
 	if !slices.ContainsFunc(all, func(g saved) bool { return len(g.inTime) > 0 }) {
@@ -99,8 +100,10 @@ func (k restorer) Plan(ctx context.Context, a api.ClusterRestoreArgs) (_ command
 		p.out.Notes = append(p.out.Notes, "backup policy "+policy.Name+" is added, suspended")
 	}
 	p.out.Notes = append(p.out.Notes, "no backup contains networks, notification targets, templates or unattached volumes")
-	p.out.Targets, p.out.Record = []command.Target{deps.GuestTarget("cluster restore", "the restore of the cluster")}, p.plan
-	p.out.Backend, p.out.Once = true, true
+	p.out.Targets = []command.Target{deps.GuestTarget("cluster restore", "the restore of the cluster")}
+	p.out.Record = p.plan
+	p.out.Backend = true
+	p.out.Once = true
 	return p.out, nil
 }
 
@@ -123,7 +126,8 @@ func (p *planner) addGuest(ctx context.Context, g saved) {
 		row.To, g.problem = p.addRestore(ctx, g)
 	}
 	if g.problem != "" {
-		p.plan.Impossible[g.name], row.Reason = g.problem, "cannot be restored: "+g.problem
+		p.plan.Impossible[g.name] = g.problem
+		row.Reason = "cannot be restored: " + g.problem
 		p.leaveOut(g, api.AccountMissing, g.problem)
 		return
 	}
@@ -169,22 +173,27 @@ func (p *planner) addRestore(ctx context.Context, g saved) (host, problem string
 		Guest: g.UUID, Dir: p.source.dir, FromRemote: p.source.remote, Backup: g.ID,
 		RestoreMaps: p.args.RestoreMaps, ToVG: p.args.ToVG, Bandwidth: p.args.Bandwidth,
 	}
-	t, vg, need := task{Guest: g.name, UUID: g.UUID}, "", []volume{}
+	t := task{Guest: g.name, UUID: g.UUID}
+	var vg string
+	var need []volume
 	for _, d := range g.Disks {
 		vg = cmp.Or(a.VGs[deps.VGOf(d.Source)], a.ToVG, backuprestore.PresentVG(ctx, p.Deps, g.damage.current.Disks, g.Manifest, d.Target))
 		if vg == "" && g.damage.needsBackup {
 			var err error
-			if vg, err = loss.Refuge(ctx, p.Deps); err != nil {
+			vg, err = loss.Refuge(ctx, p.Deps)
+			if err != nil {
 				return "", err.Error()
 			}
 		}
 		if vg == "" {
-			return "", fmt.Sprintf("no volume group is known for its disk %s, which was %s; specify --map-vg or --to-vg", d.Target, d.Source)
+			return "", fmt.Sprintf("no volume group is known for its disk %s, which was %s; specify --map-vg or --to-vg",
+				d.Target, d.Source)
 		}
 		t.Bytes += d.VirtualSize
 		need = append(need, volume{vg: vg, size: d.VirtualSize, thin: d.Thin, data: g.mostData(d)})
 	}
-	if host, problem = p.hosts.choose(ctx, g, p.args.Networks); problem != "" {
+	host, problem = p.hosts.choose(ctx, g, p.args.Networks)
+	if problem != "" {
 		return "", problem
 	}
 	for _, d := range g.Settings.Excluded {
@@ -209,13 +218,16 @@ func (p *planner) complete(ctx context.Context, g saved, copies []lookup.Copy) b
 		return false
 	}
 	g.name = copies[0].Name
-	before, s := len(p.plan.Tasks), backuprestore.SettingsOf(ctx, p.Deps, g.Manifest)
+	before := len(p.plan.Tasks)
+	s := backuprestore.SettingsOf(ctx, p.Deps, g.Manifest)
 	e, registered := p.Registry.Lookup(g.UUID)
 	own, err := p.Records().Read(ctx, g.UUID, "")
 	if err != nil && !errors.Is(err, record.ErrNone) {
 		api.Warn(ctx, api.WarnNotChecked, "", "the settings of guest %s are applied again: %v", g.name, err)
 	}
-	s.Register, s.Protect, s.NoFreeze = s.Register && !registered, s.Protect && !own.Protected(), s.NoFreeze && !own.NoFreeze()
+	s.Register = s.Register && !registered
+	s.Protect = s.Protect && !own.Protected()
+	s.NoFreeze = s.NoFreeze && !own.NoFreeze()
 	if e.Guest != nil && e.Guest.HA != nil {
 		s.HA = nil
 	}
@@ -240,7 +252,8 @@ func (p *planner) addExcluded(ctx context.Context, g saved, fallbackVG string, p
 		if missing {
 			vg := p.excludedVG(d, fallbackVG)
 			volume := p.NewDiskName(ctx, vg, g.name, d.Target)
-			add(false, api.KindVolumeCreate, api.CreateArgs{Volume: volume, Size: d.VirtualSize, Thin: d.Thin, Zeroing: api.Zeroing{Zero: !d.Thin}})
+			empty := api.CreateArgs{Volume: volume, Size: d.VirtualSize, Thin: d.Thin, Zeroing: api.Zeroing{Zero: !d.Thin}}
+			add(false, api.KindVolumeCreate, empty)
 			add(true, api.KindGuestAttach, api.AttachArgs{Guest: g.name, Volume: volume, Target: d.Target, Bus: d.Bus, Config: true})
 		}
 		if missing || !slices.Contains(p.stored.Guests[g.UUID].Excluded, d.Target) {
@@ -266,7 +279,8 @@ func (p *planner) excludedVG(d backupdir.ExcludedDisk, fallback string) string {
 
 // warnUnusedMaps finds misspelled names.
 func warnUnusedMaps(ctx context.Context, a api.ClusterRestoreArgs, guests []saved) {
-	networks, vgs := maps.Clone(a.Networks), maps.Clone(a.VGs)
+	networks := maps.Clone(a.Networks)
+	vgs := maps.Clone(a.VGs)
 	for _, g := range guests {
 		for _, name := range derive.Networks(g.definition) {
 			delete(networks, name)

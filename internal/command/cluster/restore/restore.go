@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/loss"
 	"virtlvm/internal/command/shared/schedule"
@@ -22,7 +23,7 @@ import (
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{{
 		Name: api.KindClusterRestore, Access: deps.Root("restore guests, because their definitions can grant access to any file on a host"),
-		Kind:     deps.Typed(restorer{d, schedule.New(d)}),
+		Kind:     restorer{d, schedule.New(d)}.declare(),
 		Recovery: deps.RecoveredAs(api.KindBackupRestore),
 	}}
 }
@@ -65,31 +66,44 @@ type task struct {
 	Delay    int64 `json:"delay,omitempty"`
 }
 
-func (restorer) Place(context.Context, api.ClusterRestoreArgs) (string, error) { return "", nil }
+type run = kind.Run[plan]
 
-func (k restorer) Finish(ctx context.Context, c command.Command, p plan, s command.Status) (command.Verdict, error) {
-	if s.Began != nil && p.Lost.Record {
-		return k.Conclude(ctx, c.Key, deps.NotDone("cannot replace the record of the cluster: %v", s.Began))
+func (k restorer) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.ClusterRestoreArgs, plan]{
+		Plan:    k.plan,
+		Explain: k.explain,
+		Work: kind.Always(kind.Work[plan]{
+			Start: k.renewRecord, Status: k.status, WhileRunning: k.submitDue, Finish: k.finish, Cancel: k.cancel,
+		}),
+		Judge: k.judge,
+	})
+}
+
+func (k restorer) finish(ctx context.Context, r *run) error {
+	p := r.Plan
+	if r.Status.Began != nil && p.Lost.Record {
+		return kind.Failed("cannot replace the record of the cluster: %v", r.Status.Began)
 	}
-	report, err := k.scheduler.Observe(ctx, c, p.scheduled(c))
+	report, err := k.scheduler.Observe(ctx, r.Command, p.scheduled(r.Command))
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 	t := tallyOf(p, report)
 	for _, guest := range t.spared {
 		api.Warn(ctx, api.WarnOther, "", "guest %s is left as it is, because another command has restored it meanwhile", guest)
 	}
-	result := api.ClusterRestoreResult{Restored: t.restored, Existing: slices.Concat(p.Existing, t.spared), Started: t.started}
+
 	failed := t.failed
-	switch result.Policies, err = k.addPolicies(ctx, c, p.Policies); {
-	case deps.Retryable(ctx, err) && (c.Cancelled == "" || ctx.Err() != nil):
-		return command.Verdict{}, err
-	case err != nil:
+	policies, err := k.addPolicies(ctx, r.Owner(), p.Policies)
+	if r.Retries(ctx, err) {
+		return err
+	}
+	if err != nil {
 		failed = append(failed, "the backup policies ("+err.Error()+")")
 	}
-	err = k.addSettings(ctx, c, p.Settings)
-	if deps.Retryable(ctx, err) && (c.Cancelled == "" || ctx.Err() != nil) {
-		return command.Verdict{}, err
+	err = k.addSettings(ctx, r.Command, p.Settings)
+	if r.Retries(ctx, err) {
+		return err
 	}
 	if err != nil {
 		failed = append(failed, "the settings of the cluster ("+err.Error()+")")
@@ -97,46 +111,50 @@ func (k restorer) Finish(ctx context.Context, c command.Command, p plan, s comma
 	for _, guest := range slices.Sorted(maps.Keys(p.Impossible)) {
 		failed = append(failed, fmt.Sprintf("%s (%s)", guest, p.Impossible[guest]))
 	}
-	k.scheduler.Forget(c)
+	k.scheduler.Forget(r.Command)
+
+	result := api.ClusterRestoreResult{
+		Restored: t.restored, Existing: slices.Concat(p.Existing, t.spared), Started: t.started,
+		Policies: policies, Guests: t.correctAccounts(p.Guests),
+	}
+	r.SetResult(result)
+	noteAccounts(r.Attempt, result.Guests)
+	warnSuspended(ctx, policies)
 	summary := fmt.Sprintf("guests restored: %d, started: %d, already present: %d", len(t.restored), len(t.started), len(result.Existing))
-	result.Guests = t.settle(p.Guests)
-	summary += describeAccounts(result.Guests)
-	warnSuspended(ctx, result.Policies)
-	v := deps.NotDone("%s; not completed: %s; correct that, and repeat the command", summary, strings.Join(failed, ", "))
-	if len(failed) == 0 {
-		v = deps.Done("%s", summary)
+	if len(failed) > 0 {
+		r.Note("not completed: %s", api.OneLine(strings.Join(failed, ", ")))
+		r.Note("correct that, and repeat the command")
+		return kind.Failed("%s", summary)
 	}
-	if v, err = deps.WithResult(v, result); err != nil {
-		return v, err
-	}
-	return k.Conclude(ctx, c.Key, v)
+	return kind.Done("%s", summary)
 }
 
 // addPolicies stores policies without checking their directories, which may not exist yet.
-func (k restorer) addPolicies(ctx context.Context, c command.Command, policies []api.BackupPolicy) (names []string, _ error) {
+func (k restorer) addPolicies(ctx context.Context, owner activation.Work, policies []api.BackupPolicy) (names []string, _ error) {
 	if len(policies) == 0 {
 		return nil, nil
 	}
 	vgs, err := k.OpenVGs(ctx)
-	if err == nil {
-		_, err = k.Policies().Update(ctx, activation.Work{Key: c.Key}, vgs, func(d policy.Document) error {
-			for _, p := range policies {
-				if d.Policies[p.Name].Name == "" {
-					d.Set(p)
-				}
+	if err != nil {
+		return nil, err
+	}
+	_, err = k.Policies().Update(ctx, owner, vgs, func(d policy.Document) error {
+		for _, p := range policies {
+			if d.Policies[p.Name].Name == "" {
+				d.Set(p)
 			}
-			return nil
-		})
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
-	for i := 0; i < len(policies) && err == nil; i++ {
-		names = append(names, policies[i].Name)
+	for _, p := range policies {
+		names = append(names, p.Name)
 	}
-	return names, err
+	return names, nil
 }
 
-func (restorer) Investigate(_ context.Context, c command.Command) (command.Verdict, error) {
-	return deps.NotDone("%s failed during the restore; repeat the command, which does only what is missing", c.Executor), nil
+func (restorer) judge(_ context.Context, r *run) error {
+	return kind.Failed("%s failed during the restore; repeat the command, which does only what is missing", r.Executor)
 }
-
-// Result implements deps.Command. Finish has attached the result.
-func (restorer) Result(context.Context, command.Command, plan) any { return nil }

@@ -18,7 +18,8 @@ func (p *planner) selectGuests(ctx context.Context, all []saved, h history) (sel
 	a := p.args
 	for _, pattern := range a.Guests {
 		if !slices.ContainsFunc(all, func(g saved) bool { return len(g.inTime) > 0 && g.matches([]string{pattern}) }) {
-			return nil, api.Errorf(api.KindNotFound, "%s has no backup of a guest %s; see 'virtlvm backup list'", a.From, pattern)
+			return nil, api.Errorf(api.KindNotFound, "%s has no backup of a guest %s; see %s",
+				a.From, pattern, api.Advise("virtlvm backup list"))
 		}
 	}
 	all = append(slices.Clone(all), h.withoutBackup(all)...)
@@ -99,7 +100,10 @@ func missingPolicies(recorded []api.BackupPolicy, present policy.Document, now t
 			continue
 		}
 		p.Resume = cmp.Or(p.Resume, &api.Schedules{Schedule: p.Schedule, Verify: p.Verify, Test: p.Test})
-		p.Schedule, p.Verify, p.Test, p.Since = api.Never, api.Never, api.Never, now.UTC()
+		p.Schedule = api.Never
+		p.Verify = api.Never
+		p.Test = api.Never
+		p.Since = now.UTC()
 		missing = append(missing, p)
 	}
 	return missing

@@ -41,10 +41,11 @@ func (p *planner) missingSettings(ctx context.Context, inBackup config.Values) c
 			continue
 		}
 		value, err := s.Parse(text)
-		tolerate.Warn(ctx, "restore a setting of the cluster", err)
-		if err == nil {
-			missing[s.Name] = value
+		if err != nil {
+			tolerate.Warn(ctx, "restore a setting of the cluster", err)
+			continue
 		}
+		missing[s.Name] = value
 	}
 
 	if vgs := missing.ZeroedVGs(); len(vgs) > 0 {

@@ -81,7 +81,8 @@ func (k reader) read(ctx context.Context, from string) (_ source, all []saved, _
 		if k.cluster != "" {
 			guests = uploadedBy(guests, k.cluster)
 			if len(guests) == 0 {
-				return api.Errorf(api.KindNotFound, "%s has no backup from a cluster %q; omit --cluster to see the choices", r.Path, k.cluster)
+				return api.Errorf(api.KindNotFound, "%s has no backup from a cluster %q; omit --cluster to see the choices",
+					r.Path, k.cluster)
 			}
 		}
 		all, err = collect(guests, func(g offsite.Guest) (saved, error) { return k.readCopy(ctx, r, g), ctx.Err() })
@@ -117,10 +118,13 @@ func (k reader) isRemote(ctx context.Context, from string) (bool, error) {
 		return rclone.IsRemote(from), nil
 	}
 	root, err := k.Files.Resolve(ctx, filepath.Join(from, offsite.Root))
-	found := false
-	if err == nil {
-		found, err = k.Files.IsDirectory(ctx, root)
+	if deps.IsNotFound(err) {
+		return false, nil
 	}
+	if err != nil {
+		return false, err
+	}
+	found, err := k.Files.IsDirectory(ctx, root)
 	if deps.IsNotFound(err) {
 		return false, nil
 	}

@@ -30,7 +30,11 @@ func (g saved) mostData(d backupdir.Disk) (total int64) {
 // reserve reports whether the volumes of a guest are sure to fit beside those of the guests with a higher priority.
 func (p *planner) reserve(ctx context.Context, volumes []volume) (fits bool) {
 	// The margin covers the tables and keys of an image, rounding, and the guest's record.
-	const tableShare, keys, extents = 1024, 16 << 20, 2
+	const (
+		tableShare = 1024
+		keys       = 16 << 20
+		extents    = 2
+	)
 	fits = true
 	for _, v := range volumes {
 		g, err := p.Engine.Space(ctx, v.vg)
@@ -45,7 +49,8 @@ func (p *planner) reserve(ctx context.Context, volumes []volume) (fits bool) {
 		p.space[v.vg] += need + v.size/tableShare + keys + extents*g.Extent
 		if p.space[v.vg] > g.Available() {
 			fits = false
-			api.Warn(ctx, api.WarnOther, "", "%s has %s, which may not be enough for all guests, so those with the lowest priority may fail",
+			api.Warn(ctx, api.WarnOther, "",
+				"%s has %s, which may not be enough for all guests, so those with the lowest priority may fail",
 				v.vg, api.FormatSize(g.Available()))
 		}
 	}

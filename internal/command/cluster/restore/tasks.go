@@ -8,7 +8,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/schedule"
 )
 
@@ -91,37 +90,28 @@ func (p plan) linkToGuest(task *schedule.Task, index int) {
 	}
 }
 
-func (k restorer) Status(ctx context.Context, c command.Command, p plan) (command.Status, error) {
-	report, err := k.scheduler.Observe(ctx, c, p.scheduled(c))
+func (k restorer) status(ctx context.Context, r *run) (command.Status, error) {
+	report, err := k.scheduler.Observe(ctx, r.Command, r.Plan.scheduled(r.Command))
 	if err != nil {
 		return command.Status{}, err
 	}
-	return report.Status(tallyOf(p, report).phase()), nil
+	return report.Status(tallyOf(r.Plan, report).phase()), nil
 }
 
-// Tend implements command.Tender. It fills the free places, and repeats a cancellation that crossed a submission.
-func (k restorer) Tend(ctx context.Context, c command.Command, _ command.Status) error {
-	if c.Cancelled != "" {
-		return k.Cancel(ctx, c)
+// submitDue fills the free places, and repeats a cancellation that crossed a submission.
+func (k restorer) submitDue(ctx context.Context, r *run) error {
+	if r.Cancelled != "" {
+		return k.cancel(ctx, r)
 	}
-	var p plan
-	if err := deps.DecodePlan(c, &p); err != nil {
-		return err
-	}
-
-	report, err := k.scheduler.Observe(ctx, c, p.scheduled(c))
+	report, err := k.scheduler.Observe(ctx, r.Command, r.Plan.scheduled(r.Command))
 	if err != nil {
 		return err
 	}
-	due := report.Fit(report.In(schedule.Ready), p.Parallel)
-	k.scheduler.Submit(ctx, c, due, requestsAtOnce)
+	due := report.Fit(report.In(schedule.Ready), r.Plan.Parallel)
+	k.scheduler.Submit(ctx, r.Command, due, requestsAtOnce)
 	return nil
 }
 
-func (k restorer) Cancel(ctx context.Context, c command.Command) error {
-	var p plan
-	if err := deps.DecodeKnownPlan(c, &p); err != nil {
-		return err
-	}
-	return k.scheduler.Cancel(ctx, c, p.scheduled(c))
+func (k restorer) cancel(ctx context.Context, r *run) error {
+	return k.scheduler.Cancel(ctx, r.Command, r.Plan.scheduled(r.Command))
 }

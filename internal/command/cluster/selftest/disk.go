@@ -61,7 +61,8 @@ func countWrites(disk io.Reader) (count int, _ error) {
 		}
 	}
 	for n := uint32(1); n < diskSize/sectorSize; n++ {
-		switch there := found[sectorOf(n)]; {
+		there := found[sectorOf(n)]
+		switch {
 		case there == n && int(n) == count+1:
 			count++
 		case there == n:

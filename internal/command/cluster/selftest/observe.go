@@ -18,7 +18,8 @@ import (
 func (t *trial) virsh(ctx context.Context, host, verb string, options ...string) (_ string, err error) {
 	uri := "qemu:///system"
 	if host != t.Host {
-		if uri, err = t.URI(ctx, host); err != nil {
+		uri, err = t.URI(ctx, host)
+		if err != nil {
 			return "", err
 		}
 	}

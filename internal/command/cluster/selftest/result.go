@@ -23,10 +23,10 @@ func resultFile(d deps.Deps) jsondoc.File[stored] {
 func load(d deps.Deps) (stored, error) {
 	s, found, err := resultFile(d).Read()
 	if errors.Is(err, jsondoc.ErrDamaged) {
-		return s, fmt.Errorf("%w; run 'virtlvm selftest' again", err)
+		return s, fmt.Errorf("%w; run %s again", err, api.Advise("virtlvm selftest"))
 	}
 	if err == nil && !found {
-		return s, api.Errorf(api.KindNotFound, "no self-test has run on %s; run 'virtlvm selftest'", d.Host)
+		return s, api.Errorf(api.KindNotFound, "no self-test has run on %s; run %s", d.Host, api.Advise("virtlvm selftest"))
 	}
 	return s, err
 }

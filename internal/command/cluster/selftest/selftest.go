@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 )
 
@@ -22,7 +23,7 @@ func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{
 			Name: api.KindClusterSelftest, Access: deps.Root("run the self-test, because it restores a backup"),
-			Kind:     deps.Stepwise(selftest{d}),
+			Kind:     selftest{d}.declare(),
 			Recovery: deps.NoRecovery("it changes only a guest and volumes of its own"),
 		},
 	}
@@ -38,14 +39,21 @@ type plan struct {
 	Hosts []string `json:"hosts"`
 }
 
-func (selftest) Place(context.Context, api.SelftestArgs) (string, error) { return "", nil }
+func (k selftest) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.SelftestArgs, plan]{
+		Plan:    k.plan,
+		Explain: k.explain,
+		Work:    kind.Stepwise(k.finish),
+		Judge:   k.judge,
+	})
+}
 
-func (k selftest) Plan(ctx context.Context, a api.SelftestArgs) (command.Plan, error) {
+func (k selftest) plan(ctx context.Context, a api.SelftestArgs) (command.Plan, error) {
 	// The same name each time keeps libvirt's logs from piling up.
 	p := plan{Guest: fmt.Sprintf("%s%.4x", api.SelftestGuestPrefix, sha256.Sum256([]byte(k.Host))), VG: a.VG}
 	target := deps.GuestTarget("selftest "+k.Host, "the self-test of "+k.Host)
 	if k.Commands().WorksOn(ctx, target.Volume) {
-		return command.Plan{}, deps.InUse("a self-test is already running on %s; see 'virtlvm selftest --last'", k.Host)
+		return command.Plan{}, deps.InUse("a self-test is already running on %s; see %s", k.Host, api.Advise("virtlvm selftest --last"))
 	}
 	if _, err := k.Lookup().Resolve(ctx, p.Guest); err == nil {
 		return command.Plan{}, deps.InUse("guest %s already exists; if an earlier self-test has left it, %s", p.Guest, removal(p.Guest))
@@ -81,7 +89,8 @@ func (k selftest) planHosts(ctx context.Context, p *plan) error {
 	}
 	p.Hosts = []string{k.Host}
 	for _, host := range slices.DeleteFunc(live, func(host string) bool { return host == k.Host }) {
-		if hello, err := api.CallHello.Do(ctx, k.Peers, host, api.None{}); err == nil && hello.Drained { // a silent host fails the test
+		hello, err := api.CallHello.Do(ctx, k.Peers, host, api.None{})
+		if err == nil && hello.Drained { // a silent host fails the test
 			api.Warn(ctx, api.WarnNotChecked, host, "%s is drained, so it is not tested", host)
 			continue
 		}
@@ -90,22 +99,22 @@ func (k selftest) planHosts(ctx context.Context, p *plan) error {
 	return nil
 }
 
-// Finish implements deps.Command. A test that was interrupted is not continued, because the count of the guest's writes is
-// lost. Only its clean-up runs.
-func (k selftest) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
-	t := &trial{Deps: k.Deps, plan: p, c: c, host: k.Host}
+// finish does not continue a test that was interrupted, because the count of the guest's writes is lost. Only its clean-up runs.
+func (k selftest) finish(ctx context.Context, r *kind.Run[plan]) error {
+	p := r.Plan
+	t := &trial{Deps: k.Deps, plan: p, c: r.Command, host: k.Host}
 	t.result, _ = load(k.Deps) //nolint:errcheck // an unreadable result is replaced
-	isNew := t.result.Key != c.Key
+	isNew := t.result.Key != r.Key
 	if isNew {
 		t.result = stored{api.SelftestResult{
-			Version: model.FileSelftest.Version, Host: k.Host, Command: c.ID, Guest: p.Guest, Started: k.Now(), Steps: []api.SelftestStep{},
-		}, c.Key}
+			Version: model.FileSelftest.Version, Host: k.Host, Command: r.ID, Guest: p.Guest, Started: k.Now(), Steps: []api.SelftestStep{},
+		}, r.Key}
 		if err := t.result.save(k.Deps); err != nil {
-			return deps.NotDone("cannot start the self-test: %v", err), nil
+			return kind.Failed("cannot start the self-test: %v", err)
 		}
 	}
 	switch {
-	case isNew && !c.Rebooted: // after a reboot, it may have been reported as failed
+	case isNew && !r.Rebooted: // after a reboot, it may have been reported as failed
 		t.runSteps(ctx)
 	case t.result.Finished.IsZero() && t.failure() == nil:
 		t.step(ctx, "finish the test", func(context.Context) (string, error) {
@@ -117,19 +126,20 @@ func (k selftest) Finish(ctx context.Context, c command.Command, p plan, _ comma
 		t.finish(ctx)
 	}
 	if ctx.Err() != nil {
-		return command.Verdict{}, ctx.Err()
+		return ctx.Err()
 	}
 	if err := t.failure(); err != nil {
-		return deps.NotDone("the self-test failed: %v", err), nil
+		return kind.Failed("the self-test failed: %v", err)
 	}
-	return deps.WithResult(deps.Done("the self-test passed on %s", strings.Join(p.Hosts, ", ")), t.result.SelftestResult)
+	r.SetResult(t.result.SelftestResult)
+	return kind.Done("the self-test passed on %s", strings.Join(p.Hosts, ", "))
 }
 
-func (selftest) Investigate(_ context.Context, c command.Command) (command.Verdict, error) {
-	return deps.NotDone("%s failed during the self-test; it removes the temporary guest when it returns", c.Executor), nil
+func (selftest) judge(_ context.Context, r *kind.Run[plan]) error {
+	return kind.Failed("%s failed during the self-test; it removes the temporary guest when it returns", r.Executor)
 }
 
-func (k selftest) Result(context.Context, command.Command, plan) any {
-	result, _ := Last(k.Deps) //nolint:errcheck // Finish has its own copy
-	return result
+func (selftest) explain(_ context.Context, d *command.Description, p plan) error {
+	d.Change(command.GuestObject(p.Guest, ""), api.PropertyState, "", "running on "+strings.Join(p.Hosts, ", ")+" in turn, then deleted")
+	return nil
 }

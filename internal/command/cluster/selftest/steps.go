@@ -29,11 +29,14 @@ func (t *trial) runSteps(ctx context.Context) {
 		name string
 		do   func(context.Context) (string, error)
 	}
-	steps := []step{{"create a guest", t.create}, {"start it", t.start}, {"grow its thin volume", t.grow}, {"reach the migration ports", t.reach}}
-	steps = append(steps, step{"refuse a resume", t.barResume})
+	steps := []step{
+		{"create a guest", t.create}, {"start it", t.start}, {"grow its thin volume", t.grow},
+		{"reach the migration ports", t.reach}, {"refuse a resume", t.barResume},
+	}
 	from := t.Host
 	for _, to := range tour(t.Hosts) {
-		steps = append(steps, step{fmt.Sprintf("migrate from %s to %s", from, to), func(ctx context.Context) (string, error) { return t.migrate(ctx, to) }})
+		migrate := func(ctx context.Context) (string, error) { return t.migrate(ctx, to) }
+		steps = append(steps, step{fmt.Sprintf("migrate from %s to %s", from, to), migrate})
 		from = to
 	}
 	steps = append(steps,
@@ -52,7 +55,8 @@ func tour(hosts []string) (to []string) {
 		return slices.Concat(hosts[1:], hosts[:1])
 	}
 	for i := 1; i < len(hosts); i++ {
-		if to = append(to, hosts[i]); i == 1 {
+		to = append(to, hosts[i])
+		if i == 1 {
 			to = append(to, tour(hosts[1:])...)
 		}
 		to = append(to, hosts[0])
@@ -125,10 +129,13 @@ func (t *trial) reach(ctx context.Context) (string, error) {
 }
 
 func (t *trial) migrate(ctx context.Context, to string) (string, error) {
-	if _, err := t.submit(ctx, api.KindGuestMigrate, t.host, api.MigrateArgs{Guest: t.Guest, To: to, Persistent: !t.created.Registered}); err != nil {
+	args := api.MigrateArgs{Guest: t.Guest, To: to, Persistent: !t.created.Registered}
+	if _, err := t.submit(ctx, api.KindGuestMigrate, t.host, args); err != nil {
 		return "", err
 	}
-	t.host, t.earlier, t.current = to, t.earlier+t.current, 0
+	t.host = to
+	t.earlier += t.current
+	t.current = 0
 	return "", t.awaitWrites(ctx)
 }
 
@@ -141,9 +148,11 @@ func (t *trial) startAgain(ctx context.Context) (string, error) {
 	for _, host := range t.Hosts[1:] {
 		_, err := t.virsh(ctx, host, "start", "--paused", "--autodestroy")
 		if err == nil {
-			return "", fmt.Errorf("%s has started the guest although it runs on %s, so no guest is protected there; run 'virtlvm check' on %[1]s", host, t.Host)
+			return "", fmt.Errorf("%s has started the guest although it runs on %s, so no guest is protected there; run %s on %[1]s",
+				host, t.Host, api.Advise("virtlvm check"))
 		}
-		if _, refusal, _ := strings.Cut(err.Error(), "virtlvm: "); !strings.Contains(refusal, t.Host) {
+		_, refusal, _ := strings.Cut(err.Error(), "virtlvm: ") // virsh passes on only the text of the hook
+		if !strings.Contains(refusal, t.Host) {
 			return "", fmt.Errorf("the start on %s has failed for another reason: %w", host, err)
 		}
 	}
@@ -151,12 +160,12 @@ func (t *trial) startAgain(ctx context.Context) (string, error) {
 }
 
 // during runs a command beside the writing guest, and returns the number of writes that have preceded it.
-func (t *trial) during(ctx context.Context, kind string, args any) (b bounds, err error) {
+func (t *trial) during(ctx context.Context, kind string, args any) (b bounds, _ error) {
 	b.least = t.written()
-	if _, err = t.submit(ctx, kind, t.Host, args); err == nil {
-		err = t.awaitWrites(ctx)
+	if _, err := t.submit(ctx, kind, t.Host, args); err != nil {
+		return b, err
 	}
-	return b, err
+	return b, t.awaitWrites(ctx)
 }
 
 func (t *trial) snapshot(ctx context.Context) (_ string, err error) {
@@ -174,7 +183,9 @@ func (t *trial) verify(ctx context.Context) (string, error) {
 		return "", err
 	}
 	count, err := t.checkDisk(ctx, bounds{t.written(), diskSize / sectorSize})
-	t.atBackup.most, t.atSnapshot.most = count-1, count-1 // the guest has written after both
+	// The guest has written after both.
+	t.atBackup.most = count - 1
+	t.atSnapshot.most = count - 1
 	return fmt.Sprintf("%d writes, none lost", count), err
 }
 
@@ -184,10 +195,11 @@ func (t *trial) revert(ctx context.Context) (string, error) {
 		return "", err
 	}
 	count, err := t.checkDisk(ctx, t.atSnapshot)
-	if err == nil {
-		t.atBackup.least = max(t.atBackup.least, count+1)
-		_, err = t.submit(ctx, api.KindSnapshotDelete, t.Host, args)
+	if err != nil {
+		return "", err
 	}
+	t.atBackup.least = max(t.atBackup.least, count+1)
+	_, err = t.submit(ctx, api.KindSnapshotDelete, t.Host, args)
 	return fmt.Sprintf("the first %d writes", count), err
 }
 
@@ -207,7 +219,8 @@ func (t *trial) checkDisk(ctx context.Context, want bounds) (int, error) {
 	}
 	name := t.file("copy.img")
 	defer func() { _ = os.Remove(name) }() // the clean-up tries again
-	if _, err := t.submit(ctx, api.KindVolumeExport, t.Host, api.ExportArgs{Volume: v.Name(), File: name, ToFormat: deps.FormatRaw}); err != nil {
+	export := api.ExportArgs{Volume: v.Name(), File: name, ToFormat: deps.FormatRaw}
+	if _, err := t.submit(ctx, api.KindVolumeExport, t.Host, export); err != nil {
 		return 0, err
 	}
 	f, err := os.Open(name)
@@ -216,8 +229,11 @@ func (t *trial) checkDisk(ctx context.Context, want bounds) (int, error) {
 	}
 	defer func() { _ = f.Close() }()
 	count, err := countWrites(f)
-	if err == nil && (count < want.least || count > want.most) {
-		err = fmt.Errorf("the disk has %d writes of the guest, but should have between %d and %d", count, want.least, want.most)
+	if err != nil {
+		return count, err
 	}
-	return count, err
+	if count < want.least || count > want.most {
+		return count, fmt.Errorf("the disk has %d writes of the guest, but should have between %d and %d", count, want.least, want.most)
+	}
+	return count, nil
 }

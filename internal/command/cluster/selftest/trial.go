@@ -62,9 +62,11 @@ func (t *trial) step(ctx context.Context, name string, do func(context.Context) 
 	}
 	s := api.SelftestStep{Name: name, State: api.CheckPass, Detail: detail, Seconds: t.Now().Sub(began).Round(time.Millisecond).Seconds()}
 	if _, skip := errors.AsType[skipped](err); skip {
-		s.State, s.Detail = api.CheckSkip, err.Error()
+		s.State = api.CheckSkip
+		s.Detail = err.Error()
 	} else if err != nil {
-		s.State, s.Detail = api.CheckFail, api.OneLine(err.Error())
+		s.State = api.CheckFail
+		s.Detail = api.OneLine(err.Error())
 	}
 	t.result.Steps = append(t.result.Steps, s)
 	t.store(ctx)
@@ -84,7 +86,8 @@ func bounded(ctx context.Context, do func(context.Context) (string, error)) (str
 
 func (t *trial) finish(ctx context.Context) {
 	if ctx.Err() == nil {
-		t.result.Finished, t.result.Passed = t.Now(), t.failure() == nil
+		t.result.Finished = t.Now()
+		t.result.Passed = t.failure() == nil
 		t.store(ctx)
 	}
 }
@@ -137,14 +140,15 @@ func (t *trial) submit(ctx context.Context, kind, executor string, args any) (co
 	if err != nil {
 		return child, err
 	}
-	if child, err = t.follow(ctx, child, func() bool { return t.checkCancelled(ctx) != nil }); err != nil && ctx.Err() == nil {
+	child, err = t.awaitChild(ctx, child, func() bool { return t.checkCancelled(ctx) != nil })
+	if err != nil && ctx.Err() == nil {
 		err = cmp.Or(t.checkCancelled(ctx), err)
 	}
 	return child, err
 }
 
-// follow waits for the end of a sub-command.
-func (t *trial) follow(ctx context.Context, child command.Child, cancelled func() bool) (_ command.Child, err error) {
+// awaitChild waits for the end of a sub-command.
+func (t *trial) awaitChild(ctx context.Context, child command.Child, cancelled func() bool) (_ command.Child, err error) {
 	for children := t.Commands().Children(t.c); err == nil && child.Status == command.ChildRunning; {
 		if cancelled() {
 			tolerate.Log(ctx, "cancel a command", children.Cancel(ctx, child)) // it is repeated
@@ -171,13 +175,16 @@ func (t *trial) cleanUp(ctx context.Context) (string, error) {
 		if err != nil || child.Status == command.ChildAbsent {
 			break
 		}
-		if child, err = t.follow(ctx, child, func() bool { return true }); child.Status == command.ChildRunning {
+		child, err = t.awaitChild(ctx, child, func() bool { return true })
+		if child.Status == command.ChildRunning {
 			return "", fmt.Errorf("guest %s may remain: %w; when that has ended, %s", t.Guest, err, removal(t.Guest))
 		}
 	}
 	err := t.removeGuest(ctx)
-	for deadline := t.Now().Add(cleanUpTimeout); err != nil && ctx.Err() == nil && t.Now().Before(deadline); err = t.removeGuest(ctx) {
+	deadline := t.Now().Add(cleanUpTimeout)
+	for err != nil && ctx.Err() == nil && t.Now().Before(deadline) {
 		wait.Sleep(ctx, 5*time.Second)
+		err = t.removeGuest(ctx)
 	}
 	if err != nil {
 		err = fmt.Errorf("guest %s remains: %w; %s", t.Guest, err, removal(t.Guest))
@@ -192,9 +199,10 @@ func (t *trial) removeGuest(ctx context.Context) error {
 	run := func(kind string, args any) error {
 		key := fmt.Sprintf("command %s %s %d", t.c.Key, kind, t.Now().UnixNano())
 		child, err := t.Commands().Children(t.c).Ensure(view.New(ctx), key, command.NewRequest(kind, "", args))
-		if err == nil {
-			_, err = t.follow(ctx, child, func() bool { return false })
+		if err != nil {
+			return err
 		}
+		_, err = t.awaitChild(ctx, child, func() bool { return false })
 		return err
 	}
 	deletion := api.GuestDeleteArgs{Guest: t.Guest}
@@ -205,11 +213,13 @@ func (t *trial) removeGuest(ctx context.Context) error {
 	if deps.IsNotFound(err) {
 		return nil
 	}
-	if err == nil && g.Running() {
-		err = run(api.KindGuestStop, api.StopArgs{Guest: t.Guest, Force: true})
-	}
 	if err != nil {
 		return err
+	}
+	if g.Running() {
+		if err := run(api.KindGuestStop, api.StopArgs{Guest: t.Guest, Force: true}); err != nil {
+			return err
+		}
 	}
 	return run(api.KindGuestDelete, deletion)
 }

@@ -14,8 +14,7 @@ import (
 	"virtlvm/internal/peer/hosts"
 )
 
-// Explain implements deps.Command.
-func (k setter) Explain(ctx context.Context, d *command.Description, p plan) error {
+func (k setter) explain(ctx context.Context, d *command.Description, p plan) error {
 	before := k.Settings.Describe(p.before)
 	next := p.appliedTo(p.before)
 	after := k.Settings.Describe(next)
@@ -51,8 +50,9 @@ func (p plan) warnOverruled(ctx context.Context, now api.ClusterSettings) {
 	for _, s := range now.Settings {
 		wanted := cmp.Or(s.Cluster, s.Default)
 		if p.names(s.Name) && len(s.Hosts) > 0 && s.Value != wanted {
-			api.Warn(ctx, api.WarnOther, "", "%s is %s instead of %s, because virtlvm.toml sets %s on %s; remove the key there, and run "+
-				"'systemctl reload virtlvmd'", s.Name, s.Value, wanted, s.Key, strings.Join(slices.Sorted(maps.Keys(s.Hosts)), ", "))
+			api.Warn(ctx, api.WarnOther, "", "%s is %s instead of %s, because virtlvm.toml sets %s on %s; remove the key there, and run %s",
+				s.Name, s.Value, wanted, s.Key, strings.Join(slices.Sorted(maps.Keys(s.Hosts)), ", "),
+				api.Advise("systemctl reload virtlvmd"))
 		}
 	}
 }

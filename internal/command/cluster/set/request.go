@@ -13,7 +13,7 @@ import (
 // parse checks a request by itself.
 func parse(args api.ClusterSetArgs) (plan, error) {
 	if len(args.Set)+len(args.Unset)+len(args.Forget) == 0 {
-		return plan{}, deps.BadRequest("no setting is specified; see 'virtlvm cluster show'")
+		return plan{}, deps.BadRequest("no setting is specified; see %s", api.Advise("virtlvm cluster show"))
 	}
 	p := plan{ClusterSetArgs: api.ClusterSetArgs{Set: map[string]string{}, Forget: args.Forget}}
 	for _, name := range slices.Sorted(maps.Keys(args.Set)) {
@@ -61,10 +61,11 @@ func (k setter) checkVGs(ctx context.Context, p plan) error {
 func (k setter) checkForgotten(p plan) error {
 	for _, host := range p.Forget {
 		if host == k.Host {
-			return deps.BadRequest("%s is this host; remove the keys from its virtlvm.toml, and run 'systemctl reload virtlvmd'", host)
+			return deps.BadRequest("%s is this host; remove the keys from its virtlvm.toml, and run %s",
+				host, api.Advise("systemctl reload virtlvmd"))
 		}
 		if p.before.Hosts[host] == nil {
-			return api.Errorf(api.KindNotFound, "host %q has stored no values; see 'virtlvm cluster show'", host)
+			return api.Errorf(api.KindNotFound, "host %q has stored no values; see %s", host, api.Advise("virtlvm cluster show"))
 		}
 	}
 	return nil

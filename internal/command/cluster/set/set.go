@@ -20,6 +20,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/settings"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/peer/hosts"
 )
@@ -27,7 +28,7 @@ import (
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{{
-		Name: api.KindClusterSet, Access: deps.Root("change the settings of the cluster"), Kind: deps.Direct(setter{d}),
+		Name: api.KindClusterSet, Access: deps.Root("change the settings of the cluster"), Kind: setter{d}.declare(),
 		Recovery: deps.OnlyMetadata,
 	}}
 }
@@ -61,15 +62,28 @@ func (p plan) names(setting string) bool {
 	return p.Set[setting] != "" || slices.Contains(p.Unset, setting)
 }
 
-func (setter) Place(context.Context, api.ClusterSetArgs) (string, error) { return "", nil }
+type run = kind.Run[plan]
 
-func (k setter) Plan(ctx context.Context, args api.ClusterSetArgs) (command.Plan, error) {
+func (k setter) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.ClusterSetArgs, plan]{
+		Plan:      k.plan,
+		Explain:   k.explain,
+		Action:    func(plan) string { return "change the settings of the cluster" },
+		Work:      kind.Direct(k.finish),
+		Judge:     k.judge,
+		Unplanned: func(args api.ClusterSetArgs) plan { return plan{ClusterSetArgs: args} },
+		Result:    func(ctx context.Context, _ *run) any { return k.Settings.Show(ctx) },
+	})
+}
+
+func (k setter) plan(ctx context.Context, args api.ClusterSetArgs) (command.Plan, error) {
 	p, err := parse(args)
 	if err != nil {
 		return command.Plan{}, err
 	}
 	if _, err := k.OpenVGs(ctx); err != nil {
-		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot store settings of the cluster, so use virtlvm.toml on each host: %v", err)
+		return command.Plan{}, api.Errorf(api.KindOf(err),
+			"cannot store settings of the cluster, so use virtlvm.toml on each host: %v", err)
 	}
 	if err := k.checkVGs(ctx, p); err != nil {
 		return command.Plan{}, err
@@ -87,23 +101,17 @@ func (k setter) Plan(ctx context.Context, args api.ClusterSetArgs) (command.Plan
 	return command.Plan{Targets: []command.Target{target}, Record: p}, nil
 }
 
-func (k setter) Finish(ctx context.Context, cmd command.Command, p plan, _ command.Status) (command.Verdict, error) {
-	doc, err := k.store(ctx, cmd.Key, p)
-	if deps.Retryable(ctx, err) && cmd.Cancelled == "" {
-		return command.Verdict{}, err
-	}
+func (k setter) finish(ctx context.Context, r *run) error {
+	doc, err := k.store(ctx, r.Key, r.Plan)
 	if err != nil {
-		return k.Conclude(ctx, cmd.Key, deps.NotDone("cannot change the settings of the cluster: %v", err))
+		return r.Fail(ctx, err)
 	}
 
 	k.announce(ctx)
 	result := k.Settings.Describe(doc)
-	p.warnOverruled(ctx, result)
-	verdict, err := deps.WithResult(p.success(result), result)
-	if err != nil {
-		return command.Verdict{}, err
-	}
-	return k.Conclude(ctx, cmd.Key, verdict)
+	r.Plan.warnOverruled(ctx, result)
+	r.SetResult(result)
+	return r.Plan.success(result)
 }
 
 // store is steps 1 and 2.
@@ -122,7 +130,7 @@ func (k setter) announce(ctx context.Context) {
 }
 
 // success says which values are in effect.
-func (p plan) success(now api.ClusterSettings) command.Verdict {
+func (p plan) success(now api.ClusterSettings) error {
 	var parts []string
 	for _, s := range now.Settings {
 		if p.names(s.Name) {
@@ -132,30 +140,25 @@ func (p plan) success(now api.ClusterSettings) command.Verdict {
 	for _, host := range p.Forget {
 		parts = append(parts, "the values of "+host+" are removed")
 	}
-	return deps.Done("%s", strings.Join(parts, "; "))
+	return kind.Done("%s", strings.Join(parts, "; "))
 }
 
-// Investigate implements deps.Command. The command has succeeded if it would change nothing.
-func (k setter) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	var args api.ClusterSetArgs
-	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
-		return command.Verdict{}, err
-	}
-	p, err := parse(args)
-	if err != nil {
-		return deps.NotDone("%v", err), nil
+// judge reports a success if the command would change nothing.
+func (k setter) judge(ctx context.Context, r *run) error {
+	p := r.Plan
+	if !r.IsPlanned {
+		canonical, err := parse(p.ClusterSetArgs)
+		if err != nil {
+			return kind.Failed("%v", err)
+		}
+		p = canonical
 	}
 	doc, err := k.Settings.Read(ctx)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
 	if !p.appliedTo(doc).Equal(doc) {
-		return deps.NotDone("%s failed before it had stored the settings; repeat the command", cmd.Executor), nil
+		return kind.Failed("%s failed before it had stored the settings; repeat the command", r.Executor)
 	}
-	return p.success(k.Settings.Describe(doc)), nil
-}
-
-// Result implements deps.Command, for a command whose outcome Investigate has found.
-func (k setter) Result(ctx context.Context, _ command.Command, _ plan) any {
-	return k.Settings.Show(ctx)
+	return p.success(k.Settings.Describe(doc))
 }

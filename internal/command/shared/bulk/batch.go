@@ -8,7 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/command/shared/schedule"
 	"virtlvm/internal/engine/env"
@@ -91,10 +91,34 @@ func (k Batch) observe(ctx context.Context, c command.Command, p Plan) (schedule
 	return k.scheduler.Observe(ctx, c, k.tasks(c, p))
 }
 
-// Start implements deps.Command. Tend submits the commands.
-func (k Batch) Start(ctx context.Context, c command.Command, p Plan) error {
-	k.announce(ctx, c, p)
-	return k.prepare(ctx, c, p)
+// Run is one call of a batch's work.
+type Run = kind.Run[Plan]
+
+// Work returns the work of a batch. Once no sub-command is left, conclude determines the outcome from their results.
+func (k Batch) Work(conclude func(context.Context, *Run, Tally) error) kind.Work[Plan] {
+	return kind.Work[Plan]{
+		Start:        k.start,
+		Status:       k.status,
+		WhileRunning: k.submitDue,
+		Cancel:       k.cancel,
+		Finish: func(ctx context.Context, r *Run) error {
+			t, err := k.collect(ctx, r.Command, r.Plan)
+			if err != nil {
+				return err
+			}
+			outcome := conclude(ctx, r, t)
+			if kind.OutcomeOf(outcome) != command.NotYet {
+				k.scheduler.Forget(r.Command)
+			}
+			return outcome
+		},
+	}
+}
+
+// start leaves the submissions to submitDue.
+func (k Batch) start(ctx context.Context, r *Run) error {
+	k.announce(ctx, r.Command, r.Plan)
+	return k.prepare(ctx, r.Command, r.Plan)
 }
 
 func (k Batch) prepare(ctx context.Context, c command.Command, p Plan) error {
@@ -104,33 +128,28 @@ func (k Batch) prepare(ctx context.Context, c command.Command, p Plan) error {
 	return k.Prepare(ctx, c, p)
 }
 
-// Status implements deps.Command.
-func (k Batch) Status(ctx context.Context, c command.Command, p Plan) (command.Status, error) {
-	report, err := k.observe(ctx, c, p)
+func (k Batch) status(ctx context.Context, r *Run) (command.Status, error) {
+	report, err := k.observe(ctx, r.Command, r.Plan)
 	if err != nil {
 		return command.Status{}, err
 	}
-	return report.Status(k.phase(p, report)), nil
+	return report.Status(k.phase(r.Plan, report)), nil
 }
 
-// Tend implements command.Tender. It fills the free places, and repeats a cancellation that crossed a submission.
-func (k Batch) Tend(ctx context.Context, c command.Command, _ command.Status) error {
-	var p Plan
-	if err := deps.DecodePlan(c, &p); err != nil {
-		return err
+// submitDue fills the free places, and repeats a cancellation that crossed a submission.
+func (k Batch) submitDue(ctx context.Context, r *Run) error {
+	if r.Cancelled != "" {
+		return k.cancel(ctx, r)
 	}
-	if c.Cancelled != "" {
-		return k.Cancel(ctx, c)
-	}
-	if p.atShutdown() && k.shutdownIsOver(c, p) {
-		return k.giveUp(ctx, c)
+	if r.Plan.atShutdown() && k.shutdownIsOver(r.Command, r.Plan) {
+		return k.giveUp(ctx, r.Command)
 	}
 
-	report, err := k.observe(ctx, c, p)
+	report, err := k.observe(ctx, r.Command, r.Plan)
 	if err != nil {
 		return err
 	}
-	due := k.due(p, report)
+	due := k.due(r.Plan, report)
 	if k.Burst > 0 && len(due) > k.Burst {
 		due = due[:k.Burst]
 	}
@@ -138,10 +157,10 @@ func (k Batch) Tend(ctx context.Context, c command.Command, _ command.Status) er
 		return nil
 	}
 
-	if unprepared := k.prepare(ctx, c, p); unprepared != nil { // the daemon may have been killed before Start
-		k.scheduler.Refuse(ctx, c, unprepared, due...)
+	if unprepared := k.prepare(ctx, r.Command, r.Plan); unprepared != nil { // the daemon may have been killed before start
+		k.scheduler.Refuse(ctx, r.Command, unprepared, due...)
 	} else {
-		k.scheduler.Submit(ctx, c, due, env.Few)
+		k.scheduler.Submit(ctx, r.Command, due, env.Few)
 	}
 	return nil
 }
@@ -163,16 +182,6 @@ func (k Batch) due(p Plan, report schedule.Report) []schedule.Attempt {
 	return report.Fit(ready, 1)
 }
 
-// Cancel implements deps.Command.
-func (k Batch) Cancel(ctx context.Context, c command.Command) error {
-	var p Plan
-	if err := deps.DecodeKnownPlan(c, &p); err != nil {
-		return err
-	}
-	return k.scheduler.Cancel(ctx, c, k.tasks(c, p))
-}
-
-// Forget drops the refusals of a batch that has ended.
-func (k Batch) Forget(c command.Command) {
-	k.scheduler.Forget(c)
+func (k Batch) cancel(ctx context.Context, r *Run) error {
+	return k.scheduler.Cancel(ctx, r.Command, k.tasks(r.Command, r.Plan))
 }

@@ -9,7 +9,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 )
 
-// Explain implements deps.Command.
+// Explain lists the moves of a plan.
 func (k Batch) Explain(ctx context.Context, d *command.Description, p Plan) error {
 	k.explainMemory(ctx, p)
 	for _, m := range p.Moves {

@@ -78,8 +78,10 @@ func (k Batch) NewPlan(ctx context.Context, host string, parallel int, each api.
 		return Plan{}, deps.BadRequest("invalid number of parallel migrations %d; specify 1 to %d", parallel, most)
 	}
 	parallel = cmp.Or(parallel, api.DefaultParallelMigrations)
-	if workers := maxWorkers(os.DirFS(k.Resolver.Root + "/")); parallel > max(1, workers-spareWorkers) {
-		parallel = max(1, workers-spareWorkers)
+	workers := maxWorkers(os.DirFS(k.Resolver.Root + "/"))
+	usable := max(1, workers-spareWorkers)
+	if parallel > usable {
+		parallel = usable
 		api.Warn(ctx, api.WarnOther, k.Host, "only %d guests migrate at once, because libvirt has %d workers; "+
 			"for more, raise max_workers in libvirtd.conf or virtqemud.conf on all hosts", parallel, workers)
 	}
@@ -122,23 +124,23 @@ func (k Batch) UpdateMark(change func(*placement.Mark)) error {
 	return file.Write(mark)
 }
 
-// Result implements deps.Command.
-func (k Batch) Result(ctx context.Context, c command.Command, p Plan) any {
+// Result lists the planned moves, on the executor with their times.
+func (k Batch) Result(ctx context.Context, r *Run) any {
 	times := map[string]api.MoveResult{}
-	if c.Executor == k.Host {
-		t, err := k.Tally(ctx, c, p)
+	if r.Executor == k.Host {
+		t, err := k.collect(ctx, r.Command, r.Plan)
 		tolerate.Log(ctx, "read the times of the migrations", err) // the times are optional
 		for _, m := range t.Moved {
 			times[m.UUID] = m.result
 		}
 	}
-	r := api.HostResult{Host: p.Host, Guests: []api.MigratedGuest{}}
-	for _, m := range p.Moves {
+	result := api.HostResult{Host: r.Plan.Host, Guests: []api.MigratedGuest{}}
+	for _, m := range r.Plan.Moves {
 		if m.Planned() {
-			r.Guests = append(r.Guests, api.MigratedGuest{
+			result.Guests = append(result.Guests, api.MigratedGuest{
 				Guest: m.Guest, From: m.From, To: m.To, Duration: times[m.UUID].Duration, Downtime: times[m.UUID].Downtime,
 			})
 		}
 	}
-	return r
+	return result
 }

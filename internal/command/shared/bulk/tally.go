@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/schedule"
 )
@@ -28,8 +29,8 @@ func (p Plan) Label(name, uuid string) string {
 	return name
 }
 
-// Tally observes the sub-commands of a batch. With an error, it has the guests that it could observe.
-func (k Batch) Tally(ctx context.Context, c command.Command, p Plan) (Tally, error) {
+// collect observes the sub-commands of a batch. With an error, it has the guests that it could observe.
+func (k Batch) collect(ctx context.Context, c command.Command, p Plan) (Tally, error) {
 	k.withdraw(ctx, c, p)
 	report, err := k.observe(ctx, c, p)
 	return k.tally(p, report), err
@@ -104,3 +105,6 @@ func List(prefix string, items []string) string {
 	}
 	return prefix + strings.Join(items, ", ")
 }
+
+// NoteList adds a List to the result, unless it is empty.
+func NoteList(a *kind.Attempt, prefix string, items []string) { a.Note("%s", List(prefix, items)) }
