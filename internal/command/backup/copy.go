@@ -13,17 +13,25 @@ import (
 	"virtlvm/internal/backup/offsite"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job/step"
 )
 
 // copier implements backup.copy.
-type copier struct {
-	directoryCommand[api.BackupCopyArgs]
+type copier struct{ directoryCommand }
+
+func (k copier) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.BackupCopyArgs, directoryPlan]{
+		Plan:    k.plan,
+		Explain: k.explain,
+		Work:    kind.Always(kind.Job(k.Jobs, k.startUpload, k.finish)),
+		Judge:   k.judge,
+	})
 }
 
-func (k copier) Plan(ctx context.Context, a api.BackupCopyArgs) (command.Plan, error) {
+func (k copier) plan(ctx context.Context, a api.BackupCopyArgs) (command.Plan, error) {
 	if err := deps.CheckBandwidth(a.Bandwidth); err != nil {
 		return command.Plan{}, err
 	}
@@ -49,7 +57,7 @@ func (k copier) Plan(ctx context.Context, a api.BackupCopyArgs) (command.Plan, e
 		return command.Plan{}, err
 	}
 	if repo.UUID == "" {
-		return command.Plan{}, deps.BadRequest("%s has no readable backup; see 'virtlvm backup list'", repo.Path)
+		return command.Plan{}, deps.BadRequest("%s has no readable backup; see %s", repo.Path, api.Advise("virtlvm backup list"))
 	}
 
 	settings := offsite.Settings{Remote: remote, UUID: repo.UUID, Since: k.Now(), NewChain: a.NewChain}
@@ -100,7 +108,8 @@ func (k copier) checkEncrypted(remote string, stored policy.Document, copying []
 	if slices.ContainsFunc(copying, func(name string) bool { return !stored.Policies[name].CopyPrivate }) {
 		return nil
 	}
-	return deps.InClear(remote, "run "+api.Advise("virtlvm backup policy set %s --copy-to %s --unencrypted", copying[0], remote))
+	advice := api.Advise("virtlvm backup policy set %s --copy-to %s --unencrypted", copying[0], remote)
+	return deps.InClear(remote, fmt.Sprintf("run %s", advice))
 }
 
 // mayBeRecovered reports whether a restore has brought a guest with these disks to a cluster that lacked it. If that cannot be
@@ -150,23 +159,24 @@ func applyPolicies(settings *offsite.Settings, stored policy.Document, repo back
 	return usesRemote
 }
 
-// Start implements deps.Command. It adds the identity of the remote to the planned upload.
-func (k copier) Start(ctx context.Context, c command.Command, p directoryPlan) error {
-	if p.Copy == nil { // the plan has the complete step
-		return k.directoryCommand.Start(ctx, c, p)
+// startUpload adds the identity of the remote to the planned upload.
+func (k copier) startUpload(ctx context.Context, r *directoryRun) error {
+	upload := r.Plan.Copy
+	if upload == nil { // the plan has the complete step
+		return k.start(ctx, r)
 	}
 
-	identity, err := k.IdentifyRemote(ctx, c.Key, p.Remote)
+	identity, err := k.IdentifyRemote(ctx, r.Key, r.Plan.Remote)
 	if err != nil {
 		return err
 	}
-	p.Copy.Identity = identity
-	if err := k.respectAliases(ctx, &p.Copy.Settings); err != nil {
+	upload.Identity = identity
+	if err := k.respectAliases(ctx, &upload.Settings); err != nil {
 		return err
 	}
 
-	p.Step = p.Copy.Step()
-	return k.directoryCommand.Start(ctx, c, p)
+	r.Plan.Step = upload.Step()
+	return k.start(ctx, r)
 }
 
 // respectAliases adds the rules of the policies that reach the same remote by another path. Their chains belong to this
@@ -198,29 +208,33 @@ func rulesOf(p api.BackupPolicy) backupdir.Rules {
 	return backupdir.Rules{Retention: p.Retention, TimeZone: p.TimeZone, Policy: p.Name, Since: p.Created}
 }
 
-func (k copier) Finish(ctx context.Context, c command.Command, p directoryPlan, s command.Status) (command.Verdict, error) {
+func (k copier) finish(ctx context.Context, r *directoryRun) error {
+	p := r.Plan
 	var result api.BackupCopyResult
-	failure, err := backups.JobResult(ctx, k.Deps, c, s, &result)
+	failure, err := backups.JobResult(ctx, k.Deps, r.Command, r.Status, &result)
 
 	if result.Damage != "" { // a job that has failed reports it too
 		api.Warn(ctx, api.WarnProtection, "", "%s", result.Damage)
 		damage := policy.CopyDamage{Text: result.Damage, Found: k.Now().UTC(), Replaced: failure == ""}
-		backups.UpdateStatus(ctx, k.Deps, c, func(d policy.Document) { d.SetCopyDamage(p.UUID, p.Remote, damage) })
+		backups.UpdateStatus(ctx, k.Deps, r.Command, func(d policy.Document) { d.SetCopyDamage(p.UUID, p.Remote, damage) })
 	}
 	k.reportDamage(ctx, p, true) // an upload skips the damaged backups before the latest
-	if failure != "" || err != nil {
-		return deps.NotDone("the copy is incomplete: %s", failure), err
+	if err != nil {
+		return err
+	}
+	if failure != "" {
+		return kind.Failed("the copy is incomplete: %s", failure)
 	}
 
-	verdict := deps.Done("%s has backup %s; backups uploaded: %d (%s)",
-		p.Remote, result.Latest, len(result.Copied), api.FormatSize(result.Bytes))
 	if result.Expired > 0 {
-		verdict.Reason += fmt.Sprint("; expired chains removed: ", result.Expired)
+		r.Note("expired chains removed: %d", result.Expired)
 	}
 	for _, note := range result.Notes {
-		verdict.Reason += "; " + note
+		r.Note("%s", note)
 	}
-	return deps.WithResult(verdict, result)
+	r.SetResult(result)
+	return kind.Done("%s has backup %s; backups uploaded: %d (%s)",
+		p.Remote, result.Latest, len(result.Copied), api.FormatSize(result.Bytes))
 }
 
 // copiesOf returns the off-site copies for which the backups in a guest's directory must wait.

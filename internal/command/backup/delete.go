@@ -14,25 +14,30 @@ import (
 )
 
 // deleter implements backup.delete as a prune that keeps all other backups.
-type deleter struct {
-	directoryCommand[api.BackupDeleteArgs]
+type deleter struct{ directoryCommand }
+
+func (k deleter) declare() command.Kind {
+	return declareDirectory(k.directoryCommand, k.plan, k.removal("the deletion"))
 }
 
-func (k deleter) Plan(ctx context.Context, a api.BackupDeleteArgs) (command.Plan, error) {
+func (k deleter) plan(ctx context.Context, a api.BackupDeleteArgs) (command.Plan, error) {
 	if a.Backup == "" {
-		return command.Plan{}, deps.BadRequest("specify the ID of a backup; see 'virtlvm backup list'")
+		return command.Plan{}, deps.BadRequest("specify the ID of a backup; see %s", api.Advise("virtlvm backup list"))
 	}
 	dir, err := backups.Directory(ctx, k.Deps, a.Dir, a.Guest, a.Backup)
 	if err != nil {
 		return command.Plan{}, err
 	}
 	_, r, err := backups.Locate(ctx, k.Deps, dir, a.Guest, a.Backup)
-	ids := []string{a.Backup}
-	if err == nil && a.Dependents {
-		ids, err = r.WithDependents(ctx, a.Backup)
-	}
 	if err != nil {
 		return command.Plan{}, deps.Refusal(err)
+	}
+	ids := []string{a.Backup}
+	if a.Dependents {
+		ids, err = r.WithDependents(ctx, a.Backup)
+		if err != nil {
+			return command.Plan{}, deps.Refusal(err)
+		}
 	}
 	out, err := k.planRemoval(ctx, r, a.Guest, backupdir.Retention{Delete: ids}, 0)
 	remains := map[string]bool{}
@@ -42,13 +47,10 @@ func (k deleter) Plan(ctx context.Context, a api.BackupDeleteArgs) (command.Plan
 			remains[d.Target] = remains[d.Target] || b.Keep
 		}
 	}
-	if maps.DeleteFunc(remains, func(_ string, kept bool) bool { return kept }); len(remains) > 0 {
+	maps.DeleteFunc(remains, func(_ string, kept bool) bool { return kept })
+	if len(remains) > 0 {
 		api.Warn(ctx, api.WarnProtection, "", "%s has no other backup of %s of guest %s",
 			dir, strings.Join(slices.Sorted(maps.Keys(remains)), " or "), a.Guest)
 	}
 	return out, err
-}
-
-func (k deleter) Finish(ctx context.Context, c command.Command, p directoryPlan, s command.Status) (command.Verdict, error) {
-	return k.finishRemoval(ctx, c, p, s, "the deletion")
 }

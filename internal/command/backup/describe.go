@@ -9,8 +9,8 @@ import (
 	"virtlvm/internal/command/shared/backups"
 )
 
-// Explain implements deps.Command. It lists the backups that a prune or deletion removes; the other commands have none.
-func (directoryCommand[A]) Explain(_ context.Context, d *command.Description, p directoryPlan) error {
+// explain lists the backups that a prune or deletion removes; the other commands have none.
+func (directoryCommand) explain(_ context.Context, d *command.Description, p directoryPlan) error {
 	for _, b := range p.backups {
 		if !b.Keep {
 			d.Lose(backups.Object(b.ID, p.UUID), fmt.Sprintf("the state of guest %s at %s", p.guest, backups.TimeOf(b.ID)))
@@ -19,8 +19,8 @@ func (directoryCommand[A]) Explain(_ context.Context, d *command.Description, p 
 	return nil
 }
 
-// Explain implements deps.Command. Only the job reads the remote, so the plan cannot name the chains that expire.
-func (k copier) Explain(ctx context.Context, d *command.Description, p directoryPlan) error {
+// explain cannot name the chains that expire, because only the job reads the remote.
+func (k copier) explain(ctx context.Context, d *command.Description, p directoryPlan) error {
 	stored, err := k.Policies().ReadIfListed(ctx)
 	if err != nil {
 		return err
@@ -43,8 +43,7 @@ func (k copier) Explain(ctx context.Context, d *command.Description, p directory
 	return nil
 }
 
-// Explain implements deps.Command.
-func (excluder) Explain(_ context.Context, d *command.Description, p excludePlan) error {
+func (excluder) explain(_ context.Context, d *command.Description, p excludePlan) error {
 	guest := command.GuestObject(p.Guest, p.UUID)
 	d.Change(guest, "disks that backups leave out", strings.Join(p.Old.Excluded, ", "), strings.Join(p.Excluded, ", "))
 	return nil

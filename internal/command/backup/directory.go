@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/backup/offsite"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
@@ -15,7 +16,7 @@ import (
 )
 
 // directoryCommand is the common part of the commands that access only the backup directory.
-type directoryCommand[A any] struct{ deps.Deps }
+type directoryCommand struct{ deps.Deps }
 
 // directoryPlan is their stored plan.
 type directoryPlan struct {
@@ -29,7 +30,7 @@ type directoryPlan struct {
 	// Copy takes the place of Step for an upload, which learns the identity of its remote when it starts.
 	Copy *step.CopyBackups `json:"copy,omitempty"`
 
-	// These are only for Describe.
+	// These are only for explain.
 	guest   string
 	backups []api.PlannedBackup
 }
@@ -43,36 +44,35 @@ func (p directoryPlan) encode(dir, guest string) (command.Plan, error) {
 	return command.Plan{Targets: []command.Target{target}, Record: p, Backend: p.hasJob()}, nil
 }
 
-func (directoryCommand[A]) Place(context.Context, A) (string, error) { return "", nil }
+type directoryRun = kind.Run[directoryPlan]
 
-func (k directoryCommand[A]) Start(ctx context.Context, c command.Command, p directoryPlan) error {
-	if p.Step == nil {
-		return nil
-	}
+// declareDirectory declares a command that differs from the others only in its plan and its work.
+func declareDirectory[A any](
+	k directoryCommand, plan func(context.Context, A) (command.Plan, error), work func(directoryPlan) kind.Work[directoryPlan],
+) command.Kind {
+	return kind.New(k.Engine, kind.Type[A, directoryPlan]{Plan: plan, Explain: k.explain, Work: work, Judge: k.judge})
+}
+
+// job is the work of a plan with a Step.
+func (k directoryCommand) job(finish func(context.Context, *directoryRun) error) func(directoryPlan) kind.Work[directoryPlan] {
+	return kind.Always(kind.Job(k.Jobs, k.start, finish))
+}
+
+func (k directoryCommand) start(ctx context.Context, r *directoryRun) error {
+	p := r.Plan
 	if len(p.Deleted) > 0 {
 		backups.ExpectDeletion(ctx, k.Deps, backupdir.Repo{FS: k.Files, Path: p.Dirs[0]}, p.UUID, p.Deleted)
 	}
-	return deps.StartJob(ctx, k.Jobs, c.Key, c.Kind, job.Steps("reading the backups", p.Step))
+	return deps.StartJob(ctx, k.Jobs, r.Key, r.Kind, job.Steps("reading the backups", p.Step))
 }
 
-func (k directoryCommand[A]) Status(ctx context.Context, c command.Command, p directoryPlan) (command.Status, error) {
-	if !p.hasJob() {
-		return command.Status{Where: command.Ended}, nil
-	}
-	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
-	return s, nil
+func (directoryCommand) judge(_ context.Context, r *directoryRun) error {
+	return kind.Undecided("only %s knows the result; the command can safely be repeated on another host", r.Executor)
 }
-
-func (directoryCommand[A]) Investigate(_ context.Context, c command.Command) (command.Verdict, error) {
-	return deps.NotYet("only %s knows the result; the command can safely be repeated on another host", c.Executor), nil
-}
-
-// Result implements deps.Command. Finish has attached the result.
-func (directoryCommand[A]) Result(context.Context, command.Command, directoryPlan) any { return nil }
 
 // reportDamage makes the status of the policies agree with what a command has found out or removed.
 // One that has failed does not clear an error.
-func (k directoryCommand[A]) reportDamage(ctx context.Context, p directoryPlan, failed bool) {
+func (k directoryCommand) reportDamage(ctx context.Context, p directoryPlan, failed bool) {
 	for _, dir := range p.Dirs {
 		backups.Finding{Path: dir, UUID: p.UUID, Resolves: !failed, Deleted: p.Deleted}.Report(ctx, k.Deps)
 	}

@@ -12,9 +12,9 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/policyedit"
-	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -54,8 +54,11 @@ func (p excludePlan) Apply(d policy.Document) error {
 	if p.Old != nil && !p.Old.matches(g) && !isApplied {
 		return policyedit.ErrOutdated
 	}
-	g.Name, g.Host, g.Excluded = p.Guest, cmp.Or(g.Host, p.Host), p.Excluded
-	g.ByDisk, g.Sources = p.ByDisk, p.Sources
+	g.Name = p.Guest
+	g.Host = cmp.Or(g.Host, p.Host)
+	g.Excluded = p.Excluded
+	g.ByDisk = p.ByDisk
+	g.Sources = p.Sources
 	d.Put(p.UUID, g)
 	return nil
 }
@@ -68,34 +71,35 @@ func (p excludePlan) Summary() string {
 // Result implements policyedit.Edit.
 func (p excludePlan) Result() any { return p.BackupExcludeResult }
 
-func (k excluder) Place(ctx context.Context, a api.BackupExcludeArgs) (string, error) {
-	return k.HostOf(ctx, a.Guest)
+func (k excluder) declare() command.Kind {
+	declared := k.Type(k.plan, k.explain)
+	declared.Brief = true
+	declared.Place = func(ctx context.Context, a api.BackupExcludeArgs) (string, error) { return k.HostOf(ctx, a.Guest) }
+	declared.Work = kind.Direct(k.finish)
+	declared.Judge = k.judge
+	return kind.New(k.Engine, declared)
 }
 
-func (k excluder) Plan(ctx context.Context, a api.BackupExcludeArgs) (command.Plan, error) {
+func (k excluder) plan(ctx context.Context, a api.BackupExcludeArgs) (command.Plan, error) {
 	if len(a.Disks) == 0 {
 		return command.Plan{}, deps.BadRequest("specify the target of a disk, such as vdb")
 	}
 	g, err := k.Lookup().Resolve(ctx, a.Guest)
-	if err == nil {
-		err = g.CheckHere()
-	}
 	if err != nil {
 		return command.Plan{}, err
 	}
-	dom, _, err := k.Local().Find(a.Guest)
-	d, unread := k.Policies().Read(ctx)
-	if err := cmp.Or(err, unread); err != nil {
+	if err := g.CheckHere(); err != nil {
 		return command.Plan{}, err
 	}
-	stored, doms := d.Guests[g.UUID], []*domain.Domain{dom}
-	defined, failure := k.Local().Definition(a.Guest, g.UUID)
-	if failure != nil {
-		return command.Plan{}, failure
+	doms, err := k.configurations(a.Guest, g.UUID)
+	if err != nil {
+		return command.Plan{}, err
 	}
-	if defined != nil {
-		doms = append(doms, defined)
+	d, err := k.Policies().Read(ctx)
+	if err != nil {
+		return command.Plan{}, err
 	}
+	stored := d.Guests[g.UUID]
 	wanted := map[string]bool{}
 	for _, dom := range doms {
 		excluded, err := k.ExcludedDisks(ctx, dom, stored)
@@ -112,33 +116,65 @@ func (k excluder) Plan(ctx context.Context, a api.BackupExcludeArgs) (command.Pl
 	p := excludePlan{UUID: g.UUID, Host: k.Host, Sources: slices.Clone(stored.Sources)}
 	p.Old = &exclusions{Excluded: stored.Excluded, Sources: stored.Sources}
 	for _, target := range slices.Sorted(maps.Keys(wanted)) {
-		if i := slices.IndexFunc(doms, func(dom *domain.Domain) bool {
-			return slices.ContainsFunc(dom.Drives, func(d domain.Drive) bool { return d.Target == target })
-		}); i >= 0 {
-			volumes, source, err := k.DiskIdentity(ctx, doms[i], target)
-			if err != nil {
-				return command.Plan{}, err
-			}
-			p.set(target, wanted[target], volumes, source)
-		} else if !a.Undo || !slices.Contains(stored.Excluded, target) {
+		dom := firstWithDrive(doms, target)
+		dropsRemovedDisk := dom == nil && a.Undo && slices.Contains(stored.Excluded, target)
+		if dropsRemovedDisk {
+			continue
+		}
+		if dom == nil {
 			return command.Plan{}, deps.NoDisk(a.Guest, target)
 		}
+		volumes, source, err := k.DiskIdentity(ctx, dom, target)
+		if err != nil {
+			return command.Plan{}, err
+		}
+		p.set(target, wanted[target], volumes, source)
 	}
-	if p.Guest, p.ByDisk = g.Name, len(p.Excluded) > 0; !a.Undo {
+	p.Guest = g.Name
+	p.ByDisk = len(p.Excluded) > 0
+	if !a.Undo {
 		api.Warn(ctx, api.WarnProtection, "", "no future backup of guest %s contains %s", g.Name, strings.Join(a.Disks, " or "))
 	}
 	return policyedit.Encode(p, g.Name)
 }
 
+// configurations returns the live configuration of a guest, if it runs, and then its definition, if it has one.
+func (k excluder) configurations(name, uuid string) ([]*domain.Domain, error) {
+	present, _, err := k.Local().Find(name)
+	if err != nil {
+		return nil, err
+	}
+	defined, err := k.Local().Definition(name, uuid)
+	if err != nil {
+		return nil, err
+	}
+	if defined == nil {
+		return []*domain.Domain{present}, nil
+	}
+	return []*domain.Domain{present, defined}, nil
+}
+
+// firstWithDrive returns the first configuration that has a drive, or nil.
+func firstWithDrive(doms []*domain.Domain, target string) *domain.Domain {
+	for _, dom := range doms {
+		if slices.ContainsFunc(dom.Drives, func(d domain.Drive) bool { return d.Target == target }) {
+			return dom
+		}
+	}
+	return nil
+}
+
 // set excludes or includes a disk. The tag goes on its lowest volume, which all its snapshots share.
 func (p *excludePlan) set(target string, excluded bool, volumes []model.Volume, source string) {
-	if p.Sources = slices.DeleteFunc(p.Sources, func(s string) bool { return s == source }); !excluded {
+	p.Sources = slices.DeleteFunc(p.Sources, func(s string) bool { return s == source })
+	if !excluded {
 		for _, v := range volumes {
 			p.Untag = append(p.Untag, deps.VolumeTarget(v, true))
 		}
 		return
 	}
-	if p.Excluded = append(p.Excluded, target); source != "" {
+	p.Excluded = append(p.Excluded, target)
+	if source != "" {
 		p.Sources = append(p.Sources, source)
 		return
 	}
@@ -148,45 +184,50 @@ func (p *excludePlan) set(target string, excluded bool, volumes []model.Volume, 
 	}
 }
 
-func (k excluder) Finish(ctx context.Context, c command.Command, p excludePlan, s command.Status) (command.Verdict, error) {
-	for i, t := range slices.Concat(p.Tag, p.Untag) {
-		add, del := []string{model.TagExcluded + p.UUID}, []string(nil)
-		if i >= len(p.Tag) {
-			add, del = del, add
+func (k excluder) finish(ctx context.Context, r *kind.Run[excludePlan]) error {
+	for i, target := range slices.Concat(r.Plan.Tag, r.Plan.Untag) {
+		wantsTag := i < len(r.Plan.Tag)
+		err := k.retag(ctx, r, target, wantsTag)
+		// A cancelled command gets here only if its tags are in place, so a passing error must not fail it either.
+		if kind.IsTransient(ctx, err) {
+			return err
 		}
-		v, err := deps.LookupPlanned(ctx, k.Engine, t.Name, t.Volume)
-		if err == nil {
-			err = k.Engine.Retag(ctx, activation.Work{Key: c.Key}, v, add, del)
-		}
-		if deps.Retryable(ctx, err) {
-			return command.Verdict{}, err
-		} else if err != nil {
-			return deps.NotDone("cannot tag %s: %v; repeat the command", t.Name, err), nil
+		if err != nil {
+			return kind.Failed("cannot tag %s: %v; repeat the command", target.Name, err)
 		}
 	}
-	return k.Editor.Finish(ctx, c, p, s)
+	return k.Store(ctx, r)
 }
 
-// Investigate implements deps.Command. The document names only targets, so it can be up to date while the tags are not.
-func (k excluder) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	verdict, err := k.Editor.Investigate(ctx, c)
-	if err != nil || verdict.Outcome != command.Done {
-		return verdict, err
+func (k excluder) retag(ctx context.Context, r *kind.Run[excludePlan], target command.Target, wantsTag bool) error {
+	volume, err := deps.LookupPlanned(ctx, k.Engine, target.Name, target.Volume)
+	if err != nil {
+		return err
 	}
-	var p excludePlan
-	if err := deps.DecodePlan(c, &p); err != nil {
-		return command.Verdict{}, err
+	tags := []string{model.TagExcluded + r.Plan.UUID}
+	if wantsTag {
+		return k.Engine.Retag(ctx, r.Owner(), volume, tags, nil)
+	}
+	return k.Engine.Retag(ctx, r.Owner(), volume, nil, tags)
+}
+
+// judge also reads the tags. The document names only targets, so it can be up to date while they are not.
+func (k excluder) judge(ctx context.Context, r *kind.Run[excludePlan]) error {
+	outcome := k.Judge(ctx, r)
+	if kind.OutcomeOf(outcome) != command.Done {
+		return outcome
 	}
 
+	p := r.Plan
 	for i, target := range slices.Concat(p.Tag, p.Untag) {
 		volume, err := k.Engine.Lookup(ctx, target.Name)
 		if err != nil && !deps.IsNotFound(err) {
-			return command.Verdict{}, err
+			return err
 		}
 		wantsTag := i < len(p.Tag)
 		if volume.ID == target.Volume && volume.HasTag(model.TagExcluded+p.UUID) != wantsTag {
-			return deps.NotDone("%s became unavailable before it had tagged %s; repeat the command", c.Executor, target.Name), nil
+			return kind.Failed("%s became unavailable before it had tagged %s; repeat the command", r.Executor, target.Name)
 		}
 	}
-	return verdict, nil
+	return outcome
 }

@@ -12,16 +12,19 @@ import (
 	"virtlvm/internal/backup/offsite"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 )
 
 // lister implements backup.list.
-type lister struct {
-	directoryCommand[api.BackupListArgs]
+type lister struct{ directoryCommand }
+
+func (k lister) declare() command.Kind {
+	return declareDirectory(k.directoryCommand, k.plan, kind.Stepwise(k.finish))
 }
 
-func (k lister) Plan(ctx context.Context, a api.BackupListArgs) (command.Plan, error) {
+func (k lister) plan(ctx context.Context, a api.BackupListArgs) (command.Plan, error) {
 	if a.Remote != "" {
 		remote, err := backups.OpenRemote(ctx, k.Deps, a.Dir, a.FromRemote)
 		if err != nil {
@@ -45,38 +48,60 @@ func (k lister) Plan(ctx context.Context, a api.BackupListArgs) (command.Plan, e
 	return p.encode(a.Dir, a.Guest)
 }
 
-func (k lister) Finish(ctx context.Context, _ command.Command, p directoryPlan, _ command.Status) (command.Verdict, error) {
-	list := api.BackupList{Backups: []api.Backup{}}
+// finish retries no error: the command changes nothing, and its caller waits for the answer.
+func (k lister) finish(ctx context.Context, r *directoryRun) error {
+	found, err := k.list(ctx, r.Plan)
+	if err != nil && ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if err != nil {
+		return kind.Failed("%v", err)
+	}
+	r.SetResult(api.BackupList{Backups: found})
+	return kind.Done("backups found: %d", len(found))
+}
+
+func (k lister) list(ctx context.Context, p directoryPlan) ([]api.Backup, error) {
+	all := []api.Backup{}
 	if p.Remote != "" {
 		limited, cancel := context.WithTimeout(ctx, 15*time.Minute)
 		defer cancel()
 		found, err := listRemote(limited, k.Deps, p.Remote, p.Selected)
 		if err != nil {
-			return deps.NotDone("%v", err), ctx.Err()
+			return nil, err
 		}
-		list.Backups = append(list.Backups, found...)
+		all = append(all, found...)
 	}
 	for _, dir := range p.Dirs {
-		r := backupdir.Repo{FS: k.Files, Path: dir}
-		ids, err := r.IDs(ctx)
+		found, err := k.listDirectory(ctx, dir)
 		if err != nil {
-			return deps.NotDone("%v", err), ctx.Err()
+			return nil, err
 		}
-		found, err := describe(ctx, r, ids)
-		if err != nil {
-			return deps.NotDone("%v", err), ctx.Err()
-		}
-		list.Backups = append(list.Backups, found...)
-		lost, err := r.Vanished(ctx)
-		tolerate.Warn(ctx, "check for vanished backups", err)
-		if len(lost) > 0 {
-			api.Warn(ctx, api.WarnProtection, "", "%s", backupdir.DescribeLoss(dir, lost))
-		}
-		if len(lost) > 0 || slices.ContainsFunc(found, func(b api.Backup) bool { return b.Problem != "" }) {
-			backups.Review(ctx, k.Deps, dir)
-		}
+		all = append(all, found...)
 	}
-	return deps.WithResult(deps.Done("backups found: %d", len(list.Backups)), list)
+	return all, nil
+}
+
+// listDirectory also reports the losses and the damage that it finds.
+func (k lister) listDirectory(ctx context.Context, dir string) ([]api.Backup, error) {
+	repo := backupdir.Repo{FS: k.Files, Path: dir}
+	ids, err := repo.IDs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	found, err := describe(ctx, repo, ids)
+	if err != nil {
+		return nil, err
+	}
+	lost, err := repo.Vanished(ctx)
+	tolerate.Warn(ctx, "check for vanished backups", err)
+	if len(lost) > 0 {
+		api.Warn(ctx, api.WarnProtection, "", "%s", backupdir.DescribeLoss(dir, lost))
+	}
+	if len(lost) > 0 || slices.ContainsFunc(found, func(b api.Backup) bool { return b.Problem != "" }) {
+		backups.Review(ctx, k.Deps, dir)
+	}
+	return found, nil
 }
 
 // describe fails only if the storage does not respond.
@@ -86,7 +111,8 @@ func describe(ctx context.Context, r backupdir.Repo, ids []string) (all []api.Ba
 		view := e.View(filepath.Base(r.Path))
 		view.Dir = filepath.Dir(r.Path)
 		if e.Readable() {
-			view.Verified, view.Test = r.Verified(ctx, e.ID), r.Test(ctx, e.ID)
+			view.Verified = r.Verified(ctx, e.ID)
+			view.Test = r.Test(ctx, e.ID)
 		}
 		all = append(all, view)
 	}
@@ -109,7 +135,8 @@ func Browse(ctx context.Context, d deps.Deps, dir, uuid string) (all []api.Backu
 			b.UUID = cmp.Or(b.UUID, r.UUID)
 			all = append(all, b)
 		}
-		if err = cmp.Or(stalled, unlisted, err); api.KindOf(err) == api.KindUnknown {
+		err = cmp.Or(stalled, unlisted, err)
+		if api.KindOf(err) == api.KindUnknown {
 			break
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job/step"
@@ -19,16 +20,20 @@ import (
 )
 
 // pruner implements backup.prune.
-type pruner struct {
-	directoryCommand[api.BackupPruneArgs]
+type pruner struct{ directoryCommand }
+
+func (k pruner) declare() command.Kind {
+	return declareDirectory(k.directoryCommand, k.plan, k.removal("pruning"))
 }
 
-func (k pruner) Plan(ctx context.Context, a api.BackupPruneArgs) (command.Plan, error) {
-	if a.Keep < 0 || a.Keep > 0 && a.Last != 0 {
-		return command.Plan{}, deps.BadRequest("invalid number of backups to keep: %d; specify at least 1, with either --keep or --keep-last",
-			a.Keep)
+func (k pruner) plan(ctx context.Context, a api.BackupPruneArgs) (command.Plan, error) {
+	isAmbiguous := a.Keep > 0 && a.Last != 0
+	if a.Keep < 0 || isAmbiguous {
+		return command.Plan{}, deps.BadRequest(
+			"invalid number of backups to keep: %d; specify at least 1, with either --keep or --keep-last", a.Keep)
 	}
-	if a.Last = cmp.Or(a.Last, a.Keep); a.Retention == (api.Retention{}) {
+	a.Last = cmp.Or(a.Last, a.Keep)
+	if a.Retention == (api.Retention{}) {
 		return command.Plan{}, deps.BadRequest("no backup would be kept; specify at least 1 for --keep-last or another rule")
 	}
 	if err := cmp.Or(retention.Check(a.Retention), deps.CheckBandwidth(a.Bandwidth)); err != nil {
@@ -69,7 +74,7 @@ func (k pruner) Plan(ctx context.Context, a api.BackupPruneArgs) (command.Plan, 
 	return out, err
 }
 
-func (k directoryCommand[A]) planRemoval(
+func (k directoryCommand) planRemoval(
 	ctx context.Context, r backupdir.Owned, guest string, keep backupdir.Retention, bandwidth int64,
 ) (command.Plan, error) {
 	keep.Released = k.releasedPins(ctx, r.Repo)
@@ -90,7 +95,7 @@ func (k directoryCommand[A]) planRemoval(
 
 // releasedPins returns the pins whose volumes are known to be deleted or completely restored. A volume is tagged before
 // it gets its pin, so the volumes are listed last.
-func (k directoryCommand[A]) releasedPins(ctx context.Context, r backupdir.Repo) []backupdir.Pin {
+func (k directoryCommand) releasedPins(ctx context.Context, r backupdir.Repo) []backupdir.Pin {
 	pins, err := r.Pins(ctx)
 	tolerate.Warn(ctx, "read the pins of the backups", err)
 	if len(pins) == 0 {
@@ -110,21 +115,24 @@ func (k directoryCommand[A]) releasedPins(ctx context.Context, r backupdir.Repo)
 	})
 }
 
-func (k pruner) Finish(ctx context.Context, c command.Command, p directoryPlan, s command.Status) (command.Verdict, error) {
-	return k.finishRemoval(ctx, c, p, s, "pruning")
+// removal is the work of a prune or deletion, which action names in a failure.
+func (k directoryCommand) removal(action string) func(directoryPlan) kind.Work[directoryPlan] {
+	return k.job(func(ctx context.Context, r *directoryRun) error { return k.finishRemoval(ctx, r, action) })
 }
 
-func (k directoryCommand[A]) finishRemoval(
-	ctx context.Context, c command.Command, p directoryPlan, s command.Status, action string,
-) (command.Verdict, error) {
+func (k directoryCommand) finishRemoval(ctx context.Context, r *directoryRun, action string) error {
 	var result api.BackupPruneResult
-	failure, err := backups.JobResult(ctx, k.Deps, c, s, &result)
-	if k.reportDamage(ctx, p, result.Removed == 0); failure != "" || err != nil {
-		return deps.NotDone("%s is incomplete: %s", action, failure), err
+	failure, err := backups.JobResult(ctx, k.Deps, r.Command, r.Status, &result)
+	k.reportDamage(ctx, r.Plan, result.Removed == 0)
+	if err != nil {
+		return err
 	}
-	v := deps.Done("backups removed: %d, kept: %d; %s freed", result.Removed, result.Kept, api.FormatSize(result.Freed))
+	if failure != "" {
+		return kind.Failed("%s is incomplete: %s", action, failure)
+	}
 	for _, note := range result.Notes {
-		v.Reason += "; " + note
+		r.Note("%s", note)
 	}
-	return deps.WithResult(v, result)
+	r.SetResult(result)
+	return kind.Done("backups removed: %d, kept: %d; %s freed", result.Removed, result.Kept, api.FormatSize(result.Freed))
 }

@@ -15,29 +15,29 @@ import (
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{
-			Name: api.KindBackupList, Access: deps.Members, Kind: deps.Typed(lister{directoryCommand[api.BackupListArgs]{d}}),
+			Name: api.KindBackupList, Access: deps.Members, Kind: lister{directoryCommand{d}}.declare(),
 			Recovery: deps.OnlyBackups,
 		},
 		{
-			Name: api.KindBackupVerify, Access: deps.Members, Kind: deps.Typed(verifier{directoryCommand[api.BackupVerifyArgs]{d}}),
+			Name: api.KindBackupVerify, Access: deps.Members, Kind: verifier{directoryCommand{d}}.declare(),
 			Recovery: deps.OnlyBackups,
 		},
 		{
-			Name: api.KindBackupPrune, Access: deps.Members, Kind: deps.Typed(pruner{directoryCommand[api.BackupPruneArgs]{d}}),
+			Name: api.KindBackupPrune, Access: deps.Members, Kind: pruner{directoryCommand{d}}.declare(),
 			Recovery: deps.OnlyBackups,
 		},
 		{
-			Name: api.KindBackupDelete, Access: deps.Members, Kind: deps.Typed(deleter{directoryCommand[api.BackupDeleteArgs]{d}}),
+			Name: api.KindBackupDelete, Access: deps.Members, Kind: deleter{directoryCommand{d}}.declare(),
 			Recovery: deps.OnlyBackups,
 		},
 		{
 			Name: api.KindBackupCopy, Access: deps.Root("copy backups to a remote, because that needs its credentials"),
-			Kind:     deps.Typed(copier{directoryCommand[api.BackupCopyArgs]{d}}),
+			Kind:     copier{directoryCommand{d}}.declare(),
 			Recovery: deps.OnlyBackups,
 		},
 		{
 			Name: api.KindBackupExclude, Access: deps.Members,
-			Kind:     deps.Direct(excluder{policyedit.Editor[api.BackupExcludeArgs, excludePlan]{Deps: d}}),
+			Kind:     excluder{policyedit.Editor[api.BackupExcludeArgs, excludePlan]{Deps: d}}.declare(),
 			Recovery: deps.OnlyMetadata,
 		},
 	}

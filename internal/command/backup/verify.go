@@ -8,17 +8,20 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job/step"
 )
 
 // verifier implements backup.verify.
-type verifier struct {
-	directoryCommand[api.BackupVerifyArgs]
+type verifier struct{ directoryCommand }
+
+func (k verifier) declare() command.Kind {
+	return declareDirectory(k.directoryCommand, k.plan, k.job(k.finish))
 }
 
-func (k verifier) Plan(ctx context.Context, a api.BackupVerifyArgs) (command.Plan, error) {
+func (k verifier) plan(ctx context.Context, a api.BackupVerifyArgs) (command.Plan, error) {
 	if err := deps.CheckBandwidth(a.Bandwidth); err != nil {
 		return command.Plan{}, err
 	}
@@ -81,16 +84,19 @@ func (k verifier) planRemote(ctx context.Context, a api.BackupVerifyArgs) (comma
 	return directoryPlan{Remote: remote.Path, Step: verify.Step()}.encode(remote.Path, a.Guest)
 }
 
-func (k verifier) Finish(ctx context.Context, c command.Command, p directoryPlan, s command.Status) (command.Verdict, error) {
+func (k verifier) finish(ctx context.Context, r *directoryRun) error {
 	var result step.CopyReport
-	failure, err := backups.JobResult(ctx, k.Deps, c, s, &result)
-	k.reportCopies(ctx, c, p.Remote, result)
-	k.reportDamage(ctx, p, failure != "")
-
-	if failure != "" || err != nil {
-		return deps.NotDone("verification failed: %s", failure), err
+	failure, err := backups.JobResult(ctx, k.Deps, r.Command, r.Status, &result)
+	k.reportCopies(ctx, r.Command, r.Plan.Remote, result)
+	k.reportDamage(ctx, r.Plan, failure != "")
+	if err != nil {
+		return err
 	}
-	return deps.WithResult(deps.Done("all checksums match; backups verified: %d", result.Verified), result.BackupVerifyResult)
+	if failure != "" {
+		return kind.Failed("verification failed: %s", failure)
+	}
+	r.SetResult(result.BackupVerifyResult)
+	return kind.Done("all checksums match; backups verified: %d", result.Verified)
 }
 
 // reportCopies has the policies replace the damaged copies.

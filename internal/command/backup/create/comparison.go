@@ -11,8 +11,6 @@ import (
 	"virtlvm/internal/backup/diskbackup"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/policy"
-	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -26,7 +24,8 @@ func describeComparison(d backupdir.Disk) string {
 
 // reportMissed raises the alarm about the changes that a backup has found missing from its chain. A backup that has read all
 // disks on request, and found none, ends that alarm. An error means that the call must be repeated.
-func (k backupCreate) reportMissed(ctx context.Context, c command.Command, p createPlan, m backupdir.Manifest) error {
+func (k backupCreate) reportMissed(ctx context.Context, r *run, m backupdir.Manifest) error {
+	p := r.Plan
 	found := policy.Comparison{Finding: policy.Finding{Backup: m.ID}, Guest: m.Guest, UUID: m.UUID, Host: k.Host, Dir: filepath.Dir(p.Path)}
 	found.Created = m.Created
 	for _, d := range m.Disks {
@@ -40,8 +39,8 @@ func (k backupCreate) reportMissed(ctx context.Context, c command.Command, p cre
 	if found.Bytes == 0 && !confirms {
 		return nil
 	}
-	err := k.storeComparison(ctx, c, found)
-	if deps.Retryable(ctx, err) && (c.Cancelled == "" || ctx.Err() != nil) {
+	err := k.storeComparison(ctx, r.Owner(), found)
+	if r.Retries(ctx, err) {
 		return err
 	}
 	if found.Bytes > 0 {
@@ -53,7 +52,7 @@ func (k backupCreate) reportMissed(ctx context.Context, c command.Command, p cre
 	return nil
 }
 
-func (k backupCreate) storeComparison(ctx context.Context, c command.Command, found policy.Comparison) error {
+func (k backupCreate) storeComparison(ctx context.Context, owner activation.Work, found policy.Comparison) error {
 	store := k.Policies()
 	store.Wait = time.Minute
 	known, err := store.Read(ctx)
@@ -64,7 +63,7 @@ func (k backupCreate) storeComparison(ctx context.Context, c command.Command, fo
 	if err != nil {
 		return err
 	}
-	_, err = store.Update(ctx, activation.Work{Key: c.Key}, vgs, func(d policy.Document) error {
+	_, err = store.Update(ctx, owner, vgs, func(d policy.Document) error {
 		d.SetComparison(found)
 		return nil
 	})

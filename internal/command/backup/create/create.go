@@ -15,10 +15,12 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/livecopy"
 	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -48,11 +50,22 @@ func (k backupCreate) repo(p createPlan) backupdir.Repo {
 	return backupdir.Repo{FS: k.Files, Path: p.Path}
 }
 
-func (k backupCreate) Place(ctx context.Context, a api.BackupCreateArgs) (string, error) {
-	return k.HostOf(ctx, a.Guest)
+type run = kind.Run[createPlan]
+
+func (k backupCreate) declare() command.Kind {
+	work := kind.Job(k.Jobs, k.start, k.finish)
+	work.Status = k.status
+	return kind.New(k.Engine, kind.Type[api.BackupCreateArgs, createPlan]{
+		Place:     func(ctx context.Context, a api.BackupCreateArgs) (string, error) { return k.HostOf(ctx, a.Guest) },
+		Plan:      k.plan,
+		Explain:   k.explain,
+		Work:      kind.Always(work),
+		Judge:     k.judge,
+		Unplanned: func(a api.BackupCreateArgs) createPlan { return createPlan{BackupCreateArgs: a} },
+	})
 }
 
-func (k backupCreate) Plan(ctx context.Context, a api.BackupCreateArgs) (command.Plan, error) {
+func (k backupCreate) plan(ctx context.Context, a api.BackupCreateArgs) (command.Plan, error) {
 	if a.Full && a.Compare {
 		return command.Plan{}, deps.BadRequest("a full backup is not compared with an earlier one; specify either --full or --compare")
 	}
@@ -80,9 +93,12 @@ func (k backupCreate) Plan(ctx context.Context, a api.BackupCreateArgs) (command
 		return command.Plan{}, err
 	}
 	p := createPlan{BackupCreateArgs: a, UUID: src.UUID, Path: repo.Path}
-	p.Running, p.Push, p.Agent = src.running, src.push, src.agent && !deps.NoFreeze(ctx, k.Deps, src.UUID)
+	p.Running = src.running
+	p.Push = src.push
+	p.Agent = src.agent && !deps.NoFreeze(ctx, k.Deps, src.UUID)
 	api.WarnAll(ctx, api.WarnNotChecked, g.Caveats())
-	if p.ID, err = repo.Next(ctx, k.Now()); err != nil {
+	p.ID, err = repo.Next(ctx, k.Now())
+	if err != nil {
 		return command.Plan{}, deps.Refusal(err)
 	}
 	out := command.Plan{Targets: []command.Target{deps.GuestTarget(src.UUID, src.Name)}, Backend: true, Once: true}
@@ -139,16 +155,19 @@ func (k backupCreate) selectSource(ctx context.Context, a api.BackupCreateArgs, 
 				"the backup lacks the shareable disk %s, which other hosts can write; back it up from within a guest", d.Target)
 		}
 	}
+	if err != nil {
+		return src, err
+	}
 	for _, target := range a.ExcludeDisks {
-		if err == nil && !slices.Contains(src.excluded, target) {
-			err = deps.NoDisk(a.Guest, target)
+		if !slices.Contains(src.excluded, target) {
+			return src, deps.NoDisk(a.Guest, target)
 		}
 	}
-	if err == nil && len(src.disks) == 0 && len(src.excluded) > 0 {
-		err = deps.BadRequest("all disks of guest %s are excluded, so there is nothing to back up; "+
+	if len(src.disks) == 0 && len(src.excluded) > 0 {
+		return src, deps.BadRequest("all disks of guest %s are excluded, so there is nothing to back up; "+
 			"include one, or except the guest from its policy", a.Guest)
 	}
-	return src, err
+	return src, nil
 }
 
 func (k backupCreate) selectPlace(ctx context.Context, a api.BackupCreateArgs, src source) (backups.Place, error) {
@@ -176,11 +195,13 @@ func (k backupCreate) manifest(ctx context.Context, p createPlan) (backupdir.Man
 	return m, missing
 }
 
-func (k backupCreate) Start(ctx context.Context, c command.Command, p createPlan) error {
-	if s, _ := deps.JobStatus(ctx, k.Jobs, c.Key); s.Where == command.Running || s.Where == command.Ended {
+func (k backupCreate) start(ctx context.Context, r *run) error {
+	p := r.Plan
+	s, _ := kind.JobStatus(ctx, k.Jobs, r.Key)
+	if s.Where == command.Running || s.Where == command.Ended {
 		return nil // its files must not be rewritten
 	}
-	src, err := k.holdSource(ctx, activation.Work{Key: c.Key}, p)
+	src, err := k.holdSource(ctx, r.Owner(), p)
 	if err != nil {
 		return err
 	}
@@ -189,14 +210,14 @@ func (k backupCreate) Start(ctx context.Context, c command.Command, p createPlan
 		return err
 	}
 	backups.ReviewHistory(ctx, k.Deps, k.repo(p), p.UUID) // the new backup would hide a loss
-	r := diskbackup.Request{
+	request := diskbackup.Request{
 		Dir: p.Path, Root: k.Resolver.Root, Full: p.Full, Compare: p.Compare, Push: p.Push,
 		Compress: p.Compress, Suspect: k.suspicion(ctx, p.UUID),
 		Chains: map[string][]diskbackup.Layer{}, Ledger: filepath.Join(model.DirBitmaps.Path(k.Dirs.State), p.UUID),
-		Manifest: k.newManifest(ctx, c.Key, p, src),
+		Manifest: k.newManifest(ctx, r.Key, p, src),
 	}
 	for _, d := range src.disks {
-		r.Chains[d.Target] = d.chain
+		request.Chains[d.Target] = d.chain
 	}
 	definition, err := k.definition(ctx, src)
 	if err != nil {
@@ -204,20 +225,23 @@ func (k backupCreate) Start(ctx context.Context, c command.Command, p createPlan
 	}
 	state := gueststate.Bundle{}
 	for _, l := range gueststate.Locations(src.Domain, k.Resolver) {
-		if state[l.Name], err = gueststate.Capture(k.Resolver.Root + l.Path); err != nil {
+		state[l.Name], err = gueststate.Capture(k.Resolver.Root + l.Path)
+		if err != nil {
 			return err
 		}
 	}
-	if err := k.repo(p).Begin(ctx, &r.Manifest, definition, state); err != nil {
+	if err := k.repo(p).Begin(ctx, &request.Manifest, definition, state); err != nil {
 		return err
 	}
-	tolerate.Log(ctx, "share the list of the cluster's guests", k.repo(p).ShareCensus(ctx, &r.Manifest)) // the manifest keeps it then
-	if r.Scratch, err = k.createScratch(ctx, activation.Work{Key: c.Key}, src, r); err != nil {
+	// After a failure, the manifest keeps the list.
+	tolerate.Log(ctx, "share the list of the cluster's guests", k.repo(p).ShareCensus(ctx, &request.Manifest))
+	request.Scratch, err = k.createScratch(ctx, r.Owner(), src, request)
+	if err != nil {
 		return err
 	}
-	r.Socket = filepath.Join(src.privateDir, "backup.sock")
-	copier := step.GuestBackup{Request: r, Freeze: p.Agent, QEMUDir: k.Files.QEMUDir, Bandwidth: p.Bandwidth}
-	return deps.StartJob(ctx, k.Jobs, c.Key, fmt.Sprintf("back up guest %s to %s", p.Guest, p.Dir), job.Steps("copying", copier.Step()))
+	request.Socket = filepath.Join(src.privateDir, "backup.sock")
+	copier := step.GuestBackup{Request: request, Freeze: p.Agent, QEMUDir: k.Files.QEMUDir, Bandwidth: p.Bandwidth}
+	return deps.StartJob(ctx, k.Jobs, r.Key, fmt.Sprintf("back up guest %s to %s", p.Guest, p.Dir), job.Steps("copying", copier.Step()))
 }
 
 // definition returns the persistent definition with the disks that are in the backup, or the live one of a transient guest.
@@ -262,10 +286,13 @@ func (k backupCreate) holdSource(ctx context.Context, w activation.Work, p creat
 	for _, d := range src.disks {
 		for _, v := range d.volumes {
 			held, err := k.Engine.Acquire(ctx, w, v.Name(), v.role)
-			if err == nil && v.role == model.RoleWritable {
-				err = k.prepareTop(ctx, w, p.Guest, held, d)
-			}
 			if err != nil {
+				return src, err
+			}
+			if v.role != model.RoleWritable {
+				continue
+			}
+			if err := k.prepareTop(ctx, w, p.Guest, held, d); err != nil {
 				return src, err
 			}
 		}
@@ -279,24 +306,65 @@ func (k backupCreate) prepareTop(ctx context.Context, w activation.Work, guest s
 		return deps.InUse("%s is an outdated snapshot layer, but the definition on %s still uses it as disk %s; run %s",
 			v.Name(), k.Host, d.Target, api.Advise("virtlvm snapshot repair %s", guest))
 	}
-	if err := deps.CheckCurrent(v); err != nil || d.chain[0].Format != deps.FormatQcow2 || d.chain[0].NoBitmap != "" {
+	if err := deps.CheckCurrent(v); err != nil {
 		return err
 	}
-	const bytesPerBitmapByte, tables = 8 << 16, 256 << 10
-	usage, err := storage.ReadUsage(ctx, k.Resolver.Root+deps.Device(v.Name()))
-	if err == nil {
-		_, err = k.MakeRoom(ctx, w, v, usage.End+(diskbackup.MaxBitmaps+1)*(d.VirtualSize/bytesPerBitmapByte+tables))
+	getsBitmap := d.chain[0].Format == deps.FormatQcow2 && d.chain[0].NoBitmap == ""
+	if !getsBitmap {
+		return nil
 	}
+	err := k.reserveBitmaps(ctx, w, v, d.VirtualSize)
 	// A full volume group must not prevent a backup.
 	tolerate.Warn(ctx, "reserve space for dirty bitmaps on "+v.Name()+", so the next backup may read the whole disk", err)
 	return ctx.Err()
 }
 
+func (k backupCreate) reserveBitmaps(ctx context.Context, w activation.Work, v model.Volume, virtualSize int64) error {
+	const (
+		bytesPerBitmapByte = 8 << 16
+		tables             = 256 << 10
+	)
+	usage, err := storage.ReadUsage(ctx, k.Resolver.Root+deps.Device(v.Name()))
+	if err != nil {
+		return err
+	}
+	_, err = k.MakeRoom(ctx, w, v, usage.End+(diskbackup.MaxBitmaps+1)*(virtualSize/bytesPerBitmapByte+tables))
+	return err
+}
+
 func (k backupCreate) plannedSource(ctx context.Context, p createPlan) (source, error) {
 	src, err := k.readSource(ctx, p.Guest, p.ExcludeDisks)
-	same := slices.EqualFunc(src.volumes(), p.Volumes, func(v sourceVolume, id model.VolumeID) bool { return v.ID == id })
-	if err == nil && (!same || src.UUID != p.UUID || src.running != p.Running || src.push != p.Push) {
-		err = deps.InUse("the guest was started, stopped or changed after the command was submitted; repeat the command")
+	if err != nil {
+		return src, err
 	}
-	return src, err
+	hasSameVolumes := slices.EqualFunc(src.volumes(), p.Volumes, func(v sourceVolume, id model.VolumeID) bool { return v.ID == id })
+	isSameRun := src.UUID == p.UUID && src.running == p.Running && src.push == p.Push
+	if !hasSameVolumes || !isSameRun {
+		return src, deps.InUse("the guest was started, stopped or changed after the command was submitted; repeat the command")
+	}
+	return src, nil
+}
+
+func (backupCreate) explain(_ context.Context, d *command.Description, p createPlan) error {
+	mode := "incremental if possible"
+	if p.Full {
+		mode = "full"
+	}
+	if p.Compress {
+		mode += ", compressed"
+	}
+	d.Change(command.GuestObject(p.Guest, p.UUID), "backup in "+p.Path, "", mode)
+	return nil
+}
+
+func (k backupCreate) status(ctx context.Context, r *run) (s command.Status, _ error) {
+	if r.Plan.Push {
+		s = livecopy.Status(ctx, k.Deps, r.Command, r.Plan.UUID)
+	} else {
+		s, _ = kind.JobStatus(ctx, k.Jobs, r.Key)
+	}
+	if s.Where == command.Running && livecopy.Printed(k.Jobs, r.Key, step.FailedWord) {
+		s.Where = command.Ended
+	}
+	return s, nil
 }

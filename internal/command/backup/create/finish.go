@@ -12,66 +12,96 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
 	"virtlvm/internal/command/shared/livecopy"
 	"virtlvm/internal/disk/storage"
-	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/running"
 )
 
-func (k backupCreate) Finish(ctx context.Context, c command.Command, p createPlan, s command.Status) (command.Verdict, error) {
-	r, err := deps.JobResult(ctx, k.Jobs, c.Key)
-	if r.State == job.Running && livecopy.Printed(k.Jobs, c.Key, step.FailedWord) {
-		r.State, r.Code, r.Ended = job.Exited, 1, k.Now()
-	} else if err != nil {
-		return command.Verdict{}, err
+func (k backupCreate) finish(ctx context.Context, r *run) error {
+	report, err := k.jobResult(ctx, r.Key)
+	if err != nil {
+		return err
 	}
-	var frozen string
+	if err := k.restoreGuest(ctx, r, report); err != nil {
+		return err
+	}
+	if err := r.Release(ctx); err != nil { // before waiting for a file server
+		return err
+	}
+	return k.conclude(ctx, r, report)
+}
+
+// jobResult does not wait for the end of a job that has printed its failure.
+func (k backupCreate) jobResult(ctx context.Context, key string) (job.Report, error) {
+	report, err := deps.JobResult(ctx, k.Jobs, key)
+	hasGivenUp := report.State == job.Running && livecopy.Printed(k.Jobs, key, step.FailedWord)
+	if !hasGivenUp {
+		return report, err
+	}
+	report.State = job.Exited
+	report.Code = 1
+	report.Ended = k.Now()
+	return report, nil
+}
+
+// restoreGuest undoes what the backup has done to a running guest.
+func (k backupCreate) restoreGuest(ctx context.Context, r *run, report job.Report) error {
+	p := r.Plan
 	if p.Agent {
-		frozen, err = livecopy.Thaw(ctx, k.Deps, c, r, p.UUID, p.Guest)
+		stillFrozen, err := livecopy.ThawOrNote(ctx, k.Deps, r.Command, report, p.UUID, p.Guest)
+		if err != nil {
+			return err
+		}
+		r.Note("%s", stillFrozen)
 	}
-	if err == nil && p.Running && (p.Push || deps.MayHaveWritten(r)) { // for a push, Start defines checkpoints
-		err = k.releaseGuest(ctx, c.Key, p)
+	if !p.Running {
+		return nil
 	}
-	if err == nil && p.Running {
-		err = k.Scratch().RemoveScratch(ctx, activation.Work{Key: c.Key})
+	if p.Push || deps.MayHaveWritten(report) { // for a push, start defines checkpoints
+		if err := k.releaseGuest(ctx, r.Key, p); err != nil {
+			return err
+		}
 	}
-	if err != nil {
-		return command.Verdict{}, err
-	}
-	open, err := deps.ReleaseHolds(ctx, k.Engine, c.Key) // before waiting for a file server
-	if err != nil {
-		return command.Verdict{}, err
-	}
-	daemon := ctx
-	if c.Cancelled != "" && !r.OK() { // a guest may be waiting for the end of the command
+	return k.Scratch().RemoveScratch(ctx, r.Owner())
+}
+
+// conclude takes the outcome from the manifest, and removes the files of a backup that has none.
+func (k backupCreate) conclude(daemon context.Context, r *run, report job.Report) error {
+	p := r.Plan
+	ctx := daemon
+	if r.Cancelled != "" && !report.OK() { // a guest may be waiting for the end of the command
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, 15*time.Second)
+		ctx, cancel = context.WithTimeout(daemon, 15*time.Second)
 		defer cancel()
 	}
+
 	m, err := k.manifest(ctx, p)
 	switch {
 	case err == nil:
 		k.remember(ctx, p)
 		backups.Review(ctx, k.Deps, p.Path)
-		if err := k.reportMissed(ctx, c, p, m); err != nil {
-			return command.Verdict{}, err
+		if err := k.reportMissed(ctx, r, m); err != nil {
+			return err
 		}
-		return k.done(p, m, frozen+open)
-	case daemon.Err() != nil || r.OK() && deps.OutcomeUnknown(ctx, err):
-		return command.Verdict{}, err
-	case r.OK():
-		return deps.NotDone("cannot read the new backup of guest %s: %v%s", p.Guest, err, frozen+open), nil
+		return k.done(r, m)
+	case daemon.Err() != nil:
+		return err
+	case report.OK() && kind.IsOutcomeOpen(ctx, err): // the backup exists, so not even a cancellation fails the command
+		return err
+	case report.OK():
+		return kind.Failed("cannot read the new backup of guest %s: %v", p.Guest, err)
 	}
-	reason := deps.FailureReason(k.Jobs, c, r, s.Began)
+
+	reason := deps.FailureReason(k.Jobs, r.Command, report, r.Status.Began)
 	if err := k.repo(p).Abort(ctx, p.ID); err != nil {
 		reason += fmt.Sprintf("; incomplete files of backup %s may remain: %v", p.ID, err)
 	}
-	return deps.NotDone("cannot back up guest %s to %s: %s%s", p.Guest, p.Dir, reason, frozen+open), nil
+	return kind.Failed("cannot back up guest %s to %s: %s", p.Guest, p.Dir, reason)
 }
 
 // remember lets listings find a backup that belongs to no policy.
@@ -88,12 +118,14 @@ func (k backupCreate) releaseGuest(ctx context.Context, key string, p createPlan
 	if err != nil {
 		return err
 	}
-	if g := snap.ByUUID[p.UUID]; g.Alive != running.Gone && g.Job.Async == "backup" && bytes.Contains(g.XML, []byte(deps.ScratchPrefix(key))) {
+	g := snap.ByUUID[p.UUID]
+	hasBackupJob := g.Alive != running.Gone && g.Job.Async == "backup"
+	if hasBackupJob && bytes.Contains(g.XML, []byte(deps.ScratchPrefix(key))) {
 		return cmp.Or(k.Virt.AbortJob(ctx, p.UUID), deps.Undetermined("the backup job of guest %s is being aborted", p.Guest))
 	}
 	livecopy.Resume(ctx, k.Deps, p.UUID, p.Guest)
 	err = k.Virt.ForgetCheckpoints(ctx, p.UUID, storage.BitmapPrefix)
-	if err == nil || deps.Retryable(ctx, err) {
+	if err == nil || kind.IsTransient(ctx, err) {
 		return err
 	}
 	if api.KindOf(err) != api.KindNotFound {
@@ -102,13 +134,16 @@ func (k backupCreate) releaseGuest(ctx context.Context, key string, p createPlan
 	return nil
 }
 
-func (k backupCreate) done(p createPlan, m backupdir.Manifest, note string) (command.Verdict, error) {
+func (k backupCreate) done(r *run, m backupdir.Manifest) error {
+	p := r.Plan
 	b := k.repo(p).View(m)
+	r.SetResult(b)
+	if m.ID != p.ID {
+		return kind.Done("%s had already created backup %s of guest %s for this run", m.Host, m.ID, p.Guest)
+	}
+
 	parts := []string{
 		fmt.Sprintf("created %s backup %s of guest %s in %s on %s (%s)", b.Type, b.ID, p.Guest, p.Dir, m.Host, api.FormatSize(b.Size)),
-	}
-	if m.ID != p.ID {
-		return deps.WithResult(deps.Done("%s had already created backup %s of guest %s for this run%s", m.Host, m.ID, p.Guest, note), b)
 	}
 	for _, d := range m.Disks {
 		if d.Parent == "" && d.Target != p.Seed { // a seed is tiny, and always copied in full
@@ -134,26 +169,15 @@ func (k backupCreate) done(p createPlan, m backupdir.Manifest, note string) (com
 	if len(b.Omitted) > 0 {
 		parts = append(parts, "not included: "+api.ListOmitted(b.Omitted))
 	}
-	return deps.WithResult(deps.Done("%s%s", strings.Join(parts, "; "), note), b)
+	return kind.Done("%s", strings.Join(parts, "; "))
 }
 
-// Investigate implements deps.Command. The manifest is visible here only if the directory is shared.
-func (k backupCreate) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	var p createPlan
-	if err := deps.DecodePlanOrArgs(c, &p, &p.BackupCreateArgs); err != nil {
-		return command.Verdict{}, err
+// judge finds the manifest only if the directory is shared.
+func (k backupCreate) judge(ctx context.Context, r *run) error {
+	m, err := k.manifest(ctx, r.Plan)
+	if err != nil {
+		return kind.Undecided("%s is unavailable; the backup of guest %s is complete if %s shows it in %s there: "+
+			"check that, then run 'virtlvm command resolve ID'", r.Executor, r.Plan.Guest, api.Advise("virtlvm backup list"), r.Plan.Dir)
 	}
-	if m, err := k.manifest(ctx, p); err == nil {
-		return k.done(p, m, "")
-	}
-	return deps.NotYet("%s is unavailable; the backup of guest %s is complete if 'virtlvm backup list' shows it in %s there: "+
-		"check that, then run 'virtlvm command resolve ID'",
-		c.Executor, p.Guest, p.Dir), nil
-}
-
-func (k backupCreate) Result(ctx context.Context, _ command.Command, p createPlan) any {
-	if m, err := k.manifest(ctx, p); err == nil {
-		return k.repo(p).View(m)
-	}
-	return api.Backup{ID: p.ID, Guest: p.Guest}
+	return k.done(r, m)
 }

@@ -28,17 +28,20 @@ func (k backupCreate) newManifest(ctx context.Context, key string, p createPlan,
 		Running: p.Running, Agent: src.agent, Excluded: src.excluded, Omitted: src.omitted,
 	}
 	if p.Scheduled != nil {
-		m.Policy, m.Due = p.Scheduled.Policy, p.Scheduled.Due
+		m.Policy = p.Scheduled.Policy
+		m.Due = p.Scheduled.Due
 	}
 	for _, d := range src.disks {
 		m.Disks = append(m.Disks, d.Disk)
 	}
 	e, registered := k.Registry.Lookup(p.UUID)
 	m.Registered = &registered
-	if ha := e.Policy(); e.Guest != nil && e.Guest.HA != nil {
+	if e.Guest != nil && e.Guest.HA != nil {
+		ha := e.Policy()
 		rules := e.Rules()
 		m.HA = &api.HAArgs{
-			Guest: src.Name, Priority: &ha.Priority, Hosts: &rules.Hosts, MaxRestarts: &ha.MaxRestarts, Apart: &rules.Apart, Delay: &ha.Delay,
+			Guest: src.Name, Priority: &ha.Priority, Hosts: &rules.Hosts, MaxRestarts: &ha.MaxRestarts,
+			Apart: &rules.Apart, Delay: &ha.Delay,
 		}
 	}
 	stored, err := k.Policies().ReadIfListed(ctx)
@@ -86,10 +89,7 @@ func (k backupCreate) describeCluster(ctx context.Context, stored policy.Documen
 	ctx, cancel := context.WithTimeout(ctx, censusTimeout)
 	defer cancel()
 	all, err := k.Lookup().Everywhere(ctx, lookup.Query{Brief: true})
-	if err == nil {
-		err = all.Err()
-	}
-	if err != nil {
+	if err := cmp.Or(err, all.Err()); err != nil {
 		tolerate.Warn(ctx, "record the list of the cluster's guests in the backup", err)
 		return c
 	}

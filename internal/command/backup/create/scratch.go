@@ -24,7 +24,8 @@ func (k backupCreate) createScratch(ctx context.Context, w activation.Work, src 
 	if r.Push {
 		var err error
 		// The job repeats the warnings.
-		if since, err = (diskbackup.Job{Request: r, Files: k.Files, Warn: func(error) {}}).Increments(ctx, k.Virt); err != nil {
+		since, err = diskbackup.Job{Request: r, Files: k.Files, Warn: func(error) {}}.Increments(ctx, k.Virt)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -37,7 +38,8 @@ func (k backupCreate) createScratch(ctx context.Context, w activation.Work, src 
 		image.Encrypted = slices.ContainsFunc(d.chain, func(l diskbackup.Layer) bool { return l.Keys.Length > 0 })
 		if r.Push {
 			var err error
-			if image.Content, err = k.pushedSize(ctx, src.UUID, d, since[d.Target]); err != nil {
+			image.Content, err = k.pushedSize(ctx, src.UUID, d, since[d.Target])
+			if err != nil {
 				return nil, err
 			}
 		}

@@ -49,14 +49,16 @@ func (s source) volumes() (all []sourceVolume) {
 }
 
 func (k backupCreate) readSource(ctx context.Context, guest string, exclude []string) (s source, err error) {
-	if s.Domain, s.running, err = k.Local().Find(guest); err != nil {
+	s.Domain, s.running, err = k.Local().Find(guest)
+	if err != nil {
 		return s, err
 	}
 	if s.running {
 		g, err := k.Local().Running(guest)
-		if err == nil {
-			s.privateDir, err = g.PrivateDir()
+		if err != nil {
+			return s, err
 		}
+		s.privateDir, err = g.PrivateDir()
 		if err != nil {
 			return s, err
 		}
@@ -67,9 +69,10 @@ func (k backupCreate) readSource(ctx context.Context, guest string, exclude []st
 		if slices.Contains(exclude, drive.Target) {
 			s.excluded = append(s.excluded, drive.Target)
 			s.omitted = append(s.omitted, api.OmittedDisk{Target: drive.Target, Reason: api.OmittedExcluded})
-		} else if drive.Device == "disk" && !slices.ContainsFunc(s.Disks, func(d domain.Disk) bool {
-			return d.Target == drive.Target && !d.Source.Empty()
-		}) {
+			continue
+		}
+		hasImage := slices.ContainsFunc(s.Disks, func(d domain.Disk) bool { return d.Target == drive.Target && !d.Source.Empty() })
+		if drive.Device == "disk" && !hasImage {
 			return s, deps.Unsupported("cannot back up guest %s: disk %s is not a file or block device; "+
 				"leave it out with --exclude-disk, or with %s",
 				guest, drive.Target, api.Advise("virtlvm backup exclude %s %s", guest, drive.Target))
@@ -79,8 +82,10 @@ func (k backupCreate) readSource(ctx context.Context, guest string, exclude []st
 		return l.Name == gueststate.NVRAM
 	})
 	for _, from := range s.Disks {
+		isNVRAMVolume := from.Device == gueststate.NVRAM && !inFile
+		isData := from.Device != "cdrom" && (from.Drive() || isNVRAMVolume)
 		switch {
-		case slices.Contains(s.excluded, from.Target), from.Device == "cdrom" || !from.Drive() && (from.Device != gueststate.NVRAM || inFile):
+		case slices.Contains(s.excluded, from.Target), !isData:
 		case from.Device == "lun":
 			s.omitted = append(s.omitted, api.OmittedDisk{Target: from.Target, Reason: api.OmittedLUN})
 		case from.Transient && from.Role == model.RoleWritable: // libvirt discards its writes
@@ -124,13 +129,14 @@ func (k backupCreate) readDisk(ctx context.Context, s source, from domain.Disk) 
 // addLayer appends an image to the chain of a disk.
 func (k backupCreate) addLayer(ctx context.Context, s source, d *sourceDisk, l storage.Layer) error {
 	v, managed, err := k.VolumeOf(ctx, s.Domain, domain.Disk{Target: d.Target, Source: domain.Source{Path: l.Path}})
-	content, top := storage.Volume{Volume: v, Image: l}, len(d.chain) == 0
-	if err == nil {
-		err = cmp.Or(content.Check(storage.Copy), checkLayer(l))
-	}
 	if err != nil {
 		return err
 	}
+	content := storage.Volume{Volume: v, Image: l}
+	if err := cmp.Or(content.Check(storage.Copy), checkLayer(l)); err != nil {
+		return err
+	}
+	top := len(d.chain) == 0
 	layer := diskbackup.Layer{
 		Image: l.Image, Size: l.Header.Size, Keys: l.Header.Keys, HasBitmaps: l.Header.Bitmaps > 0,
 		Version2: slices.Contains(l.Header.Options, storage.OptionV2), Shared: v.Template() || !top && !managed,
@@ -146,21 +152,31 @@ func (k backupCreate) addLayer(ctx context.Context, s source, d *sourceDisk, l s
 		if top && !layer.Shared {
 			role = model.RoleWritable
 		}
-		name, layer.Path, d.volumes = v.Name(), deps.Device(v.Name()), append(d.volumes, sourceVolume{v, role})
+		name = v.Name()
+		layer.Path = deps.Device(v.Name())
+		d.volumes = append(d.volumes, sourceVolume{v, role})
 	} else {
 		f, err := k.Files.Stat(ctx, l.Path)
 		if err != nil {
 			return deps.Refusal(err)
 		}
-		layer.File, content.Size = &f, deps.RoundUp(f.Size, deps.Sector)
+		layer.File = &f
+		content.Size = deps.RoundUp(f.Size, deps.Sector)
 	}
-	if d.chain = append(d.chain, layer); top {
-		d.Source, d.VirtualSize = name, content.VirtualSize()
+	d.chain = append(d.chain, layer)
+	if top {
+		d.Source = name
+		d.VirtualSize = content.VirtualSize()
 		d.Tag = k.diskTag(ctx, v)
 	}
 	// The original disk is the lowest of the layers that the guest's snapshots have frozen.
-	if owner, owned := v.OwningGuest(); top || d.own == len(d.chain)-1 && v.Frozen() && (!owned || owner == s.UUID) {
-		d.own, d.Format, d.Thin = len(d.chain), l.Format, content.Thin()
+	owner, owned := v.OwningGuest()
+	isOwnFrozenLayer := v.Frozen() && (!owned || owner == s.UUID)
+	isNextOwnLayer := isOwnFrozenLayer && d.own == len(d.chain)-1
+	if top || isNextOwnLayer {
+		d.own = len(d.chain)
+		d.Format = l.Format
+		d.Thin = content.Thin()
 	}
 	return nil
 }
@@ -193,7 +209,7 @@ func (k backupCreate) exposure(v model.Volume) string {
 func checkLayer(l storage.Layer) error {
 	switch {
 	case l.Path == "":
-		return deps.Unsupported("it has a backing image on network storage; flatten it first with 'virsh blockpull'")
+		return deps.Unsupported("it has a backing image on network storage; flatten it first with %s", api.Advise("virsh blockpull"))
 	case l.Encrypted() && (l.Header.Keys.Length == 0 || l.Encryption.UUID+l.Encryption.Usage == ""):
 		return deps.Unsupported("the encryption of %s does not match the definition; "+
 			"declare the image with its secret in the guest's XML", l.Path)

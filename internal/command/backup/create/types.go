@@ -11,7 +11,7 @@ import (
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{
-			Name: api.KindBackupCreate, Access: deps.Members, Kind: deps.Typed(backupCreate{d}),
+			Name: api.KindBackupCreate, Access: deps.Members, Kind: backupCreate{d}.declare(),
 			Recovery: deps.NoRecovery("a backup exists only with its manifest, and the next one does without a lost dirty bitmap"),
 		},
 	}

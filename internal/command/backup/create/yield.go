@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/peer/hosts"
 )
@@ -56,7 +57,8 @@ func Yield(ctx context.Context, d deps.Deps, c Claim) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, yieldTimeout)
 	defer cancel()
-	if _, running, _ := d.Local().Find(c.Guest); running && c.Guest != "" { //nolint:errcheck // all hosts are then asked
+	_, isRunningHere, _ := d.Local().Find(c.Guest) //nolint:errcheck // all hosts are then asked
+	if isRunningHere && c.Guest != "" {
 		c.Host = d.Host
 	}
 	group := hosts.Group{Self: d.Host, Names: []string{c.Host}}
@@ -84,7 +86,7 @@ func (c Claim) selects(running command.Command) bool {
 		return c.Guest == ""
 	}
 	var p createPlan
-	if c.Tests || !deps.IsScheduledBackup(running) || deps.DecodePlan(running, &p) != nil {
+	if c.Tests || !deps.IsScheduledBackup(running) || kind.DecodePlan(running, &p) != nil {
 		return false
 	}
 	isNeedless := c.For == api.KindGuestStart && p.Running

@@ -8,12 +8,19 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/policyedit"
 )
 
 // deleter implements backup.policy-delete.
 type deleter struct {
 	policyedit.Editor[api.BackupPolicyDeleteArgs, deletePlan]
+}
+
+func (k deleter) declare() command.Kind {
+	declared := k.Type(k.plan, k.explain)
+	declared.Brief = true
+	return kind.New(k.Engine, declared)
 }
 
 type deletePlan struct{ api.BackupPolicy }
@@ -32,7 +39,7 @@ func (p deletePlan) Summary() string {
 // Result implements policyedit.Edit.
 func (p deletePlan) Result() any { return p.BackupPolicy }
 
-func (k deleter) Plan(ctx context.Context, a api.BackupPolicyDeleteArgs) (command.Plan, error) {
+func (k deleter) plan(ctx context.Context, a api.BackupPolicyDeleteArgs) (command.Plan, error) {
 	d, err := k.Policies().Read(ctx)
 	p, found := d.Policies[a.Name]
 	if !found {

@@ -25,10 +25,11 @@ func objectOf(name string, created time.Time) command.Object {
 	return o
 }
 
-// Explain implements deps.Command.
-func (k setter) Explain(ctx context.Context, d *command.Description, p setPlan) error {
+func (k setter) explain(ctx context.Context, d *command.Description, p setPlan) error {
 	o := objectOf(p.New.Name, p.Old.Created)
-	if from, to := selectionOf(p.Old), selectionOf(p.New); from != to {
+	from := selectionOf(p.Old)
+	to := selectionOf(p.New)
+	if from != to {
 		covered, err := k.covered(ctx, p.New)
 		if err != nil {
 			return err
@@ -72,8 +73,7 @@ func (k setter) covered(ctx context.Context, p api.BackupPolicy) ([]string, erro
 	return api.SortedSet(names), nil
 }
 
-// Explain implements deps.Command.
-func (deleter) Explain(_ context.Context, d *command.Description, p deletePlan) error {
+func (deleter) explain(_ context.Context, d *command.Description, p deletePlan) error {
 	o := objectOf(p.Name, p.Created)
 	d.Lose(o, "its settings and the results of its runs; its backups remain")
 	d.Change(o, "guests", selectionOf(p.BackupPolicy), "")
@@ -83,8 +83,7 @@ func (deleter) Explain(_ context.Context, d *command.Description, p deletePlan) 
 	return nil
 }
 
-// Explain implements deps.Command.
-func (k runner) Explain(ctx context.Context, d *command.Description, p runPlan) error {
+func (k runner) explain(ctx context.Context, d *command.Description, p runPlan) error {
 	stored, err := k.Policies().Read(ctx)
 	if err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/policyedit"
 )
@@ -21,6 +22,8 @@ import (
 type runner struct {
 	policyedit.Editor[api.BackupPolicyRunArgs, runPlan]
 }
+
+func (k runner) declare() command.Kind { return kind.New(k.Engine, k.Type(k.plan, k.explain)) }
 
 type runPlan struct {
 	Name   string              `json:"name"`
@@ -68,7 +71,7 @@ func (p runPlan) Result() any {
 	return api.BackupPolicyRunResult{Name: p.Name, Requested: p.At, Guests: p.names(), Unavailable: p.Unavailable}
 }
 
-func (k runner) Plan(ctx context.Context, a api.BackupPolicyRunArgs) (command.Plan, error) {
+func (k runner) plan(ctx context.Context, a api.BackupPolicyRunArgs) (command.Plan, error) {
 	stored, err := k.Policies().Read(ctx)
 	if err != nil {
 		return command.Plan{}, err
@@ -88,7 +91,8 @@ func (k runner) Plan(ctx context.Context, a api.BackupPolicyRunArgs) (command.Pl
 	}
 	for _, name := range a.Guests {
 		if !slices.Contains(p.names(), name) {
-			return command.Plan{}, deps.BadRequest("policy %s does not back up a guest %q; see 'virtlvm backup status'", a.Name, name)
+			return command.Plan{}, deps.BadRequest("policy %s does not back up a guest %q; see %s",
+				a.Name, name, api.Advise("virtlvm backup status"))
 		}
 	}
 	if len(p.Guests) == 0 {
@@ -121,7 +125,10 @@ func (k runner) selectGuests(ctx context.Context, p *runPlan, stored policy.Docu
 	}
 	for uuid, g := range stored.Guests {
 		_, isFound := p.Guests[uuid]
-		if !isFound && !slices.Contains(all.Answered, g.Host) && add(uuid, runGuest{Name: g.Name, Host: g.Host, Tags: g.Tags}) {
+		if isFound || slices.Contains(all.Answered, g.Host) {
+			continue
+		}
+		if add(uuid, runGuest{Name: g.Name, Host: g.Host, Tags: g.Tags}) {
 			p.Unavailable = append(p.Unavailable, g.Name)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/policyedit"
 )
@@ -23,6 +24,13 @@ import (
 // setter implements backup.policy-set.
 type setter struct {
 	policyedit.Editor[api.BackupPolicySetArgs, setPlan]
+}
+
+func (k setter) declare() command.Kind {
+	declared := k.Type(k.plan, k.explain)
+	declared.Brief = true
+	declared.Work = kind.Direct(k.finish)
+	return kind.New(k.Engine, declared)
 }
 
 type setPlan struct {
@@ -35,7 +43,8 @@ type setPlan struct {
 
 // Apply implements policyedit.Edit.
 func (p setPlan) Apply(d policy.Document) error {
-	if now := policyedit.AsJSON(d.Policies[p.New.Name]); now != policyedit.AsJSON(p.Old) && now != policyedit.AsJSON(p.New) {
+	now := policyedit.AsJSON(d.Policies[p.New.Name])
+	if now != policyedit.AsJSON(p.Old) && now != policyedit.AsJSON(p.New) {
 		return policyedit.ErrOutdated
 	}
 	d.Set(p.New)
@@ -52,7 +61,7 @@ func (p setPlan) Result() any { return p.New }
 
 var validName = regexp.MustCompile(`^\w[\w.-]{0,63}$`)
 
-func (k setter) Plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Plan, error) {
+func (k setter) plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Plan, error) {
 	if !validName.MatchString(a.Name) {
 		return command.Plan{}, deps.BadRequest("invalid policy name %q; use up to 64 letters, digits, dots, dashes and underscores", a.Name)
 	}
@@ -68,14 +77,17 @@ func (k setter) Plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Pl
 		return command.Plan{}, err
 	}
 	if a.Resume {
-		if a, err = resuming(p.Old, a); err != nil {
+		a, err = resuming(p.Old, a)
+		if err != nil {
 			return command.Plan{}, err
 		}
 	}
-	if p.New, err = merged(p.Old, a, k.Now()); err != nil {
+	p.New, err = merged(p.Old, a, k.Now())
+	if err != nil {
 		return command.Plan{}, err
 	}
-	if p.New.Since = p.Old.Since; timing(p.New) != timing(p.Old) {
+	p.New.Since = p.Old.Since
+	if timing(p.New) != timing(p.Old) {
 		p.New.Since = k.Now().UTC()
 	}
 	if p.Old.Name == "" {
@@ -122,8 +134,11 @@ func resuming(p api.BackupPolicy, a api.BackupPolicySetArgs) (api.BackupPolicySe
 	if p.Resume == nil {
 		return a, deps.BadRequest("policy %s was not suspended by a restore of the cluster; specify its --schedule instead", a.Name)
 	}
-	a.Schedule, a.Verify, a.Test = cmp.Or(a.Schedule, p.Resume.Schedule), cmp.Or(a.Verify, p.Resume.Verify), cmp.Or(a.Test, p.Resume.Test)
-	if a.Dir = cmp.Or(a.Dir, p.Dir); p.CopyTo != "" {
+	a.Schedule = cmp.Or(a.Schedule, p.Resume.Schedule)
+	a.Verify = cmp.Or(a.Verify, p.Resume.Verify)
+	a.Test = cmp.Or(a.Test, p.Resume.Test)
+	a.Dir = cmp.Or(a.Dir, p.Dir)
+	if p.CopyTo != "" {
 		a.CopyTo = cmp.Or(a.CopyTo, &p.CopyTo)
 	}
 	return a, nil
@@ -140,7 +155,8 @@ func merged(p api.BackupPolicy, a api.BackupPolicySetArgs, now time.Time) (api.B
 	schedule, zone := calendar.Split(cmp.Or(a.Schedule, p.Schedule))
 	verify, verifyZone := calendar.Split(cmp.Or(a.Verify, p.Verify))
 	test, testZone := calendar.Split(cmp.Or(a.Test, p.Test, api.Never))
-	p.Test, p.Bandwidth = test, *cmp.Or(a.Bandwidth, &p.Bandwidth)
+	p.Bandwidth = *cmp.Or(a.Bandwidth, &p.Bandwidth)
+	p.Test = test
 	p.Schedule = schedule
 	p.Verify = verify
 	p.TimeZone = cmp.Or(a.TimeZone, timezone.Resolve(zone, p.TimeZone, now), p.TimeZone)
@@ -155,15 +171,17 @@ func merged(p api.BackupPolicy, a api.BackupPolicySetArgs, now time.Time) (api.B
 		p.Resume = nil
 	}
 	if a.Guests != nil || a.Tags != nil {
-		p.Guests, p.Tags = append([]string{}, a.Guests...), api.SortedSet(a.Tags)
+		p.Guests = append([]string{}, a.Guests...)
+		p.Tags = api.SortedSet(a.Tags)
 		p.AllTags = a.AllTags && len(p.Tags) > 1
 	}
 	p.Except = *cmp.Or(a.Except, &p.Except)
-	for setting, value := range map[*int]*int{
-		&p.Last: a.Last, &p.Daily: a.Daily, &p.Weekly: a.Weekly, &p.Monthly: a.Monthly, &p.Yearly: a.Yearly, &p.Parallel: a.Parallel,
-	} {
-		*setting = *cmp.Or(value, setting)
-	}
+	p.Last = *cmp.Or(a.Last, &p.Last)
+	p.Daily = *cmp.Or(a.Daily, &p.Daily)
+	p.Weekly = *cmp.Or(a.Weekly, &p.Weekly)
+	p.Monthly = *cmp.Or(a.Monthly, &p.Monthly)
+	p.Yearly = *cmp.Or(a.Yearly, &p.Yearly)
+	p.Parallel = *cmp.Or(a.Parallel, &p.Parallel)
 	return p, nil
 }
 
@@ -174,7 +192,7 @@ func check(p api.BackupPolicy) error {
 	case p.Parallel < 1:
 		return deps.BadRequest("invalid number of parallel backups: %d; specify at least 1", p.Parallel)
 	case !timezone.Valid(p.TimeZone):
-		return deps.BadRequest("unknown time zone %q; see 'timedatectl list-timezones'", p.TimeZone)
+		return deps.BadRequest("unknown time zone %q; see %s", p.TimeZone, api.Advise("timedatectl list-timezones"))
 	}
 	return cmp.Or(policy.CheckPatterns(slices.Concat(p.Guests, p.Except)), api.CheckTags(p.Tags...),
 		retention.Check(p.Retention), deps.CheckBandwidth(p.Bandwidth))
@@ -183,7 +201,8 @@ func check(p api.BackupPolicy) error {
 func (k setter) planSchedules(ctx context.Context, p *setPlan) error {
 	c := calendar.Calendar{Runner: k.Files.Runner()}
 	for _, event := range []string{p.New.Test, p.New.Verify, p.New.Schedule} {
-		if p.Next = api.Never; event == api.Never {
+		p.Next = api.Never
+		if event == api.Never {
 			continue
 		}
 		next, err := c.Next(ctx, event, p.New.TimeZone, k.Now())
@@ -204,7 +223,9 @@ func (k setter) planDirectory(ctx context.Context, p *setPlan, dir string) (err 
 	case dir == "":
 		return nil
 	}
-	if p.New.Dir, p.New.Mount, err = k.BackupRoots().BackupMount(ctx, dir, ""); err == nil && p.New.Dir == p.Old.Dir {
+	p.New.Dir, p.New.Mount, err = k.BackupRoots().BackupMount(ctx, dir, "")
+	isSameDirectory := err == nil && p.New.Dir == p.Old.Dir
+	if isSameDirectory {
 		_, _, err = k.BackupRoots().BackupMount(ctx, dir, p.Old.Mount)
 	}
 	if p.New.Mount == "" {
@@ -230,8 +251,11 @@ func (k setter) unknownGuests(ctx context.Context, patterns []string) (warnings 
 // warnOfUnknownTags warns about the tags that may be misspelled.
 func (k setter) warnOfUnknownTags(ctx context.Context, tags []string) {
 	all, err := k.Lookup().Everywhere(ctx, lookup.Query{})
+	if err != nil {
+		return
+	}
 	for _, tag := range tags {
-		if err == nil && !slices.ContainsFunc(all.Copies, func(c lookup.Copy) bool { return slices.Contains(c.Tags, tag) }) {
+		if !slices.ContainsFunc(all.Copies, func(c lookup.Copy) bool { return slices.Contains(c.Tags, tag) }) {
 			api.Warn(ctx, api.WarnOther, "", "no guest has the tag %s yet", tag)
 		}
 	}

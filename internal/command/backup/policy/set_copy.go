@@ -8,7 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/policy"
-	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 )
@@ -141,14 +141,18 @@ func (k setter) planRemote(ctx context.Context, p *setPlan, a api.BackupPolicySe
 	return nil
 }
 
-// Finish identifies a new remote as this host sees it, before any other uploads to it.
-func (k setter) Finish(ctx context.Context, c command.Command, p setPlan, s command.Status) (command.Verdict, error) {
-	if p.Identify {
-		if _, err := k.IdentifyRemote(ctx, c.Key, p.New.CopyTo); err != nil {
-			api.Warn(ctx, api.WarnProtection, k.Host, "uploads on %s will fail: %v", k.Host, err)
-		} else {
-			backups.TryElsewhere(ctx, k.Deps, p.New.CopyTo)
-		}
+// finish identifies a new remote as this host sees it, before any other uploads to it.
+func (k setter) finish(ctx context.Context, r *kind.Run[setPlan]) error {
+	if r.Plan.Identify {
+		k.identify(ctx, r.Key, r.Plan.New.CopyTo)
 	}
-	return k.Editor.Finish(ctx, c, p, s)
+	return k.Store(ctx, r)
+}
+
+func (k setter) identify(ctx context.Context, key, remote string) {
+	if _, err := k.IdentifyRemote(ctx, key, remote); err != nil {
+		api.Warn(ctx, api.WarnProtection, k.Host, "uploads on %s will fail: %v", k.Host, err)
+		return
+	}
+	backups.TryElsewhere(ctx, k.Deps, remote)
 }

@@ -33,12 +33,12 @@ func PeerRoute(d deps.Deps) api.PeerRoute {
 // run creates and removes a file as a backup would.
 func (p probe) run(ctx context.Context, d deps.Deps) (problem string) {
 	dir, _, err := d.BackupRoots().BackupMount(ctx, p.Dir, p.Mount)
-	if err == nil {
-		var f hostfile.File
-		f, err = d.Files.CreateFile(ctx, hostfile.Target{Path: filepath.Join(dir, ".virtlvm-probe-"+rand.Text()), ForQEMU: true}, []byte("\n"))
-		err = errors.Join(err, d.Files.Remove(ctx, f))
-	}
 	if err != nil {
+		return err.Error()
+	}
+	target := hostfile.Target{Path: filepath.Join(dir, ".virtlvm-probe-"+rand.Text()), ForQEMU: true}
+	f, err := d.Files.CreateFile(ctx, target, []byte("\n"))
+	if err := errors.Join(err, d.Files.Remove(ctx, f)); err != nil {
 		return err.Error()
 	}
 	return ""

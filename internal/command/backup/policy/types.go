@@ -13,17 +13,17 @@ func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{
 			Name: api.KindBackupPolicySet, Access: deps.Root("set a backup policy, because it runs as root"),
-			Kind:     deps.Direct(setter{policyedit.Editor[api.BackupPolicySetArgs, setPlan]{Deps: d}}),
+			Kind:     setter{policyedit.Editor[api.BackupPolicySetArgs, setPlan]{Deps: d}}.declare(),
 			Recovery: deps.OnlyMetadata,
 		},
 		{
 			Name: api.KindBackupPolicyRun, Access: deps.Root("run a backup policy, because it also prunes as root"),
-			Kind:     deps.Direct(runner{policyedit.Editor[api.BackupPolicyRunArgs, runPlan]{Deps: d}}),
+			Kind:     runner{policyedit.Editor[api.BackupPolicyRunArgs, runPlan]{Deps: d}}.declare(),
 			Recovery: deps.OnlyMetadata,
 		},
 		{
 			Name: api.KindBackupPolicyDelete, Access: deps.Root("delete a backup policy"),
-			Kind:     deps.Direct(deleter{policyedit.Editor[api.BackupPolicyDeleteArgs, deletePlan]{Deps: d}}),
+			Kind:     deleter{policyedit.Editor[api.BackupPolicyDeleteArgs, deletePlan]{Deps: d}}.declare(),
 			Recovery: deps.OnlyMetadata,
 		},
 	}

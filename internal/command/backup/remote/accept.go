@@ -12,11 +12,12 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 )
 
-// accepter implements backup.remote-accept. It does its work in Finish, which can be repeated.
+// accepter implements backup.remote-accept. Its work can be repeated.
 type accepter struct{ deps.Deps }
 
 type acceptPlan struct {
@@ -24,9 +25,16 @@ type acceptPlan struct {
 	Guests []string `json:"guests,omitempty"` // UUIDs of those whose chains are taken over
 }
 
-func (accepter) Place(context.Context, api.BackupRemoteAcceptArgs) (string, error) { return "", nil }
+func (k accepter) declare() command.Kind {
+	return kind.New(k.Engine, kind.Type[api.BackupRemoteAcceptArgs, acceptPlan]{
+		Plan:    k.plan,
+		Explain: k.explain,
+		Work:    kind.Direct(k.finish),
+		Judge:   k.judge,
+	})
+}
 
-func (k accepter) Plan(ctx context.Context, a api.BackupRemoteAcceptArgs) (command.Plan, error) {
+func (k accepter) plan(ctx context.Context, a api.BackupRemoteAcceptArgs) (command.Plan, error) {
 	if a.Undo && a.TakeOver {
 		return command.Plan{}, deps.BadRequest("specify either --take-over or --undo")
 	}
@@ -98,24 +106,21 @@ func (p acceptPlan) summary() string {
 	return "the remote at " + p.Remote + " is accepted"
 }
 
-func (k accepter) Finish(ctx context.Context, c command.Command, p acceptPlan, _ command.Status) (command.Verdict, error) {
-	taken, err := k.apply(ctx, c.Key, p)
+// finish retries no error, because a remote may stay out of reach for days. Its failure leaves open what has been done.
+func (k accepter) finish(ctx context.Context, r *kind.Run[acceptPlan]) error {
+	taken, err := k.apply(ctx, r.Key, r.Plan)
 	if ctx.Err() != nil {
-		return command.Verdict{}, ctx.Err()
+		return ctx.Err()
 	}
 	if err != nil {
-		return k.Conclude(ctx, c.Key, deps.NotDone("%v; repeat the command", err))
+		return kind.Failed("%v; repeat the command", err)
 	}
 
-	verdict := deps.Done("%s", p.summary())
-	if p.TakeOver {
-		verdict.Reason += fmt.Sprint("; chains taken over: ", taken)
+	if r.Plan.TakeOver {
+		r.Note("chains taken over: %d", taken)
 	}
-	verdict, err = deps.WithResult(verdict, api.BackupRemoteAcceptResult{Remote: p.Remote, TakenOver: taken})
-	if err != nil {
-		return verdict, err
-	}
-	return k.Conclude(ctx, c.Key, verdict)
+	r.SetResult(api.BackupRemoteAcceptResult{Remote: r.Plan.Remote, TakenOver: taken})
+	return kind.Done("%s", r.Plan.summary())
 }
 
 // apply carries out a plan, and returns the number of chains that it has taken over.
@@ -179,9 +184,29 @@ func (k accepter) takeOver(ctx context.Context, p acceptPlan, cluster string) (i
 	return taken, err
 }
 
-func (accepter) Investigate(_ context.Context, c command.Command) (command.Verdict, error) {
-	return deps.NotDone("%s failed during the command; repeat it, which does only what is missing", c.Executor), nil
+func (accepter) judge(_ context.Context, r *kind.Run[acceptPlan]) error {
+	return kind.Failed("%s failed during the command; repeat it, which does only what is missing", r.Executor)
 }
 
-// Result implements deps.DirectCommand. Finish has attached the result.
-func (accepter) Result(context.Context, command.Command, acceptPlan) any { return nil }
+func (k accepter) explain(ctx context.Context, d *command.Description, p acceptPlan) error {
+	stored, err := k.Policies().Read(ctx)
+	if err != nil {
+		return err
+	}
+	var accepted string
+	if n := len(stored.Remotes[p.Remote].IDs); n > 0 {
+		accepted = fmt.Sprint(n, " known")
+	}
+
+	remote := command.Object{Name: "remote " + p.Remote}
+	if p.Undo {
+		d.Change(remote, "accepted identities", accepted, "")
+		return nil
+	}
+	d.Change(remote, "accepted identities", accepted, "the present one is added, if it is new")
+	if p.TakeOver {
+		change := d.Change(remote, "owner of the chains of this cluster's guests", "the cluster that has uploaded them", "this cluster")
+		change.Detail = fmt.Sprint("guests: ", len(p.Guests))
+	}
+	return nil
+}

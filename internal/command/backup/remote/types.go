@@ -11,6 +11,6 @@ import (
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{{
 		Name: api.KindBackupRemoteAccept, Access: deps.Root("accept a remote, because that needs its credentials"),
-		Kind: deps.Direct(accepter{d}), Recovery: deps.OnlyBackups,
+		Kind: accepter{d}.declare(), Recovery: deps.OnlyBackups,
 	}}
 }

@@ -19,7 +19,7 @@ func (a Request) period(now time.Time) (*parse.Period, error) {
 	}
 	period, err := parse.Time(a.Backup, now.Local())
 	if err != nil {
-		return nil, api.Errorf(api.KindNotFound, "cannot select the backup: %v, or an ID from 'virtlvm backup list'", err)
+		return nil, api.Errorf(api.KindNotFound, "cannot select the backup: %v, or an ID from %s", err, api.Advise("virtlvm backup list"))
 	}
 	return &period, nil
 }
@@ -28,7 +28,8 @@ func (a Request) period(now time.Time) (*parse.Period, error) {
 func atDate(all backupdir.Catalog, a Request, period parse.Period, now time.Time) (backupdir.Entry, error) {
 	entry, found := all.Until(period.End, now).Find("")
 	if !found {
-		return entry, api.Errorf(api.KindNotFound, "guest %s has no backup from %s or earlier; see 'virtlvm backup list'", a.Guest, a.Backup)
+		return entry, api.Errorf(api.KindNotFound, "guest %s has no backup from %s or earlier; see %s",
+			a.Guest, a.Backup, api.Advise("virtlvm backup list"))
 	}
 	if period.IsDay && entry.Time().Before(period.Start) {
 		return entry, api.Errorf(api.KindNotFound, "guest %s has no backup from %s; the last one before that day is %s",

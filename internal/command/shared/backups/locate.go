@@ -15,7 +15,7 @@ import (
 // NoBackup returns the error for a directory that lacks a backup. guest and id may be empty.
 func NoBackup(d deps.Deps, dir, guest, id string) error {
 	if id != "" && !resemblesID(id) {
-		return api.Errorf(api.KindNotFound, "%q is not the ID of a backup; specify one from 'virtlvm backup list'", id)
+		return api.Errorf(api.KindNotFound, "%q is not the ID of a backup; specify one from %s", id, api.Advise("virtlvm backup list"))
 	}
 	what := "backup"
 	if id != "" {
@@ -24,7 +24,7 @@ func NoBackup(d deps.Deps, dir, guest, id string) error {
 	if guest != "" {
 		what += " of guest " + guest
 	}
-	return api.NewError(api.KindNotFound, dir+" on "+d.Host+" contains no "+what+"; see 'virtlvm backup list'")
+	return api.Errorf(api.KindNotFound, "%s on %s contains no %s; see %s", dir, d.Host, what, api.Advise("virtlvm backup list"))
 }
 
 // Containing returns the subdirectories that have a backup, or the preferred ones that have any if id is empty.
@@ -63,8 +63,8 @@ func ambiguous(found []backupdir.Owned, dir, guest string) error {
 	var choices []string
 	for _, o := range found {
 		if o.Unreadable != nil {
-			return deps.BadRequest("cannot choose among the guests that were named %s: %v; specify a UUID from 'virtlvm backup list --json'",
-				guest, o.Unreadable)
+			return deps.BadRequest("cannot choose among the guests that were named %s: %v; specify a UUID from %s",
+				guest, o.Unreadable, api.Advise("virtlvm backup list --json"))
 		}
 		choices = append(choices, o.UUID)
 	}
@@ -74,13 +74,15 @@ func ambiguous(found []backupdir.Owned, dir, guest string) error {
 
 // Locate returns the subdirectories of a guest, and the one that has a backup, or its latest if id is empty.
 func Locate(ctx context.Context, d deps.Deps, dir, guest, id string) (all deps.Backups, r backupdir.Owned, err error) {
-	if all, err = d.BackupRoots().Find(ctx, dir, d.BackupRoots().Query(ctx, guest, id)); err != nil {
+	all, err = d.BackupRoots().Find(ctx, dir, d.BackupRoots().Query(ctx, guest, id))
+	if err != nil {
 		return all, r, err
 	}
 	reviewAbsent(ctx, d, Found{dir, all}, guest)
 	found, err := Containing(ctx, all, id)
-	if err == nil {
-		r, err = Only(d, found, dir, guest, id)
+	if err != nil {
+		return all, r, err
 	}
+	r, err = Only(d, found, dir, guest, id)
 	return all, r, err
 }

@@ -68,16 +68,7 @@ func openDirectory(ctx context.Context, d deps.Deps, a Request) (Opened, error) 
 		return Opened{}, err
 	}
 	if err != nil {
-		remedy := "select another one from 'virtlvm backup list'"
-		lacksDisk := a.Disk != "" && b.ID == ""
-		switch {
-		case lacksDisk, a.Salvage:
-		case a.AllowDamaged:
-			remedy += ", or copy what is readable with 'virtlvm backup restore --allow-damaged', without --start"
-		default:
-			remedy += ", or get what is readable with --allow-damaged"
-		}
-		return Opened{}, deps.BadRequest("cannot read backup %s: %v; %s", id, err, remedy)
+		return Opened{}, unreadable(a, id, b.ID != "", err)
 	}
 
 	opened := Opened{Repo: repo.Repo, Backup: b}
@@ -89,4 +80,19 @@ func openDirectory(ctx context.Context, d deps.Deps, a Request) (Opened, error) 
 		opened.Guest = repo.Guest
 	}
 	return opened, nil
+}
+
+// unreadable refuses a damaged backup. hasDisk is false if the backup lacks the requested disk.
+func unreadable(a Request, id string, hasDisk bool, why error) error {
+	const refusal = "cannot read backup %s: %v; select another one from %s"
+	list := api.Advise("virtlvm backup list")
+	lacksDisk := a.Disk != "" && !hasDisk
+	if lacksDisk || a.Salvage {
+		return deps.BadRequest(refusal, id, why, list)
+	}
+	if a.AllowDamaged {
+		return deps.BadRequest(refusal+", or copy what is readable with %s, without --start",
+			id, why, list, api.Advise("virtlvm backup restore --allow-damaged"))
+	}
+	return deps.BadRequest(refusal+", or get what is readable with --allow-damaged", id, why, list)
 }

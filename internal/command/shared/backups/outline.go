@@ -155,10 +155,11 @@ func findGuest(ctx context.Context, r offsite.Remote, selected offsite.Selection
 	}
 	if len(guests) == 0 || a.Guest == "" {
 		return offsite.Guest{}, api.Errorf(api.KindNotFound,
-			"%s has no such backup of guest %s; see 'virtlvm backup list --remote'", r.Path, a.Guest)
+			"%s has no such backup of guest %s; see %s", r.Path, a.Guest, api.Advise("virtlvm backup list --remote"))
 	}
 	if len(guests) > 1 {
-		return offsite.Guest{}, deps.BadRequest("%s has the backups of several guests that were named %s; specify the UUID of one (%s or %s)",
+		return offsite.Guest{}, deps.BadRequest(
+			"%s has the backups of several guests that were named %s; specify the UUID of one (%s or %s)",
 			r.Path, a.Guest, guests[0].UUID, guests[1].UUID)
 	}
 	return guests[0], nil
@@ -179,8 +180,8 @@ func latestName(ctx context.Context, r offsite.Remote, guest offsite.Guest, entr
 }
 
 func unusableCopy(entry backupdir.Entry, remote string, why error) error {
-	text := fmt.Sprintf("cannot read backup %s from %s: %v; select another one from 'virtlvm backup list --remote', and run "+
-		"'virtlvm backup verify --remote' to have any damage replaced", entry.ID, remote, why)
+	text := fmt.Sprintf("cannot read backup %s from %s: %v; select another one from %s, and run %s to have any damage replaced",
+		entry.ID, remote, why, api.Advise("virtlvm backup list --remote"), api.Advise("virtlvm backup verify --remote"))
 	return api.WrapError(api.KindBadRequest, text, why)
 }
 

@@ -201,7 +201,7 @@ func (r searchResult) refuseDistant(d deps.Deps, a Request, period *parse.Period
 		return nil
 	}
 	return deps.BadRequest("backup %s of guest %s is in %s on %s, which %s cannot read; run the command there, or specify another "+
-		"from 'virtlvm backup list'", other.id, a.Guest, other.dir, other.host, d.Host)
+		"from %s", other.id, a.Guest, other.dir, other.host, d.Host, api.Advise("virtlvm backup list"))
 }
 
 // candidates lists the backups of the one guest that a name, and perhaps an ID, select.

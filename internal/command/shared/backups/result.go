@@ -42,7 +42,7 @@ func UpdateStatus(ctx context.Context, k deps.Deps, c command.Command, change fu
 
 // WarnStatus warns that 'backup status' lacks the result of the command.
 func WarnStatus(ctx context.Context, err error) {
-	api.Warn(ctx, api.WarnOther, "", "'virtlvm backup status' does not show the result: %v", err)
+	api.Warn(ctx, api.WarnOther, "", "%s does not show the result: %v", api.Advise("virtlvm backup status"), err)
 }
 
 // WarnSalvaged lists what the job of a restore with --allow-damaged could not read intact.

@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/policy"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 )
 
@@ -50,7 +51,8 @@ func (f Finding) Report(ctx context.Context, d deps.Deps) {
 	reviewHistory(ctx, d, known, repo, uuid)
 
 	found := repo.KnownDamage(ctx, ids)
-	if deps.OutcomeUnknown(ctx, found) || (found == nil && !f.Resolves) || uuid == "" {
+	hasNoNews := found == nil && !f.Resolves
+	if kind.IsOutcomeOpen(ctx, found) || hasNoNews || uuid == "" {
 		return
 	}
 	var damage string

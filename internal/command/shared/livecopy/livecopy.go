@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
@@ -21,9 +23,18 @@ import (
 // thawTimeout is how long after the end of a job a thaw is retried.
 const thawTimeout = 5 * time.Minute
 
-// Thaw thaws a guest that the job could not, because it was killed or libvirt was down. Thawing twice is harmless.
-// After thawTimeout it returns a note for the result instead of an error.
+// Thaw is ThawOrNote for a result that is joined by hand. Its note begins with the separator.
 func Thaw(ctx context.Context, k deps.Deps, c command.Command, r job.Report, uuid, guest string) (note string, err error) {
+	note, err = ThawOrNote(ctx, k, c, r, uuid, guest)
+	if note == "" {
+		return "", err
+	}
+	return "; " + note, nil
+}
+
+// ThawOrNote thaws a guest that the job could not, because it was killed or libvirt was down. Thawing twice is harmless.
+// After thawTimeout it returns a note for the result instead of an error.
+func ThawOrNote(ctx context.Context, k deps.Deps, c command.Command, r job.Report, uuid, guest string) (note string, err error) {
 	if r.Step == 0 || Printed(k.Jobs, c.Key, step.ThawedWord) {
 		return "", nil
 	}
@@ -40,12 +51,12 @@ func Thaw(ctx context.Context, k deps.Deps, c command.Command, r job.Report, uui
 		return "", nil
 	}
 	// An agent that cannot freeze also rejects every thaw.
-	mayPass := deps.OutcomeUnknown(ctx, err) || api.KindOf(err) == api.KindUnreachable || Printed(k.Jobs, c.Key, step.FrozenWord)
+	mayPass := kind.IsTransient(ctx, err) || Printed(k.Jobs, c.Key, step.FrozenWord)
 	if mayPass && (ctx.Err() != nil || k.Now().Sub(ended) < thawTimeout) {
 		return "", err
 	}
 	k.Log.Warn("cannot confirm that the guest's file systems are thawed", "guest", guest, "err", err)
-	return fmt.Sprintf("; its file systems may still be frozen: run %s (%s)",
+	return fmt.Sprintf("its file systems may still be frozen: run %s (%s)",
 		api.AdviseOn(k.Host, "virsh domfsthaw %s", guest), api.OneLine(err.Error())), nil
 }
 
@@ -63,9 +74,23 @@ func Printed(jobs deps.Jobs, key, word string) bool {
 // Resume resumes a guest that a full target or scratch volume has paused: a write fails if QEMU cannot save the old data first.
 // A guest whose own disk is full pauses again.
 func Resume(ctx context.Context, k deps.Deps, uuid, guest string) {
-	if snap, err := k.Guests.Observe(); err == nil && snap.ByUUID[uuid].State != deps.StatePaused {
+	snap, err := k.Guests.Observe()
+	if err == nil && snap.ByUUID[uuid].State != deps.StatePaused {
 		return
 	}
-	_, err := k.Virt.ResumeAfterNoSpace(ctx, uuid, func(string) bool { return true })
+	_, err = k.Virt.ResumeAfterNoSpace(ctx, uuid, func(string) bool { return true })
 	tolerate.Warn(ctx, "resume guest "+guest+" after the failed backup", err)
+}
+
+// Status returns the status of a job that waits for libvirt's backup of a running guest.
+func Status(ctx context.Context, d deps.Deps, c command.Command, uuid string) command.Status {
+	s, _ := kind.JobStatus(ctx, d.Jobs, c.Key)
+	if s.Where != command.Running {
+		return s
+	}
+	j, err := d.Virt.JobStats(ctx, uuid)
+	if err == nil && j.Active {
+		s.Progress = model.Progress{Phase: "copying", Done: j.Done, Total: j.Total}
+	}
+	return s
 }

@@ -3,6 +3,7 @@ package locate
 import (
 	"context"
 	"errors"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -89,7 +90,7 @@ func (k Locator) Examine(ctx context.Context, host, name string) (live LiveGuest
 		return live, unread
 	}
 	if n > 0 {
-		return live, errors.New("libvirt does not migrate a guest with its own snapshots; see 'virsh snapshot-delete'")
+		return live, fmt.Errorf("libvirt does not migrate a guest with its own snapshots; see %s", api.Advise("virsh snapshot-delete"))
 	}
 	defined, err := k.Local().Defined(name)
 	if err != nil {

@@ -42,15 +42,21 @@ func (m Members) Check(host string) error {
 func (k Locator) SavedOn(ctx context.Context, name string, w lookup.Answers) []string {
 	hosts := w.WithImage()
 	e, _ := k.Registry.Lookup(name)
-	if e.Guest == nil || len(hosts) == 0 && e.Guest.Run.SavedOn() == "" { // the hook reads the record again
+	if e.Guest == nil {
+		return hosts
+	}
+	if len(hosts) == 0 && e.Guest.Run.SavedOn() == "" { // the hook reads the record again
 		return hosts
 	}
 	k.Registry.Rescan(ctx)
-	if e, _ = k.Registry.Lookup(name); e.Guest == nil || e.Guest.Run.Host.Name == "" {
+	e, _ = k.Registry.Lookup(name)
+	if e.Guest == nil || e.Guest.Run.Host.Name == "" {
 		return hosts
 	}
 	last := e.Guest.Run.Host.Name
-	if there, answered := w.On(last); there.Saved || !answered && e.Guest.Run.SavedOn() != "" {
+	there, answered := w.On(last)
+	isSavedByRecord := !answered && e.Guest.Run.SavedOn() != ""
+	if there.Saved || isSavedByRecord {
 		return []string{last}
 	}
 	return nil

@@ -45,6 +45,9 @@ func (k Locator) hasAcceptedStop(ctx context.Context, _ string, query stopQuery)
 			Guest  string `json:"guest"`
 			Reboot bool   `json:"reboot"`
 		}
-		return json.Unmarshal(c.Plan, &plan) == nil && plan.Guest == query.Guest && !plan.Reboot && c.Cancelled == ""
+		if json.Unmarshal(c.Plan, &plan) != nil {
+			return false
+		}
+		return plan.Guest == query.Guest && !plan.Reboot && c.Cancelled == ""
 	}), err
 }

@@ -131,7 +131,7 @@ func (l Loss) mayRunUnseen(ctx context.Context, d deps.Deps, host, uuid string) 
 func (l Loss) ask(ctx context.Context, d deps.Deps, host, uuid string) error {
 	answer, err := callLoss.Do(ctx, d.Peers, host, query{UUID: uuid, Loss: l})
 	if err != nil {
-		return deps.Undetermined("cannot determine whether %s still has %s: %v; see 'virtlvm host list'", host, l, err)
+		return deps.Undetermined("cannot determine whether %s still has %s: %v; see %s", host, l, err, api.Advise("virtlvm host list"))
 	}
 	if answer.Sees != "" {
 		text := fmt.Sprintf("the storage is not lost: unlike %s, %s sees %s; restore the paths of %[1]s, or specify --host %[2]s",

@@ -14,8 +14,8 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/peer/hosts"
 )
 
@@ -30,8 +30,23 @@ type Edit interface {
 // planned again, so that both take effect.
 var ErrOutdated = errors.New("another command has changed the same settings")
 
-// Editor implements deps.Command, except for Plan. It does its work in Finish, which can be repeated.
+// Editor has the work of a command with the arguments A, which can be repeated.
 type Editor[A any, P Edit] struct{ deps.Deps }
+
+// Type returns the declaration of an edit, which any host can make.
+func (k Editor[A, P]) Type(
+	plan func(context.Context, A) (command.Plan, error), explain func(context.Context, *command.Description, P) error,
+) kind.Type[A, P] {
+	return kind.Type[A, P]{
+		Plan:     plan,
+		Explain:  explain,
+		Action:   func(P) string { return "update the backup policies" },
+		Work:     kind.Direct(k.Store),
+		Judge:    k.Judge,
+		Evidence: func(A) string { return api.Advise("virtlvm backup status") },
+		Result:   func(_ context.Context, r *kind.Run[P]) any { return r.Plan.Result() },
+	}
+}
 
 // Encode returns the command's plan for an edit. name is that of the policy or guest that it concerns.
 func Encode(p Edit, name string) (command.Plan, error) {
@@ -43,59 +58,55 @@ func Encode(p Edit, name string) (command.Plan, error) {
 
 // WarnUnprotected names the guests that an edit leaves without scheduled backups. It changes d.
 func (k Editor[A, P]) WarnUnprotected(ctx context.Context, d policy.Document, p Edit) {
-	names, tags := map[string]string{}, map[string][]string{}
+	names := map[string]string{}
+	tags := map[string][]string{}
 	for uuid, g := range d.Guests {
-		names[uuid], tags[uuid] = g.Name, g.Tags
+		names[uuid] = g.Name
+		tags[uuid] = g.Tags
 	}
 	local, err := k.Definitions() // the document lacks the guests of the last minute
 	tolerate.Warn(ctx, "check which guests lose their scheduled backups", err)
 	for _, dom := range local {
-		names[dom.UUID], tags[dom.UUID] = dom.Name, dom.Tags
+		names[dom.UUID] = dom.Name
+		tags[dom.UUID] = dom.Tags
 	}
 	protects := func(uuid, name string) bool { return d.Protects(uuid, name, tags[uuid]) }
 	maps.DeleteFunc(names, func(uuid, name string) bool { return !protects(uuid, name) })
 	_ = p.Apply(d) //nolint:errcheck // it was planned for d
-	if maps.DeleteFunc(names, protects); len(names) > 0 {
+	maps.DeleteFunc(names, protects)
+	if len(names) > 0 {
 		api.Warn(ctx, api.WarnProtection, "", "no policy backs up these guests any more: %s",
 			strings.Join(slices.Sorted(maps.Values(names)), ", "))
 	}
 }
 
-// Place implements deps.DirectCommand. Any host can edit the policies.
-func (Editor[A, P]) Place(context.Context, A) (string, error) { return "", nil }
-
-// Result implements deps.DirectCommand.
-func (Editor[A, P]) Result(_ context.Context, _ command.Command, p P) any { return p.Result() }
-
-// Finish implements deps.DirectCommand. It applies the plan to the stored policies.
-func (k Editor[A, P]) Finish(ctx context.Context, c command.Command, p P, _ command.Status) (command.Verdict, error) {
+// Store applies the plan to the stored policies.
+func (k Editor[A, P]) Store(ctx context.Context, r *kind.Run[P]) error {
 	vgs, err := k.OpenVGs(ctx)
-	if err == nil {
-		_, err = k.Policies().Update(ctx, activation.Work{Key: c.Key}, vgs, p.Apply)
+	if err != nil {
+		return r.Fail(ctx, err)
 	}
+	_, err = k.Policies().Update(ctx, r.Owner(), vgs, r.Plan.Apply)
 	if errors.Is(err, ErrOutdated) {
-		err = planAgain[P](ctx)
-		if err == nil {
-			return command.Again(), nil
-		}
+		return planAgain(ctx, r)
 	}
-	switch {
-	case deps.Retryable(ctx, err) && (c.Cancelled == "" || ctx.Err() != nil):
-		return command.Verdict{}, err
-	case err != nil:
-		return k.Conclude(ctx, c.Key, deps.NotDone("cannot update the backup policies: %v", err))
+	if err != nil {
+		return r.Fail(ctx, err)
 	}
 	k.BackupsChanged()
 	k.announce(ctx)
-	return k.Conclude(ctx, c.Key, deps.Done("%s", p.Summary()))
+	return kind.Done("%s", r.Plan.Summary())
 }
 
-func planAgain[P Edit](ctx context.Context) error {
+func planAgain[P Edit](ctx context.Context, r *kind.Run[P]) error {
 	plan, err := command.Replan[P](ctx)
 	if err != nil {
-		return err
+		return r.Fail(ctx, err)
 	}
-	return command.Amend(ctx, plan)
+	if err := command.Amend(ctx, plan); err != nil {
+		return r.Fail(ctx, err)
+	}
+	return kind.Waiting("another command came first")
 }
 
 // announce makes the other hosts read the document now instead of within a minute or two.
@@ -106,26 +117,20 @@ func (k Editor[A, P]) announce(ctx context.Context) {
 	missing.Log(ctx, "announce a change of the backup policies")
 }
 
-// Investigate implements deps.Command. The command has succeeded if it would change nothing.
-func (k Editor[A, P]) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	var p P
-	if len(c.Plan) == 0 {
-		return deps.NeverAcknowledged(c, "'virtlvm backup status'"), nil
-	}
-	if err := deps.DecodePlan(c, &p); err != nil {
-		return command.Verdict{}, err
-	}
+// Judge reports a success if the command would change nothing.
+func (k Editor[A, P]) Judge(ctx context.Context, r *kind.Run[P]) error {
 	if _, err := k.OpenVGs(ctx); err != nil { // without them, the document would seem to be empty
-		return command.Verdict{}, err
+		return err
 	}
 	d, err := k.Policies().Read(ctx)
 	if err != nil {
-		return command.Verdict{}, err
+		return err
 	}
-	if before := AsJSON(d); p.Apply(d) == nil && AsJSON(d) == before {
-		return deps.Done("%s", p.Summary()), nil
+	before := AsJSON(d)
+	if r.Plan.Apply(d) == nil && AsJSON(d) == before {
+		return kind.Done("%s", r.Plan.Summary())
 	}
-	return deps.NotDone("%s became unavailable before it had updated the backup policies; repeat the command", c.Executor), nil
+	return kind.Failed("%s became unavailable before it had updated the backup policies; repeat the command", r.Executor)
 }
 
 // AsJSON makes stored values comparable.

@@ -44,7 +44,7 @@ func Prepare(ctx context.Context, d deps.Deps, uuid, name string, change api.Rul
 	case entry.Err != nil:
 		return nil, entry.Err
 	case entry.Guest == nil:
-		return nil, deps.Undetermined("its record has not been read yet; see 'virtlvm status'")
+		return nil, deps.Undetermined("its record has not been read yet; see %s", api.Advise("virtlvm status"))
 	}
 
 	after, err := Check(ctx, d, entry, change)
@@ -181,7 +181,7 @@ func checkValues(ctx context.Context, d deps.Deps, change api.RuleChange) error 
 	known, listErr := d.Engine.Hosts(ctx)
 	for _, host := range values.Hosts {
 		if known[host] == nil {
-			return cmp.Or(listErr, deps.BadRequest("unknown host %q; see 'virtlvm host list'", host))
+			return cmp.Or(listErr, deps.BadRequest("unknown host %q; see %s", host, api.Advise("virtlvm host list")))
 		}
 	}
 	return nil

@@ -70,7 +70,7 @@ func WarnOfSplit(ctx context.Context, rules placement.Rules) {
 	host := rules.Layout.Host(rules.UUID)
 	if host != "" && len(rules.Judge(host).Away) > 0 {
 		api.Warn(ctx, api.WarnPlacement, "", "no host can take all of keep-together group %s; "+
-			"when one can, unite them with 'virtlvm cluster balance'", rules.Together)
+			"when one can, unite them with %s", rules.Together, api.Advise("virtlvm cluster balance"))
 	}
 }
 
