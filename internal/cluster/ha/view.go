@@ -16,23 +16,31 @@ import (
 	"virtlvm/internal/san/lease"
 )
 
-// Overview combines what the hosts report with the records. The records tell about guests whose host does not answer.
-func Overview(ctx context.Context, r Registry, directory api.GuestDirectory, survey Surveyor) api.ClusterGuests {
-	guests := map[string]*api.ClusterGuest{}
-	guest := func(uuid, name string) *api.ClusterGuest {
-		key := cmp.Or(uuid, name)
-		if guests[key] == nil {
-			guests[key] = &api.ClusterGuest{Name: cmp.Or(name, uuid), UUID: uuid, State: api.GuestShutOff, DefinedOn: []string{}}
-		}
-		return guests[key]
+// guestViews has the rows of an overview, by UUID or, without one, by name.
+type guestViews map[string]*api.ClusterGuest
+
+// of returns the row of a guest, which it adds if necessary.
+func (v guestViews) of(uuid, name string) *api.ClusterGuest {
+	key := cmp.Or(uuid, name)
+	if v[key] == nil {
+		v[key] = &api.ClusterGuest{Name: cmp.Or(name, uuid), UUID: uuid, State: api.GuestShutOff, DefinedOn: []string{}}
 	}
+	return v[key]
+}
+
+// reportedGuests returns the guests as their hosts report them.
+func reportedGuests(directory api.GuestDirectory) guestViews {
+	guests := guestViews{}
 	for _, entry := range directory.Guests {
-		g := guest(entry.UUID, entry.Name)
+		g := guests.of(entry.UUID, entry.Name)
 		g.DefinedOn = append(g.DefinedOn, entry.Host)
-		if entry.State != api.GuestShutOff && (g.Host == "" || entry.State == "running") {
-			g.State, g.Host = entry.State, entry.Host
+		takesPrecedence := g.Host == "" || entry.State == "running" // both hosts of a migration have the guest
+		if entry.State != api.GuestShutOff && takesPrecedence {
+			g.State = entry.State
+			g.Host = entry.Host
 		}
-		if g.Tags == nil || g.Host == entry.Host && entry.Tags != nil {
+		hasTagsInUse := g.Host == entry.Host && entry.Tags != nil
+		if g.Tags == nil || hasTagsInUse {
 			g.Tags = entry.Tags
 		}
 	}
@@ -41,12 +49,19 @@ func Overview(ctx context.Context, r Registry, directory api.GuestDirectory, sur
 			g.State = api.Unknown // only a record can rule out the hosts that did not answer
 		}
 	}
+	return guests
+}
+
+// Overview combines what the hosts report with the records. The records tell about guests whose host does not answer.
+func Overview(ctx context.Context, r Registry, directory api.GuestDirectory, survey Surveyor) api.ClusterGuests {
+	guests := reportedGuests(directory)
 	tables := readTables(ctx, r, func(registration.Entry) bool { return true }, true)
 	entries := r.Entries()
 	order := orders(tables.guests(entries), tables.layout(entries))
 	for _, e := range entries {
-		g := guest(e.UUID, e.Name)
-		g.Registered, g.Problem = true, r.Problem(e.UUID)
+		g := guests.of(e.UUID, e.Name)
+		g.Registered = true
+		g.Problem = r.Problem(e.UUID)
 		if e.Err != nil {
 			g.Problem = e.Err.Error()
 		}
@@ -101,61 +116,80 @@ func addRules(guests map[string]*api.ClusterGuest, entries []registration.Entry)
 
 // describe adds what the record says about a guest.
 func describe(g *api.ClusterGuest, e registration.Entry, table map[int]lease.Host, order []string) {
-	run, condition := e.Guest.Run, e.Guest.Condition(table)
-	lost, rejoined := run.Host.Lost(table)
-	down := rejoined || lost && run.Host.Watchdog || slices.Contains(g.DefinedOn, run.Host.Name)
-	switch {
-	case g.Host != "" || e.Err != nil:
-	case run.Open && !down:
-		g.State, g.Host = api.Unknown, run.Host.Name
-	case table != nil:
-		g.State = api.GuestShutOff
+	if g.Host == "" && e.Err == nil {
+		inferState(g, e.Guest.Run, table)
 	}
-	if g.Wanted = "stopped"; run.Wanted {
+	g.Wanted = "stopped"
+	if e.Guest.Run.Wanted {
 		g.Wanted = "running"
 	}
-	dom, unreadable := domain.Parse([]byte(e.Guest.Definition.XML))
-	if unreadable == nil {
-		g.Tags = dom.Tags
+	if e.Guest.HA != nil {
+		g.HA = describeHA(e, g.State, table, order)
 	}
-	p := e.Guest.HA
-	if p == nil {
+
+	dom, err := domain.Parse([]byte(e.Guest.Definition.XML))
+	if err != nil {
 		return
 	}
-	g.HA = &api.GuestHA{
-		State: string(condition), Detail: guest{&e, table, condition}.detail(order), Apart: e.Rules().Apart, Delay: p.Delay,
-		Priority: p.Priority, Hosts: e.Rules().Hosts, Restarts: run.Restarts(), MaxRestarts: p.MaxRestarts,
-	}
-	if unreadable == nil {
+	g.Tags = dom.Tags
+	if g.HA != nil {
 		g.HA.NoPanicDevice = !dom.Panic.Device
 	}
-	shouldRun := condition == registration.Protected && run.Open && !run.Starting
-	if shouldRun && run.Wanted && g.State == api.GuestShutOff {
-		g.HA.State = string(registration.Waiting)
-		g.HA.Detail = "its QEMU process has gone, and " + run.Host.Name + " has not recorded why yet"
+}
+
+// inferState takes the state of a guest that no host reports as running from its recorded run.
+func inferState(g *api.ClusterGuest, run registration.Run, table map[int]lease.Host) {
+	lost, rejoined := run.Host.Lost(table)
+	wasReset := lost && run.Host.Watchdog
+	hasAnswered := slices.Contains(g.DefinedOn, run.Host.Name)
+	hasEnded := rejoined || wasReset || hasAnswered
+	if run.Open && !hasEnded {
+		g.State = api.Unknown
+		g.Host = run.Host.Name
+		return
 	}
-	if condition == registration.Protected && run.Starting && g.State == api.GuestShutOff {
-		g.HA.State = string(registration.Due)
-		g.HA.Detail = "its start on " + run.Host.Name + " has not finished"
+	if table != nil {
+		g.State = api.GuestShutOff
 	}
-	if table == nil || e.Err != nil {
-		g.HA.State, g.HA.Detail = api.Unknown, "its record or its lockspace cannot be read on this host; see 'virtlvm status'"
+}
+
+// describeHA describes the protection of a guest that is in a state.
+func describeHA(e registration.Entry, state string, table map[int]lease.Host, order []string) *api.GuestHA {
+	run := e.Guest.Run
+	policy := e.Guest.HA
+	condition := e.Guest.Condition(table)
+	status := &api.GuestHA{
+		State: string(condition), Detail: guest{&e, table, condition}.detail(order), Apart: e.Rules().Apart, Delay: policy.Delay,
+		Priority: policy.Priority, Hosts: e.Rules().Hosts, Restarts: run.Restarts(), MaxRestarts: policy.MaxRestarts,
 	}
+
+	isMissing := condition == registration.Protected && state == api.GuestShutOff
+	switch {
+	case table == nil || e.Err != nil:
+		status.State = api.Unknown
+		status.Detail = fmt.Sprintf("its record or its lockspace cannot be read on this host; see %s", api.Advise("virtlvm status"))
+	case isMissing && run.Starting:
+		status.State = string(registration.Due)
+		status.Detail = "its start on " + run.Host.Name + " has not finished"
+	case isMissing && run.Open && run.Wanted:
+		status.State = string(registration.Waiting)
+		status.Detail = "its QEMU process has gone, and " + run.Host.Name + " has not recorded why yet"
+	}
+	return status
 }
 
 // detail explains the condition. order is that of the hosts for a restart.
 func (g guest) detail(order []string) string {
-	run, lastError := g.Guest.Run, ""
-	if n := len(run.Attempts); n > 0 && run.Attempts[n-1].Error != "" {
-		lastError = fmt.Sprintf(" (on %s: %s)", run.Attempts[n-1].Host, run.Attempts[n-1].Error)
-	}
+	run := g.Guest.Run
+	lastError := describeLastAttempt(run)
 	switch g.condition {
 	case registration.Waiting:
 		host, _ := run.Host.In(g.table)
 		if host.NoTimeout {
 			return run.Host.Name + " has stopped renewing its leases, which do not expire; they are free once it is fenced, or has rebooted"
 		}
-		return fmt.Sprintf("%s has stopped renewing its leases, which expire in about %s", run.Host.Name, time.Duration(host.FreeIn)*time.Second)
+		return fmt.Sprintf("%s has stopped renewing its leases, which expire in about %s",
+			run.Host.Name, time.Duration(host.FreeIn)*time.Second)
 	case registration.Due:
 		if len(order) > 0 {
 			return "after any higher priorities, the hosts try in this order: " + strings.Join(order, ", ") + lastError
@@ -177,4 +211,16 @@ func (g guest) detail(order []string) string {
 	case registration.Disabled, registration.Protected:
 	}
 	return ""
+}
+
+// describeLastAttempt returns the error of the latest restart in parentheses, or "".
+func describeLastAttempt(run registration.Run) string {
+	if len(run.Attempts) == 0 {
+		return ""
+	}
+	last := run.Attempts[len(run.Attempts)-1]
+	if last.Error == "" {
+		return ""
+	}
+	return fmt.Sprintf(" (on %s: %s)", last.Host, last.Error)
 }

@@ -17,10 +17,12 @@ import (
 // pick makes the first matching copy the current one, and reports whether there is one.
 func (g *Guest) pick(origin Origin, among []Copy, matches func(Copy) bool) bool {
 	i := slices.IndexFunc(among, matches)
-	if i >= 0 {
-		g.Copy, g.Origin = among[i], origin
+	if i < 0 {
+		return false
 	}
-	return i >= 0
+	g.Copy = among[i]
+	g.Origin = origin
+	return true
 }
 
 // pickActive selects the host that runs the guest or has its managed-save image.
@@ -35,24 +37,29 @@ func (g *Guest) pickActive() bool {
 
 // pickRegistered prefers this host among the idle copies of a registered guest.
 func (g *Guest) pickRegistered(here string) {
-	_ = g.pickActive() || g.pick(OriginRecord, g.Copies, func(c Copy) bool { return c.Host == here }) ||
-		g.pick(OriginRecord, g.Copies, func(Copy) bool { return true })
+	if g.pickActive() || g.pick(OriginRecord, g.Copies, func(c Copy) bool { return c.Host == here }) {
+		return
+	}
+	g.pick(OriginRecord, g.Copies, func(Copy) bool { return true })
 }
 
 // chooseRegistered selects a copy of a registered guest. All hosts that answered have just read the record.
 func (l Lookup) chooseRegistered(ctx context.Context, g *Guest, e registration.Entry) {
 	g.pickRegistered(l.Name)
-	if g.Registered = true; !g.Running() {
+	g.Registered = true
+	if !g.Running() {
 		g.unrefreshed = l.Registry.Refresh(ctx, g.UUID)
 	}
-	if e, _ = l.registration(e.UUID); e.Guest == nil {
+	e, _ = l.registration(e.UUID)
+	if e.Guest == nil {
 		return
 	}
 	if _, answered := g.On(e.Guest.Run.SavedOn()); !answered {
 		g.SavedOn = cmp.Or(e.Guest.Run.SavedOn(), g.SavedOn)
 	}
 	editor, unstored := e.Volume.HasTagOf(model.TagEdited)
-	switch conflicts := e.Guest.ConflictHosts(); {
+	conflicts := e.Guest.ConflictHosts()
+	switch {
 	case len(conflicts) > 0:
 		g.dispute = "it has conflicting edits from " + strings.Join(conflicts, " and ")
 	case unstored:
@@ -70,13 +77,9 @@ func (l Lookup) choose(ctx context.Context, g *Guest) {
 	if disagree(candidates) {
 		candidates, unchecked = l.withoutOutdated(ctx, candidates)
 	}
-	slices.SortStableFunc(candidates, func(a, b Copy) int {
-		if order := b.LastRun.Compare(a.LastRun); order != 0 {
-			return order
-		}
-		return b.Modified.Compare(a.Modified)
-	})
-	g.Copy, g.Origin = candidates[0], OriginLastRun
+	slices.SortStableFunc(candidates, func(a, b Copy) int { return cmp.Or(b.LastRun.Compare(a.LastRun), b.Modified.Compare(a.Modified)) })
+	g.Copy = candidates[0]
+	g.Origin = OriginLastRun
 	if len(g.Hosts.Silent) > 0 {
 		g.holder, g.holderUnread = l.lastHolder(ctx, g.Copy)
 	}
@@ -98,15 +101,21 @@ func (l Lookup) choose(ctx context.Context, g *Guest) {
 	g.Origin = OriginDefinition
 	if disagree(candidates) {
 		g.dispute = "the disks in its definitions differ, and no host has recorded a run of it"
-	} else if stateDiffers {
-		// Different state files prove a run from before an upgrade, which only the lease remembers.
-		holder, err := l.lastHolder(ctx, g.Copy)
-		if err != nil {
-			g.dispute = fmt.Sprintf("its NVRAM or TPM state differs between hosts, and it is unknown where it last ran (%v)", err)
-			return
-		}
-		g.pick(OriginLastRun, candidates, func(c Copy) bool { return c.Host == holder && len(c.StateFiles) > 0 })
+		return
 	}
+	if stateDiffers {
+		l.chooseByLease(ctx, g, candidates)
+	}
+}
+
+// chooseByLease selects the host that last locked the disks. Different state files prove a run, which only the lease remembers.
+func (l Lookup) chooseByLease(ctx context.Context, g *Guest, candidates []Copy) {
+	holder, err := l.lastHolder(ctx, g.Copy)
+	if err != nil {
+		g.dispute = fmt.Sprintf("its NVRAM or TPM state differs between hosts, and it is unknown where it last ran (%v)", err)
+		return
+	}
+	g.pick(OriginLastRun, candidates, func(c Copy) bool { return c.Host == holder && len(c.StateFiles) > 0 })
 }
 
 // leftToItsHost reports whether only the host of the chosen copy needs to check a volume that this host could not. The VG

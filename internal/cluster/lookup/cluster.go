@@ -102,7 +102,9 @@ func (l Lookup) Everywhere(ctx context.Context, q Query, vgs ...string) (Answers
 	}
 	answers, missing := hosts.Each(ctx, group, func(ctx context.Context, host string) ([]Copy, error) { return l.Ask(ctx, host, q) })
 	all := Answers{
-		Hosts:  Hosts{Answered: append([]string{l.Name}, answers.Hosts()...), Silent: missing.Except(hosts.Down).ByHost(), Down: group.Down},
+		Hosts: Hosts{
+			Answered: append([]string{l.Name}, answers.Hosts()...), Silent: missing.Except(hosts.Down).ByHost(), Down: group.Down,
+		},
 		Copies: slices.Concat(answers.Values()...),
 	}
 	here, err := l.answer(ctx, l.Name, q) // last, to see the edits that the others have just stored
@@ -152,7 +154,8 @@ func (l Lookup) PeerRoute() api.PeerRoute { return CallCopies.Handle(l.answer) }
 const refreshTimeout = 30 * time.Second
 
 func (l Lookup) answer(ctx context.Context, caller string, q Query) (answer, error) {
-	if e, registered := l.registration(cmp.Or(q.UUID, q.Name)); registered && q.Refresh {
+	e, registered := l.registration(cmp.Or(q.UUID, q.Name))
+	if registered && q.Refresh {
 		ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
 		defer cancel()
 		// The host's status shows a failure, and the copy then differs from the record.
@@ -167,4 +170,20 @@ func (l Lookup) answer(ctx context.Context, caller string, q Query) (answer, err
 		copies = slices.DeleteFunc(copies, func(c Copy) bool { return c.Registered && !c.Running() && !c.Saved })
 	}
 	return answer{copies, time.Now()}, err
+}
+
+// LaterRun returns another host that runs a guest, or has run it since its definition on a host last changed, or "". For a guest
+// without a registration, nothing else shows that the disks of that definition may be outdated.
+func (l Lookup) LaterRun(ctx context.Context, uuid, host string) (string, error) {
+	all, err := l.Everywhere(ctx, Query{UUID: uuid})
+	if err != nil {
+		return "", err
+	}
+	own, _ := Guest{Copies: all.Copies}.On(host)
+	for _, other := range all.Copies {
+		if other.Host != host && (other.Running() || other.LastRun.After(own.Modified)) {
+			return other.Host, nil
+		}
+	}
+	return "", all.Err()
 }

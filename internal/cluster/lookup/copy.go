@@ -27,7 +27,9 @@ type Query struct {
 func (q Query) all() bool { return q == Query{Brief: q.Brief} }
 
 func (q Query) selects(name, uuid string) bool {
-	return q.all() || q.Name != "" && name == q.Name || q.UUID != "" && uuid == q.UUID
+	hasName := q.Name != "" && name == q.Name
+	hasUUID := q.UUID != "" && uuid == q.UUID
+	return q.all() || hasName || hasUUID
 }
 
 // Copy is what one host has of a guest. It contains no secrets.
@@ -85,8 +87,11 @@ func (h Host) Copies(q Query) ([]Copy, error) {
 		if q.selects(name, uuid) {
 			c := byName[name]
 			c.UUID = cmp.Or(c.UUID, uuid)
-			c.Host, c.Name, c.State, err = h.Name, name, state, nil // a running guest is found without the definitions
+			c.Host = h.Name
+			c.Name = name
+			c.State = state
 			byName[name] = c
+			err = nil // a running guest is found without the definitions
 		}
 	}
 	for _, g := range snap.ByUUID {
@@ -120,7 +125,9 @@ func (h Host) describe(d *domain.Domain, withState bool) Copy {
 	if d.Err != nil || unread != nil || err != nil {
 		return c
 	}
-	c.Digest, c.Modified, c.Disks = fmt.Sprintf("%x", sha256.Sum256(doc)), info.ModTime(), h.Disks(d)
+	c.Digest = fmt.Sprintf("%x", sha256.Sum256(doc))
+	c.Modified = info.ModTime()
+	c.Disks = h.Disks(d)
 	if !withState {
 		return c
 	}

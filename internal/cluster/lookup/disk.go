@@ -43,8 +43,10 @@ func (d Disk) agrees(other Disk) bool {
 		return other.agrees(d)
 	}
 	ended := d.Complete || len(d.Layers) == 0
-	return d.Format == other.Format && d.Writable == other.Writable &&
-		slices.Equal(d.Layers, other.Layers[:len(d.Layers)]) && (!ended || len(d.Layers) == len(other.Layers))
+	if ended && len(d.Layers) != len(other.Layers) {
+		return false
+	}
+	return d.Format == other.Format && d.Writable == other.Writable && slices.Equal(d.Layers, other.Layers[:len(d.Layers)])
 }
 
 func (d Disk) String() string {
@@ -67,7 +69,9 @@ func (h Host) Disks(guest *domain.Domain) (all []Disk) {
 		disk := Disk{Target: drive.Target}
 		if i := slices.IndexFunc(guest.Disks, func(d domain.Disk) bool { return d.Target == drive.Target }); i >= 0 {
 			d := guest.Disks[i]
-			disk.Format, disk.Writable, disk.Complete = cmp.Or(d.Source.Format, "raw"), d.Role == model.RoleWritable, d.ChainEnd
+			disk.Format = cmp.Or(d.Source.Format, "raw")
+			disk.Writable = d.Role == model.RoleWritable
+			disk.Complete = d.ChainEnd
 			for _, s := range append([]domain.Source{d.Source}, d.Backing...) {
 				disk.Layers = append(disk.Layers, h.ImageName(s))
 			}
@@ -79,10 +83,12 @@ func (h Host) Disks(guest *domain.Domain) (all []Disk) {
 
 // ImageName returns "vg/lv" for a volume, by whichever path or pool the source names it, and otherwise the path.
 func (h Host) ImageName(s domain.Source) string {
-	if ref, isLV, _ := h.Resolver.Resolve(s); isLV && ref.VG != "" { //nolint:errcheck // an unresolved source keeps its path
+	ref, isLV, _ := h.Resolver.Resolve(s) //nolint:errcheck // an unresolved source keeps its path
+	if isLV && ref.VG != "" {
 		return ref.VG + "/" + ref.LV
 	}
-	if located, err := h.Resolver.Locate(s); err == nil || s.Pool == "" {
+	located, err := h.Resolver.Locate(s)
+	if err == nil || s.Pool == "" {
 		return cmp.Or(located.Path, s.Path)
 	}
 	return "/pool/" + s.Pool + "/" + s.Volume
@@ -94,7 +100,8 @@ func differences(c, reference Copy) (all []string) {
 		return nil
 	}
 	for _, d := range reference.Disks {
-		switch i := slices.IndexFunc(c.Disks, func(o Disk) bool { return o.Target == d.Target }); {
+		i := slices.IndexFunc(c.Disks, func(o Disk) bool { return o.Target == d.Target })
+		switch {
 		case i < 0:
 			all = append(all, fmt.Sprintf("%s lacks disk %s (%s)", c.Host, d.Target, d))
 		case !d.agrees(c.Disks[i]):

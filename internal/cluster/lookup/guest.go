@@ -82,11 +82,14 @@ func (g Guest) Differences() (all []string) {
 // Stale says why a host's copy must not be started or registered in place of the current one, or returns "".
 func (g Guest) Stale(host string) string {
 	c, _ := g.On(host)
-	switch differing := differences(c, g.Copy); {
-	case g.Registered, g.Disputed(), !c.described(), !g.described():
-	case len(differing) > 0:
+	isComparable := c.described() && g.described()
+	if g.Registered || g.Disputed() || !isComparable {
+		return ""
+	}
+	if differing := differences(c, g.Copy); len(differing) > 0 {
 		return fmt.Sprintf("its disks are not those on %s, %s: %s", g.Host, g.Origin, strings.Join(differing, "; "))
-	case g.Origin != OriginDefinition && !maps.Equal(c.StateFiles, g.StateFiles):
+	}
+	if g.Origin != OriginDefinition && !maps.Equal(c.StateFiles, g.StateFiles) {
 		return fmt.Sprintf("its newest NVRAM and TPM state is on %s, %s", g.Host, g.Origin)
 	}
 	return ""
@@ -131,7 +134,8 @@ func (g Guest) CheckCurrent() error {
 	if g.unverified { // this host's copy may be outdated
 		return g.CheckCertain()
 	}
-	if differing := differences(local, g.Copy); len(differing) > 0 && g.dispute == "" {
+	differing := differences(local, g.Copy)
+	if len(differing) > 0 && g.dispute == "" {
 		return inUse("the definition of guest %s on %s is not the one on %s, %s: %s; repeat the command with --host %s, or %s",
 			g.asked, g.here, g.Host, g.Origin, strings.Join(differing, "; "), g.Host, resolveAdvice(g.asked, "HOST"))
 	}
@@ -155,7 +159,7 @@ func (g Guest) CheckCertain() error {
 			g.asked, strings.Join(append([]string{g.dispute}, g.Differences()...), "; "), g.disputeAdvice(g.asked))
 	}
 	if err := g.doubtful().Err(); err != nil && !g.Running() {
-		return undetermined("cannot determine where guest %s last ran: %v; see 'virtlvm host list'", g.asked, err)
+		return undetermined("cannot determine where guest %s last ran: %v; see %s", g.asked, err, api.Advise("virtlvm host list"))
 	}
 	return nil
 }
@@ -167,7 +171,8 @@ func (g Guest) CheckUnique() error {
 		return inUse("another guest named %s already exists on %s; specify an unused name", g.asked, g.namesakes[0].Host)
 	}
 	if err := g.Hosts.Err(); err != nil {
-		return undetermined("cannot determine whether another host has a guest named %s: %v; see 'virtlvm host list'", g.asked, err)
+		return undetermined("cannot determine whether another host has a guest named %s: %v; see %s",
+			g.asked, err, api.Advise("virtlvm host list"))
 	}
 	return nil
 }
@@ -175,11 +180,12 @@ func (g Guest) CheckUnique() error {
 // CheckNotSaved refuses a guest that has a managed-save image, or may have one on the host that last locked its disks.
 func (g Guest) CheckNotSaved() error {
 	if g.holderUnread != nil && len(g.doubtful().Silent) > 0 {
-		return undetermined("cannot determine whether guest %s has a managed-save image on a host that does not answer: %v; "+
-			"see 'virtlvm host list'", g.asked, g.holderUnread)
+		return undetermined("cannot determine whether guest %s has a managed-save image on a host that does not answer: %v; see %s",
+			g.asked, g.holderUnread, api.Advise("virtlvm host list"))
 	}
 	if err := g.doubtful().Silent[g.holder]; err != nil {
-		return undetermined("cannot determine whether guest %s has a managed-save image on %s, which last used its disks: %v; see 'virtlvm host list'", g.asked, g.holder, err)
+		return undetermined("cannot determine whether guest %s has a managed-save image on %s, which last used its disks: %v; see %s",
+			g.asked, g.holder, err, api.Advise("virtlvm host list"))
 	}
 	if g.SavedOn == "" || g.Running() {
 		return nil
@@ -194,8 +200,8 @@ func (g Guest) CheckNotSavedElsewhere() error {
 	if g.SavedOn == "" || g.SavedOn == g.here || g.Running() {
 		return nil
 	}
-	return inUse("guest %s has a managed-save image on %s, and could not resume after %s had locked its disks; run the command on %[2]s, or discard the image with %[4]s",
-		g.asked, g.SavedOn, g.here, g.discardAdvice())
+	return inUse("guest %s has a managed-save image on %s, and could not resume after %s had locked its disks; "+
+		"run the command on %[2]s, or discard the image with %[4]s", g.asked, g.SavedOn, g.here, g.discardAdvice())
 }
 
 func (g Guest) discardAdvice() string {
@@ -218,7 +224,8 @@ func (g Guest) Caveats() (all []string) {
 		all = append(all, fmt.Sprintf("the definition, NVRAM or TPM state differs on %s, %s", g.Host, g.Origin))
 	}
 	for _, c := range g.Copies {
-		if all = append(all, differences(c, local)...); !c.described() && !g.Registered {
+		all = append(all, differences(c, local)...)
+		if !c.described() && !g.Registered {
 			all = append(all, fmt.Sprintf("the definition on %s was not compared, because it is unreadable", c.Host))
 		}
 	}

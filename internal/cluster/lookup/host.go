@@ -57,15 +57,18 @@ func (h Host) Find(name string) (dom *domain.Domain, running bool, err error) {
 		return nil, false, err
 	}
 	if running {
-		if dom, err = domain.ParseStatus(g.XML); err != nil {
+		dom, err = domain.ParseStatus(g.XML)
+		if err != nil {
 			return nil, false, undetermined("cannot read the disks of guest %s: %v", name, err)
 		}
 		return dom, true, nil
 	}
-	if dom, err = h.Defined(name); dom != nil || err != nil {
+	dom, err = h.Defined(name)
+	if dom != nil || err != nil {
 		return dom, false, err
 	}
-	return nil, false, notFound("guest %s is neither running nor defined on %s; check the name with 'virtlvm list'", name, h.Name)
+	return nil, false, notFound("guest %s is neither running nor defined on %s; check the name with %s",
+		name, h.Name, api.Advise("virtlvm list"))
 }
 
 // process returns the guest with a name, unless its QEMU is gone.
@@ -76,7 +79,8 @@ func (h Host) process(name string) (g running.Guest, present bool, err error) {
 	}
 	for _, u := range snap.Unknown {
 		if u.Name == name {
-			return g, false, undetermined("cannot determine whether guest %s is running on %s: its status file cannot be parsed (%s)", name, h.Name, u.Reason)
+			return g, false, undetermined("cannot determine whether guest %s is running on %s: its status file cannot be parsed (%s)",
+				name, h.Name, u.Reason)
 		}
 	}
 	for _, g := range snap.ByUUID {
@@ -102,17 +106,20 @@ func (h Host) Active(name string) (running.Guest, error) {
 	g, present, err := h.process(name)
 	switch {
 	case err != nil:
+		return g, err
 	case !present:
-		err = notFound("guest %s is not running on %s; see 'virtlvm list'", name, h.Name)
+		return g, notFound("guest %s is not running on %s; see %s", name, h.Name, api.Advise("virtlvm list"))
 	case g.Alive == running.Unknown:
-		err = undetermined("cannot determine whether guest %s is running on %s: %s", name, h.Name, g.Note)
-	case g.Job.Async != "" && g.Job.Async != "none":
-		err = inUse("guest %s has an active libvirt job (%s); retry when it has finished", name, g.Job.Async)
+		return g, undetermined("cannot determine whether guest %s is running on %s: %s", name, h.Name, g.Note)
+	case hasAsyncJob(g):
+		return g, inUse("guest %s has an active libvirt job (%s); retry when it has finished", name, g.Job.Async)
 	case g.State != "running" && g.State != "paused":
-		err = inUse("guest %s is %s", name, g.State)
+		return g, inUse("guest %s is %s", name, g.State)
 	}
-	return g, err
+	return g, nil
 }
+
+func hasAsyncJob(g running.Guest) bool { return g.Job.Async != "" && g.Job.Async != "none" }
 
 // Running is Active for work on all disks of a guest, or for another block job. It also refuses a guest with a block job.
 func (h Host) Running(name string) (running.Guest, error) {
@@ -120,11 +127,13 @@ func (h Host) Running(name string) (running.Guest, error) {
 	if err != nil || !g.BlockJobs {
 		return g, err
 	}
-	if dom, err := domain.ParseStatus(g.XML); err == nil {
-		for _, disk := range dom.Disks {
-			if err := h.CheckNoJob(name, disk); err != nil {
-				return g, err
-			}
+	dom, err := domain.ParseStatus(g.XML)
+	if err != nil {
+		return g, hasBlockJob(name, "DISK")
+	}
+	for _, disk := range dom.Disks {
+		if err := h.CheckNoJob(name, disk); err != nil {
+			return g, err
 		}
 	}
 	return g, hasBlockJob(name, "DISK")
@@ -196,7 +205,9 @@ func (h Host) Defined(name string) (*domain.Domain, error) { return h.Definition
 func (h Host) Definition(name, uuid string) (*domain.Domain, error) {
 	all, err := h.definitions(Query{Name: name, UUID: uuid})
 	i := slices.IndexFunc(all, func(d *domain.Domain) bool {
-		return uuid != "" && d.UUID == uuid || d.Name == name && (uuid == "" || d.Err != nil)
+		hasUUID := uuid != "" && d.UUID == uuid
+		goesByName := uuid == "" || d.Err != nil
+		return hasUUID || (goesByName && d.Name == name)
 	})
 	switch {
 	case i < 0:
@@ -227,7 +238,8 @@ func (h Host) Path(name string) string { return filepath.Join(h.Dir, filepath.Ba
 func (h Host) Document(name string) ([]byte, error) {
 	doc, err := os.ReadFile(h.Path(name))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, undetermined("guest %s is not defined on %s; it may just have been renamed; see 'virtlvm list'", name, h.Name)
+		return nil, undetermined("guest %s is not defined on %s; it may just have been renamed; see %s",
+			name, h.Name, api.Advise("virtlvm list"))
 	}
 	if err != nil {
 		return nil, undetermined("cannot read the definition of guest %s on %s: %v", name, h.Name, err)
@@ -264,7 +276,8 @@ func (o observer) Observe() (running.Snapshot, error) { return o() }
 
 // Frozen returns a Host that reads the guests only once, for a listing.
 func (h Host) Frozen() Host {
-	h.Guests, h.Definitions = observer(lazy.Values(h.Guests.Observe)), lazy.Values(h.Definitions)
+	h.Guests = observer(lazy.Values(h.Guests.Observe))
+	h.Definitions = lazy.Values(h.Definitions)
 	h.Shortcuts = Shortcuts{}
 	return h
 }

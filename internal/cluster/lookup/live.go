@@ -17,25 +17,23 @@ func (h Host) DiskChanges() map[string][]string {
 	all := map[string][]string{}
 	for _, dom := range defined {
 		g := now.ByUUID[dom.UUID]
-		if g.Alive != running.Alive || g.Job.Async != "" && g.Job.Async != "none" || dom.Err != nil {
+		if g.Alive != running.Alive || hasAsyncJob(g) || dom.Err != nil {
 			continue
 		}
-		if live, err := domain.ParseStatus(g.XML); err == nil {
-			if changes := h.diskChanges(live, dom); len(changes) > 0 {
-				all[dom.Name] = changes
-			}
+		live, err := domain.ParseStatus(g.XML)
+		if err != nil {
+			continue
+		}
+		if changes := h.diskChanges(live, dom); len(changes) > 0 {
+			all[dom.Name] = changes
 		}
 	}
 	return all
 }
 
 func (h Host) diskChanges(live, defined *domain.Domain) (changes []string) {
-	used, next := map[string]string{}, map[string]string{}
-	for dom, images := range map[*domain.Domain]map[string]string{live: used, defined: next} {
-		for _, d := range h.Disks(dom) {
-			images[d.Target] = cmp.Or(d.Top(), "a network disk")
-		}
-	}
+	used := h.topImages(live)
+	next := h.topImages(defined)
 	for _, d := range defined.Disks {
 		if d.Transient || d.Source.Optional { // libvirt replaces or drops it at the start
 			delete(used, d.Target)
@@ -56,4 +54,13 @@ func (h Host) diskChanges(live, defined *domain.Domain) (changes []string) {
 	}
 	slices.Sort(changes)
 	return changes
+}
+
+// topImages describes the disks of a guest, by target.
+func (h Host) topImages(guest *domain.Domain) map[string]string {
+	images := map[string]string{}
+	for _, d := range h.Disks(guest) {
+		images[d.Target] = cmp.Or(d.Top(), "a network disk")
+	}
+	return images
 }

@@ -66,18 +66,20 @@ func (l Lookup) Place(ctx context.Context, name string) (string, error) {
 	if err != nil {
 		return "", nil //nolint:nilerr // see above
 	}
-	if i := slices.IndexFunc(g.namesakes, Copy.Running); i >= 0 && !g.Running() {
-		return g.namesakes[i].Host, nil
+	runningNamesake := slices.IndexFunc(g.namesakes, Copy.Running)
+	if runningNamesake >= 0 && !g.Running() {
+		return g.namesakes[runningNamesake].Host, nil
 	}
-	switch local, _ := g.On(l.Name); {
-	case g.Running() && (g.Host == l.Name || !slices.ContainsFunc(g.namesakes, Copy.Running)):
-	case len(g.namesakes) > 0:
-		return "", api.Errorf(api.KindBadRequest, "different guests are named %s on %s and %s; select one of the hosts with --host, or rename one with 'virsh domrename'",
-			name, g.Host, g.namesakes[0].Host)
-	case !g.Saved && local.same(g.Copy):
-		return "", nil
+	isChosenByRun := g.Running() && (g.Host == l.Name || runningNamesake < 0)
+	if len(g.namesakes) > 0 && !isChosenByRun {
+		return "", api.Errorf(api.KindBadRequest,
+			"different guests are named %s on %s and %s; select one of the hosts with --host, or rename one with %s",
+			name, g.Host, g.namesakes[0].Host, api.Advise("virsh domrename"))
 	}
-	if g.Host == l.Name {
+
+	local, _ := g.On(l.Name)
+	isSameHere := !g.Running() && !g.Saved && local.same(g.Copy)
+	if isSameHere || g.Host == l.Name {
 		return "", nil
 	}
 	return g.Host, nil
@@ -111,17 +113,22 @@ func Once(ctx context.Context) context.Context { return context.WithValue(ctx, o
 func (l Lookup) identify(ctx context.Context, q Query) (Guest, error) {
 	name := q.Name
 	local, err := l.Copies(q)
-	local = slices.DeleteFunc(local, func(c Copy) bool { return q.UUID != "" && c.UUID != q.UUID || l.deleted(c) })
-	switch e, registered := l.registration(name); {
-	case err != nil:
+	if err != nil {
 		return Guest{}, err
+	}
+	local = slices.DeleteFunc(local, func(c Copy) bool {
+		isNamesake := q.UUID != "" && c.UUID != q.UUID
+		return isNamesake || l.deleted(c)
+	})
+	named, isNameRegistered := l.registration(name)
+	switch {
 	case len(local) > 0 && local[0].Running():
 		local[0].Registered = l.isRegistered(local[0].UUID)
 		return Guest{Copy: local[0], Origin: OriginRunning, Copies: local, asked: name, here: l.Name}, nil
 	case len(local) > 0:
 		q.UUID = local[0].UUID
-	case registered && q.UUID == "":
-		q.UUID = e.UUID
+	case isNameRegistered && q.UUID == "":
+		q.UUID = named.UUID
 	}
 	g, err := l.collect(ctx, q, vgsOf(local))
 	if err != nil {
@@ -129,7 +136,8 @@ func (l Lookup) identify(ctx context.Context, q Query) (Guest, error) {
 	}
 	if !l.isRegistered(g.UUID) && slices.ContainsFunc(g.Copies, func(c Copy) bool { return c.Registered }) {
 		l.Registry.Rescan(ctx)
-		if g, err = l.collect(ctx, Query{Name: name, UUID: g.UUID}, vgsOf(local)); err != nil {
+		g, err = l.collect(ctx, Query{Name: name, UUID: g.UUID}, vgsOf(local))
+		if err != nil {
 			return g, err
 		}
 	}
@@ -151,13 +159,15 @@ func (l Lookup) collect(ctx context.Context, q Query, vgs []string) (Guest, erro
 	}
 	if q.UUID == "" && len(all.Copies) > 0 {
 		first := all.Copies[max(0, slices.IndexFunc(all.Copies, Copy.Running))]
-		if q.UUID = first.UUID; q.UUID != "" { // other hosts may have it under another name
+		q.UUID = first.UUID
+		if q.UUID != "" { // other hosts may have it under another name
 			return l.collect(ctx, q, vgs)
 		}
 	}
 	g := Guest{Copy: Copy{Name: q.Name, UUID: q.UUID}, Hosts: all.Hosts, asked: q.Name, here: l.Name}
 	for _, c := range all.Copies {
-		if c.UUID == q.UUID || q.UUID == "" || c.UUID == "" && c.Host == l.Name && c.Running() {
+		runsHereUnidentified := c.UUID == "" && c.Host == l.Name && c.Running()
+		if c.UUID == q.UUID || q.UUID == "" || runsHereUnidentified {
 			g.Copies = append(g.Copies, c)
 		} else {
 			g.namesakes = append(g.namesakes, c)
@@ -170,7 +180,7 @@ func (l Lookup) collect(ctx context.Context, q Query, vgs []string) (Guest, erro
 	if err := all.Err(); err != nil {
 		where = fmt.Sprintf("on any host that answers (%v)", err)
 	}
-	return g, notFound("guest %s is neither running nor defined %s; check the name with 'virtlvm list'", q.Name, where)
+	return g, notFound("guest %s is neither running nor defined %s; check the name with %s", q.Name, where, api.Advise("virtlvm list"))
 }
 
 // vgsOf lists the VGs of the disks of some copies.
@@ -196,12 +206,13 @@ func (l Lookup) lastHolder(ctx context.Context, c Copy) (string, error) {
 			continue
 		}
 		v, err := l.Cluster.Lookup(ctx, name)
-		if err == nil {
-			return l.Cluster.LastHolder(ctx, v)
-		}
 		if tolerate.Failed(err) {
 			return "", err
 		}
+		if err != nil {
+			continue
+		}
+		return l.Cluster.LastHolder(ctx, v)
 	}
 	return "", nil
 }

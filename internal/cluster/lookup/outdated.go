@@ -35,7 +35,7 @@ func (l Lookup) LacksBacking(ctx context.Context, c Copy) (bool, error) {
 }
 
 // anyGoneOr reports whether one of the volumes is gone or unusable. A failed lookup or a VG that this host does not see
-// is an error, unless another volume settles the question.
+// is an error, unless another volume answers the question.
 func (l Lookup) anyGoneOr(ctx context.Context, names []string, unusable func(model.Volume) bool) (bool, error) {
 	var unchecked error
 	for _, name := range names {

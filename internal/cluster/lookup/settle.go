@@ -8,17 +8,17 @@ import (
 	"virtlvm/internal/peer/hosts"
 )
 
-// callSettle takes the UUID of a guest.
-var callSettle = api.PeerCall[string, api.None]{Path: "/v1/peer/guest/settle"}
+// callClearCrashAlarm takes the UUID of a guest.
+var callClearCrashAlarm = api.PeerCall[string, api.None]{Path: "/v1/peer/guest/settle"}
 
 // Settle tells hosts that a guest is meant to be stopped, which ends the alarm about its crash. A host that misses this
 // keeps its alarm.
 func (l Lookup) Settle(ctx context.Context, uuid string, names []string) {
-	_, missing := hosts.Ask(ctx, hosts.Group{Self: l.Name, Names: names}, l.Peers, callSettle, l.settle, uuid)
+	_, missing := hosts.Ask(ctx, hosts.Group{Self: l.Name, Names: names}, l.Peers, callClearCrashAlarm, l.clearCrashAlarm, uuid)
 	missing.Log(ctx, "end the alarm about a crash")
 }
 
-func (l Lookup) settle(_ context.Context, _, uuid string) (api.None, error) {
+func (l Lookup) clearCrashAlarm(_ context.Context, _, uuid string) (api.None, error) {
 	now, err := l.Guests.Observe()
 	if err != nil || now.Liveness(uuid, "") != running.Gone {
 		return api.None{}, err
@@ -27,4 +27,4 @@ func (l Lookup) settle(_ context.Context, _, uuid string) (api.None, error) {
 }
 
 // SettleRoute answers Settle.
-func (l Lookup) SettleRoute() api.PeerRoute { return callSettle.Handle(l.settle) }
+func (l Lookup) SettleRoute() api.PeerRoute { return callClearCrashAlarm.Handle(l.clearCrashAlarm) }

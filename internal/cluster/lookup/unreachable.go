@@ -59,15 +59,15 @@ func (l Lookup) checkLeases(ctx context.Context, name string, all Answers) (lock
 			return false, nil
 		}
 	}
-	return false, undetermined("cannot determine whether guest %s is running: %v; see 'virtlvm host list'", name, all.Err())
+	return false, undetermined("cannot determine whether guest %s is running: %v; see %s", name, all.Err(), api.Advise("virtlvm host list"))
 }
 
 func heldBySilent(guest, host, volume string, silence error) error {
 	if _, isRefused := errors.AsType[*api.RefusedRelease](silence); isRefused {
 		return undetermined("cannot determine whether guest %s is running on the host that holds %s: %v", guest, volume, silence)
 	}
-	return undetermined("cannot determine whether guest %s is running on %s, which holds %s but does not answer; see 'virtlvm host list'",
-		guest, host, volume)
+	return undetermined("cannot determine whether guest %s is running on %s, which holds %s but does not answer; see %s",
+		guest, host, volume, api.Advise("virtlvm host list"))
 }
 
 // evidence lists the volumes that a host may hold if it runs a guest. It holds at least one of each set in proofs.
@@ -81,7 +81,8 @@ func (l Lookup) evidence(ctx context.Context, all Answers) (proofs [][]string, o
 				leased = append(leased, v.Name())
 			}
 		}
-		if e, registered := l.registration(c.UUID); registered && e.Volume.VG != "" {
+		e, registered := l.registration(c.UUID)
+		if registered && e.Volume.VG != "" {
 			proofs = append(proofs, []string{e.Volume.Name()})
 			continue
 		}
@@ -107,7 +108,8 @@ func (l Lookup) exclusiveVolumes(ctx context.Context, c Copy) (volumes []model.V
 		if !isVolume || !d.Writable {
 			continue
 		}
-		switch v, err := l.Cluster.Lookup(ctx, name); {
+		v, err := l.Cluster.Lookup(ctx, name)
+		switch {
 		case api.KindOf(err) == api.KindOutOfScope:
 		case err != nil, v.Retired():
 			isComplete = false
@@ -132,6 +134,6 @@ func (g Guest) Unconfirmed(err error) error {
 	if api.KindOf(err) != api.KindNotFound || g.Hosts.Err() == nil {
 		return err
 	}
-	return undetermined("cannot determine whether guest %s exists: no host that answers has it, and %v; see 'virtlvm host list'",
-		g.asked, g.Hosts.Err())
+	return undetermined("cannot determine whether guest %s exists: no host that answers has it, and %v; see %s",
+		g.asked, g.Hosts.Err(), api.Advise("virtlvm host list"))
 }
