@@ -90,10 +90,14 @@ func (k runner) explain(ctx context.Context, d *command.Description, p runPlan) 
 	}
 	run := stored.Policies[p.Name]
 	byName := func(a, b string) int { return cmp.Compare(p.Guests[a].Name, p.Guests[b].Name) }
+	prunes := run.Retention != (api.Retention{})
 	for _, uuid := range slices.SortedFunc(maps.Keys(p.Guests), byName) {
 		d.Change(command.GuestObject(p.Guests[uuid].Name, uuid), "backup in "+run.Dir, "", "due now")
+		if prunes {
+			k.explainPrune(ctx, d, run, p.Guests[uuid].Name, uuid)
+		}
 	}
-	if run.Retention != (api.Retention{}) {
+	if prunes {
 		pruned := "pruned as after a scheduled run, keeping " + api.FormatRetention(run.Retention)
 		d.Change(objectOf(run.Name, run.Created), "older backups", "", pruned)
 	}
