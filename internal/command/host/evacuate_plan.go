@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/ha"
@@ -12,6 +13,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/rules"
+	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -44,14 +46,15 @@ func (k evacuate) plan(ctx context.Context, a api.EvacuateHostArgs) (command.Pla
 	if _, err := k.OpenVGs(ctx); err != nil {
 		return command.Plan{}, err
 	}
-	if a.Host == k.Host || api.CallHello.Send(ctx, k.Peers, a.Host, api.None{}) == nil {
-		api.Warn(ctx, api.WarnOther, a.Host, "%s is reachable, so without --restart its guests would migrate instead of rebooting", a.Host)
-	}
 	k.Registry.Rescan(ctx)
 	entries := slices.DeleteFunc(k.Registry.Entries(), func(e registration.Entry) bool {
 		return e.Guest == nil || !e.Guest.Run.Open || e.Guest.Run.Host.Name != a.Host
 	})
 	slices.SortStableFunc(entries, func(x, y registration.Entry) int { return cmp.Compare(y.Policy().Priority, x.Policy().Priority) })
+	isReachable := a.Host == k.Host || api.CallHello.Send(ctx, k.Peers, a.Host, api.None{}) == nil
+	if isReachable {
+		warnOfNeedlessRestart(ctx, a.Host, k.mobileGuests(ctx, a.Host, entries), len(entries))
+	}
 	others := without(live.Names, a.Host)
 	p := evacuatePlan{a.Host, cmp.Or(a.Timeout, api.DefaultEvacuationTimeout), k.destinations(ctx, entries, others)}
 	plan := command.Plan{Targets: []command.Target{deps.GuestTarget("host "+a.Host, a.Host)}, Record: p, Backend: true, Once: true}
@@ -60,6 +63,33 @@ func (k evacuate) plan(ctx context.Context, a api.EvacuateHostArgs) (command.Pla
 	}
 	k.warnOfMoves(ctx, p)
 	return plan, nil
+}
+
+// mobileGuests names the guests that their host could migrate now. It cannot while an import copies their disks, for example.
+func (k evacuate) mobileGuests(ctx context.Context, host string, entries []registration.Entry) (names []string) {
+	isMobile := make([]bool, len(entries))
+	env.Do(env.Few, len(entries), func(i int) {
+		_, obstacle := k.Examine(ctx, host, entries[i].Name)
+		isMobile[i] = obstacle == nil
+	})
+	for i, e := range entries {
+		if isMobile[i] {
+			names = append(names, e.Name)
+		}
+	}
+	return names
+}
+
+// warnOfNeedlessRestart says that a reachable host could migrate the mobile ones among a number of guests.
+func warnOfNeedlessRestart(ctx context.Context, host string, mobile []string, guests int) {
+	if len(mobile) == guests {
+		api.Warn(ctx, api.WarnOther, host, "%s is reachable, so without --restart its guests would migrate instead of rebooting", host)
+		return
+	}
+	if len(mobile) > 0 {
+		api.Warn(ctx, api.WarnOther, host, "%s is reachable, so without --restart these guests would migrate instead of rebooting: %s",
+			host, strings.Join(mobile, ", "))
+	}
 }
 
 // warnOfMoves names the HA guests that a plan leaves unprotected. A preview also names the guests that overcommit a host, which their
