@@ -3,11 +3,11 @@
 // The command derives its tasks from its stored plan. The scheduler stores nothing: it finds the sub-command of each task in
 // the journal by its idempotency key, so a restarted daemon, even of a later release, continues where the last one stopped.
 //
-// The methods of the command use it as follows:
+// The work of the command uses it as follows:
 //   - Status calls Scheduler.Observe, and returns Report.Status.
-//   - Tend observes, passes the ready attempts through Report.Fit, and gives the rest to Scheduler.Submit.
+//   - WhileRunning observes, passes the ready attempts through Report.Fit, and gives the rest to Scheduler.Submit.
 //   - Cancel calls Scheduler.Cancel.
-//   - Finish observes, derives its verdict from the report, and calls Scheduler.Forget.
+//   - Finish observes, derives its outcome from the report, and calls Scheduler.Forget.
 package schedule
 
 import (
