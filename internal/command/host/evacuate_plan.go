@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/ha"
@@ -12,6 +13,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/rules"
+	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -32,10 +34,8 @@ type evacuee struct {
 	fit placement.Fit // on its destination, while the plan is made
 }
 
-func (evacuate) Place(context.Context, api.EvacuateHostArgs) (string, error) { return "", nil }
-
-// Plan implements deps.Command. It learns the host's guests from their records.
-func (k evacuate) Plan(ctx context.Context, a api.EvacuateHostArgs) (command.Plan, error) {
+// plan learns the host's guests from their records.
+func (k evacuate) plan(ctx context.Context, a api.EvacuateHostArgs) (command.Plan, error) {
 	if a.Timeout < 0 || a.Timeout > longestEvacuationTimeout {
 		return command.Plan{}, deps.BadRequest("invalid shutdown timeout of %d seconds; specify at most 30 minutes", a.Timeout)
 	}
@@ -46,15 +46,16 @@ func (k evacuate) Plan(ctx context.Context, a api.EvacuateHostArgs) (command.Pla
 	if _, err := k.OpenVGs(ctx); err != nil {
 		return command.Plan{}, err
 	}
-	if a.Host == k.Host || api.CallHello.Send(ctx, k.Peers, a.Host, api.None{}) == nil {
-		api.Warn(ctx, api.WarnOther, a.Host, "%s is reachable, so without --restart its guests would migrate instead of rebooting", a.Host)
-	}
 	k.Registry.Rescan(ctx)
 	entries := slices.DeleteFunc(k.Registry.Entries(), func(e registration.Entry) bool {
 		return e.Guest == nil || !e.Guest.Run.Open || e.Guest.Run.Host.Name != a.Host
 	})
 	slices.SortStableFunc(entries, func(x, y registration.Entry) int { return cmp.Compare(y.Policy().Priority, x.Policy().Priority) })
-	others := slices.DeleteFunc(live.Names, func(host string) bool { return host == a.Host })
+	isReachable := a.Host == k.Host || api.CallHello.Send(ctx, k.Peers, a.Host, api.None{}) == nil
+	if isReachable {
+		warnOfNeedlessRestart(ctx, a.Host, k.mobileGuests(ctx, a.Host, entries), len(entries))
+	}
+	others := without(live.Names, a.Host)
 	p := evacuatePlan{a.Host, cmp.Or(a.Timeout, api.DefaultEvacuationTimeout), k.destinations(ctx, entries, others)}
 	plan := command.Plan{Targets: []command.Target{deps.GuestTarget("host "+a.Host, a.Host)}, Record: p, Backend: true, Once: true}
 	for _, g := range p.Guests {
@@ -62,6 +63,33 @@ func (k evacuate) Plan(ctx context.Context, a api.EvacuateHostArgs) (command.Pla
 	}
 	k.warnOfMoves(ctx, p)
 	return plan, nil
+}
+
+// mobileGuests names the guests that their host could migrate now. It cannot while an import copies their disks, for example.
+func (k evacuate) mobileGuests(ctx context.Context, host string, entries []registration.Entry) (names []string) {
+	isMobile := make([]bool, len(entries))
+	env.Do(env.Few, len(entries), func(i int) {
+		_, obstacle := k.Examine(ctx, host, entries[i].Name)
+		isMobile[i] = obstacle == nil
+	})
+	for i, e := range entries {
+		if isMobile[i] {
+			names = append(names, e.Name)
+		}
+	}
+	return names
+}
+
+// warnOfNeedlessRestart says that a reachable host could migrate the mobile ones among a number of guests.
+func warnOfNeedlessRestart(ctx context.Context, host string, mobile []string, guests int) {
+	if len(mobile) == guests {
+		api.Warn(ctx, api.WarnOther, host, "%s is reachable, so without --restart its guests would migrate instead of rebooting", host)
+		return
+	}
+	if len(mobile) > 0 {
+		api.Warn(ctx, api.WarnOther, host, "%s is reachable, so without --restart these guests would migrate instead of rebooting: %s",
+			host, strings.Join(mobile, ", "))
+	}
 }
 
 // warnOfMoves names the HA guests that a plan leaves unprotected. A preview also names the guests that overcommit a host, which their
@@ -96,15 +124,18 @@ func (k evacuate) destinations(ctx context.Context, entries []registration.Entry
 		proved.Prove = true
 		asked = append(asked, proved)
 	}
-	survey, layout, watchdogs := k.Placement().Survey(ctx, k.Peers, hosts, asked...), k.Members(ctx), map[string]map[string]error{}
+	survey := k.Placement().Survey(ctx, k.Peers, hosts, asked...)
+	layout := k.Members(ctx)
+	watchdogs := map[string]map[string]error{}
 	var requests []placement.Request
 	for i, e := range entries {
-		if vg := e.Volume.VG; e.Guest.HA != nil && watchdogs[vg] == nil {
+		vg := e.Volume.VG
+		if e.Guest.HA != nil && watchdogs[vg] == nil {
 			watchdogs[vg] = k.Registry.Watchdogs(ctx, vg)
 		}
 		for _, c := range survey {
 			c.Fits[i] = c.Fits[i].Installing()
-			if err := watchdogs[e.Volume.VG][c.Host]; err != nil && e.Guest.HA != nil {
+			if err := watchdogs[vg][c.Host]; err != nil && e.Guest.HA != nil {
 				c.Fits[i].Problems = []string{err.Error()}
 			}
 		}
@@ -132,10 +163,10 @@ func (k evacuate) destinations(ctx context.Context, entries []registration.Entry
 // obstacle returns why a guest could start on no other host, or "".
 func (k evacuate) obstacle(e registration.Entry) string {
 	dom, err := domain.Parse([]byte(e.Guest.Definition.XML))
-	switch err = cmp.Or(e.Err, err); {
-	case err != nil:
+	if err := cmp.Or(e.Err, err); err != nil {
 		return api.OneLine(err.Error())
-	case e.Guest.HA == nil && len(e.Guest.Conflicts) > 0:
+	}
+	if e.Guest.HA == nil && len(e.Guest.Conflicts) > 0 {
 		return "its definition has conflicting edits"
 	}
 	return k.Registry.LocalDisk(dom)
