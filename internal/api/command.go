@@ -123,6 +123,9 @@ type CommandRequest struct {
 	OnDisconnect string `json:"on_disconnect,omitempty"`
 	// For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.
 	Assume []PlannedGuest `json:"assume,omitempty"`
+	// For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note.
+	// By default the plan is refused, as the command is.
+	AssumeStopped bool `json:"assume_stopped,omitempty"`
 	// IdempotencyKey is set by the server from HeaderIdempotencyKey and the caller's user ID.
 	IdempotencyKey string `json:"-"`
 	// Cause is set by the server for a preview, from the caller's credentials.
@@ -160,6 +163,8 @@ type PeerPlan struct {
 	Confidential map[string]string `json:"confidential,omitempty"`
 	// Batch is the token of the previews that may share a survey. A release before 0.6.0 ignores it.
 	Batch string `json:"batch,omitempty"`
+	// AssumeStopped is that of CommandRequest. Release 0.6.0 ignores it.
+	AssumeStopped bool `json:"assume_stopped,omitempty"`
 }
 
 // PeerCommand is the complete command, which the origin includes in every request. Repeating it is safe.

@@ -100,6 +100,7 @@ func newRequest(c *cli.Context, kind string, arguments any, executor string) (ap
 
 // requestPlan asks what a command would do.
 func requestPlan(c *cli.Context, conn *client.Client, req api.CommandRequest) (api.CommandPlan, error) {
+	req.AssumeStopped = c.Bool("plan")
 	return limited(c, slow, func(ctx context.Context) (api.CommandPlan, error) { return conn.Plan(ctx, req) })
 }
 

@@ -63,11 +63,6 @@ func Amend(ctx context.Context, plan any) error {
 	return planner.Store(ctx, record)
 }
 
-// Again is the verdict of a Finish that has changed nothing because of another command, and is to be repeated.
-func Again() Verdict {
-	return Verdict{Outcome: NotYet, Reason: "another command came first", Running: true}
-}
-
 // journalled is the Planner of a command in the journal.
 type journalled struct {
 	manager *Manager

@@ -20,17 +20,8 @@ const (
 
 // isBrief reports whether the commands of a type usually end within seconds, so that it is worth waiting for one.
 func (m *Manager) isBrief(kind string) bool {
-	if declared, ok := m.Kinds[kind].(Briefer); ok && declared.IsBrief() {
-		return true
-	}
-	switch kind {
-	case api.KindGuestSet, api.KindGuestAttach, api.KindGuestDetach, api.KindGuestAddDisk, api.KindGuestRename,
-		api.KindGuestRegister, api.KindGuestUnregister, api.KindGuestResolve, api.KindHAEnable, api.KindHADisable,
-		api.KindSnapshotCreate, api.KindSnapshotRevert, api.KindVolumeResize, api.KindGuestPause,
-		api.KindBackupPolicySet, api.KindBackupPolicyDelete, api.KindBackupExclude:
-		return true
-	}
-	return false
+	declared, ok := m.Kinds[kind].(Briefer)
+	return ok && declared.IsBrief()
 }
 
 // admission plans a command and journals it. It returns the targets if it has got as far as the journal.

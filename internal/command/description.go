@@ -87,11 +87,3 @@ func (d *Description) AddVolumeTable() {
 		}
 	}
 }
-
-type assumedKey struct{}
-
-// Assumed returns, in the Place of a preview, the guests that the caller's earlier plans put on hosts.
-func Assumed(ctx context.Context) []api.PlannedGuest {
-	guests, _ := ctx.Value(assumedKey{}).([]api.PlannedGuest)
-	return guests
-}

@@ -72,13 +72,15 @@ func (m *Manager) Preview(ctx context.Context, req api.CommandRequest) (api.Comm
 }
 
 func (m *Manager) preview(ctx context.Context, req api.CommandRequest) (api.CommandPlan, error) {
-	if err := m.place(context.WithValue(ctx, assumedKey{}, req.Assume), &req); err != nil {
+	if err := m.place(context.WithValue(ctx, previewKey{}, preview{assumed: req.Assume}), &req); err != nil {
 		return api.CommandPlan{}, err
 	}
 	if _, err := m.newEntry(req, ""); err != nil {
 		return api.CommandPlan{}, err
 	}
-	return m.planOn(ctx, req.Executor, api.PeerPlan{Kind: req.Kind, Args: req.Args, Cause: req.Cause, Confidential: confidentialOf(ctx)})
+	return m.planOn(ctx, req.Executor, api.PeerPlan{
+		Kind: req.Kind, Args: req.Args, Cause: req.Cause, Confidential: confidentialOf(ctx), AssumeStopped: req.AssumeStopped,
+	})
 }
 
 // inOperation gives a command or preview an operation of its own, unless it is part of one, as the steps of a command are.
@@ -115,6 +117,7 @@ func (m *Manager) plan(ctx context.Context, q api.PeerPlan) (api.CommandPlan, er
 	if !known {
 		return api.CommandPlan{}, unknownKind(q.Kind, m.Host)
 	}
+	ctx = context.WithValue(ctx, previewKey{}, preview{assumesStop: q.AssumeStopped})
 	ctx = view.Ensure(WithConfidential(WithCause(ctx, q.Cause), q.Confidential))
 	if err := m.permit(ctx, q.Cause, q.Kind, q.Args); err != nil {
 		return api.CommandPlan{}, err

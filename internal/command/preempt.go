@@ -23,6 +23,7 @@ func (m *Manager) preempt(ctx context.Context, req api.CommandRequest, by string
 	}
 
 	req.Cause = by
+	req.AssumeStopped = false
 	_, err := m.preview(WithCause(ctx, by), req)
 	isPostponed := api.KindOf(err) == api.KindBusy // as a drain is until one of its guests can leave
 	switch {

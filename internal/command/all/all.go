@@ -47,7 +47,7 @@ func All(d deps.Deps) map[string]command.Kind {
 	return all
 }
 
-// typed is what deps.Typed returns.
+// typed is what kind.New returns.
 type typed interface {
 	command.Kind
 	command.Briefer

@@ -79,3 +79,18 @@ func TestStoredIntentsHaveARecovery(t *testing.T) {
 	}
 	assert.Subset(t, recovered, []string{"volume.move", "backup.restore", "snapshot.create", "snapshot.revert", "snapshot.delete"})
 }
+
+func TestRequestsWaitForBriefTypes(t *testing.T) {
+	var brief []string
+	for name, kind := range All(deps.Deps{}) {
+		if kind.(command.Briefer).IsBrief() {
+			brief = append(brief, name)
+		}
+	}
+	assert.ElementsMatch(t, brief, []string{
+		api.KindGuestSet, api.KindGuestAttach, api.KindGuestDetach, api.KindGuestAddDisk, api.KindGuestRename,
+		api.KindGuestRegister, api.KindGuestUnregister, api.KindGuestResolve, api.KindHAEnable, api.KindHADisable,
+		api.KindSnapshotCreate, api.KindSnapshotRevert, api.KindVolumeResize, api.KindGuestPause,
+		api.KindHASet, api.KindBackupPolicySet, api.KindBackupPolicyDelete, api.KindBackupExclude,
+	})
+}

@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -72,7 +73,7 @@ func (k reversion) Plan(ctx context.Context, args api.GuestSnapshotArgs) (comman
 		return command.Plan{}, err
 	}
 	plan.Subjects = guest.revertSubjects(plan.Name)
-	mustStop := guest.running && !command.IsSubmitted(ctx)
+	mustStop := guest.running && command.AssumesStop(ctx)
 	checked := guest
 	if mustStop {
 		checked = guest.asStopped()
@@ -97,7 +98,7 @@ func (k reversion) Plan(ctx context.Context, args api.GuestSnapshotArgs) (comman
 	}
 	accepted.Notes = []string{k.describe(guest, snap, "") + plan.Note}
 	if mustStop {
-		accepted.Notes = append(accepted.Notes, guest.stopFirst())
+		accepted.Notes = append(accepted.Notes, stopfirst.Named(guest.Guest)...)
 	}
 	return accepted, nil
 }
@@ -108,9 +109,6 @@ func (s *subject) asStopped() *subject {
 	stopped.running = false
 	return &stopped
 }
-
-// stopFirst is the note of a preview whose submission is refused while the guest runs.
-func (s *subject) stopFirst() string { return "guest " + s.Guest + " must be stopped first" }
 
 // revertTarget returns the name of the requested snapshot, or else that of the current one.
 func (s *subject) revertTarget(requested string) (string, error) {

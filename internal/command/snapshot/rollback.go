@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/sequence"
+	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/disk/chain"
 )
 
@@ -62,7 +63,7 @@ func (k rollback) Plan(ctx context.Context, args api.RollbackArgs) (command.Plan
 		return command.Plan{}, err
 	}
 	stopsGuest := guest.running && (args.Start || args.Force)
-	mustStop := guest.running && !stopsGuest && !command.IsSubmitted(ctx)
+	mustStop := guest.running && !stopsGuest && command.AssumesStop(ctx)
 	plan := rollbackPlan{RollbackArgs: args, Running: stopsGuest, subject: guest}
 	plan.Name, err = guest.revertTarget(args.Name) // step 2 changes the current snapshot
 	if err != nil {
@@ -93,7 +94,7 @@ func (k rollback) Plan(ctx context.Context, args api.RollbackArgs) (command.Plan
 		notes = append(notes, "the guest is running, and is stopped first")
 	}
 	if mustStop {
-		notes = append(notes, guest.stopFirst())
+		notes = append(notes, stopfirst.Named(guest.Guest)...)
 	}
 
 	// The guest itself is the target of the steps.

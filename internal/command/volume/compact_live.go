@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/sequence"
+	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/command/shared/vacate"
 )
 
@@ -108,7 +109,7 @@ func (k compactor) planLive(ctx context.Context, args api.CompactArgs, volume mo
 			mustStop = user.Guest
 		}
 	}
-	if mustStop != "" && !isPreview(ctx) {
+	if mustStop != "" && !command.AssumesStop(ctx) {
 		return command.Plan{}, deps.InUse("cannot compact %s, because a live copy would lose its internal snapshots; "+
 			"shut down the guest first", volume.Name())
 	}
@@ -116,7 +117,7 @@ func (k compactor) planLive(ctx context.Context, args api.CompactArgs, volume mo
 	// The volume itself cannot be the target, because it is the target of the steps.
 	targets := []command.Target{deps.GuestTarget("compaction of "+args.Volume, args.Volume)}
 	plan := compactPlan{CompactArgs: args, ID: volume.ID, Old: volume.Size, Live: true}
-	return command.Plan{Targets: targets, Record: plan, Backend: true, Once: true, Notes: stopFirst(mustStop)}, nil
+	return command.Plan{Targets: targets, Record: plan, Backend: true, Once: true, Notes: stopfirst.Named(mustStop)}, nil
 }
 
 func (k compactor) finishLive(ctx context.Context, r *compactRun) error {

@@ -105,16 +105,7 @@ func (k volumeCreate) judge(ctx context.Context, r *createRun) error {
 		Action:  "create " + name,
 		Success: "created " + name,
 	}
-	verdict, err := product.Investigate(ctx, k.Deps, r.Command)
-	switch {
-	case err != nil:
-		return err
-	case verdict.Outcome == command.Done:
-		return kind.Done("%s", verdict.Reason)
-	case verdict.Outcome == command.NotDone:
-		return kind.Failed("%s", verdict.Reason)
-	}
-	return kind.Undecided("%s", verdict.Reason)
+	return product.Judge(ctx, k.Deps, r.Attempt)
 }
 
 func (k volumeCreate) result(ctx context.Context, r *createRun) any {

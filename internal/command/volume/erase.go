@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/inventory"
 )
@@ -147,7 +148,7 @@ func (k volumeErase) plan(ctx context.Context, plan erasePlan) (command.Plan, er
 	}
 
 	var mustStop string
-	if hold, isHeld := k.guestHold(volume); isHeld && isPreview(ctx) {
+	if hold, isHeld := k.guestHold(volume); isHeld && command.AssumesStop(ctx) {
 		mustStop = hold.Guest
 	}
 	idle := make(chan error, 1)
@@ -163,7 +164,7 @@ func (k volumeErase) plan(ctx context.Context, plan erasePlan) (command.Plan, er
 
 	note := fmt.Sprintf("%s (%s) is %sd, and all its data is lost", plan.Volume, api.FormatSize(plan.Size), k.verb())
 	targets := []command.Target{deps.VolumeTarget(volume, false)}
-	return command.Plan{Targets: targets, Record: plan, Backend: plan.Zero, Notes: append([]string{note}, stopFirst(mustStop)...)}, nil
+	return command.Plan{Targets: targets, Record: plan, Backend: plan.Zero, Notes: append([]string{note}, stopfirst.Named(mustStop)...)}, nil
 }
 
 func (p erasePlan) checkThrottle() error {

@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -181,7 +182,7 @@ func (k volumeFlatten) Plan(ctx context.Context, args api.FlattenArgs) (command.
 		targets = append(targets, deps.GuestTarget(user.UUID, user.Guest))
 	}
 	rows := []api.PlannedVolume{plan.describe()}
-	return command.Plan{Targets: targets, Record: plan, Volumes: rows, Backend: plan.copies(), Once: true, Notes: stopFirst(mustStop)}, nil
+	return command.Plan{Targets: targets, Record: plan, Volumes: rows, Backend: plan.copies(), Once: true, Notes: stopfirst.Named(mustStop)}, nil
 }
 
 // checkPull refuses a block pull that could crash the guest. For a preview, it returns the name of that guest instead.
@@ -191,7 +192,7 @@ func (k volumeFlatten) checkPull(ctx context.Context, plan flattenPlan, content 
 	}
 	err = k.Images.CheckPull(ctx, content.Image.Header.Options)
 	if errors.Is(err, qemuimg.ErrPullCrashes) {
-		if isPreview(ctx) {
+		if command.AssumesStop(ctx) {
 			return plan.User.Guest, nil
 		}
 		return "", deps.InUse("cannot flatten %s while guest %s runs on %s: %v; "+

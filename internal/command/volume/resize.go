@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -136,7 +137,7 @@ func (k volumeResize) planNow(ctx context.Context, args api.ResizeArgs) (command
 	}
 
 	var mustStop string
-	if plan.Shrink && user != nil && isPreview(ctx) {
+	if plan.Shrink && user != nil && command.AssumesStop(ctx) {
 		mustStop = user.Guest
 		user = nil
 	}
@@ -150,7 +151,7 @@ func (k volumeResize) planNow(ctx context.Context, args api.ResizeArgs) (command
 		note = strings.Join(append([]string{note + ", and any data beyond that is lost"}, details...), "; ")
 		plan.lossDetail = strings.Join(details, "; ")
 	}
-	return command.Plan{Targets: targets, Record: plan, Once: true, Notes: append([]string{note}, stopFirst(mustStop)...)}, nil
+	return command.Plan{Targets: targets, Record: plan, Once: true, Notes: append([]string{note}, stopfirst.Named(mustStop)...)}, nil
 }
 
 // Explain describes an extension by an amount so that its confirmation holds for any size.

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 )
@@ -103,7 +104,7 @@ func (k volumeTemplate) Plan(ctx context.Context, args api.TemplateArgs) (comman
 
 	args.Volume = volume.Name()
 	plan := templatePlan{TemplateArgs: args, ID: volume.ID}
-	mustStop, err := k.check(ctx, &plan, volume, isPreview(ctx))
+	mustStop, err := k.check(ctx, &plan, volume, command.AssumesStop(ctx))
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -112,7 +113,7 @@ func (k volumeTemplate) Plan(ctx context.Context, args api.TemplateArgs) (comman
 			return command.Plan{}, err
 		}
 	}
-	return command.Plan{Targets: []command.Target{deps.VolumeTarget(volume, false)}, Record: plan, Notes: stopFirst(mustStop)}, nil
+	return command.Plan{Targets: []command.Target{deps.VolumeTarget(volume, false)}, Record: plan, Notes: stopfirst.Named(mustStop)}, nil
 }
 
 // check validates the change. For a new template, it also completes the plan's format and note. It refuses the volume of a running

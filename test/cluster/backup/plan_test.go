@@ -24,9 +24,9 @@ type shownPlan struct {
 // showPlan also requires that the digest does not change by itself.
 func showPlan(s *rig.BackupSim, kind string, args any) shownPlan {
 	s.T.Helper()
-	plan, err := s.Plan("kvm-a", kind, args)
+	plan, err := s.PlanAsStopped("kvm-a", kind, args)
 	require.NoError(s.T, err)
-	again, err := s.Plan("kvm-a", kind, args)
+	again, err := s.PlanAsStopped("kvm-a", kind, args)
 	require.NoError(s.T, err)
 	require.Equal(s.T, plan.Digest, again.Digest, kind)
 	return shownPlan{plan, s, args}

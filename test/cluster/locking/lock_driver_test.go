@@ -28,7 +28,7 @@ func TestOtherLockDriversGetNoImageDuringAPause(t *testing.T) {
 
 		s.A.ConfigureLockDriver("sanlock", false)
 		assert.Contains(t, failure(api.KindGuestMove, api.GuestMoveArgs{Guest: "vm", ToVG: "vg_two"}), "uses its sanlock driver")
-		plan, err := s.Plan("kvm-a", api.KindGuestMove, api.GuestMoveArgs{Guest: "vm", ToVG: "vg_two"})
+		plan, err := s.PlanAsStopped("kvm-a", api.KindGuestMove, api.GuestMoveArgs{Guest: "vm", ToVG: "vg_two"})
 		require.NoError(t, err)
 		require.Len(t, plan.Notes, 1)
 		assert.Contains(t, plan.Notes[0], "guest vm must be stopped first")

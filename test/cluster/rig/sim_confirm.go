@@ -13,8 +13,19 @@ import (
 // Plan returns what a command would do.
 func (s *AdminSim) Plan(host, kind string, args any, assume ...api.PlannedGuest) (api.CommandPlan, error) {
 	req := command.NewRequest(kind, "", args)
-	req.Cause = "operator uid 0"
 	req.Assume = assume
+	return s.preview(host, req)
+}
+
+// PlanAsStopped is Plan with api.CommandRequest.AssumeStopped, as for the option --plan.
+func (s *AdminSim) PlanAsStopped(host, kind string, args any) (api.CommandPlan, error) {
+	req := command.NewRequest(kind, "", args)
+	req.AssumeStopped = true
+	return s.preview(host, req)
+}
+
+func (s *AdminSim) preview(host string, req api.CommandRequest) (api.CommandPlan, error) {
+	req.Cause = "operator uid 0"
 	return s.Cluster.Hosts[host].Node().Commands().Preview(command.WithCause(ctx, req.Cause), req)
 }
 

@@ -51,7 +51,7 @@ func (k restorer) planLoss(ctx context.Context, a api.BackupRestoreArgs, p *plan
 	}
 	if g.Running() {
 		outlastsItsStop := g.Defined && g.UUID == p.UUID
-		if !command.IsPreview(ctx) || !outlastsItsStop { // checkHosts refuses it
+		if !command.AssumesStop(ctx) || !outlastsItsStop { // checkHosts refuses it
 			return g, nil
 		}
 		p.runsOn = g.Host

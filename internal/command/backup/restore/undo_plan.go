@@ -54,7 +54,7 @@ func (p undoPlan) definition(last *previous) ([]byte, error) {
 }
 
 func (k undoer) plan(ctx context.Context, a api.BackupUndoArgs) (command.Plan, error) {
-	present, runsOn, err := k.currentGuest(ctx, a.Guest, command.IsPreview(ctx))
+	present, runsOn, err := k.currentGuest(ctx, a.Guest, command.AssumesStop(ctx))
 	if err != nil {
 		return command.Plan{}, err
 	}

@@ -73,7 +73,7 @@ func (k Migration) coldGuest(ctx context.Context, plan MigrationPlan) (dom *doma
 	if !isRunning {
 		return dom, false, k.checkCold(plan, dom)
 	}
-	if command.IsSubmitted(ctx) {
+	if !command.AssumesStop(ctx) {
 		return nil, true, k.stillRunning(plan)
 	}
 
@@ -149,7 +149,7 @@ func (k Migration) planLockTransfers(
 func (k Migration) transferReason(ctx context.Context, plan MigrationPlan, volume model.Volume) (string, error) {
 	const isFree = "shared volume group; the lock is free and is acquired when the guest starts"
 	isVolume := func(hold model.Hold) bool { return hold.Volume == volume.ID }
-	if !command.IsSubmitted(ctx) && slices.ContainsFunc(k.Engine.HoldsBy(plan.UUID), isVolume) {
+	if command.AssumesStop(ctx) && slices.ContainsFunc(k.Engine.HoldsBy(plan.UUID), isVolume) {
 		return isFree, nil // once the guest has been stopped
 	}
 

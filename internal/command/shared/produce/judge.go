@@ -86,9 +86,3 @@ func (p Product) Judge(ctx context.Context, d deps.Deps, a *kind.Attempt) error 
 		"unless it returns, overwrite them, or remove each as in %s",
 		p.Action, a.Executor, incomplete, api.Advise("virtlvm volume delete %s", first.Name()))
 }
-
-// Investigate is Judge for a type that implements command.Kind itself.
-func (p Product) Investigate(ctx context.Context, d deps.Deps, c command.Command) (command.Verdict, error) {
-	judge := func(ctx context.Context, r *kind.Run[struct{}]) error { return p.Judge(ctx, d, r.Attempt) }
-	return kind.New(d.Engine, kind.Type[struct{}, struct{}]{Judge: judge}).Investigate(ctx, c)
-}

@@ -42,11 +42,6 @@ func (r Runner) Submit(ctx context.Context, c command.Command, done []command.Ch
 	return err
 }
 
-// Submitted is the verdict after Submit has succeeded.
-func Submitted() command.Verdict {
-	return command.Verdict{Outcome: command.NotYet, Reason: "a step is running", Running: true}
-}
-
 // Halted returns why a command must begin no further work, or "". After a restart of its host, the command may have been
 // reported as failed, and the administrator may have done something else since.
 func (r Runner) Halted(c command.Command) string {
@@ -59,7 +54,7 @@ func (r Runner) Halted(c command.Command) string {
 	return ""
 }
 
-// Status is deps.Command.Status. It reports the progress of the current step.
+// Status reports the progress of the current step.
 func (r Runner) Status(ctx context.Context, c command.Command) (command.Status, error) {
 	all, open, err := r.Steps(ctx, c)
 	if open.Status != command.ChildRunning || r.isAbandoned(ctx, c, open) {
@@ -82,7 +77,7 @@ func (r Runner) isAbandoned(ctx context.Context, c command.Command, step command
 	return c.Cancelled != "" && step.State != string(model.StateBackend) && r.Engine.Off(ctx, step.Executor)
 }
 
-// Tend implements command.Tender. It waits for the current step, so that the next one follows without a pause.
+// Tend waits for the current step, so that the next one follows without a pause.
 func (r Runner) Tend(ctx context.Context, c command.Command, _ command.Status) error {
 	_, open, err := r.Steps(ctx, c)
 	if err != nil {
@@ -94,24 +89,10 @@ func (r Runner) Tend(ctx context.Context, c command.Command, _ command.Status) e
 	return r.Cancel(ctx, c)
 }
 
-// Cancel is deps.Command.Cancel.
+// Cancel cancels the current step.
 func (r Runner) Cancel(ctx context.Context, c command.Command) error {
 	_, open, err := r.Steps(ctx, c)
 	return errors.Join(err, r.Commands().Children(c).Cancel(ctx, open))
-}
-
-// Of has the Start, Status, Tend and Cancel of a command with the plan P that consists only of steps.
-type Of[P any] struct{ Runner }
-
-// New returns the base of such a command.
-func New[P any](d deps.Deps) Of[P] { return Of[P]{Runner{d}} }
-
-// Start implements deps.Command. Finish submits the steps.
-func (Of[P]) Start(context.Context, command.Command, P) error { return nil }
-
-// Status implements deps.Command.
-func (o Of[P]) Status(ctx context.Context, c command.Command, _ P) (command.Status, error) {
-	return o.Runner.Status(ctx, c)
 }
 
 // Work is that of a command that consists only of steps, which finish submits.

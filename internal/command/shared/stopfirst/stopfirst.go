@@ -11,10 +11,9 @@ import (
 	"virtlvm/internal/command"
 )
 
-// Applies reports, in Plan, whether a guest is to be planned as if it had stopped. It is false for a preview that the plan of a
-// submission asks for.
+// Applies reports, in Plan, whether a guest is to be planned as if it had stopped.
 func Applies(ctx context.Context, guest lookup.Guest) bool {
-	return command.IsPreview(ctx) && !command.IsSubmitted(ctx) && outlastsStop(guest)
+	return command.AssumesStop(ctx) && outlastsStop(guest)
 }
 
 // outlastsStop reports whether a guest is known to run, and is not transient.
@@ -26,4 +25,12 @@ func outlastsStop(guest lookup.Guest) bool {
 func Notes(guest lookup.Guest) []string {
 	return []string{fmt.Sprintf("guest %s is %s on %s, and must be stopped first with %s",
 		guest.Name, guest.State, guest.Host, api.Advise("virtlvm guest stop %s", guest.Name))}
+}
+
+// Named is Notes for a guest of which only the name is known. There are none for "".
+func Named(guest string) []string {
+	if guest == "" {
+		return nil
+	}
+	return []string{fmt.Sprintf("guest %s must be stopped first with %s", guest, api.Advise("virtlvm guest stop %s", guest))}
 }

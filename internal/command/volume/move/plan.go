@@ -306,7 +306,7 @@ func checkMovable(volume model.Volume) error {
 
 // refuseLive returns the refusal of a move that would be possible if its guest were stopped. A preview records it instead.
 func (p *movePlan) refuseLive(ctx context.Context, refusal error) error {
-	if command.IsSubmitted(ctx) {
+	if !command.AssumesStop(ctx) {
 		return refusal
 	}
 	p.liveObstacle = cmp.Or(p.liveObstacle, refusal)

@@ -146,7 +146,7 @@ func (pl *planner) place(ctx context.Context) error {
 	}
 	placed, err := callPlace.Do(ctx, pl.peers(), pl.args.ToHost, wanted)
 	mayNeedStop := pl.live && api.KindOf(err) == api.KindBadRequest
-	if mayNeedStop && !command.IsSubmitted(ctx) {
+	if mayNeedStop && command.AssumesStop(ctx) {
 		placed, err = pl.placeAsStopped(ctx, wanted, err)
 	}
 	if err != nil {
