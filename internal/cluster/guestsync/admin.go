@@ -63,7 +63,7 @@ func (r *Registry) Publish(ctx context.Context, uuid string, withState bool) err
 		return nil
 	})
 	if record.Locked(err) && !withState { // the guest's host must have the edit before it makes the next one
-		if err := r.offerEdit(ctx, uuid, err); err != nil {
+		if err := r.deliverEdit(ctx, uuid, err); err != nil {
 			return err
 		}
 		changes, _, err = r.localChanges(uuid, entry.Name, false)

@@ -9,7 +9,7 @@ import (
 
 // observeCopy tells an edit from a definition that was restored from a backup, and remembers what that requires.
 func (n *note) observeCopy(local localCopy) {
-	const maxOffered = 8
+	const maxEdits = 8
 
 	if n.Files == nil { // an earlier release did not note the paths
 		for _, location := range local.state {
@@ -31,12 +31,12 @@ func (n *note) observeCopy(local localCopy) {
 		n.Modified = definition.Time
 	case restored:
 		n.Definition = registration.Base{}
-		n.Offered = nil
+		n.EditDigests = nil
 		n.State = nil
 		n.Files = nil
-	case !slices.Contains(n.Offered, definition.Digest): // a new edit
-		latest := n.Offered[max(0, len(n.Offered)-maxOffered):]
-		n.Offered = append(latest, definition.Digest)
+	case !slices.Contains(n.EditDigests, definition.Digest): // a new edit
+		latest := n.EditDigests[max(0, len(n.EditDigests)-maxEdits):]
+		n.EditDigests = append(latest, definition.Digest)
 	}
 }
 
@@ -52,7 +52,7 @@ func (n note) baseOf(location gueststate.Location, item gueststate.Item, local l
 	if item.Digest == agreed { // the guest has returned to a path at which it has left older state
 		return registration.Superseded(agreed)
 	}
-	chosenByEdit := slices.Contains(n.Offered, local.definition.Digest)
+	chosenByEdit := slices.Contains(n.EditDigests, local.definition.Digest)
 	if !pathWasUsed && !chosenByEdit {
 		return registration.Foreign
 	}
@@ -73,7 +73,7 @@ func (n *note) agreeOnDefinition(stored string, local registration.Definition) {
 	n.Definition = registration.Base{Stored: stored, Local: local.Digest}
 	n.Installing = ""
 	n.Modified = local.Time
-	n.Offered = n.Offered[slices.Index(n.Offered, local.Digest)+1:] // later edits remain offered
+	n.EditDigests = n.EditDigests[slices.Index(n.EditDigests, local.Digest)+1:] // later edits remain
 }
 
 // recognizeInstallation recognizes the result of an installation or a rename, so that it is not taken for an edit.
@@ -87,7 +87,7 @@ func (n *note) recognizeInstallation(local localCopy) {
 		n.Definition = registration.Superseded(local.definition.Digest)
 		n.Renaming = ""
 		n.Installing = ""
-		n.Offered = nil
+		n.EditDigests = nil
 	}
 	if n.Installing != "" && local.definition.Digest != n.Definition.Local {
 		n.agreeOnDefinition(n.Installing, local.definition)

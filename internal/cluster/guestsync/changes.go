@@ -19,12 +19,12 @@ import (
 
 // hostChanges is what a host has that the record may lack. It is secret.
 type hostChanges struct {
-	ID         string                  `json:"id"` // of the registration that the bases refer to
-	Definition registration.Definition `json:"definition,omitzero"`
-	Base       registration.Base       `json:"base"`
-	Offered    []string                `json:"offered,omitempty"` // digests of the host's edits since Base
-	State      map[string]stateChange  `json:"state,omitempty"`   // by gueststate.Location.Name
-	End        *runEnd                 `json:"end,omitempty"`     // how the guest last left the host
+	ID          string                  `json:"id"` // of the registration that the bases refer to
+	Definition  registration.Definition `json:"definition,omitzero"`
+	Base        registration.Base       `json:"base"`
+	EditDigests []string                `json:"offered,omitempty"` // digests of the host's edits since Base
+	State       map[string]stateChange  `json:"state,omitempty"`   // by gueststate.Location.Name
+	End         *runEnd                 `json:"end,omitempty"`     // how the guest last left the host
 }
 
 // String keeps the content out of the journal, which records the answers of other hosts.
@@ -76,7 +76,7 @@ func (r *Registry) readCopy(uuid, name string) (reading copyReading, readErr err
 // changes returns the changes without any state.
 func (c copyReading) changes() hostChanges {
 	noted := c.noted
-	return hostChanges{ID: noted.ID, Definition: c.local.definition, Base: noted.Definition, Offered: noted.Offered, End: noted.End}
+	return hostChanges{ID: noted.ID, Definition: c.local.definition, Base: noted.Definition, EditDigests: noted.EditDigests, End: noted.End}
 }
 
 // localChanges reads this host's copy of a guest together with the bases that apply to it. withState includes all
@@ -111,7 +111,7 @@ func (c hostChanges) relativeTo(guest *registration.Guest) hostChanges {
 
 	// The host may not have learnt yet that its previous edit was stored.
 	stored := guest.Definition
-	if stored.Host == c.Definition.Host && slices.Contains(c.Offered, stored.Digest) {
+	if stored.Host == c.Definition.Host && slices.Contains(c.EditDigests, stored.Digest) {
 		c.Base = registration.Base{Stored: stored.Digest, Local: stored.Digest}
 	}
 

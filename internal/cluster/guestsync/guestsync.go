@@ -118,7 +118,7 @@ type Registry struct {
 	refused chan string   // UUIDs of guests whose disks an interrupted command may have blocked
 	slots   chan struct{} // limits the guests that are reconciled at once
 
-	notices   chan struct{} // serializes followNotices, and guards unapplied
+	notices   chan struct{} // serializes applyNotices, and guards unapplied
 	unapplied []string      // guests whose notices have failed
 	unremoved sync.Map      // has the UUIDs of the guests whose records removeIfEmpty has found locked
 

@@ -133,7 +133,7 @@ func (r *Registry) defineStored(ctx context.Context, turn *definition.Turn, entr
 		previousBase = n.Definition
 		n.Definition.Local = local.definition.Digest
 		n.Installing = stored.Digest
-		n.Offered = nil
+		n.EditDigests = nil
 	})
 	if err != nil {
 		return err

@@ -136,8 +136,8 @@ func (r *Registry) recordLost(uuid string, err error) *alarm.Problem {
 	return alarm.RecordLost.If(err, alarm.About{Guest: name, UUID: uuid, Remedy: remedy})
 }
 
-// followVanished raises an alarm while a guest that this host defines has lost its automatic restart together with its record.
-func (r *Registry) followVanished(ctx context.Context, uuid string) {
+// reportVanished raises an alarm while a guest that this host defines has lost its automatic restart together with its record.
+func (r *Registry) reportVanished(ctx context.Context, uuid string) {
 	if r.former.get(uuid).HA == nil || r.notes.has(uuid) || isListed(r.memory(uuid).entry) {
 		return
 	}

@@ -33,7 +33,7 @@ func (r *Registry) MoveRecord(ctx context.Context, w activation.Work, uuid, vg s
 	if err := r.inTurn(ctx, uuid, func() error { return r.switchRecord(ctx, w, uuid, vg) }); err != nil {
 		return err
 	}
-	if err := r.settle(ctx, uuid); err != nil {
+	if err := r.syncHolds(ctx, uuid); err != nil {
 		return err
 	}
 	r.AnnounceRecord(ctx, uuid, vg)
@@ -96,8 +96,8 @@ func (r *Registry) rehost(ctx context.Context, writer *record.Writer, vg string)
 	return nil
 }
 
-// followRecord handles a known guest whose record is no longer in a VG: it has moved, or is not registered any more.
-func (r *Registry) followRecord(ctx context.Context, uuid, from string) error {
+// traceRecord handles a known guest whose record is no longer in a VG: it has moved, or is not registered any more.
+func (r *Registry) traceRecord(ctx context.Context, uuid, from string) error {
 	volume, moved, err := r.engine.Catalog.MovedRecord(ctx, uuid, from)
 	if err != nil {
 		return err

@@ -35,8 +35,8 @@ type note struct {
 	State      map[string]registration.Base `json:"state,omitempty"`
 	// Modified is the time of the definition's file when it last matched Definition.
 	Modified time.Time `json:"modified,omitzero"`
-	// Offered has the digests of this host's edits since then, which another host may have stored.
-	Offered []string `json:"offered,omitempty"`
+	// EditDigests has the digests of this host's edits since then, which another host may have stored.
+	EditDigests []string `json:"offered,omitempty"`
 	// Files has the last agreed digest at each path at which the guest has kept state here.
 	Files map[string]string `json:"files,omitempty"`
 	// Installing is the digest of a stored definition that libvirt may have received.
@@ -158,7 +158,7 @@ func (ns *notes) update(uuid string, change func(*note)) error {
 	// Earlier callers of get may still be reading these.
 	noted.State = maps.Clone(noted.State)
 	noted.Files = maps.Clone(noted.Files)
-	noted.Offered = slices.Clone(noted.Offered)
+	noted.EditDigests = slices.Clone(noted.EditDigests)
 	change(&noted)
 
 	if noted.VG == "" {

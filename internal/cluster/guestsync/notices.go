@@ -77,8 +77,8 @@ func reasonsOf(missing hosts.Missing) map[string]error {
 	return reasons
 }
 
-// followNotices applies the notices for this host that the latest listings contain.
-func (r *Registry) followNotices(ctx context.Context) {
+// applyNotices applies the notices for this host that the latest listings contain.
+func (r *Registry) applyNotices(ctx context.Context) {
 	select {
 	case r.notices <- struct{}{}:
 		defer func() { <-r.notices }()
@@ -104,7 +104,7 @@ func (r *Registry) followNotices(ctx context.Context) {
 			if checkUUID(uuid) != nil {
 				continue
 			}
-			if err := r.followNotice(view.New(ctx), uuid, volume.VG, notice); err != nil {
+			if err := r.applyNotice(view.New(ctx), uuid, volume.VG, notice); err != nil {
 				problems[uuid] = alarm.MissedNotice.If(err, alarm.About{Guest: r.nameOf(uuid), UUID: uuid})
 				r.unapplied = append(r.unapplied, uuid)
 			}
@@ -116,8 +116,8 @@ func (r *Registry) followNotices(ctx context.Context) {
 	}
 }
 
-// followNotice applies a notice for this host if a locked listing confirms it, and then deletes it.
-func (r *Registry) followNotice(ctx context.Context, uuid, vg, notice string) error {
+// applyNotice applies a notice for this host if a locked listing confirms it, and then deletes it.
+func (r *Registry) applyNotice(ctx context.Context, uuid, vg, notice string) error {
 	tag := notice + r.engine.Host
 	volume, found, err := r.engine.Catalog.FindLocked(ctx, vg, model.RecordLV(uuid))
 	if err != nil {
@@ -132,7 +132,7 @@ func (r *Registry) followNotice(ctx context.Context, uuid, vg, notice string) er
 	case notice == model.TagDeleted:
 		err = r.purge(ctx, purgeQuery{UUID: uuid})
 	case !registered: // a registered guest gets its name with the stored definition
-		err = r.followRename(ctx, uuid, vg)
+		err = r.applyRename(ctx, uuid, vg)
 	}
 	if err != nil {
 		return err
@@ -148,8 +148,8 @@ func (r *Registry) followNotice(ctx context.Context, uuid, vg, notice string) er
 	return r.removeIfEmpty(ctx, uuid)
 }
 
-// followRename gives this host's copy of a guest the name in its record.
-func (r *Registry) followRename(ctx context.Context, uuid, vg string) error {
+// applyRename gives this host's copy of a guest the name in its record.
+func (r *Registry) applyRename(ctx context.Context, uuid, vg string) error {
 	rec, err := r.records.Read(ctx, uuid, vg)
 	if err != nil {
 		return err

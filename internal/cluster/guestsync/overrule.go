@@ -128,7 +128,7 @@ func (r *Registry) setDefinitionAside(entry registration.Entry, local registrati
 	return r.changeNote(entry.UUID, func(n *note) {
 		n.Definition = registration.Superseded(local.Digest)
 		n.Installing = ""
-		n.Offered = nil
+		n.EditDigests = nil
 	})
 }
 

@@ -94,8 +94,8 @@ func (r *Registry) applySync(ctx context.Context, request syncRequest) error {
 		}
 		return r.inTurn(ctx, uuid, func() error { return r.storeRunning(ctx, uuid, true) })
 	case request.Scan:
-		r.followNotices(ctx) // a deleted, renamed or unregistered guest may still have the name
-		r.followEndings(ctx)
+		r.applyNotices(ctx) // a deleted, renamed or unregistered guest may still have the name
+		r.applyEndings(ctx)
 		return r.report(uuid, r.reconcile(ctx, uuid))
 	}
 	return nil

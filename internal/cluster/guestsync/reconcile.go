@@ -34,8 +34,8 @@ func (r *Registry) reconcile(ctx context.Context, uuid string) error {
 
 	// From this host to the record.
 	storeErr := r.store(ctx, entry)
-	offerEditErr := r.offerEdit(ctx, uuid, storeErr)
-	offerStopErr := r.offerStop(ctx, uuid)
+	deliverEditErr := r.deliverEdit(ctx, uuid, storeErr)
+	stopTagsErr := r.syncStopTags(ctx, uuid)
 
 	entry = r.memory(uuid).entry
 	if entry.Guest == nil { // unregistered meanwhile
@@ -52,7 +52,7 @@ func (r *Registry) reconcile(ctx context.Context, uuid string) error {
 	stateErr := r.fetchState(ctx, uuid)
 
 	// Only the first error in this order is reported.
-	return cmp.Or(imageErr, definitionErr, errors.Join(offerEditErr, offerStopErr), conflictsErr, stateErr, storeErr)
+	return cmp.Or(imageErr, definitionErr, errors.Join(deliverEditErr, stopTagsErr), conflictsErr, stateErr, storeErr)
 }
 
 // keepConflicts writes the conflicting edits of a guest to files, which an administrator can compare.

@@ -47,7 +47,7 @@ func (r *Registry) Register(ctx context.Context, w activation.Work, uuid, name, 
 		}
 	}
 
-	if err := r.settle(ctx, uuid); err != nil {
+	if err := r.syncHolds(ctx, uuid); err != nil {
 		return err
 	}
 	return r.spreadRegistration(ctx, uuid, writer.Volume.VG)
@@ -103,8 +103,8 @@ func (r *Registry) writeRegistration(ctx context.Context, writer *record.Writer,
 	return writer.Save(ctx)
 }
 
-// settle makes a running guest hold its record or release it, even if it has only just started.
-func (r *Registry) settle(ctx context.Context, uuid string) error {
+// syncHolds makes a running guest hold its record or release it, even if it has only just started.
+func (r *Registry) syncHolds(ctx context.Context, uuid string) error {
 	r.engine.Tracker.Sync(ctx, uuid)
 	return r.engine.Adopter.Settle(ctx, uuid)
 }

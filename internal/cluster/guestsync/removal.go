@@ -50,7 +50,7 @@ func (r *Registry) DropNotices(ctx context.Context, host string) error {
 }
 
 // removeIfEmpty removes a record that has neither sections nor notices. The command that has posted the notices may still hold
-// the record, and will not remove it, so the next followNotices tries a locked record again.
+// the record, and will not remove it, so the next applyNotices tries a locked record again.
 func (r *Registry) removeIfEmpty(ctx context.Context, uuid string) error {
 	return r.inTurn(ctx, uuid, func() error {
 		defer r.releaseRecord(ctx, uuid)

@@ -53,7 +53,7 @@ func (r *Registry) knownIn(vg string) []string {
 	return uuids
 }
 
-// scan lists and reads the records in a VG. Of the known guests, it follows those whose records have left the VG.
+// scan lists and reads the records in a VG. Of the known guests, it traces those whose records have left the VG.
 func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
 	forgetsBefore := r.forgets.Load()
 	listing, err := r.listLocked(ctx, vg, known)
@@ -64,11 +64,11 @@ func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
 	r.lookForRenewals(ctx, vg, known)
 	r.retireDisplaced(ctx, listing)
 
-	// While a move is incomplete, a missing record proves nothing, so no guest is followed or forgotten. The records that
-	// were found are read in spite of followErr.
-	found, followErr := r.findRecords(ctx, listing)
-	if followErr == nil {
-		followErr = r.followMissing(ctx, vg, known, found)
+	// While a move is incomplete, a missing record proves nothing, so no guest is traced or forgotten. The records that
+	// were found are read in spite of traceErr.
+	found, traceErr := r.findRecords(ctx, listing)
+	if traceErr == nil {
+		traceErr = r.traceMissing(ctx, vg, known, found)
 	}
 
 	if len(found) > 0 {
@@ -79,7 +79,7 @@ func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
 			return err
 		}
 	}
-	return followErr
+	return traceErr
 }
 
 // listLocked lists a VG under its lock. It rejoins the lockspace if a known protected guest needs that.
@@ -131,13 +131,13 @@ func (r *Registry) findRecords(ctx context.Context, listing *inventory.Listing) 
 	return found, moveErr
 }
 
-// followMissing follows the known guests whose records were not found in a VG.
-func (r *Registry) followMissing(ctx context.Context, vg string, known []string, found map[string]model.Volume) error {
+// traceMissing traces the known guests whose records were not found in a VG.
+func (r *Registry) traceMissing(ctx context.Context, vg string, known []string, found map[string]model.Volume) error {
 	for _, uuid := range known {
 		if _, stillHere := found[uuid]; stillHere {
 			continue
 		}
-		if err := r.followRecord(ctx, uuid, vg); err != nil {
+		if err := r.traceRecord(ctx, uuid, vg); err != nil {
 			return err
 		}
 	}
@@ -237,8 +237,8 @@ func (r *Registry) reread(ctx context.Context, uuid string) {
 func (r *Registry) Rescan(ctx context.Context) {
 	ctx = inventory.Exactly(ctx)
 	r.complete.Store(r.Scan(ctx, r.engine.Scope.KnownVGs()...))
-	r.followNotices(ctx)
-	r.followEndings(ctx)
+	r.applyNotices(ctx)
+	r.applyEndings(ctx)
 }
 
 // Discover lists the records if that has not succeeded yet, as after a boot. It fails rather than let guests that this

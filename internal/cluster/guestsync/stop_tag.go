@@ -41,8 +41,8 @@ func (r *Registry) tagStop(ctx context.Context, uuid string) error {
 	return nil
 }
 
-// offerStop brings the stop tags of a record up to date.
-func (r *Registry) offerStop(ctx context.Context, uuid string) error {
+// syncStopTags brings the stop tags of a record up to date.
+func (r *Registry) syncStopTags(ctx context.Context, uuid string) error {
 	if err := r.tagStop(ctx, uuid); err != nil {
 		return err
 	}

@@ -60,7 +60,7 @@ func (r *Registry) Unregister(ctx context.Context, w activation.Work, uuid, volu
 	if err := writer.Save(ctx); err != nil {
 		return err
 	}
-	if err := r.settle(ctx, uuid); err != nil {
+	if err := r.syncHolds(ctx, uuid); err != nil {
 		return err
 	}
 	if _, held := r.recordHold(uuid); held { // a job of the guest postpones the release; an empty record is harmless
@@ -131,7 +131,7 @@ func (r *Registry) keepNewest(ctx context.Context, uuid string, rec record.Recor
 // discardDamaged removes a damaged record, unless snapshots depend on it or the guest still holds it. It tells the other
 // hosts even if the removal fails.
 func (r *Registry) discardDamaged(ctx context.Context, w activation.Work, uuid string, volume model.Volume) error {
-	if err := r.settle(ctx, uuid); err != nil {
+	if err := r.syncHolds(ctx, uuid); err != nil {
 		return err
 	}
 	err := r.discardUnlessUsed(ctx, w, uuid, volume)

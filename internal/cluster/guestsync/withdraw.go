@@ -96,20 +96,20 @@ func (r *Registry) askEnding(ctx context.Context, uuid, id string) string {
 	return slices.Max(endings.Values())
 }
 
-// followEndings catches up with registrations that have ended without this host being told.
-func (r *Registry) followEndings(ctx context.Context) {
+// applyEndings catches up with registrations that have ended without this host being told.
+func (r *Registry) applyEndings(ctx context.Context) {
 	for uuid, vg := range r.notes.all() {
-		r.followStranded(ctx, uuid, vg)
+		r.forgetOrReportStranded(ctx, uuid, vg)
 	}
 	for _, uuid := range slices.Sorted(maps.Keys(r.former.all())) {
-		r.followFormer(ctx, uuid)
-		r.followVanished(ctx, uuid)
+		r.withdrawIfDue(ctx, uuid)
+		r.reportVanished(ctx, uuid)
 	}
 }
 
-// followStranded handles a guest if the VG of its record has disappeared. It forgets the guest if another host knows that
+// forgetOrReportStranded handles a guest if the VG of its record has disappeared. It forgets the guest if another host knows that
 // the registration has ended, and otherwise raises an alarm.
-func (r *Registry) followStranded(ctx context.Context, uuid, vg string) {
+func (r *Registry) forgetOrReportStranded(ctx context.Context, uuid, vg string) {
 	surveyed := r.engine.Scope.VGs() != nil
 	if !surveyed || slices.Contains(r.engine.Scope.KnownVGs(), vg) || r.Stranded(ctx, uuid) == "" {
 		return
@@ -125,8 +125,8 @@ func (r *Registry) followStranded(ctx context.Context, uuid, vg string) {
 	r.engine.Health.Set(topicScan+vg, nil) // it is no longer scanned
 }
 
-// followFormer withdraws the copy of a formerly registered guest if that is due, and raises an alarm if it fails.
-func (r *Registry) followFormer(ctx context.Context, uuid string) {
+// withdrawIfDue withdraws the copy of a formerly registered guest if that is due, and raises an alarm if it fails.
+func (r *Registry) withdrawIfDue(ctx context.Context, uuid string) {
 	former := r.former.get(uuid)
 	ending := former.Ending
 	if former.Created && ending == endingUnknown && !r.notes.has(uuid) {

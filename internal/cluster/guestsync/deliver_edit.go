@@ -12,13 +12,13 @@ import (
 	"virtlvm/internal/cluster/record/registration"
 )
 
-// offerEdit asks the holder of the record to fetch an edit that this host could not store. If that fails too, it tags
+// deliverEdit asks the holder of the record to fetch an edit that this host could not store. If that fails too, it tags
 // the record, which needs no lock, so that no host starts the guest without the edit. It removes the tag once no edit
 // is pending. storeErr is the result of the attempt to store this host's changes.
 //
 // While it is unknown whether an edit is pending, the tag stays as it is. Removing it could drop an edit. Adding it would
 // stop the guest on all hosts without any sign of an edit, because this host cannot answer for its copy either.
-func (r *Registry) offerEdit(ctx context.Context, uuid string, storeErr error) error {
+func (r *Registry) deliverEdit(ctx context.Context, uuid string, storeErr error) error {
 	entry, pending, err := r.pendingEdit(uuid)
 	if err != nil {
 		return err
