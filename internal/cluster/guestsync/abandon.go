@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 
+	"virtlvm/internal/cluster/statesync"
 	"virtlvm/internal/peer/hosts"
 )
 
@@ -66,7 +67,7 @@ type abandonQuery struct {
 // answerAbandon reports whether this host finds the guest registered in the VG. If it does not find the VG either, it
 // forgets the guest when the query commits.
 func (r *Registry) answerAbandon(ctx context.Context, _ string, query abandonQuery) (visible bool, err error) {
-	if err := checkUUID(query.UUID); err != nil {
+	if err := statesync.CheckUUID(query.UUID); err != nil {
 		return false, err
 	}
 	if query.VG == "" || r.notes.get(query.UUID).VG != query.VG {

@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/cluster/statesync"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
@@ -193,7 +194,7 @@ func (d *recordDraft) takeState(changes hostChanges) {
 // answerChanges returns this host's changes to a guest. It omits state that is unchanged here, and all state unless the
 // guest's QEMU is gone.
 func (r *Registry) answerChanges(_ context.Context, _ string, query changesQuery) (hostChanges, error) {
-	if err := checkUUID(query.UUID); err != nil {
+	if err := statesync.CheckUUID(query.UUID); err != nil {
 		return hostChanges{}, err
 	}
 	_, listed := r.engine.Catalog.CachedRecord(query.UUID)

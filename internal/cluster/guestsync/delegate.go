@@ -6,6 +6,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/cluster/statesync"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -44,7 +45,7 @@ func (r *Registry) delegateEnd(ctx context.Context, entry registration.Entry) er
 // answerStoreEnd fetches the final state from the caller, and closes its run. The record's exclusive lock shows that the
 // caller has released the guest.
 func (r *Registry) answerStoreEnd(ctx context.Context, host string, query changesQuery) (api.None, error) {
-	if err := checkUUID(query.UUID); err != nil {
+	if err := statesync.CheckUUID(query.UUID); err != nil {
 		return api.None{}, err
 	}
 	entry := r.memory(query.UUID).entry

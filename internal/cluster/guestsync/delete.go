@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/cluster/statesync"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/libvirt/running"
@@ -59,7 +60,7 @@ func (r *Registry) Delete(ctx context.Context, w activation.Work, uuid, name, vg
 	}
 
 	_, missing := hosts.Ask(ctx, hosts.Group{Names: live}, r.engine.Remote.Branching("tells"), callPurge, nil, purgeQuery{UUID: uuid})
-	failed := reasonsOf(missing)
+	failed := statesync.ReasonsOf(missing)
 	late := r.CheckNotDeleted(uuid) != nil // this host has missed an earlier deletion of the guest
 	if err := r.purge(ctx, purgeQuery{UUID: uuid, shared: !late}); err != nil {
 		failed[r.engine.Host] = err
@@ -120,7 +121,7 @@ func (r *Registry) dropRecord(ctx context.Context, w activation.Work, uuid strin
 
 // answerPurge removes this host's copy of a guest that another host is deleting.
 func (r *Registry) answerPurge(ctx context.Context, _ string, query purgeQuery) (api.None, error) {
-	if err := checkUUID(query.UUID); err != nil {
+	if err := statesync.CheckUUID(query.UUID); err != nil {
 		return api.None{}, err
 	}
 	return api.None{}, r.purge(ctx, query)
@@ -168,7 +169,7 @@ func (r *Registry) forgetAndPurgeState(query purgeQuery) (localCopy, error) {
 	r.forget(uuid)
 
 	stateErr := r.purgeState(uuid, local, query.shared)
-	tpmErr := r.purgeKeptTPM(uuid)
+	tpmErr := r.states.PurgeKeptTPM(uuid)
 	return local, errors.Join(stateErr, tpmErr)
 }
 
@@ -181,7 +182,7 @@ func (r *Registry) purgeState(uuid string, local localCopy, shared bool) error {
 	}
 
 	if local.domain == nil { // it may have run here without a definition
-		local.state, err = r.states.leftovers(uuid, "")
+		local.state, err = r.states.Leftovers(uuid, "")
 		if err != nil {
 			return err
 		}
@@ -213,11 +214,12 @@ func (r *Registry) purgeFiles(uuid string) error {
 	paths := []string{
 		filepath.Join(r.Dir, "kept", "earlier", uuid),
 		r.nvramMoveFile(uuid).Path,
-		r.states.file(uuid).Path,
-		r.states.handoverFile(uuid).Path,
+	}
+	paths = append(paths, r.states.Paths(uuid)...)
+	paths = append(paths,
 		filepath.Join(model.DirBitmaps.Path(r.State), uuid),
 		filepath.Join(model.DirStateReceipts.Path(r.State), uuid+".json"),
-	}
+	)
 	paths = append(paths, r.keptCopies(uuid)...)
 
 	runsErr := running.RunsIn(r.State).Forget(uuid)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"strings"
-	"uuid"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/record/registration"
@@ -27,14 +26,6 @@ func undetermined(format string, args ...any) error {
 func inUse(format string, args ...any) error { return api.Errorf(api.KindInUse, format, args...) }
 
 func notRegistered() error { return api.NewError(api.KindNotFound, "the guest is not registered") }
-
-// checkUUID validates a UUID from another host, because it becomes part of file names.
-func checkUUID(s string) error {
-	if parsed, err := uuid.Parse(s); err != nil || parsed.String() != s {
-		return api.Errorf(api.KindBadRequest, "invalid guest UUID %q", s)
-	}
-	return nil
-}
 
 // logFailure logs an error after which reconciliation, or the next scan, tries again.
 func (r *Registry) logFailure(uuid string, err error) {

@@ -21,15 +21,17 @@
 //	move.go          the move of a record
 //	rename.go        the rename of a guest that is not registered
 //	delete.go        deletion
-//	states.go        the start of a guest that is not registered, with its newest state
+//	variables.go     the replacement of UEFI variables
+//
+// Package statesync looks after the state of a guest that is not registered. states.go connects the two.
 //
 // The locks of this package are acquired in this order:
 //
 //  1. The turn of a guest's definition (definition.Local.Change) serializes all changes to it on this host. It spans calls
 //     to libvirt, so no hook waits for it.
 //  2. A guest's turn (Registry.inTurn) serializes the changes to its record and its local state. It spans LVM and peer
-//     calls, but no call to libvirt.
-//  3. The mutex of the notes, and then that of the former notes; or States.mu. They span access to local files.
+//     calls, but no call to libvirt. Package statesync takes the same turn.
+//  3. The mutex of the notes, and then that of the former notes; or that of package statesync. They span access to local files.
 //  4. Registry.mu, and then files.mu. They guard memory only, as does hosts.mu.
 package guestsync
 
@@ -46,6 +48,7 @@ import (
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/cluster/statesync"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/domain"
@@ -112,7 +115,7 @@ type Registry struct {
 	notes   *notes
 	former  *notes // of registrations that have ended
 	files   *files
-	states  *States
+	states  *statesync.States
 	hosts   *hostTables
 	kicked  env.Flag      // wakes Run
 	refused chan string   // UUIDs of guests whose disks an interrupted command may have blocked
@@ -127,7 +130,7 @@ type Registry struct {
 	forgets  atomic.Uint64                    // counts the calls of forget
 	complete atomic.Bool                      // the latest Rescan could list every VG
 
-	ownMoves sync.Map // times of MovingState, by UUID
+	discarded sync.Map // has the time at which the saved memory of an unregistered guest was given up, by UUID, until it has started
 
 	mu     sync.Mutex
 	guests map[string]*guestMemory // by UUID
@@ -174,7 +177,14 @@ func New(e *engine.Engine, o Options) *Registry {
 		notices: make(chan struct{}, 1),
 		guests:  map[string]*guestMemory{},
 	}
-	r.states = &States{registry: r, dir: model.DirStateNotes.Path(o.State)}
+	r.states = statesync.New(e, statesync.Options{
+		Registry:       stateRegistry{r},
+		Resolver:       o.Resolver,
+		Defined:        o.Defined,
+		State:          o.State,
+		LibvirtVersion: o.LibvirtVersion,
+		Wake:           r.kicked,
+	})
 	return r
 }
 

@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/cluster/statesync"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/inventory"
@@ -108,20 +108,7 @@ func (h *hostTables) self(ctx context.Context, vg string) (registration.Host, er
 func (h *hostTables) others(ctx context.Context, vg string, age time.Duration) []string {
 	table, err := h.table(ctx, vg, age)
 	tolerate.Log(ctx, "read the hosts of a lockspace", err) // without the storage, nothing can be stored or started
-	return renewingOthers(table)
-}
-
-// renewingOthers is hostTables.others for a table.
-func renewingOthers(table map[int]lease.Host) []string {
-	var names []string
-	for _, host := range table {
-		mayRenew := host.State != model.HostDead && host.State != model.HostFail
-		if mayRenew && !host.Self && host.Name != "" {
-			names = append(names, host.Name)
-		}
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
+	return statesync.RenewingOthers(table)
 }
 
 // Hosts reads the host table of a VG's lockspace.

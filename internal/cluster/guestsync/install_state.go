@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/cluster/statesync"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 )
@@ -15,7 +16,7 @@ import (
 // Labels of the state that an installation sets aside: an outdated copy only until it is replaced, others for good.
 const (
 	labelOutdated = "outdated"
-	labelDiverged = "conflict"
+	labelDiverged = statesync.LabelDiverged
 )
 
 // fetchState installs the state of a stopped guest, so that snapshots, clones and backups on this host include it.

@@ -6,6 +6,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/cluster/statesync"
 	"virtlvm/internal/san/lease"
 )
 
@@ -37,7 +38,7 @@ func (r *Registry) Registered(guest string) bool {
 	if _, found := r.Lookup(guest); found {
 		return true
 	}
-	if r.complete.Load() || checkUUID(guest) != nil {
+	if r.complete.Load() || statesync.CheckUUID(guest) != nil {
 		return false
 	}
 	_, listed := r.engine.Catalog.CachedRecord(guest)

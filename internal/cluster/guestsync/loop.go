@@ -45,7 +45,7 @@ func (r *Registry) Run(ctx context.Context, interval time.Duration) {
 			})
 			lastHandover = 0
 		}
-		awaitsRelease := r.states.awaitsRelease.Load()
+		awaitsRelease := r.states.AwaitsRelease()
 		if lastHandover == 0 || (awaitsRelease && r.engine.Uptime()-lastHandover >= pollInterval) {
 			lastHandover = r.engine.Uptime()
 			workers.Go(ctx, "handover", r.states.HandOverAll)

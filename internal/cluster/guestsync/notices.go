@@ -8,9 +8,8 @@ import (
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/cluster/statesync"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/engine/executor"
-	"virtlvm/internal/peer/hosts"
 )
 
 // A notice is a tag on a guest's record that tells one host about a deletion or a rename that it has missed. The host
@@ -68,15 +67,6 @@ func (r *Registry) liveAndDownHosts(ctx context.Context, vg string) (live []stri
 	return live, missed, nil
 }
 
-// reasonsOf returns why each host has missed a change.
-func reasonsOf(missing hosts.Missing) map[string]error {
-	reasons := map[string]error{}
-	for _, m := range missing {
-		reasons[m.Host] = errors.New(executor.PeerMessage(m.Err))
-	}
-	return reasons
-}
-
 // applyNotices applies the notices for this host that the latest listings contain.
 func (r *Registry) applyNotices(ctx context.Context) {
 	select {
@@ -101,7 +91,7 @@ func (r *Registry) applyNotices(ctx context.Context) {
 	for _, notice := range []string{model.TagDeleted, model.TagRenamed} {
 		for _, volume := range r.engine.Catalog.CachedTagged(notice + r.engine.Host) {
 			uuid, _ := volume.HasTagOf(model.TagRecord)
-			if checkUUID(uuid) != nil {
+			if statesync.CheckUUID(uuid) != nil {
 				continue
 			}
 			if err := r.applyNotice(view.New(ctx), uuid, volume.VG, notice); err != nil {

@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/cluster/statesync"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/peer/hosts"
@@ -53,7 +54,7 @@ func (r *Registry) notify(ctx context.Context, vg string, request syncRequest) m
 
 // answerSync reads a record that another host has changed, and does what the request asks for before it answers.
 func (r *Registry) answerSync(ctx context.Context, peer string, request syncRequest) (api.None, error) {
-	if err := checkUUID(request.UUID); err != nil {
+	if err := statesync.CheckUUID(request.UUID); err != nil {
 		return api.None{}, err
 	}
 	if err := r.engine.Signals.AwaitReady(ctx); err != nil {
@@ -117,16 +118,12 @@ var (
 
 // PeerRoutes returns the requests that the registries of other hosts send.
 func (r *Registry) PeerRoutes() []api.PeerRoute {
-	return []api.PeerRoute{
+	routes := []api.PeerRoute{
 		callChanges.Handle(r.answerChanges),
 		callSync.Handle(r.answerSync),
 		callHost.Handle(r.answerHost),
 		callSaved.Handle(r.answerSaved),
 		callDiscard.Handle(r.answerDiscard),
-		callTPM.Handle(r.answerTPM),
-		callOffer.Handle(r.states.answerOffer),
-		callHandOver.Handle(r.states.answerHandOver),
-		callKeep.Handle(r.states.answerKeep),
 		callReset.Handle(r.answerReset),
 		callEnding.Handle(r.answerEnding),
 		callPurge.Handle(r.answerPurge),
@@ -134,6 +131,7 @@ func (r *Registry) PeerRoutes() []api.PeerRoute {
 		callAbandon.Handle(r.answerAbandon),
 		callStoreEnd.Handle(r.answerStoreEnd),
 	}
+	return append(routes, r.states.PeerRoutes()...)
 }
 
 // answerHost says why this host has no watchdog, if it has none.

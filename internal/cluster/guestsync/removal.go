@@ -6,6 +6,7 @@ import (
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/cluster/statesync"
 )
 
 // CheckMember refuses a host that was removed from the cluster. It runs LVM only if the last survey has said so.
@@ -26,7 +27,7 @@ func (r *Registry) DropNotices(ctx context.Context, host string) error {
 	var errs []error
 	for _, volume := range volumes {
 		uuid, _ := volume.HasTagOf(model.TagRecord)
-		if checkUUID(uuid) != nil { // it is not a record
+		if statesync.CheckUUID(uuid) != nil { // it is not a record
 			continue
 		}
 

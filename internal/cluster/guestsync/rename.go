@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/base/jsondoc"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/definition"
+	"virtlvm/internal/cluster/statesync"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
@@ -65,7 +66,7 @@ func (r *Registry) RenameCopies(ctx context.Context, w activation.Work, uuid, fr
 	}
 
 	_, missing := hosts.Ask(ctx, hosts.Group{Names: live}, r.engine.Remote.Branching("tells"), callRename, nil, query)
-	failed := reasonsOf(missing)
+	failed := statesync.ReasonsOf(missing)
 	maps.Copy(missed, failed)
 	interrupted := ctx.Err()
 	postErr := r.postNotices(ctx, w, uuid, to, vg, model.TagRenamed, failed)
@@ -74,7 +75,7 @@ func (r *Registry) RenameCopies(ctx context.Context, w activation.Work, uuid, fr
 
 // answerRename renames this host's copy of a guest for another host.
 func (r *Registry) answerRename(ctx context.Context, _ string, query renameQuery) (api.None, error) {
-	if err := checkUUID(query.UUID); err != nil {
+	if err := statesync.CheckUUID(query.UUID); err != nil {
 		return api.None{}, err
 	}
 	return api.None{}, r.renameCopy(ctx, query, false)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/statesync"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/peer/hosts"
@@ -61,7 +62,7 @@ func (r *Registry) resetInRecord(ctx context.Context, draft *recordDraft, state 
 
 // answerReset deletes state of a stopped guest from this host.
 func (r *Registry) answerReset(ctx context.Context, _ string, query resetQuery) (api.None, error) {
-	if err := checkUUID(query.UUID); err != nil {
+	if err := statesync.CheckUUID(query.UUID); err != nil {
 		return api.None{}, err
 	}
 
@@ -108,7 +109,7 @@ func (r *Registry) resetFiles(query resetQuery) error {
 		}
 	}
 	if slices.Contains(query.State, gueststate.TPM) {
-		if err := r.purgeKeptTPM(query.UUID); err != nil {
+		if err := r.states.PurgeKeptTPM(query.UUID); err != nil {
 			return err
 		}
 	}

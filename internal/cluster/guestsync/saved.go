@@ -15,9 +15,9 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/cluster/statesync"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/inventory"
-	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/peer/hosts"
 )
@@ -160,17 +160,17 @@ func (r *Registry) Preparing(ctx context.Context, dom *domain.Domain, images []i
 		return nil
 	}
 
-	users, holder := r.states.lastUsers(ctx, disks)
+	users, holder := r.lastUsers(ctx, disks)
 	if err := r.checkImagesOn(ctx, append(users, r.engine.Host), dom, disks); err != nil {
 		return err
 	}
 	if registered {
 		return nil
 	}
-	if err := r.states.checkReportedImage(ctx, dom, holder); err != nil {
+	if err := r.checkReportedImage(ctx, dom, holder); err != nil {
 		return err
 	}
-	return r.states.preparing(ctx, dom, disks)
+	return r.states.Preparing(ctx, dom, disks)
 }
 
 // readRegistration reads the record of a guest in a VG, which it scans if necessary. It returns nil if the record has never
@@ -246,9 +246,8 @@ func (a savedAnswer) refusal(host string) error {
 
 // lastUsers returns the other live hosts that can have a valid image of a guest with these disks. Such a host was the
 // last to hold all of them, so one lease is enough. holder is the other host in that lease, live or not, or "".
-func (s *States) lastUsers(ctx context.Context, disks []model.Volume) (live []string, holder string) {
-	r := s.registry
-	i := slices.IndexFunc(disks, r.remembersHolder)
+func (r *Registry) lastUsers(ctx context.Context, disks []model.Volume) (live []string, holder string) {
+	i := slices.IndexFunc(disks, r.states.RemembersHolder)
 	if i < 0 {
 		return r.otherHosts(ctx, disks[0].VG), ""
 	}
@@ -262,12 +261,6 @@ func (s *States) lastUsers(ctx context.Context, disks []model.Volume) (live []st
 		return nil, host
 	}
 	return []string{host}, host
-}
-
-// remembersHolder reports whether a volume has a lock of its own, of a type that tells its last holder.
-func (r *Registry) remembersHolder(volume model.Volume) bool {
-	_, hasHistory := r.engine.Locks.For(volume.VG).(locking.OwnerHistory)
-	return hasHistory && volume.HasLock() && volume.LockLV == volume.ID.LV
 }
 
 // answerSaved looks for a valid image on this host of the guest that starts, or of another that uses one of its volumes.
@@ -399,7 +392,7 @@ func (r *Registry) DiscardSaved(ctx context.Context, uuid string, hosts []string
 	}
 
 	if !r.Registered(uuid) {
-		r.states.discarded.Store(uuid, time.Now())
+		r.discarded.Store(uuid, time.Now())
 	}
 	r.reread(ctx, uuid)
 	if known := r.memory(uuid).entry.Guest; known == nil || known.Run.SavedOn() == "" {
@@ -433,7 +426,7 @@ func (r *Registry) discardImageOn(ctx context.Context, host, uuid string) error 
 
 // answerDiscard removes this host's managed-save image of a guest, if there is one.
 func (r *Registry) answerDiscard(ctx context.Context, _ string, query savedQuery) (api.None, error) {
-	if err := checkUUID(query.UUID); err != nil {
+	if err := statesync.CheckUUID(query.UUID); err != nil {
 		return api.None{}, err
 	}
 	if err := r.Libvirt.RemoveManagedSave(ctx, query.UUID); err != nil && api.KindOf(err) != api.KindNotFound {

@@ -12,9 +12,8 @@ import (
 
 // checkReportedImage refuses to boot an unregistered guest if the host that locked its disks last does not answer, and has reported
 // a managed-save image of it. holder is that host, or "".
-func (s *States) checkReportedImage(ctx context.Context, dom *domain.Domain, holder string) error {
-	r := s.registry
-	if s.wasJustDiscarded(dom.UUID) || holder == "" || r.engine.Scope.Removed(holder) {
+func (r *Registry) checkReportedImage(ctx context.Context, dom *domain.Domain, holder string) error {
+	if r.wasJustDiscarded(dom.UUID) || holder == "" || r.engine.Scope.Removed(holder) {
 		return nil
 	}
 	if kept, _ := profile.In(r.State).Profile(holder); !slices.Contains(kept.Saved, dom.UUID) {
@@ -32,9 +31,9 @@ func (s *States) checkReportedImage(ctx context.Context, dom *domain.Domain, hol
 
 // wasJustDiscarded reports whether a guest's saved memory is given up for this start. After a start that has failed, the guest may
 // have been saved anew.
-func (s *States) wasJustDiscarded(uuid string) bool {
+func (r *Registry) wasJustDiscarded(uuid string) bool {
 	const lasts = 5 * time.Minute
-	stored, _ := s.discarded.Load(uuid)
+	stored, _ := r.discarded.Load(uuid)
 	at, found := stored.(time.Time)
 	return found && time.Since(at) < lasts
 }

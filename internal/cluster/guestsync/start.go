@@ -86,7 +86,7 @@ func (r *Registry) Starting(ctx context.Context, dom *domain.Domain) error {
 			return inUse("it is no longer registered, so it is not restarted automatically")
 		}
 		r.logFailure(dom.UUID, r.claimCopy(dom.UUID))
-		return r.states.starting(ctx, dom)
+		return r.states.Starting(ctx, dom)
 	}
 
 	defer r.recheck(dom.UUID)
@@ -292,7 +292,8 @@ func (r *Registry) Started(ctx context.Context, uuid string) {
 	r.notePrepared(uuid, 0)
 	guestHold, registered := r.recordHold(uuid)
 	if !registered {
-		r.logFailure(uuid, r.states.started(uuid))
+		r.discarded.Delete(uuid)
+		r.logFailure(uuid, r.states.Started(uuid))
 		return
 	}
 

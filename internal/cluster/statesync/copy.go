@@ -1,4 +1,4 @@
-package guestsync
+package statesync
 
 import (
 	"context"
@@ -12,10 +12,10 @@ import (
 	"virtlvm/internal/libvirt/running"
 )
 
-var callOffer = api.PeerCall[offerQuery, stateOffer]{Path: "/v1/peer/registry/state"}
+var callCopy = api.PeerCall[copyQuery, stateCopy]{Path: "/v1/peer/registry/state"}
 
-// offerQuery is the request of callOffer.
-type offerQuery struct {
+// copyQuery is the request of callCopy.
+type copyQuery struct {
 	UUID string `json:"uuid"`
 	Name string `json:"name"`
 	// Digests has those of the caller's state, by name. The digest of missing state is empty.
@@ -24,15 +24,15 @@ type offerQuery struct {
 	Starting bool `json:"starting,omitempty"`
 }
 
-// stateOffer is what one host has of the state of an unregistered guest. It is secret.
-type stateOffer struct {
-	Now     time.Time             `json:"now"` // by the clock that the other times refer to
-	Running bool                  `json:"running,omitempty"`
-	Pieces  map[string]statePiece `json:"pieces,omitempty"` // by gueststate.Location.Name
-	Loader  string                `json:"loader,omitempty"`
-	Later   map[string]time.Time  `json:"later,omitempty"`
-	Heeded  []string              `json:"heeded,omitempty"`
-	Vouched bool                  `json:"vouched,omitempty"`
+// stateCopy is what one host has of the state of an unregistered guest. It is secret.
+type stateCopy struct {
+	Now               time.Time             `json:"now"` // by the clock that the other times refer to
+	Running           bool                  `json:"running,omitempty"`
+	Pieces            map[string]statePiece `json:"pieces,omitempty"` // by gueststate.Location.Name
+	Loader            string                `json:"loader,omitempty"`
+	PossibleLaterRuns map[string]time.Time  `json:"later,omitempty"`
+	SeenStartTags     []string              `json:"heeded,omitempty"`
+	DeclaredNewest    bool                  `json:"vouched,omitempty"`
 	// RunUnreadable says why the times of the pieces are only upper bounds.
 	RunUnreadable string `json:"run_unreadable,omitempty"`
 
@@ -53,54 +53,57 @@ type statePiece struct {
 
 const digestUnreadable = "unreadable"
 
-// answerOffer returns this host's state of a guest.
-func (s *States) answerOffer(_ context.Context, peer string, query offerQuery) (stateOffer, error) {
-	r := s.registry
-	if err := checkUUID(query.UUID); err != nil {
-		return stateOffer{}, err
+// answerCopy returns this host's state of a guest.
+func (s *States) answerCopy(_ context.Context, peer string, query copyQuery) (stateCopy, error) {
+	if err := CheckUUID(query.UUID); err != nil {
+		return stateCopy{}, err
 	}
-	switch r.liveness(query.UUID) {
+	switch s.registry.Liveness(query.UUID) {
 	case running.Alive:
-		return stateOffer{Running: true}, nil
+		return stateCopy{Running: true}, nil
 	case running.Unknown:
-		return stateOffer{}, undetermined("cannot determine whether the guest is running there")
+		return stateCopy{}, undetermined("cannot determine whether the guest is running there")
 	case running.Gone:
 	}
 
 	locations, loader, err := s.locate(query.UUID, query.Name)
 	if err != nil {
-		return stateOffer{}, err
+		return stateCopy{}, err
 	}
-	offer := s.offer(query, locations)
-	offer.Loader = loader
+	hostCopy := s.describe(query, locations)
+	hostCopy.Loader = loader
 	if query.Starting && len(locations) > 0 {
 		s.dropHandover(query.UUID)
-		r.logFailure(query.UUID, s.update(query.UUID, func(n *stateNote) { n.suspect(peer) }))
+		s.logFailure(query.UUID, s.update(query.UUID, func(n *stateNote) { n.suspect(peer) }))
 	}
-	return offer, nil
+	return hostCopy, nil
 }
 
 // locate returns where this host has state of a guest, which need not be defined here, and the firmware that belongs to it.
 func (s *States) locate(uuid, name string) (locations []gueststate.Location, loader string, _ error) {
-	local, err := s.registry.files.search(uuid, name)
+	dom, err := s.registry.FindDefinition(uuid, name)
 	if err != nil {
 		return nil, "", err
 	}
-	if local.domain != nil {
-		return s.locations(local.domain), loaderOf(local.domain), nil
+	if dom != nil {
+		return s.locations(dom), loaderOf(dom), nil
 	}
 
-	locations, err = s.leftovers(uuid, name)
+	locations, err = s.Leftovers(uuid, name)
 	return locations, s.note(uuid).Loader, err
 }
 
-// offer describes the state at some locations that a query asks for.
-func (s *States) offer(query offerQuery, locations []gueststate.Location) stateOffer {
+// describe returns this host's copy of the state at some locations that a query asks for.
+func (s *States) describe(query copyQuery, locations []gueststate.Location) stateCopy {
 	noted := s.note(query.UUID)
-	run := running.RunsIn(s.registry.State).Read(query.UUID)
-	offer := stateOffer{
-		Pieces: map[string]statePiece{}, Later: noted.Later, Heeded: noted.Heeded, Vouched: noted.Vouched,
-		RunUnreadable: run.Unreadable, host: s.registry.engine.Host,
+	run := running.RunsIn(s.stateDir).Read(query.UUID)
+	hostCopy := stateCopy{
+		Pieces:            map[string]statePiece{},
+		PossibleLaterRuns: noted.PossibleLaterRuns,
+		SeenStartTags:     noted.SeenStartTags,
+		DeclaredNewest:    noted.DeclaredNewest,
+		RunUnreadable:     run.Unreadable,
+		host:              s.engine.Host,
 	}
 
 	for _, location := range locations {
@@ -108,19 +111,19 @@ func (s *States) offer(query offerQuery, locations []gueststate.Location) stateO
 		if !wanted {
 			continue
 		}
-		if piece, offered := s.piece(query.UUID, noted, run.Time, location, known); offered {
-			offer.Pieces[location.Name] = piece
+		if piece, hasPiece := s.piece(query.UUID, noted, run.Time, location, known); hasPiece {
+			hostCopy.Pieces[location.Name] = piece
 		}
 	}
-	offer.Now = time.Now()
-	return offer
+	hostCopy.Now = time.Now()
+	return hostCopy
 }
 
-// piece describes the state at a location. It offers nothing that a migration has not written, nor the absence of state that was
+// piece describes the state at a location. It describes nothing that a migration has not written, nor the absence of state that was
 // not reset, as after 'virsh undefine'. known is the digest of the state that the caller has.
 func (s *States) piece(
 	uuid string, noted stateNote, lastRun time.Time, location gueststate.Location, known string,
-) (piece statePiece, offered bool) {
+) (piece statePiece, hasPiece bool) {
 	receipt := noted.Received[location.Name]
 	receivedSinceRun := receipt.Time.After(lastRun)
 	piece.Time = lastRun
@@ -134,13 +137,15 @@ func (s *States) piece(
 	if !found {
 		return piece, receivedSinceRun && receipt.Digest == ""
 	}
-	piece.read(s.registry.Resolver.Root+path, known)
+	piece.read(s.resolver.Root+path, known)
 	piece.Modified = s.modified(path)
 
 	// A copy that was kept at the end of a run counts from then, and so does a file that replaces the newest state by hand.
 	isKeptCopy := path != location.Path
 	isEdit := receivedSinceRun && piece.Digest != receipt.Digest && !noted.suspectsSince(receipt.Time)
-	if changed := s.changed(path); (isKeptCopy || isEdit) && changed.After(piece.Time) {
+	countsFromChange := isKeptCopy || isEdit
+	changed := s.changed(path)
+	if countsFromChange && changed.After(piece.Time) {
 		piece.Time = changed
 	}
 	return piece, true
@@ -149,7 +154,7 @@ func (s *States) piece(
 // changed returns the ctime of a path, or the zero time.
 func (s *States) changed(path string) time.Time {
 	var stat syscall.Stat_t
-	if syscall.Lstat(s.registry.Resolver.Root+path, &stat) != nil {
+	if syscall.Lstat(s.resolver.Root+path, &stat) != nil {
 		return time.Time{}
 	}
 	return time.Unix(stat.Ctim.Unix())
@@ -178,7 +183,8 @@ func (s *States) hasArrived(uuid string, noted stateNote, location gueststate.Lo
 		launched, wasLaunched := noted.Arrival.Launched[file.Name]
 		path, found := s.source(uuid, file, time.Time{})
 		written := wasLaunched && found && s.modified(path).UnixNano() != launched
-		if written && (file.Name == location.Name || location.Name != gueststate.NVRAM) {
+		provesArrival := file.Name == location.Name || location.Name != gueststate.NVRAM
+		if written && provesArrival {
 			return true
 		}
 	}
@@ -189,7 +195,7 @@ func (s *States) hasArrived(uuid string, noted stateNote, location gueststate.Lo
 // copy which keepTPM has made, unless the guest has run or was reset here after that.
 func (s *States) source(uuid string, location gueststate.Location, since time.Time) (path string, found bool) {
 	const slack = time.Second // file systems take their times from a coarse clock
-	root := s.registry.Resolver.Root
+	root := s.resolver.Root
 	if hasContent(root + location.Path) {
 		return location.Path, true
 	}
@@ -197,7 +203,7 @@ func (s *States) source(uuid string, location gueststate.Location, since time.Ti
 		return "", false
 	}
 
-	kept := s.registry.keptTPMPath(uuid, labelTransient)[len(root):]
+	kept := s.keptTPMPath(uuid, labelTransient)[len(root):]
 	changed := s.changed(kept)
 	return kept, !changed.IsZero() && !changed.Add(slack).Before(since)
 }
@@ -211,35 +217,34 @@ func hasContent(path string) bool {
 	return !modified.IsZero()
 }
 
-// ask returns the offer of another host, with times by this host's clock.
-func (s *States) ask(ctx context.Context, host string, query offerQuery) (stateOffer, error) {
-	engine := s.registry.engine
-	ctx, cancel := context.WithTimeout(engine.Branch(ctx, "state of "+host), pullTimeout)
+// ask returns the copy of another host, with times by this host's clock.
+func (s *States) ask(ctx context.Context, host string, query copyQuery) (stateCopy, error) {
+	ctx, cancel := context.WithTimeout(s.engine.Branch(ctx, "state of "+host), peerTimeout)
 	defer cancel()
 
 	asked := time.Now()
-	offer, err := callOffer.Do(ctx, engine.Remote.Impatient(), host, query)
+	hostCopy, err := callCopy.Do(ctx, s.engine.Remote.Impatient(), host, query)
 	if err != nil {
-		return stateOffer{}, err
+		return stateCopy{}, err
 	}
 
-	offer.host = host
-	if offer.Now.IsZero() { // it has no times
-		return offer, nil
+	hostCopy.host = host
+	if hostCopy.Now.IsZero() { // it has no times
+		return hostCopy, nil
 	}
-	offer.shift(lookup.ClockSkew(asked, offer.Now, time.Now()))
-	return offer, nil
+	hostCopy.shift(lookup.ClockSkew(asked, hostCopy.Now, time.Now()))
+	return hostCopy, nil
 }
 
-// shift converts the times of an offer to a clock that is ahead by skew.
-func (o stateOffer) shift(skew time.Duration) {
-	for name, piece := range o.Pieces {
+// shift converts the times of a copy to a clock that is ahead by skew.
+func (c stateCopy) shift(skew time.Duration) {
+	for name, piece := range c.Pieces {
 		if !piece.Time.IsZero() {
 			piece.Time = piece.Time.Add(skew)
 		}
-		o.Pieces[name] = piece
+		c.Pieces[name] = piece
 	}
-	for later, at := range o.Later {
-		o.Later[later] = at.Add(skew)
+	for host, at := range c.PossibleLaterRuns {
+		c.PossibleLaterRuns[host] = at.Add(skew)
 	}
 }

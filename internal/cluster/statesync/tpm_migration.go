@@ -1,4 +1,4 @@
-package guestsync
+package statesync
 
 import (
 	"context"
@@ -19,36 +19,37 @@ import (
 // fails. 9.0 deletes it with the transient guest (qemuMigrationDstFinishActive).
 const keepsSharedTPMSince = 11_003_000
 
-// Migrating implements lifecycle.Registry.
-func (r *Registry) Migrating(ctx context.Context, dom *domain.Domain, granted []byte) ([]byte, error) {
-	if !r.engine.Remote.Configured() {
+// Migrating can refuse the migrate hook of a guest whose state would be lost. granted is the domain with the grant of a live migration,
+// or nil. Migrating returns it, with any changes of its own.
+func (s *States) Migrating(ctx context.Context, dom *domain.Domain, granted []byte) ([]byte, error) {
+	if !s.engine.Remote.Configured() {
 		return granted, nil
 	}
-	if holds := r.engine.Holds.HoldsBy(dom.UUID); len(holds) > 0 {
-		return r.protectTPM(ctx, dom, holds[0].Grant.Peer, granted)
+	if holds := s.engine.Holds.HoldsBy(dom.UUID); len(holds) > 0 {
+		return s.protectTPM(ctx, dom, holds[0].Grant.Peer, granted)
 	}
-	if r.notes.has(dom.UUID) || r.liveness(dom.UUID) != running.Gone || len(r.states.locations(dom)) == 0 {
+	if s.registry.HasNote(dom.UUID) || s.registry.Liveness(dom.UUID) != running.Gone || len(s.locations(dom)) == 0 {
 		return granted, nil
 	}
-	return granted, r.receiveOffline(ctx, dom)
+	return granted, s.receiveOffline(ctx, dom)
 }
 
 // receiveOffline fetches the state of an unregistered guest in an offline migration, before the source can delete it.
-func (r *Registry) receiveOffline(ctx context.Context, dom *domain.Domain) error {
-	if !r.engine.Resolver.UsesManaged(ctx, dom) {
+func (s *States) receiveOffline(ctx context.Context, dom *domain.Domain) error {
+	if !s.engine.Resolver.UsesManaged(ctx, dom) {
 		return nil
 	}
-	safe, silent := r.askSafe(ctx, dom)
+	safe, silent := s.askSafe(ctx, dom)
 	if safe {
 		return nil
 	}
-	hasTPM := r.tpmPath(dom) != ""
+	hasTPM := s.tpmPath(dom) != ""
 	if hasTPM && len(silent) > 0 {
 		return undetermined("cannot read its TPM state on %s: %s; libvirt does not copy that state, so try again, "+
 			"or use 'virtlvm guest move --to-host'", silent[0].Host, executor.PeerMessage(silent[0].Err))
 	}
 
-	err := r.states.receive(ctx, dom)
+	err := s.receive(ctx, dom)
 	if hasTPM {
 		return err
 	}
@@ -56,39 +57,39 @@ func (r *Registry) receiveOffline(ctx context.Context, dom *domain.Domain) error
 	return nil
 }
 
-// receive fetches the newest state of a guest whose definition is arriving, and vouches for it.
+// receive fetches the newest state of a guest whose definition is arriving, and declares it the newest.
 func (s *States) receive(ctx context.Context, dom *domain.Domain) error {
 	subject, _, err := s.subjectOf(ctx, dom)
 	if err != nil || subject.vg == "" {
 		return err
 	}
 	subject.arriving = true
-	survey, err := s.follow(ctx, subject)
+	survey, err := s.fetchNewest(ctx, subject)
 	if err != nil || survey.runsOn != "" {
 		return err
 	}
-	return s.update(dom.UUID, func(n *stateNote) { n.Vouched = true })
+	return s.update(dom.UUID, func(n *stateNote) { n.DeclaredNewest = true })
 }
 
 // protectTPM refuses a live migration in which libvirt would destroy TPM state that the source is using. If this host does not
 // define the guest, it returns granted with the request to keep that state when the guest stops.
-func (r *Registry) protectTPM(ctx context.Context, dom *domain.Domain, source string, granted []byte) ([]byte, error) {
+func (s *States) protectTPM(ctx context.Context, dom *domain.Domain, source string, granted []byte) ([]byte, error) {
 	i := slices.IndexFunc(dom.TPMs, func(tpm domain.TPM) bool { return tpm.Backend == "emulator" })
 	if i < 0 {
 		return granted, nil
 	}
-	if why := r.Resolver.TPMBlocker(dom); why != "" {
+	if why := s.resolver.TPMBlocker(dom); why != "" {
 		return nil, api.NewError(api.KindUnsupported, why)
 	}
-	local, err := r.files.search(dom.UUID, dom.Name)
+	defined, err := s.registry.FindDefinition(dom.UUID, dom.Name)
 	if err != nil {
 		return nil, err
 	}
 
-	isTransient := local.domain == nil
+	isTransient := defined == nil
 	isFile := dom.TPMs[i].SourceType == "file"
 	if isFile || isTransient {
-		if err := r.checkTPMUnshared(ctx, dom, source, isFile); err != nil {
+		if err := s.checkTPMUnshared(ctx, dom, source, isFile); err != nil {
 			return nil, err
 		}
 	}
@@ -99,23 +100,24 @@ func (r *Registry) protectTPM(ctx context.Context, dom *domain.Domain, source st
 }
 
 // checkTPMUnshared refuses TPM state that this host shares with the source, unless libvirt is known to leave it alone.
-func (r *Registry) checkTPMUnshared(ctx context.Context, dom *domain.Domain, source string, isFile bool) error {
-	locations := gueststate.Locations(dom, r.Resolver)
+func (s *States) checkTPMUnshared(ctx context.Context, dom *domain.Domain, source string, isFile bool) error {
+	locations := gueststate.Locations(dom, s.resolver)
 	i := slices.IndexFunc(locations, func(l gueststate.Location) bool { return l.Name == gueststate.TPM })
 	if i < 0 {
 		return nil
 	}
 	path := locations[i].Path
 
-	shared := r.Resolver.Shared(path)
-	if shared && !isFile && r.keepsSharedTPM(ctx) {
+	shared := s.resolver.Shared(path)
+	if shared && !isFile && s.keepsSharedTPM(ctx) {
 		return nil
 	}
 	if !shared && source != "" {
 		var err error
-		shared, err = prereq.Host{Resolver: r.Resolver}.SharesWith(ctx, r.engine.Remote, source, dom.UUID, path)
+		shared, err = prereq.Host{Resolver: s.resolver}.SharesWith(ctx, s.engine.Remote, source, dom.UUID, path)
 		if err != nil {
-			return undetermined("cannot determine whether %s shares its TPM state %s: %s; try again", source, path, executor.PeerMessage(err))
+			return undetermined("cannot determine whether %s shares its TPM state %s: %s; try again",
+				source, path, executor.PeerMessage(err))
 		}
 	}
 
@@ -126,16 +128,16 @@ func (r *Registry) checkTPMUnshared(ctx context.Context, dom *domain.Domain, sou
 		return api.NewError(api.KindUnsupported, domain.TPMOverwritten(path))
 	}
 	return api.Errorf(api.KindUnsupported, "both hosts share its TPM state %s, which libvirt would delete if the migration failed, "+
-		"because %s does not define the guest; run %s first", path, r.engine.Host, api.Advise("virtlvm guest register %s", dom.Name))
+		"because %s does not define the guest; run %s first", path, s.engine.Host, api.Advise("virtlvm guest register %s", dom.Name))
 }
 
 // keepsSharedTPM reports whether this host's libvirt is known to be keepsSharedTPMSince or later. Asking accesses no domain.
-func (r *Registry) keepsSharedTPM(ctx context.Context) bool {
+func (s *States) keepsSharedTPM(ctx context.Context) bool {
 	const timeout = 5 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
-	version, err := r.LibvirtVersion(ctx)
+	version, err := s.libvirtVersion(ctx)
 	tolerate.Log(ctx, "read the version of libvirt", err) // the migration is refused
 	return version >= keepsSharedTPMSince
 }

@@ -1,4 +1,4 @@
-package guestsync
+package statesync
 
 import (
 	"context"
@@ -24,10 +24,16 @@ const (
 	labelTransient = "transient" // the final state of a guest without a definition
 	labelArriving  = "arriving"  // the same, if its migration was not known to be complete
 	labelOlder     = "older"     // state that a newer copy has replaced
+
+	// LabelDiverged is that of state from which no other host has continued. It is kept for good.
+	LabelDiverged = "conflict"
 )
 
 // ownMoveLife is how long virsh may take to reach the destination's hook after MovingState.
 const ownMoveLife = 2 * time.Minute
+
+// tpmTimeout bounds the wait of a migrate hook for the answers to callTPM.
+const tpmTimeout = 5 * time.Second
 
 var callTPM = api.PeerCall[tpmQuery, tpmAnswer]{Path: "/v1/peer/registry/tpm"}
 
@@ -44,13 +50,13 @@ type tpmAnswer struct {
 }
 
 // tpmPath returns where an unregistered guest keeps the state of its emulated TPM, or "".
-func (r *Registry) tpmPath(dom *domain.Domain) string {
-	if dom == nil || len(dom.TPMs) == 0 || r.notes.has(dom.UUID) {
+func (s *States) tpmPath(dom *domain.Domain) string {
+	if dom == nil || len(dom.TPMs) == 0 || s.registry.HasNote(dom.UUID) {
 		return ""
 	}
-	for _, location := range gueststate.Locations(dom, r.Resolver) {
+	for _, location := range gueststate.Locations(dom, s.resolver) {
 		if location.Name == gueststate.TPM {
-			return r.Resolver.Root + location.Path
+			return s.resolver.Root + location.Path
 		}
 	}
 	return ""
@@ -58,49 +64,50 @@ func (r *Registry) tpmPath(dom *domain.Domain) string {
 
 // keptTPMPath returns where state with a label is kept. That is next to libvirt's default location, so that it can be
 // found without a definition.
-func (r *Registry) keptTPMPath(uuid, label string) string {
-	return gueststate.KeptPath(r.Resolver.Root+gueststate.LibvirtDir+"/swtpm/"+uuid, label)
+func (s *States) keptTPMPath(uuid, label string) string {
+	return gueststate.KeptPath(s.resolver.Root+gueststate.LibvirtDir+"/swtpm/"+uuid, label)
 }
 
 // MovingState announces an offline migration from this host by a command that moves the guest's state itself.
-func (r *Registry) MovingState(uuid string) { r.ownMoves.Store(uuid, r.engine.Now()) }
+func (s *States) MovingState(uuid string) { s.ownMoves.Store(uuid, s.engine.Now()) }
 
 // answerTPM tells whether this host's state of an unregistered guest needs no copy.
-func (r *Registry) answerTPM(_ context.Context, _ string, query tpmQuery) (tpmAnswer, error) {
-	if err := checkUUID(query.UUID); err != nil {
+func (s *States) answerTPM(_ context.Context, _ string, query tpmQuery) (tpmAnswer, error) {
+	if err := CheckUUID(query.UUID); err != nil {
 		return tpmAnswer{}, err
 	}
 
-	announced, found := r.ownMoves.LoadAndDelete(query.UUID)
-	movedByCommand := found && r.engine.Now().Sub(announced.(time.Time)) < ownMoveLife
-	return tpmAnswer{Safe: movedByCommand || r.liveness(query.UUID) == running.Alive}, nil
+	announced, found := s.ownMoves.LoadAndDelete(query.UUID)
+	movedByCommand := found && s.engine.Now().Sub(announced.(time.Time)) < ownMoveLife
+	return tpmAnswer{Safe: movedByCommand || s.registry.Liveness(query.UUID) == running.Alive}, nil
 }
 
 // askSafe reports whether a live host says that the state of a guest needs no copy. It also returns the hosts that may have it.
-func (r *Registry) askSafe(ctx context.Context, dom *domain.Domain) (safe bool, silent hosts.Missing) {
-	group := hosts.Others(ctx, r.engine.Cluster, r.engine.Host)
+func (s *States) askSafe(ctx context.Context, dom *domain.Domain) (safe bool, silent hosts.Missing) {
+	group := hosts.Others(ctx, s.engine.Cluster, s.engine.Host)
 	if group.Unlisted != nil { // the source of the guest has joined its VG, so that lockspace is enough
-		if subject, _, err := r.states.subjectOf(ctx, dom); err == nil && subject.vg != "" {
-			group = hosts.Others(ctx, r.engine.Cluster, r.engine.Host, subject.vg)
+		subject, _, err := s.subjectOf(ctx, dom)
+		if err == nil && subject.vg != "" {
+			group = hosts.Others(ctx, s.engine.Cluster, s.engine.Host, subject.vg)
 		}
 	}
 	query := tpmQuery{UUID: dom.UUID, Name: dom.Name}
-	answers, missing := hosts.Ask(ctx, group.Within(savedTimeout), r.engine.Remote.Branching("TPM state of"), callTPM, nil, query)
+	answers, missing := hosts.Ask(ctx, group.Within(tpmTimeout), s.engine.Remote.Branching("TPM state of"), callTPM, nil, query)
 	safe = slices.ContainsFunc(answers.Values(), func(answer tpmAnswer) bool { return answer.Safe })
 	return safe, missing.Except(hosts.Down)
 }
 
-// Releasing implements lifecycle.Registry. It keeps the TPM state of a guest that has migrated here without its definition.
-func (r *Registry) Releasing(call api.HookCall) {
-	r.logFailure(call.UUID, r.states.releasing(call))
-	if err := r.keepTPM(call); err != nil {
-		r.engine.Health.Event(api.EventGuest, call.Guest, fmt.Sprintf("cannot keep the TPM state of guest %s: %v", call.Guest, err))
+// Releasing receives the release hook. It keeps the TPM state of a guest that has migrated here without its definition.
+func (s *States) Releasing(call api.HookCall) {
+	s.logFailure(call.UUID, s.noteEnd(call))
+	if err := s.keepTPM(call); err != nil {
+		s.engine.Health.Event(api.EventGuest, call.Guest, fmt.Sprintf("cannot keep the TPM state of guest %s: %v", call.Guest, err))
 	}
 }
 
 // keepTPM copies the TPM state of a guest that has ended, if libvirt is about to delete it.
-func (r *Registry) keepTPM(call api.HookCall) error {
-	holds := r.engine.Holds.HoldsBy(call.UUID)
+func (s *States) keepTPM(call api.HookCall) error {
+	holds := s.engine.Holds.HoldsBy(call.UUID)
 	seenIn := func(phase model.Phase) bool {
 		return slices.ContainsFunc(holds, func(h model.Hold) bool { return h.Phase == phase && h.Attempt.Seen })
 	}
@@ -111,7 +118,7 @@ func (r *Registry) keepTPM(call api.HookCall) error {
 		return nil
 	}
 
-	dom, state, err := r.transientTPM(call.XML)
+	dom, state, err := s.transientTPM(call.XML)
 	if err != nil {
 		return err
 	}
@@ -123,18 +130,18 @@ func (r *Registry) keepTPM(call api.HookCall) error {
 	if arriving { // it may be the empty TPM of a QEMU that has received nothing
 		label = labelArriving
 	}
-	kept := r.keptTPMPath(dom.UUID, label)
+	kept := s.keptTPMPath(dom.UUID, label)
 	if err := gueststate.Replace(kept, state, labelOlder); err != nil {
 		return err
 	}
 	text := fmt.Sprintf("guest %s has no definition here; its TPM state is kept in %s", dom.Name, kept)
-	r.engine.Health.Event(api.EventGuest, dom.Name, text)
+	s.engine.Health.Event(api.EventGuest, dom.Name, text)
 	return nil
 }
 
 // transientTPM reads the TPM state of the guest in the XML of a hook call, if it is unregistered and has migrated here
 // without its definition. For any other guest, it returns nil and the zero Item.
-func (r *Registry) transientTPM(xml []byte) (*domain.Domain, gueststate.Item, error) {
+func (s *States) transientTPM(xml []byte) (*domain.Domain, gueststate.Item, error) {
 	var none gueststate.Item
 	_, migrated, err := domain.GrantOf(xml)
 	if err != nil {
@@ -148,16 +155,16 @@ func (r *Registry) transientTPM(xml []byte) (*domain.Domain, gueststate.Item, er
 	if err != nil {
 		return nil, none, err
 	}
-	path := r.tpmPath(dom)
+	path := s.tpmPath(dom)
 	if path == "" {
 		return nil, none, nil
 	}
 
-	local, err := r.files.search(dom.UUID, dom.Name)
+	defined, err := s.registry.FindDefinition(dom.UUID, dom.Name)
 	if err != nil {
 		return nil, none, err
 	}
-	if local.domain != nil {
+	if defined != nil {
 		return nil, none, nil
 	}
 
@@ -165,10 +172,10 @@ func (r *Registry) transientTPM(xml []byte) (*domain.Domain, gueststate.Item, er
 	return dom, state, err
 }
 
-// purgeKeptTPM removes the copies of a deleted guest.
-func (r *Registry) purgeKeptTPM(uuid string) error {
+// PurgeKeptTPM removes the copies of a deleted guest.
+func (s *States) PurgeKeptTPM(uuid string) error {
 	for _, label := range []string{labelTransient, labelArriving} {
-		if err := gueststate.Replace(r.keptTPMPath(uuid, label), gueststate.Item{}, labelOlder); err != nil {
+		if err := gueststate.Replace(s.keptTPMPath(uuid, label), gueststate.Item{}, labelOlder); err != nil {
 			return err
 		}
 	}

@@ -1,4 +1,4 @@
-package guestsync
+package statesync
 
 import (
 	"errors"
@@ -23,15 +23,15 @@ type stateNote struct {
 	Loader string                `json:"loader,omitempty"`
 	// Received has the pieces of state that were fetched, replaced or reset, by name.
 	Received map[string]stateReceipt `json:"received,omitempty"`
-	// Later has the hosts that may have run the guest, each with the time at which this host learnt of that.
-	Later map[string]time.Time `json:"later,omitempty"`
+	// PossibleLaterRuns has the hosts that may have run the guest, each with the time at which this host learnt of that.
+	PossibleLaterRuns map[string]time.Time `json:"later,omitempty"`
 	// Arrival is set if the latest run may have left no state: it began with a migration, which may have failed, or Choose has
 	// found the guest running on another host.
 	Arrival *stateArrival `json:"arrival,omitempty"`
-	// Heeded has the tags of missed starts that were on the guest's disks when this host last got the newest state.
-	Heeded []string `json:"heeded,omitempty"`
-	// Vouched is set if this host's state is the newest, whoever held the guest's disks last.
-	Vouched bool `json:"vouched,omitempty"`
+	// SeenStartTags has the tags of missed starts that were on the guest's disks when this host last got the newest state.
+	SeenStartTags []string `json:"heeded,omitempty"`
+	// DeclaredNewest is set if this host's state is the newest, whoever held the guest's disks last.
+	DeclaredNewest bool `json:"vouched,omitempty"`
 }
 
 // stateReceipt describes a piece of state that no run on this host has left.
@@ -51,11 +51,11 @@ func (n *stateNote) suspect(host string) {
 	if host == "" {
 		return
 	}
-	if n.Later == nil {
-		n.Later = map[string]time.Time{}
+	if n.PossibleLaterRuns == nil {
+		n.PossibleLaterRuns = map[string]time.Time{}
 	}
-	n.Later[host] = time.Now().UTC()
-	n.Vouched = false
+	n.PossibleLaterRuns[host] = time.Now().UTC()
+	n.DeclaredNewest = false
 }
 
 // receive notes a piece of state with the time as of which it counts.
@@ -68,7 +68,7 @@ func (n *stateNote) receive(name, digest string, at time.Time) {
 
 // suspectsSince reports whether another host may have run the guest after a time.
 func (n *stateNote) suspectsSince(at time.Time) bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(n.Later)), at.Before)
+	return slices.ContainsFunc(slices.Collect(maps.Values(n.PossibleLaterRuns)), at.Before)
 }
 
 func (s *States) file(uuid string) jsondoc.File[stateNote] {
@@ -78,7 +78,7 @@ func (s *States) file(uuid string) jsondoc.File[stateNote] {
 // note returns the note of a guest. Without a readable one, the runs and the lease decide alone.
 func (s *States) note(uuid string) stateNote {
 	noted, _, err := s.file(uuid).Read()
-	s.registry.logFailure(uuid, err)
+	s.logFailure(uuid, err)
 	return noted
 }
 
@@ -90,13 +90,18 @@ func (s *States) update(uuid string, change func(*stateNote)) error {
 	before := s.note(uuid)
 	noted := before
 	noted.Received = maps.Clone(before.Received)
-	noted.Later = maps.Clone(before.Later)
+	noted.PossibleLaterRuns = maps.Clone(before.PossibleLaterRuns)
 	change(&noted)
 	if reflect.DeepEqual(noted, before) {
 		return nil
 	}
 	noted.Version = model.DirStateNotes.Version
 	return s.file(uuid).Write(noted)
+}
+
+// Paths returns the files that this package may keep about a guest, and that go with it.
+func (s *States) Paths(uuid string) []string {
+	return []string{s.file(uuid).Path, s.handoverFile(uuid).Path}
 }
 
 // uuidsIn returns the guests that have a file in a directory.
@@ -111,18 +116,21 @@ func uuidsIn(dir string) (uuids []string) {
 // Prune removes the old notes and handovers of guests that no longer exist on this host. A recent one may belong to a guest that is
 // starting, or about to be defined.
 func (s *States) Prune(exists func(uuid string) bool) (failed error) {
-	isOld := func(path string) bool {
+	isObsolete := func(uuid, path string) bool {
 		const keep = 24 * time.Hour
 		info, err := os.Stat(path)
-		return err == nil && time.Since(info.ModTime()) > keep
+		isOld := err == nil && time.Since(info.ModTime()) > keep
+		return isOld && !exists(uuid)
 	}
 	for _, uuid := range uuidsIn(s.dir) {
-		if file := s.file(uuid); isOld(file.Path) && !exists(uuid) {
+		file := s.file(uuid)
+		if isObsolete(uuid, file.Path) {
 			failed = errors.Join(failed, file.Remove())
 		}
 	}
-	for _, uuid := range uuidsIn(model.DirHandedState.Path(s.registry.State)) {
-		if file := s.handoverFile(uuid); s.registry.notes.has(uuid) || (isOld(file.Path) && !exists(uuid)) {
+	for _, uuid := range uuidsIn(model.DirHandedState.Path(s.stateDir)) {
+		file := s.handoverFile(uuid)
+		if s.registry.HasNote(uuid) || isObsolete(uuid, file.Path) {
 			failed = errors.Join(failed, file.Remove())
 		}
 	}

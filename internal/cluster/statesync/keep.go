@@ -1,4 +1,4 @@
-package guestsync
+package statesync
 
 import (
 	"context"
@@ -27,23 +27,22 @@ type keepRequest struct {
 
 // KeptDir returns the directory in which KeepDeleted stores the state of a guest.
 func (s *States) KeptDir(uuid, name string) string {
-	return filepath.Join(model.DirKeptState.Path(s.registry.State), filepath.Base(name+"-"+uuid))
+	return filepath.Join(model.DirKeptState.Path(s.stateDir), filepath.Base(name+"-"+uuid))
 }
 
 // Unlocking returns what may unlock the disks of a guest that is defined here: its TPM state, the copies of it that were set
 // aside, and its UEFI variables, which the TPM measures. It is empty for a guest without TPM state.
 func (s *States) Unlocking(uuid, name string) (gueststate.Bundle, error) {
-	r := s.registry
-	local, err := r.files.read(uuid, name)
+	locations, err := s.registry.StateLocations(uuid, name)
 	if err != nil {
 		return nil, err
 	}
-	i := slices.IndexFunc(local.state, func(l gueststate.Location) bool { return l.Name == gueststate.TPM })
+	i := slices.IndexFunc(locations, func(l gueststate.Location) bool { return l.Name == gueststate.TPM })
 	if i < 0 {
 		return nil, nil
 	}
 
-	tpm := r.Resolver.Root + local.state[i].Path
+	tpm := s.resolver.Root + locations[i].Path
 	setAside, err := gueststate.AllReplaced(tpm)
 	if err != nil {
 		return nil, err
@@ -52,17 +51,18 @@ func (s *States) Unlocking(uuid, name string) (gueststate.Bundle, error) {
 	for _, path := range setAside {
 		paths[gueststate.TPM+strings.TrimPrefix(path, tpm)] = path
 	}
-	if _, err := os.Lstat(tpm); os.IsNotExist(err) && len(setAside) == 0 {
+	_, err = os.Lstat(tpm)
+	if os.IsNotExist(err) && len(setAside) == 0 {
 		return nil, nil
 	}
-	for _, location := range local.state {
-		paths[location.Name] = r.Resolver.Root + location.Path
+	for _, location := range locations {
+		paths[location.Name] = s.resolver.Root + location.Path
 	}
 
 	bundle := gueststate.Bundle{}
 	for file, path := range paths {
 		item, err := gueststate.Capture(path)
-		if err != nil && file == gueststate.TPM { // purgeState leaves it in place, with its copies
+		if err != nil && file == gueststate.TPM { // the deletion leaves it in place, with its copies
 			return nil, nil //nolint:nilerr // see above
 		}
 		if err != nil && file != gueststate.NVRAM {
@@ -78,18 +78,17 @@ func (s *States) Unlocking(uuid, name string) (gueststate.Bundle, error) {
 // KeepDeleted stores the state of a guest that is being deleted in KeptDir, on this host and on some others. It can be
 // repeated. It returns the errors of the other hosts.
 func (s *States) KeepDeleted(ctx context.Context, uuid, name string, state gueststate.Bundle, names []string) (map[string]error, error) {
-	r := s.registry
 	request := keepRequest{UUID: uuid, Name: name, State: state}
-	if _, err := s.answerKeep(ctx, r.engine.Host, request); err != nil {
+	if _, err := s.answerKeep(ctx, s.engine.Host, request); err != nil {
 		return nil, err
 	}
-	others := slices.DeleteFunc(slices.Clone(names), func(host string) bool { return host == r.engine.Host })
-	_, missing := hosts.Ask(ctx, hosts.Group{Names: others}, r.engine.Remote.Branching("tells"), callKeep, nil, request)
-	return reasonsOf(missing), nil
+	others := slices.DeleteFunc(slices.Clone(names), func(host string) bool { return host == s.engine.Host })
+	_, missing := hosts.Ask(ctx, hosts.Group{Names: others}, s.engine.Remote.Branching("tells"), callKeep, nil, request)
+	return ReasonsOf(missing), nil
 }
 
 func (s *States) answerKeep(_ context.Context, _ string, request keepRequest) (api.None, error) {
-	if err := checkUUID(request.UUID); err != nil {
+	if err := CheckUUID(request.UUID); err != nil {
 		return api.None{}, err
 	}
 	dir := s.KeptDir(request.UUID, request.Name)
@@ -111,29 +110,29 @@ func (s *States) answerKeep(_ context.Context, _ string, request keepRequest) (a
 // KeepTPM sets a copy of a guest's TPM state aside before the command with a key replaces it with next, which may be zero. The
 // copy goes with the guest. KeepTPM can be repeated, and returns a note on how to use the copy, or "" if none is needed.
 func (s *States) KeepTPM(uuid, name, key string, next gueststate.Item) (string, error) {
-	r := s.registry
-	local, err := r.files.read(uuid, name)
+	locations, err := s.registry.StateLocations(uuid, name)
 	if err != nil {
 		return "", err
 	}
-	i := slices.IndexFunc(local.state, func(l gueststate.Location) bool { return l.Name == gueststate.TPM })
+	i := slices.IndexFunc(locations, func(l gueststate.Location) bool { return l.Name == gueststate.TPM })
 	if i < 0 {
 		return "", nil
 	}
-	path := local.state[i].Path
+	path := locations[i].Path
 	kept := gueststate.KeptPath(path, filepath.Base(key))
-	note := fmt.Sprintf("its previous TPM state is kept on %s as %s; to use it again, put it in place of %s there while the guest is shut off",
-		r.engine.Host, kept, path)
-	if _, err := os.Lstat(r.Resolver.Root + kept); err == nil {
+	note := fmt.Sprintf("its previous TPM state is kept on %s as %s; "+
+		"to use it again, put it in place of %s there while the guest is shut off",
+		s.engine.Host, kept, path)
+	if _, err := os.Lstat(s.resolver.Root + kept); err == nil {
 		return note, nil
 	}
 
-	item, err := gueststate.Capture(r.Resolver.Root + path)
+	item, err := gueststate.Capture(s.resolver.Root + path)
 	if err != nil {
 		return "", err
 	}
 	if !item.Exists() || item.Digest == next.Digest {
 		return "", nil
 	}
-	return note, gueststate.Restore(r.Resolver.Root+kept, item, labelOlder)
+	return note, gueststate.Restore(s.resolver.Root+kept, item, labelOlder)
 }

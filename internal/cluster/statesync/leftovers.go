@@ -1,4 +1,4 @@
-package guestsync
+package statesync
 
 import (
 	"path/filepath"
@@ -9,9 +9,9 @@ import (
 	"virtlvm/internal/libvirt/running"
 )
 
-// leftovers returns the state that a guest without a definition has left here, unless another guest has taken its path.
+// Leftovers returns the state that a guest without a definition has left here, unless another guest has taken its path.
 // name may be empty.
-func (s *States) leftovers(uuid, name string) ([]gueststate.Location, error) {
+func (s *States) Leftovers(uuid, name string) ([]gueststate.Location, error) {
 	files := s.note(uuid).Files
 	if files == nil {
 		files = s.defaultLeftovers(uuid, name)
@@ -19,8 +19,7 @@ func (s *States) leftovers(uuid, name string) ([]gueststate.Location, error) {
 	if len(files) == 0 {
 		return nil, nil
 	}
-	resolver := s.registry.Resolver
-	defined, err := s.registry.Defined()
+	defined, err := s.defined()
 	if err != nil {
 		return nil, err
 	}
@@ -29,7 +28,7 @@ func (s *States) leftovers(uuid, name string) ([]gueststate.Location, error) {
 		if other.UUID == uuid {
 			continue
 		}
-		for _, taken := range gueststate.Locations(other, resolver) {
+		for _, taken := range gueststate.Locations(other, s.resolver) {
 			files = slices.DeleteFunc(files, func(l gueststate.Location) bool { return l.Path == taken.Path })
 		}
 	}
@@ -39,7 +38,8 @@ func (s *States) leftovers(uuid, name string) ([]gueststate.Location, error) {
 // defaultLeftovers returns the state at libvirt's default paths, for a guest whose run an earlier release has not described.
 func (s *States) defaultLeftovers(uuid, name string) []gueststate.Location {
 	candidates := []gueststate.Location{{Name: gueststate.TPM, Path: gueststate.LibvirtDir + "/swtpm/" + uuid}}
-	if hasRun := !running.RunsIn(s.registry.State).Last(uuid).IsZero(); hasRun && name != "" {
+	hasRun := !running.RunsIn(s.stateDir).Last(uuid).IsZero()
+	if hasRun && name != "" {
 		for _, suffix := range []string{"_VARS.fd", "_VARS.qcow2"} {
 			path := gueststate.LibvirtDir + "/qemu/nvram/" + filepath.Base(name+suffix)
 			candidates = append(candidates, gueststate.Location{Name: gueststate.NVRAM, Path: path})
@@ -53,7 +53,7 @@ func (s *States) defaultLeftovers(uuid, name string) []gueststate.Location {
 
 // Remains reports whether a guest may have left state here, which the time of its last run must outlive.
 func (s *States) Remains(uuid string) bool {
-	locations, err := s.leftovers(uuid, "")
+	locations, err := s.Leftovers(uuid, "")
 	return err != nil || slices.ContainsFunc(locations, func(l gueststate.Location) bool {
 		_, found := s.source(uuid, l, time.Time{})
 		return found

@@ -1,4 +1,4 @@
-package guestsync
+package statesync
 
 import (
 	"cmp"
@@ -45,89 +45,104 @@ type handover struct {
 	Host    string `json:"host"` // set by the receiver
 	// Leases has the version of the lease of each volume that the guest writes, by LV UUID.
 	Leases map[string]int64 `json:"leases"`
-	Offer  stateOffer       `json:"offer"`
+	Copy   stateCopy        `json:"offer"`
 }
 
 // delivery is a guest whose state one host has received.
 type delivery struct{ uuid, host string }
 
 func (s *States) handoverFile(uuid string) jsondoc.File[handover] {
-	path := filepath.Join(model.DirHandedState.Path(s.registry.State), filepath.Base(uuid)+".json")
+	path := filepath.Join(model.DirHandedState.Path(s.stateDir), filepath.Base(uuid)+".json")
 	return jsondoc.File[handover]{Path: path, Version: model.DirHandedState.Version}
 }
 
-// Released implements lifecycle.Registry.
-func (r *Registry) Released(ctx context.Context, call api.HookCall) {
-	if !r.states.mayHaveNewest(call.UUID) {
+// Released hands the state of a guest over after the attempt to release its volumes.
+func (s *States) Released(ctx context.Context, call api.HookCall) {
+	if !s.mayHaveNewest(call.UUID) {
 		return
 	}
-	if dom, err := domain.Parse(call.XML); err == nil { // otherwise the next scan takes the definition
-		r.logFailure(call.UUID, r.states.handOver(ctx, dom))
+	dom, err := domain.Parse(call.XML)
+	if err != nil { // the next scan takes the definition
+		return
 	}
+	s.logFailure(call.UUID, s.handOver(ctx, dom))
 }
 
 // HandOverAll makes up for the handovers that have failed or become outdated. It sends nothing while nothing changes.
 func (s *States) HandOverAll(ctx context.Context) {
 	s.awaitsRelease.Store(false)
 	for _, uuid := range uuidsIn(s.dir) {
-		if !s.mayHaveNewest(uuid) {
-			continue
+		if s.mayHaveNewest(uuid) {
+			s.logFailure(uuid, s.handOverDefined(ctx, uuid))
 		}
-		local, err := s.registry.files.search(uuid, "")
-		if err == nil && local.domain != nil {
-			err = s.handOver(ctx, local.domain)
-		}
-		s.registry.logFailure(uuid, err)
 	}
 }
 
-// awaitRelease makes Registry.Run repeat HandOverAll soon.
+// handOverDefined is handOver for a guest that may have no definition here.
+func (s *States) handOverDefined(ctx context.Context, uuid string) error {
+	dom, err := s.registry.FindDefinition(uuid, "")
+	if err != nil || dom == nil {
+		return err
+	}
+	return s.handOver(ctx, dom)
+}
+
+// AwaitsRelease reports whether a handover waits for the release of a stopped guest's volumes, so that HandOverAll is due again soon.
+func (s *States) AwaitsRelease() bool { return s.awaitsRelease.Load() }
+
+// awaitRelease makes the registry repeat HandOverAll soon.
 func (s *States) awaitRelease() {
 	if !s.awaitsRelease.Swap(true) {
-		s.registry.kicked.Set()
+		s.wake.Set()
 	}
 }
 
 // mayHaveNewest reports whether an unregistered guest has state here, and no other host is known to have run it since.
 func (s *States) mayHaveNewest(uuid string) bool {
-	if s.registry.notes.has(uuid) {
+	if s.registry.HasNote(uuid) {
 		return false
 	}
 	noted := s.note(uuid)
-	return len(noted.Files) > 0 && len(noted.Later) == 0 && noted.Arrival == nil
+	return len(noted.Files) > 0 && len(noted.PossibleLaterRuns) == 0 && noted.Arrival == nil
 }
 
 // handOver has steps 1 to 3. It does nothing unless their conditions hold.
 func (s *States) handOver(ctx context.Context, dom *domain.Domain) error {
-	r := s.registry
 	disks := s.leasedDisks(dom)
-	if len(disks) == 0 || r.liveness(dom.UUID) != running.Gone {
+	if len(disks) == 0 || s.registry.Liveness(dom.UUID) != running.Gone {
 		return nil
 	}
-	if len(r.engine.Holds.HoldsBy(dom.UUID)) > 0 {
+	if len(s.engine.Holds.HoldsBy(dom.UUID)) > 0 {
 		s.awaitRelease()
 		return nil
 	}
 	message := handover{Version: model.DirHandedState.Version, UUID: dom.UUID, Leases: map[string]int64{}}
 	for _, disk := range disks {
 		tenure, err := s.tenure(ctx, disk)
-		if err != nil || tenure.Held || len(r.engine.Holds.HoldsOf(disk.ID)) > 0 { // a start could reuse that lock
+		if err != nil {
 			return err
+		}
+		if tenure.Held || len(s.engine.Holds.HoldsOf(disk.ID)) > 0 { // a start could reuse that lock
+			return nil
 		}
 		message.Leases[disk.ID.LV] = tenure.Version
 	}
 
-	run := running.RunsIn(r.State).Read(dom.UUID)
-	image, err := r.files.image(dom)
-	if err != nil || image != 0 || run.End == registration.EndSaved || run.Unreadable != "" || r.inTransition(dom.UUID) {
+	run := running.RunsIn(s.stateDir).Read(dom.UUID)
+	hasImage, err := s.registry.HasImage(dom)
+	if err != nil {
 		return err
+	}
+	mayBeSaved := hasImage || run.End == registration.EndSaved || run.Unreadable != ""
+	if mayBeSaved || s.inTransition(dom.UUID) {
+		return nil
 	}
 	locations, loader, err := s.locate(dom.UUID, dom.Name)
 	if err != nil || len(locations) == 0 {
 		return err
 	}
 
-	query := offerQuery{UUID: dom.UUID, Digests: map[string]string{}}
+	query := copyQuery{UUID: dom.UUID, Digests: map[string]string{}}
 	edition := fmt.Sprint(message.Leases)
 	for _, location := range locations {
 		query.Digests[location.Name] = ""
@@ -140,23 +155,23 @@ func (s *States) handOver(ctx context.Context, dom *domain.Domain) error {
 	if len(lacking) == 0 {
 		return nil
 	}
-	message.Offer = s.offer(query, locations)
-	message.Offer.Loader = loader
+	message.Copy = s.describe(query, locations)
+	message.Copy.Loader = loader
 	s.deliver(ctx, message, edition, lacking)
 	return nil
 }
 
 // receivers returns the other live hosts, if possible without a program.
 func (s *States) receivers(ctx context.Context, vg string) []string {
-	if table, known := s.registry.engine.Locks.LastHosts(vg); known {
-		return renewingOthers(table)
+	if table, known := s.engine.Locks.LastHosts(vg); known {
+		return RenewingOthers(table)
 	}
-	return s.registry.hosts.others(ctx, vg, recent)
+	return s.registry.OtherHosts(ctx, vg, recent)
 }
 
 func (s *States) deliver(ctx context.Context, message handover, edition string, names []string) {
-	via := s.registry.engine.Remote.Impatient().Branching("hands over to")
-	answers, missing := hosts.Ask(ctx, hosts.Group{Names: names, Timeout: pullTimeout}, via, callHandOver, nil, message)
+	via := s.engine.Remote.Impatient().Branching("hands over to")
+	answers, missing := hosts.Ask(ctx, hosts.Group{Names: names, Timeout: peerTimeout}, via, callHandOver, nil, message)
 	missing.Log(ctx, "hand the state of a guest over to a host") // the next scan tries again
 	for _, host := range answers.Hosts() {
 		s.delivered.Store(delivery{message.UUID, host}, edition)
@@ -165,19 +180,18 @@ func (s *States) deliver(ctx context.Context, message handover, edition string, 
 
 // leasedDisks returns the volumes that a guest writes, as they were last listed, if their leases have versions.
 func (s *States) leasedDisks(dom *domain.Domain) []model.Volume {
-	r := s.registry
 	var names []string
 	for _, disk := range dom.Disks {
 		if disk.Role == model.RoleWritable {
-			names = append(names, lookup.Host{Resolver: r.Resolver}.ImageName(disk.Source))
+			names = append(names, lookup.Host{Resolver: s.resolver}.ImageName(disk.Source))
 		}
 	}
-	disks := r.engine.Catalog.CachedWhere(func(v model.Volume) bool { return slices.Contains(names, v.Name()) })
-	return slices.DeleteFunc(disks, func(v model.Volume) bool { return !r.remembersHolder(v) })
+	disks := s.engine.Catalog.CachedWhere(func(v model.Volume) bool { return slices.Contains(names, v.Name()) })
+	return slices.DeleteFunc(disks, func(v model.Volume) bool { return !s.RemembersHolder(v) })
 }
 
 func (s *States) tenure(ctx context.Context, v model.Volume) (lease.Tenure, error) {
-	history, hasHistory := s.registry.engine.Locks.For(v.VG).(locking.OwnerHistory)
+	history, hasHistory := s.engine.Locks.For(v.VG).(locking.OwnerHistory)
 	if !hasHistory {
 		return lease.Tenure{}, undetermined("the lock of %s has no history", v.Name())
 	}
@@ -187,7 +201,7 @@ func (s *States) tenure(ctx context.Context, v model.Volume) (lease.Tenure, erro
 // answerHandOver stores the state of a guest that has stopped on another host.
 func (s *States) answerHandOver(ctx context.Context, peer string, message handover) (api.None, error) {
 	// A message whose sender has given up is of unknown age.
-	if err := cmp.Or(checkUUID(message.UUID), ctx.Err()); err != nil {
+	if err := cmp.Or(CheckUUID(message.UUID), ctx.Err()); err != nil {
 		return api.None{}, err
 	}
 	message.Version = model.DirHandedState.Version
@@ -196,12 +210,14 @@ func (s *States) answerHandOver(ctx context.Context, peer string, message handov
 	if err != nil {
 		return api.None{}, err
 	}
-	message.Offer.shift(skew)
+	message.Copy.shift(skew)
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	file := s.handoverFile(message.UUID)
-	if stored, found, err := file.Read(); found && err == nil && stored.supersedes(message) {
+	stored, found, err := file.Read()
+	isReadable := found && err == nil
+	if isReadable && stored.supersedes(message) {
 		return api.None{}, nil
 	}
 	return api.None{}, file.Write(message)
@@ -212,9 +228,9 @@ func (h handover) supersedes(other handover) bool {
 	if h.Host == other.Host {
 		return false
 	}
-	for name, piece := range h.Offer.Pieces {
-		theirs, offered := other.Offer.Pieces[name]
-		if offered && piece.Digest != theirs.Digest && piece.Time.After(theirs.Time) {
+	for name, piece := range h.Copy.Pieces {
+		theirs, hasPiece := other.Copy.Pieces[name]
+		if hasPiece && piece.Digest != theirs.Digest && piece.Time.After(theirs.Time) {
 			return true
 		}
 	}
@@ -225,18 +241,19 @@ func (h handover) supersedes(other handover) bool {
 // would then outrank a later run.
 func (s *States) skewOf(ctx context.Context, message handover) (time.Duration, error) {
 	const shorterThanARun = time.Second
-	if apparent := time.Since(message.Offer.Now); apparent.Abs() < shorterThanARun {
+	apparent := time.Since(message.Copy.Now)
+	if apparent.Abs() < shorterThanARun {
 		return apparent, nil // too recent by the delay, so that it outranks every earlier run
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, pullTimeout)
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	asked := time.Now()
-	current, err := callOffer.Do(ctx, s.registry.engine.Remote.Impatient(), message.Host, offerQuery{UUID: message.UUID})
+	current, err := callCopy.Do(ctx, s.engine.Remote.Impatient(), message.Host, copyQuery{UUID: message.UUID})
 	if err != nil {
 		return 0, err
 	}
-	if current.Running || current.Now.Sub(message.Offer.Now) > pullTimeout {
+	if current.Running || current.Now.Sub(message.Copy.Now) > peerTimeout {
 		return 0, undetermined("the handover has arrived too late")
 	}
 	return lookup.ClockSkew(asked, current.Now, time.Now()), nil
@@ -244,15 +261,15 @@ func (s *States) skewOf(ctx context.Context, message handover) (time.Duration, e
 
 // dropHandover removes a handover that a run has outdated. The leases would show that too.
 func (s *States) dropHandover(uuid string) {
-	s.registry.logFailure(uuid, s.handoverFile(uuid).Remove())
+	s.logFailure(uuid, s.handoverFile(uuid).Remove())
 }
 
-// handedOffer returns the stored offer of a host that cannot have run a guest since. It must precede the locks of a start.
-func (s *States) handedOffer(ctx context.Context, subject stateSubject) (_ stateOffer, found bool) {
+// handedCopy returns the stored copy of a host that cannot have run a guest since. It must precede the locks of a start.
+func (s *States) handedCopy(ctx context.Context, subject stateSubject) (_ stateCopy, found bool) {
 	stored, found, err := s.handoverFile(subject.dom.UUID).Read()
-	s.registry.logFailure(subject.dom.UUID, err) // the host itself must answer then
+	s.logFailure(subject.dom.UUID, err) // the host itself must answer then
 	if !found || err != nil {
-		return stateOffer{}, false
+		return stateCopy{}, false
 	}
 
 	// The definition there may have other disks than this one, so at least one lease must tell, and none may contradict.
@@ -266,17 +283,17 @@ func (s *States) handedOffer(ctx context.Context, subject stateSubject) (_ state
 		acquisitions := tenure.Version - stored.Leases[disk.ID.LV]
 		onlyByOthers := acquisitions == 0 || (acquisitions == 1 && tenure.Host != stored.Host)
 		if err != nil || !onlyByOthers {
-			s.registry.engine.Log.Info("a handover is outdated", "guest", subject.dom.Name, "from", stored.Host, "volume", disk.Name(),
+			s.engine.Log.Info("a handover is outdated", "guest", subject.dom.Name, "from", stored.Host, "volume", disk.Name(),
 				"lease_version", tenure.Version, "handed_version", stored.Leases[disk.ID.LV], "last_holder", tenure.Host)
-			return stateOffer{}, false
+			return stateCopy{}, false
 		}
 	}
 
-	offer := stored.Offer
-	offer.host = stored.Host
-	offer.isHanded = true
-	offer.Vouched = false // the host that has locked a disk since may have run the guest
-	return offer, len(disks) > 0
+	hostCopy := stored.Copy
+	hostCopy.host = stored.Host
+	hostCopy.isHanded = true
+	hostCopy.DeclaredNewest = false // the host that has locked a disk since may have run the guest
+	return hostCopy, len(disks) > 0
 }
 
 // HasHandover reports whether another host has handed over the state of a guest. Only its start tells whether that is the newest.

@@ -1,4 +1,4 @@
-package guestsync
+package statesync
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 
 // A host that is down during a start elsewhere later learns of it from the lease, but the next lock of the disk erases that. The
 // starting host therefore also tags the disk with its name. Each tag is unique, and a host that gets the newest state notes it as
-// heeded, so no clocks are compared.
+// seen, so no clocks are compared.
 
 // missedPrefix begins each model.TagStarted of a guest. The time and the host follow.
 func missedPrefix(uuid string) string { return model.TagStarted + "1:" + uuid + ":" }
@@ -22,7 +22,8 @@ func (s *States) volumesOf(holds []model.Hold) []model.Volume {
 	var volumes []model.Volume
 	for _, h := range holds {
 		volume := h.Target()
-		if listed := s.registry.engine.Catalog.CachedWhere(func(v model.Volume) bool { return v.ID == h.Volume }); len(listed) > 0 {
+		listed := s.engine.Catalog.CachedWhere(func(v model.Volume) bool { return v.ID == h.Volume })
+		if len(listed) > 0 {
 			volume = listed[0]
 		}
 		volumes = append(volumes, volume)
@@ -32,13 +33,12 @@ func (s *States) volumesOf(holds []model.Hold) []model.Volume {
 
 // wasMissed reports whether a host of the lockspace has not answered the survey of a start.
 func (s *States) wasMissed(subject stateSubject, survey stateSurvey) bool {
-	engine := s.registry.engine
-	if engine.Scope.CheckMutable(subject.vg) != nil { // it takes no tags
+	if s.engine.Scope.CheckMutable(subject.vg) != nil { // it takes no tags
 		return false
 	}
-	table, _ := engine.Locks.LastHosts(subject.vg)
+	table, _ := s.engine.Locks.LastHosts(subject.vg)
 	for _, host := range table {
-		isMember := host.Name != "" && !engine.Scope.Retired(subject.vg, host)
+		isMember := host.Name != "" && !s.engine.Scope.Retired(subject.vg, host)
 		if isMember && !host.Self && !survey.hasAnswered(host.Name) {
 			return true
 		}
@@ -49,21 +49,20 @@ func (s *States) wasMissed(subject stateSubject, survey stateSurvey) bool {
 // tagMissedStart returns the new tag. It does not wait for long, because a host that has just failed can hold the lock of the VG.
 // Without the tag, the lease still names this host.
 func (s *States) tagMissedStart(ctx context.Context, uuid string, disk model.Volume) string {
-	engine := s.registry.engine
-	tag := fmt.Sprintf("%s%d:%s", missedPrefix(uuid), time.Now().UnixNano(), engine.Host)
+	tag := fmt.Sprintf("%s%d:%s", missedPrefix(uuid), time.Now().UnixNano(), s.engine.Host)
 
-	ctx, cancel := context.WithTimeout(ctx, pullTimeout)
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	s.registry.logFailure(uuid, engine.Editor.ChangeTags(ctx, disk, []string{tag}, disk.TagsWith(model.TagStarted)))
+	s.logFailure(uuid, s.engine.Editor.ChangeTags(ctx, disk, []string{tag}, disk.TagsWith(model.TagStarted)))
 	return tag
 }
 
-// unheededStarters returns the hosts that have started the guest without the knowledge of any host that has answered.
-func (v stateSurvey) unheededStarters(subject stateSubject) []string {
+// unseenStarters returns the hosts that have started the guest without the knowledge of any host that has answered.
+func (v stateSurvey) unseenStarters(subject stateSubject) []string {
 	var hosts []string
 	for _, tag := range subject.missed {
-		isHeeded := slices.ContainsFunc(v.offers, func(offer stateOffer) bool { return slices.Contains(offer.Heeded, tag) })
-		if !isHeeded {
+		isSeen := slices.ContainsFunc(v.copies, func(hostCopy stateCopy) bool { return slices.Contains(hostCopy.SeenStartTags, tag) })
+		if !isSeen {
 			_, host, _ := strings.Cut(strings.TrimPrefix(tag, missedPrefix(subject.dom.UUID)), ":")
 			hosts = append(hosts, host)
 		}
