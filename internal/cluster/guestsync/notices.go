@@ -8,9 +8,8 @@ import (
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/cluster/statesync"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/engine/executor"
-	"virtlvm/internal/peer/hosts"
 )
 
 // A notice is a tag on a guest's record that tells one host about a deletion or a rename that it has missed. The host
@@ -68,17 +67,8 @@ func (r *Registry) liveAndDownHosts(ctx context.Context, vg string) (live []stri
 	return live, missed, nil
 }
 
-// reasonsOf returns why each host has missed a change.
-func reasonsOf(missing hosts.Missing) map[string]error {
-	reasons := map[string]error{}
-	for _, m := range missing {
-		reasons[m.Host] = errors.New(executor.PeerMessage(m.Err))
-	}
-	return reasons
-}
-
-// followNotices applies the notices for this host that the latest listings contain.
-func (r *Registry) followNotices(ctx context.Context) {
+// applyNotices applies the notices for this host that the latest listings contain.
+func (r *Registry) applyNotices(ctx context.Context) {
 	select {
 	case r.notices <- struct{}{}:
 		defer func() { <-r.notices }()
@@ -101,10 +91,10 @@ func (r *Registry) followNotices(ctx context.Context) {
 	for _, notice := range []string{model.TagDeleted, model.TagRenamed} {
 		for _, volume := range r.engine.Catalog.CachedTagged(notice + r.engine.Host) {
 			uuid, _ := volume.HasTagOf(model.TagRecord)
-			if checkUUID(uuid) != nil {
+			if statesync.CheckUUID(uuid) != nil {
 				continue
 			}
-			if err := r.followNotice(view.New(ctx), uuid, volume.VG, notice); err != nil {
+			if err := r.applyNotice(view.New(ctx), uuid, volume.VG, notice); err != nil {
 				problems[uuid] = alarm.MissedNotice.If(err, alarm.About{Guest: r.nameOf(uuid), UUID: uuid})
 				r.unapplied = append(r.unapplied, uuid)
 			}
@@ -116,8 +106,8 @@ func (r *Registry) followNotices(ctx context.Context) {
 	}
 }
 
-// followNotice applies a notice for this host if a locked listing confirms it, and then deletes it.
-func (r *Registry) followNotice(ctx context.Context, uuid, vg, notice string) error {
+// applyNotice applies a notice for this host if a locked listing confirms it, and then deletes it.
+func (r *Registry) applyNotice(ctx context.Context, uuid, vg, notice string) error {
 	tag := notice + r.engine.Host
 	volume, found, err := r.engine.Catalog.FindLocked(ctx, vg, model.RecordLV(uuid))
 	if err != nil {
@@ -132,7 +122,7 @@ func (r *Registry) followNotice(ctx context.Context, uuid, vg, notice string) er
 	case notice == model.TagDeleted:
 		err = r.purge(ctx, purgeQuery{UUID: uuid})
 	case !registered: // a registered guest gets its name with the stored definition
-		err = r.followRename(ctx, uuid, vg)
+		err = r.applyRename(ctx, uuid, vg)
 	}
 	if err != nil {
 		return err
@@ -148,8 +138,8 @@ func (r *Registry) followNotice(ctx context.Context, uuid, vg, notice string) er
 	return r.removeIfEmpty(ctx, uuid)
 }
 
-// followRename gives this host's copy of a guest the name in its record.
-func (r *Registry) followRename(ctx context.Context, uuid, vg string) error {
+// applyRename gives this host's copy of a guest the name in its record.
+func (r *Registry) applyRename(ctx context.Context, uuid, vg string) error {
 	rec, err := r.records.Read(ctx, uuid, vg)
 	if err != nil {
 		return err

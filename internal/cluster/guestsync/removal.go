@@ -6,6 +6,7 @@ import (
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/cluster/statesync"
 )
 
 // CheckMember refuses a host that was removed from the cluster. It runs LVM only if the last survey has said so.
@@ -26,7 +27,7 @@ func (r *Registry) DropNotices(ctx context.Context, host string) error {
 	var errs []error
 	for _, volume := range volumes {
 		uuid, _ := volume.HasTagOf(model.TagRecord)
-		if checkUUID(uuid) != nil { // it is not a record
+		if statesync.CheckUUID(uuid) != nil { // it is not a record
 			continue
 		}
 
@@ -50,7 +51,7 @@ func (r *Registry) DropNotices(ctx context.Context, host string) error {
 }
 
 // removeIfEmpty removes a record that has neither sections nor notices. The command that has posted the notices may still hold
-// the record, and will not remove it, so the next followNotices tries a locked record again.
+// the record, and will not remove it, so the next applyNotices tries a locked record again.
 func (r *Registry) removeIfEmpty(ctx context.Context, uuid string) error {
 	return r.inTurn(ctx, uuid, func() error {
 		defer r.releaseRecord(ctx, uuid)
