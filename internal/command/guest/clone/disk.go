@@ -106,14 +106,7 @@ func (k guestClone) planDisk(ctx context.Context, p plan, src *domain.Domain, fr
 	thin := (a.Thin || content.Thin()) && from.Drive() && !d.Seed
 	d.Overlay = a.Linked && d.Copy.Shared && from.Drive() && !d.Seed
 	d.Copy.Source, d.Copy.Destination, d.Copy.Bandwidth, d.Copy.Flatten = d.From, d.To, a.Bandwidth, !a.Linked && d.File == nil
-	switch {
-	case d.Overlay:
-		err = k.planOverlay(ctx, &d, content, thin)
-	case thin:
-		err = k.planThinCopy(ctx, &d, content)
-	default:
-		err = k.planCopy(ctx, &d, content)
-	}
+	err = k.planContent(ctx, &d, thin)
 	if err == nil && a.Snapshot != "" {
 		err = k.checkIndependent(ctx, d)
 	}
@@ -183,6 +176,17 @@ func (k guestClone) describeFile(ctx context.Context, d *disk, from domain.Disk)
 	d.From, d.File, content.Size = source.Path, &f, deps.RoundUp(f.Size, deps.Sector)
 	content.HeaderErr = k.ReadFileImage(ctx, &content, f, from)
 	return content, nil
+}
+
+// planContent decides how the new volume gets its data, and its format, tags and size.
+func (k guestClone) planContent(ctx context.Context, d *disk, thin bool) error {
+	switch {
+	case d.Overlay:
+		return k.planOverlay(ctx, d, d.content, thin)
+	case thin:
+		return k.planThinCopy(ctx, d, d.content)
+	}
+	return k.planCopy(ctx, d, d.content)
 }
 
 func (k guestClone) planOverlay(ctx context.Context, d *disk, content storage.Volume, thin bool) (err error) {
