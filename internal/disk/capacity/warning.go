@@ -36,3 +36,9 @@ func (g Group) CheckReserve(need int64) error {
 	return api.Errorf(api.KindBadRequest, "not enough free space in volume group %s: %s required, %s free, of which %s is reserved for thin volumes (thin.reserve_percent); %s",
 		g.Name, api.FormatSize(need), api.FormatSize(g.Free), api.FormatSize(min(g.Free, g.Reserve())), Remedy(g.Name))
 }
+
+// NoSpace returns the error for a VG with too little free space.
+func NoSpace(vg string, need, free int64) error {
+	return api.Errorf(api.KindBadRequest, "not enough free space in volume group %s: %s required, %s free; %s",
+		vg, api.FormatSize(need), api.FormatSize(free), Remedy(vg))
+}

@@ -13,9 +13,11 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/command/shared/copies"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/command/shared/loss"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
@@ -80,15 +82,15 @@ func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan
 			return nil, api.Errorf(api.KindOf(err), "%v; select a volume group with --to-vg", err)
 		}
 
-		name := deps.DiskVolumeName(vg, p.Name, c.Target) + suffix
+		name := copies.DiskVolumeName(vg, p.Name, c.Target) + suffix
 		if suffix == "" {
-			name = k.NewDiskName(ctx, vg, p.Name, c.Target)
+			name = k.Destinations().NewDiskName(ctx, vg, p.Name, c.Target)
 		}
 		d, err := k.planDisk(ctx, a, c, name, c.Target == seedTarget)
 		if err != nil {
 			return nil, api.Errorf(api.KindOf(err), "cannot restore disk %s: %v", c.Target, err)
 		}
-		needed[vg] += deps.RoundUp(d.Need, extent)
+		needed[vg] += copyplan.RoundUp(d.Need, extent)
 		if needed[vg] > free {
 			return nil, deps.NoSpace(vg, needed[vg], free)
 		}
@@ -229,10 +231,10 @@ func (k restorer) planDisk(ctx context.Context, a api.BackupRestoreArgs, c backu
 	}
 	if isSeed && !c.Encrypted() {
 		d.Thin = false
-		d.Format = deps.FormatRaw
+		d.Format = storage.Raw
 	}
 	if d.Thin {
-		d.Format = deps.FormatQcow2
+		d.Format = storage.Qcow2
 		d.Overlay = a.Start
 	}
 	if d.Overlay {
@@ -250,25 +252,27 @@ func (k restorer) planDisk(ctx context.Context, a api.BackupRestoreArgs, c backu
 
 // plannedSize returns disk.Need.
 func (k restorer) plannedSize(ctx context.Context, d disk, c backupdir.Chain) (int64, error) {
-	switch {
-	case d.Overlay:
-		data, err := k.mostData(ctx, c) // measuring it would take the longer, the larger the disk is
-		if err != nil {
-			return 0, err
-		}
-		return k.thinSize(ctx, d, c, data)
-	case d.Thin:
-		return k.thinSize(ctx, d, c, 0)
-	case d.Format == deps.FormatRaw:
-		return k.reader().RawSize(ctx, c)
+	if d.Format == storage.Raw {
+		return k.reader().RawSize(ctx, c) // the length of its LUKS header is only in the backup
 	}
-	size, err := k.Sizer().VolumeSize(ctx, d.Format, d.Virtual, 0)
-	return size + deps.KeySpace(d.layer()), err
+	if !d.Overlay {
+		return k.imageSize(ctx, d, c, 0)
+	}
+	data, err := k.mostData(ctx, c) // measuring it would take the longer, the larger the disk is
+	if err != nil {
+		return 0, err
+	}
+	return k.imageSize(ctx, d, c, data)
 }
 
-// thinSize returns the size of a thin volume with room for some bytes of data.
-func (k restorer) thinSize(ctx context.Context, d disk, c backupdir.Chain, data int64) (int64, error) {
-	return k.Sizer().ThinSize(ctx, deps.VGOf(d.To), d.Virtual, deps.EmptySize(c.Spec())+data)
+// imageSize returns the size of a volume with a qcow2 image. A thin one has room for some bytes of data.
+func (k restorer) imageSize(ctx context.Context, d disk, c backupdir.Chain, data int64) (int64, error) {
+	src := copyplan.Source{
+		Volume:  storage.Volume{Image: d.layer()},
+		Measure: func(context.Context) (int64, error) { return copyplan.EmptySize(c.Spec()) + data, nil },
+	}
+	want := copyplan.Wanted{Size: d.Virtual, Thin: d.Thin}
+	return copyplan.Decided(src, want, true).Size(ctx, k.Sizer(), deps.VGOf(d.To))
 }
 
 // createImage creates a volume with an empty image that has room for the chain, and the chain's keys.
@@ -282,7 +286,7 @@ func (k restorer) createImage(ctx context.Context, out dest.Dest, d disk, c back
 		return model.Volume{}, err
 	}
 
-	if d.Format == deps.FormatQcow2 {
+	if d.Format == storage.Qcow2 {
 		image := c.Spec()
 		if d.Overlay {
 			image = overlaySpec(c, d.Base)
@@ -300,7 +304,7 @@ func (k restorer) volumeSpec(ctx context.Context, d disk, c backupdir.Chain, p p
 	if !d.Thin {
 		return spec, nil
 	}
-	spec.Tags = deps.WithThin([]string{model.TagFormat + deps.FormatQcow2}, d.Virtual)
+	spec.Tags = copyplan.WithThin([]string{model.TagFormat + storage.Qcow2}, d.Virtual)
 
 	if d.Overlay {
 		if p.Bandwidth > 0 {
@@ -317,6 +321,6 @@ func (k restorer) volumeSpec(ctx context.Context, d disk, c backupdir.Chain, p p
 	if err != nil {
 		return spec, err
 	}
-	spec.Size, err = k.thinSize(ctx, d, c, data)
+	spec.Size, err = k.imageSize(ctx, d, c, data)
 	return spec, err
 }

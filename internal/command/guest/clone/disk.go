@@ -8,7 +8,9 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/shared/copies"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/seed"
@@ -21,7 +23,7 @@ import (
 type disk struct {
 	api.ClonedDisk
 	// Copy describes the source and the tags of the new volume, also for an overlay.
-	Copy deps.CopyPlan `json:"copy"`
+	Copy copies.Plan `json:"copy"`
 	// File is the source unless that is a managed volume.
 	File    *hostfile.File `json:"file,omitempty"`
 	Overlay bool           `json:"overlay,omitempty"`
@@ -69,7 +71,8 @@ func (d disk) method() string {
 // planDisk plans the volume for a writable disk, or for NVRAM on a volume. Other devices are left to package derive.
 func (k guestClone) planDisk(ctx context.Context, p plan, src *domain.Domain, from domain.Disk) (d disk, needed bool, err error) {
 	a := p.CloneArgs
-	if from.Source.Empty() || from.Device == "lun" || !from.Drive() && from.Device != gueststate.NVRAM {
+	isDriveOrNVRAM := from.Drive() || from.Device == gueststate.NVRAM
+	if from.Source.Empty() || from.Device == "lun" || !isDriveOrNVRAM {
 		return d, false, nil
 	}
 	v, managed, err := k.VolumeOf(ctx, src, from)
@@ -94,8 +97,11 @@ func (k guestClone) planDisk(ctx context.Context, p plan, src *domain.Domain, fr
 	if vg == "" {
 		return d, false, deps.BadRequest("%s is not a managed volume; specify the volume group for its copy with --to-vg", d.From)
 	}
-	d.Target, d.To, d.Format, d.content = from.Target, k.NewDiskName(ctx, vg, a.Name, from.Target), content.Image.Format, content
-	d.from, d.Seed = from, from.Serial == seed.Serial
+	d.Target = from.Target
+	d.To = k.Destinations().NewDiskName(ctx, vg, a.Name, from.Target)
+	d.content = content
+	d.from = from
+	d.Seed = from.Serial == seed.Serial
 	mayBeInUse := a.Snapshot != "" && !v.Frozen()
 	d.Reseed = d.Seed && managed && (mayBeInUse || p.Seed != nil)
 	if d.Reseed {
@@ -103,14 +109,20 @@ func (k guestClone) planDisk(ctx context.Context, p plan, src *domain.Domain, fr
 			return d, false, err
 		}
 	}
-	thin := (a.Thin || content.Thin()) && from.Drive() && !d.Seed
-	d.Overlay = a.Linked && d.Copy.Shared && from.Drive() && !d.Seed
-	d.Copy.Source, d.Copy.Destination, d.Copy.Bandwidth, d.Copy.Flatten = d.From, d.To, a.Bandwidth, !a.Linked && d.File == nil
-	err = k.planContent(ctx, &d, thin)
-	if err == nil && a.Snapshot != "" {
-		err = k.checkIndependent(ctx, d)
+	isDataDisk := from.Drive() && !d.Seed
+	wantsThin := a.Thin || content.Thin()
+	d.Overlay = a.Linked && d.Copy.Shared && isDataDisk
+	d.Copy.Source = d.From
+	d.Copy.Destination = d.To
+	d.Copy.Bandwidth = a.Bandwidth
+	d.Copy.Flatten = !a.Linked && d.File == nil
+	if err := k.planContent(ctx, &d, wantsThin && isDataDisk); err != nil {
+		return d, false, err
 	}
-	return d, true, err
+	if a.Snapshot != "" {
+		return d, true, k.checkIndependent(ctx, d)
+	}
+	return d, true, nil
 }
 
 // checkIndependent refuses a copy that would depend on a layer of the source's snapshots. The source could then not merge that
@@ -155,7 +167,7 @@ func (k guestClone) describeVolume(
 	if err := deps.CheckCurrent(v); err != nil {
 		return storage.Volume{}, err
 	}
-	return k.Describe(ctx, v, deps.FormatOf(from.Source), storage.Copy)
+	return k.Sources().Describe(ctx, v, deps.FormatOf(from.Source), storage.Copy)
 }
 
 func (k guestClone) describeFile(ctx context.Context, d *disk, from domain.Disk) (content storage.Volume, err error) {
@@ -173,80 +185,77 @@ func (k guestClone) describeFile(ctx context.Context, d *disk, from domain.Disk)
 	if f.Size == 0 {
 		return content, deps.BadRequest("%s is empty; check the image", source.Path)
 	}
-	d.From, d.File, content.Size = source.Path, &f, deps.RoundUp(f.Size, deps.Sector)
-	content.HeaderErr = k.ReadFileImage(ctx, &content, f, from)
+	d.From = source.Path
+	d.File = &f
+	content.Size = copyplan.RoundUp(f.Size, copyplan.Sector)
+	content.HeaderErr = k.Sources().ReadFileImage(ctx, &content, f, from)
 	return content, nil
 }
 
-// planContent decides how the new volume gets its data, and its format, tags and size.
+// planContent decides how the new volume gets its data, and its format, tags and size. A full clone flattens a volume's backing chain,
+// and a thin one rewrites the image, if that loses nothing.
 func (k guestClone) planContent(ctx context.Context, d *disk, thin bool) error {
-	switch {
-	case d.Overlay:
-		return k.planOverlay(ctx, d, d.content, thin)
-	case thin:
-		return k.planThinCopy(ctx, d, d.content)
+	vg := deps.VGOf(d.To)
+	src := copyplan.Source{Volume: d.content}
+	if d.File != nil {
+		src.File = *d.File
 	}
-	return k.planCopy(ctx, d, d.content)
-}
-
-func (k guestClone) planOverlay(ctx context.Context, d *disk, content storage.Volume, thin bool) (err error) {
-	if err := content.Check(storage.Clone); err != nil {
+	want := copyplan.Wanted{Linked: d.Overlay, Flatten: d.Copy.Flatten, Relocated: vg != src.VG, Thin: thin, Compact: thin, KeepOptions: thin}
+	if thin {
+		want.Format = storage.Qcow2
+	}
+	c, err := copyplan.Choose(src, want)
+	if err != nil && d.Overlay {
 		return api.NewError(api.KindOf(err), err.Error()+", or omit --linked")
 	}
-	if err := deps.DepthsOf(k.Deps).CheckOverlay(ctx, d.From, len(content.Layers())); err != nil {
+	if err != nil {
 		return err
 	}
-	d.Copy.Format, d.Copy.Tags = d.Format, []string{model.TagFormat + deps.FormatQcow2, model.TagBacking + content.ID.LV}
-	d.Format, d.Backing, d.Virtual = deps.FormatQcow2, deps.Device(d.From), content.VirtualSize()
+
+	d.Format = c.Format
+	if d.Overlay {
+		if err := deps.DepthsOf(k.Deps).CheckOverlay(ctx, d.From, len(src.Layers())); err != nil {
+			return err
+		}
+		d.recordOverlay(c)
+	} else {
+		d.recordCopy(c)
+	}
 	if thin {
-		d.Copy.Tags = deps.WithThin(d.Copy.Tags, d.Virtual)
-		d.Need, err = k.Sizer().ThinSize(ctx, deps.VGOf(d.To), d.Virtual, deps.EmptySize(qemuimg.ImageSpec{Size: d.Virtual}))
-		return err
+		d.Copy.Options = c.Options
 	}
-	d.Need, err = k.Sizer().VolumeSize(ctx, d.Format, d.Virtual, 0)
+	if c.Method == copyplan.UsedClusters {
+		d.head = k.Sizer().ImageEnd(ctx, d.content.Volume)
+		d.Copy.Chain = copies.Head(d.From, d.head)
+	}
+	d.Need, err = c.Size(ctx, k.Sizer(), vg)
 	return err
 }
 
-// planCopy flattens a volume's backing chain for a full clone if that loses nothing, and otherwise copies the bytes.
-func (k guestClone) planCopy(ctx context.Context, d *disk, content storage.Volume) (err error) {
-	if err := deps.PlanContent(&d.Copy, content, deps.Device(deps.VGOf(d.To))); err != nil {
-		return err
+func (d *disk) recordOverlay(c copyplan.Copy) {
+	d.Copy.Format = d.content.Image.Format
+	d.Copy.Tags = c.Tags
+	d.Backing = deps.Device(d.From)
+	d.Virtual = c.Virtual
+}
+
+func (d *disk) recordCopy(c copyplan.Copy) {
+	content := d.content
+	d.Copy.Record(content, c)
+	if d.File != nil {
+		content.Image.Path = d.File.Ref()
 	}
-	if !d.Copy.Bytewise() {
-		d.Virtual, d.Copy.Chain = content.VirtualSize(), qemuimg.ChainName(content.Image, content.Backing)
-		d.Need, err = k.Sizer().VolumeSize(ctx, d.Format, d.Virtual, 0)
-		return err
+	if !c.Method.Verbatim() {
+		d.Virtual = c.Virtual
+		d.Copy.Chain = qemuimg.ChainName(content.Image, content.Backing)
+		return
 	}
-	d.Virtual, d.Need = content.Size, content.Size
+
+	d.Virtual = content.Size
 	if len(content.Backing) > 0 {
 		d.Backing = cmp.Or(content.Backing[0].Path, content.Image.Header.Backing)
 	}
 	if d.File != nil {
 		d.Copy.Chain = d.File.Ref()
-		d.Need, err = k.Sizer().FileVolumeSize(ctx, content, d.Format, 0)
 	}
-	return err
-}
-
-// planThinCopy is planCopy for a thin volume. It rewrites the image if that loses nothing.
-func (k guestClone) planThinCopy(ctx context.Context, d *disk, content storage.Volume) (err error) {
-	src := deps.ThinSource{Volume: content, Flatten: true}
-	d.Format, d.Copy.ToFormat = deps.FormatQcow2, deps.FormatQcow2
-	d.Copy.Options, content.Image.Header.Options = content.Image.Header.Options, nil // they do not prevent a rewrite
-	if err := k.planCopy(ctx, d, content); err != nil {
-		return err
-	}
-	if src.Bytewise = d.Copy.Bytewise(); d.File != nil {
-		src.File, content.Image.Path = *d.File, d.File.Ref()
-	}
-	switch {
-	case !src.Bytewise:
-		d.Copy.Chain = qemuimg.ChainName(content.Image, content.Backing)
-	case d.File == nil:
-		d.head = k.Sizer().ImageEnd(ctx, content.Volume)
-		d.Copy.Chain = deps.Head(d.From, d.head)
-	}
-	d.Copy.Tags = deps.WithThin(d.Copy.Tags, content.VirtualSize())
-	d.Need, err = k.Sizer().ThinCopySize(ctx, deps.VGOf(d.To), src)
-	return err
 }

@@ -5,15 +5,8 @@ import (
 	"fmt"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/engine/inventory"
 )
-
-// NoSpace returns the error for a VG with too little free space.
-func NoSpace(vg string, need, free int64) error {
-	return BadRequest("not enough free space in volume group %s: %s required, %s free; %s",
-		vg, api.FormatSize(need), api.FormatSize(free), capacity.Remedy(vg))
-}
 
 // BadRequest returns an error for invalid arguments.
 func BadRequest(format string, args ...any) error {

@@ -28,14 +28,6 @@ func AcquirePlanned(ctx context.Context, e Engine, w activation.Work, name strin
 	return v, Unreplaced(v, id)
 }
 
-// Unreplaced returns nil if a name still belongs to the volume that the command was planned for.
-func Unreplaced(v model.Volume, planned model.VolumeID) error {
-	if v.ID != planned {
-		return InUse("%s was replaced by another volume after the command was submitted; repeat the command", v.Name())
-	}
-	return nil
-}
-
 // EraseTags returns the volume's incomplete and erase-progress tags, except those in but.
 func EraseTags(v model.Volume, but ...string) []string {
 	var all []string
@@ -81,17 +73,6 @@ func VGOf(volume string) string {
 // SplitName splits "vg/lv" or "/dev/vg/lv".
 func SplitName(name string) (vg, lv string, err error) {
 	return lvm.SplitName(strings.TrimPrefix(name, "/dev/"))
-}
-
-// CheckComplete refuses an incomplete volume.
-func CheckComplete(v model.Volume) error {
-	if v.HasTag(model.TagCompacting) {
-		return InUse("%s is being compacted; if that was interrupted, run %s", v.Name(), api.Advise("virtlvm volume compact %s", v.Name()))
-	}
-	if key, ok := v.HasTagOf(model.TagIncomplete); ok {
-		return InUse("%s is incomplete: command %s is still writing it or has failed; see 'virtlvm command list'", v.Name(), key)
-	}
-	return nil
 }
 
 // CheckCurrent refuses an incomplete or superseded volume.

@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/imagefile"
 	"virtlvm/internal/disk/storage"
 )
@@ -73,23 +74,30 @@ func (k Planner) File(ctx context.Context, a api.ImportArgs, size int64) (Plan, 
 	return p, deps.Refusal(err)
 }
 
-func (k Planner) complete(ctx context.Context, p *Plan) (err error) {
-	err = deps.CheckBandwidth(p.Bandwidth)
-	if err == nil {
-		err = deps.CheckFormat(&p.ToFormat, "")
+func (p *Plan) checkArgs(ctx context.Context) error {
+	if err := deps.CheckBandwidth(p.Bandwidth); err != nil {
+		return err
 	}
-	if err == nil {
-		err = deps.ThinFormat(p.Thin, &p.ToFormat)
+	if err := copyplan.CheckFormat(&p.ToFormat, ""); err != nil {
+		return err
+	}
+	if err := copyplan.ThinFormat(p.Thin, &p.ToFormat); err != nil {
+		return err
 	}
 	switch {
-	case err != nil:
-		return err
 	case p.Format != "" && !imagefile.Supported(p.Format):
 		return deps.BadRequest("unsupported source format %q; specify raw, qcow2, vmdk or vhdx", p.Format)
 	case p.AllowExternal && !command.ByRoot(ctx):
 		return deps.RootOnly("specify --allow-external")
 	}
-	if p.Volume, err = k.UnusedName(ctx, p.Volume); err != nil {
+	return nil
+}
+
+func (k Planner) complete(ctx context.Context, p *Plan) (err error) {
+	if err := p.checkArgs(ctx); err != nil {
+		return err
+	}
+	if p.Volume, err = k.Destinations().UnusedName(ctx, p.Volume); err != nil {
 		return err
 	}
 	top, err := k.planChain(ctx, p)
@@ -109,13 +117,16 @@ func (k Planner) complete(ctx context.Context, p *Plan) (err error) {
 // chooseMethod decides the format and tags of the volume, and refuses a copy that would lose a property of the image.
 func (p *Plan) chooseMethod(top imagefile.Description) error {
 	ignored := top.Content != top.Format
-	if ignored && top.Content == imagefile.FormatByName(top.File.Path) && (p.ToFormat == "" || p.Thin) {
-		return deps.BadRequest("%s is a %s image, not raw; omit --format, or add --to-format raw to copy the file byte for byte", p.Source, top.Content)
+	looksMistaken := ignored && top.Content == imagefile.FormatByName(top.File.Path)
+	if looksMistaken && (p.ToFormat == "" || p.Thin) {
+		return deps.BadRequest("%s is a %s image, not raw; omit --format, or add --to-format raw to copy the file byte for byte",
+			p.Source, top.Content)
 	}
-	if top.Format == deps.FormatQcow2 {
-		p.ToFormat = cmp.Or(p.ToFormat, deps.FormatQcow2)
+	if top.Format == storage.Qcow2 {
+		p.ToFormat = cmp.Or(p.ToFormat, storage.Qcow2)
 	}
-	p.ToFormat, p.Options = cmp.Or(p.ToFormat, deps.FormatRaw), top.Header.Options
+	p.ToFormat = cmp.Or(p.ToFormat, storage.Raw)
+	p.Options = top.Header.Options
 	p.Tags = storage.Layer{Image: api.Image{Format: p.ToFormat}, Header: top.Header}.Tags()
 	p.Note = "; the volume's format is " + p.ToFormat
 	switch {
@@ -126,18 +137,20 @@ func (p *Plan) chooseMethod(top imagefile.Description) error {
 		p.Note += fmt.Sprintf("; the %s header of the source is treated as guest data", top.Content)
 	}
 	property := lostByConversion(top)
+	namesTemplateIndirectly := len(p.Templates) > 0 && !strings.HasPrefix(top.Header.Backing, "/dev/")
 	switch {
-	case property == "" || p.Format == deps.FormatRaw:
+	case property == "" || p.Format == storage.Raw:
 		return nil
 	case p.ToFormat != top.Format:
 		return deps.Unsupported("%s has %s, which changing its format would drop; omit --to-format and --thin", p.Source, property)
-	case len(p.Images) > 1 || len(top.Data) > 0 || len(p.Templates) > 0 && !strings.HasPrefix(top.Header.Backing, "/dev/"):
-		return deps.Unsupported("%s has %s, which merging it with the files that it names would drop; make it self-contained with qemu-img first", p.Source, property)
+	case len(p.Images) > 1 || len(top.Data) > 0 || namesTemplateIndirectly:
+		return deps.Unsupported("%s has %s, which merging it with the files that it names would drop; "+
+			"make it self-contained with qemu-img first", p.Source, property)
 	case len(p.Templates) > 0:
 		p.Tags = append(p.Tags, model.TagBacking+p.Templates[0].ID.LV)
 		p.Note += "; it needs the backing image " + p.Templates[0].Volume
 	}
-	p.Bytewise = top.Format == deps.FormatQcow2
+	p.Bytewise = top.Format == storage.Qcow2
 	return nil
 }
 
@@ -155,71 +168,69 @@ func lostByConversion(d imagefile.Description) string {
 
 // setSize sets the size of the disk to that of its source, unless a larger one was requested.
 func (p *Plan) setSize(source int64) error {
-	switch p.Size = cmp.Or(p.Size, source); {
-	case source <= 0 || source > deps.MaxSize:
+	p.Size = cmp.Or(p.Size, source)
+	switch {
+	case source <= 0 || source > copyplan.MaxSize:
 		return deps.BadRequest("%s has the invalid disk size of %d bytes; check the image", p.Source, source)
 	case p.Size < source:
-		return deps.BadRequest("the disk cannot be smaller than %s (%s requested, %s required); specify a larger --size, or omit it", p.Source, api.FormatSize(p.Size), api.FormatSize(source))
+		return deps.BadRequest("the disk cannot be smaller than %s (%s requested, %s required); specify a larger --size, or omit it",
+			p.Source, api.FormatSize(p.Size), api.FormatSize(source))
 	case p.Size > source && p.Bytewise:
 		return deps.Unsupported("%s cannot be enlarged while it is copied; omit --size, or rewrite it with 'qemu-img convert' first", p.Source)
 	}
 	return nil
 }
 
+// planSpace sizes the volume for a source whose disk has size bytes. top is zero unless the source is a file that is copied.
 func (k Planner) planSpace(ctx context.Context, p *Plan, size int64, top imagefile.Description) (err error) {
 	if err := p.setSize(size); err != nil {
 		return err
 	}
-	if p.Need, err = k.Sizer().VolumeSize(ctx, p.ToFormat, p.Size, deps.Sector, p.Options...); err != nil {
+	vg := deps.VGOf(p.Volume)
+	if p.Need, err = k.copyOf(*p, top).Size(ctx, k.Sizer(), vg); err != nil {
 		return err
-	}
-	if p.Bytewise {
-		if top.Header.Snapshots > 0 { // they keep their clusters while the guest rewrites its disk
-			p.Need += top.File.Size
-		}
-		p.Need = max(p.Need+top.Header.Keys.Length, top.File.Size)
 	}
 	if p.Thin {
-		if err := k.planThin(ctx, p); err != nil {
-			return err
-		}
+		p.Tags = copyplan.WithThin(p.Tags, p.Size)
 	}
 	var free int64
-	if p.Extent, free, err = k.Engine.ExtentSize(ctx, deps.VGOf(p.Volume)); err != nil {
+	if p.Extent, free, err = k.Engine.ExtentSize(ctx, vg); err != nil {
 		return err
 	}
-	if need := deps.RoundUp(p.Need, p.Extent); need > free {
-		return k.Sizer().NoRoom(ctx, deps.VGOf(p.Volume), need, free)
+	if need := copyplan.RoundUp(p.Need, p.Extent); need > free {
+		return k.Sizer().NoRoom(ctx, vg, need, free)
 	}
 	return nil
 }
 
-// planThin sizes the volume for the data of the image.
-func (k Planner) planThin(ctx context.Context, p *Plan) (err error) {
-	var used int64
-	if p.Bytewise {
-		used = p.Images[0].File.Size
-	} else {
-		unit := storage.ClusterSize(p.Options)
-		if len(p.Below) > 0 {
-			unit = pullChunk
-		}
-		var data int64
-		for _, image := range p.Images {
-			size, err := image.DataSize(ctx, k.Files, unit)
-			if err != nil {
-				return err
-			}
-			data += size
-		}
-		for _, t := range p.Templates {
-			data += k.Sizer().LayerData(ctx, t.Volume, t.Format, p.Size, p.Options)
-		}
-		if used, err = k.Sizer().ImageSize(ctx, p.Size, data, p.Options); err != nil {
-			return err
-		}
+// copyOf describes a plan to package copyplan. That gets no name from a header, and opens nothing: it measures only the
+// images that planChain has authorized.
+func (k Planner) copyOf(p Plan, top imagefile.Description) copyplan.Copy {
+	src := copyplan.Source{File: top.File, Untrusted: true}
+	src.Size = top.File.Size
+	src.Image.Format = top.Format
+	src.Image.Header = storage.Header{Options: p.Options, Snapshots: top.Header.Snapshots, Keys: top.Header.Keys}
+	src.Measure = func(ctx context.Context) (int64, error) { return k.measure(ctx, p) }
+	want := copyplan.Wanted{Format: p.ToFormat, Size: p.Size, Thin: p.Thin, KeepOptions: true, ExactKeys: true, Unit: copyplan.Sector}
+	return copyplan.Decided(src, want, !p.Bytewise)
+}
+
+// measure returns an upper bound for a qcow2 image with the data of all images and templates.
+func (k Planner) measure(ctx context.Context, p Plan) (int64, error) {
+	unit := storage.ClusterSize(p.Options)
+	if len(p.Below) > 0 {
+		unit = pullChunk
 	}
-	p.Tags = deps.WithThin(p.Tags, p.Size)
-	p.Need, err = k.Sizer().ThinSize(ctx, deps.VGOf(p.Volume), p.Size, used)
-	return err
+	var data int64
+	for _, image := range p.Images {
+		size, err := image.DataSize(ctx, k.Files, unit)
+		if err != nil {
+			return 0, err
+		}
+		data += size
+	}
+	for _, t := range p.Templates {
+		data += k.Sizer().LayerData(ctx, t.Volume, t.Format, p.Size, p.Options)
+	}
+	return k.Sizer().ImageSize(ctx, p.Size, data, p.Options)
 }

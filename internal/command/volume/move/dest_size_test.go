@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"virtlvm/internal/command/shared/copies/copytest"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/storage"
 )
 
@@ -14,7 +14,7 @@ func TestSizesOfDestinations(t *testing.T) {
 	k := mover{Deps: copytest.Deps()}
 	var answers copytest.Answers
 	for _, src := range copytest.Sources() {
-		isConvertible := deps.Convertible(src.Volume, false) == nil
+		isConvertible := copyplan.Convertible(src.Volume, false) == nil
 		for _, to := range []string{storage.Raw, storage.Qcow2, "thin"} {
 			for _, mode := range []string{"idle", "running", "sparse"} {
 				disk := moveDisk{
@@ -24,7 +24,7 @@ func TestSizesOfDestinations(t *testing.T) {
 				thin := to == "thin"
 				if thin {
 					disk.ToFormat = storage.Qcow2
-					disk.Tags = deps.WithThin([]string{"virtlvm.format=qcow2"}, copytest.Virtual)
+					disk.Tags = copyplan.WithThin([]string{"virtlvm.format=qcow2"}, copytest.Virtual)
 					disk.Rewrite = mode == "idle" && isConvertible && !src.Thin()
 				}
 				var plan movePlan

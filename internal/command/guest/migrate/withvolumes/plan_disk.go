@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/guest/migrate"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/prereq"
@@ -259,38 +260,37 @@ func (pl *planner) inherit(ctx context.Context, replica *replica, source storage
 
 	becomesThin := pl.args.Thin && !replica.Template
 	if source.Thin() || becomesThin {
-		replica.Tags = deps.WithThin(replica.Tags, source.VirtualSize())
+		replica.Tags = copyplan.WithThin(replica.Tags, source.VirtualSize())
 	}
 	return nil
 }
 
 // sizeVolume determines the space that a copy on a volume needs.
 func (pl *planner) sizeVolume(ctx context.Context, img *image, source storage.Volume) error {
+	from := copyplan.Source{Volume: source, File: img.File}
+	if img.Copy.Mirrored {
+		from.UUID = pl.dom.UUID
+		from.Target = img.Disk
+	}
+	want := copyplan.Wanted{Thin: copyplan.IsThin(img.Copy.Tags), ReadOnly: img.Copy.Template}
+	planned := copyplan.Decided(from, want, false)
+
 	var err error
 	switch {
-	case img.Copy.Template:
-		img.Copy.Space = img.Copy.Size
-	case deps.IsThin(img.Copy.Tags):
-		img.Copy.Space, err = pl.thinSpace(ctx, *img, source)
-	case pl.args.Thin: // only a qcow2 image gets the tags of a thin volume
+	case want.Thin && !want.ReadOnly:
+		img.Copy.Space, err = pl.thinSpace(ctx, *img, source, planned)
+	case pl.args.Thin && !want.ReadOnly: // only a qcow2 image gets the tags of a thin volume
 		err = deps.Unsupported("%s is raw, and a move to another host cannot convert it; omit --thin, "+
 			"and convert the disk in a separate move", img.name())
-	case img.managed():
-		img.Copy.Space = img.Copy.Size
 	default:
-		img.Copy.Space, err = pl.Sizer().FileVolumeSize(ctx, source, img.Copy.Format, 0)
+		img.Copy.Space, err = planned.Size(ctx, pl.Sizer(), deps.VGOf(img.Copy.Volume))
 	}
 	return err
 }
 
 // thinSpace returns the space that the thin copy of a disk needs at first. The destination adds the headroom.
-func (pl *planner) thinSpace(ctx context.Context, img image, source storage.Volume) (int64, error) {
-	from := deps.ThinSource{Volume: source, File: img.File, Bytewise: !img.Copy.Mirrored}
-	if img.Copy.Mirrored {
-		from.UUID = pl.dom.UUID
-		from.Target = img.Disk
-	}
-	space, err := pl.Sizer().CopySize(ctx, from)
+func (pl *planner) thinSpace(ctx context.Context, img image, source storage.Volume, planned copyplan.Copy) (int64, error) {
+	space, err := planned.End(ctx, pl.Sizer())
 
 	if img.Copy.Mirrored && source.Thin() {
 		space = max(space, img.Copy.Size) // growCopies only adds what the source gains from now on

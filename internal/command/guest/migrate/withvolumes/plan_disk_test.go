@@ -5,16 +5,17 @@ import (
 	"testing"
 
 	"virtlvm/internal/command/shared/copies/copytest"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/libvirt/domain"
 )
 
 func TestSpaceOfReplicas(t *testing.T) {
+	mover := Mover{Deps: copytest.Deps()}
 	var answers copytest.Answers
 	for _, src := range copytest.Sources() {
 		for _, mode := range []string{"idle", "running", "template"} {
 			for _, thin := range []bool{false, true} {
-				pl := planner{Mover: Mover{Deps: copytest.Deps()}, dom: &domain.Domain{UUID: "guest"}}
+				pl := planner{Mover: mover, dom: &domain.Domain{UUID: "guest"}}
 				pl.args.Thin = thin
 				img := image{Disk: "vda", Layer: src.Image, ID: src.ID, File: src.File}
 				img.Copy = replica{
@@ -22,9 +23,9 @@ func TestSpaceOfReplicas(t *testing.T) {
 					Template: mode == "template", Mirrored: mode == "running",
 				}
 				if src.Thin() || thin && !img.Copy.Template {
-					img.Copy.Tags = deps.WithThin(img.Copy.Tags, src.VirtualSize())
+					img.Copy.Tags = copyplan.WithThin(img.Copy.Tags, src.VirtualSize())
 				}
-				if readsFile := src.IsFile() && img.Copy.Mirrored && deps.IsThin(img.Copy.Tags); readsFile {
+				if readsFile := src.IsFile() && img.Copy.Mirrored && copyplan.IsThin(img.Copy.Tags); readsFile {
 					continue
 				}
 				err := pl.sizeVolume(t.Context(), &img, src.Volume)

@@ -1,0 +1,6 @@
+package deps
+
+import "virtlvm/internal/disk/copyplan"
+
+// ThinSource is copyplan.ThinSource.
+type ThinSource = copyplan.ThinSource
