@@ -143,7 +143,8 @@ func (s Sources) Open(ctx context.Context, w activation.Work, p *Plan, src model
 		Format:  p.ToFormat,
 		Thin:    copyplan.IsThin(p.Tags) && !toFile,
 		Flatten: p.Flatten,
-		Bare:    true,
+		// A file can grow, and an existing volume is not refused as long as the image fits.
+		Bare: toFile || !p.CreatesDestination(),
 	}
 	c := copyplan.Decided(copyplan.Source{Volume: content}, want, true)
 	p.Options = c.Options
