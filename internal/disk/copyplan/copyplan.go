@@ -68,8 +68,6 @@ type Wanted struct {
 	ReadOnly bool
 	// Bare omits the room for dirty bitmaps from a thick qcow2 image.
 	Bare bool
-	// ExactKeys allows for the actual length of a LUKS header instead of KeySpace.
-	ExactKeys bool
 	// Sparse goes by the data of a running guest's image, regardless of how far QEMU has written.
 	Sparse bool
 	// Unit is what the room for the disk is rounded up to, before that for keys and internal snapshots is added.

@@ -36,7 +36,7 @@ func (c Copy) thickSize(ctx context.Context, z Sizer) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if c.Format == storage.Raw || c.want.ExactKeys {
+	if c.Format == storage.Raw {
 		size += image.Header.Keys.Length
 	} else {
 		size += KeySpace(image)

@@ -35,12 +35,15 @@ func RoundUp(n, unit int64) int64 {
 	return (n + unit - 1) / unit * unit
 }
 
-// KeySpace is the space to allow for the LUKS header of a qcow2 image: QEMU's largest, in whole clusters.
+// KeySpace is the space to allow for the LUKS header of a qcow2 image, in whole clusters: QEMU's largest, unless the image
+// has a larger one.
 func KeySpace(image storage.Layer) int64 {
-	if image.Encrypted() {
-		return 2*mebibyte + headroom
+	if !image.Encrypted() {
+		return 0
 	}
-	return 0
+	const largestOfQEMU = 2 * mebibyte
+	length := min(image.Header.Keys.Length, MaxSize/4) // a damaged header must not overflow a sum
+	return max(largestOfQEMU, length) + headroom
 }
 
 // EmptySize returns an upper bound for the space that a new image takes.

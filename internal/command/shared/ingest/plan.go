@@ -211,7 +211,7 @@ func (k Planner) copyOf(p Plan, top imagefile.Description) copyplan.Copy {
 	src.Image.Format = top.Format
 	src.Image.Header = storage.Header{Options: p.Options, Snapshots: top.Header.Snapshots, Keys: top.Header.Keys}
 	src.Measure = func(ctx context.Context) (int64, error) { return k.measure(ctx, p) }
-	want := copyplan.Wanted{Format: p.ToFormat, Size: p.Size, Thin: p.Thin, KeepOptions: true, ExactKeys: true, Unit: copyplan.Sector}
+	want := copyplan.Wanted{Format: p.ToFormat, Size: p.Size, Thin: p.Thin, KeepOptions: true, Unit: copyplan.Sector}
 	return copyplan.Decided(src, want, !p.Bytewise)
 }
 
