@@ -8,25 +8,16 @@ import (
 	"virtlvm/internal/disk/storage"
 )
 
-// destRoom estimates the size of a destination volume, for the plan. A conversion to raw may need less.
+// destRoom returns the size of a destination volume, for the plan.
 func (k mover) destRoom(ctx context.Context, plan movePlan, disk moveDisk, content storage.Volume, extent int64) (int64, error) {
-	if disk.convertsVolumeToRaw() && !content.Thin() {
-		return copyplan.RoundUp(disk.Size, extent), nil
-	}
 	return k.destSize(ctx, plan.UUID, disk, content, extent)
 }
 
 // newSize returns the size with which a destination volume is created. runningUUID is that of the running guest, if any.
 func (k mover) newSize(ctx context.Context, runningUUID string, disk moveDisk, content storage.Volume) (int64, error) {
-	vg := deps.VGOf(disk.Dest)
-	extent, _, err := k.Engine.ExtentSize(ctx, vg)
+	extent, _, err := k.Engine.ExtentSize(ctx, deps.VGOf(disk.Dest))
 	if err != nil {
 		return 0, err
-	}
-	// The size of a raw volume is that of the disk.
-	if disk.convertsVolumeToRaw() && !isWholeExtents(content.VirtualSize(), extent) {
-		return 0, deps.BadRequest("the size of the disk on %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), "+
-			"so a raw volume would change it; resize the disk first", disk.Volume, content.VirtualSize(), vg, extent)
 	}
 	return k.destSize(ctx, runningUUID, disk, content, extent)
 }
@@ -34,12 +25,18 @@ func (k mover) newSize(ctx context.Context, runningUUID string, disk moveDisk, c
 // destSize returns the size of a destination volume in whole extents. Unless it is thin or converted, that is the planned size
 // of the source volume.
 func (k mover) destSize(ctx context.Context, runningUUID string, disk moveDisk, content storage.Volume, extent int64) (int64, error) {
+	vg := deps.VGOf(disk.Dest)
+	if disk.convertsVolumeToRaw() && !isWholeExtents(content.VirtualSize(), extent) {
+		return 0, deps.BadRequest("the size of the disk on %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), "+
+			"so a raw volume would change it; resize the disk first", disk.Volume, content.VirtualSize(), vg, extent)
+	}
+
 	source := copyplan.Source{Volume: content, File: disk.File, UUID: runningUUID, Target: disk.target()}
 	if !disk.fromFile() && !disk.changesFormat() {
 		source.Size = disk.Size
 	}
 	want := copyplan.Wanted{Format: disk.ToFormat, Thin: copyplan.IsThin(disk.Tags), Sparse: disk.Sparse}
-	size, err := copyplan.Decided(source, want, disk.reencodes()).Size(ctx, k.Sizer(), deps.VGOf(disk.Dest))
+	size, err := copyplan.Decided(source, want, disk.reencodes()).Size(ctx, k.Sizer(), vg)
 	return copyplan.RoundUp(size, extent), err
 }
 

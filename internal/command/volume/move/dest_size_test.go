@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"virtlvm/internal/command/shared/copies/copytest"
 	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/storage"
@@ -48,4 +50,12 @@ func TestSizesOfDestinations(t *testing.T) {
 		}
 	}
 	answers.Check(t)
+}
+
+func TestPlanRefusesRawVolumeOfAnotherSize(t *testing.T) {
+	content := storage.Volume{Image: storage.Layer{Header: storage.Header{Size: copytest.Extent + 512}}}
+	content.Image.Format = storage.Qcow2
+	disk := moveDisk{Volume: "vg/odd", Dest: "other/odd", Format: storage.Qcow2, ToFormat: storage.Raw}
+	_, err := mover{Deps: copytest.Deps()}.destRoom(t.Context(), movePlan{}, disk, content, copytest.Extent)
+	require.ErrorContains(t, err, "so a raw volume would change it")
 }
