@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/qcow2"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 )
@@ -82,10 +83,10 @@ func (i Image) checkMap(ctx context.Context, fs *hostfile.FS) error {
 // checkEncrypted follows the cluster tables of a qcow2 image that qemu-img cannot open without its key. The layout
 // is that of QEMU's docs/interop/qcow2.rst.
 func checkEncrypted(ctx context.Context, fs *hostfile.FS, f hostfile.File, start []byte, h storage.Header) error {
-	const offsetMask, maxL1Size = 1<<56 - 512, 32 << 20
+	const maxL1Size = 32 << 20
 	const maxTables = 16 << 30 // bytes; those of 128 TiB with the default clusters
 	be := binary.BigEndian
-	offsetIn := func(b []byte) int64 { return int64(be.Uint64(b) & offsetMask) }
+	offsetIn := func(b []byte) int64 { return int64(be.Uint64(b) & qcow2.OffsetMask) }
 	eachEntry := func(table, length int64, entrySize int, visit func(offset int64) error) error {
 		err := reaches(f, table+length)
 		for done := int64(0); err == nil && done < length; done += maxHeader {

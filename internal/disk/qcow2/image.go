@@ -35,7 +35,7 @@ func Open(file io.ReaderAt) (*Image, error) {
 	}
 	features := binary.BigEndian.Uint64(header[72:])
 	im := &Image{
-		file: file, size: int63(header[24:]), cluster: 1 << binary.BigEndian.Uint32(header[20:]), l1Offset: int63(header[40:]) & offsetMask,
+		file: file, size: int63(header[24:]), cluster: 1 << binary.BigEndian.Uint32(header[20:]), l1Offset: int63(header[40:]) & OffsetMask,
 		encrypted: binary.BigEndian.Uint32(header[32:]) != 0, zstd: features == featureCompression, table: -1,
 	}
 	isKnown := bytes.HasPrefix(header, []byte(magic)) && features&^featureCompression == 0
@@ -56,7 +56,7 @@ func (im *Image) tableAt(virtual int64) int64 {
 	if virtual >= im.size {
 		return 0
 	}
-	return int63(im.l1[virtual/im.span()*entrySize:]) & offsetMask
+	return int63(im.l1[virtual/im.span()*entrySize:]) & OffsetMask
 }
 
 // entry returns the L2 entry of a virtual offset, which is 0 if the backing image applies.
@@ -107,7 +107,7 @@ func (im *Image) place(entry int64) Extent {
 	if entry&readsZero != 0 {
 		return Extent{}
 	}
-	return Extent{entry & offsetMask, im.cluster}
+	return Extent{entry & OffsetMask, im.cluster}
 }
 
 // Affected visits the ranges of a disk that depend on the damaged parts of one image, except for clusters that an image above hides.

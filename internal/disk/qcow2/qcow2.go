@@ -15,12 +15,14 @@ import (
 // DefaultCluster is the usual and largest cluster size, in bytes.
 const DefaultCluster = 64 << 10
 
+// OffsetMask selects the position in the file from an L1 or L2 entry.
+const OffsetMask = 1<<56 - sector
+
 const (
 	entrySize  = 8
 	copied     = 1 << 63 // the reference count is 1
 	compressed = 1 << 62
 	readsZero  = 1
-	offsetMask = 1<<56 - sector
 	sector     = 512
 )
 

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"virtlvm/internal/disk/qcow2"
 	"virtlvm/internal/disk/storage"
 )
 
@@ -46,7 +47,6 @@ const (
 	flagCompressed = 1 << 62
 	flagZero       = 1
 	allZero        = 1<<64 - 1<<32 // the bitmap of a cluster whose subclusters all read as zeros
-	offsetMask     = 1<<56 - 512
 )
 
 // clusterMap reads the L1 and L2 tables of an image. After an error it reports every cluster as unallocated.
@@ -67,7 +67,7 @@ func readClusterMap(ctx context.Context, path string) *clusterMap {
 	if m.version, m.cluster = b[7], 1<<b[23]; m.version == 3 && b[79]&featureExtendedL2 != 0 {
 		m.entrySize = 16
 	}
-	m.l1 = m.read(ctx, int64(binary.BigEndian.Uint64(b[40:])&offsetMask), min(8*int64(binary.BigEndian.Uint32(b[36:])), largestL1))
+	m.l1 = m.read(ctx, int64(binary.BigEndian.Uint64(b[40:])&qcow2.OffsetMask), min(8*int64(binary.BigEndian.Uint32(b[36:])), largestL1))
 	return m
 }
 
@@ -89,7 +89,7 @@ func (m *clusterMap) tableEntry(at int64) uint64 {
 }
 
 func (m *clusterMap) entry(ctx context.Context, at int64) (entry, subclusters uint64) {
-	offset := int64(m.tableEntry(at) & offsetMask)
+	offset := int64(m.tableEntry(at) & qcow2.OffsetMask)
 	if offset == 0 {
 		return 0, 0
 	}

@@ -1,5 +1,7 @@
 package storage
 
+import "virtlvm/internal/disk/qcow2"
+
 // Footprint is what QEMU can write within the file of a qcow2 image when it commits an overlay into it. It can also append.
 type Footprint struct {
 	// Replaced are the ranges whose content no longer matters: free clusters, and data that the overlay hides.
@@ -36,7 +38,7 @@ func CommitFootprint(overlay, base Reader, size int64) (f Footprint, _ error) {
 			parts = append(parts, part{guest: guest})
 		}
 		p := &parts[len(parts)-1]
-		p.hidden, p.data = p.hidden+from.cluster, p.data|entry&offsetMask
+		p.hidden, p.data = p.hidden+from.cluster, p.data|entry&qcow2.OffsetMask
 	})
 	var entries []byte
 	loaded := int64(-1)
@@ -48,7 +50,7 @@ func CommitFootprint(overlay, base Reader, size int64) (f Footprint, _ error) {
 				loaded, f.Updated = guest/to.span(), append(f.Updated, Range{offset, to.cluster})
 			}
 			if entries != nil {
-				offset = int63(entries[guest%to.span()/to.cluster*to.entry:]) & offsetMask
+				offset = int63(entries[guest%to.span()/to.cluster*to.entry:]) & qcow2.OffsetMask
 			}
 			f.add(Range{offset, to.cluster}, p.hidden == unit, p.data != 0)
 		}

@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"golang.org/x/sync/errgroup"
+
+	"virtlvm/internal/disk/qcow2"
 )
 
 // Limits of QEMU, from block/qcow2.h.
@@ -149,7 +151,7 @@ func (w *tableWalk) addTable(r Range) (offsets []int64, _ error) {
 		return nil, err
 	}
 	for entry := range slices.Chunk(entries, 8) {
-		if offset := int63(entry) & offsetMask; offset != 0 && offset < w.size {
+		if offset := int63(entry) & qcow2.OffsetMask; offset != 0 && offset < w.size {
 			w.addCluster(offset)
 			offsets = append(offsets, offset)
 		}
@@ -267,7 +269,7 @@ func (w *tableWalk) addL2Tables() error {
 func (w *tableWalk) addData(entry []byte) {
 	const compressed = 1 << 62
 	descriptor := int63(entry)
-	cluster := Range{descriptor & offsetMask, w.cluster}
+	cluster := Range{descriptor & qcow2.OffsetMask, w.cluster}
 	switch {
 	case descriptor&compressed != 0:
 		w.addPiece(w.compressedData(descriptor &^ compressed))

@@ -5,10 +5,9 @@ import (
 	"slices"
 
 	"golang.org/x/sync/errgroup"
-)
 
-// offsetMask selects the position in the file from an L1 or L2 entry.
-const offsetMask = 1<<56 - 512
+	"virtlvm/internal/disk/qcow2"
+)
 
 // mapping translates the guest offsets of a qcow2 image. The layout is in QEMU's docs/interop/qcow2.rst.
 type mapping struct {
@@ -47,7 +46,7 @@ func (m mapping) span() int64 { return m.cluster / m.entry * m.cluster }
 // table returns the position and content of the L2 table for a guest offset, or nil.
 func (m mapping) table(guest int64) (offset int64, entries []byte, err error) {
 	if i := guest / m.span() * 8; i < m.area.Length {
-		offset = int63(m.l1[i:]) & offsetMask
+		offset = int63(m.l1[i:]) & qcow2.OffsetMask
 	}
 	if offset != 0 {
 		entries, err = m.read.padded(Range{offset, m.cluster})
@@ -60,7 +59,7 @@ func (m mapping) table(guest int64) (offset int64, entries []byte, err error) {
 func (m mapping) each(visit func(guest, entry int64)) error {
 	var starts []int64
 	for i := range m.area.Length / 8 {
-		if int63(m.l1[i*8:])&offsetMask != 0 {
+		if int63(m.l1[i*8:])&qcow2.OffsetMask != 0 {
 			starts = append(starts, i*m.span())
 		}
 	}
@@ -99,7 +98,7 @@ func (m mapping) entryAt(b []byte) int64 {
 // hasData is false for a zero cluster, which keeps its place in the file after a discard with discard_no_unref.
 func hasData(entry int64) bool {
 	const zero, compressed = 1, 1 << 62
-	return entry&offsetMask != 0 && entry&(zero|compressed) != zero
+	return entry&qcow2.OffsetMask != 0 && entry&(zero|compressed) != zero
 }
 
 // EstimateCopy estimates the size of the data and L2 tables in a copy of a qcow2 image. It reads a limited sample of the
@@ -112,11 +111,13 @@ func EstimateCopy(read Reader) (int64, error) {
 	}
 	var tables, taken, clusters int64
 	for entry := range slices.Chunk(m.l1, 8) {
-		tables += min(1, int63(entry)&offsetMask)
+		tables += min(1, int63(entry)&qcow2.OffsetMask)
 	}
 	seen := int64(0)
 	for entry := range slices.Chunk(m.l1, 8) {
-		if seen += min(1, int63(entry)&offsetMask); int63(entry)&offsetMask != 0 && seen*sample > taken*tables {
+		offset := int63(entry) & qcow2.OffsetMask
+		seen += min(1, offset)
+		if offset != 0 && seen*sample > taken*tables {
 			taken++
 		} else {
 			clear(entry)
