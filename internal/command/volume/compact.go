@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
 	"virtlvm/internal/disk/capacity"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -154,7 +155,8 @@ func (k volumeCompact) planRewrite(ctx context.Context, plan *compactPlan, volum
 	if err != nil {
 		return err
 	}
-	copySize, err := k.Sizer().CopySize(ctx, deps.ThinSource{Volume: content})
+	rewritten := copyplan.Decided(copyplan.Source{Volume: content}, copyplan.Wanted{Thin: true}, true)
+	copySize, err := rewritten.End(ctx, k.Sizer())
 	if err != nil {
 		return err
 	}

@@ -124,7 +124,7 @@ func (k volumeCopy) planNew(ctx context.Context, plan *deps.CopyPlan) (command.T
 		return command.Target{}, err
 	}
 	need := deps.RoundUp(plan.Size, extent)
-	if plan.Bytewise() && need > free {
+	if plan.Method().Verbatim() && need > free {
 		return command.Target{}, k.Sizer().NoRoom(ctx, vg, need, free)
 	}
 	return deps.PlannedTarget(plan.Destination), nil

@@ -38,7 +38,7 @@ func (k volumeCopy) planOverwrite(
 		plan.Tags = deps.WithoutThin(plan.Tags)
 	}
 	mayGrow := deps.IsThin(plan.Tags)
-	if plan.Bytewise() && !mayGrow && destination.Size < source.Size {
+	if plan.Method().Verbatim() && !mayGrow && destination.Size < source.Size {
 		return tooSmall(oldContent, source.Size)
 	}
 
@@ -116,10 +116,10 @@ func checkReplaceable(plan deps.CopyPlan, source, destination storage.Volume) er
 // unmetExpectation returns what a guest's disk expects of its image and the copy would not provide, or "".
 func unmetExpectation(disk api.VolumeUse, plan deps.CopyPlan, source storage.Volume) string {
 	format := plan.ToFormat
-	if plan.Bytewise() {
+	if plan.Method().Verbatim() {
 		format = source.Image.Format
 	}
-	formatKnown := source.Declared || !plan.Bytewise()
+	formatKnown := source.Declared || !plan.Method().Verbatim()
 
 	expectsEncrypted := disk.Encryption.Format != ""
 	expectedSecret := disk.Encryption.UUID

@@ -25,7 +25,7 @@ func (k volumeCopy) admit(ctx context.Context, plan *deps.CopyPlan, destination 
 	// Only a bytewise copy takes over the header of the source, and with it a backing chain.
 	var backing []api.Image
 	readAsQcow2 := len(qcow2Disks) > 0 || destination.Format() == deps.FormatQcow2
-	if plan.Bytewise() && readAsQcow2 {
+	if plan.Method().Verbatim() && readAsQcow2 {
 		chain, err := k.sourceChain(ctx, *plan)
 		if err != nil {
 			return err
@@ -58,7 +58,7 @@ func (k volumeCopy) checkRedeclarable(ctx context.Context, plan deps.CopyPlan, d
 		return err
 	}
 
-	chainUndeclarable := plan.Bytewise() && plan.Admitted == nil
+	chainUndeclarable := plan.Method().Verbatim() && plan.Admitted == nil
 	if disk.UUID == "" || chainUndeclarable {
 		return deps.Unsupported("%s %s and declares a backing chain that a copy of %s may not have; change or detach that disk first",
 			destination.Name(), storage.Describe(disk), plan.Source)

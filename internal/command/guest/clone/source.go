@@ -123,7 +123,8 @@ func (p plan) definition(src source) ([]byte, error) {
 			continue
 		}
 		chains[d.Target] = d.Chain
-		g.Disks[d.Target] = derive.Disk{Device: deps.Device(d.To), Format: d.Format, Size: d.Virtual, SameChain: !d.Overlay && d.Copy.Bytewise()}
+		sameChain := !d.Overlay && d.Copy.Method().Verbatim()
+		g.Disks[d.Target] = derive.Disk{Device: deps.Device(d.To), Format: d.Format, Size: d.Virtual, SameChain: sameChain}
 	}
 	doc, err := derive.Definition(src.xml, g)
 	if err != nil {

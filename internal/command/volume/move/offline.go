@@ -123,7 +123,7 @@ func (k mover) prepareCopy(
 		volumes = append(volumes, content.Volume)
 	}
 
-	if plan.Bytewise() {
+	if plan.Method().Verbatim() {
 		length = disk.Size
 	} else if content.Image.Header.Backing != "" {
 		// The definition overrides the backing image that the header names.
@@ -131,7 +131,7 @@ func (k mover) prepareCopy(
 	}
 	if deps.IsThin(disk.Tags) {
 		plan.Options = content.Image.Header.Options
-		if plan.Bytewise() && !disk.fromFile() {
+		if plan.Method().Verbatim() && !disk.fromFile() {
 			// Copy the volume only up to the end of its image.
 			length = k.Sizer().ImageEnd(ctx, content.Volume)
 			plan.Chain = deps.Head(disk.Volume, length)
@@ -140,7 +140,7 @@ func (k mover) prepareCopy(
 
 	// A volume can be larger than the file or raw disk that it receives, so the space behind the copied bytes must be zeroed.
 	var copied int64
-	if disk.ToFormat == deps.FormatRaw || (disk.fromFile() && plan.Bytewise()) {
+	if disk.ToFormat == deps.FormatRaw || (disk.fromFile() && plan.Method().Verbatim()) {
 		copied = length
 	}
 	target, err := k.createDest(ctx, work, disk, content, copied)

@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
 	"virtlvm/internal/command/shared/livecopy"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -153,7 +154,7 @@ func (k volumeSnapshot) planSource(ctx context.Context, p *snapshotPlan, src mod
 	content, err := k.DescribeSource(ctx, &plan, src, filepath.Dir(p.path("")))
 	p.Format, p.ToFormat, p.Tags = plan.Format, plan.ToFormat, plan.Tags
 	p.KeepsImage = plan.KeepsImage
-	if plan.Bytewise() && len(content.Backing) > 0 {
+	if plan.Method().Verbatim() && len(content.Backing) > 0 {
 		p.Note = "; it needs the backing image " + content.Backing[0].Path
 	}
 	_, backing := content.Use(api.PartBacking)
@@ -295,16 +296,9 @@ func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Work, p
 		part := p.file().Part(w.Key)
 		return step.WithFiles(steps(part.Ref()), part), k.CreateFileTarget(ctx, content, p.file(), w.Key, p.ToFormat, false)
 	}
-	need := content.VirtualSize()
-	switch {
-	case deps.IsThin(p.Tags):
-		need, err = k.Sizer().ThinCopySize(ctx, deps.VGOf(p.To), deps.ThinSource{Volume: content, UUID: p.UUID, Target: p.Target, Flatten: true})
-	case p.ToFormat == deps.FormatQcow2:
-		need, err = k.Images.Measure(ctx, need, content.Image.Header.Options...)
-		need += deps.KeySpace(content.Image)
-	default:
-		need += content.Image.Header.Keys.Length
-	}
+	source := copyplan.Source{Volume: content, UUID: p.UUID, Target: p.Target}
+	want := copyplan.Wanted{Format: p.ToFormat, Thin: copyplan.IsThin(p.Tags), Flatten: true, Bare: true}
+	need, err := copyplan.Decided(source, want, true).Size(ctx, k.Sizer(), deps.VGOf(p.To))
 	if err != nil {
 		return nil, err
 	}
