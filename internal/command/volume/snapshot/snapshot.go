@@ -297,7 +297,7 @@ func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Work, p
 		return step.WithFiles(steps(part.Ref()), part), k.CreateFileTarget(ctx, content, p.file(), w.Key, p.ToFormat, false)
 	}
 	source := copyplan.Source{Volume: content, UUID: p.UUID, Target: p.Target}
-	want := copyplan.Wanted{Format: p.ToFormat, Thin: copyplan.IsThin(p.Tags), Flatten: true, Bare: true}
+	want := copyplan.Wanted{Format: p.ToFormat, Thin: copyplan.IsThin(p.Tags), Flatten: true}
 	need, err := copyplan.Decided(source, want, true).Size(ctx, k.Sizer(), deps.VGOf(p.To))
 	if err != nil {
 		return nil, err
