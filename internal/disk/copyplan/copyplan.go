@@ -211,11 +211,12 @@ func Convertible(src storage.Volume, flatten bool) error {
 	if len(src.Backing) == 0 || canFlatten {
 		return nil
 	}
-	remedy := "flatten it first with " + api.Advise("virtlvm volume flatten %s", src.Name()) + " (for a file, 'virsh blockpull')"
+	const refusal = "%s has the backing image %s; keep its format, or "
 	if src.InSnapshots() {
-		remedy = "first delete the snapshots of its guest"
+		return api.Errorf(api.KindUnsupported, refusal+"first delete the snapshots of its guest", src.Name(), src.Backing[0].Path)
 	}
-	return api.Errorf(api.KindUnsupported, "%s has the backing image %s; keep its format, or %s", src.Name(), src.Backing[0].Path, remedy)
+	return api.Errorf(api.KindUnsupported, refusal+"flatten it first with %s (for a file, %s)",
+		src.Name(), src.Backing[0].Path, api.Advise("virtlvm volume flatten %s", src.Name()), api.Advise("virsh blockpull"))
 }
 
 // Openable reports whether qemu-img can be given a backing chain: plain images on volumes, and nothing else that a

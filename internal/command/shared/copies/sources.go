@@ -67,11 +67,13 @@ func (s Sources) Readable(ctx context.Context, src model.Volume, shared bool) er
 		if !model.IsGuest(h.Owner) || (shared && onlyReads) {
 			continue
 		}
-		remedy := "stop the guest, or copy the disk with " + api.Advise("virtlvm volume snapshot %s --to-volume VG/LV", src.Name())
+		const refusal = "%s is in use on %s by %s as a %s disk; stop the guest, or "
 		if onlyReads {
-			remedy = "stop the guest, or run " + api.Advise("virtlvm volume copy %s VG/LV --shared", src.Name())
+			return api.Errorf(api.KindInUse, refusal+"run %s",
+				src.Name(), s.Host, h.Subject(), h.Role, api.Advise("virtlvm volume copy %s VG/LV --shared", src.Name()))
 		}
-		return api.Errorf(api.KindInUse, "%s is in use on %s by %s as a %s disk; %s", src.Name(), s.Host, h.Subject(), h.Role, remedy)
+		return api.Errorf(api.KindInUse, refusal+"copy the disk with %s",
+			src.Name(), s.Host, h.Subject(), h.Role, api.Advise("virtlvm volume snapshot %s --to-volume VG/LV", src.Name()))
 	}
 	return s.Engine.Free(ctx, activation.Work{}, src, roleOf(shared))
 }
