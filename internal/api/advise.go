@@ -8,7 +8,8 @@ import (
 	"unicode/utf8"
 )
 
-// Advise returns a command for a message, in single quotes. What is between them can be pasted into a shell.
+// Advise returns a command for a message, which shows it in single quotes. What is between them can be pasted into a shell.
+// Pass it as an argument to Errorf, Warn or Textf, so that the reader of the message also gets it as data.
 //
 //	Advise("virtlvm guest stop %s --force", "db test")    'virtlvm guest stop "db test" --force'
 //	Advise("virtlvm volume flatten %s:%s", "a b", "vda")  'virtlvm volume flatten "a b:vda"'
@@ -16,18 +17,35 @@ import (
 //
 // Each verb of the template takes one value, which must not be quoted yet, and stays within its word. A []string becomes one
 // word for each element, and a Literal is more of the template. Write the arguments of a command before its options.
-func Advise(template string, values ...any) string {
-	return "'" + CommandLine(template, values...) + "'"
+func Advise(template string, values ...any) Remedy {
+	words := protectDashes(expand(template, values))
+	remedy := Remedy{Line: lineOf(words)}
+	if slices.ContainsFunc(words, commandWord.needsShell) {
+		return remedy
+	}
+	for _, w := range words {
+		remedy.Argv = append(remedy.Argv, w.text)
+		if w.isPlaceholder() {
+			remedy.Placeholders = append(remedy.Placeholders, w.text)
+		}
+	}
+	return remedy
 }
 
 // AdviseOn is Advise for a command that must run on the given host, wherever the message is read.
-func AdviseOn(host, template string, values ...any) string {
-	return "'" + CommandLineOn(host, template, values...) + "'"
+func AdviseOn(host, template string, values ...any) Remedy {
+	remedy := Advise(template, values...)
+	remedy.Line = CommandLineOn(host, template, values...)
+	remedy.Host = host
+	return remedy
 }
 
 // CommandLine is Advise without the single quotes, for a command that stands alone in a field or on a line.
 func CommandLine(template string, values ...any) string {
-	words := protectDashes(expand(template, values))
+	return lineOf(protectDashes(expand(template, values)))
+}
+
+func lineOf(words []commandWord) string {
 	texts := make([]string, len(words))
 	for i, w := range words {
 		texts[i] = w.text
@@ -64,12 +82,12 @@ func FillIn(text string, fields *strings.Replacer) string {
 			filled.WriteString(fields.Replace(rest))
 			return strings.TrimPrefix(filled.String(), " ")
 		}
-		filled.WriteString(fields.Replace(prose) + " " + fillInCommand(command, fields))
+		filled.WriteString(fields.Replace(prose) + " " + fillInCommand(command, fields).String())
 		rest = after
 	}
 }
 
-func fillInCommand(command string, fields *strings.Replacer) string {
+func fillInCommand(command string, fields *strings.Replacer) Remedy {
 	words := strings.Fields(command)
 	var host string
 	if strings.HasPrefix(command, "ssh {") {
@@ -106,6 +124,15 @@ type commandWord struct {
 }
 
 func (w commandWord) isOption() bool { return !w.isValue && strings.HasPrefix(w.text, "-") }
+
+func (w commandWord) isPlaceholder() bool {
+	first, _ := utf8.DecodeRuneInString(w.text)
+	return !w.isValue && unicode.IsUpper(first)
+}
+
+func (w commandWord) needsShell() bool {
+	return w.suffix != "" || !w.isValue && strings.ContainsAny(w.text, shellCharacters)
+}
 
 // expand splits a template into words, and puts the values into them.
 func expand(template string, values []any) []commandWord {

@@ -10,7 +10,7 @@ import (
 )
 
 func TestAdvise(t *testing.T) {
-	for want, got := range map[string]string{
+	for want, got := range map[string]Remedy{
 		`'virtlvm guest stop web1 --force'`:                 Advise("virtlvm guest stop %s --force", "web1"),
 		`'virtlvm guest stop "db test" --force'`:            Advise("virtlvm guest stop %s --force", "db test"),
 		`'virtlvm guest stop "web*"'`:                       Advise("virtlvm guest stop %s", "web*"),
@@ -28,7 +28,7 @@ func TestAdvise(t *testing.T) {
 		`'ssh -t kvm-b virsh edit web1'`:                    AdviseOn("kvm-b", "virsh edit %s", "web1"),
 		`'ssh kvm-b "virsh managedsave-remove \"db old\""'`: AdviseOn("kvm-b", "virsh managedsave-remove %s", "db old"),
 	} {
-		assert.Equal(t, want, got)
+		assert.Equal(t, want, got.String())
 	}
 }
 

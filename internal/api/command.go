@@ -33,8 +33,11 @@ type Command struct {
 	Stderr   string    `json:"stderr,omitempty"`
 	Error    string    `json:"error,omitempty"`   // why the command failed
 	Outcome  string    `json:"outcome,omitempty"` // human-readable result
-	// Summary is the error or the outcome of a background command as short lines, without the warnings.
+	// Summary is the error or the outcome of a background command without the warnings: the main statement, and then its notes.
+	// A result that release 0.6.0 has recorded is one line.
 	Summary []string `json:"summary,omitempty"`
+	// Remedies are commands that the summary advises. It can advise others too.
+	Remedies []Remedy `json:"remedies,omitempty"`
 	// Warnings include those of its sub-commands. The error or the outcome ends with their messages.
 	Warnings []Warning `json:"warnings,omitempty"`
 	PID      int       `json:"pid,omitempty"` // process ID of a step's program
@@ -195,6 +198,9 @@ type PeerReport struct {
 	Error    string          `json:"error,omitempty"`
 	Outcome  string          `json:"outcome,omitempty"`
 	Warnings []Warning       `json:"warnings"`
+	// Summary and Remedies are those of Command. Release 0.6.0 neither sends nor reads them.
+	Summary  []string `json:"summary,omitempty"`
+	Remedies []Remedy `json:"remedies,omitempty"`
 }
 
 // PeerTarget is a target; see model.Target.

@@ -2,7 +2,6 @@ package api
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 )
@@ -37,7 +36,9 @@ type Error struct {
 	Kind    Kind   `json:"kind"`
 	Message string `json:"message"`         // one human-readable line; the wording can change
 	Usage   *Usage `json:"usage,omitempty"` // set when a host refuses to release a volume
-	cause   error  // not on the wire; see WrapError
+	// Remedies are commands that the message advises. It can advise others too.
+	Remedies []Remedy `json:"remedies,omitempty"`
+	cause    error    // not on the wire; see WrapError
 }
 
 // Usage explains why a host keeps a volume, without naming either.
@@ -60,15 +61,16 @@ func (e *Error) Error() string { return e.Message }
 // NewError returns an error of the given kind.
 func NewError(kind Kind, message string) *Error { return &Error{Kind: kind, Message: message} }
 
-// Errorf is NewError with a formatted message.
+// Errorf is NewError with a formatted message. It keeps the remedies among its arguments; see Textf.
 func Errorf(kind Kind, format string, args ...any) *Error {
-	return NewError(kind, fmt.Sprintf(format, args...))
+	text := Textf(format, args...)
+	return &Error{Kind: kind, Message: text.Message, Remedies: text.Remedies}
 }
 
 // WrapError returns an error that keeps its cause for errors.Is and errors.As. The cause is neither displayed nor
-// sent, so the message must be complete.
+// sent, so the message must be complete. It keeps those remedies of the cause that the message repeats.
 func WrapError(kind Kind, message string, cause error) *Error {
-	return &Error{Kind: kind, Message: message, cause: cause}
+	return &Error{Kind: kind, Message: message, Remedies: RemediesIn(message, remediesInTree(cause)), cause: cause}
 }
 
 // Unwrap returns the cause given to WrapError, if any.

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -17,7 +16,17 @@ type Warning struct {
 	Code    string `json:"code"`
 	Host    string `json:"host,omitempty"` // the host that it concerns
 	Message string `json:"message"`        // one human-readable line; the wording can change
+	// Remedies are commands that the message advises. It can advise others too.
+	Remedies []Remedy `json:"remedies,omitempty"`
 }
+
+// Repeats reports whether two warnings say the same.
+func (w Warning) Repeats(other Warning) bool {
+	return w.Code == other.Code && w.Host == other.Host && w.Message == other.Message
+}
+
+// Text returns the message with its remedies.
+func (w Warning) Text() Text { return Text{w.Message, w.Remedies} }
 
 // Codes of warnings.
 const (
@@ -49,16 +58,17 @@ func CollectWarnings(ctx context.Context, list *[]Warning) context.Context {
 	return WithWarnings(ctx, func(w Warning) {
 		mu.Lock()
 		defer mu.Unlock()
-		if !slices.Contains(*list, w) {
+		if !slices.ContainsFunc(*list, w.Repeats) {
 			*list = append(*list, w)
 		}
 	})
 }
 
-// Warn adds a warning to the command of a context. host may be empty.
+// Warn adds a warning to the command of a context. host may be empty. It keeps the remedies among its arguments; see Textf.
 func Warn(ctx context.Context, code, host, format string, args ...any) {
 	if report, ok := ctx.Value(warningKey{}).(func(Warning)); ok {
-		report(Warning{code, host, OneLine(fmt.Sprintf(format, args...))})
+		text := Textf(format, args...)
+		report(Warning{Code: code, Host: host, Message: OneLine(text.Message), Remedies: text.Remedies})
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 
 func TestSplitWarnings(t *testing.T) {
 	const result = `created snapshot "a; warning: b"`
-	for _, sent := range [][]Warning{{}, {{WarnNotUpdated, "kvm-b", "one"}, {WarnOther, "", "two"}}} {
+	for _, sent := range [][]Warning{{}, {{Code: WarnNotUpdated, Host: "kvm-b", Message: "one"}, {Code: WarnOther, Message: "two"}}} {
 		text, all := SplitWarnings(JoinWarnings(result, sent), sent)
 		assert.Equal(t, result, text)
 		assert.Equal(t, sent, all)

@@ -36,8 +36,8 @@ func reportError(err error, stderr io.Writer, asJSON bool) int {
 	case errors.Is(err, problemsFound{}):
 		return api.ExitProblems
 	case asJSON: // a failure to write to stderr cannot be reported
-		//nolint:errcheck // there is nowhere to report it
-		_ = jsonEncoder(stderr).Encode(api.Error{Kind: api.KindOf(err), Message: err.Error(), Usage: api.UsageOf(err)})
+		body := api.Error{Kind: api.KindOf(err), Message: err.Error(), Usage: api.UsageOf(err), Remedies: api.RemediesOf(err)}
+		_ = jsonEncoder(stderr).Encode(body) //nolint:errcheck // there is nowhere to report it
 	default:
 		_, _ = fmt.Fprintf(stderr, "virtlvm: %s\n", line(err.Error()))
 	}

@@ -132,7 +132,8 @@ func verdict(c api.Command) error {
 		}
 		fallthrough
 	case model.StateFailed:
-		return api.Errorf(api.KindFailed, "command %d failed: %s", c.ID, cmp.Or(strings.Join(c.Summary, "; "), result(c)))
+		reason := api.Text{Message: cmp.Or(strings.Join(c.Summary, "; "), result(c)), Remedies: c.Remedies}
+		return api.Errorf(api.KindFailed, "command %d failed: %s", c.ID, reason)
 	}
 	return api.Errorf(api.KindUnknown, "command %d has not finished (%s) and its result is unknown; see `%s`",
 		c.ID, c.State, api.CommandLine("virtlvm command show %d", c.ID))

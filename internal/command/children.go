@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/summary"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/journal"
 )
@@ -89,10 +90,9 @@ func (c Child) Subject() string {
 // Result returns its outcome or the reason of its failure, without the warnings.
 func (c Child) Result() string {
 	if c.Status == ChildUnknown {
-		return "the result is unknown; see " + api.Advise("virtlvm command show %d", c.ID)
+		return "the result is unknown; see " + api.Advise("virtlvm command show %d", c.ID).String()
 	}
-	result, _ := api.SplitWarnings(cmp.Or(c.Error, c.Outcome), append([]api.Warning{}, c.Warnings...))
-	return result
+	return cmp.Or(summary.Join(c.Summary), c.Error, c.Outcome)
 }
 
 // NewRequest returns the request for a sub-command. executor may be empty.
@@ -115,7 +115,7 @@ func childOf(ctx context.Context, c api.Command) Child {
 		if isAboutTheHost := w.Code == api.WarnNotChecked && w.Host != ""; !isAboutTheHost { // otherwise once is enough
 			w.Message = child.Subject() + ": " + w.Message
 		}
-		api.Warn(ctx, w.Code, w.Host, "%s", w.Message)
+		api.Warn(ctx, w.Code, w.Host, "%s", w.Text())
 	}
 	return child
 }

@@ -73,7 +73,7 @@ func (m *Manager) begin(ctx context.Context, e journal.Entry) (time.Duration, bo
 		if ctx.Err() != nil {
 			return 0, true // the next daemon asks again
 		}
-		return m.end(ctx, e, Verdict{Outcome: NotDone, Reason: "nothing was changed: " + api.OneLine(err.Error())})
+		return m.end(ctx, e, Failure("nothing was changed: %v", err))
 	}
 	next := model.StateProcessing
 	if e.Backend {
@@ -154,6 +154,7 @@ func (m *Manager) attemptVerdict(ctx context.Context, e journal.Entry, began err
 		v, err := kind.Finish(ctx, m.command(e), s)
 		if err == nil && v.Outcome == NotDone && v.Reason == "" {
 			v.Reason = reasonOf(Verdict{Reason: s.Reason}, began)
+			v.Remedies = api.RemediesOf(began)
 		}
 		return v, s, err
 	}
@@ -292,11 +293,7 @@ func (m *Manager) end(ctx context.Context, e journal.Entry, v Verdict) (time.Dur
 		if now.State != e.State {
 			return errMoved
 		}
-		if v.Outcome != Done && now.Cancelled != "" {
-			rest := strings.Replace(colon(v.Reason), ": it was cancelled: "+now.Cancelled, "", 1)
-			v.Reason = "cancelled (" + now.Cancelled + ")" + rest
-		}
-		return conclude(now, v)
+		return conclude(now, withCancellation(v, now.Cancelled))
 	})
 	if err != nil {
 		m.notWritten(e, err)
@@ -308,10 +305,24 @@ func (m *Manager) end(ctx context.Context, e journal.Entry, v Verdict) (time.Dur
 	return 0, !ended.Acknowledged
 }
 
+// withCancellation says in a failure why the command was cancelled, unless its type has done so.
+func withCancellation(v Verdict, cancelled string) Verdict {
+	if v.Outcome == Done || cancelled == "" {
+		return v
+	}
+	isStated := strings.Contains(v.Reason, Command{Cancelled: cancelled}.Cancellation())
+	if isStated {
+		return v
+	}
+	return v.withPreface("cancelled (" + cancelled + ")")
+}
+
 // conclude writes a verdict into an entry, with the states on the way.
 func conclude(e *journal.Entry, v Verdict) error {
 	next, why := model.StateCompleted, v.Reason
 	e.Answer, e.Error, e.Outcome = v.Answer, "", v.Reason
+	e.Lines = v.Lines
+	e.Remedies = v.Remedies
 	if v.Outcome != Done {
 		if why == "" {
 			why = "not done"

@@ -2,6 +2,7 @@ package command
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -11,7 +12,7 @@ import (
 // setback is the error of an attempt that has left a command without a verdict. The next attempt often meets only its consequences,
 // such as a lock that was given up. It is kept in memory; after a restart of the daemon, the history of the command has it.
 type setback struct {
-	text string
+	text api.Text
 	// isCause is false if the error only leaves an outcome open, or follows a job that may itself have failed.
 	isCause bool
 }
@@ -24,7 +25,7 @@ func (m *Manager) keepFirstCause(e journal.Entry, v Verdict, s Status, began, fa
 	switch {
 	case t == nil:
 	case failure == nil && v.Outcome == NotDone:
-		v.Reason = t.setback.explain(v.Reason)
+		v = t.setback.explain(v)
 	case v.Running: // the command has got past it
 		t.setback = setback{}
 	case e.Cancelled == "": // later errors can be those of the cancellation
@@ -41,22 +42,24 @@ func (s setback) or(err error, followsJob bool) setback {
 	}
 	kind := api.KindOf(err)
 	isOpen := kind == api.KindUnknown || kind == api.KindStuck || kind == api.KindUnreachable
-	next := setback{text: api.OneLine(err.Error()), isCause: !isOpen && !followsJob}
-	if s.text == "" || next.isCause {
+	text := api.Text{Message: api.OneLine(err.Error()), Remedies: api.RemediesOf(err)}
+	next := setback{text: text, isCause: !isOpen && !followsJob}
+	if s.text.Message == "" || next.isCause {
 		return next
 	}
 	return s
 }
 
-// explain returns the reason for a failure. It keeps that of the last attempt, which says what the command has left.
-func (s setback) explain(reason string) string {
+// explain adds the setback to a failure. It keeps the reason of the last attempt, which says what the command has left.
+func (s setback) explain(v Verdict) Verdict {
 	switch {
-	case strings.Contains(reason, s.text):
-		return reason
-	case reason == "":
-		return s.text
+	case strings.Contains(v.Reason, s.text.Message):
+		return v.withLines(v.lines(), s.text.Remedies)
+	case v.Reason == "":
+		return v.WithNote(s.text)
 	case s.isCause:
-		return s.text + "; the retry failed too: " + reason
+		retry := v.withPreface("the retry failed too")
+		return v.withLines(slices.Concat([]string{s.text.Message}, retry.lines()), s.text.Remedies)
 	}
-	return reason + "; an earlier attempt had failed: " + s.text
+	return v.WithNote(api.Textf("an earlier attempt had failed: %s", s.text))
 }

@@ -41,6 +41,41 @@ func TestFailureReportsItsFirstCause(t *testing.T) {
 	}
 }
 
+func TestFirstCauseKeepsItsRemedy(t *testing.T) {
+	prune := api.Advise("virtlvm volume prune %s", "vg")
+	full := api.Errorf(api.KindBadRequest, "vg is full; run %s", prune)
+	simulate(t, func(s *sim) {
+		s.w.set(func(w *world) {
+			w.startErr = full
+			w.setbacks = []error{errors.New("the lock is lost")}
+		})
+		a := s.hosts["a"]
+		c := a.run(copyOf("v1", ""))
+		time.Sleep(time.Second)
+		s.w.finish(false)
+		c = a.until(c.ID, time.Hour, model.StateFailed)
+		assert.Equal(t, []string{full.Message, "the retry failed too: not copied; the half-made destination is removed"}, c.Summary)
+		assert.Equal(t, []api.Remedy{prune}, c.Remedies)
+	}, "a")
+}
+
+func TestResultOfAReleaseWithoutLinesStaysWhole(t *testing.T) {
+	warnings := []api.Warning{{Code: api.WarnOther, Message: "it was slow"}}
+	v, reported := resultOf(api.PeerReport{Outcome: "restored; run 'virtlvm list'; warning: it was slow", Warnings: warnings})
+	assert.Equal(t, Verdict{Outcome: Done, Reason: "restored; run 'virtlvm list'"}, v)
+	assert.Equal(t, warnings, reported)
+}
+
+func TestCancellationIsStatedOnce(t *testing.T) {
+	for reason, want := range map[string]string{
+		"":                                       "cancelled (by root)",
+		"not copied":                             "cancelled (by root): not copied",
+		"cannot copy: it was cancelled: by root": "cannot copy: it was cancelled: by root",
+	} {
+		assert.Equal(t, want, withCancellation(Failure("%s", reason), "by root").Reason)
+	}
+}
+
 func TestSuccessForgetsItsSetbacks(t *testing.T) {
 	simulate(t, func(s *sim) {
 		s.w.set(func(w *world) { w.setbacks = []error{errors.New("the metadata area is full")} })

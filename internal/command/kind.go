@@ -9,10 +9,12 @@ package command
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/summary"
 )
 
 // Kind is a command type, such as the migration of a guest. The manager journals a state before it calls a method, and the
@@ -189,9 +191,46 @@ type Verdict struct {
 	Answer  json.RawMessage // for the origin; may be nil
 	// Reason is one line: why it failed or is not known yet; for Done, what it achieved.
 	Reason string
+	// Lines are the statements of which Reason consists, if it has several, and Remedies what it advises. Only a final verdict has them.
+	Lines    []string
+	Remedies []api.Remedy
 	// Running marks a NotYet that is not a fault: the command is monitored for as long as it takes.
 	Running bool
 }
+
+// Failure returns the verdict of a command that has failed.
+func Failure(format string, args ...any) Verdict {
+	text := api.Textf(format, args...)
+	return Verdict{Outcome: NotDone, Reason: api.OneLine(text.Message), Remedies: text.Remedies}
+}
+
+// WithNote returns the verdict with another statement at its end.
+func (v Verdict) WithNote(note api.Text) Verdict {
+	return v.withLines(slices.Concat(v.lines(), []string{note.Message}), note.Remedies)
+}
+
+// withPreface returns the verdict with words before its first statement.
+func (v Verdict) withPreface(preface string) Verdict {
+	lines := slices.Clone(v.lines())
+	if len(lines) == 0 {
+		return v.withLines([]string{preface}, nil)
+	}
+	lines[0] = preface + ": " + lines[0]
+	return v.withLines(lines, nil)
+}
+
+// withLines replaces the statements, and adds remedies.
+func (v Verdict) withLines(lines []string, remedies []api.Remedy) Verdict {
+	v.Reason = summary.Join(lines)
+	v.Remedies = api.RemediesIn(v.Reason, v.Remedies, remedies)
+	v.Lines = nil
+	if len(lines) > 1 {
+		v.Lines = lines
+	}
+	return v
+}
+
+func (v Verdict) lines() []string { return summary.Lines(v.Reason, v.Lines) }
 
 // DefaultTimeout is the deadline of a command that names none. A deadline kills nothing: the
 // command becomes DANGLED_IN_BACKEND and is monitored until it ends.

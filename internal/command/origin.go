@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -167,7 +168,7 @@ func (m *Manager) refusal(ctx context.Context, e journal.Entry, why error) {
 		if now.State != e.State {
 			return errMoved
 		}
-		if err := conclude(now, Verdict{Outcome: NotDone, Reason: api.OneLine(why.Error())}); err != nil {
+		if err := conclude(now, Failure("%v", why)); err != nil {
 			return err
 		}
 		now.Acknowledged = true
@@ -210,11 +211,8 @@ func (m *Manager) heard(ctx context.Context, e journal.Entry, r api.PeerReport) 
 		if !r.Final {
 			return nil
 		}
-		v := Verdict{Outcome: Done, Answer: r.Answer, Reason: r.Outcome}
-		if r.Error != "" {
-			v = Verdict{Outcome: NotDone, Answer: r.Answer, Reason: r.Error}
-		}
-		v.Reason, e.Warnings = api.SplitWarnings(v.Reason, r.Warnings)
+		v, warnings := resultOf(r)
+		e.Warnings = warnings
 		return conclude(e, v)
 	})
 	if err != nil {
@@ -226,6 +224,21 @@ func (m *Manager) heard(ctx context.Context, e journal.Entry, r api.PeerReport) 
 		m.announceEnd(e)
 	}
 	return e, nil
+}
+
+// resultOf returns the verdict and the warnings in a final report.
+func resultOf(r api.PeerReport) (Verdict, []api.Warning) {
+	v := Verdict{Outcome: Done, Answer: r.Answer}
+	if r.Error != "" {
+		v.Outcome = NotDone
+	}
+	if len(r.Summary) > 0 {
+		return v.withLines(r.Summary, r.Remedies), r.Warnings
+	}
+	// Release 0.6.0 sends only the text that ends with the warnings.
+	reason, warnings := api.SplitWarnings(cmp.Or(r.Error, r.Outcome), r.Warnings)
+	v.Reason = reason
+	return v, warnings
 }
 
 // tell hands over what the host at the other end must know of a command that has ended, until

@@ -170,7 +170,7 @@ func (m *Manager) giveUp(ctx context.Context, e journal.Entry, why string) (time
 const resolveTemplate = "'virtlvm command resolve ID'"
 
 func (m *Manager) resolveCommand(id int64) string {
-	return api.Advise("virtlvm command resolve %d --host %s --as RESULT --reason TEXT", id, m.Host)
+	return api.Advise("virtlvm command resolve %d --host %s --as RESULT --reason TEXT", id, m.Host).String()
 }
 
 // dead reports whether another host is dead since it had that generation.

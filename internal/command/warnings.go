@@ -18,9 +18,9 @@ func (m *Manager) withCrashes(ctx context.Context, e journal.Entry, v Verdict) V
 	}
 	for _, w := range m.Crashes(ctx, m.command(e)) {
 		if v.Outcome == Done {
-			api.Warn(m.recordWarnings(ctx, e), w.Code, w.Host, "%s", w.Message)
+			api.Warn(m.recordWarnings(ctx, e), w.Code, w.Host, "%s", w.Text())
 		} else {
-			v.Reason += "; " + w.Message
+			v = v.WithNote(w.Text())
 		}
 	}
 	return v
@@ -30,7 +30,7 @@ func (m *Manager) withCrashes(ctx context.Context, e journal.Entry, v Verdict) V
 func (m *Manager) recordWarnings(ctx context.Context, e journal.Entry) context.Context {
 	return api.WithWarnings(ctx, func(w api.Warning) {
 		wanted := func(e *journal.Entry) bool {
-			return !e.State.Final() && len(e.Warnings) < maxWarnings && !slices.Contains(e.Warnings, w)
+			return !e.State.Final() && len(e.Warnings) < maxWarnings && !slices.ContainsFunc(e.Warnings, w.Repeats)
 		}
 		if !wanted(&e) {
 			return

@@ -12,6 +12,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/summary"
 )
 
 // Entry is a command with an origin and an executor, as one of them has it in its journal.
@@ -45,6 +46,8 @@ type Entry struct {
 	Progress       model.Progress
 	Answer         json.RawMessage
 	Error, Outcome string
+	Lines          []string     // the statements of the error or the outcome, if it has several; see Summary
+	Remedies       []api.Remedy // what they advise
 	Warnings       []api.Warning
 	Why            string
 	Acknowledged   bool
@@ -53,6 +56,9 @@ type Entry struct {
 
 	steps []step
 }
+
+// Summary returns the error or the outcome as lines.
+func (e *Entry) Summary() []string { return summary.Lines(cmp.Or(e.Error, e.Outcome), e.Lines) }
 
 // step is a transition to be written, or a remark.
 type step struct {
@@ -170,14 +176,7 @@ func (s *Store) writeEntry(ctx context.Context, tx *sql.Tx, e *Entry, targets bo
 	if e.State.Final() && e.Finished.IsZero() {
 		e.Finished = now
 	}
-	progress := ""
-	if e.Progress != (model.Progress{}) {
-		data, err := json.Marshal(e.Progress)
-		if err != nil {
-			return err
-		}
-		progress = string(data)
-	}
+	progress := &progressColumn{e.Progress, e.Lines, e.Remedies}
 	if _, err := tx.ExecContext(ctx, `UPDATE command SET planned = ?, plan = ?, backend = ?, peer_state = ?, peer_id = ?, peer_generation = ?, finished_ms = ?,
 		deadline_ms = ?, cancelled = ?, attempts = ?, next_ms = ?, progress = ?, answer = ?, error = ?, outcome = ?, acknowledged = ?, idempotency_key = ?, warnings = ? WHERE id = ?`,
 		e.Planned, string(e.Plan), e.Backend, e.PeerState, e.PeerID, e.PeerGeneration, millis(e.Finished), millis(e.Deadline), text(e.Cancelled),
@@ -300,7 +299,8 @@ func entries(ctx context.Context, q querier, where string, args ...any) ([]Entry
 
 func scanEntry(rows *sql.Rows) (Entry, error) {
 	var e Entry
-	var args, plan, progress, answer string
+	var args, plan, answer string
+	var progress progressColumn
 	var created, changed, finished, deadline, next int64
 	if err := rows.Scan(&e.ID, &e.Side, &e.Kind, &e.State, &args, &e.Planned, &plan, &e.Backend, &e.Origin, &e.Sequence, &e.Executor, &e.PeerState, &e.PeerID,
 		&e.PeerGeneration, &e.Cause, &e.BootID, &created, &changed, &finished, &deadline, &e.OnDisconnect, &e.Cancelled, &e.Attempts, &next, &progress, &answer,
@@ -309,9 +309,9 @@ func scanEntry(rows *sql.Rows) (Entry, error) {
 	}
 	e.Created, e.Changed, e.Finished, e.Deadline, e.Next = fromMillis(created), fromMillis(changed), fromMillis(finished), fromMillis(deadline), fromMillis(next)
 	e.Args, e.Plan, e.Answer = raw(args), raw(plan), raw(answer)
-	if progress != "" {
-		return e, json.Unmarshal([]byte(progress), &e.Progress)
-	}
+	e.Progress = progress.Progress
+	e.Lines = progress.Lines
+	e.Remedies = progress.Remedies
 	return e, nil
 }
 

@@ -114,7 +114,8 @@ func queryCommands(ctx context.Context, read func(context.Context, func(*sql.DB)
 
 func scanCommand(rows *sql.Rows) (api.Command, error) {
 	c := api.Command{Targets: []string{}}
-	var argv, args, progress, answer string
+	var argv, args, answer string
+	var progress progressColumn
 	var created, finished, deadline, changed, next int64
 	var acknowledged bool
 	if err := rows.Scan(&c.ID, &c.Kind, &c.State, &argv, &c.HookCall, &c.Cause, &c.PID, &created, &finished, &c.ExitCode, &c.Stderr, &c.Error, &c.Outcome,
@@ -133,17 +134,15 @@ func scanCommand(rows *sql.Rows) (api.Command, error) {
 	if hasSucceeded := !c.Finished.IsZero() && c.Error == ""; hasSucceeded { // it has no program, so the row has -1
 		c.ExitCode = 0
 	}
-	c.Summary = summary.Lines(cmp.Or(c.Error, c.Outcome))
+	c.Summary = summary.Lines(cmp.Or(c.Error, c.Outcome), progress.Lines)
+	c.Remedies = progress.Remedies
 	c.Error, c.Outcome = api.JoinWarnings(c.Error, c.Warnings), api.JoinWarnings(c.Outcome, c.Warnings)
 	c.Deadline, c.Changed, c.Next = fromMillis(deadline), fromMillis(changed), fromMillis(next)
 	c.Args, c.Answer, c.Unacknowledged = raw(args), raw(answer), !acknowledged
-	if progress == "" || !c.Finished.IsZero() { // the last sample predates the end
-		return c, nil
+	if c.Finished.IsZero() { // otherwise the last sample predates the end
+		c.Progress = ProgressOf(progress.Progress)
 	}
-	var p model.Progress
-	err := json.Unmarshal([]byte(progress), &p)
-	c.Progress = ProgressOf(p)
-	return c, err
+	return c, nil
 }
 
 // ProgressOf converts progress for the API. It is nil if nothing is known.

@@ -1,18 +1,19 @@
 // Package summary derives display texts from the responses of the API. The daemon serves them.
 package summary
 
-import (
-	"regexp"
-	"strings"
-)
+import "strings"
 
-// clause matches the text up to a semicolon outside of double quotes and parentheses.
-var clause = regexp.MustCompile(`(?:"(?:\\.|[^"\\])*"|\([^()]*\)|;\S|[^;])+`)
+// Join returns the text of a result that consists of these statements.
+func Join(lines []string) string { return strings.Join(lines, "; ") }
 
-// Lines splits a result into its statements.
-func Lines(result string) (lines []string) {
-	for _, line := range clause.FindAllString(result, -1) {
-		lines = append(lines, strings.TrimSpace(line))
+// Lines returns the statements of a result: the recorded ones if they make up its text, and otherwise the whole text as one.
+// Release 0.6.0 records none.
+func Lines(result string, recorded []string) []string {
+	if result == "" {
+		return nil
 	}
-	return lines
+	if Join(recorded) == result {
+		return recorded
+	}
+	return []string{result}
 }

@@ -161,7 +161,9 @@ func (k adapter[A, P]) Investigate(ctx context.Context, c command.Command) (comm
 
 // complete adds the notes to a final verdict, and the typed result to that of a success.
 func (k adapter[A, P]) complete(ctx context.Context, r *Run[P], verdict command.Verdict) (command.Verdict, error) {
-	verdict.Reason = r.join(verdict.Reason)
+	for _, note := range r.notes {
+		verdict = verdict.WithNote(note)
+	}
 	canDescribe := verdict.Outcome == command.Done && r.IsPlanned && k.declared.Result != nil
 	if r.result == nil && canDescribe {
 		r.result = k.declared.Result(ctx, r)

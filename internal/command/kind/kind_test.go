@@ -101,6 +101,22 @@ func TestResultJoinsTheNotesAndNamesOpenVolumes(t *testing.T) {
 	assert.Equal(t, 1, holds.releases)
 }
 
+func TestResultHasItsLinesAndRemedies(t *testing.T) {
+	start := api.Advise("virtlvm guest start %s", "web")
+	remove := api.Advise("virtlvm volume delete %s", "vg/old")
+	work := Stepwise(func(ctx context.Context, r *Run[guest]) error {
+		r.Note("vg/old remains; run %s", remove)
+		return r.Fail(ctx, api.Errorf(api.KindInUse, "first run %s", start))
+	})
+
+	verdict, err := New(&fakeHolds{}, declare(work, nil)).Finish(t.Context(), planned, command.Status{})
+	require.NoError(t, err)
+	assert.Equal(t, []string{
+		"cannot pause guest web: first run 'virtlvm guest start web'", "vg/old remains; run 'virtlvm volume delete vg/old'",
+	}, verdict.Lines)
+	assert.Equal(t, []api.Remedy{start, remove}, verdict.Remedies)
+}
+
 func TestHoldsRemainUntilTheOutcomeIsKnown(t *testing.T) {
 	for _, returned := range []error{Waiting("a step runs"), Undecided("libvirt restarts"), errors.New("cannot observe")} {
 		holds := &fakeHolds{}

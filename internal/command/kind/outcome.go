@@ -14,14 +14,15 @@ type outcome struct{ verdict command.Verdict }
 
 func (o outcome) Error() string { return o.verdict.Reason }
 
-// Done ends a command as a success.
+// Done ends a command as a success. Like Failed and Attempt.Note, it keeps the remedies among its arguments; see api.Textf.
 func Done(format string, args ...any) error {
-	return outcome{command.Verdict{Outcome: command.Done, Reason: fmt.Sprintf(format, args...)}}
+	text := api.Textf(format, args...)
+	return outcome{command.Verdict{Outcome: command.Done, Reason: text.Message, Remedies: text.Remedies}}
 }
 
 // Failed ends a command as a failure, without a retry. For an error of the work, use Attempt.Fail.
 func Failed(format string, args ...any) error {
-	return outcome{command.Verdict{Outcome: command.NotDone, Reason: api.OneLine(fmt.Sprintf(format, args...))}}
+	return outcome{command.Failure(format, args...)}
 }
 
 // Undecided says that the outcome is not known yet. The attempt is repeated after growing pauses.

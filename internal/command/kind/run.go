@@ -2,9 +2,6 @@ package kind
 
 import (
 	"context"
-	"fmt"
-	"slices"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
@@ -29,7 +26,7 @@ type Attempt struct {
 
 	holds       Holds
 	action      func() string
-	notes       []string
+	notes       []api.Text
 	result      any
 	isCommitted bool
 	isReleased  bool
@@ -40,7 +37,8 @@ func (a *Attempt) Owner() activation.Work { return activation.Work{Key: a.Key} }
 
 // Note adds a clause to the result, whether the command succeeds or fails. It ignores an empty one.
 func (a *Attempt) Note(format string, args ...any) {
-	if note := fmt.Sprintf(format, args...); note != "" {
+	note := api.Textf(format, args...)
+	if note.Message != "" {
 		a.notes = append(a.notes, note)
 	}
 }
@@ -87,14 +85,6 @@ func (a *Attempt) Release(ctx context.Context) error {
 	}
 	a.isReleased = true
 	return nil
-}
-
-// join returns the text of a result: its summary, and then the notes.
-func (a *Attempt) join(summary string) string {
-	if summary == "" {
-		return strings.Join(a.notes, "; ")
-	}
-	return strings.Join(slices.Concat([]string{summary}, a.notes), "; ")
 }
 
 // IsTransient reports whether an error leaves the outcome open or is due to an unreachable daemon.
