@@ -128,7 +128,7 @@ export async function confirm(page: Page, verb: string, name?: string) {
   const dialog = page.getByRole("dialog");
   async function reach(goal: Locator) {
     await goal.or(dialog.getByText("Danger alert")).first().waitFor();
-    assert.doesNotMatch(await dialog.innerText(), /Danger alert|(?<!'virtlvm [^']*)\s--[a-z]/);
+    assert.doesNotMatch(await dialog.innerText(), /Danger alert/);
   }
   await reach(dialog.getByText("Runs on", { exact: true }));
   if (name) await dialog.getByLabel(`Type ${name} to confirm`).fill(name);

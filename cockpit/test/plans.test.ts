@@ -5,7 +5,7 @@ import { after, before, beforeEach, test } from "node:test";
 import type { Page } from "playwright-core";
 import type { CommandRequest } from "../src/api/types.ts";
 import { act, button, confirm, enter, fill, inspect, open, row, serve, stopAll, visit } from "./harness.ts";
-import { GiB, guest, ha, snapshot, StubDaemon, volume } from "./stub.ts";
+import { command, GiB, guest, ha, snapshot, StubDaemon, volume } from "./stub.ts";
 
 const directory = mkdtempSync("/tmp/virtlvm-web.");
 const daemon = new StubDaemon(`${directory}/virtlvm.sock`);
@@ -203,4 +203,43 @@ test("the dialogs for HA and an interface send only what was changed", async () 
     { guest: "vm1", interface: mac, network: ",link=down" },
     { guest: "vm1", interface: mac, network: ",vlan=none" },
   ]);
+});
+
+const remedy = (line: string) => ({ line, argv: line.split(" ") });
+
+test("a remedy in a result opens its plan, and other advice is only shown", async () => {
+  const summary = [
+    "restored guest wiki, whose agent says 'virtlvm guest stop db'",
+    "to undo the restore, run 'virtlvm backup restore wiki --undo'",
+    "to restore it again, run 'virtlvm backup restore wiki --keep-disks', or use --thin",
+  ];
+  const remedies = ["virtlvm backup restore wiki --undo", "virtlvm backup restore wiki --keep-disks"].map(remedy);
+  const restored = command({ kind: "backup.restore", outcome: summary.join("; "), summary, remedies });
+  daemon.respond({ "/v1/cluster/commands": [{ host: "kvm-a", commands: [restored] }] });
+  await visit(page, "Commands");
+  const result = row(page, "backup.restore");
+  for (const line of summary) await result.getByText(line, { exact: true }).waitFor();
+  assert.deepEqual(await result.getByRole("button").allInnerTexts(), ["Undo the last restore of wiki"]);
+  await button(result, "Undo the last restore of wiki").click();
+  await confirm(page, "Undo restore", "wiki");
+  assert.deepEqual(daemon.previews, [{ kind: "backup.undo", args: { guest: "wiki" } }]);
+  assert.deepEqual(submitted(), [{ guest: "wiki" }]);
+});
+
+test("a remedy in a refusal replaces the dialog with its plan", async (t) => {
+  daemon.respond(guests(stopped("vm1")));
+  const line = "virtlvm guest start vm1 --on kvm-b";
+  daemon.handlers["/v1/commands/plan"] = (_, response) => {
+    response.statusCode = 409;
+    response.end(JSON.stringify({ kind: "in_use", message: `not on kvm-a; run '${line}'`, remedies: [remedy(line)] }));
+  };
+  t.after(() => (daemon.handlers = {}));
+  await visit(page, "Guests", "vm1");
+  await button(page, "Start").click();
+  await enter(page);
+  await dialog().getByText(`not on kvm-a; run '${line}'`).waitFor();
+  daemon.handlers = {};
+  await button(dialog(), "Start vm1 on kvm-b").click();
+  await confirm(page, "Start");
+  assert.deepEqual(submitted(), [{ guest: "vm1", on: "kvm-b" }]);
 });

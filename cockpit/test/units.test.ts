@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { parseHeaders } from "../src/actions/notifications.ts";
+import { actionOf } from "../src/actions/remedies.ts";
+import type { Remedy } from "../src/api/types.ts";
 import { forest, type TreeNode } from "../src/forest.ts";
 import { formatAge, formatPeriod, formatSize, formatSpan, parseInteger, parsePeriod, parseSize } from "../src/format.ts";
 import { cockpitOf } from "../src/route.ts";
-import { withoutFlags, withUserNames } from "../src/wording.ts";
+import { withUserNames } from "../src/wording.ts";
 
 test("sizes need a unit and are binary", () => {
   assert.deepEqual(["1k", " 512M ", "1.5 GiB"].map(parseSize), [1024, 512 * 1024 ** 2, 1.5 * 1024 ** 3]);
@@ -38,17 +40,27 @@ test("periods need a unit, and an invalid header is not quoted", () => {
     assert.throws(() => parseHeaders(text), /^Error: header 1 is invalid; [a-z ,]+$/);
 });
 
-test("messages name fields instead of flags", () => {
-  for (const [message, expected] of Object.entries({
-    "vg is full; specify --to-vg": "vg is full; specify “Volume group”",
-    "vm1 is running; shut it down, or use --force": "vm1 is running; shut it down",
-    "created vg/a (not zeroed; see --zero)": "created vg/a",
-    "To undo it, run 'virtlvm backup restore wiki --undo'": "To undo it, run 'virtlvm backup restore wiki --undo'",
-    "--linked needs a template": "“linked” needs a template",
-    'invalid name "a --b"; rename a--b': 'invalid name "a --b"; rename a--b',
-  })) {
-    assert.equal(withoutFlags(message, new Map([["to-vg", "Volume group"]])).text, expected);
+test("a remedy has an action only if that does the same", () => {
+  const requestOf = (line: string, more?: Partial<Remedy>) =>
+    [actionOf({ line, argv: line.split(" "), ...more })?.request(() => "") ?? []].flat()[0];
+  for (const [line, kind, args] of [
+    ["backup restore wiki --undo", "backup.undo", { guest: "wiki" }],
+    ["guest start web --on kvm-b", "guest.start", { guest: "web", on: "kvm-b", discard_saved: undefined }],
+    ["guest start web --discard-saved", "guest.start", { guest: "web", on: undefined, discard_saved: true }],
+    ["guest stop web --force", "guest.stop", { guest: "web", force: true }],
+    ["guest resume web", "guest.resume", { guest: "web" }],
+    ["guest migrate web --to-host kvm-b", "guest.migrate", { guest: "web", to: "kvm-b" }],
+    ["snapshot delete web old", "snapshot.delete", { guest: "web", name: "old" }],
+    ["volume delete vg/old", "volume.delete", { volume: "vg/old" }],
+  ] as const) {
+    assert.deepEqual(requestOf(`virtlvm ${line}`), { kind, args });
   }
+  for (const line of ["backup restore wiki", "guest stop web --timeout 5", "guest stop --all", "guest stop -- -x"]) {
+    assert.equal(requestOf(`virtlvm ${line}`), undefined, line);
+  }
+  assert.equal(requestOf("virtlvm volume delete VG/LV", { placeholders: ["VG/LV"] }), undefined);
+  assert.equal(requestOf("virtlvm guest stop web", { host: "kvm-b" }), undefined);
+  assert.equal(requestOf("virtlvm guest stop web", { argv: undefined }), undefined);
 });
 
 test("callers have names", () => {

@@ -1,6 +1,5 @@
 import { Modal, ModalBody, ModalHeader } from "@patternfly/react-core";
 import { useState } from "react";
-import { OptionLabels } from "../widgets/Message.tsx";
 import { reader, type Action, type AnyAction } from "./action.ts";
 import { Arguments } from "./Arguments.tsx";
 import { Confirm } from "./Confirm.tsx";
@@ -45,14 +44,11 @@ function Steps({ action, close }: Props<Action>) {
 }
 
 export function ActionDialog({ action, close }: Props<AnyAction>) {
-  const { fields = [] } = action;
   return (
     <Modal isOpen variant="medium" position="top" aria-labelledby="action-title" onClose={close}>
       <ModalHeader labelId="action-title" title={action.title} description={action.explanation} />
       <ModalBody>
-        <OptionLabels value={new Map(fields.map(({ name, label }) => [name, label]))}>
-          {"send" in action ? <Direct action={action} close={close} /> : <Steps action={action} close={close} />}
-        </OptionLabels>
+        {"send" in action ? <Direct action={action} close={close} /> : <Steps action={action} close={close} />}
       </ModalBody>
     </Modal>
   );

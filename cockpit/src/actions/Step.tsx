@@ -1,11 +1,12 @@
 import { Alert, Flex, Form } from "@patternfly/react-core";
 import type { ReactNode } from "react";
+import { ApiError } from "../api/client.ts";
 import { Message } from "../widgets/Message.tsx";
 
 export function Refusal({ title, error }: { title: string; error: Error }) {
   return (
     <Alert variant="danger" role="alert" isInline component="h2" title={title}>
-      <Message text={error.message} />
+      <Message text={error.message} remedies={error instanceof ApiError ? error.remedies : undefined} />
     </Alert>
   );
 }

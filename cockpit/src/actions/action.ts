@@ -6,7 +6,6 @@ import type { CommandRequest, Volume } from "../api/types.ts";
 export type Value = (field: string) => string;
 
 export interface Field {
-  /** The CLI's option with the same meaning, if any, so that messages can show the label in its place. */
   name: string;
   label: string;
   /** One line of text by default. The types after "lines" offer the objects of the cluster. */

@@ -90,6 +90,13 @@ export const restoreBackup = (backup: FoundBackup, current?: string): Action => 
   destination: (value) => href("guests", value("name") || (current ?? backup.guest)),
 });
 
+export const undoRestore = (guest: string): Action => ({
+  verb: "Undo restore",
+  title: `Undo the last restore of ${guest}`,
+  destroys: { name: guest, warning: "The guest gets its earlier definition and disks again. The restored volumes are kept." },
+  request: () => ({ kind: "backup.undo", args: { guest } }),
+});
+
 export const verify = (backup: FoundBackup, current?: string): Action => ({
   verb: "Verify",
   title: `Verify the checksums of backup ${backup.id}`,

@@ -4,9 +4,12 @@ import { parseInteger } from "../format.ts";
 import { href } from "../route.ts";
 import { checkbox, edits, ifSet, subject, type Action, type Field } from "./action.ts";
 
-const byPriority = (a: Guest, b: Guest) => (b.ha?.priority ?? 0) - (a.ha?.priority ?? 0);
+/** A remedy knows only the name of a guest. */
+type Named = Pick<Guest, "name" | "ha">;
 
-export const start = (...guests: Guest[]): Action => ({
+const byPriority = (a: Named, b: Named) => (b.ha?.priority ?? 0) - (a.ha?.priority ?? 0);
+
+export const start = (...guests: Named[]): Action => ({
   verb: "Start",
   title: `Start ${subject(guests)}`,
   delegable: { kind: "guest.start", guests },
@@ -26,7 +29,7 @@ export const start = (...guests: Guest[]): Action => ({
     })),
 });
 
-export const shutDown = (...guests: Guest[]): Action => ({
+export const shutDown = (...guests: Named[]): Action => ({
   verb: "Shut down",
   title: `Shut down ${subject(guests)}`,
   delegable: { kind: "guest.stop", guests },
@@ -38,7 +41,7 @@ const rolling = checkbox("rolling", "One after the other", {
   help: "Each waits until the agent of the previous guest answers. A failure stops the rest.",
 });
 
-export const reboot = (...guests: Guest[]): Action => ({
+export const reboot = (...guests: Named[]): Action => ({
   verb: "Reboot",
   title: `Reboot ${subject(guests)}`,
   explanation: "A guest shuts down, and starts again with its pending changes.",
@@ -56,14 +59,14 @@ export const pause = ({ name: guest }: Guest): Action => ({
   request: () => ({ kind: "guest.pause", args: { guest } }),
 });
 
-export const resume = (...guests: Guest[]): Action => ({
+export const resume = (...guests: Named[]): Action => ({
   verb: "Resume",
   title: `Resume ${subject(guests)}`,
   delegable: { kind: "guest.resume", guests },
   request: () => guests.map(({ name }) => ({ kind: "guest.resume", args: { guest: name } })),
 });
 
-export const powerOff = ({ name: guest }: Guest): Action => ({
+export const powerOff = ({ name: guest }: Named): Action => ({
   verb: "Power off",
   title: `Power off ${guest}`,
   delegable: { kind: "guest.stop", guests: [{ name: guest }] },
@@ -100,7 +103,15 @@ export const migrate = (...guests: Guest[]): Action => ({
       })),
 });
 
-export const register = ({ name: guest }: Guest): Action => ({
+/** Unlike migrate, it leaves the definition where it is, as `virtlvm guest migrate` does. */
+export const migrateLive = (guest: string): Action => ({
+  verb: "Migrate",
+  title: `Migrate ${guest}`,
+  fields: [{ name: "to", label: "Destination", type: "host" }],
+  request: (value) => ({ kind: "guest.migrate", args: { guest, to: value("to") } }),
+});
+
+export const register = ({ name: guest }: Named): Action => ({
   verb: "Register",
   title: `Register ${guest}, so that any host can start it`,
   request: () => ({ kind: "guest.register", args: { guest } }),

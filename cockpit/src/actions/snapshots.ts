@@ -42,7 +42,10 @@ export const revertAll = (guests: { name: string }[]): Action => ({
 });
 
 /** A delegate may delete only what delegates have created. */
-export const deleteSnapshot = (guest: string, { name, delegated }: Schemas["GuestSnapshot"]): Action => ({
+export const deleteSnapshot = (
+  guest: string,
+  { name, delegated }: Pick<Schemas["GuestSnapshot"], "name" | "delegated">,
+): Action => ({
   verb: "Delete",
   title: `Delete snapshot ${name} of ${guest}`,
   destroys: { name, warning: "The guest can no longer be reverted to this snapshot." },

@@ -1,12 +1,14 @@
-import type { Body, GetRoute, PostRoute, Query, Result, Schemas } from "./types.ts";
+import type { Body, GetRoute, PostRoute, Query, Remedy, Result, Schemas } from "./types.ts";
 
 /** A failed request. `kind` is the daemon's error kind, "timeout", or absent if the connection failed. */
 export class ApiError extends Error {
   readonly kind?: string;
+  readonly remedies?: Remedy[];
 
-  constructor(message: string, kind?: string) {
+  constructor(message: string, kind?: string, remedies?: Remedy[]) {
     super(message);
     this.kind = kind;
+    this.remedies = remedies;
   }
 
   /** Whether the daemon has certainly refused the request. */
@@ -18,8 +20,8 @@ export class ApiError extends Error {
 function toError(socket: string, error: CockpitHttpError, body = ""): ApiError {
   if (!error.status) return new ApiError(`cannot connect to ${socket}: ${error.problem ?? error.message}`);
   try {
-    const { kind, message } = JSON.parse(body) as Schemas["Error"];
-    return new ApiError(message, kind);
+    const { kind, message, remedies } = JSON.parse(body) as Schemas["Error"];
+    return new ApiError(message, kind, remedies);
   } catch {
     return new ApiError(body || error.message, "internal");
   }

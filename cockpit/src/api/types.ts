@@ -12,6 +12,7 @@ export type Lock = Schemas["Lock"];
 export type LogEntry = Schemas["LogEntry"];
 export type Outage = Schemas["HostOutage"];
 export type Policy = Schemas["BackupPolicy"];
+export type Remedy = Schemas["Remedy"];
 export type Resources = Schemas["GuestResources"];
 export type Status = Schemas["Status"];
 export type Volume = Schemas["Volume"];

@@ -18,10 +18,8 @@ import type { Schemas } from "../api/types.ts";
 import { formatSize, formatTime } from "../format.ts";
 import { Listing } from "../widgets/Listing.tsx";
 import { Loaded } from "../widgets/Loaded.tsx";
-import { Message, OptionLabels } from "../widgets/Message.tsx";
+import { Message } from "../widgets/Message.tsx";
 import { Warning } from "../widgets/Warning.tsx";
-
-const labels = new Map(Object.entries({ filesystem: "File system", "key-file": "Passphrase" }));
 
 function save(content: Blob, name: string) {
   const link = document.createElement("a");
@@ -225,9 +223,7 @@ export function BackupFiles({ backup, close }: { backup: FoundBackup; close: () 
     <Modal isOpen variant="large" position="top" aria-labelledby="files-title" onClose={close}>
       <ModalHeader labelId="files-title" title={title} />
       <ModalBody>
-        <OptionLabels value={labels}>
-          <Browser backup={backup} />
-        </OptionLabels>
+        <Browser backup={backup} />
       </ModalBody>
     </Modal>
   );

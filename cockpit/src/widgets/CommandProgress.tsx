@@ -4,7 +4,7 @@ import { useMayAct } from "../api/access.ts";
 import { useClient } from "../api/session.ts";
 import type { Command } from "../api/types.ts";
 import { formatDuration, formatSize } from "../format.ts";
-import { Message } from "./Message.tsx";
+import { Message, Remedies } from "./Message.tsx";
 
 /** Summarizes the state. RECONCILED can be a success or a failure. */
 export function resultOf(command: Command) {
@@ -34,7 +34,7 @@ function Bar({ command: { progress, why } }: { command: Command }) {
   );
 }
 
-function Outcome({ command: { summary, warnings, error, outcome, why } }: { command: Command }) {
+function Outcome({ command: { summary, remedies, warnings, error, outcome, why } }: { command: Command }) {
   const lines = error ? [summary?.join("; ") ?? error] : (summary ?? [outcome ?? why]);
   return (
     <>
@@ -43,8 +43,15 @@ function Outcome({ command: { summary, warnings, error, outcome, why } }: { comm
           <Message text={line} />
         </div>
       ))}
-      {warnings?.map(({ message }, index) => (
-        <Alert key={index} variant="warning" isInline isPlain title={<Message text={message} />} />
+      <Remedies of={remedies} />
+      {warnings?.map((warning, index) => (
+        <Alert
+          key={index}
+          variant="warning"
+          isInline
+          isPlain
+          title={<Message text={warning.message} remedies={warning.remedies} />}
+        />
       ))}
     </>
   );

@@ -1,22 +1,20 @@
-import { Button } from "@patternfly/react-core";
-import { createContext, useContext, useState } from "react";
-import { withoutFlags, withUserNames } from "../wording.ts";
+import { ActionButton } from "../actions/ActionButton.tsx";
+import { actionOf } from "../actions/remedies.ts";
+import type { Remedy } from "../api/types.ts";
 
-/** The labels of the open dialog's fields, by the names of the CLI's options. */
-export const OptionLabels = createContext<ReadonlyMap<string, string>>(new Map());
-
-/** A message of the daemon. Its advice for the command line is shown only on request. */
-export function Message({ text = "" }: { text?: string }) {
-  const [complete, setComplete] = useState(false);
-  const plain = withoutFlags(withUserNames(text), useContext(OptionLabels));
+/** A message of the daemon, as it is. A button follows for each of its remedies that the page can carry out. */
+export function Message({ text, remedies = [] }: { text?: string; remedies?: Remedy[] }) {
   return (
     <span className="message">
-      {complete ? text : plain.text}{" "}
-      {plain.shortened && (
-        <Button variant="link" isInline aria-expanded={complete} onClick={() => setComplete(!complete)}>
-          {complete ? "Less" : "More"}
-        </Button>
-      )}
+      {text}
+      <Remedies of={remedies} />
     </span>
   );
+}
+
+export function Remedies({ of = [] }: { of?: Remedy[] }) {
+  return of.map((remedy) => {
+    const action = actionOf(remedy);
+    return action && <ActionButton key={remedy.line} inline action={action} label={action.title} className="remedy" />;
+  });
 }
