@@ -197,6 +197,8 @@ func (m *Manager) report(e journal.Entry) api.PeerReport {
 	if r.Final {
 		r.Answer, r.Error, r.Outcome = e.Answer, api.JoinWarnings(e.Error, e.Warnings), api.JoinWarnings(e.Outcome, e.Warnings)
 		r.Warnings = append([]api.Warning{}, e.Warnings...)
+		r.Summary = e.Summary()
+		r.Remedies = e.Remedies
 	}
 	return r
 }

@@ -48,6 +48,19 @@ func TestRemoteCommand(t *testing.T) {
 	}, "a", "b")
 }
 
+func TestOriginGetsTheLinesAndRemediesOfAResult(t *testing.T) {
+	start := api.Advise("virtlvm guest start %s", "vm1")
+	crash := api.Warning{Code: api.WarnCrashed, Message: "vm1 crashed; run " + start.String(), Remedies: []api.Remedy{start}}
+	simulate(t, func(s *sim) {
+		c, _ := remote(s, nil)
+		s.w.set(func(w *world) { w.guestCrashes = []api.Warning{crash} })
+		s.w.finish(false)
+		c = s.hosts["a"].until(c.ID, time.Minute, model.StateFailed)
+		assert.Equal(t, []string{"not copied; the half-made destination is removed", crash.Message}, c.Summary)
+		assert.Equal(t, crash.Remedies, c.Remedies)
+	}, "a", "b")
+}
+
 func TestResultReportsCrashedGuest(t *testing.T) {
 	crashes := []api.Warning{{Code: api.WarnCrashed, Host: "b", Message: "vm1 crashed"}}
 	for _, succeeds := range []bool{true, false} {

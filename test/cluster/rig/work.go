@@ -121,6 +121,8 @@ func (w *Work) Once() (v command.Verdict, s command.Status) {
 		s.Began = began
 		v, err = k.Finish(ctx, w.current(), s)
 		w.Result, v.Answer, v.Reason = v.Answer, nil, api.JoinWarnings(v.Reason, w.warnings)
+		v.Lines = nil // tests compare the text
+		v.Remedies = nil
 	}
 	if tender, ok := k.(command.Tender); ok && err == nil && s.Where == command.Running {
 		err = tender.Tend(ctx, w.current(), s)
