@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -42,3 +44,11 @@ var (
 	OnlyBackups  = NoRecovery("it works on backups, and changes no guest's disks")
 	OnlyRunState = NoRecovery("it starts, stops or migrates guests, which keep their disks")
 )
+
+// IntentRecovery completes or undoes an interrupted command of a guest that runs nowhere. w holds the guest's record.
+type IntentRecovery func(ctx context.Context, d Deps, w activation.Work, intent *record.Intent) error
+
+// With binds a recovery to its dependencies, for TakeOver.
+func (r IntentRecovery) With(ctx context.Context, d Deps) func(activation.Work, *record.Intent) error {
+	return func(w activation.Work, intent *record.Intent) error { return r(ctx, d, w, intent) }
+}
