@@ -54,6 +54,15 @@ var layers = []string{
 	"command",
 	"command/shared/job/...",
 	"command/kind",
+	"command/shared/refuse",
+	"command/shared/jobrun",
+	"command/shared/managedlv",
+	"command/shared/sharedvg",
+	"command/shared/guestdisk",
+	"command/shared/guestcheck",
+	"command/shared/intents",
+	"command/shared/userfiles",
+	"command/shared/backupstore",
 	"command/shared/deps",
 	"command/shared/...",
 	"command/guest/migrate/...",
@@ -101,6 +110,8 @@ var testSupport = []string{
 var reserved = map[string][]string{
 	"github.com/mattn/go-sqlite3": {"internal/journal", "internal/cluster/clusterlog"},
 	"virtlvm/internal/daemon":     {"cmd/...", "test/demo/simulated"},
+	// A service declares what it needs.
+	"virtlvm/internal/command/shared/deps": {"internal/command/...", "internal/daemon/...", "test/..."},
 	// Others use the accessors of libvirt/domain and libvirt/running.
 	"encoding/xml": {
 		"internal/libvirt/...", "internal/disk/appliance", "internal/base/diagnostics/redact.go",
@@ -136,6 +147,7 @@ func TestViolationsAreFound(t *testing.T) {
 		"internal/engine/hold/a.go":         "virtlvm/internal/engine/executor",
 		"internal/command/vg/a.go":          "virtlvm/internal/command/snapshot",
 		"internal/command/shared/deps/a.go": "virtlvm/internal/command/shared/dest",
+		"internal/service/monitor/a.go":     "virtlvm/internal/command/shared/deps",
 		"internal/unlisted/a.go":            "virtlvm/internal/api",
 		"internal/cli/a.go":                 "virtlvm/internal/journal",
 		"hooks/qemu/a.go":                   "golang.org/x/sys/unix",

@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/all"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/internal/config"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/engine/locking"
@@ -30,8 +31,8 @@ func (n *Node) RenewCommands(change func(*command.Options)) {
 	d := n.Deps()
 	o := command.Options{
 		Journal: n.Store, Peers: n.Peers, Hosts: lockspaces{n.Engine.Cluster}, Kinds: all.All(d),
-		Holds: deps.Holds{Engine: d.Engine, Jobs: d.Jobs}, Crashes: n.crashes().During, Reserve: n.reserveForCommand,
-		AwaitJob: deps.JobAwaiter(d.Jobs), Permit: all.Delegates{Deps: d}.Permit,
+		Holds: jobrun.Holds{Engine: d.Engine, Jobs: d.Jobs}, Crashes: n.crashes().During, Reserve: n.reserveForCommand,
+		AwaitJob: jobrun.Awaiter(d.Jobs), Permit: all.Delegates{Deps: d}.Permit,
 		Host: n.Host, BootID: n.BootID, Log: n.Log, Now: n.Now, Interval: n.Config().Reconcile.Interval,
 	}
 	change(&o)

@@ -5,12 +5,21 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/task"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/service/discards"
 )
 
 // Discards finds the guests with harmful discard settings.
 func (n *Node) Discards() discards.Host {
-	return discards.Host{Deps: n.Deps, LiveHosts: n.LiveHosts}
+	return discards.Host{Ports: n.discardPorts, LiveHosts: n.LiveHosts}
+}
+
+func (n *Node) discardPorts() discards.Ports {
+	d := n.Deps()
+	return discards.Ports{
+		Local: d.Local(), Registry: d.Registry, Editor: d.Editor(), QEMUs: deps.QEMUsOf(d), Commands: d.Commands, Now: d.Now,
+		MetadataDir: d.Dirs.Metadata,
+	}
 }
 
 // removeDiscards runs the DiscardRemover.

@@ -6,6 +6,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/loss"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/service/crash"
@@ -14,8 +16,15 @@ import (
 
 // GuestMonitor returns the sources of the alarms about guests.
 func (n *Node) GuestMonitor() monitor.Guests {
+	d := n.Deps()
 	return monitor.Guests{
-		Deps: n.Deps(), Moving: n.Failover.Moving, Registry: n.Registry, Mishaps: n.Mishaps, Problems: n.Engine.Health.Alarms,
+		Host: d.Host, BootID: d.BootID, Now: d.Now, Engine: d.Engine, Peers: d.Peers, Uplinks: d.Uplinks, MetadataDir: d.Dirs.Metadata,
+		Records: d.Records(), Lookup: d.Lookup(), Placement: d.Placement(), Survey: deps.SurveyorOf(d), Depths: deps.DepthsOf(d),
+		Commands: d.Commands,
+		Loss: func(ctx context.Context, uuid string, volumes []string) (loss.Loss, error) {
+			return loss.Observe(ctx, d, uuid, volumes)
+		},
+		Moving: n.Failover.Moving, Registry: n.Registry, Mishaps: n.Mishaps, Problems: n.Engine.Health.Alarms,
 		Libvirt:     n.Probes,
 		Outages:     n.Outages,
 		History:     n.History,

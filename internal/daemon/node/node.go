@@ -199,7 +199,7 @@ func New(s System) (*Node, error) {
 	n.Registry = n.newRegistry(ports.Guests)
 	n.Profiles = n.newProfiles()
 	n.Memory = n.newMemory(ports.Guests)
-	n.Bitmaps = &bitmaps.Remover{Holds: n.Engine.Holds, Observer: n.Engine.Observer, Resolver: n.Resolver, Deps: n.Deps}
+	n.Bitmaps = &bitmaps.Remover{Holds: n.Engine.Holds, Observer: n.Engine.Observer, Resolver: n.Resolver, Ports: n.bitmapPorts}
 	collaborators := engine.Collaborators{Registry: n.Registry, Memory: n.Memory, Bitmaps: n.Bitmaps, Ending: n.ending, Witness: n.Audit}
 	if err := n.Engine.Connect(collaborators); err != nil {
 		return nil, err
@@ -207,7 +207,7 @@ func New(s System) (*Node, error) {
 	n.Engine.OnGuests(n.Audit.GuestsObserved)
 	n.Supervisor = n.newSupervisor()
 	n.Failover = n.newFailover()
-	n.Browsing = &browse.Sessions{Deps: n.Deps, RunDir: paths.RunDir}
+	n.Browsing = &browse.Sessions{Ports: n.browsePorts, RunDir: paths.RunDir}
 	n.RenewCommands(func(*command.Options) {})
 	n.RenewBackups()
 	return n, nil

@@ -8,9 +8,15 @@ import (
 	"virtlvm/internal/base/diagnostics"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/version"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/command/all"
+	"virtlvm/internal/command/backup"
 	"virtlvm/internal/command/cluster/selftest"
 	"virtlvm/internal/command/guest"
 	guestset "virtlvm/internal/command/guest/set"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/locate"
+	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/command/snapshot"
 	"virtlvm/internal/command/vg"
 	"virtlvm/internal/daemon/server"
@@ -31,8 +37,15 @@ func (n *Node) ServerOptions() server.Options {
 		Snapshots: snapshot.Lister(d), Settings: guestset.Settings(d), Addresses: guest.Addresses(d), VolumeGroups: vg.Lister(d),
 		Selftest: func() (api.SelftestResult, error) { return selftest.Last(d) }, Report: n.reportPart, HA: n.Failover.Status,
 		Audit: n.Audit.Log, Heard: n.heard, PeerRoutes: n.PeerRoutes(), VGRecovery: n.VGRecovery().Recover, BackupFiles: n.Browsing,
-		Delegation: delegation.Service{Deps: d, Journal: n.Store, History: n.History}, ClusterSettings: n.Settings.Show, History: n.History,
+		Delegation: n.delegation(d), ClusterSettings: n.Settings.Show, History: n.History,
 		HostHistory: n.HostHistory,
+	}
+}
+
+func (n *Node) delegation(d deps.Deps) delegation.Service {
+	return delegation.Service{
+		Host: d.Host, Guard: deps.GuardOf(d), Listings: d.Engine, Admit: all.Delegates{Deps: d}.Admit, Manager: d.Commands,
+		Journal: n.Store, History: n.History,
 	}
 }
 
@@ -46,9 +59,23 @@ func (n *Node) version() api.Version {
 // Overview answers the queries that concern all hosts.
 func (n *Node) Overview() *overview.Cluster {
 	return &overview.Cluster{
-		Deps: n.Deps(), Registry: n.Registry, Guests: n.ClusterGuests, Volumes: n.Engine.Reporter.Volumes,
+		Ports: overviewPorts(n.Deps()), Registry: n.Registry, Guests: n.ClusterGuests, Volumes: n.Engine.Reporter.Volumes,
 		Groups: n.Engine.Reporter.Spaces, Meters: overview.Meters{Hosts: n.LiveHosts, Guests: n.GuestLoad},
 		Started: n.startOf,
+	}
+}
+
+func overviewPorts(d deps.Deps) overview.Ports {
+	return overview.Ports{
+		Host: d.Host, Root: d.Resolver.Root, StateDir: d.Dirs.State, Now: d.Now, Log: d.Log, Engine: d.Engine, Peers: d.Peers,
+		Files: d.Files, Lookup: d.Lookup(), Survey: deps.SurveyorOf(d), Policies: d.Policies(), RecentBackupDirs: d.RecentBackupDirs(),
+		Manager:   d.Commands,
+		Addresses: func(ctx context.Context, uuid string) ([]api.GuestAddress, error) { return d.Virt.Addresses(ctx, uuid) },
+		Browse: func(ctx context.Context, dir, uuid string) ([]api.Backup, error) {
+			return backup.Browse(ctx, d, dir, uuid)
+		},
+		HostLoads:  func(ctx context.Context) ([]placement.Load, map[string]error) { return locate.Loads(ctx, d) },
+		NetworksOn: func(ctx context.Context, hosts []string) ([]string, error) { return provision.Networks(ctx, d, hosts) },
 	}
 }
 

@@ -7,8 +7,6 @@ import (
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/task"
 	"virtlvm/internal/service/alarms"
-	"virtlvm/internal/service/autobackup"
-	"virtlvm/internal/service/backfill"
 	"virtlvm/internal/service/failover"
 	"virtlvm/internal/service/monitor"
 )
@@ -24,7 +22,7 @@ const (
 // and passes its own sources of alarms.
 func (n *Node) Tasks(sources ...monitor.Source) []task.Task {
 	interval := n.Config().Reconcile.Interval
-	overlays := &backfill.Service{Env: n.Engine.Env, Health: n.Engine.Health, Deps: n.Deps()}
+	overlays := n.newBackfill()
 	all := []task.Task{
 		{Name: TaskReconcile, Deadline: task.Slow, Run: func(ctx context.Context) { n.Engine.Run(ctx, interval) }},
 		{Name: TaskCommands, Deadline: task.Slow, Run: n.Commands().Run},
@@ -46,7 +44,7 @@ func (n *Node) Tasks(sources ...monitor.Source) []task.Task {
 
 		{Name: TaskPolicies, Deadline: task.Slow, AfterScan: true, Run: func(ctx context.Context) { n.Backups().Run(ctx) }},
 		{Name: "backfill", Deadline: task.Slow, AfterScan: true, Run: overlays.Run},
-		{Name: "scratch-volumes", Deadline: task.Slow, AfterScan: true, Run: autobackup.SweepScratch(n.Deps())},
+		{Name: "scratch-volumes", Deadline: task.Slow, AfterScan: true, Run: n.scratchSweeper().Task()},
 		{Name: "dirty-bitmaps", Deadline: task.Slow, AfterScan: true, Run: n.Bitmaps.Run},
 
 		{Name: "notifications", Deadline: 2 * task.Quick, Run: n.Alarms.Run},

@@ -3,40 +3,57 @@ package autobackup
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/view"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command"
 	"virtlvm/internal/engine/activation"
 )
 
-// SweepScratch returns the task that removes the scratch volumes of commands whose hosts have failed. A free lock proves that
-// a volume is abandoned, once its creation is over.
-func SweepScratch(d deps.Deps) func(context.Context) {
+// ScratchSweeper removes the scratch volumes of commands whose hosts have failed.
+type ScratchSweeper struct {
+	Engine interface {
+		CachedTagged(tag string) []model.Volume
+		HoldsOf(id model.VolumeID) []model.Hold
+		Free(ctx context.Context, w activation.Work, v model.Volume, role model.Role) error
+		ReleaseHolds(ctx context.Context, key string) error
+	}
+	// Remove removes the scratch volumes of a command.
+	Remove   func(context.Context, activation.Work) error
+	Commands func() *command.Manager
+	Log      *slog.Logger
+}
+
+// Task returns the periodic task. A free lock proves that a volume is abandoned, once its creation is over.
+func (s ScratchSweeper) Task() func(context.Context) {
 	var seen []model.Volume
 	return task.Every(interval, func(ctx context.Context) {
-		listed := d.Engine.CachedTagged(model.TagScratch)
+		listed := s.Engine.CachedTagged(model.TagScratch)
 		for _, v := range listed {
-			if len(d.Engine.HoldsOf(v.ID)) == 0 && slices.ContainsFunc(seen, func(old model.Volume) bool { return old.ID == v.ID }) {
-				removeAbandoned(view.New(ctx), d, v)
+			wasSeen := slices.ContainsFunc(seen, func(old model.Volume) bool { return old.ID == v.ID })
+			if len(s.Engine.HoldsOf(v.ID)) == 0 && wasSeen {
+				s.removeAbandoned(view.New(ctx), v)
 			}
 		}
 		seen = listed
 	})
 }
 
-func removeAbandoned(ctx context.Context, d deps.Deps, v model.Volume) {
+func (s ScratchSweeper) removeAbandoned(ctx context.Context, v model.Volume) {
 	key, _ := v.HasTagOf(model.TagCommand)
-	leave, alone := d.Commands().Adopt(ctx, key)
+	leave, alone := s.Commands().Adopt(ctx, key)
 	if !alone {
 		return
 	}
 	defer leave()
-	if w := (activation.Work{Key: key}); d.Engine.Free(ctx, w, v, model.RoleMirror) == nil {
-		if err := errors.Join(d.Scratch().RemoveScratch(ctx, w), d.Engine.ReleaseHolds(ctx, key)); err != nil {
-			d.Log.Warn("cannot remove a scratch volume; will retry", "volume", v.Name(), "err", err)
-		}
+	w := activation.Work{Key: key}
+	if s.Engine.Free(ctx, w, v, model.RoleMirror) != nil {
+		return
+	}
+	if err := errors.Join(s.Remove(ctx, w), s.Engine.ReleaseHolds(ctx, key)); err != nil {
+		s.Log.Warn("cannot remove a scratch volume; will retry", "volume", v.Name(), "err", err)
 	}
 }

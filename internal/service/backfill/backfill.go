@@ -25,8 +25,12 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/view"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/disk/foreign"
+	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/health"
@@ -39,11 +43,35 @@ const (
 	idlePoll = 20 * time.Second
 )
 
+// Engine is the part of the engine that the service uses.
+type Engine interface {
+	CachedTagged(tag string) []model.Volume
+	HoldsOf(id model.VolumeID) []model.Hold
+	Free(ctx context.Context, w activation.Work, v model.Volume, role model.Role) error
+	Retag(ctx context.Context, w activation.Work, v model.Volume, add, del []string) error
+}
+
+// Libvirt is the part of rpc.Virt that the service uses.
+type Libvirt interface {
+	SetPaused(ctx context.Context, uuid string, paused bool) error
+	AbortBlockJob(ctx context.Context, uuid, target string) error
+}
+
 // Service fills the overlays of this host's guests. Only one goroutine may call Run.
 type Service struct {
 	*env.Env
-	Health *health.Board
-	Deps   deps.Deps
+	Health      *health.Board
+	Engine      Engine
+	Virt        Libvirt
+	Guests      lookup.Guests
+	Definitions func() ([]*domain.Domain, error)
+	Local       lookup.Host
+	Disks       guestdisk.Finder
+	Files       *hostfile.FS
+	RunDir      string
+	Commands    func() *command.Manager
+	// StoredBacking returns the backing image in the header of a volume.
+	StoredBacking func(context.Context, model.Volume) (string, error)
 
 	workers sync.WaitGroup
 	turn    chan struct{} // guards the values in state; a channel, because a pass holds it across I/O
@@ -82,9 +110,9 @@ func (s *Service) pass(ctx context.Context) {
 	defer s.unlock()
 	next := state{guests: map[string]*progress{}, watches: map[model.VolumeID]*watch{}, idle: map[model.VolumeID]idleness{}}
 	topics := map[string]bool{}
-	for _, v := range s.Deps.Engine.CachedTagged(model.TagRestoring) {
+	for _, v := range s.Engine.CachedTagged(model.TagRestoring) {
 		problem := s.watchSource(ctx, next, v) // also below an overlay that virsh has added
-		if problem == nil && deps.CheckCurrent(v) == nil {
+		if problem == nil && managedlv.CheckCurrent(v) == nil {
 			problem = s.advance(ctx, next, v)
 		}
 		topics[topic+v.Name()] = true
@@ -101,7 +129,7 @@ func (s *Service) pass(ctx context.Context) {
 
 // advance starts the copy into a volume if it is due, and returns what keeps it from ending.
 func (s *Service) advance(ctx context.Context, next state, v model.Volume) *alarm.Problem {
-	user, _ := s.Deps.UserOf(v) //nolint:errcheck // a busy guest is tried again by the next pass
+	user, _ := s.Disks.UserOf(v) //nolint:errcheck // a busy guest is tried again by the next pass
 	if user == nil {
 		found := s.idle[v.ID]
 		if s.Uptime() >= found.until {
@@ -124,20 +152,20 @@ func (s *Service) advance(ctx context.Context, next state, v model.Volume) *alar
 
 // idleProblem reports the volume of a guest of this host if no host uses it, so that its copy does not advance.
 func (s *Service) idleProblem(ctx context.Context, v model.Volume) *alarm.Problem {
-	defined, _ := s.Deps.Definitions() //nolint:errcheck // the monitor reports an unreadable definition
+	defined, _ := s.Definitions() //nolint:errcheck // the monitor reports an unreadable definition
 	for _, dom := range defined {
 		uses := slices.ContainsFunc(dom.Disks, func(d domain.Disk) bool {
-			at, _ := s.Deps.IsAt(d.Source, v.Name(), v.ID) //nolint:errcheck // the start reports an unresolved source
+			at, _ := s.Disks.IsAt(d.Source, v.Name(), v.ID) //nolint:errcheck // the start reports an unresolved source
 			return at
 		})
-		if !uses || s.Deps.Engine.Free(view.New(ctx), activation.Work{}, v, model.RoleWritable) != nil {
+		if !uses || s.Engine.Free(view.New(ctx), activation.Work{}, v, model.RoleWritable) != nil {
 			continue
 		}
 		switch {
 		case !v.Importing():
 			return alarm.RestoreIdle.Raise(about(dom.Name, v))
 		case v.HasTag(model.TagSourceChanged):
-			return sourceProblem(dom.Name, v, foreign.Check(ctx, s.Deps.Files, v)) // which then reads no file
+			return sourceProblem(dom.Name, v, foreign.Check(ctx, s.Files, v)) // which then reads no file
 		}
 		return alarm.ImportIdle.Raise(about(dom.Name, v))
 	}

@@ -12,7 +12,7 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/volume"
 	"virtlvm/internal/libvirt/running"
 )
@@ -56,11 +56,11 @@ func (s *Service) copy(ctx context.Context, g *progress, v model.Volume) error {
 		}
 	}
 	// The guest may have stopped during the verification.
-	user, err := s.Deps.UserOf(v)
+	user, err := s.Disks.UserOf(v)
 	if user == nil {
 		return err
 	}
-	before, err := s.Deps.Local().Active(user.Guest)
+	before, err := s.Local.Active(user.Guest)
 	if err != nil {
 		return err
 	}
@@ -74,13 +74,13 @@ func (s *Service) copy(ctx context.Context, g *progress, v model.Volume) error {
 
 // hasEnded reports whether the QEMU process of a guest is known to have ended.
 func (s *Service) hasEnded(g running.Guest) bool {
-	now, err := s.Deps.Guests.Observe()
+	now, err := s.Guests.Observe()
 	return err == nil && (now.Liveness(g.UUID, g.Name) == running.Gone || now.ByUUID[g.UUID].PID != g.PID)
 }
 
 // verifyBackup precedes the copy: afterwards, nothing would show that the guest has damaged data.
 func (s *Service) verifyBackup(ctx context.Context, g *progress, v model.Volume) error {
-	image, err := s.Deps.StoredBacking(ctx, v)
+	image, err := s.StoredBacking(ctx, v)
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (s *Service) verifyBackup(ctx context.Context, g *progress, v model.Volume)
 func (s *Service) run(ctx context.Context, v model.Volume, kind string, args any) error {
 	purpose := command.BackfillPurpose(v)
 	ctx = api.WithWarnings(ctx, func(w api.Warning) { s.Health.Event(api.EventGuest, "", purpose+": warning: "+w.Message) })
-	children := command.Children{Commands: s.Deps.Commands(), Cause: command.BackfillCause(v)}
+	children := command.Children{Commands: s.Commands(), Cause: command.BackfillCause(v)}
 
 	child, err := children.Ensure(ctx, topic+rand.Text(), command.NewRequest(kind, s.Host, args))
 	for err == nil && child.Status == command.ChildRunning {
@@ -112,7 +112,7 @@ func (s *Service) run(ctx context.Context, v model.Volume, kind string, args any
 		return fmt.Errorf("%s on %s: %w", kind, s.Host, err)
 	}
 	if strings.Contains(child.Result(), command.BackfillGivesWay) {
-		return deps.InUse("%s", child.Result())
+		return refuse.InUse("%s", child.Result())
 	}
 	if child.Status != command.ChildDone {
 		return fmt.Errorf("command %d on %s: %s", child.ID, s.Host, child.Result())

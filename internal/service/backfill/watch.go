@@ -10,7 +10,7 @@ import (
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/disk/foreign"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -28,7 +28,7 @@ type watch struct {
 
 // watchSource checks the sources of an import that a guest holds here, and returns the alarm of the previous check.
 func (s *Service) watchSource(ctx context.Context, next state, v model.Volume) *alarm.Problem {
-	holds := s.Deps.Engine.HoldsOf(v.ID)
+	holds := s.Engine.HoldsOf(v.ID)
 	i := slices.IndexFunc(holds, func(h model.Hold) bool { return model.IsGuest(h.Owner) && h.Phase == model.PhaseHeld })
 	if !v.Importing() || i < 0 {
 		return nil
@@ -52,7 +52,7 @@ func (s *Service) watchSource(ctx context.Context, next state, v model.Volume) *
 func (s *Service) inspect(ctx context.Context, w *watch, uuid string, v model.Volume) error {
 	finding := w.changed
 	if finding == nil {
-		finding = foreign.Check(ctx, s.Deps.Files, v)
+		finding = foreign.Check(ctx, s.Files, v)
 	}
 	if finding == nil || !s.isPending(v) { // the copy may have ended during the check
 		return nil
@@ -61,7 +61,7 @@ func (s *Service) inspect(ctx context.Context, w *watch, uuid string, v model.Vo
 		return finding
 	}
 
-	now, err := s.Deps.Guests.Observe()
+	now, err := s.Guests.Observe()
 	if err != nil {
 		return errors.Join(finding, err)
 	}
@@ -76,15 +76,15 @@ func (s *Service) inspect(ctx context.Context, w *watch, uuid string, v model.Vo
 }
 
 func (s *Service) isPending(v model.Volume) bool {
-	pending := s.Deps.Engine.CachedTagged(model.TagRestoring)
+	pending := s.Engine.CachedTagged(model.TagRestoring)
 	return slices.ContainsFunc(pending, func(other model.Volume) bool { return other.ID == v.ID })
 }
 
 // halt pauses a guest for good, and ends the copy into its volume. It does only what is missing.
 func (s *Service) halt(ctx context.Context, g running.Guest, v model.Volume, why error) error {
-	failed := gate.StoreIn(s.Deps.Dirs.Run).Halt(g.UUID, foreign.Advised(why).Error())
-	if g.State == deps.StateRunning {
-		failed = errors.Join(failed, s.Deps.Virt.SetPaused(ctx, g.UUID, true))
+	failed := gate.StoreIn(s.RunDir).Halt(g.UUID, foreign.Advised(why).Error())
+	if g.State == guestdisk.StateRunning {
+		failed = errors.Join(failed, s.Virt.SetPaused(ctx, g.UUID, true))
 	}
 	return errors.Join(failed, s.abortPull(ctx, g, v))
 }
@@ -98,12 +98,12 @@ func (s *Service) abortPull(ctx context.Context, g running.Guest, v model.Volume
 		if disk.Job.Type != "pull" {
 			continue
 		}
-		isOnVolume, err := s.Deps.IsAt(disk.Source, v.Name(), v.ID)
+		isOnVolume, err := s.Disks.IsAt(disk.Source, v.Name(), v.ID)
 		if err != nil {
 			return err
 		}
 		if isOnVolume {
-			return s.Deps.Virt.AbortBlockJob(ctx, g.UUID, disk.Target)
+			return s.Virt.AbortBlockJob(ctx, g.UUID, disk.Target)
 		}
 	}
 	return nil
@@ -114,5 +114,5 @@ func (s *Service) mark(ctx context.Context, v model.Volume) error {
 	if v.HasTag(model.TagSourceChanged) {
 		return nil
 	}
-	return s.Deps.Engine.Retag(ctx, activation.Work{}, v, []string{model.TagSourceChanged}, nil)
+	return s.Engine.Retag(ctx, activation.Work{}, v, []string{model.TagSourceChanged}, nil)
 }

@@ -16,15 +16,19 @@ package bitmaps
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"virtlvm/internal/backup/diskbackup"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
@@ -38,12 +42,22 @@ const (
 	timeout = 30 * time.Second
 )
 
+// Ports are what the Remover needs of its host.
+type Ports struct {
+	Guests      lookup.Guests
+	Definitions func() ([]*domain.Domain, error)
+	Disks       guestdisk.Finder
+	Files       *hostfile.FS
+	Secrets     diskbackup.Secrets
+	Log         *slog.Logger
+}
+
 // Remover implements engine.Bitmaps.
 type Remover struct {
 	Holds    *hold.Table
 	Observer *inventory.Observer
 	Resolver *domain.Resolver
-	Deps     func() deps.Deps
+	Ports    func() Ports
 
 	arriving sync.Map // the UUIDs of the guests whose next prepare hook belongs to a migration
 	turns    sync.Map // a channel for the path of each image that no hold protects
@@ -90,7 +104,7 @@ func (r *Remover) Writing(ctx context.Context, owner string, vols []model.Volume
 	if !isProcess && owner != model.OwnerOperator {
 		return
 	}
-	guests, err := r.Deps().Definitions()
+	guests, err := r.Ports().Definitions()
 	tolerate.Warn(ctx, "search the guests for dirty bitmaps that prevent 'virsh snapshot-revert'", err)
 
 	isOtherDisk := func(disk domain.Disk) bool {
@@ -106,9 +120,9 @@ func (r *Remover) Writing(ctx context.Context, owner string, vols []model.Volume
 
 // Sweep clears the files of the stopped guests. libvirt reverts those without calling a hook.
 func (r *Remover) Sweep(ctx context.Context) {
-	d := r.Deps()
-	guests, definitionsErr := d.Definitions()
-	now, observeErr := d.Guests.Observe()
+	p := r.Ports()
+	guests, definitionsErr := p.Definitions()
+	now, observeErr := p.Guests.Observe()
 	if err := errors.Join(definitionsErr, observeErr); err != nil {
 		tolerate.Log(ctx, "search the guests for dirty bitmaps that prevent 'virsh snapshot-revert'", err)
 		return

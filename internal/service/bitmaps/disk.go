@@ -81,11 +81,11 @@ func (r *Remover) clearFile(ctx context.Context, guest *domain.Domain, disk doma
 	if err != nil || len(bitmaps) == 0 {
 		return err
 	}
-	d := r.Deps()
-	if _, managed, err := d.VolumeOf(ctx, guest, disk); err != nil || managed { // somebody has activated it without virtlvm
+	p := r.Ports()
+	if _, managed, err := p.Disks.VolumeOf(ctx, guest, disk); err != nil || managed { // somebody has activated it without virtlvm
 		return err
 	}
-	file, err := d.Files.Stat(ctx, image.Path)
+	file, err := p.Files.Stat(ctx, image.Path)
 	if err != nil {
 		return err
 	}
@@ -118,10 +118,10 @@ func (r *Remover) remove(ctx context.Context, top diskbackup.Layer, bitmaps []st
 	for _, b := range bitmaps {
 		names = append(names, b.Name)
 	}
-	d := r.Deps()
-	if err := diskbackup.RemoveBitmaps(ctx, d.Files, d.Virt, top, names); err != nil {
+	p := r.Ports()
+	if err := diskbackup.RemoveBitmaps(ctx, p.Files, p.Secrets, top, names); err != nil {
 		return err
 	}
-	d.Log.Info("removed dirty bitmaps that would obstruct libvirt", "image", top.Path, "bitmaps", names)
+	p.Log.Info("removed dirty bitmaps that would obstruct libvirt", "image", top.Path, "bitmaps", names)
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"context"
 	"crypto/rand"
 	"io"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -16,8 +17,11 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/guestfiles"
+	"virtlvm/internal/backup/offsite"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/backups"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 const (
@@ -28,9 +32,31 @@ const (
 	jobPrefix   = "files."
 )
 
+// Jobs runs the programs that read the backups.
+type Jobs interface {
+	Start(context.Context, job.Job) error
+	Status(ctx context.Context, id string) (job.Report, error)
+	Output(id string) (stdout, stderr string, err error)
+}
+
+// Ports are what a session needs of its host.
+type Ports struct {
+	Jobs     Jobs
+	Commands func() *command.Manager
+	Log      *slog.Logger
+
+	// The next three are the functions of package backups.
+	Open         func(context.Context, backups.Request) (backups.Opened, error)
+	Review       func(ctx context.Context, path string)
+	ReportOrigin func(ctx context.Context, key string, origin offsite.Origin)
+
+	// BackupsChanged makes this host read the policies and their results again.
+	BackupsChanged func()
+}
+
 // Sessions are those of one host.
 type Sessions struct {
-	Deps func() deps.Deps
+	Ports func() Ports
 	// RunDir takes the socket to which a new job connects.
 	RunDir string
 
@@ -41,12 +67,12 @@ type Sessions struct {
 // Open answers api.RouteFilesOpen.
 func (all *Sessions) Open(ctx context.Context, q api.FilesOpenRequest) (api.FilesSession, error) {
 	if q.Guest == "" {
-		return api.FilesSession{}, deps.BadRequest("specify a guest")
+		return api.FilesSession{}, refuse.BadRequest("specify a guest")
 	}
 	if slices.ContainsFunc(q.Keys, func(key string) bool { return key == "" || strings.Contains(key, "\x00") }) {
-		return api.FilesSession{}, deps.BadRequest("a passphrase is empty or contains a NUL byte; specify one that can be typed")
+		return api.FilesSession{}, refuse.BadRequest("a passphrase is empty or contains a NUL byte; specify one that can be typed")
 	}
-	s := &session{deps: all.Deps(), id: rand.Text(), turn: make(chan struct{}, 1)}
+	s := &session{ports: all.Ports(), id: rand.Text(), turn: make(chan struct{}, 1)}
 	if err := all.add(s); err != nil {
 		return api.FilesSession{}, err
 	}
@@ -74,7 +100,7 @@ func (all *Sessions) open(ctx context.Context, s *session, q api.FilesOpenReques
 	selection := backups.Request{
 		Guest: q.Guest, Dir: q.Dir, Backup: q.Backup, FromRemote: q.FromRemote, Disk: q.Disk, AllowDamaged: q.AllowDamaged,
 	}
-	if s.opened, err = backups.Open(selecting, s.deps, selection); err != nil {
+	if s.opened, err = s.ports.Open(selecting, selection); err != nil {
 		return err
 	}
 	s.info.Session = s.id
@@ -82,7 +108,8 @@ func (all *Sessions) open(ctx context.Context, s *session, q api.FilesOpenReques
 	s.info.Backup = s.opened.Backup.ID
 	s.info.Created = s.opened.Backup.Created
 	if len(s.opened.Backup.Chains) == 0 {
-		return deps.BadRequest("backup %s contains no disk; select another one from 'virtlvm backup list'", s.info.Backup)
+		return refuse.BadRequest("backup %s contains no disk; select another one from %s",
+			s.info.Backup, api.Advise("virtlvm backup list"))
 	}
 	if err := s.start(ctx, all.RunDir, q.Disk); err != nil {
 		return s.describe(err)

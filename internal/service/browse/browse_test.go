@@ -12,11 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 )
 
-type exitedJobs struct{ deps.Jobs }
+type exitedJobs struct{ Jobs }
 
 func (exitedJobs) Status(context.Context, string) (job.Report, error) {
 	return job.Report{State: job.Exited}, nil
@@ -25,7 +24,7 @@ func (exitedJobs) Status(context.Context, string) (job.Report, error) {
 // openSilent adds a session whose job never answers.
 func openSilent(ctx context.Context, all *Sessions, id string) error {
 	conn, _ := net.Pipe()
-	s := &session{deps: deps.Deps{Jobs: exitedJobs{}}, id: id, turn: make(chan struct{}, 1), conn: conn}
+	s := &session{ports: Ports{Jobs: exitedJobs{}}, id: id, turn: make(chan struct{}, 1), conn: conn}
 	if err := all.add(s); err != nil {
 		return err
 	}

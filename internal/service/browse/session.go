@@ -16,9 +16,10 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/command/shared/backups"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/backupstore"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 const (
@@ -29,7 +30,7 @@ const (
 
 // session is an open backup. Its fields after turn belong to whoever has taken the token from there, and at first to Open.
 type session struct {
-	deps  deps.Deps
+	ports Ports
 	id    string
 	ended atomic.Pointer[api.Error] // the reason
 	turn  chan struct{}
@@ -60,7 +61,8 @@ func (s *session) start(ctx context.Context, runDir, disk string) error {
 
 	browse := step.BrowseBackup{Socket: socket, Dir: s.opened.Repo.Path, ID: s.info.Backup, Disk: disk, Origin: s.opened.Origin}
 	description := "virtlvm: read the files of backup " + s.info.Backup
-	if err := s.deps.Jobs.Start(ctx, job.Job{ID: s.jobID(), Description: description, Steps: []job.Step{{Argv: browse.Step()}}}); err != nil {
+	steps := []job.Step{{Argv: browse.Step()}}
+	if err := s.ports.Jobs.Start(ctx, job.Job{ID: s.jobID(), Description: description, Steps: steps}); err != nil {
 		return err
 	}
 	return s.accept(ctx, listener.(*net.UnixListener))
@@ -68,7 +70,7 @@ func (s *session) start(ctx context.Context, runDir, disk string) error {
 
 func (s *session) accept(ctx context.Context, listener *net.UnixListener) error {
 	for wait.Sleep(ctx, jobPoll) {
-		report, err := s.deps.Jobs.Status(ctx, s.jobID()) // first, because a job can connect, send an error and exit
+		report, err := s.ports.Jobs.Status(ctx, s.jobID()) // first, because a job can connect, send an error and exit
 		if err != nil {
 			return err
 		}
@@ -80,7 +82,7 @@ func (s *session) accept(ctx context.Context, listener *net.UnixListener) error 
 			return err
 		}
 		if report.State != job.Running {
-			_, stderr, err := s.deps.Jobs.Output(s.jobID())
+			_, stderr, err := s.ports.Jobs.Output(s.jobID())
 			tolerate.Log(ctx, "read the output of a job", err)
 			return fmt.Errorf("its job has ended (%s): %s", report, run.LastLine(stderr))
 		}
@@ -111,7 +113,7 @@ func (s *session) call(ctx context.Context, request func(guestfiles.Client) erro
 }
 
 func (s *session) describe(err error) *api.Error {
-	return api.Errorf(api.KindOf(deps.Refusal(err)), "backup %s of %s: %v", s.info.Backup, s.info.Guest, err)
+	return api.Errorf(api.KindOf(refuse.TimeoutAsRefusal(err)), "backup %s of %s: %v", s.info.Backup, s.info.Guest, err)
 }
 
 // end ends the job, unless that has been done.
@@ -126,13 +128,13 @@ func (s *session) end(ctx context.Context, reason *api.Error) {
 		tolerate.Log(ctx, "wait for the job of a closed backup", s.awaitExit(ctx))
 	}
 	if s.opened.Origin != nil {
-		deps.RemoveOutline(ctx, s.opened.Repo.Path)
+		backupstore.RemoveOutline(ctx, s.opened.Repo.Path)
 	}
 }
 
 func (s *session) awaitExit(ctx context.Context) error {
 	for {
-		report, err := s.deps.Jobs.Status(ctx, s.jobID())
+		report, err := s.ports.Jobs.Status(ctx, s.jobID())
 		if err != nil || report.State != job.Running {
 			return err
 		}
@@ -144,15 +146,15 @@ func (s *session) awaitExit(ctx context.Context) error {
 
 // reportDamage brings what the job has marked, if anything, to the status and the alarms.
 func (s *session) reportDamage(ctx context.Context) {
-	ctx = api.WithWarnings(ctx, func(w api.Warning) { s.deps.Log.Warn(w.Message, "backup", s.info.Backup) })
+	ctx = api.WithWarnings(ctx, func(w api.Warning) { s.ports.Log.Warn(w.Message, "backup", s.info.Backup) })
 	if s.opened.Origin == nil {
-		backups.Review(ctx, s.deps, s.opened.Repo.Path)
+		s.ports.Review(ctx, s.opened.Repo.Path)
 		return
 	}
 	// No command has this key, so its hold on the record of the policies would count as abandoned.
-	if leave, alone := s.deps.Commands().Adopt(ctx, s.jobID()); alone {
+	if leave, alone := s.ports.Commands().Adopt(ctx, s.jobID()); alone {
 		defer leave()
 	}
-	backups.ReportOrigin(ctx, s.deps, s.jobID(), *s.opened.Origin)
-	s.deps.BackupsChanged()
+	s.ports.ReportOrigin(ctx, s.jobID(), *s.opened.Origin)
+	s.ports.BackupsChanged()
 }

@@ -11,19 +11,27 @@ import (
 	"virtlvm/internal/base/account"
 	"virtlvm/internal/cluster/access"
 	"virtlvm/internal/cluster/clusterlog"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/all"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestcheck"
 )
 
 // Service answers for the users of this host.
 type Service struct {
-	Deps    deps.Deps
+	Host     string
+	Guard    access.Guard
+	Listings guestcheck.Listings
+	// Admit returns the delegate for a command of a user in some groups, or refuses it.
+	Admit   func(ctx context.Context, groups []string, kind string, args json.RawMessage) (api.Delegate, error)
+	Manager func() *command.Manager
 	Journal Journal
 	History *clusterlog.Log
 }
 
 // Grants returns all grants.
-func (s Service) Grants(ctx context.Context) ([]api.Grant, error) { return deps.Grants(ctx, s.Deps) }
+func (s Service) Grants(ctx context.Context) ([]api.Grant, error) {
+	return guestcheck.Grants(ctx, s.Guard.Records, s.Listings)
+}
 
 // GrantsOf returns the grants of a process with some group IDs. A group that cannot be looked up is an error only if no other
 // has a grant.
@@ -62,7 +70,7 @@ func groupsOf(grants []api.Grant) []string {
 
 // Guests returns the guests that some grants cover, sorted by name.
 func (s Service) Guests(ctx context.Context, grants []api.Grant) ([]api.GuestAccess, error) {
-	guests, err := s.Deps.Lookup().CurrentCopies(ctx, "")
+	guests, err := s.Guard.Lookup.CurrentCopies(ctx, "")
 	if err != nil {
 		return nil, err
 	}
@@ -82,10 +90,10 @@ func (s Service) Guests(ctx context.Context, grants []api.Grant) ([]api.GuestAcc
 
 // AdmitCommand returns the delegate for a command of a user with some grants, or refuses it.
 func (s Service) AdmitCommand(ctx context.Context, grants []api.Grant, kind string, args json.RawMessage) (api.Delegate, error) {
-	return all.Delegates{Deps: s.Deps}.Admit(ctx, groupsOf(grants), kind, args)
+	return s.Admit(ctx, groupsOf(grants), kind, args)
 }
 
 // AdmitConsole is AdmitCommand for the consoles of a guest.
 func (s Service) AdmitConsole(ctx context.Context, grants []api.Grant, guest string) (api.Delegate, error) {
-	return deps.GuardOf(s.Deps).Admit(ctx, groupsOf(grants), guest, api.RoleConsole)
+	return s.Guard.Admit(ctx, groupsOf(grants), guest, api.RoleConsole)
 }

@@ -40,7 +40,7 @@ func namesAmong(targets []string, guests []api.GuestAccess) []string {
 // Commands lists the commands in this host's journal that concern some guests.
 func (s Service) Commands(ctx context.Context, guests []api.GuestAccess, f api.CommandFilter) ([]api.Command, error) {
 	f.Guests = uuidsOf(guests)
-	commands, err := s.Deps.Commands().List(ctx, f)
+	commands, err := s.Manager().List(ctx, f)
 	for i, c := range commands {
 		commands[i] = reduced(c, guests)
 	}
@@ -55,9 +55,9 @@ func (s Service) Command(ctx context.Context, guests []api.GuestAccess, id int64
 	}
 	if len(found) == 0 || found[0].ID != id {
 		return api.Command{}, api.Errorf(api.KindForbidden,
-			"permission denied: %s has no command %d that concerns your guests; see 'virtlvm command list --all'", s.Deps.Host, id)
+			"permission denied: %s has no command %d that concerns your guests; see 'virtlvm command list --all'", s.Host, id)
 	}
-	c, err := s.Deps.Commands().View(ctx, id, fresh)
+	c, err := s.Manager().View(ctx, id, fresh)
 	return reduced(c, guests), err
 }
 

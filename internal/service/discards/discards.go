@@ -13,8 +13,10 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/definition"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/platform"
 )
@@ -32,9 +34,28 @@ const (
 	maxRetryPause = time.Hour
 )
 
+// Registry is the part of guestsync.Registry that this package uses.
+type Registry interface {
+	Entries() []registration.Entry
+	Registered(guest string) bool
+	Refresh(ctx context.Context, guest string) error
+}
+
+// Ports reach the guests of this host and their definitions.
+type Ports struct {
+	Local    lookup.Host
+	Registry Registry
+	Editor   definition.Editor
+	QEMUs    placement.QEMUSurvey
+	Commands func() *command.Manager
+	Now      func() time.Time
+	// MetadataDir is libvirt's, with snapshot/GUEST.
+	MetadataDir string
+}
+
 // Host is what the parts of this package need.
 type Host struct {
-	Deps      func() deps.Deps
+	Ports     func() Ports
 	LiveHosts func(context.Context) ([]string, error) // from a cache
 }
 
@@ -42,7 +63,7 @@ type Host struct {
 func (h Host) qemus(ctx context.Context) (_ platform.HostQEMUs, live []string) {
 	live, err := h.LiveHosts(ctx)
 	tolerate.Log(ctx, "list the hosts", err) // the known ones are enough
-	return deps.QEMUsOf(h.Deps()).Refresh(ctx, live), live
+	return h.Ports().QEMUs.Refresh(ctx, live), live
 }
 
 // Remover corrects the records of registered guests, whether an earlier release, another host or virsh has added a setting.
@@ -69,8 +90,8 @@ type finding struct {
 // Pass corrects the guests for which it is this host's turn, and returns the time until the next pass.
 func (r *Remover) Pass(ctx context.Context) time.Duration {
 	next := Pause
-	d := r.Deps()
-	entries := slices.DeleteFunc(d.Registry.Entries(), func(e registration.Entry) bool {
+	p := r.Ports()
+	entries := slices.DeleteFunc(p.Registry.Entries(), func(e registration.Entry) bool {
 		return e.Guest == nil || !derive.MayBeRisky([]byte(e.Guest.Definition.XML), platform.UnmapRisk)
 	})
 	earlier := r.guests
@@ -80,17 +101,16 @@ func (r *Remover) Pass(ctx context.Context) time.Duration {
 	}
 
 	all, live := r.qemus(ctx)
-	editor := d.Editor()
 	for _, entry := range entries {
-		found := r.examine(ctx, entry, editor.MayRun(entry.UUID, all).KnownRisk(), earlier[entry.UUID])
-		wait, mayAct := turn(entry, d.Host, live)
+		found := r.examine(ctx, entry, p.Editor.MayRun(entry.UUID, all).KnownRisk(), earlier[entry.UUID])
+		wait, mayAct := turn(entry, p.Local.Name, live)
 		left := found.since + wait + found.backoff - r.Uptime()
 		switch {
 		case !found.harmful || !mayAct:
 		case left > 0:
 			next = min(next, left)
-		case !d.Commands().WorksOn(ctx, model.VolumeID{LV: entry.UUID}):
-			tolerate.Log(ctx, "remove the discard settings of a guest", r.remove(view.New(ctx), d, entry))
+		case !p.Commands().WorksOn(ctx, model.VolumeID{LV: entry.UUID}):
+			tolerate.Log(ctx, "remove the discard settings of a guest", r.remove(view.New(ctx), p, entry))
 			found.since = r.Uptime() // after a success, the next pass sees another definition
 			found.backoff = min(max(2*found.backoff, retryPause), maxRetryPause)
 		}
@@ -127,10 +147,10 @@ func turn(entry registration.Entry, self string, live []string) (wait time.Durat
 	return time.Duration(max(rank, 0)+1) * stagger, true
 }
 
-func (r *Remover) remove(ctx context.Context, d deps.Deps, entry registration.Entry) error {
-	if err := d.Registry.Refresh(ctx, entry.UUID); err != nil { // an edit on this host must be stored first
+func (r *Remover) remove(ctx context.Context, p Ports, entry registration.Entry) error {
+	if err := p.Registry.Refresh(ctx, entry.UUID); err != nil { // an edit on this host must be stored first
 		return err
 	}
 	reporting := api.WithWarnings(ctx, func(w api.Warning) { r.Event(entry.Name, w.Message) })
-	return d.Editor().Edit(reporting, definition.NoCommand, definition.Guest{Name: entry.Name, UUID: entry.UUID}, definition.SafeDiscards())
+	return p.Editor.Edit(reporting, definition.NoCommand, definition.Guest{Name: entry.Name, UUID: entry.UUID}, definition.SafeDiscards())
 }

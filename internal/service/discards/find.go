@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/libvirt/running"
@@ -32,12 +31,12 @@ type Report struct {
 
 // Find examines all guests of this host, and asks the other hosts.
 func (h Host) Find(ctx context.Context) (Report, error) {
-	d := h.Deps()
-	now, err := d.Guests.Observe()
+	p := h.Ports()
+	now, err := p.Local.Guests.Observe()
 	if err != nil {
 		return Report{}, err
 	}
-	defined, err := d.Definitions()
+	defined, err := p.Local.Definitions()
 	if err != nil {
 		return Report{}, err
 	}
@@ -55,11 +54,11 @@ func (h Host) Find(ctx context.Context) (Report, error) {
 	}
 
 	var report Report
-	all := deps.QEMUsOf(d).Ask(ctx)
+	all := p.QEMUs.Ask(ctx)
 	for _, uuid := range slices.Sorted(maps.Keys(names)) {
-		g := Guest{Name: names[uuid], QEMUs: d.Editor().MayRun(uuid, all)}
-		definition, _ := d.Lookup().Document(g.Name) //nolint:errcheck // a transient guest has none
-		if err := g.examine(d, now.ByUUID[uuid], definition); err != nil {
+		g := Guest{Name: names[uuid], QEMUs: p.Editor.MayRun(uuid, all)}
+		definition, _ := p.Local.Document(g.Name) //nolint:errcheck // a transient guest has none
+		if err := g.examine(p, now.ByUUID[uuid], definition); err != nil {
 			return Report{}, err
 		}
 		if len(g.Running)+len(g.Defined)+len(g.Snapshots) > 0 {
@@ -76,18 +75,18 @@ func (h Host) Find(ctx context.Context) (Report, error) {
 
 // FindRunning is Find for an alarm. It examines only the registered guests that run here, and rarely asks the hosts.
 func (h Host) FindRunning(ctx context.Context, now running.Snapshot) (Report, error) {
-	d := h.Deps()
+	p := h.Ports()
 	var report Report
 	var all platform.HostQEMUs
 	for _, uuid := range slices.Sorted(maps.Keys(now.ByUUID)) {
 		process := now.ByUUID[uuid]
-		if !d.Registered(uuid) || !derive.MayBeRisky(process.XML, platform.UnmapRisk) {
+		if !p.Registry.Registered(uuid) || !derive.MayBeRisky(process.XML, platform.UnmapRisk) {
 			continue
 		}
 		if all == nil {
 			all, _ = h.qemus(ctx)
 		}
-		g := Guest{Name: process.Name, QEMUs: d.Editor().MayRun(uuid, all)}
+		g := Guest{Name: process.Name, QEMUs: p.Editor.MayRun(uuid, all)}
 		var err error
 		g.Running, err = riskyWhileRunning(process, g.QEMUs.KnownRisk())
 		if err != nil {
@@ -100,12 +99,12 @@ func (h Host) FindRunning(ctx context.Context, now running.Snapshot) (Report, er
 	return report, nil
 }
 
-func (g *Guest) examine(d deps.Deps, process running.Guest, definition []byte) error {
+func (g *Guest) examine(p Ports, process running.Guest, definition []byte) error {
 	risk := g.QEMUs.KnownRisk()
 	var runningErr, definedErr, snapshotsErr error
 	g.Running, runningErr = riskyWhileRunning(process, risk)
 	g.Defined, definedErr = derive.RiskyDiscards(definition, risk)
-	g.Snapshots, snapshotsErr = riskySnapshots(d, g.Name, risk)
+	g.Snapshots, snapshotsErr = riskySnapshots(p, g.Name, risk)
 	return errors.Join(runningErr, definedErr, snapshotsErr)
 }
 

@@ -11,7 +11,6 @@ import (
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/platform"
 )
@@ -40,39 +39,39 @@ type snapshotState struct {
 
 // Pass corrects the guests whose snapshots or hosts have changed.
 func (s *Snapshots) Pass(ctx context.Context) {
-	d := s.Deps()
+	p := s.Ports()
 	earlier := s.settled
 	s.settled = map[string]snapshotState{}
 	var all platform.HostQEMUs
-	for _, entry := range d.Registry.Entries() {
-		dir, err := os.Stat(snapshotDir(d, entry.Name))
+	for _, entry := range p.Registry.Entries() {
+		dir, err := os.Stat(snapshotDir(p, entry.Name))
 		if err != nil || entry.Guest == nil { // most guests have no snapshots
 			continue
 		}
 		if all == nil {
 			all, _ = s.qemus(ctx)
 		}
-		state := snapshotState{modified: dir.ModTime(), risk: d.Editor().MayRun(entry.UUID, all).KnownRisk()}
-		if earlier[entry.UUID] == state || s.correct(ctx, d, entry.Name, entry.UUID, state.risk) {
+		state := snapshotState{modified: dir.ModTime(), risk: p.Editor.MayRun(entry.UUID, all).KnownRisk()}
+		if earlier[entry.UUID] == state || s.correct(ctx, p, entry.Name, entry.UUID, state.risk) {
 			s.settled[entry.UUID] = state
 		}
 	}
 	if s.failed {
 		s.failed = false
-		s.retryAt = d.Now().Add(snapshotRetry)
+		s.retryAt = p.Now().Add(snapshotRetry)
 	}
 }
 
 // correct reports whether the snapshots of a guest are safe now.
-func (s *Snapshots) correct(ctx context.Context, d deps.Deps, name, uuid string, risk platform.DiscardRisk) bool {
-	risky, err := riskySnapshots(d, name, risk)
+func (s *Snapshots) correct(ctx context.Context, p Ports, name, uuid string, risk platform.DiscardRisk) bool {
+	risky, err := riskySnapshots(p, name, risk)
 	if err == nil && len(risky) == 0 {
 		return true
 	}
-	if d.Now().Before(s.retryAt) || d.Commands().WorksOn(ctx, model.VolumeID{LV: uuid}) { // a move edits the snapshots too
+	if p.Now().Before(s.retryAt) || p.Commands().WorksOn(ctx, model.VolumeID{LV: uuid}) { // a move edits the snapshots too
 		return false
 	}
-	risk = d.Editor().AskQEMUs(ctx, uuid).KnownRisk()
+	risk = p.Editor.AskQEMUs(ctx, uuid).KnownRisk()
 	err = s.Edit(ctx, uuid, func(doc []byte) ([]byte, error) { return derive.WithSafeDiscards(doc, risk) })
 	tolerate.Log(ctx, "remove the discard settings from the snapshots of a guest", err) // 'virtlvm check' lists them
 	if err != nil {
@@ -81,13 +80,13 @@ func (s *Snapshots) correct(ctx context.Context, d deps.Deps, name, uuid string,
 	return err == nil
 }
 
-func snapshotDir(d deps.Deps, guest string) string {
-	return filepath.Join(d.Dirs.Metadata, "snapshot", filepath.Base(guest))
+func snapshotDir(p Ports, guest string) string {
+	return filepath.Join(p.MetadataDir, "snapshot", filepath.Base(guest))
 }
 
 // riskySnapshots returns the names of libvirt's snapshots of a guest whose definitions have a setting with a risk.
-func riskySnapshots(d deps.Deps, guest string, risk platform.DiscardRisk) (names []string, _ error) {
-	dir := snapshotDir(d, guest)
+func riskySnapshots(p Ports, guest string, risk platform.DiscardRisk) (names []string, _ error) {
+	dir := snapshotDir(p, guest)
 	files, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil

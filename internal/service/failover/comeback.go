@@ -37,14 +37,14 @@ func (h Local) TakeBack(ctx context.Context) {
 }
 
 func (h Local) awaitsReturn() bool {
-	mark, err := h.Deps().Placement().Mark.Read()
+	mark, err := h.Ports().Placement.Mark.Read()
 	return err == nil && mark.Return != "" && mark.Return != h.BootID && mark.Drained.IsZero()
 }
 
 // restore returns the state of an attempt. It waits for the lockspaces, without which no guest can arrive.
 func (h Local) restore(ctx context.Context, attempt int) command.ChildState {
 	defer task.Begin(ctx)()
-	if live, err := h.Deps().Engine.LiveHosts(ctx); err != nil || !slices.Contains(live, h.Host) || len(live) < 2 {
+	if live, err := h.Ports().Engine.LiveHosts(ctx); err != nil || !slices.Contains(live, h.Host) || len(live) < 2 {
 		return command.ChildAbsent
 	}
 	req := command.NewRequest(api.KindHostRestore, h.Host, api.HostRestoreArgs{Host: h.Host})
@@ -61,7 +61,7 @@ func (h Local) restore(ctx context.Context, attempt int) command.ChildState {
 
 // settleReturn leaves the guests that have not returned to 'host restore'.
 func (h Local) settleReturn() {
-	file := h.Deps().Placement().Mark
+	file := h.Ports().Placement.Mark
 	mark, err := file.Read()
 	if err == nil && mark.Return != h.BootID { // otherwise it is shutting down again
 		mark.Return = ""

@@ -53,7 +53,7 @@ func (a *Agent) within(s departure.Stamp, period time.Duration) bool {
 
 // stranded returns the protected guests of this host that are cut off and could run elsewhere, by UUID.
 func (a *Agent) stranded(b *departure.Board) map[string]*departure.Guest {
-	k, all := a.Deps(), map[string]*departure.Guest{}
+	k, all := a.Ports(), map[string]*departure.Guest{}
 	if !b.Network {
 		return all
 	}
@@ -72,7 +72,7 @@ func (a *Agent) portable(e registration.Entry) bool { return e.Err == nil && a.o
 // onSharedStorage is portable for a record that may have become unreadable.
 func (h Local) onSharedStorage(e registration.Entry) bool {
 	dom, err := domain.Parse([]byte(e.Guest.Definition.XML))
-	return err == nil && h.Deps().Registry.LocalDisk(dom) == ""
+	return err == nil && h.Ports().Registry.LocalDisk(dom) == ""
 }
 
 // ask looks for a host on which the lost networks work.
@@ -111,7 +111,7 @@ func (a *Agent) begin(ctx context.Context, d *departure.Departure) error {
 
 func (a *Agent) reach(ctx context.Context, names []string) map[string]bool {
 	group := hosts.Group{Names: names, Timeout: reachTimeout}
-	_, missing := hosts.Ask(ctx, group, a.Deps().Peers, api.CallHello, nil, api.None{})
+	_, missing := hosts.Ask(ctx, group, a.Ports().Peers, api.CallHello, nil, api.None{})
 	reachable := map[string]bool{}
 	for _, host := range names {
 		reachable[host] = missing.Of(host) == nil
@@ -122,7 +122,7 @@ func (a *Agent) reach(ctx context.Context, names []string) map[string]bool {
 // assign selects the guests of this round and their hosts. Those that it leaves out are asked for again.
 func (a *Agent) assign(b *departure.Board, d *departure.Departure, reachable map[string]bool) map[string]*departure.Guest {
 	stranded, chosen, migrations := a.stranded(b), map[string]*departure.Guest{}, 0
-	entries := byPriority(a.Deps().Registry.Entries())
+	entries := byPriority(a.Ports().Registry.Entries())
 	layout := recordedLayout(entries)
 	for _, e := range entries {
 		g, asked := stranded[e.UUID], d.Guests[e.UUID]

@@ -78,7 +78,7 @@ func (d *Disks) Pass(ctx context.Context) {
 		return
 	}
 
-	k := d.Deps()
+	k := d.Ports()
 	now, _ := d.Recent() //nolint:errcheck // the engine reports that
 	failing := map[string]*failedDisk{}
 	leaving := map[string]time.Duration{}
@@ -107,7 +107,7 @@ func (d *Disks) stopKey(g running.Guest) string {
 
 // volumes returns those that the guest cannot run without. A read-only disk, such as a CD-ROM, is not worth a restart.
 func (d *Disks) volumes(uuid string) []model.Hold {
-	return slices.DeleteFunc(d.Deps().Engine.HoldsBy(uuid), func(h model.Hold) bool {
+	return slices.DeleteFunc(d.Ports().Engine.HoldsBy(uuid), func(h model.Hold) bool {
 		isDisk := h.Role != model.RoleReadOnly && h.Role != model.RoleMirror && !h.IsRecord()
 		return !isDisk || h.Phase != model.PhaseHeld
 	})
@@ -152,8 +152,8 @@ func (d *Disks) giveUp(ctx context.Context, due []*failedDisk) {
 	for _, failed := range due {
 		guests = append(guests, d.describeGuest(failed.entry))
 	}
-	k := d.Deps()
-	survey := k.Placement().Survey(ctx, k.Peers, d.otherHosts(ctx), guests...)
+	k := d.Ports()
+	survey := k.Placement.Survey(ctx, k.Peers, d.otherHosts(ctx), guests...)
 	for _, candidate := range survey {
 		for i, fit := range candidate.Fits {
 			candidate.Fits[i] = fit.Installing()
@@ -185,7 +185,7 @@ func (d *Disks) describeGuest(entry registration.Entry) placement.Guest {
 
 // otherHosts returns the other live hosts.
 func (d *Disks) otherHosts(ctx context.Context) []string {
-	live, err := d.Deps().Engine.LiveHosts(ctx)
+	live, err := d.Ports().Engine.LiveHosts(ctx)
 	tolerate.Log(ctx, "list the hosts", err) // the known ones are enough
 	return slices.DeleteFunc(live, func(host string) bool { return host == d.Host })
 }
@@ -204,7 +204,7 @@ func (d *Disks) obstacle(entry registration.Entry, choice placement.Choice) stri
 func (d *Disks) beginLeaving(ctx context.Context, failed *failedDisk) error {
 	g := failed.guest
 	d.Reserve(ctx)
-	registry := d.Deps().Registry
+	registry := d.Ports().Registry
 	if err := registry.BeginLeaving(g.UUID, registration.EndEvacuated, shutdownTime+departure.RestartTime); err != nil {
 		return err
 	}

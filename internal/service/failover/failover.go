@@ -16,7 +16,7 @@ import (
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/running"
 )
@@ -42,7 +42,7 @@ type Commands interface {
 // Local is what all parts of this package use.
 type Local struct {
 	*env.Env
-	Deps     func() deps.Deps
+	Ports    func() Ports
 	Recent   func() (running.Snapshot, error) // running.Observer.Recent
 	Ping     func(context.Context) error      // rpc.Virt.Ping
 	Commands func(cause string) Commands
@@ -78,8 +78,8 @@ type run struct {
 
 // Pass does what the board and the links require, and returns the time until the next pass.
 func (a *Agent) Pass(ctx context.Context) time.Duration {
-	k := a.Deps()
-	b, err := a.poller.Read(ctx, k.Records(), k.Engine.CachedTagged(model.TagRecord+model.ClusterRecord), a.Uptime())
+	k := a.Ports()
+	b, err := a.poller.Read(ctx, k.Records, k.Engine.CachedTagged(model.TagRecord+model.ClusterRecord), a.Uptime())
 	if err != nil {
 		a.Log.Debug("cannot read the failover state", "err", err) // the engine reports lost storage
 		return idlePause
@@ -106,13 +106,13 @@ func (a *Agent) Moving(uuid string) bool {
 
 // update changes the board. Its hold looks like that of a lost command, so a restarted daemon releases it.
 func (a *Agent) update(ctx context.Context, change func(*departure.Board)) error {
-	k, key := a.Deps(), fmt.Sprint("failover-", a.Now().UnixNano())
-	leave, alone := k.Commands().Adopt(ctx, key)
+	k, key := a.Ports(), fmt.Sprint("failover-", a.Now().UnixNano())
+	leave, alone := k.Manager().Adopt(ctx, key)
 	if !alone {
-		return deps.InUse("the key %s is in use", key)
+		return refuse.InUse("the key %s is in use", key)
 	}
 	defer leave()
-	return departure.Update(ctx, k.Records(), key, nil, change)
+	return departure.Update(ctx, k.Records, key, nil, change)
 }
 
 // edit changes a departure on the board.
@@ -137,7 +137,7 @@ func (a *Agent) remove(ctx context.Context, host string, d *departure.Departure)
 
 // follow reads the records of the guests that are leaving any host, because an isolated host cannot announce their stop.
 func (a *Agent) follow(ctx context.Context, b *departure.Board) {
-	registry := a.Deps().Registry
+	registry := a.Ports().Registry
 	for _, d := range b.Departures {
 		for uuid := range d.Guests {
 			if e, ok := registry.Lookup(uuid); ok && d.Phase == departure.Begun {

@@ -57,7 +57,7 @@ type dump struct {
 
 // Pass acts on a halted guest only at its second sight, because libvirt may be about to dump or reset it.
 func (h *Hangs) Pass(ctx context.Context) {
-	k := h.Deps()
+	k := h.Ports()
 	now, _ := h.Recent() //nolint:errcheck // the engine reports that
 	halted, dumps := map[string]bool{}, map[string]dump{}
 	for uuid, g := range now.ByUUID {
@@ -73,7 +73,7 @@ func (h *Hangs) Pass(ctx context.Context) {
 		case !protected:
 		case g.PausedByWatchdog():
 			h.restart(ctx, g, "pause")
-		case m.Watchdog == "reset" && !m.Handled && h.Now().Sub(m.At) < resetWindow && !k.Placement().Mark.Drained():
+		case m.Watchdog == "reset" && !m.Handled && h.Now().Sub(m.At) < resetWindow && !k.Placement.Mark.Drained():
 			h.restart(ctx, g, m.Watchdog)
 		case m.Dumping && g.State == "running":
 			if dumps[uuid] = h.progress(ctx, uuid); h.Uptime()-dumps[uuid].since > dumpIdle {
@@ -132,7 +132,7 @@ func (h *Hangs) restart(ctx context.Context, g running.Guest, watchdog string) {
 	h.Reserve(ctx)
 	screenshot := h.screenshot(ctx, g)
 	h.Reserve(ctx) // the screenshot may have taken all the room
-	registry := h.Deps().Registry
+	registry := h.Ports().Registry
 	if err = registry.BeginLeaving(g.UUID, reason, departure.RestartTime); err == nil {
 		// Only now, because a later pass does not act on a reset that is handled.
 		h.Mishaps.Handle(rpc.Mishap{Guest: g.Name, UUID: g.UUID, ID: g.ID, Watchdog: watchdog}, screenshot)
@@ -148,7 +148,7 @@ func (h *Hangs) restart(ctx context.Context, g running.Guest, watchdog string) {
 // screenshot replaces the stored screen of a guest, and returns its path. A guest without a display has none.
 func (h *Hangs) screenshot(ctx context.Context, g running.Guest) string {
 	picture, err := h.Libvirt.Screenshot(ctx, g.UUID)
-	path := filepath.Join(model.DirScreenshots.Path(h.Deps().Dirs.State), filepath.Base(g.Name+backupdir.ScreenshotSuffix(picture)))
+	path := filepath.Join(model.DirScreenshots.Path(h.Ports().StateDir), filepath.Base(g.Name+backupdir.ScreenshotSuffix(picture)))
 	if err == nil {
 		err = os.MkdirAll(filepath.Dir(path), 0o700)
 	}

@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/guest"
+	"virtlvm/internal/command/shared/guestcheck"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -66,7 +67,7 @@ func (r round) markDrained() error {
 	if r.Request == "" || r.marked == r.Stamp || !r.within(r.Stamp, stampLife) {
 		return nil
 	}
-	file := r.Deps().Placement().Mark
+	file := r.Ports().Placement.Mark
 	mark, err := file.Read()
 	if err != nil {
 		return err
@@ -100,8 +101,8 @@ func (r round) submit(ctx context.Context, key string, allowed bool, kind string
 }
 
 func (r round) migrate(ctx context.Context, uuid string, g *departure.Guest) outcome {
-	k := r.Deps()
-	rules := k.Rules(uuid, func() placement.Layout { return recordedLayout(k.Registry.Entries()) })
+	k := r.Ports()
+	rules := guestcheck.Rules(k.Registry, uuid, func() placement.Layout { return recordedLayout(k.Registry.Entries()) })
 	// A guest that is cut off leaves even if the rest of its keep-together group stays.
 	args := api.MigrateArgs{Guest: g.Name, To: g.To, Persistent: true, With: rules.MateNames()}
 	child, failure := r.submit(ctx, r.key(uuid, "migrate"), r.within(r.Stamp, stampLife), api.KindGuestMigrate, args)
@@ -110,7 +111,7 @@ func (r round) migrate(ctx context.Context, uuid string, g *departure.Guest) out
 
 // stop shuts a guest down, powers it off after the timeout, and waits until another host has started it.
 func (r round) stop(ctx context.Context, uuid string, g *departure.Guest) outcome {
-	k, limit := r.Deps(), timeout(r.Departure)+departure.RestartTime
+	k, limit := r.Ports(), timeout(r.Departure)+departure.RestartTime
 	e, _ := k.Registry.Lookup(uuid)
 	if !r.runsHere(e) || e.Guest.Run.Serial != g.Serial {
 		awaited := e.Guest != nil && e.Guest.Run.Wanted && (!e.Guest.Run.Open || e.Guest.Run.Starting)
@@ -144,7 +145,7 @@ func (r round) stop(ctx context.Context, uuid string, g *departure.Guest) outcom
 
 // end reports the result.
 func (r round) end(ctx context.Context, outcomes map[string]outcome) error {
-	k, remaining := r.Deps(), map[string]string{}
+	k, remaining := r.Ports(), map[string]string{}
 	now, unread := k.Guests.Observe()
 	tolerate.Log(ctx, "observe the guests that remain", unread) // the command also judges by the records
 	for uuid, g := range now.ByUUID {
@@ -152,7 +153,7 @@ func (r round) end(ctx context.Context, outcomes map[string]outcome) error {
 			continue
 		}
 		k.Registry.CancelLeaving(uuid, registration.EndEvacuated)
-		if remaining[g.Name] = outcomes[uuid].failure; !k.Registered(uuid) {
+		if remaining[g.Name] = outcomes[uuid].failure; !k.Registry.Registered(uuid) {
 			remaining[g.Name] = "it is not registered"
 		}
 	}

@@ -45,7 +45,7 @@ func (a *Agent) watchLinks(ctx context.Context, b *departure.Board) {
 	if !b.Network {
 		return
 	}
-	k := a.Deps()
+	k := a.Ports()
 	now, _ := a.Recent() //nolint:errcheck // the engine reports that
 	var all []domain.Link
 	for _, e := range k.Registry.Entries() {

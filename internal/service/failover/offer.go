@@ -60,7 +60,7 @@ func (a *Agent) acceptable(ctx context.Context, b *departure.Board, d *departure
 
 // candidate reports whether this host may take a guest, provided that it fits.
 func (a *Agent) candidate(b *departure.Board, uuid string, g *departure.Guest) (registration.Entry, bool) {
-	e, _ := a.Deps().Registry.Lookup(uuid)
+	e, _ := a.Ports().Registry.Lookup(uuid)
 	if e.Guest == nil || e.Guest.HA == nil || e.Err != nil || !e.Rules().Allows(a.Host) {
 		return e, false
 	}

@@ -14,7 +14,6 @@ import (
 	"virtlvm/internal/cluster/departure"
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/placement"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/peer/hosts"
 )
@@ -37,8 +36,8 @@ func (h Local) answerStatus(ctx context.Context, _ string, _ api.None) (api.HAHo
 }
 
 func (h Local) describe(ctx context.Context) api.HAHost {
-	k := h.Deps()
-	_, err := os.Stat(k.Resolver.Root + shutdownDir)
+	k := h.Ports()
+	_, err := os.Stat(k.Root + shutdownDir)
 	s := api.HAHost{Host: h.Host, State: api.HAHostReady, MigratesAtShutdown: err == nil}
 	asking, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
@@ -61,7 +60,7 @@ func (h Local) describe(ctx context.Context) api.HAHost {
 		}
 	}
 	s.NoUplink = slices.Sorted(slices.Values(k.Uplinks.Down(ctx, slices.Collect(maps.Keys(links)))))
-	if mark, _ := k.Placement().Mark.Read(); mark.Return != "" { //nolint:errcheck // placement reports an error
+	if mark, _ := k.Placement.Mark.Read(); mark.Return != "" { //nolint:errcheck // placement reports an error
 		for _, g := range mark.Guests {
 			s.Returning = append(s.Returning, g.Name)
 		}
@@ -71,8 +70,8 @@ func (h Local) describe(ctx context.Context) api.HAHost {
 
 // Status answers api.RouteHA.
 func (h Local) Status(ctx context.Context) (api.HAStatus, error) {
-	k := h.Deps()
-	b, err := departure.Read(ctx, k.Records())
+	k := h.Ports()
+	b, err := departure.Read(ctx, k.Records)
 	if err != nil {
 		return api.HAStatus{}, err
 	}
@@ -82,7 +81,7 @@ func (h Local) Status(ctx context.Context) (api.HAStatus, error) {
 	answers, missing := hosts.Ask(ctx, group, k.Peers, callStatus, h.answerStatus, api.None{})
 	missing.Log(ctx, "ask a host about its failover")
 
-	forecast := ha.Foresee(placement.MayRepeat(ctx), k.Registry, deps.SurveyorOf(k))
+	forecast := ha.Foresee(placement.MayRepeat(ctx), k.Registry, k.Survey)
 	status := api.HAStatus{NetworkFailover: b.Network}
 	for _, host := range group.Names {
 		s, answered := answers.Of(host)
@@ -126,7 +125,7 @@ func addForecast(s *api.HAHost, forecast ha.Forecast) {
 
 // whySilent tells a host that has lost only the network from one that is failing.
 func (h Local) whySilent(ctx context.Context, host string) string {
-	hosts, err := h.Deps().Engine.Hosts(ctx)
+	hosts, err := h.Ports().Engine.Hosts(ctx)
 	if err != nil {
 		return "its leases cannot be read; see 'virtlvm host list'"
 	}

@@ -34,7 +34,7 @@ func (a *agents) find(ctx context.Context) (all []*alarm.Problem, _ error) {
 	var watched []running.Guest
 	for _, g := range guests {
 		_, known := a.heard[process{g.PID, g.Start}]
-		if e, _ := a.Deps.Registry.Lookup(g.UUID); e.Guest != nil && e.Guest.HA != nil && (known || domain.HasAgent(g.XML)) {
+		if e, _ := a.Registry.Lookup(g.UUID); e.Guest != nil && e.Guest.HA != nil && (known || domain.HasAgent(g.XML)) {
 			watched = append(watched, g)
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/cluster/record"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/libvirt/domain"
 )
@@ -21,7 +20,7 @@ func (g Guests) chains(ctx context.Context) ([]*alarm.Problem, error) {
 	if err != nil || len(guests) == 0 {
 		return nil, err
 	}
-	limit, err := deps.DepthsOf(g.Deps).Limit(ctx)
+	limit, err := g.Depths.Limit(ctx)
 	if limit == "" {
 		return nil, err
 	}
@@ -71,7 +70,7 @@ func (g Guests) withDeepChains() ([]*domain.Domain, error) {
 // shortening returns the least harmful command that shortens the chain of a disk.
 func (g Guests) shortening(ctx context.Context, dom *domain.Domain, disk domain.Disk) (string, error) {
 	flatten := "run " + api.Advise("virtlvm volume flatten %s", dom.Name+":"+disk.Target)
-	stored, err := g.Records().Read(ctx, dom.UUID, "")
+	stored, err := g.Records.Read(ctx, dom.UUID, "")
 	if errors.Is(err, record.ErrNone) {
 		return flatten, nil
 	}

@@ -39,7 +39,7 @@ func (d *definitions) find(ctx context.Context) (all []*alarm.Problem, _ error) 
 		d.raised = nil
 		return nil, nil
 	}
-	copies, err := d.Lookup().Everywhere(ctx, lookup.Query{Brief: true})
+	copies, err := d.Lookup.Everywhere(ctx, lookup.Query{Brief: true})
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +59,7 @@ func (d *definitions) find(ctx context.Context) (all []*alarm.Problem, _ error) 
 
 // remedy leads to the restore of a guest if this host lacks one of its volumes.
 func (d *definitions) remedy(ctx context.Context, dom *domain.Domain) string {
-	lacks, err := loss.Observe(ctx, d.Deps, dom.UUID, loss.VolumesOf(d.Local().Disks(dom)))
+	lacks, err := d.Loss(ctx, dom.UUID, loss.VolumesOf(d.Lookup.Host.Disks(dom)))
 	if err != nil || len(lacks.Volumes) == 0 {
 		return ""
 	}
@@ -78,7 +78,7 @@ func (d *definitions) obstacles(ctx context.Context) (all []obstacle, err error)
 		return nil, err
 	}
 	guests, _ := d.running() //nolint:errcheck // then libvirt is left alone
-	here := d.Placement()
+	here := d.Placement
 	if _, err := here.Memory(); err != nil {
 		return nil, err
 	}
@@ -120,7 +120,7 @@ func (d *definitions) runsHere(dom *domain.Domain, all lookup.Answers) bool {
 
 // judgedElsewhere reports whether another host runs a guest, or has a more recent copy of an unregistered one.
 func (d *definitions) judgedElsewhere(dom *domain.Domain, all lookup.Answers) bool {
-	last := d.Local().Runs.Last(dom.UUID)
+	last := d.Lookup.Host.Runs.Last(dom.UUID)
 	return !d.runsHere(dom, all) && slices.ContainsFunc(all.Copies, func(c lookup.Copy) bool {
 		return c.Host != d.Host && c.UUID == dom.UUID && (c.Running() || !c.Registered && c.Defined && c.LastRun.After(last))
 	})
@@ -139,7 +139,7 @@ func (d *definitions) possibleElsewhere(ctx context.Context, obstacles []obstacl
 		return possible
 	}
 	others := slices.DeleteFunc(slices.Clone(all.Answered), func(host string) bool { return host == d.Host })
-	for _, c := range d.Placement().Survey(ctx, d.Peers, others, guests...) {
+	for _, c := range d.Placement.Survey(ctx, d.Peers, others, guests...) {
 		for i, fit := range c.Fits {
 			possible[guests[i].Name] = possible[guests[i].Name] || len(fit.Trying().Problems) == 0
 		}

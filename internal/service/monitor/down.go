@@ -25,7 +25,7 @@ func (g Guests) downRegistered(ctx context.Context) (all []*alarm.Problem) {
 	tables := map[string]map[int]lease.Host{}
 	failure := func(e registration.Entry) string {
 		if g.shutDownHere(e) { // it is not restarted, because somebody may have asked for that
-			return g.Local().Runs.Read(e.UUID).Failure
+			return g.Lookup.Host.Runs.Read(e.UUID).Failure
 		}
 		if e.Guest == nil || e.Guest.HA != nil || !e.Guest.Run.Wanted || g.Moving(e.UUID) {
 			return ""
@@ -42,14 +42,14 @@ func (g Guests) downRegistered(ctx context.Context) (all []*alarm.Problem) {
 		case !run.HasFailed():
 			return ""
 		}
-		return cmp.Or(g.Local().Runs.Read(e.UUID).Failure, "it has ended on "+run.Host.Name+" ("+run.End+")")
+		return cmp.Or(g.Lookup.Host.Runs.Read(e.UUID).Failure, "it has ended on "+run.Host.Name+" ("+run.End+")")
 	}
 	for _, e := range g.Registry.Entries() {
 		if failure(e) == "" {
 			continue
 		}
 		tolerate.Log(ctx, "read a guest record again", g.Registry.Reread(ctx, e.Volume.VG, e.UUID)) // otherwise the last known record applies
-		if now, _ := g.Deps.Registry.Lookup(e.UUID); failure(now) != "" {
+		if now, _ := g.Registry.Lookup(e.UUID); failure(now) != "" {
 			all = append(all, alarm.Down.Raise(alarm.About{Guest: e.Name, Detail: failure(now)}))
 		}
 	}
@@ -74,10 +74,10 @@ func (g Guests) downUnregistered(ctx context.Context) (all []*alarm.Problem, _ e
 	if err != nil {
 		return nil, err
 	}
-	runs := g.Local().Runs
+	runs := g.Lookup.Host.Runs
 	for _, dom := range defined {
 		stopped := now.Liveness(dom.UUID, dom.Name) == running.Gone && len(g.Engine.HoldsBy(dom.UUID)) == 0
-		_, hasRecord := g.Deps.Registry.Lookup(dom.UUID) // until it has been read, only this host's runs can tell
+		_, hasRecord := g.Registry.Lookup(dom.UUID) // until it has been read, only this host's runs can tell
 		if dom.Err != nil || !stopped || hasRecord {
 			continue
 		}
@@ -85,7 +85,7 @@ func (g Guests) downUnregistered(ctx context.Context) (all []*alarm.Problem, _ e
 		if run.Boot == "" && run.Failure == "" {
 			continue
 		}
-		copies, err := g.Lookup().Everywhere(ctx, lookup.Query{UUID: dom.UUID})
+		copies, err := g.Lookup.Everywhere(ctx, lookup.Query{UUID: dom.UUID})
 		if err != nil {
 			return nil, err
 		}
@@ -116,6 +116,6 @@ func (g Guests) OpenRuns() {
 	guests, _ := g.running() //nolint:errcheck // the engine reports that
 	for _, guest := range guests {
 		//nolint:errcheck // its crash then raises no alarm
-		_ = g.Local().Runs.Update(guest.UUID, func(run *running.Run) { run.Boot, run.Failure = g.BootID, "" })
+		_ = g.Lookup.Host.Runs.Update(guest.UUID, func(run *running.Run) { run.Boot, run.Failure = g.BootID, "" })
 	}
 }

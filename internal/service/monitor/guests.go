@@ -14,16 +14,38 @@ import (
 	"virtlvm/internal/cluster/clusterlog"
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/lookup"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/loss"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/libvirt/uplink"
 	"virtlvm/internal/peer/hosts"
 )
 
 // Guests provides the sources about guests.
 type Guests struct {
-	deps.Deps
-	Registry ha.Registry
+	Host      string
+	BootID    string
+	Now       func() time.Time
+	Engine    Engine
+	Peers     api.Caller
+	Uplinks   *uplink.Reader
+	Records   record.Store
+	Lookup    lookup.Lookup
+	Placement placement.Local
+	Survey    ha.Surveyor
+	Depths    guestdisk.Depths
+	Commands  func() *command.Manager
+	// MetadataDir is libvirt's, with snapshot/GUEST.
+	MetadataDir string
+	// Loss is loss.Observe.
+	Loss func(ctx context.Context, uuid string, volumes []string) (loss.Loss, error)
+
+	Registry Registry
 	Mishaps  *Mishaps
 	// Problems returns what the rest of the daemon reports, so that no condition is reported twice.
 	Problems func() []api.Alarm
@@ -43,6 +65,20 @@ type Guests struct {
 	// AllCommands returns the unfinished and the latest commands of all hosts that answer.
 	AllCommands func(context.Context) []api.Command
 	Outages     Outages
+}
+
+// Engine is the part of the engine that the sources use.
+type Engine interface {
+	ManagedVolumes(ctx context.Context) ([]model.Volume, error)
+	CachedTagged(tag string) []model.Volume
+	HoldsBy(owner string) []model.Hold
+	StartNeeds(ctx context.Context, dom *domain.Domain) ([]model.Need, error)
+}
+
+// Registry is the part of guestsync.Registry that the sources use.
+type Registry interface {
+	ha.Registry
+	Lookup(guest string) (registration.Entry, bool)
 }
 
 // Outages is the part of outage.Watch that shares the passes of the sources.
@@ -110,7 +146,7 @@ func (g Guests) running() (all []running.Guest, err error) {
 
 // defined returns the definitions of this host, including those that cannot be read.
 func (g Guests) defined() ([]*domain.Domain, error) {
-	all, err := g.Definitions()
+	all, err := g.Lookup.Definitions()
 	return slices.DeleteFunc(slices.Clone(all), func(dom *domain.Domain) bool { return isTest(dom.Name) }), err
 }
 
@@ -148,7 +184,7 @@ func (g Guests) announce(guests []running.Guest) {
 	for _, guest := range guests {
 		named := api.OutageGuest{Name: guest.Name, UUID: guest.UUID}
 		isArriving := guest.Job.Async == running.JobIn
-		if _, hasRecord := g.Deps.Registry.Lookup(guest.UUID); hasRecord {
+		if _, hasRecord := g.Registry.Lookup(guest.UUID); hasRecord {
 			registered = append(registered, named)
 		} else if !isArriving {
 			unregistered = append(unregistered, named)
@@ -167,7 +203,7 @@ func (g Guests) takeover(ctx context.Context) ([]*alarm.Problem, error) {
 	if err := g.checkStorage(); err != nil {
 		return nil, err
 	}
-	forecast := ha.Glance(ctx, g.Registry, deps.SurveyorOf(g.Deps))
+	forecast := ha.Glance(ctx, g.Registry, g.Survey)
 	g.Foreseen(forecast)
 	problems := forecast.Problems(g.Host)
 	// A doubt about a secret names a host, and can last for ever, so it must not keep an earlier alarm.
@@ -178,7 +214,7 @@ func (g Guests) takeover(ctx context.Context) ([]*alarm.Problem, error) {
 	if len(problems) == 0 {
 		return nil, nil
 	}
-	if all, err := g.Lookup().Everywhere(ctx, lookup.Query{UUID: model.ClusterRecord}); err != nil || len(all.Silent)+len(all.Down) > 0 {
+	if all, err := g.Lookup.Everywhere(ctx, lookup.Query{UUID: model.ClusterRecord}); err != nil || len(all.Silent)+len(all.Down) > 0 {
 		return nil, errors.New("a host is down or unreachable, which is an alarm already")
 	}
 	return problems, nil

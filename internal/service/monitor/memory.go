@@ -8,7 +8,7 @@ import (
 
 // memory reports that the guests of this host have more memory than its limit.
 func (g Guests) memory(context.Context) ([]*alarm.Problem, error) {
-	here := g.Placement()
+	here := g.Placement
 	here.Observe = g.Recent
 	load, err := here.Load()
 	if excess := load.Overcommit(); excess != "" {

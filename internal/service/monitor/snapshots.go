@@ -21,7 +21,7 @@ func (g Guests) snapshots(ctx context.Context) (all []*alarm.Problem, _ error) {
 		return nil, err
 	}
 	for _, dom := range defined {
-		created := domain.SnapshotTimes(filepath.Join(g.Dirs.Metadata, "snapshot", filepath.Base(dom.Name)))
+		created := domain.SnapshotTimes(filepath.Join(g.MetadataDir, "snapshot", filepath.Base(dom.Name)))
 		if err := g.addSnapshots(ctx, dom.UUID, created); err != nil {
 			return nil, err
 		}
@@ -43,7 +43,7 @@ func (g Guests) addSnapshots(ctx context.Context, uuid string, created map[strin
 	if len(g.Engine.CachedTagged(model.TagLayer+uuid)) == 0 {
 		return nil
 	}
-	r, err := g.Records().Read(ctx, uuid, "")
+	r, err := g.Records.Read(ctx, uuid, "")
 	if errors.Is(err, record.ErrNone) || record.IsDamaged(err) { // one record must not hide the snapshots of other guests
 		return nil
 	} else if err != nil {

@@ -32,7 +32,7 @@ func (w *wanted) find(ctx context.Context) (all []*alarm.Problem, _ error) {
 			continue
 		}
 		tolerate.Log(ctx, "read a guest record again", w.Registry.Reread(ctx, e.Volume.VG, e.UUID)) // otherwise the last known record applies
-		e, _ = w.Deps.Registry.Lookup(e.UUID)
+		e, _ = w.Registry.Lookup(e.UUID)
 		if detail := w.outage(e, now); detail != "" {
 			found[e.UUID] = alarm.About{Guest: e.Name, Detail: detail}
 		}

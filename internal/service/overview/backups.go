@@ -8,7 +8,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/backup"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/peer/hosts"
 )
@@ -25,9 +24,9 @@ type backupsQuery struct {
 func (c *Cluster) Backups(ctx context.Context, uuid, dir, by string) []api.BackupDirectory {
 	ctx = view.Ensure(ctx)
 	q, all := backupsQuery{UUID: uuid, By: by}, []api.BackupDirectory{}
-	stored, err := c.Deps.Policies().Read(ctx)
+	stored, err := c.Policies.Read(ctx)
 	if err != nil {
-		all = append(all, api.BackupDirectory{Host: c.Deps.Host, Problem: problem(err)})
+		all = append(all, api.BackupDirectory{Host: c.Host, Problem: problem(err)})
 	}
 	for _, p := range stored.Policies {
 		q.Shared = append(q.Shared, p.Dir)
@@ -36,7 +35,7 @@ func (c *Cluster) Backups(ctx context.Context, uuid, dir, by string) []api.Backu
 	if all = append(all, c.read(ctx, q, q.Shared)...); dir != "" && !slices.Contains(q.Shared, dir) {
 		all = append(all, c.read(ctx, q, []string{dir})...)
 	}
-	answers, missing := hosts.Ask(ctx, c.liveHosts(ctx), c.Deps.Peers, callBackups, c.localBackups, q)
+	answers, missing := hosts.Ask(ctx, c.liveHosts(ctx), c.Peers, callBackups, c.localBackups, q)
 	all = append(all, slices.Concat(answers.Values()...)...)
 	for _, m := range missing {
 		all = append(all, api.BackupDirectory{Host: m.Host, Problem: problem(m.Err)})
@@ -54,12 +53,12 @@ func (c *Cluster) Backups(ctx context.Context, uuid, dir, by string) []api.Backu
 }
 
 func (c *Cluster) localBackups(ctx context.Context, _ string, q backupsQuery) ([]api.BackupDirectory, error) {
-	dirs, err := c.Deps.RecentBackupDirs().List()
+	dirs, err := c.RecentBackupDirs.List()
 	dirs = slices.DeleteFunc(dirs, func(dir string) bool {
 		if slices.Contains(q.Shared, dir) {
 			return true
 		}
-		_, err := c.Deps.Files.List(ctx, dir)
+		_, err := c.Files.List(ctx, dir)
 		return api.KindOf(err) == api.KindNotFound // such as a removed USB disk
 	})
 	return c.read(ctx, q, dirs), err
@@ -67,7 +66,7 @@ func (c *Cluster) localBackups(ctx context.Context, _ string, q backupsQuery) ([
 
 func (c *Cluster) read(ctx context.Context, q backupsQuery, dirs []string) []api.BackupDirectory {
 	return env.Map(dirs, func(dir string) api.BackupDirectory {
-		backups, err := backup.Browse(command.WithCause(ctx, q.By), c.Deps, dir, q.UUID)
-		return api.BackupDirectory{Host: c.Deps.Host, Dir: dir, Backups: backups, Problem: problem(err)}
+		backups, err := c.Browse(command.WithCause(ctx, q.By), dir, q.UUID)
+		return api.BackupDirectory{Host: c.Host, Dir: dir, Backups: backups, Problem: problem(err)}
 	})
 }

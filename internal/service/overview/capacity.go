@@ -8,15 +8,13 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/ha"
-	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/command/shared/locate"
 )
 
 // Capacity answers api.RouteCapacity.
 func (c *Cluster) Capacity(ctx context.Context) []api.HostCapacity {
 	ctx = view.Ensure(ctx)
-	loads, missing := locate.Loads(ctx, c.Deps)
-	forecast := ha.Foresee(ctx, c.Registry, deps.SurveyorOf(c.Deps))
+	loads, missing := c.HostLoads(ctx)
+	forecast := ha.Foresee(ctx, c.Registry, c.Survey)
 	all := []api.HostCapacity{}
 	for _, l := range loads {
 		h := api.HostCapacity{Host: l.Host, Memory: l.Total, Free: l.Free + l.FreeHuge, Assigned: l.Assigned(), Guests: len(l.Guests)}

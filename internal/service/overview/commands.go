@@ -8,7 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/peer/hosts"
 )
 
@@ -25,7 +25,7 @@ type commandsQuery struct {
 func (c *Cluster) Commands(ctx context.Context, limit int, submitted bool) (all []api.HostCommands) {
 	key := func(c api.Command) string { return fmt.Sprint(c.Origin, " ", c.Sequence) }
 	group := c.liveHosts(ctx)
-	answers, missing := hosts.Ask(ctx, group, c.Deps.Peers, callCommands, c.localCommands, commandsQuery{limit, submitted})
+	answers, missing := hosts.Ask(ctx, group, c.Peers, callCommands, c.localCommands, commandsQuery{limit, submitted})
 	executed := map[string]bool{}
 	for _, answer := range answers {
 		for _, command := range answer.Value {
@@ -45,8 +45,8 @@ func (c *Cluster) Commands(ctx context.Context, limit int, submitted bool) (all 
 }
 
 func (c *Cluster) localCommands(ctx context.Context, _ string, q commandsQuery) ([]api.Command, error) {
-	open, unread := c.Deps.Commands().List(ctx, api.CommandFilter{Limit: maxOpen, Submitted: q.Submitted, States: []string{api.StateOpen}})
-	newest, err := c.Deps.Commands().List(ctx, api.CommandFilter{Limit: q.Limit, Submitted: q.Submitted})
+	open, unread := c.Manager().List(ctx, api.CommandFilter{Limit: maxOpen, Submitted: q.Submitted, States: []string{api.StateOpen}})
+	newest, err := c.Manager().List(ctx, api.CommandFilter{Limit: q.Limit, Submitted: q.Submitted})
 	all := append(newest, open...)
 	slices.SortStableFunc(all, func(a, b api.Command) int { return cmp.Compare(b.ID, a.ID) })
 	return slices.CompactFunc(all, func(a, b api.Command) bool { return a.ID == b.ID }), cmp.Or(unread, err)
@@ -70,10 +70,10 @@ func (c *Cluster) Cancel(ctx context.Context, host string, id int64, req api.Can
 }
 
 func (c *Cluster) command(ctx context.Context, host string, q commandQuery) (api.Command, error) {
-	if host != c.Deps.Host && !slices.Contains(c.liveHosts(ctx).Names, host) { // a user must not make the daemon connect elsewhere
+	if host != c.Host && !slices.Contains(c.liveHosts(ctx).Names, host) { // a user must not make the daemon connect elsewhere
 		return api.Command{}, api.Errorf(api.KindNotFound, "%q is not a live host; see 'virtlvm host list'", host)
 	}
-	answers, missing := hosts.Ask(ctx, c.group([]string{host}), c.Deps.Peers, callCommand, c.localCommand, q)
+	answers, missing := hosts.Ask(ctx, c.group([]string{host}), c.Peers, callCommand, c.localCommand, q)
 	found, answered := answers.Of(host)
 	if answered && found.ID == 0 {
 		return found, api.Errorf(api.KindNotFound, "the journal of %s has no command %d", host, q.ID)
@@ -84,11 +84,11 @@ func (c *Cluster) command(ctx context.Context, host string, q commandQuery) (api
 // localCommand returns the zero value for an unknown ID, because "not found" would mean a missing route.
 func (c *Cluster) localCommand(ctx context.Context, caller string, q commandQuery) (found api.Command, err error) {
 	if q.Cancel == nil {
-		found, err = c.Deps.Commands().View(ctx, q.ID, q.Fresh)
+		found, err = c.Manager().View(ctx, q.ID, q.Fresh)
 	} else {
-		found, err = c.Deps.Commands().Cancel(ctx, q.ID, *q.Cancel, api.OneLine(q.By)+" on "+caller)
+		found, err = c.Manager().Cancel(ctx, q.ID, *q.Cancel, api.OneLine(q.By)+" on "+caller)
 	}
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return api.Command{}, nil
 	}
 	return found, err

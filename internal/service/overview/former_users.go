@@ -14,12 +14,12 @@ import (
 type formerUsers map[string][]profile.User
 
 func (c *Cluster) formerUsers(ctx context.Context) formerUsers {
-	all, err := profile.In(c.Deps.Dirs.State).Users()
+	all, err := profile.In(c.StateDir).Users()
 	tolerate.Log(ctx, "read the definitions of the other hosts", err) // the tags of a volume still name its owner
 	former := formerUsers{}
 	for volume, users := range all {
 		for _, u := range users {
-			if c.Deps.Engine.Removed(u.Host) && !c.Deps.Registered(u.UUID) {
+			if c.Engine.Removed(u.Host) && !c.Registry.Registered(u.UUID) {
 				former[volume] = append(former[volume], u)
 			}
 		}

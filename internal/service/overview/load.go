@@ -37,7 +37,7 @@ type Meters struct {
 func (c *Cluster) Load(ctx context.Context) (all []api.HostLoad) {
 	live, unread := c.Meters.Hosts(ctx)
 	tolerate.Log(ctx, "list the hosts", unread) // an unreadable lockspace is an alarm
-	group := c.group(api.SortedSet(append([]string{c.Deps.Host}, live...)))
+	group := c.group(api.SortedSet(append([]string{c.Host}, live...)))
 	answers, missing := hosts.Each(ctx, group, c.loadOf)
 	for _, host := range group.Names {
 		load, answered := answers.Of(host)
@@ -52,7 +52,7 @@ func (c *Cluster) Load(ctx context.Context) (all []api.HostLoad) {
 
 // loadOf asks one host. The call outlasts the wait for a silent host, so that a slow answer ends that state too.
 func (c *Cluster) loadOf(ctx context.Context, host string) (api.HostLoad, error) {
-	if host == c.Deps.Host {
+	if host == c.Host {
 		return c.localLoad(ctx, host, api.None{})
 	}
 	var abandon <-chan time.Time
@@ -66,7 +66,7 @@ func (c *Cluster) loadOf(ctx context.Context, host string) (api.HostLoad, error)
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), loadTimeout)
 		defer cancel()
 		var err error
-		load, err = callLoad.Do(ctx, c.Deps.Peers, host, api.None{})
+		load, err = callLoad.Do(ctx, c.Peers, host, api.None{})
 		if err != nil && ctx.Err() != nil {
 			err = errSilent
 		}
@@ -95,10 +95,10 @@ func (c *Cluster) isSilent(host string) bool {
 
 func (c *Cluster) localLoad(ctx context.Context, _ string, _ struct{}) (api.HostLoad, error) {
 	guests, unasked := c.Meters.Guests(ctx)
-	load := api.HostLoad{Time: c.Deps.Now(), Guests: guests}
+	load := api.HostLoad{Time: c.Now(), Guests: guests}
 	var unread error
-	load.Counters, load.CPUs, unread = hostCounters(os.DirFS(cmp.Or(c.Deps.Resolver.Root, "/")))
-	memory, unknown := placement.ReadMemory(c.Deps.Resolver.Root)
+	load.Counters, load.CPUs, unread = hostCounters(os.DirFS(cmp.Or(c.Root, "/")))
+	memory, unknown := placement.ReadMemory(c.Root)
 	load.Memory = memory.Total
 	load.MemoryUsed = max(memory.Total-memory.Free, 0)
 	load.Problem = problem(errors.Join(unasked, unread, unknown))

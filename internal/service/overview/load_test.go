@@ -14,8 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/libvirt/domain"
 )
 
 func TestHostCountersCountEachTransferOnce(t *testing.T) {
@@ -88,7 +86,7 @@ func TestLoadLeavesGapsForHostsThatDoNotAnswer(t *testing.T) {
 		peers, began := &loadPeers{}, time.Now()
 		guests := map[string]api.LoadCounters{"uuid": {Epoch: "1"}}
 		c := &Cluster{
-			Deps: deps.Deps{Host: "self", Peers: peers, Now: time.Now, Resolver: &domain.Resolver{Root: root}},
+			Ports: Ports{Host: "self", Peers: peers, Now: time.Now, Root: root},
 			Meters: Meters{
 				Hosts: func(context.Context) ([]string, error) {
 					return []string{"dead", "hung", "old", "self", "well"}, errors.New("one lockspace is unreadable")
@@ -132,7 +130,7 @@ func TestASilentHostDelaysTheLoadOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		peer := &slowPeer{}
 		c := &Cluster{
-			Deps: deps.Deps{Host: "self", Peers: peer, Now: time.Now, Resolver: &domain.Resolver{Root: root}},
+			Ports: Ports{Host: "self", Peers: peer, Now: time.Now, Root: root},
 			Meters: Meters{
 				Hosts:  func(context.Context) ([]string, error) { return []string{"other"}, nil },
 				Guests: func(context.Context) (map[string]api.LoadCounters, error) { return nil, nil },

@@ -10,9 +10,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
-	"virtlvm/internal/cluster/ha"
-	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/peer/hosts"
@@ -30,8 +27,8 @@ var (
 
 // Cluster implements server.Overview. The functions answer the routes of the same names.
 type Cluster struct {
-	Deps     deps.Deps
-	Registry ha.Registry
+	Ports
+	Registry Registry
 	Guests   func(context.Context) (api.ClusterGuests, error)
 	Volumes  func(ctx context.Context, vg string) ([]api.Volume, error)
 	Groups   func() []capacity.Group // as of the last listings
@@ -53,18 +50,18 @@ func (c *Cluster) PeerRoutes() []api.PeerRoute {
 
 // Networks answers api.RouteNetworks.
 func (c *Cluster) Networks(ctx context.Context) ([]string, error) {
-	return provision.Networks(view.Ensure(ctx), c.Deps, c.liveHosts(ctx).Names)
+	return c.NetworksOn(view.Ensure(ctx), c.liveHosts(ctx).Names)
 }
 
 // liveHosts returns this host, followed by the others.
 func (c *Cluster) liveHosts(ctx context.Context) hosts.Group {
-	all := hosts.All(ctx, c.Deps.Engine, c.Deps.Host)
+	all := hosts.All(ctx, c.Engine, c.Host)
 	tolerate.Log(ctx, "list the hosts", all.Unlisted) // an unreadable lockspace is an alarm
 	return c.group(all.Names)
 }
 
 func (c *Cluster) group(names []string) hosts.Group {
-	return hosts.Group{Self: c.Deps.Host, Names: names, Timeout: peerTimeout}
+	return hosts.Group{Self: c.Host, Names: names, Timeout: peerTimeout}
 }
 
 func problem(err error) string {

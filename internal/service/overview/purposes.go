@@ -78,7 +78,7 @@ func attributedGuest(v api.Volume) string {
 // findUsers combines the running guests with the definitions of all hosts.
 func (c *Cluster) findUsers(ctx context.Context) users {
 	u := users{names: map[string]string{}, tops: map[string]drive{}, backing: map[string]drive{}}
-	answers, err := c.Deps.Lookup().Everywhere(ctx, lookup.Query{Brief: true})
+	answers, err := c.Lookup.Everywhere(ctx, lookup.Query{Brief: true})
 	u.missing = problem(cmp.Or(err, answers.Err()))
 	if len(answers.Down) > 0 {
 		u.missing = "the guests of " + strings.Join(answers.Down, ", ") + " are unknown, because it is down"
@@ -92,7 +92,7 @@ func (c *Cluster) findUsers(ctx context.Context) users {
 			}
 		}
 	}
-	for _, g := range c.describeAll(ctx, c.Deps.Lookup().Current(ctx, answers), true) {
+	for _, g := range c.describeAll(ctx, c.Lookup.Current(ctx, answers), true) {
 		u.missing = cmp.Or(u.missing, g.Problem)
 		for _, d := range g.Drives {
 			u.tops[d.Source] = drive{g.Name, d.Target}
@@ -134,7 +134,7 @@ func (c *Cluster) Disk(ctx context.Context, guest, target string) (api.GuestDriv
 	if guest == "" || target == "" {
 		return api.GuestDrive{}, api.NewError(api.KindBadRequest, "specify both a guest and a target, as in web1:vda")
 	}
-	g, err := c.Deps.Lookup().Resolve(ctx, guest)
+	g, err := c.Lookup.Resolve(ctx, guest)
 	if err != nil {
 		return api.GuestDrive{}, err
 	}

@@ -36,7 +36,7 @@ type resourcesQuery struct {
 // Resources answers api.RouteGuestResources. The host with the current copy of a guest describes it.
 func (c *Cluster) Resources(ctx context.Context, guest string) ([]api.GuestResources, error) {
 	ctx = view.Ensure(ctx)
-	current, err := c.Deps.Lookup().CurrentCopies(ctx, guest)
+	current, err := c.Lookup.CurrentCopies(ctx, guest)
 	if err != nil {
 		return nil, err
 	}
@@ -66,10 +66,10 @@ func (c *Cluster) describeAll(ctx context.Context, copies []lookup.Copy, brief b
 	group := c.group(slices.Collect(maps.Keys(names)))
 	answers, missing := hosts.Each(ctx, group, func(ctx context.Context, host string) (map[string]api.GuestResources, error) {
 		q := resourcesQuery{names[host], brief}
-		if host == c.Deps.Host {
+		if host == c.Host {
 			return c.localResources(ctx, host, q)
 		}
-		return callResources.Do(ctx, c.Deps.Peers, host, q)
+		return callResources.Do(ctx, c.Peers, host, q)
 	})
 
 	all := []api.GuestResources{}
@@ -111,8 +111,8 @@ func measure(d *api.GuestDrive, uuid string, volumes map[string]api.Volume) {
 func (c *Cluster) localResources(ctx context.Context, _ string, q resourcesQuery) (map[string]api.GuestResources, error) {
 	ctx, cancel := context.WithTimeout(ctx, addressTimeout)
 	defer cancel()
-	here, described := c.Deps.Local().Frozen(), make([]api.GuestResources, len(q.Names))
-	guests, err := c.Deps.Guests.Observe()
+	here, described := c.Lookup.Host.Frozen(), make([]api.GuestResources, len(q.Names))
+	guests, err := c.Lookup.Guests.Observe()
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +131,7 @@ func (c *Cluster) localResources(ctx context.Context, _ string, q resourcesQuery
 				described[i].RunningSince = c.Started(guests.ByUUID[dom.UUID])
 			}
 			queries.Go(func() error {
-				described[i].Addresses, _ = c.Deps.Virt.Addresses(ctx, dom.UUID) //nolint:errcheck // the rest is known without libvirt
+				described[i].Addresses, _ = c.Addresses(ctx, dom.UUID) //nolint:errcheck // the rest is known without libvirt
 				return nil
 			})
 		}
@@ -145,14 +145,14 @@ func (c *Cluster) localResources(ctx context.Context, _ string, q resourcesQuery
 
 // pendingOf compares the status file of a guest with its definition. A transient guest has none.
 func (c *Cluster) pendingOf(name string, status []byte) []string {
-	definition, err := c.Deps.Local().Document(name)
+	definition, err := c.Lookup.Host.Document(name)
 	if err != nil {
-		c.Deps.Log.Debug("cannot read the definition of a guest", "err", err)
+		c.Log.Debug("cannot read the definition of a guest", "err", err)
 		return nil
 	}
 	pending, err := derive.Differences(status, definition)
 	if err != nil {
-		c.Deps.Log.Debug("cannot compare a guest with its definition", "err", err)
+		c.Log.Debug("cannot compare a guest with its definition", "err", err)
 	}
 	return pending
 }
@@ -161,7 +161,7 @@ func (c *Cluster) pendingOf(name string, status []byte) []string {
 func (c *Cluster) macsOf(status []byte) (macs []string) {
 	settings, err := derive.Settings(status)
 	if err != nil {
-		c.Deps.Log.Debug("cannot read the interfaces of a guest", "err", err)
+		c.Log.Debug("cannot read the interfaces of a guest", "err", err)
 	}
 	for _, i := range settings.Interfaces {
 		macs = append(macs, i.MAC)
@@ -175,7 +175,7 @@ func (c *Cluster) describe(dom *domain.Domain) api.GuestResources {
 		d := api.GuestDrive{Target: drive.Target, Device: cmp.Or(drive.Device, "disk")}
 		if i := slices.IndexFunc(dom.Disks, func(disk domain.Disk) bool { return disk.Target == d.Target }); i >= 0 {
 			source := dom.Disks[i].Source
-			d.Source, d.Format = c.Deps.Local().ImageName(source), cmp.Or(source.Format, storage.Raw)
+			d.Source, d.Format = c.Lookup.Host.ImageName(source), cmp.Or(source.Format, storage.Raw)
 			d.Seed = dom.Disks[i].Serial == seed.Serial
 			d.Shared = dom.Disks[i].Role != model.RoleWritable
 		}

@@ -19,7 +19,7 @@ func (c *Cluster) Space(ctx context.Context) ([]api.VGSpace, error) {
 	if err != nil {
 		return nil, err
 	}
-	listed, err := c.Deps.Engine.ManagedVolumes(ctx) // only these say which LUNs a volume needs
+	listed, err := c.Engine.ManagedVolumes(ctx) // only these say which LUNs a volume needs
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func (c *Cluster) neededOf(ctx context.Context, volumes []api.Volume, listed []m
 	unattached := slices.DeleteFunc(slices.Clone(listed), func(v model.Volume) bool { return !isUnattached[v.Name()] })
 
 	const noGuest = "none" // every use counts
-	return c.Deps.Engine.Needed(ctx, noGuest, unattached, nil)
+	return c.Engine.Needed(ctx, noGuest, unattached, nil)
 }
 
 func divide(g capacity.Group, volumes []api.Volume) api.VGSpace {

@@ -114,7 +114,6 @@ func TestForecastCountsAssignedMemory(t *testing.T) {
 // causesOn runs the sources about guests on a host.
 func causesOn(r *rig.Rig, h *cluster.Host) (causes []string) {
 	guests := h.Node().GuestMonitor()
-	guests.Deps = r.Deps(h.Daemon(), &rig.Killer{})
 	h.Node().Monitor.Pass(ctx, guests.Sources()...)
 	alarms, _ := h.Node().Monitor.Alarms()
 	for _, a := range alarms {

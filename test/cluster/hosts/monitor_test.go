@@ -13,8 +13,8 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/service/monitor"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
@@ -29,7 +29,6 @@ func monitored(r *rig.Rig) (all []api.Alarm) {
 	for _, name := range cluster.SortedKeys(r.Cluster.Hosts) {
 		if h := r.Cluster.Hosts[name]; h.Daemon() != nil {
 			guests := h.Node().GuestMonitor()
-			guests.Deps = r.Deps(h.Daemon(), &rig.Killer{})
 			h.Node().Monitor.Pass(ctx, guests.Sources()...)
 			alarms, _ := h.Node().Monitor.Alarms()
 			all = append(all, alarms...)
@@ -105,7 +104,7 @@ func TestADefinitionThatCannotStartRaisesAnAlarm(t *testing.T) {
 
 // overtaken is an engine that runs change while it evaluates a definition, and then rejects that.
 type overtaken struct {
-	deps.Engine
+	monitor.Engine
 	change func()
 }
 
@@ -121,7 +120,6 @@ func TestADefinitionThatChangesDuringTheCheckRaisesNoAlarm(t *testing.T) {
 	assert.Empty(t, monitored(r))
 	alarms := func(change func()) []api.Alarm {
 		guests := r.A.Node().GuestMonitor()
-		guests.Deps = r.Deps(r.A.Daemon(), &rig.Killer{})
 		guests.Engine = overtaken{guests.Engine, change}
 		r.A.Node().Monitor.Pass(ctx, guests.Sources()...)
 		all, _ := r.A.Node().Monitor.Alarms()

@@ -45,7 +45,6 @@ func stack(r *rig.Rig, images int) string {
 
 func chainAlarms(r *rig.Rig) []api.Alarm {
 	guests := r.A.Node().GuestMonitor()
-	guests.Deps = r.Deps(r.A.Daemon(), &rig.Killer{})
 	sources := guests.Sources()
 	i := slices.IndexFunc(sources, func(s monitor.Source) bool { return s.Name == "chains" })
 	problems, err := sources[i].Find(ctx)

@@ -60,9 +60,13 @@ func (r Remotes) Try(ctx context.Context, name string, use func(context.Context,
 func (r Remotes) CheckMounted(ctx context.Context, path string) error {
 	for ; filepath.IsAbs(path) && path != "/"; path = filepath.Dir(path) {
 		resolved, err := r.Files.Resolve(ctx, path)
-		if err == nil {
-			_, err = r.Files.CheckMounted(ctx, resolved, "")
+		if inventory.IsGone(err) {
+			continue
 		}
+		if err != nil {
+			return refuse.TimeoutAsRefusal(err)
+		}
+		_, err = r.Files.CheckMounted(ctx, resolved, "")
 		if !inventory.IsGone(err) {
 			return refuse.TimeoutAsRefusal(err)
 		}

@@ -30,7 +30,8 @@ import (
 // Local finds guests on this host. A plan uses it only after Lookup has accepted this host's copy.
 func (d Deps) Local() lookup.Host {
 	return lookup.Host{
-		Name: d.Host, Guests: d.Guests, Definitions: d.Definitions, Dir: d.Dirs.Definitions, Resolver: d.Resolver, Runs: running.RunsIn(d.Dirs.State),
+		Name: d.Host, Guests: d.Guests, Definitions: d.Definitions, Dir: d.Dirs.Definitions, Resolver: d.Resolver,
+		Runs:           running.RunsIn(d.Dirs.State),
 		Shortcuts:      d.Shortcuts,
 		BackupGivesWay: d.backupGivesWay,
 		Tagged:         func(tag string) []model.Volume { return d.Engine.CachedTagged(tag) },
@@ -166,7 +167,8 @@ func (d Deps) Intents() intents.Store {
 // UserFiles checks paths on this host.
 func (d Deps) UserFiles() userfiles.Checker {
 	return userfiles.Checker{
-		Host: d.Host, Files: d.Files, FileDirs: d.FileDirs, Resolver: d.Resolver, Policies: d.Policies, RecentBackupDirs: d.RecentBackupDirs(),
+		Host: d.Host, Files: d.Files, FileDirs: d.FileDirs, Resolver: d.Resolver, Policies: d.Policies,
+		RecentBackupDirs: d.RecentBackupDirs(),
 	}
 }
 

@@ -48,7 +48,8 @@ func (f Finder) VolumeOf(ctx context.Context, dom *domain.Domain, disk domain.Di
 		}
 	}
 	if name == "/" {
-		return v, false, refuse.Undetermined("disk %s of guest %s refers to an inactive volume by UUID; change its path to /dev/VG/LV with %s",
+		return v, false, refuse.Undetermined(
+			"disk %s of guest %s refers to an inactive volume by UUID; change its path to /dev/VG/LV with %s",
 			disk.Target, dom.Name, api.Advise("virsh edit"))
 	}
 

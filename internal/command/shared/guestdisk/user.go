@@ -58,7 +58,8 @@ func (f Finder) guestHold(v model.Volume) (owner model.Hold, isHeld bool, _ erro
 			continue
 		}
 		if isHeld || inHandoff(h) {
-			return owner, false, refuse.InUse("%s is held in shared mode on this host (%s) by %s; retry later", v.Name(), f.Host, h.Subject())
+			return owner, false, refuse.InUse("%s is held in shared mode on this host (%s) by %s; retry later",
+				v.Name(), f.Host, h.Subject())
 		}
 		if h.Phase == model.PhaseEnding {
 			return owner, false, refuse.InUse("%s is still being released after %s stopped; retry in a few seconds", v.Name(), h.Subject())

@@ -55,7 +55,9 @@ type Store struct {
 
 // Intend locks a guest's record and stores the intent of a command in it, or returns the stored one. A missing record is
 // created beside one of the given volumes. The command calls EndIntent once the guest can start again.
-func (in Store) Intend(ctx context.Context, w activation.Work, g guestdisk.User, typeName string, plan any, volumes []string) (Intent, error) {
+func (in Store) Intend(
+	ctx context.Context, w activation.Work, g guestdisk.User, typeName string, plan any, volumes []string,
+) (Intent, error) {
 	i := Intent{Intent: &record.Intent{}}
 	if g.UUID == "" {
 		return i, nil
@@ -63,7 +65,7 @@ func (in Store) Intend(ctx context.Context, w activation.Work, g guestdisk.User,
 	var err error
 	i.writer, err = in.Records.Await(ctx, w, g.UUID, "", "")
 	if errors.Is(err, record.ErrNone) {
-		i.writer, err = in.createRecord(ctx, w, g, volumes, err)
+		i.writer, err = in.createRecord(ctx, w, g, volumes)
 		if err != nil && !kind.IsTransient(ctx, err) {
 			tolerate.Warn(ctx, "create a record for guest "+g.Guest+", so only this host can finish the command", err)
 			return i, nil
@@ -92,10 +94,10 @@ func (in Store) Intend(ctx context.Context, w activation.Work, g guestdisk.User,
 	return i, i.Save(ctx)
 }
 
-// createRecord tries the VG of each volume in turn. Without a volume, it returns the error that has reported the record as missing.
-func (in Store) createRecord(ctx context.Context, w activation.Work, g guestdisk.User, volumes []string, missing error) (*record.Writer, error) {
+// createRecord tries the VG of each volume in turn.
+func (in Store) createRecord(ctx context.Context, w activation.Work, g guestdisk.User, volumes []string) (*record.Writer, error) {
 	var writer *record.Writer
-	err := missing
+	err := error(record.ErrNone)
 	for _, name := range volumes {
 		writer, err = in.Records.Await(ctx, w, g.UUID, g.Guest, managedlv.VGOf(name))
 		if err == nil || kind.IsTransient(ctx, err) {

@@ -40,7 +40,9 @@ func OfHold(h model.Hold) model.Volume {
 
 // Result describes a volume that a command has created or changed. v is zero if LVM could not be queried.
 func Result(name string, v model.Volume, format string, virtual int64) api.VolumeResult {
-	return api.VolumeResult{Volume: name, Path: Device(name), Format: cmp.Or(format, storage.Raw), UUID: v.ID.LV, Size: v.Size, VirtualSize: virtual}
+	return api.VolumeResult{
+		Volume: name, Path: Device(name), Format: cmp.Or(format, storage.Raw), UUID: v.ID.LV, Size: v.Size, VirtualSize: virtual,
+	}
 }
 
 // Finder looks volumes up by name.
@@ -63,7 +65,9 @@ func LookupPlanned(ctx context.Context, e Finder, name string, id model.VolumeID
 }
 
 // AcquirePlanned is Engine.Acquire for the volume that a command was planned for.
-func AcquirePlanned(ctx context.Context, e Acquirer, w activation.Work, name string, id model.VolumeID, r model.Role) (model.Volume, error) {
+func AcquirePlanned(
+	ctx context.Context, e Acquirer, w activation.Work, name string, id model.VolumeID, r model.Role,
+) (model.Volume, error) {
 	v, err := e.Acquire(ctx, w, name, r)
 	if err != nil {
 		return v, err
@@ -94,7 +98,8 @@ func EraseTags(v model.Volume, but ...string) []string {
 // CheckComplete refuses an incomplete volume.
 func CheckComplete(v model.Volume) error {
 	if v.HasTag(model.TagCompacting) {
-		return refuse.InUse("%s is being compacted; if that was interrupted, run %s", v.Name(), api.Advise("virtlvm volume compact %s", v.Name()))
+		return refuse.InUse("%s is being compacted; if that was interrupted, run %s",
+			v.Name(), api.Advise("virtlvm volume compact %s", v.Name()))
 	}
 	if key, ok := v.HasTagOf(model.TagIncomplete); ok {
 		return refuse.InUse("%s is incomplete: command %s is still writing it or has failed; see %s",

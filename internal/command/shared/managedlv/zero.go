@@ -58,14 +58,14 @@ func (z Zeroer) ZeroTail(ctx context.Context, c command.Command, v model.Volume,
 	}
 
 	steps := step.ZeroSteps(Device(v.Name()), v.ID.DMUUID(), from, v.Size, 0, false)
-	err := jobrun.Start(ctx, z.Jobs, c.Key, "zero new space of "+v.Name(), steps)
-	if err == nil {
-		return ErrZeroing
+	if err := jobrun.Start(ctx, z.Jobs, c.Key, "zero new space of "+v.Name(), steps); err != nil {
+		_, mayRun := jobrun.Result(ctx, z.Jobs, c.Key) // systemd may have started it regardless
+		if mayRun != nil {
+			return ErrZeroing
+		}
+		return err
 	}
-	if _, running := jobrun.Result(ctx, z.Jobs, c.Key); running != nil { // systemd may have started it regardless
-		return ErrZeroing
-	}
-	return err
+	return ErrZeroing
 }
 
 // earlierJob reports whether the command has had its job. It fails unless that job is missing or has succeeded.
