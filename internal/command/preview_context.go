@@ -6,16 +6,16 @@ import (
 	"virtlvm/internal/api"
 )
 
-// preview is what a request for a plan lets its type assume.
-type preview struct {
+// assumptions are what a request for a plan lets its type assume.
+type assumptions struct {
 	assumed     []api.PlannedGuest
 	assumesStop bool
 }
 
 type previewKey struct{}
 
-func previewOf(ctx context.Context) (p preview, isPreview bool) {
-	p, isPreview = ctx.Value(previewKey{}).(preview)
+func previewOf(ctx context.Context) (p assumptions, isPreview bool) {
+	p, isPreview = ctx.Value(previewKey{}).(assumptions)
 	return p, isPreview
 }
 

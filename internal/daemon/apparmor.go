@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/daemon/server"
 	"virtlvm/internal/libvirt/apparmor"
 	"virtlvm/internal/libvirt/domain"
@@ -62,7 +63,7 @@ func (e confiningEngine) allowBacking(ctx context.Context, doc []byte) (refused 
 				continue
 			}
 			if name := e.deps.Local().ImageName(s); slices.ContainsFunc(held, func(h model.Hold) bool { return h.Name == name }) {
-				allowed[deps.Device(name)] = apparmor.Read
+				allowed[managedlv.Device(name)] = apparmor.Read
 			} else if path, err := e.deps.UserFiles().GuestFile(command.AsDaemon(ctx), s.Path); err == nil {
 				allowed[path] = apparmor.Read
 			} else {

@@ -54,7 +54,7 @@ func (d *Daemon) localConsole(ctx context.Context, q api.ConsoleRequest, uuid st
 		return nil, err
 	case !runs:
 		return nil, api.NewError(api.KindInUse, "guest "+q.Guest+" is not running; start it with "+
-			api.Advise("virtlvm guest start %s", q.Guest))
+			api.Advise("virtlvm guest start %s", q.Guest).String())
 	case uuid != "" && dom.UUID != uuid:
 		return nil, access.Denied("another guest has the name %s on %s; see 'virtlvm list'", q.Guest, d.Host)
 	case q.VNC:

@@ -19,6 +19,7 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/backup/diskbackup"
 	"virtlvm/internal/base/wait"
+	"virtlvm/internal/command/shared/copies"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/command/shared/job"
@@ -36,8 +37,8 @@ const (
 	cluster  = 64 << 10
 )
 
-// copies is the storage of BenchmarkCopies, with an aged disk.
-type copies struct {
+// copyBench is the storage of BenchmarkCopies, with an aged disk.
+type copyBench struct {
 	slowStorage
 	size   int64 // of a disk
 	room   int64 // of a thin volume
@@ -47,7 +48,7 @@ type copies struct {
 // BenchmarkCopies runs the steps of each command that copies, on storage with latency. It divides their time by that of qemu-img
 // convert, with its defaults and with -W -m 16, plus qemu-img compare if the steps verify. It needs root.
 func BenchmarkCopies(b *testing.B) {
-	c := copies{slowStorage: newSlowStorage(b), size: *copyMiB * mebibyte}
+	c := copyBench{slowStorage: newSlowStorage(b), size: *copyMiB * mebibyte}
 	c.room = c.size + 16*mebibyte
 	c.source = c.aged(b, "source")
 
@@ -69,7 +70,7 @@ func BenchmarkCopies(b *testing.B) {
 }
 
 // device shows what the storage itself does. Without latency, or with one request at a time, the other figures would mean nothing.
-func (c copies) device(b *testing.B) {
+func (c copyBench) device(b *testing.B) {
 	const requests = 500
 	device := c.target(b, storage.Raw).device
 	eachTakes := func(options ...string) time.Duration {
@@ -86,7 +87,7 @@ func (c copies) device(b *testing.B) {
 }
 
 // aged returns a full thin volume whose clusters were written in random order. Every third ends in zeros, as many files do.
-func (c copies) aged(b *testing.B, name string) volume {
+func (c copyBench) aged(b *testing.B, name string) volume {
 	path := filepath.Join(c.quick, name)
 	tool(b, "qemu-img", "create", "-f", "qcow2", path, fmt.Sprint(c.size))
 	write(b, path, rand.Perm(int(c.size/cluster)))
@@ -106,7 +107,7 @@ func write(b *testing.B, path string, clusters []int) {
 	tool(b, argv...)
 }
 
-func (c copies) target(b *testing.B, format string) volume {
+func (c copyBench) target(b *testing.B, format string) volume {
 	if format == storage.Raw {
 		return c.volume(b, "target", c.size)
 	}
@@ -114,17 +115,17 @@ func (c copies) target(b *testing.B, format string) volume {
 }
 
 func planned(from volume, format, toFormat string) qemuimg.Copy {
-	return deps.CopyPlan{CopyArgs: api.CopyArgs{Source: from.Name(), Format: format, ToFormat: toFormat}}.Copy()
+	return copies.Plan{CopyArgs: api.CopyArgs{Source: from.Name(), Format: format, ToFormat: toFormat}}.Copy()
 }
 
-func (c copies) convert(b *testing.B, from volume, format, toFormat string) {
+func (c copyBench) convert(b *testing.B, from volume, format, toFormat string) {
 	to := c.target(b, toFormat)
 	steps := dest.VolumeTarget(to.Volume).Fill(planned(from, format, toFormat), c.size)
 	c.measure(b, steps, bare{from: from.device, format: format, to: to.device, toFormat: toFormat, verifies: true})
 }
 
 // twoDisks divides the time of two copies side by side by that of one after the other.
-func (c copies) twoDisks(b *testing.B) {
+func (c copyBench) twoDisks(b *testing.B) {
 	var disks []step.Disk
 	for i, from := range []volume{c.source, c.aged(b, "second")} {
 		to := c.volume(b, fmt.Sprint("target", i), c.room)
@@ -137,7 +138,7 @@ func (c copies) twoDisks(b *testing.B) {
 	b.ReportMetric(together/c.run(b, slices.Concat(disks[0].Steps, disks[1].Steps)), "of-sequence")
 }
 
-func (c copies) importFile(b *testing.B) {
+func (c copyBench) importFile(b *testing.B) {
 	file, err := new(hostfile.FS).Stat(b.Context(), c.dir+"/source")
 	require.NoError(b, err)
 	file.Untrusted = true
@@ -147,7 +148,7 @@ func (c copies) importFile(b *testing.B) {
 	c.measure(b, dest.VolumeTarget(to.Volume).Fill(plan, c.size, file), bare{from: file.Path, to: to.device, verifies: true})
 }
 
-func (c copies) export(b *testing.B) {
+func (c copyBench) export(b *testing.B) {
 	file := dest.File{Deps: deps.Deps{Files: &hostfile.FS{}}, Key: "bench", Target: hostfile.Target{Path: c.dir + "/export"}}
 	to, err := file.Create(b.Context(), dest.Spec{})
 	require.NoError(b, err)
@@ -156,18 +157,18 @@ func (c copies) export(b *testing.B) {
 }
 
 // move also stands for the copy of a thin volume, which keeps its image.
-func (c copies) move(b *testing.B) {
+func (c copyBench) move(b *testing.B) {
 	to := c.target(b, storage.Qcow2)
 	image := step.ImageCopy{From: step.ImagePlace{Device: c.source.device}, To: step.ImagePlace{Device: to.device}, Size: c.room}
 	c.measure(b, image.Steps(c.size), bare{from: c.source.device, to: to.device, verifies: true})
 }
 
-func (c copies) repo(b *testing.B) backupdir.Repo {
+func (c copyBench) repo(b *testing.B) backupdir.Repo {
 	return backupdir.Repo{FS: &hostfile.FS{}, Path: filepath.Join(c.dir, filepath.Base(b.Name()))}
 }
 
 // beginBackup returns the job and the ID of the next backup of a stopped guest.
-func (c copies) beginBackup(b *testing.B, disk volume) ([]job.Step, string) {
+func (c copyBench) beginBackup(b *testing.B, disk volume) ([]job.Step, string) {
 	repo := c.repo(b)
 	id, err := repo.Next(b.Context(), time.Now())
 	require.NoError(b, err)
@@ -185,7 +186,7 @@ func (c copies) beginBackup(b *testing.B, disk volume) ([]job.Step, string) {
 }
 
 // backedUp returns the latest of two backups. The second has changed a random half of the clusters.
-func (c copies) backedUp(b *testing.B) (id string) {
+func (c copyBench) backedUp(b *testing.B) (id string) {
 	disk := c.aged(b, "guest")
 	steps, _ := c.beginBackup(b, disk)
 	c.run(b, steps)
@@ -198,21 +199,21 @@ func (c copies) backedUp(b *testing.B) (id string) {
 	return id
 }
 
-func (c copies) backup(b *testing.B) {
+func (c copyBench) backup(b *testing.B) {
 	disk := c.aged(b, "guest")
 	steps, id := c.beginBackup(b, disk)
 	c.measure(b, steps, bare{from: disk.device, to: c.repo(b).Image(id, "vda").Path})
 }
 
 // verification reads a full backup. Its reference copies that to nowhere.
-func (c copies) verification(b *testing.B) {
+func (c copyBench) verification(b *testing.B) {
 	steps, id := c.beginBackup(b, c.aged(b, "guest"))
 	c.run(b, steps)
 	steps = job.Steps("", step.VerifyBackupsStep([]string{c.repo(b).Path}, id, 0))
 	c.measure(b, steps, bare{from: c.repo(b).Image(id, "vda").Path, to: c.nothing(), toFormat: "null-co"})
 }
 
-func (c copies) restore(b *testing.B) {
+func (c copyBench) restore(b *testing.B) {
 	restore := step.RestoreBackup{Dir: c.repo(b).Path, ID: c.backedUp(b)}
 	to := c.target(b, storage.Qcow2)
 	tool(b, "qemu-img", "create", "-f", "qcow2", to.device, fmt.Sprint(c.size))
@@ -220,19 +221,19 @@ func (c copies) restore(b *testing.B) {
 	c.measure(b, job.Steps("", restore.Step()), bare{from: c.repo(b).Image(restore.ID, "vda").Path, to: to.device})
 }
 
-func (c copies) zeroing(b *testing.B) {
+func (c copyBench) zeroing(b *testing.B) {
 	to := c.target(b, storage.Raw)
 	steps := step.ZeroSteps(to.device, to.ID.DMUUID(), 0, c.size, 0, false)
 	c.measure(b, steps, bare{from: c.nothing(), format: "null-co", to: to.device, toFormat: storage.Raw})
 }
 
 // nothing names a disk that reads as zeros and ignores writes.
-func (c copies) nothing() string {
+func (c copyBench) nothing() string {
 	return qemuimg.JSONName(qemuimg.Node{"size": c.size, "read-zeroes": true})
 }
 
 // run runs the steps as a job does, and returns the seconds that they take.
-func (c copies) run(b *testing.B, steps []job.Step) float64 {
+func (c copyBench) run(b *testing.B, steps []job.Step) float64 {
 	began := time.Now()
 	for _, s := range steps {
 		if s.Argv[0] != job.Self {
@@ -264,7 +265,7 @@ type result struct {
 }
 
 // measure runs the steps, and then qemu-img between the same places. No copy finds its source in the page cache.
-func (c copies) measure(b *testing.B, steps []job.Step, reference bare) {
+func (c copyBench) measure(b *testing.B, steps []job.Step, reference bare) {
 	reference.format = cmp.Or(reference.format, storage.Qcow2)
 	reference.toFormat = cmp.Or(reference.toFormat, storage.Qcow2)
 	copyWith := func(steps []job.Step) result {
@@ -305,13 +306,13 @@ func (c copies) measure(b *testing.B, steps []job.Step, reference bare) {
 	}
 }
 
-func (c copies) dropCache(b *testing.B, path string) {
+func (c copyBench) dropCache(b *testing.B, path string) {
 	if filepath.IsAbs(path) {
 		tool(b, "dd", "if="+path, "iflag=nocache", "count=0")
 	}
 }
 
-func (c copies) inspect(b *testing.B, path string, r *result) {
+func (c copyBench) inspect(b *testing.B, path string, r *result) {
 	read := []string{"qemu-img", "bench", "-f", "qcow2", "-t", "none", "-d", "1", "-s", "1M", "-c", fmt.Sprint(c.size / mebibyte), path}
 	r.reading = c.run(b, job.Steps("", read))
 	usage, err := storage.ReadUsage(b.Context(), path)

@@ -54,7 +54,19 @@ var layers = []string{
 	"command",
 	"command/shared/job/...",
 	"command/kind",
+	"command/shared/refuse",
+	"command/shared/jobrun",
+	"command/shared/managedlv",
+	"command/shared/copies",
+	"command/shared/scratchlv",
+	"command/shared/sharedvg",
+	"command/shared/guestdisk",
+	"command/shared/guestcheck",
+	"command/shared/intents",
+	"command/shared/userfiles",
+	"command/shared/backupstore",
 	"command/shared/deps",
+	"command/shared/copies/copytest",
 	"command/shared/...",
 	"command/guest/migrate/...",
 	"command/volume/move",
@@ -94,13 +106,15 @@ var withoutLibraries = []string{"hooks/...", "internal/api", "internal/journal/s
 
 var testSupport = []string{
 	"test/...", "internal/base/run/runtest", "internal/cli/setup/setuptest", "internal/command/shared/job/jobtest",
-	"internal/engine/enginetest", "internal/base/limit/limittest",
+	"internal/engine/enginetest", "internal/base/limit/limittest", "internal/command/shared/copies/copytest",
 }
 
 // reserved lists the imports that only the given packages or files may use.
 var reserved = map[string][]string{
 	"github.com/mattn/go-sqlite3": {"internal/journal", "internal/cluster/clusterlog"},
 	"virtlvm/internal/daemon":     {"cmd/...", "test/demo/simulated"},
+	// A service declares what it needs.
+	"virtlvm/internal/command/shared/deps": {"internal/command/...", "internal/daemon/...", "test/..."},
 	// Others use the accessors of libvirt/domain and libvirt/running.
 	"encoding/xml": {
 		"internal/libvirt/...", "internal/disk/appliance", "internal/base/diagnostics/redact.go",
@@ -136,6 +150,7 @@ func TestViolationsAreFound(t *testing.T) {
 		"internal/engine/hold/a.go":         "virtlvm/internal/engine/executor",
 		"internal/command/vg/a.go":          "virtlvm/internal/command/snapshot",
 		"internal/command/shared/deps/a.go": "virtlvm/internal/command/shared/dest",
+		"internal/service/monitor/a.go":     "virtlvm/internal/command/shared/deps",
 		"internal/unlisted/a.go":            "virtlvm/internal/api",
 		"internal/cli/a.go":                 "virtlvm/internal/journal",
 		"hooks/qemu/a.go":                   "golang.org/x/sys/unix",

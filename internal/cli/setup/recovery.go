@@ -168,7 +168,7 @@ func adviseRecovery(t lease.Timing) string {
 	if offered, err := lease.TimingFor(time.Duration(t.Recovery()) * time.Second); err != nil || offered.Watchdog != t.Watchdog {
 		return fmt.Sprintf("'virtlvm setup' with watchdog_fire_timeout = %d in %s", t.Watchdog, sanlockConf)
 	}
-	return api.Advise("virtlvm setup --recovery %s", fmt.Sprintf("%ds", t.Recovery()))
+	return api.Advise("virtlvm setup --recovery %s", fmt.Sprintf("%ds", t.Recovery())).String()
 }
 
 // otherHost is a host that has ever joined a lockspace, and has not been removed.

@@ -39,11 +39,11 @@ func (e Editor) spread(ctx context.Context, g Guest, made request, to reach) err
 func (e Editor) remedy(g Guest, missed request) string {
 	switch {
 	case missed.Edit != nil:
-		return api.Advise("virtlvm guest set %s OPTIONS", g.Name)
+		return api.Advise("virtlvm guest set %s OPTIONS", g.Name).String()
 	case missed.setsDrives(), missed.SameTop, missed.KeepState != "":
-		return api.Advise("virtlvm guest resolve %s --keep %s", g.Name, e.Lookup.Name)
+		return api.Advise("virtlvm guest resolve %s --keep %s", g.Name, e.Lookup.Name).String()
 	}
-	return api.Advise("virtlvm snapshot repair %s", g.Name)
+	return api.Advise("virtlvm snapshot repair %s", g.Name).String()
 }
 
 // awaitHosts has all hosts install the stored definition of a registered guest.

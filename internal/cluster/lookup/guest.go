@@ -206,9 +206,9 @@ func (g Guest) CheckNotSavedElsewhere() error {
 
 func (g Guest) discardAdvice() string {
 	if _, answered := g.On(g.SavedOn); answered {
-		return api.AdviseOn(g.SavedOn, "virsh managedsave-remove %s", g.asked)
+		return api.AdviseOn(g.SavedOn, "virsh managedsave-remove %s", g.asked).String()
 	}
-	return api.Advise("virtlvm guest start %s --discard-saved", g.asked)
+	return api.Advise("virtlvm guest start %s --discard-saved", g.asked).String()
 }
 
 // Caveats lists what a copy of the guest that this host makes may miss.
@@ -247,5 +247,5 @@ func (g Guest) disputeAdvice(name string) string {
 }
 
 func resolveAdvice(guest, host string) string {
-	return "select the right definition with " + api.Advise("virtlvm guest resolve %s --keep %s", guest, host)
+	return "select the right definition with " + api.Advise("virtlvm guest resolve %s --keep %s", guest, host).String()
 }

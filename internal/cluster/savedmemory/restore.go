@@ -140,7 +140,7 @@ func (g *Guard) check(d *domain.Domain, images []image, v model.Volume) (verifie
 
 func adviceFor(im image, guest string) string {
 	if im.managed {
-		return "run " + api.Advise("virsh managedsave-remove %s", guest) + " and start the guest again"
+		return "run " + api.Advise("virsh managedsave-remove %s", guest).String() + " and start the guest again"
 	}
 	return "restore the image of the latest save or a copy by 'cp -p', or start the guest without one"
 }

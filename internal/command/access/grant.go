@@ -15,7 +15,7 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // mostSnapshots bounds api.Grant.MaxSnapshots.
@@ -75,7 +75,7 @@ func (k grant) plan(ctx context.Context, args api.AccessGrantArgs) (command.Plan
 	}
 	_, err := account.GroupID(ctx, args.Group)
 	if errors.Is(err, account.ErrUnknown) {
-		return command.Plan{}, deps.BadRequest("%s has no Unix group %q; create it, or check the name with %s",
+		return command.Plan{}, refuse.BadRequest("%s has no Unix group %q; create it, or check the name with %s",
 			k.Host, args.Group, api.Advise("getent group %s", args.Group))
 	}
 	if err != nil {
@@ -95,15 +95,15 @@ func checkGrant(args api.AccessGrantArgs) error {
 	snapshots := *cmp.Or(args.MaxSnapshots, new(0))
 	switch {
 	case args.Group == "":
-		return deps.BadRequest("no group is specified")
+		return refuse.BadRequest("no group is specified")
 	case api.OneLine(args.Group) != args.Group:
-		return deps.BadRequest("invalid group name %q", args.Group)
+		return refuse.BadRequest("invalid group name %q", args.Group)
 	case args.Role != api.RoleConsole && args.Role != api.RoleOperator:
-		return deps.BadRequest("unknown role %q; specify %s or %s", args.Role, api.RoleConsole, api.RoleOperator)
+		return refuse.BadRequest("unknown role %q; specify %s or %s", args.Role, api.RoleConsole, api.RoleOperator)
 	case snapshots < 0 || snapshots > mostSnapshots:
-		return deps.BadRequest("invalid number of snapshots: %d; specify 0 to %d", snapshots, mostSnapshots)
+		return refuse.BadRequest("invalid number of snapshots: %d; specify 0 to %d", snapshots, mostSnapshots)
 	case snapshots > 0 && args.Role == api.RoleConsole:
-		return deps.BadRequest("the role %s creates no snapshots; omit --max-snapshots", args.Role)
+		return refuse.BadRequest("the role %s creates no snapshots; omit --max-snapshots", args.Role)
 	}
 	return api.CheckTags(args.Tag)
 }

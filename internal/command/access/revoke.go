@@ -10,7 +10,7 @@ import (
 	"virtlvm/internal/cluster/access"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/peer/hosts"
 )
 
@@ -56,7 +56,7 @@ func (k revoke) declare() command.Kind {
 // plan accepts a group that no longer exists.
 func (k revoke) plan(ctx context.Context, args api.AccessRevokeArgs) (command.Plan, error) {
 	if args.Group == "" {
-		return command.Plan{}, deps.BadRequest("no group is specified")
+		return command.Plan{}, refuse.BadRequest("no group is specified")
 	}
 	all, err := k.read(ctx)
 	if err != nil {

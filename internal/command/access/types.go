@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/cluster/access"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestcheck"
 )
 
 // Types declares the command types of this package.
@@ -33,10 +34,10 @@ type base struct{ deps.Deps }
 
 // read returns all grants.
 func (k base) read(ctx context.Context) ([]api.Grant, error) {
-	if _, err := k.OpenVGs(ctx); err != nil { // without them, the record would seem not to exist
+	if _, err := k.SharedVGs().OpenVGs(ctx); err != nil { // without them, the record would seem not to exist
 		return nil, err
 	}
-	return deps.Grants(ctx, k.Deps)
+	return guestcheck.Grants(ctx, k.Records(), k.Engine)
 }
 
 // update is steps 1 and 2, for the command with a key.
@@ -44,7 +45,7 @@ func (k base) update(ctx context.Context, key string, change func([]api.Grant) [
 	if _, err := k.read(ctx); err != nil { // a record in a missing VG must not get a rival
 		return err
 	}
-	vgs, err := k.OpenVGs(ctx)
+	vgs, err := k.SharedVGs().OpenVGs(ctx)
 	if err != nil {
 		return err
 	}
@@ -53,7 +54,7 @@ func (k base) update(ctx context.Context, key string, change func([]api.Grant) [
 
 // targets keeps the commands of this host for one group apart.
 func targets(group string) []command.Target {
-	return []command.Target{deps.GuestTarget("grants of "+group+" in the cluster", "group "+group)}
+	return []command.Target{command.GuestTarget("grants of "+group+" in the cluster", "group "+group)}
 }
 
 func objectOf(g api.Grant) command.Object {

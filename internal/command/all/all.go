@@ -24,6 +24,7 @@ import (
 	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/command/shared/loss"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/vg"
 	"virtlvm/internal/command/volume/move"
 )
@@ -82,7 +83,7 @@ type rootOnly struct {
 
 func (k rootOnly) Plan(ctx context.Context, args json.RawMessage) (command.Plan, error) {
 	if !command.ByRoot(ctx) {
-		return command.Plan{}, deps.RootOnly("%s", k.action)
+		return command.Plan{}, refuse.RootOnly("%s", k.action)
 	}
 	return k.typed.Plan(ctx, args)
 }

@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/access"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // operatorTypes are the command types of the role operator. A delegate can submit no other. Each acts on the one guest in its
@@ -54,10 +55,10 @@ func delegatedGuest(kind string, args json.RawMessage) (string, error) {
 	}
 	var subject struct{ Guest, Host string }
 	if err := json.Unmarshal(args, &subject); err != nil {
-		return "", deps.BadRequest("invalid arguments: %v", err)
+		return "", refuse.BadRequest("invalid arguments: %v", err)
 	}
 	if subject.Host != "" { // a type that preempts would interrupt the backups of that host before it refuses the argument
-		return "", deps.BadRequest("invalid arguments: %s takes no host", kind)
+		return "", refuse.BadRequest("invalid arguments: %s takes no host", kind)
 	}
 	return subject.Guest, nil
 }

@@ -15,8 +15,9 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/backupstore"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // copier implements backup.copy.
@@ -32,7 +33,7 @@ func (k copier) declare() command.Kind {
 }
 
 func (k copier) plan(ctx context.Context, a api.BackupCopyArgs) (command.Plan, error) {
-	if err := deps.CheckBandwidth(a.Bandwidth); err != nil {
+	if err := refuse.InvalidBandwidth(a.Bandwidth); err != nil {
 		return command.Plan{}, err
 	}
 	remote, err := k.Remotes().Open(ctx, a.Remote)
@@ -57,7 +58,7 @@ func (k copier) plan(ctx context.Context, a api.BackupCopyArgs) (command.Plan, e
 		return command.Plan{}, err
 	}
 	if repo.UUID == "" {
-		return command.Plan{}, deps.BadRequest("%s has no readable backup; see %s", repo.Path, api.Advise("virtlvm backup list"))
+		return command.Plan{}, refuse.BadRequest("%s has no readable backup; see %s", repo.Path, api.Advise("virtlvm backup list"))
 	}
 
 	settings := offsite.Settings{Remote: remote, UUID: repo.UUID, Since: k.Now(), NewChain: a.NewChain}
@@ -103,13 +104,13 @@ func (k copier) checkEncrypted(remote string, stored policy.Document, copying []
 		return err
 	}
 	if len(copying) == 0 {
-		return deps.InClear(remote, "add --unencrypted")
+		return backupstore.InClear(remote, "add --unencrypted")
 	}
 	if slices.ContainsFunc(copying, func(name string) bool { return !stored.Policies[name].CopyPrivate }) {
 		return nil
 	}
 	advice := api.Advise("virtlvm backup policy set %s --copy-to %s --unencrypted", copying[0], remote)
-	return deps.InClear(remote, fmt.Sprintf("run %s", advice))
+	return backupstore.InClear(remote, fmt.Sprintf("run %s", advice))
 }
 
 // mayBeRecovered reports whether a restore has brought a guest with these disks to a cluster that lacked it. If that cannot be
@@ -166,7 +167,7 @@ func (k copier) startUpload(ctx context.Context, r *directoryRun) error {
 		return k.start(ctx, r)
 	}
 
-	identity, err := k.IdentifyRemote(ctx, r.Key, r.Plan.Remote)
+	identity, err := k.BackupStore().IdentifyRemote(ctx, r.Key, r.Plan.Remote)
 	if err != nil {
 		return err
 	}

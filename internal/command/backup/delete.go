@@ -10,7 +10,7 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/backups"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // deleter implements backup.delete as a prune that keeps all other backups.
@@ -22,7 +22,7 @@ func (k deleter) declare() command.Kind {
 
 func (k deleter) plan(ctx context.Context, a api.BackupDeleteArgs) (command.Plan, error) {
 	if a.Backup == "" {
-		return command.Plan{}, deps.BadRequest("specify the ID of a backup; see %s", api.Advise("virtlvm backup list"))
+		return command.Plan{}, refuse.BadRequest("specify the ID of a backup; see %s", api.Advise("virtlvm backup list"))
 	}
 	dir, err := backups.Directory(ctx, k.Deps, a.Dir, a.Guest, a.Backup)
 	if err != nil {
@@ -30,13 +30,13 @@ func (k deleter) plan(ctx context.Context, a api.BackupDeleteArgs) (command.Plan
 	}
 	_, r, err := backups.Locate(ctx, k.Deps, dir, a.Guest, a.Backup)
 	if err != nil {
-		return command.Plan{}, deps.Refusal(err)
+		return command.Plan{}, refuse.TimeoutAsRefusal(err)
 	}
 	ids := []string{a.Backup}
 	if a.Dependents {
 		ids, err = r.WithDependents(ctx, a.Backup)
 		if err != nil {
-			return command.Plan{}, deps.Refusal(err)
+			return command.Plan{}, refuse.TimeoutAsRefusal(err)
 		}
 	}
 	out, err := k.planRemoval(ctx, r, a.Guest, backupdir.Retention{Delete: ids}, 0)

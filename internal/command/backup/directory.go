@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/jobrun"
 )
 
 // directoryCommand is the common part of the commands that access only the backup directory.
@@ -39,7 +40,7 @@ func (p directoryPlan) hasJob() bool { return p.Step != nil || p.Copy != nil }
 
 // encode uses a shared target, because the directory has its own lock.
 func (p directoryPlan) encode(dir, guest string) (command.Plan, error) {
-	target := deps.GuestTarget("backups "+guest, cmp.Or(guest, dir, "all guests"))
+	target := command.GuestTarget("backups "+guest, cmp.Or(guest, dir, "all guests"))
 	target.Shared = true
 	return command.Plan{Targets: []command.Target{target}, Record: p, Backend: p.hasJob()}, nil
 }
@@ -63,7 +64,7 @@ func (k directoryCommand) start(ctx context.Context, r *directoryRun) error {
 	if len(p.Deleted) > 0 {
 		backups.ExpectDeletion(ctx, k.Deps, backupdir.Repo{FS: k.Files, Path: p.Dirs[0]}, p.UUID, p.Deleted)
 	}
-	return deps.StartJob(ctx, k.Jobs, r.Key, r.Kind, job.Steps("reading the backups", p.Step))
+	return jobrun.Start(ctx, k.Jobs, r.Key, r.Kind, job.Steps("reading the backups", p.Step))
 }
 
 func (directoryCommand) judge(_ context.Context, r *directoryRun) error {

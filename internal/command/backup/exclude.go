@@ -13,8 +13,10 @@ import (
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/policyedit"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -74,7 +76,9 @@ func (p excludePlan) Result() any { return p.BackupExcludeResult }
 func (k excluder) declare() command.Kind {
 	declared := k.Type(k.plan, k.explain)
 	declared.Brief = true
-	declared.Place = func(ctx context.Context, a api.BackupExcludeArgs) (string, error) { return k.HostOf(ctx, a.Guest) }
+	declared.Place = func(ctx context.Context, a api.BackupExcludeArgs) (string, error) {
+		return k.Lookup().Place(ctx, a.Guest)
+	}
 	declared.Work = kind.Direct(k.finish)
 	declared.Judge = k.judge
 	return kind.New(k.Engine, declared)
@@ -82,7 +86,7 @@ func (k excluder) declare() command.Kind {
 
 func (k excluder) plan(ctx context.Context, a api.BackupExcludeArgs) (command.Plan, error) {
 	if len(a.Disks) == 0 {
-		return command.Plan{}, deps.BadRequest("specify the target of a disk, such as vdb")
+		return command.Plan{}, refuse.BadRequest("specify the target of a disk, such as vdb")
 	}
 	g, err := k.Lookup().Resolve(ctx, a.Guest)
 	if err != nil {
@@ -102,7 +106,7 @@ func (k excluder) plan(ctx context.Context, a api.BackupExcludeArgs) (command.Pl
 	stored := d.Guests[g.UUID]
 	wanted := map[string]bool{}
 	for _, dom := range doms {
-		excluded, err := k.ExcludedDisks(ctx, dom, stored)
+		excluded, err := k.GuestDisks().ExcludedDisks(ctx, dom, stored)
 		if err != nil {
 			return command.Plan{}, err
 		}
@@ -122,9 +126,9 @@ func (k excluder) plan(ctx context.Context, a api.BackupExcludeArgs) (command.Pl
 			continue
 		}
 		if dom == nil {
-			return command.Plan{}, deps.NoDisk(a.Guest, target)
+			return command.Plan{}, refuse.NoDisk(a.Guest, target)
 		}
-		volumes, source, err := k.DiskIdentity(ctx, dom, target)
+		volumes, source, err := k.GuestDisks().DiskIdentity(ctx, dom, target)
 		if err != nil {
 			return command.Plan{}, err
 		}
@@ -169,7 +173,7 @@ func (p *excludePlan) set(target string, excluded bool, volumes []model.Volume, 
 	p.Sources = slices.DeleteFunc(p.Sources, func(s string) bool { return s == source })
 	if !excluded {
 		for _, v := range volumes {
-			p.Untag = append(p.Untag, deps.VolumeTarget(v, true))
+			p.Untag = append(p.Untag, command.VolumeTarget(v, true))
 		}
 		return
 	}
@@ -180,7 +184,7 @@ func (p *excludePlan) set(target string, excluded bool, volumes []model.Volume, 
 	}
 	// Setting the tag again could undo another command that includes the disk meanwhile.
 	if lowest := volumes[len(volumes)-1]; !lowest.HasTag(model.TagExcluded + p.UUID) {
-		p.Tag = append(p.Tag, deps.VolumeTarget(lowest, true))
+		p.Tag = append(p.Tag, command.VolumeTarget(lowest, true))
 	}
 }
 
@@ -200,7 +204,7 @@ func (k excluder) finish(ctx context.Context, r *kind.Run[excludePlan]) error {
 }
 
 func (k excluder) retag(ctx context.Context, r *kind.Run[excludePlan], target command.Target, wantsTag bool) error {
-	volume, err := deps.LookupPlanned(ctx, k.Engine, target.Name, target.Volume)
+	volume, err := managedlv.LookupPlanned(ctx, k.Engine, target.Name, target.Volume)
 	if err != nil {
 		return err
 	}
@@ -221,7 +225,7 @@ func (k excluder) judge(ctx context.Context, r *kind.Run[excludePlan]) error {
 	p := r.Plan
 	for i, target := range slices.Concat(p.Tag, p.Untag) {
 		volume, err := k.Engine.Lookup(ctx, target.Name)
-		if err != nil && !deps.IsNotFound(err) {
+		if err != nil && !inventory.IsGone(err) {
 			return err
 		}
 		wantsTag := i < len(p.Tag)

@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/userfiles"
 )
 
 // lister implements backup.list.
@@ -144,14 +145,14 @@ func Browse(ctx context.Context, d deps.Deps, dir, uuid string) (all []api.Backu
 }
 
 // queryByUUID selects a guest if this host knows its name, and otherwise all guests.
-func queryByUUID(d deps.Deps, uuid string) deps.BackupQuery {
+func queryByUUID(d deps.Deps, uuid string) userfiles.BackupQuery {
 	if uuid == "" {
-		return deps.BackupQuery{}
+		return userfiles.BackupQuery{}
 	}
 	if dom, _ := d.Local().Definition("", uuid); dom != nil { //nolint:errcheck // all guests include it
-		return deps.BackupQuery{Guest: dom.Name, UUID: uuid}
+		return userfiles.BackupQuery{Guest: dom.Name, UUID: uuid}
 	}
-	return deps.BackupQuery{}
+	return userfiles.BackupQuery{}
 }
 
 // listRemote lists what a restore can use, including the files that were deleted in a versioned bucket.

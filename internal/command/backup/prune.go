@@ -14,8 +14,8 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/san/lvm"
 )
 
@@ -29,14 +29,14 @@ func (k pruner) declare() command.Kind {
 func (k pruner) plan(ctx context.Context, a api.BackupPruneArgs) (command.Plan, error) {
 	isAmbiguous := a.Keep > 0 && a.Last != 0
 	if a.Keep < 0 || isAmbiguous {
-		return command.Plan{}, deps.BadRequest(
+		return command.Plan{}, refuse.BadRequest(
 			"invalid number of backups to keep: %d; specify at least 1, with either --keep or --keep-last", a.Keep)
 	}
 	a.Last = cmp.Or(a.Last, a.Keep)
 	if a.Retention == (api.Retention{}) {
-		return command.Plan{}, deps.BadRequest("no backup would be kept; specify at least 1 for --keep-last or another rule")
+		return command.Plan{}, refuse.BadRequest("no backup would be kept; specify at least 1 for --keep-last or another rule")
 	}
-	if err := cmp.Or(retention.Check(a.Retention), deps.CheckBandwidth(a.Bandwidth)); err != nil {
+	if err := cmp.Or(retention.Check(a.Retention), refuse.InvalidBandwidth(a.Bandwidth)); err != nil {
 		return command.Plan{}, err
 	}
 	stored, err := k.Policies().ReadIfListed(ctx)
@@ -57,7 +57,7 @@ func (k pruner) plan(ctx context.Context, a api.BackupPruneArgs) (command.Plan, 
 		return command.Plan{}, err
 	}
 	if found.UUID != "" && r.UUID != "" && r.UUID != found.UUID {
-		return command.Plan{}, deps.BadRequest("the backups in %s belong to an earlier guest named %s; to prune them, specify its UUID %s",
+		return command.Plan{}, refuse.BadRequest("the backups in %s belong to an earlier guest named %s; to prune them, specify its UUID %s",
 			r.Path, a.Guest, r.UUID)
 	}
 	keep := backupdir.Retention{
@@ -80,7 +80,7 @@ func (k directoryCommand) planRemoval(
 	keep.Released = k.releasedPins(ctx, r.Repo)
 	planned, err := r.PlanPrune(ctx, keep)
 	if err != nil {
-		return command.Plan{}, deps.Refusal(err)
+		return command.Plan{}, refuse.TimeoutAsRefusal(err)
 	}
 	if len(planned) > 0 {
 		keep.Latest = planned[len(planned)-1].ID

@@ -10,8 +10,9 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/backupstore"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // verifier implements backup.verify.
@@ -22,7 +23,7 @@ func (k verifier) declare() command.Kind {
 }
 
 func (k verifier) plan(ctx context.Context, a api.BackupVerifyArgs) (command.Plan, error) {
-	if err := deps.CheckBandwidth(a.Bandwidth); err != nil {
+	if err := refuse.InvalidBandwidth(a.Bandwidth); err != nil {
 		return command.Plan{}, err
 	}
 	if a.Remote != "" {
@@ -31,7 +32,7 @@ func (k verifier) plan(ctx context.Context, a api.BackupVerifyArgs) (command.Pla
 	if a.Backup != "" && a.Guest != "" {
 		resolved, err := backups.Resolve(ctx, k.Deps, backups.Request{Guest: a.Guest, Dir: a.Dir, Backup: a.Backup})
 		if err != nil {
-			return command.Plan{}, deps.Refusal(err)
+			return command.Plan{}, refuse.TimeoutAsRefusal(err)
 		}
 		a.Dir = resolved.Dir
 		a.Backup = resolved.Backup
@@ -73,7 +74,7 @@ func (k verifier) planRemote(ctx context.Context, a api.BackupVerifyArgs) (comma
 	if err != nil {
 		api.Warn(ctx, api.WarnNotChecked, "", "backups that have vanished are not noticed: %v", err)
 	}
-	verify.Identity = deps.IdentityOf(stored, remote.Path)
+	verify.Identity = backupstore.IdentityOf(stored, remote.Path)
 	verify.Expected = stored.CopiedTo(remote.Path)
 	maps.DeleteFunc(verify.Expected, func(uuid, id string) bool {
 		otherGuest := a.Guest != "" && uuid != cmp.Or(verify.Guest.UUID, a.Guest)

@@ -14,8 +14,9 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/bulk"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestcheck"
 	"virtlvm/internal/command/shared/locate"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/env"
 )
 
@@ -56,7 +57,7 @@ func (k balance) plan(ctx context.Context, a api.BalanceArgs) (command.Plan, err
 		hosts = append(hosts, l.Host)
 		for _, g := range l.Guests {
 			if known[g.UUID] != nil {
-				return command.Plan{}, deps.InUse("cannot balance the cluster while guest %s is migrating; repeat the command afterwards",
+				return command.Plan{}, refuse.InUse("cannot balance the cluster while guest %s is migrating; repeat the command afterwards",
 					g.Name)
 			}
 			known[g.UUID] = &mobility{}
@@ -65,7 +66,9 @@ func (k balance) plan(ctx context.Context, a api.BalanceArgs) (command.Plan, err
 	}
 	for ctx.Err() == nil {
 		layout := current.Clone()
-		rulesOf := func(uuid string) placement.Rules { return k.Rules(uuid, func() placement.Layout { return layout }) }
+		rulesOf := func(uuid string) placement.Rules {
+			return guestcheck.Rules(k.Registry, uuid, func() placement.Layout { return layout })
+		}
 		moves := placement.Balance(loads, rulesOf, func(uuid, to string) bool { return known[uuid].against[to] == "" })
 		p.Moves = make([]bulk.Move, len(moves)) // one stays empty if the simulation kills the daemon during its check
 		env.Do(env.Few, len(moves), func(i int) {

@@ -77,7 +77,7 @@ func (g stoppedGuest) hasStartedSince(starts map[string]time.Time) bool {
 func readRoster(ctx context.Context, d deps.Deps) (roster, error) {
 	rec, err := d.Records().Read(ctx, model.ClusterRecord, "")
 	if errors.Is(err, record.ErrNone) { // which is certain only if the storage is there
-		_, err = d.RecordVG(ctx, nil)
+		_, err = d.SharedVGs().RecordVG(ctx, nil)
 	}
 	r, unknown := rosterSection.Read(rec)
 	return *r, cmp.Or(err, unknown)
@@ -86,7 +86,7 @@ func readRoster(ctx context.Context, d deps.Deps) (roster, error) {
 // updateRoster changes the roster. It waits for a host that is storing backup results in the same record.
 func updateRoster(ctx context.Context, d deps.Deps, c command.Command, change func(map[string]stoppedGuest)) error {
 	ctx = view.New(ctx)
-	vgs, err := d.OpenVGs(ctx)
+	vgs, err := d.SharedVGs().OpenVGs(ctx)
 	if err != nil {
 		return err
 	}

@@ -16,8 +16,8 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/bulk"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // shutdown implements cluster.shutdown. Each stop is deliberate, so nothing restarts the guest.
@@ -67,7 +67,7 @@ func (k shutdown) declare() command.Kind {
 
 func (k shutdown) plan(ctx context.Context, a api.ShutdownArgs) (command.Plan, error) {
 	const parallelPerHost = 32
-	if err := deps.CheckShutdownTimeout(a.Timeout); err != nil {
+	if err := refuse.InvalidShutdownTimeout(a.Timeout); err != nil {
 		return command.Plan{}, err
 	}
 	all := takeCensus(ctx, k.Deps)

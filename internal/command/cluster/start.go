@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/bulk"
+	"virtlvm/internal/command/shared/guestcheck"
 	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/command/shared/rules"
 )
@@ -98,13 +99,13 @@ func (k start) plan(ctx context.Context, _ api.ClusterStartArgs) (command.Plan, 
 	for i, m := range p.Moves {
 		asked[i].Name = m.Guest
 	}
-	layout := k.Members(ctx)
+	layout := guestcheck.Members(ctx, k.Registry)
 	var requests []placement.Request
 	for i, m := range p.Moves {
 		if m.Reason != "" {
 			continue
 		}
-		request := placement.Request{Index: i, Rules: k.Rules(m.UUID, layout), Only: m.To, Try: true}
+		request := placement.Request{Index: i, Rules: guestcheck.Rules(k.Registry, m.UUID, layout), Only: m.To, Try: true}
 		request.Preferred = cmp.Or(command.ShownHost(ctx, m.Guest), stopped.Guests[m.UUID].Host)
 		requests = append(requests, request)
 	}

@@ -9,7 +9,7 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/sequence"
 	"virtlvm/internal/libvirt/domain"
 )
@@ -37,8 +37,10 @@ type addDiskPlan struct {
 
 func (k addDisk) declare() command.Kind {
 	return kind.New(k.Engine, kind.Type[api.AddDiskArgs, addDiskPlan]{
-		Brief:     true,
-		Place:     func(ctx context.Context, a api.AddDiskArgs) (string, error) { return k.HostOf(ctx, a.Guest) },
+		Brief: true,
+		Place: func(ctx context.Context, a api.AddDiskArgs) (string, error) {
+			return k.Lookup().Place(ctx, a.Guest)
+		},
 		Plan:      k.plan,
 		Explain:   k.explain,
 		Work:      kind.Always(sequence.Work(k.Runner, k.finish)),
@@ -66,13 +68,13 @@ func (k addDisk) plan(ctx context.Context, a api.AddDiskArgs) (command.Plan, err
 		return command.Plan{}, err
 	}
 
-	secret, err := deps.NewDiskSecret(ctx, k.Deps, a.Encrypting, s.defined, s.running)
+	secret, err := k.DiskSecrets().NewDiskSecret(ctx, a.Encrypting, s.defined, s.running)
 	if err != nil {
 		return command.Plan{}, err
 	}
 	encrypting := api.Encrypting{Secret: secret, Unencrypted: secret == ""}
 
-	volume := k.NewDiskName(ctx, vg, a.Guest, attach.Target)
+	volume := k.Destinations().NewDiskName(ctx, vg, a.Guest, attach.Target)
 	plan := addDiskPlan{
 		Create: api.CreateArgs{Volume: volume, Size: a.Size, Thin: true, Owner: s.uuid, Encrypting: encrypting},
 		Attach: api.AttachArgs{Guest: a.Guest, Volume: volume, Target: attach.Target, Bus: a.Bus, Config: a.Config, Persistent: !a.Config},
@@ -86,7 +88,7 @@ func (k addDisk) plan(ctx context.Context, a api.AddDiskArgs) (command.Plan, err
 		api.Warn(ctx, api.WarnState, "", "guest %s resumes from its saved memory without the disk, and gets it at the next boot", a.Guest)
 	}
 	// The guest itself is a target of step 2.
-	targets := []command.Target{deps.GuestTarget("new disk of "+s.uuid, a.Guest)}
+	targets := []command.Target{command.GuestTarget("new disk of "+s.uuid, a.Guest)}
 	note := "guest " + a.Guest + " gets the thin volume " + volume + " of " + api.FormatSize(a.Size) + " as disk " + attach.Target
 	if secret != "" {
 		note += ", encrypted with secret " + secret
@@ -98,9 +100,9 @@ func (k addDisk) vgFor(ctx context.Context, a api.AddDiskArgs, dom *domain.Domai
 	if a.VG != "" {
 		return a.VG, nil
 	}
-	vg, err := deps.FirstVG(ctx, k.Deps, dom, dom.Disks)
+	vg, err := k.GuestDisks().FirstVG(ctx, dom, dom.Disks)
 	if err == nil && vg == "" {
-		return "", deps.BadRequest("guest %s has no disk in a volume group; specify one with --vg", a.Guest)
+		return "", refuse.BadRequest("guest %s has no disk in a volume group; specify one with --vg", a.Guest)
 	}
 	return vg, err
 }

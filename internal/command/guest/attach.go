@@ -14,8 +14,13 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/command/shared/userfiles"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/rpc"
 )
@@ -53,7 +58,7 @@ func (p attachPlan) guest() definition.Guest { return definition.Guest{Name: p.G
 
 func (p attachPlan) disk() rpc.Disk {
 	return rpc.Disk{
-		Device: deps.Device(p.Volume), Target: p.Target, Format: p.Format, ReadOnly: p.ReadOnly, Secret: p.Secret,
+		Device: managedlv.Device(p.Volume), Target: p.Target, Format: p.Format, ReadOnly: p.ReadOnly, Secret: p.Secret,
 		Chain: p.Chain, Cache: p.Cache, Version2: p.Version2, Slot: p.Slot, SecretUsage: p.SecretUsage, CDROM: p.NewDrive,
 	}
 }
@@ -72,8 +77,10 @@ type attachRun = kind.Run[attachPlan]
 
 func (k guestAttach) declare() command.Kind {
 	return kind.New(k.Engine, kind.Type[api.AttachArgs, attachPlan]{
-		Brief:   true,
-		Place:   func(ctx context.Context, a api.AttachArgs) (string, error) { return k.HostOf(ctx, a.Guest) },
+		Brief: true,
+		Place: func(ctx context.Context, a api.AttachArgs) (string, error) {
+			return k.Lookup().Place(ctx, a.Guest)
+		},
 		Plan:    k.plan,
 		Explain: k.explain,
 		Work:    kind.Stepwise(k.finish),
@@ -126,7 +133,7 @@ func (k guestAttach) plan(ctx context.Context, a api.AttachArgs) (command.Plan, 
 	if err != nil {
 		return command.Plan{}, err
 	}
-	targets := []command.Target{deps.VolumeTarget(v, p.ReadOnly), deps.GuestTarget(p.UUID, p.Guest)}
+	targets := []command.Target{command.VolumeTarget(v, p.ReadOnly), command.GuestTarget(p.UUID, p.Guest)}
 	return command.Plan{Targets: targets, Notes: notes, Record: p}, nil
 }
 
@@ -136,24 +143,24 @@ func (k guestAttach) checkResumable(p attachPlan) error {
 		return nil
 	}
 	g, err := k.Local().Active(p.Guest)
-	if err != nil || g.State == deps.StateRunning {
+	if err != nil || g.State == guestdisk.StateRunning {
 		return err
 	}
-	remedy := "resume it first with " + api.Advise("virtlvm guest resume %s", p.Guest)
-	return deps.CheckPausedImage(k.Deps, "attach a disk to paused guest "+p.Guest, remedy)
+	remedy := "resume it first with " + api.Advise("virtlvm guest resume %s", p.Guest).String()
+	return k.PausedGuests().CheckPausedImage("attach a disk to paused guest "+p.Guest, remedy)
 }
 
 // fit returns nil if the volume's tags permit the requested access.
 func (p attachPlan) fit(v model.Volume) error {
-	if err := deps.CheckComplete(v); err != nil {
+	if err := managedlv.CheckComplete(v); err != nil {
 		return err
 	}
 	if v.HasTag(model.TagSuperseded) && !p.ReadOnly {
-		return deps.InUse("%s is superseded, so no guest may write it; specify --read-only, or attach a copy (%s)",
+		return refuse.InUse("%s is superseded, so no guest may write it; specify --read-only, or attach a copy (%s)",
 			v.Name(), api.Advise("virtlvm volume copy %s VG/LV", v.Name()))
 	}
 	if v.Template() && !p.ReadOnly {
-		return deps.Unsupported("%s is a template or cluster disk and cannot be attached as a writable disk; specify --read-only", v.Name())
+		return refuse.Unsupported("%s is a template or cluster disk and cannot be attached as a writable disk; specify --read-only", v.Name())
 	}
 	return nil
 }
@@ -172,7 +179,7 @@ func (k guestAttach) planVolume(ctx context.Context, p *attachPlan, v model.Volu
 	}
 	content, err := k.attachable(ctx, *p, v)
 	if err == nil || content.HeaderErr != nil { // the refusal reveals nothing about a foreign file
-		chain, refused := k.AdmitPortable(ctx, content)
+		chain, refused := k.Admission().AdmitPortable(ctx, content)
 		p.Chain = chain
 		err = cmp.Or(refused, err)
 	}
@@ -182,7 +189,7 @@ func (k guestAttach) planVolume(ctx context.Context, p *attachPlan, v model.Volu
 	if err := k.checkOtherGuests(ctx, *p, content); err != nil {
 		return err
 	}
-	remedy := "first run " + api.Advise("virtlvm volume flatten %s", v.Name())
+	remedy := "first run " + api.Advise("virtlvm volume flatten %s", v.Name()).String()
 	if err := deps.DepthsOf(k.Deps).Check(ctx, "the disk", len(content.Layers()), remedy); err != nil {
 		return err
 	}
@@ -214,16 +221,16 @@ func (k guestAttach) attachable(ctx context.Context, p attachPlan, v model.Volum
 	if !p.ReadOnly {
 		op |= storage.Write
 	}
-	content, err := k.Describe(ctx, v, p.Format, op)
+	content, err := k.Sources().Describe(ctx, v, p.Format, op)
 	// No guest writes an outdated layer, so any may read it.
 	harmless := p.ReadOnly && (v.Frozen() || v.HasTag(model.TagSuperseded))
 	guest, isLayer := v.HasTagOf(model.TagLayer)
 	if isLayer && guest != p.UUID && !harmless {
 		if !content.InSnapshots() {
-			return content, deps.InUse("%s is still tagged as a snapshot layer of guest %s; run %s first",
+			return content, refuse.InUse("%s is still tagged as a snapshot layer of guest %s; run %s first",
 				v.Name(), guest, api.Advise("virtlvm volume flatten %s", v.Name()))
 		}
-		return content, deps.InUse("%s belongs to the snapshots of guest %s; attach a copy instead (%s)",
+		return content, refuse.InUse("%s belongs to the snapshots of guest %s; attach a copy instead (%s)",
 			v.Name(), guest, api.Advise("virtlvm volume snapshot %s --to-volume VG/LV", v.Name()))
 	}
 	return content, err
@@ -235,10 +242,10 @@ func (k guestAttach) planSecret(ctx context.Context, p *attachPlan, v storage.Vo
 	switch {
 	case !v.Image.Encrypted() && p.Secret == "":
 		return nil
-	case !v.Image.Encrypted() && p.Format == deps.FormatQcow2:
-		return deps.BadRequest("the image on %s is not encrypted; omit --secret", v.Name())
+	case !v.Image.Encrypted() && p.Format == storage.Qcow2:
+		return refuse.BadRequest("the image on %s is not encrypted; omit --secret", v.Name())
 	case secret.UUID+secret.Usage == "":
-		return deps.BadRequest("%s is encrypted; specify its libvirt secret with --secret", v.Name())
+		return refuse.BadRequest("%s is encrypted; specify its libvirt secret with --secret", v.Name())
 	}
 	p.Secret, err = k.Virt.SecretUUID(ctx, secret)
 	if err != nil {
@@ -250,7 +257,7 @@ func (k guestAttach) planSecret(ctx context.Context, p *attachPlan, v storage.Vo
 // matchEncryption compares the encryption of a disk with that of the guest's other disks. If they name its secret by usage, so does
 // the disk, because the UUID of such a secret can differ between hosts.
 func (k guestAttach) matchEncryption(ctx context.Context, p *attachPlan, s subject) error {
-	secret, encrypted := deps.GuestSecret(s.defined, s.running)
+	secret, encrypted := guestdisk.GuestSecret(s.defined, s.running)
 	if !encrypted || p.CDROM {
 		return nil
 	}
@@ -262,7 +269,7 @@ func (k guestAttach) matchEncryption(ctx context.Context, p *attachPlan, s subje
 	}
 
 	uuid, err := k.Virt.SecretUUID(ctx, secret)
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return nil
 	}
 	if uuid == p.Secret {
@@ -315,8 +322,8 @@ func (k guestAttach) finishRebooted(ctx context.Context, r *attachRun) error {
 		return kind.Failed("cannot attach %s to guest %s: %s was restarted during the command; repeat it", p.Volume, p.Guest, k.Host)
 	}
 
-	err = k.ConfirmReference(ctx, p.work(r.Key), p.Volume, p.ID)
-	if deps.IsNotFound(err) || api.KindOf(err) == api.KindInUse {
+	err = k.Locking().ConfirmReference(ctx, p.work(r.Key), p.Volume, p.ID)
+	if inventory.IsGone(err) || api.KindOf(err) == api.KindInUse {
 		return kind.Failed("cannot attach %s to guest %s: %v; disk %s remains in the definition on %s",
 			p.Volume, p.Guest, err, p.Target, k.Host)
 	}
@@ -376,7 +383,7 @@ func (k guestAttach) attach(ctx context.Context, c command.Command, p attachPlan
 		}
 	}
 	if !p.Live {
-		if err := k.ConfirmReference(ctx, p.work(c.Key), p.Volume, p.ID); err != nil {
+		if err := k.Locking().ConfirmReference(ctx, p.work(c.Key), p.Volume, p.ID); err != nil {
 			return cmp.Or(k.restoreDefinition(ctx, c.Key, p), err)
 		}
 		return nil
@@ -395,7 +402,7 @@ func (k guestAttach) attach(ctx context.Context, c command.Command, p attachPlan
 // confirmHeld returns nil once the hold has passed to the running guest.
 func (k guestAttach) confirmHeld(ctx context.Context, p attachPlan) error {
 	if err := k.Engine.Settle(ctx, p.UUID); err != nil {
-		return deps.Undetermined("%v", err)
+		return refuse.Undetermined("%v", err)
 	}
 	for _, h := range k.Engine.HoldsOf(p.ID) {
 		if h.Owner == p.UUID && h.Phase == model.PhaseHeld {
@@ -406,7 +413,7 @@ func (k guestAttach) confirmHeld(ctx context.Context, p attachPlan) error {
 	if err == nil && !live {
 		return fmt.Errorf("guest %s has stopped, or the disk was detached again", p.Guest)
 	}
-	return deps.Undetermined("guest %s does not hold the lock on %s yet", p.Guest, p.Volume)
+	return refuse.Undetermined("guest %s does not hold the lock on %s yet", p.Guest, p.Volume)
 }
 
 // take acquires the volume and its backing chain for the guest.
@@ -417,12 +424,12 @@ func (k guestAttach) take(ctx context.Context, c command.Command, p attachPlan) 
 		return err
 	}
 	if v.ID != p.ID {
-		return deps.InUse("%s was replaced by another volume after the command was submitted; repeat the command", p.Volume)
+		return refuse.InUse("%s was replaced by another volume after the command was submitted; repeat the command", p.Volume)
 	}
 	if err := p.fit(v); err != nil { // checked again under the lock
 		return err
 	}
-	if p.Format != deps.FormatQcow2 {
+	if p.Format != storage.Qcow2 {
 		return nil
 	}
 
@@ -431,14 +438,14 @@ func (k guestAttach) take(ctx context.Context, c command.Command, p attachPlan) 
 		return err
 	}
 	if p.Chain == nil { // planned by an earlier release
-		if _, err := k.AdmitPortable(ctx, content); err != nil {
+		if _, err := k.Admission().AdmitPortable(ctx, content); err != nil {
 			return err
 		}
 	}
-	if err := deps.StillAdmitted(content.Layers(), p.Chain); err != nil {
+	if err := userfiles.StillAdmitted(content.Layers(), p.Chain); err != nil {
 		return err
 	}
-	return k.AcquireLayers(ctx, w, content.Backing)
+	return k.Sources().AcquireLayers(ctx, w, content.Backing)
 }
 
 // undo removes the disk from the definition and releases the volume.
@@ -452,7 +459,7 @@ func (k guestAttach) undo(ctx context.Context, r *attachRun, why error) error {
 	isGuestDone := live || needsNoHotplug
 	isDefinitionDone := config || !p.Config
 	if isGuestDone && isDefinitionDone {
-		return deps.Undetermined("guest %s has disk %s although libvirt reported an error: %v", p.Guest, p.Target, why)
+		return refuse.Undetermined("guest %s has disk %s although libvirt reported an error: %v", p.Guest, p.Target, why)
 	}
 
 	if p.Config && config && !live {

@@ -8,7 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/profile"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/storage"
 )
 
@@ -27,7 +27,7 @@ func (k guestAttach) checkOtherGuests(ctx context.Context, p attachPlan, v stora
 		return nil
 	}
 	if !p.AllowInUse {
-		return deps.InUse("%s %s; %s, or specify --allow-in-use if the two guests never run at the same time", v.Name(), use, remedy)
+		return refuse.InUse("%s %s; %s, or specify --allow-in-use if the two guests never run at the same time", v.Name(), use, remedy)
 	}
 	api.Warn(ctx, api.WarnProtection, "", "%s %s; only one of that guest and %s can run at a time", v.Name(), use, p.Guest)
 	return nil
@@ -39,7 +39,7 @@ func (p attachPlan) rivalUse(v storage.Volume) (use, remedy string) {
 	if !found {
 		return "", ""
 	}
-	return storage.Describe(u), "first run " + api.Advise("virtlvm guest detach %s %s", u.Guest, u.Target)
+	return storage.Describe(u), "first run " + api.Advise("virtlvm guest detach %s %s", u.Guest, u.Target).String()
 }
 
 // useOnDownHost is rivalUse for the unregistered guests that the hosts which are down have reported.
@@ -47,7 +47,7 @@ func (k guestAttach) useOnDownHost(ctx context.Context, p attachPlan) (use, reme
 	users, err := profile.In(k.Dirs.State).Users()
 	tolerate.Warn(ctx, "check the guests of the hosts that are down", err)
 	for _, u := range users[p.Volume] {
-		if u.UUID == p.UUID || k.Registered(u.UUID) {
+		if u.UUID == p.UUID || k.Registry.Registered(u.UUID) {
 			continue
 		}
 		_, down, err := k.Engine.Membership(ctx)

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 )
@@ -21,7 +21,7 @@ func (k guestAttach) diskWith(doc *domain.Domain, p *attachPlan) (domain.Disk, e
 		return domain.Disk{}, nil
 	}
 	for _, disk := range cmp.Or(doc, &domain.Domain{}).Disks {
-		if at, err := k.IsAt(disk.Source, p.Volume, p.ID); at || err != nil {
+		if at, err := k.GuestDisks().IsAt(disk.Source, p.Volume, p.ID); at || err != nil {
 			return disk, err
 		}
 	}
@@ -78,7 +78,7 @@ func (k guestAttach) checkAbsent(p *attachPlan, s subject) error {
 			return err
 		}
 		if disk.Target != "" {
-			return deps.InUse("guest %s already uses %s as disk %s", p.Guest, p.Volume, disk.Target)
+			return refuse.InUse("guest %s already uses %s as disk %s", p.Guest, p.Volume, disk.Target)
 		}
 	}
 	return nil
@@ -92,15 +92,15 @@ func (k guestAttach) planSlot(p *attachPlan, s subject) error {
 	prefix := derive.TargetPrefix(p.Bus)
 	switch {
 	case p.changesMedium() && p.Bus != "":
-		return deps.BadRequest("the medium is inserted into the existing CD drive %s; omit --bus", p.Target)
+		return refuse.BadRequest("the medium is inserted into the existing CD drive %s; omit --bus", p.Target)
 	case p.changesMedium():
 		return nil
 	case p.Bus != "" && prefix == "":
-		return deps.BadRequest("invalid bus %q; specify virtio, scsi, sata, ide or usb", p.Bus)
+		return refuse.BadRequest("invalid bus %q; specify virtio, scsi, sata, ide or usb", p.Bus)
 	case p.Target != "" && !target.MatchString(p.Target):
-		return deps.BadRequest("invalid disk target %q; specify a name such as vdb or sdb", p.Target)
+		return refuse.BadRequest("invalid disk target %q; specify a name such as vdb or sdb", p.Target)
 	case p.Target != "" && !strings.HasPrefix(p.Target, prefix):
-		return deps.BadRequest("disk %s cannot be on the bus %s, whose targets begin with %s", p.Target, p.Bus, prefix)
+		return refuse.BadRequest("disk %s cannot be on the bus %s, whose targets begin with %s", p.Target, p.Bus, prefix)
 	}
 	h, err := s.hardware(k.Deps)
 	if err != nil {
@@ -118,13 +118,13 @@ func (k guestAttach) planSlot(p *attachPlan, s subject) error {
 	}
 	p.Slot, err = h.Place(p.Target, bus)
 	if err != nil {
-		return deps.Unsupported("cannot attach %s to guest %s: %v; specify another --bus", p.Volume, p.Guest, err)
+		return refuse.Unsupported("cannot attach %s to guest %s: %v; specify another --bus", p.Volume, p.Guest, err)
 	}
 	if !p.Live {
 		return nil
 	}
 	if err := h.CheckHotplug(p.Slot); err != nil {
-		return noHotplug{deps.Unsupported("cannot attach %s to the running guest %s: %v; attach it with --config and reboot the guest, "+
+		return noHotplug{refuse.Unsupported("cannot attach %s to the running guest %s: %v; attach it with --config and reboot the guest, "+
 			"or specify another --bus for which the guest has a driver", p.Volume, p.Guest, err)}
 	}
 	return nil
@@ -149,7 +149,7 @@ func (k guestAttach) planTarget(p *attachPlan, s subject, bus string) error {
 		p.Target = derive.FreeTarget(bus, func(name string) bool { return slices.Contains(taken, name) || s.current.HasTarget(name) })
 	}
 	if slices.Contains(taken, p.Target) {
-		return deps.InUse("guest %s already has a disk %s; specify another --target", p.Guest, p.Target)
+		return refuse.InUse("guest %s already has a disk %s; specify another --target", p.Guest, p.Target)
 	}
 	return nil
 }

@@ -13,6 +13,9 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/rpc"
@@ -71,15 +74,17 @@ func (k guestDetach) observe(p detachPlan) (live, config bool, err error) {
 func (p detachPlan) guest() definition.Guest { return definition.Guest{Name: p.Guest, UUID: p.UUID} }
 
 func (p detachPlan) disk() rpc.Disk {
-	return rpc.Disk{Device: deps.Device(p.Volume), Target: p.Target, Format: p.Format}
+	return rpc.Disk{Device: managedlv.Device(p.Volume), Target: p.Target, Format: p.Format}
 }
 
 type detachRun = kind.Run[detachPlan]
 
 func (k guestDetach) declare() command.Kind {
 	return kind.New(k.Engine, kind.Type[api.DetachArgs, detachPlan]{
-		Brief:   true,
-		Place:   func(ctx context.Context, a api.DetachArgs) (string, error) { return k.HostOf(ctx, a.Guest) },
+		Brief: true,
+		Place: func(ctx context.Context, a api.DetachArgs) (string, error) {
+			return k.Lookup().Place(ctx, a.Guest)
+		},
 		Plan:    k.plan,
 		Explain: k.explain,
 		Work:    kind.Stepwise(k.finish),
@@ -115,7 +120,7 @@ func (k guestDetach) plan(ctx context.Context, a api.DetachArgs) (command.Plan, 
 		p.Live = false
 	}
 	doc := s.affected(p.Live, p.Config)[0]
-	targets := []command.Target{deps.GuestTarget(p.UUID, p.Guest)}
+	targets := []command.Target{command.GuestTarget(p.UUID, p.Guest)}
 	drive := driveOf(doc, p.Disk)
 	err = k.planDisk(ctx, &p, doc)
 	switch {
@@ -193,7 +198,7 @@ func (k guestDetach) planBoth(ctx context.Context, p *detachPlan, s subject) err
 	isMedium := isCDDrive(driveOf(s.defined, other.Target))
 	isOtherDisk := !isMedium && other.ID != p.ID
 	if isMedium != p.Eject || isOtherDisk {
-		return deps.BadRequest("%s is not the same disk in the running guest %s and in its definition; specify either --live or --config",
+		return refuse.BadRequest("%s is not the same disk in the running guest %s and in its definition; specify either --live or --config",
 			p.Disk, p.Guest)
 	}
 	if other.Target != p.Target || other.ID != p.ID {
@@ -243,7 +248,7 @@ func (k guestDetach) checkHardware(ctx context.Context, p detachPlan, s subject)
 		return nil
 	}
 	if err := h.CheckUnplug(p.Target); err != nil {
-		return noHotplug{deps.Unsupported("cannot detach disk %s from the running guest %s: %v; detach it with --config, and reboot the guest",
+		return noHotplug{refuse.Unsupported("cannot detach disk %s from the running guest %s: %v; detach it with --config, and reboot the guest",
 			p.Target, p.Guest, err)}
 	}
 	return nil
@@ -258,7 +263,7 @@ func (k guestDetach) has(ctx context.Context, p detachPlan, doc *domain.Domain) 
 
 // notDetachable refuses a device that is not a <disk> element.
 func (p detachPlan) notDetachable(disk domain.Disk) error {
-	return deps.Unsupported("cannot detach %s from guest %s: it is the guest's %s device, not a disk; remove it with %s",
+	return refuse.Unsupported("cannot detach %s from guest %s: it is the guest's %s device, not a disk; remove it with %s",
 		p.Disk, p.Guest, disk.Device, api.Advise("virsh edit"))
 }
 
@@ -286,7 +291,7 @@ func (k guestDetach) planDisk(ctx context.Context, p *detachPlan, doc *domain.Do
 			return p.notDetachable(disk)
 		}
 		if ref.DMUUID != "" && !strings.Contains(p.Disk, "/") {
-			return deps.Unsupported("disk %s of guest %s refers to %s; specify its volume as VG/LV instead of %s",
+			return refuse.Unsupported("disk %s of guest %s refers to %s; specify its volume as VG/LV instead of %s",
 				p.Disk, p.Guest, disk.Source, p.Disk)
 		}
 		v, err := k.Engine.Lookup(ctx, name)
@@ -296,12 +301,12 @@ func (k guestDetach) planDisk(ctx context.Context, p *detachPlan, doc *domain.Do
 		p.Volume = v.Name()
 		p.ID = v.ID
 		p.Target = disk.Target
-		p.Format = deps.FormatOf(disk.Source)
+		p.Format = guestdisk.FormatOf(disk.Source)
 		p.Tags = k.sourceTags(ctx, disk.Source)
 		return nil
 	}
 	if driveOf(doc, p.Disk).Target != "" {
-		return deps.Unsupported("disk %s of guest %s is not a logical volume; detach it with %s",
+		return refuse.Unsupported("disk %s of guest %s is not a logical volume; detach it with %s",
 			p.Disk, p.Guest, api.Advise("virsh detach-disk"))
 	}
 	return api.Errorf(api.KindNotFound, "guest %s has no disk %s on %s", p.Guest, p.Disk, k.Host)

@@ -11,8 +11,11 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestcheck"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -106,7 +109,7 @@ func (k guestDetach) detach(ctx context.Context, r *detachRun) error {
 	}
 	if p.Live {
 		if err := k.Engine.Settle(ctx, p.UUID); err != nil {
-			return deps.Undetermined("%v", err)
+			return refuse.Undetermined("%v", err)
 		}
 	}
 	if p.Config {
@@ -150,13 +153,13 @@ func (k guestDetach) checkMayProceed(ctx context.Context, r *detachRun, live, co
 func (k guestDetach) checkNotMigrated(ctx context.Context, w activation.Work, p detachPlan) error {
 	snap, err := k.Guests.Observe()
 	if err != nil {
-		return deps.Undetermined("cannot determine whether guest %s is running on %s: %v", p.Guest, k.Host, err)
+		return refuse.Undetermined("cannot determine whether guest %s is running on %s: %v", p.Guest, k.Host, err)
 	}
 	if snap.Liveness(p.UUID, p.Guest) == running.Alive { // the guest has released the disk
 		return nil
 	}
 	v, err := k.Engine.Lookup(ctx, p.Volume)
-	if deps.IsNotFound(err) { // nobody has it
+	if inventory.IsGone(err) { // nobody has it
 		return nil
 	}
 	if err != nil {
@@ -213,7 +216,7 @@ func (k guestDetach) tagFormat(ctx context.Context, w activation.Work, p detachP
 		return nil
 	}
 	v, err := k.Engine.Lookup(ctx, p.Volume)
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return nil
 	}
 	if err != nil || v.ID != p.ID {
@@ -228,7 +231,7 @@ func (k guestDetach) tagFormat(ctx context.Context, w activation.Work, p detachP
 
 // tagSpare keeps guest.delete from deleting a disk that has left only the running guest.
 func (k guestDetach) tagSpare(ctx context.Context, w activation.Work, p detachPlan) {
-	v := deps.VolumeOf(model.Hold{Volume: p.ID, Name: p.Volume})
+	v := managedlv.OfHold(model.Hold{Volume: p.ID, Name: p.Volume})
 	if err := k.Engine.Retag(ctx, w, v, []string{model.TagDetached + p.UUID}, nil); err != nil {
 		api.Warn(ctx, api.WarnLiveOnly, "", "'virtlvm guest delete' would delete %s with the guest: %v", p.Volume, err)
 	}
@@ -251,7 +254,7 @@ func (k guestDetach) warnUnprotected(ctx context.Context, p detachPlan) {
 	if !p.Config {
 		return
 	}
-	protected, err := k.Protected(ctx, p.UUID)
+	protected, err := guestcheck.Protected(ctx, k.Records(), p.UUID)
 	tolerate.Warn(ctx, "check the delete protection of the guest", err)
 	if protected {
 		api.Warn(ctx, api.WarnProtection, "", "the delete protection of guest %s no longer covers %s", p.Guest, p.Volume)

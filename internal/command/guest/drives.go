@@ -6,10 +6,11 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/rpc"
 )
 
-var errTargetTaken = deps.InUse("another command has given its target to another disk meanwhile; repeat the command")
+var errTargetTaken = refuse.InUse("another command has given its target to another disk meanwhile; repeat the command")
 
 // addToGuest attaches the disk to the running guest, or inserts the medium.
 func (k guestAttach) addToGuest(ctx context.Context, p attachPlan) error {
@@ -51,14 +52,14 @@ func (k guestAttach) checkPlace(p attachPlan) (isPresent bool, _ error) {
 		return false, err
 	}
 	if dom == nil {
-		return false, deps.InUse("it is no longer defined on %s", k.Host)
+		return false, refuse.InUse("it is no longer defined on %s", k.Host)
 	}
 
 	for _, disk := range dom.Disks {
 		if !disk.Drive() {
 			continue
 		}
-		isSame, err := k.IsAt(disk.Source, p.Volume, p.ID)
+		isSame, err := k.GuestDisks().IsAt(disk.Source, p.Volume, p.ID)
 		if err != nil && disk.Target == p.Target {
 			return false, err
 		}
@@ -66,7 +67,7 @@ func (k guestAttach) checkPlace(p attachPlan) (isPresent bool, _ error) {
 		case isSame && disk.Target == p.Target:
 			return true, nil
 		case isSame && !p.ReadOnly:
-			return false, deps.InUse("another command has attached it as disk %s meanwhile", disk.Target)
+			return false, refuse.InUse("another command has attached it as disk %s meanwhile", disk.Target)
 		case disk.Target == p.Target:
 			return false, errTargetTaken
 		}

@@ -7,9 +7,10 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/ingest"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/sequence"
+	"virtlvm/internal/disk/storage"
 )
 
 // insert implements guest.insert. It runs on the host that has the file.
@@ -60,7 +61,7 @@ func (k guestAttach) planDrive(ctx context.Context, _ string, args api.AttachArg
 	}
 
 	dom := cmp.Or(s.running, s.defined)
-	vg, err := deps.FirstVG(ctx, k.Deps, dom, dom.Disks)
+	vg, err := k.GuestDisks().FirstVG(ctx, dom, dom.Disks)
 	return plannedDrive{UUID: s.uuid, Target: plan.Target, Medium: plan.previousMedium, VG: vg}, err
 }
 
@@ -77,7 +78,7 @@ func (k insert) declare() command.Kind {
 
 func (k insert) plan(ctx context.Context, args api.InsertArgs) (command.Plan, error) {
 	if args.File == "" {
-		return command.Plan{}, deps.BadRequest("no file is specified")
+		return command.Plan{}, refuse.BadRequest("no file is specified")
 	}
 	attach := api.AttachArgs{Guest: args.Guest, Volume: args.File, Target: args.Target, Live: args.Live, Config: args.Config, CDROM: true}
 	drive, err := k.findDrive(ctx, attach)
@@ -86,12 +87,12 @@ func (k insert) plan(ctx context.Context, args api.InsertArgs) (command.Plan, er
 	}
 	vg := cmp.Or(args.VG, drive.VG)
 	if vg == "" {
-		return command.Plan{}, deps.BadRequest("guest %s has no disk in a volume group; specify one with --vg", args.Guest)
+		return command.Plan{}, refuse.BadRequest("guest %s has no disk in a volume group; specify one with --vg", args.Guest)
 	}
 
-	attach.Volume = k.NewDiskName(ctx, vg, args.Guest, drive.Target)
+	attach.Volume = k.Destinations().NewDiskName(ctx, vg, args.Guest, drive.Target)
 	plan := insertPlan{
-		Import: api.ImportArgs{Source: args.File, Volume: attach.Volume, ToFormat: deps.FormatRaw, MediumOf: drive.UUID},
+		Import: api.ImportArgs{Source: args.File, Volume: attach.Volume, ToFormat: storage.Raw, MediumOf: drive.UUID},
 		Attach: attach,
 		drive:  drive,
 	}
@@ -100,13 +101,13 @@ func (k insert) plan(ctx context.Context, args api.InsertArgs) (command.Plan, er
 		return command.Plan{}, err
 	}
 	// The guest itself is a target of step 2.
-	targets := []command.Target{deps.GuestTarget("new medium of "+drive.UUID, args.Guest)}
+	targets := []command.Target{command.GuestTarget("new medium of "+drive.UUID, args.Guest)}
 	return command.Plan{Targets: targets, Record: plan, Backend: true, Once: true}, nil
 }
 
 // findDrive asks the guest's host. Its warnings are dropped, because step 2 repeats them.
 func (k insert) findDrive(ctx context.Context, args api.AttachArgs) (plannedDrive, error) {
-	host, err := k.HostOf(ctx, args.Guest)
+	host, err := k.Lookup().Place(ctx, args.Guest)
 	if err != nil {
 		return plannedDrive{}, err
 	}

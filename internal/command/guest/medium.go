@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/rpc"
@@ -51,12 +51,12 @@ func (k guestAttach) planMedium(ctx context.Context, p *attachPlan, s subject) (
 	}
 	switch {
 	case drives == 0 && p.CDROM:
-		return deps.BadRequest("guest %s has no CD drive %s; %s lists its drives",
+		return refuse.BadRequest("guest %s has no CD drive %s; %s lists its drives",
 			p.Guest, p.Target, api.Advise("virsh domblklist --details"))
 	case drives == 0:
 		return nil
 	case drives < len(docs):
-		return deps.BadRequest("CD drive %s is not in both the running guest %s and its definition; "+
+		return refuse.BadRequest("CD drive %s is not in both the running guest %s and its definition; "+
 			"specify either --live or --config", p.Target, p.Guest)
 	}
 	p.CDROM = true
@@ -77,10 +77,10 @@ func noEmptyDrive(guest string, docs []*domain.Domain) error {
 	for _, drive := range docs[0].Drives {
 		lacksDrive := func(doc *domain.Domain) bool { return !isCDDrive(driveOf(doc, drive.Target)) }
 		if !slices.ContainsFunc(docs, lacksDrive) {
-			return deps.InUse("guest %s has no empty CD drive; to replace the medium in drive %s, add --target %[2]s", guest, drive.Target)
+			return refuse.InUse("guest %s has no empty CD drive; to replace the medium in drive %s, add --target %[2]s", guest, drive.Target)
 		}
 	}
-	return deps.BadRequest("guest %s has no empty CD drive that is both in the running guest and in its definition; "+
+	return refuse.BadRequest("guest %s has no empty CD drive that is both in the running guest and in its definition; "+
 		"specify either --live or --config", guest)
 }
 
@@ -88,13 +88,13 @@ func noEmptyDrive(guest string, docs []*domain.Domain) error {
 func (p attachPlan) busOfNewDrive(h *derive.Hardware) (string, error) {
 	switch {
 	case p.Bus == derive.Virtio || p.Bus == derive.USB:
-		return "", deps.BadRequest("a CD drive cannot be on the bus %s; omit --bus", p.Bus)
+		return "", refuse.BadRequest("a CD drive cannot be on the bus %s; omit --bus", p.Bus)
 	case p.Bus != "":
 		return p.Bus, nil
 	case !p.Live:
 		return h.CDBus(), nil
 	case !h.HasVirtioDriver():
-		return "", deps.Unsupported("guest %s has no CD drive, and may lack the driver for one that can be hot-plugged; "+
+		return "", refuse.Unsupported("guest %s has no CD drive, and may lack the driver for one that can be hot-plugged; "+
 			"repeat the command with --config, then run %s", p.Guest, api.Advise("virtlvm guest reboot %s", p.Guest))
 	}
 	return derive.SCSI, nil

@@ -9,6 +9,8 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -20,7 +22,7 @@ type pause struct{ powerSwitch }
 type powerSwitch struct{ deps.Deps }
 
 func (k powerSwitch) place(ctx context.Context, args api.PauseArgs) (string, error) {
-	return k.HostOf(ctx, args.Guest)
+	return k.Lookup().Place(ctx, args.Guest)
 }
 
 // find returns the guest with a name, which must have a QEMU on this host.
@@ -33,10 +35,10 @@ func (k powerSwitch) find(ctx context.Context, name string) (instance, error) {
 		return instance{}, err
 	}
 	if !guest.Running() {
-		return instance{}, deps.InUse("guest %s is not running; start it with %s", name, api.Advise("virtlvm guest start %s", name))
+		return instance{}, refuse.InUse("guest %s is not running; start it with %s", name, api.Advise("virtlvm guest start %s", name))
 	}
 	if guest.Host != k.Host {
-		return instance{}, deps.InUse("guest %s is running on %s; repeat the command with --host %[2]s", name, guest.Host)
+		return instance{}, refuse.InUse("guest %s is running on %s; repeat the command with --host %[2]s", name, guest.Host)
 	}
 	return instance{Guest: guest.Name, UUID: guest.UUID, Host: k.Host}, nil
 }
@@ -49,12 +51,12 @@ func (k powerSwitch) observe(ctx context.Context, guest instance) (running.Guest
 		return running.Guest{}, err
 	}
 	if all.Liveness(guest.UUID, guest.Guest) != running.Alive {
-		return running.Guest{}, deps.InUse("it is no longer known to run on %s; see %s",
+		return running.Guest{}, refuse.InUse("it is no longer known to run on %s; see %s",
 			k.Host, api.Advise("virtlvm guest show %s", guest.Guest))
 	}
 	now := all.ByUUID[guest.UUID]
 	if !slices.Contains([]string{"", "none", "backup"}, now.Job.Async) {
-		return now, deps.InUse("it has an active libvirt job (%s); retry when that has finished", now.Job.Async)
+		return now, refuse.InUse("it has an active libvirt job (%s); retry when that has finished", now.Job.Async)
 	}
 
 	if k.hasHoldIn(guest, model.PhaseIncoming) { // it has just arrived
@@ -63,7 +65,7 @@ func (k powerSwitch) observe(ctx context.Context, guest instance) (running.Guest
 		}
 	}
 	if k.hasHoldIn(guest, model.PhaseIncoming) || k.hasHoldIn(guest, model.PhaseLent) {
-		return now, deps.InUse("its migration is not settled, so the copy on %s may be outdated; see %s there",
+		return now, refuse.InUse("its migration is not settled, so the copy on %s may be outdated; see %s there",
 			k.Host, api.Advise("virtlvm status"))
 	}
 	return now, nil
@@ -108,7 +110,7 @@ func (k pause) plan(ctx context.Context, args api.PauseArgs) (command.Plan, erro
 	if _, err := k.isNeeded(ctx, guest); err != nil {
 		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot pause guest %s: %v", guest.Guest, err)
 	}
-	return command.Plan{Targets: []command.Target{deps.GuestTarget(guest.UUID, guest.Guest)}, Record: guest}, nil
+	return command.Plan{Targets: []command.Target{command.GuestTarget(guest.UUID, guest.Guest)}, Record: guest}, nil
 }
 
 func (k pause) isNeeded(ctx context.Context, guest instance) (bool, error) {
@@ -116,10 +118,10 @@ func (k pause) isNeeded(ctx context.Context, guest instance) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if now.State != deps.StateRunning && now.State != deps.StatePaused {
-		return false, deps.InUse("it is %s", now.State)
+	if now.State != guestdisk.StateRunning && now.State != guestdisk.StatePaused {
+		return false, refuse.InUse("it is %s", now.State)
 	}
-	return now.State == deps.StateRunning, nil
+	return now.State == guestdisk.StateRunning, nil
 }
 
 func (k pause) explain(ctx context.Context, d *command.Description, guest instance) error {
@@ -149,7 +151,7 @@ func (k pause) apply(ctx context.Context, guest instance) error {
 	// A migration that virsh has begun meanwhile would resume the guest on its destination.
 	isRunning, err := k.isNeeded(ctx, guest)
 	if isRunning {
-		return deps.InUse("another program has resumed it at once; repeat the command")
+		return refuse.InUse("another program has resumed it at once; repeat the command")
 	}
 	return err
 }

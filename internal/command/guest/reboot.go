@@ -16,7 +16,10 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/command/shared/locate"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/rpc"
 )
@@ -38,7 +41,7 @@ func stoppedInstead(c command.Command) bool {
 }
 
 // rebootTarget is not the guest itself, so that the start is accepted.
-func rebootTarget(uuid, name string) command.Target { return deps.GuestTarget("reboot "+uuid, name) }
+func rebootTarget(uuid, name string) command.Target { return command.GuestTarget("reboot "+uuid, name) }
 
 type rebootingKey struct{}
 
@@ -63,7 +66,7 @@ type rebootRun = kind.Run[rebootPlan]
 
 func (k reboot) declare() command.Kind {
 	return kind.New(k.Engine, kind.Type[api.StopArgs, rebootPlan]{
-		Place:     func(ctx context.Context, a api.StopArgs) (string, error) { return k.HostOf(ctx, a.Guest) },
+		Place:     func(ctx context.Context, a api.StopArgs) (string, error) { return k.Lookup().Place(ctx, a.Guest) },
 		Plan:      k.plan,
 		Explain:   k.explain,
 		Work:      kind.Always(kind.Work[rebootPlan]{Finish: k.finish, Cancel: k.cancel}),
@@ -117,7 +120,7 @@ func (k reboot) explain(_ context.Context, d *command.Description, p rebootPlan)
 // check refuses a guest that would not stop, or not start again.
 func (k reboot) check(ctx context.Context, g lookup.Guest, a api.StopArgs) error {
 	if !g.Running() {
-		return deps.InUse("guest %s is not running; use %s", a.Guest, api.Advise("virtlvm guest start %s", a.Guest))
+		return refuse.InUse("guest %s is not running; use %s", a.Guest, api.Advise("virtlvm guest start %s", a.Guest))
 	}
 	now, busy := k.Local().Interruptible(g.Name)
 	dom, unreadable := k.Local().Definition(g.Name, g.UUID)
@@ -125,12 +128,12 @@ func (k reboot) check(ctx context.Context, g lookup.Guest, a api.StopArgs) error
 	case busy != nil, unreadable != nil:
 		return cmp.Or(busy, unreadable)
 	case dom == nil:
-		return deps.InUse("guest %s is transient on %s, so it could not start again; register or define it first", a.Guest, k.Host)
-	case now.State != deps.StateRunning && !a.Force:
-		return deps.InUse("guest %s is %s, so it cannot shut down; run %s, or add --force",
+		return refuse.InUse("guest %s is transient on %s, so it could not start again; register or define it first", a.Guest, k.Host)
+	case now.State != guestdisk.StateRunning && !a.Force:
+		return refuse.InUse("guest %s is %s, so it cannot shut down; run %s, or add --force",
 			a.Guest, now.State, api.Advise("virtlvm guest resume %s", a.Guest))
-	case k.busy(ctx, g.UUID) && !k.isOnlyBackfilled(ctx, g.UUID) && !deps.GivesWay(ctx, k.Deps, g.UUID):
-		return deps.InUse("another command is working on guest %s; see %s", a.Guest, api.Advise("virtlvm command list"))
+	case k.busy(ctx, g.UUID) && !k.isOnlyBackfilled(ctx, g.UUID) && !k.Commands().GivesWay(ctx, g.UUID):
+		return refuse.InUse("another command is working on guest %s; see %s", a.Guest, api.Advise("virtlvm command list"))
 	}
 	if err := k.checkStart(ctx, g, dom); err != nil {
 		return api.Errorf(api.KindOf(err), "guest %s was not shut down, because it could not start again: %v", a.Guest, err)
@@ -140,7 +143,7 @@ func (k reboot) check(ctx context.Context, g lookup.Guest, a api.StopArgs) error
 
 // isOnlyBackfilled reports whether the copy of an import or a restore is the only command for a guest.
 func (k reboot) isOnlyBackfilled(ctx context.Context, uuid string) bool {
-	others := slices.DeleteFunc(k.Commands().Executing(ctx), func(c command.Command) bool { return !deps.TargetsGuest(c, uuid) })
+	others := slices.DeleteFunc(k.Commands().Executing(ctx), func(c command.Command) bool { return !command.TargetsGuest(c, uuid) })
 	return len(others) == 1 && others[0].IsBackfill()
 }
 
@@ -156,12 +159,12 @@ func (k reboot) checkStart(ctx context.Context, g lookup.Guest, dom *domain.Doma
 	e, _ := k.Registry.Lookup(g.UUID)
 	if e.Guest != nil && len(e.Guest.Conflicts) > 0 {
 		hosts := strings.Join(e.Guest.ConflictHosts(), " and ")
-		return deps.InUse("its definition has conflicting edits from %s; choose with %s",
+		return refuse.InUse("its definition has conflicting edits from %s; choose with %s",
 			hosts, api.Advise("virtlvm guest resolve %s --keep HOST", g.Name))
 	}
 	needs, err := k.Engine.StartNeeds(ctx, dom)
 	for _, n := range needs {
-		if err := k.UnlessRetained(ctx, n.Volume, k.Engine.FreeFor(ctx, g.UUID, n.Volume, n.Role)); err != nil {
+		if err := k.Locking().UnlessRetained(ctx, n.Volume, k.Engine.FreeFor(ctx, g.UUID, n.Volume, n.Role)); err != nil {
 			return err
 		}
 	}
@@ -232,7 +235,7 @@ func (k reboot) advance(ctx context.Context, r *rebootRun) error {
 	}
 
 	now, err := k.Local().Running(p.Guest)
-	if deps.IsNotFound(err) { // it has stopped after all
+	if inventory.IsGone(err) { // it has stopped after all
 		return k.startAgain(ctx, r.Command, guest)
 	}
 	if now.State == "shutdown" {
@@ -313,7 +316,7 @@ func (k reboot) startAgain(ctx context.Context, c command.Command, guest instanc
 }
 
 func (k reboot) busy(ctx context.Context, uuid string) bool {
-	return k.Commands().WorksOn(ctx, deps.GuestTarget(uuid, "").Volume)
+	return k.Commands().WorksOn(ctx, command.GuestTarget(uuid, "").Volume)
 }
 
 func (reboot) judge(_ context.Context, r *rebootRun) error {

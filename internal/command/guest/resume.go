@@ -7,7 +7,8 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/gate"
 	"virtlvm/internal/libvirt/running"
 )
@@ -37,21 +38,21 @@ func (k resume) plan(ctx context.Context, args api.PauseArgs) (command.Plan, err
 	if _, err := k.isNeeded(ctx, guest); err != nil {
 		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot resume guest %s: %v", guest.Guest, err)
 	}
-	target := deps.GuestTarget("resume "+guest.UUID, guest.Guest)
+	target := command.GuestTarget("resume "+guest.UUID, guest.Guest)
 	target.Shared = true
 	return command.Plan{Targets: []command.Target{target}, Record: guest}, nil
 }
 
 func (k resume) isNeeded(ctx context.Context, guest instance) (bool, error) {
 	now, err := k.observe(ctx, guest)
-	if err != nil || now.State == deps.StateRunning {
+	if err != nil || now.State == guestdisk.StateRunning {
 		return false, err
 	}
 	if err := checkReason(now); err != nil {
 		return false, err
 	}
 	if k.isAboutToMigrate(ctx, guest) {
-		return false, deps.InUse("a command is migrating it as a paused guest; retry when that has finished")
+		return false, refuse.InUse("a command is migrating it as a paused guest; retry when that has finished")
 	}
 
 	state, err := gate.StoreIn(k.Dirs.Run).Read(guest.UUID)
@@ -59,10 +60,10 @@ func (k resume) isNeeded(ctx context.Context, guest instance) (bool, error) {
 		return false, err
 	}
 	if state.Halt != "" {
-		return false, deps.InUse("%s", state.Halt)
+		return false, refuse.InUse("%s", state.Halt)
 	}
 	if state.Bar != "" {
-		return false, deps.InUse("a command is switching its disks; see %s, and retry when that has finished",
+		return false, refuse.InUse("a command is switching its disks; see %s, and retry when that has finished",
 			api.Advise("virtlvm command list"))
 	}
 	return true, nil
@@ -73,11 +74,11 @@ func checkReason(now running.Guest) error {
 	resumable := []string{"user", "ioerror", "watchdog", "from snapshot", "save", "dump", "snapshot", "unknown", "api error"}
 	switch {
 	case now.Panicked():
-		return deps.InUse("its operating system has crashed; restart it with %s", api.Advise("virtlvm guest reboot %s --force", now.Name))
+		return refuse.InUse("its operating system has crashed; restart it with %s", api.Advise("virtlvm guest reboot %s --force", now.Name))
 	case now.State == "pmsuspended":
-		return deps.InUse("it has suspended itself; wake it with %s", api.Advise("virsh dompmwakeup %s", now.Name))
-	case now.State != deps.StatePaused || !slices.Contains(resumable, now.Reason):
-		return deps.InUse("it is %s (%s); see %s on its host", now.State, now.Reason, api.Advise("virtlvm status"))
+		return refuse.InUse("it has suspended itself; wake it with %s", api.Advise("virsh dompmwakeup %s", now.Name))
+	case now.State != guestdisk.StatePaused || !slices.Contains(resumable, now.Reason):
+		return refuse.InUse("it is %s (%s); see %s on its host", now.State, now.Reason, api.Advise("virtlvm status"))
 	}
 	return nil
 }
@@ -88,7 +89,7 @@ func (k resume) isAboutToMigrate(ctx context.Context, guest instance) bool {
 	}
 	return slices.ContainsFunc(k.Commands().Executing(ctx), func(c command.Command) bool {
 		mayChangeHost := c.Kind == api.KindGuestMigrate || c.Kind == api.KindGuestMove
-		return mayChangeHost && deps.TargetsGuest(c, guest.UUID) && !deps.CopiesDisksOf(c, guest.UUID)
+		return mayChangeHost && command.TargetsGuest(c, guest.UUID) && !command.CopiesDisksOf(c, guest.UUID)
 	})
 }
 
@@ -117,8 +118,8 @@ func (k resume) apply(ctx context.Context, guest instance) error {
 	}
 
 	all, err := k.Guests.Observe()
-	if now := all.ByUUID[guest.UUID]; now.State == deps.StatePaused && now.Reason == "ioerror" {
-		return deps.InUse("a disk has failed again; see %s", api.AdviseOn(k.Host, "virsh domblkerror %s", guest.Guest))
+	if now := all.ByUUID[guest.UUID]; now.State == guestdisk.StatePaused && now.Reason == "ioerror" {
+		return refuse.InUse("a disk has failed again; see %s", api.AdviseOn(k.Host, "virsh domblkerror %s", guest.Guest))
 	}
 	return err
 }

@@ -15,10 +15,13 @@ import (
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestcheck"
+	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/command/shared/recovery"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/rules"
 )
 
@@ -95,13 +98,13 @@ func (k start) planHere(ctx context.Context, a api.StartArgs) (command.Plan, err
 	}
 	i := slices.IndexFunc(p.Hosts, func(v api.HostVerdict) bool { return v.Host == k.Host })
 	if i < 0 {
-		return command.Plan{}, deps.BadRequest("cannot start guest %s on %s from a command that runs on %s; omit --host",
+		return command.Plan{}, refuse.BadRequest("cannot start guest %s on %s from a command that runs on %s; omit --host",
 			a.Guest, a.On, k.Host)
 	}
 	p.Host = k.Host
 	reason := p.Hosts[i].Reason
 	if !p.Hosts[i].Fit {
-		return command.Plan{}, deps.Unsupported("cannot start guest %s on %s: %s", a.Guest, k.Host, reason)
+		return command.Plan{}, refuse.Unsupported("cannot start guest %s on %s: %s", a.Guest, k.Host, reason)
 	}
 	fit := p.survey.Host(k.Host).Fits[0]
 	fit.WarnOfOvercommit(ctx, a.Guest, k.Host)
@@ -109,7 +112,7 @@ func (k start) planHere(ctx context.Context, a api.StartArgs) (command.Plan, err
 	p.Huge = fit.Huge
 	p.PageSize = fit.PageSize
 	p.Overcommits = fit.Overcommits(0)
-	deps.WarnOfUnprotected(ctx, k.Deps, ha.Change{Moves: []ha.Move{{Resident: fit.Resident(), To: k.Host}}})
+	k.Restarts().WarnOfUnprotected(ctx, ha.Change{Moves: []ha.Move{{Resident: fit.Resident(), To: k.Host}}})
 	rules.Warn(ctx, rules.Of(ctx, k.Deps, p.UUID, nil), k.Host)
 	dom, unread := k.Local().Defined(a.Guest)
 	tolerate.Warn(ctx, "check the uplinks of the guest", unread)
@@ -133,12 +136,12 @@ func (k start) planAgain(ctx context.Context, guest instance) (command.Plan, err
 }
 
 func runsAlready(guest string, hosts []string) error {
-	return deps.InUse("guest %s is already running on %s", guest, strings.Join(hosts, " and "))
+	return refuse.InUse("guest %s is already running on %s", guest, strings.Join(hosts, " and "))
 }
 
 func (p startPlan) plan(reason string) (command.Plan, error) {
 	return command.Plan{
-		Targets: []command.Target{deps.GuestTarget(cmp.Or(p.UUID, p.Guest), p.Guest)}, Record: p, Backend: true, Once: true,
+		Targets: []command.Target{command.GuestTarget(cmp.Or(p.UUID, p.Guest), p.Guest)}, Record: p, Backend: true, Once: true,
 		Guests: []api.PlannedGuest{{Guest: p.Guest, To: p.Host, Reason: reason, Hosts: p.Hosts}},
 	}, nil
 }
@@ -157,7 +160,7 @@ func (start) explain(_ context.Context, d *command.Description, p startPlan) err
 func (k start) choose(ctx context.Context, a api.StartArgs, present []byte, starting ...instance) (p startPlan, err error) {
 	p.Guest = a.Guest
 	if a.Guest == "" {
-		return p, deps.BadRequest("no guest is specified")
+		return p, refuse.BadRequest("no guest is specified")
 	}
 	live := k.LiveHosts(ctx)
 	w := k.Lookup().Locate(ctx, p.query())
@@ -168,13 +171,13 @@ func (k start) choose(ctx context.Context, a api.StartArgs, present []byte, star
 	hosts := live.Names
 	there, _ := w.On(cmp.Or(running...))
 	switch {
-	case len(running) == 1 && there.State == deps.StatePaused:
-		return p, deps.InUse("%v, but its CPUs are paused; to let it continue, run %s",
+	case len(running) == 1 && there.State == guestdisk.StatePaused:
+		return p, refuse.InUse("%v, but its CPUs are paused; to let it continue, run %s",
 			runsAlready(a.Guest, running), api.Advise("virtlvm guest resume %s", a.Guest))
 	case len(running) > 0:
 		return p, runsAlready(a.Guest, running)
 	case len(w.Defined()) == 0:
-		return p, deps.ExplainAbsent(ctx, k.Deps, a.Guest, unknownGuest(a.Guest))
+		return p, k.Absences().Explain(ctx, a.Guest, unknownGuest(a.Guest))
 	case a.On != "":
 		if err := live.Check(a.On); err != nil {
 			return p, err
@@ -219,9 +222,9 @@ func (k start) choose(ctx context.Context, a api.StartArgs, present []byte, star
 	p.Hosts = choice.Hosts
 	if p.Host == "" {
 		if len(saved) > 0 {
-			return p, deps.Unsupported("cannot resume guest %s on %s; %s", a.Guest, choice, discardAdvice)
+			return p, refuse.Unsupported("cannot resume guest %s on %s; %s", a.Guest, choice, discardAdvice)
 		}
-		return p, deps.Unsupported("cannot start guest %s on %s", a.Guest, choice)
+		return p, refuse.Unsupported("cannot start guest %s on %s", a.Guest, choice)
 	}
 	if a.On != "" && len(saved) == 0 {
 		if err := k.checkTogether(ctx, a, inForce); err != nil {
@@ -311,7 +314,7 @@ func (k start) rules(ctx context.Context, i instance) (placement.Rules, error) {
 	if entry, isRegistered := k.Registry.Lookup(i.UUID); isRegistered { // this host may have missed a change
 		tolerate.Log(ctx, "read a guest record again", k.Registry.Reread(ctx, entry.Volume.VG, i.UUID)) // Start refuses an unreadable one
 	}
-	return k.Rules(i.UUID, k.Members(ctx)), nil
+	return guestcheck.Rules(k.Registry, i.UUID, guestcheck.Members(ctx, k.Registry)), nil
 }
 
 // checkTogether refuses a named host if the guest could run with its keep-together group on another.
@@ -328,7 +331,7 @@ func (k start) checkTogether(ctx context.Context, a api.StartArgs, inForce place
 	if host == "" || survey.Host(host).Fits[0].Overcommits(0) {
 		return nil
 	}
-	return deps.Unsupported("cannot start guest %s on %s: %s; run %s",
+	return refuse.Unsupported("cannot start guest %s on %s: %s; run %s",
 		a.Guest, a.On, verdict.Separation(), api.Advise("virtlvm guest start %s --on %s", a.Guest, host))
 }
 
@@ -339,13 +342,13 @@ func checkResumable(a api.StartArgs, saved []string, w lookup.Answers) error {
 	_, answered := w.On(saved[0])
 	switch {
 	case len(saved) > 1:
-		return deps.InUse("guest %s has managed-save images on %s; remove the outdated ones with %s or, %s",
+		return refuse.InUse("guest %s has managed-save images on %s; remove the outdated ones with %s or, %s",
 			a.Guest, strings.Join(saved, " and "), api.Advise("virsh managedsave-remove"), discardAdvice)
 	case !answered:
-		return deps.InUse("guest %s has a managed-save image on %s, which does not respond; wait for that host or, %s",
+		return refuse.InUse("guest %s has a managed-save image on %s, which does not respond; wait for that host or, %s",
 			a.Guest, saved[0], discardAdvice)
 	case a.On != "" && a.On != saved[0]:
-		return deps.Unsupported("cannot start guest %s on %s: the guest has a managed-save image on %s; omit --on or, %s",
+		return refuse.Unsupported("cannot start guest %s on %s: the guest has a managed-save image on %s; omit --on or, %s",
 			a.Guest, a.On, saved[0], discardAdvice)
 	}
 	return nil
@@ -360,7 +363,7 @@ func (k start) narrow(
 		fit := &c.Fits[0]
 		uuid = cmp.Or(uuid, fit.UUID)
 		if fit.UUID != "" && fit.UUID != uuid {
-			return "", deps.BadRequest("different guests are named %s on %s; select the host with --on",
+			return "", refuse.BadRequest("different guests are named %s on %s; select the host with --on",
 				a.Guest, strings.Join(w.Defined(), " and "))
 		}
 		stateful = stateful || fit.Stateful
@@ -373,7 +376,7 @@ func (k start) narrow(
 	}
 	isHostGiven := a.On != "" || len(saved) > 0
 	hasOneCopy := len(w.Defined()) == 1 && w.Err() == nil
-	if isHostGiven || hasOneCopy || k.Registered(uuid) {
+	if isHostGiven || hasOneCopy || k.Registry.Registered(uuid) {
 		return uuid, nil
 	}
 	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: a.Guest, UUID: uuid})
@@ -384,7 +387,7 @@ func (k start) narrow(
 		return "", g.CheckCertain()
 	case k.Registry.States().HasHandover(uuid): // the start hook gets the newest state, or refuses the guest
 	case stateful && (g.Origin == lookup.OriginDefinition || len(g.Unchecked()) > 0):
-		return "", deps.BadRequest("guest %s may have different NVRAM or TPM state on several hosts; "+
+		return "", refuse.BadRequest("guest %s may have different NVRAM or TPM state on several hosts; "+
 			"select the host on which it last ran with --on", a.Guest)
 	}
 	for _, c := range survey {
@@ -421,8 +424,8 @@ func (k start) prepare(ctx context.Context, p startPlan) error {
 }
 
 func (k start) launch(ctx context.Context, c command.Command, p startPlan) error {
-	step := job.Step{Argv: p.virsh("start"), Phase: "starting", RepeatOn: deps.SilentFork}
-	return deps.StartJob(ctx, k.Jobs, p.jobOf(c), "start "+p.Guest, []job.Step{step})
+	step := job.Step{Argv: p.virsh("start"), Phase: "starting", RepeatOn: jobrun.SilentFork}
+	return jobrun.Start(ctx, k.Jobs, p.jobOf(c), "start "+p.Guest, []job.Step{step})
 }
 
 func (k start) status(ctx context.Context, r *startRun) (command.Status, error) {
@@ -440,7 +443,7 @@ func (k start) cancel(_ context.Context, r *startRun) error {
 func (k start) finish(ctx context.Context, r *startRun) error {
 	p := r.Plan
 	k.withdraw(ctx, p) // libvirt's status file shows a guest that has started
-	report, err := deps.JobResult(ctx, k.Jobs, p.jobOf(r.Command))
+	report, err := jobrun.Result(ctx, k.Jobs, p.jobOf(r.Command))
 	if err != nil {
 		return err
 	}

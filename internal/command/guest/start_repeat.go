@@ -11,8 +11,8 @@ import (
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/internal/engine/message"
 )
 
@@ -31,7 +31,7 @@ func (k start) whyFailed(c command.Command, p startPlan, r job.Report, began err
 		c.Cancelled = ""
 	}
 	c.Key = p.jobOf(c)
-	return strings.ReplaceAll(deps.FailureReason(k.Jobs, c, r, began), message.AfterHostFailure(p.Guest), "")
+	return strings.ReplaceAll(jobrun.FailureReason(k.Jobs, c, r, began), message.AfterHostFailure(p.Guest), "")
 }
 
 // repeatOrFail deals with a job that has not started the guest.

@@ -11,9 +11,11 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/internal/command/shared/locate"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
 )
@@ -76,8 +78,8 @@ func (k stop) observePower(p *stopPlan) {
 	}
 	p.Restarts = dom.Power.RestartsOnPoweroff
 	switch {
-	case g.State == deps.StatePaused:
-		p.Obstacle = "it is paused until " + api.Advise("virtlvm guest resume %s", p.Guest)
+	case g.State == guestdisk.StatePaused:
+		p.Obstacle = "it is paused until " + api.Advise("virtlvm guest resume %s", p.Guest).String()
 	case g.State == "pmsuspended":
 		p.Obstacle = "it is " + g.State
 	case dom.Power.NoButton && domain.HasAgent(g.XML):
@@ -97,7 +99,7 @@ func (k stop) place(ctx context.Context, a api.StopArgs) (string, error) {
 	w := k.Lookup().Locate(ctx, q)
 	hosts := w.Running()
 	if len(hosts) > 1 {
-		return "", deps.BadRequest("a guest named %s is running on %s; select one of the hosts with --host",
+		return "", refuse.BadRequest("a guest named %s is running on %s; select one of the hosts with --host",
 			a.Guest, strings.Join(hosts, " and "))
 	}
 	if len(hosts) == 0 && !slices.Contains(w.Defined(), k.Host) {
@@ -112,13 +114,13 @@ func (k stop) place(ctx context.Context, a api.StopArgs) (string, error) {
 // plan has a target that excludes no other command, so that a stop is never refused for one.
 func (k stop) plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {
 	if a.Guest == "" {
-		return command.Plan{}, deps.BadRequest("no guest is specified")
+		return command.Plan{}, refuse.BadRequest("no guest is specified")
 	}
-	if err := deps.CheckShutdownTimeout(a.Timeout); err != nil {
+	if err := refuse.InvalidShutdownTimeout(a.Timeout); err != nil {
 		return command.Plan{}, err
 	}
 	if a.Force && a.Timeout != 0 {
-		return command.Plan{}, deps.BadRequest("--force stops guest %s immediately; omit --shutdown-timeout", a.Guest)
+		return command.Plan{}, refuse.BadRequest("--force stops guest %s immediately; omit --shutdown-timeout", a.Guest)
 	}
 	i, err := k.find(ctx, a.Guest)
 	if err != nil {
@@ -141,7 +143,7 @@ func (k stop) plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {
 	case p.Restarts:
 		row.Reason += ", and its on_poweroff setting will be overridden until then"
 	}
-	target := deps.GuestTarget("stop "+p.Guest, p.Guest)
+	target := command.GuestTarget("stop "+p.Guest, p.Guest)
 	target.Shared = true
 	return command.Plan{
 		Targets: []command.Target{target}, Record: p, Backend: p.Host != "", Once: true, Guests: []api.PlannedGuest{row},
@@ -181,7 +183,7 @@ func (k stop) find(ctx context.Context, name string) (i instance, err error) {
 		i.UUID = here.UUID
 		return i, nil
 	case len(running) > 0:
-		return i, deps.InUse("guest %s is running on %s, not on %s; repeat the command without --host", name, running[0], k.Host)
+		return i, refuse.InUse("guest %s is running on %s, not on %s; repeat the command without --host", name, running[0], k.Host)
 	case len(w.Defined()) == 0 && w.Err() == nil:
 		return i, unknownGuest(name)
 	}
@@ -217,7 +219,7 @@ func (k stop) begin(ctx context.Context, r *stopRun) error {
 	case p.Restarts && !p.Deaf:
 		lines = slices.Insert(lines, 0, p.setAction("poweroff", "destroy"))
 	}
-	return deps.StartJob(ctx, k.Jobs, r.Key, "stop "+p.Guest, job.Steps("stopping", lines...))
+	return jobrun.Start(ctx, k.Jobs, r.Key, "stop "+p.Guest, job.Steps("stopping", lines...))
 }
 
 // status also waits for the release of the volumes, so that a start elsewhere can follow.
@@ -252,7 +254,7 @@ func (k stop) finish(ctx context.Context, r *stopRun) error {
 	var request job.Report
 	if p.Host != "" {
 		var err error
-		request, err = deps.JobResult(ctx, k.Jobs, r.Key)
+		request, err = jobrun.Result(ctx, k.Jobs, r.Key)
 		if err != nil {
 			return err
 		}
@@ -301,7 +303,7 @@ func (k stop) stillRuns(r *stopRun, request job.Report) error {
 		return kind.Failed("cannot stop guest %s on %s: %s; correct that, or power it off with --force", p.Guest, p.Host, p.Obstacle)
 	case !request.OK():
 		return kind.Failed("cannot stop guest %s on %s: %s",
-			p.Guest, p.Host, deps.FailureReason(k.Jobs, r.Command, request, r.Status.Began))
+			p.Guest, p.Host, jobrun.FailureReason(k.Jobs, r.Command, request, r.Status.Began))
 	case r.Cancelled != "" || p.Force:
 		return kind.Failed("guest %s is still running on %s, but may yet stop", p.Guest, p.Host)
 	}
@@ -316,7 +318,7 @@ func (k stop) awaitCopies(ctx context.Context, uuid string) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, copyPatience)
 	defer cancel()
-	k.Commands().AwaitSelected(ctx, func(c command.Command) bool { return deps.CopiesDisksOf(c, uuid) })
+	k.Commands().AwaitSelected(ctx, func(c command.Command) bool { return command.CopiesDisksOf(c, uuid) })
 }
 
 // keepStopped cancels the automatic restart of a guest that has stopped for another reason, such as a host failure.
@@ -346,7 +348,7 @@ func (k stop) judge(ctx context.Context, r *stopRun) error {
 	if running := answers.Running(); len(running) > 0 {
 		return kind.Failed("guest %s is running on %s; repeat the command", p.Guest, running[0])
 	}
-	if k.Registered(p.Guest) {
+	if k.Registry.Registered(p.Guest) {
 		return kind.Failed("%s failed while stopping guest %s, which may be restarted automatically; repeat the command",
 			r.Executor, p.Guest)
 	}

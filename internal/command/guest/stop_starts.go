@@ -14,7 +14,7 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/libvirt/running"
@@ -81,7 +81,7 @@ func (k stop) cancelStartsHere(ctx context.Context, _ string, guest instance) (s
 	switch {
 	case hasProcess && isLaunching(g):
 		return phaseLaunching, nil
-	case hasProcess && g.State == deps.StateRunning && g.Reason == "booted":
+	case hasProcess && g.State == guestdisk.StateRunning && g.Reason == "booted":
 		return phaseBooted, nil
 	case hasProcess:
 		return phasePresent, nil
@@ -98,7 +98,7 @@ func awaitsQEMU(h model.Hold) bool {
 }
 
 func isLaunching(g running.Guest) bool {
-	return g.State == deps.StatePaused && g.Reason == "starting up" && g.Job.Async != deps.JobIn
+	return g.State == guestdisk.StatePaused && g.Reason == "starting up" && g.Job.Async != guestdisk.JobIn
 }
 
 // isStartedBy reports whether a command starts or reboots the guest.
@@ -108,7 +108,7 @@ func (i instance) isStartedBy(c command.Command) bool {
 		return false
 	}
 	target := c.Targets[0].Volume
-	return target == deps.GuestTarget(i.UUID, "").Volume || target == rebootTarget(i.UUID, "").Volume
+	return target == command.GuestTarget(i.UUID, "").Volume || target == rebootTarget(i.UUID, "").Volume
 }
 
 // hostPhases has the phase of each host that has answered.
@@ -212,7 +212,7 @@ func (k stop) outlastStarts(ctx context.Context, r *stopRun) error {
 }
 
 func (k stop) forbidRestart(ctx context.Context, p stopPlan) error {
-	if !k.Registered(p.UUID) {
+	if !k.Registry.Registered(p.UUID) {
 		return nil
 	}
 	return k.Registry.SetStopped(ctx, p.UUID)

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
@@ -87,9 +88,9 @@ func (s subject) where(name, host string, live, config *bool) error {
 		*live = s.running != nil
 		*config = s.defined != nil
 	case *live && s.running == nil:
-		return deps.BadRequest("guest %s is not running on %s; specify --config to change its definition", name, host)
+		return refuse.BadRequest("guest %s is not running on %s; specify --config to change its definition", name, host)
 	case *config && s.defined == nil:
-		return deps.BadRequest("guest %s is not defined on %s; specify --live to change the running guest", name, host)
+		return refuse.BadRequest("guest %s is not defined on %s; specify --live to change the running guest", name, host)
 	}
 	return nil
 }
@@ -99,7 +100,7 @@ func (s subject) where(name, host string, live, config *bool) error {
 func observeDisk(d deps.Deps, guest, uuid, name, volume string, id model.VolumeID) (live, config bool, err error) {
 	snap, err := d.Guests.Observe()
 	if err != nil {
-		return false, false, deps.Undetermined("cannot determine the state of guest %s: %v", guest, err)
+		return false, false, refuse.Undetermined("cannot determine the state of guest %s: %v", guest, err)
 	}
 	has := func(doc *domain.Domain) (bool, error) {
 		if volume == "" {
@@ -108,18 +109,18 @@ func observeDisk(d deps.Deps, guest, uuid, name, volume string, id model.VolumeI
 		}
 		for _, disk := range doc.Disks {
 			if disk.Target == name {
-				return d.IsAt(disk.Source, volume, id)
+				return d.GuestDisks().IsAt(disk.Source, volume, id)
 			}
 		}
 		return false, nil
 	}
 	switch snap.Liveness(uuid, guest) {
 	case running.Unknown:
-		return false, false, deps.Undetermined("cannot determine whether guest %s is running on %s", guest, d.Host)
+		return false, false, refuse.Undetermined("cannot determine whether guest %s is running on %s", guest, d.Host)
 	case running.Alive:
 		doc, err := domain.ParseStatus(snap.ByUUID[uuid].XML)
 		if err != nil {
-			return false, false, deps.Undetermined("cannot read the disks of guest %s: %v", guest, err)
+			return false, false, refuse.Undetermined("cannot read the disks of guest %s: %v", guest, err)
 		}
 		live, err = has(doc)
 		if err != nil {

@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/membership"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/rules"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/peer/hosts"
@@ -63,7 +64,7 @@ func (k enable) plan(ctx context.Context, args api.HAArgs) (command.Plan, error)
 	if err != nil {
 		// Do not advise a registration that would be refused.
 		if obstacle := k.registrationObstacle(ctx, args.Guest); obstacle != nil {
-			return command.Plan{}, deps.Unsupported("cannot enable automatic restart of %s: %v", args.Guest, obstacle)
+			return command.Plan{}, refuse.Unsupported("cannot enable automatic restart of %s: %v", args.Guest, obstacle)
 		}
 		return command.Plan{}, err
 	}
@@ -79,7 +80,7 @@ func (k enable) plan(ctx context.Context, args api.HAArgs) (command.Plan, error)
 		guest.Run.Attempts = nil
 	}
 	if entry.Guest.Run.Open { // the policy of a stopped guest changes no forecast
-		deps.WarnOfUnprotected(ctx, k.Deps, ha.Change{Edited: plan.UUID, Edit: edit})
+		k.Restarts().WarnOfUnprotected(ctx, ha.Change{Edited: plan.UUID, Edit: edit})
 	}
 	return plan.CommandPlan(), nil
 }
@@ -152,9 +153,9 @@ func updatedPolicy(guest *registration.Guest, args api.HAArgs) *registration.Pol
 func checkLimits(policy *registration.Policy) error {
 	switch {
 	case policy.MaxRestarts < 1 || policy.MaxRestarts > maxRestarts:
-		return deps.BadRequest("invalid number of restarts %d; specify 1 to %d", policy.MaxRestarts, maxRestarts)
+		return refuse.BadRequest("invalid number of restarts %d; specify 1 to %d", policy.MaxRestarts, maxRestarts)
 	case policy.Delay < 0 || policy.Delay > maxDelay:
-		return deps.BadRequest("invalid delay of %d seconds; specify at most one hour", policy.Delay)
+		return refuse.BadRequest("invalid delay of %d seconds; specify at most one hour", policy.Delay)
 	}
 	return nil
 }
@@ -170,11 +171,11 @@ func (k enable) checkDisks(ctx context.Context, entry registration.Entry) error 
 		return err
 	}
 	if len(disks) == 0 {
-		return deps.Unsupported("it has no exclusively locked volume; see %s",
+		return refuse.Unsupported("it has no exclusively locked volume; see %s",
 			api.Advise("virtlvm guest move %s --disk TARGET --to-vg VG", entry.Name))
 	}
 	if local := k.Registry.LocalDisk(dom); local != "" {
-		return deps.Unsupported("%s, which other hosts cannot access; move it with %s, or detach it",
+		return refuse.Unsupported("%s, which other hosts cannot access; move it with %s, or detach it",
 			local, api.Advise("virtlvm guest move %s --disk TARGET --to-vg VG", entry.Name))
 	}
 	return nil
@@ -192,7 +193,7 @@ func (k enable) checkState(ctx context.Context, entry registration.Entry, policy
 		problems.Add(candidate.Host, candidate.Fits[0].StateProblems...)
 	}
 	if problems.Any() {
-		return deps.Unsupported("%s", problems.Describe("%s could not install its state: %s"))
+		return refuse.Unsupported("%s", problems.Describe("%s could not install its state: %s"))
 	}
 	return nil
 }
@@ -200,7 +201,7 @@ func (k enable) checkState(ctx context.Context, entry registration.Entry, policy
 // checkHostWatchdogs requires a watchdog on the guest's host and on those that may restart it.
 func (k enable) checkHostWatchdogs(ctx context.Context, entry registration.Entry, policy *registration.Policy) error {
 	run := entry.Guest.Run
-	return k.CheckWatchdogs(ctx, entry.Volume.VG, func(host string) bool {
+	return k.Restarts().CheckWatchdogs(ctx, entry.Volume.VG, func(host string) bool {
 		runsThere := run.Open && run.Host.Name == host
 		return rulesOf(policy).Allows(host) || runsThere
 	})

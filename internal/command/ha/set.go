@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // settings implements ha.set. Its arguments are its plan.
@@ -42,9 +43,9 @@ func (k settings) declare() command.Kind {
 
 func (k settings) plan(ctx context.Context, args api.HASetArgs) (command.Plan, error) {
 	if args.NetworkFailover == nil {
-		return command.Plan{}, deps.BadRequest("no setting is specified")
+		return command.Plan{}, refuse.BadRequest("no setting is specified")
 	}
-	if _, err := k.OpenVGs(ctx); err != nil {
+	if _, err := k.SharedVGs().OpenVGs(ctx); err != nil {
 		return command.Plan{}, err
 	}
 	board, err := departure.Read(ctx, k.Records())
@@ -55,12 +56,12 @@ func (k settings) plan(ctx context.Context, args api.HASetArgs) (command.Plan, e
 	if board.Network && !*args.NetworkFailover {
 		api.Warn(ctx, api.WarnProtection, "", "HA guests now stay on a host that has lost their network")
 	}
-	return command.Plan{Targets: []command.Target{deps.GuestTarget("ha settings", "HA settings")}, Record: args}, nil
+	return command.Plan{Targets: []command.Target{command.GuestTarget("ha settings", "HA settings")}, Record: args}, nil
 }
 
 // store writes the settings to the cluster's record.
 func (k settings) store(ctx context.Context, r *settingsRun) error {
-	vgs, err := k.OpenVGs(ctx)
+	vgs, err := k.SharedVGs().OpenVGs(ctx)
 	if err != nil {
 		return r.Fail(ctx, err)
 	}
@@ -80,7 +81,7 @@ func inEffect(args api.HASetArgs) error {
 }
 
 func (k settings) judge(ctx context.Context, r *settingsRun) error {
-	if _, err := k.OpenVGs(ctx); err != nil { // without them, the record would seem not to exist
+	if _, err := k.SharedVGs().OpenVGs(ctx); err != nil { // without them, the record would seem not to exist
 		return err
 	}
 	board, err := departure.Read(ctx, k.Records())

@@ -17,7 +17,9 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/bulk"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestcheck"
 	"virtlvm/internal/command/shared/locate"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/rules"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/running"
@@ -44,13 +46,13 @@ func (k drain) plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) 
 		return command.Plan{}, err
 	}
 	if _, err := k.Placement().Mark.Read(); err != nil {
-		return command.Plan{}, deps.Unsupported("%v", err)
+		return command.Plan{}, refuse.Unsupported("%v", err)
 	}
 	if a.Shutdown {
 		p.Boot = k.BootID
 		p.Deadline = k.MigrationSettings().ShutdownDeadline - time.Duration(max(a.Elapsed, 0))*time.Second
 		if !k.GoingDown() {
-			return command.Plan{}, deps.BadRequest("%s is not shutting down, so its guests stay; use %s",
+			return command.Plan{}, refuse.BadRequest("%s is not shutting down, so its guests stay; use %s",
 				k.Host, api.Advise("virtlvm host drain %s", k.Host))
 		}
 	}
@@ -110,7 +112,7 @@ func (k drain) destinations(ctx context.Context, requested string) ([]string, er
 		return without(live.Names, k.Host), nil
 	}
 	if requested == k.Host {
-		return nil, deps.BadRequest("cannot drain %s to itself; specify another host with --to-host", requested)
+		return nil, refuse.BadRequest("cannot drain %s to itself; specify another host with --to-host", requested)
 	}
 	return []string{requested}, live.Check(requested)
 }
@@ -132,7 +134,7 @@ func awaitChance(p bulk.Plan, all []*candidate) error {
 func (k drain) runningHere() (map[string]string, error) {
 	snap, err := k.Guests.Observe()
 	if err != nil {
-		return nil, deps.Undetermined("cannot determine which guests are running on %s: %v", k.Host, err)
+		return nil, refuse.Undetermined("cannot determine which guests are running on %s: %v", k.Host, err)
 	}
 	active := map[string]string{}
 	for _, g := range snap.ByUUID {
@@ -172,7 +174,7 @@ func (k drain) assign(ctx context.Context, p bulk.Plan, survey placement.Survey,
 		layout := lazy.Value(func() placement.Layout { return members().Clone() })
 		var requests []placement.Request
 		for _, c := range all {
-			request := placement.Request{Index: c.index, Rules: k.Rules(c.UUID, layout), Try: true}
+			request := placement.Request{Index: c.index, Rules: guestcheck.Rules(k.Registry, c.UUID, layout), Try: true}
 			request.Preferred = command.ShownHost(ctx, c.Guest)
 			requests = append(requests, request)
 		}
@@ -221,7 +223,7 @@ func (k drain) check(ctx context.Context, p bulk.Plan, survey placement.Survey, 
 
 // expectedMembers is Members with the guests that other commands are bringing to the hosts. A shutdown has no time to ask for those.
 func (k drain) expectedMembers(ctx context.Context, p bulk.Plan, survey placement.Survey) func() placement.Layout {
-	members := k.Members(ctx)
+	members := guestcheck.Members(ctx, k.Registry)
 	if p.Boot != "" {
 		return members
 	}
@@ -300,7 +302,7 @@ func (k drain) warnSaved(ctx context.Context) {
 
 func placeOn(host string) (string, error) {
 	if err := api.CheckHostName(host); err != nil {
-		return "", deps.BadRequest("%v", err)
+		return "", refuse.BadRequest("%v", err)
 	}
 	return host, nil
 }

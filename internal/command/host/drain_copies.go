@@ -13,7 +13,6 @@ import (
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
@@ -30,7 +29,7 @@ const cancelledForShutdown = "the host is shutting down, and the guest must migr
 // hasForeignJob reports whether virsh or another tool runs a block job or a backup on a guest.
 func hasForeignJob(g running.Guest, commands []command.Command) bool {
 	hasJob := g.BlockJobs || g.Job.Async == domain.JobBackup
-	hasCommand := slices.ContainsFunc(commands, func(c command.Command) bool { return deps.TargetsGuest(c, g.UUID) })
+	hasCommand := slices.ContainsFunc(commands, func(c command.Command) bool { return command.TargetsGuest(c, g.UUID) })
 	return hasJob && !hasCommand && g.Job.Async != running.JobOut
 }
 
@@ -99,7 +98,7 @@ func (k copies) Preempt(ctx context.Context, args json.RawMessage) {
 
 	var cancelled []command.Command
 	for _, g := range guests {
-		copiesGuest := func(c command.Command) bool { return deps.CopiesDisksOf(c, g.UUID) }
+		copiesGuest := func(c command.Command) bool { return command.CopiesDisksOf(c, g.UUID) }
 		selected := k.Commands().CancelSelected(ctx, cancelledForShutdown, copiesGuest)
 		for _, c := range selected {
 			api.Warn(ctx, api.WarnOther, k.Host, "cancelled command %d (%s) of guest %s, so that the guest can migrate; repeat it later",
@@ -125,7 +124,7 @@ func (k drain) heldByCopies(ctx context.Context) (guests []running.Guest) {
 	tolerate.Log(ctx, "observe the guests", err) // the plan reports it
 	commands := k.Commands().Executing(ctx)
 	for uuid, g := range now.ByUUID {
-		copiesGuest := func(c command.Command) bool { return deps.CopiesDisksOf(c, uuid) }
+		copiesGuest := func(c command.Command) bool { return command.CopiesDisksOf(c, uuid) }
 		hasCopy := hasForeignJob(g, commands) || slices.ContainsFunc(commands, copiesGuest)
 		if !hasCopy || g.Alive != running.Alive {
 			continue
@@ -149,7 +148,7 @@ func (k drain) endingCopies(ctx context.Context, guests map[string]string) map[s
 	reasons := map[string]string{}
 	for _, c := range k.Commands().Executing(ctx) {
 		for _, uuid := range guests {
-			if c.Cancelled != "" && deps.CopiesDisksOf(c, uuid) {
+			if c.Cancelled != "" && command.CopiesDisksOf(c, uuid) {
 				reasons[uuid] = fmt.Sprintf("command %d (%s) was cancelled, and has not ended yet", c.ID, c.Kind)
 			}
 		}

@@ -63,7 +63,7 @@ func (k evacuate) asking(c command.Command) bool {
 }
 
 func (k evacuate) update(ctx context.Context, c command.Command, change func(*departure.Board)) error {
-	vgs, err := k.OpenVGs(ctx)
+	vgs, err := k.SharedVGs().OpenVGs(ctx)
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,8 @@ import (
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestcheck"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/rules"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/domain"
@@ -37,13 +38,13 @@ type evacuee struct {
 // plan learns the host's guests from their records.
 func (k evacuate) plan(ctx context.Context, a api.EvacuateHostArgs) (command.Plan, error) {
 	if a.Timeout < 0 || a.Timeout > longestEvacuationTimeout {
-		return command.Plan{}, deps.BadRequest("invalid shutdown timeout of %d seconds; specify at most 30 minutes", a.Timeout)
+		return command.Plan{}, refuse.BadRequest("invalid shutdown timeout of %d seconds; specify at most 30 minutes", a.Timeout)
 	}
 	live := k.LiveHosts(ctx)
 	if err := live.Check(a.Host); err != nil {
 		return command.Plan{}, err
 	}
-	if _, err := k.OpenVGs(ctx); err != nil {
+	if _, err := k.SharedVGs().OpenVGs(ctx); err != nil {
 		return command.Plan{}, err
 	}
 	k.Registry.Rescan(ctx)
@@ -57,7 +58,7 @@ func (k evacuate) plan(ctx context.Context, a api.EvacuateHostArgs) (command.Pla
 	}
 	others := without(live.Names, a.Host)
 	p := evacuatePlan{a.Host, cmp.Or(a.Timeout, api.DefaultEvacuationTimeout), k.destinations(ctx, entries, others)}
-	plan := command.Plan{Targets: []command.Target{deps.GuestTarget("host "+a.Host, a.Host)}, Record: p, Backend: true, Once: true}
+	plan := command.Plan{Targets: []command.Target{command.GuestTarget("host "+a.Host, a.Host)}, Record: p, Backend: true, Once: true}
 	for _, g := range p.Guests {
 		plan.Guests = append(plan.Guests, g.PlannedGuest)
 	}
@@ -113,7 +114,7 @@ func (k evacuate) warnOfMoves(ctx context.Context, p evacuatePlan) {
 			g.fit.WarnOfOvercommit(ctx, g.Guest, g.To)
 		}
 	}
-	deps.WarnOfUnprotected(ctx, k.Deps, change)
+	k.Restarts().WarnOfUnprotected(ctx, change)
 }
 
 // destinations chooses a host for each guest, so that none is stopped that no other host could start.
@@ -125,7 +126,7 @@ func (k evacuate) destinations(ctx context.Context, entries []registration.Entry
 		asked = append(asked, proved)
 	}
 	survey := k.Placement().Survey(ctx, k.Peers, hosts, asked...)
-	layout := k.Members(ctx)
+	layout := guestcheck.Members(ctx, k.Registry)
 	watchdogs := map[string]map[string]error{}
 	var requests []placement.Request
 	for i, e := range entries {
@@ -141,7 +142,7 @@ func (k evacuate) destinations(ctx context.Context, entries []registration.Entry
 		}
 		g := evacuee{Guest: e.Name, From: e.Guest.Run.Host.Name, Reason: k.obstacle(e), UUID: e.UUID, Serial: e.Guest.Run.Serial}
 		if g.Reason == "" {
-			request := placement.Request{Index: i, Rules: k.Rules(e.UUID, layout)}
+			request := placement.Request{Index: i, Rules: guestcheck.Rules(k.Registry, e.UUID, layout)}
 			request.Preferred = command.ShownHost(ctx, e.Name)
 			requests = append(requests, request)
 		}

@@ -17,8 +17,9 @@ import (
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lease"
 )
@@ -52,7 +53,7 @@ func (k remove) declare() command.Kind {
 
 func (k remove) plan(ctx context.Context, a api.HostRemoveArgs) (command.Plan, error) {
 	if err := api.CheckHostName(a.Host); err != nil {
-		return command.Plan{}, deps.BadRequest("%v", err)
+		return command.Plan{}, refuse.BadRequest("%v", err)
 	}
 	refuse := func(err error) (command.Plan, error) {
 		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot remove host %s: %v", a.Host, err)
@@ -85,7 +86,7 @@ func (k remove) plan(ctx context.Context, a api.HostRemoveArgs) (command.Plan, e
 	}
 	k.warnStranded(ctx, a.Host)
 	k.warnSoleGuests(ctx, a.Host)
-	target := deps.GuestTarget("removal of "+a.Host, a.Host)
+	target := command.GuestTarget("removal of "+a.Host, a.Host)
 	return command.Plan{Targets: []command.Target{target}, Record: removePlan{a, soleSecrets}, Notes: notes, Once: true}, nil
 }
 
@@ -95,10 +96,10 @@ func without(hosts []string, host string) []string {
 
 // lockspacesOf returns the entries of a host by VG. It fails unless the host is dead in all of them.
 func (k remove) lockspacesOf(ctx context.Context, host string) (map[string]lease.Host, error) {
-	all, err := k.CurrentHosts(ctx)
+	all, err := k.SharedVGs().CurrentHosts(ctx)
 	switch {
 	case host == k.Host:
-		return nil, deps.InUse("it is this host; drain it, power it off, and run the command on another host")
+		return nil, refuse.InUse("it is this host; drain it, power it off, and run the command on another host")
 	case err != nil:
 		return nil, api.NewError(api.KindLocking, "it cannot be determined whether it is down: "+api.OneLine(err.Error()))
 	case all[host] == nil:
@@ -107,7 +108,7 @@ func (k remove) lockspacesOf(ctx context.Context, host string) (map[string]lease
 	}
 	for vg, h := range all[host] {
 		if h.State != model.HostDead {
-			return nil, deps.InUse("its state in the lockspace of %s is %s; "+
+			return nil, refuse.InUse("its state in the lockspace of %s is %s; "+
 				"drain it, power it off, and wait until %s shows it as dead", vg, h.State, api.Advise("virtlvm host list"))
 		}
 	}
@@ -120,7 +121,7 @@ func (k remove) checkSilent(ctx context.Context, host string) error {
 	defer cancel()
 	err := api.CallHello.Send(ctx, k.Peers, host, api.None{})
 	if err == nil || api.Answered(err) {
-		return deps.InUse("it has left the lockspaces, but its daemon still responds; power it off first")
+		return refuse.InUse("it has left the lockspaces, but its daemon still responds; power it off first")
 	}
 	return nil
 }
@@ -136,7 +137,7 @@ func (k remove) restricted(ctx context.Context, host string) (guests []registrat
 			api.Warn(ctx, api.WarnNotChecked, "", "the allowed hosts of guest %s cannot be determined: %v", cmp.Or(e.Name, e.UUID), e.Err)
 		case !slices.Contains(hosts, host):
 		case len(hosts) == 1:
-			return nil, deps.InUse("it is the only allowed host of guest %s; run %s first",
+			return nil, refuse.InUse("it is the only allowed host of guest %s; run %s first",
 				e.Name, api.Advise("virtlvm guest set %s --hosts LIST", e.Name))
 		default:
 			guests = append(guests, e)
@@ -163,7 +164,7 @@ func checkSatisfiable(all, restricted []registration.Entry, host string) error {
 			why = after.Confinement()
 		}
 		if why != "" {
-			return deps.InUse("guest %s needs it, because %s; run %s first",
+			return refuse.InUse("guest %s needs it, because %s; run %s first",
 				e.Name, why, api.Advise("virtlvm guest set %s --hosts LIST", e.Name))
 		}
 	}
@@ -228,7 +229,7 @@ func (k remove) tag(ctx context.Context, host string) error {
 		return err
 	}
 	for _, vg := range slices.Sorted(maps.Keys(missing)) {
-		if err := k.ChangeStorage(ctx, "vgchange", "--addtag", missing[vg], vg); err != nil {
+		if err := k.SharedVGs().ChangeStorage(ctx, "vgchange", "--addtag", missing[vg], vg); err != nil {
 			return err
 		}
 	}
@@ -259,10 +260,10 @@ func (k remove) answerForget(ctx context.Context, _ string, q api.HostRemoveArgs
 		}
 	}
 	if len(missing) > 0 {
-		return none, deps.InUse("%s is still a member of %s; run %s",
+		return none, refuse.InUse("%s is still a member of %s; run %s",
 			q.Host, strings.Join(slices.Sorted(maps.Keys(missing)), ", "), api.AdviseOn(k.Host, "virtlvm host remove %s", q.Host))
 	}
-	if deps.IsNotFound(unverified) {
+	if inventory.IsGone(unverified) {
 		return none, nil // this host shares no VG with it
 	}
 	return none, unverified
@@ -281,7 +282,7 @@ func (k remove) disallow(ctx context.Context, c command.Command, host string) er
 		case err != nil:
 			return err
 		case child.Status == command.ChildRunning:
-			return deps.Undetermined("command %d is still changing the allowed hosts of guest %s", child.ID, e.Name)
+			return refuse.Undetermined("command %d is still changing the allowed hosts of guest %s", child.ID, e.Name)
 		case child.Status != command.ChildDone:
 			return errors.New(child.Result())
 		}

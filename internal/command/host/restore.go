@@ -14,8 +14,9 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/bulk"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestcheck"
 	"virtlvm/internal/command/shared/locate"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/env"
 )
 
@@ -58,16 +59,16 @@ func (k restore) plan(ctx context.Context, a api.HostRestoreArgs) (command.Plan,
 	local := k.Placement()
 	mark, err := local.Mark.Read()
 	if err != nil {
-		return command.Plan{}, deps.Unsupported("%v", err)
+		return command.Plan{}, refuse.Unsupported("%v", err)
 	}
 	moves := make([]bulk.Move, len(mark.Guests))
-	layout := k.Members(ctx)
+	layout := guestcheck.Members(ctx, k.Registry)
 	env.Do(env.Few, len(moves), func(i int) {
 		g := mark.Guests[i]
 		m := &moves[i]
 		m.Guest = g.Name
 		m.UUID = g.UUID
-		if err := k.planReturn(ctx, p, g, m, k.Rules(g.UUID, layout)); err != nil {
+		if err := k.planReturn(ctx, p, g, m, guestcheck.Rules(k.Registry, g.UUID, layout)); err != nil {
 			keepAway(m, api.OneLine(err.Error()))
 		}
 	})
@@ -100,7 +101,7 @@ func (k restore) planReturn(ctx context.Context, p bulk.Plan, g placement.Moved,
 	m.With = inForce.MateNames()
 	m.Persistent = slices.Contains(w.Defined(), m.From)
 	wasDefinedByDrain := m.Persistent && g.Temporary && g.To == m.From
-	m.Undefine = wasDefinedByDrain && !k.Registered(g.UUID)
+	m.Undefine = wasDefinedByDrain && !k.Registry.Registered(g.UUID)
 	if m.Undefine && k.Preview(ctx, p, *m) == nil {
 		return nil
 	}
@@ -113,7 +114,7 @@ func (k restore) checkFit(ctx context.Context, moves []bulk.Move, layout func() 
 	var checked []*bulk.Move
 	var asked []placement.Guest
 	for i, m := range moves {
-		inForce := k.Rules(m.UUID, layout)
+		inForce := guestcheck.Rules(k.Registry, m.UUID, layout)
 		here := inForce.Judge(k.Host)
 		switch {
 		case m.To == "":
@@ -138,7 +139,7 @@ func (k restore) checkFit(ctx context.Context, moves []bulk.Move, layout func() 
 	for i, fit := range local.Evaluate(ctx, asked...) {
 		if against := fit.Against(promised[fit.Pool()]); against != "" {
 			keepAway(checked[i], against)
-			k.Rules(checked[i].UUID, layout).Put(checked[i].From)
+			guestcheck.Rules(k.Registry, checked[i].UUID, layout).Put(checked[i].From)
 			continue
 		}
 		checked[i].SetSize(fit.Resident())
@@ -149,7 +150,7 @@ func (k restore) checkFit(ctx context.Context, moves []bulk.Move, layout func() 
 // keepTogether leaves a guest where it is if a member of its keep-together group stays there. The layout has the planned moves.
 func (k restore) keepTogether(moves []bulk.Move, layout func() placement.Layout) {
 	for i, m := range moves {
-		if m.To != "" && len(k.Rules(m.UUID, layout).Judge(m.From).Joined) > 0 {
+		if m.To != "" && len(guestcheck.Rules(k.Registry, m.UUID, layout).Judge(m.From).Joined) > 0 {
 			keepAway(&moves[i], keptTogether)
 		}
 	}

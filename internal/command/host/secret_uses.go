@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/objects"
 )
 
@@ -71,7 +72,7 @@ func eachBackupIn(ctx context.Context, repo backupdir.Repo, visit func(backupdir
 	ids, failed := repo.IDs(ctx)
 	for _, id := range ids {
 		backup, err := repo.Load(ctx, id)
-		if deps.IsNotFound(err) { // a prune has just removed it
+		if inventory.IsGone(err) { // a prune has just removed it
 			continue
 		}
 		if err != nil {

@@ -40,7 +40,7 @@ func (k drain) warnSoleGuests(ctx context.Context, moves []bulk.Move) {
 	tolerate.Warn(ctx, "check for guests that only "+k.Host+" defines", err)
 	defined = slices.DeleteFunc(slices.Clone(defined), func(dom *domain.Domain) bool {
 		migrates := slices.ContainsFunc(moves, func(m bulk.Move) bool { return m.UUID == dom.UUID && m.To != "" })
-		return migrates || k.Registered(dom.UUID)
+		return migrates || k.Registry.Registered(dom.UUID)
 	})
 	if len(defined) == 0 {
 		return
@@ -93,7 +93,7 @@ func (k remove) warnSoleGuests(ctx context.Context, host string) {
 	deleted := k.Engine.CachedTagged(model.TagDeleted + host)
 	for _, guest := range guests {
 		wasDeleted := slices.ContainsFunc(deleted, func(record model.Volume) bool { return record.HasTag(model.TagRecord + guest.UUID) })
-		if wasDeleted || elsewhere[guest.UUID] || k.Registered(guest.UUID) {
+		if wasDeleted || elsewhere[guest.UUID] || k.Registry.Registered(guest.UUID) {
 			continue
 		}
 		name := guest.Name

@@ -11,7 +11,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/needs"
 	"virtlvm/internal/cluster/profile"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/objects"
 	"virtlvm/internal/libvirt/prereq"
 	"virtlvm/internal/peer/hosts"
@@ -36,7 +36,7 @@ func (k remove) checkSecrets(ctx context.Context, args api.HostRemoveArgs) ([]so
 	if len(needed) == 0 || args.LoseSecrets {
 		return sole, nil
 	}
-	return nil, deps.InUse("no other host is known to have its copy of %s; start %s and run %s; if that does not copy the secret, "+
+	return nil, refuse.InUse("no other host is known to have its copy of %s; start %s and run %s; if that does not copy the secret, "+
 		"define it from your own copy or that in %s there; to give up what it encrypts, run %s",
 		strings.Join(needed, ", or of "), args.Host,
 		api.Advise("virtlvm host sync %s", k.Host), objects.SecretDir, api.Advise("virtlvm host remove %s --lose-secrets", args.Host))

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/objects"
 	"virtlvm/internal/peer/hosts"
 )
@@ -57,9 +58,9 @@ func (k synchronize) declare() command.Kind {
 
 func (k synchronize) plan(_ context.Context, args api.HostSyncArgs) (command.Plan, error) {
 	if args.Host != k.Host {
-		return command.Plan{}, deps.BadRequest("only %s can sync itself; omit --host", args.Host)
+		return command.Plan{}, refuse.BadRequest("only %s can sync itself; omit --host", args.Host)
 	}
-	return command.Plan{Targets: []command.Target{deps.GuestTarget("sync of "+args.Host, args.Host)}, Record: args}, nil
+	return command.Plan{Targets: []command.Target{command.GuestTarget("sync of "+args.Host, args.Host)}, Record: args}, nil
 }
 
 func (k synchronize) explain(ctx context.Context, d *command.Description, _ api.HostSyncArgs) error {

@@ -10,6 +10,8 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
@@ -42,13 +44,13 @@ func (k base) captureDisks(ctx context.Context, guest *subject) (disks map[strin
 
 	for _, target := range required {
 		if disks[target] == "" && !slices.Contains(excluded, target) {
-			return nil, nil, deps.Unsupported("disk %s of guest %s is not on a managed volume; "+
+			return nil, nil, refuse.Unsupported("disk %s of guest %s is not on a managed volume; "+
 				"move it to one with %s, detach it, or mark it snapshot='no'",
 				target, guest.Guest, api.Advise("virtlvm guest move %s --disk %s --to-vg VG", guest.Guest, target))
 		}
 	}
 	if len(disks) == 0 {
-		return nil, nil, deps.BadRequest("guest %s has no writable disk on a managed volume that is not marked snapshot='no'; "+
+		return nil, nil, refuse.BadRequest("guest %s has no writable disk on a managed volume that is not marked snapshot='no'; "+
 			"attach one, or remove that attribute with %s", guest.Guest, api.Advise("virsh edit %s", guest.Guest))
 	}
 	if err := k.checkDevices(guest.dom); err != nil {
@@ -59,7 +61,7 @@ func (k base) captureDisks(ctx context.Context, guest *subject) (disks map[strin
 
 // captureDisk checks a disk and records its chain in the tree. It skips a disk that is not on a managed volume.
 func (k base) captureDisk(ctx context.Context, guest *subject, disk domain.Disk) error {
-	volume, managed, err := k.VolumeOf(ctx, guest.dom, disk)
+	volume, managed, err := k.GuestDisks().VolumeOf(ctx, guest.dom, disk)
 	if err != nil || !managed {
 		return err
 	}
@@ -67,17 +69,17 @@ func (k base) captureDisk(ctx context.Context, guest *subject, disk domain.Disk)
 	// Chain returns at least the top image, even with an error, which Check then reports.
 	images, headerErr := k.Engine.Chain(ctx, disk)
 	content := storage.Volume{Volume: volume, Image: images[0], Backing: images[1:], HeaderErr: headerErr}
-	if err := deps.CheckCurrent(volume); err != nil {
+	if err := managedlv.CheckCurrent(volume); err != nil {
 		return err
 	}
 	if err := content.Check(storage.Copy); err != nil {
 		return err
 	}
 	if problem := obstacle(guest.UUID, disk, content); problem != "" {
-		return deps.Unsupported("disk %s (%s) of guest %s %s", disk.Target, volume.Name(), guest.Guest, problem)
+		return refuse.Unsupported("disk %s (%s) of guest %s %s", disk.Target, volume.Name(), guest.Guest, problem)
 	}
 	if len(images) >= chain.MaxDepth {
-		return deps.BadRequest("disk %s of guest %s has reached the maximum chain depth of %d images; delete one of those that %s shows",
+		return refuse.BadRequest("disk %s of guest %s has reached the maximum chain depth of %d images; delete one of those that %s shows",
 			disk.Target, guest.Guest, chain.MaxDepth, api.Advise("virtlvm snapshot list %s", guest.Guest))
 	}
 	if err := k.checkDepth(ctx, guest, disk.Target, len(images)+1); err != nil {
@@ -136,7 +138,7 @@ func (k base) checkDevices(dom *domain.Domain) error {
 		writesState := disk.Role == model.RoleWritable && slices.Contains(stateDevices, disk.Device)
 		captured := slices.ContainsFunc(files, func(file gueststate.Location) bool { return file.Name == disk.Device && !file.Implicit })
 		if writesState && !captured {
-			return deps.Unsupported("a snapshot of guest %s cannot include its %s in %s; "+
+			return refuse.Unsupported("a snapshot of guest %s cannot include its %s in %s; "+
 				"only disks, and NVRAM and TPM state in files, are supported", dom.Name, disk.Device, disk.Source)
 		}
 	}

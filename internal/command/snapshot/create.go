@@ -13,7 +13,9 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestcheck"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/rpc"
@@ -57,7 +59,7 @@ func (k creation) declare() command.Kind {
 	return kind.New(k.Engine, kind.Type[api.SnapshotCreateArgs, switchPlan]{
 		Brief: true,
 		Place: func(ctx context.Context, args api.SnapshotCreateArgs) (string, error) {
-			return k.HostOf(ctx, args.Guest)
+			return k.Lookup().Place(ctx, args.Guest)
 		},
 		Plan:    k.Plan,
 		Explain: k.Explain,
@@ -73,7 +75,7 @@ func (k creation) declare() command.Kind {
 func (k creation) Plan(ctx context.Context, args api.SnapshotCreateArgs) (command.Plan, error) {
 	timestamp := k.Now().UTC().Format(defaultNameLayout)
 	if err := chain.CheckText(cmp.Or(args.Name, timestamp), args.Description); err != nil {
-		return command.Plan{}, deps.BadRequest("%v", err)
+		return command.Plan{}, refuse.BadRequest("%v", err)
 	}
 
 	guest, err := k.findForPlan(ctx, args)
@@ -159,12 +161,12 @@ func (k creation) intend(ctx context.Context, guest *subject, args api.SnapshotC
 func (k creation) check(guest *subject, name string) error {
 	switch {
 	case guest.Find(name) != nil:
-		return deps.InUse("guest %s already has a snapshot %q; choose another name", guest.Guest, name)
+		return refuse.InUse("guest %s already has a snapshot %q; choose another name", guest.Guest, name)
 	case guest.dom == nil:
-		return deps.BadRequest("guest %s is not defined on %s; define it with %s",
+		return refuse.BadRequest("guest %s is not defined on %s; define it with %s",
 			guest.Guest, k.Host, api.Advise("virtlvm snapshot repair %s", guest.Guest))
 	case guest.outdated != "":
-		return deps.InUse("the definition of guest %s on %s refers to %s, which is missing or outdated; "+
+		return refuse.InUse("the definition of guest %s on %s refers to %s, which is missing or outdated; "+
 			"run %s, or correct it with %s",
 			guest.Guest, k.Host, guest.outdated, api.Advise("virtlvm snapshot repair %s", guest.Guest), api.Advise("virsh edit"))
 	}
@@ -181,8 +183,8 @@ func (k creation) shouldFreeze(ctx context.Context, guest *subject) (bool, error
 		return false, err
 	}
 
-	agentCanAnswer := process.State == deps.StateRunning && domain.HasAgent(process.XML)
-	return agentCanAnswer && !deps.NoFreeze(ctx, k.Deps, guest.UUID), nil
+	agentCanAnswer := process.State == guestdisk.StateRunning && domain.HasAgent(process.XML)
+	return agentCanAnswer && !guestcheck.NoFreeze(ctx, k.Records(), guest.UUID), nil
 }
 
 func (k creation) start(ctx context.Context, r *switchRun) error {
@@ -283,7 +285,7 @@ func (k creation) recordModifications(ctx context.Context, guest *subject) error
 
 // switchLive switches a running guest to the overlays. It runs no LVM command while the file systems are frozen.
 func (k creation) switchLive(ctx context.Context, guest *subject) error {
-	if err := k.ActivatePaused(ctx, guest.UUID); err != nil {
+	if err := k.PausedGuests().ActivatePaused(ctx, guest.UUID); err != nil {
 		return err
 	}
 

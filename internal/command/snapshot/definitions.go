@@ -6,8 +6,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/definition"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -76,7 +76,7 @@ func (k base) redefineAll(ctx context.Context, guest *subject) error {
 		return err
 	}
 	dom, _, err := k.Local().Find(guest.Guest)
-	if err != nil && !deps.IsNotFound(err) {
+	if err != nil && !inventory.IsGone(err) {
 		return err
 	}
 

@@ -14,8 +14,9 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/chain"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -58,7 +59,7 @@ type deleteRun = kind.Run[deletePlan]
 func (k deletion) declare() command.Kind {
 	return kind.New(k.Engine, kind.Type[api.GuestSnapshotArgs, deletePlan]{
 		Place: func(ctx context.Context, args api.GuestSnapshotArgs) (string, error) {
-			return k.HostOf(ctx, args.Guest)
+			return k.Lookup().Place(ctx, args.Guest)
 		},
 		Plan:      k.Plan,
 		Explain:   k.Explain,
@@ -73,7 +74,7 @@ func (k deletion) declare() command.Kind {
 
 func (k deletion) Plan(ctx context.Context, args api.GuestSnapshotArgs) (command.Plan, error) {
 	if args.Name == "" {
-		return command.Plan{}, deps.BadRequest("specify the snapshot to delete; see %s", api.Advise("virtlvm snapshot list %s", args.Guest))
+		return command.Plan{}, refuse.BadRequest("specify the snapshot to delete; see %s", api.Advise("virtlvm snapshot list %s", args.Guest))
 	}
 	guest, err := k.find(ctx, args.Guest)
 	if err != nil {
@@ -86,7 +87,7 @@ func (k deletion) Plan(ctx context.Context, args api.GuestSnapshotArgs) (command
 		return command.Plan{}, err
 	}
 	if len(k.LUNWatch.Unusable()) > 0 { // a deletion that stops at its first tag can keep the guest from starting
-		if err := k.CheckAllLUNs(ctx, guest.vg); err != nil {
+		if err := k.SharedVGs().CheckAllLUNs(ctx, guest.vg); err != nil {
 			return command.Plan{}, err
 		}
 	}
@@ -186,7 +187,7 @@ func (k deletion) finish(ctx context.Context, r *deleteRun) error {
 func (k deletion) resume(ctx context.Context, r *deleteRun) error {
 	hasHolds := slices.Contains(k.Engine.Holding(), r.Key)
 	guest, err := k.reopen(ctx, r.Key, r.Plan.Guest, hasHolds)
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return k.withoutRecord(ctx, r)
 	}
 	if api.KindOf(err) == api.KindHeld && !hasHolds && k.elsewhere(ctx, r.Plan.Guest) {
@@ -246,11 +247,11 @@ func (k deletion) elsewhere(ctx context.Context, name string) bool {
 // withoutRecord judges a deletion whose record was not found. That proves nothing if its VG is unavailable.
 func (k deletion) withoutRecord(ctx context.Context, r *deleteRun) error {
 	if r.Plan.Record == "" {
-		return kind.NeverAcknowledged(r.Command, api.Advise("virtlvm snapshot list %s", r.Plan.Guest))
+		return kind.NeverAcknowledged(r.Command, api.Advise("virtlvm snapshot list %s", r.Plan.Guest).String())
 	}
 
 	_, err := k.Engine.Lookup(ctx, r.Plan.Record)
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return r.Plan.success()
 	}
 	if err != nil {
@@ -262,7 +263,7 @@ func (k deletion) withoutRecord(ctx context.Context, r *deleteRun) error {
 
 func (k deletion) judge(ctx context.Context, r *deleteRun) error {
 	guest, err := k.load(ctx, r.Plan.Guest)
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return k.withoutRecord(ctx, r)
 	}
 	if err != nil {

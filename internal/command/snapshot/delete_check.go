@@ -8,7 +8,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
@@ -32,7 +33,7 @@ func (k deletion) checkGuest(guest *subject, name string) error {
 	// The record goes with the last snapshot, and nothing would be left from which to update the definition on that host.
 	down, mayBeThere := guest.downHost()
 	if mayBeThere && guest.dom == nil && len(guest.Snapshots) == 1 {
-		return deps.InUse("guest %s may be defined only on %s, which is down; start that host, or first define the guest here with %s",
+		return refuse.InUse("guest %s may be defined only on %s, which is down; start that host, or first define the guest here with %s",
 			guest.Guest, down, api.Advise("virtlvm snapshot repair %s", guest.Guest))
 	}
 
@@ -41,7 +42,7 @@ func (k deletion) checkGuest(guest *subject, name string) error {
 		return err
 	}
 	if libvirtSnapshots > 0 {
-		return deps.InUse("guest %s also has libvirt snapshots, which a merge would invalidate; "+
+		return refuse.InUse("guest %s also has libvirt snapshots, which a merge would invalidate; "+
 			"remove them first with %s", guest.Guest, api.Advise("virsh snapshot-delete"))
 	}
 
@@ -79,7 +80,7 @@ func (k deletion) checkSteps(ctx context.Context, guest *subject, name string) e
 		return nil
 	}
 	if err := k.Editor().CheckChains(ctx, guest.dom, merged.Images()); err != nil {
-		return deps.Unsupported("cannot merge snapshot %q of guest %s: %v", name, guest.Guest, err)
+		return refuse.Unsupported("cannot merge snapshot %q of guest %s: %v", name, guest.Guest, err)
 	}
 	return nil
 }
@@ -104,14 +105,14 @@ func (k deletion) checkCommit(ctx context.Context, guest *subject, step chain.St
 	top, topErr := k.describePrivate(ctx, guest, step.Top)
 	needsPivot := guest.hasOpen(step.Top.Path) && guest.Writable(step.Top.Path)
 	if needsPivot && !switching {
-		if err := deps.CheckPausedImage(k.Deps, "merge the top layer of running guest "+guest.Guest, "shut it down first"); err != nil {
+		if err := k.PausedGuests().CheckPausedImage("merge the top layer of running guest "+guest.Guest, "shut it down first"); err != nil {
 			return err
 		}
 	}
 	below, baseErr := k.describePrivate(ctx, guest, step.Base)
 	isOutdated := top.HasTag(model.TagReplaced+guest.UUID) && guest.Detached(step.Top.Path)
 	if top.HeaderErr != nil && isOutdated {
-		return deps.InUse("cannot merge the outdated layer %s: %v; the guest does not use it, so remove it with %s first",
+		return refuse.InUse("cannot merge the outdated layer %s: %v; the guest does not use it, so remove it with %s first",
 			top.Name(), top.HeaderErr, api.Advise("virtlvm volume delete %s", top.Name()))
 	}
 	if err := cmp.Or(topErr, baseErr, top.FormatErr, top.HeaderErr, below.FormatErr); err != nil {
@@ -125,7 +126,7 @@ func (k deletion) checkCommit(ctx context.Context, guest *subject, step chain.St
 	// QEMU has the key for the images that it has open. Any other access needs the passphrase.
 	commitsOffline := !guest.hasOpen(step.Base.Path)
 	hasSeveralOverlays := len(guest.Children(step.Top.Path)) > 1
-	resizesRawBase := step.Base.Format == deps.FormatRaw && below.VirtualSize() != top.VirtualSize()
+	resizesRawBase := step.Base.Format == storage.Raw && below.VirtualSize() != top.VirtualSize()
 	if commitsOffline || hasSeveralOverlays || resizesRawBase {
 		_, err := k.passphraseOf(ctx, step.Top)
 		return err
@@ -138,19 +139,19 @@ func checkImages(top, below storage.Volume, switching bool) error {
 	header := top.Image.Header
 	switch {
 	case baseMayBeNewer(top, below, switching):
-		return deps.InUse("%s may have been written after its overlay %s, so a merge could overwrite newer data; "+
+		return refuse.InUse("%s may have been written after its overlay %s, so a merge could overwrite newer data; "+
 			"if it was not, restore its tags with %s, and otherwise remove the overlay with %s",
 			below.Name(), top.Name(),
 			api.Advise("lvchange --addtag %s --addtag %s --deltag %s %s",
 				model.TagFrozen, model.TagShared, model.TagModified, below.Name()),
 			api.Advise("lvremove %s", top.Name()))
 	case header.Snapshots > 0:
-		return deps.Unsupported("%s has internal snapshots, which a merge would lose; delete them first", top.Name())
+		return refuse.Unsupported("%s has internal snapshots, which a merge would lose; delete them first", top.Name())
 	case header.Unrecognised != "" || header.External:
 		feature := cmp.Or(header.Unrecognised, "an external data file")
-		return deps.Unsupported("cannot merge %s, which has %s; check it with %s", top.Name(), feature, api.Advise("qemu-img info"))
+		return refuse.Unsupported("cannot merge %s, which has %s; check it with %s", top.Name(), feature, api.Advise("qemu-img info"))
 	case header.Size < below.Image.Header.Size:
-		return deps.Unsupported("%s was shrunk after the snapshot, so a merge would expose old data; grow it to %d bytes first",
+		return refuse.Unsupported("%s was shrunk after the snapshot, so a merge would expose old data; grow it to %d bytes first",
 			top.Name(), below.Image.Header.Size)
 	}
 	return nil
@@ -175,7 +176,7 @@ func (k deletion) describePrivate(ctx context.Context, guest *subject, layer cha
 	content := k.describeLayer(ctx, guest, volume, layer.Format)
 
 	if volume.Template() {
-		return content, deps.InUse("%s is a template; if it is unused, run %s",
+		return content, refuse.InUse("%s is a template; if it is unused, run %s",
 			layer.Volume, api.Advise("virtlvm volume template --undo %s", layer.Volume))
 	}
 	if guest.Writable(layer.Path) && volume.Frozen() { // something has put an overlay above it that the tree lacks
@@ -192,11 +193,11 @@ func (k deletion) describePrivate(ctx context.Context, guest *subject, layer cha
 // checkUnrecordedOverlay refuses a top layer of the tree that is tagged as frozen, if its overlay may still be in use.
 func (s *subject) checkUnrecordedOverlay(layer chain.Layer, content storage.Volume) error {
 	if use, isBacking := content.Use(api.PartBacking); isBacking {
-		return deps.InUse("%s %s, through an overlay that is not among the recorded layers; %s",
+		return refuse.InUse("%s %s, through an overlay that is not among the recorded layers; %s",
 			layer.Volume, storage.Describe(use), s.unrecordedOverlayRemedy(use))
 	}
 	if down, mayBeThere := s.downHost(); mayBeThere {
-		return deps.InUse("virsh has added an overlay above %s, which the guest may use on %s; "+
+		return refuse.InUse("virsh has added an overlay above %s, which the guest may use on %s; "+
 			"start that host or, if no overlay is left, run %s",
 			layer.Volume, down, api.Advise("lvchange --deltag %s --deltag %s %s", model.TagFrozen, model.TagShared, layer.Volume))
 	}
@@ -221,13 +222,13 @@ func (s *subject) checkDependents(layer chain.Layer, content storage.Volume) err
 	for _, use := range content.Uses {
 		inOtherRole := use.Path != "" && use.Role != string(model.RoleWritable)
 		if !s.isUser(use) || inOtherRole {
-			return deps.InUse("%s %s; remove that dependency first", layer.Volume, storage.Describe(use))
+			return refuse.InUse("%s %s; remove that dependency first", layer.Volume, storage.Describe(use))
 		}
 	}
 
 	for _, overlay := range content.Overlays {
-		if _, known := s.Layers[deps.Device(overlay)]; !known && !s.isGarbage(overlay) {
-			return deps.InUse("%s is also the backing image of %s, which belongs to no snapshot; delete or flatten that volume first",
+		if _, known := s.Layers[managedlv.Device(overlay)]; !known && !s.isGarbage(overlay) {
+			return refuse.InUse("%s is also the backing image of %s, which belongs to no snapshot; delete or flatten that volume first",
 				layer.Volume, overlay)
 		}
 	}

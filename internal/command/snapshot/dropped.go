@@ -9,7 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/libvirt/domain"
 )
@@ -17,8 +17,8 @@ import (
 // dropped returns the volumes that the guest loses by a revert to a definition, although they are in no snapshot.
 func (k base) dropped(ctx context.Context, guest *subject, next *domain.Domain) map[string]chain.Layer {
 	layers := map[string]chain.Layer{}
-	for target, volume := range deps.DroppedVolumes(ctx, k.Deps, guest.dom, next) {
-		if _, known := guest.Layers[deps.Device(volume.Name())]; !known {
+	for target, volume := range k.GuestDisks().DroppedVolumes(ctx, guest.dom, next) {
+		if _, known := guest.Layers[managedlv.Device(volume.Name())]; !known {
 			layers[target] = chain.Layer{Volume: volume.Name(), ID: volume.ID}
 		}
 	}
@@ -98,7 +98,7 @@ func (k base) holdPrivate(ctx context.Context, guest *subject, volume model.Volu
 		return false
 	}
 
-	if k.Holds(guest.work, volume) {
+	if k.Locking().Holds(guest.work, volume) {
 		return true
 	}
 	_, err := k.Engine.Acquire(ctx, guest.work, volume.Name(), model.RoleWritable)

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 )
@@ -163,8 +163,8 @@ func (k base) onceStopped(guest *subject) (*domain.Domain, error) {
 
 // usable reports whether the storage lets a guest start with a disk.
 func (k base) usable(ctx context.Context, dom *domain.Domain, disk domain.Disk) (bool, error) {
-	volume, _, err := k.VolumeOf(ctx, dom, disk)
-	if deps.IsNotFound(err) {
+	volume, _, err := k.GuestDisks().VolumeOf(ctx, dom, disk)
+	if inventory.IsGone(err) {
 		return false, nil
 	}
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdiff"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
@@ -105,7 +105,7 @@ func (k reversion) explainDefinition(d *command.Description, guest *subject, nex
 	if err != nil {
 		return err
 	}
-	return deps.DescribeReplacement(d, command.GuestObject(guest.Guest, guest.UUID), present, next)
+	return guestdiff.Replacement(d, command.GuestObject(guest.Guest, guest.UUID), present, next)
 }
 
 // explainLosses adds the layers that a revert discards, and the state that it replaces.

@@ -9,6 +9,8 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -66,7 +68,7 @@ func (k base) dispose(ctx context.Context, guest *subject, layer chain.Layer) (n
 		return k.releaseDisk(ctx, guest, layer, volume)
 	case !isSnapshotOverlay:
 		// Its backing image changes or disappears, so it is no longer a valid image.
-		obsolete := append(deps.ContentTags(volume), guest.layerTags()...)
+		obsolete := append(managedlv.ContentTags(volume), guest.layerTags()...)
 		note = fmt.Sprintf("%s was not created by virtlvm, so it is kept although it is no longer needed", layer.Volume)
 		return k.keep(ctx, guest, volume, guest.leftoverTags(), obsolete, note)
 	}
@@ -163,7 +165,7 @@ func (k base) checkUnreferenced(ctx context.Context, guest *subject, layer chain
 	}
 
 	if err := content.Unreferenced(); err != nil {
-		return deps.InUse("%v", err) // an unreachable host must not delay the command
+		return refuse.InUse("%v", err) // an unreachable host must not delay the command
 	}
 	return nil
 }
@@ -191,14 +193,14 @@ func (k base) dropLayer(ctx context.Context, work activation.Work, volume model.
 
 // zeroLayer erases a volume, provided that it is still tagged as a guest's, and that only the command holds it.
 func (k base) zeroLayer(ctx context.Context, work activation.Work, volume model.Volume) error {
-	held, err := deps.AcquirePlanned(ctx, k.Engine, work, volume.Name(), volume.ID, model.RoleMirror)
+	held, err := managedlv.AcquirePlanned(ctx, k.Engine, work, volume.Name(), volume.ID, model.RoleMirror)
 	if err != nil {
 		return err
 	}
 
 	_, owned := held.OwningGuest()
 	if !owned || len(k.Engine.HoldsOf(volume.ID)) > 1 {
-		return deps.InUse("%s is in use and was not erased", volume.Name())
+		return refuse.InUse("%s is in use and was not erased", volume.Name())
 	}
 	return k.Zeroer().ZeroRange(ctx, held, 0)
 }

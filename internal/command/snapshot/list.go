@@ -13,7 +13,9 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/disk/chain"
+	"virtlvm/internal/engine/inventory"
 )
 
 // Lister returns the handler of api.RouteSnapshots.
@@ -92,7 +94,7 @@ func (k base) listOf(ctx context.Context, guest *subject) []api.GuestSnapshot {
 // loadFromAnyHost reads a guest without a lock, even if only other hosts know its name. Without a record, its tree is empty.
 func (k base) loadFromAnyHost(ctx context.Context, name string) (*subject, error) {
 	guest, localErr := k.load(ctx, name)
-	if !deps.IsNotFound(localErr) {
+	if !inventory.IsGone(localErr) {
 		return guest, localErr
 	}
 
@@ -105,7 +107,7 @@ func (k base) loadFromAnyHost(ctx context.Context, name string) (*subject, error
 	}
 
 	guest, err = k.load(ctx, elsewhere.UUID)
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return &subject{Tree: chain.New(name, elsewhere.UUID)}, nil
 	}
 	return guest, err
@@ -120,7 +122,7 @@ func (k base) problemOf(ctx context.Context, tree *chain.Tree, snap *chain.Snaps
 		return snap.Damage
 	}
 
-	damage, err := deps.SnapshotDamage(ctx, k.Engine, tree, snap)
+	damage, err := managedlv.SnapshotDamage(ctx, k.Engine, tree, snap)
 	if err != nil {
 		return err.Error()
 	}

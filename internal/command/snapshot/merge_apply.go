@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/chain"
 )
 
@@ -122,7 +122,7 @@ func (m *merger) promote(ctx context.Context) error {
 
 	if m.guest.running { // its holds must follow its new chain
 		if err := m.Engine.Settle(ctx, m.guest.UUID); err != nil {
-			return deps.Undetermined("%v", err)
+			return refuse.Undetermined("%v", err)
 		}
 	}
 	return nil

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
@@ -47,7 +46,7 @@ func (m *merger) lostBitmaps(ctx context.Context, top, below bitmaps) ([]string,
 	if err != nil {
 		return nil, err
 	}
-	storable := m.Base.Format == deps.FormatQcow2 && !slices.Contains(content.Image.Header.Options, storage.OptionV2)
+	storable := m.Base.Format == storage.Qcow2 && !slices.Contains(content.Image.Header.Options, storage.OptionV2)
 
 	// Where both layers have a part, all has the one in the base.
 	all := maps.Clone(top)

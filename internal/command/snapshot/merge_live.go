@@ -7,7 +7,10 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/jobrun"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/libvirt/domain"
 )
@@ -124,7 +127,7 @@ func (m *merger) liveDisk() (_ liveDisk, found bool) {
 // depthOf returns the position of a layer in the chain of a disk, where 0 is the top, or else notInChain.
 func (k deletion) depthOf(disk domain.Disk, layer chain.Layer) int {
 	for depth, source := range append([]domain.Source{disk.Source}, disk.Backing...) {
-		isLayer, _ := k.IsAt(source, layer.Volume, layer.ID) //nolint:errcheck // an active layer can always be resolved
+		isLayer, _ := k.GuestDisks().IsAt(source, layer.Volume, layer.ID) //nolint:errcheck // an active layer can always be resolved
 		if isLayer {
 			return depth
 		}
@@ -173,16 +176,16 @@ func (m *merger) commitLive(ctx context.Context) error {
 		if err := m.checkNotCancelled(); err != nil {
 			return err
 		}
-		return deps.InUse("the block commit of disk %s failed or was aborted; check the free space in %s and libvirt's log",
-			disk.Target, deps.VGOf(m.Base.Volume))
+		return refuse.InUse("the block commit of disk %s failed or was aborted; check the free space in %s and libvirt's log",
+			disk.Target, managedlv.VGOf(m.Base.Volume))
 	default: // liveDisturbed
-		return deps.InUse("disk %s has another block job, or its backing chain was changed with virsh", disk.Target)
+		return refuse.InUse("disk %s has another block job, or its backing chain was changed with virsh", disk.Target)
 	}
 }
 
 // startLive prepares the base and starts the block job.
 func (m *merger) startLive(ctx context.Context, disk liveDisk) error {
-	if err := m.ActivatePaused(ctx, m.guest.UUID); err != nil {
+	if err := m.PausedGuests().ActivatePaused(ctx, m.guest.UUID); err != nil {
 		return err
 	}
 	if err := m.prepareBase(ctx); err != nil {
@@ -249,14 +252,14 @@ func (m *merger) applyIfPivoted(ctx context.Context) error {
 }
 
 // diskSwitch returns the switch that pauses, pivots and resumes the guest. It records the pause in the merge state.
-func (m *merger) diskSwitch() deps.Switch {
-	return deps.Switch{Virt: m.Virt, Gate: m.Engine, Guests: m.Guests, Log: m.Log, UUID: m.guest.UUID, Paused: &m.Paused, Save: m.store}
+func (m *merger) diskSwitch() guestdisk.Switch {
+	return guestdisk.Switch{Virt: m.Virt, Gate: m.Engine, Guests: m.Guests, Log: m.Log, UUID: m.guest.UUID, Paused: &m.Paused, Save: m.store}
 }
 
 // stopJobs ensures that nothing writes the base any more, and undoes the preparations for a pivot.
 func (m *merger) stopJobs(ctx context.Context) error {
 	if m.Job != "" {
-		_, err := deps.JobResult(ctx, m.Jobs, m.Job)
+		_, err := jobrun.Result(ctx, m.Jobs, m.Job)
 		return err
 	}
 	if _, live := m.liveDisk(); !live || !m.mayHaveStarted() {

@@ -7,9 +7,10 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/jobrun"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
@@ -80,7 +81,7 @@ func (m *merger) jobDone(ctx context.Context) (bool, error) {
 	if m.Job == "" {
 		return false, nil
 	}
-	report, err := deps.JobResult(ctx, m.Jobs, m.Job)
+	report, err := jobrun.Result(ctx, m.Jobs, m.Job)
 	if err != nil {
 		return false, err
 	}
@@ -92,8 +93,8 @@ func (m *merger) jobDone(ctx context.Context) (bool, error) {
 	case canRepeat:
 		return false, nil
 	}
-	reason := deps.FailureReason(m.Jobs, command.Command{Key: m.Job, Cancelled: m.cmd.Cancelled}, report, nil)
-	return false, deps.InUse("cannot write %s: %s", m.Base.Volume, reason)
+	reason := jobrun.FailureReason(m.Jobs, command.Command{Key: m.Job, Cancelled: m.cmd.Cancelled}, report, nil)
+	return false, refuse.InUse("cannot write %s: %s", m.Base.Volume, reason)
 }
 
 // commitOffline takes the next action of an offline merge.
@@ -111,7 +112,7 @@ func (m *merger) commitOffline(ctx context.Context) error {
 	}
 	layers := m.guest.Chain(m.Top.Path)
 	belowBase := layers[2:]
-	if err := m.AcquireLayers(ctx, m.guest.work, storageLayers(belowBase)); err != nil {
+	if err := m.Sources().AcquireLayers(ctx, m.guest.work, storageLayers(belowBase)); err != nil {
 		return err
 	}
 
@@ -161,7 +162,7 @@ func imageName(layers ...chain.Layer) string {
 
 // driverOf returns the format of a layer as QEMU names it.
 func driverOf(layer chain.Layer) string {
-	if layer.Format == deps.FormatRaw && layer.Encryption.Format != "" {
+	if layer.Format == storage.Raw && layer.Encryption.Format != "" {
 		return storage.LUKS
 	}
 	return layer.Format

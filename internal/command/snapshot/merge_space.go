@@ -5,9 +5,11 @@ import (
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/disk/chain"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 )
@@ -33,14 +35,14 @@ func (m *merger) prepareBase(ctx context.Context) error {
 	}
 	m.Size = top.VirtualSize()
 
-	if m.Base.Format == deps.FormatRaw {
+	if m.Base.Format == storage.Raw {
 		return m.fitRaw(ctx, below)
 	}
 	size, err := m.measure(ctx, top, below)
 	if err != nil {
 		return err
 	}
-	_, err = m.MakeRoom(ctx, m.guest.work, below.Volume, size)
+	_, err = m.Destinations().MakeRoom(ctx, m.guest.work, below.Volume, size)
 	return err
 }
 
@@ -53,7 +55,7 @@ func (m *merger) contentOf(ctx context.Context, layer chain.Layer) (storage.Volu
 	content := storage.Volume{Volume: volume, Image: storage.Layer{Image: layer.Image}}
 
 	driver := driverOf(layer)
-	if driver == deps.FormatRaw { // it has no header
+	if driver == storage.Raw { // it has no header
 		return content, nil
 	}
 	content.Image.Header, err = storage.ReadHeader(ctx, m.Resolver.Root+layer.Path, driver)
@@ -62,11 +64,11 @@ func (m *merger) contentOf(ctx context.Context, layer chain.Layer) (storage.Volu
 
 // measure returns the size that the volume of a qcow2 base needs.
 func (m *merger) measure(ctx context.Context, top, below storage.Volume) (int64, error) {
-	full, err := m.Sizer().VolumeSize(ctx, deps.FormatQcow2, m.Size, 0, below.Image.Header.Options...)
+	full, err := m.Sizer().VolumeSize(ctx, storage.Qcow2, m.Size, 0, below.Image.Header.Options...)
 	if err != nil {
 		return 0, err
 	}
-	full += deps.KeySpace(below.Image)
+	full += copyplan.KeySpace(below.Image)
 	need, err := m.sizeAfterCommit(ctx, top, below)
 	if err != nil {
 		return 0, err
@@ -104,7 +106,7 @@ func (m *merger) sizeAfterCommit(ctx context.Context, top, below storage.Volume)
 
 	// An empty image bounds the new top-level tables, and the tables of each bitmap, which has one bit per 64 KiB.
 	bitmapSize := m.Size >> 19
-	tables := deps.EmptySize(qemuimg.ImageSpec{Size: m.Size, Options: below.Image.Header.Options}) + bitmapSize
+	tables := copyplan.EmptySize(qemuimg.ImageSpec{Size: m.Size, Options: below.Image.Header.Options}) + bitmapSize
 	bitmapCount := max(top.Image.Header.Bitmaps, below.Image.Header.Bitmaps)
 	return usage.End + growth + tables*int64(2+bitmapCount), nil
 }
@@ -143,7 +145,7 @@ func (m *merger) fitRaw(ctx context.Context, below storage.Volume) error {
 func (m *merger) startZeroing(ctx context.Context, below storage.Volume) error {
 	need := m.Size + below.Image.Header.Keys.Length
 	if missing := need - below.Size; missing > below.VGFree {
-		return deps.NoSpace(below.VG, missing, below.VGFree)
+		return capacity.NoSpace(below.VG, missing, below.VGFree)
 	}
 
 	if !m.zeroing() { // otherwise the base may have been extended already, and the first offset stands
@@ -156,7 +158,7 @@ func (m *merger) startZeroing(ctx context.Context, below storage.Volume) error {
 		return err
 	}
 
-	extended, err := m.MakeRoom(ctx, m.guest.work, below.Volume, need)
+	extended, err := m.Destinations().MakeRoom(ctx, m.guest.work, below.Volume, need)
 	if err != nil {
 		return err
 	}
@@ -168,7 +170,7 @@ func (m *merger) startZeroing(ctx context.Context, below storage.Volume) error {
 
 // endZeroing marks the base as complete again. A cancellation takes effect from here on.
 func (m *merger) endZeroing(ctx context.Context, volume model.Volume) error {
-	if err := m.retag(ctx, m.Base, nil, deps.EraseTags(volume)); err != nil {
+	if err := m.retag(ctx, m.Base, nil, managedlv.EraseTags(volume)); err != nil {
 		return err
 	}
 

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/chain"
 )
 
@@ -82,12 +82,12 @@ func (m *merger) restore() error {
 func (m *merger) store(ctx context.Context) error {
 	doc, err := json.Marshal(m.mergeState)
 	if err != nil {
-		return deps.Undetermined("%v", err)
+		return refuse.Undetermined("%v", err)
 	}
 
 	m.guest.Pending.Merge = doc
 	if err := m.save(ctx, m.guest); err != nil {
-		return deps.Undetermined("%v", err)
+		return refuse.Undetermined("%v", err)
 	}
 	return nil
 }

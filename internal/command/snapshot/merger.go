@@ -8,7 +8,8 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/chain"
 )
 
@@ -42,7 +43,7 @@ type merger struct {
 }
 
 // errMerging means that the deletion continues with the next call of Finish.
-var errMerging = deps.Undetermined("the merge is in progress")
+var errMerging = refuse.Undetermined("the merge is in progress")
 
 // run advances the deletion as far as it can without waiting. It returns errMerging while a job is running.
 func (m *merger) run(ctx context.Context) error {
@@ -93,7 +94,7 @@ func (m *merger) checkHolds(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	held, err := m.HeldExclusively(ctx, m.guest.work, top)
+	held, err := m.Locking().HeldExclusively(ctx, m.guest.work, top)
 	if err != nil || held {
 		return err
 	}
@@ -181,14 +182,14 @@ func (m *merger) inheritedTags(top model.Volume) []string {
 func (m *merger) recheck(ctx context.Context, step chain.Step) error {
 	switching := m.pivotBegun() || m.Binding
 	if err := m.checkStep(ctx, m.guest, step, switching); err != nil {
-		return deps.InUse("%v", err)
+		return refuse.InUse("%v", err)
 	}
 	return nil
 }
 
 func (m *merger) checkNotCancelled() error {
 	if m.cmd.Cancelled != "" {
-		return deps.InUse("it was cancelled: %s", m.cmd.Cancelled)
+		return refuse.InUse("it was cancelled: %s", m.cmd.Cancelled)
 	}
 	return nil
 }
@@ -196,7 +197,7 @@ func (m *merger) checkNotCancelled() error {
 // hold acquires layers exclusively.
 func (m *merger) hold(ctx context.Context, layers ...chain.Layer) error {
 	for _, layer := range layers {
-		if _, err := deps.AcquirePlanned(ctx, m.Engine, m.guest.work, layer.Volume, layer.ID, model.RoleMirror); err != nil {
+		if _, err := managedlv.AcquirePlanned(ctx, m.Engine, m.guest.work, layer.Volume, layer.ID, model.RoleMirror); err != nil {
 			return err
 		}
 	}

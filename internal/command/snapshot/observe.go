@@ -7,9 +7,11 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -39,8 +41,8 @@ func (k base) observeChains(ctx context.Context, guest *subject) error {
 
 	chains := map[string][]chain.Layer{}
 	for _, disk := range writable(guest.dom) {
-		volume, managed, err := k.VolumeOf(ctx, guest.dom, disk)
-		if deps.IsNotFound(err) {
+		volume, managed, err := k.GuestDisks().VolumeOf(ctx, guest.dom, disk)
+		if inventory.IsGone(err) {
 			guest.outdated = disk.Source.String()
 			return nil
 		}
@@ -57,7 +59,7 @@ func (k base) observeChains(ctx context.Context, guest *subject) error {
 
 		layers, err := k.layersOf(ctx, disk)
 		if err != nil {
-			top := deps.Device(volume.Name())
+			top := managedlv.Device(volume.Name())
 			if _, known := guest.Layers[top]; !known {
 				return err
 			}
@@ -86,7 +88,7 @@ func (s *subject) owns(layer chain.Layer) bool {
 func (k base) layersOf(ctx context.Context, disk domain.Disk) ([]chain.Layer, error) {
 	images, err := k.Engine.Chain(ctx, disk)
 	if err != nil {
-		return nil, deps.BadRequest("disk %s: %v; check the image and its declared format", disk.Target, err)
+		return nil, refuse.BadRequest("disk %s: %v; check the image and its declared format", disk.Target, err)
 	}
 
 	var layers []chain.Layer
@@ -115,7 +117,7 @@ func (k base) layerOf(ctx context.Context, image storage.Layer) (chain.Layer, er
 		return chain.Layer{}, err
 	}
 
-	layer.Path = deps.Device(volume.Name())
+	layer.Path = managedlv.Device(volume.Name())
 	layer.Volume = volume.Name()
 	layer.ID = volume.ID
 	return layer, nil
@@ -125,7 +127,7 @@ func (k base) layerOf(ctx context.Context, image storage.Layer) (chain.Layer, er
 // replaced, and after an error.
 func (k base) volumeOf(ctx context.Context, layer chain.Layer) (volume model.Volume, found bool, err error) {
 	volume, err = k.Engine.Lookup(ctx, layer.Volume)
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return volume, false, nil
 	}
 	if err != nil {

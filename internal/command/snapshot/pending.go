@@ -8,9 +8,11 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/rpc"
 )
 
@@ -86,7 +88,7 @@ func (k base) awaitGuest(ctx context.Context, guest *subject) error {
 		}
 	}
 	if _, err := k.Local().Running(guest.Guest); err != nil {
-		return deps.Undetermined("%v", err)
+		return refuse.Undetermined("%v", err)
 	}
 	return k.rereadDomain(guest)
 }
@@ -115,7 +117,7 @@ func (k base) holdRetired(ctx context.Context, guest *subject) ([]model.Volume, 
 				return nil, err
 			}
 		}
-		if !k.Holds(guest.work, volume) {
+		if !k.Locking().Holds(guest.work, volume) {
 			volume, err = k.Engine.Acquire(ctx, guest.work, volume.Name(), model.RoleWritable)
 			if err != nil {
 				return nil, err
@@ -140,9 +142,9 @@ func (k base) retire(ctx context.Context, guest *subject, retired []model.Volume
 		tags := append(guest.retiredTags(), model.TagLayer+guest.UUID)
 
 		// A link is the only content tag that does not describe the image itself.
-		described := len(deps.ContentTags(volume)) > len(volume.TagsWith(model.TagLink))
+		described := len(managedlv.ContentTags(volume)) > len(volume.TagsWith(model.TagLink))
 		if !described {
-			layer := guest.Layers[deps.Device(volume.Name())]
+			layer := guest.Layers[managedlv.Device(volume.Name())]
 			tags = append(tags, storage.Layer{Image: layer.Image}.Tags()...)
 		}
 
@@ -160,7 +162,7 @@ func (k base) complete(ctx context.Context, guest *subject, retired []model.Volu
 	}
 	if guest.running { // the guest must hold its overlays before the command releases them
 		if err := k.Engine.Settle(ctx, guest.UUID); err != nil {
-			return nil, deps.Undetermined("%v", err)
+			return nil, refuse.Undetermined("%v", err)
 		}
 	}
 
@@ -201,14 +203,14 @@ func (k base) undo(ctx context.Context, guest *subject, retired []model.Volume) 
 	}
 
 	for _, overlay := range pending.Overlays {
-		if err := k.removeOverlay(ctx, guest, overlay); err != nil && !deps.IsNotFound(err) {
+		if err := k.removeOverlay(ctx, guest, overlay); err != nil && !inventory.IsGone(err) {
 			return err
 		}
 	}
 
 	for _, volume := range retired {
 		tags := guest.retiredTags()
-		if guest.Disown(deps.Device(volume.Name())) {
+		if guest.Disown(managedlv.Device(volume.Name())) {
 			tags = append(tags, model.TagLayer+guest.UUID)
 		}
 		if err := k.Engine.Retag(ctx, guest.work, volume, nil, tags); err != nil {

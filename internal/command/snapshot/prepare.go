@@ -8,8 +8,9 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/disk/chain"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
@@ -90,7 +91,7 @@ func (k base) createOverlay(ctx context.Context, guest *subject, target string, 
 	if err != nil {
 		return model.VolumeID{}, err
 	}
-	size, err := k.Sizer().ThinSize(ctx, deps.VGOf(overlay.Volume), spec.Size, deps.EmptySize(spec))
+	size, err := k.Sizer().ThinSize(ctx, managedlv.VGOf(overlay.Volume), spec.Size, copyplan.EmptySize(spec))
 	if err != nil {
 		return model.VolumeID{}, err
 	}
@@ -128,7 +129,7 @@ func (k base) diskOf(ctx context.Context, layer chain.Layer) (model.Disk, error)
 	if err != nil {
 		return model.Disk{}, err
 	}
-	return deps.DiskOf(ctx, k.Deps, volume)
+	return k.Identities().DiskOf(ctx, volume)
 }
 
 // overlaySpec describes an overlay with the size, encryption and creation options of its backing image.
@@ -148,7 +149,7 @@ func (k base) overlaySpec(ctx context.Context, guest *subject, target string, pa
 		// libvirt continues the bitmaps of a running guest. A revert must not: they would miss the discarded changes.
 		ContinueBitmaps: !guest.running && guest.Pending.Op == chain.Create && header.Bitmaps > 0,
 	}
-	if guest.running && parent.Format == deps.FormatRaw { // the volume may have been extended without the guest
+	if guest.running && parent.Format == storage.Raw { // the volume may have been extended without the guest
 		spec.Size, err = k.Virt.Capacity(ctx, guest.UUID, target)
 		if err != nil {
 			return qemuimg.ImageSpec{}, err

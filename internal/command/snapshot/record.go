@@ -9,7 +9,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/engine/activation"
 )
@@ -27,7 +26,7 @@ func (k base) load(ctx context.Context, name string) (*subject, error) {
 		return k.loadUndefined(ctx, name)
 	}
 
-	firstVG, err := deps.FirstVG(ctx, k.Deps, dom, writable(dom))
+	firstVG, err := k.GuestDisks().FirstVG(ctx, dom, writable(dom))
 	if err != nil {
 		return nil, err
 	}
@@ -62,11 +61,11 @@ func (k base) identify(ctx context.Context, name string) (*subject, error) {
 	if err != nil {
 		return k.load(ctx, name)
 	}
-	if !running && k.Registered(dom.UUID) { // the definition may have to be refreshed from the record
+	if !running && k.Registry.Registered(dom.UUID) { // the definition may have to be refreshed from the record
 		return k.load(ctx, name)
 	}
 
-	vg, err := deps.FirstVG(ctx, k.Deps, dom, writable(dom))
+	vg, err := k.GuestDisks().FirstVG(ctx, dom, writable(dom))
 	if err != nil {
 		return nil, err
 	}

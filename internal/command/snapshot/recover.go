@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/engine/activation"
 )
@@ -78,7 +79,7 @@ func (m *merger) recoverDeletion(ctx context.Context) error {
 	}
 
 	m.ZeroFirst = m.ZeroFirst.Pinned() // the run below must not begin to erase
-	mustErase := slices.ContainsFunc(m.guest.Garbage, func(layer chain.Layer) bool { return m.ZeroFirst(ctx, deps.VGOf(layer.Volume)) })
+	mustErase := slices.ContainsFunc(m.guest.Garbage, func(layer chain.Layer) bool { return m.ZeroFirst(ctx, managedlv.VGOf(layer.Volume)) })
 	hasSteps := len(m.guest.Deletion(m.plan.Name)) > 0
 	if !hasSteps && !mustErase {
 		ended := m.run(ctx)
@@ -145,7 +146,7 @@ func (m *merger) endTopImageCommit(ctx context.Context) error {
 // registeredWithBase reports whether the guest is registered, and its definition has the base in place of the top layer.
 func (m *merger) registeredWithBase() bool {
 	dom := m.guest.dom
-	return dom.HasImage(m.Base.Path) && !dom.HasImage(m.Top.Path) && m.Registered(m.guest.UUID)
+	return dom.HasImage(m.Base.Path) && !dom.HasImage(m.Top.Path) && m.Registry.Registered(m.guest.UUID)
 }
 
 // undoZeroing removes the space that fitRaw has added. Nothing but zeros has been written there.
@@ -167,7 +168,7 @@ func (m *merger) undoZeroing(ctx context.Context) error {
 			return err
 		}
 	}
-	return m.retag(ctx, m.Base, nil, deps.EraseTags(below.Volume))
+	return m.retag(ctx, m.Base, nil, managedlv.EraseTags(below.Volume))
 }
 
 // undoRelink puts the top layer back below its overlays. A header can be ahead of the data in the base.
@@ -194,7 +195,7 @@ func (m *merger) undoRelink(ctx context.Context) error {
 
 // catchUp corrects this host's definition of an unregistered guest after another host has completed or undone its command.
 func (k base) catchUp(ctx context.Context, guest *subject) {
-	if guest.running || k.Registered(guest.UUID) {
+	if guest.running || k.Registry.Registered(guest.UUID) {
 		return
 	}
 	if err := k.observe(ctx, guest); err != nil || guest.outdated == "" {

@@ -9,7 +9,7 @@ import (
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // repair is snapshot.repair. It brings the definitions of a guest in line with its layers.
@@ -29,7 +29,7 @@ type repair struct{ switcher }
 func (k repair) declare() command.Kind {
 	return kind.New(k.Engine, kind.Type[api.SnapshotRepairArgs, switchPlan]{
 		Place: func(ctx context.Context, args api.SnapshotRepairArgs) (string, error) {
-			return k.HostOf(ctx, args.Guest)
+			return k.Lookup().Place(ctx, args.Guest)
 		},
 		Plan:    k.Plan,
 		Explain: k.Explain,
@@ -49,7 +49,7 @@ func (k repair) Plan(ctx context.Context, args api.SnapshotRepairArgs) (command.
 		return command.Plan{}, err
 	}
 	if guest.vg == "" {
-		return command.Plan{}, deps.BadRequest("guest %s has no snapshots, and no disk on an existing managed volume; "+
+		return command.Plan{}, refuse.BadRequest("guest %s has no snapshots, and no disk on an existing managed volume; "+
 			"run the command on a host where it can start", guest.Guest)
 	}
 	return k.accept(guest, switchPlan{})
@@ -86,7 +86,7 @@ func (k repair) run(ctx context.Context, key string, plan switchPlan) ([]string,
 // isGone reports whether nothing but its record is left of a guest, as after virsh undefine.
 func (k repair) isGone(guest *subject) bool {
 	mayBeDefined := guest.dom != nil || len(guest.current.Copies) > 0 || guest.current.Hosts.Err() != nil
-	return !mayBeDefined && len(guest.Snapshots) == 0 && !k.Registered(guest.UUID)
+	return !mayBeDefined && len(guest.Snapshots) == 0 && !k.Registry.Registered(guest.UUID)
 }
 
 // publish updates the definitions from the guest on this host if that is current, and otherwise from the record.
@@ -103,7 +103,7 @@ func (k repair) publish(ctx context.Context, guest *subject) error {
 		return err
 	}
 	if !current {
-		return deps.InUse("its current layers are not recorded, and no reachable host has a valid definition; "+
+		return refuse.InUse("its current layers are not recorded, and no reachable host has a valid definition; "+
 			"start the host on which it last ran, revert to a snapshot, or correct its disks with %s",
 			api.Advise("virsh edit %s", guest.Guest))
 	}

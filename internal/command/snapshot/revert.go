@@ -14,7 +14,8 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/engine/activation"
@@ -49,7 +50,7 @@ func (k reversion) declare() command.Kind {
 	return kind.New(k.Engine, kind.Type[api.GuestSnapshotArgs, switchPlan]{
 		Brief: true,
 		Place: func(ctx context.Context, args api.GuestSnapshotArgs) (string, error) {
-			return k.HostOf(ctx, args.Guest)
+			return k.Lookup().Place(ctx, args.Guest)
 		},
 		Plan:    k.Plan,
 		Explain: k.Explain,
@@ -147,7 +148,7 @@ func (k reversion) check(ctx context.Context, guest *subject, name string) (*cha
 		return nil, err
 	}
 	if guest.running {
-		return nil, deps.InUse("guest %s is running on %s; shut it down before you revert it, or add --start", guest.Guest, k.Host)
+		return nil, refuse.InUse("guest %s is running on %s; shut it down before you revert it, or add --start", guest.Guest, k.Host)
 	}
 	if err := guest.checkDestroyable(); err != nil {
 		return nil, err
@@ -158,16 +159,16 @@ func (k reversion) check(ctx context.Context, guest *subject, name string) (*cha
 		}
 	}
 	if len(k.revertedDisks(guest, snap)) == 0 && snap.Damage == "" {
-		return nil, deps.BadRequest("all disks of snapshot %q of guest %s are now marked snapshot='no'; "+
+		return nil, refuse.BadRequest("all disks of snapshot %q of guest %s are now marked snapshot='no'; "+
 			"remove that attribute with %s to revert them", name, guest.Guest, api.Advise("virsh edit"))
 	}
 
-	damage, err := deps.SnapshotDamage(ctx, k.Engine, guest.Tree, snap)
+	damage, err := managedlv.SnapshotDamage(ctx, k.Engine, guest.Tree, snap)
 	if err != nil {
 		return nil, err
 	}
 	if damage != "" {
-		return nil, deps.BadRequest("snapshot %q of guest %s is damaged: %s; revert to another snapshot, or restore a backup",
+		return nil, refuse.BadRequest("snapshot %q of guest %s is damaged: %s; revert to another snapshot, or restore a backup",
 			name, guest.Guest, damage)
 	}
 	return snap, k.checkDepths(ctx, guest, snap)
@@ -216,7 +217,7 @@ func (k reversion) start(ctx context.Context, r *switchRun) error {
 	tolerate.Warn(ctx, "compare the interfaces with those of the snapshot", unread)
 
 	for _, target := range slices.Sorted(maps.Keys(pending.Dropped)) {
-		deps.RecordFormat(ctx, k.Deps, guest.work, pending.Dropped[target].Volume)
+		k.Sources().RecordFormat(ctx, guest.work, pending.Dropped[target].Volume)
 	}
 	if err := k.prepare(ctx, guest, pending, pending.New.Disks); err != nil {
 		return err
@@ -276,7 +277,7 @@ func (k reversion) checkDiscardable(ctx context.Context, guest *subject, layer c
 
 	if !guest.running { // a rollback asks before it stops the guest
 		refusal := k.Engine.Free(ctx, activation.Work{Key: guest.work.Key}, volume, model.RoleWritable)
-		if err := k.UnlessRetained(ctx, volume, refusal); err != nil {
+		if err := k.Locking().UnlessRetained(ctx, volume, refusal); err != nil {
 			return err
 		}
 	}
@@ -285,12 +286,12 @@ func (k reversion) checkDiscardable(ctx context.Context, guest *subject, layer c
 	for _, use := range content.Uses {
 		byOtherGuest := use.UUID != guest.UUID && use.Guest != guest.Guest
 		if byOtherGuest && use.Path != "" {
-			return deps.InUse("a revert would discard %s, which guest %s on %s also uses; remove it from that guest first",
+			return refuse.InUse("a revert would discard %s, which guest %s on %s also uses; remove it from that guest first",
 				layer.Volume, use.Guest, use.Host)
 		}
 	}
 	if len(content.Overlays) > 0 || volume.Frozen() {
-		return deps.InUse("a revert would discard %s, which is the backing image of an overlay outside the snapshots; "+
+		return refuse.InUse("a revert would discard %s, which is the backing image of an overlay outside the snapshots; "+
 			"run the command on a host whose definition has that overlay", layer.Volume)
 	}
 	return nil

@@ -9,7 +9,7 @@ import (
 
 	"virtlvm/internal/cluster/access"
 	"virtlvm/internal/cluster/record/registration"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
@@ -111,7 +111,7 @@ func (k base) hasShrunk(ctx context.Context, earlier, present chain.Layer) (bool
 	if err != nil {
 		return false, err
 	}
-	extent, _, err := k.Engine.ExtentSize(ctx, deps.VGOf(earlier.Volume))
+	extent, _, err := k.Engine.ExtentSize(ctx, managedlv.VGOf(earlier.Volume))
 	return before-now >= extent, err
 }
 

@@ -6,9 +6,11 @@ import (
 	"uuid"
 
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/disk/seed"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -46,13 +48,13 @@ func (k reversion) updateSeed(ctx context.Context, guest *subject, reverted stri
 		return err
 	}
 	isRawSeed := func(d domain.Disk) bool {
-		return d.Serial == seed.Serial && deps.FormatOf(d.Source) == deps.FormatRaw && d.Source.Encryption == nil
+		return d.Serial == seed.Serial && guestdisk.FormatOf(d.Source) == storage.Raw && d.Source.Encryption == nil
 	}
 	index := slices.IndexFunc(dom.Disks, isRawSeed)
 	if index < 0 {
 		return nil
 	}
-	volume, managed, err := k.VolumeOf(ctx, dom, dom.Disks[index])
+	volume, managed, err := k.GuestDisks().VolumeOf(ctx, dom, dom.Disks[index])
 	if err != nil || !managed {
 		return err
 	}
@@ -73,5 +75,5 @@ func (k reversion) updateSeed(ctx context.Context, guest *subject, reverted stri
 	if err != nil {
 		return err
 	}
-	return seed.Write(ctx, k.Resolver.Root+deps.Device(volume.Name()), after.Revised(before, uuid.NewV4().String()))
+	return seed.Write(ctx, k.Resolver.Root+managedlv.Device(volume.Name()), after.Revised(before, uuid.NewV4().String()))
 }

@@ -3,7 +3,7 @@ package snapshot
 import (
 	"slices"
 
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // revertSubjects identifies what the plan of a revert has shown. Names do not, because another host can delete a snapshot and
@@ -34,7 +34,7 @@ func (planned *revertSubjects) checkSnapshot(guest *subject, name string) error 
 		return nil
 	}
 	if snap := guest.Find(name); snap != nil && snap.Command != planned.Creator {
-		return deps.InUse("snapshot %q of guest %s was replaced after the command was submitted; repeat the command", name, guest.Guest)
+		return refuse.InUse("snapshot %q of guest %s was replaced after the command was submitted; repeat the command", name, guest.Guest)
 	}
 	return nil
 }
@@ -45,5 +45,5 @@ func (planned *revertSubjects) checkChanges(guest *subject, name string) error {
 	if planned == nil || now == nil || slices.Equal(now.Changes, planned.Changes) {
 		return nil
 	}
-	return deps.InUse("the snapshots or disks of guest %s have changed since the revert was confirmed; repeat the command", guest.Guest)
+	return refuse.InUse("the snapshots or disks of guest %s have changed since the revert was confirmed; repeat the command", guest.Guest)
 }

@@ -10,7 +10,7 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/sequence"
 	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/disk/chain"
@@ -44,7 +44,9 @@ type rollbackRun = kind.Run[rollbackPlan]
 
 func (k rollback) declare() command.Kind {
 	return kind.New(k.Engine, kind.Type[api.RollbackArgs, rollbackPlan]{
-		Place:     func(ctx context.Context, args api.RollbackArgs) (string, error) { return k.HostOf(ctx, args.Guest) },
+		Place: func(ctx context.Context, args api.RollbackArgs) (string, error) {
+			return k.Lookup().Place(ctx, args.Guest)
+		},
 		Plan:      k.Plan,
 		Explain:   k.Explain,
 		Work:      kind.Always(sequence.Work(k.Runner, k.finish)),
@@ -98,7 +100,7 @@ func (k rollback) Plan(ctx context.Context, args api.RollbackArgs) (command.Plan
 	}
 
 	// The guest itself is the target of the steps.
-	targets := []command.Target{deps.GuestTarget("rollback of "+guest.UUID, guest.Guest)}
+	targets := []command.Target{command.GuestTarget("rollback of "+guest.UUID, guest.Guest)}
 	return command.Plan{Targets: targets, Record: plan, Notes: notes, Backend: true, Once: true}, nil
 }
 
@@ -116,7 +118,7 @@ func (k rollback) checkBeforeStop(ctx context.Context, guest *subject, snap *cha
 	}
 	defined, err := k.Local().Defined(guest.Guest)
 	if err == nil && defined == nil {
-		return deps.InUse("guest %s is transient, so its state cannot be kept once it is stopped; run %s, and revert it without --keep-as",
+		return refuse.InUse("guest %s is transient, so its state cannot be kept once it is stopped; run %s, and revert it without --keep-as",
 			guest.Guest, api.Advise("virtlvm snapshot create %s %s", guest.Guest, plan.KeepAs))
 	}
 	return err
@@ -127,10 +129,10 @@ func (rollback) checkKeepAs(guest *subject, name string) error {
 		return nil
 	}
 	if err := chain.CheckText(name, ""); err != nil {
-		return deps.BadRequest("%v", err)
+		return refuse.BadRequest("%v", err)
 	}
 	if guest.Find(name) != nil {
-		return deps.InUse("guest %s already has a snapshot %q; specify another name for the present state", guest.Guest, name)
+		return refuse.InUse("guest %s already has a snapshot %q; specify another name for the present state", guest.Guest, name)
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -44,7 +44,7 @@ func (s *subject) snapshot(name string) (*chain.Snapshot, error) {
 
 // targets returns what a command reserves against other commands: the guest and its active layers.
 func (s *subject) targets() []command.Target {
-	all := []command.Target{deps.GuestTarget(s.UUID, s.Guest)}
+	all := []command.Target{command.GuestTarget(s.UUID, s.Guest)}
 	for _, top := range s.Active {
 		all = append(all, command.Target{Volume: s.Layers[top].ID, Name: s.Layers[top].Volume})
 	}
@@ -77,7 +77,7 @@ func (s *subject) checkNoDeletion() error {
 	if pending == nil || pending.Op != chain.Delete {
 		return nil
 	}
-	return deps.InUse("command %s on %s has not finished deleting snapshot %q of guest %s; wait for it, or repeat %s",
+	return refuse.InUse("command %s on %s has not finished deleting snapshot %q of guest %s; wait for it, or repeat %s",
 		pending.Command, pending.Host, pending.Snapshot, s.Guest, api.Advise("virtlvm snapshot delete %s %s", s.Guest, pending.Snapshot))
 }
 

@@ -10,8 +10,9 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/chain"
+	"virtlvm/internal/engine/inventory"
 )
 
 // switcher is the common part of the commands that switch a guest to new overlays. Start makes the only attempt, and
@@ -68,7 +69,7 @@ func (k switcher) openPlanned(ctx context.Context, key string, plan switchPlan) 
 	}
 
 	if guest.UUID != plan.UUID {
-		return nil, false, deps.InUse("guest %s was replaced after the command was submitted; repeat the command", plan.Guest)
+		return nil, false, refuse.InUse("guest %s was replaced after the command was submitted; repeat the command", plan.Guest)
 	}
 	if err := guest.checkNoDeletion(); err != nil { // open has ended any other operation
 		return nil, false, err
@@ -200,7 +201,7 @@ func (k switcher) judge(ctx context.Context, r *switchRun) error {
 // be in a VG that this host does not see.
 func (k switcher) loadEvidence(ctx context.Context, plan switchPlan) (*subject, error) {
 	guest, err := k.load(ctx, plan.Guest)
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		guest = &subject{Tree: chain.New(plan.Guest, plan.UUID)}
 	} else if err != nil {
 		return nil, err
@@ -208,7 +209,7 @@ func (k switcher) loadEvidence(ctx context.Context, plan switchPlan) (*subject, 
 
 	if !guest.stored && plan.VG != "" {
 		_, err := k.Engine.Lookup(ctx, record.VolumeName(plan.VG, plan.UUID))
-		if err != nil && !deps.IsNotFound(err) {
+		if err != nil && !inventory.IsGone(err) {
 			return nil, err
 		}
 	}

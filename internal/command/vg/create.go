@@ -13,7 +13,8 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/command/shared/sharedvg"
 	"virtlvm/internal/san/lun"
 )
 
@@ -70,7 +71,7 @@ func (k adder) planGroup(ctx context.Context, vg string) (p plan, _ error) {
 	for i, a := range answers {
 		for _, pv := range a.PVs {
 			if pv.VG == vg {
-				return p, deps.InUse("volume group %s already exists on %s; choose another name, or use %s",
+				return p, refuse.InUse("volume group %s already exists on %s; choose another name, or use %s",
 					vg, hosts.live[i], api.Advise("virtlvm vg extend %s DEVICE", vg))
 			}
 		}
@@ -93,7 +94,7 @@ func (k adder) probe(ctx context.Context, hosts cluster, device string) (lun.Dev
 		q = request{}
 	}
 	if err := hosts.others().tell(ctx, q); err != nil {
-		return d, deps.InUse("not every host can use %s: %v", label(d), err)
+		return d, refuse.InUse("not every host can use %s: %v", label(d), err)
 	}
 	return d, nil
 }
@@ -142,8 +143,8 @@ func (k adder) add(ctx context.Context, c command.Command, p plan, hosts cluster
 	if err := cancelled(c); err != nil {
 		return err
 	}
-	pv, err := k.FindPV(ctx, p.PV)
-	if errors.Is(err, deps.ErrNoPV) {
+	pv, err := k.SharedVGs().FindPV(ctx, p.PV)
+	if errors.Is(err, sharedvg.ErrNoPV) {
 		pv.Name, err = k.writeLabel(ctx, p, hosts)
 	}
 	if err != nil || pv.VG != "" {
@@ -153,13 +154,13 @@ func (k adder) add(ctx context.Context, c command.Command, p plan, hosts cluster
 		return err
 	}
 	if k.create {
-		return k.ChangeStorage(ctx, "vgcreate", "--shared", "--setautoactivation", "n", "--addtag", model.TagAllHosts, p.VG, pv.Name)
+		return k.SharedVGs().ChangeStorage(ctx, "vgcreate", "--shared", "--setautoactivation", "n", "--addtag", model.TagAllHosts, p.VG, pv.Name)
 	}
 	// vgextend would mark a LUN that this host misses as missing for all hosts, and the runner cannot guard it.
-	if err := k.CheckAllLUNs(ctx, p.VG); err != nil {
+	if err := k.SharedVGs().CheckAllLUNs(ctx, p.VG); err != nil {
 		return err
 	}
-	return k.ChangeStorage(ctx, "vgextend", p.VG, pv.Name)
+	return k.SharedVGs().ChangeStorage(ctx, "vgextend", p.VG, pv.Name)
 }
 
 // writeLabel also adds the LUN to this host's devices file. Without --yes, LVM itself refuses a signature too.
@@ -171,12 +172,12 @@ func (k adder) writeLabel(ctx context.Context, p plan, hosts cluster) (path stri
 	if err := sameSize(d, p.LUN); err != nil {
 		return "", err
 	}
-	return d.Path, k.ChangeStorage(ctx, "pvcreate", "--uuid", p.PV, "--norestorefile", lun.MetadataOption, d.Path)
+	return d.Path, k.SharedVGs().ChangeStorage(ctx, "pvcreate", "--uuid", p.PV, "--norestorefile", lun.MetadataOption, d.Path)
 }
 
 func (k adder) added(ctx context.Context, p plan) (bool, error) {
-	pv, err := k.FindPV(ctx, p.PV)
-	if errors.Is(err, deps.ErrNoPV) {
+	pv, err := k.SharedVGs().FindPV(ctx, p.PV)
+	if errors.Is(err, sharedvg.ErrNoPV) {
 		return false, nil
 	}
 	return pv.VG == p.VG, err
@@ -184,7 +185,7 @@ func (k adder) added(ctx context.Context, p plan) (bool, error) {
 
 // awaitMembers waits for the lease renewal at which sanlock notices the other hosts.
 func (s san) awaitMembers(ctx context.Context, vg string, n int) error {
-	return deps.Retry(ctx, 90, func() error {
+	return sharedvg.Retry(ctx, 90, func() error {
 		joined, err := s.hostsOf(view.New(ctx), vg)
 		if err != nil {
 			return err

@@ -10,7 +10,8 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/capacity"
 )
 
 // evacuator implements vg.evacuate. A plan without a destination reopens the VG.
@@ -27,17 +28,17 @@ func (k evacuator) Plan(ctx context.Context, a api.VGEvacuateArgs) (command.Plan
 	if err != nil {
 		return command.Plan{}, err
 	}
-	if err := deps.CheckBandwidth(a.Bandwidth); err != nil {
+	if err := refuse.InvalidBandwidth(a.Bandwidth); err != nil {
 		return command.Plan{}, err
 	}
 	hasDestination := a.ToVG != ""
 	switch {
 	case a.Reopen == hasDestination:
-		return command.Plan{}, deps.BadRequest("specify either a destination with --to-vg, or --reopen")
+		return command.Plan{}, refuse.BadRequest("specify either a destination with --to-vg, or --reopen")
 	case a.Reopen:
 		return p.accepted(targetVolumes, p.VG+" takes new volumes again"), nil
 	case a.ToVG == a.VG:
-		return command.Plan{}, deps.BadRequest("the destination must be another volume group than %s; see %s",
+		return command.Plan{}, refuse.BadRequest("the destination must be another volume group than %s; see %s",
 			a.VG, api.Advise("virtlvm vg list"))
 	}
 
@@ -71,12 +72,12 @@ func (k evacuator) checkDestination(ctx context.Context, p plan, need int64) err
 	to.Growth += from.Growth
 	switch {
 	case closed:
-		return deps.InUse("volume group %s takes no new volumes; run %s first",
+		return refuse.InUse("volume group %s takes no new volumes; run %s first",
 			p.ToVG, api.Advise("virtlvm vg evacuate %s --reopen", p.ToVG))
 	case need > 0 && need+to.Reserve() > to.Free:
-		return deps.NoSpace(p.ToVG, need+to.Reserve(), to.Free)
+		return capacity.NoSpace(p.ToVG, need+to.Reserve(), to.Free)
 	}
-	return k.CheckAllFollow(ctx, p.VG, p.ToVG)
+	return k.SharedVGs().CheckAllFollow(ctx, p.VG, p.ToVG)
 }
 
 func (s san) closed(ctx context.Context, vg string) (bool, error) {
@@ -94,7 +95,7 @@ func (s san) setClosed(ctx context.Context, vg string, want bool) error {
 	if want {
 		option = "--addtag"
 	}
-	err = s.ChangeStorage(ctx, "vgchange", option, model.TagEvacuating, vg)
+	err = s.SharedVGs().ChangeStorage(ctx, "vgchange", option, model.TagEvacuating, vg)
 	hosts, unread := s.hostsOf(ctx, vg)
 	tolerate.Log(ctx, "list the hosts", unread)
 	// Otherwise at a host's next pass; what it creates until then moves too.

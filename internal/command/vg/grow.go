@@ -81,7 +81,7 @@ func (k grower) grow(ctx context.Context, hosts cluster, vg string) error {
 			continue
 		}
 		size := strconv.FormatInt(pv.Device.Size, 10) + "b" // explicit, because the LUN may grow again
-		if err := k.ChangeStorage(ctx, "pvresize", "--setphysicalvolumesize", size, pv.Name); err != nil {
+		if err := k.SharedVGs().ChangeStorage(ctx, "pvresize", "--setphysicalvolumesize", size, pv.Name); err != nil {
 			return err
 		}
 	}

@@ -14,6 +14,8 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/command/shared/sharedvg"
 	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lun"
 )
@@ -110,7 +112,7 @@ func (s san) joinLockspace(ctx context.Context, vg string) error {
 	if _, err := s.Engine.ManagedVGs(ctx, vg); err != nil {
 		return err
 	}
-	return deps.Retry(ctx, 3, func() error { return s.Lockspaces.Join(ctx, vg) }, "") // udev can be late
+	return sharedvg.Retry(ctx, 3, func() error { return s.Lockspaces.Join(ctx, vg) }, "") // udev can be late
 }
 
 func (s san) leaveLockspace(ctx context.Context, vg string) error {
@@ -134,7 +136,7 @@ func (s san) find(ctx context.Context, device string) (lun.Device, error) {
 
 func sameSize(d, want lun.Device) error {
 	if d.Size != want.Size {
-		return deps.InUse("%s has %s there instead of %s; check the LUN on the array, and its paths",
+		return refuse.InUse("%s has %s there instead of %s; check the LUN on the array, and its paths",
 			d.Path, api.FormatSize(d.Size), api.FormatSize(want.Size))
 	}
 	return nil
@@ -151,8 +153,8 @@ func (s san) admit(ctx context.Context, uuid string, want lun.Device) error {
 			return err
 		}
 	}
-	pv, err := s.FindPV(ctx, uuid)
-	if errors.Is(err, deps.ErrNoPV) {
+	pv, err := s.SharedVGs().FindPV(ctx, uuid)
+	if errors.Is(err, sharedvg.ErrNoPV) {
 		return s.whyUnseen(ctx, uuid)
 	}
 	if err != nil {
@@ -170,14 +172,14 @@ func (s san) whyUnseen(ctx context.Context, uuid string) error {
 			return lun.UnknownDriverError(pv.Driver, pv.Name)
 		}
 	}
-	return deps.ErrNoPV
+	return sharedvg.ErrNoPV
 }
 
 func (s san) resize(ctx context.Context, vg string) ([]lun.PV, error) {
 	pvs, err := s.pvsOf(ctx, vg)
 	for i, pv := range pvs {
 		if pv.Device.Path == "" {
-			return nil, fmt.Errorf("%s: %w", pv.UUID, deps.ErrNoPV)
+			return nil, fmt.Errorf("%s: %w", pv.UUID, sharedvg.ErrNoPV)
 		}
 		pvs[i].Device, err = s.find(ctx, pv.Device.Path)
 		if err != nil {
@@ -195,7 +197,7 @@ type cluster struct {
 
 // hostsOf returns the hosts that have ever joined a VG or, for "", any VG.
 func (s san) hostsOf(ctx context.Context, vg string) (cluster, error) {
-	joined, unread := s.HostsIncluding(ctx, vg) // first, because Membership needs its survey too
+	joined, unread := s.SharedVGs().HostsIncluding(ctx, vg) // first, because Membership needs its survey too
 	live, down, err := s.Engine.Membership(ctx)
 	c := cluster{s, []string{s.Host}, down}
 	for _, host := range live {
@@ -234,7 +236,7 @@ func (c cluster) askAll(ctx context.Context, q request) ([]answer, error) {
 		answers = append(answers, a)
 	}
 	if len(problems) > 0 {
-		return answers, deps.InUse("%s", strings.Join(problems, "; "))
+		return answers, refuse.InUse("%s", strings.Join(problems, "; "))
 	}
 	return answers, nil
 }
@@ -261,18 +263,18 @@ func (c cluster) warn(ctx context.Context, errs ...error) {
 
 // erase removes the label of a physical volume that is in no VG, so that its LUN is blank again.
 func (c cluster) erase(ctx context.Context, uuid string) error {
-	pv, err := c.FindPV(ctx, uuid)
+	pv, err := c.SharedVGs().FindPV(ctx, uuid)
 	if err == nil && pv.VG != "" {
-		return deps.InUse("%s belongs to volume group %s", pv.Name, pv.VG)
+		return refuse.InUse("%s belongs to volume group %s", pv.Name, pv.VG)
 	}
-	if err != nil && !errors.Is(err, deps.ErrNoPV) {
+	if err != nil && !errors.Is(err, sharedvg.ErrNoPV) {
 		return err
 	}
 	// A devices file finds the entry by the label, but hides a device without an entry from pvremove.
 	missed := c.others().tell(ctx, request{Op: opDismiss, PV: uuid})
 	err = c.LUNs.Dismiss(ctx, uuid)
 	if pv.Name != "" {
-		err = cmp.Or(c.ChangeStorage(ctx, "pvremove", "--devices", pv.Name, pv.Name), err)
+		err = cmp.Or(c.SharedVGs().ChangeStorage(ctx, "pvremove", "--devices", pv.Name, pv.Name), err)
 	}
 	return cmp.Or(err, missed)
 }
@@ -290,7 +292,7 @@ func unmapAdvice(luns ...lun.Device) string {
 	var commands []string
 	for _, d := range luns {
 		if d.Multipath {
-			commands = append(commands, api.Advise("multipath -w %s; multipath -f %s", d.WWID, d.WWID))
+			commands = append(commands, api.Advise("multipath -w %s; multipath -f %s", d.WWID, d.WWID).String())
 		}
 	}
 	if len(commands) == 0 {

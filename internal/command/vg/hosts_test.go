@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/sharedvg"
 	"virtlvm/internal/san/lun"
 )
 
@@ -31,5 +32,5 @@ func (blindLVM) Ignored(context.Context) (lun.Ignored, error) {
 func TestLUNWithoutWWIDNamesItsUnknownDriver(t *testing.T) {
 	s := newSAN(deps.Deps{LUNs: blindLVM{}})
 	require.ErrorContains(t, s.admit(t.Context(), "new", lun.Device{}), "run 'virtlvm setup --device-type acme'")
-	require.ErrorIs(t, s.admit(t.Context(), "other", lun.Device{}), deps.ErrNoPV)
+	require.ErrorIs(t, s.admit(t.Context(), "other", lun.Device{}), sharedvg.ErrNoPV)
 }

@@ -11,7 +11,12 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/jobrun"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/command/shared/sharedvg"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/san/lun"
 )
 
@@ -28,7 +33,7 @@ type extentRun = kind.Run[extentPlan]
 func (k extentMover) declare() command.Kind {
 	return kind.New(k.Engine, kind.Type[api.PVMoveArgs, extentPlan]{
 		Place: func(ctx context.Context, args api.PVMoveArgs) (string, error) {
-			return k.HolderOf(ctx, args.Volume), nil
+			return k.Locking().HolderOf(ctx, args.Volume), nil
 		},
 		Plan:      k.Plan,
 		Explain:   k.Explain,
@@ -36,13 +41,13 @@ func (k extentMover) declare() command.Kind {
 		Judge:     k.judge,
 		Unplanned: func(args api.PVMoveArgs) extentPlan { return extentPlan{PVMoveArgs: args} },
 		Result: func(ctx context.Context, r *extentRun) any {
-			return newSAN(k.Deps).result(ctx, deps.VGOf(r.Plan.Volume))
+			return newSAN(k.Deps).result(ctx, managedlv.VGOf(r.Plan.Volume))
 		},
 	})
 }
 
 func (k extentMover) Plan(ctx context.Context, a api.PVMoveArgs) (command.Plan, error) {
-	if _, err := newSAN(k.Deps).planFor(ctx, deps.VGOf(a.Volume)); err != nil {
+	if _, err := newSAN(k.Deps).planFor(ctx, managedlv.VGOf(a.Volume)); err != nil {
 		return command.Plan{}, err
 	}
 	v, pv, there, err := k.observe(ctx, a)
@@ -50,15 +55,15 @@ func (k extentMover) Plan(ctx context.Context, a api.PVMoveArgs) (command.Plan, 
 		return command.Plan{}, err
 	}
 	if !there {
-		return command.Plan{}, deps.BadRequest("%s has no extents on %s", a.Volume, pv.Name)
+		return command.Plan{}, refuse.BadRequest("%s has no extents on %s", a.Volume, pv.Name)
 	}
 
 	p := extentPlan{PVMoveArgs: a}
-	targets := []command.Target{deps.VolumeTarget(v, false)}
+	targets := []command.Target{command.VolumeTarget(v, false)}
 	for _, h := range k.Engine.HoldsOf(v.ID) {
 		if model.IsGuest(h.Owner) {
 			p.Guest = h.Owner
-			targets = append(targets, deps.GuestTarget(h.Owner, h.Guest))
+			targets = append(targets, command.GuestTarget(h.Owner, h.Guest))
 		}
 	}
 	return command.Plan{Targets: targets, Record: p, Backend: true, Once: true}, k.obstacle(ctx, v)
@@ -68,7 +73,7 @@ func (k extentMover) obstacle(ctx context.Context, v model.Volume) error {
 	if _, isRecord := v.HasTagOf(model.TagRecord); isRecord || v.Moving {
 		return nil
 	}
-	return deps.PVMoveObstacle(k.Engine.Describe(ctx, v, ""))
+	return sharedvg.PVMoveObstacle(k.Engine.Describe(ctx, v, ""))
 }
 
 // observe reports whether the volume still depends on the physical volume.
@@ -77,8 +82,8 @@ func (k extentMover) observe(ctx context.Context, a api.PVMoveArgs) (v model.Vol
 	if err != nil {
 		return v, pv, false, err
 	}
-	pv, err = k.FindPV(ctx, a.PV)
-	if errors.Is(err, deps.ErrNoPV) && k.wasRemoved(ctx, a.PV) {
+	pv, err = k.SharedVGs().FindPV(ctx, a.PV)
+	if errors.Is(err, sharedvg.ErrNoPV) && k.wasRemoved(ctx, a.PV) {
 		return v, lun.PV{Name: a.PV}, false, nil
 	}
 	if err != nil || pv.VG != v.VG {
@@ -104,7 +109,7 @@ func (k extentMover) start(ctx context.Context, r *extentRun) error {
 	if err != nil {
 		return err
 	}
-	pv, err := k.FindPV(ctx, r.Plan.PV)
+	pv, err := k.SharedVGs().FindPV(ctx, r.Plan.PV)
 	if err != nil {
 		return err
 	}
@@ -112,17 +117,17 @@ func (k extentMover) start(ctx context.Context, r *extentRun) error {
 		return err
 	}
 	pvmove := []string{"pvmove", "--interval", "1", "--name", r.Plan.Volume, pv.Name}
-	return deps.StartJob(ctx, k.Jobs, r.Key, "move "+r.Plan.Volume+" off "+pv.Name, job.Steps("moving extents", pvmove))
+	return jobrun.Start(ctx, k.Jobs, r.Key, "move "+r.Plan.Volume+" off "+pv.Name, job.Steps("moving extents", pvmove))
 }
 
 func (k extentMover) finish(ctx context.Context, r *extentRun) error {
 	name := r.Plan.Volume
-	report, err := deps.JobResult(ctx, k.Jobs, r.Key)
+	report, err := jobrun.Result(ctx, k.Jobs, r.Key)
 	if err != nil {
 		return err
 	}
 	v, pv, there, err := k.observe(ctx, r.Plan.PVMoveArgs)
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return kind.Failed("%s was removed", name)
 	}
 	if err != nil {
@@ -138,7 +143,7 @@ func (k extentMover) finish(ctx context.Context, r *extentRun) error {
 		k.Registry.AnnounceRecord(ctx, uuid, v.VG)
 	}
 	if there {
-		return kind.Failed("cannot move %s off %s: %s", name, pv.Name, deps.FailureReason(k.Jobs, r.Command, report, r.Status.Began))
+		return kind.Failed("cannot move %s off %s: %s", name, pv.Name, jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.Began))
 	}
 	return kind.Done("moved %s off %s", name, pv.Name)
 }
@@ -154,12 +159,12 @@ func (k extentMover) abort(ctx context.Context, r *extentRun, pv lun.PV) error {
 		return kind.Failed("the move of %s off %s is unfinished, and LVM may continue it, because it cannot be aborted: %v; "+
 			"repeat the command to complete it", r.Plan.Volume, pv.Name, err)
 	}
-	return k.ChangeStorage(ctx, "pvmove", "--abort", "--name", r.Plan.Volume, pv.Name)
+	return k.SharedVGs().ChangeStorage(ctx, "pvmove", "--abort", "--name", r.Plan.Volume, pv.Name)
 }
 
 func (k extentMover) judge(ctx context.Context, r *extentRun) error {
 	_, pv, there, err := k.observe(ctx, r.Plan.PVMoveArgs)
-	if there || deps.IsNotFound(err) {
+	if there || inventory.IsGone(err) {
 		return kind.Failed("%s became unavailable before %s had moved; repeat the command", r.Executor, r.Plan.Volume)
 	}
 	if err != nil {

@@ -10,7 +10,8 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/command/shared/sharedvg"
 	"virtlvm/internal/san/lun"
 )
 
@@ -40,13 +41,13 @@ func (k reducer) Plan(ctx context.Context, a api.VGDeviceArgs) (command.Plan, er
 	if err := cmp.Or(err, unread); err != nil {
 		return command.Plan{}, err
 	}
-	if err := k.CheckAllFollow(ctx, p.VG, p.VG); err != nil {
+	if err := k.SharedVGs().CheckAllFollow(ctx, p.VG, p.VG); err != nil {
 		return command.Plan{}, err
 	}
 	volumes, _ := now.Describe(ctx)
 	need := pv.Used + now.Detour(ctx) + space.Reserve()
 	if need > free {
-		return command.Plan{}, deps.BadRequest("the other LUNs of %s have %s free, but need %s, "+
+		return command.Plan{}, refuse.BadRequest("the other LUNs of %s have %s free, but need %s, "+
 			"including temporary copies and the reserve for thin volumes; add a LUN with %s",
 			p.VG, api.FormatSize(free), api.FormatSize(need), api.Advise("virtlvm vg extend %s DEVICE", p.VG))
 	}
@@ -67,7 +68,7 @@ func (k reducer) removable(ctx context.Context, p plan) (found lun.PV, free int6
 		}
 	}
 	if found.UUID == "" {
-		return found, 0, cmp.Or(err, deps.BadRequest("%s is not a LUN of volume group %s; see %s",
+		return found, 0, cmp.Or(err, refuse.BadRequest("%s is not a LUN of volume group %s; see %s",
 			label(p.LUN), p.VG, api.Advise("virtlvm vg show %s", p.VG)))
 	}
 	names, err := k.LUNs.Residents(ctx, found)
@@ -75,9 +76,9 @@ func (k reducer) removable(ctx context.Context, p plan) (found lun.PV, free int6
 		api.Advise("virtlvm vg evacuate %s --to-vg VG", p.VG), api.Advise("virtlvm vg remove %s", p.VG))
 	switch {
 	case slices.Contains(names, lun.LeaseVolume):
-		err = deps.InUse("%s holds the leases of volume group %s, which cannot move; %s", label(p.LUN), p.VG, instead)
+		err = refuse.InUse("%s holds the leases of volume group %s, which cannot move; %s", label(p.LUN), p.VG, instead)
 	case len(pvs) == 1:
-		err = deps.InUse("%s is the only LUN of volume group %s; %s", label(p.LUN), p.VG, instead)
+		err = refuse.InUse("%s is the only LUN of volume group %s; %s", label(p.LUN), p.VG, instead)
 	}
 	return found, free, err
 }
@@ -107,21 +108,21 @@ func (k reducer) finish(ctx context.Context, r *run) error {
 
 // reopen lets LVM allocate space on a physical volume again.
 func (k reducer) reopen(ctx context.Context, uuid string) error {
-	pv, err := k.FindPV(ctx, uuid)
+	pv, err := k.SharedVGs().FindPV(ctx, uuid)
 	if err != nil || pv.Allocatable() {
 		return err
 	}
-	return k.ChangeStorage(ctx, "pvchange", "--allocatable", "y", pv.Name)
+	return k.SharedVGs().ChangeStorage(ctx, "pvchange", "--allocatable", "y", pv.Name)
 }
 
 // emptyAndRemove takes the next step. It returns nil once it has removed the physical volume from the VG.
 func (k reducer) emptyAndRemove(ctx context.Context, r *run, pv lun.PV) error {
 	vg := r.Plan.VG
 	if pv.Device.Path == "" {
-		return failed(ctx, "reduce", vg, deps.ErrNoPV)
+		return failed(ctx, "reduce", vg, sharedvg.ErrNoPV)
 	}
 	if pv.Allocatable() && r.Cancelled == "" {
-		if err := k.ChangeStorage(ctx, "pvchange", "--allocatable", "n", pv.Name); err != nil {
+		if err := k.SharedVGs().ChangeStorage(ctx, "pvchange", "--allocatable", "n", pv.Name); err != nil {
 			return failed(ctx, "reduce", vg, err)
 		}
 	}
@@ -133,7 +134,7 @@ func (k reducer) emptyAndRemove(ctx context.Context, r *run, pv lun.PV) error {
 	if unfinished != "" {
 		return failed(ctx, "reduce", vg, errors.New(unfinished))
 	}
-	if err := k.ChangeStorage(ctx, "vgreduce", vg, pv.Name); err != nil {
+	if err := k.SharedVGs().ChangeStorage(ctx, "vgreduce", vg, pv.Name); err != nil {
 		return failed(ctx, "reduce", vg, err)
 	}
 	return nil
@@ -143,7 +144,7 @@ func (k reducer) emptyAndRemove(ctx context.Context, r *run, pv lun.PV) error {
 func (k reducer) member(ctx context.Context, p plan) (lun.PV, bool, error) {
 	pvs, err := k.pvsOf(ctx, p.VG)
 	if len(pvs) == 0 {
-		err = cmp.Or(err, deps.Undetermined("this host does not see volume group %s", p.VG))
+		err = cmp.Or(err, refuse.Undetermined("this host does not see volume group %s", p.VG))
 	}
 	pv := answer{PVs: pvs}.pv(p.PV)
 	return pv, pv.UUID != "", err

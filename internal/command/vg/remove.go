@@ -13,7 +13,8 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/command/shared/sharedvg"
 	"virtlvm/internal/san/lun"
 )
 
@@ -65,7 +66,7 @@ func (k remover) checkEmpty(ctx context.Context, vg string) error {
 	}
 	all, unread := k.Engine.Inventory(ctx, vg)
 	tolerate.Log(ctx, "list the volumes", unread) // only examples
-	return deps.InUse("volume group %s still has volumes (%d, such as %s); delete them, or move them with %s",
+	return refuse.InUse("volume group %s still has volumes (%d, such as %s); delete them, or move them with %s",
 		vg, g.Volumes, strings.Join(model.Names(all[:min(len(all), 3)]), ", "), api.Advise("virtlvm vg evacuate %s --to-vg VG", vg))
 }
 
@@ -85,12 +86,12 @@ func (k remover) successor(ctx context.Context, vg string) (string, error) {
 		if !isSuitable {
 			continue
 		}
-		err = k.CheckAllFollow(ctx, vg, name)
+		err = k.SharedVGs().CheckAllFollow(ctx, vg, name)
 		if err == nil {
 			return name, nil
 		}
 	}
-	return "", cmp.Or(err, deps.InUse("%s is the last shared volume group that is not being evacuated, and the cluster needs one; "+
+	return "", cmp.Or(err, refuse.InUse("%s is the last shared volume group that is not being evacuated, and the cluster needs one; "+
 		"first run %s", vg, api.Advise("virtlvm vg create NAME DEVICE")))
 }
 
@@ -159,7 +160,7 @@ func (k remover) remove(ctx context.Context, c command.Command, p plan, hosts cl
 		return err
 	}
 	// sanlock notices their absence at its next renewal. Without --yes, vgremove also refuses a VG with volumes.
-	return deps.Retry(ctx, 90, func() error { return k.vgremove(view.New(ctx), p.VG) }, notStopped)
+	return sharedvg.Retry(ctx, 90, func() error { return k.vgremove(view.New(ctx), p.VG) }, notStopped)
 }
 
 // notStopped is part of LVM's refusal to remove a VG that other hosts use.
@@ -174,29 +175,29 @@ func (k remover) vgremove(ctx context.Context, vg string) error {
 	}
 	wouldHang := g.LockType == model.LockSanlock && (version == "2.03.31" || version == "2.03.32")
 	if !wouldHang {
-		return k.ChangeStorage(ctx, "vgremove", vg)
+		return k.SharedVGs().ChangeStorage(ctx, "vgremove", vg)
 	}
 	hosts, err := k.Engine.Hosts(ctx)
 	if _, listed := hosts[k.Host][vg]; !listed {
 		cluster{}.warn(ctx, err)
-		return deps.InUse("the hosts in its lockspace cannot be determined; see %s", api.Advise("virtlvm host list"))
+		return refuse.InUse("the hosts in its lockspace cannot be determined; see %s", api.Advise("virtlvm host list"))
 	}
 	var commands []string
 	for name, joined := range hosts {
 		lease, isMember := joined[vg]
 		if isMember && name != k.Host && lease.State != model.HostDead {
-			commands = append(commands, api.AdviseOn(name, "vgchange --lockstop %s", vg))
+			commands = append(commands, api.AdviseOn(name, "vgchange --lockstop %s", vg).String())
 		}
 	}
 	if len(commands) > 0 {
-		return deps.InUse("its lockspace is %s; run %s", notStopped, strings.Join(api.SortedSet(commands), " and "))
+		return refuse.InUse("its lockspace is %s; run %s", notStopped, strings.Join(api.SortedSet(commands), " and "))
 	}
-	return k.ChangeStorage(ctx, "vgremove", "--lockopt", "skipvg", vg)
+	return k.SharedVGs().ChangeStorage(ctx, "vgremove", "--lockopt", "skipvg", vg)
 }
 
 // moveGlobalLock follows lvmlockd(8). lvmlockctl fails while an LVM command of this host has the lock.
 func (k remover) moveGlobalLock(ctx context.Context, p plan) error {
-	return deps.Retry(ctx, 30, func() error {
+	return sharedvg.Retry(ctx, 30, func() error {
 		global, err := k.LUNs.GlobalLock(ctx)
 		if err != nil {
 			return err
@@ -220,11 +221,11 @@ func (k remover) moveGlobalLock(ctx context.Context, p plan) error {
 // switchGlobalLock disables the global lock in one VG, unless that is "", and enables it in another.
 func (k remover) switchGlobalLock(ctx context.Context, from, to string) error {
 	if from != "" {
-		if err := k.ChangeStorage(ctx, "lvmlockctl", "--gl-disable", from); err != nil {
+		if err := k.SharedVGs().ChangeStorage(ctx, "lvmlockctl", "--gl-disable", from); err != nil {
 			return err
 		}
 	}
-	return k.ChangeStorage(ctx, "lvmlockctl", "--gl-enable", to)
+	return k.SharedVGs().ChangeStorage(ctx, "lvmlockctl", "--gl-enable", to)
 }
 
 // gone reports whether the VG was removed. It is not enough that it is invisible.
@@ -234,7 +235,7 @@ func (k remover) gone(ctx context.Context, p plan) (bool, error) {
 		return false, err
 	}
 	if _, err := k.LUNs.Find(ctx, cmp.Or(p.LUN.WWID, p.LUN.Path)); err != nil {
-		return false, deps.Undetermined("this host does not see the LUNs of %s: %v", p.VG, err)
+		return false, refuse.Undetermined("this host does not see the LUNs of %s: %v", p.VG, err)
 	}
 	return true, nil
 }

@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/sequence"
 	"virtlvm/internal/command/shared/vacate"
 	"virtlvm/internal/san/lun"
@@ -63,7 +64,7 @@ type run = kind.Run[plan]
 
 // accepted returns the plan of a command that reserves one of the targets of its VG.
 func (p plan) accepted(target string, notes ...string) command.Plan {
-	return command.Plan{Targets: []command.Target{deps.GuestTarget(target+" "+p.VG, p.VG)}, Record: p, Notes: notes, Once: true}
+	return command.Plan{Targets: []command.Target{command.GuestTarget(target+" "+p.VG, p.VG)}, Record: p, Notes: notes, Once: true}
 }
 
 // Targets in a VG. They differ so that space can be added while volumes move.
@@ -75,7 +76,7 @@ const (
 // declareChange adds what the commands for a VG have in common to the declaration of one.
 func declareChange[A any](s san, finish func(context.Context, *run) error, declared kind.Type[A, plan]) command.Kind {
 	declared.Work = kind.Always(sequence.Work(s.Runner, finish))
-	declared.Evidence = func(A) string { return api.Advise("virtlvm vg list") }
+	declared.Evidence = func(A) string { return api.Advise("virtlvm vg list").String() }
 	declared.Result = func(ctx context.Context, r *run) any { return s.result(ctx, r.Plan.VG) }
 	return kind.New(s.Engine, declared)
 }
@@ -97,7 +98,7 @@ func (s san) group(ctx context.Context, name string) (lvm.VG, error) {
 
 func checkName(vg string) error {
 	if err := lvm.CheckVG(vg); err != nil {
-		return deps.BadRequest("%v", err)
+		return refuse.BadRequest("%v", err)
 	}
 	return nil
 }
@@ -115,7 +116,7 @@ func (s san) planFor(ctx context.Context, vg string) (plan, error) {
 		return plan{}, err
 	}
 	if g.LockType == "none" {
-		return plan{}, deps.Unsupported("volume group %s does not use lvmlockd, so nothing protects its metadata from other hosts; "+
+		return plan{}, refuse.Unsupported("volume group %s does not use lvmlockd, so nothing protects its metadata from other hosts; "+
 			"change it with LVM while they are idle", vg)
 	}
 	return plan{Goal: vacate.Goal{VG: vg}, Size: g.Size}, nil
@@ -146,7 +147,7 @@ func unlessStopping(ctx context.Context, outcome error) error {
 
 func cancelled(c command.Command) error {
 	if c.Cancelled != "" {
-		return deps.InUse("it was cancelled")
+		return refuse.InUse("it was cancelled")
 	}
 	return nil
 }

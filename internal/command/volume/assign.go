@@ -10,6 +10,8 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -58,7 +60,7 @@ func (k volumeAssign) Plan(ctx context.Context, args api.AssignArgs) (command.Pl
 	if err != nil {
 		return command.Plan{}, err
 	}
-	before, err := deps.DiskOf(ctx, k.Deps, volume)
+	before, err := k.Identities().DiskOf(ctx, volume)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -71,14 +73,14 @@ func (k volumeAssign) Plan(ctx context.Context, args api.AssignArgs) (command.Pl
 	if before.Foreign(owner) && !args.Independent {
 		api.Warn(ctx, api.WarnProtection, "", "%s can now be deleted together with guest %s", args.Volume, args.Guest)
 	}
-	return command.Plan{Targets: []command.Target{deps.VolumeTarget(volume, false)}, Record: plan, Notes: []string{plan.summary()}}, nil
+	return command.Plan{Targets: []command.Target{command.VolumeTarget(volume, false)}, Record: plan, Notes: []string{plan.summary()}}, nil
 }
 
 // newOwner returns the UUID of the requested guest, or model.DiskIndependent.
 func (k volumeAssign) newOwner(ctx context.Context, args api.AssignArgs) (string, error) {
 	hasGuest := args.Guest != ""
 	if args.Independent == hasGuest {
-		return "", deps.BadRequest("specify either --guest or --independent")
+		return "", refuse.BadRequest("specify either --guest or --independent")
 	}
 	if args.Independent {
 		return model.DiskIndependent, nil
@@ -104,13 +106,13 @@ func checkAssignable(volume model.Volume, disk model.Disk, newID bool) error {
 	_, isLayer := volume.HasTagOf(model.TagLayer)
 	switch {
 	case isRecord || volume.HasTag(model.TagScratch):
-		return deps.BadRequest("%s is a record or scratch volume; specify a disk", volume.Name())
+		return refuse.BadRequest("%s is a record or scratch volume; specify a disk", volume.Name())
 	case newID && isLayer:
-		return deps.InUse("%s shares its identity with snapshot layers; delete the snapshots first", volume.Name())
+		return refuse.InUse("%s shares its identity with snapshot layers; delete the snapshots first", volume.Name())
 	case disk.Owner == model.DiskUnknown && !newID:
-		return deps.Unsupported("cannot read the tag %s of %s; upgrade virtlvm, or specify --new-id", model.TagDisk, volume.Name())
+		return refuse.Unsupported("cannot read the tag %s of %s; upgrade virtlvm, or specify --new-id", model.TagDisk, volume.Name())
 	}
-	return deps.CheckComplete(volume)
+	return managedlv.CheckComplete(volume)
 }
 
 // checkOwner validates the owner and label of a new volume.
@@ -121,7 +123,7 @@ func checkOwner(owner, label string) error {
 	parsed, err := uuid.Parse(owner)
 	isGuest := err == nil && parsed.String() == owner
 	if !isGuest && owner != model.DiskIndependent {
-		return deps.BadRequest("invalid owner %.60q; specify the UUID of a guest, or %s", owner, model.DiskIndependent)
+		return refuse.BadRequest("invalid owner %.60q; specify the UUID of a guest, or %s", owner, model.DiskIndependent)
 	}
 	return api.CheckDiskLabel(label)
 }
@@ -135,7 +137,7 @@ func (k volumeAssign) finish(ctx context.Context, r *assignRun) error {
 
 // apply tags all volumes that store the disk. A new ID is given only to the named volume.
 func (k volumeAssign) apply(ctx context.Context, work activation.Work, plan assignPlan) error {
-	volume, err := deps.LookupPlanned(ctx, k.Engine, plan.Volume, plan.ID)
+	volume, err := managedlv.LookupPlanned(ctx, k.Engine, plan.Volume, plan.ID)
 	if err != nil {
 		return err
 	}
@@ -150,7 +152,7 @@ func (k volumeAssign) apply(ctx context.Context, work activation.Work, plan assi
 	}
 
 	disk := model.Disk{ID: plan.Disk.ID, Owner: plan.Disk.Owner, Label: plan.Disk.Label}
-	return deps.SetDisk(ctx, k.Deps, work, volumes, disk)
+	return k.Identities().SetDisk(ctx, work, volumes, disk)
 }
 
 func (volumeAssign) judge(_ context.Context, r *assignRun) error {

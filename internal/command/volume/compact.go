@@ -11,6 +11,9 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/jobrun"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/qemuimg"
@@ -91,13 +94,13 @@ func (k volumeCompact) Plan(ctx context.Context, args api.CompactArgs) (command.
 			return command.Plan{}, err
 		}
 	}
-	return command.Plan{Targets: []command.Target{deps.VolumeTarget(volume, false)}, Record: plan, Backend: plan.rewrites()}, nil
+	return command.Plan{Targets: []command.Target{command.VolumeTarget(volume, false)}, Record: plan, Backend: plan.rewrites()}, nil
 }
 
 // compactable describes a volume, or refuses it unless it may become smaller than its disk.
 func (k volumeCompact) compactable(ctx context.Context, volume model.Volume, format string) (storage.Volume, error) {
-	content, describeErr := k.Describe(ctx, volume, format, storage.Copy)
-	if err := deps.CheckCurrent(volume); err != nil {
+	content, describeErr := k.Sources().Describe(ctx, volume, format, storage.Copy)
+	if err := managedlv.CheckCurrent(volume); err != nil {
 		return storage.Volume{}, err
 	}
 	if describeErr != nil {
@@ -121,18 +124,18 @@ func checkMayBeThin(volume model.Volume, content storage.Volume) error {
 	use, isNotDisk := content.Use(api.PartDevice, api.PartData)
 	switch {
 	case volume.Frozen():
-		return deps.Unsupported("%s is a layer that a snapshot has frozen; compact the guest's current volume instead", name)
+		return refuse.Unsupported("%s is a layer that a snapshot has frozen; compact the guest's current volume instead", name)
 	case volume.HasTag(model.TagShared):
-		return deps.Unsupported("%s is a template and may be active on several hosts; run %s first",
+		return refuse.Unsupported("%s is a template and may be active on several hosts; run %s first",
 			name, api.Advise("virtlvm volume template --undo %s", name))
-	case content.Image.Format != deps.FormatQcow2:
-		return deps.Unsupported("%s is raw, and only qcow2 volumes can be compacted; "+
+	case content.Image.Format != storage.Qcow2:
+		return refuse.Unsupported("%s is raw, and only qcow2 volumes can be compacted; "+
 			"convert it by moving it to another volume group with %s",
 			name, api.Advise("virtlvm volume move %s --to-vg VG --thin", name))
-	case volume.Format() == deps.FormatRaw:
-		return deps.Unsupported("%s is tagged as raw; correct its tag %s first", name, model.TagFormat)
+	case volume.Format() == storage.Raw:
+		return refuse.Unsupported("%s is tagged as raw; correct its tag %s first", name, model.TagFormat)
 	case isNotDisk:
-		return deps.Unsupported("%s %s; only disks can be thin", name, storage.Describe(use))
+		return refuse.Unsupported("%s %s; only disks can be thin", name, storage.Describe(use))
 	}
 	return nil
 }
@@ -150,7 +153,7 @@ func rewriteObstacle(content storage.Volume) string {
 		return "it has internal snapshots"
 	case usedAsBacking || len(content.Overlays) > 0:
 		return "it is a backing image"
-	case !deps.Openable(content.Backing) || headerNamesBacking != hasChain:
+	case !copyplan.Openable(content.Backing) || headerNamesBacking != hasChain:
 		return "its backing chain does not consist of unencrypted volumes"
 	}
 	return ""
@@ -172,7 +175,7 @@ func (k volumeCompact) planRewrite(ctx context.Context, plan *compactPlan, volum
 	if err != nil {
 		return err
 	}
-	need := deps.RoundUp(copySize+deps.Mebibyte+bitmapSpace(content.Image.Header), extent)
+	need := copyplan.RoundUp(copySize+managedlv.Mebibyte+bitmapSpace(content.Image.Header), extent)
 
 	obstacle := rewriteObstacle(content)
 	if obstacle == "" && need > free+oldScratch.Size {
@@ -196,7 +199,7 @@ func bitmapSpace(header storage.Header) int64 {
 
 // acquire locks the planned volume exclusively.
 func (k volumeCompact) acquire(ctx context.Context, work activation.Work, plan compactPlan) (model.Volume, error) {
-	return deps.AcquirePlanned(ctx, k.Engine, work, plan.Volume, plan.ID, model.RoleWritable)
+	return managedlv.AcquirePlanned(ctx, k.Engine, work, plan.Volume, plan.ID, model.RoleWritable)
 }
 
 func (k volumeCompact) start(ctx context.Context, r *compactRun) error {
@@ -212,7 +215,7 @@ func (k volumeCompact) start(ctx context.Context, r *compactRun) error {
 	if _, err := k.removeScratch(ctx, work, volume); err != nil {
 		return err
 	}
-	if !k.Holds(work, volume) { // a removal releases all holds
+	if !k.Locking().Holds(work, volume) { // a removal releases all holds
 		volume, err = k.acquire(ctx, work, r.Plan)
 		if err != nil {
 			return err
@@ -225,9 +228,9 @@ func (k volumeCompact) start(ctx context.Context, r *compactRun) error {
 		return err
 	}
 	if obstacle := rewriteObstacle(content); obstacle != "" {
-		return deps.InUse("%s; repeat the command", obstacle)
+		return refuse.InUse("%s; repeat the command", obstacle)
 	}
-	if err := k.AcquireLayers(ctx, work, content.Backing); err != nil {
+	if err := k.Sources().AcquireLayers(ctx, work, content.Backing); err != nil {
 		return err
 	}
 
@@ -235,19 +238,19 @@ func (k volumeCompact) start(ctx context.Context, r *compactRun) error {
 	if err != nil {
 		return err
 	}
-	if err := k.CreateTarget(ctx, content, deps.Device(scratch.Name()), deps.FormatQcow2, true); err != nil {
+	if err := k.Destinations().CreateTarget(ctx, content, managedlv.Device(scratch.Name()), storage.Qcow2, true); err != nil {
 		return err
 	}
-	return deps.StartJob(ctx, k.Jobs, r.Key, "compact "+r.Plan.Volume, rewriteSteps(content, scratch, r.Plan.Bandwidth))
+	return jobrun.Start(ctx, k.Jobs, r.Key, "compact "+r.Plan.Volume, rewriteSteps(content, scratch, r.Plan.Bandwidth))
 }
 
 // rewriteSteps returns the steps that copy an image to the scratch volume and verify it. Both images have the same backing chain.
 func rewriteSteps(content storage.Volume, scratch model.Volume, bandwidth int64) []job.Step {
 	withChain := func(top storage.Layer) qemuimg.Image {
-		return qemuimg.Image{Name: qemuimg.ChainName(top, content.Backing), Format: deps.FormatQcow2, Direct: true}
+		return qemuimg.Image{Name: qemuimg.ChainName(top, content.Backing), Format: storage.Qcow2, Direct: true}
 	}
 	target := content.Image
-	target.Path = deps.Device(scratch.Name())
+	target.Path = managedlv.Device(scratch.Name())
 
 	rewrite := qemuimg.Copy{
 		From:      withChain(content.Image),

@@ -11,8 +11,11 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/inventory"
 )
 
 func (k volumeCompact) finish(ctx context.Context, r *compactRun) error {
@@ -56,18 +59,18 @@ func (k volumeCompact) rewriteFailure(ctx context.Context, cmd command.Command, 
 // reread looks up the planned volume. If it was removed or renamed, the result has no ID, so that its scratch volume is kept.
 func (k volumeCompact) reread(ctx context.Context, plan compactPlan) (model.Volume, error) {
 	volume, err := k.Engine.Lookup(ctx, plan.Volume)
-	if err != nil && !deps.IsNotFound(err) {
+	if err != nil && !inventory.IsGone(err) {
 		return model.Volume{}, err
 	}
-	if deps.IsNotFound(err) || volume.ID != plan.ID {
-		return model.Volume{VG: deps.VGOf(plan.Volume)}, nil
+	if inventory.IsGone(err) || volume.ID != plan.ID {
+		return model.Volume{VG: managedlv.VGOf(plan.Volume)}, nil
 	}
 	return volume, nil
 }
 
 // reduced reports whether the planned volume is complete and has become smaller.
 func (p compactPlan) reduced(volume model.Volume) bool {
-	return volume.ID == p.ID && volume.Size < p.Old && deps.CheckComplete(volume) == nil
+	return volume.ID == p.ID && volume.Size < p.Old && managedlv.CheckComplete(volume) == nil
 }
 
 func (p compactPlan) summary(volume model.Volume) string {
@@ -90,11 +93,11 @@ func (k volumeCompact) apply(ctx context.Context, cmd command.Command, plan comp
 // volume throughout, or if the incomplete tag has kept guests away.
 func (k volumeCompact) replaceImage(ctx context.Context, cmd command.Command, plan compactPlan) error {
 	work := activation.Work{Key: cmd.Key}
-	volume, err := deps.LookupPlanned(ctx, k.Engine, plan.Volume, plan.ID)
+	volume, err := managedlv.LookupPlanned(ctx, k.Engine, plan.Volume, plan.ID)
 	if err != nil {
 		return err
 	}
-	heldThroughout, err := k.HeldExclusively(ctx, work, volume)
+	heldThroughout, err := k.Locking().HeldExclusively(ctx, work, volume)
 	if err != nil {
 		return err
 	}
@@ -113,10 +116,10 @@ func (k volumeCompact) replaceImage(ctx context.Context, cmd command.Command, pl
 	case scratch.pending: // past the commit point
 		return k.copyBack(ctx, work, volume, scratch)
 	case cmd.Cancelled != "":
-		return deps.InUse("it was cancelled: %s", cmd.Cancelled)
+		return refuse.InUse("it was cancelled: %s", cmd.Cancelled)
 	case !heldThroughout:
-		return deps.InUse("the command was interrupted; the data is intact: repeat the command")
-	case plan.rewrites() && k.Holds(work, scratch.Volume):
+		return refuse.InUse("the command was interrupted; the data is intact: repeat the command")
+	case plan.rewrites() && k.Locking().Holds(work, scratch.Volume):
 		return k.copyBack(ctx, work, volume, scratch)
 	}
 	return nil
@@ -124,7 +127,7 @@ func (k volumeCompact) replaceImage(ctx context.Context, cmd command.Command, pl
 
 // reduce frees the end of the volume. It tags the volume as thin first, so that it is never smaller than its disk without that tag.
 func (k volumeCompact) reduce(ctx context.Context, work activation.Work, plan compactPlan) error {
-	volume, err := deps.LookupPlanned(ctx, k.Engine, plan.Volume, plan.ID)
+	volume, err := managedlv.LookupPlanned(ctx, k.Engine, plan.Volume, plan.ID)
 	if err != nil {
 		return err
 	}
@@ -139,13 +142,13 @@ func (k volumeCompact) reduce(ctx context.Context, work activation.Work, plan co
 	if err := markThin(ctx, k.Deps, work, volume, content.VirtualSize()); err != nil {
 		return err
 	}
-	return k.Trim(ctx, work, volume, content.VirtualSize(), k.ZeroFirst(ctx, volume.VG))
+	return k.Destinations().Trim(ctx, work, volume, content.VirtualSize(), k.ZeroFirst(ctx, volume.VG))
 }
 
 // judge uses the size and the tags, which are the same on every host.
 func (k volumeCompact) judge(ctx context.Context, r *compactRun) error {
 	volume, err := k.Engine.Lookup(ctx, r.Plan.Volume)
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return kind.Failed("cannot compact %s: it was removed", r.Plan.Volume)
 	}
 	if err != nil {
@@ -155,7 +158,7 @@ func (k volumeCompact) judge(ctx context.Context, r *compactRun) error {
 	switch {
 	case r.Plan.reduced(volume):
 		return kind.Done("%s", r.Plan.summary(volume))
-	case k.LeftByExecutor(ctx, r.Command, volume) != nil:
+	case k.Locking().LeftByExecutor(ctx, r.Command, volume) != nil:
 		return kind.Undecided("the command may still be running: %s is locked", r.Plan.Volume)
 	case volume.HasTag(model.TagCompacting):
 		return kind.Failed("cannot compact %s: %s is unavailable%s", r.Plan.Volume, r.Executor, resumeNote(volume))
@@ -168,5 +171,5 @@ func (k volumeCompact) judge(ctx context.Context, r *compactRun) error {
 func (k volumeCompact) result(ctx context.Context, r *compactRun) any {
 	volume, err := k.Engine.Lookup(ctx, r.Plan.Volume)
 	tolerate.Warn(ctx, "describe the volume in the result", err)
-	return deps.VolumeResult(r.Plan.Volume, volume, deps.FormatQcow2, volume.TaggedSize())
+	return managedlv.Result(r.Plan.Volume, volume, storage.Qcow2, volume.TaggedSize())
 }

@@ -11,9 +11,13 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/sequence"
 	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/command/shared/vacate"
+	"virtlvm/internal/engine/inventory"
 )
 
 // compactor implements volume.compact. It leaves an idle volume to volumeCompact, and compacts the disk of a running
@@ -35,7 +39,7 @@ type compactor struct{ volumeCompact }
 func (k compactor) declare() command.Kind {
 	return kind.New(k.Engine, kind.Type[api.CompactArgs, compactPlan]{
 		Place: func(ctx context.Context, args api.CompactArgs) (string, error) {
-			return k.ReaderOf(ctx, args.Volume), nil
+			return k.Locking().ReaderOf(ctx, args.Volume), nil
 		},
 		Plan:      k.Plan,
 		Explain:   k.Explain,
@@ -54,7 +58,7 @@ func (k compactor) work(plan compactPlan) kind.Work[compactPlan] {
 }
 
 func (k compactor) Plan(ctx context.Context, args api.CompactArgs) (command.Plan, error) {
-	if err := deps.CheckBandwidth(args.Bandwidth); err != nil {
+	if err := refuse.InvalidBandwidth(args.Bandwidth); err != nil {
 		return command.Plan{}, err
 	}
 	volume, found, err := k.findSource(ctx, args.Volume)
@@ -65,7 +69,7 @@ func (k compactor) Plan(ctx context.Context, args api.CompactArgs) (command.Plan
 		return k.volumeCompact.Plan(ctx, args) // reports why the lookup fails
 	}
 
-	user, _ := k.UserOf(volume) //nolint:errcheck // the plan for an unused volume refuses one that is in use
+	user, _ := k.GuestDisks().UserOf(volume) //nolint:errcheck // the plan for an unused volume refuses one that is in use
 	if user == nil && !volume.Interim() {
 		return k.volumeCompact.Plan(ctx, args)
 	}
@@ -87,7 +91,7 @@ func (k compactor) findSource(ctx context.Context, name string) (source model.Vo
 		return named, found, nil
 	}
 
-	namedIsOriginal := found && deps.CheckCurrent(named) == nil && !named.CopyOf(interim)
+	namedIsOriginal := found && managedlv.CheckCurrent(named) == nil && !named.CopyOf(interim)
 	if namedIsOriginal {
 		return named, true, nil
 	}
@@ -95,7 +99,7 @@ func (k compactor) findSource(ctx context.Context, name string) (source model.Vo
 }
 
 // planLive plans the moves of a volume that user runs with, or of an interim volume, for which user may be nil.
-func (k compactor) planLive(ctx context.Context, args api.CompactArgs, volume model.Volume, user *deps.User) (command.Plan, error) {
+func (k compactor) planLive(ctx context.Context, args api.CompactArgs, volume model.Volume, user *guestdisk.User) (command.Plan, error) {
 	args.Volume = volume.Name()
 	var mustStop string
 	if volume.Interim() {
@@ -110,19 +114,19 @@ func (k compactor) planLive(ctx context.Context, args api.CompactArgs, volume mo
 		}
 	}
 	if mustStop != "" && !command.AssumesStop(ctx) {
-		return command.Plan{}, deps.InUse("cannot compact %s, because a live copy would lose its internal snapshots; "+
+		return command.Plan{}, refuse.InUse("cannot compact %s, because a live copy would lose its internal snapshots; "+
 			"shut down the guest first", volume.Name())
 	}
 
 	// The volume itself cannot be the target, because it is the target of the steps.
-	targets := []command.Target{deps.GuestTarget("compaction of "+args.Volume, args.Volume)}
+	targets := []command.Target{command.GuestTarget("compaction of "+args.Volume, args.Volume)}
 	plan := compactPlan{CompactArgs: args, ID: volume.ID, Old: volume.Size, Live: true}
 	return command.Plan{Targets: targets, Record: plan, Backend: true, Once: true, Notes: stopfirst.Named(mustStop)}, nil
 }
 
 func (k compactor) finishLive(ctx context.Context, r *compactRun) error {
 	plan := r.Plan
-	goal := vacate.Goal{VG: deps.VGOf(plan.Volume), LV: path.Base(plan.Volume), Compact: plan.ID, Bandwidth: plan.Bandwidth}
+	goal := vacate.Goal{VG: managedlv.VGOf(plan.Volume), LV: path.Base(plan.Volume), Compact: plan.ID, Bandwidth: plan.Bandwidth}
 	unfinished, err := vacate.New(k.Deps).Advance(ctx, r.Command, goal)
 	if err != nil {
 		return err
@@ -132,7 +136,7 @@ func (k compactor) finishLive(ctx context.Context, r *compactRun) error {
 	}
 
 	volume, err := k.Engine.Lookup(ctx, plan.Volume)
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return kind.Failed("cannot compact %s: it was removed", plan.Volume)
 	}
 	if err != nil {
@@ -150,12 +154,12 @@ func (k compactor) judge(ctx context.Context, r *compactRun) error {
 
 	volume, err := k.Engine.Lookup(ctx, r.Plan.Volume)
 	_, interimErr := k.Engine.Lookup(ctx, r.Plan.Volume+model.InterimSuffix)
-	if err != nil && !deps.IsNotFound(err) {
+	if err != nil && !inventory.IsGone(err) {
 		return err
 	}
 
 	replaced := err == nil && volume.ID != r.Plan.ID
-	if replaced && deps.IsNotFound(interimErr) {
+	if replaced && inventory.IsGone(interimErr) {
 		return kind.Done("%s", r.Plan.summary(volume))
 	}
 	return kind.Failed("cannot compact %s: %s is unavailable; repeat the command", r.Plan.Volume, r.Executor)

@@ -11,8 +11,12 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/inventory"
 )
 
 // scratchVolume is the volume to which a compaction rewrites an image. It is zero if there is none.
@@ -31,7 +35,7 @@ func scratchName(original model.Volume) string {
 // findScratch returns the scratch volume of an original. It ignores a volume that has the name but not the tag.
 func findScratch(ctx context.Context, d deps.Deps, original model.Volume) (scratchVolume, error) {
 	volume, err := d.Engine.Lookup(ctx, scratchName(original))
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return scratchVolume{}, nil
 	}
 	if err != nil {
@@ -55,10 +59,10 @@ func checkNotScratch(ctx context.Context, d deps.Deps, volume model.Volume) erro
 	key, _ := volume.HasTagOf(model.TagCommand)
 	original, err := d.Engine.Lookup(ctx, volume.VG+"/"+originalLV)
 	if original.HasTag(model.TagIncomplete + key) {
-		return deps.InUse("%s contains the only complete copy of %s; run %s",
+		return refuse.InUse("%s contains the only complete copy of %s; run %s",
 			volume.Name(), original.Name(), api.Advise("virtlvm volume compact %s", original.Name()))
 	}
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return nil
 	}
 	return err
@@ -80,7 +84,7 @@ func (k volumeCompact) removeScratch(ctx context.Context, work activation.Work, 
 	// The scratch volume of another command may be removed only under the lock of the original. It gets this command's
 	// tags first, because Discard keeps any other volume.
 	if scratch.key != work.Key {
-		if !k.Holds(work, original) {
+		if !k.Locking().Holds(work, original) {
 			return "", nil
 		}
 		if err := k.Engine.Retag(ctx, work, scratch.Volume, creatorTags(work.Key), creatorTags(scratch.key)); err != nil {
@@ -104,7 +108,7 @@ func resumeNote(original model.Volume) string {
 // copyBack overwrites an original that the command holds with the image on its scratch volume. It does not begin if that
 // image is no smaller than the original's.
 func (k volumeCompact) copyBack(ctx context.Context, work activation.Work, original model.Volume, scratch scratchVolume) error {
-	if !k.Holds(work, scratch.Volume) {
+	if !k.Locking().Holds(work, scratch.Volume) {
 		if _, err := k.Engine.Acquire(ctx, work, scratch.Name(), model.RoleMirror); err != nil {
 			return err
 		}
@@ -113,7 +117,7 @@ func (k volumeCompact) copyBack(ctx context.Context, work activation.Work, origi
 	if err != nil {
 		return err
 	}
-	length := deps.RoundUp(usage.End, deps.Mebibyte)
+	length := copyplan.RoundUp(usage.End, managedlv.Mebibyte)
 	if !scratch.pending && length >= k.Sizer().ImageEnd(ctx, original) {
 		return nil
 	}
@@ -135,7 +139,7 @@ func (k volumeCompact) deviceByUUID(volume model.Volume) string {
 
 // copyVerified copies the first length bytes of a device, and reads each part back from the storage.
 func copyVerified(ctx context.Context, from, to string, length int64) (err error) {
-	const chunk = 16 * deps.Mebibyte
+	const chunk = 16 * managedlv.Mebibyte
 	target, err := os.OpenFile(to, os.O_WRONLY|os.O_SYNC, 0)
 	if err != nil {
 		return err

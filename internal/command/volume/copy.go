@@ -9,13 +9,18 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/copies"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/inventory"
 )
 
 // volumeCopy implements volume.copy, to a new volume or over an existing one. Package produce runs the sequence.
@@ -41,14 +46,14 @@ var _ produce.Placer[api.CopyArgs] = volumeCopy{}
 
 // Place implements produce.Placer. It selects the holder of the source, or else that of the destination.
 func (k volumeCopy) Place(ctx context.Context, args api.CopyArgs) (string, error) {
-	if host := k.ReaderOf(ctx, args.Source); host != "" {
+	if host := k.Locking().ReaderOf(ctx, args.Source); host != "" {
 		return host, nil
 	}
-	return k.HolderOf(ctx, args.Destination), nil
+	return k.Locking().HolderOf(ctx, args.Destination), nil
 }
 
 func (k volumeCopy) Plan(ctx context.Context, args api.CopyArgs) (command.Plan, error) {
-	if err := deps.CheckBandwidth(args.Bandwidth); err != nil {
+	if err := refuse.InvalidBandwidth(args.Bandwidth); err != nil {
 		return command.Plan{}, err
 	}
 	source, err := k.Engine.Lookup(ctx, args.Source)
@@ -56,14 +61,14 @@ func (k volumeCopy) Plan(ctx context.Context, args api.CopyArgs) (command.Plan, 
 		return command.Plan{}, err
 	}
 	args.Shared = args.Shared || source.HasTag(model.TagShared) // nothing can write a template or a frozen layer
-	if err := k.Readable(ctx, source, args.Shared); err != nil {
+	if err := k.Sources().Readable(ctx, source, args.Shared); err != nil {
 		return command.Plan{}, err
 	}
 
-	plan := deps.CopyPlan{CopyArgs: args, SourceID: source.ID, Size: source.Size}
+	plan := copies.Plan{CopyArgs: args, SourceID: source.ID, Size: source.Size}
 	plan.Source = source.Name()
-	destinationVG := deps.VGOf(strings.TrimPrefix(args.Destination, "/dev/"))
-	content, err := k.DescribeSource(ctx, &plan, source, deps.Device(destinationVG))
+	destinationVG := managedlv.VGOf(strings.TrimPrefix(args.Destination, "/dev/"))
+	content, err := k.Sources().Choose(ctx, &plan, source, managedlv.Device(destinationVG))
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -78,19 +83,19 @@ func (k volumeCopy) Plan(ctx context.Context, args api.CopyArgs) (command.Plan, 
 	}
 
 	note := fmt.Sprintf("%s is copied to %s", source.Name(), destination.Name)
-	if destination != deps.PlannedTarget(destination.Name) {
+	if destination != command.PlannedTarget(destination.Name) {
 		note += ", whose data is lost"
 	}
-	targets := []command.Target{deps.VolumeTarget(source, true), destination}
+	targets := []command.Target{command.VolumeTarget(source, true), destination}
 	return command.Plan{Targets: targets, Record: plan, Backend: true, Notes: []string{note}}, nil
 }
 
 // planDestination checks the destination, which may or may not exist, and returns it as a target.
 func (k volumeCopy) planDestination(
-	ctx context.Context, plan *deps.CopyPlan, source storage.Volume, formatRequested bool,
+	ctx context.Context, plan *copies.Plan, source storage.Volume, formatRequested bool,
 ) (command.Target, error) {
 	destination, err := k.Engine.Lookup(ctx, plan.Destination)
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return k.planNew(ctx, plan)
 	}
 	if err != nil {
@@ -99,9 +104,9 @@ func (k volumeCopy) planDestination(
 
 	switch {
 	case destination.ID == source.ID:
-		return command.Target{}, deps.BadRequest("%s cannot be copied onto itself", source.Name())
+		return command.Target{}, refuse.BadRequest("%s cannot be copied onto itself", source.Name())
 	case !plan.Overwrite:
-		return command.Target{}, deps.InUse("%s already exists; specify another destination, or --overwrite to replace its data",
+		return command.Target{}, refuse.InUse("%s already exists; specify another destination, or --overwrite to replace its data",
 			destination.Name())
 	case destination.Template():
 		return command.Target{}, sharedDestination(destination)
@@ -109,13 +114,13 @@ func (k volumeCopy) planDestination(
 	if err := k.planOverwrite(ctx, plan, source, destination, formatRequested); err != nil {
 		return command.Target{}, err
 	}
-	return deps.VolumeTarget(destination, false), nil
+	return command.VolumeTarget(destination, false), nil
 }
 
 // planNew checks a destination to be created. It checks the space only for a bytewise copy, because the size of a
 // conversion is known only once the header is read under the lock.
-func (k volumeCopy) planNew(ctx context.Context, plan *deps.CopyPlan) (command.Target, error) {
-	vg, lv, err := deps.SplitName(plan.Destination)
+func (k volumeCopy) planNew(ctx context.Context, plan *copies.Plan) (command.Target, error) {
+	vg, lv, err := managedlv.SplitName(plan.Destination)
 	if err != nil {
 		return command.Target{}, err
 	}
@@ -125,16 +130,16 @@ func (k volumeCopy) planNew(ctx context.Context, plan *deps.CopyPlan) (command.T
 	if err != nil {
 		return command.Target{}, err
 	}
-	need := deps.RoundUp(plan.Size, extent)
+	need := copyplan.RoundUp(plan.Size, extent)
 	if plan.Method().Verbatim() && need > free {
 		return command.Target{}, k.Sizer().NoRoom(ctx, vg, need, free)
 	}
-	return deps.PlannedTarget(plan.Destination), nil
+	return command.PlannedTarget(plan.Destination), nil
 }
 
-func (volumeCopy) Unplanned(args api.CopyArgs) deps.CopyPlan { return deps.CopyPlan{CopyArgs: args} }
+func (volumeCopy) Unplanned(args api.CopyArgs) copies.Plan { return copies.Plan{CopyArgs: args} }
 
-func (k volumeCopy) Product(cmd command.Command, plan deps.CopyPlan) produce.Product {
+func (k volumeCopy) Product(cmd command.Command, plan copies.Plan) produce.Product {
 	return produce.Product{
 		Outputs: []dest.Dest{k.output(cmd, plan)},
 		Action:  fmt.Sprintf("copy %s to %s", plan.Source, plan.Destination),
@@ -143,7 +148,7 @@ func (k volumeCopy) Product(cmd command.Command, plan deps.CopyPlan) produce.Pro
 }
 
 // output returns the destination, whose type decides how it is committed and discarded.
-func (k volumeCopy) output(cmd command.Command, plan deps.CopyPlan) dest.Dest {
+func (k volumeCopy) output(cmd command.Command, plan copies.Plan) dest.Dest {
 	volume := dest.NewVolume(k.Deps, activation.Work{Key: cmd.Key}, plan.Destination, plan.Tags...)
 	// If the executor never replied, only the arguments are known, and they do not tell whether the destination existed.
 	mayHaveExisted := plan.Overwrite && len(cmd.Plan) == 0
@@ -162,15 +167,15 @@ func (k volumeCopy) output(cmd command.Command, plan deps.CopyPlan) dest.Dest {
 	return redeclared{Overwritten: overwritten, backing: backing}
 }
 
-func (k volumeCopy) Prepare(ctx context.Context, work activation.Work, plan deps.CopyPlan, outputs []dest.Dest) ([]job.Step, error) {
-	source, err := deps.AcquirePlanned(ctx, k.Engine, work, plan.Source, plan.SourceID, plan.Role())
+func (k volumeCopy) Prepare(ctx context.Context, work activation.Work, plan copies.Plan, outputs []dest.Dest) ([]job.Step, error) {
+	source, err := managedlv.AcquirePlanned(ctx, k.Engine, work, plan.Source, plan.SourceID, plan.Role())
 	if err != nil {
 		return nil, err
 	}
-	if err := deps.CheckComplete(source); err != nil {
+	if err := managedlv.CheckComplete(source); err != nil {
 		return nil, err
 	}
-	virtualSize, need, err := k.OpenSource(ctx, work, &plan, source)
+	virtualSize, need, err := k.Sources().Open(ctx, work, &plan, source)
 	if err != nil {
 		return nil, err
 	}
@@ -192,16 +197,16 @@ func (k volumeCopy) Prepare(ctx context.Context, work activation.Work, plan deps
 	}
 
 	volume := target.Volume
-	showsWholeVolume := model.Volume{Tags: plan.Tags}.Format() != deps.FormatQcow2
+	showsWholeVolume := model.Volume{Tags: plan.Tags}.Format() != storage.Qcow2
 	if showsWholeVolume && hasUnzeroedSpace(replaced) && virtualSize < volume.Size {
-		steps = append(steps, step.ZeroSteps(deps.Device(volume.Name()), volume.ID.DMUUID(), virtualSize, volume.Size, 0, false)...)
+		steps = append(steps, step.ZeroSteps(managedlv.Device(volume.Name()), volume.ID.DMUUID(), virtualSize, volume.Size, 0, false)...)
 	}
 	return steps, nil
 }
 
 // acquireDestination locks the volume that is overwritten with need bytes, repeats the checks of the plan, and describes it.
-func (k volumeCopy) acquireDestination(ctx context.Context, work activation.Work, plan deps.CopyPlan, need int64) (storage.Volume, error) {
-	destination, err := deps.AcquirePlanned(ctx, k.Engine, work, plan.Destination, plan.Existed, model.RoleWritable)
+func (k volumeCopy) acquireDestination(ctx context.Context, work activation.Work, plan copies.Plan, need int64) (storage.Volume, error) {
+	destination, err := managedlv.AcquirePlanned(ctx, k.Engine, work, plan.Destination, plan.Existed, model.RoleWritable)
 	if err != nil {
 		return storage.Volume{}, err
 	}
@@ -212,15 +217,15 @@ func (k volumeCopy) acquireDestination(ctx context.Context, work activation.Work
 	if err != nil {
 		return storage.Volume{}, err
 	}
-	if destination.Size < need && !deps.IsThin(plan.Tags) {
+	if destination.Size < need && !copyplan.IsThin(plan.Tags) {
 		return storage.Volume{}, tooSmall(content, need)
 	}
 	return content, k.readmit(ctx, plan)
 }
 
-func (k volumeCopy) Result(ctx context.Context, _ command.Command, plan deps.CopyPlan) any {
+func (k volumeCopy) Result(ctx context.Context, _ command.Command, plan copies.Plan) any {
 	destination, err := k.Engine.Lookup(ctx, plan.Destination)
 	tolerate.Warn(ctx, "describe the volume in the result", err)
 	format := model.Volume{Tags: plan.Tags}.Format()
-	return deps.VolumeResult(plan.Destination, destination, format, 0)
+	return managedlv.Result(plan.Destination, destination, format, 0)
 }

@@ -8,9 +8,14 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
+	"virtlvm/internal/command/shared/copies"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/inventory"
 )
 
 // volumeCreate implements volume.create. Finish does all the work, and waits if a job has to zero the volume.
@@ -39,7 +44,7 @@ type createPlan struct {
 }
 
 // virtualSize returns the size of the disk in a qcow2 image.
-func (p createPlan) virtualSize() int64 { return deps.RoundUp(p.Size, deps.Sector) }
+func (p createPlan) virtualSize() int64 { return copyplan.RoundUp(p.Size, copyplan.Sector) }
 
 type createRun = kind.Run[createPlan]
 
@@ -61,20 +66,20 @@ func (k volumeCreate) declare() command.Kind {
 
 func (k volumeCreate) Plan(ctx context.Context, args api.CreateArgs) (command.Plan, error) {
 	plan := createPlan{CreateArgs: args}
-	if err := deps.CheckZeroing(plan.Zeroing); err != nil {
+	if err := refuse.InvalidZeroing(plan.Zeroing); err != nil {
 		return command.Plan{}, err
 	}
 	if err := checkOwner(plan.Owner, plan.Label); err != nil {
 		return command.Plan{}, err
 	}
-	if err := deps.ThinFormat(plan.Thin, &plan.Format); err != nil {
+	if err := copyplan.ThinFormat(plan.Thin, &plan.Format); err != nil {
 		return command.Plan{}, err
 	}
 	if err := k.planEncryption(ctx, &plan); err != nil {
 		return command.Plan{}, err
 	}
 
-	vg, lv, err := deps.SplitName(plan.Volume)
+	vg, lv, err := managedlv.SplitName(plan.Volume)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -90,13 +95,13 @@ func (k volumeCreate) Plan(ctx context.Context, args api.CreateArgs) (command.Pl
 		return command.Plan{}, err
 	}
 
-	targets := []command.Target{deps.PlannedTarget(plan.Volume)}
+	targets := []command.Target{command.PlannedTarget(plan.Volume)}
 	if plan.Backing != "" {
 		template, err := k.planTemplate(ctx, &plan)
 		if err != nil {
 			return command.Plan{}, err
 		}
-		targets = append(targets, deps.VolumeTarget(template, true))
+		targets = append(targets, command.VolumeTarget(template, true))
 	}
 
 	if plan.Size > 0 {
@@ -113,36 +118,36 @@ func (k volumeCreate) Plan(ctx context.Context, args api.CreateArgs) (command.Pl
 
 func (k volumeCreate) checkNameUnused(ctx context.Context, name string) error {
 	existing, err := k.Engine.Lookup(ctx, name)
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return deps.Taken(existing, "specify another name")
+	return copies.Taken(existing, "specify another name")
 }
 
 // checkSizeAndFormat validates the size and the formats, and fills in the default format.
 func (p *createPlan) checkSizeAndFormat() error {
 	isOverlay := p.Backing != ""
-	defaultFormat := deps.FormatRaw
+	defaultFormat := storage.Raw
 	if isOverlay {
-		defaultFormat = deps.FormatQcow2
+		defaultFormat = storage.Qcow2
 	}
-	if err := deps.CheckFormat(&p.Format, defaultFormat); err != nil {
+	if err := copyplan.CheckFormat(&p.Format, defaultFormat); err != nil {
 		return err
 	}
 
 	sizeMissing := p.Size == 0 && !isOverlay // an overlay can take the size of its template
 	switch {
 	case p.Size < 0 || sizeMissing:
-		return deps.BadRequest("invalid size of %d bytes; the size must be positive", p.Size)
-	case p.Size > deps.MaxSize:
-		return deps.BadRequest("invalid size of %d bytes; the maximum is %s", p.Size, api.FormatSize(deps.MaxSize))
+		return refuse.BadRequest("invalid size of %d bytes; the size must be positive", p.Size)
+	case p.Size > copyplan.MaxSize:
+		return refuse.BadRequest("invalid size of %d bytes; the maximum is %s", p.Size, api.FormatSize(copyplan.MaxSize))
 	case !isOverlay && p.BackingFormat != "":
-		return deps.BadRequest("--backing-format requires --backing")
-	case isOverlay && p.Format != deps.FormatQcow2:
-		return deps.BadRequest("a %s volume cannot have a backing image; specify --format qcow2", p.Format)
+		return refuse.BadRequest("--backing-format requires --backing")
+	case isOverlay && p.Format != storage.Qcow2:
+		return refuse.BadRequest("a %s volume cannot have a backing image; specify --format qcow2", p.Format)
 	}
 	return nil
 }
@@ -167,10 +172,10 @@ func (k volumeCreate) planTemplate(ctx context.Context, plan *createPlan) (model
 
 // describeTemplate checks a template and describes its content. format is the requested one, or "".
 func (k volumeCreate) describeTemplate(ctx context.Context, template model.Volume, format string) (storage.Volume, error) {
-	if err := deps.CheckTemplate(template); err != nil {
+	if err := managedlv.CheckTemplate(template); err != nil {
 		return storage.Volume{}, err
 	}
-	content, err := k.Describe(ctx, template, format, storage.Clone)
+	content, err := k.Sources().Describe(ctx, template, format, storage.Clone)
 	if err != nil {
 		return storage.Volume{}, err
 	}
@@ -179,9 +184,9 @@ func (k volumeCreate) describeTemplate(ctx context.Context, template model.Volum
 	}
 
 	// Nothing declares the format, so the documented default of --backing-format applies.
-	content, err = k.Describe(ctx, template, deps.FormatQcow2, storage.Clone)
+	content, err = k.Sources().Describe(ctx, template, storage.Qcow2, storage.Clone)
 	if errors.Is(content.HeaderErr, storage.ErrFormat) {
-		return storage.Volume{}, deps.BadRequest("%v (for a raw template, specify --backing-format raw)", err)
+		return storage.Volume{}, refuse.BadRequest("%v (for a raw template, specify --backing-format raw)", err)
 	}
 	return content, err
 }
@@ -191,8 +196,8 @@ func (k volumeCreate) room(ctx context.Context, plan createPlan, extent int64) (
 	image := plan.image()
 	if plan.Thin {
 		empty := qemuimg.ImageSpec{Size: plan.Size, Encrypted: image.Encrypted()}
-		return k.Sizer().ThinSize(ctx, deps.VGOf(plan.Volume), plan.Size, deps.EmptySize(empty))
+		return k.Sizer().ThinSize(ctx, managedlv.VGOf(plan.Volume), plan.Size, copyplan.EmptySize(empty))
 	}
 	size, err := k.Sizer().VolumeSize(ctx, plan.Format, plan.Size, extent)
-	return deps.RoundUp(size+deps.KeySpace(image), extent), err
+	return copyplan.RoundUp(size+copyplan.KeySpace(image), extent), err
 }

@@ -7,11 +7,12 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/storage"
 )
 
 // finish resumes after a crash and rolls back after a failure.
@@ -24,9 +25,9 @@ func (k volumeCreate) finish(ctx context.Context, r *createRun) error {
 
 	failure := r.Status.Began
 	if state == dest.Foreign {
-		failure = deps.InUse("this host went down, and another command has since modified it")
+		failure = refuse.InUse("this host went down, and another command has since modified it")
 	}
-	mayNeedZeroing := state == dest.Absent && r.Plan.Format == deps.FormatRaw
+	mayNeedZeroing := state == dest.Absent && r.Plan.Format == storage.Raw
 	if mayNeedZeroing && failure == nil {
 		failure = k.Zeroer().CheckUnbegun(ctx, r.Key)
 	}
@@ -61,7 +62,7 @@ func (k volumeCreate) rollBack(ctx context.Context, r *createRun, state dest.Sta
 	if state == dest.Absent {
 		return kind.Failed("cannot create %s: %s", name, reason)
 	}
-	keptNote, err := deps.KeptNote(name, k.Engine.RemoveIncomplete(ctx, r.Owner(), name, nil))
+	keptNote, err := managedlv.KeptNote(name, k.Engine.RemoveIncomplete(ctx, r.Owner(), name, nil))
 	if err != nil {
 		return err
 	}
@@ -89,7 +90,7 @@ func (p createPlan) summary(volume model.Volume) string {
 		return fmt.Sprintf("created %s (%s, qcow2 overlay on %s)", name, size, p.Backing)
 	case p.Thin:
 		return fmt.Sprintf("created %s (thin, %s allocated for a qcow2 image of %s)", name, size, api.FormatSize(volume.TaggedSize()))
-	case p.Format == deps.FormatQcow2:
+	case p.Format == storage.Qcow2:
 		return fmt.Sprintf("created %s (%s allocated for a qcow2 image of %s)", name, size, api.FormatSize(p.virtualSize()))
 	case volume.Size != p.Size:
 		return fmt.Sprintf("created %s (%s, rounded up from %s to whole extents)", name, size, api.FormatSize(p.Size))
@@ -115,8 +116,8 @@ func (k volumeCreate) result(ctx context.Context, r *createRun) any {
 }
 
 func (p createPlan) result(volume model.Volume) api.VolumeResult {
-	result := deps.VolumeResult(p.Volume, volume, p.Format, p.virtualSize())
-	if p.Format == deps.FormatRaw {
+	result := managedlv.Result(p.Volume, volume, p.Format, p.virtualSize())
+	if p.Format == storage.Raw {
 		result.VirtualSize = p.Room
 	}
 	return result

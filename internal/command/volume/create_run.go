@@ -6,8 +6,11 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/qemuimg"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
 )
@@ -60,10 +63,10 @@ func (k volumeCreate) acquireTemplate(ctx context.Context, work activation.Work,
 		plan.Size = templateSize
 	}
 	if plan.Size < templateSize {
-		return model.Volume{}, deps.BadRequest("%s cannot be smaller than its template %s (%s requested, %s required)",
+		return model.Volume{}, refuse.BadRequest("%s cannot be smaller than its template %s (%s requested, %s required)",
 			plan.Volume, plan.Backing, api.FormatSize(plan.Size), api.FormatSize(templateSize))
 	}
-	return template, k.AcquireLayers(ctx, work, content.Backing)
+	return template, k.Sources().AcquireLayers(ctx, work, content.Backing)
 }
 
 // tags returns the tags that describe the new volume. key is the command's key; template is zero unless the volume is an overlay.
@@ -73,7 +76,7 @@ func (p createPlan) tags(key string, template model.Volume) []string {
 		tags = append(tags, model.TagBacking+template.ID.LV)
 	}
 	if p.Thin {
-		tags = deps.WithThin(tags, p.virtualSize())
+		tags = copyplan.WithThin(tags, p.virtualSize())
 	}
 	if p.Owner != "" {
 		disk := model.NewDisk(p.Owner, key)
@@ -85,7 +88,7 @@ func (p createPlan) tags(key string, template model.Volume) []string {
 
 // unplannedRoom returns the size of a volume for which Plan could not compute one, because the template had yet to be locked.
 func (k volumeCreate) unplannedRoom(ctx context.Context, plan createPlan) (int64, error) {
-	vg, _, err := deps.SplitName(plan.Volume)
+	vg, _, err := managedlv.SplitName(plan.Volume)
 	if err != nil {
 		return 0, err
 	}
@@ -98,7 +101,7 @@ func (k volumeCreate) unplannedRoom(ctx context.Context, plan createPlan) (int64
 
 // initialize gives the new volume its content: an empty qcow2 image, or zeros.
 func (k volumeCreate) initialize(ctx context.Context, cmd command.Command, plan createPlan, volume model.Volume) error {
-	if plan.Format == deps.FormatQcow2 {
+	if plan.Format == storage.Qcow2 {
 		return k.createImage(ctx, plan)
 	}
 	if plan.NoZero {
@@ -110,11 +113,11 @@ func (k volumeCreate) initialize(ctx context.Context, cmd command.Command, plan 
 
 // createImage creates the qcow2 image and verifies its header.
 func (k volumeCreate) createImage(ctx context.Context, plan createPlan) error {
-	device := deps.Device(plan.Volume)
+	device := managedlv.Device(plan.Volume)
 	isOverlay := plan.Backing != ""
 	spec := qemuimg.ImageSpec{Size: plan.virtualSize()}
 	if isOverlay {
-		spec.Backing = deps.Device(plan.Backing)
+		spec.Backing = managedlv.Device(plan.Backing)
 		spec.BackingFormat = plan.BackingFormat
 	}
 	if plan.Secret != "" {

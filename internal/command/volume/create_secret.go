@@ -7,8 +7,9 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -24,7 +25,7 @@ func (k volumeCreate) Place(ctx context.Context, args api.CreateArgs) (string, e
 		return "", nil
 	}
 	guest, err := k.Lookup().Identify(ctx, lookup.Query{UUID: args.Owner})
-	if deps.IsNotFound(err) || guest.Host == k.Host { // a disk can precede its guest
+	if inventory.IsGone(err) || guest.Host == k.Host { // a disk can precede its guest
 		return "", nil
 	}
 	if err != nil {
@@ -39,19 +40,19 @@ func (k volumeCreate) planEncryption(ctx context.Context, plan *createPlan) erro
 	if err != nil {
 		return err
 	}
-	plan.Secret, err = deps.NewDiskSecret(ctx, k.Deps, plan.Encrypting, owner...)
+	plan.Secret, err = k.DiskSecrets().NewDiskSecret(ctx, plan.Encrypting, owner...)
 	if err != nil || plan.Secret == "" {
 		return err
 	}
 
-	plan.Format = cmp.Or(plan.Format, deps.FormatQcow2)
-	if plan.Format != deps.FormatRaw {
+	plan.Format = cmp.Or(plan.Format, storage.Qcow2)
+	if plan.Format != storage.Raw {
 		return nil
 	}
 	if len(owner) > 0 {
-		return deps.BadRequest("its guest is encrypted, so %s must be qcow2; omit the format, or specify --unencrypted", plan.Volume)
+		return refuse.BadRequest("its guest is encrypted, so %s must be qcow2; omit the format, or specify --unencrypted", plan.Volume)
 	}
-	return deps.BadRequest("an encrypted volume must be qcow2; omit the format or --secret")
+	return refuse.BadRequest("an encrypted volume must be qcow2; omit the format or --secret")
 }
 
 // ownerConfigurations returns the definition and the live configuration of the guest whose encryption the volume follows.

@@ -50,7 +50,7 @@ func (k volumeErase) removeUnzeroed(ctx context.Context, r *eraseRun) error {
 		return k.failed(r.Plan, r.Status.Began.Error())
 	}
 
-	heldThroughout, err := k.HeldExclusively(ctx, r.Owner(), volume)
+	heldThroughout, err := k.Locking().HeldExclusively(ctx, r.Owner(), volume)
 	if err != nil {
 		return err
 	}

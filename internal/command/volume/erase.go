@@ -12,6 +12,9 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/jobrun"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/inventory"
@@ -105,7 +108,7 @@ type erasePlan struct {
 
 // steps returns the steps of the job. A fully zeroed volume also gets one, so that it needs no special case.
 func (p erasePlan) steps() []job.Step {
-	return step.EraseSteps(deps.Device(p.Volume), p.ID.DMUUID(), p.From, p.Size, p.Throttle, p.Discard)
+	return step.EraseSteps(managedlv.Device(p.Volume), p.ID.DMUUID(), p.From, p.Size, p.Throttle, p.Discard)
 }
 
 // matches reports whether a volume has the planned identity and size, and is still a leftover if it must be.
@@ -139,12 +142,12 @@ func (k volumeErase) plan(ctx context.Context, plan erasePlan) (command.Plan, er
 	plan.ID = volume.ID
 	plan.Size = volume.Size
 	if !plan.matches(volume) {
-		return command.Plan{}, deps.InUse("%s is no longer the leftover that was to be deleted, so it is kept", plan.Volume)
+		return command.Plan{}, refuse.InUse("%s is no longer the leftover that was to be deleted, so it is kept", plan.Volume)
 	}
 	plan.From, plan.Was = zeroedTo(volume)
 	plan.Zero = plan.Zero || !k.remove || k.ZeroFirst(ctx, volume.VG)
 	if plan.Discard && !plan.Zero {
-		return command.Plan{}, deps.BadRequest("--discard requires --zero")
+		return command.Plan{}, refuse.BadRequest("--discard requires --zero")
 	}
 
 	var mustStop string
@@ -163,13 +166,13 @@ func (k volumeErase) plan(ctx context.Context, plan erasePlan) (command.Plan, er
 	}
 
 	note := fmt.Sprintf("%s (%s) is %sd, and all its data is lost", plan.Volume, api.FormatSize(plan.Size), k.verb())
-	targets := []command.Target{deps.VolumeTarget(volume, false)}
+	targets := []command.Target{command.VolumeTarget(volume, false)}
 	return command.Plan{Targets: targets, Record: plan, Backend: plan.Zero, Notes: append([]string{note}, stopfirst.Named(mustStop)...)}, nil
 }
 
 func (p erasePlan) checkThrottle() error {
 	if p.Throttle < 0 || p.Throttle > maxThrottle {
-		return deps.BadRequest("invalid throttle %d MiB/s; specify a positive limit, or 0 for no limit", p.Throttle)
+		return refuse.BadRequest("invalid throttle %d MiB/s; specify a positive limit, or 0 for no limit", p.Throttle)
 	}
 	return nil
 }
@@ -185,7 +188,7 @@ func (k volumeErase) checkExpendable(ctx context.Context, volume model.Volume) e
 // checkIdle refuses a volume that a guest holds here, or that cannot be locked exclusively.
 func (k volumeErase) checkIdle(ctx context.Context, volume model.Volume) error {
 	if hold, isHeld := k.guestHold(volume); isHeld {
-		return deps.InUse("%s is in use on this host (%s) by %s as a %s disk; first stop it with %s",
+		return refuse.InUse("%s is in use on this host (%s) by %s as a %s disk; first stop it with %s",
 			volume.Name(), k.Host, hold.Subject(), hold.Role, api.Advise("virtlvm guest stop %s", hold.Guest))
 	}
 	return k.Engine.Free(ctx, activation.Work{}, volume, model.RoleWritable)
@@ -231,7 +234,7 @@ func (k volumeErase) start(ctx context.Context, r *eraseRun) error {
 		return err
 	}
 	k.marks.written(r.Key, r.Plan.From, k.Now())
-	return deps.StartJob(ctx, k.Jobs, r.Key, "fill "+r.Plan.Volume+" with zeros", r.Plan.steps())
+	return jobrun.Start(ctx, k.Jobs, r.Key, "fill "+r.Plan.Volume+" with zeros", r.Plan.steps())
 }
 
 // checkUnderLock repeats the checks of Plan for the command with a key, now that it holds the volume.
@@ -248,7 +251,7 @@ func (k volumeErase) checkUnderLock(ctx context.Context, key string, plan eraseP
 	zeroed, _ := zeroedTo(volume)
 	progressLost := zeroed < plan.From && !volume.HasTag(model.TagIncomplete+key)
 	if !plan.matches(volume) || progressLost {
-		return deps.InUse("%s was replaced or modified after the command was submitted; repeat the command", plan.Volume)
+		return refuse.InUse("%s was replaced or modified after the command was submitted; repeat the command", plan.Volume)
 	}
 	return nil
 }

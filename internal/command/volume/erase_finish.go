@@ -8,10 +8,15 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/jobrun"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/qemuimg"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/inventory"
 )
 
 // finishZeroing removes a volume that is to be deleted only if the job has succeeded.
@@ -20,7 +25,7 @@ func (k volumeErase) finishZeroing(ctx context.Context, r *eraseRun) error {
 	if err != nil {
 		return err
 	}
-	report, err := deps.JobResult(ctx, k.Jobs, r.Key)
+	report, err := jobrun.Result(ctx, k.Jobs, r.Key)
 	if err != nil {
 		return err
 	}
@@ -33,7 +38,7 @@ func (k volumeErase) finishZeroing(ctx context.Context, r *eraseRun) error {
 			return r.Plan.deleted()
 		}
 		r.Note("it was removed or replaced")
-		return k.failed(r.Plan, deps.FailureReason(k.Jobs, r.Command, report, r.Status.Began))
+		return k.failed(r.Plan, jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.Began))
 	}
 
 	switch {
@@ -42,7 +47,7 @@ func (k volumeErase) finishZeroing(ctx context.Context, r *eraseRun) error {
 	case volume.IncompleteByOther(r.Key):
 		return k.failed(r.Plan, "another command has since modified it, so it was left unchanged")
 	case !zeroed:
-		return k.failZeroing(ctx, r, volume, report, deps.FailureReason(k.Jobs, r.Command, report, r.Status.Began))
+		return k.failZeroing(ctx, r, volume, report, jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.Began))
 	case k.remove:
 		return k.removeZeroed(ctx, work, r.Plan, volume)
 	}
@@ -53,7 +58,7 @@ func (k volumeErase) finishZeroing(ctx context.Context, r *eraseRun) error {
 // arguments has no ID, and accepts any volume of that name.
 func (k volumeErase) findPlanned(ctx context.Context, plan erasePlan) (volume model.Volume, exists bool, err error) {
 	volume, err = k.Engine.Lookup(ctx, plan.Volume)
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return model.Volume{}, false, nil
 	}
 	if err != nil {
@@ -75,7 +80,7 @@ func (k volumeErase) commitErase(ctx context.Context, work activation.Work, plan
 			return err
 		}
 	} else {
-		writtenSince = k.WrittenSinceNote(work, volume)
+		writtenSince = k.Locking().WrittenSinceNote(work, volume)
 	}
 	return kind.Done("erased %s (%s)%s%s", plan.Volume, api.FormatSize(plan.Size), plan.zeroingNote(), writtenSince)
 }
@@ -95,7 +100,7 @@ func (p erasePlan) zeroingNote() string {
 // markComplete removes the incomplete and content tags of a zeroed volume. The superseded tag remains, because a
 // definition on another host may still refer to the volume.
 func (k volumeErase) markComplete(ctx context.Context, work activation.Work, volume model.Volume) error {
-	obsolete := append(deps.EraseTags(volume), deps.ContentTags(volume)...)
+	obsolete := append(managedlv.EraseTags(volume), managedlv.ContentTags(volume)...)
 
 	// Only an image gives a thin volume its size, so an erased one gets an empty image and keeps the tags that describe it.
 	staysThin := !k.remove && volume.Thin() && volume.TaggedSize() > 0
@@ -103,8 +108,8 @@ func (k volumeErase) markComplete(ctx context.Context, work activation.Work, vol
 		if err := k.createEmptyImage(ctx, work, volume); err != nil {
 			return err
 		}
-		isQcow2Tag := func(tag string) bool { return tag == model.TagFormat+deps.FormatQcow2 }
-		obsolete = slices.DeleteFunc(deps.WithoutThin(obsolete), isQcow2Tag)
+		isQcow2Tag := func(tag string) bool { return tag == model.TagFormat+storage.Qcow2 }
+		obsolete = slices.DeleteFunc(copyplan.WithoutThin(obsolete), isQcow2Tag)
 	}
 	return k.untag(ctx, work, volume, obsolete)
 }
@@ -117,9 +122,9 @@ func (k volumeErase) createEmptyImage(ctx context.Context, work activation.Work,
 		return err
 	}
 	if locked.ID != volume.ID || !slices.Equal(locked.Tags, volume.Tags) {
-		return deps.Undetermined("%s changed during the operation", volume.Name())
+		return refuse.Undetermined("%s changed during the operation", volume.Name())
 	}
-	return k.Images.Create(ctx, deps.Device(volume.Name()), qemuimg.ImageSpec{Size: volume.TaggedSize()})
+	return k.Images.Create(ctx, managedlv.Device(volume.Name()), qemuimg.ImageSpec{Size: volume.TaggedSize()})
 }
 
 func (k volumeErase) untag(ctx context.Context, work activation.Work, volume model.Volume, tags []string) error {
@@ -136,9 +141,9 @@ func (k volumeErase) failZeroing(ctx context.Context, r *eraseRun, volume model.
 		return failed
 	}
 
-	dataIntact := !deps.MayHaveWritten(report) && !r.Plan.Was
+	dataIntact := !jobrun.MayHaveWritten(report) && !r.Plan.Was
 	if dataIntact {
-		if err := k.untag(ctx, r.Owner(), volume, deps.EraseTags(volume)); err != nil {
+		if err := k.untag(ctx, r.Owner(), volume, managedlv.EraseTags(volume)); err != nil {
 			return err
 		}
 		return failed
@@ -166,7 +171,7 @@ func (k volumeErase) judge(ctx context.Context, r *eraseRun) error {
 		}
 		return kind.Failed("cannot %s %s: it was removed or replaced", k.verb(), r.Plan.Volume)
 	}
-	if err := k.LeftByExecutor(ctx, r.Command, volume); err != nil {
+	if err := k.Locking().LeftByExecutor(ctx, r.Command, volume); err != nil {
 		return kind.Undecided("the command may still be running: %v", err)
 	}
 

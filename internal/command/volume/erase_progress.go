@@ -11,8 +11,8 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -86,7 +86,7 @@ func zeroedTo(volume model.Volume) (offset int64, incomplete bool) {
 // mark tags the volume as incomplete and records the offset reached. It replaces all earlier tags of these two kinds.
 func (k volumeErase) mark(ctx context.Context, key string, volume model.Volume, offset int64) error {
 	add := []string{model.TagIncomplete + key, fmt.Sprintf("%s%s:%d", model.TagErased, key, offset)}
-	return k.Engine.Retag(ctx, activation.Work{Key: key}, volume, add, deps.EraseTags(volume, add...))
+	return k.Engine.Retag(ctx, activation.Work{Key: key}, volume, add, managedlv.EraseTags(volume, add...))
 }
 
 // recordOffset periodically records the offset in a tag.

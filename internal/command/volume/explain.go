@@ -8,7 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/copies"
 )
 
 func (volumeCreate) Explain(_ context.Context, d *command.Description, plan createPlan) error {
@@ -27,7 +27,7 @@ func (volumeCreate) Explain(_ context.Context, d *command.Description, plan crea
 	return nil
 }
 
-func (volumeCopy) Explain(_ context.Context, d *command.Description, plan deps.CopyPlan) error {
+func (volumeCopy) Explain(_ context.Context, d *command.Description, plan copies.Plan) error {
 	destination := command.VolumeObject(plan.Destination, plan.Existed)
 	if plan.Existed != (model.VolumeID{}) {
 		d.Lose(destination, "all its data")
@@ -73,7 +73,7 @@ func (k volumeAssign) Explain(ctx context.Context, d *command.Description, plan 
 	if err != nil {
 		return err
 	}
-	before, err := deps.DiskOf(ctx, k.Deps, volume)
+	before, err := k.Identities().DiskOf(ctx, volume)
 	if err != nil {
 		return err
 	}

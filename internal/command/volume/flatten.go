@@ -11,6 +11,8 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
@@ -50,10 +52,10 @@ type flattenPlan struct {
 	// Stale are the images that some definition still declares below a volume that is flat already.
 	Stale []string `json:"stale,omitempty"`
 	// Linked is set if the header names a backing image. Otherwise only a definition declares the chain.
-	Linked bool       `json:"linked,omitempty"`
-	Bytes  int64      `json:"bytes,omitempty"` // upper bound for the data to copy
-	User   *deps.User `json:"user,omitempty"`  // the guest that runs with the volume
-	PID    int        `json:"pid,omitempty"`   // of its QEMU
+	Linked bool            `json:"linked,omitempty"`
+	Bytes  int64           `json:"bytes,omitempty"` // upper bound for the data to copy
+	User   *guestdisk.User `json:"user,omitempty"`  // the guest that runs with the volume
+	PID    int             `json:"pid,omitempty"`   // of its QEMU
 	// Link is the backing image as the header names it. A header that has lost it too early is repaired with it.
 	Link api.Image `json:"link,omitzero"`
 	// Backup is the ID of the backup that is being restored, if the backing image has another.
@@ -101,7 +103,7 @@ type flattenRun = kind.Run[flattenPlan]
 func (k volumeFlatten) declare() command.Kind {
 	return kind.New(k.Engine, kind.Type[api.FlattenArgs, flattenPlan]{
 		Place: func(ctx context.Context, args api.FlattenArgs) (string, error) {
-			return k.HomeOf(ctx, args.Volume), nil // that host has the guest's secrets and backing files
+			return k.Locking().HomeOf(ctx, args.Volume), nil // that host has the guest's secrets and backing files
 		},
 		Plan:      k.Plan,
 		Explain:   k.Explain,
@@ -127,18 +129,18 @@ func (k volumeFlatten) work(plan flattenPlan) kind.Work[flattenPlan] {
 
 func (k volumeFlatten) Plan(ctx context.Context, args api.FlattenArgs) (command.Plan, error) {
 	volume, lookupErr := k.Engine.Lookup(ctx, args.Volume)
-	if err := deps.CheckBandwidth(args.Bandwidth); err != nil {
+	if err := refuse.InvalidBandwidth(args.Bandwidth); err != nil {
 		return command.Plan{}, err
 	}
 	if lookupErr != nil {
 		return command.Plan{}, lookupErr
 	}
-	user, err := k.UserOf(volume)
+	user, err := k.GuestDisks().UserOf(volume)
 	if err != nil {
 		return command.Plan{}, err
 	}
 	if user == nil && ctx.Value(onlyLiveKey{}) != nil {
-		return command.Plan{}, deps.InUse("no guest runs with %s on %s", volume.Name(), k.Host)
+		return command.Plan{}, refuse.InUse("no guest runs with %s on %s", volume.Name(), k.Host)
 	}
 
 	args.Volume = volume.Name()
@@ -167,7 +169,7 @@ func (k volumeFlatten) Plan(ctx context.Context, args api.FlattenArgs) (command.
 		return command.Plan{}, err
 	}
 
-	targets := []command.Target{deps.VolumeTarget(volume, false)}
+	targets := []command.Target{command.VolumeTarget(volume, false)}
 	var mustStop string
 	if plan.live() {
 		mustStop, err = k.checkPull(ctx, plan, content)
@@ -179,7 +181,7 @@ func (k volumeFlatten) Plan(ctx context.Context, args api.FlattenArgs) (command.
 			return command.Plan{}, err
 		}
 		plan.PID = guest.PID
-		targets = append(targets, deps.GuestTarget(user.UUID, user.Guest))
+		targets = append(targets, command.GuestTarget(user.UUID, user.Guest))
 	}
 	rows := []api.PlannedVolume{plan.describe()}
 	return command.Plan{Targets: targets, Record: plan, Volumes: rows, Backend: plan.copies(), Once: true, Notes: stopfirst.Named(mustStop)}, nil
@@ -195,7 +197,7 @@ func (k volumeFlatten) checkPull(ctx context.Context, plan flattenPlan, content 
 		if command.AssumesStop(ctx) {
 			return plan.User.Guest, nil
 		}
-		return "", deps.InUse("cannot flatten %s while guest %s runs on %s: %v; "+
+		return "", refuse.InUse("cannot flatten %s while guest %s runs on %s: %v; "+
 			"stop the guest first, or migrate it to a host with a later QEMU",
 			plan.Volume, plan.User.Guest, k.Host, err)
 	}
@@ -205,7 +207,7 @@ func (k volumeFlatten) checkPull(ctx context.Context, plan flattenPlan, content 
 // checkIdle returns nil if this host can lock a volume that no guest runs with here, and a job can read its chain.
 func (k volumeFlatten) checkIdle(ctx context.Context, volume model.Volume, content storage.Volume) error {
 	refusal := k.Engine.Free(ctx, activation.Work{}, volume, model.RoleWritable)
-	if err := k.UnlessRetained(ctx, volume, refusal); err != nil {
+	if err := k.Locking().UnlessRetained(ctx, volume, refusal); err != nil {
 		return err
 	}
 	return k.checkReadable(ctx, content)

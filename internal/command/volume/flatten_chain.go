@@ -7,8 +7,10 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -34,13 +36,13 @@ func (k volumeFlatten) flattenable(ctx context.Context, plan flattenPlan, volume
 	if err := k.checkSource(ctx, volume); err != nil {
 		return storage.Volume{}, err
 	}
-	content, contentErr := k.Describe(ctx, volume, plan.Format, storage.Flatten)
+	content, contentErr := k.Sources().Describe(ctx, volume, plan.Format, storage.Flatten)
 	if !plan.live() && k.outdatedChain(ctx, content) { // then judge the volume without that chain
 		content.Backing = nil
 		content.HeaderErr = nil
 		contentErr = content.Check(storage.Flatten)
 	}
-	if err := deps.CheckComplete(volume); err != nil {
+	if err := managedlv.CheckComplete(volume); err != nil {
 		return storage.Volume{}, err
 	}
 	if contentErr != nil {
@@ -54,7 +56,7 @@ func (k volumeFlatten) flattenable(ctx context.Context, plan flattenPlan, volume
 		return content, content.Incomplete // a guest may be saved on a host whose uses are unknown
 	}
 	if len(content.Backing) == 0 && content.Image.Header.Backing != "" {
-		return storage.Volume{}, deps.Unsupported(
+		return storage.Volume{}, refuse.Unsupported(
 			"guest %s runs without the backing image that the header of %s names; shut down the guest first",
 			plan.User.Guest, volume.Name())
 	}
@@ -65,9 +67,9 @@ func (k volumeFlatten) flattenable(ctx context.Context, plan flattenPlan, volume
 func (k volumeFlatten) templateRefusal(content storage.Volume) error {
 	hasReferences := len(backingTags(content.Volume)) > 0 || len(k.declaredBacking(content)) > 0
 	if !needsCopy(content) && !hasReferences {
-		return deps.Unsupported("%s is a template that has no backing image, so there is nothing to flatten", content.Name())
+		return refuse.Unsupported("%s is a template that has no backing image, so there is nothing to flatten", content.Name())
 	}
-	return deps.Unsupported("%s is a template and may be active on several hosts; run %s first",
+	return refuse.Unsupported("%s is a template and may be active on several hosts; run %s first",
 		content.Name(), api.Advise("virtlvm volume template --undo %s", content.Name()))
 }
 
@@ -86,7 +88,7 @@ func (k volumeFlatten) outdatedChain(ctx context.Context, content storage.Volume
 	_, hasBackingTag := content.HasTagOf(model.TagBacking)
 	wasOverlay := hasBackingTag || content.HasTag(model.TagRestoring)
 	_, err := k.Engine.Lookup(ctx, content.Backing[0].Volume)
-	backingIsGone := deps.IsNotFound(err)
+	backingIsGone := inventory.IsGone(err)
 	declaredFlatElsewhere := slices.ContainsFunc(content.Uses, func(use api.VolumeUse) bool {
 		return use.Part == api.PartDisk && len(use.Backing) == 0
 	})
@@ -133,7 +135,7 @@ func (k volumeFlatten) checkReadable(ctx context.Context, content storage.Volume
 
 	for _, layer := range content.Backing {
 		if needsLibvirt(layer, secretOf(content.Image.Encryption)) {
-			return deps.Unsupported("the backing chain of %s contains %s, whose location, format or secret only libvirt supports; "+
+			return refuse.Unsupported("the backing chain of %s contains %s, whose location, format or secret only libvirt supports; "+
 				"flatten the volume while its guest runs", content.Name(), layerName(layer))
 		}
 		if k.managed(ctx, layer) {
@@ -152,7 +154,7 @@ func (k volumeFlatten) checkReadable(ctx context.Context, content storage.Volume
 // needsLibvirt reports whether the job cannot open a backing image. The job has only topSecret, the secret of the top image.
 func needsLibvirt(layer storage.Layer, topSecret string) bool {
 	plainLocation := layer.Path != "" && !layer.Sliced && !layer.Header.External
-	plainFormat := layer.Format == deps.FormatRaw || layer.Format == deps.FormatQcow2
+	plainFormat := layer.Format == storage.Raw || layer.Format == storage.Qcow2
 	secret := secretOf(layer.Encryption)
 	otherSecret := secret != "" && secret != topSecret
 	return !plainLocation || !plainFormat || otherSecret
@@ -175,7 +177,7 @@ func (k volumeFlatten) checkDeclared(ctx context.Context, content storage.Volume
 	if len(declared) >= len(inHeaders) && slices.Equal(declared[:len(inHeaders)], inHeaders) {
 		return nil
 	}
-	return deps.InUse("the image headers of %s name the backing chain %q, but a guest's definition declares %q; "+
+	return refuse.InUse("the image headers of %s name the backing chain %q, but a guest's definition declares %q; "+
 		"correct or remove its <backingStore> with %s", content.Name(), inHeaders, declared, api.Advise("virsh edit"))
 }
 

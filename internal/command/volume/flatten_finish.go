@@ -16,10 +16,12 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/foreign"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/inventory"
 )
 
 func (k volumeFlatten) finish(ctx context.Context, r *flattenRun) error {
@@ -28,7 +30,7 @@ func (k volumeFlatten) finish(ctx context.Context, r *flattenRun) error {
 		return err
 	}
 	volume, err := k.Engine.Lookup(ctx, r.Plan.Volume)
-	if err != nil && !deps.IsNotFound(err) {
+	if err != nil && !inventory.IsGone(err) {
 		return err
 	}
 	if volume.ID != r.Plan.ID {
@@ -105,7 +107,7 @@ func (k volumeFlatten) stateAfterFailure(ctx context.Context, plan flattenPlan, 
 
 // selfContained reports whether the header on the storage is known to name no backing image.
 func (k volumeFlatten) selfContained(ctx context.Context, volume model.Volume) bool {
-	backing, err := k.StoredBacking(ctx, volume)
+	backing, err := k.Sources().StoredBacking(ctx, volume)
 	return err == nil && backing == ""
 }
 
@@ -124,7 +126,7 @@ func (k volumeFlatten) copyFailure(ctx context.Context, cmd command.Command, pla
 		return nil, err
 	}
 	if pulling(disk) {
-		return nil, deps.Undetermined("the block pull of disk %s is still running", plan.User.Target)
+		return nil, refuse.Undetermined("the block pull of disk %s is still running", plan.User.Target)
 	}
 
 	switch {
@@ -138,7 +140,7 @@ func (k volumeFlatten) copyFailure(ctx context.Context, cmd command.Command, pla
 		return fmt.Errorf("guest %s stopped running with it on %s; repeat the command to copy the rest", plan.User.Guest, k.Host), nil
 	}
 	return fmt.Errorf("the block pull was interrupted or has failed; check libvirt's log and the free space in %s, then repeat the command",
-		deps.VGOf(plan.Volume)), nil
+		managedlv.VGOf(plan.Volume)), nil
 }
 
 // lostLock reports whether others have been able to change the volume since the command began.
@@ -146,14 +148,14 @@ func (k volumeFlatten) lostLock(cmd command.Command, plan flattenPlan, volume mo
 	if plan.live() {
 		return cmd.Rebooted
 	}
-	return !k.Holds(activation.Work{Key: cmd.Key}, volume)
+	return !k.Locking().Holds(activation.Work{Key: cmd.Key}, volume)
 }
 
 // completeIfStillFlat is complete for a volume that others may have used. It may be an overlay again, or have a block pull
 // on another host that is not flushed. No lock is taken, because it would refuse an automatic restart. Instead the tags
 // are read after the header: a pull has its link tag from before it changes the header until it is flushed.
 func (k volumeFlatten) completeIfStillFlat(ctx context.Context, r *flattenRun, volume model.Volume) error {
-	backing, err := k.StoredBacking(ctx, volume)
+	backing, err := k.Sources().StoredBacking(ctx, volume)
 	if err != nil && !errors.Is(err, storage.ErrFormat) { // a raw volume has no header
 		return err
 	}
@@ -215,7 +217,7 @@ func (k volumeFlatten) adviseDeletion(ctx context.Context, r *flattenRun) {
 func (k volumeFlatten) unlink(ctx context.Context, work activation.Work, plan flattenPlan, volume model.Volume) error {
 	if plan.live() {
 		if err := k.Engine.Settle(ctx, plan.User.UUID); err != nil { // releases the chain
-			return deps.Undetermined("%v", err)
+			return refuse.Undetermined("%v", err)
 		}
 	}
 	if links := volume.TagsWith(model.TagLink); len(links) > 0 {
@@ -223,7 +225,7 @@ func (k volumeFlatten) unlink(ctx context.Context, work activation.Work, plan fl
 			return err
 		}
 	}
-	if _, err := k.Redeclare(ctx, work.Key, volume, nil); err != nil {
+	if _, err := k.Declarations().Redeclare(ctx, work.Key, volume, nil); err != nil {
 		return err
 	}
 
@@ -294,11 +296,11 @@ func (p flattenPlan) summary() string {
 // judge uses the header and the tags, which are the same on every host.
 func (k volumeFlatten) judge(ctx context.Context, r *flattenRun) error {
 	volume, err := k.Engine.Lookup(ctx, r.Plan.Volume)
-	if err != nil && !deps.IsNotFound(err) {
+	if err != nil && !inventory.IsGone(err) {
 		return err
 	}
 	replaced := r.IsPlanned && volume.ID != r.Plan.ID
-	if deps.IsNotFound(err) || replaced {
+	if inventory.IsGone(err) || replaced {
 		return r.Plan.failed("it was removed or replaced")
 	}
 
@@ -310,7 +312,7 @@ func (k volumeFlatten) judge(ctx context.Context, r *flattenRun) error {
 		return kind.Done("%s", r.Plan.summary())
 	}
 
-	if k.LeftByExecutor(ctx, r.Command, volume) != nil {
+	if k.Locking().LeftByExecutor(ctx, r.Command, volume) != nil {
 		return kind.Undecided("the command may still be running: %s is locked", r.Plan.Volume)
 	}
 	return r.Plan.failed(r.Executor + " is unavailable; the data is intact: repeat the command")

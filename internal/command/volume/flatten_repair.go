@@ -10,6 +10,8 @@ import (
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -50,7 +52,7 @@ func RecoverPull(ctx context.Context, d deps.Deps, volume model.Volume, disk dom
 
 	api.Warn(ctx, api.WarnRecovered, "", "%s gets its backing image %s back, because a block pull was interrupted as it ended",
 		volume.Name(), unflushed.Link.Path)
-	_, err = d.Redeclare(ctx, definition.NoCommand, volume, unflushed.Images())
+	_, err = d.Declarations().Redeclare(ctx, definition.NoCommand, volume, unflushed.Images())
 	return err
 }
 
@@ -61,7 +63,7 @@ func (k volumeFlatten) recordLink(ctx context.Context, plan flattenPlan) error {
 		return err
 	}
 	if !linked {
-		return deps.InUse("its backing image cannot be recorded while guest %s starts or migrates; repeat the command", plan.User.Guest)
+		return refuse.InUse("its backing image cannot be recorded while guest %s starts or migrates; repeat the command", plan.User.Guest)
 	}
 	return nil
 }
@@ -79,7 +81,7 @@ func (k volumeFlatten) flush(ctx context.Context, plan flattenPlan) error {
 		return err
 	}
 	if linked {
-		return deps.InUse("guest %s restarted or began to migrate before the block pull was flushed; repeat the command", plan.User.Guest)
+		return refuse.InUse("guest %s restarted or began to migrate before the block pull was flushed; repeat the command", plan.User.Guest)
 	}
 	return nil
 }
@@ -139,7 +141,7 @@ func (k volumeFlatten) restoreChain(ctx context.Context, cmd command.Command, pl
 		}
 	}
 
-	content := k.Engine.Describe(ctx, volume, deps.FormatQcow2)
+	content := k.Engine.Describe(ctx, volume, storage.Qcow2)
 	if unflushed, found := errors.AsType[*storage.UnflushedError](content.LinkErr); found {
 		if err := storage.Relink(ctx, k.Resolver.Root+unflushed.HeaderPath(), unflushed.Link); err != nil {
 			return false, err
@@ -158,7 +160,7 @@ func (k volumeFlatten) declareAgain(ctx context.Context, key string, content sto
 	if !found {
 		return nil
 	}
-	_, err := k.Redeclare(ctx, key, content.Volume, unflushed.Images())
+	_, err := k.Declarations().Redeclare(ctx, key, content.Volume, unflushed.Images())
 	return err
 }
 
@@ -177,7 +179,7 @@ func (k volumeFlatten) linkFromPlan(ctx context.Context, cmd command.Command, pl
 		if err != nil {
 			return model.Volume{}, err
 		}
-		link.Path = deps.Device(backing.Name())
+		link.Path = managedlv.Device(backing.Name())
 		link.LV = backing.ID.LV
 	}
 

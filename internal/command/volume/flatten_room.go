@@ -7,7 +7,7 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 )
@@ -17,7 +17,7 @@ func (k volumeFlatten) backingData(ctx context.Context, content storage.Volume) 
 	var total int64
 	for _, layer := range content.Backing {
 		size := k.Sizer().LayerData(ctx, layer.Volume, layer.Format, content.VirtualSize(), content.Image.Header.Options)
-		if layer.Format == deps.FormatQcow2 && layer.Header.Size > 0 {
+		if layer.Format == storage.Qcow2 && layer.Header.Size > 0 {
 			size = min(size, layer.Header.Size)
 		}
 		if backupdir.IDOf(layer.Path) != "" { // a backup is not compressed, so its file is at least as large as its data
@@ -38,11 +38,11 @@ func (k volumeFlatten) backingData(ctx context.Context, content storage.Volume) 
 // room returns the size that the volume needs. Nothing extends it while qemu-img writes, and a block pull can outrun
 // the extension monitor.
 func (k volumeFlatten) room(ctx context.Context, plan flattenPlan, content storage.Volume) (int64, error) {
-	fullSize, err := k.Sizer().VolumeSize(ctx, deps.FormatQcow2, content.VirtualSize(), 0, content.Image.Header.Options...)
+	fullSize, err := k.Sizer().VolumeSize(ctx, storage.Qcow2, content.VirtualSize(), 0, content.Image.Header.Options...)
 	if err != nil {
 		return 0, err
 	}
-	fullSize += deps.KeySpace(content.Image)
+	fullSize += copyplan.KeySpace(content.Image)
 	if !content.Thin() {
 		return fullSize, nil
 	}
@@ -84,7 +84,7 @@ func (k volumeFlatten) checkRoom(ctx context.Context, plan flattenPlan, content 
 	if err != nil {
 		return err
 	}
-	if missing := deps.RoundUp(need, extent) - content.Size; missing > free {
+	if missing := copyplan.RoundUp(need, extent) - content.Size; missing > free {
 		return k.Sizer().NoRoom(ctx, content.VG, missing, free)
 	}
 	return nil
@@ -92,8 +92,8 @@ func (k volumeFlatten) checkRoom(ctx context.Context, plan flattenPlan, content 
 
 // giveBack frees the room that the copy into an idle thin volume has not used.
 func (k volumeFlatten) giveBack(ctx context.Context, work activation.Work, plan flattenPlan, volume model.Volume) error {
-	if !volume.Thin() || volume.Size <= plan.Old || !k.Holds(work, volume) {
+	if !volume.Thin() || volume.Size <= plan.Old || !k.Locking().Holds(work, volume) {
 		return nil
 	}
-	return k.TrimCopy(ctx, work, volume, volume.Tags)
+	return k.Destinations().TrimCopy(ctx, work, volume, volume.Tags)
 }

@@ -9,9 +9,11 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/jobrun"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -38,14 +40,14 @@ func (k volumeFlatten) start(ctx context.Context, r *flattenRun) error {
 		return nil
 	}
 	if !slices.Equal(layerNames(content.Backing), r.Plan.Backing) {
-		return deps.InUse("its backing chain changed after the command was submitted; repeat the command")
+		return refuse.InUse("its backing chain changed after the command was submitted; repeat the command")
 	}
 
 	need, err := k.room(ctx, r.Plan, content)
 	if err != nil {
 		return err
 	}
-	if _, err := k.MakeRoom(ctx, work, volume, need); err != nil {
+	if _, err := k.Destinations().MakeRoom(ctx, work, volume, need); err != nil {
 		return err
 	}
 
@@ -58,9 +60,9 @@ func (k volumeFlatten) start(ctx context.Context, r *flattenRun) error {
 // heldVolume returns the planned volume. It acquires an idle one; any other is held by its guest.
 func (k volumeFlatten) heldVolume(ctx context.Context, work activation.Work, plan flattenPlan) (model.Volume, error) {
 	if plan.live() {
-		return deps.LookupPlanned(ctx, k.Engine, plan.Volume, plan.ID)
+		return managedlv.LookupPlanned(ctx, k.Engine, plan.Volume, plan.ID)
 	}
-	return deps.AcquirePlanned(ctx, k.Engine, work, plan.Volume, plan.ID, model.RoleWritable)
+	return managedlv.AcquirePlanned(ctx, k.Engine, work, plan.Volume, plan.ID, model.RoleWritable)
 }
 
 // startJob acquires the backing chain of an idle volume, and starts the job that copies it.
@@ -71,7 +73,7 @@ func (k volumeFlatten) startJob(ctx context.Context, work activation.Work, plan 
 			managed = append(managed, layer)
 		}
 	}
-	if err := k.AcquireLayers(ctx, work, managed); err != nil {
+	if err := k.Sources().AcquireLayers(ctx, work, managed); err != nil {
 		return err
 	}
 
@@ -87,7 +89,7 @@ func (k volumeFlatten) startJob(ctx context.Context, work activation.Work, plan 
 	bandwidth := cmp.Or(plan.Bandwidth, content.RestoringRate())
 	copying := job.Step{Argv: step.FlattenStep(content, plan.Bytes, bandwidth), Phase: phaseCopying, Bytes: plan.Bytes}
 	steps := append(job.Steps("", step.SameStep(content.Volume)), copying)
-	return deps.StartJob(ctx, k.Jobs, work.Key, "flatten "+content.Name(), steps)
+	return jobrun.Start(ctx, k.Jobs, work.Key, "flatten "+content.Name(), steps)
 }
 
 // startPull starts the block pull, unless one is running.
@@ -97,13 +99,13 @@ func (k volumeFlatten) startPull(ctx context.Context, plan flattenPlan, bandwidt
 		return err
 	}
 	if disk == nil {
-		return deps.InUse("guest %s no longer runs with it on %s; repeat the command", plan.User.Guest, k.Host)
+		return refuse.InUse("guest %s no longer runs with it on %s; repeat the command", plan.User.Guest, k.Host)
 	}
 	if pulling(disk) {
 		return nil
 	}
 
-	if err := k.ActivatePaused(ctx, plan.User.UUID); err != nil {
+	if err := k.PausedGuests().ActivatePaused(ctx, plan.User.UUID); err != nil {
 		return err
 	}
 	if err := k.recordLink(ctx, plan); err != nil {
@@ -121,7 +123,7 @@ func (k volumeFlatten) liveDisk(ctx context.Context, plan flattenPlan) (*domain.
 	blockJob, libvirtErr := k.Virt.BlockJob(ctx, plan.User.UUID, plan.User.Target)
 	observed, err := k.Guests.Observe()
 	if err != nil {
-		return nil, blockJob, deps.Undetermined("cannot determine which guests are running on %s: %v", k.Host, err)
+		return nil, blockJob, refuse.Undetermined("cannot determine which guests are running on %s: %v", k.Host, err)
 	}
 
 	guest, present := observed.ByUUID[plan.User.UUID]
@@ -138,13 +140,13 @@ func (k volumeFlatten) liveDisk(ctx context.Context, plan flattenPlan) (*domain.
 
 	dom, err := domain.ParseStatus(guest.XML)
 	if err != nil {
-		return nil, blockJob, deps.Undetermined("cannot read the disks of guest %s: %v", guest.Name, err)
+		return nil, blockJob, refuse.Undetermined("cannot read the disks of guest %s: %v", guest.Name, err)
 	}
 	for _, disk := range dom.Disks {
 		if disk.Target != plan.User.Target {
 			continue
 		}
-		onVolume, err := k.IsAt(disk.Source, plan.Volume, plan.ID)
+		onVolume, err := k.GuestDisks().IsAt(disk.Source, plan.Volume, plan.ID)
 		if err != nil {
 			return nil, blockJob, err
 		}

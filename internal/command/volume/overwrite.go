@@ -5,7 +5,10 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/copies"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 )
@@ -13,7 +16,7 @@ import (
 // planOverwrite plans a copy over an existing volume. Unless a format was requested, the destination keeps the format that
 // its guest expects.
 func (k volumeCopy) planOverwrite(
-	ctx context.Context, plan *deps.CopyPlan, source storage.Volume, destination model.Volume, formatRequested bool,
+	ctx context.Context, plan *copies.Plan, source storage.Volume, destination model.Volume, formatRequested bool,
 ) error {
 	plan.Destination = destination.Name()
 	plan.Existed = destination.ID
@@ -33,11 +36,11 @@ func (k volumeCopy) planOverwrite(
 
 	switch {
 	case destination.Thin():
-		plan.Tags = deps.WithThin(plan.Tags, source.VirtualSize())
+		plan.Tags = copyplan.WithThin(plan.Tags, source.VirtualSize())
 	case destination.Size > source.VirtualSize():
-		plan.Tags = deps.WithoutThin(plan.Tags)
+		plan.Tags = copyplan.WithoutThin(plan.Tags)
 	}
-	mayGrow := deps.IsThin(plan.Tags)
+	mayGrow := copyplan.IsThin(plan.Tags)
 	if plan.Method().Verbatim() && !mayGrow && destination.Size < source.Size {
 		return tooSmall(oldContent, source.Size)
 	}
@@ -53,7 +56,7 @@ func (k volumeCopy) planOverwrite(
 
 // overwritable describes a volume, or refuses it if anything depends on its current content.
 func (k volumeCopy) overwritable(ctx context.Context, destination model.Volume) (storage.Volume, error) {
-	content, err := k.Describe(ctx, destination, "", storage.Overwrite)
+	content, err := k.Sources().Describe(ctx, destination, "", storage.Overwrite)
 	reference := content.Unreferenced()
 	if err != nil {
 		return storage.Volume{}, err
@@ -61,7 +64,7 @@ func (k volumeCopy) overwritable(ctx context.Context, destination model.Volume) 
 
 	// The copy removes the tag, so that a guest could start from both this volume and the moved one.
 	if reference != nil && destination.HasTag(model.TagSuperseded) {
-		return storage.Volume{}, deps.InUse("%s was moved elsewhere, and %v: change that definition first; "+
+		return storage.Volume{}, refuse.InUse("%s was moved elsewhere, and %v: change that definition first; "+
 			"if the guest is to start from the copy, keep it shut off everywhere and run %s",
 			destination.Name(), reference, api.Advise("lvchange --deltag %s %s", model.TagSuperseded, destination.Name()))
 	}
@@ -69,7 +72,7 @@ func (k volumeCopy) overwritable(ctx context.Context, destination model.Volume) 
 }
 
 // keepFormat plans a conversion to the format that the destination has now, if the source has another.
-func keepFormat(plan *deps.CopyPlan, source, destination storage.Volume) error {
+func keepFormat(plan *copies.Plan, source, destination storage.Volume) error {
 	if source.FormatErr != nil {
 		return source.FormatErr
 	}
@@ -81,23 +84,23 @@ func keepFormat(plan *deps.CopyPlan, source, destination storage.Volume) error {
 	case source.Image.Format == destination.Image.Format:
 		return nil
 	case !source.Declared && destination.Format() == "":
-		return deps.BadRequest("a guest uses %s as a %s image, and the format of %s is not declared: "+
+		return refuse.BadRequest("a guest uses %s as a %s image, and the format of %s is not declared: "+
 			"specify --from-format raw to copy an image byte for byte, or --from-format raw --to-format qcow2 to convert a raw disk",
 			destination.Name(), destination.Image.Format, source.Name())
-	case !destination.Declared && deps.Convertible(source, false) != nil:
+	case !destination.Declared && copyplan.Convertible(source, false) != nil:
 		return nil // nothing expects a raw disk there
 	}
 
 	plan.Format = ""
 	plan.ToFormat = destination.Image.Format
-	return deps.PlanContent(plan, source, deps.Device(destination.VG))
+	return plan.Choose(source, managedlv.Device(destination.VG))
 }
 
 // checkReplaceable returns nil if the guests that use the destination can start from the copy.
-func checkReplaceable(plan deps.CopyPlan, source, destination storage.Volume) error {
+func checkReplaceable(plan copies.Plan, source, destination storage.Volume) error {
 	for _, layer := range source.Backing {
 		if layer.Volume == destination.Name() {
-			return deps.InUse("%s is a backing image of %s; specify another destination", destination.Name(), source.Name())
+			return refuse.InUse("%s is a backing image of %s; specify another destination", destination.Name(), source.Name())
 		}
 	}
 
@@ -106,7 +109,7 @@ func checkReplaceable(plan deps.CopyPlan, source, destination storage.Volume) er
 			continue
 		}
 		if expected := unmetExpectation(use, plan, source); expected != "" {
-			return deps.Unsupported("%s %s and expects %s; it could not use a copy of %s: change or detach that disk first",
+			return refuse.Unsupported("%s %s and expects %s; it could not use a copy of %s: change or detach that disk first",
 				destination.Name(), storage.Describe(use), expected, source.Name())
 		}
 	}
@@ -114,7 +117,7 @@ func checkReplaceable(plan deps.CopyPlan, source, destination storage.Volume) er
 }
 
 // unmetExpectation returns what a guest's disk expects of its image and the copy would not provide, or "".
-func unmetExpectation(disk api.VolumeUse, plan deps.CopyPlan, source storage.Volume) string {
+func unmetExpectation(disk api.VolumeUse, plan copies.Plan, source storage.Volume) string {
 	format := plan.ToFormat
 	if plan.Method().Verbatim() {
 		format = source.Image.Format
@@ -142,14 +145,14 @@ func unmetExpectation(disk api.VolumeUse, plan deps.CopyPlan, source storage.Vol
 }
 
 func sharedDestination(destination model.Volume) error {
-	return deps.Unsupported("%s is a template or cluster disk and cannot be overwritten", destination.Name())
+	return refuse.Unsupported("%s is a template or cluster disk and cannot be overwritten", destination.Name())
 }
 
 // hasUnzeroedSpace reports whether a volume can contain the data of deleted volumes: beside its image, or where its creation or
 // extension was interrupted. If a raw disk is copied over it, the rest is zeroed.
 func hasUnzeroedSpace(volume storage.Volume) bool {
 	_, incomplete := volume.HasTagOf(model.TagIncomplete)
-	return incomplete || volume.Image.Format == deps.FormatQcow2
+	return incomplete || volume.Image.Format == storage.Qcow2
 }
 
 func tooSmall(destination storage.Volume, need int64) error {
@@ -157,6 +160,6 @@ func tooSmall(destination storage.Volume, need int64) error {
 	if hasUnzeroedSpace(destination) { // that command would resize the image, or refuse the volume
 		remedy = api.Advise("lvextend -L %db %s", need, destination.Name())
 	}
-	return deps.BadRequest("%s is too small (%s, but %s required); extend it with %s",
+	return refuse.BadRequest("%s is too small (%s, but %s required); extend it with %s",
 		destination.Name(), api.FormatSize(destination.Size), api.FormatSize(need), remedy)
 }

@@ -5,18 +5,19 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/storage"
 )
 
 // passphrase returns the key that qemu-img needs to change an encrypted qcow2 image, and nil for any other image.
 // verb names the change in an error.
 func passphrase(ctx context.Context, d deps.Deps, content storage.Volume, verb string) ([]byte, error) {
-	if content.Image.Format != deps.FormatQcow2 || !content.Image.Encrypted() {
+	if content.Image.Format != storage.Qcow2 || !content.Image.Encrypted() {
 		return nil, nil
 	}
 	encryption := content.Image.Encryption
 	if secretOf(encryption) == "" {
-		return nil, deps.Unsupported("%s is encrypted, and its secret is unknown; attach it to a guest with --secret first", content.Name())
+		return nil, refuse.Unsupported("%s is encrypted, and its secret is unknown; attach it to a guest with --secret first", content.Name())
 	}
 
 	key, err := d.Virt.Passphrase(ctx, encryption)

@@ -12,9 +12,10 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/backup/restore"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/sequence"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/inventory"
 )
 
 // volumePrune implements volume.prune. It allocates nothing, so it works in a full VG.
@@ -88,7 +89,7 @@ func (k volumePrune) Plan(ctx context.Context, args api.PruneArgs) (command.Plan
 	}
 
 	// The volumes themselves are the targets of the steps.
-	target := deps.GuestTarget("leftovers", cmp.Or(args.Guest, args.VG, "leftovers"))
+	target := command.GuestTarget("leftovers", cmp.Or(args.Guest, args.VG, "leftovers"))
 	target.Shared = true
 	return command.Plan{Targets: []command.Target{target}, Record: plan, Volumes: rows, Backend: true, Once: true}, nil
 }
@@ -128,7 +129,7 @@ func (k volumePrune) selectLeftovers(
 	ctx context.Context, args api.PruneArgs, all []model.Volume, disks model.Disks,
 ) ([]model.Volume, error) {
 	if args.Volumes != nil && len(args.Volumes) == 0 {
-		return nil, deps.BadRequest("the list of volumes is empty; to prune all leftovers, omit it")
+		return nil, refuse.BadRequest("the list of volumes is empty; to prune all leftovers, omit it")
 	}
 	if args.VG != "" {
 		if _, err := k.Engine.Space(ctx, args.VG); err != nil { // an invisible VG is not one without leftovers
@@ -208,7 +209,7 @@ func (k volumePrune) keepLocked(ctx context.Context, vols []model.Volume, kept m
 		return err
 	}
 	for _, v := range vols {
-		refusal := k.UnlessRetained(ctx, v, refusals[v.ID])
+		refusal := k.Locking().UnlessRetained(ctx, v, refusals[v.ID])
 		if refusal == nil {
 			continue
 		}
@@ -256,7 +257,7 @@ func (k volumePrune) finish(ctx context.Context, r *pruneRun) error {
 		if err == nil {
 			return sequence.StepRuns()
 		}
-		if !deps.IsNotFound(err) {
+		if !inventory.IsGone(err) {
 			failures = append(failures, err.Error())
 		}
 	}
@@ -300,7 +301,7 @@ func (k volumePrune) judge(ctx context.Context, r *pruneRun) error {
 	}
 	for _, doomed := range r.Plan.Doomed {
 		v, err := k.Engine.Lookup(ctx, doomed.Name)
-		if err != nil && !deps.IsNotFound(err) {
+		if err != nil && !inventory.IsGone(err) {
 			return err
 		}
 		if v.ID == doomed.ID {

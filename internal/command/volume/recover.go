@@ -7,6 +7,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -68,7 +69,7 @@ func (k volumeCompact) resumeCopyBack(ctx context.Context, work activation.Work,
 		return err
 	}
 	if !scratch.pending {
-		return deps.InUse("%s, which has the data of %s, is missing; restore a backup", scratchName(volume), volume.Name())
+		return refuse.InUse("%s, which has the data of %s, is missing; restore a backup", scratchName(volume), volume.Name())
 	}
 
 	if err := k.copyBack(ctx, work, volume, scratch); err != nil {

@@ -12,7 +12,11 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/stopfirst"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -65,7 +69,7 @@ func (k volumeResize) declare() command.Kind {
 	return kind.New(k.Engine, kind.Type[api.ResizeArgs, resizePlan]{
 		Brief: true,
 		Place: func(ctx context.Context, args api.ResizeArgs) (string, error) {
-			return k.HomeOf(ctx, args.Volume), nil // that host has the guest's secrets and backing files
+			return k.Locking().HomeOf(ctx, args.Volume), nil // that host has the guest's secrets and backing files
 		},
 		Plan:      k.Plan,
 		Explain:   k.Explain,
@@ -78,7 +82,7 @@ func (k volumeResize) declare() command.Kind {
 
 func (k volumeResize) Plan(ctx context.Context, args api.ResizeArgs) (plan command.Plan, err error) {
 	if args.Subtract && (args.Add || !args.Shrink) {
-		return command.Plan{}, deps.BadRequest("subtract requires shrink, and cannot be combined with add")
+		return command.Plan{}, refuse.BadRequest("subtract requires shrink, and cannot be combined with add")
 	}
 	err = k.afterOthers(ctx, "", args.Volume, func() error {
 		plan, err = k.planNow(ctx, args)
@@ -107,14 +111,14 @@ func (k volumeResize) planNow(ctx context.Context, args api.ResizeArgs) (command
 	}
 	volume.Size -= unfinished
 	plan.Old = volume.Size
-	if err := deps.CheckZeroing(plan.Zeroing); err != nil {
+	if err := refuse.InvalidZeroing(plan.Zeroing); err != nil {
 		return command.Plan{}, err
 	}
-	if err := deps.CheckCurrent(volume); err != nil {
+	if err := managedlv.CheckCurrent(volume); err != nil {
 		return command.Plan{}, err
 	}
 
-	user, err := k.UserOf(volume)
+	user, err := k.GuestDisks().UserOf(volume)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -122,9 +126,9 @@ func (k volumeResize) planNow(ctx context.Context, args api.ResizeArgs) (command
 	if err != nil {
 		return command.Plan{}, err
 	}
-	targets := []command.Target{deps.VolumeTarget(volume, false)}
+	targets := []command.Target{command.VolumeTarget(volume, false)}
 	if user != nil {
-		targets = append(targets, deps.GuestTarget(user.UUID, user.Guest))
+		targets = append(targets, command.GuestTarget(user.UUID, user.Guest))
 	} else if err := k.checkIdle(ctx, volume, content); err != nil {
 		return command.Plan{}, err
 	}
@@ -176,7 +180,7 @@ func (k volumeResize) describeLoss(ctx context.Context, plan resizePlan, content
 	if use, found := content.Use(api.PartDisk); found {
 		details = append(details, fmt.Sprintf("it is disk %s of guest %s", use.Target, use.Guest))
 	}
-	if content.Image.Format != deps.FormatQcow2 {
+	if content.Image.Format != storage.Qcow2 {
 		return details
 	}
 	beyond, err := storage.MappedBeyond(k.Sizer().Reader(ctx, content.Volume), plan.Size)
@@ -202,12 +206,12 @@ func (k volumeResize) retained(volume model.Volume) bool {
 
 // resizable describes a volume, or refuses it unless its size may change.
 func (k volumeResize) resizable(ctx context.Context, volume model.Volume, format string) (storage.Volume, error) {
-	content, err := k.Describe(ctx, volume, format, storage.Grow)
+	content, err := k.Sources().Describe(ctx, volume, format, storage.Grow)
 	if err != nil {
 		return storage.Volume{}, err
 	}
 	if volume.HasTag(model.TagShared) {
-		return storage.Volume{}, deps.Unsupported("%s is a template and may be active on several hosts, "+
+		return storage.Volume{}, refuse.Unsupported("%s is a template and may be active on several hosts, "+
 			"but resizing requires an exclusive lock; run %s first",
 			volume.Name(), api.Advise("virtlvm volume template --undo %s", volume.Name()))
 	}
@@ -225,11 +229,11 @@ func (k volumeResize) checkIdle(ctx context.Context, volume model.Volume, conten
 
 // planSize makes the size absolute and checks the room for it. user is nil if no guest runs with the volume. unfinished is
 // the space of an interrupted extension, which becomes free.
-func (k volumeResize) planSize(ctx context.Context, plan *resizePlan, content storage.Volume, user *deps.User, unfinished int64) error {
+func (k volumeResize) planSize(ctx context.Context, plan *resizePlan, content storage.Volume, user *guestdisk.User, unfinished int64) error {
 	currentSize := content.VirtualSize()
-	sumTooLarge := plan.Add && plan.Size > deps.MaxSize-currentSize
-	if plan.Size <= 0 || plan.Size > deps.MaxSize || sumTooLarge {
-		return deps.BadRequest("invalid size of %d bytes; the size must be positive and at most 4 EiB", plan.Size)
+	sumTooLarge := plan.Add && plan.Size > copyplan.MaxSize-currentSize
+	if plan.Size <= 0 || plan.Size > copyplan.MaxSize || sumTooLarge {
+		return refuse.BadRequest("invalid size of %d bytes; the size must be positive and at most 4 EiB", plan.Size)
 	}
 	if plan.Add {
 		plan.Size += currentSize
@@ -237,7 +241,7 @@ func (k volumeResize) planSize(ctx context.Context, plan *resizePlan, content st
 	}
 	if plan.Subtract {
 		if plan.Size >= currentSize {
-			return deps.BadRequest("cannot shrink %s by %s: its size is %s",
+			return refuse.BadRequest("cannot shrink %s by %s: its size is %s",
 				content.Name(), api.FormatSize(plan.Size), api.FormatSize(currentSize))
 		}
 		plan.Size = currentSize - plan.Size
@@ -257,7 +261,7 @@ func (k volumeResize) planSize(ctx context.Context, plan *resizePlan, content st
 	plan.Shrink = plan.Shrink && currentSize > plan.Size // a planned extension never turns into a shrink
 
 	if currentSize == plan.Size && !plan.Resumes {
-		return deps.BadRequest("the size of %s is already %s", content.Name(), api.FormatSize(currentSize))
+		return refuse.BadRequest("the size of %s is already %s", content.Name(), api.FormatSize(currentSize))
 	}
 	if added := plan.Room - content.Size; added > free {
 		return k.Sizer().NoRoom(ctx, content.VG, added, free)
@@ -273,49 +277,49 @@ func (k volumeResize) planRoom(ctx context.Context, plan *resizePlan, content st
 	}
 	header := content.Image.Header
 
-	if plan.Format == deps.FormatRaw { // the disk is the whole volume, apart from a LUKS header
-		plan.Room = deps.RoundUp(plan.Size+header.Keys.Length, extent)
+	if plan.Format == storage.Raw { // the disk is the whole volume, apart from a LUKS header
+		plan.Room = copyplan.RoundUp(plan.Size+header.Keys.Length, extent)
 		plan.Size = plan.Room - header.Keys.Length
 		return free, nil
 	}
 
-	plan.Size = deps.RoundUp(plan.Size, deps.Sector)
+	plan.Size = copyplan.RoundUp(plan.Size, copyplan.Sector)
 	if content.Thin() { // only the tables grow
-		tables := deps.EmptySize(qemuimg.ImageSpec{Size: plan.Size, Options: header.Options}) + deps.Mebibyte
+		tables := copyplan.EmptySize(qemuimg.ImageSpec{Size: plan.Size, Options: header.Options}) + managedlv.Mebibyte
 		imageEnd := k.Sizer().ImageEnd(ctx, content.Volume)
-		plan.Room = max(content.Size, deps.RoundUp(imageEnd+tables, extent))
+		plan.Room = max(content.Size, copyplan.RoundUp(imageEnd+tables, extent))
 		return content.VGFree, nil
 	}
 
-	room, err := k.Sizer().VolumeSize(ctx, deps.FormatQcow2, plan.Size, 1, header.Options...)
+	room, err := k.Sizer().VolumeSize(ctx, storage.Qcow2, plan.Size, 1, header.Options...)
 	if err != nil {
 		return 0, err
 	}
 	if header.Snapshots > 0 { // they keep the space that they have
 		room = max(room, content.Size+plan.Size-header.Size)
 	}
-	plan.Room = deps.RoundUp(room+deps.KeySpace(content.Image), extent)
+	plan.Room = copyplan.RoundUp(room+copyplan.KeySpace(content.Image), extent)
 	return free, nil
 }
 
 // checkDirection refuses what is unsafe about a shrink, or about growing back over a backing image.
-func checkDirection(plan resizePlan, content storage.Volume, user *deps.User) error {
+func checkDirection(plan resizePlan, content storage.Volume, user *guestdisk.User) error {
 	currentSize := content.VirtualSize()
 	if plan.Size >= currentSize {
 		if user == nil && mayUncoverBacking(content) {
-			return deps.Unsupported("%s is smaller than its backing image, whose data would reappear; resize it while its guest runs",
+			return refuse.Unsupported("%s is smaller than its backing image, whose data would reappear; resize it while its guest runs",
 				content.Name())
 		}
 		return nil
 	}
 
 	if !plan.Shrink {
-		return deps.BadRequest("shrinking %s from %s to %s discards the data at its end; "+
+		return refuse.BadRequest("shrinking %s from %s to %s discards the data at its end; "+
 			"specify --shrink if the guest no longer uses that space",
 			content.Name(), api.FormatSize(currentSize), api.FormatSize(plan.Size))
 	}
 	if user != nil {
-		return deps.InUse("cannot shrink %s while guest %s is running; shut down the guest first", content.Name(), user.Guest)
+		return refuse.InUse("cannot shrink %s while guest %s is running; shut down the guest first", content.Name(), user.Guest)
 	}
 	return content.Check(storage.Shrink)
 }
@@ -323,7 +327,7 @@ func checkDirection(plan resizePlan, content storage.Volume, user *deps.User) er
 // mayUncoverBacking reports whether an image is smaller than its backing image, and qemu-img would have to enlarge it
 // without opening the chain.
 func mayUncoverBacking(content storage.Volume) bool {
-	if len(content.Backing) == 0 || deps.Openable(content.Backing) {
+	if len(content.Backing) == 0 || copyplan.Openable(content.Backing) {
 		return false
 	}
 	return content.Backing[0].Header.Size > content.VirtualSize()

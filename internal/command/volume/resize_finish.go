@@ -9,12 +9,15 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/disk/copyplan"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/inventory"
 )
 
 func (k volumeResize) finish(ctx context.Context, r *resizeRun) error {
 	volume, err := k.Engine.Lookup(ctx, r.Plan.Volume)
-	if err != nil && !deps.IsNotFound(err) {
+	if err != nil && !inventory.IsGone(err) {
 		return err
 	}
 
@@ -60,15 +63,15 @@ func (k volumeResize) succeed(ctx context.Context, r *resizeRun, done resized) e
 		r.Note("guest %s sees the new size on disk %s", done.user.Guest, done.user.Target)
 	}
 	volumeSize := api.FormatSize(done.volumeSize)
-	if plan.Format != deps.FormatQcow2 {
+	if plan.Format != storage.Qcow2 {
 		return kind.Done("resized %s to %s", plan.Volume, volumeSize)
 	}
 
 	if err := r.Release(ctx); err != nil {
 		return err
 	}
-	k.FitCache(ctx, r.Key, plan.Volume)
-	diskSize := api.FormatSize(deps.RoundUp(plan.Size, deps.Sector))
+	k.Declarations().FitCache(ctx, r.Key, plan.Volume)
+	diskSize := api.FormatSize(copyplan.RoundUp(plan.Size, copyplan.Sector))
 	return kind.Done("resized the disk on %s to %s (the volume has %s)", plan.Volume, diskSize, volumeSize)
 }
 
@@ -76,11 +79,11 @@ func (k volumeResize) succeed(ctx context.Context, r *resizeRun, done resized) e
 // disk but not for an image.
 func (k volumeResize) judge(ctx context.Context, r *resizeRun) error {
 	volume, err := k.Engine.Lookup(ctx, r.Plan.Volume)
-	if err != nil && !deps.IsNotFound(err) {
+	if err != nil && !inventory.IsGone(err) {
 		return err
 	}
 	replaced := r.IsPlanned && volume.ID != r.Plan.ID
-	if deps.IsNotFound(err) || replaced {
+	if inventory.IsGone(err) || replaced {
 		return kind.Failed("cannot resize %s: it was removed or replaced", r.Plan.Volume)
 	}
 	if r.Plan.Add || r.Plan.Subtract { // only the plan has the absolute size
@@ -100,7 +103,7 @@ func (k volumeResize) judge(ctx context.Context, r *resizeRun) error {
 		return err
 	}
 	r.Plan.Room = cmp.Or(r.Plan.Room, room)
-	return k.judgeBySize(ctx, r.Command, r.Plan, volume, r.Plan.Format == deps.FormatQcow2)
+	return k.judgeBySize(ctx, r.Command, r.Plan, volume, r.Plan.Format == storage.Qcow2)
 }
 
 // judgeByArgs judges a command whose executor never replied, so that the plan has only the arguments. The space that an
@@ -111,7 +114,7 @@ func (k volumeResize) judgeByArgs(ctx context.Context, cmd command.Command, plan
 		return err
 	}
 	if !volume.Thin() {
-		plan.Room = deps.RoundUp(plan.Size, extent)
+		plan.Room = copyplan.RoundUp(plan.Size, extent)
 	}
 	return k.judgeBySize(ctx, cmd, plan, volume, !k.isPlainRaw(ctx, volume, plan.Format))
 }
@@ -120,7 +123,7 @@ func (k volumeResize) judgeByArgs(ctx context.Context, cmd command.Command, plan
 // that declares the format, so an undeclared volume counts as raw only if it has no qcow2 header.
 func (k volumeResize) isPlainRaw(ctx context.Context, volume model.Volume, format string) bool {
 	content := k.Engine.Describe(ctx, volume, format)
-	if content.FormatErr != nil || content.Image.Format != deps.FormatRaw || content.Image.Encrypted() {
+	if content.FormatErr != nil || content.Image.Format != storage.Raw || content.Image.Encrypted() {
 		return false
 	}
 	return content.Declared || lacksQcow2Header(ctx, k.Deps, volume)
@@ -139,7 +142,7 @@ func (k volumeResize) judgeBySize(
 	}
 
 	// The executor may be alive and have lost only its journal.
-	if err := k.LeftByExecutor(ctx, cmd, volume); err != nil {
+	if err := k.Locking().LeftByExecutor(ctx, cmd, volume); err != nil {
 		return kind.Undecided("the command may still be running: %v", err)
 	}
 	if zeroing {
@@ -158,8 +161,8 @@ func (k volumeResize) judgeBySize(
 
 func (p resizePlan) result() api.VolumeResult {
 	volume := model.Volume{ID: p.ID, Size: p.Room}
-	if p.Format == deps.FormatQcow2 { // its volume never shrinks
+	if p.Format == storage.Qcow2 { // its volume never shrinks
 		volume.Size = max(p.Room, p.Old)
 	}
-	return deps.VolumeResult(p.Volume, volume, p.Format, p.Size)
+	return managedlv.Result(p.Volume, volume, p.Format, p.Size)
 }

@@ -9,7 +9,9 @@ import (
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 )
@@ -17,7 +19,7 @@ import (
 // finalizePlan makes a provisional plan final, while the volume is locked. An extension is planned again if another command has
 // changed the size. A shrink is refused then, because it would discard other data than the user has meant.
 func (k volumeResize) finalizePlan(
-	ctx context.Context, cmd command.Command, plan *resizePlan, content storage.Volume, user *deps.User,
+	ctx context.Context, cmd command.Command, plan *resizePlan, content storage.Volume, user *guestdisk.User,
 ) error {
 	var args api.ResizeArgs // the plan has only the rounded, absolute size
 	if err := kind.DecodeArgs(cmd.Args, &args); err != nil {
@@ -29,7 +31,7 @@ func (k volumeResize) finalizePlan(
 	// After a restart of the host, the command may have been reported as failed, and the other one may be its repetition.
 	mustNotFollow := plan.Shrink || isOvertaken || cmd.Rebooted
 	if size != plan.From && mustNotFollow && !isSatisfied {
-		return deps.InUse("it was resized by another command, from %s to %s; check the size, and repeat the command if it is still needed",
+		return refuse.InUse("it was resized by another command, from %s to %s; check the size, and repeat the command if it is still needed",
 			api.FormatSize(plan.From), api.FormatSize(size))
 	}
 
@@ -58,7 +60,7 @@ func (k volumeResize) finalizePlan(
 // acquire locks the planned volume. It waits briefly for a command of another host.
 func (k volumeResize) acquire(ctx context.Context, key string, plan resizePlan) (volume model.Volume, err error) {
 	err = k.afterOthers(ctx, key, plan.Volume, func() error {
-		volume, err = deps.AcquirePlanned(ctx, k.Engine, activation.Work{Key: key}, plan.Volume, plan.ID, model.RoleWritable)
+		volume, err = managedlv.AcquirePlanned(ctx, k.Engine, activation.Work{Key: key}, plan.Volume, plan.ID, model.RoleWritable)
 		return err
 	})
 	return volume, err

@@ -10,7 +10,10 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -19,7 +22,7 @@ import (
 // resized describes a resize that has succeeded.
 type resized struct {
 	volumeSize int64
-	user       *deps.User // nil if no guest runs with the volume
+	user       *guestdisk.User // nil if no guest runs with the volume
 }
 
 // sizeChangeError is an error of Engine.Resize, which says itself what could not be done to the volume.
@@ -40,7 +43,7 @@ func (k volumeResize) run(
 	ctx context.Context, cmd command.Command, plan *resizePlan, volume model.Volume, startErr error,
 ) (done resized, err error) {
 	if volume.ID != plan.ID {
-		return resized{}, deps.InUse("%s was replaced by another volume after the command was submitted; repeat the command", plan.Volume)
+		return resized{}, refuse.InUse("%s was replaced by another volume after the command was submitted; repeat the command", plan.Volume)
 	}
 	if volume.HasTag(model.TagIncomplete + cmd.Key) { // an earlier attempt has begun an extension with zeroing
 		if err := k.zeroAdded(ctx, cmd, *plan, volume); err != nil {
@@ -53,7 +56,7 @@ func (k volumeResize) run(
 		return resized{}, fmt.Errorf("it was cancelled: %s", cmd.Cancelled)
 	}
 
-	user, err := k.UserOf(volume)
+	user, err := k.GuestDisks().UserOf(volume)
 	if err != nil {
 		return resized{}, err
 	}
@@ -66,7 +69,7 @@ func (k volumeResize) run(
 		return resized{}, err
 	}
 
-	if volume.Thin() && plan.Format == deps.FormatQcow2 {
+	if volume.Thin() && plan.Format == storage.Qcow2 {
 		if err := markThin(ctx, k.Deps, activation.Work{Key: cmd.Key}, volume, plan.Size); err != nil {
 			return resized{}, err
 		}
@@ -79,18 +82,18 @@ func (k volumeResize) hasResized(ctx context.Context, plan resizePlan, volume mo
 	if plan.Provisional && plan.Relative { // any change is that of another command
 		return false
 	}
-	if plan.Format == deps.FormatRaw {
+	if plan.Format == storage.Raw {
 		hasNewSize := volume.Size == cmp.Or(plan.Room, plan.Size) && volume.Size != plan.Old
 		return hasNewSize && Interrupted(volume) == ""
 	}
-	return k.Engine.Describe(ctx, volume, plan.Format).VirtualSize() == deps.RoundUp(plan.Size, deps.Sector)
+	return k.Engine.Describe(ctx, volume, plan.Format).VirtualSize() == copyplan.RoundUp(plan.Size, copyplan.Sector)
 }
 
 // resizeIdle acquires and resizes a volume that no guest runs with on this host.
 func (k volumeResize) resizeIdle(
 	ctx context.Context, cmd command.Command, plan *resizePlan, volume model.Volume, startErr error,
 ) (done resized, err error) {
-	if plan.Format == deps.FormatRaw && k.hasResized(ctx, *plan, volume) {
+	if plan.Format == storage.Raw && k.hasResized(ctx, *plan, volume) {
 		return resized{volumeSize: volume.Size}, nil // done before a crash; another host may hold it now
 	}
 
@@ -108,7 +111,7 @@ func (k volumeResize) resizeIdle(
 	if err != nil {
 		return resized{}, err
 	}
-	if err := deps.CheckCurrent(volume); err != nil {
+	if err := managedlv.CheckCurrent(volume); err != nil {
 		return resized{}, err
 	}
 	return k.resizeHeld(ctx, cmd, plan, volume, nil)
@@ -116,7 +119,7 @@ func (k volumeResize) resizeIdle(
 
 // checkHeldThroughout returns nil if only this command has held a volume that is to shrink. startErr is the error of Start.
 func (k volumeResize) checkHeldThroughout(ctx context.Context, work activation.Work, volume model.Volume, startErr error) error {
-	heldThroughout, err := k.HeldExclusively(ctx, work, volume)
+	heldThroughout, err := k.Locking().HeldExclusively(ctx, work, volume)
 	if err != nil {
 		return err
 	}
@@ -126,14 +129,14 @@ func (k volumeResize) checkHeldThroughout(ctx context.Context, work activation.W
 	if startErr != nil {
 		return errors.New(startErr.Error()) // drops the error kind, so that it is not retried
 	}
-	return deps.InUse("it may have been modified because the command lost its exclusive lock " +
+	return refuse.InUse("it may have been modified because the command lost its exclusive lock " +
 		"(this host restarted, or the lock was released manually); repeat the command to shrink it anyway")
 }
 
 // resizeHeld resizes a volume that its running guest holds, or the command itself if user is nil. It repeats the checks
 // of Plan under that lock.
 func (k volumeResize) resizeHeld(
-	ctx context.Context, cmd command.Command, plan *resizePlan, volume model.Volume, user *deps.User,
+	ctx context.Context, cmd command.Command, plan *resizePlan, volume model.Volume, user *guestdisk.User,
 ) (done resized, err error) {
 	content, err := k.resizable(ctx, volume, plan.Format)
 	if err != nil {
@@ -152,7 +155,7 @@ func (k volumeResize) resizeHeld(
 
 	shrinks := plan.Size < content.VirtualSize()
 	if shrinks && content.Size != plan.Old && content.Size != plan.Room { // the only check of a plan of an older release
-		return resized{}, deps.InUse("it was resized by another command")
+		return resized{}, refuse.InUse("it was resized by another command")
 	}
 	if err := checkDirection(*plan, content, user); err != nil {
 		return resized{}, err
@@ -160,7 +163,7 @@ func (k volumeResize) resizeHeld(
 
 	// Only a raw volume is reduced: a smaller qcow2 image may still have clusters at the end of its volume.
 	work := activation.Work{Key: cmd.Key}
-	if shrinks && plan.Format == deps.FormatRaw {
+	if shrinks && plan.Format == storage.Raw {
 		if err := k.changeSize(ctx, work, content.Volume, plan.Room); err != nil {
 			return resized{}, err
 		}
@@ -183,12 +186,12 @@ func (k volumeResize) resizeHeld(
 // acquireChain acquires and returns the backing chain with which qemu-img opens an idle image. It returns none if a
 // guest runs with the image, or if the chain cannot be opened or is not managed.
 func (k volumeResize) acquireChain(
-	ctx context.Context, work activation.Work, chain []storage.Layer, user *deps.User,
+	ctx context.Context, work activation.Work, chain []storage.Layer, user *guestdisk.User,
 ) ([]storage.Layer, error) {
-	if user != nil || !deps.Openable(chain) {
+	if user != nil || !copyplan.Openable(chain) {
 		return nil, nil
 	}
-	err := k.AcquireLayers(ctx, work, chain)
+	err := k.Sources().AcquireLayers(ctx, work, chain)
 	if api.KindOf(err) == api.KindOutOfScope {
 		return nil, nil
 	}
@@ -199,14 +202,14 @@ func (k volumeResize) acquireChain(
 }
 
 // resizeDisk gives the disk its new size, once the volume has room for it. An idle raw volume needs nothing more.
-func (k volumeResize) resizeDisk(ctx context.Context, plan resizePlan, content storage.Volume, user *deps.User) error {
+func (k volumeResize) resizeDisk(ctx context.Context, plan resizePlan, content storage.Volume, user *guestdisk.User) error {
 	if user != nil {
-		if err := k.ActivatePaused(ctx, user.UUID); err != nil {
+		if err := k.PausedGuests().ActivatePaused(ctx, user.UUID); err != nil {
 			return err
 		}
 		return k.Virt.BlockResize(ctx, user.UUID, user.Target, plan.Size)
 	}
-	if plan.Format == deps.FormatQcow2 && plan.Size != content.VirtualSize() {
+	if plan.Format == storage.Qcow2 && plan.Size != content.VirtualSize() {
 		return k.resizeImage(ctx, content, plan.Size)
 	}
 	return nil
@@ -217,7 +220,7 @@ func (k volumeResize) resizeDisk(ctx context.Context, plan resizePlan, content s
 func (k volumeResize) resizeImage(ctx context.Context, content storage.Volume, size int64) error {
 	shrinks := size < content.VirtualSize()
 	if shrinks && len(content.Bitmaps) < content.Image.Header.Bitmaps {
-		return deps.BadRequest("its dirty bitmaps cannot be read; check the image with %s", api.Advise("qemu-img check"))
+		return refuse.BadRequest("its dirty bitmaps cannot be read; check the image with %s", api.Advise("qemu-img check"))
 	}
 	key, err := passphrase(ctx, k.Deps, content, "resize")
 	if err != nil {

@@ -12,6 +12,9 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -35,7 +38,7 @@ func (k volumeResize) extend(ctx context.Context, cmd command.Command, plan resi
 	if plan.Room <= volume.Size {
 		return nil
 	}
-	if plan.Format == deps.FormatRaw && plan.Room > plan.Old && !plan.NoZero {
+	if plan.Format == storage.Raw && plan.Room > plan.Old && !plan.NoZero {
 		return k.extendAndZero(ctx, cmd, plan, volume)
 	}
 	return k.changeSize(ctx, activation.Work{Key: cmd.Key}, volume, plan.Room)
@@ -45,7 +48,7 @@ func (k volumeResize) extend(ctx context.Context, cmd command.Command, plan resi
 // so that no guest can start with the new size and write where zeros are still to come.
 func (k volumeResize) extendAndZero(ctx context.Context, cmd command.Command, plan resizePlan, volume model.Volume) error {
 	if volume.Size != plan.Old {
-		return deps.InUse("its size has changed since the command was accepted; repeat the command")
+		return refuse.InUse("its size has changed since the command was accepted; repeat the command")
 	}
 	if err := k.Zeroer().CheckUnbegun(ctx, cmd.Key); err != nil {
 		return err
@@ -86,9 +89,9 @@ func (k volumeResize) zeroAdded(ctx context.Context, cmd command.Command, plan r
 		return failure
 	}
 
-	user, err := k.UserOf(volume)
+	user, err := k.GuestDisks().UserOf(volume)
 	if err != nil {
-		return deps.Undetermined("%v", err)
+		return refuse.Undetermined("%v", err)
 	}
 	if user != nil {
 		return k.zeroBesideGuest(ctx, work, plan, volume)
@@ -98,7 +101,7 @@ func (k volumeResize) zeroAdded(ctx context.Context, cmd command.Command, plan r
 
 func (k volumeResize) endExtension(ctx context.Context, work activation.Work, plan resizePlan, volume model.Volume) error {
 	if err := k.Engine.Retag(ctx, work, volume, nil, extensionTags(work.Key, plan.Old)); err != nil {
-		return deps.Undetermined("%v", err)
+		return refuse.Undetermined("%v", err)
 	}
 	return nil
 }
@@ -107,23 +110,23 @@ func (k volumeResize) endExtension(ctx context.Context, work activation.Work, pl
 func (k volumeResize) zeroBesideGuest(ctx context.Context, work activation.Work, plan resizePlan, volume model.Volume) error {
 	unreachable, err := k.addedUnreachable(ctx, work, plan, volume)
 	if err != nil {
-		return deps.Undetermined("%v", err)
+		return refuse.Undetermined("%v", err)
 	}
 	if !unreachable {
-		inUse := deps.InUse("the added space was not zeroed because it may be in use by now; "+
+		inUse := refuse.InUse("the added space was not zeroed because it may be in use by now; "+
 			"the space after byte %d may contain data of deleted volumes", plan.Old)
 		return cmp.Or(k.endExtension(ctx, work, plan, volume), inUse)
 	}
 
 	if err := k.Zeroer().ZeroRange(ctx, volume, plan.Old); err != nil {
-		return deps.Undetermined("%v", err)
+		return refuse.Undetermined("%v", err)
 	}
 	return k.endExtension(ctx, work, plan, volume)
 }
 
 // undoExtension takes back the extension of an idle volume, unless another host has. After an error the tags remain.
 func (k volumeResize) undoExtension(ctx context.Context, work activation.Work, plan resizePlan) error {
-	volume, err := deps.AcquirePlanned(ctx, k.Engine, work, plan.Volume, plan.ID, model.RoleWritable)
+	volume, err := managedlv.AcquirePlanned(ctx, k.Engine, work, plan.Volume, plan.ID, model.RoleWritable)
 	if err != nil || Interrupted(volume) != work.Key {
 		return err
 	}
@@ -164,19 +167,19 @@ func (k volumeResize) checkAddedUnused(ctx context.Context, work activation.Work
 		return err
 	}
 	if !unreachable || volume.Size != plan.Room {
-		return deps.InUse("the command has lost its lock, or the size of the volume has changed; repeat the command")
+		return refuse.InUse("the command has lost its lock, or the size of the volume has changed; repeat the command")
 	}
 	return nil
 }
 
 // addedUnreachable reports whether the command has held the volume throughout, or its running guest still sees the old size.
 func (k volumeResize) addedUnreachable(ctx context.Context, work activation.Work, plan resizePlan, volume model.Volume) (bool, error) {
-	user, err := k.UserOf(volume)
+	user, err := k.GuestDisks().UserOf(volume)
 	if err != nil {
 		return false, err
 	}
 	if user == nil {
-		return k.HeldExclusively(ctx, work, volume)
+		return k.Locking().HeldExclusively(ctx, work, volume)
 	}
 
 	capacity, err := k.Virt.Capacity(ctx, user.UUID, user.Target)

@@ -40,7 +40,7 @@ func (k volumeErase) hostOfRecord(ctx context.Context, name string) string {
 	}
 	uuid, err := deps.SilenceOf(k.Deps).GuestOf(ctx, v)
 	tolerate.Log(ctx, "find the guest of a volume", err) // Plan reports it
-	if !k.Registered(uuid) || len(k.Engine.HoldsBy(uuid)) > 0 {
+	if !k.Registry.Registered(uuid) || len(k.Engine.HoldsBy(uuid)) > 0 {
 		return ""
 	}
 

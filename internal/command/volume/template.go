@@ -10,9 +10,12 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/inventory"
 )
 
 // volumeTemplate implements volume.template. Finish changes the tags in one step, while it holds the volume.
@@ -51,7 +54,7 @@ func (p templatePlan) reached(volume model.Volume) bool {
 // tagChanges returns the tags to add to the volume and to remove from it.
 func (p templatePlan) tagChanges(volume model.Volume) (add, remove []string) {
 	if p.Undo {
-		return nil, []string{model.TagShared, model.TagFrozen, model.TagFormat + deps.FormatRaw}
+		return nil, []string{model.TagShared, model.TagFrozen, model.TagFormat + storage.Raw}
 	}
 
 	add = []string{model.TagShared}
@@ -79,7 +82,7 @@ type templateRun = kind.Run[templatePlan]
 func (k volumeTemplate) declare() command.Kind {
 	return kind.New(k.Engine, kind.Type[api.TemplateArgs, templatePlan]{
 		Place: func(ctx context.Context, args api.TemplateArgs) (string, error) {
-			return k.HolderOf(ctx, args.Volume), nil
+			return k.Locking().HolderOf(ctx, args.Volume), nil
 		},
 		Plan:      k.Plan,
 		Explain:   k.Explain,
@@ -95,7 +98,7 @@ func (k volumeTemplate) declare() command.Kind {
 
 func (k volumeTemplate) Plan(ctx context.Context, args api.TemplateArgs) (command.Plan, error) {
 	if args.Undo && args.Format != "" {
-		return command.Plan{}, deps.BadRequest("--format cannot be used with --undo")
+		return command.Plan{}, refuse.BadRequest("--format cannot be used with --undo")
 	}
 	volume, err := k.Engine.Lookup(ctx, args.Volume)
 	if err != nil {
@@ -113,7 +116,7 @@ func (k volumeTemplate) Plan(ctx context.Context, args api.TemplateArgs) (comman
 			return command.Plan{}, err
 		}
 	}
-	return command.Plan{Targets: []command.Target{deps.VolumeTarget(volume, false)}, Record: plan, Notes: stopfirst.Named(mustStop)}, nil
+	return command.Plan{Targets: []command.Target{command.VolumeTarget(volume, false)}, Record: plan, Notes: stopfirst.Named(mustStop)}, nil
 }
 
 // check validates the change. For a new template, it also completes the plan's format and note. It refuses the volume of a running
@@ -132,8 +135,8 @@ func (k volumeTemplate) check(ctx context.Context, plan *templatePlan, volume mo
 func (k volumeTemplate) checkNewTemplate(
 	ctx context.Context, plan *templatePlan, volume model.Volume, forPreview bool,
 ) (mustStop string, err error) {
-	content, describeErr := k.Describe(ctx, volume, plan.Format, storage.Protect)
-	if err := deps.CheckCurrent(volume); err != nil {
+	content, describeErr := k.Sources().Describe(ctx, volume, plan.Format, storage.Protect)
+	if err := managedlv.CheckCurrent(volume); err != nil {
 		return "", err
 	}
 	if describeErr != nil {
@@ -146,7 +149,7 @@ func (k volumeTemplate) checkNewTemplate(
 			continue
 		}
 		if use.Running && !forPreview {
-			return "", deps.InUse("%s %s; shut down the guest first", volume.Name(), storage.Describe(use))
+			return "", refuse.InUse("%s %s; shut down the guest first", volume.Name(), storage.Describe(use))
 		}
 		if use.Running {
 			mustStop = use.Guest
@@ -165,7 +168,7 @@ func (k volumeTemplate) checkNewTemplate(
 }
 
 func lacksQcow2Header(ctx context.Context, d deps.Deps, volume model.Volume) bool {
-	return errors.Is(d.Engine.Describe(ctx, volume, deps.FormatQcow2).HeaderErr, storage.ErrFormat)
+	return errors.Is(d.Engine.Describe(ctx, volume, storage.Qcow2).HeaderErr, storage.ErrFormat)
 }
 
 func (k volumeTemplate) finish(ctx context.Context, r *templateRun) error {
@@ -177,7 +180,7 @@ func (k volumeTemplate) finish(ctx context.Context, r *templateRun) error {
 
 // apply changes the tags, unless that has been done. It repeats the checks of Plan under the lock.
 func (k volumeTemplate) apply(ctx context.Context, work activation.Work, plan templatePlan) error {
-	volume, err := deps.LookupPlanned(ctx, k.Engine, plan.Volume, plan.ID)
+	volume, err := managedlv.LookupPlanned(ctx, k.Engine, plan.Volume, plan.ID)
 	if err != nil {
 		return err
 	}
@@ -185,7 +188,7 @@ func (k volumeTemplate) apply(ctx context.Context, work activation.Work, plan te
 		return nil
 	}
 
-	volume, err = deps.AcquirePlanned(ctx, k.Engine, work, plan.Volume, plan.ID, plan.role())
+	volume, err = managedlv.AcquirePlanned(ctx, k.Engine, work, plan.Volume, plan.ID, plan.role())
 	if err != nil {
 		return err
 	}
@@ -200,7 +203,7 @@ func (k volumeTemplate) apply(ctx context.Context, work activation.Work, plan te
 // judge uses the tags, which are the same on every host.
 func (k volumeTemplate) judge(ctx context.Context, r *templateRun) error {
 	volume, err := k.Engine.Lookup(ctx, r.Plan.Volume)
-	if err != nil && !deps.IsNotFound(err) {
+	if err != nil && !inventory.IsGone(err) {
 		return err
 	}
 

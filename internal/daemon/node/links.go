@@ -11,7 +11,7 @@ import (
 
 // redeclare is layers.Links.Redeclare.
 func (n *Node) redeclare(ctx context.Context, v model.Volume, unflushed *storage.UnflushedError) error {
-	_, err := n.Deps().Redeclare(ctx, definition.NoCommand, v, unflushed.Images())
+	_, err := n.Deps().Declarations().Redeclare(ctx, definition.NoCommand, v, unflushed.Images())
 	return err
 }
 

@@ -30,6 +30,7 @@ import (
 	"virtlvm/internal/cluster/trust"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/internal/config"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/engine"
@@ -67,7 +68,7 @@ type System struct {
 
 	Store  *journal.Store
 	Runner run.Runner
-	Jobs   deps.Jobs
+	Jobs   jobrun.Jobs
 	Files  func() *hostfile.FS
 	Notify func(context.Context, notify.Target, notify.Message) error
 
@@ -199,7 +200,7 @@ func New(s System) (*Node, error) {
 	n.Registry = n.newRegistry(ports.Guests)
 	n.Profiles = n.newProfiles()
 	n.Memory = n.newMemory(ports.Guests)
-	n.Bitmaps = &bitmaps.Remover{Holds: n.Engine.Holds, Observer: n.Engine.Observer, Resolver: n.Resolver, Deps: n.Deps}
+	n.Bitmaps = &bitmaps.Remover{Holds: n.Engine.Holds, Observer: n.Engine.Observer, Resolver: n.Resolver, Ports: n.bitmapPorts}
 	collaborators := engine.Collaborators{Registry: n.Registry, Memory: n.Memory, Bitmaps: n.Bitmaps, Ending: n.ending, Witness: n.Audit}
 	if err := n.Engine.Connect(collaborators); err != nil {
 		return nil, err
@@ -207,7 +208,7 @@ func New(s System) (*Node, error) {
 	n.Engine.OnGuests(n.Audit.GuestsObserved)
 	n.Supervisor = n.newSupervisor()
 	n.Failover = n.newFailover()
-	n.Browsing = &browse.Sessions{Deps: n.Deps, RunDir: paths.RunDir}
+	n.Browsing = &browse.Sessions{Ports: n.browsePorts, RunDir: paths.RunDir}
 	n.RenewCommands(func(*command.Options) {})
 	n.RenewBackups()
 	return n, nil

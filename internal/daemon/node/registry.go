@@ -14,7 +14,7 @@ import (
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/placement"
 	backupcreate "virtlvm/internal/command/backup/create"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestcheck"
 	"virtlvm/internal/command/shared/recovery"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/service/failover"
@@ -63,7 +63,7 @@ func (n *Node) newSupervisor() *ha.Supervisor {
 		},
 		MakeRoom: func(ctx context.Context) bool {
 			d := n.Deps() // without a test, a restart must not wait for the journal
-			return deps.RunsBackupTest(d.Guests) &&
+			return guestcheck.RunsBackupTest(d.Guests) &&
 				backupcreate.Yield(ctx, d, backupcreate.Claim{Host: n.Host, For: "an automatic restart", Tests: true})
 		},
 		Unable: func(ctx context.Context) error {
@@ -130,6 +130,6 @@ func (n *Node) HardwareTies(ctx context.Context) placement.Ties {
 	k := n.Deps()
 	hosts, err := k.Engine.LiveHosts(ctx)
 	tolerate.Log(ctx, "list the hosts", err) // other checks report that
-	groups := k.Members(ctx)
-	return k.Placement().Ties(ctx, k.Peers, hosts, func(uuid string) placement.Rules { return k.Rules(uuid, groups) })
+	groups := guestcheck.Members(ctx, k.Registry)
+	return k.Placement().Ties(ctx, k.Peers, hosts, func(uuid string) placement.Rules { return guestcheck.Rules(k.Registry, uuid, groups) })
 }

@@ -8,7 +8,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/settings"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/config"
 	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lvm"
@@ -41,7 +41,7 @@ func (n *Node) recordVGs(ctx context.Context) ([]string, error) {
 	if known != nil && !slices.ContainsFunc(known, takesRecords) {
 		return nil, nil
 	}
-	return n.Deps().OpenVGs(ctx)
+	return n.Deps().SharedVGs().OpenVGs(ctx)
 }
 
 // withSettingsKey is settings.Options.WithKey. The hold looks like that of a lost command, so a restarted daemon releases it.
@@ -49,7 +49,7 @@ func (n *Node) withSettingsKey(ctx context.Context, use func(key string) error) 
 	key := fmt.Sprint("settings-", n.Now().UnixNano())
 	leave, isAlone := n.Commands().Adopt(ctx, key)
 	if !isAlone {
-		return deps.InUse("the key %s is in use", key)
+		return refuse.InUse("the key %s is in use", key)
 	}
 	defer leave()
 	return use(key)

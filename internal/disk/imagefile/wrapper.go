@@ -28,9 +28,9 @@ type wrapper struct {
 func compression(program, extension string, offset int, magics ...string) wrapper {
 	w := wrapper{what: "compressed with " + program, offset: offset, magics: magics, extensions: []string{extension}, isCompression: true}
 	w.remedy = func(path string) string {
-		command := api.Advise("%s -d -k %s", program, path)
+		command := api.Advise("%s -d -k %s", program, path).String()
 		if !strings.HasSuffix(path, extension) {
-			command = api.Advise("%s -d < %s > %s.unpacked", program, path, path)
+			command = api.Advise("%s -d < %s > %s.unpacked", program, path, path).String()
 		}
 		return "unpack it with " + command + ", and specify the result"
 	}
@@ -40,7 +40,7 @@ func compression(program, extension string, offset int, magics ...string) wrappe
 func archive(name, command string, offset int, magic string, extensions ...string) wrapper {
 	w := wrapper{what: "a " + name + " archive", offset: offset, magics: []string{magic}, extensions: extensions, isTar: name == "tar"}
 	w.remedy = func(path string) string {
-		return "unpack it in an empty directory with " + api.Advise("%s %s", api.Literal(command), path) + ", and specify the file in it"
+		return "unpack it in an empty directory with " + api.Advise("%s %s", api.Literal(command), path).String() + ", and specify the file in it"
 	}
 	return w
 }
@@ -49,7 +49,8 @@ func convertible(name, driver string, offset int, magics []string, extensions ..
 	w := wrapper{what: "a " + name + " image", offset: offset, magics: magics, extensions: extensions}
 	w.isUnmarked = driver == "vpc" // one of a fixed size has only a footer
 	w.remedy = func(path string) string {
-		return "convert it with " + api.Advise("qemu-img convert -f %s -O qcow2 %s %s.qcow2", driver, path, path) + ", and specify the result"
+		return "convert it with " +
+			api.Advise("qemu-img convert -f %s -O qcow2 %s %s.qcow2", driver, path, path).String() + ", and specify the result"
 	}
 	return w
 }
@@ -92,10 +93,10 @@ func wrappers() []wrapper {
 		foreign("encrypted", "decrypt it first", 0, []string{"Salted__", "age-encryption.org/"}, ".enc", ".age"),
 		foreign("encrypted", "decrypt it first", 0, nil, ".gpg"),
 		{what: "a backup of Proxmox", magics: []string{"VMA\x00"}, extensions: []string{".vma"}, remedy: func(path string) string {
-			return "unpack it on a Proxmox host with " + api.Advise("vma extract %s %s.unpacked", path, path) + ", and specify a disk in it"
+			return "unpack it on a Proxmox host with " + api.Advise("vma extract %s %s.unpacked", path, path).String() + ", and specify a disk in it"
 		}},
 		{what: "an OVA", extensions: []string{".ova"}, isTar: true, remedy: func(path string) string {
-			return "import it with " + api.Advise("virtlvm guest import %s", path)
+			return "import it with " + api.Advise("virtlvm guest import %s", path).String()
 		}},
 		{what: "an export of XenServer", extensions: []string{".xva"}, isTar: true, remedy: func(string) string {
 			return "export each disk with xe vdi-export instead"

@@ -101,7 +101,7 @@ func flattenDependents(v Volume) string {
 	if v.Frozen() && v.InSnapshots() {
 		return useCurrentDisk
 	}
-	flatten := func(disk string) string { return api.Advise("virtlvm volume flatten %s", disk) }
+	flatten := func(disk string) string { return api.Advise("virtlvm volume flatten %s", disk).String() }
 	var disks []string
 	for _, u := range v.allUses(isBacking) {
 		disks = append(disks, u.Guest+":"+u.Target)
@@ -111,7 +111,7 @@ func flattenDependents(v Volume) string {
 			" (for a file, 'virsh blockpull'), or remove it from its guest"
 	}
 	if len(v.LeftoverOverlays) > 0 {
-		remove := func(overlay string) string { return api.Advise("virtlvm volume delete %s", overlay) }
+		remove := func(overlay string) string { return api.Advise("virtlvm volume delete %s", overlay).String() }
 		return "first delete the leftovers with " + forEach(v.LeftoverOverlays, remove)
 	}
 	return "first delete the overlays, or make them independent with " + forEach(v.Overlays, flatten)
@@ -121,9 +121,11 @@ func deleteSnapshots(v Volume) string {
 	r := v.records()
 	if len(r.Snapshots) == 0 { // they are unreadable, or the first is being created
 		guest, _ := v.HasTagOf(model.TagLayer)
-		return "see " + api.Advise("virtlvm snapshot list %s", cmp.Or(r.Layer, guest))
+		return "see " + api.Advise("virtlvm snapshot list %s", cmp.Or(r.Layer, guest)).String()
 	}
-	remove := func(snapshot string) string { return api.Advise("virtlvm snapshot delete %s %s", r.Layer, snapshot) }
+	remove := func(snapshot string) string {
+		return api.Advise("virtlvm snapshot delete %s %s", r.Layer, snapshot).String()
+	}
 	return "first delete them with " + forEach(r.Snapshots, remove)
 }
 
@@ -134,9 +136,9 @@ func moveWithSnapshots(v Volume) string {
 		return deleteSnapshots(v)
 	}
 	if uses := slices.Concat(v.allUses(isDisk), v.allUses(isBacking)); len(uses) > 0 {
-		return "move the disk with them: " + api.Advise("virtlvm guest move %s --disk %s --to-vg VG", guest, uses[0].Target)
+		return "move the disk with them: " + api.Advise("virtlvm guest move %s --disk %s --to-vg VG", guest, uses[0].Target).String()
 	}
-	return "move the guest with them: " + api.Advise("virtlvm guest move %s --to-vg VG", guest)
+	return "move the guest with them: " + api.Advise("virtlvm guest move %s --to-vg VG", guest).String()
 }
 
 // useCurrentVolume is for a frozen volume. One that a snapshot command has frozen must stay so, even if that command has not ended.
@@ -145,20 +147,20 @@ func useCurrentVolume(v Volume) string {
 		return useCurrentDisk
 	}
 	return "use the guest's current volume or, if nothing depends on this one, run " +
-		api.Advise("virtlvm volume template --undo %s", v.Name())
+		api.Advise("virtlvm volume template --undo %s", v.Name()).String()
 }
 
 // releaseLayer is for a layer that no snapshot reads.
 func releaseLayer(v Volume) string {
 	if guest := v.UnusedBy(); guest != "" {
-		return "remove it with " + api.Advise("virtlvm snapshot repair %s", guest)
+		return "remove it with " + api.Advise("virtlvm snapshot repair %s", guest).String()
 	}
-	return "to make it an ordinary volume, run " + api.Advise("virtlvm volume flatten %s", v.Name())
+	return "to make it an ordinary volume, run " + api.Advise("virtlvm volume flatten %s", v.Name()).String()
 }
 
 func deleteNamingSnapshot(v Volume) string {
 	r := v.records()
-	return "first delete that snapshot with " + api.Advise("virtlvm snapshot delete %s %s", r.SnapshotGuest, r.Snapshot)
+	return "first delete that snapshot with " + api.Advise("virtlvm snapshot delete %s %s", r.SnapshotGuest, r.Snapshot).String()
 }
 
 func removeRecord(v Volume) string {
@@ -167,5 +169,5 @@ func removeRecord(v Volume) string {
 	}
 	uuid, _ := v.HasTagOf(model.TagRecord)
 	return "it is removed by itself once that guest has no snapshots, no restore to undo and no registration; if the guest is gone, run " +
-		api.Advise("virtlvm snapshot repair %s", uuid)
+		api.Advise("virtlvm snapshot repair %s", uuid).String()
 }

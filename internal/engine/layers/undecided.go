@@ -15,7 +15,7 @@ import (
 
 // resolveCommand returns the command that declares the disks of a guest's definition on a host current.
 func resolveCommand(guest, host string) string {
-	return api.Advise("virtlvm guest resolve %s --keep %s", guest, host)
+	return api.Advise("virtlvm guest resolve %s --keep %s", guest, host).String()
 }
 
 func chooseImage(guest, host string) string {

@@ -77,7 +77,7 @@ func shallowerCommit(im newImage, disk domain.Disk, refused int) string {
 		base = api.Options{"--base", disk.Backing[refused-belowTop-1].Path}
 	}
 	return "; to merge only the overlays above it, run " +
-		api.Advise("virsh blockcommit %s %s --active %s --pivot", im.guest.Name, disk.Target, base)
+		api.Advise("virsh blockcommit %s %s --active %s --pivot", im.guest.Name, disk.Target, base).String()
 }
 
 // checkUnshared refuses a backing image that is a template, or part of a snapshot.

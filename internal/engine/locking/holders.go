@@ -91,9 +91,9 @@ func deactivation(v model.Volume, h model.Holder) string {
 		volumes = append(volumes, v.VG+"/"+v.Pool)
 	}
 	if h.Host == "" || h.Twin { // no name leads to that host
-		return api.Advise("lvchange -an %s", volumes) + " on " + h.Label()
+		return api.Advise("lvchange -an %s", volumes).String() + " on " + h.Label()
 	}
-	return api.AdviseOn(h.Host, "lvchange -an %s", volumes)
+	return api.AdviseOn(h.Host, "lvchange -an %s", volumes).String()
 }
 
 // winner polls for the holder of a refused lock. sanlock refuses a contended lease before the winner's name is on disk.

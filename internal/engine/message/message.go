@@ -14,7 +14,7 @@ func Quote(name string) string { return api.Quote(name) }
 
 // AfterHostFailure ends the refusal of a volume that an unfinished command may have left. The command that it names omits it.
 func AfterHostFailure(guest string) string {
-	return " (if a host failed during a command, " + api.Advise("virtlvm guest start %s", guest) + " completes or undoes that first)"
+	return " (if a host failed during a command, " + api.Advise("virtlvm guest start %s", guest).String() + " completes or undoes that first)"
 }
 
 // Clip sanitizes program output and truncates it to keep the journal small.
@@ -43,5 +43,5 @@ func HookCause(s string) string { return hookFailure.ReplaceAllString(s, "") }
 
 // Restore advises the restore of a guest. Without its directory, that is refused while a host may know a later backup.
 func Restore(guest string) string {
-	return api.Advise("virtlvm backup restore %s", guest) + " (while a host is down, add --dir DIR)"
+	return api.Advise("virtlvm backup restore %s", guest).String() + " (while a host is down, add --dir DIR)"
 }

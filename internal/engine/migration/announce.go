@@ -122,7 +122,7 @@ func (dst *Destination) Announce(ctx context.Context, call api.HookCall) api.Hoo
 	}
 	if answer.Continued {
 		return api.HookVerdict{Message: "guest " + message.Quote(call.Guest) + " has continued on " + state.Arrival.Peer +
-			" after its migration, and this copy is stale; run " + api.Advise("virsh destroy %s", call.Guest) + " on this host"}
+			" after its migration, and this copy is stale; run " + api.Advise("virsh destroy %s", call.Guest).String() + " on this host"}
 	}
 	return api.HookVerdict{Allow: true, Announced: true}
 }

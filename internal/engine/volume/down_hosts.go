@@ -69,7 +69,7 @@ func (ins *Inspector) neededOnDownHost(ctx context.Context, v doomed) (why strin
 }
 
 func awaitOrRemove(host string) string {
-	return "wait for that host, or remove it with " + api.Advise("virtlvm host remove %s", host)
+	return "wait for that host, or remove it with " + api.Advise("virtlvm host remove %s", host).String()
 }
 
 // reportedBy completes the sentence "VOLUME ..." if it is in a definition that a host has reported, and that still counts.

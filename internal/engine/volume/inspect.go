@@ -320,7 +320,7 @@ func (ins *Inspector) onceExpendable(ctx context.Context, v model.Volume, check 
 func (ins *Inspector) protected(ctx context.Context, v model.Volume) (why string, _ error) {
 	if v.Template() {
 		return "is a template or cluster disk and may be in use on another host; if it is unused, run " +
-			api.Advise("virtlvm volume template --undo %s", v.Name()), nil
+			api.Advise("virtlvm volume template --undo %s", v.Name()).String(), nil
 	}
 	inv, err := ins.Catalog.List(view.ForDecision(ctx), v.VG)
 	switch {

@@ -139,12 +139,12 @@ func (h Host) checkVLANs(ctx context.Context, bridge string, vlans []int) error 
 	var problems, commands []string
 	for _, id := range absent {
 		problems = append(problems, fmt.Sprintf("no uplink carries VLAN %d", id))
-		commands = append(commands, api.AdviseOn(h.HostName, "bridge vlan add dev %s vid %d", uplink, id))
+		commands = append(commands, api.AdviseOn(h.HostName, "bridge vlan add dev %s vid %d", uplink, id).String())
 	}
 	//nolint:errcheck // refused without it
 	if filtering, _ := os.ReadFile(dir + "/bridge/vlan_filtering"); strings.TrimSpace(string(filtering)) != "1" {
 		problems = append(problems, fmt.Sprintf("it would ignore the tag of VLAN %d", vlans[0]))
-		commands = append(commands, api.AdviseOn(h.HostName, "ip link set %s type bridge vlan_filtering 1", bridge))
+		commands = append(commands, api.AdviseOn(h.HostName, "ip link set %s type bridge vlan_filtering 1", bridge).String())
 	}
 	if len(problems) == 0 {
 		return nil

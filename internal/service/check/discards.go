@@ -39,8 +39,8 @@ func checkDiscards(f *Facts) Result {
 
 func warnOfDiscards(found *findings, g discards.Guest) {
 	harm := "discard settings with which " + g.QEMUs.Culprits() + " can corrupt data"
-	remove := api.Advise("virtlvm guest set %s --tune-disks", g.Name)
-	reboot := api.Advise("virtlvm guest reboot %s", g.Name)
+	remove := api.Advise("virtlvm guest set %s --tune-disks", g.Name).String()
+	reboot := api.Advise("virtlvm guest reboot %s", g.Name).String()
 	switch {
 	case len(g.Running) > 0 && len(g.Defined) > 0:
 		found.warn("run "+remove+", and then "+reboot, "guest %s: disk %s has %s", show(g.Name), strings.Join(g.Running, ", "), harm)
@@ -55,7 +55,7 @@ func warnOfDiscards(found *findings, g discards.Guest) {
 		script += " -e s/discard=.unmap.//"
 	}
 	for _, snapshot := range g.Snapshots {
-		edit := api.Advise("env %s virsh snapshot-edit %s %s", "VISUAL=sed -i -e "+script, g.Name, snapshot)
+		edit := api.Advise("env %s virsh snapshot-edit %s %s", "VISUAL=sed -i -e "+script, g.Name, snapshot).String()
 		found.warn("run "+edit, "guest %s: a revert to libvirt's snapshot %s restores %s", show(g.Name), show(snapshot), harm)
 	}
 }

@@ -80,7 +80,7 @@ func checkManaged(f *Facts) Result {
 		case c.Stuck:
 			found.fail("check the storage, sanlock and lvmlockd", "an LVM command is stuck on %s", c.VG.Name)
 		case c.Managed && c.Err != nil:
-			found.fail("see "+api.Advise("lvs %s", c.VG.Name), "%s", c.Err)
+			found.fail("see "+api.Advise("lvs %s", c.VG.Name).String(), "%s", c.Err)
 		case c.Managed:
 			names = append(names, c.VG.Name)
 		case !slices.Contains([]string{"", "none", model.LockSanlock, model.LockDLM}, c.VG.LockType):
@@ -119,7 +119,7 @@ func checkUnshared(f *Facts) Result {
 	}
 	for _, vg := range slices.Sorted(maps.Keys(guests)) {
 		found.warn("if other hosts can access it, deactivate its volumes everywhere and run "+
-			api.Advise("vgchange --lock-type sanlock %s", vg)+
+			api.Advise("vgchange --lock-type sanlock %s", vg).String()+
 			" (prerequisites: /usr/share/doc/virtlvm/how-to/set-up-hosts.md), or see unsafe_claims in virtlvm.toml(5)",
 			"%s is not a shared volume group; its guests (%s) could run on two hosts", vg, join(guests[vg], ", "))
 	}
@@ -152,10 +152,10 @@ func checkClaims(f *Facts) Result {
 			switch err := f.Claims[vg][host]; {
 			case errors.Is(err, locking.ErrFenced):
 				found.warn("start the host to clear its fenced status; if it is not powered off, run "+
-					api.Advise("virtlvm host fenced %s --withdraw", host), "member %s of %s is "+
+					api.Advise("virtlvm host fenced %s --withdraw", host).String(), "member %s of %s is "+
 					"unreachable and marked as fenced; guests start without consulting it", host, vg)
 			case err != nil:
-				found.fail("restore the host or, if it is certainly powered off, run "+api.Advise("virtlvm host fenced %s", host)+
+				found.fail("restore the host or, if it is certainly powered off, run "+api.Advise("virtlvm host fenced %s", host).String()+
 					"; the members must be the same on all hosts", "member %s of %s: %s", host, vg, api.OneLine(err.Error()))
 			}
 		}
@@ -173,7 +173,7 @@ func checkAutoactivation(f *Facts) Result {
 			continue
 		}
 		cmd := lvm.NoAutoactivationCmd(c.VG.Name)
-		fix := "run " + api.Advise("%s", api.Argv(cmd.Argv()))
+		fix := "run " + api.Advise("%s", api.Argv(cmd.Argv())).String()
 		if c.Claimed {
 			fix = "on one host only, while no other host modifies the volume group, " + fix
 		}

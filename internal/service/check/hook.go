@@ -85,10 +85,10 @@ func checkHook(f *Facts) Result {
 	for _, file := range h.Ours {
 		switch {
 		case !file.runs():
-			found.fail("run "+api.Advise("chmod 0755 %s", file.Path), "%s is not executable; guests start unprotected", file.Path)
+			found.fail("run "+api.Advise("chmod 0755 %s", file.Path).String(), "%s is not executable; guests start unprotected", file.Path)
 		case file.UID != 0 || file.Mode.Perm()&0o022 != 0:
-			found.fail("run "+api.Advise("chown root: %s", file.Path)+" and "+
-				api.Advise("chmod 0755 %s", file.Path), "%s is writable by users other than root", file.Path)
+			found.fail("run "+api.Advise("chown root: %s", file.Path).String()+" and "+
+				api.Advise("chmod 0755 %s", file.Path).String(), "%s is writable by users other than root", file.Path)
 		case file.Mode&fs.ModeSymlink != 0:
 			found.warn(installHook, "%s is a symbolic link; libvirt's AppArmor profile requires a regular file", file.Path)
 		}
@@ -128,7 +128,7 @@ func checkHookSeen(f *Facts) Result {
 	var how []string
 	for _, p := range f.Libvirt.Value {
 		unit := p.Name + ".service"
-		fix := "run " + api.Advise("systemctl reload %s", unit)
+		fix := "run " + api.Advise("systemctl reload %s", unit).String()
 		repair := Repair{p.Name, activation.Repair{Cmd: run.Cmd{Name: "systemctl", Args: []string{"reload", unit}}}}
 		if call := f.HookCalls[p.PID].Value; !call.IsZero() {
 			how = append(how, fmt.Sprintf("%s called the hook at %s", p.Name, call.Format(time.DateTime)))

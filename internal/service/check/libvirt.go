@@ -69,7 +69,7 @@ func checkPools(f *Facts) Result {
 	for _, c := range f.managed() {
 		for _, p := range f.Pools.Value {
 			name := show(p.Name)
-			disable := "run " + api.Advise("virsh pool-autostart --disable %s", name) + "; virtlvm activates the pool when a guest needs it"
+			disable := "run " + api.Advise("virsh pool-autostart --disable %s", name).String() + "; virtlvm activates the pool when a guest needs it"
 			switch {
 			case p.VG != c.VG.Name:
 			case c.Claimed && p.Autostart:

@@ -41,7 +41,7 @@ func (f *Facts) isAbandoned(l lease.Lockspace) bool {
 }
 
 func rejoinRemedy(vg string) string {
-	return "when its storage is back, run " + api.Advise("vgchange --lockstop %s; vgchange --lockstart %s", vg, vg) + " on each host"
+	return "when its storage is back, run " + api.Advise("vgchange --lockstop %s; vgchange --lockstart %s", vg, vg).String() + " on each host"
 }
 
 func checkAbandoned(f *Facts) Result {
@@ -53,7 +53,7 @@ func checkAbandoned(f *Facts) Result {
 		if !f.isAbandoned(l) {
 			continue
 		}
-		otherwise := "run " + api.Advise("lvmlockctl --drop %s", l.VG)
+		otherwise := "run " + api.Advise("lvmlockctl --drop %s", l.VG).String()
 		if l.GlobalLock { // after a drop, lvmlockd would ask for it there until it is restarted
 			otherwise = "move the global lock as in " + lostStorageGuide
 		}
@@ -79,7 +79,7 @@ func checkLockspaces(f *Facts) Result {
 			continue
 		}
 		found.fail("run "+
-			api.Advise("vgchange --lockstart %s", vg), "the lockspace of %s is not started; its guests cannot start on this host", vg)
+			api.Advise("vgchange --lockstart %s", vg).String(), "the lockspace of %s is not started; its guests cannot start on this host", vg)
 		if f.mayLock(c) {
 			found.repair(Repair{vg, activation.Repair{Cmd: lvm.LockStartCmd(vg), Target: target}})
 		}
@@ -183,7 +183,7 @@ func checkGlobalLock(f *Facts) Result {
 	case len(with) == 0 && len(stopped) > 0:
 		return skip("it may be in a lockspace that is not started: %s", join(stopped, ", "))
 	case len(with) == 0:
-		found.fail("on one host, run "+api.Advise("lvmlockctl --gl-enable %s", sanlock[0])+
+		found.fail("on one host, run "+api.Advise("lvmlockctl --gl-enable %s", sanlock[0]).String()+
 			"; drain and reboot each host on which this check still fails",
 			"not found in %s; %s", join(sanlock, ", "), effect)
 	case lvm.LacksGlobalLock(f.PVs.Err):

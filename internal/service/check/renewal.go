@@ -24,7 +24,7 @@ func checkRenewal(f *Facts) Result {
 	for _, l := range f.Lockspaces.Value {
 		if l.Killed {
 			found.fail("stop its guests, then run "+
-				api.Advise("lvmlockctl --drop %s", l.VG), "access to the leases of %s was lost; this host "+
+				api.Advise("lvmlockctl --drop %s", l.VG).String(), "access to the leases of %s was lost; this host "+
 				"no longer holds its locks", l.VG)
 		}
 	}

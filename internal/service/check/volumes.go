@@ -49,8 +49,8 @@ func checkDMWithoutLock(f *Facts) Result {
 	unlocked := func(v status.VolumeCondition) bool { return v.Actual.Active && v.Actual.Lock == model.ModeOff }
 	none, ok := f.eachVolumeOf(locked, func(v status.VolumeCondition) {
 		if unlocked(v) {
-			found.fail("stop using the volume and run "+api.Advise("lvchange -an %s", v.Name())+", or acquire the lock with "+
-				api.Advise("lvchange -aey %s", v.Name())+" (fails if another host holds it)",
+			found.fail("stop using the volume and run "+api.Advise("lvchange -an %s", v.Name()).String()+", or acquire the lock with "+
+				api.Advise("lvchange -aey %s", v.Name()).String()+" (fails if another host holds it)",
 				"%s is active without a lock; another host could write to it", v.Name())
 		}
 	})
@@ -66,8 +66,8 @@ func checkDMWithoutLock(f *Facts) Result {
 	// While a volume is active here, other hosts can activate it only manually.
 	_, _ = f.eachVolumeOf(claimed, func(v status.VolumeCondition) {
 		if unlocked(v) {
-			found.warn("run "+api.Advise("lvchange -an %s", v.Name())+" if it is unused, or "+
-				api.Advise("virtlvm volume activate %s", v.Name())+" (fails if another host claims it)",
+			found.warn("run "+api.Advise("lvchange -an %s", v.Name()).String()+" if it is unused, or "+
+				api.Advise("virtlvm volume activate %s", v.Name()).String()+" (fails if another host claims it)",
 				"%s is active without a claim; it blocks guests on other hosts and is not protected from manual activation", v.Name())
 		}
 	})
@@ -84,7 +84,7 @@ func checkLockWithoutDM(f *Facts) Result {
 		if v.Actual.Active || v.Actual.Lock == model.ModeOff || v.Actual.Orphan {
 			return
 		}
-		found.warn("run "+api.Advise("lvchange -an %s", v.Name())+
+		found.warn("run "+api.Advise("lvchange -an %s", v.Name()).String()+
 			" to release the lock", "the lock (%s) on inactive volume %s blocks other hosts", v.Actual.Lock, v.Name())
 	})
 	if !ok {
@@ -98,7 +98,7 @@ func checkUnowned(f *Facts) Result {
 	var found findings
 	none, ok := f.eachVolume(func(v status.VolumeCondition) {
 		if v.Actual.Active && !v.Held {
-			found.warn("run "+api.Advise("lvchange -an %s", v.Name())+
+			found.warn("run "+api.Advise("lvchange -an %s", v.Name()).String()+
 				" if it is unused", "%s is active (%s), but no guest or operator holds it", v.Name(), v.Actual)
 		}
 	})
@@ -163,11 +163,11 @@ func checkLeftovers(f *Facts) Result {
 	var found findings
 	for _, l := range f.leftovers() {
 		cmd := lvm.RemoveDeviceCmd(l.UUID)
-		text := "run " + api.Advise("%s", api.Argv(cmd.Argv()))
+		text := "run " + api.Advise("%s", api.Argv(cmd.Argv())).String()
 		switch {
 		case f.Open.Value[l.UUID] > 0:
 			found.fail("stop the processes listed by "+
-				api.Advise("lsof /dev/mapper/%s", l.Name), "device %s is open, but its volume was removed; "+
+				api.Advise("lsof /dev/mapper/%s", l.Name).String(), "device %s is open, but its volume was removed; "+
 				"writes can corrupt another volume", l.Name)
 		case f.Ours[l.id]:
 			found.warn(text, "device %s is stale; its volume was removed", l.Name)

@@ -103,5 +103,5 @@ func (w *Watch) Story(host string) string {
 		}
 		story += "; it was running " + alarm.List(names)
 	}
-	return story + "; see " + api.Advise("virtlvm host show %s", host)
+	return story + "; see " + api.Advise("virtlvm host show %s", host).String()
 }

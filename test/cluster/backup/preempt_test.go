@@ -12,7 +12,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
@@ -46,7 +45,7 @@ func duringScheduledBackup(t *testing.T, isRunning bool, test func(t *testing.T,
 
 func isBackingUp(s *rig.BackupSim) bool {
 	commands := slices.Concat(s.A.Node().Commands().Executing(ctx), s.B.Node().Commands().Executing(ctx))
-	return slices.ContainsFunc(commands, func(c command.Command) bool { return deps.IsScheduledBackup(c) && c.Cancelled == "" })
+	return slices.ContainsFunc(commands, func(c command.Command) bool { return command.IsScheduledBackup(c) && c.Cancelled == "" })
 }
 
 type request struct {

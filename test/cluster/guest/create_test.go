@@ -19,6 +19,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/copies"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/test/cluster"
@@ -112,7 +113,7 @@ func TestGuestCreateCopiesTheInstallationMedium(t *testing.T) {
 	iso := t.TempDir() + "/install.iso"
 	require.NoError(t, os.WriteFile(iso, rig.PatternData, 0o600))
 	r.Completes(api.KindGuestCreate, api.GuestCreateArgs{Name: "a <b> & c", CDROM: iso, VG: "vg_san"})
-	medium := deps.DiskVolumeName("vg_san", "a <b> & c", "sda")
+	medium := copies.DiskVolumeName("vg_san", "a <b> & c", "sda")
 	created(r, true, "a <b> & c", medium)
 	assert.Contains(t, r.Tags(medium), model.TagMedium)
 	assert.True(t, bytes.Equal(rig.PatternData, r.Content(medium)))

@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
@@ -158,7 +159,7 @@ func TestStartedImportWaitsForItsSource(t *testing.T) {
 		require.NoError(t, os.Rename(s.flat, s.flat+".away"))
 		time.Sleep(time.Minute)
 		assert.Regexp(t, "import of guest mail .* still needs the source", problemsOf(s.host))
-		assert.Equal(t, deps.StateRunning, s.stateOn(s.host))
+		assert.Equal(t, guestdisk.StateRunning, s.stateOn(s.host))
 
 		s.Must(api.KindGuestStop, api.StopArgs{Guest: "mail", Force: true})
 		require.ErrorContains(t, s.host.Virt.Start(ctx, "mail"), "still needs the source")
@@ -176,7 +177,7 @@ func TestChangedSourceHaltsTheGuest(t *testing.T) {
 		s.setModified(s.modified.Add(time.Second))
 		time.Sleep(10 * time.Second)
 		s.held.Store(false)
-		assert.Equal(t, deps.StatePaused, s.stateOn(s.host))
+		assert.Equal(t, guestdisk.StatePaused, s.stateOn(s.host))
 		s.setModified(s.modified) // as if the source were restored from a snapshot
 		time.Sleep(time.Minute)
 
@@ -213,7 +214,7 @@ func TestCopyFromAChangedSourceDoesNotComplete(t *testing.T) {
 		time.Sleep(time.Minute)
 
 		assert.Subset(t, s.Tags(mailVolume), []string{model.TagRestoring, model.TagSourceChanged})
-		assert.Equal(t, deps.StatePaused, s.stateOn(s.host))
+		assert.Equal(t, guestdisk.StatePaused, s.stateOn(s.host))
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestcheck"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
@@ -111,7 +112,9 @@ func TestPlacementByHardware(t *testing.T) {
 		f.Must(api.KindHAEnable, api.HAArgs{Guest: "db", Hosts: &[]string{"kvm-a", "kvm-c"}})
 		d := f.Deps(f.A.Daemon(), f.Kill)
 		ties := d.Placement().Ties(ctx, d.Peers, cluster.SortedKeys(f.Cluster.Hosts),
-			func(uuid string) placement.Rules { return d.Rules(uuid, d.Members(ctx)) })
+			func(uuid string) placement.Rules {
+				return guestcheck.Rules(d.Registry, uuid, guestcheck.Members(ctx, d.Registry))
+			})
 		assert.Contains(t, ties.Model, "Nehalem")
 		require.Len(t, ties.Warnings, 4)
 		assert.Equal(t, "dc1 cannot run on kvm-b (the machine 'pc' is not supported)", ties.Warnings[0])

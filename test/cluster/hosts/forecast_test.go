@@ -15,7 +15,6 @@ import (
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
@@ -114,7 +113,6 @@ func TestForecastCountsAssignedMemory(t *testing.T) {
 // causesOn runs the sources about guests on a host.
 func causesOn(r *rig.Rig, h *cluster.Host) (causes []string) {
 	guests := h.Node().GuestMonitor()
-	guests.Deps = r.Deps(h.Daemon(), &rig.Killer{})
 	h.Node().Monitor.Pass(ctx, guests.Sources()...)
 	alarms, _ := h.Node().Monitor.Alarms()
 	for _, a := range alarms {
@@ -170,9 +168,9 @@ func TestDelegateLearnsNothingAboutTheProtectionOfOthers(t *testing.T) {
 	setTotalMemory(r, r.Cluster.Hosts["kvm-c"], 40)
 	var warnings []api.Warning
 	collecting := api.CollectWarnings(ctx, &warnings)
-	deps.WarnOfUnprotected(command.WithDelegate(collecting, api.Delegate{}), r.A.Node().Deps(), ha.Change{Drained: "kvm-b"})
+	r.A.Node().Deps().Restarts().WarnOfUnprotected(command.WithDelegate(collecting, api.Delegate{}), ha.Change{Drained: "kvm-b"})
 	assert.Empty(t, warnings)
-	deps.WarnOfUnprotected(command.AsDaemon(collecting), r.A.Node().Deps(), ha.Change{Drained: "kvm-b"})
+	r.A.Node().Deps().Restarts().WarnOfUnprotected(command.AsDaemon(collecting), ha.Change{Drained: "kvm-b"})
 	assert.Len(t, warnings, 1)
 }
 

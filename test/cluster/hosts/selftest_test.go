@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/command/cluster/selftest"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
@@ -137,7 +138,7 @@ func TestSelftestCleansUpAfterItsHostHasFailed(t *testing.T) {
 
 // hungJobs reports all jobs as running while hung is set, even after they were stopped.
 type hungJobs struct {
-	deps.Jobs
+	jobrun.Jobs
 	hung *atomic.Bool
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
@@ -99,7 +99,7 @@ func TestAStopEndsTheAttemptsOfAStart(t *testing.T) {
 			starts.attempts.Add(1)
 			starts.hanging <- struct{}{}
 			time.Sleep(10 * time.Second)
-			_, _ = fmt.Fprintln(stderr, "error:", deps.SilentFork)
+			_, _ = fmt.Fprintln(stderr, "error:", jobrun.SilentFork)
 			return 1
 		}
 		start := api.StartArgs{Guest: "db", On: "kvm-b"}

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/test/cluster"
@@ -41,7 +42,7 @@ func (m *mirrors) settledLimits() map[string]int64 {
 	defer m.mu.Unlock()
 	rounded := map[string]int64{}
 	for target, limit := range m.limits {
-		rounded[target] = (limit + 1) / deps.Mebibyte
+		rounded[target] = (limit + 1) / managedlv.Mebibyte
 	}
 	return rounded
 }
@@ -89,7 +90,7 @@ func TestSeedLeavesItsBandwidthToTheOtherMirrors(t *testing.T) {
 		require.NoError(t, s.A.Virt.CatchUp(ctx, "vm1", "vdc"))
 		assert.Equal(t, first, m.settledLimits(), "the guest can still write to that disk")
 
-		m.set("vdb", 30*deps.Mebibyte)
+		m.set("vdb", 30*managedlv.Mebibyte)
 		require.NoError(t, s.A.Virt.CatchUp(ctx, "vm1", "vdd"))
 		assert.Equal(t, map[string]int64{"vda": 40, "vdb": 30, "vdc": 40, "vdd": 30}, m.settledLimits(), "a limit from virsh stays")
 	}, m.adapt)

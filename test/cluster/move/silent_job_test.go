@@ -10,13 +10,14 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
 )
 
 // silentJobs reports every job that has ended as failed, without a reason or any output.
-type silentJobs struct{ deps.Jobs }
+type silentJobs struct{ jobrun.Jobs }
 
 func (j silentJobs) Status(ctx context.Context, id string) (job.Report, error) {
 	report, err := j.Jobs.Status(ctx, id)

@@ -13,13 +13,14 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
 )
 
 // rebootedJobs reports that a reboot has ended every job before it wrote its exit record.
-type rebootedJobs struct{ deps.Jobs }
+type rebootedJobs struct{ jobrun.Jobs }
 
 func (rebootedJobs) Status(context.Context, string) (job.Report, error) {
 	return job.Report{State: job.Gone, Why: job.Rebooted}, nil

@@ -15,7 +15,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
@@ -33,7 +33,7 @@ func (r *Rig) diskOf(guest string) domain.Disk {
 // behind the volumes.
 func (r *Rig) LayerFiles(guest string) (layers []storage.Layer) {
 	d := r.diskOf(guest)
-	for path, format := d.Source.Path, deps.FormatOf(d.Source); path != ""; {
+	for path, format := d.Source.Path, guestdisk.FormatOf(d.Source); path != ""; {
 		l := storage.Layer{Volume: strings.TrimPrefix(path, "/dev/")}
 		if l.Path, l.Format = r.Data(l.Volume), storage.Raw; format == storage.Qcow2 {
 			var err error

@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/jobtest"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/journal"
@@ -233,7 +234,7 @@ func (m mortalVirt) RemoveBitmap(_ context.Context, uuid, _, name string, backin
 	for i, l := range m.r.LayerFiles(NameOf(m.h, uuid)) {
 		if slices.Contains(m.r.BitmapsIn(l), name) {
 			assert.Equal(m.r.T, "ex", m.r.State(m.h, l.Volume), l.Volume)
-			assert.Equal(m.r.T, i > 0, slices.Contains(backing, deps.Device(l.Volume)), "write access to %s", l.Volume)
+			assert.Equal(m.r.T, i > 0, slices.Contains(backing, managedlv.Device(l.Volume)), "write access to %s", l.Volume)
 			m.r.EditBitmap(l, name, "--remove")
 		}
 	}

@@ -22,6 +22,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestcheck"
 	"virtlvm/internal/command/shared/job/jobtest"
 	"virtlvm/internal/command/snapshot"
 	"virtlvm/internal/daemon/node"
@@ -155,7 +156,7 @@ func (s *AdminSim) Request(host, route string, body, answer any) (err error) {
 	case api.RouteLog:
 		result, err = s.Cluster.Hosts[host].Node().History.Query(ctx, api.LogFilter{AuditFilter: api.AuditFilter{Limit: 100_000}}, nil)
 	case api.RouteGrants:
-		result, err = deps.Grants(ctx, s.Cluster.Hosts[host].Node().Deps())
+		result, err = guestcheck.Grants(ctx, s.Cluster.Hosts[host].Node().Deps().Records(), s.Cluster.Hosts[host].Node().Deps().Engine)
 	case api.RouteClusterSettings:
 		result = s.Cluster.Hosts[host].Node().Settings.Show(ctx)
 	case api.RouteVGRecovery:

@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/all"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/test/cluster"
 	"virtlvm/test/san"
@@ -229,12 +230,12 @@ func (w *Work) EndWhile(f san.Fault, meanwhile func()) command.Verdict {
 }
 
 // ResultOf runs a command on host a and decodes its typed result.
-func ResultOf[T any](r *Rig, kind string, args any) (result T) {
+func ResultOf[T any](r *Rig, name string, args any) (result T) {
 	r.T.Helper()
-	w := r.MustAsk(r.A, kind, args)
+	w := r.MustAsk(r.A, name, args)
 	v := w.End()
 	require.Equal(r.T, command.Done, v.Outcome, v.Reason)
-	require.NoError(r.T, deps.DecodeArgs(w.Result, &result))
+	require.NoError(r.T, kind.DecodeArgs(w.Result, &result))
 	return result
 }
 

@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
@@ -322,7 +323,7 @@ func TestRefusedMergeKeepsTheSnapshot(t *testing.T) {
 	assert.Contains(t, m.MustAsk(m.A, api.KindSnapshotDelete, rig.SnapshotOfVM1("one")).End().Reason,
 		"Permission denied; the snapshot is intact")
 	layers := m.LayerFiles("vm1")
-	assert.Equal(t, [][]string{{deps.Device(layers[3].Volume), deps.Device(layers[1].Volume)}, nil}, granted)
+	assert.Equal(t, [][]string{{managedlv.Device(layers[3].Volume), managedlv.Device(layers[1].Volume)}, nil}, granted)
 	m.SetPower(false)
 	m.Revert("one")
 	m.Verify()

@@ -11,7 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
@@ -289,7 +289,7 @@ func TestSwitchBarsAManualResume(t *testing.T) {
 	require.NoError(t, r.A.Virt.BlockCopy(ctx, "vm1", "vda", nextDevice, "raw"))
 	assert.False(t, switching(r), "a command records its own switch")
 	require.NoError(t, r.A.Virt.CatchUp(ctx, "vm1", "vda"))
-	s := deps.Switch{Virt: d.Virt, Gate: d.Engine, Guests: d.Guests, Log: d.Log, UUID: cluster.UUID(1), Paused: new(false)}
+	s := guestdisk.Switch{Virt: d.Virt, Gate: d.Engine, Guests: d.Guests, Log: d.Log, UUID: cluster.UUID(1), Paused: new(false)}
 	s.Save = func(context.Context) error { return nil }
 	require.ErrorIs(t, s.Run(ctx, []string{"vda"}, func(context.Context) error { return assert.AnError }), assert.AnError)
 	require.ErrorContains(t, r.A.Virt.Resume(ctx, "vm1"), "while a command switches its disks")
@@ -319,8 +319,8 @@ func TestGuestIsRegisteredBeforeTheFirstScan(t *testing.T) {
 	r.Sync()
 	r.A.PowerCut()
 	r.A.Boot()
-	assert.True(t, r.A.Node().UnwrappedDeps().Registered(cluster.UUID(1)))
-	assert.False(t, r.A.Node().UnwrappedDeps().Registered(cluster.UUID(2)))
+	assert.True(t, r.A.Node().UnwrappedDeps().Registry.Registered(cluster.UUID(1)))
+	assert.False(t, r.A.Node().UnwrappedDeps().Registry.Registered(cluster.UUID(2)))
 }
 
 func TestOtherEditOnAReturningHostStands(t *testing.T) {

@@ -59,7 +59,7 @@ func (k backupCreate) storeComparison(ctx context.Context, owner activation.Work
 	if err != nil || !known.SetComparison(found) {
 		return err
 	}
-	vgs, err := k.OpenVGs(ctx)
+	vgs, err := k.SharedVGs().OpenVGs(ctx)
 	if err != nil {
 		return err
 	}

@@ -18,9 +18,13 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestcheck"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/internal/command/shared/livecopy"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -56,7 +60,9 @@ func (k backupCreate) declare() command.Kind {
 	work := kind.Job(k.Jobs, k.start, k.finish)
 	work.Status = k.status
 	return kind.New(k.Engine, kind.Type[api.BackupCreateArgs, createPlan]{
-		Place:     func(ctx context.Context, a api.BackupCreateArgs) (string, error) { return k.HostOf(ctx, a.Guest) },
+		Place: func(ctx context.Context, a api.BackupCreateArgs) (string, error) {
+			return k.Lookup().Place(ctx, a.Guest)
+		},
 		Plan:      k.plan,
 		Explain:   k.explain,
 		Work:      kind.Always(work),
@@ -67,12 +73,12 @@ func (k backupCreate) declare() command.Kind {
 
 func (k backupCreate) plan(ctx context.Context, a api.BackupCreateArgs) (command.Plan, error) {
 	if a.Full && a.Compare {
-		return command.Plan{}, deps.BadRequest("a full backup is not compared with an earlier one; specify either --full or --compare")
+		return command.Plan{}, refuse.BadRequest("a full backup is not compared with an earlier one; specify either --full or --compare")
 	}
 	// A backup of the disks with older state is better than none.
 	tolerate.Warn(ctx, "fetch the newest NVRAM and TPM state", k.Registry.States().Fetch(ctx, a.Guest))
 	g, err := k.Lookup().Resolve(ctx, a.Guest)
-	if err := cmp.Or(deps.CheckBandwidth(a.Bandwidth), err); err != nil {
+	if err := cmp.Or(refuse.InvalidBandwidth(a.Bandwidth), err); err != nil {
 		return command.Plan{}, err
 	}
 	if err := cmp.Or(g.CheckCurrent(), g.CheckNotSavedElsewhere()); err != nil {
@@ -95,21 +101,21 @@ func (k backupCreate) plan(ctx context.Context, a api.BackupCreateArgs) (command
 	p := createPlan{BackupCreateArgs: a, UUID: src.UUID, Path: repo.Path}
 	p.Running = src.running
 	p.Push = src.push
-	p.Agent = src.agent && !deps.NoFreeze(ctx, k.Deps, src.UUID)
+	p.Agent = src.agent && !guestcheck.NoFreeze(ctx, k.Records(), src.UUID)
 	api.WarnAll(ctx, api.WarnNotChecked, g.Caveats())
 	p.ID, err = repo.Next(ctx, k.Now())
 	if err != nil {
-		return command.Plan{}, deps.Refusal(err)
+		return command.Plan{}, refuse.TimeoutAsRefusal(err)
 	}
-	out := command.Plan{Targets: []command.Target{deps.GuestTarget(src.UUID, src.Name)}, Backend: true, Once: true}
+	out := command.Plan{Targets: []command.Target{command.GuestTarget(src.UUID, src.Name)}, Backend: true, Once: true}
 	for _, v := range src.volumes() {
 		if !src.running && v.role == model.RoleWritable {
-			if err := k.UnlessRetained(ctx, v.Volume, k.Readable(ctx, v.Volume, false)); err != nil {
+			if err := k.Locking().UnlessRetained(ctx, v.Volume, k.Sources().Readable(ctx, v.Volume, false)); err != nil {
 				return command.Plan{}, err
 			}
 		}
 		if !slices.Contains(p.Volumes, v.ID) {
-			out.Targets = append(out.Targets, deps.VolumeTarget(v.Volume, v.role != model.RoleWritable))
+			out.Targets = append(out.Targets, command.VolumeTarget(v.Volume, v.role != model.RoleWritable))
 		}
 		p.Volumes = append(p.Volumes, v.ID)
 	}
@@ -131,7 +137,7 @@ func (k backupCreate) plan(ctx context.Context, a api.BackupCreateArgs) (command
 // selectSource reads the guest without the disks that the request or the cluster's settings exclude.
 func (k backupCreate) selectSource(ctx context.Context, a api.BackupCreateArgs, uuid string) (source, error) {
 	if a.Scheduled != nil && a.Scheduled.UUID != uuid {
-		return source{}, deps.InUse("another guest is named %s on %s; rename one of them", a.Guest, k.Host)
+		return source{}, refuse.InUse("another guest is named %s on %s; rename one of them", a.Guest, k.Host)
 	}
 	dom, _, err := k.Local().Find(a.Guest)
 	if err != nil {
@@ -139,7 +145,7 @@ func (k backupCreate) selectSource(ctx context.Context, a api.BackupCreateArgs, 
 	}
 	settings, err := k.Policies().ReadIfListed(ctx)
 	tolerate.Warn(ctx, "determine which disks to leave out", err) // too many disks are better than no backup
-	excluded, err := k.ExcludedDisks(ctx, dom, settings.Guests[uuid])
+	excluded, err := k.GuestDisks().ExcludedDisks(ctx, dom, settings.Guests[uuid])
 	tolerate.Warn(ctx, "determine which disks to leave out", err)
 	if len(excluded) > 0 && !settings.Guests[uuid].ByDisk {
 		api.Warn(ctx, api.WarnProtection, "", "any disk at %s is left out; to tie that to the present disks, run %s",
@@ -160,11 +166,11 @@ func (k backupCreate) selectSource(ctx context.Context, a api.BackupCreateArgs, 
 	}
 	for _, target := range a.ExcludeDisks {
 		if !slices.Contains(src.excluded, target) {
-			return src, deps.NoDisk(a.Guest, target)
+			return src, refuse.NoDisk(a.Guest, target)
 		}
 	}
 	if len(src.disks) == 0 && len(src.excluded) > 0 {
-		return src, deps.BadRequest("all disks of guest %s are excluded, so there is nothing to back up; "+
+		return src, refuse.BadRequest("all disks of guest %s are excluded, so there is nothing to back up; "+
 			"include one, or except the guest from its policy", a.Guest)
 	}
 	return src, nil
@@ -241,7 +247,7 @@ func (k backupCreate) start(ctx context.Context, r *run) error {
 	}
 	request.Socket = filepath.Join(src.privateDir, "backup.sock")
 	copier := step.GuestBackup{Request: request, Freeze: p.Agent, QEMUDir: k.Files.QEMUDir, Bandwidth: p.Bandwidth}
-	return deps.StartJob(ctx, k.Jobs, r.Key, fmt.Sprintf("back up guest %s to %s", p.Guest, p.Dir), job.Steps("copying", copier.Step()))
+	return jobrun.Start(ctx, k.Jobs, r.Key, fmt.Sprintf("back up guest %s to %s", p.Guest, p.Dir), job.Steps("copying", copier.Step()))
 }
 
 // definition returns the persistent definition with the disks that are in the backup, or the live one of a transient guest.
@@ -281,7 +287,7 @@ func (k backupCreate) holdSource(ctx context.Context, w activation.Work, p creat
 		return src, err
 	}
 	if p.Running {
-		return src, k.ActivatePaused(ctx, p.UUID)
+		return src, k.PausedGuests().ActivatePaused(ctx, p.UUID)
 	}
 	for _, d := range src.disks {
 		for _, v := range d.volumes {
@@ -303,13 +309,13 @@ func (k backupCreate) holdSource(ctx context.Context, w activation.Work, p creat
 // prepareTop checks the top layer of a stopped guest's disk, and extends it if its bitmaps might not fit.
 func (k backupCreate) prepareTop(ctx context.Context, w activation.Work, guest string, v model.Volume, d sourceDisk) error {
 	if v.Frozen() {
-		return deps.InUse("%s is an outdated snapshot layer, but the definition on %s still uses it as disk %s; run %s",
+		return refuse.InUse("%s is an outdated snapshot layer, but the definition on %s still uses it as disk %s; run %s",
 			v.Name(), k.Host, d.Target, api.Advise("virtlvm snapshot repair %s", guest))
 	}
-	if err := deps.CheckCurrent(v); err != nil {
+	if err := managedlv.CheckCurrent(v); err != nil {
 		return err
 	}
-	getsBitmap := d.chain[0].Format == deps.FormatQcow2 && d.chain[0].NoBitmap == ""
+	getsBitmap := d.chain[0].Format == storage.Qcow2 && d.chain[0].NoBitmap == ""
 	if !getsBitmap {
 		return nil
 	}
@@ -324,11 +330,11 @@ func (k backupCreate) reserveBitmaps(ctx context.Context, w activation.Work, v m
 		bytesPerBitmapByte = 8 << 16
 		tables             = 256 << 10
 	)
-	usage, err := storage.ReadUsage(ctx, k.Resolver.Root+deps.Device(v.Name()))
+	usage, err := storage.ReadUsage(ctx, k.Resolver.Root+managedlv.Device(v.Name()))
 	if err != nil {
 		return err
 	}
-	_, err = k.MakeRoom(ctx, w, v, usage.End+(diskbackup.MaxBitmaps+1)*(virtualSize/bytesPerBitmapByte+tables))
+	_, err = k.Destinations().MakeRoom(ctx, w, v, usage.End+(diskbackup.MaxBitmaps+1)*(virtualSize/bytesPerBitmapByte+tables))
 	return err
 }
 
@@ -340,7 +346,7 @@ func (k backupCreate) plannedSource(ctx context.Context, p createPlan) (source, 
 	hasSameVolumes := slices.EqualFunc(src.volumes(), p.Volumes, func(v sourceVolume, id model.VolumeID) bool { return v.ID == id })
 	isSameRun := src.UUID == p.UUID && src.running == p.Running && src.push == p.Push
 	if !hasSameVolumes || !isSameRun {
-		return src, deps.InUse("the guest was started, stopped or changed after the command was submitted; repeat the command")
+		return src, refuse.InUse("the guest was started, stopped or changed after the command was submitted; repeat the command")
 	}
 	return src, nil
 }

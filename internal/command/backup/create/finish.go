@@ -14,10 +14,12 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/internal/command/shared/livecopy"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/command/shared/scratchlv"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/running"
 )
@@ -38,7 +40,7 @@ func (k backupCreate) finish(ctx context.Context, r *run) error {
 
 // jobResult does not wait for the end of a job that has printed its failure.
 func (k backupCreate) jobResult(ctx context.Context, key string) (job.Report, error) {
-	report, err := deps.JobResult(ctx, k.Jobs, key)
+	report, err := jobrun.Result(ctx, k.Jobs, key)
 	hasGivenUp := report.State == job.Running && livecopy.Printed(k.Jobs, key, step.FailedWord)
 	if !hasGivenUp {
 		return report, err
@@ -62,7 +64,7 @@ func (k backupCreate) restoreGuest(ctx context.Context, r *run, report job.Repor
 	if !p.Running {
 		return nil
 	}
-	if p.Push || deps.MayHaveWritten(report) { // for a push, start defines checkpoints
+	if p.Push || jobrun.MayHaveWritten(report) { // for a push, start defines checkpoints
 		if err := k.releaseGuest(ctx, r.Key, p); err != nil {
 			return err
 		}
@@ -97,7 +99,7 @@ func (k backupCreate) conclude(daemon context.Context, r *run, report job.Report
 		return kind.Failed("cannot read the new backup of guest %s: %v", p.Guest, err)
 	}
 
-	reason := deps.FailureReason(k.Jobs, r.Command, report, r.Status.Began)
+	reason := jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.Began)
 	if err := k.repo(p).Abort(ctx, p.ID); err != nil {
 		reason += fmt.Sprintf("; incomplete files of backup %s may remain: %v", p.ID, err)
 	}
@@ -120,8 +122,8 @@ func (k backupCreate) releaseGuest(ctx context.Context, key string, p createPlan
 	}
 	g := snap.ByUUID[p.UUID]
 	hasBackupJob := g.Alive != running.Gone && g.Job.Async == "backup"
-	if hasBackupJob && bytes.Contains(g.XML, []byte(deps.ScratchPrefix(key))) {
-		return cmp.Or(k.Virt.AbortJob(ctx, p.UUID), deps.Undetermined("the backup job of guest %s is being aborted", p.Guest))
+	if hasBackupJob && bytes.Contains(g.XML, []byte(scratchlv.Prefix(key))) {
+		return cmp.Or(k.Virt.AbortJob(ctx, p.UUID), refuse.Undetermined("the backup job of guest %s is being aborted", p.Guest))
 	}
 	livecopy.Resume(ctx, k.Deps, p.UUID, p.Guest)
 	err = k.Virt.ForgetCheckpoints(ctx, p.UUID, storage.BitmapPrefix)

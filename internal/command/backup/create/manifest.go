@@ -62,7 +62,7 @@ func (k backupCreate) newManifest(ctx context.Context, key string, p createPlan,
 
 // excludedVolumes describes the plain disks on managed volumes that backup.exclude leaves out.
 func (k backupCreate) excludedVolumes(ctx context.Context, src source, g policy.Guest) (all []backupdir.ExcludedDisk) {
-	excluded, err := k.ExcludedDisks(ctx, src.Domain, g)
+	excluded, err := k.GuestDisks().ExcludedDisks(ctx, src.Domain, g)
 	tolerate.Warn(ctx, "record the excluded disks in the backup", err)
 	for _, drive := range src.Drives {
 		i := slices.IndexFunc(src.Disks, func(d domain.Disk) bool { return d.Target == drive.Target && d.Role == model.RoleWritable })

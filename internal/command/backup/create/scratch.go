@@ -7,7 +7,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/diskbackup"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/scratchlv"
 	"virtlvm/internal/disk/imagefile"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
@@ -34,7 +35,7 @@ func (k backupCreate) createScratch(ctx context.Context, w activation.Work, src 
 		if d.Target == gueststate.NVRAM {
 			continue
 		}
-		image := deps.ScratchImage{ImageSpec: qemuimg.ImageSpec{Size: d.VirtualSize}}
+		image := scratchlv.Image{ImageSpec: qemuimg.ImageSpec{Size: d.VirtualSize}}
 		image.Encrypted = slices.ContainsFunc(d.chain, func(l diskbackup.Layer) bool { return l.Keys.Length > 0 })
 		if r.Push {
 			var err error
@@ -43,7 +44,7 @@ func (k backupCreate) createScratch(ctx context.Context, w activation.Work, src 
 				return nil, err
 			}
 		}
-		v, err := k.Scratch().CreateScratch(ctx, w, deps.VGOf(d.Source), d.Target, image)
+		v, err := k.Scratch().CreateScratch(ctx, w, managedlv.VGOf(d.Source), d.Target, image)
 		if r.Push && api.KindOf(err) == api.KindBadRequest {
 			err = fmt.Errorf("%w; this QEMU needs room for a copy of disk %s because the guest has an I/O thread; "+
 				"you can also back up the guest while it is shut off, or restart it without the thread", err, d.Target)
@@ -51,7 +52,7 @@ func (k backupCreate) createScratch(ctx context.Context, w activation.Work, src 
 		if err != nil {
 			return nil, err
 		}
-		devices[d.Target] = deps.Device(v.Name())
+		devices[d.Target] = managedlv.Device(v.Name())
 	}
 	return devices, nil
 }

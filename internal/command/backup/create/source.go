@@ -11,7 +11,10 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/backup/diskbackup"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
@@ -63,7 +66,7 @@ func (k backupCreate) readSource(ctx context.Context, guest string, exclude []st
 			return s, err
 		}
 		s.push = g.NBDUnsafe()
-		s.agent = g.State == deps.StateRunning && domain.HasAgent(g.XML)
+		s.agent = g.State == guestdisk.StateRunning && domain.HasAgent(g.XML)
 	}
 	for _, drive := range s.Drives {
 		if slices.Contains(exclude, drive.Target) {
@@ -73,7 +76,7 @@ func (k backupCreate) readSource(ctx context.Context, guest string, exclude []st
 		}
 		hasImage := slices.ContainsFunc(s.Disks, func(d domain.Disk) bool { return d.Target == drive.Target && !d.Source.Empty() })
 		if drive.Device == "disk" && !hasImage {
-			return s, deps.Unsupported("cannot back up guest %s: disk %s is not a file or block device; "+
+			return s, refuse.Unsupported("cannot back up guest %s: disk %s is not a file or block device; "+
 				"leave it out with --exclude-disk, or with %s",
 				guest, drive.Target, api.Advise("virtlvm backup exclude %s %s", guest, drive.Target))
 		}
@@ -107,12 +110,12 @@ func (k backupCreate) readSource(ctx context.Context, guest string, exclude []st
 
 func (k backupCreate) readDisk(ctx context.Context, s source, from domain.Disk) (d sourceDisk, err error) {
 	if len(from.Unknown) > 0 {
-		return d, deps.Unsupported("it has %s, which virtlvm does not recognise; remove that from the definition",
+		return d, refuse.Unsupported("it has %s, which virtlvm does not recognise; remove that from the definition",
 			strings.Join(from.Unknown, ", "))
 	}
 	chain, err := k.Engine.Chain(ctx, from)
 	if err != nil {
-		return d, deps.BadRequest("%v; check the image and its declared format", err)
+		return d, refuse.BadRequest("%v; check the image and its declared format", err)
 	}
 	d.Target = from.Target
 	for _, l := range chain {
@@ -120,7 +123,7 @@ func (k backupCreate) readDisk(ctx context.Context, s source, from domain.Disk) 
 			return d, err
 		}
 	}
-	if s.running && from.Drive() && d.chain[0].Format != deps.FormatQcow2 { // QEMU does not notice that a raw volume was extended
+	if s.running && from.Drive() && d.chain[0].Format != storage.Qcow2 { // QEMU does not notice that a raw volume was extended
 		d.VirtualSize, err = k.Virt.Capacity(ctx, s.UUID, d.Target)
 	}
 	return d, err
@@ -128,7 +131,7 @@ func (k backupCreate) readDisk(ctx context.Context, s source, from domain.Disk) 
 
 // addLayer appends an image to the chain of a disk.
 func (k backupCreate) addLayer(ctx context.Context, s source, d *sourceDisk, l storage.Layer) error {
-	v, managed, err := k.VolumeOf(ctx, s.Domain, domain.Disk{Target: d.Target, Source: domain.Source{Path: l.Path}})
+	v, managed, err := k.GuestDisks().VolumeOf(ctx, s.Domain, domain.Disk{Target: d.Target, Source: domain.Source{Path: l.Path}})
 	if err != nil {
 		return err
 	}
@@ -153,15 +156,15 @@ func (k backupCreate) addLayer(ctx context.Context, s source, d *sourceDisk, l s
 			role = model.RoleWritable
 		}
 		name = v.Name()
-		layer.Path = deps.Device(v.Name())
+		layer.Path = managedlv.Device(v.Name())
 		d.volumes = append(d.volumes, sourceVolume{v, role})
 	} else {
 		f, err := k.Files.Stat(ctx, l.Path)
 		if err != nil {
-			return deps.Refusal(err)
+			return refuse.TimeoutAsRefusal(err)
 		}
 		layer.File = &f
-		content.Size = deps.RoundUp(f.Size, deps.Sector)
+		content.Size = copyplan.RoundUp(f.Size, copyplan.Sector)
 	}
 	d.chain = append(d.chain, layer)
 	if top {
@@ -209,9 +212,9 @@ func (k backupCreate) exposure(v model.Volume) string {
 func checkLayer(l storage.Layer) error {
 	switch {
 	case l.Path == "":
-		return deps.Unsupported("it has a backing image on network storage; flatten it first with %s", api.Advise("virsh blockpull"))
+		return refuse.Unsupported("it has a backing image on network storage; flatten it first with %s", api.Advise("virsh blockpull"))
 	case l.Encrypted() && (l.Header.Keys.Length == 0 || l.Encryption.UUID+l.Encryption.Usage == ""):
-		return deps.Unsupported("the encryption of %s does not match the definition; "+
+		return refuse.Unsupported("the encryption of %s does not match the definition; "+
 			"declare the image with its secret in the guest's XML", l.Path)
 	}
 	return nil
@@ -219,7 +222,7 @@ func checkLayer(l storage.Layer) error {
 
 // diskTag returns the identity of a disk for the manifest, or "". An unreadable one must not prevent the backup.
 func (k backupCreate) diskTag(ctx context.Context, v model.Volume) string {
-	disk, err := deps.DiskOf(ctx, k.Deps, v)
+	disk, err := k.Identities().DiskOf(ctx, v)
 	if err != nil {
 		api.Warn(ctx, api.WarnOther, "", "the backup lacks the identity of %s: %v", v.Name(), err)
 		return ""

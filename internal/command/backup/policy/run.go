@@ -14,8 +14,8 @@ import (
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/policyedit"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // runner implements backup.policy-run. It only stores the request. The hosts then make the backups as at a scheduled time.
@@ -81,7 +81,7 @@ func (k runner) plan(ctx context.Context, a api.BackupPolicyRunArgs) (command.Pl
 		return command.Plan{}, api.NoBackupPolicy(a.Name)
 	}
 	if wanted.Resume != nil {
-		return command.Plan{}, deps.BadRequest("policy %s is suspended since the restore of the cluster; run %s first",
+		return command.Plan{}, refuse.BadRequest("policy %s is suspended since the restore of the cluster; run %s first",
 			a.Name, api.Advise("virtlvm backup policy set %s --resume", a.Name))
 	}
 
@@ -91,12 +91,12 @@ func (k runner) plan(ctx context.Context, a api.BackupPolicyRunArgs) (command.Pl
 	}
 	for _, name := range a.Guests {
 		if !slices.Contains(p.names(), name) {
-			return command.Plan{}, deps.BadRequest("policy %s does not back up a guest %q; see %s",
+			return command.Plan{}, refuse.BadRequest("policy %s does not back up a guest %q; see %s",
 				a.Name, name, api.Advise("virtlvm backup status"))
 		}
 	}
 	if len(p.Guests) == 0 {
-		return command.Plan{}, deps.BadRequest("policy %s selects no guest; see %s",
+		return command.Plan{}, refuse.BadRequest("policy %s selects no guest; see %s",
 			a.Name, api.Advise("virtlvm backup policy show %s", a.Name))
 	}
 	return policyedit.Encode(p, a.Name)

@@ -10,7 +10,7 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/backups"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/userfiles"
 )
 
 // explainPrune lists the backups of a guest that the prune after its new backup removes.
@@ -27,7 +27,7 @@ func (k runner) explainPrune(ctx context.Context, d *command.Description, p api.
 }
 
 func (k runner) prunedBackups(ctx context.Context, p api.BackupPolicy, guest, uuid string) ([]string, error) {
-	found, err := k.BackupRoots().Find(ctx, p.Dir, deps.BackupQuery{Guest: guest, UUID: uuid})
+	found, err := k.BackupRoots().Find(ctx, p.Dir, userfiles.BackupQuery{Guest: guest, UUID: uuid})
 	if err != nil || len(found.Own) == 0 {
 		return nil, err
 	}

@@ -17,8 +17,8 @@ import (
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/policyedit"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // setter implements backup.policy-set.
@@ -63,7 +63,7 @@ var validName = regexp.MustCompile(`^\w[\w.-]{0,63}$`)
 
 func (k setter) plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Plan, error) {
 	if !validName.MatchString(a.Name) {
-		return command.Plan{}, deps.BadRequest("invalid policy name %q; use up to 64 letters, digits, dots, dashes and underscores", a.Name)
+		return command.Plan{}, refuse.BadRequest("invalid policy name %q; use up to 64 letters, digits, dots, dashes and underscores", a.Name)
 	}
 	d, err := k.Policies().Read(ctx)
 	if err != nil {
@@ -132,7 +132,7 @@ func timing(p api.BackupPolicy) string {
 // resuming adds the schedules that a policy had before cluster.restore, and has its directory checked.
 func resuming(p api.BackupPolicy, a api.BackupPolicySetArgs) (api.BackupPolicySetArgs, error) {
 	if p.Resume == nil {
-		return a, deps.BadRequest("policy %s was not suspended by a restore of the cluster; specify its --schedule instead", a.Name)
+		return a, refuse.BadRequest("policy %s was not suspended by a restore of the cluster; specify its --schedule instead", a.Name)
 	}
 	a.Schedule = cmp.Or(a.Schedule, p.Resume.Schedule)
 	a.Verify = cmp.Or(a.Verify, p.Resume.Verify)
@@ -162,10 +162,10 @@ func merged(p api.BackupPolicy, a api.BackupPolicySetArgs, now time.Time) (api.B
 	p.TimeZone = cmp.Or(a.TimeZone, timezone.Resolve(zone, p.TimeZone, now), p.TimeZone)
 	isOtherZone := func(z string) bool { return z != "" && timezone.Resolve(z, p.TimeZone, now) != p.TimeZone }
 	if slices.ContainsFunc([]string{zone, verifyZone, testZone}, isOtherZone) {
-		return p, deps.BadRequest("all schedules of a policy use its time zone, %s; specify another one only with --time-zone", p.TimeZone)
+		return p, refuse.BadRequest("all schedules of a policy use its time zone, %s; specify another one only with --time-zone", p.TimeZone)
 	}
 	if a.AllTags && len(a.Tags) == 0 {
-		return p, deps.BadRequest("all_tags requires tags")
+		return p, refuse.BadRequest("all_tags requires tags")
 	}
 	if a.Schedule != "" {
 		p.Resume = nil
@@ -188,14 +188,14 @@ func merged(p api.BackupPolicy, a api.BackupPolicySetArgs, now time.Time) (api.B
 func check(p api.BackupPolicy) error {
 	switch {
 	case len(p.Guests)+len(p.Tags) == 0:
-		return deps.BadRequest("specify at least one guest, pattern or tag")
+		return refuse.BadRequest("specify at least one guest, pattern or tag")
 	case p.Parallel < 1:
-		return deps.BadRequest("invalid number of parallel backups: %d; specify at least 1", p.Parallel)
+		return refuse.BadRequest("invalid number of parallel backups: %d; specify at least 1", p.Parallel)
 	case !timezone.Valid(p.TimeZone):
-		return deps.BadRequest("unknown time zone %q; see %s", p.TimeZone, api.Advise("timedatectl list-timezones"))
+		return refuse.BadRequest("unknown time zone %q; see %s", p.TimeZone, api.Advise("timedatectl list-timezones"))
 	}
 	return cmp.Or(policy.CheckPatterns(slices.Concat(p.Guests, p.Except)), api.CheckTags(p.Tags...),
-		retention.Check(p.Retention), deps.CheckBandwidth(p.Bandwidth))
+		retention.Check(p.Retention), refuse.InvalidBandwidth(p.Bandwidth))
 }
 
 func (k setter) planSchedules(ctx context.Context, p *setPlan) error {
@@ -207,7 +207,7 @@ func (k setter) planSchedules(ctx context.Context, p *setPlan) error {
 		}
 		next, err := c.Next(ctx, event, p.New.TimeZone, k.Now())
 		if next.IsZero() {
-			return cmp.Or(err, deps.BadRequest("the schedule %q has no run in the future; correct it, or specify %q", event, api.Never))
+			return cmp.Or(err, refuse.BadRequest("the schedule %q has no run in the future; correct it, or specify %q", event, api.Never))
 		}
 		zone, _ := time.LoadLocation(p.New.TimeZone) //nolint:errcheck // Next has loaded it
 		p.Next = next.In(zone).Format(time.DateTime + " MST")
@@ -219,7 +219,7 @@ func (k setter) planSchedules(ctx context.Context, p *setPlan) error {
 func (k setter) planDirectory(ctx context.Context, p *setPlan, dir string) (err error) {
 	switch {
 	case dir == "" && p.Old.Dir == "":
-		return deps.BadRequest("policy %s does not exist; to create it, specify its backup directory with --dir", p.New.Name)
+		return refuse.BadRequest("policy %s does not exist; to create it, specify its backup directory with --dir", p.New.Name)
 	case dir == "":
 		return nil
 	}

@@ -10,7 +10,8 @@ import (
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/backupstore"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // maxChainDays is the largest value of --chain-days.
@@ -24,18 +25,18 @@ func (k setter) planCopy(ctx context.Context, p *setPlan, a api.BackupPolicySetA
 	if a.ChainDays != nil {
 		p.New.ChainDays = *a.ChainDays
 		if p.New.ChainDays < 1 || p.New.ChainDays > maxChainDays {
-			return deps.BadRequest("invalid age of %d days for a chain; specify 1 to %d", p.New.ChainDays, maxChainDays)
+			return refuse.BadRequest("invalid age of %d days for a chain; specify 1 to %d", p.New.ChainDays, maxChainDays)
 		}
 	}
 
 	namesRemote := a.CopyTo != nil && *a.CopyTo != ""
 	switch {
 	case a.Unencrypted && !namesRemote:
-		return deps.BadRequest("--unencrypted applies to a remote; specify that with --copy-to")
+		return refuse.BadRequest("--unencrypted applies to a remote; specify that with --copy-to")
 	case a.CopyTo == nil:
 		tunesCopy := a.CopyBandwidth != nil || a.ChainDays != nil
 		if tunesCopy && p.New.CopyTo == "" {
-			return deps.BadRequest("policy %s has no off-site copy; specify --copy-to", a.Name)
+			return refuse.BadRequest("policy %s has no off-site copy; specify --copy-to", a.Name)
 		}
 	case *a.CopyTo == "":
 		p.New.PolicyCopy = api.PolicyCopy{}
@@ -49,7 +50,7 @@ func (k setter) planCopy(ctx context.Context, p *setPlan, a api.BackupPolicySetA
 	if err := checkRemoteNotShared(stored, a.Name, p.New); err != nil {
 		return err
 	}
-	return deps.CheckBandwidth(p.New.CopyBandwidth)
+	return refuse.InvalidBandwidth(p.New.CopyBandwidth)
 }
 
 // checkResumedCopy keeps a restored policy from uploading to the remote of the previous cluster, unless the request names that.
@@ -59,7 +60,7 @@ func checkResumedCopy(old api.BackupPolicy, a api.BackupPolicySetArgs, stored po
 	if !resumes || !isForeign || a.CopyTo != nil {
 		return nil
 	}
-	return deps.BadRequest("policy %s would upload to %s, which has the backups of the previous cluster; "+
+	return refuse.BadRequest("policy %s would upload to %s, which has the backups of the previous cluster; "+
 		"add --copy-to '' in a drill, or --copy-to %s if this cluster replaces that one", old.Name, old.CopyTo, api.Quote(old.CopyTo))
 }
 
@@ -87,7 +88,7 @@ func checkRemoteNotShared(stored policy.Document, name string, wanted api.Backup
 	for _, other := range stored.Policies {
 		sharesRemote := other.Name != name && other.CopyTo == wanted.CopyTo
 		if sharesRemote && other.Dir != wanted.Dir {
-			return deps.BadRequest("policy %s copies the directory %s to %s; specify another path in the remote",
+			return refuse.BadRequest("policy %s copies the directory %s to %s; specify another path in the remote",
 				other.Name, other.Dir, wanted.CopyTo)
 		}
 	}
@@ -101,7 +102,7 @@ func (k setter) planRemote(ctx context.Context, p *setPlan, a api.BackupPolicySe
 		return err
 	}
 	if strings.HasPrefix(remote.Path+"/", p.New.Dir+"/") {
-		return deps.BadRequest("%s is in the backup directory itself; specify another remote", remote.Path)
+		return refuse.BadRequest("%s is in the backup directory itself; specify another remote", remote.Path)
 	}
 
 	exposes, err := k.Remotes().Exposes(remote.Path)
@@ -110,7 +111,7 @@ func (k setter) planRemote(ctx context.Context, p *setPlan, a api.BackupPolicySe
 	}
 	wasAllowed := remote.Path == p.Old.CopyTo && !p.Old.CopyPrivate
 	if exposes && !a.Unencrypted && !wasAllowed {
-		return deps.InClear(remote.Path, "add --unencrypted")
+		return backupstore.InClear(remote.Path, "add --unencrypted")
 	}
 
 	p.New.CopyTo = remote.Path
@@ -128,7 +129,7 @@ func (k setter) planRemote(ctx context.Context, p *setPlan, a api.BackupPolicySe
 			remote.Path, api.Advise("virtlvm backup remote accept %s --take-over", remote.Path))
 	}
 
-	problem := k.CheckRemote(ctx, remote.Path)
+	problem := k.BackupStore().CheckRemote(ctx, remote.Path)
 	if api.KindOf(problem) == api.KindUnsupported {
 		return problem
 	}
@@ -150,7 +151,7 @@ func (k setter) finish(ctx context.Context, r *kind.Run[setPlan]) error {
 }
 
 func (k setter) identify(ctx context.Context, key, remote string) {
-	if _, err := k.IdentifyRemote(ctx, key, remote); err != nil {
+	if _, err := k.BackupStore().IdentifyRemote(ctx, key, remote); err != nil {
 		api.Warn(ctx, api.WarnProtection, k.Host, "uploads on %s will fail: %v", k.Host, err)
 		return
 	}

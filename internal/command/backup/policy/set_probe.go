@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/peer/hosts"
 )
@@ -57,7 +58,7 @@ func (k setter) tryEverywhere(ctx context.Context, p api.BackupPolicy) error {
 				all.Add(other.Host, other.Value)
 			}
 		}
-		return deps.BadRequest("%s", all.Describe("%s cannot write backups: %s"))
+		return refuse.BadRequest("%s", all.Describe("%s cannot write backups: %s"))
 	}
 	if err := k.requireShared(ctx, backups.Place{Dir: p.Dir, Mount: p.Mount}); err != nil {
 		return err
@@ -86,7 +87,7 @@ func (k setter) requireShared(ctx context.Context, places ...backups.Place) erro
 		}
 	}
 	if len(unshared) > 0 {
-		return deps.BadRequest("%s, so backups would be lost with their host; mount the same share there on all hosts",
+		return refuse.BadRequest("%s, so backups would be lost with their host; mount the same share there on all hosts",
 			strings.Join(unshared, ", and "))
 	}
 	return nil

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // checkResumedDirectory keeps a restored policy from adding to the directory of other hosts, unless the request names that. The
@@ -42,7 +42,7 @@ func (k setter) checkResumedDirectory(ctx context.Context, old api.BackupPolicy,
 	if len(others) == 0 {
 		return nil
 	}
-	return deps.BadRequest("policy %s would write to %s, which has the backups of other hosts (%s); "+
+	return refuse.BadRequest("policy %s would write to %s, which has the backups of other hosts (%s); "+
 		"add --dir with a share of its own in a drill, or --dir %s if this cluster replaces that one",
 		old.Name, old.Dir, strings.Join(api.SortedSet(others), ", "), api.Quote(old.Dir))
 }

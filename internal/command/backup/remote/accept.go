@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // accepter implements backup.remote-accept. Its work can be repeated.
@@ -36,7 +37,7 @@ func (k accepter) declare() command.Kind {
 
 func (k accepter) plan(ctx context.Context, a api.BackupRemoteAcceptArgs) (command.Plan, error) {
 	if a.Undo && a.TakeOver {
-		return command.Plan{}, deps.BadRequest("specify either --take-over or --undo")
+		return command.Plan{}, refuse.BadRequest("specify either --take-over or --undo")
 	}
 	stored, err := k.Policies().Read(ctx)
 	if err != nil {
@@ -68,7 +69,7 @@ func (k accepter) plan(ctx context.Context, a api.BackupRemoteAcceptArgs) (comma
 		api.Warn(ctx, api.WarnProtection, "", "the policies of this cluster will expire what other clusters have uploaded of its guests")
 	}
 
-	target := deps.GuestTarget("backup remote "+a.Remote, a.Remote)
+	target := command.GuestTarget("backup remote "+a.Remote, a.Remote)
 	return command.Plan{Targets: []command.Target{target}, Record: plan, Notes: []string{plan.summary()}, Once: true}, nil
 }
 
@@ -76,7 +77,7 @@ func (k accepter) plan(ctx context.Context, a api.BackupRemoteAcceptArgs) (comma
 func checkUnused(stored policy.Document, remote string) error {
 	for _, p := range stored.Policies {
 		if p.CopyTo == remote {
-			return deps.InUse("policy %s copies to %s; end that first with --copy-to ''", p.Name, remote)
+			return refuse.InUse("policy %s copies to %s; end that first with --copy-to ''", p.Name, remote)
 		}
 	}
 	return nil
@@ -144,7 +145,7 @@ func (k accepter) apply(ctx context.Context, key string, p acceptPlan) (int, err
 // forget removes what the cluster expects at a path, unless a policy has begun to copy there since the plan was made.
 func (k accepter) forget(ctx context.Context, key, remote string) error {
 	var refusal error
-	_, err := k.UpdatePolicies(ctx, key, func(d policy.Document) {
+	_, err := k.BackupStore().UpdatePolicies(ctx, key, func(d policy.Document) {
 		refusal = checkUnused(d, remote)
 		if refusal == nil {
 			delete(d.Remotes, remote)
@@ -160,7 +161,7 @@ func (k accepter) accept(ctx context.Context, key, remote string) (policy.Docume
 	if err != nil {
 		return policy.Document{}, err
 	}
-	return k.UpdatePolicies(ctx, key, func(d policy.Document) {
+	return k.BackupStore().UpdatePolicies(ctx, key, func(d policy.Document) {
 		if !slices.Contains(d.Remotes[remote].IDs, id) {
 			d.Accept(remote, id, offsite.NewID())
 			d.CopyAgain(remote, k.Now().UTC())

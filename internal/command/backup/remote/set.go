@@ -36,7 +36,7 @@ func CheckConfig(ctx context.Context, d deps.Deps) []string {
 	}
 
 	used := usedRemotes(stored, config)
-	problems := env.Map(used, func(remote string) error { return d.CheckRemote(command.WithRoot(ctx, true), remote) })
+	problems := env.Map(used, func(remote string) error { return d.BackupStore().CheckRemote(command.WithRoot(ctx, true), remote) })
 	for i, problem := range problems {
 		if problem != nil {
 			warning := fmt.Sprintf("this configuration cannot read the copies in %s, so keep the previous one: %v", used[i], problem)

@@ -11,7 +11,8 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/backups"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdiff"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
@@ -20,7 +21,7 @@ func (k restorer) Explain(ctx context.Context, d *command.Description, p plan) e
 	source := fmt.Sprintf("backup %s of %s", p.Backup, backups.TimeOf(p.Backup))
 	if !p.restoresGuest() {
 		for _, disk := range p.Disks {
-			volume := command.Object{Name: "new volume in " + deps.VGOf(disk.To)}
+			volume := command.Object{Name: "new volume in " + managedlv.VGOf(disk.To)}
 			d.Change(volume, "content", "", fmt.Sprintf("disk %s in %s", disk.Target, source)).Detail = p.shownName(disk)
 		}
 		return nil
@@ -36,7 +37,7 @@ func (k restorer) Explain(ctx context.Context, d *command.Description, p plan) e
 	}
 	if p.Current == "" {
 		p.describeRemains(ctx, d, restored, source)
-		err = deps.DescribeNewGuest(d, p.Name, restored.xml)
+		err = guestdiff.NewGuest(d, p.Name, restored.xml)
 	} else {
 		d.Lose(guest, "its changes since "+source+", which remain only in its previous volumes")
 		err = k.describeReplacement(ctx, d, p, restored)
@@ -46,7 +47,7 @@ func (k restorer) Explain(ctx context.Context, d *command.Description, p plan) e
 	}
 
 	for _, disk := range p.Disks {
-		d.Change(guest, "content of disk "+disk.Target, "", fmt.Sprintf("%s, in %s", source, deps.VGOf(disk.To))).Detail = p.shownName(disk)
+		d.Change(guest, "content of disk "+disk.Target, "", fmt.Sprintf("%s, in %s", source, managedlv.VGOf(disk.To))).Detail = p.shownName(disk)
 		if !disk.attachedTo(restored.dom) {
 			api.Warn(ctx, api.WarnOther, "", "disk %s will not be attached, because it was not in the persistent definition", disk.Target)
 		}
@@ -90,7 +91,7 @@ func (k restorer) describeReplacement(ctx context.Context, d *command.Descriptio
 	if current.Definition == "" {
 		return ctx.Err()
 	}
-	return deps.DescribeReplacement(d, replaced, []byte(current.Definition), restored.xml)
+	return guestdiff.Replacement(d, replaced, []byte(current.Definition), restored.xml)
 }
 
 // peekCurrent is currentCopy without fetching the newest state to this host.
@@ -182,7 +183,7 @@ func (k undoer) explain(_ context.Context, d *command.Description, p undoPlan) e
 	if err != nil {
 		return err
 	}
-	return deps.DescribeReplacement(d, guest, present, p.undone)
+	return guestdiff.Replacement(d, guest, present, p.undone)
 }
 
 func (k tester) explain(_ context.Context, d *command.Description, p testPlan) error {

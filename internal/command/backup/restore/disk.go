@@ -17,6 +17,9 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/command/shared/loss"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/disk/storage"
@@ -64,7 +67,7 @@ func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan
 	var disks []disk
 	needed := map[string]int64{} // bytes by VG
 	for _, c := range b.Chains {
-		vg := cmp.Or(a.VGs[deps.VGOf(c.Source)], a.ToVG, PresentVG(ctx, k.Deps, present.Disks, b.Manifest, c.Target))
+		vg := cmp.Or(a.VGs[managedlv.VGOf(c.Source)], a.ToVG, PresentVG(ctx, k.Deps, present.Disks, b.Manifest, c.Target))
 		if vg == "" && p.Lost.Any() {
 			var err error
 			if vg, err = loss.Refuge(ctx, k.Deps); err != nil {
@@ -72,10 +75,10 @@ func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan
 			}
 		}
 		if slices.Contains(p.Lost.VGs, vg) {
-			return nil, deps.BadRequest("volume group %s is missing or lacks a LUN; select another one, or %s", vg, loss.Manual)
+			return nil, refuse.BadRequest("volume group %s is missing or lacks a LUN; select another one, or %s", vg, loss.Manual)
 		}
 		if vg == "" {
-			return nil, deps.BadRequest("disk %s was not in a volume group that takes new volumes; specify a volume group with --to-vg", c.Target)
+			return nil, refuse.BadRequest("disk %s was not in a volume group that takes new volumes; specify a volume group with --to-vg", c.Target)
 		}
 		extent, free, err := k.Engine.ExtentSize(ctx, vg)
 		if err != nil {
@@ -92,7 +95,7 @@ func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan
 		}
 		needed[vg] += copyplan.RoundUp(d.Need, extent)
 		if needed[vg] > free {
-			return nil, deps.NoSpace(vg, needed[vg], free)
+			return nil, capacity.NoSpace(vg, needed[vg], free)
 		}
 
 		if !p.New {
@@ -113,7 +116,7 @@ func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan
 func PresentVG(ctx context.Context, k deps.Deps, now []lookup.Disk, b backupdir.Manifest, target string) string {
 	var ofDisk, ofOtherDisks []string
 	for _, d := range now {
-		vg := deps.VGOf(cmp.Or(d.Layers...))
+		vg := managedlv.VGOf(cmp.Or(d.Layers...))
 		if d.Target == target {
 			ofDisk = append(ofDisk, vg)
 		} else if d.Writable {
@@ -121,9 +124,9 @@ func PresentVG(ctx context.Context, k deps.Deps, now []lookup.Disk, b backupdir.
 		}
 	}
 	saved, _ := b.Disk(target)
-	atBackup := []string{deps.VGOf(saved.Source)}
+	atBackup := []string{managedlv.VGOf(saved.Source)}
 	for _, d := range b.Disks {
-		atBackup = append(atBackup, deps.VGOf(d.Source))
+		atBackup = append(atBackup, managedlv.VGOf(d.Source))
 	}
 
 	managed, err := k.Engine.ManagedVGs(ctx, "")
@@ -187,14 +190,14 @@ func (k restorer) replaced(ctx context.Context, p plan, c backupdir.Chain) model
 			if d.Target != c.Target {
 				continue
 			}
-			v, managed, err := k.VolumeOf(ctx, dom, d)
+			v, managed, err := k.GuestDisks().VolumeOf(ctx, dom, d)
 			tolerate.Warn(ctx, "read the properties of the replaced volume", err)
 			if managed {
 				return v
 			}
 		}
 	}
-	if wasFile := deps.VGOf(c.Source) == ""; wasFile {
+	if wasFile := managedlv.VGOf(c.Source) == ""; wasFile {
 		return model.Volume{}
 	}
 	v, err := k.Engine.Lookup(ctx, c.Source)
@@ -243,7 +246,7 @@ func (k restorer) planDisk(ctx context.Context, a api.BackupRestoreArgs, c backu
 	if c.Encrypted() {
 		d.Encryption.UUID, err = k.Virt.SecretUUID(ctx, c.Encryption)
 		if err != nil {
-			return d, deps.BadRequest("it is encrypted, and its libvirt secret must be defined on %s: %v", k.Host, err)
+			return d, refuse.BadRequest("it is encrypted, and its libvirt secret must be defined on %s: %v", k.Host, err)
 		}
 	}
 	d.Need, err = k.plannedSize(ctx, d, c)
@@ -272,7 +275,7 @@ func (k restorer) imageSize(ctx context.Context, d disk, c backupdir.Chain, data
 		Measure: func(context.Context) (int64, error) { return copyplan.EmptySize(c.Spec()) + data, nil },
 	}
 	want := copyplan.Wanted{Size: d.Virtual, Thin: d.Thin}
-	return copyplan.Decided(src, want, true).Size(ctx, k.Sizer(), deps.VGOf(d.To))
+	return copyplan.Decided(src, want, true).Size(ctx, k.Sizer(), managedlv.VGOf(d.To))
 }
 
 // createImage creates a volume with an empty image that has room for the chain, and the chain's keys.

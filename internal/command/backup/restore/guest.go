@@ -7,6 +7,9 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/gueststate"
@@ -25,19 +28,19 @@ type guest struct {
 func (k restorer) readGuest(ctx context.Context, p plan) (guest, error) {
 	m, err := k.repo(p).Load(ctx, p.Backup)
 	if err != nil {
-		return guest{}, deps.Refusal(err)
+		return guest{}, refuse.TimeoutAsRefusal(err)
 	}
 	source, bundle, err := k.repo(p).Guest(ctx, m)
 	if err != nil {
-		return guest{}, deps.Refusal(err)
+		return guest{}, refuse.TimeoutAsRefusal(err)
 	}
 	xml, err := k.definition(ctx, p, source, m)
 	if err != nil {
-		return guest{}, deps.Unsupported("cannot use the definition in backup %s: %v", p.Backup, err)
+		return guest{}, refuse.Unsupported("cannot use the definition in backup %s: %v", p.Backup, err)
 	}
 	dom, err := domain.Parse(xml)
 	if err != nil || dom.UUID != p.UUID || dom.Name != p.Name {
-		return guest{}, deps.BadRequest("the definition in backup %s is not that of guest %s", p.Backup, p.Name)
+		return guest{}, refuse.BadRequest("the definition in backup %s is not that of guest %s", p.Backup, p.Name)
 	}
 
 	defined, err := k.Definitions()
@@ -47,7 +50,7 @@ func (k restorer) readGuest(ctx context.Context, p plan) (guest, error) {
 	g := guest{xml: xml, dom: dom, state: map[string]gueststate.Item{}}
 	for _, l := range gueststate.Locations(dom, k.Resolver) {
 		if other := gueststate.OtherUser(l.Path, p.UUID, defined, k.Resolver); other != "" {
-			return guest{}, deps.InUse("guest %s already uses %s; specify another name with --name", other, l.Path)
+			return guest{}, refuse.InUse("guest %s already uses %s; specify another name with --name", other, l.Path)
 		}
 		if bundle[l.Name].Exists() {
 			g.state[l.Path] = bundle[l.Name]
@@ -104,17 +107,17 @@ func (k restorer) withBackupChains(ctx context.Context, p plan, doc []byte) ([]b
 	}
 	chains := map[string][]api.Image{}
 	for _, d := range p.Disks {
-		if d.Format == deps.FormatRaw { // a seed, which is copied before the start
+		if d.Format == storage.Raw { // a seed, which is copied before the start
 			continue
 		}
 		c := b.Chain(d.Target)
-		chains[d.Target] = []api.Image{{Path: deps.Device(d.To), Format: d.Format, Encryption: c.Encryption}}
+		chains[d.Target] = []api.Image{{Path: managedlv.Device(d.To), Format: d.Format, Encryption: c.Encryption}}
 		_, backing, err := c.Split(d.Base)
 		if err != nil {
 			return nil, err
 		}
 		for _, l := range backing {
-			chains[d.Target] = append(chains[d.Target], api.Image{Path: l.File.Path, Format: deps.FormatQcow2, Encryption: c.Encryption})
+			chains[d.Target] = append(chains[d.Target], api.Image{Path: l.File.Path, Format: storage.Qcow2, Encryption: c.Encryption})
 		}
 	}
 	return derive.WithChains(doc, p.Name, chains)
@@ -167,7 +170,7 @@ func (p plan) withNewDisks(source []byte, m backupdir.Manifest) ([]byte, error) 
 	disks := map[string]derive.Disk{}
 	secrets := map[string]api.Encryption{}
 	for _, d := range p.Disks {
-		disks[d.Target] = derive.Disk{Device: deps.Device(d.To), Format: d.Format, Size: d.Virtual}
+		disks[d.Target] = derive.Disk{Device: managedlv.Device(d.To), Format: d.Format, Size: d.Virtual}
 		if saved, _ := m.Disk(d.Target); saved.Encrypted() {
 			secrets[d.Target] = saved.Encryption
 		}
@@ -202,14 +205,14 @@ func (k restorer) defined(p plan) (*domain.Domain, error) {
 func (k restorer) checkHosts(ctx context.Context, p plan) (elsewhere []string, silent map[string]error, err error) {
 	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: p.Name, UUID: p.UUID})
 	if err != nil && api.KindOf(err) != api.KindNotFound {
-		return nil, nil, deps.Refusal(err)
+		return nil, nil, refuse.TimeoutAsRefusal(err)
 	}
 	isPreviewedRunning := p.runsOn != "" && p.runsOn == g.Host
 	if g.Running() && !isPreviewedRunning {
-		return nil, nil, deps.InUse("guest %s is running on %s; shut it down, or restore to a new guest with --name", p.Name, g.Host)
+		return nil, nil, refuse.InUse("guest %s is running on %s; shut it down, or restore to a new guest with --name", p.Name, g.Host)
 	}
 	if g.SavedOn != "" {
-		return nil, nil, deps.InUse("guest %s has a managed-save image on %s, which would corrupt the restored disks; "+
+		return nil, nil, refuse.InUse("guest %s has a managed-save image on %s, which would corrupt the restored disks; "+
 			"discard it with %s", p.Name, g.SavedOn, api.Advise("virsh managedsave-remove"))
 	}
 	if err := g.CheckRefreshed(); err != nil && !p.Lost.Record {
@@ -219,7 +222,7 @@ func (k restorer) checkHosts(ctx context.Context, p plan) (elsewhere []string, s
 	for _, c := range g.Copies {
 		nameCounts := c.Host == k.Host || c.Host == g.Host // any other copy may be outdated
 		if nameCounts && c.Name != p.Name {
-			return nil, nil, deps.InUse("guest %s has been renamed to %s; restore it under that name, or to a new guest with --name",
+			return nil, nil, refuse.InUse("guest %s has been renamed to %s; restore it under that name, or to a new guest with --name",
 				p.Name, c.Name)
 		}
 		if c.Host != k.Host {
@@ -229,7 +232,7 @@ func (k restorer) checkHosts(ctx context.Context, p plan) (elsewhere []string, s
 
 	err = deps.SilenceOf(k.Deps).CheckName(ctx, g, p.Name, p.UUID)
 	if api.KindOf(err) == api.KindInUse {
-		return nil, nil, deps.InUse("%v with --name", err)
+		return nil, nil, refuse.InUse("%v with --name", err)
 	}
 	if err != nil {
 		return nil, nil, err

@@ -9,7 +9,6 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 )
 
 // planIdentities gives each new volume the identity of the disk that it restores, and corrects p.Old, which was chosen by target.
@@ -78,7 +77,7 @@ func (k restorer) succeed(ctx context.Context, p *plan, disks model.Disks, saved
 		if err := k.checkLockable(ctx, *p, v); err != nil {
 			return saved, err
 		}
-		p.Old = append(p.Old, deps.VolumeTarget(v, false))
+		p.Old = append(p.Old, command.VolumeTarget(v, false))
 		p.Own = append(p.Own, v.Name())
 	}
 	return saved, nil

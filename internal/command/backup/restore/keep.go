@@ -12,9 +12,10 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/loss"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/gueststate"
@@ -26,9 +27,9 @@ import (
 
 // planRemains finds what is left of a guest that no live host has. It returns the backup without the disks that the guest keeps.
 func (k restorer) planRemains(ctx context.Context, a api.BackupRestoreArgs, p *plan, b backupdir.Backup) (backupdir.Backup, error) {
-	exists := p.Current != "" || len(p.Elsewhere) > 0 || k.Registered(p.UUID)
+	exists := p.Current != "" || len(p.Elsewhere) > 0 || k.Registry.Registered(p.UUID)
 	if exists && a.KeepDisks {
-		return b, deps.InUse("guest %s exists, so --keep-disks has nothing to define; see %s",
+		return b, refuse.InUse("guest %s exists, so --keep-disks has nothing to define; see %s",
 			p.Name, api.Advise("virtlvm guest show %s", p.Name))
 	}
 	if exists || p.New {
@@ -37,7 +38,7 @@ func (k restorer) planRemains(ctx context.Context, a api.BackupRestoreArgs, p *p
 
 	definition, _, err := k.repo(*p).Guest(ctx, b.Manifest)
 	if err != nil {
-		return b, deps.Refusal(err)
+		return b, refuse.TimeoutAsRefusal(err)
 	}
 	p.Remains, err = FindRemains(ctx, k.Deps, b.Manifest, definition)
 	if err != nil || !a.KeepDisks {
@@ -68,7 +69,7 @@ func (p plan) keepingDisks() plan {
 func (k restorer) checkKeepable(ctx context.Context, p plan, b backupdir.Backup) error {
 	var missing []string
 	for _, c := range b.Chains {
-		if deps.VGOf(c.Source) != "" {
+		if managedlv.VGOf(c.Source) != "" {
 			missing = append(missing, c.Source)
 		}
 	}
@@ -76,7 +77,7 @@ func (k restorer) checkKeepable(ctx context.Context, p plan, b backupdir.Backup)
 		return err
 	}
 	if p.Remains.Doubt != "" {
-		return deps.InUse("%s; see %s, or omit --keep-disks to get the data of the backup",
+		return refuse.InUse("%s; see %s, or omit --keep-disks to get the data of the backup",
 			p.Remains.Doubt, api.Advise("virtlvm volume list"))
 	}
 	if len(p.Remains.Disks) == 0 {
@@ -84,11 +85,11 @@ func (k restorer) checkKeepable(ctx context.Context, p plan, b backupdir.Backup)
 	}
 
 	for _, s := range p.Remains.Disks {
-		v, err := deps.LookupPlanned(ctx, k.Engine, s.Volume.Name, s.Volume.Volume)
+		v, err := managedlv.LookupPlanned(ctx, k.Engine, s.Volume.Name, s.Volume.Volume)
 		if err != nil {
 			return err
 		}
-		if err := k.UnlessRetained(ctx, v, k.Readable(ctx, v, false)); err != nil {
+		if err := k.Locking().UnlessRetained(ctx, v, k.Sources().Readable(ctx, v, false)); err != nil {
 			return err
 		}
 		for _, image := range s.Chain {
@@ -96,7 +97,7 @@ func (k restorer) checkKeepable(ctx context.Context, p plan, b backupdir.Backup)
 				continue
 			}
 			if _, err := k.Virt.SecretUUID(ctx, image.Encryption); err != nil {
-				return deps.BadRequest("%s is encrypted, and its libvirt secret must be defined on %s: %v", image.Path, k.Host, err)
+				return refuse.BadRequest("%s is encrypted, and its libvirt secret must be defined on %s: %v", image.Path, k.Host, err)
 			}
 		}
 	}
@@ -194,12 +195,12 @@ func (k restorer) lockKept(ctx context.Context, w activation.Work, p plan) error
 		if err != nil {
 			return err
 		}
-		if err := deps.Unreplaced(v, s.Volume.Volume); err != nil {
+		if err := managedlv.Unreplaced(v, s.Volume.Volume); err != nil {
 			return err
 		}
 		isTaken := slices.ContainsFunc(k.Engine.Describe(ctx, v, "").Uses, func(u api.VolumeUse) bool { return u.UUID != p.UUID })
 		if isTaken || !startable(v) {
-			return deps.InUse("another command has changed %s; repeat the restore", v.Name())
+			return refuse.InUse("another command has changed %s; repeat the restore", v.Name())
 		}
 	}
 	return nil
@@ -211,8 +212,8 @@ func (k restorer) prepareKept(ctx context.Context, w activation.Work, p plan) er
 		return nil
 	}
 	for _, s := range p.kept() {
-		if !k.Holds(w, model.Volume{ID: s.Volume.Volume}) { // holds end with a reboot
-			return deps.InUse("the command was interrupted, and %s may have changed since; repeat it", s.Volume.Name)
+		if !k.Locking().Holds(w, model.Volume{ID: s.Volume.Volume}) { // holds end with a reboot
+			return refuse.InUse("the command was interrupted, and %s may have changed since; repeat it", s.Volume.Name)
 		}
 	}
 	return k.restoreState(ctx, w.Key, p)
@@ -222,7 +223,7 @@ func (k restorer) prepareKept(ctx context.Context, w activation.Work, p plan) er
 // guest has run, and must then change nothing.
 func (k restorer) installKept(ctx context.Context, w activation.Work, p plan) (produce.Notes, error) {
 	notes := k.notes(ctx, p, w.Key)
-	if k.Registered(p.UUID) {
+	if k.Registry.Registered(p.UUID) {
 		notes.Add("it is registered")
 		return notes, nil
 	}

@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/loss"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/engine/activation"
 )
@@ -28,9 +29,9 @@ func (k restorer) checkLost(ctx context.Context, g lookup.Guest, p plan) error {
 		return api.Errorf(api.KindOf(err), "cannot restore guest %s: %v", p.Name, err)
 	}
 	hasItsVolumes := (g.Defined || g.Running()) && len(lacks.Volumes) == 0
-	isIntactInRecord := k.Registered(p.UUID) && !lacks.Any()
+	isIntactInRecord := k.Registry.Registered(p.UUID) && !lacks.Any()
 	if hasItsVolumes || isIntactInRecord {
-		return deps.InUse("guest %s %s", p.Name, Spared)
+		return refuse.InUse("guest %s %s", p.Name, Spared)
 	}
 	return nil
 }
@@ -39,7 +40,7 @@ func (k restorer) checkLost(ctx context.Context, g lookup.Guest, p plan) error {
 func (k restorer) planLoss(ctx context.Context, a api.BackupRestoreArgs, p *plan) (lookup.Guest, error) {
 	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: p.Name, UUID: p.UUID})
 	if tolerate.Failed(err) {
-		return g, deps.Refusal(err)
+		return g, refuse.TimeoutAsRefusal(err)
 	}
 	if a.Guest == p.UUID && g.Defined {
 		p.Name = g.Name
@@ -81,7 +82,7 @@ func (k restorer) planLoss(ctx context.Context, a api.BackupRestoreArgs, p *plan
 // LostSettings returns what a guest that still exists has lost with its record. What this host remembers, or can still read, is
 // more recent than the backup.
 func LostSettings(ctx context.Context, d deps.Deps, m backupdir.Manifest, lost loss.Loss) Settings {
-	if d.Registered(m.UUID) && !lost.Record {
+	if d.Registry.Registered(m.UUID) && !lost.Record {
 		return Settings{}
 	}
 	remembered := d.Registry.LostRegistration(ctx, m.UUID)
@@ -122,7 +123,7 @@ func (k restorer) replaceLost(ctx context.Context, w activation.Work, p plan) er
 	if _, _, err := k.checkHosts(ctx, p); err != nil && api.KindOf(err) != api.KindUnknown {
 		return err
 	}
-	vg, err := k.RecordVG(ctx, p.newNames())
+	vg, err := k.SharedVGs().RecordVG(ctx, p.newNames())
 	if err != nil {
 		return err
 	}
@@ -156,7 +157,7 @@ func (k restorer) checkStillIntended(ctx context.Context, w activation.Work, p p
 	}
 	intent, err := record.Intents.Read(rec)
 	if err == nil && intent.Command != w.Key {
-		return deps.InUse("another host has started or restored the guest since the command was interrupted")
+		return refuse.InUse("another host has started or restored the guest since the command was interrupted")
 	}
 	return err
 }

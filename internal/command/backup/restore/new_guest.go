@@ -41,7 +41,7 @@ func (k restorer) planCopy(ctx context.Context, p *plan, m backupdir.Manifest, t
 
 // originalMayExist is false only if all hosts confirm that no guest has the identity or the name in a backup.
 func (k restorer) originalMayExist(ctx context.Context, m backupdir.Manifest) (bool, error) {
-	if k.Registered(m.UUID) || k.Registered(m.Guest) {
+	if k.Registry.Registered(m.UUID) || k.Registry.Registered(m.Guest) {
 		return true, nil
 	}
 	all, err := k.Lookup().Everywhere(ctx, lookup.Query{Name: m.Guest, UUID: m.UUID})

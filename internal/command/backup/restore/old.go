@@ -12,8 +12,11 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/copies"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -57,13 +60,13 @@ func (k restorer) planOld(ctx context.Context, p *plan, present *domain.Domain, 
 			p.Stranded = append(p.Stranded, v.Name())
 			continue
 		}
-		if err := k.CheckAllLUNs(ctx, v.VG); err != nil {
+		if err := k.SharedVGs().CheckAllLUNs(ctx, v.VG); err != nil {
 			return err
 		}
 		if err := k.checkLockable(ctx, *p, v); err != nil {
 			return err
 		}
-		p.Old = append(p.Old, deps.VolumeTarget(v, false))
+		p.Old = append(p.Old, command.VolumeTarget(v, false))
 		survivor, _ := p.Remains.find(v)
 		if len(uses) > 0 || v.HasTag(model.TagLayer+p.UUID) || (survivor.Own && !survivor.ByName) {
 			p.Own = append(p.Own, v.Name())
@@ -71,7 +74,7 @@ func (k restorer) planOld(ctx context.Context, p *plan, present *domain.Domain, 
 	}
 
 	if present == nil && len(unaccounted) > 0 {
-		return deps.InUse("guest %s is defined on %s with disks that are missing or not in its backups; "+
+		return refuse.InUse("guest %s is defined on %s with disks that are missing or not in its backups; "+
 			"restore it with --host %[2]s, or undefine it there", p.Name, unaccounted[0])
 	}
 	return nil
@@ -82,7 +85,7 @@ func (k restorer) checkLockable(ctx context.Context, p plan, v model.Volume) err
 	if p.runsOn != "" {
 		return nil
 	}
-	return k.UnlessRetained(ctx, v, k.Readable(ctx, v, false))
+	return k.Locking().UnlessRetained(ctx, v, k.Sources().Readable(ctx, v, false))
 }
 
 // oldBases returns plan.Bases, as far as the chains can be read. No later command connects them with the guest.
@@ -115,10 +118,10 @@ func (k restorer) oldBases(ctx context.Context, p plan, present *domain.Domain) 
 
 // droppedVolumes returns the volumes that the guest loses without a replacement, because its restored definition lacks them.
 func (k restorer) droppedVolumes(ctx context.Context, p plan, present, restored *domain.Domain) (dropped []command.Target) {
-	volumes := deps.DroppedVolumes(ctx, k.Deps, present, restored)
+	volumes := k.GuestDisks().DroppedVolumes(ctx, present, restored)
 	for _, target := range slices.Sorted(maps.Keys(volumes)) {
 		if v := volumes[target]; !slices.Contains(p.oldNames(), v.Name()) && !p.Lost.Strands(v.Name()) {
-			dropped = append(dropped, deps.VolumeTarget(v, true))
+			dropped = append(dropped, command.VolumeTarget(v, true))
 		}
 	}
 	return dropped
@@ -136,7 +139,7 @@ func (k restorer) attributeDropped(ctx context.Context, w activation.Work, p pla
 		if kind.IsTransient(ctx, err) {
 			return err
 		}
-		if err != nil && !deps.IsNotFound(err) {
+		if err != nil && !inventory.IsGone(err) {
 			api.Warn(ctx, api.WarnOther, "", "cannot tag %s, so %s will not list it: %v", t.Name, api.Advise("virtlvm guest delete"), err)
 		}
 	}
@@ -163,11 +166,13 @@ func (p plan) restoredEarlier(v model.Volume) bool {
 	if suffix == "" {
 		return false
 	}
-	return slices.ContainsFunc(p.Disks, func(d disk) bool { return v.Name() == deps.DiskVolumeName(v.VG, p.Name, d.Target)+suffix })
+	return slices.ContainsFunc(p.Disks, func(d disk) bool { return v.Name() == copies.DiskVolumeName(v.VG, p.Name, d.Target)+suffix })
 }
 
 // startable reports whether a guest could write to a volume.
-func startable(v model.Volume) bool { return deps.CheckCurrent(v) == nil && !v.HasTag(model.TagShared) }
+func startable(v model.Volume) bool {
+	return managedlv.CheckCurrent(v) == nil && !v.HasTag(model.TagShared)
+}
 
 // candidates returns the volumes of the disks that are restored. Unless this host has a current definition, it adds
 // the guest's surviving disks and snapshot layers, the volumes of earlier restores and the sources of its latest backup.
@@ -213,8 +218,8 @@ func (k restorer) definedVolumes(ctx context.Context, p plan, dom *domain.Domain
 		if d.Role != model.RoleWritable || !p.restores(d.Target) {
 			continue
 		}
-		v, managed, err := k.VolumeOf(ctx, dom, d)
-		isGone := deps.IsNotFound(err) || p.Lost.Has(k.Local().ImageName(d.Source))
+		v, managed, err := k.GuestDisks().VolumeOf(ctx, dom, d)
+		isGone := inventory.IsGone(err) || p.Lost.Has(k.Local().ImageName(d.Source))
 		if err != nil && !isGone {
 			return nil, false, err
 		}
@@ -250,13 +255,13 @@ func (k restorer) acquireOld(ctx context.Context, w activation.Work, p plan) ([]
 	var held []model.Volume
 	for _, t := range p.Old {
 		v, err := k.Engine.Acquire(ctx, w, t.Name, model.RoleWritable)
-		if deps.IsNotFound(err) {
+		if inventory.IsGone(err) {
 			continue
 		}
 		if err != nil {
 			return nil, err
 		}
-		if err := deps.Unreplaced(v, t.Volume); err != nil {
+		if err := managedlv.Unreplaced(v, t.Volume); err != nil {
 			return nil, err
 		}
 		held = append(held, v)

@@ -4,9 +4,10 @@ import (
 	"context"
 
 	"virtlvm/internal/backup/backupdir"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/scratchlv"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/qemuimg"
+	"virtlvm/internal/disk/storage"
 )
 
 // baseOf returns disk.Base for an overlay that every host can run.
@@ -17,14 +18,14 @@ func overlaySpec(c backupdir.Chain, base string) qemuimg.ImageSpec {
 	image := c.Spec()
 	if base == "" {
 		image.Backing = c.Images[0].File.Path
-		image.BackingFormat = deps.FormatQcow2
+		image.BackingFormat = storage.Qcow2
 	}
 	return image
 }
 
 // scratchImage describes the overlay of a test, with room for the images that the job copies into it.
-func (k tester) scratchImage(ctx context.Context, c backupdir.Chain, base string) (deps.ScratchImage, error) {
-	image := deps.ScratchImage{ImageSpec: overlaySpec(c, base)}
+func (k tester) scratchImage(ctx context.Context, c backupdir.Chain, base string) (scratchlv.Image, error) {
+	image := scratchlv.Image{ImageSpec: overlaySpec(c, base)}
 	above, _, err := c.Split(base)
 	if err != nil || len(above) == 0 {
 		return image, err

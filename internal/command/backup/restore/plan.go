@@ -15,9 +15,11 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/backups"
+	"virtlvm/internal/command/shared/backupstore"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/loss"
 	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
@@ -118,27 +120,27 @@ func checkArgs(a api.BackupRestoreArgs) error {
 	hasGuestOptions := a.Start || a.Name != "" || a.Network != "" || len(a.Networks) > 0
 	switch {
 	case a.Thin && a.Thick:
-		return deps.BadRequest("specify either --thin or --thick")
+		return refuse.BadRequest("specify either --thin or --thick")
 	case a.Start && a.Remote != "":
-		return deps.BadRequest("a guest cannot run from a remote; omit --start")
+		return refuse.BadRequest("a guest cannot run from a remote; omit --start")
 	case a.Start && a.Thick:
-		return deps.BadRequest("--start needs thin volumes; omit --thick or --start")
+		return refuse.BadRequest("--start needs thin volumes; omit --thick or --start")
 	case a.Disk != "" && hasGuestOptions:
-		return deps.BadRequest("--disk restores only a volume, so it cannot be combined with --start, --name or --network")
+		return refuse.BadRequest("--disk restores only a volume, so it cannot be combined with --start, --name or --network")
 	case a.KeepDisks && (a.Start || a.Name != "" || a.Disk != ""):
-		return deps.BadRequest("--keep-disks defines the original guest, so it cannot be combined with --start, --name or --disk")
+		return refuse.BadRequest("--keep-disks defines the original guest, so it cannot be combined with --start, --name or --disk")
 	case a.Network != "" && len(a.Networks) > 0:
-		return deps.BadRequest("specify either one network for all interfaces, or a map")
+		return refuse.BadRequest("specify either one network for all interfaces, or a map")
 	case a.SetsAddresses() && a.Name == "":
-		return deps.BadRequest("--ip, --gateway and --dns require --name; to change the address of the original, run %s",
+		return refuse.BadRequest("--ip, --gateway and --dns require --name; to change the address of the original, run %s",
 			api.Advise("virtlvm guest set %s --ip ADDRESS", a.Guest))
 	}
 	if a.Name != "" {
 		if err := derive.CheckName(a.Name); err != nil {
-			return deps.BadRequest("%v", err)
+			return refuse.BadRequest("%v", err)
 		}
 	}
-	return deps.CheckBandwidth(a.Bandwidth)
+	return refuse.InvalidBandwidth(a.Bandwidth)
 }
 
 func (k restorer) Plan(ctx context.Context, a api.BackupRestoreArgs) (command.Plan, error) {
@@ -154,13 +156,13 @@ func (k restorer) Plan(ctx context.Context, a api.BackupRestoreArgs) (command.Pl
 	}
 	ofAnotherGuest := opened.Guest == "" && opened.Origin == nil
 	if ofAnotherGuest && a.Name == "" && a.Disk == "" {
-		return command.Plan{}, deps.BadRequest("backup %s belongs to guest %q; restore it to a new guest with --name",
+		return command.Plan{}, refuse.BadRequest("backup %s belongs to guest %q; restore it to a new guest with --name",
 			opened.Backup.ID, opened.Backup.Guest)
 	}
 
 	planned, err := k.plan(ctx, a, plan{Dir: opened.Repo.Path, Name: opened.Guest, Origin: opened.Origin}, opened.Backup)
 	if err != nil && opened.Origin != nil {
-		deps.RemoveOutline(ctx, opened.Repo.Path)
+		backupstore.RemoveOutline(ctx, opened.Repo.Path)
 	}
 	return planned, err
 }
@@ -209,7 +211,7 @@ func (k restorer) plan(ctx context.Context, a api.BackupRestoreArgs, p plan, b b
 	}
 
 	for _, d := range p.Disks {
-		out.Targets = append(out.Targets, deps.PlannedTarget(p.nameFor(ctx, d)))
+		out.Targets = append(out.Targets, command.PlannedTarget(p.nameFor(ctx, d)))
 		out.Volumes = append(out.Volumes, api.PlannedVolume{
 			Volume: d.From, Guest: p.Name, Disk: d.Target, Tier: api.TierFull, To: p.shownName(d), Reason: "backup " + p.Backup,
 			Bytes: k.amountToCopy(ctx, p, b.Chain(d.Target)),
@@ -241,7 +243,7 @@ func (p plan) replacements() (notes []string) {
 		notes = append(notes, "it has lost "+p.Lost.String())
 	}
 	if p.Lost.Record && len(p.Lost.Volumes) == 0 {
-		notes = append(notes, "its disks are intact, and "+api.Advise("virtlvm guest register %s --renew", p.Name)+
+		notes = append(notes, "its disks are intact, and "+api.Advise("virtlvm guest register %s --renew", p.Name).String()+
 			" would keep their data")
 	}
 	return notes
@@ -296,7 +298,7 @@ func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *pla
 		return err
 	}
 	isDefined := present != nil || len(p.Elsewhere) > 0
-	wasDeleted := !p.New && !isDefined && !k.Registered(p.UUID)
+	wasDeleted := !p.New && !isDefined && !k.Registry.Registered(p.UUID)
 	if wasDeleted {
 		p.Settings = SettingsOf(ctx, k.Deps, b.Manifest)
 		p.Register = false // Install does that
@@ -338,8 +340,8 @@ func (p plan) guestTargets() []command.Target {
 	// The guest itself as a target would exclude the sub-commands. The locks of its volumes and record still protect it.
 	hasSubCommands := p.Start || p.Settings != Settings{}
 	if !hasSubCommands {
-		targets = append(targets, deps.GuestTarget(p.UUID, p.Name))
+		targets = append(targets, command.GuestTarget(p.UUID, p.Name))
 	}
-	targets = append(targets, deps.GuestTarget("name "+p.Name, p.Name))
+	targets = append(targets, command.GuestTarget("name "+p.Name, p.Name))
 	return append(targets, p.Old...)
 }

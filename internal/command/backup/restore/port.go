@@ -6,7 +6,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/platform"
 )
@@ -28,7 +28,7 @@ func (k restorer) planPort(ctx context.Context, p *plan, source []byte) error {
 		},
 		Exists: func(path string) bool {
 			_, err := k.Files.Stat(ctx, path)
-			return !deps.IsNotFound(err)
+			return !inventory.IsGone(err)
 		},
 	})
 	if err != nil {

@@ -8,8 +8,10 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command/shared/backups"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -17,7 +19,7 @@ import (
 )
 
 func (d disk) attachedTo(dom *domain.Domain) bool {
-	return dom != nil && slices.ContainsFunc(dom.Disks, func(at domain.Disk) bool { return at.Source.Path == deps.Device(d.To) })
+	return dom != nil && slices.ContainsFunc(dom.Disks, func(at domain.Disk) bool { return at.Source.Path == managedlv.Device(d.To) })
 }
 
 // Published implements produce.Publisher.
@@ -42,7 +44,7 @@ func (k restorer) Publish(ctx context.Context, w activation.Work, p plan) (produ
 			return nil, err
 		}
 		for _, t := range slices.Concat(p.Old, p.Dropped) {
-			deps.RecordFormat(ctx, k.Deps, w, t.Name)
+			k.Sources().RecordFormat(ctx, w, t.Name)
 		}
 		if err := k.prepareKept(ctx, w, p); err != nil {
 			return nil, err
@@ -51,7 +53,7 @@ func (k restorer) Publish(ctx context.Context, w activation.Work, p plan) (produ
 		if p.Current != "" { // the undo needs a record
 			beside = append(p.newNames(), beside...)
 		}
-		user := deps.User{Guest: p.Name, UUID: p.UUID}
+		user := guestdisk.User{Guest: p.Name, UUID: p.UUID}
 		if _, err := k.Intents().Intend(ctx, w, user, api.KindBackupRestore, p, beside); err != nil {
 			return nil, err
 		}
@@ -70,7 +72,7 @@ func (k restorer) Publish(ctx context.Context, w activation.Work, p plan) (produ
 	if hasItsName {
 		return notes, k.define(ctx, w.Key, p)
 	}
-	return notes, k.WithNames(ctx, w, func() error { return k.define(ctx, w.Key, p) })
+	return notes, k.GuestNames().WithNames(ctx, w, func() error { return k.define(ctx, w.Key, p) })
 }
 
 // define repeats the checks of the other hosts, and passes the commit point.
@@ -82,7 +84,7 @@ func (k restorer) define(ctx context.Context, key string, p plan) error {
 	}
 	for _, host := range elsewhere {
 		if !slices.Contains(p.Elsewhere, host) && !slices.Contains(p.Silent, host) {
-			return deps.InUse("the guest was defined on %s during the restore", host)
+			return refuse.InUse("the guest was defined on %s during the restore", host)
 		}
 	}
 	return k.defineUnchecked(ctx, key, p)
@@ -154,7 +156,7 @@ func (k restorer) share(ctx context.Context, w activation.Work, p plan) (note st
 	if !p.definesNewGuest() {
 		return "", k.spread(ctx, w.Key, p)
 	}
-	hasOtherCopies := len(p.Elsewhere) > 0 || k.Registered(p.UUID)
+	hasOtherCopies := len(p.Elsewhere) > 0 || k.Registry.Registered(p.UUID)
 	if hasOtherCopies {
 		if err := k.spread(ctx, w.Key, p); err != nil {
 			return "", err
@@ -162,7 +164,7 @@ func (k restorer) share(ctx context.Context, w activation.Work, p plan) (note st
 	}
 
 	note, err := k.newGuest(p).RegisterIfPossible(ctx, w)
-	if err != nil || hasOtherCopies || k.Registered(p.UUID) {
+	if err != nil || hasOtherCopies || k.Registry.Registered(p.UUID) {
 		return note, err
 	}
 	return note, k.spread(ctx, w.Key, p)

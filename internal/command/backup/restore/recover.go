@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -108,15 +109,15 @@ func (k restorer) reinstall(ctx context.Context, w activation.Work, p plan) (com
 // checkNotOvertaken fails if another host has run an unregistered guest on its previous disks, after this one had defined it with
 // the restored ones and lost its locks. The record of a registered guest replaces such a definition.
 func (k restorer) checkNotOvertaken(ctx context.Context, w activation.Work, p plan) error {
-	if len(p.Old) == 0 || k.Registered(p.UUID) {
+	if len(p.Old) == 0 || k.Registry.Registered(p.UUID) {
 		return nil
 	}
-	if k.Holds(w, model.Volume{ID: p.Old[0].Volume}) { // it has never lost them
+	if k.Locking().Holds(w, model.Volume{ID: p.Old[0].Volume}) { // it has never lost them
 		return nil
 	}
 	host, err := k.Lookup().LaterRun(ctx, p.UUID, k.Host)
 	if host != "" {
-		return deps.Unsupported("the guest has run on %s since the command was interrupted, so it keeps its disks there", host)
+		return refuse.Unsupported("the guest has run on %s since the command was interrupted, so it keeps its disks there", host)
 	}
 	return err
 }

@@ -10,7 +10,9 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
@@ -22,11 +24,11 @@ import (
 func (k restorer) planReferences(ctx context.Context, a api.BackupRestoreArgs, p *plan, b backupdir.Backup) error {
 	source, _, err := k.repo(*p).Guest(ctx, b.Manifest)
 	if err != nil {
-		return deps.Refusal(err)
+		return refuse.TimeoutAsRefusal(err)
 	}
 	source, err = k.planHardware(ctx, p, source)
 	if err != nil {
-		return deps.Unsupported("cannot use the definition in backup %s: %v", p.Backup, err)
+		return refuse.Unsupported("cannot use the definition in backup %s: %v", p.Backup, err)
 	}
 	return k.planNetworks(ctx, a, p, derive.Networks(source))
 }
@@ -180,12 +182,12 @@ func (k restorer) presentDrive(ctx context.Context, now *domain.Domain, then dom
 
 // unusable returns why a guest must not get the source of a drive back, or "".
 func (k restorer) unusable(ctx context.Context, dom *domain.Domain, d domain.Disk) string {
-	v, managed, err := k.VolumeOf(ctx, dom, d)
+	v, managed, err := k.GuestDisks().VolumeOf(ctx, dom, d)
 	isRequiredFile := !managed && d.Source.Path != "" && !d.Source.Optional
 	if err == nil && isRequiredFile {
 		_, err = k.Files.Stat(ctx, d.Source.Path)
 	}
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return "no longer exists"
 	}
 	if _, onMissingLUN := lvm.OffsetOn(v, ""); onMissingLUN || inventory.IsMissingVG(err) {
@@ -194,7 +196,7 @@ func (k restorer) unusable(ctx context.Context, dom *domain.Domain, d domain.Dis
 	if !managed {
 		return ""
 	}
-	if deps.CheckCurrent(v) != nil {
+	if managedlv.CheckCurrent(v) != nil {
 		return "is outdated or incomplete"
 	}
 

@@ -14,6 +14,9 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestcheck"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
@@ -99,7 +102,7 @@ type search struct {
 	backup backupdir.Manifest
 	then   *domain.Domain // the definition in the backup
 	bus    string         // for a disk that this definition lacks
-	last   deps.AbsentGuest
+	last   guestcheck.AbsentGuest
 	tree   *chain.Tree
 	all    []model.Volume
 	disks  model.Disks
@@ -109,7 +112,7 @@ type search struct {
 func FindRemains(ctx context.Context, d deps.Deps, m backupdir.Manifest, definition []byte) (Remains, error) {
 	then, err := domain.Parse(definition)
 	if err != nil {
-		return Remains{}, deps.Unsupported("cannot use the definition in backup %s: %v", m.ID, err)
+		return Remains{}, refuse.Unsupported("cannot use the definition in backup %s: %v", m.ID, err)
 	}
 	hardware, err := derive.ReadHardware(nil, definition)
 	if err != nil {
@@ -122,7 +125,7 @@ func FindRemains(ctx context.Context, d deps.Deps, m backupdir.Manifest, definit
 	if err != nil {
 		return Remains{}, err
 	}
-	s := &search{Deps: d, backup: m, then: then, last: deps.FindAbsent(ctx, d, m.UUID), all: all, disks: model.DisksOf(all)}
+	s := &search{Deps: d, backup: m, then: then, last: d.Absences().Find(ctx, m.UUID), all: all, disks: model.DisksOf(all)}
 	s.bus = hardware.DiskBus("")
 	if !d.Engine.Removed(s.last.Host) {
 		s.Remains.Host = s.last.Host
@@ -288,7 +291,7 @@ func (s *search) addLater(ctx context.Context) {
 		if !mayBeADisk || !s.isFurther(v) {
 			continue
 		}
-		mayBeDetached := v.HasTag(model.TagGuest+s.backup.UUID) || s.tree.Detached(deps.Device(v.Name()))
+		mayBeDetached := v.HasTag(model.TagGuest+s.backup.UUID) || s.tree.Detached(managedlv.Device(v.Name()))
 		switch {
 		case len(s.last.Disks) == 0 && s.isTied(v) && !mayBeDetached:
 			s.add(ctx, backupdir.Disk{Target: s.freeTarget("")}, v)
@@ -326,7 +329,7 @@ func (s *search) add(ctx context.Context, saved backupdir.Disk, v model.Volume) 
 		s.doubt("%v", err)
 	}
 	s.Disks = append(s.Disks, survivor{
-		Target: saved.Target, Volume: deps.VolumeTarget(v, false), Size: content.VirtualSize(), Chain: images, Own: isOwn,
+		Target: saved.Target, Volume: command.VolumeTarget(v, false), Size: content.VirtualSize(), Chain: images, Own: isOwn,
 		Added:  !slices.ContainsFunc(s.then.Disks, func(d domain.Disk) bool { return d.Target == saved.Target }),
 		ByName: saved.Tag == "" && !s.isTied(v) && !s.isReported(v),
 		Layer:  v.HasTag(model.TagLayer + s.backup.UUID),

@@ -8,7 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
@@ -44,15 +44,15 @@ func (s *search) formatOf(v model.Volume) string {
 		}
 	}
 	if _, wasCreated := v.HasTagOf(model.TagCommand); wasCreated {
-		return deps.FormatRaw
+		return storage.Raw
 	}
-	return cmp.Or(s.declared(v.Name()).Format, deps.FormatRaw)
+	return cmp.Or(s.declared(v.Name()).Format, storage.Raw)
 }
 
 // chainOf returns the images of a surviving disk as its headers name them, with their secrets. The error says why no definition
 // should be made from them.
 func (s *search) chainOf(content storage.Volume, saved backupdir.Disk) ([]api.Image, error) {
-	if err := cmp.Or(content.FormatErr, content.HeaderErr, deps.CheckComplete(content.Volume)); err != nil {
+	if err := cmp.Or(content.FormatErr, content.HeaderErr, managedlv.CheckComplete(content.Volume)); err != nil {
 		return nil, err
 	}
 	for _, overlay := range content.Overlays {
@@ -82,7 +82,7 @@ func (s *search) chainOf(content storage.Volume, saved backupdir.Disk) ([]api.Im
 
 // secretOf returns the encryption of an image, which is zero for a plain one.
 func (s *search) secretOf(l storage.Layer, declared api.Image, saved backupdir.Disk) api.Encryption {
-	isPlain := l.Format == deps.FormatQcow2 && l.Header.Keys.Length == 0
+	isPlain := l.Format == storage.Qcow2 && l.Header.Keys.Length == 0
 	if isPlain {
 		return api.Encryption{}
 	}

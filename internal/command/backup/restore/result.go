@@ -11,8 +11,8 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/command/shared/membership"
 	"virtlvm/internal/command/shared/produce"
 	"virtlvm/internal/engine/activation"
@@ -84,7 +84,7 @@ func (k restorer) Product(c command.Command, p plan) produce.Product {
 		out.Notes.Add("previous volumes, kept as they are: %s", strings.Join(p.Stranded, ", "))
 	}
 	for _, name := range p.Bases {
-		out.Notes.Add("the guest no longer uses the backing image %s%s", name, deps.KeptBase)
+		out.Notes.Add("the guest no longer uses the backing image %s%s", name, guestdisk.KeptBase)
 	}
 	for _, t := range p.Dropped {
 		out.Notes.Add("%s", droppedNote(t))
@@ -130,7 +130,7 @@ func (k restorer) notes(ctx context.Context, p plan, key string) (notes produce.
 func (k restorer) Result(_ context.Context, c command.Command, p plan) any {
 	r := api.BackupRestoreResult{
 		Guest: p.Name, UUID: p.UUID, Host: c.Executor, Backup: p.Backup, Replaced: p.oldNames(), Excluded: p.lacking(),
-		Registered: p.restoresGuest() && k.Registered(p.UUID), NotInherited: p.NotInherited,
+		Registered: p.restoresGuest() && k.Registry.Registered(p.UUID), NotInherited: p.NotInherited,
 	}
 	for _, d := range p.Disks {
 		r.Disks = append(r.Disks, d.ClonedDisk)

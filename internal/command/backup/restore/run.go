@@ -8,10 +8,10 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/cluster/record"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -22,12 +22,12 @@ func (k restorer) Prepare(ctx context.Context, w activation.Work, p plan, output
 	}
 	b, err := k.repo(p).Checker(backupdir.Structure).OpenDisk(ctx, p.Backup, p.Only)
 	if err != nil {
-		return nil, deps.Refusal(err)
+		return nil, refuse.TimeoutAsRefusal(err)
 	}
 	b = p.withoutKept(b)
 	isPlanned := func(d disk, c backupdir.Chain) bool { return d.Target == c.Target && d.Virtual == c.VirtualSize }
 	if !slices.EqualFunc(p.Disks, b.Chains, isPlanned) {
-		return nil, deps.InUse("the backup changed after the command was submitted; repeat the command")
+		return nil, refuse.InUse("the backup changed after the command was submitted; repeat the command")
 	}
 
 	restore := step.RestoreBackup{Dir: p.Dir, ID: p.Backup, Bandwidth: p.Bandwidth, Unverified: p.AllowDamaged, Origin: p.Origin}
@@ -71,7 +71,7 @@ func (k restorer) lockGuest(ctx context.Context, w activation.Work, p plan) erro
 	}
 	for _, v := range old {
 		if !startable(v) {
-			return deps.InUse("another command has changed %s; repeat the restore", v.Name())
+			return refuse.InUse("another command has changed %s; repeat the restore", v.Name())
 		}
 	}
 	return k.lockWithoutSilent(ctx, w, p)
@@ -94,7 +94,7 @@ func (k restorer) lockRecord(ctx context.Context, w activation.Work, p plan) err
 		return err
 	}
 	if tree.Pending != nil && !p.losesSnapshots(tree) {
-		return deps.InUse("a command on snapshot %q was interrupted; first repeat %s, or restore to a new guest with --name",
+		return refuse.InUse("a command on snapshot %q was interrupted; first repeat %s, or restore to a new guest with --name",
 			tree.Pending.Snapshot, api.Advise("virtlvm snapshot %s %s %s", tree.Pending.Op, p.Name, tree.Pending.Snapshot))
 	}
 	return nil

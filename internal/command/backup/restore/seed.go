@@ -5,10 +5,12 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/produce"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/seed"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -29,7 +31,7 @@ func (k restorer) planSeed(ctx context.Context, a api.BackupRestoreArgs, p *plan
 	}
 	volume := p.seedVolume(restored.dom)
 	if volume == "" && a.SetsAddresses() {
-		return deps.Unsupported("backup %s has no unencrypted cloud-init seed that could pass an address to the guest; omit --ip", p.Backup)
+		return refuse.Unsupported("backup %s has no unencrypted cloud-init seed that could pass an address to the guest; omit --ip", p.Backup)
 	}
 	if volume == "" {
 		return nil
@@ -59,7 +61,7 @@ func (s *seedPlan) notes() []string {
 func (p plan) seedVolume(dom *domain.Domain) string {
 	for _, d := range p.Disks {
 		isSeed := func(at domain.Disk) bool { return at.Target == d.Target && at.Serial == seed.Serial }
-		if d.Format == deps.FormatRaw && d.Encryption == (api.Encryption{}) && slices.ContainsFunc(dom.Disks, isSeed) {
+		if d.Format == storage.Raw && d.Encryption == (api.Encryption{}) && slices.ContainsFunc(dom.Disks, isSeed) {
 			return d.To
 		}
 	}
@@ -90,7 +92,7 @@ func (k restorer) readdress(ctx context.Context, p plan) (notes produce.Notes, _
 
 	content.NetworkConfig = p.Seed.Addresses.NetworkConfig
 	content.Revisions.Network = p.UUID
-	if err := seed.Write(ctx, k.Resolver.Root+deps.Device(p.Seed.Volume), content); err != nil {
+	if err := seed.Write(ctx, k.Resolver.Root+managedlv.Device(p.Seed.Volume), content); err != nil {
 		return nil, err
 	}
 	if obstacle := provision.UpdateObstacle(content, g.xml); obstacle != "" {

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // Settings are what a guest gets back besides its definition, if it was deleted or has lost its record.
@@ -88,7 +89,7 @@ func (s Settings) checkStartHere(d deps.Deps, uuid, name string) error {
 	if rules.Allows(d.Host) {
 		return nil
 	}
-	return deps.Unsupported("cannot restore and start guest %s on %s, which is not one of its allowed hosts; add --host %s",
+	return refuse.Unsupported("cannot restore and start guest %s on %s, which is not one of its allowed hosts; add --host %s",
 		name, d.Host, rules.Hosts[0])
 }
 

@@ -6,6 +6,7 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/silence"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -19,7 +20,7 @@ func (k restorer) checkSilent(ctx context.Context, p plan, g lookup.Guest) error
 		err = silence.Wait(g.Hosts.Silent, "no lock of the lost storage can show whether the guest still runs there")
 	}
 	if err != nil {
-		return deps.Undetermined("cannot restore guest %s: %v, or restore to a new guest with --name", p.Name, err)
+		return refuse.Undetermined("cannot restore guest %s: %v, or restore to a new guest with --name", p.Name, err)
 	}
 	return nil
 }
@@ -42,7 +43,7 @@ func (k restorer) checkVolumesWithout(ctx context.Context, p plan, silent map[st
 			return err
 		}
 		if ruling.Needed != "" {
-			return deps.InUse("cannot replace %s, because it %s; restore to a new guest with --name", old.Name, ruling.Needed)
+			return refuse.InUse("cannot replace %s, because it %s; restore to a new guest with --name", old.Name, ruling.Needed)
 		}
 	}
 	return nil
@@ -56,7 +57,7 @@ func (k restorer) lockWithoutSilent(ctx context.Context, w activation.Work, p pl
 	}
 	_, silent, err := k.checkHosts(ctx, p)
 	if err != nil {
-		return deps.InUse("%v", err)
+		return refuse.InUse("%v", err)
 	}
 	return deps.SilenceOf(k.Deps).Lock(ctx, w, p.UUID, silent)
 }

@@ -19,6 +19,12 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestcheck"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/command/shared/scratchlv"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/gueststate"
 )
@@ -43,8 +49,8 @@ func (k tester) declare() command.Kind {
 // testPlan is the stored plan. Its embedded part describes the transient guest.
 type testPlan struct {
 	plan
-	Original deps.User     `json:"original"`
-	Timeout  time.Duration `json:"timeout"`
+	Original guestdisk.User `json:"original"`
+	Timeout  time.Duration  `json:"timeout"`
 	// Agent is set if the guest is known to have one, so that the test fails without it.
 	Agent bool `json:"agent,omitempty"`
 	// Memory is what the guest needs of the host's normal memory, in bytes.
@@ -83,11 +89,11 @@ func (k tester) place(ctx context.Context, a api.BackupTestArgs) (string, error)
 
 func (k tester) plan(ctx context.Context, a api.BackupTestArgs) (command.Plan, error) {
 	if a.Timeout < 0 || a.Timeout > 24*60*60 {
-		return command.Plan{}, deps.BadRequest("invalid boot timeout of %d seconds; specify at most 24 hours", a.Timeout)
+		return command.Plan{}, refuse.BadRequest("invalid boot timeout of %d seconds; specify at most 24 hours", a.Timeout)
 	}
 	selected, err := k.selectBackup(ctx, a)
 	if err != nil {
-		return command.Plan{}, deps.Refusal(err)
+		return command.Plan{}, refuse.TimeoutAsRefusal(err)
 	}
 	b := selected.Backup
 
@@ -95,7 +101,7 @@ func (k tester) plan(ctx context.Context, a api.BackupTestArgs) (command.Plan, e
 	id := uuid.NewSHA1(uuid.Nil, []byte(k.Host+" "+b.UUID)).String()
 	p := testPlan{
 		plan:     plan{Dir: selected.Repo.Path, Backup: b.ID, Name: api.TestGuestPrefix + id[:8], UUID: id, New: true, Start: true, Test: true},
-		Original: deps.User{Guest: cmp.Or(selected.Guest, b.Guest), UUID: b.UUID},
+		Original: guestdisk.User{Guest: cmp.Or(selected.Guest, b.Guest), UUID: b.UUID},
 		Agent:    k.hasAgent(ctx, selected.Repo, b.Manifest),
 	}
 	untestable := func(err error) error {
@@ -110,7 +116,7 @@ func (k tester) plan(ctx context.Context, a api.BackupTestArgs) (command.Plan, e
 
 	p.Timeout = cmp.Or(time.Duration(a.Timeout)*time.Second, p.Timeout)
 	return command.Plan{
-		Targets: []command.Target{deps.GuestTarget(id, "the test of "+p.Original.Guest)}, Record: p, Backend: true,
+		Targets: []command.Target{command.GuestTarget(id, "the test of "+p.Original.Guest)}, Record: p, Backend: true,
 		Notes: []string{fmt.Sprintf("backup %s in %s runs without a network for at most %s", b.ID, p.Dir, p.Timeout)},
 	}, nil
 }
@@ -139,18 +145,18 @@ func (k tester) hasAgent(ctx context.Context, r backupdir.Repo, m backupdir.Mani
 
 func (k tester) planOverlays(ctx context.Context, p *testPlan, b backupdir.Backup) error {
 	if len(b.Chains) == 0 {
-		return deps.BadRequest("it contains no disk")
+		return refuse.BadRequest("it contains no disk")
 	}
 	for _, c := range b.Chains {
 		if c.Target == gueststate.NVRAM {
-			return deps.Unsupported("its NVRAM is on a volume, which cannot have an overlay; restore it with --name and --network none instead")
+			return refuse.Unsupported("its NVRAM is on a volume, which cannot have an overlay; restore it with --name and --network none instead")
 		}
 		base := baseOf(c)
 		image, err := k.scratchImage(ctx, c, base)
 		if err != nil {
 			return err
 		}
-		vg, _, err := k.Scratch().ScratchSpace(ctx, deps.VGOf(c.Source), image)
+		vg, _, err := k.Scratch().ScratchSpace(ctx, managedlv.VGOf(c.Source), image)
 		if err != nil {
 			return err
 		}
@@ -160,7 +166,7 @@ func (k tester) planOverlays(ctx context.Context, p *testPlan, b backupdir.Backu
 			}
 		}
 		p.Disks = append(p.Disks, disk{
-			ClonedDisk: api.ClonedDisk{Target: c.Target, To: deps.ScratchName(vg, "", c.Target), Format: deps.FormatQcow2},
+			ClonedDisk: api.ClonedDisk{Target: c.Target, To: scratchlv.Name(vg, "", c.Target), Format: storage.Qcow2},
 			Base:       base,
 		})
 	}
@@ -171,7 +177,7 @@ func (k tester) planOverlays(ctx context.Context, p *testPlan, b backupdir.Backu
 func (k tester) planGuest(ctx context.Context, p *testPlan, b backupdir.Backup) error {
 	source, _, err := restorer(k).repo(p.plan).Guest(ctx, b.Manifest)
 	if err != nil {
-		return deps.Refusal(err)
+		return refuse.TimeoutAsRefusal(err)
 	}
 	if err := restorer(k).planPort(ctx, &p.plan, source); err != nil {
 		return err
@@ -196,8 +202,8 @@ func (k tester) planGuest(ctx context.Context, p *testPlan, b backupdir.Backup) 
 	if !fit.Huge {
 		p.Memory = fit.Memory
 	}
-	if fit.Memory > fit.Free && !deps.RunsBackupTest(k.Guests) { // the job waits for that memory
-		return deps.InUse("it needs %s of memory, but %s is available; free memory on a host that has the backup directory",
+	if fit.Memory > fit.Free && !guestcheck.RunsBackupTest(k.Guests) { // the job waits for that memory
+		return refuse.InUse("it needs %s of memory, but %s is available; free memory on a host that has the backup directory",
 			api.FormatSize(fit.Memory), api.FormatSize(max(fit.Free, 0)))
 	}
 	return nil

@@ -18,9 +18,12 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/jobrun"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/libvirt/running"
@@ -65,7 +68,7 @@ func (k tester) start(ctx context.Context, r *testRun) error {
 		Memory:     p.Memory,
 		Root:       k.Resolver.Root,
 	}
-	return deps.StartJob(ctx, k.Jobs, r.Key, "test backup "+p.Backup, job.Steps("booting", boot.Step()))
+	return jobrun.Start(ctx, k.Jobs, r.Key, "test backup "+p.Backup, job.Steps("booting", boot.Step()))
 }
 
 // writeGuest writes the NVRAM and TPM state and the definition of the transient guest.
@@ -88,21 +91,21 @@ func (k tester) writeGuest(ctx context.Context, key string, p testPlan) error {
 
 func (k tester) createOverlay(ctx context.Context, w activation.Work, d disk, c backupdir.Chain) (model.Volume, error) {
 	if len(c.Images) == 0 {
-		return model.Volume{}, deps.InUse("the backup changed after the command was submitted; repeat the command")
+		return model.Volume{}, refuse.InUse("the backup changed after the command was submitted; repeat the command")
 	}
 	image, err := k.scratchImage(ctx, c, d.Base)
 	if err != nil {
 		return model.Volume{}, err
 	}
-	v, err := k.Scratch().CreateScratch(ctx, w, deps.VGOf(d.To), c.Target, image)
+	v, err := k.Scratch().CreateScratch(ctx, w, managedlv.VGOf(d.To), c.Target, image)
 	if err != nil {
 		return model.Volume{}, err
 	}
-	device := deps.Device(v.Name())
+	device := managedlv.Device(v.Name())
 	if err := k.Images.Create(ctx, device, image.ImageSpec); err != nil {
 		return model.Volume{}, err
 	}
-	return v, restorer(k).reader().CopyKeys(ctx, c, k.Resolver.Root+device, deps.FormatQcow2)
+	return v, restorer(k).reader().CopyKeys(ctx, c, k.Resolver.Root+device, storage.Qcow2)
 }
 
 func (k tester) finish(ctx context.Context, r *testRun) error {
@@ -182,7 +185,7 @@ func (k tester) cleanUp(ctx context.Context, r *testRun) error {
 	if !hasExited || len(k.Engine.HoldsBy(p.UUID)) > 0 {
 		_, failure := k.Virsh.Run(ctx, run.Cmd{Name: "virsh", Args: []string{"-c", "qemu:///system", "destroy", "--domain", p.UUID}})
 		tolerate.Log(ctx, "destroy a test guest", failure) // it survives a crash of libvirt
-		return deps.Undetermined("the test guest %s has not stopped yet", p.Name)
+		return refuse.Undetermined("the test guest %s has not stopped yet", p.Name)
 	}
 
 	err = errors.Join(os.RemoveAll(k.definitionFile(p)), k.Local().Runs.Forget(p.UUID))

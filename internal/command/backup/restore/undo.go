@@ -12,7 +12,10 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/inventory"
 )
 
 // undoer implements backup.undo. It copies and deletes nothing.
@@ -34,7 +37,9 @@ type undoRun = kind.Run[undoPlan]
 
 func (k undoer) declare() command.Kind {
 	return kind.New(k.Engine, kind.Type[api.BackupUndoArgs, undoPlan]{
-		Place:    func(ctx context.Context, a api.BackupUndoArgs) (string, error) { return k.HostOf(ctx, a.Guest) },
+		Place: func(ctx context.Context, a api.BackupUndoArgs) (string, error) {
+			return k.Lookup().Place(ctx, a.Guest)
+		},
 		Plan:     k.plan,
 		Explain:  k.explain,
 		Work:     kind.Stepwise(k.finish),
@@ -91,7 +96,7 @@ func (k undoer) stateOfUndo(ctx context.Context, key string, p undoPlan) (undoSt
 func (k undoer) countSuperseded(ctx context.Context, targets []command.Target) (count int, _ error) {
 	for _, t := range targets {
 		v, err := k.Engine.Lookup(ctx, t.Name)
-		if err != nil && !deps.IsNotFound(err) {
+		if err != nil && !inventory.IsGone(err) {
 			return 0, err
 		}
 		if v.ID != t.Volume || v.HasTag(model.TagSuperseded) {
@@ -153,34 +158,34 @@ func (k undoer) run(ctx context.Context, c command.Command, w activation.Work, p
 // begin does step 1.
 func (k undoer) begin(ctx context.Context, c command.Command, w activation.Work, p undoPlan, last *previous) error {
 	if c.Cancelled != "" {
-		return deps.InUse("%s", c.Cancellation())
+		return refuse.InUse("%s", c.Cancellation())
 	}
 	if c.Rebooted {
-		return deps.InUse("%s was restarted before the guest was changed; repeat the command", k.Host)
+		return refuse.InUse("%s was restarted before the guest was changed; repeat the command", k.Host)
 	}
 	if _, err := restorer(k).acquireOld(ctx, w, plan{Old: slices.Concat(p.Previous, p.Restored)}); err != nil {
 		return err
 	}
 	present, _, err := k.currentGuest(ctx, p.Name, false)
 	if err != nil {
-		return deps.InUse("%v", err) // an unreachable host must not keep the guest locked
+		return refuse.InUse("%v", err) // an unreachable host must not keep the guest locked
 	}
 	now, err := k.planUndo(ctx, present, last)
 	if err != nil {
 		return err
 	}
 	if now.Restore != p.Restore || !slices.Equal(now.Previous, p.Previous) || !slices.Equal(now.Restored, p.Restored) {
-		return deps.InUse("another command has changed the guest; repeat this one")
+		return refuse.InUse("another command has changed the guest; repeat this one")
 	}
 
 	for _, t := range slices.Concat(p.Restored, p.Dropped) {
-		deps.RecordFormat(ctx, k.Deps, w, t.Name)
+		k.Sources().RecordFormat(ctx, w, t.Name)
 	}
 	// A volume that was lost during the restore has no tag yet.
 	if err := restorer(k).supersedeOld(ctx, w, plan{UUID: p.UUID, Old: p.Previous, Own: namesOf(p.Previous)}); err != nil {
 		return err
 	}
-	_, err = k.Intents().Intend(ctx, w, deps.User{Guest: p.Name, UUID: p.UUID}, api.KindBackupUndo, p, nil)
+	_, err = k.Intents().Intend(ctx, w, guestdisk.User{Guest: p.Name, UUID: p.UUID}, api.KindBackupUndo, p, nil)
 	return err
 }
 

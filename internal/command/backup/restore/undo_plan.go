@@ -12,8 +12,11 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/intents"
 	"virtlvm/internal/command/shared/loss"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 )
@@ -62,7 +65,7 @@ func (k undoer) plan(ctx context.Context, a api.BackupUndoArgs) (command.Plan, e
 	if err != nil && !errors.Is(err, record.ErrNone) {
 		return command.Plan{}, err
 	}
-	if err := deps.CheckFinished(rec); err != nil {
+	if err := intents.CheckFinished(rec); err != nil {
 		return command.Plan{}, err
 	}
 	h, err := histories.Read(rec)
@@ -80,7 +83,7 @@ func (k undoer) plan(ctx context.Context, a api.BackupUndoArgs) (command.Plan, e
 
 	notes := []string{fmt.Sprintf("guest %s gets back the disks, definition, NVRAM and TPM state that backup %s replaced on %s UTC",
 		p.Name, p.Backup, h.Last.Time.Format(time.DateTime))}
-	targets := slices.Concat([]command.Target{deps.GuestTarget(p.UUID, p.Name)}, p.Previous, p.Restored)
+	targets := slices.Concat([]command.Target{command.GuestTarget(p.UUID, p.Name)}, p.Previous, p.Restored)
 	return command.Plan{Once: true, Record: p, Targets: targets, Notes: slices.Concat(stopFirst(p.Name, runsOn), notes, p.changes())}, nil
 }
 
@@ -109,7 +112,7 @@ func (k undoer) currentGuest(ctx context.Context, name string, mayRun bool) (_ *
 		runsOn = g.Host
 	}
 	if g.Running() && !mayRun {
-		return nil, "", deps.InUse("guest %s is running on %s; shut it down first", name, g.Host)
+		return nil, "", refuse.InUse("guest %s is running on %s; shut it down first", name, g.Host)
 	}
 	for _, check := range []func() error{g.CheckCurrent, g.CheckCertain, g.CheckNotSaved, g.CheckLocated} {
 		if err := check(); err != nil {
@@ -176,48 +179,48 @@ func (k undoer) otherDrives(ctx context.Context, switched plan, last *previous) 
 
 // planPrevious verifies that a disk is as the restore has left it, and adds its volume to the plan.
 func (k undoer) planPrevious(ctx context.Context, p *undoPlan, then *domain.Domain, d domain.Disk, last *previous) error {
-	v, managed, err := k.VolumeOf(ctx, then, d)
+	v, managed, err := k.GuestDisks().VolumeOf(ctx, then, d)
 	if err != nil {
 		return err
 	}
 	if !managed {
 		if why := restorer(k).unusable(ctx, then, d); why != "" {
-			return deps.InUse("%s %s", d.Source, why)
+			return refuse.InUse("%s %s", d.Source, why)
 		}
 		return nil
 	}
 	if err := k.checkUnchanged(ctx, p.UUID, v, d.Target, last); err != nil {
 		return err
 	}
-	if err := k.CheckAllLUNs(ctx, v.VG); err != nil {
+	if err := k.SharedVGs().CheckAllLUNs(ctx, v.VG); err != nil {
 		return err
 	}
 	for _, source := range d.Backing {
-		if _, _, err := k.VolumeOf(ctx, then, domain.Disk{Target: d.Target, Source: source}); err != nil {
-			return deps.InUse("the backing chain of %s has changed: %v; see %s",
+		if _, _, err := k.GuestDisks().VolumeOf(ctx, then, domain.Disk{Target: d.Target, Source: source}); err != nil {
+			return refuse.InUse("the backing chain of %s has changed: %v; see %s",
 				v.Name(), err, api.Advise("virtlvm volume show %s", v.Name()))
 		}
 	}
 
 	content := k.Engine.Describe(ctx, v, d.Source.Format)
 	if len(content.Overlays) > 0 {
-		return deps.InUse("%s has become a backing image of %s; delete or flatten that volume first", v.Name(), content.Overlays[0])
+		return refuse.InUse("%s has become a backing image of %s; delete or flatten that volume first", v.Name(), content.Overlays[0])
 	}
 	for _, use := range content.Uses {
 		if use.UUID != p.UUID {
-			return deps.InUse("guest %s uses %s; detach it first", use.Guest, v.Name())
+			return refuse.InUse("guest %s uses %s; detach it first", use.Guest, v.Name())
 		}
 	}
-	p.Previous = append(p.Previous, deps.VolumeTarget(v, false))
+	p.Previous = append(p.Previous, command.VolumeTarget(v, false))
 	return nil
 }
 
 // checkUnchanged verifies that a volume is the one that the guest had, and that nothing has overwritten it.
 func (k undoer) checkUnchanged(ctx context.Context, uuid string, v model.Volume, target string, last *previous) error {
-	if err := deps.CheckComplete(v); err != nil {
+	if err := managedlv.CheckComplete(v); err != nil {
 		return err
 	}
-	changed := deps.InUse("%s has been replaced or changed since the restore", v.Name())
+	changed := refuse.InUse("%s has been replaced or changed since the restore", v.Name())
 	if v.HasTag(model.TagShared) {
 		return changed
 	}
@@ -229,7 +232,7 @@ func (k undoer) checkUnchanged(ctx context.Context, uuid string, v model.Volume,
 	}
 
 	// The restore could not tag a lost volume, and has left alone one that was assigned to the guest as another disk.
-	identity, err := deps.DiskOf(ctx, k.Deps, v)
+	identity, err := k.Identities().DiskOf(ctx, v)
 	if err != nil {
 		return err
 	}
@@ -245,20 +248,20 @@ func (k undoer) checkUnchanged(ctx context.Context, uuid string, v model.Volume,
 func (k undoer) restoredVolumes(ctx context.Context, present, undone *domain.Domain, last *previous) (all []command.Target, _ error) {
 	stays := loss.VolumesOf(k.Local().Disks(undone))
 	for _, d := range present.Disks {
-		v, managed, err := k.VolumeOf(ctx, present, d)
-		if err != nil && !deps.IsNotFound(err) {
+		v, managed, err := k.GuestDisks().VolumeOf(ctx, present, d)
+		if err != nil && !inventory.IsGone(err) {
 			return nil, err
 		}
 		if !managed || d.Role != model.RoleWritable || !startable(v) || slices.Contains(stays, v.Name()) {
 			continue
 		}
-		identity, err := deps.DiskOf(ctx, k.Deps, v)
+		identity, err := k.Identities().DiskOf(ctx, v)
 		if err != nil {
 			return nil, err
 		}
 		for target, id := range last.Disks {
 			if id == identity.ID || (target == d.Target && identity.Owner == "") {
-				all = append(all, deps.VolumeTarget(v, false))
+				all = append(all, command.VolumeTarget(v, false))
 				break
 			}
 		}

@@ -140,7 +140,7 @@ func (h *hosts) lacks(ctx context.Context, r backuprestore.Readiness, g saved, m
 		all = append(all, "secret "+id)
 	}
 	for _, m := range o.media {
-		_, exists, err := h.VolumeOf(ctx, &domain.Domain{Name: g.name}, m)
+		_, exists, err := h.GuestDisks().VolumeOf(ctx, &domain.Domain{Name: g.name}, m)
 		isVolume := err == nil && exists
 		isFile := m.Source.Path != "" && !slices.Contains(r.Missing, m.Source.Path)
 		if !isVolume && !isFile {

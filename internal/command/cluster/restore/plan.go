@@ -19,6 +19,8 @@ import (
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/loss"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
@@ -42,9 +44,9 @@ type planner struct {
 func (k restorer) checkArgs(ctx context.Context, a api.ClusterRestoreArgs) error {
 	switch {
 	case a.From == "":
-		return deps.BadRequest("specify a backup directory or a remote with --from")
+		return refuse.BadRequest("specify a backup directory or a remote with --from")
 	case a.Parallel < 0:
-		return deps.BadRequest("invalid number of parallel restores: %d; specify at least 1", a.Parallel)
+		return refuse.BadRequest("invalid number of parallel restores: %d; specify at least 1", a.Parallel)
 	}
 	for _, vg := range append(slices.Sorted(maps.Values(a.VGs)), a.ToVG) {
 		if vg == "" {
@@ -55,7 +57,7 @@ func (k restorer) checkArgs(ctx context.Context, a api.ClusterRestoreArgs) error
 		}
 	}
 	_, err := backuprestore.Connections(ctx, k.Deps, a.Networks, slices.Sorted(maps.Keys(a.Networks)))
-	return cmp.Or(err, deps.CheckBandwidth(a.Bandwidth), policy.CheckPatterns(slices.Concat(a.Guests, a.Except)))
+	return cmp.Or(err, refuse.InvalidBandwidth(a.Bandwidth), policy.CheckPatterns(slices.Concat(a.Guests, a.Except)))
 }
 
 func (k restorer) plan(ctx context.Context, a api.ClusterRestoreArgs) (_ command.Plan, err error) {
@@ -100,7 +102,7 @@ func (k restorer) plan(ctx context.Context, a api.ClusterRestoreArgs) (_ command
 		p.out.Notes = append(p.out.Notes, "backup policy "+policy.Name+" is added, suspended")
 	}
 	p.out.Notes = append(p.out.Notes, "no backup contains networks, notification targets, templates or unattached volumes")
-	p.out.Targets = []command.Target{deps.GuestTarget("cluster restore", "the restore of the cluster")}
+	p.out.Targets = []command.Target{command.GuestTarget("cluster restore", "the restore of the cluster")}
 	p.out.Record = p.plan
 	p.out.Backend = true
 	p.out.Once = true
@@ -177,7 +179,7 @@ func (p *planner) addRestore(ctx context.Context, g saved) (host, problem string
 	var vg string
 	var need []volume
 	for _, d := range g.Disks {
-		vg = cmp.Or(a.VGs[deps.VGOf(d.Source)], a.ToVG, backuprestore.PresentVG(ctx, p.Deps, g.damage.current.Disks, g.Manifest, d.Target))
+		vg = cmp.Or(a.VGs[managedlv.VGOf(d.Source)], a.ToVG, backuprestore.PresentVG(ctx, p.Deps, g.damage.current.Disks, g.Manifest, d.Target))
 		if vg == "" && g.damage.needsBackup {
 			var err error
 			vg, err = loss.Refuge(ctx, p.Deps)
@@ -237,7 +239,7 @@ func (p *planner) complete(ctx context.Context, g saved, copies []lookup.Copy) b
 	for _, q := range s.Requests(g.name) {
 		p.plan.Tasks = append(p.plan.Tasks, task{Guest: g.name, Request: q})
 	}
-	p.addExcluded(ctx, g, deps.VGOf(copies[0].Disks[i].Top()), copies[0].Disks)
+	p.addExcluded(ctx, g, managedlv.VGOf(copies[0].Disks[i].Top()), copies[0].Disks)
 	p.addStart(g)
 	return len(p.plan.Tasks) > before
 }
@@ -251,7 +253,7 @@ func (p *planner) addExcluded(ctx context.Context, g saved, fallbackVG string, p
 		missing := !slices.ContainsFunc(present, func(now lookup.Disk) bool { return now.Target == d.Target })
 		if missing {
 			vg := p.excludedVG(d, fallbackVG)
-			volume := p.NewDiskName(ctx, vg, g.name, d.Target)
+			volume := p.Destinations().NewDiskName(ctx, vg, g.name, d.Target)
 			empty := api.CreateArgs{Volume: volume, Size: d.VirtualSize, Thin: d.Thin, Zeroing: api.Zeroing{Zero: !d.Thin}}
 			add(false, api.KindVolumeCreate, empty)
 			add(true, api.KindGuestAttach, api.AttachArgs{Guest: g.name, Volume: volume, Target: d.Target, Bus: d.Bus, Config: true})
@@ -286,7 +288,7 @@ func warnUnusedMaps(ctx context.Context, a api.ClusterRestoreArgs, guests []save
 			delete(networks, name)
 		}
 		for _, d := range g.Disks {
-			delete(vgs, deps.VGOf(d.Source))
+			delete(vgs, managedlv.VGOf(d.Source))
 		}
 	}
 	for _, name := range slices.Concat(slices.Sorted(maps.Keys(networks)), slices.Sorted(maps.Keys(vgs))) {

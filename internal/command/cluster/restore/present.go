@@ -56,7 +56,7 @@ func (p *planner) copiesOf(g saved) []lookup.Copy {
 }
 
 func (p *planner) exists(g saved) bool {
-	return g.UUID != "" && (len(p.copiesOf(g)) > 0 || p.Registered(g.UUID))
+	return g.UUID != "" && (len(p.copiesOf(g)) > 0 || p.Registry.Registered(g.UUID))
 }
 
 // addPresent plans for a selected guest that exists, and describes that.

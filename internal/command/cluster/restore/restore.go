@@ -134,7 +134,7 @@ func (k restorer) addPolicies(ctx context.Context, owner activation.Work, polici
 	if len(policies) == 0 {
 		return nil, nil
 	}
-	vgs, err := k.OpenVGs(ctx)
+	vgs, err := k.SharedVGs().OpenVGs(ctx)
 	if err != nil {
 		return nil, err
 	}

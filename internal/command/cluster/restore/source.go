@@ -16,6 +16,8 @@ import (
 	"virtlvm/internal/backup/offsite"
 	"virtlvm/internal/backup/rclone"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/engine/inventory"
 )
 
 // source is a backup directory or a remote.
@@ -59,14 +61,14 @@ type reader struct {
 func (k reader) read(ctx context.Context, from string) (_ source, all []saved, _ error) {
 	isRemote, err := k.isRemote(ctx, from)
 	if err != nil {
-		return source{}, nil, deps.Refusal(err)
+		return source{}, nil, refuse.TimeoutAsRefusal(err)
 	}
 	if !isRemote && k.cluster != "" {
-		return source{}, nil, deps.BadRequest("%s is a backup directory, and only a remote records clusters; omit --cluster", from)
+		return source{}, nil, refuse.BadRequest("%s is a backup directory, and only a remote records clusters; omit --cluster", from)
 	}
 	if !isRemote {
 		all, err := k.readDirectory(ctx, from)
-		return source{dir: from}, all, deps.Refusal(err)
+		return source{dir: from}, all, refuse.TimeoutAsRefusal(err)
 	}
 	remote, err := k.Remotes().Open(ctx, from)
 	if err != nil {
@@ -106,7 +108,7 @@ func checkRivals(a api.ClusterRestoreArgs, all []saved) error {
 	for _, g := range all {
 		isRequested := (len(a.Guests) == 0 || g.matches(a.Guests)) && !g.matches(a.Except)
 		if isRequested && g.rivals != "" {
-			return deps.BadRequest("several clusters have uploaded guest %s to %s, as after a drill: %s; specify one with --cluster",
+			return refuse.BadRequest("several clusters have uploaded guest %s to %s, as after a drill: %s; specify one with --cluster",
 				g.name, a.From, g.rivals)
 		}
 	}
@@ -118,14 +120,14 @@ func (k reader) isRemote(ctx context.Context, from string) (bool, error) {
 		return rclone.IsRemote(from), nil
 	}
 	root, err := k.Files.Resolve(ctx, filepath.Join(from, offsite.Root))
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return false, nil
 	}
 	if err != nil {
 		return false, err
 	}
 	found, err := k.Files.IsDirectory(ctx, root)
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return false, nil
 	}
 	return found, err

@@ -9,7 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -17,7 +17,7 @@ const barReason = "the self-test keeps this guest paused"
 
 // barResume proves that libvirt asks the gate before a resume, and obeys both a refusal and a consent.
 func (t *trial) barResume(ctx context.Context) (string, error) {
-	driver, err := deps.LockDriver(t.Deps)
+	driver, err := guestdisk.LockDriver(t.Resolver)
 	if err != nil {
 		return "", err
 	}

@@ -61,7 +61,7 @@ func (t *trial) volume(ctx context.Context) (model.Volume, error) {
 	if dom == nil || len(dom.Disks) == 0 {
 		return model.Volume{}, fmt.Errorf("guest %s has no disk on %s any more", t.Guest, t.Host)
 	}
-	v, _, err := t.VolumeOf(view.New(ctx), dom, dom.Disks[0])
+	v, _, err := t.GuestDisks().VolumeOf(view.New(ctx), dom, dom.Disks[0])
 	return v, err
 }
 

@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // Types declares the command types of this package.
@@ -51,12 +52,12 @@ func (k selftest) declare() command.Kind {
 func (k selftest) plan(ctx context.Context, a api.SelftestArgs) (command.Plan, error) {
 	// The same name each time keeps libvirt's logs from piling up.
 	p := plan{Guest: fmt.Sprintf("%s%.4x", api.SelftestGuestPrefix, sha256.Sum256([]byte(k.Host))), VG: a.VG}
-	target := deps.GuestTarget("selftest "+k.Host, "the self-test of "+k.Host)
+	target := command.GuestTarget("selftest "+k.Host, "the self-test of "+k.Host)
 	if k.Commands().WorksOn(ctx, target.Volume) {
-		return command.Plan{}, deps.InUse("a self-test is already running on %s; see %s", k.Host, api.Advise("virtlvm selftest --last"))
+		return command.Plan{}, refuse.InUse("a self-test is already running on %s; see %s", k.Host, api.Advise("virtlvm selftest --last"))
 	}
 	if _, err := k.Lookup().Resolve(ctx, p.Guest); err == nil {
-		return command.Plan{}, deps.InUse("guest %s already exists; if an earlier self-test has left it, %s", p.Guest, removal(p.Guest))
+		return command.Plan{}, refuse.InUse("guest %s already exists; if an earlier self-test has left it, %s", p.Guest, removal(p.Guest))
 	}
 	if err := k.planHosts(ctx, &p); err != nil {
 		return command.Plan{}, err
@@ -72,7 +73,7 @@ func removal(guest string) string {
 // planHosts selects the volume group and its hosts. It leaves out those that are drained.
 func (k selftest) planHosts(ctx context.Context, p *plan) error {
 	if p.VG == "" {
-		vgs, err := k.OpenVGs(ctx)
+		vgs, err := k.SharedVGs().OpenVGs(ctx)
 		if err != nil {
 			return err
 		}
@@ -81,7 +82,7 @@ func (k selftest) planHosts(ctx context.Context, p *plan) error {
 		return err
 	}
 	if placement.MarkIn(k.Dirs.State).Drained() {
-		return deps.InUse("%s is drained, so it takes no guest; run the self-test on another host", k.Host)
+		return refuse.InUse("%s is drained, so it takes no guest; run the self-test on another host", k.Host)
 	}
 	live, err := k.Engine.LiveHosts(ctx, p.VG)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/disk/storage"
 )
 
 const (
@@ -219,7 +219,7 @@ func (t *trial) checkDisk(ctx context.Context, want bounds) (int, error) {
 	}
 	name := t.file("copy.img")
 	defer func() { _ = os.Remove(name) }() // the clean-up tries again
-	export := api.ExportArgs{Volume: v.Name(), File: name, ToFormat: deps.FormatRaw}
+	export := api.ExportArgs{Volume: v.Name(), File: name, ToFormat: storage.Raw}
 	if _, err := t.submit(ctx, api.KindVolumeExport, t.Host, export); err != nil {
 		return 0, err
 	}

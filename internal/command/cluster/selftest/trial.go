@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/engine/inventory"
 )
 
 const (
@@ -207,10 +208,10 @@ func (t *trial) removeGuest(ctx context.Context) error {
 	}
 	deletion := api.GuestDeleteArgs{Guest: t.Guest}
 	g, err := t.Lookup().Resolve(view.New(ctx), t.Guest)
-	if deps.IsNotFound(err) { // a deletion that has failed at its end leaves the record, which only another one finds
+	if inventory.IsGone(err) { // a deletion that has failed at its end leaves the record, which only another one finds
 		_, err = t.Commands().Preview(ctx, command.NewRequest(api.KindGuestDelete, "", deletion))
 	}
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return nil
 	}
 	if err != nil {

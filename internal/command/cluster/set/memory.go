@@ -5,7 +5,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/ha"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
 )
 
@@ -21,5 +20,5 @@ func (k setter) warnOfRatio(ctx context.Context, p plan) {
 			api.Warn(ctx, api.WarnPlacement, load.Host, "the memory of %s is overcommitted at this ratio: %s", load.Host, excess)
 		}
 	}
-	deps.WarnOfUnprotected(ctx, k.Deps, ha.Change{Overcommit: ratio})
+	k.Restarts().WarnOfUnprotected(ctx, ha.Change{Overcommit: ratio})
 }

@@ -6,14 +6,14 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/config"
 )
 
 // parse checks a request by itself.
 func parse(args api.ClusterSetArgs) (plan, error) {
 	if len(args.Set)+len(args.Unset)+len(args.Forget) == 0 {
-		return plan{}, deps.BadRequest("no setting is specified; see %s", api.Advise("virtlvm cluster show"))
+		return plan{}, refuse.BadRequest("no setting is specified; see %s", api.Advise("virtlvm cluster show"))
 	}
 	p := plan{ClusterSetArgs: api.ClusterSetArgs{Set: map[string]string{}, Forget: args.Forget}}
 	for _, name := range slices.Sorted(maps.Keys(args.Set)) {
@@ -23,7 +23,7 @@ func parse(args api.ClusterSetArgs) (plan, error) {
 		}
 		p.Set[setting.Name], err = setting.Parse(args.Set[name])
 		if err != nil {
-			return plan{}, deps.BadRequest("%v", err)
+			return plan{}, refuse.BadRequest("%v", err)
 		}
 	}
 	for _, name := range args.Unset {
@@ -40,10 +40,10 @@ func parse(args api.ClusterSetArgs) (plan, error) {
 func (p plan) findUnnamed(name string) (config.Setting, error) {
 	setting, err := config.FindSetting(name)
 	if err != nil {
-		return setting, deps.BadRequest("%v", err)
+		return setting, refuse.BadRequest("%v", err)
 	}
 	if p.names(setting.Name) {
-		return setting, deps.BadRequest("%s is specified twice", setting.Name)
+		return setting, refuse.BadRequest("%s is specified twice", setting.Name)
 	}
 	return setting, nil
 }
@@ -61,7 +61,7 @@ func (k setter) checkVGs(ctx context.Context, p plan) error {
 func (k setter) checkForgotten(p plan) error {
 	for _, host := range p.Forget {
 		if host == k.Host {
-			return deps.BadRequest("%s is this host; remove the keys from its virtlvm.toml, and run %s",
+			return refuse.BadRequest("%s is this host; remove the keys from its virtlvm.toml, and run %s",
 				host, api.Advise("systemctl reload virtlvmd"))
 		}
 		if p.before.Hosts[host] == nil {

@@ -81,7 +81,7 @@ func (k setter) plan(ctx context.Context, args api.ClusterSetArgs) (command.Plan
 	if err != nil {
 		return command.Plan{}, err
 	}
-	if _, err := k.OpenVGs(ctx); err != nil {
+	if _, err := k.SharedVGs().OpenVGs(ctx); err != nil {
 		return command.Plan{}, api.Errorf(api.KindOf(err),
 			"cannot store settings of the cluster, so use virtlvm.toml on each host: %v", err)
 	}
@@ -97,7 +97,7 @@ func (k setter) plan(ctx context.Context, args api.ClusterSetArgs) (command.Plan
 	}
 	k.warnOfRatio(ctx, p)
 
-	target := deps.GuestTarget("settings of the cluster", "the settings of the cluster")
+	target := command.GuestTarget("settings of the cluster", "the settings of the cluster")
 	return command.Plan{Targets: []command.Target{target}, Record: p}, nil
 }
 

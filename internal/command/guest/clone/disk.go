@@ -10,6 +10,9 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/copies"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/qemuimg"
@@ -75,7 +78,7 @@ func (k guestClone) planDisk(ctx context.Context, p plan, src *domain.Domain, fr
 	if from.Source.Empty() || from.Device == "lun" || !isDriveOrNVRAM {
 		return d, false, nil
 	}
-	v, managed, err := k.VolumeOf(ctx, src, from)
+	v, managed, err := k.GuestDisks().VolumeOf(ctx, src, from)
 	if err != nil || !managed && !from.Drive() {
 		return d, false, err
 	}
@@ -90,12 +93,12 @@ func (k guestClone) planDisk(ctx context.Context, p plan, src *domain.Domain, fr
 	}
 	vg := cmp.Or(a.ToVG, content.VG)
 	if vg == "" {
-		if vg, err = deps.FirstVG(ctx, k.Deps, src, src.Disks); err != nil {
+		if vg, err = k.GuestDisks().FirstVG(ctx, src, src.Disks); err != nil {
 			return d, false, err
 		}
 	}
 	if vg == "" {
-		return d, false, deps.BadRequest("%s is not a managed volume; specify the volume group for its copy with --to-vg", d.From)
+		return d, false, refuse.BadRequest("%s is not a managed volume; specify the volume group for its copy with --to-vg", d.From)
 	}
 	d.Target = from.Target
 	d.To = k.Destinations().NewDiskName(ctx, vg, a.Name, from.Target)
@@ -135,7 +138,7 @@ func (k guestClone) checkIndependent(ctx context.Context, d disk) error {
 	if err != nil || !below.Frozen() {
 		return err
 	}
-	return deps.Unsupported("its layers cannot be flattened, as in an encrypted disk, so the copy would depend on %s; "+
+	return refuse.Unsupported("its layers cannot be flattened, as in an encrypted disk, so the copy would depend on %s; "+
 		"clone the oldest snapshot, or restore a backup with --name", below.Name())
 }
 
@@ -143,14 +146,14 @@ func (k guestClone) checkIndependent(ctx context.Context, d disk) error {
 func (k guestClone) admit(ctx context.Context, d *disk) (err error) {
 	switch {
 	case d.Overlay:
-		if d.Chain, err = k.Admit(ctx, d.content.Layers(), 1+len(d.from.Backing)); d.Chain != nil {
+		if d.Chain, err = k.Admission().Admit(ctx, d.content.Layers(), 1+len(d.from.Backing)); d.Chain != nil {
 			d.Chain = slices.Insert(d.Chain, 0, api.Image{Format: d.Format})
 		}
 	case d.Backing != "":
-		d.Chain, err = k.AdmitDisk(ctx, d.from)
+		d.Chain, err = k.Admission().AdmitDisk(ctx, d.from)
 	}
 	if d.Chain != nil {
-		d.Chain[0].Path = deps.Device(d.To)
+		d.Chain[0].Path = managedlv.Device(d.To)
 	}
 	return err
 }
@@ -162,17 +165,17 @@ func (k guestClone) describeVolume(
 	d.Copy.SourceID = v.ID
 	d.Copy.Shared = v.Template() || v.Frozen()
 	if v.Frozen() && !ofSnapshot {
-		return storage.Volume{}, deps.InUse("%s is an outdated layer that a snapshot has frozen; update the guest's definition on this host", v.Name())
+		return storage.Volume{}, refuse.InUse("%s is an outdated layer that a snapshot has frozen; update the guest's definition on this host", v.Name())
 	}
-	if err := deps.CheckCurrent(v); err != nil {
+	if err := managedlv.CheckCurrent(v); err != nil {
 		return storage.Volume{}, err
 	}
-	return k.Sources().Describe(ctx, v, deps.FormatOf(from.Source), storage.Copy)
+	return k.Sources().Describe(ctx, v, guestdisk.FormatOf(from.Source), storage.Copy)
 }
 
 func (k guestClone) describeFile(ctx context.Context, d *disk, from domain.Disk) (content storage.Volume, err error) {
 	if len(from.Unknown) > 0 {
-		return content, deps.Unsupported("it has %s, which virtlvm does not recognise; remove that from the definition", strings.Join(from.Unknown, ", "))
+		return content, refuse.Unsupported("it has %s, which virtlvm does not recognise; remove that from the definition", strings.Join(from.Unknown, ", "))
 	}
 	source, err := k.Resolver.Locate(from.Source)
 	if err != nil {
@@ -180,10 +183,10 @@ func (k guestClone) describeFile(ctx context.Context, d *disk, from domain.Disk)
 	}
 	f, err := k.Files.Stat(ctx, source.Path)
 	if err != nil {
-		return content, deps.Refusal(err)
+		return content, refuse.TimeoutAsRefusal(err)
 	}
 	if f.Size == 0 {
-		return content, deps.BadRequest("%s is empty; check the image", source.Path)
+		return content, refuse.BadRequest("%s is empty; check the image", source.Path)
 	}
 	d.From = source.Path
 	d.File = &f
@@ -195,7 +198,7 @@ func (k guestClone) describeFile(ctx context.Context, d *disk, from domain.Disk)
 // planContent decides how the new volume gets its data, and its format, tags and size. A full clone flattens a volume's backing chain,
 // and a thin one rewrites the image, if that loses nothing.
 func (k guestClone) planContent(ctx context.Context, d *disk, thin bool) error {
-	vg := deps.VGOf(d.To)
+	vg := managedlv.VGOf(d.To)
 	src := copyplan.Source{Volume: d.content}
 	if d.File != nil {
 		src.File = *d.File
@@ -235,7 +238,7 @@ func (k guestClone) planContent(ctx context.Context, d *disk, thin bool) error {
 func (d *disk) recordOverlay(c copyplan.Copy) {
 	d.Copy.Format = d.content.Image.Format
 	d.Copy.Tags = c.Tags
-	d.Backing = deps.Device(d.From)
+	d.Backing = managedlv.Device(d.From)
 	d.Virtual = c.Virtual
 }
 

@@ -5,7 +5,8 @@ import (
 	"strings"
 
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdiff"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/membership"
 )
 
@@ -27,7 +28,7 @@ func (k guestClone) Explain(ctx context.Context, d *command.Description, p plan)
 	}
 	guest := command.GuestObject(p.Name, "")
 	d.Change(guest, "origin", "", original).ID = identity
-	if err := deps.DescribeNewGuest(d, p.Name, definition); err != nil {
+	if err := guestdiff.NewGuest(d, p.Name, definition); err != nil {
 		return err
 	}
 	for _, disk := range p.Disks {
@@ -46,7 +47,7 @@ func (k guestClone) Explain(ctx context.Context, d *command.Description, p plan)
 	}
 	var vg string
 	if p.HA { // such a guest has a disk
-		vg = deps.VGOf(p.Disks[0].To)
+		vg = managedlv.VGOf(p.Disks[0].To)
 	}
 	return k.provision().ExplainStart(ctx, p.followUp(), p.UUID, vg, definition)
 }

@@ -5,8 +5,9 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
@@ -51,10 +52,10 @@ func (k guestClone) checkRestart(ctx context.Context, p plan) error {
 		return err
 	}
 	if obstacle != "" {
-		return deps.Unsupported("automatic restart requires a registered guest, and %s cannot be one, because %s; omit --ha",
+		return refuse.Unsupported("automatic restart requires a registered guest, and %s cannot be one, because %s; omit --ha",
 			p.Name, obstacle)
 	}
-	return k.provision().CheckRestart(ctx, deps.VGOf(p.Disks[0].To))
+	return k.provision().CheckRestart(ctx, managedlv.VGOf(p.Disks[0].To))
 }
 
 // planOnHosts plans the options that depend on what the hosts offer.

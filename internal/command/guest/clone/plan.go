@@ -16,9 +16,12 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/membership"
 	"virtlvm/internal/command/shared/produce"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 )
@@ -66,7 +69,7 @@ func (p plan) newVolumes() (names []string) {
 }
 
 func (k guestClone) Place(ctx context.Context, a api.CloneArgs) (string, error) {
-	return k.HostOf(ctx, a.Guest)
+	return k.Lookup().Place(ctx, a.Guest)
 }
 
 func (guestClone) Unplanned(a api.CloneArgs) plan { return plan{CloneArgs: a} }
@@ -129,29 +132,29 @@ func (k guestClone) completePlan(ctx context.Context, p *plan, src source) (err 
 }
 
 func (p plan) targets(src source) []command.Target {
-	original := deps.GuestTarget(src.UUID, src.Name)
+	original := command.GuestTarget(src.UUID, src.Name)
 	if src.snapshot != nil { // the guest can be stopped, migrated and backed up meanwhile
-		original = deps.GuestTarget("snapshot of "+src.UUID, src.Name)
+		original = command.GuestTarget("snapshot of "+src.UUID, src.Name)
 	}
 	original.Shared = true
 
-	targets := []command.Target{original, deps.GuestTarget("name "+p.Name, p.Name)}
+	targets := []command.Target{original, command.GuestTarget("name "+p.Name, p.Name)}
 	for _, d := range p.Disks {
 		if d.locksSource() {
 			targets = append(targets, command.Target{Volume: d.Copy.SourceID, Name: d.From, Shared: d.Copy.Shared})
 		}
-		targets = append(targets, deps.PlannedTarget(d.To))
+		targets = append(targets, command.PlannedTarget(d.To))
 	}
 	return targets
 }
 
 // newPlan checks the arguments that depend on nothing else.
 func newPlan(ctx context.Context, a api.CloneArgs) (p plan, err error) {
-	if err := cmp.Or(derive.CheckName(a.Name), deps.CheckBandwidth(a.Bandwidth), provision.CheckNetworks(a.Networks)); err != nil {
-		return p, deps.BadRequest("%v", err)
+	if err := cmp.Or(derive.CheckName(a.Name), refuse.InvalidBandwidth(a.Bandwidth), provision.CheckNetworks(a.Networks)); err != nil {
+		return p, refuse.BadRequest("%v", err)
 	}
 	if a.Linked && a.Snapshot != "" {
-		return p, deps.BadRequest("--linked and --snapshot cannot be used together")
+		return p, refuse.BadRequest("--linked and --snapshot cannot be used together")
 	}
 	p = plan{CloneArgs: a, UUID: uuid.NewV4().String()}
 	p.Tags, err = provision.GuestTags(a.Tags)
@@ -202,7 +205,7 @@ func (k guestClone) planDisks(ctx context.Context, p *plan, src *domain.Domain) 
 			continue
 		}
 		if from.Transient {
-			return nil, deps.Unsupported("cannot clone disk %s of guest %s: libvirt supports <transient/> only for files; "+
+			return nil, refuse.Unsupported("cannot clone disk %s of guest %s: libvirt supports <transient/> only for files; "+
 				"detach the disk, or remove that element with %s", from.Target, src.Name, api.Advise("virsh edit"))
 		}
 		d, needed, err := k.planDisk(ctx, *p, src, from)
@@ -228,7 +231,7 @@ func (p plan) checkLinked(original string) error {
 	if len(p.Disks) > 0 && p.Disks[0].File == nil {
 		example = p.Disks[0].From
 	}
-	return deps.BadRequest("no writable disk of guest %s is a template; run %s first, or omit --linked",
+	return refuse.BadRequest("no writable disk of guest %s is a template; run %s first, or omit --linked",
 		original, api.Advise("virtlvm volume template %s", example))
 }
 
@@ -239,12 +242,12 @@ func (k guestClone) checkVolumes(ctx context.Context, p plan, src source) error 
 		if err := k.checkFree(ctx, d, src); err != nil {
 			return err
 		}
-		vg := deps.VGOf(d.To)
+		vg := managedlv.VGOf(d.To)
 		extent, free, err := k.Engine.ExtentSize(ctx, vg)
 		if err != nil {
 			return err
 		}
-		need[vg] += deps.RoundUp(d.Need, extent)
+		need[vg] += copyplan.RoundUp(d.Need, extent)
 		if need[vg] > free {
 			return k.Sizer().NoRoom(ctx, vg, need[vg], free)
 		}
@@ -259,7 +262,7 @@ func (k guestClone) checkFree(ctx context.Context, d disk, src source) error {
 	}
 	v := d.content.Volume
 	if src.snapshot != nil {
-		return k.UnlessRetained(ctx, v, k.Engine.Free(ctx, src.work("planned"), v, d.Copy.Role()))
+		return k.Locking().UnlessRetained(ctx, v, k.Engine.Free(ctx, src.work("planned"), v, d.Copy.Role()))
 	}
-	return k.UnlessRetained(ctx, v, k.Readable(ctx, v, d.Copy.Shared))
+	return k.Locking().UnlessRetained(ctx, v, k.Sources().Readable(ctx, v, d.Copy.Shared))
 }

@@ -6,9 +6,10 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/definition"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/membership"
 	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -24,17 +25,17 @@ func (k guestClone) Publish(ctx context.Context, w activation.Work, p plan) (not
 	for _, d := range p.Disks {
 		switch {
 		case d.Overlay:
-			err = k.Images.Create(ctx, deps.Device(d.To), qemuimg.ImageSpec{Size: d.Virtual}.Over(d.Backing, d.Copy.Format))
+			err = k.Images.Create(ctx, managedlv.Device(d.To), qemuimg.ImageSpec{Size: d.Virtual}.Over(d.Backing, d.Copy.Format))
 		case d.Seed:
 			notes, err = k.reidentify(ctx, p, d)
 		case d.File != nil: // no lock protects it
-			err = deps.Refusal(k.Files.Unchanged(ctx, *d.File))
+			err = refuse.TimeoutAsRefusal(k.Files.Unchanged(ctx, *d.File))
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	return notes, k.WithNames(ctx, w, func() error { return k.define(ctx, w, p) })
+	return notes, k.GuestNames().WithNames(ctx, w, func() error { return k.define(ctx, w, p) })
 }
 
 func (k guestClone) define(ctx context.Context, w activation.Work, p plan) error {

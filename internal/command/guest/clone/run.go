@@ -131,7 +131,7 @@ func (k guestClone) acquireSources(ctx context.Context, w activation.Work, p pla
 		return nil, changed("a disk of guest " + p.Guest)
 	}
 	for _, d := range now.Disks {
-		if err := k.AcquireLayers(ctx, w, d.content.Backing); err != nil {
+		if err := k.Sources().AcquireLayers(ctx, w, d.content.Backing); err != nil {
 			return nil, err
 		}
 	}
@@ -145,7 +145,7 @@ func isSameCopy(a, b disk) bool {
 }
 
 func (k guestClone) Result(_ context.Context, c command.Command, p plan) any {
-	r := api.CloneResult{Guest: p.Name, UUID: p.UUID, Host: c.Executor, Registered: k.Registered(p.UUID), NotInherited: p.NotInherited}
+	r := api.CloneResult{Guest: p.Name, UUID: p.UUID, Host: c.Executor, Registered: k.Registry.Registered(p.UUID), NotInherited: p.NotInherited}
 	for _, d := range p.Disks {
 		r.Disks = append(r.Disks, d.ClonedDisk)
 	}

@@ -5,9 +5,11 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/seed"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 )
@@ -18,20 +20,20 @@ func (k guestClone) planNewSeed(ctx context.Context, p *plan, src *domain.Domain
 		return nil
 	}
 	if i := slices.IndexFunc(src.Disks, func(d domain.Disk) bool { return d.Serial == seed.Serial }); i >= 0 {
-		return deps.Unsupported("the seed of guest %s is not a writable volume, so its clone cannot get another content; first run %s",
+		return refuse.Unsupported("the seed of guest %s is not a writable volume, so its clone cannot get another content; first run %s",
 			src.Name, api.Advise("virtlvm guest detach %s %s", src.Name, src.Disks[i].Target))
 	}
 	first := slices.IndexFunc(src.Drives, func(d domain.Drive) bool { return d.Device == "disk" })
 	if first < 0 || len(p.Disks) == 0 {
-		return deps.BadRequest("guest %s has no writable disk, so cloud-init has nothing to configure; omit its options", src.Name)
+		return refuse.BadRequest("guest %s has no writable disk, so cloud-init has nothing to configure; omit its options", src.Name)
 	}
 
 	d := disk{Seed: true, Reseed: true, Bus: src.Drives[first].Bus, Virtual: seed.Size, Need: seed.Size}
 	d.Target = derive.FreeTarget(d.Bus, func(target string) bool {
 		return slices.ContainsFunc(src.Drives, func(other domain.Drive) bool { return other.Target == target })
 	})
-	d.To = k.NewDiskName(ctx, deps.VGOf(p.Disks[0].To), p.Name, d.Target)
-	d.Format = deps.FormatRaw
+	d.To = k.Destinations().NewDiskName(ctx, managedlv.VGOf(p.Disks[0].To), p.Name, d.Target)
+	d.Format = storage.Raw
 	p.Disks = append(p.Disks, d)
 	return nil
 }
@@ -49,13 +51,13 @@ func (k guestClone) writeChangedSeed(ctx context.Context, p plan, d disk) (err e
 	if err != nil {
 		return err
 	}
-	return seed.Write(ctx, k.Resolver.Root+deps.Device(d.To), content)
+	return seed.Write(ctx, k.Resolver.Root+managedlv.Device(d.To), content)
 }
 
 // reidentify gives the copy of a cloud-init seed the clone's instance ID and host name, so that cloud-init treats the
 // clone as a new machine.
 func (k guestClone) reidentify(ctx context.Context, p plan, d disk) (notes produce.Notes, err error) {
-	device := k.Resolver.Root + deps.Device(d.To)
+	device := k.Resolver.Root + managedlv.Device(d.To)
 	if d.Reseed && p.Seed == nil {
 		content, err := k.readSeed(ctx, d.From)
 		if err != nil {
@@ -97,7 +99,7 @@ func (k guestClone) reidentify(ctx context.Context, p plan, d disk) (notes produ
 func (k guestClone) readSeed(ctx context.Context, volume string) (seed.Content, error) {
 	content, err := k.provision().ReadSeed(ctx, volume)
 	if err != nil {
-		return content, deps.BadRequest("cannot read the cloud-init seed %s: %v; replace or detach it", volume, err)
+		return content, refuse.BadRequest("cannot read the cloud-init seed %s: %v; replace or detach it", volume, err)
 	}
 	return content, nil
 }

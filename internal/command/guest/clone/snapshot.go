@@ -8,9 +8,12 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/seed"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 )
@@ -28,7 +31,7 @@ func (k guestClone) readSnapshot(ctx context.Context, guest, name string) (sourc
 	}
 	old, err := domain.Parse([]byte(snap.Definition))
 	if err != nil {
-		return source{}, deps.Undetermined("cannot read the definition in snapshot %q of guest %s: %v", name, guest, err)
+		return source{}, refuse.Undetermined("cannot read the definition in snapshot %q of guest %s: %v", name, guest, err)
 	}
 
 	s := source{snapshot: snap}
@@ -42,7 +45,7 @@ func (k guestClone) readSnapshot(ctx context.Context, guest, name string) (sourc
 			}
 		case !d.Drive() || d.Role != model.RoleWritable: // it stays as it is
 		case d.Serial == seed.Serial && presentSeed(present) != "":
-			chains[d.Target] = []api.Image{{Path: presentSeed(present), Format: deps.FormatRaw}}
+			chains[d.Target] = []api.Image{{Path: presentSeed(present), Format: storage.Raw}}
 		default:
 			omitted[d.Target] = ""
 			s.omitted = append(s.omitted, d.Target)
@@ -77,15 +80,15 @@ func (k guestClone) findSnapshot(ctx context.Context, guest *domain.Domain, name
 			guest.Name, name, api.Advise("virtlvm snapshot list %s", guest.Name))
 	}
 	if pending := tree.Pending; pending != nil && pending.Op == chain.Delete { // a merge changes the layers of other snapshots too
-		return nil, nil, deps.InUse("snapshot %q of guest %s is being deleted; wait for that, or finish it with %s",
+		return nil, nil, refuse.InUse("snapshot %q of guest %s is being deleted; wait for that, or finish it with %s",
 			pending.Snapshot, guest.Name, api.Advise("virtlvm snapshot delete %s %s", guest.Name, pending.Snapshot))
 	}
-	damage, err := deps.SnapshotDamage(ctx, k.Engine, tree, snap)
+	damage, err := managedlv.SnapshotDamage(ctx, k.Engine, tree, snap)
 	if err != nil {
 		return nil, nil, err
 	}
 	if damage != "" {
-		return nil, nil, deps.BadRequest("snapshot %q of guest %s is damaged: %s; clone another one", name, guest.Name, damage)
+		return nil, nil, refuse.BadRequest("snapshot %q of guest %s is damaged: %s; clone another one", name, guest.Name, damage)
 	}
 	return tree, snap, nil
 }
@@ -93,7 +96,7 @@ func (k guestClone) findSnapshot(ctx context.Context, guest *domain.Domain, name
 // presentSeed returns the path of a guest's cloud-init seed if that is a raw image, and otherwise "".
 func presentSeed(guest *domain.Domain) string {
 	i := slices.IndexFunc(guest.Disks, func(d domain.Disk) bool { return d.Serial == seed.Serial })
-	if i < 0 || deps.FormatOf(guest.Disks[i].Source) != deps.FormatRaw {
+	if i < 0 || guestdisk.FormatOf(guest.Disks[i].Source) != storage.Raw {
 		return ""
 	}
 	return guest.Disks[i].Source.Path

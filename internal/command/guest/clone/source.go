@@ -10,7 +10,9 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -55,7 +57,7 @@ func (k guestClone) readSource(ctx context.Context, a api.CloneArgs) (s source, 
 	}
 	s.Domain, err = domain.Parse(s.xml)
 	if err != nil {
-		return s, deps.Undetermined("cannot read the definition of guest %s on %s: %v", name, k.Host, err)
+		return s, refuse.Undetermined("cannot read the definition of guest %s on %s: %v", name, k.Host, err)
 	}
 	return s, nil
 }
@@ -73,16 +75,16 @@ func (k guestClone) plannedSource(ctx context.Context, p plan) (source, error) {
 }
 
 func changed(what string) error {
-	return deps.InUse("%s changed after the command was submitted; repeat the command", what)
+	return refuse.InUse("%s changed after the command was submitted; repeat the command", what)
 }
 
 func checkShutOff(guest, host string, running, saved bool) error {
 	switch {
 	case running:
-		return deps.InUse("guest %s is running on %s; shut it down before you clone it, or take a snapshot with %s and add --snapshot NAME",
+		return refuse.InUse("guest %s is running on %s; shut it down before you clone it, or take a snapshot with %s and add --snapshot NAME",
 			guest, host, api.Advise("virtlvm snapshot create %s NAME", guest))
 	case saved:
-		return deps.InUse("guest %s has a managed-save image on %s, so its disks are not consistent; "+
+		return refuse.InUse("guest %s has a managed-save image on %s, so its disks are not consistent; "+
 			"start it and shut it down before you clone it", guest, host)
 	}
 	return nil
@@ -116,7 +118,7 @@ func (k guestClone) checkHosts(ctx context.Context, p plan) (lookup.Guest, error
 		return g, err
 	}
 	if err := deps.SilenceOf(k.Deps).CheckGuest(ctx, g); err != nil {
-		return g, deps.Undetermined("cannot clone guest %s: %v", p.Guest, err)
+		return g, refuse.Undetermined("cannot clone guest %s: %v", p.Guest, err)
 	}
 	return g, nil
 }
@@ -140,11 +142,11 @@ func (p plan) definition(src source) ([]byte, error) {
 		}
 		chains[d.Target] = d.Chain
 		sameChain := !d.Overlay && d.Copy.Method().Verbatim()
-		g.Disks[d.Target] = derive.Disk{Device: deps.Device(d.To), Format: d.Format, Size: d.Virtual, SameChain: sameChain}
+		g.Disks[d.Target] = derive.Disk{Device: managedlv.Device(d.To), Format: d.Format, Size: d.Virtual, SameChain: sameChain}
 	}
 	doc, err := derive.Definition(src.xml, g)
 	if err != nil {
-		return nil, deps.Unsupported("cannot clone guest %s: %v", src.Name, err)
+		return nil, refuse.Unsupported("cannot clone guest %s: %v", src.Name, err)
 	}
 	doc, err = (&derive.Edit{Tags: new(append([]string{}, p.Tags...)), Interfaces: p.Interfaces}).Apply(doc)
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"os"
 	"slices"
 
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 )
@@ -59,11 +59,11 @@ func (k guestClone) checkUnused(path, digest string) error {
 		return err
 	}
 	if other := gueststate.OtherUser(path, "", all, k.Resolver); other != "" {
-		return deps.InUse("guest %s already uses %s; choose another name for the clone", other, path)
+		return refuse.InUse("guest %s already uses %s; choose another name for the clone", other, path)
 	}
 	item, err := gueststate.Capture(k.Resolver.Root + path)
 	if item.Exists() && item.Digest != digest {
-		return deps.InUse("%s already exists on %s; choose another name for the clone, or remove that file", path, k.Host)
+		return refuse.InUse("%s already exists on %s; choose another name for the clone, or remove that file", path, k.Host)
 	}
 	return err
 }

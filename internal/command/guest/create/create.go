@@ -16,8 +16,11 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/ingest"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/produce"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/rpc"
 )
@@ -82,7 +85,7 @@ func specOf(a api.GuestCreateArgs) (s provision.Spec, err error) {
 		CPU: a.CPU, Machine: a.Machine,
 	}
 	if isVolume(a.Image) {
-		vg, _, err := deps.SplitName(a.Image)
+		vg, _, err := managedlv.SplitName(a.Image)
 		if err != nil {
 			return s, err
 		}
@@ -137,21 +140,21 @@ func lacksVirtio(a api.GuestCreateArgs) bool {
 func isVolume(source string) bool { return source != "" && !filepath.IsAbs(source) }
 
 func checkCreateArgs(a api.GuestCreateArgs) error {
-	isTooSmall := a.Size != 0 && a.Size < deps.Mebibyte
+	isTooSmall := a.Size != 0 && a.Size < managedlv.Mebibyte
 	switch {
 	case a.Image == "" && a.CDROM == "" && !a.PXE:
-		return deps.BadRequest("specify the content of the disk with --image, or an installation medium with --cdrom, or --pxe")
+		return refuse.BadRequest("specify the content of the disk with --image, or an installation medium with --cdrom, or --pxe")
 	case a.Linked && !isVolume(a.Image):
-		return deps.BadRequest("--linked requires a template as --image; create one with %s and %s",
+		return refuse.BadRequest("--linked requires a template as --image; create one with %s and %s",
 			api.Advise("virtlvm volume import FILE VG/LV"), api.Advise("virtlvm volume template VG/LV"))
 	case !isVolume(a.Image) && strings.EqualFold(filepath.Ext(a.Image), ".iso"):
-		return deps.BadRequest("%s is an installation medium; specify it with --cdrom", a.Image)
+		return refuse.BadRequest("%s is an installation medium; specify it with --cdrom", a.Image)
 	case !isVolume(a.Image) && slices.Contains([]string{".ova", ".ovf", ".vmx"}, strings.ToLower(filepath.Ext(a.Image))):
-		return deps.BadRequest("%s describes a whole guest; use %s", a.Image, api.Advise("virtlvm guest import %s", a.Image))
-	case isTooSmall || a.Size > deps.MaxSize:
-		return deps.BadRequest("invalid disk size of %s; specify at least 1 MiB, with a unit such as 20G", api.FormatSize(a.Size))
+		return refuse.BadRequest("%s describes a whole guest; use %s", a.Image, api.Advise("virtlvm guest import %s", a.Image))
+	case isTooSmall || a.Size > copyplan.MaxSize:
+		return refuse.BadRequest("invalid disk size of %s; specify at least 1 MiB, with a unit such as 20G", api.FormatSize(a.Size))
 	}
-	return cmp.Or(provision.CheckNetworks(a.Networks), deps.CheckBandwidth(a.Bandwidth), provision.CheckOS(a.OS))
+	return cmp.Or(provision.CheckNetworks(a.Networks), refuse.InvalidBandwidth(a.Bandwidth), provision.CheckOS(a.OS))
 }
 
 func addInterfaces(d *provision.Draft, a api.GuestCreateArgs) error {
@@ -177,7 +180,7 @@ func addInterfaces(d *provision.Draft, a api.GuestCreateArgs) error {
 
 	all := d.Domain.Devices.Interfaces
 	if len(all) == 0 {
-		return deps.BadRequest("--pxe requires a network")
+		return refuse.BadRequest("--pxe requires a network")
 	}
 	all[0].Boot = &libvirtxml.DomainDeviceBoot{Order: 3}
 	return nil
@@ -192,12 +195,12 @@ func (k guestCreate) addSystemDisk(ctx context.Context, d *provision.Draft, a ap
 		d.Warnings = append(d.Warnings,
 			"without a second --cdrom with the virtio drivers, the guest has a SATA disk and an emulated network card, which are slower")
 	}
-	p, err := k.planSystemDisk(ctx, a, k.NewDiskName(ctx, d.VG, d.Name, target), deps.RoundUp(a.Size, deps.Sector))
+	p, err := k.planSystemDisk(ctx, a, k.Destinations().NewDiskName(ctx, d.VG, d.Name, target), copyplan.RoundUp(a.Size, copyplan.Sector))
 	if err != nil {
 		return err
 	}
 	if p.Encrypted {
-		return deps.Unsupported("%s is encrypted; copy it with %s, and attach it with %s",
+		return refuse.Unsupported("%s is encrypted; copy it with %s, and attach it with %s",
 			a.Image, api.Advise("virtlvm volume import %s VG/LV", a.Image), api.Advise("virtlvm guest attach GUEST VG/LV --secret UUID"))
 	}
 	p.Bandwidth = a.Bandwidth
@@ -249,29 +252,29 @@ func (k guestCreate) addMediumOnVolume(ctx context.Context, d *provision.Draft, 
 	if err != nil {
 		return nil, err
 	}
-	content, err := k.Describe(ctx, v, "", storage.Copy)
+	content, err := k.Sources().Describe(ctx, v, "", storage.Copy)
 	if err != nil {
 		return nil, err
 	}
-	if err := deps.CheckCurrent(v); err != nil {
+	if err := managedlv.CheckCurrent(v); err != nil {
 		return nil, err
 	}
-	if err := k.UnlessRetained(ctx, v, k.Readable(ctx, v, true)); err != nil {
+	if err := k.Locking().UnlessRetained(ctx, v, k.Sources().Readable(ctx, v, true)); err != nil {
 		return nil, err
 	}
-	chain, err := k.Admit(ctx, content.Layers(), 1)
+	chain, err := k.Admission().Admit(ctx, content.Layers(), 1)
 	if err != nil {
 		return nil, err
 	}
 	if use, isWritten := content.Rival(d.UUID, true); isWritten {
-		return nil, deps.InUse("%s %s, which could not run beside the new guest; use a copy, or first run %s",
+		return nil, refuse.InUse("%s %s, which could not run beside the new guest; use a copy, or first run %s",
 			v.Name(), storage.Describe(use), api.Advise("virtlvm guest detach %s %s", use.Guest, use.Target))
 	}
 
 	drive := d.AddDrive(d.FreeTarget(cdBus), cdBus, v.Name(), content.Image.Format)
 	drive.BackingStore = rpc.BackingStore(chain)
 	d.OtherMedium = d.Medium
-	d.Medium = deps.VolumeTarget(v, true)
+	d.Medium = command.VolumeTarget(v, true)
 	return drive, nil
 }
 
@@ -279,7 +282,7 @@ func (k guestCreate) addCopiedMedium(
 	ctx context.Context, d *provision.Draft, file string, bandwidth int64,
 ) (*libvirtxml.DomainDisk, error) {
 	target := d.FreeTarget(cdBus)
-	args := api.ImportArgs{Source: file, Volume: k.NewDiskName(ctx, d.VG, d.Name, target), ToFormat: deps.FormatRaw, Bandwidth: bandwidth}
+	args := api.ImportArgs{Source: file, Volume: k.Destinations().NewDiskName(ctx, d.VG, d.Name, target), ToFormat: storage.Raw, Bandwidth: bandwidth}
 	p, err := k.Ingest().File(ctx, args, 0)
 	if err != nil {
 		return nil, err

@@ -6,10 +6,11 @@ import (
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/ingest"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/seed"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
@@ -33,9 +34,9 @@ func (k guestCreate) addSeed(ctx context.Context, d *provision.Draft, p *provisi
 	bus := d.Domain.Devices.Disks[0].Target.Bus // that of the system disk
 	target := d.FreeTarget(bus)
 	extent, _, err := k.Engine.ExtentSize(ctx, d.VG)
-	size := deps.RoundUp(seed.Size, extent)
+	size := copyplan.RoundUp(seed.Size, extent)
 	volume := ingest.Plan{
-		ImportArgs: api.ImportArgs{Volume: k.NewDiskName(ctx, d.VG, d.Name, target), ToFormat: deps.FormatRaw},
+		ImportArgs: api.ImportArgs{Volume: k.Destinations().NewDiskName(ctx, d.VG, d.Name, target), ToFormat: storage.Raw},
 		Size:       size, Need: size,
 	}
 	provision.MarkSeed(d.AddDisk(provision.Disk{Target: target, Plan: volume, Seed: p}, bus))

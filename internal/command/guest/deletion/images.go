@@ -12,7 +12,8 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
@@ -83,7 +84,7 @@ func (k deleter) decideOwn(ctx context.Context, inv *collection, keep bool) erro
 			im.Stays = "--keep-volumes was specified"
 			continue
 		}
-		im.Zero = k.ZeroFirst(ctx, deps.VGOf(im.Name))
+		im.Zero = k.ZeroFirst(ctx, managedlv.VGOf(im.Name))
 	}
 	return nil
 }
@@ -134,7 +135,7 @@ func (k deleter) addDisk(ctx context.Context, inv *collection, g lookup.Guest, d
 	}
 	mayDelete := managed && !keep
 	if mayDelete && len(d.Unknown) > 0 {
-		return deps.Unsupported("disk %s has %s, which virtlvm does not recognise; remove that with %s, or specify --keep-volumes",
+		return refuse.Unsupported("disk %s has %s, which virtlvm does not recognise; remove that with %s, or specify --keep-volumes",
 			d.Target, strings.Join(d.Unknown, ", "), api.Advise("virsh edit"))
 	}
 	layers, unread := k.Engine.Chain(ctx, d)

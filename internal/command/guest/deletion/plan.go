@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/inventory"
 )
 
@@ -44,7 +45,7 @@ func (k deleter) declare() command.Kind {
 			Cancel: func(ctx context.Context, r *run) error { return k.Jobs.Stop(ctx, r.Key) },
 		}),
 		Judge:    k.judge,
-		Evidence: func(api.GuestDeleteArgs) string { return api.Advise("virtlvm list") },
+		Evidence: func(api.GuestDeleteArgs) string { return api.Advise("virtlvm list").String() },
 		Result:   func(_ context.Context, r *run) any { return r.Plan.result() },
 	})
 }
@@ -128,15 +129,15 @@ func (p plan) destroyed() []string {
 }
 
 func (k deleter) place(ctx context.Context, a api.GuestDeleteArgs) (string, error) {
-	return k.HostOf(lookup.Once(ctx), a.Guest)
+	return k.Lookup().Place(lookup.Once(ctx), a.Guest)
 }
 
 func (k deleter) plan(ctx context.Context, a api.GuestDeleteArgs) (command.Plan, error) {
 	if a.Disks != nil && len(a.Disks) == 0 {
-		return command.Plan{}, deps.BadRequest("the list of disks is empty; to delete none, specify keep_volumes")
+		return command.Plan{}, refuse.BadRequest("the list of disks is empty; to delete none, specify keep_volumes")
 	}
 	if a.Discard && a.KeepVolumes {
-		return command.Plan{}, deps.BadRequest("--discard and --keep-volumes cannot be used together")
+		return command.Plan{}, refuse.BadRequest("--discard and --keep-volumes cannot be used together")
 	}
 	ctx = k.silenceJudge().Planning(lookup.Once(inventory.AmongOthers(ctx)))
 	k.isPlanning = true
@@ -176,7 +177,7 @@ func (p plan) describe() command.Plan {
 		Notes:   p.stopNotes,
 		Once:    true,
 		Backend: p.zeroes(),
-		Targets: []command.Target{deps.GuestTarget(p.UUID, p.Guest)},
+		Targets: []command.Target{command.GuestTarget(p.UUID, p.Guest)},
 		Guests:  []api.PlannedGuest{{Guest: p.Guest, Reason: strings.Join(append([]string{what}, p.Notes...), "; ")}},
 	}
 	for _, im := range p.Images {

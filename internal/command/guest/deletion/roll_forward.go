@@ -13,10 +13,13 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/jobrun"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/inventory"
 )
 
 // rollForward does whatever remains after the commit point. It returns the hosts that still have a copy of the guest.
@@ -54,7 +57,7 @@ func (k deleter) checkUnused(ctx context.Context, p plan) error {
 	}
 	for _, c := range g.Copies { // these are known even with an error, and give the better reason
 		if c.Running() || c.LastRun.After(p.Planned) {
-			return deps.InUse("it has been started on %s since the command was interrupted", c.Host)
+			return refuse.InUse("it has been started on %s since the command was interrupted", c.Host)
 		}
 		for _, d := range c.Disks {
 			if err := k.checkPlanned(ctx, p, c.Host, d); err != nil {
@@ -71,19 +74,19 @@ func (k deleter) checkPlanned(ctx context.Context, p plan, host string, d lookup
 	if !d.Writable || wasUnmanaged {
 		return nil
 	}
-	if _, _, err := deps.SplitName(d.Top()); err != nil { // a file, or a network image
+	if _, _, err := managedlv.SplitName(d.Top()); err != nil { // a file, or a network image
 		return nil
 	}
 
 	v, err := k.Engine.Lookup(ctx, d.Top())
-	if deps.IsNotFound(err) || api.KindOf(err) == api.KindOutOfScope {
+	if inventory.IsGone(err) || api.KindOf(err) == api.KindOutOfScope {
 		return nil
 	}
 	if err != nil {
 		return api.WrapError(api.KindOf(err), fmt.Sprintf("cannot check disk %s of its definition on %s: %v", d.Target, host, err), err)
 	}
 	if !slices.ContainsFunc(p.Images, func(im image) bool { return im.ID == v.ID }) {
-		return deps.InUse("its definition on %s has got the volume %s since the command was interrupted", host, v.Name())
+		return refuse.InUse("its definition on %s has got the volume %s since the command was interrupted", host, v.Name())
 	}
 	return nil
 }
@@ -111,7 +114,7 @@ func (k deleter) removeVolumes(ctx context.Context, c command.Command, p plan, r
 func (k deleter) lockUnmodified(ctx context.Context, w activation.Work, p plan, remaining []model.Volume) ([]model.Volume, error) {
 	heldAllAlong := map[model.VolumeID]bool{}
 	for _, v := range remaining {
-		if k.Holds(w, v) {
+		if k.Locking().Holds(w, v) {
 			heldAllAlong[v.ID] = true
 		}
 	}
@@ -131,7 +134,7 @@ func (k deleter) lockUnmodified(ctx context.Context, w activation.Work, p plan, 
 		// With the mark alone, somebody has removed the other tag in order to use the volume.
 		awaitsTags := heldAllAlong[v.ID] && !v.HasTag(p.mark(w.Key))
 		if !isBarred && !awaitsTags {
-			return nil, deps.InUse("%s may have been modified while the command was interrupted", v.Name())
+			return nil, refuse.InUse("%s may have been modified while the command was interrupted", v.Name())
 		}
 	}
 	return remaining, nil
@@ -141,10 +144,10 @@ func (k deleter) lockUnmodified(ctx context.Context, w activation.Work, p plan, 
 func (k deleter) zero(ctx context.Context, c command.Command, p plan, volumes []model.Volume) error {
 	report, err := k.Jobs.Status(ctx, c.Key)
 	if err != nil {
-		return deps.Undetermined("%v", err)
+		return refuse.Undetermined("%v", err)
 	}
 	if report.State == job.Running {
-		return deps.ErrZeroing
+		return managedlv.ErrZeroing
 	}
 	if report.OK() {
 		return nil
@@ -152,24 +155,24 @@ func (k deleter) zero(ctx context.Context, c command.Command, p plan, volumes []
 
 	var startErr error
 	if report.Why == job.Missing && c.Cancelled == "" {
-		startErr = deps.StartJob(ctx, k.Jobs, c.Key, "zero the volumes of guest "+p.Guest, p.zeroSteps(volumes))
+		startErr = jobrun.Start(ctx, k.Jobs, c.Key, "zero the volumes of guest "+p.Guest, p.zeroSteps(volumes))
 		if startErr == nil {
-			return deps.ErrZeroing
+			return managedlv.ErrZeroing
 		}
 	}
 
-	report, err = deps.JobResult(ctx, k.Jobs, c.Key)
+	report, err = jobrun.Result(ctx, k.Jobs, c.Key)
 	if err != nil { // it may be running after all
-		return deps.Undetermined("%v", err)
+		return refuse.Undetermined("%v", err)
 	}
-	return errors.New("its volumes were not zeroed: " + deps.FailureReason(k.Jobs, c, report, startErr))
+	return errors.New("its volumes were not zeroed: " + jobrun.FailureReason(k.Jobs, c, report, startErr))
 }
 
 func (p plan) zeroSteps(volumes []model.Volume) []job.Step {
 	var steps []job.Step
 	for _, v := range volumes {
 		if slices.ContainsFunc(p.Images, func(im image) bool { return im.ID == v.ID && im.Zero }) {
-			steps = append(steps, step.ZeroSteps(deps.Device(v.Name()), v.ID.DMUUID(), 0, v.Size, 0, p.Discard)...)
+			steps = append(steps, step.ZeroSteps(managedlv.Device(v.Name()), v.ID.DMUUID(), 0, v.Size, 0, p.Discard)...)
 		}
 	}
 	return steps
@@ -229,7 +232,7 @@ func (k deleter) disown(ctx context.Context, w activation.Work, p plan) error {
 	}
 
 	for _, id := range slices.Sorted(maps.Keys(byDisk)) {
-		if err := deps.SetDisk(ctx, k.Deps, w, byDisk[id], model.Disk{ID: id, Owner: model.DiskIndependent}); err != nil {
+		if err := k.Identities().SetDisk(ctx, w, byDisk[id], model.Disk{ID: id, Owner: model.DiskIndependent}); err != nil {
 			return err
 		}
 	}

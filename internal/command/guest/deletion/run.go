@@ -13,7 +13,8 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/inventory"
 )
@@ -42,7 +43,7 @@ func (k deleter) existing(ctx context.Context, p plan, selected func(image) bool
 			continue
 		}
 		v, err := k.Engine.Lookup(ctx, im.Name)
-		if err != nil && !deps.IsNotFound(err) {
+		if err != nil && !inventory.IsGone(err) {
 			return nil, err
 		}
 		if v.ID == im.ID {
@@ -99,9 +100,9 @@ func (k deleter) lockAndCompare(ctx context.Context, w activation.Work, p plan) 
 	if err := k.silenceJudge().Lock(ctx, w, p.UUID, now.silent); err != nil { // also the disks that stay
 		return err
 	}
-	hasNewRecord := now.record.VG != "" && !k.Holds(w, now.record)
+	hasNewRecord := now.record.VG != "" && !k.Locking().Holds(w, now.record)
 	if hasNewRecord || !slices.Equal(now.destroyed(), p.destroyed()) {
-		return deps.InUse("its volumes or snapshots changed after the command was submitted; repeat the command")
+		return refuse.InUse("its volumes or snapshots changed after the command was submitted; repeat the command")
 	}
 	return nil
 }
@@ -113,7 +114,7 @@ func (k deleter) markAll(ctx context.Context, w activation.Work, p plan, volumes
 	remove := map[string]bool{}
 	for _, v := range volumes {
 		for _, tag := range v.Tags {
-			isEarlierMark := strings.HasPrefix(tag, model.TagDeleting) || slices.Contains(deps.EraseTags(v), tag)
+			isEarlierMark := strings.HasPrefix(tag, model.TagDeleting) || slices.Contains(managedlv.EraseTags(v), tag)
 			if isEarlierMark && !slices.Contains(add, tag) {
 				remove[tag] = true
 			}
@@ -199,7 +200,7 @@ func (k deleter) finish(ctx context.Context, r *run) error {
 	}
 
 	missed, err := k.rollForward(ctx, r.Command, p, remaining)
-	if errors.Is(err, deps.ErrZeroing) { // even a cancelled command waits for its job
+	if errors.Is(err, managedlv.ErrZeroing) { // even a cancelled command waits for its job
 		return err
 	}
 	if r.Retries(ctx, err) {

@@ -14,7 +14,8 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestcheck"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/libvirt/domain"
 )
@@ -22,7 +23,7 @@ import (
 // survey checks that a guest can be deleted, and determines what goes and what stays.
 func (k deleter) survey(ctx context.Context, q lookup.Query, s scope) (plan, error) {
 	if q == (lookup.Query{}) {
-		return plan{}, deps.BadRequest("no guest is specified")
+		return plan{}, refuse.BadRequest("no guest is specified")
 	}
 	volumes, err := k.takeStock(ctx)
 	if err != nil {
@@ -67,7 +68,7 @@ func (k deleter) survey(ctx context.Context, q lookup.Query, s scope) (plan, err
 	for _, im := range p.Images {
 		names = append(names, im.Name)
 	}
-	p.VG, err = k.RecordVG(ctx, names)
+	p.VG, err = k.SharedVGs().RecordVG(ctx, names)
 	if err != nil {
 		return plan{}, err
 	}
@@ -97,13 +98,13 @@ func (k deleter) find(ctx context.Context, q lookup.Query) (lookup.Guest, error)
 
 	g, err = k.Lookup().Identify(ctx, lookup.Query{Name: rec.Name, UUID: rec.UUID})
 	if err == nil {
-		return g, deps.InUse("guest %s is named %s on %s; use that name", q.Name, g.Name, g.Host)
+		return g, refuse.InUse("guest %s is named %s on %s; use that name", q.Name, g.Name, g.Host)
 	}
 	if api.KindOf(err) != api.KindNotFound {
 		return g, err
 	}
 	if rec.Volume.HasTag(model.TagRegistered) {
-		return g, deps.Undetermined("guest %s is registered, but no host has its definition yet; see %s",
+		return g, refuse.Undetermined("guest %s is registered, but no host has its definition yet; see %s",
 			rec.Name, api.Advise("virtlvm status"))
 	}
 	return g, nil
@@ -111,23 +112,23 @@ func (k deleter) find(ctx context.Context, q lookup.Query) (lookup.Guest, error)
 
 // check refuses a guest that is protected or may be running, or whose disks are not known. It returns the definition, if there is one.
 func (k deleter) check(ctx context.Context, g lookup.Guest, keepsVolumes, assumesStop bool) (*domain.Domain, error) {
-	protected, err := k.Protected(ctx, g.UUID)
+	protected, err := guestcheck.Protected(ctx, k.Records(), g.UUID)
 	if err != nil {
 		return nil, err
 	}
 	if protected {
-		return nil, deps.InUse("guest %s has delete protection; turn that off with %s first",
+		return nil, refuse.InUse("guest %s has delete protection; turn that off with %s first",
 			g.Name, api.Advise("virtlvm guest set %s --unprotect", g.Name))
 	}
 	answering := g
 	answering.Hosts.Silent = nil
 	if !assumesStop {
-		if err := k.CheckShutOff(answering, "delete"); err != nil {
+		if err := guestcheck.ShutOff(k.Registry, answering, "delete"); err != nil {
 			return nil, err
 		}
 	}
 	if err := k.silenceJudge().CheckGuest(ctx, g); err != nil {
-		return nil, deps.Undetermined("cannot delete guest %s: %v", g.Name, err)
+		return nil, refuse.Undetermined("cannot delete guest %s: %v", g.Name, err)
 	}
 	if err := g.CheckCurrent(); err != nil {
 		return nil, err
@@ -149,7 +150,7 @@ func (k deleter) check(ctx context.Context, g lookup.Guest, keepsVolumes, assume
 		return nil, err
 	}
 	if dom == nil {
-		return nil, deps.InUse("guest %s is not defined on %s; repeat the command with --host %s", g.Name, k.Host, g.Host)
+		return nil, refuse.InUse("guest %s is not defined on %s; repeat the command with --host %s", g.Name, k.Host, g.Host)
 	}
 	return dom, nil
 }

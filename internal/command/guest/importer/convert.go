@@ -8,24 +8,25 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/appliance"
 )
 
 // findConverter returns the name of virt-v2v-in-place, which Red Hat installs outside the search path.
 func (k guestImport) findConverter(ctx context.Context) (string, error) {
 	if !command.ByRoot(ctx) { // virt-v2v runs the guest's own programs in a QEMU that libvirt does not confine
-		return "", deps.RootOnly("specify --convert")
+		return "", refuse.RootOnly("specify --convert")
 	}
 	for _, program := range []string{"virt-v2v-in-place", "/usr/libexec/virt-v2v-in-place"} {
 		if _, err := k.Files.Runner().Run(ctx, run.Cmd{Name: program, Args: []string{"--version"}}); err == nil {
 			return program, nil
 		}
 	}
-	return "", deps.Unsupported("virt-v2v-in-place is not installed on %s, or does not run; "+
+	return "", refuse.Unsupported("virt-v2v-in-place is not installed on %s, or does not run; "+
 		"install the package virt-v2v, or omit --convert", k.Host)
 }
 
@@ -42,7 +43,7 @@ func conversionDomain(disks []provision.Disk, g appliance.Guest) (string, error)
 		}
 		dom.Devices.Disks = append(dom.Devices.Disks, libvirtxml.DomainDisk{
 			Device: "disk", Driver: &libvirtxml.DomainDiskDriver{Name: "qemu", Type: d.ToFormat},
-			Source: &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: deps.Device(d.Volume)}},
+			Source: &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: managedlv.Device(d.Volume)}},
 			Target: &libvirtxml.DomainDiskTarget{Dev: d.Target, Bus: bus},
 		})
 	}

@@ -19,7 +19,9 @@ import (
 	"virtlvm/internal/command/shared/job/step"
 	"virtlvm/internal/command/shared/produce"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/appliance"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain/derive"
@@ -47,11 +49,11 @@ func (guestImport) Unplanned(a api.GuestImportArgs) provision.Plan {
 func (k guestImport) Plan(ctx context.Context, a api.GuestImportArgs) (command.Plan, error) {
 	d, err := k.draft(ctx, a)
 	if err != nil {
-		return command.Plan{}, deps.Refusal(err)
+		return command.Plan{}, refuse.TimeoutAsRefusal(err)
 	}
 	out, err := k.CompletePlan(ctx, d)
 	if a.KeepUUID {
-		out.Targets = append(out.Targets, deps.GuestTarget("uuid "+d.UUID, d.Name))
+		out.Targets = append(out.Targets, command.GuestTarget("uuid "+d.UUID, d.Name))
 	}
 	out.Backend = true
 	out.Notes = slices.Concat(d.Import.Changes(), d.Moved, sourceNotes(d.Plan), out.Notes)
@@ -59,7 +61,7 @@ func (k guestImport) Plan(ctx context.Context, a api.GuestImportArgs) (command.P
 }
 
 func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*provision.Draft, error) {
-	if err := cmp.Or(deps.CheckBandwidth(a.Bandwidth), provision.CheckOS(a.OS)); err != nil {
+	if err := cmp.Or(refuse.InvalidBandwidth(a.Bandwidth), provision.CheckOS(a.OS)); err != nil {
 		return nil, err
 	}
 	p := provision.ImportPlan{}
@@ -138,7 +140,7 @@ func (k guestImport) addDevices(ctx context.Context, d *provision.Draft, a api.G
 			return err
 		}
 		target := hw.nextTarget(model)
-		p, err := k.planDisk(ctx, from, k.NewDiskName(ctx, d.VG, d.Name, target), a)
+		p, err := k.planDisk(ctx, from, k.Destinations().NewDiskName(ctx, d.VG, d.Name, target), a)
 		if err != nil {
 			return err
 		}
@@ -164,9 +166,9 @@ func (k guestImport) read(ctx context.Context, a api.GuestImportArgs) (appliance
 		name, dir, _ := strings.Cut(mapping, "=")
 		switch {
 		case !command.ByRoot(ctx):
-			return appliance.Guest{}, deps.RootOnly("specify --storage")
+			return appliance.Guest{}, refuse.RootOnly("specify --storage")
 		case name == "" || !filepath.IsAbs(dir) || r.Storages[name] != "":
-			return appliance.Guest{}, deps.BadRequest("invalid --storage %q; specify NAME=DIR with an absolute path, once for each storage",
+			return appliance.Guest{}, refuse.BadRequest("invalid --storage %q; specify NAME=DIR with an absolute path, once for each storage",
 				mapping)
 		default:
 			r.Storages[name] = dir
@@ -185,16 +187,16 @@ func guestName(a api.GuestImportArgs, g appliance.Guest) (string, error) {
 	file := filepath.Base(g.Descriptor.Path)
 	name := derive.SimplifyName(cmp.Or(strings.TrimSpace(g.Name), strings.TrimSuffix(file, filepath.Ext(file))))
 	if err := derive.CheckName(name); err != nil {
-		return "", deps.BadRequest("%s has an %v; specify another with --name", a.Source, err)
+		return "", refuse.BadRequest("%s has an %v; specify another with --name", a.Source, err)
 	}
 	return name, nil
 }
 
 func (k guestImport) planDisk(ctx context.Context, from appliance.Disk, volume string, a api.GuestImportArgs) (p ingest.Plan, err error) {
-	if from.Capacity > deps.MaxSize {
-		return ingest.Plan{}, deps.BadRequest("%s states the invalid disk size of %d bytes; correct it", a.Source, from.Capacity)
+	if from.Capacity > copyplan.MaxSize {
+		return ingest.Plan{}, refuse.BadRequest("%s states the invalid disk size of %d bytes; correct it", a.Source, from.Capacity)
 	}
-	capacity := deps.RoundUp(from.Capacity, deps.Sector)
+	capacity := copyplan.RoundUp(from.Capacity, copyplan.Sector)
 	if from.Blank() {
 		return k.Ingest().Blank(ctx, volume, capacity)
 	}
@@ -216,7 +218,7 @@ func (k guestImport) planDisk(ctx context.Context, from appliance.Disk, volume s
 		return p, nil
 	}
 	// The amount of data is unknown, and nothing extends the volume while it is written. It is trimmed when it is committed.
-	full, err := k.Sizer().VolumeSize(ctx, p.ToFormat, p.Size, deps.Sector, p.Options...)
+	full, err := k.Sizer().VolumeSize(ctx, p.ToFormat, p.Size, copyplan.Sector, p.Options...)
 	if p.Bytewise {
 		full += p.Need
 	}
@@ -238,7 +240,7 @@ func (k guestImport) Product(c command.Command, p provision.Plan) produce.Produc
 		out.Notes.Add("dropped %s", strings.Join(p.Import.Dropped, ", "))
 	}
 	if needsSource(p) {
-		out.Notes.Add(sourceNote, api.Advise("virtlvm guest show %s", p.Name))
+		out.Notes.Add(sourceNote, api.Advise("virtlvm guest show %s", p.Name).String())
 	}
 	if disks := p.Import.Excluded; len(disks) > 0 {
 		exclusion := api.BackupExcludeArgs{Guest: p.Name, Disks: disks}

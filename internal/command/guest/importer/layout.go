@@ -7,7 +7,7 @@ import (
 
 	"libvirt.org/go/libvirtxml"
 
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/appliance"
 )
 
@@ -19,11 +19,11 @@ func (h *hardware) checkSectors(index int, c appliance.Controller) error {
 	}
 	isBootDisk := index == max(slices.IndexFunc(h.source.Disks, func(d appliance.Disk) bool { return d.Boot }), 0)
 	if h.converted() && isBootDisk {
-		return deps.Unsupported("the boot disk of %s has sectors of %d bytes, which virt-v2v cannot read; "+
+		return refuse.Unsupported("the boot disk of %s has sectors of %d bytes, which virt-v2v cannot read; "+
 			"install the virtio drivers in the guest, and omit --convert", h.source.Descriptor.Name(), from.Layout.LogicalSector)
 	}
 	if c == appliance.IDE || c == appliance.SATA {
-		return deps.Unsupported("disk %d of %s has sectors of %d bytes, which are impossible on %s, the substitute for %s; "+
+		return refuse.Unsupported("disk %d of %s has sectors of %d bytes, which are impossible on %s, the substitute for %s; "+
 			"install the virtio drivers in the guest, and change that controller to virtio-scsi in a copy of the file",
 			index+1, h.source.Descriptor.Name(), from.Layout.LogicalSector, c, from.Controller)
 	}

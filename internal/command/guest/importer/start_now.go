@@ -11,9 +11,9 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/profile"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/ingest"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/appliance"
 	"virtlvm/internal/libvirt/domain/derive"
 )
@@ -21,7 +21,7 @@ import (
 // checkStartNow refuses to let a guest run from its source, for the reasons that do not depend on a disk.
 func (k guestImport) checkStartNow(ctx context.Context, g appliance.Guest) error {
 	if !command.ByRoot(ctx) { // whoever can replace the files could make QEMU open others
-		return deps.RootOnly("specify --start-now")
+		return refuse.RootOnly("specify --start-now")
 	}
 	if len(g.Digests) > 0 {
 		return ingest.NotDeferrable(g.Descriptor.Name(), "has a manifest that only a complete read can verify")
@@ -82,7 +82,7 @@ func (k guestImport) checkWatches(ctx context.Context, host string, isDown bool)
 	if err != nil || guests != nil {
 		return err
 	}
-	return deps.Undetermined("%s %s, and may have a release that would not notice a change of the source; "+
+	return refuse.Undetermined("%s %s, and may have a release that would not notice a change of the source; "+
 		"start or remove that host, or omit --start-now", host, absence)
 }
 

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/internal/config"
 	"virtlvm/internal/engine/migration"
 	"virtlvm/internal/libvirt/rpc"
@@ -127,7 +128,7 @@ func (k Migration) setFirstDowntime(ctx context.Context, plan MigrationPlan) err
 }
 
 func (k Migration) convergenceFile(cmd command.Command) jsondoc.File[convergence] {
-	return jsondoc.File[convergence]{Path: k.JobFile(cmd.Key, "convergence.json"), Version: model.FileConvergence.Version, Volatile: true}
+	return jsondoc.File[convergence]{Path: jobrun.File(k.Dirs.State, cmd.Key, "convergence.json"), Version: model.FileConvergence.Version, Volatile: true}
 }
 
 func (k Migration) loadConvergence(cmd command.Command) convergence {

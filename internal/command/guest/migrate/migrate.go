@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/internal/command/shared/rules"
 	"virtlvm/internal/libvirt/rpc"
 )
@@ -44,8 +45,10 @@ type migrationRun = kind.Run[MigrationPlan]
 
 func (k Migration) declare() command.Kind {
 	return kind.New(k.Engine, kind.Type[api.MigrateArgs, MigrationPlan]{
-		Place: func(ctx context.Context, args api.MigrateArgs) (string, error) { return k.HostOf(ctx, args.Guest) },
-		Plan:  k.Plan,
+		Place: func(ctx context.Context, args api.MigrateArgs) (string, error) {
+			return k.Lookup().Place(ctx, args.Guest)
+		},
+		Plan: k.Plan,
 		Explain: func(ctx context.Context, d *command.Description, plan MigrationPlan) error {
 			plan.Explain(ctx, d)
 			return nil
@@ -83,7 +86,7 @@ func (k Migration) Work(plan MigrationPlan) kind.Work[MigrationPlan] {
 		},
 		WhileRunning: func(ctx context.Context, r *migrationRun) error { return k.Converge(ctx, r.Command, r.Plan) },
 		Finish: func(ctx context.Context, r *migrationRun) error {
-			report, err := deps.JobResult(ctx, k.Jobs, r.Key)
+			report, err := jobrun.Result(ctx, k.Jobs, r.Key)
 			if err != nil {
 				return err
 			}
@@ -121,7 +124,7 @@ func (k Migration) startLive(ctx context.Context, cmd command.Command, plan Migr
 	if err := k.sendStateAhead(ctx, cmd, plan); err != nil {
 		return err
 	}
-	if err := k.ActivatePaused(ctx, plan.UUID); err != nil {
+	if err := k.PausedGuests().ActivatePaused(ctx, plan.UUID); err != nil {
 		return err
 	}
 
@@ -165,7 +168,7 @@ func liveCommandLine(plan MigrationPlan) []string {
 // arguments, which are the guest and the destination.
 func (k Migration) startJob(ctx context.Context, cmd command.Command, plan MigrationPlan, argv []string) error {
 	argv = slices.Insert(argv, len(argv)-2, plan.Options...)
-	return deps.StartJob(ctx, k.Jobs, cmd.Key, fmt.Sprintf("migrate %s to %s", plan.Guest, plan.To), job.Steps("migrating", argv))
+	return jobrun.Start(ctx, k.Jobs, cmd.Key, fmt.Sprintf("migrate %s to %s", plan.Guest, plan.To), job.Steps("migrating", argv))
 }
 
 // jobStatus reports the job that runs virsh.
@@ -231,7 +234,7 @@ func (k Migration) concludeLive(ctx context.Context, r *kind.Attempt, plan Migra
 
 	isExpected := k.isCleaningUp(ctx, r.Command)
 	if k.sourceIsStale(plan) {
-		failure := deps.FailureReason(k.Jobs, r.Command, report, r.Status.Began)
+		failure := jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.Began)
 		return Conclusion{Outcome: k.judgeStaleSource(ctx, plan, failure)}
 	}
 	if isExpected {
@@ -258,7 +261,7 @@ func (k Migration) concludeNotArrived(
 	if report.OK() { // virsh reported success; later events are not a failure
 		return Conclusion{Outcome: kind.Done("%s was migrated to %s, but is no longer running there", plan.Guest, plan.To)}
 	}
-	why := deps.FailureReason(k.Jobs, r.Command, report, r.Status.Began)
+	why := jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.Began)
 	if aborted := k.loadConvergence(r.Command).Aborted; aborted != "" {
 		why = "the migration was aborted because " + aborted
 	}

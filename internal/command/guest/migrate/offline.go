@@ -12,8 +12,10 @@ import (
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/jobrun"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/engine/inventory"
 )
 
 // A cold migration moves the definition of a stopped guest, its NVRAM and TPM state, and the locks that a host has
@@ -64,7 +66,7 @@ func (k Migration) concludeOffline(ctx context.Context, r *kind.Attempt, plan Mi
 			return Conclusion{Outcome: err}
 		}
 		if !moved {
-			why := deps.FailureReason(k.Jobs, r.Command, report, r.Status.Began)
+			why := jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.Began)
 			return Conclusion{Outcome: kind.Failed("cannot migrate %s to %s: %s", plan.Guest, plan.To, why)}
 		}
 	}
@@ -99,7 +101,7 @@ func (k Migration) definitionHasMoved(ctx context.Context, plan MigrationPlan) (
 
 	definitions, err := k.Definitions()
 	if err != nil {
-		return false, deps.Undetermined("cannot read the guest definitions on %s: %v", k.Host, err)
+		return false, refuse.Undetermined("cannot read the guest definitions on %s: %v", k.Host, err)
 	}
 	for _, dom := range definitions {
 		if dom.UUID == plan.UUID {
@@ -129,7 +131,7 @@ func (k Migration) transferLocks(ctx context.Context, cmd command.Command, plan 
 			continue
 		}
 
-		err = k.TransferLock(ctx, cmd, volume, plan.To)
+		err = k.Locking().TransferLock(ctx, cmd, volume, plan.To)
 		if api.KindOf(err) == api.KindUnknown {
 			return Conclusion{Outcome: err}
 		}
@@ -184,7 +186,7 @@ func (k Migration) judgeOffline(ctx context.Context, r *kind.Attempt, plan Migra
 // isDefinedHere reports whether this host has the guest. If the plan has no UUID, the name suffices.
 func (k Migration) isDefinedHere(plan MigrationPlan) (bool, error) {
 	dom, _, err := k.Local().Find(plan.Guest)
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return false, nil
 	}
 	if err != nil {

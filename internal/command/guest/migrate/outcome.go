@@ -8,7 +8,9 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/libvirt/running"
 )
@@ -25,7 +27,7 @@ func (g presence) isSettled(plan MigrationPlan) bool {
 	if !g.Present || g.migrating {
 		return false
 	}
-	stillPaused := plan.Paused && g.State == deps.StatePaused
+	stillPaused := plan.Paused && g.State == guestdisk.StatePaused
 	return g.Runs || stillPaused
 }
 
@@ -138,13 +140,13 @@ func (k Migration) presenceHere(query api.GuestQuery) (presence, error) {
 	}
 	guest, listed := snapshot.ByUUID[query.UUID]
 	if liveness != running.Alive || !listed {
-		return presence{}, deps.Undetermined("cannot determine whether the guest is running on %s", k.Host)
+		return presence{}, refuse.Undetermined("cannot determine whether the guest is running on %s", k.Host)
 	}
 
 	booted := k.Local().Runs.Read(query.UUID).Booted
 	return presence{
-		GuestAnswer: api.GuestAnswer{Present: true, State: guest.State, Runs: guest.State == deps.StateRunning, Booted: booted},
-		migrating:   guest.Job.Async == deps.JobOut || guest.Job.Async == deps.JobIn,
+		GuestAnswer: api.GuestAnswer{Present: true, State: guest.State, Runs: guest.State == guestdisk.StateRunning, Booted: booted},
+		migrating:   guest.Job.Async == guestdisk.JobOut || guest.Job.Async == guestdisk.JobIn,
 	}, nil
 }
 
@@ -160,7 +162,7 @@ func (k Migration) sourceHoldsExclusively(ctx context.Context, plan MigrationPla
 		if hold.Mode != model.ModeEX {
 			continue
 		}
-		state, err := k.Engine.StateOf(ctx, deps.VolumeOf(hold))
+		state, err := k.Engine.StateOf(ctx, managedlv.OfHold(hold))
 		if err != nil {
 			return false
 		}
@@ -178,7 +180,7 @@ func (k Migration) sourceHoldsExclusively(ctx context.Context, plan MigrationPla
 func (k Migration) judgeByAllHosts(ctx context.Context, plan MigrationPlan) error {
 	hosts, listErr := k.Engine.LiveHosts(ctx, plan.VGs...)
 	if listErr != nil && len(hosts) == 0 {
-		return deps.Undetermined("cannot determine which hosts are alive: %v", listErr)
+		return refuse.Undetermined("cannot determine which hosts are alive: %v", listErr)
 	}
 	for _, host := range []string{plan.From, plan.To} {
 		if !slices.Contains(hosts, host) && !k.Engine.Off(ctx, host) {

@@ -11,7 +11,10 @@ import (
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/rules"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 )
@@ -93,9 +96,9 @@ func (k Migration) PlanWithout(ctx context.Context, args api.MigrateArgs, copied
 
 func (k Migration) checkArgs(ctx context.Context, args api.MigrateArgs) error {
 	if err := api.CheckHostName(args.To); err != nil {
-		return deps.BadRequest("%v", err)
+		return refuse.BadRequest("%v", err)
 	}
-	if err := deps.CheckMigration(args.MigrationOptions); err != nil {
+	if err := refuse.InvalidMigration(args.MigrationOptions); err != nil {
 		return err
 	}
 	if err := k.authorizeURI(ctx, args); err != nil {
@@ -104,7 +107,7 @@ func (k Migration) checkArgs(ctx context.Context, args api.MigrateArgs) error {
 
 	copiesDefinition := args.Persistent || args.Offline
 	if args.UndefineSource && !copiesDefinition {
-		return deps.BadRequest("--undefine-source without --persistent would leave no definition of %s anywhere", args.Guest)
+		return refuse.BadRequest("--undefine-source without --persistent would leave no definition of %s anywhere", args.Guest)
 	}
 	return nil
 }
@@ -130,9 +133,9 @@ func CheckDeparture(ctx context.Context, d deps.Deps, name, to, advice string) e
 	_, definedHere := guest.On(to)
 	savedElsewhere := guest.Saved && guest.Host != to
 	if !definedHere || savedElsewhere {
-		return deps.InUse("guest %s is on %s, %s; repeat the command with --host %[2]s", name, guest.Host, guest.Origin)
+		return refuse.InUse("guest %s is on %s, %s; repeat the command with --host %[2]s", name, guest.Host, guest.Origin)
 	}
-	return deps.BadRequest("guest %s is already on %s%s", name, to, advice)
+	return refuse.BadRequest("guest %s is already on %s%s", name, to, advice)
 }
 
 // StopFirstNotes returns the notes of a preview whose submission an obstacle refuses while the guest runs. obstacle may be nil.
@@ -171,14 +174,14 @@ func (k Migration) checkAllowed(ctx context.Context, uuid string, plan Migration
 // planLive plans the migration of a running or paused guest.
 func (k Migration) planLive(ctx context.Context, plan MigrationPlan) (command.Plan, error) {
 	guest, err := k.Local().Running(plan.Guest)
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return command.Plan{}, k.notRunning(ctx, plan, err)
 	}
 	if err != nil {
 		return command.Plan{}, err
 	}
 	plan.UUID = guest.UUID
-	plan.Paused = guest.State == deps.StatePaused
+	plan.Paused = guest.State == guestdisk.StatePaused
 	if err := k.Engine.Shareable(ctx, plan.UUID); err != nil {
 		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot migrate %s live: %v", plan.Guest, err)
 	}
@@ -198,7 +201,7 @@ func (k Migration) planLive(ctx context.Context, plan MigrationPlan) (command.Pl
 
 	dom, err := domain.ParseStatus(guest.XML)
 	if err != nil {
-		return command.Plan{}, deps.Undetermined("cannot read the disks of guest %s: %v", plan.Guest, err)
+		return command.Plan{}, refuse.Undetermined("cannot read the disks of guest %s: %v", plan.Guest, err)
 	}
 	stateRows, err := k.preflight(ctx, &plan, dom)
 	if err != nil {
@@ -209,9 +212,9 @@ func (k Migration) planLive(ctx context.Context, plan MigrationPlan) (command.Pl
 		return command.Plan{}, err
 	}
 
-	deps.WarnOfUnprotected(ctx, k.Deps, ha.Change{Moves: []ha.Move{{Resident: plan.Size, From: plan.From, To: plan.To}}})
+	k.Restarts().WarnOfUnprotected(ctx, ha.Change{Moves: []ha.Move{{Resident: plan.Size, From: plan.From, To: plan.To}}})
 	return command.Plan{
-		Targets: []command.Target{deps.GuestTarget(plan.UUID, plan.Guest)},
+		Targets: []command.Target{command.GuestTarget(plan.UUID, plan.Guest)},
 		Record:  plan,
 		Backend: true,
 		Volumes: append(k.handoffRows(plan), stateRows...),
@@ -253,10 +256,10 @@ func (k Migration) checkDestination(ctx context.Context, plan MigrationPlan) (de
 		return false, api.Errorf(api.KindOf(err), "cannot migrate %s to %s: %v", plan.Guest, plan.To, err)
 	}
 	if there.Present {
-		return false, deps.InUse("guest %s already has a QEMU process on %s (%s); stop it first", plan.Guest, plan.To, there.State)
+		return false, refuse.InUse("guest %s already has a QEMU process on %s (%s); stop it first", plan.Guest, plan.To, there.State)
 	}
 	if there.Saved {
-		return false, deps.InUse("guest %s has an outdated managed-save image on %s, which its next start would restore; run %s first",
+		return false, refuse.InUse("guest %s has an outdated managed-save image on %s, which its next start would restore; run %s first",
 			plan.Guest, plan.To, api.AdviseOn(plan.To, "virsh managedsave-remove %s", plan.Guest))
 	}
 	return there.Defined, nil

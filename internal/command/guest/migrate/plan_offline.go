@@ -7,7 +7,8 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -88,21 +89,21 @@ func (k Migration) coldGuest(ctx context.Context, plan MigrationPlan) (dom *doma
 }
 
 func (k Migration) stillRunning(plan MigrationPlan) error {
-	return deps.InUse("guest %s is running on %s; shut it down, or omit --offline", plan.Guest, k.Host)
+	return refuse.InUse("guest %s is running on %s; shut it down, or omit --offline", plan.Guest, k.Host)
 }
 
 // checkCold refuses a definition that cannot be migrated cold.
 func (k Migration) checkCold(plan MigrationPlan, dom *domain.Domain) error {
 	switch {
 	case dom.Saved:
-		return deps.SavedImage(plan.Guest, k.Host, "its disks")
-	case k.Registered(dom.UUID):
-		return deps.BadRequest("guest %s is registered, so %s already has its definition and state; run %s, or unregister it first",
+		return refuse.SavedImage(plan.Guest, k.Host, "its disks")
+	case k.Registry.Registered(dom.UUID):
+		return refuse.BadRequest("guest %s is registered, so %s already has its definition and state; run %s, or unregister it first",
 			plan.Guest, plan.To, api.Advise("virtlvm guest start %s --on %s", plan.Guest, plan.To))
 	case dom.Err != nil:
-		return deps.Unsupported("cannot migrate %s: %v", plan.Guest, dom.Err)
+		return refuse.Unsupported("cannot migrate %s: %v", plan.Guest, dom.Err)
 	case plan.AutoConverge:
-		return deps.BadRequest("guest %s is shut off; --auto-converge applies only to live migration", plan.Guest)
+		return refuse.BadRequest("guest %s is shut off; --auto-converge applies only to live migration", plan.Guest)
 	}
 	return nil
 }
@@ -112,10 +113,10 @@ func (k Migration) checkCold(plan MigrationPlan, dom *domain.Domain) error {
 func (k Migration) planLockTransfers(
 	ctx context.Context, plan *MigrationPlan, dom *domain.Domain,
 ) ([]command.Target, []api.PlannedVolume, error) {
-	targets := []command.Target{deps.GuestTarget(plan.UUID, plan.Guest)}
+	targets := []command.Target{command.GuestTarget(plan.UUID, plan.Guest)}
 	var rows []api.PlannedVolume
 	for _, disk := range dom.Disks {
-		volume, managed, err := k.VolumeOf(ctx, dom, disk)
+		volume, managed, err := k.GuestDisks().VolumeOf(ctx, dom, disk)
 		if err != nil {
 			if disk.Source.Optional {
 				continue
@@ -132,7 +133,7 @@ func (k Migration) planLockTransfers(
 			return nil, nil, err
 		}
 		plan.Volumes = append(plan.Volumes, volume.Name())
-		targets = append(targets, deps.VolumeTarget(volume, false))
+		targets = append(targets, command.VolumeTarget(volume, false))
 		rows = append(rows, api.PlannedVolume{
 			Volume: volume.Name(),
 			Guest:  plan.Guest,
@@ -157,7 +158,7 @@ func (k Migration) transferReason(ctx context.Context, plan MigrationPlan, volum
 	if err != nil {
 		return "", err
 	}
-	reason, err := deps.TransferReason(lock, plan.To)
+	reason, err := managedlv.TransferReason(lock, plan.To)
 	if err != nil {
 		return "", err
 	}

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 )
@@ -53,7 +54,7 @@ var commandKey = regexp.MustCompile(`^[\w.-]{1,90}$`)
 // CheckCommandKey validates a key that a peer has sent, which becomes part of file names.
 func CheckCommandKey(key string) error {
 	if !commandKey.MatchString(key) {
-		return deps.BadRequest("%q is not a command key", key)
+		return refuse.BadRequest("%q is not a command key", key)
 	}
 	return nil
 }
@@ -80,14 +81,14 @@ func withDelivery[Answer any](r *stateReceiver, request stateRequest, handle fun
 	}
 	i := slices.IndexFunc(definitions, func(dom *domain.Domain) bool { return dom.Err == nil && dom.UUID == request.UUID })
 	if i < 0 {
-		return none, deps.BadRequest("guest %s is not defined", request.UUID)
+		return none, refuse.BadRequest("guest %s is not defined", request.UUID)
 	}
 	guest := definitions[i]
 
 	entry, _ := r.guests.LoadOrStore(request.UUID, &sync.Mutex{})
 	mutex := entry.(*sync.Mutex)
 	if !mutex.TryLock() {
-		return none, deps.Undetermined("the state of guest %s is still being written", guest.Name)
+		return none, refuse.Undetermined("the state of guest %s is still being written", guest.Name)
 	}
 	defer mutex.Unlock()
 
@@ -107,7 +108,7 @@ func (r *stateReceiver) receive(ctx context.Context, _ string, request stateRequ
 		answer := r.describe(target, request.Command) // a failed attempt may have replaced state too
 		if err != nil && !kind.IsTransient(ctx, err) {
 			clauses := append([]string{err.Error()}, answer.notes(r.Host)...)
-			return answer, deps.Unsupported("%s", strings.Join(clauses, "; "))
+			return answer, refuse.Unsupported("%s", strings.Join(clauses, "; "))
 		}
 		return answer, err
 	})
@@ -166,7 +167,7 @@ func (r *stateReceiver) describe(target delivery, key string) stateAnswer {
 func (r *stateReceiver) checkStopped(ctx context.Context, guest *domain.Domain) error {
 	active, err := r.Virt.Active(ctx, guest.UUID)
 	if active || guest.Saved {
-		return deps.InUse("guest %s was started before its state arrived; stop it and repeat the command", guest.Name)
+		return refuse.InUse("guest %s was started before its state arrived; stop it and repeat the command", guest.Name)
 	}
 	return err
 }
@@ -188,7 +189,7 @@ func (r *stateReceiver) withdraw(ctx context.Context, _ string, request stateReq
 		for _, location := range target.locations {
 			delivered := target.receipt.Digests[location.Name] != ""
 			if delivered && !r.isUnchanged(target, location) {
-				return api.None{}, deps.InUse("the guest has changed its %s state there", location.Name)
+				return api.None{}, refuse.InUse("the guest has changed its %s state there", location.Name)
 			}
 		}
 		return api.None{}, r.Editor().Edit(ctx, request.Command, definition.Guest{UUID: request.UUID}, definition.Undefine())

@@ -13,7 +13,7 @@ import (
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 )
@@ -29,7 +29,7 @@ func (k Migration) checkStateIsPlanned(plan MigrationPlan) error {
 		return err
 	}
 	if k.hasState(guest) {
-		return deps.InUse("guest %s has TPM or NVRAM state that the plan does not cover; repeat the command", plan.Guest)
+		return refuse.InUse("guest %s has TPM or NVRAM state that the plan does not cover; repeat the command", plan.Guest)
 	}
 	return nil
 }
@@ -116,10 +116,10 @@ func (k Migration) checkSource(plan MigrationPlan) error {
 	}
 
 	if running || guest.Saved {
-		return deps.InUse("it was started on %s during the migration", plan.From)
+		return refuse.InUse("it was started on %s during the migration", plan.From)
 	}
 	if digest != plan.Definition {
-		return deps.InUse("its definition on %s was changed during the migration; repeat the command", plan.From)
+		return refuse.InUse("its definition on %s was changed during the migration; repeat the command", plan.From)
 	}
 	if plan.UndefineSource {
 		return k.checkMetadata(plan.Guest)

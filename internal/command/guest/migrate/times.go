@@ -6,7 +6,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/jobrun"
 )
 
 // callTimes answers an api.GuestQuery with the times of the migration that brought the guest. The
@@ -26,7 +26,7 @@ func (k Migration) answerTimes(ctx context.Context, _ string, query api.GuestQue
 func (k Migration) withTimes(ctx context.Context, cmd command.Command, plan MigrationPlan, arrival Conclusion) Conclusion {
 	result, err := callTimes.Do(ctx, k.Peers, plan.To, plan.query())
 	if err == nil && result.Duration > 0 {
-		arrival.Notes = append(arrival.Notes, "the migration took "+deps.MigrationTimes(result))
+		arrival.Notes = append(arrival.Notes, "the migration took "+jobrun.MigrationTimes(result))
 	}
 	if throttle := k.loadConvergence(cmd).Throttle; throttle > 1 {
 		arrival.Notes = append(arrival.Notes, fmt.Sprintf("the guest was throttled by up to %d%%", throttle))

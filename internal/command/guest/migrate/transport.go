@@ -10,7 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/placement"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/prereq"
 	"virtlvm/internal/libvirt/rpc"
 )
@@ -48,7 +48,7 @@ func (k Migration) answerTransport(_ context.Context, _ string, needs transport)
 func (k Migration) addressHere(network netip.Prefix) (netip.Addr, error) {
 	address, err := prereq.AddressIn(network, k.Host)
 	if err != nil {
-		return address, deps.Unsupported("%v", err)
+		return address, refuse.Unsupported("%v", err)
 	}
 	return address, nil
 }

@@ -9,7 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // destinationURI returns the libvirt URI that the request names, or else the default one of the destination.
@@ -26,7 +26,7 @@ func checkURI(uri string) error {
 	if uri == "" || isPlainRemoteURI(uri) {
 		return nil
 	}
-	return deps.BadRequest("invalid destination URI %q; use the form qemu+ssh://HOST/system (or qemu+tls, qemu+tcp) without parameters", uri)
+	return refuse.BadRequest("invalid destination URI %q; use the form qemu+ssh://HOST/system (or qemu+tls, qemu+tcp) without parameters", uri)
 }
 
 func isPlainRemoteURI(uri string) bool {
@@ -68,7 +68,7 @@ func (k Migration) authorizeURI(ctx context.Context, args api.MigrateArgs) error
 		return err
 	}
 	if !leadsTo(args.URI, args.To, defaultURI) {
-		return deps.RootOnly("migrate to %s, which is not the name or peer address of the cluster host %s, "+
+		return refuse.RootOnly("migrate to %s, which is not the name or peer address of the cluster host %s, "+
 			"or has another user or port; omit --uri", args.URI, args.To)
 	}
 	return nil

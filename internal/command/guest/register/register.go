@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/membership"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
 )
@@ -52,10 +53,10 @@ func (k register) place(ctx context.Context, args api.RegisterArgs) (string, err
 	if args.Renew {
 		return k.lastHost(ctx, args.Guest), nil
 	}
-	if k.Registered(args.Guest) {
+	if k.Registry.Registered(args.Guest) {
 		return "", nil
 	}
-	return k.HostOf(ctx, args.Guest)
+	return k.Lookup().Place(ctx, args.Guest)
 }
 
 func (k register) plan(ctx context.Context, args api.RegisterArgs) (command.Plan, error) {
@@ -75,7 +76,7 @@ func (k register) plan(ctx context.Context, args api.RegisterArgs) (command.Plan
 
 	// The name is registered already, so there is nothing to do, unless it is the name of a different guest.
 	if dom, _, err := k.Local().Find(args.Guest); err == nil && dom.UUID != entry.UUID {
-		return command.Plan{}, deps.InUse("another guest named %s is registered (UUID %s); rename this one with %s",
+		return command.Plan{}, refuse.InUse("another guest named %s is registered (UUID %s); rename this one with %s",
 			args.Guest, entry.UUID, api.Advise("virsh domrename"))
 	}
 	return membership.PlanFor(entry).CommandPlan(), nil
@@ -114,7 +115,7 @@ func (k register) checkCurrentCopy(ctx context.Context, name string, guest looku
 		return err
 	}
 	if why := guest.Stale(k.Host); why != "" {
-		return deps.InUse("cannot register %s from %s: %s; register it with --host %s", name, k.Host, why, guest.Host)
+		return refuse.InUse("cannot register %s from %s: %s; register it with --host %s", name, k.Host, why, guest.Host)
 	}
 	if err := guest.CheckCurrent(); err != nil {
 		return err
@@ -131,7 +132,7 @@ func (k register) checkCurrentCopy(ctx context.Context, name string, guest looku
 		return err
 	}
 	if outdated {
-		return deps.InUse("cannot register %s: its definition on %s has a disk that is missing or outdated; "+
+		return refuse.InUse("cannot register %s: its definition on %s has a disk that is missing or outdated; "+
 			"start the host on which it last ran, or correct it with %s", name, guest.Host, api.Advise("virsh edit"))
 	}
 	return nil
@@ -145,7 +146,7 @@ func (k register) eligibleDisks(ctx context.Context, dom *domain.Domain, running
 		return nil, err
 	}
 	if defined == nil || defined.UUID != dom.UUID {
-		return nil, deps.BadRequest("it is transient; give it a definition on %s with %s", k.Host, api.Advise("virsh define"))
+		return nil, refuse.BadRequest("it is transient; give it a definition on %s with %s", k.Host, api.Advise("virsh define"))
 	}
 
 	disks, err := k.ExclusiveDisks(ctx, dom)
@@ -153,7 +154,7 @@ func (k register) eligibleDisks(ctx context.Context, dom *domain.Domain, running
 		return nil, err
 	}
 	if len(disks) == 0 {
-		return nil, deps.Unsupported("it has no writable disk on an exclusively locked volume of a sanlock volume group; see %s",
+		return nil, refuse.Unsupported("it has no writable disk on an exclusively locked volume of a sanlock volume group; see %s",
 			api.Advise("virtlvm guest move %s --disk TARGET --to-vg VG", dom.Name))
 	}
 	for _, disk := range disks {
@@ -174,7 +175,7 @@ func (k register) eligibleDisks(ctx context.Context, dom *domain.Domain, running
 // only retains is no obstacle.
 func checkLockable(ctx context.Context, d deps.Deps, uuid string, disk model.Volume) error {
 	refusal := d.Engine.Free(ctx, activation.Work{Guest: uuid}, disk, model.RoleWritable)
-	return d.UnlessRetained(ctx, disk, refusal)
+	return d.Locking().UnlessRetained(ctx, disk, refusal)
 }
 
 // checkSavedImage refuses a guest whose managed-save image on this host is outdated. Holding its disks here would make
@@ -186,7 +187,7 @@ func (k register) checkSavedImage(ctx context.Context, dom *domain.Domain, disks
 			return err
 		}
 		if host != "" {
-			return deps.InUse("its managed-save image on %s is outdated, because %s has held %s since; run %s first",
+			return refuse.InUse("its managed-save image on %s is outdated, because %s has held %s since; run %s first",
 				k.Host, host, disk.Name(), api.AdviseOn(k.Host, "virsh managedsave-remove %s", dom.Name))
 		}
 	}

@@ -8,9 +8,9 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/loss"
 	"virtlvm/internal/command/shared/membership"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/engine/message"
 )
@@ -28,11 +28,11 @@ func (k register) planRenewal(ctx context.Context, name string) (command.Plan, e
 	}
 	switch {
 	case len(lost.Volumes) > 0:
-		return command.Plan{}, deps.InUse("guest %s has lost %s; run %s", name, lost, message.Restore(name))
-	case !lost.Record && k.Registered(guest.UUID):
+		return command.Plan{}, refuse.InUse("guest %s has lost %s; run %s", name, lost, message.Restore(name))
+	case !lost.Record && k.Registry.Registered(guest.UUID):
 		return k.plan(ctx, api.RegisterArgs{Guest: name})
 	case guest.Running() && !stopfirst.Applies(ctx, guest):
-		return command.Plan{}, deps.InUse("guest %s is running on %s, and may hold its record; shut it down first", name, guest.Host)
+		return command.Plan{}, refuse.InUse("guest %s is running on %s, and may hold its record; shut it down first", name, guest.Host)
 	}
 	if err := guest.CheckNotSavedElsewhere(); err != nil {
 		return command.Plan{}, err
@@ -41,7 +41,7 @@ func (k register) planRenewal(ctx context.Context, name string) (command.Plan, e
 		return command.Plan{}, err
 	}
 	if differences := guest.Differences(); guest.Registered && len(differences) > 0 {
-		return command.Plan{}, deps.InUse("the definitions of guest %s differ: %s; correct that with %s",
+		return command.Plan{}, refuse.InUse("the definitions of guest %s differ: %s; correct that with %s",
 			name, differences[0], api.Advise("virsh edit"))
 	}
 

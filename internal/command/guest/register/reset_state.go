@@ -11,8 +11,8 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/membership"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
@@ -45,12 +45,12 @@ func (k reset) declare() command.Kind {
 }
 
 func (k reset) place(ctx context.Context, args api.ResetStateArgs) (string, error) {
-	return k.HostOf(ctx, args.Guest)
+	return k.Lookup().Place(ctx, args.Guest)
 }
 
 func (k reset) plan(ctx context.Context, args api.ResetStateArgs) (command.Plan, error) {
 	if !args.NVRAM && !args.TPM {
-		return command.Plan{}, deps.BadRequest("select the state of guest %s to reset with --nvram, --tpm or both", args.Guest)
+		return command.Plan{}, refuse.BadRequest("select the state of guest %s to reset with --nvram, --tpm or both", args.Guest)
 	}
 	if entry, err := k.FindRegistered(ctx, args.Guest); err == nil {
 		if entry.Err != nil {
@@ -106,7 +106,7 @@ func (k reset) selectedState(dom *domain.Domain, args api.ResetStateArgs) ([]str
 	}
 	outline, _ := domain.ReadOutline(document) //nolint:errcheck // it has been parsed before
 	if args.NVRAM && !outline.UEFI {
-		return nil, deps.BadRequest("it does not use UEFI; omit --nvram")
+		return nil, refuse.BadRequest("it does not use UEFI; omit --nvram")
 	}
 
 	selected := map[string]bool{gueststate.TPM: args.TPM, gueststate.NVRAM: args.NVRAM, "varstore": args.NVRAM}
@@ -118,10 +118,10 @@ func (k reset) selectedState(dom *domain.Domain, args api.ResetStateArgs) ([]str
 	}
 
 	if args.TPM && !slices.Contains(names, gueststate.TPM) {
-		return nil, deps.BadRequest("it has no emulated TPM that keeps its state in files; omit --tpm")
+		return nil, refuse.BadRequest("it has no emulated TPM that keeps its state in files; omit --tpm")
 	}
 	if args.NVRAM && !slices.Contains(names, gueststate.NVRAM) {
-		return nil, deps.Unsupported("its NVRAM is not in a file; use %s", api.Advise("virsh start --reset-nvram"))
+		return nil, refuse.Unsupported("its NVRAM is not in a file; use %s", api.Advise("virsh start --reset-nvram"))
 	}
 	return names, nil
 }
@@ -129,11 +129,11 @@ func (k reset) selectedState(dom *domain.Domain, args api.ResetStateArgs) ([]str
 // checkStopped fails unless the guest is shut off and not saved.
 func (k reset) checkStopped(ctx context.Context, plan membership.Plan, guest lookup.Guest) error {
 	if guest.Running() {
-		return deps.InUse("it is running on %s; stop it with %s",
+		return refuse.InUse("it is running on %s; stop it with %s",
 			guest.Host, api.Advise("virtlvm guest stop %s", plan.Guest))
 	}
 	if guest.SavedOn != "" {
-		return deps.InUse("it has a managed-save image on %s; start it with %s, with or without --discard-saved, "+
+		return refuse.InUse("it has a managed-save image on %s; start it with %s, with or without --discard-saved, "+
 			"and stop it first", guest.SavedOn, api.Advise("virtlvm guest start %s", plan.Guest))
 	}
 
@@ -153,7 +153,7 @@ func (k reset) checkStoppedByLock(ctx context.Context, plan membership.Plan, sil
 	disks, err := k.ExclusiveDisks(ctx, dom)
 	tolerate.Log(ctx, "find the disks of a guest", err) // without any, it is unknown whether the guest runs
 	if len(disks) == 0 {
-		return deps.Undetermined("cannot determine whether it is running: %s; see %s",
+		return refuse.Undetermined("cannot determine whether it is running: %s; see %s",
 			api.OneLine(silence.Error()), api.Advise("virtlvm host list"))
 	}
 	return checkLockable(ctx, k.Deps, plan.UUID, disks[0])
@@ -193,7 +193,7 @@ func (k reset) apply(ctx context.Context, key string, plan membership.Plan) (not
 	maps.Copy(reasons, failed)
 
 	consequence := "if the guest is defined there, run the command again before you start it there"
-	if k.Registered(plan.UUID) {
+	if k.Registry.Registered(plan.UUID) {
 		consequence = "it follows the record before it starts the guest"
 	}
 	notReached = slices.Sorted(maps.Keys(reasons))

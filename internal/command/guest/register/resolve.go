@@ -12,8 +12,9 @@ import (
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/membership"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/engine/inventory"
 )
 
 // resolve implements guest.resolve, which chooses one of a guest's definitions. It deals with three cases: conflicting
@@ -75,7 +76,7 @@ func (k resolve) plan(ctx context.Context, args api.ResolveEditArgs) (command.Pl
 
 	// Hosts submit their pending edits when they are asked for the guest. Those edits are then among the choices.
 	guest, err := k.Lookup().Identify(ctx, lookup.Query{Name: args.Guest})
-	if err != nil && !deps.IsNotFound(err) {
+	if err != nil && !inventory.IsGone(err) {
 		return command.Plan{}, err
 	}
 	entry, err := k.FindReadable(ctx, args.Guest)
@@ -98,7 +99,7 @@ func (k resolve) plan(ctx context.Context, args api.ResolveEditArgs) (command.Pl
 		plan.Keep = args.Keep
 	case !namesStoredHost:
 		choices := append(conflictHosts, api.KeepStored)
-		return command.Plan{}, deps.BadRequest("there is no conflicting edit of %s from %q; specify --keep %s",
+		return command.Plan{}, refuse.BadRequest("there is no conflicting edit of %s from %q; specify --keep %s",
 			entry.Name, args.Keep, strings.Join(choices, " or --keep "))
 	}
 

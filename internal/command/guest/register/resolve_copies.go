@@ -8,8 +8,8 @@ import (
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/membership"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // For a guest that is not registered, guest.resolve runs on the host to keep, and gives its disks to the other hosts.
@@ -37,9 +37,9 @@ func (k resolve) planCopies(ctx context.Context, args api.ResolveEditArgs) (comm
 
 	switch {
 	case args.Keep != k.Host:
-		return command.Plan{}, deps.BadRequest("the definition to keep is on %s, not on %s; omit --host", args.Keep, k.Host)
+		return command.Plan{}, refuse.BadRequest("the definition to keep is on %s, not on %s; omit --host", args.Keep, k.Host)
 	case !kept.Defined:
-		return command.Plan{}, deps.BadRequest("guest %s is not defined on %s; see %s", args.Guest, k.Host, api.Advise("virtlvm list"))
+		return command.Plan{}, refuse.BadRequest("guest %s is not defined on %s; see %s", args.Guest, k.Host, api.Advise("virtlvm list"))
 	case guest.SavedOn != "" && guest.SavedOn != k.Host:
 		return command.Plan{}, guest.CheckNotSaved()
 	}

@@ -10,7 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record/registration"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -45,7 +45,7 @@ func (k resolve) checkChoice(ctx context.Context, entry registration.Entry, choi
 		return fmt.Sprintf("; it %s, so run %s or correct it with %s",
 			defect, api.Advise("virtlvm snapshot repair %s", entry.Name), api.Advise("virsh edit")), nil
 	}
-	return "", deps.InUse("the chosen definition of guest %s %s; specify --keep %s, and then repeat the edit",
+	return "", refuse.InUse("the chosen definition of guest %s %s; specify --keep %s, and then repeat the edit",
 		entry.Name, defect, strings.Join(current, " or --keep "))
 }
 
@@ -55,7 +55,7 @@ func (k resolve) checkCopy(ctx context.Context, kept lookup.Copy) error {
 	if err != nil || !missed {
 		return err
 	}
-	return deps.InUse("the definition of guest %s on %s has a disk that is missing or outdated; "+
+	return refuse.InUse("the definition of guest %s on %s has a disk that is missing or outdated; "+
 		"keep that of another host, run %s, or correct it with %s",
 		kept.Name, k.Host, api.Advise("virtlvm snapshot repair %s", kept.Name), api.Advise("virsh edit"))
 }

@@ -6,8 +6,8 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/membership"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // If a guest has stopped while libvirt could switch its disks, guest.resolve also declares the chosen definition current.
@@ -41,10 +41,10 @@ func (k resolve) planStored(ctx context.Context, guest lookup.Guest, plan member
 		return command.Plan{}, err
 	}
 	if !plan.Switches {
-		return command.Plan{}, deps.BadRequest("the definition of %s has no conflicting edits", plan.Guest)
+		return command.Plan{}, refuse.BadRequest("the definition of %s has no conflicting edits", plan.Guest)
 	}
 	if _, answered := guest.On(keep); !answered && keep != api.KeepStored {
-		return command.Plan{}, deps.BadRequest("the definition of %s on %q is unavailable; start that host, or specify --keep %s",
+		return command.Plan{}, refuse.BadRequest("the definition of %s on %q is unavailable; start that host, or specify --keep %s",
 			plan.Guest, keep, api.KeepStored)
 	}
 	if err := guest.CheckCurrent(); err != nil {
@@ -60,7 +60,7 @@ func (k resolve) chooseDisks(ctx context.Context, key string, plan membership.Pl
 		return err
 	}
 	if dom == nil {
-		return deps.InUse("the guest is no longer defined on %s; repeat the command", k.Host)
+		return refuse.InUse("the guest is no longer defined on %s; repeat the command", k.Host)
 	}
 	return k.Engine.ChooseDisks(ctx, key, dom)
 }

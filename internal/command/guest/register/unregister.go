@@ -8,8 +8,8 @@ import (
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/membership"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/inventory"
 )
@@ -104,12 +104,12 @@ func (k unregister) plan(ctx context.Context, args api.RegisterArgs) (command.Pl
 // checkDispensable refuses a guest that needs its registration: one that is saved on another host, or restarted automatically.
 func (k unregister) checkDispensable(entry registration.Entry) error {
 	if host := entry.Guest.Run.SavedOn(); host != "" && host != k.Host {
-		return deps.InUse("guest %s has a managed-save image on %s; unregister it when that host responds, without --host, "+
+		return refuse.InUse("guest %s has a managed-save image on %s; unregister it when that host responds, without --host, "+
 			"or first boot it without its saved memory with %s",
 			entry.Name, host, api.Advise("virtlvm guest start %s --discard-saved", entry.Name))
 	}
 	if entry.Guest.HA != nil {
-		return deps.InUse("guest %s is restarted automatically; run %s first", entry.Name, api.Advise("virtlvm ha disable %s", entry.Name))
+		return refuse.InUse("guest %s is restarted automatically; run %s first", entry.Name, api.Advise("virtlvm ha disable %s", entry.Name))
 	}
 	return nil
 }
@@ -132,7 +132,7 @@ func (k unregister) finish(ctx context.Context, r *membership.Run) error {
 
 func (k unregister) apply(ctx context.Context, cmd command.Command, plan membership.Plan) error {
 	err := k.Registry.Unregister(inventory.AmongOthers(ctx), activation.Work{Key: cmd.Key, Guest: plan.UUID}, plan.UUID, plan.Record)
-	if err != nil && !deps.IsNotFound(err) { // an earlier attempt may have removed the record
+	if err != nil && !inventory.IsGone(err) { // an earlier attempt may have removed the record
 		return err
 	}
 	if err := k.Registry.States().Vouch(plan.UUID); err != nil {

@@ -14,6 +14,8 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestcheck"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/gueststate"
@@ -42,20 +44,22 @@ type run = kind.Run[plan]
 
 func (k renamer) declare() command.Kind {
 	return kind.New(k.Engine, kind.Type[api.GuestRenameArgs, plan]{
-		Brief:    true,
-		Place:    func(ctx context.Context, args api.GuestRenameArgs) (string, error) { return k.HostOf(ctx, args.Guest) },
+		Brief: true,
+		Place: func(ctx context.Context, args api.GuestRenameArgs) (string, error) {
+			return k.Lookup().Place(ctx, args.Guest)
+		},
 		Plan:     k.plan,
 		Explain:  k.explain,
 		Work:     kind.Stepwise(k.finish),
 		Judge:    k.judge,
-		Evidence: func(api.GuestRenameArgs) string { return api.Advise("virtlvm list") },
+		Evidence: func(api.GuestRenameArgs) string { return api.Advise("virtlvm list").String() },
 		Result:   func(_ context.Context, r *run) any { return api.GuestRenameResult{Guest: r.Plan.To, UUID: r.Plan.UUID} },
 	})
 }
 
 func (k renamer) plan(ctx context.Context, args api.GuestRenameArgs) (command.Plan, error) {
 	if err := derive.CheckName(args.Name); err != nil {
-		return command.Plan{}, deps.BadRequest("%v", err)
+		return command.Plan{}, refuse.BadRequest("%v", err)
 	}
 	guest, err := k.Lookup().Resolve(ctx, args.Guest)
 	if err != nil {
@@ -68,7 +72,7 @@ func (k renamer) plan(ctx context.Context, args api.GuestRenameArgs) (command.Pl
 		hosts = append(hosts, c.Host)
 	}
 	if !slices.ContainsFunc(guest.Copies, p.awaitsName) {
-		return command.Plan{}, deps.BadRequest("guest %s already has that name", p.To)
+		return command.Plan{}, refuse.BadRequest("guest %s already has that name", p.To)
 	}
 
 	guest, err = k.identify(ctx, p)
@@ -85,7 +89,7 @@ func (k renamer) plan(ctx context.Context, args api.GuestRenameArgs) (command.Pl
 	if err != nil {
 		return command.Plan{}, err
 	}
-	p.VG, err = k.RecordVG(ctx, writable(guest))
+	p.VG, err = k.SharedVGs().RecordVG(ctx, writable(guest))
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -93,7 +97,7 @@ func (k renamer) plan(ctx context.Context, args api.GuestRenameArgs) (command.Pl
 
 	reason := fmt.Sprintf("it is renamed to %s on %s; its volumes keep their names", p.To, strings.Join(hosts, ", "))
 	return command.Plan{
-		Targets: []command.Target{deps.GuestTarget(p.UUID, p.From), deps.GuestTarget("name "+p.To, p.To)},
+		Targets: []command.Target{command.GuestTarget(p.UUID, p.From), command.GuestTarget("name "+p.To, p.To)},
 		Guests:  []api.PlannedGuest{{Guest: p.From, Reason: reason}},
 		Notes:   notes,
 		Record:  p,
@@ -134,7 +138,7 @@ func (k renamer) identify(ctx context.Context, p plan) (lookup.Guest, error) {
 
 // check refuses a guest that cannot get its new name now.
 func (k renamer) check(p plan, guest lookup.Guest) error {
-	if err := k.CheckShutOff(guest, "rename"); err != nil {
+	if err := guestcheck.ShutOff(k.Registry, guest, "rename"); err != nil {
 		return err
 	}
 	if err := k.checkCopies(p, guest); err != nil {
@@ -153,15 +157,15 @@ func (k renamer) checkCopies(p plan, guest lookup.Guest) error {
 	}
 	other, isTaken := k.Registry.Lookup(p.To)
 	if isTaken && other.UUID != p.UUID {
-		return deps.InUse("another guest named %s is registered; specify an unused name", p.To)
+		return refuse.InUse("another guest named %s is registered; specify an unused name", p.To)
 	}
 	if guest.SavedOn != "" {
-		return deps.InUse("cannot rename guest %s: it has a managed-save image on %s; start it and shut it down first",
+		return refuse.InUse("cannot rename guest %s: it has a managed-save image on %s; start it and shut it down first",
 			p.From, guest.SavedOn)
 	}
 	entry, _ := k.Registry.Lookup(p.UUID)
 	if entry.Guest != nil && len(entry.Guest.Conflicts) > 0 {
-		return deps.InUse("cannot rename guest %s: it has conflicting edits; choose with %s",
+		return refuse.InUse("cannot rename guest %s: it has conflicting edits; choose with %s",
 			p.From, api.Advise("virtlvm guest resolve %s --keep HOST", p.From))
 	}
 	return nil
@@ -172,7 +176,7 @@ func (k renamer) checkRunEnded(p plan) error {
 	if entry.Guest == nil || !entry.Guest.Run.Open {
 		return nil
 	}
-	return deps.InUse("cannot rename guest %s: %s has not recorded the end of its last run; run %s first",
+	return refuse.InUse("cannot rename guest %s: %s has not recorded the end of its last run; run %s first",
 		p.From, entry.Guest.Run.Host.Name, api.Advise("virtlvm guest stop %s", p.From))
 }
 
@@ -183,7 +187,7 @@ func (k renamer) checkHere(p plan) error {
 		return err
 	}
 	if dom == nil {
-		return deps.InUse("guest %s is not defined on %s; repeat the command on a host that defines it", p.From, k.Host)
+		return refuse.InUse("guest %s is not defined on %s; repeat the command on a host that defines it", p.From, k.Host)
 	}
 
 	all, unread := k.Definitions() // a conflict with a readable definition is the better reason
@@ -191,7 +195,7 @@ func (k renamer) checkHere(p plan) error {
 		path := derive.RenamedNVRAM(location.Path, dom.Name, p.To)
 		other := gueststate.OtherUser(path, p.UUID, all, k.Resolver)
 		if other != "" && path != location.Path {
-			return deps.InUse("cannot rename guest %s: guest %s uses %s, which would be its NVRAM; choose another name",
+			return refuse.InUse("cannot rename guest %s: guest %s uses %s, which would be its NVRAM; choose another name",
 				p.From, other, path)
 		}
 	}

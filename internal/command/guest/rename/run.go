@@ -13,7 +13,8 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/intents"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain/derive"
 )
@@ -31,7 +32,7 @@ import (
 
 func (k renamer) finish(ctx context.Context, r *run) error {
 	var missed map[string]error
-	err := k.WithNames(ctx, r.Owner(), func() (err error) {
+	err := k.GuestNames().WithNames(ctx, r.Owner(), func() (err error) {
 		missed, err = k.rename(ctx, r)
 		return err
 	})
@@ -65,7 +66,7 @@ func (k renamer) fail(ctx context.Context, r *run, cause error) error {
 
 // isCommitted reports whether the guest has its new name in the record or, without a registration, on this host.
 func (k renamer) isCommitted(ctx context.Context, p plan) (bool, error) {
-	if k.Registered(p.UUID) {
+	if k.Registry.Registered(p.UUID) {
 		rec, err := k.Records().Read(ctx, p.UUID, p.VG)
 		return rec.Name == p.To, err
 	}
@@ -78,7 +79,7 @@ func (k renamer) rename(ctx context.Context, r *run) (missed map[string]error, _
 	p := r.Plan
 	w := r.Owner()
 	hasLockedGuest := len(k.Engine.HoldsBy(w.Owner())) > 1 // the first hold is on the record of the cluster
-	if !k.Registered(p.UUID) && !hasLockedGuest {
+	if !k.Registry.Registered(p.UUID) && !hasLockedGuest {
 		k.Registry.Rescan(ctx) // a daemon that has just started may not have read the records
 	}
 	isCommitted, err := k.isCommitted(ctx, p)
@@ -91,7 +92,7 @@ func (k renamer) rename(ctx context.Context, r *run) (missed map[string]error, _
 		}
 	}
 
-	if !k.Registered(p.UUID) {
+	if !k.Registry.Registered(p.UUID) {
 		return k.renameCopies(ctx, w, p)
 	}
 	if !isCommitted {
@@ -111,7 +112,7 @@ func (k renamer) prepare(ctx context.Context, r *run) error {
 		return errors.New(r.Cancellation())
 	}
 	if r.Rebooted { // it may have been reported as failed
-		return deps.InUse("%s was restarted during the command; repeat it", k.Host)
+		return refuse.InUse("%s was restarted during the command; repeat it", k.Host)
 	}
 	if err := k.lockRecord(ctx, r); err != nil {
 		return err
@@ -120,14 +121,14 @@ func (k renamer) prepare(ctx context.Context, r *run) error {
 	// Nothing has changed, so the command need not wait for an error to pass.
 	guest, err := k.identify(ctx, r.Plan)
 	if err != nil {
-		return deps.InUse("%v", err)
+		return refuse.InUse("%v", err)
 	}
 	if err := k.check(r.Plan, guest); err != nil {
-		return deps.InUse("%v", err)
+		return refuse.InUse("%v", err)
 	}
 	for _, c := range guest.Copies {
 		if r.Plan.awaitsName(c) && !slices.Contains(r.Plan.Names, c.Name) {
-			return deps.InUse("it has been renamed to %s on %s since the command was submitted", c.Name, c.Host)
+			return refuse.InUse("it has been renamed to %s on %s since the command was submitted", c.Name, c.Host)
 		}
 	}
 	return k.Engine.AcquireAll(ctx, r.Owner(), k.disksToLock(ctx, guest))
@@ -142,7 +143,7 @@ func (k renamer) lockRecord(ctx context.Context, r *run) error {
 	if err != nil {
 		return err
 	}
-	return deps.CheckFinished(writer.Record)
+	return intents.CheckFinished(writer.Record)
 }
 
 // disksToLock returns none for a registered guest, which the lock of its record keeps from starting.
@@ -177,7 +178,7 @@ func (k renamer) renameRegistration(ctx context.Context, p plan) error {
 		}
 		renamed := registration.NewDefinition(doc, k.Host, k.Now())
 		if !guest.CanTake(renamed) {
-			return deps.InUse("it has been started or saved; shut it down first")
+			return refuse.InUse("it has been started or saved; shut it down first")
 		}
 		guest.Replace(renamed)
 		return nil

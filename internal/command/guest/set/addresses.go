@@ -7,10 +7,12 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/config/parse"
 	"virtlvm/internal/disk/seed"
+	"virtlvm/internal/disk/storage"
 )
 
 // changedMACs returns the new MAC address of each interface that gets one, by its previous one. That of a removed interface is "".
@@ -38,7 +40,7 @@ func (k guestSet) planAddresses(
 ) (*provision.AddressPlan, error) {
 	setsAddresses := change.AddressChange != api.AddressChange{}
 	if setsAddresses && change.NetworkConfig != nil {
-		return nil, deps.BadRequest("--network-config cannot be combined with --ip, --gateway or --dns; put the addresses into the file")
+		return nil, refuse.BadRequest("--network-config cannot be combined with --ip, --gateway or --dns; put the addresses into the file")
 	}
 	if change.NetworkConfig != nil {
 		return nil, nil //nolint:nilnil // the file replaces them
@@ -86,16 +88,16 @@ func changedAddressing(ctx context.Context, present api.Addressing, change api.A
 	wanted := present
 	if change.IPs != nil {
 		if len(*change.IPs) == 0 {
-			return wanted, deps.BadRequest("--ip must not be empty; specify an address such as 192.0.2.10/24, or %s", parse.DHCP)
+			return wanted, refuse.BadRequest("--ip must not be empty; specify an address such as 192.0.2.10/24, or %s", parse.DHCP)
 		}
 		wanted.IPs = *change.IPs
 	}
 	if len(wanted.IPs) == 0 {
-		return wanted, deps.BadRequest("--gateway and --dns require --ip, because its seed has no addresses from that option")
+		return wanted, refuse.BadRequest("--gateway and --dns require --ip, because its seed has no addresses from that option")
 	}
 	subnets, _, err := parse.Addressing(api.Addressing{IPs: wanted.IPs})
 	if err != nil {
-		return wanted, deps.BadRequest("%v", err)
+		return wanted, refuse.BadRequest("%v", err)
 	}
 
 	changesToDHCP := slices.ContainsFunc(subnets, parse.Subnet.IsDHCP) && !slices.Contains(present.IPs, parse.DHCP)
@@ -132,10 +134,10 @@ func (k guestSet) seedAddresses(ctx context.Context, query api.GuestQuery) (all 
 		return nil, err
 	}
 	index := slices.IndexFunc(dom.Disks, isSeed)
-	if index < 0 || deps.FormatOf(dom.Disks[index].Source) != deps.FormatRaw {
+	if index < 0 || guestdisk.FormatOf(dom.Disks[index].Source) != storage.Raw {
 		return nil, nil
 	}
-	volume, managed, err := k.VolumeOf(ctx, dom, dom.Disks[index])
+	volume, managed, err := k.GuestDisks().VolumeOf(ctx, dom, dom.Disks[index])
 	if err != nil || !managed {
 		return nil, err
 	}

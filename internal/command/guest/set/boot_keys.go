@@ -7,11 +7,12 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/cluster/guestsync"
 	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/cluster/statesync"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/message"
@@ -39,12 +40,12 @@ func (k guestSet) planBootKeys(ctx context.Context, plan *setPlan, guest lookup.
 		return err
 	}
 	if !outline.UEFI {
-		return deps.BadRequest("it does not use UEFI, so it has no Secure Boot; omit --update-boot-keys")
+		return refuse.BadRequest("it does not use UEFI, so it has no Secure Boot; omit --update-boot-keys")
 	}
 	if stopfirst.Applies(ctx, guest) {
 		plan.notes = append(plan.notes, stopfirst.Notes(guest)...)
 	} else if guest.Running() {
-		return deps.InUse("its Secure Boot keys cannot change while it runs on %s; run %s first",
+		return refuse.InUse("its Secure Boot keys cannot change while it runs on %s; run %s first",
 			guest.Host, api.Advise("virtlvm guest stop %s", guest.Name))
 	}
 
@@ -58,7 +59,7 @@ func (k guestSet) planBootKeys(ctx context.Context, plan *setPlan, guest lookup.
 		return err
 	}
 	if !bootkeys.HasMicrosoftKeys(store.Content) {
-		return deps.Unsupported("it has none of Microsoft's certificates, so Secure Boot is off or uses other keys; omit --update-boot-keys")
+		return refuse.Unsupported("it has none of Microsoft's certificates, so Secure Boot is off or uses other keys; omit --update-boot-keys")
 	}
 
 	_, added, err := k.BootKeys().Update(ctx, store.Content)
@@ -90,7 +91,7 @@ func (k guestSet) updateBootKeys(ctx context.Context, cmd command.Command, plan 
 	if err != nil {
 		return err
 	}
-	change := guestsync.VariablesChange{UUID: plan.UUID, Name: plan.Guest, Key: cmd.Key}
+	change := statesync.VariablesChange{UUID: plan.UUID, Name: plan.Guest, Key: cmd.Key}
 	if !store.IsNew {
 		change.From = store.Content
 	}
@@ -114,8 +115,9 @@ func (k guestSet) updateBootKeys(ctx context.Context, cmd command.Command, plan 
 
 // wayBack says how to use the copy of the variables. The file of an unregistered guest counts only on the host of its last run.
 func (k guestSet) wayBack(plan setPlan, kept, path string) string {
-	advice := "to return to its previous UEFI variables, run " + api.AdviseOn(k.Host, "cp %s %s", kept, path) + " while it is shut off"
-	if k.Registered(plan.UUID) {
+	advice := "to return to its previous UEFI variables, run " +
+		api.AdviseOn(k.Host, "cp %s %s", kept, path).String() + " while it is shut off"
+	if k.Registry.Registered(plan.UUID) {
 		return advice
 	}
 	return advice + fmt.Sprintf("; if it has run on another host by then, first run %s, and stop it again",
@@ -125,7 +127,7 @@ func (k guestSet) wayBack(plan setPlan, kept, path string) string {
 // excludeOtherHosts holds a disk of an unregistered guest, so that it starts nowhere. The lock of the record does that for a
 // registered one.
 func (k guestSet) excludeOtherHosts(ctx context.Context, cmd command.Command, plan setPlan) error {
-	if k.Registered(plan.UUID) {
+	if k.Registry.Registered(plan.UUID) {
 		return nil
 	}
 	dom, _, err := k.Local().Find(plan.Guest)
@@ -136,7 +138,7 @@ func (k guestSet) excludeOtherHosts(ctx context.Context, cmd command.Command, pl
 		if disk.Role != model.RoleWritable {
 			continue
 		}
-		volume, isManaged, err := k.VolumeOf(ctx, dom, disk)
+		volume, isManaged, err := k.GuestDisks().VolumeOf(ctx, dom, disk)
 		if err != nil {
 			return err
 		}

@@ -8,8 +8,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/platform"
 )
@@ -102,7 +102,7 @@ func checkTotalMemory(draft *provision.Draft, memory int64) error {
 	fits := func(host platform.Host) bool { return host.Memory == 0 || memory < host.Memory }
 	if !slices.ContainsFunc(draft.Hosts, fits) {
 		largest := slices.MaxFunc(draft.Hosts, func(a, b platform.Host) int { return cmp.Compare(a.Memory, b.Memory) })
-		return deps.Unsupported("no host has more than %s of memory; specify less than that", api.FormatSize(largest.Memory))
+		return refuse.Unsupported("no host has more than %s of memory; specify less than that", api.FormatSize(largest.Memory))
 	}
 	if hosts := draft.Lacking(fits); hosts != "" {
 		draft.Warnings = append(draft.Warnings, "the guest no longer fits into the memory of "+hosts+", not even for an automatic restart")

@@ -6,7 +6,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/platform"
@@ -47,13 +47,13 @@ func (k guestSet) limitsCopiedGuest(ctx context.Context, plan setPlan) bool {
 	if !plan.OnlyLimits || k.Commands() == nil {
 		return false
 	}
-	return slices.ContainsFunc(k.Commands().Executing(ctx), func(c command.Command) bool { return deps.CopiesDisksOf(c, plan.UUID) })
+	return slices.ContainsFunc(k.Commands().Executing(ctx), func(c command.Command) bool { return command.CopiesDisksOf(c, plan.UUID) })
 }
 
 // checkJobs refuses a guest that libvirt is working on, unless the plan can go on beside that job.
 func (k guestSet) checkJobs(ctx context.Context, plan setPlan) error {
 	live, err := k.Local().Active(plan.Guest)
-	isActive := live.State == deps.StateRunning || live.State == deps.StatePaused
+	isActive := live.State == guestdisk.StateRunning || live.State == guestdisk.StatePaused
 	isBackedUp := api.KindOf(err) == api.KindInUse && isActive && live.Job.Async == domain.JobBackup
 	if isBackedUp && k.limitsCopiedGuest(ctx, plan) {
 		return nil

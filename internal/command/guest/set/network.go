@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
@@ -60,7 +60,7 @@ func changeInterfaces(
 
 func (p *interfacePlanner) remove(name string) error {
 	if name == "" {
-		return deps.BadRequest("--remove-network requires a MAC address or a network")
+		return refuse.BadRequest("--remove-network requires a MAC address or a network")
 	}
 	all := slices.Concat(p.defined, p.liveOnly)
 	index, err := selectInterface(all, p.definedName(name))
@@ -91,7 +91,7 @@ func (p *interfacePlanner) connect(name, network string) error {
 		return err
 	}
 	if network == "" || network == provision.NoNetwork {
-		return deps.BadRequest("specify the new network with --network, or use --remove-network")
+		return refuse.BadRequest("specify the new network with --network, or use --remove-network")
 	}
 	if index < 0 {
 		return p.confirmConnected(name, network)
@@ -135,7 +135,7 @@ func (p *interfacePlanner) confirmConnected(name, network string) error {
 		p.changes = append(p.changes, wanted)
 		return nil
 	}
-	return deps.BadRequest("it has no interface %q; see %s", name, api.Advise("virtlvm guest show %s", p.draft.Domain.Name))
+	return refuse.BadRequest("it has no interface %q; see %s", name, api.Advise("virtlvm guest show %s", p.draft.Domain.Name))
 }
 
 func (p *interfacePlanner) add(network string) error {
@@ -205,7 +205,7 @@ func hasMAC(mac string) func(api.GuestInterface) bool {
 }
 
 func duplicateMAC(mac string) error {
-	return deps.InUse("another of its interfaces has the MAC address %s", mac)
+	return refuse.InUse("another of its interfaces has the MAC address %s", mac)
 }
 
 // selectInterface returns the index of the interface with a MAC address or network, of the only one if name is empty, or -1.
@@ -224,7 +224,7 @@ func selectInterface(all []api.GuestInterface, name string) (int, error) {
 		}
 	}
 	if len(matches) > 1 {
-		return 0, deps.BadRequest("it has several such interfaces (%s); select one by its MAC address, for --network with --interface",
+		return 0, refuse.BadRequest("it has several such interfaces (%s); select one by its MAC address, for --network with --interface",
 			strings.Join(matches, "; "))
 	}
 	return found, nil

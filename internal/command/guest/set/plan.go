@@ -12,15 +12,17 @@ import (
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/rules"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
 func (k guestSet) place(ctx context.Context, args api.GuestSetArgs) (string, error) {
-	host, err := k.HostOf(lookup.Once(ctx), args.Guest)
+	host, err := k.Lookup().Place(lookup.Once(ctx), args.Guest)
 	if err != nil {
 		return "", err
 	}
@@ -37,7 +39,7 @@ func (k guestSet) checkKeepsInstance(ctx context.Context, host string, args requ
 	if err != nil || isCurrent {
 		return err
 	}
-	return refusal(args.Guest, deps.Unsupported("%s has an earlier release, with which the guest would repeat its whole user-data; "+
+	return refusal(args.Guest, refuse.Unsupported("%s has an earlier release, with which the guest would repeat its whole user-data; "+
 		"upgrade virtlvm there, or migrate the guest", host))
 }
 
@@ -45,7 +47,7 @@ func (k guestSet) checkKeepsInstance(ctx context.Context, host string, args requ
 func (k guestSet) plan(ctx context.Context, arguments api.GuestSetArgs) (command.Plan, error) {
 	args := request(arguments)
 	if args.isEmpty() {
-		return command.Plan{}, deps.BadRequest("no setting of guest %s is specified", args.Guest)
+		return command.Plan{}, refuse.BadRequest("no setting of guest %s is specified", args.Guest)
 	}
 	guest, err := k.Lookup().Resolve(lookup.Once(ctx), args.Guest)
 	if err != nil {
@@ -104,9 +106,9 @@ func (k guestSet) planRules(ctx context.Context, plan *setPlan, change api.RuleC
 }
 
 func (k guestSet) targetsOf(ctx context.Context, plan setPlan, args request) []command.Target {
-	guest := deps.GuestTarget(plan.UUID, plan.Guest)
+	guest := command.GuestTarget(plan.UUID, plan.Guest)
 	if plan.Live != nil && k.limitsCopiedGuest(ctx, plan) {
-		guest = deps.GuestTarget("limits of "+plan.UUID, plan.Guest)
+		guest = command.GuestTarget("limits of "+plan.UUID, plan.Guest)
 	}
 	guest.Queued = !args.changes(derive.InSeed) && plan.Seed == nil // whether the seed is a target depends on the commands ahead
 	if plan.Seed == nil {
@@ -143,7 +145,7 @@ func (k guestSet) editable(ctx context.Context, guest lookup.Guest, plan setPlan
 		return definition.Current{}, err
 	}
 	if dom == nil {
-		return definition.Current{}, deps.InUse("it is not defined on %s; register it, or define it there", k.Host)
+		return definition.Current{}, refuse.InUse("it is not defined on %s; register it, or define it there", k.Host)
 	}
 	xml, err := k.Lookup().Document(dom.Name)
 	if err != nil {
@@ -170,7 +172,7 @@ func (k guestSet) planEdit(ctx context.Context, plan *setPlan, guest lookup.Gues
 		return err
 	}
 	plan.Edit = &derive.Edit{
-		CPUs: args.CPUs, Memory: deps.RoundUp(args.Memory, deps.Mebibyte), Boot: bootOrder(args.Boot),
+		CPUs: args.CPUs, Memory: copyplan.RoundUp(args.Memory, managedlv.Mebibyte), Boot: bootOrder(args.Boot),
 		Description: args.Description, Panic: args.PanicDevice, Tags: tags,
 	}
 	if guest.Running() {
@@ -252,7 +254,7 @@ func planCDDrive(edit *derive.Edit, guest lookup.Guest, dom *domain.Domain, hard
 	edit.CDDrive = derive.FreeTarget(bus, func(name string) bool { return guest.HasTarget(name) || hardware.HasDrive(name) })
 	slot, err := hardware.Place(edit.CDDrive, bus)
 	if err != nil {
-		return deps.Unsupported("%v; add the CD drive with %s", err, api.Advise("virsh edit"))
+		return refuse.Unsupported("%v; add the CD drive with %s", err, api.Advise("virsh edit"))
 	}
 	edit.CDSlot = slot
 	return nil

@@ -5,7 +5,6 @@ import (
 
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/record/registration"
-	"virtlvm/internal/command/shared/deps"
 )
 
 // warnOfUnprotected warns if the new definition, rules or size would leave an HA guest unprotected.
@@ -29,6 +28,6 @@ func (k guestSet) warnOfUnprotected(ctx context.Context, plan setPlan) {
 		}
 	}
 	if change.Moves != nil || change.Edit != nil {
-		deps.WarnOfUnprotected(ctx, k.Deps, change)
+		k.Restarts().WarnOfUnprotected(ctx, change)
 	}
 }

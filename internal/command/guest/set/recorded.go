@@ -7,14 +7,14 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestcheck"
 	"virtlvm/internal/engine/activation"
 )
 
 // planRecorded plans the settings that are in the guest's record, because a revert or restore replaces its definition.
 func (k guestSet) planRecorded(ctx context.Context, plan *setPlan, guest lookup.Guest, args request) error {
 	if args.Protect != nil {
-		protected, err := k.Protected(ctx, plan.UUID)
+		protected, err := guestcheck.Protected(ctx, k.Records(), plan.UUID)
 		if err != nil {
 			return err
 		}
@@ -24,7 +24,7 @@ func (k guestSet) planRecorded(ctx context.Context, plan *setPlan, guest lookup.
 		}
 	}
 	if args.Freeze != nil {
-		freezes := !deps.NoFreeze(ctx, k.Deps, plan.UUID)
+		freezes := !guestcheck.NoFreeze(ctx, k.Records(), plan.UUID)
 		if freezes != *args.Freeze {
 			plan.Freeze = args.Freeze
 			plan.Changes = append(plan.Changes, "freezing of file systems: "+onOff(*args.Freeze))
@@ -39,7 +39,7 @@ func (k guestSet) planRecorded(ctx context.Context, plan *setPlan, guest lookup.
 		images = append(images, disk.Top())
 	}
 	var err error
-	plan.VG, err = k.RecordVG(ctx, images)
+	plan.VG, err = k.SharedVGs().RecordVG(ctx, images)
 	return err
 }
 

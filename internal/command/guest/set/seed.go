@@ -10,8 +10,10 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -68,7 +70,7 @@ func (k guestSet) planReseed(ctx context.Context, plan *setPlan, guest lookup.Gu
 		return err
 	}
 
-	reseed := &reseedPlan{SeedChange: change, Volume: deps.VolumeTarget(volume, false), Instance: uuid.NewV4().String()}
+	reseed := &reseedPlan{SeedChange: change, Volume: command.VolumeTarget(volume, false), Instance: uuid.NewV4().String()}
 	reseed.previous = provision.AddressingOf(before.Addresses()...).Summary()
 	reseed.Addresses, err = k.planAddresses(ctx, *plan, now.XML, before, change)
 	if err != nil {
@@ -106,7 +108,7 @@ func (p reseedPlan) checkTakesEffect(ctx context.Context, guest, obstacle string
 			"change them inside the guest", guest, obstacle)
 		return nil
 	}
-	return deps.Unsupported("it would ignore new keys and addresses in its seed, because %s; change them inside the guest, "+
+	return refuse.Unsupported("it would ignore new keys and addresses in its seed, because %s; change them inside the guest, "+
 		"or add --user-data to repeat its first boot", obstacle)
 }
 
@@ -134,34 +136,34 @@ func isSeed(disk domain.Disk) bool { return disk.Serial == seed.Serial }
 func (k guestSet) seedVolume(ctx context.Context, dom *domain.Domain) (model.Volume, error) {
 	index := slices.IndexFunc(dom.Disks, isSeed)
 	if index < 0 {
-		return model.Volume{}, deps.Unsupported("it has no cloud-init seed; only a new guest gets one")
+		return model.Volume{}, refuse.Unsupported("it has no cloud-init seed; only a new guest gets one")
 	}
 	disk := dom.Disks[index]
-	volume, managed, err := k.VolumeOf(ctx, dom, disk)
+	volume, managed, err := k.GuestDisks().VolumeOf(ctx, dom, disk)
 	if err != nil {
 		return model.Volume{}, err
 	}
-	if managed && deps.FormatOf(disk.Source) != deps.FormatRaw {
-		return model.Volume{}, deps.Unsupported("its seed is not raw; convert it with %s",
+	if managed && guestdisk.FormatOf(disk.Source) != storage.Raw {
+		return model.Volume{}, refuse.Unsupported("its seed is not raw; convert it with %s",
 			api.Advise("virtlvm guest move %s --disk %s --to-vg %s --name %s-raw --to-format raw",
 				dom.Name, disk.Target, volume.VG, volume.LV))
 	}
-	isPlainRaw := deps.FormatOf(disk.Source) == deps.FormatRaw && disk.Source.Encryption == nil
+	isPlainRaw := guestdisk.FormatOf(disk.Source) == storage.Raw && disk.Source.Encryption == nil
 	if !managed || !isPlainRaw || volume.Template() {
-		return model.Volume{}, deps.Unsupported("its seed is not a raw volume of its own; move it with %s",
+		return model.Volume{}, refuse.Unsupported("its seed is not a raw volume of its own; move it with %s",
 			api.Advise("virtlvm guest move %s --disk %s --to-vg VG --to-format raw", dom.Name, disk.Target))
 	}
 
-	content, err := k.Describe(ctx, volume, deps.FormatRaw, storage.Write|storage.Attach)
+	content, err := k.Sources().Describe(ctx, volume, storage.Raw, storage.Write|storage.Attach)
 	if err != nil {
 		return model.Volume{}, err
 	}
 	for _, use := range content.Uses {
 		if use.UUID != dom.UUID && use.Part == api.PartDisk {
-			return model.Volume{}, deps.InUse("its seed %s %s; detach it there first", volume.Name(), storage.Describe(use))
+			return model.Volume{}, refuse.InUse("its seed %s %s; detach it there first", volume.Name(), storage.Describe(use))
 		}
 	}
-	return volume, deps.CheckCurrent(volume)
+	return volume, managedlv.CheckCurrent(volume)
 }
 
 // presentSeed returns the content of a seed, or none for a damaged one that a change replaces whole. It refuses a volume on which
@@ -170,12 +172,12 @@ func (k guestSet) presentSeed(ctx context.Context, volume model.Volume, change a
 	content, err := k.ReadSeed(ctx, volume.Name())
 	isDamaged = errors.Is(err, seed.ErrDamaged)
 	if err != nil && !isDamaged {
-		return seed.Content{}, false, deps.BadRequest("cannot read %s: %v", volume.Name(), err)
+		return seed.Content{}, false, refuse.BadRequest("cannot read %s: %v", volume.Name(), err)
 	}
 	replacesNetwork := change.NetworkConfig != nil || change.IPs != nil
 	replacesAll := change.SSHKeys != nil && change.UserData != nil && replacesNetwork
 	if isDamaged && !replacesAll {
-		return seed.Content{}, false, deps.BadRequest("%s: %v; specify all of --ssh-key, --user-data and --network-config",
+		return seed.Content{}, false, refuse.BadRequest("%s: %v; specify all of --ssh-key, --user-data and --network-config",
 			volume.Name(), err)
 	}
 	return content, isDamaged, nil
@@ -203,7 +205,7 @@ func withChange(ctx context.Context, content seed.Content, change api.SeedChange
 		return seed.Content{}, err
 	}
 	if err := changedParts(content, change).Check(); err != nil {
-		return seed.Content{}, deps.BadRequest("%v", err)
+		return seed.Content{}, refuse.BadRequest("%v", err)
 	}
 	return content, nil
 }
@@ -226,7 +228,7 @@ func changedText(ctx context.Context, name, present string, redacted *string) (s
 	}
 	text, available := command.Confidential(ctx, name)
 	if !available && *redacted != "" {
-		return "", deps.BadRequest("%s is not a string, or was lost in an interruption because it is not journalled; repeat the command",
+		return "", refuse.BadRequest("%s is not a string, or was lost in an interruption because it is not journalled; repeat the command",
 			name)
 	}
 	return text, nil
@@ -238,11 +240,11 @@ func (k guestSet) writeSeed(ctx context.Context, cmd command.Command, plan setPl
 		return nil
 	}
 	work := activation.Work{Key: cmd.Key, Guest: plan.UUID}
-	volume, err := deps.AcquirePlanned(ctx, k.Engine, work, plan.Seed.Volume.Name, plan.Seed.Volume.Volume, model.RoleWritable)
+	volume, err := managedlv.AcquirePlanned(ctx, k.Engine, work, plan.Seed.Volume.Name, plan.Seed.Volume.Volume, model.RoleWritable)
 	if err != nil {
 		return err
 	}
-	if err := deps.CheckCurrent(volume); err != nil {
+	if err := managedlv.CheckCurrent(volume); err != nil {
 		return err
 	}
 
@@ -259,7 +261,7 @@ func (k guestSet) writeSeed(ctx context.Context, cmd command.Command, plan setPl
 	} else {
 		content = content.Revised(before, plan.Seed.Instance)
 	}
-	return seed.Write(ctx, k.Resolver.Root+deps.Device(volume.Name()), content)
+	return seed.Write(ctx, k.Resolver.Root+managedlv.Device(volume.Name()), content)
 }
 
 // ensureSeed verifies that Start has written the seed, if the plan has one. It writes a seed that only follows the interfaces, and
@@ -271,7 +273,7 @@ func (k guestSet) ensureSeed(ctx context.Context, cmd command.Command, plan setP
 	if plan.Seed.onlyFollows() {
 		return k.writeSeed(ctx, cmd, plan)
 	}
-	volume, err := deps.LookupPlanned(ctx, k.Engine, plan.Seed.Volume.Name, plan.Seed.Volume.Volume)
+	volume, err := managedlv.LookupPlanned(ctx, k.Engine, plan.Seed.Volume.Name, plan.Seed.Volume.Volume)
 	if err != nil {
 		return err
 	}

@@ -21,6 +21,7 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/rules"
 	"virtlvm/internal/libvirt/domain/derive"
 )
@@ -125,7 +126,7 @@ func (k guestSet) start(ctx context.Context, r *run) error {
 // finalizePlan does step 2.
 func (k guestSet) finalizePlan(ctx context.Context, r *run) error {
 	if r.Cancelled != "" {
-		return deps.BadRequest("%s", r.Cancellation())
+		return refuse.BadRequest("%s", r.Cancellation())
 	}
 	if err := k.Editor().Lock(ctx, r.Key, r.Plan.subject()); err != nil {
 		return err

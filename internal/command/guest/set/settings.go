@@ -8,6 +8,8 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestcheck"
+	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
@@ -38,8 +40,8 @@ func (k guestSet) settings(ctx context.Context, name string) (api.GuestSettings,
 		return api.GuestSettings{}, err
 	}
 
-	settings.NoFreeze = deps.NoFreeze(ctx, k.Deps, guest.UUID)
-	settings.Protected, err = k.Protected(ctx, guest.UUID)
+	settings.NoFreeze = guestcheck.NoFreeze(ctx, k.Records(), guest.UUID)
+	settings.Protected, err = guestcheck.Protected(ctx, k.Records(), guest.UUID)
 	return settings, err
 }
 
@@ -99,7 +101,7 @@ func (k guestSet) localSettings(ctx context.Context, _ string, query api.GuestQu
 
 func agentState(live running.Guest) string {
 	switch {
-	case live.State != deps.StateRunning:
+	case live.State != guestdisk.StateRunning:
 		return ""
 	case domain.HasAgent(live.XML):
 		return api.AgentConnected

@@ -10,9 +10,11 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/rules"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 )
@@ -23,7 +25,7 @@ func planRoom(plan *setPlan, draft *provision.Draft, now api.GuestSettings, args
 		return err
 	}
 	plan.Edit.MaxCPUs = args.MaxCPUs
-	plan.Edit.MaxMemory = deps.RoundUp(args.MaxMemory, deps.Mebibyte)
+	plan.Edit.MaxMemory = copyplan.RoundUp(args.MaxMemory, managedlv.Mebibyte)
 	size := api.GuestSize{CPUs: cmp.Or(plan.Edit.CPUs, now.CPUs), Memory: cmp.Or(plan.Edit.Memory, now.Memory)}
 	return plan.Edit.RenewRoom(plan.before, draft.UsualRoom(size, now.Machine))
 }
@@ -83,7 +85,7 @@ func (k guestSet) checkFreeMemory(ctx context.Context, plan *setPlan, draft *pro
 	}
 
 	most := growth.From.Memory + free - free%growth.Step
-	return deps.InUse("%s lacks the memory: %s more required, %s available; specify at most %dM%s",
+	return refuse.InUse("%s lacks the memory: %s more required, %s available; specify at most %dM%s",
 		k.Host, api.FormatSize(added), api.FormatSize(free), most>>20, k.largerHostAdvice(ctx, *plan, draft))
 }
 

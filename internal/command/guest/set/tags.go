@@ -8,8 +8,8 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/access"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 )
@@ -21,7 +21,7 @@ func (k guestSet) planTags(ctx context.Context, dom *domain.Domain, args request
 	}
 	for _, tag := range args.RemoveTags {
 		if slices.Contains(args.AddTags, tag) {
-			return nil, deps.BadRequest("the tag %q cannot be both added and removed", tag)
+			return nil, refuse.BadRequest("the tag %q cannot be both added and removed", tag)
 		}
 		if !slices.Contains(dom.Tags, tag) {
 			api.Warn(ctx, api.WarnOther, "", "guest %s has no tag %q to remove", dom.Name, tag)

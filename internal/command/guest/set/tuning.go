@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
@@ -32,9 +33,9 @@ func tuningOfImages(ctx context.Context, d deps.Deps, dom *domain.Domain, host p
 		if !disk.Drive() || disk.Device == "cdrom" {
 			continue
 		}
-		_, managed, err := d.VolumeOf(ctx, dom, disk)
+		_, managed, err := d.GuestDisks().VolumeOf(ctx, dom, disk)
 		if err != nil {
-			return wanted, deps.Refusal(err)
+			return wanted, refuse.TimeoutAsRefusal(err)
 		}
 		if !managed {
 			continue
@@ -42,7 +43,7 @@ func tuningOfImages(ctx context.Context, d deps.Deps, dom *domain.Domain, host p
 
 		layers, err := d.Engine.Chain(ctx, disk)
 		if err != nil {
-			return wanted, deps.Refusal(err)
+			return wanted, refuse.TimeoutAsRefusal(err)
 		}
 		wanted.Caches[disk.Target] = definition.MetadataCache(layers...)
 		if definition.Version2(layers...) {
@@ -59,7 +60,7 @@ func Untuned(ctx context.Context, d deps.Deps) map[string][]string {
 	defined, _ := d.Definitions() //nolint:errcheck // other checks report what is unreadable
 	var host platform.Host
 	var qemus platform.HostQEMUs
-	if slices.ContainsFunc(defined, func(dom *domain.Domain) bool { return d.Registered(dom.UUID) }) {
+	if slices.ContainsFunc(defined, func(dom *domain.Domain) bool { return d.Registry.Registered(dom.UUID) }) {
 		var err error
 		host, err = d.Virt.Platform(ctx)
 		tolerate.Log(ctx, "query the hardware of this host", err)
@@ -68,7 +69,7 @@ func Untuned(ctx context.Context, d deps.Deps) map[string][]string {
 	for _, dom := range defined {
 		t, _ := tuningOfImages(ctx, d, dom, host) //nolint:errcheck // other checks report what is unreadable
 		t.PossibleRisk = d.Editor().MayRun(dom.UUID, qemus).PossibleRisk()
-		t.CacheOnly = !d.Registered(dom.UUID)
+		t.CacheOnly = !d.Registry.Registered(dom.UUID)
 		doc, _ := d.Lookup().Document(dom.Name) //nolint:errcheck // other checks report what is unreadable
 		_, added, _ := derive.Tuned(doc, t)     //nolint:errcheck // other checks report what is unreadable
 		for _, target := range slices.Sorted(maps.Keys(added)) {

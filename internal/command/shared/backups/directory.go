@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // Destination returns the place for a manual backup that names none. That is the directory of the guest's policies, or else the
@@ -47,7 +48,7 @@ func Destination(ctx context.Context, d deps.Deps, name, uuid string, tags []str
 		return Place{Dir: dir}, err
 	}
 	if len(known) == 0 {
-		return Place{}, deps.BadRequest("guest %s has no backup policy, and %s can read no known directory; specify one with --to-dir",
+		return Place{}, refuse.BadRequest("guest %s has no backup policy, and %s can read no known directory; specify one with --to-dir",
 			name, d.Host)
 	}
 	dir, err := onlyChoice(known, "guest "+name+" has no policy and no backup, and there are several directories", "--to-dir")
@@ -60,7 +61,7 @@ func Directory(ctx context.Context, d deps.Deps, dir, guest, id string) (string,
 		return dir, nil
 	}
 	if guest == "" {
-		return "", deps.BadRequest("specify a guest")
+		return "", refuse.BadRequest("specify a guest")
 	}
 	searched, incomplete := search(ctx, d, "", guest, id)
 	var dirs []string
@@ -85,7 +86,7 @@ func Directory(ctx context.Context, d deps.Deps, dir, guest, id string) (string,
 			continue
 		}
 		if len(dirs) == 0 {
-			return "", deps.BadRequest("the backups of guest %s are in %s on %s, which %s cannot read; add --host %[3]s",
+			return "", refuse.BadRequest("the backups of guest %s are in %s on %s, which %s cannot read; add --host %[3]s",
 				guest, other.dir, other.host, d.Host)
 		}
 		if !slices.Contains(dirs, other.dir) {
@@ -102,7 +103,7 @@ func Directory(ctx context.Context, d deps.Deps, dir, guest, id string) (string,
 func onlyChoice(dirs []string, problem, option string) (string, error) {
 	dirs = api.SortedSet(dirs)
 	if len(dirs) > 1 {
-		return "", deps.BadRequest("%s (%s); select one with %s", problem, strings.Join(dirs, ", "), option)
+		return "", refuse.BadRequest("%s (%s); select one with %s", problem, strings.Join(dirs, ", "), option)
 	}
 	return dirs[0], nil
 }

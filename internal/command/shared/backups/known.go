@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/profile"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/userfiles"
 	"virtlvm/internal/config/parse"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/peer/hosts"
@@ -22,7 +23,7 @@ import (
 const listingTimeout = 8 * time.Second
 
 // callKnown asks a host for the directories that it would search, and for what it finds there.
-var callKnown = api.PeerCall[deps.BackupQuery, []knownBackups]{Path: "/v1/peer/backup/known", MaxBody: api.MaxSmallRequest}
+var callKnown = api.PeerCall[userfiles.BackupQuery, []knownBackups]{Path: "/v1/peer/backup/known", MaxBody: api.MaxSmallRequest}
 
 // knownBackups describes one directory of a host.
 type knownBackups struct {
@@ -38,7 +39,7 @@ type knownBackups struct {
 }
 
 // listKnown answers callKnown.
-func listKnown(ctx context.Context, d deps.Deps, q deps.BackupQuery) ([]knownBackups, error) {
+func listKnown(ctx context.Context, d deps.Deps, q userfiles.BackupQuery) ([]knownBackups, error) {
 	known, err := knownDirs(ctx, d, q.Guest)
 	if err != nil {
 		return nil, err
@@ -55,7 +56,7 @@ func listKnown(ctx context.Context, d deps.Deps, q deps.BackupQuery) ([]knownBac
 }
 
 // listIDs returns knownBackups.IDs.
-func listIDs(ctx context.Context, d deps.Deps, dir, mount string, q deps.BackupQuery) (map[string][]string, error) {
+func listIDs(ctx context.Context, d deps.Deps, dir, mount string, q userfiles.BackupQuery) (map[string][]string, error) {
 	found, err := searchMounted(ctx, d, dir, mount, q)
 	if err != nil {
 		return nil, err
@@ -73,7 +74,7 @@ func listIDs(ctx context.Context, d deps.Deps, dir, mount string, q deps.BackupQ
 
 // askOthers returns the directories of the other hosts. The profile of a host that does not answer stands in for it. The error names
 // those that have none.
-func askOthers(ctx context.Context, d deps.Deps, q deps.BackupQuery) (all []knownBackups, silent error) {
+func askOthers(ctx context.Context, d deps.Deps, q userfiles.BackupQuery) (all []knownBackups, silent error) {
 	answers, missing := hosts.Ask(ctx, hosts.Others(ctx, d.Engine, d.Host), d.Peers, callKnown, nil, q)
 	for _, answer := range answers {
 		for _, one := range answer.Value {

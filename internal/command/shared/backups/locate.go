@@ -10,6 +10,8 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/command/shared/userfiles"
 )
 
 // NoBackup returns the error for a directory that lacks a backup. guest and id may be empty.
@@ -28,7 +30,7 @@ func NoBackup(d deps.Deps, dir, guest, id string) error {
 }
 
 // Containing returns the subdirectories that have a backup, or the preferred ones that have any if id is empty.
-func Containing(ctx context.Context, b deps.Backups, id string) (found []backupdir.Owned, _ error) {
+func Containing(ctx context.Context, b userfiles.Backups, id string) (found []backupdir.Owned, _ error) {
 	candidates := b.All()
 	if id == "" {
 		candidates = b.Preferred()
@@ -36,7 +38,7 @@ func Containing(ctx context.Context, b deps.Backups, id string) (found []backupd
 	for _, r := range candidates {
 		ids, err := r.IDs(ctx)
 		if err != nil {
-			return nil, deps.Refusal(err)
+			return nil, refuse.TimeoutAsRefusal(err)
 		}
 		if len(ids) > 0 && id == "" || slices.Contains(ids, id) {
 			found = append(found, r)
@@ -49,7 +51,7 @@ func Containing(ctx context.Context, b deps.Backups, id string) (found []backupd
 func Only(d deps.Deps, found []backupdir.Owned, dir, guest, id string) (backupdir.Owned, error) {
 	switch {
 	case guest == "":
-		return backupdir.Owned{}, deps.BadRequest("specify a guest")
+		return backupdir.Owned{}, refuse.BadRequest("specify a guest")
 	case len(found) == 0:
 		return backupdir.Owned{}, NoBackup(d, dir, guest, id)
 	case len(found) > 1 && id == "":
@@ -63,17 +65,17 @@ func ambiguous(found []backupdir.Owned, dir, guest string) error {
 	var choices []string
 	for _, o := range found {
 		if o.Unreadable != nil {
-			return deps.BadRequest("cannot choose among the guests that were named %s: %v; specify a UUID from %s",
+			return refuse.BadRequest("cannot choose among the guests that were named %s: %v; specify a UUID from %s",
 				guest, o.Unreadable, api.Advise("virtlvm backup list --json"))
 		}
 		choices = append(choices, o.UUID)
 	}
-	return deps.BadRequest("%s contains the backups of several guests that were named %s; specify the UUID of one (%s)",
+	return refuse.BadRequest("%s contains the backups of several guests that were named %s; specify the UUID of one (%s)",
 		dir, guest, strings.Join(choices, " or "))
 }
 
 // Locate returns the subdirectories of a guest, and the one that has a backup, or its latest if id is empty.
-func Locate(ctx context.Context, d deps.Deps, dir, guest, id string) (all deps.Backups, r backupdir.Owned, err error) {
+func Locate(ctx context.Context, d deps.Deps, dir, guest, id string) (all userfiles.Backups, r backupdir.Owned, err error) {
 	all, err = d.BackupRoots().Find(ctx, dir, d.BackupRoots().Query(ctx, guest, id))
 	if err != nil {
 		return all, r, err

@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/backup/offsite"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // Request selects a backup.
@@ -40,10 +41,10 @@ func Open(ctx context.Context, d deps.Deps, a Request) (Opened, error) {
 	}
 	a, err := Resolve(ctx, d, a)
 	if err != nil {
-		return Opened{}, deps.Refusal(err)
+		return Opened{}, refuse.TimeoutAsRefusal(err)
 	}
 	opened, err := openDirectory(ctx, d, a)
-	return opened, deps.Refusal(err)
+	return opened, refuse.TimeoutAsRefusal(err)
 }
 
 func openDirectory(ctx context.Context, d deps.Deps, a Request) (Opened, error) {
@@ -88,11 +89,11 @@ func unreadable(a Request, id string, hasDisk bool, why error) error {
 	list := api.Advise("virtlvm backup list")
 	lacksDisk := a.Disk != "" && !hasDisk
 	if lacksDisk || a.Salvage {
-		return deps.BadRequest(refusal, id, why, list)
+		return refuse.BadRequest(refusal, id, why, list)
 	}
 	if a.AllowDamaged {
-		return deps.BadRequest(refusal+", or copy what is readable with %s, without --start",
+		return refuse.BadRequest(refusal+", or copy what is readable with %s, without --start",
 			id, why, list, api.Advise("virtlvm backup restore --allow-damaged"))
 	}
-	return deps.BadRequest(refusal+", or get what is readable with --allow-damaged", id, why, list)
+	return refuse.BadRequest(refusal+", or get what is readable with --allow-damaged", id, why, list)
 }

@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/engine/inventory"
 )
 
 // Origin tells which restore has created the volumes of a guest. It is zero if none is known.
@@ -28,7 +29,7 @@ func OriginOf(ctx context.Context, d deps.Deps, images []string) (latest Origin,
 			continue
 		}
 		v, err := d.Engine.Lookup(ctx, name)
-		if err != nil && !deps.IsNotFound(err) && api.KindOf(err) != api.KindOutOfScope {
+		if err != nil && !inventory.IsGone(err) && api.KindOf(err) != api.KindOutOfScope {
 			return Origin{}, err
 		}
 		if o := originOf(v); o.At.After(latest.At) {

@@ -13,7 +13,9 @@ import (
 	"virtlvm/internal/backup/rclone"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/policy"
+	"virtlvm/internal/command/shared/backupstore"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // openRemote leaves an outline of the backup in a temporary directory, unless it fails.
@@ -35,7 +37,7 @@ func openRemote(ctx context.Context, d deps.Deps, a Request) (Opened, error) {
 
 	opened, err := openOutline(ctx, d, a, remote, dir)
 	if err != nil {
-		deps.RemoveOutline(ctx, dir)
+		backupstore.RemoveOutline(ctx, dir)
 	}
 	return opened, err
 }
@@ -52,7 +54,7 @@ func openOutline(ctx context.Context, d deps.Deps, a Request, remote rclone.Remo
 		if entry.Readable() { // which proves the password
 			err = offsite.Origin{Remote: remote, Chain: entry.Dir}.Mark(ctx, err)
 		}
-		return Opened{}, deps.Refusal(err)
+		return Opened{}, refuse.TimeoutAsRefusal(err)
 	}
 
 	repo := backupdir.Repo{FS: d.Files, Path: dir, Salvage: a.Salvage}
@@ -76,7 +78,7 @@ func RemoteID(ctx context.Context, d deps.Deps, remote rclone.Remote, a Request)
 		id, err = remoteID(ctx, d, r, Selection(ctx, d, a.Guest), a)
 		return err
 	})
-	return id, deps.Refusal(err)
+	return id, refuse.TimeoutAsRefusal(err)
 }
 
 func remoteID(ctx context.Context, d deps.Deps, r offsite.Remote, selected offsite.Selection, a Request) (string, error) {
@@ -101,7 +103,7 @@ func checkRivals(r offsite.Remote, a Request, rivals string) error {
 	if rivals == "" {
 		return nil
 	}
-	return deps.BadRequest("several clusters have uploaded guest %s to %s, as after a drill: %s; specify the ID of a backup",
+	return refuse.BadRequest("several clusters have uploaded guest %s to %s, as after a drill: %s; specify the ID of a backup",
 		a.Guest, r.Path, rivals)
 }
 
@@ -158,7 +160,7 @@ func findGuest(ctx context.Context, r offsite.Remote, selected offsite.Selection
 			"%s has no such backup of guest %s; see %s", r.Path, a.Guest, api.Advise("virtlvm backup list --remote"))
 	}
 	if len(guests) > 1 {
-		return offsite.Guest{}, deps.BadRequest(
+		return offsite.Guest{}, refuse.BadRequest(
 			"%s has the backups of several guests that were named %s; specify the UUID of one (%s or %s)",
 			r.Path, a.Guest, guests[0].UUID, guests[1].UUID)
 	}
@@ -207,7 +209,7 @@ func ReportOrigin(ctx context.Context, k deps.Deps, key string, origin offsite.O
 	}
 
 	damage := policy.CopyDamage{Text: found.Damage, Found: k.Now().UTC(), Unmarked: found.Unmarked}
-	_, err = k.UpdatePolicies(ctx, key, func(d policy.Document) { d.SetCopyDamage(origin.UUID(), origin.Remote.Path, damage) })
+	_, err = k.BackupStore().UpdatePolicies(ctx, key, func(d policy.Document) { d.SetCopyDamage(origin.UUID(), origin.Remote.Path, damage) })
 	if err != nil {
 		WarnStatus(ctx, err)
 	}

@@ -12,14 +12,17 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/command/shared/backupstore"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/command/shared/userfiles"
 	"virtlvm/internal/config/parse"
 )
 
 // Found is what one backup directory has of a guest.
 type Found struct {
 	Dir string
-	deps.Backups
+	userfiles.Backups
 }
 
 // Search looks for the backups of a guest, or of all guests, in dir. If that is empty, it looks in the directories of the policies
@@ -63,7 +66,7 @@ func search(ctx context.Context, d deps.Deps, dir, guest, id string) (result sea
 	others, failed := askOthers(ctx, d, q)
 	addOthers(known, others)
 	if len(known) == 0 && failed == nil {
-		return result, deps.BadRequest("there is no backup policy, and no host has made a manual backup; specify the directory with --dir")
+		return result, refuse.BadRequest("there is no backup policy, and no host has made a manual backup; specify the directory with --dir")
 	}
 
 	for _, dir := range slices.Sorted(maps.Keys(known)) {
@@ -98,9 +101,9 @@ func addOthers(known map[string]knownDir, others []knownBackups) {
 	}
 }
 
-func searchMounted(ctx context.Context, d deps.Deps, dir, mount string, q deps.BackupQuery) (deps.Backups, error) {
+func searchMounted(ctx context.Context, d deps.Deps, dir, mount string, q userfiles.BackupQuery) (userfiles.Backups, error) {
 	if _, _, err := d.BackupRoots().BackupMount(ctx, dir, mount); err != nil {
-		return deps.Backups{}, err
+		return userfiles.Backups{}, err
 	}
 	return d.BackupRoots().Find(ctx, dir, q)
 }
@@ -113,7 +116,7 @@ type knownDir struct {
 }
 
 func knownDirs(ctx context.Context, d deps.Deps, guest string) (map[string]knownDir, error) {
-	remembered, err := deps.PolicyDirsIn(d.Dirs).Read()
+	remembered, err := backupstore.PolicyDirsIn(d.Dirs.State).Read()
 	tolerate.Log(ctx, "read the last known directories of the policies", err)
 	stored, unread := d.Policies().Read(ctx)
 	if unread != nil && len(remembered) == 0 {
@@ -200,7 +203,7 @@ func (r searchResult) refuseDistant(d deps.Deps, a Request, period *parse.Period
 	if !found {
 		return nil
 	}
-	return deps.BadRequest("backup %s of guest %s is in %s on %s, which %s cannot read; run the command there, or specify another "+
+	return refuse.BadRequest("backup %s of guest %s is in %s on %s, which %s cannot read; run the command there, or specify another "+
 		"from %s", other.id, a.Guest, other.dir, other.host, d.Host, api.Advise("virtlvm backup list"))
 }
 

@@ -11,16 +11,17 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/jobrun"
 )
 
 // JobResult decodes the last line of the job's output, if that is a result, and returns why the job failed.
 func JobResult(ctx context.Context, k deps.Deps, c command.Command, s command.Status, into any) (failure string, _ error) {
-	r, err := deps.JobResult(ctx, k.Jobs, c.Key)
+	r, err := jobrun.Result(ctx, k.Jobs, c.Key)
 	out, _, unread := k.Jobs.Output(c.Key)
 	invalid := DecodeLastLine(out, into)
 	switch {
 	case err != nil || !r.OK():
-		return deps.FailureReason(k.Jobs, c, r, s.Began), err
+		return jobrun.FailureReason(k.Jobs, c, r, s.Began), err
 	case invalid != nil:
 		return "the output of the job was lost; repeat the command", unread
 	}
@@ -35,7 +36,7 @@ func DecodeLastLine(out string, into any) error {
 
 // UpdateStatus changes what 'backup status' shows.
 func UpdateStatus(ctx context.Context, k deps.Deps, c command.Command, change func(policy.Document)) {
-	if _, err := k.UpdatePolicies(ctx, c.Key, change); err != nil {
+	if _, err := k.BackupStore().UpdatePolicies(ctx, c.Key, change); err != nil {
 		WarnStatus(ctx, err)
 	}
 }

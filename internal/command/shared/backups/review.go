@@ -98,7 +98,7 @@ func update(ctx context.Context, d deps.Deps, known policy.Document, change func
 	if leave, alone := d.Commands().Adopt(ctx, key); alone {
 		defer leave()
 	}
-	if _, err := d.UpdatePolicies(ctx, key, func(stored policy.Document) { change(stored) }); err != nil {
+	if _, err := d.BackupStore().UpdatePolicies(ctx, key, func(stored policy.Document) { change(stored) }); err != nil {
 		WarnStatus(ctx, err)
 	}
 	d.BackupsChanged()

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/peer/hosts"
 )
 
@@ -93,7 +94,7 @@ func cannotUse(host, dir string, why error) error {
 // existingPart returns a path, or the closest one above it that is not missing.
 func existingPart(ctx context.Context, d deps.Deps, path string) string {
 	for ; path != "/"; path = filepath.Dir(path) {
-		if !deps.IsNotFound(access(ctx, d, path)) {
+		if !inventory.IsGone(access(ctx, d, path)) {
 			break
 		}
 	}
@@ -130,7 +131,7 @@ func (t token) look(ctx context.Context, d deps.Deps) (sighting, error) {
 		return unusable(err)
 	}
 	err = access(ctx, d, path)
-	if err != nil && !deps.IsNotFound(err) {
+	if err != nil && !inventory.IsGone(err) {
 		return unusable(err)
 	}
 	return sighting{Seen: err == nil}, nil

@@ -6,6 +6,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/userfiles"
 	"virtlvm/internal/peer/hosts"
 )
 
@@ -25,12 +26,12 @@ var callTry = api.PeerCall[string, api.None]{Path: "/v1/peer/backup/remote"}
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
 	return []api.PeerRoute{
 		callTry.Handle(func(ctx context.Context, _, remote string) (api.None, error) {
-			return api.None{}, d.CheckRemote(command.WithRoot(ctx, true), remote)
+			return api.None{}, d.BackupStore().CheckRemote(command.WithRoot(ctx, true), remote)
 		}),
 		callToken.Handle(func(ctx context.Context, _ string, t token) (sighting, error) {
 			return t.look(command.WithRoot(ctx, true), d)
 		}),
-		callKnown.Handle(func(ctx context.Context, _ string, q deps.BackupQuery) ([]knownBackups, error) {
+		callKnown.Handle(func(ctx context.Context, _ string, q userfiles.BackupQuery) ([]knownBackups, error) {
 			return listKnown(command.WithRoot(ctx, true), d, q)
 		}),
 	}

@@ -6,7 +6,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 )
 
 // Explain lists the moves of a plan.
@@ -33,6 +32,6 @@ func (k Batch) WarnOfUnprotected(ctx context.Context, p Plan, change ha.Change) 
 		}
 	}
 	if change.Moves != nil || change.Drained != "" {
-		deps.WarnOfUnprotected(ctx, k.Deps, change)
+		k.Restarts().WarnOfUnprotected(ctx, change)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // Place is where a guest runs.
@@ -26,7 +26,7 @@ func HasMigrated(m Move, now Place) bool { return m.Planned() && now == Place{Ho
 // WhereNow finds each guest of a batch whose executor has failed, in the order of the moves.
 func (k Batch) WhereNow(ctx context.Context, r *Run) ([]Place, error) {
 	if len(r.Plan.Moves) == 0 {
-		return nil, deps.Undetermined("the result can be determined only on %s; check %s, then run 'virtlvm command resolve ID'",
+		return nil, refuse.Undetermined("the result can be determined only on %s; check %s, then run 'virtlvm command resolve ID'",
 			r.Executor, api.Advise("virtlvm host list"))
 	}
 	var places []Place
@@ -37,7 +37,7 @@ func (k Batch) WhereNow(ctx context.Context, r *Run) ([]Place, error) {
 		}
 		running := answers.Running()
 		if len(running) > 1 {
-			return nil, deps.Undetermined("guest %s is still migrating", m.Guest)
+			return nil, refuse.Undetermined("guest %s is still migrating", m.Guest)
 		}
 		host := cmp.Or(running...)
 		booted := slices.ContainsFunc(answers.Copies, func(c lookup.Copy) bool { return c.Host == host && c.Booted })

@@ -16,7 +16,9 @@ import (
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestcheck"
 	"virtlvm/internal/command/shared/locate"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 const (
@@ -73,9 +75,9 @@ func (k Batch) NewPlan(ctx context.Context, host string, parallel int, each api.
 	const most = 64
 	switch {
 	case host != k.Host:
-		return Plan{}, deps.BadRequest("the command for host %q cannot run on %s; omit --host", host, k.Host)
+		return Plan{}, refuse.BadRequest("the command for host %q cannot run on %s; omit --host", host, k.Host)
 	case parallel < 0 || parallel > most:
-		return Plan{}, deps.BadRequest("invalid number of parallel migrations %d; specify 1 to %d", parallel, most)
+		return Plan{}, refuse.BadRequest("invalid number of parallel migrations %d; specify 1 to %d", parallel, most)
 	}
 	parallel = cmp.Or(parallel, api.DefaultParallelMigrations)
 	workers := maxWorkers(os.DirFS(k.Resolver.Root + "/"))
@@ -85,8 +87,8 @@ func (k Batch) NewPlan(ctx context.Context, host string, parallel int, each api.
 		api.Warn(ctx, api.WarnOther, k.Host, "only %d guests migrate at once, because libvirt has %d workers; "+
 			"for more, raise max_workers in libvirtd.conf or virtqemud.conf on all hosts", parallel, workers)
 	}
-	previews := deps.PartPreviews + rand.Text()
-	return Plan{Host: host, Parallel: parallel, MigrationOptions: each, previews: previews}, deps.CheckMigration(each)
+	previews := guestcheck.PartPreviews + rand.Text()
+	return Plan{Host: host, Parallel: parallel, MigrationOptions: each, previews: previews}, refuse.InvalidMigration(each)
 }
 
 // maxWorkers returns the size of the thread pool of libvirt's daemon. Only the file of the daemon in use is expected to set it.

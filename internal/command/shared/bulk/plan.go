@@ -6,7 +6,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 )
 
 // Plan is the stored plan of a batch.
@@ -64,7 +63,7 @@ func (m *Move) Take(choice placement.Choice) {
 
 // CommandPlan has the host as its target, so that its batches exclude each other.
 func (p Plan) CommandPlan() (command.Plan, error) {
-	target := deps.GuestTarget("host "+p.Host, p.Host)
+	target := command.GuestTarget("host "+p.Host, p.Host)
 	plan := command.Plan{Targets: []command.Target{target}, Record: p, Backend: true, Once: true, Notes: p.Notes}
 	for _, m := range p.Moves {
 		plan.Guests = append(plan.Guests, m.PlannedGuest)

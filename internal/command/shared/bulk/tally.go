@@ -10,7 +10,7 @@ import (
 
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/internal/command/shared/schedule"
 )
 
@@ -82,7 +82,7 @@ func (t Tally) Destinations() []string {
 	for _, m := range t.Moved {
 		text := m.Guest + " to " + m.To
 		if m.result.Duration > 0 {
-			text += " (" + deps.MigrationTimes(m.result) + ")"
+			text += " (" + jobrun.MigrationTimes(m.result) + ")"
 		}
 		all = append(all, text)
 	}

@@ -8,8 +8,10 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/kind"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/disk/copyplan"
+	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -18,6 +20,7 @@ import (
 
 // Destinations names, prepares, extends and trims the volumes that commands write.
 type Destinations struct {
+	Files  *hostfile.FS
 	Engine interface {
 		Lookup(ctx context.Context, name string) (model.Volume, error)
 		ManagedVolumes(ctx context.Context) ([]model.Volume, error)
@@ -69,14 +72,6 @@ func (d Destinations) CreateTarget(ctx context.Context, src storage.Volume, path
 	return nil
 }
 
-// Unreplaced returns nil if a name still belongs to the volume that the command was planned for.
-func Unreplaced(v model.Volume, planned model.VolumeID) error {
-	if v.ID != planned {
-		return api.Errorf(api.KindInUse, "%s was replaced by another volume after the command was submitted; repeat the command", v.Name())
-	}
-	return nil
-}
-
 // MakeRoom extends a volume to at least size bytes, and may take the reserve of its VG. The command, or a guest on
 // this host, must hold the volume exclusively.
 func (d Destinations) MakeRoom(ctx context.Context, w activation.Work, v model.Volume, size int64) (model.Volume, error) {
@@ -84,7 +79,7 @@ func (d Destinations) MakeRoom(ctx context.Context, w activation.Work, v model.V
 	if err != nil {
 		return v, err
 	}
-	if err := Unreplaced(now, v.ID); err != nil || now.Size >= size {
+	if err := managedlv.Unreplaced(now, v.ID); err != nil || now.Size >= size {
 		return now, err
 	}
 	size = copyplan.RoundUp(size, now.VGExtentSize)
@@ -131,4 +126,19 @@ func (d Destinations) TrimCopy(ctx context.Context, w activation.Work, v model.V
 		return nil
 	}
 	return err
+}
+
+// CreateFileTarget is CreateTarget for the temporary file of t.
+func (d Destinations) CreateFileTarget(
+	ctx context.Context, src storage.Volume, t hostfile.Target, key, format string, shallow bool,
+) error {
+	header, err := qemuimg.Scratch(func(path string) error { return d.CreateTarget(ctx, src, path, format, shallow) })
+	if err != nil {
+		return err
+	}
+	var size int64
+	if format == storage.Raw {
+		size = src.VirtualSize() + src.Image.Header.Keys.Length
+	}
+	return d.Files.Create(ctx, t, key, size, header)
 }

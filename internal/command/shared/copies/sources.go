@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/storage"
@@ -44,22 +45,9 @@ func (s Sources) Describe(ctx context.Context, v model.Volume, format string, op
 	return content, cmp.Or(content.Check(op), content.CheckLockable(s.Host))
 }
 
-// CheckComplete refuses an incomplete volume.
-func CheckComplete(v model.Volume) error {
-	if v.HasTag(model.TagCompacting) {
-		return api.Errorf(api.KindInUse, "%s is being compacted; if that was interrupted, run %s",
-			v.Name(), api.Advise("virtlvm volume compact %s", v.Name()))
-	}
-	if key, ok := v.HasTagOf(model.TagIncomplete); ok {
-		return api.Errorf(api.KindInUse, "%s is incomplete: command %s is still writing it or has failed; see %s",
-			v.Name(), key, api.Advise("virtlvm command list"))
-	}
-	return nil
-}
-
 // Readable returns nil if no guest can write the source, so that it can be copied.
 func (s Sources) Readable(ctx context.Context, src model.Volume, shared bool) error {
-	if err := CheckComplete(src); err != nil {
+	if err := managedlv.CheckComplete(src); err != nil {
 		return err
 	}
 	for _, h := range s.Engine.HoldsOf(src.ID) {

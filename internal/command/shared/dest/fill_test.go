@@ -16,6 +16,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/shared/copies"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
@@ -25,7 +26,7 @@ import (
 
 // fill returns the steps that copy size bytes from vg/a to the volume vg/b.
 func fill(from, to string, size, room, bandwidth int64) []job.Step {
-	p := deps.CopyPlan{CopyArgs: api.CopyArgs{Source: "vg/a", Format: from, ToFormat: to, Bandwidth: bandwidth}}
+	p := copies.Plan{CopyArgs: api.CopyArgs{Source: "vg/a", Format: from, ToFormat: to, Bandwidth: bandwidth}}
 	return VolumeTarget(model.Volume{VG: "vg", LV: "b", Size: room}).Fill(p.Copy(), size)
 }
 
@@ -82,7 +83,7 @@ func TestFillVolume(t *testing.T) {
 func TestFillFile(t *testing.T) {
 	to, err := File{Deps: deps.Deps{Files: &hostfile.FS{}}, Key: "a-7", Target: hostfile.Target{Path: t.TempDir() + "/a"}}.Create(t.Context(), Spec{})
 	require.NoError(t, err)
-	steps := to.Fill(deps.CopyPlan{CopyArgs: api.CopyArgs{Source: "vg/a", Format: "raw", ToFormat: "qcow2", Bandwidth: 2}}.Copy(), 100)
+	steps := to.Fill(copies.Plan{CopyArgs: api.CopyArgs{Source: "vg/a", Format: "raw", ToFormat: "qcow2", Bandwidth: 2}}.Copy(), 100)
 	require.Len(t, steps, 2)
 	for i, want := range []string{
 		"qemu-img convert -p -t writeback -T none -f raw -O qcow2 -W -m 16 -S 65536 -r 2097152 /dev/vg/a ",

@@ -8,7 +8,9 @@ import (
 	"strings"
 
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/jobrun"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/engine/inventory"
 )
 
 // Overwritten is an existing volume whose data is replaced. The caller acquires it, and checks that nothing depends on
@@ -24,7 +26,7 @@ type Overwritten struct {
 
 // Create implements Dest. It extends a volume that is too small.
 func (d Overwritten) Create(ctx context.Context, s Spec) (Target, error) {
-	v, err := deps.LookupPlanned(ctx, d.Engine, d.Name, d.ID)
+	v, err := managedlv.LookupPlanned(ctx, d.Engine, d.Name, d.ID)
 	if err != nil {
 		return Target{}, err
 	}
@@ -47,14 +49,14 @@ func (d Overwritten) extend(ctx context.Context, v model.Volume, size int64) (mo
 	if missing := size - v.Size; missing > free {
 		return v, d.Sizer().NoRoom(ctx, v.VG, missing, free)
 	}
-	return d.MakeRoom(ctx, d.Work, v, size)
+	return d.Destinations().MakeRoom(ctx, d.Work, v, size)
 }
 
 // State implements Dest. The volume has the same tags before Create as after Commit.
 func (d Overwritten) State(ctx context.Context) (State, model.Volume, error) {
 	v, err := d.Engine.Lookup(ctx, d.Name)
 	isAnother := err == nil && v.ID != cmp.Or(d.ID, v.ID)
-	if deps.IsNotFound(err) || isAnother {
+	if inventory.IsGone(err) || isAnother {
 		return Absent, model.Volume{}, nil
 	}
 	state := d.stateOf(v)
@@ -70,7 +72,7 @@ func (d Overwritten) Commit(ctx context.Context) (lost string, err error) {
 	if err != nil {
 		return "", err
 	}
-	stale := slices.Concat(deps.ContentTags(v), deps.EraseTags(v), v.TagsWith(model.TagExtending), v.TagsWith(model.TagExtendedFrom))
+	stale := slices.Concat(managedlv.ContentTags(v), managedlv.EraseTags(v), v.TagsWith(model.TagExtending), v.TagsWith(model.TagExtendedFrom))
 	if v.HasTag(model.TagSuperseded) {
 		stale = append(stale, model.TagSuperseded)
 		// Its identity has passed to the volume that replaced it.
@@ -94,11 +96,11 @@ func (d Overwritten) Discard(ctx context.Context) (note string, err error) {
 		return "", nil
 	}
 
-	r, err := deps.JobResult(ctx, d.Jobs, d.Work.Key)
+	r, err := jobrun.Result(ctx, d.Jobs, d.Work.Key)
 	if err != nil {
 		return "", err
 	}
-	if deps.MayHaveWritten(r) || slices.Contains(d.Was, d.incompleteTag()) {
+	if jobrun.MayHaveWritten(r) || slices.Contains(d.Was, d.incompleteTag()) {
 		return fmt.Sprintf("; %s is partially overwritten and remains incomplete, so no guest can start from it: "+
 			"repeat the copy with --overwrite, or delete the volume", d.Name), nil
 	}

@@ -9,7 +9,12 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/copyplan"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/inventory"
 )
 
 // Volume is a new volume. It has the tag of its command permanently, and the incomplete tag until it is committed.
@@ -39,32 +44,32 @@ func (d Volume) incompleteTag() string { return model.TagIncomplete + d.Work.Key
 
 // Create implements Dest. The command then holds the volume exclusively.
 func (d Volume) Create(ctx context.Context, s Spec) (Target, error) {
-	extent, _, err := d.Engine.ExtentSize(ctx, deps.VGOf(d.Name))
+	extent, _, err := d.Engine.ExtentSize(ctx, managedlv.VGOf(d.Name))
 	if err != nil {
 		return Target{}, err
 	}
-	v, err := d.Engine.Create(ctx, d.Work, d.Name, deps.RoundUp(s.Size, extent), slices.Concat(s.Tags, model.LeftoverTags(d.Guest))...)
+	v, err := d.Engine.Create(ctx, d.Work, d.Name, copyplan.RoundUp(s.Size, extent), slices.Concat(s.Tags, model.LeftoverTags(d.Guest))...)
 	if err != nil {
 		return VolumeTarget(v), err
 	}
 
-	if s.Format == deps.FormatRaw {
+	if s.Format == storage.Raw {
 		s.Copied = cmp.Or(s.Copied, s.Size)
 	}
 	if s.Copied <= 0 || s.Copied >= v.Size {
 		return VolumeTarget(v), nil
 	}
-	const largestCluster = 2 * deps.Mebibyte
+	const largestCluster = 2 * managedlv.Mebibyte
 	head := v
-	head.Size = min(v.Size, deps.RoundUp(deps.RoundUp(s.Copied+largestCluster, deps.Mebibyte), extent))
-	return VolumeTarget(v), d.Zeroer().ZeroRange(ctx, head, s.Copied/deps.Mebibyte*deps.Mebibyte)
+	head.Size = min(v.Size, copyplan.RoundUp(copyplan.RoundUp(s.Copied+largestCluster, managedlv.Mebibyte), extent))
+	return VolumeTarget(v), d.Zeroer().ZeroRange(ctx, head, s.Copied/managedlv.Mebibyte*managedlv.Mebibyte)
 }
 
 // State implements Dest.
 func (d Volume) State(ctx context.Context) (State, model.Volume, error) {
 	v, err := d.Engine.Lookup(ctx, d.Name)
 	isAnother := err == nil && !v.HasTag(model.TagCommand+d.Work.Key)
-	if deps.IsNotFound(err) || isAnother {
+	if inventory.IsGone(err) || isAnother {
 		return Absent, model.Volume{}, nil
 	}
 	return d.stateOf(v), v, err
@@ -72,7 +77,7 @@ func (d Volume) State(ctx context.Context) (State, model.Volume, error) {
 
 func (d Volume) stateOf(v model.Volume) State {
 	switch {
-	case v.IncompleteByOther(d.Work.Key) && !d.Holds(d.Work, v):
+	case v.IncompleteByOther(d.Work.Key) && !d.Locking().Holds(d.Work, v):
 		return Foreign
 	case v.HasTag(d.incompleteTag()):
 		return Incomplete
@@ -99,7 +104,7 @@ func (d Volume) commit(ctx context.Context, state State, v model.Volume, stale [
 		return "", nil
 	}
 	if !d.KeepSize {
-		if err := d.TrimCopy(ctx, d.Work, v, d.Tags); err != nil {
+		if err := d.Destinations().TrimCopy(ctx, d.Work, v, d.Tags); err != nil {
 			return "", err
 		}
 	}
@@ -123,14 +128,14 @@ func retagged(v model.Volume, add, del []string) model.Volume {
 // not the command's, that anything refers to, or that another command has started to write.
 func (d Volume) Discard(ctx context.Context) (note string, err error) {
 	var wipe func(model.Volume) error
-	if d.ZeroFirst(ctx, deps.VGOf(d.Name)) {
+	if d.ZeroFirst(ctx, managedlv.VGOf(d.Name)) {
 		wipe = func(v model.Volume) error {
 			err := d.Zeroer().ZeroRange(ctx, v, 0)
 			if err != nil && !kind.IsOutcomeOpen(ctx, err) {
-				return deps.InUse("%v", err)
+				return refuse.InUse("%v", err)
 			}
 			return err
 		}
 	}
-	return deps.KeptNote(d.Name, d.Engine.RemoveIncomplete(ctx, d.Work, d.Name, wipe))
+	return managedlv.KeptNote(d.Name, d.Engine.RemoveIncomplete(ctx, d.Work, d.Name, wipe))
 }

@@ -15,7 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/copies"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/imagefile"
 	"virtlvm/internal/disk/qemuimg"
@@ -41,7 +42,7 @@ func BenchmarkCost(b *testing.B) {
 		require.NoError(b, err)
 		require.Zero(b, code)
 	}
-	require.NoError(b, os.WriteFile(volume, bytes.Repeat([]byte("x"), mib*deps.Mebibyte), 0o600))
+	require.NoError(b, os.WriteFile(volume, bytes.Repeat([]byte("x"), mib*managedlv.Mebibyte), 0o600))
 	convert("-t", "writeback", "-O", "qcow2", volume, image)
 	source, err := fs.Stat(b.Context(), image)
 	require.NoError(b, err)
@@ -50,7 +51,7 @@ func BenchmarkCost(b *testing.B) {
 	imported, _ := in.copy()
 	imported.To = lv
 	out := qemuimg.Copy{From: lv, To: qemuimg.Image{Name: exported.Ref(), Format: "qcow2"}, Create: true}
-	move := deps.CopyPlan{CopyArgs: api.CopyArgs{Source: image, Format: "qcow2"}, Chain: source.Ref()}.Copy()
+	move := copies.Plan{CopyArgs: api.CopyArgs{Source: image, Format: "qcow2"}, Chain: source.Ref()}.Copy()
 	move.To = lv
 
 	fastest := map[string]time.Duration{}

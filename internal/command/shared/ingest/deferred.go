@@ -8,10 +8,12 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/foreign"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/imagefile"
+	"virtlvm/internal/disk/storage"
 )
 
 // longestSource is the length of an escaped path that fits into each tag that names it.
@@ -23,7 +25,7 @@ const pullChunk = 512 << 10
 // Deferred turns the plan of a thin copy into that of an overlay on the source, which package backfill fills while the guest runs.
 // The volume has room for that copy from the start.
 func (k Planner) Deferred(ctx context.Context, p Plan) (Plan, error) {
-	p.Tags = deps.WithThin([]string{model.TagFormat + deps.FormatQcow2, model.TagRestoring}, p.Size)
+	p.Tags = copyplan.WithThin([]string{model.TagFormat + storage.Qcow2, model.TagRestoring}, p.Size)
 	if p.Bandwidth > 0 {
 		p.Tags = append(p.Tags, fmt.Sprint(model.TagRestoringRate, p.Bandwidth))
 	}
@@ -49,7 +51,7 @@ func (k Planner) Deferred(ctx context.Context, p Plan) (Plan, error) {
 
 // NotDeferrable returns the refusal of a source from which no guest may run. property completes the sentence "SOURCE ...".
 func NotDeferrable(source, property string) error {
-	return deps.Unsupported("a guest cannot run from %s, which %s; omit --start-now to copy it before the start", source, property)
+	return refuse.Unsupported("a guest cannot run from %s, which %s; omit --start-now to copy it before the start", source, property)
 }
 
 // backingFile returns the file with the data of an image, and the format in which QEMU opens it. That is raw or qcow2: QEMU's
@@ -59,7 +61,7 @@ func backingFile(image imagefile.Image) (file hostfile.File, format string, _ er
 	format = image.Format
 	if image.Flat {
 		file = image.Data[0]
-		format = deps.FormatRaw
+		format = storage.Raw
 	}
 
 	var property string
@@ -68,9 +70,9 @@ func backingFile(image imagefile.Image) (file hostfile.File, format string, _ er
 		property = "is in an archive"
 	case format == imagefile.VMDK:
 		property = "is a sparse or split VMDK image"
-	case format != deps.FormatRaw && format != deps.FormatQcow2:
+	case format != storage.Raw && format != storage.Qcow2:
 		property = "is a " + format + " image"
-	case format == deps.FormatQcow2 && len(image.Data) > 0:
+	case format == storage.Qcow2 && len(image.Data) > 0:
 		property = "has an external data file"
 	case file.Device != 0:
 		property = "is a block device, and so would not show a change"

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/imagefile"
 )
 
@@ -18,7 +18,7 @@ func (k Planner) Inspected(
 	p.Format = image.Format
 	for _, layer := range append([]imagefile.Description{image}, backing...) {
 		if layer.Header.Keys.Length > 0 {
-			return p, deps.Unsupported("%s is encrypted; decrypt it with %s first", layer.File.Name(), api.Advise("qemu-img convert"))
+			return p, refuse.Unsupported("%s is encrypted; decrypt it with %s first", layer.File.Name(), api.Advise("qemu-img convert"))
 		}
 		for _, f := range layer.Files() {
 			if err := k.Files.Idle(ctx, f); err != nil {

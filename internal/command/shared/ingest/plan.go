@@ -11,6 +11,8 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/imagefile"
 	"virtlvm/internal/disk/storage"
@@ -52,7 +54,7 @@ type template struct {
 
 // Targets returns the new volume and the templates that the copy reads.
 func (p Plan) Targets() []command.Target {
-	targets := []command.Target{deps.PlannedTarget(p.Volume)}
+	targets := []command.Target{command.PlannedTarget(p.Volume)}
 	for _, t := range p.Templates {
 		targets = append(targets, command.Target{Volume: t.ID, Name: t.Volume, Shared: true})
 	}
@@ -71,11 +73,11 @@ func (p Plan) SourceFormat() string {
 func (k Planner) File(ctx context.Context, a api.ImportArgs, size int64) (Plan, error) {
 	p := Plan{ImportArgs: a, Size: size}
 	err := k.complete(ctx, &p)
-	return p, deps.Refusal(err)
+	return p, refuse.TimeoutAsRefusal(err)
 }
 
 func (p *Plan) checkArgs(ctx context.Context) error {
-	if err := deps.CheckBandwidth(p.Bandwidth); err != nil {
+	if err := refuse.InvalidBandwidth(p.Bandwidth); err != nil {
 		return err
 	}
 	if err := copyplan.CheckFormat(&p.ToFormat, ""); err != nil {
@@ -86,9 +88,9 @@ func (p *Plan) checkArgs(ctx context.Context) error {
 	}
 	switch {
 	case p.Format != "" && !imagefile.Supported(p.Format):
-		return deps.BadRequest("unsupported source format %q; specify raw, qcow2, vmdk or vhdx", p.Format)
+		return refuse.BadRequest("unsupported source format %q; specify raw, qcow2, vmdk or vhdx", p.Format)
 	case p.AllowExternal && !command.ByRoot(ctx):
-		return deps.RootOnly("specify --allow-external")
+		return refuse.RootOnly("specify --allow-external")
 	}
 	return nil
 }
@@ -119,7 +121,7 @@ func (p *Plan) chooseMethod(top imagefile.Description) error {
 	ignored := top.Content != top.Format
 	looksMistaken := ignored && top.Content == imagefile.FormatByName(top.File.Path)
 	if looksMistaken && (p.ToFormat == "" || p.Thin) {
-		return deps.BadRequest("%s is a %s image, not raw; omit --format, or add --to-format raw to copy the file byte for byte",
+		return refuse.BadRequest("%s is a %s image, not raw; omit --format, or add --to-format raw to copy the file byte for byte",
 			p.Source, top.Content)
 	}
 	if top.Format == storage.Qcow2 {
@@ -142,9 +144,9 @@ func (p *Plan) chooseMethod(top imagefile.Description) error {
 	case property == "" || p.Format == storage.Raw:
 		return nil
 	case p.ToFormat != top.Format:
-		return deps.Unsupported("%s has %s, which changing its format would drop; omit --to-format and --thin", p.Source, property)
+		return refuse.Unsupported("%s has %s, which changing its format would drop; omit --to-format and --thin", p.Source, property)
 	case len(p.Images) > 1 || len(top.Data) > 0 || namesTemplateIndirectly:
-		return deps.Unsupported("%s has %s, which merging it with the files that it names would drop; "+
+		return refuse.Unsupported("%s has %s, which merging it with the files that it names would drop; "+
 			"make it self-contained with qemu-img first", p.Source, property)
 	case len(p.Templates) > 0:
 		p.Tags = append(p.Tags, model.TagBacking+p.Templates[0].ID.LV)
@@ -171,12 +173,12 @@ func (p *Plan) setSize(source int64) error {
 	p.Size = cmp.Or(p.Size, source)
 	switch {
 	case source <= 0 || source > copyplan.MaxSize:
-		return deps.BadRequest("%s has the invalid disk size of %d bytes; check the image", p.Source, source)
+		return refuse.BadRequest("%s has the invalid disk size of %d bytes; check the image", p.Source, source)
 	case p.Size < source:
-		return deps.BadRequest("the disk cannot be smaller than %s (%s requested, %s required); specify a larger --size, or omit it",
+		return refuse.BadRequest("the disk cannot be smaller than %s (%s requested, %s required); specify a larger --size, or omit it",
 			p.Source, api.FormatSize(p.Size), api.FormatSize(source))
 	case p.Size > source && p.Bytewise:
-		return deps.Unsupported("%s cannot be enlarged while it is copied; omit --size, or rewrite it with 'qemu-img convert' first", p.Source)
+		return refuse.Unsupported("%s cannot be enlarged while it is copied; omit --size, or rewrite it with 'qemu-img convert' first", p.Source)
 	}
 	return nil
 }
@@ -186,7 +188,7 @@ func (k Planner) planSpace(ctx context.Context, p *Plan, size int64, top imagefi
 	if err := p.setSize(size); err != nil {
 		return err
 	}
-	vg := deps.VGOf(p.Volume)
+	vg := managedlv.VGOf(p.Volume)
 	if p.Need, err = k.copyOf(*p, top).Size(ctx, k.Sizer(), vg); err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/imagefile"
 	"virtlvm/internal/disk/storage"
@@ -33,7 +33,7 @@ func (k Planner) addImage(ctx context.Context, p *Plan, path, format string) (im
 		return imagefile.Description{}, err
 	}
 	if slices.ContainsFunc(p.Images, func(i imagefile.Image) bool { return i.File.Path == f.Path }) {
-		return imagefile.Description{}, deps.BadRequest("the backing chain of %s contains a loop; repair it with %s",
+		return imagefile.Description{}, refuse.BadRequest("the backing chain of %s contains a loop; repair it with %s",
 			p.Source, api.Advise("qemu-img rebase -u"))
 	}
 	d, err := imagefile.Inspect(ctx, k.Files, f, format, func(role, name string) (hostfile.File, error) {
@@ -43,7 +43,7 @@ func (k Planner) addImage(ctx context.Context, p *Plan, path, format string) (im
 		}
 		return k.IdleFile(ctx, path)
 	})
-	d.File.Untrusted = d.Format != deps.FormatRaw && !command.ByRoot(ctx)
+	d.File.Untrusted = d.Format != storage.Raw && !command.ByRoot(ctx)
 	p.Images = append(p.Images, d.Image)
 	return d, err
 }
@@ -56,7 +56,7 @@ func (k Planner) addBacking(ctx context.Context, p *Plan, above imagefile.Descri
 	}
 	format := above.Header.BackingFormat
 	if !imagefile.Supported(format) { // a guest may have written a header to a raw backing file
-		return d, deps.Unsupported("%s declares no supported format for its backing file; set it with %s",
+		return d, refuse.Unsupported("%s declares no supported format for its backing file; set it with %s",
 			above.File.Path, api.Advise("qemu-img rebase -u -F"))
 	}
 
@@ -80,20 +80,20 @@ func (k Planner) addLayer(ctx context.Context, p *Plan, path, format string) (d 
 
 	d, err = k.addImage(ctx, p, path, format)
 	if d.Header.Keys.Length > 0 {
-		return d, deps.Unsupported("%s is encrypted; merge the chain with %s first", path, api.Advise("qemu-img convert"))
+		return d, refuse.Unsupported("%s is encrypted; merge the chain with %s first", path, api.Advise("qemu-img convert"))
 	}
 	return d, err
 }
 
 func (k Planner) addTemplates(ctx context.Context, p *Plan, v model.Volume, format string) (storage.Volume, error) {
-	content, err := k.Describe(ctx, v, format, storage.Clone)
+	content, err := k.Sources().Describe(ctx, v, format, storage.Clone)
 	if err != nil {
 		return content, err
 	}
-	if err := k.Readable(ctx, v, true); err != nil {
+	if err := k.Sources().Readable(ctx, v, true); err != nil {
 		return content, err
 	}
-	p.Chain, err = k.AdmitPortable(ctx, content)
+	p.Chain, err = k.Admission().AdmitPortable(ctx, content)
 	if err != nil {
 		return content, err
 	}
@@ -113,10 +113,10 @@ func (p Plan) external(image hostfile.File, role, name string) (string, error) {
 	first, _, _ := strings.Cut(name, "/")
 	switch {
 	case !p.AllowExternal:
-		return "", deps.BadRequest("%s names the %s %q; if you trust the image, repeat the command as root with --allow-external",
+		return "", refuse.BadRequest("%s names the %s %q; if you trust the image, repeat the command as root with --allow-external",
 			image.Path, role, name)
 	case name == "" || strings.Contains(first, ":"): // a protocol such as nbd: or json:
-		return "", deps.Unsupported("the %s %q of %s is not a local file; make the image self-contained with %s first",
+		return "", refuse.Unsupported("the %s %q of %s is not a local file; make the image self-contained with %s first",
 			role, name, image.Path, api.Advise("qemu-img convert"))
 	case filepath.IsAbs(name):
 		return name, nil
@@ -129,7 +129,7 @@ func (k Planner) IdleFile(ctx context.Context, path string) (hostfile.File, erro
 	f, fileErr := k.UserFiles().SourceFile(ctx, path)
 	v, managed, err := k.managedVolume(ctx, cmp.Or(f.Path, path))
 	if managed {
-		return f, deps.BadRequest("%s is the managed volume %s; use %s",
+		return f, refuse.BadRequest("%s is the managed volume %s; use %s",
 			path, v.Name(), api.Advise("virtlvm volume copy %s VG/LV", v.Name()))
 	}
 	if err := cmp.Or(fileErr, err); err != nil {

@@ -5,13 +5,15 @@ import (
 	"slices"
 
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/imagefile"
 	"virtlvm/internal/disk/qemuimg"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -50,11 +52,11 @@ func (k Planner) Prepare(ctx context.Context, w activation.Work, p Plan, out des
 
 func (k Planner) acquireTemplates(ctx context.Context, w activation.Work, p Plan) error {
 	for _, t := range p.Templates {
-		v, err := deps.AcquirePlanned(ctx, k.Engine, w, t.Volume, t.ID, model.RoleBacking)
+		v, err := managedlv.AcquirePlanned(ctx, k.Engine, w, t.Volume, t.ID, model.RoleBacking)
 		if err != nil {
 			return err
 		}
-		if err := deps.CheckCurrent(v); err != nil {
+		if err := managedlv.CheckCurrent(v); err != nil {
 			return err
 		}
 	}
@@ -74,10 +76,10 @@ func (k Planner) createVolume(ctx context.Context, w activation.Work, p Plan, ou
 	}
 
 	for _, t := range p.Templates {
-		if deps.VGOf(t.Volume) == to.Volume.VG {
+		if managedlv.VGOf(t.Volume) == to.Volume.VG {
 			continue
 		}
-		if err := k.ConfirmReference(ctx, w, t.Volume, t.ID); err != nil {
+		if err := k.Locking().ConfirmReference(ctx, w, t.Volume, t.ID); err != nil {
 			return to, err
 		}
 	}
@@ -88,15 +90,15 @@ func (k Planner) createVolume(ctx context.Context, w activation.Work, p Plan, ou
 func (p Plan) copy() (qemuimg.Copy, int64) {
 	if p.Bytewise {
 		file := p.Images[0].File
-		p.Images = []imagefile.Image{{File: file, Format: deps.FormatRaw}}
+		p.Images = []imagefile.Image{{File: file, Format: storage.Raw}}
 		p.Templates = nil
-		p.ToFormat = deps.FormatRaw
-		p.Size = deps.RoundUp(file.Size, deps.Sector)
+		p.ToFormat = storage.Raw
+		p.Size = copyplan.RoundUp(file.Size, copyplan.Sector)
 	}
 	var chain qemuimg.Node
 	for _, t := range slices.Backward(p.Templates) {
-		n := qemuimg.Node{"driver": t.Format, "file": qemuimg.Node{"filename": deps.Device(t.Volume), "cache.direct": true}}
-		if t.Format == deps.FormatQcow2 {
+		n := qemuimg.Node{"driver": t.Format, "file": qemuimg.Node{"filename": managedlv.Device(t.Volume), "cache.direct": true}}
+		if t.Format == storage.Qcow2 {
 			n["backing"] = chain
 		}
 		chain = n

@@ -6,14 +6,17 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/imagefile"
 	"virtlvm/internal/disk/qemuimg"
+	"virtlvm/internal/disk/storage"
 )
 
 // Template plans a thin volume that is a copy of a template, or an overlay on it if linked is set. A size other than 0
 // enlarges the disk.
 func (k Planner) Template(ctx context.Context, from model.Volume, volume string, size int64, linked bool) (Plan, error) {
-	if err := deps.CheckTemplate(from); err != nil {
+	if err := managedlv.CheckTemplate(from); err != nil {
 		return Plan{}, err
 	}
 	p := thinPlan(volume, size)
@@ -49,14 +52,14 @@ func (k Planner) Blank(ctx context.Context, volume string, size int64) (Plan, er
 
 func thinPlan(volume string, size int64) Plan {
 	return Plan{
-		ImportArgs: api.ImportArgs{Volume: volume, ToFormat: deps.FormatQcow2, Thin: true},
-		Size:       size, Tags: []string{model.TagFormat + deps.FormatQcow2},
+		ImportArgs: api.ImportArgs{Volume: volume, ToFormat: storage.Qcow2, Thin: true},
+		Size:       size, Tags: []string{model.TagFormat + storage.Qcow2},
 	}
 }
 
 func (k Planner) planEmpty(ctx context.Context, p *Plan) (err error) {
-	p.Tags = deps.WithThin(p.Tags, p.Size)
-	p.Need, err = k.Sizer().ThinSize(ctx, deps.VGOf(p.Volume), p.Size, deps.EmptySize(p.emptyImage()))
+	p.Tags = copyplan.WithThin(p.Tags, p.Size)
+	p.Need, err = k.Sizer().ThinSize(ctx, managedlv.VGOf(p.Volume), p.Size, copyplan.EmptySize(p.emptyImage()))
 	return err
 }
 
@@ -68,7 +71,7 @@ func (p Plan) emptyImage() qemuimg.ImageSpec {
 		return spec
 	}
 	if len(p.Templates) > 0 {
-		return spec.Over(deps.Device(p.Templates[0].Volume), p.Templates[0].Format)
+		return spec.Over(managedlv.Device(p.Templates[0].Volume), p.Templates[0].Format)
 	}
 	return spec
 }

@@ -14,8 +14,10 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/libvirt/running"
 )
@@ -61,12 +63,12 @@ func ThawOrNote(ctx context.Context, k deps.Deps, c command.Command, r job.Repor
 }
 
 // WasFrozen reports whether the guest's file systems were frozen when the job's backup started. Only the thaw confirms that.
-func WasFrozen(jobs deps.Jobs, key string) bool {
+func WasFrozen(jobs jobrun.Jobs, key string) bool {
 	return Printed(jobs, key, step.FrozenWord) && Printed(jobs, key, step.ThawedWord) && !Printed(jobs, key, step.ExpiredWord)
 }
 
 // Printed reports whether the job has printed a word on a line of its own.
-func Printed(jobs deps.Jobs, key, word string) bool {
+func Printed(jobs jobrun.Jobs, key, word string) bool {
 	out, _, err := jobs.Output(key)
 	return err == nil && strings.Contains("\n"+out, "\n"+word+"\n")
 }
@@ -75,7 +77,7 @@ func Printed(jobs deps.Jobs, key, word string) bool {
 // A guest whose own disk is full pauses again.
 func Resume(ctx context.Context, k deps.Deps, uuid, guest string) {
 	snap, err := k.Guests.Observe()
-	if err == nil && snap.ByUUID[uuid].State != deps.StatePaused {
+	if err == nil && snap.ByUUID[uuid].State != guestdisk.StatePaused {
 		return
 	}
 	_, err = k.Virt.ResumeAfterNoSpace(ctx, uuid, func(string) bool { return true })

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/profile"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/volume"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/peer/hosts"
@@ -86,7 +87,7 @@ func (l Loss) askHosts(ctx context.Context, d deps.Deps, uuid string) error {
 	}
 	live, down, err := d.Engine.Membership(ctx)
 	if err != nil {
-		return deps.Undetermined("cannot determine whether another host has %s: %v; %s", l, err, Manual)
+		return refuse.Undetermined("cannot determine whether another host has %s: %v; %s", l, err, Manual)
 	}
 	var lastRun string
 	if entry, _ := d.Registry.Lookup(uuid); entry.Guest != nil && entry.Guest.Run.Open && l.Record {
@@ -118,7 +119,7 @@ func (l Loss) mayRunUnseen(ctx context.Context, d deps.Deps, host, uuid string) 
 		return false
 	}
 	profiles := profile.In(d.Dirs.State)
-	wasRegistered := d.Registered(uuid) || d.Registry.LostRegistration(ctx, uuid).Registered
+	wasRegistered := d.Registry.Registered(uuid) || d.Registry.LostRegistration(ctx, uuid).Registered
 	if _, hasProfile := profiles.Profile(host); hasProfile && wasRegistered { // every host defines it, and no profile lists it
 		return true
 	}
@@ -131,7 +132,7 @@ func (l Loss) mayRunUnseen(ctx context.Context, d deps.Deps, host, uuid string) 
 func (l Loss) ask(ctx context.Context, d deps.Deps, host, uuid string) error {
 	answer, err := callLoss.Do(ctx, d.Peers, host, query{UUID: uuid, Loss: l})
 	if err != nil {
-		return deps.Undetermined("cannot determine whether %s still has %s: %v; see %s", host, l, err, api.Advise("virtlvm host list"))
+		return refuse.Undetermined("cannot determine whether %s still has %s: %v; see %s", host, l, err, api.Advise("virtlvm host list"))
 	}
 	if answer.Sees != "" {
 		text := fmt.Sprintf("the storage is not lost: unlike %s, %s sees %s; restore the paths of %[1]s, or specify --host %[2]s",
@@ -139,7 +140,7 @@ func (l Loss) ask(ctx context.Context, d deps.Deps, host, uuid string) error {
 		return api.WrapError(api.KindInUse, text, ErrNotLost)
 	}
 	if answer.Runs {
-		return deps.InUse("the guest is still running on %s; stop it first", host)
+		return refuse.InUse("the guest is still running on %s; stop it first", host)
 	}
 	return nil
 }
@@ -153,7 +154,7 @@ func (l Loss) askDown(ctx context.Context, d deps.Deps, host, uuid string, ranGu
 		return err
 	}
 	if ranGuest && len(l.VGs) > 0 {
-		return deps.InUse("the guest may still be running on %s, which does not answer and may have %s; "+
+		return refuse.InUse("the guest may still be running on %s, which does not answer and may have %s; "+
 			"start that host, or power it off and run %s", host, l, api.Advise("virtlvm host remove %s", host))
 	}
 	api.Warn(ctx, api.WarnNotChecked, host, "%s is down, so it was not asked whether it still has the storage", host)
@@ -172,7 +173,7 @@ func (l Loss) Recheck(ctx context.Context, d deps.Deps, uuid string) error {
 		return fmt.Errorf("cannot determine whether the storage is still lost: %w", err)
 	}
 	if sees != "" {
-		return deps.InUse("%s sees %s again; check the guest before you repeat the command", d.Host, sees)
+		return refuse.InUse("%s sees %s again; check the guest before you repeat the command", d.Host, sees)
 	}
 	if err := l.askHosts(ctx, d, uuid); api.KindOf(err) != api.KindUnknown {
 		return err

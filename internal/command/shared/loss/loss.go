@@ -13,6 +13,8 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/san/lvm"
@@ -38,7 +40,7 @@ func (l Loss) Any() bool { return len(l.Volumes) > 0 || len(l.VGs) > 0 || l.Reco
 func (l Loss) Has(volume string) bool { return slices.Contains(l.Volumes, volume) }
 
 // Strands reports whether a volume is in a VG that cannot be changed.
-func (l Loss) Strands(volume string) bool { return slices.Contains(l.VGs, deps.VGOf(volume)) }
+func (l Loss) Strands(volume string) bool { return slices.Contains(l.VGs, managedlv.VGOf(volume)) }
 
 // Breaks reports whether a disk has lost one of its images.
 func (l Loss) Breaks(d lookup.Disk) bool { return slices.ContainsFunc(d.Layers, l.Has) }
@@ -114,7 +116,7 @@ func Refuge(ctx context.Context, d deps.Deps) (string, error) {
 		}
 	}
 	if best.Name == "" {
-		return "", deps.Unsupported("no volume group has all its LUNs and free space; create or repair one first; %s", Manual)
+		return "", refuse.Unsupported("no volume group has all its LUNs and free space; create or repair one first; %s", Manual)
 	}
 	return best.Name, nil
 }
@@ -136,8 +138,8 @@ func Observe(ctx context.Context, d deps.Deps, uuid string, volumes []string) (l
 		if err != nil || onMissingLUN(v) {
 			lost.Volumes = append(lost.Volumes, name)
 		}
-		if inventory.IsMissingVG(err) || lacksLUN(groups, deps.VGOf(name)) {
-			lost.VGs = append(lost.VGs, deps.VGOf(name))
+		if inventory.IsMissingVG(err) || lacksLUN(groups, managedlv.VGOf(name)) {
+			lost.VGs = append(lost.VGs, managedlv.VGOf(name))
 		}
 	}
 

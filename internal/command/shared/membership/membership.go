@@ -12,6 +12,8 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/loss"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -54,7 +56,7 @@ func PlanFor(entry registration.Entry) Plan {
 
 // CommandPlan returns a command.Plan that stores p, and has the guest as its target.
 func (p Plan) CommandPlan() command.Plan {
-	return command.Plan{Targets: []command.Target{deps.GuestTarget(p.UUID, p.Guest)}, Record: p}
+	return command.Plan{Targets: []command.Target{command.GuestTarget(p.UUID, p.Guest)}, Record: p}
 }
 
 // RecordVG returns the VG of the guest's record.
@@ -97,7 +99,7 @@ func (k Base) FindReadable(ctx context.Context, guest string) (registration.Entr
 }
 
 func notReadYet(guest string) error {
-	return deps.Undetermined("the record of guest %s has not been read yet; see %s", guest, api.Advise("virtlvm status"))
+	return refuse.Undetermined("the record of guest %s has not been read yet; see %s", guest, api.Advise("virtlvm status"))
 }
 
 // RecordHolder returns the host that has locked the record of a guest, which is the only one that can change it, or "".
@@ -106,7 +108,7 @@ func (k Base) RecordHolder(ctx context.Context, guest string) string {
 	if !found {
 		return ""
 	}
-	return k.HolderOf(ctx, entry.Volume.Name())
+	return k.Locking().HolderOf(ctx, entry.Volume.Name())
 }
 
 // ExclusiveDisks returns the volumes that only one host at a time can write for a guest. It refuses a guest with a
@@ -117,7 +119,7 @@ func (k Base) ExclusiveDisks(ctx context.Context, dom *domain.Domain) ([]model.V
 		if disk.Role != model.RoleWritable {
 			continue
 		}
-		volume, managed, err := k.VolumeOf(ctx, dom, disk)
+		volume, managed, err := k.GuestDisks().VolumeOf(ctx, dom, disk)
 		if err != nil {
 			return nil, err
 		}
@@ -127,7 +129,7 @@ func (k Base) ExclusiveDisks(ctx context.Context, dom *domain.Domain) ([]model.V
 
 		switch volume.LockType {
 		case model.LockDLM:
-			return nil, deps.Unsupported("%s is locked through dlm, where fencing and restarts belong to the cluster stack; "+
+			return nil, refuse.Unsupported("%s is locked through dlm, where fencing and restarts belong to the cluster stack; "+
 				"manage the guest with Pacemaker "+
 				"(see 'Use dlm and Pacemaker' in /usr/share/doc/virtlvm/how-to/manage-locks.md)", volume.Name())
 		case model.LockSanlock:
@@ -142,13 +144,13 @@ func (k Base) ExclusiveDisks(ctx context.Context, dom *domain.Domain) ([]model.V
 type Goal func(entry registration.Entry) bool
 
 // Evidence is the kind.Type.Evidence of a command that JudgeByRecord judges.
-func Evidence[A any](A) string { return api.Advise("virtlvm list") }
+func Evidence[A any](A) string { return api.Advise("virtlvm list").String() }
 
 // JudgeByRecord judges a command whose executor is lost by the record, which is the same on every host.
 func (k Base) JudgeByRecord(ctx context.Context, r *Run, reached Goal) error {
 	// A missing registration proves nothing unless the record's VG can be read.
 	volume, err := k.Engine.Lookup(ctx, r.Plan.Record)
-	if err != nil && !deps.IsNotFound(err) {
+	if err != nil && !inventory.IsGone(err) {
 		return err
 	}
 	entry, findErr := k.FindRegistered(ctx, r.Plan.UUID)

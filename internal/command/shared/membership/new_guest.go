@@ -11,7 +11,10 @@ import (
 	"virtlvm/internal/cluster/silence"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/san/lvm"
 )
@@ -44,7 +47,7 @@ func (g NewGuest) Register(ctx context.Context, w activation.Work, vg string) er
 
 	isRegistered, err := g.IsRegistered(ctx, vg)
 	if err != nil {
-		return deps.Undetermined("%v", err)
+		return refuse.Undetermined("%v", err)
 	}
 	if !isRegistered {
 		return failure
@@ -64,7 +67,7 @@ func (g NewGuest) keptHosts() ([]string, error) {
 // IsRegistered reports whether the guest's record in a VG has passed the commit point of a registration.
 func (g NewGuest) IsRegistered(ctx context.Context, vg string) (bool, error) {
 	v, err := g.Engine.Lookup(ctx, record.VolumeName(vg, g.UUID))
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return false, nil
 	}
 	return v.HasTag(model.TagRegistered), err
@@ -107,14 +110,14 @@ func (g NewGuest) RegisterIfPossible(ctx context.Context, w activation.Work) (no
 // recordVG returns the VG of the guest's first exclusive disk. The error says why the guest cannot be registered.
 func (g NewGuest) recordVG(ctx context.Context, dom *domain.Domain) (string, error) {
 	if other, found := g.Registry.Lookup(g.Name); found && other.UUID != g.UUID {
-		return "", deps.InUse("another guest with that name has been registered meanwhile")
+		return "", refuse.InUse("another guest with that name has been registered meanwhile")
 	}
 	disks, err := Base{Deps: g.Deps}.ExclusiveDisks(ctx, dom)
 	if err != nil {
 		return "", err
 	}
 	if len(disks) == 0 {
-		return "", deps.Unsupported(noExclusiveDisk)
+		return "", refuse.Unsupported(noExclusiveDisk)
 	}
 	return disks[0].VG, nil
 }
@@ -170,7 +173,7 @@ func obstacle(groups []lvm.VG, volumes []string) string {
 
 	reason := noExclusiveDisk
 	for _, name := range volumes {
-		switch lockTypes[deps.VGOf(name)] {
+		switch lockTypes[managedlv.VGOf(name)] {
 		case model.LockDLM:
 			return name + " is locked through dlm"
 		case model.LockSanlock:

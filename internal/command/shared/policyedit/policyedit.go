@@ -43,7 +43,7 @@ func (k Editor[A, P]) Type(
 		Action:   func(P) string { return "update the backup policies" },
 		Work:     kind.Direct(k.Store),
 		Judge:    k.Judge,
-		Evidence: func(A) string { return api.Advise("virtlvm backup status") },
+		Evidence: func(A) string { return api.Advise("virtlvm backup status").String() },
 		Result:   func(_ context.Context, r *kind.Run[P]) any { return r.Plan.Result() },
 	}
 }
@@ -51,7 +51,7 @@ func (k Editor[A, P]) Type(
 // Encode returns the command's plan for an edit. name is that of the policy or guest that it concerns.
 func Encode(p Edit, name string) (command.Plan, error) {
 	return command.Plan{
-		Targets: []command.Target{deps.GuestTarget("backup settings "+name, name)},
+		Targets: []command.Target{command.GuestTarget("backup settings "+name, name)},
 		Record:  p, Notes: []string{p.Summary()}, Once: true,
 	}, nil
 }
@@ -82,7 +82,7 @@ func (k Editor[A, P]) WarnUnprotected(ctx context.Context, d policy.Document, p 
 
 // Store applies the plan to the stored policies.
 func (k Editor[A, P]) Store(ctx context.Context, r *kind.Run[P]) error {
-	vgs, err := k.OpenVGs(ctx)
+	vgs, err := k.SharedVGs().OpenVGs(ctx)
 	if err != nil {
 		return r.Fail(ctx, err)
 	}
@@ -119,7 +119,7 @@ func (k Editor[A, P]) announce(ctx context.Context) {
 
 // Judge reports a success if the command would change nothing.
 func (k Editor[A, P]) Judge(ctx context.Context, r *kind.Run[P]) error {
-	if _, err := k.OpenVGs(ctx); err != nil { // without them, the document would seem to be empty
+	if _, err := k.SharedVGs().OpenVGs(ctx); err != nil { // without them, the document would seem to be empty
 		return err
 	}
 	d, err := k.Policies().Read(ctx)

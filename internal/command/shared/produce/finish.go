@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/command/shared/jobrun"
 )
 
 // finish does not access the sources, whose server may be gone.
@@ -51,11 +52,11 @@ func (k sequence[A, P]) jobFailure(ctx context.Context, a *kind.Attempt, product
 		return "", nil
 	}
 
-	report, err := deps.JobResult(ctx, k.Jobs, a.Key)
+	report, err := jobrun.Result(ctx, k.Jobs, a.Key)
 	if err != nil || report.OK() {
 		return "", err
 	}
-	return deps.FailureReason(k.Jobs, a.Command, report, startErr), nil
+	return jobrun.FailureReason(k.Jobs, a.Command, report, startErr), nil
 }
 
 // Commit ends a command whose outputs have been filled. It fails the command if one of them is lost.
@@ -93,7 +94,7 @@ func (p Product) commitOutputs(ctx context.Context, d deps.Deps, a *kind.Attempt
 		}
 		wasCommittedEarlier := state != dest.Incomplete && volume.LV != ""
 		if wasCommittedEarlier {
-			writtenSince = cmp.Or(writtenSince, d.WrittenSinceNote(a.Owner(), volume))
+			writtenSince = cmp.Or(writtenSince, d.Locking().WrittenSinceNote(a.Owner(), volume))
 		}
 
 		reason, err := out.Commit(ctx)

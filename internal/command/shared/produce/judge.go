@@ -7,7 +7,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
@@ -79,7 +78,7 @@ func (p Product) Judge(ctx context.Context, d deps.Deps, a *kind.Attempt) error 
 	}
 
 	first := incomplete[0].volume
-	if err := d.LeftByExecutor(ctx, a.Command, first); err != nil {
+	if err := d.Locking().LeftByExecutor(ctx, a.Command, first); err != nil {
 		return kind.Undecided("the command may still be running: %v", err)
 	}
 	return kind.Failed("cannot %s: %s is unavailable, and these volumes are incomplete: %s; "+

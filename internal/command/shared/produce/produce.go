@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -100,5 +101,5 @@ func (k sequence[A, P]) start(ctx context.Context, r *kind.Run[P]) error {
 	if err != nil || product.NoJob {
 		return err
 	}
-	return deps.StartJob(ctx, k.Jobs, r.Key, product.Action, steps)
+	return jobrun.Start(ctx, k.Jobs, r.Key, product.Action, steps)
 }

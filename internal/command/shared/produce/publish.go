@@ -81,7 +81,7 @@ func (k sequence[A, P]) publishOnce(
 		return nil, r.Cancellation(), nil
 	}
 	for _, o := range outputs {
-		if !k.Holds(r.Owner(), o.volume) { // holds end with a reboot, and when a rollback begins
+		if !k.Locking().Holds(r.Owner(), o.volume) { // holds end with a reboot, and when a rollback begins
 			return nil, "the command was interrupted before " + o.name + " was complete; repeat it", nil
 		}
 	}

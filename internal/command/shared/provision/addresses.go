@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/config/parse"
 	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/libvirt/domain/derive"
@@ -27,7 +27,7 @@ type AddressPlan struct {
 func (k Base) PlanAddresses(ctx context.Context, a api.Addressing, macs []string) (AddressPlan, error) {
 	subnets, servers, err := parse.Addressing(a)
 	if err != nil {
-		return AddressPlan{}, deps.BadRequest("%v", err)
+		return AddressPlan{}, refuse.BadRequest("%v", err)
 	}
 	if len(servers) == 0 && !slices.ContainsFunc(subnets, parse.Subnet.IsDHCP) {
 		servers, err = k.nameServers(ctx, subnets)
@@ -47,7 +47,7 @@ func (k Base) PlanAddresses(ctx context.Context, a api.Addressing, macs []string
 	for i, s := range subnets {
 		subnet, text := describeSubnet(s)
 		if s.Interface >= len(macs) {
-			return AddressPlan{}, deps.BadRequest("the guest has no interface for --ip %s, because each takes one IPv4 and one IPv6 address; "+
+			return AddressPlan{}, refuse.BadRequest("the guest has no interface for --ip %s, because each takes one IPv4 and one IPv6 address; "+
 				"add one with --network, or use --network-config", a.IPs[i])
 		}
 		if s.Interface == len(interfaces) {
@@ -110,7 +110,7 @@ func (k Base) nameServers(ctx context.Context, subnets []parse.Subnet) (servers 
 	for _, path := range []string{"/etc/resolv.conf", "/run/systemd/resolve/resolv.conf"} {
 		text, err := os.ReadFile(k.Resolver.Root + path)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, deps.BadRequest("cannot determine the name servers of %s: %v; specify one with --dns", k.Host, err)
+			return nil, refuse.BadRequest("cannot determine the name servers of %s: %v; specify one with --dns", k.Host, err)
 		}
 		for line := range strings.Lines(string(text)) {
 			server, isServer := nameServerIn(line)

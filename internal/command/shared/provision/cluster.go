@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/peer/hosts"
 )
@@ -62,7 +63,7 @@ func (k Base) Survey(ctx context.Context, live, down []string) (c Cluster, _ err
 	answers, missing := hosts.Ask(ctx, hosts.Group{Self: k.Host, Names: live}, k.Peers, callPlatform, k.platform, api.None{})
 	here, answered := answers.Of(k.Host)
 	if !answered {
-		return c, deps.Refusal(missing.Of(k.Host))
+		return c, refuse.TimeoutAsRefusal(missing.Of(k.Host))
 	}
 
 	leftOut := func(host, why string) {
@@ -104,7 +105,7 @@ func (c Cluster) adviseStart(network string) string {
 	var commands []string
 	for i, h := range c.Hosts {
 		if !slices.Contains(h.Networks, network) {
-			commands = append(commands, api.AdviseOn(c.Names[i], "virsh net-start %s", network))
+			commands = append(commands, api.AdviseOn(c.Names[i], "virsh net-start %s", network).String())
 		}
 	}
 	return strings.Join(commands, " and ")
@@ -124,7 +125,7 @@ func (c Cluster) Check(s Spec) error {
 			hosts, s.CPUs, c.describeMostCPUs()))
 	}
 	if len(problems) > 0 {
-		return deps.Unsupported("%s", strings.Join(problems, "; also, "))
+		return refuse.Unsupported("%s", strings.Join(problems, "; also, "))
 	}
 	return nil
 }

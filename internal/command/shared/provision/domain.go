@@ -7,7 +7,8 @@ import (
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
@@ -61,7 +62,7 @@ func (d *Draft) newDomain(s Spec) (dom *libvirtxml.Domain, err error) {
 	dom.Name = d.Name
 	dom.UUID = d.UUID
 	dom.Memory = &libvirtxml.DomainMemory{
-		Value: uint(deps.RoundUp(s.Memory, deps.Mebibyte) / deps.Mebibyte), //nolint:gosec // checked by NewDraft
+		Value: uint(copyplan.RoundUp(s.Memory, managedlv.Mebibyte) / managedlv.Mebibyte), //nolint:gosec // checked by NewDraft
 		Unit:  "MiB",
 	}
 	dom.VCPU = &libvirtxml.DomainVCPU{Value: uint(s.CPUs)}
@@ -134,7 +135,7 @@ func newDrive(target, bus, volume, format string) libvirtxml.DomainDisk {
 	return libvirtxml.DomainDisk{
 		Device: "disk",
 		Driver: &libvirtxml.DomainDiskDriver{Name: "qemu", Type: format},
-		Source: &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: deps.Device(volume)}},
+		Source: &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: managedlv.Device(volume)}},
 		Target: &libvirtxml.DomainDiskTarget{Dev: target, Bus: bus},
 	}
 }

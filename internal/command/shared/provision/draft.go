@@ -17,6 +17,8 @@ import (
 	"virtlvm/internal/cluster/silence"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/san/lvm"
@@ -36,7 +38,7 @@ type Draft struct {
 // NewDraft checks a spec against all hosts, and returns a guest without disks and interfaces.
 func (k Base) NewDraft(ctx context.Context, s Spec) (*Draft, error) {
 	if err := derive.CheckName(s.Name); err != nil {
-		return nil, deps.BadRequest("%v", err)
+		return nil, refuse.BadRequest("%v", err)
 	}
 	if err := CheckSize(s.Memory, s.CPUs); err != nil {
 		return nil, err
@@ -92,15 +94,15 @@ func (k Base) chooseVG(ctx context.Context, name string) (lvm.VG, error) {
 	case err != nil:
 		return lvm.VG{}, err
 	case len(managed) == 0:
-		return lvm.VG{}, deps.BadRequest("%s has no managed volume group; create or join one with %s", k.Host, api.Advise("virtlvm setup"))
+		return lvm.VG{}, refuse.BadRequest("%s has no managed volume group; create or join one with %s", k.Host, api.Advise("virtlvm setup"))
 	case len(managed) > 1:
-		return lvm.VG{}, deps.BadRequest("there are several volume groups (%s); select one with --vg", strings.Join(managed, ", "))
+		return lvm.VG{}, refuse.BadRequest("there are several volume groups (%s); select one with --vg", strings.Join(managed, ", "))
 	}
 	all, err := k.Engine.Groups(ctx)
 	if i := slices.IndexFunc(all, func(vg lvm.VG) bool { return vg.Name == managed[0] }); i >= 0 {
 		return all[i], nil
 	}
-	return lvm.VG{}, cmp.Or(err, deps.BadRequest("volume group %s was removed", managed[0]))
+	return lvm.VG{}, cmp.Or(err, refuse.BadRequest("volume group %s was removed", managed[0]))
 }
 
 // listedVG finds a managed VG by one of its volumes. That spares a vgs, because a plan lists all volumes anyway.
@@ -127,7 +129,7 @@ func (k Base) checkName(ctx context.Context, p Plan) error {
 	entry, found := k.Registry.Lookup(p.Name)
 	isAnothers := found && entry.UUID != p.UUID
 	if isAnothers && api.KindOf(err) != api.KindInUse {
-		return deps.InUse("another guest named %s is registered; specify an unused name", p.Name)
+		return refuse.InUse("another guest named %s is registered; specify an unused name", p.Name)
 	}
 	return err
 }
@@ -137,7 +139,7 @@ func (k Base) checkNVRAM(s Spec) error {
 	for _, suffix := range []string{"_VARS.fd", "_VARS.qcow2"} {
 		path := gueststate.LibvirtDir + "/qemu/nvram/" + s.Name + suffix
 		if _, err := os.Lstat(k.Resolver.Root + path); err == nil && s.UEFI {
-			return deps.InUse("%s already exists on %s; specify another name, or remove that file", path, k.Host)
+			return refuse.InUse("%s already exists on %s; specify another name, or remove that file", path, k.Host)
 		}
 	}
 	return nil
@@ -148,7 +150,7 @@ func (k Base) checkHA(ctx context.Context, p Plan) error {
 		return nil
 	}
 	if !p.Register {
-		return deps.Unsupported("automatic restart requires sanlock, which %s does not use; omit --ha", p.VG)
+		return refuse.Unsupported("automatic restart requires sanlock, which %s does not use; omit --ha", p.VG)
 	}
 	return k.CheckRestart(ctx, p.VG)
 }
@@ -174,7 +176,7 @@ func (k Base) CompletePlan(ctx context.Context, d *Draft) (out command.Plan, err
 	api.WarnAll(ctx, api.WarnPlacement, d.Warnings)
 	// The guest itself is not a target, so that the commands which enable its restart and start it are accepted.
 	out = command.Plan{
-		Targets:    []command.Target{deps.GuestTarget("name "+d.Name, d.Name)},
+		Targets:    []command.Target{command.GuestTarget("name "+d.Name, d.Name)},
 		Definition: d.Definition, Notes: d.Warnings, Once: true,
 	}
 	for _, disk := range d.Disks {
@@ -200,10 +202,10 @@ func (k Base) checkVolumes(ctx context.Context, p Plan) error {
 	}
 	var need int64
 	if p.Register {
-		need = deps.RoundUp(record.InitialSize, extent)
+		need = copyplan.RoundUp(record.InitialSize, extent)
 	}
 	for _, d := range p.Disks {
-		need += deps.RoundUp(d.Need, extent)
+		need += copyplan.RoundUp(d.Need, extent)
 	}
 	if need > free {
 		return k.Sizer().NoRoom(ctx, p.VG, need, free)

@@ -5,12 +5,12 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdiff"
 )
 
 // Explain implements produce.Producer. It adds the new guest to a description, and gives the warnings of ExplainStart.
 func (k Base) Explain(ctx context.Context, d *command.Description, p Plan) error {
-	if err := deps.DescribeNewGuest(d, p.Name, []byte(p.Definition)); err != nil {
+	if err := guestdiff.NewGuest(d, p.Name, []byte(p.Definition)); err != nil {
 		return err
 	}
 	guest := command.GuestObject(p.Name, "")

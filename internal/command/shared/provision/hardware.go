@@ -9,7 +9,7 @@ import (
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/peer/hosts"
 )
@@ -30,13 +30,13 @@ func (d *Draft) chooseMachine(s Spec) (string, error) {
 	family := platform.Family(wanted)
 	switch {
 	case family == "":
-		return "", deps.BadRequest("invalid machine type %q; specify q35, pc, or one of their versions from %s",
+		return "", refuse.BadRequest("invalid machine type %q; specify q35, pc, or one of their versions from %s",
 			s.Machine, api.Advise("virsh capabilities"))
 	case machine == "":
-		return "", deps.Unsupported("no %s machine type is supported by all hosts; "+
+		return "", refuse.Unsupported("no %s machine type is supported by all hosts; "+
 			"install the same QEMU version on every host, or specify another --machine", wanted)
 	case s.SecureBoot && family != platform.Q35:
-		return "", deps.BadRequest("Secure Boot requires the machine type q35; omit --machine")
+		return "", refuse.BadRequest("Secure Boot requires the machine type q35; omit --machine")
 	}
 	d.warnIfDeprecated("machine type", machine)
 	return machine, nil
@@ -47,7 +47,7 @@ func (d *Draft) ChooseCPU(s Spec) (*libvirtxml.DomainCPU, error) {
 	cpu, err := platform.GuestCPU(d.Hosts, s.CPU)
 	switch {
 	case err != nil:
-		return nil, deps.BadRequest("%v", err)
+		return nil, refuse.BadRequest("%v", err)
 	case cpu.Model != nil:
 		d.warnIfDeprecated("CPU model", cpu.Model.Value)
 	case d.Lacking(func(h platform.Host) bool { return h.CPU == d.Hosts[0].CPU }) != "":
@@ -78,7 +78,7 @@ func (k Base) CheckHardware(ctx context.Context, d *Draft) error {
 		}
 	}
 	if problems.Any() {
-		return deps.Unsupported("%s; specify other hardware, or another --machine", problems.Describe("%s could not run %s"))
+		return refuse.Unsupported("%s; specify other hardware, or another --machine", problems.Describe("%s could not run %s"))
 	}
 	for _, m := range missing {
 		api.Warn(ctx, api.WarnNotChecked, m.Host, "%s may be unable to run the guest: %s", m.Host, api.OneLine(m.Err.Error()))

@@ -10,7 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/peer/hosts"
 )
 
@@ -39,7 +39,7 @@ func (k Base) InspectHosts(ctx context.Context, names []string, q HostQuery) (la
 	for _, answer := range answers {
 		for _, mac := range q.MACs {
 			if owner, taken := answer.Value.Owners[mac]; taken {
-				return nil, deps.InUse("guest %s on %s already has the MAC address %s; for a second copy use %s, "+
+				return nil, refuse.InUse("guest %s on %s already has the MAC address %s; for a second copy use %s, "+
 					"otherwise change one of the addresses", owner, answer.Host, mac, api.Advise("virtlvm guest clone %s NAME", owner))
 			}
 		}
@@ -48,7 +48,7 @@ func (k Base) InspectHosts(ctx context.Context, names []string, q HostQuery) (la
 	if len(missing) > 0 {
 		var problems hosts.Problems
 		problems.AddMissing(missing)
-		return lacking, deps.Undetermined("%s", problems.Describe("cannot check the MAC addresses and devices on %s: %s"))
+		return lacking, refuse.Undetermined("%s", problems.Describe("cannot check the MAC addresses and devices on %s: %s"))
 	}
 	return lacking, nil
 }

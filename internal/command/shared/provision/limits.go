@@ -7,7 +7,7 @@ import (
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/peer/hosts"
@@ -19,7 +19,7 @@ func (d *Draft) CheckCPUWeight(limits api.LimitChange) error {
 		return nil
 	}
 	if hosts := d.Lacking(func(h platform.Host) bool { return h.Cgroups != platform.CgroupsWithoutCPU }); hosts != "" {
-		return deps.Unsupported("%s could not start a guest with a CPU weight; enable the cgroup controller cpu there, or omit --cpu-weight",
+		return refuse.Unsupported("%s could not start a guest with a CPU weight; enable the cgroup controller cpu there, or omit --cpu-weight",
 			hosts)
 	}
 	if hosts := d.Lacking(func(h platform.Host) bool { return h.Cgroups != platform.CgroupsAbsent }); hosts != "" {
@@ -56,7 +56,7 @@ func (k Base) checkNetworkLimit(ctx context.Context, c Cluster, i derive.Interfa
 	}
 	if problems.Any() {
 		const format = "%s could not start a guest with a network limit, because the kernel lacks %s"
-		return deps.Unsupported("%s; omit limit=", problems.Describe(format))
+		return refuse.Unsupported("%s; omit limit=", problems.Describe(format))
 	}
 	if i.Type != "network" {
 		return nil
@@ -71,7 +71,7 @@ func (k Base) checkNetworkLimit(ctx context.Context, c Cluster, i derive.Interfa
 		return err
 	}
 	if network.Forward != nil && network.Forward.Mode == "hostdev" {
-		return deps.Unsupported("network %s passes devices through, so the host cannot limit their traffic; omit limit=", i.Network)
+		return refuse.Unsupported("network %s passes devices through, so the host cannot limit their traffic; omit limit=", i.Network)
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/libvirt/prereq"
@@ -50,12 +51,12 @@ func (c Cluster) defaultNetwork() (string, error) {
 	}
 	switch len(all) {
 	case 0:
-		return "", deps.BadRequest("no network is active on all hosts; on each, run %s and %s or create a bridge, or specify --network none",
+		return "", refuse.BadRequest("no network is active on all hosts; on each, run %s and %s or create a bridge, or specify --network none",
 			api.Advise("virsh net-start default"), api.Advise("virsh net-autostart default"))
 	case 1:
 		return all[0], nil
 	}
-	return "", deps.BadRequest("there are several networks (%s); select one with --network", strings.Join(all, ", "))
+	return "", refuse.BadRequest("there are several networks (%s); select one with --network", strings.Join(all, ", "))
 }
 
 // connect finds a libvirt network or else a bridge, which every host must have. As with virt-install, the prefix network=
@@ -71,23 +72,23 @@ func (c Cluster) connect(i *derive.Interface, text string) error {
 	switch {
 	case !onlyBridge && slices.ContainsFunc(c.Hosts, on(networksOf)):
 		if hosts := c.Lacking(on(networksOf)); hosts != "" {
-			return deps.BadRequest("network %s is not active on %s; define it with %s if necessary, and run %s",
+			return refuse.BadRequest("network %s is not active on %s; define it with %s if necessary, and run %s",
 				name, hosts, api.Advise("virsh net-define"), c.adviseStart(name))
 		}
 		i.Type = "network"
 	case !onlyNetwork && slices.ContainsFunc(c.Hosts, on(bridgesOf)):
 		if hosts := c.Lacking(on(bridgesOf)); hosts != "" {
-			return deps.BadRequest("bridge %s does not exist on %s; create it there", name, hosts)
+			return refuse.BadRequest("bridge %s does not exist on %s; create it there", name, hosts)
 		}
 		i.Type = "bridge"
 		i.Switch = slices.ContainsFunc(c.Hosts, isSwitch)
 		if hosts := c.Lacking(isSwitch); i.Switch && hosts != "" {
-			return deps.BadRequest("%s is a Linux bridge on %s, but an Open vSwitch bridge elsewhere; "+
+			return refuse.BadRequest("%s is a Linux bridge on %s, but an Open vSwitch bridge elsewhere; "+
 				"define a libvirt network for it on each host", name, hosts)
 		}
 	default:
 		available := strings.Join(slices.Concat(c.common(networksOf), c.common(bridgesOf)), ", ")
-		return deps.BadRequest("no active network or bridge is named %q (available: %s); see %s",
+		return refuse.BadRequest("no active network or bridge is named %q (available: %s); see %s",
 			name, cmp.Or(available, "none"), api.Advise("virsh net-list --all"))
 	}
 	return nil
@@ -98,7 +99,7 @@ func (c Cluster) ResolveInterface(from api.GuestInterface, text string) (derive.
 	name, options := splitNetwork(text)
 	i, err := withOptions(from, options)
 	if err != nil {
-		return i, deps.BadRequest("invalid network %q: %v", text, err)
+		return i, refuse.BadRequest("invalid network %q: %v", text, err)
 	}
 	if name == "" && from.Network == "" {
 		name, err = c.defaultNetwork()
@@ -111,7 +112,7 @@ func (c Cluster) ResolveInterface(from api.GuestInterface, text string) (derive.
 		return i, err
 	}
 	if i.PortGroup != "" && i.Type != "network" {
-		return i, deps.BadRequest("%s is a bridge, so it has no port group %q; specify a libvirt network, or add ,portgroup=none",
+		return i, refuse.BadRequest("%s is a bridge, so it has no port group %q; specify a libvirt network, or add ,portgroup=none",
 			i.Network, i.PortGroup)
 	}
 	return i, nil
@@ -151,7 +152,7 @@ func (k Base) CheckInterfaces(ctx context.Context, c Cluster, uuid string, all [
 			q.Needs = append(q.Needs, prereq.InterfaceNeed(i.Type, i.GuestInterface))
 		}
 		if slices.Contains(macs, i.MAC) {
-			return deps.BadRequest("the MAC address %s is specified twice", i.MAC)
+			return refuse.BadRequest("the MAC address %s is specified twice", i.MAC)
 		}
 		if i.MAC != "" && !i.Remove {
 			macs = append(macs, i.MAC)
@@ -169,7 +170,7 @@ func (k Base) CheckInterfaces(ctx context.Context, c Cluster, uuid string, all [
 		problems.Add(answer.Host, answer.Value.Problems...)
 	}
 	if problems.Any() {
-		return deps.Unsupported("%s", problems.Describe("on %s, %s"))
+		return refuse.Unsupported("%s", problems.Describe("on %s, %s"))
 	}
 	if len(missing) > 0 {
 		problems.AddMissing(missing)
@@ -189,7 +190,7 @@ func Connection(ctx context.Context, d deps.Deps, text string) (string, error) {
 	case err != nil:
 		return "", err
 	case i.MAC+i.Model != "" || i.Down || i.SetsLimit:
-		return "", deps.BadRequest("invalid network %q: only vlan, trunk and portgroup can be specified here", text)
+		return "", refuse.BadRequest("invalid network %q: only vlan, trunk and portgroup can be specified here", text)
 	}
 	element, _, err := i.Element([]byte("<domain/>"))
 	if err != nil {

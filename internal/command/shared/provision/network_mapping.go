@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/appliance"
 )
 
@@ -33,7 +33,7 @@ func (c Cluster) MapNetworks(nics []appliance.NIC, mappings []string) (map[strin
 		case len(names) == 1 && noDefault == nil && !nics[0].Private:
 			mapped[name] = only
 		default:
-			return nil, deps.BadRequest("the cluster has no network for %q of the source (which has %q); "+
+			return nil, refuse.BadRequest("the cluster has no network for %q of the source (which has %q); "+
 				"map each with --network OLD=NEW, where NEW is one of: %s",
 				name, names, strings.Join(append(available, NoNetwork), ", "))
 		}
@@ -56,14 +56,14 @@ func parseMappings(names, mappings []string) (mapped map[string]string, others s
 			to = m[len(old)+1:]
 			mapped[old] = to
 		case strings.Contains(strings.TrimPrefix(strings.TrimPrefix(name, "bridge="), "network="), "="):
-			return nil, "", deps.BadRequest("--network %q matches no network of the source, which has %q", m, names)
+			return nil, "", refuse.BadRequest("--network %q matches no network of the source, which has %q", m, names)
 		default:
 			previous = others
 			to = m
 			others = m
 		}
 		if to == "" || previous != "" {
-			return nil, "", deps.BadRequest("invalid --network %q; specify one new network, or none, for each network of the source", m)
+			return nil, "", refuse.BadRequest("invalid --network %q; specify one new network, or none, for each network of the source", m)
 		}
 	}
 	return mapped, others, nil

@@ -10,8 +10,8 @@ import (
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/platform"
 )
 
@@ -48,7 +48,7 @@ func (f FollowUp) Explain(d *command.Description) {
 // CheckNetworks refuses values of --network that contradict each other.
 func CheckNetworks(networks []string) error {
 	if len(networks) > 1 && slices.Contains(networks, NoNetwork) {
-		return deps.BadRequest("--network none cannot be combined with another network")
+		return refuse.BadRequest("--network none cannot be combined with another network")
 	}
 	return nil
 }
@@ -56,14 +56,14 @@ func CheckNetworks(networks []string) error {
 // CheckRestart refuses automatic restart for a new guest in a VG whose hosts could not provide it.
 func (k Base) CheckRestart(ctx context.Context, vg string) error {
 	// ha.enable repeats the warnings.
-	return k.CheckWatchdogs(api.WithWarnings(ctx, func(api.Warning) {}), vg, func(string) bool { return true })
+	return k.Restarts().CheckWatchdogs(api.WithWarnings(ctx, func(api.Warning) {}), vg, func(string) bool { return true })
 }
 
 // CheckMemory refuses a new guest that is to be started, but for whose memory, in bytes, no host has room.
 func (k Base) CheckMemory(ctx context.Context, c Cluster, name, uuid string, memory int64) error {
 	choice := k.Placement().Survey(ctx, k.Peers, c.Names, bareGuest(c.Hosts[0].Type, uuid, memory)).Choose(0, placement.Rules{})
 	if choice.Host == "" {
-		return deps.Unsupported("cannot start guest %s on %s; specify less memory, or omit --start", name, choice)
+		return refuse.Unsupported("cannot start guest %s on %s; specify less memory, or omit --start", name, choice)
 	}
 	return nil
 }
@@ -99,6 +99,6 @@ func (k Base) ExplainStart(ctx context.Context, f FollowUp, uuid, vg string, def
 		change.Created = &registration.Entry{UUID: uuid, Name: f.Guest, Guest: record}
 		change.Created.Volume.VG = vg
 	}
-	deps.WarnOfUnprotected(ctx, k.Deps, change)
+	k.Restarts().WarnOfUnprotected(ctx, change)
 	return nil
 }

@@ -17,6 +17,8 @@ import (
 	"virtlvm/internal/command/shared/ingest"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/jobrun"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/membership"
 	"virtlvm/internal/command/shared/produce"
 	"virtlvm/internal/disk/imagefile"
@@ -128,8 +130,8 @@ func (k Base) prepareDisk(ctx context.Context, w activation.Work, p Plan, d Disk
 		return nil, err
 	}
 	unpack := step.Unpack{
-		Image: d.Packed, Temporary: k.JobFile(w.Key, "unpacked"),
-		Device: deps.Device(d.Volume), Size: d.Size, Bandwidth: d.Bandwidth,
+		Image: d.Packed, Temporary: jobrun.File(k.Dirs.State, w.Key, "unpacked"),
+		Device: managedlv.Device(d.Volume), Size: d.Size, Bandwidth: d.Bandwidth,
 	}
 	return job.Steps("decompressing", step.SameStep(v), unpack.Step(), step.UnchangedStep(d.Packed.File)), nil
 }

@@ -12,10 +12,11 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/membership"
 	"virtlvm/internal/command/shared/produce"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -41,7 +42,7 @@ func (k Base) defined(p Plan) (bool, error) {
 
 // Publish implements produce.Publisher.
 func (k Base) Publish(ctx context.Context, w activation.Work, p Plan) (produce.Notes, error) {
-	if err := k.WithNames(ctx, w, func() error { return k.define(ctx, w, p) }); err != nil {
+	if err := k.GuestNames().WithNames(ctx, w, func() error { return k.define(ctx, w, p) }); err != nil {
 		return nil, err
 	}
 	if err := k.writeVariables(ctx, p); err != nil {
@@ -51,7 +52,7 @@ func (k Base) Publish(ctx context.Context, w activation.Work, p Plan) (produce.N
 		if medium.Name == "" {
 			continue
 		}
-		if err := k.ConfirmReference(ctx, w, medium.Name, medium.Volume); err != nil {
+		if err := k.Locking().ConfirmReference(ctx, w, medium.Name, medium.Volume); err != nil {
 			return nil, err
 		}
 	}
@@ -84,7 +85,7 @@ func (k Base) Withdraw(ctx context.Context, w activation.Work, p Plan) (note str
 		return "", err
 	}
 	if p.Register {
-		note, err = deps.KeptNote(record.VolumeName(p.VG, p.UUID), k.discardRecord(ctx, w, p))
+		note, err = managedlv.KeptNote(record.VolumeName(p.VG, p.UUID), k.discardRecord(ctx, w, p))
 		if err != nil {
 			return "", err
 		}
@@ -103,7 +104,7 @@ func (k Base) Withdraw(ctx context.Context, w activation.Work, p Plan) (note str
 
 func (k Base) discardRecord(ctx context.Context, w activation.Work, p Plan) error {
 	name := record.VolumeName(p.VG, p.UUID)
-	if _, err := k.Engine.Lookup(ctx, name); deps.IsNotFound(err) {
+	if _, err := k.Engine.Lookup(ctx, name); inventory.IsGone(err) {
 		return nil
 	}
 	w.Guest = p.UUID

@@ -7,7 +7,9 @@ import (
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/platform"
 )
@@ -38,7 +40,7 @@ func (c Cluster) UsualRoom(size api.GuestSize, machine string) (room api.GuestSi
 	isFree := platform.Family(machine) == platform.Q35 && size.Memory >= highQ35
 	isAffordable := isFree || memoryCost <= budget
 	if memory > size.Memory && isAffordable {
-		room.Memory = deps.RoundUp(memory, deps.Mebibyte)
+		room.Memory = copyplan.RoundUp(memory, managedlv.Mebibyte)
 	}
 	return room
 }
@@ -79,10 +81,10 @@ func (c Cluster) mostRoom() int64 {
 // CheckRoom refuses maxima with which a guest could not start on all hosts. Each can be 0.
 func (c Cluster) CheckRoom(room api.GuestSize) error {
 	if room.CPUs < 0 || room.Memory < 0 {
-		return deps.BadRequest("the maximum of CPUs or memory is negative; specify at least what the guest has")
+		return refuse.BadRequest("the maximum of CPUs or memory is negative; specify at least what the guest has")
 	}
 	if room.Memory > c.mostRoom() {
-		return deps.Unsupported("a maximum of %s of memory is more than the hosts can provide; specify at most %dG",
+		return refuse.Unsupported("a maximum of %s of memory is more than the hosts can provide; specify at most %dG",
 			api.FormatSize(room.Memory), c.mostRoom()>>30)
 	}
 	return c.Check(Spec{CPUs: room.CPUs})
@@ -94,7 +96,7 @@ func (d *Draft) AddRoom(s Spec, wanted api.GuestSize) error {
 	if err := d.CheckRoom(wanted); err != nil {
 		return err
 	}
-	edit := derive.Edit{MaxCPUs: wanted.CPUs, MaxMemory: deps.RoundUp(wanted.Memory, deps.Mebibyte)}
+	edit := derive.Edit{MaxCPUs: wanted.CPUs, MaxMemory: copyplan.RoundUp(wanted.Memory, managedlv.Mebibyte)}
 	if !s.Windows {
 		usual := d.UsualRoom(api.GuestSize{CPUs: s.CPUs, Memory: s.Memory}, d.Domain.OS.Type.Machine)
 		edit.MaxCPUs = cmp.Or(edit.MaxCPUs, usual.CPUs)

@@ -10,8 +10,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/config/parse"
 	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/disk/storage"
@@ -34,17 +34,17 @@ func PlanSeed(ctx context.Context, keys []string, userData, networkConfig string
 		return nil, nil //nolint:nilnil // no seed
 	}
 	if p.NetworkConfig && addresses.SetsAddresses() {
-		return nil, deps.BadRequest("--network-config cannot be combined with --ip, --gateway or --dns; put the addresses into the file")
+		return nil, refuse.BadRequest("--network-config cannot be combined with --ip, --gateway or --dns; put the addresses into the file")
 	}
 	if _, _, err := parse.Addressing(addresses); err != nil {
-		return nil, deps.BadRequest("%v", err)
+		return nil, refuse.BadRequest("%v", err)
 	}
 	c, err := p.Over(ctx, seed.Content{})
 	if err != nil {
 		return nil, err
 	}
 	if err := c.Check(); err != nil {
-		return nil, deps.BadRequest("%v", err)
+		return nil, refuse.BadRequest("%v", err)
 	}
 	return p, nil
 }
@@ -54,7 +54,7 @@ func (p *SeedPlan) Over(ctx context.Context, c seed.Content) (seed.Content, erro
 	userData, _ := command.Confidential(ctx, api.ArgUserData)
 	networkConfig, _ := command.Confidential(ctx, api.ArgNetworkConfig)
 	if (p.UserData && userData == "") || (p.NetworkConfig && networkConfig == "") {
-		return c, deps.BadRequest("the user-data or network-config is not a string, " +
+		return c, refuse.BadRequest("the user-data or network-config is not a string, " +
 			"or was lost in an interruption because it is not journalled; repeat the command")
 	}
 	if len(p.SSHKeys) > 0 {
@@ -89,7 +89,7 @@ func MarkSeed(x *libvirtxml.DomainDisk) {
 
 // WithSeedDrive adds a seed on a volume to a definition.
 func WithSeedDrive(definition []byte, target, bus, volume string) ([]byte, error) {
-	x := newDrive(target, bus, volume, deps.FormatRaw)
+	x := newDrive(target, bus, volume, storage.Raw)
 	MarkSeed(&x)
 	element, err := x.Marshal()
 	if err != nil {
@@ -97,7 +97,7 @@ func WithSeedDrive(definition []byte, target, bus, volume string) ([]byte, error
 	}
 	definition, err = derive.WithDrives(definition, map[string]string{target: element}, false)
 	if err != nil {
-		return nil, deps.Unsupported("cannot add a cloud-init seed: %v", err)
+		return nil, refuse.Unsupported("cannot add a cloud-init seed: %v", err)
 	}
 	definition, _, err = derive.Tuned(definition, derive.Tuning{Caches: map[string]int64{target: 0}})
 	return definition, err

@@ -2,7 +2,7 @@ package provision
 
 import (
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // Spec is what every command asks of a new guest.
@@ -30,7 +30,7 @@ const OSWindows = "windows"
 // CheckOS refuses an unknown value of --os.
 func CheckOS(os string) error {
 	if os != "" && os != "linux" && os != OSWindows {
-		return deps.BadRequest("unknown operating system %q; specify linux or windows", os)
+		return refuse.BadRequest("unknown operating system %q; specify linux or windows", os)
 	}
 	return nil
 }
@@ -40,10 +40,10 @@ func CheckSize(memory int64, cpus int) error {
 	const leastMemory = 16 << 20
 	switch {
 	case memory < leastMemory || memory > 1<<50:
-		return deps.BadRequest("invalid memory size of %s; specify at least %s, with a unit such as 2G",
+		return refuse.BadRequest("invalid memory size of %s; specify at least %s, with a unit such as 2G",
 			api.FormatSize(memory), api.FormatSize(leastMemory))
 	case cpus < 1:
-		return deps.BadRequest("invalid number of CPUs %d; specify at least 1", cpus)
+		return refuse.BadRequest("invalid number of CPUs %d; specify at least 1", cpus)
 	}
 	return nil
 }
@@ -52,7 +52,7 @@ func CheckSize(memory int64, cpus int) error {
 func GuestTags(tags []string) ([]string, error) {
 	tags = append([]string{}, api.SortedSet(tags)...)
 	if len(tags) > api.MaxTags {
-		return nil, deps.BadRequest("a guest can have at most %d tags; remove some", api.MaxTags)
+		return nil, refuse.BadRequest("a guest can have at most %d tags; remove some", api.MaxTags)
 	}
 	return tags, api.CheckTags(tags...)
 }

@@ -8,19 +8,19 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // CheckUUID refuses the UUID of a guest or record that does not have the given name. Clones in VMware can share one.
 func (k Base) CheckUUID(ctx context.Context, id, name string) error {
 	if id == "" {
-		return deps.BadRequest("the source states no valid UUID; omit --keep-uuid")
+		return refuse.BadRequest("the source states no valid UUID; omit --keep-uuid")
 	}
 	all, err := k.Lookup().Everywhere(ctx, lookup.Query{UUID: id})
 	r, unread := k.Records().Read(ctx, id, "")
 	for _, other := range append(all.Copies, lookup.Copy{Name: r.Name}) {
 		if other.Name != "" && other.Name != name {
-			return deps.InUse("guest %s already has the UUID %s; omit --keep-uuid", other.Name, id)
+			return refuse.InUse("guest %s already has the UUID %s; omit --keep-uuid", other.Name, id)
 		}
 	}
 	if errors.Is(unread, record.ErrNone) {

@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -42,7 +43,7 @@ func followOverlay(ctx context.Context, d deps.Deps, dom *domain.Domain, disk do
 // chainAbove returns the chain of a disk on v with an overlay on top, or nil unless the overlay's header is known to name v.
 // The secret of an encrypted overlay is unknown.
 func chainAbove(ctx context.Context, d deps.Deps, disk domain.Disk, v model.Volume, overlay model.ImageName) []api.Image {
-	top := domain.Source{Path: deps.Device(overlay.String()), Format: deps.FormatQcow2}
+	top := domain.Source{Path: managedlv.Device(overlay.String()), Format: storage.Qcow2}
 	above, err := d.Engine.Chain(ctx, domain.Disk{Source: top})
 	if err != nil || len(above) < 2 || above[1].Volume != v.Name() || above[0].Encrypted() {
 		return nil

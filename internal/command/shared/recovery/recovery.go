@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
 )
@@ -42,7 +43,7 @@ func Guest(ctx context.Context, d deps.Deps, uuid string) (found bool, err error
 			}
 			return found || more, err
 		case finish == nil:
-			return true, deps.Unsupported("this release cannot finish the interrupted command %s (%s); upgrade %s", intent.Command, intent.Kind, d.Host)
+			return true, refuse.Unsupported("this release cannot finish the interrupted command %s (%s); upgrade %s", intent.Command, intent.Kind, d.Host)
 		}
 		last = intent.Command
 		takeOver := func() error { return d.Intents().TakeOver(ctx, uuid, last, finish.With(ctx, d)) }
@@ -69,7 +70,7 @@ func volumes(ctx context.Context, d deps.Deps, types []deps.Type, uuid string) (
 		return false, err
 	}
 	for _, disk := range dom.Disks {
-		v, _, err := d.VolumeOf(ctx, dom, disk)
+		v, _, err := d.GuestDisks().VolumeOf(ctx, dom, disk)
 		tolerate.Log(ctx, "find the volume of a disk", err) // the hook refuses a volume that needs a recovery
 		followed, err := followOverlay(ctx, d, dom, disk, v)
 		if err != nil {
@@ -116,7 +117,7 @@ func repairChain(ctx context.Context, d deps.Deps, types []deps.Type, v model.Vo
 func inTurn(ctx context.Context, d deps.Deps, key, what string, run func() error) error {
 	leave, alone := d.Commands().Adopt(ctx, key)
 	if !alone {
-		return deps.InUse("command %s (%s) is still running on %s", key, what, d.Host)
+		return refuse.InUse("command %s (%s) is still running on %s", key, what, d.Host)
 	}
 	defer leave()
 	if err := run(); err != nil {

@@ -14,6 +14,8 @@ import (
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestcheck"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // validGroup matches the name of a group, or "" for none.
@@ -39,12 +41,12 @@ func Prepare(ctx context.Context, d deps.Deps, uuid, name string, change api.Rul
 	case !isRegistered && onlyRemoves:
 		return nil, nil
 	case !isRegistered:
-		return nil, deps.Unsupported("only a registered guest can have placement rules; run %s first",
+		return nil, refuse.Unsupported("only a registered guest can have placement rules; run %s first",
 			api.Advise("virtlvm guest register %s", name))
 	case entry.Err != nil:
 		return nil, entry.Err
 	case entry.Guest == nil:
-		return nil, deps.Undetermined("its record has not been read yet; see %s", api.Advise("virtlvm status"))
+		return nil, refuse.Undetermined("its record has not been read yet; see %s", api.Advise("virtlvm status"))
 	}
 
 	after, err := Check(ctx, d, entry, change)
@@ -54,10 +56,10 @@ func Prepare(ctx context.Context, d deps.Deps, uuid, name string, change api.Rul
 	before := placement.Rules{Member: placement.MemberOf(entry), Layout: after.Layout}
 	isChoice := change.RemoveHost == "" // a host that has left cannot be allowed
 	if why := after.Confinement(); why != "" && before.Confinement() == "" && isChoice {
-		return nil, deps.BadRequest("%s; allow another host, or leave the group with --apart ''", why)
+		return nil, refuse.BadRequest("%s; allow another host, or leave the group with --apart ''", why)
 	}
 	if entry.Guest.HA != nil && change.Hosts != nil {
-		if err := d.CheckWatchdogs(ctx, entry.Volume.VG, after.Allows); err != nil {
+		if err := d.Restarts().CheckWatchdogs(ctx, entry.Volume.VG, after.Allows); err != nil {
 			return nil, err
 		}
 	}
@@ -104,7 +106,7 @@ func Check(ctx context.Context, d deps.Deps, entry registration.Entry, change ap
 	if err := checkValues(ctx, d, change); err != nil {
 		return placement.Rules{}, err
 	}
-	after, err := changedRules(placement.MemberOf(entry), change, d.Members(ctx))
+	after, err := changedRules(placement.MemberOf(entry), change, guestcheck.Members(ctx, d.Registry))
 	if err != nil {
 		return placement.Rules{}, err
 	}
@@ -131,7 +133,7 @@ func Apply(ctx context.Context, d deps.Deps, uuid string, change api.RuleChange)
 	}
 
 	// No lock spans several guests. Of two commands that change one group at once, the later sees both changes here.
-	stored := d.Rules(uuid, d.Members(ctx))
+	stored := guestcheck.Rules(d.Registry, uuid, guestcheck.Members(ctx, d.Registry))
 	if why := stored.Contradiction(); why != "" {
 		api.Warn(ctx, api.WarnPlacement, "", "%s; end that with %s", why, api.Advise("virtlvm guest set %s --together \"\"", entry.Name))
 	}
@@ -147,19 +149,19 @@ func changedRules(guest placement.Member, change api.RuleChange, layout func() p
 	after := before
 	after.PlacementRules = guest.Changed(change)
 	if change.RemoveHost != "" && len(before.Hosts) > 0 && len(after.Hosts) == 0 { // an empty list would allow all
-		return after, deps.BadRequest("%s is its only allowed host; specify other hosts", change.RemoveHost)
+		return after, refuse.BadRequest("%s is its only allowed host; specify other hosts", change.RemoveHost)
 	}
 	if !after.HasGroup() {
 		return after, nil
 	}
 	if after.Apart == after.Together {
-		return after, deps.BadRequest("%s cannot be both its keep-apart and its keep-together group", after.Apart)
+		return after, refuse.BadRequest("%s cannot be both its keep-apart and its keep-together group", after.Apart)
 	}
 
 	before.Layout = layout()
 	after.Layout = before.Layout.With(after.Member)
 	if why := after.Contradiction(); why != "" && before.Contradiction() == "" {
-		return after, deps.BadRequest("%s; change the rules of the other guests first, or specify another group", why)
+		return after, refuse.BadRequest("%s; change the rules of the other guests first, or specify another group", why)
 	}
 	return after, nil
 }
@@ -168,10 +170,10 @@ func checkValues(ctx context.Context, d deps.Deps, change api.RuleChange) error 
 	const advice = "specify one name of up to 64 letters, digits, dots, dashes and underscores"
 	values := api.PlacementRules{}.Changed(change)
 	if !validGroup.MatchString(values.Apart) {
-		return deps.BadRequest("invalid keep-apart group %q; %s", values.Apart, advice)
+		return refuse.BadRequest("invalid keep-apart group %q; %s", values.Apart, advice)
 	}
 	if !validGroup.MatchString(values.Together) {
-		return deps.BadRequest("invalid keep-together group %q; %s", values.Together, advice)
+		return refuse.BadRequest("invalid keep-together group %q; %s", values.Together, advice)
 	}
 	if len(values.Hosts) == 0 {
 		return nil
@@ -181,7 +183,7 @@ func checkValues(ctx context.Context, d deps.Deps, change api.RuleChange) error 
 	known, listErr := d.Engine.Hosts(ctx)
 	for _, host := range values.Hosts {
 		if known[host] == nil {
-			return cmp.Or(listErr, deps.BadRequest("unknown host %q; see %s", host, api.Advise("virtlvm host list")))
+			return cmp.Or(listErr, refuse.BadRequest("unknown host %q; see %s", host, api.Advise("virtlvm host list")))
 		}
 	}
 	return nil

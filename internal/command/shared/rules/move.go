@@ -12,6 +12,8 @@ import (
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestcheck"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // Warn names the rules that a guest breaks on a host.
@@ -24,7 +26,7 @@ func Warn(ctx context.Context, rules placement.Rules, host string) {
 // Of returns the rules of a guest among the others as their records show them now. The members of its keep-together group that are
 // named in with count as not running, because the caller takes care of them.
 func Of(ctx context.Context, d deps.Deps, uuid string, with []string) placement.Rules {
-	rules := d.Rules(uuid, d.Members(ctx))
+	rules := guestcheck.Rules(d.Registry, uuid, guestcheck.Members(ctx, d.Registry))
 	for _, mate := range rules.Mates() {
 		if slices.Contains(with, mate.Name) {
 			rules.Layout.Put(mate.UUID, "")
@@ -39,11 +41,11 @@ func CheckMigration(ctx context.Context, rules placement.Rules, to string) error
 	verdict := rules.Judge(to)
 	if verdict.Forbidden {
 		allowed := strings.Join(rules.Hosts, ",")
-		return deps.Unsupported("that is not one of its allowed hosts (%s); choose one of those, or run %s",
+		return refuse.Unsupported("that is not one of its allowed hosts (%s); choose one of those, or run %s",
 			strings.Join(rules.Hosts, ", "), api.Advise("virtlvm guest set %s --hosts %s,%s", rules.Name, allowed, to))
 	}
 	if verdict.Separates() {
-		return deps.Unsupported("%s; %s", verdict.Separation(), groupRemedy(rules, verdict, to))
+		return refuse.Unsupported("%s; %s", verdict.Separation(), groupRemedy(rules, verdict, to))
 	}
 	Warn(ctx, rules, to)
 	return nil
@@ -62,7 +64,7 @@ func groupRemedy(rules placement.Rules, verdict placement.Verdict, to string) st
 	for _, host := range slices.Sorted(maps.Keys(verdict.Away)) {
 		names = append(names, verdict.Away[host]...)
 	}
-	return "move them together with " + api.Advise("virtlvm guest migrate %s --to-host %s", names, to)
+	return "move them together with " + api.Advise("virtlvm guest migrate %s --to-host %s", names, to).String()
 }
 
 // WarnOfSplit warns if a plan leaves the keep-together group of a guest on several hosts. The layout is that after the plan.

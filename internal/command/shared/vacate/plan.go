@@ -10,7 +10,9 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/command/shared/sharedvg"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
 )
@@ -37,7 +39,7 @@ func (s Survey) describeMove(v storage.Volume, obstacle error) api.PlannedVolume
 		Volume: v.Name(), Guest: strings.Join(Guests(v), ", "), Tier: api.TierFull, To: cmp.Or(s.ToVG, s.VG), Bytes: v.Volume.Size,
 	}
 	switch {
-	case s.PV != "" && deps.PVMoveObstacle(v) == nil:
+	case s.PV != "" && sharedvg.PVMoveObstacle(v) == nil:
 		row.Reason = "pvmove moves it"
 	case obstacle != nil:
 		return api.PlannedVolume{Volume: row.Volume, Guest: row.Guest, Tier: api.TierStays, Reason: "cannot move: " + obstacle.Error()}
@@ -67,7 +69,7 @@ func withUnusedLayers(volumes []storage.Volume) (guests []string) {
 func awaitsRepair(v storage.Volume, unrepaired []string) error {
 	for _, guest := range append(Guests(v), v.UnusedBy()) {
 		if slices.Contains(unrepaired, guest) {
-			return deps.InUse("guest %s has an unused layer; remove it with %s", guest, api.Advise("virtlvm snapshot repair %s", guest))
+			return refuse.InUse("guest %s has an unused layer; remove it with %s", guest, api.Advise("virtlvm snapshot repair %s", guest))
 		}
 	}
 	return nil
@@ -78,7 +80,7 @@ func (s Survey) obstacle(v storage.Volume) error {
 	name := v.CopyName(cmp.Or(s.ToVG, s.VG))
 	namesake := s.find(func(o model.Volume) bool { return o.Name() == name })
 	if exists(namesake) && !namesake.CopyOf(v.Volume) {
-		return deps.InUse("%s already exists", name)
+		return refuse.InUse("%s already exists", name)
 	}
 	if isRecord(v.Volume) {
 		return nil
@@ -87,12 +89,12 @@ func (s Survey) obstacle(v storage.Volume) error {
 		isSharedForWriting := u.Running && u.Role == string(model.RoleShareable)
 		switch {
 		case u.Saved:
-			return deps.SavedImage(u.Guest, u.Host, v.Name())
+			return refuse.SavedImage(u.Guest, u.Host, v.Name())
 		case u.Part == api.PartDevice, u.Part == api.PartData, isSharedForWriting:
-			return deps.InUse("it %s", storage.Describe(u))
+			return refuse.InUse("it %s", storage.Describe(u))
 		}
 	}
-	return cmp.Or(deps.CheckComplete(v.Volume), deps.CheckPlain(v.Volume), v.Check(storage.Copy))
+	return cmp.Or(managedlv.CheckComplete(v.Volume), managedlv.CheckPlain(v.Volume), v.Check(storage.Copy))
 }
 
 // Detour estimates the temporary space for the volumes that pvmove cannot move: one guest's images exist twice.
@@ -101,7 +103,7 @@ func (s Survey) Detour(ctx context.Context) (most int64) {
 	hasCopy := map[string]bool{}
 	for _, v := range s.Engine.DescribeAll(ctx, inVG(s.all, s.VG)) {
 		isPending := slices.ContainsFunc(s.Pending, func(o model.Volume) bool { return o.ID == v.ID })
-		isCopied := isPending && deps.PVMoveObstacle(v) != nil
+		isCopied := isPending && sharedvg.PVMoveObstacle(v) != nil
 		isOverlay := len(v.Backing) > 0 // it follows its backing image
 		for _, guest := range Guests(v) {
 			if isCopied {
@@ -125,7 +127,7 @@ func (s Survey) pinned(ctx context.Context) map[string]error {
 	pinned := map[string]error{}
 	for i, v := range s.Engine.DescribeAll(ctx, suspects) {
 		if len(v.Uses) == 0 && !v.InSnapshots() {
-			pinned[below[i]] = deps.InUse("%s has no known format, but looks like an overlay of it; run %s, or tag it as raw",
+			pinned[below[i]] = refuse.InUse("%s has no known format, but looks like an overlay of it; run %s, or tag it as raw",
 				v.Name(), api.Advise("lvchange --addtag %sqcow2 %s", model.TagFormat, v.Name()))
 		}
 	}
@@ -164,9 +166,9 @@ func (s Survey) apparentBacking(ctx context.Context, v model.Volume, read storag
 	}
 	backing := header.Backing
 	if !filepath.IsAbs(backing) {
-		backing = filepath.Join(deps.Device(v.VG), backing)
+		backing = filepath.Join(managedlv.Device(v.VG), backing)
 	}
-	parent, _, err := s.VolumeOf(ctx, &domain.Domain{}, domain.Disk{Source: domain.Source{Path: backing}})
+	parent, _, err := s.GuestDisks().VolumeOf(ctx, &domain.Domain{}, domain.Disk{Source: domain.Source{Path: backing}})
 	tolerate.Warn(ctx, "check for overlays of unknown format", err)
 	return parent
 }

@@ -11,6 +11,8 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/sharedvg"
 	"virtlvm/internal/disk/storage"
 )
 
@@ -110,7 +112,7 @@ func (s Survey) originalOf(v model.Volume) model.Volume { return s.find(v.CopyOf
 
 func exists(v model.Volume) bool { return v.VG != "" }
 
-func isComplete(v model.Volume) bool { return deps.CheckComplete(v) == nil }
+func isComplete(v model.Volume) bool { return managedlv.CheckComplete(v) == nil }
 
 // selection returns the test for the volumes that a goal names.
 func (s Sequence) selection(ctx context.Context, goal Goal) (func(model.Volume) bool, error) {
@@ -120,7 +122,7 @@ func (s Sequence) selection(ctx context.Context, goal Goal) (func(model.Volume) 
 	case goal.PV == "":
 		return func(v model.Volume) bool { return v.VG == goal.VG }, nil
 	}
-	pv, err := s.FindPV(ctx, goal.PV)
+	pv, err := s.SharedVGs().FindPV(ctx, goal.PV)
 	if err != nil {
 		return nil, err
 	}
@@ -227,7 +229,7 @@ func (s Survey) needsPVMove(v storage.Volume) bool {
 	if awaitsSwitchToCopy {
 		return false
 	}
-	return v.Moving || deps.PVMoveObstacle(v) == nil
+	return v.Moving || sharedvg.PVMoveObstacle(v) == nil
 }
 
 // relocation returns the arguments that say where a volume goes, and which others may go with it.

@@ -14,7 +14,11 @@ import (
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/command/shared/ingest"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/copyplan"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -40,7 +44,7 @@ func (k volumeImport) Product(c command.Command, p ingest.Plan) produce.Product 
 
 func (k volumeImport) Plan(ctx context.Context, a api.ImportArgs) (command.Plan, error) {
 	if a.MediumOf != "" && !isCanonicalUUID(a.MediumOf) {
-		return command.Plan{}, deps.BadRequest("invalid medium_of %.60q; specify the UUID of a guest", a.MediumOf)
+		return command.Plan{}, refuse.BadRequest("invalid medium_of %.60q; specify the UUID of a guest", a.MediumOf)
 	}
 	p, err := ingest.Planner(k).File(ctx, a, 0)
 	if err != nil {
@@ -71,8 +75,8 @@ func (k volumeImport) Prepare(ctx context.Context, w activation.Work, p ingest.P
 func (k volumeImport) Result(ctx context.Context, _ command.Command, p ingest.Plan) any {
 	v, err := k.Engine.Lookup(ctx, p.Volume)
 	tolerate.Warn(ctx, "describe the volume in the result", err)
-	if p.ToFormat == deps.FormatRaw {
-		p.Size = deps.RoundUp(p.Size, p.Extent)
+	if p.ToFormat == storage.Raw {
+		p.Size = copyplan.RoundUp(p.Size, p.Extent)
 	}
-	return deps.VolumeResult(p.Volume, v, p.ToFormat, p.Size)
+	return managedlv.Result(p.Volume, v, p.ToFormat, p.Size)
 }

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/managedlv"
 )
 
 // The mirrors of a running guest run side by side, and beside the job that copies their backing images. They get equal shares
@@ -38,7 +38,7 @@ func (p movePlan) bandwidthShares() int64 {
 
 // shareAmong returns one share of the limit in bytes per second. It is one byte short, which distinguishes it from the whole
 // mebibytes that an administrator sets with 'virsh blockjob'.
-func (p movePlan) shareAmong(copies int64) int64 { return p.Bandwidth*deps.Mebibyte/copies - 1 }
+func (p movePlan) shareAmong(copies int64) int64 { return p.Bandwidth*managedlv.Mebibyte/copies - 1 }
 
 // isSmallerShare reports whether a mirror's limit is one that the move has set while there were more copies.
 func (p movePlan) isSmallerShare(limit, copies int64) bool {

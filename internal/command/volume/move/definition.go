@@ -5,7 +5,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/rpc"
@@ -16,12 +16,12 @@ import (
 func (k mover) definedAt(disk moveDisk, user diskUser, destID model.VolumeID) (diskAt, domain.Source, error) {
 	definitions, err := k.Definitions()
 	if err != nil {
-		return "", domain.Source{}, deps.Undetermined("cannot read the definition of guest %s: %v", user.Guest, err)
+		return "", domain.Source{}, refuse.Undetermined("cannot read the definition of guest %s: %v", user.Guest, err)
 	}
 
 	for _, dom := range definitions {
 		if dom.Err != nil && dom.Name == user.Guest {
-			return "", domain.Source{}, deps.Undetermined("cannot read the definition of guest %s: %v", user.Guest, dom.Err)
+			return "", domain.Source{}, refuse.Undetermined("cannot read the definition of guest %s: %v", user.Guest, dom.Err)
 		}
 		if dom.UUID == user.UUID {
 			status, source, err := k.observeDisk(dom, disk, user.Target, destID)
@@ -52,7 +52,7 @@ func (k mover) checkDefinitions(ctx context.Context, disk moveDisk) error {
 
 		after := rpc.ReplaceSources(before, user.Target, diskSource(current), rpc.DiskSource{Path: pathOf(disk.Dest), Format: disk.ToFormat})
 		if err := k.Editor().Check(ctx, before, after); err != nil {
-			return deps.Unsupported("disk %s of guest %s cannot become the %s image %s: %v", user.Target, user.Guest, disk.ToFormat, disk.Dest, err)
+			return refuse.Unsupported("disk %s of guest %s cannot become the %s image %s: %v", user.Target, user.Guest, disk.ToFormat, disk.Dest, err)
 		}
 	}
 	return nil

@@ -6,7 +6,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/storage"
 )
 
@@ -58,7 +58,7 @@ func (k mover) createMirrorFile(ctx context.Context, key string, disk moveDisk, 
 	if err != nil || exists {
 		return err
 	}
-	if err := k.CreateFileTarget(ctx, src, disk.Target, key, disk.ToFormat, true); err != nil {
+	if err := k.Destinations().CreateFileTarget(ctx, src, disk.Target, key, disk.ToFormat, true); err != nil {
 		return err
 	}
 	return k.Files.Commit(ctx, disk.Target, key)
@@ -88,7 +88,7 @@ func (k mover) secureFiles(ctx context.Context, key string, disk moveDisk) error
 func checkStillUnused(disk moveDisk, uses []api.VolumeUse) error {
 	for _, use := range uses {
 		if use.Running || use.Saved || use.Part != api.PartDisk {
-			return deps.InUse("%s came into use during the copy: it %s; repeat the command", disk.Volume, storage.Describe(use))
+			return refuse.InUse("%s came into use during the copy: it %s; repeat the command", disk.Volume, storage.Describe(use))
 		}
 	}
 	return nil

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 )
 
 // destination is where the administrator wants a disk: in a VG or a directory, optionally with a name.
@@ -54,6 +54,6 @@ func (to destination) nameFor(plan movePlan, disk moveDisk) string {
 
 // isValidVolumeName reports whether LVM accepts a name of the form "vg/lv".
 func isValidVolumeName(name string) bool {
-	_, _, err := deps.SplitName(name)
+	_, _, err := managedlv.SplitName(name)
 	return err == nil && len(name)+strings.Count(name, "-") <= longestVolumeName
 }

@@ -3,7 +3,8 @@ package move
 import (
 	"context"
 
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/storage"
 )
@@ -15,7 +16,7 @@ func (k mover) destRoom(ctx context.Context, plan movePlan, disk moveDisk, conte
 
 // newSize returns the size with which a destination volume is created. runningUUID is that of the running guest, if any.
 func (k mover) newSize(ctx context.Context, runningUUID string, disk moveDisk, content storage.Volume) (int64, error) {
-	extent, _, err := k.Engine.ExtentSize(ctx, deps.VGOf(disk.Dest))
+	extent, _, err := k.Engine.ExtentSize(ctx, managedlv.VGOf(disk.Dest))
 	if err != nil {
 		return 0, err
 	}
@@ -25,9 +26,9 @@ func (k mover) newSize(ctx context.Context, runningUUID string, disk moveDisk, c
 // destSize returns the size of a destination volume in whole extents. Unless it is thin or converted, that is the planned size
 // of the source volume.
 func (k mover) destSize(ctx context.Context, runningUUID string, disk moveDisk, content storage.Volume, extent int64) (int64, error) {
-	vg := deps.VGOf(disk.Dest)
+	vg := managedlv.VGOf(disk.Dest)
 	if disk.convertsVolumeToRaw() && !isWholeExtents(content.VirtualSize(), extent) {
-		return 0, deps.BadRequest("the size of the disk on %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), "+
+		return 0, refuse.BadRequest("the size of the disk on %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), "+
 			"so a raw volume would change it; resize the disk first", disk.Volume, content.VirtualSize(), vg, extent)
 	}
 

@@ -13,7 +13,8 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/peer/hosts"
 	"virtlvm/internal/san/lun"
@@ -43,7 +44,7 @@ func (k mover) surveyDevice(ctx context.Context, query api.DeviceQuery) deviceSu
 		unknown.Add(m.Host, path+": "+m.Err.Error())
 	}
 	if unknown.Any() {
-		survey.incomplete = deps.InUse("%s", unknown.Describe("cannot determine whether %s uses %s"))
+		survey.incomplete = refuse.InUse("%s", unknown.Describe("cannot determine whether %s uses %s"))
 	}
 	for _, one := range answers {
 		host := one.Host
@@ -61,7 +62,7 @@ func (k mover) surveyDevice(ctx context.Context, query api.DeviceQuery) deviceSu
 		}
 	}
 	if claims.Any() {
-		survey.refusal = deps.InUse("%s; find it with %s there, and unmount or deactivate it",
+		survey.refusal = refuse.InUse("%s; find it with %s there, and unmount or deactivate it",
 			claims.Describe("%[2]s on %[1]s"), api.Advise("lsblk"))
 	}
 	return survey
@@ -82,7 +83,7 @@ func (k mover) checkDeviceUnused(ctx context.Context, disk moveDisk, query api.D
 		return err
 	}
 	if survey.activeOn != "" {
-		return deps.InUse("%s came into use during the copy: guest %s is starting on %s; repeat the command",
+		return refuse.InUse("%s came into use during the copy: guest %s is starting on %s; repeat the command",
 			disk.Volume, disk.Users[0].Guest, survey.activeOn)
 	}
 	if err := survey.checkSameActivity(disk); err != nil {
@@ -96,7 +97,7 @@ func (s deviceSurvey) checkSameActivity(disk moveDisk) error {
 	planned := disk.Device.Activity
 	for _, host := range slices.Concat(slices.Sorted(maps.Keys(s.activity)), slices.Sorted(maps.Keys(planned))) {
 		if s.activity[host] != planned[host] {
-			return deps.InUse("%s may have been modified after the command was submitted, because %s has written to it, "+
+			return refuse.InUse("%s may have been modified after the command was submitted, because %s has written to it, "+
 				"has run guest %s, or has gone down or come up; repeat the command", disk.Volume, host, disk.Users[0].Guest)
 		}
 	}
@@ -147,7 +148,7 @@ func (k mover) answerDeviceUses(ctx context.Context, _ string, query api.DeviceQ
 func (k mover) barStarts(ctx context.Context, query api.DeviceQuery) (active bool, err error) {
 	view.Refresh(ctx)
 	_, err = k.Engine.Lookup(ctx, query.Tagged)
-	lacksVG := deps.IsNotFound(err) || api.KindOf(err) == api.KindOutOfScope // such a host does not define the guest
+	lacksVG := inventory.IsGone(err) || api.KindOf(err) == api.KindOutOfScope // such a host does not define the guest
 	if err != nil && !lacksVG {
 		return false, err
 	}
@@ -156,7 +157,7 @@ func (k mover) barStarts(ctx context.Context, query api.DeviceQuery) (active boo
 	if kind.IsOutcomeOpen(ctx, err) {
 		return false, err
 	}
-	if !deps.IsNotFound(err) {
+	if !inventory.IsGone(err) {
 		tolerate.Log(ctx, "ask libvirt about a guest", err) // a libvirt that is down starts nothing
 	}
 	return active, nil

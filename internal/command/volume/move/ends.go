@@ -9,10 +9,12 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -33,22 +35,22 @@ func pathOf(end string) string {
 	if filepath.IsAbs(end) {
 		return end
 	}
-	return deps.Device(end)
+	return managedlv.Device(end)
 }
 
 // targets returns the command targets that keep other commands away from both ends.
 func (d moveDisk) targets() []command.Target {
 	source := command.Target{Volume: d.SourceID, Name: d.Volume}
 	if d.fromFile() {
-		source = deps.PlannedTarget(d.File.Path)
+		source = command.PlannedTarget(d.File.Path)
 	}
-	return []command.Target{source, deps.PlannedTarget(d.Dest)}
+	return []command.Target{source, command.PlannedTarget(d.Dest)}
 }
 
 // isAt reports whether the <source> of a guest's disk refers to the given end.
 func (k mover) isAt(source domain.Source, end string, id model.VolumeID) (bool, error) {
 	if !filepath.IsAbs(end) {
-		return k.IsAt(source, end, id)
+		return k.GuestDisks().IsAt(source, end, id)
 	}
 	return k.locate(source) == end, nil
 }
@@ -99,7 +101,7 @@ func (k mover) observeSource(ctx context.Context, key string, disk moveDisk) (so
 	}
 
 	volume, err := k.Engine.Lookup(ctx, disk.Volume)
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return sourceState{}, nil
 	}
 	if err != nil {
@@ -143,7 +145,7 @@ func (k mover) retagSource(ctx context.Context, work activation.Work, disk moveD
 
 	if slices.Contains(add, model.TagSuperseded) {
 		// No definition will state the format of the source any more, so its tags must.
-		add = slices.Concat(add, deps.MissingFormatTags(src.Volume, disk.sourceTags()))
+		add = slices.Concat(add, copyplan.MissingFormatTags(src.Volume, disk.sourceTags()))
 	}
 	return k.Engine.Retag(ctx, work, src.Volume, add, remove)
 }
@@ -201,7 +203,7 @@ func (k mover) observeDest(ctx context.Context, key string, disk moveDisk) (dest
 	}
 
 	volume, err := k.Engine.Lookup(ctx, disk.Dest)
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return destState{}, nil
 	}
 	if err != nil {
@@ -273,7 +275,7 @@ func (k mover) markComplete(
 	ctx context.Context, work activation.Work, plan movePlan, disk moveDisk, dst destState, defined *redefinition,
 ) error {
 	volumeIsCommitted := !disk.toFile() && !dst.incomplete
-	if volumeIsCommitted && plan.Owner.UUID != "" && k.Registered(plan.Owner.UUID) {
+	if volumeIsCommitted && plan.Owner.UUID != "" && k.Registry.Registered(plan.Owner.UUID) {
 		return nil // the guest may have changed since, so its definitions must be left alone
 	}
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
@@ -32,7 +32,7 @@ func (k mover) fileUses(ctx context.Context, file hostfile.File, written bool) (
 		unknown.Add(m.Host, file.Path+": "+m.Err.Error())
 	}
 	if unknown.Any() {
-		incomplete = deps.InUse("%s", unknown.Describe("cannot determine whether a guest on %s uses %s"))
+		incomplete = refuse.InUse("%s", unknown.Describe("cannot determine whether a guest on %s uses %s"))
 	}
 	return append(uses, slices.Concat(answers.Values()...)...), incomplete
 }
@@ -63,7 +63,7 @@ func (k mover) usesHere(ctx context.Context, partIn func(*domain.Domain, domain.
 	defined, definitionsErr := k.Definitions()
 	guests, observeErr := k.Guests.Observe()
 	if err := cmp.Or(definitionsErr, observeErr); err != nil {
-		return nil, deps.Undetermined("cannot read the guest definitions on %s: %v", k.Host, err)
+		return nil, refuse.Undetermined("cannot read the guest definitions on %s: %v", k.Host, err)
 	}
 
 	domains := slices.Clone(defined)
@@ -73,7 +73,7 @@ func (k mover) usesHere(ctx context.Context, partIn func(*domain.Domain, domain.
 		}
 		dom, err := domain.ParseStatus(guest.XML)
 		if err != nil {
-			return nil, deps.Undetermined("cannot read the disks of guest %s on %s: %v", guest.Name, k.Host, err)
+			return nil, refuse.Undetermined("cannot read the disks of guest %s on %s: %v", guest.Name, k.Host, err)
 		}
 		domains = append(domains, dom)
 	}

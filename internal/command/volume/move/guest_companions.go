@@ -6,7 +6,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/libvirt/domain"
 )
@@ -69,7 +69,7 @@ func (k guestMove) selectCompanions(ctx context.Context, args api.GuestMoveArgs,
 
 	for _, disk := range all {
 		moves := k.movesToVG(ctx, disk, args) && !disk.inFile()
-		selection.rootMoves[tree.Root(deps.Device(disk.name))] = moves
+		selection.rootMoves[tree.Root(managedlv.Device(disk.name))] = moves
 		if moves {
 			selection.moving = append(selection.moving, disk)
 		}
@@ -101,7 +101,7 @@ func (s companionSelection) destinationVG(volume model.Volume) string {
 // layerMoves reports whether a volume is a layer of the guest's snapshots that moves. A layer follows its disk. If the
 // guest no longer has that disk, the layer moves only with the whole guest.
 func (s companionSelection) layerMoves(volume model.Volume) bool {
-	root := s.tree.Root(deps.Device(volume.Name()))
+	root := s.tree.Root(managedlv.Device(volume.Name()))
 	if root == "" {
 		return false
 	}

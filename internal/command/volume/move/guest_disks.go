@@ -11,7 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -102,7 +102,7 @@ func (k guestMove) planToStorage(ctx context.Context, args api.GuestMoveArgs) (c
 			return command.Plan{}, err
 		}
 		if plan.running() != isRunning {
-			return command.Plan{}, deps.InUse("the disks of the running guest %s differ from its definition; "+
+			return command.Plan{}, refuse.InUse("the disks of the running guest %s differ from its definition; "+
 				"select those that both have with --disk, or apply the definition with %s",
 				args.Guest, api.Advise("virtlvm guest reboot %s", args.Guest))
 		}
@@ -120,7 +120,7 @@ func nothingToMove(args api.GuestMoveArgs, to destination, plan movePlan) error 
 	if to.dir != "" {
 		movable += " or file"
 	}
-	return deps.BadRequest("guest %s has no disk to move to %s: each disk is already there or is not a writable %s",
+	return refuse.BadRequest("guest %s has no disk to move to %s: each disk is already there or is not a writable %s",
 		args.Guest, cmp.Or(args.ToVG, args.ToDir), withNotes(movable, plan.leftNotes()))
 }
 
@@ -128,7 +128,7 @@ func nothingToMove(args api.GuestMoveArgs, to destination, plan movePlan) error 
 func (k guestMove) destinationOf(ctx context.Context, args api.GuestMoveArgs) (destination, error) {
 	nameIsAllowed := len(args.Disks) == 1 && !strings.Contains(args.Name, "/")
 	if args.Name != "" && !nameIsAllowed {
-		return destination{}, deps.BadRequest("--name requires exactly one --disk, and a name without a slash")
+		return destination{}, refuse.BadRequest("--name requires exactly one --disk, and a name without a slash")
 	}
 	to := destination{vg: args.ToVG, name: args.Name}
 	if args.ToDir == "" {
@@ -136,11 +136,11 @@ func (k guestMove) destinationOf(ctx context.Context, args api.GuestMoveArgs) (d
 	}
 
 	if !filepath.IsAbs(args.ToDir) {
-		return destination{}, deps.BadRequest("invalid directory %q; specify an absolute path", args.ToDir)
+		return destination{}, refuse.BadRequest("invalid directory %q; specify an absolute path", args.ToDir)
 	}
 	dir, err := k.Files.Resolve(ctx, args.ToDir+"/")
 	if err != nil {
-		return destination{}, deps.Refusal(err)
+		return destination{}, refuse.TimeoutAsRefusal(err)
 	}
 	to.dir = dir
 	return to, nil
@@ -152,7 +152,7 @@ func (k mover) disksOf(ctx context.Context, dom *domain.Domain, asked []string) 
 	var disks []guestDisk
 	unmatched := slices.Clone(asked)
 	for _, device := range dom.Disks {
-		volume, managed, err := k.VolumeOf(ctx, dom, device)
+		volume, managed, err := k.GuestDisks().VolumeOf(ctx, dom, device)
 		if err != nil {
 			return nil, err
 		}
@@ -169,12 +169,12 @@ func (k mover) disksOf(ctx context.Context, dom *domain.Domain, asked []string) 
 		if managed || (disk.inFile() && disk.Drive()) {
 			disks = append(disks, disk)
 		} else if disk.named {
-			return nil, deps.BadRequest("disk %s of guest %s is not on a volume or block device, or in an image file", disk.Target, dom.Name)
+			return nil, refuse.BadRequest("disk %s of guest %s is not on a volume or block device, or in an image file", disk.Target, dom.Name)
 		}
 	}
 
 	if len(unmatched) > 0 {
-		return nil, deps.BadRequest("guest %s has no disk %s", dom.Name, unmatched[0])
+		return nil, refuse.BadRequest("guest %s has no disk %s", dom.Name, unmatched[0])
 	}
 	return disks, nil
 }
@@ -228,13 +228,13 @@ func (k guestMove) movesToVG(ctx context.Context, disk guestDisk, args api.Guest
 // planDisk checks that a disk of a guest can be copied, completes disk from it, and adds that to the plan.
 func (k mover) planDisk(ctx context.Context, plan *movePlan, disk moveDisk, from guestDisk, to destination) error {
 	if to.dir != "" && from.Device == "lun" {
-		return deps.Unsupported("disk %s (%s) is a LUN, which cannot be a file; select the other disks with --disk", from.Target, from.name)
+		return refuse.Unsupported("disk %s (%s) is a LUN, which cannot be a file; select the other disks with --disk", from.Target, from.name)
 	}
 	if from.inFile() {
 		if from.Transient {
-			return deps.Unsupported("disk %s (%s) is transient and cannot be moved; select the other disks with --disk", from.Target, from.name)
+			return refuse.Unsupported("disk %s (%s) is transient and cannot be moved; select the other disks with --disk", from.Target, from.name)
 		}
-		return deps.Refusal(k.planFileSource(ctx, plan, &disk, from, to))
+		return refuse.TimeoutAsRefusal(k.planFileSource(ctx, plan, &disk, from, to))
 	}
 
 	if err := checkMovable(from.volume); err != nil {

@@ -7,7 +7,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/storage"
 )
 
@@ -89,7 +89,7 @@ func (k guestMove) sortChains(ctx context.Context, args api.GuestMoveArgs) (toRe
 			toFlatten = append(toFlatten, disk.Target)
 			err := k.checkBackingFiles(ctx, layers[1:])
 			if err != nil && !isRunning { // QEMU reads those of a running guest
-				return nil, nil, deps.BadRequest("cannot copy the backing image of disk %s: %v", disk.Target, err)
+				return nil, nil, refuse.BadRequest("cannot copy the backing image of disk %s: %v", disk.Target, err)
 			}
 		}
 	}

@@ -8,8 +8,9 @@ import (
 	"virtlvm/internal/command/guest/migrate"
 	"virtlvm/internal/command/guest/migrate/withvolumes"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/sequence"
+	"virtlvm/internal/disk/copyplan"
 )
 
 // guestMove implements guest.move: it moves a guest's disks to a VG or directory, all or none, or migrates the guest.
@@ -37,7 +38,9 @@ type guestMoveRun = kind.Run[guestMovePlan]
 
 func (k guestMove) declare() command.Kind {
 	return kind.New(k.Engine, kind.Type[api.GuestMoveArgs, guestMovePlan]{
-		Place:     func(ctx context.Context, args api.GuestMoveArgs) (string, error) { return k.HostOf(ctx, args.Guest) },
+		Place: func(ctx context.Context, args api.GuestMoveArgs) (string, error) {
+			return k.Lookup().Place(ctx, args.Guest)
+		},
 		Plan:      k.Plan,
 		Explain:   k.explain,
 		Work:      k.chooseForm,
@@ -68,7 +71,7 @@ func (k guestMove) Plan(ctx context.Context, args api.GuestMoveArgs) (command.Pl
 		return k.planToHost(ctx, args)
 	}
 
-	if err := deps.ThinFormat(args.Thin, &args.Format); err != nil {
+	if err := copyplan.ThinFormat(args.Thin, &args.Format); err != nil {
 		return command.Plan{}, err
 	}
 	if args.Backing {
@@ -82,7 +85,7 @@ func (k guestMove) Plan(ctx context.Context, args api.GuestMoveArgs) (command.Pl
 
 // checkGuestMoveArgs refuses options that do not fit together.
 func checkGuestMoveArgs(args api.GuestMoveArgs) error {
-	if err := deps.CheckBandwidth(args.Bandwidth); err != nil {
+	if err := refuse.InvalidBandwidth(args.Bandwidth); err != nil {
 		return err
 	}
 
@@ -91,19 +94,19 @@ func checkGuestMoveArgs(args api.GuestMoveArgs) error {
 	tunesMigration := args.MaxDowntime != 0 || args.AutoConverge
 	switch {
 	case !movesDisks(args) && !toHost:
-		return deps.BadRequest("no destination for guest %s; specify --to-vg, --to-dir or --to-host", args.Guest)
+		return refuse.BadRequest("no destination for guest %s; specify --to-vg, --to-dir or --to-host", args.Guest)
 	case args.ToVG != "" && args.ToDir != "":
-		return deps.BadRequest("--to-vg and --to-dir cannot be used together")
+		return refuse.BadRequest("--to-vg and --to-dir cannot be used together")
 	case tunesMigration && !toHost:
-		return deps.BadRequest("--max-downtime and --auto-converge require --to-host")
+		return refuse.BadRequest("--max-downtime and --auto-converge require --to-host")
 	case args.Thin && args.ToVG == "":
-		return deps.BadRequest("--thin requires --to-vg")
+		return refuse.BadRequest("--thin requires --to-vg")
 	case args.Backing && !onlyToVG:
-		return deps.BadRequest("--with-backing requires --to-vg, and cannot be used with --to-host")
+		return refuse.BadRequest("--with-backing requires --to-vg, and cannot be used with --to-host")
 	case args.DeleteSource && !movesDisks(args):
-		return deps.BadRequest("--delete-source requires --to-vg or --to-dir")
+		return refuse.BadRequest("--delete-source requires --to-vg or --to-dir")
 	case toHost && args.Name != "":
-		return deps.BadRequest("--name cannot be used with --to-host")
+		return refuse.BadRequest("--name cannot be used with --to-host")
 	}
 	return nil
 }
@@ -121,7 +124,7 @@ func (k guestMove) planToHostWithDisks(ctx context.Context, args api.GuestMoveAr
 // planToHost plans a migration, which is offline if the guest is not running.
 func (k guestMove) planToHost(ctx context.Context, args api.GuestMoveArgs) (command.Plan, error) {
 	if len(args.Disks) > 0 || args.Format != "" {
-		return command.Plan{}, deps.BadRequest("--disk and --format cannot be used with --to-host")
+		return command.Plan{}, refuse.BadRequest("--disk and --format cannot be used with --to-host")
 	}
 	_, isRunning, err := k.Local().Find(args.Guest)
 	if err != nil {

@@ -12,7 +12,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/sequence"
 )
 
@@ -78,7 +77,7 @@ func (k guestMove) planWithDeletion(ctx context.Context, args api.GuestMoveArgs)
 		}
 	}
 	staged := stagedPlan(plan, move.Volumes)
-	staged.Targets = []command.Target{deps.GuestTarget("sources of "+args.Guest, args.Guest)} // the first stage can be staged itself
+	staged.Targets = []command.Target{command.GuestTarget("sources of "+args.Guest, args.Guest)} // the first stage can be staged itself
 	staged.Notes = append(move.Notes, "afterwards, the volumes that the move has superseded are deleted")
 	return staged, nil
 }
@@ -92,7 +91,7 @@ func (k mover) hasAutomaticRestart(guest string) bool {
 // stagedPlan returns the command's plan for a staged move. Its target is not the guest itself, because the stages need that.
 func stagedPlan(plan guestMovePlan, volumes []api.PlannedVolume) command.Plan {
 	guest := plan.Stages[0].Guest
-	targets := []command.Target{deps.GuestTarget("move of "+guest, guest)}
+	targets := []command.Target{command.GuestTarget("move of "+guest, guest)}
 	return command.Plan{Targets: targets, Record: plan, Volumes: volumes, Backend: true, Once: true}
 }
 

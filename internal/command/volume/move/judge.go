@@ -9,7 +9,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/engine/inventory"
 )
 
 // judge determines the outcome while the executor is unavailable. It uses tags and leases, which are the same on every host.
@@ -72,7 +72,7 @@ func (k mover) judgeLive(ctx context.Context, cmd command.Command, plan movePlan
 		return disk.moved("disk %s of guest %s is on %s", disk.target(), plan.Guest, disk.Dest)
 	}
 	if !dst.pivot {
-		if err := k.LeftByExecutor(ctx, cmd, dst.Volume); err != nil {
+		if err := k.Locking().LeftByExecutor(ctx, cmd, dst.Volume); err != nil {
 			return mayBeCopying(err)
 		}
 		return kind.Failed("cannot move %s to %s: %s became unavailable before the pivot; %s is incomplete: remove it with %s",
@@ -105,7 +105,7 @@ func (k mover) judgeOffline(ctx context.Context, cmd command.Command, plan moveP
 		return k.judgeDecided(ctx, cmd, plan, observed)
 	}
 
-	if err := k.LeftByExecutor(ctx, cmd, dst.Volume); err != nil {
+	if err := k.Locking().LeftByExecutor(ctx, cmd, dst.Volume); err != nil {
 		return mayBeCopying(err)
 	}
 	if dst.verified() {
@@ -146,7 +146,7 @@ func (k mover) judgeFile(ctx context.Context, cmd command.Command, disk moveDisk
 		return undetermined(cmd, disk)
 	}
 
-	if err := k.LeftByExecutor(ctx, cmd, src.Volume); err != nil {
+	if err := k.Locking().LeftByExecutor(ctx, cmd, src.Volume); err != nil {
 		return mayBeCopying(err)
 	}
 	return kind.Failed("cannot move %s to %s: %s became unavailable before the guest switched; remove the incomplete %s or %s",
@@ -165,7 +165,7 @@ func (k mover) judgeImages(ctx context.Context, cmd command.Command, plan movePl
 	// A record has moved once its original is gone. An image has already moved when its original is superseded.
 	original, err := k.Engine.Lookup(ctx, last)
 	imageIsSuperseded := reloc.Record == "" && original.HasTag(model.TagSuperseded)
-	if deps.IsNotFound(err) || imageIsSuperseded {
+	if inventory.IsGone(err) || imageIsSuperseded {
 		return kind.Done("%s has moved", last)
 	}
 	if err != nil {

@@ -11,7 +11,8 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/rpc"
 )
@@ -20,10 +21,10 @@ import (
 func (k mover) poolVG(pool string) (string, error) {
 	ref, isLV, err := k.Resolver.Resolve(domain.Source{Pool: pool, Volume: "x"}) // any volume name yields the VG
 	if err != nil {
-		return "", deps.BadRequest("%v", err)
+		return "", refuse.BadRequest("%v", err)
 	}
 	if !isLV || ref.VG == "" {
-		return "", deps.BadRequest("storage pool %s is not a logical pool", pool)
+		return "", refuse.BadRequest("storage pool %s is not a logical pool", pool)
 	}
 	return ref.VG, nil
 }
@@ -31,22 +32,22 @@ func (k mover) poolVG(pool string) (string, error) {
 // planLightweight plans a move between two storage pools of the same VG, which changes only definitions.
 func (k mover) planLightweight(ctx context.Context, plan movePlan, src model.Volume) (command.Plan, error) {
 	if plan.ToHost != "" {
-		return command.Plan{}, deps.BadRequest("--to-pool and --to-host cannot be used together; run two moves")
+		return command.Plan{}, refuse.BadRequest("--to-pool and --to-host cannot be used together; run two moves")
 	}
 	disk := moveDisk{Volume: src.Name(), SourceID: src.ID, Size: src.Size}
 	if err := k.planUsers(plan, &disk, k.Engine.Describe(ctx, src, "")); err != nil {
 		return command.Plan{}, err
 	}
 	if len(disk.Users) == 0 {
-		return command.Plan{}, deps.InUse("no guest defined on %s uses %s as a disk, so there is no definition to change", k.Host, src.Name())
+		return command.Plan{}, refuse.InUse("no guest defined on %s uses %s as a disk, so there is no definition to change", k.Host, src.Name())
 	}
 	plan.Disks = []moveDisk{disk}
 
 	reason := fmt.Sprintf("storage pool %s refers to the same volume group, %s; only the guest's definition changes", plan.ToPool, src.VG)
-	targets := []command.Target{deps.VolumeTarget(src, true)}
+	targets := []command.Target{command.VolumeTarget(src, true)}
 	var volumes []api.PlannedVolume
 	for _, user := range disk.Users {
-		targets = append(targets, deps.GuestTarget(user.UUID, user.Guest))
+		targets = append(targets, command.GuestTarget(user.UUID, user.Guest))
 		volumes = append(volumes, api.PlannedVolume{
 			Volume: src.Name(), Guest: user.Guest, Disk: user.Target, Tier: plan.Tier, To: plan.ToPool, Reason: reason,
 		})
@@ -58,7 +59,7 @@ func (k mover) planLightweight(ctx context.Context, plan movePlan, src model.Vol
 func (k mover) finishLightweight(ctx context.Context, r *moveRun) error {
 	plan := r.Plan
 	disk := plan.Disks[0]
-	lv := disk.Volume[len(deps.VGOf(disk.Volume))+1:]
+	lv := disk.Volume[len(managedlv.VGOf(disk.Volume))+1:]
 	wanted := rpc.DiskSource{Pool: plan.ToPool, Volume: lv}
 
 	var texts []string
@@ -92,13 +93,13 @@ func (k mover) setPool(
 		return err
 	}
 	if defined != onSource {
-		return deps.InUse("it is no longer on %s", disk.Volume)
+		return refuse.InUse("it is no longer on %s", disk.Volume)
 	}
 	if current.Pool == wanted.Pool && current.Volume == wanted.Volume {
 		return nil
 	}
 	if cmd.Cancelled != "" {
-		return deps.InUse("it was cancelled: %s", cmd.Cancelled)
+		return refuse.InUse("it was cancelled: %s", cmd.Cancelled)
 	}
 	return turn.SetSource(ctx, user.Target, diskSource(current), wanted)
 }

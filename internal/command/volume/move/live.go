@@ -5,7 +5,7 @@ import (
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/disk/storage"
 )
 
@@ -60,7 +60,7 @@ func (k mover) recheckSource(ctx context.Context, plan movePlan, disk *moveDisk)
 	if disk.fromFile() {
 		return k.recheckFile(ctx, plan, disk)
 	}
-	src, err := deps.LookupPlanned(ctx, k.Engine, disk.Volume, disk.SourceID)
+	src, err := managedlv.LookupPlanned(ctx, k.Engine, disk.Volume, disk.SourceID)
 	if err != nil {
 		return storage.Volume{}, err
 	}
@@ -112,7 +112,7 @@ func (k mover) startMirror(ctx context.Context, key string, plan movePlan, disk 
 // prepareGuest activates all images of a paused guest before its first mirror. Later, that mirror would count as another job.
 func (k mover) prepareGuest(ctx context.Context, plan movePlan, disk moveDisk) error {
 	if disk.target() == plan.Disks[0].target() {
-		return k.ActivatePaused(ctx, plan.UUID)
+		return k.PausedGuests().ActivatePaused(ctx, plan.UUID)
 	}
 	return k.Engine.CheckRecorded(plan.UUID)
 }
@@ -122,7 +122,7 @@ func (k mover) createMirrorImage(ctx context.Context, key string, disk moveDisk,
 	if disk.toFile() {
 		return k.createMirrorFile(ctx, key, disk, src)
 	}
-	return k.CreateTarget(ctx, src, deps.Device(disk.Dest), disk.ToFormat, true)
+	return k.Destinations().CreateTarget(ctx, src, managedlv.Device(disk.Dest), disk.ToFormat, true)
 }
 
 // growDisk extends a disk in a file, because QEMU mirrors only between equal sizes. It never truncates one.

@@ -7,13 +7,15 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/intents"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
 )
 
 // storeIntent stores the plan in the guest's record, or returns the intent that the command has stored earlier. It must
 // precede any tag that keeps the guest from starting.
-func (k mover) storeIntent(ctx context.Context, work activation.Work, plan movePlan) (deps.Intent, error) {
+func (k mover) storeIntent(ctx context.Context, work activation.Work, plan movePlan) (intents.Intent, error) {
 	var volumes []string // a missing record is created beside one of these
 	for _, disk := range plan.Disks {
 		volumes = append(volumes, disk.Dest, disk.Volume)
@@ -64,7 +66,7 @@ func (k mover) pivot(ctx context.Context, work activation.Work, plan movePlan, d
 }
 
 func pivotNotRecorded(target string) error {
-	return deps.Undetermined("waiting for libvirt to record the pivot of disk %s", target)
+	return refuse.Undetermined("waiting for libvirt to record the pivot of disk %s", target)
 }
 
 // commitSwitch pivots the disks with the given targets, records all disks that are on their destinations, and resumes
@@ -75,8 +77,8 @@ func (k mover) commitSwitch(ctx context.Context, work activation.Work, plan move
 		return nil
 	}
 
-	switcher := deps.Switch{Virt: k.Virt, Gate: k.Engine, Guests: k.Guests, Log: k.Log, UUID: plan.UUID}
-	intent := deps.Intent{Intent: &record.Intent{}} // without a record, saving it does nothing
+	switcher := guestdisk.Switch{Virt: k.Virt, Gate: k.Engine, Guests: k.Guests, Log: k.Log, UUID: plan.UUID}
+	intent := intents.Intent{Intent: &record.Intent{}} // without a record, saving it does nothing
 	if holdsRecord {
 		stored, err := k.storeIntent(ctx, work, plan)
 		if err != nil {
@@ -93,7 +95,7 @@ func (k mover) commitSwitch(ctx context.Context, work activation.Work, plan move
 }
 
 // recordSwitch saves in the intent which disks are on their destinations. It runs before the guest is resumed.
-func (k mover) recordSwitch(ctx context.Context, work activation.Work, plan movePlan, disks []liveDisk, intent deps.Intent) error {
+func (k mover) recordSwitch(ctx context.Context, work activation.Work, plan movePlan, disks []liveDisk, intent intents.Intent) error {
 	for i := range disks {
 		if err := k.noteSwitch(ctx, plan, &disks[i], intent); err != nil {
 			return err
@@ -116,7 +118,7 @@ func (k mover) recordSwitch(ctx context.Context, work activation.Work, plan move
 
 // noteSwitch updates the status of a disk, and adds the disk to the intent if it is on its destination. For a paused
 // guest, it succeeds only after libvirt has processed all earlier requests, including a pivot that timed out.
-func (k mover) noteSwitch(ctx context.Context, plan movePlan, disk *liveDisk, intent deps.Intent) error {
+func (k mover) noteSwitch(ctx context.Context, plan movePlan, disk *liveDisk, intent intents.Intent) error {
 	status, err := k.observeLive(plan, disk.moveDisk, disk.dst.ID)
 	if err != nil {
 		return err

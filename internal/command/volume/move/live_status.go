@@ -6,7 +6,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
@@ -36,19 +36,19 @@ type diskStatus struct {
 func (k mover) observeLive(plan movePlan, disk moveDisk, destID model.VolumeID) (diskStatus, error) {
 	guests, err := k.Guests.Observe()
 	if err != nil {
-		return diskStatus{}, deps.Undetermined("cannot determine the state of guest %s: %v", plan.Guest, err)
+		return diskStatus{}, refuse.Undetermined("cannot determine the state of guest %s: %v", plan.Guest, err)
 	}
 	switch guests.Liveness(plan.UUID, plan.Guest) {
 	case running.Gone:
 		return diskStatus{location: noGuest}, nil
 	case running.Unknown:
-		return diskStatus{}, deps.Undetermined("cannot determine whether guest %s is running on %s", plan.Guest, k.Host)
+		return diskStatus{}, refuse.Undetermined("cannot determine whether guest %s is running on %s", plan.Guest, k.Host)
 	case running.Alive:
 	}
 
 	dom, err := domain.ParseStatus(guests.ByUUID[plan.UUID].XML)
 	if err != nil {
-		return diskStatus{}, deps.Undetermined("cannot read the disks of guest %s: %v", plan.Guest, err)
+		return diskStatus{}, refuse.Undetermined("cannot read the disks of guest %s: %v", plan.Guest, err)
 	}
 	status, _, err := k.observeDisk(dom, disk, disk.target(), destID)
 	return status, err

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/disk/storage"
 )
 
 // mover is the common part of volume.move, volume.relocate and guest.move. A move has one of three tiers.
@@ -106,11 +107,11 @@ func (k mover) finishDisks(ctx context.Context, r *moveRun) error {
 // fitCaches sizes the metadata cache of the qcow2 disks that were raw, or files, before the move.
 func (k mover) fitCaches(ctx context.Context, key string, plan movePlan) {
 	for _, disk := range plan.Disks {
-		if disk.ToFormat != deps.FormatQcow2 {
+		if disk.ToFormat != storage.Qcow2 {
 			continue
 		}
 		if disk.changesFormat() || disk.fromFile() {
-			k.FitCache(ctx, key, disk.Dest)
+			k.Declarations().FitCache(ctx, key, disk.Dest)
 		}
 	}
 }

@@ -7,10 +7,13 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/copies"
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/jobrun"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/imagefile"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
@@ -44,13 +47,13 @@ import (
 // Without a record, only the executor completes the move, and it leaves an unfinished step 5 to the administrator.
 
 // copyPlan returns how a disk is copied: as it is, unless the image is converted or rewritten.
-func (p movePlan) copyPlan(disk moveDisk) deps.CopyPlan {
+func (p movePlan) copyPlan(disk moveDisk) copies.Plan {
 	args := api.CopyArgs{Source: disk.Volume, Destination: disk.Dest, Format: disk.Format, ToFormat: disk.ToFormat, Bandwidth: p.Bandwidth}
 	if !disk.reencodes() {
-		args.Format = deps.FormatRaw
-		args.ToFormat = deps.FormatRaw
+		args.Format = storage.Raw
+		args.ToFormat = storage.Raw
 	}
-	return deps.CopyPlan{CopyArgs: args, SourceID: disk.SourceID, Size: disk.Size}
+	return copies.Plan{CopyArgs: args, SourceID: disk.SourceID, Size: disk.Size}
 }
 
 // startOffline acquires the sources, creates the destinations and starts a job that copies the disks side by side
@@ -78,7 +81,7 @@ func (k mover) startOffline(ctx context.Context, cmd command.Command, plan moveP
 		}
 	}
 	steps := append(step.SideBySide(plan.Bandwidth, copies...), rebases...)
-	return deps.StartJob(ctx, k.Jobs, cmd.Key, "move "+fromTo(plan.Disks), steps)
+	return jobrun.Start(ctx, k.Jobs, cmd.Key, "move "+fromTo(plan.Disks), steps)
 }
 
 // rebaseSteps returns the steps that store the absolute path of the source's backing image in the header of its copy.
@@ -86,7 +89,7 @@ func rebaseSteps(content storage.Volume, target dest.Target) []job.Step {
 	backing := content.Backing[0]
 	backingFormat := cmp.Or(content.Image.Header.BackingFormat, backing.Format)
 	argv := []string{
-		"qemu-img", "rebase", "-u", "-t", "writeback", "-f", deps.FormatQcow2, "-F", backingFormat, "-b", backing.Path, target.Path(),
+		"qemu-img", "rebase", "-u", "-t", "writeback", "-f", storage.Qcow2, "-F", backingFormat, "-b", backing.Path, target.Path(),
 	}
 	return step.WithFiles(job.Steps("", argv), target.File)
 }
@@ -102,7 +105,7 @@ func (k mover) acquireSource(ctx context.Context, work activation.Work, plan mov
 		return storage.Volume{}, err
 	}
 	if src.ID != disk.SourceID || src.Size != disk.Size {
-		return storage.Volume{}, deps.InUse("%s was replaced or resized after the command was submitted; repeat the command", disk.Volume)
+		return storage.Volume{}, refuse.InUse("%s was replaced or resized after the command was submitted; repeat the command", disk.Volume)
 	}
 	if err := checkMovable(src); err != nil {
 		return storage.Volume{}, err
@@ -112,7 +115,7 @@ func (k mover) acquireSource(ctx context.Context, work activation.Work, plan mov
 
 // prepareCopy creates the destination of a disk. It returns the steps that fill it, and the destination itself.
 func (k mover) prepareCopy(
-	ctx context.Context, work activation.Work, plan deps.CopyPlan, disk moveDisk, content storage.Volume,
+	ctx context.Context, work activation.Work, plan copies.Plan, disk moveDisk, content storage.Volume,
 ) ([]job.Step, dest.Target, error) {
 	length := content.VirtualSize() // bytes to copy
 	var volumes []model.Volume      // the job verifies that these are still the same
@@ -129,18 +132,18 @@ func (k mover) prepareCopy(
 		// The definition overrides the backing image that the header names.
 		plan.Chain = qemuimg.ChainName(content.Image, nil)
 	}
-	if deps.IsThin(disk.Tags) {
+	if copyplan.IsThin(disk.Tags) {
 		plan.Options = content.Image.Header.Options
 		if plan.Method().Verbatim() && !disk.fromFile() {
 			// Copy the volume only up to the end of its image.
 			length = k.Sizer().ImageEnd(ctx, content.Volume)
-			plan.Chain = deps.Head(disk.Volume, length)
+			plan.Chain = copies.Head(disk.Volume, length)
 		}
 	}
 
 	// A volume can be larger than the file or raw disk that it receives, so the space behind the copied bytes must be zeroed.
 	var copied int64
-	if disk.ToFormat == deps.FormatRaw || (disk.fromFile() && plan.Method().Verbatim()) {
+	if disk.ToFormat == storage.Raw || (disk.fromFile() && plan.Method().Verbatim()) {
 		copied = length
 	}
 	target, err := k.createDest(ctx, work, disk, content, copied)
@@ -155,7 +158,7 @@ func (k mover) prepareCopy(
 	if disk.fromDevice() {
 		options.From.Direct = true // this host's cache lacks what other hosts have written
 	}
-	source := dest.Image{Deps: k.Deps, Volume: content.Volume, File: disk.File, Qcow2: content.Image.Format == deps.FormatQcow2}
+	source := dest.Image{Deps: k.Deps, Volume: content.Volume, File: disk.File, Qcow2: content.Image.Format == storage.Qcow2}
 	steps, err := target.FillFrom(ctx, source, options, length)
 	if err != nil {
 		return nil, dest.Target{}, err

@@ -7,7 +7,7 @@ import (
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -20,7 +20,7 @@ type offlineDisk struct {
 
 // finishOffline commits or aborts an offline move, by the protocol in offline.go.
 func (k mover) finishOffline(ctx context.Context, r *kind.Attempt, plan movePlan) error {
-	report, err := deps.JobResult(ctx, k.Jobs, r.Key)
+	report, err := jobrun.Result(ctx, k.Jobs, r.Key)
 	if err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (k mover) finishOffline(ctx context.Context, r *kind.Attempt, plan movePlan
 	}
 
 	if !report.OK() || r.Cancelled != "" {
-		return k.abortOffline(ctx, r, plan, disks, deps.FailureReason(k.Jobs, r.Command, report, r.Status.Began))
+		return k.abortOffline(ctx, r, plan, disks, jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.Began))
 	}
 
 	reason, err := k.prepareCommit(ctx, r.Key, plan, disks)
@@ -140,7 +140,7 @@ func (k mover) secureDisks(ctx context.Context, key string, plan movePlan, disks
 			return "an earlier attempt to finish the command has given up " + disk.Dest + "; repeat the command", nil
 		}
 
-		if err := k.TrimCopy(ctx, work, disk.dst.Volume, disk.Tags); err != nil {
+		if err := k.Destinations().TrimCopy(ctx, work, disk.dst.Volume, disk.Tags); err != nil {
 			return "", err
 		}
 		if err := k.secureFiles(ctx, key, disk.moveDisk); err != nil {
@@ -159,7 +159,7 @@ func (k mover) checkStillLocked(ctx context.Context, work activation.Work, name 
 	if volume.ID == (model.VolumeID{}) {
 		return name + " was removed or replaced", nil
 	}
-	exclusive, err := k.HeldExclusively(ctx, work, volume)
+	exclusive, err := k.Locking().HeldExclusively(ctx, work, volume)
 	if err != nil {
 		return "", err
 	}
@@ -294,5 +294,5 @@ func (k mover) mayBeOnlyCopy(work activation.Work, disk offlineDisk) bool {
 	if !disk.dst.verified() {
 		return false
 	}
-	return disk.decided() || !k.Holds(work, disk.src.Volume)
+	return disk.decided() || !k.Locking().Holds(work, disk.src.Volume)
 }

@@ -9,9 +9,14 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/guest/migrate"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/copies"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/inventory"
 )
 
 // planVolumeSource checks that a volume can be copied and adds it to the plan.
@@ -45,7 +50,7 @@ func (k mover) planCopy(ctx context.Context, plan *movePlan, disk *moveDisk, con
 	}
 	needsGuest := disk.fromFile() || toDirectory
 	if needsGuest && len(disk.Users) == 0 {
-		return deps.InUse("%s is no longer a disk of a guest on %s; repeat the command", disk.Volume, k.Host)
+		return refuse.InUse("%s is no longer a disk of a guest on %s; repeat the command", disk.Volume, k.Host)
 	}
 
 	planDest := k.planDestVolume
@@ -65,7 +70,7 @@ func (k mover) planCopy(ctx context.Context, plan *movePlan, disk *moveDisk, con
 
 	for _, other := range plan.Disks {
 		if other.Dest == disk.Dest {
-			return deps.BadRequest("%s and %s would both become %s; move one of them first, with another --name",
+			return refuse.BadRequest("%s and %s would both become %s; move one of them first, with another --name",
 				other.Volume, disk.Volume, disk.Dest)
 		}
 	}
@@ -80,8 +85,8 @@ func (k mover) planTags(ctx context.Context, plan movePlan, disk *moveDisk, cont
 		disk.Tags = storage.Layer{Image: api.Image{Format: disk.ToFormat}}.Tags()
 	}
 	if plan.thins(*disk) && !content.Volume.Thin() {
-		disk.Tags = deps.WithThin(disk.Tags, content.VirtualSize())
-		disk.Rewrite = !plan.running() && deps.Convertible(content, false) == nil
+		disk.Tags = copyplan.WithThin(disk.Tags, content.VirtualSize())
+		disk.Rewrite = !plan.running() && copyplan.Convertible(content, false) == nil
 	}
 
 	inherited, err := k.successorTags(ctx, content.Volume)
@@ -105,7 +110,7 @@ func (k mover) successorTags(ctx context.Context, src model.Volume) ([]string, e
 	if err != nil {
 		return nil, err
 	}
-	return deps.SuccessorTags(ctx, k.Deps, volume)
+	return k.Identities().SuccessorTags(ctx, volume)
 }
 
 // thinNote explains why --thin saves less than the guest's data would allow.
@@ -118,9 +123,9 @@ func (p movePlan) thinNote(disk moveDisk, content storage.Volume) string {
 
 	remedy := fmt.Sprintf(": run %s when the guest is shut off", api.Advise("virtlvm volume compact %s", disk.Dest))
 	switch {
-	case disk.Format == deps.FormatRaw && disk.fromDevice():
+	case disk.Format == storage.Raw && disk.fromDevice():
 		return "; QEMU copies every block of a raw device" + remedy
-	case disk.Format == deps.FormatRaw && !disk.fromFile():
+	case disk.Format == storage.Raw && !disk.fromFile():
 		return "; QEMU copies every block of a raw volume" + remedy
 	case disk.room > content.VirtualSize()/2:
 		return "; the copy also contains preallocated space" + remedy
@@ -137,7 +142,7 @@ func (k mover) planHolder(ctx context.Context, plan *movePlan, src model.Volume)
 		}
 		heldByGuest := model.IsGuest(hold.Owner) && hold.Phase == model.PhaseHeld
 		if !heldByGuest || holder != nil {
-			return deps.InUse("%s is held on this host (%s) by %s; a volume can be moved only if it is idle or used by a single running guest",
+			return refuse.InUse("%s is held on this host (%s) by %s; a volume can be moved only if it is idle or used by a single running guest",
 				src.Name(), k.Host, hold.Subject())
 		}
 		holder = &hold
@@ -175,7 +180,7 @@ func (k mover) describeMovable(ctx context.Context, plan movePlan, disk *moveDis
 		operation &^= storage.Relocate
 	}
 
-	content, err := k.Describe(ctx, src, disk.Format, operation)
+	content, err := k.Sources().Describe(ctx, src, disk.Format, operation)
 	if err != nil {
 		return content, err
 	}
@@ -185,7 +190,7 @@ func (k mover) describeMovable(ctx context.Context, plan movePlan, disk *moveDis
 // completeFormats completes the disk's formats, or refuses a conversion that would lose something.
 func (k mover) completeFormats(ctx context.Context, plan movePlan, disk *moveDisk, content storage.Volume) error {
 	disk.Format = content.Image.Format
-	if err := deps.CheckFormat(&disk.ToFormat, disk.Format); err != nil {
+	if err := copyplan.CheckFormat(&disk.ToFormat, disk.Format); err != nil {
 		return err
 	}
 	if err := k.keepSeedRaw(disk, content); err != nil {
@@ -194,10 +199,10 @@ func (k mover) completeFormats(ctx context.Context, plan movePlan, disk *moveDis
 	if !disk.reencodes() {
 		return nil
 	}
-	if err := deps.Convertible(content, false); err != nil {
+	if err := copyplan.Convertible(content, false); err != nil {
 		return err
 	}
-	if !plan.running() || disk.Format == deps.FormatRaw {
+	if !plan.running() || disk.Format == storage.Raw {
 		return nil
 	}
 
@@ -219,10 +224,10 @@ func (k mover) planUsers(plan movePlan, disk *moveDisk, src storage.Volume) erro
 			continue
 		}
 		if use.Saved {
-			return deps.SavedImage(use.Guest, use.Host, src.Name())
+			return refuse.SavedImage(use.Guest, use.Host, src.Name())
 		}
 		if use.Role != string(model.RoleWritable) {
-			return deps.Unsupported("disk %s of guest %s (%s) cannot be moved: it is %s", use.Target, use.Guest, src.Name(), use.Role)
+			return refuse.Unsupported("disk %s of guest %s (%s) cannot be moved: it is %s", use.Target, use.Guest, src.Name(), use.Role)
 		}
 		disk.Users = append(disk.Users, diskUser{Guest: use.Guest, UUID: use.UUID, Target: use.Target})
 	}
@@ -230,17 +235,17 @@ func (k mover) planUsers(plan movePlan, disk *moveDisk, src storage.Volume) erro
 	if !plan.running() {
 		return nil
 	}
-	_, err := deps.RunningUse(src, plan.Guest)
+	_, err := copies.RunningUse(src, plan.Guest)
 	return err
 }
 
 // planDestVolume checks the volume to be created, and records its name and size in the disk.
 func (k mover) planDestVolume(ctx context.Context, plan movePlan, disk *moveDisk, src storage.Volume, name string) error {
 	restoresSeed := disk.isSeed && disk.changesFormat()
-	if toVG := deps.VGOf(name); toVG == src.VG && plan.Relocation == nil && !restoresSeed {
-		return deps.BadRequest("%s is already in volume group %s; to transfer its lock, specify --to-host", src.Name(), toVG)
+	if toVG := managedlv.VGOf(name); toVG == src.VG && plan.Relocation == nil && !restoresSeed {
+		return refuse.BadRequest("%s is already in volume group %s; to transfer its lock, specify --to-host", src.Name(), toVG)
 	}
-	vg, lv, err := deps.SplitName(name)
+	vg, lv, err := managedlv.SplitName(name)
 	if err != nil {
 		return err
 	}
@@ -262,7 +267,7 @@ func (k mover) planDestVolume(ctx context.Context, plan movePlan, disk *moveDisk
 
 	mustKeepSize := !disk.fromFile() && disk.staysRaw()
 	if mustKeepSize && !isWholeExtents(src.Size, extent) {
-		return deps.BadRequest("the size of %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), "+
+		return refuse.BadRequest("the size of %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), "+
 			"so the move would change it; extend it first with %s",
 			src.Name(), src.Size, vg, extent, api.Advise("virtlvm volume resize %s --size +%dB", src.Name(), extent))
 	}
@@ -275,7 +280,7 @@ func (k mover) planDestVolume(ctx context.Context, plan movePlan, disk *moveDisk
 // checkNameIsFree refuses a destination volume that exists.
 func (k mover) checkNameIsFree(ctx context.Context, disk moveDisk) error {
 	existing, err := k.Engine.Lookup(ctx, disk.Dest)
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return nil
 	}
 	if err != nil {
@@ -283,19 +288,19 @@ func (k mover) checkNameIsFree(ctx context.Context, disk moveDisk) error {
 	}
 
 	if disk.fromFile() || disk.Root != "" { // a disk with snapshots moves only with its guest
-		return deps.Taken(existing, "specify another name with --disk and --name")
+		return copies.Taken(existing, "specify another name with --disk and --name")
 	}
 	rename := api.Advise("virtlvm volume move %s --to-vg %s --name NAME", disk.Volume, existing.VG)
-	return deps.Taken(existing, fmt.Sprintf("specify another name with %s", rename))
+	return copies.Taken(existing, fmt.Sprintf("specify another name with %s", rename))
 }
 
 // checkMovable refuses an incomplete, superseded or shared volume.
 func checkMovable(volume model.Volume) error {
-	if err := deps.CheckComplete(volume); err != nil {
+	if err := managedlv.CheckComplete(volume); err != nil {
 		return err
 	}
 	if volume.HasTag(model.TagSuperseded) {
-		return deps.InUse("%s is superseded: it is outdated because its data was moved to another volume", volume.Name())
+		return refuse.InUse("%s is superseded: it is outdated because its data was moved to another volume", volume.Name())
 	}
 	if volume.Template() {
 		return api.Errorf(api.KindUnsupported, "%s is a template or cluster disk and cannot be moved; copy it with %s",
@@ -318,7 +323,7 @@ func (k mover) checkLockDriver(ctx context.Context, plan *movePlan) error {
 	if !plan.running() {
 		return nil
 	}
-	err := deps.CheckPausedImage(k.Deps, "move the disks of running guest "+plan.Guest, "shut it down first")
+	err := k.PausedGuests().CheckPausedImage("move the disks of running guest "+plan.Guest, "shut it down first")
 	if api.KindOf(err) == api.KindUnsupported {
 		return plan.refuseLive(ctx, err)
 	}
@@ -359,8 +364,8 @@ func (k mover) assemblePlan(ctx context.Context, plan movePlan, toVG string, sta
 	}
 
 	for _, user := range plan.users() {
-		targets = append(targets, deps.GuestTarget(user.UUID, user.Guest))
-		plan.Owner = cmp.Or(plan.Owner, deps.User(user)) // the first guest gets the intent
+		targets = append(targets, command.GuestTarget(user.UUID, user.Guest))
+		plan.Owner = cmp.Or(plan.Owner, guestdisk.User(user)) // the first guest gets the intent
 	}
 	notes := migrate.StopFirstNotes(plan.Guest, plan.liveObstacle)
 	return command.Plan{Targets: targets, Record: plan, Backend: true, Volumes: volumes, Notes: notes}, nil

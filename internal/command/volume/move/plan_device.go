@@ -6,7 +6,9 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/san/lun"
@@ -15,11 +17,11 @@ import (
 // planDevice is the part of planFileSource for a block device. device is the disk as the guest has it.
 func (k mover) planDevice(ctx context.Context, disk *moveDisk, device domain.Disk, to destination) error {
 	if to.dir != "" {
-		return deps.Unsupported("disk %s is on the block device %s, which can move only to a volume group; specify --to-vg",
+		return refuse.Unsupported("disk %s is on the block device %s, which can move only to a volume group; specify --to-vg",
 			device.Target, disk.Volume)
 	}
 	if device.Device == "lun" {
-		return deps.Unsupported("disk %s passes SCSI commands to %s, which a volume cannot take; "+
+		return refuse.Unsupported("disk %s passes SCSI commands to %s, which a volume cannot take; "+
 			"change device='lun' to device='disk' with %s, and restart the guest", device.Target, disk.Volume, api.Advise("virsh edit"))
 	}
 
@@ -38,7 +40,7 @@ func (k mover) planDevice(ctx context.Context, disk *moveDisk, device domain.Dis
 
 // checkNotManagedPV refuses a device that stores a managed VG. A guest may well keep a VG of its own on its disk.
 func (k mover) checkNotManagedPV(ctx context.Context, stack lun.Stack, disk moveDisk) error {
-	const labelArea = 4 * deps.Sector
+	const labelArea = 4 * copyplan.Sector
 	start, err := k.Files.Read(ctx, disk.File, 0, labelArea)
 	if err != nil || !bytes.Contains(start, []byte("LABELONE")) {
 		return err
@@ -55,7 +57,7 @@ func (k mover) checkNotManagedPV(ctx context.Context, stack lun.Stack, disk move
 	for _, pv := range pvs {
 		device, found := k.deviceAt(ctx, stack, pv.Device.Path)
 		if found && slices.Contains(managed, pv.VG) && device.Overlaps(disk.Device.Identity) {
-			return deps.InUse("%s is a physical volume of the volume group %s, which a guest must not write; detach that disk",
+			return refuse.InUse("%s is a physical volume of the volume group %s, which a guest must not write; detach that disk",
 				disk.Volume, pv.VG)
 		}
 	}
@@ -82,7 +84,7 @@ func (k mover) checkLiveDevice(ctx context.Context, plan *movePlan, disk moveDis
 	if !isMirroredDevice || disk.growth(content, disk.room) == 0 {
 		return nil
 	}
-	vg := deps.VGOf(disk.Dest)
+	vg := managedlv.VGOf(disk.Dest)
 	extent, _, err := k.Engine.ExtentSize(ctx, vg)
 	if err != nil {
 		return err
@@ -92,7 +94,7 @@ func (k mover) checkLiveDevice(ctx context.Context, plan *movePlan, disk moveDis
 	if !content.Image.Encrypted() {
 		remedy += ", or specify --to-format qcow2"
 	}
-	refusal := deps.BadRequest("the size of the disk on %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), "+
+	refusal := refuse.BadRequest("the size of the disk on %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), "+
 		"and QEMU copies a running guest's disk only to one of the same size; %s",
 		disk.Volume, content.VirtualSize(), vg, extent, remedy)
 	return plan.refuseLive(ctx, refusal)

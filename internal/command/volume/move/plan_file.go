@@ -7,7 +7,9 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
@@ -24,13 +26,13 @@ func (k mover) planFileSource(ctx context.Context, plan *movePlan, disk *moveDis
 	}
 	disk.File = file
 
-	format := deps.FormatOf(from.Source)
+	format := guestdisk.FormatOf(from.Source)
 	switch {
-	case format != deps.FormatRaw && format != deps.FormatQcow2:
-		return deps.Unsupported("%s is not a raw or qcow2 image; shut down the guest and copy it with %s",
+	case format != storage.Raw && format != storage.Qcow2:
+		return refuse.Unsupported("%s is not a raw or qcow2 image; shut down the guest and copy it with %s",
 			disk.Volume, api.Advise("virtlvm volume import %s VG/LV", disk.Volume))
 	case file.Size == 0:
-		return deps.BadRequest("%s is empty; check the image", disk.Volume)
+		return refuse.BadRequest("%s is empty; check the image", disk.Volume)
 	}
 	if file.Device != 0 {
 		err = k.planDevice(ctx, disk, from.Disk, to)
@@ -41,13 +43,13 @@ func (k mover) planFileSource(ctx context.Context, plan *movePlan, disk *moveDis
 		return err
 	}
 
-	disk.Size = deps.RoundUp(file.Size, deps.Sector)
+	disk.Size = copyplan.RoundUp(file.Size, copyplan.Sector)
 	content, err := k.describeMovableFile(ctx, *plan, disk, from.uuid, from.Disk)
 	if err != nil {
 		return err
 	}
 	if !plan.running() && len(content.Backing) > 0 {
-		disk.Declare, err = k.AdmitDisk(ctx, from.Disk)
+		disk.Declare, err = k.Admission().AdmitDisk(ctx, from.Disk)
 		if err != nil {
 			return err
 		}
@@ -58,14 +60,14 @@ func (k mover) planFileSource(ctx context.Context, plan *movePlan, disk *moveDis
 // checkRenamable refuses a source file that could not be superseded.
 func (k mover) checkRenamable(ctx context.Context, disk moveDisk, from guestDisk) error {
 	if from.onDevice() {
-		return deps.Unsupported("%s is not a block device; shut down the guest and copy it with %s",
+		return refuse.Unsupported("%s is not a block device; shut down the guest and copy it with %s",
 			disk.Volume, api.Advise("virtlvm volume import %s VG/LV", disk.Volume))
 	}
 	if len(filepath.Base(disk.File.Path)) > longestFileName {
-		return deps.Unsupported("the name of %s is longer than %d bytes; rename it first", disk.Volume, longestFileName)
+		return refuse.Unsupported("the name of %s is longer than %d bytes; rename it first", disk.Volume, longestFileName)
 	}
 	if _, err := k.Files.Plan(ctx, disk.File.Path+suffixSuperseded, 0, false); err != nil {
-		return deps.BadRequest("%s could not be renamed after the copy: %v", disk.Volume, err)
+		return refuse.BadRequest("%s could not be renamed after the copy: %v", disk.Volume, err)
 	}
 	return nil
 }
@@ -81,12 +83,12 @@ func (k mover) recheckFile(ctx context.Context, plan movePlan, disk *moveDisk) (
 		if device.Target != disk.target() {
 			continue
 		}
-		sameImage := k.locate(device.Source) == disk.Volume && deps.FormatOf(device.Source) == disk.Format
+		sameImage := k.locate(device.Source) == disk.Volume && guestdisk.FormatOf(device.Source) == disk.Format
 		if sameImage && isRunning == plan.running() {
 			return k.describeMovableFile(ctx, plan, disk, dom.UUID, device)
 		}
 	}
-	return storage.Volume{}, deps.InUse("guest %s was started, stopped or changed after the command was submitted; repeat the command",
+	return storage.Volume{}, refuse.InUse("guest %s was started, stopped or changed after the command was submitted; repeat the command",
 		dom.Name)
 }
 
@@ -97,7 +99,7 @@ func (k mover) describeMovableFile(
 	ctx context.Context, plan movePlan, disk *moveDisk, uuid string, device domain.Disk,
 ) (storage.Volume, error) {
 	content := storage.Volume{Volume: model.Volume{Size: disk.Size}, Declared: true}
-	content.HeaderErr = k.ReadFileImage(ctx, &content, disk.File, device)
+	content.HeaderErr = k.Sources().ReadFileImage(ctx, &content, disk.File, device)
 	if !disk.fromDevice() {
 		content.Uses, content.Incomplete = k.fileUses(ctx, disk.File, plan.running())
 	} else if err := k.describeDeviceUses(ctx, plan, disk, uuid, &content); err != nil {
@@ -141,10 +143,10 @@ func checkSoleUser(content storage.Volume, live bool) error {
 		otherGuest := use.UUID != first.UUID
 		otherDisk := use.Host == first.Host && use.Target != first.Target
 		if otherGuest || otherDisk {
-			return deps.InUse("%s %s, and %s; detach it from one of them first", content.Name(), storage.Describe(first), storage.Describe(use))
+			return refuse.InUse("%s %s, and %s; detach it from one of them first", content.Name(), storage.Describe(first), storage.Describe(use))
 		}
 		if use.Running && !live {
-			return deps.InUse("%s %s; run the command there", content.Name(), storage.Describe(use))
+			return refuse.InUse("%s %s; run the command there", content.Name(), storage.Describe(use))
 		}
 	}
 	return nil
@@ -157,9 +159,9 @@ func (k mover) planDestFile(ctx context.Context, plan movePlan, disk *moveDisk, 
 	}
 
 	// The bytes of a volume include the unused space behind its image, so rewrite the image if that loses nothing.
-	qcow2Volume := !disk.fromFile() && disk.Format == deps.FormatQcow2
+	qcow2Volume := !disk.fromFile() && disk.Format == storage.Qcow2
 	canRewrite := !plan.running() && len(content.Image.Header.Options) == 0
-	disk.Rewrite = qcow2Volume && canRewrite && deps.Convertible(content, false) == nil
+	disk.Rewrite = qcow2Volume && canRewrite && copyplan.Convertible(content, false) == nil
 
 	// How much of a volume holds data is unknown, so space is required only for a raw copy of one.
 	switch {

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/rpc"
@@ -142,8 +143,8 @@ func (k mover) liveSwitchState(plan movePlan, disk offlineDisk, intent *record.I
 
 	// A file has no tag that marks it as undone, so only the record of a registered guest can overrule the executor's definition.
 	undoesFile := blocked && !switched && disk.toFile()
-	if undoesFile && intent.Host != k.Host && !k.Registered(plan.UUID) {
-		return switchState{}, deps.InUse("the definition of guest %s on %s may already have %s; wait for that host",
+	if undoesFile && intent.Host != k.Host && !k.Registry.Registered(plan.UUID) {
+		return switchState{}, refuse.InUse("the definition of guest %s on %s may already have %s; wait for that host",
 			plan.Guest, intent.Host, disk.Dest)
 	}
 	return switchState{switched: switched, blocked: blocked}, nil
@@ -228,7 +229,7 @@ func (s destState) undone() bool { return s.incomplete && s.HasTag(model.TagSupe
 // undoDefinition reverses libvirt's change to this host's definition after Recover has undone the pivot.
 func (k mover) undoDefinition(ctx context.Context, key string, disk moveDisk, dst destState) error {
 	user := disk.Users[0]
-	if k.Registered(user.UUID) {
+	if k.Registry.Registered(user.UUID) {
 		// A failure is harmless, because a destination that a definition still has is not removed.
 		tolerate.Log(ctx, "update a guest from its record", k.Registry.Refresh(ctx, user.UUID))
 		return nil

@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
 )
@@ -30,7 +31,7 @@ func (k mover) recoverAfterReturn(ctx context.Context, cmd command.Command, plan
 		return k.recoverOwn(ctx, cmd.Key, plan)
 	}
 
-	if !k.Registered(plan.UUID) {
+	if !k.Registry.Registered(plan.UUID) {
 		if err := k.checkNoLaterRun(ctx, plan, doubted[0]); err != nil {
 			return err
 		}
@@ -93,7 +94,7 @@ func (k mover) installStoredDefinition(ctx context.Context, key string, plan mov
 
 	entry, _ := k.Registry.Lookup(plan.UUID)
 	if entry.Guest == nil || entry.Err != nil {
-		return deps.Undetermined("waiting for the record of guest %s", plan.Guest)
+		return refuse.Undetermined("waiting for the record of guest %s", plan.Guest)
 	}
 	stored, err := domain.Parse([]byte(entry.Guest.Definition.XML))
 	if err != nil {
@@ -106,7 +107,7 @@ func (k mover) installStoredDefinition(ctx context.Context, key string, plan mov
 			return err
 		}
 		if status.location != onDest {
-			return deps.Undetermined("waiting for the definition of guest %s on %s to agree with its record", plan.Guest, k.Host)
+			return refuse.Undetermined("waiting for the definition of guest %s on %s to agree with its record", plan.Guest, k.Host)
 		}
 	}
 	return nil
@@ -118,7 +119,7 @@ func (k mover) checkNoLaterRun(ctx context.Context, plan movePlan, disk moveDisk
 	if host == "" {
 		return err
 	}
-	return deps.Undetermined("guest %s has run on %s since, so %s may be newer than %s, which its definition on %s has; "+
+	return refuse.Undetermined("guest %s has run on %s since, so %s may be newer than %s, which its definition on %s has; "+
 		"correct that definition with %s, then run 'virtlvm command resolve ID'",
 		plan.Guest, host, disk.Volume, disk.Dest, k.Host, api.Advise("virsh edit"))
 }

@@ -10,8 +10,9 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/peer/hosts"
 )
 
@@ -49,7 +50,7 @@ func (k mover) redefineAll(ctx context.Context, key string, disk moveDisk, resul
 // redefineOnPeers asks the other hosts to update their definitions, and adds their answers to result. A host that does
 // not answer causes only a warning.
 func (k mover) redefineOnPeers(ctx context.Context, req api.RedefineFileRequest, disk moveDisk, result *redefinition) {
-	registered := len(disk.Users) == 1 && k.Registered(disk.Users[0].UUID)
+	registered := len(disk.Users) == 1 && k.Registry.Registered(disk.Users[0].UUID)
 
 	others := hosts.Others(ctx, k.Engine, k.Host)
 	answers, missing := hosts.Each(ctx, others, func(ctx context.Context, host string) (api.RedefineAnswer, error) {
@@ -99,12 +100,12 @@ func (k mover) declareBacking(ctx context.Context, key string, disk moveDisk) er
 	if err != nil {
 		return ignoreNotFound(err)
 	}
-	_, err = k.Redeclare(ctx, key, volume, disk.Declare[1:])
+	_, err = k.Declarations().Redeclare(ctx, key, volume, disk.Declare[1:])
 	return ignoreNotFound(err)
 }
 
 func ignoreNotFound(err error) error {
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return nil
 	}
 	return err
@@ -148,7 +149,7 @@ func (d *redefinition) outcome(r *kind.Attempt, moved []string) error {
 
 // checkRedefinable refuses a move that a definition on another host could not follow.
 func (k mover) checkRedefinable(ctx context.Context, src storage.Volume, toVG string) error {
-	joined, err := k.HostsIncluding(ctx, toVG)
+	joined, err := k.SharedVGs().HostsIncluding(ctx, toVG)
 	tolerate.Warn(ctx, "check that all hosts of the guest have the destination", err)
 
 	for _, use := range src.Uses {
@@ -158,7 +159,7 @@ func (k mover) checkRedefinable(ctx context.Context, src storage.Volume, toVG st
 		_, joinedHere := joined[k.Host][toVG]
 		_, joinedThere := joined[use.Host][toVG]
 		if joinedHere && !joinedThere {
-			return deps.Unsupported("%s %s; that host has not joined %s: run %s, or undefine the guest there",
+			return refuse.Unsupported("%s %s; that host has not joined %s: run %s, or undefine the guest there",
 				src.Name(), storage.Describe(use), toVG, api.AdviseOn(use.Host, "vgchange --lockstart %s", toVG))
 		}
 	}

@@ -14,8 +14,10 @@ import (
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/san/lun"
@@ -24,11 +26,11 @@ import (
 // answerRedefine serves the request of a move on another host. It skips registered guests, which follow the executor's
 // definition instead.
 func (k mover) answerRedefine(ctx context.Context, _ string, req api.RedefineFileRequest) (api.RedefineAnswer, error) {
-	if err := deps.CheckFormat(&req.Format, deps.FormatRaw); err != nil {
+	if err := copyplan.CheckFormat(&req.Format, storage.Raw); err != nil {
 		return api.RedefineAnswer{}, err
 	}
 	verifyOnce := lazy.Value(func() error { return k.verifyMove(ctx, req) })
-	return k.redefineHere(ctx, req, k.Registered, verifyOnce)
+	return k.redefineHere(ctx, req, k.Registry.Registered, verifyOnce)
 }
 
 // redefineHere points every definition on this host that uses the source of a move at its destination, except for the
@@ -40,7 +42,7 @@ func (k mover) redefineHere(
 	var answer api.RedefineAnswer
 	definitions, err := k.Definitions()
 	if err != nil {
-		return answer, deps.Undetermined("cannot read the guest definitions on %s: %v", k.Host, err)
+		return answer, refuse.Undetermined("cannot read the guest definitions on %s: %v", k.Host, err)
 	}
 	definitions = slices.DeleteFunc(definitions, func(dom *domain.Domain) bool { return skip(dom.UUID) })
 
@@ -109,7 +111,7 @@ func (k mover) repoint(ctx context.Context, req api.RedefineFileRequest, dom *do
 
 	err := k.Editor().Edit(ctx, req.Key, definition.Guest{Name: dom.Name, UUID: dom.UUID}, change)
 	if record.Locked(err) && !gotLock { // the data has moved, so the command must not give up
-		return deps.Undetermined("%v", err)
+		return refuse.Undetermined("%v", err)
 	}
 	return err
 }
@@ -118,7 +120,7 @@ func (k mover) repoint(ctx context.Context, req api.RedefineFileRequest, dom *do
 func (k mover) hasMoved(ctx context.Context, req api.RedefineFileRequest, uuid string, disk domain.Disk) (bool, error) {
 	source := disk.Source
 	if !filepath.IsAbs(req.From.Name) {
-		return k.IsAt(source, req.From.Name, model.VolumeID{VG: req.From.VGUUID, LV: req.From.LVUUID})
+		return k.GuestDisks().IsAt(source, req.From.Name, model.VolumeID{VG: req.From.VGUUID, LV: req.From.LVUUID})
 	}
 
 	// An equal path means the same disk only within the same guest.
@@ -182,7 +184,7 @@ func (k mover) verifySuperseded(ctx context.Context, name string) error {
 		return ignoreNotFound(err)
 	}
 	if !volume.HasTag(model.TagSuperseded) {
-		return deps.InUse("%s is not tagged %s", volume.Name(), model.TagSuperseded)
+		return refuse.InUse("%s is not tagged %s", volume.Name(), model.TagSuperseded)
 	}
 	return nil
 }
@@ -198,7 +200,7 @@ func (k mover) verifyDestFile(ctx context.Context, req api.RedefineFileRequest) 
 		return err
 	}
 	if file.Inode != req.ToInode || file.Device != 0 {
-		return deps.InUse("%s is a different file on %s; remove that file first", req.To, k.Host)
+		return refuse.InUse("%s is a different file on %s; remove that file first", req.To, k.Host)
 	}
 	return nil
 }

@@ -7,7 +7,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 )
 
 // A relocation moves more than the disks: their backing images, the other layers of the guest's snapshots, and its
@@ -90,11 +90,11 @@ func (r *relocation) lastImage() *image { return &r.Images[len(r.Images)-1] }
 func (r *relocation) targets(plan movePlan) []command.Target {
 	var targets []command.Target
 	if r.hasGuest() && len(plan.Disks) == 0 {
-		targets = append(targets, deps.GuestTarget(r.UUID, r.Guest))
+		targets = append(targets, command.GuestTarget(r.UUID, r.Guest))
 	}
 	for _, img := range r.Images {
 		source := command.Target{Volume: img.ID, Name: img.Volume, Shared: img.Role == model.RoleBacking}
-		targets = append(targets, source, deps.PlannedTarget(img.Dest))
+		targets = append(targets, source, command.PlannedTarget(img.Dest))
 	}
 	return targets
 }
@@ -124,7 +124,7 @@ func (r *relocation) describe() []api.PlannedVolume {
 func (r *relocation) room(vg string) int64 {
 	var need int64
 	for _, img := range r.Images {
-		if !img.Copied && deps.VGOf(img.Dest) == vg {
+		if !img.Copied && managedlv.VGOf(img.Dest) == vg {
 			need += img.Size
 		}
 	}
@@ -136,7 +136,7 @@ func (r *relocation) withAncestors(selected func(image) bool) []image {
 	var images []image
 	needed := map[string]bool{} // by the path of the copy
 	for _, img := range slices.Backward(r.Images) {
-		if selected(img) || needed[deps.Device(img.Dest)] {
+		if selected(img) || needed[managedlv.Device(img.Dest)] {
 			images = slices.Insert(images, 0, img)
 			needed[img.Backing] = true
 		}

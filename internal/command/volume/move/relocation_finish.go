@@ -14,11 +14,14 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/jobrun"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/inventory"
 )
 
 // finishRelocation lets the disks switch once the images are ready. Each disk takes its images along; see adoptCopies.
@@ -108,13 +111,13 @@ func (k mover) discardIncomplete(ctx context.Context, r *moveRun) error {
 // linkCopies gives the verified copies their new backing images, or returns why they cannot be used.
 func (k mover) linkCopies(ctx context.Context, cmd command.Command, plan movePlan, status command.Status) (failure string, err error) {
 	if plan.hasJob() {
-		report, err := deps.JobResult(ctx, k.Jobs, cmd.Key)
+		report, err := jobrun.Result(ctx, k.Jobs, cmd.Key)
 		if err != nil {
 			return "", err
 		}
 		if !report.OK() {
 			// The failure must not be empty, because it is passed on as the reason of a cancellation (abortedBy).
-			return cmp.Or(deps.FailureReason(k.Jobs, cmd, report, status.Began), "the copy has failed"), nil
+			return cmp.Or(jobrun.FailureReason(k.Jobs, cmd, report, status.Began), "the copy has failed"), nil
 		}
 	}
 
@@ -138,7 +141,7 @@ func (k mover) linkCopies(ctx context.Context, cmd command.Command, plan movePla
 		if state != dest.Incomplete || img.Backing == "" {
 			continue
 		}
-		if err := storage.RewriteBacking(ctx, k.Resolver.Root+deps.Device(img.Dest), img.Backing); err != nil {
+		if err := storage.RewriteBacking(ctx, k.Resolver.Root+managedlv.Device(img.Dest), img.Backing); err != nil {
 			return fmt.Sprintf("cannot set the backing image of %s: %v", img.Dest, err), ctx.Err()
 		}
 	}
@@ -147,10 +150,10 @@ func (k mover) linkCopies(ctx context.Context, cmd command.Command, plan movePla
 
 // holdsImage reports whether the command still holds an image and, if it has created one, the copy.
 func (k mover) holdsImage(work activation.Work, img image, copyVolume model.Volume) bool {
-	if !k.Holds(work, model.Volume{ID: img.ID}) {
+	if !k.Locking().Holds(work, model.Volume{ID: img.ID}) {
 		return false
 	}
-	return img.Copied || k.Holds(work, copyVolume)
+	return img.Copied || k.Locking().Holds(work, copyVolume)
 }
 
 // carries reports whether an image switches together with a disk: it is the disk's backing image, or a layer of its snapshots.
@@ -188,7 +191,7 @@ func (k mover) adoptImages(
 		if err := cmp.Or(commitErr, lookupErr); err != nil {
 			return err
 		}
-		copies[deps.Device(img.Volume)] = copyVolume
+		copies[managedlv.Device(img.Volume)] = copyVolume
 	}
 	if !reloc.hasGuest() {
 		return nil
@@ -226,7 +229,7 @@ func (k mover) commitImage(ctx context.Context, work activation.Work, uuid strin
 	if err != nil {
 		return err
 	}
-	identity, err := deps.DiskOf(ctx, k.Deps, src)
+	identity, err := k.Identities().DiskOf(ctx, src)
 	if err != nil {
 		return err
 	}
@@ -251,7 +254,7 @@ func (k mover) updateTree(ctx context.Context, work activation.Work, uuid string
 	}
 
 	return record.Snapshots.Update(ctx, writer, func(tree *chain.Tree) error {
-		if err := deps.ForgetRemovedLayers(ctx, k.Engine, tree); err != nil { // they would keep the originals below them in the tree
+		if err := managedlv.ForgetRemovedLayers(ctx, k.Engine, tree); err != nil { // they would keep the originals below them in the tree
 			return err
 		}
 		tree.Relocate(copies)
@@ -319,7 +322,7 @@ func (k mover) finishRest(ctx context.Context, work activation.Work, plan movePl
 	}
 
 	// The removal of the original is the last step of a record's move.
-	if _, err := k.Engine.Lookup(ctx, reloc.Record); deps.IsNotFound(err) {
+	if _, err := k.Engine.Lookup(ctx, reloc.Record); inventory.IsGone(err) {
 		return notes, nil
 	}
 	if len(k.Engine.HoldsBy(reloc.UUID)) > 0 {
@@ -362,7 +365,7 @@ func (r *relocation) copiesNotes() []string {
 		case img.isSnapshotLayer():
 			note += noteRemains
 		case r.hasGuest():
-			note += deps.KeptBase
+			note += guestdisk.KeptBase
 		}
 		notes = append(notes, note)
 	}

@@ -12,9 +12,12 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/copies"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -48,11 +51,11 @@ func (k mover) newRelocationPlanner(ctx context.Context, dom *domain.Domain) (*r
 	if err != nil {
 		return nil, model.Volume{}, err
 	}
-	if err := deps.ForgetRemovedLayers(ctx, k.Engine, tree); err != nil {
+	if err := managedlv.ForgetRemovedLayers(ctx, k.Engine, tree); err != nil {
 		return nil, model.Volume{}, err
 	}
 	if tree.Pending != nil || len(tree.Garbage) > 0 {
-		return nil, model.Volume{}, deps.InUse("a snapshot command of guest %s is unfinished; wait for it, or run %s",
+		return nil, model.Volume{}, refuse.InUse("a snapshot command of guest %s is unfinished; wait for it, or run %s",
 			dom.Name, api.Advise("virtlvm snapshot repair %s", dom.Name))
 	}
 
@@ -93,7 +96,7 @@ func (p *relocationPlanner) addGuest(ctx context.Context, disks, all []guestDisk
 func (p *relocationPlanner) addBackingOf(ctx context.Context, disk guestDisk) error {
 	layers, err := p.Engine.Chain(ctx, disk.Disk)
 	if err != nil {
-		return deps.BadRequest("cannot read the backing chain of disk %s: %v", disk.Target, err)
+		return refuse.BadRequest("cannot read the backing chain of disk %s: %v", disk.Target, err)
 	}
 	if err := p.checkTree(disk, layers); err != nil {
 		return err
@@ -113,18 +116,18 @@ func (p *relocationPlanner) addBackingOf(ctx context.Context, disk guestDisk) er
 
 // checkTree refuses a disk that virsh has changed in a way that the snapshots do not reflect yet.
 func (p *relocationPlanner) checkTree(disk guestDisk, layers []storage.Layer) error {
-	hasSnapshots := slices.ContainsFunc(layers, func(layer storage.Layer) bool { return p.tree.Root(deps.Device(layer.Volume)) != "" })
+	hasSnapshots := slices.ContainsFunc(layers, func(layer storage.Layer) bool { return p.tree.Root(managedlv.Device(layer.Volume)) != "" })
 	if !hasSnapshots {
 		return nil
 	}
 
-	top := deps.Device(disk.name)
+	top := managedlv.Device(disk.name)
 	sameTop := p.tree.Active[disk.Target] == top
 	sameChain := slices.EqualFunc(p.tree.Chain(top), layers, func(recorded chain.Layer, actual storage.Layer) bool {
 		return recorded.Volume == actual.Volume
 	})
 	if !sameTop || !sameChain {
-		return deps.InUse("disk %s of guest %s differs from its recorded snapshots; run %s first",
+		return refuse.InUse("disk %s of guest %s differs from its recorded snapshots; run %s first",
 			disk.Target, p.Guest, api.Advise("virtlvm snapshot repair %s", p.Guest))
 	}
 	return nil
@@ -137,14 +140,14 @@ func (p *relocationPlanner) addLayer(ctx context.Context, layer chain.Layer) err
 		layers = append(layers, storage.Layer{Image: below.Image, Volume: below.Volume})
 	}
 	_, _, err := p.addChain(ctx, layers)
-	if !deps.IsNotFound(err) {
+	if !inventory.IsGone(err) {
 		return err
 	}
 
 	for _, snapshot := range p.tree.Snapshots {
 		readsLayer := func(top string) bool { return p.tree.Reads(top, layer.Path) }
 		if slices.ContainsFunc(slices.Collect(maps.Values(snapshot.Disks)), readsLayer) {
-			return deps.InUse("snapshot %q of guest %s has lost a layer: %v; run %s first",
+			return refuse.InUse("snapshot %q of guest %s has lost a layer: %v; run %s first",
 				snapshot.Name, p.Guest, err, api.Advise("virtlvm snapshot delete %s %s", p.Guest, snapshot.Name))
 		}
 	}
@@ -157,12 +160,12 @@ func (p *relocationPlanner) addChain(ctx context.Context, layers []storage.Layer
 	// Go from the bottom up, because once an image moves, all images above it must.
 	var backingPath string
 	for _, layer := range slices.Backward(layers) {
-		volume, managed, err := p.VolumeOf(ctx, &domain.Domain{Name: p.Guest}, domain.Disk{Source: domain.Source{Path: layer.Path}})
+		volume, managed, err := p.GuestDisks().VolumeOf(ctx, &domain.Domain{Name: p.Guest}, domain.Disk{Source: domain.Source{Path: layer.Path}})
 		if err != nil {
 			return nil, false, err
 		}
 		if moved && !managed {
-			return nil, false, deps.Unsupported("%s is not a managed volume, so its backing image cannot move; flatten the disk first", layer.Path)
+			return nil, false, refuse.Unsupported("%s is not a managed volume, so its backing image cannot move; flatten the disk first", layer.Path)
 		}
 
 		isSelected := managed && p.selected(volume) != ""
@@ -174,7 +177,7 @@ func (p *relocationPlanner) addChain(ctx context.Context, layers []storage.Layer
 			if err := p.addImage(ctx, img, volume); err != nil {
 				return nil, false, err
 			}
-			layer.Path = deps.Device(img.Dest)
+			layer.Path = managedlv.Device(img.Dest)
 			moved = true
 		}
 
@@ -194,7 +197,7 @@ func (p *relocationPlanner) newImage(volume model.Volume, format, backingPath st
 		Format:  format,
 		Role:    model.RoleBacking,
 		Backing: backingPath,
-		Root:    p.tree.Root(deps.Device(volume.Name())),
+		Root:    p.tree.Root(managedlv.Device(volume.Name())),
 	}
 }
 
@@ -204,19 +207,19 @@ func (p *relocationPlanner) addImage(ctx context.Context, img image, volume mode
 		return nil
 	}
 
-	vg := deps.VGOf(img.Dest)
+	vg := managedlv.VGOf(img.Dest)
 	extent, _, err := p.Engine.ExtentSize(ctx, vg)
 	if err != nil {
 		return err
 	}
-	if err := deps.CheckComplete(volume); err != nil {
+	if err := managedlv.CheckComplete(volume); err != nil {
 		return err
 	}
-	if err := deps.CheckPlain(volume); err != nil {
+	if err := managedlv.CheckPlain(volume); err != nil {
 		return err
 	}
-	if img.Format == deps.FormatRaw && volume.Size%extent != 0 {
-		return deps.BadRequest("the size of %s is not a multiple of the extent size of %s, so the move would change it; extend it first",
+	if img.Format == storage.Raw && volume.Size%extent != 0 {
+		return refuse.BadRequest("the size of %s is not a multiple of the extent size of %s, so the move would change it; extend it first",
 			volume.Name(), vg)
 	}
 
@@ -234,8 +237,8 @@ func (p *relocationPlanner) hasCopy(ctx context.Context, original model.Volume, 
 	if err != nil {
 		return false, ignoreNotFound(err)
 	}
-	if !existing.CopyOf(original) || deps.CheckComplete(existing) != nil {
-		return false, fmt.Errorf("cannot move %s: %w", original.Name(), deps.Taken(existing, "specify another volume group"))
+	if !existing.CopyOf(original) || managedlv.CheckComplete(existing) != nil {
+		return false, fmt.Errorf("cannot move %s: %w", original.Name(), copies.Taken(existing, "specify another volume group"))
 	}
 	return true, nil
 }
@@ -245,7 +248,7 @@ func (p *relocationPlanner) newDisk(from guestDisk, toFormat string) moveDisk {
 	disk := moveDisk{Volume: from.name, SourceID: from.volume.ID, Size: from.volume.Size, ToFormat: toFormat}
 	if p != nil {
 		disk.Chain = p.chains[from.Target]
-		disk.Root = p.tree.Root(deps.Device(from.name))
+		disk.Root = p.tree.Root(managedlv.Device(from.name))
 	}
 	return disk
 }

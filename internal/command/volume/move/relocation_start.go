@@ -11,10 +11,12 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/jobrun"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
@@ -55,7 +57,7 @@ func (k mover) startRelocation(ctx context.Context, r *moveRun) error {
 		return nil
 	}
 	steps := step.SideBySide(plan.Bandwidth, copies...)
-	return deps.StartJob(ctx, k.Jobs, r.Key, "copy "+reloc.lastImage().Volume+" with its backing images", steps)
+	return jobrun.Start(ctx, k.Jobs, r.Key, "copy "+reloc.lastImage().Volume+" with its backing images", steps)
 }
 
 // lockSnapshots locks the guest's record, if it has one, which excludes snapshot commands. It fails if the snapshots are
@@ -72,7 +74,7 @@ func (k mover) lockSnapshots(ctx context.Context, work activation.Work, reloc *r
 		return err
 	}
 	if treeDigest(writer.Record) != reloc.Tree {
-		return deps.InUse("the snapshots of guest %s changed after the command was submitted; repeat the command", reloc.Guest)
+		return refuse.InUse("the snapshots of guest %s changed after the command was submitted; repeat the command", reloc.Guest)
 	}
 	return nil
 }
@@ -80,22 +82,22 @@ func (k mover) lockSnapshots(ctx context.Context, work activation.Work, reloc *r
 // prepareImage locks an image and creates its copy. It returns the steps that fill and verify that. uuid is that of the
 // guest, if there is one.
 func (k mover) prepareImage(ctx context.Context, work activation.Work, uuid string, img image, bandwidth int64) ([]job.Step, error) {
-	src, err := deps.AcquirePlanned(ctx, k.Engine, work, img.Volume, img.ID, img.Role)
+	src, err := managedlv.AcquirePlanned(ctx, k.Engine, work, img.Volume, img.ID, img.Role)
 	if err != nil {
 		return nil, err
 	}
-	if err := deps.CheckComplete(src); err != nil {
+	if err := managedlv.CheckComplete(src); err != nil {
 		return nil, err
 	}
 
 	length := src.Size
-	if img.Format == deps.FormatQcow2 {
+	if img.Format == storage.Qcow2 {
 		length = k.Sizer().ImageEnd(ctx, src)
 	}
 	if img.Copied {
 		return k.verifyCopy(ctx, work, img, src, length)
 	}
-	if src.Format() != deps.FormatQcow2 {
+	if src.Format() != storage.Qcow2 {
 		// Without its overlay the volume counts as raw, and a later move compares all of it.
 		length = src.Size
 	}
@@ -110,8 +112,8 @@ func (k mover) prepareImage(ctx context.Context, work activation.Work, uuid stri
 		return nil, err
 	}
 
-	rawCopy := qemuimg.Copy{From: rawRange(img.Volume, 0, length), To: qemuimg.Image{Format: deps.FormatRaw}, Bandwidth: bandwidth}
-	steps, err := target.FillFrom(ctx, dest.Image{Deps: k.Deps, Volume: src, Qcow2: src.Format() == deps.FormatQcow2}, rawCopy, length)
+	rawCopy := qemuimg.Copy{From: rawRange(img.Volume, 0, length), To: qemuimg.Image{Format: storage.Raw}, Bandwidth: bandwidth}
+	steps, err := target.FillFrom(ctx, dest.Image{Deps: k.Deps, Volume: src, Qcow2: src.Format() == storage.Qcow2}, rawCopy, length)
 	if err != nil {
 		return nil, err
 	}
@@ -121,12 +123,12 @@ func (k mover) prepareImage(ctx context.Context, work activation.Work, uuid stri
 // rawRange returns the bytes of a volume from start up to end, as a raw image for qemu-img.
 func rawRange(volume string, start, end int64) qemuimg.Image {
 	node := qemuimg.Node{
-		"driver": deps.FormatRaw,
+		"driver": storage.Raw,
 		"offset": start,
 		"size":   end - start,
-		"file":   qemuimg.Node{"filename": deps.Device(volume)},
+		"file":   qemuimg.Node{"filename": managedlv.Device(volume)},
 	}
-	return qemuimg.Image{Name: qemuimg.JSONName(node), Format: deps.FormatRaw, Direct: true}
+	return qemuimg.Image{Name: qemuimg.JSONName(node), Format: storage.Raw, Direct: true}
 }
 
 // verifyCopy compares an earlier copy with its original, because either may have changed since. It compares the headers
@@ -137,15 +139,15 @@ func (k mover) verifyCopy(ctx context.Context, work activation.Work, img image, 
 		return nil, err
 	}
 
-	original := dest.Image{Deps: k.Deps, Volume: src, Qcow2: img.Format == deps.FormatQcow2}
+	original := dest.Image{Deps: k.Deps, Volume: src, Qcow2: img.Format == storage.Qcow2}
 	hasTables, err := original.HasTables(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	head := storage.Range{Length: min(length, deps.Mebibyte) / 2}
+	head := storage.Range{Length: min(length, managedlv.Mebibyte) / 2}
 	if hasTables {
-		header, err := storage.ReadHeader(ctx, k.Resolver.Root+deps.Device(src.Name()), deps.FormatQcow2)
+		header, err := storage.ReadHeader(ctx, k.Resolver.Root+managedlv.Device(src.Name()), storage.Qcow2)
 		if err != nil {
 			return nil, err
 		}
@@ -162,7 +164,7 @@ func (k mover) verifyCopy(ctx context.Context, work activation.Work, img image, 
 		}
 	}
 	if !dst.CopyOf(src) || !bytes.Equal(want, got) {
-		return nil, deps.InUse("%s is no longer an exact copy of %s; move it to another volume group first", img.Dest, img.Volume)
+		return nil, refuse.InUse("%s is no longer an exact copy of %s; move it to another volume group first", img.Dest, img.Volume)
 	}
 
 	steps := job.Steps("", step.SameStep(src, dst))

@@ -7,7 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/rpc"
 )
@@ -33,14 +33,14 @@ func (k mover) replaceVolume(ctx context.Context, work activation.Work, reloc *r
 		return nil, err
 	}
 
-	replacement := copies[deps.Device(subject.Volume)]
+	replacement := copies[managedlv.Device(subject.Volume)]
 	if len(content.Uses) == 0 || replacement.HasTag(model.TagSuperseded) {
 		return nil, nil
 	}
 
 	// The backing chain is declared first, because a repetition finds the guests by the source.
 	if len(reloc.Backing) > 0 {
-		if _, err := k.Redeclare(ctx, work.Key, src, reloc.Backing); err != nil {
+		if _, err := k.Declarations().Redeclare(ctx, work.Key, src, reloc.Backing); err != nil {
 			return nil, err
 		}
 	}
@@ -73,7 +73,7 @@ func (k mover) replaceVolume(ctx context.Context, work activation.Work, reloc *r
 // exchangeVolume updates a guest's snapshots or, if it is running, the medium in its drive. QEMU cannot exchange any other
 // read-only disk.
 func (k mover) exchangeVolume(ctx context.Context, work activation.Work, use api.VolumeUse, img image, replacement model.Volume) error {
-	oldPath := deps.Device(img.Volume)
+	oldPath := managedlv.Device(img.Volume)
 	if !use.Running {
 		return k.updateTree(ctx, work, use.UUID, map[string]model.Volume{oldPath: replacement})
 	}
@@ -91,7 +91,7 @@ func (k mover) exchangeVolume(ctx context.Context, work activation.Work, use api
 		return err
 	}
 
-	newDrive := strings.Replace(drive, oldPath, deps.Device(img.Dest), 1)
+	newDrive := strings.Replace(drive, oldPath, managedlv.Device(img.Dest), 1)
 	if err := k.Virt.UpdateDrive(ctx, use.UUID, newDrive, rpc.InGuest); err != nil {
 		return err
 	}

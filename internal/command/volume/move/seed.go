@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
@@ -26,7 +26,7 @@ func (k mover) keepSeedRaw(disk *moveDisk, content storage.Volume) error {
 		isSeed := func(d domain.Disk) bool { return d.Target == use.Target && d.Serial == seed.Serial }
 		if dom != nil && slices.ContainsFunc(dom.Disks, isSeed) {
 			disk.isSeed = true
-			disk.ToFormat = deps.FormatRaw
+			disk.ToFormat = storage.Raw
 		}
 	}
 	return nil
@@ -34,7 +34,7 @@ func (k mover) keepSeedRaw(disk *moveDisk, content storage.Volume) error {
 
 // isSeedToConvert reports whether a disk is a seed in another format than raw, which may therefore be copied within its VG.
 func (d guestDisk) isSeedToConvert() bool {
-	return d.Serial == seed.Serial && deps.FormatOf(d.Source) != deps.FormatRaw
+	return d.Serial == seed.Serial && guestdisk.FormatOf(d.Source) != storage.Raw
 }
 
 // thins reports whether the request makes a disk thin.

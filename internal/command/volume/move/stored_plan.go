@@ -6,8 +6,9 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -28,7 +29,7 @@ type movePlan struct {
 	// Thin requests thin volumes for all disks.
 	Thin bool `json:"thin,omitempty"`
 	// Owner is the guest whose record gets the intent. It is zero for a volume without a guest.
-	Owner deps.User `json:"owner,omitzero"`
+	Owner guestdisk.User `json:"owner,omitzero"`
 	// Relocation is set if the move includes more than the disks.
 	Relocation *relocation `json:"relocation,omitempty"`
 
@@ -109,7 +110,7 @@ func (d moveDisk) changesFormat() bool { return d.Format != d.ToFormat }
 func (d moveDisk) reencodes() bool { return d.changesFormat() || d.Rewrite }
 
 // staysRaw reports whether both the source and the destination are raw.
-func (d moveDisk) staysRaw() bool { return d.Format == deps.FormatRaw && d.ToFormat == deps.FormatRaw }
+func (d moveDisk) staysRaw() bool { return d.Format == storage.Raw && d.ToFormat == storage.Raw }
 
 // users returns the guests of all disks, each once.
 func (p movePlan) users() []diskUser {

@@ -8,33 +8,34 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 )
 
 // planTransfer plans the transfer of a volume's lock to another host.
 func (k mover) planTransfer(ctx context.Context, plan movePlan, src model.Volume) (command.Plan, error) {
 	if err := api.CheckHostName(plan.ToHost); err != nil {
-		return command.Plan{}, deps.BadRequest("%v", err)
+		return command.Plan{}, refuse.BadRequest("%v", err)
 	}
 	lock, err := k.Locks.Show(ctx, src.Name())
 	if err != nil {
 		return command.Plan{}, err
 	}
-	reason, err := deps.TransferReason(lock, plan.ToHost)
+	reason, err := managedlv.TransferReason(lock, plan.ToHost)
 	if err != nil {
 		return command.Plan{}, err
 	}
 
 	plan.Disks = []moveDisk{{Volume: src.Name(), SourceID: src.ID, Size: src.Size}}
 	return command.Plan{
-		Targets: []command.Target{deps.VolumeTarget(src, false)},
+		Targets: []command.Target{command.VolumeTarget(src, false)},
 		Record:  plan,
 		Volumes: []api.PlannedVolume{{Volume: src.Name(), Tier: plan.Tier, To: plan.ToHost, Reason: reason}},
 	}, nil
 }
 
 func (k mover) startTransfer(ctx context.Context, r *moveRun) error {
-	return k.TransferLock(ctx, r.Command, r.Plan.Disks[0].Volume, r.Plan.ToHost)
+	return k.Locking().TransferLock(ctx, r.Command, r.Plan.Disks[0].Volume, r.Plan.ToHost)
 }
 
 func (k mover) finishTransfer(ctx context.Context, r *moveRun) error {

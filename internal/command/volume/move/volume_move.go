@@ -8,7 +8,9 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/copyplan"
 )
 
 // volumeMove implements volume.move: it moves one volume to another VG or storage pool, or its lock to another host.
@@ -41,18 +43,18 @@ func (k volumeMove) Place(ctx context.Context, args api.MoveArgs) (string, error
 	}
 	if src, err := k.Engine.Lookup(ctx, args.Volume); err == nil { // otherwise Plan reports it
 		if guest := k.snapshottedGuest(ctx, src); guest != "" {
-			return k.HostOf(ctx, guest)
+			return k.Lookup().Place(ctx, guest)
 		}
 	}
-	return k.HomeOf(ctx, args.Volume), nil
+	return k.Locking().HomeOf(ctx, args.Volume), nil
 }
 
 // Plan selects the tier of a move, and plans it.
 func (k volumeMove) Plan(ctx context.Context, args api.MoveArgs) (command.Plan, error) {
-	if err := deps.CheckBandwidth(args.Bandwidth); err != nil {
+	if err := refuse.InvalidBandwidth(args.Bandwidth); err != nil {
 		return command.Plan{}, err
 	}
-	if err := deps.ThinFormat(args.Thin, &args.Format); err != nil {
+	if err := copyplan.ThinFormat(args.Thin, &args.Format); err != nil {
 		return command.Plan{}, err
 	}
 	src, err := k.Engine.Lookup(ctx, args.Volume)
@@ -73,7 +75,7 @@ func (k volumeMove) Plan(ctx context.Context, args api.MoveArgs) (command.Plan, 
 	}
 	describesCopy := args.Name != "" || args.Format != "" || args.FromFormat != ""
 	if tier != api.TierFull && describesCopy {
-		return command.Plan{}, deps.BadRequest("this move does not copy %s (tier %s); omit the name and format options, and --thin",
+		return command.Plan{}, refuse.BadRequest("this move does not copy %s (tier %s); omit the name and format options, and --thin",
 			src.Name(), tier)
 	}
 
@@ -121,7 +123,7 @@ func (k volumeMove) destinationVG(args api.MoveArgs) (string, error) {
 		return args.ToVG, nil
 	}
 	if args.ToVG != "" {
-		return "", deps.BadRequest("--to-vg and --to-pool cannot be used together")
+		return "", refuse.BadRequest("--to-vg and --to-pool cannot be used together")
 	}
 	return k.poolVG(args.ToPool)
 }
@@ -131,9 +133,9 @@ func tierOf(args api.MoveArgs, src model.Volume, toVG string) (string, error) {
 	changesVG := toVG != "" && toVG != src.VG
 	switch {
 	case toVG == "" && args.ToHost == "":
-		return "", deps.BadRequest("no destination for %s; specify --to-vg, --to-host or --to-pool", src.Name())
+		return "", refuse.BadRequest("no destination for %s; specify --to-vg, --to-host or --to-pool", src.Name())
 	case args.ToHost != "" && changesVG:
-		return "", deps.BadRequest("cannot move %s to volume group %s and transfer its lock to %s in one command; run two moves",
+		return "", refuse.BadRequest("cannot move %s to volume group %s and transfer its lock to %s in one command; run two moves",
 			src.Name(), toVG, args.ToHost)
 	case args.ToPool != "" && toVG == src.VG:
 		return api.TierLightweight, nil
@@ -145,7 +147,7 @@ func tierOf(args api.MoveArgs, src model.Volume, toVG string) (string, error) {
 
 // judgeRequest judges a command without a plan. It relies on the command's tag, which a new volume has from its creation.
 func (k volumeMove) judgeRequest(ctx context.Context, cmd command.Command, args api.MoveArgs) error {
-	vg, lv, err := deps.SplitName(args.Volume)
+	vg, lv, err := managedlv.SplitName(args.Volume)
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,8 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/storage"
@@ -30,7 +31,7 @@ func (k volumeRelocate) declare() command.Kind {
 		Explain:  explainMove,
 		Work:     k.chooseWork,
 		Judge:    func(ctx context.Context, r *moveRun) error { return k.judge(ctx, r.Command, r.Plan) },
-		Evidence: func(api.RelocateArgs) string { return fmt.Sprint(api.Advise("virtlvm volume list")) },
+		Evidence: func(api.RelocateArgs) string { return fmt.Sprint(api.Advise("virtlvm volume list").String()) },
 		Result:   moveResult,
 	})
 }
@@ -38,14 +39,14 @@ func (k volumeRelocate) declare() command.Kind {
 // Place selects the host of the guest, or else of the volume.
 func (k volumeRelocate) Place(ctx context.Context, args api.RelocateArgs) (string, error) {
 	if args.Guest != "" {
-		return k.HostOf(ctx, args.Guest)
+		return k.Lookup().Place(ctx, args.Guest)
 	}
-	return k.HomeOf(ctx, args.Volume), nil
+	return k.Locking().HomeOf(ctx, args.Volume), nil
 }
 
 // Plan plans the relocation of a guest or of a volume.
 func (k volumeRelocate) Plan(ctx context.Context, args api.RelocateArgs) (command.Plan, error) {
-	if err := deps.CheckBandwidth(args.Bandwidth); err != nil {
+	if err := refuse.InvalidBandwidth(args.Bandwidth); err != nil {
 		return command.Plan{}, err
 	}
 
@@ -67,7 +68,7 @@ func (k volumeRelocate) Plan(ctx context.Context, args api.RelocateArgs) (comman
 		return command.Plan{}, err
 	}
 	if len(plan.Disks) == 0 && plan.Relocation.empty() {
-		return command.Plan{}, deps.BadRequest("%s uses none of the selected volumes as a writable disk or below one; "+
+		return command.Plan{}, refuse.BadRequest("%s uses none of the selected volumes as a writable disk or below one; "+
 			"check its definitions with %s", cmp.Or(args.Guest, args.Volume), api.Advise("virtlvm status"))
 	}
 
@@ -126,7 +127,7 @@ func (k volumeRelocate) planGuest(ctx context.Context, plan *movePlan, args api.
 
 // needs reports whether an image is the new backing image of a disk.
 func (d moveDisk) needs(img image) bool {
-	return d.Chain != nil && d.Chain[1].Path == deps.Device(img.Dest)
+	return d.Chain != nil && d.Chain[1].Path == managedlv.Device(img.Dest)
 }
 
 // planVolume plans the relocation of a record, or of a volume with its backing images.
@@ -162,7 +163,7 @@ func (k volumeRelocate) planVolume(ctx context.Context, plan *movePlan, args api
 	if !hasRunningReader {
 		subject.Role = model.RoleMirror
 	}
-	return k.UnlessRetained(ctx, volume, k.Engine.Free(ctx, activation.Work{}, volume, subject.Role))
+	return k.Locking().UnlessRetained(ctx, volume, k.Engine.Free(ctx, activation.Work{}, volume, subject.Role))
 }
 
 // describeReplaceable describes a volume that a copy can replace without a block job, and refuses any other.
@@ -174,7 +175,7 @@ func (k mover) describeReplaceable(ctx context.Context, volume model.Volume) (st
 
 	for _, use := range content.Uses {
 		if writesAsDisk(use) && !volume.Retired() {
-			return content, deps.InUse("%s %s; move that guest or, if the disk is shareable, shut down its guests",
+			return content, refuse.InUse("%s %s; move that guest or, if the disk is shareable, shut down its guests",
 				volume.Name(), storage.Describe(use))
 		}
 	}
@@ -197,12 +198,12 @@ func (k mover) checkRecordVG(ctx context.Context, recordVolume model.Volume, vg 
 	groups, err := k.Engine.Groups(ctx)
 	sameLockType := slices.ContainsFunc(groups, func(group lvm.VG) bool { return group.Name == vg && group.LockType == recordVolume.LockType })
 	if vg != recordVolume.VG && sameLockType {
-		return k.CheckAllFollow(ctx, recordVolume.VG, vg)
+		return k.SharedVGs().CheckAllFollow(ctx, recordVolume.VG, vg)
 	}
 
 	if err != nil {
 		return err
 	}
-	return deps.BadRequest("the record %s can move only to another volume group with the lock type %s",
+	return refuse.BadRequest("the record %s can move only to another volume group with the lock type %s",
 		recordVolume.Name(), recordVolume.LockType)
 }

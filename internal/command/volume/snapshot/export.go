@@ -7,7 +7,8 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/imagefile"
 )
 
@@ -36,12 +37,12 @@ func exportPlan(a api.ExportArgs) snapshotPlan {
 
 func (k volumeExport) planExport(ctx context.Context, a api.ExportArgs) (command.Plan, error) {
 	if !filepath.IsAbs(a.File) {
-		return command.Plan{}, deps.BadRequest("invalid destination %q: specify the absolute path of a file", a.File)
+		return command.Plan{}, refuse.BadRequest("invalid destination %q: specify the absolute path of a file", a.File)
 	}
 	if a.ToFormat == "" {
 		a.ToFormat = imagefile.FormatByName(a.File)
-		if deps.CheckFormat(&a.ToFormat, "") != nil {
-			return command.Plan{}, deps.BadRequest("cannot export to %s: the format %s is not supported; use the extension .raw or .qcow2",
+		if copyplan.CheckFormat(&a.ToFormat, "") != nil {
+			return command.Plan{}, refuse.BadRequest("cannot export to %s: the format %s is not supported; use the extension .raw or .qcow2",
 				a.File, a.ToFormat)
 		}
 	}

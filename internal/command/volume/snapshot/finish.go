@@ -5,20 +5,20 @@ import (
 	"fmt"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/internal/command/shared/livecopy"
 	"virtlvm/internal/command/shared/produce"
 )
 
 // finishIdle ends the copy of a volume that no guest writes.
 func (k volumeSnapshot) finishIdle(ctx context.Context, r *snapshotRun) error {
-	report, err := deps.JobResult(ctx, k.Jobs, r.Key)
+	report, err := jobrun.Result(ctx, k.Jobs, r.Key)
 	if err != nil {
 		return err
 	}
 	if !report.OK() {
-		return k.product(r).Discard(ctx, deps.FailureReason(k.Jobs, r.Command, report, r.Status.Began))
+		return k.product(r).Discard(ctx, jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.Began))
 	}
 	return k.commit(ctx, r, "verified", "")
 }
@@ -26,7 +26,7 @@ func (k volumeSnapshot) finishIdle(ctx context.Context, r *snapshotRun) error {
 // finishRunning ends the backup of a running guest's disk.
 func (k volumeSnapshot) finishRunning(ctx context.Context, r *snapshotRun) error {
 	p := r.Plan
-	report, err := deps.JobResult(ctx, k.Jobs, r.Key)
+	report, err := jobrun.Result(ctx, k.Jobs, r.Key)
 	if err != nil {
 		return err
 	}
@@ -45,7 +45,7 @@ func (k volumeSnapshot) finishRunning(ctx context.Context, r *snapshotRun) error
 
 	if !report.OK() {
 		livecopy.Resume(ctx, k.Deps, p.UUID, p.Guest)
-		return k.product(r).Discard(ctx, deps.FailureReason(k.Jobs, r.Command, report, r.Status.Began)+stillFrozen)
+		return k.product(r).Discard(ctx, jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.Began)+stillFrozen)
 	}
 	return k.commit(ctx, r, k.consistency(r.Key, p), stillFrozen)
 }

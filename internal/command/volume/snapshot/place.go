@@ -16,7 +16,7 @@ func (k volumeSnapshot) place(ctx context.Context, a api.SnapshotArgs) (string, 
 	if filepath.IsAbs(a.To) {
 		return k.placeFile(ctx, a.Volume, a.To)
 	}
-	return k.ReaderOf(ctx, a.Volume), nil
+	return k.Locking().ReaderOf(ctx, a.Volume), nil
 }
 
 // placeFile selects the host that copies a volume to a file. That is the one that was asked, unless a guest writes the volume on

@@ -10,11 +10,16 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
+	"virtlvm/internal/command/shared/copies"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/command/shared/guestcheck"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/internal/command/shared/livecopy"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/storage"
@@ -87,9 +92,9 @@ type snapshotPlan struct {
 // checkSource lets only an export read a superseded volume. Regular snapshots of it would silently be outdated.
 func (p snapshotPlan) checkSource(src model.Volume) error {
 	if p.Export {
-		return deps.CheckComplete(src)
+		return managedlv.CheckComplete(src)
 	}
-	return deps.CheckCurrent(src)
+	return managedlv.CheckCurrent(src)
 }
 
 func (p snapshotPlan) work(key string) activation.Work {
@@ -109,12 +114,12 @@ func (p snapshotPlan) path(key string) string {
 	if p.toFile() {
 		return p.file().Part(key).Path
 	}
-	return deps.Device(p.To)
+	return managedlv.Device(p.To)
 }
 
 // copy returns the equivalent copy plan.
-func (p snapshotPlan) copy() deps.CopyPlan {
-	return deps.CopyPlan{
+func (p snapshotPlan) copy() copies.Plan {
+	return copies.Plan{
 		CopyArgs: api.CopyArgs{
 			Source: p.Volume, Destination: p.To, Format: p.Format, ToFormat: p.ToFormat, Bandwidth: p.Bandwidth, Shared: p.Template,
 		},
@@ -123,7 +128,7 @@ func (p snapshotPlan) copy() deps.CopyPlan {
 }
 
 func (k volumeSnapshot) plan(ctx context.Context, p snapshotPlan) (command.Plan, error) {
-	if err := deps.CheckBandwidth(p.Bandwidth); err != nil {
+	if err := refuse.InvalidBandwidth(p.Bandwidth); err != nil {
 		return command.Plan{}, err
 	}
 	src, err := k.Engine.Lookup(ctx, p.Volume)
@@ -136,9 +141,9 @@ func (k volumeSnapshot) plan(ctx context.Context, p snapshotPlan) (command.Plan,
 	if err := k.planSource(ctx, &p, src); err != nil {
 		return command.Plan{}, k.explainHeld(ctx, p, err)
 	}
-	targets := []command.Target{deps.VolumeTarget(src, true)}
+	targets := []command.Target{command.VolumeTarget(src, true)}
 	if p.running() {
-		targets = append(targets, deps.GuestTarget(p.UUID, p.Guest))
+		targets = append(targets, command.GuestTarget(p.UUID, p.Guest))
 	}
 	if p.toFile() {
 		file, err := k.planFile(ctx, p)
@@ -182,10 +187,10 @@ func (k volumeSnapshot) planSource(ctx context.Context, p *snapshotPlan, src mod
 		return err
 	}
 	plan := p.copy()
-	if plan.Format == "" && src.Format() == deps.FormatQcow2 {
-		plan.ToFormat = cmp.Or(plan.ToFormat, deps.FormatQcow2) // compacted, where that loses nothing
+	if plan.Format == "" && src.Format() == storage.Qcow2 {
+		plan.ToFormat = cmp.Or(plan.ToFormat, storage.Qcow2) // compacted, where that loses nothing
 	}
-	content, err := k.DescribeSource(ctx, &plan, src, filepath.Dir(p.path("")))
+	content, err := k.Sources().Choose(ctx, &plan, src, filepath.Dir(p.path("")))
 	p.Format = plan.Format
 	p.ToFormat = plan.ToFormat
 	p.Tags = plan.Tags
@@ -196,7 +201,7 @@ func (k volumeSnapshot) planSource(ctx context.Context, p *snapshotPlan, src mod
 	_, backing := content.Use(api.PartBacking)
 	_, disk := content.Use(api.PartDisk)
 	p.Template = !disk && (backing || len(content.Overlays) > 0)
-	return cmp.Or(k.Readable(ctx, src, p.Template), err)
+	return cmp.Or(k.Sources().Readable(ctx, src, p.Template), err)
 }
 
 func (k volumeSnapshot) planGuest(ctx context.Context, p *snapshotPlan, src model.Volume, h model.Hold) error {
@@ -205,14 +210,14 @@ func (k volumeSnapshot) planGuest(ctx context.Context, p *snapshotPlan, src mode
 		return err
 	}
 	if p.Bandwidth > 0 {
-		return deps.BadRequest("libvirt cannot limit the bandwidth of a running guest's backup; omit --bandwidth, or shut down guest %s",
+		return refuse.BadRequest("libvirt cannot limit the bandwidth of a running guest's backup; omit --bandwidth, or shut down guest %s",
 			g.Name)
 	}
 	p.Guest = g.Name
 	p.UUID = g.UUID
 	p.SharedWith = g.UUID
 	hasAgent := domain.HasAgent(g.XML)
-	p.NoFreeze = hasAgent && deps.NoFreeze(ctx, k.Deps, g.UUID)
+	p.NoFreeze = hasAgent && guestcheck.NoFreeze(ctx, k.Records(), g.UUID)
 	p.Agent = hasAgent && !p.NoFreeze
 
 	content, err := k.runningSource(ctx, p, src)
@@ -225,21 +230,21 @@ func (k volumeSnapshot) planGuest(ctx context.Context, p *snapshotPlan, src mode
 	content.Image.Format = p.ToFormat
 	p.Tags = content.Image.Tags()
 	if content.Thin() {
-		p.Tags = deps.WithThin(p.Tags, content.Image.Header.Size)
+		p.Tags = copyplan.WithThin(p.Tags, content.Image.Header.Size)
 	}
 	return err
 }
 
 // runningSource describes the disk of the running guest, and completes the plan's target and formats.
 func (k volumeSnapshot) runningSource(ctx context.Context, p *snapshotPlan, src model.Volume) (storage.Volume, error) {
-	content, err := k.Describe(ctx, src, p.Format, storage.SnapshotLive)
+	content, err := k.Sources().Describe(ctx, src, p.Format, storage.SnapshotLive)
 	if err != nil {
 		return content, err
 	}
-	if err := deps.CheckFormat(&p.ToFormat, content.Image.Format); err != nil {
+	if err := copyplan.CheckFormat(&p.ToFormat, content.Image.Format); err != nil {
 		return content, err
 	}
-	use, err := deps.RunningUse(content, p.Guest)
+	use, err := copies.RunningUse(content, p.Guest)
 	if err != nil {
 		return content, err
 	}
@@ -253,31 +258,31 @@ func (k volumeSnapshot) runningSource(ctx context.Context, p *snapshotPlan, src 
 }
 
 func (k volumeSnapshot) planVolume(ctx context.Context, p *snapshotPlan) (_ command.Target, err error) {
-	p.To, err = k.UnusedName(ctx, p.To)
+	p.To, err = k.Destinations().UnusedName(ctx, p.To)
 	if err != nil {
 		return command.Target{}, err
 	}
-	vg := deps.VGOf(p.To)
+	vg := managedlv.VGOf(p.To)
 	extent, free, err := k.Engine.ExtentSize(ctx, vg)
 	if err != nil {
 		return command.Target{}, err
 	}
 	// The size of what is on a qcow2 volume is not known before it is read.
-	if p.Format == deps.FormatRaw && p.ToFormat == deps.FormatRaw {
-		if need := deps.RoundUp(p.Size, extent); need > free {
+	if p.Format == storage.Raw && p.ToFormat == storage.Raw {
+		if need := copyplan.RoundUp(p.Size, extent); need > free {
 			return command.Target{}, k.Sizer().NoRoom(ctx, vg, need, free)
 		}
 		if err := p.fits(p.Size, extent); err != nil {
 			return command.Target{}, err
 		}
 	}
-	return deps.PlannedTarget(p.To), p.fits(p.rawSize, extent)
+	return command.PlannedTarget(p.To), p.fits(p.rawSize, extent)
 }
 
 // fits checks the size of a raw target, which QEMU requires to equal that of the disk.
 func (p snapshotPlan) fits(virtual, extent int64) error {
-	if p.running() && p.ToFormat == deps.FormatRaw && deps.RoundUp(virtual, extent) != virtual {
-		return deps.BadRequest("the disk size (%d bytes) is not a multiple of the destination's extent size (%d bytes), "+
+	if p.running() && p.ToFormat == storage.Raw && copyplan.RoundUp(virtual, extent) != virtual {
+		return refuse.BadRequest("the disk size (%d bytes) is not a multiple of the destination's extent size (%d bytes), "+
 			"which a raw snapshot requires while guest %s is running; specify --to-format qcow2 or --to-file",
 			virtual, extent, p.Guest)
 	}
@@ -294,13 +299,13 @@ func (k volumeSnapshot) starter(prepare preparation) func(context.Context, *snap
 		if err != nil {
 			return err
 		}
-		return deps.StartJob(ctx, k.Jobs, r.Key, r.Plan.action(), steps)
+		return jobrun.Start(ctx, k.Jobs, r.Key, r.Plan.action(), steps)
 	}
 }
 
 // prepareIdle acquires the source, creates the destination and returns the steps of the job.
 func (k volumeSnapshot) prepareIdle(ctx context.Context, w activation.Work, p snapshotPlan) ([]job.Step, error) {
-	src, err := deps.AcquirePlanned(ctx, k.Engine, w, p.Volume, p.SourceID, p.copy().Role())
+	src, err := managedlv.AcquirePlanned(ctx, k.Engine, w, p.Volume, p.SourceID, p.copy().Role())
 	if err != nil {
 		return nil, err
 	}
@@ -308,7 +313,7 @@ func (k volumeSnapshot) prepareIdle(ctx context.Context, w activation.Work, p sn
 		return nil, err
 	}
 	plan := p.copy()
-	virtual, need, err := k.OpenSource(ctx, w, &plan, src)
+	virtual, need, err := k.Sources().Open(ctx, w, &plan, src)
 	if err != nil {
 		return nil, err
 	}
@@ -321,7 +326,7 @@ func (k volumeSnapshot) prepareIdle(ctx context.Context, w activation.Work, p sn
 
 // prepareRunning creates the image that libvirt's backup job writes to, and returns the steps of the job.
 func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Work, p snapshotPlan) ([]job.Step, error) {
-	src, err := deps.LookupPlanned(ctx, k.Engine, p.Volume, p.SourceID)
+	src, err := managedlv.LookupPlanned(ctx, k.Engine, p.Volume, p.SourceID)
 	if err != nil {
 		return nil, err
 	}
@@ -329,7 +334,7 @@ func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Work, p
 	if err != nil {
 		return nil, err
 	}
-	if err := k.ActivatePaused(ctx, p.UUID); err != nil {
+	if err := k.PausedGuests().ActivatePaused(ctx, p.UUID); err != nil {
 		return nil, err
 	}
 	doc, err := rpc.BackupXML(rpc.BackupDisk{Target: p.Target, To: p.path(w.Key), Format: p.ToFormat, Encryption: content.Image.Encryption})
@@ -338,22 +343,22 @@ func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Work, p
 	}
 	steps := func(image string) []job.Step {
 		all := job.Steps("copying", step.BackupStep(p.UUID, doc, p.Agent))
-		if p.ToFormat == deps.FormatQcow2 && !content.Image.Encrypted() { // checking would need the key
-			all = append(all, job.Steps("verifying", []string{"qemu-img", "check", "-q", "-f", deps.FormatQcow2, image})...)
+		if p.ToFormat == storage.Qcow2 && !content.Image.Encrypted() { // checking would need the key
+			all = append(all, job.Steps("verifying", []string{"qemu-img", "check", "-q", "-f", storage.Qcow2, image})...)
 		}
 		return all
 	}
 	if p.toFile() {
 		part := p.file().Part(w.Key)
-		return step.WithFiles(steps(part.Ref()), part), k.CreateFileTarget(ctx, content, p.file(), w.Key, p.ToFormat, false)
+		return step.WithFiles(steps(part.Ref()), part), k.Destinations().CreateFileTarget(ctx, content, p.file(), w.Key, p.ToFormat, false)
 	}
 	source := copyplan.Source{Volume: content, UUID: p.UUID, Target: p.Target}
 	want := copyplan.Wanted{Format: p.ToFormat, Thin: copyplan.IsThin(p.Tags), Flatten: true}
-	need, err := copyplan.Decided(source, want, true).Size(ctx, k.Sizer(), deps.VGOf(p.To))
+	need, err := copyplan.Decided(source, want, true).Size(ctx, k.Sizer(), managedlv.VGOf(p.To))
 	if err != nil {
 		return nil, err
 	}
-	extent, _, err := k.Engine.ExtentSize(ctx, deps.VGOf(p.To))
+	extent, _, err := k.Engine.ExtentSize(ctx, managedlv.VGOf(p.To))
 	if err != nil {
 		return nil, err
 	}
@@ -363,7 +368,7 @@ func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Work, p
 	if _, err := k.output(w, p).Create(ctx, dest.Spec{Format: p.ToFormat, Size: need}); err != nil {
 		return nil, err
 	}
-	return steps(deps.Device(p.To)), k.CreateTarget(ctx, content, deps.Device(p.To), p.ToFormat, false)
+	return steps(managedlv.Device(p.To)), k.Destinations().CreateTarget(ctx, content, managedlv.Device(p.To), p.ToFormat, false)
 }
 
 func (k volumeSnapshot) output(w activation.Work, p snapshotPlan) dest.Dest {

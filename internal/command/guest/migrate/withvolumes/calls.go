@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -63,7 +64,7 @@ type replica struct {
 func (r replica) name() string { return cmp.Or(r.Volume, r.File.Path) }
 
 // path returns the path of the copy in the guest's XML.
-func (r replica) path() string { return cmp.Or(r.File.Path, deps.Device(r.Volume)) }
+func (r replica) path() string { return cmp.Or(r.File.Path, managedlv.Device(r.Volume)) }
 
 // placement is the request of callPlace.
 type placement struct {

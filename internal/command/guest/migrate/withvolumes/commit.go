@@ -11,8 +11,9 @@ import (
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/handoff"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -75,7 +76,7 @@ func (k Mover) commitImage(ctx context.Context, cmd command.Command, plan Plan, 
 
 	remains, err := k.supersede(ctx, cmd, plan, img)
 	if err != nil {
-		mustBeMarked := img.Guarded && !deps.IsNotFound(err)
+		mustBeMarked := img.Guarded && !inventory.IsGone(err)
 		worthRetrying := img.managed() && kind.IsTransient(ctx, err)
 		if mustBeMarked || worthRetrying {
 			return nil, err
@@ -100,7 +101,7 @@ func (k Mover) checkFiles(ctx context.Context, cmd command.Command, plan Plan) e
 
 		err := k.recheckFile(ctx, cmd, img)
 		if kind.IsTransient(ctx, err) {
-			return deps.Undetermined("cannot determine whether %s was written after it was copied to %s: %v; "+
+			return refuse.Undetermined("cannot determine whether %s was written after it was copied to %s: %v; "+
 				"make it available again, or check both and run 'virtlvm command resolve ID'", img.name(), plan.To, err)
 		}
 		if err != nil {
@@ -114,8 +115,8 @@ func (k Mover) checkFiles(ctx context.Context, cmd command.Command, plan Plan) e
 // file is unreadable or missing, as it is while its file system is not mounted.
 func (k Mover) recheckFile(ctx context.Context, cmd command.Command, img image) error {
 	current, statErr := k.Files.StatResolved(ctx, img.File.Path)
-	if statErr != nil && !deps.IsNotFound(statErr) {
-		return deps.Undetermined("%v", statErr)
+	if statErr != nil && !inventory.IsGone(statErr) {
+		return refuse.Undetermined("%v", statErr)
 	}
 	if statErr == nil && current.Inode == img.File.Inode {
 		return k.checkSourceFile(ctx, img)
@@ -127,13 +128,13 @@ func (k Mover) recheckFile(ctx context.Context, cmd command.Command, img image) 
 	}
 	superseded, err := k.Rules.IsSuperseded(ctx, img.File, cmd.Key)
 	if err != nil {
-		return deps.Undetermined("%v", err)
+		return refuse.Undetermined("%v", err)
 	}
 	if superseded {
 		return nil
 	}
 	if statErr != nil {
-		return deps.Undetermined("%v", statErr)
+		return refuse.Undetermined("%v", statErr)
 	}
 	return k.checkSourceFile(ctx, img) // reports the replacement
 }

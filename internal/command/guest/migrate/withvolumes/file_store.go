@@ -5,7 +5,10 @@ import (
 
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/inventory"
 )
 
 // fileStore keeps a copy in a file. libvirt needs the final name before the migration has succeeded, so an empty file
@@ -28,14 +31,14 @@ func (s fileStore) marker() hostfile.Target {
 // ensurePart creates the temporary file of a target unless an earlier request has done so.
 func (s fileStore) ensurePart(ctx context.Context, target hostfile.Target, size int64) error {
 	file, err := s.Files.StatResolved(ctx, target.Part(s.Key).Path)
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return s.Files.Create(ctx, target, s.Key, size, nil)
 	}
 	if err != nil {
 		return err
 	}
 	if file.Size < size {
-		return deps.BadRequest("%s is truncated; repeat the command", file.Path)
+		return refuse.BadRequest("%s is truncated; repeat the command", file.Path)
 	}
 	return nil
 }
@@ -45,7 +48,7 @@ func (s fileStore) open(ctx context.Context) error {
 		return nil
 	}
 
-	growsAsFilled := s.Copy.Mirrored && s.Copy.Format != deps.FormatRaw
+	growsAsFilled := s.Copy.Mirrored && s.Copy.Format != storage.Raw
 	if growsAsFilled {
 		return s.ensurePart(ctx, s.Copy.File, 0)
 	}
@@ -92,7 +95,7 @@ func (s fileStore) commit(ctx context.Context) error { return s.Files.Discard(ct
 func (s fileStore) discard(ctx context.Context) (string, error) {
 	if s.Copy.Template {
 		_, err := s.Files.StatResolved(ctx, s.Copy.File.Path)
-		mayBeSealed := !deps.IsNotFound(err)
+		mayBeSealed := !inventory.IsGone(err)
 		if mayBeSealed {
 			return keptTemplateNote(s.Copy), s.Files.Remove(ctx, s.part())
 		}

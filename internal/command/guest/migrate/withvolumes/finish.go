@@ -12,8 +12,10 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/guest/migrate"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/jobrun"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -43,12 +45,12 @@ type conclusion = migrate.Conclusion
 // commitOrRollBack decides which set of disks is the guest's, and disposes of the other.
 func (k Mover) commitOrRollBack(ctx context.Context, r *kind.Attempt, plan Plan) (conclusion, error) {
 	cmd := r.Command
-	report, err := deps.JobResult(ctx, k.Jobs, cmd.Key)
+	report, err := jobrun.Result(ctx, k.Jobs, cmd.Key)
 	if err != nil {
 		return conclusion{}, err
 	}
 	progress, _ := k.workspace(cmd).load()
-	progress.Failure = cmp.Or(progress.Failure, deps.FailureReason(k.Jobs, cmd, report, r.Status.Began))
+	progress.Failure = cmp.Or(progress.Failure, jobrun.FailureReason(k.Jobs, cmd, report, r.Status.Began))
 
 	// An open outcome is returned last: if the destination is gone for good, the command must still be able to give up.
 	ended := conclusion{Outcome: kind.Failed("cannot migrate %s to %s: %s", plan.Guest, plan.To, progress.Failure)}
@@ -92,7 +94,7 @@ func (k Mover) commitOrRollBack(ctx context.Context, r *kind.Attempt, plan Plan)
 
 // mayHaveMigrated reports whether virsh has run, or may have.
 func mayHaveMigrated(report job.Report) bool {
-	return report.OK() || deps.MayHaveWritten(report)
+	return report.OK() || jobrun.MayHaveWritten(report)
 }
 
 // retryOrGiveUp handles an error, cause, of the query of the destination or of the rollback. Usually it returns that
@@ -151,7 +153,7 @@ func (k Mover) stayed(plan Plan) bool {
 	if slices.ContainsFunc(k.Engine.HoldsBy(plan.UUID), isLent) { // the handoff is undecided
 		return false
 	}
-	return plan.Paused || guest.State == deps.StateRunning
+	return plan.Paused || guest.State == guestdisk.StateRunning
 }
 
 // usesSources reports whether each disk that is copied is still the top image of one of a guest's disks.
@@ -168,7 +170,7 @@ func (k Mover) usesSources(plan Plan, dom *domain.Domain) bool {
 // concludeMigration completes the migration itself. A stopped guest leaves this host only if its copies are still current.
 func (k Mover) concludeMigration(ctx context.Context, r *kind.Attempt, plan Plan, report job.Report) conclusion {
 	_, _, findErr := k.Local().Find(plan.Guest)
-	hasLeft := deps.IsNotFound(findErr)
+	hasLeft := inventory.IsGone(findErr)
 	if plan.Offline && !hasLeft {
 		err := k.checkSources(ctx, r.Command, plan)
 		if kind.IsTransient(ctx, err) { // even after a cancellation, because virsh may have defined the guest on the destination

@@ -9,14 +9,15 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/disk/copyplan"
+	"virtlvm/internal/disk/storage"
 )
 
 // growCopies extends each qcow2 volume that QEMU fills by as much as its source has grown since the plan. The
 // destination cannot monitor the copies, because libvirt answers no queries about an incoming guest.
 func (k Mover) growCopies(ctx context.Context, cmd command.Command, plan Plan) error {
 	for _, img := range plan.Images {
-		canFillUp := img.Copy.Mirrored && img.Copy.Volume != "" && img.Copy.Format == deps.FormatQcow2
+		canFillUp := img.Copy.Mirrored && img.Copy.Volume != "" && img.Copy.Format == storage.Qcow2
 		if !canFillUp {
 			continue
 		}
@@ -37,7 +38,7 @@ func (k Mover) growCopies(ctx context.Context, cmd command.Command, plan Plan) e
 // sourceGrowth returns the number of bytes by which a source has grown since the plan. It can be negative.
 func (k Mover) sourceGrowth(ctx context.Context, plan Plan, img image) int64 {
 	grown := deviceSize(device(k.Deps, img.ID)) - img.Copy.Size
-	if !deps.IsThin(img.Copy.Tags) {
+	if !copyplan.IsThin(img.Copy.Tags) {
 		return grown
 	}
 
@@ -45,7 +46,7 @@ func (k Mover) sourceGrowth(ctx context.Context, plan Plan, img image) int64 {
 	written, err := k.Virt.Written(ctx, plan.UUID, img.Disk)
 	tolerate.Log(ctx, "determine how much a guest has written", err) // 0 once the guest has left
 	headroom := img.Copy.Space - img.Copy.Length
-	return max(grown, deps.RoundUp(written-img.Copy.Length, headroom))
+	return max(grown, copyplan.RoundUp(written-img.Copy.Length, headroom))
 }
 
 // deviceSize returns the size of a device in bytes, or 0 once the migration has released it.

@@ -6,14 +6,13 @@ import (
 	"fmt"
 	"os"
 
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
 )
 
 // inUse returns what belongs to the qcow2 image with an index in Plan.Images, or nil if the whole source is sent. The source
 // cannot change, so the workspace keeps the answer for the following passes.
 func (k Mover) inUse(ctx context.Context, w workspace, index int, img image) (*storage.InUse, error) {
-	if img.Copy.Mirrored || img.Layer.Format != deps.FormatQcow2 {
+	if img.Copy.Mirrored || img.Layer.Format != storage.Qcow2 {
 		return nil, nil
 	}
 	path := w.file(fmt.Sprint("in-use-", index))

@@ -9,7 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/rpc"
@@ -118,7 +118,7 @@ func checkRelocated(plan Plan, dom *domain.Domain) error {
 	for _, img := range plan.disks() {
 		usesCopy := func(disk domain.Disk) bool { return disk.Target == img.Disk && disk.Source.Path == img.Copy.path() }
 		if !slices.ContainsFunc(dom.Disks, usesCopy) {
-			return deps.InUse("disk %s was changed after the command was submitted; repeat the command", img.Disk)
+			return refuse.InUse("disk %s was changed after the command was submitted; repeat the command", img.Disk)
 		}
 	}
 	return nil

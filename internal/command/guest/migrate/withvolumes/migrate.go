@@ -24,6 +24,8 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/imagefile"
 	"virtlvm/internal/disk/storage"
@@ -180,7 +182,7 @@ func (k Mover) createEmpty(ctx context.Context, img image, path string) error {
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
 		return err
 	}
-	return k.CreateTarget(ctx, storage.Volume{Image: img.Layer, Backing: img.Below}, path, img.Layer.Format, true)
+	return k.Destinations().CreateTarget(ctx, storage.Volume{Image: img.Layer, Backing: img.Below}, path, img.Layer.Format, true)
 }
 
 // acquire locks a source volume for the command, and checks that it is still the one that was planned.
@@ -195,12 +197,12 @@ func (k Mover) acquire(ctx context.Context, cmd command.Command, img image) erro
 	}
 
 	if volume.Size != img.Copy.Size || k.endsBeyond(ctx, volume, img.Copy.Length) {
-		return deps.InUse("%s was resized or written after the command was submitted; repeat the command", volume.Name())
+		return refuse.InUse("%s was resized or written after the command was submitted; repeat the command", volume.Name())
 	}
-	if err := deps.Unreplaced(volume, img.ID); err != nil {
+	if err := managedlv.Unreplaced(volume, img.ID); err != nil {
 		return err
 	}
-	return deps.CheckCurrent(volume)
+	return managedlv.CheckCurrent(volume)
 }
 
 // endsBeyond reports whether the image on a volume is longer than length bytes.

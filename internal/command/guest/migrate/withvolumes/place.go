@@ -9,7 +9,12 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/guest/migrate"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/copies"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/copyplan"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/prereq"
 )
 
@@ -45,7 +50,7 @@ func (r *receiver) seesImage(ctx context.Context, need prereq.Need) (bool, error
 func (r *receiver) isOpenElsewhere(ctx context.Context, path string) (bool, error) {
 	file, err := r.Files.Stat(ctx, path)
 	if err != nil {
-		return false, deps.BadRequest("%v", err)
+		return false, refuse.BadRequest("%v", err)
 	}
 
 	lockErr := r.Files.Unlocked(ctx, file)
@@ -73,7 +78,7 @@ func (r *receiver) place(ctx context.Context, _ string, wanted placement) ([]rep
 	for _, dom := range definitions {
 		for _, replica := range wanted.Copies {
 			if !replica.Template && refersTo(dom, replica) {
-				return nil, deps.InUse("the definition of guest %s already refers to %s and could start from the incomplete copy; "+
+				return nil, refuse.InUse("the definition of guest %s already refers to %s and could start from the incomplete copy; "+
 					"undefine it on %s, or specify another destination", dom.Name, replica.name(), r.Host)
 			}
 		}
@@ -105,7 +110,7 @@ func (r *receiver) placeVolumes(ctx context.Context, wanted placement) error {
 // placeVolume plans a new volume for a copy. A volume that already has its name is accepted only if both are templates.
 func (r *receiver) placeVolume(ctx context.Context, replica *replica, extentSize int64) error {
 	existing, err := r.Engine.Lookup(ctx, replica.Volume)
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return r.sizeNewVolume(ctx, replica, extentSize)
 	}
 	if err != nil {
@@ -114,20 +119,20 @@ func (r *receiver) placeVolume(ctx context.Context, replica *replica, extentSize
 
 	if replica.Template && existing.Template() {
 		reuse(replica, existing.Size)
-		return deps.CheckCurrent(existing)
+		return managedlv.CheckCurrent(existing)
 	}
-	if err := deps.CheckComplete(existing); err != nil {
+	if err := managedlv.CheckComplete(existing); err != nil {
 		return err
 	}
-	return deps.Taken(existing, "specify another volume group")
+	return copies.Taken(existing, "specify another volume group")
 }
 
 // sizeNewVolume sets the size of the volume for a copy, and the number of bytes to send to it.
 func (r *receiver) sizeNewVolume(ctx context.Context, replica *replica, extentSize int64) error {
-	if deps.IsThin(replica.Tags) && !replica.Template {
-		replica.Length = deps.RoundUp(replica.Space, chunkSize)
+	if copyplan.IsThin(replica.Tags) && !replica.Template {
+		replica.Length = copyplan.RoundUp(replica.Space, chunkSize)
 		virtualSize := model.Volume{Tags: replica.Tags}.TaggedSize()
-		space, err := r.Sizer().ThinSize(ctx, deps.VGOf(replica.Volume), virtualSize, replica.Length)
+		space, err := r.Sizer().ThinSize(ctx, managedlv.VGOf(replica.Volume), virtualSize, replica.Length)
 		if err != nil {
 			return err
 		}
@@ -135,15 +140,15 @@ func (r *receiver) sizeNewVolume(ctx context.Context, replica *replica, extentSi
 		return nil
 	}
 
-	replica.Space = deps.RoundUp(replica.Space, extentSize)
-	if replica.Template || replica.Format == deps.FormatRaw {
+	replica.Space = copyplan.RoundUp(replica.Space, extentSize)
+	if replica.Template || replica.Format == storage.Raw {
 		replica.Length = replica.Space
 	} else {
-		replica.Length = min(replica.Space, deps.RoundUp(replica.Size, chunkSize)) // a qcow2 file can end within its last cluster
+		replica.Length = min(replica.Space, copyplan.RoundUp(replica.Size, chunkSize)) // a qcow2 file can end within its last cluster
 	}
 
 	if replica.Mirrored && replica.growth() > 0 {
-		return deps.BadRequest("QEMU needs a destination of the same size, but %s would be %d bytes larger to fill its last extent; "+
+		return refuse.BadRequest("QEMU needs a destination of the same size, but %s would be %d bytes larger to fill its last extent; "+
 			"extend the disk by that amount with %s, or shut down the guest", replica.Volume, replica.growth(), api.Advise("virsh blockresize"))
 	}
 	return nil
@@ -191,14 +196,14 @@ func (r *receiver) placeFile(ctx context.Context, replica *replica, reserved int
 func reuse(replica *replica, size int64) {
 	replica.Exists = true
 	replica.Space = 0
-	if replica.Format == deps.FormatRaw {
+	if replica.Format == storage.Raw {
 		replica.Length = max(replica.Size, size)
 	}
 }
 
 // growth is the number of bytes that a raw disk gains on a volume.
 func (r replica) growth() int64 {
-	if r.Volume == "" || r.Format != deps.FormatRaw {
+	if r.Volume == "" || r.Format != storage.Raw {
 		return 0
 	}
 	return r.Space - r.Size

@@ -10,7 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/guest/migrate"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/prereq"
 )
@@ -44,7 +44,7 @@ func (k Mover) Plan(ctx context.Context, args api.GuestMoveArgs) (command.Plan, 
 	}
 
 	planner := &planner{Mover: k, args: args, dom: dom, live: live, unmatched: slices.Clone(args.Disks)}
-	if err := deps.Refusal(planner.planCopies(ctx)); err != nil {
+	if err := refuse.TimeoutAsRefusal(planner.planCopies(ctx)); err != nil {
 		return command.Plan{}, planner.refusal(err)
 	}
 	whole, err := planner.planMigration(ctx)
@@ -64,15 +64,15 @@ func (pl *planner) refusal(err error) error {
 
 func checkArgs(args api.GuestMoveArgs) error {
 	if err := api.CheckHostName(args.ToHost); err != nil {
-		return deps.BadRequest("%v", err)
+		return refuse.BadRequest("%v", err)
 	}
 	switch {
 	case args.ToVG != "" && args.ToDir != "":
-		return deps.BadRequest("--to-vg and --to-dir cannot be used together")
+		return refuse.BadRequest("--to-vg and --to-dir cannot be used together")
 	case args.ToDir != "" && !filepath.IsAbs(args.ToDir):
-		return deps.BadRequest("invalid directory %q; specify an absolute path on %s", args.ToDir, args.ToHost)
+		return refuse.BadRequest("invalid directory %q; specify an absolute path on %s", args.ToDir, args.ToHost)
 	case args.Format != "":
-		return deps.BadRequest("--to-format cannot be used with --to-host; convert the disks in a separate move")
+		return refuse.BadRequest("--to-format cannot be used with --to-host; convert the disks in a separate move")
 	}
 	return nil
 }
@@ -107,7 +107,7 @@ func (pl *planner) planCopies(ctx context.Context) error {
 		}
 	}
 	if len(pl.unmatched) > 0 {
-		return deps.BadRequest("it has no disk %s", pl.unmatched[0])
+		return refuse.BadRequest("it has no disk %s", pl.unmatched[0])
 	}
 	pl.plan.Images = append(pl.plan.templates(), pl.plan.disks()...)
 
@@ -200,7 +200,7 @@ func (pl *planner) checkDefinition(ctx context.Context) error {
 		return err
 	}
 	if err := pl.Editor().Check(ctx, before, after); err != nil {
-		return deps.Unsupported("%v", err)
+		return refuse.Unsupported("%v", err)
 	}
 	return nil
 }

@@ -10,7 +10,8 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/guest/migrate"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
@@ -47,7 +48,7 @@ func (pl *planner) planDisk(ctx context.Context, disk domain.Disk) error {
 		return nil
 	}
 	if chainErr != nil {
-		return deps.BadRequest("%v; check the image and its declared format", chainErr)
+		return refuse.BadRequest("%v; check the image and its declared format", chainErr)
 	}
 
 	for depth := range toCopy {
@@ -98,7 +99,7 @@ func (pl *planner) identify(ctx context.Context, disk domain.Disk, chain []stora
 			break
 		}
 
-		volume, managed, err := pl.VolumeOf(ctx, pl.dom, domain.Disk{Target: disk.Target, Source: domain.Source{Path: layer.Path}})
+		volume, managed, err := pl.GuestDisks().VolumeOf(ctx, pl.dom, domain.Disk{Target: disk.Target, Source: domain.Source{Path: layer.Path}})
 		if err != nil {
 			return nil, nil, err
 		}
@@ -155,7 +156,7 @@ func (pl *planner) addImage(ctx context.Context, disk domain.Disk, source storag
 		case template && other.Copy.Template:
 			return nil // both disks use the same copy
 		default:
-			return deps.Unsupported("disk %s also uses %s; detach one of the disks", other.Disk, img.name())
+			return refuse.Unsupported("disk %s also uses %s; detach one of the disks", other.Disk, img.name())
 		}
 	}
 
@@ -174,9 +175,9 @@ func (pl *planner) addImage(ctx context.Context, disk domain.Disk, source storag
 func checkCopyable(disk domain.Disk) error {
 	switch {
 	case len(disk.Unknown) > 0:
-		return deps.Unsupported("virtlvm does not recognise %s; remove it from the definition", strings.Join(disk.Unknown, ", "))
+		return refuse.Unsupported("virtlvm does not recognise %s; remove it from the definition", strings.Join(disk.Unknown, ", "))
 	case disk.Role == model.RoleShareable, disk.Device == "lun", disk.Transient:
-		return deps.Unsupported("a shareable, transient or LUN disk cannot be copied; detach it, or put it on storage that both hosts share")
+		return refuse.Unsupported("a shareable, transient or LUN disk cannot be copied; detach it, or put it on storage that both hosts share")
 	}
 	return nil
 }
@@ -191,10 +192,10 @@ func (pl *planner) checkImage(ctx context.Context, img image, source storage.Vol
 
 	if !img.Copy.Template {
 		if i := slices.IndexFunc(source.Uses, pl.isDiskOfAnother); i >= 0 {
-			return deps.InUse("%s %s; detach it there first", img.name(), storage.Describe(source.Uses[i]))
+			return refuse.InUse("%s %s; detach it there first", img.name(), storage.Describe(source.Uses[i]))
 		}
 	}
-	if err := deps.CheckCurrent(source.Volume); err != nil {
+	if err := managedlv.CheckCurrent(source.Volume); err != nil {
 		return err
 	}
 
@@ -220,10 +221,10 @@ func (pl *planner) isDiskOfAnother(use api.VolumeUse) bool {
 func (pl *planner) reserve(ctx context.Context, img *image, source storage.Volume, takenNames []string) error {
 	name := pl.Rules.Destination(pl.args, img.Disk, source, img.Copy.Template, takenNames)
 	if slices.Contains(takenNames, name) {
-		return deps.BadRequest("%s and another image would both become %s; rename one of them", img.name(), name)
+		return refuse.BadRequest("%s and another image would both become %s; rename one of them", img.name(), name)
 	}
 	if img.Copy.Size == 0 {
-		return deps.BadRequest("%s is empty; check the image", img.name())
+		return refuse.BadRequest("%s is empty; check the image", img.name())
 	}
 
 	if pl.args.ToDir != "" {
@@ -236,7 +237,7 @@ func (pl *planner) reserve(ctx context.Context, img *image, source storage.Volum
 	if err := pl.inherit(ctx, &img.Copy, source); err != nil {
 		return err
 	}
-	if _, _, err := deps.SplitName(name); err != nil {
+	if _, _, err := managedlv.SplitName(name); err != nil {
 		return err
 	}
 	return pl.sizeVolume(ctx, img, source)
@@ -244,7 +245,7 @@ func (pl *planner) reserve(ctx context.Context, img *image, source storage.Volum
 
 // inherit gives a copy on a volume the tags and properties of its source, and makes it thin if the source is or --thin asks for it.
 func (pl *planner) inherit(ctx context.Context, replica *replica, source storage.Volume) error {
-	inherited, err := deps.SuccessorTags(ctx, pl.Deps, source.Volume)
+	inherited, err := pl.Identities().SuccessorTags(ctx, source.Volume)
 	if err != nil {
 		return err
 	}
@@ -280,10 +281,10 @@ func (pl *planner) sizeVolume(ctx context.Context, img *image, source storage.Vo
 	case want.Thin && !want.ReadOnly:
 		img.Copy.Space, err = pl.thinSpace(ctx, *img, source, planned)
 	case pl.args.Thin && !want.ReadOnly: // only a qcow2 image gets the tags of a thin volume
-		err = deps.Unsupported("%s is raw, and a move to another host cannot convert it; omit --thin, "+
+		err = refuse.Unsupported("%s is raw, and a move to another host cannot convert it; omit --thin, "+
 			"and convert the disk in a separate move", img.name())
 	default:
-		img.Copy.Space, err = planned.Size(ctx, pl.Sizer(), deps.VGOf(img.Copy.Volume))
+		img.Copy.Space, err = planned.Size(ctx, pl.Sizer(), managedlv.VGOf(img.Copy.Volume))
 	}
 	return err
 }

@@ -13,7 +13,9 @@ import (
 	"virtlvm/internal/command/guest/migrate"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/migration"
 	"virtlvm/internal/libvirt/domain"
 )
@@ -54,7 +56,7 @@ func serve[Answer any](
 		shared := call.Path == callWrite.Path
 		unlock, locked := r.tryLock(req.Key, shared)
 		if !locked {
-			return none, deps.Undetermined("an earlier request of command %s is still in progress", req.Key)
+			return none, refuse.Undetermined("an earlier request of command %s is still in progress", req.Key)
 		}
 		defer unlock()
 
@@ -127,7 +129,7 @@ func (r *receiver) seal(ctx context.Context, req request) error {
 func (r *receiver) write(ctx context.Context, req request) error {
 	chunk := req.Chunk
 	if chunk.Length <= 0 || chunk.Length > chunkSize || int64(len(chunk.Data)) > chunk.Length {
-		return deps.BadRequest("invalid chunk length %d", chunk.Length)
+		return refuse.BadRequest("invalid chunk length %d", chunk.Length)
 	}
 
 	store := r.storeOf(req, req.Copy)
@@ -150,7 +152,7 @@ func (r *receiver) write(ctx context.Context, req request) error {
 		return nil
 	}
 	if req.Copy.Exists {
-		return deps.InUse("%s already exists and differs from the guest's image of that name; specify another destination", req.Copy.name())
+		return refuse.InUse("%s already exists and differs from the guest's image of that name; specify another destination", req.Copy.name())
 	}
 	return fmt.Errorf("the verification of %s failed at offset %d; check the storage", req.Copy.name(), chunk.Offset)
 }
@@ -180,7 +182,7 @@ func (r *receiver) usage(ctx context.Context, req request) (usage, error) {
 	var found usage
 	for _, replica := range req.Copies {
 		current, running, err := r.Local().Find(req.Guest)
-		if err != nil && !deps.IsNotFound(err) {
+		if err != nil && !inventory.IsGone(err) {
 			return found, err
 		}
 		defined, err := r.Local().Defined(req.Guest)
@@ -242,7 +244,7 @@ func (r *receiver) discard(ctx context.Context, req request) (string, error) {
 
 	found, err := r.usage(ctx, req)
 	if found.Running || found.Written { // a partial answer suffices for this refusal
-		return "", deps.Undetermined("guest %s is using the copies", req.Guest)
+		return "", refuse.Undetermined("guest %s is using the copies", req.Guest)
 	}
 	if err != nil {
 		return "", err

@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -78,7 +79,7 @@ func (r recovery) run(ctx context.Context, disk model.Volume) error {
 		return r.undo(ctx, leaving, sources)
 	}
 	if len(sources) == 0 {
-		return deps.InUse("nothing on this host's storage shows that the source of %s is outdated; "+
+		return refuse.InUse("nothing on this host's storage shows that the source of %s is outdated; "+
 			"wait for the command or, if the guest last ran on this copy, run %s",
 			disk.Name(), api.Advise("lvchange --deltag %s%s %s", model.TagIncomplete, r.work.Key, disk.Name()))
 	}
@@ -126,7 +127,7 @@ func (r recovery) complete(ctx context.Context, sources, copies []model.Volume) 
 func (r recovery) undo(ctx context.Context, leaving model.Leaving, sources []model.Volume) error {
 	isRetired := func(source model.Volume) bool { return !source.HasTag(leaving.Tag()) }
 	if slices.ContainsFunc(sources, isRetired) {
-		return deps.InUse("the guest has moved to %s; start it there", leaving.To)
+		return refuse.InUse("the guest has moved to %s; start it there", leaving.To)
 	}
 
 	// libvirt defines the guest with its new disks before it lets it run. It may have moved on since.
@@ -136,10 +137,10 @@ func (r recovery) undo(ctx context.Context, leaving model.Leaving, sources []mod
 	}
 	for _, guest := range instances {
 		if guest.Running() {
-			return deps.InUse("the guest has a QEMU process on %s", guest.Host)
+			return refuse.InUse("the guest has a QEMU process on %s", guest.Host)
 		}
 		if guest.Defined && !writesAll(guest, sources) {
-			return deps.InUse("the guest has other disks on %s, which may be newer; start it there, or undefine it there to give them up",
+			return refuse.InUse("the guest has other disks on %s, which may be newer; start it there, or undefine it there to give them up",
 				guest.Host)
 		}
 	}
@@ -160,7 +161,7 @@ func (r recovery) findGuest(ctx context.Context, leaving model.Leaving) ([]looku
 	}
 	for _, host := range answers.Down {
 		if host != leaving.From {
-			return nil, deps.InUse("%s is down, and the guest may have run there with newer disks", host)
+			return nil, refuse.InUse("%s is down, and the guest may have run there with newer disks", host)
 		}
 	}
 	if slices.Contains(answers.Answered, leaving.To) {

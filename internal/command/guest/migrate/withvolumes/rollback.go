@@ -10,7 +10,8 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/engine/inventory"
 )
 
 // aftermath is what a migration that was judged a failure has left of the guest.
@@ -32,7 +33,7 @@ const (
 // aftermathOf combines the tags of the sources, the guest on this host, and the destination's answer.
 func (k Mover) aftermathOf(plan Plan, sources sourceTags, there usage) (aftermath, error) {
 	dom, _, err := k.Local().Find(plan.Guest)
-	goneHere := deps.IsNotFound(err)
+	goneHere := inventory.IsGone(err)
 	if err != nil && !goneHere {
 		return 0, err
 	}
@@ -120,7 +121,7 @@ func (k Mover) checkNotMovedOn(ctx context.Context, plan Plan) error {
 	}
 	for _, guest := range answers.Copies {
 		if slices.ContainsFunc(guest.Disks, usesCopy) {
-			return deps.InUse("guest %s uses the copies on %s; undefine it on %s, and the command will finish", plan.Guest, guest.Host, plan.From)
+			return refuse.InUse("guest %s uses the copies on %s; undefine it on %s, and the command will finish", plan.Guest, guest.Host, plan.From)
 		}
 	}
 	return answers.Err()

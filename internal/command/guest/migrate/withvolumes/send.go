@@ -14,7 +14,9 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
+	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 )
@@ -82,11 +84,11 @@ func readEmptyImage(path, format string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if format == deps.FormatRaw {
+	if format == storage.Raw {
 		return empty, nil
 	}
 	// The file can end within its last table, and a volume contains old data from there on.
-	return padded(empty, deps.RoundUp(int64(len(empty)), deps.Mebibyte)), nil
+	return padded(empty, copyplan.RoundUp(int64(len(empty)), managedlv.Mebibyte)), nil
 }
 
 // sourceReader returns a reader that pads the source with zeros, and gives an overlay the path that its backing image has
@@ -135,7 +137,7 @@ func (k Mover) readSource(ctx context.Context, img image, offset, length int64) 
 // advances only if all of them have arrived.
 func (k Mover) sendBatch(ctx context.Context, plan Plan, req request, from origin, progress *checkpoint) error {
 	isLimited := plan.Bandwidth > 0
-	bytesPerSecond := plan.Bandwidth * deps.Mebibyte
+	bytesPerSecond := plan.Bandwidth * managedlv.Mebibyte
 	batchSize := int64(streams)
 	if isLimited {
 		batchSize = min(streams, 1+bytesPerSecond/chunkSize)
@@ -210,7 +212,7 @@ func (k Mover) checkSources(ctx context.Context, cmd command.Command, plan Plan)
 	}
 	wasRunning := !plan.Offline
 	if running != wasRunning {
-		return deps.InUse("the guest was started or stopped during the copy; repeat the command")
+		return refuse.InUse("the guest was started or stopped during the copy; repeat the command")
 	}
 
 	for _, img := range plan.Images {
@@ -223,8 +225,8 @@ func (k Mover) checkSources(ctx context.Context, cmd command.Command, plan Plan)
 			}
 			continue
 		}
-		if !k.Holds(activation.Work{Key: cmd.Key}, model.Volume{ID: img.ID}) {
-			return deps.InUse("the lock of %s was lost during the copy; repeat the command", img.name())
+		if !k.Locking().Holds(activation.Work{Key: cmd.Key}, model.Volume{ID: img.ID}) {
+			return refuse.InUse("the lock of %s was lost during the copy; repeat the command", img.name())
 		}
 	}
 	return nil

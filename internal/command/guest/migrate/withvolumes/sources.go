@@ -6,7 +6,9 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/inventory"
 )
 
 // The tags of a source volume tell every host how far its migration has come:
@@ -24,7 +26,7 @@ func (p Plan) leaving(cmd command.Command) model.Leaving {
 
 // source returns the volume of a managed image, without its size or tags.
 func (img image) source() model.Volume {
-	return deps.VolumeOf(model.Hold{Volume: img.ID, Name: img.Layer.Volume})
+	return managedlv.OfHold(model.Hold{Volume: img.ID, Name: img.Layer.Volume})
 }
 
 // markLeaving keeps all hosts from starting the guest from the guarded sources.
@@ -37,7 +39,7 @@ func (k Mover) markLeaving(ctx context.Context, cmd command.Command, plan Plan) 
 		}
 		guarded = append(guarded, img.source())
 		if len(img.Layer.Tags()) > 0 {
-			deps.RecordFormat(ctx, k.Deps, work, img.Layer.Volume)
+			k.Sources().RecordFormat(ctx, work, img.Layer.Volume)
 		}
 	}
 
@@ -74,7 +76,7 @@ func (k Mover) readSources(ctx context.Context, cmd command.Command, plan Plan) 
 			continue
 		}
 		volume, err := k.Engine.Lookup(ctx, img.Layer.Volume)
-		if err != nil && !deps.IsNotFound(err) {
+		if err != nil && !inventory.IsGone(err) {
 			return sources, err
 		}
 		if volume.ID != img.ID { // deleted, or replaced by another volume

@@ -10,7 +10,9 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/inventory"
 )
 
 // volumeStore keeps a copy in a managed volume. The command is not in this host's journal, so its hold is released as
@@ -36,7 +38,7 @@ func (s volumeStore) device() (string, error) {
 			return device(s.Deps, hold.Volume), nil
 		}
 	}
-	return "", deps.Undetermined("command %s no longer holds %s", s.Key, s.Copy.Volume)
+	return "", refuse.Undetermined("command %s no longer holds %s", s.Key, s.Copy.Volume)
 }
 
 // own returns the volume if the command created it, and an error of the kind "not found" otherwise.
@@ -139,7 +141,7 @@ func (s volumeStore) seal(ctx context.Context) error {
 func (s volumeStore) commitTemplate(ctx context.Context) error {
 	lost, err := s.destination(model.TagShared).Commit(ctx)
 	if lost != "" {
-		return deps.InUse("%s", lost)
+		return refuse.InUse("%s", lost)
 	}
 	return err
 }
@@ -150,7 +152,7 @@ func (s volumeStore) modified(ctx context.Context) (bool, error) { return s.isCo
 // isComplete reports whether the volume exists and has been committed.
 func (s volumeStore) isComplete(ctx context.Context) (bool, error) {
 	_, complete, err := s.own(ctx)
-	if deps.IsNotFound(err) {
+	if inventory.IsGone(err) {
 		return false, nil
 	}
 	return complete, err
