@@ -158,8 +158,8 @@ func (r Children) Await(ctx context.Context, child Child, timeout time.Duration)
 	return childOf(ctx, c), ctx.Err()
 }
 
-// Follow submits a sub-command, or passes on the cancellation of its parent, and then waits for a while.
-func (r Children) Follow(ctx context.Context, parent Command, key string, req api.CommandRequest) (Child, error) {
+// SubmitAndWait submits a sub-command, or passes on the cancellation of its parent, and then waits for a while.
+func (r Children) SubmitAndWait(ctx context.Context, parent Command, key string, req api.CommandRequest) (Child, error) {
 	child, err := r.ensureOrCancel(ctx, parent, key, req)
 	if err != nil {
 		return child, err

@@ -42,11 +42,11 @@ func (m *Manager) execute(ctx context.Context, e journal.Entry) (pause time.Dura
 	case model.StateStarted:
 		return m.begin(ctx, e)
 	case model.StateProcessing, model.StateBackend, model.StateDangled:
-		return m.lookAfter(ctx, e, nil)
+		return m.poll(ctx, e, nil)
 	case model.StateReconcileSkip:
 		return 0, false // until a person decides
 	}
-	return m.findOut(ctx, e)
+	return m.reconcileLocally(ctx, e)
 }
 
 // begin starts the work of an accepted command. The state is written first: a crash from
@@ -106,11 +106,11 @@ func (m *Manager) begin(ctx context.Context, e journal.Entry) (time.Duration, bo
 		return lookPause, true
 	}
 	e.Plan = stored.Plan // Start may have amended it
-	return m.lookAfter(ctx, e, err)
+	return m.poll(ctx, e, err)
 }
 
-// lookAfter looks at a command whose work has begun.
-func (m *Manager) lookAfter(ctx context.Context, e journal.Entry, began error) (time.Duration, bool) {
+// poll looks at a command whose work has begun.
+func (m *Manager) poll(ctx context.Context, e journal.Entry, began error) (time.Duration, bool) {
 	m.repeatCancel(ctx, e)
 	v, s, err := m.judge(ctx, e, began)
 	switch {
@@ -119,9 +119,9 @@ func (m *Manager) lookAfter(ctx context.Context, e journal.Entry, began error) (
 	case err == nil && v.Outcome != NotYet:
 		return m.end(ctx, e, v)
 	case v.Running:
-		return m.goesOn(ctx, e, s)
+		return m.onRunning(ctx, e, s)
 	}
-	return m.cannotTell(ctx, e, reasonOf(v, err))
+	return m.onUnknown(ctx, e, reasonOf(v, err))
 }
 
 // judge makes one attempt at a verdict. A failure has the first cause that any attempt has met.
@@ -134,21 +134,21 @@ func (m *Manager) judge(ctx context.Context, e journal.Entry, began error) (Verd
 func (m *Manager) attemptVerdict(ctx context.Context, e journal.Entry, began error) (Verdict, Status, error) {
 	kind, known := m.Kinds[e.Kind]
 	if !known {
-		return Verdict{}, Status{Where: Unknown}, fmt.Errorf("this virtlvmd does not support the command type %s", e.Kind)
+		return Verdict{}, Status{State: Unknown}, fmt.Errorf("this virtlvmd does not support the command type %s", e.Kind)
 	}
 	e, err := m.planAgain(ctx, kind, e)
 	if err != nil {
-		return Verdict{}, Status{Where: Unknown}, err
+		return Verdict{}, Status{State: Unknown}, err
 	}
 	s, err := m.look(ctx, kind, e)
 	if err != nil {
-		return Verdict{}, Status{Where: Unknown}, err
+		return Verdict{}, Status{State: Unknown}, err
 	}
-	s.Began = began
-	switch s.Where {
+	s.StartErr = began
+	switch s.State {
 	case Running:
 		m.note(ctx, e, s.Progress)
-		m.tend(ctx, kind, e, s)
+		m.whileRunning(ctx, kind, e, s)
 		return Verdict{Outcome: NotYet, Reason: "still running", Running: true}, s, nil
 	case Ended, Gone:
 		v, err := kind.Finish(ctx, m.command(e), s)
@@ -172,13 +172,13 @@ func (m *Manager) look(ctx context.Context, kind Kind, e journal.Entry) (Status,
 	return kind.Status(ctx, m.command(e))
 }
 
-// tend lets the kind do its own work beside the backend.
-func (m *Manager) tend(ctx context.Context, kind Kind, e journal.Entry, s Status) {
-	tender, ok := kind.(Tender)
+// whileRunning lets the kind do its own work beside the backend.
+func (m *Manager) whileRunning(ctx context.Context, kind Kind, e journal.Entry, s Status) {
+	tender, ok := kind.(WhileRunner)
 	if !ok {
 		return
 	}
-	if err := tender.Tend(ctx, m.command(e), s); err != nil && ctx.Err() == nil {
+	if err := tender.WhileRunning(ctx, m.command(e), s); err != nil && ctx.Err() == nil {
 		m.Log.Warn("cannot attend to a running command; will retry", "command_id", e.ID, "kind", e.Kind, "err", err)
 	}
 }
@@ -207,8 +207,8 @@ func (m *Manager) planAgain(ctx context.Context, kind Kind, e journal.Entry) (jo
 	})
 }
 
-// goesOn: the backend works.
-func (m *Manager) goesOn(ctx context.Context, e journal.Entry, s Status) (time.Duration, bool) {
+// onRunning: the backend works.
+func (m *Manager) onRunning(ctx context.Context, e journal.Entry, s Status) (time.Duration, bool) {
 	switch {
 	case m.overdue(e) && e.State == model.StateBackend:
 		m.tryMove(ctx, e, model.StateDangled, "deadline exceeded; the job is still running and remains monitored", nil)
@@ -249,8 +249,8 @@ func (m *Manager) hintAtJobEnd(ctx context.Context, e journal.Entry, pause time.
 	})
 }
 
-// cannotTell: neither running nor ended for sure.
-func (m *Manager) cannotTell(ctx context.Context, e journal.Entry, reason string) (time.Duration, bool) {
+// onUnknown: neither running nor ended for sure.
+func (m *Manager) onUnknown(ctx context.Context, e journal.Entry, reason string) (time.Duration, bool) {
 	tries := m.setTries(e.ID, 1)
 	m.noteBlocked(e, reason)
 	switch {

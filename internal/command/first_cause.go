@@ -29,7 +29,7 @@ func (m *Manager) keepFirstCause(e journal.Entry, v Verdict, s Status, began, fa
 	case v.Running: // the command has got past it
 		t.setback = setback{}
 	case e.Cancelled == "": // later errors can be those of the cancellation
-		followsJob := began == nil && e.Backend && s.Where == Ended
+		followsJob := began == nil && e.Backend && s.State == Ended
 		t.setback = t.setback.or(cmp.Or(began, failure), followsJob)
 	}
 	return v

@@ -42,7 +42,7 @@ type Kind interface {
 	// Finish verifies the work, commits or removes what it has created, releases the locks and returns the verdict. It is
 	// repeated after an error or NotYet. Without a backend, it may do the rest of the work.
 	//
-	// s.Where is Ended or Gone. Gone does not mean failure: a migration whose job is gone may have succeeded.
+	// s.State is Ended or Gone. Gone does not mean failure: a migration whose job is gone may have succeeded.
 	Finish(ctx context.Context, c Command, s Status) (Verdict, error)
 
 	// Cancel asks the backend to stop, without waiting. It is also called, with a deadline of a few seconds, when the origin
@@ -54,10 +54,10 @@ type Kind interface {
 	Investigate(ctx context.Context, c Command) (Verdict, error)
 }
 
-// Tender is a Kind that has work of its own while its backend runs, such as recording a checkpoint.
-type Tender interface {
-	// Tend follows each Status that has found the backend running. It should be quick. An error is logged.
-	Tend(ctx context.Context, c Command, s Status) error
+// WhileRunner is a Kind that has work of its own while its backend runs, such as recording a checkpoint.
+type WhileRunner interface {
+	// WhileRunning follows each Status that has found the backend running. It should be quick. An error is logged.
+	WhileRunning(ctx context.Context, c Command, s Status) error
 }
 
 // Briefer is a Kind that says whether its commands usually end within seconds.
@@ -152,27 +152,27 @@ func (c Command) Cancellation() string {
 	return "it was cancelled: " + c.Cancelled
 }
 
-// Where is the state of a command's backend.
-type Where string
+// BackendState is the state of a command's backend.
+type BackendState string
 
 // States of a backend.
 const (
-	Running Where = "running" // the backend works
-	Ended   Where = "ended"   // it has ended and left its exit record
-	Gone    Where = "gone"    // there is no backend and no record: never begun, or lost
-	Unknown Where = "unknown" // cannot be determined now, such as while libvirt restarts
+	Running BackendState = "running" // the backend works
+	Ended   BackendState = "ended"   // it has ended and left its exit record
+	Gone    BackendState = "gone"    // there is no backend and no record: never begun, or lost
+	Unknown BackendState = "unknown" // cannot be determined now, such as while libvirt restarts
 )
 
 // Status is the observed state of a command's work.
 type Status struct {
-	Where    Where
+	State    BackendState
 	Progress model.Progress
-	// Reason is one line on why Where is Unknown, or how the backend ended.
+	// Reason is one line on why State is Unknown, or how the backend ended.
 	Reason string
-	// Busy: Tend itself does the work, a part at a time, and is called again without a pause.
+	// Busy: WhileRunning itself does the work, a part at a time, and is called again without a pause.
 	Busy bool
-	// Began is the error of Start, if Start has just failed. It is nil after a restart.
-	Began error
+	// StartErr is the error of Start, if Start has just failed. It is nil after a restart.
+	StartErr error
 }
 
 // Outcome is how a command ended.

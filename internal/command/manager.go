@@ -101,18 +101,18 @@ type Manager struct {
 	looks, asks chan struct{}      // places for those that do so now
 	watch       chan time.Duration // look after the origins, with this patience
 
-	mu       sync.Mutex
-	running  bool
-	next     time.Time // when Run wakes up by itself
-	tasks    map[int64]*task
-	progress map[int64]*tracker
-	sequence int64                // the last one given out
-	deaf     map[string]time.Time // hosts that could not be reached, and when
-	origins  map[string]*contact
-	notices  map[string][]int64 // to be sent, by host; present while a sender runs
-	entered  map[string]bool    // commands whose turn somebody has, by key
-	ended    chan struct{}      // closed and replaced whenever a command ends
-	work     sync.WaitGroup
+	mu               sync.Mutex
+	running          bool
+	next             time.Time // when Run wakes up by itself
+	tasks            map[int64]*task
+	progress         map[int64]*tracker
+	sequence         int64                // the last one given out
+	unreachableSince map[string]time.Time // hosts that could not be reached, and when
+	origins          map[string]*contact
+	notices          map[string][]int64 // to be sent, by host; present while a sender runs
+	entered          map[string]bool    // commands whose turn somebody has, by key
+	ended            chan struct{}      // closed and replaced whenever a command ends
+	work             sync.WaitGroup
 }
 
 // task is a command that has to be looked after.
@@ -148,7 +148,7 @@ func New(o Options) *Manager {
 	return &Manager{
 		ended:   make(chan struct{}),
 		Options: o, wake: make(chan struct{}, 1), looks: make(chan struct{}, parallel), asks: make(chan struct{}, parallel), watch: make(chan time.Duration, 1),
-		tasks: map[int64]*task{}, progress: map[int64]*tracker{}, deaf: map[string]time.Time{},
+		tasks: map[int64]*task{}, progress: map[int64]*tracker{}, unreachableSince: map[string]time.Time{},
 		origins: map[string]*contact{}, notices: map[string][]int64{}, entered: map[string]bool{},
 	}
 }
@@ -297,12 +297,12 @@ func (m *Manager) step(ctx context.Context, id int64) (pause time.Duration, keep
 	case e.State.Final() && e.Acknowledged:
 		return 0, false
 	case e.State.Final():
-		return m.tell(ctx, e)
+		return m.acknowledge(ctx, e)
 	case e.State == model.StateReconciling: // the journal could not take what came of it
 		m.tryMove(ctx, e, model.StateReconcileRetry, "the result of the attempt was not recorded", nil)
 		return lookPause, true
 	case e.Side == model.SideOrigin:
-		return m.follow(ctx, e)
+		return m.pollExecutor(ctx, e)
 	}
 	return m.execute(ctx, e)
 }
@@ -370,7 +370,7 @@ func (m *Manager) hint(id int64) {
 func (m *Manager) HintHost(host string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	delete(m.deaf, host)
+	delete(m.unreachableSince, host)
 	for _, t := range m.tasks {
 		if t.peer == host {
 			t.due, t.again, t.tries = m.Now(), t.busy, 0

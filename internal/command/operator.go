@@ -216,7 +216,7 @@ func (m *Manager) runElsewhere(ctx context.Context, e journal.Entry) (api.Comman
 	ctx = context.WithoutCancel(ctx)
 	switch {
 	case asked == nil:
-		if _, err := m.heard(ctx, e, report); err != nil { // it goes on there, and is asked for
+		if _, err := m.storeReport(ctx, e, report); err != nil { // it goes on there, and is asked for
 			m.remark(ctx, e, api.OneLine(err.Error()))
 		}
 	case refused(asked), api.KindOf(asked) == api.KindUnreachable: // surely not running there
@@ -277,7 +277,7 @@ func (m *Manager) cancel(ctx context.Context, e journal.Entry, why string) (jour
 func (m *Manager) cancelElsewhere(ctx context.Context, e journal.Entry) error {
 	report, err := m.ask(ctx, e, api.CallCommandAsk, false)
 	if err == nil {
-		_, err = m.heard(ctx, e, report)
+		_, err = m.storeReport(ctx, e, report)
 		return err
 	}
 	return api.Errorf(api.KindUnknown, "command %d will be cancelled as soon as %s can be reached: %s", e.ID, e.Executor, api.OneLine(err.Error()))
@@ -356,7 +356,7 @@ func (m *Manager) Resolve(ctx context.Context, id int64, req api.ResolveRequest,
 	if err != nil {
 		return api.Command{}, err
 	}
-	if e, err = m.settle(ctx, e, as, by+": "+why); err != nil {
+	if e, err = m.concludeUnknown(ctx, e, as, by+": "+why); err != nil {
 		return api.Command{}, err
 	}
 	if !e.Acknowledged {
@@ -366,8 +366,8 @@ func (m *Manager) Resolve(ctx context.Context, id int64, req api.ResolveRequest,
 	return m.Journal.Command(ctx, id)
 }
 
-// settle ends a command of which nobody here knows how it has ended.
-func (m *Manager) settle(ctx context.Context, e journal.Entry, as ResolveAs, why string) (journal.Entry, error) {
+// concludeUnknown ends a command of which nobody here knows how it has ended.
+func (m *Manager) concludeUnknown(ctx context.Context, e journal.Entry, as ResolveAs, why string) (journal.Entry, error) {
 	e, err := m.Journal.Change(ctx, e.ID, func(e *journal.Entry) error {
 		if !lost(e.State) {
 			return api.Errorf(api.KindBadRequest, "command %d is %s: only a command whose outcome is not known can be resolved", e.ID, e.State)
@@ -400,7 +400,7 @@ func (m *Manager) View(ctx context.Context, id int64, fresh bool) (api.Command, 
 		e, err := m.Journal.Entry(ctx, id)
 		if err == nil && e.Side == model.SideOrigin && !e.State.Final() && e.PeerState != "" {
 			if report, err := m.ask(ctx, e, api.CallCommandAsk, false); err == nil {
-				_, err = m.heard(ctx, e, report)
+				_, err = m.storeReport(ctx, e, report)
 				if err == nil && report.Final {
 					m.hint(id)
 				}

@@ -12,9 +12,9 @@ import (
 	"virtlvm/internal/journal"
 )
 
-// follow takes a command that runs on another host one step further: asks for it, takes its
+// pollExecutor takes a command that runs on another host one step further: asks for it, takes its
 // answer, and finds out by itself what the other host cannot tell.
-func (m *Manager) follow(ctx context.Context, e journal.Entry) (time.Duration, bool) {
+func (m *Manager) pollExecutor(ctx context.Context, e journal.Entry) (time.Duration, bool) {
 	call := api.CallCommandAsk
 	if e.State == model.StateCreated && e.PeerState == "" && m.Now().Sub(e.Created) < beginWithin {
 		call = api.CallCommand // it may not have arrived
@@ -24,11 +24,11 @@ func (m *Manager) follow(ctx context.Context, e journal.Entry) (time.Duration, b
 		return 0, true
 	}
 	if err == nil {
-		if e, err = m.heard(ctx, e, report); err != nil {
+		if e, err = m.storeReport(ctx, e, report); err != nil {
 			return lookPause, true
 		}
 		if e.State.Final() {
-			return m.tell(ctx, e)
+			return m.acknowledge(ctx, e)
 		}
 	}
 	switch e.State {
@@ -128,7 +128,7 @@ func (m *Manager) peers() api.Caller { return api.CallerFunc(m.callExecutor) }
 // tried again for every command.
 func (m *Manager) call(ctx context.Context, host, route string, in, out any) error {
 	m.mu.Lock()
-	deaf := m.Now().Sub(m.deaf[host]) < deafFor
+	deaf := m.Now().Sub(m.unreachableSince[host]) < deafFor
 	m.mu.Unlock()
 	if deaf {
 		return api.NewError(api.KindUnreachable, host+" was unreachable at the last attempt")
@@ -146,7 +146,7 @@ func (m *Manager) call(ctx context.Context, host, route string, in, out any) err
 	defer cancel()
 	if err = m.Peers.Call(ctx, host, route, in, out); err != nil && api.KindOf(err) == api.KindUnreachable {
 		m.mu.Lock()
-		m.deaf[host] = m.Now()
+		m.unreachableSince[host] = m.Now()
 		m.mu.Unlock()
 	}
 	return err
@@ -182,8 +182,8 @@ func (m *Manager) refusal(ctx context.Context, e journal.Entry, why error) {
 	}
 }
 
-// heard takes what the executor says into the journal.
-func (m *Manager) heard(ctx context.Context, e journal.Entry, r api.PeerReport) (journal.Entry, error) {
+// storeReport takes what the executor says into the journal.
+func (m *Manager) storeReport(ctx context.Context, e journal.Entry, r api.PeerReport) (journal.Entry, error) {
 	m.heardProgress(e, r.Progress)
 	before := e
 	e, err := m.Journal.Change(ctx, e.ID, func(e *journal.Entry) error {
@@ -241,9 +241,9 @@ func resultOf(r api.PeerReport) (Verdict, []api.Warning) {
 	return v, warnings
 }
 
-// tell hands over what the host at the other end must know of a command that has ended, until
+// acknowledge hands over what the host at the other end must know of a command that has ended, until
 // it says that it has it.
-func (m *Manager) tell(ctx context.Context, e journal.Entry) (time.Duration, bool) {
+func (m *Manager) acknowledge(ctx context.Context, e journal.Entry) (time.Duration, bool) {
 	var err error
 	if e.Side == model.SideExecutor {
 		var answer api.PeerCommandNoticeAnswer

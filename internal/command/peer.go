@@ -231,7 +231,7 @@ func (m *Manager) PeerAck(ctx context.Context, peer string, q api.PeerAck) error
 		if q.Found == "" {
 			return api.Errorf(api.KindBadRequest, "command %d has not ended on %s (%s)", e.ID, m.Host, e.State)
 		}
-		if e, err = m.settle(ctx, e, ResolveAs(q.Found), peer+" determined the outcome"+colon(q.Why)); err != nil {
+		if e, err = m.concludeUnknown(ctx, e, ResolveAs(q.Found), peer+" determined the outcome"+colon(q.Why)); err != nil {
 			return err
 		}
 	}

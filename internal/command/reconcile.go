@@ -20,13 +20,13 @@ func (m *Manager) early(next time.Time) time.Duration {
 	return 0
 }
 
-// findOut looks what became of a command of this host that was interrupted or timed out.
+// reconcileLocally looks what became of a command of this host that was interrupted or timed out.
 //
 // A command that another host has asked for is reconciled there; here it stays as it is until
 // what can be seen here decides. If its origin is dead, and for a command of this host alone,
 // it is reconciled here: a limited number of attempts with growing pauses, then a person. So is
 // one that its origin does not know any more, and one that waits for a word of its origin in vain.
-func (m *Manager) findOut(ctx context.Context, e journal.Entry) (time.Duration, bool) {
+func (m *Manager) reconcileLocally(ctx context.Context, e journal.Entry) (time.Duration, bool) {
 	if early := m.early(e.Next); early > 0 {
 		return early, true
 	}

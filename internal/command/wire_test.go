@@ -220,7 +220,7 @@ func TestBadReports(t *testing.T) {
 		} {
 			e, err := a.Journal.Entry(ctx, c.ID)
 			require.NoError(t, err)
-			_, err = a.heard(ctx, e, bad)
+			_, err = a.storeReport(ctx, e, bad)
 			assert.Equal(t, api.KindInternal, api.KindOf(err), "%+v", bad)
 			after, err := a.Journal.Entry(ctx, c.ID)
 			require.NoError(t, err)

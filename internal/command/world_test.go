@@ -163,13 +163,13 @@ func (k fakeKind) Status(_ context.Context, c Command) (Status, error) {
 	b := k.w.backends[c.Key]
 	switch {
 	case k.w.blind:
-		return Status{Where: Unknown, Reason: "libvirt does not answer"}, nil
+		return Status{State: Unknown, Reason: "libvirt does not answer"}, nil
 	case b == nil || b.gone:
-		return Status{Where: Gone}, nil
+		return Status{State: Gone}, nil
 	case b.running:
-		return Status{Where: Running, Progress: model.Progress{Done: b.done, Total: total}}, nil
+		return Status{State: Running, Progress: model.Progress{Done: b.done, Total: total}}, nil
 	}
-	return Status{Where: Ended}, nil
+	return Status{State: Ended}, nil
 }
 
 func (k fakeKind) Finish(_ context.Context, c Command, s Status) (v Verdict, err error) {
@@ -200,7 +200,7 @@ func (k fakeKind) Finish(_ context.Context, c Command, s Status) (v Verdict, err
 	if k.w.applied[c.Key] {
 		return Verdict{Outcome: Done, Reason: "copied", Answer: json.RawMessage(`{"bytes":1000}`)}, nil
 	}
-	if s.Began != nil {
+	if s.StartErr != nil {
 		return Verdict{Outcome: NotDone}, nil
 	}
 	return Verdict{Outcome: NotDone, Reason: "not copied; the half-made destination is removed"}, nil

@@ -74,9 +74,9 @@ func (b *bench) fullMove(ctx context.Context, size int64) error {
 	return nil
 }
 
-// volumeCosts compares a volume copy with a bare qemu-img, using TestCost of internal/command/shared/deps.
+// volumeCosts compares a volume copy with a bare qemu-img, using TestCost of internal/command/shared/copies.
 func (b *bench) volumeCosts(ctx context.Context) error {
-	cmd := exec.CommandContext(ctx, "go", "test", "-count=1", "-run", "^TestCost$", "-v", "virtlvm/internal/command/shared/deps")
+	cmd := exec.CommandContext(ctx, "go", "test", "-count=1", "-run", "^TestCost$", "-v", "virtlvm/internal/command/shared/copies")
 	cmd.Env = append(os.Environ(), fmt.Sprint("VIRTLVM_BENCH_MIB=", b.plan.mib))
 	out, err := cmd.CombinedOutput()
 	if err != nil {

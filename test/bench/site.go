@@ -105,7 +105,7 @@ func (s *site) addGuest(ctx context.Context, m *member, g *guest, uuid string) e
 	if _, err := m.direct(ctx, [][]string{{"lvchange", "-aey", g.lvs[0], v.Name()}}); err != nil {
 		return err
 	}
-	wr, err := record.Store{Root: m.dir, Engine: blankRecord{volume: v}}.Open(ctx, activation.Work{}, uuid, g.name, sharedVG)
+	wr, err := record.Store{Root: m.dir, Engine: blankRecord{volume: v}}.Open(ctx, activation.Owner{}, uuid, g.name, sharedVG)
 	if err != nil {
 		return err
 	}
@@ -137,7 +137,7 @@ func (blankRecord) ExtentSize(context.Context, string) (extent, free int64, _ er
 	return record.InitialSize, 0, nil
 }
 
-func (b blankRecord) CreateComplete(context.Context, activation.Work, string, int64, ...string) (model.Volume, error) {
+func (b blankRecord) CreateComplete(context.Context, activation.Owner, string, int64, ...string) (model.Volume, error) {
 	return b.volume, nil
 }
 

@@ -24,7 +24,7 @@ import (
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 const (
@@ -92,7 +92,7 @@ func BenchmarkReads(b *testing.B) {
 		})
 	}
 	read("raw", plain, storagedaemon.Args{"driver": "raw"})
-	read("virtlvm", plain, storagedaemon.Args{"driver": "qcow2", "cache-size": derive.MetadataCache(storage.Header{Size: size}.Tables())})
+	read("virtlvm", plain, storagedaemon.Args{"driver": "qcow2", "cache-size": domainedit.MetadataCache(storage.Header{Size: size}.Tables())})
 	// Proxmox creates a disk with QEMU's defaults, and uses its own settings for overlays.
 	read("qemu_and_proxmox", plain, storagedaemon.Args{"driver": "qcow2"})
 }

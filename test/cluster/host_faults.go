@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"virtlvm/internal/cluster/departure"
+	"virtlvm/internal/cluster/failoverstate"
 	"virtlvm/test/san"
 )
 
@@ -118,6 +118,6 @@ func (h *Host) Isolate() {
 // SkipNoReturn sets the wall clock of hosts ahead, so that any guest may return to them.
 func SkipNoReturn(hosts []*Host) {
 	for _, h := range hosts {
-		h.Skew.Set(h.Skew.Get() + departure.NoReturn)
+		h.Skew.Set(h.Skew.Get() + failoverstate.NoReturn)
 	}
 }

@@ -44,7 +44,7 @@ func Read(ctx context.Context, records record.Store) ([]api.Grant, error) {
 // Update replaces the grants under the lock of the cluster's record, for the command with a key. A missing record is created in
 // one of vgs.
 func Update(ctx context.Context, records record.Store, key string, vgs []string, change func([]api.Grant) []api.Grant) error {
-	return records.WithCluster(ctx, activation.Work{Key: key}, vgs, lockTimeout, func(writer *record.Writer) error {
+	return records.WithCluster(ctx, activation.Owner{Key: key}, vgs, lockTimeout, func(writer *record.Writer) error {
 		return section.Update(ctx, writer, func(doc *document) error {
 			doc.Grants = change(doc.Grants)
 			slices.SortFunc(doc.Grants, func(a, b api.Grant) int { return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Tag, b.Tag)) })

@@ -8,7 +8,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // repoint applies request.Disks to the disks that are layers of the guest, or were.
@@ -20,7 +20,7 @@ func (e Editor) repoint(ctx context.Context, t *Turn, r request, dom *domain.Dom
 	if len(changed) == 0 {
 		return e.refinish(ctx, t, dom) // libvirt may have made the change
 	}
-	return e.edit(ctx, t, dom, func(doc []byte) ([]byte, error) { return derive.WithChains(doc, dom.Name, changed) })
+	return e.edit(ctx, t, dom, func(doc []byte) ([]byte, error) { return domainedit.WithChains(doc, dom.Name, changed) })
 }
 
 // CheckChains is Check for a Switch to these disks.
@@ -37,7 +37,7 @@ func (e Editor) CheckChains(ctx context.Context, guest *domain.Domain, disks map
 	if err != nil {
 		return err
 	}
-	after, err := derive.WithChains(before, dom.Name, changed)
+	after, err := domainedit.WithChains(before, dom.Name, changed)
 	if err != nil {
 		return err
 	}

@@ -6,7 +6,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
@@ -59,7 +59,7 @@ type Current struct {
 
 // Settings changes settings and devices. decide derives the edit from the current definition, or returns nil to leave it alone.
 // It runs outside the guest's turn, so it may look the guest up. It runs again if the definition changes meanwhile.
-func Settings(decide func(Current) (*derive.Edit, error)) Change {
+func Settings(decide func(Current) (*domainedit.Edit, error)) Change {
 	return Change{needs: exclusive, make: func(ctx context.Context, e Editor, g Guest) (*request, error) {
 		for range maxAttempts {
 			made, err := e.trySettings(ctx, g, decide)
@@ -71,7 +71,7 @@ func Settings(decide func(Current) (*derive.Edit, error)) Change {
 	}}
 }
 
-func (e Editor) trySettings(ctx context.Context, g Guest, decide func(Current) (*derive.Edit, error)) (*request, error) {
+func (e Editor) trySettings(ctx context.Context, g Guest, decide func(Current) (*domainedit.Edit, error)) (*request, error) {
 	now, err := e.current(g)
 	if err != nil {
 		return nil, err
@@ -114,7 +114,7 @@ func (e Editor) current(g Guest) (Current, error) {
 
 // Caches enlarges the metadata caches of disks, which are given in bytes by target.
 func Caches(sizes map[string]int64) Change {
-	return followWith(request{Edit: &derive.Edit{Tuning: derive.Tuning{Caches: sizes, CacheOnly: true}}})
+	return followWith(request{Edit: &domainedit.Edit{Tuning: domainedit.Tuning{Caches: sizes, CacheOnly: true}}})
 }
 
 // Backing declares the chain of a disk, top first. A definition that has another top image there stays as it is.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/peer/hosts"
 )
@@ -43,11 +43,11 @@ func (e Editor) AskQEMUs(ctx context.Context, uuid string) platform.HostQEMUs {
 
 // withProvenDiscards keeps only the settings that are certainly safe.
 func (e Editor) withProvenDiscards(ctx context.Context, uuid string, doc []byte) ([]byte, error) {
-	inQuestion, err := derive.RiskyDiscards(doc, platform.UnmapRisk)
+	inQuestion, err := domainedit.RiskyDiscards(doc, platform.UnmapRisk)
 	if err != nil || len(inQuestion) == 0 {
 		return doc, err
 	}
-	return derive.WithSafeDiscards(doc, e.AskQEMUs(ctx, uuid).PossibleRisk())
+	return domainedit.WithSafeDiscards(doc, e.AskQEMUs(ctx, uuid).PossibleRisk())
 }
 
 // harmfulDiscards returns the disks of a definition whose settings are known to be harmful, and the hosts that may run the guest.
@@ -55,13 +55,13 @@ func (e Editor) withProvenDiscards(ctx context.Context, uuid string, doc []byte)
 func (e Editor) harmfulDiscards(
 	ctx context.Context, uuid string, doc []byte, counts func(target string) bool,
 ) (targets []string, qemus platform.HostQEMUs, _ error) {
-	inQuestion, err := derive.RiskyDiscards(doc, platform.UnmapRisk)
+	inQuestion, err := domainedit.RiskyDiscards(doc, platform.UnmapRisk)
 	if err != nil || len(inQuestion) == 0 {
 		return nil, nil, err
 	}
 	for _, source := range []func(context.Context) platform.HostQEMUs{e.QEMUs.Known, e.QEMUs.Ask} {
 		qemus = e.MayRun(uuid, source(ctx))
-		targets, err = derive.RiskyDiscards(doc, qemus.KnownRisk())
+		targets, err = domainedit.RiskyDiscards(doc, qemus.KnownRisk())
 		targets = slices.DeleteFunc(targets, func(target string) bool { return !counts(target) })
 		if err != nil || len(targets) == 0 {
 			return nil, nil, err
@@ -81,7 +81,7 @@ func (im *images) withoutHarmfulDiscards(doc []byte) ([]byte, error) {
 	if err != nil || len(targets) == 0 {
 		return doc, err
 	}
-	return derive.WithSafeDiscards(doc, qemus.KnownRisk(), targets...)
+	return domainedit.WithSafeDiscards(doc, qemus.KnownRisk(), targets...)
 }
 
 // SafeDiscards removes the harmful discard settings from the record of a registered guest, which all hosts follow. It leaves any
@@ -97,7 +97,7 @@ func SafeDiscards() Change {
 		if err != nil || len(targets) == 0 {
 			return nil, err
 		}
-		safe, err := derive.WithSafeDiscards(stored, qemus.KnownRisk())
+		safe, err := domainedit.WithSafeDiscards(stored, qemus.KnownRisk())
 		if err != nil {
 			return nil, err
 		}

@@ -6,7 +6,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // drive is a change to one <disk> element.
@@ -76,7 +76,7 @@ func (e Editor) drives(g Guest) (*domain.Domain, map[string]string, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	elements, err := derive.PortableDrives(doc)
+	elements, err := domainedit.PortableDrives(doc)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -100,7 +100,7 @@ func (e Editor) setDrives(ctx context.Context, t *Turn, r request, dom *domain.D
 		elements[drive.Target] = drive.Element
 	}
 	set := func(keepAddresses bool) error {
-		return e.edit(ctx, t, dom, func(doc []byte) ([]byte, error) { return derive.WithDrives(doc, elements, keepAddresses) })
+		return e.edit(ctx, t, dom, func(doc []byte) ([]byte, error) { return domainedit.WithDrives(doc, elements, keepAddresses) })
 	}
 	err := set(true)
 	if err != nil && api.KindOf(err) != api.KindUnknown { // another device of this definition may have the address

@@ -10,7 +10,7 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // define finishes a whole definition and gives it to this host's libvirt. A guest that this host has keeps its tags, which select
@@ -35,16 +35,16 @@ func (e Editor) define(ctx context.Context, t *Turn, doc []byte) error {
 		if present == nil {
 			return doc, nil
 		}
-		limited, err := derive.WithLimitsOf(doc, presentXML)
+		limited, err := domainedit.WithLimitsOf(doc, presentXML)
 		if err != nil {
 			return nil, err
 		}
-		return derive.WithTags(limited, present.Tags)
+		return domainedit.WithTags(limited, present.Tags)
 	})
 	return err
 }
 
-// Fit returns derive.Finished for the images as they are now. The settings of an unreadable image are kept. It asks no other host.
+// Fit returns domainedit.Finished for the images as they are now. The settings of an unreadable image are kept. It asks no other host.
 func (e Editor) Fit(ctx context.Context, doc []byte) ([]byte, error) {
 	return e.finish(ctx, doc, &images{tune: true})
 }
@@ -66,7 +66,7 @@ func (e Editor) finish(ctx context.Context, doc []byte, im *images) (_ []byte, e
 			return nil, err
 		}
 	}
-	return derive.Finished(doc, im)
+	return domainedit.Finished(doc, im)
 }
 
 // refinish finishes this host's definition of a guest after libvirt has changed it, as it does at a pivot. files are
@@ -76,7 +76,7 @@ func (e Editor) refinish(ctx context.Context, t *Turn, dom *domain.Domain, files
 		return e.finish(ctx, doc, &images{tune: true, discards: true, files: files})
 	})
 	//nolint:errcheck // the XML is returned even with an active job, and a stopped guest has none
-	if g, _ := e.Lookup.Running(dom.Name); derive.Unfit(g.XML) {
+	if g, _ := e.Lookup.Running(dom.Name); domainedit.Unfit(g.XML) {
 		api.Warn(ctx, api.WarnPending, "",
 			"guest %s is running with a qcow2 setting on a raw disk; run %s or %s before you save it, or migrate it with virsh",
 			dom.Name, api.Advise("virtlvm guest migrate %s HOST", dom.Name), api.Advise("virtlvm guest reboot %s", dom.Name))
@@ -90,7 +90,7 @@ func (e Editor) Check(ctx context.Context, before, after []byte) error {
 	try := func(doc []byte) error {
 		doc, err := e.Fit(ctx, doc)
 		if err == nil { // other devices can depend on the state of the host
-			doc, err = derive.Isolated(doc, func(string) bool { return true })
+			doc, err = domainedit.Isolated(doc, func(string) bool { return true })
 		}
 		if err != nil {
 			return err
@@ -103,7 +103,7 @@ func (e Editor) Check(ctx context.Context, before, after []byte) error {
 	return ctx.Err()
 }
 
-// images implements derive.Images for one call.
+// images implements domainedit.Images for one call.
 type images struct {
 	Editor
 	ctx      context.Context
@@ -164,13 +164,13 @@ func Version2(layers ...storage.Layer) bool {
 
 // MayNeedCache reports whether a volume is large enough to need more than QEMU's default metadata cache.
 func MayNeedCache(v model.Volume) bool {
-	return max(v.Size, v.TaggedSize()) > derive.DefaultCache*derive.TableRatio/2
+	return max(v.Size, v.TaggedSize()) > domainedit.DefaultCache*domainedit.TableRatio/2
 }
 
 // MetadataCache returns the cache that suffices for each layer of a disk, or 0 if QEMU's default does.
 func MetadataCache(layers ...storage.Layer) (size int64) {
 	for _, l := range layers {
-		size = max(size, derive.MetadataCache(l.Header.Tables()))
+		size = max(size, domainedit.MetadataCache(l.Header.Tables()))
 	}
 	return size
 }

@@ -73,10 +73,10 @@ func (e Editor) Unlock(ctx context.Context, key string, g Guest) {
 }
 
 // workOf returns the owner of a command's lock, which does not keep the guest from starting on this host.
-func workOf(key string, g Guest) activation.Work { return activation.Work{Key: key, Guest: g.UUID} }
+func workOf(key string, g Guest) activation.Owner { return activation.Owner{Key: key, Guest: g.UUID} }
 
-func (e Editor) holdsRecord(work activation.Work, g Guest) bool {
-	return slices.ContainsFunc(e.Engine.HoldsBy(work.Owner()), func(h model.Hold) bool {
+func (e Editor) holdsRecord(work activation.Owner, g Guest) bool {
+	return slices.ContainsFunc(e.Engine.HoldsBy(work.ID()), func(h model.Hold) bool {
 		return h.Phase == model.PhaseHeld && h.Target().LV == model.RecordLV(g.UUID)
 	})
 }
@@ -86,7 +86,7 @@ func (e Editor) lock(ctx context.Context, key string, g Guest, needs lockNeed) (
 	if !needs.ifRegistered {
 		return noLockNeeded, nil
 	}
-	if e.holdsRecord(workOf(key, g), g) || e.holdsRecord(activation.Work{Key: key}, g) {
+	if e.holdsRecord(workOf(key, g), g) || e.holdsRecord(activation.Owner{Key: key}, g) {
 		return lockedBefore, nil
 	}
 

@@ -8,13 +8,13 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
 // replace installs the state and then the definition, so that the guest cannot start with only one of them.
 func (e Editor) replace(ctx context.Context, t *Turn, r request, name string) error {
-	doc, err := derive.WithChains([]byte(r.Definition), name, r.Disks)
+	doc, err := domainedit.WithChains([]byte(r.Definition), name, r.Disks)
 	if err != nil {
 		return err
 	}

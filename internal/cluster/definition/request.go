@@ -5,7 +5,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
@@ -28,7 +28,7 @@ type request struct {
 	// AllDisks makes Drives the complete list of disks, whatever the host has now. Removable media are kept.
 	AllDisks bool `json:"all_disks,omitempty"`
 	// Edit changes settings and devices.
-	Edit *derive.Edit `json:"edit,omitempty"`
+	Edit *domainedit.Edit `json:"edit,omitempty"`
 	// Claim makes the copy on the receiving host the current one, as if the guest had just run there.
 	Claim bool `json:"claim,omitempty"`
 }

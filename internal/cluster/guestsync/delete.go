@@ -46,7 +46,7 @@ type purgeQuery struct {
 
 // Delete removes the record of a stopped guest, registered or not, and its copies on all hosts. It can be repeated. The
 // hosts that it has missed get a notice, for which it creates a record in vg if necessary.
-func (r *Registry) Delete(ctx context.Context, w activation.Work, uuid, name, vg string) (missed map[string]error, err error) {
+func (r *Registry) Delete(ctx context.Context, w activation.Owner, uuid, name, vg string) (missed map[string]error, err error) {
 	live, missed, err := r.liveAndDownHosts(ctx, vg)
 	if err != nil {
 		return nil, err
@@ -80,7 +80,7 @@ func (r *Registry) Delete(ctx context.Context, w activation.Work, uuid, name, vg
 }
 
 // clearRecord ends the registration of a guest and deletes all sections of its record. It reports whether there is a record.
-func (r *Registry) clearRecord(ctx context.Context, w activation.Work, uuid, name string) (found bool, err error) {
+func (r *Registry) clearRecord(ctx context.Context, w activation.Owner, uuid, name string) (found bool, err error) {
 	writer, err := r.records.Open(ctx, w, uuid, name, "")
 	if errors.Is(err, record.ErrNone) {
 		return false, nil
@@ -102,7 +102,7 @@ func (r *Registry) clearRecord(ctx context.Context, w activation.Work, uuid, nam
 }
 
 // dropRecord erases the record of a deleted guest, and removes it unless it has notices.
-func (r *Registry) dropRecord(ctx context.Context, w activation.Work, uuid string) error {
+func (r *Registry) dropRecord(ctx context.Context, w activation.Owner, uuid string) error {
 	writer, err := r.records.Open(ctx, w, uuid, "", "")
 	if err != nil {
 		return err

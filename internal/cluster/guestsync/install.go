@@ -9,7 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/record/registration"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // The installation of a stored definition on this host.
@@ -223,7 +223,7 @@ func (r *Registry) removeFormerState(entry registration.Entry) error {
 	}
 	errs := []error{r.removeState(entry.UUID, unused)}
 	for path := range unused {
-		newPath := derive.RenamedNVRAM(path, noted.Vacated[path], entry.Name)
+		newPath := domainedit.RenamedNVRAM(path, noted.Vacated[path], entry.Name)
 		errs = append(errs, r.moveKeptCopies(entry.UUID, path, newPath))
 	}
 	if err := errors.Join(errs...); err != nil {

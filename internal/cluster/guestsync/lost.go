@@ -28,7 +28,7 @@ import (
 // After a crash: the hosts do step 2 at their next scan. The guest is not registered, and LostRegistration still describes it.
 
 // Renew replaces a lost record with one that has no content, and leaves that locked. It can be repeated.
-func (r *Registry) Renew(ctx context.Context, w activation.Work, replacement record.Replacement) error {
+func (r *Registry) Renew(ctx context.Context, w activation.Owner, replacement record.Replacement) error {
 	rank := r.engine.Now().UnixNano()
 	for _, earlier := range r.engine.Catalog.CachedTagged(model.TagRecord + replacement.UUID) {
 		rank = max(rank, earlier.Renewal()+1) // a clock may have been ahead

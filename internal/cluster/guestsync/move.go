@@ -29,7 +29,7 @@ import (
 
 // MoveRecord moves a record to another VG, whether or not its guest is registered. The guest runs here or nowhere. It
 // can be repeated.
-func (r *Registry) MoveRecord(ctx context.Context, w activation.Work, uuid, vg string) error {
+func (r *Registry) MoveRecord(ctx context.Context, w activation.Owner, uuid, vg string) error {
 	if err := r.inTurn(ctx, uuid, func() error { return r.switchRecord(ctx, w, uuid, vg) }); err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (r *Registry) MoveRecord(ctx context.Context, w activation.Work, uuid, vg s
 }
 
 // switchRecord makes a volume in vg the record of a guest, unless it is there already. The caller has the guest's turn.
-func (r *Registry) switchRecord(ctx context.Context, w activation.Work, uuid, vg string) error {
+func (r *Registry) switchRecord(ctx context.Context, w activation.Owner, uuid, vg string) error {
 	// The first check takes no lock, because another host may hold a record that has moved.
 	if rec, err := r.records.Read(ctx, uuid, ""); err == nil && rec.Volume.VG == vg {
 		return nil

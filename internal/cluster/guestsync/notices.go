@@ -28,7 +28,7 @@ func (r *Registry) CheckNotDeleted(uuid string) error {
 }
 
 // postNotices leaves a notice for each host. notice is model.TagDeleted or model.TagRenamed. It creates a missing record in vg.
-func (r *Registry) postNotices(ctx context.Context, w activation.Work, uuid, name, vg, notice string, missed map[string]error) error {
+func (r *Registry) postNotices(ctx context.Context, w activation.Owner, uuid, name, vg, notice string, missed map[string]error) error {
 	if len(missed) == 0 {
 		return nil
 	}

@@ -29,7 +29,7 @@ import (
 
 // Register stores this host's copy of a guest in its record, which it creates in vg if necessary. The guest runs here,
 // or the command holds its disks. hosts are the allowed ones of a new registration. It can be repeated.
-func (r *Registry) Register(ctx context.Context, w activation.Work, uuid, name, vg string, hosts ...string) error {
+func (r *Registry) Register(ctx context.Context, w activation.Owner, uuid, name, vg string, hosts ...string) error {
 	writer, err := r.records.Open(ctx, w, uuid, name, vg)
 	if err != nil {
 		return err
@@ -106,5 +106,5 @@ func (r *Registry) writeRegistration(ctx context.Context, writer *record.Writer,
 // syncHolds makes a running guest hold its record or release it, even if it has only just started.
 func (r *Registry) syncHolds(ctx context.Context, uuid string) error {
 	r.engine.Tracker.Sync(ctx, uuid)
-	return r.engine.Adopter.Settle(ctx, uuid)
+	return r.engine.Adopter.SyncHolds(ctx, uuid)
 }

@@ -17,7 +17,7 @@ import (
 	"virtlvm/internal/cluster/statesync"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/peer/hosts"
@@ -52,7 +52,7 @@ type renameQuery struct {
 
 // RenameCopies renames a stopped guest that is not registered, first on this host and then on the others. It can be
 // repeated. The hosts that it has missed get a notice, for which it creates a record in vg if necessary.
-func (r *Registry) RenameCopies(ctx context.Context, w activation.Work, uuid, from, to, vg string) (missed map[string]error, err error) {
+func (r *Registry) RenameCopies(ctx context.Context, w activation.Owner, uuid, from, to, vg string) (missed map[string]error, err error) {
 	live, missed, err := r.liveAndDownHosts(ctx, vg)
 	if err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func (r *Registry) answerRename(ctx context.Context, _ string, query renameQuery
 // of the rename from a notice.
 func (r *Registry) renameCopy(ctx context.Context, query renameQuery, late bool) error {
 	local, readErr := r.files.read(query.UUID, query.To)
-	if err := derive.CheckFileName(query.To); err != nil {
+	if err := domainedit.CheckFileName(query.To); err != nil {
 		return err
 	}
 	if readErr != nil {
@@ -213,8 +213,8 @@ func (r *Registry) isPathUsed(path string, defined []*domain.Domain) bool {
 func nvramPaths(local localCopy, from, to string) (formerPath, newPath string) {
 	for _, location := range local.state {
 		if location.Name == gueststate.NVRAM {
-			formerPath = derive.RenamedNVRAM(location.Path, to, from)
-			newPath = derive.RenamedNVRAM(location.Path, from, to)
+			formerPath = domainedit.RenamedNVRAM(location.Path, to, from)
+			newPath = domainedit.RenamedNVRAM(location.Path, from, to)
 		}
 	}
 	return formerPath, newPath
@@ -250,7 +250,7 @@ func (r *Registry) checkRenamable(dom *domain.Domain, to, newPath string, define
 		return inUse("another guest is named %s on %s; rename or delete that one", to, r.engine.Host)
 	}
 
-	pathStays := newPath == "" || newPath == derive.RenamedNVRAM(newPath, to, dom.Name)
+	pathStays := newPath == "" || newPath == domainedit.RenamedNVRAM(newPath, to, dom.Name)
 	if pathStays {
 		return nil
 	}
@@ -263,7 +263,7 @@ func (r *Registry) checkRenamable(dom *domain.Domain, to, newPath string, define
 // renameDefinition copies the NVRAM if it moves, points the definition at the copy, and then changes the name.
 func (r *Registry) renameDefinition(ctx context.Context, turn *definition.Turn, local localCopy, to string, nvramMoves bool) error {
 	for _, location := range local.state {
-		newPath := derive.RenamedNVRAM(location.Path, local.domain.Name, to)
+		newPath := domainedit.RenamedNVRAM(location.Path, local.domain.Name, to)
 		if location.Name != gueststate.NVRAM || newPath == location.Path {
 			continue
 		}
@@ -296,11 +296,11 @@ func (r *Registry) copyNVRAM(from, to string) error {
 // cannot rename a guest by defining it.
 func (r *Registry) defineWithNewPath(ctx context.Context, turn *definition.Turn, from, to string) error {
 	_, err := turn.Rewrite(ctx, from, func(present []byte) ([]byte, error) {
-		renamed, err := derive.Renamed(present, to)
+		renamed, err := domainedit.Renamed(present, to)
 		if err != nil {
 			return nil, err
 		}
-		withFormerName, err := derive.WithChains(renamed, from, nil)
+		withFormerName, err := domainedit.WithChains(renamed, from, nil)
 		if err != nil {
 			return nil, err
 		}

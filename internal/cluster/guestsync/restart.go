@@ -68,7 +68,7 @@ func RunBeforeRestart(r *Registry, uuid string) (_ registration.Run, isRestartin
 
 // isRecordHeld reports whether a record cannot be locked now, or whether that cannot be determined.
 func (r *Registry) isRecordHeld(ctx context.Context, entry registration.Entry) bool {
-	return r.engine.Commands.Free(ctx, activation.Work{}, entry.Volume, model.RoleMirror) != nil
+	return r.engine.Commands.Free(ctx, activation.Owner{}, entry.Volume, model.RoleMirror) != nil
 }
 
 // restartWithRecovery starts a guest. If the hook does not admit it, an interrupted command may be the cause, so it

@@ -32,7 +32,7 @@ import (
 
 // Unregister removes the registration from a record, even a damaged one, and leaves the newest copy on this host. It can
 // be repeated.
-func (r *Registry) Unregister(ctx context.Context, w activation.Work, uuid, volume string) error {
+func (r *Registry) Unregister(ctx context.Context, w activation.Owner, uuid, volume string) error {
 	locked, err := r.engine.Commands.Acquire(ctx, w, volume, model.RoleMirror)
 	if err != nil {
 		return err
@@ -70,7 +70,7 @@ func (r *Registry) Unregister(ctx context.Context, w activation.Work, uuid, volu
 }
 
 // unregisterDamaged ends a registration whose record is unreadable. Every host keeps its copy.
-func (r *Registry) unregisterDamaged(ctx context.Context, w activation.Work, uuid string, volume model.Volume) error {
+func (r *Registry) unregisterDamaged(ctx context.Context, w activation.Owner, uuid string, volume model.Volume) error {
 	if err := r.endRegistration(ctx, w, uuid, volume, endingAbandoned); err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func (r *Registry) unregisterDamaged(ctx context.Context, w activation.Work, uui
 }
 
 // endRegistration notes how a registration ends, and then commits that by removing the tag.
-func (r *Registry) endRegistration(ctx context.Context, w activation.Work, uuid string, volume model.Volume, ending string) error {
+func (r *Registry) endRegistration(ctx context.Context, w activation.Owner, uuid string, volume model.Volume, ending string) error {
 	if err := r.noteEnding(uuid, ending); err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func (r *Registry) keepNewest(ctx context.Context, uuid string, rec record.Recor
 
 // discardDamaged removes a damaged record, unless snapshots depend on it or the guest still holds it. It tells the other
 // hosts even if the removal fails.
-func (r *Registry) discardDamaged(ctx context.Context, w activation.Work, uuid string, volume model.Volume) error {
+func (r *Registry) discardDamaged(ctx context.Context, w activation.Owner, uuid string, volume model.Volume) error {
 	if err := r.syncHolds(ctx, uuid); err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (r *Registry) discardDamaged(ctx context.Context, w activation.Work, uuid s
 
 // discardUnlessUsed removes a record, unless its guest has snapshot layers or still holds it. Discard erases the record
 // before it finds out that it cannot remove it.
-func (r *Registry) discardUnlessUsed(ctx context.Context, w activation.Work, uuid string, volume model.Volume) error {
+func (r *Registry) discardUnlessUsed(ctx context.Context, w activation.Owner, uuid string, volume model.Volume) error {
 	all, err := r.engine.Catalog.ManagedVolumes(ctx)
 	if err != nil {
 		return err

@@ -44,8 +44,8 @@ type recordDraft struct {
 }
 
 // registryWork identifies the registry's own operations on a guest's record to the engine.
-func registryWork(uuid string) activation.Work {
-	return activation.Work{Key: model.RegistryKey(uuid), Guest: uuid}
+func registryWork(uuid string) activation.Owner {
+	return activation.Owner{Key: model.RegistryKey(uuid), Guest: uuid}
 }
 
 // recordHold returns the guest's own hold on its record. A hold on a volume from which the record has moved does not count.
@@ -116,7 +116,7 @@ func (r *Registry) acquireAndUpdate(ctx context.Context, uuid string, change fun
 // releaseRecord ends the registry's own hold on a record, including one that a previous daemon has left.
 func (r *Registry) releaseRecord(ctx context.Context, uuid string) {
 	work := registryWork(uuid)
-	needsRelease := func(h model.Hold) bool { return h.Owner == work.Owner() && hold.StateOf(h) != hold.Releasing }
+	needsRelease := func(h model.Hold) bool { return h.Owner == work.ID() && hold.StateOf(h) != hold.Releasing }
 	if !r.engine.Holds.Any(needsRelease) {
 		return
 	}

@@ -141,9 +141,9 @@ func (l Local) ClaimOn(ctx context.Context, peers api.Caller, host string, claim
 	return l.Claim(ctx, peers, []string{host}, func(string) Claim { return claim })[host]
 }
 
-// Settle chooses the host of one guest, and claims it. If the claim shows that another command has chosen meanwhile, so that the
+// ConfirmChoice chooses the host of one guest, and claims it. If the claim shows that another command has chosen meanwhile, so that the
 // host is no longer among the best for the rules and the memory, it chooses again. choose decides from the survey.
-func (l Local) Settle(ctx context.Context, peers api.Caller, s Survey, rules Rules, claim Claim, choose func(Rules) Choice) Choice {
+func (l Local) ConfirmChoice(ctx context.Context, peers api.Caller, s Survey, rules Rules, claim Claim, choose func(Rules) Choice) Choice {
 	withdrawal := Claim{Owner: claim.Owner}
 	loads := map[string]Load{}
 	// The claim of a member of its keep-together group matters on any host, and all others only on the chosen one.

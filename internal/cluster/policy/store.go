@@ -90,7 +90,7 @@ func decode(r record.Record) (Document, error) {
 
 // Update changes the document under the record's lock. A missing record is created in one of
 // vgs, if any are given.
-func (s Store) Update(ctx context.Context, w activation.Work, vgs []string, change func(Document) error) (d Document, err error) {
+func (s Store) Update(ctx context.Context, w activation.Owner, vgs []string, change func(Document) error) (d Document, err error) {
 	err = s.Records.WithCluster(ctx, w, vgs, s.Wait, func(wr *record.Writer) (err error) {
 		if d, err = decode(wr.Record); err != nil {
 			return err

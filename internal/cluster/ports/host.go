@@ -20,8 +20,8 @@ import (
 )
 
 var (
-	callListen = api.PeerCall[listenRequest, offer]{Path: "/v1/peer/migration/listen"}
-	callDial   = api.PeerCall[[]offer, []attempt]{Path: "/v1/peer/migration/dial"}
+	callListen = api.PeerCall[listenRequest, listeners]{Path: "/v1/peer/migration/listen"}
+	callDial   = api.PeerCall[[]listeners, []attempt]{Path: "/v1/peer/migration/dial"}
 
 	dialTimeout   = 5 * time.Second
 	listenTimeout = 45 * time.Second // allows for a slow answer of another host
@@ -47,8 +47,8 @@ type listenRequest struct {
 	Sources int `json:"sources"` // the number of hosts that will connect
 }
 
-// offer describes the listeners of a destination.
-type offer struct {
+// listeners describes the listeners of a destination.
+type listeners struct {
 	Name      string             `json:"name"`
 	Address   string             `json:"address"` // as a source would be told it
 	Ports     []int              `json:"ports"`
@@ -57,8 +57,8 @@ type offer struct {
 }
 
 // listen opens the lowest and the highest free port. A test never connects to another port, where QEMU may be waiting.
-func (h Host) listen(ctx context.Context, _ string, q listenRequest) (offer, error) {
-	o := offer{Name: h.Name, Migration: firewall.ReadMigration(h.Root), Firewall: firewall.Detect(h.Root)}
+func (h Host) listen(ctx context.Context, _ string, q listenRequest) (listeners, error) {
+	o := listeners{Name: h.Name, Migration: firewall.ReadMigration(h.Root), Firewall: firewall.Detect(h.Root)}
 	address, err := prereq.AddressIn(h.Network(), h.Name)
 	if err != nil {
 		return o, api.NewError(api.KindUnsupported, err.Error())
@@ -106,8 +106,8 @@ type attempt struct {
 	Source netip.Addr `json:"source,omitzero"`
 }
 
-func (Host) dial(ctx context.Context, _ string, offers []offer) ([]attempt, error) {
-	return env.Map(offers, func(o offer) attempt {
+func (Host) dial(ctx context.Context, _ string, offers []listeners) ([]attempt, error) {
+	return env.Map(offers, func(o listeners) attempt {
 		for _, a := range env.Map(o.Ports, func(port int) attempt { return connect(ctx, o, port) }) {
 			if a.Reason != "" {
 				return a
@@ -117,7 +117,7 @@ func (Host) dial(ctx context.Context, _ string, offers []offer) ([]attempt, erro
 	}), nil
 }
 
-func connect(ctx context.Context, o offer, port int) attempt {
+func connect(ctx context.Context, o listeners, port int) attempt {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	address, dialer := net.JoinHostPort(o.Address, strconv.Itoa(port)), net.Dialer{}

@@ -29,8 +29,8 @@ type Result struct {
 // Test connects from each of the hosts to each other one.
 func (h Host) Test(ctx context.Context, names []string) Result {
 	offers, deaf := hosts.Ask(ctx, hosts.Group{Self: h.Name, Names: names}, h.Peers, callListen, h.listen, listenRequest{len(names) - 1})
-	destinationsOf := func(host string) []offer {
-		return slices.DeleteFunc(offers.Values(), func(o offer) bool { return o.Name == host })
+	destinationsOf := func(host string) []listeners {
+		return slices.DeleteFunc(offers.Values(), func(o listeners) bool { return o.Name == host })
 	}
 	attempts, mute := hosts.Each(ctx, hosts.Group{Names: offers.Hosts()}, func(ctx context.Context, host string) ([]attempt, error) {
 		if host == h.Name {
@@ -51,7 +51,7 @@ func (h Host) Test(ctx context.Context, names []string) Result {
 	return r
 }
 
-func blocked(from string, to offer, a attempt) Blocked {
+func blocked(from string, to listeners, a attempt) Blocked {
 	b := Blocked{From: from, To: to.Name}
 	b.Problem = fmt.Sprintf("%s cannot connect to migration port %d of %s (%s): %s", from, a.Port, to.Name, to.Address, a.Reason)
 	commands := firewall.Rule{Migration: to.Migration, Source: a.Source}.Commands(to.Firewall)

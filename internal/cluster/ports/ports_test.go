@@ -68,7 +68,7 @@ func TestClosedPortGetsARule(t *testing.T) {
 	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	require.NoError(t, err)
 	require.NoError(t, listener.Close())
-	o := offer{Name: "b", Address: "127.0.0.1", Migration: firewall.Migration{First: 10, Last: 20}, Firewall: firewall.UFW}
+	o := listeners{Name: "b", Address: "127.0.0.1", Migration: firewall.Migration{First: 10, Last: 20}, Firewall: firewall.UFW}
 	a := connect(t.Context(), o, int(netip.MustParseAddrPort(listener.Addr().String()).Port()))
 	assert.Regexp(t, `^a cannot connect to migration port \d+ of b \(127.0.0.1\): connection refused$`, blocked("a", o, a).Problem)
 	assert.Equal(t, "make 127.0.0.1 lead to b on a, or set migration.network", blocked("a", o, a).Fix)

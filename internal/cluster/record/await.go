@@ -14,7 +14,7 @@ import (
 )
 
 // Await is Open for a command, which waits briefly while another one has the record.
-func (s Store) Await(ctx context.Context, w activation.Work, uuid, name, vg string) (*Writer, error) {
+func (s Store) Await(ctx context.Context, w activation.Owner, uuid, name, vg string) (*Writer, error) {
 	var writer *Writer
 	err := wait.Briefly(ctx, "the record of the guest", func() (obstacle string, err error) {
 		writer, err = s.Open(ctx, w, uuid, name, vg)

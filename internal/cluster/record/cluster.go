@@ -22,7 +22,7 @@ var ErrNoPlace = errors.New("cannot create the record of the cluster")
 
 // WithCluster calls use while the record of the cluster is locked. A missing record is created in the first of vgs that
 // takes it, and an empty one is removed afterwards. The error is of kind unknown if others keep the lock beyond timeout.
-func (s Store) WithCluster(ctx context.Context, w activation.Work, vgs []string, timeout time.Duration, use func(*Writer) error) error {
+func (s Store) WithCluster(ctx context.Context, w activation.Owner, vgs []string, timeout time.Duration, use func(*Writer) error) error {
 	wr, err := s.lockCluster(ctx, w, vgs, timeout)
 	if err == nil { // the lock has emptied the view
 		err = use(wr)
@@ -33,7 +33,7 @@ func (s Store) WithCluster(ctx context.Context, w activation.Work, vgs []string,
 	return err
 }
 
-func (s Store) lockCluster(ctx context.Context, w activation.Work, vgs []string, timeout time.Duration) (*Writer, error) {
+func (s Store) lockCluster(ctx context.Context, w activation.Owner, vgs []string, timeout time.Duration) (*Writer, error) {
 	defer api.WaitingFor(ctx, "the record of the cluster")()
 	for deadline := time.Now().Add(timeout); ; view.Refresh(ctx) {
 		wr, busy, err := s.tryCluster(ctx, w, vgs)
@@ -50,7 +50,7 @@ func (s Store) lockCluster(ctx context.Context, w activation.Work, vgs []string,
 }
 
 // tryCluster is busy if another command holds, creates, moves or removes the record.
-func (s Store) tryCluster(ctx context.Context, w activation.Work, vgs []string) (wr *Writer, busy bool, err error) {
+func (s Store) tryCluster(ctx context.Context, w activation.Owner, vgs []string) (wr *Writer, busy bool, err error) {
 	v, err := s.locate(ctx, model.ClusterRecord, "")
 	if err == nil {
 		wr, err = s.Open(ctx, w, model.ClusterRecord, "", "")

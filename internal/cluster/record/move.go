@@ -87,11 +87,11 @@ func (s Store) Successor(ctx context.Context, old model.Volume) (model.Volume, e
 		return tag == model.TagSuperseded || strings.HasPrefix(tag, model.TagCommand) || strings.HasPrefix(tag, model.TagCopyOf)
 	})
 	v.Tags = slices.Concat(v.Tags, tags)
-	return v, s.Engine.Retag(ctx, activation.Work{}, v, tags, nil)
+	return v, s.Engine.Retag(ctx, activation.Owner{}, v, tags, nil)
 }
 
 // RemoveSuperseded erases and removes the volume from which a record has moved, if it still exists.
-func (s Store) RemoveSuperseded(ctx context.Context, w activation.Work, uuid string) error {
+func (s Store) RemoveSuperseded(ctx context.Context, w activation.Owner, uuid string) error {
 	all, err := s.Engine.ManagedVolumes(ctx)
 	for _, old := range tagged(tagged(all, model.TagRecord+uuid), model.TagSuperseded) {
 		if _, err := s.Successor(ctx, old); err != nil {

@@ -37,12 +37,12 @@ type Engine interface {
 	ManagedVolumes(ctx context.Context) ([]model.Volume, error)
 	Segments(ctx context.Context, vg string) (map[string][]lvm.Extent, error)
 	ExtentSize(ctx context.Context, vg string) (extent, free int64, err error)
-	Acquire(ctx context.Context, w activation.Work, name string, role model.Role) (model.Volume, error)
-	CreateComplete(ctx context.Context, w activation.Work, name string, size int64, tags ...string) (model.Volume, error)
-	Resize(ctx context.Context, w activation.Work, v model.Volume, size int64) error
-	Retag(ctx context.Context, w activation.Work, v model.Volume, add, del []string) error
-	ReleaseVolume(ctx context.Context, w activation.Work, lv string)
-	RemoveOwned(ctx context.Context, w activation.Work, v model.Volume) error
+	Acquire(ctx context.Context, w activation.Owner, name string, role model.Role) (model.Volume, error)
+	CreateComplete(ctx context.Context, w activation.Owner, name string, size int64, tags ...string) (model.Volume, error)
+	Resize(ctx context.Context, w activation.Owner, v model.Volume, size int64) error
+	Retag(ctx context.Context, w activation.Owner, v model.Volume, add, del []string) error
+	ReleaseVolume(ctx context.Context, w activation.Owner, lv string)
+	RemoveOwned(ctx context.Context, w activation.Owner, v model.Volume) error
 }
 
 // Store finds, reads and opens records.

@@ -41,7 +41,7 @@ type Replacement struct {
 
 // Renew gives a guest a record without content, and leaves it locked. rank becomes the value of its model.TagRenewed. It never
 // overwrites a readable record, and can be repeated.
-func (s Store) Renew(ctx context.Context, w activation.Work, r Replacement, rank int64) (*Writer, error) {
+func (s Store) Renew(ctx context.Context, w activation.Owner, r Replacement, rank int64) (*Writer, error) {
 	v, err := s.volumeForRenewal(ctx, w, r, fmt.Sprint(model.TagRenewed, rank))
 	if err != nil {
 		return nil, err
@@ -66,7 +66,7 @@ func (s Store) Renew(ctx context.Context, w activation.Work, r Replacement, rank
 	return &wr, Renewals.Save(ctx, &wr, renewal)
 }
 
-func (s Store) volumeForRenewal(ctx context.Context, w activation.Work, r Replacement, tag string) (model.Volume, error) {
+func (s Store) volumeForRenewal(ctx context.Context, w activation.Owner, r Replacement, tag string) (model.Volume, error) {
 	v, err := s.locate(ctx, r.UUID, "")
 	isMissing := errors.Is(err, ErrNone) || errors.Is(err, errOnlyLayers)
 	if err != nil && !isMissing {
@@ -79,7 +79,7 @@ func (s Store) volumeForRenewal(ctx context.Context, w activation.Work, r Replac
 }
 
 // reset ends the registration in a damaged record, and makes it blank.
-func (s Store) reset(ctx context.Context, w activation.Work, v model.Volume) (Writer, error) {
+func (s Store) reset(ctx context.Context, w activation.Owner, v model.Volume) (Writer, error) {
 	if v.HasTag(model.TagRegistered) {
 		tags := slices.Concat(v.TagsWith(model.TagEdited), v.TagsWith(model.TagStopped), []string{model.TagRegistered})
 		if err := s.Engine.Retag(ctx, w, v, nil, tags); err != nil {

@@ -25,7 +25,7 @@ type Writer struct {
 	Shared bool
 
 	store   Store
-	work    activation.Work
+	work    activation.Owner
 	saved   header
 	base    map[string][]byte // the sections of saved
 	removed bool
@@ -35,7 +35,7 @@ var errChanged = errors.New("it has changed since it was opened")
 
 // Open locks and reads the record of a guest, which excludes other commands on all hosts. A missing record is created
 // in vg; if vg is empty, Open returns ErrNone instead. A non-empty name replaces the stored one at the next Save.
-func (s Store) Open(ctx context.Context, w activation.Work, uuid, name, vg string) (*Writer, error) {
+func (s Store) Open(ctx context.Context, w activation.Owner, uuid, name, vg string) (*Writer, error) {
 	v, err := s.locate(ctx, uuid, vg)
 	create := errors.Is(err, ErrNone) && vg != ""
 	switch {
@@ -70,7 +70,7 @@ func (s Store) Open(ctx context.Context, w activation.Work, uuid, name, vg strin
 }
 
 // OpenHeld reads a record that is active on this host. The caller may save it while the volume is locked exclusively.
-func (s Store) OpenHeld(ctx context.Context, w activation.Work, v model.Volume) (*Writer, error) {
+func (s Store) OpenHeld(ctx context.Context, w activation.Owner, v model.Volume) (*Writer, error) {
 	wr, err := s.load(ctx, w, v)
 	if err != nil {
 		return nil, unreadable(v, err)
@@ -78,7 +78,7 @@ func (s Store) OpenHeld(ctx context.Context, w activation.Work, v model.Volume) 
 	return &wr, nil
 }
 
-func (s Store) load(ctx context.Context, w activation.Work, v model.Volume) (Writer, error) {
+func (s Store) load(ctx context.Context, w activation.Owner, v model.Volume) (Writer, error) {
 	return withDevice(ctx, s.path(v), func(d device) (Writer, error) {
 		var err error
 		if v.Size, err = d.file.Seek(0, io.SeekEnd); err != nil { // another writer may have extended it
@@ -89,7 +89,7 @@ func (s Store) load(ctx context.Context, w activation.Work, v model.Volume) (Wri
 	})
 }
 
-func (s Store) create(ctx context.Context, w activation.Work, uuid, vg string, more ...string) (model.Volume, error) {
+func (s Store) create(ctx context.Context, w activation.Owner, uuid, vg string, more ...string) (model.Volume, error) {
 	extent, _, err := s.Engine.ExtentSize(ctx, vg)
 	if err != nil {
 		return model.Volume{}, err
@@ -200,7 +200,7 @@ func (wr *Writer) RemoveIfEmpty(ctx context.Context) error {
 }
 
 // RemoveIfEmpty removes the record of a guest if it has neither sections nor notices. Otherwise, it takes no lock.
-func (s Store) RemoveIfEmpty(ctx context.Context, w activation.Work, uuid string) error {
+func (s Store) RemoveIfEmpty(ctx context.Context, w activation.Owner, uuid string) error {
 	rec, err := s.Read(ctx, uuid, "")
 	if errors.Is(err, ErrNone) || err == nil && len(rec.Sections) == 0 && !rec.Volume.AwaitsHost() { // the volume may be blank
 		var wr *Writer
@@ -216,7 +216,7 @@ func (s Store) RemoveIfEmpty(ctx context.Context, w activation.Work, uuid string
 
 // Discard erases and removes a record that the command holds exclusively, even if it is unreadable. A record whose tags
 // await a host is only erased.
-func (s Store) Discard(ctx context.Context, w activation.Work, v model.Volume) error {
+func (s Store) Discard(ctx context.Context, w activation.Owner, v model.Volume) error {
 	_, err := withDevice(ctx, s.path(v), func(d device) (int, error) {
 		return d.WriteAt(make([]byte, v.Size-dataStart), dataStart)
 	})

@@ -99,7 +99,7 @@ func (k *Keeper) Update(ctx context.Context, key string, change func(*Document))
 		return nil, err
 	}
 	var next *Document
-	err = k.Records().WithCluster(ctx, activation.Work{Key: key}, vgs, lockTimeout, func(writer *record.Writer) error {
+	err = k.Records().WithCluster(ctx, activation.Owner{Key: key}, vgs, lockTimeout, func(writer *record.Writer) error {
 		present, err := section.Read(writer.Record)
 		if err != nil {
 			return err

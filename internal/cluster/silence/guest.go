@@ -114,7 +114,7 @@ func (j Judge) checkStored(ctx context.Context, g guest, host silentHost) error 
 
 // Lock acquires the record and all volumes of a guest for a command that goes on without some hosts. It then repeats CheckGuest.
 // An error is final, so that the command ends and releases the guest.
-func (j Judge) Lock(ctx context.Context, w activation.Work, uuid string, silent map[string]error) error {
+func (j Judge) Lock(ctx context.Context, w activation.Owner, uuid string, silent map[string]error) error {
 	for len(silent) > 0 {
 		g, err := j.speaksFor(ctx, uuid, silent)
 		if err != nil {
@@ -130,7 +130,7 @@ func (j Judge) Lock(ctx context.Context, w activation.Work, uuid string, silent 
 func final(err error) error { return api.WrapError(api.KindInUse, err.Error(), err) }
 
 // lock acquires those of a guest's volumes and of some others that this host does not have yet, and reports whether there were any.
-func (j Judge) lock(ctx context.Context, w activation.Work, g guest, others ...model.Volume) (acquired bool, _ error) {
+func (j Judge) lock(ctx context.Context, w activation.Owner, g guest, others ...model.Volume) (acquired bool, _ error) {
 	missing, err := j.unlocked(ctx, w, g, others...)
 	if err != nil || len(missing) == 0 {
 		return false, err
@@ -146,7 +146,7 @@ func (j Judge) lock(ctx context.Context, w activation.Work, g guest, others ...m
 
 // unlocked returns the record, the volumes of a guest and some others, as far as neither the command nor the guest holds them here.
 // It fails if their locks would invalidate saved memory.
-func (j Judge) unlocked(ctx context.Context, w activation.Work, g guest, others ...model.Volume) ([]model.Volume, error) {
+func (j Judge) unlocked(ctx context.Context, w activation.Owner, g guest, others ...model.Volume) ([]model.Volume, error) {
 	all, err := j.Engine.ManagedVolumes(ctx)
 	if err != nil {
 		return nil, err
@@ -175,7 +175,7 @@ func (j Judge) unlocked(ctx context.Context, w activation.Work, g guest, others 
 }
 
 // isHeld reports whether a command, or else a guest if one is given, holds a volume on this host.
-func (j Judge) isHeld(v model.Volume, w activation.Work, uuid string) bool {
+func (j Judge) isHeld(v model.Volume, w activation.Owner, uuid string) bool {
 	return slices.ContainsFunc(j.Engine.HoldsOf(v.ID), func(h model.Hold) bool {
 		key, _, isCommand := model.CommandOf(h.Owner)
 		return h.Phase == model.PhaseHeld && (h.Owner == uuid || (isCommand && key == w.Key))

@@ -33,7 +33,7 @@ type Engine interface {
 	LastHolder(ctx context.Context, v model.Volume) (string, error)
 	HoldsOf(id model.VolumeID) []model.Hold
 	HoldsBy(owner string) []model.Hold
-	AcquireAll(ctx context.Context, w activation.Work, vols []model.Volume) error
+	AcquireAll(ctx context.Context, w activation.Owner, vols []model.Volume) error
 }
 
 // Registry has the registered guests as this host has last read them.

@@ -29,13 +29,13 @@ func (j Judge) Predict(ctx context.Context, v model.Volume, silent map[string]er
 	if len(j.Engine.HoldsBy(g.record.UUID)) > 0 {
 		return ruling, nil
 	}
-	_, err = j.unlocked(ctx, activation.Work{}, g)
+	_, err = j.unlocked(ctx, activation.Owner{}, g)
 	return ruling, err
 }
 
 // Locking is Planning for the work of a command. Before a volume is excused, the command acquires it, together with the record and all
 // volumes of its guest. It acquires nothing while all hosts answer.
-func (j Judge) Locking(ctx context.Context, w activation.Work) context.Context {
+func (j Judge) Locking(ctx context.Context, w activation.Owner) context.Context {
 	return volume.WithExcuse(ctx, func(ctx context.Context, v model.Volume, silent map[string]error) (volume.Ruling, error) {
 		g, ruling, err := j.judge(ctx, v, silent)
 		if err != nil {

@@ -9,7 +9,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/libvirt/prereq"
 	"virtlvm/internal/libvirt/running"
@@ -96,7 +96,7 @@ func (s *States) protectTPM(ctx context.Context, dom *domain.Domain, source stri
 	if !isTransient || granted == nil {
 		return granted, nil
 	}
-	return derive.WithPersistentTPM(granted)
+	return domainedit.WithPersistentTPM(granted)
 }
 
 // checkTPMUnshared refuses TPM state that this host shares with the source, unless libvirt is known to leave it alone.

@@ -12,10 +12,10 @@ import (
 )
 
 // callExchange makes two hosts trust each other, and tells whether their QEMUs will.
-var callExchange = api.PeerCall[offer, answer]{Path: "/v1/peer/migration/certificates", MaxBody: api.MaxSmallRequest}
+var callExchange = api.PeerCall[certificates, answer]{Path: "/v1/peer/migration/certificates", MaxBody: api.MaxSmallRequest}
 
-// offer is what a host shows of itself. All of it is public.
-type offer struct {
+// certificates is what a host shows of itself. All of it is public.
+type certificates struct {
 	Now time.Time `json:"now"`
 	// Authority is that of virtlvm on the host, even while an administrator's certificates are in use.
 	Authority []byte    `json:"authority,omitempty"`
@@ -25,13 +25,13 @@ type offer struct {
 	Problem string `json:"problem,omitempty"`
 }
 
-func (o offer) showsSame(other offer) bool {
+func (o certificates) showsSame(other certificates) bool {
 	o.Now = other.Now
 	return reflect.DeepEqual(o, other)
 }
 
 type answer struct {
-	Offer offer `json:"offer"`
+	Offer certificates `json:"offer"`
 	// Rejection says why the host's QEMU would reject the caller's certificates.
 	Rejection string `json:"rejection,omitempty"`
 }
@@ -39,7 +39,7 @@ type answer struct {
 // contact is the result of the last exchange with a host.
 type contact struct {
 	at    time.Duration // uptime
-	shown offer         // by this host
+	shown certificates  // by this host
 	// At most one of the following is set.
 	unable   bool   // one of the two hosts has a problem of its own
 	mismatch string // one rejects the certificates of the other
@@ -50,7 +50,7 @@ func (c contact) succeeded() bool { return !c.unable && c.mismatch == "" }
 // PeerRoute answers the exchanges that other hosts begin.
 func (k *Keeper) PeerRoute() api.PeerRoute { return callExchange.Handle(k.answer) }
 
-func (k *Keeper) answer(_ context.Context, caller string, theirs offer) (answer, error) {
+func (k *Keeper) answer(_ context.Context, caller string, theirs certificates) (answer, error) {
 	if err := k.checkOffer(caller, theirs); err != nil {
 		return answer{}, err
 	}
@@ -61,7 +61,7 @@ func (k *Keeper) answer(_ context.Context, caller string, theirs offer) (answer,
 	return answer{Offer: mine, Rejection: rejection}, nil
 }
 
-func (k *Keeper) checkOffer(host string, theirs offer) error {
+func (k *Keeper) checkOffer(host string, theirs certificates) error {
 	if k.Removed(host) {
 		return api.Errorf(api.KindForbidden, "%s was removed from the cluster; to join again, run 'virtlvm setup' there", host)
 	}
@@ -76,11 +76,11 @@ func (k *Keeper) checkOffer(host string, theirs offer) error {
 
 // meet takes in the offer of a host, if there is one. It returns that of this host, and why its QEMU would reject the other.
 // Both follow from QEMU's files, so a failure to update these stops no migration that they still allow.
-func (k *Keeper) meet(host string, theirs offer) (mine offer, rejection string) {
+func (k *Keeper) meet(host string, theirs certificates) (mine certificates, rejection string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	stale := k.refresh(host, theirs)
-	mine = offer{Now: k.Now(), Authority: k.state.Authority.Certificate}
+	mine = certificates{Now: k.Now(), Authority: k.state.Authority.Certificate}
 
 	installed, problem := k.inspect(stale)
 	if problem != nil {
@@ -123,8 +123,8 @@ func (k *Keeper) Prepare(ctx context.Context, host string) (name string, err err
 }
 
 // exchange calls a host, and records the result.
-func (k *Keeper) exchange(ctx context.Context, host string) (contact, offer, error) {
-	mine, _ := k.meet("", offer{})
+func (k *Keeper) exchange(ctx context.Context, host string) (contact, certificates, error) {
+	mine, _ := k.meet("", certificates{})
 	result, theirs, err := k.present(ctx, host, mine)
 	if err == nil && !result.shown.showsSame(mine) { // renewed for the other's clock
 		result, theirs, err = k.present(ctx, host, result.shown)
@@ -134,7 +134,7 @@ func (k *Keeper) exchange(ctx context.Context, host string) (contact, offer, err
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		delete(k.contacts, host)
-		return contact{}, offer{}, err
+		return contact{}, certificates{}, err
 	}
 	result.at = k.Uptime()
 	k.record(host, result)
@@ -142,13 +142,13 @@ func (k *Keeper) exchange(ctx context.Context, host string) (contact, offer, err
 }
 
 // present sends an offer to a host, and takes in its answer.
-func (k *Keeper) present(ctx context.Context, host string, mine offer) (contact, offer, error) {
+func (k *Keeper) present(ctx context.Context, host string, mine certificates) (contact, certificates, error) {
 	reply, err := callExchange.Do(ctx, k.Peers, host, mine)
 	if err != nil {
-		return contact{}, offer{}, err
+		return contact{}, certificates{}, err
 	}
 	if err := k.checkOffer(host, reply.Offer); err != nil {
-		return contact{}, offer{}, err
+		return contact{}, certificates{}, err
 	}
 
 	var result contact

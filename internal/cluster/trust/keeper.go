@@ -88,11 +88,11 @@ func (k *Keeper) Refresh() error {
 			return err
 		}
 	}
-	return k.refresh("", offer{})
+	return k.refresh("", certificates{})
 }
 
 // refresh is Refresh under the mutex. It also trusts the authority in the offer of a host, and allows for that host's clock.
-func (k *Keeper) refresh(host string, theirs offer) error {
+func (k *Keeper) refresh(host string, theirs certificates) error {
 	if err := k.load(); err != nil {
 		return err
 	}

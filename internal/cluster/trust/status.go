@@ -52,7 +52,7 @@ func (k *Keeper) Pass(ctx context.Context, names []string) {
 		tolerate.Log(ctx, "refresh the certificates for migrations", k.Refresh())
 		return
 	}
-	mine, _ := k.meet("", offer{})
+	mine, _ := k.meet("", certificates{})
 	known := k.knownContacts()
 	due := slices.DeleteFunc(slices.Clone(names), func(host string) bool {
 		last := known[host]

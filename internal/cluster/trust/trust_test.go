@@ -215,7 +215,7 @@ func TestInvalidAuthorityIsRefused(t *testing.T) {
 	_, a, b := newSite(t)
 	a.migrate(b)
 	for _, authority := range [][]byte{[]byte("nonsense"), b.state.Own.Certificate} {
-		_, err := a.answer(t.Context(), "kvm-b", offer{Authority: authority})
+		_, err := a.answer(t.Context(), "kvm-b", certificates{Authority: authority})
 		require.ErrorContains(t, err, "authority of kvm-b is invalid")
 	}
 	require.NoError(t, b.connect(a))

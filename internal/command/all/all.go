@@ -54,7 +54,7 @@ type typed interface {
 	command.Briefer
 	command.Explainer
 	command.Placer
-	command.Tender
+	command.WhileRunner
 }
 
 // returning keeps a command that continues after a reboot from acting on a definition that other hosts have since replaced.

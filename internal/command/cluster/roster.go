@@ -90,7 +90,7 @@ func updateRoster(ctx context.Context, d deps.Deps, c command.Command, change fu
 	if err != nil {
 		return err
 	}
-	return d.Records().WithCluster(ctx, activation.Work{Key: c.Key}, vgs, 30*time.Second, func(wr *record.Writer) error {
+	return d.Records().WithCluster(ctx, activation.Owner{Key: c.Key}, vgs, 30*time.Second, func(wr *record.Writer) error {
 		return rosterSection.Update(ctx, wr, func(r *roster) error {
 			change(r.Guests)
 			return nil

@@ -21,7 +21,7 @@ import (
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/inventory"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/rpc"
 )
 
@@ -40,8 +40,8 @@ type attachPlan struct {
 	Cache    int64       `json:",omitempty"` // see definition.MetadataCache
 	Version2 bool        `json:",omitempty"` // see definition.Version2
 	// PreviousDrive is the <disk> element of the CD drive in the definition, restored on failure.
-	PreviousDrive string      `json:",omitempty"`
-	Slot          derive.Slot `json:",omitzero"`
+	PreviousDrive string          `json:",omitempty"`
+	Slot          domainedit.Slot `json:",omitzero"`
 	// NewDrive is set if the guest has no CD drive, and gets one with the medium.
 	NewDrive bool `json:",omitempty"`
 	// SecretUsage is that of rpc.Disk.
@@ -52,7 +52,9 @@ type attachPlan struct {
 	previousMedium string
 }
 
-func (p attachPlan) work(key string) activation.Work { return activation.Work{Key: key, Guest: p.UUID} }
+func (p attachPlan) work(key string) activation.Owner {
+	return activation.Owner{Key: key, Guest: p.UUID}
+}
 
 func (p attachPlan) guest() definition.Guest { return definition.Guest{Name: p.Guest, UUID: p.UUID} }
 
@@ -401,7 +403,7 @@ func (k guestAttach) attach(ctx context.Context, c command.Command, p attachPlan
 
 // confirmHeld returns nil once the hold has passed to the running guest.
 func (k guestAttach) confirmHeld(ctx context.Context, p attachPlan) error {
-	if err := k.Engine.Settle(ctx, p.UUID); err != nil {
+	if err := k.Engine.SyncHolds(ctx, p.UUID); err != nil {
 		return refuse.Undetermined("%v", err)
 	}
 	for _, h := range k.Engine.HoldsOf(p.ID) {

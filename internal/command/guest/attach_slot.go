@@ -9,7 +9,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // target is the name of a disk in a guest.
@@ -89,7 +89,7 @@ func (k guestAttach) planSlot(p *attachPlan, s subject) error {
 	if err := k.checkAbsent(p, s); err != nil {
 		return err
 	}
-	prefix := derive.TargetPrefix(p.Bus)
+	prefix := domainedit.TargetPrefix(p.Bus)
 	switch {
 	case p.changesMedium() && p.Bus != "":
 		return refuse.BadRequest("the medium is inserted into the existing CD drive %s; omit --bus", p.Target)
@@ -146,7 +146,7 @@ func (k guestAttach) planTarget(p *attachPlan, s subject, bus string) error {
 		}
 	}
 	if p.Target == "" {
-		p.Target = derive.FreeTarget(bus, func(name string) bool { return slices.Contains(taken, name) || s.current.HasTarget(name) })
+		p.Target = domainedit.FreeTarget(bus, func(name string) bool { return slices.Contains(taken, name) || s.current.HasTarget(name) })
 	}
 	if slices.Contains(taken, p.Target) {
 		return refuse.InUse("guest %s already has a disk %s; specify another --target", p.Guest, p.Target)

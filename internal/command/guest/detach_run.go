@@ -108,7 +108,7 @@ func (k guestDetach) detach(ctx context.Context, r *detachRun) error {
 		}
 	}
 	if p.Live {
-		if err := k.Engine.Settle(ctx, p.UUID); err != nil {
+		if err := k.Engine.SyncHolds(ctx, p.UUID); err != nil {
 			return refuse.Undetermined("%v", err)
 		}
 	}
@@ -150,7 +150,7 @@ func (k guestDetach) checkMayProceed(ctx context.Context, r *detachRun, live, co
 }
 
 // checkNotMigrated returns an outcome if the guest may have migrated with the disk: it is not running here, and the volume is held.
-func (k guestDetach) checkNotMigrated(ctx context.Context, w activation.Work, p detachPlan) error {
+func (k guestDetach) checkNotMigrated(ctx context.Context, w activation.Owner, p detachPlan) error {
 	snap, err := k.Guests.Observe()
 	if err != nil {
 		return refuse.Undetermined("cannot determine whether guest %s is running on %s: %v", p.Guest, k.Host, err)
@@ -211,7 +211,7 @@ func (k guestDetach) succeed(ctx context.Context, p detachPlan) error {
 }
 
 // tagFormat tags the volume, which would otherwise be attached as a plain raw disk next time.
-func (k guestDetach) tagFormat(ctx context.Context, w activation.Work, p detachPlan) error {
+func (k guestDetach) tagFormat(ctx context.Context, w activation.Owner, p detachPlan) error {
 	if len(p.Tags) == 0 {
 		return nil
 	}
@@ -230,7 +230,7 @@ func (k guestDetach) tagFormat(ctx context.Context, w activation.Work, p detachP
 }
 
 // tagSpare keeps guest.delete from deleting a disk that has left only the running guest.
-func (k guestDetach) tagSpare(ctx context.Context, w activation.Work, p detachPlan) {
+func (k guestDetach) tagSpare(ctx context.Context, w activation.Owner, p detachPlan) {
 	v := managedlv.OfHold(model.Hold{Volume: p.ID, Name: p.Volume})
 	if err := k.Engine.Retag(ctx, w, v, []string{model.TagDetached + p.UUID}, nil); err != nil {
 		api.Warn(ctx, api.WarnLiveOnly, "", "'virtlvm guest delete' would delete %s with the guest: %v", p.Volume, err)
@@ -245,7 +245,7 @@ func (k guestDetach) attribute(ctx context.Context, key string, p detachPlan) {
 	isShared := v.HasTag(model.TagShared) || sharedMedium
 	unattributed := v.ID == p.ID && !layer && !isShared
 	if err == nil && unattributed {
-		err = k.Engine.Retag(ctx, activation.Work{Key: key}, v, []string{model.TagGuest + p.UUID}, nil)
+		err = k.Engine.Retag(ctx, activation.Owner{Key: key}, v, []string{model.TagGuest + p.UUID}, nil)
 	}
 	tolerate.Warn(ctx, "tag "+p.Volume+" with its guest, so 'virtlvm guest delete' will not list it", err)
 }

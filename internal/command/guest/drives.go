@@ -121,7 +121,7 @@ func spreadDrive(ctx context.Context, d deps.Deps, key string, guest definition.
 // changeLiveMedium inserts a medium into the drive medium.Target of a running guest, or ejects it if medium.Device is empty.
 func changeLiveMedium(ctx context.Context, d deps.Deps, uuid string, medium rpc.Disk) error {
 	// The engine releases only volumes that it has seen in the running guest.
-	if err := d.Engine.Settle(ctx, uuid); err != nil {
+	if err := d.Engine.SyncHolds(ctx, uuid); err != nil {
 		d.Log.Warn("cannot reconcile a guest before changing its medium", "uuid", uuid, "err", err)
 	}
 	element, err := driveWith(ctx, d, uuid, medium, rpc.InGuest)

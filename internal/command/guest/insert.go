@@ -7,7 +7,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
-	"virtlvm/internal/command/shared/ingest"
+	"virtlvm/internal/command/shared/imageimport"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/sequence"
 	"virtlvm/internal/disk/storage"
@@ -96,7 +96,7 @@ func (k insert) plan(ctx context.Context, args api.InsertArgs) (command.Plan, er
 		Attach: attach,
 		drive:  drive,
 	}
-	files := ingest.Planner{Deps: k.Deps} // unlike a preview of step 1, it sees the caller's rights
+	files := imageimport.Planner{Deps: k.Deps} // unlike a preview of step 1, it sees the caller's rights
 	if _, err := files.File(ctx, plan.Import, 0); err != nil {
 		return command.Plan{}, err
 	}

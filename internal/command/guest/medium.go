@@ -7,7 +7,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/rpc"
 )
 
@@ -85,9 +85,9 @@ func noEmptyDrive(guest string, docs []*domain.Domain) error {
 }
 
 // busOfNewDrive chooses SCSI for a running guest, because the chipset's own buses cannot hot-plug, and USB presents a hard disk.
-func (p attachPlan) busOfNewDrive(h *derive.Hardware) (string, error) {
+func (p attachPlan) busOfNewDrive(h *domainedit.Hardware) (string, error) {
 	switch {
-	case p.Bus == derive.Virtio || p.Bus == derive.USB:
+	case p.Bus == domainedit.Virtio || p.Bus == domainedit.USB:
 		return "", refuse.BadRequest("a CD drive cannot be on the bus %s; omit --bus", p.Bus)
 	case p.Bus != "":
 		return p.Bus, nil
@@ -97,7 +97,7 @@ func (p attachPlan) busOfNewDrive(h *derive.Hardware) (string, error) {
 		return "", refuse.Unsupported("guest %s has no CD drive, and may lack the driver for one that can be hot-plugged; "+
 			"repeat the command with --config, then run %s", p.Guest, api.Advise("virtlvm guest reboot %s", p.Guest))
 	}
-	return derive.SCSI, nil
+	return domainedit.SCSI, nil
 }
 
 // awaitsDrive reports whether the CD drive for a request is only in the definition.

@@ -60,7 +60,7 @@ func (k powerSwitch) observe(ctx context.Context, guest instance) (running.Guest
 	}
 
 	if k.hasHoldIn(guest, model.PhaseIncoming) { // it has just arrived
-		if err := k.Engine.Settle(ctx, guest.UUID); err != nil {
+		if err := k.Engine.SyncHolds(ctx, guest.UUID); err != nil {
 			return now, err
 		}
 	}

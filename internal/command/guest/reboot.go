@@ -264,7 +264,7 @@ func (k reboot) shutDown(ctx context.Context, r *rebootRun) (command.Child, erro
 			return child, err
 		}
 	}
-	return children.Follow(ctx, r.Command, key, command.NewRequest(api.KindGuestStop, k.Host, r.Plan.StopArgs))
+	return children.SubmitAndWait(ctx, r.Command, key, command.NewRequest(api.KindGuestStop, k.Host, r.Plan.StopArgs))
 }
 
 // isNewlyCancelled reports whether a cancellation has arrived during this attempt. The next one then knows its reason.
@@ -302,7 +302,7 @@ func (k reboot) startAgain(ctx context.Context, c command.Command, guest instanc
 	c.Cancelled = ""
 	request := command.NewRequest(api.KindGuestStart, k.Host, api.StartArgs{Guest: guest.Guest, On: k.Host})
 	wasBusy := k.busy(ctx, guest.UUID)
-	child, err := k.Commands().Children(c).Follow(ctx, c, rebootKey(c, "start"), request)
+	child, err := k.Commands().Children(c).SubmitAndWait(ctx, c, rebootKey(c, "start"), request)
 	awaitsOtherCommand := child.Status == command.ChildAbsent && (wasBusy || k.busy(ctx, guest.UUID))
 	if child.Status == command.ChildRunning || awaitsOtherCommand {
 		return rebooting()

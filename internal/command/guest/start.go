@@ -453,7 +453,7 @@ func (k start) finish(ctx context.Context, r *startRun) error {
 			return err
 		}
 		if !there.Running() {
-			return k.repeatOrFail(ctx, r.Command, p, k.whyFailed(r.Command, p, report, r.Status.Began))
+			return k.repeatOrFail(ctx, r.Command, p, k.whyFailed(r.Command, p, report, r.Status.StartErr))
 		}
 	}
 

@@ -20,7 +20,7 @@ func (p startPlan) withdrawal() placement.Claim { return placement.Claim{Owner: 
 // claimHost claims the chosen host, so that starts which are submitted at the same moment, on any hosts, count against each other.
 func (k start) claimHost(ctx context.Context, p startPlan, starting []instance) string {
 	choose := func(rules placement.Rules) placement.Choice { return k.chooseBeside(p.survey, rules, starting) }
-	return k.Placement().Settle(ctx, k.Peers, p.survey, p.rules, p.claim(), choose).Host
+	return k.Placement().ConfirmChoice(ctx, k.Peers, p.survey, p.rules, p.claim(), choose).Host
 }
 
 // announce claims this host. It warns if the guest overcommits it only because of a command that the plan has not seen.

@@ -226,7 +226,7 @@ func (k stop) begin(ctx context.Context, r *stopRun) error {
 func (k stop) status(ctx context.Context, r *stopRun) (command.Status, error) {
 	p := r.Plan
 	if p.Host == "" {
-		return command.Status{Where: command.Ended}, nil
+		return command.Status{State: command.Ended}, nil
 	}
 	status, request := kind.JobStatus(ctx, k.Jobs, r.Key)
 	hasTime := r.Cancelled == "" && k.Now().Sub(r.Created) < p.Timeout
@@ -240,10 +240,10 @@ func (k stop) status(ctx context.Context, r *stopRun) (command.Status, error) {
 	}
 	mayRun := err != nil || there.Running()
 	if mayRun {
-		status.Where = command.Running
+		status.State = command.Running
 		status.Progress.Phase = "waiting for the guest to shut down"
 	} else if len(k.Engine.HoldsBy(p.UUID)) > 0 {
-		status.Where = command.Running
+		status.State = command.Running
 		status.Progress.Phase = "waiting for the release of the guest's volumes"
 	}
 	return status, nil
@@ -303,7 +303,7 @@ func (k stop) stillRuns(r *stopRun, request job.Report) error {
 		return kind.Failed("cannot stop guest %s on %s: %s; correct that, or power it off with --force", p.Guest, p.Host, p.Obstacle)
 	case !request.OK():
 		return kind.Failed("cannot stop guest %s on %s: %s",
-			p.Guest, p.Host, jobrun.FailureReason(k.Jobs, r.Command, request, r.Status.Began))
+			p.Guest, p.Host, jobrun.FailureReason(k.Jobs, r.Command, request, r.Status.StartErr))
 	case r.Cancelled != "" || p.Force:
 		return kind.Failed("guest %s is still running on %s, but may yet stop", p.Guest, p.Host)
 	}
@@ -325,7 +325,7 @@ func (k stop) awaitCopies(ctx context.Context, uuid string) {
 func (k stop) keepStopped(ctx context.Context, r *stopRun, saved, hosts []string) error {
 	p := r.Plan
 	if p.UUID != "" && !p.Reboot {
-		k.Lookup().Settle(ctx, p.UUID, hosts)
+		k.Lookup().ClearCrashAlarms(ctx, p.UUID, hosts)
 		err := k.Registry.SetStopped(ctx, p.UUID)
 		if kind.IsOutcomeOpen(ctx, err) { // even after a cancellation, because the record decides whether the guest is restarted
 			return err

@@ -235,7 +235,7 @@ func (k stop) stopStarted(ctx context.Context, r *stopRun, host string, force bo
 		args.Timeout = int64(r.Plan.Timeout.Seconds())
 	}
 	request := command.NewRequest(api.KindGuestStop, host, args)
-	child, err := k.Commands().Children(r.Command).Follow(ctx, r.Command, startedKey(r.Command), request)
+	child, err := k.Commands().Children(r.Command).SubmitAndWait(ctx, r.Command, startedKey(r.Command), request)
 	switch child.Status {
 	case command.ChildRunning:
 		return kind.Waiting("the guest is stopping")

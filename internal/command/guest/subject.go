@@ -13,7 +13,7 @@ import (
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -70,7 +70,7 @@ func subjectOf(ctx context.Context, d deps.Deps, name string, persistent bool, l
 }
 
 // hardware reads the controllers and addresses of the guest.
-func (s subject) hardware(d deps.Deps) (_ *derive.Hardware, err error) {
+func (s subject) hardware(d deps.Deps) (_ *domainedit.Hardware, err error) {
 	var definition []byte
 	if s.defined != nil {
 		definition, err = d.Local().Document(s.defined.Name)
@@ -78,7 +78,7 @@ func (s subject) hardware(d deps.Deps) (_ *derive.Hardware, err error) {
 			return nil, err
 		}
 	}
-	return derive.ReadHardware(s.status, definition)
+	return domainedit.ReadHardware(s.status, definition)
 }
 
 // where validates --live and --config. Without either, it selects all that this host has of the guest.

@@ -8,7 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/wait"
-	"virtlvm/internal/cluster/departure"
+	"virtlvm/internal/cluster/failoverstate"
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
@@ -262,7 +262,7 @@ func (k enable) exposureOf(ctx context.Context, r *membership.Run) exposure {
 	}
 	run := entry.Guest.Run
 	isAwaited := entry.Guest.HA != nil && run.Wanted
-	board, boardErr := departure.Read(ctx, k.Records())
+	board, boardErr := failoverstate.Read(ctx, k.Records())
 	dom, domErr := domain.Parse([]byte(entry.Guest.Definition.XML))
 	return exposure{
 		hasFailed:            run.HasFailed(),

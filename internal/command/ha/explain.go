@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/cluster/departure"
+	"virtlvm/internal/cluster/failoverstate"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/membership"
@@ -49,7 +49,7 @@ func (k disable) explain(ctx context.Context, d *command.Description, p membersh
 }
 
 func (k settings) explain(ctx context.Context, d *command.Description, args api.HASetArgs) error {
-	board, err := departure.Read(ctx, k.Records())
+	board, err := failoverstate.Read(ctx, k.Records())
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/cluster/departure"
+	"virtlvm/internal/cluster/failoverstate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
@@ -48,7 +48,7 @@ func (k settings) plan(ctx context.Context, args api.HASetArgs) (command.Plan, e
 	if _, err := k.SharedVGs().OpenVGs(ctx); err != nil {
 		return command.Plan{}, err
 	}
-	board, err := departure.Read(ctx, k.Records())
+	board, err := failoverstate.Read(ctx, k.Records())
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -65,7 +65,7 @@ func (k settings) store(ctx context.Context, r *settingsRun) error {
 	if err != nil {
 		return r.Fail(ctx, err)
 	}
-	err = departure.Update(ctx, k.Records(), r.Key, vgs, func(board *departure.Board) { board.Network = *r.Plan.NetworkFailover })
+	err = failoverstate.Update(ctx, k.Records(), r.Key, vgs, func(board *failoverstate.State) { board.Network = *r.Plan.NetworkFailover })
 	if err != nil {
 		return r.Fail(ctx, err)
 	}
@@ -84,7 +84,7 @@ func (k settings) judge(ctx context.Context, r *settingsRun) error {
 	if _, err := k.SharedVGs().OpenVGs(ctx); err != nil { // without them, the record would seem not to exist
 		return err
 	}
-	board, err := departure.Read(ctx, k.Records())
+	board, err := failoverstate.Read(ctx, k.Records())
 	if err != nil {
 		return err
 	}

@@ -45,7 +45,7 @@ func (k drain) abortForeignJobs(ctx context.Context, g running.Guest) {
 		return
 	}
 	api.Warn(ctx, api.WarnOther, k.Host, "aborted the libvirt job of guest %s, so that the guest can migrate; repeat it later", g.Name)
-	tolerate.Log(ctx, "release the images of an aborted job", k.Engine.Settle(ctx, g.UUID))
+	tolerate.Log(ctx, "release the images of an aborted job", k.Engine.SyncHolds(ctx, g.UUID))
 }
 
 func (k drain) abortJobs(ctx context.Context, g running.Guest) error {

@@ -11,7 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/cluster/departure"
+	"virtlvm/internal/cluster/failoverstate"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
@@ -50,7 +50,7 @@ func (k evacuate) declare() command.Kind {
 }
 
 // request returns the command's entry on the board, or nil.
-func (p evacuatePlan) request(c command.Command, b *departure.Board) *departure.Departure {
+func (p evacuatePlan) request(c command.Command, b *failoverstate.State) *failoverstate.Departure {
 	if d := b.Departures[p.Host]; d != nil && d.Request == c.Key {
 		return d
 	}
@@ -62,26 +62,26 @@ func (k evacuate) asking(c command.Command) bool {
 	return c.Cancelled == "" && !c.Rebooted && k.Now().Sub(c.Created) < answerTime
 }
 
-func (k evacuate) update(ctx context.Context, c command.Command, change func(*departure.Board)) error {
+func (k evacuate) update(ctx context.Context, c command.Command, change func(*failoverstate.State)) error {
 	vgs, err := k.SharedVGs().OpenVGs(ctx)
 	if err != nil {
 		return err
 	}
-	return departure.Update(ctx, k.Records(), c.Key, vgs, change)
+	return failoverstate.Update(ctx, k.Records(), c.Key, vgs, change)
 }
 
 func (k evacuate) status(ctx context.Context, r *evacuateRun) (command.Status, error) {
 	p := r.Plan
-	b, err := departure.Read(ctx, k.Records())
+	b, err := failoverstate.Read(ctx, k.Records())
 	if err != nil {
 		return command.Status{}, err
 	}
-	ended := command.Status{Where: command.Ended}
+	ended := command.Status{State: command.Ended}
 	running := func(phase string) command.Status {
-		return command.Status{Where: command.Running, Progress: model.Progress{Phase: phase}}
+		return command.Status{State: command.Running, Progress: model.Progress{Phase: phase}}
 	}
 
-	limit := answerTime + time.Duration(p.Timeout)*time.Second + departure.RestartTime + reportTime
+	limit := answerTime + time.Duration(p.Timeout)*time.Second + failoverstate.RestartTime + reportTime
 	if k.Now().Sub(r.Created) > limit {
 		return ended, nil
 	}
@@ -92,20 +92,20 @@ func (k evacuate) status(ctx context.Context, r *evacuateRun) (command.Status, e
 	if !isAnswered(d) {
 		return running("waiting for " + p.Host + " to answer through the shared storage"), nil
 	}
-	if d.Phase == departure.Begun || k.starting(ctx, r.Command, p) {
+	if d.Phase == failoverstate.Begun || k.starting(ctx, r.Command, p) {
 		return running(fmt.Sprintf("%d of %d guests restarted", len(k.moved(ctx, p)), len(d.Guests))), nil
 	}
 	return ended, nil
 }
 
-func isAnswered(request *departure.Departure) bool {
-	return request != nil && request.Phase != departure.Asked
+func isAnswered(request *failoverstate.Departure) bool {
+	return request != nil && request.Phase != failoverstate.Asked
 }
 
 // advance negotiates with the host, and then starts the guests that it has stopped.
 func (k evacuate) advance(ctx context.Context, r *evacuateRun) error {
 	p := r.Plan
-	b, err := departure.Read(ctx, k.Records())
+	b, err := failoverstate.Read(ctx, k.Records())
 	if err != nil {
 		return err
 	}
@@ -116,11 +116,11 @@ func (k evacuate) advance(ctx context.Context, r *evacuateRun) error {
 	if !k.negotiate(r.Command, p, b) {
 		return nil
 	}
-	return k.update(ctx, r.Command, func(b *departure.Board) { k.negotiate(r.Command, p, b) })
+	return k.update(ctx, r.Command, func(b *failoverstate.State) { k.negotiate(r.Command, p, b) })
 }
 
 // negotiate posts, confirms or withdraws the request, and reports whether it has changed the board.
-func (k evacuate) negotiate(c command.Command, p evacuatePlan, b *departure.Board) bool {
+func (k evacuate) negotiate(c command.Command, p evacuatePlan, b *failoverstate.State) bool {
 	other := b.Departures[p.Host]
 	own := p.request(c, b)
 	switch {
@@ -132,18 +132,18 @@ func (k evacuate) negotiate(c command.Command, p evacuatePlan, b *departure.Boar
 		}
 		return own != nil
 	case own != nil:
-		unconfirmed := own.Stamp != departure.Stamp{} && len(own.Offers) == 0
+		unconfirmed := own.Stamp != failoverstate.Stamp{} && len(own.Offers) == 0
 		if unconfirmed {
 			own.Offers = map[string][]string{k.Host: slices.Sorted(maps.Keys(own.Guests))}
 		}
 		return unconfirmed
-	case other != nil && other.Phase == departure.Begun:
+	case other != nil && other.Phase == failoverstate.Begun:
 		return false
 	}
-	own = &departure.Departure{Phase: departure.Asked, Request: c.Key, Timeout: p.Timeout, Guests: map[string]*departure.Guest{}}
+	own = &failoverstate.Departure{Phase: failoverstate.Asked, Request: c.Key, Timeout: p.Timeout, Guests: map[string]*failoverstate.Guest{}}
 	for _, g := range p.Guests {
 		if g.To != "" {
-			own.Guests[g.UUID] = &departure.Guest{Name: g.Guest, Serial: g.Serial, To: g.To}
+			own.Guests[g.UUID] = &failoverstate.Guest{Name: g.Guest, Serial: g.Serial, To: g.To}
 		}
 	}
 	b.Departures[p.Host] = own
@@ -186,13 +186,13 @@ func (k evacuate) moved(ctx context.Context, p evacuatePlan) []api.MigratedGuest
 
 func (k evacuate) finish(ctx context.Context, r *evacuateRun) error {
 	p := r.Plan
-	b, err := departure.Read(ctx, k.Records())
+	b, err := failoverstate.Read(ctx, k.Records())
 	if err != nil {
 		return err
 	}
 	d := p.request(r.Command, b)
 	if isRemovable(d) {
-		err = k.update(ctx, r.Command, func(b *departure.Board) {
+		err = k.update(ctx, r.Command, func(b *failoverstate.State) {
 			d = p.request(r.Command, b)
 			if isRemovable(d) {
 				delete(b.Departures, p.Host)
@@ -208,12 +208,12 @@ func (k evacuate) finish(ctx context.Context, r *evacuateRun) error {
 }
 
 // isRemovable reports whether a request exists, and its host is not working on it.
-func isRemovable(request *departure.Departure) bool {
-	return request != nil && request.Phase != departure.Begun
+func isRemovable(request *failoverstate.Departure) bool {
+	return request != nil && request.Phase != failoverstate.Begun
 }
 
 // conclude determines the outcome from the last state of the request, which may be nil.
-func (k evacuate) conclude(ctx context.Context, r *evacuateRun, d *departure.Departure) error {
+func (k evacuate) conclude(ctx context.Context, r *evacuateRun, d *failoverstate.Departure) error {
 	p := r.Plan
 	t := bulk.Tally{Failed: map[string]string{}}
 	for _, m := range k.moved(ctx, p) {
@@ -256,7 +256,7 @@ func unanswered(r *evacuateRun, t bulk.Tally) error {
 }
 
 // failure returns why a guest does not run on another host, or "" if it does or was stopped on purpose.
-func (k evacuate) failure(ctx context.Context, c command.Command, g evacuee, d *departure.Departure) string {
+func (k evacuate) failure(ctx context.Context, c command.Command, g evacuee, d *failoverstate.Departure) string {
 	now := k.current(ctx, g)
 	switch {
 	case now == nil, !now.Run.Wanted, hasLeft(now, g.From):

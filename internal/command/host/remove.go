@@ -277,7 +277,7 @@ func (k remove) disallow(ctx context.Context, c command.Command, host string) er
 	}
 	for _, e := range guests {
 		request := command.NewRequest(api.KindGuestSet, "", api.GuestSetArgs{Guest: e.Name, RuleChange: api.RuleChange{RemoveHost: host}})
-		child, err := k.Commands().Children(c).Follow(ctx, c, c.Key+"-"+e.UUID, request)
+		child, err := k.Commands().Children(c).SubmitAndWait(ctx, c, c.Key+"-"+e.UUID, request)
 		switch {
 		case err != nil:
 			return err

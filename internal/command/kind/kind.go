@@ -94,12 +94,12 @@ func (k adapter[A, P]) Status(ctx context.Context, c command.Command) (command.S
 	}
 	status := k.declared.Work(r.Plan).Status
 	if status == nil {
-		return command.Status{Where: command.Ended}, nil
+		return command.Status{State: command.Ended}, nil
 	}
 	return status(ctx, r)
 }
 
-func (k adapter[A, P]) Tend(ctx context.Context, c command.Command, s command.Status) error {
+func (k adapter[A, P]) WhileRunning(ctx context.Context, c command.Command, s command.Status) error {
 	r, err := k.planned(c, s)
 	if err != nil {
 		return err

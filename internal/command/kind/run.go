@@ -33,7 +33,7 @@ type Attempt struct {
 }
 
 // Owner returns the owner of the command's holds.
-func (a *Attempt) Owner() activation.Work { return activation.Work{Key: a.Key} }
+func (a *Attempt) Owner() activation.Owner { return activation.Owner{Key: a.Key} }
 
 // Note adds a clause to the result, whether the command succeeds or fails. It ignores an empty one.
 func (a *Attempt) Note(format string, args ...any) {

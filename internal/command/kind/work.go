@@ -8,7 +8,7 @@ import (
 	"virtlvm/internal/command/shared/job"
 )
 
-// Work is what the executor does for a plan. Only Finish is required. The functions are those of command.Kind and command.Tender.
+// Work is what the executor does for a plan. Only Finish is required. The functions are those of command.Kind and command.WhileRunner.
 type Work[P any] struct {
 	Start func(context.Context, *Run[P]) error
 	// Status is nil if nothing runs outside of Start and Finish.
@@ -86,14 +86,14 @@ func Job[P any](jobs Jobs, start, finish func(context.Context, *Run[P]) error) W
 func JobStatus(ctx context.Context, jobs Jobs, key string) (command.Status, job.Report) {
 	report, err := jobs.Status(ctx, key)
 	if err != nil {
-		return command.Status{Where: command.Unknown, Reason: api.OneLine(err.Error())}, report
+		return command.Status{State: command.Unknown, Reason: api.OneLine(err.Error())}, report
 	}
-	status := command.Status{Where: command.Running, Progress: report.Progress}
+	status := command.Status{State: command.Running, Progress: report.Progress}
 	switch report.State {
 	case job.Exited:
-		status.Where = command.Ended
+		status.State = command.Ended
 	case job.Gone:
-		status.Where = command.Gone
+		status.State = command.Gone
 	case job.Running:
 		return status, report
 	}

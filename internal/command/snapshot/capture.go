@@ -15,7 +15,7 @@ import (
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/libvirt/rpc"
 )
@@ -153,11 +153,11 @@ func (k base) captureDefinition(ctx context.Context, guest *subject) (definition
 		return nil, nil, err
 	}
 
-	defined, err := derive.WritableDisks(definition)
+	defined, err := domainedit.WritableDisks(definition)
 	if err != nil {
 		return nil, nil, err
 	}
-	written, err := derive.WritableDisks(inUse)
+	written, err := domainedit.WritableDisks(inUse)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -189,11 +189,11 @@ func (k base) readDefinitions(ctx context.Context, guest *subject) (captured, in
 	if err != nil {
 		return nil, nil, err
 	}
-	captured, err = derive.Captured(persistent, live)
+	captured, err = domainedit.Captured(persistent, live)
 	return captured, live, err
 }
 
-// declarable reports whether derive.WithChains can describe an image.
+// declarable reports whether domainedit.WithChains can describe an image.
 func declarable(image api.Image) bool {
 	return image.Path != "" && !image.Sliced && image.DataFile == ""
 }

@@ -140,7 +140,7 @@ func (k deletion) status(ctx context.Context, r *deleteRun) (command.Status, err
 	dom, running, _ := k.Local().Find(r.Plan.Guest) //nolint:errcheck // Finish reports errors
 	if running && r.Cancelled == "" {
 		if progress, copying := k.blockCommitProgress(ctx, dom); copying {
-			return command.Status{Where: command.Running, Progress: progress}, nil
+			return command.Status{State: command.Running, Progress: progress}, nil
 		}
 	}
 
@@ -148,10 +148,10 @@ func (k deletion) status(ctx context.Context, r *deleteRun) (command.Status, err
 		id, running, err := k.currentJob(ctx, r.Key, phase)
 		if running || err != nil {
 			status, _ := kind.JobStatus(ctx, k.Jobs, id)
-			return command.Status{Where: command.Running, Progress: status.Progress}, err
+			return command.Status{State: command.Running, Progress: status.Progress}, err
 		}
 	}
-	return command.Status{Where: command.Ended}, nil
+	return command.Status{State: command.Ended}, nil
 }
 
 // blockCommitProgress reports whether a running guest has a block commit that is still copying, and how far that is.
@@ -206,7 +206,7 @@ func (k deletion) resume(ctx context.Context, r *deleteRun) error {
 		return m.run(ctx)
 	case r.Plan.existsIn(guest.Tree):
 		k.catchUp(ctx, guest)
-		return r.Plan.failure(cmp.Or(r.Status.Began, errors.New("the command was interrupted; repeat it")))
+		return r.Plan.failure(cmp.Or(r.Status.StartErr, errors.New("the command was interrupted; repeat it")))
 	}
 
 	// The snapshot is gone, but an empty record may remain.

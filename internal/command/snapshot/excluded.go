@@ -9,7 +9,7 @@ import (
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // excluded returns the targets of the writable disks that the guest or its definition marks snapshot='no'.
@@ -68,19 +68,19 @@ func (k base) definitionAt(ctx context.Context, guest *subject, snap *chain.Snap
 		return nil, err
 	}
 
-	doc, err := derive.WithDrives(original, replaced, true)
+	doc, err := domainedit.WithDrives(original, replaced, true)
 	if err != nil {
 		return nil, err
 	}
-	doc, err = derive.WithDrives(doc, added, false) // their addresses may be taken in the old definition
+	doc, err = domainedit.WithDrives(doc, added, false) // their addresses may be taken in the old definition
 	if err != nil {
 		return nil, err
 	}
-	doc, err = derive.WithBootOrder(doc, []byte(snap.Definition))
+	doc, err = domainedit.WithBootOrder(doc, []byte(snap.Definition))
 	if err != nil {
 		return nil, err
 	}
-	return derive.WithNewGenID(doc)
+	return domainedit.WithNewGenID(doc)
 }
 
 // driveChanges returns the <disk> elements, by target, that the old definition of a snapshot takes from the present one.
@@ -143,7 +143,7 @@ func (k base) presentDrives(ctx context.Context, guest *subject) (map[string]str
 		}
 	}
 
-	elements, err := derive.PortableDrives(doc)
+	elements, err := domainedit.PortableDrives(doc)
 	if err != nil {
 		return nil, err
 	}

@@ -182,7 +182,7 @@ func (k base) describeLayer(ctx context.Context, guest *subject, volume model.Vo
 
 // dropLayer removes a snapshot layer that nothing depends on, subject to zero_on_delete. The command keeps its
 // other holds.
-func (k base) dropLayer(ctx context.Context, work activation.Work, volume model.Volume) error {
+func (k base) dropLayer(ctx context.Context, work activation.Owner, volume model.Volume) error {
 	if k.ZeroFirst(ctx, volume.VG) {
 		if err := k.zeroLayer(ctx, work, volume); err != nil {
 			return err
@@ -192,7 +192,7 @@ func (k base) dropLayer(ctx context.Context, work activation.Work, volume model.
 }
 
 // zeroLayer erases a volume, provided that it is still tagged as a guest's, and that only the command holds it.
-func (k base) zeroLayer(ctx context.Context, work activation.Work, volume model.Volume) error {
+func (k base) zeroLayer(ctx context.Context, work activation.Owner, volume model.Volume) error {
 	held, err := managedlv.AcquirePlanned(ctx, k.Engine, work, volume.Name(), volume.ID, model.RoleMirror)
 	if err != nil {
 		return err

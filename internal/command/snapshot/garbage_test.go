@@ -32,7 +32,7 @@ func (e oneVolume) Describe(context.Context, model.Volume, string) storage.Volum
 	return storage.Volume{Volume: e.volume}
 }
 
-func (e oneVolume) Retag(context.Context, activation.Work, model.Volume, []string, []string) error {
+func (e oneVolume) Retag(context.Context, activation.Owner, model.Volume, []string, []string) error {
 	return e.retagErr
 }
 

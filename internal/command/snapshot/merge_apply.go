@@ -121,7 +121,7 @@ func (m *merger) promote(ctx context.Context) error {
 	}
 
 	if m.guest.running { // its holds must follow its new chain
-		if err := m.Engine.Settle(ctx, m.guest.UUID); err != nil {
+		if err := m.Engine.SyncHolds(ctx, m.guest.UUID); err != nil {
 			return refuse.Undetermined("%v", err)
 		}
 	}

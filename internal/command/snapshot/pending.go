@@ -113,7 +113,7 @@ func (k base) holdRetired(ctx context.Context, guest *subject) ([]model.Volume, 
 		}
 
 		if guest.running && len(k.Engine.HoldsOf(volume.ID)) == 0 { // virsh has only just added it
-			if err := k.Engine.Settle(ctx, guest.UUID); err != nil {
+			if err := k.Engine.SyncHolds(ctx, guest.UUID); err != nil {
 				return nil, err
 			}
 		}
@@ -161,7 +161,7 @@ func (k base) complete(ctx context.Context, guest *subject, retired []model.Volu
 		return nil, err
 	}
 	if guest.running { // the guest must hold its overlays before the command releases them
-		if err := k.Engine.Settle(ctx, guest.UUID); err != nil {
+		if err := k.Engine.SyncHolds(ctx, guest.UUID); err != nil {
 			return nil, refuse.Undetermined("%v", err)
 		}
 	}

@@ -99,10 +99,10 @@ func (k base) lock(ctx context.Context, key string, guest *subject) error {
 }
 
 // opener is record.Store.Open or record.Store.Await.
-type opener func(ctx context.Context, w activation.Work, uuid, name, vg string) (*record.Writer, error)
+type opener func(ctx context.Context, w activation.Owner, uuid, name, vg string) (*record.Writer, error)
 
 func (k base) lockWith(ctx context.Context, open opener, key string, guest *subject) error {
-	guest.work = activation.Work{Key: key, Guest: guest.UUID}
+	guest.work = activation.Owner{Key: key, Guest: guest.UUID}
 	writer, err := open(ctx, guest.work, guest.UUID, guest.Guest, guest.vg)
 	if err != nil {
 		return err
@@ -110,7 +110,7 @@ func (k base) lockWith(ctx context.Context, open opener, key string, guest *subj
 	guest.record = writer
 
 	// Holds without a guest prevent its start. A command that holds more than the record keeps its owner.
-	if !guest.running && len(k.Engine.HoldsBy(guest.work.Owner())) <= 1 {
+	if !guest.running && len(k.Engine.HoldsBy(guest.work.ID())) <= 1 {
 		guest.work.Guest = ""
 	}
 	return guest.adopt(writer.Record)

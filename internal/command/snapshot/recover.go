@@ -31,7 +31,7 @@ import (
 //
 // After a crash: the intent stays in the record until the guest's disks are consistent, and each step does only what is missing.
 // The next start of the guest, on any host, repeats the recovery.
-func Recover(ctx context.Context, d deps.Deps, work activation.Work, _ *record.Intent) error {
+func Recover(ctx context.Context, d deps.Deps, work activation.Owner, _ *record.Intent) error {
 	k := base{d}
 	name := work.Guest
 	if dom, _ := k.Local().Definition("", work.Guest); dom != nil { //nolint:errcheck // otherwise the record suffices

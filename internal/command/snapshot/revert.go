@@ -276,7 +276,7 @@ func (k reversion) checkDiscardable(ctx context.Context, guest *subject, layer c
 	}
 
 	if !guest.running { // a rollback asks before it stops the guest
-		refusal := k.Engine.Free(ctx, activation.Work{Key: guest.work.Key}, volume, model.RoleWritable)
+		refusal := k.Engine.Free(ctx, activation.Owner{Key: guest.work.Key}, volume, model.RoleWritable)
 		if err := k.Locking().UnlessRetained(ctx, volume, refusal); err != nil {
 			return err
 		}

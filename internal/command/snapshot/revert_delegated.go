@@ -13,7 +13,7 @@ import (
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // The revert of a delegate restores only content: that of the disks which the guest still has, its NVRAM and its TPM state. The
@@ -28,7 +28,7 @@ func (k base) revertedDefinition(ctx context.Context, guest *subject, snap *chai
 	if err != nil {
 		return nil, err
 	}
-	return derive.WithNewGenID(present)
+	return domainedit.WithNewGenID(present)
 }
 
 // retainedDisks returns the layers of a snapshot for the disks that the guest still writes at the same target.
@@ -90,8 +90,8 @@ func (k base) misfit(ctx context.Context, guest *subject, snap *chain.Snapshot) 
 
 // hasSameFirmware reports whether the NVRAM and TPM state of one definition suit another.
 func hasSameFirmware(earlier, present []byte) (bool, error) {
-	before, beforeErr := derive.Settings(earlier)
-	now, nowErr := derive.Settings(present)
+	before, beforeErr := domainedit.Settings(earlier)
+	now, nowErr := domainedit.Settings(present)
 	oldFiles, oldErr := registration.Definition{XML: string(earlier)}.Firmware()
 	files, filesErr := registration.Definition{XML: string(present)}.Firmware()
 	if err := cmp.Or(beforeErr, nowErr, oldErr, filesErr); err != nil {

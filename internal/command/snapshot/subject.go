@@ -30,7 +30,7 @@ type subject struct {
 
 	// Set by lock.
 	record *record.Writer
-	work   activation.Work
+	work   activation.Owner
 }
 
 // snapshot returns the snapshot with a name, or an error for the user.

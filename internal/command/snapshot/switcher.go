@@ -95,7 +95,7 @@ func (k switcher) finish(ctx context.Context, r *switchRun) error {
 	if isRead && guest.hasCompleted(r.Key) {
 		return r.Plan.success(guest.Tree)
 	}
-	return r.Plan.failure(cmp.Or(r.Status.Began, errors.New("the command was interrupted")))
+	return r.Plan.failure(cmp.Or(r.Status.StartErr, errors.New("the command was interrupted")))
 }
 
 // endOwn completes or undoes what the command has left in the record, unless another command has done so. It returns the guest

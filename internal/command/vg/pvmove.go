@@ -101,7 +101,7 @@ func (k extentMover) wasRemoved(ctx context.Context, uuid string) bool {
 
 // acquire locks the volume, beside the guest that holds it.
 func (k extentMover) acquire(ctx context.Context, r *extentRun) (model.Volume, error) {
-	return k.Engine.Acquire(ctx, activation.Work{Key: r.Key, Guest: r.Plan.Guest}, r.Plan.Volume, model.RoleMirror)
+	return k.Engine.Acquire(ctx, activation.Owner{Key: r.Key, Guest: r.Plan.Guest}, r.Plan.Volume, model.RoleMirror)
 }
 
 func (k extentMover) start(ctx context.Context, r *extentRun) error {
@@ -143,7 +143,7 @@ func (k extentMover) finish(ctx context.Context, r *extentRun) error {
 		k.Registry.AnnounceRecord(ctx, uuid, v.VG)
 	}
 	if there {
-		return kind.Failed("cannot move %s off %s: %s", name, pv.Name, jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.Began))
+		return kind.Failed("cannot move %s off %s: %s", name, pv.Name, jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.StartErr))
 	}
 	return kind.Done("moved %s off %s", name, pv.Name)
 }

@@ -11,9 +11,9 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/evacuate"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/sequence"
-	"virtlvm/internal/command/shared/vacate"
 	"virtlvm/internal/san/lun"
 	"virtlvm/internal/san/lvm"
 )
@@ -44,13 +44,13 @@ func Types(d deps.Deps) []deps.Type {
 }
 
 // san is the shared storage, seen from this host.
-type san struct{ vacate.Sequence }
+type san struct{ evacuate.Sequence }
 
-func newSAN(d deps.Deps) san { return san{vacate.New(d)} }
+func newSAN(d deps.Deps) san { return san{evacuate.New(d)} }
 
 // plan is the stored plan of all commands for a VG.
 type plan struct {
-	vacate.Goal
+	evacuate.Goal
 	Size int64      `json:"size,omitempty"` // of the VG, before
 	LUN  lun.Device `json:"lun,omitzero"`
 	// For a removal: the physical volumes, the hosts that leave, and the VG that gets the global lock.
@@ -119,7 +119,7 @@ func (s san) planFor(ctx context.Context, vg string) (plan, error) {
 		return plan{}, refuse.Unsupported("volume group %s does not use lvmlockd, so nothing protects its metadata from other hosts; "+
 			"change it with LVM while they are idle", vg)
 	}
-	return plan{Goal: vacate.Goal{VG: vg}, Size: g.Size}, nil
+	return plan{Goal: evacuate.Goal{VG: vg}, Size: g.Size}, nil
 }
 
 // pvsOf returns the physical volumes of a VG.

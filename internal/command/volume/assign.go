@@ -136,7 +136,7 @@ func (k volumeAssign) finish(ctx context.Context, r *assignRun) error {
 }
 
 // apply tags all volumes that store the disk. A new ID is given only to the named volume.
-func (k volumeAssign) apply(ctx context.Context, work activation.Work, plan assignPlan) error {
+func (k volumeAssign) apply(ctx context.Context, work activation.Owner, plan assignPlan) error {
 	volume, err := managedlv.LookupPlanned(ctx, k.Engine, plan.Volume, plan.ID)
 	if err != nil {
 		return err

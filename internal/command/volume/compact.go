@@ -83,7 +83,7 @@ func (k volumeCompact) Plan(ctx context.Context, args api.CompactArgs) (command.
 	if err != nil {
 		return command.Plan{}, err
 	}
-	if err := k.Engine.Free(ctx, activation.Work{}, volume, model.RoleWritable); err != nil {
+	if err := k.Engine.Free(ctx, activation.Owner{}, volume, model.RoleWritable); err != nil {
 		return command.Plan{}, err
 	}
 
@@ -198,7 +198,7 @@ func bitmapSpace(header storage.Header) int64 {
 }
 
 // acquire locks the planned volume exclusively.
-func (k volumeCompact) acquire(ctx context.Context, work activation.Work, plan compactPlan) (model.Volume, error) {
+func (k volumeCompact) acquire(ctx context.Context, work activation.Owner, plan compactPlan) (model.Volume, error) {
 	return managedlv.AcquirePlanned(ctx, k.Engine, work, plan.Volume, plan.ID, model.RoleWritable)
 }
 

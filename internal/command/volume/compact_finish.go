@@ -19,7 +19,7 @@ import (
 )
 
 func (k volumeCompact) finish(ctx context.Context, r *compactRun) error {
-	failure, err := k.rewriteFailure(ctx, r.Command, r.Plan, r.Status.Began)
+	failure, err := k.rewriteFailure(ctx, r.Command, r.Plan, r.Status.StartErr)
 	if err != nil {
 		return err
 	}
@@ -86,13 +86,13 @@ func (k volumeCompact) apply(ctx context.Context, cmd command.Command, plan comp
 	if err := k.replaceImage(ctx, cmd, plan); err != nil {
 		return err
 	}
-	return k.reduce(ctx, activation.Work{Key: cmd.Key}, plan)
+	return k.reduce(ctx, activation.Owner{Key: cmd.Key}, plan)
 }
 
 // replaceImage copies the rewritten image back, if there is one. That image is current only if the command has held the
 // volume throughout, or if the incomplete tag has kept guests away.
 func (k volumeCompact) replaceImage(ctx context.Context, cmd command.Command, plan compactPlan) error {
-	work := activation.Work{Key: cmd.Key}
+	work := activation.Owner{Key: cmd.Key}
 	volume, err := managedlv.LookupPlanned(ctx, k.Engine, plan.Volume, plan.ID)
 	if err != nil {
 		return err
@@ -126,7 +126,7 @@ func (k volumeCompact) replaceImage(ctx context.Context, cmd command.Command, pl
 }
 
 // reduce frees the end of the volume. It tags the volume as thin first, so that it is never smaller than its disk without that tag.
-func (k volumeCompact) reduce(ctx context.Context, work activation.Work, plan compactPlan) error {
+func (k volumeCompact) reduce(ctx context.Context, work activation.Owner, plan compactPlan) error {
 	volume, err := managedlv.LookupPlanned(ctx, k.Engine, plan.Volume, plan.ID)
 	if err != nil {
 		return err

@@ -11,18 +11,18 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/evacuate"
 	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/sequence"
 	"virtlvm/internal/command/shared/stopfirst"
-	"virtlvm/internal/command/shared/vacate"
 	"virtlvm/internal/engine/inventory"
 )
 
 // compactor implements volume.compact. It leaves an idle volume to volumeCompact, and compacts the disk of a running
 // guest by moving it. That takes two moves, because a volume cannot be renamed while QEMU has it open.
-// Each step is a command of its own, which package vacate submits.
+// Each step is a command of its own, which package evacuate submits.
 //
 // Steps:
 //  1. Move the disk to an interim volume, which gets only its data.
@@ -126,8 +126,8 @@ func (k compactor) planLive(ctx context.Context, args api.CompactArgs, volume mo
 
 func (k compactor) finishLive(ctx context.Context, r *compactRun) error {
 	plan := r.Plan
-	goal := vacate.Goal{VG: managedlv.VGOf(plan.Volume), LV: path.Base(plan.Volume), Compact: plan.ID, Bandwidth: plan.Bandwidth}
-	unfinished, err := vacate.New(k.Deps).Advance(ctx, r.Command, goal)
+	goal := evacuate.Goal{VG: managedlv.VGOf(plan.Volume), LV: path.Base(plan.Volume), Compact: plan.ID, Bandwidth: plan.Bandwidth}
+	unfinished, err := evacuate.New(k.Deps).Advance(ctx, r.Command, goal)
 	if err != nil {
 		return err
 	}

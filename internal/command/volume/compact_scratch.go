@@ -69,7 +69,7 @@ func checkNotScratch(ctx context.Context, d deps.Deps, volume model.Volume) erro
 }
 
 // removeScratch removes the scratch volume of an original, unless it is pending. The note says what remains.
-func (k volumeCompact) removeScratch(ctx context.Context, work activation.Work, original model.Volume) (note string, err error) {
+func (k volumeCompact) removeScratch(ctx context.Context, work activation.Owner, original model.Volume) (note string, err error) {
 	scratch, err := findScratch(ctx, k.Deps, original)
 	if err != nil {
 		return "", err
@@ -107,7 +107,7 @@ func resumeNote(original model.Volume) string {
 
 // copyBack overwrites an original that the command holds with the image on its scratch volume. It does not begin if that
 // image is no smaller than the original's.
-func (k volumeCompact) copyBack(ctx context.Context, work activation.Work, original model.Volume, scratch scratchVolume) error {
+func (k volumeCompact) copyBack(ctx context.Context, work activation.Owner, original model.Volume, scratch scratchVolume) error {
 	if !k.Locking().Holds(work, scratch.Volume) {
 		if _, err := k.Engine.Acquire(ctx, work, scratch.Name(), model.RoleMirror); err != nil {
 			return err

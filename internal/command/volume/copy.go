@@ -15,7 +15,7 @@ import (
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
 	"virtlvm/internal/command/shared/managedlv"
-	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/newvolumes"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/storage"
@@ -23,7 +23,7 @@ import (
 	"virtlvm/internal/engine/inventory"
 )
 
-// volumeCopy implements volume.copy, to a new volume or over an existing one. Package produce runs the sequence.
+// volumeCopy implements volume.copy, to a new volume or over an existing one. Package newvolumes runs the sequence.
 //
 // Steps:
 //  1. Prepare acquires the source, and exclusively a destination that exists. It repeats the checks under these locks.
@@ -42,9 +42,9 @@ import (
 // point, only the holds remain to be released.
 type volumeCopy struct{ deps.Deps }
 
-var _ produce.Placer[api.CopyArgs] = volumeCopy{}
+var _ newvolumes.Placer[api.CopyArgs] = volumeCopy{}
 
-// Place implements produce.Placer. It selects the holder of the source, or else that of the destination.
+// Place implements newvolumes.Placer. It selects the holder of the source, or else that of the destination.
 func (k volumeCopy) Place(ctx context.Context, args api.CopyArgs) (string, error) {
 	if host := k.Locking().ReaderOf(ctx, args.Source); host != "" {
 		return host, nil
@@ -139,8 +139,8 @@ func (k volumeCopy) planNew(ctx context.Context, plan *copies.Plan) (command.Tar
 
 func (volumeCopy) Unplanned(args api.CopyArgs) copies.Plan { return copies.Plan{CopyArgs: args} }
 
-func (k volumeCopy) Product(cmd command.Command, plan copies.Plan) produce.Product {
-	return produce.Product{
+func (k volumeCopy) Product(cmd command.Command, plan copies.Plan) newvolumes.Product {
+	return newvolumes.Product{
 		Outputs: []dest.Dest{k.output(cmd, plan)},
 		Action:  fmt.Sprintf("copy %s to %s", plan.Source, plan.Destination),
 		Success: fmt.Sprintf("%s is a verified copy of %s", plan.Destination, plan.Source),
@@ -149,7 +149,7 @@ func (k volumeCopy) Product(cmd command.Command, plan copies.Plan) produce.Produ
 
 // output returns the destination, whose type decides how it is committed and discarded.
 func (k volumeCopy) output(cmd command.Command, plan copies.Plan) dest.Dest {
-	volume := dest.NewVolume(k.Deps, activation.Work{Key: cmd.Key}, plan.Destination, plan.Tags...)
+	volume := dest.NewVolume(k.Deps, activation.Owner{Key: cmd.Key}, plan.Destination, plan.Tags...)
 	// If the executor never replied, only the arguments are known, and they do not tell whether the destination existed.
 	mayHaveExisted := plan.Overwrite && len(cmd.Plan) == 0
 	if plan.CreatesDestination() && !mayHaveExisted {
@@ -167,7 +167,7 @@ func (k volumeCopy) output(cmd command.Command, plan copies.Plan) dest.Dest {
 	return redeclared{Overwritten: overwritten, backing: backing}
 }
 
-func (k volumeCopy) Prepare(ctx context.Context, work activation.Work, plan copies.Plan, outputs []dest.Dest) ([]job.Step, error) {
+func (k volumeCopy) Prepare(ctx context.Context, work activation.Owner, plan copies.Plan, outputs []dest.Dest) ([]job.Step, error) {
 	source, err := managedlv.AcquirePlanned(ctx, k.Engine, work, plan.Source, plan.SourceID, plan.Role())
 	if err != nil {
 		return nil, err
@@ -205,7 +205,7 @@ func (k volumeCopy) Prepare(ctx context.Context, work activation.Work, plan copi
 }
 
 // acquireDestination locks the volume that is overwritten with need bytes, repeats the checks of the plan, and describes it.
-func (k volumeCopy) acquireDestination(ctx context.Context, work activation.Work, plan copies.Plan, need int64) (storage.Volume, error) {
+func (k volumeCopy) acquireDestination(ctx context.Context, work activation.Owner, plan copies.Plan, need int64) (storage.Volume, error) {
 	destination, err := managedlv.AcquirePlanned(ctx, k.Engine, work, plan.Destination, plan.Existed, model.RoleWritable)
 	if err != nil {
 		return storage.Volume{}, err

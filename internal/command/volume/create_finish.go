@@ -10,7 +10,7 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/command/shared/managedlv"
-	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/newvolumes"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/storage"
 )
@@ -23,7 +23,7 @@ func (k volumeCreate) finish(ctx context.Context, r *createRun) error {
 		return err
 	}
 
-	failure := r.Status.Began
+	failure := r.Status.StartErr
 	if state == dest.Foreign {
 		failure = refuse.InUse("this host went down, and another command has since modified it")
 	}
@@ -101,7 +101,7 @@ func (p createPlan) summary(volume model.Volume) string {
 // judge uses the tags, which are the same on every host.
 func (k volumeCreate) judge(ctx context.Context, r *createRun) error {
 	name := r.Plan.Volume
-	product := produce.Product{
+	product := newvolumes.Product{
 		Outputs: []dest.Dest{dest.NewVolume(k.Deps, r.Owner(), name)},
 		Action:  "create " + name,
 		Success: "created " + name,

@@ -17,7 +17,7 @@ import (
 
 // create runs the steps that remain up to the commit point. It returns deps.ErrZeroing while a job zeroes the volume.
 func (k volumeCreate) create(ctx context.Context, cmd command.Command, plan createPlan) error {
-	work := activation.Work{Key: cmd.Key}
+	work := activation.Owner{Key: cmd.Key}
 	var template model.Volume
 	var err error
 	if plan.Backing != "" {
@@ -47,7 +47,7 @@ func (k volumeCreate) create(ctx context.Context, cmd command.Command, plan crea
 
 // acquireTemplate acquires the template and its backing chain in shared mode. It completes the plan with the format of
 // the template, and with its size if none was requested.
-func (k volumeCreate) acquireTemplate(ctx context.Context, work activation.Work, plan *createPlan) (model.Volume, error) {
+func (k volumeCreate) acquireTemplate(ctx context.Context, work activation.Owner, plan *createPlan) (model.Volume, error) {
 	template, err := k.Engine.Acquire(ctx, work, plan.Backing, model.RoleBacking)
 	if err != nil {
 		return model.Volume{}, err

@@ -46,8 +46,8 @@ func (k volumeErase) removeUnzeroed(ctx context.Context, r *eraseRun) error {
 	if r.Cancelled != "" {
 		return k.failed(r.Plan, r.Cancellation())
 	}
-	if r.Status.Began != nil {
-		return k.failed(r.Plan, r.Status.Began.Error())
+	if r.Status.StartErr != nil {
+		return k.failed(r.Plan, r.Status.StartErr.Error())
 	}
 
 	heldThroughout, err := k.Locking().HeldExclusively(ctx, r.Owner(), volume)
@@ -70,7 +70,7 @@ func (k volumeErase) removeUnzeroed(ctx context.Context, r *eraseRun) error {
 }
 
 // removeZeroed removes a volume that the job has zeroed. If the removal is refused, the volume is left as an erased one.
-func (k volumeErase) removeZeroed(ctx context.Context, work activation.Work, plan erasePlan, volume model.Volume) error {
+func (k volumeErase) removeZeroed(ctx context.Context, work activation.Owner, plan erasePlan, volume model.Volume) error {
 	if !volume.HasTag(model.TagIncomplete + work.Key) {
 		return k.failed(plan, "it was modified after it had been zeroed, so it was kept")
 	}

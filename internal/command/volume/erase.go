@@ -37,7 +37,7 @@ import (
 // had succeeded, and otherwise fails the command. A repetition of the command on any host resumes at the recorded offset,
 // after checking the part before it. After the commit point, only the holds remain to be released.
 //
-// The search for a volume's dependents covers all VGs, so the lookups before it list them together (inventory.Together).
+// The search for a volume's dependents covers all VGs, so the lookups before it list them together (inventory.ListAllVGs).
 type volumeErase struct {
 	deps.Deps
 	remove bool // the command is volume.delete
@@ -121,7 +121,7 @@ func (k volumeErase) place(ctx context.Context, plan erasePlan) string {
 	if plan.checkThrottle() != nil {
 		return "" // plan reports it
 	}
-	ctx = inventory.Together(ctx)
+	ctx = inventory.ListAllVGs(ctx)
 	if holder := k.Locks.Holder(ctx, plan.Volume); holder != "" {
 		return holder
 	}
@@ -133,7 +133,7 @@ func (k volumeErase) plan(ctx context.Context, plan erasePlan) (command.Plan, er
 	if err := plan.checkThrottle(); err != nil {
 		return command.Plan{}, err
 	}
-	volume, err := k.Engine.Lookup(inventory.Together(ctx), plan.Volume)
+	volume, err := k.Engine.Lookup(inventory.ListAllVGs(ctx), plan.Volume)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -191,7 +191,7 @@ func (k volumeErase) checkIdle(ctx context.Context, volume model.Volume) error {
 		return refuse.InUse("%s is in use on this host (%s) by %s as a %s disk; first stop it with %s",
 			volume.Name(), k.Host, hold.Subject(), hold.Role, api.Advise("virtlvm guest stop %s", hold.Guest))
 	}
-	return k.Engine.Free(ctx, activation.Work{}, volume, model.RoleWritable)
+	return k.Engine.Free(ctx, activation.Owner{}, volume, model.RoleWritable)
 }
 
 // guestHold returns the hold of a guest of this host on a volume.
@@ -206,7 +206,7 @@ func (k volumeErase) guestHold(volume model.Volume) (_ model.Hold, isHeld bool) 
 
 func (k volumeErase) start(ctx context.Context, r *eraseRun) error {
 	work := r.Owner()
-	together := inventory.Together(ctx)
+	together := inventory.ListAllVGs(ctx)
 	listed, err := k.Engine.Lookup(together, r.Plan.Volume) // Acquire reports a lookup that fails
 	unchanged := err == nil && r.Plan.matches(listed)
 	if unchanged && !r.Plan.Zero {

@@ -38,7 +38,7 @@ func (k volumeErase) finishZeroing(ctx context.Context, r *eraseRun) error {
 			return r.Plan.deleted()
 		}
 		r.Note("it was removed or replaced")
-		return k.failed(r.Plan, jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.Began))
+		return k.failed(r.Plan, jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.StartErr))
 	}
 
 	switch {
@@ -47,7 +47,7 @@ func (k volumeErase) finishZeroing(ctx context.Context, r *eraseRun) error {
 	case volume.IncompleteByOther(r.Key):
 		return k.failed(r.Plan, "another command has since modified it, so it was left unchanged")
 	case !zeroed:
-		return k.failZeroing(ctx, r, volume, report, jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.Began))
+		return k.failZeroing(ctx, r, volume, report, jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.StartErr))
 	case k.remove:
 		return k.removeZeroed(ctx, work, r.Plan, volume)
 	}
@@ -73,7 +73,7 @@ func (k volumeErase) failed(plan erasePlan, reason string) error {
 }
 
 // commitErase commits the erase by removing the tags, unless an attempt before a crash has done so.
-func (k volumeErase) commitErase(ctx context.Context, work activation.Work, plan erasePlan, volume model.Volume) error {
+func (k volumeErase) commitErase(ctx context.Context, work activation.Owner, plan erasePlan, volume model.Volume) error {
 	var writtenSince string
 	if volume.HasTag(model.TagIncomplete + work.Key) {
 		if err := k.markComplete(ctx, work, volume); err != nil {
@@ -99,7 +99,7 @@ func (p erasePlan) zeroingNote() string {
 
 // markComplete removes the incomplete and content tags of a zeroed volume. The superseded tag remains, because a
 // definition on another host may still refer to the volume.
-func (k volumeErase) markComplete(ctx context.Context, work activation.Work, volume model.Volume) error {
+func (k volumeErase) markComplete(ctx context.Context, work activation.Owner, volume model.Volume) error {
 	obsolete := append(managedlv.EraseTags(volume), managedlv.ContentTags(volume)...)
 
 	// Only an image gives a thin volume its size, so an erased one gets an empty image and keeps the tags that describe it.
@@ -116,7 +116,7 @@ func (k volumeErase) markComplete(ctx context.Context, work activation.Work, vol
 
 // createEmptyImage writes an image of the tagged size to a thin volume. It acquires the volume again, because the hold
 // does not survive a reboot.
-func (k volumeErase) createEmptyImage(ctx context.Context, work activation.Work, volume model.Volume) error {
+func (k volumeErase) createEmptyImage(ctx context.Context, work activation.Owner, volume model.Volume) error {
 	locked, err := k.Engine.Acquire(ctx, work, volume.Name(), model.RoleWritable)
 	if err != nil {
 		return err
@@ -127,7 +127,7 @@ func (k volumeErase) createEmptyImage(ctx context.Context, work activation.Work,
 	return k.Images.Create(ctx, managedlv.Device(volume.Name()), qemuimg.ImageSpec{Size: volume.TaggedSize()})
 }
 
-func (k volumeErase) untag(ctx context.Context, work activation.Work, volume model.Volume, tags []string) error {
+func (k volumeErase) untag(ctx context.Context, work activation.Owner, volume model.Volume, tags []string) error {
 	if len(tags) == 0 {
 		return nil
 	}

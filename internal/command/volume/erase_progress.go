@@ -21,7 +21,7 @@ const phaseChecking = "checking"
 
 func (k volumeErase) status(ctx context.Context, r *eraseRun) (command.Status, error) {
 	status, _ := kind.JobStatus(ctx, k.Jobs, r.Key)
-	if status.Where == command.Running {
+	if status.State == command.Running {
 		status.Progress = k.progress(r.Key, r.Plan)
 	}
 	return status, nil
@@ -86,7 +86,7 @@ func zeroedTo(volume model.Volume) (offset int64, incomplete bool) {
 // mark tags the volume as incomplete and records the offset reached. It replaces all earlier tags of these two kinds.
 func (k volumeErase) mark(ctx context.Context, key string, volume model.Volume, offset int64) error {
 	add := []string{model.TagIncomplete + key, fmt.Sprintf("%s%s:%d", model.TagErased, key, offset)}
-	return k.Engine.Retag(ctx, activation.Work{Key: key}, volume, add, managedlv.EraseTags(volume, add...))
+	return k.Engine.Retag(ctx, activation.Owner{Key: key}, volume, add, managedlv.EraseTags(volume, add...))
 }
 
 // recordOffset periodically records the offset in a tag.

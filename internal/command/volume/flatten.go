@@ -206,7 +206,7 @@ func (k volumeFlatten) checkPull(ctx context.Context, plan flattenPlan, content 
 
 // checkIdle returns nil if this host can lock a volume that no guest runs with here, and a job can read its chain.
 func (k volumeFlatten) checkIdle(ctx context.Context, volume model.Volume, content storage.Volume) error {
-	refusal := k.Engine.Free(ctx, activation.Work{}, volume, model.RoleWritable)
+	refusal := k.Engine.Free(ctx, activation.Owner{}, volume, model.RoleWritable)
 	if err := k.Locking().UnlessRetained(ctx, volume, refusal); err != nil {
 		return err
 	}

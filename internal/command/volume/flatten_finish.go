@@ -25,7 +25,7 @@ import (
 )
 
 func (k volumeFlatten) finish(ctx context.Context, r *flattenRun) error {
-	failure, err := k.copyFailure(ctx, r.Command, r.Plan, r.Status.Began)
+	failure, err := k.copyFailure(ctx, r.Command, r.Plan, r.Status.StartErr)
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func (k volumeFlatten) finish(ctx context.Context, r *flattenRun) error {
 	case pullUnrecorded:
 		return k.finishUnrecordedPull(ctx, r, volume, failure)
 	default: // chainInUse, pullUnflushed
-		if r.Status.Began != nil {
+		if r.Status.StartErr != nil {
 			return r.Plan.failedIntact(failure)
 		}
 		err := k.confirmSource(ctx, r.Owner(), r.Plan, volume)
@@ -148,7 +148,7 @@ func (k volumeFlatten) lostLock(cmd command.Command, plan flattenPlan, volume mo
 	if plan.live() {
 		return cmd.Rebooted
 	}
-	return !k.Locking().Holds(activation.Work{Key: cmd.Key}, volume)
+	return !k.Locking().Holds(activation.Owner{Key: cmd.Key}, volume)
 }
 
 // completeIfStillFlat is complete for a volume that others may have used. It may be an overlay again, or have a block pull
@@ -214,9 +214,9 @@ func (k volumeFlatten) adviseDeletion(ctx context.Context, r *flattenRun) {
 
 // unlink removes what still ties a flat volume to its former chain. The backing tag goes last, because it protects
 // the chain from deletion.
-func (k volumeFlatten) unlink(ctx context.Context, work activation.Work, plan flattenPlan, volume model.Volume) error {
+func (k volumeFlatten) unlink(ctx context.Context, work activation.Owner, plan flattenPlan, volume model.Volume) error {
 	if plan.live() {
-		if err := k.Engine.Settle(ctx, plan.User.UUID); err != nil { // releases the chain
+		if err := k.Engine.SyncHolds(ctx, plan.User.UUID); err != nil { // releases the chain
 			return refuse.Undetermined("%v", err)
 		}
 	}
@@ -247,7 +247,7 @@ func backingTags(volume model.Volume) []string {
 }
 
 // dropLayerTag makes an ordinary volume of one that is tagged as a layer of snapshots that no longer exist.
-func (k volumeFlatten) dropLayerTag(ctx context.Context, work activation.Work, name string) error {
+func (k volumeFlatten) dropLayerTag(ctx context.Context, work activation.Owner, name string) error {
 	if filepath.IsAbs(name) { // a file has no tags
 		return nil
 	}

@@ -130,7 +130,7 @@ func (k volumeFlatten) finishUnrecordedPull(ctx context.Context, r *flattenRun, 
 
 // restoreChain undoes a block pull that an earlier release has started, unless all its data is on the storage.
 func (k volumeFlatten) restoreChain(ctx context.Context, cmd command.Command, plan flattenPlan) (dataComplete bool, err error) {
-	volume, err := k.Engine.Acquire(ctx, activation.Work{Key: cmd.Key}, plan.Volume, model.RoleWritable)
+	volume, err := k.Engine.Acquire(ctx, activation.Owner{Key: cmd.Key}, plan.Volume, model.RoleWritable)
 	if err != nil {
 		return false, err
 	}
@@ -183,7 +183,7 @@ func (k volumeFlatten) linkFromPlan(ctx context.Context, cmd command.Command, pl
 		link.LV = backing.ID.LV
 	}
 
-	work := activation.Work{Key: cmd.Key}
+	work := activation.Owner{Key: cmd.Key}
 	if err := k.Engine.Retag(ctx, work, volume, []string{link.Tag(volume)}, volume.TagsWith(model.TagLink)); err != nil {
 		return model.Volume{}, err
 	}

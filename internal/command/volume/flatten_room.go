@@ -91,7 +91,7 @@ func (k volumeFlatten) checkRoom(ctx context.Context, plan flattenPlan, content 
 }
 
 // giveBack frees the room that the copy into an idle thin volume has not used.
-func (k volumeFlatten) giveBack(ctx context.Context, work activation.Work, plan flattenPlan, volume model.Volume) error {
+func (k volumeFlatten) giveBack(ctx context.Context, work activation.Owner, plan flattenPlan, volume model.Volume) error {
 	if !volume.Thin() || volume.Size <= plan.Old || !k.Locking().Holds(work, volume) {
 		return nil
 	}

@@ -58,7 +58,7 @@ func (k volumeFlatten) start(ctx context.Context, r *flattenRun) error {
 }
 
 // heldVolume returns the planned volume. It acquires an idle one; any other is held by its guest.
-func (k volumeFlatten) heldVolume(ctx context.Context, work activation.Work, plan flattenPlan) (model.Volume, error) {
+func (k volumeFlatten) heldVolume(ctx context.Context, work activation.Owner, plan flattenPlan) (model.Volume, error) {
 	if plan.live() {
 		return managedlv.LookupPlanned(ctx, k.Engine, plan.Volume, plan.ID)
 	}
@@ -66,7 +66,7 @@ func (k volumeFlatten) heldVolume(ctx context.Context, work activation.Work, pla
 }
 
 // startJob acquires the backing chain of an idle volume, and starts the job that copies it.
-func (k volumeFlatten) startJob(ctx context.Context, work activation.Work, plan flattenPlan, content storage.Volume) error {
+func (k volumeFlatten) startJob(ctx context.Context, work activation.Owner, plan flattenPlan, content storage.Volume) error {
 	var managed []storage.Layer
 	for _, layer := range content.Backing {
 		if k.managed(ctx, layer) {
@@ -82,7 +82,7 @@ func (k volumeFlatten) startJob(ctx context.Context, work activation.Work, plan 
 	if err := k.declareAgain(ctx, work.Key, content); err != nil {
 		return err
 	}
-	if err := k.Engine.EntrustLinks(ctx, work); err != nil {
+	if err := k.Engine.PrepareLinksForExternalWriter(ctx, work); err != nil {
 		return err
 	}
 
@@ -170,14 +170,14 @@ func (k volumeFlatten) pullStatus(ctx context.Context, r *flattenRun) (command.S
 	progress := model.Progress{Phase: phaseCopying}
 	disk, blockJob, err := k.liveDisk(ctx, r.Plan)
 	if err != nil {
-		return command.Status{Where: command.Unknown, Reason: api.OneLine(err.Error()), Progress: progress}, nil
+		return command.Status{State: command.Unknown, Reason: api.OneLine(err.Error()), Progress: progress}, nil
 	}
 	if !pulling(disk) {
-		return command.Status{Where: command.Ended, Progress: progress}, nil
+		return command.Status{State: command.Ended, Progress: progress}, nil
 	}
 	progress.Done = blockJob.Done
 	progress.Total = blockJob.End
-	return command.Status{Where: command.Running, Progress: progress}, nil
+	return command.Status{State: command.Running, Progress: progress}, nil
 }
 
 func (k volumeFlatten) abortPull(ctx context.Context, r *flattenRun) error {

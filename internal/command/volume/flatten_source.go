@@ -23,7 +23,7 @@ func (k volumeFlatten) checkSource(ctx context.Context, volume model.Volume) err
 
 // confirmSource is checkSource after a copy. If that may have read changed data, it marks the volume, because a source that
 // is put back would look unchanged.
-func (k volumeFlatten) confirmSource(ctx context.Context, work activation.Work, plan flattenPlan, volume model.Volume) error {
+func (k volumeFlatten) confirmSource(ctx context.Context, work activation.Owner, plan flattenPlan, volume model.Volume) error {
 	err := k.checkSource(ctx, volume)
 	if errors.Is(err, foreign.ErrChanged) && plan.copies() {
 		marking := k.Engine.Retag(ctx, work, volume, []string{model.TagSourceChanged}, nil)

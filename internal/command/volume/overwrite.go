@@ -21,7 +21,7 @@ func (k volumeCopy) planOverwrite(
 	plan.Destination = destination.Name()
 	plan.Existed = destination.ID
 	plan.Was = destination.Tags
-	if err := k.Engine.Free(ctx, activation.Work{}, destination, model.RoleWritable); err != nil {
+	if err := k.Engine.Free(ctx, activation.Owner{}, destination, model.RoleWritable); err != nil {
 		return err
 	}
 	oldContent, err := k.overwritable(ctx, destination)

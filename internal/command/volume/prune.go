@@ -204,7 +204,7 @@ func reasonToKeep(args api.PruneArgs, v model.Volume, disks model.Disks) string 
 
 // keepLocked adds the reasons to keep the volumes that are in use.
 func (k volumePrune) keepLocked(ctx context.Context, vols []model.Volume, kept map[string]string) error {
-	refusals, err := k.Engine.FreeEach(ctx, activation.Work{}.Owner(), vols, model.RoleWritable)
+	refusals, err := k.Engine.FreeEach(ctx, activation.Owner{}.ID(), vols, model.RoleWritable)
 	if err != nil {
 		return err
 	}

@@ -29,7 +29,7 @@ func Recover(ctx context.Context, d deps.Deps, _ string, volume model.Volume) er
 // finishInterrupted ends the command that Interrupted finds on a volume. It acts under that command's key, and releases
 // the holds of that key even after a failure.
 func finishInterrupted(ctx context.Context, d deps.Deps, volume model.Volume) error {
-	work := activation.Work{Key: Interrupted(volume)}
+	work := activation.Owner{Key: Interrupted(volume)}
 	err := takeOver(ctx, d, work, volume.Name())
 	releaseErr := d.Engine.ReleaseHolds(context.WithoutCancel(ctx), work.Key)
 	if err != nil {
@@ -43,7 +43,7 @@ func finishInterrupted(ctx context.Context, d deps.Deps, volume model.Volume) er
 
 // takeOver acquires a volume and makes it usable again. The lock proves that the executor of the interrupted command has
 // stopped working on the volume.
-func takeOver(ctx context.Context, d deps.Deps, work activation.Work, name string) error {
+func takeOver(ctx context.Context, d deps.Deps, work activation.Owner, name string) error {
 	volume, err := d.Engine.Acquire(ctx, work, name, model.RoleWritable)
 	if err != nil {
 		return err
@@ -63,7 +63,7 @@ func takeOver(ctx context.Context, d deps.Deps, work activation.Work, name strin
 }
 
 // resumeCopyBack restores a partly overwritten volume from its scratch volume, and then removes the scratch volume.
-func (k volumeCompact) resumeCopyBack(ctx context.Context, work activation.Work, volume model.Volume) error {
+func (k volumeCompact) resumeCopyBack(ctx context.Context, work activation.Owner, volume model.Volume) error {
 	scratch, err := findScratch(ctx, k.Deps, volume)
 	if err != nil {
 		return err

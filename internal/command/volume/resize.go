@@ -220,7 +220,7 @@ func (k volumeResize) resizable(ctx context.Context, volume model.Volume, format
 
 // checkIdle returns nil if this host can lock a volume that no guest runs with here, and has the secret to open its image.
 func (k volumeResize) checkIdle(ctx context.Context, volume model.Volume, content storage.Volume) error {
-	if err := k.Engine.Free(ctx, activation.Work{}, volume, model.RoleWritable); err != nil {
+	if err := k.Engine.Free(ctx, activation.Owner{}, volume, model.RoleWritable); err != nil {
 		return err
 	}
 	_, err := passphrase(ctx, k.Deps, content, "resize")

@@ -24,7 +24,7 @@ func (k volumeResize) finish(ctx context.Context, r *resizeRun) error {
 	var done resized
 	failure := err // a missing volume fails the command
 	if failure == nil {
-		done, failure = k.run(ctx, r.Command, &r.Plan, volume, r.Status.Began)
+		done, failure = k.run(ctx, r.Command, &r.Plan, volume, r.Status.StartErr)
 	}
 	// Even a cancelled command waits for the outcome, because a size may still change, or a job may be zeroing the added space.
 	if kind.IsOutcomeOpen(ctx, failure) {

@@ -60,7 +60,7 @@ func (k volumeResize) finalizePlan(
 // acquire locks the planned volume. It waits briefly for a command of another host.
 func (k volumeResize) acquire(ctx context.Context, key string, plan resizePlan) (volume model.Volume, err error) {
 	err = k.afterOthers(ctx, key, plan.Volume, func() error {
-		volume, err = managedlv.AcquirePlanned(ctx, k.Engine, activation.Work{Key: key}, plan.Volume, plan.ID, model.RoleWritable)
+		volume, err = managedlv.AcquirePlanned(ctx, k.Engine, activation.Owner{Key: key}, plan.Volume, plan.ID, model.RoleWritable)
 		return err
 	})
 	return volume, err

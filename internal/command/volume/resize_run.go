@@ -31,7 +31,7 @@ type sizeChangeError struct{ error }
 func (e sizeChangeError) Unwrap() error { return e.error }
 
 // changeSize extends or reduces the volume itself.
-func (k volumeResize) changeSize(ctx context.Context, work activation.Work, volume model.Volume, size int64) error {
+func (k volumeResize) changeSize(ctx context.Context, work activation.Owner, volume model.Volume, size int64) error {
 	if err := k.Engine.Resize(ctx, work, volume, size); err != nil {
 		return sizeChangeError{err}
 	}
@@ -70,7 +70,7 @@ func (k volumeResize) run(
 	}
 
 	if volume.Thin() && plan.Format == storage.Qcow2 {
-		if err := markThin(ctx, k.Deps, activation.Work{Key: cmd.Key}, volume, plan.Size); err != nil {
+		if err := markThin(ctx, k.Deps, activation.Owner{Key: cmd.Key}, volume, plan.Size); err != nil {
 			return resized{}, err
 		}
 	}
@@ -97,7 +97,7 @@ func (k volumeResize) resizeIdle(
 		return resized{volumeSize: volume.Size}, nil // done before a crash; another host may hold it now
 	}
 
-	work := activation.Work{Key: cmd.Key}
+	work := activation.Owner{Key: cmd.Key}
 	if plan.Shrink {
 		if err := k.checkHeldThroughout(ctx, work, volume, startErr); err != nil {
 			if !kind.IsOutcomeOpen(ctx, err) && k.hasResized(ctx, *plan, volume) {
@@ -118,7 +118,7 @@ func (k volumeResize) resizeIdle(
 }
 
 // checkHeldThroughout returns nil if only this command has held a volume that is to shrink. startErr is the error of Start.
-func (k volumeResize) checkHeldThroughout(ctx context.Context, work activation.Work, volume model.Volume, startErr error) error {
+func (k volumeResize) checkHeldThroughout(ctx context.Context, work activation.Owner, volume model.Volume, startErr error) error {
 	heldThroughout, err := k.Locking().HeldExclusively(ctx, work, volume)
 	if err != nil {
 		return err
@@ -162,7 +162,7 @@ func (k volumeResize) resizeHeld(
 	}
 
 	// Only a raw volume is reduced: a smaller qcow2 image may still have clusters at the end of its volume.
-	work := activation.Work{Key: cmd.Key}
+	work := activation.Owner{Key: cmd.Key}
 	if shrinks && plan.Format == storage.Raw {
 		if err := k.changeSize(ctx, work, content.Volume, plan.Room); err != nil {
 			return resized{}, err
@@ -186,7 +186,7 @@ func (k volumeResize) resizeHeld(
 // acquireChain acquires and returns the backing chain with which qemu-img opens an idle image. It returns none if a
 // guest runs with the image, or if the chain cannot be opened or is not managed.
 func (k volumeResize) acquireChain(
-	ctx context.Context, work activation.Work, chain []storage.Layer, user *guestdisk.User,
+	ctx context.Context, work activation.Owner, chain []storage.Layer, user *guestdisk.User,
 ) ([]storage.Layer, error) {
 	if user != nil || !copyplan.Openable(chain) {
 		return nil, nil

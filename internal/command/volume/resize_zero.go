@@ -41,7 +41,7 @@ func (k volumeResize) extend(ctx context.Context, cmd command.Command, plan resi
 	if plan.Format == storage.Raw && plan.Room > plan.Old && !plan.NoZero {
 		return k.extendAndZero(ctx, cmd, plan, volume)
 	}
-	return k.changeSize(ctx, activation.Work{Key: cmd.Key}, volume, plan.Room)
+	return k.changeSize(ctx, activation.Owner{Key: cmd.Key}, volume, plan.Room)
 }
 
 // extendAndZero enlarges a raw volume and zeroes the added space. Until that is done the volume is tagged as incomplete,
@@ -53,7 +53,7 @@ func (k volumeResize) extendAndZero(ctx context.Context, cmd command.Command, pl
 	if err := k.Zeroer().CheckUnbegun(ctx, cmd.Key); err != nil {
 		return err
 	}
-	work := activation.Work{Key: cmd.Key}
+	work := activation.Owner{Key: cmd.Key}
 	if err := k.Engine.Retag(ctx, work, volume, extensionTags(cmd.Key, plan.Old), nil); err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (k volumeResize) extendAndZero(ctx context.Context, cmd command.Command, pl
 
 // zeroAdded completes what extendAndZero has begun. It removes the tags only when no guest can get old data from the volume.
 func (k volumeResize) zeroAdded(ctx context.Context, cmd command.Command, plan resizePlan, volume model.Volume) error {
-	work := activation.Work{Key: cmd.Key}
+	work := activation.Owner{Key: cmd.Key}
 	if volume.Size <= plan.Old {
 		return k.endExtension(ctx, work, plan, volume)
 	}
@@ -99,7 +99,7 @@ func (k volumeResize) zeroAdded(ctx context.Context, cmd command.Command, plan r
 	return cmp.Or(k.undoExtension(ctx, work, plan), failure)
 }
 
-func (k volumeResize) endExtension(ctx context.Context, work activation.Work, plan resizePlan, volume model.Volume) error {
+func (k volumeResize) endExtension(ctx context.Context, work activation.Owner, plan resizePlan, volume model.Volume) error {
 	if err := k.Engine.Retag(ctx, work, volume, nil, extensionTags(work.Key, plan.Old)); err != nil {
 		return refuse.Undetermined("%v", err)
 	}
@@ -107,7 +107,7 @@ func (k volumeResize) endExtension(ctx context.Context, work activation.Work, pl
 }
 
 // zeroBesideGuest repeats a failed zeroing until it succeeds, because the volume of a running guest cannot be reduced.
-func (k volumeResize) zeroBesideGuest(ctx context.Context, work activation.Work, plan resizePlan, volume model.Volume) error {
+func (k volumeResize) zeroBesideGuest(ctx context.Context, work activation.Owner, plan resizePlan, volume model.Volume) error {
 	unreachable, err := k.addedUnreachable(ctx, work, plan, volume)
 	if err != nil {
 		return refuse.Undetermined("%v", err)
@@ -125,7 +125,7 @@ func (k volumeResize) zeroBesideGuest(ctx context.Context, work activation.Work,
 }
 
 // undoExtension takes back the extension of an idle volume, unless another host has. After an error the tags remain.
-func (k volumeResize) undoExtension(ctx context.Context, work activation.Work, plan resizePlan) error {
+func (k volumeResize) undoExtension(ctx context.Context, work activation.Owner, plan resizePlan) error {
 	volume, err := managedlv.AcquirePlanned(ctx, k.Engine, work, plan.Volume, plan.ID, model.RoleWritable)
 	if err != nil || Interrupted(volume) != work.Key {
 		return err
@@ -135,7 +135,7 @@ func (k volumeResize) undoExtension(ctx context.Context, work activation.Work, p
 
 // withdrawAdded ends an unfinished extension of a volume that the command holds. No guest has started with the added space,
 // so it is freed, which keeps no guest waiting. If that fails, it is zeroed.
-func withdrawAdded(ctx context.Context, d deps.Deps, work activation.Work, volume model.Volume, oldSize int64) error {
+func withdrawAdded(ctx context.Context, d deps.Deps, work activation.Owner, volume model.Volume, oldSize int64) error {
 	if volume.Size > oldSize {
 		err := d.Engine.Resize(ctx, work, volume, oldSize)
 		if err != nil && !kind.IsOutcomeOpen(ctx, err) {
@@ -161,7 +161,7 @@ func (k volumeResize) cancel(ctx context.Context, r *resizeRun) error {
 }
 
 // checkAddedUnused returns nil if it is certain that nobody has been able to write to the added space.
-func (k volumeResize) checkAddedUnused(ctx context.Context, work activation.Work, plan resizePlan, volume model.Volume) error {
+func (k volumeResize) checkAddedUnused(ctx context.Context, work activation.Owner, plan resizePlan, volume model.Volume) error {
 	unreachable, err := k.addedUnreachable(ctx, work, plan, volume)
 	if err != nil {
 		return err
@@ -173,7 +173,7 @@ func (k volumeResize) checkAddedUnused(ctx context.Context, work activation.Work
 }
 
 // addedUnreachable reports whether the command has held the volume throughout, or its running guest still sees the old size.
-func (k volumeResize) addedUnreachable(ctx context.Context, work activation.Work, plan resizePlan, volume model.Volume) (bool, error) {
+func (k volumeResize) addedUnreachable(ctx context.Context, work activation.Owner, plan resizePlan, volume model.Volume) (bool, error) {
 	user, err := k.GuestDisks().UserOf(volume)
 	if err != nil {
 		return false, err

@@ -25,7 +25,7 @@ func (k volumeErase) locking(ctx context.Context, key string) context.Context {
 	if !k.remove {
 		return ctx
 	}
-	return deps.SilenceOf(k.Deps).Locking(ctx, activation.Work{Key: key})
+	return deps.SilenceOf(k.Deps).Locking(ctx, activation.Owner{Key: key})
 }
 
 // hostOfRecord returns the other host that must delete a volume while a third is silent, because it runs the volume's guest and so

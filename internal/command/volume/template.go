@@ -112,7 +112,7 @@ func (k volumeTemplate) Plan(ctx context.Context, args api.TemplateArgs) (comman
 		return command.Plan{}, err
 	}
 	if !plan.reached(volume) && mustStop == "" {
-		if err := k.Engine.Free(ctx, activation.Work{}, volume, plan.role()); err != nil {
+		if err := k.Engine.Free(ctx, activation.Owner{}, volume, plan.role()); err != nil {
 			return command.Plan{}, err
 		}
 	}
@@ -179,7 +179,7 @@ func (k volumeTemplate) finish(ctx context.Context, r *templateRun) error {
 }
 
 // apply changes the tags, unless that has been done. It repeats the checks of Plan under the lock.
-func (k volumeTemplate) apply(ctx context.Context, work activation.Work, plan templatePlan) error {
+func (k volumeTemplate) apply(ctx context.Context, work activation.Owner, plan templatePlan) error {
 	volume, err := managedlv.LookupPlanned(ctx, k.Engine, plan.Volume, plan.ID)
 	if err != nil {
 		return err

@@ -12,7 +12,7 @@ import (
 )
 
 // markThin tags a qcow2 volume as thin, and replaces its tagged size with virtualSize.
-func markThin(ctx context.Context, d deps.Deps, work activation.Work, volume model.Volume, virtualSize int64) error {
+func markThin(ctx context.Context, d deps.Deps, work activation.Owner, volume model.Volume, virtualSize int64) error {
 	add := append(model.ThinTags(virtualSize), model.TagFormat+storage.Qcow2)
 	var obsolete []string
 	for _, tag := range volume.Tags {

@@ -4,7 +4,7 @@ package volume
 import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/newvolumes"
 	"virtlvm/internal/command/shared/sequence"
 )
 
@@ -27,7 +27,7 @@ func Types(d deps.Deps) []deps.Type {
 			Recovery: deps.Recovery{Chain: RecoverPull}, Outdated: deps.WarnsOfOutdated,
 		},
 		{
-			Name: api.KindVolumeCopy, Access: deps.Members, Kind: produce.Kind(d, volumeCopy{d}),
+			Name: api.KindVolumeCopy, Access: deps.Members, Kind: newvolumes.Kind(d, volumeCopy{d}),
 			Recovery: deps.NoRecovery("its destination is new or given up, and is tagged as incomplete until the end"),
 			Outdated: deps.WarnsOfOutdated,
 		},

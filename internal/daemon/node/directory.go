@@ -12,7 +12,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/peer/hosts"
 )
@@ -73,7 +73,7 @@ func guestEntries(host string, defined []*domain.Domain, snapshot running.Snapsh
 	for _, g := range snapshot.ByUUID {
 		entry, isDefined := byName[g.Name]
 		if !isDefined {
-			live, _ := derive.Settings(g.XML) //nolint:errcheck // the guest is listed even without its tags
+			live, _ := domainedit.Settings(g.XML) //nolint:errcheck // the guest is listed even without its tags
 			entry.Tags = live.Tags
 		}
 		switch g.Alive {

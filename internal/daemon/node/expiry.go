@@ -21,7 +21,7 @@ func (n *Node) newTimeouts() *expiry.Timeouts {
 
 // requestLock is ha.Supervisor.RequestLock.
 func (n *Node) requestLock(ctx context.Context, v model.Volume) error {
-	work := activation.Work{Key: "fencing"}
+	work := activation.Owner{Key: "fencing"}
 	if err := n.Engine.Commands.AcquireAll(ctx, work, []model.Volume{v}); err != nil {
 		return err
 	}

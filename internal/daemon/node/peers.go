@@ -50,7 +50,7 @@ func (n *Node) PeerRoutes() []api.PeerRoute {
 		[]api.PeerRoute{
 			api.CallHello.Handle(n.hello), api.CallGuestDirectory.Handle(n.localGuests), api.CallReport.Handle(report),
 			api.CallFeature.Handle(hasFeature), n.Settings.PeerRoute(),
-			n.crashes().PeerRoute(), n.Deps().Lookup().SettleRoute(), n.Failover.PeerRoute(), n.Audit.PeerRoute(),
+			n.crashes().PeerRoute(), n.Deps().Lookup().CrashAlarmRoute(), n.Failover.PeerRoute(), n.Audit.PeerRoute(),
 			n.VGRecovery().PeerRoute(), n.Memory.PeerRoute(), n.Memory.RunRoute(), n.Trust.PeerRoute(),
 			n.Timeouts.PeerRoute(), n.Outages.PeerRoute(), access.CallRecheck.Handle(n.consoles.Recheck),
 		},

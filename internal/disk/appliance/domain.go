@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/disk/storage"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // domainHarmless is what the guest gets in any case, and what concerns only the source's host.
@@ -190,7 +190,7 @@ func (g *Guest) addInterface(n node, boot bool) {
 		return
 	}
 	g.dropOthers(n, " of an interface", "mac source model link address alias target vlan boot")
-	i := derive.InterfaceOf(n.e) // it reads the following
+	i := domainedit.InterfaceOf(n.e) // it reads the following
 	for path, attributes := range map[string]string{
 		"mac": "address", "model": "type", "link": "state", "source": "network bridge dev portgroup",
 		"vlan": "trunk", "vlan/tag": "id nativeMode",

@@ -9,7 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/disk/storage"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // continueBitmaps gives a new overlay an empty bitmap for each enabled, consistent one of its backing image, as libvirt
@@ -42,7 +42,7 @@ func (s ImageSpec) Over(path, format string) ImageSpec {
 	if cluster < 64<<10 { // the administrator's choice, which has the same purpose
 		return s
 	}
-	if s.Size > derive.DefaultCache*derive.TableRatio/2 {
+	if s.Size > domainedit.DefaultCache*domainedit.TableRatio/2 {
 		cluster = max(cluster, 128<<10)
 	}
 	s.Options = append(slices.DeleteFunc(slices.Clone(s.Options), func(o string) bool {

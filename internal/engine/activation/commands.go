@@ -34,24 +34,24 @@ type Commands struct {
 	Links      *layers.Links
 }
 
-// Work identifies a long-running command. Its key is the cause of the journal rows written on its behalf.
-type Work struct {
+// Owner identifies a long-running command. Its key is the cause of the journal rows written on its behalf.
+type Owner struct {
 	Key string
 	// Guest is the UUID of the guest, if any, that may hold the same volumes because the command moves its disk.
 	Guest string
 }
 
-// Owner returns the owner of the command's holds.
-func (w Work) Owner() string { return model.CommandOwner(w.Key, w.Guest) }
+// ID returns the owner of the command's holds.
+func (w Owner) ID() string { return model.CommandOwner(w.Key, w.Guest) }
 
 // Context attributes the work done under ctx to the command.
-func (w Work) Context(ctx context.Context) context.Context {
+func (w Owner) Context(ctx context.Context) context.Context {
 	return executor.WithCause(ctx, &executor.Cause{Text: "command " + w.Key})
 }
 
 // CatchUp tags what virsh has done to the disks of a command's guest, if the command is about to take its first hold.
-func (co *Commands) CatchUp(ctx context.Context, w Work) error {
-	if w.Guest == "" || model.IsRegistry(w.Owner()) || slices.Contains(co.Holding(), w.Key) {
+func (co *Commands) CatchUp(ctx context.Context, w Owner) error {
+	if w.Guest == "" || model.IsRegistry(w.ID()) || slices.Contains(co.Holding(), w.Key) {
 		return nil
 	}
 	return co.Layers.CatchUp(ctx, w.Guest)
@@ -69,8 +69,8 @@ func (co *Commands) Holding() []string {
 }
 
 // Free returns nil if the command could acquire the volume now, or an error that names the holder. It reserves nothing.
-func (co *Commands) Free(ctx context.Context, w Work, v model.Volume, role model.Role) error {
-	return co.FreeFor(ctx, w.Owner(), v, role)
+func (co *Commands) Free(ctx context.Context, w Owner, v model.Volume, role model.Role) error {
+	return co.FreeFor(ctx, w.ID(), v, role)
 }
 
 // StartNeeds returns the volumes that a definition declares, unless the hook would refuse one of them regardless of its lock.
@@ -144,7 +144,7 @@ func (co *Commands) freeHere(ctx context.Context, owner string, need model.Need,
 // Acquire acquires a volume for a command, requesting it from a host that merely retains it. It is idempotent, and returns
 // the metadata as read under the lock. A new exclusive lock empties the command's view, so that every check before an
 // irreversible step reads what is true under that lock.
-func (co *Commands) Acquire(ctx context.Context, w Work, name string, role model.Role) (model.Volume, error) {
+func (co *Commands) Acquire(ctx context.Context, w Owner, name string, role model.Role) (model.Volume, error) {
 	if err := co.CatchUp(ctx, w); err != nil {
 		return model.Volume{}, err
 	}
@@ -152,7 +152,7 @@ func (co *Commands) Acquire(ctx context.Context, w Work, name string, role model
 	return untilUnchanged(ctx, func() (model.Volume, error) { return co.lookupAndAcquire(ctx, w, name, role) })
 }
 
-func (co *Commands) lookupAndAcquire(ctx context.Context, w Work, name string, role model.Role) (model.Volume, error) {
+func (co *Commands) lookupAndAcquire(ctx context.Context, w Owner, name string, role model.Role) (model.Volume, error) {
 	v, err := co.Catalog.Lookup(ctx, name)
 	if err != nil {
 		return v, err
@@ -166,7 +166,7 @@ func (co *Commands) lookupAndAcquire(ctx context.Context, w Work, name string, r
 	held := slices.ContainsFunc(co.Holds.HoldsOf(v.ID), func(h model.Hold) bool {
 		return h.Phase == model.PhaseHeld && h.Mode == model.ModeEX
 	})
-	request := Request{Owner: w.Owner(), ListsAgain: !held && role.Mode() == model.ModeEX}
+	request := Request{Owner: w.ID(), ListsAgain: !held && role.Mode() == model.ModeEX}
 	err = co.Acquirer.acquireOne(ctx, request, v, role)
 	if request.ListsAgain {
 		view.Refresh(ctx)
@@ -185,25 +185,25 @@ type acquisition struct {
 }
 
 // NoteAcquired notes in the context's view that the locks of a command have just been read back.
-func (co *Commands) NoteAcquired(ctx context.Context, w Work, vols ...model.Volume) {
+func (co *Commands) NoteAcquired(ctx context.Context, w Owner, vols ...model.Volume) {
 	for _, v := range vols {
-		view.Offer(ctx, acquisition{w.Owner(), v.ID}, view.Stamp{At: co.Catalog.Uptime()}, true)
+		view.Offer(ctx, acquisition{w.ID(), v.ID}, view.Stamp{At: co.Catalog.Uptime()}, true)
 	}
 }
 
 // hasJustAcquired reports whether a command still has the exclusive hold that the same step has acquired. A lease outlasts
 // a view by far, so it need not be confirmed again.
-func (co *Commands) hasJustAcquired(ctx context.Context, w Work, v model.Volume, role model.Role) bool {
-	_, _, noted := view.Peek[bool](ctx, acquisition{w.Owner(), v.ID}, view.Stamp{At: co.Catalog.Uptime()})
+func (co *Commands) hasJustAcquired(ctx context.Context, w Owner, v model.Volume, role model.Role) bool {
+	_, _, noted := view.Peek[bool](ctx, acquisition{w.ID(), v.ID}, view.Stamp{At: co.Catalog.Uptime()})
 	return noted && slices.ContainsFunc(co.Holds.HoldsOf(v.ID), func(h model.Hold) bool {
 		isExclusive := h.Phase == model.PhaseHeld && h.Mode == model.ModeEX
-		return h.Owner == w.Owner() && isExclusive && h.Role == role
+		return h.Owner == w.ID() && isExclusive && h.Role == role
 	})
 }
 
 // AcquireAll acquires volumes exclusively, with one activation per VG. It is idempotent. The caller must list them again,
 // because they may have changed before they were locked.
-func (co *Commands) AcquireAll(ctx context.Context, w Work, vols []model.Volume) error {
+func (co *Commands) AcquireAll(ctx context.Context, w Owner, vols []model.Volume) error {
 	err := co.acquireEachVG(ctx, w, vols)
 	view.Refresh(ctx)
 	if err == nil {
@@ -212,13 +212,13 @@ func (co *Commands) AcquireAll(ctx context.Context, w Work, vols []model.Volume)
 	return err
 }
 
-func (co *Commands) acquireEachVG(ctx context.Context, w Work, vols []model.Volume) error {
+func (co *Commands) acquireEachVG(ctx context.Context, w Owner, vols []model.Volume) error {
 	needs := map[string][]model.Need{}
 	for _, v := range vols {
 		needs[v.VG] = append(needs[v.VG], model.Need{Volume: v, Role: model.RoleMirror})
 	}
 	for _, vg := range slices.Sorted(maps.Keys(needs)) {
-		if _, err := co.Acquirer.acquireContended(w.Context(ctx), Request{Owner: w.Owner(), ListsAgain: true}, vg, needs[vg]); err != nil {
+		if _, err := co.Acquirer.acquireContended(w.Context(ctx), Request{Owner: w.ID(), ListsAgain: true}, vg, needs[vg]); err != nil {
 			return err
 		}
 	}
@@ -231,7 +231,7 @@ func (co *Commands) ReleaseHolds(ctx context.Context, key string) error {
 	if err := co.Signals.AwaitReady(ctx); err != nil {
 		return err
 	}
-	ctx = Work{Key: key}.Context(ctx)
+	ctx = Owner{Key: key}.Context(ctx)
 	its := func(h model.Hold) bool { k, _, ok := model.CommandOf(h.Owner); return ok && k == key }
 	co.Links.Prepare(ctx, key, co.Holds.Where(its))
 	co.Holds.ApplyWhere(ctx, hold.Release, its)
@@ -251,8 +251,8 @@ func (co *Commands) ReleaseHolds(ctx context.Context, key string) error {
 
 // FirstLink returns the link tag that ReleaseHolds would give a new overlay with the tags of v, if any. A command saves an lvchange
 // if it adds that tag when it completes the volume.
-func (co *Commands) FirstLink(ctx context.Context, w Work, v model.Volume) []string {
-	own := co.Holds.Where(func(h model.Hold) bool { return h.Owner == w.Owner() && h.Volume == v.ID })
+func (co *Commands) FirstLink(ctx context.Context, w Owner, v model.Volume) []string {
+	own := co.Holds.Where(func(h model.Hold) bool { return h.Owner == w.ID() && h.Volume == v.ID })
 	mayChangeStill := w.Guest != "" // as by a pivot
 	if mayChangeStill || len(own) == 0 || inventory.BackingOf(v) == "" || len(v.TagsWith(model.TagLink)) > 0 {
 		return nil
@@ -263,8 +263,8 @@ func (co *Commands) FirstLink(ctx context.Context, w Work, v model.Volume) []str
 }
 
 // ReleaseVolume releases a command's hold on the volume with an LV name. Reconciliation retries a failed deactivation.
-func (co *Commands) ReleaseVolume(ctx context.Context, w Work, lv string) {
-	own := func(h model.Hold) bool { return h.Owner == w.Owner() && h.Target().LV == lv }
+func (co *Commands) ReleaseVolume(ctx context.Context, w Owner, lv string) {
+	own := func(h model.Hold) bool { return h.Owner == w.ID() && h.Target().LV == lv }
 	for _, h := range co.Holds.Where(own) {
 		co.Holds.ApplyWhere(w.Context(ctx), hold.Release, own)
 		co.Reconciler.ReconcileVG(w.Context(ctx), h.VG())
@@ -285,10 +285,10 @@ func (co *Commands) commandVGs(key string) map[string][]string {
 
 // RetainVolume converts a command's hold into a retained one: the volume stays exclusive here until it is needed. It is
 // idempotent.
-func (co *Commands) RetainVolume(ctx context.Context, w Work, v model.Volume) {
-	co.Links.Prepare(w.Context(ctx), w.Key, co.Holds.Where(func(h model.Hold) bool { return h.Owner == w.Owner() && h.Volume == v.ID }))
+func (co *Commands) RetainVolume(ctx context.Context, w Owner, v model.Volume) {
+	co.Links.Prepare(w.Context(ctx), w.Key, co.Holds.Where(func(h model.Hold) bool { return h.Owner == w.ID() && h.Volume == v.ID }))
 	co.Holds.Commit(ctx, func(tx *hold.Tx) {
-		h, ok := tx.Get(w.Owner(), v.ID)
+		h, ok := tx.Get(w.ID(), v.ID)
 		isExclusive := ok && h.Phase == model.PhaseHeld && h.Mode == model.ModeEX
 		if isExclusive && !co.Signals.ShuttingDown.Load() {
 			tx.Retain(h)

@@ -75,7 +75,7 @@ func (op *Operator) activate(ctx context.Context, req api.VolumeRequest, by stri
 			return "", err
 		}
 		op.Layers.Watch(ctx, model.OwnerOperator)
-		if err := op.Links.Entrust(ctx, model.OwnerOperator); err != nil {
+		if err := op.Links.PrepareForExternalWriter(ctx, model.OwnerOperator); err != nil {
 			return "", api.Errorf(api.KindOf(err), "%s is active, but do not use it yet: %v", v.Name(), err)
 		}
 		if mode == model.ModeSH {

@@ -130,7 +130,7 @@ func (ps *Processes) acquire(ctx context.Context, t Request, disks []domain.Disk
 	if err != nil {
 		return all, err
 	}
-	if err := ps.Links.Entrust(ctx, t.Owner); err != nil {
+	if err := ps.Links.PrepareForExternalWriter(ctx, t.Owner); err != nil {
 		return all, err
 	}
 	var chains []domain.Disk

@@ -35,7 +35,7 @@ func (co *Commands) ChooseDisks(ctx context.Context, key string, dom *domain.Dom
 	if err != nil {
 		return err
 	}
-	if err := co.AcquireAll(ctx, Work{Key: key}, carriers); err != nil {
+	if err := co.AcquireAll(ctx, Owner{Key: key}, carriers); err != nil {
 		return err
 	}
 	return co.Layers.Choose(ctx, dom)

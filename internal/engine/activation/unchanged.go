@@ -85,7 +85,7 @@ func (lp *LockdProtocol) listAgain(ctx context.Context, vg string, members []*me
 }
 
 func (lp *LockdProtocol) checkCurrent(ctx context.Context, vg string, m *member) error {
-	now, err := lp.Catalog.List(inventory.Exactly(ctx), vg)
+	now, err := lp.Catalog.List(inventory.RequireFresh(ctx), vg)
 	if err != nil {
 		return err
 	}

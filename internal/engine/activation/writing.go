@@ -30,7 +30,7 @@ func (aq *Acquirer) announceWrites(ctx context.Context, owner string, all []Acqu
 }
 
 // lookupAcquired returns a volume that a command has acquired, and first calls Writing if its role can write.
-func (co *Commands) lookupAcquired(ctx context.Context, w Work, name string, role model.Role) (model.Volume, error) {
+func (co *Commands) lookupAcquired(ctx context.Context, w Owner, name string, role model.Role) (model.Volume, error) {
 	v, err := co.Catalog.Lookup(ctx, name)
 	if err != nil {
 		return v, err
@@ -38,7 +38,7 @@ func (co *Commands) lookupAcquired(ctx context.Context, w Work, name string, rol
 	if err := co.Layers.CheckDecided(v); err != nil || !role.Writes() {
 		return v, err
 	}
-	retagged, err := co.Acquirer.Writing(ctx, w.Owner(), []model.Volume{v})
+	retagged, err := co.Acquirer.Writing(ctx, w.ID(), []model.Volume{v})
 	if err != nil || !retagged {
 		return v, err
 	}

@@ -52,6 +52,6 @@ func TestRecordSurvivesRestartAndEndsWithGuest(t *testing.T) {
 	hs.Restore(t.Context(), nil)
 	require.Equal(t, attempt, hs.AttemptOf("uuid"))
 	require.Len(t, hs.open["uuid"].steps, 1)
-	hs.follow(t.Context(), *hs.open["uuid"], running.Guest{}, inventory.Observation{})
+	hs.addImpliedSteps(t.Context(), *hs.open["uuid"], running.Guest{}, inventory.Observation{})
 	assert.Empty(t, hs.open)
 }

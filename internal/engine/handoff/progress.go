@@ -31,7 +31,7 @@ func (hs *History) Refresh(ctx context.Context) {
 		return
 	}
 	for _, s := range open {
-		hs.follow(ctx, s, snap.ByUUID[s.UUID], now)
+		hs.addImpliedSteps(ctx, s, snap.ByUUID[s.UUID], now)
 	}
 }
 
@@ -62,8 +62,8 @@ func (hs *History) progressOf(uuid string, now inventory.Observation) progress {
 	return at
 }
 
-// follow adds the steps that an observation implies, including any that a killed daemon missed.
-func (hs *History) follow(ctx context.Context, s Record, g running.Guest, now inventory.Observation) {
+// addImpliedSteps adds the steps that an observation implies, including any that a killed daemon missed.
+func (hs *History) addImpliedSteps(ctx context.Context, s Record, g running.Guest, now inventory.Observation) {
 	add := func(step model.Step, at int64) {
 		if at == 0 {
 			at = hs.Now().UnixMilli()

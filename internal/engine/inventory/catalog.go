@@ -333,7 +333,7 @@ func (ct *Catalog) FindByID(ctx context.Context, name, vgUUID, lvUUID string) (m
 
 // FindLocked finds a volume in metadata that was read under LVM's lock.
 func (ct *Catalog) FindLocked(ctx context.Context, vg, lv string) (model.Volume, bool, error) {
-	inv, err := ct.List(Exactly(ctx), vg)
+	inv, err := ct.List(RequireFresh(ctx), vg)
 	if err != nil {
 		return model.Volume{}, false, err
 	}

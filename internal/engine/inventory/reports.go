@@ -34,16 +34,16 @@ func (ct *Catalog) stamp(vg string) view.Stamp {
 
 type amongOthersKey struct{}
 
-// AmongOthers returns a context whose listings outlast the changes of other commands on this host, as they outlast those of other
+// IgnoreOtherCommands returns a context whose listings outlast the changes of other commands on this host, as they outlast those of other
 // hosts. It is for commands that run by the dozen, each of which would list the VG again after every step of another. Their own
 // changes are read back into the view, an exclusive lock empties it, and FindLocked is always current.
-func AmongOthers(ctx context.Context) context.Context {
+func IgnoreOtherCommands(ctx context.Context) context.Context {
 	return context.WithValue(ctx, amongOthersKey{}, true)
 }
 
-// Exactly returns a context whose listings are read under the lock, and after this host's last change. It undoes AmongOthers,
+// RequireFresh returns a context whose listings are read under the lock, and after this host's last change. It undoes IgnoreOtherCommands,
 // and leaves the view of a display.
-func Exactly(ctx context.Context) context.Context {
+func RequireFresh(ctx context.Context) context.Context {
 	return context.WithValue(view.ForDecision(ctx), amongOthersKey{}, nil)
 }
 
@@ -58,8 +58,8 @@ func (ct *Catalog) viewed(ctx context.Context, vg string, version uint64) (inv *
 
 type togetherKey struct{}
 
-// Together returns a context in which the listing of one VG reads all of them, for a caller that needs the others next.
-func Together(ctx context.Context) context.Context {
+// ListAllVGs returns a context in which the listing of one VG reads all of them, for a caller that needs the others next.
+func ListAllVGs(ctx context.Context) context.Context {
 	return context.WithValue(ctx, togetherKey{}, true)
 }
 

@@ -100,7 +100,7 @@ func (gu *Guard) CatchUp(ctx context.Context, uuid string) error {
 	if err := gu.Follow(ctx, d); err != nil {
 		return err
 	}
-	_, err = gu.Settle(ctx, d, nil)
+	_, err = gu.ResolveSwitches(ctx, d, nil)
 	return err
 }
 
@@ -176,7 +176,7 @@ func (gu *Guard) Flush(ctx context.Context, owner string) error {
 		}
 		err := gu.tagAll(ctx, gu.changes(owner, end.live))
 		if err == nil && gu.unsettled(end.live) {
-			_, err = gu.settle(ctx, end.live, end.known)
+			_, err = gu.resolveSwitches(ctx, end.live, end.known)
 		}
 		if gu.Health.Set("layers of "+owner, alarm.Layers.If(err, alarm.About{UUID: owner, Name: owner})); err == nil {
 			gu.mu.Lock()

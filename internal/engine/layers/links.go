@@ -139,9 +139,9 @@ func (li *Links) relink(ctx context.Context, v model.Volume, unflushed *storage.
 	return nil
 }
 
-// Entrust prepares the volumes that an administrator or a process holds for writing. Their programs read only headers, which
+// PrepareForExternalWriter prepares the volumes that an administrator or a process holds for writing. Their programs read only headers, which
 // must therefore be right, and may replace the images, to which no chain must then be added.
-func (li *Links) Entrust(ctx context.Context, owner string) error {
+func (li *Links) PrepareForExternalWriter(ctx context.Context, owner string) error {
 	_, _, isCommand := model.CommandOf(owner)
 	for _, h := range li.Holds.HoldsBy(owner) {
 		if h.Role != model.RoleWritable || h.Phase != model.PhaseHeld || li.usedByGuest(h.Volume) {
@@ -155,15 +155,15 @@ func (li *Links) Entrust(ctx context.Context, owner string) error {
 		if v, listed := li.Resolver.Catalog.LastListed(h.Target()); listed && len(v.TagsWith(model.TagLink)) == 0 {
 			continue
 		}
-		if err := li.entrust(view.New(ctx), h.Target()); err != nil {
+		if err := li.prepareForExternalWriter(view.New(ctx), h.Target()); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// entrust suspends the link of a volume that nothing has open.
-func (li *Links) entrust(ctx context.Context, v model.Volume) error {
+// prepareForExternalWriter suspends the link of a volume that nothing has open.
+func (li *Links) prepareForExternalWriter(ctx context.Context, v model.Volume) error {
 	v, err := li.reread(ctx, v)
 	if err != nil {
 		return err

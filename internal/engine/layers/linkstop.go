@@ -91,7 +91,7 @@ func (li *Links) storeClosed(ctx context.Context, uuid string, v model.Volume, c
 		return err
 	}
 	if len(chain) > link.Depth {
-		return li.entrust(ctx, v)
+		return li.prepareForExternalWriter(ctx, v)
 	}
 
 	view.Refresh(ctx)

@@ -41,9 +41,9 @@ const (
 	switched                // it has
 )
 
-// Settle replaces the switches of a running guest by their outcomes. It reports whether any of them awaits the end of an
+// ResolveSwitches replaces the switches of a running guest by their outcomes. It reports whether any of them awaits the end of an
 // operation of libvirt. finished, if not nil, says whether all operations that have announced one have ended.
-func (gu *Guard) Settle(ctx context.Context, d *domain.Domain, finished func() bool) (waiting bool, err error) {
+func (gu *Guard) ResolveSwitches(ctx context.Context, d *domain.Domain, finished func() bool) (waiting bool, err error) {
 	if !gu.unsettled(d) {
 		return false, nil
 	}
@@ -91,7 +91,7 @@ func (gu *Guard) settleRunning(
 			return false, unconfirmed, err
 		}
 	}
-	waiting, err = gu.settle(ctx, current, known)
+	waiting, err = gu.resolveSwitches(ctx, current, known)
 	return waiting, nil, err
 }
 
@@ -129,8 +129,8 @@ func (gu *Guard) revived(d *domain.Domain, v model.Volume) (tags []string) {
 	return tags
 }
 
-// settle removes a switch only after its outcome is stored, so that an interrupted call is repeated.
-func (gu *Guard) settle(ctx context.Context, d *domain.Domain, known evidence) (waiting bool, _ error) {
+// resolveSwitches removes a switch only after its outcome is stored, so that an interrupted call is repeated.
+func (gu *Guard) resolveSwitches(ctx context.Context, d *domain.Domain, known evidence) (waiting bool, _ error) {
 	ctx = view.New(ctx)
 	var remaining []model.Volume
 	for _, listed := range gu.carriers(d) {

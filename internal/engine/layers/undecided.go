@@ -181,7 +181,7 @@ func (gu *Guard) writesRetired(d *domain.Domain) bool {
 // Choose settles all switches of a guest that runs nowhere in favour of a definition.
 func (gu *Guard) Choose(ctx context.Context, d *domain.Domain) error {
 	return gu.serialized(ctx, d.UUID, func() error {
-		_, err := gu.settle(ctx, d, chosen)
+		_, err := gu.resolveSwitches(ctx, d, chosen)
 		return err
 	})
 }

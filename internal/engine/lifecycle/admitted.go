@@ -68,7 +68,7 @@ func (ad *Adopter) shownImages(d *domain.Domain) (shown []awaitedImage) {
 
 // settleSwitches stores the outcomes that the status file shows, and leaves the others to conclude.
 func (ad *Adopter) settleSwitches(ctx context.Context, d *domain.Domain) error {
-	waiting, err := ad.Layers.Settle(ctx, d, nil)
+	waiting, err := ad.Layers.ResolveSwitches(ctx, d, nil)
 	if (waiting || err != nil) && !ad.Tracker.guest(d.UUID).unconcluded {
 		ad.Tracker.update(d.UUID, func(r *guestRecord) { r.unconcluded = true })
 		ad.Signals.Kick()
@@ -103,7 +103,7 @@ func (ad *Adopter) conclude(ctx context.Context, g running.Guest) error {
 	if err := ad.Links.Withdraw(ctx, g.UUID, finished); err != nil {
 		return err
 	}
-	if _, err := ad.Layers.Settle(ctx, d, finished); err != nil {
+	if _, err := ad.Layers.ResolveSwitches(ctx, d, finished); err != nil {
 		return err
 	}
 	shown := ad.shownImages(d)

@@ -174,8 +174,8 @@ func (ad *Adopter) AdoptNow(ctx context.Context, s Snapshot, g running.Guest) er
 	}
 }
 
-// Settle reconciles one guest immediately, so that its holds follow a disk that has moved.
-func (ad *Adopter) Settle(ctx context.Context, uuid string) error {
+// SyncHolds reconciles one guest immediately, so that its holds follow a disk that has moved.
+func (ad *Adopter) SyncHolds(ctx context.Context, uuid string) error {
 	if err := ad.Signals.AwaitReady(ctx); err != nil {
 		return err
 	}

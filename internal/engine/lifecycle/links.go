@@ -72,7 +72,7 @@ func (ad *Adopter) FollowLinks(ctx context.Context, uuid string) error {
 	return ad.Links.FollowLinks(ctx, uuid)
 }
 
-// EntrustLinks is layers.Links.Entrust, for a command whose job changes a header only after the data.
-func (ad *Adopter) EntrustLinks(ctx context.Context, w activation.Work) error {
-	return ad.Links.Entrust(w.Context(ctx), w.Owner())
+// PrepareLinksForExternalWriter is layers.Links.Entrust, for a command whose job changes a header only after the data.
+func (ad *Adopter) PrepareLinksForExternalWriter(ctx context.Context, w activation.Owner) error {
+	return ad.Links.PrepareForExternalWriter(w.Context(ctx), w.ID())
 }

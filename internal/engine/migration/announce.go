@@ -133,7 +133,7 @@ func (src *Source) AnnouncementRoutes() []api.PeerRoute {
 }
 
 // concerns compares the job, because a repeated request replaces the grant. d may be nil.
-func (a announcement) concerns(d *gate.Departure, peer string) bool {
+func (a announcement) concerns(d *gate.OutgoingMigration, peer string) bool {
 	if d == nil || d.Peer != peer {
 		return false
 	}

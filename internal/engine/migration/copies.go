@@ -13,7 +13,7 @@ import (
 // first records on the SAN that its own disks are the guest's.
 
 // rejectCopies precedes the resume of a source whose guest has never run on the destination. d may be nil.
-func (mo *Monitor) rejectCopies(ctx context.Context, uuid string, d *gate.Departure) error {
+func (mo *Monitor) rejectCopies(ctx context.Context, uuid string, d *gate.OutgoingMigration) error {
 	if d == nil || !d.CopiesDisks || d.Outcome != gate.NeverRan {
 		return nil
 	}
@@ -22,7 +22,7 @@ func (mo *Monitor) rejectCopies(ctx context.Context, uuid string, d *gate.Depart
 			return fmt.Errorf("cannot record that the copies of its disks on %s are outdated: %w", d.Peer, err)
 		}
 	}
-	return mo.Gate.UpdateDeparture(uuid, d, func(d *gate.Departure) { d.CopiesDisks = false })
+	return mo.Gate.UpdateDeparture(uuid, d, func(d *gate.OutgoingMigration) { d.CopiesDisks = false })
 }
 
 // keepVolume makes a copied disk usable again, or has the guest's record ignore the destination's definition.

@@ -14,7 +14,7 @@ import (
 
 // endedDeparture returns the Departure of a guest whose migration has ended. It is nil if another one has begun, or if
 // an earlier release issued the grant.
-func (mo *Monitor) endedDeparture(uuid string) (*gate.Departure, running.Guest, error) {
+func (mo *Monitor) endedDeparture(uuid string) (*gate.OutgoingMigration, running.Guest, error) {
 	state, err := mo.Gate.Read(uuid)
 	if err != nil || state.Departure == nil {
 		return nil, running.Guest{}, err
@@ -28,7 +28,7 @@ func (mo *Monitor) endedDeparture(uuid string) (*gate.Departure, running.Guest, 
 }
 
 // gatherEvidence updates and returns the endedDeparture of a paused source, without the network.
-func (mo *Monitor) gatherEvidence(ctx context.Context, uuid string) (*gate.Departure, error) {
+func (mo *Monitor) gatherEvidence(ctx context.Context, uuid string) (*gate.OutgoingMigration, error) {
 	d, g, err := mo.endedDeparture(uuid)
 	if d == nil || d.Open || d.Outcome != gate.Undecided {
 		return d, err
@@ -43,13 +43,13 @@ func (mo *Monitor) gatherEvidence(ctx context.Context, uuid string) (*gate.Depar
 	// After a complete transfer, QEMU stays in the state "postmigrate" until it is resumed or reset.
 	state, stateErr := mo.Libvirt.RunState(ctx, uuid)
 	if slices.Contains([]string{"paused", "io-error", "watchdog", "guest-panicked"}, state) {
-		return d, mo.Gate.UpdateDeparture(uuid, d, func(d *gate.Departure) { d.Open = true })
+		return d, mo.Gate.UpdateDeparture(uuid, d, func(d *gate.OutgoingMigration) { d.Open = true })
 	}
 	return d, errors.Join(err, stateErr)
 }
 
 // announced reports whether the destination is known to have announced its takeover. d may be nil.
-func (mo *Monitor) announced(ctx context.Context, d *gate.Departure) bool {
+func (mo *Monitor) announced(ctx context.Context, d *gate.OutgoingMigration) bool {
 	if d == nil || d.Mark.IsZero() || d.Outcome != gate.Undecided {
 		return takenOver(d)
 	}
@@ -61,11 +61,11 @@ func (mo *Monitor) announced(ctx context.Context, d *gate.Departure) bool {
 }
 
 // conclude stores an outcome. Only a retraction undoes a takeover, also one that was announced meanwhile. d may be nil.
-func (mo *Monitor) conclude(uuid string, d *gate.Departure, outcome gate.Outcome) error {
+func (mo *Monitor) conclude(uuid string, d *gate.OutgoingMigration, outcome gate.Outcome) error {
 	if d == nil {
 		return nil
 	}
-	return mo.Gate.UpdateDeparture(uuid, d, func(d *gate.Departure) {
+	return mo.Gate.UpdateDeparture(uuid, d, func(d *gate.OutgoingMigration) {
 		if d.Outcome != gate.TakenOver && !d.Retracted {
 			d.Outcome = outcome
 		}

@@ -39,7 +39,7 @@ func (src *Source) closeGate(ctx context.Context, req api.LendRequest, grant mod
 	if g == nil || !handoff.Granted(grant, g.Job) {
 		return api.Errorf(api.KindInUse, "the migration of guest %s has ended on %s", message.Quote(req.Guest), src.Host)
 	}
-	d := &gate.Departure{
+	d := &gate.OutgoingMigration{
 		Grant:         grant.ID,
 		Attempt:       src.History.AttemptOf(req.UUID),
 		Peer:          grant.Peer,
@@ -140,12 +140,12 @@ func (mo *Monitor) hasExpired(uuid string, changed time.Time) bool {
 func awaitsLocks(a *gate.Arrival) bool { return !a.Resumed && !a.Mark.IsZero() }
 
 // settleDeparture opens the gate for the source of a failed migration once it has evidence and exclusive locks, and resumes it.
-func (mo *Monitor) settleDeparture(ctx context.Context, g running.Guest, d *gate.Departure) (pending bool, err error) {
+func (mo *Monitor) settleDeparture(ctx context.Context, g running.Guest, d *gate.OutgoingMigration) (pending bool, err error) {
 	if handoff.Granted(grantOf(d), g.Job) {
 		return false, nil
 	}
 	if d.Survived(g) {
-		if err := mo.Gate.UpdateDeparture(g.UUID, d, (*gate.Departure).Continue); err != nil {
+		if err := mo.Gate.UpdateDeparture(g.UUID, d, (*gate.OutgoingMigration).Continue); err != nil {
 			return false, err
 		}
 	}
@@ -165,7 +165,7 @@ func (mo *Monitor) settleDeparture(ctx context.Context, g running.Guest, d *gate
 		if err := mo.rejectCopies(ctx, g.UUID, d); err != nil { // reclaim has done so, unless the journal was lost
 			return false, err
 		}
-		if err := mo.Gate.UpdateDeparture(g.UUID, d, func(d *gate.Departure) { d.Open = true }); err != nil {
+		if err := mo.Gate.UpdateDeparture(g.UUID, d, func(d *gate.OutgoingMigration) { d.Open = true }); err != nil {
 			return false, err
 		}
 	}
@@ -183,22 +183,22 @@ func (mo *Monitor) settleDeparture(ctx context.Context, g running.Guest, d *gate
 	return cleared(d), nil
 }
 
-func grantOf(d *gate.Departure) model.Grant { return model.Grant{ID: d.Grant, Peer: d.Peer} }
+func grantOf(d *gate.OutgoingMigration) model.Grant { return model.Grant{ID: d.Grant, Peer: d.Peer} }
 
 // cleared reports whether the source's copy is known to be the current one. d may be nil.
-func cleared(d *gate.Departure) bool {
+func cleared(d *gate.OutgoingMigration) bool {
 	if d == nil || d.Outcome == gate.TakenOver {
 		return false
 	}
 	return d.Open || d.Outcome == gate.NeverRan
 }
 
-func (mo *Monitor) resume(ctx context.Context, g running.Guest, d *gate.Departure) error {
+func (mo *Monitor) resume(ctx context.Context, g running.Guest, d *gate.OutgoingMigration) error {
 	if err := mo.Libvirt.ResumeSource(ctx, g.UUID); err != nil {
 		return err
 	}
 	mo.Health.Event(api.EventGuest, g.Name, "resumed "+g.Name+", which never ran on "+d.Peer+" in its failed migration")
-	return mo.Gate.UpdateDeparture(g.UUID, d, (*gate.Departure).Continue)
+	return mo.Gate.UpdateDeparture(g.UUID, d, (*gate.OutgoingMigration).Continue)
 }
 
 // restoreGrant shares the holds of an undecided source again, after the loss of the journal.
@@ -248,7 +248,7 @@ func (mo *Monitor) exclusive(ctx context.Context, uuid string) (bool, error) {
 	return !slices.ContainsFunc(holds, func(h model.Hold) bool { return !now.OfHold(h).Is(model.ModeEX) }), nil
 }
 
-func (mo *Monitor) dropDeparture(uuid string, d *gate.Departure) error {
+func (mo *Monitor) dropDeparture(uuid string, d *gate.OutgoingMigration) error {
 	_, err := mo.Gate.Update(uuid, func(s *gate.State) {
 		if s.Departure.Same(d) {
 			s.Departure = nil

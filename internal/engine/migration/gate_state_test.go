@@ -19,13 +19,13 @@ import (
 // check has ended the migration since.
 func TestOnlyASourceThatIsStillUndecidedGetsItsGrantBack(t *testing.T) {
 	seenGuest := running.Guest{UUID: "vm1", Alive: running.Alive, PID: 7, State: "paused"}
-	seen := gate.Departure{Grant: "G", Peer: "kvm-b", PID: 7}
+	seen := gate.OutgoingMigration{Grant: "G", Peer: "kvm-b", PID: 7}
 	decided := seen
 	decided.Outcome = gate.NeverRan
 
 	for _, tc := range []struct {
 		name   string
-		stored *gate.Departure
+		stored *gate.OutgoingMigration
 		state  string
 		want   model.Phase
 	}{

@@ -75,14 +75,16 @@ func (mo *Monitor) learnRetraction(h model.Hold, there api.GuestAnswer) bool {
 }
 
 // unmarkStale gives a stale source its grant back after a retraction, so that its migration can end.
-func (mo *Monitor) unmarkStale(ctx context.Context, h model.Hold, d *gate.Departure) {
+func (mo *Monitor) unmarkStale(ctx context.Context, h model.Hold, d *gate.OutgoingMigration) {
 	if mo.regrant(ctx, h, model.Grant{ID: d.Grant, Peer: d.Peer}, mo.History.AttemptOf(h.Owner)) {
 		mo.Health.Set(topicStaleSource+h.Owner, nil)
 	}
 	mo.Signals.Kick()
 }
 
-func retracted(d *gate.Departure) bool { return d != nil && d.Retracted }
+func retracted(d *gate.OutgoingMigration) bool { return d != nil && d.Retracted }
 
 // needsUnmarking reports whether a source was taken for stale before its destination retracted.
-func needsUnmarking(h model.Hold, d *gate.Departure) bool { return retracted(d) && handoff.Stale(h) }
+func needsUnmarking(h model.Hold, d *gate.OutgoingMigration) bool {
+	return retracted(d) && handoff.Stale(h)
+}

@@ -34,7 +34,7 @@ const (
 )
 
 // stateOfSource uses only this host's evidence. Each record of a takeover suffices, because any of them can be lost. d may be nil.
-func (mo *Monitor) stateOfSource(ctx context.Context, h model.Hold, d *gate.Departure) sourceState {
+func (mo *Monitor) stateOfSource(ctx context.Context, h model.Hold, d *gate.OutgoingMigration) sourceState {
 	switch {
 	case retracted(d):
 		return sourceCurrent
@@ -125,7 +125,7 @@ func aboutSource(h model.Hold) alarm.About {
 }
 
 // reclaimIfNeverRan acts on the answer of a destination that reports no takeover. unread is why the SAN gave no evidence.
-func (mo *Monitor) reclaimIfNeverRan(ctx context.Context, h model.Hold, d *gate.Departure, there api.GuestAnswer, unread error) {
+func (mo *Monitor) reclaimIfNeverRan(ctx context.Context, h model.Hold, d *gate.OutgoingMigration, there api.GuestAnswer, unread error) {
 	topic := topicStaleSource + h.Owner
 	about := aboutSource(h)
 	switch {
@@ -146,10 +146,10 @@ func (mo *Monitor) reclaimIfNeverRan(ctx context.Context, h model.Hold, d *gate.
 
 var errStillLocked = errors.New("it stays paused while another host locks its volumes")
 
-func takenOver(d *gate.Departure) bool { return d != nil && d.Outcome == gate.TakenOver }
+func takenOver(d *gate.OutgoingMigration) bool { return d != nil && d.Outcome == gate.TakenOver }
 
 // attemptOf falls back to the gate's state if the journal has lost a migration.
-func attemptOf(d *gate.Departure, journalled string) string {
+func attemptOf(d *gate.OutgoingMigration, journalled string) string {
 	if journalled == "" && d != nil {
 		return d.Attempt
 	}
@@ -167,7 +167,7 @@ func (mo *Monitor) current(h model.Hold) model.Hold {
 }
 
 // reclaim ends the migration of a hold, so that the guest regains exclusive locks. d may be nil.
-func (mo *Monitor) reclaim(ctx context.Context, h model.Hold, d *gate.Departure) {
+func (mo *Monitor) reclaim(ctx context.Context, h model.Hold, d *gate.OutgoingMigration) {
 	// With its lock on the record, the registry would fetch the destination's definition.
 	if err := mo.rejectCopies(ctx, h.Owner, d); err != nil {
 		mo.Health.Set(topicStaleSource+h.Owner, alarm.HandoffUnfinished.If(err, aboutSource(h)))
@@ -186,7 +186,7 @@ func (mo *Monitor) reclaim(ctx context.Context, h model.Hold, d *gate.Departure)
 }
 
 // noteTakeover closes the gate. A failure must not prevent the fencing.
-func (mo *Monitor) noteTakeover(h model.Hold, d *gate.Departure) {
+func (mo *Monitor) noteTakeover(h model.Hold, d *gate.OutgoingMigration) {
 	if err := mo.conclude(h.Owner, d, gate.TakenOver); err != nil {
 		mo.Log.Warn("cannot tell the gate of a stale source domain", "guest", h.Guest, "err", err)
 	}
@@ -194,7 +194,7 @@ func (mo *Monitor) noteTakeover(h model.Hold, d *gate.Departure) {
 
 // makeWayForRestart destroys the isolated copy of a protected guest that has ended on the destination. That copy can
 // never run again, and its locks would prevent the restart.
-func (mo *Monitor) makeWayForRestart(ctx context.Context, h model.Hold, d *gate.Departure) {
+func (mo *Monitor) makeWayForRestart(ctx context.Context, h model.Hold, d *gate.OutgoingMigration) {
 	if d == nil || d.Mark.IsZero() || !mo.Restarts(h.Owner) || !mo.isolated(ctx, h.Owner) {
 		return
 	}
@@ -245,7 +245,7 @@ func (mo *Monitor) checkResumedSource(ctx context.Context, h model.Hold) {
 	}
 }
 
-func (mo *Monitor) fenceResumed(ctx context.Context, h model.Hold, d *gate.Departure, peer, attempt string, there api.GuestAnswer) {
+func (mo *Monitor) fenceResumed(ctx context.Context, h model.Hold, d *gate.OutgoingMigration, peer, attempt string, there api.GuestAnswer) {
 	if mo.markStale(ctx, h, peer, attempt) {
 		mo.noteTakeover(h, d)
 		mo.reportStale(ctx, h, peer, there, mo.fence(ctx, h.Owner))

@@ -51,8 +51,8 @@ func noLongerExists(v model.Volume) error {
 // Resize sets the size of a volume that the command or a guest holds exclusively. Shrinking requires that only the
 // command holds it and that it is closed. An error of kind unknown means that the size no longer matches v or that LVM
 // is still running.
-func (ed *Editor) Resize(ctx context.Context, w activation.Work, v model.Volume, size int64) error {
-	return ed.ResizeFor(w.Context(ctx), w.Owner(), v, size)
+func (ed *Editor) Resize(ctx context.Context, w activation.Owner, v model.Volume, size int64) error {
+	return ed.ResizeFor(w.Context(ctx), w.ID(), v, size)
 }
 
 // ResizeFor is Resize for any owner of a hold.

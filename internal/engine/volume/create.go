@@ -41,12 +41,12 @@ type Editor struct {
 
 // Create creates a volume that is tagged as incomplete and held exclusively by the command. It reuses a volume that the
 // same command created, and refuses any other of that name.
-func (ed *Editor) Create(ctx context.Context, w activation.Work, name string, size int64, tags ...string) (model.Volume, error) {
+func (ed *Editor) Create(ctx context.Context, w activation.Owner, name string, size int64, tags ...string) (model.Volume, error) {
 	return ed.CreateComplete(ctx, w, name, size, append([]string{model.TagIncomplete + w.Key}, tags...)...)
 }
 
 // CreateComplete is Create without the incomplete tag, for a volume whose state is tracked elsewhere.
-func (ed *Editor) CreateComplete(ctx context.Context, w activation.Work, name string, size int64, tags ...string) (model.Volume, error) {
+func (ed *Editor) CreateComplete(ctx context.Context, w activation.Owner, name string, size int64, tags ...string) (model.Volume, error) {
 	if err := ed.Signals.AwaitReady(ctx); err != nil {
 		return model.Volume{}, err
 	}
@@ -78,7 +78,7 @@ func (ed *Editor) CreateComplete(ctx context.Context, w activation.Work, name st
 }
 
 // create reports whether lvcreate has just activated the volume exclusively; otherwise it must still be acquired.
-func (ed *Editor) create(ctx context.Context, w activation.Work, vg, lv string, size int64, tags []string) (model.Volume, bool, error) {
+func (ed *Editor) create(ctx context.Context, w activation.Owner, vg, lv string, size int64, tags []string) (model.Volume, bool, error) {
 	unlock, err := ed.Queues.Lock(ctx, vg)
 	if err != nil {
 		return model.Volume{}, false, err
@@ -123,7 +123,7 @@ func (ed *Editor) lvcreate(ctx context.Context, want model.Volume, tags []string
 	if slices.Contains(tags, model.TagRecord+model.ClusterRecord) {
 		// Its lock protects what all hosts and VGs have, so the rest of the view is stale too, and the caller reads all VGs next.
 		view.Refresh(ctx)
-		ctx = inventory.Together(ctx)
+		ctx = inventory.ListAllVGs(ctx)
 	}
 	v, found, err := ed.Catalog.FindLocked(ctx, want.VG, want.LV)
 	if err != nil {
@@ -160,19 +160,19 @@ func outcome(name string, there bool) string {
 
 // holdCreated holds a new, active volume unless it has an owner, so that it is deactivated when the command ends. The
 // caller holds the VG lock.
-func (ed *Editor) holdCreated(ctx context.Context, w activation.Work, v model.Volume) {
+func (ed *Editor) holdCreated(ctx context.Context, w activation.Owner, v model.Volume) {
 	ed.Holds.Commit(ctx, func(tx *hold.Tx) {
 		for other := range tx.All() {
 			if other.Volume == v.ID {
 				return
 			}
 		}
-		tx.Apply(hold.Acquire, tx.New(w.Owner(), "", model.Need{Volume: v, Role: model.RoleMirror}))
+		tx.Apply(hold.Acquire, tx.New(w.ID(), "", model.Need{Volume: v, Role: model.RoleMirror}))
 	})
 }
 
 // recoverHold repeats holdCreated in case the daemon died after lvcreate.
-func (ed *Editor) recoverHold(ctx context.Context, w activation.Work, v model.Volume) error {
+func (ed *Editor) recoverHold(ctx context.Context, w activation.Owner, v model.Volume) error {
 	unlock, err := ed.Queues.Lock(ctx, v.VG)
 	if err != nil {
 		return err

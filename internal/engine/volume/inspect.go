@@ -179,7 +179,7 @@ func (ins *Inspector) scanner(passive bool) *storage.Scanner {
 // whileActive holds a volume for the duration of read. The key belongs to no journalled command, so a hold that a
 // crash leaves behind is released as abandoned.
 func (ins *Inspector) whileActive(ctx context.Context, volume string, read func() error) error {
-	w := activation.Work{Key: fmt.Sprint(model.HeaderReadKey, ins.Now().UnixNano())}
+	w := activation.Owner{Key: fmt.Sprint(model.HeaderReadKey, ins.Now().UnixNano())}
 	if _, err := ins.Commands.Acquire(ctx, w, volume, model.RoleWritable); err != nil { // these types cannot be shared
 		return err
 	}
@@ -273,7 +273,7 @@ func (ins *Inspector) Named(ctx context.Context, peer string, q api.WritersQuery
 			vols = append(vols, v)
 		}
 		ctx = ins.Searches.batches.JoinBatch(ctx, peer, q.Batch)
-		a.Uses, err = ins.localUses(inventory.Together(view.Ensure(ctx)), ins.scanner(q.Passive), vols)
+		a.Uses, err = ins.localUses(inventory.ListAllVGs(view.Ensure(ctx)), ins.scanner(q.Passive), vols)
 		return a, err
 	})
 }

@@ -23,7 +23,7 @@ func byVG(vols []model.Volume) (groups [][]model.Volume) {
 
 // RemoveAll removes volumes that the command holds exclusively and that have a tag, with one lvremove per VG. The caller
 // has verified that nothing depends on them. After an error, some of them may be gone.
-func (ed *Editor) RemoveAll(ctx context.Context, w activation.Work, vols []model.Volume, tag string) error {
+func (ed *Editor) RemoveAll(ctx context.Context, w activation.Owner, vols []model.Volume, tag string) error {
 	ctx = w.Context(ctx)
 	stillTagged := func(planned, now model.Volume) (bool, error) {
 		if now.ID != planned.ID {
@@ -40,7 +40,7 @@ func (ed *Editor) RemoveAll(ctx context.Context, w activation.Work, vols []model
 			ed.Log.Info("removed a volume", "volume", v.Name(), "uuid", v.ID.LV, "command", w.Key)
 		}
 		ed.Holds.ApplyWhere(context.WithoutCancel(ctx), hold.Release, func(h model.Hold) bool {
-			return h.Owner == w.Owner() && contains(removed, h.Target())
+			return h.Owner == w.ID() && contains(removed, h.Target())
 		})
 		if err != nil {
 			return err

@@ -22,15 +22,15 @@ func newObserver(h *enginetest.Host) *inventory.Observer {
 }
 
 func TestResizeAndRemovePreconditions(t *testing.T) {
-	w, v := activation.Work{Key: "1"}, enginetest.Volume("a")
+	w, v := activation.Owner{Key: "1"}, enginetest.Volume("a")
 	for _, tt := range []struct {
 		owner              string
 		mode               model.LockMode
 		open               int
 		grow, shrink, sole bool
 	}{
-		{w.Owner(), model.ModeEX, 0, true, true, true},
-		{w.Owner(), model.ModeEX, 1, true, false, false},
+		{w.ID(), model.ModeEX, 0, true, true, true},
+		{w.ID(), model.ModeEX, 1, true, false, false},
 		{"vm1", model.ModeEX, 0, true, false, false},
 		{"vm1", model.ModeSH, 0, false, false, false},
 		{model.OwnerOperator, model.ModeEX, 0, false, false, false},
@@ -38,8 +38,8 @@ func TestResizeAndRemovePreconditions(t *testing.T) {
 		h := enginetest.NewHost()
 		h.Modes["a"], h.Open = tt.mode, map[string]int{v.ID.DMUUID(): tt.open}
 		ed := &Editor{Holds: h.Holds(enginetest.Hold(tt.owner, "a", model.PhaseHeld)), Observer: newObserver(h), Verifier: &activation.Verifier{Env: h.Env, LVM: h}}
-		assert.Equal(t, tt.grow, ed.resizable(t.Context(), w.Owner(), v, false) == nil, "%+v", tt)
-		assert.Equal(t, tt.shrink, ed.resizable(t.Context(), w.Owner(), v, true) == nil, "%+v", tt)
+		assert.Equal(t, tt.grow, ed.resizable(t.Context(), w.ID(), v, false) == nil, "%+v", tt)
+		assert.Equal(t, tt.shrink, ed.resizable(t.Context(), w.ID(), v, true) == nil, "%+v", tt)
 		assert.Equal(t, tt.sole, ed.SoleUser(t.Context(), w, v) == nil, "%+v", tt)
 	}
 }

@@ -31,7 +31,7 @@ func (ed *Editor) Properties(ctx context.Context, v model.Volume) (p model.Prope
 
 // Inherit gives a new volume the properties of the one that it replaces. It is idempotent. The data is valid without
 // them, so it returns only the errors that require a retry.
-func (ed *Editor) Inherit(ctx context.Context, w activation.Work, v model.Volume, want model.Properties) error {
+func (ed *Editor) Inherit(ctx context.Context, w activation.Owner, v model.Volume, want model.Properties) error {
 	if want == (model.Properties{}) {
 		return nil
 	}

@@ -21,7 +21,7 @@ import (
 // removal is a request to remove volumes that a command holds exclusively.
 type removal struct {
 	request
-	work activation.Work
+	work activation.Owner
 	// may judges the present metadata of a volume, which is zero if its name no longer exists. It can omit one without an error.
 	may func(planned, now model.Volume) (remove bool, _ error)
 	// patient is set while the request can wait for the end of the daemon's own hold.
@@ -36,7 +36,7 @@ var errUpdating = errors.New("the record is being updated")
 // removeHeld runs a removal for some volumes of one VG, together with those of other commands. It returns the volumes
 // that it has removed, also after an error.
 func (ed *Editor) removeHeld(
-	ctx context.Context, w activation.Work, vols []model.Volume, may func(planned, now model.Volume) (bool, error),
+	ctx context.Context, w activation.Owner, vols []model.Volume, may func(planned, now model.Volume) (bool, error),
 ) ([]model.Volume, error) {
 	const (
 		pause = 250 * time.Millisecond
@@ -89,7 +89,7 @@ func (ed *Editor) removeBatch(ctx context.Context, members []*removal) {
 
 // removable returns the volumes that a member is to remove.
 func (ed *Editor) removable(ctx context.Context, m *removal) (vols []model.Volume, _ error) {
-	updating := func(h model.Hold) bool { return model.IsRegistry(h.Owner) && h.Owner != m.work.Owner() }
+	updating := func(h model.Hold) bool { return model.IsRegistry(h.Owner) && h.Owner != m.work.ID() }
 	for _, v := range m.vols {
 		if m.patient && slices.ContainsFunc(ed.Holds.HoldsOf(v.ID), updating) {
 			return nil, errUpdating
@@ -172,17 +172,17 @@ func (ed *Editor) remaining(ctx context.Context, vols []model.Volume) (left []mo
 }
 
 // SoleUser returns nil if only the command holds the volumes and nothing has them open.
-func (ed *Editor) SoleUser(ctx context.Context, w activation.Work, vols ...model.Volume) error {
+func (ed *Editor) SoleUser(ctx context.Context, w activation.Owner, vols ...model.Volume) error {
 	if err := ed.soleHolder(w, vols); err != nil {
 		return err
 	}
 	return ed.Verifier.MustBeClosed(ctx, vols...)
 }
 
-func (ed *Editor) soleHolder(w activation.Work, vols []model.Volume) error {
+func (ed *Editor) soleHolder(w activation.Owner, vols []model.Volume) error {
 	for _, v := range vols {
 		for _, h := range ed.Holds.HoldsOf(v.ID) {
-			if h.Owner != w.Owner() {
+			if h.Owner != w.ID() {
 				return api.Errorf(api.KindInUse, "%s is also held on this host by %s and was not removed", v.Name(), h.Subject())
 			}
 		}

@@ -15,7 +15,7 @@ import (
 
 // Remove removes a volume after rechecking that it is expendable, closed and has no other owner. An error of kind
 // not-found means that it is gone, and one of kind unknown that its tags no longer match v.
-func (ed *Editor) Remove(ctx context.Context, w activation.Work, v model.Volume) error {
+func (ed *Editor) Remove(ctx context.Context, w activation.Owner, v model.Volume) error {
 	ctx = w.Context(ctx)
 	now, err := ed.Catalog.Lookup(ctx, v.Name())
 	if err == nil && now.ID != v.ID {
@@ -48,7 +48,7 @@ func (ed *Editor) Remove(ctx context.Context, w activation.Work, v model.Volume)
 // RemoveIdle removes an expendable volume without activating it, which would take longer than the removal. lvremove
 // acquires the volume's lock itself, and acts only if the VG is unchanged since v was listed. After any obstacle
 // the volume remains: the caller then acquires it and calls Remove, which explains the refusal.
-func (ed *Editor) RemoveIdle(ctx context.Context, w activation.Work, v model.Volume) (removed bool, _ error) {
+func (ed *Editor) RemoveIdle(ctx context.Context, w activation.Owner, v model.Volume) (removed bool, _ error) {
 	if v.VGSequence == 0 || !ed.Commands.Locks.For(v.VG).Capabilities().Lockd || len(ed.Holds.HoldsOf(v.ID)) > 0 {
 		return false, nil
 	}
@@ -81,7 +81,7 @@ func (ed *Editor) RemoveIdle(ctx context.Context, w activation.Work, v model.Vol
 // RemoveIncomplete removes an incomplete volume that the command created, if it exists. The volume must carry the command's
 // tags, be closed, have no other owner and be unreferenced on all hosts. The optional wipe is called once these
 // conditions are met.
-func (ed *Editor) RemoveIncomplete(ctx context.Context, w activation.Work, name string, wipe func(model.Volume) error) error {
+func (ed *Editor) RemoveIncomplete(ctx context.Context, w activation.Owner, name string, wipe func(model.Volume) error) error {
 	if err := ed.Signals.AwaitReady(ctx); err != nil {
 		return err
 	}
@@ -130,10 +130,10 @@ func (ed *Editor) RemoveIncomplete(ctx context.Context, w activation.Work, name 
 
 // RemoveOwned removes a guest's record or snapshot layer, or the command's scratch volume, if it still exists. The caller
 // has verified that nothing depends on it. The command keeps its other holds.
-func (ed *Editor) RemoveOwned(ctx context.Context, w activation.Work, v model.Volume) error {
+func (ed *Editor) RemoveOwned(ctx context.Context, w activation.Owner, v model.Volume) error {
 	ctx = w.Context(ctx)
 	var err error
-	if !v.HasTag(model.TagScratch) || !slices.ContainsFunc(ed.Holds.HoldsOf(v.ID), func(h model.Hold) bool { return h.Owner == w.Owner() && h.Phase == model.PhaseHeld }) {
+	if !v.HasTag(model.TagScratch) || !slices.ContainsFunc(ed.Holds.HoldsOf(v.ID), func(h model.Hold) bool { return h.Owner == w.ID() && h.Phase == model.PhaseHeld }) {
 		_, err = ed.Commands.Acquire(ctx, w, v.Name(), model.RoleMirror)
 	}
 	if err == nil {
@@ -145,13 +145,13 @@ func (ed *Editor) RemoveOwned(ctx context.Context, w activation.Work, v model.Vo
 	if err != nil && !inventory.IsGone(err) {
 		return err
 	}
-	ed.Holds.ApplyWhere(ctx, hold.Release, func(h model.Hold) bool { return h.Owner == w.Owner() && h.Volume == v.ID })
+	ed.Holds.ApplyWhere(ctx, hold.Release, func(h model.Hold) bool { return h.Owner == w.ID() && h.Volume == v.ID })
 	ed.Log.Info("removed a volume", "volume", v.Name(), "uuid", v.ID.LV, "command", w.Key)
 	return nil
 }
 
 // removed releases a command's holds after a removal. A delayed release is left to reconciliation and is not an error.
-func (ed *Editor) removed(ctx context.Context, w activation.Work) error {
+func (ed *Editor) removed(ctx context.Context, w activation.Owner) error {
 	err := ed.Commands.ReleaseHolds(ctx, w.Key)
 	if api.KindOf(err) != api.KindInUse {
 		return err
@@ -161,7 +161,7 @@ func (ed *Editor) removed(ctx context.Context, w activation.Work) error {
 }
 
 // remove removes an exclusively held volume if it still satisfies may.
-func (ed *Editor) remove(ctx context.Context, w activation.Work, v model.Volume, may func(model.Volume) bool) error {
+func (ed *Editor) remove(ctx context.Context, w activation.Owner, v model.Volume, may func(model.Volume) bool) error {
 	_, err := ed.removeHeld(ctx, w, []model.Volume{v}, func(_, now model.Volume) (bool, error) {
 		if now.LV == "" {
 			return false, nil

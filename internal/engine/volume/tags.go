@@ -28,13 +28,13 @@ func (t *tagging) sameChange(other *tagging) bool {
 }
 
 // Retag adds and deletes tags of a volume. It is idempotent.
-func (ed *Editor) Retag(ctx context.Context, w activation.Work, v model.Volume, add, del []string) error {
+func (ed *Editor) Retag(ctx context.Context, w activation.Owner, v model.Volume, add, del []string) error {
 	return ed.RetagAll(ctx, w, []model.Volume{v}, add, del)
 }
 
 // RetagAll is Retag for many volumes, with one lvchange per VG. After an error, some of them may be tagged. Commands that
 // wait for the same VG share their listings, and also the lvchange if their tags are the same.
-func (ed *Editor) RetagAll(ctx context.Context, w activation.Work, vols []model.Volume, add, del []string) error {
+func (ed *Editor) RetagAll(ctx context.Context, w activation.Owner, vols []model.Volume, add, del []string) error {
 	ctx = w.Context(ctx)
 	for _, group := range byVG(vols) {
 		if err := submit(ctx, ed, &ed.taggings, &tagging{newRequest(ctx, group), add, del}, ed.tagBatch); err != nil {

@@ -73,7 +73,7 @@ func TestOnlyNewManagedImagesNeedTheDaemon(t *testing.T) {
 	}
 }
 
-func depart(t *testing.T, g *Gate, d *Departure) {
+func depart(t *testing.T, g *Gate, d *OutgoingMigration) {
 	t.Helper()
 	_, err := g.Store.Update(vm1.UUID, func(s *State) { s.Departure = d })
 	require.NoError(t, err)
@@ -96,7 +96,7 @@ func TestSourceResumesOnlyBeforeTheSwitchover(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			g := newGate(t, volume, tc.job)
-			depart(t, g, &Departure{PID: tc.pid, JobStarted: 5, Peer: "kvm-b"})
+			depart(t, g, &OutgoingMigration{PID: tc.pid, JobStarted: 5, Peer: "kvm-b"})
 			g.Release(vm1)
 			err := g.Acquire(t.Context(), vm1, Image{Path: volume})
 			assert.Equal(t, tc.refused, err != nil, "%v", err)
@@ -106,7 +106,7 @@ func TestSourceResumesOnlyBeforeTheSwitchover(t *testing.T) {
 
 func TestResumeBeforeTheSwitchoverIsRecordedOrRefused(t *testing.T) {
 	g := newGate(t, volume, `<job type='none' async='migration out' phase='perform3' asyncStarted='5'/>`)
-	depart(t, g, &Departure{PID: vm1.PID, JobStarted: 5, Peer: "kvm-b"})
+	depart(t, g, &OutgoingMigration{PID: vm1.PID, JobStarted: 5, Peer: "kvm-b"})
 	require.NoError(t, g.Acquire(t.Context(), vm1, Image{Path: volume}))
 	state, err := g.Store.Read(vm1.UUID)
 	require.NoError(t, err)
@@ -128,7 +128,7 @@ func (*fakeQEMU) KeepInactive(Guest) (func(), error) { return nil, nil }
 func TestACompleteTransferOverrulesTheStatusFile(t *testing.T) {
 	g := newGate(t, volume, `<job type='none' async='migration out' phase='perform3' asyncStarted='5'/>`)
 	g.QEMU = &fakeQEMU{inactive: true}
-	depart(t, g, &Departure{PID: vm1.PID, JobStarted: 5, Peer: "kvm-b", Resume: true})
+	depart(t, g, &OutgoingMigration{PID: vm1.PID, JobStarted: 5, Peer: "kvm-b", Resume: true})
 	require.ErrorContains(t, g.Acquire(t.Context(), vm1, Image{Path: volume}), "may have run on kvm-b")
 }
 
@@ -141,7 +141,7 @@ func (unreadableSAN) VGs(context.Context, ...string) ([]lvm.VG, error) {
 func TestUnreadableMarkIsNoEvidence(t *testing.T) {
 	g := newGate(t, volume, `<job type='none' async='migration out' phase='perform3' asyncStarted='5'/>`)
 	g.LVM = unreadableSAN{}
-	depart(t, g, &Departure{PID: vm1.PID, JobStarted: 5, Peer: "kvm-b", Mark: NewMark("vg_san", "kvm-a", "grant")})
+	depart(t, g, &OutgoingMigration{PID: vm1.PID, JobStarted: 5, Peer: "kvm-b", Mark: NewMark("vg_san", "kvm-a", "grant")})
 	require.ErrorContains(t, g.Acquire(t.Context(), vm1, Image{Path: volume}), "may have run on kvm-b")
 }
 
@@ -149,11 +149,11 @@ func TestSourceWaitsForEvidence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGate(t, volume, "")
 		g.Patience = 5 * time.Second
-		d := &Departure{PID: vm1.PID, Peer: "kvm-b", Outcome: NeverRan}
+		d := &OutgoingMigration{PID: vm1.PID, Peer: "kvm-b", Outcome: NeverRan}
 		depart(t, g, d)
 		require.ErrorContains(t, g.Acquire(t.Context(), vm1, Image{Path: volume}), "no exclusive locks yet")
 
-		time.AfterFunc(time.Second, func() { assert.NoError(t, g.Store.UpdateDeparture(vm1.UUID, d, (*Departure).Continue)) })
+		time.AfterFunc(time.Second, func() { assert.NoError(t, g.Store.UpdateDeparture(vm1.UUID, d, (*OutgoingMigration).Continue)) })
 		require.NoError(t, g.Acquire(t.Context(), vm1, Image{Path: volume}))
 	})
 }

@@ -20,7 +20,7 @@ import (
 const RestraintLimit = 30 * time.Second
 
 // restrain precedes the refusal of a source. status is zero if it is unreadable.
-func (g *Gate) restrain(ctx context.Context, guest Guest, d *Departure, status running.Guest) {
+func (g *Gate) restrain(ctx context.Context, guest Guest, d *OutgoingMigration, status running.Guest) {
 	libvirtMayReactivate := d.Owns(status.Job) || status.State == ""
 	if !libvirtMayReactivate {
 		g.isolateIfStale(ctx, guest, d, true)
@@ -46,7 +46,7 @@ func (g *Gate) restrain(ctx context.Context, guest Guest, d *Departure, status r
 }
 
 // awaitEndOfJob reports false if the guest has ended too, whose volumes must then be free to be deactivated.
-func (g *Gate) awaitEndOfJob(guest Guest, d *Departure) (remains bool) {
+func (g *Gate) awaitEndOfJob(guest Guest, d *OutgoingMigration) (remains bool) {
 	deadline := time.Now().Add(RestraintLimit)
 	for time.Now().Before(deadline) {
 		status, err := running.ReadSummary(g.StatusDir, guest.Name)
@@ -71,7 +71,7 @@ func (g *Gate) endRestraint(guest Guest) {
 
 // isolateIfStale loads error tables into the devices of a stale source. No retraction applies meanwhile, because virtlvmd could
 // otherwise restore the devices first. None applies afterwards either, unless QEMU's images stay intact.
-func (g *Gate) isolateIfStale(ctx context.Context, guest Guest, d *Departure, imagesStayIntact bool) {
+func (g *Gate) isolateIfStale(ctx context.Context, guest Guest, d *OutgoingMigration, imagesStayIntact bool) {
 	if d.Outcome != TakenOver || len(d.Devices) == 0 {
 		return
 	}
@@ -82,7 +82,7 @@ func (g *Gate) isolateIfStale(ctx context.Context, guest Guest, d *Departure, im
 		return
 	}
 	var wasFinal bool
-	unrecorded := g.Store.UpdateDeparture(guest.UUID, d, func(d *Departure) {
+	unrecorded := g.Store.UpdateDeparture(guest.UUID, d, func(d *OutgoingMigration) {
 		wasFinal = d.Final
 		d.Final = !d.Retracted
 	})
@@ -94,7 +94,7 @@ func (g *Gate) isolateIfStale(ctx context.Context, guest Guest, d *Departure, im
 		g.Log.Error("cannot isolate a stale source domain from its volumes", "guest", guest.Name, "err", err)
 	}
 	if unrecorded == nil && imagesStayIntact && !wasFinal {
-		unrecorded = g.Store.UpdateDeparture(guest.UUID, d, func(d *Departure) { d.Final = false })
+		unrecorded = g.Store.UpdateDeparture(guest.UUID, d, func(d *OutgoingMigration) { d.Final = false })
 	}
 	if unrecorded != nil {
 		g.Log.Warn("cannot record the isolation of a stale source domain", "guest", guest.Name, "err", unrecorded)

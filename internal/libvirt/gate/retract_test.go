@@ -190,7 +190,7 @@ func TestAnIsolatedSourceAcceptsARetractionOnlyWithIntactImages(t *testing.T) {
 			g.LVM = source
 			g.QEMU = source
 			g.Runner = source
-			depart(t, g, &Departure{PID: vm1.PID, JobStarted: 5, Outcome: TakenOver, Devices: []string{"LVM-1"}})
+			depart(t, g, &OutgoingMigration{PID: vm1.PID, JobStarted: 5, Outcome: TakenOver, Devices: []string{"LVM-1"}})
 
 			require.ErrorContains(t, g.Acquire(t.Context(), vm1, Image{Path: volume}), "this copy is stale")
 			time.Sleep(time.Second)
@@ -209,14 +209,14 @@ func TestAnIsolatedSourceAcceptsARetractionOnlyWithIntactImages(t *testing.T) {
 
 func TestASourceIsNotIsolatedAfterItsRetraction(t *testing.T) {
 	const job = `<job type='none' async='migration out' phase='confirm3_cancelled' asyncStarted='5'/>`
-	for _, next := range []*Departure{{PID: vm1.PID, JobStarted: 5, Outcome: NeverRan, Retracted: true}, nil} {
+	for _, next := range []*OutgoingMigration{{PID: vm1.PID, JobStarted: 5, Outcome: NeverRan, Retracted: true}, nil} {
 		synctest.Test(t, func(t *testing.T) {
 			g := newGate(t, volume, job)
 			source := &staleSource{onWipe: func() { t.Error("the guest may be running") }}
 			g.LVM = source
 			g.QEMU = source
 			g.Runner = source
-			depart(t, g, &Departure{PID: vm1.PID, JobStarted: 5, Outcome: TakenOver, Devices: []string{"LVM-1"}})
+			depart(t, g, &OutgoingMigration{PID: vm1.PID, JobStarted: 5, Outcome: TakenOver, Devices: []string{"LVM-1"}})
 			require.Error(t, g.Acquire(t.Context(), vm1, Image{Path: volume}))
 
 			depart(t, g, next)

@@ -19,7 +19,7 @@ const (
 )
 
 // departureOf ignores the Departure of an earlier QEMU.
-func departureOf(state State, guest Guest) *Departure {
+func departureOf(state State, guest Guest) *OutgoingMigration {
 	if state.Departure == nil || state.Departure.PID != guest.PID {
 		return nil
 	}
@@ -28,13 +28,13 @@ func departureOf(state State, guest Guest) *Departure {
 
 // Survived reports whether a guest runs although its migration has ended, and the destination has not taken over. Only
 // a failure before the switchover leaves that state without the gate's consent.
-func (d *Departure) Survived(status running.Guest) bool {
+func (d *OutgoingMigration) Survived(status running.Guest) bool {
 	return status.State == "running" && !d.Owns(status.Job) && d.Outcome != TakenOver
 }
 
 // transferring reports whether the migration has not yet reached its switchover, according to the status file. libvirt
 // stores the next phase before it lets the destination run, but also goes on if it cannot.
-func (d *Departure) transferring(job running.Job) bool {
+func (d *OutgoingMigration) transferring(job running.Job) bool {
 	early := job.Phase == "begin3" || job.Phase == "perform3"
 	return early && d.Owns(job) && d.Outcome != TakenOver
 }
@@ -54,11 +54,11 @@ func (g *Gate) noteSurvival(guest Guest) error {
 	if err != nil || !d.Survived(status) {
 		return err
 	}
-	return g.Store.UpdateDeparture(guest.UUID, d, (*Departure).Continue)
+	return g.Store.UpdateDeparture(guest.UUID, d, (*OutgoingMigration).Continue)
 }
 
 // admitSource decides for the source of a migration. status is zero if it is unreadable.
-func (g *Gate) admitSource(ctx context.Context, guest Guest, d *Departure, status running.Guest) error {
+func (g *Gate) admitSource(ctx context.Context, guest Guest, d *OutgoingMigration, status running.Guest) error {
 	if d.Survived(status) {
 		return nil
 	}
@@ -86,7 +86,7 @@ func (g *Gate) admitSource(ctx context.Context, guest Guest, d *Departure, statu
 	return refusal
 }
 
-func refusalOf(guest Guest, d *Departure) error {
+func refusalOf(guest Guest, d *OutgoingMigration) error {
 	switch d.Outcome {
 	case TakenOver:
 		return fmt.Errorf("guest %s was migrated to %s, and this copy is stale; run %s on this host",
@@ -104,7 +104,7 @@ var errTakenOver = errors.New("the destination has taken over")
 // openEarly lets a source continue whose status file shows a failure before the switchover. In case that file is outdated, it
 // requires that QEMU has not given up its images, which it does before it sends the last of the guest. libvirt can have
 // reactivated them since, so it also looks for a takeover, and records the decision, so that a later announcement is refused.
-func (g *Gate) openEarly(ctx context.Context, guest Guest, d *Departure) error {
+func (g *Gate) openEarly(ctx context.Context, guest Guest, d *OutgoingMigration) error {
 	if d.Open {
 		return nil
 	}
@@ -125,7 +125,7 @@ func (g *Gate) openEarly(ctx context.Context, guest Guest, d *Departure) error {
 		return errTakenOver
 	}
 
-	err = g.Store.UpdateDeparture(guest.UUID, d, func(d *Departure) { d.Open = d.Outcome != TakenOver })
+	err = g.Store.UpdateDeparture(guest.UUID, d, func(d *OutgoingMigration) { d.Open = d.Outcome != TakenOver })
 	if err == nil && !d.Open {
 		return errTakenOver
 	}
@@ -133,7 +133,7 @@ func (g *Gate) openEarly(ctx context.Context, guest Guest, d *Departure) error {
 }
 
 // awaitEvidence returns the Departure once it is decided or Patience has passed, and nil if virtlvmd has settled it.
-func (g *Gate) awaitEvidence(ctx context.Context, guest Guest) (*Departure, error) {
+func (g *Gate) awaitEvidence(ctx context.Context, guest Guest) (*OutgoingMigration, error) {
 	deadline := time.Now().Add(g.Patience)
 	for {
 		state, err := g.Store.Read(guest.UUID)
@@ -149,7 +149,7 @@ func (g *Gate) awaitEvidence(ctx context.Context, guest Guest) (*Departure, erro
 }
 
 // readMark learns of a takeover without virtlvmd. d then has that outcome, even if it cannot be stored.
-func (g *Gate) readMark(ctx context.Context, guest Guest, d *Departure) error {
+func (g *Gate) readMark(ctx context.Context, guest Guest, d *OutgoingMigration) error {
 	if d.Mark.IsZero() || d.Retracted {
 		return nil
 	}
@@ -158,5 +158,5 @@ func (g *Gate) readMark(ctx context.Context, guest Guest, d *Departure) error {
 		return err
 	}
 	d.TakeOver()
-	return g.Store.UpdateDeparture(guest.UUID, d, (*Departure).TakeOver)
+	return g.Store.UpdateDeparture(guest.UUID, d, (*OutgoingMigration).TakeOver)
 }

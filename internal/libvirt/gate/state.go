@@ -4,9 +4,9 @@ import "virtlvm/internal/libvirt/running"
 
 // State is what the gate and virtlvmd know about one guest. The format is described in docs/development/gate.md.
 type State struct {
-	Version   int        `json:"version"`
-	Departure *Departure `json:"departure,omitempty"`
-	Arrival   *Arrival   `json:"arrival,omitempty"`
+	Version   int                `json:"version"`
+	Departure *OutgoingMigration `json:"departure,omitempty"`
+	Arrival   *Arrival           `json:"arrival,omitempty"`
 	// Bar is the reason why a command keeps the guest paused, or empty.
 	Bar string `json:"bar,omitempty"`
 	// Halt is the reason why the guest must never continue, or empty.
@@ -27,9 +27,9 @@ const (
 	NeverRan  Outcome = "never-ran"  // and the destination no longer can
 )
 
-// Departure is an outgoing migration. It exists from before the grant until the source's QEMU has exited, or may run
+// OutgoingMigration is an outgoing migration. It exists from before the grant until the source's QEMU has exited, or may run
 // and has exclusive locks again.
-type Departure struct {
+type OutgoingMigration struct {
 	Grant   string `json:"grant"`
 	Attempt string `json:"attempt"`
 	Peer    string `json:"peer"`
@@ -56,19 +56,19 @@ type Departure struct {
 }
 
 // Owns reports whether a job is the migration of d.
-func (d *Departure) Owns(job running.Job) bool {
+func (d *OutgoingMigration) Owns(job running.Job) bool {
 	return job.Async == running.JobOut && job.Started == d.JobStarted
 }
 
 // TakeOver records that the destination may have run.
-func (d *Departure) TakeOver() {
+func (d *OutgoingMigration) TakeOver() {
 	if !d.Retracted {
 		d.Outcome = TakenOver
 	}
 }
 
 // Retract records that the destination never ran, whatever it has announced. It reports false if that comes too late.
-func (d *Departure) Retract() bool {
+func (d *OutgoingMigration) Retract() bool {
 	if d.Final {
 		return false
 	}
@@ -78,7 +78,7 @@ func (d *Departure) Retract() bool {
 }
 
 // Continue records that the source runs, or is about to.
-func (d *Departure) Continue() {
+func (d *OutgoingMigration) Continue() {
 	d.Open = true
 	d.Resume = false
 }

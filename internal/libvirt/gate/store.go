@@ -62,7 +62,7 @@ func (st Store) Update(uuid string, change func(*State)) (State, error) {
 }
 
 // UpdateDeparture changes a Departure, and refreshes d. It fails with ErrReplaced if that migration is no longer stored.
-func (st Store) UpdateDeparture(uuid string, d *Departure, change func(*Departure)) error {
+func (st Store) UpdateDeparture(uuid string, d *OutgoingMigration, change func(*OutgoingMigration)) error {
 	found := false
 	s, err := st.Update(uuid, func(s *State) {
 		found = s.Departure.Same(d)
@@ -84,7 +84,7 @@ func (st Store) UpdateDeparture(uuid string, d *Departure, change func(*Departur
 var ErrReplaced = errors.New("the state of the guest's migration has just changed; try again")
 
 // Same reports whether d, which may be nil, belongs to the same libvirt job as other.
-func (d *Departure) Same(other *Departure) bool {
+func (d *OutgoingMigration) Same(other *OutgoingMigration) bool {
 	return d != nil && d.PID == other.PID && d.JobStarted == other.JobStarted
 }
 

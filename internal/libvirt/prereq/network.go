@@ -15,7 +15,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // Interfaces adds the networks of a definition or status file, and what else it needs besides storage.
@@ -29,7 +29,7 @@ func interfaceNeeds(document []byte) (all []Need) {
 		return nil
 	}
 	for _, e := range dom.FindElements("devices/interface") {
-		all = append(all, InterfaceNeed(e.SelectAttrValue("type", ""), derive.InterfaceOf(e)))
+		all = append(all, InterfaceNeed(e.SelectAttrValue("type", ""), domainedit.InterfaceOf(e)))
 	}
 	return append(all, surroundingNeeds(dom)...)
 }
@@ -82,10 +82,10 @@ func (h Host) checkNetwork(ctx context.Context, n Need) error {
 		return fmt.Errorf("it has no port group %q; add it with 'virsh net-update'", n.PortGroup)
 	}
 	if len(n.VLANs) == 0 && i >= 0 {
-		n.VLANs = vlansOf(derive.InterfaceOf(groups[i]))
+		n.VLANs = vlansOf(domainedit.InterfaceOf(groups[i]))
 	}
 	if len(n.VLANs) == 0 {
-		n.VLANs = vlansOf(derive.InterfaceOf(network))
+		n.VLANs = vlansOf(domainedit.InterfaceOf(network))
 	}
 	switch bridge := network.SelectElement("bridge"); {
 	case len(n.VLANs) == 0, forwards(network, "hostdev"), forwards(network, "passthrough"): // the adapter applies the tag

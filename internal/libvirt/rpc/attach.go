@@ -11,7 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/platform"
 )
 
@@ -27,10 +27,10 @@ type Disk struct {
 	SecretUsage string
 	// Chain is the image with its backing images. Without it, libvirt reads them from the headers.
 	Chain []api.Image
-	Cache int64 // see derive.MetadataCache
+	Cache int64 // see domainedit.MetadataCache
 	// Version2 is set if the chain contains a qcow2 image of version 2.
 	Version2 bool
-	Slot     derive.Slot
+	Slot     domainedit.Slot
 	// Risk withholds discard settings.
 	Risk platform.DiscardRisk
 }
@@ -117,8 +117,8 @@ func (d Disk) bus() string {
 }
 
 // addController gives a guest the controller of a slot, if it lacks it.
-func addController(l *libvirt.Libvirt, dom libvirt.Domain, slot derive.Slot, where Where) error {
-	if slot.Bus != derive.SCSI {
+func addController(l *libvirt.Libvirt, dom libvirt.Domain, slot domainedit.Slot, where Where) error {
+	if slot.Bus != domainedit.SCSI {
 		return nil
 	}
 	guest, err := l.DomainGetXMLDesc(dom, where.xmlFlags())
@@ -147,15 +147,15 @@ func (v *Virt) AttachDisk(ctx context.Context, uuid string, disk Disk, where Whe
 		}
 		guest, err := l.DomainGetXMLDesc(dom, where.xmlFlags())
 		if err == nil {
-			doc, err = derive.BootableDisk([]byte(guest), doc)
+			doc, err = domainedit.BootableDisk([]byte(guest), doc)
 		}
 		if err == nil {
-			doc, err = derive.TunedDisk([]byte(guest), disk.Target, doc, disk.Cache, disk.Version2)
+			doc, err = domainedit.TunedDisk([]byte(guest), disk.Target, doc, disk.Cache, disk.Version2)
 		}
 		if err != nil {
 			return err
 		}
-		safe, err := derive.WithSafeDiscards([]byte(doc), disk.Risk)
+		safe, err := domainedit.WithSafeDiscards([]byte(doc), disk.Risk)
 		if err != nil {
 			return err
 		}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/digitalocean/go-libvirt"
 
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // Define creates or replaces the definition of a guest. libvirt refuses a name that belongs to another UUID.
@@ -26,7 +26,7 @@ func acceptable(l *libvirt.Libvirt, xml string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return derive.ForLibvirt(xml, version)
+	return domainedit.ForLibvirt(xml, version)
 }
 
 // Validate returns why libvirt would not define or start a guest. It changes nothing, and opens no image.

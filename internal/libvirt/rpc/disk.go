@@ -9,7 +9,7 @@ import (
 
 	"github.com/beevik/etree"
 
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // DiskSource is a block device, a file or a storage pool volume.
@@ -121,7 +121,7 @@ func replace(disk *etree.Element, from, to DiskSource) error {
 			return errors.New("the disk has no <driver> element in which to set the format")
 		}
 		driver.CreateAttr("type", to.Format)
-		derive.FitFormats(disk)
+		domainedit.FitFormats(disk)
 	}
 	setLocation(source, to)
 	return nil
@@ -144,7 +144,7 @@ func setLocation(source *etree.Element, to DiskSource) {
 	case isDevice(to.Path):
 		kind, key = "block", "dev"
 	}
-	derive.Relabel(source)
+	domainedit.Relabel(source)
 	source.Attr = slices.DeleteFunc(source.Attr, named("mode")) // of a pool volume
 	source.Parent().CreateAttr("type", kind)
 	source.CreateAttr(key, to.Path)

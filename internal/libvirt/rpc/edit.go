@@ -7,11 +7,11 @@ import (
 	"github.com/digitalocean/go-libvirt"
 
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // EditLive makes those changes in a running guest that need no restart. It can be repeated.
-func (v *Virt) EditLive(ctx context.Context, uuid string, e derive.Edit) error {
+func (v *Virt) EditLive(ctx context.Context, uuid string, e domainedit.Edit) error {
 	return tell(ctx, v.patient(), "change the running guest", uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) (failed error) {
 		if e.Description != nil {
 			var text libvirt.OptString
@@ -33,13 +33,13 @@ func (v *Virt) EditLive(ctx context.Context, uuid string, e derive.Edit) error {
 func setTags(l *libvirt.Libvirt, dom libvirt.Domain, tags []string) error {
 	var element libvirt.OptString // none removes it
 	if len(tags) > 0 {
-		element = append(element, derive.TagsXML(tags))
+		element = append(element, domainedit.TagsXML(tags))
 	}
 	prefix, namespace := libvirt.OptString{domain.TagsPrefix}, libvirt.OptString{domain.TagsNamespace}
 	return l.DomainSetMetadata(dom, int32(libvirt.DomainMetadataElement), element, prefix, namespace, libvirt.DomainAffectLive)
 }
 
-func editInterface(l *libvirt.Libvirt, dom libvirt.Domain, i derive.Interface) error {
+func editInterface(l *libvirt.Libvirt, dom libvirt.Domain, i domainedit.Interface) error {
 	// The migratable form shows an interface as it was configured, not as its network has resolved it.
 	live, err := l.DomainGetXMLDesc(dom, libvirt.DomainXMLMigratable)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // onlinePatience is how long an operating system gets to take new CPUs and memory.
@@ -30,7 +30,7 @@ func (v *Virt) Grow(ctx context.Context, uuid string, wanted api.GuestSize) erro
 		if err != nil || !domain.HasAgent([]byte(live)) {
 			return err
 		}
-		plugged, err := derive.Plugged([]byte(live))
+		plugged, err := domainedit.Plugged([]byte(live))
 		if err != nil || plugged == (api.GuestSize{}) {
 			return err
 		}
@@ -44,7 +44,7 @@ func plug(l *libvirt.Libvirt, dom libvirt.Domain, wanted api.GuestSize) (failed 
 	if err != nil {
 		return err
 	}
-	growth, err := derive.GrowthOf([]byte(live), wanted)
+	growth, err := domainedit.GrowthOf([]byte(live), wanted)
 	if err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func bringOnline(ctx context.Context, guest agent, plugged api.GuestSize) error 
 		if err != nil {
 			return err
 		}
-		if len(derive.Offline(plugged, seen.online())) == 0 {
+		if len(domainedit.Offline(plugged, seen.online())) == 0 {
 			return nil
 		}
 		refused := guest.activate(seen) // it may compete with udev

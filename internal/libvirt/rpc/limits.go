@@ -7,7 +7,7 @@ import (
 	"github.com/digitalocean/go-libvirt"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 const affectLive = uint32(libvirt.DomainAffectLive)
@@ -35,7 +35,7 @@ func (v *Virt) setDiskLimit(l *libvirt.Libvirt, dom libvirt.Domain, limit api.Di
 	if err != nil {
 		return err
 	}
-	targets, err := derive.LimitableDisks([]byte(live))
+	targets, err := domainedit.LimitableDisks([]byte(live))
 	if err != nil {
 		return err
 	}
@@ -43,14 +43,14 @@ func (v *Virt) setDiskLimit(l *libvirt.Libvirt, dom libvirt.Domain, limit api.Di
 	wanted := ioLimit{values: map[string]int64{"total_iops_sec": limit.IOPS, "total_bytes_sec": limit.Bytes}}
 	var element libvirt.OptString // none removes it
 	if limit != (api.DiskLimit{}) {
-		wanted.group = derive.DiskLimitGroup
-		element = append(element, derive.DiskLimitXML(limit))
+		wanted.group = domainedit.DiskLimitGroup
+		element = append(element, domainedit.DiskLimitXML(limit))
 	}
 	if err := replaceDiskLimits(l, dom, targets, wanted); err != nil {
 		return err
 	}
-	prefix := libvirt.OptString{derive.DiskLimitPrefix}
-	namespace := libvirt.OptString{derive.DiskLimitNamespace}
+	prefix := libvirt.OptString{domainedit.DiskLimitPrefix}
+	namespace := libvirt.OptString{domainedit.DiskLimitNamespace}
 	return l.DomainSetMetadata(dom, int32(libvirt.DomainMetadataElement), element, prefix, namespace, libvirt.DomainAffectLive)
 }
 
@@ -81,7 +81,7 @@ func replaceDiskLimits(l *libvirt.Libvirt, dom libvirt.Domain, targets []string,
 
 // editBandwidth gives a present interface its limit ahead of the update of its element, which misses two cases: libvirt 9.0 leaves a
 // limit in Open vSwitch, and 11.3 ignores a new one on a macvtap network.
-func editBandwidth(l *libvirt.Libvirt, dom libvirt.Domain, i derive.Interface) error {
+func editBandwidth(l *libvirt.Libvirt, dom libvirt.Domain, i domainedit.Interface) error {
 	if !i.SetsLimit {
 		return nil
 	}

@@ -7,7 +7,7 @@ import (
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // SwitchToOverlays atomically redirects the writes of a running guest to existing, empty overlays, given by disk target.
@@ -56,8 +56,8 @@ func labelsOf(live []byte, target string) []libvirtxml.DomainDeviceSecLabel {
 
 // cacheFor returns the metadata cache for a qcow2 image that becomes the top of a disk, or nil. libvirt passes none on.
 func cacheFor(l *libvirt.Libvirt, dom libvirt.Domain, live []byte, target string) *libvirtxml.DomainDiskMetadataCache {
-	_, capacity, _, _ := l.DomainGetBlockInfo(dom, target, 0)              //nolint:errcheck // without it, the present cache is kept
-	size := int(derive.MetadataCache(int64(capacity / derive.TableRatio))) //nolint:gosec // far below 2^63
+	_, capacity, _, _ := l.DomainGetBlockInfo(dom, target, 0)                      //nolint:errcheck // without it, the present cache is kept
+	size := int(domainedit.MetadataCache(int64(capacity / domainedit.TableRatio))) //nolint:gosec // far below 2^63
 	//nolint:errcheck // without the disk, there is no present cache
 	if d, _ := diskOf(live, target); d.Driver != nil && d.Driver.MetadataCache != nil && d.Driver.MetadataCache.MaxSize != nil {
 		size = max(size, d.Driver.MetadataCache.MaxSize.Value)

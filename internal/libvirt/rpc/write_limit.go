@@ -12,11 +12,11 @@ import (
 	"github.com/digitalocean/go-libvirt"
 	"libvirt.org/go/libvirtxml"
 
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // WriteLimitGroup begins the name of the throttle group of a disk that LimitWrites has limited.
-const WriteLimitGroup = derive.WriteLimitGroup
+const WriteLimitGroup = domainedit.WriteLimitGroup
 
 const groupName = libvirt.DomainBlockIotuneGroupName
 
@@ -137,7 +137,7 @@ func otherMembers(l *libvirt.Libvirt, dom libvirt.Domain, disk diskLimit) (other
 	if err != nil {
 		return nil, err
 	}
-	targets, err := derive.LimitableDisks([]byte(live))
+	targets, err := domainedit.LimitableDisks([]byte(live))
 	if err != nil {
 		return nil, err
 	}

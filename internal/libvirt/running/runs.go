@@ -58,8 +58,8 @@ func (r Runs) Mark(uuid string) error {
 	return r.Update(uuid, func(run *Run) { run.Time = time.Now().UTC() })
 }
 
-// Settle records that a guest is known not to run here, so that its end needs no attention.
-func (r Runs) Settle(uuid string) error {
+// RecordEnd records that a guest is known not to run here, so that its end needs no attention.
+func (r Runs) RecordEnd(uuid string) error {
 	return r.Update(uuid, func(run *Run) { run.Boot, run.Failure = "", "" })
 }
 

@@ -48,7 +48,7 @@ func TestDamagedRunHasAnUpperBound(t *testing.T) {
 	require.NoError(t, runs.Mark("damaged"))
 	require.NoError(t, os.Truncate(runs.path("damaged"), 5))
 	require.NoError(t, os.Chtimes(runs.path("damaged"), written, written))
-	require.NoError(t, runs.Settle("damaged"))
+	require.NoError(t, runs.RecordEnd("damaged"))
 	assert.Equal(t, written, runs.Last("damaged"))
 	assert.Contains(t, runs.Read("damaged").Unreadable, "it is damaged")
 

@@ -162,8 +162,8 @@ func (d document) waiting(target string) (events []notify.Event) {
 	return events
 }
 
-// settle records that events no longer wait for a target.
-func (d *document) settle(target string, events []notify.Event) {
+// markDelivered records that events no longer wait for a target.
+func (d *document) markDelivered(target string, events []notify.Event) {
 	for _, e := range events {
 		if l, ok := d.Outbox[e.ID]; ok {
 			d.Outbox[e.ID] = l.only(func(other string) bool { return other != target })

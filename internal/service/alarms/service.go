@@ -142,7 +142,7 @@ func (s *Service) deliver(ctx context.Context, doc document, name string, events
 	}
 	s.Log.Info("delivered a notification", "target", name, "type", m.Type, "events", len(events))
 	s.store.apply(func(st *state) {
-		st.settle(name, events)
+		st.markDelivered(name, events)
 		var queues []string
 		for _, recipient := range behind {
 			queues = append(queues, queueOf(t.Name, recipient))

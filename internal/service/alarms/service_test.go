@@ -281,8 +281,8 @@ func TestDocumentsConvergeAndStayBounded(t *testing.T) {
 	a.post([]string{"ops", "chat"}, notify.Event{Time: now})
 	b := a.clone()
 	b.Targets.put("ops", nil, "b", now) // its clock is behind
-	a.settle("ops", a.waiting("ops"))
-	b.settle("chat", b.waiting("chat"))
+	a.markDelivered("ops", a.waiting("ops"))
+	b.markDelivered("chat", b.waiting("chat"))
 	before := a.clone()
 	a.merge(b)
 	b.merge(before)

@@ -18,11 +18,11 @@ type ScratchSweeper struct {
 	Engine interface {
 		CachedTagged(tag string) []model.Volume
 		HoldsOf(id model.VolumeID) []model.Hold
-		Free(ctx context.Context, w activation.Work, v model.Volume, role model.Role) error
+		Free(ctx context.Context, w activation.Owner, v model.Volume, role model.Role) error
 		ReleaseHolds(ctx context.Context, key string) error
 	}
 	// Remove removes the scratch volumes of a command.
-	Remove   func(context.Context, activation.Work) error
+	Remove   func(context.Context, activation.Owner) error
 	Commands func() *command.Manager
 	Log      *slog.Logger
 }
@@ -49,7 +49,7 @@ func (s ScratchSweeper) removeAbandoned(ctx context.Context, v model.Volume) {
 		return
 	}
 	defer leave()
-	w := activation.Work{Key: key}
+	w := activation.Owner{Key: key}
 	if s.Engine.Free(ctx, w, v, model.RoleMirror) != nil {
 		return
 	}

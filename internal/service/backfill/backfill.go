@@ -47,8 +47,8 @@ const (
 type Engine interface {
 	CachedTagged(tag string) []model.Volume
 	HoldsOf(id model.VolumeID) []model.Hold
-	Free(ctx context.Context, w activation.Work, v model.Volume, role model.Role) error
-	Retag(ctx context.Context, w activation.Work, v model.Volume, add, del []string) error
+	Free(ctx context.Context, w activation.Owner, v model.Volume, role model.Role) error
+	Retag(ctx context.Context, w activation.Owner, v model.Volume, add, del []string) error
 }
 
 // Libvirt is the part of rpc.Virt that the service uses.
@@ -158,7 +158,7 @@ func (s *Service) idleProblem(ctx context.Context, v model.Volume) *alarm.Proble
 			at, _ := s.Disks.IsAt(d.Source, v.Name(), v.ID) //nolint:errcheck // the start reports an unresolved source
 			return at
 		})
-		if !uses || s.Engine.Free(view.New(ctx), activation.Work{}, v, model.RoleWritable) != nil {
+		if !uses || s.Engine.Free(view.New(ctx), activation.Owner{}, v, model.RoleWritable) != nil {
 			continue
 		}
 		switch {

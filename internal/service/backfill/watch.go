@@ -114,5 +114,5 @@ func (s *Service) mark(ctx context.Context, v model.Volume) error {
 	if v.HasTag(model.TagSourceChanged) {
 		return nil
 	}
-	return s.Engine.Retag(ctx, activation.Work{}, v, []string{model.TagSourceChanged}, nil)
+	return s.Engine.Retag(ctx, activation.Owner{}, v, []string{model.TagSourceChanged}, nil)
 }

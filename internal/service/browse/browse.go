@@ -80,12 +80,12 @@ func (all *Sessions) Open(ctx context.Context, q api.FilesOpenRequest) (api.File
 		all.remove(ctx, s)
 		return api.FilesSession{}, err
 	}
-	all.offer(ctx, s)
+	all.publish(ctx, s)
 	return s.info, nil
 }
 
-// offer lets a new session take requests.
-func (all *Sessions) offer(ctx context.Context, s *session) {
+// publish lets a new session take requests.
+func (all *Sessions) publish(ctx context.Context, s *session) {
 	s.idle = time.AfterFunc(idleLimit, func() { all.expire(context.WithoutCancel(ctx), s) })
 	s.release()
 }

@@ -28,7 +28,7 @@ func openSilent(ctx context.Context, all *Sessions, id string) error {
 	if err := all.add(s); err != nil {
 		return err
 	}
-	all.offer(ctx, s)
+	all.publish(ctx, s)
 	return nil
 }
 

@@ -17,7 +17,7 @@ import (
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/platform"
 )
 
@@ -92,7 +92,7 @@ func (r *Remover) Pass(ctx context.Context) time.Duration {
 	next := Pause
 	p := r.Ports()
 	entries := slices.DeleteFunc(p.Registry.Entries(), func(e registration.Entry) bool {
-		return e.Guest == nil || !derive.MayBeRisky([]byte(e.Guest.Definition.XML), platform.UnmapRisk)
+		return e.Guest == nil || !domainedit.MayBeRisky([]byte(e.Guest.Definition.XML), platform.UnmapRisk)
 	})
 	earlier := r.guests
 	r.guests = map[string]finding{}
@@ -124,7 +124,7 @@ func (r *Remover) examine(ctx context.Context, entry registration.Entry, risk pl
 	if earlier.digest == stored.Digest && earlier.risk == risk {
 		return earlier
 	}
-	targets, err := derive.RiskyDiscards([]byte(stored.XML), risk)
+	targets, err := domainedit.RiskyDiscards([]byte(stored.XML), risk)
 	tolerate.Log(ctx, "read the definition of a guest", err) // it cannot start either
 	return finding{digest: stored.Digest, risk: risk, harmful: len(targets) > 0, since: r.Uptime()}
 }

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/libvirt/running"
 )
@@ -64,7 +64,7 @@ func (h Host) Find(ctx context.Context) (Report, error) {
 		if len(g.Running)+len(g.Defined)+len(g.Snapshots) > 0 {
 			report.Guests = append(report.Guests, g)
 		}
-		if derive.MayBeRisky(definition, platform.UnmapRisk) {
+		if domainedit.MayBeRisky(definition, platform.UnmapRisk) {
 			report.Unknown = append(report.Unknown, g.QEMUs.Unknown()...)
 		}
 	}
@@ -80,7 +80,7 @@ func (h Host) FindRunning(ctx context.Context, now running.Snapshot) (Report, er
 	var all platform.HostQEMUs
 	for _, uuid := range slices.Sorted(maps.Keys(now.ByUUID)) {
 		process := now.ByUUID[uuid]
-		if !p.Registry.Registered(uuid) || !derive.MayBeRisky(process.XML, platform.UnmapRisk) {
+		if !p.Registry.Registered(uuid) || !domainedit.MayBeRisky(process.XML, platform.UnmapRisk) {
 			continue
 		}
 		if all == nil {
@@ -103,7 +103,7 @@ func (g *Guest) examine(p Ports, process running.Guest, definition []byte) error
 	risk := g.QEMUs.KnownRisk()
 	var runningErr, definedErr, snapshotsErr error
 	g.Running, runningErr = riskyWhileRunning(process, risk)
-	g.Defined, definedErr = derive.RiskyDiscards(definition, risk)
+	g.Defined, definedErr = domainedit.RiskyDiscards(definition, risk)
 	g.Snapshots, snapshotsErr = riskySnapshots(p, g.Name, risk)
 	return errors.Join(runningErr, definedErr, snapshotsErr)
 }
@@ -112,5 +112,5 @@ func riskyWhileRunning(process running.Guest, risk platform.DiscardRisk) ([]stri
 	if process.Alive != running.Alive {
 		return nil, nil
 	}
-	return derive.RiskyDiscards(process.XML, risk)
+	return domainedit.RiskyDiscards(process.XML, risk)
 }

@@ -11,7 +11,7 @@ import (
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/platform"
 )
 
@@ -72,7 +72,7 @@ func (s *Snapshots) correct(ctx context.Context, p Ports, name, uuid string, ris
 		return false
 	}
 	risk = p.Editor.AskQEMUs(ctx, uuid).KnownRisk()
-	err = s.Edit(ctx, uuid, func(doc []byte) ([]byte, error) { return derive.WithSafeDiscards(doc, risk) })
+	err = s.Edit(ctx, uuid, func(doc []byte) ([]byte, error) { return domainedit.WithSafeDiscards(doc, risk) })
 	tolerate.Log(ctx, "remove the discard settings from the snapshots of a guest", err) // 'virtlvm check' lists them
 	if err != nil {
 		s.failed = true
@@ -103,7 +103,7 @@ func riskySnapshots(p Ports, guest string, risk platform.DiscardRisk) (names []s
 		if err != nil {
 			return nil, err
 		}
-		targets, err := derive.RiskyDiscards(doc, risk)
+		targets, err := domainedit.RiskyDiscards(doc, risk)
 		if err != nil {
 			return nil, err
 		}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/cluster/departure"
+	"virtlvm/internal/cluster/failoverstate"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/libvirt/domain"
@@ -21,8 +21,8 @@ const (
 )
 
 // depart advances this host's own departure by one step.
-func (a *Agent) depart(ctx context.Context, b *departure.Board) error {
-	d, stamped := b.Departures[a.Host], departure.Stamp{}
+func (a *Agent) depart(ctx context.Context, b *failoverstate.State) error {
+	d, stamped := b.Departures[a.Host], failoverstate.Stamp{}
 	if d != nil {
 		stamped = d.Stamp
 		a.Reserve(ctx)
@@ -30,12 +30,12 @@ func (a *Agent) depart(ctx context.Context, b *departure.Board) error {
 	switch {
 	case d == nil:
 		return a.ask(ctx, b)
-	case d.Phase == departure.Ended:
+	case d.Phase == failoverstate.Ended:
 		return nil
-	case d.Phase == departure.Begun:
+	case d.Phase == failoverstate.Begun:
 		return a.carryOut(ctx, d)
-	case stamped == departure.Stamp{}:
-		return a.updateSame(ctx, a.Host, d, func(_ *departure.Board, d *departure.Departure) { d.Stamp = a.stamp() })
+	case stamped == failoverstate.Stamp{}:
+		return a.updateSame(ctx, a.Host, d, func(_ *failoverstate.State, d *failoverstate.Departure) { d.Stamp = a.stamp() })
 	case !a.within(stamped, stampLife), d.Request == "" && len(a.stranded(b)) == 0:
 		return a.remove(ctx, a.Host, d)
 	case len(d.Offers) > 0:
@@ -44,23 +44,25 @@ func (a *Agent) depart(ctx context.Context, b *departure.Board) error {
 	return nil
 }
 
-func (a *Agent) stamp() departure.Stamp { return departure.Stamp{Boot: a.BootID, Uptime: a.Uptime()} }
+func (a *Agent) stamp() failoverstate.Stamp {
+	return failoverstate.Stamp{Boot: a.BootID, Uptime: a.Uptime()}
+}
 
 // within reports whether this host has made a stamp at most a period ago.
-func (a *Agent) within(s departure.Stamp, period time.Duration) bool {
+func (a *Agent) within(s failoverstate.Stamp, period time.Duration) bool {
 	return s.Boot == a.BootID && a.Uptime()-s.Uptime < period
 }
 
 // stranded returns the protected guests of this host that are cut off and could run elsewhere, by UUID.
-func (a *Agent) stranded(b *departure.Board) map[string]*departure.Guest {
-	k, all := a.Ports(), map[string]*departure.Guest{}
+func (a *Agent) stranded(b *failoverstate.State) map[string]*failoverstate.Guest {
+	k, all := a.Ports(), map[string]*failoverstate.Guest{}
 	if !b.Network {
 		return all
 	}
 	now, _ := a.Recent() //nolint:errcheck // the engine reports that
 	for _, e := range k.Registry.Entries() {
 		if lost := a.cutOff(e, now); len(lost) > 0 && a.portable(e) {
-			all[e.UUID] = &departure.Guest{Name: e.Name, Serial: e.Guest.Run.Serial, Links: lost}
+			all[e.UUID] = &failoverstate.Guest{Name: e.Name, Serial: e.Guest.Run.Serial, Links: lost}
 		}
 	}
 	return all
@@ -76,28 +78,28 @@ func (h Local) onSharedStorage(e registration.Entry) bool {
 }
 
 // ask looks for a host on which the lost networks work.
-func (a *Agent) ask(ctx context.Context, b *departure.Board) error {
+func (a *Agent) ask(ctx context.Context, b *failoverstate.State) error {
 	guests := a.stranded(b)
 	if len(guests) == 0 {
 		return nil
 	}
 	a.Reserve(ctx)
-	return a.update(ctx, func(b *departure.Board) {
+	return a.update(ctx, func(b *failoverstate.State) {
 		if b.Network && b.Departures[a.Host] == nil {
-			b.Departures[a.Host] = &departure.Departure{
-				Phase: departure.Asked, Timeout: api.DefaultEvacuationTimeout, Guests: guests, Stamp: a.stamp(),
+			b.Departures[a.Host] = &failoverstate.Departure{
+				Phase: failoverstate.Asked, Timeout: api.DefaultEvacuationTimeout, Guests: guests, Stamp: a.stamp(),
 			}
 		}
 	})
 }
 
 // begin commits this host to a departure. Under the lock, it checks again that the offers are recent and the reasons hold.
-func (a *Agent) begin(ctx context.Context, d *departure.Departure) error {
+func (a *Agent) begin(ctx context.Context, d *failoverstate.Departure) error {
 	reachable := map[string]bool{}
 	if d.Request == "" {
 		reachable = a.reach(ctx, slices.Sorted(maps.Keys(d.Offers)))
 	}
-	return a.updateSame(ctx, a.Host, d, func(b *departure.Board, d *departure.Departure) {
+	return a.updateSame(ctx, a.Host, d, func(b *failoverstate.State, d *failoverstate.Departure) {
 		if !a.within(d.Stamp, stampLife) || len(d.Offers) == 0 {
 			return
 		}
@@ -105,7 +107,7 @@ func (a *Agent) begin(ctx context.Context, d *departure.Departure) error {
 			a.watchLinks(ctx, b)
 			d.Guests = a.assign(b, d, reachable)
 		}
-		d.Phase, d.Stamp, d.Offers = departure.Begun, a.stamp(), nil
+		d.Phase, d.Stamp, d.Offers = failoverstate.Begun, a.stamp(), nil
 	})
 }
 
@@ -120,8 +122,8 @@ func (a *Agent) reach(ctx context.Context, names []string) map[string]bool {
 }
 
 // assign selects the guests of this round and their hosts. Those that it leaves out are asked for again.
-func (a *Agent) assign(b *departure.Board, d *departure.Departure, reachable map[string]bool) map[string]*departure.Guest {
-	stranded, chosen, migrations := a.stranded(b), map[string]*departure.Guest{}, 0
+func (a *Agent) assign(b *failoverstate.State, d *failoverstate.Departure, reachable map[string]bool) map[string]*failoverstate.Guest {
+	stranded, chosen, migrations := a.stranded(b), map[string]*failoverstate.Guest{}, 0
 	entries := byPriority(a.Ports().Registry.Entries())
 	layout := recordedLayout(entries)
 	for _, e := range entries {
@@ -143,7 +145,7 @@ func (a *Agent) assign(b *departure.Board, d *departure.Departure, reachable map
 		if g.To != "" && (!g.Migrates || migrations <= api.DefaultParallelMigrations) {
 			chosen[e.UUID] = g
 			rules.Put(g.To)
-			b.Leave(departure.Left{UUID: e.UUID, Host: a.Host, Time: a.Now().UTC()})
+			b.Leave(failoverstate.Left{UUID: e.UUID, Host: a.Host, Time: a.Now().UTC()})
 		}
 	}
 	return chosen

@@ -12,7 +12,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
-	"virtlvm/internal/cluster/departure"
+	"virtlvm/internal/cluster/failoverstate"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
@@ -205,7 +205,7 @@ func (d *Disks) beginLeaving(ctx context.Context, failed *failedDisk) error {
 	g := failed.guest
 	d.Reserve(ctx)
 	registry := d.Ports().Registry
-	if err := registry.BeginLeaving(g.UUID, registration.EndEvacuated, shutdownTime+departure.RestartTime); err != nil {
+	if err := registry.BeginLeaving(g.UUID, registration.EndEvacuated, shutdownTime+failoverstate.RestartTime); err != nil {
 		return err
 	}
 	args := api.StopArgs{Guest: g.Name, Timeout: int64(shutdownTime.Seconds()), Force: g.State != "running"}

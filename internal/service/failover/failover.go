@@ -12,7 +12,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/cluster/departure"
+	"virtlvm/internal/cluster/failoverstate"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
@@ -61,11 +61,11 @@ type Agent struct {
 	// Moved reports a migration.
 	Moved func(guest, text string)
 
-	poller   departure.Poller
-	board    atomic.Pointer[departure.Board]
+	poller   failoverstate.Poller
+	board    atomic.Pointer[failoverstate.State]
 	links    links
 	fitting  fitting
-	marked   departure.Stamp          // of the request for which this host was marked as drained
+	marked   failoverstate.Stamp      // of the request for which this host was marked as drained
 	failures map[run][]time.Duration  // uptimes of the failed migrations
 	seen     map[string]time.Duration // uptime at which each departure was first seen in its present state
 }
@@ -86,8 +86,8 @@ func (a *Agent) Pass(ctx context.Context) time.Duration {
 	}
 	a.board.Store(b)
 	a.watchLinks(ctx, b)
-	a.follow(ctx, b)
-	for _, step := range []func(context.Context, *departure.Board) error{a.depart, a.offer, a.forget} {
+	a.readLeavingGuests(ctx, b)
+	for _, step := range []func(context.Context, *failoverstate.State) error{a.depart, a.updateAcceptances, a.forget} {
 		if err := step(ctx, b); err != nil && ctx.Err() == nil {
 			a.Log.Warn("cannot update the failover state; will retry", "err", err)
 		}
@@ -105,42 +105,42 @@ func (a *Agent) Moving(uuid string) bool {
 }
 
 // update changes the board. Its hold looks like that of a lost command, so a restarted daemon releases it.
-func (a *Agent) update(ctx context.Context, change func(*departure.Board)) error {
+func (a *Agent) update(ctx context.Context, change func(*failoverstate.State)) error {
 	k, key := a.Ports(), fmt.Sprint("failover-", a.Now().UnixNano())
 	leave, alone := k.Manager().Adopt(ctx, key)
 	if !alone {
 		return refuse.InUse("the key %s is in use", key)
 	}
 	defer leave()
-	return departure.Update(ctx, k.Records, key, nil, change)
+	return failoverstate.Update(ctx, k.Records, key, nil, change)
 }
 
 // edit changes a departure on the board.
-type edit func(*departure.Board, *departure.Departure)
+type edit func(*failoverstate.State, *failoverstate.Departure)
 
 // updateSame calls change unless the departure of a host has been replaced or advanced since it was read.
-func (a *Agent) updateSame(ctx context.Context, host string, d *departure.Departure, change edit) error {
-	return a.update(ctx, func(b *departure.Board) {
+func (a *Agent) updateSame(ctx context.Context, host string, d *failoverstate.Departure, change edit) error {
+	return a.update(ctx, func(b *failoverstate.State) {
 		if now := b.Departures[host]; now != nil && identity(host, now) == identity(host, d) {
 			change(b, now)
 		}
 	})
 }
 
-func identity(host string, d *departure.Departure) string {
+func identity(host string, d *failoverstate.Departure) string {
 	return fmt.Sprintln(host, d.Phase, d.Request, d.Stamp)
 }
 
-func (a *Agent) remove(ctx context.Context, host string, d *departure.Departure) error {
-	return a.updateSame(ctx, host, d, func(b *departure.Board, _ *departure.Departure) { delete(b.Departures, host) })
+func (a *Agent) remove(ctx context.Context, host string, d *failoverstate.Departure) error {
+	return a.updateSame(ctx, host, d, func(b *failoverstate.State, _ *failoverstate.Departure) { delete(b.Departures, host) })
 }
 
-// follow reads the records of the guests that are leaving any host, because an isolated host cannot announce their stop.
-func (a *Agent) follow(ctx context.Context, b *departure.Board) {
+// readLeavingGuests reads the records of the guests that are leaving any host, because an isolated host cannot announce their stop.
+func (a *Agent) readLeavingGuests(ctx context.Context, b *failoverstate.State) {
 	registry := a.Ports().Registry
 	for _, d := range b.Departures {
 		for uuid := range d.Guests {
-			if e, ok := registry.Lookup(uuid); ok && d.Phase == departure.Begun {
+			if e, ok := registry.Lookup(uuid); ok && d.Phase == failoverstate.Begun {
 				tolerate.Log(ctx, "read a guest record again", registry.Reread(ctx, e.Volume.VG, uuid)) // the next pass tries again
 			}
 		}
@@ -148,7 +148,7 @@ func (a *Agent) follow(ctx context.Context, b *departure.Board) {
 }
 
 // forget removes what a failed host or command has left.
-func (a *Agent) forget(ctx context.Context, b *departure.Board) error {
+func (a *Agent) forget(ctx context.Context, b *failoverstate.State) error {
 	before := a.seen
 	a.seen = map[string]time.Duration{}
 	for host, d := range b.Departures {
@@ -156,14 +156,14 @@ func (a *Agent) forget(ctx context.Context, b *departure.Board) error {
 		if !known {
 			since = a.Uptime()
 		}
-		if a.seen[identity(host, d)] = since; a.Uptime()-since > timeout(d)+departure.RestartTime+forgottenAfter {
+		if a.seen[identity(host, d)] = since; a.Uptime()-since > timeout(d)+failoverstate.RestartTime+forgottenAfter {
 			return a.remove(ctx, host, d)
 		}
 	}
 	return nil
 }
 
-func timeout(d *departure.Departure) time.Duration { return time.Duration(d.Timeout) * time.Second }
+func timeout(d *failoverstate.Departure) time.Duration { return time.Duration(d.Timeout) * time.Second }
 
 // protectedHere reports whether a guest has automatic restart and runs on this host.
 func (h Local) protectedHere(e registration.Entry) bool {

@@ -13,7 +13,7 @@ import (
 	"virtlvm/internal/base/atomicfile"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/cluster/departure"
+	"virtlvm/internal/cluster/failoverstate"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/guest"
@@ -133,7 +133,7 @@ func (h *Hangs) restart(ctx context.Context, g running.Guest, watchdog string) {
 	screenshot := h.screenshot(ctx, g)
 	h.Reserve(ctx) // the screenshot may have taken all the room
 	registry := h.Ports().Registry
-	if err = registry.BeginLeaving(g.UUID, reason, departure.RestartTime); err == nil {
+	if err = registry.BeginLeaving(g.UUID, reason, failoverstate.RestartTime); err == nil {
 		// Only now, because a later pass does not act on a reset that is handled.
 		h.Mishaps.Handle(rpc.Mishap{Guest: g.Name, UUID: g.UUID, ID: g.ID, Watchdog: watchdog}, screenshot)
 		stop := command.NewRequest(api.KindGuestStop, h.Host, api.StopArgs{Guest: g.Name, Force: true})

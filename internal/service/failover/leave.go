@@ -10,7 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/cluster/departure"
+	"virtlvm/internal/cluster/failoverstate"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
@@ -23,7 +23,7 @@ import (
 // begins nothing new if the stamp has become old.
 type round struct {
 	*Agent
-	*departure.Departure
+	*failoverstate.Departure
 	commands Commands
 }
 
@@ -34,7 +34,7 @@ type outcome struct {
 }
 
 // carryOut moves the guests of this host's departure, and ends it when all have arrived or failed.
-func (a *Agent) carryOut(ctx context.Context, d *departure.Departure) error {
+func (a *Agent) carryOut(ctx context.Context, d *failoverstate.Departure) error {
 	cause := "network failover"
 	if d.Request != "" {
 		cause = "request " + d.Request + " through the shared storage"
@@ -100,7 +100,7 @@ func (r round) submit(ctx context.Context, key string, allowed bool, kind string
 	return child, ""
 }
 
-func (r round) migrate(ctx context.Context, uuid string, g *departure.Guest) outcome {
+func (r round) migrate(ctx context.Context, uuid string, g *failoverstate.Guest) outcome {
 	k := r.Ports()
 	rules := guestcheck.Rules(k.Registry, uuid, func() placement.Layout { return recordedLayout(k.Registry.Entries()) })
 	// A guest that is cut off leaves even if the rest of its keep-together group stays.
@@ -110,8 +110,8 @@ func (r round) migrate(ctx context.Context, uuid string, g *departure.Guest) out
 }
 
 // stop shuts a guest down, powers it off after the timeout, and waits until another host has started it.
-func (r round) stop(ctx context.Context, uuid string, g *departure.Guest) outcome {
-	k, limit := r.Ports(), timeout(r.Departure)+departure.RestartTime
+func (r round) stop(ctx context.Context, uuid string, g *failoverstate.Guest) outcome {
+	k, limit := r.Ports(), timeout(r.Departure)+failoverstate.RestartTime
 	e, _ := k.Registry.Lookup(uuid)
 	if !r.runsHere(e) || e.Guest.Run.Serial != g.Serial {
 		awaited := e.Guest != nil && e.Guest.Run.Wanted && (!e.Guest.Run.Open || e.Guest.Run.Starting)
@@ -157,13 +157,13 @@ func (r round) end(ctx context.Context, outcomes map[string]outcome) error {
 			remaining[g.Name] = "it is not registered"
 		}
 	}
-	err := r.updateSame(ctx, r.Host, r.Departure, func(b *departure.Board, d *departure.Departure) {
+	err := r.updateSame(ctx, r.Host, r.Departure, func(b *failoverstate.State, d *failoverstate.Departure) {
 		for uuid, g := range d.Guests {
 			if e, _ := k.Registry.Lookup(uuid); d.Request == "" && r.runsHere(e) && e.Guest.Run.Serial != g.Serial {
 				r.barFailedHosts(b, e)
 			}
 		}
-		if d.Phase, d.Remaining = departure.Ended, remaining; d.Request == "" {
+		if d.Phase, d.Remaining = failoverstate.Ended, remaining; d.Request == "" {
 			delete(b.Departures, r.Host)
 		}
 	})
@@ -183,10 +183,10 @@ func (r round) end(ctx context.Context, outcomes map[string]outcome) error {
 }
 
 // barFailedHosts keeps the hosts that could not start a guest from offering again, which would reboot it over and over.
-func (r round) barFailedHosts(b *departure.Board, e registration.Entry) {
+func (r round) barFailedHosts(b *failoverstate.State, e registration.Entry) {
 	for _, attempt := range e.Guest.Run.Attempts {
 		if attempt.Error != "" {
-			b.Leave(departure.Left{UUID: e.UUID, Host: attempt.Host, Time: r.Now().UTC()})
+			b.Leave(failoverstate.Left{UUID: e.UUID, Host: attempt.Host, Time: r.Now().UTC()})
 		}
 	}
 }

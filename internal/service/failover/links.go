@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"virtlvm/internal/cluster/departure"
+	"virtlvm/internal/cluster/failoverstate"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
@@ -39,7 +39,7 @@ func (ls *links) of(doc string, parse func([]byte) (*domain.Domain, error), know
 }
 
 // watchLinks reads the links that a protected guest uses here, or would use after a restart.
-func (a *Agent) watchLinks(ctx context.Context, b *departure.Board) {
+func (a *Agent) watchLinks(ctx context.Context, b *failoverstate.State) {
 	before := a.links
 	a.links = links{map[domain.Link]linkState{}, map[string][]domain.Link{}}
 	if !b.Network {

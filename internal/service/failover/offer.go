@@ -8,7 +8,7 @@ import (
 	"maps"
 	"slices"
 
-	"virtlvm/internal/cluster/departure"
+	"virtlvm/internal/cluster/failoverstate"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 )
@@ -19,17 +19,17 @@ type fitting struct {
 	guests     map[string]bool // by UUID
 }
 
-// offer answers the hosts that have lost an uplink. It withdraws an offer that no longer holds.
-func (a *Agent) offer(ctx context.Context, b *departure.Board) (failed error) {
+// updateAcceptances answers the hosts that have lost an uplink. It withdraws an offer that no longer holds.
+func (a *Agent) updateAcceptances(ctx context.Context, b *failoverstate.State) (failed error) {
 	for _, host := range slices.Sorted(maps.Keys(b.Departures)) {
 		d := b.Departures[host]
-		if host == a.Host || d.Phase != departure.Asked || d.Request != "" {
+		if host == a.Host || d.Phase != failoverstate.Asked || d.Request != "" {
 			continue
 		}
 		if slices.Equal(a.acceptable(ctx, b, d), d.Offers[a.Host]) {
 			continue
 		}
-		failed = errors.Join(failed, a.updateSame(ctx, host, d, func(now *departure.Board, d *departure.Departure) {
+		failed = errors.Join(failed, a.updateSame(ctx, host, d, func(now *failoverstate.State, d *failoverstate.Departure) {
 			a.watchLinks(ctx, now) // the lock may have taken long
 			offered := a.acceptable(ctx, now, d)
 			if delete(d.Offers, a.Host); len(offered) > 0 {
@@ -49,7 +49,7 @@ func with[K comparable, V any](m map[K]V, key K, value V) map[K]V {
 }
 
 // acceptable returns the UUIDs of the guests of a departure that this host could run with a working network.
-func (a *Agent) acceptable(ctx context.Context, b *departure.Board, d *departure.Departure) (uuids []string) {
+func (a *Agent) acceptable(ctx context.Context, b *failoverstate.State, d *failoverstate.Departure) (uuids []string) {
 	for _, uuid := range slices.Sorted(maps.Keys(d.Guests)) {
 		if _, ok := a.candidate(b, uuid, d.Guests[uuid]); ok && a.room(ctx, b)[uuid] {
 			uuids = append(uuids, uuid)
@@ -59,7 +59,7 @@ func (a *Agent) acceptable(ctx context.Context, b *departure.Board, d *departure
 }
 
 // candidate reports whether this host may take a guest, provided that it fits.
-func (a *Agent) candidate(b *departure.Board, uuid string, g *departure.Guest) (registration.Entry, bool) {
+func (a *Agent) candidate(b *failoverstate.State, uuid string, g *failoverstate.Guest) (registration.Entry, bool) {
 	e, _ := a.Ports().Registry.Lookup(uuid)
 	if e.Guest == nil || e.Guest.HA == nil || e.Err != nil || !e.Rules().Allows(a.Host) {
 		return e, false
@@ -71,7 +71,7 @@ func (a *Agent) candidate(b *departure.Board, uuid string, g *departure.Guest) (
 }
 
 // room divides this host's memory: first among the guests that are already on their way, and then by priority.
-func (a *Agent) room(ctx context.Context, b *departure.Board) map[string]bool {
+func (a *Agent) room(ctx context.Context, b *failoverstate.State) map[string]bool {
 	var coming, asking []registration.Entry
 	departures := ""
 	for _, host := range slices.Sorted(maps.Keys(b.Departures)) {
@@ -79,9 +79,9 @@ func (a *Agent) room(ctx context.Context, b *departure.Board) map[string]bool {
 		for _, uuid := range slices.Sorted(maps.Keys(d.Guests)) {
 			switch e, ok := a.candidate(b, uuid, d.Guests[uuid]); {
 			case host == a.Host || e.Guest == nil:
-			case d.Phase == departure.Begun && d.Guests[uuid].To == a.Host && !a.runsHere(e):
+			case d.Phase == failoverstate.Begun && d.Guests[uuid].To == a.Host && !a.runsHere(e):
 				coming = append(coming, e)
-			case d.Phase == departure.Asked && ok:
+			case d.Phase == failoverstate.Asked && ok:
 				asking = append(asking, e)
 			}
 		}

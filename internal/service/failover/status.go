@@ -11,7 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/cluster/departure"
+	"virtlvm/internal/cluster/failoverstate"
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/libvirt/domain"
@@ -71,7 +71,7 @@ func (h Local) describe(ctx context.Context) api.HAHost {
 // Status answers api.RouteHA.
 func (h Local) Status(ctx context.Context) (api.HAStatus, error) {
 	k := h.Ports()
-	b, err := departure.Read(ctx, k.Records)
+	b, err := failoverstate.Read(ctx, k.Records)
 	if err != nil {
 		return api.HAStatus{}, err
 	}
@@ -89,7 +89,7 @@ func (h Local) Status(ctx context.Context) (api.HAStatus, error) {
 			s = api.HAHost{Host: host, State: api.HAHostUnreachable, Detail: h.whySilent(ctx, host)}
 		}
 		addForecast(&s, forecast)
-		if d := b.Departures[host]; d != nil && d.Phase != departure.Ended {
+		if d := b.Departures[host]; d != nil && d.Phase != failoverstate.Ended {
 			describeDeparture(&s, d)
 		}
 		status.Hosts = append(status.Hosts, s)
@@ -138,7 +138,7 @@ func (h Local) whySilent(ctx context.Context, host string) string {
 		api.Advise("virtlvm host drain %s --restart", host).String()
 }
 
-func describeDeparture(s *api.HAHost, d *departure.Departure) {
+func describeDeparture(s *api.HAHost, d *failoverstate.Departure) {
 	for _, g := range d.Guests {
 		s.Leaving = append(s.Leaving, g.Name)
 		for _, l := range g.Links {
@@ -148,7 +148,7 @@ func describeDeparture(s *api.HAHost, d *departure.Departure) {
 	slices.Sort(s.Leaving)
 	s.NoUplink = slices.Compact(slices.Sorted(slices.Values(s.NoUplink)))
 	switch {
-	case d.Phase == departure.Begun:
+	case d.Phase == failoverstate.Begun:
 		s.Detail = "it is giving up guests"
 	case d.Request != "":
 		s.Detail = "it has been asked to give up its guests"

@@ -93,7 +93,7 @@ func (g Guests) downUnregistered(ctx context.Context) (all []*alarm.Problem, _ e
 			continue
 		}
 		if slices.ContainsFunc(copies.Copies, func(c lookup.Copy) bool { return c.Host != g.Host && supersedes(c, run) }) {
-			tolerate.Log(ctx, "record the end of a run", runs.Settle(dom.UUID)) // the next pass tries again
+			tolerate.Log(ctx, "record the end of a run", runs.RecordEnd(dom.UUID)) // the next pass tries again
 			continue
 		}
 		if run.Failure == "" && run.Boot != g.BootID {

@@ -17,7 +17,7 @@ import (
 	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/peer/hosts"
 )
 
@@ -150,7 +150,7 @@ func (c *Cluster) pendingOf(name string, status []byte) []string {
 		c.Log.Debug("cannot read the definition of a guest", "err", err)
 		return nil
 	}
-	pending, err := derive.Differences(status, definition)
+	pending, err := domainedit.Differences(status, definition)
 	if err != nil {
 		c.Log.Debug("cannot compare a guest with its definition", "err", err)
 	}
@@ -159,7 +159,7 @@ func (c *Cluster) pendingOf(name string, status []byte) []string {
 
 // macsOf returns the MAC addresses in the status file of a guest.
 func (c *Cluster) macsOf(status []byte) (macs []string) {
-	settings, err := derive.Settings(status)
+	settings, err := domainedit.Settings(status)
 	if err != nil {
 		c.Log.Debug("cannot read the interfaces of a guest", "err", err)
 	}

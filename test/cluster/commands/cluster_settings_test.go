@@ -55,7 +55,7 @@ func (s shell) clusterRecord() (record.Record, error) {
 
 func (s shell) storeSettingsSection(content string) {
 	records := s.sim.A.Node().Deps().Records()
-	require.NoError(s, records.WithCluster(ctx, activation.Work{Key: "test"}, []string{"vg_san"}, time.Minute, func(w *record.Writer) error {
+	require.NoError(s, records.WithCluster(ctx, activation.Owner{Key: "test"}, []string{"vg_san"}, time.Minute, func(w *record.Writer) error {
 		w.Sections[model.SectionSettings.Name] = []byte(content)
 		return w.Save(ctx)
 	}))

@@ -369,7 +369,7 @@ func TestUnreadableGrantIsNoGrant(t *testing.T) {
 	suite.Ordinary(t)
 	withTeams(t, func(s teams) {
 		records := s.sim.Cluster.Hosts["kvm-a"].Node().Deps().Records()
-		require.NoError(t, records.WithCluster(ctx, activation.Work{Key: "test-1"}, nil, time.Minute, func(writer *record.Writer) error {
+		require.NoError(t, records.WithCluster(ctx, activation.Owner{Key: "test-1"}, nil, time.Minute, func(writer *record.Writer) error {
 			section := writer.Sections[model.SectionAccess.Name]
 			writer.Sections[model.SectionAccess.Name] = bytes.Replace(section, []byte(`"version":1`), []byte(`"version":2`), 1)
 			return writer.Save(ctx)

@@ -11,7 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/disk/seed"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
@@ -39,7 +39,7 @@ func seedOn(r *rig.Rig, volume string) seed.Content {
 }
 
 func definedSettings(r *rig.Rig, guest string) api.GuestSettings {
-	settings, err := derive.Settings([]byte(r.DefinitionOf(r.A, guest)))
+	settings, err := domainedit.Settings([]byte(r.DefinitionOf(r.A, guest)))
 	require.NoError(r.T, err)
 	return settings
 }

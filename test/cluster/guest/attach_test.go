@@ -311,7 +311,7 @@ func TestPlainAttachDisk(t *testing.T) {
 	_, err = r.A.Run("lvchange", "-aey", "vg_two/data")
 	require.NoError(t, err)
 	require.NoError(t, plain())
-	require.NoError(t, r.A.Engine().Settle(ctx, cluster.UUID(1)))
+	require.NoError(t, r.A.Engine().SyncHolds(ctx, cluster.UUID(1)))
 	v, err := r.A.Engine().Lookup(ctx, "vg_two/data")
 	require.NoError(t, err)
 	require.Eventually(t, func() bool { return len(r.A.Engine().HoldsOf(v.ID)) == 1 }, time.Minute, 5*time.Millisecond)

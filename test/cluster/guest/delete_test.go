@@ -441,7 +441,7 @@ func TestGuestDeleteZeroes(t *testing.T) {
 	cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultHang, Tool: "blkdiscard"})
 	w := r.MustAsk(r.A, api.KindGuestDelete, rig.DeleteVM1)
 	w.Tick = func(s command.Status) {
-		if s.Where == command.Running {
+		if s.State == command.Running {
 			w.Cancel("test")
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
@@ -25,7 +25,7 @@ func TestRunningGuestGrows(t *testing.T) {
 		t.Helper()
 		live, err := r.A.Virt.Migratable("vm1", false)
 		require.NoError(t, err)
-		settings, err := derive.Settings(live)
+		settings, err := domainedit.Settings(live)
 		require.NoError(t, err)
 		assert.Equal(t, cpus, settings.CPUs)
 		assert.Equal(t, mebibytes<<20, settings.Memory)
@@ -33,7 +33,7 @@ func TestRunningGuestGrows(t *testing.T) {
 
 		definition := r.DefinitionOf(r.A, "vm1")
 		assert.NotContains(t, definition, "dimm")
-		differences, err := derive.Differences(live, []byte(definition))
+		differences, err := domainedit.Differences(live, []byte(definition))
 		require.NoError(t, err)
 		assert.Equal(t, pending, differences)
 	}
@@ -85,7 +85,7 @@ func TestRoomOfNewGuests(t *testing.T) {
 			r.Completes(api.KindGuestCreate, args)
 
 			definition := r.DefinitionOf(r.A, "web")
-			settings, err := derive.Settings([]byte(definition))
+			settings, err := domainedit.Settings([]byte(definition))
 			require.NoError(t, err)
 			assert.Equal(t, test.room, api.GuestSize{CPUs: settings.MaxCPUs, Memory: settings.MaxMemory})
 			assert.Equal(t, test.room.Memory != 0, strings.Contains(definition, "<numa>"))

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
@@ -32,7 +32,7 @@ func TestLimitsApplyAtOnceAndLast(t *testing.T) {
 		set := api.GuestSetArgs{Guest: "vm1", Network: "limit=10M", LimitChange: limitsOf(200, 50)}
 		assert.NotContains(t, s.Must(api.KindGuestSet, set).Outcome, "pending")
 		check := func(what, doc string) {
-			settings, err := derive.Settings([]byte(doc))
+			settings, err := domainedit.Settings([]byte(doc))
 			require.NoError(t, err)
 			assert.Equal(t, api.DiskLimit{IOPS: 200}, settings.DiskLimit, what)
 			assert.Equal(t, 50, settings.CPUWeight, what)

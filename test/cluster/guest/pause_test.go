@@ -44,7 +44,7 @@ func TestResumeWaitsForASwitchOfDisks(t *testing.T) {
 	r.Completes(api.KindGuestPause, pauseVM1)
 	uuid := r.Definition().UUID
 	r.AddVolume("vg_two", "target", rig.Size)
-	work := activation.Work{Key: "switch", Guest: uuid} // the engine lifts a bar whose command holds nothing
+	work := activation.Owner{Key: "switch", Guest: uuid} // the engine lifts a bar whose command holds nothing
 	_, err := r.A.Engine().Acquire(ctx, work, "vg_two/target", model.RoleMirror)
 	require.NoError(t, err)
 	require.NoError(t, r.A.Engine().BarResume(uuid, "a test"))

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
@@ -77,11 +77,11 @@ func TestRevertAndRestoreKeepPendingChanges(t *testing.T) {
 		}
 		check := func() {
 			doc := []byte(s.DefinitionOf(s.A, "vm1"))
-			settings, err := derive.Settings(doc)
+			settings, err := domainedit.Settings(doc)
 			require.NoError(t, err)
 			assert.EqualValues(t, 96<<20, settings.Memory)
 			assert.Len(t, settings.CDDrives, 1)
-			disks, err := derive.WritableDisks(doc)
+			disks, err := domainedit.WritableDisks(doc)
 			require.NoError(t, err)
 			assert.ElementsMatch(t, []string{"vda", "vdb", "vdc"}, disks)
 		}

@@ -23,7 +23,7 @@ func TestStartWaitsForAnotherHostsRecordUpdate(t *testing.T) {
 	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := rig.NewRegistered(t)
-		commands, update := r.A.Daemon().Engine.Commands, activation.Work{Key: model.RegistryKey(cluster.UUID(1)), Guest: cluster.UUID(1)}
+		commands, update := r.A.Daemon().Engine.Commands, activation.Owner{Key: model.RegistryKey(cluster.UUID(1)), Guest: cluster.UUID(1)}
 		_, err := commands.Acquire(ctx, update, rig.VM1Record, model.RoleMirror)
 		require.NoError(t, err)
 		var ended sync.WaitGroup
@@ -50,7 +50,7 @@ func TestRemovalOfARecordWaitsForItsUpdate(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r, _ := rig.NewRegistered(t)
 				commands := r.A.Daemon().Engine.Commands
-				update := activation.Work{Key: model.RegistryKey(cluster.UUID(1)), Guest: cluster.UUID(1)}
+				update := activation.Owner{Key: model.RegistryKey(cluster.UUID(1)), Guest: cluster.UUID(1)}
 				work := r.MustAsk(r.A, kind, args)
 				_, err := commands.Acquire(ctx, update, rig.VM1Record, model.RoleMirror)
 				require.NoError(t, err)

@@ -20,7 +20,7 @@ import (
 func recordsOn(h *cluster.Host) record.Store { return record.Store{Engine: h.Engine(), Root: h.Dir} }
 
 func openRecord(h *cluster.Host, key string) (*record.Writer, error) {
-	return recordsOn(h).Open(ctx, activation.Work{Key: key, Guest: cluster.UUID(9)}, cluster.UUID(9), "web 9", "vg_san")
+	return recordsOn(h).Open(ctx, activation.Owner{Key: key, Guest: cluster.UUID(9)}, cluster.UUID(9), "web 9", "vg_san")
 }
 
 func TestRecordLifeCycle(t *testing.T) {

@@ -141,7 +141,7 @@ func TestEditsAreRefusedWhileAnotherHostHoldsTheRecord(t *testing.T) {
 		}
 		for _, edit := range edits {
 			before := s.DefinitionOf(s.A, "vm1")
-			w := activation.Work{Key: "holder"} // the hold of an unknown command would be released while the edit waits
+			w := activation.Owner{Key: "holder"} // the hold of an unknown command would be released while the edit waits
 			_, err := s.B.Engine().Acquire(ctx, w, "vg_san/"+model.RecordLV(cluster.UUID(1)), model.RoleMirror)
 			require.NoError(t, err)
 			refused := s.Submit("kvm-a", edit.kind, edit.args)

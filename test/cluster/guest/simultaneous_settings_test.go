@@ -15,7 +15,7 @@ import (
 	"virtlvm/internal/command"
 	guestset "virtlvm/internal/command/guest/set"
 	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
@@ -116,7 +116,7 @@ func TestSettingsQueueForAsLongAsTheyAdvance(t *testing.T) {
 // slowEdit is a libvirt that takes minutes to change a running guest.
 type slowEdit struct{ deps.Virt }
 
-func (v slowEdit) EditLive(ctx context.Context, uuid string, edit derive.Edit) error {
+func (v slowEdit) EditLive(ctx context.Context, uuid string, edit domainedit.Edit) error {
 	time.Sleep(3 * time.Minute)
 	return v.Virt.EditLive(ctx, uuid, edit)
 }

@@ -227,7 +227,7 @@ func TestHostingInvestigated(t *testing.T) {
 	r.BootA()
 	r.StartManager(r.A)
 	k := r.Kind(r.A, api.KindHostDrain)
-	require.NoError(t, k.(command.Tender).Tend(ctx, drain.Command, command.Status{}))
+	require.NoError(t, k.(command.WhileRunner).WhileRunning(ctx, drain.Command, command.Status{}))
 	v, err := k.Finish(ctx, drain.Command, command.Status{})
 	require.NoError(t, err)
 	assert.Equal(t, command.NotDone, v.Outcome)

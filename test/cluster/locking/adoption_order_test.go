@@ -40,7 +40,7 @@ func outdatedAdoption(t *testing.T, attach, meanwhile bool) {
 		} else {
 			require.NoError(t, a.Virt.Detach(ctx, "vm1", "vdb", false))
 		}
-		require.NoError(t, a.Engine().Settle(ctx, cluster.UUID(1)))
+		require.NoError(t, a.Engine().SyncHolds(ctx, cluster.UUID(1)))
 	}
 	if !attach {
 		plug(true)
@@ -77,7 +77,7 @@ func TestAdoptionDuringAPivotKeepsTheNewTopLayer(t *testing.T) {
 		backing := "<backingStore type='block'><format type='raw'/><source dev='/dev/vg_san/vm1'/><backingStore/></backingStore>"
 		cluster.Define(t, a, "vm1", 1, cluster.Disk{Path: "top", Format: "qcow2", Extra: backing})
 		require.NoError(t, a.Virt.Start(ctx, "vm1"))
-		require.NoError(t, a.Engine().Settle(ctx, cluster.UUID(1)))
+		require.NoError(t, a.Engine().SyncHolds(ctx, cluster.UUID(1)))
 		cluster.AwaitSettled(t, a)
 		synctest.Wait()
 

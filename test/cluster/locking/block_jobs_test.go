@@ -52,7 +52,7 @@ func TestJobTargetIsExclusive(t *testing.T) {
 	}
 	for name, guest := range map[string]string{"command for the guest": cluster.UUID(1), "command without guest": ""} {
 		cluster.WithJobRig(t, name, func(r *cluster.JobRig) {
-			_, err := r.A.Engine().Acquire(ctx, activation.Work{Key: "k", Guest: guest}, "vg_san/other", model.RoleMirror)
+			_, err := r.A.Engine().Acquire(ctx, activation.Owner{Key: "k", Guest: guest}, "vg_san/other", model.RoleMirror)
 			require.NoError(r, err)
 			r.RunJobs(cluster.BackupJobXML, "")
 			r.Allowed("ex sh sh ex")

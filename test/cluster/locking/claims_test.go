@@ -358,7 +358,7 @@ func TestClaimsChangeNoMetadata(t *testing.T) {
 	suite.Ordinary(t)
 	_, hosts := claiming(t, "kvm-a", "kvm-b")
 	a := hosts[0]
-	_, err := a.Engine().Create(ctx, activation.Work{Key: "one"}, "vg_plain/new", 4<<20)
+	_, err := a.Engine().Create(ctx, activation.Owner{Key: "one"}, "vg_plain/new", 4<<20)
 	require.ErrorContains(t, err, "volume group vg_plain does not use lvmlockd, so virtlvm cannot create")
 }
 

@@ -85,7 +85,7 @@ func TestACommandReadsTheTagsUnderItsLock(t *testing.T) {
 	for _, role := range []model.Role{model.RoleBacking, model.RoleWritable} {
 		a, b := lateTagHosts(t)
 		beforeLocks(a, func(int) { addTag(t, b, model.TagSuperseded, "vg_san/late") })
-		v, err := a.Engine().Acquire(ctx, activation.Work{Key: "k"}, "vg_san/late", role)
+		v, err := a.Engine().Acquire(ctx, activation.Owner{Key: "k"}, "vg_san/late", role)
 		require.NoError(t, err)
 		assert.True(t, v.HasTag(model.TagSuperseded), role)
 	}

@@ -279,7 +279,7 @@ func TestAttachOfAnOperatorsVolume(t *testing.T) {
 	_, err := a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/data"}, "operator uid 0")
 	require.NoError(t, err)
 	require.NoError(t, a.Virt.Attach(ctx, "vm1", fakevirt.Device{Path: "/dev/vg_san/data", Target: "vdb", Format: "raw"}, false))
-	require.NoError(t, a.Engine().Settle(ctx, cluster.UUID(1)))
+	require.NoError(t, a.Engine().SyncHolds(ctx, cluster.UUID(1)))
 	assert.Empty(t, a.Engine().HoldsBy(model.OwnerOperator))
 	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
 	cluster.AwaitMode(t, b, "ex")

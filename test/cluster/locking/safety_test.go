@@ -592,7 +592,7 @@ func TestSafetyRemoveAsksTheHostsOfTheVolume(t *testing.T) {
 	require.NoError(t, c.SAN.ClearFaults(blind))
 	v, err := a.Engine().Lookup(ctx, "vg_san/disk")
 	require.NoError(t, err)
-	err = a.Engine().Remove(ctx, activation.Work{Key: "kvm-a-1"}, v)
+	err = a.Engine().Remove(ctx, activation.Owner{Key: "kvm-a-1"}, v)
 	require.EqualError(t, err, "vg_san/disk is a disk of guest vm1, which is defined on kvm-b; first detach it with "+
 		"'virtlvm guest detach vm1 vg_san/disk --persistent', or delete the whole guest")
 	_, err = a.Engine().Lookup(ctx, "vg_san/disk")
@@ -634,7 +634,7 @@ func TestSafetyCommandThatBeginsIsNoLeftover(t *testing.T) {
 		require.NoError(t, err)
 		seen = all[0].State
 	})
-	_, err := a.Engine().Create(ctx, activation.Work{Key: "kvm-a-1"}, "vg_san/new", 4<<20)
+	_, err := a.Engine().Create(ctx, activation.Owner{Key: "kvm-a-1"}, "vg_san/new", 4<<20)
 	require.NoError(t, err)
 	assert.Equal(t, "STARTED", seen)
 }
@@ -687,7 +687,7 @@ func TestSafetyDiskIsExchanged(t *testing.T) {
 		holds, err := a.Store().Holds(ctx)
 		return err == nil && len(holds) == 2
 	}, cluster.Patience, 5*time.Millisecond)
-	require.NoError(t, a.Engine().Settle(ctx, cluster.UUID(1)))
+	require.NoError(t, a.Engine().SyncHolds(ctx, cluster.UUID(1)))
 	c.WithoutGate() // it would refuse a disk while the daemon is down
 	a.StopDaemon()
 	require.NoError(t, a.Virt.Detach(ctx, "vm1", "vdb", false))

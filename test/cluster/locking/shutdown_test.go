@@ -265,7 +265,7 @@ func TestHostGoesDownUnderACommand(t *testing.T) {
 	suite.Ordinary(t)
 	goingDown(t, func(t *testing.T, c *cluster.Cluster, a, _ *cluster.Host) {
 		cluster.AddVolumes(t, c, "copy")
-		_, err := a.Engine().Acquire(ctx, activation.Work{Key: "1"}, "vg_san/copy", model.RoleWritable)
+		_, err := a.Engine().Acquire(ctx, activation.Owner{Key: "1"}, "vg_san/copy", model.RoleWritable)
 		require.NoError(t, err)
 		require.NoError(t, a.LVM.Open("vg_san", "copy", 4711))
 		require.NoError(t, a.Virt.KillQEMU(ctx, vm1))

@@ -231,7 +231,7 @@ func TestMadeIsNotHandmade(t *testing.T) {
 		}
 	})
 	h.StartDaemon()
-	v, err := h.Engine().Create(ctx, activation.Work{Key: "kvm-a-1"}, "vg_san/new", 4<<20)
+	v, err := h.Engine().Create(ctx, activation.Owner{Key: "kvm-a-1"}, "vg_san/new", 4<<20)
 	require.NoError(t, err)
 	require.Equal(t, "ex", h.Mode(v.LV))
 	require.Positive(t, looked)

@@ -156,7 +156,7 @@ func TestColdMoveCancelledWhileUnreachable(t *testing.T) {
 	r.Cluster.Cut.Set(func(_, _, path string) bool { return path == "/v1/peer/guest/state" })
 	w := r.MustAsk(r.A, api.KindGuestMove, coldMove)
 	w.Tick = func(s command.Status) {
-		if s.Where == command.Ended {
+		if s.State == command.Ended {
 			w.Cancel("operator uid 0")
 		}
 	}

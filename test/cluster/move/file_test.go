@@ -115,7 +115,7 @@ func (m fileMove) copied() *rig.Work {
 	w.Begun = true
 	require.NoError(m.T, m.Kind(m.A, w.Kind).Start(ctx, w.Command))
 	m.Jobs["kvm-a"].Wait()
-	m.AllCatchUp(command.Status{Where: command.Running})
+	m.AllCatchUp(command.Status{State: command.Running})
 	return w
 }
 

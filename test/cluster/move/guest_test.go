@@ -164,7 +164,7 @@ func TestGuestMoveRunning(t *testing.T) {
 	}
 	v := w.End()
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
-	assert.Equal(t, command.Running, seen[3].Where)
+	assert.Equal(t, command.Running, seen[3].State)
 	allMoved(r, true)
 	for _, name := range []string{"vm1", "data", "there"} {
 		assert.Equal(t, "ex", r.State(r.A, "vg_two/"+name))
@@ -207,7 +207,7 @@ func TestGuestMoveRunningAborted(t *testing.T) {
 	w := r.MustAsk(r.A, api.KindGuestMove, rig.GuestMoveArgs)
 	done := false
 	w.Tick = func(s command.Status) {
-		if s.Where == command.Running && !done {
+		if s.State == command.Running && !done {
 			done = true
 			require.NoError(t, r.A.Virt.CatchUp(ctx, "vm1", "vda"))
 			require.NoError(t, r.A.Virt.AbortCopy(ctx, "vm1", "vdb"))

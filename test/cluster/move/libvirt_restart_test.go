@@ -52,7 +52,7 @@ func TestVolumeMoveAndLibvirtRestarts(t *testing.T) {
 	w := r.MustAsk(r.A, api.KindVolumeMove, rig.MoveArgs)
 	restarts := 0
 	w.Tick = func(s command.Status) {
-		if s.Where != command.Running {
+		if s.State != command.Running {
 			return
 		}
 		if restarts++; restarts <= 2 {

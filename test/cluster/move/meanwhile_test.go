@@ -61,7 +61,7 @@ func TestVolumeMoveOffMovedWhileRebooting(t *testing.T) {
 	cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultHang, Tool: "qemu-img", Match: "vg_two/x"})
 	w := r.MustAsk(r.A, api.KindVolumeMove, moveToX)
 	_, s := w.Once()
-	require.Equal(t, command.Running, s.Where)
+	require.Equal(t, command.Running, s.State)
 	r.Jobs["kvm-a"].Lose("kvm-a-7", job.Rebooted)
 	r.Jobs["kvm-a"].Wait()
 	r.A.PowerCut()

@@ -35,7 +35,7 @@ func TestGuestMigrate(t *testing.T) {
 			once.Do(func() {
 				s, err := r.Kind(r.A, api.KindGuestMigrate).Status(ctx, w.Command)
 				assert.NoError(t, err)
-				assert.Equal(t, command.Running, s.Where)
+				assert.Equal(t, command.Running, s.State)
 				assert.Equal(t, int64(3), s.Progress.Total)
 				_, err = r.Ask(r.A, api.KindGuestMigrate, rig.MigrateArgs)
 				assert.ErrorContains(t, err, "guest vm1 has an active libvirt job (migration out)")
@@ -158,7 +158,7 @@ func TestGuestMigrateWhileTheDaemonIsDown(t *testing.T) {
 	}
 	v, s := w.Once()
 	assert.NotEqual(t, command.Done, v.Outcome)
-	assert.Equal(t, command.Running, s.Where)
+	assert.Equal(t, command.Running, s.State)
 	<-down
 	r.Jobs["kvm-a"].Wait()
 	r.A.StartDaemon()
@@ -262,7 +262,7 @@ func TestGuestMigrateLeavesBoth(t *testing.T) {
 	require.Eventually(t, func() bool {
 		var s command.Status
 		last, s = w.Once()
-		return s.Where == command.Ended
+		return s.State == command.Ended
 	}, cluster.Patience, time.Millisecond)
 	assert.Equal(t, command.NotYet, last.Outcome)
 	assert.Equal(t, "vm1 has a QEMU process on both kvm-a (paused) and kvm-b (running)", last.Reason)
@@ -296,7 +296,7 @@ func TestGuestMigratePaused(t *testing.T) {
 	require.Eventually(t, func() bool {
 		var s command.Status
 		last, s = w.Once()
-		return s.Where == command.Ended && last.Outcome != ""
+		return s.State == command.Ended && last.Outcome != ""
 	}, cluster.Patience, time.Millisecond)
 	assert.True(t, suspended)
 	assert.Equal(t, command.NotYet, last.Outcome)

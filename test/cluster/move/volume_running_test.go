@@ -63,7 +63,7 @@ func TestVolumeMove(t *testing.T) {
 	assert.Equal(t, []string{"vg_san/vm1", "vg_two/vm1", "vm1"}, names)
 	var seen []string
 	w.Tick = func(s command.Status) {
-		seen = append(seen, string(s.Where)+" "+s.Progress.Phase)
+		seen = append(seen, string(s.State)+" "+s.Progress.Phase)
 		if len(seen) < 3 {
 			// Both volumes are the guest's alone meanwhile.
 			assert.Equal(t, "ex", r.State(r.A, "vg_san/vm1"))
@@ -127,7 +127,7 @@ func TestVolumeMoveAborted(t *testing.T) {
 	r.StartVM1()
 	w := r.MustAsk(r.A, api.KindVolumeMove, rig.MoveArgs)
 	w.Tick = func(s command.Status) {
-		if s.Where == command.Running {
+		if s.State == command.Running {
 			require.NoError(t, r.A.Virt.AbortCopy(ctx, "vm1", "vda"))
 		}
 	}
@@ -146,7 +146,7 @@ func TestVolumeMoveWhileLibvirtIsDown(t *testing.T) {
 	w := r.MustAsk(r.A, api.KindVolumeMove, rig.MoveArgs)
 	tries := 0
 	w.Tick = func(s command.Status) {
-		if s.Where == command.Running {
+		if s.State == command.Running {
 			r.CatchUp(s)
 			r.Unresponsive.Store(true)
 			return
@@ -208,7 +208,7 @@ func TestVolumeMoveAndTheGuestEnds(t *testing.T) {
 		r.StartVM1()
 		w := r.MustAsk(r.A, api.KindVolumeMove, rig.MoveArgs)
 		w.Tick = func(s command.Status) {
-			if s.Where == command.Running {
+			if s.State == command.Running {
 				require.NoError(t, r.A.Virt.Crash(ctx, "vm1"))
 			}
 		}

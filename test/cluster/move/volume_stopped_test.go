@@ -262,7 +262,7 @@ func TestVolumeMoveOffWhileLibvirtIsDown(t *testing.T) {
 	w := r.MustAsk(r.A, api.KindVolumeMove, rig.MoveArgs)
 	tries := 0
 	w.Tick = func(s command.Status) {
-		if s.Where == command.Ended {
+		if s.State == command.Ended {
 			tries++
 		}
 		r.Unresponsive.Store(tries < 5)

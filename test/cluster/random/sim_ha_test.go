@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/cluster/departure"
+	"virtlvm/internal/cluster/failoverstate"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
@@ -134,7 +134,7 @@ func newHASim(t *testing.T, seed uint64, counts *tally) *haSim {
 	s.Watch(cluster.Guest{Name: "vm1", UUID: cluster.UUID(1), Needs: map[string]string{"vg_san/vm1": "ex"}})
 	s.writeState(s.hosts[0])
 	s.register(s.hosts[0])
-	require.True(t, s.changeBoard(func(b *departure.Board) { b.Network = true }))
+	require.True(t, s.changeBoard(func(b *failoverstate.State) { b.Network = true }))
 	for _, h := range s.hosts {
 		h.Node().Registry.Rescan(ctx) // as it does every minute
 	}
@@ -176,7 +176,7 @@ func onDaemon(h *cluster.Host, f func(*cluster.Daemon)) {
 }
 
 func (s *haSim) register(h *cluster.Host) {
-	d, w := h.Daemon(), activation.Work{Key: "register", Guest: cluster.UUID(1)}
+	d, w := h.Daemon(), activation.Owner{Key: "register", Guest: cluster.UUID(1)}
 	err := d.Node.Registry.Register(ctx, w, cluster.UUID(1), "vm1", "vg_san")
 	require.NoError(s.t, errors.Join(err, d.Engine.ReleaseHolds(ctx, w.Key)))
 	require.NoError(s.t, d.Node.Registry.Change(ctx, cluster.UUID(1), func(g *registration.Guest) error {
@@ -472,7 +472,7 @@ func (s *haSim) arriveAndCut(h *cluster.Host) {
 
 // shareAndCut cuts the power while a command holds the guest's volumes and has written its own section of the record.
 func (s *haSim) shareAndCut(h *cluster.Host) {
-	e, w := h.Daemon().Engine, activation.Work{Key: "merge", Guest: cluster.UUID(1)}
+	e, w := h.Daemon().Engine, activation.Owner{Key: "merge", Guest: cluster.UUID(1)}
 	if s.settled() {
 		wr, err := record.Store{Engine: e, Root: h.Dir}.Open(context.Background(), w, cluster.UUID(1), "vm1", "")
 		require.NoError(s.t, err)
@@ -519,7 +519,7 @@ func (s *haSim) corrupt(h *cluster.Host) {
 	require.NoError(s.t, h.Virt.Crash(ctx, "vm1"))
 	s.tick(30 * time.Second)
 	s.require(s.runner() == nil, "the guest starts with a corrupt record")
-	d, w := h.Daemon(), activation.Work{Key: "unregister", Guest: cluster.UUID(1)}
+	d, w := h.Daemon(), activation.Owner{Key: "unregister", Guest: cluster.UUID(1)}
 	err := d.Node.Registry.Unregister(ctx, w, cluster.UUID(1), rig.VM1Record)
 	require.NoError(s.t, errors.Join(err, d.Engine.ReleaseHolds(ctx, w.Key)))
 	s.wanted = false

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/cluster/departure"
+	"virtlvm/internal/cluster/failoverstate"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/service/failover"
@@ -110,10 +110,10 @@ func (s *haSim) runQueued() {
 }
 
 // changeBoard uses any host that can, and reports whether there was one.
-func (s *haSim) changeBoard(change func(*departure.Board)) (done bool) {
+func (s *haSim) changeBoard(change func(*failoverstate.State)) (done bool) {
 	for _, h := range s.hosts {
 		onDaemon(h, func(d *cluster.Daemon) {
-			done = done || departure.Update(ctx, d.Node.Deps().Records(), "request", []string{"vg_san"}, change) == nil
+			done = done || failoverstate.Update(ctx, d.Node.Deps().Records(), "request", []string{"vg_san"}, change) == nil
 		})
 	}
 	return done
@@ -158,9 +158,9 @@ func (s *haSim) request(h *cluster.Host) {
 	if !s.settled() || len(s.downSince) > 0 {
 		return
 	}
-	guests := map[string]*departure.Guest{cluster.UUID(1): {Name: "vm1", Serial: e.Guest.Run.Serial}}
-	s.changeBoard(func(b *departure.Board) {
-		b.Departures[h.Name] = &departure.Departure{Phase: departure.Asked, Request: fmt.Sprint(s.rand.Int()), Timeout: 30, Guests: guests}
+	guests := map[string]*failoverstate.Guest{cluster.UUID(1): {Name: "vm1", Serial: e.Guest.Run.Serial}}
+	s.changeBoard(func(b *failoverstate.State) {
+		b.Departures[h.Name] = &failoverstate.Departure{Phase: failoverstate.Asked, Request: fmt.Sprint(s.rand.Int()), Timeout: 30, Guests: guests}
 	})
 	s.tick(time.Second)
 	fate := []string{"confirmed", "confirmed", "lost", "late"}[s.rand.IntN(4)]
@@ -169,9 +169,9 @@ func (s *haSim) request(h *cluster.Host) {
 	if s.requested = fate == "confirmed"; fate == "late" {
 		time.Sleep(time.Minute)
 	}
-	var confirmed *departure.Departure
-	s.changeBoard(func(b *departure.Board) {
-		if d := b.Departures[h.Name]; d != nil && fate != "lost" && d.Stamp != (departure.Stamp{}) {
+	var confirmed *failoverstate.Departure
+	s.changeBoard(func(b *failoverstate.State) {
+		if d := b.Departures[h.Name]; d != nil && fate != "lost" && d.Stamp != (failoverstate.Stamp{}) {
 			d.Offers, confirmed = map[string][]string{"kvm-x": slices.Collect(maps.Keys(guests))}, d
 		}
 	})
@@ -179,7 +179,7 @@ func (s *haSim) request(h *cluster.Host) {
 	if s.requested = false; confirmed != nil && s.rand.IntN(2) == 0 {
 		s.count("request repeated")
 		time.Sleep(time.Minute)
-		s.changeBoard(func(b *departure.Board) { b.Departures[h.Name] = confirmed })
+		s.changeBoard(func(b *failoverstate.State) { b.Departures[h.Name] = confirmed })
 	}
 }
 
@@ -222,5 +222,5 @@ func (s *haSim) repairLinks() {
 	for _, h := range s.hosts {
 		s.restore(h)
 	}
-	s.changeBoard(func(b *departure.Board) { clear(b.Departures) })
+	s.changeBoard(func(b *failoverstate.State) { clear(b.Departures) })
 }

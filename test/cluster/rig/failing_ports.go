@@ -9,7 +9,7 @@ import (
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job/step"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/test/cluster"
@@ -171,7 +171,7 @@ func (f failingVirt) Drive(ctx context.Context, uuid, target string, where rpc.W
 	return unlessFailed(ctx, f.c, "libvirt Drive", func() (string, error) { return f.next.Drive(ctx, uuid, target, where) })
 }
 
-func (f failingVirt) EditLive(ctx context.Context, uuid string, e derive.Edit) error {
+func (f failingVirt) EditLive(ctx context.Context, uuid string, e domainedit.Edit) error {
 	return doUnlessFailed(ctx, f.c, "libvirt EditLive", func() error { return f.next.EditLive(ctx, uuid, e) })
 }
 

@@ -17,7 +17,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/libvirt/running"
@@ -187,7 +187,7 @@ func (v virtOf) RedefineDisk(ctx context.Context, uuid, target string, from, to 
 	return err
 }
 
-func (v virtOf) EditLive(ctx context.Context, uuid string, e derive.Edit) error {
+func (v virtOf) EditLive(ctx context.Context, uuid string, e domainedit.Edit) error {
 	return v.editLimits(ctx, uuid, e)
 }
 

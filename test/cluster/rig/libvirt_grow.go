@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/rpc"
 )
 
@@ -13,7 +13,7 @@ func (v virtOf) Grow(ctx context.Context, uuid string, wanted api.GuestSize) err
 	if err != nil {
 		return err
 	}
-	growth, err := derive.GrowthOf(live, wanted)
+	growth, err := domainedit.GrowthOf(live, wanted)
 	if err != nil || growth.To == growth.From {
 		return err
 	}
@@ -36,7 +36,7 @@ func (v virtOf) Online(ctx context.Context, uuid string) (api.GuestSize, error) 
 	if err != nil {
 		return api.GuestSize{}, err
 	}
-	return derive.Plugged(live)
+	return domainedit.Plugged(live)
 }
 
 func (f failingVirt) Grow(ctx context.Context, uuid string, wanted api.GuestSize) error {

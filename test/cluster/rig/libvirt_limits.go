@@ -5,16 +5,16 @@ import (
 
 	"libvirt.org/go/libvirtxml"
 
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/rpc"
 )
 
 // editLimits is the part of EditLive that the fake simulates.
-func (v virtOf) editLimits(ctx context.Context, uuid string, e derive.Edit) error {
+func (v virtOf) editLimits(ctx context.Context, uuid string, e domainedit.Edit) error {
 	if !e.ChangesLimits() {
 		return nil
 	}
-	limits := derive.Edit{Limits: e.Limits}
+	limits := domainedit.Edit{Limits: e.Limits}
 	for _, i := range e.Interfaces {
 		if i.SetsLimit {
 			limits.Interfaces = append(limits.Interfaces, i)
@@ -29,7 +29,7 @@ func (v virtOf) limitOfNewDisk(name string, d rpc.Disk, where rpc.Where) (*libvi
 	if err != nil || d.CDROM {
 		return nil, err
 	}
-	element, err := derive.TunedDisk(guest, d.Target, "<disk><target dev='"+d.Target+"'/></disk>", 0, false)
+	element, err := domainedit.TunedDisk(guest, d.Target, "<disk><target dev='"+d.Target+"'/></disk>", 0, false)
 	if err != nil {
 		return nil, err
 	}

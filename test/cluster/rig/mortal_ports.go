@@ -81,7 +81,7 @@ type mortalEngine struct {
 	k *Killer
 }
 
-func (m mortalEngine) Acquire(ctx context.Context, w activation.Work, name string, role model.Role) (model.Volume, error) {
+func (m mortalEngine) Acquire(ctx context.Context, w activation.Owner, name string, role model.Role) (model.Volume, error) {
 	return guarded(m.k, "Acquire "+name, func() (model.Volume, error) { return m.Engine.Acquire(ctx, w, name, role) })
 }
 
@@ -89,30 +89,30 @@ func (m mortalEngine) ReleaseHolds(ctx context.Context, key string) error {
 	return guardedErr(m.k, "ReleaseHolds", func() error { return m.Engine.ReleaseHolds(ctx, key) })
 }
 
-func (m mortalEngine) Create(ctx context.Context, w activation.Work, name string, size int64, tags ...string) (model.Volume, error) {
+func (m mortalEngine) Create(ctx context.Context, w activation.Owner, name string, size int64, tags ...string) (model.Volume, error) {
 	return guarded(m.k, "Create", func() (model.Volume, error) { return m.Engine.Create(ctx, w, name, size, tags...) })
 }
 
-func (m mortalEngine) RetainVolume(ctx context.Context, w activation.Work, v model.Volume) {
+func (m mortalEngine) RetainVolume(ctx context.Context, w activation.Owner, v model.Volume) {
 	_ = guardedErr(m.k, "RetainVolume", func() error { m.Engine.RetainVolume(ctx, w, v); return nil })
 }
 
-func (m mortalEngine) Retag(ctx context.Context, w activation.Work, v model.Volume, add, del []string) error {
+func (m mortalEngine) Retag(ctx context.Context, w activation.Owner, v model.Volume, add, del []string) error {
 	return guardedErr(m.k, fmt.Sprint("Retag ", v.Name(), unattributed(add), unattributed(del)), func() error {
 		return m.Engine.Retag(ctx, w, v, add, del)
 	})
 }
 
-func (m mortalEngine) RemoveIncomplete(ctx context.Context, w activation.Work, name string, wipe func(model.Volume) error) error {
+func (m mortalEngine) RemoveIncomplete(ctx context.Context, w activation.Owner, name string, wipe func(model.Volume) error) error {
 	return guardedErr(m.k, "RemoveIncomplete", func() error { return m.Engine.RemoveIncomplete(ctx, w, name, wipe) })
 }
 
-func (m mortalEngine) Resize(ctx context.Context, w activation.Work, v model.Volume, size int64) error {
+func (m mortalEngine) Resize(ctx context.Context, w activation.Owner, v model.Volume, size int64) error {
 	return guardedErr(m.k, "Resize", func() error { return m.Engine.Resize(ctx, w, v, size) })
 }
 
 func (m mortalEngine) Settle(ctx context.Context, uuid string) error {
-	return guardedErr(m.k, "Settle", func() error { return m.Engine.Settle(ctx, uuid) })
+	return guardedErr(m.k, "Settle", func() error { return m.Engine.SyncHolds(ctx, uuid) })
 }
 
 type mortalLocks struct {
@@ -124,7 +124,7 @@ func (m mortalLocks) Transfer(ctx context.Context, req api.TransferRequest, by s
 	return guarded(m.k, "transfer", func() (api.TransferResult, error) { return m.Locks.Transfer(ctx, req, by) })
 }
 
-func (m mortalEngine) Remove(ctx context.Context, w activation.Work, v model.Volume) error {
+func (m mortalEngine) Remove(ctx context.Context, w activation.Owner, v model.Volume) error {
 	return guardedErr(m.k, "Remove", func() error { return m.Engine.Remove(ctx, w, v) })
 }
 
@@ -178,7 +178,7 @@ func (m mortalVirt) AbortBlockJob(ctx context.Context, uuid, target string) erro
 	return guardedErr(m.k, "abort block job", func() error { return m.virtOf.AbortBlockJob(ctx, uuid, target) })
 }
 
-func (m mortalEngine) RemoveIdle(ctx context.Context, w activation.Work, v model.Volume) (bool, error) {
+func (m mortalEngine) RemoveIdle(ctx context.Context, w activation.Owner, v model.Volume) (bool, error) {
 	return guarded(m.k, "RemoveIdle", func() (bool, error) { return m.Engine.RemoveIdle(ctx, w, v) })
 }
 

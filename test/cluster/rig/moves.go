@@ -54,7 +54,7 @@ func (r *Rig) ThreeDisks() {
 
 // AllCatchUp is CatchUp for the disks vda and vdb.
 func (r *Rig) AllCatchUp(s command.Status) {
-	if s.Where == command.Running {
+	if s.State == command.Running {
 		_ = r.A.Virt.CatchUp(ctx, "vm1", "vda")
 		_ = r.A.Virt.CatchUp(ctx, "vm1", "vdb")
 	}
@@ -72,7 +72,7 @@ func (r *Rig) DefinedAt() string {
 
 // CatchUp is a tick: it lets the copy catch up when it is under way.
 func (r *Rig) CatchUp(s command.Status) {
-	if s.Where == command.Running {
+	if s.State == command.Running {
 		_ = r.A.Virt.CatchUp(ctx, "vm1", "vda") // it may be aborted meanwhile
 	}
 }

@@ -118,15 +118,15 @@ func (w *Work) Once() (v command.Verdict, s command.Status) {
 		began = k.Start(ctx, w.current())
 	}
 	s, err := k.Status(ctx, w.current())
-	if err == nil && (s.Where == command.Ended || s.Where == command.Gone) {
-		s.Began = began
+	if err == nil && (s.State == command.Ended || s.State == command.Gone) {
+		s.StartErr = began
 		v, err = k.Finish(ctx, w.current(), s)
 		w.Result, v.Answer, v.Reason = v.Answer, nil, api.JoinWarnings(v.Reason, w.warnings)
 		v.Lines = nil // tests compare the text
 		v.Remedies = nil
 	}
-	if tender, ok := k.(command.Tender); ok && err == nil && s.Where == command.Running {
-		err = tender.Tend(ctx, w.current(), s)
+	if tender, ok := k.(command.WhileRunner); ok && err == nil && s.State == command.Running {
+		err = tender.WhileRunning(ctx, w.current(), s)
 	}
 	if err != nil {
 		v = command.Verdict{Outcome: command.NotYet, Reason: err.Error()}

@@ -145,7 +145,7 @@ func TestVolumeCopyVanishes(t *testing.T) {
 			polls := 0
 			w.Tick = func(s command.Status) {
 				if polls++; polls < 3 {
-					assert.Equal(t, command.Running, s.Where)
+					assert.Equal(t, command.Running, s.State)
 					return
 				}
 				r.Jobs["kvm-a"].Lose("kvm-a-7", why)
@@ -414,7 +414,7 @@ func TestHalfMadeVolumeStays(t *testing.T) {
 		w := r.MustAsk(r.A, api.KindVolumeCopy, rig.CopyArgs)
 		tries := 0
 		w.Tick = func(s command.Status) {
-			if s.Where == command.Running {
+			if s.State == command.Running {
 				return
 			}
 			assert.True(t, r.Exists("vg_two/copy"))

@@ -232,7 +232,7 @@ func TestVolumeEraseCancelled(t *testing.T) {
 		cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultHang, Tool: "blkdiscard", Match: fmt.Sprint("--offset ", 2*eraseStep)})
 		w := r.MustAsk(r.A, api.KindVolumeDelete, rig.DeleteArgs)
 		w.Tick = func(s command.Status) {
-			if s.Where != command.Running || s.Progress.Done == 2*eraseStep {
+			if s.State != command.Running || s.Progress.Done == 2*eraseStep {
 				w.Cancel("operator uid 1000")
 			}
 		}
@@ -258,7 +258,7 @@ func TestVolumeEraseRebooted(t *testing.T) {
 	cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultHang, Tool: "blkdiscard", Match: fmt.Sprint("--offset ", 2*eraseStep)})
 	w := r.MustAsk(r.A, api.KindVolumeErase, rig.EraseArgs)
 	w.Tick = func(s command.Status) {
-		if s.Where != command.Running || s.Progress.Done < 2*eraseStep {
+		if s.State != command.Running || s.Progress.Done < 2*eraseStep {
 			return
 		}
 		r.Jobs["kvm-a"].Lose("kvm-a-7", job.Rebooted)
@@ -315,13 +315,13 @@ func TestVolumeEraseMarks(t *testing.T) {
 	w := r.MustAsk(r.A, api.KindVolumeErase, rig.EraseArgs)
 	k, ok := r.Kind(r.A, api.KindVolumeErase).(interface {
 		command.Kind
-		command.Tender
+		command.WhileRunner
 	})
 	require.True(t, ok)
 	cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultHang, Tool: "blkdiscard", Match: fmt.Sprint("--offset ", 4*eraseStep)})
 	require.NoError(t, k.Start(ctx, w.Command))
 	at := func(n int64) string {
-		require.NoError(t, k.Tend(ctx, w.Command, command.Status{Where: command.Running, Progress: model.Progress{Done: n}}))
+		require.NoError(t, k.WhileRunning(ctx, w.Command, command.Status{State: command.Running, Progress: model.Progress{Done: n}}))
 		for _, tag := range r.Tags("vg_san/old") {
 			if rest, ok := strings.CutPrefix(tag, "virtlvm.erased=kvm-a-7:"); ok {
 				return rest
@@ -336,9 +336,9 @@ func TestVolumeEraseMarks(t *testing.T) {
 	assert.Equal(t, "1048576", at(eraseStep))
 	r.Cluster.Advance(time.Hour)
 	assert.Equal(t, "1048576", at(eraseStep))
-	next, ok := r.Kind(r.A, api.KindVolumeErase).(command.Tender)
+	next, ok := r.Kind(r.A, api.KindVolumeErase).(command.WhileRunner)
 	require.True(t, ok)
-	require.NoError(t, next.Tend(ctx, w.Command, command.Status{Where: command.Running, Progress: model.Progress{Done: 2 * eraseStep}}))
+	require.NoError(t, next.WhileRunning(ctx, w.Command, command.Status{State: command.Running, Progress: model.Progress{Done: 2 * eraseStep}}))
 	assert.Contains(t, r.Tags("vg_san/old"), "virtlvm.erased=kvm-a-7:2097152")
 	assert.Len(t, r.Tags("vg_san/old"), 2)
 	r.Jobs["kvm-a"].Lose("kvm-a-7", job.Lost)

@@ -91,7 +91,7 @@ func TestLayersAfterACopyOntoASupersededVolume(t *testing.T) {
 func TestLayersOfSnapshots(t *testing.T) {
 	suite.Ordinary(t)
 	cluster.WithJobRig(t, "a command sets its own tags", func(r *cluster.JobRig) {
-		_, err := record.Store{Engine: r.A.Engine(), Root: r.A.Dir}.Open(ctx, activation.Work{Key: "k", Guest: cluster.UUID(1)}, cluster.UUID(1),
+		_, err := record.Store{Engine: r.A.Engine(), Root: r.A.Dir}.Open(ctx, activation.Owner{Key: "k", Guest: cluster.UUID(1)}, cluster.UUID(1),
 			"vm1", "vg_san")
 		require.NoError(r, err)
 		setChain(r, "other top mid base")

@@ -162,7 +162,7 @@ func TestVolumeResizeQcow2Crashes(t *testing.T) {
 			}
 			v := w.End()
 			r.Released(r.A)
-			_, err := r.A.Engine().Acquire(ctx, activation.Work{Key: "kvm-a-9"}, "vg_two/q", model.RoleWritable)
+			_, err := r.A.Engine().Acquire(ctx, activation.Owner{Key: "kvm-a-9"}, "vg_two/q", model.RoleWritable)
 			require.NoError(t, err)
 			want := map[command.Outcome]int64{command.Done: 4 * mib, command.NotDone: 8 * mib}[v.Outcome]
 			require.Equal(t, want, visibleSize(r), "killed at %s: %s", r.Kill.Hit, v.Reason)
@@ -213,7 +213,7 @@ func TestVolumeResizeFails(t *testing.T) {
 func TestVolumeResizeOfAnotherSize(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)
-	w := activation.Work{Key: "kvm-a-7"}
+	w := activation.Owner{Key: "kvm-a-7"}
 	v, err := r.A.Engine().Acquire(ctx, w, "vg_san/vm1", model.RoleWritable)
 	require.NoError(t, err)
 	out, err := r.A.Run("lvextend", "-L", "24m", "vg_san/vm1")

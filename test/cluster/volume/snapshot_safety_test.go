@@ -23,7 +23,7 @@ func pivotToBase(m *rig.DiskModel) {
 	m.SetPower(true)
 	for len(m.LayerFiles("vm1")) > 1 {
 		require.NoError(m.T, commitAsAdministrator(m.Rig, m.A, "vm1"))
-		require.NoError(m.T, m.A.Engine().Settle(ctx, cluster.UUID(1)))
+		require.NoError(m.T, m.A.Engine().SyncHolds(ctx, cluster.UUID(1)))
 	}
 	m.SetPower(false)
 	m.Write(9, 0, 5<<16)
@@ -80,7 +80,7 @@ func TestSnapshotDeleteKeepsADetachedDiskAfterAPivot(t *testing.T) {
 	m := twoSnapshots(rig.New(t), "raw")
 	m.SetPower(true)
 	require.NoError(t, commitAsAdministrator(m.Rig, m.A, "vm1"))
-	require.NoError(t, m.A.Engine().Settle(ctx, cluster.UUID(1)))
+	require.NoError(t, m.A.Engine().SyncHolds(ctx, cluster.UUID(1)))
 	m.SetPower(false)
 	m.Write(9, 0, 4096) // into the layer of snapshot two
 	m.RedefineVM1()
@@ -135,7 +135,7 @@ func TestSnapshotDeleteAfterBlockPull(t *testing.T) {
 // addOwnOverlay is 'virsh snapshot-create-as --disk-only --no-metadata' onto vg_san/own on host a.
 func addOwnOverlay(m *rig.DiskModel) {
 	pushOwnOverlay(m)
-	require.NoError(m.T, m.A.Engine().Settle(ctx, cluster.UUID(1)))
+	require.NoError(m.T, m.A.Engine().SyncHolds(ctx, cluster.UUID(1)))
 	m.SetPower(false)
 }
 

@@ -103,7 +103,7 @@ func TestSwitchOfACopy(t *testing.T) {
 		"the host fails and returns": func(t *testing.T, r *rig.Rig) {
 			failAfterPivot(r)
 			require.ErrorContains(t, r.B.Virt.Start(ctx, "vm1"), inDoubt)
-			_, err := r.B.Engine().Acquire(ctx, activation.Work{Key: "k"}, "vg_san/vm1", model.RoleReadOnly)
+			_, err := r.B.Engine().Acquire(ctx, activation.Owner{Key: "k"}, "vg_san/vm1", model.RoleReadOnly)
 			require.ErrorContains(t, err, inDoubt, "no command copies or moves it")
 			r.A.Boot()
 			r.StartOn(r.A)
@@ -122,7 +122,7 @@ func TestSwitchOfACopy(t *testing.T) {
 			t.Parallel()
 			r := switchRig(t)
 			require.NoError(t, r.A.Virt.BlockCopy(ctx, "vm1", "vda", nextDevice, "raw"))
-			require.NoError(t, r.A.Engine().Settle(ctx, cluster.UUID(1)))
+			require.NoError(t, r.A.Engine().SyncHolds(ctx, cluster.UUID(1)))
 			require.True(t, switching(r))
 			test(t, r)
 		})
@@ -158,7 +158,7 @@ func TestSwitchThatNeverHappens(t *testing.T) {
 	suite.Ordinary(t)
 	r := switchRig(t)
 	require.NoError(t, r.A.Virt.AskForImage(ctx, "vm1", nextDevice, false, func() {
-		require.NoError(t, r.A.Engine().Settle(ctx, cluster.UUID(1)))
+		require.NoError(t, r.A.Engine().SyncHolds(ctx, cluster.UUID(1)))
 		assert.Len(t, r.A.Engine().HoldsBy(cluster.UUID(1)), 2, "libvirt may still use the image")
 		assert.True(t, switching(r))
 	}))
@@ -237,7 +237,7 @@ func TestSwitchEndsAfterTheDefinitionIsStored(t *testing.T) {
 	require.NoError(t, r.A.Virt.BlockCopy(ctx, "vm1", "vda", nextDevice, "raw"))
 	require.NoError(t, r.A.Virt.CatchUp(ctx, "vm1", "vda"))
 	require.NoError(t, r.A.Virt.Pivot(ctx, "vm1", "vda"))
-	require.NoError(t, r.A.Engine().Settle(ctx, cluster.UUID(1)))
+	require.NoError(t, r.A.Engine().SyncHolds(ctx, cluster.UUID(1)))
 	require.False(t, switching(r))
 	assert.Contains(t, r.Registration(r.A).Definition.XML, nextDevice)
 }
@@ -284,7 +284,7 @@ func TestSwitchBarsAManualResume(t *testing.T) {
 	suite.Ordinary(t)
 	r := switchRig(t)
 	d := r.Deps(r.A.Daemon(), r.Kill)
-	_, err := d.Engine.Acquire(ctx, activation.Work{Key: "k", Guest: cluster.UUID(1)}, nextVolume, model.RoleMirror)
+	_, err := d.Engine.Acquire(ctx, activation.Owner{Key: "k", Guest: cluster.UUID(1)}, nextVolume, model.RoleMirror)
 	require.NoError(t, err)
 	require.NoError(t, r.A.Virt.BlockCopy(ctx, "vm1", "vda", nextDevice, "raw"))
 	assert.False(t, switching(r), "a command records its own switch")
@@ -293,7 +293,7 @@ func TestSwitchBarsAManualResume(t *testing.T) {
 	s.Save = func(context.Context) error { return nil }
 	require.ErrorIs(t, s.Run(ctx, []string{"vda"}, func(context.Context) error { return assert.AnError }), assert.AnError)
 	require.ErrorContains(t, r.A.Virt.Resume(ctx, "vm1"), "while a command switches its disks")
-	require.NoError(t, d.Engine.Settle(ctx, cluster.UUID(1)))
+	require.NoError(t, d.Engine.SyncHolds(ctx, cluster.UUID(1)))
 	require.NoError(t, d.Engine.ReleaseHolds(ctx, "k"))
 	r.Until("the bar has ended with its command", func() bool { return r.A.Virt.Resume(ctx, "vm1") == nil })
 }

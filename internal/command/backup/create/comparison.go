@@ -52,7 +52,7 @@ func (k backupCreate) reportMissed(ctx context.Context, r *run, m backupdir.Mani
 	return nil
 }
 
-func (k backupCreate) storeComparison(ctx context.Context, owner activation.Work, found policy.Comparison) error {
+func (k backupCreate) storeComparison(ctx context.Context, owner activation.Owner, found policy.Comparison) error {
 	store := k.Policies()
 	store.Wait = time.Minute
 	known, err := store.Read(ctx)

@@ -29,7 +29,7 @@ import (
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/libvirt/rpc"
 )
@@ -204,7 +204,7 @@ func (k backupCreate) manifest(ctx context.Context, p createPlan) (backupdir.Man
 func (k backupCreate) start(ctx context.Context, r *run) error {
 	p := r.Plan
 	s, _ := kind.JobStatus(ctx, k.Jobs, r.Key)
-	if s.Where == command.Running || s.Where == command.Ended {
+	if s.State == command.Running || s.State == command.Ended {
 		return nil // its files must not be rewritten
 	}
 	src, err := k.holdSource(ctx, r.Owner(), p)
@@ -267,7 +267,7 @@ func (k backupCreate) definition(ctx context.Context, src source) ([]byte, error
 	if err != nil {
 		return nil, err
 	}
-	return derive.Captured(doc, live)
+	return domainedit.Captured(doc, live)
 }
 
 func writableDisks(guest *domain.Domain) map[string]string {
@@ -281,7 +281,7 @@ func writableDisks(guest *domain.Domain) map[string]string {
 }
 
 // holdSource acquires the volumes of a stopped guest, and returns the guest as it is under those locks.
-func (k backupCreate) holdSource(ctx context.Context, w activation.Work, p createPlan) (source, error) {
+func (k backupCreate) holdSource(ctx context.Context, w activation.Owner, p createPlan) (source, error) {
 	src, err := k.plannedSource(ctx, p)
 	if err != nil {
 		return src, err
@@ -307,7 +307,7 @@ func (k backupCreate) holdSource(ctx context.Context, w activation.Work, p creat
 }
 
 // prepareTop checks the top layer of a stopped guest's disk, and extends it if its bitmaps might not fit.
-func (k backupCreate) prepareTop(ctx context.Context, w activation.Work, guest string, v model.Volume, d sourceDisk) error {
+func (k backupCreate) prepareTop(ctx context.Context, w activation.Owner, guest string, v model.Volume, d sourceDisk) error {
 	if v.Frozen() {
 		return refuse.InUse("%s is an outdated snapshot layer, but the definition on %s still uses it as disk %s; run %s",
 			v.Name(), k.Host, d.Target, api.Advise("virtlvm snapshot repair %s", guest))
@@ -325,7 +325,7 @@ func (k backupCreate) prepareTop(ctx context.Context, w activation.Work, guest s
 	return ctx.Err()
 }
 
-func (k backupCreate) reserveBitmaps(ctx context.Context, w activation.Work, v model.Volume, virtualSize int64) error {
+func (k backupCreate) reserveBitmaps(ctx context.Context, w activation.Owner, v model.Volume, virtualSize int64) error {
 	const (
 		bytesPerBitmapByte = 8 << 16
 		tables             = 256 << 10
@@ -369,8 +369,8 @@ func (k backupCreate) status(ctx context.Context, r *run) (s command.Status, _ e
 	} else {
 		s, _ = kind.JobStatus(ctx, k.Jobs, r.Key)
 	}
-	if s.Where == command.Running && livecopy.Printed(k.Jobs, r.Key, step.FailedWord) {
-		s.Where = command.Ended
+	if s.State == command.Running && livecopy.Printed(k.Jobs, r.Key, step.FailedWord) {
+		s.State = command.Ended
 	}
 	return s, nil
 }

@@ -99,7 +99,7 @@ func (k backupCreate) conclude(daemon context.Context, r *run, report job.Report
 		return kind.Failed("cannot read the new backup of guest %s: %v", p.Guest, err)
 	}
 
-	reason := jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.Began)
+	reason := jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.StartErr)
 	if err := k.repo(p).Abort(ctx, p.ID); err != nil {
 		reason += fmt.Sprintf("; incomplete files of backup %s may remain: %v", p.ID, err)
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 // createScratch returns the devices that a running guest's QEMU writes during the backup, by target.
-func (k backupCreate) createScratch(ctx context.Context, w activation.Work, src source, r diskbackup.Request) (map[string]string, error) {
+func (k backupCreate) createScratch(ctx context.Context, w activation.Owner, src source, r diskbackup.Request) (map[string]string, error) {
 	if !src.running {
 		return nil, nil
 	}

@@ -13,10 +13,10 @@ import (
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/guestdiff"
 	"virtlvm/internal/command/shared/managedlv"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
-// Explain implements produce.Producer. Each plan generates other names for the new volumes, so those are only details.
+// Explain implements newvolumes.Producer. Each plan generates other names for the new volumes, so those are only details.
 func (k restorer) Explain(ctx context.Context, d *command.Description, p plan) error {
 	source := fmt.Sprintf("backup %s of %s", p.Backup, backups.TimeOf(p.Backup))
 	if !p.restoresGuest() {
@@ -57,7 +57,7 @@ func (k restorer) Explain(ctx context.Context, d *command.Description, p plan) e
 	if p.Start {
 		d.Change(guest, "started at once", "", "on "+k.Host)
 	}
-	if derive.SimplifyName(p.Name) != p.Name {
+	if domainedit.SimplifyName(p.Name) != p.Name {
 		api.Warn(ctx, api.WarnOther, "", "AppArmor does not let a guest with this name start")
 	}
 	return nil

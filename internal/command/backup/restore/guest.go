@@ -11,7 +11,7 @@ import (
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
@@ -73,7 +73,7 @@ func (k restorer) definition(ctx context.Context, p plan, source []byte, m backu
 		return nil, err
 	}
 	if p.GuestTags != nil {
-		doc, err = (&derive.Edit{Tags: p.GuestTags}).Apply(doc)
+		doc, err = (&domainedit.Edit{Tags: p.GuestTags}).Apply(doc)
 		if err != nil {
 			return nil, err
 		}
@@ -120,7 +120,7 @@ func (k restorer) withBackupChains(ctx context.Context, p plan, doc []byte) ([]b
 			chains[d.Target] = append(chains[d.Target], api.Image{Path: l.File.Path, Format: storage.Qcow2, Encryption: c.Encryption})
 		}
 	}
-	return derive.WithChains(doc, p.Name, chains)
+	return domainedit.WithChains(doc, p.Name, chains)
 }
 
 // withoutExcluded gives the disks that the backup lacks their current definition, or removes them. Their source at the
@@ -139,11 +139,11 @@ func (k restorer) withoutExcluded(p plan, source []byte) ([]byte, error) {
 			drives[target] = present[target]
 		}
 	}
-	doc, err := derive.WithDrives(source, drives, true)
+	doc, err := domainedit.WithDrives(source, drives, true)
 	if err != nil {
 		return nil, err
 	}
-	return derive.WithBootOrder(doc, source)
+	return domainedit.WithBootOrder(doc, source)
 }
 
 // presentDrives returns the <disk> elements of the plan's guest that are not lost, by target, or none if this host does not define it.
@@ -156,7 +156,7 @@ func (k restorer) presentDrives(p plan) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	drives, err := derive.PortableDrives(doc)
+	drives, err := domainedit.PortableDrives(doc)
 	for _, d := range k.Local().Disks(dom) {
 		if p.Lost.Breaks(d) {
 			delete(drives, d.Target)
@@ -167,24 +167,24 @@ func (k restorer) presentDrives(p plan) (map[string]string, error) {
 
 // withNewDisks gives a definition the new volumes, and the name and identity of the plan's guest.
 func (p plan) withNewDisks(source []byte, m backupdir.Manifest) ([]byte, error) {
-	disks := map[string]derive.Disk{}
+	disks := map[string]domainedit.Disk{}
 	secrets := map[string]api.Encryption{}
 	for _, d := range p.Disks {
-		disks[d.Target] = derive.Disk{Device: managedlv.Device(d.To), Format: d.Format, Size: d.Virtual}
+		disks[d.Target] = domainedit.Disk{Device: managedlv.Device(d.To), Format: d.Format, Size: d.Virtual}
 		if saved, _ := m.Disk(d.Target); saved.Encrypted() {
 			secrets[d.Target] = saved.Encryption
 		}
 	}
-	doc, err := derive.Restored(source, disks, secrets)
+	doc, err := domainedit.Restored(source, disks, secrets)
 	if err != nil {
 		return nil, err
 	}
 	if p.New {
-		return derive.Definition(doc, derive.Guest{Name: p.Name, UUID: p.UUID, Disks: disks})
+		return domainedit.Definition(doc, domainedit.Guest{Name: p.Name, UUID: p.UUID, Disks: disks})
 	}
 
 	if m.Guest != p.Name {
-		doc, err = derive.Renamed(doc, p.Name)
+		doc, err = domainedit.Renamed(doc, p.Name)
 		if err != nil {
 			return nil, err
 		}
@@ -192,7 +192,7 @@ func (p plan) withNewDisks(source []byte, m backupdir.Manifest) ([]byte, error) 
 	if p.copiesNothing() { // the guest does not go back in time
 		return doc, nil
 	}
-	return derive.WithNewGenID(doc)
+	return domainedit.WithNewGenID(doc)
 }
 
 // defined returns this host's definition of the plan's guest, or nil.

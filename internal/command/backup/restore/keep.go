@@ -14,10 +14,10 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/loss"
 	"virtlvm/internal/command/shared/managedlv"
-	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/newvolumes"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
@@ -138,27 +138,27 @@ func (p plan) withoutKept(b backupdir.Backup) backupdir.Backup {
 
 // withKeptDisks points a definition at the newest volumes of the kept disks, and declares their chains.
 func (p plan) withKeptDisks(doc []byte) (_ []byte, err error) {
-	disks := map[string]derive.Disk{}
+	disks := map[string]domainedit.Disk{}
 	chains := map[string][]api.Image{}
 	for _, s := range p.kept() {
 		if s.Added {
-			doc, err = derive.WithAddedDisk(doc, s.Target)
+			doc, err = domainedit.WithAddedDisk(doc, s.Target)
 			if err != nil {
 				return nil, err
 			}
 		}
-		disks[s.Target] = derive.Disk{Device: s.Chain[0].Path, Format: s.Chain[0].Format, Size: s.Size}
+		disks[s.Target] = domainedit.Disk{Device: s.Chain[0].Path, Format: s.Chain[0].Format, Size: s.Size}
 		chains[s.Target] = s.Chain
 	}
 	if len(disks) == 0 {
 		return doc, nil
 	}
 
-	doc, err = derive.WithChains(doc, p.Name, chains)
+	doc, err = domainedit.WithChains(doc, p.Name, chains)
 	if err != nil {
 		return nil, err
 	}
-	return derive.WithSources(doc, disks)
+	return domainedit.WithSources(doc, disks)
 }
 
 // preferSurvivingState replaces the NVRAM and TPM state of a backup with any later state on this host. 'virsh undefine' may have left
@@ -189,7 +189,7 @@ func (k restorer) preferSurvivingState(g *guest, m backupdir.Manifest) error {
 }
 
 // lockKept keeps the surviving disks as they are until the guest is defined on them.
-func (k restorer) lockKept(ctx context.Context, w activation.Work, p plan) error {
+func (k restorer) lockKept(ctx context.Context, w activation.Owner, p plan) error {
 	for _, s := range p.kept() {
 		v, err := k.Engine.Acquire(ctx, w, s.Volume.Name, model.RoleWritable)
 		if err != nil {
@@ -207,7 +207,7 @@ func (k restorer) lockKept(ctx context.Context, w activation.Work, p plan) error
 }
 
 // prepareKept precedes the definition of a guest that keeps its disks.
-func (k restorer) prepareKept(ctx context.Context, w activation.Work, p plan) error {
+func (k restorer) prepareKept(ctx context.Context, w activation.Owner, p plan) error {
 	if !p.KeepDisks {
 		return nil
 	}
@@ -221,7 +221,7 @@ func (k restorer) prepareKept(ctx context.Context, w activation.Work, p plan) er
 
 // installKept is Install for a guest without new volumes. No output shows that it has been done, so it may be repeated after the
 // guest has run, and must then change nothing.
-func (k restorer) installKept(ctx context.Context, w activation.Work, p plan) (produce.Notes, error) {
+func (k restorer) installKept(ctx context.Context, w activation.Owner, p plan) (newvolumes.Notes, error) {
 	notes := k.notes(ctx, p, w.Key)
 	if k.Registry.Registered(p.UUID) {
 		notes.Add("it is registered")

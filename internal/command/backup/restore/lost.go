@@ -113,7 +113,7 @@ func LostSettings(ctx context.Context, d deps.Deps, m backupdir.Manifest, lost l
 }
 
 // replaceLost gives the guest a usable record, unless its storage has returned during the copy.
-func (k restorer) replaceLost(ctx context.Context, w activation.Work, p plan) error {
+func (k restorer) replaceLost(ctx context.Context, w activation.Owner, p plan) error {
 	if err := p.Lost.Recheck(ctx, k.Deps, p.UUID); err != nil {
 		return err
 	}
@@ -132,7 +132,7 @@ func (k restorer) replaceLost(ctx context.Context, w activation.Work, p plan) er
 
 // lockStranded keeps other hosts from starting the guest on the intact volumes of a VG that lacks a LUN. If the leases were
 // on that LUN, no host can lock them.
-func (k restorer) lockStranded(ctx context.Context, w activation.Work, p plan) error {
+func (k restorer) lockStranded(ctx context.Context, w activation.Owner, p plan) error {
 	for _, name := range p.Stranded {
 		_, err := k.Engine.Acquire(ctx, w, name, model.RoleWritable)
 		if record.Locked(err) {
@@ -144,7 +144,7 @@ func (k restorer) lockStranded(ctx context.Context, w activation.Work, p plan) e
 }
 
 // checkStillIntended fails if another host has given up or repeated an interrupted restore. No previous volume may be left to show that.
-func (k restorer) checkStillIntended(ctx context.Context, w activation.Work, p plan) error {
+func (k restorer) checkStillIntended(ctx context.Context, w activation.Owner, p plan) error {
 	if !p.Lost.Any() || k.Intents().HoldsRecord(w, p.UUID) {
 		return nil
 	}

@@ -133,7 +133,7 @@ func droppedNote(t command.Target) string {
 
 // attributeDropped tags the dropped volumes, so that guest.delete accounts for them. The restore is past its commit point, so
 // a lasting failure is only a warning.
-func (k restorer) attributeDropped(ctx context.Context, w activation.Work, p plan) error {
+func (k restorer) attributeDropped(ctx context.Context, w activation.Owner, p plan) error {
 	for _, t := range p.Dropped {
 		err := k.tagUnlessReplaced(ctx, w, t, model.TagGuest+p.UUID)
 		if kind.IsTransient(ctx, err) {
@@ -146,7 +146,7 @@ func (k restorer) attributeDropped(ctx context.Context, w activation.Work, p pla
 	return nil
 }
 
-func (k restorer) tagUnlessReplaced(ctx context.Context, w activation.Work, t command.Target, tag string) error {
+func (k restorer) tagUnlessReplaced(ctx context.Context, w activation.Owner, t command.Target, tag string) error {
 	v, err := k.Engine.Lookup(ctx, t.Name)
 	if err != nil || v.ID != t.Volume {
 		return err
@@ -251,7 +251,7 @@ func (k restorer) latestSources(ctx context.Context, p plan) (names []string) {
 }
 
 // acquireOld locks the old volumes that still exist, so that no host can start the guest.
-func (k restorer) acquireOld(ctx context.Context, w activation.Work, p plan) ([]model.Volume, error) {
+func (k restorer) acquireOld(ctx context.Context, w activation.Owner, p plan) ([]model.Volume, error) {
 	var held []model.Volume
 	for _, t := range p.Old {
 		v, err := k.Engine.Acquire(ctx, w, t.Name, model.RoleWritable)

@@ -18,12 +18,12 @@ import (
 	"virtlvm/internal/command/shared/backupstore"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/loss"
-	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/newvolumes"
 	"virtlvm/internal/command/shared/refuse"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
-// restorer implements backup.restore. It writes only new volumes. Package produce drives the steps:
+// restorer implements backup.restore. It writes only new volumes. Package newvolumes drives the steps:
 //  1. Prepare locks the guest's record and previous volumes, and creates the new volumes, tagged as incomplete.
 //  2. A job copies the backup into them and verifies it. With --start, they are overlays on the backup instead.
 //  3. Publish renews a lost record, stores the intent and the previous guest in the record, and defines the guest with the new volumes.
@@ -42,7 +42,7 @@ import (
 // does not overrule a later run.
 type restorer struct{ deps.Deps }
 
-var _ produce.Publisher[plan] = restorer{}
+var _ newvolumes.Publisher[plan] = restorer{}
 
 // plan is the stored plan.
 type plan struct {
@@ -87,14 +87,14 @@ type plan struct {
 	Excluded []string `json:"excluded,omitempty"`
 	// Drives replaces the <disk> elements that the backup only refers to, by target. An empty one is removed.
 	Drives map[string]string `json:"drives,omitempty"`
-	// Network is an <interface> whose connection all interfaces get, or derive.NoNetwork.
+	// Network is an <interface> whose connection all interfaces get, or domainedit.NoNetwork.
 	Network string `json:"network,omitempty"`
 	// Networks has such a replacement for each network or bridge that is mapped.
 	Networks map[string]string `json:"networks,omitempty"`
 	// Seed is set for a new guest whose cloud-init seed is adapted to its interfaces.
 	Seed *seedPlan `json:"seed,omitempty"`
 	// Port, if set, adapts the definition to the executor.
-	Port *derive.Port `json:"port,omitempty"`
+	Port *domainedit.Port `json:"port,omitempty"`
 	Settings
 	Bandwidth    int64 `json:"bandwidth,omitempty"`
 	AllowDamaged bool  `json:"allow_damaged,omitempty"`
@@ -136,7 +136,7 @@ func checkArgs(a api.BackupRestoreArgs) error {
 			api.Advise("virtlvm guest set %s --ip ADDRESS", a.Guest))
 	}
 	if a.Name != "" {
-		if err := derive.CheckName(a.Name); err != nil {
+		if err := domainedit.CheckName(a.Name); err != nil {
 			return refuse.BadRequest("%v", err)
 		}
 	}

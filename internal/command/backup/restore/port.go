@@ -7,7 +7,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/engine/inventory"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/platform"
 )
 
@@ -18,7 +18,7 @@ func (k restorer) planPort(ctx context.Context, p *plan, source []byte) error {
 		tolerate.Warn(ctx, "compare the hardware in the backup with this host", err)
 		return nil
 	}
-	port, changes, err := derive.PlanPort(source, derive.Destination{
+	port, changes, err := domainedit.PlanPort(source, domainedit.Destination{
 		Graphics: host.Graphics, Video: host.Video, Security: host.Security,
 		Machine: func(machine string) string {
 			if host.Machines[machine] != "" {

@@ -96,7 +96,7 @@ func (k restorer) currentCopy(ctx context.Context, p plan) (hostCopy, error) {
 }
 
 // changeHistory updates the history of a guest, if it has a record.
-func changeHistory(ctx context.Context, d deps.Deps, w activation.Work, uuid string, change func(*record.Writer, *history) error) error {
+func changeHistory(ctx context.Context, d deps.Deps, w activation.Owner, uuid string, change func(*record.Writer, *history) error) error {
 	writer, err := d.Records().Open(ctx, w, uuid, "", "")
 	if errors.Is(err, record.ErrNone) {
 		return nil
@@ -108,7 +108,7 @@ func changeHistory(ctx context.Context, d deps.Deps, w activation.Work, uuid str
 }
 
 // savePrevious stores what the restore is about to replace. An unreadable state must not prevent the restore that repairs it.
-func (k restorer) savePrevious(ctx context.Context, w activation.Work, p plan) error {
+func (k restorer) savePrevious(ctx context.Context, w activation.Owner, p plan) error {
 	if !p.isUndoable() {
 		return nil
 	}
@@ -143,7 +143,7 @@ func (k restorer) savePrevious(ctx context.Context, w activation.Work, p plan) e
 }
 
 // dropPrevious removes what savePrevious has stored for a restore that has failed.
-func (k restorer) dropPrevious(ctx context.Context, w activation.Work, p plan) error {
+func (k restorer) dropPrevious(ctx context.Context, w activation.Owner, p plan) error {
 	if !k.Intents().HoldsRecord(w, p.UUID) { // the next restore replaces it
 		return nil
 	}
@@ -158,7 +158,7 @@ func (k restorer) dropPrevious(ctx context.Context, w activation.Work, p plan) e
 }
 
 // commitPrevious makes this restore the one to undo, and sets aside the snapshots if they have lost layers.
-func (k restorer) commitPrevious(ctx context.Context, w activation.Work, p plan) (canUndo bool, err error) {
+func (k restorer) commitPrevious(ctx context.Context, w activation.Owner, p plan) (canUndo bool, err error) {
 	if p.Current == "" && len(p.Old) == 0 {
 		return false, nil
 	}

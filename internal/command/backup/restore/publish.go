@@ -10,7 +10,7 @@ import (
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/command/shared/managedlv"
-	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/newvolumes"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -22,7 +22,7 @@ func (d disk) attachedTo(dom *domain.Domain) bool {
 	return dom != nil && slices.ContainsFunc(dom.Disks, func(at domain.Disk) bool { return at.Source.Path == managedlv.Device(d.To) })
 }
 
-// Published implements produce.Publisher.
+// Published implements newvolumes.Publisher.
 func (k restorer) Published(_ context.Context, p plan) (bool, error) {
 	if !p.restoresGuest() {
 		return false, nil
@@ -34,8 +34,8 @@ func (k restorer) Published(_ context.Context, p plan) (bool, error) {
 	return slices.ContainsFunc(p.Disks, func(d disk) bool { return d.attachedTo(dom) }), err
 }
 
-// Publish implements produce.Publisher.
-func (k restorer) Publish(ctx context.Context, w activation.Work, p plan) (produce.Notes, error) {
+// Publish implements newvolumes.Publisher.
+func (k restorer) Publish(ctx context.Context, w activation.Owner, p plan) (newvolumes.Notes, error) {
 	if !p.restoresGuest() {
 		return nil, nil
 	}
@@ -98,8 +98,8 @@ func (k restorer) defineUnchecked(ctx context.Context, key string, p plan) error
 	return k.Editor().Edit(ctx, key, definition.Guest{Name: p.Name, UUID: p.UUID}, definition.Define(g.xml))
 }
 
-// Withdraw implements produce.Publisher. A failed Publish leaves nothing, but the job may have found damage.
-func (k restorer) Withdraw(ctx context.Context, w activation.Work, p plan) (string, error) {
+// Withdraw implements newvolumes.Publisher. A failed Publish leaves nothing, but the job may have found damage.
+func (k restorer) Withdraw(ctx context.Context, w activation.Owner, p plan) (string, error) {
 	if p.Origin != nil {
 		backups.ReportOrigin(ctx, k.Deps, w.Key, *p.Origin)
 	} else {
@@ -108,9 +108,9 @@ func (k restorer) Withdraw(ctx context.Context, w activation.Work, p plan) (stri
 	return "", k.dropPrevious(ctx, w, p)
 }
 
-// Install implements produce.Publisher. It supersedes the old volumes, writes the NVRAM and TPM state, and updates the
+// Install implements newvolumes.Publisher. It supersedes the old volumes, writes the NVRAM and TPM state, and updates the
 // other hosts or registers the guest.
-func (k restorer) Install(ctx context.Context, w activation.Work, p plan) (produce.Notes, error) {
+func (k restorer) Install(ctx context.Context, w activation.Owner, p plan) (newvolumes.Notes, error) {
 	if p.AllowDamaged {
 		backups.WarnSalvaged(ctx, k.Deps, w.Key)
 		backups.Review(ctx, k.Deps, p.Dir)
@@ -152,7 +152,7 @@ func (k restorer) Install(ctx context.Context, w activation.Work, p plan) (produ
 
 // share updates the other hosts, and registers a new guest. If no live host has a copy, the registration comes first: a host that
 // is down then follows the record when it returns, and nobody must be told to update it.
-func (k restorer) share(ctx context.Context, w activation.Work, p plan) (note string, _ error) {
+func (k restorer) share(ctx context.Context, w activation.Owner, p plan) (note string, _ error) {
 	if !p.definesNewGuest() {
 		return "", k.spread(ctx, w.Key, p)
 	}
@@ -172,7 +172,7 @@ func (k restorer) share(ctx context.Context, w activation.Work, p plan) (note st
 
 // supersedeOld keeps every host from starting the guest from its previous volumes. Those that are certainly its own go with it
 // when it is deleted.
-func (k restorer) supersedeOld(ctx context.Context, w activation.Work, p plan) error {
+func (k restorer) supersedeOld(ctx context.Context, w activation.Owner, p plan) error {
 	old, err := k.acquireOld(ctx, w, p)
 	if err != nil {
 		return err

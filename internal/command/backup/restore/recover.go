@@ -15,7 +15,7 @@ import (
 )
 
 // Recover completes a restore that has made the guest's previous disks unusable. Before that, nothing needs to be undone.
-func Recover(ctx context.Context, d deps.Deps, w activation.Work, intent *record.Intent) error {
+func Recover(ctx context.Context, d deps.Deps, w activation.Owner, intent *record.Intent) error {
 	k := restorer{Deps: d}
 	c := command.Command{Key: w.Key, Plan: intent.Plan}
 	var p plan
@@ -79,7 +79,7 @@ func stateOf(ctx context.Context, outputs []dest.Dest) (outputsState, error) {
 
 // reinstall repeats Publish and Install if the command had passed its commit point. On another host than the executor, only a
 // superseded old volume may show that.
-func (k restorer) reinstall(ctx context.Context, w activation.Work, p plan) (committed bool, _ error) {
+func (k restorer) reinstall(ctx context.Context, w activation.Owner, p plan) (committed bool, _ error) {
 	definedHere, err := k.Published(ctx, p)
 	if err != nil {
 		return false, err
@@ -108,7 +108,7 @@ func (k restorer) reinstall(ctx context.Context, w activation.Work, p plan) (com
 
 // checkNotOvertaken fails if another host has run an unregistered guest on its previous disks, after this one had defined it with
 // the restored ones and lost its locks. The record of a registered guest replaces such a definition.
-func (k restorer) checkNotOvertaken(ctx context.Context, w activation.Work, p plan) error {
+func (k restorer) checkNotOvertaken(ctx context.Context, w activation.Owner, p plan) error {
 	if len(p.Old) == 0 || k.Registry.Registered(p.UUID) {
 		return nil
 	}

@@ -15,7 +15,7 @@ import (
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/san/lvm"
 )
 
@@ -30,13 +30,13 @@ func (k restorer) planReferences(ctx context.Context, a api.BackupRestoreArgs, p
 	if err != nil {
 		return refuse.Unsupported("cannot use the definition in backup %s: %v", p.Backup, err)
 	}
-	return k.planNetworks(ctx, a, p, derive.Networks(source))
+	return k.planNetworks(ctx, a, p, domainedit.Networks(source))
 }
 
 // planHardware decides the drives and devices. It returns the definition without what a new guest must not share with the original.
 func (k restorer) planHardware(ctx context.Context, p *plan, source []byte) ([]byte, error) {
 	if p.New {
-		unshared, removed, err := derive.Unshared(source, p.decides)
+		unshared, removed, err := domainedit.Unshared(source, p.decides)
 		if err != nil {
 			return nil, err
 		}
@@ -59,7 +59,7 @@ func (p plan) decides(target string) bool {
 
 // planNetworks applies the request's replacements to the networks of the backup.
 func (k restorer) planNetworks(ctx context.Context, a api.BackupRestoreArgs, p *plan, networks []string) (err error) {
-	if a.Network == derive.NoNetwork {
+	if a.Network == domainedit.NoNetwork {
 		p.Network = a.Network
 		return nil
 	}
@@ -80,13 +80,13 @@ func (k restorer) planNetworks(ctx context.Context, a api.BackupRestoreArgs, p *
 	return nil
 }
 
-// Connections resolves the entries of a map that concern the given networks, for derive.WithNetworks.
+// Connections resolves the entries of a map that concern the given networks, for domainedit.WithNetworks.
 func Connections(ctx context.Context, d deps.Deps, mapped map[string]string, networks []string) (map[string]string, error) {
 	connections := map[string]string{}
 	for _, name := range networks {
 		switch to := mapped[name]; to {
 		case "":
-		case derive.NoNetwork:
+		case domainedit.NoNetwork:
 			connections[name] = to
 		default:
 			connection, err := provision.Connection(ctx, d, to)
@@ -122,7 +122,7 @@ func (k restorer) planDrives(ctx context.Context, p *plan, source []byte) error 
 	if err != nil {
 		return err
 	}
-	elements, err := derive.Drives(source)
+	elements, err := domainedit.Drives(source)
 	if err != nil {
 		return err
 	}
@@ -158,7 +158,7 @@ func (k restorer) replaceDrive(
 		return present, "is the one that the guest has now", nil
 	}
 	if d.Device == "cdrom" {
-		ejected, err := derive.Ejected(element)
+		ejected, err := domainedit.Ejected(element)
 		return ejected, "is empty", err
 	}
 	return "", "is left out", nil
@@ -175,7 +175,7 @@ func (k restorer) presentDrive(ctx context.Context, now *domain.Domain, then dom
 	}
 	doc, err := k.Local().Document(now.Name)
 	tolerate.Warn(ctx, "keep the present drive of the guest", err)
-	drives, err := derive.PortableDrives(doc)
+	drives, err := domainedit.PortableDrives(doc)
 	tolerate.Warn(ctx, "keep the present drive of the guest", err)
 	return drives[then.Target]
 }
@@ -213,24 +213,24 @@ func (k restorer) unusable(ctx context.Context, dom *domain.Domain, d domain.Dis
 // withReferences applies the results of planReferences.
 func (p plan) withReferences(doc []byte) ([]byte, error) {
 	if p.Test {
-		return derive.Isolated(doc, p.restores)
+		return domainedit.Isolated(doc, p.restores)
 	}
-	doc, err := derive.WithDrives(doc, p.Drives, true)
+	doc, err := domainedit.WithDrives(doc, p.Drives, true)
 	if err != nil {
 		return nil, err
 	}
 	if p.New {
-		doc, _, err = derive.Unshared(doc, p.restores)
+		doc, _, err = domainedit.Unshared(doc, p.restores)
 		if err != nil {
 			return nil, err
 		}
 	}
 
 	if p.Network != "" {
-		return derive.WithNetwork(doc, p.Network)
+		return domainedit.WithNetwork(doc, p.Network)
 	}
 	if len(p.Networks) > 0 {
-		return derive.WithNetworks(doc, p.Networks)
+		return domainedit.WithNetworks(doc, p.Networks)
 	}
 	return doc, nil
 }

@@ -19,7 +19,7 @@ import (
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // Remains are what is left of a guest that no live host defines. It may have been deleted, undefined, or be on a host that is down,
@@ -114,7 +114,7 @@ func FindRemains(ctx context.Context, d deps.Deps, m backupdir.Manifest, definit
 	if err != nil {
 		return Remains{}, refuse.Unsupported("cannot use the definition in backup %s: %v", m.ID, err)
 	}
-	hardware, err := derive.ReadHardware(nil, definition)
+	hardware, err := domainedit.ReadHardware(nil, definition)
 	if err != nil {
 		return Remains{}, err
 	}

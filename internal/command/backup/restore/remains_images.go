@@ -11,7 +11,7 @@ import (
 	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // declared returns what the guest's snapshots or the definition in the backup state about an image, or the zero value.
@@ -108,5 +108,5 @@ func (s *search) freeTarget(wanted string) string {
 	if wanted != "" && !isTaken(wanted) {
 		return wanted
 	}
-	return derive.FreeTarget(s.bus, isTaken)
+	return domainedit.FreeTarget(s.bus, isTaken)
 }

@@ -14,10 +14,10 @@ import (
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/command/shared/membership"
-	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/newvolumes"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
@@ -33,9 +33,9 @@ func (p plan) originTags(now time.Time) []string {
 	return []string{fmt.Sprintf("%s%s/%d", tag, p.Backup, now.UnixNano())}
 }
 
-// Product implements produce.Producer.
-func (k restorer) Product(c command.Command, p plan) produce.Product {
-	out := produce.Product{
+// Product implements newvolumes.Producer.
+func (k restorer) Product(c command.Command, p plan) newvolumes.Product {
+	out := newvolumes.Product{
 		Action:  fmt.Sprintf("restore guest %s from backup %s", p.Name, p.Backup),
 		Success: fmt.Sprintf("guest %s was restored on %s from backup %s", p.Name, c.Executor, p.Backup),
 	}
@@ -67,7 +67,7 @@ func (k restorer) Product(c command.Command, p plan) produce.Product {
 	}
 	for _, d := range p.Disks {
 		tags := slices.Concat(d.layer().Tags(), d.Tags, p.originTags(k.Now()))
-		v := dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, d.To, tags...)
+		v := dest.NewVolume(k.Deps, activation.Owner{Key: c.Key}, d.To, tags...)
 		v.Properties = d.Properties
 		v.KeepSize = d.Overlay
 		v.Guest = out.Guest
@@ -96,8 +96,8 @@ func (k restorer) Product(c command.Command, p plan) produce.Product {
 }
 
 // notes describes what only the executor can observe.
-func (k restorer) notes(ctx context.Context, p plan, key string) (notes produce.Notes) {
-	if derive.SimplifyName(p.Name) != p.Name {
+func (k restorer) notes(ctx context.Context, p plan, key string) (notes newvolumes.Notes) {
+	if domainedit.SimplifyName(p.Name) != p.Name {
 		api.Warn(ctx, api.WarnOther, "", "AppArmor does not let a guest with this name start; run %s",
 			api.Advise("virtlvm guest rename %s NAME", p.Name))
 	}
@@ -126,7 +126,7 @@ func (k restorer) notes(ctx context.Context, p plan, key string) (notes produce.
 	return notes
 }
 
-// Result implements produce.Producer.
+// Result implements newvolumes.Producer.
 func (k restorer) Result(_ context.Context, c command.Command, p plan) any {
 	r := api.BackupRestoreResult{
 		Guest: p.Name, UUID: p.UUID, Host: c.Executor, Backup: p.Backup, Replaced: p.oldNames(), Excluded: p.lacking(),

@@ -15,8 +15,8 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// Prepare implements produce.Producer.
-func (k restorer) Prepare(ctx context.Context, w activation.Work, p plan, outputs []dest.Dest) ([]job.Step, error) {
+// Prepare implements newvolumes.Producer.
+func (k restorer) Prepare(ctx context.Context, w activation.Owner, p plan, outputs []dest.Dest) ([]job.Step, error) {
 	if err := k.lockGuest(ctx, w, p); err != nil {
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func (k restorer) Prepare(ctx context.Context, w activation.Work, p plan, output
 }
 
 // lockGuest excludes starts and snapshot commands on all hosts.
-func (k restorer) lockGuest(ctx context.Context, w activation.Work, p plan) error {
+func (k restorer) lockGuest(ctx context.Context, w activation.Owner, p plan) error {
 	if p.New {
 		return nil
 	}
@@ -78,7 +78,7 @@ func (k restorer) lockGuest(ctx context.Context, w activation.Work, p plan) erro
 }
 
 // lockRecord locks the record of a guest, if it has one. It refuses an unfinished snapshot command, whose repair would redefine the guest.
-func (k restorer) lockRecord(ctx context.Context, w activation.Work, p plan) error {
+func (k restorer) lockRecord(ctx context.Context, w activation.Owner, p plan) error {
 	if p.Lost.Record {
 		return nil
 	}

@@ -6,7 +6,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/managedlv"
-	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/newvolumes"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/seed"
@@ -70,7 +70,7 @@ func (p plan) seedVolume(dom *domain.Domain) string {
 
 // readdress writes the planned addresses to the restored seed, and returns a note for the result. The guest also renders its
 // network configuration anew if it has always used DHCP, because that names the MAC addresses of the original too.
-func (k restorer) readdress(ctx context.Context, p plan) (notes produce.Notes, _ error) {
+func (k restorer) readdress(ctx context.Context, p plan) (notes newvolumes.Notes, _ error) {
 	if p.Seed == nil {
 		return nil, nil
 	}

@@ -51,7 +51,7 @@ func (k restorer) checkVolumesWithout(ctx context.Context, p plan, silent map[st
 
 // lockWithoutSilent locks the rest of a guest if a host was silent at planning, and repeats the checks. That host may have run or
 // changed the guest until the command got the record.
-func (k restorer) lockWithoutSilent(ctx context.Context, w activation.Work, p plan) error {
+func (k restorer) lockWithoutSilent(ctx context.Context, w activation.Owner, p plan) error {
 	if len(p.Silent) == 0 {
 		return nil
 	}

@@ -25,7 +25,7 @@ import (
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/scratchlv"
 	"virtlvm/internal/disk/storage"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
@@ -190,7 +190,7 @@ func (k tester) planGuest(ctx context.Context, p *testPlan, b backupdir.Backup) 
 		p.State = append(p.State, l.Path)
 	}
 	switch {
-	case !bytes.Contains(g.xml, []byte(derive.AgentChannel)):
+	case !bytes.Contains(g.xml, []byte(domainedit.AgentChannel)):
 		p.Agent = false
 		p.Timeout = 30 * time.Second
 	case p.Agent:

@@ -34,14 +34,14 @@ func (k tester) definitionFile(p testPlan) string { return filepath.Join(k.Dirs.
 func (k tester) start(ctx context.Context, r *testRun) error {
 	p := r.Plan
 	status, _ := kind.JobStatus(ctx, k.Jobs, r.Key)
-	if status.Where == command.Running || status.Where == command.Ended {
+	if status.State == command.Running || status.State == command.Ended {
 		return nil
 	}
 	b, err := restorer(k).repo(p.plan).Checker(backupdir.Headers).Open(ctx, p.Backup)
 	if err != nil {
 		return err
 	}
-	w := activation.Work{Key: r.Key, Guest: p.UUID}
+	w := activation.Owner{Key: r.Key, Guest: p.UUID}
 	var unfilled []step.BackupOverlay
 	for i, d := range p.Disks {
 		v, err := k.createOverlay(ctx, w, d, b.Chain(d.Target))
@@ -89,7 +89,7 @@ func (k tester) writeGuest(ctx context.Context, key string, p testPlan) error {
 	return os.WriteFile(k.definitionFile(p), xml, 0o600)
 }
 
-func (k tester) createOverlay(ctx context.Context, w activation.Work, d disk, c backupdir.Chain) (model.Volume, error) {
+func (k tester) createOverlay(ctx context.Context, w activation.Owner, d disk, c backupdir.Chain) (model.Volume, error) {
 	if len(c.Images) == 0 {
 		return model.Volume{}, refuse.InUse("the backup changed after the command was submitted; repeat the command")
 	}
@@ -197,7 +197,7 @@ func (k tester) cleanUp(ctx context.Context, r *testRun) error {
 	if err != nil {
 		api.Warn(ctx, api.WarnLeftover, k.Host, "files of the test guest remain: %v", err)
 	}
-	if err := k.Scratch().RemoveScratch(ctx, activation.Work{Key: r.Key, Guest: p.UUID}); err != nil {
+	if err := k.Scratch().RemoveScratch(ctx, activation.Owner{Key: r.Key, Guest: p.UUID}); err != nil {
 		return err
 	}
 	return r.Release(ctx) // they must not last while the result is written to a file server

@@ -5,7 +5,7 @@ package restore
 import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/newvolumes"
 )
 
 // Types declares the command types of this package.
@@ -19,7 +19,7 @@ func Types(d deps.Deps) []deps.Type {
 		{
 			Name:     api.KindBackupRestore,
 			Access:   deps.Root("restore a backup, because its guest definition can grant access to any file on the host"),
-			Kind:     produce.Kind(d, restorer{d}),
+			Kind:     newvolumes.Kind(d, restorer{d}),
 			Recovery: deps.Recovery{Intent: Recover, As: []string{api.KindVolumeFlatten}},
 		},
 		{

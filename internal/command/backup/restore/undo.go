@@ -138,7 +138,7 @@ func undoDone(r *undoRun) error {
 	return kind.Done("guest %s is as it was before the restore of backup %s", r.Plan.Name, r.Plan.Backup)
 }
 
-func (k undoer) run(ctx context.Context, c command.Command, w activation.Work, p undoPlan) error {
+func (k undoer) run(ctx context.Context, c command.Command, w activation.Owner, p undoPlan) error {
 	if _, err := k.Records().Await(ctx, w, p.UUID, "", ""); err != nil {
 		return err
 	}
@@ -156,7 +156,7 @@ func (k undoer) run(ctx context.Context, c command.Command, w activation.Work, p
 }
 
 // begin does step 1.
-func (k undoer) begin(ctx context.Context, c command.Command, w activation.Work, p undoPlan, last *previous) error {
+func (k undoer) begin(ctx context.Context, c command.Command, w activation.Owner, p undoPlan, last *previous) error {
 	if c.Cancelled != "" {
 		return refuse.InUse("%s", c.Cancellation())
 	}
@@ -190,7 +190,7 @@ func (k undoer) begin(ctx context.Context, c command.Command, w activation.Work,
 }
 
 // complete does the steps that are missing in a state, except that the intent remains.
-func (k undoer) complete(ctx context.Context, w activation.Work, p undoPlan, state undoState, last *previous) error {
+func (k undoer) complete(ctx context.Context, w activation.Owner, p undoPlan, state undoState, last *previous) error {
 	if state != undoCommitted && state != undoInstalled {
 		return nil
 	}
@@ -216,7 +216,7 @@ func (k undoer) complete(ctx context.Context, w activation.Work, p undoPlan, sta
 }
 
 // install does steps 2 and 3.
-func (k undoer) install(ctx context.Context, w activation.Work, p undoPlan, last *previous) error {
+func (k undoer) install(ctx context.Context, w activation.Owner, p undoPlan, last *previous) error {
 	doc, err := p.definition(last)
 	if err != nil {
 		return err
@@ -232,7 +232,7 @@ func (k undoer) install(ctx context.Context, w activation.Work, p undoPlan, last
 }
 
 // recoverUndo completes an undo that has passed its commit point.
-func recoverUndo(ctx context.Context, d deps.Deps, w activation.Work, intent *record.Intent) error {
+func recoverUndo(ctx context.Context, d deps.Deps, w activation.Owner, intent *record.Intent) error {
 	var p undoPlan
 	if err := kind.DecodePlan(command.Command{Key: w.Key, Plan: intent.Plan}, &p); err != nil {
 		return err

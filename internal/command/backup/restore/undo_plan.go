@@ -18,7 +18,7 @@ import (
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // undoPlan is the stored plan of backup.undo.
@@ -45,7 +45,7 @@ func (p undoPlan) asRestore() plan {
 
 // definition adapts the previous one to the present name and drives.
 func (p undoPlan) definition(last *previous) ([]byte, error) {
-	doc, err := derive.WithDrives([]byte(last.Definition), p.Drives, true)
+	doc, err := domainedit.WithDrives([]byte(last.Definition), p.Drives, true)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func (p undoPlan) definition(last *previous) ([]byte, error) {
 	if err != nil || outline.Name == p.Name {
 		return doc, err
 	}
-	return derive.Renamed(doc, p.Name)
+	return domainedit.Renamed(doc, p.Name)
 }
 
 func (k undoer) plan(ctx context.Context, a api.BackupUndoArgs) (command.Plan, error) {

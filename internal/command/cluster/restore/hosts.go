@@ -13,7 +13,7 @@ import (
 	backuprestore "virtlvm/internal/command/backup/restore"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // hosts distributes the restores, and names what no backup can bring to a guest's host.
@@ -125,7 +125,7 @@ func (h *hosts) choose(ctx context.Context, g saved, mapped map[string]string) (
 }
 
 func missingNetworks(r backuprestore.Readiness, g saved, mapped map[string]string) []string {
-	return slices.DeleteFunc(derive.Networks(g.definition), func(name string) bool {
+	return slices.DeleteFunc(domainedit.Networks(g.definition), func(name string) bool {
 		return name == "" || mapped[name] != "" || slices.Contains(r.Networks, name)
 	})
 }

@@ -21,7 +21,7 @@ import (
 	"virtlvm/internal/command/shared/loss"
 	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/refuse"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 const defaultParallel = 4
@@ -284,7 +284,7 @@ func warnUnusedMaps(ctx context.Context, a api.ClusterRestoreArgs, guests []save
 	networks := maps.Clone(a.Networks)
 	vgs := maps.Clone(a.VGs)
 	for _, g := range guests {
-		for _, name := range derive.Networks(g.definition) {
+		for _, name := range domainedit.Networks(g.definition) {
 			delete(networks, name)
 		}
 		for _, d := range g.Disks {

@@ -81,8 +81,8 @@ func (k restorer) declare() command.Kind {
 
 func (k restorer) finish(ctx context.Context, r *run) error {
 	p := r.Plan
-	if r.Status.Began != nil && p.Lost.Record {
-		return kind.Failed("cannot replace the record of the cluster: %v", r.Status.Began)
+	if r.Status.StartErr != nil && p.Lost.Record {
+		return kind.Failed("cannot replace the record of the cluster: %v", r.Status.StartErr)
 	}
 	report, err := k.scheduler.Observe(ctx, r.Command, p.scheduled(r.Command))
 	if err != nil {
@@ -130,7 +130,7 @@ func (k restorer) finish(ctx context.Context, r *run) error {
 }
 
 // addPolicies stores policies without checking their directories, which may not exist yet.
-func (k restorer) addPolicies(ctx context.Context, owner activation.Work, policies []api.BackupPolicy) (names []string, _ error) {
+func (k restorer) addPolicies(ctx context.Context, owner activation.Owner, policies []api.BackupPolicy) (names []string, _ error) {
 	if len(policies) == 0 {
 		return nil, nil
 	}

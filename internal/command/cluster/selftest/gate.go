@@ -29,7 +29,7 @@ func (t *trial) barResume(ctx context.Context) (string, error) {
 			driver.Overrides[0], api.Advise("virtlvm setup --gate on"))
 	}
 	// Reconciliation lifts the bar of a guest for which no command holds a volume.
-	work := activation.Work{Key: t.c.Key, Guest: t.created.UUID}
+	work := activation.Owner{Key: t.c.Key, Guest: t.created.UUID}
 	if _, err := t.Engine.Acquire(view.New(ctx), work, t.created.Disks[0].Volume, model.RoleMirror); err != nil {
 		return "", err
 	}

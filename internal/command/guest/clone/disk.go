@@ -71,7 +71,7 @@ func (d disk) method() string {
 	return "independent copy"
 }
 
-// planDisk plans the volume for a writable disk, or for NVRAM on a volume. Other devices are left to package derive.
+// planDisk plans the volume for a writable disk, or for NVRAM on a volume. Other devices are left to package domainedit.
 func (k guestClone) planDisk(ctx context.Context, p plan, src *domain.Domain, from domain.Disk) (d disk, needed bool, err error) {
 	a := p.CloneArgs
 	isDriveOrNVRAM := from.Drive() || from.Device == gueststate.NVRAM

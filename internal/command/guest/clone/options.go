@@ -8,7 +8,7 @@ import (
 	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/command/shared/refuse"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // This file plans the options that a clone has in common with guest.create.
@@ -100,13 +100,13 @@ func (k guestClone) planInterfaces(ctx context.Context, p *plan, src source, clu
 		networks = nil
 	}
 
-	var requested []derive.Interface
+	var requested []domainedit.Interface
 	for n, text := range networks {
 		from := api.GuestInterface{Model: "virtio"}
 		if len(present) > 0 {
 			from.Model = present[min(n, len(present)-1)].Model
 		}
-		mac := derive.NumberedMAC(p.UUID, n)
+		mac := domainedit.NumberedMAC(p.UUID, n)
 		if n < len(present) {
 			from.Network = present[n].Network
 			mac = present[n].MAC
@@ -124,7 +124,7 @@ func (k guestClone) planInterfaces(ctx context.Context, p *plan, src source, clu
 		p.Interfaces = append(p.Interfaces, i)
 	}
 	for _, surplus := range present[min(len(networks), len(present)):] {
-		p.Interfaces = append(p.Interfaces, derive.Interface{GuestInterface: api.GuestInterface{MAC: surplus.MAC}, Remove: true})
+		p.Interfaces = append(p.Interfaces, domainedit.Interface{GuestInterface: api.GuestInterface{MAC: surplus.MAC}, Remove: true})
 	}
 	return k.provision().CheckInterfaces(ctx, cluster, p.UUID, requested)
 }
@@ -135,6 +135,6 @@ func (p plan) interfaces(src source) ([]api.GuestInterface, error) {
 	if err != nil {
 		return nil, err
 	}
-	settings, err := derive.Settings(doc)
+	settings, err := domainedit.Settings(doc)
 	return settings.Interfaces, err
 }

@@ -18,26 +18,26 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/membership"
-	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/newvolumes"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
-		{Name: api.KindGuestClone, Access: deps.Members, Kind: produce.Kind(d, guestClone{d}), Recovery: deps.OnlyCreates},
+		{Name: api.KindGuestClone, Access: deps.Members, Kind: newvolumes.Kind(d, guestClone{d}), Recovery: deps.OnlyCreates},
 	}
 }
 
 type guestClone struct{ deps.Deps }
 
 var (
-	_ produce.Placer[api.CloneArgs] = guestClone{}
-	_ produce.Publisher[plan]       = guestClone{}
+	_ newvolumes.Placer[api.CloneArgs] = guestClone{}
+	_ newvolumes.Publisher[plan]       = guestClone{}
 )
 
 // plan is the stored plan.
@@ -53,7 +53,7 @@ type plan struct {
 	// NotInherited is the result of membership.Withheld.List.
 	NotInherited []string `json:"not_inherited,omitempty"`
 	// Interfaces are the changes of the clone's interfaces.
-	Interfaces []derive.Interface `json:"interfaces,omitempty"`
+	Interfaces []domainedit.Interface `json:"interfaces,omitempty"`
 	// Seed is set if the arguments replace a part of the seed.
 	Seed *provision.SeedPlan `json:"seed,omitempty"`
 }
@@ -150,7 +150,7 @@ func (p plan) targets(src source) []command.Target {
 
 // newPlan checks the arguments that depend on nothing else.
 func newPlan(ctx context.Context, a api.CloneArgs) (p plan, err error) {
-	if err := cmp.Or(derive.CheckName(a.Name), refuse.InvalidBandwidth(a.Bandwidth), provision.CheckNetworks(a.Networks)); err != nil {
+	if err := cmp.Or(domainedit.CheckName(a.Name), refuse.InvalidBandwidth(a.Bandwidth), provision.CheckNetworks(a.Networks)); err != nil {
 		return p, refuse.BadRequest("%v", err)
 	}
 	if a.Linked && a.Snapshot != "" {

@@ -8,7 +8,7 @@ import (
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/membership"
-	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/newvolumes"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/engine/activation"
@@ -20,8 +20,8 @@ func (k guestClone) Published(_ context.Context, p plan) (bool, error) {
 	return slices.ContainsFunc(all, func(g *domain.Domain) bool { return g.UUID == p.UUID }), err
 }
 
-// Publish implements produce.Publisher. It writes the overlays and the variable stores, and then defines the guest.
-func (k guestClone) Publish(ctx context.Context, w activation.Work, p plan) (notes produce.Notes, err error) {
+// Publish implements newvolumes.Publisher. It writes the overlays and the variable stores, and then defines the guest.
+func (k guestClone) Publish(ctx context.Context, w activation.Owner, p plan) (notes newvolumes.Notes, err error) {
 	for _, d := range p.Disks {
 		switch {
 		case d.Overlay:
@@ -38,7 +38,7 @@ func (k guestClone) Publish(ctx context.Context, w activation.Work, p plan) (not
 	return notes, k.GuestNames().WithNames(ctx, w, func() error { return k.define(ctx, w, p) })
 }
 
-func (k guestClone) define(ctx context.Context, w activation.Work, p plan) error {
+func (k guestClone) define(ctx context.Context, w activation.Owner, p plan) error {
 	src, err := k.plannedSource(ctx, p)
 	if err != nil {
 		return err
@@ -59,8 +59,8 @@ func (k guestClone) define(ctx context.Context, w activation.Work, p plan) error
 	return k.Editor().Edit(ctx, w.Key, definition.Guest{Name: p.Name, UUID: p.UUID}, definition.Define(doc))
 }
 
-// Install implements produce.Publisher. It registers the guest.
-func (k guestClone) Install(ctx context.Context, w activation.Work, p plan) (notes produce.Notes, _ error) {
+// Install implements newvolumes.Publisher. It registers the guest.
+func (k guestClone) Install(ctx context.Context, w activation.Owner, p plan) (notes newvolumes.Notes, _ error) {
 	registered, err := k.newGuest(p).RegisterIfPossible(ctx, w)
 	notes.Continue(registered)
 	return notes, err
@@ -71,7 +71,7 @@ func (k guestClone) newGuest(p plan) membership.NewGuest {
 	return membership.NewGuest{Deps: k.Deps, Name: p.Name, UUID: p.UUID, Hosts: original.Rules().Hosts}
 }
 
-func (k guestClone) Withdraw(_ context.Context, _ activation.Work, p plan) (note string, _ error) {
+func (k guestClone) Withdraw(_ context.Context, _ activation.Owner, p plan) (note string, _ error) {
 	for _, f := range p.State {
 		note += k.discardState(f)
 	}

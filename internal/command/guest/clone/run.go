@@ -14,13 +14,13 @@ import (
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
 	"virtlvm/internal/command/shared/membership"
-	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/newvolumes"
 	"virtlvm/internal/disk/imagefile"
 	"virtlvm/internal/engine/activation"
 )
 
-func (k guestClone) Product(c command.Command, p plan) produce.Product {
-	out := produce.Product{
+func (k guestClone) Product(c command.Command, p plan) newvolumes.Product {
+	out := newvolumes.Product{
 		Action:  fmt.Sprintf("clone guest %s as %s", p.Guest, p.Name),
 		Success: fmt.Sprintf("guest %s is defined on %s as a clone of %s", p.Name, c.Executor, p.Guest),
 		NoJob:   !p.copies(),
@@ -31,7 +31,7 @@ func (k guestClone) Product(c command.Command, p plan) produce.Product {
 	}
 	for _, d := range p.Disks {
 		tags := model.WithDisk(d.Copy.Tags, model.NewDisk(p.UUID, d.To))
-		out.Outputs = append(out.Outputs, dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, d.To, tags...))
+		out.Outputs = append(out.Outputs, dest.NewVolume(k.Deps, activation.Owner{Key: c.Key}, d.To, tags...))
 		out.Notes.Add("%s is %s (%s)", d.Target, d.To, d.method())
 	}
 	for _, i := range p.Interfaces {
@@ -49,7 +49,7 @@ func (k guestClone) Product(c command.Command, p plan) produce.Product {
 	return out
 }
 
-func (k guestClone) Prepare(ctx context.Context, w activation.Work, p plan, outputs []dest.Dest) ([]job.Step, error) {
+func (k guestClone) Prepare(ctx context.Context, w activation.Owner, p plan, outputs []dest.Dest) ([]job.Step, error) {
 	disks, err := k.acquireSources(ctx, w, p)
 	if err != nil {
 		return nil, err
@@ -103,7 +103,7 @@ func (k guestClone) copySteps(ctx context.Context, d disk, to dest.Target) ([]jo
 }
 
 // acquireSources acquires the source volumes and their chains, and plans the disks again under these locks.
-func (k guestClone) acquireSources(ctx context.Context, w activation.Work, p plan) ([]disk, error) {
+func (k guestClone) acquireSources(ctx context.Context, w activation.Owner, p plan) ([]disk, error) {
 	if p.Snapshot != "" {
 		src, err := k.plannedSource(ctx, p)
 		if err != nil {

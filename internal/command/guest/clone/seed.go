@@ -6,12 +6,12 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/managedlv"
-	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/newvolumes"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // planNewSeed adds a seed if the arguments need one, and the source has none.
@@ -29,7 +29,7 @@ func (k guestClone) planNewSeed(ctx context.Context, p *plan, src *domain.Domain
 	}
 
 	d := disk{Seed: true, Reseed: true, Bus: src.Drives[first].Bus, Virtual: seed.Size, Need: seed.Size}
-	d.Target = derive.FreeTarget(d.Bus, func(target string) bool {
+	d.Target = domainedit.FreeTarget(d.Bus, func(target string) bool {
 		return slices.ContainsFunc(src.Drives, func(other domain.Drive) bool { return other.Target == target })
 	})
 	d.To = k.Destinations().NewDiskName(ctx, managedlv.VGOf(p.Disks[0].To), p.Name, d.Target)
@@ -56,7 +56,7 @@ func (k guestClone) writeChangedSeed(ctx context.Context, p plan, d disk) (err e
 
 // reidentify gives the copy of a cloud-init seed the clone's instance ID and host name, so that cloud-init treats the
 // clone as a new machine.
-func (k guestClone) reidentify(ctx context.Context, p plan, d disk) (notes produce.Notes, err error) {
+func (k guestClone) reidentify(ctx context.Context, p plan, d disk) (notes newvolumes.Notes, err error) {
 	device := k.Resolver.Root + managedlv.Device(d.To)
 	if d.Reseed && p.Seed == nil {
 		content, err := k.readSeed(ctx, d.From)

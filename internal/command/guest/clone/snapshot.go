@@ -15,7 +15,7 @@ import (
 	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // readSnapshot returns a guest of this host as one of its snapshots has it. Its disks are the frozen layers, which the guest
@@ -52,11 +52,11 @@ func (k guestClone) readSnapshot(ctx context.Context, guest, name string) (sourc
 		}
 	}
 
-	s.xml, err = derive.WithDrives([]byte(snap.Definition), omitted, true)
+	s.xml, err = domainedit.WithDrives([]byte(snap.Definition), omitted, true)
 	if err != nil {
 		return source{}, err
 	}
-	s.xml, err = derive.WithChains(s.xml, present.Name, chains)
+	s.xml, err = domainedit.WithChains(s.xml, present.Name, chains)
 	if err != nil {
 		return source{}, err
 	}

@@ -16,7 +16,7 @@ import (
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // source is the guest that is cloned.
@@ -29,11 +29,11 @@ type source struct {
 }
 
 // work returns the owner of the command's holds on the source. The guest of a snapshot may hold the same layers.
-func (s source) work(key string) activation.Work {
+func (s source) work(key string) activation.Owner {
 	if s.snapshot == nil {
-		return activation.Work{Key: key}
+		return activation.Owner{Key: key}
 	}
-	return activation.Work{Key: key, Guest: s.UUID}
+	return activation.Owner{Key: key, Guest: s.UUID}
 }
 
 func (s source) digest() string { return fmt.Sprintf("%x", sha256.Sum256(s.xml)) }
@@ -134,7 +134,7 @@ func (k guestClone) checkName(ctx context.Context, p plan) error {
 
 // definition returns the XML of the new guest.
 func (p plan) definition(src source) ([]byte, error) {
-	g := derive.Guest{Name: p.Name, UUID: p.UUID, Disks: map[string]derive.Disk{}}
+	g := domainedit.Guest{Name: p.Name, UUID: p.UUID, Disks: map[string]domainedit.Disk{}}
 	chains := map[string][]api.Image{}
 	for _, d := range p.Disks {
 		if d.isNewSeed() {
@@ -142,13 +142,13 @@ func (p plan) definition(src source) ([]byte, error) {
 		}
 		chains[d.Target] = d.Chain
 		sameChain := !d.Overlay && d.Copy.Method().Verbatim()
-		g.Disks[d.Target] = derive.Disk{Device: managedlv.Device(d.To), Format: d.Format, Size: d.Virtual, SameChain: sameChain}
+		g.Disks[d.Target] = domainedit.Disk{Device: managedlv.Device(d.To), Format: d.Format, Size: d.Virtual, SameChain: sameChain}
 	}
-	doc, err := derive.Definition(src.xml, g)
+	doc, err := domainedit.Definition(src.xml, g)
 	if err != nil {
 		return nil, refuse.Unsupported("cannot clone guest %s: %v", src.Name, err)
 	}
-	doc, err = (&derive.Edit{Tags: new(append([]string{}, p.Tags...)), Interfaces: p.Interfaces}).Apply(doc)
+	doc, err = (&domainedit.Edit{Tags: new(append([]string{}, p.Tags...)), Interfaces: p.Interfaces}).Apply(doc)
 	if err != nil {
 		return nil, err
 	}
@@ -158,5 +158,5 @@ func (p plan) definition(src source) ([]byte, error) {
 			return nil, err
 		}
 	}
-	return derive.WithChains(doc, p.Name, chains)
+	return domainedit.WithChains(doc, p.Name, chains)
 }

@@ -15,9 +15,9 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/command/shared/ingest"
+	"virtlvm/internal/command/shared/imageimport"
 	"virtlvm/internal/command/shared/managedlv"
-	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/newvolumes"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/copyplan"
@@ -36,7 +36,7 @@ func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{
 			Name: api.KindGuestCreate, Access: deps.Members,
-			Kind: produce.Kind(d, guestCreate{provision.Base{Deps: d}}), Recovery: deps.OnlyCreates,
+			Kind: newvolumes.Kind(d, guestCreate{provision.Base{Deps: d}}), Recovery: deps.OnlyCreates,
 		},
 	}
 }
@@ -208,7 +208,7 @@ func (k guestCreate) addSystemDisk(ctx context.Context, d *provision.Draft, a ap
 	return nil
 }
 
-func (k guestCreate) planSystemDisk(ctx context.Context, a api.GuestCreateArgs, volume string, size int64) (ingest.Plan, error) {
+func (k guestCreate) planSystemDisk(ctx context.Context, a api.GuestCreateArgs, volume string, size int64) (imageimport.Plan, error) {
 	switch {
 	case a.Image == "" && a.OS == provision.OSWindows:
 		return k.Ingest().Blank(ctx, volume, cmp.Or(size, 64<<30))
@@ -219,7 +219,7 @@ func (k guestCreate) planSystemDisk(ctx context.Context, a api.GuestCreateArgs, 
 	}
 	template, err := k.Engine.Lookup(ctx, a.Image)
 	if err != nil {
-		return ingest.Plan{}, err
+		return imageimport.Plan{}, err
 	}
 	return k.Ingest().Template(ctx, template, volume, size, a.Linked)
 }

@@ -6,12 +6,12 @@ import (
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/shared/ingest"
+	"virtlvm/internal/command/shared/imageimport"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/disk/storage"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // planAddresses adds the addresses to a seed. cloud-init finds an interface by its MAC address, so that is not left to libvirt.
@@ -20,7 +20,7 @@ func (k guestCreate) planAddresses(ctx context.Context, d *provision.Draft, p *p
 	for n := range d.Domain.Devices.Interfaces {
 		nic := &d.Domain.Devices.Interfaces[n]
 		if nic.MAC == nil {
-			nic.MAC = &libvirtxml.DomainInterfaceMAC{Address: derive.NumberedMAC(d.UUID, n)}
+			nic.MAC = &libvirtxml.DomainInterfaceMAC{Address: domainedit.NumberedMAC(d.UUID, n)}
 		}
 		macs = append(macs, nic.MAC.Address)
 	}
@@ -35,7 +35,7 @@ func (k guestCreate) addSeed(ctx context.Context, d *provision.Draft, p *provisi
 	target := d.FreeTarget(bus)
 	extent, _, err := k.Engine.ExtentSize(ctx, d.VG)
 	size := copyplan.RoundUp(seed.Size, extent)
-	volume := ingest.Plan{
+	volume := imageimport.Plan{
 		ImportArgs: api.ImportArgs{Volume: k.Destinations().NewDiskName(ctx, d.VG, d.Name, target), ToFormat: storage.Raw},
 		Size:       size, Need: size,
 	}

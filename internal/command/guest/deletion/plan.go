@@ -139,7 +139,7 @@ func (k deleter) plan(ctx context.Context, a api.GuestDeleteArgs) (command.Plan,
 	if a.Discard && a.KeepVolumes {
 		return command.Plan{}, refuse.BadRequest("--discard and --keep-volumes cannot be used together")
 	}
-	ctx = k.silenceJudge().Planning(lookup.Once(inventory.AmongOthers(ctx)))
+	ctx = k.silenceJudge().Planning(lookup.Once(inventory.IgnoreOtherCommands(ctx)))
 	k.isPlanning = true
 	p, err := k.survey(ctx, lookup.Query{Name: a.Guest}, scope{Keep: a.KeepVolumes, Disks: a.Disks})
 	if err != nil {

@@ -24,8 +24,8 @@ import (
 
 // rollForward does whatever remains after the commit point. It returns the hosts that still have a copy of the guest.
 func (k deleter) rollForward(ctx context.Context, c command.Command, p plan, remaining []model.Volume) (missed map[string]error, _ error) {
-	w := activation.Work{Key: c.Key}
-	hasLocks := slices.ContainsFunc(k.Engine.HoldsBy(w.Owner()), func(h model.Hold) bool { return h.Phase == model.PhaseHeld })
+	w := activation.Owner{Key: c.Key}
+	hasLocks := slices.ContainsFunc(k.Engine.HoldsBy(w.ID()), func(h model.Hold) bool { return h.Phase == model.PhaseHeld })
 	if !hasLocks {
 		if err := k.checkUnused(ctx, p); err != nil {
 			return nil, err
@@ -93,7 +93,7 @@ func (k deleter) checkPlanned(ctx context.Context, p plan, host string, d lookup
 
 // removeVolumes zeroes and removes the remaining volumes.
 func (k deleter) removeVolumes(ctx context.Context, c command.Command, p plan, remaining []model.Volume) error {
-	w := activation.Work{Key: c.Key}
+	w := activation.Owner{Key: c.Key}
 	volumes, err := k.lockUnmodified(ctx, w, p, remaining)
 	if err != nil {
 		return err
@@ -111,7 +111,7 @@ func (k deleter) removeVolumes(ctx context.Context, c command.Command, p plan, r
 }
 
 // lockUnmodified returns the remaining volumes as read under their locks, and refuses one that may have new content.
-func (k deleter) lockUnmodified(ctx context.Context, w activation.Work, p plan, remaining []model.Volume) ([]model.Volume, error) {
+func (k deleter) lockUnmodified(ctx context.Context, w activation.Owner, p plan, remaining []model.Volume) ([]model.Volume, error) {
 	heldAllAlong := map[model.VolumeID]bool{}
 	for _, v := range remaining {
 		if k.Locking().Holds(w, v) {
@@ -179,7 +179,7 @@ func (p plan) zeroSteps(volumes []model.Volume) []job.Step {
 }
 
 // untie turns what stays of the guest's volumes into ordinary ones, whose tags state their format.
-func (k deleter) untie(ctx context.Context, w activation.Work, p plan) error {
+func (k deleter) untie(ctx context.Context, w activation.Owner, p plan) error {
 	layerTag := model.TagLayer + p.UUID
 	groups := map[string][]model.Volume{} // by the tags to add, so that one LVM command serves each
 	for _, im := range p.Images {
@@ -216,7 +216,7 @@ func unstated(v model.Volume, tags []string) []string {
 
 // disown makes the kept disks of the guest independent, so that they go with no later guest. It must precede untie, after which a
 // layer no longer inherits the identity of its backing image.
-func (k deleter) disown(ctx context.Context, w activation.Work, p plan) error {
+func (k deleter) disown(ctx context.Context, w activation.Owner, p plan) error {
 	kept, err := k.existing(ctx, p, func(im image) bool { return !isDoomed(im) })
 	if err != nil {
 		return err

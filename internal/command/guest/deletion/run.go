@@ -55,7 +55,7 @@ func (k deleter) existing(ctx context.Context, p plan, selected func(image) bool
 
 // start does steps 1 and 2.
 func (k deleter) start(ctx context.Context, r *run) error {
-	ctx = inventory.AmongOthers(ctx)
+	ctx = inventory.IgnoreOtherCommands(ctx)
 	p := r.Plan
 	w := r.Owner()
 	if err := k.lockAndCompare(ctx, w, p); err != nil {
@@ -81,7 +81,7 @@ func (k deleter) start(ctx context.Context, r *run) error {
 }
 
 // lockAndCompare fails unless a survey under the locks would destroy the same as the plan.
-func (k deleter) lockAndCompare(ctx context.Context, w activation.Work, p plan) error {
+func (k deleter) lockAndCompare(ctx context.Context, w activation.Owner, p plan) error {
 	volumes, err := k.existing(ctx, p, func(im image) bool { return im.Own })
 	if err != nil {
 		return err
@@ -109,7 +109,7 @@ func (k deleter) lockAndCompare(ctx context.Context, w activation.Work, p plan) 
 
 // markAll tags volumes as being deleted, in place of any earlier deletion or erasure. The incomplete tag keeps every release from
 // starting a guest from them.
-func (k deleter) markAll(ctx context.Context, w activation.Work, p plan, volumes []model.Volume) error {
+func (k deleter) markAll(ctx context.Context, w activation.Owner, p plan, volumes []model.Volume) error {
 	add := []string{model.TagIncomplete + w.Key, p.mark(w.Key)}
 	remove := map[string]bool{}
 	for _, v := range volumes {
@@ -127,11 +127,11 @@ func (k deleter) markAll(ctx context.Context, w activation.Work, p plan, volumes
 func (k deleter) status(ctx context.Context, r *run) (command.Status, error) {
 	if r.Plan.zeroes() {
 		status, _ := kind.JobStatus(ctx, k.Jobs, r.Key)
-		if status.Where == command.Running {
+		if status.State == command.Running {
 			return status, nil
 		}
 	}
-	return command.Status{Where: command.Ended}, nil
+	return command.Status{State: command.Ended}, nil
 }
 
 // progress is how far a deletion has come, as far as the storage shows.
@@ -185,13 +185,13 @@ func (k deleter) progressByRecord(ctx context.Context, key string, p plan, start
 
 // finish does steps 3 to 5. A cancellation ends its retries even after the commit point, because any host can finish the deletion.
 func (k deleter) finish(ctx context.Context, r *run) error {
-	ctx = inventory.AmongOthers(ctx)
+	ctx = inventory.IgnoreOtherCommands(ctx)
 	p := r.Plan
 	remaining, err := k.existing(ctx, p, isDoomed)
 	if err != nil {
 		return err
 	}
-	reached, err := k.progressOf(ctx, r.Key, p, remaining, r.Status.Began)
+	reached, err := k.progressOf(ctx, r.Key, p, remaining, r.Status.StartErr)
 	if err != nil {
 		return err
 	}
@@ -223,7 +223,7 @@ func (k deleter) abort(ctx context.Context, r *run) error {
 	if kind.IsTransient(ctx, err) {
 		return err
 	}
-	reason := cmp.Or(r.Status.Began, errors.New("the command was interrupted; repeat it"))
+	reason := cmp.Or(r.Status.StartErr, errors.New("the command was interrupted; repeat it"))
 	return kind.Failed("guest %s was not deleted: %v", r.Plan.Guest, reason)
 }
 

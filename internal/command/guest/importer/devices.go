@@ -10,7 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/disk/appliance"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/platform"
 )
 
@@ -196,7 +196,7 @@ func (h *hardware) addSpareDrive() {
 
 // nextTarget returns an unused target, such as sda or vdab.
 func (h *hardware) nextTarget(c appliance.Controller) string {
-	return derive.TargetName(emulations[c].prefix, h.disksNamed(emulations[c].prefix))
+	return domainedit.TargetName(emulations[c].prefix, h.disksNamed(emulations[c].prefix))
 }
 
 // attach adds the volume for the source's disk with an index.

@@ -14,17 +14,17 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
-	"virtlvm/internal/command/shared/ingest"
+	"virtlvm/internal/command/shared/imageimport"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
-	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/newvolumes"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/appliance"
 	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // Types declares the command types of this package.
@@ -32,7 +32,7 @@ func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{
 			Name: api.KindGuestImport, Access: deps.Members,
-			Kind: produce.Kind(d, guestImport{provision.Base{Deps: d}}), Recovery: deps.OnlyCreates,
+			Kind: newvolumes.Kind(d, guestImport{provision.Base{Deps: d}}), Recovery: deps.OnlyCreates,
 		},
 	}
 }
@@ -40,7 +40,7 @@ func Types(d deps.Deps) []deps.Type {
 // guestImport implements guest.import. It runs on the host that was asked, because a path is meaningful only there.
 type guestImport struct{ provision.Base }
 
-var _ produce.Publisher[provision.Plan] = guestImport{}
+var _ newvolumes.Publisher[provision.Plan] = guestImport{}
 
 func (guestImport) Unplanned(a api.GuestImportArgs) provision.Plan {
 	return provision.Plan{Name: a.Name}
@@ -107,7 +107,7 @@ func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*provisi
 	p.Digests = g.Digests
 	p.Dropped = g.Dropped
 	p.Protect = g.Protected
-	if a.Name == "" && derive.SimplifyName(g.Name) != g.Name {
+	if a.Name == "" && domainedit.SimplifyName(g.Name) != g.Name {
 		p.Replaced = append(p.Replaced,
 			fmt.Sprintf("the name %q became %q, because AppArmor does not allow some of its characters", g.Name, name))
 	}
@@ -185,16 +185,16 @@ func guestName(a api.GuestImportArgs, g appliance.Guest) (string, error) {
 		return a.Name, nil
 	}
 	file := filepath.Base(g.Descriptor.Path)
-	name := derive.SimplifyName(cmp.Or(strings.TrimSpace(g.Name), strings.TrimSuffix(file, filepath.Ext(file))))
-	if err := derive.CheckName(name); err != nil {
+	name := domainedit.SimplifyName(cmp.Or(strings.TrimSpace(g.Name), strings.TrimSuffix(file, filepath.Ext(file))))
+	if err := domainedit.CheckName(name); err != nil {
 		return "", refuse.BadRequest("%s has an %v; specify another with --name", a.Source, err)
 	}
 	return name, nil
 }
 
-func (k guestImport) planDisk(ctx context.Context, from appliance.Disk, volume string, a api.GuestImportArgs) (p ingest.Plan, err error) {
+func (k guestImport) planDisk(ctx context.Context, from appliance.Disk, volume string, a api.GuestImportArgs) (p imageimport.Plan, err error) {
 	if from.Capacity > copyplan.MaxSize {
-		return ingest.Plan{}, refuse.BadRequest("%s states the invalid disk size of %d bytes; correct it", a.Source, from.Capacity)
+		return imageimport.Plan{}, refuse.BadRequest("%s states the invalid disk size of %d bytes; correct it", a.Source, from.Capacity)
 	}
 	capacity := copyplan.RoundUp(from.Capacity, copyplan.Sector)
 	if from.Blank() {
@@ -226,7 +226,7 @@ func (k guestImport) planDisk(ctx context.Context, from appliance.Disk, volume s
 	return p, err
 }
 
-func (k guestImport) Product(c command.Command, p provision.Plan) produce.Product {
+func (k guestImport) Product(c command.Command, p provision.Plan) newvolumes.Product {
 	out := k.Base.Product(c, p)
 	out.Action = "import guest " + p.Name
 	out.NoJob = false
@@ -253,7 +253,7 @@ func (k guestImport) Product(c command.Command, p provision.Plan) produce.Produc
 	return out
 }
 
-func (k guestImport) Prepare(ctx context.Context, w activation.Work, p provision.Plan, outputs []dest.Dest) (steps []job.Step, _ error) {
+func (k guestImport) Prepare(ctx context.Context, w activation.Owner, p provision.Plan, outputs []dest.Dest) (steps []job.Step, _ error) {
 	if len(p.Import.Digests) > 0 {
 		steps = job.Steps("checking the manifest", step.ManifestStep(p.Import.Digests...))
 	}
@@ -270,8 +270,8 @@ func (k guestImport) Prepare(ctx context.Context, w activation.Work, p provision
 	return append(steps, converting...), err
 }
 
-// Publish implements produce.Publisher.
-func (k guestImport) Publish(ctx context.Context, w activation.Work, p provision.Plan) (produce.Notes, error) {
+// Publish implements newvolumes.Publisher.
+func (k guestImport) Publish(ctx context.Context, w activation.Owner, p provision.Plan) (newvolumes.Notes, error) {
 	err := k.checkMACs(ctx, p)
 	if api.KindOf(err) == api.KindInUse { // as for the name, a host that has failed must not block the command
 		return nil, err

@@ -11,11 +11,11 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/profile"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/ingest"
+	"virtlvm/internal/command/shared/imageimport"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/appliance"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // checkStartNow refuses to let a guest run from its source, for the reasons that do not depend on a disk.
@@ -24,11 +24,11 @@ func (k guestImport) checkStartNow(ctx context.Context, g appliance.Guest) error
 		return refuse.RootOnly("specify --start-now")
 	}
 	if len(g.Digests) > 0 {
-		return ingest.NotDeferrable(g.Descriptor.Name(), "has a manifest that only a complete read can verify")
+		return imageimport.NotDeferrable(g.Descriptor.Name(), "has a manifest that only a complete read can verify")
 	}
 	for _, disk := range g.Disks {
 		if packed := disk.Packed.File; packed.Path != "" {
-			return ingest.NotDeferrable(packed.Name(), "is compressed")
+			return imageimport.NotDeferrable(packed.Name(), "is compressed")
 		}
 		if err := checkHeaders(disk); err != nil {
 			return err
@@ -56,7 +56,7 @@ func checkHeaders(disk appliance.Disk) error {
 			named = filepath.Join(filepath.Dir(above.File.Path), named)
 		}
 		if named != below.File.Path || above.Header.BackingFormat != below.Format {
-			return ingest.NotDeferrable(above.File.Name(), "does not name "+below.File.Path+" and its format as its backing file")
+			return imageimport.NotDeferrable(above.File.Name(), "does not name "+below.File.Path+" and its format as its backing file")
 		}
 		above = below
 	}
@@ -108,7 +108,7 @@ func sourceNotes(p provision.Plan) []string {
 // keepLabels forbids libvirt to change the owner and the label of the files below imported disks.
 func keepLabels(disks []libvirtxml.DomainDisk) {
 	var labels []libvirtxml.DomainDeviceSecLabel
-	for _, model := range derive.LabelModels() {
+	for _, model := range domainedit.LabelModels() {
 		labels = append(labels, libvirtxml.DomainDeviceSecLabel{Model: model, Relabel: "no"})
 	}
 	for _, disk := range disks {

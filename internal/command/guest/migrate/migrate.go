@@ -174,7 +174,7 @@ func (k Migration) startJob(ctx context.Context, cmd command.Command, plan Migra
 // jobStatus reports the job that runs virsh.
 func (k Migration) jobStatus(ctx context.Context, cmd command.Command, _ MigrationPlan) command.Status {
 	status, _ := kind.JobStatus(ctx, k.Jobs, cmd.Key)
-	if status.Where == command.Running {
+	if status.State == command.Running {
 		status.Progress.Phase = "migrating"
 	}
 	return status
@@ -183,7 +183,7 @@ func (k Migration) jobStatus(ctx context.Context, cmd command.Command, _ Migrati
 // liveStatus is jobStatus with the progress that libvirt reports.
 func (k Migration) liveStatus(ctx context.Context, cmd command.Command, plan MigrationPlan) command.Status {
 	status := k.jobStatus(ctx, cmd, plan)
-	if status.Where != command.Running {
+	if status.State != command.Running {
 		return status
 	}
 
@@ -234,7 +234,7 @@ func (k Migration) concludeLive(ctx context.Context, r *kind.Attempt, plan Migra
 
 	isExpected := k.isCleaningUp(ctx, r.Command)
 	if k.sourceIsStale(plan) {
-		failure := jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.Began)
+		failure := jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.StartErr)
 		return Conclusion{Outcome: k.judgeStaleSource(ctx, plan, failure)}
 	}
 	if isExpected {
@@ -261,7 +261,7 @@ func (k Migration) concludeNotArrived(
 	if report.OK() { // virsh reported success; later events are not a failure
 		return Conclusion{Outcome: kind.Done("%s was migrated to %s, but is no longer running there", plan.Guest, plan.To)}
 	}
-	why := jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.Began)
+	why := jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.StartErr)
 	if aborted := k.loadConvergence(r.Command).Aborted; aborted != "" {
 		why = "the migration was aborted because " + aborted
 	}

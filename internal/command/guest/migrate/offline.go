@@ -66,7 +66,7 @@ func (k Migration) concludeOffline(ctx context.Context, r *kind.Attempt, plan Mi
 			return Conclusion{Outcome: err}
 		}
 		if !moved {
-			why := jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.Began)
+			why := jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.StartErr)
 			return Conclusion{Outcome: kind.Failed("cannot migrate %s to %s: %s", plan.Guest, plan.To, why)}
 		}
 	}

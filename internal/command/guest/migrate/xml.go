@@ -5,16 +5,16 @@ import (
 	"os"
 	"path/filepath"
 
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/rpc"
 )
 
 // correctedXMLOptions returns the options of 'virsh migrate' that supply corrected XML for a guest whose own XML the
-// destination would refuse; see derive.Unfit. Other guests need none.
+// destination would refuse; see domainedit.Unfit. Other guests need none.
 func (k Migration) correctedXMLOptions(ctx context.Context, plan MigrationPlan) ([]string, error) {
 	//nolint:errcheck // the XML is returned even with an active job, and a stopped guest has none
 	guest, _ := k.Local().Running(plan.Guest)
-	if !derive.Unfit(guest.XML) {
+	if !domainedit.Unfit(guest.XML) {
 		return nil, nil
 	}
 

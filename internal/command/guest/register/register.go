@@ -174,7 +174,7 @@ func (k register) eligibleDisks(ctx context.Context, dom *domain.Domain, running
 // checkLockable returns nil if this host can lock a disk exclusively for the guest with a UUID. A lock that another host
 // only retains is no obstacle.
 func checkLockable(ctx context.Context, d deps.Deps, uuid string, disk model.Volume) error {
-	refusal := d.Engine.Free(ctx, activation.Work{Guest: uuid}, disk, model.RoleWritable)
+	refusal := d.Engine.Free(ctx, activation.Owner{Guest: uuid}, disk, model.RoleWritable)
 	return d.Locking().UnlessRetained(ctx, disk, refusal)
 }
 
@@ -210,7 +210,7 @@ func (k register) apply(ctx context.Context, cmd command.Command, plan membershi
 		return err
 	}
 
-	work := activation.Work{Key: cmd.Key, Guest: plan.UUID}
+	work := activation.Owner{Key: cmd.Key, Guest: plan.UUID}
 	if !running {
 		for _, disk := range plan.Disks {
 			if _, err := k.Engine.Acquire(ctx, work, disk, model.RoleWritable); err != nil {

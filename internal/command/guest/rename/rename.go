@@ -17,7 +17,7 @@ import (
 	"virtlvm/internal/command/shared/guestcheck"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/stopfirst"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
@@ -58,7 +58,7 @@ func (k renamer) declare() command.Kind {
 }
 
 func (k renamer) plan(ctx context.Context, args api.GuestRenameArgs) (command.Plan, error) {
-	if err := derive.CheckName(args.Name); err != nil {
+	if err := domainedit.CheckName(args.Name); err != nil {
 		return command.Plan{}, refuse.BadRequest("%v", err)
 	}
 	guest, err := k.Lookup().Resolve(ctx, args.Guest)
@@ -192,7 +192,7 @@ func (k renamer) checkHere(p plan) error {
 
 	all, unread := k.Definitions() // a conflict with a readable definition is the better reason
 	for _, location := range gueststate.Locations(dom, k.Resolver) {
-		path := derive.RenamedNVRAM(location.Path, dom.Name, p.To)
+		path := domainedit.RenamedNVRAM(location.Path, dom.Name, p.To)
 		other := gueststate.OtherUser(path, p.UUID, all, k.Resolver)
 		if other != "" && path != location.Path {
 			return refuse.InUse("cannot rename guest %s: guest %s uses %s, which would be its NVRAM; choose another name",

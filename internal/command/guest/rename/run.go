@@ -16,7 +16,7 @@ import (
 	"virtlvm/internal/command/shared/intents"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // Steps, while no other command in the cluster takes a name:
@@ -78,7 +78,7 @@ func (k renamer) isCommitted(ctx context.Context, p plan) (bool, error) {
 func (k renamer) rename(ctx context.Context, r *run) (missed map[string]error, _ error) {
 	p := r.Plan
 	w := r.Owner()
-	hasLockedGuest := len(k.Engine.HoldsBy(w.Owner())) > 1 // the first hold is on the record of the cluster
+	hasLockedGuest := len(k.Engine.HoldsBy(w.ID())) > 1 // the first hold is on the record of the cluster
 	if !k.Registry.Registered(p.UUID) && !hasLockedGuest {
 		k.Registry.Rescan(ctx) // a daemon that has just started may not have read the records
 	}
@@ -161,7 +161,7 @@ func (k renamer) disksToLock(ctx context.Context, guest lookup.Guest) (disks []m
 }
 
 // renameCopies is steps 2 and 3 for a guest that is not registered.
-func (k renamer) renameCopies(ctx context.Context, w activation.Work, p plan) (missed map[string]error, _ error) {
+func (k renamer) renameCopies(ctx context.Context, w activation.Owner, p plan) (missed map[string]error, _ error) {
 	missed, err := k.Registry.RenameCopies(ctx, w, p.UUID, p.From, p.To, p.VG)
 	if err != nil {
 		return nil, err
@@ -172,7 +172,7 @@ func (k renamer) renameCopies(ctx context.Context, w activation.Work, p plan) (m
 // renameRegistration is step 2 for a registered guest.
 func (k renamer) renameRegistration(ctx context.Context, p plan) error {
 	return k.Registry.Change(ctx, p.UUID, func(guest *registration.Guest) error {
-		doc, err := derive.Renamed([]byte(guest.Definition.XML), p.To)
+		doc, err := domainedit.Renamed([]byte(guest.Definition.XML), p.To)
 		if err != nil {
 			return err
 		}
@@ -186,7 +186,7 @@ func (k renamer) renameRegistration(ctx context.Context, p plan) error {
 }
 
 // renameSnapshots updates the record, so that a revert does not bring back the former path of the NVRAM.
-func (k renamer) renameSnapshots(ctx context.Context, w activation.Work, p plan) error {
+func (k renamer) renameSnapshots(ctx context.Context, w activation.Owner, p plan) error {
 	wr, err := k.Records().Open(ctx, w, p.UUID, p.To, "")
 	if errors.Is(err, record.ErrNone) {
 		return nil
@@ -199,7 +199,7 @@ func (k renamer) renameSnapshots(ctx context.Context, w activation.Work, p plan)
 		return err
 	}
 	for i, s := range tree.Snapshots {
-		if doc, err := derive.Renamed([]byte(s.Definition), p.To); err == nil { // otherwise no revert can use it either
+		if doc, err := domainedit.Renamed([]byte(s.Definition), p.To); err == nil { // otherwise no revert can use it either
 			tree.Snapshots[i].Definition = string(doc)
 		}
 	}

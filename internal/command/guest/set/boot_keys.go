@@ -143,7 +143,7 @@ func (k guestSet) excludeOtherHosts(ctx context.Context, cmd command.Command, pl
 			return err
 		}
 		if isManaged {
-			_, err := k.Engine.Acquire(ctx, activation.Work{Key: cmd.Key}, volume.Name(), model.RoleBacking)
+			_, err := k.Engine.Acquire(ctx, activation.Owner{Key: cmd.Key}, volume.Name(), model.RoleBacking)
 			return err
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/guestdiff"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/platform"
 )
 
@@ -51,11 +51,11 @@ func (k guestSet) explain(ctx context.Context, d *command.Description, plan setP
 // describeEdit leaves out the addresses of new interfaces, because each plan generates others.
 func describeEdit(d *command.Description, guest command.Object, plan setPlan) error {
 	const newInterface = "new interface"
-	from, err := derive.Settings(plan.before)
+	from, err := domainedit.Settings(plan.before)
 	if err != nil {
 		return err
 	}
-	to, err := derive.Settings(plan.after)
+	to, err := domainedit.Settings(plan.after)
 	if err != nil {
 		return err
 	}
@@ -87,13 +87,13 @@ func predictPending(ctx context.Context, plan setPlan) error {
 		return nil
 	}
 	reaches := plan.reachesSize()
-	waits := func(setting derive.Setting) bool {
+	waits := func(setting domainedit.Setting) bool {
 		if isReached, isSize := reaches[setting.Name]; isSize {
 			return !isReached
 		}
 		return !setting.AppliesLive
 	}
-	pending, err := derive.DifferencesIn(plan.status, plan.after, waits)
+	pending, err := domainedit.DifferencesIn(plan.status, plan.after, waits)
 	warnOfPending(ctx, plan.Guest, pending)
 	return err
 }
@@ -104,11 +104,11 @@ func describeRemovedDiscards(d *command.Description, guest command.Object, plan 
 		risk platform.DiscardRisk
 		name string
 	}{{platform.UnmapRisk, "discard"}, {platform.NoUnrefRisk, "discard without fragmentation"}} {
-		before, err := derive.RiskyDiscards(plan.before, setting.risk)
+		before, err := domainedit.RiskyDiscards(plan.before, setting.risk)
 		if err != nil {
 			return err
 		}
-		after, err := derive.RiskyDiscards(plan.after, setting.risk)
+		after, err := domainedit.RiskyDiscards(plan.after, setting.risk)
 		if err != nil {
 			return err
 		}
@@ -128,7 +128,7 @@ func describeTuning(d *command.Description, guest command.Object, plan setPlan) 
 	if len(plan.Edit.Tuning.Caches) == 0 {
 		return nil
 	}
-	_, added, err := derive.Tuned(plan.before, plan.Edit.Tuning)
+	_, added, err := domainedit.Tuned(plan.before, plan.Edit.Tuning)
 	if err != nil {
 		return err
 	}

@@ -10,12 +10,12 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/command/shared/refuse"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/platform"
 )
 
 // planHardware plans the CPU model and the interfaces, and checks them and the size against the hosts that may run the guest.
-func (k guestSet) planHardware(ctx context.Context, plan *setPlan, hardware *derive.Hardware, args request) error {
+func (k guestSet) planHardware(ctx context.Context, plan *setPlan, hardware *domainedit.Hardware, args request) error {
 	draft, err := k.surveyHosts(ctx, *plan)
 	if err != nil {
 		return err
@@ -34,7 +34,7 @@ func (k guestSet) planHardware(ctx context.Context, plan *setPlan, hardware *der
 		return err
 	}
 
-	now, err := derive.Settings(plan.before)
+	now, err := domainedit.Settings(plan.before)
 	if err != nil {
 		return err
 	}

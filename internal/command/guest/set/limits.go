@@ -8,7 +8,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/platform"
 )
 
@@ -38,7 +38,7 @@ func (k guestSet) defaultCPUWeight() *int {
 	case platform.CgroupsAbsent, platform.CgroupsWithoutCPU:
 		return nil
 	}
-	return new(derive.DefaultCPUWeight)
+	return new(domainedit.DefaultCPUWeight)
 }
 
 // limitsCopiedGuest reports whether a plan only limits a guest whose disks another command is copying. That can take hours, during

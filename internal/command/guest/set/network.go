@@ -12,7 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/command/shared/refuse"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // interfacePlanner applies the arguments about interfaces, one after the other. An interface leaves its lists once it is removed or
@@ -24,14 +24,14 @@ type interfacePlanner struct {
 	// paired has the interfaces of the running guest by their address in the definition, which can differ.
 	paired  map[string]api.GuestInterface
 	model   string // of a new interface
-	changes []derive.Interface
+	changes []domainedit.Interface
 }
 
 // changeInterfaces returns the wanted state of each interface that the arguments concern. defined are those of the definition. The
 // arguments can also select one that only the running guest has, and any by the MAC address that it has there.
 func changeInterfaces(
-	draft *provision.Draft, defined []api.GuestInterface, hardware *derive.Hardware, args request,
-) ([]derive.Interface, error) {
+	draft *provision.Draft, defined []api.GuestInterface, hardware *domainedit.Hardware, args request,
+) ([]domainedit.Interface, error) {
 	paired, liveOnly := hardware.LiveInterfaces()
 	p := interfacePlanner{draft: draft, defined: defined, liveOnly: liveOnly, paired: paired, model: hardware.InterfaceModel()}
 	for _, name := range args.RemoveNetworks {
@@ -73,7 +73,7 @@ func (p *interfacePlanner) remove(name string) error {
 	}
 
 	mac := all[index].MAC
-	p.changes = append(p.changes, derive.Interface{GuestInterface: api.GuestInterface{MAC: mac}, Remove: true})
+	p.changes = append(p.changes, domainedit.Interface{GuestInterface: api.GuestInterface{MAC: mac}, Remove: true})
 	p.drop(mac)
 	return nil
 }
@@ -231,13 +231,13 @@ func selectInterface(all []api.GuestInterface, name string) (int, error) {
 }
 
 // liveInterfaces translates changes of the definition for the running guest, whose interfaces keep their MAC addresses and models.
-func liveInterfaces(ctx context.Context, hardware *derive.Hardware, changes []derive.Interface) []derive.Interface {
+func liveInterfaces(ctx context.Context, hardware *domainedit.Hardware, changes []domainedit.Interface) []domainedit.Interface {
 	present, liveOnly := hardware.LiveInterfaces()
 	for _, nic := range liveOnly {
 		present[nic.MAC] = nic
 	}
 
-	var translated []derive.Interface
+	var translated []domainedit.Interface
 	for _, change := range changes {
 		live, exists := present[change.Was]
 		if !exists {

@@ -18,7 +18,7 @@ import (
 	"virtlvm/internal/command/shared/rules"
 	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 func (k guestSet) place(ctx context.Context, args api.GuestSetArgs) (string, error) {
@@ -32,7 +32,7 @@ func (k guestSet) place(ctx context.Context, args api.GuestSetArgs) (string, err
 // checkKeepsInstance refuses to have new keys or addresses written by a host that would make the guest repeat its first boot for them.
 func (k guestSet) checkKeepsInstance(ctx context.Context, host string, args request) error {
 	isRemote := host != "" && host != k.Host
-	if !isRemote || !args.changes(derive.InSeed) || args.UserData != nil {
+	if !isRemote || !args.changes(domainedit.InSeed) || args.UserData != nil {
 		return nil
 	}
 	isCurrent, err := api.CallFeature.Do(ctx, k.Peers, host, api.FeatureHostFailures)
@@ -67,7 +67,7 @@ func (k guestSet) plan(ctx context.Context, arguments api.GuestSetArgs) (command
 }
 
 func (k guestSet) planSettings(ctx context.Context, plan *setPlan, guest lookup.Guest, args request) error {
-	if args.changes(derive.InDefinition) {
+	if args.changes(domainedit.InDefinition) {
 		if err := k.planEdit(ctx, plan, guest, args); err != nil {
 			return err
 		}
@@ -75,12 +75,12 @@ func (k guestSet) planSettings(ctx context.Context, plan *setPlan, guest lookup.
 	if err := k.planSeed(ctx, plan, guest, args); err != nil {
 		return err
 	}
-	if args.changes(derive.InVariables) {
+	if args.changes(domainedit.InVariables) {
 		if err := k.planBootKeys(ctx, plan, guest); err != nil {
 			return err
 		}
 	}
-	if args.changes(derive.InRules) {
+	if args.changes(domainedit.InRules) {
 		if err := k.planRules(ctx, plan, args.RuleChange); err != nil {
 			return err
 		}
@@ -89,7 +89,7 @@ func (k guestSet) planSettings(ctx context.Context, plan *setPlan, guest lookup.
 }
 
 func (k guestSet) planSeed(ctx context.Context, plan *setPlan, guest lookup.Guest, args request) error {
-	if args.changes(derive.InSeed) {
+	if args.changes(domainedit.InSeed) {
 		return k.planReseed(ctx, plan, guest, args.SeedChange)
 	}
 	return k.followInterfaces(ctx, plan, guest)
@@ -110,7 +110,7 @@ func (k guestSet) targetsOf(ctx context.Context, plan setPlan, args request) []c
 	if plan.Live != nil && k.limitsCopiedGuest(ctx, plan) {
 		guest = command.GuestTarget("limits of "+plan.UUID, plan.Guest)
 	}
-	guest.Queued = !args.changes(derive.InSeed) && plan.Seed == nil // whether the seed is a target depends on the commands ahead
+	guest.Queued = !args.changes(domainedit.InSeed) && plan.Seed == nil // whether the seed is a target depends on the commands ahead
 	if plan.Seed == nil {
 		return []command.Target{guest}
 	}
@@ -171,12 +171,12 @@ func (k guestSet) planEdit(ctx context.Context, plan *setPlan, guest lookup.Gues
 	if err != nil {
 		return err
 	}
-	plan.Edit = &derive.Edit{
+	plan.Edit = &domainedit.Edit{
 		CPUs: args.CPUs, Memory: copyplan.RoundUp(args.Memory, managedlv.Mebibyte), Boot: bootOrder(args.Boot),
 		Description: args.Description, Panic: args.PanicDevice, Tags: tags,
 	}
 	if guest.Running() {
-		plan.Live = &derive.Edit{Description: args.Description, Tags: tags}
+		plan.Live = &domainedit.Edit{Description: args.Description, Tags: tags}
 	}
 	if err := k.planLimits(plan, args.LimitChange); err != nil {
 		return err
@@ -217,7 +217,7 @@ func bootOrder(names []string) []string {
 func (k guestSet) planDevices(ctx context.Context, plan *setPlan, guest lookup.Guest, dom *domain.Domain, args request) error {
 	live, _ := k.Local().Running(guest.Name) //nolint:errcheck // editable has checked it
 	plan.status = live.XML
-	hardware, err := derive.ReadHardware(live.XML, plan.before)
+	hardware, err := domainedit.ReadHardware(live.XML, plan.before)
 	if err != nil {
 		return err
 	}
@@ -242,16 +242,16 @@ func (k guestSet) planDevices(ctx context.Context, plan *setPlan, guest lookup.G
 }
 
 // planCDDrive adds a CD drive, unless the definition has an empty one besides the spare drive of a new guest.
-func planCDDrive(edit *derive.Edit, guest lookup.Guest, dom *domain.Domain, hardware *derive.Hardware) error {
+func planCDDrive(edit *domainedit.Edit, guest lookup.Guest, dom *domain.Domain, hardware *domainedit.Hardware) error {
 	for _, drive := range dom.Drives {
-		if drive.Device == "cdrom" && drive.Empty && !derive.IsSpareDrive(drive.Target) {
+		if drive.Device == "cdrom" && drive.Empty && !domainedit.IsSpareDrive(drive.Target) {
 			edit.CDDrive = drive.Target
 			return nil
 		}
 	}
 
 	bus := hardware.CDBus()
-	edit.CDDrive = derive.FreeTarget(bus, func(name string) bool { return guest.HasTarget(name) || hardware.HasDrive(name) })
+	edit.CDDrive = domainedit.FreeTarget(bus, func(name string) bool { return guest.HasTarget(name) || hardware.HasDrive(name) })
 	slot, err := hardware.Place(edit.CDDrive, bus)
 	if err != nil {
 		return refuse.Unsupported("%v; add the CD drive with %s", err, api.Advise("virsh edit"))
@@ -270,7 +270,7 @@ func (k guestSet) listChanges(ctx context.Context, plan *setPlan, dom *domain.Do
 	if err != nil {
 		return err
 	}
-	plan.Changes, err = derive.Differences(plan.before, plan.after)
+	plan.Changes, err = domainedit.Differences(plan.before, plan.after)
 	if err != nil {
 		return err
 	}

@@ -55,7 +55,7 @@ func (k guestSet) storeRecorded(ctx context.Context, cmd command.Command, plan s
 	if plan.Protect == nil && plan.Freeze == nil {
 		return nil
 	}
-	writer, err := k.Records().Await(ctx, activation.Work{Key: cmd.Key, Guest: plan.UUID}, plan.UUID, plan.Guest, plan.VG)
+	writer, err := k.Records().Await(ctx, activation.Owner{Key: cmd.Key, Guest: plan.UUID}, plan.UUID, plan.Guest, plan.VG)
 	if err != nil {
 		return err
 	}

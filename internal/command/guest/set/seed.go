@@ -239,7 +239,7 @@ func (k guestSet) writeSeed(ctx context.Context, cmd command.Command, plan setPl
 	if plan.Seed == nil {
 		return nil
 	}
-	work := activation.Work{Key: cmd.Key, Guest: plan.UUID}
+	work := activation.Owner{Key: cmd.Key, Guest: plan.UUID}
 	volume, err := managedlv.AcquirePlanned(ctx, k.Engine, work, plan.Seed.Volume.Name, plan.Seed.Volume.Volume, model.RoleWritable)
 	if err != nil {
 		return err

@@ -1,7 +1,7 @@
 // Package set implements guest.set, which changes the hardware and other settings of a guest. It also answers the queries for
 // the present settings, and for the disks that would gain from tuning.
 //
-// To add a setting, give it a row in derive/setting_table.go, and plan it in plan.go. A setting of the definition is then part of the
+// To add a setting, give it a row in domainedit/setting_table.go, and plan it in plan.go. A setting of the definition is then part of the
 // plan's Edit. Any other one also needs a step in apply, and a line in explain.go.
 package set
 
@@ -23,7 +23,7 @@ import (
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/rules"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // Types declares the command types of this package.
@@ -54,11 +54,11 @@ type guestSet struct{ provision.Base }
 
 // setPlan is the stored plan.
 type setPlan struct {
-	Guest string       `json:"guest"`
-	UUID  string       `json:"uuid"`
-	Edit  *derive.Edit `json:"edit,omitempty"`
+	Guest string           `json:"guest"`
+	UUID  string           `json:"uuid"`
+	Edit  *domainedit.Edit `json:"edit,omitempty"`
 	// Live is the part of Edit that the running guest can take, in terms of its own devices. Earlier releases used Edit itself.
-	Live *derive.Edit `json:"live,omitempty"`
+	Live *domainedit.Edit `json:"live,omitempty"`
 	// Grow is the size that the running guest is to have, as far as it has room.
 	Grow api.GuestSize `json:"grow,omitzero"`
 	// Protect and Freeze are set only if they change.
@@ -111,7 +111,7 @@ func (k guestSet) start(ctx context.Context, r *run) error {
 	if err != nil {
 		return err
 	}
-	if !args.changes(derive.InSeed) || r.Rebooted {
+	if !args.changes(domainedit.InSeed) || r.Rebooted {
 		return nil
 	}
 
@@ -167,8 +167,8 @@ func (k guestSet) finish(ctx context.Context, r *run) error {
 
 // apply does the steps that remain.
 func (k guestSet) apply(ctx context.Context, r *run) error {
-	if r.Status.Began != nil {
-		return seedError(r.Status.Began)
+	if r.Status.StartErr != nil {
+		return seedError(r.Status.StartErr)
 	}
 	plan := &r.Plan
 	isFresh := plan.Provisional
@@ -213,7 +213,7 @@ func (k guestSet) editDefinition(ctx context.Context, r *run) error {
 		return err
 	}
 	plan := &r.Plan
-	return k.Editor().Edit(ctx, r.Key, plan.subject(), definition.Settings(func(now definition.Current) (*derive.Edit, error) {
+	return k.Editor().Edit(ctx, r.Key, plan.subject(), definition.Settings(func(now definition.Current) (*domainedit.Edit, error) {
 		if plan.Edit.Tags == nil {
 			return plan.Edit, nil
 		}

@@ -12,7 +12,7 @@ import (
 	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -74,23 +74,23 @@ func (k guestSet) localSettings(ctx context.Context, _ string, query api.GuestQu
 
 	xml, err := k.Lookup().Document(query.Name)
 	if err != nil && runs { // it is transient
-		settings, err := derive.Settings(live.XML)
+		settings, err := domainedit.Settings(live.XML)
 		settings.Agent = agentState(live)
 		return settings, err
 	}
 	if err != nil {
 		return api.GuestSettings{}, err
 	}
-	settings, err := derive.Settings(xml)
+	settings, err := domainedit.Settings(xml)
 	if err != nil || !runs {
 		return settings, err
 	}
 	settings.Agent = agentState(live)
-	settings.Pending, err = derive.Differences(live.XML, xml)
+	settings.Pending, err = domainedit.Differences(live.XML, xml)
 	if err != nil {
 		return settings, err
 	}
-	liveOnly, err := derive.LiveOnlyDiskLimits(live.XML, xml)
+	liveOnly, err := domainedit.LiveOnlyDiskLimits(live.XML, xml)
 	if err != nil {
 		return settings, err
 	}

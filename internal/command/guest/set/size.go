@@ -16,7 +16,7 @@ import (
 	"virtlvm/internal/command/shared/rules"
 	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // planRoom plans the maxima of CPUs and memory. A guest that outgrows its room gets that of a new guest of its size.
@@ -41,7 +41,7 @@ func (k guestSet) planGrowth(ctx context.Context, plan *setPlan, draft *provisio
 	if err != nil {
 		return err
 	}
-	growth, err := derive.GrowthOf(live.XML, wanted)
+	growth, err := domainedit.GrowthOf(live.XML, wanted)
 	if err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func (k guestSet) planGrowth(ctx context.Context, plan *setPlan, draft *provisio
 }
 
 // checkFreeMemory refuses a module that this host has no memory for, and warns of one that overcommits it.
-func (k guestSet) checkFreeMemory(ctx context.Context, plan *setPlan, draft *provision.Draft, growth derive.Growth) error {
+func (k guestSet) checkFreeMemory(ctx context.Context, plan *setPlan, draft *provision.Draft, growth domainedit.Growth) error {
 	grown, err := placement.ResidentOf([]byte(draft.Definition))
 	if err != nil {
 		return err
@@ -114,8 +114,8 @@ func (k guestSet) grow(ctx context.Context, plan setPlan) {
 // reachesSize reports, for the CPUs and for the memory, whether the running guest gets all that is requested.
 func (p setPlan) reachesSize() map[string]bool {
 	return map[string]bool{
-		derive.SettingCPUs:   p.Grow.CPUs != 0 && p.Grow.CPUs == p.reached.CPUs,
-		derive.SettingMemory: p.Grow.Memory != 0 && p.Grow.Memory == p.reached.Memory,
+		domainedit.SettingCPUs:   p.Grow.CPUs != 0 && p.Grow.CPUs == p.reached.CPUs,
+		domainedit.SettingMemory: p.Grow.Memory != 0 && p.Grow.Memory == p.reached.Memory,
 	}
 }
 
@@ -135,7 +135,7 @@ func (k guestSet) addOnline(ctx context.Context, settings *api.GuestSettings, uu
 	if !domain.HasAgent(status) {
 		return nil
 	}
-	plugged, err := derive.Plugged(status)
+	plugged, err := domainedit.Plugged(status)
 	if err != nil || plugged == (api.GuestSize{}) {
 		return err
 	}
@@ -144,6 +144,6 @@ func (k guestSet) addOnline(ctx context.Context, settings *api.GuestSettings, uu
 
 	// The agent counts whole blocks of memory.
 	settings.Online = api.GuestSize{CPUs: min(online.CPUs, plugged.CPUs), Memory: min(online.Memory, plugged.Memory)}
-	settings.Pending = append(settings.Pending, derive.Offline(plugged, online)...)
+	settings.Pending = append(settings.Pending, domainedit.Offline(plugged, online)...)
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // planTags returns all tags that the guest is to have, or nil if the arguments concern none.
@@ -58,7 +58,7 @@ func (k guestSet) describeAccess(ctx context.Context, d *command.Description, gu
 	if plan.Edit.Tags == nil {
 		return nil
 	}
-	now, err := derive.Settings(plan.before)
+	now, err := domainedit.Settings(plan.before)
 	if err != nil {
 		return err
 	}

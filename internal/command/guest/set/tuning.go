@@ -13,12 +13,12 @@ import (
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/platform"
 )
 
 // tuning returns all settings for the disks of a guest that are on managed volumes. host is this one.
-func tuning(ctx context.Context, d deps.Deps, dom *domain.Domain, host platform.Host) (derive.Tuning, error) {
+func tuning(ctx context.Context, d deps.Deps, dom *domain.Domain, host platform.Host) (domainedit.Tuning, error) {
 	wanted, err := tuningOfImages(ctx, d, dom, host)
 	qemus := d.Editor().AskQEMUs(ctx, dom.UUID)
 	wanted.PossibleRisk = qemus.PossibleRisk()
@@ -27,8 +27,8 @@ func tuning(ctx context.Context, d deps.Deps, dom *domain.Domain, host platform.
 }
 
 // tuningOfImages is tuning without regard to the other hosts.
-func tuningOfImages(ctx context.Context, d deps.Deps, dom *domain.Domain, host platform.Host) (derive.Tuning, error) {
-	wanted := derive.Tuning{Caches: map[string]int64{}, Thread: host.ThreadSafeNBD()}
+func tuningOfImages(ctx context.Context, d deps.Deps, dom *domain.Domain, host platform.Host) (domainedit.Tuning, error) {
+	wanted := domainedit.Tuning{Caches: map[string]int64{}, Thread: host.ThreadSafeNBD()}
 	for _, disk := range dom.Disks {
 		if !disk.Drive() || disk.Device == "cdrom" {
 			continue
@@ -71,7 +71,7 @@ func Untuned(ctx context.Context, d deps.Deps) map[string][]string {
 		t.PossibleRisk = d.Editor().MayRun(dom.UUID, qemus).PossibleRisk()
 		t.CacheOnly = !d.Registry.Registered(dom.UUID)
 		doc, _ := d.Lookup().Document(dom.Name) //nolint:errcheck // other checks report what is unreadable
-		_, added, _ := derive.Tuned(doc, t)     //nolint:errcheck // other checks report what is unreadable
+		_, added, _ := domainedit.Tuned(doc, t) //nolint:errcheck // other checks report what is unreadable
 		for _, target := range slices.Sorted(maps.Keys(added)) {
 			text := fmt.Sprintf("guest %s: disk %s lacks: %s", message.Quote(dom.Name), target, strings.Join(added[target], ", "))
 			byGuest[dom.Name] = append(byGuest[dom.Name], text)

@@ -21,7 +21,7 @@ func JobResult(ctx context.Context, k deps.Deps, c command.Command, s command.St
 	invalid := DecodeLastLine(out, into)
 	switch {
 	case err != nil || !r.OK():
-		return jobrun.FailureReason(k.Jobs, c, r, s.Began), err
+		return jobrun.FailureReason(k.Jobs, c, r, s.StartErr), err
 	case invalid != nil:
 		return "the output of the job was lost; repeat the command", unread
 	}

@@ -33,7 +33,7 @@ func (s Store) UpdatePolicies(ctx context.Context, key string, change func(polic
 	store.Wait = time.Minute
 	vgs, noVG := s.OpenVGs(ctx) // the record may exist regardless
 	changed := false
-	stored, err := store.Update(ctx, activation.Work{Key: key}, vgs, func(stored policy.Document) error {
+	stored, err := store.Update(ctx, activation.Owner{Key: key}, vgs, func(stored policy.Document) error {
 		change(stored)
 		changed = true
 		return nil

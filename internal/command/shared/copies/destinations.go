@@ -25,7 +25,7 @@ type Destinations struct {
 		Lookup(ctx context.Context, name string) (model.Volume, error)
 		ManagedVolumes(ctx context.Context) ([]model.Volume, error)
 		Space(ctx context.Context, vg string) (capacity.Group, error)
-		Resize(ctx context.Context, w activation.Work, v model.Volume, size int64) error
+		Resize(ctx context.Context, w activation.Owner, v model.Volume, size int64) error
 	}
 	Images interface {
 		Create(ctx context.Context, path string, spec qemuimg.ImageSpec) error
@@ -36,7 +36,7 @@ type Destinations struct {
 	Sizer    copyplan.Sizer
 	Resolver *domain.Resolver
 	// Holds reports whether a command holds a volume.
-	Holds func(activation.Work, model.Volume) bool
+	Holds func(activation.Owner, model.Volume) bool
 	// ZeroFirst reports whether the space that is freed in a VG must be zeroed first.
 	ZeroFirst func(ctx context.Context, vg string) bool
 }
@@ -74,7 +74,7 @@ func (d Destinations) CreateTarget(ctx context.Context, src storage.Volume, path
 
 // MakeRoom extends a volume to at least size bytes, and may take the reserve of its VG. The command, or a guest on
 // this host, must hold the volume exclusively.
-func (d Destinations) MakeRoom(ctx context.Context, w activation.Work, v model.Volume, size int64) (model.Volume, error) {
+func (d Destinations) MakeRoom(ctx context.Context, w activation.Owner, v model.Volume, size int64) (model.Volume, error) {
 	now, err := d.Engine.Lookup(ctx, v.Name())
 	if err != nil {
 		return v, err
@@ -94,7 +94,7 @@ func (d Destinations) MakeRoom(ctx context.Context, w activation.Work, v model.V
 }
 
 // Trim reduces a qcow2 volume to its image plus the headroom. Only the command may hold it. wipe zeroes what is freed.
-func (d Destinations) Trim(ctx context.Context, w activation.Work, v model.Volume, virtual int64, wipe bool) error {
+func (d Destinations) Trim(ctx context.Context, w activation.Owner, v model.Volume, virtual int64, wipe bool) error {
 	g, err := d.Engine.Space(ctx, v.VG)
 	if err != nil {
 		return err
@@ -114,7 +114,7 @@ func (d Destinations) Trim(ctx context.Context, w activation.Work, v model.Volum
 
 // TrimCopy trims a finished copy if it is to get the tags of a thin volume. A copy that stays larger is still valid, so
 // it returns only the errors that require a retry.
-func (d Destinations) TrimCopy(ctx context.Context, w activation.Work, v model.Volume, tags []string) error {
+func (d Destinations) TrimCopy(ctx context.Context, w activation.Owner, v model.Volume, tags []string) error {
 	if !copyplan.IsThin(tags) || w.Guest != "" || !d.Holds(w, v) {
 		return nil
 	}

@@ -121,7 +121,7 @@ func (s Sources) Choose(ctx context.Context, p *Plan, src model.Volume, dir stri
 
 // Open repeats the checks of a conversion now that the command holds the source, and acquires the backing chain if it is to
 // be flattened. It returns the number of bytes to copy and the space that the copy needs.
-func (s Sources) Open(ctx context.Context, w activation.Work, p *Plan, src model.Volume) (length, need int64, err error) {
+func (s Sources) Open(ctx context.Context, w activation.Owner, p *Plan, src model.Volume) (length, need int64, err error) {
 	if p.Method().Verbatim() {
 		length = s.openVerbatim(ctx, p, src)
 		return length, length, nil

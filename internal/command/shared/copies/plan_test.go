@@ -48,7 +48,7 @@ func TestPlansOfVolumeCopies(t *testing.T) {
 			if request.overThin {
 				p.Tags = copyplan.WithThin(p.Tags, copytest.Virtual)
 			}
-			length, need, err := sources.Open(t.Context(), activation.Work{}, &p, src.Volume.Volume)
+			length, need, err := sources.Open(t.Context(), activation.Owner{}, &p, src.Volume.Volume)
 			answers.Add(name, err, "%s to %s, keeps image %t, length %d, need %d, tags %v, options %v, from %s",
 				p.Format, p.ToFormat, p.KeepsImage, length, need, p.Tags, p.Options, p.Copy().From.Name)
 		}

@@ -26,9 +26,9 @@ type Sources struct {
 		Lookup(ctx context.Context, name string) (model.Volume, error)
 		Describe(ctx context.Context, v model.Volume, format string) storage.Volume
 		HoldsOf(id model.VolumeID) []model.Hold
-		Free(ctx context.Context, w activation.Work, v model.Volume, role model.Role) error
-		Acquire(ctx context.Context, w activation.Work, name string, role model.Role) (model.Volume, error)
-		Retag(ctx context.Context, w activation.Work, v model.Volume, add, del []string) error
+		Free(ctx context.Context, w activation.Owner, v model.Volume, role model.Role) error
+		Acquire(ctx context.Context, w activation.Owner, name string, role model.Role) (model.Volume, error)
+		Retag(ctx context.Context, w activation.Owner, v model.Volume, add, del []string) error
 	}
 	Sizer    copyplan.Sizer
 	Files    *hostfile.FS
@@ -63,12 +63,12 @@ func (s Sources) Readable(ctx context.Context, src model.Volume, shared bool) er
 		return api.Errorf(api.KindInUse, refusal+"copy the disk with %s",
 			src.Name(), s.Host, h.Subject(), h.Role, api.Advise("virtlvm volume snapshot %s --to-volume VG/LV", src.Name()))
 	}
-	return s.Engine.Free(ctx, activation.Work{}, src, roleOf(shared))
+	return s.Engine.Free(ctx, activation.Owner{}, src, roleOf(shared))
 }
 
 // AcquireLayers acquires the volumes of a backing chain in shared mode. One that is not managed, such as the host's
 // own, is refused.
-func (s Sources) AcquireLayers(ctx context.Context, w activation.Work, chain []storage.Layer) error {
+func (s Sources) AcquireLayers(ctx context.Context, w activation.Owner, chain []storage.Layer) error {
 	for _, l := range chain {
 		if l.Volume == "" {
 			continue
@@ -139,13 +139,13 @@ func (s Sources) ReadFileImage(ctx context.Context, v *storage.Volume, f hostfil
 
 // RecordFormat tags a volume that is about to leave its guest's definition with the format and encryption stated there.
 // Otherwise, it would count as raw afterwards. The command can do without the tags, so a failure is a warning.
-func (s Sources) RecordFormat(ctx context.Context, w activation.Work, name string) {
+func (s Sources) RecordFormat(ctx context.Context, w activation.Owner, name string) {
 	if err := s.recordFormat(ctx, w, name); err != nil && !inventory.IsGone(err) {
 		api.Warn(ctx, api.WarnOther, "", "cannot record the format of %s, so specify --format when you use it again: %v", name, err)
 	}
 }
 
-func (s Sources) recordFormat(ctx context.Context, w activation.Work, name string) error {
+func (s Sources) recordFormat(ctx context.Context, w activation.Owner, name string) error {
 	v, err := s.Engine.Lookup(ctx, name)
 	if err != nil || v.Format() != "" {
 		return err

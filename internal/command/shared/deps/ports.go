@@ -20,7 +20,7 @@ import (
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/migration"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/prereq"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/san/lease"
@@ -41,38 +41,38 @@ type Engine interface {
 	HoldsBy(owner string) []model.Hold
 	Holding() []string
 	FollowLinks(ctx context.Context, uuid string) error
-	FirstLink(ctx context.Context, w activation.Work, v model.Volume) []string
-	EntrustLinks(ctx context.Context, w activation.Work) error
+	FirstLink(ctx context.Context, w activation.Owner, v model.Volume) []string
+	PrepareLinksForExternalWriter(ctx context.Context, w activation.Owner) error
 	StateOf(ctx context.Context, v model.Volume) (model.Actual, error)
-	Free(ctx context.Context, w activation.Work, v model.Volume, role model.Role) error
+	Free(ctx context.Context, w activation.Owner, v model.Volume, role model.Role) error
 	FreeFor(ctx context.Context, owner string, v model.Volume, role model.Role) error
 	FreeEach(ctx context.Context, owner string, vols []model.Volume, role model.Role) (map[model.VolumeID]error, error)
 	StartNeeds(ctx context.Context, dom *domain.Domain) ([]model.Need, error)
-	Acquire(ctx context.Context, w activation.Work, name string, role model.Role) (model.Volume, error)
+	Acquire(ctx context.Context, w activation.Owner, name string, role model.Role) (model.Volume, error)
 	ReleaseHolds(ctx context.Context, key string) error
 	Readers(ctx context.Context, root, vg string) func(lv string) storage.Reader
 	Space(ctx context.Context, vg string) (capacity.Group, error)
 	ExtentSize(ctx context.Context, vg string) (extent, free int64, err error)
-	Create(ctx context.Context, w activation.Work, name string, size int64, tags ...string) (model.Volume, error)
-	Resize(ctx context.Context, w activation.Work, v model.Volume, size int64) error
+	Create(ctx context.Context, w activation.Owner, name string, size int64, tags ...string) (model.Volume, error)
+	Resize(ctx context.Context, w activation.Owner, v model.Volume, size int64) error
 	Describe(ctx context.Context, v model.Volume, format string) storage.Volume
 	Outdated(ctx context.Context, v model.Volume) string
 	DescribeAll(ctx context.Context, vols []model.Volume) []storage.Volume
 	Chain(ctx context.Context, disk domain.Disk) ([]storage.Layer, error)
-	RetainVolume(ctx context.Context, w activation.Work, v model.Volume)
+	RetainVolume(ctx context.Context, w activation.Owner, v model.Volume)
 	Evacuating(ctx context.Context, vg string) bool
 	Properties(ctx context.Context, v model.Volume) (model.Properties, error)
-	Inherit(ctx context.Context, w activation.Work, v model.Volume, want model.Properties) error
-	RemoveIncomplete(ctx context.Context, w activation.Work, name string, wipe func(model.Volume) error) error
+	Inherit(ctx context.Context, w activation.Owner, v model.Volume, want model.Properties) error
+	RemoveIncomplete(ctx context.Context, w activation.Owner, name string, wipe func(model.Volume) error) error
 	Expendable(ctx context.Context, v model.Volume, removed bool) error
-	Remove(ctx context.Context, w activation.Work, v model.Volume) error
-	RemoveIdle(ctx context.Context, w activation.Work, v model.Volume) (removed bool, err error)
-	AcquireAll(ctx context.Context, w activation.Work, vols []model.Volume) error
-	SoleUser(ctx context.Context, w activation.Work, vols ...model.Volume) error
-	RetagAll(ctx context.Context, w activation.Work, vols []model.Volume, add, del []string) error
-	RemoveAll(ctx context.Context, w activation.Work, vols []model.Volume, tag string) error
+	Remove(ctx context.Context, w activation.Owner, v model.Volume) error
+	RemoveIdle(ctx context.Context, w activation.Owner, v model.Volume) (removed bool, err error)
+	AcquireAll(ctx context.Context, w activation.Owner, vols []model.Volume) error
+	SoleUser(ctx context.Context, w activation.Owner, vols ...model.Volume) error
+	RetagAll(ctx context.Context, w activation.Owner, vols []model.Volume, add, del []string) error
+	RemoveAll(ctx context.Context, w activation.Owner, vols []model.Volume, tag string) error
 	Needed(ctx context.Context, guest string, vols []model.Volume, overlays map[string][]string) (map[string]string, error)
-	Settle(ctx context.Context, uuid string) error
+	SyncHolds(ctx context.Context, uuid string) error
 	guestdisk.Gate
 	Migrations
 	ExpectImage(uuid, path string) (done func())
@@ -105,7 +105,7 @@ type Virt interface {
 	Validate(ctx context.Context, xml string) error
 	placement.Hypervisor
 	Addresses(ctx context.Context, uuid string) ([]api.GuestAddress, error)
-	EditLive(ctx context.Context, uuid string, e derive.Edit) error
+	EditLive(ctx context.Context, uuid string, e domainedit.Edit) error
 	Grow(ctx context.Context, uuid string, wanted api.GuestSize) error
 	Online(ctx context.Context, uuid string) (api.GuestSize, error)
 	Active(ctx context.Context, uuid string) (bool, error)
@@ -217,17 +217,17 @@ type Registry interface {
 	CancelRestart(uuid string) (inProgress bool)
 	SetStopped(ctx context.Context, uuid string) error
 	Resolve(ctx context.Context, uuid, host string) error
-	Register(ctx context.Context, w activation.Work, uuid, name, vg string, hosts ...string) error
-	Unregister(ctx context.Context, w activation.Work, uuid, volume string) error
-	MoveRecord(ctx context.Context, w activation.Work, uuid, vg string) error
+	Register(ctx context.Context, w activation.Owner, uuid, name, vg string, hosts ...string) error
+	Unregister(ctx context.Context, w activation.Owner, uuid, volume string) error
+	MoveRecord(ctx context.Context, w activation.Owner, uuid, vg string) error
 	AnnounceRecord(ctx context.Context, uuid, vg string)
 	DiscardSaved(ctx context.Context, uuid string, hosts []string) error
 	ResetState(ctx context.Context, uuid string, state, hosts []string) (failed map[string]string, err error)
-	Delete(ctx context.Context, w activation.Work, uuid, name, vg string) (missed map[string]error, err error)
-	RenameCopies(ctx context.Context, w activation.Work, uuid, from, to, vg string) (missed map[string]error, err error)
+	Delete(ctx context.Context, w activation.Owner, uuid, name, vg string) (missed map[string]error, err error)
+	RenameCopies(ctx context.Context, w activation.Owner, uuid, from, to, vg string) (missed map[string]error, err error)
 	DropNotices(ctx context.Context, host string) error
 	Stranded(ctx context.Context, uuid string) (vg string)
-	Renew(ctx context.Context, w activation.Work, replacement record.Replacement) error
+	Renew(ctx context.Context, w activation.Owner, replacement record.Replacement) error
 	LostRegistration(ctx context.Context, uuid string) registration.Remembered
 	Abandon(ctx context.Context, uuid, vg string) error
 	Watchdogs(ctx context.Context, vg string) map[string]error

@@ -46,9 +46,9 @@ var (
 )
 
 // IntentRecovery completes or undoes an interrupted command of a guest that runs nowhere. w holds the guest's record.
-type IntentRecovery func(ctx context.Context, d Deps, w activation.Work, intent *record.Intent) error
+type IntentRecovery func(ctx context.Context, d Deps, w activation.Owner, intent *record.Intent) error
 
 // With binds a recovery to its dependencies, for TakeOver.
-func (r IntentRecovery) With(ctx context.Context, d Deps) func(activation.Work, *record.Intent) error {
-	return func(w activation.Work, intent *record.Intent) error { return r(ctx, d, w, intent) }
+func (r IntentRecovery) With(ctx context.Context, d Deps) func(activation.Owner, *record.Intent) error {
+	return func(w activation.Owner, intent *record.Intent) error { return r(ctx, d, w, intent) }
 }

@@ -20,7 +20,7 @@ import (
 // Volume is a new volume. It has the tag of its command permanently, and the incomplete tag until it is committed.
 type Volume struct {
 	deps.Deps
-	Work activation.Work
+	Work activation.Owner
 	Name string
 	// Tags and Properties are set by Commit.
 	Tags       []string
@@ -34,7 +34,7 @@ type Volume struct {
 }
 
 // NewVolume returns a new volume that gets tags when it is committed.
-func NewVolume(d deps.Deps, w activation.Work, name string, tags ...string) Volume {
+func NewVolume(d deps.Deps, w activation.Owner, name string, tags ...string) Volume {
 	return Volume{Deps: d, Work: w, Name: name, Tags: tags}
 }
 

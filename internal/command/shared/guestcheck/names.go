@@ -27,7 +27,7 @@ const namesTimeout = time.Minute
 
 // WithNames calls publish, which checks a guest's name and then defines the guest, while no other command in the cluster
 // does so. An error of kind unknown means that the caller must try again.
-func (n Names) WithNames(ctx context.Context, w activation.Work, publish func() error) error {
+func (n Names) WithNames(ctx context.Context, w activation.Owner, publish func() error) error {
 	defer n.awaitTurn(ctx)()
 	vgs, unread := n.OpenVGs(ctx)
 	tolerate.Log(ctx, "list the volume groups", unread) // the record may exist regardless

@@ -9,17 +9,17 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // Definition adds how one definition of a guest differs from another: its hardware, interfaces, tags, and the disks
 // that come and go. The caller describes what happens to the content of the disks that both have.
 func Definition(d *command.Description, guest command.Object, before, after []byte) error {
-	from, err := derive.Settings(before)
+	from, err := domainedit.Settings(before)
 	if err != nil {
 		return err
 	}
-	to, err := derive.Settings(after)
+	to, err := domainedit.Settings(after)
 	if err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func Definition(d *command.Description, guest command.Object, before, after []by
 
 // Replacement is Definition for a revert or restore, through which a guest keeps its present limits and tags.
 func Replacement(d *command.Description, guest command.Object, present, earlier []byte) error {
-	next, err := derive.WithLimitsOf(earlier, present)
+	next, err := domainedit.WithLimitsOf(earlier, present)
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func Replacement(d *command.Description, guest command.Object, present, earlier 
 	if err != nil {
 		return err
 	}
-	next, err = derive.WithTags(next, now.Tags)
+	next, err = domainedit.WithTags(next, now.Tags)
 	if err != nil {
 		return err
 	}
@@ -65,18 +65,18 @@ func Replacement(d *command.Description, guest command.Object, present, earlier 
 
 // Settings adds how the settings in two definitions differ.
 func Settings(d *command.Description, guest command.Object, from, to api.GuestSettings) {
-	add(d, guest, derive.Changes(from, to))
+	add(d, guest, domainedit.Changes(from, to))
 }
 
 // NewGuest adds the hardware, networks and tags of a guest that does not exist yet. Its UUID and MAC addresses are
 // left out, because each plan generates others.
 func NewGuest(d *command.Description, name string, definition []byte) error {
-	settings, err := derive.Settings(definition)
+	settings, err := domainedit.Settings(definition)
 	if err != nil {
 		return err
 	}
 	guest := command.GuestObject(name, "")
-	add(d, guest, derive.InitialSettings(settings))
+	add(d, guest, domainedit.InitialSettings(settings))
 
 	var networks []string
 	for _, i := range settings.Interfaces {
@@ -86,7 +86,7 @@ func NewGuest(d *command.Description, name string, definition []byte) error {
 	return nil
 }
 
-func add(d *command.Description, guest command.Object, changes []derive.Change) {
+func add(d *command.Description, guest command.Object, changes []domainedit.Change) {
 	for _, change := range changes {
 		d.Change(guest, change.Property, change.From, change.To)
 	}

@@ -9,7 +9,7 @@ import (
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/disk/storage"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/rpc"
 )
 
@@ -72,9 +72,9 @@ func (d Declarations) FitCache(ctx context.Context, key, volume string) {
 }
 
 func (d Declarations) fitCacheOf(ctx context.Context, key string, guest definition.Guest, target string, cache int64) {
-	tuning := derive.Tuning{Caches: map[string]int64{target: cache}, CacheOnly: true}
+	tuning := domainedit.Tuning{Caches: map[string]int64{target: cache}, CacheOnly: true}
 	lacksCache := func(doc []byte) bool {
-		_, added, err := derive.Tuned(doc, tuning)
+		_, added, err := domainedit.Tuned(doc, tuning)
 		return err != nil || len(added) > 0
 	}
 

@@ -27,7 +27,7 @@ type Paused struct {
 	Engine interface {
 		CheckRecorded(uuid string) error
 		HoldsBy(owner string) []model.Hold
-		Settle(ctx context.Context, uuid string) error
+		SyncHolds(ctx context.Context, uuid string) error
 	}
 	Virt interface {
 		ActivateDisks(ctx context.Context, uuid string) error
@@ -56,7 +56,7 @@ func (p Paused) ActivatePaused(ctx context.Context, uuid string) error {
 		return err
 	}
 	if slices.ContainsFunc(p.Engine.HoldsBy(uuid), inHandoff) { // a guest that has just arrived
-		if err := p.Engine.Settle(ctx, uuid); err != nil {
+		if err := p.Engine.SyncHolds(ctx, uuid); err != nil {
 			return err
 		}
 	}

@@ -56,7 +56,7 @@ type Store struct {
 // Intend locks a guest's record and stores the intent of a command in it, or returns the stored one. A missing record is
 // created beside one of the given volumes. The command calls EndIntent once the guest can start again.
 func (in Store) Intend(
-	ctx context.Context, w activation.Work, g guestdisk.User, typeName string, plan any, volumes []string,
+	ctx context.Context, w activation.Owner, g guestdisk.User, typeName string, plan any, volumes []string,
 ) (Intent, error) {
 	i := Intent{Intent: &record.Intent{}}
 	if g.UUID == "" {
@@ -95,7 +95,7 @@ func (in Store) Intend(
 }
 
 // createRecord tries the VG of each volume in turn.
-func (in Store) createRecord(ctx context.Context, w activation.Work, g guestdisk.User, volumes []string) (*record.Writer, error) {
+func (in Store) createRecord(ctx context.Context, w activation.Owner, g guestdisk.User, volumes []string) (*record.Writer, error) {
 	var writer *record.Writer
 	err := error(record.ErrNone)
 	for _, name := range volumes {
@@ -117,15 +117,15 @@ func (in Store) blocked(ctx context.Context, g guestdisk.User) bool {
 }
 
 // HoldsRecord reports whether a command holds the record of a guest.
-func (in Store) HoldsRecord(w activation.Work, uuid string) bool {
-	return slices.ContainsFunc(in.Engine.HoldsBy(w.Owner()), func(h model.Hold) bool {
+func (in Store) HoldsRecord(w activation.Owner, uuid string) bool {
+	return slices.ContainsFunc(in.Engine.HoldsBy(w.ID()), func(h model.Hold) bool {
 		return h.Phase == model.PhaseHeld && h.Target().LV == model.RecordLV(uuid)
 	})
 }
 
 // EndIntent removes the intent of a command, and a record that has existed only for it. If the guest runs elsewhere by
 // now, its next start does so.
-func (in Store) EndIntent(ctx context.Context, w activation.Work, uuid string) error {
+func (in Store) EndIntent(ctx context.Context, w activation.Owner, uuid string) error {
 	if uuid == "" {
 		return nil
 	}
@@ -149,7 +149,7 @@ func (in Store) hasRemains(ctx context.Context, key, uuid string) bool {
 	return intent.Command == key || isEmpty
 }
 
-func (in Store) clear(ctx context.Context, w activation.Work, uuid string) error {
+func (in Store) clear(ctx context.Context, w activation.Owner, uuid string) error {
 	writer, err := in.Records.Open(ctx, w, uuid, "", "")
 	if err != nil {
 		return err
@@ -174,8 +174,8 @@ func CheckFinished(rec record.Record) error {
 
 // TakeOver runs the recovery of the command with a key, if that is still unfinished, and releases all its holds. The
 // lock of the record proves that its executor has stopped working on it.
-func (in Store) TakeOver(ctx context.Context, uuid, key string, finish func(activation.Work, *record.Intent) error) error {
-	err := in.takeOver(ctx, activation.Work{Key: key, Guest: uuid}, finish)
+func (in Store) TakeOver(ctx context.Context, uuid, key string, finish func(activation.Owner, *record.Intent) error) error {
+	err := in.takeOver(ctx, activation.Owner{Key: key, Guest: uuid}, finish)
 	unreleased := in.Engine.ReleaseHolds(context.WithoutCancel(ctx), key)
 	if api.KindOf(unreleased) == api.KindInUse { // the engine deactivates an open volume later
 		return err
@@ -183,7 +183,7 @@ func (in Store) TakeOver(ctx context.Context, uuid, key string, finish func(acti
 	return cmp.Or(err, unreleased)
 }
 
-func (in Store) takeOver(ctx context.Context, w activation.Work, finish func(activation.Work, *record.Intent) error) error {
+func (in Store) takeOver(ctx context.Context, w activation.Owner, finish func(activation.Owner, *record.Intent) error) error {
 	wr, err := in.Records.Open(ctx, w, w.Guest, "", "")
 	if errors.Is(err, record.ErrNone) {
 		return nil

@@ -87,7 +87,7 @@ func Resume(ctx context.Context, k deps.Deps, uuid, guest string) {
 // Status returns the status of a job that waits for libvirt's backup of a running guest.
 func Status(ctx context.Context, d deps.Deps, c command.Command, uuid string) command.Status {
 	s, _ := kind.JobStatus(ctx, d.Jobs, c.Key)
-	if s.Where != command.Running {
+	if s.State != command.Running {
 		return s
 	}
 	j, err := d.Virt.JobStats(ctx, uuid)

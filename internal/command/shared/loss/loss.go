@@ -91,7 +91,7 @@ func CatchUp(ctx context.Context, d deps.Deps) {
 }
 
 // Renew replaces the record if it is lost. A new one is created in vg.
-func (l Loss) Renew(ctx context.Context, d deps.Deps, w activation.Work, uuid, name, vg string) error {
+func (l Loss) Renew(ctx context.Context, d deps.Deps, w activation.Owner, uuid, name, vg string) error {
 	if !l.Record {
 		return nil
 	}

@@ -13,7 +13,7 @@ import (
 type Identities struct {
 	Engine interface {
 		ManagedVolumes(ctx context.Context) ([]model.Volume, error)
-		RetagAll(ctx context.Context, w activation.Work, vols []model.Volume, add, del []string) error
+		RetagAll(ctx context.Context, w activation.Owner, vols []model.Volume, add, del []string) error
 	}
 }
 
@@ -36,7 +36,7 @@ func (i Identities) SuccessorTags(ctx context.Context, v model.Volume) ([]string
 }
 
 // SetDisk gives volumes an identity. It needs no lock on them.
-func (i Identities) SetDisk(ctx context.Context, w activation.Work, volumes []model.Volume, disk model.Disk) error {
+func (i Identities) SetDisk(ctx context.Context, w activation.Owner, volumes []model.Volume, disk model.Disk) error {
 	var outdated []string
 	for _, v := range volumes {
 		for _, tag := range v.TagsWith(model.TagDisk) {

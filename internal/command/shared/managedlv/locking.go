@@ -28,8 +28,8 @@ type Locking struct {
 		Describe(ctx context.Context, v model.Volume, format string) storage.Volume
 		HoldsBy(owner string) []model.Hold
 		StateOf(ctx context.Context, v model.Volume) (model.Actual, error)
-		Free(ctx context.Context, w activation.Work, v model.Volume, role model.Role) error
-		Retag(ctx context.Context, w activation.Work, v model.Volume, add, del []string) error
+		Free(ctx context.Context, w activation.Owner, v model.Volume, role model.Role) error
+		Retag(ctx context.Context, w activation.Owner, v model.Volume, add, del []string) error
 	}
 	Locks interface {
 		Show(ctx context.Context, volume string) (api.Lock, error)
@@ -40,14 +40,14 @@ type Locking struct {
 }
 
 // Holds reports whether the command has held a volume without interruption. Holds do not survive a reboot.
-func (l Locking) Holds(w activation.Work, v model.Volume) bool {
+func (l Locking) Holds(w activation.Owner, v model.Volume) bool {
 	return slices.ContainsFunc(l.Engine.HoldsBy(model.CommandOwner(w.Key, w.Guest)), func(h model.Hold) bool {
 		return h.Volume == v.ID && h.Phase == model.PhaseHeld
 	})
 }
 
 // HeldExclusively is like Holds, and also verifies that the exclusive lock is still in place.
-func (l Locking) HeldExclusively(ctx context.Context, w activation.Work, v model.Volume) (bool, error) {
+func (l Locking) HeldExclusively(ctx context.Context, w activation.Owner, v model.Volume) (bool, error) {
 	actual, err := l.Engine.StateOf(ctx, v)
 	if err != nil {
 		return false, err
@@ -56,7 +56,7 @@ func (l Locking) HeldExclusively(ctx context.Context, w activation.Work, v model
 }
 
 // WrittenSinceNote returns a warning if the command no longer holds a volume that it completed before a reboot.
-func (l Locking) WrittenSinceNote(w activation.Work, v model.Volume) string {
+func (l Locking) WrittenSinceNote(w activation.Owner, v model.Volume) string {
 	if l.Holds(w, v) {
 		return ""
 	}
@@ -66,7 +66,7 @@ func (l Locking) WrittenSinceNote(w activation.Work, v model.Volume) string {
 // LeftByExecutor returns nil if the executor of a command does not hold a volume, and so is not writing to it. A guest
 // may have started with the volume on another host since.
 func (l Locking) LeftByExecutor(ctx context.Context, c command.Command, v model.Volume) error {
-	err := l.Engine.Free(ctx, activation.Work{Key: c.Key}, v, model.RoleWritable)
+	err := l.Engine.Free(ctx, activation.Owner{Key: c.Key}, v, model.RoleWritable)
 	if err != nil && l.Locks.HeldByOthers(ctx, v, c.Executor) {
 		return nil
 	}
@@ -89,7 +89,7 @@ func (l Locking) UnlessRetained(ctx context.Context, v model.Volume, refusal err
 
 // ConfirmReference follows a new reference to a volume in a definition or an overlay. It fails if a deletion that has missed
 // the reference has removed the volume, or still could; see decision 71.
-func (l Locking) ConfirmReference(ctx context.Context, w activation.Work, name string, id model.VolumeID) error {
+func (l Locking) ConfirmReference(ctx context.Context, w activation.Owner, name string, id model.VolumeID) error {
 	view.Refresh(ctx)
 	v, err := LookupPlanned(ctx, l.Engine, name, id)
 	if err != nil || v.Template() {

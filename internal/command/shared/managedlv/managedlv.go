@@ -54,7 +54,7 @@ type Finder interface {
 
 // Acquirer locks and activates volumes.
 type Acquirer interface {
-	Acquire(ctx context.Context, w activation.Work, name string, role model.Role) (model.Volume, error)
+	Acquire(ctx context.Context, w activation.Owner, name string, role model.Role) (model.Volume, error)
 }
 
 // LookupPlanned is Engine.Lookup for the volume that a command was planned for.
@@ -68,7 +68,7 @@ func LookupPlanned(ctx context.Context, e Finder, name string, id model.VolumeID
 
 // AcquirePlanned is Engine.Acquire for the volume that a command was planned for.
 func AcquirePlanned(
-	ctx context.Context, e Acquirer, w activation.Work, name string, id model.VolumeID, r model.Role,
+	ctx context.Context, e Acquirer, w activation.Owner, name string, id model.VolumeID, r model.Role,
 ) (model.Volume, error) {
 	v, err := e.Acquire(ctx, w, name, r)
 	if err != nil {

@@ -91,11 +91,11 @@ func (z Zeroer) earlierJob(ctx context.Context, c command.Command) (hadJob bool,
 // ZeroingStatus is Status for a command whose only job zeroes the range from..to.
 func (z Zeroer) ZeroingStatus(ctx context.Context, key string, from, to int64) command.Status {
 	if to-from <= step.ZeroUnit {
-		return command.Status{Where: command.Gone}
+		return command.Status{State: command.Gone}
 	}
 	status, _ := kind.JobStatus(ctx, z.Jobs, key)
-	if status.Where != command.Running {
-		return command.Status{Where: command.Gone}
+	if status.State != command.Running {
+		return command.Status{State: command.Gone}
 	}
 	out, _, _ := z.Jobs.Output(key) //nolint:errcheck // without it only the progress is missing
 	status.Progress = model.Progress{Phase: "zeroing", Done: max(step.LastOffset(out, to)-from, 0), Total: to - from}

@@ -32,7 +32,7 @@ type NewGuest struct {
 }
 
 // Register stores the guest in a record in a VG. It can be repeated. Unless the error is retryable, the guest is not registered.
-func (g NewGuest) Register(ctx context.Context, w activation.Work, vg string) error {
+func (g NewGuest) Register(ctx context.Context, w activation.Owner, vg string) error {
 	if !g.Intents().HoldsRecord(w, g.UUID) { // otherwise the command would conflict with its own hold
 		w.Guest = g.UUID
 	}
@@ -75,7 +75,7 @@ func (g NewGuest) IsRegistered(ctx context.Context, vg string) (bool, error) {
 
 // RegisterIfPossible is Register for a guest whose copied disks are worth more than its registration. It warns of one that stays
 // unregistered, and returns only a retryable error. The note continues the command's result.
-func (g NewGuest) RegisterIfPossible(ctx context.Context, w activation.Work) (note string, _ error) {
+func (g NewGuest) RegisterIfPossible(ctx context.Context, w activation.Owner) (note string, _ error) {
 	dom, err := g.Local().Definition(g.Name, g.UUID)
 	if err != nil || dom == nil { // it can have been undefined since a crash
 		return "", err

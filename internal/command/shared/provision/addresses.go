@@ -14,7 +14,7 @@ import (
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/config/parse"
 	"virtlvm/internal/disk/seed"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // AddressPlan is the result of --ip, --gateway and --dns.
@@ -86,7 +86,7 @@ func AddressingOf(cards ...seed.Interface) (a api.Addressing) {
 
 // MACsOf returns the MAC addresses of the interfaces in a definition.
 func MACsOf(definition []byte) (macs []string, _ error) {
-	settings, err := derive.Settings(definition)
+	settings, err := domainedit.Settings(definition)
 	for _, nic := range settings.Interfaces {
 		macs = append(macs, nic.MAC)
 	}

@@ -11,14 +11,14 @@ import (
 	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/libvirt/rpc"
 )
 
 // FreeTarget returns the first unused target on a bus.
 func (d *Draft) FreeTarget(bus string) string {
-	return derive.FreeTarget(bus, func(name string) bool {
+	return domainedit.FreeTarget(bus, func(name string) bool {
 		return slices.ContainsFunc(d.Domain.Devices.Disks, func(x libvirtxml.DomainDisk) bool { return x.Target.Dev == name })
 	})
 }
@@ -98,7 +98,7 @@ func (d *Draft) newDomain(s Spec) (dom *libvirtxml.Domain, err error) {
 		return nil, err
 	}
 	dom.CPU.Topology = &libvirtxml.DomainCPUTopology{Sockets: 1, Cores: s.CPUs, Threads: 1} // Windows limits the sockets
-	if width := derive.AddressBits(s.Memory, dom.CPU.Mode); width > 0 {
+	if width := domainedit.AddressBits(s.Memory, dom.CPU.Mode); width > 0 {
 		dom.CPU.MaxPhysAddr = &libvirtxml.DomainCPUMaxPhysAddr{Mode: "emulate", Bits: width}
 	}
 	return dom, nil
@@ -142,22 +142,22 @@ func newDrive(target, bus, volume, format string) libvirtxml.DomainDisk {
 
 // definition returns the finished XML.
 func (d *Draft) definition() (string, error) {
-	t := derive.Tuning{Caches: map[string]int64{}, Thread: platform.All(d.Hosts, platform.Host.ThreadSafeNBD)}
+	t := domainedit.Tuning{Caches: map[string]int64{}, Thread: platform.All(d.Hosts, platform.Host.ThreadSafeNBD)}
 	for _, x := range d.Domain.Devices.Disks {
 		t.Caches[x.Target.Dev] = 0
 	}
 	for _, v := range d.Disks {
-		t.Caches[v.Target] = derive.MetadataCache(storage.Header{Size: v.Size, Options: v.Options}.Tables())
+		t.Caches[v.Target] = domainedit.MetadataCache(storage.Header{Size: v.Size, Options: v.Options}.Tables())
 	}
 	text, err := d.Domain.Marshal()
 	if err != nil {
 		return "", err
 	}
-	doc, _, err := derive.Tuned([]byte(text), t)
+	doc, _, err := domainedit.Tuned([]byte(text), t)
 	if err != nil {
 		return "", err
 	}
-	doc, err = derive.WithTags(doc, d.tags)
+	doc, err = domainedit.WithTags(doc, d.tags)
 	if err != nil {
 		return "", err
 	}

@@ -19,7 +19,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/copyplan"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/san/lvm"
 )
@@ -30,14 +30,14 @@ type Draft struct {
 	Cluster
 	Domain     *libvirtxml.Domain
 	tags       []string
-	additions  derive.Edit // what the finished definition gets besides Domain
-	Interfaces []derive.Interface
+	additions  domainedit.Edit // what the finished definition gets besides Domain
+	Interfaces []domainedit.Interface
 	Moved      []string // the imported interfaces whose network has another name
 }
 
 // NewDraft checks a spec against all hosts, and returns a guest without disks and interfaces.
 func (k Base) NewDraft(ctx context.Context, s Spec) (*Draft, error) {
-	if err := derive.CheckName(s.Name); err != nil {
+	if err := domainedit.CheckName(s.Name); err != nil {
 		return nil, refuse.BadRequest("%v", err)
 	}
 	if err := CheckSize(s.Memory, s.CPUs); err != nil {

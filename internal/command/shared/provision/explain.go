@@ -8,7 +8,7 @@ import (
 	"virtlvm/internal/command/shared/guestdiff"
 )
 
-// Explain implements produce.Producer. It adds the new guest to a description, and gives the warnings of ExplainStart.
+// Explain implements newvolumes.Producer. It adds the new guest to a description, and gives the warnings of ExplainStart.
 func (k Base) Explain(ctx context.Context, d *command.Description, p Plan) error {
 	if err := guestdiff.NewGuest(d, p.Name, []byte(p.Definition)); err != nil {
 		return err

@@ -8,7 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/refuse"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/peer/hosts"
 )
@@ -40,11 +40,11 @@ func (d *Draft) SetLimits(limits api.LimitChange) error {
 // AddSpareDrive gives a new guest an empty CD drive, because the buses of the chipset cannot hot-plug one.
 func (d *Draft) AddSpareDrive() {
 	hasIDE := platform.Family(d.Domain.OS.Type.Machine) == platform.I440FX
-	d.additions.CDDrive, d.additions.CDSlot = derive.SpareDrive(hasIDE)
+	d.additions.CDDrive, d.additions.CDSlot = domainedit.SpareDrive(hasIDE)
 }
 
 // checkNetworkLimit refuses a new limit with which one of the hosts could not start the guest.
-func (k Base) checkNetworkLimit(ctx context.Context, c Cluster, i derive.Interface) error {
+func (k Base) checkNetworkLimit(ctx context.Context, c Cluster, i domainedit.Interface) error {
 	if !i.SetsLimit || i.Limit == 0 {
 		return nil
 	}

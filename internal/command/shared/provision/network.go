@@ -11,7 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/refuse"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/libvirt/prereq"
 	"virtlvm/internal/peer/hosts"
@@ -61,7 +61,7 @@ func (c Cluster) defaultNetwork() (string, error) {
 
 // connect finds a libvirt network or else a bridge, which every host must have. As with virt-install, the prefix network=
 // or bridge= selects the type.
-func (c Cluster) connect(i *derive.Interface, text string) error {
+func (c Cluster) connect(i *domainedit.Interface, text string) error {
 	name, onlyBridge := strings.CutPrefix(text, "bridge=")
 	name, onlyNetwork := strings.CutPrefix(name, "network=")
 	on := func(of func(platform.Host) []string) func(platform.Host) bool {
@@ -95,7 +95,7 @@ func (c Cluster) connect(i *derive.Interface, text string) error {
 }
 
 // ResolveInterface applies a value of --network to an interface, which keeps what the value does not state.
-func (c Cluster) ResolveInterface(from api.GuestInterface, text string) (derive.Interface, error) {
+func (c Cluster) ResolveInterface(from api.GuestInterface, text string) (domainedit.Interface, error) {
 	name, options := splitNetwork(text)
 	i, err := withOptions(from, options)
 	if err != nil {
@@ -141,7 +141,7 @@ func (d *Draft) AddInterface(text string, from api.GuestInterface) error {
 
 // CheckInterfaces refuses a MAC address that is in use, a VLAN or port group that a host would ignore, and a limit
 // that it cannot apply.
-func (k Base) CheckInterfaces(ctx context.Context, c Cluster, uuid string, all []derive.Interface) error {
+func (k Base) CheckInterfaces(ctx context.Context, c Cluster, uuid string, all []domainedit.Interface) error {
 	q := prereq.Query{UUID: uuid}
 	macs := []string{}
 	for _, i := range all {
@@ -196,5 +196,5 @@ func Connection(ctx context.Context, d deps.Deps, text string) (string, error) {
 	if err != nil {
 		return element, err
 	}
-	return element, Base{d}.CheckInterfaces(ctx, c, "", []derive.Interface{i})
+	return element, Base{d}.CheckInterfaces(ctx, c, "", []domainedit.Interface{i})
 }

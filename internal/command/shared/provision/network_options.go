@@ -12,7 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/config/parse"
 	"virtlvm/internal/disk/appliance"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // CommonNICs are the network cards that every build of QEMU has. libvirt and QEMU name them alike.
@@ -29,8 +29,8 @@ func splitNetwork(text string) (name string, options []string) {
 	return strings.TrimSpace(text[:at[0]]), strings.Split(strings.Trim(text[at[0]:], ","), ",")
 }
 
-func withOptions(from api.GuestInterface, options []string) (derive.Interface, error) {
-	i := derive.Interface{GuestInterface: from}
+func withOptions(from api.GuestInterface, options []string) (domainedit.Interface, error) {
+	i := domainedit.Interface{GuestInterface: from}
 	seen := map[string]bool{}
 	for _, option := range options {
 		key, value, _ := strings.Cut(option, "=")
@@ -48,7 +48,7 @@ func withOptions(from api.GuestInterface, options []string) (derive.Interface, e
 	return i, nil
 }
 
-func setOption(i *derive.Interface, key, value string) (err error) {
+func setOption(i *domainedit.Interface, key, value string) (err error) {
 	lower := strings.ToLower(value)
 	switch key {
 	case "vlan":

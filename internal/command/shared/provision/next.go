@@ -21,7 +21,7 @@ type FollowUp struct {
 	HA, Start bool
 }
 
-// Requests returns the commands for produce.Product.Next.
+// Requests returns the commands for newvolumes.Product.Next.
 func (f FollowUp) Requests() (next []api.CommandRequest) {
 	if f.HA {
 		next = append(next, command.NewRequest(api.KindHAEnable, "", api.HAArgs{Guest: f.Guest}))

@@ -14,21 +14,21 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
-	"virtlvm/internal/command/shared/ingest"
+	"virtlvm/internal/command/shared/imageimport"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
 	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/membership"
-	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/newvolumes"
 	"virtlvm/internal/disk/imagefile"
 	"virtlvm/internal/engine/activation"
 )
 
-// Base implements produce.Producer, except for Plan and Unplanned, and produce.Publisher.
+// Base implements newvolumes.Producer, except for Plan and Unplanned, and newvolumes.Publisher.
 type Base struct{ deps.Deps }
 
-var _ produce.Publisher[Plan] = Base{}
+var _ newvolumes.Publisher[Plan] = Base{}
 
 // Plan is the stored plan.
 type Plan struct {
@@ -54,7 +54,7 @@ type Plan struct {
 // Disk is the plan for one new volume.
 type Disk struct {
 	Target string `json:"target"`
-	ingest.Plan
+	imageimport.Plan
 	Seed *SeedPlan `json:"seed,omitempty"`
 	// Packed is a compressed image that fills the empty volume.
 	Packed imagefile.Image `json:"packed,omitzero"`
@@ -76,9 +76,9 @@ func (d Disk) method() string {
 	return "empty"
 }
 
-// Product implements produce.Producer. The outputs are the new volumes.
-func (k Base) Product(c command.Command, p Plan) produce.Product {
-	out := produce.Product{
+// Product implements newvolumes.Producer. The outputs are the new volumes.
+func (k Base) Product(c command.Command, p Plan) newvolumes.Product {
+	out := newvolumes.Product{
 		Action:  "create guest " + p.Name,
 		Success: fmt.Sprintf("guest %s was created and registered", p.Name),
 		NoJob:   !slices.ContainsFunc(p.Disks, Disk.copied),
@@ -89,7 +89,7 @@ func (k Base) Product(c command.Command, p Plan) produce.Product {
 	}
 	for _, d := range p.Disks {
 		tags := model.WithDisk(d.Tags, model.NewDisk(p.UUID, c.Key+d.Volume))
-		v := dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, d.Volume, tags...)
+		v := dest.NewVolume(k.Deps, activation.Owner{Key: c.Key}, d.Volume, tags...)
 		v.KeepSize = !d.copied()
 		out.Outputs = append(out.Outputs, v)
 		out.Notes.Add("%s is %s (%s, %s)", d.Target, d.Volume, api.FormatSize(d.Size), d.method())
@@ -101,8 +101,8 @@ func (k Base) Product(c command.Command, p Plan) produce.Product {
 
 func (p Plan) followUp() FollowUp { return FollowUp{Guest: p.Name, HA: p.HA, Start: p.Start} }
 
-// Prepare implements produce.Producer. It writes a seed at once, and returns the steps that copy the other disks.
-func (k Base) Prepare(ctx context.Context, w activation.Work, p Plan, outputs []dest.Dest) ([]job.Step, error) {
+// Prepare implements newvolumes.Producer. It writes a seed at once, and returns the steps that copy the other disks.
+func (k Base) Prepare(ctx context.Context, w activation.Owner, p Plan, outputs []dest.Dest) ([]job.Step, error) {
 	var disks []step.Disk
 	var bandwidth int64
 	for i, d := range p.Disks {
@@ -116,7 +116,7 @@ func (k Base) Prepare(ctx context.Context, w activation.Work, p Plan, outputs []
 	return step.SideBySide(bandwidth, disks...), nil
 }
 
-func (k Base) prepareDisk(ctx context.Context, w activation.Work, p Plan, d Disk, out dest.Dest) ([]job.Step, error) {
+func (k Base) prepareDisk(ctx context.Context, w activation.Owner, p Plan, d Disk, out dest.Dest) ([]job.Step, error) {
 	if d.Seed != nil {
 		return nil, k.writeSeed(ctx, p, d, out)
 	}
@@ -137,9 +137,9 @@ func (k Base) prepareDisk(ctx context.Context, w activation.Work, p Plan, d Disk
 }
 
 // Ingest returns the planner for the content of new volumes.
-func (k Base) Ingest() ingest.Planner { return ingest.Planner(k) }
+func (k Base) Ingest() imageimport.Planner { return imageimport.Planner(k) }
 
-// Result implements produce.Producer.
+// Result implements newvolumes.Producer.
 func (Base) Result(_ context.Context, c command.Command, p Plan) any {
 	r := api.NewGuestResult{
 		Guest: p.Name, UUID: p.UUID, Host: c.Executor, Registered: p.Register,

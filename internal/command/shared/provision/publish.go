@@ -14,13 +14,13 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/membership"
-	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/newvolumes"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
 )
 
-// Published implements produce.Publisher.
+// Published implements newvolumes.Publisher.
 func (k Base) Published(ctx context.Context, p Plan) (bool, error) {
 	if k.lostUUID(ctx, p) != nil {
 		return false, nil
@@ -40,8 +40,8 @@ func (k Base) defined(p Plan) (bool, error) {
 	return slices.ContainsFunc(all, func(g *domain.Domain) bool { return g.UUID == p.UUID }), err
 }
 
-// Publish implements produce.Publisher.
-func (k Base) Publish(ctx context.Context, w activation.Work, p Plan) (produce.Notes, error) {
+// Publish implements newvolumes.Publisher.
+func (k Base) Publish(ctx context.Context, w activation.Owner, p Plan) (newvolumes.Notes, error) {
 	if err := k.GuestNames().WithNames(ctx, w, func() error { return k.define(ctx, w, p) }); err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func (k Base) Publish(ctx context.Context, w activation.Work, p Plan) (produce.N
 }
 
 // define repeats the checks of the guest's identity, and defines it on this host.
-func (k Base) define(ctx context.Context, w activation.Work, p Plan) error {
+func (k Base) define(ctx context.Context, w activation.Owner, p Plan) error {
 	if err := k.lostUUID(ctx, p); err != nil {
 		return err
 	}
@@ -75,11 +75,13 @@ func (k Base) define(ctx context.Context, w activation.Work, p Plan) error {
 	return k.Editor().Edit(ctx, w.Key, definition.Guest{Name: p.Name, UUID: p.UUID}, definition.Define([]byte(p.Definition)))
 }
 
-// Install implements produce.Publisher. Nothing follows the commit point.
-func (Base) Install(context.Context, activation.Work, Plan) (produce.Notes, error) { return nil, nil }
+// Install implements newvolumes.Publisher. Nothing follows the commit point.
+func (Base) Install(context.Context, activation.Owner, Plan) (newvolumes.Notes, error) {
+	return nil, nil
+}
 
-// Withdraw implements produce.Publisher.
-func (k Base) Withdraw(ctx context.Context, w activation.Work, p Plan) (note string, err error) {
+// Withdraw implements newvolumes.Publisher.
+func (k Base) Withdraw(ctx context.Context, w activation.Owner, p Plan) (note string, err error) {
 	defined, err := k.defined(p)
 	if err != nil || k.lostUUID(ctx, p) != nil {
 		return "", err
@@ -102,7 +104,7 @@ func (k Base) Withdraw(ctx context.Context, w activation.Work, p Plan) (note str
 	return note, err
 }
 
-func (k Base) discardRecord(ctx context.Context, w activation.Work, p Plan) error {
+func (k Base) discardRecord(ctx context.Context, w activation.Owner, p Plan) error {
 	name := record.VolumeName(p.VG, p.UUID)
 	if _, err := k.Engine.Lookup(ctx, name); inventory.IsGone(err) {
 		return nil

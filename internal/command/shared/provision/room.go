@@ -10,7 +10,7 @@ import (
 	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/copyplan"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/platform"
 )
 
@@ -96,7 +96,7 @@ func (d *Draft) AddRoom(s Spec, wanted api.GuestSize) error {
 	if err := d.CheckRoom(wanted); err != nil {
 		return err
 	}
-	edit := derive.Edit{MaxCPUs: wanted.CPUs, MaxMemory: copyplan.RoundUp(wanted.Memory, managedlv.Mebibyte)}
+	edit := domainedit.Edit{MaxCPUs: wanted.CPUs, MaxMemory: copyplan.RoundUp(wanted.Memory, managedlv.Mebibyte)}
 	if !s.Windows {
 		usual := d.UsualRoom(api.GuestSize{CPUs: s.CPUs, Memory: s.Memory}, d.Domain.OS.Type.Machine)
 		edit.MaxCPUs = cmp.Or(edit.MaxCPUs, usual.CPUs)

@@ -15,7 +15,7 @@ import (
 	"virtlvm/internal/config/parse"
 	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/disk/storage"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
 // SeedPlan is the part of a cloud-init seed that may be stored. The rest is confidential.
@@ -95,11 +95,11 @@ func WithSeedDrive(definition []byte, target, bus, volume string) ([]byte, error
 	if err != nil {
 		return nil, err
 	}
-	definition, err = derive.WithDrives(definition, map[string]string{target: element}, false)
+	definition, err = domainedit.WithDrives(definition, map[string]string{target: element}, false)
 	if err != nil {
 		return nil, refuse.Unsupported("cannot add a cloud-init seed: %v", err)
 	}
-	definition, _, err = derive.Tuned(definition, derive.Tuning{Caches: map[string]int64{target: 0}})
+	definition, _, err = domainedit.Tuned(definition, domainedit.Tuning{Caches: map[string]int64{target: 0}})
 	return definition, err
 }
 

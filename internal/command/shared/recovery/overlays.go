@@ -29,7 +29,7 @@ func followOverlay(ctx context.Context, d deps.Deps, dom *domain.Domain, disk do
 	if len(candidates) != 1 {
 		return false, nil // the hook refuses a start that is in doubt
 	}
-	if err := d.Engine.Free(ctx, activation.Work{}, v, model.RoleWritable); err != nil {
+	if err := d.Engine.Free(ctx, activation.Owner{}, v, model.RoleWritable); err != nil {
 		return false, err
 	}
 	change := definition.Switch(definition.Layers{Disks: map[string][]api.Image{disk.Target: candidates[0]}})

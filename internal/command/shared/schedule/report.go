@@ -45,7 +45,7 @@ func (r Report) Fit(candidates []Attempt, places int) []Attempt {
 func (r Report) Status(phase string) command.Status {
 	open := slices.ContainsFunc(r, func(a Attempt) bool { return !a.State.Ended() })
 	if !open {
-		return command.Status{Where: command.Ended}
+		return command.Status{State: command.Ended}
 	}
 
 	progress := model.Progress{Phase: phase}
@@ -53,7 +53,7 @@ func (r Report) Status(phase string) command.Status {
 		progress.Total += attempt.Task.Weight
 		progress.Done += attempt.completed()
 	}
-	return command.Status{Where: command.Running, Progress: progress}
+	return command.Status{State: command.Running, Progress: progress}
 }
 
 // rulesOut reports whether a task must be skipped because of how the tasks that it depends on have ended.

@@ -297,7 +297,7 @@ func TestStatus(t *testing.T) {
 	halfway := running
 	halfway.Progress = &api.Progress{Done: 1, Total: 2}
 	at := func(bytes int64) command.Status {
-		return command.Status{Where: command.Running, Progress: model.Progress{Phase: "working", Done: bytes, Total: 300}}
+		return command.Status{State: command.Running, Progress: model.Progress{Phase: "working", Done: bytes, Total: 300}}
 	}
 	tasks := lettered(Task{Weight: 100}, Task{Weight: 200, After: []int{0}, Pause: time.Hour})
 	for name, test := range map[string]struct {
@@ -308,7 +308,7 @@ func TestStatus(t *testing.T) {
 		"no sample yet":            {rows{"a": running}, at(0)},
 		"samples are weighted":     {rows{"a": done, "b": halfway}, at(200)},
 		"a failure counts in full": {rows{"a": failed}, at(100)},
-		"the last pause is unused": {rows{"a": failed, "b": done}, command.Status{Where: command.Ended}},
+		"the last pause is unused": {rows{"a": failed, "b": done}, command.Status{State: command.Ended}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, _ := newScheduler(test.rows)

@@ -44,10 +44,10 @@ type Engine interface {
 	ManagedVolumes(ctx context.Context) ([]model.Volume, error)
 	CachedTagged(tag string) []model.Volume
 	HoldsBy(owner string) []model.Hold
-	Acquire(ctx context.Context, w activation.Work, name string, role model.Role) (model.Volume, error)
-	SoleUser(ctx context.Context, w activation.Work, vols ...model.Volume) error
-	CreateComplete(ctx context.Context, w activation.Work, name string, size int64, tags ...string) (model.Volume, error)
-	RemoveOwned(ctx context.Context, w activation.Work, v model.Volume) error
+	Acquire(ctx context.Context, w activation.Owner, name string, role model.Role) (model.Volume, error)
+	SoleUser(ctx context.Context, w activation.Owner, vols ...model.Volume) error
+	CreateComplete(ctx context.Context, w activation.Owner, name string, size int64, tags ...string) (model.Volume, error)
+	RemoveOwned(ctx context.Context, w activation.Owner, v model.Volume) error
 }
 
 // Volumes creates and removes scratch volumes on this host.
@@ -103,7 +103,7 @@ func (s Volumes) sizeIn(ctx context.Context, vg string, image Image) (int64, err
 }
 
 // CreateScratch creates a volume that the command holds until RemoveScratch.
-func (s Volumes) CreateScratch(ctx context.Context, w activation.Work, preferred, target string, image Image) (model.Volume, error) {
+func (s Volumes) CreateScratch(ctx context.Context, w activation.Owner, preferred, target string, image Image) (model.Volume, error) {
 	vg, size, err := s.ScratchSpace(ctx, preferred, image)
 	if err != nil {
 		return model.Volume{}, err
@@ -113,8 +113,8 @@ func (s Volumes) CreateScratch(ctx context.Context, w activation.Work, preferred
 
 // RemoveScratch removes the scratch volumes of a command. It returns only the errors that require a retry, because the
 // daemons remove what remains.
-func (s Volumes) RemoveScratch(ctx context.Context, w activation.Work) error {
-	if len(s.Engine.HoldsBy(w.Owner())) == 0 { // after a crash, the latest listings may lack them
+func (s Volumes) RemoveScratch(ctx context.Context, w activation.Owner) error {
+	if len(s.Engine.HoldsBy(w.ID())) == 0 { // after a crash, the latest listings may lack them
 		_, failure := s.Engine.ManagedVolumes(ctx)
 		tolerate.Log(ctx, "list the volumes", failure)
 	}
@@ -133,7 +133,7 @@ func (s Volumes) RemoveScratch(ctx context.Context, w activation.Work) error {
 	return nil
 }
 
-func (s Volumes) remove(ctx context.Context, w activation.Work, v model.Volume) error {
+func (s Volumes) remove(ctx context.Context, w activation.Owner, v model.Volume) error {
 	if s.ZeroFirst(ctx, v.VG) {
 		if err := s.zero(ctx, w, v); err != nil {
 			return err
@@ -142,7 +142,7 @@ func (s Volumes) remove(ctx context.Context, w activation.Work, v model.Volume) 
 	return s.Engine.RemoveOwned(ctx, w, v)
 }
 
-func (s Volumes) zero(ctx context.Context, w activation.Work, v model.Volume) error {
+func (s Volumes) zero(ctx context.Context, w activation.Owner, v model.Volume) error {
 	now, err := managedlv.AcquirePlanned(ctx, s.Engine, w, v.Name(), v.ID, model.RoleMirror)
 	if err != nil {
 		return err

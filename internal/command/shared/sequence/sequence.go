@@ -58,7 +58,7 @@ func (r Runner) Halted(c command.Command) string {
 func (r Runner) Status(ctx context.Context, c command.Command) (command.Status, error) {
 	all, open, err := r.Steps(ctx, c)
 	if open.Status != command.ChildRunning || r.isAbandoned(ctx, c, open) {
-		return command.Status{Where: command.Ended, Busy: true}, err
+		return command.Status{State: command.Ended, Busy: true}, err
 	}
 	phase := fmt.Sprintf("step %d: %s of %s on %s (command %d)", len(all), open.Kind, open.Subject(), open.Executor, open.ID)
 	progress := model.Progress{Phase: phase}
@@ -69,7 +69,7 @@ func (r Runner) Status(ctx context.Context, c command.Command) (command.Status, 
 			progress.Phase += ", " + open.Progress.Phase
 		}
 	}
-	return command.Status{Where: command.Running, Progress: progress, Busy: true}, nil
+	return command.Status{State: command.Running, Progress: progress, Busy: true}, nil
 }
 
 // isAbandoned reports whether a cancelled command no longer waits for a step, because the host of that step is off.
@@ -77,8 +77,8 @@ func (r Runner) isAbandoned(ctx context.Context, c command.Command, step command
 	return c.Cancelled != "" && step.State != string(model.StateBackend) && r.Engine.Off(ctx, step.Executor)
 }
 
-// Tend waits for the current step, so that the next one follows without a pause.
-func (r Runner) Tend(ctx context.Context, c command.Command, _ command.Status) error {
+// WhileRunning waits for the current step, so that the next one follows without a pause.
+func (r Runner) WhileRunning(ctx context.Context, c command.Command, _ command.Status) error {
 	_, open, err := r.Steps(ctx, c)
 	if err != nil {
 		return err
@@ -99,7 +99,7 @@ func (r Runner) Cancel(ctx context.Context, c command.Command) error {
 func Work[P any](steps Runner, finish func(context.Context, *kind.Run[P]) error) kind.Work[P] {
 	return kind.Work[P]{
 		Status:       func(ctx context.Context, r *kind.Run[P]) (command.Status, error) { return steps.Status(ctx, r.Command) },
-		WhileRunning: func(ctx context.Context, r *kind.Run[P]) error { return steps.Tend(ctx, r.Command, r.Status) },
+		WhileRunning: func(ctx context.Context, r *kind.Run[P]) error { return steps.WhileRunning(ctx, r.Command, r.Status) },
 		Finish:       finish,
 		Cancel:       func(ctx context.Context, r *kind.Run[P]) error { return steps.Cancel(ctx, r.Command) },
 	}

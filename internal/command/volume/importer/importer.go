@@ -12,10 +12,10 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
-	"virtlvm/internal/command/shared/ingest"
+	"virtlvm/internal/command/shared/imageimport"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/managedlv"
-	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/newvolumes"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/storage"
@@ -25,18 +25,20 @@ import (
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
-		{Name: api.KindVolumeImport, Access: deps.Members, Kind: produce.Kind(d, volumeImport{d}), Recovery: deps.OnlyCreates},
+		{Name: api.KindVolumeImport, Access: deps.Members, Kind: newvolumes.Kind(d, volumeImport{d}), Recovery: deps.OnlyCreates},
 	}
 }
 
 // volumeImport runs on the host that was asked, because the path is meaningful only there.
 type volumeImport struct{ deps.Deps }
 
-func (volumeImport) Unplanned(a api.ImportArgs) ingest.Plan { return ingest.Plan{ImportArgs: a} }
+func (volumeImport) Unplanned(a api.ImportArgs) imageimport.Plan {
+	return imageimport.Plan{ImportArgs: a}
+}
 
-func (k volumeImport) Product(c command.Command, p ingest.Plan) produce.Product {
-	return produce.Product{
-		Outputs: []dest.Dest{dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, p.Volume, p.Tags...)},
+func (k volumeImport) Product(c command.Command, p imageimport.Plan) newvolumes.Product {
+	return newvolumes.Product{
+		Outputs: []dest.Dest{dest.NewVolume(k.Deps, activation.Owner{Key: c.Key}, p.Volume, p.Tags...)},
 		Action:  fmt.Sprintf("import %s to %s", p.Source, p.Volume),
 		Success: fmt.Sprintf("imported %s to %s, verified%s", p.Source, p.Volume, p.Note),
 	}
@@ -46,7 +48,7 @@ func (k volumeImport) Plan(ctx context.Context, a api.ImportArgs) (command.Plan,
 	if a.MediumOf != "" && !isCanonicalUUID(a.MediumOf) {
 		return command.Plan{}, refuse.BadRequest("invalid medium_of %.60q; specify the UUID of a guest", a.MediumOf)
 	}
-	p, err := ingest.Planner(k).File(ctx, a, 0)
+	p, err := imageimport.Planner(k).File(ctx, a, 0)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -63,16 +65,16 @@ func isCanonicalUUID(text string) bool {
 	return err == nil && parsed.String() == text
 }
 
-func (volumeImport) Explain(_ context.Context, d *command.Description, p ingest.Plan) error {
+func (volumeImport) Explain(_ context.Context, d *command.Description, p imageimport.Plan) error {
 	d.Change(command.NewVolumeObject(p.Volume), "content", "", "a copy of "+p.Source).Detail = api.FormatSize(p.Size)
 	return nil
 }
 
-func (k volumeImport) Prepare(ctx context.Context, w activation.Work, p ingest.Plan, outputs []dest.Dest) ([]job.Step, error) {
-	return ingest.Planner(k).Prepare(ctx, w, p, outputs[0])
+func (k volumeImport) Prepare(ctx context.Context, w activation.Owner, p imageimport.Plan, outputs []dest.Dest) ([]job.Step, error) {
+	return imageimport.Planner(k).Prepare(ctx, w, p, outputs[0])
 }
 
-func (k volumeImport) Result(ctx context.Context, _ command.Command, p ingest.Plan) any {
+func (k volumeImport) Result(ctx context.Context, _ command.Command, p imageimport.Plan) any {
 	v, err := k.Engine.Lookup(ctx, p.Volume)
 	tolerate.Warn(ctx, "describe the volume in the result", err)
 	if p.ToFormat == storage.Raw {

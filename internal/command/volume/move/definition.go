@@ -7,7 +7,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/rpc"
 )
 
@@ -45,7 +45,7 @@ func (k mover) checkDefinitions(ctx context.Context, disk moveDisk) error {
 		if err != nil {
 			return err
 		}
-		if derive.Unlabelled(before) {
+		if domainedit.Unlabelled(before) {
 			api.Warn(ctx, api.WarnOther, "", "the <seclabel> of guest %s forbids relabelling, so QEMU cannot open %s until you grant it access",
 				user.Guest, disk.Dest)
 		}

@@ -75,7 +75,7 @@ type unmanagedSource interface {
 }
 
 // unmanagedSource returns the source of a disk that moves from a file or block device.
-func (k mover) unmanagedSource(work activation.Work, disk moveDisk) unmanagedSource {
+func (k mover) unmanagedSource(work activation.Owner, disk moveDisk) unmanagedSource {
 	if disk.fromDevice() {
 		return sourceDevice{mover: k, work: work, disk: disk}
 	}
@@ -97,7 +97,7 @@ func (s sourceState) usable() bool { return s.exists && !s.superseded }
 // observeSource reads the state of a disk's source, from the point of view of the command with the given key.
 func (k mover) observeSource(ctx context.Context, key string, disk moveDisk) (sourceState, error) {
 	if disk.fromFile() {
-		return k.unmanagedSource(activation.Work{Key: key}, disk).state(ctx)
+		return k.unmanagedSource(activation.Owner{Key: key}, disk).state(ctx)
 	}
 
 	volume, err := k.Engine.Lookup(ctx, disk.Volume)
@@ -121,7 +121,7 @@ func (k mover) observeSource(ctx context.Context, key string, disk moveDisk) (so
 }
 
 // supersede prevents guests from starting from the source. A volume gets moreTags in the same step.
-func (k mover) supersede(ctx context.Context, work activation.Work, disk moveDisk, moreTags ...string) error {
+func (k mover) supersede(ctx context.Context, work activation.Owner, disk moveDisk, moreTags ...string) error {
 	if disk.fromFile() {
 		return k.unmanagedSource(work, disk).supersede(ctx)
 	}
@@ -134,7 +134,7 @@ func (d moveDisk) outdatedTags() []string {
 }
 
 // retagSource adds and removes tags. It does nothing unless the source is a volume that still exists.
-func (k mover) retagSource(ctx context.Context, work activation.Work, disk moveDisk, add, remove []string) error {
+func (k mover) retagSource(ctx context.Context, work activation.Owner, disk moveDisk, add, remove []string) error {
 	if disk.fromFile() {
 		return nil
 	}
@@ -219,7 +219,7 @@ func (k mover) observeDest(ctx context.Context, key string, disk moveDisk) (dest
 }
 
 // output returns the destination of a disk. A move commits it by its own protocol; see markComplete and secureFiles.
-func (k mover) output(work activation.Work, disk moveDisk) dest.Dest {
+func (k mover) output(work activation.Owner, disk moveDisk) dest.Dest {
 	if disk.toFile() {
 		return dest.File{Deps: k.Deps, Key: work.Key, Target: disk.Target}
 	}
@@ -240,7 +240,7 @@ func (k mover) output(work activation.Work, disk moveDisk) dest.Dest {
 // createDest creates the destination of a disk. copied is the number of bytes that the copy overwrites if the space
 // behind them must be zeroed, and otherwise 0.
 func (k mover) createDest(
-	ctx context.Context, work activation.Work, disk moveDisk, content storage.Volume, copied int64,
+	ctx context.Context, work activation.Owner, disk moveDisk, content storage.Volume, copied int64,
 ) (dest.Target, error) {
 	spec := dest.Spec{Copied: copied, Tags: disk.Tags}
 	if disk.Chain != nil {
@@ -258,7 +258,7 @@ func (k mover) createDest(
 
 // markPivot records that the guest is about to switch. A file needs that only if its source is superseded after the
 // switch, which is the case in a live move from another file.
-func (k mover) markPivot(ctx context.Context, work activation.Work, disk moveDisk, dst destState) error {
+func (k mover) markPivot(ctx context.Context, work activation.Owner, disk moveDisk, dst destState) error {
 	if !disk.toFile() {
 		return k.Engine.Retag(ctx, work, dst.Volume, []string{model.TagPivot + work.Key}, nil)
 	}
@@ -272,7 +272,7 @@ func (k mover) markPivot(ctx context.Context, work activation.Work, disk moveDis
 // markComplete ends the move of a disk whose source is superseded. It commits the destination last, so that the guest
 // cannot start until its snapshots and definitions are up to date. The results of the hosts are added to defined.
 func (k mover) markComplete(
-	ctx context.Context, work activation.Work, plan movePlan, disk moveDisk, dst destState, defined *redefinition,
+	ctx context.Context, work activation.Owner, plan movePlan, disk moveDisk, dst destState, defined *redefinition,
 ) error {
 	volumeIsCommitted := !disk.toFile() && !dst.incomplete
 	if volumeIsCommitted && plan.Owner.UUID != "" && k.Registry.Registered(plan.Owner.UUID) {

@@ -167,8 +167,8 @@ func (l liveResult) outcome(r *kind.Attempt, plan movePlan) error {
 	switch {
 	case r.Cancelled != "":
 		reason = r.Cancellation()
-	case r.Status.Began != nil:
-		reason = r.Status.Began.Error()
+	case r.Status.StartErr != nil:
+		reason = r.Status.StartErr.Error()
 	}
 	noteAll(r, l.notes)
 	if len(l.moved) > 0 {
@@ -268,7 +268,7 @@ func (k mover) completeLive(
 	}
 
 	// Let the guest's holds follow the disk.
-	if err := k.Engine.Settle(ctx, plan.UUID); err != nil {
+	if err := k.Engine.SyncHolds(ctx, plan.UUID); err != nil {
 		return "", err
 	}
 	status, err := k.observeLive(plan, disk.moveDisk, disk.dst.ID)
@@ -314,7 +314,7 @@ func (k mover) heldBy(id model.VolumeID, uuid string) bool {
 }
 
 // rollBack leaves the guest as it is and removes the destination. The note says what remains of that.
-func (k mover) rollBack(ctx context.Context, work activation.Work, disk liveDisk) (note string, err error) {
+func (k mover) rollBack(ctx context.Context, work activation.Owner, disk liveDisk) (note string, err error) {
 	// The source loses its superseded tag only if this command set it, because another move may have done so while this
 	// host was down. For a destination file, which has no pivot tag, it is enough that the guest still runs on the source.
 	stillOnSource := disk.toFile() && disk.location == onSource
@@ -333,7 +333,7 @@ func (k mover) rollBack(ctx context.Context, work activation.Work, disk liveDisk
 	}
 
 	// End the guest's hold on the destination.
-	if err := k.Engine.Settle(ctx, work.Guest); err != nil {
+	if err := k.Engine.SyncHolds(ctx, work.Guest); err != nil {
 		return "", err
 	}
 	return discard(ctx, k.output(work, disk.moveDisk))

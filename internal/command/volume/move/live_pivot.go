@@ -15,7 +15,7 @@ import (
 
 // storeIntent stores the plan in the guest's record, or returns the intent that the command has stored earlier. It must
 // precede any tag that keeps the guest from starting.
-func (k mover) storeIntent(ctx context.Context, work activation.Work, plan movePlan) (intents.Intent, error) {
+func (k mover) storeIntent(ctx context.Context, work activation.Owner, plan movePlan) (intents.Intent, error) {
 	var volumes []string // a missing record is created beside one of these
 	for _, disk := range plan.Disks {
 		volumes = append(volumes, disk.Dest, disk.Volume)
@@ -25,7 +25,7 @@ func (k mover) storeIntent(ctx context.Context, work activation.Work, plan moveP
 
 // pivot switches the disks that have a synchronized mirror, and updates the status in disks. It first tags both volumes
 // of each, so that no guest can start until the result is known: the source becomes free as soon as the guest leaves it.
-func (k mover) pivot(ctx context.Context, work activation.Work, plan movePlan, disks []liveDisk) error {
+func (k mover) pivot(ctx context.Context, work activation.Owner, plan movePlan, disks []liveDisk) error {
 	var ready []liveDisk
 	for _, disk := range disks {
 		if disk.mirroring {
@@ -71,7 +71,7 @@ func pivotNotRecorded(target string) error {
 
 // commitSwitch pivots the disks with the given targets, records all disks that are on their destinations, and resumes
 // the guest. It updates the status in disks. Without targets, it only finishes what an earlier attempt has begun.
-func (k mover) commitSwitch(ctx context.Context, work activation.Work, plan movePlan, disks []liveDisk, targets []string) error {
+func (k mover) commitSwitch(ctx context.Context, work activation.Owner, plan movePlan, disks []liveDisk, targets []string) error {
 	holdsRecord := k.Intents().HoldsRecord(work, plan.Owner.UUID)
 	if !holdsRecord && len(targets) == 0 {
 		return nil
@@ -95,7 +95,7 @@ func (k mover) commitSwitch(ctx context.Context, work activation.Work, plan move
 }
 
 // recordSwitch saves in the intent which disks are on their destinations. It runs before the guest is resumed.
-func (k mover) recordSwitch(ctx context.Context, work activation.Work, plan movePlan, disks []liveDisk, intent intents.Intent) error {
+func (k mover) recordSwitch(ctx context.Context, work activation.Owner, plan movePlan, disks []liveDisk, intent intents.Intent) error {
 	for i := range disks {
 		if err := k.noteSwitch(ctx, plan, &disks[i], intent); err != nil {
 			return err

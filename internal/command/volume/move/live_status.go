@@ -105,7 +105,7 @@ func (k mover) liveStatus(ctx context.Context, plan movePlan) command.Status {
 	for _, disk := range plan.Disks {
 		status, err := k.observeLive(plan, disk, model.VolumeID{})
 		if err != nil {
-			return command.Status{Where: command.Unknown, Reason: api.OneLine(err.Error())}
+			return command.Status{State: command.Unknown, Reason: api.OneLine(err.Error())}
 		}
 		lastLocation = status.location
 		if status.location != noGuest && status.location != noDisk {
@@ -128,14 +128,14 @@ func (k mover) liveStatus(ctx context.Context, plan movePlan) command.Status {
 
 	switch {
 	case !anyPresent:
-		return command.Status{Where: command.Gone, Reason: string(lastLocation)}
+		return command.Status{State: command.Gone, Reason: string(lastLocation)}
 	case anyBehind && !k.anyMirrorFailed(plan):
 		progress.Phase = "mirroring" // not the phase of the job, so that the percentage starts again
-		return command.Status{Where: command.Running, Progress: progress}
+		return command.Status{State: command.Running, Progress: progress}
 	case anyMirroring:
-		return command.Status{Where: command.Ended, Reason: "the copy is synchronized", Progress: progress}
+		return command.Status{State: command.Ended, Reason: "the copy is synchronized", Progress: progress}
 	}
-	return command.Status{Where: command.Ended, Reason: "the disk is on the " + string(lastLocation)}
+	return command.Status{State: command.Ended, Reason: "the disk is on the " + string(lastLocation)}
 }
 
 // mirrorProgress returns the progress of a mirror in bytes. If libvirt does not report it, nothing counts as done.

@@ -95,7 +95,7 @@ func rebaseSteps(content storage.Volume, target dest.Target) []job.Step {
 }
 
 // acquireSource locks a source volume, repeats the checks of the plan, and describes the source as it is now.
-func (k mover) acquireSource(ctx context.Context, work activation.Work, plan movePlan, disk *moveDisk) (storage.Volume, error) {
+func (k mover) acquireSource(ctx context.Context, work activation.Owner, plan movePlan, disk *moveDisk) (storage.Volume, error) {
 	if disk.fromFile() {
 		return k.recheckFile(ctx, plan, disk)
 	}
@@ -115,7 +115,7 @@ func (k mover) acquireSource(ctx context.Context, work activation.Work, plan mov
 
 // prepareCopy creates the destination of a disk. It returns the steps that fill it, and the destination itself.
 func (k mover) prepareCopy(
-	ctx context.Context, work activation.Work, plan copies.Plan, disk moveDisk, content storage.Volume,
+	ctx context.Context, work activation.Owner, plan copies.Plan, disk moveDisk, content storage.Volume,
 ) ([]job.Step, dest.Target, error) {
 	length := content.VirtualSize() // bytes to copy
 	var volumes []model.Volume      // the job verifies that these are still the same

@@ -48,7 +48,7 @@ func (k mover) finishOffline(ctx context.Context, r *kind.Attempt, plan movePlan
 	}
 
 	if !report.OK() || r.Cancelled != "" {
-		return k.abortOffline(ctx, r, plan, disks, jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.Began))
+		return k.abortOffline(ctx, r, plan, disks, jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.StartErr))
 	}
 
 	reason, err := k.prepareCommit(ctx, r.Key, plan, disks)
@@ -113,7 +113,7 @@ func (k mover) withdrawFiles(ctx context.Context, key string, disks []offlineDis
 		if !disk.fromFile() {
 			continue
 		}
-		if err := k.unmanagedSource(activation.Work{Key: key}, disk.moveDisk).withdraw(ctx); err != nil {
+		if err := k.unmanagedSource(activation.Owner{Key: key}, disk.moveDisk).withdraw(ctx); err != nil {
 			return err.Error(), ctx.Err()
 		}
 	}
@@ -155,7 +155,7 @@ func (k mover) secureDisks(ctx context.Context, key string, plan movePlan, disks
 
 // checkStillLocked returns a reason unless the command has held a volume exclusively without interruption. The volume is
 // zero if it no longer exists.
-func (k mover) checkStillLocked(ctx context.Context, work activation.Work, name string, volume model.Volume) (reason string, err error) {
+func (k mover) checkStillLocked(ctx context.Context, work activation.Owner, name string, volume model.Volume) (reason string, err error) {
 	if volume.ID == (model.VolumeID{}) {
 		return name + " was removed or replaced", nil
 	}
@@ -280,7 +280,7 @@ func (k mover) abortOffline(ctx context.Context, r *kind.Attempt, plan movePlan,
 
 // giveUp marks a copy as undone if it will be zeroed before its removal. The reason for an abort can pass, and a later
 // attempt would then commit the zeros.
-func (k mover) giveUp(ctx context.Context, work activation.Work, disk offlineDisk) error {
+func (k mover) giveUp(ctx context.Context, work activation.Owner, disk offlineDisk) error {
 	isOwnVolume := !disk.toFile() && disk.dst.created && disk.dst.incomplete
 	if !isOwnVolume || disk.dst.undone() || !k.ZeroFirst(ctx, disk.dst.VG) {
 		return nil
@@ -290,7 +290,7 @@ func (k mover) giveUp(ctx context.Context, work activation.Work, disk offlineDis
 
 // mayBeOnlyCopy reports whether a destination is verified, and its source is not known to be intact. The source is
 // intact if the move of the disk is undecided and the command has held the source all along.
-func (k mover) mayBeOnlyCopy(work activation.Work, disk offlineDisk) bool {
+func (k mover) mayBeOnlyCopy(work activation.Owner, disk offlineDisk) bool {
 	if !disk.dst.verified() {
 		return false
 	}

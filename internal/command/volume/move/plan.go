@@ -148,7 +148,7 @@ func (k mover) planHolder(ctx context.Context, plan *movePlan, src model.Volume)
 		holder = &hold
 	}
 	if holder == nil {
-		return k.Engine.Free(ctx, activation.Work{}, src, model.RoleWritable)
+		return k.Engine.Free(ctx, activation.Owner{}, src, model.RoleWritable)
 	}
 
 	guest, err := k.Local().RunningWith(holder.Guest, src)

@@ -40,7 +40,7 @@ import (
 // can be repeated. The copies of a switch that was undone remain until the executor returns and removes them.
 
 // Recover is the deps.IntentRecovery of a move. It completes or undoes the switch of each disk.
-func Recover(ctx context.Context, d deps.Deps, work activation.Work, intent *record.Intent) error {
+func Recover(ctx context.Context, d deps.Deps, work activation.Owner, intent *record.Intent) error {
 	k := mover{d}
 	var plan movePlan
 	if err := kind.DecodePlan(command.Command{Key: work.Key, Plan: intent.Plan}, &plan); err != nil {
@@ -181,7 +181,7 @@ func (k mover) observeInterruptedDest(ctx context.Context, key string, disk move
 }
 
 // rollForward completes the move of a disk that has switched.
-func (k mover) rollForward(ctx context.Context, work activation.Work, plan movePlan, disk offlineDisk) error {
+func (k mover) rollForward(ctx context.Context, work activation.Owner, plan movePlan, disk offlineDisk) error {
 	if err := k.supersede(ctx, work, disk.moveDisk); err != nil {
 		return err
 	}
@@ -200,7 +200,7 @@ func (k mover) rollForward(ctx context.Context, work activation.Work, plan moveP
 }
 
 // undoSwitch marks the destination as outdated, and makes the source usable again.
-func (k mover) undoSwitch(ctx context.Context, work activation.Work, disk offlineDisk) error {
+func (k mover) undoSwitch(ctx context.Context, work activation.Owner, disk offlineDisk) error {
 	pivotTag := model.TagPivot + work.Key
 	if !disk.toFile() {
 		if err := k.Engine.Retag(ctx, work, disk.dst.Volume, []string{model.TagSuperseded}, nil); err != nil {

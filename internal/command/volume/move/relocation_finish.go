@@ -117,7 +117,7 @@ func (k mover) linkCopies(ctx context.Context, cmd command.Command, plan movePla
 		}
 		if !report.OK() {
 			// The failure must not be empty, because it is passed on as the reason of a cancellation (abortedBy).
-			return cmp.Or(jobrun.FailureReason(k.Jobs, cmd, report, status.Began), "the copy has failed"), nil
+			return cmp.Or(jobrun.FailureReason(k.Jobs, cmd, report, status.StartErr), "the copy has failed"), nil
 		}
 	}
 
@@ -149,7 +149,7 @@ func (k mover) linkCopies(ctx context.Context, cmd command.Command, plan movePla
 }
 
 // holdsImage reports whether the command still holds an image and, if it has created one, the copy.
-func (k mover) holdsImage(work activation.Work, img image, copyVolume model.Volume) bool {
+func (k mover) holdsImage(work activation.Owner, img image, copyVolume model.Volume) bool {
 	if !k.Locking().Holds(work, model.Volume{ID: img.ID}) {
 		return false
 	}
@@ -163,7 +163,7 @@ func (d moveDisk) carries(img image) bool {
 }
 
 // adoptCopies completes the images of a disk that has switched to the volume top, and updates the snapshots.
-func (k mover) adoptCopies(ctx context.Context, work activation.Work, plan movePlan, disk moveDisk, top model.Volume) error {
+func (k mover) adoptCopies(ctx context.Context, work activation.Owner, plan movePlan, disk moveDisk, top model.Volume) error {
 	reloc := plan.Relocation
 	layerTag := []string{model.TagLayer + reloc.UUID}
 	if disk.Root != "" {
@@ -182,7 +182,7 @@ func (k mover) adoptCopies(ctx context.Context, work activation.Work, plan moveP
 // adoptImages commits the copies of images, and adds them to copies by the paths of their originals. If there is a guest,
 // it then puts all of copies into the guest's snapshots, and retires the original layers.
 func (k mover) adoptImages(
-	ctx context.Context, work activation.Work, reloc *relocation, images []image, copies map[string]model.Volume,
+	ctx context.Context, work activation.Owner, reloc *relocation, images []image, copies map[string]model.Volume,
 ) error {
 	for _, img := range images {
 		// The copy is read after the commit, which changes its tags.
@@ -214,7 +214,7 @@ func (k mover) adoptImages(
 }
 
 // commitImage commits an incomplete copy, which gets the tags and properties of its original. It leaves any other alone.
-func (k mover) commitImage(ctx context.Context, work activation.Work, uuid string, img image) error {
+func (k mover) commitImage(ctx context.Context, work activation.Owner, uuid string, img image) error {
 	output := dest.Volume{Deps: k.Deps, Work: work, Name: img.Dest, KeepSize: true, Guest: uuid}
 	state, _, err := output.State(ctx)
 	if err != nil || state != dest.Incomplete {
@@ -241,7 +241,7 @@ func (k mover) commitImage(ctx context.Context, work activation.Work, uuid strin
 }
 
 // updateTree replaces images in a guest's snapshots, if it has any. copies has the new volumes by the paths of the old ones.
-func (k mover) updateTree(ctx context.Context, work activation.Work, uuid string, copies map[string]model.Volume) error {
+func (k mover) updateTree(ctx context.Context, work activation.Owner, uuid string, copies map[string]model.Volume) error {
 	writer, err := k.Records().Open(ctx, work, uuid, "", "")
 	if errors.Is(err, record.ErrNone) {
 		return nil
@@ -264,7 +264,7 @@ func (k mover) updateTree(ctx context.Context, work activation.Work, uuid string
 
 // retireLayer supersedes the original of a snapshot layer. If another guest may be based on it, it only ceases to be a
 // layer of this one.
-func (k mover) retireLayer(ctx context.Context, work activation.Work, uuid string, img image) error {
+func (k mover) retireLayer(ctx context.Context, work activation.Owner, uuid string, img image) error {
 	layerTag := model.TagLayer + uuid
 	src, err := k.observeSource(ctx, work.Key, moveDisk{Volume: img.Volume, SourceID: img.ID})
 	if err != nil {
@@ -283,7 +283,7 @@ func (k mover) retireLayer(ctx context.Context, work activation.Work, uuid strin
 }
 
 // retire tags an original so that no guest can start from it, and that it can be deleted.
-func (k mover) retire(ctx context.Context, work activation.Work, volume model.Volume) error {
+func (k mover) retire(ctx context.Context, work activation.Owner, volume model.Volume) error {
 	add := []string{model.TagSuperseded}
 	remove := model.FrozenTags()
 	if uuid, isLayer := volume.HasTagOf(model.TagLayer); isLayer {
@@ -310,7 +310,7 @@ func (k mover) redefineChain(ctx context.Context, key string, disk moveDisk) err
 
 // finishRest switches the images that no disk has taken along, and moves the record. failure is why the copies cannot be
 // used, if they cannot.
-func (k mover) finishRest(ctx context.Context, work activation.Work, plan movePlan, failure string) ([]string, error) {
+func (k mover) finishRest(ctx context.Context, work activation.Owner, plan movePlan, failure string) ([]string, error) {
 	reloc := plan.Relocation
 	notes, err := k.switchRemainingImages(ctx, work, plan, failure)
 	if err != nil {
@@ -335,7 +335,7 @@ func (k mover) finishRest(ctx context.Context, work activation.Work, plan movePl
 }
 
 // switchRemainingImages switches the snapshot layers that no disk carries or, without a guest, all images.
-func (k mover) switchRemainingImages(ctx context.Context, work activation.Work, plan movePlan, failure string) ([]string, error) {
+func (k mover) switchRemainingImages(ctx context.Context, work activation.Owner, plan movePlan, failure string) ([]string, error) {
 	reloc := plan.Relocation
 	remaining := reloc.withAncestors(func(img image) bool {
 		if !reloc.hasGuest() {

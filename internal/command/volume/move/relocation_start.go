@@ -62,7 +62,7 @@ func (k mover) startRelocation(ctx context.Context, r *moveRun) error {
 
 // lockSnapshots locks the guest's record, if it has one, which excludes snapshot commands. It fails if the snapshots are
 // no longer those of the plan.
-func (k mover) lockSnapshots(ctx context.Context, work activation.Work, reloc *relocation) error {
+func (k mover) lockSnapshots(ctx context.Context, work activation.Owner, reloc *relocation) error {
 	writer, err := k.Records().Await(ctx, work, reloc.UUID, "", "")
 	if errors.Is(err, record.ErrNone) {
 		return nil
@@ -81,7 +81,7 @@ func (k mover) lockSnapshots(ctx context.Context, work activation.Work, reloc *r
 
 // prepareImage locks an image and creates its copy. It returns the steps that fill and verify that. uuid is that of the
 // guest, if there is one.
-func (k mover) prepareImage(ctx context.Context, work activation.Work, uuid string, img image, bandwidth int64) ([]job.Step, error) {
+func (k mover) prepareImage(ctx context.Context, work activation.Owner, uuid string, img image, bandwidth int64) ([]job.Step, error) {
 	src, err := managedlv.AcquirePlanned(ctx, k.Engine, work, img.Volume, img.ID, img.Role)
 	if err != nil {
 		return nil, err
@@ -133,7 +133,7 @@ func rawRange(volume string, start, end int64) qemuimg.Image {
 
 // verifyCopy compares an earlier copy with its original, because either may have changed since. It compares the headers
 // itself, since they differ in the backing path, and returns the steps for the rest.
-func (k mover) verifyCopy(ctx context.Context, work activation.Work, img image, src model.Volume, length int64) ([]job.Step, error) {
+func (k mover) verifyCopy(ctx context.Context, work activation.Owner, img image, src model.Volume, length int64) ([]job.Step, error) {
 	dst, err := k.Engine.Acquire(ctx, work, img.Dest, model.RoleBacking)
 	if err != nil {
 		return nil, err
@@ -199,7 +199,7 @@ func (p movePlan) hasJob() bool { return len(p.Relocation.Images) > 0 || p.hasOf
 // relocationStatus reports the job until it has succeeded, and then the mirrors.
 func (k mover) relocationStatus(ctx context.Context, r *moveRun) (command.Status, error) {
 	plan := r.Plan
-	status := command.Status{Where: command.Ended}
+	status := command.Status{State: command.Ended}
 	if plan.hasJob() {
 		var report job.Report
 		status, report = kind.JobStatus(ctx, k.Jobs, r.Key)

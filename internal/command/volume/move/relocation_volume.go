@@ -14,7 +14,7 @@ import (
 
 // replaceVolume switches to the copy of a volume that is no guest's own disk, such as a template or a medium. It fails
 // if that leaves a guest on a reachable host unable to start.
-func (k mover) replaceVolume(ctx context.Context, work activation.Work, reloc *relocation) (notes []string, err error) {
+func (k mover) replaceVolume(ctx context.Context, work activation.Owner, reloc *relocation) (notes []string, err error) {
 	subject := *reloc.lastImage()
 	src, err := k.Engine.Lookup(ctx, subject.Volume)
 	if err != nil {
@@ -54,7 +54,7 @@ func (k mover) replaceVolume(ctx context.Context, work activation.Work, reloc *r
 		if use.Host != k.Host {
 			continue
 		}
-		guestWork := activation.Work{Key: work.Key, Guest: use.UUID}
+		guestWork := activation.Owner{Key: work.Key, Guest: use.UUID}
 		if err := k.exchangeVolume(ctx, guestWork, use, subject, replacement); err != nil {
 			api.Warn(ctx, api.WarnNotUpdated, k.Host, "guest %s still refers to %s: %v", use.Guest, subject.Volume, err)
 		}
@@ -72,7 +72,7 @@ func (k mover) replaceVolume(ctx context.Context, work activation.Work, reloc *r
 
 // exchangeVolume updates a guest's snapshots or, if it is running, the medium in its drive. QEMU cannot exchange any other
 // read-only disk.
-func (k mover) exchangeVolume(ctx context.Context, work activation.Work, use api.VolumeUse, img image, replacement model.Volume) error {
+func (k mover) exchangeVolume(ctx context.Context, work activation.Owner, use api.VolumeUse, img image, replacement model.Volume) error {
 	oldPath := managedlv.Device(img.Volume)
 	if !use.Running {
 		return k.updateTree(ctx, work, use.UUID, map[string]model.Volume{oldPath: replacement})
@@ -95,5 +95,5 @@ func (k mover) exchangeVolume(ctx context.Context, work activation.Work, use api
 	if err := k.Virt.UpdateDrive(ctx, use.UUID, newDrive, rpc.InGuest); err != nil {
 		return err
 	}
-	return k.Engine.Settle(ctx, use.UUID)
+	return k.Engine.SyncHolds(ctx, use.UUID)
 }

@@ -38,7 +38,7 @@ type deviceFacts struct {
 // sourceDevice is the block device from which a disk moves.
 type sourceDevice struct {
 	mover
-	work activation.Work
+	work activation.Owner
 	disk moveDisk
 }
 

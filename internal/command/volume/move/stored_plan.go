@@ -88,7 +88,7 @@ type diskUser struct {
 }
 
 // work identifies the command to the engine. A live move acts on behalf of its guest.
-func (p movePlan) work(key string) activation.Work { return activation.Work{Key: key, Guest: p.UUID} }
+func (p movePlan) work(key string) activation.Owner { return activation.Owner{Key: key, Guest: p.UUID} }
 
 // running reports whether the guest was running when the move was planned, which makes it a live move.
 func (p movePlan) running() bool { return p.UUID != "" }

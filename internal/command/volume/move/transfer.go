@@ -39,7 +39,7 @@ func (k mover) startTransfer(ctx context.Context, r *moveRun) error {
 }
 
 func (k mover) finishTransfer(ctx context.Context, r *moveRun) error {
-	return k.judgeTransfer(ctx, r.Plan, r.Status.Began)
+	return k.judgeTransfer(ctx, r.Plan, r.Status.StartErr)
 }
 
 // judgeTransfer determines the outcome of a transfer from the lease. startErr is the error of Start, if there was one.

@@ -163,7 +163,7 @@ func (k volumeRelocate) planVolume(ctx context.Context, plan *movePlan, args api
 	if !hasRunningReader {
 		subject.Role = model.RoleMirror
 	}
-	return k.Locking().UnlessRetained(ctx, volume, k.Engine.Free(ctx, activation.Work{}, volume, subject.Role))
+	return k.Locking().UnlessRetained(ctx, volume, k.Engine.Free(ctx, activation.Owner{}, volume, subject.Role))
 }
 
 // describeReplaceable describes a volume that a copy can replace without a block job, and refuses any other.

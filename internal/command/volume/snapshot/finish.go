@@ -8,7 +8,7 @@ import (
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/internal/command/shared/livecopy"
-	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/newvolumes"
 )
 
 // finishIdle ends the copy of a volume that no guest writes.
@@ -18,7 +18,7 @@ func (k volumeSnapshot) finishIdle(ctx context.Context, r *snapshotRun) error {
 		return err
 	}
 	if !report.OK() {
-		return k.product(r).Discard(ctx, jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.Began))
+		return k.product(r).Discard(ctx, jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.StartErr))
 	}
 	return k.commit(ctx, r, "verified", "")
 }
@@ -38,14 +38,14 @@ func (k volumeSnapshot) finishRunning(ctx context.Context, r *snapshotRun) error
 		}
 	}
 	if !p.toFile() { // ends the guest's hold on the backup target
-		if err := k.Engine.Settle(ctx, p.UUID); err != nil {
+		if err := k.Engine.SyncHolds(ctx, p.UUID); err != nil {
 			return err
 		}
 	}
 
 	if !report.OK() {
 		livecopy.Resume(ctx, k.Deps, p.UUID, p.Guest)
-		return k.product(r).Discard(ctx, jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.Began)+stillFrozen)
+		return k.product(r).Discard(ctx, jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.StartErr)+stillFrozen)
 	}
 	return k.commit(ctx, r, k.consistency(r.Key, p), stillFrozen)
 }
@@ -77,13 +77,13 @@ func (k volumeSnapshot) consistency(key string, p snapshotPlan) string {
 	return fmt.Sprintf("taken while guest %s was running; the guest agent is unavailable, so the snapshot is crash-consistent", p.Guest)
 }
 
-func (k volumeSnapshot) product(r *snapshotRun) produce.Product {
+func (k volumeSnapshot) product(r *snapshotRun) newvolumes.Product {
 	p := r.Plan
 	to := p.To
 	if p.isElsewhere(r.Command) {
 		to += " on " + r.Executor
 	}
-	out := produce.Product{
+	out := newvolumes.Product{
 		Outputs: []dest.Dest{k.output(p.work(r.Key), p)},
 		Action:  p.action(), Success: fmt.Sprintf("%s is a snapshot of %s", to, p.Volume),
 	}

@@ -97,8 +97,8 @@ func (p snapshotPlan) checkSource(src model.Volume) error {
 	return managedlv.CheckCurrent(src)
 }
 
-func (p snapshotPlan) work(key string) activation.Work {
-	return activation.Work{Key: key, Guest: p.SharedWith}
+func (p snapshotPlan) work(key string) activation.Owner {
+	return activation.Owner{Key: key, Guest: p.SharedWith}
 }
 
 func (p snapshotPlan) running() bool { return p.UUID != "" }
@@ -290,7 +290,7 @@ func (p snapshotPlan) fits(virtual, extent int64) error {
 }
 
 // preparation creates the destination, and returns the steps of the job.
-type preparation func(context.Context, activation.Work, snapshotPlan) ([]job.Step, error)
+type preparation func(context.Context, activation.Owner, snapshotPlan) ([]job.Step, error)
 
 // starter returns the function that starts the job of a preparation.
 func (k volumeSnapshot) starter(prepare preparation) func(context.Context, *snapshotRun) error {
@@ -304,7 +304,7 @@ func (k volumeSnapshot) starter(prepare preparation) func(context.Context, *snap
 }
 
 // prepareIdle acquires the source, creates the destination and returns the steps of the job.
-func (k volumeSnapshot) prepareIdle(ctx context.Context, w activation.Work, p snapshotPlan) ([]job.Step, error) {
+func (k volumeSnapshot) prepareIdle(ctx context.Context, w activation.Owner, p snapshotPlan) ([]job.Step, error) {
 	src, err := managedlv.AcquirePlanned(ctx, k.Engine, w, p.Volume, p.SourceID, p.copy().Role())
 	if err != nil {
 		return nil, err
@@ -325,7 +325,7 @@ func (k volumeSnapshot) prepareIdle(ctx context.Context, w activation.Work, p sn
 }
 
 // prepareRunning creates the image that libvirt's backup job writes to, and returns the steps of the job.
-func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Work, p snapshotPlan) ([]job.Step, error) {
+func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Owner, p snapshotPlan) ([]job.Step, error) {
 	src, err := managedlv.LookupPlanned(ctx, k.Engine, p.Volume, p.SourceID)
 	if err != nil {
 		return nil, err
@@ -371,7 +371,7 @@ func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Work, p
 	return steps(managedlv.Device(p.To)), k.Destinations().CreateTarget(ctx, content, managedlv.Device(p.To), p.ToFormat, false)
 }
 
-func (k volumeSnapshot) output(w activation.Work, p snapshotPlan) dest.Dest {
+func (k volumeSnapshot) output(w activation.Owner, p snapshotPlan) dest.Dest {
 	if p.toFile() {
 		return dest.File{Deps: k.Deps, Key: w.Key, Target: p.file()}
 	}

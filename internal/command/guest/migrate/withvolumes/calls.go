@@ -93,7 +93,7 @@ type request struct {
 	Chunk  chunk   `json:"chunk,omitzero"`
 }
 
-func (r request) work() activation.Work { return activation.Work{Key: r.Key} }
+func (r request) work() activation.Owner { return activation.Owner{Key: r.Key} }
 
 // chunkSize is the size of the largest qcow2 cluster, so the first chunk contains the whole header.
 const chunkSize = 2 << 20

@@ -11,7 +11,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/rpc"
 )
 
@@ -134,7 +134,7 @@ func (k Mover) relocate(plan Plan, document []byte) ([]byte, error) {
 // withSafeThreads returns the live XML for a destination whose NBD server receives the disks. A SCSI disk belongs to its I/O
 // thread from the start, but a virtio disk only once the guest runs, when that server has stopped.
 func (k Mover) withSafeThreads(ctx context.Context, plan Plan, document []byte) ([]byte, error) {
-	withoutThreads, hasThreads, err := derive.WithoutSCSIThreads(document)
+	withoutThreads, hasThreads, err := domainedit.WithoutSCSIThreads(document)
 	if err != nil {
 		return nil, err
 	}

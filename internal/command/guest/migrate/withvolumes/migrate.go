@@ -191,7 +191,7 @@ func (k Mover) acquire(ctx context.Context, cmd command.Command, img image) erro
 	if img.Copy.Template {
 		role = model.RoleBacking
 	}
-	volume, err := k.Engine.Acquire(ctx, activation.Work{Key: cmd.Key}, img.Layer.Volume, role)
+	volume, err := k.Engine.Acquire(ctx, activation.Owner{Key: cmd.Key}, img.Layer.Volume, role)
 	if err != nil {
 		return err
 	}
@@ -225,9 +225,9 @@ func (k Mover) status(ctx context.Context, cmd command.Command, plan Plan) comma
 	progress, found := k.workspace(cmd).load()
 	hasFailed := !found || progress.Failure != ""
 	if hasFailed || cmd.Cancelled != "" {
-		return command.Status{Where: command.Gone}
+		return command.Status{State: command.Gone}
 	}
-	return command.Status{Where: command.Running, Busy: progress.Silent.IsZero(), Progress: plan.copyProgress(progress)}
+	return command.Status{State: command.Running, Busy: progress.Silent.IsZero(), Progress: plan.copyProgress(progress)}
 }
 
 // copyProgress counts the bytes of the images that this host sends, without the empty ones.

@@ -47,7 +47,7 @@ func Interrupted(volume model.Volume) string {
 
 // Recover ends the Interrupted migration of a disk in this host's definition of a guest, if that disk has the newest data.
 func Recover(ctx context.Context, d deps.Deps, uuid string, disk model.Volume) error {
-	r := recovery{Deps: d, uuid: uuid, work: activation.Work{Key: Interrupted(disk)}}
+	r := recovery{Deps: d, uuid: uuid, work: activation.Owner{Key: Interrupted(disk)}}
 	err := r.run(ctx, disk)
 	_, releaseErr := releaseHolds(context.WithoutCancel(ctx), d.Engine, r.work.Key)
 	return errors.Join(err, releaseErr)
@@ -56,8 +56,8 @@ func Recover(ctx context.Context, d deps.Deps, uuid string, disk model.Volume) e
 // recovery is one attempt to decide a migration.
 type recovery struct {
 	deps.Deps
-	uuid string          // of the guest
-	work activation.Work // has the key of the interrupted command
+	uuid string           // of the guest
+	work activation.Owner // has the key of the interrupted command
 }
 
 func (r recovery) run(ctx context.Context, disk model.Volume) error {

@@ -225,7 +225,7 @@ func (k Mover) checkSources(ctx context.Context, cmd command.Command, plan Plan)
 			}
 			continue
 		}
-		if !k.Locking().Holds(activation.Work{Key: cmd.Key}, model.Volume{ID: img.ID}) {
+		if !k.Locking().Holds(activation.Owner{Key: cmd.Key}, model.Volume{ID: img.ID}) {
 			return refuse.InUse("the lock of %s was lost during the copy; repeat the command", img.name())
 		}
 	}

@@ -31,7 +31,7 @@ func (img image) source() model.Volume {
 
 // markLeaving keeps all hosts from starting the guest from the guarded sources.
 func (k Mover) markLeaving(ctx context.Context, cmd command.Command, plan Plan) error {
-	work := activation.Work{Key: cmd.Key}
+	work := activation.Owner{Key: cmd.Key}
 	var guarded []model.Volume
 	for _, img := range plan.Images {
 		if !img.Guarded {
@@ -50,14 +50,14 @@ func (k Mover) markLeaving(ctx context.Context, cmd command.Command, plan Plan) 
 // keepSources makes leaving volumes the guest's disks again.
 func keepSources(ctx context.Context, d deps.Deps, leaving model.Leaving, sources []model.Volume) error {
 	remove := []string{model.TagSuperseded, leaving.Tag()}
-	return d.Engine.RetagAll(ctx, activation.Work{Key: leaving.Command}, sources, nil, remove)
+	return d.Engine.RetagAll(ctx, activation.Owner{Key: leaving.Command}, sources, nil, remove)
 }
 
 // retireSource decides for the copy of a volume. The source becomes a leftover of the guest with the UUID.
 func retireSource(ctx context.Context, d deps.Deps, leaving model.Leaving, uuid string, source model.Volume) error {
 	add := []string{model.TagSuperseded, model.TagLeftover + uuid, model.TagPivot + leaving.Command}
 	remove := []string{leaving.Tag()}
-	return d.Engine.Retag(ctx, activation.Work{Key: leaving.Command}, source, add, remove)
+	return d.Engine.Retag(ctx, activation.Owner{Key: leaving.Command}, source, add, remove)
 }
 
 // sourceTags sorts the source volumes by their tags.
@@ -111,5 +111,5 @@ func (k Mover) unmarkRetired(ctx context.Context, cmd command.Command, plan Plan
 		return err
 	}
 	remove := []string{model.TagPivot + cmd.Key}
-	return k.Engine.RetagAll(ctx, activation.Work{Key: cmd.Key}, sources.retired, nil, remove)
+	return k.Engine.RetagAll(ctx, activation.Owner{Key: cmd.Key}, sources.retired, nil, remove)
 }

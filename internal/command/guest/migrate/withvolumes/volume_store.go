@@ -33,7 +33,7 @@ func (s volumeStore) destination(extraTags ...string) dest.Volume {
 
 // device returns the path of the volume while the command holds it.
 func (s volumeStore) device() (string, error) {
-	for _, hold := range s.Engine.HoldsBy(s.work().Owner()) {
+	for _, hold := range s.Engine.HoldsBy(s.work().ID()) {
 		if hold.Name == s.Copy.Volume && hold.Phase == model.PhaseHeld {
 			return device(s.Deps, hold.Volume), nil
 		}

@@ -139,7 +139,7 @@ func (e engine) Lookup(_ context.Context, name string) (model.Volume, error) {
 	return e.find(name).Volume, nil
 }
 
-func (e engine) Acquire(ctx context.Context, _ activation.Work, name string, _ model.Role) (model.Volume, error) {
+func (e engine) Acquire(ctx context.Context, _ activation.Owner, name string, _ model.Role) (model.Volume, error) {
 	return e.Lookup(ctx, name)
 }
 
