@@ -41,6 +41,17 @@ func (a *administrator) revoke() {
 	})
 }
 
+// revokeAll removes the grants that the steps have left, because they keep the record of the cluster.
+func (a *administrator) revokeAll() {
+	var grants []api.Grant
+	must(a.driver.Request(a.liveHosts()[0], api.RouteGrants, nil, &grants))
+	for _, group := range grantGroups {
+		if slices.ContainsFunc(grants, func(g api.Grant) bool { return g.Group == group }) {
+			a.neutral(api.KindAccessRevoke, api.AccessRevokeArgs{Group: group})
+		}
+	}
+}
+
 // grants asks any host, which may be the one that a fault has hit.
 func (a *administrator) grants() (grants []api.Grant, isKnown bool) {
 	err := a.driver.Request(a.anyHost(), api.RouteGrants, nil, &grants)

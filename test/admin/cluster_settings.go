@@ -36,3 +36,14 @@ func (a *administrator) setCluster() {
 		}
 	})
 }
+
+// unsetAll removes the values that the steps have left, because they keep the record of the cluster.
+func (a *administrator) unsetAll() {
+	var shown api.ClusterSettings
+	must(a.driver.Request(a.liveHosts()[0], api.RouteClusterSettings, nil, &shown))
+	for _, setting := range shown.Settings {
+		if setting.Cluster != "" && settingValues[setting.Name] != nil {
+			a.neutral(api.KindClusterSet, api.ClusterSetArgs{Unset: []string{setting.Name}})
+		}
+	}
+}

@@ -212,6 +212,8 @@ func (a *administrator) finish() {
 	a.neutral(api.KindClusterStart, api.ClusterStartArgs{}) // removes the record of a cluster shutdown
 	a.neutral(api.KindBackupRemoteAccept, api.BackupRemoteAcceptArgs{Remote: a.remote(), Undo: true})
 	a.neutral(api.KindHASet, api.HASetArgs{NetworkFailover: new(false)})
+	a.revokeAll()
+	a.unsetAll()
 	a.awaitScheduler()
 	for len(a.ownVolumes()) > 0 {
 		if !a.deleteUnused() {
