@@ -1,0 +1,207 @@
+package random
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/all"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/test/admin"
+	"virtlvm/test/cluster"
+	"virtlvm/test/cluster/rig"
+	"virtlvm/test/cluster/suite"
+)
+
+var recordDir = flag.String("admin.record", "", "run TestRecord, and write its files to this directory")
+
+// recordedSequences divides three steps of each action between short sequences, so that a difference affects few later commands.
+func recordedSequences() (sequences []admin.Sequence) {
+	const stepsInEach = 12
+	for round := range uint64(3) {
+		for steps := range slices.Chunk(admin.Long(round+1, len(admin.Actions())).Steps, stepsInEach) {
+			sequences = append(sequences, admin.Sequence{Seed: uint64(len(sequences) + 1), Steps: steps})
+		}
+	}
+	return sequences
+}
+
+// TestRecord writes the plans and results of fixed sequences to files, which a refactoring must not change.
+func TestRecord(t *testing.T) {
+	suite.Ordinary(t)
+	if *recordDir == "" {
+		t.Skip("only with -admin.record")
+	}
+	require.NoError(t, os.MkdirAll(*recordDir, 0o755))
+	succeeded := map[string]bool{}
+	for _, s := range recordedSequences() {
+		t.Run(fmt.Sprint(s.Seed), func(t *testing.T) {
+			r := &recorder{confirms: s.Seed%2 == 1, recorded: map[string]bool{}, succeeded: succeeded}
+			story, err := onSimulatedHosts(t, s.Seed, func(sim *rig.AdminSim, site admin.Site) error {
+				r.AdminSim = sim
+				return admin.Run(r, site, s, admin.Tally{})
+			})
+			file := filepath.Join(*recordDir, fmt.Sprintf("%02d.txt", s.Seed))
+			require.NoError(t, os.WriteFile(file, []byte(s.String()+"\n"+r.text.String()), 0o644))
+			require.NoError(t, err, story)
+		})
+	}
+	kinds := cluster.SortedKeys(all.All(deps.Deps{}))
+	t.Logf("types that have not succeeded: %v", slices.DeleteFunc(kinds, func(kind string) bool { return succeeded[kind] }))
+}
+
+// recorder is an admin.Driver that writes down each command.
+type recorder struct {
+	*rig.AdminSim
+	confirms  bool
+	text      strings.Builder
+	recorded  map[string]bool // by origin, sequence number and time
+	succeeded map[string]bool // by type
+}
+
+// submission is what a command shows before it runs.
+type submission struct {
+	Host, Kind  string
+	Args        any
+	Preview     api.CommandPlan `json:",omitzero"`
+	Once        bool            `json:",omitzero"`
+	PlanRefusal string          `json:",omitzero"`
+	Refusal     string          `json:",omitzero"`
+}
+
+// execution is the row of a command or sub-command in the journal of its origin.
+type execution struct {
+	Kind, Executor string
+	Args, Plan     json.RawMessage
+	Targets        []model.Target
+	Backend        bool   `json:",omitzero"`
+	IdempotencyKey string `json:",omitzero"`
+	State          model.CommandState
+	Answer         json.RawMessage `json:",omitzero"`
+	Outcome, Error string          `json:",omitzero"`
+	Summary        []string
+	Warnings       []api.Warning `json:",omitempty"`
+}
+
+// Submit implements admin.Driver.
+func (r *recorder) Submit(host, kind string, args any) api.Command {
+	s := r.preview(host, kind, args)
+	digest := ""
+	if r.confirms {
+		digest = s.Preview.Digest
+	}
+	c, err := r.Confirm(host, kind, args, digest)
+	if err != nil {
+		c.Error = err.Error()
+		s.Refusal = fmt.Sprintf("%s: %v", api.KindOf(err), err)
+	}
+	fmt.Fprintf(&r.text, "\n== %s\n%s", kind, r.normalize(s))
+	for _, text := range r.newExecutions() {
+		r.text.WriteString(text)
+	}
+	return c
+}
+
+func (r *recorder) preview(host, kind string, args any) submission {
+	s := submission{Host: host, Kind: kind, Args: args}
+	preview, err := r.Plan(host, kind, args)
+	if err != nil {
+		s.PlanRefusal = fmt.Sprintf("%s: %v", api.KindOf(err), err)
+		return s
+	}
+	s.Preview = preview
+
+	// Neither the preview nor the journal has Plan.Once.
+	declared := r.Cluster.Hosts[preview.Host].Node().Commands().Kinds[kind]
+	plan, err := declared.Plan(view.New(command.WithCause(ctx, "operator uid 0")), command.NewRequest(kind, "", args).Args)
+	if err != nil {
+		s.PlanRefusal = "on the executor: " + err.Error()
+	}
+	s.Once = plan.Once
+	return s
+}
+
+// newExecutions describes the commands that have ended since the last call. It sorts them, because some run in parallel.
+func (r *recorder) newExecutions() (texts []string) {
+	for h := range r.StopLoops {
+		journal := h.Node().Commands().Journal
+		latest, err := journal.Commands(ctx, api.CommandFilter{Submitted: true, Limit: 40})
+		require.NoError(r.T, err)
+		for _, c := range latest {
+			key := fmt.Sprint(c.Origin, c.Sequence, c.Created)
+			isNew := c.Origin == h.Name && !c.Finished.IsZero() && !r.recorded[key]
+			if !isNew {
+				continue
+			}
+			r.recorded[key] = true
+			r.succeeded[c.Kind] = r.succeeded[c.Kind] || c.Error == ""
+			e, err := journal.Entry(ctx, c.ID)
+			require.NoError(r.T, err)
+			shown, err := h.Node().Commands().View(ctx, c.ID, false)
+			require.NoError(r.T, err)
+			texts = append(texts, r.normalize(execution{
+				Kind: e.Kind, Executor: e.Executor, Args: e.Args, Plan: e.Plan, Targets: e.Targets, Backend: e.Backend,
+				IdempotencyKey: e.IdempotencyKey, State: e.State, Answer: e.Answer,
+				Outcome: shown.Outcome, Error: shown.Error, Summary: shown.Summary, Warnings: shown.Warnings,
+			}))
+		}
+	}
+	slices.Sort(texts)
+	return texts
+}
+
+// incidentals are the values that differ between two runs of the same code. Those that identify something get a number, which shows
+// where one command uses the same again.
+var incidentals = []struct {
+	name       string
+	pattern    *regexp.Regexp
+	isNumbered bool
+}{
+	{"TIME", regexp.MustCompile(`\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d(\.\d+)?)?Z?|\d{8}[T-]\d{6}Z?`), false},
+	{"TEMP", regexp.MustCompile(`virtlvm-(cluster|san)-\d+|outlines/\d+`), false},
+	{"INODE", regexp.MustCompile(`"inode": \d+`), false},
+	{"CHAIN", regexp.MustCompile(`TIME-[0-9a-f]{6}\.[0-9a-f]{8}\.[0-9a-f]+\.[0-9a-f]+`), true},
+	{"LVM", regexp.MustCompile(`\b\w{6}(-\w{4}){5}-\w{6}\b`), true},
+	{"UUID", regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`), true},
+	{"MAC", regexp.MustCompile(`52:54:00(:[0-9a-f]{2}){3}`), true},
+	{"KEY", regexp.MustCompile(`\b[A-Z2-7]{26}\b`), true},
+	{"HASH", regexp.MustCompile(`\b[0-9a-f]{16,}\b`), true}, // also the sequence number of a command
+	{"BACKUP", regexp.MustCompile(`TIME-[0-9a-f]{6}\b`), true},
+	{"-layer-", regexp.MustCompile(`-layer-[0-9a-f]{8}\b`), true},
+	{"-restored-", regexp.MustCompile(`-r[0-9a-f]{6}\b`), true},
+}
+
+// normalize returns a value as JSON, without its incidentals.
+func (r *recorder) normalize(value any) string {
+	var b strings.Builder
+	encoder := json.NewEncoder(&b)
+	encoder.SetIndent("", "  ")
+	encoder.SetEscapeHTML(false)
+	require.NoError(r.T, encoder.Encode(value))
+	text := strings.ReplaceAll(b.String(), r.Dir, "DIR")
+	for _, incidental := range incidentals {
+		var seen []string
+		text = incidental.pattern.ReplaceAllStringFunc(text, func(found string) string {
+			if !incidental.isNumbered {
+				return incidental.name
+			}
+			if !slices.Contains(seen, found) {
+				seen = append(seen, found)
+			}
+			return fmt.Sprint(incidental.name, slices.Index(seen, found)+1)
+		})
+	}
+	return text
+}
