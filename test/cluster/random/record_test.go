@@ -122,6 +122,8 @@ func (r *recorder) preview(host, kind string, args any) submission {
 		return s
 	}
 	s.Preview = preview
+	s.Preview.Targets = sorted(r, preview.Targets)
+	s.Preview.Losses = sorted(r, preview.Losses)
 
 	// Neither the preview nor the journal has Plan.Once.
 	declared := r.Cluster.Hosts[preview.Host].Node().Commands().Kinds[kind]
@@ -152,7 +154,7 @@ func (r *recorder) newExecutions() (texts []string) {
 			shown, err := h.Node().Commands().View(ctx, c.ID, false)
 			require.NoError(r.T, err)
 			texts = append(texts, r.normalize(execution{
-				Kind: e.Kind, Executor: e.Executor, Args: e.Args, Plan: e.Plan, Targets: e.Targets, Backend: e.Backend,
+				Kind: e.Kind, Executor: e.Executor, Args: e.Args, Plan: e.Plan, Targets: sorted(r, e.Targets), Backend: e.Backend,
 				IdempotencyKey: e.IdempotencyKey, State: e.State, Answer: e.Answer,
 				Outcome: shown.Outcome, Error: shown.Error, Summary: shown.Summary, Warnings: shown.Warnings,
 			}))
@@ -162,25 +164,30 @@ func (r *recorder) newExecutions() (texts []string) {
 	return texts
 }
 
-// incidentals are the values that differ between two runs of the same code. Those that identify something get a number, which shows
-// where one command uses the same again.
+// incidentals are the values that differ between two runs of the same code, with their replacements.
 var incidentals = []struct {
-	name       string
-	pattern    *regexp.Regexp
-	isNumbered bool
+	pattern *regexp.Regexp
+	with    string
 }{
-	{"TIME", regexp.MustCompile(`\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d(\.\d+)?)?Z?|\d{8}[T-]\d{6}Z?`), false},
-	{"TEMP", regexp.MustCompile(`virtlvm-(cluster|san)-\d+|outlines/\d+`), false},
-	{"INODE", regexp.MustCompile(`"inode": \d+`), false},
-	{"CHAIN", regexp.MustCompile(`TIME-[0-9a-f]{6}\.[0-9a-f]{8}\.[0-9a-f]+\.[0-9a-f]+`), true},
-	{"LVM", regexp.MustCompile(`\b\w{6}(-\w{4}){5}-\w{6}\b`), true},
-	{"UUID", regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`), true},
-	{"MAC", regexp.MustCompile(`52:54:00(:[0-9a-f]{2}){3}`), true},
-	{"KEY", regexp.MustCompile(`\b[A-Z2-7]{26}\b`), true},
-	{"HASH", regexp.MustCompile(`\b[0-9a-f]{16,}\b`), true}, // also the sequence number of a command
-	{"BACKUP", regexp.MustCompile(`TIME-[0-9a-f]{6}\b`), true},
-	{"-layer-", regexp.MustCompile(`-layer-[0-9a-f]{8}\b`), true},
-	{"-restored-", regexp.MustCompile(`-r[0-9a-f]{6}\b`), true},
+	{regexp.MustCompile(`\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d(\.\d+)?)?Z?|\d{8}[T-]\d{6}Z?`), "TIME"},
+	{regexp.MustCompile(`virtlvm-(cluster|san)-\d+|outlines/\d+`), "TEMP"},
+	{regexp.MustCompile(`"inode": \d+`), `"inode": 0`},
+	{regexp.MustCompile(`TIME-[0-9a-f]{6}\.[0-9a-f]{8}\.[0-9a-f]+\.[0-9a-f]+`), "CHAIN"},
+	{regexp.MustCompile(`\b\w{6}(-\w{4}){5}-\w{6}\b`), "LVM"},
+	{regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`), "UUID"},
+	{regexp.MustCompile(`52:54:00(:[0-9a-f]{2}){3}`), "MAC"},
+	{regexp.MustCompile(`\b[A-Z2-7]{26}\b`), "KEY"},
+	{regexp.MustCompile(`\b[0-9a-f]{16,}\b`), "HASH"}, // also the sequence number of a command
+	{regexp.MustCompile(`TIME-[0-9a-f]{6}\b`), "BACKUP"},
+	{regexp.MustCompile(`-layer-[0-9a-f]{8}\b`), "-layer-"},
+	{regexp.MustCompile(`-r[0-9a-f]{6}\b`), "-restored-"},
+	{regexp.MustCompile(`("freed": )\d+|[\d.]+( KiB freed)`), "${1}0${2}"},                    // a manifest has times and paths
+	{regexp.MustCompile(`(?s)(virtlvm-record-.*"IdempotencyKey": "[^"]* step )\d+`), "${1}N"}, // records move in the order of their UUIDs
+}
+
+// sorted orders a list that follows a map or random names.
+func sorted[T any](r *recorder, list []T) []T {
+	return slices.SortedFunc(slices.Values(list), func(a, b T) int { return strings.Compare(r.normalize(a), r.normalize(b)) })
 }
 
 // normalize returns a value as JSON, without its incidentals.
@@ -192,16 +199,7 @@ func (r *recorder) normalize(value any) string {
 	require.NoError(r.T, encoder.Encode(value))
 	text := strings.ReplaceAll(b.String(), r.Dir, "DIR")
 	for _, incidental := range incidentals {
-		var seen []string
-		text = incidental.pattern.ReplaceAllStringFunc(text, func(found string) string {
-			if !incidental.isNumbered {
-				return incidental.name
-			}
-			if !slices.Contains(seen, found) {
-				seen = append(seen, found)
-			}
-			return fmt.Sprint(incidental.name, slices.Index(seen, found)+1)
-		})
+		text = incidental.pattern.ReplaceAllString(text, incidental.with)
 	}
 	return text
 }
