@@ -76,6 +76,7 @@ fakes: setup
 docs: setup
 	tools/list-types.sh >internal/command/all/types.go
 	tools/changelog-page.sh >CHANGELOG.md
+	tools/changelog-page.sh earlier >docs/reference/releases/earlier.md
 	$(GO) run ./internal/cli/gendocs packaging
 	UPDATE=1 $(GO) test -vet=off -count=1 ./test/openapi
 	UPDATE=1 $(GO) test -vet=off -count=1 -run '^Test(Reference|Docs)$$' ./internal/base/alarm ./internal/base/model ./internal/service/check

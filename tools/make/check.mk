@@ -69,6 +69,7 @@ check-units: build
 check-docs: setup
 	@tools/list-types.sh | cmp -s - internal/command/all/types.go || { echo "the list of command types is outdated; run make docs" >&2; exit 1; }
 	@tools/changelog-page.sh | cmp -s - CHANGELOG.md || { echo "CHANGELOG.md is outdated; run make docs" >&2; exit 1; }
+	@tools/changelog-page.sh earlier | cmp -s - docs/reference/releases/earlier.md || { echo "earlier.md is outdated; run make docs" >&2; exit 1; }
 	@$(GO) run ./internal/cli/gendocs -check packaging
 
 .PHONY: check-man
