@@ -109,7 +109,7 @@ func (a *administrator) redefineOnDisks() {
 	}
 	a.state = a.driver.Observe()
 	args := api.BackupRestoreArgs{Guest: g.uuid, Dir: a.Dir, Backup: b.id, KeepDisks: true}
-	c := a.submit(g.home, api.KindBackupRestore, args)
+	c := a.submitAndObserve(g.home, api.KindBackupRestore, args)
 	a.Logf("    %s: %s %+v: %s", g.home, api.KindBackupRestore, args, cmp.Or(c.Error, c.Outcome))
 	a.tally.count(keepDisksAction, c.Error == "")
 	if c.Error != "" {

@@ -64,6 +64,8 @@ const (
 type State struct {
 	Hosts   map[string]Host        // without those that have failed
 	Volumes map[string]io.ReaderAt // by "vg/lv"; a reader ends where the volume does
+
+	isOutdated bool // the administrator has run a program since
 }
 
 // Host is the state of libvirt on a host.

@@ -81,6 +81,8 @@ type administrator struct {
 	left    []Domain            // its definitions
 	old     map[string][]Domain // by host, an old copy of its definitions
 
+	surprises []error // what commands have done without a word in their plans
+
 	hostile            bool
 	wanted             string // the command type that submit intercepts
 	seeksRefusal       bool   // submit ends the sequence at a refusal that names a command
@@ -230,13 +232,12 @@ func command[R any](a *administrator, kind string, args any, apply func(R, api.C
 	host, before := a.anyHost(), a.state
 	text, err := json.Marshal(args)
 	must(err)
-	c := a.submit(host, kind, args)
+	c := a.submitAndObserve(host, kind, args)
 	a.Logf("    %s: %s %s: %s", host, kind, text, cmp.Or(c.Error, c.Outcome))
 	if c.Error == "" && c.Finished.IsZero() {
 		violated("a command does not end: %s is %s: %s", kind, c.State, c.Why)
 	}
 	a.tally.count(kind, c.Error == "")
-	a.state = a.driver.Observe()
 	if c.Error == "" {
 		var result R
 		if err := json.Unmarshal(c.Answer, &result); err != nil {
@@ -263,6 +264,7 @@ func (a *administrator) neutral(kind string, args any) bool {
 // run runs a program without checking the cluster.
 func (a *administrator) run(host, stdin string, argv ...string) bool {
 	err := a.driver.Run(host, stdin, argv...)
+	a.state.isOutdated = true
 	outcome := "ok"
 	if err != nil {
 		outcome = strings.Join(strings.Fields(err.Error()), " ")

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -170,6 +171,7 @@ func Run(driver Driver, site Site, s Sequence, tally Tally) error {
 			step(fmt.Sprintf("step %d of %d: %s:%d", i+1, len(s.Steps), next.Action, next.Seed), next.Seed, all[next.Action].run)
 		}
 		step("clean-up", 0, (*administrator).finish)
+		must(cmp.Or(a.surprises...))
 	})
 }
 

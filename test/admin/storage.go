@@ -68,13 +68,12 @@ func (a *administrator) borrowVG() {
 func (a *administrator) relocate(kind string, args any, vg string) bool {
 	a.recoverHost()
 	host, before := a.anyHost(), a.state
-	c := a.submit(host, kind, args)
+	c := a.submitAndObserve(host, kind, args)
 	a.Logf("    %s: %s %+v: %s", host, kind, args, cmp.Or(c.Error, c.Outcome))
 	if c.Error == "" && c.Finished.IsZero() {
 		violated("a command does not end: %s is %s: %s", kind, c.State, c.Why)
 	}
 	a.tally.count(kind, c.Error == "")
-	a.state = a.driver.Observe()
 	a.checkRefusal(kind, fmt.Sprint(args), c.Error)
 	for _, name := range keys(before.Volumes) {
 		plain := strings.TrimSuffix(name, model.InterimSuffix)

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"virtlvm/internal/api"
 	"virtlvm/test/admin"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
@@ -41,11 +42,32 @@ func sequenceCount() uint64 {
 func administer(t *testing.T, s admin.Sequence, tally admin.Tally) (story string, err error) {
 	return onSimulatedHosts(t, s.Seed, func(sim *rig.AdminSim, site admin.Site) error {
 		site.Logf("%s", s)
-		if s.Seed%2 == 1 {
-			return admin.Run(rig.Confirming{AdminSim: sim}, site, s, tally)
-		}
-		return admin.Run(sim, site, s, tally)
+		return admin.Run(reviewer{AdminSim: sim, confirms: s.Seed%2 == 1}, site, s, tally)
 	})
+}
+
+// reviewer is an admin.ReviewingDriver.
+type reviewer struct {
+	*rig.AdminSim
+	confirms bool // it binds each command to its plan
+}
+
+// Review implements admin.ReviewingDriver. A plan can change once or twice through the hosts' own work, such as an automatic restart.
+func (r reviewer) Review(host, kind string, args any) admin.Review {
+	for attempt := 1; ; attempt++ {
+		plan, refusal := r.Plan(host, kind, args)
+		if refusal != nil || !r.confirms {
+			return admin.Review{Plan: plan, Refusal: refusal, Command: r.Submit(host, kind, args)}
+		}
+		c, err := r.Confirm(host, kind, args, plan.Digest)
+		if err == nil {
+			return admin.Review{Plan: plan, Command: c}
+		}
+		if api.KindOf(err) != api.KindPlanChanged {
+			return admin.Review{Plan: plan, Command: api.Command{Error: err.Error()}}
+		}
+		require.Less(r.T, attempt, 3, "the plan of %s keeps changing: %+v", kind, plan)
+	}
 }
 
 // onSimulatedHosts calls run with two new hosts, or three for every fourth seed, and returns its log.
