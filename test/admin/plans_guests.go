@@ -148,7 +148,8 @@ func (c *comparison) compareDefinition(host, uuid string, planned map[string]str
 	maps.Copy(either, is)
 	for _, aspect := range keys(either) {
 		isKnown := slices.ContainsFunc(known, func(other map[string]string) bool { return other[aspect] == is[aspect] })
-		isMerged := strings.HasPrefix(aspect, "disk ") && c.loses("snapshot ") && names(c.Plan.Notes, was[aspect])
+		isInNotes := names(c.Plan.Notes, was[aspect]) || names(c.Plan.Notes, is[aspect])
+		isMerged := strings.HasPrefix(aspect, "disk ") && c.loses("snapshot ") && isInNotes
 		if !isKnown && !isMerged && !covers(planned, aspect) {
 			c.surprise("it changes a definition: %s of %s on %s from %s to %s; planned: %q",
 				aspect, old.Name, host, was[aspect], is[aspect], keys(planned))
