@@ -53,10 +53,10 @@ func (d *Daemon) localConsole(ctx context.Context, q api.ConsoleRequest, uuid st
 	case tolerate.Failed(err):
 		return nil, err
 	case !runs:
-		return nil, api.NewError(api.KindInUse, "guest "+q.Guest+" is not running; start it with "+
-			api.Advise("virtlvm guest start %s", q.Guest).String())
+		return nil, api.Errorf(api.KindInUse, "guest %s is not running; start it with %s",
+			q.Guest, api.Advise("virtlvm guest start %s", q.Guest))
 	case uuid != "" && dom.UUID != uuid:
-		return nil, access.Denied("another guest has the name %s on %s; see 'virtlvm list'", q.Guest, d.Host)
+		return nil, access.Denied("another guest has the name %s on %s; see %s", q.Guest, d.Host, api.Advise("virtlvm list"))
 	case q.VNC:
 		return d.virt.Display(ctx, dom.UUID)
 	default:

@@ -215,5 +215,5 @@ func (d *Daemon) libvirtURI(ctx context.Context, host string) (string, error) {
 	if err != nil {
 		return "", api.Errorf(api.KindLocking, "cannot determine whether %s is a cluster host: %v", host, err)
 	}
-	return "", api.Errorf(api.KindNotFound, "unknown host %s; see 'virtlvm host list'", host)
+	return "", api.Errorf(api.KindNotFound, "unknown host %s; see %s", host, api.Advise("virtlvm host list"))
 }

@@ -155,7 +155,7 @@ func (s *Store) Change(ctx context.Context, id int64, fn func(*Entry) error) (ch
 }
 
 func noEntry(id int64) error {
-	return api.Errorf(api.KindNotFound, "there is no background command %d; see 'virtlvm command list'", id)
+	return api.Errorf(api.KindNotFound, "there is no background command %d; see %s", id, api.Advise("virtlvm command list"))
 }
 
 func (s *Store) writeEntry(ctx context.Context, tx *sql.Tx, e *Entry, targets bool) error {

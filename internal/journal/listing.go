@@ -83,7 +83,8 @@ func (s *Store) Command(ctx context.Context, id int64) (api.Command, error) {
 		return api.Command{}, err
 	}
 	if len(all) == 0 {
-		return api.Command{}, api.Errorf(api.KindNotFound, "there is no command %d in the journal; see 'virtlvm command list --all'", id)
+		return api.Command{}, api.Errorf(api.KindNotFound, "there is no command %d in the journal; see %s",
+			id, api.Advise("virtlvm command list --all"))
 	}
 	all[0].History, err = s.history(ctx, id)
 	return all[0], err

@@ -32,7 +32,8 @@ type Authorization struct {
 func Authorize(ctx context.Context, r run.Runner, self, sshDir, hostKeys string) (Authorization, error) {
 	a := Authorization{Host: self, KeyFile: filepath.Join(sshDir, keyFile), KnownHosts: []string{}}
 	if err := api.CheckHostName(self); err != nil {
-		return a, api.Errorf(api.KindBadRequest, "this host cannot be a peer: %v; run 'virtlvm setup' to set our_host_name", err)
+		return a, api.Errorf(api.KindBadRequest, "this host cannot be a peer: %v; run %s to set our_host_name",
+			err, api.Advise("virtlvm setup"))
 	}
 	var err error
 	if a.Created, err = makeKey(ctx, r, a.KeyFile, "virtlvm@"+self); err != nil {

@@ -183,11 +183,13 @@ func (l *link) explain(ctx context.Context, method string, err error) error {
 	case strings.Contains(err.Error(), "malformed HTTP"):
 		why = "the remote service is not virtlvmd"
 	}
-	why += "; run " + api.Advise("virtlvm peer test %s", l.name).String()
+	advice := api.Textf("%s; run %s", why, api.Advise("virtlvm peer test %s", l.name))
+	failure := l.lost(method, advice.Message, err)
 	if errors.Is(err, errUnsent) {
-		return l.unreachable(why, err)
+		failure = l.unreachable(advice.Message, err)
 	}
-	return l.lost(method, why, err)
+	failure.Remedies = advice.Remedies
+	return failure
 }
 
 // odd reports an unusable response.
@@ -197,7 +199,7 @@ func (l *link) odd(method, what string) error {
 
 // lost reports a request that was sent but has no response. A GET can be retried; any other request may
 // have taken effect.
-func (l *link) lost(method, why string, cause error) error {
+func (l *link) lost(method, why string, cause error) *api.Error {
 	if method == http.MethodGet {
 		return api.WrapError(api.KindUnreachable, fmt.Sprintf("cannot query %s: %s", l.name, why), cause)
 	}

@@ -146,11 +146,12 @@ func (w where) judge(v api.Version) error {
 		return api.Errorf(api.KindForbidden, "%s (%s) identifies itself as %s; correct peers.hosts in "+
 			"virtlvm.toml, or the name of that host", w.name, w.target, named(v.Host))
 	case v.Peer == "":
-		return api.Errorf(api.KindForbidden, "%s does not recognize this host as a peer; its authorized_keys must "+
-			"contain command=\"virtlvm relay --peer %s\" (see 'virtlvm peer authorize')", w.name, w.self)
+		return api.Errorf(api.KindForbidden, "%s does not recognize this host as a peer; "+
+			"its authorized_keys must contain command=\"virtlvm relay --peer %s\" (see %s)",
+			w.name, w.self, api.Advise("virtlvm peer authorize"))
 	case v.Peer != w.self:
-		return api.Errorf(api.KindForbidden, "%s identifies this host (%s) as %s; correct --peer in its "+
-			"authorized_keys (see 'virtlvm peer authorize')", w.name, w.self, named(v.Peer))
+		return api.Errorf(api.KindForbidden, "%s identifies this host (%s) as %s; correct --peer in its authorized_keys (see %s)",
+			w.name, w.self, named(v.Peer), api.Advise("virtlvm peer authorize"))
 	}
 	return v.CheckRelease(w.name)
 }

@@ -128,7 +128,7 @@ func (p *Peers) target(name string, cfg Config) (api.Target, error) {
 	switch self := p.Self(); {
 	case self == "" || api.CheckHostName(self) != nil:
 		return api.Target{}, api.Errorf(api.KindUnreachable, "cannot reach %s: this host has no valid name (%q); "+
-			"run 'virtlvm setup' to set our_host_name", name, self)
+			"run %s to set our_host_name", name, self, api.Advise("virtlvm setup"))
 	case self == name:
 		return api.Target{}, api.NewError(api.KindBadRequest, "cannot reach "+name+" as a peer: it is this host")
 	}

@@ -110,10 +110,11 @@ func (c Config) Clean(remote string) (string, error) {
 	case c[remote] != nil: // a name without its colon
 		return remote + ":", nil
 	case !remotePath.MatchString(remote):
-		return "", refuse("invalid remote; specify NAME:PATH with a name from 'virtlvm backup remote list', or an absolute path")
+		return "", refuse("invalid remote; specify NAME:PATH with a name from %s, or an absolute path",
+			api.Advise("virtlvm backup remote list"))
 	case c[name] == nil:
 		return "", api.Errorf(api.KindNotFound, "the rclone configuration has no remote %s; "+
-			"pass a file with this and all other remotes to 'virtlvm backup remote set --config FILE'", name)
+			"pass a file with this and all other remotes to %s", name, api.Advise("virtlvm backup remote set --config FILE"))
 	case path.Clean(dir) == ".":
 		return name + ":", nil
 	}

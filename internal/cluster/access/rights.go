@@ -88,7 +88,8 @@ func (g Guard) CheckConsole(ctx context.Context, delegate api.Delegate) error {
 // Judge is Check for a guest whose name, UUID and tags the caller has read.
 func (g Guard) Judge(ctx context.Context, delegate api.Delegate, guest lookup.Copy, role string) (Rights, error) {
 	if guest.UUID == "" || guest.UUID != delegate.Guest {
-		return Rights{}, Denied("the name %s does not identify the guest of the request any more; see 'virtlvm list'", guest.Name)
+		return Rights{}, Denied("the name %s does not identify the guest of the request any more; see %s",
+			guest.Name, api.Advise("virtlvm list"))
 	}
 	grants, err := Read(ctx, g.Records)
 	if err != nil {
@@ -97,10 +98,11 @@ func (g Guard) Judge(ctx context.Context, delegate api.Delegate, guest lookup.Co
 
 	rights := RightsOn(grants, delegate.Groups, guest.Tags)
 	if rights.Role == "" {
-		return Rights{}, Denied("none of your grants covers guest %s; see 'virtlvm access list'", guest.Name)
+		return Rights{}, Denied("none of your grants covers guest %s; see %s", guest.Name, api.Advise("virtlvm access list"))
 	}
 	if !rights.Allow(role) {
-		return Rights{}, Denied("your role on guest %s is %s, but this needs %s; see 'virtlvm access list'", guest.Name, rights.Role, role)
+		return Rights{}, Denied("your role on guest %s is %s, but this needs %s; see %s",
+			guest.Name, rights.Role, role, api.Advise("virtlvm access list"))
 	}
 	return rights, nil
 }

@@ -102,7 +102,8 @@ func (e Editor) current(g Guest) (Current, error) {
 		return Current{}, err
 	}
 	if dom == nil {
-		return Current{}, api.Errorf(api.KindNotFound, "guest %s is no longer defined on %s; see 'virtlvm list'", g.Name, e.Lookup.Name)
+		return Current{}, api.Errorf(api.KindNotFound, "guest %s is no longer defined on %s; see %s",
+			g.Name, e.Lookup.Name, api.Advise("virtlvm list"))
 	}
 	doc, err := e.Lookup.Document(dom.Name)
 	if err != nil {

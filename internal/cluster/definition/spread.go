@@ -3,7 +3,8 @@ package definition
 import (
 	"context"
 	"errors"
-	"fmt"
+	"maps"
+	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
@@ -30,20 +31,23 @@ func (e Editor) spread(ctx context.Context, g Guest, made request, to reach) err
 	missing := hosts.Tell(ctx, others, func(ctx context.Context, host string) error {
 		return callEdit.Send(ctx, e.Lookup.Peers, host, made.about(g))
 	})
-	advice := fmt.Sprintf("if guest %s is defined there, run %s before you start it there", g.Name, e.remedy(g, made))
-	api.WarnMissed(ctx, missing.ByHost(), advice)
+	reasons := missing.ByHost()
+	for _, host := range slices.Sorted(maps.Keys(reasons)) {
+		api.Warn(ctx, api.WarnNotUpdated, host, "%s was not updated (%v): if guest %s is defined there, run %s before you start it there",
+			host, reasons[host], g.Name, e.remedy(g, made))
+	}
 	return ctx.Err()
 }
 
 // remedy returns the command that brings a change to a host which has missed it.
-func (e Editor) remedy(g Guest, missed request) string {
+func (e Editor) remedy(g Guest, missed request) api.Remedy {
 	switch {
 	case missed.Edit != nil:
-		return api.Advise("virtlvm guest set %s OPTIONS", g.Name).String()
+		return api.Advise("virtlvm guest set %s OPTIONS", g.Name)
 	case missed.setsDrives(), missed.SameTop, missed.KeepState != "":
-		return api.Advise("virtlvm guest resolve %s --keep %s", g.Name, e.Lookup.Name).String()
+		return api.Advise("virtlvm guest resolve %s --keep %s", g.Name, e.Lookup.Name)
 	}
-	return api.Advise("virtlvm snapshot repair %s", g.Name).String()
+	return api.Advise("virtlvm snapshot repair %s", g.Name)
 }
 
 // awaitHosts has all hosts install the stored definition of a registered guest.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
@@ -21,8 +22,8 @@ var errDown = errors.New("it is down")
 // listed the VGs of the guest.
 func (r *Registry) CheckNotDeleted(uuid string) error {
 	if r.engine.Catalog.CachedHasTag(model.RecordLV(uuid), model.TagDeleted+r.engine.Host) {
-		return inUse("the guest was deleted while %s was unavailable, "+
-			"and this host is about to remove its definition; see 'virtlvm status'", r.engine.Host)
+		return inUse("the guest was deleted while %s was unavailable, and this host is about to remove its definition; see %s",
+			r.engine.Host, api.Advise("virtlvm status"))
 	}
 	return nil
 }

@@ -49,7 +49,7 @@ func (r *Registry) CatchUp(ctx context.Context, uuid string) error {
 		return err
 	}
 	if !r.Scan(ctx, vg) {
-		return undetermined("cannot read the guest records in %s; see 'virtlvm status'", vg)
+		return undetermined("cannot read the guest records in %s; see %s", vg, api.Advise("virtlvm status"))
 	}
 
 	behind, err := r.isBehind(uuid)
@@ -67,7 +67,8 @@ func (r *Registry) CatchUp(ctx context.Context, uuid string) error {
 	}
 	if behind {
 		name := r.memory(uuid).entry.Name
-		return undetermined("%s does not have the newest definition of guest %s yet; see 'virtlvm status'", r.engine.Host, name)
+		return undetermined("%s does not have the newest definition of guest %s yet; see %s",
+			r.engine.Host, name, api.Advise("virtlvm status"))
 	}
 	return nil
 }

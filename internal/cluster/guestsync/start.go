@@ -1,7 +1,6 @@
 package guestsync
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -191,7 +190,10 @@ func (r *Registry) checkDefinition(draft *recordDraft, start startAttempt) error
 	isNewest := start.changes.relationTo(draft.Guest) == registration.Current
 	resumesDefinedGuest := start.resumes && start.local.domain != nil
 	if !isNewest && !resumesDefinedGuest {
-		advice := cmp.Or(r.Problem(draft.uuid), "start it again in a moment, or see 'virtlvm status'")
+		advice := api.Textf("start it again in a moment, or see %s", api.Advise("virtlvm status"))
+		if problem := r.Problem(draft.uuid); problem != "" {
+			advice = api.Text{Message: problem}
+		}
 		return inUse("the guest is registered, and %s does not have its newest definition yet; %s", r.engine.Host, advice)
 	}
 

@@ -101,7 +101,8 @@ func (l *Locks) askEach(ctx context.Context, vg string, names []string) map[stri
 	all := make(map[string]reply, len(names))
 	if l.Peers == nil {
 		for _, name := range names {
-			all[name] = reply{err: api.Errorf(api.KindUnreachable, "%s is not a peer of this host; see 'virtlvm peer authorize'", name)}
+			all[name] = reply{err: api.Errorf(api.KindUnreachable, "%s is not a peer of this host; see %s",
+				name, api.Advise("virtlvm peer authorize"))}
 		}
 		return all
 	}

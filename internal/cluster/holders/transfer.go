@@ -134,7 +134,7 @@ func (l *Locks) moveAll(ctx context.Context, vols []model.Volume, req api.Transf
 			t, err := l.move(ctx, v, req)
 			t.Volume = v.Name()
 			if err != nil {
-				t.Error = api.NewError(api.KindOf(err), err.Error())
+				t.Error = api.Errorf(api.KindOf(err), "%v", err)
 			}
 			l.Log.Info("transfer", "volume", t.Volume, "from", t.From, "to", req.To, "moved", t.Moved, "err", err)
 			results[i] = t
@@ -293,7 +293,8 @@ func (l *Locks) release(ctx context.Context, v model.Volume, h model.Holder) (an
 	case h.Host == "":
 		return answer, api.Errorf(api.KindUnknown, "%s is held by host_id %d, which has no name and cannot be contacted; set our_host_name in /etc/sanlock/sanlock.conf on that host", v.Name(), h.HostID)
 	case l.Peers == nil:
-		return answer, api.Errorf(api.KindUnreachable, "%s is held by %s, which is not a peer of this host; see 'virtlvm peer authorize'", v.Name(), h.Host)
+		return answer, api.Errorf(api.KindUnreachable, "%s is held by %s, which is not a peer of this host; see %s",
+			v.Name(), h.Host, api.Advise("virtlvm peer authorize"))
 	default:
 		answer, err = api.CallRelease.Do(ctx, l.Peers, h.Host, req)
 	}
@@ -313,7 +314,7 @@ func (l *Locks) take(ctx context.Context, v model.Volume, host string, req api.R
 	case host == l.Host:
 		err = l.Transfers.Keep(asked, req)
 	case l.Peers == nil:
-		err = api.Errorf(api.KindUnreachable, "%s is not a peer of this host; see 'virtlvm peer authorize'", host)
+		err = api.Errorf(api.KindUnreachable, "%s is not a peer of this host; see %s", host, api.Advise("virtlvm peer authorize"))
 	default:
 		err = api.CallRetain.Send(asked, l.Peers, host, req)
 	}

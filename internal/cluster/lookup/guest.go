@@ -137,7 +137,7 @@ func (g Guest) CheckCurrent() error {
 	differing := differences(local, g.Copy)
 	if len(differing) > 0 && g.dispute == "" {
 		return inUse("the definition of guest %s on %s is not the one on %s, %s: %s; repeat the command with --host %s, or %s",
-			g.asked, g.here, g.Host, g.Origin, strings.Join(differing, "; "), g.Host, resolveAdvice(g.asked, "HOST"))
+			g.asked, g.here, g.Host, g.Origin, strings.Join(differing, "; "), g.Host, resolveAdvice(g.asked, anyHost))
 	}
 	return nil
 }
@@ -146,7 +146,7 @@ func (g Guest) CheckCurrent() error {
 func (g Guest) CheckNotStale() error {
 	if why := g.Stale(g.here); why != "" {
 		return inUse("the copy of guest %s on %s is outdated: %s; repeat the command with --host %s, or %s",
-			g.asked, g.here, why, g.Host, resolveAdvice(g.asked, "HOST"))
+			g.asked, g.here, why, g.Host, resolveAdvice(g.asked, anyHost))
 	}
 	return nil
 }
@@ -204,11 +204,11 @@ func (g Guest) CheckNotSavedElsewhere() error {
 		"run the command on %[2]s, or discard the image with %[4]s", g.asked, g.SavedOn, g.here, g.discardAdvice())
 }
 
-func (g Guest) discardAdvice() string {
+func (g Guest) discardAdvice() api.Remedy {
 	if _, answered := g.On(g.SavedOn); answered {
-		return api.AdviseOn(g.SavedOn, "virsh managedsave-remove %s", g.asked).String()
+		return api.AdviseOn(g.SavedOn, "virsh managedsave-remove %s", g.asked)
 	}
-	return api.Advise("virtlvm guest start %s --discard-saved", g.asked).String()
+	return api.Advise("virtlvm guest start %s --discard-saved", g.asked)
 }
 
 // Caveats lists what a copy of the guest that this host makes may miss.
@@ -239,13 +239,17 @@ func (g Guest) Caveats() (all []string) {
 }
 
 // disputeAdvice says how to end the dispute about the guest with a name.
-func (g Guest) disputeAdvice(name string) string {
+func (g Guest) disputeAdvice(name string) api.Text {
 	if g.repair != "" {
-		return g.repair + ", or " + resolveAdvice(name, "HOST")
+		return api.Textf("%s, or %s", g.repair, resolveAdvice(name, anyHost))
 	}
-	return resolveAdvice(name, "HOST")
+	return resolveAdvice(name, anyHost)
 }
 
-func resolveAdvice(guest, host string) string {
-	return "select the right definition with " + api.Advise("virtlvm guest resolve %s --keep %s", guest, host).String()
+// anyHost leaves the choice to the user.
+const anyHost = api.Literal("HOST")
+
+// resolveAdvice takes the name of a host, or anyHost.
+func resolveAdvice(guest string, host any) api.Text {
+	return api.Textf("select the right definition with %s", api.Advise("virtlvm guest resolve %s --keep %s", guest, host))
 }

@@ -138,14 +138,14 @@ func (g *Guard) check(d *domain.Domain, images []image, v model.Volume) (verifie
 	return verified, nil
 }
 
-func adviceFor(im image, guest string) string {
+func adviceFor(im image, guest string) api.Text {
 	if im.managed {
-		return "run " + api.Advise("virsh managedsave-remove %s", guest).String() + " and start the guest again"
+		return api.Textf("run %s and start the guest again", api.Advise("virsh managedsave-remove %s", guest))
 	}
-	return "restore the image of the latest save or a copy by 'cp -p', or start the guest without one"
+	return api.Text{Message: "restore the image of the latest save or a copy by 'cp -p', or start the guest without one"}
 }
 
-func outdatedOn(v model.Volume, advice string) error {
+func outdatedOn(v model.Volume, advice api.Text) error {
 	return api.Errorf(api.KindInUse, "its saved memory is outdated: %s has been open for writing since, and resuming "+
 		"would corrupt it; %s (see %s)", v.Name(), advice, manual)
 }

@@ -169,7 +169,7 @@ func (j Judge) unlocked(ctx context.Context, w activation.Owner, g guest, others
 	}
 	if isSaved && len(missing) > 0 && !j.DiscardsMemory {
 		return nil, api.Errorf(api.KindInUse, "guest %s has saved memory, which would become invalid if its disks were locked, as is "+
-			"necessary while a host does not answer; resume the guest first, or see 'virtlvm host list'", g.record.Name)
+			"necessary while a host does not answer; resume the guest first, or see %s", g.record.Name, api.Advise("virtlvm host list"))
 	}
 	return missing, nil
 }

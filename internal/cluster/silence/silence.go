@@ -10,7 +10,6 @@ package silence
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -65,8 +64,8 @@ type silentHost struct {
 
 // waits returns the error of a command that needs a fact which only the host has.
 func (h silentHost) waits(format string, args ...any) error {
-	return api.Errorf(api.KindUnknown, "cannot ask %s (%s), and %s; see 'virtlvm host list'",
-		h.name, api.OneLine(executor.PeerMessage(h.reason)), fmt.Sprintf(format, args...))
+	return api.Errorf(api.KindUnknown, "cannot ask %s (%s), and %s; see %s",
+		h.name, api.OneLine(executor.PeerMessage(h.reason)), api.Textf(format, args...), api.Advise("virtlvm host list"))
 }
 
 // silentHosts are sorted by name.

@@ -112,13 +112,13 @@ func (s *States) refusal(subject stateSubject, host string, reason error) error 
 		host, why, missing, s.overrideAdvice(subject.dom.Name))
 }
 
-func (s *States) overrideAdvice(guest string) string {
+func (s *States) overrideAdvice(guest string) api.Text {
 	define := ""
 	if _, err := os.Stat(s.registry.DefinitionPath(guest)); err != nil {
 		define = "define the guest and "
 	}
 	host := s.engine.Host
-	return fmt.Sprintf("to continue from the state on %s, %srun %s",
+	return api.Textf("to continue from the state on %s, %srun %s",
 		host, define, api.Advise("virtlvm guest resolve %s --keep %s", guest, host))
 }
 

@@ -12,7 +12,7 @@ func (s *Server) report(r *http.Request) (any, error) {
 		return nil, err
 	}
 	if err := api.CheckHostName(q.Host); q.Host != "" && err != nil {
-		return nil, badRequest("%v; see 'virtlvm host list'", err)
+		return nil, badRequest("%v; see %s", err, api.Advise("virtlvm host list"))
 	}
 	return s.Report(r.Context(), q)
 }

@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"fmt"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -45,7 +44,7 @@ type Description struct {
 type Opener func(role, name string) (hostfile.File, error)
 
 func invalid(f hostfile.File, format string, args ...any) error {
-	return api.NewError(api.KindBadRequest, f.Name()+" "+fmt.Sprintf(format, args...))
+	return api.Errorf(api.KindBadRequest, "%s %s", f.Name(), api.Textf(format, args...))
 }
 
 // Inspect reads the header of an image. The format may be empty. It does not follow the backing file.

@@ -17,7 +17,7 @@ type wrapper struct {
 	offset     int
 	magics     []string // at the offset
 	extensions []string
-	remedy     func(path string) string
+	remedy     func(path string) api.Text
 
 	isCompression bool
 	isTar         bool // which can be compressed
@@ -27,20 +27,21 @@ type wrapper struct {
 // compression and the two functions after it describe a wrapper whose remedy overwrites no file beside it.
 func compression(program, extension string, offset int, magics ...string) wrapper {
 	w := wrapper{what: "compressed with " + program, offset: offset, magics: magics, extensions: []string{extension}, isCompression: true}
-	w.remedy = func(path string) string {
-		command := api.Advise("%s -d -k %s", program, path).String()
+	w.remedy = func(path string) api.Text {
+		command := api.Advise("%s -d -k %s", program, path)
 		if !strings.HasSuffix(path, extension) {
-			command = api.Advise("%s -d < %s > %s.unpacked", program, path, path).String()
+			command = api.Advise("%s -d < %s > %s.unpacked", program, path, path)
 		}
-		return "unpack it with " + command + ", and specify the result"
+		return api.Textf("unpack it with %s, and specify the result", command)
 	}
 	return w
 }
 
 func archive(name, command string, offset int, magic string, extensions ...string) wrapper {
 	w := wrapper{what: "a " + name + " archive", offset: offset, magics: []string{magic}, extensions: extensions, isTar: name == "tar"}
-	w.remedy = func(path string) string {
-		return "unpack it in an empty directory with " + api.Advise("%s %s", api.Literal(command), path).String() + ", and specify the file in it"
+	w.remedy = func(path string) api.Text {
+		return api.Textf("unpack it in an empty directory with %s, and specify the file in it",
+			api.Advise("%s %s", api.Literal(command), path))
 	}
 	return w
 }
@@ -48,9 +49,9 @@ func archive(name, command string, offset int, magic string, extensions ...strin
 func convertible(name, driver string, offset int, magics []string, extensions ...string) wrapper {
 	w := wrapper{what: "a " + name + " image", offset: offset, magics: magics, extensions: extensions}
 	w.isUnmarked = driver == "vpc" // one of a fixed size has only a footer
-	w.remedy = func(path string) string {
-		return "convert it with " +
-			api.Advise("qemu-img convert -f %s -O qcow2 %s %s.qcow2", driver, path, path).String() + ", and specify the result"
+	w.remedy = func(path string) api.Text {
+		return api.Textf("convert it with %s, and specify the result",
+			api.Advise("qemu-img convert -f %s -O qcow2 %s %s.qcow2", driver, path, path))
 	}
 	return w
 }
@@ -59,7 +60,7 @@ func convertible(name, driver string, offset int, magics []string, extensions ..
 func foreign(what, remedy string, offset int, magics []string, extensions ...string) wrapper {
 	return wrapper{
 		what: what, offset: offset, magics: magics, extensions: extensions, isUnmarked: magics == nil,
-		remedy: func(string) string { return remedy },
+		remedy: func(string) api.Text { return api.Text{Message: remedy} },
 	}
 }
 
@@ -92,14 +93,15 @@ func wrappers() []wrapper {
 		foreign("a backup of Veeam", "export the disk with Veeam", 0, nil, ".vbk", ".vib"),
 		foreign("encrypted", "decrypt it first", 0, []string{"Salted__", "age-encryption.org/"}, ".enc", ".age"),
 		foreign("encrypted", "decrypt it first", 0, nil, ".gpg"),
-		{what: "a backup of Proxmox", magics: []string{"VMA\x00"}, extensions: []string{".vma"}, remedy: func(path string) string {
-			return "unpack it on a Proxmox host with " + api.Advise("vma extract %s %s.unpacked", path, path).String() + ", and specify a disk in it"
+		{what: "a backup of Proxmox", magics: []string{"VMA\x00"}, extensions: []string{".vma"}, remedy: func(path string) api.Text {
+			return api.Textf("unpack it on a Proxmox host with %s, and specify a disk in it",
+				api.Advise("vma extract %s %s.unpacked", path, path))
 		}},
-		{what: "an OVA", extensions: []string{".ova"}, isTar: true, remedy: func(path string) string {
-			return "import it with " + api.Advise("virtlvm guest import %s", path).String()
+		{what: "an OVA", extensions: []string{".ova"}, isTar: true, remedy: func(path string) api.Text {
+			return api.Textf("import it with %s", api.Advise("virtlvm guest import %s", path))
 		}},
-		{what: "an export of XenServer", extensions: []string{".xva"}, isTar: true, remedy: func(string) string {
-			return "export each disk with xe vdi-export instead"
+		{what: "an export of XenServer", extensions: []string{".xva"}, isTar: true, remedy: func(string) api.Text {
+			return api.Text{Message: "export each disk with xe vdi-export instead"}
 		}},
 	}
 }

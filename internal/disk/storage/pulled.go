@@ -20,8 +20,10 @@ type UnflushedError struct {
 	Backing []Layer // the complete chain, nearest first
 }
 
-func (e *UnflushedError) Error() string {
-	return fmt.Sprintf("%s still needs its backing image %s, because a block job was interrupted as it ended; "+
+func (e *UnflushedError) Error() string { return e.text().Message }
+
+func (e *UnflushedError) text() api.Text {
+	return api.Textf("%s still needs its backing image %s, because a block job was interrupted as it ended; "+
 		"%s or a start with virtlvm repairs that", e.Volume, e.Link.Path, api.Advise("virtlvm volume flatten %s", e.Volume))
 }
 
@@ -195,11 +197,15 @@ func (s *Scanner) resolveLink(ctx context.Context, v *Volume, running bool) {
 
 // checkLink refuses to interpret an image that may lack pulled data, except to copy that data again.
 func (v Volume) checkLink(op Operation) error {
-	if _, repairable := errors.AsType[*UnflushedError](v.LinkErr); repairable {
+	var repair []api.Remedy
+	if unflushed, repairable := errors.AsType[*UnflushedError](v.LinkErr); repairable {
 		op &^= Flatten
+		repair = unflushed.text().Remedies
 	}
 	if v.LinkErr == nil || op&interpret == 0 {
 		return nil
 	}
-	return api.NewError(api.KindInUse, v.LinkErr.Error())
+	refusal := api.Errorf(api.KindInUse, "%v", v.LinkErr)
+	refusal.Remedies = api.RemediesIn(refusal.Message, refusal.Remedies, repair)
+	return refusal
 }

@@ -50,16 +50,12 @@ type rule struct {
 // rules is the table in docs/reference/storage.md. The first refusal is reported.
 func rules() []rule {
 	const inUse, unsupported = api.KindInUse, api.KindUnsupported
-	resume := sayFor(isSaved, "start the guest with 'virtlvm guest start {guest}', and add --discard-saved to give up its saved memory")
 	return []rule{
 		{
 			^Operation(0), inUse, clusterRecord,
 			say("it is removed by itself with the last backup policy and excluded disk, once the guests of a cluster shutdown have been started"),
 		},
-		{
-			(interpret | Overwrite) &^ (Grow | Flatten), inUse, Volume.PendingCopy,
-			say("wait until the data has been copied or, if the guest is shut off, copy it with 'virtlvm volume flatten {volume}'"),
-		},
+		{(interpret | Overwrite) &^ (Grow | Flatten), inUse, Volume.PendingCopy, finishCopy},
 		{^Operation(0), inUse, guestRecord, removeRecord},
 		{Delete | Overwrite | Shrink, inUse, ofProtectedGuest, freeFromProtectedGuest},
 		{Delete, inUse, unlessReplaced(snapshotLayer), deleteSnapshots},
@@ -86,13 +82,10 @@ func rules() []rule {
 		{invalidate | MoveLive, api.KindUnknown, usedAs(api.PartUnreadableDefinition), say("repair or remove that definition")},
 		{invalidate, api.KindUnknown, usedAs(api.PartUnreadableChain), say("make that image readable, or remove it from the guest")},
 		{interpret | Overwrite, unsupported, unrecognisedXML, say("remove that from the definition, or use the tools of libvirt and LVM")},
-		{
-			interpret | Overwrite, unsupported, unrecognisedImage,
-			say("'virtlvm volume copy {volume} VG/LV --from-format raw' copies it byte for byte, and deleting it with --zero erases it"),
-		},
+		{interpret | Overwrite, unsupported, unrecognisedImage, copyBytes},
 		{interpret | Overwrite, unsupported, external, say("convert it to a self-contained image with 'qemu-img convert' first")},
 		{Convert, unsupported, encrypted, say("changing its format would write clear text; keep the format")},
-		{Clone, unsupported, encrypted, say("an overlay would store clear text; use 'virtlvm volume copy {volume} VG/LV' instead")},
+		{Clone, unsupported, encrypted, copyEncrypted},
 		{Clone | Attach, unsupported, encryptedBacking, say("declare the disk with its <backingStore> and secrets in the guest's XML instead")},
 		{
 			SnapshotLive | Convert, unsupported, plainAboveEncrypted,

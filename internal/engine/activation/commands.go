@@ -244,7 +244,8 @@ func (co *Commands) ReleaseHolds(ctx context.Context, key string) error {
 		}
 	}
 	for _, names := range co.commandVGs(key) {
-		return api.Errorf(api.KindInUse, "cannot deactivate %s on this host yet; see 'virtlvm status'", strings.Join(names, ", "))
+		return api.Errorf(api.KindInUse, "cannot deactivate %s on this host yet; see %s",
+			strings.Join(names, ", "), api.Advise("virtlvm status"))
 	}
 	return nil
 }

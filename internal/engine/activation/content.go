@@ -30,9 +30,8 @@ func checkContent(v model.Volume, role model.Role, guestName string) error {
 			v.Name(), api.Advise("virtlvm volume compact %s", v.Name()))
 	}
 	if key, ok := v.HasTagOf(model.TagIncomplete); ok {
-		return api.Errorf(api.KindHeld,
-			"%s is incomplete: command %s is still writing to it or has failed; check the command with 'virtlvm command list'%s",
-			v.Name(), key, afterHostFailure)
+		return api.Errorf(api.KindHeld, "%s is incomplete: command %s is still writing to it or has failed; check the command with %s%s",
+			v.Name(), key, api.Advise("virtlvm command list"), afterHostFailure)
 	}
 	if l, leaving := v.Leaving(); leaving && role != model.RoleReadOnly {
 		return api.Errorf(api.KindHeld, "%s may be out of date: command %s is moving its guest to %s or was interrupted; "+

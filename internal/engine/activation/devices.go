@@ -18,11 +18,11 @@ import (
 )
 
 // usedBy names what holds an open volume, or says how to find out.
-func (vf *Verifier) usedBy(v model.Volume) string {
+func (vf *Verifier) usedBy(v model.Volume) api.Text {
 	if users := vf.LVM.Users(v.ID.DMUUID()); len(users) > 0 {
-		return "in use by " + strings.Join(users, ", ")
+		return api.Textf("in use by %s", strings.Join(users, ", "))
 	}
-	return fmt.Sprintf("run %s and %s on %s to find what uses it",
+	return api.Textf("run %s and %s on %s to find what uses it",
 		api.Advise("lsof /dev/%s", v.Name()), api.Advise("lsblk /dev/%s", v.Name()), vf.Host)
 }
 
@@ -134,10 +134,9 @@ func (vf *Verifier) refuseIsolated(ctx context.Context, needs []model.Need, befo
 			return api.Errorf(api.KindLocking, "cannot determine whether %s can be used: %v", n.Volume.Name(), err)
 		}
 		if table.All(lvm.TargetError) {
-			return api.Errorf(api.KindInUse, "%s is isolated on this host (its device has an error table, "+
-				"which blocks I/O from a stale source domain after a migration); "+
-				"to clear this state, see 'virtlvm status' or deactivate it with %s",
-				n.Volume.Name(), api.Advise("lvchange -an %s", n.Volume.Name()))
+			return api.Errorf(api.KindInUse, "%s is isolated on this host (its device has an error table, which blocks I/O from a stale "+
+				"source domain after a migration); to clear this state, see %s or deactivate it with %s",
+				n.Volume.Name(), api.Advise("virtlvm status"), api.Advise("lvchange -an %s", n.Volume.Name()))
 		}
 	}
 	return nil

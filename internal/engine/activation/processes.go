@@ -61,8 +61,8 @@ type DiskSelector interface {
 func (ps *Processes) HoldForPID(ctx context.Context, pid int, req api.ProcessHoldRequest, by string) (api.Command, error) {
 	start, err := run.ProcessStart(pid)
 	if err != nil {
-		return api.Command{}, api.Errorf(api.KindUnsupported, "cannot hold volumes for the calling process: %v; "+
-			"use 'virtlvm volume activate VOLUME'", err)
+		return api.Command{}, api.Errorf(api.KindUnsupported, "cannot hold volumes for the calling process: %v; use %s",
+			err, api.Advise("virtlvm volume activate VOLUME"))
 	}
 	return ps.HoldForProcess(ctx, run.Process{PID: pid, Start: start}, req, by)
 }

@@ -107,22 +107,23 @@ func (tf *Transfers) releasable(v model.Volume, a model.Actual, operator bool) (
 		case h.Phase == model.PhaseEnding, h.Owner == model.OwnerRetained:
 		case h.Owner == model.OwnerOperator && operator:
 		case h.Owner == model.OwnerOperator:
-			return h, usageError(api.KindHeld, v, "was activated", tf.Host, "by an operator", "release it with "+
-				api.AdviseOn(tf.Host, "virtlvm volume deactivate %s", v.Name()).String()+", or use 'virtlvm lock transfer'")
+			return h, usageError(api.KindHeld, v, "was activated", tf.Host, "by an operator", api.Textf(
+				"release it with %s, or use 'virtlvm lock transfer'", api.AdviseOn(tf.Host, "virtlvm volume deactivate %s", v.Name())))
 		default:
 			if !model.IsGuest(h.Owner) {
-				return h, usageError(api.KindInUse, v, "is used", tf.Host, "by "+h.Subject(), "")
+				return h, usageError(api.KindInUse, v, "is used", tf.Host, "by "+h.Subject(), api.Text{})
 			}
 			if h.Phase == model.PhaseIncoming {
 				return h, api.Errorf(api.KindInUse, "guest %s is being migrated to %s; if the migration has just finished, try again in a moment", message.Quote(h.Guest), tf.Host)
 			}
-			return h, usageError(api.KindInUse, v, "is used", tf.Host, "by guest "+message.Quote(h.Guest), "stop or migrate that guest")
+			return h, usageError(api.KindInUse, v, "is used", tf.Host, "by guest "+message.Quote(h.Guest),
+				api.Text{Message: "stop or migrate that guest"})
 		}
 		ours, held = true, h
 	}
 	if !ours && !a.Is(model.ModeOff) {
-		return held, usageError(api.KindInUse, v, "was not activated by virtlvm", tf.Host, "("+a.String()+")", "to deactivate it, run "+
-			api.AdviseOn(tf.Host, "lvchange -an %s", v.Name()).String())
+		return held, usageError(api.KindInUse, v, "was not activated by virtlvm", tf.Host, "("+a.String()+")",
+			api.Textf("to deactivate it, run %s", api.AdviseOn(tf.Host, "lvchange -an %s", v.Name())))
 	}
 	return held, nil
 }

@@ -10,9 +10,10 @@ import (
 )
 
 // usageError refuses to release a volume. Other hosts read its api.Usage.
-func usageError(kind api.Kind, v model.Volume, verb, host, detail, advice string) error {
-	err := api.NewError(kind, withAdvice(strings.TrimSpace(fmt.Sprintf("%s %s on %s %s", v.Name(), verb, host, detail)), advice))
-	err.Usage = &api.Usage{State: strings.TrimSpace(verb + " " + detail), Advice: advice}
+func usageError(kind api.Kind, v model.Volume, verb, host, detail string, advice api.Text) error {
+	err := api.NewError(kind, withAdvice(strings.TrimSpace(fmt.Sprintf("%s %s on %s %s", v.Name(), verb, host, detail)), advice.Message))
+	err.Remedies = advice.Remedies
+	err.Usage = &api.Usage{State: strings.TrimSpace(verb + " " + detail), Advice: advice.Message}
 	return err
 }
 
@@ -22,7 +23,9 @@ func keptByPeer(v model.Volume, host, holder string, refused, answer error) erro
 	if u := api.UsageOf(answer); u != nil && u.State != "" {
 		text = withAdvice(fmt.Sprintf("%s is held %s, where it %s", v.Name(), holder, u.State), u.Advice)
 	}
-	return api.NewError(api.KindHeld, text)
+	kept := api.NewError(api.KindHeld, text)
+	kept.Remedies = api.RemediesIn(text, api.RemediesOf(refused), api.RemediesOf(answer))
+	return kept
 }
 
 func withAdvice(text, advice string) string {

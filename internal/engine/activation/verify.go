@@ -104,11 +104,11 @@ func (vf *Verifier) explainFailure(ctx context.Context, v model.Volume, f lvm.Fa
 	case lvm.SharedNotPossible:
 		return cannotShare(v.Name(), f.Type)
 	case lvm.LockdDown:
-		return api.Errorf(api.KindLocking,
-			"%s: lvmlockd is not running on this host; run 'systemctl start lvmlockd' and 'virtlvm check --fix'", v.Name())
+		return api.Errorf(api.KindLocking, "%s: lvmlockd is not running on this host; run %s and %s",
+			v.Name(), api.Advise("systemctl start lvmlockd"), api.Advise("virtlvm check --fix"))
 	default:
 	}
-	return api.NewError(le.Kind(), le.Error())
+	return api.Errorf(le.Kind(), "%v", le)
 }
 
 func cannotShare(name, segType string) error {

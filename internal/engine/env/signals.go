@@ -69,5 +69,6 @@ func (s *Signals) AwaitReady(ctx context.Context) error {
 	if s.Ready() {
 		return nil
 	}
-	return api.NewError(api.KindUnknown, "virtlvmd has not finished its initial scan of this host; see 'virtlvm status' and try again")
+	return api.Errorf(api.KindUnknown, "virtlvmd has not finished its initial scan of this host; see %s and try again",
+		api.Advise("virtlvm status"))
 }

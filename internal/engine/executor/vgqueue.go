@@ -79,7 +79,8 @@ func (qs *Queues) Lock(ctx context.Context, vg string) (unlock func(), err error
 	case <-q.lock:
 		return qs.locked(vg, q)
 	case <-ctx.Done():
-		return nil, api.Errorf(api.KindUnknown, "%s is busy: timed out waiting for another operation on the volume group; see 'virtlvm command list --all' and try again", vg)
+		return nil, api.Errorf(api.KindUnknown, "%s is busy: timed out waiting for another operation on the volume group; "+
+			"see %s and try again", vg, api.Advise("virtlvm command list --all"))
 	}
 }
 

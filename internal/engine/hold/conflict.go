@@ -43,10 +43,12 @@ func (s Set) refusal(h model.Hold, owner string) error {
 			h.Name, api.Advise("virtlvm volume deactivate %s", h.Name))
 	}
 	if key, _, ok := model.CommandOf(h.Owner); ok {
-		return api.Errorf(api.KindHeld, "%s is held on this host (%s) by command %s; wait for the command to finish, or cancel it (see 'virtlvm command list')", h.Name, s.env.Host, key)
+		return api.Errorf(api.KindHeld, "%s is held on this host (%s) by command %s; wait for the command to finish, or cancel it (see %s)",
+			h.Name, s.env.Host, key, api.Advise("virtlvm command list"))
 	}
 	if h.Phase == model.PhaseEnding {
-		return api.Errorf(api.KindInUse, "%s of stopped guest %s has not been released on this host yet; see 'virtlvm status' and try again", h.Name, message.Quote(h.Guest))
+		return api.Errorf(api.KindInUse, "%s of stopped guest %s has not been released on this host yet; see %s and try again",
+			h.Name, message.Quote(h.Guest), api.Advise("virtlvm status"))
 	}
 	advice := "stop that guest"
 	if !model.IsProcess(owner) {
@@ -58,8 +60,8 @@ func (s Set) refusal(h model.Hold, owner string) error {
 // HeldByProcess returns the refusal for a volume that a program of `virtlvm run` holds on a host.
 func HeldByProcess(h model.Hold, host string) error {
 	if h.Phase == model.PhaseEnding {
-		return api.Errorf(api.KindInUse,
-			"%s has not been released on %s since %s exited and may still be open; see 'virtlvm status' and try again", h.Name, host, h.Subject())
+		return api.Errorf(api.KindInUse, "%s has not been released on %s since %s exited and may still be open; see %s and try again",
+			h.Name, host, h.Subject(), api.Advise("virtlvm status"))
 	}
 	return api.Errorf(api.KindHeld, "%s is held on %s by %s; wait for that program to exit", h.Name, host, h.Subject())
 }

@@ -67,7 +67,7 @@ func (ob *Observer) observe(ctx context.Context) (Observation, error) {
 	at := ob.Uptime()
 	locks, err := ob.Leases.Local(ctx)
 	if err != nil {
-		return Observation{}, api.NewError(executor.KindOf(err), err.Error())
+		return Observation{}, api.Errorf(executor.KindOf(err), "%v", err)
 	}
 	devices, err := ob.LVM.Devices()
 	if err != nil {

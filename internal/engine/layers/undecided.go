@@ -14,25 +14,25 @@ import (
 )
 
 // resolveCommand returns the command that declares the disks of a guest's definition on a host current.
-func resolveCommand(guest, host string) string {
-	return api.Advise("virtlvm guest resolve %s --keep %s", guest, host).String()
+func resolveCommand(guest, host string) api.Remedy {
+	return api.Advise("virtlvm guest resolve %s --keep %s", guest, host)
 }
 
-func chooseImage(guest, host string) string {
-	return fmt.Sprintf("make the definition name the current image (%s), then run %s",
+func chooseImage(guest, host string) api.Text {
+	return api.Textf("make the definition name the current image (%s), then run %s",
 		api.Advise("virsh edit %s", guest), resolveCommand(guest, host))
 }
 
 // undecidedError does not offer the new image as an equal choice, because it is unusable unless the job has ended.
-func undecidedError(v model.Volume, s model.Switch, remedy string) error {
+func undecidedError(v model.Volume, s model.Switch, remedy api.Text) error {
 	return api.Errorf(api.KindHeld, "it is unknown whether %s has the newest writes, because libvirt had begun to switch the guest to %s; "+
 		"that image is unfinished unless virsh has reported the pivot or snapshot, or libvirt crashed during it; %s",
 		origin(v, s), s.To, remedy)
 }
 
 // otherGuestRemedy is for a switch of a guest whose name is not known here.
-func otherGuestRemedy(s model.Switch) string {
-	return "unless the guest with UUID " + s.Guest + " is still running, try to start it, which explains the choice"
+func otherGuestRemedy(s model.Switch) api.Text {
+	return api.Textf("unless the guest with UUID %s is still running, try to start it, which explains the choice", s.Guest)
 }
 
 // Start is a guest that is about to start.
@@ -64,7 +64,7 @@ func (s Start) undecided(rs *inventory.Resolver, v model.Volume, open model.Swit
 	if open.Guest != s.UUID {
 		return undecidedError(v, open, otherGuestRemedy(open))
 	}
-	return undecidedError(v, open, fmt.Sprintf("unless the guest is still running, continue with its present definition by running %s, "+
+	return undecidedError(v, open, api.Textf("unless the guest is still running, continue with its present definition by running %s, "+
 		"or change that first with %s", resolveCommand(s.Guest, rs.Host), api.Advise("virsh edit %s", s.Guest)))
 }
 

@@ -188,7 +188,8 @@ func (tr *Tracker) lockStart(ctx context.Context, uuid string) (unlock func(), e
 		return unlock, nil
 	case <-ctx.Done():
 		done()
-		return nil, api.NewError(api.KindUnknown, "an earlier start of the guest is still in progress; see 'virtlvm hooks' and try again")
+		return nil, api.Errorf(api.KindUnknown, "an earlier start of the guest is still in progress; see %s and try again",
+			api.Advise("virtlvm hooks"))
 	}
 }
 

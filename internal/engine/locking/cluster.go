@@ -121,7 +121,7 @@ func (cl *Cluster) lockspaces(ctx context.Context) (map[string]map[int]lease.Hos
 	byVG := map[string]map[int]lease.Host{}
 	var failed error
 	if known == nil { // unknown is not empty
-		failed = api.NewError(api.KindUnknown, "this host has not listed its volume groups yet; see 'virtlvm status'")
+		failed = api.Errorf(api.KindUnknown, "this host has not listed its volume groups yet; see %s", api.Advise("virtlvm status"))
 	}
 	for _, vg := range known {
 		if ours, err := cl.Scope.Manages(vg.Name, vg.LockType); !ours || err != nil || cl.Scope.claimed(vg.Name) {

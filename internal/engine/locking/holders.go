@@ -78,22 +78,25 @@ func (lk *Locks) HeldBy(v model.Volume, holders []model.Holder) error {
 	text := fmt.Sprintf("%s is held %s", v.Name(), strings.Join(others, " and "))
 	for _, h := range holders {
 		if h.State == model.HostLive && !h.Self {
-			return api.WrapError(api.KindHeld, text+"; stop the guest that uses it there, or run "+deactivation(v, h)+" if it is unused", cause)
+			advice := api.Textf("%s; stop the guest that uses it there, or run %s if it is unused", text, deactivation(v, h))
+			held := api.WrapError(api.KindHeld, advice.Message, cause)
+			held.Remedies = advice.Remedies
+			return held
 		}
 	}
 	return api.WrapError(api.KindHeld, text+"; do not force the lock", cause)
 }
 
 // deactivation advises the command that makes a host give up a volume.
-func deactivation(v model.Volume, h model.Holder) string {
+func deactivation(v model.Volume, h model.Holder) api.Text {
 	volumes := []string{v.Name()}
 	if v.Pool != "" && v.LockLV != v.ID.LV { // the pool owns the lock and can be active on its own
 		volumes = append(volumes, v.VG+"/"+v.Pool)
 	}
 	if h.Host == "" || h.Twin { // no name leads to that host
-		return api.Advise("lvchange -an %s", volumes).String() + " on " + h.Label()
+		return api.Textf("%s on %s", api.Advise("lvchange -an %s", volumes), h.Label())
 	}
-	return api.AdviseOn(h.Host, "lvchange -an %s", volumes).String()
+	return api.Textf("%s", api.AdviseOn(h.Host, "lvchange -an %s", volumes))
 }
 
 // winner polls for the holder of a refused lock. sanlock refuses a contended lease before the winner's name is on disk.

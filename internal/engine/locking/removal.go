@@ -31,5 +31,6 @@ func (sc *Scope) CheckMember() error {
 	if !sc.Removed(sc.Host) {
 		return nil
 	}
-	return api.Errorf(api.KindForbidden, "%s was removed from the cluster, so it starts no guest on the shared storage; to join again, run 'virtlvm setup'", sc.Host)
+	return api.Errorf(api.KindForbidden, "%s was removed from the cluster, so it starts no guest on the shared storage; "+
+		"to join again, run %s", sc.Host, api.Advise("virtlvm setup"))
 }

@@ -30,8 +30,8 @@ func (dst *Destination) awaitEnded(ctx context.Context, t activation.Request) er
 			return nil
 		}
 		if !dst.Retry(ctx, end, time.Second) {
-			return api.Errorf(api.KindInUse, "%s still has an earlier hold (%s) on this host; see 'virtlvm status' and try again",
-				left[0].Name, left[0].Phase)
+			return api.Errorf(api.KindInUse, "%s still has an earlier hold (%s) on this host; see %s and try again",
+				left[0].Name, left[0].Phase, api.Advise("virtlvm status"))
 		}
 	}
 }

@@ -191,7 +191,7 @@ func (src *Source) awaitShareable(ctx context.Context, s lifecycle.Snapshot, g r
 		read := inventory.WithCache(ctx)
 		src.Catalog.PreloadHeld(read, g.UUID)
 		if err := src.Adopter.AdoptNow(read, s, g); err != nil {
-			return nil, api.NewError(executor.KindOf(err), err.Error())
+			return nil, api.Errorf(executor.KindOf(err), "%v", err)
 		}
 		src.Tracker.Sync(ctx, g.UUID)
 		seen, waiting, err := src.pendingVolume(ctx, g.UUID)

@@ -43,33 +43,33 @@ type doomed struct {
 }
 
 // neededOnDownHost completes the sentence "VOLUME ..." if a guest that only a host which is down defines may need a volume.
-func (ins *Inspector) neededOnDownHost(ctx context.Context, v doomed) (why string, _ error) {
+func (ins *Inspector) neededOnDownHost(ctx context.Context, v doomed) (why api.Text, _ error) {
 	_, incomplete := v.HasTagOf(model.TagIncomplete)
 	_, record := v.HasTagOf(model.TagRecord)
 	unusable := incomplete || record || v.HasTag(model.TagSuperseded) || v.HasTag(model.TagScratch)
 	if unusable || !ins.Commands.Locks.For(v.VG).Capabilities().Lockd {
-		return "", nil
+		return api.Text{}, nil
 	}
 	down, err := ins.downHosts(ctx, v.VG)
 	if err != nil || len(down) == 0 {
-		return "", err
+		return api.Text{}, err
 	}
 	slices.Sort(down)
 
 	for _, host := range down {
-		if why := ins.reportedBy(host, v); why != "" {
-			return why + "; " + awaitOrRemove(host), nil
+		if use := ins.reportedBy(host, v); use != "" {
+			return api.Textf("%s; %s", use, awaitOrRemove(host)), nil
 		}
 	}
 	why, err = ins.ofUnknownOwner(ctx, v, down[0])
-	if err != nil || why != "" || v.isExplained {
+	if err != nil || why.Message != "" || v.isExplained {
 		return why, err
 	}
 	return ins.lastLockedBy(ctx, v.Volume, down)
 }
 
-func awaitOrRemove(host string) string {
-	return "wait for that host, or remove it with " + api.Advise("virtlvm host remove %s", host).String()
+func awaitOrRemove(host string) api.Text {
+	return api.Textf("wait for that host, or remove it with %s", api.Advise("virtlvm host remove %s", host))
 }
 
 // reportedBy completes the sentence "VOLUME ..." if it is in a definition that a host has reported, and that still counts.
@@ -98,16 +98,16 @@ func (v doomed) isAccountedFor(uuid, host string) bool {
 }
 
 // ofUnknownOwner completes the sentence "VOLUME ..." if it belongs to a guest that no record and no live host knows.
-func (ins *Inspector) ofUnknownOwner(ctx context.Context, v doomed, downHost string) (why string, _ error) {
+func (ins *Inspector) ofUnknownOwner(ctx context.Context, v doomed, downHost string) (why api.Text, _ error) {
 	owner := model.DisksOf(v.all).Of(v.Volume).Owner
 	if owner == "" || owner == model.DiskIndependent || v.isAccountedFor(owner, downHost) {
-		return "", nil
+		return api.Text{}, nil
 	}
 	isDefined, err := ins.isDefinedOnLiveHost(ctx, owner, v.VG)
 	if err != nil || isDefined {
-		return "", err
+		return api.Text{}, err
 	}
-	return fmt.Sprintf("belongs to guest %s, which may be defined on a host that is down (%s); %s; "+
+	return api.Textf("belongs to guest %s, which may be defined on a host that is down (%s); %s; "+
 		"if you know that the guest is gone, first run %s",
 		owner, downHost, awaitOrRemove(downHost), api.Advise("virtlvm volume assign %s --independent", v.Name())), nil
 }
@@ -137,16 +137,16 @@ func (ins *Inspector) isDefinedOnLiveHost(ctx context.Context, uuid, vg string) 
 }
 
 // lastLockedBy completes the sentence "VOLUME ..." if one of the hosts that are down was the last to lock it.
-func (ins *Inspector) lastLockedBy(ctx context.Context, v model.Volume, down []string) (why string, _ error) {
+func (ins *Inspector) lastLockedBy(ctx context.Context, v model.Volume, down []string) (why api.Text, _ error) {
 	history, hasHistory := ins.Commands.Locks.For(v.VG).(locking.OwnerHistory)
 	if !hasHistory {
-		return "", nil
+		return api.Text{}, nil
 	}
 	host, _, err := history.LastOwner(ctx, v)
 	if err != nil || !slices.Contains(down, host) {
-		return "", err
+		return api.Text{}, err
 	}
-	return fmt.Sprintf("was last used on %s, which is down and may have an unregistered guest that needs it; %s; "+
+	return api.Textf("was last used on %s, which is down and may have an unregistered guest that needs it; %s; "+
 		"if you know that the volume is unused, first run %s and %s",
 		host, awaitOrRemove(host), api.Advise("virtlvm volume activate %s", v.Name()),
 		api.Advise("virtlvm volume deactivate %s", v.Name())), nil
@@ -172,11 +172,11 @@ func (ins *Inspector) downHosts(ctx context.Context, vg string) (down []string, 
 func (ins *Inspector) checkDispensable(ctx context.Context, v storage.Volume, all []model.Volume) error {
 	if l, leaving := v.Leaving(); leaving {
 		return api.Errorf(api.KindInUse, "%s may be the only complete copy of a disk that command %s was moving to %s; "+
-			"start its guest with 'virtlvm guest start GUEST' or, to give it up, run %s",
-			v.Name(), l.Command, l.To, api.Advise("lvchange --deltag %s %s", l.Tag(), v.Name()))
+			"start its guest with %s or, to give it up, run %s",
+			v.Name(), l.Command, l.To, api.Advise("virtlvm guest start GUEST"), api.Advise("lvchange --deltag %s %s", l.Tag(), v.Name()))
 	}
-	if why := ins.lastReadableCopy(ctx, v.Volume, lazyDisks(all)); why != "" {
-		return api.NewError(api.KindInUse, v.Name()+" "+why)
+	if why := ins.lastReadableCopy(ctx, v.Volume, lazyDisks(all)); why.Message != "" {
+		return api.Errorf(api.KindInUse, "%s %s", v.Name(), why)
 	}
 
 	candidate := doomed{Volume: v.Volume, all: all}
@@ -187,8 +187,8 @@ func (ins *Inspector) checkDispensable(ctx context.Context, v storage.Volume, al
 		}
 	}
 	why, err := ins.neededOnDownHost(ctx, candidate)
-	if err != nil || why == "" {
+	if err != nil || why.Message == "" {
 		return err
 	}
-	return api.NewError(api.KindInUse, v.Name()+" "+why)
+	return api.Errorf(api.KindInUse, "%s %s", v.Name(), why)
 }

@@ -287,8 +287,8 @@ func (ins *Inspector) Expendable(ctx context.Context, v model.Volume, removed bo
 	switch why, err := ins.protected(ctx, v); {
 	case err != nil:
 		return err
-	case why != "":
-		return api.NewError(api.KindUnsupported, v.Name()+" "+why)
+	case why.Message != "":
+		return api.Errorf(api.KindUnsupported, "%s %s", v.Name(), why)
 	}
 	op := storage.Overwrite
 	if removed {
@@ -317,26 +317,27 @@ func (ins *Inspector) onceExpendable(ctx context.Context, v model.Volume, check 
 }
 
 // protected completes the sentence "VOLUME ..." if its LVM metadata rules out its removal.
-func (ins *Inspector) protected(ctx context.Context, v model.Volume) (why string, _ error) {
+func (ins *Inspector) protected(ctx context.Context, v model.Volume) (why api.Text, _ error) {
 	if v.Template() {
-		return "is a template or cluster disk and may be in use on another host; if it is unused, run " +
-			api.Advise("virtlvm volume template --undo %s", v.Name()).String(), nil
+		return api.Textf("is a template or cluster disk and may be in use on another host; if it is unused, run %s",
+			api.Advise("virtlvm volume template --undo %s", v.Name())), nil
 	}
 	inv, err := ins.Catalog.List(view.ForDecision(ctx), v.VG)
 	switch {
 	case err != nil:
-		return "", err
+		return api.Text{}, err
 	case inv == nil || inv.Unlocked:
-		return "", api.Errorf(api.KindLocking, "cannot lock volume group %s to read its metadata", v.VG)
+		return api.Text{}, api.Errorf(api.KindLocking, "cannot lock volume group %s to read its metadata", v.VG)
 	case !v.HasLock() || v.LockLV != v.ID.LV || v.Pool != "" || v.Origin != "":
-		return fmt.Sprintf("has no lock of its own (type %s) and is protected by the lock of its pool or origin; use the LVM commands directly", v.SegType), nil
+		return api.Textf("has no lock of its own (type %s) and is protected by the lock of its pool or origin; "+
+			"use the LVM commands directly", v.SegType), nil
 	}
 	for _, other := range inv.ByName {
 		if other.Origin == v.LV || other.Pool == v.LV {
-			return fmt.Sprintf("is the origin or thin pool of %s; remove that volume first", other.Name()), nil
+			return api.Textf("is the origin or thin pool of %s; remove that volume first", other.Name()), nil
 		}
 	}
-	return "", nil
+	return api.Text{}, nil
 }
 
 // CheckNotBacking fails if a guest other than the given one is known to use a volume as a backing image. A stopped

@@ -134,20 +134,20 @@ func (ins *Inspector) judge(ctx context.Context, q *neededQuery) (map[string]str
 		v.Uses = slices.DeleteFunc(slices.Clone(q.found.uses), func(u api.VolumeUse) bool { return u.Volume != v.Name() || u.UUID == q.guest })
 		v.Overlays = q.found.scanner.Overlays(ctx, slices.DeleteFunc(q.found.overlays.Reaching(v.Volume), isOwn), v.Volume)
 		why, err := ins.protected(ctx, v.Volume)
-		if err == nil && why == "" {
+		if err == nil && why.Message == "" {
 			why = ins.lastReadableCopy(ctx, v.Volume, disks)
 		}
-		if err == nil && why == "" {
-			why, err = obstacle(ctx, v)
+		if err == nil && why.Message == "" {
+			why.Message, err = obstacle(ctx, v)
 		}
-		if err == nil && why == "" {
+		if err == nil && why.Message == "" {
 			why, err = ins.neededOnDownHost(ctx, doomed{Volume: q.vols[i], all: q.found.all, users: []string{q.guest}, isExplained: registered})
 		}
 		if err != nil {
 			return nil, err
 		}
-		if why != "" {
-			needed[v.Name()], _, _ = strings.Cut(why, "; ") // without a remedy
+		if why.Message != "" {
+			needed[v.Name()], _, _ = strings.Cut(why.Message, "; ") // without a remedy
 		}
 	}
 	q.keepBackingImages(ctx, needed)

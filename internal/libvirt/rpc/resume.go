@@ -17,7 +17,7 @@ func (v *Virt) Resume(ctx context.Context, uuid string) error {
 		}
 		isPaused := libvirt.DomainState(state) == libvirt.DomainPaused
 		if isPaused && libvirt.DomainPausedReason(reason) == libvirt.DomainPausedMigration {
-			return api.NewError(api.KindInUse, "a migration has paused it; see 'virtlvm status'")
+			return api.Errorf(api.KindInUse, "a migration has paused it; see %s", api.Advise("virtlvm status"))
 		}
 		return l.DomainResume(dom)
 	})

@@ -34,7 +34,8 @@ type Node struct {
 func (r Reader) Nodes(ctx context.Context, vg string) (map[int]Node, error) {
 	members, err := fs.ReadDir(r.Sys, configuration+"/spaces/lvm_"+vg+"/nodes")
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(members) == 0 {
-		return nil, failure(vg, fmt.Errorf("its lockspace is not started on this host; run %s", api.Advise("vgchange --lockstart %s", vg)))
+		start := api.Advise("vgchange --lockstart %s", vg)
+		return nil, failure(vg, api.Errorf(api.KindLocking, "its lockspace is not started on this host; run %s", start))
 	} else if err != nil {
 		return nil, failure(vg, err)
 	}

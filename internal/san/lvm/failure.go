@@ -85,14 +85,14 @@ func (f Failure) text() string {
 	case NoSuchVG:
 		return "no such volume group on this host"
 	case LockspaceInactive:
-		return "its lockspace is not active on this host; run " + api.Advise("vgchange --lockstart %s", f.VG).String()
+		return "its lockspace is not active on this host; run " + f.remedy().String()
 	case LockdDown:
 		return "lvmlockd is not running on this host"
 	case VGLockFailed:
 		if f.contended() {
 			return cmp.Or(f.Holder, f.holder()+" holds the lock of the volume group; try again")
 		}
-		return "locking the metadata failed" + f.because() + "; if the lockspace is not started, run 'virtlvm check --fix'"
+		return "locking the metadata failed" + f.because() + "; if the lockspace is not started, run " + f.remedy().String()
 	case LockFailed:
 		return "locking failed" + f.because()
 	case UnlockFailed:
@@ -102,10 +102,24 @@ func (f Failure) text() string {
 	case GlobalLockHeld:
 		return f.holder() + " holds the LVM global lock; try again"
 	case GlobalLockFailed:
-		return "the LVM global lock could not be acquired" + f.because() + "; 'virtlvm check' shows whether it is lost"
+		return "the LVM global lock could not be acquired" + f.because() + "; " + f.remedy().String() + " shows whether it is lost"
 	case MissingPV, Other:
 	}
 	return f.Reason
+}
+
+// remedy returns the command that the text of a failure has, if it has one.
+func (f Failure) remedy() api.Remedy {
+	switch f.Kind {
+	case LockspaceInactive:
+		return api.Advise("vgchange --lockstart %s", f.VG)
+	case VGLockFailed:
+		return api.Advise("virtlvm check --fix")
+	case GlobalLockFailed:
+		return api.Advise("virtlvm check")
+	default:
+		return api.Remedy{}
+	}
 }
 
 func (f Failure) holder() string {
@@ -162,6 +176,11 @@ func (e *Error) Error() string {
 // Unwrap returns the API error and the runner's error.
 func (e *Error) Unwrap() []error {
 	wire := api.NewError(e.Kind(), e.Error())
+	for _, f := range e.Failures {
+		if remedy := f.remedy(); remedy.Line != "" {
+			wire.Remedies = api.RemediesIn(wire.Message, wire.Remedies, []api.Remedy{remedy})
+		}
+	}
 	if e.cause == nil {
 		return []error{wire}
 	}

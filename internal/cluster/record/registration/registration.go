@@ -120,8 +120,8 @@ func Decode(s Sections) (*Guest, error) {
 		return nil, api.NewError(api.KindUnsupported, "it was written by a newer version of virtlvm; upgrade this host")
 	}
 	if guestErr != nil || guest.Version < 1 || guest.Definition.XML == "" {
-		return nil, api.NewError(api.KindInternal,
-			"it contains no valid registration; run 'virtlvm guest unregister GUEST' and register the guest again")
+		return nil, api.Errorf(api.KindInternal, "it contains no valid registration; run %s and register the guest again",
+			api.Advise("virtlvm guest unregister GUEST"))
 	}
 
 	// The placement is optional, and may be left from an earlier registration.
