@@ -55,7 +55,7 @@ func (d *Daemon) assemble(store *journal.Store, log *slog.Logger) error {
 		&rpc.Autostarts{Virt: d.virt, Links: filepath.Join(paths.Definitions, "autostart"), Log: log},
 	}
 	d.jobs = job.New(job.Options{
-		Dir: model.DirJobs.Path(paths.StateDir), BootID: bootID,
+		Dir: model.DirJobs.Path(paths.StateDir), BootID: bootID, TempDir: filepath.Join(d.platform.newFiles(paths).Root, os.TempDir()),
 		Path: paths.Tools, Units: cmp.Or[job.Units](d.platform.Units, job.Systemd{}), Now: time.Now,
 	})
 	report := diagnostics.Host{

@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/disk/tempdir"
 )
 
 const (
@@ -200,14 +201,14 @@ func (r Reader) CopyKeys(ctx context.Context, c Chain, path, format string) erro
 
 // withScratch calls do with a private local file, where access needs no precautions.
 func withScratch(content []byte, do func(path string) error) error {
-	f, err := os.CreateTemp("", "virtlvm-image-")
+	dir, err := tempdir.Make(os.TempDir(), "image")
 	if err != nil {
 		return err
 	}
-	defer os.Remove(f.Name())
-	_, err = f.Write(content)
-	if err := errors.Join(err, f.Close()); err != nil {
+	defer dir.Remove()
+	file := filepath.Join(dir.Path, "image")
+	if err := os.WriteFile(file, content, 0o600); err != nil {
 		return err
 	}
-	return do(f.Name())
+	return do(file)
 }

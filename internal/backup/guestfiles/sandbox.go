@@ -15,6 +15,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/guestfs"
+	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/disk/tempdir"
 )
 
 // User is the account of the Reader and its appliance. It owns nothing but cacheDir.
@@ -42,16 +44,18 @@ func (s Sandbox) Run(ctx context.Context, drives []guestfs.Drive) error {
 	if err != nil {
 		return err
 	}
-	sockets, err := os.MkdirTemp("", "virtlvm-files-")
+	socketsDir, err := owner.makeDir(ctx, os.TempDir())
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(sockets)
-	overlays, err := os.MkdirTemp(memoryDir, "virtlvm-files-")
+	defer socketsDir.Remove()
+	overlaysDir, err := owner.makeDir(ctx, memoryDir)
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(overlays)
+	defer overlaysDir.Remove()
+	sockets := socketsDir.Path
+	overlays := overlaysDir.Path
 	if err := os.MkdirAll(cacheDir, 0o700); err != nil {
 		return err
 	}
@@ -123,6 +127,12 @@ func lookUpAccount() (account, error) {
 		a.Groups = []uint32{kvm.Gid}
 	}
 	return a, errors.Join(badUID, badGID)
+}
+
+// makeDir returns a directory to give to the account. It removes those that killed sandboxes have left.
+func (a account) makeDir(ctx context.Context, parent string) (tempdir.Dir, error) {
+	tolerate.Log(ctx, "remove the directories of an earlier sandbox", tempdir.Sweep(parent, int(a.Uid)))
+	return tempdir.Make(parent, "files")
 }
 
 func (a account) give(path string) error { return os.Chown(path, int(a.Uid), int(a.Gid)) }

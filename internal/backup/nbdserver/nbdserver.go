@@ -19,6 +19,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/disk/qemuimg"
+	"virtlvm/internal/disk/tempdir"
 )
 
 const (
@@ -49,12 +50,12 @@ func Node(socket string, index int) qemuimg.Node {
 // Serve exports files until use returns. If a file cannot be read, the context of use ends. That error is the result, because
 // QEMU sees only EIO.
 func Serve(ctx context.Context, files []File, use func(ctx context.Context, socket string) error) error {
-	dir, err := os.MkdirTemp("", "virtlvm-nbd-")
+	dir, err := tempdir.Make(os.TempDir(), "nbd")
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
-	listener, err := new(net.ListenConfig).Listen(ctx, "unix", filepath.Join(dir, "nbd"))
+	defer dir.Remove()
+	listener, err := new(net.ListenConfig).Listen(ctx, "unix", filepath.Join(dir.Path, "nbd"))
 	if err != nil {
 		return err
 	}

@@ -19,6 +19,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/tempdir"
 )
 
 // Program is the name of the executable.
@@ -42,13 +43,13 @@ type Monitor struct {
 // Run starts the daemon with options that may contain the Ref of files, calls use, and waits for the daemon to exit.
 func Run(ctx context.Context, fs *hostfile.FS, files []hostfile.File, options []string, use func(*Monitor)) error {
 	// The program runs below fs.Root, where it does not see a private /tmp of the caller.
-	ourDir, err := os.MkdirTemp(filepath.Join(fs.Root, os.TempDir()), "virtlvm-qmp-")
+	ourDir, err := tempdir.Make(filepath.Join(fs.Root, os.TempDir()), "qmp")
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(ourDir)
-	dir := filepath.Join(os.TempDir(), filepath.Base(ourDir))
-	listener, err := new(net.ListenConfig).Listen(ctx, "unix", filepath.Join(ourDir, "qmp"))
+	defer ourDir.Remove()
+	dir := filepath.Join(os.TempDir(), filepath.Base(ourDir.Path))
+	listener, err := new(net.ListenConfig).Listen(ctx, "unix", filepath.Join(ourDir.Path, "qmp"))
 	if err != nil {
 		return err
 	}

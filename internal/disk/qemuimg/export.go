@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"virtlvm/internal/disk/tempdir"
 )
 
 // NBDServer is the program of WithExport. It is packaged with qemu-img.
@@ -25,12 +27,12 @@ func (i Image) export(socket string) []string {
 // WithExport calls use with a private socket on which qemu-nbd serves an image read-only, and returns when that has exited.
 // run must run the command line until its context ends, and then kill the program.
 func WithExport(ctx context.Context, image Image, run func(context.Context, []string) error, use func(socket string) error) error {
-	dir, err := os.MkdirTemp("", "virtlvm-nbd-")
+	dir, err := tempdir.Make(os.TempDir(), "nbd")
 	if err != nil {
 		return fmt.Errorf("cannot create a socket for %s: %w", NBDServer, err)
 	}
-	defer os.RemoveAll(dir)
-	socket := filepath.Join(dir, "nbd")
+	defer dir.Remove()
+	socket := filepath.Join(dir.Path, "nbd")
 
 	serving, stop := context.WithCancel(ctx)
 	defer stop()

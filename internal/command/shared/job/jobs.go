@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/wait"
+	"virtlvm/internal/disk/tempdir"
 )
 
 // Options configure New.
@@ -23,9 +25,11 @@ type Options struct {
 	// Path lists directories to search for programs before the standard ones.
 	Path []string
 	// Env is added to the environment of jobs.
-	Env   []string
-	Units Units
-	Now   func() time.Time
+	Env []string
+	// TempDir is where this process finds the temporary directory of jobs. If it is set, Collect removes what killed steps left there.
+	TempDir string
+	Units   Units
+	Now     func() time.Time
 }
 
 // Jobs starts and inspects jobs. All state is on disk, so another process with the same options sees
@@ -290,6 +294,9 @@ func (j *Jobs) Collect(ctx context.Context, id string) error {
 	}
 	if err := j.o.Units.Forget(ctx, UnitName(id)); err != nil {
 		return fmt.Errorf("cannot remove job %s: %w", id, err)
+	}
+	if j.o.TempDir != "" {
+		tolerate.Log(ctx, "remove the temporary directories of killed jobs", tempdir.Sweep(j.o.TempDir, os.Geteuid()))
 	}
 	// Remove job.json and the lock last. Without the former the job appears never to have run, and
 	// without the latter a job that has no exit record cannot be inspected.

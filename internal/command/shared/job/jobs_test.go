@@ -15,6 +15,7 @@ import (
 
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/jobtest"
+	"virtlvm/internal/disk/tempdir"
 )
 
 var ctx = context.Background()
@@ -525,4 +526,21 @@ func TestBeginsWhileSomebodyLooks(t *testing.T) {
 	b.start([]string{"true"})
 	r := b.end()
 	assert.True(t, r.OK(), r.String())
+}
+
+func TestCollectRemovesTheTemporaryDirectoryOfAKilledStep(t *testing.T) {
+	b := newBench(t)
+	b.o.TempDir = t.TempDir()
+	inUse, err := tempdir.Make(b.o.TempDir, "nbd")
+	require.NoError(t, err)
+	defer inUse.Remove()
+	left := filepath.Join(b.o.TempDir, "virtlvm-nbd-1.held")
+	b.program("killed", `mkdir "$1"; kill -KILL $$`)
+	b.start([]string{"killed", left})
+	require.False(t, b.end().OK())
+	require.DirExists(t, left)
+
+	require.NoError(t, b.jobs().Collect(ctx, "1"))
+	assert.NoDirExists(t, left)
+	assert.DirExists(t, inUse.Path)
 }
