@@ -31,7 +31,7 @@ func (k start) whyFailed(c command.Command, p startPlan, r job.Report, began err
 		c.Cancelled = ""
 	}
 	c.Key = p.jobOf(c)
-	return strings.ReplaceAll(jobrun.FailureReason(k.Jobs, c, r, began), message.AfterHostFailure(p.Guest), "")
+	return strings.ReplaceAll(jobrun.FailureReason(k.Jobs, c, r, began), message.AfterHostFailure(p.Guest).Message, "")
 }
 
 // repeatOrFail deals with a job that has not started the guest.

@@ -1,7 +1,6 @@
 package activation
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -14,7 +13,10 @@ import (
 // checkContent refuses to start a guest from an incomplete or outdated volume. A test compares it with model.Tags.
 // guestName goes into the remedies, and is empty if the user of the volume is not a guest.
 func checkContent(v model.Volume, role model.Role, guestName string) error {
-	named := cmp.Or(guestName, "GUEST")
+	var named any = guestName
+	if guestName == "" {
+		named = api.Literal("GUEST") // a placeholder, not a name
+	}
 	afterHostFailure := message.AfterHostFailure(named)
 
 	if guest, ok := v.HasTagOf(model.TagRecord); ok && role != model.RoleMirror {

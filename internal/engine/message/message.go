@@ -13,8 +13,9 @@ import (
 func Quote(name string) string { return api.Quote(name) }
 
 // AfterHostFailure ends the refusal of a volume that an unfinished command may have left. The command that it names omits it.
-func AfterHostFailure(guest string) string {
-	return " (if a host failed during a command, " + api.Advise("virtlvm guest start %s", guest).String() + " completes or undoes that first)"
+// guest is a name, or a placeholder as an api.Literal.
+func AfterHostFailure(guest any) api.Text {
+	return api.Textf(" (if a host failed during a command, %s completes or undoes that first)", api.Advise("virtlvm guest start %s", guest))
 }
 
 // Clip sanitizes program output and truncates it to keep the journal small.
@@ -42,6 +43,6 @@ var hookFailure = regexp.MustCompile(`(?s)^.*?Hook script execution failed: .*?C
 func HookCause(s string) string { return hookFailure.ReplaceAllString(s, "") }
 
 // Restore advises the restore of a guest. Without its directory, that is refused while a host may know a later backup.
-func Restore(guest string) string {
-	return api.Advise("virtlvm backup restore %s", guest).String() + " (while a host is down, add --dir DIR)"
+func Restore(guest string) api.Text {
+	return api.Textf("%s (while a host is down, add --dir DIR)", api.Advise("virtlvm backup restore %s", guest))
 }

@@ -63,7 +63,7 @@ func (d *definitions) remedy(ctx context.Context, dom *domain.Domain) string {
 	if err != nil || len(lacks.Volumes) == 0 {
 		return ""
 	}
-	return "check the storage paths; if the guest's disks are lost, run " + message.Restore(dom.Name)
+	return "check the storage paths; if the guest's disks are lost, run " + message.Restore(dom.Name).Message
 }
 
 func (d *definitions) obstacles(ctx context.Context) (all []obstacle, err error) {

@@ -67,7 +67,7 @@ func (p *planner) addPresent(ctx context.Context, g saved) string {
 	if account.Backup != "" {
 		description += ", from " + describeData(account)
 	}
-	remedy := "delete the guest and repeat the command, or use " + message.Restore(g.name)
+	remedy := "delete the guest and repeat the command, or use " + message.Restore(g.name).Message
 	if problem := p.tooRecent(g, account); problem != "" {
 		if p.args.Start && g.Running && !slices.ContainsFunc(p.copiesOf(g), lookup.Copy.Running) {
 			p.plan.Impossible[g.name] = "it was not started, because it " + problem + "; " + remedy
