@@ -1,7 +1,6 @@
 package activation
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -14,7 +13,10 @@ import (
 // checkContent refuses to start a guest from an incomplete or outdated volume. A test compares it with model.Tags.
 // guestName goes into the remedies, and is empty if the user of the volume is not a guest.
 func checkContent(v model.Volume, role model.Role, guestName string) error {
-	named := cmp.Or(guestName, "GUEST")
+	var named any = guestName
+	if guestName == "" {
+		named = api.Literal("GUEST") // a placeholder, not a name
+	}
 	afterHostFailure := message.AfterHostFailure(named)
 
 	if guest, ok := v.HasTagOf(model.TagRecord); ok && role != model.RoleMirror {
@@ -30,9 +32,8 @@ func checkContent(v model.Volume, role model.Role, guestName string) error {
 			v.Name(), api.Advise("virtlvm volume compact %s", v.Name()))
 	}
 	if key, ok := v.HasTagOf(model.TagIncomplete); ok {
-		return api.Errorf(api.KindHeld,
-			"%s is incomplete: command %s is still writing to it or has failed; check the command with 'virtlvm command list'%s",
-			v.Name(), key, afterHostFailure)
+		return api.Errorf(api.KindHeld, "%s is incomplete: command %s is still writing to it or has failed; check the command with %s%s",
+			v.Name(), key, api.Advise("virtlvm command list"), afterHostFailure)
 	}
 	if l, leaving := v.Leaving(); leaving && role != model.RoleReadOnly {
 		return api.Errorf(api.KindHeld, "%s may be out of date: command %s is moving its guest to %s or was interrupted; "+
