@@ -30,14 +30,18 @@ func confidentialOf(ctx context.Context) map[string]string {
 func redact(ctx context.Context, req *api.CommandRequest) context.Context {
 	var args map[string]json.RawMessage
 	_ = json.Unmarshal(req.Args, &args) //nolint:errcheck // newEntry refuses anything but an object
-	values, found := map[string]string{}, false
+	values := map[string]string{}
+	found := false
 	for name, raw := range args {
 		canonical, confidential := api.ConfidentialArg(name)
 		var text string
 		found = found || confidential // encoding the arguments again drops the earlier value of a repeated name
-		if err := json.Unmarshal(raw, &text); !confidential || err == nil && text == "" {
+		isString := json.Unmarshal(raw, &text) == nil
+		isEmpty := isString && text == ""
+		if !confidential || isEmpty {
 			continue
-		} else if err == nil {
+		}
+		if isString {
 			values[canonical] = text
 		}
 		args[name] = json.RawMessage(`"` + api.Redacted + `"`)

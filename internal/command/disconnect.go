@@ -41,7 +41,8 @@ func (m *Manager) OriginMayBeLost(host string, network bool) {
 
 // watchOrigins runs the disconnect hooks of commands whose origin is lost.
 func (m *Manager) watchOrigins(ctx context.Context) {
-	pause, wait := checkOrigins, patience
+	pause := checkOrigins
+	wait := patience
 	for {
 		select {
 		case <-ctx.Done():
@@ -140,8 +141,11 @@ func (m *Manager) silence(ctx context.Context, host string, patience time.Durati
 	if c == nil {
 		return false, false
 	}
-	if kind := api.KindOf(err); err == nil || kind != api.KindUnreachable && kind != api.KindUnknown {
-		c.answers, c.silent = true, time.Time{}
+	kind := api.KindOf(err)
+	isSilent := kind == api.KindUnreachable || kind == api.KindUnknown
+	if !isSilent {
+		c.answers = true
+		c.silent = time.Time{}
 		return false, false
 	}
 	if c.silent.IsZero() {

@@ -43,14 +43,18 @@ func (e *estimator) add(p model.Progress, now time.Time) model.Progress {
 	advanced := fraction(p) > e.raw
 	e.raw = fraction(p)
 	if total := max(p.Total, last.Total); total > 0 && (total != p.Total || part != fraction(p)) {
-		p.Done, p.Total = max(last.Done, int64(math.Ceil(part*float64(total)))), total
+		p.Done = max(last.Done, int64(math.Ceil(part*float64(total))))
+		p.Total = total
 	}
-	p.At, p.Moved = now, last.Moved
+	p.At = now
+	p.Moved = last.Moved
 	switch {
 	case p.Total == 0:
 		p.Moved = now // nothing is measured, so nothing can stall
 	case e.began.IsZero():
-		e.began, e.first, p.Moved = now, part, now
+		e.began = now
+		e.first = part
+		p.Moved = now
 	case advanced && now.After(last.Moved):
 		e.measure(part-fraction(last), now.Sub(last.Moved), now.Sub(e.began))
 		p.Moved = now

@@ -61,13 +61,14 @@ func (m *Manager) begin(ctx context.Context, e journal.Entry) (time.Duration, bo
 	now := m.Now()
 	switch {
 	case !known:
-		return m.end(ctx, e, Verdict{Outcome: NotDone, Reason: "this virtlvmd does not support the command type " + e.Kind + "; nothing was changed"})
+		reason := "this virtlvmd does not support the command type " + e.Kind + "; nothing was changed"
+		return m.end(ctx, e, Verdict{Outcome: NotDone, Reason: reason})
 	case e.Cancelled != "":
 		return m.end(ctx, e, Verdict{Outcome: NotDone, Reason: "the command had not started"})
 	case position.waits():
 		return m.waitInQueue(ctx, e, position)
 	case now.Sub(position.moved) > beginWithin || m.overdue(e):
-		return m.end(ctx, e, Verdict{Outcome: NotDone, Reason: "the command expired before it started because virtlvmd was not running; nothing was changed"})
+		return m.end(ctx, e, Failure("the command expired before it started because virtlvmd was not running; nothing was changed"))
 	}
 	if err := m.permitStart(ctx, e); err != nil {
 		if ctx.Err() != nil {
@@ -199,7 +200,10 @@ func (m *Manager) planAgain(ctx context.Context, kind Kind, e journal.Entry) (jo
 		return e, api.NewError(api.KindUnknown, "cannot determine the outcome: the journal has no record of the initial state")
 	}
 	return m.Journal.Change(ctx, e.ID, func(e *journal.Entry) error {
-		e.Planned, e.Plan, e.Targets, e.Backend = true, record, plan.Targets, plan.Backend
+		e.Planned = true
+		e.Plan = record
+		e.Targets = plan.Targets
+		e.Backend = plan.Backend
 		if !e.Backend && e.Cancelled == "" {
 			e.Cancelled = "missing from this journal when " + e.Origin + " requested its status"
 		}
@@ -217,7 +221,7 @@ func (m *Manager) onRunning(ctx context.Context, e journal.Entry, s Status) (tim
 	case e.State == model.StateDangled && !m.overdue(e):
 		m.tryMove(ctx, e, model.StateBackend, "found running"+colon(s.Reason), func(e *journal.Entry) { e.Attempts = 0 })
 	}
-	m.setTries(e.ID, 0)
+	m.resetTries(e.ID)
 	if s.Busy {
 		return 0, true
 	}
@@ -251,7 +255,7 @@ func (m *Manager) hintAtJobEnd(ctx context.Context, e journal.Entry, pause time.
 
 // onUnknown: neither running nor ended for sure.
 func (m *Manager) onUnknown(ctx context.Context, e journal.Entry, reason string) (time.Duration, bool) {
-	tries := m.setTries(e.ID, 1)
+	tries := m.countTry(e.ID)
 	m.noteBlocked(e, reason)
 	switch {
 	case e.State == model.StateBackend && m.overdue(e):
@@ -274,7 +278,8 @@ func (m *Manager) attempted(ctx context.Context, e journal.Entry, reason string)
 	pause := pauseAfter(e.Attempts + 1)
 	anew := m.isNews(e.ID, reason)
 	_, err := m.Journal.Change(ctx, e.ID, func(now *journal.Entry) error {
-		now.Attempts, now.Next = e.Attempts+1, m.Now().Add(pause)
+		now.Attempts = e.Attempts + 1
+		now.Next = m.Now().Add(pause)
 		if anew {
 			now.Remark(reason)
 		}
@@ -319,15 +324,20 @@ func withCancellation(v Verdict, cancelled string) Verdict {
 
 // conclude writes a verdict into an entry, with the states on the way.
 func conclude(e *journal.Entry, v Verdict) error {
-	next, why := model.StateCompleted, v.Reason
-	e.Answer, e.Error, e.Outcome = v.Answer, "", v.Reason
+	next := model.StateCompleted
+	why := v.Reason
+	e.Answer = v.Answer
+	e.Error = ""
+	e.Outcome = v.Reason
 	e.Lines = v.Lines
 	e.Remedies = v.Remedies
 	if v.Outcome != Done {
 		if why == "" {
 			why = "not done"
 		}
-		next, e.Error, e.Outcome = model.StateFailed, why, ""
+		next = model.StateFailed
+		e.Error = why
+		e.Outcome = ""
 	}
 	switch e.State {
 	case model.StateReconcileRetry, model.StateReconcileFailed:
@@ -342,7 +352,8 @@ func conclude(e *journal.Entry, v Verdict) error {
 			return api.Errorf(api.KindInternal, "command %d cannot complete because it has not started", e.ID)
 		}
 	}
-	e.Next, e.Acknowledged = time.Time{}, e.Side == model.SideLocal
+	e.Next = time.Time{}
+	e.Acknowledged = e.Side == model.SideLocal
 	return e.Become(next, why)
 }
 
@@ -386,7 +397,8 @@ func (m *Manager) isNews(id int64, text string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	t := m.tasks[id]
-	if text == "" || t != nil && t.said == text {
+	isRepeated := t != nil && t.said == text
+	if text == "" || isRepeated {
 		return false
 	}
 	if t != nil {
@@ -405,16 +417,25 @@ func (m *Manager) remark(ctx context.Context, e journal.Entry, text string) {
 	}
 }
 
-// setTries counts on by one, or begins anew with 0.
-func (m *Manager) setTries(id int64, by int) int {
+// countTry counts another fruitless step of a command, and returns the number of those in a row.
+func (m *Manager) countTry(id int64) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	t := m.tasks[id]
 	if t == nil {
 		return 1
 	}
-	t.tries = by * (t.tries + by)
+	t.tries++
 	return t.tries
+}
+
+// resetTries makes the pause after the next fruitless step the shortest one again.
+func (m *Manager) resetTries(id int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if t := m.tasks[id]; t != nil {
+		t.tries = 0
+	}
 }
 
 // pauseAfter grows from two seconds to an hour.

@@ -65,7 +65,10 @@ func (m *Manager) abandoned(ctx context.Context, key string) bool {
 		return false
 	}
 	e, found, err := m.Journal.EntryOf(ctx, origin, sequence)
-	return err == nil && (!found || !e.Planned || e.State.Final())
+	if err != nil {
+		return false
+	}
+	return !found || !e.Planned || e.State.Final()
 }
 
 // enter takes the turn of a command: what it holds is not given back while its kind is at it. alone
@@ -91,7 +94,9 @@ func (m *Manager) Adopt(ctx context.Context, key string) (leave func(), alone bo
 		return leave, alone
 	}
 	origin, sequence, _ := ParseKey(key)
-	if e, found, err := m.Journal.EntryOf(ctx, origin, sequence); err != nil || found && e.Executor == m.Host && !e.State.Final() {
+	e, found, err := m.Journal.EntryOf(ctx, origin, sequence)
+	isRunningHere := found && e.Executor == m.Host && !e.State.Final()
+	if err != nil || isRunningHere {
 		leave()
 		return nil, false
 	}

@@ -246,7 +246,8 @@ func (m *Manager) launch(ctx context.Context) time.Duration {
 		m.next = m.Now().Add(resume)
 		return resume
 	}
-	now, next := m.Now(), m.Interval
+	now := m.Now()
+	next := m.Interval
 	defer func() { m.next = now.Add(next) }()
 	for id, t := range m.tasks {
 		if t.busy {
@@ -256,7 +257,8 @@ func (m *Manager) launch(ctx context.Context) time.Duration {
 			next = min(next, wait)
 			continue
 		}
-		t.busy, t.again = true, false
+		t.busy = true
+		t.again = false
 		m.work.Go(func() { m.attend(ctx, id) })
 	}
 	return next
@@ -350,7 +352,8 @@ func (m *Manager) takeCarried(ctx context.Context, id int64) context.Context {
 	defer m.mu.Unlock()
 	var c carried
 	if t := m.tasks[id]; t != nil {
-		c, t.carried = t.carried, carried{}
+		c = t.carried
+		t.carried = carried{}
 	}
 	return WithConfidential(view.With(ctx, c.view), c.confidential)
 }
@@ -360,7 +363,8 @@ func (m *Manager) hint(id int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if t := m.tasks[id]; t != nil {
-		t.due, t.again = m.Now(), t.busy
+		t.due = m.Now()
+		t.again = t.busy
 	}
 	m.poke()
 }
@@ -373,7 +377,9 @@ func (m *Manager) HintHost(host string) {
 	delete(m.unreachableSince, host)
 	for _, t := range m.tasks {
 		if t.peer == host {
-			t.due, t.again, t.tries = m.Now(), t.busy, 0
+			t.due = m.Now()
+			t.again = t.busy
+			t.tries = 0
 		}
 	}
 	m.poke()

@@ -37,7 +37,8 @@ func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest
 	if err != nil {
 		return api.Command{}, err
 	}
-	e.IdempotencyKey, e.RequestDigest = req.IdempotencyKey, digest
+	e.IdempotencyKey = req.IdempotencyKey
+	e.RequestDigest = digest
 	if e.Executor != m.Host {
 		return m.runElsewhere(ctx, e)
 	}
@@ -48,8 +49,14 @@ func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest
 		if err != nil {
 			return nil, err
 		}
-		e.Side, e.State, e.Why, e.Acknowledged = model.SideLocal, model.StateStarted, "accepted", true
-		e.Planned, e.Plan, e.Targets, e.Backend = true, record, plan.Targets, plan.Backend
+		e.Side = model.SideLocal
+		e.State = model.StateStarted
+		e.Why = "accepted"
+		e.Acknowledged = true
+		e.Planned = true
+		e.Plan = record
+		e.Targets = plan.Targets
+		e.Backend = plan.Backend
 		added, _, err = m.Journal.AddEntry(ctx, e)
 		return plan.Targets, err
 	})
@@ -173,8 +180,8 @@ func (m *Manager) newEntry(req api.CommandRequest, by string) (journal.Entry, er
 		return journal.Entry{}, api.Errorf(api.KindBadRequest, "timeout must be between 0 and %s", longestTimeout)
 	}
 	if !m.resumed() {
-		return journal.Entry{}, api.NewError(api.KindDatabase,
-			"virtlvmd cannot accept commands until it can read its journal; see 'virtlvm status'")
+		return journal.Entry{}, api.Errorf(api.KindDatabase,
+			"virtlvmd cannot accept commands until it can read its journal; see %s", api.Advise("virtlvm status"))
 	}
 	executor := req.Executor
 	executor = cmp.Or(executor, m.Host)
@@ -206,7 +213,9 @@ func (m *Manager) runElsewhere(ctx context.Context, e journal.Entry) (api.Comman
 	if m.Hosts != nil {
 		e.PeerGeneration = m.Hosts.Generation(ctx, e.Executor)
 	}
-	e.Side, e.State, e.Why = model.SideOrigin, model.StateCreated, "submitted"
+	e.Side = model.SideOrigin
+	e.State = model.StateCreated
+	e.Why = "submitted"
 	e, _, err := m.Journal.AddEntry(ctx, e)
 	if err != nil {
 		return api.Command{}, err
@@ -345,7 +354,8 @@ func checkWord(as ResolveAs) error {
 
 // Resolve ends a command whose outcome could not be found out.
 func (m *Manager) Resolve(ctx context.Context, id int64, req api.ResolveRequest, by string) (api.Command, error) {
-	as, why := ResolveAs(req.As), api.OneLine(req.Why)
+	as := ResolveAs(req.As)
+	why := api.OneLine(req.Why)
 	if err := checkWord(as); err != nil {
 		return api.Command{}, err
 	}
@@ -398,7 +408,8 @@ func (m *Manager) concludeUnknown(ctx context.Context, e journal.Entry, as Resol
 func (m *Manager) View(ctx context.Context, id int64, fresh bool) (api.Command, error) {
 	if fresh {
 		e, err := m.Journal.Entry(ctx, id)
-		if err == nil && e.Side == model.SideOrigin && !e.State.Final() && e.PeerState != "" {
+		isRunningElsewhere := e.Side == model.SideOrigin && !e.State.Final() && e.PeerState != ""
+		if err == nil && isRunningElsewhere {
 			if report, err := m.ask(ctx, e, api.CallCommandAsk, false); err == nil {
 				_, err = m.storeReport(ctx, e, report)
 				if err == nil && report.Final {

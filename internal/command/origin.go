@@ -201,9 +201,12 @@ func (m *Manager) storeReport(ctx context.Context, e journal.Entry, r api.PeerRe
 			// The executor's clock decides; this one waits a little longer.
 			e.Deadline = m.Now().Add(time.Duration(r.Deadline)*time.Second + 2*m.Interval)
 		}
-		e.PeerState, e.PeerID = state, r.ID
+		e.PeerState = state
+		e.PeerID = r.ID
 		if !e.Planned && hasPlan(r) {
-			e.Planned, e.Plan, e.Targets = true, r.Plan, targetsOf(r.Targets)
+			e.Planned = true
+			e.Plan = r.Plan
+			e.Targets = targetsOf(r.Targets)
 		}
 		if len(r.Plan) > 0 { // see Amend
 			e.Plan = r.Plan
@@ -254,9 +257,11 @@ func (m *Manager) acknowledge(ctx context.Context, e journal.Entry) (time.Durati
 	} else {
 		ack := api.PeerAck{Sequence: e.Sequence}
 		if !e.PeerState.Final() { // found out without the executor
-			ack.Found, ack.Why = string(DoneWord), e.Outcome
+			ack.Found = string(DoneWord)
+			ack.Why = e.Outcome
 			if e.Error != "" {
-				ack.Found, ack.Why = string(FailedWord), e.Error
+				ack.Found = string(FailedWord)
+				ack.Why = e.Error
 			}
 		}
 		err = api.CallCommandAck.Send(ctx, m.peers(), e.Executor, ack)
@@ -265,7 +270,7 @@ func (m *Manager) acknowledge(ctx context.Context, e journal.Entry) (time.Durati
 		return 0, true
 	}
 	if err != nil {
-		return min(longestTell, tellPause*time.Duration(m.setTries(e.ID, 1))), true
+		return min(longestTell, tellPause*time.Duration(m.countTry(e.ID))), true
 	}
 	if _, err := m.Journal.Change(ctx, e.ID, func(e *journal.Entry) error { e.Acknowledged = true; return nil }); err != nil {
 		m.notWritten(e, err)

@@ -72,8 +72,13 @@ func (m *Manager) planAndAccept(ctx context.Context, peer string, q api.PeerComm
 		return api.PeerReport{}, nil, err
 	}
 	e := m.peerEntry(ctx, peer, q)
-	e.State, e.Why, e.Warnings = model.StateStarted, "accepted", warnings
-	e.Planned, e.Plan, e.Targets, e.Backend = true, record, plan.Targets, plan.Backend
+	e.State = model.StateStarted
+	e.Why = "accepted"
+	e.Warnings = warnings
+	e.Planned = true
+	e.Plan = record
+	e.Targets = plan.Targets
+	e.Backend = plan.Backend
 	report, err := m.accept(ctx, e, q)
 	if api.KindOf(err) == api.KindDatabase && !q.Waits {
 		err = m.refuseUnjournalled(ctx, e, err)
@@ -98,7 +103,9 @@ func (m *Manager) notePeer(ctx context.Context, peer string, argv []string, bega
 		Started: began, Duration: m.Now().Sub(began),
 	}
 	if err != nil {
-		q.State, q.Outcome, q.Error = model.StateFailed, "", api.OneLine(err.Error())
+		q.State = model.StateFailed
+		q.Outcome = ""
+		q.Error = api.OneLine(err.Error())
 	}
 	if err := m.Journal.AddQueries(context.WithoutCancel(ctx), []journal.Query{q}); err != nil {
 		m.Log.Error("cannot record a peer's request", "request", argv[0], "host", peer, "err", err)
@@ -119,11 +126,13 @@ func (m *Manager) PeerAsk(ctx context.Context, peer string, q api.PeerCommand) (
 		return m.again(ctx, e, q, err)
 	}
 	e := m.peerEntry(ctx, peer, q)
-	e.State, e.Why = model.StateDangled, peer+" requested its status, but the command never arrived or its record was lost"
+	e.State = model.StateDangled
+	e.Why = peer + " requested its status, but the command never arrived or its record was lost"
 	e.Cancelled = q.Cancelled
 	// A journal that is older than the command would contain it. The row keeps a delayed request from starting.
 	if age, err := m.Journal.Age(ctx); err == nil && q.Age > 0 && age > time.Duration(q.Age)*time.Second+acceptTimeout {
-		e.State, e.Cancelled = model.StateStarted, m.Host+" never accepted the request"
+		e.State = model.StateStarted
+		e.Cancelled = m.Host + " never accepted the request"
 	}
 	return m.accept(ctx, e, q)
 }
@@ -195,7 +204,9 @@ func (m *Manager) report(e journal.Entry) api.PeerReport {
 		r.Targets = append(r.Targets, api.PeerTarget{VGUUID: t.Volume.VG, LVUUID: t.Volume.LV, Name: t.Name, Shared: t.Shared})
 	}
 	if r.Final {
-		r.Answer, r.Error, r.Outcome = e.Answer, api.JoinWarnings(e.Error, e.Warnings), api.JoinWarnings(e.Outcome, e.Warnings)
+		r.Answer = e.Answer
+		r.Error = api.JoinWarnings(e.Error, e.Warnings)
+		r.Outcome = api.JoinWarnings(e.Outcome, e.Warnings)
 		r.Warnings = append([]api.Warning{}, e.Warnings...)
 		r.Summary = e.Summary()
 		r.Remedies = e.Remedies
@@ -245,7 +256,9 @@ func (m *Manager) PeerAck(ctx context.Context, peer string, q api.PeerAck) error
 // contradicted notes that an origin takes a command that has ended here for another one than
 // it is: neither row changes any more, and a person may want to know.
 func (m *Manager) contradicted(ctx context.Context, e journal.Entry, q api.PeerAck) {
-	if !e.State.Final() || e.Acknowledged || q.Found == "" || (ResolveAs(q.Found) == FailedWord) == (e.Error != "") {
+	isFirstAcknowledgement := e.State.Final() && !e.Acknowledged
+	agrees := q.Found == "" || (ResolveAs(q.Found) == FailedWord) == (e.Error != "")
+	if !isFirstAcknowledgement || agrees {
 		return
 	}
 	m.Log.Warn("origin and executor disagree about a command's outcome", "command_id", e.ID, "kind", e.Kind, "host", e.Origin, "state", e.State, "err", e.Error, "there", q.Found, "why", q.Why)
@@ -269,7 +282,9 @@ func (m *Manager) PeerNotice(ctx context.Context, peer string, q api.PeerCommand
 		if err != nil {
 			return answer, err
 		}
-		if !found || e.Side != model.SideOrigin || e.Executor != peer || e.State.Final() && e.Acknowledged {
+		wasSentToPeer := found && e.Side == model.SideOrigin && e.Executor == peer
+		isClosed := e.State.Final() && e.Acknowledged
+		if !wasSentToPeer || isClosed {
 			answer.Gone = append(answer.Gone, sequence)
 		} else if e.State.Final() || e.State == model.StateReconciling {
 			answer.Ended = append(answer.Ended, sequence)

@@ -40,7 +40,8 @@ func (m *Manager) note(ctx context.Context, e journal.Entry, p model.Progress) {
 	now := m.Now()
 	m.mu.Lock()
 	t := m.trackerOf(e)
-	p, t.blocked = t.add(p, now), nil
+	p = t.add(p, now)
+	t.blocked = nil
 	m.mu.Unlock()
 	if now.Sub(e.Progress.At) < keepProgress {
 		return

@@ -50,7 +50,7 @@ func (m *Manager) reconcileLocally(ctx context.Context, e journal.Entry) (time.D
 		if err == nil && v.Outcome != NotYet {
 			return m.end(ctx, e, v)
 		}
-		if e.Attempts+1 < maxAttempts || why == "" && !m.forgotten(ctx, e) {
+		if e.Attempts+1 < maxAttempts || (why == "" && !m.forgotten(ctx, e)) {
 			return m.attempted(ctx, e, reasonOf(v, err))
 		}
 	}
@@ -135,9 +135,11 @@ func (m *Manager) reconcile(ctx context.Context, e journal.Entry, look func(jour
 	if err == nil && v.Outcome != NotYet {
 		return m.end(ctx, e, v)
 	}
-	next, why := model.StateReconcileRetry, v.Reason
+	next := model.StateReconcileRetry
+	why := v.Reason
 	if err != nil {
-		next, why = model.StateReconcileFailed, api.OneLine(err.Error())
+		next = model.StateReconcileFailed
+		why = api.OneLine(err.Error())
 	}
 	pause := pauseAfter(e.Attempts)
 	e, err = m.move(ctx, e, next, why, func(e *journal.Entry) {
