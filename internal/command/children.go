@@ -10,7 +10,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/base/summary"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/journal"
 )
@@ -83,13 +82,22 @@ func (c Child) Subject() string {
 	return cmp.Or(args.Guest, args.Volume, c.Kind)
 }
 
-// Result returns its outcome or the reason of its failure, without the warnings.
-func (c Child) Result() string {
+// Lines returns the statements of its outcome or of the reason of its failure, without the warnings. There is at least one.
+func (c Child) Lines() []api.Text {
 	if c.Status == ChildUnknown {
-		return "the result is unknown; see " + api.Advise("virtlvm command show %d", c.ID).String()
+		return []api.Text{api.Textf("the result is unknown; see %s", api.Advise("virtlvm command show %d", c.ID))}
 	}
-	return cmp.Or(summary.Join(c.Summary), c.Error, c.Outcome)
+	if len(c.Summary) == 0 {
+		return Statements([]string{cmp.Or(c.Error, c.Outcome)}, c.Remedies...)
+	}
+	return Statements(c.Summary, c.Remedies...)
 }
+
+// Text returns its Lines as a part of another message.
+func (c Child) Text() api.Text { return JoinTexts(c.Lines(), "; ") }
+
+// Result returns its Text without the remedies, as for a log.
+func (c Child) Result() string { return c.Text().Message }
 
 // NewRequest returns the request for a sub-command. executor may be empty.
 func NewRequest(kind, executor string, args any) api.CommandRequest {

@@ -230,6 +230,9 @@ func (v Verdict) withLines(lines []string, remedies []api.Remedy) Verdict {
 	return v
 }
 
+// Statements returns its lines, each with its remedies.
+func (v Verdict) Statements() []api.Text { return Statements(v.lines(), v.Remedies...) }
+
 func (v Verdict) lines() []string { return summary.Lines(v.Reason, v.Lines) }
 
 // DefaultTimeout is the deadline of a command that names none. A deadline kills nothing: the

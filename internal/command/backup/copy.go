@@ -216,15 +216,15 @@ func (k copier) finish(ctx context.Context, r *directoryRun) error {
 
 	if result.Damage != "" { // a job that has failed reports it too
 		api.Warn(ctx, api.WarnProtection, "", "%s", result.Damage)
-		damage := policy.CopyDamage{Text: result.Damage, Found: k.Now().UTC(), Replaced: failure == ""}
+		damage := policy.CopyDamage{Text: result.Damage, Found: k.Now().UTC(), Replaced: failure == nil}
 		backups.UpdateStatus(ctx, k.Deps, r.Command, func(d policy.Document) { d.SetCopyDamage(p.UUID, p.Remote, damage) })
 	}
 	k.reportDamage(ctx, p, true) // an upload skips the damaged backups before the latest
 	if err != nil {
 		return err
 	}
-	if failure != "" {
-		return kind.Failed("the copy is incomplete: %s", failure)
+	if failure != nil {
+		return kind.Failed("the copy is incomplete: %v", failure)
 	}
 
 	if result.Expired > 0 {

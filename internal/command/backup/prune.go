@@ -127,8 +127,8 @@ func (k directoryCommand) finishRemoval(ctx context.Context, r *directoryRun, ac
 	if err != nil {
 		return err
 	}
-	if failure != "" {
-		return kind.Failed("%s is incomplete: %s", action, failure)
+	if failure != nil {
+		return kind.Failed("%s is incomplete: %v", action, failure)
 	}
 	for _, note := range result.Notes {
 		r.Note("%s", note)

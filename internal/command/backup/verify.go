@@ -89,12 +89,12 @@ func (k verifier) finish(ctx context.Context, r *directoryRun) error {
 	var result step.CopyReport
 	failure, err := backups.JobResult(ctx, k.Deps, r.Command, r.Status, &result)
 	k.reportCopies(ctx, r.Command, r.Plan.Remote, result)
-	k.reportDamage(ctx, r.Plan, failure != "")
+	k.reportDamage(ctx, r.Plan, failure != nil)
 	if err != nil {
 		return err
 	}
-	if failure != "" {
-		return kind.Failed("verification failed: %s", failure)
+	if failure != nil {
+		return kind.Failed("verification failed: %v", failure)
 	}
 	r.SetResult(result.BackupVerifyResult)
 	return kind.Done("all checksums match; backups verified: %d", result.Verified)

@@ -192,7 +192,7 @@ func (k shutdown) completeList(ctx context.Context, r *bulk.Run, t bulk.Tally, a
 
 // leftRunning returns the guests that may still run, as failures.
 func (k shutdown) leftRunning(ctx context.Context, p bulk.Plan, t bulk.Tally, all census) bulk.Tally {
-	left := bulk.Tally{Failed: map[string]string{}}
+	left := bulk.Tally{Failed: map[string]string{}, Remedies: t.Remedies}
 	for _, m := range k.active(all) {
 		// If libvirt's hook names no reason, as on Debian 12, the guest's host stores the stop only some seconds later.
 		stopped := m.From == "" && contains(t.Moved, m)

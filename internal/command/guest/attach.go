@@ -148,7 +148,7 @@ func (k guestAttach) checkResumable(p attachPlan) error {
 	if err != nil || g.State == guestdisk.StateRunning {
 		return err
 	}
-	remedy := "resume it first with " + api.Advise("virtlvm guest resume %s", p.Guest).String()
+	remedy := api.Textf("resume it first with %s", api.Advise("virtlvm guest resume %s", p.Guest))
 	return k.PausedGuests().CheckPausedImage("attach a disk to paused guest "+p.Guest, remedy)
 }
 
@@ -191,7 +191,7 @@ func (k guestAttach) planVolume(ctx context.Context, p *attachPlan, v model.Volu
 	if err := k.checkOtherGuests(ctx, *p, content); err != nil {
 		return err
 	}
-	remedy := "first run " + api.Advise("virtlvm volume flatten %s", v.Name()).String()
+	remedy := api.Textf("first run %s", api.Advise("virtlvm volume flatten %s", v.Name()))
 	if err := deps.DepthsOf(k.Deps).Check(ctx, "the disk", len(content.Layers()), remedy); err != nil {
 		return err
 	}

@@ -34,16 +34,16 @@ func (k guestAttach) checkOtherGuests(ctx context.Context, p attachPlan, v stora
 }
 
 // rivalUse completes the sentence "VOLUME ..." if another guest has it as a disk, and one of the two would write to it.
-func (p attachPlan) rivalUse(v storage.Volume) (use, remedy string) {
+func (p attachPlan) rivalUse(v storage.Volume) (use string, remedy api.Text) {
 	u, found := v.Rival(p.UUID, p.ReadOnly)
 	if !found {
-		return "", ""
+		return "", api.Text{}
 	}
-	return storage.Describe(u), "first run " + api.Advise("virtlvm guest detach %s %s", u.Guest, u.Target).String()
+	return storage.Describe(u), api.Textf("first run %s", api.Advise("virtlvm guest detach %s %s", u.Guest, u.Target))
 }
 
 // useOnDownHost is rivalUse for the unregistered guests that the hosts which are down have reported.
-func (k guestAttach) useOnDownHost(ctx context.Context, p attachPlan) (use, remedy string) {
+func (k guestAttach) useOnDownHost(ctx context.Context, p attachPlan) (use string, remedy api.Text) {
 	users, err := profile.In(k.Dirs.State).Users()
 	tolerate.Warn(ctx, "check the guests of the hosts that are down", err)
 	for _, u := range users[p.Volume] {
@@ -53,8 +53,8 @@ func (k guestAttach) useOnDownHost(ctx context.Context, p attachPlan) (use, reme
 		_, down, err := k.Engine.Membership(ctx)
 		tolerate.Warn(ctx, "determine which hosts are down", err)
 		if slices.Contains(down, u.Host) {
-			return fmt.Sprintf("is used by guest %s on %s, which is down", u.Name, u.Host), "wait for that host"
+			return fmt.Sprintf("is used by guest %s on %s, which is down", u.Name, u.Host), api.Textf("wait for that host")
 		}
 	}
-	return "", ""
+	return "", api.Text{}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/wait"
@@ -26,27 +27,30 @@ func (p startPlan) jobOf(c command.Command) string {
 	return command.JobID(c.Key, fmt.Sprint(p.Repeats))
 }
 
-func (k start) whyFailed(c command.Command, p startPlan, r job.Report, began error) string {
+func (k start) whyFailed(c command.Command, p startPlan, r job.Report, began error) api.Text {
 	if r.Step > 0 { // a cancellation does not end an attempt, so it is not the cause
 		c.Cancelled = ""
 	}
 	c.Key = p.jobOf(c)
-	return strings.ReplaceAll(jobrun.FailureReason(k.Jobs, c, r, began), message.AfterHostFailure(p.Guest), "")
+	why := jobrun.FailureReason(k.Jobs, c, r, began)
+	why.Message = strings.ReplaceAll(why.Message, message.AfterHostFailure(p.Guest), "")
+	return why
 }
 
 // repeatOrFail deals with a job that has not started the guest.
-func (k start) repeatOrFail(ctx context.Context, c command.Command, p startPlan, reason string) error {
+func (k start) repeatOrFail(ctx context.Context, c command.Command, p startPlan, reason api.Text) error {
 	if p.Refused.IsZero() {
 		p.Refused = k.Now()
 	}
-	metCommand := strings.Contains(reason, model.RecordLV(p.UUID)+" is held") && strings.Contains(reason, "is used by command")
+	printed := reason.Message // virsh passes on only the text of the hook
+	metCommand := strings.Contains(printed, model.RecordLV(p.UUID)+" is held") && strings.Contains(printed, "is used by command")
 	isWanted := c.Cancelled == "" && !c.Rebooted
 	if !metCommand || !isWanted || k.Now().Sub(p.Refused) >= wait.Patience {
 		return p.failed(reason)
 	}
 
 	if err := k.prepare(ctx, p); err != nil {
-		return cmp.Or(ctx.Err(), p.failed(err.Error()))
+		return cmp.Or(ctx.Err(), p.failed(api.Textf("%v", err)))
 	}
 	p.Repeats++
 	if err := command.Amend(ctx, p); err != nil {
@@ -56,6 +60,6 @@ func (k start) repeatOrFail(ctx context.Context, c command.Command, p startPlan,
 	return kind.Waiting("another command came first")
 }
 
-func (p startPlan) failed(reason string) error {
+func (p startPlan) failed(reason api.Text) error {
 	return kind.Failed("cannot start guest %s on %s: %s", p.Guest, p.Host, reason)
 }

@@ -243,10 +243,10 @@ func (k stop) stopStarted(ctx context.Context, r *stopRun, host string, force bo
 		if child.Answer != nil {
 			r.SetResult(child.Answer)
 		}
-		return kind.Done("%s", child.Result())
+		return kind.DoneWith(child.Lines()...)
 	case command.ChildAbsent:
 		return cmp.Or(ctx.Err(), kind.Failed("guest %s has started on %s, and cannot be stopped: %v", r.Plan.Guest, host, err))
 	default:
-		return kind.Failed("%s", child.Result())
+		return kind.FailedWith(child.Lines()...)
 	}
 }

@@ -3,7 +3,6 @@ package host
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -284,7 +283,7 @@ func (k remove) disallow(ctx context.Context, c command.Command, host string) er
 		case child.Status == command.ChildRunning:
 			return refuse.Undetermined("command %d is still changing the allowed hosts of guest %s", child.ID, e.Name)
 		case child.Status != command.ChildDone:
-			return errors.New(child.Result())
+			return command.ErrorOf(child.Text())
 		}
 	}
 	return nil

@@ -25,6 +25,36 @@ func Failed(format string, args ...any) error {
 	return outcome{command.Failure(format, args...)}
 }
 
+// WithNotes adds statements to what Done or Failed has returned, and ignores empty ones. They precede those of Attempt.Note, and
+// apply only to this outcome.
+func WithNotes(ended error, notes ...api.Text) error {
+	verdict, err := verdictOf(ended)
+	if err != nil || verdict.Outcome == command.NotYet {
+		return ended
+	}
+	for _, note := range notes {
+		if verdict.Outcome == command.NotDone {
+			note = command.OneLine(note)
+		}
+		if note.Message != "" {
+			verdict = verdict.WithNote(note)
+		}
+	}
+	return outcome{verdict}
+}
+
+// DoneWith is Done for a result that consists of statements, such as those of a sub-command.
+func DoneWith(statements ...api.Text) error { return WithNotes(nil, statements...) }
+
+// FailedWith is Failed for a reason that consists of statements.
+func FailedWith(statements ...api.Text) error { return WithNotes(Failed(""), statements...) }
+
+// StatementsOf returns those of an outcome, for a command that combines several. A mere error has none.
+func StatementsOf(ended error) []api.Text {
+	final, _ := errors.AsType[outcome](ended)
+	return final.verdict.Statements()
+}
+
 // Undecided says that the outcome is not known yet. The attempt is repeated after growing pauses.
 func Undecided(format string, args ...any) error {
 	return outcome{command.Verdict{Outcome: command.NotYet, Reason: api.OneLine(fmt.Sprintf(format, args...))}}

@@ -43,6 +43,13 @@ func (a *Attempt) Note(format string, args ...any) {
 	}
 }
 
+// NoteAll is Note for each of several statements.
+func (a *Attempt) NoteAll(notes []api.Text) {
+	for _, note := range notes {
+		a.Note("%s", note)
+	}
+}
+
 // SetResult replaces Type.Result, for work that knows more than the plan. A failure keeps it too.
 func (a *Attempt) SetResult(result any) { a.result = result }
 

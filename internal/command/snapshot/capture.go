@@ -96,7 +96,7 @@ func (k base) captureDisk(ctx context.Context, guest *subject, disk domain.Disk)
 
 // checkDepth refuses to give a disk a chain with a number of images, unless all hosts can run it.
 func (k base) checkDepth(ctx context.Context, guest *subject, target string, images int) error {
-	remedy := fmt.Sprintf("delete one of the snapshots that %s shows", api.Advise("virtlvm snapshot list %s", guest.Guest))
+	remedy := api.Textf("delete one of the snapshots that %s shows", api.Advise("virtlvm snapshot list %s", guest.Guest))
 	return deps.DepthsOf(k.Deps).Check(ctx, fmt.Sprintf("disk %s of guest %s", target, guest.Guest), images, remedy)
 }
 

@@ -105,7 +105,8 @@ func (k deletion) checkCommit(ctx context.Context, guest *subject, step chain.St
 	top, topErr := k.describePrivate(ctx, guest, step.Top)
 	needsPivot := guest.hasOpen(step.Top.Path) && guest.Writable(step.Top.Path)
 	if needsPivot && !switching {
-		if err := k.PausedGuests().CheckPausedImage("merge the top layer of running guest "+guest.Guest, "shut it down first"); err != nil {
+		remedy := api.Textf("shut it down first")
+		if err := k.PausedGuests().CheckPausedImage("merge the top layer of running guest "+guest.Guest, remedy); err != nil {
 			return err
 		}
 	}

@@ -116,7 +116,7 @@ func (k evacuator) finish(ctx context.Context, r *run) error {
 	if err != nil {
 		return err
 	}
-	if unfinished != "" {
+	if unfinished.Message != "" {
 		return kind.Failed("volume group %s is not empty: %s; it takes no new volumes until %s",
 			p.VG, unfinished, api.Advise("virtlvm vg evacuate %s --reopen", p.VG))
 	}

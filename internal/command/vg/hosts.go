@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/sharedvg"
@@ -288,15 +289,15 @@ func label(d lun.Device) string {
 }
 
 // unmapAdvice names what must precede the unmapping of LUNs. LVM's scans would wait for a multipath map without paths.
-func unmapAdvice(luns ...lun.Device) string {
-	var commands []string
+func unmapAdvice(luns ...lun.Device) api.Text {
+	var commands []api.Text
 	for _, d := range luns {
 		if d.Multipath {
-			commands = append(commands, api.Advise("multipath -w %s; multipath -f %s", d.WWID, d.WWID).String())
+			commands = append(commands, api.Textf("%s", api.Advise("multipath -w %s; multipath -f %s", d.WWID, d.WWID)))
 		}
 	}
 	if len(commands) == 0 {
-		return ""
+		return api.Text{}
 	}
-	return " after you have run " + strings.Join(commands, " and ") + " on every host"
+	return api.Textf(" after you have run %s on every host", command.JoinTexts(commands, " and "))
 }

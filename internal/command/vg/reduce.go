@@ -3,8 +3,6 @@ package vg
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 
 	"virtlvm/internal/api"
@@ -72,7 +70,7 @@ func (k reducer) removable(ctx context.Context, p plan) (found lun.PV, free int6
 			label(p.LUN), p.VG, api.Advise("virtlvm vg show %s", p.VG)))
 	}
 	names, err := k.LUNs.Residents(ctx, found)
-	instead := fmt.Sprintf("move everything to another volume group with %s, then run %s",
+	instead := api.Textf("move everything to another volume group with %s, then run %s",
 		api.Advise("virtlvm vg evacuate %s --to-vg VG", p.VG), api.Advise("virtlvm vg remove %s", p.VG))
 	switch {
 	case slices.Contains(names, lun.LeaseVolume):
@@ -131,8 +129,8 @@ func (k reducer) emptyAndRemove(ctx context.Context, r *run, pv lun.PV) error {
 	if err != nil {
 		return err
 	}
-	if unfinished != "" {
-		return failed(ctx, "reduce", vg, errors.New(unfinished))
+	if unfinished.Message != "" {
+		return failed(ctx, "reduce", vg, command.ErrorOf(unfinished))
 	}
 	if err := k.SharedVGs().ChangeStorage(ctx, "vgreduce", vg, pv.Name); err != nil {
 		return failed(ctx, "reduce", vg, err)

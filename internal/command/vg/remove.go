@@ -182,15 +182,16 @@ func (k remover) vgremove(ctx context.Context, vg string) error {
 		cluster{}.warn(ctx, err)
 		return refuse.InUse("the hosts in its lockspace cannot be determined; see %s", api.Advise("virtlvm host list"))
 	}
-	var commands []string
+	var commands []api.Text
 	for name, joined := range hosts {
 		lease, isMember := joined[vg]
 		if isMember && name != k.Host && lease.State != model.HostDead {
-			commands = append(commands, api.AdviseOn(name, "vgchange --lockstop %s", vg).String())
+			commands = append(commands, api.Textf("%s", api.AdviseOn(name, "vgchange --lockstop %s", vg)))
 		}
 	}
 	if len(commands) > 0 {
-		return refuse.InUse("its lockspace is %s; run %s", notStopped, strings.Join(api.SortedSet(commands), " and "))
+		slices.SortFunc(commands, func(a, b api.Text) int { return strings.Compare(a.Message, b.Message) })
+		return refuse.InUse("its lockspace is %s; run %s", notStopped, command.JoinTexts(commands, " and "))
 	}
 	return k.SharedVGs().ChangeStorage(ctx, "vgremove", "--lockopt", "skipvg", vg)
 }

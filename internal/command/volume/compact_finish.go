@@ -1,9 +1,7 @@
 package volume
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -42,9 +40,9 @@ func (k volumeCompact) finish(ctx context.Context, r *compactRun) error {
 
 	// An attempt before a crash may have reduced the volume, although this one has failed.
 	if failure != nil && !r.Plan.reduced(volume) {
-		return kind.Failed("cannot compact %s: %v%s", r.Plan.Volume, failure, note)
+		return kind.WithNotes(kind.Failed("cannot compact %s: %v", r.Plan.Volume, failure), note)
 	}
-	return kind.Done("%s%s", r.Plan.summary(volume), note)
+	return kind.WithNotes(r.Plan.done(volume), note)
 }
 
 // rewriteFailure ensures that the job has ended, and returns why it has failed, if it has. Without a job, the failure is
@@ -73,12 +71,17 @@ func (p compactPlan) reduced(volume model.Volume) bool {
 	return volume.ID == p.ID && volume.Size < p.Old && managedlv.CheckComplete(volume) == nil
 }
 
-func (p compactPlan) summary(volume model.Volume) string {
+// done ends a compaction that has left the volume with its present size.
+func (p compactPlan) done(volume model.Volume) error {
 	size := api.FormatSize(volume.Size)
-	if volume.Size >= p.Old {
-		return fmt.Sprintf("%s remains at %s%s", p.Volume, size, cmp.Or(p.Note, "; it has no space to give back"))
+	note := command.NoteOf(p.Note)
+	if volume.Size < p.Old {
+		return kind.WithNotes(kind.Done("compacted %s from %s to %s", p.Volume, api.FormatSize(p.Old), size), note)
 	}
-	return fmt.Sprintf("compacted %s from %s to %s%s", p.Volume, api.FormatSize(p.Old), size, p.Note)
+	if note.Message == "" {
+		note = api.Textf("it has no space to give back")
+	}
+	return kind.WithNotes(kind.Done("%s remains at %s", p.Volume, size), note)
 }
 
 // apply replaces the image and reduces the volume.
@@ -157,11 +160,11 @@ func (k volumeCompact) judge(ctx context.Context, r *compactRun) error {
 
 	switch {
 	case r.Plan.reduced(volume):
-		return kind.Done("%s", r.Plan.summary(volume))
+		return r.Plan.done(volume)
 	case k.Locking().LeftByExecutor(ctx, r.Command, volume) != nil:
 		return kind.Undecided("the command may still be running: %s is locked", r.Plan.Volume)
 	case volume.HasTag(model.TagCompacting):
-		return kind.Failed("cannot compact %s: %s is unavailable%s", r.Plan.Volume, r.Executor, resumeNote(volume))
+		return kind.WithNotes(kind.Failed("cannot compact %s: %s is unavailable", r.Plan.Volume, r.Executor), resumeNote(volume))
 	case !r.IsPlanned:
 		return kind.NeverAcknowledged(r.Command, r.Plan.Volume)
 	}

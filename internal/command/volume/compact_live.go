@@ -131,7 +131,7 @@ func (k compactor) finishLive(ctx context.Context, r *compactRun) error {
 	if err != nil {
 		return err
 	}
-	if unfinished != "" {
+	if unfinished.Message != "" {
 		return kind.Failed("cannot compact %s: %s", plan.Volume, unfinished)
 	}
 
@@ -142,7 +142,7 @@ func (k compactor) finishLive(ctx context.Context, r *compactRun) error {
 	if err != nil {
 		return err
 	}
-	return kind.Done("%s", plan.summary(volume))
+	return plan.done(volume)
 }
 
 // judge takes a live compaction for a success if another volume has the planned name, and no
@@ -160,7 +160,7 @@ func (k compactor) judge(ctx context.Context, r *compactRun) error {
 
 	replaced := err == nil && volume.ID != r.Plan.ID
 	if replaced && inventory.IsGone(interimErr) {
-		return kind.Done("%s", r.Plan.summary(volume))
+		return r.Plan.done(volume)
 	}
 	return kind.Failed("cannot compact %s: %s is unavailable; repeat the command", r.Plan.Volume, r.Executor)
 }

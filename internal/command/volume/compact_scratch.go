@@ -69,13 +69,13 @@ func checkNotScratch(ctx context.Context, d deps.Deps, volume model.Volume) erro
 }
 
 // removeScratch removes the scratch volume of an original, unless it is pending. The note says what remains.
-func (k volumeCompact) removeScratch(ctx context.Context, work activation.Owner, original model.Volume) (note string, err error) {
+func (k volumeCompact) removeScratch(ctx context.Context, work activation.Owner, original model.Volume) (note api.Text, err error) {
 	scratch, err := findScratch(ctx, k.Deps, original)
 	if err != nil {
-		return "", err
+		return api.Text{}, err
 	}
 	if scratch.key == "" {
-		return "", nil
+		return api.Text{}, nil
 	}
 	if scratch.pending {
 		return resumeNote(original), nil
@@ -85,10 +85,10 @@ func (k volumeCompact) removeScratch(ctx context.Context, work activation.Owner,
 	// tags first, because Discard keeps any other volume.
 	if scratch.key != work.Key {
 		if !k.Locking().Holds(work, original) {
-			return "", nil
+			return api.Text{}, nil
 		}
 		if err := k.Engine.Retag(ctx, work, scratch.Volume, creatorTags(work.Key), creatorTags(scratch.key)); err != nil {
-			return "", err
+			return api.Text{}, err
 		}
 	}
 	return dest.NewVolume(k.Deps, work, scratch.Name()).Discard(deps.SilenceOf(k.Deps).Discarding(ctx))
@@ -100,8 +100,8 @@ func creatorTags(key string) []string {
 }
 
 // resumeNote tells the administrator how a volume with a pending scratch volume becomes usable again.
-func resumeNote(original model.Volume) string {
-	return fmt.Sprintf("; its data is safe in %s, and %s or a start with virtlvm on any host copies it back",
+func resumeNote(original model.Volume) api.Text {
+	return api.Textf("its data is safe in %s, and %s or a start with virtlvm on any host copies it back",
 		scratchName(original), api.Advise("virtlvm volume compact %s", original.Name()))
 }
 

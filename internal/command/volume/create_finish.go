@@ -2,6 +2,7 @@ package volume
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"virtlvm/internal/api"
@@ -48,25 +49,26 @@ func (k volumeCreate) finish(ctx context.Context, r *createRun) error {
 		return k.complete(ctx, r, volume)
 	}
 	if failure == nil || r.Cancelled != "" {
-		return k.rollBack(ctx, r, state, r.Cancellation())
+		return k.rollBack(ctx, r, state, errors.New(r.Cancellation()))
 	}
 	if r.Retries(ctx, failure) {
 		return failure
 	}
-	return k.rollBack(ctx, r, state, failure.Error())
+	return k.rollBack(ctx, r, state, failure)
 }
 
 // rollBack removes the incomplete volume, if there is one, and fails the command for a reason.
-func (k volumeCreate) rollBack(ctx context.Context, r *createRun, state dest.State, reason string) error {
+func (k volumeCreate) rollBack(ctx context.Context, r *createRun, state dest.State, reason error) error {
 	name := r.Plan.Volume
+	failed := kind.Failed("cannot create %s: %v", name, reason)
 	if state == dest.Absent {
-		return kind.Failed("cannot create %s: %s", name, reason)
+		return failed
 	}
 	keptNote, err := managedlv.KeptNote(name, k.Engine.RemoveIncomplete(ctx, r.Owner(), name, nil))
 	if err != nil {
 		return err
 	}
-	return kind.Failed("cannot create %s: %s%s", name, reason, keptNote)
+	return kind.WithNotes(failed, keptNote)
 }
 
 // complete retains the volume's exclusive lock, which then outlasts the command's holds.

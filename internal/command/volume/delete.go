@@ -2,7 +2,6 @@ package volume
 
 import (
 	"context"
-	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -44,10 +43,10 @@ func (k volumeErase) removeUnzeroed(ctx context.Context, r *eraseRun) error {
 		return r.Plan.deleted()
 	}
 	if r.Cancelled != "" {
-		return k.failed(r.Plan, r.Cancellation())
+		return k.failed(r.Plan, "%s", r.Cancellation())
 	}
 	if r.Status.StartErr != nil {
-		return k.failed(r.Plan, r.Status.StartErr.Error())
+		return k.failed(r.Plan, "%v", r.Status.StartErr)
 	}
 
 	heldThroughout, err := k.Locking().HeldExclusively(ctx, r.Owner(), volume)
@@ -61,7 +60,7 @@ func (k volumeErase) removeUnzeroed(ctx context.Context, r *eraseRun) error {
 
 	err = k.Engine.Remove(k.locking(ctx, r.Key), r.Owner(), volume)
 	if removalRefused(err) {
-		return k.failed(r.Plan, err.Error())
+		return k.failed(r.Plan, "%v", err)
 	}
 	if err != nil {
 		return err
@@ -80,7 +79,7 @@ func (k volumeErase) removeZeroed(ctx context.Context, work activation.Owner, pl
 		if err := k.markComplete(ctx, work, volume); err != nil {
 			return err
 		}
-		return k.failed(plan, fmt.Sprintf("%v; the volume was zeroed but still exists", removeErr))
+		return k.failed(plan, "%v; the volume was zeroed but still exists", removeErr)
 	}
 	if removeErr != nil {
 		return removeErr

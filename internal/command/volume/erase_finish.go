@@ -38,12 +38,12 @@ func (k volumeErase) finishZeroing(ctx context.Context, r *eraseRun) error {
 			return r.Plan.deleted()
 		}
 		r.Note("it was removed or replaced")
-		return k.failed(r.Plan, jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.StartErr))
+		return k.failed(r.Plan, "%s", jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.StartErr))
 	}
 
 	switch {
 	case zeroed && volume.Size > r.Plan.Size:
-		return k.failZeroing(ctx, r, volume, report, "it was extended during the command")
+		return k.failZeroing(ctx, r, volume, report, api.Textf("it was extended during the command"))
 	case volume.IncompleteByOther(r.Key):
 		return k.failed(r.Plan, "another command has since modified it, so it was left unchanged")
 	case !zeroed:
@@ -68,13 +68,13 @@ func (k volumeErase) findPlanned(ctx context.Context, plan erasePlan) (volume mo
 	return volume, idUnknown || volume.ID == plan.ID, nil
 }
 
-func (k volumeErase) failed(plan erasePlan, reason string) error {
-	return kind.Failed("cannot %s %s: %s", k.verb(), plan.Volume, reason)
+func (k volumeErase) failed(plan erasePlan, format string, args ...any) error {
+	return kind.Failed("cannot %s %s: %s", k.verb(), plan.Volume, api.Textf(format, args...))
 }
 
 // commitErase commits the erase by removing the tags, unless an attempt before a crash has done so.
 func (k volumeErase) commitErase(ctx context.Context, work activation.Owner, plan erasePlan, volume model.Volume) error {
-	var writtenSince string
+	var writtenSince api.Text
 	if volume.HasTag(model.TagIncomplete + work.Key) {
 		if err := k.markComplete(ctx, work, volume); err != nil {
 			return err
@@ -82,7 +82,7 @@ func (k volumeErase) commitErase(ctx context.Context, work activation.Owner, pla
 	} else {
 		writtenSince = k.Locking().WrittenSinceNote(work, volume)
 	}
-	return kind.Done("erased %s (%s)%s%s", plan.Volume, api.FormatSize(plan.Size), plan.zeroingNote(), writtenSince)
+	return kind.WithNotes(kind.Done("erased %s (%s)%s", plan.Volume, api.FormatSize(plan.Size), plan.zeroingNote()), writtenSince)
 }
 
 // zeroingNote mentions a resumed erase and a discard.
@@ -135,8 +135,8 @@ func (k volumeErase) untag(ctx context.Context, work activation.Owner, volume mo
 }
 
 // failZeroing fails a command that has not zeroed the whole volume. It keeps the volume, and records how much of it was zeroed.
-func (k volumeErase) failZeroing(ctx context.Context, r *eraseRun, volume model.Volume, report job.Report, reason string) error {
-	failed := k.failed(r.Plan, reason)
+func (k volumeErase) failZeroing(ctx context.Context, r *eraseRun, volume model.Volume, report job.Report, reason api.Text) error {
+	failed := k.failed(r.Plan, "%s", reason)
 	if !volume.HasTag(model.TagIncomplete + r.Key) { // untouched, or modified by another command
 		return failed
 	}

@@ -2,7 +2,6 @@ package volume
 
 import (
 	"context"
-	"errors"
 
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
@@ -19,5 +18,5 @@ func jobFailure(ctx context.Context, d deps.Deps, cmd command.Command, startErr 
 	if report.OK() {
 		return nil, nil
 	}
-	return errors.New(jobrun.FailureReason(d.Jobs, cmd, report, startErr)), nil
+	return command.ErrorOf(jobrun.FailureReason(d.Jobs, cmd, report, startErr)), nil
 }

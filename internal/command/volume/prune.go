@@ -240,12 +240,12 @@ func (k volumePrune) finish(ctx context.Context, r *pruneRun) error {
 	}
 
 	// A refused deletion is tried again after each step, because only its header may show that a volume is an overlay.
-	var failures []string
+	var failures []api.Text
 	for _, v := range r.Plan.Doomed {
 		i := slices.IndexFunc(steps, func(step command.Child) bool { return step.Subject() == v.Name })
 		if i >= 0 {
 			if steps[i].Status != command.ChildDone {
-				failures = append(failures, cmp.Or(steps[i].Result(), "the deletion of "+v.Name+" has not ended"))
+				failures = append(failures, whyNotDeleted(v.Name, steps[i]))
 			}
 			continue
 		}
@@ -258,7 +258,7 @@ func (k volumePrune) finish(ctx context.Context, r *pruneRun) error {
 			return sequence.StepRuns()
 		}
 		if !inventory.IsGone(err) {
-			failures = append(failures, err.Error())
+			failures = append(failures, api.Textf("%v", err))
 		}
 	}
 	if len(failures) > 0 {
@@ -266,10 +266,18 @@ func (k volumePrune) finish(ctx context.Context, r *pruneRun) error {
 			return ctx.Err()
 		}
 		const mostNamed = 5
-		named := strings.Join(failures[:min(len(failures), mostNamed)], "; also, ")
+		named := command.JoinTexts(failures[:min(len(failures), mostNamed)], "; also, ")
 		return kind.Failed("cannot delete %d of %d leftovers: %s", len(failures), len(r.Plan.Doomed), named)
 	}
 	return pruned(r)
+}
+
+// whyNotDeleted explains a deletion that has not succeeded.
+func whyNotDeleted(volume string, deletion command.Child) api.Text {
+	if why := deletion.Text(); why.Message != "" {
+		return why
+	}
+	return api.Textf("the deletion of %s has not ended", volume)
 }
 
 // pruned ends a command whose leftovers are gone.

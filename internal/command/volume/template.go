@@ -74,7 +74,8 @@ func (p templatePlan) done() error {
 	if p.Undo {
 		return kind.Done("%s is an ordinary volume", p.Volume)
 	}
-	return kind.Done("%s is a template%s", p.Volume, p.Note)
+	undo := api.Advise("virtlvm volume template --undo %s", p.Volume)
+	return kind.WithNotes(kind.Done("%s is a template", p.Volume), command.NoteOf(p.Note, undo))
 }
 
 type templateRun = kind.Run[templatePlan]

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/job"
@@ -55,7 +56,7 @@ func (k backupCreate) jobResult(ctx context.Context, key string) (job.Report, er
 func (k backupCreate) restoreGuest(ctx context.Context, r *run, report job.Report) error {
 	p := r.Plan
 	if p.Agent {
-		stillFrozen, err := livecopy.ThawOrNote(ctx, k.Deps, r.Command, report, p.UUID, p.Guest)
+		stillFrozen, err := livecopy.Thaw(ctx, k.Deps, r.Command, report, p.UUID, p.Guest)
 		if err != nil {
 			return err
 		}
@@ -100,10 +101,11 @@ func (k backupCreate) conclude(daemon context.Context, r *run, report job.Report
 	}
 
 	reason := jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.StartErr)
+	failed := kind.Failed("cannot back up guest %s to %s: %s", p.Guest, p.Dir, reason)
 	if err := k.repo(p).Abort(ctx, p.ID); err != nil {
-		reason += fmt.Sprintf("; incomplete files of backup %s may remain: %v", p.ID, err)
+		return kind.WithNotes(failed, api.Textf("incomplete files of backup %s may remain: %v", p.ID, err))
 	}
-	return kind.Failed("cannot back up guest %s to %s: %s", p.Guest, p.Dir, reason)
+	return failed
 }
 
 // remember lets listings find a backup that belongs to no policy.
@@ -171,7 +173,7 @@ func (k backupCreate) done(r *run, m backupdir.Manifest) error {
 	if len(b.Omitted) > 0 {
 		parts = append(parts, "not included: "+api.ListOmitted(b.Omitted))
 	}
-	return kind.Done("%s", strings.Join(parts, "; "))
+	return kind.DoneWith(command.Statements(parts)...)
 }
 
 // judge finds the manifest only if the directory is shared.

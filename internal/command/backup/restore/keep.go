@@ -228,6 +228,5 @@ func (k restorer) installKept(ctx context.Context, w activation.Owner, p plan) (
 		return notes, nil
 	}
 	registered, err := k.newGuest(p).RegisterIfPossible(ctx, w)
-	notes.Continue(registered)
-	return notes, err
+	return append(notes, registered...), err
 }

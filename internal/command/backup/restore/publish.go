@@ -99,13 +99,13 @@ func (k restorer) defineUnchecked(ctx context.Context, key string, p plan) error
 }
 
 // Withdraw implements newvolumes.Publisher. A failed Publish leaves nothing, but the job may have found damage.
-func (k restorer) Withdraw(ctx context.Context, w activation.Owner, p plan) (string, error) {
+func (k restorer) Withdraw(ctx context.Context, w activation.Owner, p plan) (newvolumes.Notes, error) {
 	if p.Origin != nil {
 		backups.ReportOrigin(ctx, k.Deps, w.Key, *p.Origin)
 	} else {
 		backups.Review(ctx, k.Deps, p.Dir)
 	}
-	return "", k.dropPrevious(ctx, w, p)
+	return nil, k.dropPrevious(ctx, w, p)
 }
 
 // Install implements newvolumes.Publisher. It supersedes the old volumes, writes the NVRAM and TPM state, and updates the
@@ -146,28 +146,27 @@ func (k restorer) Install(ctx context.Context, w activation.Owner, p plan) (newv
 		notes.Add("to undo the restore, run %s", api.Advise("virtlvm backup restore %s --undo", p.Name))
 	}
 	registered, err := k.share(ctx, w, p)
-	notes.Continue(registered)
-	return notes, err
+	return append(notes, registered...), err
 }
 
 // share updates the other hosts, and registers a new guest. If no live host has a copy, the registration comes first: a host that
 // is down then follows the record when it returns, and nobody must be told to update it.
-func (k restorer) share(ctx context.Context, w activation.Owner, p plan) (note string, _ error) {
+func (k restorer) share(ctx context.Context, w activation.Owner, p plan) (newvolumes.Notes, error) {
 	if !p.definesNewGuest() {
-		return "", k.spread(ctx, w.Key, p)
+		return nil, k.spread(ctx, w.Key, p)
 	}
 	hasOtherCopies := len(p.Elsewhere) > 0 || k.Registry.Registered(p.UUID)
 	if hasOtherCopies {
 		if err := k.spread(ctx, w.Key, p); err != nil {
-			return "", err
+			return nil, err
 		}
 	}
 
-	note, err := k.newGuest(p).RegisterIfPossible(ctx, w)
+	notes, err := k.newGuest(p).RegisterIfPossible(ctx, w)
 	if err != nil || hasOtherCopies || k.Registry.Registered(p.UUID) {
-		return note, err
+		return notes, err
 	}
-	return note, k.spread(ctx, w.Key, p)
+	return notes, k.spread(ctx, w.Key, p)
 }
 
 // supersedeOld keeps every host from starting the guest from its previous volumes. Those that are certainly its own go with it

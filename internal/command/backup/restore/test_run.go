@@ -118,9 +118,9 @@ func (k tester) finish(ctx context.Context, r *testRun) error {
 	if err := k.cleanUp(ctx, r); err != nil {
 		return err
 	}
-	if failure != "" {
+	if failure != nil {
 		backups.Review(ctx, k.Deps, p.Dir)
-		return kind.Failed("cannot test %s: %s", p.subject(), failure)
+		return kind.Failed("cannot test %s: %v", p.subject(), failure)
 	}
 
 	outcome := p.outcomeOf(seen)

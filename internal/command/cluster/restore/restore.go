@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/policy"
@@ -99,17 +98,17 @@ func (k restorer) finish(ctx context.Context, r *run) error {
 		return err
 	}
 	if err != nil {
-		failed = append(failed, "the backup policies ("+err.Error()+")")
+		failed = append(failed, api.Textf("the backup policies (%v)", err))
 	}
 	err = k.addSettings(ctx, r.Command, p.Settings)
 	if r.Retries(ctx, err) {
 		return err
 	}
 	if err != nil {
-		failed = append(failed, "the settings of the cluster ("+err.Error()+")")
+		failed = append(failed, api.Textf("the settings of the cluster (%v)", err))
 	}
 	for _, guest := range slices.Sorted(maps.Keys(p.Impossible)) {
-		failed = append(failed, fmt.Sprintf("%s (%s)", guest, p.Impossible[guest]))
+		failed = append(failed, api.Textf("%s (%s)", guest, p.Impossible[guest]))
 	}
 	k.scheduler.Forget(r.Command)
 
@@ -122,7 +121,7 @@ func (k restorer) finish(ctx context.Context, r *run) error {
 	warnSuspended(ctx, policies)
 	summary := fmt.Sprintf("guests restored: %d, started: %d, already present: %d", len(t.restored), len(t.started), len(result.Existing))
 	if len(failed) > 0 {
-		r.Note("not completed: %s", api.OneLine(strings.Join(failed, ", ")))
+		r.Note("not completed: %s", command.OneLine(command.JoinTexts(failed, ", ")))
 		r.Note("correct that, and repeat the command")
 		return kind.Failed("%s", summary)
 	}

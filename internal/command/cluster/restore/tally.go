@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"virtlvm/internal/api"
 	backuprestore "virtlvm/internal/command/backup/restore"
 	"virtlvm/internal/command/shared/schedule"
 )
@@ -13,7 +14,7 @@ import (
 type tally struct {
 	restored, started []string          // guests
 	spared            []string          // guests that another command has restored since the plan
-	failed            []string          // each with its reason
+	failed            []api.Text        // each with its reason
 	lost              map[string]string // why the restore of a guest has failed
 }
 
@@ -27,7 +28,7 @@ func tallyOf(p plan, report schedule.Report) tally {
 		case schedule.Done:
 			t.addSuccess(p.Tasks[i])
 		case schedule.Cancelled:
-			t.addFailure(p.Tasks[i], "it had not begun")
+			t.addFailure(p.Tasks[i], api.Textf("it had not begun"))
 		case schedule.Failed, schedule.Unknown, schedule.Refused:
 			t.addFailure(p.Tasks[i], attempt.Reason)
 		}
@@ -47,19 +48,19 @@ func (t *tally) addSuccess(task task) {
 // addSkipped reports a task only if no failure has caused that.
 func (t *tally) addSkipped(task task) {
 	if slices.Contains(t.spared, task.Guest) {
-		t.addFailure(task, "another command has restored the guest meanwhile")
+		t.addFailure(task, api.Textf("another command has restored the guest meanwhile"))
 	}
 }
 
-func (t *tally) addFailure(task task, reason string) {
-	if task.restores() && strings.Contains(reason, backuprestore.Spared) {
+func (t *tally) addFailure(task task, reason api.Text) {
+	if task.restores() && strings.Contains(reason.Message, backuprestore.Spared) {
 		t.spared = append(t.spared, task.Guest)
 		return
 	}
 	if task.restores() {
-		t.lost[task.Guest] = reason
+		t.lost[task.Guest] = reason.Message
 	}
-	t.failed = append(t.failed, fmt.Sprintf("%s of %s (%s)", task.Request.Kind, task.Guest, reason))
+	t.failed = append(t.failed, api.Textf("%s of %s (%s)", task.Request.Kind, task.Guest, reason))
 }
 
 func (t tally) phase() string {

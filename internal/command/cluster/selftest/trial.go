@@ -161,7 +161,7 @@ func (t *trial) awaitChild(ctx context.Context, child command.Child, cancelled f
 			child.ID, child.Kind, api.Advise("virtlvm command show %d", child.ID))
 	}
 	if err == nil && child.Status != command.ChildDone {
-		err = errors.New(child.Result())
+		err = command.ErrorOf(child.Text())
 	}
 	return child, err
 }

@@ -15,7 +15,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/settings"
@@ -140,7 +139,7 @@ func (p plan) success(now api.ClusterSettings) error {
 	for _, host := range p.Forget {
 		parts = append(parts, "the values of "+host+" are removed")
 	}
-	return kind.Done("%s", strings.Join(parts, "; "))
+	return kind.DoneWith(command.Statements(parts)...)
 }
 
 // judge reports a success if the command would change nothing.

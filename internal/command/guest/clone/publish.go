@@ -60,10 +60,8 @@ func (k guestClone) define(ctx context.Context, w activation.Owner, p plan) erro
 }
 
 // Install implements newvolumes.Publisher. It registers the guest.
-func (k guestClone) Install(ctx context.Context, w activation.Owner, p plan) (notes newvolumes.Notes, _ error) {
-	registered, err := k.newGuest(p).RegisterIfPossible(ctx, w)
-	notes.Continue(registered)
-	return notes, err
+func (k guestClone) Install(ctx context.Context, w activation.Owner, p plan) (newvolumes.Notes, error) {
+	return k.newGuest(p).RegisterIfPossible(ctx, w)
 }
 
 func (k guestClone) newGuest(p plan) membership.NewGuest {
@@ -71,9 +69,9 @@ func (k guestClone) newGuest(p plan) membership.NewGuest {
 	return membership.NewGuest{Deps: k.Deps, Name: p.Name, UUID: p.UUID, Hosts: original.Rules().Hosts}
 }
 
-func (k guestClone) Withdraw(_ context.Context, _ activation.Owner, p plan) (note string, _ error) {
+func (k guestClone) Withdraw(_ context.Context, _ activation.Owner, p plan) (notes newvolumes.Notes, _ error) {
 	for _, f := range p.State {
-		note += k.discardState(f)
+		notes = append(notes, k.discardState(f))
 	}
-	return note, nil
+	return notes, nil
 }

@@ -39,7 +39,7 @@ func (k guestClone) Product(c command.Command, p plan) newvolumes.Product {
 			out.Notes.Add("it is connected to %s%s", i.Network, i.Segment())
 		}
 	}
-	out.Notes.Continue(p.Seed.Note())
+	out.Notes.Add("%s", p.Seed.Note())
 	if len(p.Shared) > 0 {
 		out.Notes.Add("shareable disks that both guests write: %s", strings.Join(p.Shared, ", "))
 	}

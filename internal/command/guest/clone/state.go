@@ -2,10 +2,10 @@ package clone
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"slices"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
@@ -93,12 +93,12 @@ func (k guestClone) copyState(src source, f stateFile, key string) error {
 }
 
 // discardState removes an unmodified, unused copy. The note says why that failed.
-func (k guestClone) discardState(f stateFile) (note string) {
+func (k guestClone) discardState(f stateFile) (note api.Text) {
 	if k.checkUnused(f.To, f.Digest) != nil {
-		return ""
+		return api.Text{}
 	}
 	if err := os.Remove(k.Resolver.Root + f.To); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Sprintf("; %s may remain: %v", f.To, err)
+		return api.Textf("%s may remain: %v", f.To, err)
 	}
-	return ""
+	return api.Text{}
 }

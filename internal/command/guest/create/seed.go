@@ -6,6 +6,7 @@ import (
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/imageimport"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/disk/copyplan"
@@ -25,7 +26,7 @@ func (k guestCreate) planAddresses(ctx context.Context, d *provision.Draft, p *p
 		macs = append(macs, nic.MAC.Address)
 	}
 	p.Addresses, err = k.PlanAddresses(ctx, a, macs)
-	d.Note += p.Note()
+	d.Note += command.Continuation(p.Note())
 	return err
 }
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/command"
 )
 
 func (p plan) result() api.GuestDeleteResult {
@@ -20,7 +21,7 @@ func (p plan) result() api.GuestDeleteResult {
 }
 
 // summary gives the reason once for consecutive images that stay for the same one.
-func (p plan) summary() string {
+func (p plan) summary() []api.Text {
 	r := p.result()
 	deleted := "deleted guest " + p.Guest
 	if len(r.Deleted) > 0 {
@@ -37,5 +38,5 @@ func (p plan) summary() string {
 			names = nil
 		}
 	}
-	return strings.Join(append(parts, p.Notes...), "; ")
+	return command.Statements(append(parts, p.Notes...))
 }

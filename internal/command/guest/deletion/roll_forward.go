@@ -2,7 +2,6 @@ package deletion
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -165,7 +164,7 @@ func (k deleter) zero(ctx context.Context, c command.Command, p plan, volumes []
 	if err != nil { // it may be running after all
 		return refuse.Undetermined("%v", err)
 	}
-	return errors.New("its volumes were not zeroed: " + jobrun.FailureReason(k.Jobs, c, report, startErr))
+	return api.Errorf(api.KindInternal, "its volumes were not zeroed: %s", jobrun.FailureReason(k.Jobs, c, report, startErr))
 }
 
 func (p plan) zeroSteps(volumes []model.Volume) []job.Step {

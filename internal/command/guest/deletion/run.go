@@ -214,7 +214,7 @@ func (k deleter) finish(ctx context.Context, r *run) error {
 	result := p.result()
 	result.NotReached = slices.Sorted(maps.Keys(missed))
 	r.SetResult(result)
-	return kind.Done("%s", p.summary())
+	return kind.DoneWith(p.summary()...)
 }
 
 // abort ends a command that has not reached its commit point.
@@ -250,7 +250,7 @@ func (k deleter) judge(ctx context.Context, r *run) error {
 	if guestIsGone && len(remaining) == 0 {
 		api.Warn(ctx, api.WarnNotUpdated, r.Executor, "%s became unavailable, and removes its copy of the guest when it returns",
 			r.Executor)
-		return kind.Done("%s", p.summary())
+		return kind.DoneWith(p.summary()...)
 	}
 	return kind.Failed("the deletion of guest %s is incomplete, because %s became unavailable; to finish it, repeat the command on any host",
 		p.Guest, r.Executor)

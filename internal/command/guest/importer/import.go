@@ -240,7 +240,7 @@ func (k guestImport) Product(c command.Command, p provision.Plan) newvolumes.Pro
 		out.Notes.Add("dropped %s", strings.Join(p.Import.Dropped, ", "))
 	}
 	if needsSource(p) {
-		out.Notes.Add(sourceNote, api.Advise("virtlvm guest show %s", p.Name).String())
+		out.Notes.Add(sourceNote, api.Advise("virtlvm guest show %s", p.Name))
 	}
 	if disks := p.Import.Excluded; len(disks) > 0 {
 		exclusion := api.BackupExcludeArgs{Guest: p.Name, Disks: disks}

@@ -263,7 +263,7 @@ func (k Migration) concludeNotArrived(
 	}
 	why := jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.StartErr)
 	if aborted := k.loadConvergence(r.Command).Aborted; aborted != "" {
-		why = "the migration was aborted because " + aborted
+		why = api.Textf("the migration was aborted because %s", aborted)
 	}
 
 	k.endClaim(ctx, plan)

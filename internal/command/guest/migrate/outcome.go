@@ -86,7 +86,7 @@ func (k Migration) sourceIsStale(plan MigrationPlan) bool {
 }
 
 // judgeStaleSource ends a migration whose source remains until an administrator destroys it. failure is that of virsh.
-func (k Migration) judgeStaleSource(ctx context.Context, plan MigrationPlan, failure string) error {
+func (k Migration) judgeStaleSource(ctx context.Context, plan MigrationPlan, failure api.Text) error {
 	destination, err := k.presenceOn(ctx, plan.To, plan.query())
 	if err != nil {
 		return kind.Undecided("%s has announced its takeover of %s, but does not respond: %v", plan.To, plan.Guest, err)

@@ -122,10 +122,11 @@ func (k resolve) finishEdits(ctx context.Context, r *membership.Run) error {
 		return r.Fail(ctx, err)
 	}
 
+	note := command.NoteOf(plan.Note, api.Advise("virtlvm snapshot repair %s", plan.Guest), api.Advise("virsh edit"))
 	if plan.Keep != "" {
-		return kind.Done("guest %s has the definition that was edited on %s%s", plan.Guest, plan.Keep, plan.Note)
+		return kind.WithNotes(kind.Done("guest %s has the definition that was edited on %s", plan.Guest, plan.Keep), note)
 	}
-	return kind.Done("guest %s keeps its stored definition%s", plan.Guest, plan.Note)
+	return kind.WithNotes(kind.Done("guest %s keeps its stored definition", plan.Guest), note)
 }
 
 func (k resolve) judge(ctx context.Context, r *membership.Run) error {

@@ -60,7 +60,8 @@ func (k resolve) finishCopies(ctx context.Context, r *membership.Run) error {
 	if err := k.spreadCopy(ctx, r.Key, r.Plan); err != nil {
 		return r.Fail(ctx, err)
 	}
-	return kind.Done("guest %s has the disks that are defined on %s%s", r.Plan.Guest, r.Plan.Keep, r.Plan.Note)
+	done := kind.Done("guest %s has the disks that are defined on %s", r.Plan.Guest, r.Plan.Keep)
+	return kind.WithNotes(done, command.NoteOf(r.Plan.Note))
 }
 
 // spreadCopy makes the disks of this host's copy those of the guest on every host. That copy keeps its own NVRAM and TPM state

@@ -105,7 +105,9 @@ func (k guestSet) updateBootKeys(ctx context.Context, cmd command.Command, plan 
 		return err
 	}
 	if kept != "" {
-		plan.Changes = append(plan.Changes, k.wayBack(*plan, kept, store.Path))
+		wayBack := k.wayBack(*plan, kept, store.Path)
+		plan.Changes = append(plan.Changes, wayBack.Message)
+		plan.remedies = wayBack.Remedies
 	}
 	if plan.BootKeys.Measured {
 		api.Warn(ctx, api.WarnState, "", "guest %s has lost %s", plan.Guest, sealedKeys)
@@ -114,14 +116,14 @@ func (k guestSet) updateBootKeys(ctx context.Context, cmd command.Command, plan 
 }
 
 // wayBack says how to use the copy of the variables. The file of an unregistered guest counts only on the host of its last run.
-func (k guestSet) wayBack(plan setPlan, kept, path string) string {
-	advice := "to return to its previous UEFI variables, run " +
-		api.AdviseOn(k.Host, "cp %s %s", kept, path).String() + " while it is shut off"
+func (k guestSet) wayBack(plan setPlan, kept, path string) api.Text {
+	advice := api.Textf("to return to its previous UEFI variables, run %s while it is shut off",
+		api.AdviseOn(k.Host, "cp %s %s", kept, path))
 	if k.Registry.Registered(plan.UUID) {
 		return advice
 	}
-	return advice + fmt.Sprintf("; if it has run on another host by then, first run %s, and stop it again",
-		api.Advise("virtlvm guest start %s --on %s", plan.Guest, k.Host))
+	return api.Textf("%s; if it has run on another host by then, first run %s, and stop it again",
+		advice, api.Advise("virtlvm guest start %s --on %s", plan.Guest, k.Host))
 }
 
 // excludeOtherHosts holds a disk of an unregistered guest, so that it starts nowhere. The lock of the record does that for a

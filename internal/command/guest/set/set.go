@@ -81,6 +81,8 @@ type setPlan struct {
 	status        []byte             // the status file of the running guest, for Explain
 	reached       api.GuestSize      // the size of the running guest after Grow, for Explain
 	grown         placement.Resident // the running guest after Grow, if that adds memory
+
+	remedies []api.Remedy // those that the work has added to Changes
 }
 
 func (p setPlan) subject() definition.Guest { return definition.Guest{Name: p.Guest, UUID: p.UUID} }
@@ -273,7 +275,7 @@ func (k guestSet) succeed(ctx context.Context, r *run) error {
 	if len(plan.Changes) == 0 {
 		return kind.Done("nothing changed: guest %s already has these settings", plan.Guest)
 	}
-	return kind.Done("changed guest %s; %s", plan.Guest, strings.Join(plan.Changes, "; "))
+	return kind.WithNotes(kind.Done("changed guest %s", plan.Guest), command.Statements(plan.Changes, plan.remedies...)...)
 }
 
 func warnOfPending(ctx context.Context, guest string, pending []string) {

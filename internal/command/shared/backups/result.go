@@ -15,17 +15,17 @@ import (
 )
 
 // JobResult decodes the last line of the job's output, if that is a result, and returns why the job failed.
-func JobResult(ctx context.Context, k deps.Deps, c command.Command, s command.Status, into any) (failure string, _ error) {
+func JobResult(ctx context.Context, k deps.Deps, c command.Command, s command.Status, into any) (failure, _ error) {
 	r, err := jobrun.Result(ctx, k.Jobs, c.Key)
 	out, _, unread := k.Jobs.Output(c.Key)
 	invalid := DecodeLastLine(out, into)
 	switch {
 	case err != nil || !r.OK():
-		return jobrun.FailureReason(k.Jobs, c, r, s.StartErr), err
+		return command.ErrorOf(jobrun.FailureReason(k.Jobs, c, r, s.StartErr)), err
 	case invalid != nil:
-		return "the output of the job was lost; repeat the command", unread
+		return errors.New("the output of the job was lost; repeat the command"), unread
 	}
-	return "", unread
+	return nil, unread
 }
 
 // DecodeLastLine decodes the JSON in the last line of a job's output.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/jobrun"
@@ -18,6 +19,8 @@ import (
 type Tally struct {
 	Moved  []Move
 	Failed map[string]string // reasons by Plan.Label
+	// Remedies are those that the reasons may show.
+	Remedies []api.Remedy
 }
 
 // Label identifies a guest among those of the plan: by its name, and also by its UUID if another has that name.
@@ -52,7 +55,8 @@ func (k Batch) tally(p Plan, report schedule.Report) Tally {
 		case schedule.Cancelled:
 			t.Failed[label] = "its " + k.Noun + " had not begun"
 		case schedule.Failed, schedule.Unknown, schedule.Refused:
-			t.Failed[label] = attempt.Reason
+			t.Failed[label] = attempt.Reason.Message
+			t.Remedies = append(t.Remedies, attempt.Reason.Remedies...)
 		}
 	}
 	return t
@@ -90,12 +94,13 @@ func (t Tally) Destinations() []string {
 }
 
 // Failures names each guest that has failed, with the reason.
-func (t Tally) Failures() string {
+func (t Tally) Failures() api.Text {
 	var all []string
 	for _, name := range slices.Sorted(maps.Keys(t.Failed)) {
 		all = append(all, fmt.Sprintf("%s (%s)", name, t.Failed[name]))
 	}
-	return strings.Join(all, ", ")
+	message := strings.Join(all, ", ")
+	return api.Text{Message: message, Remedies: api.RemediesIn(message, t.Remedies)}
 }
 
 // List joins items after a prefix, or returns "" if there are none.

@@ -7,6 +7,7 @@ package dest
 import (
 	"context"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
@@ -25,8 +26,8 @@ type Dest interface {
 	State(ctx context.Context) (State, model.Volume, error)
 	// Commit makes a verified copy usable. lost is the reason if that has become impossible.
 	Commit(ctx context.Context) (lost string, err error)
-	// Discard undoes Create after a failure. The note, which starts with a semicolon, says what remains.
-	Discard(ctx context.Context) (note string, err error)
+	// Discard undoes Create after a failure. The note says what remains, or is empty.
+	Discard(ctx context.Context) (note api.Text, err error)
 }
 
 // State is the state of a destination.

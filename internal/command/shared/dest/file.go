@@ -2,7 +2,6 @@ package dest
 
 import (
 	"context"
-	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -46,9 +45,9 @@ func (d File) Commit(ctx context.Context) (lost string, err error) {
 }
 
 // Discard implements Dest. It never fails, because waiting for a file server would keep the command's volumes locked.
-func (d File) Discard(ctx context.Context) (note string, err error) {
+func (d File) Discard(ctx context.Context) (note api.Text, err error) {
 	if err := d.Files.Discard(ctx, d.Target, d.Key); err != nil {
-		return fmt.Sprintf("; the incomplete copy %s may remain: %v", d.Target.Part(d.Key).Path, err), nil
+		return api.Textf("the incomplete copy %s may remain: %v", d.Target.Part(d.Key).Path, err), nil
 	}
-	return "", nil
+	return api.Text{}, nil
 }

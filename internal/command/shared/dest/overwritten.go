@@ -3,10 +3,10 @@ package dest
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/internal/command/shared/managedlv"
@@ -84,25 +84,25 @@ func (d Overwritten) Commit(ctx context.Context) (lost string, err error) {
 }
 
 // Discard implements Dest. The volume remains tagged as incomplete if it may have been written.
-func (d Overwritten) Discard(ctx context.Context) (note string, err error) {
+func (d Overwritten) Discard(ctx context.Context) (note api.Text, err error) {
 	state, v, err := d.State(ctx)
 	if err != nil {
-		return "", err
+		return api.Text{}, err
 	}
 	if state == Absent {
-		return "; " + d.Name + " was removed or replaced", nil
+		return api.Textf("%s was removed or replaced", d.Name), nil
 	}
 	if state != Incomplete {
-		return "", nil
+		return api.Text{}, nil
 	}
 
 	r, err := jobrun.Result(ctx, d.Jobs, d.Work.Key)
 	if err != nil {
-		return "", err
+		return api.Text{}, err
 	}
 	if jobrun.MayHaveWritten(r) || slices.Contains(d.Was, d.incompleteTag()) {
-		return fmt.Sprintf("; %s is partially overwritten and remains incomplete, so no guest can start from it: "+
+		return api.Textf("%s is partially overwritten and remains incomplete, so no guest can start from it: "+
 			"repeat the copy with --overwrite, or delete the volume", d.Name), nil
 	}
-	return "", d.Engine.Retag(ctx, d.Work, v, nil, []string{d.incompleteTag()})
+	return api.Text{}, d.Engine.Retag(ctx, d.Work, v, nil, []string{d.incompleteTag()})
 }

@@ -126,7 +126,7 @@ func retagged(v model.Volume, add, del []string) model.Volume {
 
 // Discard implements Dest. The volume holds guest data, so zero_on_delete applies. The engine keeps a volume that is
 // not the command's, that anything refers to, or that another command has started to write.
-func (d Volume) Discard(ctx context.Context) (note string, err error) {
+func (d Volume) Discard(ctx context.Context) (note api.Text, err error) {
 	var wipe func(model.Volume) error
 	if d.ZeroFirst(ctx, managedlv.VGOf(d.Name)) {
 		wipe = func(v model.Volume) error {

@@ -4,7 +4,6 @@
 package evacuate
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -37,56 +36,61 @@ func New(d deps.Deps) Sequence { return Sequence{sequence.Runner{Deps: d}} }
 
 // Advance submits the next step, and then returns sequence.StepRuns. If there is none, unfinished says what remains and why, and is
 // empty if the goal is reached.
-func (s Sequence) Advance(ctx context.Context, c command.Command, goal Goal) (unfinished string, err error) {
+func (s Sequence) Advance(ctx context.Context, c command.Command, goal Goal) (unfinished api.Text, err error) {
 	if c.Cancelled != "" {
-		return "what has moved so far stays there; repeat the command to continue", nil
+		return api.Textf("what has moved so far stays there; repeat the command to continue"), nil
 	}
 	done, _, err := s.Steps(ctx, c)
 	if err != nil {
-		return "", err
+		return api.Text{}, err
 	}
 	now, err := s.Survey(ctx, goal)
 	if err != nil {
-		return "", err
+		return api.Text{}, err
 	}
 
 	obstacles, isSubmitted := s.submitNext(ctx, c, done, now)
 	switch {
 	case isSubmitted:
-		return "", sequence.StepRuns()
+		return api.Text{}, sequence.StepRuns()
 	case ctx.Err() != nil: // the refusals prove nothing
-		return "", ctx.Err()
+		return api.Text{}, ctx.Err()
 	case len(obstacles) > 0:
-		return summarize(obstacles) + "; correct that, and repeat the command", nil
+		return api.Textf("%s; correct that, and repeat the command", summarize(obstacles)), nil
 	}
-	return "", nil
+	return api.Text{}, nil
 }
 
 // submitNext submits the first candidate that is accepted. If none is, it returns the first obstacle of each volume.
 func (s Sequence) submitNext(
 	ctx context.Context, c command.Command, done []command.Child, now Survey,
-) (obstacles map[string]string, isSubmitted bool) {
-	obstacles = map[string]string{}
-	refusals := map[string]string{} // by request, because one step can serve several volumes
+) (obstacles map[string]api.Text, isSubmitted bool) {
+	obstacles = map[string]api.Text{}
+	refusals := map[string]api.Text{} // by request, because one step can serve several volumes
 	pinned := now.pinned(ctx)
 	for volume, req := range now.candidates(ctx) {
 		if pinned[volume] != nil {
-			obstacles[volume] = pinned[volume].Error()
+			obstacles[volume] = api.Textf("%v", pinned[volume])
 			continue
 		}
 
 		request := req.Kind + string(req.Args)
-		refusal := cmp.Or(refusals[request], exhausted(done, req))
-		if refusal == "" {
+		refusal, wasRefused := refusals[request]
+		if !wasRefused {
+			refusal = exhausted(done, req)
+		}
+		if refusal.Message == "" {
 			err := s.Submit(ctx, c, done, req)
 			if err == nil {
 				now.warnOfDeletion(ctx, done, req, volume)
 				return nil, true
 			}
-			refusal = err.Error()
+			refusal = api.Textf("%v", err)
 		}
 		refusals[request] = refusal
-		obstacles[volume] = cmp.Or(obstacles[volume], refusal)
+		if _, hasObstacle := obstacles[volume]; !hasObstacle {
+			obstacles[volume] = refusal
+		}
 	}
 	return obstacles, false
 }
@@ -98,9 +102,9 @@ func (s Survey) warnOfDeletion(ctx context.Context, done []command.Child, step a
 	}
 }
 
-// exhausted returns why a step is not tried again, or "". Names recur, so a step can be needed more than once, and one
+// exhausted returns why a step is not tried again, or nothing. Names recur, so a step can be needed more than once, and one
 // that was refused may succeed after others.
-func exhausted(done []command.Child, req api.CommandRequest) (why string) {
+func exhausted(done []command.Child, req api.CommandRequest) (why api.Text) {
 	const (
 		mostRuns     = 6
 		mostFailures = 2
@@ -118,32 +122,36 @@ func exhausted(done []command.Child, req api.CommandRequest) (why string) {
 
 		runs++
 		if hasSucceeded {
-			why = fmt.Sprintf("command %d has not had the expected effect", step.ID)
+			why = api.Textf("command %d has not had the expected effect", step.ID)
 			continue
 		}
 		failures++
 		hasProgressed = false
-		why = fmt.Sprintf("command %d: %s", step.ID, step.Result())
+		why = api.Textf("command %d: %s", step.ID, step.Text())
 	}
 
 	wouldFailAgain := failures > 0 && !hasProgressed
 	if runs >= mostRuns || failures >= mostFailures || wouldFailAgain {
 		return why
 	}
-	return ""
+	return api.Text{}
 }
 
 // summarize states each reason once, with its volumes.
-func summarize(obstacles map[string]string) string {
+func summarize(obstacles map[string]api.Text) api.Text {
 	const mostReasons = 10
 	byReason := map[string][]string{}
+	var remedies []api.Remedy
 	for _, volume := range slices.Sorted(maps.Keys(obstacles)) {
-		byReason[obstacles[volume]] = append(byReason[obstacles[volume]], volume)
+		reason := obstacles[volume]
+		byReason[reason.Message] = append(byReason[reason.Message], volume)
+		remedies = append(remedies, reason.Remedies...)
 	}
 	var parts []string
 	for reason, volumes := range byReason {
 		parts = append(parts, fmt.Sprintf("%s (%s)", strings.Join(volumes, ", "), reason))
 	}
 	slices.Sort(parts)
-	return fmt.Sprintf("volumes that remain: %d: %s", len(obstacles), strings.Join(parts[:min(len(parts), mostReasons)], "; "))
+	named := command.Statements(parts[:min(len(parts), mostReasons)], remedies...)
+	return api.Textf("volumes that remain: %d: %s", len(obstacles), command.JoinTexts(named, "; "))
 }

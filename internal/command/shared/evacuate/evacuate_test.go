@@ -30,6 +30,6 @@ func TestStepIsRepeatedOnlyIfThatCanHelp(t *testing.T) {
 		"for a name that recurs":   {slices.Repeat([]command.Child{succeeded}, 5), true},
 		"without a lasting effect": {slices.Repeat([]command.Child{succeeded}, 6), false},
 	} {
-		assert.Equal(t, c.isTried, exhausted(c.done, req) == "", name)
+		assert.Equal(t, c.isTried, exhausted(c.done, req).Message == "", name)
 	}
 }

@@ -56,7 +56,8 @@ func (r Restarts) WarnOfUnprotected(ctx context.Context, change ha.Change) {
 func (r Restarts) CheckWatchdogs(ctx context.Context, vg string, matters func(host string) bool) error {
 	watchdogs := r.Registry.Watchdogs(ctx, vg)
 	able := 0
-	var problems, commands []string
+	var problems []string
+	var commands []api.Text
 	for _, host := range slices.Sorted(maps.Keys(watchdogs)) {
 		if !matters(host) {
 			continue
@@ -67,14 +68,14 @@ func (r Restarts) CheckWatchdogs(ctx context.Context, vg string, matters func(ho
 			able++
 		case api.KindOf(err) == api.KindUnsupported:
 			problems = append(problems, fmt.Sprintf("%s has no working watchdog (%v)", host, err))
-			commands = append(commands, api.AdviseOn(host, "virtlvm setup").String())
+			commands = append(commands, api.Textf("%s", api.AdviseOn(host, "virtlvm setup")))
 		default:
 			api.Warn(ctx, api.WarnNotChecked, host, "%s was not checked (%s)", host, api.OneLine(err.Error()))
 		}
 	}
 	if len(problems) > 0 {
 		return refuse.Unsupported("%s; such a host could keep writing after its leases have expired, so run %s",
-			strings.Join(problems, ", and "), strings.Join(commands, " and "))
+			strings.Join(problems, ", and "), command.JoinTexts(commands, " and "))
 	}
 	if able < 2 {
 		api.Warn(ctx, api.WarnPlacement, "", "no second host is known to be able to restart it")

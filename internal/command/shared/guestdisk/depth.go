@@ -32,7 +32,7 @@ func (k Depths) localVersion(ctx context.Context, _ string, _ api.None) (uint64,
 
 // Check refuses a chain with a number of images unless every host is known to be able to run it. It asks the hosts only
 // about a chain that is longer than chain.PortableDepth.
-func (k Depths) Check(ctx context.Context, subject string, images int, remedy string) error {
+func (k Depths) Check(ctx context.Context, subject string, images int, remedy api.Text) error {
 	if images <= chain.PortableDepth {
 		return nil
 	}
@@ -69,5 +69,5 @@ func (k Depths) Limit(ctx context.Context) (limit string, unknown error) {
 
 // CheckOverlay is Check for a new overlay on a template that has a chain of some images.
 func (k Depths) CheckOverlay(ctx context.Context, template string, images int) error {
-	return k.Check(ctx, "an overlay on "+template, images+1, "make a full copy instead, and use that as the template")
+	return k.Check(ctx, "an overlay on "+template, images+1, api.Textf("make a full copy instead, and use that as the template"))
 }

@@ -69,7 +69,7 @@ func (p Paused) ActivatePaused(ctx context.Context, uuid string) error {
 // CheckPausedImage refuses an action that gives a paused guest another writable image, as a Switch does, if libvirt has
 // a lock manager other than the gate. libvirt locks the image when it opens it and again at the resume, which virtlockd
 // and sanlock refuse for as long as QEMU lives.
-func (p Paused) CheckPausedImage(action, remedy string) error {
+func (p Paused) CheckPausedImage(action string, remedy api.Text) error {
 	driver, err := LockDriver(p.Resolver)
 	if err != nil || driver.Other() == "" {
 		return err

@@ -16,17 +16,22 @@ import (
 // SilentFork ends libvirt's error if its fork for QEMU has died without a message, as when running.Deadlocks kills it.
 const SilentFork = "Process exited prior to exec"
 
-// FailureReason describes a failed job by its last message and exit code.
-func FailureReason(jobs Jobs, c command.Command, r job.Report, startErr error) string {
+// FailureReason says why a job has failed or has not started.
+func FailureReason(jobs Jobs, c command.Command, r job.Report, startErr error) api.Text {
 	switch {
 	case c.Cancelled != "":
-		return c.Cancellation()
+		return api.Text{Message: c.Cancellation()}
 	case startErr != nil && (r.State == job.Gone || r.Step == 0):
-		return startErr.Error()
+		return api.Textf("%v", startErr)
 	case r.State == job.Gone && (r.Why == job.NeverRan || r.Why == job.Missing):
-		return "the daemon stopped before the job started"
+		return api.Textf("the daemon stopped before the job started")
 	}
-	stdout, stderr, err := jobs.Output(c.Key)
+	return api.Text{Message: describeExit(jobs, c.Key, r)}
+}
+
+// describeExit describes a failed job by its last message and exit code. What a program has printed is never a remedy.
+func describeExit(jobs Jobs, key string, r job.Report) string {
+	stdout, stderr, err := jobs.Output(key)
 	if err != nil {
 		return r.String()
 	}

@@ -32,7 +32,7 @@ func (j printedJobs) Output(string) (stdout, stderr string, _ error) { return ""
 func TestFailureOfAKilledForkSaysWhatToDo(t *testing.T) {
 	const fromVirsh = "error: Failed to start domain 'vm1'\nerror: internal error: Process exited prior to exec"
 	reason := func(stderr string) string {
-		return FailureReason(printedJobs{stderr: stderr}, command.Command{}, job.Report{State: job.Exited, Code: 1}, nil)
+		return FailureReason(printedJobs{stderr: stderr}, command.Command{}, job.Report{State: job.Exited, Code: 1}, nil).Message
 	}
 
 	assert.Regexp(t, "prior to exec.*deadlock.*repeat the command", reason(fromVirsh+"\n\n"))

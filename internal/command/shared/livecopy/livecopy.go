@@ -4,7 +4,6 @@ package livecopy
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"time"
 
@@ -25,20 +24,11 @@ import (
 // thawTimeout is how long after the end of a job a thaw is retried.
 const thawTimeout = 5 * time.Minute
 
-// Thaw is ThawOrNote for a result that is joined by hand. Its note begins with the separator.
-func Thaw(ctx context.Context, k deps.Deps, c command.Command, r job.Report, uuid, guest string) (note string, err error) {
-	note, err = ThawOrNote(ctx, k, c, r, uuid, guest)
-	if note == "" {
-		return "", err
-	}
-	return "; " + note, nil
-}
-
-// ThawOrNote thaws a guest that the job could not, because it was killed or libvirt was down. Thawing twice is harmless.
+// Thaw thaws a guest that the job could not, because it was killed or libvirt was down. Thawing twice is harmless.
 // After thawTimeout it returns a note for the result instead of an error.
-func ThawOrNote(ctx context.Context, k deps.Deps, c command.Command, r job.Report, uuid, guest string) (note string, err error) {
+func Thaw(ctx context.Context, k deps.Deps, c command.Command, r job.Report, uuid, guest string) (note api.Text, err error) {
 	if r.Step == 0 || Printed(k.Jobs, c.Key, step.ThawedWord) {
-		return "", nil
+		return api.Text{}, nil
 	}
 	ended := r.Ended
 	if ended.IsZero() { // the end time was lost
@@ -46,19 +36,19 @@ func ThawOrNote(ctx context.Context, k deps.Deps, c command.Command, r job.Repor
 	}
 	snap, err := k.Guests.Observe()
 	if err == nil && snap.Liveness(uuid, guest) == running.Gone {
-		return "", nil // and libvirt need not be asked
+		return api.Text{}, nil // and libvirt need not be asked
 	}
 	err = k.Virt.Thaw(ctx, uuid)
 	if rpc.IsThawed(err) {
-		return "", nil
+		return api.Text{}, nil
 	}
 	// An agent that cannot freeze also rejects every thaw.
 	mayPass := kind.IsTransient(ctx, err) || Printed(k.Jobs, c.Key, step.FrozenWord)
 	if mayPass && (ctx.Err() != nil || k.Now().Sub(ended) < thawTimeout) {
-		return "", err
+		return api.Text{}, err
 	}
 	k.Log.Warn("cannot confirm that the guest's file systems are thawed", "guest", guest, "err", err)
-	return fmt.Sprintf("its file systems may still be frozen: run %s (%s)",
+	return api.Textf("its file systems may still be frozen: run %s (%s)",
 		api.AdviseOn(k.Host, "virsh domfsthaw %s", guest), api.OneLine(err.Error())), nil
 }
 

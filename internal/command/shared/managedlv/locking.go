@@ -55,12 +55,12 @@ func (l Locking) HeldExclusively(ctx context.Context, w activation.Owner, v mode
 	return l.Holds(w, v) && actual.Is(model.ModeEX), nil
 }
 
-// WrittenSinceNote returns a warning if the command no longer holds a volume that it completed before a reboot.
-func (l Locking) WrittenSinceNote(w activation.Owner, v model.Volume) string {
+// WrittenSinceNote returns a note if the command no longer holds a volume that it completed before a reboot.
+func (l Locking) WrittenSinceNote(w activation.Owner, v model.Volume) api.Text {
 	if l.Holds(w, v) {
-		return ""
+		return api.Text{}
 	}
-	return "; it may have been modified since"
+	return api.Textf("it may have been modified since")
 }
 
 // LeftByExecutor returns nil if the executor of a command does not hold a volume, and so is not writing to it. A guest

@@ -4,7 +4,6 @@ package managedlv
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -145,20 +144,20 @@ func CheckPlain(v model.Volume) error {
 }
 
 // KeptNote explains why an incomplete volume could not be removed. It returns the error instead if a retry may help.
-func KeptNote(volume string, err error) (note string, again error) {
+func KeptNote(volume string, err error) (note api.Text, again error) {
 	if err == nil {
-		return "", nil
+		return api.Text{}, nil
 	}
 	switch api.KindOf(err) {
 	case api.KindInUse, api.KindHeld:
-		return fmt.Sprintf("; the incomplete volume %s remains: %v; remove it with %s once it is no longer in use",
+		return api.Textf("the incomplete volume %s remains: %v; remove it with %s once it is no longer in use",
 			volume, err, api.Advise("virtlvm volume delete %s", volume)), nil
 	case api.KindOutOfScope:
-		return fmt.Sprintf("; the incomplete copy %s remains: %v", volume, err), nil
+		return api.Textf("the incomplete copy %s remains: %v", volume, err), nil
 	case api.KindForbidden: // another command created it
-		return fmt.Sprintf("; %v", err), nil
+		return api.Textf("%v", err), nil
 	}
-	return "", err
+	return api.Text{}, err
 }
 
 // ContentTags returns the tags that describe the image on a volume.

@@ -3,6 +3,7 @@ package managedlv
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 
 	"virtlvm/internal/api"
@@ -85,7 +86,7 @@ func (z Zeroer) earlierJob(ctx context.Context, c command.Command) (hadJob bool,
 	if err != nil {
 		return true, refuse.Undetermined("%v", err)
 	}
-	return true, errors.New("zeroing failed: " + jobrun.FailureReason(z.Jobs, c, report, nil))
+	return true, fmt.Errorf("zeroing failed: %s", jobrun.FailureReason(z.Jobs, c, report, nil))
 }
 
 // ZeroingStatus is Status for a command whose only job zeroes the range from..to.

@@ -74,37 +74,38 @@ func (g NewGuest) IsRegistered(ctx context.Context, vg string) (bool, error) {
 }
 
 // RegisterIfPossible is Register for a guest whose copied disks are worth more than its registration. It warns of one that stays
-// unregistered, and returns only a retryable error. The note continues the command's result.
-func (g NewGuest) RegisterIfPossible(ctx context.Context, w activation.Owner) (note string, _ error) {
+// unregistered, and returns only a retryable error. The notes are for the command's result.
+func (g NewGuest) RegisterIfPossible(ctx context.Context, w activation.Owner) (notes []api.Text, _ error) {
 	dom, err := g.Local().Definition(g.Name, g.UUID)
 	if err != nil || dom == nil { // it can have been undefined since a crash
-		return "", err
+		return nil, err
 	}
 
 	vg, err := g.recordVG(ctx, dom)
 	if kind.IsTransient(ctx, err) {
-		return "", err
+		return nil, err
 	}
 	if err != nil {
 		api.Warn(ctx, api.WarnProtection, "", "guest %s %s", g.Name, NotRegistered(g.Host, err.Error()))
-		return "", nil
+		return nil, nil
 	}
 
 	err = g.Register(ctx, w, vg)
 	if kind.IsTransient(ctx, err) {
-		return "", err
+		return nil, err
 	}
 	if err != nil {
 		api.Warn(ctx, api.WarnProtection, "", "guest %s %s; correct that, and run %s",
 			g.Name, NotRegistered(g.Host, "its record cannot be written ("+api.OneLine(err.Error())+")"),
 			api.Advise("virtlvm guest register %s", g.Name))
-		return "", nil
+		return nil, nil
 	}
-	note = "; it " + registered
+	notes = append(notes, api.Textf("it %s", registered))
 	if entry, _ := g.Registry.Lookup(g.UUID); len(g.Hosts) > 0 && len(entry.Rules().Hosts) > 0 {
-		note += "; it may run only on " + strings.Join(entry.Rules().Hosts, " or ") + ", so that its secrets reach no other host"
+		hosts := strings.Join(entry.Rules().Hosts, " or ")
+		notes = append(notes, api.Textf("it may run only on %s, so that its secrets reach no other host", hosts))
 	}
-	return note, nil
+	return notes, nil
 }
 
 // recordVG returns the VG of the guest's first exclusive disk. The error says why the guest cannot be registered.

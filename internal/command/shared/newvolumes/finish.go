@@ -1,11 +1,11 @@
 package newvolumes
 
 import (
-	"cmp"
 	"context"
 	"os"
 	"strings"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
@@ -36,27 +36,24 @@ func (k sequence[A, P]) conclude(ctx context.Context, r *kind.Run[P], product Pr
 	if err != nil {
 		return err
 	}
-	if failure != "" {
-		return product.Discard(ctx, failure)
+	if failure != nil {
+		return product.Discard(ctx, api.Textf("%v", failure))
 	}
 	return product.Commit(ctx, k.Deps, r.Attempt)
 }
 
 // jobFailure ensures that the job can no longer run, and returns why the outputs are not valid, if they are not.
-func (k sequence[A, P]) jobFailure(ctx context.Context, a *kind.Attempt, product Product) (string, error) {
+func (k sequence[A, P]) jobFailure(ctx context.Context, a *kind.Attempt, product Product) (failure, _ error) {
 	startErr := a.Status.StartErr
-	if product.NoJob && startErr != nil {
-		return startErr.Error(), nil
-	}
 	if product.NoJob {
-		return "", nil
+		return startErr, nil
 	}
 
 	report, err := jobrun.Result(ctx, k.Jobs, a.Key)
 	if err != nil || report.OK() {
-		return "", err
+		return nil, err
 	}
-	return jobrun.FailureReason(k.Jobs, a.Command, report, startErr), nil
+	return command.ErrorOf(jobrun.FailureReason(k.Jobs, a.Command, report, startErr)), nil
 }
 
 // Commit ends a command whose outputs have been filled. It fails the command if one of them is lost.
@@ -66,40 +63,41 @@ func (p Product) Commit(ctx context.Context, d deps.Deps, a *kind.Attempt) error
 		return err
 	}
 	if lost != "" {
-		return p.Discard(ctx, lost)
+		return p.Discard(ctx, api.Text{Message: lost})
 	}
-	p.Notes.Continue(writtenSince)
+	p.Notes.Add("%s", writtenSince)
 	return p.done(a)
 }
 
-// Discard removes the outputs, and ends the command as a failure.
-func (p Product) Discard(ctx context.Context, failure string) error {
+// Discard removes the outputs, and ends the command as a failure. The notes say what else remains.
+func (p Product) Discard(ctx context.Context, reason api.Text, notes ...api.Text) error {
+	failed := kind.WithNotes(p.failed("%s", reason), notes...)
 	for _, out := range p.Outputs {
 		remains, err := out.Discard(ctx)
 		if err != nil {
 			return err
 		}
-		failure += remains
+		failed = kind.WithNotes(failed, remains)
 	}
-	return p.failed(failure)
+	return failed
 }
 
 // commitOutputs commits every output that it can. lost says why it could not commit the others.
-func (p Product) commitOutputs(ctx context.Context, d deps.Deps, a *kind.Attempt) (writtenSince, lost string, _ error) {
+func (p Product) commitOutputs(ctx context.Context, d deps.Deps, a *kind.Attempt) (writtenSince api.Text, lost string, _ error) {
 	var reasons []string
 	for _, out := range p.Outputs {
 		state, volume, err := out.State(ctx)
 		if err != nil {
-			return "", "", err
+			return api.Text{}, "", err
 		}
 		wasCommittedEarlier := state != dest.Incomplete && volume.LV != ""
-		if wasCommittedEarlier {
-			writtenSince = cmp.Or(writtenSince, d.Locking().WrittenSinceNote(a.Owner(), volume))
+		if wasCommittedEarlier && writtenSince.Message == "" {
+			writtenSince = d.Locking().WrittenSinceNote(a.Owner(), volume)
 		}
 
 		reason, err := out.Commit(ctx)
 		if err != nil {
-			return "", "", err
+			return api.Text{}, "", err
 		}
 		if reason != "" {
 			reasons = append(reasons, reason)

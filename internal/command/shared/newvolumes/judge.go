@@ -72,9 +72,9 @@ func (p Product) Judge(ctx context.Context, d deps.Deps, a *kind.Attempt) error 
 	case len(complete) > 0:
 		return p.done(a)
 	case len(foreign) > 0 && len(incomplete) == 0:
-		return p.failed(a.Executor + " became unavailable, and another command has since modified " + foreign.String())
+		return p.failed("%s became unavailable, and another command has since modified %s", a.Executor, foreign)
 	case len(incomplete) == 0:
-		return p.failed(a.Executor + " became unavailable before it created anything")
+		return p.failed("%s became unavailable before it created anything", a.Executor)
 	}
 
 	first := incomplete[0].volume

@@ -57,8 +57,8 @@ type Publisher[P any] interface {
 	Publish(ctx context.Context, w activation.Owner, p P) (Notes, error)
 	// Install does what remains before the guest may start. It is not repeated once an output has been committed.
 	Install(ctx context.Context, w activation.Owner, p P) (Notes, error)
-	// Withdraw removes what a failed Publish has left. The note, which starts with a semicolon, says what remains.
-	Withdraw(ctx context.Context, w activation.Owner, p P) (note string, err error)
+	// Withdraw removes what a failed Publish has left. The notes say what remains.
+	Withdraw(ctx context.Context, w activation.Owner, p P) (Notes, error)
 }
 
 // Kind turns a Producer, which may also be a Placer and a Publisher, into a command type.

@@ -12,11 +12,10 @@ import (
 )
 
 func TestOnlyASuccessHasTheNotesOfItsProduct(t *testing.T) {
-	product := Product{Action: "copy 100%", Success: "copied 100%"}
-	product.Notes.Continue(", verified")
+	product := Product{Action: "copy 100%", Success: "copied 100%, verified"}
 	product.Notes.Add("%s is %s", "vda", "vg/a")
-	product.Notes.Continue("")
-	product.Notes.Continue("; it is 5% larger")
+	product.Notes.Add("%s", command.NoteOf(""))
+	product.Notes.Add("%s", command.NoteOf("; it is 5% larger"))
 	product.Notes.Add("it is registered")
 
 	for want, end := range map[string]func(*kind.Attempt) error{

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -32,7 +33,7 @@ func (k sequence[A, P]) concludeGuest(ctx context.Context, r *kind.Run[P], produ
 	if err != nil {
 		return err
 	}
-	if failure != "" {
+	if failure != nil {
 		return k.withdraw(ctx, r, product, failure)
 	}
 	r.Committed()
@@ -46,12 +47,12 @@ func (k sequence[A, P]) concludeGuest(ctx context.Context, r *kind.Run[P], produ
 	if r.Retries(ctx, err) {
 		return err
 	}
-	if err != nil {
-		lost = err.Error()
+	if err == nil && lost != "" {
+		err = errors.New(lost)
 	}
-	if lost != "" {
-		return kind.Failed("cannot %s: %s; the guest is defined on %s but cannot start: repeat the command, "+
-			"after undefining the guest if it is a new one, and delete what remains of %s", product.Action, lost, k.Host, outputs)
+	if err != nil {
+		return kind.Failed("cannot %s: %v; the guest is defined on %s but cannot start: repeat the command, "+
+			"after undefining the guest if it is a new one, and delete what remains of %s", product.Action, err, k.Host, outputs)
 	}
 
 	product.Notes = append(product.Notes, notes...)
@@ -61,39 +62,39 @@ func (k sequence[A, P]) concludeGuest(ctx context.Context, r *kind.Run[P], produ
 // publishOnce passes the commit point unless an earlier attempt has, or returns why the command has failed.
 func (k sequence[A, P]) publishOnce(
 	ctx context.Context, r *kind.Run[P], product Product, outputs observed,
-) (_ Notes, failure string, _ error) {
+) (_ Notes, failure, _ error) {
 	isPublished, err := k.publisher.Published(ctx, r.Plan)
 	if err != nil || isPublished {
-		return nil, "", err
+		return nil, nil, err
 	}
 	failure, err = k.jobFailure(ctx, r.Attempt, product)
-	if err != nil || failure != "" {
+	if err != nil || failure != nil {
 		return nil, failure, err
 	}
 	// The guest may have been changed since a command that had done everything. Less proves nothing, because an erase
 	// also removes the tag.
 	hasDoneEverything := outputs.anyCommittedBy(r.Key) && len(outputs.in(dest.Incomplete)) == 0
 	if hasDoneEverything {
-		return nil, "", nil
+		return nil, nil, nil
 	}
 
 	if r.Cancelled != "" {
-		return nil, r.Cancellation(), nil
+		return nil, errors.New(r.Cancellation()), nil
 	}
 	for _, o := range outputs {
 		if !k.Locking().Holds(r.Owner(), o.volume) { // holds end with a reboot, and when a rollback begins
-			return nil, "the command was interrupted before " + o.name + " was complete; repeat it", nil
+			return nil, fmt.Errorf("the command was interrupted before %s was complete; repeat it", o.name), nil
 		}
 	}
 	notes, err := k.publisher.Publish(ctx, r.Owner(), r.Plan)
 	if err != nil && !r.Retries(ctx, err) {
-		return nil, err.Error(), nil
+		return nil, err, nil
 	}
-	return notes, "", err
+	return notes, nil, err
 }
 
 // withdraw ends a command that has failed before its commit point.
-func (k sequence[A, P]) withdraw(ctx context.Context, r *kind.Run[P], product Product, failure string) error {
+func (k sequence[A, P]) withdraw(ctx context.Context, r *kind.Run[P], product Product, failure error) error {
 	remains, err := k.publisher.Withdraw(ctx, r.Owner(), r.Plan)
 	if err != nil {
 		return err
@@ -101,7 +102,7 @@ func (k sequence[A, P]) withdraw(ctx context.Context, r *kind.Run[P], product Pr
 	if err := k.Intents().EndIntent(ctx, r.Owner(), product.Guest); err != nil {
 		return err
 	}
-	return product.Discard(deps.SilenceOf(k.Deps).Discarding(ctx), failure+remains)
+	return product.Discard(deps.SilenceOf(k.Deps).Discarding(ctx), api.Textf("%v", failure), remains...)
 }
 
 // install lets a published guest start. lost says why an output cannot be committed.
@@ -120,7 +121,7 @@ func (k sequence[A, P]) install(
 
 // runNext runs the commands that follow a success, and adds their results to its own.
 func (k sequence[A, P]) runNext(ctx context.Context, a *kind.Attempt, product Product) error {
-	summary := product.announce(a)
+	a.NoteAll(product.Notes)
 	if err := a.Release(ctx); err != nil {
 		return err
 	}
@@ -139,16 +140,21 @@ func (k sequence[A, P]) runNext(ctx context.Context, a *kind.Attempt, product Pr
 		case child.Status == command.ChildRunning:
 			return kind.Waiting("command %d (%s) has not finished", child.ID, request.Kind)
 		case hasFailed && isOptional:
-			api.Warn(ctx, api.WarnProtection, "", "%s failed: %v", request.Kind, failureOf(child, err))
+			api.Warn(ctx, api.WarnProtection, "", "%s failed: %s", request.Kind, failureOf(child, err))
 		case hasFailed || err != nil:
-			a.Note("the guest remains, but %s failed: %s", request.Kind, api.OneLine(failureOf(child, err).Error()))
-			return kind.Failed(summary.format, summary.args...)
+			a.Note("the guest remains, but %s failed: %s", request.Kind, command.OneLine(failureOf(child, err)))
+			return kind.Failed("%s", product.Success)
 		default:
-			a.Note("%s", child.Result())
+			a.NoteAll(child.Lines())
 		}
 	}
-	return kind.Done(summary.format, summary.args...)
+	return kind.Done("%s", product.Success)
 }
 
 // failureOf returns why a sub-command has not succeeded. err is that of its submission.
-func failureOf(child command.Child, err error) error { return cmp.Or(err, errors.New(child.Result())) }
+func failureOf(child command.Child, err error) api.Text {
+	if err != nil {
+		return api.Textf("%v", err)
+	}
+	return child.Text()
+}

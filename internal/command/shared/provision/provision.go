@@ -94,7 +94,7 @@ func (k Base) Product(c command.Command, p Plan) newvolumes.Product {
 		out.Outputs = append(out.Outputs, v)
 		out.Notes.Add("%s is %s (%s, %s)", d.Target, d.Volume, api.FormatSize(d.Size), d.method())
 	}
-	out.Notes.Continue(p.Note)
+	out.Notes.Add("%s", command.NoteOf(p.Note))
 	out.Next = p.followUp().Requests()
 	return out
 }

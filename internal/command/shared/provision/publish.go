@@ -2,7 +2,6 @@ package provision
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"virtlvm/internal/api"
@@ -81,27 +80,29 @@ func (Base) Install(context.Context, activation.Owner, Plan) (newvolumes.Notes, 
 }
 
 // Withdraw implements newvolumes.Publisher.
-func (k Base) Withdraw(ctx context.Context, w activation.Owner, p Plan) (note string, err error) {
+func (k Base) Withdraw(ctx context.Context, w activation.Owner, p Plan) (notes newvolumes.Notes, _ error) {
 	defined, err := k.defined(p)
 	if err != nil || k.lostUUID(ctx, p) != nil {
-		return "", err
+		return nil, err
 	}
 	if p.Register {
-		note, err = managedlv.KeptNote(record.VolumeName(p.VG, p.UUID), k.discardRecord(ctx, w, p))
+		kept, err := managedlv.KeptNote(record.VolumeName(p.VG, p.UUID), k.discardRecord(ctx, w, p))
 		if err != nil {
-			return "", err
+			return nil, err
 		}
+		notes.Add("%s", kept)
 	}
 	if !defined {
-		return note, nil
+		return notes, nil
 	}
 
 	tolerate.Warn(ctx, "remove the UEFI variables of guest "+p.Name, k.removeVariables(p))
 	err = k.Editor().Edit(ctx, w.Key, definition.Guest{Name: p.Name, UUID: p.UUID}, definition.Undefine())
 	if err != nil && !kind.IsTransient(ctx, err) { // a clean-up is repeated also in a cancelled command
-		return fmt.Sprintf("%s; its definition remains on %s: %v", note, k.Host, err), nil
+		notes.Add("its definition remains on %s: %v", k.Host, err)
+		return notes, nil
 	}
-	return note, err
+	return notes, err
 }
 
 func (k Base) discardRecord(ctx context.Context, w activation.Owner, p Plan) error {

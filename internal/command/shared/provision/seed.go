@@ -65,12 +65,12 @@ func (p *SeedPlan) Over(ctx context.Context, c seed.Content) (seed.Content, erro
 	return c, nil
 }
 
-// Note continues the result of a command with the addresses. The plan may be nil.
-func (p *SeedPlan) Note() string {
+// Note names the addresses in the result of a command. The plan may be nil.
+func (p *SeedPlan) Note() api.Text {
 	if p == nil || p.Addresses.Summary == "" {
-		return ""
+		return api.Text{}
 	}
-	return "; cloud-init gives it " + p.Addresses.Summary
+	return api.Textf("cloud-init gives it %s", p.Addresses.Summary)
 }
 
 // Explain adds the addresses to a description. The plan may be nil.

@@ -2,7 +2,6 @@ package rules
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -52,10 +51,10 @@ func CheckMigration(ctx context.Context, rules placement.Rules, to string) error
 }
 
 // groupRemedy says how a guest can get to a host without breaking the rule of its keep-together group.
-func groupRemedy(rules placement.Rules, verdict placement.Verdict, to string) string {
+func groupRemedy(rules placement.Rules, verdict placement.Verdict, to string) api.Text {
 	for _, mate := range rules.Mates() {
 		if rules.Layout.Host(mate.UUID) != "" && !mate.Allows(to) {
-			return fmt.Sprintf("%s is not allowed on %s, so choose another host, or leave the group with %s",
+			return api.Textf("%s is not allowed on %s, so choose another host, or leave the group with %s",
 				mate.Name, to, api.Advise("virtlvm guest set %s --together \"\"", rules.Name))
 		}
 	}
@@ -64,7 +63,7 @@ func groupRemedy(rules placement.Rules, verdict placement.Verdict, to string) st
 	for _, host := range slices.Sorted(maps.Keys(verdict.Away)) {
 		names = append(names, verdict.Away[host]...)
 	}
-	return "move them together with " + api.Advise("virtlvm guest migrate %s --to-host %s", names, to).String()
+	return api.Textf("move them together with %s", api.Advise("virtlvm guest migrate %s --to-host %s", names, to))
 }
 
 // WarnOfSplit warns if a plan leaves the keep-together group of a guest on several hosts. The layout is that after the plan.

@@ -1,6 +1,9 @@
 package schedule
 
-import "virtlvm/internal/command"
+import (
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+)
 
 // State is how far an attempt has come.
 type State int
@@ -30,7 +33,7 @@ type Attempt struct {
 	State State
 	Child command.Child
 	// Reason explains the states Failed, Unknown and Refused.
-	Reason string
+	Reason api.Text
 	// Pausing is set while the task's Pause lasts.
 	Pausing bool
 }

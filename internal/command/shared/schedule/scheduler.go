@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/env"
@@ -57,10 +58,10 @@ func (s *Scheduler) observe(ctx context.Context, parent command.Command, task Ta
 		attempt.State = Done
 	case command.ChildFailed:
 		attempt.State = Failed
-		attempt.Reason = attempt.Child.Result()
+		attempt.Reason = attempt.Child.Text()
 	case command.ChildUnknown:
 		attempt.State = Unknown
-		attempt.Reason = attempt.Child.Result()
+		attempt.Reason = attempt.Child.Text()
 	}
 	attempt.Pausing = s.pausing(attempt)
 	return attempt, nil
@@ -93,20 +94,20 @@ func (s *Scheduler) current(ctx context.Context, parent command.Command, task Ta
 }
 
 // unsubmitted returns the state of an attempt that has no sub-command, and the reason if it was refused.
-func (s *Scheduler) unsubmitted(parent command.Command, attempt Attempt, earlier Report) (State, string) {
+func (s *Scheduler) unsubmitted(parent command.Command, attempt Attempt, earlier Report) (State, api.Text) {
 	if reason, refused := s.refusals.find(parent.Key, attempt.key()); refused {
 		return Refused, reason
 	}
 
 	switch {
 	case earlier.rulesOut(attempt.Task):
-		return Skipped, ""
+		return Skipped, api.Text{}
 	case parent.Cancelled != "":
-		return Cancelled, ""
+		return Cancelled, api.Text{}
 	case earlier.holdsBack(attempt.Task):
-		return Waiting, ""
+		return Waiting, api.Text{}
 	}
-	return Ready, ""
+	return Ready, api.Text{}
 }
 
 // pausing reports whether an attempt's sub-command has ended less than the task's Pause ago.
@@ -154,7 +155,7 @@ func (s *Scheduler) Refuse(ctx context.Context, parent command.Command, why erro
 		return
 	}
 	for _, attempt := range attempts {
-		s.refusals.add(parent.Key, attempt.key(), why.Error())
+		s.refusals.add(parent.Key, attempt.key(), api.Textf("%v", why))
 	}
 }
 

@@ -166,7 +166,7 @@ func TestRetries(t *testing.T) {
 			attempt := observe(t, s, test.parent, lettered(Task{Retries: true}))[0]
 			assert.Equal(t, test.retry, attempt.Retry)
 			assert.Equal(t, test.state, attempt.State)
-			assert.Equal(t, test.reason, attempt.Reason)
+			assert.Equal(t, test.reason, attempt.Reason.Message)
 		})
 	}
 }
@@ -207,7 +207,7 @@ func TestRefusalsAreRemembered(t *testing.T) {
 			s.Forget(command.Command{Key: "kvm-a-2"})
 			report := observe(t, s, parent, tasks)
 			assert.Equal(t, []State{Refused, Skipped}, states(report))
-			assert.Equal(t, refusal.Error(), report[0].Reason)
+			assert.Equal(t, refusal.Error(), report[0].Reason.Message)
 
 			s.Forget(parent)
 			assert.Equal(t, []State{Ready, Waiting}, states(observe(t, s, parent, tasks)))

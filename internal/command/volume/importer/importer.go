@@ -40,7 +40,8 @@ func (k volumeImport) Product(c command.Command, p imageimport.Plan) newvolumes.
 	return newvolumes.Product{
 		Outputs: []dest.Dest{dest.NewVolume(k.Deps, activation.Owner{Key: c.Key}, p.Volume, p.Tags...)},
 		Action:  fmt.Sprintf("import %s to %s", p.Source, p.Volume),
-		Success: fmt.Sprintf("imported %s to %s, verified%s", p.Source, p.Volume, p.Note),
+		Success: fmt.Sprintf("imported %s to %s, verified", p.Source, p.Volume),
+		Notes:   newvolumes.Notes{command.NoteOf(p.Note)},
 	}
 }
 

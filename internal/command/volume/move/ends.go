@@ -158,17 +158,23 @@ func (d moveDisk) sourceTags() []string {
 	return storage.Layer{Image: api.Image{Format: d.Format}}.Tags()
 }
 
-// leftoverNote describes the source after a move. marked is the wording for a volume, such as "is marked".
-func (d moveDisk) leftoverNote(key, marked string) string {
+// leftoverNotes describe the source after a move, and what the plan has noted. marked is the wording for a volume, such as "is marked".
+func (d moveDisk) leftoverNotes(key, marked string) []api.Text {
+	planned := command.NoteOf(d.Note, d.compaction(), blockPull())
 	if d.fromDevice() {
-		return d.deviceLeftover() + d.Note
+		return []api.Text{{Message: d.deviceLeftover()}, planned}
 	}
 	text := d.Volume + " " + marked + " as superseded"
 	if d.fromFile() {
 		text = fmt.Sprintf("%s was renamed to %s", d.Volume, d.File.Path+suffixSuperseded+key)
 	}
-	return text + noteDeleteIt + d.Note
+	return []api.Text{{Message: text + noteDeleteIt}, planned}
 }
+
+// compaction and blockPull are what the note of a disk can advise.
+func (d moveDisk) compaction() api.Remedy { return api.Advise("virtlvm volume compact %s", d.Dest) }
+
+func blockPull() api.Remedy { return api.Advise("virsh blockpull") }
 
 // What a result says about a source that remains.
 const (

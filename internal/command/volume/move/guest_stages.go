@@ -119,20 +119,24 @@ func (k guestMove) finishStages(ctx context.Context, r *guestMoveRun) error {
 	if err != nil {
 		return err
 	}
-	var texts []string // of the stages that have succeeded
+	var texts []api.Text // of the stages that have succeeded
 	var result api.MoveResult
 	for _, stage := range done {
 		if stage.Status != command.ChildDone {
-			return stageFailed(r, texts, "%s", stage.Result())
+			r.NoteAll(texts)
+			return kind.FailedWith(stage.Lines()...)
 		}
-		texts = append(texts, stage.Result())
+		texts = append(texts, stage.Lines()...)
 		result = withStageResult(result, stage.Answer)
 	}
 
 	requests := plan.stageRequests()
 	if len(done) == len(requests) {
 		r.SetResult(result)
-		return kind.Done("%s", plan.withoutPruned(strings.Join(texts, "; ")))
+		for i := range texts {
+			texts[i].Message = plan.withoutPruned(texts[i].Message)
+		}
+		return kind.DoneWith(texts...)
 	}
 	next := requests[len(done)]
 	if r.Cancelled != "" {
@@ -178,7 +182,8 @@ func (k guestMove) checkImage(ctx context.Context, name string) error {
 	return err
 }
 
-// withoutPruned removes from a result what the move has said about its sources, because the prune reports on each.
+// withoutPruned removes from a statement what the move has said about its sources, because the prune reports on each. A stage that
+// ran on release 0.6.0 has one statement with all its clauses.
 func (p guestMovePlan) withoutPruned(text string) string {
 	var clauses []string
 	for clause := range strings.SplitSeq(text, "; ") {
@@ -196,8 +201,8 @@ func (p guestMovePlan) withoutPruned(text string) string {
 }
 
 // stageFailed ends the sequence. It also reports what the earlier stages have done.
-func stageFailed(r *guestMoveRun, earlier []string, format string, args ...any) error {
-	noteAll(r.Attempt, earlier)
+func stageFailed(r *guestMoveRun, earlier []api.Text, format string, args ...any) error {
+	r.NoteAll(earlier)
 	return kind.Failed(format, args...)
 }
 

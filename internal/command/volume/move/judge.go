@@ -2,8 +2,6 @@ package move
 
 import (
 	"context"
-	"fmt"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -28,7 +26,7 @@ func (k mover) judge(ctx context.Context, cmd command.Command, plan movePlan) er
 // judgeDisks combines the outcomes of all disks. The move has succeeded only if each disk has.
 func (k mover) judgeDisks(ctx context.Context, cmd command.Command, plan movePlan) error {
 	anyFailed := false
-	var texts []string
+	var texts []api.Text
 	for _, disk := range plan.Disks {
 		judged := k.judgeDisk(ctx, cmd, plan, disk)
 		switch kind.OutcomeOf(judged) {
@@ -38,13 +36,13 @@ func (k mover) judgeDisks(ctx context.Context, cmd command.Command, plan movePla
 			anyFailed = true
 		case command.Done:
 		}
-		texts = append(texts, judged.Error())
+		texts = append(texts, kind.StatementsOf(judged)...)
 	}
 
 	if anyFailed {
-		return kind.Failed("%s", strings.Join(texts, "; "))
+		return kind.FailedWith(texts...)
 	}
-	return kind.Done("%s", strings.Join(texts, "; "))
+	return kind.DoneWith(texts...)
 }
 
 // judgeDisk judges one disk from its tags.
@@ -179,7 +177,7 @@ func (d moveDisk) moved(format string, args ...any) error {
 	if !d.fromDevice() {
 		return kind.Done(format, args...)
 	}
-	return kind.Done("%s; %s", fmt.Sprintf(format, args...), d.deviceLeftover())
+	return kind.WithNotes(kind.Done(format, args...), api.Text{Message: d.deviceLeftover()})
 }
 
 // nothingCreated is the outcome for a disk whose executor has not created the destination.

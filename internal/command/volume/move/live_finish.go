@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
@@ -125,8 +126,8 @@ func (k mover) switchOrRollBack(ctx context.Context, r *kind.Attempt, plan moveP
 			if wait != "" {
 				return kind.Undecided("%s", wait)
 			}
-			leftover := disk.leftoverNote(r.Key, "is inactive and marked")
-			result.moved = append(result.moved, fmt.Sprintf("disk %s of guest %s is on %s", disk.target(), plan.Guest, disk.Dest), leftover)
+			result.moved = append(result.moved, api.Textf("disk %s of guest %s is on %s", disk.target(), plan.Guest, disk.Dest))
+			result.moved = append(result.moved, disk.leftoverNotes(r.Key, "is inactive and marked")...)
 
 		case notArrived:
 			late, err := k.beginsLate(ctx, plan, disk)
@@ -150,11 +151,11 @@ func (k mover) switchOrRollBack(ctx context.Context, r *kind.Attempt, plan moveP
 
 // liveResult collects what has become of the disks of a live move.
 type liveResult struct {
-	moved   []string     // the clauses about the disks that are on their destinations
+	moved   []api.Text   // the clauses about the disks that are on their destinations
 	defined redefinition // the update of the definitions for those disks
 	failed  []moveDisk   // the disks that were rolled back
 	reason  string       // why the last of them has failed
-	notes   []string     // what remains of their destinations
+	notes   []api.Text   // what remains of their destinations
 }
 
 // outcome is a failure if any disk was rolled back, and then also names the disks that have moved.
@@ -163,17 +164,18 @@ func (l liveResult) outcome(r *kind.Attempt, plan movePlan) error {
 		return l.defined.outcome(r, l.moved)
 	}
 
-	reason := l.reason
+	reason := api.Text{Message: l.reason}
 	switch {
 	case r.Cancelled != "":
-		reason = r.Cancellation()
+		reason = api.Text{Message: r.Cancellation()}
 	case r.Status.StartErr != nil:
-		reason = r.Status.StartErr.Error()
+		reason = api.Textf("%v", r.Status.StartErr)
 	}
-	noteAll(r, l.notes)
+	r.NoteAll(l.notes)
 	if len(l.moved) > 0 {
 		r.Note("however, %s", l.moved[0])
-		noteAll(r, slices.Concat(l.moved[1:], l.defined.notes))
+		r.NoteAll(l.moved[1:])
+		noteAll(r, l.defined.notes)
 	}
 	return kind.Failed("cannot move %s: %s; guest %s continues to use %s", fromTo(l.failed), reason, plan.Guest, sourceNames(l.failed))
 }
@@ -314,27 +316,27 @@ func (k mover) heldBy(id model.VolumeID, uuid string) bool {
 }
 
 // rollBack leaves the guest as it is and removes the destination. The note says what remains of that.
-func (k mover) rollBack(ctx context.Context, work activation.Owner, disk liveDisk) (note string, err error) {
+func (k mover) rollBack(ctx context.Context, work activation.Owner, disk liveDisk) (note api.Text, err error) {
 	// The source loses its superseded tag only if this command set it, because another move may have done so while this
 	// host was down. For a destination file, which has no pivot tag, it is enough that the guest still runs on the source.
 	stillOnSource := disk.toFile() && disk.location == onSource
 	if disk.dst.pivot || stillOnSource {
 		if err := k.retagSource(ctx, work, disk.moveDisk, nil, disk.outdatedTags()); err != nil {
-			return "", err
+			return api.Text{}, err
 		}
 	}
 	if disk.fromDevice() {
 		if err := k.unmanagedSource(work, disk.moveDisk).reinstate(ctx); err != nil {
-			return "", err
+			return api.Text{}, err
 		}
 	}
 	if err := k.undoDefinition(ctx, work.Key, disk.moveDisk, disk.dst); err != nil {
-		return "", err
+		return api.Text{}, err
 	}
 
 	// End the guest's hold on the destination.
 	if err := k.Engine.SyncHolds(ctx, work.Guest); err != nil {
-		return "", err
+		return api.Text{}, err
 	}
 	return discard(ctx, k.output(work, disk.moveDisk))
 }

@@ -152,12 +152,8 @@ func (p movePlan) explain(d *command.Description) {
 	}
 }
 
-// noteAll adds clauses to the result of a command.
-func noteAll(r *kind.Attempt, notes []string) {
-	for _, note := range notes {
-		r.Note("%s", note)
-	}
-}
+// noteAll adds clauses without remedies to the result of a command.
+func noteAll(r *kind.Attempt, notes []string) { r.NoteAll(command.Statements(notes)) }
 
 // withNotes joins a text and its notes, where they are not the result of a command.
 func withNotes(text string, notes []string) string {
@@ -165,7 +161,7 @@ func withNotes(text string, notes []string) string {
 }
 
 // discard removes an incomplete destination. The note says what remains of it, or is empty.
-func discard(ctx context.Context, output dest.Dest) (note string, err error) {
+func discard(ctx context.Context, output dest.Dest) (note api.Text, err error) {
 	note, err = output.Discard(ctx)
-	return api.OneLine(strings.TrimPrefix(note, "; ")), err
+	return command.OneLine(note), err
 }

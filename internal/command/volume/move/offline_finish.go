@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/jobrun"
@@ -56,7 +57,7 @@ func (k mover) finishOffline(ctx context.Context, r *kind.Attempt, plan movePlan
 		return err
 	}
 	if reason != "" {
-		return k.abortOffline(ctx, r, plan, disks, reason)
+		return k.abortOffline(ctx, r, plan, disks, api.Text{Message: reason})
 	}
 	return k.commitOffline(ctx, r, plan, disks)
 }
@@ -226,7 +227,7 @@ func (k mover) commitOffline(ctx context.Context, r *kind.Attempt, plan movePlan
 		}
 	}
 
-	var moved []string
+	var moved []api.Text
 	var defined redefinition
 	for _, disk := range disks {
 		if err := k.markComplete(ctx, work, plan, disk.moveDisk, disk.dst, &defined); err != nil {
@@ -235,7 +236,8 @@ func (k mover) commitOffline(ctx context.Context, r *kind.Attempt, plan movePlan
 		if err := k.retagSource(ctx, work, disk.moveDisk, nil, []string{pivotTag}); err != nil {
 			return err
 		}
-		moved = append(moved, disk.movedText(), disk.leftoverNote(r.Key, "is marked"))
+		moved = append(moved, api.Text{Message: disk.movedText()})
+		moved = append(moved, disk.leftoverNotes(r.Key, "is marked")...)
 	}
 	return defined.outcome(r, moved)
 }
@@ -250,7 +252,7 @@ func (d offlineDisk) movedText() string {
 }
 
 // abortOffline gives source files their names back, and removes the copies that are certainly not needed.
-func (k mover) abortOffline(ctx context.Context, r *kind.Attempt, plan movePlan, disks []offlineDisk, reason string) error {
+func (k mover) abortOffline(ctx context.Context, r *kind.Attempt, plan movePlan, disks []offlineDisk, reason api.Text) error {
 	k.ZeroFirst = k.ZeroFirst.Pinned() // Discard must zero only a copy that giveUp has marked
 	work := plan.work(r.Key)
 	for _, disk := range disks {

@@ -121,7 +121,7 @@ func (p movePlan) thinNote(disk moveDisk, content storage.Volume) string {
 		return ""
 	}
 
-	remedy := fmt.Sprintf(": run %s when the guest is shut off", api.Advise("virtlvm volume compact %s", disk.Dest))
+	remedy := fmt.Sprintf(": run %s when the guest is shut off", disk.compaction())
 	switch {
 	case disk.Format == storage.Raw && disk.fromDevice():
 		return "; QEMU copies every block of a raw device" + remedy
@@ -323,7 +323,7 @@ func (k mover) checkLockDriver(ctx context.Context, plan *movePlan) error {
 	if !plan.running() {
 		return nil
 	}
-	err := k.PausedGuests().CheckPausedImage("move the disks of running guest "+plan.Guest, "shut it down first")
+	err := k.PausedGuests().CheckPausedImage("move the disks of running guest "+plan.Guest, api.Textf("shut it down first"))
 	if api.KindOf(err) == api.KindUnsupported {
 		return plan.refuseLive(ctx, err)
 	}

@@ -192,7 +192,7 @@ func (d moveDisk) fileNote(content storage.Volume) string {
 	}
 	if len(content.Backing) > 0 && d.involvesFile() {
 		note += fmt.Sprintf("; %s still needs the backing image %s, until it is flattened, as by %s",
-			d.Dest, content.Backing[0].Path, api.Advise("virsh blockpull"))
+			d.Dest, content.Backing[0].Path, blockPull())
 	}
 	return note
 }

@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/disk/storage"
@@ -138,12 +139,13 @@ func (d *redefinition) fail(messages []string) {
 }
 
 // outcome ends a move whose data has arrived: it has not succeeded if it leaves a guest unable to start. A success has only notes.
-func (d *redefinition) outcome(r *kind.Attempt, moved []string) error {
+func (d *redefinition) outcome(r *kind.Attempt, moved []api.Text) error {
+	notes := command.Statements(d.notes)
 	if d.failed {
-		noteAll(r, slices.Concat(d.notes, moved))
+		r.NoteAll(slices.Concat(notes, moved))
 		return kind.Failed("the data was moved, but not every definition could be updated")
 	}
-	noteAll(r, slices.Concat(moved, d.notes))
+	r.NoteAll(slices.Concat(moved, notes))
 	return nil
 }
 

@@ -117,7 +117,7 @@ func (k mover) linkCopies(ctx context.Context, cmd command.Command, plan movePla
 		}
 		if !report.OK() {
 			// The failure must not be empty, because it is passed on as the reason of a cancellation (abortedBy).
-			return cmp.Or(jobrun.FailureReason(k.Jobs, cmd, report, status.StartErr), "the copy has failed"), nil
+			return cmp.Or(jobrun.FailureReason(k.Jobs, cmd, report, status.StartErr).Message, "the copy has failed"), nil
 		}
 	}
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/internal/command/shared/livecopy"
@@ -20,7 +21,7 @@ func (k volumeSnapshot) finishIdle(ctx context.Context, r *snapshotRun) error {
 	if !report.OK() {
 		return k.product(r).Discard(ctx, jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.StartErr))
 	}
-	return k.commit(ctx, r, "verified", "")
+	return k.commit(ctx, r, "verified", api.Text{})
 }
 
 // finishRunning ends the backup of a running guest's disk.
@@ -30,7 +31,7 @@ func (k volumeSnapshot) finishRunning(ctx context.Context, r *snapshotRun) error
 	if err != nil {
 		return err
 	}
-	var stillFrozen string
+	var stillFrozen api.Text
 	if p.Agent {
 		stillFrozen, err = livecopy.Thaw(ctx, k.Deps, r.Command, report, p.UUID, p.Guest)
 		if err != nil {
@@ -45,17 +46,17 @@ func (k volumeSnapshot) finishRunning(ctx context.Context, r *snapshotRun) error
 
 	if !report.OK() {
 		livecopy.Resume(ctx, k.Deps, p.UUID, p.Guest)
-		return k.product(r).Discard(ctx, jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.StartErr)+stillFrozen)
+		return k.product(r).Discard(ctx, jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.StartErr), stillFrozen)
 	}
 	return k.commit(ctx, r, k.consistency(r.Key, p), stillFrozen)
 }
 
 // commit ends a command whose job has succeeded. stillFrozen is the note of livecopy.Thaw.
-func (k volumeSnapshot) commit(ctx context.Context, r *snapshotRun, how, stillFrozen string) error {
+func (k volumeSnapshot) commit(ctx context.Context, r *snapshotRun, how string, stillFrozen api.Text) error {
 	p := r.Plan
 	product := k.product(r)
 	product.Success += ", " + how
-	product.Notes.Continue(p.Note + stillFrozen)
+	product.Notes = append(product.Notes, command.NoteOf(p.Note), stillFrozen)
 	if p.isElsewhere(r.Command) {
 		product.Notes.Add("unless %s shares that directory, fetch the file with %s",
 			r.Origin, api.Advise("scp -p %s:%s %s", r.Executor, p.To, p.To))

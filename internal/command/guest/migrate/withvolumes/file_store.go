@@ -3,6 +3,7 @@ package withvolumes
 import (
 	"context"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/command/shared/refuse"
@@ -92,7 +93,7 @@ func (s fileStore) modified(ctx context.Context) (bool, error) {
 // commit removes the marker.
 func (s fileStore) commit(ctx context.Context) error { return s.Files.Discard(ctx, s.marker(), s.Key) }
 
-func (s fileStore) discard(ctx context.Context) (string, error) {
+func (s fileStore) discard(ctx context.Context) (api.Text, error) {
 	if s.Copy.Template {
 		_, err := s.Files.StatResolved(ctx, s.Copy.File.Path)
 		mayBeSealed := !inventory.IsGone(err)
@@ -102,7 +103,7 @@ func (s fileStore) discard(ctx context.Context) (string, error) {
 	}
 
 	note, err := dest.File{Deps: s.Deps, Key: s.Key, Target: s.Copy.File}.Discard(ctx)
-	if err != nil || note != "" { // the file may remain, so its marker must too
+	if err != nil || note.Message != "" { // the file may remain, so its marker must too
 		return note, err
 	}
 	return dest.File{Deps: s.Deps, Key: s.Key, Target: s.marker()}.Discard(ctx)

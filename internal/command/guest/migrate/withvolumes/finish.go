@@ -50,10 +50,12 @@ func (k Mover) commitOrRollBack(ctx context.Context, r *kind.Attempt, plan Plan)
 		return conclusion{}, err
 	}
 	progress, _ := k.workspace(cmd).load()
-	progress.Failure = cmp.Or(progress.Failure, jobrun.FailureReason(k.Jobs, cmd, report, r.Status.StartErr))
+	why := jobrun.FailureReason(k.Jobs, cmd, report, r.Status.StartErr)
+	progress.Failure = cmp.Or(progress.Failure, why.Message)
+	why.Message = progress.Failure // only the remedies that it shows are kept
 
 	// An open outcome is returned last: if the destination is gone for good, the command must still be able to give up.
-	ended := conclusion{Outcome: kind.Failed("cannot migrate %s to %s: %s", plan.Guest, plan.To, progress.Failure)}
+	ended := conclusion{Outcome: kind.Failed("cannot migrate %s to %s: %s", plan.Guest, plan.To, why)}
 	if mayHaveMigrated(report) {
 		ended = k.concludeMigration(ctx, r, plan, report)
 	}

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/definition"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/guest/migrate"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
@@ -97,7 +98,7 @@ type store interface {
 	// commit marks a disk as complete.
 	commit(ctx context.Context) error
 	// discard removes the copy, unless it is a complete template, which another guest may be using.
-	discard(ctx context.Context) (note string, err error)
+	discard(ctx context.Context) (note api.Text, err error)
 }
 
 // storeOf returns the store of one copy, on behalf of the request's command.
@@ -238,7 +239,8 @@ func (r *receiver) commit(ctx context.Context, req request) error {
 	return nil
 }
 
-// discard answers callDiscard. It removes the copies and a definition that refers to them, and returns a note on what remains.
+// discard answers callDiscard. It removes the copies and a definition that refers to them, and says what remains, as a
+// command.Continuation.
 func (r *receiver) discard(ctx context.Context, req request) (string, error) {
 	r.Engine.ForgetArrival(req.UUID)
 
@@ -256,7 +258,7 @@ func (r *receiver) discard(ctx context.Context, req request) (string, error) {
 		}
 	}
 
-	var notes string                                      // the answer continues a sentence of the source
+	var notes []api.Text
 	for _, replica := range slices.Backward(req.Copies) { // the disks before their templates
 		if replica.Exists {
 			continue
@@ -265,14 +267,12 @@ func (r *receiver) discard(ctx context.Context, req request) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		notes += note
+		notes = append(notes, note)
 	}
 
 	stillOpen, err := releaseHolds(ctx, r.Engine, req.Key)
-	if stillOpen != "" {
-		notes += "; " + stillOpen
-	}
-	return notes, err
+	notes = append(notes, api.Text{Message: stillOpen})
+	return command.Continuation(notes...), err
 }
 
 // releaseHolds releases the holds of a command that this host does not execute. The note names the volumes that are still open,

@@ -104,7 +104,7 @@ func (k Mover) discardCopies(
 	if err != nil {
 		return failure, err
 	}
-	failure.Notes = append(failure.Notes, "the guest keeps its disks on "+plan.From+note)
+	failure.Notes = append(failure.Notes, "the guest keeps its disks on "+plan.From, command.NoteOf(note).Message)
 	return failure, keepSources(ctx, k.Deps, plan.leaving(cmd), leaving)
 }
 

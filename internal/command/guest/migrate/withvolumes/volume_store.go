@@ -163,10 +163,10 @@ func (s volumeStore) commit(ctx context.Context) error {
 	return err
 }
 
-func (s volumeStore) discard(ctx context.Context) (string, error) {
+func (s volumeStore) discard(ctx context.Context) (api.Text, error) {
 	complete, err := s.isComplete(ctx)
 	if err != nil {
-		return "", err
+		return api.Text{}, err
 	}
 	if complete && s.Copy.Template {
 		return keptTemplateNote(s.Copy), nil
@@ -174,6 +174,6 @@ func (s volumeStore) discard(ctx context.Context) (string, error) {
 	return s.destination().Discard(ctx)
 }
 
-func keptTemplateNote(template replica) string {
-	return "; the template " + template.name() + " is kept for the next attempt"
+func keptTemplateNote(template replica) api.Text {
+	return api.Textf("the template %s is kept for the next attempt", template.name())
 }
