@@ -35,10 +35,8 @@ type rebootPlan struct {
 // byStop begins the reason with which guest.stop cancels a reboot.
 const byStop = api.KindGuestStop + ": "
 
-// stoppedInstead reports whether guest.stop has cancelled a reboot. Release 0.2.0 stored only a sentence.
-func stoppedInstead(c command.Command) bool {
-	return strings.HasPrefix(c.Cancelled, byStop) || c.Cancelled == "the guest is being stopped"
-}
+// stoppedInstead reports whether guest.stop has cancelled a reboot.
+func stoppedInstead(c command.Command) bool { return strings.HasPrefix(c.Cancelled, byStop) }
 
 // rebootTarget is not the guest itself, so that the start is accepted.
 func rebootTarget(uuid, name string) command.Target { return command.GuestTarget("reboot "+uuid, name) }
@@ -275,7 +273,7 @@ func (k reboot) isNewlyCancelled(ctx context.Context, c command.Command) bool {
 
 func rebooting() error { return kind.Waiting("the guest is rebooting") }
 
-func failure(child command.Child, err error) error { return cmp.Or(err, errors.New(child.Result())) }
+func failure(child command.Child, err error) error { return cmp.Or(err, command.ErrorOf(child.Text())) }
 
 // coverLateShutdown turns the request to shut down, which cannot be withdrawn, into one to reboot. libvirt then resets the guest
 // when it powers off, however late, unless it is asked to stop the guest meanwhile.

@@ -2,7 +2,6 @@ package clone
 
 import (
 	"context"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/managedlv"
@@ -80,11 +79,7 @@ func (k guestClone) planOnHosts(ctx context.Context, p *plan, src source) error 
 		return nil
 	}
 
-	for _, warning := range cluster.Warnings {
-		if !strings.HasSuffix(warning, provision.WithoutKVM) { // the clone has the type of its source
-			api.Warn(ctx, api.WarnPlacement, "", "%s", warning)
-		}
-	}
+	api.WarnAll(ctx, api.WarnPlacement, cluster.Warnings)
 	return k.planInterfaces(ctx, p, src, cluster)
 }
 

@@ -80,8 +80,6 @@ func (k guestSet) surveyHosts(ctx context.Context, plan setPlan) (*provision.Dra
 
 	draft := &provision.Draft{Plan: provision.Plan{Name: plan.Guest}}
 	draft.Cluster = hosts
-	// Only a new guest has to choose between KVM and emulation.
-	draft.Warnings = slices.DeleteFunc(draft.Warnings, func(text string) bool { return strings.HasSuffix(text, provision.WithoutKVM) })
 	return draft, nil
 }
 

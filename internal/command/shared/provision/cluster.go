@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/platform"
@@ -54,9 +55,6 @@ type Cluster struct {
 	Warnings []string
 }
 
-// WithoutKVM follows the name of this host in the warning of Survey that it emulates guests.
-const WithoutKVM = " has no KVM, so the guest is emulated and slow"
-
 // Survey asks all hosts what they offer.
 func (k Base) Survey(ctx context.Context, live, down []string) (c Cluster, _ error) {
 	live = slices.Insert(slices.DeleteFunc(live, func(host string) bool { return host == k.Host }), 0, k.Host)
@@ -83,9 +81,6 @@ func (k Base) Survey(ctx context.Context, live, down []string) (c Cluster, _ err
 	for _, host := range down {
 		leftOut(host, "it is down, so it was not checked")
 	}
-	if here.Type != "kvm" {
-		c.Warnings = append(c.Warnings, k.Host+WithoutKVM)
-	}
 	return c, nil
 }
 
@@ -101,14 +96,14 @@ func (c Cluster) Lacking(ok func(platform.Host) bool) string {
 }
 
 // adviseStart returns the commands that start a libvirt network on the hosts where it is not active.
-func (c Cluster) adviseStart(network string) string {
-	var commands []string
+func (c Cluster) adviseStart(network string) api.Text {
+	var commands []api.Text
 	for i, h := range c.Hosts {
 		if !slices.Contains(h.Networks, network) {
-			commands = append(commands, api.AdviseOn(c.Names[i], "virsh net-start %s", network).String())
+			commands = append(commands, api.Textf("%s", api.AdviseOn(c.Names[i], "virsh net-start %s", network)))
 		}
 	}
-	return strings.Join(commands, " and ")
+	return command.JoinTexts(commands, " and ")
 }
 
 // Check refuses hardware that one of the hosts cannot provide.

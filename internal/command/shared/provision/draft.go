@@ -63,6 +63,9 @@ func (k Base) NewDraft(ctx context.Context, s Spec) (*Draft, error) {
 		return nil, err
 	}
 
+	if d.Cluster.Hosts[0].Type != "kvm" {
+		d.Warnings = append(d.Warnings, k.Host+" has no KVM, so the guest is emulated and slow")
+	}
 	if err := d.Check(s); err != nil {
 		return nil, err
 	}
