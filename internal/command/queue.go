@@ -50,9 +50,9 @@ func (m *Manager) waitInQueue(ctx context.Context, e journal.Entry, p queuePosit
 	needsPerson := p.head.State == model.StateReconcileSkip
 	isStalled := m.Now().Sub(p.moved) > beginWithin
 	if needsPerson || isStalled || m.overdue(e) {
-		reason := fmt.Sprintf("it has waited for command %d (%s), which has not ended; nothing was changed; see %s",
+		failure := Failure("it has waited for command %d (%s), which has not ended; nothing was changed; see %s",
 			p.head.ID, p.head.State, api.Advise("virtlvm command show %d", p.head.ID))
-		return m.end(ctx, e, Verdict{Outcome: NotDone, Reason: reason})
+		return m.end(ctx, e, failure)
 	}
 	m.noteBlocked(e, fmt.Sprintf("command %d comes first", p.head.ID))
 	return longestLook, true

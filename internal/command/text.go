@@ -36,6 +36,13 @@ func OneLine(text api.Text) api.Text {
 // ErrorOf is errors.New, but keeps the remedies.
 func ErrorOf(text api.Text) error { return api.Errorf(api.KindInternal, "%s", text) }
 
+// WrapError is api.WrapError for a message with remedies of its own.
+func WrapError(kind api.Kind, text api.Text, cause error) error {
+	wrapped := api.WrapError(kind, text.Message, cause)
+	wrapped.Remedies = api.RemediesIn(text.Message, text.Remedies, wrapped.Remedies)
+	return wrapped
+}
+
 // Continuation returns notes in the form in which plans store them and peers send them: each begins with the separator, because
 // release 0.6.0 appends them to a result as they are.
 func Continuation(notes ...api.Text) string {

@@ -470,7 +470,7 @@ func (k guestAttach) undo(ctx context.Context, r *attachRun, why error) error {
 			return err
 		}
 		if err != nil {
-			r.Note("the disk remains in the definition: %s", api.OneLine(err.Error()))
+			r.Note("the disk remains in the definition: %s", command.OneLine(api.Textf("%v", err)))
 		}
 	}
 	k.Editor().Unlock(ctx, r.Key, p.guest())

@@ -79,7 +79,7 @@ func (k stop) observePower(p *stopPlan) {
 	p.Restarts = dom.Power.RestartsOnPoweroff
 	switch {
 	case g.State == guestdisk.StatePaused:
-		p.Obstacle = "it is paused until " + api.Advise("virtlvm guest resume %s", p.Guest).String()
+		p.Obstacle = "it is paused until " + p.resumption().String()
 	case g.State == "pmsuspended":
 		p.Obstacle = "it is " + g.State
 	case dom.Power.NoButton && domain.HasAgent(g.XML):
@@ -298,9 +298,9 @@ func (k stop) stillRuns(r *stopRun, request job.Report) error {
 	switch {
 	case p.Obstacle != "" && k.Now().Sub(r.Created) >= p.Timeout:
 		return kind.Failed("guest %s did not shut down within %s and is still running on %s: %s; power it off with --force",
-			p.Guest, p.Timeout, p.Host, p.Obstacle)
+			p.Guest, p.Timeout, p.Host, p.obstacle())
 	case p.Obstacle != "" && r.Cancelled == "":
-		return kind.Failed("cannot stop guest %s on %s: %s; correct that, or power it off with --force", p.Guest, p.Host, p.Obstacle)
+		return kind.Failed("cannot stop guest %s on %s: %s; correct that, or power it off with --force", p.Guest, p.Host, p.obstacle())
 	case !request.OK():
 		return kind.Failed("cannot stop guest %s on %s: %s",
 			p.Guest, p.Host, jobrun.FailureReason(k.Jobs, r.Command, request, r.Status.StartErr))
@@ -356,4 +356,11 @@ func (k stop) judge(ctx context.Context, r *stopRun) error {
 		return err
 	}
 	return kind.Done("guest %s is not running", p.Guest)
+}
+
+func (p stopPlan) resumption() api.Remedy { return api.Advise("virtlvm guest resume %s", p.Guest) }
+
+// obstacle returns the stored Obstacle with its remedy, if it shows one.
+func (p stopPlan) obstacle() api.Text {
+	return api.Text{Message: p.Obstacle, Remedies: api.RemediesIn(p.Obstacle, []api.Remedy{p.resumption()})}
 }

@@ -190,7 +190,7 @@ func (k remove) finish(ctx context.Context, r *removeRun) error {
 		return err
 	}
 	if err != nil {
-		return kind.Failed("cannot remove host %s: %v; correct that, and repeat the command", r.Plan.Host, api.OneLine(err.Error()))
+		return kind.Failed("cannot remove host %s: %v; correct that, and repeat the command", r.Plan.Host, command.OneLine(api.Textf("%v", err)))
 	}
 	return kind.Done("removed host %s; revoke its access to the LUNs, and root's own SSH key", r.Plan.Host)
 }

@@ -34,7 +34,7 @@ type visit struct {
 	isPreview bool
 
 	changes  []syncChange
-	manual   []string // what is left to the administrator
+	manual   []api.Text // what is left to the administrator
 	failures []string
 }
 
@@ -91,7 +91,10 @@ func (k synchronize) finish(ctx context.Context, r *syncRun) error {
 		return kind.Failed("cannot sync host %s completely: %s; then repeat the command", k.Host, strings.Join(v.failures, "; also, "))
 	}
 
-	result := api.HostSyncResult{Host: k.Host, Changes: []string{}, Manual: append([]string{}, v.manual...)}
+	result := api.HostSyncResult{Host: k.Host, Changes: []string{}, Manual: []string{}}
+	for _, task := range v.manual {
+		result.Manual = append(result.Manual, task.Message)
+	}
 	for _, change := range v.changes {
 		result.Changes = append(result.Changes, change.verb+" "+change.object)
 	}
@@ -220,7 +223,7 @@ func (v *visit) addFinding(f needs.Finding) {
 
 // leave adds a task for the administrator.
 func (v *visit) leave(format string, args ...any) {
-	v.manual = append(v.manual, fmt.Sprintf(format, args...))
+	v.manual = append(v.manual, api.Textf(format, args...))
 }
 
 // apply makes a change, unless the visit is a preview. It reports whether the change has succeeded.

@@ -75,7 +75,7 @@ func (k base) captureDisk(ctx context.Context, guest *subject, disk domain.Disk)
 	if err := content.Check(storage.Copy); err != nil {
 		return err
 	}
-	if problem := obstacle(guest.UUID, disk, content); problem != "" {
+	if problem := obstacle(guest.UUID, disk, content); problem.Message != "" {
 		return refuse.Unsupported("disk %s (%s) of guest %s %s", disk.Target, volume.Name(), guest.Guest, problem)
 	}
 	if len(images) >= chain.MaxDepth {
@@ -100,33 +100,33 @@ func (k base) checkDepth(ctx context.Context, guest *subject, target string, ima
 	return deps.DepthsOf(k.Deps).Check(ctx, fmt.Sprintf("disk %s of guest %s", target, guest.Guest), images, remedy)
 }
 
-// obstacle says why a disk of the guest with a UUID cannot become a backing image, or returns "".
-func obstacle(uuid string, disk domain.Disk, content storage.Volume) string {
+// obstacle says why a disk of the guest with a UUID cannot become a backing image. It is empty if the disk can.
+func obstacle(uuid string, disk domain.Disk, content storage.Volume) api.Text {
 	owner, owned := content.HasTagOf(model.TagLayer)
 	isPlainVolume := content.SegType == "linear" || content.SegType == "striped"
 	undeclarable := func(layer storage.Layer) bool { return !declarable(layer.Image) }
 
 	switch {
 	case disk.Device == "lun":
-		return "is a SCSI passthrough device; declare it with device='disk'"
+		return api.Textf("is a SCSI passthrough device; declare it with device='disk'")
 	case len(disk.Unknown) > 0:
-		return "has " + strings.Join(disk.Unknown, ", ") + ", which virtlvm does not recognise; remove that from the definition"
+		return api.Textf("has %s, which virtlvm does not recognise; remove that from the definition", strings.Join(disk.Unknown, ", "))
 	case content.Template():
-		return "is a template; clone the guest with --linked instead"
+		return api.Textf("is a template; clone the guest with --linked instead")
 	case owned && owner != uuid:
-		return "belongs to the snapshots of guest " + owner + "; delete those first"
+		return api.Textf("belongs to the snapshots of guest %s; delete those first", owner)
 	case !isPlainVolume || content.Origin != "":
-		return fmt.Sprintf("is of a type that LVM cannot lock in shared mode; move it with %s",
+		return api.Textf("is of a type that LVM cannot lock in shared mode; move it with %s",
 			api.Advise("virtlvm volume move %s --to-vg VG", content.Name()))
 	case content.Image.Header.Snapshots > 0:
-		return fmt.Sprintf("has internal snapshots; delete them with %s first", api.Advise("virsh snapshot-delete"))
+		return api.Textf("has internal snapshots; delete them with %s first", api.Advise("virsh snapshot-delete"))
 	case content.Image.Encrypted() && content.Image.Encryption.Format == "":
-		return fmt.Sprintf("is encrypted, but has no <encryption> element; add it with %s", api.Advise("virsh edit"))
+		return api.Textf("is encrypted, but has no <encryption> element; add it with %s", api.Advise("virsh edit"))
 	case slices.ContainsFunc(content.Backing, undeclarable):
-		return fmt.Sprintf("has a backing image on the network, in a slice or with a data file; flatten it with %s first",
+		return api.Textf("has a backing image on the network, in a slice or with a data file; flatten it with %s first",
 			api.Advise("virsh blockpull"))
 	}
-	return ""
+	return api.Text{}
 }
 
 // checkDevices refuses persistent state that is neither a disk nor in a file that lookup.Host.State reads.

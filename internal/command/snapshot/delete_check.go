@@ -3,7 +3,6 @@ package snapshot
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"path/filepath"
 
 	"virtlvm/internal/api"
@@ -207,15 +206,15 @@ func (s *subject) checkUnrecordedOverlay(layer chain.Layer, content storage.Volu
 
 // unrecordedOverlayRemedy says how to end a use of a layer through an overlay that the tree lacks. A repair records only the
 // chains of the current definition.
-func (s *subject) unrecordedOverlayRemedy(use api.VolumeUse) string {
+func (s *subject) unrecordedOverlayRemedy(use api.VolumeUse) api.Text {
 	switch {
 	case !s.isUser(use):
-		return "remove that dependency first"
+		return api.Textf("remove that dependency first")
 	case s.hasCurrentDefinition() && use.Host != s.current.Host && !s.current.Registered:
-		return fmt.Sprintf("the definition on %s no longer has that disk, so first run %s",
+		return api.Textf("the definition on %s no longer has that disk, so first run %s",
 			s.current.Host, api.Advise("virtlvm guest resolve %s --keep %s", s.Guest, s.current.Host))
 	}
-	return fmt.Sprintf("run %s first", api.Advise("virtlvm snapshot repair %s", s.Guest))
+	return api.Textf("run %s first", api.Advise("virtlvm snapshot repair %s", s.Guest))
 }
 
 // checkDependents refuses a layer that anything but the guest's writable disks uses, or that has an overlay outside the record.

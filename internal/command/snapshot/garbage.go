@@ -18,7 +18,7 @@ import (
 
 // collect disposes of the garbage and saves the tree. released are notes about the volumes that were kept on purpose. A volume
 // that cannot be removed stays listed for the next command, and has a message in remaining.
-func (k base) collect(ctx context.Context, guest *subject) (released, remaining []string, err error) {
+func (k base) collect(ctx context.Context, guest *subject) (released []string, remaining []api.Text, err error) {
 	var kept []chain.Layer
 	for _, layer := range guest.Garbage {
 		note, err := k.dispose(ctx, guest, layer)
@@ -30,7 +30,7 @@ func (k base) collect(ctx context.Context, guest *subject) (released, remaining 
 		}
 		if err != nil {
 			kept = append(kept, layer)
-			remaining = append(remaining, fmt.Sprintf("the unused layer %s remains: %v; once that is resolved, remove it with %s",
+			remaining = append(remaining, api.Textf("the unused layer %s remains: %v; once that is resolved, remove it with %s",
 				layer.Volume, err, api.Advise("virtlvm snapshot repair %s", guest.Guest)))
 		}
 	}
@@ -42,7 +42,9 @@ func (k base) collect(ctx context.Context, guest *subject) (released, remaining 
 // tidyUp collects the garbage at the end of a command, and warns about what remains.
 func (k base) tidyUp(ctx context.Context, guest *subject) (notes []string, err error) {
 	released, remaining, err := k.collect(ctx, guest)
-	api.WarnAll(ctx, api.WarnLeftover, remaining)
+	for _, text := range remaining {
+		api.Warn(ctx, api.WarnLeftover, "", "%s", text)
+	}
 	return released, err
 }
 

@@ -191,7 +191,7 @@ func (s san) awaitMembers(ctx context.Context, vg string, n int) error {
 			return err
 		}
 		if len(joined.live) < n {
-			return fmt.Errorf("so far, the lockspace lists only %s; see %s", joined, api.Advise("virtlvm host list"))
+			return api.Errorf(api.KindInternal, "so far, the lockspace lists only %s; see %s", joined, api.Advise("virtlvm host list"))
 		}
 		return nil
 	}, "")

@@ -213,7 +213,7 @@ func (k remover) moveGlobalLock(ctx context.Context, p plan) error {
 		tolerate.Log(ctx, "find the global lock", err)
 		if global != p.Heir {
 			cluster{}.warn(ctx, failure)
-			return fmt.Errorf("the global lock has not moved to %s; see %s", p.Heir, api.Advise("virtlvm check"))
+			return api.Errorf(api.KindInternal, "the global lock has not moved to %s; see %s", p.Heir, api.Advise("virtlvm check"))
 		}
 		return nil
 	}, "")

@@ -25,7 +25,7 @@ func (t *trial) barResume(ctx context.Context) (string, error) {
 		return "", skipped(fmt.Sprintf("the gate is not enabled on %s; run %s", t.Host, api.Advise("virtlvm setup --gate on")))
 	}
 	if len(driver.Overrides) > 0 {
-		return "", fmt.Errorf("%s in qemu-lockd.conf hides images from the gate; run %s",
+		return "", api.Errorf(api.KindInternal, "%s in qemu-lockd.conf hides images from the gate; run %s",
 			driver.Overrides[0], api.Advise("virtlvm setup --gate on"))
 	}
 	// Reconciliation lifts the bar of a guest for which no command holds a volume.
@@ -54,7 +54,8 @@ func (t *trial) barResume(ctx context.Context) (string, error) {
 func (t *trial) expectRefusal(ctx context.Context) error {
 	_, err := t.virsh(ctx, t.Host, "resume")
 	if err == nil {
-		return fmt.Errorf("libvirt on %s has resumed the guest although the gate was closed; run %s", t.Host, api.Advise("virtlvm check"))
+		return api.Errorf(api.KindInternal, "libvirt on %s has resumed the guest although the gate was closed; run %s",
+			t.Host, api.Advise("virtlvm check"))
 	}
 	if !strings.Contains(err.Error(), barReason) {
 		return fmt.Errorf("the resume has failed for another reason: %w", err)

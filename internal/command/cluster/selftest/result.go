@@ -2,11 +2,11 @@ package selftest
 
 import (
 	"errors"
-	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/jsondoc"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 )
 
@@ -23,7 +23,7 @@ func resultFile(d deps.Deps) jsondoc.File[stored] {
 func load(d deps.Deps) (stored, error) {
 	s, found, err := resultFile(d).Read()
 	if errors.Is(err, jsondoc.ErrDamaged) {
-		return s, fmt.Errorf("%w; run %s again", err, api.Advise("virtlvm selftest"))
+		return s, command.WrapError(api.KindOf(err), api.Textf("%v; run %s again", err, api.Advise("virtlvm selftest")), err)
 	}
 	if err == nil && !found {
 		return s, api.Errorf(api.KindNotFound, "no self-test has run on %s; run %s", d.Host, api.Advise("virtlvm selftest"))

@@ -66,8 +66,8 @@ func (k selftest) plan(ctx context.Context, a api.SelftestArgs) (command.Plan, e
 	return command.Plan{Targets: []command.Target{target}, Record: p, Notes: []string{note}}, nil
 }
 
-func removal(guest string) string {
-	return fmt.Sprintf("run %s and %s", api.Advise("virtlvm guest stop %s --force", guest), api.Advise("virtlvm guest delete %s", guest))
+func removal(guest string) api.Text {
+	return api.Textf("run %s and %s", api.Advise("virtlvm guest stop %s --force", guest), api.Advise("virtlvm guest delete %s", guest))
 }
 
 // planHosts selects the volume group and its hosts. It leaves out those that are drained.

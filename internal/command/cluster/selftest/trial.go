@@ -157,7 +157,7 @@ func (t *trial) awaitChild(ctx context.Context, child command.Child, cancelled f
 		child, err = children.Await(ctx, child, time.Second)
 	}
 	if ctx.Err() != nil && child.Status == command.ChildRunning {
-		return child, fmt.Errorf("command %d (%s) is still running; see %s",
+		return child, api.Errorf(api.KindInternal, "command %d (%s) is still running; see %s",
 			child.ID, child.Kind, api.Advise("virtlvm command show %d", child.ID))
 	}
 	if err == nil && child.Status != command.ChildDone {

@@ -3,7 +3,6 @@ package rename
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -215,7 +214,7 @@ func (k renamer) install(ctx context.Context, p plan) (missed map[string]error, 
 	}
 	for _, c := range all.Copies {
 		if p.awaitsName(c) {
-			all.Silent[c.Host] = fmt.Errorf("see %s there", api.Advise("virtlvm status"))
+			all.Silent[c.Host] = api.Errorf(api.KindInternal, "see %s there", api.Advise("virtlvm status"))
 		}
 	}
 	return all.Silent, err

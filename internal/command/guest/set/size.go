@@ -90,14 +90,14 @@ func (k guestSet) checkFreeMemory(ctx context.Context, plan *setPlan, draft *pro
 }
 
 // largerHostAdvice completes the refusal with a host that has the memory for the whole guest.
-func (k guestSet) largerHostAdvice(ctx context.Context, plan setPlan, draft *provision.Draft) string {
+func (k guestSet) largerHostAdvice(ctx context.Context, plan setPlan, draft *provision.Draft) api.Text {
 	others := slices.DeleteFunc(slices.Clone(draft.Names), func(host string) bool { return host == k.Host })
 	survey := k.Placement().Survey(ctx, k.Peers, others, placement.Guest{Name: plan.Guest, Definition: []byte(draft.Definition)})
 	host := survey.Choose(0, rules.Of(ctx, k.Deps, plan.UUID, nil)).Host
 	if host == "" {
-		return ", because no other host can take the guest either"
+		return api.Textf(", because no other host can take the guest either")
 	}
-	return fmt.Sprintf(", or first move the guest to %s, which has enough, with %s",
+	return api.Textf(", or first move the guest to %s, which has enough, with %s",
 		host, api.Advise("virtlvm guest migrate %s --to-host %s", plan.Guest, host))
 }
 

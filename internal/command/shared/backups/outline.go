@@ -3,7 +3,6 @@ package backups
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 	"virtlvm/internal/backup/rclone"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/policy"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/backupstore"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/refuse"
@@ -182,9 +182,9 @@ func latestName(ctx context.Context, r offsite.Remote, guest offsite.Guest, entr
 }
 
 func unusableCopy(entry backupdir.Entry, remote string, why error) error {
-	text := fmt.Sprintf("cannot read backup %s from %s: %v; select another one from %s, and run %s to have any damage replaced",
+	text := api.Textf("cannot read backup %s from %s: %v; select another one from %s, and run %s to have any damage replaced",
 		entry.ID, remote, why, api.Advise("virtlvm backup list --remote"), api.Advise("virtlvm backup verify --remote"))
-	return api.WrapError(api.KindBadRequest, text, why)
+	return command.WrapError(api.KindBadRequest, text, why)
 }
 
 // ReportOrigin has the policies replace a copy in which the job of a failed restore has found damage.

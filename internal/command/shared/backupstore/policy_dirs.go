@@ -2,7 +2,6 @@ package backupstore
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -83,7 +82,7 @@ func (s Store) policiesWereDeleted(ctx context.Context, home policyHome) (bool, 
 	if slices.ContainsFunc(groups, func(g lvm.VG) bool { return g.UUID == home.UUID }) {
 		return true, nil
 	}
-	return false, fmt.Errorf("the backup policies were in volume group %s, which is missing or was created again; "+
+	return false, api.Errorf(api.KindInternal, "the backup policies were in volume group %s, which is missing or was created again; "+
 		"check its storage paths or, if it is lost, bring them back with %s or set them again",
 		home.Name, api.Advise("virtlvm cluster restore --from DIR"))
 }

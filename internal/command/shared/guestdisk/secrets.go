@@ -2,7 +2,6 @@ package guestdisk
 
 import (
 	"context"
-	"fmt"
 	"uuid"
 
 	"virtlvm/internal/api"
@@ -51,18 +50,18 @@ func (s Secrets) NewDiskSecret(ctx context.Context, request api.Encrypting, conf
 		if _, err := uuid.Parse(request.Secret); err != nil {
 			return "", refuse.BadRequest("invalid secret %.60q; specify a UUID from %s", request.Secret, api.Advise("virsh secret-list"))
 		}
-		return s.usable(ctx, api.Encryption{UUID: request.Secret}, fmt.Sprintf("see %s", api.Advise("virsh secret-define")))
+		return s.usable(ctx, api.Encryption{UUID: request.Secret}, api.Textf("see %s", api.Advise("virsh secret-define")))
 	}
 
 	secret, encrypted := GuestSecret(configurations...)
 	if !encrypted {
 		return "", nil
 	}
-	return s.usable(ctx, secret, "the guest's other disks use it, so define it there, or specify --secret or --unencrypted")
+	return s.usable(ctx, secret, api.Textf("the guest's other disks use it, so define it there, or specify --secret or --unencrypted"))
 }
 
 // usable returns the UUID of a secret whose value this host can read.
-func (s Secrets) usable(ctx context.Context, secret api.Encryption, remedy string) (string, error) {
+func (s Secrets) usable(ctx context.Context, secret api.Encryption, remedy api.Text) (string, error) {
 	unusable := func(err error) error {
 		return api.Errorf(api.KindOf(err), "the new disk is to be encrypted, and %s %v; %s", s.Host, err, remedy)
 	}

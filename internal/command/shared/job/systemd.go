@@ -59,7 +59,8 @@ func (s Systemd) Start(ctx context.Context, u Unit) error {
 		select {
 		case word := <-result:
 			if word != "done" {
-				return fmt.Errorf("systemd could not start %s: %s; see %s", u.Name, word, api.Advise("systemctl status %s", u.Name))
+				return api.Errorf(api.KindInternal, "systemd could not start %s: %s; see %s",
+					u.Name, word, api.Advise("systemctl status %s", u.Name))
 			}
 			return nil
 		case <-ctx.Done():

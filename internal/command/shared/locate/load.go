@@ -3,7 +3,6 @@ package locate
 import (
 	"context"
 	"errors"
-	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -90,7 +89,8 @@ func (k Locator) Examine(ctx context.Context, host, name string) (live LiveGuest
 		return live, unread
 	}
 	if n > 0 {
-		return live, fmt.Errorf("libvirt does not migrate a guest with its own snapshots; see %s", api.Advise("virsh snapshot-delete"))
+		return live, api.Errorf(api.KindInternal, "libvirt does not migrate a guest with its own snapshots; see %s",
+			api.Advise("virsh snapshot-delete"))
 	}
 	defined, err := k.Local().Defined(name)
 	if err != nil {

@@ -47,8 +47,8 @@ func (k sequence[A, P]) concludeGuest(ctx context.Context, r *kind.Run[P], produ
 	if r.Retries(ctx, err) {
 		return err
 	}
-	if err == nil && lost != "" {
-		err = errors.New(lost)
+	if lost != "" {
+		err = cmp.Or(err, errors.New(lost))
 	}
 	if err != nil {
 		return kind.Failed("cannot %s: %v; the guest is defined on %s but cannot start: repeat the command, "+

@@ -5,14 +5,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/san/lease"
 	"virtlvm/internal/san/lun"
@@ -89,13 +88,13 @@ func (g Groups) CheckAllFollow(ctx context.Context, from, to string) error {
 		member, hasJoined := hosts[host][vg]
 		return hasJoined && member.State != model.HostDead
 	}
-	var problems []string
+	var problems []api.Text
 	for _, host := range slices.Sorted(maps.Keys(hosts)) {
 		if !isLiveIn(host, from) {
 			continue
 		}
 		if !isLiveIn(host, to) {
-			problems = append(problems, fmt.Sprintf("%s uses %s but has not joined %s, so it could no longer run the guests; run %s",
+			problems = append(problems, api.Textf("%s uses %s but has not joined %s, so it could no longer run the guests; run %s",
 				host, from, to, api.AdviseOn(host, "virtlvm setup --vg %s", to)))
 			continue
 		}
@@ -103,11 +102,11 @@ func (g Groups) CheckAllFollow(ctx context.Context, from, to string) error {
 			continue
 		}
 		if err := api.CallHello.Send(ctx, g.Peers, host, api.None{}); err != nil {
-			problems = append(problems, fmt.Sprintf("%s: %v", host, err))
+			problems = append(problems, api.Textf("%s: %v", host, err))
 		}
 	}
 	if len(problems) > 0 {
-		return refuse.InUse("%s", strings.Join(problems, "; also, "))
+		return refuse.InUse("%s", command.JoinTexts(problems, "; also, "))
 	}
 	return err
 }

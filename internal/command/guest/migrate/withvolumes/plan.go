@@ -3,7 +3,6 @@ package withvolumes
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"path/filepath"
 	"slices"
 
@@ -28,7 +27,8 @@ type planner struct {
 	liveObstacle error
 }
 
-var errIncompleteAnswer = fmt.Errorf("the destination's answer is incomplete; compare %s on both hosts", api.Advise("virtlvm version"))
+var errIncompleteAnswer = api.Errorf(api.KindInternal, "the destination's answer is incomplete; compare %s on both hosts",
+	api.Advise("virtlvm version"))
 
 // Plan plans the copies and the migration.
 func (k Mover) Plan(ctx context.Context, args api.GuestMoveArgs) (command.Plan, error) {
