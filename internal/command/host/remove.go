@@ -3,7 +3,6 @@ package host
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -191,7 +190,7 @@ func (k remove) finish(ctx context.Context, r *removeRun) error {
 		return err
 	}
 	if err != nil {
-		return kind.Failed("cannot remove host %s: %v; correct that, and repeat the command", r.Plan.Host, api.OneLine(err.Error()))
+		return kind.Failed("cannot remove host %s: %v; correct that, and repeat the command", r.Plan.Host, command.OneLine(api.Textf("%v", err)))
 	}
 	return kind.Done("removed host %s; revoke its access to the LUNs, and root's own SSH key", r.Plan.Host)
 }
@@ -284,7 +283,7 @@ func (k remove) disallow(ctx context.Context, c command.Command, host string) er
 		case child.Status == command.ChildRunning:
 			return refuse.Undetermined("command %d is still changing the allowed hosts of guest %s", child.ID, e.Name)
 		case child.Status != command.ChildDone:
-			return errors.New(child.Result())
+			return command.ErrorOf(child.Text())
 		}
 	}
 	return nil

@@ -43,7 +43,12 @@ func recordOf[P any](planned command.Plan) (P, error) {
 func (k adapter[A, P]) newRun(c command.Command, s command.Status) *Run[P] {
 	attempt := &Attempt{Command: c, Status: s, IsPlanned: len(c.Plan) > 0, holds: k.holds}
 	r := &Run[P]{Attempt: attempt, judge: k.declared.Judge}
-	attempt.action = func() string { return k.declared.Action(r.Plan) }
+	attempt.action = func() string {
+		if k.declared.Action == nil {
+			return "run " + c.Kind
+		}
+		return k.declared.Action(r.Plan)
+	}
 	return r
 }
 

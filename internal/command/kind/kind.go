@@ -20,7 +20,7 @@ type Type[A, P any] struct {
 	Plan func(context.Context, A) (command.Plan, error)
 	// Explain receives what Plan has just returned, including its unexported fields.
 	Explain func(context.Context, *command.Description, P) error
-	// Action names the work in a failure, after "cannot": "rename guest a". Attempt.Fail needs it.
+	// Action names the work in a failure, after "cannot": "rename guest a". Only Attempt.Fail uses it.
 	Action func(P) string
 	// Work chooses the work for a plan. Most types have only one; see Always.
 	Work func(P) Work[P]

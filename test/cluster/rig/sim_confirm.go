@@ -46,24 +46,3 @@ func (s *AdminSim) Confirm(host, kind string, args any, digest string) (api.Comm
 	CheckSchemas(s.T, args, c)
 	return c, nil
 }
-
-// Confirming is an admin.Driver that reviews the plan of each command, and submits that plan.
-type Confirming struct{ *AdminSim }
-
-// Submit implements admin.Driver. A plan can change once or twice through the hosts' own work, such as an automatic restart.
-func (s Confirming) Submit(host, kind string, args any) api.Command {
-	for attempt := 1; ; attempt++ {
-		plan, err := s.Plan(host, kind, args)
-		if err != nil { // the submission itself may interrupt what is in its way
-			return s.AdminSim.Submit(host, kind, args)
-		}
-		c, err := s.Confirm(host, kind, args, plan.Digest)
-		if err == nil {
-			return c
-		}
-		if api.KindOf(err) != api.KindPlanChanged {
-			return api.Command{Error: err.Error()}
-		}
-		require.Less(s.T, attempt, 3, "the plan of %s keeps changing: %+v", kind, plan)
-	}
-}
