@@ -10,7 +10,8 @@ import (
 // fileCosts compares an import, an export and an offline move with a bare qemu-img; see BenchmarkCost in
 // internal/command/shared/imageimport.
 func (b *bench) fileCosts(ctx context.Context) error {
-	cmd := exec.CommandContext(ctx, "go", "test", "-run", "^$", "-bench", "Cost", "-benchtime", "1x", "virtlvm/internal/command/shared/imageimport")
+	cmd := exec.CommandContext(ctx, "go", "test", "-run", "^$", "-bench", "Cost", "-benchtime", "1x",
+		"virtlvm/internal/command/shared/imageimport")
 	cmd.Env = append(os.Environ(), fmt.Sprint("VIRTLVM_BENCH_MIB=", b.plan.mib))
 	out, err := cmd.CombinedOutput()
 	if err != nil {

@@ -97,7 +97,6 @@ func isWrite(method *ast.SelectorExpr, call *ast.CallExpr) bool {
 	return !isLive
 }
 
-
 // These packages have grown too large before. Give new work a package of its own, and lower a number when you remove code.
 func TestLargePackagesOnlyShrink(t *testing.T) {
 	for dir, limit := range map[string]int{"internal/command/shared/deps": 750, "internal/cluster/guestsync": 7500} {

@@ -229,7 +229,9 @@ func (k volumeResize) checkIdle(ctx context.Context, volume model.Volume, conten
 
 // planSize makes the size absolute and checks the room for it. user is nil if no guest runs with the volume. unfinished is
 // the space of an interrupted extension, which becomes free.
-func (k volumeResize) planSize(ctx context.Context, plan *resizePlan, content storage.Volume, user *guestdisk.User, unfinished int64) error {
+func (k volumeResize) planSize(
+	ctx context.Context, plan *resizePlan, content storage.Volume, user *guestdisk.User, unfinished int64,
+) error {
 	currentSize := content.VirtualSize()
 	sumTooLarge := plan.Add && plan.Size > copyplan.MaxSize-currentSize
 	if plan.Size <= 0 || plan.Size > copyplan.MaxSize || sumTooLarge {

@@ -15,7 +15,8 @@ func (n *Node) newBackfill() *backfill.Service {
 	d := n.Deps()
 	return &backfill.Service{
 		Env: n.Engine.Env, Health: n.Engine.Health, Engine: d.Engine, Virt: d.Virt, Guests: d.Guests, Definitions: d.Definitions,
-		Local: d.Local(), Disks: d.GuestDisks(), Files: d.Files, RunDir: d.Dirs.Run, Commands: d.Commands, StoredBacking: d.Sources().StoredBacking,
+		Local: d.Local(), Disks: d.GuestDisks(), Files: d.Files, RunDir: d.Dirs.Run, Commands: d.Commands,
+		StoredBacking: d.Sources().StoredBacking,
 	}
 }
 

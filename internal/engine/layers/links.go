@@ -139,8 +139,8 @@ func (li *Links) relink(ctx context.Context, v model.Volume, unflushed *storage.
 	return nil
 }
 
-// PrepareForExternalWriter prepares the volumes that an administrator or a process holds for writing. Their programs read only headers, which
-// must therefore be right, and may replace the images, to which no chain must then be added.
+// PrepareForExternalWriter prepares the volumes that an administrator or a process holds for writing. Their programs read only
+// headers, which must therefore be right, and may replace the images, to which no chain must then be added.
 func (li *Links) PrepareForExternalWriter(ctx context.Context, owner string) error {
 	_, _, isCommand := model.CommandOf(owner)
 	for _, h := range li.Holds.HoldsBy(owner) {

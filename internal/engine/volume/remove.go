@@ -133,7 +133,8 @@ func (ed *Editor) RemoveIncomplete(ctx context.Context, w activation.Owner, name
 func (ed *Editor) RemoveOwned(ctx context.Context, w activation.Owner, v model.Volume) error {
 	ctx = w.Context(ctx)
 	var err error
-	if !v.HasTag(model.TagScratch) || !slices.ContainsFunc(ed.Holds.HoldsOf(v.ID), func(h model.Hold) bool { return h.Owner == w.ID() && h.Phase == model.PhaseHeld }) {
+	isOwn := func(h model.Hold) bool { return h.Owner == w.ID() && h.Phase == model.PhaseHeld }
+	if !v.HasTag(model.TagScratch) || !slices.ContainsFunc(ed.Holds.HoldsOf(v.ID), isOwn) {
 		_, err = ed.Commands.Acquire(ctx, w, v.Name(), model.RoleMirror)
 	}
 	if err == nil {

@@ -146,7 +146,8 @@ func (s *Scheduler) store(ctx context.Context, d policy.Document, cluster func()
 		return d, unknown
 	}
 	// The key is that of no journalled command, so a hold that a crash leaves behind is released as abandoned.
-	stored, err := s.Store.Update(ctx, activation.Owner{Key: fmt.Sprint("backup.policies-", s.Now().UnixNano())}, nil, func(d policy.Document) error {
+	owner := activation.Owner{Key: fmt.Sprint("backup.policies-", s.Now().UnixNano())}
+	stored, err := s.Store.Update(ctx, owner, nil, func(d policy.Document) error {
 		for _, a := range finished {
 			d.Record(a.run, *a.result)
 		}

@@ -160,7 +160,9 @@ func (s *haSim) request(h *cluster.Host) {
 	}
 	guests := map[string]*failoverstate.Guest{cluster.UUID(1): {Name: "vm1", Serial: e.Guest.Run.Serial}}
 	s.changeBoard(func(b *failoverstate.State) {
-		b.Departures[h.Name] = &failoverstate.Departure{Phase: failoverstate.Asked, Request: fmt.Sprint(s.rand.Int()), Timeout: 30, Guests: guests}
+		b.Departures[h.Name] = &failoverstate.Departure{
+			Phase: failoverstate.Asked, Request: fmt.Sprint(s.rand.Int()), Timeout: 30, Guests: guests,
+		}
 	})
 	s.tick(time.Second)
 	fate := []string{"confirmed", "confirmed", "lost", "late"}[s.rand.IntN(4)]

@@ -34,7 +34,8 @@ func LinkedClone(r *Rig, thin bool) *DiskModel {
 
 // DeclareChain defines vm1 on all hosts with vg_san/top as its disk and the given chain.
 func (r *Rig) DeclareChain(images ...api.Image) {
-	doc, err := domainedit.WithChains(cluster.XML("vm1", cluster.UUID(1), cluster.Disk{Path: "top"}), "vm1", map[string][]api.Image{"vda": images})
+	doc, err := domainedit.WithChains(cluster.XML("vm1", cluster.UUID(1), cluster.Disk{Path: "top"}), "vm1",
+		map[string][]api.Image{"vda": images})
 	require.NoError(r.T, err)
 	for _, h := range r.Cluster.Hosts {
 		_, err := h.Virt.Define(ctx, doc)

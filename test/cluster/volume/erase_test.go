@@ -338,7 +338,8 @@ func TestVolumeEraseMarks(t *testing.T) {
 	assert.Equal(t, "1048576", at(eraseStep))
 	next, ok := r.Kind(r.A, api.KindVolumeErase).(command.WhileRunner)
 	require.True(t, ok)
-	require.NoError(t, next.WhileRunning(ctx, w.Command, command.Status{State: command.Running, Progress: model.Progress{Done: 2 * eraseStep}}))
+	require.NoError(t, next.WhileRunning(ctx, w.Command,
+		command.Status{State: command.Running, Progress: model.Progress{Done: 2 * eraseStep}}))
 	assert.Contains(t, r.Tags("vg_san/old"), "virtlvm.erased=kvm-a-7:2097152")
 	assert.Len(t, r.Tags("vg_san/old"), 2)
 	r.Jobs["kvm-a"].Lose("kvm-a-7", job.Lost)

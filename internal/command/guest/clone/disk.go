@@ -165,7 +165,8 @@ func (k guestClone) describeVolume(
 	d.Copy.SourceID = v.ID
 	d.Copy.Shared = v.Template() || v.Frozen()
 	if v.Frozen() && !ofSnapshot {
-		return storage.Volume{}, refuse.InUse("%s is an outdated layer that a snapshot has frozen; update the guest's definition on this host", v.Name())
+		return storage.Volume{}, refuse.InUse("%s is an outdated layer that a snapshot has frozen; update the guest's definition on this host",
+			v.Name())
 	}
 	if err := managedlv.CheckCurrent(v); err != nil {
 		return storage.Volume{}, err
@@ -175,7 +176,8 @@ func (k guestClone) describeVolume(
 
 func (k guestClone) describeFile(ctx context.Context, d *disk, from domain.Disk) (content storage.Volume, err error) {
 	if len(from.Unknown) > 0 {
-		return content, refuse.Unsupported("it has %s, which virtlvm does not recognise; remove that from the definition", strings.Join(from.Unknown, ", "))
+		return content, refuse.Unsupported("it has %s, which virtlvm does not recognise; remove that from the definition",
+			strings.Join(from.Unknown, ", "))
 	}
 	source, err := k.Resolver.Locate(from.Source)
 	if err != nil {

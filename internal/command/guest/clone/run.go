@@ -145,7 +145,9 @@ func isSameCopy(a, b disk) bool {
 }
 
 func (k guestClone) Result(_ context.Context, c command.Command, p plan) any {
-	r := api.CloneResult{Guest: p.Name, UUID: p.UUID, Host: c.Executor, Registered: k.Registry.Registered(p.UUID), NotInherited: p.NotInherited}
+	r := api.CloneResult{
+		Guest: p.Name, UUID: p.UUID, Host: c.Executor, Registered: k.Registry.Registered(p.UUID), NotInherited: p.NotInherited,
+	}
 	for _, d := range p.Disks {
 		r.Disks = append(r.Disks, d.ClonedDisk)
 	}

@@ -282,7 +282,9 @@ func (k guestCreate) addCopiedMedium(
 	ctx context.Context, d *provision.Draft, file string, bandwidth int64,
 ) (*libvirtxml.DomainDisk, error) {
 	target := d.FreeTarget(cdBus)
-	args := api.ImportArgs{Source: file, Volume: k.Destinations().NewDiskName(ctx, d.VG, d.Name, target), ToFormat: storage.Raw, Bandwidth: bandwidth}
+	args := api.ImportArgs{
+		Source: file, Volume: k.Destinations().NewDiskName(ctx, d.VG, d.Name, target), ToFormat: storage.Raw, Bandwidth: bandwidth,
+	}
 	p, err := k.Ingest().File(ctx, args, 0)
 	if err != nil {
 		return nil, err

@@ -192,7 +192,9 @@ func guestName(a api.GuestImportArgs, g appliance.Guest) (string, error) {
 	return name, nil
 }
 
-func (k guestImport) planDisk(ctx context.Context, from appliance.Disk, volume string, a api.GuestImportArgs) (p imageimport.Plan, err error) {
+func (k guestImport) planDisk(
+	ctx context.Context, from appliance.Disk, volume string, a api.GuestImportArgs,
+) (p imageimport.Plan, err error) {
 	if from.Capacity > copyplan.MaxSize {
 		return imageimport.Plan{}, refuse.BadRequest("%s states the invalid disk size of %d bytes; correct it", a.Source, from.Capacity)
 	}

@@ -128,7 +128,9 @@ func (k Migration) setFirstDowntime(ctx context.Context, plan MigrationPlan) err
 }
 
 func (k Migration) convergenceFile(cmd command.Command) jsondoc.File[convergence] {
-	return jsondoc.File[convergence]{Path: jobrun.File(k.Dirs.State, cmd.Key, "convergence.json"), Version: model.FileConvergence.Version, Volatile: true}
+	return jsondoc.File[convergence]{
+		Path: jobrun.File(k.Dirs.State, cmd.Key, "convergence.json"), Version: model.FileConvergence.Version, Volatile: true,
+	}
 }
 
 func (k Migration) loadConvergence(cmd command.Command) convergence {

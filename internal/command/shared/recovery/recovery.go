@@ -43,7 +43,8 @@ func Guest(ctx context.Context, d deps.Deps, uuid string) (found bool, err error
 			}
 			return found || more, err
 		case finish == nil:
-			return true, refuse.Unsupported("this release cannot finish the interrupted command %s (%s); upgrade %s", intent.Command, intent.Kind, d.Host)
+			return true, refuse.Unsupported("this release cannot finish the interrupted command %s (%s); upgrade %s",
+				intent.Command, intent.Kind, d.Host)
 		}
 		last = intent.Command
 		takeOver := func() error { return d.Intents().TakeOver(ctx, uuid, last, finish.With(ctx, d)) }

@@ -52,7 +52,8 @@ func (k mover) checkDefinitions(ctx context.Context, disk moveDisk) error {
 
 		after := rpc.ReplaceSources(before, user.Target, diskSource(current), rpc.DiskSource{Path: pathOf(disk.Dest), Format: disk.ToFormat})
 		if err := k.Editor().Check(ctx, before, after); err != nil {
-			return refuse.Unsupported("disk %s of guest %s cannot become the %s image %s: %v", user.Target, user.Guest, disk.ToFormat, disk.Dest, err)
+			return refuse.Unsupported("disk %s of guest %s cannot become the %s image %s: %v",
+				user.Target, user.Guest, disk.ToFormat, disk.Dest, err)
 		}
 	}
 	return nil
