@@ -108,7 +108,7 @@ func (m *Manager) present(ctx context.Context, name string, plan Plan, warnings 
 		shown.Targets = append(shown.Targets, t.Name)
 	}
 	if explainer, ok := m.Kinds[name].(Explainer); ok {
-		d := Description{plan: plan}
+		d := Description{plan: plan, volumes: shown.Volumes}
 		if err := explainer.Explain(api.CollectWarnings(ctx, &shown.Warnings), &d, plan); err != nil {
 			return api.CommandPlan{}, err
 		}

@@ -23,7 +23,8 @@ type Description struct {
 	Losses  []api.PlannedLoss
 	Changes []api.PlannedChange
 
-	plan Plan
+	plan    Plan
+	volumes []api.PlannedVolume // Plan.Volumes as they are shown
 }
 
 // Object is something that a command affects.
@@ -84,6 +85,26 @@ func (d *Description) AddVolumeTable() {
 			d.Lose(volume, "all its data").Detail = row.Reason
 		default:
 			d.Change(volume, api.PropertyLocation, "", row.To)
+		}
+	}
+}
+
+// Obstruct shows that a volume of the table stays, because a later step would be refused now. Call it after AddVolumeTable. The
+// confirmation still covers the move or the deletion, which takes place if the obstacle has gone by then.
+func (d *Description) Obstruct(volume, reason string) {
+	for i, row := range d.volumes {
+		if row.Volume == volume {
+			d.volumes[i] = api.PlannedVolume{Volume: volume, Guest: row.Guest, Tier: api.TierStays, Reason: reason}
+		}
+	}
+	for i, change := range d.Changes {
+		if change.Object == "volume "+volume {
+			d.Changes[i].Detail = reason
+		}
+	}
+	for i, loss := range d.Losses {
+		if loss.Object == "volume "+volume {
+			d.Losses[i].Detail = reason
 		}
 	}
 }
