@@ -19,16 +19,18 @@ func (grower) Explain(_ context.Context, d *command.Description, p plan) error {
 	return nil
 }
 
-func (reducer) Explain(_ context.Context, d *command.Description, p plan) error {
+func (k reducer) Explain(ctx context.Context, d *command.Description, p plan) error {
 	d.Change(command.Object{Name: "LUN " + p.LUN.Path, ID: p.PV}, "volume group", p.VG, "")
-	d.AddVolumeTable()
+	k.Sequence.Explain(ctx, d, p.Goal)
 	return nil
 }
 
-func (evacuator) Explain(_ context.Context, d *command.Description, p plan) error {
+func (k evacuator) Explain(ctx context.Context, d *command.Description, p plan) error {
 	isReopened := p.ToVG == ""
 	d.Change(p.object(), "takes new volumes", api.YesNo(!isReopened), api.YesNo(isReopened))
-	d.AddVolumeTable()
+	if !isReopened {
+		k.Sequence.Explain(ctx, d, p.Goal)
+	}
 	return nil
 }
 
