@@ -28,10 +28,23 @@ func (g *Guard) Writing(ctx context.Context, owner string, vols []model.Volume) 
 		return false, err
 	}
 	for _, v := range written {
-		api.Warn(ctx, api.WarnState, "", "a guest was saved with %s, and can no longer resume from that saved memory", v.Name())
+		if isResumable(v) {
+			api.Warn(ctx, api.WarnState, "", "a guest was saved with %s, and can no longer resume from that saved memory", v.Name())
+		}
 	}
 	return len(written) > 0, nil
 }
+
+// ForetellWriting gives a plan the warning of Writing, for a volume that its command will acquire for writing.
+func ForetellWriting(ctx context.Context, v model.Volume) {
+	if isResumable(v) {
+		api.Warn(ctx, api.WarnState, "", "a guest was saved with %s, and will no longer be able to resume from that saved memory", v.Name())
+	}
+}
+
+// isResumable reports whether voiding the mark of a volume is a loss. No guest can write a frozen layer, so no image resumes on it. It
+// can keep the mark of a save, because a start voids only those of the volumes that it writes.
+func isResumable(v model.Volume) bool { return IsSaved(v) && !v.Frozen() }
 
 // keepsContent reports whether an owner is known to lock a volume exclusively without changing what a guest reads there.
 func (g *Guard) keepsContent(ctx context.Context, owner string, v model.Volume) (bool, error) {

@@ -32,6 +32,8 @@ type deletePlan struct {
 	Record  string `json:"record"` // "vg/lv"
 	// Size is the size of the largest volume to be committed. qemu-img reports its progress only as a percentage.
 	Size int64 `json:"size"`
+
+	subject *subject // as planned; not stored
 }
 
 // existsIn reports whether a tree has the snapshot to delete, as opposed to a later one with its name.
@@ -98,6 +100,7 @@ func (k deletion) Plan(ctx context.Context, args api.GuestSnapshotArgs) (command
 	}
 
 	plan := deletePlan{GuestSnapshotArgs: args, Creator: guest.Find(args.Name).Command, Record: record.VolumeName(guest.vg, guest.UUID)}
+	plan.subject = guest
 	notes := []string{fmt.Sprintf("snapshot %q of guest %s is deleted", args.Name, guest.Guest)}
 	for _, step := range guest.Deletion(args.Name) {
 		if step.Commits() {

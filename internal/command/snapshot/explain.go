@@ -9,7 +9,10 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/cluster/savedmemory"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/guestdiff"
 	"virtlvm/internal/disk/chain"
@@ -17,7 +20,9 @@ import (
 	"virtlvm/internal/libvirt/gueststate"
 )
 
-func (creation) Explain(_ context.Context, d *command.Description, plan switchPlan) error {
+func (k creation) Explain(ctx context.Context, d *command.Description, plan switchPlan) error {
+	k.explainGarbage(ctx, d, k.withRecord(ctx, plan.subject))
+	k.foretellWriting(ctx, plan.subject.activeLayers()...)
 	guest := command.GuestObject(plan.Guest, plan.UUID)
 	prefix, _, _ := strings.Cut(plan.Name, "-")
 	if _, err := time.Parse(defaultNameLayout, prefix); err == nil { // the command will have a later time
@@ -28,12 +33,66 @@ func (creation) Explain(_ context.Context, d *command.Description, plan switchPl
 	return nil
 }
 
-func (deletion) Explain(_ context.Context, d *command.Description, plan deletePlan) error {
+// withRecord reads the record of a running guest, which creation.Plan may have skipped.
+func (k creation) withRecord(ctx context.Context, guest *subject) *subject {
+	if guest.stored || !guest.running {
+		return guest
+	}
+	found, err := k.find(ctx, guest.Guest)
+	if err != nil {
+		tolerate.Warn(ctx, "look for unused layers", err)
+		return guest
+	}
+	return found
+}
+
+// explainGarbage adds the unused layers that each snapshot command removes at its end, such as an overlay that virsh has committed.
+// The others become ordinary volumes.
+func (k base) explainGarbage(ctx context.Context, d *command.Description, guest *subject) {
+	for _, layer := range guest.Garbage {
+		volume, found, err := k.volumeOf(ctx, layer)
+		tolerate.Warn(ctx, "read an unused layer", err)
+		isLowestLayer := layer.Parent == "" || guest.Layers[layer.Parent].Foreign
+		_, createdByCommand := volume.HasTagOf(model.TagCommand)
+		isSnapshotOverlay := createdByCommand && layer.Generated() && !isLowestLayer
+		if found && volume.Retired() && isSnapshotOverlay {
+			d.Lose(command.VolumeObject(layer.Volume, layer.ID), "all its data").Detail = "it is an unused layer"
+		}
+	}
+}
+
+func (s *subject) activeLayers() (layers []chain.Layer) {
+	for _, target := range slices.Sorted(maps.Keys(s.Active)) {
+		layers = append(layers, s.Layers[s.Active[target]])
+	}
+	return layers
+}
+
+// foretellWriting warns of the saved memory that depends on layers which the command will acquire for writing.
+func (k base) foretellWriting(ctx context.Context, layers ...chain.Layer) {
+	for _, layer := range layers {
+		volume, found, err := k.volumeOf(ctx, layer)
+		tolerate.Log(ctx, "look for the mark of saved memory", err) // the result has the warning
+		if found {
+			savedmemory.ForetellWriting(ctx, volume)
+		}
+	}
+}
+
+func (k deletion) Explain(ctx context.Context, d *command.Description, plan deletePlan) error {
+	k.explainGarbage(ctx, d, plan.subject)
+	for _, step := range plan.subject.Deletion(plan.Name) {
+		k.foretellWriting(ctx, step.Top)
+		if step.Commits() {
+			k.foretellWriting(ctx, plan.subject.Children(step.Top.Path)...)
+		}
+	}
 	d.Lose(command.Object{Name: fmt.Sprintf("snapshot %q of guest %s", plan.Name, plan.Guest), ID: plan.Creator}, "the state that it keeps")
 	return nil
 }
 
-func (repair) Explain(_ context.Context, d *command.Description, plan switchPlan) error {
+func (k repair) Explain(ctx context.Context, d *command.Description, plan switchPlan) error {
+	k.explainGarbage(ctx, d, plan.subject)
 	d.Change(command.GuestObject(plan.Guest, plan.UUID), "disks in its definitions", "", "its current layers, on all hosts")
 	return nil
 }
@@ -57,11 +116,30 @@ func (k rollback) Explain(ctx context.Context, d *command.Description, plan roll
 		d.Lose(guest, "whatever it has not written to its disks")
 	}
 	d.Change(guest, "snapshot", "", plan.KeepAs)
+	if plan.KeepAs != "" && !command.IsSubmitted(ctx) {
+		api.WarnAll(ctx, api.WarnNotChecked, k.caveatsOnceStopped(ctx, plan.subject))
+	}
 	return reversion{switcher{base{k.Deps}}}.explain(ctx, d, plan.subject, plan.Name, plan.KeepAs)
+}
+
+// caveatsOnceStopped returns what the snapshot of the present state may miss. The lookup of a running guest has asked no other host.
+func (k rollback) caveatsOnceStopped(ctx context.Context, guest *subject) []string {
+	stopped := guest.current
+	if !guest.running || k.Registry.Registered(guest.UUID) {
+		return stopped.Caveats()
+	}
+	all, err := k.Lookup().Everywhere(ctx, lookup.Query{UUID: guest.UUID})
+	tolerate.Warn(ctx, "compare the definitions on the other hosts", err)
+	stopped.State = ""
+	stopped.Copies = all.Copies
+	stopped.Hosts = all.Hosts
+	return stopped.Caveats()
 }
 
 // explain describes a revert. keepAs is the name of the snapshot that keeps the present state, if any.
 func (k reversion) explain(ctx context.Context, d *command.Description, guest *subject, name, keepAs string) error {
+	k.explainGarbage(ctx, d, guest)
+	k.foretellWriting(ctx, guest.activeLayers()...)
 	object := command.GuestObject(guest.Guest, guest.UUID)
 	snap := guest.Find(name)
 	if snap == nil || guest.Pending != nil { // the details follow from how that operation ends

@@ -52,7 +52,21 @@ func (k repair) Plan(ctx context.Context, args api.SnapshotRepairArgs) (command.
 		return command.Plan{}, refuse.BadRequest("guest %s has no snapshots, and no disk on an existing managed volume; "+
 			"run the command on a host where it can start", guest.Guest)
 	}
-	return k.accept(guest, switchPlan{})
+	accepted, err := k.accept(guest, switchPlan{})
+	if err != nil || guest.Pending != nil { // step 1 changes what step 2 finds
+		return accepted, err
+	}
+
+	refusal := k.checkPublishable(ctx, guest)
+	if refusal == nil {
+		return accepted, nil
+	}
+	refusal = api.Errorf(api.KindOf(refusal), "cannot repair guest %s: %v", guest.Guest, refusal)
+	if !guest.stored || !guest.untidy() {
+		return command.Plan{}, refusal
+	}
+	accepted.Notes = []string{"the command only disposes of the unused layers, and then fails: " + refusal.Error()}
+	return accepted, nil
 }
 
 func (k repair) finish(ctx context.Context, r *switchRun) error {
@@ -94,18 +108,11 @@ func (k repair) publish(ctx context.Context, guest *subject) error {
 	if guest.hasCurrentDefinition() {
 		return k.redefineAll(ctx, guest)
 	}
-	if guest.dom == nil && len(guest.Snapshots) == 0 { // only unused layers are left
+	if guest.hasOnlyUnusedLayers() {
 		return nil
 	}
-
-	current, err := k.recordIsCurrent(ctx, guest)
-	if err != nil {
+	if err := k.checkPublishable(ctx, guest); err != nil {
 		return err
-	}
-	if !current {
-		return refuse.InUse("its current layers are not recorded, and no reachable host has a valid definition; "+
-			"start the host on which it last ran, revert to a snapshot, or correct its disks with %s",
-			api.Advise("virsh edit %s", guest.Guest))
 	}
 
 	if guest.dom == nil {
@@ -114,6 +121,22 @@ func (k repair) publish(ctx context.Context, guest *subject) error {
 		}
 	}
 	return k.redefine(ctx, guest, guest.Tree)
+}
+
+func (s *subject) hasOnlyUnusedLayers() bool { return s.dom == nil && len(s.Snapshots) == 0 }
+
+// checkPublishable refuses a guest whose definitions need its current layers, if neither this host nor the record has them.
+func (k repair) checkPublishable(ctx context.Context, guest *subject) error {
+	if guest.hasCurrentDefinition() || guest.hasOnlyUnusedLayers() {
+		return nil
+	}
+	current, err := k.recordIsCurrent(ctx, guest)
+	if err != nil || current {
+		return err
+	}
+	return refuse.InUse("its current layers are not recorded, and no reachable host has a valid definition; "+
+		"start the host on which it last ran, revert to a snapshot, or correct its disks with %s",
+		api.Advise("virsh edit %s", guest.Guest))
 }
 
 // recordIsCurrent reports whether the tree has active layers, and the guest could start with all of them.
