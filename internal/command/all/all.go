@@ -37,6 +37,12 @@ func All(d deps.Deps) map[string]command.Kind {
 		if t.Outdated != 0 {
 			kind = naming{kind, d, t.Outdated}
 		}
+		if t.Redefines {
+			kind = redefining{kind, d}
+		}
+		if t.Locks != 0 {
+			kind = locking{kind, d, t.Locks}
+		}
 		if !t.Access.Members {
 			kind = rootOnly{kind, cmp.Or(t.Access.Action, "run "+t.Name)}
 		}

@@ -18,6 +18,7 @@ func MoveTypes(d deps.Deps) []deps.Type {
 				Interrupted: withvolumes.Interrupted, Volume: withvolumes.Recover,
 				As: []string{api.KindVolumeMove, api.KindGuestMigrate},
 			},
+			Redefines: true, Locks: deps.ChangesContent,
 		},
 	}
 }

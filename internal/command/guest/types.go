@@ -21,11 +21,21 @@ func Types(d deps.Deps) []deps.Type {
 		{Name: api.KindGuestResume, Access: deps.Members, Kind: resume{powerSwitch{d}}.declare(), Recovery: deps.OnlyRunState},
 		{
 			Name: api.KindGuestAttach, Access: deps.Members, Kind: guestAttach{d}.declare(), Recovery: deps.OnlyMetadata,
-			Outdated: deps.WarnsOfOutdated,
+			Outdated:  deps.WarnsOfOutdated,
+			Redefines: true,
 		},
-		{Name: api.KindGuestAddDisk, Access: deps.Members, Kind: addDisk{steps}.declare(), Recovery: deps.OnlyCreates},
-		{Name: api.KindGuestInsert, Access: deps.Members, Kind: insert{steps}.declare(), Recovery: deps.OnlyCreates},
-		{Name: api.KindGuestDetach, Access: deps.Members, Kind: guestDetach{d}.declare(), Recovery: deps.OnlyMetadata},
+		{
+			Name: api.KindGuestAddDisk, Access: deps.Members, Kind: addDisk{steps}.declare(), Recovery: deps.OnlyCreates,
+			Redefines: true,
+		},
+		{
+			Name: api.KindGuestInsert, Access: deps.Members, Kind: insert{steps}.declare(), Recovery: deps.OnlyCreates,
+			Redefines: true,
+		},
+		{
+			Name: api.KindGuestDetach, Access: deps.Members, Kind: guestDetach{d}.declare(), Recovery: deps.OnlyMetadata,
+			Redefines: true,
+		},
 	}
 }
 

@@ -21,23 +21,28 @@ func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{
 			Name: api.KindSnapshotCreate, Access: deps.Members, Kind: creation{switcher{base{d}}, new(sync.Map)}.declare(),
-			Recovery: deps.Recovery{Intent: Recover},
+			Recovery:  deps.Recovery{Intent: Recover},
+			Redefines: true,
 		},
 		{
 			Name: api.KindSnapshotRevert, Access: deps.Members, Kind: reversion{switcher{base{d}}}.declare(),
-			Recovery: deps.Recovery{Intent: Recover},
+			Recovery:  deps.Recovery{Intent: Recover},
+			Redefines: true,
 		},
 		{
 			Name: api.KindSnapshotRollback, Access: deps.Members, Kind: rollback{sequence.Runner{Deps: d}}.declare(),
-			Recovery: deps.RecoveredAs(api.KindSnapshotCreate, api.KindSnapshotRevert),
+			Recovery:  deps.RecoveredAs(api.KindSnapshotCreate, api.KindSnapshotRevert),
+			Redefines: true,
 		},
 		{
 			Name: api.KindSnapshotDelete, Access: deps.Members, Kind: deletion{base{d}}.declare(),
-			Recovery: deps.Recovery{Intent: Recover},
+			Recovery:  deps.Recovery{Intent: Recover},
+			Redefines: true,
 		},
 		{
 			Name: api.KindSnapshotRepair, Access: deps.Members, Kind: repair{switcher{base{d}}}.declare(),
-			Recovery: deps.RecoveredAs(api.KindSnapshotCreate, api.KindSnapshotRevert),
+			Recovery:  deps.RecoveredAs(api.KindSnapshotCreate, api.KindSnapshotRevert),
+			Redefines: true,
 		},
 	}
 }

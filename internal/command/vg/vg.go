@@ -29,11 +29,13 @@ func Types(d deps.Deps) []deps.Type {
 		{Name: api.KindVGGrow, Access: root, Kind: grower{s}.declare(), Recovery: atomic},
 		{
 			Name: api.KindVGReduce, Access: root, Kind: reducer{s}.declare(),
-			Recovery: deps.RecoveredAs(api.KindVolumeRelocate, api.KindVolumePVMove),
+			Recovery:  deps.RecoveredAs(api.KindVolumeRelocate, api.KindVolumePVMove),
+			Redefines: true,
 		},
 		{
 			Name: api.KindVGEvacuate, Access: root, Kind: evacuator{s}.declare(),
-			Recovery: deps.RecoveredAs(api.KindVolumeRelocate),
+			Recovery:  deps.RecoveredAs(api.KindVolumeRelocate),
+			Redefines: true,
 		},
 		{Name: api.KindVGRemove, Access: root, Kind: remover{s}.declare(), Recovery: atomic},
 		{

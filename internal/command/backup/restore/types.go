@@ -17,16 +17,18 @@ func Types(d deps.Deps) []deps.Type {
 			Recovery: deps.NoRecovery("its guest is transient, and the daemons remove its scratch volumes"),
 		},
 		{
-			Name:     api.KindBackupRestore,
-			Access:   deps.Root("restore a backup, because its guest definition can grant access to any file on the host"),
-			Kind:     newvolumes.Kind(d, restorer{d}),
-			Recovery: deps.Recovery{Intent: Recover, As: []string{api.KindVolumeFlatten}},
+			Name:      api.KindBackupRestore,
+			Access:    deps.Root("restore a backup, because its guest definition can grant access to any file on the host"),
+			Kind:      newvolumes.Kind(d, restorer{d}),
+			Recovery:  deps.Recovery{Intent: Recover, As: []string{api.KindVolumeFlatten}},
+			Redefines: true,
 		},
 		{
-			Name:     api.KindBackupUndo,
-			Access:   deps.Root("undo a restore, because the previous guest definition can grant access to any file on the host"),
-			Kind:     undoer{d}.declare(),
-			Recovery: deps.Recovery{Intent: recoverUndo},
+			Name:      api.KindBackupUndo,
+			Access:    deps.Root("undo a restore, because the previous guest definition can grant access to any file on the host"),
+			Kind:      undoer{d}.declare(),
+			Recovery:  deps.Recovery{Intent: recoverUndo},
+			Redefines: true,
 		},
 	}
 }

@@ -23,8 +23,9 @@ import (
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{{
 		Name: api.KindClusterRestore, Access: deps.Root("restore guests, because their definitions can grant access to any file on a host"),
-		Kind:     restorer{d, schedule.New(d)}.declare(),
-		Recovery: deps.RecoveredAs(api.KindBackupRestore),
+		Kind:      restorer{d, schedule.New(d)}.declare(),
+		Recovery:  deps.RecoveredAs(api.KindBackupRestore),
+		Redefines: true,
 	}}
 }
 

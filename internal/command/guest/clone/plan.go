@@ -29,7 +29,10 @@ import (
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
-		{Name: api.KindGuestClone, Access: deps.Members, Kind: newvolumes.Kind(d, guestClone{d}), Recovery: deps.OnlyCreates},
+		{
+			Name: api.KindGuestClone, Access: deps.Members, Kind: newvolumes.Kind(d, guestClone{d}), Recovery: deps.OnlyCreates,
+			Locks: deps.KeepsContent,
+		},
 	}
 }
 

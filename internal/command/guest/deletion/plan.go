@@ -21,7 +21,10 @@ import (
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
-		{Name: api.KindGuestDelete, Access: deps.Members, Kind: deleter{Deps: d}.declare(), Recovery: deps.OnlyDestroys},
+		{
+			Name: api.KindGuestDelete, Access: deps.Members, Kind: deleter{Deps: d}.declare(), Recovery: deps.OnlyDestroys,
+			Redefines: true,
+		},
 	}
 }
 

@@ -14,10 +14,14 @@ func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{Name: api.KindGuestRegister, Access: deps.Members, Kind: register{base}.declare(), Recovery: deps.OnlyMetadata},
 		{Name: api.KindGuestUnregister, Access: deps.Members, Kind: unregister{base}.declare(), Recovery: deps.OnlyMetadata},
-		{Name: api.KindGuestResolve, Access: deps.Members, Kind: resolve{base}.declare(), Recovery: deps.OnlyMetadata},
+		{
+			Name: api.KindGuestResolve, Access: deps.Members, Kind: resolve{base}.declare(), Recovery: deps.OnlyMetadata,
+			Redefines: true,
+		},
 		{
 			Name: api.KindGuestResetState, Access: deps.Members, Kind: reset{base}.declare(),
-			Recovery: deps.NoRecovery("it changes no disk, and only discards state that the administrator has given up"),
+			Recovery:  deps.NoRecovery("it changes no disk, and only discards state that the administrator has given up"),
+			Redefines: true,
 		},
 	}
 }

@@ -24,7 +24,10 @@ import (
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
-		{Name: api.KindGuestRename, Access: deps.Members, Kind: renamer{d}.declare(), Recovery: deps.OnlyMetadata},
+		{
+			Name: api.KindGuestRename, Access: deps.Members, Kind: renamer{d}.declare(), Recovery: deps.OnlyMetadata,
+			Redefines: true,
+		},
 	}
 }
 

@@ -30,7 +30,7 @@ import (
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{
-			Name: api.KindGuestSet, Access: deps.Members, Kind: guestSet{provision.Base{Deps: d}}.declare(),
+			Name: api.KindGuestSet, Access: deps.Members, Kind: guestSet{provision.Base{Deps: d}}.declare(), Redefines: true,
 			Recovery: deps.NoRecovery("it replaces definitions and UEFI variables atomically, and a repetition completes a cloud-init seed"),
 		},
 	}

@@ -17,7 +17,21 @@ type Type struct {
 	Obstacles command.Preempter
 	// Outdated is set by a type whose argument "volume" or "source" is an existing volume.
 	Outdated OutdatedRule
+	// Redefines is set if the type or one of its steps can change a guest's definition on all hosts. Its preview then names the hosts
+	// that are down.
+	Redefines bool
+	// Locks is set by a type that locks the volumes among its targets. Its plan then names the saved memory that this invalidates.
+	Locks LockRule
 }
+
+// LockRule says why a type locks the volumes among its targets.
+type LockRule int
+
+// The rules.
+const (
+	KeepsContent   LockRule = iota + 1 // a guest reads the same there afterwards
+	ChangesContent                     // of those that are not shared targets
+)
 
 // OutdatedRule says how a type tells the user that its volume is an old layer or a leftover.
 type OutdatedRule int

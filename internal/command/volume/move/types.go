@@ -26,10 +26,12 @@ func Types(d deps.Deps) []deps.Type {
 		{
 			Name: api.KindVolumeMove, Access: deps.Members, Kind: volumeMove{mover{d}}.declare(),
 			Recovery: deps.Recovery{Intent: Recover}, Outdated: deps.RefusesOutdated,
+			Redefines: true, Locks: deps.ChangesContent,
 		},
 		{
 			Name: api.KindVolumeRelocate, Access: deps.Members, Kind: volumeRelocate{mover{d}}.declare(),
-			Recovery: deps.RecoveredAs(api.KindVolumeMove),
+			Recovery:  deps.RecoveredAs(api.KindVolumeMove),
+			Redefines: true, Locks: deps.KeepsContent,
 		},
 	}
 }

@@ -13,10 +13,12 @@ func Types(d deps.Deps) []deps.Type {
 		{
 			Name: api.KindVolumeSnapshot, Access: deps.Members, Kind: volumeSnapshot{d}.declare(), Recovery: deps.OnlyCreates,
 			Outdated: deps.WarnsOfOutdated,
+			Locks:    deps.KeepsContent,
 		},
 		{
 			Name: api.KindVolumeExport, Access: deps.Members, Kind: volumeExport{volumeSnapshot{d}}.declare(), Recovery: deps.OnlyCreates,
 			Outdated: deps.WarnsOfOutdated,
+			Locks:    deps.KeepsContent,
 		},
 	}
 }
