@@ -7,7 +7,9 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/ha"
+	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
@@ -62,8 +64,23 @@ func (k evacuate) plan(ctx context.Context, a api.EvacuateHostArgs) (command.Pla
 	for _, g := range p.Guests {
 		plan.Guests = append(plan.Guests, g.PlannedGuest)
 	}
+	if isReachable && !command.IsSubmitted(ctx) {
+		plan.Guests = append(plan.Guests, k.unregisteredGuests(ctx, a.Host)...)
+	}
 	k.warnOfMoves(ctx, p)
 	return plan, nil
+}
+
+// unregisteredGuests returns the rows of the guests that keep running on a host, because no record lets another one start them.
+func (k evacuate) unregisteredGuests(ctx context.Context, host string) (rows []api.PlannedGuest) {
+	copies, err := k.Lookup().Ask(ctx, host, lookup.Query{Brief: true})
+	tolerate.Warn(ctx, "list the unregistered guests of "+host, err)
+	for _, c := range copies {
+		if c.Running() && !c.Registered {
+			rows = append(rows, api.PlannedGuest{Guest: c.Name, From: host, Reason: "it is not registered, so it keeps running there"})
+		}
+	}
+	return rows
 }
 
 // mobileGuests names the guests that their host could migrate now. It cannot while an import copies their disks, for example.

@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/refuse"
+	"virtlvm/internal/peer/hosts"
 )
 
 // accepter implements backup.remote-accept. Its work can be repeated.
@@ -205,6 +206,9 @@ func (k accepter) explain(ctx context.Context, d *command.Description, p acceptP
 		return nil
 	}
 	d.Change(remote, "accepted identities", accepted, "the present one is added, if it is new")
+	for _, host := range hosts.Others(ctx, k.Engine, k.Host).Down { // the others can try the remote only once it is accepted
+		api.Warn(ctx, api.WarnProtection, host, "uploads on %s may fail: %v", host, hosts.ErrDown)
+	}
 	if p.TakeOver {
 		change := d.Change(remote, "owner of the chains of this cluster's guests", "the cluster that has uploaded them", "this cluster")
 		change.Detail = fmt.Sprint("guests: ", len(p.Guests))

@@ -7,10 +7,12 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/guestdiff"
 	"virtlvm/internal/libvirt/domain/domainedit"
 	"virtlvm/internal/libvirt/platform"
+	"virtlvm/internal/libvirt/running"
 )
 
 func (k guestSet) explain(ctx context.Context, d *command.Description, plan setPlan) error {
@@ -25,6 +27,8 @@ func (k guestSet) explain(ctx context.Context, d *command.Description, plan setP
 		if err := predictPending(ctx, plan); err != nil {
 			return err
 		}
+	} else if !command.IsSubmitted(ctx) { // the result also lists what was pending before
+		warnOfPending(ctx, plan.Guest, k.pending(ctx, plan))
 	}
 	if plan.Seed != nil {
 		plan.Seed.describe(d, guest)
@@ -94,8 +98,34 @@ func predictPending(ctx context.Context, plan setPlan) error {
 		return !setting.AppliesLive
 	}
 	pending, err := domainedit.DifferencesIn(plan.status, plan.after, waits)
-	warnOfPending(ctx, plan.Guest, pending)
-	return err
+	if err != nil {
+		return err
+	}
+	untouched, err := plan.untouchedLiveSettings()
+	tolerate.Log(ctx, "predict the effect on the running guest", err) // the result has the warning
+	warnOfPending(ctx, plan.Guest, append(pending, untouched...))
+	return nil
+}
+
+// untouchedLiveSettings describes what the running guest could get without a reboot, but still lacks after this command, such as an
+// earlier change by 'virsh edit'.
+func (p setPlan) untouchedLiveSettings() ([]string, error) {
+	if p.Live == nil {
+		return nil, nil
+	}
+	live, err := running.Guest{XML: p.status}.Definition()
+	if err != nil {
+		return nil, err
+	}
+	edited, err := p.Live.Apply(live)
+	if err != nil {
+		return nil, err
+	}
+	sizes := p.reachesSize()
+	return domainedit.DifferencesIn(edited, p.after, func(setting domainedit.Setting) bool {
+		_, isSize := sizes[setting.Name]
+		return setting.AppliesLive && !isSize
+	})
 }
 
 // describeRemovedDiscards names the disks that lose settings with which the QEMU of a host can corrupt data.
