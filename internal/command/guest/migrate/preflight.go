@@ -10,7 +10,10 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/prereq"
 )
@@ -28,6 +31,9 @@ func (k Migration) checkPrerequisites(ctx context.Context, _ string, query prere
 // preflight refuses a migration that would lose something or leave the guest unable to start. It records in the
 // plan which state travels, and describes that for --plan. guest is the running guest, or the stopped one's definition.
 func (k Migration) preflight(ctx context.Context, plan *MigrationPlan, guest *domain.Domain) ([]api.PlannedVolume, error) {
+	if err := k.checkNames(ctx, *plan); err != nil {
+		return nil, plan.refusal(err)
+	}
 	collector := &prereq.Collector{Host: Prerequisites(k.Deps), Live: !plan.Offline, VGs: slices.Clone(plan.VGs), Copied: plan.Copied}
 	if err := k.collectNeeds(ctx, collector, plan, guest); err != nil {
 		return nil, plan.refusal(err)
@@ -50,6 +56,33 @@ func (k Migration) preflight(ctx context.Context, plan *MigrationPlan, guest *do
 	return stateRows, nil
 }
 
+// checkNames predicts libvirt's refusal of a guest whose UUID has another name on the destination, or whose name has another UUID.
+func (k Migration) checkNames(ctx context.Context, plan MigrationPlan) error {
+	query := lookup.Query{Name: plan.Guest, UUID: plan.UUID}
+	if k.nameConflict(ctx, plan, query) == nil {
+		return nil
+	}
+	query.Refresh = true // the destination may be about to follow the guest's record
+	return k.nameConflict(ctx, plan, query)
+}
+
+func (k Migration) nameConflict(ctx context.Context, plan MigrationPlan, query lookup.Query) error {
+	copies, err := k.Lookup().Ask(ctx, plan.To, query)
+	tolerate.Log(ctx, "compare the names on the destination", err) // libvirt still does
+	for _, there := range copies {
+		isSameGuest := there.UUID == plan.UUID
+		if isSameGuest && there.Name != plan.Guest {
+			return refuse.InUse("it is named %s there; run %s first",
+				there.Name, api.AdviseOn(plan.To, "virsh domrename %s %s", there.Name, plan.Guest))
+		}
+		if !isSameGuest && there.UUID != "" {
+			return refuse.InUse("another guest has that name there; rename it first with %s",
+				api.AdviseOn(plan.To, "virsh domrename %s NAME", there.Name))
+		}
+	}
+	return nil
+}
+
 func (k Migration) checkNewerNeeds(ctx context.Context, plan *MigrationPlan, needs []prereq.Need) error {
 	if len(needs) == 0 {
 		return nil
@@ -67,7 +100,9 @@ func (p MigrationPlan) refusal(err error) error {
 	if cause == api.KindInternal {
 		cause = api.KindUnsupported
 	}
-	return api.NewError(cause, api.OneLine(fmt.Sprintf("cannot migrate %s to %s: %v", p.Guest, p.To, err)))
+	refusal := api.Errorf(cause, "cannot migrate %s to %s: %v", p.Guest, p.To, err)
+	refusal.Message = api.OneLine(refusal.Message)
+	return refusal
 }
 
 // checkHardware fails if the destination cannot take over the CPU of the running guest, and warns if it lacks the memory.
