@@ -154,6 +154,10 @@ func (k volumeFlatten) Plan(ctx context.Context, args api.FlattenArgs) (command.
 	}
 	plan.Backup, _ = volume.HasTagOf(model.TagRestoringBackup)
 	content, err := k.flattenable(ctx, plan, volume)
+	mayNeedStop := plan.live() && api.KindOf(err) == api.KindUnsupported
+	if mayNeedStop && command.AssumesStop(ctx) {
+		return k.planAsStopped(ctx, plan, volume, err)
+	}
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -163,9 +167,7 @@ func (k volumeFlatten) Plan(ctx context.Context, args api.FlattenArgs) (command.
 		}
 	}
 
-	if !needsCopy(content) {
-		plan.Stale = k.declaredBacking(content)
-	} else if err := k.planCopy(ctx, &plan, content); err != nil {
+	if err := k.planWork(ctx, &plan, content); err != nil {
 		return command.Plan{}, err
 	}
 
@@ -185,6 +187,31 @@ func (k volumeFlatten) Plan(ctx context.Context, args api.FlattenArgs) (command.
 	}
 	rows := []api.PlannedVolume{plan.describe()}
 	return command.Plan{Targets: targets, Record: plan, Volumes: rows, Backend: plan.copies(), Once: true, Notes: stopfirst.Named(mustStop)}, nil
+}
+
+// planAsStopped is the preview for a volume that cannot be flattened while its guest runs. It returns that refusal unless stopping the
+// guest would suffice.
+func (k volumeFlatten) planAsStopped(ctx context.Context, plan flattenPlan, volume model.Volume, refusal error) (command.Plan, error) {
+	notes := append(stopfirst.Named(plan.User.Guest), refusal.Error())
+	plan.User = nil
+	content, err := k.flattenable(ctx, plan, volume)
+	if err != nil || k.checkReadable(ctx, content) != nil {
+		return command.Plan{}, refusal
+	}
+	if err := k.planWork(ctx, &plan, content); err != nil {
+		return command.Plan{}, err
+	}
+	targets := []command.Target{command.VolumeTarget(volume, false)}
+	return command.Plan{Targets: targets, Record: plan, Volumes: []api.PlannedVolume{plan.describe()}, Notes: notes}, nil
+}
+
+// planWork plans the copy or, if the volume needs none, the correction of the definitions.
+func (k volumeFlatten) planWork(ctx context.Context, plan *flattenPlan, content storage.Volume) error {
+	if needsCopy(content) {
+		return k.planCopy(ctx, plan, content)
+	}
+	plan.Stale = k.declaredBacking(content)
+	return nil
 }
 
 // checkPull refuses a block pull that could crash the guest. For a preview, it returns the name of that guest instead.

@@ -78,6 +78,24 @@ func (k Migration) Plan(ctx context.Context, args api.MigrateArgs) (command.Plan
 	return k.PlanWithout(ctx, args, nil)
 }
 
+// PlanMove is Plan for a request that migrates a stopped guest cold. If the guest cannot migrate live but could then, a preview shows
+// the cold migration.
+func (k Migration) PlanMove(ctx context.Context, args api.MigrateArgs) (command.Plan, error) {
+	plan, refusal := k.Plan(ctx, args)
+	mayNeedStop := !args.Offline && api.KindOf(refusal) == api.KindUnsupported
+	if !mayNeedStop || !command.AssumesStop(ctx) {
+		return plan, refusal
+	}
+	args.Offline = true
+	args.AutoConverge = false
+	cold, err := k.Plan(ctx, args)
+	if err != nil {
+		return command.Plan{}, refusal
+	}
+	cold.Notes = StopFirstNotes(args.Guest, refusal)
+	return cold, nil
+}
+
 // PlanWithout plans a migration whose destination need not have the images at the copied paths.
 func (k Migration) PlanWithout(ctx context.Context, args api.MigrateArgs, copied []string) (command.Plan, error) {
 	if err := k.checkArgs(ctx, args); err != nil {

@@ -132,7 +132,7 @@ func (k guestMove) planToHost(ctx context.Context, args api.GuestMoveArgs) (comm
 	}
 
 	args.AutoConverge = args.AutoConverge && isRunning
-	plan, err := k.migration().Plan(ctx, api.MigrateArgs{
+	plan, err := k.migration().PlanMove(ctx, api.MigrateArgs{
 		Guest:            args.Guest,
 		To:               args.ToHost,
 		Persistent:       true,
