@@ -121,6 +121,7 @@ func (a *administrator) redefineOnDisks() {
 	var result api.BackupRestoreResult
 	must(json.Unmarshal(c.Answer, &result))
 	g.registered = result.Registered
+	g.restarts = b.restarts && result.Registered
 	for _, target := range keys(result.Kept) { // it may have been assigned to the guest without being attached
 		if spare := a.spare[result.Kept[target]]; spare != nil && g.disks[target] == nil {
 			a.attached(g, target, spare)

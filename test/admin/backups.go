@@ -73,7 +73,7 @@ func (a *administrator) runPolicy() {
 			if made.Policy != name || made.UUID != g.uuid || slices.Contains(a.backupIDs(g), made.ID) {
 				continue
 			}
-			b := &backup{id: made.ID, of: g, contents: g.contents(), partial: len(made.Excluded) > 0}
+			b := &backup{id: made.ID, of: g, contents: g.contents(), partial: len(made.Excluded) > 0, restarts: g.restarts}
 			if g.home == a.failed || len(made.Omitted) > 0 { // the model cannot tell what it has
 				b.contents = nil
 				b.restored = true
@@ -123,7 +123,7 @@ func (a *administrator) backUp(g *guest) {
 				violated("a dirty bitmap missed changes: %s of %s", d.Target, g.name)
 			}
 		}
-		b := &backup{id: r.ID, of: g, contents: g.contents(), partial: len(r.Excluded) > 0}
+		b := &backup{id: r.ID, of: g, contents: g.contents(), partial: len(r.Excluded) > 0, restarts: g.restarts}
 		a.backups = append(a.backups, b)
 		if g.home == a.failed && strings.Contains(c.Outcome, a.failed) {
 			b.contents, b.restored = nil, true

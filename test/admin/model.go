@@ -51,6 +51,7 @@ type backup struct {
 	of       *guest
 	contents map[string]content // by target
 	restored bool
+	restarts bool // the guest was restarted automatically, as it is again after a restore that defines it anew
 }
 
 type file struct {

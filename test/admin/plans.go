@@ -51,6 +51,7 @@ func (a *administrator) submitAndObserve(host, kind string, args any) api.Comman
 	if !showsPlans {
 		c := a.submit(host, kind, args)
 		a.state = a.driver.Observe()
+		a.giveUpSavedMemory(c)
 		return c
 	}
 
@@ -62,12 +63,28 @@ func (a *administrator) submitAndObserve(host, kind string, args any) api.Comman
 	a.state = a.driver.Observe()
 	c.after = a.inventory()
 
+	a.giveUpSavedMemory(c.Command)
 	c.compare()
 	for _, surprise := range c.surprises {
 		a.Logf("    surprise: %s", surprise)
 		a.surprises = append(a.surprises, fmt.Errorf("a plan is incomplete: %s: %s", kind, surprise))
 	}
 	return c.Command
+}
+
+// giveUpSavedMemory follows the warning that a command has locked a disk of a guest whose image is on the host that is down.
+func (a *administrator) giveUpSavedMemory(c api.Command) {
+	for _, w := range c.Warnings {
+		if w.Code != api.WarnState || w.Host != a.failed {
+			continue
+		}
+		for _, g := range a.guests {
+			isNamed := slices.ContainsFunc(keys(g.disks), func(target string) bool { return names(w.Message, g.disks[target].top.Volume) })
+			if isNamed && g.home == a.failed {
+				g.saved = false
+			}
+		}
+	}
 }
 
 func (a *administrator) inventory() inventory {
@@ -131,9 +148,33 @@ func (c *comparison) compare() {
 	}
 }
 
-// foretellsFailure reports whether the plan has said that the volumes in the error cannot move. The command still moves the others.
+// foretellsFailure reports whether the plan has announced the failure of a command that still does a part of its work.
 func (c *comparison) foretellsFailure() bool {
 	failure, _ := api.SplitWarnings(c.Command.Error, c.Command.Warnings)
+	isInNotes := slices.ContainsFunc(c.Plan.Notes, func(note string) bool { return strings.HasSuffix(note, failure) })
+	return isInNotes || c.keepsVolumes(failure) || c.keepsGuests(failure)
+}
+
+// keepsGuests reports whether the plan has said that the guests in a failure cannot leave their host.
+func (c *comparison) keepsGuests(failure string) bool {
+	var stuck int
+	for _, uuid := range c.guests() {
+		for _, dom := range c.before.documents(uuid) {
+			if !strings.Contains(failure, " "+dom.Name+" (") {
+				continue
+			}
+			stays := func(row api.PlannedGuest) bool { return row.Guest == dom.Name && row.From != "" && row.To == "" }
+			if !slices.ContainsFunc(c.Plan.Guests, stays) {
+				return false
+			}
+			stuck++
+		}
+	}
+	return stuck > 0 && c.kind == api.KindHostEvacuate
+}
+
+// keepsVolumes reports whether the plan has said that the volumes in a failure cannot move.
+func (c *comparison) keepsVolumes(failure string) bool {
 	isUnrelated := func(row api.PlannedVolume) bool { return !names(failure, row.Volume) }
 	stuck := slices.DeleteFunc(slices.Clone(c.Plan.Volumes), isUnrelated)
 	return len(stuck) > 0 && !slices.ContainsFunc(stuck, func(row api.PlannedVolume) bool { return row.Tier != api.TierStays })
