@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/libvirt/domain"
 )
 
 // volumeFlatten implements volume.flatten. It copies into the volume what the volume reads from its backing chain: with a
@@ -193,9 +195,14 @@ func (k volumeFlatten) Plan(ctx context.Context, args api.FlattenArgs) (command.
 // guest would suffice.
 func (k volumeFlatten) planAsStopped(ctx context.Context, plan flattenPlan, volume model.Volume, refusal error) (command.Plan, error) {
 	notes := append(stopfirst.Named(plan.User.Guest), refusal.Error())
+	user := *plan.User
 	plan.User = nil
 	content, err := k.flattenable(ctx, plan, volume)
-	if err != nil || k.checkReadable(ctx, content) != nil {
+	if err != nil {
+		return command.Plan{}, refusal
+	}
+	content.Backing, err = k.backingOnceStopped(ctx, user, content)
+	if err != nil || content.Check(storage.Flatten) != nil || k.checkReadable(ctx, content) != nil {
 		return command.Plan{}, refusal
 	}
 	if err := k.planWork(ctx, &plan, content); err != nil {
@@ -203,6 +210,25 @@ func (k volumeFlatten) planAsStopped(ctx context.Context, plan flattenPlan, volu
 	}
 	targets := []command.Target{command.VolumeTarget(volume, false)}
 	return command.Plan{Targets: targets, Record: plan, Volumes: []api.PlannedVolume{plan.describe()}, Notes: notes}, nil
+}
+
+// backingOnceStopped returns the chain below a volume by its guest's definition, or else by the headers.
+func (k volumeFlatten) backingOnceStopped(ctx context.Context, user guestdisk.User, content storage.Volume) ([]storage.Layer, error) {
+	defined, err := k.Local().Defined(user.Guest)
+	if err != nil {
+		return nil, err
+	}
+	disk := domain.Disk{Source: domain.Source{Path: content.Image.Path, Format: content.Image.Format}}
+	for _, declared := range cmp.Or(defined, &domain.Domain{}).Disks {
+		if k.Local().ImageName(declared.Source) == content.Name() {
+			disk = declared
+		}
+	}
+	layers, err := k.Engine.Chain(ctx, disk)
+	if err != nil {
+		return nil, err
+	}
+	return layers[1:], nil
 }
 
 // planWork plans the copy or, if the volume needs none, the correction of the definitions.

@@ -25,7 +25,7 @@ func TestPlansForeseeTheExecution(t *testing.T) {
 		"committed layer, and uploads on a host that is down": "110,virsh.blockcommit:331,virsh.undefine:476,virsh.migrate:472," +
 			"snapshot.create:102,host.fail:196,backup.policy-set:158,backup.remote-accept:669",
 		"saved memory on a host that is down": "118,virsh.start:713,virsh.managedsave:630,virsh.start:860,guest.migrate:816," +
-			"host.fail:488,guest.attach:860,backup.create:103,volume.snapshot:1",
+			"host.fail:488,guest.attach:860,backup.create:103,volume.snapshot:1,guest.reset-state:198,guest.detach:688,guest.reboot:160",
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, err := admin.ParseSequence(sequence)
@@ -73,7 +73,12 @@ func TestPlanOfAFlattenWhoseGuestIgnoresTheBackingImage(t *testing.T) {
 		cluster.MakeOverlay(t, s.Cluster, "above", "/dev/vg_san/below", "raw")
 		cluster.Define(t, s.A, "vm", 9, cluster.Disk{Path: "above", Format: "qcow2", Extra: "<backingStore/>"})
 		require.NoError(t, s.A.Virt.Start(t.Context(), "vm"))
-		requireStopSuffices(s, api.KindVolumeFlatten, api.FlattenArgs{Volume: "vg_san/above"}, "runs without the backing image")
+		args := api.FlattenArgs{Volume: "vg_san/above"}
+		_, err := s.PlanAsStopped("kvm-a", api.KindVolumeFlatten, args)
+		require.Error(t, err, "the definition also contradicts the header")
+
+		cluster.Define(t, s.A, "vm", 9, cluster.Disk{Path: "above", Format: "qcow2"})
+		requireStopSuffices(s, api.KindVolumeFlatten, args, "runs without the backing image")
 	})
 }
 
@@ -81,8 +86,8 @@ func TestPlanOfAMediumThatCannotBePlugged(t *testing.T) {
 	withTwoHosts(t, func(t *testing.T, s *rig.AdminSim) {
 		s.AddVolume("vg_san", "system", rig.Size)
 		definition := string(cluster.XML("vm", cluster.UUID(9), cluster.Disk{Path: "system"}))
-		s.DefineOn(s.B, []byte(strings.Replace(definition, "dev='vda' bus='virtio'", "dev='hda' bus='ide'", 1)))
-		require.NoError(t, s.B.Virt.Start(t.Context(), "vm"))
+		s.DefineOn(s.Cluster.Hosts["kvm-b"], []byte(strings.Replace(definition, "dev='vda' bus='virtio'", "dev='hda' bus='ide'", 1)))
+		require.NoError(t, s.Cluster.Hosts["kvm-b"].Virt.Start(t.Context(), "vm"))
 		args := api.InsertArgs{Guest: "vm", File: s.Dir + "/tools.iso"}
 		require.NoError(t, os.WriteFile(args.File, rig.PatternData, 0o600))
 		requireStopSuffices(s, api.KindGuestInsert, args, "may lack the driver")
@@ -93,7 +98,7 @@ func TestMigrationToAHostWithOtherNamesIsRefused(t *testing.T) {
 	withTwoHosts(t, func(t *testing.T, s *rig.AdminSim) {
 		s.AddVolume("vg_san", "system", rig.Size)
 		cluster.Define(t, s.A, "vm", 9, cluster.Disk{Path: "system"})
-		cluster.Define(t, s.B, "old", 9, cluster.Disk{Path: "system"})
+		cluster.Define(t, s.Cluster.Hosts["kvm-b"], "old", 9, cluster.Disk{Path: "system"})
 		require.NoError(t, s.A.Virt.Start(t.Context(), "vm"))
 		args := api.MigrateArgs{Guest: "vm", To: "kvm-b"}
 
