@@ -256,7 +256,7 @@ func (c *comparison) plansRemoval(volume string) bool {
 	return names(c.Plan.Losses, volume) || c.moves(path.Base(volume), "") || isOfSnapshot
 }
 
-// restoredSuffix is the random end of the name of a restored volume, which the command draws anew.
+// restoredSuffix is the random end of the name of a restored volume, which only the command draws.
 var restoredSuffix = regexp.MustCompile(`-r[0-9a-f]{6}$`)
 
 func (c *comparison) plansCreation(volume string) bool {
@@ -264,7 +264,7 @@ func (c *comparison) plansCreation(volume string) bool {
 		return true
 	}
 	isRestored := restoredSuffix.MatchString(volume) && slices.ContainsFunc(c.Plan.Targets, func(target string) bool {
-		return restoredSuffix.ReplaceAllString(target, "") == restoredSuffix.ReplaceAllString(volume, "")
+		return target == restoredSuffix.ReplaceAllString(volume, "-rXXXXXX")
 	})
 	return isRestored || c.moves(path.Base(volume), path.Dir(volume))
 }
