@@ -188,6 +188,12 @@ func (v virtOf) RedefineDisk(ctx context.Context, uuid, target string, from, to 
 }
 
 func (v virtOf) EditLive(ctx context.Context, uuid string, e domainedit.Edit) error {
+	if e.Description != nil {
+		described := domainedit.Edit{Description: e.Description}
+		if err := v.call(uuid, func(name string) error { return v.h.Virt.Tune(ctx, name, described.Apply) }); err != nil {
+			return err
+		}
+	}
 	return v.editLimits(ctx, uuid, e)
 }
 

@@ -9,7 +9,7 @@ import (
 	"virtlvm/internal/libvirt/rpc"
 )
 
-// editLimits is the part of EditLive that the fake simulates.
+// editLimits is the part of EditLive that the fake simulates, besides the description.
 func (v virtOf) editLimits(ctx context.Context, uuid string, e domainedit.Edit) error {
 	if !e.ChangesLimits() {
 		return nil
