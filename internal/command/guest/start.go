@@ -146,13 +146,13 @@ func (p startPlan) plan(reason string) (command.Plan, error) {
 	}, nil
 }
 
-func (start) explain(_ context.Context, d *command.Description, p startPlan) error {
+func (k start) explain(ctx context.Context, d *command.Description, p startPlan) error {
 	guest := command.GuestObject(p.Guest, p.UUID)
 	d.Change(guest, api.PropertyState, command.StateOn(""), command.StateOn(p.Host))
 	if len(p.Images) > 0 {
 		d.Lose(guest, "its saved memory on "+strings.Join(p.Images, " and "))
 	}
-	return nil
+	return k.foreseeRefusedImage(ctx, p)
 }
 
 // choose selects a host for a guest that runs nowhere. Before a reboot, present is the XML of the guest, which still runs on a.On.
