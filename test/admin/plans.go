@@ -190,7 +190,8 @@ func (c *comparison) repeatsLoss(w api.Warning) bool {
 // compareWarnings also accepts other words with the same code, because a plan says "will" where a result says "was". Such a warning
 // of the plan accounts for one of the result, or for all about its host, which each sub-command repeats.
 func (c *comparison) compareWarnings() {
-	unused := slices.DeleteFunc(slices.Clone(c.Plan.Warnings), func(w api.Warning) bool { return slices.ContainsFunc(c.Command.Warnings, w.Repeats) })
+	wasGiven := func(w api.Warning) bool { return slices.ContainsFunc(c.Command.Warnings, w.Repeats) }
+	unused := slices.DeleteFunc(slices.Clone(c.Plan.Warnings), wasGiven)
 	for _, given := range c.Command.Warnings {
 		isAlike := func(planned api.Warning) bool { return planned.Code == given.Code && planned.Host == given.Host }
 		isPlanned := slices.ContainsFunc(c.Plan.Warnings, given.Repeats) || slices.Contains(c.Plan.Notes, given.Message)

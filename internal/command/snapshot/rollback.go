@@ -240,12 +240,14 @@ func hasSucceeded(steps []command.Child, name string) bool {
 // outcome reports all steps. obstacle is why no further one was submitted, if anything prevented that.
 func (p rollbackPlan) outcome(steps []command.Child, obstacle string) error {
 	var results []string
+	var lines []api.Text
 	for _, step := range steps {
 		results = append(results, step.Result())
+		lines = append(lines, step.Lines()...)
 	}
 	isReverted := hasSucceeded(steps, api.KindSnapshotRevert)
 	if isReverted && p.Start == hasSucceeded(steps, api.KindGuestStart) {
-		return kind.Done("%s", strings.Join(results, "; "))
+		return kind.DoneWith(lines...)
 	}
 	failure := "guest " + p.Guest + " was not reverted"
 	if isReverted {

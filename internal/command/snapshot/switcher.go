@@ -157,10 +157,11 @@ func (p switchPlan) failure(why error) error {
 
 func (p switchPlan) success(tree *chain.Tree) error {
 	if p.Op == chain.Revert {
-		return kind.Done("reverted guest %s to snapshot %q%s", p.Guest, p.Name, p.Note)
+		return kind.WithNotes(kind.Done("reverted guest %s to snapshot %q", p.Guest, p.Name), command.NoteOf(p.Note))
 	}
 
-	return kind.Done("created snapshot %q of guest %s%s%s", p.Name, p.Guest, consistencyNote(tree.Find(p.Name)), p.Note)
+	created := kind.Done("created snapshot %q of guest %s%s", p.Name, p.Guest, consistencyNote(tree.Find(p.Name)))
+	return kind.WithNotes(created, command.NoteOf(p.Note))
 }
 
 // consistencyNote says how consistent the snapshot of a running guest is. snap is nil if it has been deleted since.

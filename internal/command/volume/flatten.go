@@ -188,7 +188,9 @@ func (k volumeFlatten) Plan(ctx context.Context, args api.FlattenArgs) (command.
 		targets = append(targets, command.GuestTarget(user.UUID, user.Guest))
 	}
 	rows := []api.PlannedVolume{plan.describe()}
-	return command.Plan{Targets: targets, Record: plan, Volumes: rows, Backend: plan.copies(), Once: true, Notes: stopfirst.Named(mustStop)}, nil
+	return command.Plan{
+		Targets: targets, Record: plan, Volumes: rows, Backend: plan.copies(), Once: true, Notes: stopfirst.Named(mustStop),
+	}, nil
 }
 
 // planAsStopped is the preview for a volume that cannot be flattened while its guest runs. It returns that refusal unless stopping the
