@@ -1315,6 +1315,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -1356,6 +1359,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -1696,6 +1702,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -1812,6 +1821,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -1859,6 +1871,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -1957,6 +1972,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -2022,6 +2040,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -2159,6 +2180,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -2201,6 +2225,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -2334,6 +2361,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -2416,6 +2446,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -2494,6 +2527,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -2617,6 +2653,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -2759,6 +2798,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -2813,6 +2855,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -2888,6 +2933,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -3148,6 +3196,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -3285,6 +3336,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -3336,6 +3390,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -3384,6 +3441,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -3447,6 +3507,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -3482,6 +3545,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -3627,6 +3693,10 @@ components:
           format: int64
         progress:
           $ref: '#/components/schemas/Progress'
+        remedies:
+          description: Remedies are commands that the summary advises. It can advise others too.
+          type: array
+          items: {$ref: '#/components/schemas/Remedy'}
         sequence:
           description: request number, unique on the origin
           type: integer
@@ -3642,7 +3712,7 @@ components:
         stderr:
           type: string
         summary:
-          description: Summary is the error or the outcome of a background command as short lines, without the warnings.
+          description: 'Summary is the error or the outcome of a background command without the warnings: the main statement, and then its notes. A result that release 0.6.0 has recorded is one line.'
           type: array
           items: {type: string}
         targets:
@@ -4257,6 +4327,10 @@ components:
         message:
           description: one human-readable line; the wording can change
           type: string
+        remedies:
+          description: Remedies are commands that the message advises. It can advise others too.
+          type: array
+          items: {$ref: '#/components/schemas/Remedy'}
         usage:
           description: set when a host refuses to release a volume
           allOf: [{$ref: '#/components/schemas/Usage'}]
@@ -4586,6 +4660,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -4633,6 +4710,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -4660,6 +4740,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -4795,6 +4878,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -4844,6 +4930,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -4894,6 +4983,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -5205,6 +5297,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -5232,6 +5327,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -5287,6 +5385,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -5370,6 +5471,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -5400,6 +5504,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -5427,6 +5534,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -5454,6 +5564,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -5496,6 +5609,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -5537,6 +5653,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -5564,6 +5683,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -5629,6 +5751,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -5772,6 +5897,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -5965,6 +6093,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -5992,6 +6123,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -6019,6 +6153,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -6076,6 +6213,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -6103,6 +6243,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -6171,6 +6314,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -6454,6 +6600,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -6481,6 +6630,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -6725,6 +6877,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -6778,6 +6933,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -6826,6 +6984,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -8002,6 +8163,25 @@ components:
           description: selects these images
           type: array
           items: {type: string}
+    Remedy:
+      description: 'Remedy is a command that a message advises. virtlvm has built it: a name or a program''s output that looks like a command is never one.'
+      type: object
+      required: [line]
+      properties:
+        argv:
+          description: Argv is the program and its arguments, unquoted. It is absent if the line needs a shell.
+          type: array
+          items: {type: string}
+        host:
+          description: the host on which it must run, if that matters; only the line has the call of ssh
+          type: string
+        line:
+          description: for a shell, as the message has it between single quotes
+          type: string
+        placeholders:
+          description: Placeholders are the arguments that the user must replace, such as "HOST".
+          type: array
+          items: {type: string}
     Repair:
       description: Repair is a safe corrective command that a check offers.
       type: object
@@ -8393,6 +8573,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -8420,6 +8603,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -8469,6 +8655,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -8515,6 +8704,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -8542,6 +8734,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -8960,6 +9155,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -9021,6 +9219,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -9048,6 +9249,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -9075,6 +9279,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -9166,6 +9373,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -9193,6 +9403,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -9418,6 +9631,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -9445,6 +9661,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -9472,6 +9691,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -9499,6 +9721,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -9526,6 +9751,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -9553,6 +9781,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -9580,6 +9811,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -9607,6 +9841,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -9666,6 +9903,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -9693,6 +9933,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -9720,6 +9963,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -9747,6 +9993,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -9774,6 +10023,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -9814,6 +10066,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -9865,6 +10120,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -9892,6 +10150,9 @@ components:
           description: 'For one plan of several: the guests of the earlier plans, which placement counts as running on their hosts.'
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
+        assume_stopped:
+          description: 'For a plan: if the command needs its guest to be stopped first, describe it as if that had happened, and say so in a note. By default the plan is refused, as the command is.'
+          type: boolean
         executor:
           description: Host that runs the command. By default the command type selects a suitable host, or else this one.
           type: string
@@ -9920,6 +10181,10 @@ components:
         message:
           description: one human-readable line; the wording can change
           type: string
+        remedies:
+          description: Remedies are commands that the message advises. It can advise others too.
+          type: array
+          items: {$ref: '#/components/schemas/Remedy'}
     WebhookSettings:
       description: WebhookSettings describe the delivery as an HTTP POST request.
       type: object
