@@ -234,8 +234,9 @@ func (k copier) finish(ctx context.Context, r *directoryRun) error {
 		r.Note("%s", note)
 	}
 	r.SetResult(result)
-	return kind.Done("%s has backup %s; backups uploaded: %d (%s)",
-		p.Remote, result.Latest, len(result.Copied), api.FormatSize(result.Bytes))
+	return kind.DoneWith(
+		api.Textf("%s has backup %s", p.Remote, result.Latest),
+		api.Textf("backups uploaded: %d (%s)", len(result.Copied), api.FormatSize(result.Bytes)))
 }
 
 // copiesOf returns the off-site copies for which the backups in a guest's directory must wait.

@@ -3,7 +3,6 @@ package backup
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -66,8 +65,8 @@ func (p excludePlan) Apply(d policy.Document) error {
 }
 
 // Summary implements policyedit.Edit.
-func (p excludePlan) Summary() string {
-	return fmt.Sprintf("backups of guest %s leave out %s", p.Guest, cmp.Or(strings.Join(p.Excluded, ", "), "no disk"))
+func (p excludePlan) Summary() []api.Text {
+	return []api.Text{api.Textf("backups of guest %s leave out %s", p.Guest, cmp.Or(strings.Join(p.Excluded, ", "), "no disk"))}
 }
 
 // Result implements policyedit.Edit.

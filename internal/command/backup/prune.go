@@ -134,5 +134,7 @@ func (k directoryCommand) finishRemoval(ctx context.Context, r *directoryRun, ac
 		r.Note("%s", note)
 	}
 	r.SetResult(result)
-	return kind.Done("backups removed: %d, kept: %d; %s freed", result.Removed, result.Kept, api.FormatSize(result.Freed))
+	return kind.DoneWith(
+		api.Textf("backups removed: %d, kept: %d", result.Removed, result.Kept),
+		api.Textf("%s freed", api.FormatSize(result.Freed)))
 }

@@ -97,7 +97,7 @@ func (k verifier) finish(ctx context.Context, r *directoryRun) error {
 		return kind.Failed("verification failed: %v", failure)
 	}
 	r.SetResult(result.BackupVerifyResult)
-	return kind.Done("all checksums match; backups verified: %d", result.Verified)
+	return kind.DoneWith(api.Textf("all checksums match"), api.Textf("backups verified: %d", result.Verified))
 }
 
 // reportCopies has the policies replace the damaged copies.

@@ -105,8 +105,8 @@ func (k remove) lockspacesOf(ctx context.Context, host string) (map[string]lease
 		return nil, api.Errorf(api.KindNotFound,
 			"it is in no lockspace; see %s, or delete it from virtlvm.toml if only that names it", api.Advise("virtlvm host list"))
 	}
-	for vg, h := range all[host] {
-		if h.State != model.HostDead {
+	for _, vg := range slices.Sorted(maps.Keys(all[host])) {
+		if h := all[host][vg]; h.State != model.HostDead {
 			return nil, refuse.InUse("its state in the lockspace of %s is %s; "+
 				"drain it, power it off, and wait until %s shows it as dead", vg, h.State, api.Advise("virtlvm host list"))
 		}
@@ -192,7 +192,7 @@ func (k remove) finish(ctx context.Context, r *removeRun) error {
 	if err != nil {
 		return kind.Failed("cannot remove host %s: %v; correct that, and repeat the command", r.Plan.Host, command.OneLine(api.Textf("%v", err)))
 	}
-	return kind.Done("removed host %s; revoke its access to the LUNs, and root's own SSH key", r.Plan.Host)
+	return kind.DoneWith(api.Textf("removed host %s", r.Plan.Host), api.Textf("revoke its access to the LUNs, and root's own SSH key"))
 }
 
 // expel marks the host as removed, and deletes what refers to it.

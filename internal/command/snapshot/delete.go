@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -49,7 +48,11 @@ func (p deletePlan) success() error { return p.successWith(nil) }
 
 // successWith also reports what the steps have noted in mergeState.Notes.
 func (p deletePlan) successWith(storedNotes []string) error {
-	return kind.Done("deleted snapshot %q of guest %s%s", p.Name, p.Guest, strings.Join(storedNotes, ""))
+	lines := []api.Text{api.Textf("deleted snapshot %q of guest %s", p.Name, p.Guest)}
+	for _, stored := range storedNotes {
+		lines = append(lines, command.NoteOf(stored))
+	}
+	return kind.DoneWith(lines...)
 }
 
 func (p deletePlan) failure(why error) error {

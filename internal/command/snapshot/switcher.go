@@ -160,21 +160,16 @@ func (p switchPlan) success(tree *chain.Tree) error {
 		return kind.WithNotes(kind.Done("reverted guest %s to snapshot %q", p.Guest, p.Name), command.NoteOf(p.Note))
 	}
 
-	created := kind.Done("created snapshot %q of guest %s%s", p.Name, p.Guest, consistencyNote(tree.Find(p.Name)))
-	return kind.WithNotes(created, command.NoteOf(p.Note))
-}
-
-// consistencyNote says how consistent the snapshot of a running guest is. snap is nil if it has been deleted since.
-func consistencyNote(snap *chain.Snapshot) string {
+	created := kind.Done("created snapshot %q of guest %s", p.Name, p.Guest)
+	snap := tree.Find(p.Name)
 	switch {
 	case snap == nil:
-		return ""
 	case snap.Quiesced:
-		return " with its file systems frozen"
+		created = kind.Done("created snapshot %q of guest %s with its file systems frozen", p.Name, p.Guest)
 	case snap.Running:
-		return storedNote("no guest agent froze the file systems, so it is crash-consistent") // it precedes switchPlan.Note
+		created = kind.WithNotes(created, api.Textf("no guest agent froze the file systems, so it is crash-consistent"))
 	}
-	return ""
+	return kind.WithNotes(created, command.NoteOf(p.Note))
 }
 
 func (k switcher) judge(ctx context.Context, r *switchRun) error {

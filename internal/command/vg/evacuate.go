@@ -120,8 +120,9 @@ func (k evacuator) finish(ctx context.Context, r *run) error {
 		return kind.Failed("volume group %s is not empty: %s; it takes no new volumes until %s",
 			p.VG, unfinished, api.Advise("virtlvm vg evacuate %s --reopen", p.VG))
 	}
-	return kind.Done("everything in volume group %s has moved to %s; remove it with %s",
-		p.VG, p.ToVG, api.Advise("virtlvm vg remove %s", p.VG))
+	return kind.DoneWith(
+		api.Textf("everything in volume group %s has moved to %s", p.VG, p.ToVG),
+		api.Textf("remove it with %s", api.Advise("virtlvm vg remove %s", p.VG)))
 }
 
 // isReached reports whether the VG is open again, or closed and empty, as the plan demands.

@@ -100,7 +100,9 @@ func (k reducer) finish(ctx context.Context, r *run) error {
 
 	hosts, err := k.hostsOf(ctx, p.VG)
 	hosts.warn(ctx, err, hosts.erase(ctx, p.PV))
-	done := kind.Done("removed %s from volume group %s; it can be unmapped on the array%s", label(p.LUN), p.VG, unmapAdvice(p.LUN))
+	done := kind.DoneWith(
+		api.Textf("removed %s from volume group %s", label(p.LUN), p.VG),
+		api.Textf("it can be unmapped on the array%s", unmapAdvice(p.LUN)))
 	return unlessStopping(ctx, done)
 }
 

@@ -120,7 +120,9 @@ func (k remover) finish(ctx context.Context, r *run) error {
 	if p.Heir != "" {
 		r.Note("the global lock is in %s", p.Heir)
 	}
-	done := kind.Done("removed volume group %s on %s; its LUNs can be unmapped on the array%s", p.VG, hosts, unmapAdvice(p.Devices...))
+	done := kind.DoneWith(
+		api.Textf("removed volume group %s on %s", p.VG, hosts),
+		api.Textf("its LUNs can be unmapped on the array%s", unmapAdvice(p.Devices...)))
 	return unlessStopping(ctx, done)
 }
 

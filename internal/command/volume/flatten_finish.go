@@ -188,7 +188,7 @@ func (k volumeFlatten) complete(ctx context.Context, r *flattenRun, volume model
 		return r.Plan.failed("its data is complete, but references to its backing chain remain: " + err.Error())
 	}
 	k.adviseDeletion(ctx, r)
-	return kind.Done("%s", r.Plan.summary())
+	return r.Plan.success()
 }
 
 // adviseDeletion notes how to delete the nearest of the former backing images, if nothing needs it any more.
@@ -282,15 +282,15 @@ func (p flattenPlan) failedIntact(failure error) error {
 	return p.failed(fmt.Sprintf("%v; its data and backing chain are intact", failure))
 }
 
-func (p flattenPlan) summary() string {
+func (p flattenPlan) success() error {
 	former := p.formerBacking()
 	if len(former) == 0 {
-		return p.Volume + " has no backing image"
+		return kind.Done("%s has no backing image", p.Volume)
 	}
 	if id := backupdir.IDOf(former[0]); id != "" {
-		return fmt.Sprintf("%s is completely restored, and no longer depends on backup %s", p.Volume, cmp.Or(p.Backup, id))
+		return kind.Done("%s is completely restored, and no longer depends on backup %s", p.Volume, cmp.Or(p.Backup, id))
 	}
-	return fmt.Sprintf("flattened %s; it no longer depends on %s", p.Volume, strings.Join(former, ", "))
+	return kind.DoneWith(api.Textf("flattened %s", p.Volume), api.Textf("it no longer depends on %s", strings.Join(former, ", ")))
 }
 
 // judge uses the header and the tags, which are the same on every host.
@@ -309,7 +309,7 @@ func (k volumeFlatten) judge(ctx context.Context, r *flattenRun) error {
 	chainDeclared := slices.ContainsFunc(content.Uses, func(use api.VolumeUse) bool { return len(use.Backing) > 0 })
 	chainTagged := hasLink(volume) || len(backingTags(volume)) > 0
 	if imageIsFlat && !chainDeclared && !chainTagged {
-		return kind.Done("%s", r.Plan.summary())
+		return r.Plan.success()
 	}
 
 	if k.Locking().LeftByExecutor(ctx, r.Command, volume) != nil {

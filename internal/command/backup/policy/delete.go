@@ -3,7 +3,6 @@ package policy
 import (
 	"cmp"
 	"context"
-	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/policy"
@@ -32,8 +31,8 @@ func (p deletePlan) Apply(d policy.Document) error {
 }
 
 // Summary implements policyedit.Edit.
-func (p deletePlan) Summary() string {
-	return fmt.Sprintf("backup policy %s is deleted; its backups remain in %s", p.Name, p.Dir)
+func (p deletePlan) Summary() []api.Text {
+	return []api.Text{api.Textf("backup policy %s is deleted", p.Name), api.Textf("its backups remain in %s", p.Dir)}
 }
 
 // Result implements policyedit.Edit.

@@ -3,7 +3,6 @@ package policy
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -62,8 +61,8 @@ func (p runPlan) names() (all []string) {
 }
 
 // Summary implements policyedit.Edit.
-func (p runPlan) Summary() string {
-	return fmt.Sprintf("backup policy %s is due now for %s", p.Name, alarm.List(p.names()))
+func (p runPlan) Summary() []api.Text {
+	return []api.Text{api.Textf("backup policy %s is due now for %s", p.Name, alarm.List(p.names()))}
 }
 
 // Result implements policyedit.Edit.

@@ -3,7 +3,6 @@ package policy
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -52,8 +51,8 @@ func (p setPlan) Apply(d policy.Document) error {
 }
 
 // Summary implements policyedit.Edit.
-func (p setPlan) Summary() string {
-	return fmt.Sprintf("backup policy %s is set; next run: %s", p.New.Name, p.Next)
+func (p setPlan) Summary() []api.Text {
+	return []api.Text{api.Textf("backup policy %s is set", p.New.Name), api.Textf("next run: %s", p.Next)}
 }
 
 // Result implements policyedit.Edit.

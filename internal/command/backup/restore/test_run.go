@@ -135,19 +135,23 @@ func (p testPlan) subject() string {
 
 // outcomeOf returns kind.Done or kind.Failed for a guest that has run.
 func (p testPlan) outcomeOf(seen step.BootResult) error {
-	screen := "its screen is in " + seen.Screenshot
+	screen := api.Textf("its screen is in %s", seen.Screenshot)
 	if seen.Screenshot == "" {
-		screen = "there is no screenshot: " + seen.NoScreenshot
+		screen = api.Textf("there is no screenshot: %s", seen.NoScreenshot)
 	}
+	return kind.WithNotes(p.judgeBoot(seen), screen)
+}
+
+func (p testPlan) judgeBoot(seen step.BootResult) error {
 	switch {
 	case seen.Agent:
-		return kind.Done("%s has booted, and its guest agent has connected; %s", p.subject(), screen)
+		return kind.Done("%s has booted, and its guest agent has connected", p.subject())
 	case seen.Stopped:
-		return kind.Failed("%s did not boot: the guest stopped or paused; %s", p.subject(), screen)
+		return kind.Failed("%s did not boot: the guest stopped or paused", p.subject())
 	case p.Agent:
-		return kind.Failed("%s did not boot: its guest agent has not connected within %s; %s", p.subject(), p.Timeout, screen)
+		return kind.Failed("%s did not boot: its guest agent has not connected within %s", p.subject(), p.Timeout)
 	}
-	return kind.Done("%s has run for %s, but its boot is unconfirmed without a guest agent; %s", p.subject(), p.Timeout, screen)
+	return kind.Done("%s has run for %s, but its boot is unconfirmed without a guest agent", p.subject(), p.Timeout)
 }
 
 // record stores a result with its backup. The guest's status shows that of its latest tested backup.

@@ -127,7 +127,9 @@ func (k unregister) finish(ctx context.Context, r *membership.Run) error {
 	if err := k.apply(ctx, r.Command, r.Plan); err != nil {
 		return r.Fail(ctx, err)
 	}
-	return kind.Done("guest %s is no longer registered; %s has its newest definition and state", r.Plan.Guest, k.Host)
+	return kind.DoneWith(
+		api.Textf("guest %s is no longer registered", r.Plan.Guest),
+		api.Textf("%s has its newest definition and state", k.Host))
 }
 
 func (k unregister) apply(ctx context.Context, cmd command.Command, plan membership.Plan) error {

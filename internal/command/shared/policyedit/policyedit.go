@@ -22,7 +22,8 @@ import (
 // Edit is the stored plan of a command. Applying it twice is the same as applying it once.
 type Edit interface {
 	Apply(policy.Document) error
-	Summary() string
+	// Summary returns the lines of the result.
+	Summary() []api.Text
 	Result() any
 }
 
@@ -52,7 +53,7 @@ func (k Editor[A, P]) Type(
 func Encode(p Edit, name string) (command.Plan, error) {
 	return command.Plan{
 		Targets: []command.Target{command.GuestTarget("backup settings "+name, name)},
-		Record:  p, Notes: []string{p.Summary()}, Once: true,
+		Record:  p, Notes: []string{command.JoinTexts(p.Summary(), "; ").Message}, Once: true,
 	}, nil
 }
 
@@ -95,7 +96,7 @@ func (k Editor[A, P]) Store(ctx context.Context, r *kind.Run[P]) error {
 	}
 	k.BackupsChanged()
 	k.announce(ctx)
-	return kind.Done("%s", r.Plan.Summary())
+	return kind.DoneWith(r.Plan.Summary()...)
 }
 
 func planAgain[P Edit](ctx context.Context, r *kind.Run[P]) error {
@@ -128,7 +129,7 @@ func (k Editor[A, P]) Judge(ctx context.Context, r *kind.Run[P]) error {
 	}
 	before := AsJSON(d)
 	if r.Plan.Apply(d) == nil && AsJSON(d) == before {
-		return kind.Done("%s", r.Plan.Summary())
+		return kind.DoneWith(r.Plan.Summary()...)
 	}
 	return kind.Failed("%s became unavailable before it had updated the backup policies; repeat the command", r.Executor)
 }

@@ -21,7 +21,7 @@ func (k volumeSnapshot) finishIdle(ctx context.Context, r *snapshotRun) error {
 	if !report.OK() {
 		return k.product(r).Discard(ctx, jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.StartErr))
 	}
-	return k.commit(ctx, r, "verified", api.Text{})
+	return k.commit(ctx, r, consistency{how: "verified"}, api.Text{})
 }
 
 // finishRunning ends the backup of a running guest's disk.
@@ -48,15 +48,15 @@ func (k volumeSnapshot) finishRunning(ctx context.Context, r *snapshotRun) error
 		livecopy.Resume(ctx, k.Deps, p.UUID, p.Guest)
 		return k.product(r).Discard(ctx, jobrun.FailureReason(k.Jobs, r.Command, report, r.Status.StartErr), stillFrozen)
 	}
-	return k.commit(ctx, r, k.consistency(r.Key, p), stillFrozen)
+	return k.commit(ctx, r, k.consistencyOf(r.Key, p), stillFrozen)
 }
 
 // commit ends a command whose job has succeeded. stillFrozen is the note of livecopy.Thaw.
-func (k volumeSnapshot) commit(ctx context.Context, r *snapshotRun, how string, stillFrozen api.Text) error {
+func (k volumeSnapshot) commit(ctx context.Context, r *snapshotRun, copied consistency, stillFrozen api.Text) error {
 	p := r.Plan
 	product := k.product(r)
-	product.Success += ", " + how
-	product.Notes = append(product.Notes, command.NoteOf(p.Note), stillFrozen)
+	product.Success += ", " + copied.how
+	product.Notes = append(product.Notes, copied.caveat, command.NoteOf(p.Note), stillFrozen)
 	if p.isElsewhere(r.Command) {
 		product.Notes.Add("unless %s shares that directory, fetch the file with %s",
 			r.Origin, api.Advise("scp -p %s:%s %s", r.Executor, p.To, p.To))
@@ -64,18 +64,26 @@ func (k volumeSnapshot) commit(ctx context.Context, r *snapshotRun, how string, 
 	return product.Commit(ctx, k.Deps, r.Attempt)
 }
 
-// consistency describes the snapshot of a running guest's disk.
-func (k volumeSnapshot) consistency(key string, p snapshotPlan) string {
-	switch {
-	case livecopy.WasFrozen(k.Jobs, key):
-		return fmt.Sprintf("taken while guest %s was running, with its file systems frozen", p.Guest)
-	case p.NoFreeze:
-		return fmt.Sprintf("taken while guest %s was running; freezing is turned off, so the snapshot is crash-consistent", p.Guest)
-	case p.Agent:
-		return fmt.Sprintf("taken while guest %s was running; "+
-			"the guest agent could not freeze the file systems, so the snapshot is crash-consistent", p.Guest)
+// consistency describes how a copy was made.
+type consistency struct {
+	how    string
+	caveat api.Text
+}
+
+// consistencyOf describes the snapshot of a running guest's disk.
+func (k volumeSnapshot) consistencyOf(key string, p snapshotPlan) consistency {
+	taken := fmt.Sprintf("taken while guest %s was running", p.Guest)
+	if livecopy.WasFrozen(k.Jobs, key) {
+		return consistency{how: taken + ", with its file systems frozen"}
 	}
-	return fmt.Sprintf("taken while guest %s was running; the guest agent is unavailable, so the snapshot is crash-consistent", p.Guest)
+
+	cause := "the guest agent is unavailable"
+	if p.NoFreeze {
+		cause = "freezing is turned off"
+	} else if p.Agent {
+		cause = "the guest agent could not freeze the file systems"
+	}
+	return consistency{how: taken, caveat: api.Textf("%s, so the snapshot is crash-consistent", cause)}
 }
 
 func (k volumeSnapshot) product(r *snapshotRun) newvolumes.Product {
