@@ -19,6 +19,7 @@ import (
 	"virtlvm/internal/command/guest/migrate/withvolumes"
 	guestset "virtlvm/internal/command/guest/set"
 	"virtlvm/internal/command/host"
+	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
@@ -33,54 +34,29 @@ import (
 func All(d deps.Deps) map[string]command.Kind {
 	all := map[string]command.Kind{}
 	for _, t := range Types(d) {
-		var kind typed = returning{t.Kind.(typed), d}
+		k := kind.CatchingUp(t.Kind.(typed), func(ctx context.Context, uuid string) error { return d.Registry.CatchUp(ctx, uuid) })
 		if t.Outdated != 0 {
-			kind = naming{kind, d, t.Outdated}
+			k = naming{k, d, t.Outdated}
 		}
 		if t.Redefines {
-			kind = redefining{kind, d}
+			k = redefining{k, d}
 		}
 		if t.Locks != 0 {
-			kind = locking{kind, d, t.Locks}
+			k = locking{k, d, t.Locks}
 		}
 		if !t.Access.Members {
-			kind = rootOnly{kind, cmp.Or(t.Access.Action, "run "+t.Name)}
+			k = rootOnly{k, cmp.Or(t.Access.Action, "run "+t.Name)}
 		}
 		if t.Preempts {
-			kind = urgent{kind, d, t.Name, t.Obstacles}
+			k = urgent{k, d, t.Name, t.Obstacles}
 		}
-		all[t.Name] = kind
+		all[t.Name] = k
 	}
 	return all
 }
 
-// typed is what kind.New returns.
-type typed interface {
-	command.Kind
-	command.Briefer
-	command.Explainer
-	command.Placer
-	command.WhileRunner
-}
-
-// returning keeps a command that continues after a reboot from acting on a definition that other hosts have since replaced.
-type returning struct {
-	typed
-	deps deps.Deps
-}
-
-func (k returning) Finish(ctx context.Context, c command.Command, s command.Status) (command.Verdict, error) {
-	for _, t := range c.Targets {
-		isGuest := t.Volume.VG == ""
-		if !c.Rebooted || !isGuest {
-			continue
-		}
-		if err := k.deps.Registry.CatchUp(ctx, t.Volume.LV); err != nil {
-			return command.Verdict{}, err
-		}
-	}
-	return k.typed.Finish(ctx, c, s)
-}
+// typed is embedded by each rule that this package adds to a type.
+type typed = kind.Kind
 
 type rootOnly struct {
 	typed

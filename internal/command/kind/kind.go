@@ -41,6 +41,15 @@ type Holds interface {
 	ReleaseHolds(ctx context.Context, key string) error
 }
 
+// Kind is everything that the result of New implements.
+type Kind interface {
+	command.Kind
+	command.Briefer
+	command.Explainer
+	command.Placer
+	command.WhileRunner
+}
+
 // New returns the command.Kind of a type. Every call that reads the VGs has a view: the command's, or else one of its own.
 func New[A, P any](holds Holds, t Type[A, P]) command.Kind { return adapter[A, P]{holds, t} }
 

@@ -7,9 +7,9 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/command/shared/intents"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
 )
@@ -18,8 +18,8 @@ import (
 func Recover(ctx context.Context, d deps.Deps, w activation.Owner, intent *record.Intent) error {
 	k := restorer{Deps: d}
 	c := command.Command{Key: w.Key, Plan: intent.Plan}
-	var p plan
-	if err := kind.DecodePlan(c, &p); err != nil {
+	p, err := intents.PlanOf[plan](w, intent)
+	if err != nil {
 		return err
 	}
 	outputs := k.Product(c, p).Outputs

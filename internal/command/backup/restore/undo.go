@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/guestdisk"
+	"virtlvm/internal/command/shared/intents"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/inventory"
@@ -233,8 +234,8 @@ func (k undoer) install(ctx context.Context, w activation.Owner, p undoPlan, las
 
 // recoverUndo completes an undo that has passed its commit point.
 func recoverUndo(ctx context.Context, d deps.Deps, w activation.Owner, intent *record.Intent) error {
-	var p undoPlan
-	if err := kind.DecodePlan(command.Command{Key: w.Key, Plan: intent.Plan}, &p); err != nil {
+	p, err := intents.PlanOf[undoPlan](w, intent)
+	if err != nil {
 		return err
 	}
 	k := undoer{d}

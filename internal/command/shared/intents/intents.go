@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/command/shared/managedlv"
@@ -202,4 +203,11 @@ func (in Store) takeOver(ctx context.Context, w activation.Owner, finish func(ac
 		return err
 	}
 	return in.EndIntent(ctx, w, w.Guest)
+}
+
+// PlanOf returns the plan that a command has stored in its intent.
+func PlanOf[P any](owner activation.Owner, intent *record.Intent) (P, error) {
+	var plan P
+	err := kind.DecodePlan(command.Command{Key: owner.Key, Plan: intent.Plan}, &plan)
+	return plan, err
 }

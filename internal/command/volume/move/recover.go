@@ -9,9 +9,8 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/definition"
 	"virtlvm/internal/cluster/record"
-	"virtlvm/internal/command"
-	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/intents"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -42,8 +41,8 @@ import (
 // Recover is the deps.IntentRecovery of a move. It completes or undoes the switch of each disk.
 func Recover(ctx context.Context, d deps.Deps, work activation.Owner, intent *record.Intent) error {
 	k := mover{d}
-	var plan movePlan
-	if err := kind.DecodePlan(command.Command{Key: work.Key, Plan: intent.Plan}, &plan); err != nil {
+	plan, err := intents.PlanOf[movePlan](work, intent)
+	if err != nil {
 		return err
 	}
 	disks, err := k.observeInterrupted(ctx, work.Key, plan)
