@@ -94,7 +94,6 @@ func (k pause) declare() command.Kind {
 		Place:     k.place,
 		Plan:      k.plan,
 		Explain:   k.explain,
-		Action:    func(guest instance) string { return "pause guest " + guest.Guest },
 		Work:      kind.Direct(k.finish),
 		Judge:     k.judge,
 		Unplanned: k.unplanned,
@@ -133,8 +132,12 @@ func (k pause) explain(ctx context.Context, d *command.Description, guest instan
 }
 
 func (k pause) finish(ctx context.Context, r *kind.Run[instance]) error {
-	if err := k.apply(ctx, r.Plan); err != nil {
-		return r.Fail(ctx, err)
+	err := k.apply(ctx, r.Plan)
+	if kind.IsOutcomeOpen(ctx, err) {
+		return err
+	}
+	if err != nil { // also if libvirt is unreachable: whenever it returns, nobody expects the pause any more
+		return kind.Failed("cannot pause guest %s: %v", r.Plan.Guest, err)
 	}
 	return kind.Done("guest %s is %s", r.Plan.Guest, pausedOn(r.Plan.Host))
 }

@@ -22,7 +22,6 @@ func (k resume) declare() command.Kind {
 		Place:     k.place,
 		Plan:      k.plan,
 		Explain:   k.explain,
-		Action:    func(guest instance) string { return "resume guest " + guest.Guest },
 		Work:      kind.Direct(k.finish),
 		Judge:     k.judge,
 		Unplanned: k.unplanned,
@@ -102,8 +101,12 @@ func (k resume) explain(ctx context.Context, d *command.Description, guest insta
 }
 
 func (k resume) finish(ctx context.Context, r *kind.Run[instance]) error {
-	if err := k.apply(ctx, r.Plan); err != nil {
-		return r.Fail(ctx, err)
+	err := k.apply(ctx, r.Plan)
+	if kind.IsOutcomeOpen(ctx, err) {
+		return err
+	}
+	if err != nil { // also if libvirt is unreachable: whenever it returns, nobody expects the resume any more
+		return kind.Failed("cannot resume guest %s: %v", r.Plan.Guest, err)
 	}
 	return kind.Done("guest %s is running on %s", r.Plan.Guest, r.Plan.Host)
 }

@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"context"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -9,7 +10,10 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/all"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
@@ -75,4 +79,23 @@ func TestNoPauseOrResumeDuringAMigration(t *testing.T) {
 	}
 	r.Completes(api.KindGuestMigrate, rig.MigrateArgs)
 	assert.Equal(t, 2, refusals)
+}
+
+type unreachableVirt struct{ deps.Virt }
+
+func (unreachableVirt) SetPaused(context.Context, string, bool) error { return cluster.ErrLibvirtFails }
+
+// A pause that waited for libvirt would stop the guest whenever libvirt returns.
+func TestPauseDoesNotWaitForLibvirt(t *testing.T) {
+	suite.Ordinary(t)
+	r := rig.New(t)
+	r.StartVM1()
+	w := r.MustAsk(r.A, api.KindGuestPause, pauseVM1)
+	d := r.A.Node().Deps()
+	d.Virt = unreachableVirt{d.Virt}
+
+	verdict, err := all.All(d)[api.KindGuestPause].Finish(ctx, w.Command, command.Status{State: command.Ended})
+	require.NoError(t, err)
+	assert.Equal(t, command.NotDone, verdict.Outcome)
+	assert.Equal(t, "cannot pause guest vm1: libvirt cannot be reached", verdict.Reason)
 }
