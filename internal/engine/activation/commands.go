@@ -226,8 +226,11 @@ func (co *Commands) acquireEachVG(ctx context.Context, w Owner, vols []model.Vol
 }
 
 // ReleaseHolds releases the holds of a command and waits for the deactivation. After an error, reconciliation continues to
-// retry.
+// retry. A command without holds does not wait for the initial scan, which hangs if the SAN does.
 func (co *Commands) ReleaseHolds(ctx context.Context, key string) error {
+	if co.Holds.Loaded() && len(co.commandVGs(key)) == 0 {
+		return nil
+	}
 	if err := co.Signals.AwaitReady(ctx); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package hosts
 
 import (
+	"context"
 	"io"
 	"slices"
 	"strings"
@@ -124,6 +125,10 @@ func TestStartDoesNotWaitForAHostWhoseInitialScanHangs(t *testing.T) {
 		began := time.Now() // simulated
 		f.Must(api.KindGuestStart, api.StartArgs{Guest: "db"})
 		assert.Less(t, time.Since(began), 20*time.Second)
+
+		patience, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		assert.NoError(t, daemon.Engine.Commands.ReleaseHolds(patience, "kvm-b-1"), "a command without holds ends there too")
 	})
 }
 
