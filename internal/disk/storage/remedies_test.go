@@ -15,12 +15,12 @@ func TestRemedyNeverDetachesAnotherVolume(t *testing.T) {
 		Volume: model.Volume{VG: "vg", LV: "old"},
 		Uses:   []api.VolumeUse{{Guest: "web1", Host: "kvm-a", Target: "vda", Part: api.PartDisk}},
 	}
-	assert.Contains(t, detach(v), "'virtlvm guest detach web1 vg/old --persistent'")
+	assert.Contains(t, detach(v).Message, "'virtlvm guest detach web1 vg/old --persistent'")
 
 	for _, tag := range []string{model.TagFrozen, model.TagSuperseded} {
 		v.Tags = []string{tag}
-		assert.Contains(t, detach(v), "'virtlvm snapshot repair web1'", tag)
-		assert.NotContains(t, detach(v), "detach", tag)
+		assert.Contains(t, detach(v).Message, "'virtlvm snapshot repair web1'", tag)
+		assert.NotContains(t, detach(v).Message, "detach", tag)
 	}
 }
 
@@ -29,7 +29,7 @@ func TestPreviousVolumeThatIsAttachedReadOnlyIsDetached(t *testing.T) {
 		Volume: model.Volume{VG: "vg", LV: "old", Tags: []string{model.TagSuperseded}},
 		Uses:   []api.VolumeUse{{Guest: "web1", Host: "kvm-a", Target: "vdc", Part: api.PartDisk, Role: string(model.RoleReadOnly)}},
 	}
-	assert.Contains(t, detach(v), "'virtlvm guest detach web1 vg/old --persistent'")
+	assert.Contains(t, detach(v).Message, "'virtlvm guest detach web1 vg/old --persistent'")
 }
 
 func TestProtectionIsTurnedOffOnlyForTheGuestsOwnData(t *testing.T) {
@@ -47,6 +47,6 @@ func TestProtectionIsTurnedOffOnlyForTheGuestsOwnData(t *testing.T) {
 			Records: func() Records { return Records{Protected: []string{"1"}} },
 		}
 		assert.NotEmpty(t, ofProtectedGuest(v))
-		assert.Contains(t, freeFromProtectedGuest(v), want)
+		assert.Contains(t, freeFromProtectedGuest(v).Message, want)
 	}
 }

@@ -540,7 +540,8 @@ func TestCollectRemovesTheTemporaryDirectoryOfAKilledStep(t *testing.T) {
 	require.False(t, b.end().OK())
 	require.DirExists(t, left)
 
-	require.NoError(t, b.jobs().Collect(ctx, "1"))
+	isCollected := func() bool { return b.jobs().Collect(ctx, "1") == nil } // the record is there before the unit has ended
+	require.Eventually(t, isCollected, 20*time.Second, 5*time.Millisecond)
 	assert.NoDirExists(t, left)
 	assert.DirExists(t, inUse.Path)
 }
