@@ -233,7 +233,7 @@ func (k guestDetach) tagFormat(ctx context.Context, w activation.Owner, p detach
 func (k guestDetach) tagSpare(ctx context.Context, w activation.Owner, p detachPlan) {
 	v := managedlv.OfHold(model.Hold{Volume: p.ID, Name: p.Volume})
 	if err := k.Engine.Retag(ctx, w, v, []string{model.TagDetached + p.UUID}, nil); err != nil {
-		api.Warn(ctx, api.WarnLiveOnly, "", "%s would delete %s with the guest: %v", api.Advise("virtlvm guest delete"), p.Volume, err)
+		api.Warn(ctx, api.WarnLiveOnly, "", "'virtlvm guest delete' would delete %s with the guest: %v", p.Volume, err)
 	}
 }
 

@@ -2,7 +2,7 @@ package host
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -81,7 +81,7 @@ func (k evacuate) startAgain(ctx context.Context, c command.Command, g evacuee) 
 		return
 	}
 	if k.StoppedDuring(ctx, c, g.Guest) {
-		k.refusals.add(c, g, k.Now(), fmt.Errorf("%s was run for it", api.Advise("virtlvm guest stop")))
+		k.refusals.add(c, g, k.Now(), errors.New("'virtlvm guest stop' was run for it"))
 		return
 	}
 

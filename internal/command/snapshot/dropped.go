@@ -35,8 +35,7 @@ func (k base) attributeDropped(ctx context.Context, guest *subject) ([]string, e
 			return nil, err
 		}
 		if err != nil { // the revert is past its commit point
-			api.Warn(ctx, api.WarnOther, "", "cannot tag the former disk %s, so %s will not list it: %v",
-				target, api.Advise("virtlvm guest delete"), err)
+			api.Warn(ctx, api.WarnOther, "", "cannot tag the former disk %s, so 'virtlvm guest delete' will not list it: %v", target, err)
 		}
 		if note != "" {
 			notes = append(notes, note)

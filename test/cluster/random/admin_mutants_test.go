@@ -42,8 +42,8 @@ var adminFaults = []adminFault{
 	}},
 	{"backup-stale-definition", "silently omitted a disk", []mutant{
 		{
-			"backs up where it is submitted", "../command/backup/create/create.go", "return k.HostOf(ctx, a.Guest)",
-			"if ON {\nreturn \"\", nil\n}\nreturn k.HostOf(ctx, a.Guest)",
+			"backs up where it is submitted", "../command/backup/create/create.go", "return k.Lookup().Place(ctx, a.Guest)",
+			"if ON {\nreturn \"\", nil\n}\nreturn k.Lookup().Place(ctx, a.Guest)",
 		},
 		{
 			"accepts an outdated definition", "../command/backup/create/create.go", "g.CheckCurrent(), g.CheckNotSavedElsewhere()",

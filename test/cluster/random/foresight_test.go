@@ -69,8 +69,8 @@ func TestPlanOfAMoveThatCannotBeLive(t *testing.T) {
 func TestPlanOfAFlattenWhoseGuestIgnoresTheBackingImage(t *testing.T) {
 	withTwoHosts(t, func(t *testing.T, s *rig.AdminSim) {
 		s.AddVolume("vg_san", "below", rig.Size)
-		s.AddVolume("vg_san", "above", rig.Size)
-		cluster.MakeOverlay(t, s.Cluster, "above", "/dev/vg_san/below", "raw")
+		require.Empty(t, s.Submit("kvm-a", api.KindVolumeTemplate, api.TemplateArgs{Volume: "vg_san/below", Format: "raw"}).Error)
+		require.Empty(t, s.Submit("kvm-a", api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/above", Backing: "vg_san/below"}).Error)
 		cluster.Define(t, s.A, "vm", 9, cluster.Disk{Path: "above", Format: "qcow2", Extra: "<backingStore/>"})
 		require.NoError(t, s.A.Virt.Start(t.Context(), "vm"))
 		args := api.FlattenArgs{Volume: "vg_san/above"}

@@ -140,7 +140,7 @@ func TestGuestSnapshotExcludesOtherHosts(t *testing.T) {
 	first, second := r.MustAsk(r.A, api.KindSnapshotCreate, rig.SnapshotOfVM1("one")), r.MustAsk(r.B, api.KindSnapshotCreate,
 		rig.SnapshotOfVM1("two"))
 	first.Begun = true
-	require.NoError(t, r.Kind(r.A, first.Kind).Start(ctx, first.Command))
+	require.NoError(t, r.Kind(r.A, first.Kind).Start(command.AsDaemon(ctx), first.Command))
 	assert.Contains(t, second.End().Reason, "another operation")
 	require.ErrorContains(t, r.A.Virt.Start(ctx, "vm1"), "is held on this host (kvm-a) by command")
 	assert.Equal(t, command.Done, first.End().Outcome)

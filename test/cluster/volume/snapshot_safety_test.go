@@ -12,6 +12,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
@@ -291,7 +292,7 @@ func TestLayerThatADefinitionNamesIsKept(t *testing.T) {
 	layer := r.Declared(r.A)[0][0]
 	w := r.MustAsk(r.A, api.KindSnapshotRevert, rig.SnapshotOfVM1("one"))
 	w.Begun = true
-	require.NoError(t, r.Kind(r.A, w.Kind).Start(ctx, w.Command))
+	require.NoError(t, r.Kind(r.A, w.Kind).Start(command.AsDaemon(ctx), w.Command))
 	r.DefineOn(r.B, cluster.XML("other", cluster.UUID(2),
 		cluster.Disk{Path: strings.TrimPrefix(layer, "vg_san/"), Format: storage.Qcow2, Extra: "<readonly/>"}))
 	assert.Contains(t, w.End().Reason, "the unused layer "+layer+" remains")

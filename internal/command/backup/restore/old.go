@@ -140,7 +140,7 @@ func (k restorer) attributeDropped(ctx context.Context, w activation.Owner, p pl
 			return err
 		}
 		if err != nil && !inventory.IsGone(err) {
-			api.Warn(ctx, api.WarnOther, "", "cannot tag %s, so %s will not list it: %v", t.Name, api.Advise("virtlvm guest delete"), err)
+			api.Warn(ctx, api.WarnOther, "", "cannot tag %s, so 'virtlvm guest delete' will not list it: %v", t.Name, err)
 		}
 	}
 	return nil
