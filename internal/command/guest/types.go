@@ -16,8 +16,10 @@ func Types(d deps.Deps) []deps.Type {
 		{Name: api.KindGuestStart, Access: deps.Members, Preempts: true, Kind: start{locator}.declare(), Recovery: deps.OnlyRunState},
 		{Name: api.KindGuestStop, Access: deps.Members, Kind: stop{locator}.declare(), Recovery: deps.OnlyRunState},
 		{Name: api.KindGuestReboot, Access: deps.Members, Preempts: true, Kind: reboot{locator}.declare(), Recovery: deps.OnlyRunState},
-		{Name: api.KindGuestPause, Access: deps.Members, Preempts: true, Kind: pause{powerSwitch{d}}.declare(),
-			Recovery: deps.OnlyRunState},
+		{
+			Name: api.KindGuestPause, Access: deps.Members, Preempts: true, Kind: pause{powerSwitch{d}}.declare(),
+			Recovery: deps.OnlyRunState,
+		},
 		{Name: api.KindGuestResume, Access: deps.Members, Kind: resume{powerSwitch{d}}.declare(), Recovery: deps.OnlyRunState},
 		{
 			Name: api.KindGuestAttach, Access: deps.Members, Kind: guestAttach{d}.declare(), Recovery: deps.OnlyMetadata,

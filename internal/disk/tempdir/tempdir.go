@@ -37,7 +37,7 @@ func Make(parent, purpose string) (Dir, error) {
 			continue
 		}
 		if err != nil {
-			return Dir{}, errors.Join(err, os.Remove(path))
+			return Dir{}, errors.Join(err, os.Remove(path)) //nolint:gosec // MkdirTemp has chosen the path
 		}
 		return dir, nil
 	}
@@ -83,14 +83,14 @@ func removeAbandoned(path string) error {
 
 // take locks a directory without waiting.
 func take(path string) (Dir, error) {
-	lock, err := os.OpenFile(path, os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
+	lock, err := os.OpenFile(path, os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0) //nolint:gosec // an entry of the temporary directory
 	if err != nil {
 		return Dir{}, err
 	}
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		return Dir{}, errors.Join(&fs.PathError{Op: "lock", Path: path, Err: err}, lock.Close())
 	}
-	if _, err := os.Lstat(path); err != nil { // the previous holder of the lock has removed it
+	if _, err := os.Lstat(path); err != nil { //nolint:gosec // the same path; the previous holder of the lock may have removed it
 		return Dir{}, errors.Join(err, lock.Close())
 	}
 	return Dir{Path: path, lock: lock}, nil

@@ -59,7 +59,7 @@ func (d *definitions) find(ctx context.Context) (all []*alarm.Problem, _ error) 
 
 // remedy leads to the restore of a guest if this host lacks one of its volumes.
 func (d *definitions) remedy(ctx context.Context, dom *domain.Domain) string {
-	lacks, err := d.Loss(ctx, dom.UUID, loss.VolumesOf(d.Lookup.Host.Disks(dom)))
+	lacks, err := d.Loss(ctx, dom.UUID, loss.VolumesOf(d.Lookup.Disks(dom)))
 	if err != nil || len(lacks.Volumes) == 0 {
 		return ""
 	}
@@ -120,7 +120,7 @@ func (d *definitions) runsHere(dom *domain.Domain, all lookup.Answers) bool {
 
 // judgedElsewhere reports whether another host runs a guest, or has a more recent copy of an unregistered one.
 func (d *definitions) judgedElsewhere(dom *domain.Domain, all lookup.Answers) bool {
-	last := d.Lookup.Host.Runs.Last(dom.UUID)
+	last := d.Lookup.Runs.Last(dom.UUID)
 	return !d.runsHere(dom, all) && slices.ContainsFunc(all.Copies, func(c lookup.Copy) bool {
 		return c.Host != d.Host && c.UUID == dom.UUID && (c.Running() || !c.Registered && c.Defined && c.LastRun.After(last))
 	})

@@ -25,7 +25,7 @@ func (g Guests) downRegistered(ctx context.Context) (all []*alarm.Problem) {
 	tables := map[string]map[int]lease.Host{}
 	failure := func(e registration.Entry) string {
 		if g.shutDownHere(e) { // it is not restarted, because somebody may have asked for that
-			return g.Lookup.Host.Runs.Read(e.UUID).Failure
+			return g.Lookup.Runs.Read(e.UUID).Failure
 		}
 		if e.Guest == nil || e.Guest.HA != nil || !e.Guest.Run.Wanted || g.Moving(e.UUID) {
 			return ""
@@ -42,7 +42,7 @@ func (g Guests) downRegistered(ctx context.Context) (all []*alarm.Problem) {
 		case !run.HasFailed():
 			return ""
 		}
-		return cmp.Or(g.Lookup.Host.Runs.Read(e.UUID).Failure, "it has ended on "+run.Host.Name+" ("+run.End+")")
+		return cmp.Or(g.Lookup.Runs.Read(e.UUID).Failure, "it has ended on "+run.Host.Name+" ("+run.End+")")
 	}
 	for _, e := range g.Registry.Entries() {
 		if failure(e) == "" {
@@ -74,7 +74,7 @@ func (g Guests) downUnregistered(ctx context.Context) (all []*alarm.Problem, _ e
 	if err != nil {
 		return nil, err
 	}
-	runs := g.Lookup.Host.Runs
+	runs := g.Lookup.Runs
 	for _, dom := range defined {
 		stopped := now.Liveness(dom.UUID, dom.Name) == running.Gone && len(g.Engine.HoldsBy(dom.UUID)) == 0
 		_, hasRecord := g.Registry.Lookup(dom.UUID) // until it has been read, only this host's runs can tell
@@ -116,6 +116,6 @@ func (g Guests) OpenRuns() {
 	guests, _ := g.running() //nolint:errcheck // the engine reports that
 	for _, guest := range guests {
 		//nolint:errcheck // its crash then raises no alarm
-		_ = g.Lookup.Host.Runs.Update(guest.UUID, func(run *running.Run) { run.Boot, run.Failure = g.BootID, "" })
+		_ = g.Lookup.Runs.Update(guest.UUID, func(run *running.Run) { run.Boot, run.Failure = g.BootID, "" })
 	}
 }

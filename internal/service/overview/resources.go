@@ -111,7 +111,7 @@ func measure(d *api.GuestDrive, uuid string, volumes map[string]api.Volume) {
 func (c *Cluster) localResources(ctx context.Context, _ string, q resourcesQuery) (map[string]api.GuestResources, error) {
 	ctx, cancel := context.WithTimeout(ctx, addressTimeout)
 	defer cancel()
-	here, described := c.Lookup.Host.Frozen(), make([]api.GuestResources, len(q.Names))
+	here, described := c.Lookup.Frozen(), make([]api.GuestResources, len(q.Names))
 	guests, err := c.Lookup.Guests.Observe()
 	if err != nil {
 		return nil, err
@@ -145,7 +145,7 @@ func (c *Cluster) localResources(ctx context.Context, _ string, q resourcesQuery
 
 // pendingOf compares the status file of a guest with its definition. A transient guest has none.
 func (c *Cluster) pendingOf(name string, status []byte) []string {
-	definition, err := c.Lookup.Host.Document(name)
+	definition, err := c.Lookup.Document(name)
 	if err != nil {
 		c.Log.Debug("cannot read the definition of a guest", "err", err)
 		return nil
@@ -175,7 +175,7 @@ func (c *Cluster) describe(dom *domain.Domain) api.GuestResources {
 		d := api.GuestDrive{Target: drive.Target, Device: cmp.Or(drive.Device, "disk")}
 		if i := slices.IndexFunc(dom.Disks, func(disk domain.Disk) bool { return disk.Target == d.Target }); i >= 0 {
 			source := dom.Disks[i].Source
-			d.Source, d.Format = c.Lookup.Host.ImageName(source), cmp.Or(source.Format, storage.Raw)
+			d.Source, d.Format = c.Lookup.ImageName(source), cmp.Or(source.Format, storage.Raw)
 			d.Seed = dom.Disks[i].Serial == seed.Serial
 			d.Shared = dom.Disks[i].Role != model.RoleWritable
 		}

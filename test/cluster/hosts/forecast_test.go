@@ -99,19 +99,19 @@ func TestForecastCountsAssignedMemory(t *testing.T) {
 	cluster.Define(t, r.B, "idle", 2, cluster.Disk{Path: "idle"})
 	require.NoError(t, r.B.Virt.Start(ctx, "idle"))
 	assert.Contains(t, r.HAStatus(c).HA.Detail, "vm1 restarts only by overcommitting kvm-b")
-	assert.Contains(t, causesOn(r, r.A), alarm.TakeoverOvercommits.Cause)
-	assert.NotContains(t, causesOn(r, r.B), alarm.Overcommitted.Cause)
+	assert.Contains(t, causesOn(r.A), alarm.TakeoverOvercommits.Cause)
+	assert.NotContains(t, causesOn(r.B), alarm.Overcommitted.Cause)
 	r.B.Node().Supervisor.Pass(ctx)
 	assert.Equal(t, "unprotected", r.B.Node().Supervisor.States()["vm1"])
 
 	r.A.PowerCut()
 	r.Expire()
 	assert.Equal(t, r.B, r.Restarted())
-	assert.Contains(t, causesOn(r, r.B), alarm.Overcommitted.Cause)
+	assert.Contains(t, causesOn(r.B), alarm.Overcommitted.Cause)
 }
 
 // causesOn runs the sources about guests on a host.
-func causesOn(r *rig.Rig, h *cluster.Host) (causes []string) {
+func causesOn(h *cluster.Host) (causes []string) {
 	guests := h.Node().GuestMonitor()
 	h.Node().Monitor.Pass(ctx, guests.Sources()...)
 	alarms, _ := h.Node().Monitor.Alarms()

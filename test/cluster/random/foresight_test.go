@@ -2,6 +2,8 @@ package random
 
 import (
 	"os"
+	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -69,8 +71,10 @@ func TestPlanOfAMoveThatCannotBeLive(t *testing.T) {
 func TestPlanOfAFlattenWhoseGuestIgnoresTheBackingImage(t *testing.T) {
 	withTwoHosts(t, func(t *testing.T, s *rig.AdminSim) {
 		s.AddVolume("vg_san", "below", rig.Size)
-		require.Empty(t, s.Submit("kvm-a", api.KindVolumeTemplate, api.TemplateArgs{Volume: "vg_san/below", Format: "raw"}).Error)
-		require.Empty(t, s.Submit("kvm-a", api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/above", Backing: "vg_san/below"}).Error)
+		s.AddVolume("vg_san", "above", 4*rig.Size)
+		image := filepath.Join(t.TempDir(), "above")
+		rig.QEMUTool(t, "qemu-img", "create", "-fqcow2", "-u", "-b", "/dev/vg_san/below", "-Fraw", image, strconv.Itoa(rig.Size))
+		rig.QEMUTool(t, "dd", "conv=notrunc", "if="+image, "of="+s.Data("vg_san/above"))
 		cluster.Define(t, s.A, "vm", 9, cluster.Disk{Path: "above", Format: "qcow2", Extra: "<backingStore/>"})
 		require.NoError(t, s.A.Virt.Start(t.Context(), "vm"))
 		args := api.FlattenArgs{Volume: "vg_san/above"}

@@ -111,8 +111,8 @@ func (m mortalEngine) Resize(ctx context.Context, w activation.Owner, v model.Vo
 	return guardedErr(m.k, "Resize", func() error { return m.Engine.Resize(ctx, w, v, size) })
 }
 
-func (m mortalEngine) Settle(ctx context.Context, uuid string) error {
-	return guardedErr(m.k, "Settle", func() error { return m.Engine.SyncHolds(ctx, uuid) })
+func (m mortalEngine) SyncHolds(ctx context.Context, uuid string) error {
+	return guardedErr(m.k, "SyncHolds", func() error { return m.Engine.SyncHolds(ctx, uuid) })
 }
 
 type mortalLocks struct {

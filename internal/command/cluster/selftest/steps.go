@@ -30,8 +30,11 @@ func (t *trial) runSteps(ctx context.Context) {
 		do   func(context.Context) (string, error)
 	}
 	steps := []step{
-		{"create a guest", t.create}, {"start it", t.start}, {"grow its thin volume", t.grow},
-		{"reach the migration ports", t.reach}, {"refuse a resume", t.barResume},
+		{"create a guest", t.create},
+		{"start it", t.start},
+		{"grow its thin volume", t.grow},
+		{"reach the migration ports", t.reach},
+		{"refuse a resume", t.barResume},
 	}
 	from := t.Host
 	for _, to := range tour(t.Hosts) {

@@ -36,7 +36,7 @@ func (s Survey) Describe(ctx context.Context) (plan []api.PlannedVolume, need in
 // describeMove returns the row of a pending volume. obstacle is what would refuse its copy, if anything.
 func (s Survey) describeMove(v storage.Volume, obstacle error) api.PlannedVolume {
 	row := api.PlannedVolume{
-		Volume: v.Name(), Guest: strings.Join(Guests(v), ", "), Tier: api.TierFull, To: cmp.Or(s.ToVG, s.VG), Bytes: v.Volume.Size,
+		Volume: v.Name(), Guest: strings.Join(Guests(v), ", "), Tier: api.TierFull, To: cmp.Or(s.ToVG, s.VG), Bytes: v.Size,
 	}
 	switch {
 	case s.PV != "" && sharedvg.PVMoveObstacle(v) == nil:

@@ -47,7 +47,11 @@ func TestPlansListTheSettingsBySection(t *testing.T) {
 		PanicDevice: true, Description: "web", Interfaces: []api.GuestInterface{nic},
 	}
 	initial := []Change{
-		{"CPUs", "", "2"}, {"maximum CPUs", "", "4"}, {"CPU weight", "", "50"}, {"CPU model", "", "EPYC"}, {"TPM", "", "yes"},
+		{"CPUs", "", "2"},
+		{"maximum CPUs", "", "4"},
+		{"CPU weight", "", "50"},
+		{"CPU model", "", "EPYC"},
+		{"TPM", "", "yes"},
 		{"tags", "", "a, b"},
 	}
 	others := []Change{

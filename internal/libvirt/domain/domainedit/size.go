@@ -218,8 +218,10 @@ func removePlainCell(root *etree.Element) {
 	}
 	isSpecial := func(a etree.Attr) bool { return !slices.Contains([]string{"id", "cpus", "memory", "unit"}, a.Key) }
 	exists := func(path string) bool { return root.FindElement(path) != nil }
-	references := []string{"numatune/memnode", "memoryBacking/hugepages/page[@nodeset]", "devices/*/target/node",
-		"devices/*/acpi[@nodeset]"}
+	references := []string{
+		"numatune/memnode", "memoryBacking/hugepages/page[@nodeset]", "devices/*/target/node",
+		"devices/*/acpi[@nodeset]",
+	}
 	if !slices.ContainsFunc(cells[0].Attr, isSpecial) && !slices.ContainsFunc(references, exists) {
 		remove(root, "cpu/numa")
 	}
