@@ -8,8 +8,10 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/settings"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/config"
 	"virtlvm/internal/peer/hosts"
 )
@@ -64,4 +66,19 @@ func warnOlder(ctx context.Context, reports hosts.Answers[settings.Report]) {
 				"upgrade virtlvm there", report.Host)
 		}
 	}
+}
+
+// warnOfRatio names the hosts that a lower overcommit ratio leaves overcommitted, and the HA guests that it leaves unprotected.
+func (k setter) warnOfRatio(ctx context.Context, p plan) {
+	ratio := k.Settings.With(p.appliedTo(p.before)).Overcommit
+	if ratio >= k.Settings.With(p.before).Overcommit {
+		return
+	}
+	loads, _ := locate.Loads(ctx, k.Deps) // a host that does not answer raises its alarm later
+	for _, load := range loads {
+		if excess := load.AtRatio(ratio).Overcommit(); excess != "" {
+			api.Warn(ctx, api.WarnPlacement, load.Host, "the memory of %s is overcommitted at this ratio: %s", load.Host, excess)
+		}
+	}
+	k.Restarts().WarnOfUnprotected(ctx, ha.Change{Overcommit: ratio})
 }
