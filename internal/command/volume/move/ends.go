@@ -159,28 +159,24 @@ func (d moveDisk) sourceTags() []string {
 }
 
 // leftoverNotes describe the source after a move, and what the plan has noted. marked is the wording for a volume, such as "is marked".
-func (d moveDisk) leftoverNotes(key, marked string) []api.Text {
+func (p movePlan) leftoverNotes(d moveDisk, key, marked string) []api.Text {
+	const deleteIt = "delete it when you no longer need it"
 	planned := command.NoteOf(d.Note, d.compaction(), blockPull())
-	if d.fromDevice() {
+	switch {
+	case d.fromDevice():
 		return []api.Text{{Message: d.deviceLeftover()}, planned}
+	case d.fromFile():
+		return []api.Text{api.Textf("%s was renamed to %s: %s", d.Volume, d.File.Path+suffixSuperseded+key, deleteIt), planned}
+	case p.PrecedesPrune:
+		return []api.Text{planned}
 	}
-	text := d.Volume + " " + marked + " as superseded"
-	if d.fromFile() {
-		text = fmt.Sprintf("%s was renamed to %s", d.Volume, d.File.Path+suffixSuperseded+key)
-	}
-	return []api.Text{{Message: text + noteDeleteIt}, planned}
+	return []api.Text{api.Textf("%s %s as superseded: %s", d.Volume, marked, deleteIt), planned}
 }
 
 // compaction and blockPull are what the note of a disk can advise.
 func (d moveDisk) compaction() api.Remedy { return api.Advise("virtlvm volume compact %s", d.Dest) }
 
 func blockPull() api.Remedy { return api.Advise("virsh blockpull") }
-
-// What a result says about a source that remains.
-const (
-	noteDeleteIt = ": delete it when you no longer need it"
-	noteRemains  = ", which remains until you delete it"
-)
 
 // destState is the current state of a destination, from the point of view of one command.
 type destState struct {

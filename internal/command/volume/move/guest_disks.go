@@ -71,7 +71,7 @@ func (k guestMove) planToStorage(ctx context.Context, args api.GuestMoveArgs) (c
 		return command.Plan{}, err
 	}
 
-	plan := movePlan{Thin: args.Thin, Tier: api.TierFull, Bandwidth: args.Bandwidth}
+	plan := movePlan{Thin: args.Thin, Tier: api.TierFull, Bandwidth: args.Bandwidth, PrecedesPrune: k.precedesPrune(ctx, args.Guest)}
 	planner, err := k.planCompanions(ctx, &plan, args, dom, disks)
 	if err != nil {
 		return command.Plan{}, err

@@ -6,8 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
@@ -77,9 +75,19 @@ func (k guestMove) planWithDeletion(ctx context.Context, args api.GuestMoveArgs)
 		}
 	}
 	staged := stagedPlan(plan, move.Volumes)
-	staged.Targets = []command.Target{command.GuestTarget("sources of "+args.Guest, args.Guest)} // the first stage can be staged itself
+	staged.Targets = []command.Target{sourcesTarget(args.Guest)} // the first stage can be staged itself
 	staged.Notes = append(move.Notes, "afterwards, the volumes that the move has superseded are deleted")
 	return staged, nil
+}
+
+// sourcesTarget is the target of a move with --delete-source.
+func sourcesTarget(guest string) command.Target {
+	return command.GuestTarget("sources of "+guest, guest)
+}
+
+// precedesPrune reports whether the move that is being planned is a stage of one with --delete-source.
+func (k guestMove) precedesPrune(ctx context.Context, guest string) bool {
+	return command.IsPartOf(ctx, api.KindGuestMove) && k.Commands().WorksOn(ctx, sourcesTarget(guest).Volume)
 }
 
 // hasAutomaticRestart reports whether the guest with the given name or UUID is restarted after a failure.
@@ -133,9 +141,6 @@ func (k guestMove) finishStages(ctx context.Context, r *guestMoveRun) error {
 	requests := plan.stageRequests()
 	if len(done) == len(requests) {
 		r.SetResult(result)
-		for i := range texts {
-			texts[i].Message = plan.withoutPruned(texts[i].Message)
-		}
 		return kind.DoneWith(texts...)
 	}
 	next := requests[len(done)]
@@ -180,24 +185,6 @@ func (k guestMove) checkImage(ctx context.Context, name string) error {
 	const block = 4096
 	_, err = k.Files.Read(ctx, file, 0, block)
 	return err
-}
-
-// withoutPruned removes from a statement what the move has said about its sources, because the prune reports on each. A stage that
-// ran on release 0.6.0 has one statement with all its clauses.
-func (p guestMovePlan) withoutPruned(text string) string {
-	var clauses []string
-	for clause := range strings.SplitSeq(text, "; ") {
-		subject, _, _ := strings.Cut(clause, " ")
-		isPruned := slices.Contains(p.Prune, subject)
-		if isPruned && strings.HasSuffix(clause, noteDeleteIt) {
-			continue
-		}
-		if len(p.Prune) > 0 {
-			clause = strings.TrimSuffix(clause, noteRemains)
-		}
-		clauses = append(clauses, clause)
-	}
-	return strings.Join(clauses, "; ")
 }
 
 // stageFailed ends the sequence. It also reports what the earlier stages have done.

@@ -127,7 +127,7 @@ func (k mover) switchOrRollBack(ctx context.Context, r *kind.Attempt, plan moveP
 				return kind.Undecided("%s", wait)
 			}
 			result.moved = append(result.moved, api.Textf("disk %s of guest %s is on %s", disk.target(), plan.Guest, disk.Dest))
-			result.moved = append(result.moved, disk.leftoverNotes(r.Key, "is inactive and marked")...)
+			result.moved = append(result.moved, plan.leftoverNotes(disk.moveDisk, r.Key, "is inactive and marked")...)
 
 		case notArrived:
 			late, err := k.beginsLate(ctx, plan, disk)

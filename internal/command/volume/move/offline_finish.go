@@ -237,7 +237,7 @@ func (k mover) commitOffline(ctx context.Context, r *kind.Attempt, plan movePlan
 			return err
 		}
 		moved = append(moved, api.Text{Message: disk.movedText()})
-		moved = append(moved, disk.leftoverNotes(r.Key, "is marked")...)
+		moved = append(moved, plan.leftoverNotes(disk.moveDisk, r.Key, "is marked")...)
 	}
 	return defined.outcome(r, moved)
 }

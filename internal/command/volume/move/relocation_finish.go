@@ -316,7 +316,7 @@ func (k mover) finishRest(ctx context.Context, work activation.Owner, plan moveP
 	if err != nil {
 		return nil, err
 	}
-	notes = append(notes, reloc.copiesNotes()...)
+	notes = append(notes, reloc.copiesNotes(plan.PrecedesPrune)...)
 	if reloc.Record == "" {
 		return notes, nil
 	}
@@ -357,13 +357,14 @@ func (k mover) switchRemainingImages(ctx context.Context, work activation.Owner,
 }
 
 // copiesNotes lists the copies of the images, and what has become of their originals.
-func (r *relocation) copiesNotes() []string {
+func (r *relocation) copiesNotes(precedesPrune bool) []string {
 	var notes []string
 	for _, img := range r.Images {
 		note := fmt.Sprintf("%s is a verified copy of %s", img.Dest, img.Volume)
 		switch {
+		case img.isSnapshotLayer() && precedesPrune:
 		case img.isSnapshotLayer():
-			note += noteRemains
+			note += ", which remains until you delete it"
 		case r.hasGuest():
 			note += guestdisk.KeptBase
 		}

@@ -32,6 +32,8 @@ type movePlan struct {
 	Owner guestdisk.User `json:"owner,omitzero"`
 	// Relocation is set if the move includes more than the disks.
 	Relocation *relocation `json:"relocation,omitempty"`
+	// PrecedesPrune is set if a later stage deletes the superseded volumes. The result leaves it to that stage to report on them.
+	PrecedesPrune bool `json:"precedes_prune,omitempty"`
 
 	// liveObstacle is set in a preview if the running guest must be stopped first. It is the refusal of a submission.
 	liveObstacle error
