@@ -4322,6 +4322,9 @@ components:
       type: object
       required: [kind, message]
       properties:
+        code:
+          description: 'Code is stable, and identifies a particular refusal: "guest_intact". Most errors have none. Later releases may add codes.'
+          type: string
         kind:
           $ref: '#/components/schemas/Kind'
         message:

@@ -36,9 +36,22 @@ type Error struct {
 	Kind    Kind   `json:"kind"`
 	Message string `json:"message"`         // one human-readable line; the wording can change
 	Usage   *Usage `json:"usage,omitempty"` // set when a host refuses to release a volume
+	// Code is stable, and identifies a particular refusal: "guest_intact". Most errors have none. Later releases may add codes.
+	Code string `json:"code,omitempty"`
 	// Remedies are commands that the message advises. It can advise others too.
 	Remedies []Remedy `json:"remedies,omitempty"`
 	cause    error    // not on the wire; see WrapError
+}
+
+// CodeGuestIntact refuses a restore with BackupRestoreArgs.OnlyIfLost of a guest that does not need its backup.
+const CodeGuestIntact = "guest_intact"
+
+// CodeOf returns the Code of the first Error in the chain of err, or "".
+func CodeOf(err error) string {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return e.Code
+	}
+	return ""
 }
 
 // Usage explains why a host keeps a volume, without naming either.

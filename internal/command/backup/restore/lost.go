@@ -19,9 +19,6 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// Spared ends the refusal of a request with OnlyIfLost for a guest that does not need its backup.
-const Spared = "exists, and has lost no disk, so it is left as it is"
-
 // checkLost refuses a guest that has all its volumes. A lost record alone does not justify replacing them.
 func (k restorer) checkLost(ctx context.Context, g lookup.Guest, p plan) error {
 	lacks, err := loss.Observe(ctx, k.Deps, p.UUID, loss.VolumesOf(g.Disks))
@@ -31,7 +28,9 @@ func (k restorer) checkLost(ctx context.Context, g lookup.Guest, p plan) error {
 	hasItsVolumes := (g.Defined || g.Running()) && len(lacks.Volumes) == 0
 	isIntactInRecord := k.Registry.Registered(p.UUID) && !lacks.Any()
 	if hasItsVolumes || isIntactInRecord {
-		return refuse.InUse("guest %s %s", p.Name, Spared)
+		refusal := api.Errorf(api.KindInUse, "guest %s exists, and has lost no disk, so it is left as it is", p.Name)
+		refusal.Code = api.CodeGuestIntact
+		return refusal
 	}
 	return nil
 }

@@ -3,10 +3,8 @@ package restore
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"virtlvm/internal/api"
-	backuprestore "virtlvm/internal/command/backup/restore"
 	"virtlvm/internal/command/shared/schedule"
 )
 
@@ -29,7 +27,9 @@ func tallyOf(p plan, report schedule.Report) tally {
 			t.addSuccess(p.Tasks[i])
 		case schedule.Cancelled:
 			t.addFailure(p.Tasks[i], api.Textf("it had not begun"))
-		case schedule.Failed, schedule.Unknown, schedule.Refused:
+		case schedule.Refused:
+			t.addRefusal(p.Tasks[i], attempt)
+		case schedule.Failed, schedule.Unknown:
 			t.addFailure(p.Tasks[i], attempt.Reason)
 		}
 	}
@@ -52,11 +52,15 @@ func (t *tally) addSkipped(task task) {
 	}
 }
 
-func (t *tally) addFailure(task task, reason api.Text) {
-	if task.restores() && strings.Contains(reason.Message, backuprestore.Spared) {
+func (t *tally) addRefusal(task task, attempt schedule.Attempt) {
+	if api.CodeOf(attempt.Refusal) == api.CodeGuestIntact {
 		t.spared = append(t.spared, task.Guest)
 		return
 	}
+	t.addFailure(task, attempt.Reason)
+}
+
+func (t *tally) addFailure(task task, reason api.Text) {
 	if task.restores() {
 		t.lost[task.Guest] = reason.Message
 	}

@@ -8,7 +8,22 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/schedule"
 )
+
+func TestOnlyTheCodeOfARefusalSparesAGuest(t *testing.T) {
+	restore := api.CommandRequest{Kind: api.KindBackupRestore}
+	p := plan{Tasks: []task{{Guest: "db", Request: restore}, {Guest: "web", Request: restore}}}
+	intact := &api.Error{Kind: api.KindInUse, Code: api.CodeGuestIntact}
+	report := schedule.Report{
+		{State: schedule.Refused, Refusal: fmt.Errorf("kvm-b: %w", intact)},
+		{State: schedule.Refused, Refusal: api.NewError(api.KindInUse, "it runs"), Reason: api.Textf("it runs")},
+	}
+
+	result := tallyOf(p, report)
+	assert.Equal(t, []string{"db"}, result.spared)
+	assert.Equal(t, map[string]string{"web": "it runs"}, result.lost)
+}
 
 func TestWhatTasksWaitFor(t *testing.T) {
 	restore := api.CommandRequest{Kind: api.KindBackupRestore, Executor: "kvm-b"}

@@ -34,6 +34,8 @@ type Attempt struct {
 	Child command.Child
 	// Reason explains the states Failed, Unknown and Refused.
 	Reason api.Text
+	// Refusal is the error of an attempt that is Refused.
+	Refusal error
 	// Pausing is set while the task's Pause lasts.
 	Pausing bool
 }

@@ -51,7 +51,7 @@ func (s *Scheduler) observe(ctx context.Context, parent command.Command, task Ta
 
 	switch attempt.Child.Status {
 	case command.ChildAbsent:
-		attempt.State, attempt.Reason = s.unsubmitted(parent, attempt, earlier)
+		attempt = s.unsubmitted(parent, attempt, earlier)
 	case command.ChildRunning:
 		attempt.State = Running
 	case command.ChildDone:
@@ -93,21 +93,23 @@ func (s *Scheduler) current(ctx context.Context, parent command.Command, task Ta
 	return attempt, nil
 }
 
-// unsubmitted returns the state of an attempt that has no sub-command, and the reason if it was refused.
-func (s *Scheduler) unsubmitted(parent command.Command, attempt Attempt, earlier Report) (State, api.Text) {
-	if reason, refused := s.refusals.find(parent.Key, attempt.key()); refused {
-		return Refused, reason
-	}
-
+// unsubmitted completes an attempt that has no sub-command.
+func (s *Scheduler) unsubmitted(parent command.Command, attempt Attempt, earlier Report) Attempt {
+	attempt.Refusal = s.refusals.find(parent.Key, attempt.key())
 	switch {
+	case attempt.Refusal != nil:
+		attempt.State = Refused
+		attempt.Reason = api.Textf("%v", attempt.Refusal)
 	case earlier.rulesOut(attempt.Task):
-		return Skipped, api.Text{}
+		attempt.State = Skipped
 	case parent.Cancelled != "":
-		return Cancelled, api.Text{}
+		attempt.State = Cancelled
 	case earlier.holdsBack(attempt.Task):
-		return Waiting, api.Text{}
+		attempt.State = Waiting
+	default:
+		attempt.State = Ready
 	}
-	return Ready, api.Text{}
+	return attempt
 }
 
 // pausing reports whether an attempt's sub-command has ended less than the task's Pause ago.
@@ -155,7 +157,7 @@ func (s *Scheduler) Refuse(ctx context.Context, parent command.Command, why erro
 		return
 	}
 	for _, attempt := range attempts {
-		s.refusals.add(parent.Key, attempt.key(), api.Textf("%v", why))
+		s.refusals.add(parent.Key, attempt.key(), why)
 	}
 }
 

@@ -208,6 +208,7 @@ func TestRefusalsAreRemembered(t *testing.T) {
 			report := observe(t, s, parent, tasks)
 			assert.Equal(t, []State{Refused, Skipped}, states(report))
 			assert.Equal(t, refusal.Error(), report[0].Reason.Message)
+			require.ErrorIs(t, report[0].Refusal, refusal)
 
 			s.Forget(parent)
 			assert.Equal(t, []State{Ready, Waiting}, states(observe(t, s, parent, tasks)))
