@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"virtlvm/internal/api"
@@ -28,6 +29,8 @@ type Submitter interface {
 type Children struct {
 	Commands Submitter
 	Cause    string
+	// Subject, if set, names the object in warnings instead of the arguments. A warning that has this name stays as it is.
+	Subject string
 }
 
 // Children returns the runner for the sub-commands of a command.
@@ -38,7 +41,7 @@ func (m *Manager) Children(parent Command) Children {
 	if t := m.tasks[parent.ID]; t != nil {
 		t.causeOfChildren = cause
 	}
-	return Children{m, cause}
+	return Children{Commands: m, Cause: cause}
 }
 
 // wakeParent makes the command that has submitted another one due, so that it fills the free place at once. One that is pausing
@@ -105,7 +108,7 @@ func NewRequest(kind, executor string, args any) api.CommandRequest {
 	return api.CommandRequest{Kind: kind, Args: doc, Executor: executor}
 }
 
-func childOf(ctx context.Context, c api.Command) Child {
+func (r Children) childOf(ctx context.Context, c api.Command) Child {
 	child := Child{c, ChildDone}
 	switch state := model.CommandState(c.State); {
 	case state == model.StateReconcileSkip:
@@ -116,8 +119,10 @@ func childOf(ctx context.Context, c api.Command) Child {
 		child.Status = ChildFailed
 	}
 	for _, w := range c.Warnings {
-		if isAboutTheHost := w.Code == api.WarnNotChecked && w.Host != ""; !isAboutTheHost { // otherwise once is enough
-			w.Message = child.Subject() + ": " + w.Message
+		isAboutTheHost := w.Code == api.WarnNotChecked && w.Host != "" // once is enough
+		hasSubject := r.Subject != "" && strings.Contains(w.Message, r.Subject)
+		if !isAboutTheHost && !hasSubject {
+			w.Message = cmp.Or(r.Subject, child.Subject()) + ": " + w.Message
 		}
 		api.Warn(ctx, w.Code, w.Host, "%s", w.Text())
 	}
@@ -130,7 +135,7 @@ func (r Children) Find(ctx context.Context, key string) (Child, error) {
 	if err != nil || !found {
 		return Child{}, err
 	}
-	return childOf(ctx, c), nil
+	return r.childOf(ctx, c), nil
 }
 
 // Ensure is Find, but submits a sub-command that is absent. An error means that it was not accepted.
@@ -141,7 +146,7 @@ func (r Children) Ensure(ctx context.Context, key string, req api.CommandRequest
 	req.IdempotencyKey = key
 	c, refusal := r.Commands.Request(ctx, req, r.Cause)
 	if refusal == nil {
-		return childOf(ctx, c), nil
+		return r.childOf(ctx, c), nil
 	}
 	child, unread := r.Find(ctx, key)
 	tolerate.Log(ctx, "find a sub-command", unread)
@@ -163,7 +168,7 @@ func (r Children) Await(ctx context.Context, child Child, timeout time.Duration)
 	if err != nil {
 		return child, err
 	}
-	return childOf(ctx, c), ctx.Err()
+	return r.childOf(ctx, c), ctx.Err()
 }
 
 // SubmitAndWait submits a sub-command, or passes on the cancellation of its parent, and then waits for a while.

@@ -3,7 +3,6 @@ package restore
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"virtlvm/internal/api"
@@ -17,17 +16,6 @@ const requestsAtOnce = 64
 func (t task) restores() bool { return t.Request.Kind == api.KindBackupRestore }
 func (t task) starts() bool   { return t.Request.Kind == api.KindGuestStart }
 
-// naming makes the warnings of a task name its guest instead of the UUID, once.
-func (t task) naming(ctx context.Context) context.Context {
-	return api.WithWarnings(ctx, func(w api.Warning) {
-		text, byUUID := strings.CutPrefix(w.Message, t.UUID+": ")
-		if byUUID && !strings.Contains(text, t.Guest) {
-			text = t.Guest + ": " + text
-		}
-		api.Warn(ctx, w.Code, w.Host, "%s", text)
-	})
-}
-
 // scheduled translates the stored tasks for the scheduler, in the same order.
 func (p plan) scheduled(c command.Command) []schedule.Task {
 	var tasks []schedule.Task
@@ -35,13 +23,13 @@ func (p plan) scheduled(c command.Command) []schedule.Task {
 		task := schedule.Task{
 			Key:               fmt.Sprintf("command %s task %d", c.Key, i),
 			Request:           func(int) api.CommandRequest { return stored.Request },
-			Context:           stored.naming,
 			After:             p.aheadOf(i),
 			Pause:             time.Duration(stored.Delay) * time.Second,
 			PauseAfterFailure: true,
 			Weight:            stored.Bytes,
 		}
 		if stored.restores() {
+			task.Subject = stored.Guest // the request has its UUID
 			task.Pool = "restores on " + stored.Request.Executor
 		}
 		p.linkToGuest(&task, i)

@@ -24,6 +24,12 @@ func New(d deps.Deps) *Scheduler {
 	return &Scheduler{children: children, now: d.Now}
 }
 
+func (s *Scheduler) childrenFor(parent command.Command, task Task) command.Children {
+	children := s.children(parent)
+	children.Subject = task.Subject
+	return children
+}
+
 // Observe determines the state of each task, and changes nothing. With an error, the report has the tasks up to the one that
 // could not be read.
 func (s *Scheduler) Observe(ctx context.Context, parent command.Command, tasks []Task) (Report, error) {
@@ -44,7 +50,7 @@ func (s *Scheduler) observe(ctx context.Context, parent command.Command, task Ta
 		return Attempt{Task: task, State: Skipped}, nil
 	}
 
-	attempt, err := s.current(task.context(ctx), parent, task)
+	attempt, err := s.current(ctx, parent, task)
 	if err != nil {
 		return Attempt{}, err
 	}
@@ -70,7 +76,7 @@ func (s *Scheduler) observe(ctx context.Context, parent command.Command, task Ta
 // current returns the last attempt that was submitted, unless the first or the second attempt is still to be made. It leaves the
 // state to its caller.
 func (s *Scheduler) current(ctx context.Context, parent command.Command, task Task) (Attempt, error) {
-	children := s.children(parent)
+	children := s.childrenFor(parent, task)
 	first, err := children.Find(ctx, task.Key)
 	if err != nil {
 		return Attempt{}, err
@@ -147,7 +153,7 @@ func (s *Scheduler) submit(ctx context.Context, parent command.Command, attempt 
 		}
 	}
 
-	_, err := s.children(parent).Ensure(task.context(ctx), attempt.key(), task.Request(attempt.Retry))
+	_, err := s.childrenFor(parent, task).Ensure(ctx, attempt.key(), task.Request(attempt.Retry))
 	return err
 }
 

@@ -254,19 +254,18 @@ func TestCancel(t *testing.T) {
 	}
 }
 
-func TestWarningsGoToTheContextOfTheTask(t *testing.T) {
+func TestWarningsNameTheSubjectOfTheTask(t *testing.T) {
 	warned := done
 	warned.Kind = api.KindGuestStart
-	warned.Warnings = []api.Warning{{Message: "it is slow"}}
-	s, _ := newScheduler(rows{"a": warned})
+	warned.Warnings = []api.Warning{{Message: "it is slow"}, {Message: "web is large"}}
+	s, _ := newScheduler(rows{"a": warned, "b": warned})
 
 	var messages []string
-	collect := func(ctx context.Context) context.Context {
-		return api.WithWarnings(ctx, func(w api.Warning) { messages = append(messages, w.Message) })
-	}
-	observe(t, s, parent, lettered(Task{Context: collect}))
+	ctx := api.WithWarnings(t.Context(), func(w api.Warning) { messages = append(messages, w.Message) })
+	_, err := s.Observe(ctx, parent, lettered(Task{}, Task{Subject: "web"}))
 
-	assert.Equal(t, []string{"guest.start: it is slow"}, messages)
+	require.NoError(t, err)
+	assert.Equal(t, []string{"guest.start: it is slow", "guest.start: web is large", "web: it is slow", "web is large"}, messages)
 }
 
 func TestFit(t *testing.T) {

@@ -26,8 +26,8 @@ type Task struct {
 	Request func(retry int) api.CommandRequest
 	// Check, if set, precedes each submission. Its error counts as a refusal.
 	Check func(context.Context) error
-	// Context, if set, derives the context that receives the warnings of the sub-command.
-	Context func(context.Context) context.Context
+	// Subject is that of command.Children.
+	Subject string
 	// Omitted is set for a task that is never submitted. It only keeps the indexes equal to those of the plan.
 	Omitted bool
 
@@ -57,11 +57,4 @@ func AttemptKey(key string, retry int) string {
 		return key + " again"
 	}
 	return fmt.Sprintf("%s again %d", key, retry)
-}
-
-func (t Task) context(ctx context.Context) context.Context {
-	if t.Context == nil {
-		return ctx
-	}
-	return t.Context(ctx)
 }
