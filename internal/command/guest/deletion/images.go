@@ -103,10 +103,14 @@ func (inv *collection) add(im image) {
 		im.Stays = "it does not exist in a volume group that virtlvm manages on this host"
 	case v.Template():
 		im.Stays = "it is a template"
+		im.Lacked = false
 	}
 
 	if i := inv.index(im.Name); i >= 0 {
-		inv.images[i].Stays = cmp.Or(inv.images[i].Stays, im.Stays)
+		if known := &inv.images[i]; known.Stays == "" {
+			known.Stays = im.Stays
+			known.Lacked = im.Lacked
+		}
 		return
 	}
 	inv.images = append(inv.images, im)
@@ -152,7 +156,7 @@ func (k deleter) addDisk(ctx context.Context, inv *collection, g lookup.Guest, d
 		if depth == 0 {
 			im.Name = topName
 			im.What = topKind(d)
-			im.Stays = topStays(g, d, top)
+			im.Stays, im.Lacked = topStays(g, d, top)
 		} else {
 			im.Name = cmp.Or(layer.Volume, layer.Path)
 			im.What = "snapshot layer"
@@ -192,25 +196,25 @@ func backingStays(tree *chain.Tree, layer storage.Layer, v model.Volume) string 
 }
 
 // topStays returns why the top image of a disk is not the guest's own, or "".
-func topStays(g lookup.Guest, d domain.Disk, v model.Volume) string {
+func topStays(g lookup.Guest, d domain.Disk, v model.Volume) (why string, isLacked bool) {
 	switch {
 	case d.Role == model.RoleShareable:
-		return "it is shareable"
+		return "it is shareable", false
 	case d.Role != model.RoleWritable && !v.HasTag(model.TagMedium):
-		return "it is read-only, and was not made for this guest"
+		return "it is read-only, and was not made for this guest", false
 	case v.HasTag(model.TagDetached + g.UUID):
-		return staysDetachedLive
+		return staysDetachedLive, false
 	case d.Transient:
-		return "it is the base of a transient disk"
+		return "it is the base of a transient disk", false
 	case g.Registered, d.Device != "disk", v.HasTag(model.TagLayer + g.UUID):
-		return ""
+		return "", false
 	}
 	for _, c := range g.Copies { // it may have been detached there in order to keep it
 		if !slices.ContainsFunc(c.Disks, func(o lookup.Disk) bool { return o.Target == d.Target }) {
-			return staysLacking + c.Host + " lacks it"
+			return "the definition on " + c.Host + " lacks it", true
 		}
 	}
-	return ""
+	return "", false
 }
 
 // addLeftovers adds what moves, restores and snapshot commands have kept, unless it has been made usable again.

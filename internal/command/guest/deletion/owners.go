@@ -2,7 +2,6 @@ package deletion
 
 import (
 	"slices"
-	"strings"
 
 	"virtlvm/internal/base/model"
 )
@@ -20,9 +19,6 @@ const (
 	staysOutside      = "it is detached, and in no snapshot"
 )
 
-// staysLacking begins the reason to keep a disk that may have been detached on another host.
-const staysLacking = "the definition on "
-
 // isDetached reports whether an image stays only because it has left the guest.
 func (im image) isDetached() bool {
 	return slices.Contains([]string{staysDetached, staysDetachedLive, staysOutside}, im.Stays)
@@ -30,7 +26,8 @@ func (im image) isDetached() bool {
 
 // isKeptOnPurpose reports whether an image that stays would have gone with the guest, had the administrator not set it aside.
 func (im image) isKeptOnPurpose() bool {
-	return im.Own || im.Spared || im.isDetached() || strings.HasPrefix(im.Stays, staysLacking)
+	mayBeDetached := im.isDetached() || im.Lacked
+	return im.Own || im.Spared || mayBeDetached
 }
 
 // addSelected adds all volumes of the disks that the request selects, provided that something connects them with the guest.

@@ -93,6 +93,8 @@ type image struct {
 	Zero bool `json:"zero,omitempty"`
 	// Spared is set if it stays only because of its owner, or because the request selects other disks.
 	Spared bool `json:"spared,omitempty"`
+	// Lacked is set if it stays because the definition on another host lacks it.
+	Lacked bool `json:"lacked,omitempty"`
 	// Tags describe the format and encryption, which no definition states any more.
 	Tags []string `json:"tags,omitempty"`
 }
