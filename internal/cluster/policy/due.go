@@ -186,11 +186,6 @@ func (r *Runs) setFlaw(flaw string) {
 	}
 }
 
-// flawIsDamage searches the text only of a flaw that an older release has stored.
-func (r Runs) flawIsDamage() bool {
-	return r.FlawCause == CauseDamage || r.FlawCause == "" && strings.Contains(r.Flaw, "damaged")
-}
-
 // SetDamage records what is known to be wrong with a guest's backups in a directory, and reports whether that is news.
 // deleted lists backups whose failed tests no longer count.
 func (d Document) SetDamage(uuid, guest, dir, damage string, deleted []string) (changed bool) {
@@ -198,7 +193,7 @@ func (d Document) SetDamage(uuid, guest, dir, damage string, deleted []string) (
 	for name, before := range g.Runs {
 		runs := before
 		runs.Verify.Cause = ""
-		if runs.Verify.Error = damage; damage == "" && runs.flawIsDamage() {
+		if runs.Verify.Error = damage; damage == "" && runs.FlawCause == CauseDamage {
 			runs.setFlaw("")
 		}
 		if runs.failedTestOf(deleted) {
@@ -212,7 +207,8 @@ func (d Document) SetDamage(uuid, guest, dir, damage string, deleted []string) (
 	return changed
 }
 
-// failedTestOf reports whether the last test has failed for one of the given backups.
+// failedTestOf reports whether the last test has failed for one of the given backups. The document, which all releases share, has
+// the ID only within the error.
 func (r Runs) failedTestOf(ids []string) bool {
 	return slices.ContainsFunc(ids, func(id string) bool { return strings.Contains(r.Test.Error, id) })
 }

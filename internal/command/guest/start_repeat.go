@@ -14,7 +14,6 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/jobrun"
-	"virtlvm/internal/engine/message"
 )
 
 // The hook does not wait for a lock. A start that meets a command of another host, such as guest.set, is therefore repeated.
@@ -32,9 +31,7 @@ func (k start) whyFailed(c command.Command, p startPlan, r job.Report, began err
 		c.Cancelled = ""
 	}
 	c.Key = p.jobOf(c)
-	why := jobrun.FailureReason(k.Jobs, c, r, began)
-	why.Message = strings.ReplaceAll(why.Message, message.AfterHostFailure(p.Guest).Message, "")
-	return why
+	return jobrun.FailureReason(k.Jobs, c, r, began)
 }
 
 // repeatOrFail deals with a job that has not started the guest.
@@ -42,7 +39,7 @@ func (k start) repeatOrFail(ctx context.Context, c command.Command, p startPlan,
 	if p.Refused.IsZero() {
 		p.Refused = k.Now()
 	}
-	printed := reason.Message // virsh passes on only the text of the hook
+	printed := reason.Message // libvirt relays only the text of the hook, so there is no code to compare
 	metCommand := strings.Contains(printed, model.RecordLV(p.UUID)+" is held") && strings.Contains(printed, "is used by command")
 	isWanted := c.Cancelled == "" && !c.Rebooted
 	if !metCommand || !isWanted || k.Now().Sub(p.Refused) >= wait.Patience {

@@ -7,7 +7,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/locking"
-	"virtlvm/internal/engine/message"
 )
 
 // checkContent refuses to start a guest from an incomplete or outdated volume. A test compares it with model.Tags.
@@ -17,7 +16,8 @@ func checkContent(v model.Volume, role model.Role, guestName string) error {
 	if guestName == "" {
 		named = api.Literal("GUEST") // a placeholder, not a name
 	}
-	afterHostFailure := message.AfterHostFailure(named)
+	afterHostFailure := api.Textf(" (if a host failed during a command, %s completes or undoes that first, unlike virsh)",
+		api.Advise("virtlvm guest start %s", named))
 
 	if guest, ok := v.HasTagOf(model.TagRecord); ok && role != model.RoleMirror {
 		return api.Errorf(api.KindUnsupported, "%s contains the record of guest %s and cannot be used as a disk", v.Name(), guest)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"virtlvm/internal/api"
@@ -27,7 +26,7 @@ func (jg *JobGuard) cancelJob(ctx context.Context, g running.Guest, job domain.J
 	if !running && (job.Type == domain.JobBackup || job.Type == "copy") {
 		return // the target may have been released or removed since the job ended
 	}
-	reason, _, _ := strings.Cut(api.OneLine(cause.Error()), "; ") // the advice that follows applies to starting a guest
+	reason := api.OneLine(cause.Error())
 	summary := fmt.Sprintf("the %s of guest %s wrote to %s without exclusive access: %s", job, message.Quote(g.Name), volume, reason)
 	topic := "job " + g.UUID + " " + volume
 	report := func(outcome string) {

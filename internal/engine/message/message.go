@@ -12,12 +12,6 @@ import (
 // Quote is api.Quote.
 func Quote(name string) string { return api.Quote(name) }
 
-// AfterHostFailure ends the refusal of a volume that an unfinished command may have left. The command that it names omits it.
-// guest is a name, or a placeholder as an api.Literal.
-func AfterHostFailure(guest any) api.Text {
-	return api.Textf(" (if a host failed during a command, %s completes or undoes that first)", api.Advise("virtlvm guest start %s", guest))
-}
-
 // Clip sanitizes program output and truncates it to keep the journal small.
 func Clip(s string) string {
 	const limit = 4096

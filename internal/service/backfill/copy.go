@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"virtlvm/internal/api"
@@ -111,8 +110,8 @@ func (s *Service) run(ctx context.Context, v model.Volume, kind string, args any
 	if err != nil {
 		return fmt.Errorf("%s on %s: %w", kind, s.Host, err)
 	}
-	if strings.Contains(child.Result(), command.BackfillGivesWay) {
-		return refuse.InUse("%s", child.Result())
+	if child.Status == command.ChildFailed && child.Cancelled == command.BackfillGivesWay {
+		return refuse.InUse("%s", child.Text())
 	}
 	if child.Status != command.ChildDone {
 		return fmt.Errorf("command %d on %s: %s", child.ID, s.Host, child.Result())
