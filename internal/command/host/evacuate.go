@@ -228,8 +228,9 @@ func (k evacuate) conclude(ctx context.Context, r *evacuateRun, d *failoverstate
 		t.Failed[name] = cmp.Or(reason, "it has started there meanwhile")
 	}
 	for _, g := range p.Guests {
-		if reason := k.failure(ctx, r.Command, g, d); reason != "" {
-			t.Failed[g.Guest] = reason
+		if reason := k.failure(ctx, r.Command, g, d); reason.Message != "" {
+			t.Failed[g.Guest] = reason.Message
+			t.Remedies = append(t.Remedies, reason.Remedies...)
 		}
 	}
 	if len(t.Failed) > 0 {
@@ -255,29 +256,29 @@ func unanswered(r *evacuateRun, t bulk.Tally) error {
 		"stop its guests on its console, or power it off", r.Plan.Host, answerTime)
 }
 
-// failure returns why a guest does not run on another host, or "" if it does or was stopped on purpose.
-func (k evacuate) failure(ctx context.Context, c command.Command, g evacuee, d *failoverstate.Departure) string {
+// failure returns why a guest does not run on another host, or nothing if it does or was stopped on purpose.
+func (k evacuate) failure(ctx context.Context, c command.Command, g evacuee, d *failoverstate.Departure) api.Text {
 	now := k.current(ctx, g)
 	switch {
 	case now == nil, !now.Run.Wanted, hasLeft(now, g.From):
-		return ""
+		return api.Text{}
 	case g.To == "":
-		return g.Reason
+		return api.Text{Message: g.Reason}
 	case now.Run.Open && now.Run.Host.Name == g.From:
-		return cmp.Or(d.Remaining[g.Guest], "it is still running there")
+		return api.Text{Message: cmp.Or(d.Remaining[g.Guest], "it is still running there")}
 	case now.HA != nil:
-		return fmt.Sprintf("it is stopped, and its automatic restart has not succeeded yet; see %s", api.Advise("virtlvm ha status"))
+		return api.Textf("it is stopped, and its automatic restart has not succeeded yet; see %s", api.Advise("virtlvm ha status"))
 	}
 	child, err := k.Commands().Children(c).Find(ctx, startKey(c, g, true))
 	tolerate.Log(ctx, "find a sub-command", err)
 	if child.Status == command.ChildFailed {
-		return "it is stopped: " + child.Result()
+		return api.Textf("it is stopped: %s", child.Text())
 	}
 	refused := k.refusals.of(c, g)
-	if child.Status == command.ChildAbsent && refused.reason != "" {
-		return "it is stopped: " + refused.reason
+	if child.Status == command.ChildAbsent && refused.reason.Message != "" {
+		return api.Textf("it is stopped: %s", refused.reason)
 	}
-	return fmt.Sprintf("it is stopped; start it with %s", api.Advise("virtlvm guest start %s", g.Guest))
+	return api.Textf("it is stopped; start it with %s", api.Advise("virtlvm guest start %s", g.Guest))
 }
 
 func (evacuate) judge(ctx context.Context, r *evacuateRun) error {

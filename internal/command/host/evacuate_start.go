@@ -24,7 +24,7 @@ const (
 type refusal struct {
 	count  int
 	next   time.Time // of the next request
-	reason string
+	reason api.Text
 }
 
 func (r refusal) isFinal() bool { return r.count >= startRequests }
@@ -40,7 +40,7 @@ func (r *refusals) of(c command.Command, g evacuee) refusal {
 
 func (r *refusals) add(c command.Command, g evacuee, now time.Time, why error) {
 	earlier := r.of(c, g).count
-	latest := refusal{count: earlier + 1, next: now.Add(firstStartPause << earlier), reason: api.OneLine(why.Error())}
+	latest := refusal{count: earlier + 1, next: now.Add(firstStartPause << earlier), reason: command.OneLine(api.Textf("%v", why))}
 	r.byKey.Store(bulk.GuestKey(c, g.UUID), latest)
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
@@ -154,19 +153,19 @@ func (k rollback) finish(ctx context.Context, r *rollbackRun) error {
 	if err != nil {
 		return err
 	}
+	obstacle := api.Text{Message: k.Halted(r.Command)}
 	if last.Kind == api.KindGuestStart {
-		return r.Plan.outcome(steps, k.Halted(r.Command))
+		return r.Plan.outcome(steps, obstacle)
 	}
 
 	requests := r.Plan.requests(k.Host)
-	obstacle := k.Halted(r.Command)
 	mayContinue := len(steps) == 0 || last.Status == command.ChildDone
-	if obstacle == "" && mayContinue && len(steps) < len(requests) {
+	if obstacle.Message == "" && mayContinue && len(steps) < len(requests) {
 		err := k.submitStep(ctx, r.Command, steps, r.Plan, requests[len(steps)])
 		if err == nil {
 			return sequence.StepRuns()
 		}
-		obstacle = err.Error()
+		obstacle = api.Textf("%v", err)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -178,7 +177,7 @@ func (k rollback) finish(ctx context.Context, r *rollbackRun) error {
 	if !needsStart || r.Rebooted {
 		return r.Plan.outcome(steps, obstacle)
 	}
-	if obstacle != "" { // the result after the start cannot repeat a refusal
+	if obstacle.Message != "" { // the result after the start cannot repeat a refusal
 		api.Warn(ctx, api.WarnOther, "", "%s", obstacle)
 	}
 	err = k.start(ctx, r.Command, steps, r.Plan)
@@ -188,7 +187,7 @@ func (k rollback) finish(ctx context.Context, r *rollbackRun) error {
 	if ctx.Err() != nil { // the refusal proves nothing
 		return ctx.Err()
 	}
-	return r.Plan.outcome(steps, err.Error())
+	return r.Plan.outcome(steps, api.Textf("%v", err))
 }
 
 // submitStep binds the revert of a confirmed command to what that has shown, because the shutdown can take minutes.
@@ -238,11 +237,9 @@ func hasSucceeded(steps []command.Child, name string) bool {
 }
 
 // outcome reports all steps. obstacle is why no further one was submitted, if anything prevented that.
-func (p rollbackPlan) outcome(steps []command.Child, obstacle string) error {
-	var results []string
+func (p rollbackPlan) outcome(steps []command.Child, obstacle api.Text) error {
 	var lines []api.Text
 	for _, step := range steps {
-		results = append(results, step.Result())
 		lines = append(lines, step.Lines()...)
 	}
 	isReverted := hasSucceeded(steps, api.KindSnapshotRevert)
@@ -253,10 +250,10 @@ func (p rollbackPlan) outcome(steps []command.Child, obstacle string) error {
 	if isReverted {
 		failure = "guest " + p.Guest + " was reverted, but not started"
 	}
-	if obstacle != "" {
-		results = append(results, obstacle)
+	if obstacle.Message != "" {
+		lines = append(lines, obstacle)
 	}
-	return kind.Failed("%s: %s", failure, strings.Join(results, "; "))
+	return kind.Failed("%s: %s", failure, command.JoinTexts(lines, "; "))
 }
 
 func (rollback) judge(_ context.Context, r *rollbackRun) error {
