@@ -43,26 +43,26 @@ type doomed struct {
 }
 
 // neededOnDownHost completes the sentence "VOLUME ..." if a guest that only a host which is down defines may need a volume.
-func (ins *Inspector) neededOnDownHost(ctx context.Context, v doomed) (why api.Text, _ error) {
+func (ins *Inspector) neededOnDownHost(ctx context.Context, v doomed) (objection, error) {
 	_, incomplete := v.HasTagOf(model.TagIncomplete)
 	_, record := v.HasTagOf(model.TagRecord)
 	unusable := incomplete || record || v.HasTag(model.TagSuperseded) || v.HasTag(model.TagScratch)
 	if unusable || !ins.Commands.Locks.For(v.VG).Capabilities().Lockd {
-		return api.Text{}, nil
+		return objection{}, nil
 	}
 	down, err := ins.downHosts(ctx, v.VG)
 	if err != nil || len(down) == 0 {
-		return api.Text{}, err
+		return objection{}, err
 	}
 	slices.Sort(down)
 
 	for _, host := range down {
 		if use := ins.reportedBy(host, v); use != "" {
-			return api.Textf("%s; %s", use, awaitOrRemove(host)), nil
+			return objection{property: use, advice: awaitOrRemove(host)}, nil
 		}
 	}
-	why, err = ins.ofUnknownOwner(ctx, v, down[0])
-	if err != nil || why.Message != "" || v.isExplained {
+	why, err := ins.ofUnknownOwner(ctx, v, down[0])
+	if err != nil || why.property != "" || v.isExplained {
 		return why, err
 	}
 	return ins.lastLockedBy(ctx, v.Volume, down)
@@ -97,19 +97,21 @@ func (v doomed) isAccountedFor(uuid, host string) bool {
 	})
 }
 
-// ofUnknownOwner completes the sentence "VOLUME ..." if it belongs to a guest that no record and no live host knows.
-func (ins *Inspector) ofUnknownOwner(ctx context.Context, v doomed, downHost string) (why api.Text, _ error) {
+// ofUnknownOwner objects if a volume belongs to a guest that no record and no live host knows.
+func (ins *Inspector) ofUnknownOwner(ctx context.Context, v doomed, downHost string) (objection, error) {
 	owner := model.DisksOf(v.all).Of(v.Volume).Owner
 	if owner == "" || owner == model.DiskIndependent || v.isAccountedFor(owner, downHost) {
-		return api.Text{}, nil
+		return objection{}, nil
 	}
 	isDefined, err := ins.isDefinedOnLiveHost(ctx, owner, v.VG)
 	if err != nil || isDefined {
-		return api.Text{}, err
+		return objection{}, err
 	}
-	return api.Textf("belongs to guest %s, which may be defined on a host that is down (%s); %s; "+
-		"if you know that the guest is gone, first run %s",
-		owner, downHost, awaitOrRemove(downHost), api.Advise("virtlvm volume assign %s --independent", v.Name())), nil
+	return objection{
+		property: fmt.Sprintf("belongs to guest %s, which may be defined on a host that is down (%s)", owner, downHost),
+		advice: api.Textf("%s; if you know that the guest is gone, first run %s",
+			awaitOrRemove(downHost), api.Advise("virtlvm volume assign %s --independent", v.Name())),
+	}, nil
 }
 
 func (ins *Inspector) isDefinedOnLiveHost(ctx context.Context, uuid, vg string) (bool, error) {
@@ -136,20 +138,21 @@ func (ins *Inspector) isDefinedOnLiveHost(ctx context.Context, uuid, vg string) 
 	return false, nil
 }
 
-// lastLockedBy completes the sentence "VOLUME ..." if one of the hosts that are down was the last to lock it.
-func (ins *Inspector) lastLockedBy(ctx context.Context, v model.Volume, down []string) (why api.Text, _ error) {
+// lastLockedBy objects if one of the hosts that are down was the last to lock a volume.
+func (ins *Inspector) lastLockedBy(ctx context.Context, v model.Volume, down []string) (objection, error) {
 	history, hasHistory := ins.Commands.Locks.For(v.VG).(locking.OwnerHistory)
 	if !hasHistory {
-		return api.Text{}, nil
+		return objection{}, nil
 	}
 	host, _, err := history.LastOwner(ctx, v)
 	if err != nil || !slices.Contains(down, host) {
-		return api.Text{}, err
+		return objection{}, err
 	}
-	return api.Textf("was last used on %s, which is down and may have an unregistered guest that needs it; %s; "+
-		"if you know that the volume is unused, first run %s and %s",
-		host, awaitOrRemove(host), api.Advise("virtlvm volume activate %s", v.Name()),
-		api.Advise("virtlvm volume deactivate %s", v.Name())), nil
+	return objection{
+		property: fmt.Sprintf("was last used on %s, which is down and may have an unregistered guest that needs it", host),
+		advice: api.Textf("%s; if you know that the volume is unused, first run %s and %s",
+			awaitOrRemove(host), api.Advise("virtlvm volume activate %s", v.Name()), api.Advise("virtlvm volume deactivate %s", v.Name())),
+	}, nil
 }
 
 // downHosts lists the hosts of a VG that are alive in no lockspace, unless they were removed. The VG may be new since the last pass.
@@ -175,8 +178,8 @@ func (ins *Inspector) checkDispensable(ctx context.Context, v storage.Volume, al
 			"start its guest with %s or, to give it up, run %s",
 			v.Name(), l.Command, l.To, api.Advise("virtlvm guest start GUEST"), api.Advise("lvchange --deltag %s %s", l.Tag(), v.Name()))
 	}
-	if why := ins.lastReadableCopy(ctx, v.Volume, lazyDisks(all)); why.Message != "" {
-		return api.Errorf(api.KindInUse, "%s %s", v.Name(), why)
+	if why := ins.lastReadableCopy(ctx, v.Volume, lazyDisks(all)); why.property != "" {
+		return why.refusal(api.KindInUse, v.Volume)
 	}
 
 	candidate := doomed{Volume: v.Volume, all: all}
@@ -187,8 +190,8 @@ func (ins *Inspector) checkDispensable(ctx context.Context, v storage.Volume, al
 		}
 	}
 	why, err := ins.neededOnDownHost(ctx, candidate)
-	if err != nil || why.Message == "" {
+	if err != nil || why.property == "" {
 		return err
 	}
-	return api.Errorf(api.KindInUse, "%s %s", v.Name(), why)
+	return why.refusal(api.KindInUse, v.Volume)
 }

@@ -287,8 +287,8 @@ func (ins *Inspector) Expendable(ctx context.Context, v model.Volume, removed bo
 	switch why, err := ins.protected(ctx, v); {
 	case err != nil:
 		return err
-	case why.Message != "":
-		return api.Errorf(api.KindUnsupported, "%s %s", v.Name(), why)
+	case why.property != "":
+		return why.refusal(api.KindUnsupported, v)
 	}
 	op := storage.Overwrite
 	if removed {
@@ -316,28 +316,42 @@ func (ins *Inspector) onceExpendable(ctx context.Context, v model.Volume, check 
 	return err
 }
 
-// protected completes the sentence "VOLUME ..." if its LVM metadata rules out its removal.
-func (ins *Inspector) protected(ctx context.Context, v model.Volume) (why api.Text, _ error) {
+// objection is a reason to keep a volume. The zero value is none.
+type objection struct {
+	property string // completes the sentence "VOLUME ..."
+	advice   api.Text
+}
+
+func (o objection) refusal(kind api.Kind, v model.Volume) error {
+	return api.Errorf(kind, "%s %s; %s", v.Name(), o.property, o.advice)
+}
+
+// protected objects if the LVM metadata of a volume rules out its removal.
+func (ins *Inspector) protected(ctx context.Context, v model.Volume) (objection, error) {
 	if v.Template() {
-		return api.Textf("is a template or cluster disk and may be in use on another host; if it is unused, run %s",
-			api.Advise("virtlvm volume template --undo %s", v.Name())), nil
+		return objection{
+			property: "is a template or cluster disk and may be in use on another host",
+			advice:   api.Textf("if it is unused, run %s", api.Advise("virtlvm volume template --undo %s", v.Name())),
+		}, nil
 	}
 	inv, err := ins.Catalog.List(view.ForDecision(ctx), v.VG)
 	switch {
 	case err != nil:
-		return api.Text{}, err
+		return objection{}, err
 	case inv == nil || inv.Unlocked:
-		return api.Text{}, api.Errorf(api.KindLocking, "cannot lock volume group %s to read its metadata", v.VG)
+		return objection{}, api.Errorf(api.KindLocking, "cannot lock volume group %s to read its metadata", v.VG)
 	case !v.HasLock() || v.LockLV != v.ID.LV || v.Pool != "" || v.Origin != "":
-		return api.Textf("has no lock of its own (type %s) and is protected by the lock of its pool or origin; "+
-			"use the LVM commands directly", v.SegType), nil
+		return objection{
+			property: fmt.Sprintf("has no lock of its own (type %s) and is protected by the lock of its pool or origin", v.SegType),
+			advice:   api.Textf("use the LVM commands directly"),
+		}, nil
 	}
 	for _, other := range inv.ByName {
 		if other.Origin == v.LV || other.Pool == v.LV {
-			return api.Textf("is the origin or thin pool of %s; remove that volume first", other.Name()), nil
+			return objection{property: "is the origin or thin pool of " + other.Name(), advice: api.Textf("remove that volume first")}, nil
 		}
 	}
-	return api.Text{}, nil
+	return objection{}, nil
 }
 
 // CheckNotBacking fails if a guest other than the given one is known to use a volume as a backing image. A stopped

@@ -3,7 +3,6 @@ package volume
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/batch"
@@ -134,20 +133,20 @@ func (ins *Inspector) judge(ctx context.Context, q *neededQuery) (map[string]str
 		v.Uses = slices.DeleteFunc(slices.Clone(q.found.uses), func(u api.VolumeUse) bool { return u.Volume != v.Name() || u.UUID == q.guest })
 		v.Overlays = q.found.scanner.Overlays(ctx, slices.DeleteFunc(q.found.overlays.Reaching(v.Volume), isOwn), v.Volume)
 		why, err := ins.protected(ctx, v.Volume)
-		if err == nil && why.Message == "" {
+		if err == nil && why.property == "" {
 			why = ins.lastReadableCopy(ctx, v.Volume, disks)
 		}
-		if err == nil && why.Message == "" {
-			why.Message, err = obstacle(ctx, v)
+		if err == nil && why.property == "" {
+			why.property, err = obstacle(ctx, v)
 		}
-		if err == nil && why.Message == "" {
+		if err == nil && why.property == "" {
 			why, err = ins.neededOnDownHost(ctx, doomed{Volume: q.vols[i], all: q.found.all, users: []string{q.guest}, isExplained: registered})
 		}
 		if err != nil {
 			return nil, err
 		}
-		if why.Message != "" {
-			needed[v.Name()], _, _ = strings.Cut(why.Message, "; ") // without a remedy
+		if why.property != "" {
+			needed[v.Name()] = why.property
 		}
 	}
 	q.keepBackingImages(ctx, needed)

@@ -15,18 +15,21 @@ import (
 
 // lastReadableCopy completes the sentence "VOLUME ..." if a volume is superseded by one that this host cannot read.
 // allDisks returns those of the managed VGs, to which it adds successors that have vanished.
-func (ins *Inspector) lastReadableCopy(ctx context.Context, v model.Volume, allDisks func() model.Disks) api.Text {
+func (ins *Inspector) lastReadableCopy(ctx context.Context, v model.Volume, allDisks func() model.Disks) objection {
 	if !v.HasTag(model.TagSuperseded) {
-		return api.Text{}
+		return objection{}
 	}
 	disks := allDisks()
 	ins.addVanished(ctx, disks, v)
 	err := disks.CheckSuccessors(v, func(successor model.Volume) error { return ins.probe(ctx, successor) })
 	if err == nil {
-		return api.Text{}
+		return objection{}
 	}
-	return api.Textf("may be the only readable copy of its disk, because %v; restore that storage or, "+
-		"to make the older data an ordinary volume, run %s", err, api.Advise("lvchange --deltag %s %s", model.TagSuperseded, v.Name()))
+	untag := api.Advise("lvchange --deltag %s %s", model.TagSuperseded, v.Name())
+	return objection{
+		property: fmt.Sprintf("may be the only readable copy of its disk, because %v", err),
+		advice:   api.Textf("restore that storage or, to make the older data an ordinary volume, run %s", untag),
+	}
 }
 
 // lazyDisks returns the argument of lastReadableCopy.
