@@ -183,10 +183,10 @@ func (l *link) explain(ctx context.Context, method string, err error) error {
 	case strings.Contains(err.Error(), "malformed HTTP"):
 		why = "the remote service is not virtlvmd"
 	}
-	advice := api.Textf("%s; run %s", why, api.Advise("virtlvm peer test %s", l.name))
-	failure := l.lost(method, advice.Message, err)
+	advice := api.Textf("run %s", api.Advise("virtlvm peer test %s", l.name))
+	failure := l.lost(method, why+"; "+advice.Message, err)
 	if errors.Is(err, errUnsent) {
-		failure = l.unreachable(advice.Message, err)
+		failure = l.unreachableWith(why, advice.Message, err)
 	}
 	failure.Remedies = advice.Remedies
 	return failure

@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
-	"strings"
 	"syscall"
 	"time"
 
@@ -118,6 +117,7 @@ func (w where) ask(conn net.Conn) (api.Version, error) {
 
 // noVersion explains a failed version request.
 func (w where) noVersion(ctx context.Context, err error) error {
+	const seeService = "see 'systemctl status virtlvmd' on that host"
 	var remote *RemoteError
 	switch {
 	case errors.As(err, &remote):
@@ -127,12 +127,12 @@ func (w where) noVersion(ctx context.Context, err error) error {
 		}
 		return api.WrapError(api.KindUnreachable, fmt.Sprintf("cannot reach %s: request rejected: %s", w.name, remote.Err.Message), cause)
 	case ctx.Err() != nil:
-		return w.unreachable("timed out waiting for a response; see 'systemctl status virtlvmd' on that host", errors.Join(errNoDaemon, err))
+		return w.unreachableWith("timed out waiting for a response", seeService, errors.Join(errNoDaemon, err))
 	}
 	if odd, ok := errors.AsType[*oddError](err); ok {
-		return w.unreachable(odd.what+"; the remote service is not virtlvmd", err)
+		return w.unreachableWith(odd.what, "the remote service is not virtlvmd", err)
 	}
-	return w.unreachable("virtlvmd is not responding; see 'systemctl status virtlvmd' on that host", errors.Join(errNoDaemon, err))
+	return w.unreachableWith("virtlvmd is not responding", seeService, errors.Join(errNoDaemon, err))
 }
 
 // judge compares protocols, names and releases.
@@ -178,8 +178,10 @@ func (u *Unreachable) Error() string { return u.Why }
 // Unwrap returns the cause, if any.
 func (u *Unreachable) Unwrap() error { return u.cause }
 
-// unreachable takes a reason, which a remedy may follow after a semicolon.
-func (w where) unreachable(text string, cause error) *api.Error {
-	why, remedy, _ := strings.Cut(text, "; ")
-	return api.WrapError(api.KindUnreachable, "cannot reach "+w.name+": "+text, &Unreachable{why, remedy, cause})
+func (w where) unreachable(why string, cause error) *api.Error {
+	return api.WrapError(api.KindUnreachable, "cannot reach "+w.name+": "+why, &Unreachable{Why: why, cause: cause})
+}
+
+func (w where) unreachableWith(why, remedy string, cause error) *api.Error {
+	return api.WrapError(api.KindUnreachable, "cannot reach "+w.name+": "+why+"; "+remedy, &Unreachable{why, remedy, cause})
 }

@@ -116,13 +116,14 @@ func hasChain(v model.Volume) bool {
 
 // Describe completes the sentence "VOLUME ..." for one use.
 func Describe(u api.VolumeUse) string {
-	guest := fmt.Sprintf("guest %s, which is defined on %s", strings.Trim(fmt.Sprintf("%q", u.Guest), `"`), u.Host)
+	state := "defined on " + u.Host
 	switch {
 	case u.Running:
-		guest = strings.Replace(guest, "is defined on", "is running on", 1)
+		state = "running on " + u.Host
 	case u.Host == "":
-		guest = strings.TrimSuffix(guest, "defined on ") + "registered"
+		state = "registered"
 	}
+	guest := fmt.Sprintf("guest %s, which is %s", strings.Trim(fmt.Sprintf("%q", u.Guest), `"`), state)
 	switch u.Part {
 	case api.PartDisk:
 		return "is a disk of " + guest

@@ -166,6 +166,7 @@ func (dr *Drift) changed(old, now *deviceScan) (on, off []model.VolumeID) {
 // report records one event per VG, because a single command can activate all of its volumes.
 func (dr *Drift) report(kind string, s *deviceScan, ids []model.VolumeID) {
 	byVG := map[string][]string{}
+	subjects := map[string]string{} // a VG, or its only volume
 	for _, id := range ids {
 		text := s.active[id]
 		if kind == api.EventActivated {
@@ -173,16 +174,17 @@ func (dr *Drift) report(kind string, s *deviceScan, ids []model.VolumeID) {
 		} else if who := dr.neededBy(id); who != "" {
 			text += " (needed by " + who + ")"
 		}
-		byVG[s.vgs[id.VG]] = append(byVG[s.vgs[id.VG]], text)
+		vg := s.vgs[id.VG]
+		byVG[vg] = append(byVG[vg], text)
+		subjects[vg] = s.active[id]
+		if len(byVG[vg]) > 1 {
+			subjects[vg] = vg
+		}
 	}
 	for _, vg := range slices.Sorted(maps.Keys(byVG)) {
 		names := byVG[vg]
 		sort.Strings(names)
-		subject, _, _ := strings.Cut(names[0], " ")
-		if len(names) > 1 {
-			subject = vg
-		}
-		dr.Health.Event(kind, subject, fmt.Sprintf("%s on this host outside virtlvm: %s", kind, message.List(names)))
+		dr.Health.Event(kind, subjects[vg], fmt.Sprintf("%s on this host outside virtlvm: %s", kind, message.List(names)))
 	}
 }
 

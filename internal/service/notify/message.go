@@ -62,6 +62,19 @@ func Describe(eventType string, a api.Alarm) string {
 	return strings.ToUpper(a.Severity) + where + ": " + alarm.Text(a)
 }
 
+// headline is the text of an event without the remedy of its alarm, and with the detail only if that lists causes.
+func (e Event) headline() string {
+	if e.Alarm == nil {
+		return e.Text
+	}
+	brief := *e.Alarm
+	brief.Remedy = ""
+	if brief.Causes == nil {
+		brief.Detail = ""
+	}
+	return Describe(e.Type, brief)
+}
+
 // Subject summarizes a message in one line, by its most urgent event.
 func (m Message) Subject() string {
 	switch {
@@ -70,7 +83,7 @@ func (m Message) Subject() string {
 	case len(m.Events) == 0:
 		return fmt.Sprintf("[virtlvm] Heartbeat from %s; active alarms: %d", m.Sender, m.Active)
 	}
-	first, _, _ := strings.Cut(printable(slices.MaxFunc(m.Events, func(a, b Event) int { return a.urgency() - b.urgency() }).Text), "; ")
+	first := printable(slices.MaxFunc(m.Events, func(a, b Event) int { return a.urgency() - b.urgency() }).headline())
 	if runes := []rune(first); len(runes) > maxSubject {
 		first = string(runes[:maxSubject]) + "..."
 	}
