@@ -16,8 +16,8 @@ func checkContent(v model.Volume, role model.Role, guestName string) error {
 	if guestName == "" {
 		named = api.Literal("GUEST") // a placeholder, not a name
 	}
-	afterHostFailure := api.Textf(" (if a host failed during a command, %s completes or undoes that first, unlike virsh)",
-		api.Advise("virtlvm guest start %s", named))
+	// This is no remedy, because the hook cannot tell whether that very command is being refused.
+	const afterHostFailure = " (if a host failed during a command, virtlvm guest start completes or undoes that first, unlike virsh start)"
 
 	if guest, ok := v.HasTagOf(model.TagRecord); ok && role != model.RoleMirror {
 		return api.Errorf(api.KindUnsupported, "%s contains the record of guest %s and cannot be used as a disk", v.Name(), guest)
