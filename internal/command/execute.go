@@ -315,8 +315,7 @@ func withCancellation(v Verdict, cancelled string) Verdict {
 	if v.Outcome == Done || cancelled == "" {
 		return v
 	}
-	isStated := strings.Contains(v.Reason, Command{Cancelled: cancelled}.Cancellation())
-	if isStated {
+	if v.repeats(Command{Cancelled: cancelled}.Cancellation()) {
 		return v
 	}
 	return v.withPreface("cancelled (" + cancelled + ")")

@@ -3,7 +3,6 @@ package command
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/journal"
@@ -53,7 +52,7 @@ func (s setback) or(err error, followsJob bool) setback {
 // explain adds the setback to a failure. It keeps the reason of the last attempt, which says what the command has left.
 func (s setback) explain(v Verdict) Verdict {
 	switch {
-	case strings.Contains(v.Reason, s.text.Message):
+	case v.repeats(s.text.Message):
 		return v.withLines(v.lines(), s.text.Remedies)
 	case v.Reason == "":
 		return v.WithNote(s.text)

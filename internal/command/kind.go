@@ -10,6 +10,7 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"strings"
 	"time"
 
 	"virtlvm/internal/api"
@@ -208,6 +209,10 @@ func Failure(format string, args ...any) Verdict {
 func (v Verdict) WithNote(note api.Text) Verdict {
 	return v.withLines(slices.Concat(v.lines(), []string{note.Message}), note.Remedies)
 }
+
+// repeats reports whether the reason already has a text, whatever its wording. It only keeps a failure from saying that twice. No other
+// evidence exists: a retry meets a new error with the same text, and a cause can pass through a stored plan or a job.
+func (v Verdict) repeats(text string) bool { return strings.Contains(v.Reason, text) }
 
 // withPreface returns the verdict with words before its first statement.
 func (v Verdict) withPreface(preface string) Verdict {

@@ -34,7 +34,8 @@ func (m *Manager) isPrevious(ctx context.Context, executor string) bool {
 	return err == nil && !isCurrent
 }
 
-// unknownTo returns what an executor has refused because it does not know it, or "".
+// unknownTo returns what an executor has refused because it does not know it, or "". Only its text says so, but that of a
+// published release no longer changes.
 func unknownTo(refusal error) string {
 	if api.KindOf(refusal) != api.KindBadRequest {
 		return ""

@@ -34,7 +34,8 @@ func (s Store) Obstacle(ctx context.Context, uuid string, openErr error) string 
 	return fmt.Sprint(current.Generation, openErr)
 }
 
-// Contended reports whether Open has failed because somebody else holds, creates, moves or removes the record of a guest.
+// Contended reports whether Open has failed because somebody else holds, creates, moves or removes the record of a guest. The error
+// can be that of LVM, which has only a text.
 func Contended(err error, uuid string) bool {
 	if err == nil {
 		return false

@@ -71,7 +71,7 @@ func (s Store) tryCluster(ctx context.Context, w activation.Owner, vgs []string)
 			return wr, false, nil
 		case err == nil: // another host has created one in another VG
 			return nil, true, errors.Join(unique, wr.RemoveIfEmpty(ctx))
-		case !errors.Is(unique, ErrNone), vanished(err), strings.Contains(err.Error(), "already exists"):
+		case !errors.Is(unique, ErrNone), vanished(err), strings.Contains(err.Error(), "already exists"): // as LVM says it
 			return nil, true, err
 		}
 	}
@@ -84,7 +84,7 @@ func Locked(err error) bool {
 	return kind == api.KindHeld || kind == api.KindInUse
 }
 
-// vanished reports whether the record of the cluster, rather than its VG, was not found.
+// vanished reports whether the record of the cluster, rather than its VG, was not found. LVM says which only in its text.
 func vanished(err error) bool {
 	return api.KindOf(err) == api.KindNotFound && strings.Contains(err.Error(), model.RecordLV(model.ClusterRecord))
 }

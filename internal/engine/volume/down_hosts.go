@@ -42,7 +42,7 @@ type doomed struct {
 	isExplained bool
 }
 
-// neededOnDownHost completes the sentence "VOLUME ..." if a guest that only a host which is down defines may need a volume.
+// neededOnDownHost objects if a guest that only a host which is down defines may need a volume.
 func (ins *Inspector) neededOnDownHost(ctx context.Context, v doomed) (objection, error) {
 	_, incomplete := v.HasTagOf(model.TagIncomplete)
 	_, record := v.HasTagOf(model.TagRecord)

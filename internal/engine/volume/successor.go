@@ -13,7 +13,7 @@ import (
 	"virtlvm/internal/san/lvm"
 )
 
-// lastReadableCopy completes the sentence "VOLUME ..." if a volume is superseded by one that this host cannot read.
+// lastReadableCopy objects if a volume is superseded by one that this host cannot read.
 // allDisks returns those of the managed VGs, to which it adds successors that have vanished.
 func (ins *Inspector) lastReadableCopy(ctx context.Context, v model.Volume, allDisks func() model.Disks) objection {
 	if !v.HasTag(model.TagSuperseded) {

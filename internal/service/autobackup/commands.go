@@ -44,7 +44,7 @@ func (s submitter) run(ctx context.Context, key, kind string, args any) (command
 	switch {
 	case err != nil:
 		return c, fmt.Errorf("%s on %s: %w", kind, s.host, err)
-	case c.Status != command.ChildDone && strings.HasPrefix(c.Cancelled, backupcreate.Interruption):
+	case c.Status != command.ChildDone && strings.HasPrefix(c.Cancelled, backupcreate.Interruption): // the stored cause
 		return c, errInterrupted
 	case c.Status != command.ChildDone:
 		return c, fmt.Errorf("command %d on %s: %s", c.ID, s.host, c.Result())

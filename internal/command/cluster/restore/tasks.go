@@ -28,8 +28,10 @@ func (p plan) scheduled(c command.Command) []schedule.Task {
 			PauseAfterFailure: true,
 			Weight:            stored.Bytes,
 		}
+		if stored.UUID != "" {
+			task.Subject = stored.Guest
+		}
 		if stored.restores() {
-			task.Subject = stored.Guest // the request has its UUID
 			task.Pool = "restores on " + stored.Request.Executor
 		}
 		p.linkToGuest(&task, i)
