@@ -2,7 +2,6 @@ package move
 
 import (
 	"context"
-	"fmt"
 	"path/filepath"
 	"slices"
 
