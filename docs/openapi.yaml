@@ -3765,6 +3765,9 @@ components:
           description: Notes are warnings, and what an import would replace or drop.
           type: array
           items: {type: string}
+        stop_first:
+          description: StopFirst is present if the command is refused until a guest is stopped. Only a request with "assume_stopped" gets such a plan.
+          allOf: [{$ref: '#/components/schemas/PlannedStop'}]
         targets:
           type: array
           items: {type: string}
@@ -7946,6 +7949,19 @@ components:
         what:
           description: what is lost of it, such as "all its data"
           type: string
+    PlannedStop:
+      description: PlannedStop is a running guest that a plan assumes to have stopped. The digest ignores it.
+      type: object
+      required: [guest, note, remedy]
+      properties:
+        guest:
+          type: string
+        note:
+          description: says so, and is also the first of the plan's notes
+          type: string
+        remedy:
+          description: stops the guest
+          allOf: [{$ref: '#/components/schemas/Remedy'}]
     PlannedVolume:
       description: PlannedVolume is what a command would do with one volume.
       type: object

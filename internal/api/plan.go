@@ -20,9 +20,18 @@ type CommandPlan struct {
 	Definition string `json:"definition,omitempty"`
 	// Notes are warnings, and what an import would replace or drop.
 	Notes []string `json:"notes,omitempty"`
+	// StopFirst is present if the command is refused until a guest is stopped. Only a request with "assume_stopped" gets such a plan.
+	StopFirst PlannedStop `json:"stop_first,omitzero"`
 	// Digest identifies the host, the losses and the changes. Pass it as the argument "confirmed" to run this plan or nothing.
 	Digest   string    `json:"digest,omitempty"`
 	Warnings []Warning `json:"warnings,omitempty"`
+}
+
+// PlannedStop is a running guest that a plan assumes to have stopped. The digest ignores it.
+type PlannedStop struct {
+	Guest  string `json:"guest"`
+	Note   string `json:"note"`   // says so, and is also the first of the plan's notes
+	Remedy Remedy `json:"remedy"` // stops the guest
 }
 
 // PlannedLoss is something that a command would destroy or discard.

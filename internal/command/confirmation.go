@@ -104,6 +104,10 @@ func (m *Manager) present(ctx context.Context, name string, plan Plan, warnings 
 		Kind: name, Host: m.Host, Targets: []string{}, Volumes: append([]api.PlannedVolume{}, plan.Volumes...), Guests: plan.Guests,
 		Backups: plan.Backups, Definition: plan.Definition, Notes: plan.Notes, Warnings: slices.Clone(warnings),
 	}
+	if plan.Stop.IsNeeded() {
+		shown.StopFirst = plan.Stop.describe()
+		shown.Notes = slices.Concat([]string{shown.StopFirst.Note}, plan.Notes)
+	}
 	for _, t := range plan.Targets {
 		shown.Targets = append(shown.Targets, t.Name)
 	}

@@ -9,6 +9,7 @@ package command
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"time"
 
@@ -79,10 +80,32 @@ type Plan struct {
 	Definition string
 	// Notes are what else --plan should show.
 	Notes []string
+	// Stop is set in a preview that has used AssumesStop for a running guest.
+	Stop RequiredStop
 	// Once means that the plan records the state before the command, so it cannot be made again after a lost journal.
 	Once bool
 	// Backend means that the work continues outside the daemon after Start, and survives a restart.
 	Backend bool
+}
+
+// RequiredStop is a guest that must be stopped before a command is accepted. The zero value is none.
+type RequiredStop struct {
+	Guest string
+	// Obstacle is the refusal of a submission. It is nil if the command never works with a running guest.
+	Obstacle error
+}
+
+// IsNeeded reports whether there is such a guest.
+func (s RequiredStop) IsNeeded() bool { return s.Guest != "" }
+
+// describe returns what the user is told.
+func (s RequiredStop) describe() api.PlannedStop {
+	remedy := api.Advise("virtlvm guest stop %s", s.Guest)
+	note := fmt.Sprintf("guest %s must be stopped first with %s", s.Guest, remedy)
+	if s.Obstacle != nil {
+		note += ": " + s.Obstacle.Error()
+	}
+	return api.PlannedStop{Guest: s.Guest, Note: note, Remedy: remedy}
 }
 
 // Prepare calls Kind.Plan, and also returns the encoded Plan.Record.

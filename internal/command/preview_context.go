@@ -32,7 +32,7 @@ func Assumed(ctx context.Context) []api.PlannedGuest {
 }
 
 // AssumesStop reports, in Plan, whether a guest that only has to be stopped first is planned as if it had stopped. Only a user asks for
-// that: the previews by which commands foresee the refusals of their steps never do.
+// that: the previews by which commands foresee the refusals of their steps never do. Such a plan must name the guest in Plan.Stop.
 func AssumesStop(ctx context.Context) bool {
 	p, _ := previewOf(ctx)
 	return p.assumesStop

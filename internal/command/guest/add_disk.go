@@ -59,7 +59,7 @@ func (k addDisk) plan(ctx context.Context, a api.AddDiskArgs) (command.Plan, err
 		return command.Plan{}, err
 	}
 	err = guestAttach{k.Deps}.planSlot(&attach, s)
-	notes, err := s.deferToStop(ctx, err, attach.Config)
+	stop, err := s.deferToStop(ctx, err, attach.Config)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -93,7 +93,7 @@ func (k addDisk) plan(ctx context.Context, a api.AddDiskArgs) (command.Plan, err
 	if secret != "" {
 		note += ", encrypted with secret " + secret
 	}
-	return command.Plan{Targets: targets, Record: plan, Notes: append(notes, note), Backend: true, Once: true}, nil
+	return command.Plan{Targets: targets, Record: plan, Notes: []string{note}, Stop: stop, Backend: true, Once: true}, nil
 }
 
 func (k addDisk) vgFor(ctx context.Context, a api.AddDiskArgs, dom *domain.Domain) (string, error) {

@@ -131,12 +131,12 @@ func (k guestAttach) plan(ctx context.Context, a api.AttachArgs) (command.Plan, 
 		return command.Plan{}, err
 	}
 	err = k.planSlot(&p, s)
-	notes, err := s.deferToStop(ctx, err, p.Config)
+	stop, err := s.deferToStop(ctx, err, p.Config)
 	if err != nil {
 		return command.Plan{}, err
 	}
 	targets := []command.Target{command.VolumeTarget(v, p.ReadOnly), command.GuestTarget(p.UUID, p.Guest)}
-	return command.Plan{Targets: targets, Notes: notes, Record: p}, nil
+	return command.Plan{Targets: targets, Stop: stop, Record: p}, nil
 }
 
 // checkResumable refuses a hot-plug after which a paused guest could not resume.

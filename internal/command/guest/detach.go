@@ -141,14 +141,14 @@ func (k guestDetach) plan(ctx context.Context, a api.DetachArgs) (command.Plan, 
 		return command.Plan{}, err
 	}
 	err = k.checkHardware(ctx, p, s)
-	notes, err := s.deferToStop(ctx, err, p.Config)
+	stop, err := s.deferToStop(ctx, err, p.Config)
 	if err != nil {
 		return command.Plan{}, err
 	}
 	isDiskOfRunningGuest := !p.Config && !p.Eject
 	p.Spare = isDiskOfRunningGuest && s.defined != nil && k.has(ctx, p, s.defined)
 	k.warnOfLostBackups(ctx, p, doc)
-	return command.Plan{Targets: targets, Notes: notes, Record: p}, nil
+	return command.Plan{Targets: targets, Stop: stop, Record: p}, nil
 }
 
 func (k guestDetach) warnOfLostBackups(ctx context.Context, p detachPlan, doc *domain.Domain) {

@@ -82,7 +82,7 @@ func (k insert) plan(ctx context.Context, args api.InsertArgs) (command.Plan, er
 		return command.Plan{}, refuse.BadRequest("no file is specified")
 	}
 	attach := api.AttachArgs{Guest: args.Guest, Volume: args.File, Target: args.Target, Live: args.Live, Config: args.Config, CDROM: true}
-	drive, notes, err := k.findDriveOrStop(ctx, attach)
+	drive, stop, err := k.findDriveOrStop(ctx, attach)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -103,25 +103,25 @@ func (k insert) plan(ctx context.Context, args api.InsertArgs) (command.Plan, er
 	}
 	// The guest itself is a target of step 2.
 	targets := []command.Target{command.GuestTarget("new medium of "+drive.UUID, args.Guest)}
-	return command.Plan{Targets: targets, Record: plan, Notes: notes, Backend: true, Once: true}, nil
+	return command.Plan{Targets: targets, Record: plan, Stop: stop, Backend: true, Once: true}, nil
 }
 
-// findDriveOrStop is findDrive. If only the running guest is in the way, a preview gets the drive in its definition, and notes that say so.
-func (k insert) findDriveOrStop(ctx context.Context, args api.AttachArgs) (_ plannedDrive, notes []string, _ error) {
+// findDriveOrStop is findDrive. If only the running guest is in the way, a preview gets the drive in its definition.
+func (k insert) findDriveOrStop(ctx context.Context, args api.AttachArgs) (_ plannedDrive, none command.RequiredStop, _ error) {
 	drive, refusal := k.findDrive(ctx, args)
 	if refusal == nil || args.Live || !command.AssumesStop(ctx) {
-		return drive, nil, refusal
+		return drive, none, refusal
 	}
 	guest, err := k.Lookup().Resolve(ctx, args.Guest)
 	if err != nil || !stopfirst.Applies(ctx, guest) {
-		return plannedDrive{}, nil, refusal
+		return plannedDrive{}, none, refusal
 	}
 	args.Config = true
 	drive, err = k.findDrive(ctx, args)
 	if err != nil {
-		return plannedDrive{}, nil, refusal
+		return plannedDrive{}, none, refusal
 	}
-	return drive, append(stopfirst.Notes(guest), refusal.Error()), nil
+	return drive, command.RequiredStop{Guest: guest.Name, Obstacle: refusal}, nil
 }
 
 // findDrive asks the guest's host. Its warnings are dropped, because step 2 repeats them.

@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/refuse"
@@ -183,14 +184,14 @@ func (s subject) warnDefinedElsewhere(ctx context.Context, d deps.Deps) {
 	}
 }
 
-// deferToStop turns the refusal to plug or unplug a disk into the notes of a preview, if the request also changes the definition and
+// deferToStop turns the refusal to plug or unplug a disk into the stop of a preview, if the request also changes the definition and
 // would therefore succeed once the guest has stopped. Otherwise it returns the refusal.
-func (s subject) deferToStop(ctx context.Context, refusal error, config bool) (notes []string, _ error) {
+func (s subject) deferToStop(ctx context.Context, refusal error, config bool) (command.RequiredStop, error) {
 	_, needsStop := errors.AsType[noHotplug](refusal)
 	if needsStop && config && stopfirst.Applies(ctx, s.current) {
-		return append(stopfirst.Notes(s.current), refusal.Error()), nil
+		return command.RequiredStop{Guest: s.current.Name, Obstacle: refusal}, nil
 	}
-	return nil, refusal
+	return command.RequiredStop{}, refusal
 }
 
 // noHotplug is a refusal that applies only while the guest runs.

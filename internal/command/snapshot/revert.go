@@ -16,7 +16,6 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/refuse"
-	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -99,7 +98,7 @@ func (k reversion) Plan(ctx context.Context, args api.GuestSnapshotArgs) (comman
 	}
 	accepted.Notes = []string{k.describe(guest, snap, "") + plan.Note}
 	if mustStop {
-		accepted.Notes = append(accepted.Notes, stopfirst.Named(guest.Guest)...)
+		accepted.Stop.Guest = guest.Guest
 	}
 	return accepted, nil
 }

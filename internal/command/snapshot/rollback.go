@@ -12,7 +12,6 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/sequence"
-	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/disk/chain"
 )
 
@@ -95,13 +94,14 @@ func (k rollback) Plan(ctx context.Context, args api.RollbackArgs) (command.Plan
 		}
 		notes = append(notes, "the guest is running, and is stopped first")
 	}
+	var stop command.RequiredStop
 	if mustStop {
-		notes = append(notes, stopfirst.Named(guest.Guest)...)
+		stop.Guest = guest.Guest
 	}
 
 	// The guest itself is the target of the steps.
 	targets := []command.Target{command.GuestTarget("rollback of "+guest.UUID, guest.Guest)}
-	return command.Plan{Targets: targets, Record: plan, Notes: notes, Backend: true, Once: true}, nil
+	return command.Plan{Targets: targets, Record: plan, Notes: notes, Stop: stop, Backend: true, Once: true}, nil
 }
 
 // checkBeforeStop returns the refusals of the steps that can be foreseen while the guest runs.

@@ -16,7 +16,6 @@ import (
 	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/command/shared/sequence"
-	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/engine/inventory"
 )
 
@@ -121,7 +120,7 @@ func (k compactor) planLive(ctx context.Context, args api.CompactArgs, volume mo
 	// The volume itself cannot be the target, because it is the target of the steps.
 	targets := []command.Target{command.GuestTarget("compaction of "+args.Volume, args.Volume)}
 	plan := compactPlan{CompactArgs: args, ID: volume.ID, Old: volume.Size, Live: true}
-	return command.Plan{Targets: targets, Record: plan, Backend: true, Once: true, Notes: stopfirst.Named(mustStop)}, nil
+	return command.Plan{Targets: targets, Record: plan, Backend: true, Once: true, Stop: command.RequiredStop{Guest: mustStop}}, nil
 }
 
 func (k compactor) finishLive(ctx context.Context, r *compactRun) error {

@@ -15,7 +15,6 @@ import (
 	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/refuse"
-	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/inventory"
 )
@@ -150,14 +149,14 @@ func (k volumeErase) plan(ctx context.Context, plan erasePlan) (command.Plan, er
 		return command.Plan{}, refuse.BadRequest("--discard requires --zero")
 	}
 
-	var mustStop string
+	var stop command.RequiredStop
 	if hold, isHeld := k.guestHold(volume); isHeld && command.AssumesStop(ctx) {
-		mustStop = hold.Guest
+		stop.Guest = hold.Guest
 	}
 	idle := make(chan error, 1)
 	go func() { // while the other hosts look for dependents
 		defer close(idle)
-		if mustStop == "" {
+		if !stop.IsNeeded() {
 			idle <- k.checkIdle(ctx, volume)
 		}
 	}()
@@ -167,7 +166,7 @@ func (k volumeErase) plan(ctx context.Context, plan erasePlan) (command.Plan, er
 
 	note := fmt.Sprintf("%s (%s) is %sd, and all its data is lost", plan.Volume, api.FormatSize(plan.Size), k.verb())
 	targets := []command.Target{command.VolumeTarget(volume, false)}
-	return command.Plan{Targets: targets, Record: plan, Backend: plan.Zero, Notes: append([]string{note}, stopfirst.Named(mustStop)...)}, nil
+	return command.Plan{Targets: targets, Record: plan, Backend: plan.Zero, Notes: []string{note}, Stop: stop}, nil
 }
 
 func (p erasePlan) checkThrottle() error {

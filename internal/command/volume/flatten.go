@@ -14,7 +14,6 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/command/shared/refuse"
-	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -189,14 +188,14 @@ func (k volumeFlatten) Plan(ctx context.Context, args api.FlattenArgs) (command.
 	}
 	rows := []api.PlannedVolume{plan.describe()}
 	return command.Plan{
-		Targets: targets, Record: plan, Volumes: rows, Backend: plan.copies(), Once: true, Notes: stopfirst.Named(mustStop),
+		Targets: targets, Record: plan, Volumes: rows, Backend: plan.copies(), Once: true, Stop: command.RequiredStop{Guest: mustStop},
 	}, nil
 }
 
 // planAsStopped is the preview for a volume that cannot be flattened while its guest runs. It returns that refusal unless stopping the
 // guest would suffice.
 func (k volumeFlatten) planAsStopped(ctx context.Context, plan flattenPlan, volume model.Volume, refusal error) (command.Plan, error) {
-	notes := append(stopfirst.Named(plan.User.Guest), refusal.Error())
+	stop := command.RequiredStop{Guest: plan.User.Guest, Obstacle: refusal}
 	user := *plan.User
 	plan.User = nil
 	content, err := k.flattenable(ctx, plan, volume)
@@ -211,7 +210,7 @@ func (k volumeFlatten) planAsStopped(ctx context.Context, plan flattenPlan, volu
 		return command.Plan{}, err
 	}
 	targets := []command.Target{command.VolumeTarget(volume, false)}
-	return command.Plan{Targets: targets, Record: plan, Volumes: []api.PlannedVolume{plan.describe()}, Notes: notes}, nil
+	return command.Plan{Targets: targets, Record: plan, Volumes: []api.PlannedVolume{plan.describe()}, Stop: stop}, nil
 }
 
 // backingOnceStopped returns the chain below a volume by its guest's definition, or else by the headers.

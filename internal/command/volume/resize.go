@@ -15,7 +15,6 @@ import (
 	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/refuse"
-	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
@@ -155,7 +154,7 @@ func (k volumeResize) planNow(ctx context.Context, args api.ResizeArgs) (command
 		note = strings.Join(append([]string{note + ", and any data beyond that is lost"}, details...), "; ")
 		plan.lossDetail = strings.Join(details, "; ")
 	}
-	return command.Plan{Targets: targets, Record: plan, Once: true, Notes: append([]string{note}, stopfirst.Named(mustStop)...)}, nil
+	return command.Plan{Targets: targets, Record: plan, Once: true, Notes: []string{note}, Stop: command.RequiredStop{Guest: mustStop}}, nil
 }
 
 // Explain describes an extension by an amount so that its confirmation holds for any size.

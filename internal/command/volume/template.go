@@ -12,7 +12,6 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/refuse"
-	"virtlvm/internal/command/shared/stopfirst"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/inventory"
@@ -117,7 +116,8 @@ func (k volumeTemplate) Plan(ctx context.Context, args api.TemplateArgs) (comman
 			return command.Plan{}, err
 		}
 	}
-	return command.Plan{Targets: []command.Target{command.VolumeTarget(volume, false)}, Record: plan, Notes: stopfirst.Named(mustStop)}, nil
+	targets := []command.Target{command.VolumeTarget(volume, false)}
+	return command.Plan{Targets: targets, Record: plan, Stop: command.RequiredStop{Guest: mustStop}}, nil
 }
 
 // check validates the change. For a new template, it also completes the plan's format and note. It refuses the volume of a running

@@ -111,7 +111,8 @@ func TestRestoreIsPlannedWhileItsGuestRuns(t *testing.T) {
 		} {
 			s.Must(api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-a"})
 			plan := showPlan(s, request.kind, request.args)
-			assert.Contains(t, plan.Notes, "guest vm1 is running on kvm-a, and must be stopped first with 'virtlvm guest stop vm1'")
+			assert.Contains(t, plan.Notes, "guest vm1 must be stopped first with 'virtlvm guest stop vm1'")
+			assert.Equal(t, "vm1", plan.StopFirst.Guest)
 			assert.Contains(t, plan.changes(), "purpose: disk -> leftover")
 			assert.Contains(t, plan.confirm(), "is running on kvm-a; shut it down")
 

@@ -196,9 +196,8 @@ func (k restorer) plan(ctx context.Context, a api.BackupRestoreArgs, p plan, b b
 		if err != nil {
 			return command.Plan{}, err
 		}
-		out.Notes = slices.Concat(
-			stopFirst(p.Name, p.runsOn), p.remainsNotes(a), p.replacements(), omissions(ctx, p, b), notes, p.Seed.notes(),
-		)
+		out.Notes = slices.Concat(p.remainsNotes(a), p.replacements(), omissions(ctx, p, b), notes, p.Seed.notes())
+		out.Stop = stopFirst(p.Name, p.runsOn)
 		if p.Current != "" || p.buries() {
 			out.Guests = []api.PlannedGuest{{Guest: p.Name, Reason: "replaced with backup " + p.Backup}}
 		}
@@ -221,13 +220,12 @@ func (k restorer) plan(ctx context.Context, a api.BackupRestoreArgs, p plan, b b
 	return out, nil
 }
 
-// stopFirst returns the note of a preview for a guest that runs on a host, if there is one.
-func stopFirst(guest, host string) []string {
+// stopFirst returns the stop that a preview requires for a guest that runs on a host, if there is one.
+func stopFirst(guest, host string) command.RequiredStop {
 	if host == "" {
-		return nil
+		return command.RequiredStop{}
 	}
-	return []string{fmt.Sprintf("guest %s is running on %s, and must be stopped first with %s",
-		guest, host, api.Advise("virtlvm guest stop %s", guest))}
+	return command.RequiredStop{Guest: guest}
 }
 
 // replacements describes what an existing guest gives up.

@@ -84,7 +84,7 @@ func (k undoer) plan(ctx context.Context, a api.BackupUndoArgs) (command.Plan, e
 	notes := []string{fmt.Sprintf("guest %s gets back the disks, definition, NVRAM and TPM state that backup %s replaced on %s UTC",
 		p.Name, p.Backup, h.Last.Time.Format(time.DateTime))}
 	targets := slices.Concat([]command.Target{command.GuestTarget(p.UUID, p.Name)}, p.Previous, p.Restored)
-	return command.Plan{Once: true, Record: p, Targets: targets, Notes: slices.Concat(stopFirst(p.Name, runsOn), notes, p.changes())}, nil
+	return command.Plan{Once: true, Record: p, Targets: targets, Notes: append(notes, p.changes()...), Stop: stopFirst(p.Name, runsOn)}, nil
 }
 
 // changes describes what happens to the volumes.

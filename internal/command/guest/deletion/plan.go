@@ -76,7 +76,7 @@ type plan struct {
 
 	record    model.Volume     // zero if there is none
 	silent    map[string]error // the live hosts that have not answered
-	stopNotes []string         // set in the preview for a running guest
+	stopFirst string           // the guest, if it still runs during a preview
 }
 
 // image is a volume or file of the guest.
@@ -177,7 +177,7 @@ func (p plan) describe() command.Plan {
 	}
 	out := command.Plan{
 		Record:  p,
-		Notes:   p.stopNotes,
+		Stop:    command.RequiredStop{Guest: p.stopFirst},
 		Once:    true,
 		Backend: p.zeroes(),
 		Targets: []command.Target{command.GuestTarget(p.UUID, p.Guest)},

@@ -45,7 +45,7 @@ func (k deleter) survey(ctx context.Context, q lookup.Query, s scope) (plan, err
 
 	p := plan{Guest: cmp.Or(g.Name, g.UUID), UUID: g.UUID, scope: s, Notes: notes(g, dom), record: rec.Volume, silent: g.Hosts.Silent}
 	if assumesStop {
-		p.stopNotes = stopfirst.Notes(g)
+		p.stopFirst = g.Name
 	}
 	for _, c := range g.Copies {
 		p.Hosts = append(p.Hosts, c.Host)

@@ -49,7 +49,7 @@ func (k deleter) planKeptState(ctx context.Context, p plan, dom *domain.Domain) 
 	if !hasTPM || !p.keepsData(dom) {
 		return "", nil
 	}
-	runsHere := len(p.stopNotes) > 0 // so this host has the newest state
+	runsHere := p.stopFirst != "" // so this host has the newest state
 	if !runsHere {
 		if err := k.Registry.States().Fetch(ctx, p.Guest); err != nil {
 			return "", err

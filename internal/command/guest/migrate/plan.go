@@ -2,7 +2,6 @@ package migrate
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -92,7 +91,7 @@ func (k Migration) PlanMove(ctx context.Context, args api.MigrateArgs) (command.
 	if err != nil {
 		return command.Plan{}, refusal
 	}
-	cold.Notes = StopFirstNotes(args.Guest, refusal)
+	cold.Stop = command.RequiredStop{Guest: args.Guest, Obstacle: refusal}
 	return cold, nil
 }
 
@@ -154,14 +153,6 @@ func CheckDeparture(ctx context.Context, d deps.Deps, name, to, advice string) e
 		return refuse.InUse("guest %s is on %s, %s; repeat the command with --host %[2]s", name, guest.Host, guest.Origin)
 	}
 	return refuse.BadRequest("guest %s is already on %s%s", name, to, advice)
-}
-
-// StopFirstNotes returns the notes of a preview whose submission an obstacle refuses while the guest runs. obstacle may be nil.
-func StopFirstNotes(guest string, obstacle error) []string {
-	if obstacle == nil {
-		return nil
-	}
-	return []string{fmt.Sprintf("guest %s must be stopped first: %v", guest, obstacle)}
 }
 
 // notRunning improves the refusal of a guest that does not run on this host, if it is shut off.

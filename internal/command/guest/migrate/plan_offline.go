@@ -42,9 +42,9 @@ func (k Migration) planOffline(ctx context.Context, plan MigrationPlan) (command
 	if err := guest.CheckNotStale(); err != nil {
 		return command.Plan{}, err
 	}
-	var notes []string
+	var stop command.RequiredStop
 	if isRunning { // so this host has the newest state
-		notes = StopFirstNotes(plan.Guest, k.stillRunning(plan))
+		stop = command.RequiredStop{Guest: plan.Guest, Obstacle: k.stillRunning(plan)}
 	} else if err := k.Registry.States().Fetch(ctx, plan.Guest); err != nil {
 		return command.Plan{}, err
 	}
@@ -61,7 +61,7 @@ func (k Migration) planOffline(ctx context.Context, plan MigrationPlan) (command
 	if err != nil {
 		return command.Plan{}, err
 	}
-	return command.Plan{Targets: targets, Record: plan, Backend: true, Volumes: append(lockRows, stateRows...), Notes: notes}, nil
+	return command.Plan{Targets: targets, Record: plan, Backend: true, Volumes: append(lockRows, stateRows...), Stop: stop}, nil
 }
 
 // coldGuest returns the guest's definition on this host, or the reason why it cannot be migrated cold. Only a preview accepts a

@@ -70,7 +70,7 @@ func (k register) planRenewal(ctx context.Context, name string) (command.Plan, e
 	}
 	planned := plan.CommandPlan()
 	if guest.Running() {
-		planned.Notes = stopfirst.Notes(guest)
+		planned.Stop.Guest = guest.Name
 	}
 	return planned, nil
 }

@@ -69,7 +69,7 @@ func (k reset) plan(ctx context.Context, args api.ResetStateArgs) (command.Plan,
 		return api.Errorf(api.KindOf(err), "cannot reset the state of %s: %v", dom.Name, err)
 	}
 	plan := membership.Plan{Guest: dom.Name, UUID: dom.UUID}
-	notes, err := k.requireStop(ctx, plan)
+	mustStop, err := k.requireStop(ctx, plan)
 	if err != nil {
 		return command.Plan{}, refuse(err)
 	}
@@ -78,20 +78,20 @@ func (k reset) plan(ctx context.Context, args api.ResetStateArgs) (command.Plan,
 		return command.Plan{}, refuse(err)
 	}
 	planned := plan.CommandPlan()
-	planned.Notes = notes
+	planned.Stop.Guest = mustStop
 	return planned, nil
 }
 
-// requireStop is checkStopped for a plan. It returns the notes of a preview for a running guest.
-func (k reset) requireStop(ctx context.Context, plan membership.Plan) (notes []string, _ error) {
+// requireStop is checkStopped for a plan. For a preview, it returns the name of a running guest instead.
+func (k reset) requireStop(ctx context.Context, plan membership.Plan) (mustStop string, _ error) {
 	guest, err := k.identify(ctx, plan)
 	if err != nil {
-		return nil, err
+		return "", err
 	}
 	if stopfirst.Applies(ctx, guest) {
-		return stopfirst.Notes(guest), nil
+		return guest.Name, nil
 	}
-	return nil, k.checkStopped(ctx, plan, guest)
+	return "", k.checkStopped(ctx, plan, guest)
 }
 
 func (k reset) identify(ctx context.Context, plan membership.Plan) (lookup.Guest, error) {

@@ -82,9 +82,9 @@ func (k renamer) plan(ctx context.Context, args api.GuestRenameArgs) (command.Pl
 	if err != nil {
 		return command.Plan{}, err
 	}
-	var notes []string
+	var stop command.RequiredStop
 	if stopfirst.Applies(ctx, guest) {
-		notes = stopfirst.Notes(guest)
+		stop.Guest = guest.Name
 		err = cmp.Or(k.checkCopies(p, guest), k.checkHere(p))
 	} else {
 		err = k.check(p, guest)
@@ -102,7 +102,7 @@ func (k renamer) plan(ctx context.Context, args api.GuestRenameArgs) (command.Pl
 	return command.Plan{
 		Targets: []command.Target{command.GuestTarget(p.UUID, p.From), command.GuestTarget("name "+p.To, p.To)},
 		Guests:  []api.PlannedGuest{{Guest: p.From, Reason: reason}},
-		Notes:   notes,
+		Stop:    stop,
 		Record:  p,
 	}, nil
 }

@@ -43,7 +43,7 @@ func (k guestSet) planBootKeys(ctx context.Context, plan *setPlan, guest lookup.
 		return refuse.BadRequest("it does not use UEFI, so it has no Secure Boot; omit --update-boot-keys")
 	}
 	if stopfirst.Applies(ctx, guest) {
-		plan.notes = append(plan.notes, stopfirst.Notes(guest)...)
+		plan.mustStop = guest.Name
 	} else if guest.Running() {
 		return refuse.InUse("its Secure Boot keys cannot change while it runs on %s; run %s first",
 			guest.Host, api.Advise("virtlvm guest stop %s", guest.Name))

@@ -63,7 +63,8 @@ func (k guestSet) plan(ctx context.Context, arguments api.GuestSetArgs) (command
 		return command.Plan{}, refusal(args.Guest, err)
 	}
 	k.warnOfUnprotected(ctx, plan)
-	return command.Plan{Targets: k.targetsOf(ctx, plan, args), Guests: rowsOf(plan), Notes: plan.notes, Record: plan}, nil
+	stop := command.RequiredStop{Guest: plan.mustStop}
+	return command.Plan{Targets: k.targetsOf(ctx, plan, args), Guests: rowsOf(plan), Notes: plan.notes, Stop: stop, Record: plan}, nil
 }
 
 func (k guestSet) planSettings(ctx context.Context, plan *setPlan, guest lookup.Guest, args request) error {

@@ -77,6 +77,7 @@ type setPlan struct {
 	Provisional bool `json:"provisional,omitempty"`
 
 	notes         []string           // of the preview
+	mustStop      string             // the running guest that the preview takes for stopped
 	before, after []byte             // the definition without and with Edit, for Explain
 	status        []byte             // the status file of the running guest, for Explain
 	reached       api.GuestSize      // the size of the running guest after Grow, for Explain

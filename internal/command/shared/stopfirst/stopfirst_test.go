@@ -23,6 +23,4 @@ func TestAppliesOnlyToThePreviewForADefinedGuestThatRuns(t *testing.T) {
 	assert.False(t, outlastsStop(guestIn("", true)), "shut off")
 	assert.False(t, outlastsStop(guestIn(api.Unknown, true)))
 	assert.False(t, Applies(t.Context(), guestIn("running", true)), "not a preview")
-	assert.Equal(t, []string{"guest vm1 is running on kvm-a, and must be stopped first with 'virtlvm guest stop vm1'"},
-		Notes(guestIn("running", true)))
 }

@@ -48,7 +48,7 @@ func (k guestMove) planFlattening(ctx context.Context, args api.GuestMoveArgs) (
 		}
 	}
 	staged = stagedPlan(plan, topPlan.Volumes)
-	staged.Notes = topPlan.Notes
+	staged.Stop = topPlan.Stop
 	return staged, true, nil
 }
 

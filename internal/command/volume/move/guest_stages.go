@@ -79,6 +79,7 @@ func (k guestMove) planWithDeletion(ctx context.Context, args api.GuestMoveArgs)
 	staged := stagedPlan(plan, move.Volumes)
 	staged.Targets = []command.Target{command.GuestTarget("sources of "+args.Guest, args.Guest)} // the first stage can be staged itself
 	staged.Notes = append(move.Notes, "afterwards, the volumes that the move has superseded are deleted")
+	staged.Stop = move.Stop
 	return staged, nil
 }
 

@@ -8,7 +8,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/guest/migrate"
 	"virtlvm/internal/command/shared/copies"
 	"virtlvm/internal/command/shared/guestdisk"
 	"virtlvm/internal/command/shared/managedlv"
@@ -367,8 +366,11 @@ func (k mover) assemblePlan(ctx context.Context, plan movePlan, toVG string, sta
 		targets = append(targets, command.GuestTarget(user.UUID, user.Guest))
 		plan.Owner = cmp.Or(plan.Owner, guestdisk.User(user)) // the first guest gets the intent
 	}
-	notes := migrate.StopFirstNotes(plan.Guest, plan.liveObstacle)
-	return command.Plan{Targets: targets, Record: plan, Backend: true, Volumes: volumes, Notes: notes}, nil
+	var stop command.RequiredStop
+	if plan.liveObstacle != nil {
+		stop = command.RequiredStop{Guest: plan.Guest, Obstacle: plan.liveObstacle}
+	}
+	return command.Plan{Targets: targets, Record: plan, Backend: true, Volumes: volumes, Stop: stop}, nil
 }
 
 // reason explains how a disk is moved, for --plan.

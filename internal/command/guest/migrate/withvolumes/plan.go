@@ -54,7 +54,7 @@ func (k Mover) Plan(ctx context.Context, args api.GuestMoveArgs) (command.Plan, 
 	if err != nil { // stopping the guest would not suffice
 		return command.Plan{}, planner.refusal(planner.liveObstacle)
 	}
-	whole.Notes = migrate.StopFirstNotes(args.Guest, planner.liveObstacle)
+	whole.Stop = command.RequiredStop{Guest: args.Guest, Obstacle: planner.liveObstacle}
 	return whole, nil
 }
 
