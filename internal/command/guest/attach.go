@@ -131,9 +131,16 @@ func (k guestAttach) plan(ctx context.Context, a api.AttachArgs) (command.Plan, 
 		return command.Plan{}, err
 	}
 	err = k.planSlot(&p, s)
-	stop, err := s.deferToStop(ctx, err, p.Config)
+	stop, err := s.deferToStop(ctx, err, p.Config && !a.Live) // a stopped guest refuses --live
 	if err != nil {
 		return command.Plan{}, err
+	}
+	if stop.IsNeeded() {
+		p.Live = false
+		p.isRunning = false
+		if err := k.planSlot(&p, s); err != nil {
+			return command.Plan{}, stop.Obstacle
+		}
 	}
 	targets := []command.Target{command.VolumeTarget(v, p.ReadOnly), command.GuestTarget(p.UUID, p.Guest)}
 	return command.Plan{Targets: targets, Stop: stop, Record: p}, nil

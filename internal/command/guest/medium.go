@@ -94,8 +94,8 @@ func (p attachPlan) busOfNewDrive(h *domainedit.Hardware) (string, error) {
 	case !p.Live:
 		return h.CDBus(), nil
 	case !h.HasVirtioDriver():
-		return "", refuse.Unsupported("guest %s has no CD drive, and may lack the driver for one that can be hot-plugged; "+
-			"repeat the command with --config, then run %s", p.Guest, api.Advise("virtlvm guest reboot %s", p.Guest))
+		return "", noHotplug{refuse.Unsupported("guest %s has no CD drive, and may lack the driver for one that can be hot-plugged; "+
+			"repeat the command with --config, then run %s", p.Guest, api.Advise("virtlvm guest reboot %s", p.Guest))}
 	}
 	return domainedit.SCSI, nil
 }

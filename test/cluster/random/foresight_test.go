@@ -75,6 +75,30 @@ func TestPlanOfAMoveThatCannotBeLive(t *testing.T) {
 	})
 }
 
+func TestPlanOfAMoveWithCopiesThatCannotBeLive(t *testing.T) {
+	withTwoHosts(t, func(t *testing.T, s *rig.AdminSim) {
+		s.AddVolume("vg_san", "system", rig.Size)
+		_, err := s.Cluster.SAN.AddLV("vg_san", san.LVSpec{Name: "mirrored", Type: "raid1"})
+		require.NoError(t, err)
+		cluster.Define(t, s.A, "vm", 9, cluster.Disk{Path: "system"}, cluster.Disk{Path: "mirrored"})
+		require.NoError(t, s.A.Virt.Start(t.Context(), "vm"))
+		args := api.GuestMoveArgs{Guest: "vm", ToHost: "kvm-b", ToVG: "vg_two", Disks: []string{"vda"}}
+
+		plan, err := s.PlanAsStopped("kvm-a", api.KindGuestMove, args)
+		require.NoError(t, err)
+		require.NotEmpty(t, plan.Volumes)
+		assert.Equal(t, "the disk is copied to kvm-b and verified", plan.Volumes[len(plan.Volumes)-1].Reason)
+
+		args.DeleteSource = true
+		plan, err = s.PlanAsStopped("kvm-a", api.KindGuestMove, args)
+		require.NoError(t, err)
+		assert.Equal(t, "vm", plan.StopFirst.Guest, "a staged move needs the stop too")
+
+		args.DeleteSource = false
+		requireStopSuffices(s, api.KindGuestMove, args, "LVM cannot share")
+	})
+}
+
 func TestPlanOfAFlattenWhoseGuestIgnoresTheBackingImage(t *testing.T) {
 	withTwoHosts(t, func(t *testing.T, s *rig.AdminSim) {
 		s.AddVolume("vg_san", "below", rig.Size)
@@ -93,15 +117,34 @@ func TestPlanOfAFlattenWhoseGuestIgnoresTheBackingImage(t *testing.T) {
 	})
 }
 
+// startWithoutVirtio starts the guest vm on kvm-b, with an IDE disk and no CD drive.
+func startWithoutVirtio(s *rig.AdminSim) {
+	s.AddVolume("vg_san", "system", rig.Size)
+	definition := string(cluster.XML("vm", cluster.UUID(9), cluster.Disk{Path: "system"}))
+	s.DefineOn(s.Cluster.Hosts["kvm-b"], []byte(strings.Replace(definition, "dev='vda' bus='virtio'", "dev='hda' bus='ide'", 1)))
+	require.NoError(s.T, s.Cluster.Hosts["kvm-b"].Virt.Start(s.T.Context(), "vm"))
+}
+
 func TestPlanOfAMediumThatCannotBePlugged(t *testing.T) {
 	withTwoHosts(t, func(t *testing.T, s *rig.AdminSim) {
-		s.AddVolume("vg_san", "system", rig.Size)
-		definition := string(cluster.XML("vm", cluster.UUID(9), cluster.Disk{Path: "system"}))
-		s.DefineOn(s.Cluster.Hosts["kvm-b"], []byte(strings.Replace(definition, "dev='vda' bus='virtio'", "dev='hda' bus='ide'", 1)))
-		require.NoError(t, s.Cluster.Hosts["kvm-b"].Virt.Start(t.Context(), "vm"))
+		startWithoutVirtio(s)
 		args := api.InsertArgs{Guest: "vm", File: s.Dir + "/tools.iso"}
 		require.NoError(t, os.WriteFile(args.File, rig.PatternData, 0o600))
 		requireStopSuffices(s, api.KindGuestInsert, args, "may lack the driver")
+	})
+}
+
+func TestPlanOfACDDriveThatCannotBePlugged(t *testing.T) {
+	withTwoHosts(t, func(t *testing.T, s *rig.AdminSim) {
+		startWithoutVirtio(s)
+		s.AddVolume("vg_san", "tools", rig.Size)
+		args := api.AttachArgs{Guest: "vm", Volume: "vg_san/tools", CDROM: true, Live: true, Config: true}
+		_, err := s.PlanAsStopped("kvm-a", api.KindGuestAttach, args)
+		require.ErrorContains(t, err, "may lack the driver", "a stopped guest would refuse --live")
+
+		args.Live = false
+		args.Config = false
+		requireStopSuffices(s, api.KindGuestAttach, args, "may lack the driver")
 	})
 }
 

@@ -44,18 +44,41 @@ func (k Mover) Plan(ctx context.Context, args api.GuestMoveArgs) (command.Plan, 
 	}
 
 	planner := &planner{Mover: k, args: args, dom: dom, live: live, unmatched: slices.Clone(args.Disks)}
-	if err := refuse.TimeoutAsRefusal(planner.planCopies(ctx)); err != nil {
-		return command.Plan{}, planner.refusal(err)
-	}
-	whole, err := planner.planMigration(ctx)
+	whole, err := planner.planWhole(ctx)
 	if planner.liveObstacle == nil {
 		return whole, err
 	}
 	if err != nil { // stopping the guest would not suffice
-		return command.Plan{}, planner.refusal(planner.liveObstacle)
+		return command.Plan{}, planner.liveObstacle
 	}
 	whole.Stop = command.RequiredStop{Guest: args.Guest, Obstacle: planner.liveObstacle}
 	return whole, nil
+}
+
+func (pl *planner) planWhole(ctx context.Context) (command.Plan, error) {
+	if err := refuse.TimeoutAsRefusal(pl.planCopies(ctx)); err != nil {
+		return command.Plan{}, pl.refusal(err)
+	}
+	whole, err := pl.planMigration(ctx)
+	if api.KindOf(err) == api.KindUnsupported && pl.assumeStop(ctx, err) {
+		return pl.planMigration(ctx)
+	}
+	return whole, err
+}
+
+// migratesLive reports whether the guest runs, and is not taken for stopped.
+func (pl *planner) migratesLive() bool { return pl.live && pl.liveObstacle == nil }
+
+// assumeStop lets a preview go on with a cold migration after the live one was refused. It reports whether it has.
+func (pl *planner) assumeStop(ctx context.Context, refusal error) bool {
+	if !pl.migratesLive() || !command.AssumesStop(ctx) {
+		return false
+	}
+	pl.liveObstacle = refusal
+	for i := range pl.plan.Images {
+		pl.plan.Images[i].Copy.Mirrored = false
+	}
+	return true
 }
 
 func (pl *planner) refusal(err error) error {
@@ -103,7 +126,7 @@ func (pl *planner) planCopies(ctx context.Context) error {
 
 	for _, disk := range pl.dom.Disks {
 		if err := pl.planDisk(ctx, disk); err != nil {
-			return api.Errorf(api.KindOf(err), "disk %s: %v", disk.Target, err)
+			return ofDisk(disk.Target, err)
 		}
 	}
 	if len(pl.unmatched) > 0 {
@@ -145,9 +168,8 @@ func (pl *planner) place(ctx context.Context) error {
 		wanted.User = cmp.Or(member.Name, command.Nameless)
 	}
 	placed, err := callPlace.Do(ctx, pl.peers(), pl.args.ToHost, wanted)
-	mayNeedStop := pl.live && api.KindOf(err) == api.KindBadRequest
-	if mayNeedStop && command.AssumesStop(ctx) {
-		placed, err = pl.placeAsStopped(ctx, wanted, err)
+	if api.KindOf(err) == api.KindBadRequest && pl.assumeStop(ctx, pl.refusal(err)) { // a copy that QEMU fills needs more
+		return pl.place(ctx)
 	}
 	if err != nil {
 		return err
@@ -165,20 +187,6 @@ func (pl *planner) place(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// placeAsStopped lets a preview go on if the destination has refused the copies only because QEMU would fill them.
-func (pl *planner) placeAsStopped(ctx context.Context, wanted placement, refusal error) ([]replica, error) {
-	for i := range wanted.Copies {
-		wanted.Copies[i].Mirrored = false
-	}
-	placed, err := callPlace.Do(ctx, pl.peers(), pl.args.ToHost, wanted)
-	if err != nil {
-		return nil, refusal
-	}
-	pl.live = false
-	pl.liveObstacle = refusal
-	return placed, nil
 }
 
 // checkDefinition refuses the copies if libvirt would not accept a definition with their paths.
@@ -214,13 +222,13 @@ func (pl *planner) planMigration(ctx context.Context) (command.Plan, error) {
 	}
 
 	options := pl.args.MigrationOptions
-	options.AutoConverge = options.AutoConverge && pl.live
+	options.AutoConverge = options.AutoConverge && pl.migratesLive()
 	args := api.MigrateArgs{
 		Guest:            pl.args.Guest,
 		To:               pl.args.ToHost,
 		Persistent:       true,
 		UndefineSource:   true,
-		Offline:          !pl.live,
+		Offline:          !pl.migratesLive(),
 		With:             pl.args.With,
 		MigrationOptions: options,
 	}

@@ -67,6 +67,10 @@ func (pl *planner) planDisk(ctx context.Context, disk domain.Disk) error {
 	return nil
 }
 
+func ofDisk(target string, err error) error {
+	return api.Errorf(api.KindOf(err), "disk %s: %v", target, err)
+}
+
 // layersToCopy counts the layers of a chain from the top down to the last one that the destination does not see.
 func layersToCopy(seen []bool) int {
 	count := len(seen)
@@ -167,6 +171,7 @@ func (pl *planner) addImage(ctx context.Context, disk domain.Disk, source storag
 	if err := pl.reserve(ctx, &img, source, takenNames); err != nil {
 		return err
 	}
+	img.Copy.Mirrored = img.Copy.Mirrored && pl.migratesLive() // only now, because QEMU has to measure an image that it writes
 	pl.plan.Images = append(pl.plan.Images, img)
 	return nil
 }
@@ -199,11 +204,14 @@ func (pl *planner) checkImage(ctx context.Context, img image, source storage.Vol
 		return err
 	}
 
-	switch {
-	case img.Copy.Template:
+	if img.Copy.Template {
 		return source.Check(storage.Copy)
-	case pl.live:
-		return source.Check(storage.MoveLive)
+	}
+	if pl.migratesLive() {
+		err := source.Check(storage.MoveLive)
+		if api.KindOf(err) != api.KindUnsupported || !pl.assumeStop(ctx, pl.refusal(ofDisk(img.Disk, err))) {
+			return err
+		}
 	}
 	return source.Check(storage.Move)
 }
