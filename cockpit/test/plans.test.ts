@@ -222,7 +222,7 @@ test("a remedy in a result opens its plan, and other advice is only shown", asyn
   assert.deepEqual(await result.getByRole("button").allInnerTexts(), ["Undo the last restore of wiki"]);
   await button(result, "Undo the last restore of wiki").click();
   await confirm(page, "Undo restore", "wiki");
-  assert.deepEqual(daemon.previews, [{ kind: "backup.undo", args: { guest: "wiki" } }]);
+  assert.deepEqual(daemon.previews, [{ kind: "backup.undo", args: { guest: "wiki" }, assume_stopped: true }]);
   assert.deepEqual(submitted(), [{ guest: "wiki" }]);
 });
 
@@ -242,4 +242,52 @@ test("a remedy in a refusal replaces the dialog with its plan", async (t) => {
   await button(dialog(), "Start vm1 on kvm-b").click();
   await confirm(page, "Start");
   assert.deepEqual(submitted(), [{ guest: "vm1", on: "kvm-b" }]);
+});
+
+function stopFirst(name: string) {
+  const line = `virtlvm guest stop ${name}`;
+  const note = `guest ${name} must be stopped first with '${line}'`;
+  return { stop_first: { guest: name, note, remedy: remedy(line) }, notes: [note] };
+}
+
+test("the plan for a guest that must be stopped first is shown with its remedy, and cannot be confirmed", async () => {
+  daemon.respond({ ...guests(guest("vm1")), "/v1/snapshots": [snapshot("good")] });
+  const losses = [{ object: "guest vm1", what: "its changes since snapshot good" }];
+  daemon.plan = ({ kind, assume_stopped }) =>
+    kind === "snapshot.revert" && assume_stopped ? { losses, ...stopFirst("vm1") } : {};
+  await visit(page, "Guests", "vm1");
+  await button(page, "Revert").click();
+  await dialog().getByText("its changes since snapshot good").waitFor();
+  assert.equal(await dialog().getByText("guest vm1 must be stopped first").count(), 1);
+  assert.equal(await dialog().getByLabel("Type vm1 to confirm").count(), 0);
+  assert.ok(await button(dialog(), "Revert").isDisabled());
+  await inspect(page, "stop-first");
+
+  await button(dialog(), "Shut down vm1").click();
+  await dialog().getByText("The guest is still running").waitFor({ state: "detached" });
+  await confirm(page, "Shut down");
+  assert.deepEqual(
+    daemon.posted.map(({ body }) => body),
+    [{ kind: "guest.stop", args: { guest: "vm1" } }],
+  );
+});
+
+test("an action on several guests skips one that must be stopped first", async () => {
+  daemon.respond(guests(guest("a"), stopped("b")));
+  daemon.plan = (request) => ({ targets: [`target of ${guestOf(request)}`], ...(guestOf(request) === "a" && stopFirst("a")) });
+  await visit(page, "Guests");
+  await row(page, "b").waitFor();
+  await page.getByLabel("Select all").check();
+  await button(page.getByRole("group", { name: "Selected guests" }), "Revert").click();
+  await enter(page, { Snapshot: "good" });
+  await dialog().getByText("a is skipped").waitFor();
+  await button(dialog(), "Shut down a").waitFor();
+  await dialog().getByText("target of b", { exact: true }).waitFor();
+
+  await dialog()
+    .getByLabel(/^Type .* to confirm/)
+    .fill("2 guests");
+  await button(dialog(), "Revert").click();
+  await dialog().getByText("Runs on", { exact: true }).waitFor({ state: "detached" });
+  assert.deepEqual(submitted(), [{ guest: "b", name: "good" }]);
 });

@@ -74,6 +74,8 @@ function Review({
 
   const accepted = earlier.filter((one) => "id" in one);
   const isOneOfSeveral = requests.length + earlier.length > 1;
+  const onceStopped = isOneOfSeveral ? undefined : refused[0]?.onceStopped;
+  const refusal = onceStopped ? "The guest is still running" : "The command is refused";
   const destroys = action.destroys?.unless?.(value) ? undefined : action.destroys;
   const listsLosses = planned.some(({ plan }) => plan.losses?.length);
   const ready = planned.length > 0 && !run.isPending && (!destroys || typed === destroys.name);
@@ -107,10 +109,10 @@ function Review({
     <Step submit={() => ready && begin()} buttons={buttons}>
       {round.earlier && <Changed accepted={accepted} />}
       {refused.map(({ guest, error }, i) => (
-        <Refusal key={i} title={isOneOfSeveral ? `${guest} is skipped` : "The command is refused"} error={error} />
+        <Refusal key={i} title={isOneOfSeveral ? `${guest} is skipped` : refusal} error={error} />
       ))}
       <Loaded query={plans} what="the plan">
-        {() => planned.length > 0 && shown}
+        {() => (onceStopped ? <Plan plans={[onceStopped]} /> : planned.length > 0 && shown)}
       </Loaded>
       {planned.length > 0 && destroys && (
         <>

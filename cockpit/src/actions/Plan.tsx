@@ -37,6 +37,9 @@ function Losses({ losses }: { losses: Schemas["PlannedLoss"][] }) {
 const changesOf = ({ changes, guests = [] }: Schemas["CommandPlan"]) =>
   changes?.filter(({ object, property }) => property !== "state" || !guests.some(({ guest }) => object === `guest ${guest}`));
 
+/** Leaves out that a guest must be stopped first, which the dialog says with its remedy. */
+const notesOf = ({ notes, stop_first: stop }: Schemas["CommandPlan"]) => notes?.filter((note) => note !== stop?.note);
+
 function Changes({ changes }: { changes: Schemas["PlannedChange"][] }) {
   if (changes.length === 0) return null;
   return (
@@ -150,7 +153,7 @@ export function Plan({ plans }: { plans: Schemas["CommandPlan"][] }) {
       {distinct(all((plan) => plan.warnings).map(({ message }) => message)).map((message) => (
         <Warning key={message} text={message} />
       ))}
-      {distinct(all((plan) => plan.notes)).map((note) => (
+      {distinct(all(notesOf)).map((note) => (
         <Alert key={note} variant="info" isInline isPlain component="p" title={<Message text={note} />} />
       ))}
       <Changes changes={all(changesOf)} />

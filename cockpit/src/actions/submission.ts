@@ -10,6 +10,13 @@ export interface Planned {
   plan: Schemas["CommandPlan"];
 }
 
+interface Refused {
+  guest: string;
+  error: Error;
+  /** What the command would do, if the only obstacle is that a guest runs. It cannot be confirmed. */
+  onceStopped?: Schemas["CommandPlan"];
+}
+
 export const guestOf = ({ args }: CommandRequest) => ("guest" in args ? (args.guest ?? "") : "");
 
 /**
@@ -18,13 +25,18 @@ export const guestOf = ({ args }: CommandRequest) => ("guest" in args ? (args.gu
  */
 export async function planAll(client: Client, requests: CommandRequest[], key: string, signal: AbortSignal) {
   const planned: Planned[] = [];
-  const refused: { guest: string; error: Error }[] = [];
+  const refused: Refused[] = [];
   const placed: Schemas["PlannedGuest"][] = [];
   for (const request of requests) {
     signal.throwIfAborted();
     try {
       const assume = placed.length > 0 ? placed : undefined;
-      const plan = await client.post("/v1/commands/plan", { ...request, assume }, { display: key });
+      const plan = await client.post("/v1/commands/plan", { ...request, assume, assume_stopped: true }, { display: key });
+      if (plan.stop_first) {
+        const { note, remedy } = plan.stop_first;
+        refused.push({ guest: guestOf(request), error: new ApiError(note, "in_use", [remedy]), onceStopped: plan });
+        continue;
+      }
       planned.push({ request, plan });
       placed.push(...(plan.guests ?? []).flatMap(({ guest, to }) => (to ? { guest, to, reason: "" } : [])));
     } catch (error) {
