@@ -43,7 +43,8 @@ func rebootTarget(uuid, name string) command.Target { return command.GuestTarget
 
 type rebootingKey struct{}
 
-// rebootOf returns the guest if a reboot has submitted the stop or start that is being planned. No client can claim that.
+// rebootOf returns the guest if a reboot has submitted the start that is being planned. The arguments have only its name, which may have
+// passed to another guest since the stop, and a client could claim any further argument.
 func rebootOf(ctx context.Context) (instance, bool) {
 	guest, ok := ctx.Value(rebootingKey{}).(instance)
 	return guest, ok
@@ -205,7 +206,6 @@ func (k reboot) advance(ctx context.Context, r *rebootRun) error {
 			k.Host, p.Guest, api.Advise("virtlvm guest show %s", p.Guest))
 	}
 	guest := instance{Guest: p.Guest, UUID: p.UUID, Host: k.Host}
-	ctx = context.WithValue(ctx, rebootingKey{}, guest)
 
 	stopping, stopErr := k.shutDown(ctx, r)
 	if stopping.Status == command.ChildRunning || k.isNewlyCancelled(ctx, r.Command) {
@@ -298,6 +298,7 @@ func (k reboot) coverLateShutdown(ctx context.Context, guest instance) (isCovere
 // startAgain ignores a cancellation, which must not leave the guest stopped. It waits for a command that has taken the guest meanwhile.
 func (k reboot) startAgain(ctx context.Context, c command.Command, guest instance) error {
 	c.Cancelled = ""
+	ctx = context.WithValue(ctx, rebootingKey{}, guest)
 	request := command.NewRequest(api.KindGuestStart, k.Host, api.StartArgs{Guest: guest.Guest, On: k.Host})
 	wasBusy := k.busy(ctx, guest.UUID)
 	child, err := k.Commands().Children(c).SubmitAndWait(ctx, c, rebootKey(c, "start"), request)

@@ -127,8 +127,7 @@ func (k stop) plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {
 		return command.Plan{}, err
 	}
 	p := stopPlan{instance: i, Force: a.Force, Timeout: time.Duration(cmp.Or(a.Timeout, api.DefaultShutdownTimeout)) * time.Second}
-	_, rebooting := rebootOf(ctx)
-	p.Reboot = rebooting || ctx.Value(restartingKey{}) != nil
+	p.Reboot = command.IsPartOf(ctx, api.KindGuestReboot) || ctx.Value(restartingKey{}) != nil
 	if p.Host == k.Host && !p.Force {
 		k.observePower(&p)
 	}
