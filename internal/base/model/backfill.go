@@ -17,10 +17,16 @@ func (v Volume) PendingCopy() string {
 	return ""
 }
 
+// The results of Volume.Backfill.
+const (
+	BackfillImport  = "import"
+	BackfillRestore = "restore"
+)
+
 // Backfill names the activity that fills a volume with TagRestoring.
 func (v Volume) Backfill() string {
 	if v.Importing() {
-		return "import"
+		return BackfillImport
 	}
-	return "restore"
+	return BackfillRestore
 }

@@ -40,6 +40,8 @@ type Lookup struct {
 	Locks    Locks
 	Peers    api.Caller
 	Registry Registry
+
+	repeatsAnswers bool
 }
 
 func (l Lookup) registration(guest string) (registration.Entry, bool) {
@@ -98,17 +100,18 @@ func (l Lookup) Resolve(ctx context.Context, name string) (Guest, error) {
 // Identify is Resolve for a guest whose UUID may be known. If no host that answers has the guest, it is not found, and the
 // Guest reports the other hosts.
 func (l Lookup) Identify(ctx context.Context, q Query) (Guest, error) {
-	if ctx.Value(onceKey{}) == nil {
+	if !l.repeatsAnswers {
 		return l.identify(ctx, q)
 	}
 	return view.Read(ctx, q, view.Stamp{}, func() (Guest, error) { return l.identify(ctx, q) })
 }
 
-type onceKey struct{}
-
-// Once returns a context in which Identify repeats an answer that is in the view. It is for the placement and the plan of a
+// Once returns a Lookup whose Identify repeats an answer that is in the view. It is for the placement and the plan of a
 // command, which follow each other at once, provided that the command asks again under its locks.
-func Once(ctx context.Context) context.Context { return context.WithValue(ctx, onceKey{}, true) }
+func (l Lookup) Once() Lookup {
+	l.repeatsAnswers = true
+	return l
+}
 
 func (l Lookup) identify(ctx context.Context, q Query) (Guest, error) {
 	name := q.Name

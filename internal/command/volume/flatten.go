@@ -91,14 +91,6 @@ func (p flattenPlan) describe() api.PlannedVolume {
 	return planned
 }
 
-type onlyLiveKey struct{}
-
-// OnlyLive makes a volume.flatten that is submitted to this host with a context refuse an idle volume, whose copy would keep its guest
-// from starting.
-func OnlyLive(ctx context.Context) context.Context {
-	return context.WithValue(ctx, onlyLiveKey{}, true)
-}
-
 type flattenRun = kind.Run[flattenPlan]
 
 func (k volumeFlatten) declare() command.Kind {
@@ -140,7 +132,8 @@ func (k volumeFlatten) Plan(ctx context.Context, args api.FlattenArgs) (command.
 	if err != nil {
 		return command.Plan{}, err
 	}
-	if user == nil && ctx.Value(onlyLiveKey{}) != nil {
+	isBackfill := command.IsPartOf(ctx, model.BackfillImport, model.BackfillRestore)
+	if user == nil && isBackfill { // the copy of an idle volume would keep its guest from starting
 		return command.Plan{}, refuse.InUse("no guest runs with %s on %s", volume.Name(), k.Host)
 	}
 

@@ -12,7 +12,6 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/refuse"
-	"virtlvm/internal/command/volume"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -64,7 +63,7 @@ func (s *Service) copy(ctx context.Context, g *progress, v model.Volume) error {
 		return err
 	}
 
-	err = s.run(volume.OnlyLive(ctx), v, api.KindVolumeFlatten, api.FlattenArgs{Volume: v.Name()})
+	err = s.run(ctx, v, api.KindVolumeFlatten, api.FlattenArgs{Volume: v.Name()})
 	if err != nil && s.hasEnded(before) { // as in a reboot; the copy resumes as soon as the guest runs
 		return nil
 	}

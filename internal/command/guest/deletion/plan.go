@@ -134,7 +134,7 @@ func (p plan) destroyed() []string {
 }
 
 func (k deleter) place(ctx context.Context, a api.GuestDeleteArgs) (string, error) {
-	return k.Lookup().Place(lookup.Once(ctx), a.Guest)
+	return k.Lookup().Once().Place(ctx, a.Guest)
 }
 
 func (k deleter) plan(ctx context.Context, a api.GuestDeleteArgs) (command.Plan, error) {
@@ -144,7 +144,7 @@ func (k deleter) plan(ctx context.Context, a api.GuestDeleteArgs) (command.Plan,
 	if a.Discard && a.KeepVolumes {
 		return command.Plan{}, refuse.BadRequest("--discard and --keep-volumes cannot be used together")
 	}
-	ctx = k.silenceJudge().Planning(lookup.Once(inventory.IgnoreOtherCommands(ctx)))
+	ctx = k.silenceJudge().Planning(inventory.IgnoreOtherCommands(ctx))
 	k.isPlanning = true
 	p, err := k.survey(ctx, lookup.Query{Name: a.Guest}, scope{Keep: a.KeepVolumes, Disks: a.Disks})
 	if err != nil {

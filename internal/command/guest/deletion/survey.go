@@ -79,7 +79,11 @@ func (k deleter) survey(ctx context.Context, q lookup.Query, s scope) (plan, err
 // find resolves a guest. One that no live host defines is found by its record, which 'virsh undefine', the end of a
 // transient guest or an interrupted deletion may have left.
 func (k deleter) find(ctx context.Context, q lookup.Query) (lookup.Guest, error) {
-	g, lookupErr := k.Lookup().Identify(ctx, q)
+	guests := k.Lookup()
+	if k.isPlanning {
+		guests = guests.Once()
+	}
+	g, lookupErr := guests.Identify(ctx, q)
 	if api.KindOf(lookupErr) != api.KindNotFound {
 		return g, lookupErr
 	}
@@ -96,7 +100,7 @@ func (k deleter) find(ctx context.Context, q lookup.Query) (lookup.Guest, error)
 		return g, lookupErr
 	}
 
-	g, err = k.Lookup().Identify(ctx, lookup.Query{Name: rec.Name, UUID: rec.UUID})
+	g, err = guests.Identify(ctx, lookup.Query{Name: rec.Name, UUID: rec.UUID})
 	if err == nil {
 		return g, refuse.InUse("guest %s is named %s on %s; use that name", q.Name, g.Name, g.Host)
 	}

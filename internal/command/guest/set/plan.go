@@ -22,7 +22,7 @@ import (
 )
 
 func (k guestSet) place(ctx context.Context, args api.GuestSetArgs) (string, error) {
-	host, err := k.Lookup().Place(lookup.Once(ctx), args.Guest)
+	host, err := k.Lookup().Once().Place(ctx, args.Guest)
 	if err != nil {
 		return "", err
 	}
@@ -49,7 +49,7 @@ func (k guestSet) plan(ctx context.Context, arguments api.GuestSetArgs) (command
 	if args.isEmpty() {
 		return command.Plan{}, refuse.BadRequest("no setting of guest %s is specified", args.Guest)
 	}
-	guest, err := k.Lookup().Resolve(lookup.Once(ctx), args.Guest)
+	guest, err := k.Lookup().Once().Resolve(ctx, args.Guest)
 	if err != nil {
 		return command.Plan{}, err
 	}
