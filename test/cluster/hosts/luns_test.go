@@ -128,7 +128,7 @@ func TestStartDoesNotWaitForAHostWhoseInitialScanHangs(t *testing.T) {
 
 		patience, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		assert.NoError(t, daemon.Engine.Commands.ReleaseHolds(patience, "kvm-b-1"), "a command without holds ends there too")
+		assert.NoError(t, daemon.Engine.ReleaseHolds(patience, "kvm-b-1"), "a command without holds ends there too")
 	})
 }
 
