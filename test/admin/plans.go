@@ -196,7 +196,7 @@ func (c *comparison) compareWarnings() {
 		isAlike := func(planned api.Warning) bool { return planned.Code == given.Code && planned.Host == given.Host }
 		isPlanned := slices.ContainsFunc(c.Plan.Warnings, given.Repeats) || slices.Contains(c.Plan.Notes, given.Message)
 		isHostKnown := given.Host != "" && slices.ContainsFunc(c.Plan.Warnings, isAlike)
-		if isPlanned || isHostKnown || c.repeatsLoss(given) {
+		if isPlanned || isHostKnown || c.isExcused(given) {
 			continue
 		}
 		i := slices.IndexFunc(unused, isAlike)
@@ -206,6 +206,12 @@ func (c *comparison) compareWarnings() {
 		}
 		unused = slices.Delete(unused, i, i+1)
 	}
+}
+
+// isExcused reports whether a warning needs none in the plan. What a seed in a backup contains shows only once it has been restored.
+func (c *comparison) isExcused(w api.Warning) bool {
+	concernsRestoredSeed := c.Command.Kind == api.KindBackupRestore && strings.Contains(w.Message, "no longer contains a cloud-init seed")
+	return concernsRestoredSeed || c.repeatsLoss(w)
 }
 
 // names reports whether a part of a plan contains a name, other than as the beginning of a longer one.

@@ -71,10 +71,11 @@ func (k revoke) plan(ctx context.Context, args api.AccessRevokeArgs) (command.Pl
 	return command.Plan{Targets: targets(args.Group), Record: plan}, nil
 }
 
-func (revoke) explain(_ context.Context, d *command.Description, plan revokePlan) error {
+func (k revoke) explain(ctx context.Context, d *command.Description, plan revokePlan) error {
 	for _, g := range plan.Revoked {
 		d.Change(objectOf(g), "role", g.Role, "")
 	}
+	warnOfDownHosts(ctx, hosts.All(ctx, k.Engine, k.Host))
 	return nil
 }
 
@@ -96,6 +97,10 @@ func (k revoke) closeConsoles(ctx context.Context) {
 	for _, silent := range missing.Except(hosts.Down) {
 		api.Warn(ctx, api.WarnNotChecked, silent.Host, "a console that is open on %s may last another minute: %v", silent.Host, silent.Err)
 	}
+	warnOfDownHosts(ctx, group)
+}
+
+func warnOfDownHosts(ctx context.Context, group hosts.Group) {
 	if len(group.Down) > 0 {
 		api.Warn(ctx, api.WarnOther, "", "these hosts are down, and apply the revocation when they return: %s",
 			strings.Join(group.Down, ", "))

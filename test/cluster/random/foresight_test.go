@@ -28,6 +28,8 @@ func TestPlansForeseeTheExecution(t *testing.T) {
 			"snapshot.create:102,host.fail:196,backup.policy-set:158,backup.remote-accept:669",
 		"saved memory on a host that is down": "118,virsh.start:713,virsh.managedsave:630,virsh.start:860,guest.migrate:816," +
 			"host.fail:488,guest.attach:860,backup.create:103,volume.snapshot:1,guest.reset-state:198,guest.detach:688,guest.reboot:160",
+		"revocation beside a host that is down":       "289,volume.resize:104,host.fail:742,access.revoke:929",
+		"evacuation of a volume with a retained lock": "825,volume.relocate:833",
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, err := admin.ParseSequence(sequence)

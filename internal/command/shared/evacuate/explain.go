@@ -103,7 +103,7 @@ func (s Survey) preview(ctx context.Context, byVolume map[string][]api.CommandRe
 	})
 	tolerate.Warn(ctx, "check all steps in advance", limited.Err())
 
-	lasting := []api.Kind{api.KindInUse, api.KindUnsupported, api.KindBadRequest}
+	lasting := []api.Kind{api.KindInUse, api.KindHeld, api.KindUnsupported, api.KindBadRequest}
 	for i, err := range errs {
 		if err != nil && slices.Contains(lasting, api.KindOf(err)) {
 			refusals[keyOf(distinct[i])] = err
