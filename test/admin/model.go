@@ -18,7 +18,7 @@ type disk struct {
 	content    content
 	noSnapshot bool
 	template   bool
-	isLeftover bool // a relocation has left it beside its copy
+	isLeftover bool // a relocation has left it beside its copy, or a revert has given up this restored disk
 	// owner is the guest that had the disk. Outdated definitions may still name it, so no other guest gets it.
 	owner *guest
 }

@@ -152,7 +152,16 @@ func (c *comparison) compare() {
 func (c *comparison) foretellsFailure() bool {
 	failure, _ := api.SplitWarnings(c.Command.Error, c.Command.Warnings)
 	isInNotes := slices.ContainsFunc(c.Plan.Notes, func(note string) bool { return strings.HasSuffix(note, failure) })
-	return isInNotes || c.keepsVolumes(failure) || c.keepsGuests(failure)
+	return isInNotes || c.keepsVolumes(failure) || c.keepsGuests(failure) || c.warnsOfOutdatedDisk(failure)
+}
+
+// warnsOfOutdatedDisk reports whether the plan of a start has named the outdated volume for which the hook refuses it.
+func (c *comparison) warnsOfOutdatedDisk(failure string) bool {
+	isOutdated := func(volume string) bool {
+		namesIt := func(w api.Warning) bool { return w.Code == api.WarnLeftover && names(w.Message, volume) }
+		return names(failure, volume) && slices.ContainsFunc(c.Plan.Warnings, namesIt)
+	}
+	return c.kind == api.KindGuestStart && slices.ContainsFunc(keys(c.before.Volumes), isOutdated)
 }
 
 // keepsGuests reports whether the plan has said that the guests in a failure cannot leave their host.
@@ -170,7 +179,7 @@ func (c *comparison) keepsGuests(failure string) bool {
 			stuck++
 		}
 	}
-	return stuck > 0 && c.kind == api.KindHostEvacuate
+	return stuck > 0 && (c.kind == api.KindHostEvacuate || c.kind == api.KindHostDrain)
 }
 
 // keepsVolumes reports whether the plan has said that the volumes in a failure cannot move.

@@ -106,8 +106,10 @@ func (a *administrator) reverted(g *guest, s snapshot) {
 	if dom == nil {
 		violated("no host defines a guest after a revert: %s", g.name)
 	}
-	for _, d := range before {
+	for target, d := range before {
 		if a.state.Volumes[d.top.Volume] != nil && (d.noSnapshot || !isInternal(d.top.Volume)) {
+			_, isReverted := s.contents[target]
+			d.isLeftover = isReverted && restoredSuffix.MatchString(d.top.Volume)
 			a.spare[d.top.Volume] = d
 		}
 	}

@@ -152,6 +152,7 @@ func (k start) explain(ctx context.Context, d *command.Description, p startPlan)
 	if len(p.Images) > 0 {
 		d.Lose(guest, "its saved memory on "+strings.Join(p.Images, " and "))
 	}
+	k.foreseeOutdatedDisks(ctx, p)
 	return k.foreseeRefusedImage(ctx, p)
 }
 

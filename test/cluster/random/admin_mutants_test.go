@@ -19,7 +19,7 @@ type adminFault struct {
 }
 
 var adminFaults = []adminFault{
-	{"stale-delete-commit", "differs from its model|older data|cannot start|lost a disk|deleted an unattached disk", []mutant{
+	{"stale-delete-commit", "differs from its model|older data|cannot start|lost a disk", []mutant{
 		{
 			"trusts the local definition", "../cluster/lookup/lookup.go", "case len(local) > 0 && local[0].Running():",
 			"case len(local) > 0 && (local[0].Running() || ON && !l.isRegistered(local[0].UUID)):",

@@ -30,6 +30,9 @@ func TestPlansForeseeTheExecution(t *testing.T) {
 			"host.fail:488,guest.attach:860,backup.create:103,volume.snapshot:1,guest.reset-state:198,guest.detach:688,guest.reboot:160",
 		"revocation beside a host that is down":       "289,volume.resize:104,host.fail:742,access.revoke:929",
 		"evacuation of a volume with a retained lock": "825,volume.relocate:833",
+		"start with an outdated definition":           "500,virsh.blockcommit:490,guest.start:752",
+		"drain of a guest that has no other host":     "869,guest.resume:713,guest.rules:704",
+		"prune of a restored disk after a revert":     "222,backup.restore.prune:688,snapshot.revert:89,backup.restore.prune:193",
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, err := admin.ParseSequence(sequence)
