@@ -2,6 +2,7 @@ package admin
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"path"
 	"path/filepath"
@@ -28,6 +29,9 @@ type Review struct {
 	Refusal error // of the preview
 	Command api.Command
 }
+
+// ErrSurprise is the violation of a sequence in which only a plan was at fault.
+var ErrSurprise = errors.New("a plan is incomplete")
 
 // comparison finds the surprises of a command: what has happened although its plan has not said so.
 type comparison struct {
@@ -67,7 +71,7 @@ func (a *administrator) submitAndObserve(host, kind string, args any) api.Comman
 	c.compare()
 	for _, surprise := range c.surprises {
 		a.Logf("    surprise: %s", surprise)
-		a.surprises = append(a.surprises, fmt.Errorf("a plan is incomplete: %s: %s", kind, surprise))
+		a.surprises = append(a.surprises, fmt.Errorf("%w: %s: %s", ErrSurprise, kind, surprise))
 	}
 	return c.Command
 }

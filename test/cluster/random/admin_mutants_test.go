@@ -64,7 +64,8 @@ func TestAdminMutants(t *testing.T) {
 	}
 	for _, fault := range adminFaults {
 		t.Run(fault.name, func(t *testing.T) {
-			out, _ := testWith(t, fault.mutants, "-timeout=30m", "-run=^TestAdministrator$", ".", "-admin.sequences=1000")
+			// A mutant can also make a plan wrong, but it must be found by the harm that it does.
+			out, _ := testWith(t, fault.mutants, "-timeout=30m", "-run=^TestAdministrator$", ".", "-admin.sequences=1000", "-admin.plans=false")
 			found := regexp.MustCompile(`(?s)FAIL: TestAdministrator/(seed=\d+).*(replay: [^\n]*).*violation: ([^\n]*)`).FindStringSubmatch(out)
 			require.NotNil(t, found, "nothing notices: %s", out)
 			t.Logf("%s: %s\n%s", found[1], found[3], found[2])

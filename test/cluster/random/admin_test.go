@@ -1,6 +1,7 @@
 package random
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"strings"
@@ -20,6 +21,7 @@ import (
 var (
 	adminSeed      = flag.Uint64("admin.seed", 1, "first seed of TestAdministrator")
 	adminSequences = flag.Uint64("admin.sequences", 7, "number of sequences of TestAdministrator")
+	adminPlans     = flag.Bool("admin.plans", true, "fail a sequence of TestAdministrator in which a plan is incomplete")
 	adminReplay    = flag.String("admin.replay", "", "run this sequence in TestAdministrator, and print its commands")
 )
 
@@ -42,7 +44,11 @@ func sequenceCount() uint64 {
 func administer(t *testing.T, s admin.Sequence, tally admin.Tally) (story string, err error) {
 	return onSimulatedHosts(t, s.Seed, func(sim *rig.AdminSim, site admin.Site) error {
 		site.Logf("%s", s)
-		return admin.Run(reviewer{AdminSim: sim, confirms: s.Seed%2 == 1}, site, s, tally)
+		err := admin.Run(reviewer{AdminSim: sim, confirms: s.Seed%2 == 1}, site, s, tally)
+		if errors.Is(err, admin.ErrSurprise) && !*adminPlans {
+			return nil
+		}
+		return err
 	})
 }
 
