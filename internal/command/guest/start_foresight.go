@@ -43,7 +43,7 @@ func (k start) foreseeRefusedImage(ctx context.Context, p startPlan) error {
 	return nil
 }
 
-// foreseeOutdatedDisks warns in a preview of the superseded volumes in this host's definition. That is no refusal, because the start first
+// foreseeOutdatedDisks warns in a preview of the outdated volumes in this host's definition. That is no refusal, because the start first
 // finishes an interrupted command, and installs the newest definition of a registered guest.
 func (k start) foreseeOutdatedDisks(ctx context.Context, p startPlan) {
 	if command.IsSubmitted(ctx) || k.Registry.Registered(p.UUID) {
@@ -57,7 +57,8 @@ func (k start) foreseeOutdatedDisks(ctx context.Context, p startPlan) {
 	for _, disk := range dom.Disks {
 		volume, isManaged, err := k.GuestDisks().VolumeOf(ctx, dom, disk)
 		tolerate.Log(ctx, "find the volume of a disk", err) // the hook decides
-		if isManaged && disk.Role == model.RoleWritable && volume.HasTag(model.TagSuperseded) {
+		isOutdated := volume.HasTag(model.TagSuperseded) || volume.HasTag(model.TagFrozen)
+		if isManaged && disk.Role == model.RoleWritable && isOutdated {
 			api.Warn(ctx, api.WarnLeftover, k.Host, "on %s, disk %s is the outdated volume %s, so the start is refused there unless an "+
 				"interrupted command accounts for it; see %s", k.Host, disk.Target, volume.Name(), api.Advise("virtlvm guest show %s", p.Guest))
 		}
