@@ -290,5 +290,8 @@ func (a *administrator) restore(b *backup, name string) bool {
 		b.of.home = r.Host
 		b.of.registered = r.Registered
 		a.replaceDisks(b.of, b.contents)
+		for _, d := range b.of.disks {
+			d.isRestored = true
+		}
 	})
 }

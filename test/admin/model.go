@@ -18,6 +18,7 @@ type disk struct {
 	content    content
 	noSnapshot bool
 	template   bool
+	isRestored bool // a restore has created it, whatever its volume is called by now
 	isLeftover bool // a relocation has left it beside its copy, or a revert has given up this restored disk
 	// owner is the guest that had the disk. Outdated definitions may still name it, so no other guest gets it.
 	owner *guest

@@ -109,7 +109,7 @@ func (a *administrator) reverted(g *guest, s snapshot) {
 	for target, d := range before {
 		if a.state.Volumes[d.top.Volume] != nil && (d.noSnapshot || !isInternal(d.top.Volume)) {
 			_, isReverted := s.contents[target]
-			d.isLeftover = isReverted && restoredSuffix.MatchString(d.top.Volume)
+			d.isLeftover = isReverted && (d.isRestored || restoredSuffix.MatchString(d.top.Volume))
 			a.spare[d.top.Volume] = d
 		}
 	}
