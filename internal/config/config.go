@@ -96,6 +96,7 @@ type Hook struct {
 type LVM struct {
 	Timeout        time.Duration // of one LVM command
 	LockstartRetry time.Duration // delay between attempts to start a lockspace
+	ListWithLVS    bool          // fill listings with lvs instead of from the metadata text
 }
 
 // Boot configures guest starts during boot.

@@ -40,6 +40,9 @@ var Sections = []Section{
 		key("lockstart_retry", `"5s"`,
 			duration(func(c *Config) *time.Duration { return &c.LVM.LockstartRetry }, 100*time.Millisecond, 10*time.Minute),
 			"Delay between attempts to start a lockspace after boot."),
+		key("listing", `"direct"`, choice(func(c *Config) *bool { return &c.LVM.ListWithLVS }, "direct", "lvs"),
+			"How the daemon learns the volumes of a volume group that has changed.\n`direct` reads LVM's metadata from the LUNs, "+
+				"and runs `lvs` only for what it does not understand. `lvs` runs that program after each change, which is slower."),
 	}},
 	{"boot", "", []Key{
 		key("wait", `"4m"`, duration(func(c *Config) *time.Duration { return &c.Boot.Wait }, 0, 10*time.Minute),

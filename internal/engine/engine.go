@@ -39,6 +39,8 @@ type Deps struct {
 	Alone  func(context.Context) string
 	LVM    env.LVM
 	Leases env.Leases
+	// Metadata is optional. Without it, each listing runs lvs.
+	Metadata env.Metadata
 	// Members is needed only for VGs that use dlm.
 	Members env.Members
 	Guests  env.Guests
@@ -229,8 +231,8 @@ func (e *Engine) wireInventory(d Deps) {
 	})
 	e.Boot = &inventory.Boot{Env: e.Env, Observer: e.Observer}
 	e.Catalog = inventory.NewCatalog(inventory.CatalogDeps{
-		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Queues: e.Queues,
-		Scope: e.Scope, Contention: e.Contention, Observer: e.Observer, LVM: d.LVM,
+		Env: e.Env, Signals: e.Signals, Health: e.Health, Queues: e.Queues,
+		Scope: e.Scope, Contention: e.Contention, Observer: e.Observer, LVM: d.LVM, Metadata: d.Metadata,
 	})
 	e.Resolver = &inventory.Resolver{
 		Env: e.Env, Scope: e.Scope, Locks: e.Locks, Boot: e.Boot, Catalog: e.Catalog,

@@ -1,7 +1,6 @@
 package model
 
 import (
-	"slices"
 	"strconv"
 )
 
@@ -23,17 +22,4 @@ func (v Volume) Displaces(other Volume) bool {
 	}
 	_, isRecord := other.HasTagOf(TagRecord)
 	return isRecord && v.Renewal() > other.Renewal()
-}
-
-// WithoutDisplaced removes the records that another of the volumes displaces. It modifies the slice.
-func WithoutDisplaced(all []Volume) []Volume {
-	var renewed []Volume
-	for _, v := range all {
-		if _, tagged := v.HasTagOf(TagRenewed); tagged {
-			renewed = append(renewed, v)
-		}
-	}
-	return slices.DeleteFunc(all, func(v Volume) bool {
-		return slices.ContainsFunc(renewed, func(later Volume) bool { return later.Displaces(v) })
-	})
 }

@@ -1,10 +1,9 @@
-// Package view lets the parts of one operation share what they have read about the VGs and hosts, so that each report
+// Package view lets the parts of one operation share what they have read about hosts and guests, so that each query
 // runs once instead of once per caller. A view travels in a context; without one, nothing is shared.
 package view
 
 import (
 	"context"
-	"math"
 	"sync"
 	"time"
 )
@@ -14,7 +13,7 @@ const maxAge = 15 * time.Second
 
 // View contains the results of one operation. The zero value is empty, and it is safe for concurrent use.
 type View struct {
-	// Display is set if the results are only shown. They can then be read without the lock of a VG.
+	// Display is set if the results are only shown. If LVM must list a VG for them, it does not wait for the lock.
 	Display bool
 	// batch is the token of the previews that share it; see Pool.JoinBatch.
 	batch string
@@ -29,12 +28,9 @@ type Stamp struct {
 	At      time.Duration // uptime
 }
 
-// AnyVersion lets Peek return the last result, whatever has changed since.
-const AnyVersion = math.MaxUint64
-
 // serves reports whether a read that started in this state is good for a later caller.
 func (s Stamp) serves(now Stamp) bool {
-	return (s.Version == now.Version || now.Version == AnyVersion) && now.At-s.At < maxAge
+	return s.Version == now.Version && now.At-s.At < maxAge
 }
 
 type result struct {
@@ -67,6 +63,9 @@ func Ensure(ctx context.Context) context.Context {
 	}
 	return New(ctx)
 }
+
+// ForDisplay returns a context with the empty view of a display.
+func ForDisplay(ctx context.Context) context.Context { return With(ctx, &View{Display: true}) }
 
 // IsDisplay reports whether the view of a context serves a display.
 func IsDisplay(ctx context.Context) bool {
@@ -113,19 +112,19 @@ func Read[T any](ctx context.Context, key any, now Stamp, read func() (T, error)
 	return value, err
 }
 
-// Peek returns the result that Read would return without a read or a wait, and when its read started.
-func Peek[T any](ctx context.Context, key any, now Stamp) (value T, at Stamp, found bool) {
+// Peek returns the result that Read would return without a read or a wait.
+func Peek[T any](ctx context.Context, key any, now Stamp) (value T, found bool) {
 	v := Of(ctx)
 	if v == nil {
-		return value, at, false
+		return value, false
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	r := v.results[key]
 	if r == nil || !r.serves(now) || !r.hasEnded() {
-		return value, at, false
+		return value, false
 	}
-	return r.value.(T), r.Stamp, true
+	return r.value.(T), true
 }
 
 // Offer gives a view the result of a read that started at a stamp, unless it has one that is as good.
@@ -138,23 +137,6 @@ func Offer(ctx context.Context, key any, at Stamp, value any) {
 		r.value = value
 		r.valid = true
 		v.end(key, r)
-	}
-}
-
-// Supersede is Offer, but also replaces a result of the same version whose read did not start later. Otherwise, a caller
-// that has seen the new result could get the earlier one next.
-func Supersede(ctx context.Context, key any, at Stamp, value any) {
-	if v := Of(ctx); v != nil {
-		v.dropUnlessLater(key, at)
-	}
-	Offer(ctx, key, at, value)
-}
-
-func (v *View) dropUnlessLater(key any, than Stamp) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if last := v.results[key]; last != nil && last.At <= than.At {
-		delete(v.results, key)
 	}
 }
 

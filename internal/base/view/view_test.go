@@ -45,7 +45,7 @@ func TestSimultaneousCallersShareOneRead(t *testing.T) {
 				_, _ = Read(ctx, "a", Stamp{}, func() (string, error) { time.Sleep(time.Second); return "first", first })
 			}()
 			synctest.Wait()
-			_, _, found := Peek[string](ctx, "a", Stamp{})
+			_, found := Peek[string](ctx, "a", Stamp{})
 			assert.False(t, found, "Peek does not wait")
 
 			got, err := Read(ctx, "a", Stamp{}, func() (string, error) { return "second", nil })
@@ -59,33 +59,22 @@ func TestOfferKeepsItsAge(t *testing.T) {
 	ctx := New(t.Context())
 	Offer(ctx, "a", Stamp{Version: 1}, "offered")
 	Offer(ctx, "a", Stamp{Version: 1, At: time.Second}, "superfluous")
-	got, at, found := Peek[string](ctx, "a", Stamp{Version: 1, At: maxAge - 1})
+	got, found := Peek[string](ctx, "a", Stamp{Version: 1, At: maxAge - 1})
 	assert.True(t, found)
 	assert.Equal(t, "offered", got)
-	assert.Zero(t, at.At)
 
 	for _, now := range []Stamp{{Version: 2}, {Version: 1, At: maxAge}} {
-		_, _, found = Peek[string](ctx, "a", now)
+		_, found = Peek[string](ctx, "a", now)
 		assert.False(t, found, now)
 	}
 }
 
-func TestSupersedeKeepsTheLatestRead(t *testing.T) {
-	ctx := New(t.Context())
-	Offer(ctx, "a", Stamp{}, "first")
-	Supersede(ctx, "a", Stamp{At: 2 * time.Second}, "latest")
-	Supersede(ctx, "a", Stamp{At: time.Second}, "slow")
-	got, _, found := Peek[string](ctx, "a", Stamp{At: 3 * time.Second})
-	assert.True(t, found)
-	assert.Equal(t, "latest", got)
-}
-
 func TestDecisionLeavesADisplay(t *testing.T) {
-	display := With(t.Context(), &View{Display: true})
+	display := ForDisplay(t.Context())
 	Offer(display, "a", Stamp{}, "unlocked")
 	decision := ForDecision(display)
 	assert.False(t, IsDisplay(decision))
-	_, _, found := Peek[string](decision, "a", Stamp{})
+	_, found := Peek[string](decision, "a", Stamp{})
 	assert.False(t, found)
 	assert.Same(t, Of(decision), Of(ForDecision(decision)))
 }

@@ -272,7 +272,6 @@ func (r *Registry) Refresh(ctx context.Context, guest string) error {
 	if !registered {
 		return nil
 	}
-	ctx = inventory.RequireFresh(ctx)
 	r.reread(ctx, entry.UUID)
 	return r.report(entry.UUID, r.reconcile(ctx, entry.UUID))
 }

@@ -16,7 +16,7 @@ import (
 
 // Scan lists the records in VGs and reads those that have changed. It reports whether it could list them all.
 func (r *Registry) Scan(ctx context.Context, vgs ...string) (complete bool) {
-	ctx = inventory.RequireFresh(ctx)
+	ctx = view.ForDecision(ctx)
 	complete = true
 	for _, vg := range vgs {
 		known := r.knownIn(vg)
@@ -235,7 +235,7 @@ func (r *Registry) reread(ctx context.Context, uuid string) {
 
 // Rescan reads all records again, and applies the notices and the ended registrations that this host has missed.
 func (r *Registry) Rescan(ctx context.Context) {
-	ctx = inventory.RequireFresh(ctx)
+	ctx = view.ForDecision(ctx)
 	r.complete.Store(r.Scan(ctx, r.engine.Scope.KnownVGs()...))
 	r.applyNotices(ctx)
 	r.applyEndings(ctx)

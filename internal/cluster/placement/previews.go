@@ -23,7 +23,7 @@ func evaluateOnce(ctx context.Context, host string, guests []Guest, evaluate fun
 	var unknown []Guest
 	var positions []int
 	for i, g := range guests {
-		if fit, _, isKnown := view.Peek[Fit](ctx, fitKey{host, g.Name}, view.Stamp{}); isKnown && g.isOnlyNamed() {
+		if fit, isKnown := view.Peek[Fit](ctx, fitKey{host, g.Name}, view.Stamp{}); isKnown && g.isOnlyNamed() {
 			fits[i] = fit
 			continue
 		}

@@ -13,7 +13,6 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/config"
-	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/peer/hosts"
 )
 
@@ -118,7 +117,7 @@ func (k *Keeper) ZeroFirst(ctx context.Context, vg string) bool {
 	if k.File().Volumes.ZeroFirst(vg) {
 		return true
 	}
-	doc, err := k.Read(inventory.IgnoreOtherCommands(ctx)) // this host's changes to other volumes do not move the record
+	doc, err := k.Read(ctx)
 	if err != nil {
 		api.Warn(ctx, api.WarnOther, "", "the freed space in %s is zeroed as a precaution: %v", vg, err)
 		return true

@@ -16,7 +16,6 @@ import (
 	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/refuse"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/engine/inventory"
 )
 
 // volumeErase implements volume.erase. It also implements volume.delete, whose own steps are in delete.go.
@@ -35,8 +34,6 @@ import (
 // incomplete tag keeps guests from starting with the volume. When the executor returns, it commits the erase if the job
 // had succeeded, and otherwise fails the command. A repetition of the command on any host resumes at the recorded offset,
 // after checking the part before it. After the commit point, only the holds remain to be released.
-//
-// The search for a volume's dependents covers all VGs, so the lookups before it list them together (inventory.ListAllVGs).
 type volumeErase struct {
 	deps.Deps
 	remove bool // the command is volume.delete
@@ -120,7 +117,6 @@ func (k volumeErase) place(ctx context.Context, plan erasePlan) string {
 	if plan.checkThrottle() != nil {
 		return "" // plan reports it
 	}
-	ctx = inventory.ListAllVGs(ctx)
 	if holder := k.Locks.Holder(ctx, plan.Volume); holder != "" {
 		return holder
 	}
@@ -132,7 +128,7 @@ func (k volumeErase) plan(ctx context.Context, plan erasePlan) (command.Plan, er
 	if err := plan.checkThrottle(); err != nil {
 		return command.Plan{}, err
 	}
-	volume, err := k.Engine.Lookup(inventory.ListAllVGs(ctx), plan.Volume)
+	volume, err := k.Engine.Lookup(ctx, plan.Volume)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -205,8 +201,7 @@ func (k volumeErase) guestHold(volume model.Volume) (_ model.Hold, isHeld bool) 
 
 func (k volumeErase) start(ctx context.Context, r *eraseRun) error {
 	work := r.Owner()
-	together := inventory.ListAllVGs(ctx)
-	listed, err := k.Engine.Lookup(together, r.Plan.Volume) // Acquire reports a lookup that fails
+	listed, err := k.Engine.Lookup(ctx, r.Plan.Volume) // Acquire reports a lookup that fails
 	unchanged := err == nil && r.Plan.matches(listed)
 	if unchanged && !r.Plan.Zero {
 		removed, err := k.Engine.RemoveIdle(ctx, work, listed)
@@ -218,7 +213,7 @@ func (k volumeErase) start(ctx context.Context, r *eraseRun) error {
 		}
 	}
 
-	volume, err := k.Engine.Acquire(together, work, r.Plan.Volume, model.RoleWritable)
+	volume, err := k.Engine.Acquire(ctx, work, r.Plan.Volume, model.RoleWritable)
 	if err != nil {
 		return err
 	}

@@ -45,6 +45,7 @@ import (
 	"virtlvm/internal/san/lease"
 	"virtlvm/internal/san/lunwatch"
 	"virtlvm/internal/san/lvm"
+	"virtlvm/internal/san/vgread"
 	"virtlvm/internal/service/alarms"
 	"virtlvm/internal/service/audit"
 	"virtlvm/internal/service/autobackup"
@@ -68,6 +69,7 @@ type System struct {
 
 	Store  *journal.Store
 	Runner run.Runner
+	ReadPV vgread.ReadAt // optional; by default vgread.Direct
 	Jobs   jobrun.Jobs
 	Files  func() *hostfile.FS
 	Notify func(context.Context, notify.Target, notify.Message) error
@@ -127,6 +129,7 @@ type Node struct {
 
 	Looks    run.Runner // runs the programs that change nothing, and journals them
 	LVM      *lvm.LVM
+	Metadata *vgread.Reader
 	Leases   *lease.Reader // the only one, because it serializes the calls of lvmlockctl
 	Guests   *running.Observer
 	Resolver *domain.Resolver
@@ -174,6 +177,10 @@ func New(s System) (*Node, error) {
 	timeout := func() time.Duration { return s.Config().LVM.Timeout }
 	n.Looks = executor.Recorder{Runner: s.Runner, Now: s.Now, BootID: s.BootID, Timeout: timeout}
 	n.LVM = lvm.New(n.Looks, paths.Sys)
+	if s.ReadPV == nil {
+		n.ReadPV = vgread.Direct(paths.Root)
+	}
+	n.Metadata = vgread.New(vgread.Deps{LVM: n.LVM, Root: paths.Root, ReadAt: n.ReadPV, Uptime: s.Uptime})
 	n.Leases = lease.New(n.Looks, paths.Dev, s.Monotonic)
 	n.Guests = running.New(paths.LibvirtRun, paths.Proc)
 	n.Resolver = &domain.Resolver{Root: paths.Root, PoolDirs: paths.PoolDirs}

@@ -9,7 +9,6 @@ import (
 
 	"virtlvm/internal/base/batch"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/journal"
@@ -24,7 +23,6 @@ const maxBatch = 64
 type member struct {
 	Request
 	cause *executor.Cause
-	view  *view.View
 	needs []model.Need // of an acquisition
 	holds []model.Hold // of a conversion for a migration
 
@@ -35,7 +33,7 @@ type member struct {
 }
 
 func newMember(ctx context.Context, r Request) *member {
-	return &member{Request: r, cause: executor.CauseOf(ctx), view: view.Of(ctx), wanting: map[model.LockMode][]model.Volume{}}
+	return &member{Request: r, cause: executor.CauseOf(ctx), wanting: map[model.LockMode][]model.Volume{}}
 }
 
 // submit queues a member and returns when its batch has run. The batch is taken as late as possible: when the VG is
@@ -43,7 +41,6 @@ func newMember(ctx context.Context, r Request) *member {
 func (lp *LockdProtocol) submit(ctx context.Context, q *batch.Queue[*member], vg string, m *member, run func(context.Context, string, []*member, inventory.Observation)) error {
 	defer lp.Queues.Watch(ctx, vg)()
 	err := q.Do(ctx, lp.Resumed, vg, m, func(take batch.Take[*member]) error {
-		lp.Catalog.AwaitReaders(ctx, vg) // they are about to join
 		unlock, err := lp.Queues.Lock(ctx, vg)
 		if err != nil {
 			return err

@@ -194,7 +194,7 @@ func (co *Commands) NoteAcquired(ctx context.Context, w Owner, vols ...model.Vol
 // hasJustAcquired reports whether a command still has the exclusive hold that the same step has acquired. A lease outlasts
 // a view by far, so it need not be confirmed again.
 func (co *Commands) hasJustAcquired(ctx context.Context, w Owner, v model.Volume, role model.Role) bool {
-	_, _, noted := view.Peek[bool](ctx, acquisition{w.ID(), v.ID}, view.Stamp{At: co.Catalog.Uptime()})
+	_, noted := view.Peek[bool](ctx, acquisition{w.ID(), v.ID}, view.Stamp{At: co.Catalog.Uptime()})
 	return noted && slices.ContainsFunc(co.Holds.HoldsOf(v.ID), func(h model.Hold) bool {
 		isExclusive := h.Phase == model.PhaseHeld && h.Mode == model.ModeEX
 		return h.Owner == w.ID() && isExclusive && h.Role == role

@@ -97,7 +97,7 @@ func (ls *Lockspaces) startLockspace(ctx context.Context, vg, cause string) erro
 
 // Survey refreshes the list of VGs and reports problems with their lockspaces.
 func (ls *Lockspaces) Survey(ctx context.Context) {
-	vgs, err := ls.Catalog.Groups(ctx)
+	vgs, err := ls.Catalog.SurveyGroups(ctx)
 	if err != nil {
 		return
 	}

@@ -66,10 +66,6 @@ func (lp *LockdProtocol) activate(ctx context.Context, vg string, mode model.Loc
 		}
 		change.sequence = latest.Sequence
 		if skipped := lp.lvchange(ctx, change, members); !skipped {
-			each(ctx, relying, func(ctx context.Context, m *member) error {
-				lp.Catalog.Confirm(ctx, m.view, vg, change.sequence)
-				return nil
-			})
 			return
 		}
 		lp.listAgain(ctx, vg, relying)
@@ -81,26 +77,36 @@ func (lp *LockdProtocol) activate(ctx context.Context, vg string, mode model.Loc
 
 // listAgain fails the members whose volumes are no longer as they have listed them.
 func (lp *LockdProtocol) listAgain(ctx context.Context, vg string, members []*member) {
-	each(view.New(ctx), members, func(ctx context.Context, m *member) error { return lp.checkCurrent(ctx, vg, m) })
+	now, err := lp.list(ctx, vg)
+	each(ctx, members, func(_ context.Context, m *member) error {
+		if err != nil {
+			return err
+		}
+		return m.checkListed(now)
+	})
 }
 
-func (lp *LockdProtocol) checkCurrent(ctx context.Context, vg string, m *member) error {
-	now, err := lp.Catalog.List(inventory.RequireFresh(ctx), vg)
+func (lp *LockdProtocol) list(ctx context.Context, vg string) (*inventory.Listing, error) {
+	now, err := lp.Catalog.List(view.New(ctx), vg)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if now == nil {
-		return inventory.MissingVG(vg)
+		return nil, inventory.MissingVG(vg)
 	}
-	return m.checkListed(now)
+	return now, nil
 }
 
-// checkLatest is checkCurrent, but runs LVM only to confirm a difference.
+// checkLatest compares the volumes of a member with the last listing, and reads the VG only to confirm a difference.
 func (lp *LockdProtocol) checkLatest(ctx context.Context, vg string, m *member) error {
 	if m.ListsAgain || m.checkListed(lp.Catalog.LastListing(vg)) == nil {
 		return nil
 	}
-	return lp.checkCurrent(ctx, vg, m)
+	now, err := lp.list(ctx, vg)
+	if err != nil {
+		return err
+	}
+	return m.checkListed(now)
 }
 
 // checkListed compares the volumes of a member with those that have their names in a listing. LVM commands take names, not UUIDs.

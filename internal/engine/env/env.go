@@ -33,6 +33,7 @@ type Settings struct {
 	CommandTimeout time.Duration        // for one LVM command
 	BootWait       time.Duration        // how long a start waits for storage after boot
 	LockstartRetry time.Duration
+	ListWithLVS    bool // never parse the metadata text
 	JournalKeep    time.Duration
 	BreakGlass     func() bool
 	Retain         bool // keep exclusive locks after a guest stops

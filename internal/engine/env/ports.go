@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/san/dlm"
 	"virtlvm/internal/san/lease"
 	"virtlvm/internal/san/lvm"
+	"virtlvm/internal/san/vgread"
 )
 
 // Journal is the engine's view of the database.
@@ -49,12 +50,18 @@ type LVM interface {
 	Inventory(ctx context.Context, vgs ...string) (vols []model.Volume, missing []string, unlocked lvm.Unlocked, err error)
 	Devices() (map[string]lvm.Device, error)
 	DeviceSize(lvm.Device) (int64, error)
-	Placement(ctx context.Context, vols []model.Volume) (lvm.Placement, error)
-	AllVolumes(ctx context.Context) (vols []model.Volume, unlocked lvm.Unlocked, err error)
+	Placement(ctx context.Context, vols []model.Volume, starts map[string]int64) (lvm.Placement, error)
 	VGsWithoutLock(context.Context) ([]lvm.VG, error)
-	AllVolumesWithoutLock(context.Context) ([]model.Volume, error)
+	InventoryWithoutLock(ctx context.Context, vg string) (vols []model.Volume, exists bool, err error)
 	OpenCounts(context.Context) (map[string]int, error)
 	Table(ctx context.Context, device string) (lvm.Table, error)
+}
+
+// Metadata reads the metadata of VGs from their PVs; see vgread.Reader.
+type Metadata interface {
+	Version(ctx context.Context, vg string) (vgread.Version, error)
+	Versions(context.Context) (map[string]vgread.Version, error)
+	Read(ctx context.Context, vg string) (*vgread.Metadata, error)
 }
 
 // Diagnoser finds the causes of failures that LVM does not explain.

@@ -140,16 +140,12 @@ func (qs *Queues) Watch(ctx context.Context, vg string) (stop func()) {
 	}
 }
 
-// Changes returns a counter for each VG that increases whenever a command starts or ends that may change its metadata,
-// or that acquires a lock.
-func (qs *Queues) Changes() map[string]uint64 {
+// Changes returns a counter that increases whenever a command starts or ends that may change the metadata of a VG, or that
+// acquires a lock.
+func (qs *Queues) Changes(vg string) uint64 {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
-	all := make(map[string]uint64, len(qs.vgs))
-	for vg, q := range qs.vgs {
-		all[vg] = q.changes
-	}
-	return all
+	return qs.queue(vg).changes
 }
 
 // Check fails if an LVM command hangs on a VG.

@@ -5,382 +5,190 @@ package inventory
 import (
 	"context"
 	"errors"
-	"maps"
-	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
-	"virtlvm/internal/api"
 	"virtlvm/internal/base/batch"
-	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
-	"virtlvm/internal/base/view"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/health"
-	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/san/lvm"
+	"virtlvm/internal/san/vgread"
 )
 
-// Catalog lists and caches VGs and their volumes.
+// Catalog has one listing of each VG, and verifies it against the metadata headers of the PVs whenever it is asked for it.
+//
+// If the headers name another version, the listing is filled from the metadata text, or else by lvs. Either way it is a version that
+// was current during the call, and that no program was halfway through changing. That is all that lvs promises, because it
+// releases the lock before it prints. The one exception is marked Unlocked.
 type Catalog struct {
 	CatalogDeps
 
-	readers    batch.Queue[**Listing]
-	allReaders batch.Queue[*map[string]*Listing]
-	implied    sync.Map      // by VG name; see Imply
-	reports    atomic.Uint64 // counts the reports that have begun
+	reporters batch.Queue[**Listing]
+	implied   sync.Map      // by VG name; see Imply
+	reads     atomic.Uint64 // counts the reads that have begun
 
-	mu      sync.Mutex
-	listed  map[string]*Listing // latest listing of each VG
-	memory  map[string]cacheEntry
-	listing *run.TimeoutError // set while a listing of all VGs hangs
+	mu       sync.Mutex
+	listed   map[string]*Listing
+	asOf     map[string]uint64 // the last read that has returned each listing
+	reported reportedGroups
+	hung     *run.TimeoutError // set while a vgs of all VGs hangs
+}
+
+// reportedGroups is the result of the last vgs.
+type reportedGroups struct {
+	at        time.Duration // uptime
+	byVersion map[groupVersion]lvm.VG
+}
+
+type groupVersion struct {
+	name    string
+	version vgread.Version
 }
 
 // CatalogDeps lists the dependencies of Catalog.
 type CatalogDeps struct {
 	*env.Env
 	Signals    *env.Signals
-	Holds      *hold.Table
 	Health     *health.Board
 	Queues     *executor.Queues
 	Scope      *locking.Scope
 	Contention *locking.Contention
 	Observer   *Observer
 	LVM        env.LVM
+	Metadata   env.Metadata // without it, each listing runs lvs
 }
 
 // NewCatalog returns an initialized Catalog.
 func NewCatalog(d CatalogDeps) *Catalog {
-	return &Catalog{CatalogDeps: d, listed: map[string]*Listing{}, memory: map[string]cacheEntry{}}
+	return &Catalog{CatalogDeps: d, listed: map[string]*Listing{}, asOf: map[string]uint64{}}
 }
 
-// Listing contains the volumes of one VG.
-type Listing struct {
-	VG         string
-	ByName     map[string]model.Volume // by LV name
-	lockType   string                  // of the VG
-	Unlocked   bool                    // read without a lock, so possibly out of date
-	Holder     string                  // describes the other host that has kept the lock, if that is the reason
-	forDisplay bool                    // read without asking for the lock
-	Sequence   int64                   // of the VG's metadata; 0 if it is unknown
-	report     uint64                  // its number in Catalog.reports
-	sorted     []model.Volume          // those of ByName, by name
-	// active restricts a cached listing to the volumes of these devices. It is nil in a fresh listing.
-	active map[string]lvm.Device
-}
-
-// knows reports whether the listing is reliable for a volume.
-func (inv *Listing) knows(lv string) bool {
-	v, found := inv.ByName[lv]
-	if !found || inv.active == nil {
-		return found
-	}
-	_, found = inv.active[v.ID.DMUUID()]
-	return found
-}
-
-// Unshareable returns why a volume cannot be active on two hosts, if so (measured with LVM 2.03.31; later versions
-// refuse writecache).
-func (inv *Listing) Unshareable(v model.Volume) string {
-	switch v.SegType {
-	case "linear", "striped":
-	default:
-		return "of type " + v.SegType
-	}
-	if v.Moving { // both hosts would copy to the same extents
-		return "being moved by pvmove (try again when pvmove has finished)"
-	}
-	if v.Origin != "" {
-		return "a snapshot"
-	}
-	for _, other := range inv.ByName {
-		if other.Origin == v.LV {
-			return "the origin of snapshot " + other.Name()
-		}
-	}
-	return ""
-}
-
-// List reads the volumes of a VG. It returns nil if LVM does not see the VG.
+// List returns the current listing of a VG, or nil if LVM does not see the VG. It reads the header of each PV, so call it once
+// before a loop.
 func (ct *Catalog) List(ctx context.Context, vg string) (*Listing, error) {
-	if inv, found := ct.viewed(ctx, vg, ct.stamp(vg).Version); found {
-		return inv, nil
-	}
-	return shared(ctx, ct, "volumes", vg, func() (*Listing, error) {
-		if ctx.Value(togetherKey{}) != nil || view.IsDisplay(ctx) {
-			if inv := ct.listAll(ctx)[vg]; inv != nil {
-				return inv, nil
-			}
-		}
-		ctx := view.ForDecision(ctx) // others may share the result
-		return batch.Read(ctx, ct.Resumed, &ct.readers, vg, func(ctx context.Context) (*Listing, error) { return ct.list(ctx, vg) })
-	})
-}
-
-// AwaitReaders waits for the pending List calls on a VG if there are several, as there are when guests start together.
-func (ct *Catalog) AwaitReaders(ctx context.Context, vg string) {
-	const maxRounds = 3 // a steady stream of readers must not hold up the caller
-	for round := 0; round < maxRounds && ct.readers.Len(vg) > 1; round++ {
-		//nolint:errcheck // each reader gets its own error
-		_ = ct.readers.Do(ctx, ct.Resumed, vg, new(*Listing), func(batch.Take[**Listing]) error { return nil })
-	}
-}
-
-func (ct *Catalog) list(ctx context.Context, vg string) (*Listing, error) {
 	if err := ct.Queues.Check(vg); err != nil {
 		return nil, err
 	}
-	began := ct.Now()
-	header := Listing{VG: vg, report: ct.reports.Add(1)}
-	vols, missing, unlocked, err := ct.LVM.Inventory(ctx, vg)
-	if te, ok := errors.AsType[*run.TimeoutError](err); ok {
-		ct.Queues.MarkStuck(vg, te, began)
-	}
-	if err != nil {
-		err = ct.Contention.Explain(ctx, vg, err)
-		return nil, api.Errorf(executor.KindOf(err), "cannot read volume group %s: %v", vg, err)
-	}
-	header.Holder = ct.noteLock(ctx, vg, len(unlocked.Contended) > 0)
-	header.Unlocked = len(unlocked.VGs) > 0
-	if len(missing) > 0 {
-		return nil, nil //nolint:nilnil // no such VG is an answer, not an error
-	}
-	if len(vols) > 0 {
-		header.lockType = vols[0].LockType
-		header.Sequence = vols[0].VGSequence
-	} else if header.lockType, err = ct.lockTypeOf(ctx, vg); err != nil { // lvs prints nothing for an empty VG
-		return nil, err
-	}
-	for i := range vols {
-		vols[i].VGSequence = 0 // a removal may depend only on a report that also shows the overlays in other VGs
-	}
-	return ct.register(header, vols), nil
+	read := ct.reads.Add(1)
+	return ct.current(ctx, vg, ct.version(ctx, vg), read)
 }
 
-// register makes volumes the latest listing of their VG, unless a report that began later has overtaken theirs.
-// header has its other fields.
-func (ct *Catalog) register(header Listing, vols []model.Volume) *Listing {
-	inv := newListing(header, vols)
+// All returns the current listings of the managed VGs, by name.
+func (ct *Catalog) All(ctx context.Context) ([]*Listing, error) {
+	read := ct.reads.Add(1)
+	versions := ct.versions(ctx)
+	groups, err := ct.groupsAt(ctx, versions)
+	if err != nil {
+		return nil, cannotListGroups(err)
+	}
+
+	var all []*Listing
+	for _, vg := range ct.managed(groups) {
+		if err := ct.Queues.Check(vg); err != nil {
+			return nil, err
+		}
+		version, isKnown := versions[vg]
+		if !isKnown {
+			version = ct.version(ctx, vg)
+		}
+		inv, err := ct.current(ctx, vg, version, read)
+		if err != nil {
+			return nil, err
+		}
+		if inv != nil {
+			all = append(all, inv)
+		}
+	}
+	return all, nil
+}
+
+// current returns the listing of a version or a later one. read is the number that the caller drew before it read the version.
+func (ct *Catalog) current(ctx context.Context, vg string, version vgread.Version, read uint64) (*Listing, error) {
+	last := ct.cached(vg)
+	if version == "" || !ct.couldLock(vg, last) {
+		return ct.report(ctx, vg)
+	}
+	if last.isCurrent(version) {
+		return ct.register(last, read), nil
+	}
+
+	text := ct.readText(ctx, vg)
+	if text == nil {
+		return ct.report(ctx, vg)
+	}
+	if last := ct.cached(vg); last.isCurrent(text.Version) && !last.Unlocked { // another caller was faster
+		return ct.register(last, read), nil
+	}
+	header := Listing{VG: vg, Sequence: text.Sequence, lockType: text.VG.LockType, version: text.Version, dataStarts: text.DataStarts}
+	return ct.register(newListing(header, text.Volumes), read), nil
+}
+
+// couldLock reports whether LVM would get the lock of a VG, as far as this host knows without running a program. If not, only lvs
+// can tell whether the listing is Unlocked.
+func (ct *Catalog) couldLock(vg string, last *Listing) bool {
+	if last != nil && last.Unlocked {
+		return false
+	}
+	needsNoLockspace := last != nil && last.lockType == "none"
+	return needsNoLockspace || ct.Observer.lastSawStarted(vg)
+}
+
+// version returns the committed version of a VG, or "" if only LVM can say what the VG contains or why it is unreadable.
+func (ct *Catalog) version(ctx context.Context, vg string) vgread.Version {
+	if ct.Metadata == nil {
+		return ""
+	}
+	version, err := ct.Metadata.Version(ctx, vg)
+	tolerate.Log(ctx, "read the headers of a volume group", err)
+	return version
+}
+
+// versions is version for all VGs. It returns nil if only LVM can say which VGs exist.
+func (ct *Catalog) versions(ctx context.Context) map[string]vgread.Version {
+	if ct.Metadata == nil {
+		return nil
+	}
+	versions, err := ct.Metadata.Versions(ctx)
+	if err != nil {
+		logUnlessOrdinary(ctx, err)
+		return nil
+	}
+	return versions
+}
+
+// readText returns the metadata of a VG from its PVs, or nil if LVM must read it.
+func (ct *Catalog) readText(ctx context.Context, vg string) *vgread.Metadata {
+	if ct.Settings().ListWithLVS {
+		return nil
+	}
+	text, err := ct.Metadata.Read(ctx, vg)
+	if err != nil {
+		logUnlessOrdinary(ctx, err)
+		return nil
+	}
+	return text
+}
+
+func logUnlessOrdinary(ctx context.Context, err error) {
+	if !errors.Is(err, vgread.ErrUnusual) && !errors.Is(err, vgread.ErrBusy) {
+		tolerate.Log(ctx, "read the metadata of a volume group", err)
+	}
+}
+
+// register makes a listing the last one of its VG, unless a read that began later has overtaken it. It returns the listing.
+func (ct *Catalog) register(inv *Listing, read uint64) *Listing {
 	ct.Scope.SetLockType(inv.VG, inv.lockType)
 	ct.Scope.SetVolumeCount(inv.VG, len(inv.ByName))
 	ct.mu.Lock()
 	defer ct.mu.Unlock()
-	if latest := ct.listed[inv.VG]; latest == nil || latest.report <= inv.report {
+	if ct.asOf[inv.VG] <= read {
 		ct.listed[inv.VG] = inv
+		ct.asOf[inv.VG] = read
 	}
 	return inv
-}
-
-func newListing(header Listing, vols []model.Volume) *Listing {
-	inv := &header
-	inv.ByName = map[string]model.Volume{}
-	for _, v := range vols {
-		inv.ByName[v.LV] = v
-	}
-	for name, v := range inv.ByName {
-		v.LockLV = v.ID.LV
-		// A thin volume is protected by its pool's lock, a snapshot by its origin's.
-		for _, other := range []string{v.Pool, v.Origin} {
-			if o, ok := inv.ByName[other]; ok && !v.HasLock() {
-				v.ShareLockOf(o)
-			}
-		}
-		inv.ByName[name] = v
-	}
-	inv.sorted = make([]model.Volume, 0, len(inv.ByName))
-	for _, name := range slices.Sorted(maps.Keys(inv.ByName)) {
-		inv.sorted = append(inv.sorted, inv.ByName[name])
-	}
-	return inv
-}
-
-// BeforeRemoval returns the function to call once LVM has reported the removal of some volumes of one VG. It takes them out
-// of the latest listing, and out of the one that the context's view had before.
-func (ct *Catalog) BeforeRemoval(ctx context.Context, vols []model.Volume) (forget func()) {
-	vg := vols[0].VG
-	key := report{ct, "volumes", vg}
-	viewed, read, _ := view.Peek[*Listing](ctx, key, ct.stamp(vg))
-	return func() {
-		if latest, ok := ct.cached(vg).without(vols); ok {
-			ct.register(*latest, latest.volumes())
-		}
-		if rest, ok := viewed.without(vols); ok {
-			view.Offer(ctx, key, view.Stamp{Version: ct.stamp(vg).Version, At: read.At}, rest)
-		} else {
-			view.Refresh(ctx)
-		}
-	}
-}
-
-// without returns a copy of a listing that lacks some volumes, or false unless it has all of them.
-func (inv *Listing) without(gone []model.Volume) (*Listing, bool) {
-	if inv == nil {
-		return nil, false
-	}
-	rest := inv.volumes()
-	for _, v := range gone {
-		if inv.ByName[v.LV].ID != v.ID {
-			return nil, false
-		}
-		rest = slices.DeleteFunc(rest, func(other model.Volume) bool { return other.ID == v.ID })
-		for i := range rest {
-			rest[i].VGFree += v.Size
-		}
-	}
-	return newListing(*inv, rest), true
-}
-
-// Pass gives another view the current listing of a VG. If the context's view has none, the other one is emptied.
-func (ct *Catalog) Pass(ctx context.Context, to *view.View, vg string) {
-	key := report{ct, "volumes", vg}
-	inv, at, found := view.Peek[*Listing](ctx, key, ct.stamp(vg))
-	if !found {
-		view.Refresh(view.With(ctx, to))
-		return
-	}
-	view.Offer(view.With(ctx, to), key, at, inv)
-}
-
-// Confirm keeps a view's listing of a VG in use after an activation, if LVM has found the sequence number of that listing while it
-// locked the volumes. The caller holds the VG lock.
-func (ct *Catalog) Confirm(ctx context.Context, in *view.View, vg string, sequence int64) {
-	ctx = view.With(ctx, in)
-	key := report{ct, "volumes", vg}
-	now := ct.stamp(vg)
-	inv, read, found := view.Peek[*Listing](ctx, key, view.Stamp{Version: view.AnyVersion, At: now.At})
-	if found && inv != nil && !inv.Unlocked && inv.Sequence == sequence {
-		view.Offer(ctx, key, view.Stamp{Version: now.Version, At: read.At}, inv)
-	}
-}
-
-// Reuse gives the latest listing of a VG to the context's view, unless that has one.
-func (ct *Catalog) Reuse(ctx context.Context, vg string) {
-	if inv := ct.cached(vg); inv != nil {
-		view.Offer(ctx, report{ct, "volumes", vg}, ct.stamp(vg), inv)
-	}
-}
-
-func (ct *Catalog) lockTypeOf(ctx context.Context, name string) (string, error) {
-	vgs, err := ct.Groups(ctx)
-	if err != nil {
-		return "", api.Errorf(executor.KindOf(err), "cannot read volume group %s: %v", name, err)
-	}
-	for _, vg := range vgs {
-		if vg.Name == name {
-			return vg.LockType, nil
-		}
-	}
-	return "", nil
-}
-
-// Inventory returns the volumes of a managed VG, sorted by name.
-func (ct *Catalog) Inventory(ctx context.Context, vg string) ([]model.Volume, error) {
-	inv, err := ct.List(ctx, vg)
-	if err != nil || inv == nil {
-		return nil, err
-	}
-	return inv.volumes(), nil
-}
-
-func (inv *Listing) volumes() []model.Volume { return slices.Clone(inv.sorted) }
-
-// Lookup finds a managed volume by "vg/lv".
-func (ct *Catalog) Lookup(ctx context.Context, name string) (model.Volume, error) {
-	if err := ct.Signals.AwaitReady(ctx); err != nil {
-		return model.Volume{}, err
-	}
-	return ct.ResolveName(ctx, name)
-}
-
-// ResolveName is Lookup without waiting for the first pass.
-func (ct *Catalog) ResolveName(ctx context.Context, name string) (model.Volume, error) {
-	vg, lv, err := lvm.SplitName(strings.TrimPrefix(name, "/dev/"))
-	if err != nil {
-		return model.Volume{}, err
-	}
-	inv, err := ct.List(ctx, vg)
-	if err != nil {
-		return model.Volume{}, err
-	}
-	if inv == nil {
-		return model.Volume{}, MissingVG(vg)
-	}
-	ours, err := ct.Scope.Manages(vg, inv.lockType)
-	if err != nil {
-		return model.Volume{}, err
-	}
-	v, found := inv.ByName[lv]
-	if !ours && (found || inv.lockType == "none") {
-		return model.Volume{}, api.Errorf(api.KindOutOfScope, "volume group %s is not managed by virtlvm (lock type %s); see [scope] in virtlvm.toml", vg, inv.lockType)
-	}
-	if !found {
-		return model.Volume{}, api.Errorf(api.KindNotFound, "volume %s does not exist in volume group %s", lv, vg)
-	}
-	return v, nil
-}
-
-// FindByID finds a volume by name and verifies its UUIDs.
-func (ct *Catalog) FindByID(ctx context.Context, name, vgUUID, lvUUID string) (model.Volume, error) {
-	v, err := ct.ResolveName(ctx, name)
-	if err == nil && v.ID != (model.VolumeID{VG: vgUUID, LV: lvUUID}) {
-		err = api.Errorf(api.KindLocking, "%s is a different volume on %s (UUID %s, expected %s)", v.Name(), ct.Host, v.ID.LV, lvUUID)
-	}
-	return v, err
-}
-
-// FindLocked finds a volume in metadata that was read under LVM's lock.
-func (ct *Catalog) FindLocked(ctx context.Context, vg, lv string) (model.Volume, bool, error) {
-	inv, err := ct.List(RequireFresh(ctx), vg)
-	if err != nil {
-		return model.Volume{}, false, err
-	}
-	if inv == nil {
-		return model.Volume{}, false, MissingVG(vg)
-	}
-	if inv.Holder != "" {
-		return model.Volume{}, false, api.NewError(api.KindLocking, inv.Holder)
-	}
-	if inv.Unlocked {
-		return model.Volume{}, false, api.Errorf(api.KindLocking, "volume group %s could only be read without its lock; its metadata may be out of date", vg)
-	}
-	v, found := inv.ByName[lv]
-	return v, found, nil
-}
-
-// MissingVGError is a not-found error for a VG that LVM does not see on this host. Its volumes may still exist.
-type MissingVGError struct{ err *api.Error }
-
-func (e *MissingVGError) Error() string { return e.err.Error() }
-
-func (e *MissingVGError) Unwrap() error { return e.err }
-
-// MissingVG returns a MissingVGError.
-func MissingVG(vg string) error {
-	return &MissingVGError{api.Errorf(api.KindNotFound, "volume group %s was not found on this host", vg)}
-}
-
-// IsMissingVG reports whether err is a MissingVGError.
-func IsMissingVG(err error) bool {
-	var unseen *MissingVGError
-	return errors.As(err, &unseen)
-}
-
-// IsGone reports whether err proves that a volume does not exist.
-func IsGone(err error) bool {
-	return api.KindOf(err) == api.KindNotFound && !IsMissingVG(err)
-}
-
-// BackingOf returns the UUID of a volume's backing image according to its tags.
-func BackingOf(v model.Volume) string {
-	uuid, _ := v.HasTagOf(model.TagBacking)
-	return uuid
-}
-
-// Children returns the overlays of a volume in all managed VGs, according to their tags.
-func (ct *Catalog) Children(ctx context.Context, v model.Volume) ([]model.Volume, error) {
-	all, err := ct.ManagedVolumes(ctx)
-	return slices.DeleteFunc(all, func(child model.Volume) bool { return BackingOf(child) != v.ID.LV }), err
 }

@@ -2,84 +2,61 @@ package inventory
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/base/run"
-	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/san/lvm"
+	"virtlvm/internal/san/vgread"
 )
 
-// Groups lists the VGs of this host. If LVM's global lock is unavailable, for example because a vgremove hangs
-// elsewhere, it lists those with a started lockspace. While a listing hangs, further calls fail immediately.
+// Groups returns the current VGs of this host, managed or not.
 func (ct *Catalog) Groups(ctx context.Context) ([]lvm.VG, error) {
-	return shared(ctx, ct, "groups", "", func() ([]lvm.VG, error) { return ct.groups(ctx) })
+	return ct.groupsAt(ctx, ct.versions(ctx))
 }
 
-// hungListing returns the timeout of a listing of all VGs that is still running, or nil.
-func (ct *Catalog) hungListing() *run.TimeoutError {
+// groupsAt returns the VGs of some versions or later ones. It runs vgs unless each is known from the last one, or from its text.
+func (ct *Catalog) groupsAt(ctx context.Context, versions map[string]vgread.Version) ([]lvm.VG, error) {
+	if versions == nil {
+		return ct.ReportGroups(ctx)
+	}
 	ct.mu.Lock()
-	defer ct.mu.Unlock()
-	if ct.listing != nil {
-		select {
-		case <-ct.listing.Done:
-			ct.listing = nil
-		default:
+	reported := ct.reported.byVersion
+	ct.mu.Unlock()
+
+	var all []lvm.VG
+	for _, name := range slices.Sorted(maps.Keys(versions)) {
+		if versions[name] == "" {
+			return ct.ReportGroups(ctx)
+		}
+		if vg, isUnchanged := reported[groupVersion{name, versions[name]}]; isUnchanged {
+			all = append(all, vg)
+			continue
+		}
+		text := ct.readText(ctx, name)
+		if text == nil {
+			return ct.ReportGroups(ctx)
+		}
+		all = append(all, text.VG)
+	}
+	return all, nil
+}
+
+// managed returns the names of the managed ones among some VGs, in order.
+func (ct *Catalog) managed(vgs []lvm.VG) (names []string) {
+	for _, vg := range vgs {
+		if ours, _ := ct.Scope.Manages(vg.Name, vg.LockType); ours { //nolint:errcheck // an unsupported lock type is not managed
+			names = append(names, vg.Name)
 		}
 	}
-	return ct.listing
+	slices.Sort(names)
+	return names
 }
 
-func (ct *Catalog) setHungListing(timeout *run.TimeoutError) {
-	ct.mu.Lock()
-	defer ct.mu.Unlock()
-	ct.listing = timeout
-}
-
-func (ct *Catalog) groups(ctx context.Context) ([]lvm.VG, error) {
-	if hung := ct.hungListing(); hung != nil {
-		return nil, hung
-	}
-	if view.IsDisplay(ctx) {
-		all, err := ct.LVM.VGsWithoutLock(ctx)
-		ct.noteIfHung(err)
-		return all, err
-	}
-	all, err := ct.LVM.VGs(ctx)
-	err = ct.noteLocks(ctx, all, err)
-	ct.Health.Set("volume groups", alarm.Unlisted.If(err, alarm.About{}))
-	timeout, _ := errors.AsType[*run.TimeoutError](err)
-	ct.setHungListing(timeout)
-	if !withoutGlobalLock(err) {
-		return all, err
-	}
-	now, observeErr := ct.Observer.Observe(ctx)
-	if observeErr != nil {
-		return nil, err
-	}
-	var started []string
-	for _, vg := range slices.Sorted(maps.Keys(now.Locks.VGs)) {
-		if now.Started(vg) && !now.Claimed[vg] { // a VG with claims may be invisible here
-			started = append(started, vg)
-		}
-	}
-	if len(started) == 0 {
-		return nil, err
-	}
-	return ct.LVM.VGs(ctx, started...)
-}
-
-// withoutGlobalLock reports whether LVM failed to acquire its global lock.
-func withoutGlobalLock(err error) bool {
-	var e *lvm.Error
-	return errors.As(err, &e) && slices.ContainsFunc(e.Failures, func(f lvm.Failure) bool {
-		return f.Kind == lvm.GlobalLockHeld || f.Kind == lvm.GlobalLockFailed
-	})
+func cannotListGroups(err error) error {
+	return api.Errorf(executor.KindOf(err), "cannot list the volume groups: %v", err)
 }
 
 // ManagedVGs lists the managed VGs. If only is set, it verifies that this VG is managed.
@@ -94,22 +71,20 @@ func (ct *Catalog) ManagedVGs(ctx context.Context, only string) ([]string, error
 func (ct *Catalog) ScopedVGs(ctx context.Context, only string) ([]string, error) {
 	vgs, err := ct.Groups(ctx)
 	if err != nil {
-		return nil, api.Errorf(executor.KindOf(err), "cannot list the volume groups: %v", err)
+		return nil, cannotListGroups(err)
 	}
-	var all []string
-	for _, vg := range vgs {
-		ours, _ := ct.Scope.Manages(vg.Name, vg.LockType) //nolint:errcheck // a VG with an unsupported lock type is not managed
-		if only != "" && vg.Name == only && !ours {
-			return nil, api.Errorf(api.KindOutOfScope, "volume group %s is not managed by virtlvm (lock type %s)", only, vg.LockType)
-		}
-		if ours && (only == "" || vg.Name == only) {
-			all = append(all, vg.Name)
-		}
+	managed := ct.managed(vgs)
+	if only == "" {
+		return managed, nil
 	}
-	if only != "" && len(all) == 0 {
+	if slices.Contains(managed, only) {
+		return []string{only}, nil
+	}
+	i := slices.IndexFunc(vgs, func(vg lvm.VG) bool { return vg.Name == only })
+	if i < 0 {
 		return nil, api.Errorf(api.KindNotFound, "volume group %s was not found on this host", only)
 	}
-	return all, nil
+	return nil, api.Errorf(api.KindOutOfScope, "volume group %s is not managed by virtlvm (lock type %s)", only, vgs[i].LockType)
 }
 
 // UUIDOf returns the UUID of a managed VG.
@@ -130,8 +105,8 @@ func (ct *Catalog) UUIDOf(ctx context.Context, vg string) (string, error) {
 	return "", api.Errorf(api.KindNotFound, "%s has no managed volume group %s", ct.Host, vg)
 }
 
-// groupOf returns a list that contains the VG if it exists. A listing of its volumes, which callers need anyway,
-// spares a vgs.
+// groupOf returns a list that contains the VG if it exists. It prefers the listing of its volumes, so that another VG
+// cannot make it fail.
 func (ct *Catalog) groupOf(ctx context.Context, vg string) ([]lvm.VG, error) {
 	if inv, err := ct.List(ctx, vg); err == nil && inv != nil {
 		for _, v := range inv.ByName {
@@ -141,7 +116,7 @@ func (ct *Catalog) groupOf(ctx context.Context, vg string) ([]lvm.VG, error) {
 	return ct.Groups(ctx)
 }
 
-// Evacuating reports whether a VG takes no new volumes. It runs LVM only if the last survey has said so.
+// Evacuating reports whether a VG takes no new volumes. It reads the VGs only if the last survey has said so.
 func (ct *Catalog) Evacuating(ctx context.Context, vg string) bool {
 	tagged := func(g lvm.VG) bool { return g.Name == vg && slices.Contains(g.Tags, model.TagEvacuating) }
 	if !slices.ContainsFunc(ct.Scope.VGs(), tagged) {

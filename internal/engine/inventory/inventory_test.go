@@ -32,7 +32,7 @@ func TestUnshareable(t *testing.T) {
 		assert.Equal(t, want, inv.Unshareable(v), seg)
 	}
 	origin, snap := model.Volume{VG: "vg", LV: "lv", SegType: "linear"}, model.Volume{VG: "vg", LV: "snap", SegType: "linear", Origin: "lv"}
-	inv := &Listing{ByName: map[string]model.Volume{"lv": origin, "snap": snap}}
+	inv := newListing(Listing{}, []model.Volume{origin, snap})
 	assert.Equal(t, "the origin of snapshot vg/snap", inv.Unshareable(origin))
 	assert.Equal(t, "a snapshot", inv.Unshareable(snap))
 }

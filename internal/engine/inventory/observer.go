@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"virtlvm/internal/api"
@@ -24,6 +25,7 @@ type Observer struct {
 	ObserverDeps
 
 	readers batch.Queue[*Observation]
+	last    atomic.Pointer[Observation]
 
 	mu     sync.Mutex
 	kept   map[string]*Observation // by VG
@@ -80,7 +82,14 @@ func (ob *Observer) observe(ctx context.Context) (Observation, error) {
 	}
 	l := Observation{Locks: locks, Devices: devices, versions: counts, At: at}
 	l.Claimed = ob.ClaimBackend.Overlay(&l.Locks, devices)
+	ob.last.Store(&l)
 	return l, nil
+}
+
+// lastSawStarted reports whether a VG was usable at the last observation.
+func (ob *Observer) lastSawStarted(vg string) bool {
+	last := ob.last.Load()
+	return last != nil && last.Started(vg)
 }
 
 // Usable returns nil if the locks of a VG can be acquired and released.

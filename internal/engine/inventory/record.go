@@ -2,6 +2,7 @@ package inventory
 
 import (
 	"context"
+	"iter"
 	"maps"
 	"slices"
 
@@ -34,9 +35,11 @@ func (ct *Catalog) Displaced(v model.Volume) bool {
 	return ct.displaced(v)
 }
 
-func (ct *Catalog) displaced(v model.Volume) bool {
-	for vg, inv := range ct.listed {
-		if vg != v.VG && inv.ByName[v.LV].Displaces(v) {
+func (ct *Catalog) displaced(v model.Volume) bool { return isDisplaced(v, maps.Values(ct.listed)) }
+
+func isDisplaced(v model.Volume, listings iter.Seq[*Listing]) bool {
+	for inv := range listings {
+		if inv.VG != v.VG && inv.ByName[v.LV].Displaces(v) {
 			return true
 		}
 	}
@@ -50,9 +53,10 @@ func (ct *Catalog) CachedRenewals() []model.Volume {
 
 // MovedRecord looks for the record of a registered guest that is no longer in a VG.
 func (ct *Catalog) MovedRecord(ctx context.Context, uuid, from string) (_ model.Volume, found bool, _ error) {
-	all, err := ct.ManagedVolumes(ctx)
+	name := model.RecordLV(uuid)
+	all, err := ct.ManagedWhere(ctx, func(v model.Volume) bool { return v.LV == name })
 	for _, v := range all {
-		isCurrentRecord := v.LV == model.RecordLV(uuid) && v.HasTag(model.TagRegistered) && !v.Retired()
+		isCurrentRecord := v.HasTag(model.TagRegistered) && !v.Retired()
 		if isCurrentRecord && v.VG != from {
 			return v, true, nil
 		}
@@ -65,7 +69,7 @@ func (ct *Catalog) CachedTagged(tag string) (all []model.Volume) {
 	ct.mu.Lock()
 	defer ct.mu.Unlock()
 	for _, inv := range ct.listed {
-		for _, v := range inv.ByName {
+		for _, v := range inv.sorted {
 			if v.HasTag(tag) && !ct.displaced(v) {
 				all = append(all, v)
 			}
@@ -91,16 +95,15 @@ func (ct *Catalog) ForgetRecord(vg, uuid string) {
 	ct.mu.Lock()
 	defer ct.mu.Unlock()
 	if inv := ct.listed[vg]; inv != nil {
-		without := *inv // others may be reading it
-		without.ByName = maps.Clone(inv.ByName)
-		delete(without.ByName, model.RecordLV(uuid))
-		without.sorted = slices.DeleteFunc(inv.volumes(), func(v model.Volume) bool { return v.LV == model.RecordLV(uuid) })
-		ct.listed[vg] = &without
+		header := *inv
+		header.version = "" // the next List reads the VG
+		isRecord := func(v model.Volume) bool { return v.LV == model.RecordLV(uuid) }
+		ct.listed[vg] = newListing(header, slices.DeleteFunc(inv.volumes(), isRecord))
 	}
 }
 
 // Record returns the record of a registered guest as a further image to hold, and nothing for other guests. located
-// are the guest's images; their VGs have just been listed, so a record beside them costs no LVM call.
+// are the guest's images; their VGs have just been listed, so a record beside them costs no read.
 //
 // The record has the role of a job target: exclusive, but neither a disk nor retained when the guest stops.
 func (rs *Resolver) Record(ctx context.Context, uuid string, located []Image) ([]Image, error) {
@@ -116,7 +119,7 @@ func (rs *Resolver) Record(ctx context.Context, uuid string, located []Image) ([
 	inv := rs.Catalog.cached(vg)
 	if !slices.ContainsFunc(located, func(o Image) bool { return o.Managed && o.Ref.VG == vg }) {
 		var err error
-		if inv, err = rs.Catalog.ListFor(ctx, vg, []*Image{&im}); err != nil {
+		if inv, err = rs.Catalog.List(ctx, vg); err != nil {
 			return nil, err
 		}
 	}

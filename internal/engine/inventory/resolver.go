@@ -84,7 +84,7 @@ func (rs *Resolver) Next(ctx context.Context, walks []Walk) ([]Image, error) {
 	return all, rs.Locate(ctx, all)
 }
 
-// Locate finds the volumes of images. It runs one lvs per VG, so that a hanging VG does not affect others.
+// Locate finds the volumes of images. It lists each VG by itself, so that a hanging VG does not affect others.
 func (rs *Resolver) Locate(ctx context.Context, images []Image) error {
 	byVG := map[string][]*Image{}
 	for i := range images {
@@ -101,7 +101,7 @@ func (rs *Resolver) Locate(ctx context.Context, images []Image) error {
 		}
 	}
 	for _, vg := range slices.Sorted(maps.Keys(byVG)) {
-		inv, err := rs.Catalog.ListFor(ctx, vg, byVG[vg])
+		inv, err := rs.Catalog.List(ctx, vg)
 		if err != nil && rs.Scope.KnownLocal(vg) {
 			continue
 		}
@@ -113,7 +113,7 @@ func (rs *Resolver) Locate(ctx context.Context, images []Image) error {
 			if err := rs.Boot.awaitLockspace(ctx, vg); err != nil {
 				return err
 			}
-			if inv, err = rs.Catalog.List(ctx, vg); err != nil {
+			if inv, err = rs.Catalog.Report(ctx, vg); err != nil {
 				return err
 			}
 		}

@@ -8,7 +8,6 @@ import (
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/disk/capacity"
-	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/san/lvm"
 )
 
@@ -22,7 +21,7 @@ func (ct *Catalog) ExtentSize(ctx context.Context, vg string) (extent, free int6
 func (ct *Catalog) Space(ctx context.Context, vg string) (capacity.Group, error) {
 	vgs, err := ct.groupOf(ctx, vg)
 	if err != nil {
-		return capacity.Group{}, api.Errorf(executor.KindOf(err), "cannot read volume group %s: %v", vg, err)
+		return capacity.Group{}, cannotRead(vg, err)
 	}
 	for _, g := range vgs {
 		if g.Name != vg {
@@ -40,20 +39,10 @@ func (ct *Catalog) Space(ctx context.Context, vg string) (capacity.Group, error)
 	return capacity.Group{}, api.Errorf(api.KindNotFound, "volume group %s was not found on this host", vg)
 }
 
-// LastListing returns the latest listing of a VG without any I/O. It is empty if there is none.
-func (ct *Catalog) LastListing(vg string) *Listing {
-	ct.mu.Lock()
-	defer ct.mu.Unlock()
-	if inv := ct.listed[vg]; inv != nil {
-		return inv
-	}
-	return &Listing{VG: vg}
-}
-
 // KnownSpace returns the capacity of a VG according to its latest listing, without any I/O.
 func (ct *Catalog) KnownSpace(vg lvm.VG) capacity.Group {
 	g := capacity.Group{Policy: ct.Settings().Thin, Name: vg.Name, Extent: vg.ExtentSize, Size: vg.Size, Free: vg.Free, Metadata: metadataOf(vg)}
-	for _, v := range ct.LastListing(vg.Name).ByName {
+	for _, v := range ct.LastListing(vg.Name).sorted {
 		g.Size, g.Free = v.VGSize, v.VGFree
 		g.Add(ct.Identified(v))
 	}
@@ -75,7 +64,7 @@ func metadataOf(vg lvm.VG) capacity.Metadata {
 	return capacity.MetadataOf(vg.MetadataArea, vg.MetadataFree)
 }
 
-// CheckMetadata refuses a new volume that would take from the reserved metadata space of a VG. It runs LVM only if the
+// CheckMetadata refuses a new volume that would take from the reserved metadata space of a VG. It reads the VGs only if the
 // last survey found that space low.
 func (ct *Catalog) CheckMetadata(ctx context.Context, vg string) error {
 	if !slices.ContainsFunc(ct.Scope.VGs(), func(g lvm.VG) bool { return g.Name == vg && metadataOf(g).Low() }) {

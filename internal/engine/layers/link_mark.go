@@ -82,7 +82,6 @@ func (li *Links) Prepare(ctx context.Context, key string, holds []model.Hold) {
 }
 
 func (li *Links) prepare(ctx context.Context, key string, h model.Hold, v model.Volume) error {
-	li.Resolver.Catalog.Reuse(ctx, v.VG)
 	tags, err := li.FirstLink(ctx, key, h, v)
 	if err != nil || len(tags) == 0 {
 		return err
@@ -132,6 +131,5 @@ func (li *Links) setTags(ctx context.Context, v model.Volume, add, del []string)
 			return err
 		}
 	}
-	view.Refresh(ctx) // it may have a listing of Catalog.Reuse
 	return li.SetTags(ctx, v, add, del)
 }

@@ -39,7 +39,6 @@ func (li *Links) CheckStart(ctx context.Context, d *domain.Domain, images []inve
 			if !needsLink && len(im.Need.Volume.TagsWith(model.TagLink)) == 0 {
 				continue
 			}
-			li.Resolver.Catalog.Reuse(ctx, im.Need.Volume.VG)
 			changed, err := li.checkImage(ctx, d.UUID, disk, im)
 			relinked = relinked || changed
 			failed = errors.Join(failed, err)

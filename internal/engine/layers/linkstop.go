@@ -81,9 +81,8 @@ func (li *Links) storeClosed(ctx context.Context, uuid string, v model.Volume, c
 	if !found || !link.CanBeEntrusted() {
 		return nil
 	}
-	li.Resolver.Catalog.Reuse(ctx, v.VG)
 	s := li.NewScanner()
-	chain, err := s.DiskChain(ctx, byHeaders(v))
+	chain, err := s.DiskChain(view.ForDisplay(ctx), byHeaders(v)) // its images are locked, and a stop must not wait for the VG
 	if err != nil || link.Suspended(v, chain[0].Header) {
 		return err
 	}
@@ -94,7 +93,6 @@ func (li *Links) storeClosed(ctx context.Context, uuid string, v model.Volume, c
 		return li.prepareForExternalWriter(ctx, v)
 	}
 
-	view.Refresh(ctx)
 	if v, err = li.reread(ctx, v); err != nil {
 		return err
 	}

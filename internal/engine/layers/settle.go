@@ -245,7 +245,7 @@ func (gu *Guard) Writes(d *domain.Domain, image model.ImageName) bool {
 
 // retire tags the image that a disk has left, and makes its new top layer usable.
 func (gu *Guard) retire(ctx context.Context, d *domain.Domain, disk domain.Disk, v model.Volume, s model.Switch) error {
-	chain, err := gu.chain(inventory.WithCache(ctx), disk)
+	chain, err := gu.chain(ctx, disk)
 	if err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ import (
 
 func (gu *Guard) tagAll(ctx context.Context, changes []change) (failed error) {
 	for _, c := range changes {
-		if err := gu.tag(inventory.WithCache(view.New(ctx)), c); err != nil {
+		if err := gu.tag(view.New(ctx), c); err != nil {
 			failed = errors.Join(failed, api.WrapError(api.KindOf(err), fmt.Sprintf(
 				"cannot tag the outdated layers of disk %s of guest %s, so they remain locked: %v", c.disk.Target, message.Quote(c.guest.Name), err), err))
 		}

@@ -64,7 +64,7 @@ func (ad *Adopter) admit(ctx context.Context, uuid string, request imageRequest)
 	}
 	// The holds and tags must reflect the previous operation first.
 	ad.Tracker.syncWith(ctx, s, uuid)
-	if err := ad.AdoptNow(inventory.WithCache(ctx), s, im.guest); err != nil {
+	if err := ad.AdoptNow(ctx, s, im.guest); err != nil {
 		return err
 	}
 	ctx = view.New(ctx)
@@ -219,7 +219,6 @@ func (ad *Adopter) holdImage(ctx context.Context, im newImage) error {
 		return nil
 	}
 	// Another host may have changed the volume before it was locked.
-	view.Refresh(ctx)
 	im.Need.Volume, err = ad.Resolver.Catalog.FindByID(ctx, need.Volume.Name(), need.Volume.ID.VG, need.Volume.ID.LV)
 	if err != nil {
 		return err

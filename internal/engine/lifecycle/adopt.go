@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/health"
@@ -126,7 +127,7 @@ func (ad *Adopter) adoptGroup(ctx context.Context, uuids []string, adopted func(
 	if err != nil {
 		return // Snapshot has reported it
 	}
-	ctx = inventory.WithCache(ctx)
+	ctx = view.New(ctx)
 	for _, uuid := range uuids {
 		g, listed := s.ByUUID[uuid]
 		if !listed {
@@ -157,7 +158,7 @@ func (ad *Adopter) adoptGroup(ctx context.Context, uuids []string, adopted func(
 	}
 }
 
-// AdoptNow adopts one running guest, from a new snapshot if s is outdated; see inventory.WithCache.
+// AdoptNow adopts one running guest, from a new snapshot if s is outdated.
 func (ad *Adopter) AdoptNow(ctx context.Context, s Snapshot, g running.Guest) error {
 	for {
 		doc, err := ad.Tracker.ReadStatus(g)

@@ -62,7 +62,7 @@ func (pf *Preflight) Blockers(ctx context.Context, g running.Guest, now inventor
 			why = append(why, fmt.Sprintf("%s should be %s but is %s", h.Name, h.Wanted(), a))
 		}
 	}
-	fixed, err := cannotBeShared(holds, func(vg, uuid string) (*inventory.Listing, error) { return pf.Catalog.ListIfChanged(ctx, vg, uuid, now) })
+	fixed, err := pf.cannotBeShared(ctx, holds)
 	if err != nil {
 		fixed = []string{fmt.Sprintf("cannot determine whether LVM can share its volumes: %v", err)}
 	}
@@ -102,14 +102,14 @@ func (pf *Preflight) occupied(g running.Guest) string {
 }
 
 // cannotBeShared describes the held volumes that LVM cannot activate in shared mode.
-func cannotBeShared(holds []model.Hold, read func(vg, uuid string) (*inventory.Listing, error)) ([]string, error) {
+func (pf *Preflight) cannotBeShared(ctx context.Context, holds []model.Hold) ([]string, error) {
 	var why []string
 	for _, h := range holds {
 		if h.Mode != model.ModeEX {
 			continue
 		}
 		vg, lv, _ := strings.Cut(h.Name, "/")
-		inv, err := read(vg, h.Volume.VG)
+		inv, err := pf.Catalog.List(ctx, vg)
 		switch {
 		case err != nil:
 			return nil, err
@@ -128,9 +128,7 @@ func cannotBeShared(holds []model.Hold, read func(vg, uuid string) (*inventory.L
 
 // Shareable fails if LVM cannot share one of a guest's volumes.
 func (pf *Preflight) Shareable(ctx context.Context, uuid string) error {
-	why, err := cannotBeShared(pf.Holds.HoldsBy(uuid), func(vg, _ string) (*inventory.Listing, error) {
-		return pf.Catalog.ListFor(ctx, vg, nil)
-	})
+	why, err := pf.cannotBeShared(ctx, pf.Holds.HoldsBy(uuid))
 	if err != nil || len(why) == 0 {
 		return err
 	}

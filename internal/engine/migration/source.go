@@ -188,9 +188,7 @@ func (src *Source) migratingOut(ctx context.Context, req api.LendRequest) (*runn
 // and returns the observation.
 func (src *Source) awaitShareable(ctx context.Context, s lifecycle.Snapshot, g running.Guest, timeout time.Duration) (*inventory.Observation, error) {
 	for end := src.Now().Add(timeout); ; {
-		read := inventory.WithCache(ctx)
-		src.Catalog.PreloadHeld(read, g.UUID)
-		if err := src.Adopter.AdoptNow(read, s, g); err != nil {
+		if err := src.Adopter.AdoptNow(ctx, s, g); err != nil {
 			return nil, api.Errorf(executor.KindOf(err), "%v", err)
 		}
 		src.Tracker.Sync(ctx, g.UUID)
@@ -206,7 +204,7 @@ func (src *Source) awaitShareable(ctx context.Context, s lifecycle.Snapshot, g r
 			return nil, err
 		}
 		if waiting == "" {
-			return seen, src.Preflight.Shareable(read, g.UUID)
+			return seen, src.Preflight.Shareable(ctx, g.UUID)
 		}
 		if !src.Retry(ctx, end, time.Second) {
 			return nil, api.Errorf(api.KindLocking, "%s of guest %s is not yet held exclusively on %s; try again in a moment, or run 'virtlvm status' on that host", waiting, message.Quote(g.Name), src.Host)

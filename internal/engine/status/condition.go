@@ -39,9 +39,9 @@ type VolumeCondition struct {
 	Unshareable string
 }
 
-// Conditions returns the state of all VGs, including unmanaged ones. It reads no leases.
+// Conditions returns the state of all VGs, including unmanaged ones, as LVM itself reports them. It reads no leases.
 func (rp *Reporter) Conditions(ctx context.Context) ([]Condition, error) {
-	vgs, err := rp.Catalog.Groups(ctx)
+	vgs, err := rp.Catalog.ReportGroups(ctx)
 	if err != nil {
 		return nil, api.Errorf(executor.KindOf(err), "cannot list the volume groups: %v", err)
 	}
@@ -53,7 +53,7 @@ func (rp *Reporter) Conditions(ctx context.Context) ([]Condition, error) {
 		c.Managed = managed && err == nil
 		c.Claimed = c.Managed && vg.LockType == "none"
 		c.Stuck = rp.Queues.Stuck(vg.Name) != ""
-		inv, err := rp.Catalog.List(ctx, vg.Name)
+		inv, err := rp.Catalog.Report(ctx, vg.Name)
 		switch {
 		case err != nil:
 			c.Err = err

@@ -2,7 +2,6 @@ package status
 
 import (
 	"context"
-	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
@@ -62,12 +61,7 @@ func (rp *Reporter) ThinVolumes(vg string) (all []api.Volume) {
 // SurveySpace rereads what Spaces and ThinVolumes report, which other hosts change too.
 func (rp *Reporter) SurveySpace(ctx context.Context) {
 	ctx = view.Ensure(ctx)
-	inUse, unlisted := rp.Catalog.VGsWithVolumes(ctx)
 	for _, g := range rp.Spaces() {
-		isStillEmpty := unlisted == nil && !slices.Contains(inUse, g.Name) && len(rp.Catalog.LastListing(g.Name).ByName) == 0
-		if isStillEmpty {
-			continue
-		}
 		inv, err := rp.Catalog.List(ctx, g.Name)
 		if err != nil || inv == nil { // reconciliation reports an unreadable VG
 			continue

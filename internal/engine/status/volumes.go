@@ -18,7 +18,7 @@ import (
 // Volumes lists the volumes of one or all managed VGs with their holders.
 func (rp *Reporter) Volumes(ctx context.Context, vg string) ([]api.Volume, error) {
 	ctx = view.Ensure(ctx)
-	vgs, err := rp.listedVGs(ctx, vg)
+	vgs, err := rp.Catalog.ScopedVGs(ctx, vg)
 	if err != nil {
 		return nil, err
 	}
@@ -34,13 +34,6 @@ func (rp *Reporter) Volumes(ctx context.Context, vg string) ([]api.Volume, error
 		rp.Log.Warn("cannot identify the disks", "vg", vg, "err", err)
 	}
 	return link(all), nil
-}
-
-func (rp *Reporter) listedVGs(ctx context.Context, only string) ([]string, error) {
-	if only == "" {
-		return rp.Catalog.VGsWithVolumes(ctx)
-	}
-	return rp.Catalog.ScopedVGs(ctx, only)
 }
 
 // forDisplay calls read once for all requests of a display, and each time for any other caller.

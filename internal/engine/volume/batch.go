@@ -17,14 +17,13 @@ const maxBatch = 16
 
 // request is one caller's part of a batch: a change to some volumes of one VG. It fails independently of the others.
 type request struct {
-	view  *view.View
 	cause *executor.Cause
 	vols  []model.Volume
 	err   error
 }
 
 func newRequest(ctx context.Context, vols []model.Volume) request {
-	return request{view: view.Of(ctx), cause: executor.CauseOf(ctx), vols: vols}
+	return request{cause: executor.CauseOf(ctx), vols: vols}
 }
 
 func (r *request) common() *request { return r }
@@ -43,17 +42,7 @@ func submit[M member](ctx context.Context, ed *Editor, q *batch.Queue[M], own M,
 			return err
 		}
 		defer unlock()
-		members := take(mayJoin)
-		ctx := view.Ensure(context.WithoutCancel(ctx))
-		if len(members) == 1 {
-			serve(ctx, members)
-			return nil
-		}
-		ctx = view.New(ctx) // the first one's view may be older than what another has done
-		serve(ctx, members)
-		for _, m := range members {
-			ed.Catalog.Pass(ctx, m.common().view, vg)
-		}
+		serve(view.Ensure(context.WithoutCancel(ctx)), take(mayJoin))
 		return nil
 	})
 	if err != nil {

@@ -7,7 +7,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/journal"
@@ -57,7 +56,6 @@ func (ed *Editor) Resize(ctx context.Context, w activation.Owner, v model.Volume
 
 // ResizeFor is Resize for any owner of a hold.
 func (ed *Editor) ResizeFor(ctx context.Context, owner string, v model.Volume, size int64) error {
-	view.Refresh(ctx)
 	now, unlock, err := ed.lockForChange(ctx, v)
 	if err != nil {
 		return err

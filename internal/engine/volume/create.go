@@ -121,9 +121,8 @@ func (ed *Editor) lvcreate(ctx context.Context, want model.Volume, tags []string
 		return model.Volume{}, err
 	}
 	if slices.Contains(tags, model.TagRecord+model.ClusterRecord) {
-		// Its lock protects what all hosts and VGs have, so the rest of the view is stale too, and the caller reads all VGs next.
+		// Its lock protects what all hosts and VGs have, so what the view has from them is stale.
 		view.Refresh(ctx)
-		ctx = inventory.ListAllVGs(ctx)
 	}
 	v, found, err := ed.Catalog.FindLocked(ctx, want.VG, want.LV)
 	if err != nil {

@@ -273,7 +273,7 @@ func (ins *Inspector) Named(ctx context.Context, peer string, q api.WritersQuery
 			vols = append(vols, v)
 		}
 		ctx = ins.Searches.batches.JoinBatch(ctx, peer, q.Batch)
-		a.Uses, err = ins.localUses(inventory.ListAllVGs(view.Ensure(ctx)), ins.scanner(q.Passive), vols)
+		a.Uses, err = ins.localUses(view.Ensure(ctx), ins.scanner(q.Passive), vols)
 		return a, err
 	})
 }

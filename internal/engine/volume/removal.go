@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/journal"
@@ -135,9 +136,8 @@ func (r removalResult) errorFor(vols []model.Volume) error {
 	return api.Errorf(executor.KindOf(err), "cannot remove %s: %v", strings.Join(model.Names(left), ", "), err)
 }
 
-// lvremove runs cmd, and reads the VG again unless LVM names each volume as removed. The caller holds the VG lock.
+// lvremove runs cmd. The next listing decides what is left, unless LVM names each volume as removed. The caller holds the VG lock.
 func (ed *Editor) lvremove(ctx context.Context, vols []model.Volume, cmd run.Cmd) removalResult {
-	forget := ed.Catalog.BeforeRemoval(ctx, vols)
 	e, err := ed.Executor.Begin(ctx, "remove", cmd, vols, journal.HoldChange{}, executor.Journalled)
 	if err != nil {
 		return removalResult{left: vols, notRun: err}
@@ -145,7 +145,8 @@ func (ed *Editor) lvremove(ctx context.Context, vols []model.Volume, cmd run.Cmd
 	result := removalResult{failed: e.Err, timedOut: e.TimedOut() || lvm.MayBeContended(e.Err)}
 	unreported := func(v model.Volume) bool { return !lvm.ReportsRemoval(e.Res, v.LV) }
 	if e.Err == nil && !slices.ContainsFunc(vols, unreported) {
-		forget()
+		_, unread := ed.Catalog.List(ctx, vols[0].VG) // the last listing must not keep them
+		tolerate.Log(ctx, "list a volume group after a removal", unread)
 	} else {
 		result.left, result.unread = ed.remaining(ctx, vols)
 	}

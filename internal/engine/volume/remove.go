@@ -31,8 +31,7 @@ func (ed *Editor) Remove(ctx context.Context, w activation.Owner, v model.Volume
 	if err := ed.Inspector.Expendable(ctx, now, true); err != nil {
 		return err
 	}
-	view.Refresh(ctx) // a tag can be changed without the volume's lock
-	if now, err = ed.Catalog.Lookup(ctx, v.Name()); err != nil {
+	if now, err = ed.Catalog.Lookup(ctx, v.Name()); err != nil { // a tag can be changed without the volume's lock
 		return err
 	}
 	if !slices.Equal(now.TagsExceptMemory(), v.TagsExceptMemory()) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -35,10 +36,12 @@ func parseSegment(r row) (model.Segment, error) {
 	return model.Segment{Type: r.text("segtype"), Start: start, Size: size, Stripe: stripe, Devices: r.text("devices")}, errors.Join(startErr, sizeErr, stripeErr)
 }
 
-// Placement locates the listed volumes of one VG. It runs LVM only during a pvmove, or if a label cannot be read.
-func (l *LVM) Placement(ctx context.Context, vols []model.Volume) (p Placement, err error) {
+// Placement locates the listed volumes of one VG. starts has pe_start of the devices for which the caller knows it.
+// It runs LVM only during a pvmove, or if the label of another device cannot be read.
+func (l *LVM) Placement(ctx context.Context, vols []model.Volume, starts map[string]int64) (p Placement, err error) {
 	p = Placement{map[string]Extent{}, map[string][]Extent{}}
 	loc := locator{LVM: l, starts: map[string]int64{}}
+	maps.Copy(loc.starts, starts)
 	for _, v := range vols {
 		var areas []Extent
 		var size int64

@@ -88,7 +88,19 @@ func (l *LVM) Inventory(ctx context.Context, vgs ...string) (vols []model.Volume
 	if len(vgs) == 0 {
 		return nil, nil, unlocked, nil
 	}
-	cmd := reportCmd("lvs", lvFields+",vg_seqno", vgs...)
+	return l.inventory(ctx, reportCmd("lvs", lvFields+",vg_seqno", vgs...), vgs)
+}
+
+// InventoryWithoutLock is Inventory of one VG for a display. It neither takes nor awaits a lock, and so omits the sequence number,
+// on which a removal can depend.
+func (l *LVM) InventoryWithoutLock(ctx context.Context, vg string) (vols []model.Volume, exists bool, err error) {
+	vols, missing, _, err := l.inventory(ctx, withoutLock(reportCmd("lvs", lvFields, vg)), []string{vg})
+	return vols, len(missing) == 0, err
+}
+
+func (l *LVM) inventory(
+	ctx context.Context, cmd run.Cmd, vgs []string,
+) (vols []model.Volume, missing []string, unlocked Unlocked, err error) {
 	res, runErr := l.runner.Run(ctx, cmd)
 	res = withLog(res)
 	missing, err = absent(Classify(cmd, res, runErr))
@@ -101,27 +113,6 @@ func (l *LVM) Inventory(ctx context.Context, vgs ...string) (vols []model.Volume
 		}
 	}
 	return vols, missing, readUnlocked(string(res.Stderr)), nil
-}
-
-// AllVolumes reads every visible VG with one lvs call, for which LVM acquires its global lock.
-func (l *LVM) AllVolumes(ctx context.Context) (vols []model.Volume, unlocked Unlocked, err error) {
-	return l.allVolumes(ctx, reportCmd("lvs", lvFields+",vg_seqno"))
-}
-
-// AllVolumesWithoutLock is AllVolumes for a display. It neither takes nor awaits a lock, and so omits the sequence numbers,
-// on which a removal can depend.
-func (l *LVM) AllVolumesWithoutLock(ctx context.Context) ([]model.Volume, error) {
-	vols, _, err := l.allVolumes(ctx, withoutLock(reportCmd("lvs", lvFields)))
-	return vols, err
-}
-
-func (l *LVM) allVolumes(ctx context.Context, cmd run.Cmd) (vols []model.Volume, unlocked Unlocked, err error) {
-	res, err := l.runner.Run(ctx, cmd)
-	res = withLog(res)
-	if err = Classify(cmd, res, err); err == nil {
-		vols, err = parseVolumes(res)
-	}
-	return vols, readUnlocked(string(res.Stderr)), err
 }
 
 func parseVolumes(res run.Result) ([]model.Volume, error) {

@@ -21,6 +21,8 @@ type Metadata struct {
 	Volumes []model.Volume // the visible ones, sorted by name
 	// Sequence is vg_seqno.
 	Sequence int64
+	// DataStarts has pe_start of each PV in bytes, by device.
+	DataStarts map[string]int64
 }
 
 // ErrUnusual is in the chain of an error if only LVM can list this version of a VG.

@@ -15,7 +15,6 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/refuse"
-	"virtlvm/internal/engine/inventory"
 )
 
 // Types declares the command types of this package.
@@ -144,7 +143,7 @@ func (k deleter) plan(ctx context.Context, a api.GuestDeleteArgs) (command.Plan,
 	if a.Discard && a.KeepVolumes {
 		return command.Plan{}, refuse.BadRequest("--discard and --keep-volumes cannot be used together")
 	}
-	ctx = k.silenceJudge().Planning(inventory.IgnoreOtherCommands(ctx))
+	ctx = k.silenceJudge().Planning(ctx)
 	k.isPlanning = true
 	p, err := k.survey(ctx, lookup.Query{Name: a.Guest}, scope{Keep: a.KeepVolumes, Disks: a.Disks})
 	if err != nil {

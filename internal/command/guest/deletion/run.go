@@ -55,7 +55,6 @@ func (k deleter) existing(ctx context.Context, p plan, selected func(image) bool
 
 // start does steps 1 and 2.
 func (k deleter) start(ctx context.Context, r *run) error {
-	ctx = inventory.IgnoreOtherCommands(ctx)
 	p := r.Plan
 	w := r.Owner()
 	if err := k.lockAndCompare(ctx, w, p); err != nil {
@@ -185,7 +184,6 @@ func (k deleter) progressByRecord(ctx context.Context, key string, p plan, start
 
 // finish does steps 3 to 5. A cancellation ends its retries even after the commit point, because any host can finish the deletion.
 func (k deleter) finish(ctx context.Context, r *run) error {
-	ctx = inventory.IgnoreOtherCommands(ctx)
 	p := r.Plan
 	remaining, err := k.existing(ctx, p, isDoomed)
 	if err != nil {

@@ -133,7 +133,7 @@ func (k unregister) finish(ctx context.Context, r *membership.Run) error {
 }
 
 func (k unregister) apply(ctx context.Context, cmd command.Command, plan membership.Plan) error {
-	err := k.Registry.Unregister(inventory.IgnoreOtherCommands(ctx), activation.Owner{Key: cmd.Key, Guest: plan.UUID}, plan.UUID, plan.Record)
+	err := k.Registry.Unregister(ctx, activation.Owner{Key: cmd.Key, Guest: plan.UUID}, plan.UUID, plan.Record)
 	if err != nil && !inventory.IsGone(err) { // an earlier attempt may have removed the record
 		return err
 	}
