@@ -354,7 +354,9 @@ func (e *Engine) wireGuests(d Deps) {
 		Guests: d.Guests, Runs: d.Runs, AbortJob: d.AbortJob, SetPaused: d.SetPaused,
 		Observer: e.Observer, Catalog: e.Catalog, LVM: d.LVM, Gate: d.Gate, Libvirt: d.Sources,
 	}
-	e.Extender = &growth.Extender{Env: e.Env, Holds: e.Holds, Executor: e.Executor, Remote: e.Remote, Scope: e.Scope, LVM: d.LVM, Guests: d.Guests}
+	e.Extender = &growth.Extender{
+		Env: e.Env, Holds: e.Holds, Executor: e.Executor, Remote: e.Remote, Scope: e.Scope, Catalog: e.Catalog, LVM: d.LVM, Guests: d.Guests,
+	}
 	e.Source = &migration.Source{
 		Env: e.Env, Holds: e.Holds, Executor: e.Executor, Observer: e.Observer, Catalog: e.Catalog,
 		History: e.History, Protocols: e.Protocols, Reconciler: e.Reconciler, Acquirer: e.Acquirer, Tracker: e.Tracker,

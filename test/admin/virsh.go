@@ -95,6 +95,9 @@ func (a *administrator) edit() {
 	if a.chance(70) {
 		a.stop(g)
 	}
+	if a.chance(30) { // while the other hosts still have the former definition
+		a.backUp(g)
+	}
 }
 
 // rename renames a guest on one host, where it may only appear to be shut off.

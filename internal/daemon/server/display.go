@@ -10,9 +10,8 @@ import (
 	"virtlvm/internal/base/view"
 )
 
-// displayRoutes only show what they read, so they list the volumes without the lock of a VG. That is faster, keeps no thin
-// volume from growing, and works while another host keeps the lock. The query for free space is not among them, because
-// it also renews the figures of the alarms.
+// displayRoutes only show what they read, so they never wait for the lock of a VG, which another host may keep. The query for
+// free space is not among them, because it also renews the figures of the alarms.
 var displayRoutes = []string{
 	api.RouteVolumes, api.RouteVolume, api.RouteGuests, api.RouteGuestDirectory, api.RouteClusterGuests, api.RouteGuestSettings,
 	api.RouteGuestAddresses, api.RouteGuestResources, api.RouteSnapshots, api.RouteBackups, api.RouteBackupStatus,

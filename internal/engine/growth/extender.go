@@ -17,6 +17,7 @@ import (
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/journal"
 	"virtlvm/internal/san/lvm"
@@ -30,6 +31,7 @@ type Extender struct {
 	Executor *executor.Executor
 	Remote   *executor.Remote
 	Scope    *locking.Scope
+	Catalog  *inventory.Catalog
 	LVM      env.LVM
 	Guests   env.Guests
 
@@ -104,8 +106,11 @@ func (x *Extender) Size(v model.Volume) (int64, error) {
 	}
 }
 
-// Describe reads the current metadata of a volume.
+// Describe reads the current metadata of a volume. Its lvs does not wait for one that is already running.
 func (x *Extender) Describe(ctx context.Context, v model.Volume) (model.Volume, error) {
+	if listing := x.Catalog.ListWithoutLVM(ctx, v.VG); listing != nil && listing.ByName[v.LV].ID == v.ID {
+		return listing.ByName[v.LV], nil
+	}
 	all, _, _, err := x.LVM.Inventory(ctx, v.VG)
 	if i := slices.IndexFunc(all, func(o model.Volume) bool { return o.ID == v.ID }); i >= 0 {
 		return all[i], err

@@ -107,25 +107,39 @@ func (ct *Catalog) All(ctx context.Context) ([]*Listing, error) {
 	return all, nil
 }
 
+// ListWithoutLVM is List, but returns nil instead of running lvs. It also works while an LVM command hangs on the VG.
+func (ct *Catalog) ListWithoutLVM(ctx context.Context, vg string) *Listing {
+	read := ct.reads.Add(1)
+	return ct.direct(ctx, vg, ct.version(ctx, vg), read)
+}
+
 // current returns the listing of a version or a later one. read is the number that the caller drew before it read the version.
 func (ct *Catalog) current(ctx context.Context, vg string, version vgread.Version, read uint64) (*Listing, error) {
+	if inv := ct.direct(ctx, vg, version, read); inv != nil {
+		return inv, nil
+	}
+	return ct.report(ctx, vg)
+}
+
+// direct is current without LVM. It returns nil if that is impossible.
+func (ct *Catalog) direct(ctx context.Context, vg string, version vgread.Version, read uint64) *Listing {
 	last := ct.cached(vg)
 	if version == "" || !ct.couldLock(vg, last) {
-		return ct.report(ctx, vg)
+		return nil
 	}
 	if last.isCurrent(version) {
-		return ct.register(last, read), nil
+		return ct.register(last, read)
 	}
 
 	text := ct.readText(ctx, vg)
 	if text == nil {
-		return ct.report(ctx, vg)
+		return nil
 	}
 	if last := ct.cached(vg); last.isCurrent(text.Version) && !last.Unlocked { // another caller was faster
-		return ct.register(last, read), nil
+		return ct.register(last, read)
 	}
 	header := Listing{VG: vg, Sequence: text.Sequence, lockType: text.VG.LockType, version: text.Version, dataStarts: text.DataStarts}
-	return ct.register(newListing(header, text.Volumes), read), nil
+	return ct.register(newListing(header, text.Volumes), read)
 }
 
 // couldLock reports whether LVM would get the lock of a VG, as far as this host knows without running a program. If not, only lvs
