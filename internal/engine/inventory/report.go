@@ -11,16 +11,17 @@ import (
 	"virtlvm/internal/engine/executor"
 )
 
-// unlockedKey is the key of a listing in a view. Only one that was read without the lock of its VG is kept there.
-type unlockedKey struct {
+// viewKey is the key of a listing in a view. Only one on which nothing is decided is kept there.
+type viewKey struct {
 	catalog *Catalog
 	vg      string
 }
 
 // report lists a VG with lvs. LVM waits 23 seconds for a lock that another host keeps, so an operation accepts one Unlocked listing
-// until it changes the VG, and a display does not ask for the lock.
+// until it changes the VG, and a display does not ask for the lock. The previews of a batch share any listing, because each of their
+// commands makes its plan again.
 func (ct *Catalog) report(ctx context.Context, vg string) (*Listing, error) {
-	key := unlockedKey{ct, vg}
+	key := viewKey{ct, vg}
 	now := view.Stamp{Version: ct.Queues.Changes(vg), At: ct.Uptime()}
 	if inv, found := view.Peek[*Listing](ctx, key, now); found {
 		return inv, nil
@@ -30,7 +31,8 @@ func (ct *Catalog) report(ctx context.Context, vg string) (*Listing, error) {
 	}
 
 	inv, err := ct.Report(ctx, vg)
-	if inv != nil && inv.Unlocked {
+	isPreview := view.BatchOf(ctx) != ""
+	if inv != nil && (inv.Unlocked || isPreview) {
 		view.Offer(ctx, key, now, inv)
 	}
 	return inv, err

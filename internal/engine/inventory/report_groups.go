@@ -55,7 +55,7 @@ func (ct *Catalog) ReportGroups(ctx context.Context) ([]lvm.VG, error) {
 	}
 	defer api.WaitingFor(ctx, "LVM to read the volume groups")()
 	if view.IsDisplay(ctx) {
-		return view.Read(ctx, unlockedKey{ct, ""}, view.Stamp{At: ct.Uptime()}, func() ([]lvm.VG, error) {
+		return view.Read(ctx, viewKey{ct, ""}, view.Stamp{At: ct.Uptime()}, func() ([]lvm.VG, error) {
 			all, err := ct.LVM.VGsWithoutLock(ctx)
 			ct.noteIfHung(err)
 			return all, err
