@@ -85,8 +85,12 @@ func (a *administrator) recoverHost() {
 	a.observe()
 }
 
-// removeHost retires the failed host, and replaces it with a new one of the same name.
+// removeHost retires the failed host, and replaces it with a new one of the same name. If all hosts are up, it usually fails
+// one first, and otherwise expects a refusal.
 func (a *administrator) removeHost() {
+	if a.failed == "" && a.chance(70) {
+		a.failHost()
+	}
 	host := cmp.Or(a.failed, a.anyHost())
 	if !a.neutral(api.KindHostRemove, api.HostRemoveArgs{Host: host}) {
 		return

@@ -8,6 +8,8 @@ import (
 	"virtlvm/internal/api"
 )
 
+const limitsAction = "guest.limits"
+
 // limitGuest sets or removes the limits, which later steps then meet, and checks that each disk has them.
 func (a *administrator) limitGuest() {
 	g := a.awakeGuest()
@@ -16,7 +18,7 @@ func (a *administrator) limitGuest() {
 		limit.IOPS = int64(100_000 + a.random.IntN(1000))
 	}
 	args := api.GuestSetArgs{Guest: g.name, LimitChange: api.LimitChange{DiskLimit: &limit, CPUWeight: new(pick(a, []int{0, 50, 200}))}}
-	command(a, api.KindGuestSet, args, func(_ api.GuestSetResult, c api.Command) {
+	isSet := command(a, api.KindGuestSet, args, func(_ api.GuestSetResult, c api.Command) {
 		dom := a.definition(c.Executor, g)
 		if dom == nil || limit.IOPS == 0 || a.hostile {
 			return
@@ -26,6 +28,7 @@ func (a *administrator) limitGuest() {
 			violated("a disk limit does not cover all disks: %d of %d in %s", limited, len(disks), g.name)
 		}
 	})
+	a.tally.count(limitsAction, isSet)
 }
 
 // pauseGuest pauses a guest and resumes it.

@@ -6,6 +6,8 @@ import (
 	"virtlvm/internal/api"
 )
 
+const rulesAction = "guest.rules"
+
 // placeGuests gives guests a placement rule, and tries to break it with the commands that place or move them. It removes the rule
 // again, because the other steps expect that any host may run a guest.
 func (a *administrator) placeGuests() {
@@ -20,7 +22,9 @@ func (a *administrator) placeGuests() {
 }
 
 func (a *administrator) setRules(g *guest, change api.RuleChange) bool {
-	return a.neutral(api.KindGuestSet, api.GuestSetArgs{Guest: g.name, RuleChange: change})
+	isSet := a.neutral(api.KindGuestSet, api.GuestSetArgs{Guest: g.name, RuleChange: change})
+	a.tally.count(rulesAction, isSet)
+	return isSet
 }
 
 // dropRules tries again while a scheduled backup may be using the guest.
