@@ -20,12 +20,20 @@ func (guestAttach) explain(_ context.Context, d *command.Description, p attachPl
 }
 
 func (guestDetach) explain(_ context.Context, d *command.Description, p detachPlan) error {
-	drive := nameOfDrive(p.Target, p.Eject) + period(p.Live, p.Config, p.isRunning)
-	change := d.Change(command.GuestObject(p.Guest, p.UUID), drive, cmp.Or(p.Volume, "a medium"), "")
+	if p.Defined == nil {
+		p.describeRemoval(d, period(p.Live, p.Config, p.isRunning))
+		return nil
+	}
+	p.describeRemoval(d, inRunningGuest)
+	p.inDefinition().describeRemoval(d, inDefinition)
+	return nil
+}
+
+func (p detachPlan) describeRemoval(d *command.Description, where string) {
+	change := d.Change(command.GuestObject(p.Guest, p.UUID), nameOfDrive(p.Target, p.Eject)+where, cmp.Or(p.Volume, "a medium"), "")
 	if p.Volume != "" {
 		change.Detail = "the volume is kept"
 	}
-	return nil
 }
 
 func (addDisk) explain(_ context.Context, d *command.Description, p addDiskPlan) error {
@@ -45,13 +53,19 @@ func nameOfDrive(target string, isCD bool) string {
 	return "disk " + target
 }
 
+// These follow the name of a drive.
+const (
+	inRunningGuest = ", in the running guest"
+	inDefinition   = ", in the definition"
+)
+
 // period qualifies a change that only the running guest gets, or only its definition.
 func period(live, config, isRunning bool) string {
 	switch {
 	case !config:
-		return ", in the running guest"
+		return inRunningGuest
 	case !live && isRunning:
-		return ", in the definition"
+		return inDefinition
 	}
 	return ""
 }

@@ -95,3 +95,21 @@ func TestRevertAndRestoreKeepPendingChanges(t *testing.T) {
 		check()
 	})
 }
+
+func TestPlanOfADetachShowsBothTargets(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		s.AddGuest(1)
+		s.Must(api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-a"})
+		s.AddVolume("vg_san", "data", rig.Size)
+		s.Must(api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/data", Format: "raw", Target: "vdb", Live: true})
+		s.Must(api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/data", Format: "raw", Target: "vdc", Config: true})
+
+		plan, err := s.Plan("kvm-a", api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vg_san/data", Live: true, Config: true})
+
+		require.NoError(t, err)
+		require.Len(t, plan.Changes, 2)
+		assert.Equal(t, "disk vdb, in the running guest", plan.Changes[0].Property)
+		assert.Equal(t, "disk vdc, in the definition", plan.Changes[1].Property)
+	})
+}
