@@ -217,12 +217,30 @@ func (u *updater) start(ctx context.Context) error {
 // asksForReboot keeps a change of tags, for example, from applying what somebody else has left pending.
 func (u *updater) asksForReboot() bool {
 	prior, next := u.reached, u.next
-	awaitsSize := next.resizes(*prior) && slices.ContainsFunc(u.settings.Pending, concernsSize)
-	awaitsInterface := !next.Interfaces.Equal(prior.Interfaces) && slices.ContainsFunc(u.settings.Pending, concernsInterface)
+	pending := pendingKinds(u.settings)
+	awaitsSize := next.resizes(*prior) && slices.Contains(pending, api.PendingSize)
+	awaitsInterface := !next.Interfaces.Equal(prior.Interfaces) && slices.Contains(pending, api.PendingInterface)
 	return !prior.AllowReboot.ValueBool() || awaitsSize || awaitsInterface || !next.CPU.Equal(prior.CPU)
 }
 
-func concernsInterface(pending string) bool { return strings.HasPrefix(pending, "interface ") }
+// pendingKinds returns the kinds of the pending changes. Release 0.6.0 only describes them, but its wording no longer changes.
+func pendingKinds(settings api.GuestSettings) (kinds []string) {
+	if len(settings.PendingKinds) > 0 {
+		return settings.PendingKinds
+	}
+	for _, change := range settings.Pending {
+		what, _, _ := strings.Cut(change, ":")
+		switch {
+		case strings.Contains(what, "CPUs"), strings.Contains(what, "memory"):
+			kinds = append(kinds, api.PendingSize)
+		case strings.HasPrefix(what, "interface "):
+			kinds = append(kinds, api.PendingInterface)
+		default:
+			kinds = append(kinds, api.PendingOther)
+		}
+	}
+	return kinds
+}
 
 // finish fills in what the plan has left unknown.
 func (u *updater) finish(ctx context.Context) error {

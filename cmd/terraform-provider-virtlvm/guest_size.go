@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
 	"github.com/hashicorp/terraform-plugin-framework/types"
@@ -64,12 +63,6 @@ func (m guest) sizeChanges(name string, now api.GuestSettings) api.GuestSetArgs 
 func (m guest) resizes(prior guest) bool {
 	a := m.sizeChanges("", prior.sizeSettings())
 	return a.CPUs != 0 || a.Memory != 0 || a.MaxCPUs != 0 || a.MaxMemory != 0
-}
-
-// concernsSize reports whether a pending change is one of the CPUs or the memory.
-func concernsSize(pending string) bool {
-	what, _, _ := strings.Cut(pending, ":")
-	return strings.Contains(what, "CPUs") || strings.Contains(what, "memory")
 }
 
 // resizeNeedsReboot asks the daemon whether the running guest cannot take its new size at once. In doubt, it returns true.

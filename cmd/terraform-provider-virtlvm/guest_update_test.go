@@ -145,3 +145,11 @@ func TestGrowthRebootsOnlyIfPending(t *testing.T) {
 	assert.False(t, announcesReboot(api.DetailLive))
 	assert.True(t, announcesReboot(""))
 }
+
+func TestPendingChangesAreParsedOnlyWithoutTheirKinds(t *testing.T) {
+	settings := api.GuestSettings{Pending: []string{"maximum memory: 2G", "interface 52:54:00:00:00:01: lan", `description: "CPUs"`}}
+	assert.Equal(t, []string{api.PendingSize, api.PendingInterface, api.PendingOther}, pendingKinds(settings))
+
+	settings.PendingKinds = []string{api.PendingOther}
+	assert.Equal(t, settings.PendingKinds, pendingKinds(settings))
+}

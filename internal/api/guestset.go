@@ -127,9 +127,19 @@ type GuestSettings struct {
 	Online GuestSize `json:"online,omitzero"`
 	// Pending says in words how the definition differs from the running guest, which gets it at its next start.
 	Pending []string `json:"pending,omitempty"`
+	// PendingKinds has each kind of the pending changes once: "size" (CPUs or memory), "interface" or "other". Later releases may
+	// add kinds. Release 0.6.0 reports none.
+	PendingKinds []string `json:"pending_kinds,omitempty"`
 	// The state of its guest agent, one of "connected", "disconnected". Absent unless its CPUs are running.
 	Agent string `json:"agent,omitempty"`
 }
+
+// Values of GuestSettings.PendingKinds.
+const (
+	PendingSize      = "size"
+	PendingInterface = "interface"
+	PendingOther     = "other"
+)
 
 // Values of GuestSettings.Agent.
 const (

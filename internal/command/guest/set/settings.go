@@ -86,7 +86,7 @@ func (k guestSet) localSettings(ctx context.Context, _ string, query api.GuestQu
 		return settings, err
 	}
 	settings.Agent = agentState(live)
-	settings.Pending, err = domainedit.Differences(live.XML, xml)
+	settings.Pending, settings.PendingKinds, err = domainedit.Pending(live.XML, xml)
 	if err != nil {
 		return settings, err
 	}

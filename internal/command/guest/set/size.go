@@ -144,6 +144,10 @@ func (k guestSet) addOnline(ctx context.Context, settings *api.GuestSettings, uu
 
 	// The agent counts whole blocks of memory.
 	settings.Online = api.GuestSize{CPUs: min(online.CPUs, plugged.CPUs), Memory: min(online.Memory, plugged.Memory)}
-	settings.Pending = append(settings.Pending, domainedit.Offline(plugged, online)...)
+	offline := domainedit.Offline(plugged, online)
+	settings.Pending = append(settings.Pending, offline...)
+	if len(offline) > 0 && !slices.Contains(settings.PendingKinds, api.PendingSize) {
+		settings.PendingKinds = append(settings.PendingKinds, api.PendingSize)
+	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package domainedit
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -19,6 +20,23 @@ func Differences(earlier, definition []byte) ([]string, error) {
 
 // DifferencesIn is Differences for the selected settings.
 func DifferencesIn(earlier, definition []byte, isSelected func(Setting) bool) ([]string, error) {
+	c, err := compareAll(earlier, definition, isSelected)
+	if err != nil {
+		return nil, err
+	}
+	return c.texts, nil
+}
+
+// Pending is Differences, and also returns their kinds; see api.GuestSettings.PendingKinds.
+func Pending(status, definition []byte) (texts, kinds []string, _ error) {
+	c, err := compareAll(status, definition, func(Setting) bool { return true })
+	if err != nil {
+		return nil, nil, err
+	}
+	return c.texts, c.kinds, nil
+}
+
+func compareAll(earlier, definition []byte, isSelected func(Setting) bool) (*comparison, error) {
 	before, err := read(earlier)
 	if err != nil {
 		return nil, err
@@ -36,7 +54,7 @@ func DifferencesIn(earlier, definition []byte, isSelected func(Setting) bool) ([
 			c.compare(setting)
 		}
 	}
-	return c.texts, nil
+	return c, nil
 }
 
 // comparison collects the differences between two guests. It leaves out what follows from another difference.
@@ -45,13 +63,20 @@ type comparison struct {
 	old, wanted *etree.Element // their <domain>
 	from, to    api.GuestSettings
 	texts       []string
+	kinds       []string // of the texts, each once
 }
 
 func (c *comparison) compare(s Setting) {
+	known := len(c.texts)
 	if s.inResult != nil {
 		s.inResult(c, s.Name)
 	} else if s.read != nil {
 		c.differ(s.Name, s.read(c.from), s.read(c.to))
+	}
+
+	kind := cmp.Or(s.pendingKind, api.PendingOther)
+	if len(c.texts) > known && !slices.Contains(c.kinds, kind) {
+		c.kinds = append(c.kinds, kind)
 	}
 }
 

@@ -26,6 +26,8 @@ type Setting struct {
 	IsLimit bool
 
 	section section
+	// pendingKind is its value in api.GuestSettings.PendingKinds, or empty for api.PendingOther.
+	pendingKind string
 	// read returns the value in words, or "" for none. It is all that a plain setting needs in order to be listed.
 	read func(api.GuestSettings) string
 	// inPlan and inResult replace read in one of the lists.
@@ -67,30 +69,34 @@ const (
 var settingTable = []Setting{
 	{
 		Name: SettingCPUs, AppliesLive: true, ConflictsWithSavedMemory: true, DependsOnHosts: true, section: sectionSize,
+		pendingKind: api.PendingSize,
 		IsRequested: func(a api.GuestSetArgs) bool { return a.CPUs != 0 },
 		read:        func(s api.GuestSettings) string { return unlessZero(s.CPUs, strconv.Itoa) },
 	},
 	{
 		Name: SettingMemory, AppliesLive: true, ConflictsWithSavedMemory: true, DependsOnHosts: true, section: sectionSize,
+		pendingKind: api.PendingSize,
 		IsRequested: func(a api.GuestSetArgs) bool { return a.Memory != 0 },
 		read:        func(s api.GuestSettings) string { return unlessZero(s.Memory, api.FormatSize) },
 		inResult:    (*comparison).memory,
 	},
 	{
 		Name: "maximum CPUs", ConflictsWithSavedMemory: true, DependsOnHosts: true, section: sectionSize,
+		pendingKind: api.PendingSize,
 		IsRequested: func(a api.GuestSetArgs) bool { return a.MaxCPUs != 0 },
 		inPlan:      maxCPUChanges,
 		inResult:    (*comparison).maxCPUs,
 	},
 	{
 		Name: "maximum memory", ConflictsWithSavedMemory: true, DependsOnHosts: true, section: sectionSize,
+		pendingKind: api.PendingSize,
 		IsRequested: func(a api.GuestSetArgs) bool { return a.MaxMemory != 0 },
 		inPlan:      maxMemoryChanges,
 		inResult:    (*comparison).maxMemory,
 	},
 	{Name: "CPU topology", inResult: (*comparison).topology},
 	{Name: "NUMA cells", inResult: (*comparison).cells},
-	{Name: "current memory", inResult: (*comparison).balloon},
+	{Name: "current memory", pendingKind: api.PendingSize, inResult: (*comparison).balloon},
 	{
 		Name: "CPU model", ConflictsWithSavedMemory: true, DependsOnHosts: true, section: sectionPlatform,
 		IsRequested: func(a api.GuestSetArgs) bool { return a.CPU != "" },
@@ -132,6 +138,7 @@ var settingTable = []Setting{
 	},
 	{
 		Name: "interface", AppliesLive: true, ConflictsWithSavedMemory: true, DependsOnHosts: true, section: sectionNetwork,
+		pendingKind: api.PendingInterface,
 		IsRequested: changesInterfaces,
 		inPlan:      interfaceChanges,
 		inResult:    (*comparison).interfaces,

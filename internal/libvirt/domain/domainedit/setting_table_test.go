@@ -72,3 +72,19 @@ func TestDifferencesInSelectsSettings(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, []string{"boot order: cdrom instead of disk"}, pending)
 }
+
+func TestPendingHasEachKindOnce(t *testing.T) {
+	const running = "<domain><vcpu>1</vcpu><memory>1048576</memory></domain>"
+	const nic = "<devices><interface type='network'><mac address='52:54:00:00:00:01'/><source network='lan'/></interface></devices>"
+	for definition, want := range map[string][]string{
+		"<vcpu>1</vcpu><memory>1048576</memory>":                                nil,
+		"<vcpu>2</vcpu><memory>2097152</memory>":                                {api.PendingSize},
+		"<vcpu>1</vcpu><memory>1048576</memory>" + nic:                          {api.PendingInterface},
+		"<vcpu>1</vcpu><memory>1048576</memory><description>CPUs</description>": {api.PendingOther},
+		"<vcpu>2</vcpu><memory>1048576</memory>" + nic:                          {api.PendingSize, api.PendingInterface},
+	} {
+		_, kinds, err := Pending([]byte(running), []byte("<domain>"+definition+"</domain>"))
+		require.NoError(t, err)
+		assert.Equal(t, want, kinds, definition)
+	}
+}
