@@ -58,6 +58,8 @@ func CodeOf(err error) string {
 type Usage struct {
 	State  string `json:"state"`            // predicate of the volume, such as "is used by guest vm1"
 	Advice string `json:"advice,omitempty"` // what an administrator can do
+	// ByCommand is set if a command has the volume, and so releases it when it ends. Release 0.6.0 never sets it.
+	ByCommand bool `json:"by_command,omitempty"`
 }
 
 // UsageOf returns the Usage of the first Error in the chain of err, or nil.

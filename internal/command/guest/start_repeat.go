@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/command"
@@ -39,8 +37,7 @@ func (k start) repeatOrFail(ctx context.Context, c command.Command, p startPlan,
 	if p.Refused.IsZero() {
 		p.Refused = k.Now()
 	}
-	printed := reason.Message // libvirt relays only the text of the hook, so there is no code to compare
-	metCommand := strings.Contains(printed, model.RecordLV(p.UUID)+" is held") && strings.Contains(printed, "is used by command")
+	metCommand := k.Engine.StartMetCommand(p.UUID) // libvirt relays only the text of the hook
 	isWanted := c.Cancelled == "" && !c.Rebooted
 	if !metCommand || !isWanted || k.Now().Sub(p.Refused) >= wait.Patience {
 		return p.failed(reason)

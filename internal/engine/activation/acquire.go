@@ -6,6 +6,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -35,6 +36,8 @@ type Acquirer struct {
 	Reconciler *Reconciler
 	Writing    WritingFunc
 	Requested  RequestedFunc
+
+	metCommand sync.Map // by the UUID of a guest; see Commands.StartMetCommand
 }
 
 // Request describes on whose behalf volumes are acquired.

@@ -27,7 +27,7 @@ func (aq *Acquirer) acquireContended(ctx context.Context, t Request, vg string, 
 	}
 	contended := aq.Remote.Configured() && api.KindOf(err) == api.KindHeld && aq.Locks.For(vg).Capabilities().Retention
 	if contended {
-		if err := aq.requestRelease(ctx, needs, err); err != nil {
+		if err := aq.requestRelease(ctx, t.Owner, needs, err); err != nil {
 			return nil, err
 		}
 		got, err = aq.Acquire(ctx, t, vg, needs)
@@ -35,9 +35,16 @@ func (aq *Acquirer) acquireContended(ctx context.Context, t Request, vg string, 
 	return got, err
 }
 
+// StartMetCommand reports whether the hook has last refused a guest because a command of another host had its record. It does so
+// only once for each refusal, and not after a restart of the daemon.
+func (co *Commands) StartMetCommand(uuid string) bool {
+	_, hasMet := co.Acquirer.metCommand.LoadAndDelete(uuid)
+	return hasMet
+}
+
 // requestRelease asks the holders to release the volumes. It returns nil if a retry may succeed, also because they
 // have released them meanwhile, and otherwise the refusal with the holder's reason.
-func (aq *Acquirer) requestRelease(ctx context.Context, needs []model.Need, refused error) error {
+func (aq *Acquirer) requestRelease(ctx context.Context, owner string, needs []model.Need, refused error) error {
 	for _, n := range needs {
 		v := n.Volume
 		holders, err := aq.Locks.Holders(ctx, v)
@@ -56,6 +63,9 @@ func (aq *Acquirer) requestRelease(ctx context.Context, needs []model.Need, refu
 			err := api.CallRelease.Send(short, aq.Remote, h.Host, api.ReleaseRequest{Volume: v.Name(), VGUUID: v.ID.VG, LVUUID: v.ID.LV})
 			cancel()
 			if err != nil {
+				if v.LV == model.RecordLV(owner) && isKeptByCommand(err) {
+					aq.metCommand.Store(owner, true)
+				}
 				return keptByPeer(v, h.Host, h.Text(aq.Now()), refused, err)
 			}
 		}

@@ -11,6 +11,7 @@ import (
 
 // AcquireDomain acquires all volumes of a guest or none, and returns the images that it found.
 func (aq *Acquirer) AcquireDomain(ctx context.Context, t Request, walks []inventory.Walk) ([]inventory.Image, error) {
+	aq.metCommand.Delete(t.Owner)
 	return untilUnchanged(ctx, func() ([]inventory.Image, error) {
 		images, acquired, err := aq.acquireChains(ctx, t, walks)
 		if err != nil {

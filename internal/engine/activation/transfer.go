@@ -111,7 +111,10 @@ func (tf *Transfers) releasable(v model.Volume, a model.Actual, operator bool) (
 				"release it with %s, or use 'virtlvm lock transfer'", api.AdviseOn(tf.Host, "virtlvm volume deactivate %s", v.Name())))
 		default:
 			if !model.IsGuest(h.Owner) {
-				return h, usageError(api.KindInUse, v, "is used", tf.Host, "by "+h.Subject(), api.Text{})
+				refusal := usageError(api.KindInUse, v, "is used", tf.Host, "by "+h.Subject(), api.Text{})
+				_, _, isCommand := model.CommandOf(h.Owner)
+				refusal.Usage.ByCommand = isCommand
+				return h, refusal
 			}
 			if h.Phase == model.PhaseIncoming {
 				return h, api.Errorf(api.KindInUse, "guest %s is being migrated to %s; if the migration has just finished, try again in a moment", message.Quote(h.Guest), tf.Host)

@@ -48,6 +48,7 @@ type Engine interface {
 	FreeFor(ctx context.Context, owner string, v model.Volume, role model.Role) error
 	FreeEach(ctx context.Context, owner string, vols []model.Volume, role model.Role) (map[model.VolumeID]error, error)
 	StartNeeds(ctx context.Context, dom *domain.Domain) ([]model.Need, error)
+	StartMetCommand(uuid string) bool
 	Acquire(ctx context.Context, w activation.Owner, name string, role model.Role) (model.Volume, error)
 	ReleaseHolds(ctx context.Context, key string) error
 	Readers(ctx context.Context, root, vg string) func(lv string) storage.Reader
