@@ -19,6 +19,8 @@ type Caller struct {
 	delegate *api.Delegate // nil unless the rights come from grants
 	// parents are the types of the commands that have submitted this one, or the first word of a service's purpose.
 	parents []string
+	// parentID is that of the last of the parents, if it is a command of this host, and otherwise 0.
+	parentID int64
 }
 
 type role int
@@ -38,8 +40,9 @@ var userCause = regexp.MustCompile(`^operator uid (\d+)(?: \(([^(),]+)\))?(.*)`)
 func CallerIn(cause string) Caller {
 	var c Caller
 	for _, parent := range strings.Split(cause, ", ")[1:] {
-		name, _, _ := strings.Cut(parent, " ")
+		name, id, _ := strings.Cut(parent, " ")
 		c.parents = append(c.parents, name)
+		c.parentID, _ = strconv.ParseInt(id, 10, 64) //nolint:errcheck // it is a purpose, or a host follows
 	}
 	if cause == "" {
 		return c
@@ -105,6 +108,7 @@ func WithCause(ctx context.Context, cause string) context.Context {
 	}
 
 	outer.parents = nil
+	outer.parentID = 0
 	outer.role = min(outer.role, roleDaemon)
 	return withCaller(ctx, outer)
 }
@@ -129,6 +133,19 @@ func ByRoot(ctx context.Context) bool { return callerOf(ctx).role == roleRoot }
 // IsPartOf reports whether the command that is being planned is a sub-command of one of some kinds, at any depth.
 func IsPartOf(ctx context.Context, kinds ...string) bool {
 	return slices.ContainsFunc(callerOf(ctx).parents, func(parent string) bool { return slices.Contains(kinds, parent) })
+}
+
+// Parent returns the command of a type that has submitted the one that is being planned, if it has done so directly and on this host.
+func (m *Manager) Parent(ctx context.Context, kind string) (_ Command, found bool, _ error) {
+	caller := callerOf(ctx)
+	if caller.parentID == 0 || caller.parents[len(caller.parents)-1] != kind {
+		return Command{}, false, nil
+	}
+	e, err := m.Journal.Entry(ctx, caller.parentID)
+	if err != nil {
+		return Command{}, false, err
+	}
+	return m.command(e), e.Kind == kind, nil
 }
 
 // IsChild reports whether another command has submitted this one.

@@ -51,3 +51,15 @@ func TestParentsOfACommand(t *testing.T) {
 	assert.True(t, IsPartOf(ctx, api.KindGuestStart, api.KindGuestMove))
 	assert.False(t, IsPartOf(ctx, api.KindGuestStart))
 }
+
+func TestOnlyALocalCommandIsTheDirectParent(t *testing.T) {
+	for cause, want := range map[string]int64{
+		"operator uid 0": 0,
+		"operator uid 0 on kvm-b, guest.reboot 5":         5,
+		"operator uid 0, guest.reboot 5 on kvm-b":         0,
+		"operator uid 0, guest.reboot 5, guest.start 6":   6,
+		"operator uid 0, guest.reboot 5, backup policy 7": 0,
+	} {
+		assert.Equal(t, want, CallerIn(cause).parentID, cause)
+	}
+}

@@ -41,13 +41,21 @@ func stoppedInstead(c command.Command) bool { return strings.HasPrefix(c.Cancell
 // rebootTarget is not the guest itself, so that the start is accepted.
 func rebootTarget(uuid, name string) command.Target { return command.GuestTarget("reboot "+uuid, name) }
 
-type rebootingKey struct{}
-
 // rebootOf returns the guest if a reboot has submitted the start that is being planned. The arguments have only its name, which may have
 // passed to another guest since the stop, and a client could claim any further argument.
-func rebootOf(ctx context.Context) (instance, bool) {
-	guest, ok := ctx.Value(rebootingKey{}).(instance)
-	return guest, ok
+func (k start) rebootOf(ctx context.Context) (_ instance, isRebooted bool, _ error) {
+	if !command.IsPartOf(ctx, api.KindGuestReboot) {
+		return instance{}, false, nil
+	}
+	parent, found, err := k.Commands().Parent(ctx, api.KindGuestReboot)
+	if err != nil || !found {
+		return instance{}, false, err
+	}
+	var p rebootPlan
+	if err := kind.DecodePlan(parent, &p); err != nil {
+		return instance{}, false, err
+	}
+	return instance{Guest: p.Guest, UUID: p.UUID, Host: k.Host}, true, nil
 }
 
 // interruptReboot keeps a reboot from undoing a stop.
@@ -298,7 +306,6 @@ func (k reboot) coverLateShutdown(ctx context.Context, guest instance) (isCovere
 // startAgain ignores a cancellation, which must not leave the guest stopped. It waits for a command that has taken the guest meanwhile.
 func (k reboot) startAgain(ctx context.Context, c command.Command, guest instance) error {
 	c.Cancelled = ""
-	ctx = context.WithValue(ctx, rebootingKey{}, guest)
 	request := command.NewRequest(api.KindGuestStart, k.Host, api.StartArgs{Guest: guest.Guest, On: k.Host})
 	wasBusy := k.busy(ctx, guest.UUID)
 	child, err := k.Commands().Children(c).SubmitAndWait(ctx, c, rebootKey(c, "start"), request)

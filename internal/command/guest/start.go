@@ -81,7 +81,11 @@ func (k start) place(ctx context.Context, a api.StartArgs) (string, error) {
 
 // plan has the executor start the guest if it is fit, even if another host has become better.
 func (k start) plan(ctx context.Context, a api.StartArgs) (command.Plan, error) {
-	if guest, ok := rebootOf(ctx); ok {
+	guest, isRebooted, err := k.rebootOf(ctx)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	if isRebooted {
 		return k.planAgain(ctx, guest)
 	}
 	plan, err := k.planHere(ctx, a)
