@@ -381,7 +381,7 @@ func (k guestAttach) attach(ctx context.Context, c command.Command, p attachPlan
 		return err
 	}
 	if c.Cancelled != "" && !live {
-		return fmt.Errorf("it was cancelled: %s", c.Cancelled)
+		return errors.New(c.Cancellation())
 	}
 	if p.Config && !config {
 		if err := k.Editor().Lock(ctx, c.Key, p.guest()); err != nil {

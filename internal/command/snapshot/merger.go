@@ -189,7 +189,7 @@ func (m *merger) recheck(ctx context.Context, step chain.Step) error {
 
 func (m *merger) checkNotCancelled() error {
 	if m.cmd.Cancelled != "" {
-		return refuse.InUse("it was cancelled: %s", m.cmd.Cancelled)
+		return refuse.InUse("%s", m.cmd.Cancellation())
 	}
 	return nil
 }

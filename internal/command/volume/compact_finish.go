@@ -119,7 +119,7 @@ func (k volumeCompact) replaceImage(ctx context.Context, cmd command.Command, pl
 	case scratch.pending: // past the commit point
 		return k.copyBack(ctx, work, volume, scratch)
 	case cmd.Cancelled != "":
-		return refuse.InUse("it was cancelled: %s", cmd.Cancelled)
+		return refuse.InUse("%s", cmd.Cancellation())
 	case !heldThroughout:
 		return refuse.InUse("the command was interrupted; the data is intact: repeat the command")
 	case plan.rewrites() && k.Locking().Holds(work, scratch.Volume):

@@ -133,7 +133,7 @@ func (k volumeFlatten) copyFailure(ctx context.Context, cmd command.Command, pla
 	case disk != nil && len(disk.Backing) == 0:
 		return nil, nil
 	case cmd.Cancelled != "":
-		return fmt.Errorf("it was cancelled: %s", cmd.Cancelled), nil
+		return errors.New(cmd.Cancellation()), nil
 	case startErr != nil:
 		return startErr, nil
 	case disk == nil:

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -53,7 +52,7 @@ func (k volumeResize) run(
 	// A cancellation takes effect only while nothing has changed.
 	mayBeUntouched := plan.Provisional || volume.Size == plan.Old
 	if cmd.Cancelled != "" && mayBeUntouched && !k.hasResized(ctx, *plan, volume) {
-		return resized{}, fmt.Errorf("it was cancelled: %s", cmd.Cancelled)
+		return resized{}, errors.New(cmd.Cancellation())
 	}
 
 	user, err := k.GuestDisks().UserOf(volume)

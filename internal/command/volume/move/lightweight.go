@@ -99,7 +99,7 @@ func (k mover) setPool(
 		return nil
 	}
 	if cmd.Cancelled != "" {
-		return refuse.InUse("it was cancelled: %s", cmd.Cancelled)
+		return refuse.InUse("%s", cmd.Cancellation())
 	}
 	return turn.SetSource(ctx, user.Target, diskSource(current), wanted)
 }
