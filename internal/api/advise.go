@@ -72,17 +72,20 @@ func CommandLineOn(host, template string, values ...any) string {
 
 // FillIn replaces the fields of a declared text, such as {guest}, and builds each command in it as Advise does.
 // A command is in single quotes, after a space or at the start. One that begins with "ssh {FIELD}" is for that host.
-func FillIn(text string, fields *strings.Replacer) string {
+func FillIn(text string, fields *strings.Replacer) Text {
 	var filled strings.Builder
+	var remedies []Remedy
 	rest := " " + text
 	for {
 		prose, quoted, _ := strings.Cut(rest, " '")
 		command, after, isCommand := strings.Cut(quoted, "'")
 		if !isCommand {
 			filled.WriteString(fields.Replace(rest))
-			return strings.TrimPrefix(filled.String(), " ")
+			return Text{strings.TrimPrefix(filled.String(), " "), remedies}
 		}
-		filled.WriteString(fields.Replace(prose) + " " + fillInCommand(command, fields).String())
+		remedy := fillInCommand(command, fields)
+		remedies = append(remedies, remedy)
+		filled.WriteString(fields.Replace(prose) + " " + remedy.String())
 		rest = after
 	}
 }

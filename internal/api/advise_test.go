@@ -56,5 +56,5 @@ func TestShellPassesAdvisedNamesUnchanged(t *testing.T) {
 func TestFillInQuotesOnlyInCommands(t *testing.T) {
 	fields := strings.NewReplacer("{guest}", "a {host}", "{host}", "kvm-b")
 	assert.Equal(t, `check a {host}'s log, then run 'virtlvm guest stop "a {host}"' or 'ssh kvm-b lvs' on kvm-b`,
-		FillIn("check {guest}'s log, then run 'virtlvm guest stop {guest}' or 'ssh {host} lvs' on {host}", fields))
+		FillIn("check {guest}'s log, then run 'virtlvm guest stop {guest}' or 'ssh {host} lvs' on {host}", fields).Message)
 }

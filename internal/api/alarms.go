@@ -25,6 +25,8 @@ type Alarm struct {
 	Detail   string   `json:"detail,omitempty"`
 	Remedy   string   `json:"remedy,omitempty"` // absent if the detail includes it
 	Hosts    []string `json:"hosts,omitempty"`  // the hosts that report it
+	// Remedies are commands that the remedy or the detail advises. They can advise others too.
+	Remedies []Remedy `json:"remedies,omitempty"`
 	// When it was first found. Absent in a status for an alarm that its other fields imply.
 	Since time.Time `json:"since,omitzero"`
 	// The affected objects, such as guests, by the stable name of each cause.

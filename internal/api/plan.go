@@ -20,6 +20,8 @@ type CommandPlan struct {
 	Definition string `json:"definition,omitempty"`
 	// Notes are warnings, and what an import would replace or drop.
 	Notes []string `json:"notes,omitempty"`
+	// Remedies are commands that the notes advise. They can advise others too.
+	Remedies []Remedy `json:"remedies,omitempty"`
 	// StopFirst is present if the command is refused until a guest is stopped. Only a request with "assume_stopped" gets such a plan.
 	StopFirst PlannedStop `json:"stop_first,omitzero"`
 	// Digest identifies the host, the losses and the changes. Pass it as the argument "confirmed" to run this plan or nothing.

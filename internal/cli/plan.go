@@ -158,6 +158,7 @@ func combinedPlan(runs []*guestRun) api.CommandPlan {
 		for _, note := range r.plan.Notes {
 			all.Notes = append(all.Notes, r.name+": "+note)
 		}
+		all.Remedies = append(all.Remedies, r.plan.Remedies...)
 		for _, w := range r.plan.Warnings {
 			w.Message = r.name + ": " + w.Message
 			all.Warnings = append(all.Warnings, w)

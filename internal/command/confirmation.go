@@ -107,7 +107,9 @@ func (m *Manager) present(ctx context.Context, name string, plan Plan, warnings 
 	if plan.Stop.IsNeeded() {
 		shown.StopFirst = plan.Stop.describe()
 		shown.Notes = slices.Concat([]string{shown.StopFirst.Note}, plan.Notes)
+		plan.Remedies = slices.Concat([]api.Remedy{shown.StopFirst.Remedy}, api.RemediesOf(plan.Stop.Obstacle), plan.Remedies)
 	}
+	shown.Remedies = api.RemediesIn(strings.Join(shown.Notes, "\n"), plan.Remedies)
 	for _, t := range plan.Targets {
 		shown.Targets = append(shown.Targets, t.Name)
 	}

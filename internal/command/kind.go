@@ -79,14 +79,23 @@ type Plan struct {
 	Backups []api.PlannedBackup
 	// Definition is the XML of the guest that the command would create, for --print-xml.
 	Definition string
-	// Notes are what else --plan should show.
-	Notes []string
+	// Notes are what else --plan should show, and Remedies the commands that they may advise.
+	Notes    []string
+	Remedies []api.Remedy
 	// Stop is set in a preview that has used AssumesStop for a running guest.
 	Stop RequiredStop
 	// Once means that the plan records the state before the command, so it cannot be made again after a lost journal.
 	Once bool
 	// Backend means that the work continues outside the daemon after Start, and survives a restart.
 	Backend bool
+}
+
+// Note adds notes with their remedies.
+func (p *Plan) Note(notes ...api.Text) {
+	for _, note := range notes {
+		p.Notes = append(p.Notes, note.Message)
+		p.Remedies = append(p.Remedies, note.Remedies...)
+	}
 }
 
 // RequiredStop is a guest that must be stopped before a command is accepted. The zero value is none.

@@ -134,6 +134,7 @@ type Host struct {
 	Orphan Setting[func() []string]
 	// Keys are the settings of the cluster that its virtlvm.toml sets.
 	Keys           Setting[config.Values]
+	ReservePercent Setting[int64] // of thin volumes
 	BreakGlass     atomic.Bool
 	Retain         atomic.Bool     // [locks] release = "retain"
 	Alone          Setting[string] // why the host has no peers, or ""

@@ -76,6 +76,7 @@ func (h *Host) config() func() *config.Config {
 	return func() *config.Config {
 		c := *fixed.Under(h.Keys.Get())
 		c.Set = h.Keys.Get()
+		c.Thin.ReservePercent = h.ReservePercent.Get()
 		c.LVM.Timeout, c.Migration.Isolate, c.Locks.Retain = h.LVMTimeout.Get(), !h.ReportLeftover.Load(), h.Retain.Load()
 		return &c
 	}

@@ -2,7 +2,7 @@ import { Alert, ExpandableSection, List, ListItem } from "@patternfly/react-core
 import type { Schemas } from "../api/types.ts";
 import { formatSize, formatTime } from "../format.ts";
 import { Rows } from "../widgets/Listing.tsx";
-import { Message } from "../widgets/Message.tsx";
+import { Message, Remedies } from "../widgets/Message.tsx";
 import { Facts } from "../widgets/Section.tsx";
 import { Warning } from "../widgets/Warning.tsx";
 
@@ -39,6 +39,8 @@ const changesOf = ({ changes, guests = [] }: Schemas["CommandPlan"]) =>
 
 /** Leaves out that a guest must be stopped first, which the dialog says with its remedy. */
 const notesOf = ({ notes, stop_first: stop }: Schemas["CommandPlan"]) => notes?.filter((note) => note !== stop?.note);
+const remediesOf = ({ remedies, stop_first: stop }: Schemas["CommandPlan"]) =>
+  remedies?.filter(({ line }) => line !== stop?.remedy.line);
 
 function Changes({ changes }: { changes: Schemas["PlannedChange"][] }) {
   if (changes.length === 0) return null;
@@ -156,6 +158,7 @@ export function Plan({ plans }: { plans: Schemas["CommandPlan"][] }) {
       {distinct(all(notesOf)).map((note) => (
         <Alert key={note} variant="info" isInline isPlain component="p" title={<Message text={note} />} />
       ))}
+      <Remedies of={[...new Map(all(remediesOf).map((remedy) => [remedy.line, remedy])).values()]} />
       <Changes changes={all(changesOf)} />
       {(guests.length > 0 || wholeCluster) && <Guests guests={guests} />}
       <Volumes volumes={all((plan) => plan.volumes)} />

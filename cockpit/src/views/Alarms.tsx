@@ -6,6 +6,7 @@ import { silence, unsilence } from "../actions/notifications.ts";
 import { useChecks, useClient, useLive } from "../api/session.ts";
 import type { Schemas } from "../api/types.ts";
 import { formatTime } from "../format.ts";
+import { Remedies } from "../widgets/Message.tsx";
 import { Section } from "../widgets/Section.tsx";
 
 type Alarm = Schemas["Alarm"];
@@ -16,7 +17,7 @@ function from(query: UseQueryResult<Alarm[]>, what: string): Alarm[] {
 }
 
 function Entry({ alarm, notifies }: { alarm: Alarm; notifies: boolean }) {
-  const { key, severity, title, detail, remedy, hosts, since, silenced_until: until } = alarm;
+  const { key, severity, title, detail, remedy, remedies, hosts, since, silenced_until: until } = alarm;
   const notes = [
     since && `Since ${formatTime(since)}.`,
     hosts && `Reported by ${hosts.join(", ")}.`,
@@ -24,10 +25,16 @@ function Entry({ alarm, notifies }: { alarm: Alarm; notifies: boolean }) {
   ];
   return (
     <Alert variant={severity === "critical" ? "danger" : "warning"} isInline isPlain component="h3" title={title}>
-      {detail && <p>{detail}</p>}
+      {detail && (
+        <p>
+          {detail}
+          {!remedy && <Remedies of={remedies} />}
+        </p>
+      )}
       {remedy && (
         <p>
           <strong>Remedy:</strong> {remedy}
+          <Remedies of={remedies} />
         </p>
       )}
       <p className="subtle">

@@ -61,6 +61,8 @@ type About struct {
 	Guests  int // see api.Alarm
 	Detail  string
 	Remedy  string // replaces that of the type
+	// Advised are the commands in Detail and Remedy.
+	Advised []api.Remedy
 }
 
 // Problem is an alarm before it is rendered.
@@ -78,6 +80,7 @@ func (t *Type) If(err error, about About) *Problem {
 		return nil
 	}
 	about.Detail = err.Error()
+	about.Advised = slices.Concat(about.Advised, api.RemediesOf(err))
 	return t.Raise(about)
 }
 
@@ -100,11 +103,13 @@ func (p Problem) On(host string) api.Alarm {
 	}
 	p.Objects = union(p.Objects)
 	text := p.replacer(func(s string) string { return s })
+	declared := api.FillIn(t.Remedy, text)
 	a := api.Alarm{
 		Key: p.key(t.Key), Kind: t.Kind, Severity: t.Severity, Causes: map[string][]string{t.Cause: p.Objects},
 		Title: api.OneLine(text.Replace(t.Title)), Detail: api.OneLine(p.Detail),
-		Remedy: api.OneLine(cmp.Or(p.Remedy, api.FillIn(t.Remedy, text))),
+		Remedy: api.OneLine(cmp.Or(p.Remedy, declared.Message)),
 	}
+	a.Remedies = api.RemediesIn(Text(a), p.Advised, declared.Remedies)
 	if p.Guest != "" {
 		a.GuestNames = []string{p.Guest}
 	}

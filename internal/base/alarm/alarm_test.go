@@ -121,3 +121,19 @@ func TestReference(t *testing.T) {
 	}
 	assert.Equal(t, want, string(have), "run make docs")
 }
+
+func TestAlarmHasTheRemediesThatItShows(t *testing.T) {
+	show := api.Advise("virtlvm lock show %s", "vg/my lv")
+	stop := api.Advise("virtlvm guest stop %s", "web")
+	about := About{VG: "vg", Volume: "vg/my lv"}
+	declared := Pending.Raise(about).On("a")
+	assert.Equal(t, []api.Remedy{show}, declared.Remedies)
+
+	failed := Pending.If(api.Errorf(api.KindInUse, "run %s", stop), about).On("a")
+	assert.Equal(t, []api.Remedy{stop, show}, failed.Remedies)
+	assert.Equal(t, []api.Remedy{show, stop}, MergeByKey([]api.Alarm{declared, failed})[0].Remedies)
+
+	about.Detail = "QEMU says: run " + stop.String()
+	about.Remedy = "wait"
+	assert.Empty(t, Pending.Raise(about).On("a").Remedies, "one is replaced, and the other is foreign text")
+}

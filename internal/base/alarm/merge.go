@@ -45,6 +45,7 @@ func merge(alarms []api.Alarm, identity func(api.Alarm) string) []api.Alarm {
 		}
 		if adds && len(first.Detail) < maxDetail {
 			first.Detail = join(first.Detail, unsaid(a, Text(*first)))
+			first.Remedies = api.RemediesIn(Text(*first), first.Remedies, a.Remedies)
 		}
 		first.Hosts, first.FormerKeys = union(first.Hosts, a.Hosts), union(first.FormerKeys, a.FormerKeys)
 		first.Guests = max(first.Guests, a.Guests)

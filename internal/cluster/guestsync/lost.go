@@ -131,9 +131,9 @@ func (r *Registry) explainUnread(ctx context.Context, uuid string, err error) er
 // recordLost returns the alarm about a record that cannot be read.
 func (r *Registry) recordLost(uuid string, err error) *alarm.Problem {
 	name := r.nameOf(uuid)
-	remedy := fmt.Sprintf("check the storage paths; if the guest's disks are lost, run %s; if only its record is, run %s",
+	remedy := api.Textf("check the storage paths; if the guest's disks are lost, run %s; if only its record is, run %s",
 		message.Restore(name), api.Advise("virtlvm guest register %s --renew", name))
-	return alarm.RecordLost.If(err, alarm.About{Guest: name, UUID: uuid, Remedy: remedy})
+	return alarm.RecordLost.If(err, alarm.About{Guest: name, UUID: uuid, Remedy: remedy.Message, Advised: remedy.Remedies})
 }
 
 // reportVanished raises an alarm while a guest that this host defines has lost its automatic restart together with its record.

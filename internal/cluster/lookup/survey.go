@@ -36,7 +36,8 @@ func (l Lookup) Survey(ctx context.Context) (problems []*alarm.Problem, err erro
 			remedy = g.disputeAdvice(c.Name)
 		}
 		detail := strings.Join(append(g.Differences(), used), "; ")
-		problems = append(problems, alarm.Differing.Raise(alarm.About{Guest: c.Name, Detail: detail, Remedy: remedy.Message}))
+		about := alarm.About{Guest: c.Name, Detail: detail, Remedy: remedy.Message, Advised: remedy.Remedies}
+		problems = append(problems, alarm.Differing.Raise(about))
 	}
 	return problems, nil
 }

@@ -65,7 +65,7 @@ func (k repair) Plan(ctx context.Context, args api.SnapshotRepairArgs) (command.
 	if !guest.stored || !guest.untidy() {
 		return command.Plan{}, refusal
 	}
-	accepted.Notes = []string{"the command only disposes of the unused layers, and then fails: " + refusal.Error()}
+	accepted.Note(api.Textf("the command only disposes of the unused layers, and then fails: %v", refusal))
 	return accepted, nil
 }
 

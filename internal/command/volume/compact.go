@@ -14,7 +14,6 @@ import (
 	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/refuse"
-	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/disk/copyplan"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
@@ -166,10 +165,12 @@ func (k volumeCompact) planRewrite(ctx context.Context, plan *compactPlan, volum
 	if err != nil {
 		return err
 	}
-	extent, free, err := k.Engine.ExtentSize(capacity.Compacting(ctx), volume.VG)
+	space, err := k.Engine.Space(ctx, volume.VG)
 	if err != nil {
 		return err
 	}
+	extent := space.Extent
+	free := space.RoomToCompact()
 	rewritten := copyplan.Decided(copyplan.Source{Volume: content}, copyplan.Wanted{Thin: true}, true)
 	copySize, err := rewritten.End(ctx, k.Sizer())
 	if err != nil {
@@ -234,7 +235,8 @@ func (k volumeCompact) start(ctx context.Context, r *compactRun) error {
 		return err
 	}
 
-	scratch, err := k.Engine.Create(capacity.Compacting(ctx), work, scratchName(volume), r.Plan.Scratch, model.TagCompacts+volume.LV)
+	work.Compacts = true
+	scratch, err := k.Engine.Create(ctx, work, scratchName(volume), r.Plan.Scratch, model.TagCompacts+volume.LV)
 	if err != nil {
 		return err
 	}

@@ -12,23 +12,19 @@ import (
 	"virtlvm/internal/base/model"
 )
 
-type compactingKey struct{}
+// Room is Available.
+func (g Group) Room(context.Context) int64 { return g.Available() }
 
-// Compacting returns a context whose new volumes may take from the reserve, because they replace larger ones.
-func Compacting(ctx context.Context) context.Context {
-	return context.WithValue(ctx, compactingKey{}, true)
-}
-
-// Room returns the space for the new volumes of a context.
-func (g Group) Room(ctx context.Context) int64 {
-	if ctx.Value(compactingKey{}) != nil {
-		return g.roomToCompact()
+// RoomFor returns the space for new volumes. Those of a compaction may take from the reserve, because they replace larger ones.
+func (g Group) RoomFor(isCompaction bool) int64 {
+	if isCompaction {
+		return g.RoomToCompact()
 	}
 	return g.Available()
 }
 
-// roomToCompact leaves half of the free space to the running guests.
-func (g Group) roomToCompact() int64 { return max(g.Available(), g.Free/2) }
+// RoomToCompact leaves half of the free space to the running guests.
+func (g Group) RoomToCompact() int64 { return max(g.Available(), g.Free/2) }
 
 // Gains returns the ways to free space that lose no current data and that work with the space that is free now, the largest
 // first. disks are the volumes of all VGs, and reclaimable has the estimates for this one's, by LV name.
@@ -44,7 +40,7 @@ func (g Group) Gains(disks model.Disks, reclaimable map[string]int64) (gains []a
 	}
 	for _, v := range disks {
 		gain := reclaimable[v.LV]
-		copyFits := v.Size-gain <= g.roomToCompact()
+		copyFits := v.Size-gain <= g.RoomToCompact()
 		if v.VG != g.Name || gain == 0 || !copyFits {
 			continue
 		}
@@ -65,15 +61,20 @@ func SortGains(gains []api.SpaceGain) {
 }
 
 // Remedy says how to get space in a VG, beginning with the largest gains.
-func Remedy(vg string, gains ...api.SpaceGain) string {
+func Remedy(vg string, gains ...api.SpaceGain) api.Text {
 	const mostNamed = 3
 	general := api.FillIn(alarm.SpaceRemedy, strings.NewReplacer("{vg}", vg))
 	if len(gains) == 0 {
 		return general
 	}
 	var named []string
+	var remedies []api.Remedy
 	for _, gain := range gains[:min(len(gains), mostNamed)] {
 		named = append(named, fmt.Sprintf("%s with '%s'", api.FormatSize(gain.Bytes), gain.Command))
+		if gain.Kind == api.GainCompact {
+			remedies = append(remedies, api.Advise("virtlvm volume compact %s", gain.Volume))
+		}
 	}
-	return "free about " + strings.Join(named, ", and ") + "; for more, " + general
+	message := "free about " + strings.Join(named, ", and ") + "; for more, " + general.Message
+	return api.Text{Message: message, Remedies: api.RemediesIn(message, remedies, general.Remedies)}
 }

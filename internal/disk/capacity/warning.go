@@ -25,7 +25,8 @@ func (g Group) Problem(gains ...api.SpaceGain) *alarm.Problem {
 	}
 	detail := fmt.Sprintf("%s of %s free, and its thin volumes can grow by %s",
 		api.FormatSize(g.Free), api.FormatSize(g.Size), api.FormatSize(g.Growth))
-	return t.Raise(alarm.About{VG: g.Name, Detail: detail, Remedy: Remedy(g.Name, gains...)})
+	remedy := Remedy(g.Name, gains...)
+	return t.Raise(alarm.About{VG: g.Name, Detail: detail, Remedy: remedy.Message, Advised: remedy.Remedies})
 }
 
 // CheckReserve refuses an allocation that would take from the reserve.

@@ -39,6 +39,8 @@ type Owner struct {
 	Key string
 	// Guest is the UUID of the guest, if any, that may hold the same volumes because the command moves its disk.
 	Guest string
+	// Compacts lets the volumes that the command creates take from the reserve of their VG, because they replace larger ones.
+	Compacts bool
 }
 
 // ID returns the owner of the command's holds.

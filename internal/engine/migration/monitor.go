@@ -165,7 +165,9 @@ func (mo *Monitor) abortIfDestinationFailed(ctx context.Context, h model.Hold) *
 	about := alarm.About{Guest: h.Guest, UUID: h.Owner, Peer: h.Grant.Peer, Detail: "the migration is being aborted"}
 	if err := mo.abortRecorded(ctx, h, h.Grant.Peer+" has failed"); err != nil {
 		about.Detail = fmt.Sprintf("libvirt could not abort the migration (%v)", err)
-		about.Remedy = "run " + api.AdviseOn(mo.Host, "virsh domjobabort %s", h.Guest).String()
+		abort := api.AdviseOn(mo.Host, "virsh domjobabort %s", h.Guest)
+		about.Remedy = "run " + abort.String()
+		about.Advised = []api.Remedy{abort}
 	}
 	return alarm.DestinationFailed.Raise(about)
 }

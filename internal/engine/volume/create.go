@@ -87,7 +87,7 @@ func (ed *Editor) create(ctx context.Context, w activation.Owner, vg, lv string,
 	ctx = context.WithoutCancel(ctx)
 	v, existed, err := ed.Catalog.FindLocked(ctx, vg, lv)
 	if err == nil && !existed {
-		v, err = ed.lvcreate(ctx, model.Volume{VG: vg, LV: lv, Size: size}, append([]string{model.TagCommand + w.Key}, tags...))
+		v, err = ed.lvcreate(ctx, w, model.Volume{VG: vg, LV: lv, Size: size}, append([]string{model.TagCommand + w.Key}, tags...))
 	}
 	incomplete := model.TagIncomplete + w.Key
 	if err == nil && (!v.HasTag(model.TagCommand+w.Key) || v.HasTag(incomplete) != slices.Contains(tags, incomplete)) {
@@ -103,14 +103,14 @@ func (ed *Editor) create(ctx context.Context, w activation.Owner, vg, lv string,
 	return v, !existed && now.OfVolume(v).Is(model.ModeEX), cmp.Or(unusable, err)
 }
 
-func (ed *Editor) lvcreate(ctx context.Context, want model.Volume, tags []string) (model.Volume, error) {
+func (ed *Editor) lvcreate(ctx context.Context, w activation.Owner, want model.Volume, tags []string) (model.Volume, error) {
 	if ed.Catalog.Evacuating(ctx, want.VG) {
 		return model.Volume{}, api.Errorf(api.KindInUse,
 			"volume group %s is being evacuated and takes no new volumes; use another one, or run %s",
 			want.VG, api.Advise("virtlvm vg evacuate %s --reopen", want.VG))
 	}
 	space := ed.Catalog.KnownSpace(lvm.VG{Name: want.VG})
-	if err := space.CheckReserve(want.Size); err != nil && want.Size > space.Room(ctx) {
+	if err := space.CheckReserve(want.Size); err != nil && want.Size > space.RoomFor(w.Compacts) {
 		return model.Volume{}, err
 	}
 	if err := ed.Catalog.CheckMetadata(ctx, want.VG); err != nil {

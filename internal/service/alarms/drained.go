@@ -67,7 +67,9 @@ func (f findings) softened(a api.Alarm) api.Alarm {
 	a.Title += " (it is drained)"
 	if host.Empty && f.began.Sub(host.Away) < holdDrained {
 		a.Severity = api.SeverityWarning
-		a.Remedy = "when it is back, run " + api.Advise("virtlvm host restore %s", parts[1]).String()
+		restore := api.Advise("virtlvm host restore %s", parts[1])
+		a.Remedy = "when it is back, run " + restore.String()
+		a.Remedies = api.RemediesIn(alarm.Text(a), a.Remedies, []api.Remedy{restore})
 	}
 	return a
 }

@@ -18,9 +18,9 @@ func checkCapacity(f *Facts) Result {
 		case g.Problem() == nil:
 			fine = append(fine, fmt.Sprintf("%s: %s free, overcommit %.2f", c.VG.Name, api.FormatSize(g.Free), g.Overcommit()))
 		case g.Free == 0:
-			found.fail(capacity.Remedy(g.Name), "%s (overcommit %.2f)", g.Problem().Condition(), g.Overcommit())
+			found.fail(capacity.Remedy(g.Name).Message, "%s (overcommit %.2f)", g.Problem().Condition(), g.Overcommit())
 		default:
-			found.warn(capacity.Remedy(g.Name), "%s (overcommit %.2f)", g.Problem().Condition(), g.Overcommit())
+			found.warn(capacity.Remedy(g.Name).Message, "%s (overcommit %.2f)", g.Problem().Condition(), g.Overcommit())
 		}
 	}
 	if len(fine)+len(found.details) == 0 {

@@ -126,7 +126,7 @@ type GuestFindings map[string][]string
 func (f *findings) warnAboutGuests(fix string, found GuestFindings) {
 	for _, guest := range slices.Sorted(maps.Keys(found)) {
 		for _, text := range found[guest] {
-			f.warn(api.FillIn(fix, strings.NewReplacer("{guest}", guest)), "%s", text)
+			f.warn(api.FillIn(fix, strings.NewReplacer("{guest}", guest)).Message, "%s", text)
 		}
 	}
 }

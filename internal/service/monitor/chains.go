@@ -33,9 +33,10 @@ func (g Guests) chains(ctx context.Context) ([]*alarm.Problem, error) {
 			return nil, err
 		}
 		about := alarm.About{
-			Guest:  dom.Name,
-			Detail: fmt.Sprintf("disk %s has %d images, but %s", deep[0].Target, len(deep[0].Images()), limit),
-			Remedy: remedy + "; if libvirt fails with 'nesting too deep', shut the guest down first",
+			Guest:   dom.Name,
+			Detail:  fmt.Sprintf("disk %s has %d images, but %s", deep[0].Target, len(deep[0].Images()), limit),
+			Remedy:  remedy.Message + "; if libvirt fails with 'nesting too deep', shut the guest down first",
+			Advised: remedy.Remedies,
 		}
 		for _, disk := range deep {
 			about.Objects = append(about.Objects, disk.Target)
@@ -68,22 +69,22 @@ func (g Guests) withDeepChains() ([]*domain.Domain, error) {
 }
 
 // shortening returns the least harmful command that shortens the chain of a disk.
-func (g Guests) shortening(ctx context.Context, dom *domain.Domain, disk domain.Disk) (string, error) {
-	flatten := "run " + api.Advise("virtlvm volume flatten %s", dom.Name+":"+disk.Target).String()
+func (g Guests) shortening(ctx context.Context, dom *domain.Domain, disk domain.Disk) (api.Text, error) {
+	flatten := api.Textf("run %s", api.Advise("virtlvm volume flatten %s", dom.Name+":"+disk.Target))
 	stored, err := g.Records.Read(ctx, dom.UUID, "")
 	if errors.Is(err, record.ErrNone) {
 		return flatten, nil
 	}
 	if err != nil {
-		return "", err
+		return api.Text{}, err
 	}
 	tree, err := record.Snapshots.Read(stored)
 	if err != nil {
-		return "", err
+		return api.Text{}, err
 	}
 	for _, snap := range tree.Snapshots {
 		if tree.Reads(tree.Active[disk.Target], snap.Disks[disk.Target]) {
-			return fmt.Sprintf("delete %d of its snapshots, such as the oldest with %s",
+			return api.Textf("delete %d of its snapshots, such as the oldest with %s",
 				len(disk.Images())-chain.PortableDepth, api.Advise("virtlvm snapshot delete %s %s", dom.Name, snap.Name)), nil
 		}
 	}

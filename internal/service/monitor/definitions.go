@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
@@ -47,7 +48,10 @@ func (d *definitions) find(ctx context.Context) (all []*alarm.Problem, _ error) 
 	possible := d.possibleElsewhere(ctx, obstacles, copies)
 	raised := map[string]*alarm.Problem{}
 	for _, o := range obstacles {
-		problem := alarm.CannotStart.Raise(alarm.About{Guest: o.dom.Name, Detail: "on " + d.Host + ", " + o.why, Remedy: d.remedy(ctx, o.dom)})
+		remedy := d.remedy(ctx, o.dom)
+		problem := alarm.CannotStart.Raise(alarm.About{
+			Guest: o.dom.Name, Detail: "on " + d.Host + ", " + o.why, Remedy: remedy.Message, Advised: remedy.Remedies,
+		})
 		if o.local && !d.runsHere(o.dom, copies) && (possible[o.dom.Name] || copies.Err() != nil && d.raised[o.dom.Name] == nil) {
 			continue
 		}
@@ -58,12 +62,12 @@ func (d *definitions) find(ctx context.Context) (all []*alarm.Problem, _ error) 
 }
 
 // remedy leads to the restore of a guest if this host lacks one of its volumes.
-func (d *definitions) remedy(ctx context.Context, dom *domain.Domain) string {
+func (d *definitions) remedy(ctx context.Context, dom *domain.Domain) api.Text {
 	lacks, err := d.Loss(ctx, dom.UUID, loss.VolumesOf(d.Lookup.Disks(dom)))
 	if err != nil || len(lacks.Volumes) == 0 {
-		return ""
+		return api.Text{}
 	}
-	return "check the storage paths; if the guest's disks are lost, run " + message.Restore(dom.Name).Message
+	return api.Textf("check the storage paths; if the guest's disks are lost, run %s", message.Restore(dom.Name))
 }
 
 func (d *definitions) obstacles(ctx context.Context) (all []obstacle, err error) {

@@ -60,6 +60,7 @@ func requireStopSuffices(s *rig.AdminSim, kind string, args any, refusal string)
 	assert.Contains(t, plan.StopFirst.Note, "guest vm must be stopped first with 'virtlvm guest stop vm': ")
 	assert.Contains(t, plan.StopFirst.Note, refusal)
 	assert.Contains(t, plan.Notes, plan.StopFirst.Note)
+	assert.Contains(t, plan.Remedies, plan.StopFirst.Remedy)
 	assert.NotEmpty(t, plan.Changes)
 	require.Contains(t, s.Submit("kvm-a", kind, args).Error, refusal)
 

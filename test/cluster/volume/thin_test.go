@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -171,5 +172,27 @@ func TestBackupBitmapsDoNotObstruct(t *testing.T) {
 		r.Completes(api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: int64(step.size), Shrink: true})
 		_, info := r.Images.Open("/dev/vg_san/vm1", "qcow2")
 		assert.Len(t, info.Specific.Data.Bitmaps, step.left)
+	}
+}
+
+func TestOnlyACompactionTakesFromTheReserve(t *testing.T) {
+	suite.Ordinary(t)
+	for kind, args := range map[string]any{
+		api.KindVolumeCompact:  rig.CompactArgs,
+		api.KindVolumeRelocate: api.RelocateArgs{Guest: "vm1", Volumes: []string{"vg_san/vm1"}, Compact: true},
+	} {
+		t.Run(kind, func(t *testing.T) {
+			r := rig.New(t)
+			rig.SparseImage(r)
+			r.Completes(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/growing", Size: 10 << 40, Thin: true})
+			r.A.ReservePercent.Set(100)
+
+			r.Rejects(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/other", Size: rig.Size}, "not enough free space")
+			assert.NotContains(t, r.Completes(kind, args), "free space")
+			views, err := r.A.Engine().Volumes(ctx, "vg_san")
+			require.NoError(t, err)
+			isCompacted := func(v api.Volume) bool { return v.VirtualSize == rig.ThinVirtual && v.Size <= 20<<20 }
+			assert.True(t, slices.ContainsFunc(views, isCompacted), "%+v", views)
+		})
 	}
 }

@@ -197,6 +197,7 @@ func (k restorer) plan(ctx context.Context, a api.BackupRestoreArgs, p plan, b b
 			return command.Plan{}, err
 		}
 		out.Notes = slices.Concat(p.remainsNotes(a), p.replacements(), omissions(ctx, p, b), notes, p.Seed.notes())
+		out.Remedies = append(p.Remains.Offer(a).Remedies, p.renewal())
 		out.Stop = stopFirst(p.Name, p.runsOn)
 		if p.Current != "" || p.buries() {
 			out.Guests = []api.PlannedGuest{{Guest: p.Name, Reason: "replaced with backup " + p.Backup}}
@@ -241,11 +242,13 @@ func (p plan) replacements() (notes []string) {
 		notes = append(notes, "it has lost "+p.Lost.String())
 	}
 	if p.Lost.Record && len(p.Lost.Volumes) == 0 {
-		notes = append(notes, "its disks are intact, and "+api.Advise("virtlvm guest register %s --renew", p.Name).String()+
-			" would keep their data")
+		notes = append(notes, "its disks are intact, and "+p.renewal().String()+" would keep their data")
 	}
 	return notes
 }
+
+// renewal is the command that replaces only the record of the guest.
+func (p plan) renewal() api.Remedy { return api.Advise("virtlvm guest register %s --renew", p.Name) }
 
 // omissions lists what the guest does not get back. It also warns of a shareable disk, which stays in the definition.
 func omissions(ctx context.Context, p plan, b backupdir.Backup) (notes []string) {

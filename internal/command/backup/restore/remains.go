@@ -61,9 +61,9 @@ func (r Remains) OwnsVolumes() bool {
 }
 
 // Offer tells of the volumes, and how to keep their data. a is the request to restore the guest.
-func (r Remains) Offer(a api.BackupRestoreArgs) string {
+func (r Remains) Offer(a api.BackupRestoreArgs) api.Text {
 	if r.Doubt != "" {
-		return "its volumes may have newer data than the backup, but it cannot be defined on them: " + r.Doubt
+		return api.Textf("its volumes may have newer data than the backup, but it cannot be defined on them: %s", r.Doubt)
 	}
 	remedy := api.Advise("virtlvm backup restore %s --keep-disks", a.Guest)
 	if a.Remote != "" {
@@ -71,7 +71,7 @@ func (r Remains) Offer(a api.BackupRestoreArgs) string {
 	} else if a.Dir != "" {
 		remedy = api.Advise("virtlvm backup restore %s --keep-disks --dir %s", a.Guest, a.Dir)
 	}
-	return fmt.Sprintf("its volumes still exist, and may have newer data than the backup (%s); to define the guest on them instead, run %s",
+	return api.Textf("its volumes still exist, and may have newer data than the backup (%s); to define the guest on them instead, run %s",
 		strings.Join(volumesOf(r.Disks), ", "), remedy)
 }
 

@@ -57,6 +57,7 @@ func (k guestImport) Plan(ctx context.Context, a api.GuestImportArgs) (command.P
 	}
 	out.Backend = true
 	out.Notes = slices.Concat(d.Import.Changes(), d.Moved, sourceNotes(d.Plan), out.Notes)
+	out.Remedies = append(out.Remedies, progressOfCopy(d.Name))
 	return out, err
 }
 
@@ -242,7 +243,7 @@ func (k guestImport) Product(c command.Command, p provision.Plan) newvolumes.Pro
 		out.Notes.Add("dropped %s", strings.Join(p.Import.Dropped, ", "))
 	}
 	if needsSource(p) {
-		out.Notes.Add(sourceNote, api.Advise("virtlvm guest show %s", p.Name))
+		out.Notes.Add(sourceNote, progressOfCopy(p.Name))
 	}
 	if disks := p.Import.Excluded; len(disks) > 0 {
 		exclusion := api.BackupExcludeArgs{Guest: p.Name, Disks: disks}

@@ -102,8 +102,11 @@ func sourceNotes(p provision.Plan) []string {
 	if !needsSource(p) {
 		return nil
 	}
-	return []string{fmt.Sprintf(sourceNote, api.Advise("virtlvm guest show %s", p.Name))}
+	return []string{fmt.Sprintf(sourceNote, progressOfCopy(p.Name))}
 }
+
+// progressOfCopy is the command that sourceNote advises.
+func progressOfCopy(guest string) api.Remedy { return api.Advise("virtlvm guest show %s", guest) }
 
 // keepLabels forbids libvirt to change the owner and the label of the files below imported disks.
 func keepLabels(disks []libvirtxml.DomainDisk) {

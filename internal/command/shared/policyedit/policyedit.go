@@ -51,10 +51,9 @@ func (k Editor[A, P]) Type(
 
 // Encode returns the command's plan for an edit. name is that of the policy or guest that it concerns.
 func Encode(p Edit, name string) (command.Plan, error) {
-	return command.Plan{
-		Targets: []command.Target{command.GuestTarget("backup settings "+name, name)},
-		Record:  p, Notes: []string{command.JoinTexts(p.Summary(), "; ").Message}, Once: true,
-	}, nil
+	plan := command.Plan{Targets: []command.Target{command.GuestTarget("backup settings "+name, name)}, Record: p, Once: true}
+	plan.Note(command.JoinTexts(p.Summary(), "; "))
+	return plan, nil
 }
 
 // WarnUnprotected names the guests that an edit leaves without scheduled backups. It changes d.

@@ -180,7 +180,7 @@ func (k Base) CompletePlan(ctx context.Context, d *Draft) (out command.Plan, err
 	// The guest itself is not a target, so that the commands which enable its restart and start it are accepted.
 	out = command.Plan{
 		Targets:    []command.Target{command.GuestTarget("name "+d.Name, d.Name)},
-		Definition: d.Definition, Notes: d.Warnings, Once: true,
+		Definition: d.Definition, Notes: d.Warnings, Remedies: []api.Remedy{updateOfBootKeys(d.Name)}, Once: true,
 	}
 	for _, disk := range d.Disks {
 		v := api.PlannedVolume{

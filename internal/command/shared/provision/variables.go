@@ -124,7 +124,11 @@ func (k Base) planBootKeys(ctx context.Context, d *Draft) error {
 
 func withoutBootKeys(guest string, reason error) string {
 	return fmt.Sprintf("the guest lacks the Secure Boot certificates of 2023, so it does not boot a recently signed system: %v; "+
-		"if the guest exists by then, run %s", reason, api.Advise("virtlvm guest set %s --update-boot-keys", guest))
+		"if the guest exists by then, run %s", reason, updateOfBootKeys(guest))
+}
+
+func updateOfBootKeys(guest string) api.Remedy {
+	return api.Advise("virtlvm guest set %s --update-boot-keys", guest)
 }
 
 // writeVariables creates the NVRAM of a guest that is defined here. It can be repeated. A failure is a warning, because it must not

@@ -77,6 +77,7 @@ func (k guestMove) planWithDeletion(ctx context.Context, args api.GuestMoveArgs)
 	staged := stagedPlan(plan, move.Volumes)
 	staged.Targets = []command.Target{sourcesTarget(args.Guest)} // the first stage can be staged itself
 	staged.Notes = append(move.Notes, "afterwards, the volumes that the move has superseded are deleted")
+	staged.Remedies = move.Remedies
 	staged.Stop = move.Stop
 	return staged, nil
 }

@@ -255,10 +255,12 @@ func (k mover) planDestVolume(ctx context.Context, plan movePlan, disk *moveDisk
 			return err // the source could not be tagged after the copy
 		}
 	}
-	extent, free, err := k.Engine.ExtentSize(ctx, vg)
+	space, err := k.Engine.Space(ctx, vg)
 	if err != nil {
 		return err
 	}
+	extent := space.Extent
+	free := space.RoomFor(plan.compacts)
 	disk.room, err = k.destRoom(ctx, plan, *disk, src, extent)
 	if err != nil {
 		return err
@@ -355,7 +357,8 @@ func (k mover) assemblePlan(ctx context.Context, plan movePlan, toVG string, sta
 	// planDestVolume has checked each disk on its own, but they must also fit together.
 	severalVolumes := len(plan.Disks) > 1 || plan.Relocation != nil
 	if toVG != "" && severalVolumes {
-		_, free, err := k.Engine.ExtentSize(ctx, toVG)
+		space, err := k.Engine.Space(ctx, toVG)
+		free := space.RoomFor(plan.compacts)
 		if err != nil || need > free {
 			noRoom := k.Sizer().NoRoom(ctx, toVG, need, free)
 			return command.Plan{}, cmp.Or(err, noRoom)

@@ -17,7 +17,6 @@ import (
 	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/refuse"
-	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -27,9 +26,6 @@ import (
 // new backing chain QEMU opens only at the pivot.
 func (k mover) startRelocation(ctx context.Context, r *moveRun) error {
 	plan := r.Plan
-	if slices.ContainsFunc(plan.Disks, func(disk moveDisk) bool { return disk.Sparse }) {
-		ctx = capacity.Compacting(ctx)
-	}
 	work := plan.work(r.Key)
 	reloc := plan.Relocation
 	if reloc.Tree != "" {

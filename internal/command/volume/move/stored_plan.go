@@ -2,6 +2,7 @@ package move
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -37,6 +38,8 @@ type movePlan struct {
 
 	// liveObstacle is set in a preview if the running guest must be stopped first. It is the refusal of a submission.
 	liveObstacle error
+	// compacts is set while a compaction is planned, which may take from the reserve. It is not stored.
+	compacts bool
 	// volumeRequest is all that is known of a volume.move whose executor never replied.
 	volumeRequest api.MoveArgs
 }
@@ -90,7 +93,10 @@ type diskUser struct {
 }
 
 // work identifies the command to the engine. A live move acts on behalf of its guest.
-func (p movePlan) work(key string) activation.Owner { return activation.Owner{Key: key, Guest: p.UUID} }
+func (p movePlan) work(key string) activation.Owner {
+	isSparse := func(disk moveDisk) bool { return disk.Sparse }
+	return activation.Owner{Key: key, Guest: p.UUID, Compacts: slices.ContainsFunc(p.Disks, isSparse)}
+}
 
 // running reports whether the guest was running when the move was planned, which makes it a live move.
 func (p movePlan) running() bool { return p.UUID != "" }

@@ -13,7 +13,6 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/command/shared/refuse"
-	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -56,14 +55,11 @@ func (k volumeRelocate) Plan(ctx context.Context, args api.RelocateArgs) (comman
 		}
 		return ""
 	}
-	if args.Compact {
-		ctx = capacity.Compacting(ctx)
-	}
 	planSubject := k.planVolume
 	if args.Guest != "" {
 		planSubject = k.planGuest
 	}
-	plan := movePlan{Tier: api.TierFull, Bandwidth: args.Bandwidth, Thin: args.Compact}
+	plan := movePlan{Tier: api.TierFull, Bandwidth: args.Bandwidth, Thin: args.Compact, compacts: args.Compact}
 	if err := planSubject(ctx, &plan, args, selected); err != nil {
 		return command.Plan{}, err
 	}
