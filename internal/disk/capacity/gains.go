@@ -2,7 +2,6 @@ package capacity
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,9 +10,6 @@ import (
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 )
-
-// Room is Available.
-func (g Group) Room(context.Context) int64 { return g.Available() }
 
 // RoomFor returns the space for new volumes. Those of a compaction may take from the reserve, because they replace larger ones.
 func (g Group) RoomFor(isCompaction bool) int64 {

@@ -14,7 +14,7 @@ import (
 // ExtentSize returns the extent size of a VG and the space that is available for new volumes, in bytes.
 func (ct *Catalog) ExtentSize(ctx context.Context, vg string) (extent, free int64, err error) {
 	g, err := ct.Space(ctx, vg)
-	return g.Extent, g.Room(ctx), err
+	return g.Extent, g.Available(), err
 }
 
 // Space returns the capacity of a VG in which volumes may be created.
