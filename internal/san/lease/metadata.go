@@ -38,9 +38,8 @@ func parseMetadataLock(vg string, fields []string) (lock MetadataLock, held bool
 
 // MetadataHolders returns the hosts that hold the lock of a VG, like Holders for a volume.
 func (r *Reader) MetadataHolders(ctx context.Context, vg string) (holders []model.Holder, err error) {
-	const position = 66 // among the leases, whose size depends on the sector size and on lvm.conf
-	for _, size := range []int64{leaseSize, 8 * leaseSize, 2 * leaseSize, 4 * leaseSize} {
-		holders, err = r.Holders(ctx, vg, position*size, "VGLK")
+	for _, size := range leaseSizes() {
+		holders, err = r.Holders(ctx, vg, metadataPosition*size, metadataResource)
 		if err == nil || isProgramFailure(err) {
 			break
 		}

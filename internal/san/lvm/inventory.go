@@ -220,7 +220,7 @@ func parseVG(r row) (VG, error) {
 func parseVolume(r row) (model.Volume, error) {
 	v := model.Volume{
 		LockType:    lockType(r),
-		LeaseOffset: leaseOffset(r.text("lv_lockargs")),
+		LeaseOffset: LeaseOffset(r.text("lv_lockargs")),
 		Tags:        r.list("lv_tags"),
 		Origin:      bare(r.text("origin")),
 		Pool:        bare(r.text("pool_lv")),
@@ -245,9 +245,9 @@ func lockType(r row) string {
 	return "none"
 }
 
-// leaseOffset parses lv_lockargs, "1.0.0:OFFSET", and returns the byte offset of the lease in the VG's lvmlock volume.
+// LeaseOffset parses lv_lockargs, "1.0.0:OFFSET", and returns the byte offset of the lease in the VG's lvmlock volume.
 // A dlm lock yields 0. Any other format, including a newer one, yields -1 for unknown.
-func leaseOffset(args string) int64 {
+func LeaseOffset(args string) int64 {
 	if args == model.LockDLM {
 		return 0
 	}

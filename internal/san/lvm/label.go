@@ -37,17 +37,37 @@ func readDataStart(ctx context.Context, device string) (int64, error) {
 	})
 }
 
-// parseDataStart finds the label in the first four sectors. The layout is in lvm2's label.h and format_text/layout.h.
-func parseDataStart(b []byte) (int64, error) {
-	const sector, initialCRC, header, firstArea = 512, 0xf597a6cf, 32, 72
+// Checksum is the CRC of LVM's labels, metadata area headers and metadata.
+func Checksum(data []byte) uint32 {
+	const initial uint32 = 0xf597a6cf
+	return ^crc32.Update(^initial, crc32.IEEETable, data)
+}
+
+// FindLabel returns the sector with a valid label among the first four of a device. The header of the PV follows the label at
+// byte 32. The layout is in lvm2's label.h and format_text/layout.h.
+func FindLabel(device []byte) (sector []byte, found bool) {
+	const size, header = 512, 32
 	le := binary.LittleEndian
-	for n := range uint64(4) {
-		s := b[n*sector:][:sector]
-		valid := string(s[:8]) == "LABELONE" && le.Uint64(s[8:]) == n && le.Uint32(s[20:]) == header && string(s[24:header]) == "LVM2 001" &&
-			le.Uint32(s[16:]) == ^crc32.Update(^uint32(initialCRC), crc32.IEEETable, s[20:])
-		if start := le.Uint64(s[firstArea:]); valid && start > 0 && start < 1<<62 {
-			return int64(start), nil
+	for n := uint64(0); n < 4 && len(device) >= size; n++ {
+		s := device[:size]
+		isLabel := string(s[:8]) == "LABELONE" && le.Uint64(s[8:]) == n && le.Uint32(s[16:]) == Checksum(s[20:])
+		if isLabel && le.Uint32(s[20:]) == header && string(s[24:header]) == "LVM2 001" {
+			return s, true
 		}
+		device = device[size:]
 	}
-	return 0, errors.New("no LVM label")
+	return nil, false
+}
+
+func parseDataStart(device []byte) (int64, error) {
+	const firstArea = 72
+	label, found := FindLabel(device)
+	if !found {
+		return 0, errors.New("no LVM label")
+	}
+	start := binary.LittleEndian.Uint64(label[firstArea:])
+	if start == 0 || start >= 1<<62 {
+		return 0, errors.New("the LVM label has no data area")
+	}
+	return int64(start), nil
 }

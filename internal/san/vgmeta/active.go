@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/san/lvm"
+	"virtlvm/internal/san/lvmtext"
 )
 
 // Active is a volume as the kernel maps it. Its table stems from the metadata, and outlasts it.
@@ -77,9 +78,9 @@ func parseTable(targets [][]string) (size int64, runs []Mapping) {
 		if !isLinear && !keepsSize {
 			return 0, nil
 		}
-		size += number(f[1]) * Sector
+		size += lvmtext.Number(f[1]) * Sector
 		if isLinear {
-			runs = append(runs, Mapping{number(f[0]) * Sector, f[3], number(f[4]) * Sector})
+			runs = append(runs, Mapping{lvmtext.Number(f[0]) * Sector, f[3], lvmtext.Number(f[4]) * Sector})
 		}
 	}
 	return size, runs

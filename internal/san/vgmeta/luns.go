@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/san/lvmtext"
 )
 
 // lunTimeout bounds a program that reads LUNs.
@@ -74,7 +75,7 @@ func (h Host) Remnant(ctx context.Context, device string, dataStart int64, vgUUI
 	}
 	found := searchResult.FindAllStringSubmatch(string(res.Stdout), -1)
 	found = slices.DeleteFunc(found, func(match []string) bool { return match[3] != vgUUID })
-	slices.SortFunc(found, func(a, b []string) int { return int(number(b[2]) - number(a[2])) })
+	slices.SortFunc(found, func(a, b []string) int { return int(lvmtext.Number(b[2]) - lvmtext.Number(a[2])) })
 
 	// Only the copy at the edge of the damage can be incomplete.
 	for _, match := range found[:min(2, len(found))] {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"virtlvm/internal/san/lvm"
+	"virtlvm/internal/san/lvmtext"
 )
 
 // Sector is the unit of sizes in the metadata and in device-mapper's tables, in bytes.
@@ -85,42 +86,39 @@ var uuidPattern = regexp.MustCompile(`^[0-9A-Za-z]{6}(-[0-9A-Za-z]{4}){5}-[0-9A-
 
 // Parse reads a backup file, or the text on a LUN. The names and UUIDs of the VG and its PVs are safe in a shell.
 func Parse(text string) (*Metadata, error) {
-	if err := checkParts(text); err != nil {
-		return nil, err
-	}
-	root, err := (&scanner{text: text}).body(0)
+	root, err := lvmtext.Parse(text)
 	if err != nil {
 		return nil, err
 	}
-	if len(root.sections) != 1 || root.text("contents") != "Text Format Volume Group" {
+	if len(root.Sections) != 1 || root.Text("contents") != "Text Format Volume Group" {
 		return nil, errors.New("it is not the complete metadata of a volume group")
 	}
-	vg := root.sections[0]
+	vg := root.Sections[0]
 	m := &Metadata{
-		Name: vg.name, UUID: vg.text("id"), Seqno: vg.number("seqno"), LockType: vg.text("lock_type"),
-		Written: time.Unix(root.number("creation_time"), 0).UTC(), Command: commandIn(root.text("description")), Raw: rawText(text, vg),
+		Name: vg.Name, UUID: vg.Text("id"), Seqno: vg.Number("seqno"), LockType: vg.Text("lock_type"),
+		Written: time.Unix(root.Number("creation_time"), 0).UTC(), Command: commandIn(root.Text("description")), Raw: rawText(text, vg),
 	}
 	if err := lvm.CheckVG(m.Name); err != nil {
 		return nil, err
 	}
-	extent := vg.number("extent_size") * Sector
+	extent := vg.Number("extent_size") * Sector
 	if !uuidPattern.MatchString(m.UUID) || m.Seqno < 0 || extent <= 0 {
 		return nil, errors.New("the id, seqno or extent_size of the volume group is invalid")
 	}
 
 	pvs := map[string]PV{}
-	for _, s := range vg.children("physical_volumes") {
+	for _, s := range vg.Children("physical_volumes") {
 		pv, err := parsePV(s, extent)
 		if err != nil {
 			return nil, err
 		}
-		pvs[s.name] = pv
+		pvs[s.Name] = pv
 		m.PVs = append(m.PVs, pv)
 	}
 	if len(m.PVs) == 0 {
 		return nil, errors.New("it has no physical volume")
 	}
-	for _, s := range vg.children("logical_volumes") {
+	for _, s := range vg.Children("logical_volumes") {
 		lv, err := parseLV(s, extent, pvs)
 		if err != nil {
 			return nil, err
@@ -137,38 +135,38 @@ func commandIn(description string) string {
 	return command
 }
 
-func parsePV(s *section, extent int64) (PV, error) {
-	pv := PV{UUID: s.text("id"), Hint: s.text("device"), Start: s.number("pe_start") * Sector}
-	pv.End = pv.Start + s.number("pe_count")*extent
-	pv.Missing = slices.Contains(s.values["flags"], "MISSING") || slices.Contains(s.values["status"], "MISSING")
+func parsePV(s *lvmtext.Section, extent int64) (PV, error) {
+	pv := PV{UUID: s.Text("id"), Hint: s.Text("device"), Start: s.Number("pe_start") * Sector}
+	pv.End = pv.Start + s.Number("pe_count")*extent
+	pv.Missing = slices.Contains(s.Values["flags"], "MISSING") || slices.Contains(s.Values["status"], "MISSING")
 	if !uuidPattern.MatchString(pv.UUID) || pv.Start <= 0 || pv.End < pv.Start {
-		return PV{}, fmt.Errorf("physical volume %s is invalid", s.name)
+		return PV{}, fmt.Errorf("physical volume %s is invalid", s.Name)
 	}
 	return pv, nil
 }
 
-func parseLV(s *section, extent int64, pvs map[string]PV) (LV, error) {
-	lv := LV{Name: s.name, UUID: s.text("id")}
-	if _, offset, found := strings.Cut(s.text("lock_args"), ":"); found {
-		lv.Lease = max(0, number(offset))
+func parseLV(s *lvmtext.Section, extent int64, pvs map[string]PV) (LV, error) {
+	lv := LV{Name: s.Name, UUID: s.Text("id")}
+	if _, offset, found := strings.Cut(s.Text("lock_args"), ":"); found {
+		lv.Lease = max(0, lvmtext.Number(offset))
 	}
-	for _, segment := range s.sections {
-		start := segment.number("start_extent") * extent
-		size := segment.number("extent_count") * extent
+	for _, segment := range s.Sections {
+		start := segment.Number("start_extent") * extent
+		size := segment.Number("extent_count") * extent
 		if start < 0 || size < 0 {
-			return LV{}, fmt.Errorf("%s of volume %s is invalid", segment.name, s.name)
+			return LV{}, fmt.Errorf("%s of volume %s is invalid", segment.Name, s.Name)
 		}
 		lv.Size += size
 
 		// Pairs of a PV and its first extent. Other types of segments consist of hidden volumes.
-		stripes := segment.values["stripes"]
+		stripes := segment.Values["stripes"]
 		count := int64(len(stripes) / 2)
 		if count > 1 {
 			start = -1
 		}
 		for i := range count {
 			if pv, isPV := pvs[stripes[2*i]]; isPV {
-				lv.Areas = append(lv.Areas, Area{pv.UUID, pv.Start + number(stripes[2*i+1])*extent, size / count, start})
+				lv.Areas = append(lv.Areas, Area{pv.UUID, pv.Start + lvmtext.Number(stripes[2*i+1])*extent, size / count, start})
 			}
 		}
 	}
@@ -177,14 +175,14 @@ func parseLV(s *section, extent int64, pvs map[string]PV) (LV, error) {
 
 // rawText puts the VG's section first, and drops indentation and comments, which would fill a small metadata area. pvck
 // can convert a backup file too, but splits lines of more than 4095 bytes, such as a long list of tags.
-func rawText(text string, vg *section) string {
-	if vg.start == 0 {
+func rawText(text string, vg *lvmtext.Section) string {
+	if vg.Start == 0 {
 		return text
 	}
 	var raw strings.Builder
-	for line := range strings.Lines(text[vg.start:vg.end]) {
+	for line := range strings.Lines(text[vg.Start:vg.End]) {
 		line, _, _ = strings.Cut(line, "\t#")
 		raw.WriteString(strings.TrimSpace(line) + "\n")
 	}
-	return raw.String() + strings.TrimSpace(text[:vg.start]+text[vg.end:]) + "\n\n"
+	return raw.String() + strings.TrimSpace(text[:vg.Start]+text[vg.End:]) + "\n\n"
 }

@@ -1,4 +1,5 @@
-package vgmeta
+// Package lvmtext parses the syntax of LVM's metadata, which lvm.conf(5) describes.
+package lvmtext
 
 import (
 	"cmp"
@@ -21,6 +22,9 @@ const (
 
 // checkParts counts the parts of a text before any of them takes memory. It leaves errors of syntax to the parser.
 func checkParts(text string) error {
+	if len(text) <= maxWords && strings.Count(text, "{") <= maxSections {
+		return nil
+	}
 	s := scanner{text: text}
 	var sections, words int
 	for s.peek() != 0 && sections <= maxSections && words <= maxWords {
@@ -43,26 +47,43 @@ func checkParts(text string) error {
 	return nil
 }
 
-// section is a node of the syntax that lvm.conf(5) describes. A single value is stored as a list of one.
-type section struct {
-	name     string
-	values   map[string][]string
-	sections []*section
-	// start and end are the offsets of its name, and of the byte after its closing brace.
-	start, end int
+// Section is a node of the syntax. Its strings are parts of the parsed text.
+type Section struct {
+	Name     string
+	Values   map[string][]string // a single value is a list of one
+	Sections []*Section
+	// Start and End are the offsets of its name, and of the byte after its closing brace.
+	Start, End int
 }
 
-func (s *section) text(key string) string {
-	if len(s.values[key]) != 1 {
+// Parse returns a section without a name that contains the whole text.
+func Parse(text string) (*Section, error) { return Outline(text, "") }
+
+// Outline is Parse, but skips the content of the subsections of each section named skip. They have only a name and offsets.
+func Outline(text, skip string) (*Section, error) {
+	if err := checkParts(text); err != nil {
+		return nil, err
+	}
+	root := &Section{}
+	if err := (&scanner{text: text, skip: skip}).body(root, 0); err != nil {
+		return nil, err
+	}
+	return root, nil
+}
+
+// Text returns a single value, or "" if there is none.
+func (s *Section) Text(key string) string {
+	if len(s.Values[key]) != 1 {
 		return ""
 	}
-	return s.values[key][0]
+	return s.Values[key][0]
 }
 
-// number returns -1 for a value that is absent, or is not a number from 0 to 2^53.
-func (s *section) number(key string) int64 { return number(s.text(key)) }
+// Number returns -1 for a value that is absent, or is not a number from 0 to 2^53.
+func (s *Section) Number(key string) int64 { return Number(s.Text(key)) }
 
-func number(text string) int64 {
+// Number returns -1 for a text that is not a number from 0 to 2^53.
+func Number(text string) int64 {
 	n, err := strconv.ParseUint(text, 10, 53)
 	if err != nil {
 		return -1
@@ -70,11 +91,11 @@ func number(text string) int64 {
 	return int64(n)
 }
 
-// children returns the subsections of a subsection, which may be absent.
-func (s *section) children(name string) []*section {
-	for _, sub := range s.sections {
-		if sub.name == name {
-			return sub.sections
+// Children returns the subsections of a subsection, which may be absent.
+func (s *Section) Children(name string) []*Section {
+	for _, sub := range s.Sections {
+		if sub.Name == name {
+			return sub.Sections
 		}
 	}
 	return nil
@@ -85,6 +106,7 @@ var errTruncated = errors.New("the text is truncated")
 type scanner struct {
 	text string
 	at   int
+	skip string // see Outline
 }
 
 // peek skips spaces and comments, and returns the next byte, or 0 at the end.
@@ -163,42 +185,64 @@ func (s *scanner) value() ([]string, error) {
 }
 
 // body reads the content of a section or, at depth 0, of the whole text.
-func (s *scanner) body(depth int) (*section, error) {
-	body := &section{values: map[string][]string{}}
+func (s *scanner) body(into *Section, depth int) error {
+	into.Values = map[string][]string{}
 	for {
 		if depth == 0 && s.peek() == 0 {
-			return body, nil
+			return nil
 		}
 		if depth > 0 && s.accept('}') {
-			return body, nil
+			return nil
 		}
-		if err := s.entry(body, depth); err != nil {
-			return nil, err
+		if err := s.entry(into, depth); err != nil {
+			return err
 		}
 	}
 }
 
 // entry adds the next value or subsection to a section.
-func (s *scanner) entry(parent *section, depth int) error {
+func (s *scanner) entry(parent *Section, depth int) error {
 	start := s.at
 	name, err := s.word()
 	if err != nil {
 		return err
 	}
 	if s.accept('=') {
-		parent.values[name], err = s.value()
+		parent.Values[name], err = s.value()
 		return err
 	}
 	if depth == maxDepth || !s.accept('{') {
 		return s.unexpected()
 	}
-	sub, err := s.body(depth + 1)
-	if err != nil {
-		return err
+	sub := &Section{Name: name, Start: start}
+	if s.skip != "" && parent.Name == s.skip {
+		err = s.skipBody()
+	} else {
+		err = s.body(sub, depth+1)
 	}
-	sub.name = name
-	sub.start = start
-	sub.end = s.at
-	parent.sections = append(parent.sections, sub)
+	sub.End = s.at
+	parent.Sections = append(parent.Sections, sub)
+	return err
+}
+
+// skipBody advances beyond the brace that closes the current section.
+func (s *scanner) skipBody() error {
+	for depth := 1; depth > 0; {
+		c := s.peek()
+		if c == 0 {
+			return errTruncated
+		}
+		s.at++
+		switch c {
+		case '{':
+			depth++
+		case '}':
+			depth--
+		case '"':
+			if _, err := s.restOfString(); err != nil {
+				return err
+			}
+		}
+	}
 	return nil
 }
