@@ -161,8 +161,7 @@ func attributes(vg *lvmtext.Section) (string, error) {
 	return access + resizable + "--" + policy + "s", nil
 }
 
-// parsePVs adds up the size of a VG, and returns the device for each name by which the segments refer to a PV. The data files
-// of a simulated SAN add no space.
+// parsePVs adds up the size of a VG, and returns the device for each name by which the segments refer to a PV.
 func (t *text) parsePVs(vg *lvm.VG) (map[string]string, error) {
 	bound := map[string]string{}
 	for _, m := range t.members {
@@ -178,11 +177,8 @@ func (t *text) parsePVs(vg *lvm.VG) (map[string]string, error) {
 		if !isPossible || len(pv.Sections) > 0 || devices[pv.Name] != "" {
 			return nil, fmt.Errorf("PV %q is invalid", pv.Name)
 		}
-		device, isMember := bound[compact(pv.Text("id"))]
-		if isMember {
-			vg.Size += extents * vg.ExtentSize
-		}
-		devices[pv.Name] = cmp.Or(device, pv.Text("device"))
+		vg.Size += extents * vg.ExtentSize
+		devices[pv.Name] = cmp.Or(bound[compact(pv.Text("id"))], pv.Text("device"))
 	}
 	return devices, nil
 }
