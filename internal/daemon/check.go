@@ -112,6 +112,8 @@ func (d *Daemon) newChecker(alone bool) *check.Checker {
 	}
 	if !alone { // the registry and the peers need the daemon
 		sources.Registered, sources.Ties, sources.Differing = d.AuditRegistered, d.HardwareTies, d.DifferingDefinitions
+		sources.Metadata = d.Metadata
+		sources.ListsWithLVS = func() bool { return d.Config().LVM.ListWithLVS }
 		sources.Timeouts = d.Timeouts.Survey
 		sources.Settings = d.Settings.Survey
 		sources.QEMUVersion = d.virt.QEMUVersion

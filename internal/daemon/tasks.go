@@ -18,6 +18,7 @@ func (d *Daemon) tasks() []task.Task {
 		{Name: "status-files", Deadline: task.Quick, Run: d.watchGuests},
 		{Name: "block-jobs", Deadline: task.Quick, Run: d.followSwitches},
 		{Name: "devices", Deadline: task.Slow, Run: d.watchDevices},
+		{Name: "disks", Deadline: task.Quick, Run: d.watchDisks},
 		{Name: "routes", Deadline: task.Quick, Run: d.watchNetwork},
 		{Name: "libvirt-events", Deadline: task.Quick, Run: d.watchLibvirt},
 		{Name: "resumes", Deadline: task.Quick, Run: d.watchResumes},

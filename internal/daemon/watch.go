@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"os"
 	"time"
 
 	"virtlvm/internal/base/task"
@@ -9,25 +10,38 @@ import (
 	"virtlvm/internal/service/watch"
 )
 
-// watchDevices notifies the engine of device-mapper uevents, and falls back to polling if they are
-// unavailable.
+// watchDevices notifies the engine of device-mapper uevents.
 func (d *Daemon) watchDevices(ctx context.Context) {
-	const pause = 10 * time.Second
+	d.onUevents(ctx, "devices", 10*time.Second, watch.Devices, func() { d.Engine.Drift.DevicesChanged(ctx) })
+}
+
+// watchDisks lets the reader of VG metadata ask LVM for its devices again after a LUN has come, gone or changed.
+func (d *Daemon) watchDisks(ctx context.Context) {
+	// udevTime is how long after the kernel's event udev may create the names on which LVM's filters depend.
+	const udevTime = 5 * time.Second
+	d.onUevents(ctx, "disks", time.Minute, watch.Disks(os.DirFS(d.Config().Paths.Sys)), func() {
+		d.Metadata.Rebind()
+		time.AfterFunc(udevTime, d.Metadata.Rebind)
+	})
+}
+
+// onUevents makes a pass after the events that follow selects, or after each pause while uevents are unavailable.
+func (d *Daemon) onUevents(ctx context.Context, what string, pause time.Duration, follow watch.Follower, pass func()) {
 	changed := make(chan struct{}, 1)
-	go onEach(ctx, changed, func() { d.Engine.Drift.DevicesChanged(ctx) })
+	go onEach(ctx, changed, pass)
 	for {
 		socket, err := watch.Open()
 		if err == nil {
-			err = watch.Devices(ctx, socket, changed)
+			err = follow(ctx, socket, changed)
 		}
 		if ctx.Err() != nil {
 			return
 		}
-		d.Log.Error("cannot watch devices; falling back to polling", "err", err)
+		d.Log.Error("cannot watch "+what+"; falling back to polling", "err", err)
 		if !wait.Sleep(ctx, pause) {
 			return
 		}
-		d.Engine.Drift.DevicesChanged(ctx) // catch up on missed events
+		pass() // catch up on missed events
 	}
 }
 

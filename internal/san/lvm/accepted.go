@@ -15,7 +15,8 @@ type Accepted struct {
 }
 
 // expectedWarning matches the warnings about a PV that the report or the metadata shows as missing.
-var expectedWarning = regexp.MustCompile(`^WARNING: (Couldn't find device with uuid |VG \S+ (is missing PV|was missing PV|was previously updated while PV) )`)
+var expectedWarning = regexp.MustCompile(
+	`^WARNING: (Couldn't find device with uuid |VG \S+ (is missing PV|was missing PV|was previously updated while PV) )`)
 
 // AcceptedDevices lists the devices that LVM uses or would use, with one pvs that takes no lock. It fails if LVM warns of
 // anything but a missing PV, such as duplicates or inconsistent metadata.

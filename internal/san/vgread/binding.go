@@ -66,6 +66,9 @@ func (r *Reader) stampConfig() (stamp configStamp) {
 
 // withBinding calls use, and repeats that with a new binding if it returns errRebind.
 func (r *Reader) withBinding(ctx context.Context, use func(*binding) error) error {
+	if r.disabled.Load() != nil {
+		return errors.New("the reader is turned off")
+	}
 	for range maxBindings {
 		b, err := r.bind(ctx)
 		if err != nil {

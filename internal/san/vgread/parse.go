@@ -88,7 +88,8 @@ func (t *text) parse() (*Metadata, error) {
 	if err != nil {
 		return nil, err
 	}
-	devices, err := t.parsePVs(&vg)
+	m := &Metadata{Version: t.version, VG: vg, Sequence: t.outline.Number("seqno"), DataStarts: map[string]int64{}}
+	devices, err := t.parsePVs(m)
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +97,6 @@ func (t *text) parse() (*Metadata, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &Metadata{Version: t.version, VG: vg, Sequence: t.outline.Number("seqno")}
 	if err := m.addVolumes(parsed, devices); err != nil {
 		return nil, err
 	}
@@ -161,11 +161,13 @@ func attributes(vg *lvmtext.Section) (string, error) {
 	return access + resizable + "--" + policy + "s", nil
 }
 
-// parsePVs adds up the size of a VG, and returns the device for each name by which the segments refer to a PV.
-func (t *text) parsePVs(vg *lvm.VG) (map[string]string, error) {
+// parsePVs adds the size of the VG and the starts of its PVs to m, and returns the device for each name by which the segments
+// refer to a PV.
+func (t *text) parsePVs(m *Metadata) (map[string]string, error) {
+	vg := &m.VG
 	bound := map[string]string{}
-	for _, m := range t.members {
-		bound[m.pv] = m.device
+	for _, member := range t.members {
+		bound[member.pv] = member.device
 	}
 	devices := map[string]string{}
 	for _, pv := range t.outline.Children(physicalVolumes) {
@@ -173,12 +175,15 @@ func (t *text) parsePVs(vg *lvm.VG) (map[string]string, error) {
 			return nil, err
 		}
 		extents := pv.Number("pe_count")
-		isPossible := extents >= 0 && extents <= (maxOffset-vg.Size)/vg.ExtentSize
+		start := pv.Number("pe_start")
+		isPossible := start >= 0 && extents >= 0 && extents <= (maxOffset-vg.Size)/vg.ExtentSize
 		if !isPossible || len(pv.Sections) > 0 || devices[pv.Name] != "" {
 			return nil, fmt.Errorf("PV %q is invalid", pv.Name)
 		}
 		vg.Size += extents * vg.ExtentSize
-		devices[pv.Name] = cmp.Or(bound[compact(pv.Text("id"))], pv.Text("device"))
+		device := cmp.Or(bound[compact(pv.Text("id"))], strings.Clone(pv.Text("device")))
+		devices[pv.Name] = device
+		m.DataStarts[device] = start * sector
 	}
 	return devices, nil
 }

@@ -15,6 +15,7 @@
 //
 // The result is as fresh as that of lvs, which releases the lock before it prints: the version was current during the call,
 // and no program was halfway through it. Whatever is unknown or unexpected yields no result, and the caller runs lvs.
+// Verify compares the two sources, and turns the Reader off if they differ.
 package vgread
 
 import (
@@ -76,7 +77,7 @@ const (
 // Reader reads the VGs of one host. It is safe for concurrent use. No call joins a read that began before it.
 type Reader struct {
 	Deps
-	disabled atomic.Bool
+	disabled atomic.Pointer[string] // the reason
 	turns    batch.Queue[struct{}]
 
 	mu         sync.Mutex
@@ -157,9 +158,6 @@ func (r *Reader) Read(ctx context.Context, vg string) (*Metadata, error) {
 }
 
 func (r *Reader) readOnce(ctx context.Context, vg string) (*Metadata, error) {
-	if r.Disabled() {
-		return nil, errors.New("the reader is turned off")
-	}
 	current, err := r.current(ctx, vg)
 	if err != nil {
 		return nil, err
@@ -204,11 +202,17 @@ func (r *Reader) Rebind() {
 	r.generation++
 }
 
-// Disable makes every later Read fail with ErrUnusual.
-func (r *Reader) Disable() { r.disabled.Store(true) }
+// Disable turns the Reader off for good. Read and Versions then fail with ErrUnusual, and Version returns the empty version, so
+// that nothing that was read before remains in use.
+func (r *Reader) Disable(reason string) { r.disabled.CompareAndSwap(nil, &reason) }
 
-// Disabled reports whether Disable has been called.
-func (r *Reader) Disabled() bool { return r.disabled.Load() }
+// Disabled returns the reason of the first call of Disable, or "".
+func (r *Reader) Disabled() (reason string) {
+	if stored := r.disabled.Load(); stored != nil {
+		return *stored
+	}
+	return ""
+}
 
 // inTurn calls do while no other caller does so for the same subject.
 func (r *Reader) inTurn(ctx context.Context, subject string, do func() error) error {

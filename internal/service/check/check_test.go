@@ -293,7 +293,7 @@ func TestHostWithoutLocksPasses(t *testing.T) {
 
 func TestJudgements(t *testing.T) {
 	seen := map[string]map[string]bool{}
-	for _, tt := range slices.Concat(rows(), moreRows(), platformRows(), deviceRows(), unfitRows()) {
+	for _, tt := range slices.Concat(rows(), moreRows(), platformRows(), deviceRows(), unfitRows(), listingRows()) {
 		t.Run(tt.id+" "+tt.name, func(t *testing.T) {
 			f := good()
 			tt.spoil(f)

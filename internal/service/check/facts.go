@@ -41,6 +41,7 @@ type Facts struct {
 	// were read without a lock for it.
 	Known        Got[map[model.VolumeID]bool]
 	Unlocked     []string
+	Listings     Listings
 	PVs          Got[[]lvm.PV]
 	Devices      Got[map[string]lvm.Device] // by dm uuid
 	Open         Got[map[string]int]        // by dm uuid

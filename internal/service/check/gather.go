@@ -51,6 +51,7 @@ func (s *Sources) gatherLocal(ctx context.Context, further ...func(context.Conte
 	s.gatherHosts(ctx, f)
 	s.gatherDLM(ctx, f)
 	s.gatherPaths(ctx, f)
+	s.gatherListings(ctx, f)
 	return f
 }
 

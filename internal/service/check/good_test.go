@@ -46,6 +46,7 @@ func good() *Facts {
 	libvirtd := Process{Name: "libvirtd", PID: 300, Start: 6000, Began: boot.Add(time.Minute)}
 	return &Facts{
 		Registered: Registered{Guests: 1},
+		Listings:   Listings{Compared: map[string]error{"vg_san": nil}},
 		QEMU:       Got[uint64]{Value: 10_000_013},
 		Timeouts:   Got[expiry.Comparison]{Value: expiry.Comparison{Own: 60, Others: map[string]int{"kvm-b": 60}}},
 		AIO:        AIO{Used: 4096, Max: 1 << 20},

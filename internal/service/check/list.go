@@ -94,6 +94,11 @@ func All() []Check {
 				"90%, from which new volumes are refused. No volume can grow once the area is full.",
 			checkMetadata,
 		}, {
+			"lvm.listing", groupLVM, "direct reading of metadata",
+			"virtlvmd reads the metadata of volume groups from their LUNs, and must find what `lvs` and `vgs` report. WARN: it has " +
+				"not, so it runs `lvs` for every listing until it restarts.",
+			withDaemon(withVGs(checkListing)),
+		}, {
 			"lvm.devices", groupLVM, "nested volume groups",
 			"If the host's LVM detects a volume group inside a guest disk, it keeps the volume open and can modify guest data.",
 			checkDevices,

@@ -140,6 +140,9 @@ type Sources struct {
 	Settings func(context.Context) settings.Survey
 	// Ties compares the hardware of the hosts. It is optional.
 	Ties func(context.Context) placement.Ties
+	// Metadata is the daemon's reader of VG metadata. It is optional, and ListsWithLVS is required with it.
+	Metadata     Metadata
+	ListsWithLVS func() bool
 	// Registered audits the registered guests. It is optional.
 	Registered func(context.Context) (guests int, warnings []string)
 }

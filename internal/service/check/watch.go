@@ -38,6 +38,7 @@ func coverages() map[string]coverage {
 		"lvm.paths": {repeated: true, by: alarm.PathFailed}, "lvm.queueing": full, "lvm.kill_command": full,
 		"lvm.drivers": full, "lvm.drbd": full, "lvm.rbd": full,
 		"lvm.missing_flag": by(alarm.Frozen), "lvm.sizes": by(alarm.LUNShort),
+		"lvm.listing": {repeated: true, quick: true, warnings: true},
 
 		"sanlock.daemon": quick, "sanlock.host_name": full, "sanlock.names": none,
 		"sanlock.watchdog": {repeated: true, quick: true, follows: "sanlock.renewal"},
@@ -107,6 +108,7 @@ func (w *Watcher) Find(ctx context.Context) ([]*alarm.Problem, error) {
 	s.gatherTimeouts(ctx, &f)
 	s.gatherWatchdog(ctx, &f)
 	s.gatherState(&f)
+	s.gatherDifference(&f)
 	s.gatherLimits(ctx, &f)
 	s.gatherPaths(ctx, &f)
 	s.gatherTransport(ctx, &f)

@@ -1,4 +1,4 @@
-// Package watch monitors device-mapper uevents and link and address changes (rtnetlink(7)). Events are
+// Package watch monitors the uevents of block devices, and link and address changes (rtnetlink(7)). Events are
 // only hints: callers must inspect the actual state, or contact a host to see whether it is reachable.
 package watch
 
@@ -32,6 +32,11 @@ type Socket interface {
 // closes the socket. Bursts are coalesced, and a buffer overflow counts as a change. Messages that do
 // not come from the kernel are ignored.
 func Devices(ctx context.Context, s Socket, changed chan<- struct{}) error {
+	return follow(ctx, s, isDevice, changed)
+}
+
+// follow is Devices for the messages that matter.
+func follow(ctx context.Context, s Socket, matters func(message []byte) bool, changed chan<- struct{}) error {
 	stop := context.AfterFunc(ctx, func() { _ = s.Close() })
 	defer func() {
 		if stop() {
@@ -39,7 +44,7 @@ func Devices(ctx context.Context, s Socket, changed chan<- struct{}) error {
 		}
 	}()
 	heard, failed := make(chan struct{}, 1), make(chan error, 1)
-	go func() { failed <- receive(s, heard) }()
+	go func() { failed <- receive(s, matters, heard) }()
 	var quiet <-chan time.Time
 	var hint chan<- struct{}
 	for {
@@ -62,7 +67,7 @@ func Devices(ctx context.Context, s Socket, changed chan<- struct{}) error {
 }
 
 // receive reads messages until the socket fails.
-func receive(s Socket, heard chan<- struct{}) error {
+func receive(s Socket, matters func([]byte) bool, heard chan<- struct{}) error {
 	buf := make([]byte, maxMessage)
 	for {
 		n, sender, groups, err := s.Receive(buf)
@@ -72,7 +77,7 @@ func receive(s Socket, heard chan<- struct{}) error {
 		case errors.Is(err, unix.ENOBUFS): // some were lost: anything may have happened
 		case err != nil:
 			return fmt.Errorf("cannot read the kernel's uevents: %w", err)
-		case sender != 0 || groups&kernelGroup == 0 || !isDevice(buf[:n]):
+		case sender != 0 || groups&kernelGroup == 0 || !matters(buf[:n]):
 			continue
 		}
 		select {
@@ -82,21 +87,26 @@ func receive(s Socket, heard chan<- struct{}) error {
 	}
 }
 
-// isDevice reports whether a message is about a device-mapper device:
+// isDevice reports whether a message is about a device-mapper device.
+func isDevice(message []byte) bool { return isMapped(blockEvent(message)) }
+
+func isMapped(event map[string]string) bool { return strings.HasPrefix(event["DEVNAME"], "dm-") }
+
+// blockEvent returns the fields of a message about a block device, and nil for any other:
 //
 //	add@/devices/virtual/block/dm-3\0ACTION=add\0SUBSYSTEM=block\0DEVNAME=dm-3\0...
 //
 // (kobject_uevent_env in the kernel's lib/kobject_uevent.c). udev's own messages have
 // another form and come by another group.
-func isDevice(message []byte) bool {
+func blockEvent(message []byte) map[string]string {
 	head, rest, _ := bytes.Cut(message, []byte{0})
-	if !bytes.Contains(head, []byte("@/")) {
-		return false
-	}
-	block, dm := false, false
+	event := map[string]string{}
 	for field := range strings.SplitSeq(string(rest), "\x00") {
-		block = block || field == "SUBSYSTEM=block"
-		dm = dm || strings.HasPrefix(field, "DEVNAME=dm-")
+		name, value, _ := strings.Cut(field, "=")
+		event[name] = value
 	}
-	return block && dm
+	if !bytes.Contains(head, []byte("@/")) || event["SUBSYSTEM"] != "block" {
+		return nil
+	}
+	return event
 }

@@ -24,7 +24,9 @@ func conform(e *env) {
 	if e.must(e.a, "dpkg --compare-versions \"$(dpkg-query -f '${Version}' -W lvm2)\" ge 2.03.31 || echo old") == "old" {
 		skip = append(skip, "lvm31")
 	}
-	transcript, err := conformance.Run(e.ctx, shell{e.c}, conformance.Options{Skip: skip})
+	probes := e.startProbes()
+	defer probes.finish()
+	transcript, err := conformance.Run(e.ctx, shell{e.c}, conformance.Options{Skip: skip, After: probes.compare})
 	require.NoError(e, err)
 	require.NotEmpty(e, transcript)
 	e.Logf("%d commands compared", len(transcript))

@@ -4,9 +4,6 @@ package scenario
 
 import (
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"testing"
@@ -67,15 +64,8 @@ func notifications(e *env) {
 
 // startReceiver runs a mail and a webhook receiver on kvm-b.
 func (e *env) startReceiver() {
-	path := filepath.Join(e.TempDir(), "receiver")
-	build := exec.CommandContext(e.ctx, "go", "build", "-ldflags=-s -w", "-o", path, "virtlvm/test/receiver/receiver")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	out, err := build.CombinedOutput()
-	require.NoError(e, err, "%s", out)
-	program, err := os.ReadFile(path)
-	require.NoError(e, err)
-	require.NoError(e, e.b.WriteFile(e.ctx, "/usr/local/bin/receiver", program))
-	e.must(e.b, "chmod +x /usr/local/bin/receiver && systemd-run -q --collect -u receiver -p StandardOutput=truncate:"+receiverLog+" receiver -smtp :2525 -http :8025")
+	e.installProgram("virtlvm/test/receiver/receiver", e.b)
+	e.must(e.b, "systemd-run -q --collect -u receiver -p StandardOutput=truncate:"+receiverLog+" receiver -smtp :2525 -http :8025")
 	require.NoError(e, cluster.Eventually(e.ctx, patience, func() error {
 		_, err := e.b.Must(e.ctx, "nc -z 127.0.0.1 8025")
 		return err

@@ -30,6 +30,8 @@ func TestSAN(t *testing.T) {
 	}
 	realSanlock.run(t,
 		onSAN("conformance", conformInFaults),
+		onSAN("listing_of_layouts", listingOfLayouts),
+		onSAN("listing_during_changes", listingDuringChanges),
 		onSAN("missing_lun", missingLUN),
 		onSAN("frozen_vg", frozenVG),
 		crossing(cluster.LUNFails),
@@ -45,7 +47,9 @@ func TestSAN(t *testing.T) {
 }
 
 func conformInFaults(s *sanEnv) {
-	transcript, err := conformance.RunFaults(s.ctx, shell{s.c})
+	probes := s.startProbes()
+	defer probes.finish()
+	transcript, err := conformance.RunFaults(s.ctx, shell{s.c}, conformance.Options{After: probes.compare})
 	require.NoError(s, err)
 	require.NotEmpty(s, transcript)
 	assert.Empty(s, transcript.Diff(), "the real hosts do something else")

@@ -41,6 +41,8 @@ type Options struct {
 	Skip []string
 	// Log is called before each step. It may be nil.
 	Log func(line string)
+	// After is called after each step, with the real name of its host. It may be nil.
+	After func(host string)
 }
 
 // Outcome is the normalized output and exit code of a command.
@@ -103,8 +105,8 @@ func Run(ctx context.Context, sh Shell, o Options) (Transcript, error) {
 }
 
 // RunFaults is Run for faults.txt.
-func RunFaults(ctx context.Context, sh Shell) (Transcript, error) {
-	return runSteps(ctx, sh, Options{}, faultsText)
+func RunFaults(ctx context.Context, sh Shell, o Options) (Transcript, error) {
+	return runSteps(ctx, sh, o, faultsText)
 }
 
 func runSteps(ctx context.Context, sh Shell, o Options, text string) (t Transcript, err error) {
@@ -132,6 +134,9 @@ func runSteps(ctx context.Context, sh Shell, o Options, text string) (t Transcri
 		}
 		if err := r.step(ctx, s); err != nil {
 			return r.done, fmt.Errorf("line %d: %w", s.line, err)
+		}
+		if o.After != nil {
+			o.After(r.real(s.host))
 		}
 	}
 	return r.done, nil

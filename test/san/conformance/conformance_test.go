@@ -29,7 +29,7 @@ func TestFake(t *testing.T) {
 func TestFakeInFaults(t *testing.T) {
 	f := newFake(t, "kvm-a", "kvm-b")
 	require.NoError(t, f.SAN.PlaceOnSecondLUN("vg_san"))
-	got, err := RunFaults(t.Context(), f)
+	got, err := RunFaults(t.Context(), f, Options{})
 	require.NoError(t, err)
 	require.GreaterOrEqual(t, len(got), 15)
 	require.Empty(t, got.Diff())
