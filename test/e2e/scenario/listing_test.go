@@ -82,6 +82,11 @@ func (p *probes) finish() {
 func listingOfLayouts(s *sanEnv) {
 	p := s.startProbes()
 	defer p.finish()
+	assert.Contains(s, s.try(s.b, "virtlvm check").Stdout, "agrees with lvs in vg_san")
+	for _, h := range s.hosts { // the daemons would start the lockspace of a VG that is being renamed or removed
+		s.must(h, "systemctl stop virtlvmd")
+		defer s.must(h, "systemctl start virtlvmd")
+	}
 	after := func(change, want string) {
 		s.succeeds(s.a, change)
 		assert.Regexp(s, want, s.must(s.b, askProbe+"compare/vg_san"), change)
@@ -110,7 +115,7 @@ func listingOfLayouts(s *sanEnv) {
 	after("vgchange -qq --lockstart vg_renamed && vgremove -qqy vg_renamed", equal)
 	assert.Equal(s, "vg_san", s.must(s.b, askProbe+"versions"))
 	after("pvremove -qq "+second+" && vgextend -qqy --pvmetadatacopies 2 vg_san "+second, equal)
-	assert.Contains(s, s.try(s.b, "virtlvm check").Stdout, "agrees with lvs in vg_san")
+	after(fmt.Sprintf("vgreduce -qq vg_san %[1]s && pvremove -qq %[1]s && vgextend -qqy vg_san %[1]s", second), equal)
 }
 
 // listingDuringChanges reads on kvm-b while each command on kvm-a commits three times, once for each volume.
