@@ -30,11 +30,29 @@ const (
 	FaultActivate FaultKind = "activate"
 	// FaultGlobalLock behaves as if another host held the global lock, so that reports of all VGs fail.
 	FaultGlobalLock FaultKind = "global lock"
+	// FaultTorn gives the header and the text that a direct read finds a wrong checksum.
+	FaultTorn FaultKind = "torn"
+	// FaultStaleArea lets a direct read find the previous version on the second LUN of a VG.
+	FaultStaleArea FaultKind = "stale area"
+	// FaultVGLocked lets a direct read find the lock of a VG held exclusively. Programs still get the lock.
+	FaultVGLocked FaultKind = "VG locked"
+)
+
+// Values of Fault.Tool that are not programs.
+const (
+	// ToolRead selects the calls of Host.ReadAt. Their words are the VG and the part, as in "vg_san header". FaultExit is an I/O error.
+	ToolRead = "read"
+	// ToolListing selects both ways to list a VG, as a fault of its storage does: lvs, and the direct read of its header. FaultHang
+	// counts both. FaultExit counts only lvs, and fails all reads until it is used up. An empty Tool includes it.
+	ToolListing = "listing"
 )
 
 // FaultKinds lists all types of faults.
 func FaultKinds() []FaultKind {
-	return []FaultKind{FaultHang, FaultExit, FaultGarbage, FaultWarnings, FaultMissing, FaultUnlock, FaultActivate, FaultGlobalLock}
+	return []FaultKind{
+		FaultHang, FaultExit, FaultGarbage, FaultWarnings, FaultMissing, FaultUnlock, FaultActivate, FaultGlobalLock,
+		FaultTorn, FaultStaleArea, FaultVGLocked,
+	}
 }
 
 // Fault makes matching calls fail. An empty Host, Tool, Match or Volume matches every call.
@@ -42,7 +60,7 @@ type Fault struct {
 	ID     int // set by AddFault
 	Kind   FaultKind
 	Host   string
-	Tool   string // "lvchange", "lvs", ...
+	Tool   string // "lvchange", "lvs", ..., ToolRead, ToolListing
 	Match  string // words of the command line, as in "-aey"
 	Volume string // "vg/lv" among the arguments
 	// Nth restricts the fault to one matching call, counted from 1. 0 selects all.
@@ -95,8 +113,33 @@ func (s *SAN) Faults() ([]Fault, error) {
 	return out, err
 }
 
+// matches reports whether the fault counts a call.
 func (f *Fault) matches(host string, argv []string) bool {
-	if f.Host != "" && f.Host != host || f.Tool != "" && f.Tool != argv[0] {
+	return f.hasTool(argv) && f.hasWords(host, argv)
+}
+
+func (f *Fault) hasTool(argv []string) bool {
+	switch {
+	case f.Tool != "" && f.Tool != ToolListing:
+		return f.Tool == argv[0]
+	case argv[0] == ToolRead:
+		return f.Kind == FaultHang && argv[2] == PartHeader
+	}
+	return f.Tool == "" || argv[0] == "lvs"
+}
+
+// breaksLUN reports whether the fault fails a direct read without counting it, so that the reader turns to lvs.
+func (f *Fault) breaksLUN(host string, r Read) bool {
+	isOfListing := f.Tool == "" || f.Tool == ToolListing
+	return f.Kind == FaultExit && isOfListing && !f.isUsedUp() && f.hasWords(host, r.argv())
+}
+
+func (f *Fault) isUsedUp() bool {
+	return (f.Nth != 0 && f.Matched >= f.Nth) || (f.Times != 0 && f.Hit >= f.Times)
+}
+
+func (f *Fault) hasWords(host string, argv []string) bool {
+	if f.Host != "" && f.Host != host {
 		return false
 	}
 	line := " " + strings.Join(argv[1:], " ") + " "

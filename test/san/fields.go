@@ -48,16 +48,16 @@ func vgFields() map[string]field {
 		"vg_tags":             text("VG Tags", func(r row) string { return strings.Join(r.vg.Tags, ",") }),
 		"vg_autoactivation":   text("AutoAct", func(r row) string { return enabled(!r.vg.NoAutoactivation) }),
 		"vg_shared":           text("Shared", func(r row) string { return word(r.vg.shared(), "shared") }),
-		"vg_seqno":            count("Seq", func(r row) int { return r.vg.sequence() }),
+		"vg_seqno":            count("Seq", func(r row) int { return r.vg.Sequence }),
 		"vg_size":             size("VSize", func(r row) int64 { return r.vg.Size }),
 		"vg_free":             size("VFree", func(r row) int64 { return r.vg.free() }),
-		"vg_mda_size":         size("VMdaSize", func(row) int64 { return metadataArea }),
-		"vg_mda_free":         size("VMdaFree", func(r row) int64 { return r.vg.metadataFree() }),
+		"vg_mda_size":         size("VMdaSize", func(r row) int64 { return r.san.area(r.vg).size }),
+		"vg_mda_free":         size("VMdaFree", func(r row) int64 { return r.san.area(r.vg).free() }),
 		"vg_extent_size":      size("Ext", func(row) int64 { return extentSize }),
 		"vg_extent_count":     count("#Ext", func(r row) int { return int(r.vg.Size / extentSize) }),
 		"vg_free_count":       count("Free", func(r row) int { return int(r.vg.free() / extentSize) }),
 		"pv_name":             text("PV", row.pv),
-		"pv_uuid":             text("PV UUID", row.pvUUID),
+		"pv_uuid":             text("PV UUID", func(r row) string { return r.vg.pvUUID(r.lun) }),
 		"pv_attr":             text("Attr", row.pvAttr),
 		"pe_start":            size("1st PE", func(row) int64 { return 0 }),
 		"pv_size":             size("PSize", func(r row) int64 { return r.vg.Size }),
@@ -255,11 +255,3 @@ func word(is bool, s string) string {
 }
 
 func enabled(is bool) string { return word(is, "enabled") }
-
-// metadataArea is LVM's default, in bytes.
-const metadataArea = 1020 << 10
-
-// metadataFree counts only the tags of the VG, with which a test can fill the area.
-func (vg *vgState) metadataFree() int64 {
-	return max(0, metadataArea/2-2048-int64(len(strings.Join(vg.Tags, ""))))
-}

@@ -5,10 +5,11 @@ import (
 	"fmt"
 )
 
-// ResizeVG changes the size of a VG by a number of bytes.
+// ResizeVG changes the size of a VG by the whole extents in a number of bytes.
 func (s *SAN) ResizeVG(name string, by int64) error {
 	return s.update(func(st *state) error {
-		st.VGs[name].Size += by
+		st.VGs[name].Size += by / extentSize * extentSize
+		st.VGs[name].commit()
 		return nil
 	})
 }

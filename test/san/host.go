@@ -96,6 +96,11 @@ func (s *SAN) crash(st *state, hs *hostState) error {
 			return err
 		}
 	}
+	for _, vg := range st.VGs {
+		if vg.Writer == hs.Name {
+			vg.Writer = ""
+		}
+	}
 	hs.Down, hs.Locks, hs.Spaces = true, nil, map[string]*space{}
 	hs.Boots++
 	return os.RemoveAll(filepath.Join(s.hostDir(hs.Name), "open"))

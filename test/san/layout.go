@@ -60,6 +60,7 @@ func (s *SAN) makeLV(vg *vgState, spec LVSpec) (*lvState, error) {
 		return nil, err
 	}
 	vg.LVs = append(vg.LVs, lv)
+	vg.commit()
 	for _, p := range hiddenParts(lv) {
 		p.UUID, p.Host, p.Parent = newUUID(), lv.Host, lv.Name
 		if err := s.makeData(vg, p); err != nil {
@@ -113,6 +114,7 @@ func (s *SAN) removeLV(vg *vgState, lv *lvState) error {
 		delete(vg.Leases, g.Offset)
 	}
 	vg.LVs = slices.DeleteFunc(vg.LVs, func(o *lvState) bool { return slices.Contains(gone, o) })
+	vg.commit()
 	return nil
 }
 

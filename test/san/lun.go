@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
+	"strconv"
 )
 
 // LUNState is how one host sees the second LUN of a VG. The first, which has the leases, is subject to Host.LoseLockspace.
@@ -45,6 +45,7 @@ func (s *SAN) PlaceOnSecondLUN(vgName string, lvs ...string) error {
 			}
 			lv.OnSecondLUN = true
 		}
+		vg.commit()
 		return nil
 	})
 }
@@ -90,22 +91,31 @@ func (s *SAN) switchVolumes(hs *hostState, vg *vgState, fail bool) error {
 	return nil
 }
 
-// lunFile names the file that stands for the device of a LUN on one host, relative to the SAN's directory. It has no
-// data, and exists while the host sees the LUN.
-func lunFile(hs *hostState, vg *vgState, number int) string {
-	return filepath.Join("luns", vg.Name, fmt.Sprintf("%s.lun%d", hs.Name, number))
+// lunName names the file in luns that stands for the first or second LUN of a VG on one host. It exists while the host sees the LUN.
+func lunName(hs *hostState, vg *vgState, number int) string {
+	return hs.Name + ".lun" + strconv.Itoa(vg.LUN) + word(number == 2, "b")
 }
 
+// spareName names the blank LUN on which the next VG is created. As on real hosts, only its label shows that this has happened.
+func (st *state) spareName(hs *hostState) string { return lunName(hs, &vgState{LUN: st.LUNs + 1}, 1) }
+
+// lunDevice is LVM's name for a file in luns.
+func lunDevice(name string) string { return "/dev/../../../luns/" + name }
+
+// dataDevice is LVM's name for the data file of an LV.
+func dataDevice(vg *vgState, lv *lvState) string { return lunDevice(vg.Name + "/" + lv.UUID) }
+
+// showLUNs lets a host probe the LUNs of a VG. The files of a SAN that is alone are blank.
 func (s *SAN) showLUNs(hs *hostState, vg *vgState) error {
+	if !s.alone {
+		return nil
+	}
 	for number := 1; number <= vg.pvCount(); number++ {
-		path := filepath.Join(s.dir, lunFile(hs, vg, number))
-		if number == 2 && hs.missesLUN(vg) {
+		path := filepath.Join(s.dir, "luns", lunName(hs, vg, number))
+		if !hs.seesLUN(vg, number) {
 			return os.RemoveAll(path)
 		}
-		if _, err := os.Stat(path); err == nil {
-			continue
-		}
-		if err := os.WriteFile(path, make([]byte, 4096), 0o644); err != nil {
+		if err := writePieces(path, nil); err != nil {
 			return err
 		}
 	}
@@ -121,6 +131,8 @@ func (vg *vgState) pvCount() int {
 
 func (h *hostState) missesLUN(vg *vgState) bool { return h.LUNs[vg.Name] != LUNWorks }
 
+func (h *hostState) seesLUN(vg *vgState, number int) bool { return number == 1 || !h.missesLUN(vg) }
+
 // frozen reports whether the flag MISSING is in effect. LVM ignores it on an unused PV.
 func (vg *vgState) frozen() bool {
 	return vg.Second.Flagged && slices.ContainsFunc(vg.LVs, func(lv *lvState) bool { return lv.OnSecondLUN })
@@ -134,8 +146,8 @@ func (h *hostState) missingPVs(vg *vgState) int {
 	return 0
 }
 
-// noteWrite does to the flag what every write of the metadata does.
-func (vg *vgState) noteWrite(hs *hostState) { vg.Second.Flagged = hs.missingPVs(vg) > 0 }
+// noteMissingPV does to the flag what every write of the metadata does.
+func (vg *vgState) noteMissingPV(hs *hostState) { vg.Second.Flagged = hs.missingPVs(vg) > 0 }
 
 // Frozen reports whether a host has written the metadata of a VG while it missed a LUN that is in use.
 func (s *SAN) Frozen(vgName string) (frozen bool, err error) {
@@ -180,11 +192,11 @@ func (c *call) memberRows(vgRow row) ([]row, error) {
 	return rows, c.san.showLUNs(vgRow.host, vgRow.vg)
 }
 
-func (r row) pvUUID() string {
-	if r.lun == 2 {
-		return r.vg.Second.UUID
+func (vg *vgState) pvUUID(number int) string {
+	if number == 2 {
+		return vg.Second.UUID
 	}
-	return r.vg.UUID
+	return vg.UUID
 }
 
 func (r row) pvAttr() string {
@@ -201,9 +213,9 @@ func (r row) pv() string {
 	case onSecondLUN && r.host.missesLUN(r.vg):
 		return "[unknown]"
 	case r.lun > 0:
-		return "/dev/../../../" + lunFile(r.host, r.vg, r.lun)
+		return lunDevice(lunName(r.host, r.vg, r.lun))
 	}
-	return "/dev/" + dataLink(r.vg, r.lv)
+	return dataDevice(r.vg, r.lv)
 }
 
 // vgextend is vgextend(8) with --restoremissing.
@@ -221,12 +233,13 @@ func (c *call) vgextend() int {
 		if ok, _ := c.vgLock(hs, vg, vgWrite); !ok {
 			return exitFailed
 		}
-		isSecond := device == SecondLUN || strings.HasSuffix(device, lunFile(hs, vg, 2))
+		isSecond := device == SecondLUN || filepath.Base(device) == lunName(hs, vg, 2)
 		if !isSecond || hs.missesLUN(vg) || !vg.Second.Flagged {
 			c.fail("No PV has been restored.")
 			return exitFailed
 		}
 		vg.Second.Flagged = false
+		vg.commit()
 		c.say("Volume group %q successfully extended", name)
 		return exitOK
 	})

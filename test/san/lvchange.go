@@ -266,8 +266,8 @@ func (l *lvCall) properties(o options, selected selection) int {
 		if o.has("setactivationskip") {
 			lv.ActivationSkip = o.last("setactivationskip") == "y"
 		}
-		vg.Retagged++
-		vg.noteWrite(hs)
+		vg.commit()
+		vg.noteMissingPV(hs)
 		lv.Tags = sortedTags(append(lv.Tags, o.values["addtag"]...))
 		lv.Tags = slices.DeleteFunc(lv.Tags, func(t string) bool { return slices.Contains(o.values["deltag"], t) })
 		l.say("Logical volume %s changed.", l.full())

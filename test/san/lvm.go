@@ -132,11 +132,12 @@ func (c *call) eachLV(args []string, access vgAccess, fn func(*lvCall) int) int 
 	for _, t := range targets(args) {
 		names, unlocked, worst := c.resolve(t, access)
 		code = max(code, worst)
-		for _, name := range names {
+		for i, name := range names {
 			if n++; n > 1 {
 				c.wait(delayMore)
 			}
-			code = max(code, fn(&lvCall{call: c, vgName: t.vg, lvName: name, unlocked: unlocked}))
+			l := &lvCall{call: c, vgName: t.vg, lvName: name, unlocked: unlocked, writes: access == vgWrite, hasNext: i+1 < len(names)}
+			code = max(code, fn(l))
 		}
 		for _, name := range t.lvs {
 			if worst == exitOK && !slices.Contains(names, name) {
@@ -179,6 +180,8 @@ type lvCall struct {
 	*call
 	vgName, lvName string
 	unlocked       bool
+	writes         bool // the command changes the metadata
+	hasNext        bool // it continues with another LV of the VG
 }
 
 func (l *lvCall) full() string { return l.vgName + "/" + l.lvName }
@@ -188,6 +191,9 @@ func (l *lvCall) update(fn func(*state, *hostState, *vgState, *lvState) int) int
 	code := exitOK
 	err := l.call.update(func(st *state, hs *hostState) error {
 		vg := st.VGs[l.vgName]
+		if vg != nil && l.writes {
+			vg.Writer = word(l.hasNext, hs.Name)
+		}
 		if vg == nil || vg.find(l.lvName) == nil {
 			code = l.noLV(l.vgName, l.lvName)
 			return nil

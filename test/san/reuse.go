@@ -37,6 +37,7 @@ func (s *SAN) resizeData(vg *vgState, lv *lvState, size int64) error {
 		return err
 	}
 	lv.Size = size
+	vg.commit()
 	if err := s.makeData(vg, lv); err != nil {
 		return err
 	}

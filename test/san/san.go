@@ -8,6 +8,8 @@
 //
 //	san.lock, san.state.*     the state, which processes share under flock;
 //	                          absent with Options.Alone
+//	luns/HOST.lunN            the label and metadata area of a LUN, as one host sees it;
+//	                          with Options.Alone, only Host.ReadAt has their content
 //	luns/VG/LVUUID            a volume's data, a sparse regular file
 //	luns/VG/free              the data that removed volumes have left
 //	hosts/HOST/sys/block/...  dm-N/dm/{name,uuid} as the kernel shows them
@@ -85,6 +87,7 @@ type SAN struct {
 	cache *state
 	gen   uint64 // version of cache; see store.go
 	hosts map[string]*Host
+	areas map[string]*metadataArea // the latest of each VG, by UUID
 	pids  int
 	tools func() map[string]tool
 	// syntax caches the parsed option lists of the programs.
@@ -97,7 +100,9 @@ type SAN struct {
 }
 
 func newSAN(dir string) *SAN {
-	return &SAN{dir: dir, hosts: map[string]*Host{}, tools: sync.OnceValue(tools), syntax: map[string]syntax{}}
+	return &SAN{
+		dir: dir, hosts: map[string]*Host{}, areas: map[string]*metadataArea{}, tools: sync.OnceValue(tools), syntax: map[string]syntax{},
+	}
 }
 
 // Create creates a SAN in dir, which must not contain one.

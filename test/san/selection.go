@@ -29,7 +29,7 @@ func (s selection) matches(hs *hostState, vg *vgState) bool {
 	for name, want := range s {
 		value := hs.missingPVs(vg)
 		if name == "vg_seqno" {
-			value = vg.sequence()
+			value = vg.Sequence
 		}
 		if strconv.Itoa(value) != want {
 			return false

@@ -148,7 +148,7 @@ func (s *SAN) save(st *state) error {
 		return fmt.Errorf("cannot save the SAN's version: %w", err)
 	}
 	s.cache, s.gen = st, gen
-	return nil
+	return s.publish(st)
 }
 
 // version reads the current version from the lock file. It is 0 before the first save.

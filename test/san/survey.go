@@ -62,7 +62,33 @@ func (c *call) lvmconfig() int {
 	return code
 }
 
-// pvs is pvs(8): each VG has one disk.
+// disks returns the fields of one disk for each VG, with a name such as real hosts have.
+func (st *state) disks() (rows []map[string]string) {
+	for i, vg := range st.vgsByName() {
+		rows = append(rows, map[string]string{
+			"pv_name": fmt.Sprintf("/dev/vd%c", 'b'+i%25), "vg_name": vg.Name, "vg_tags": strings.Join(vg.Tags, ","), "pv_uuid": vg.UUID,
+			"pv_attr": "a--", "pe_start": "0", "pv_size": fmt.Sprint(vg.Size), "pv_used": fmt.Sprint(vg.Size - vg.free()),
+			"lv_name": lockLVName,
+		})
+	}
+	return rows
+}
+
+// luns returns the fields of the devices that a host can read directly, and of its missing PVs.
+func (c *call) luns(st *state, hs *hostState) (rows []map[string]string) {
+	for _, vg := range st.vgsByName() {
+		c.warnOfMissingPV(hs, vg)
+		for number := 1; number <= vg.pvCount(); number++ {
+			r := row{host: hs, vg: vg, lun: number}
+			rows = append(rows, map[string]string{
+				"pv_name": r.pv(), "pv_uuid": vg.pvUUID(number), "pv_attr": r.pvAttr(), "vg_name": vg.Name, "vg_uuid": vg.UUID,
+			})
+		}
+	}
+	return append(rows, map[string]string{"pv_name": lunDevice(st.spareName(hs)), "pv_attr": "---"})
+}
+
+// pvs is pvs(8).
 func (c *call) pvs() int {
 	o, ok := c.parse(reportOptions)
 	if !ok {
@@ -71,12 +97,12 @@ func (c *call) pvs() int {
 	c.wait(delayRead)
 	cols := strings.Split(orDefault(o.last("options"), "pv_name,vg_name"), ",")
 	var lines [][]string
-	err := c.view(func(st *state, _ *hostState) error {
-		for i, vg := range st.vgsByName() {
-			values := map[string]string{
-				"pv_name": fmt.Sprintf("/dev/vd%c", 'b'+i%25), "vg_name": vg.Name, "vg_tags": strings.Join(vg.Tags, ","), "pv_uuid": vg.UUID,
-				"pv_attr": "a--", "pe_start": "0", "pv_size": fmt.Sprint(vg.Size), "pv_used": fmt.Sprint(vg.Size - vg.free()), "lv_name": lockLVName,
-			}
+	err := c.view(func(st *state, hs *hostState) error {
+		rows := st.disks()
+		if o.has("all") {
+			rows = c.luns(st, hs)
+		}
+		for _, values := range rows {
 			var line []string
 			for _, col := range cols {
 				line = append(line, values[col])

@@ -192,7 +192,8 @@ func (c *call) changeVG(name string, o options) int {
 		}
 		vg.Tags = sortedTags(append(vg.Tags, o.values["addtag"]...))
 		vg.Tags = slices.DeleteFunc(vg.Tags, func(t string) bool { return slices.Contains(o.values["deltag"], t) })
-		vg.noteWrite(hs)
+		vg.commit()
+		vg.noteMissingPV(hs)
 		c.say("Volume group %q successfully changed.", name)
 		return exitOK
 	})

@@ -18,7 +18,7 @@ const (
 type VGSpec struct {
 	Name     string
 	LockType string // "" means LockSanlock
-	Size     int64  // bytes; 0 means 64 GiB
+	Size     int64  // bytes, rounded up to extents; 0 means 64 GiB
 }
 
 // LVSpec describes a new logical volume, as lvcreate -an creates it.
@@ -54,7 +54,7 @@ func (s *SAN) AddVG(spec VGSpec) error {
 			return errors.New("it is there already")
 		}
 		vg := &vgState{
-			Name: spec.Name, UUID: newUUID(), LockType: spec.LockType, Size: spec.Size,
+			Name: spec.Name, UUID: newUUID(), LockType: spec.LockType, Size: roundUp(spec.Size), Sequence: 1, LUN: st.LUNs + 1,
 			Leases: map[int64]*lease{}, Deltas: map[int]*deltaSlot{},
 		}
 		switch vg.LockType {
@@ -84,6 +84,7 @@ func (s *SAN) AddVG(spec VGSpec) error {
 			}
 		}
 		st.VGs[vg.Name] = vg
+		st.LUNs++
 		for _, h := range st.hostsByID() {
 			if h.Down {
 				continue
@@ -149,6 +150,7 @@ func (s *SAN) Rename(host, vg, from, to string) error {
 			return fmt.Errorf("cannot rename %s/%s to %s", vg, from, to)
 		}
 		lv := g.find(from)
+		g.commit()
 		opened := s.openDir(host, dmName(vg, from))
 		if h.Devs[dmName(vg, from)] == nil {
 			lv.Name = to
