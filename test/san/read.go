@@ -66,6 +66,9 @@ func (h *Host) ReadAt(ctx context.Context, device string, offset, length int64) 
 		return nil, &fs.PathError{Op: "read", Path: device, Err: err}
 	}
 	hang := c.fault(FaultHang, "")
+	if hang != nil {
+		hang.Stuck = false // the caller of a read does not wait for it to end
+	}
 	if hang != nil && !hang.After && !c.hang(hang) {
 		return nil, ctx.Err()
 	}

@@ -9,7 +9,7 @@ import (
 
 // The text of a VG follows lib/format_text/export.c in LVM, which does not indent it on a PV.
 //
-// The first LUN has the lease volume and the free extents. The data file of each LV is a PV of its own, without a metadata area.
+// The first LUN counts all extents. The data file of each LV is a PV of its own, which has no metadata area and adds no space.
 
 // textWriter builds the text of one version.
 type textWriter struct {
@@ -94,16 +94,12 @@ func (w *textWriter) dataPV(index int) string { return "pv" + strconv.Itoa(w.vg.
 func (w *textWriter) physicalVolumes() {
 	vg := w.vg
 	w.open("physical_volumes")
-	onFirstLUN := vg.free()
-	if vg.LockLV != nil {
-		onFirstLUN += vg.LockLV.Used
-	}
-	w.physicalVolume("pv0", vg.UUID, "/dev/mapper/lun1", onFirstLUN, false)
+	w.physicalVolume("pv0", vg.UUID, "/dev/mapper/lun1", vg.Size, false)
 	if vg.pvCount() == 2 {
 		w.physicalVolume("pv1", vg.Second.UUID, SecondLUN, 0, vg.Second.Flagged)
 	}
 	for i, lv := range vg.LVs {
-		w.physicalVolume(w.dataPV(i), lv.UUID, dataDevice(vg, lv), lv.Used, false)
+		w.physicalVolume(w.dataPV(i), lv.UUID, dataDevice(vg, lv), 0, false)
 	}
 	w.close()
 }
