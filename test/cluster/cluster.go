@@ -85,6 +85,8 @@ type Options struct {
 	// Memory keeps the journals in memory, which is faster than SQLite, and reads devices from the SAN instead of /sys;
 	// see memory.go.
 	Memory bool
+	// ListWithLVS sets [lvm] listing = "lvs".
+	ListWithLVS bool
 	// Timeout of one LVM command; default 20 s.
 	Timeout time.Duration
 	// Patience is how long a hook waits for a daemon that is down or does not respond. With 0, it fails at once if the
@@ -161,6 +163,7 @@ type Host struct {
 	Members     map[string][]string
 	FenceStatus Setting[func(host string) (bool, error)]
 	Programs    programs // what the daemon has run
+	Reads       counts   // its direct reads, by part, such as san.PartHeader
 	memory      *Memory  // the journal, with Options.Memory
 	mu          sync.Mutex
 	daemon      *Daemon       // nil while it is down

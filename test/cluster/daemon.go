@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"sync/atomic"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -29,6 +30,8 @@ type Daemon struct {
 	Done    chan struct{} // closed when its loop has ended
 	Serving chan struct{} // closed when it accepts requests
 	Dead    chan struct{} // closed by Kill
+
+	unlisted atomic.Pointer[error] // the fault of a read, until it has failed a report too
 }
 
 // Launch starts the daemon without waiting for it.

@@ -16,8 +16,8 @@ import (
 
 // Point is the moment just before or after a daemon accesses something outside its process.
 type Point struct {
-	// Kind is "journal", "change" (a program with side effects), "look" (a query), "call" (a peer call), or "answer"
-	// (to a hook or a peer).
+	// Kind is "journal", "change" (a program with side effects), "look" (a query or a direct read), "call" (a peer call), or
+	// "answer" (to a hook or a peer).
 	Kind  string
 	What  string
 	After bool
@@ -149,11 +149,7 @@ func (r runner) Run(ctx context.Context, cmd run.Cmd) (res run.Result, err error
 		lines, err := r.d.Host.Virt.Journal()
 		return run.Result{Stdout: []byte(lines)}, err
 	}
-	call := cmd.Name
-	if r.kind == "look" {
-		call = LVMQuery
-	}
-	if err := r.d.c.FaultOf(ctx, call); err != nil {
+	if err := r.fault(ctx, cmd); err != nil {
 		return run.Result{ExitCode: 5, Stderr: []byte(err.Error())}, &run.ExitError{Argv: cmd.Argv(), ExitCode: 5, Stderr: err.Error()}
 	}
 	what := strings.Join(cmd.Argv(), " ")
@@ -166,6 +162,13 @@ func (r runner) Run(ctx context.Context, cmd run.Cmd) (res run.Result, err error
 		return err
 	})
 	return res, err
+}
+
+func (r runner) fault(ctx context.Context, cmd run.Cmd) error {
+	if r.kind == "look" {
+		return r.d.faultOfQuery(ctx, cmd)
+	}
+	return r.d.c.FaultOf(ctx, cmd.Name)
 }
 
 // observer reads the running guests for one daemon process.

@@ -8,10 +8,33 @@ import (
 	"virtlvm/internal/base/run"
 )
 
+// counts counts events by name.
+type counts struct {
+	mu     sync.Mutex
+	byName map[string]int
+}
+
+func (c *counts) note(name string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.byName == nil {
+		c.byName = map[string]int{}
+	}
+	c.byName[name]++
+}
+
+// Take returns the counts since the last call.
+func (c *counts) Take() map[string]int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	taken := c.byName
+	c.byName = nil
+	return taken
+}
+
 // programs records the programs that a host runs.
 type programs struct {
-	mu  sync.Mutex
-	ran map[string]int
+	counts
 	// traced are the command lines that ran on behalf of a traced context.
 	traced []string
 }
@@ -25,25 +48,13 @@ type notingRunner struct {
 }
 
 func (n notingRunner) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) {
+	n.programs.note(cmd.Name)
 	n.programs.mu.Lock()
-	if n.programs.ran == nil {
-		n.programs.ran = map[string]int{}
-	}
-	n.programs.ran[cmd.Name]++
 	if ctx.Value(TracedKey{}) != nil {
 		n.programs.traced = append(n.programs.traced, strings.Join(cmd.Argv(), " "))
 	}
 	n.programs.mu.Unlock()
 	return n.Runner.Run(ctx, cmd)
-}
-
-// Take returns the programs that have run since the last call.
-func (p *programs) Take() map[string]int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	ran := p.ran
-	p.ran = nil
-	return ran
 }
 
 // TracedKey is the context key that marks the calls of commands; see Cluster.Traced.

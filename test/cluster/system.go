@@ -23,6 +23,7 @@ import (
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/san/lease"
 	"virtlvm/internal/san/lvm"
+	"virtlvm/internal/san/vgread"
 )
 
 // system connects a daemon to the fakes of its host.
@@ -31,7 +32,7 @@ func (d *Daemon) system() node.System {
 	return node.System{
 		Host: h.Name, BootID: h.BootID(), Config: h.config(), Now: h.Now, Uptime: h.uptime, Monotonic: h.uptime,
 		Log:   slog.New(slog.NewTextHandler(h.Log, &slog.HandlerOptions{Level: slog.LevelDebug})),
-		Store: h.openJournal(), Runner: runner{d, "look"}, Transport: peers{d},
+		Store: h.openJournal(), Runner: runner{d, "look"}, ReadPV: d.readPV, Transport: peers{d},
 		Virt: engineVirt{h: h}, RegistryVirt: registryVirt{d: d}, GoingDown: h.GoingDown.Load,
 		WrapEngine: d.injectFaults, Sources: sourceVirt{d}, Probes: probeVirt{h}, Objects: objectVirt{h},
 
@@ -67,6 +68,7 @@ func (d *Daemon) system() node.System {
 func (h *Host) config() func() *config.Config {
 	fixed := config.Default()
 	fixed.LVM.LockstartRetry, fixed.Journal.Keep, fixed.Boot.Wait = 50*time.Millisecond, time.Hour, 0
+	fixed.LVM.ListWithLVS = h.Cluster.Options.ListWithLVS
 	fixed.Thin, fixed.Volumes.SnapshotDirs = capacity.Policy{}, []string{os.TempDir()}
 	fixed.Paths = config.Paths{
 		Root: h.Dir, StateDir: h.Dir + "/state", RunDir: h.Dir + "/run/" + h.BootID(), Proc: h.Dir + "/proc", Sys: h.LVM.SysDir(), Dev: "/dev",
@@ -103,6 +105,7 @@ func (d *Daemon) injectFaults(e *engine.Deps) {
 		return h.Requester.Get() == program, nil
 	}
 	e.Resumed = func(ctx context.Context) { d.at(ctx, Point{Kind: "look", What: "resumed"}) }
+	e.Metadata.(*vgread.Reader).Resumed = e.Resumed
 	e.Branch = func(ctx context.Context, what string) context.Context {
 		ctx = h.Cluster.Named(ctx, h.Name+" "+what)
 		if strings.HasPrefix(what, env.WorkerLabel) {

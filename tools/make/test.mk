@@ -41,7 +41,8 @@ explore explore-list: setup
 	@exec $(BUILD)/explore -only '$(value ONLY)' $(if $(filter explore,$@),-for '$(DURATION)',-list)
 
 # Runs SCHEDULES schedules with two hosts and as many with more hosts, then a quarter as many
-# with claims, without the gate and with long-running commands, and HA_SCHEDULES with automatic restart. To replay a failure, use
+# with claims, without the gate and with long-running commands, and HA_SCHEDULES with automatic restart. A quarter of the
+# schedules list VGs with lvs; SIMFLAGS=-sim.listing=lvs or =direct selects one source. To replay a failure, use
 # make sim SIMFLAGS=-rapid.seed=N or SIMFLAGS=-rapid.failfile=FILE.
 SCHEDULES ?= 1000
 HA_SCHEDULES ?= $(SCHEDULES)

@@ -17,8 +17,8 @@ import (
 	"virtlvm/internal/base/directio"
 )
 
-// readTimeout outlasts the failover of a path.
-const readTimeout = time.Minute
+// ReadTimeout is short, because the caller then runs LVM, which outlasts the failover of a path. Both must end before a hook's deadline.
+const ReadTimeout = 5 * time.Second
 
 // Direct returns the ReadAt of a real host. root is the prefix of all paths.
 func Direct(root string) ReadAt {
@@ -33,7 +33,7 @@ func guarded(read func(device string, offset, length int64) ([]byte, error)) Rea
 	return func(ctx context.Context, device string, offset, length int64) ([]byte, error) {
 		entry, _ := turns.LoadOrStore(device, make(chan struct{}, 1))
 		turn := entry.(chan struct{}) //nolint:errcheck // the map has no other values
-		data, err := directio.Await(ctx, readTimeout, func(ctx context.Context) ([]byte, error) {
+		data, err := directio.Await(ctx, ReadTimeout, func(ctx context.Context) ([]byte, error) {
 			select {
 			case turn <- struct{}{}:
 			case <-ctx.Done():

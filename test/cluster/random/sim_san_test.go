@@ -19,6 +19,27 @@ func (s *sim) loseLUN(h *cluster.Host) {
 	require.NoError(s.t, h.LVM.SetLUN("vg_san", state))
 }
 
+// disturbReads makes some direct reads of a host fail, or a whole listing.
+func (s *sim) disturbReads(h *cluster.Host) {
+	faults := []san.Fault{
+		{Tool: san.ToolRead, Kind: san.FaultTorn},
+		{Tool: san.ToolRead, Kind: san.FaultStaleArea},
+		{Tool: san.ToolRead, Kind: san.FaultExit},
+		{Tool: san.ToolRead, Kind: san.FaultVGLocked, Match: san.PartLease},
+		{Tool: san.ToolRead, Kind: san.FaultHang, Times: 1},
+		{Tool: san.ToolListing, Kind: san.FaultExit, Times: 1, Stderr: "  Error reading device\n"},
+	}
+	f := faults[s.draw(len(faults), "fault of reads")]
+	f.Host = h.Name
+	if f.Times == 0 {
+		f.Times = []int{1, 5, 40}[s.draw(3, "reads")]
+	}
+	id, err := s.SAN.AddFault(f)
+	require.NoError(s.t, err)
+	s.faults = append(s.faults, id)
+	s.say("%d times, a %s on %s meets: %s", f.Times, f.Tool, h.Name, f.Kind)
+}
+
 // dieWithVGLock cuts the power of a host in the middle of an LVM command.
 func (s *sim) dieWithVGLock(h *cluster.Host) {
 	mode := []string{"ex", "sh"}[s.draw(2, "mode")]

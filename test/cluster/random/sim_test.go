@@ -20,6 +20,8 @@ import (
 	"virtlvm/test/fakevirt"
 )
 
+var listingSource = flag.String("sim.listing", "", "the source of all listings, direct or lvs; by default, each schedule draws one")
+
 // TestSim runs random schedules; see sim. rapid prints how to run one again that fails.
 func TestSim(t *testing.T) {
 	suite.Ordinary(t)
@@ -87,6 +89,11 @@ func (c schedule) run(t cluster.TB, bubble func(func(cluster.TB)), dice dice) (b
 		crash: may("crash"), hostDeath: may("host death"), net: may("net"), hand: may("hand"), tools: may("tools"),
 		hints: may("hints"), postCopy: may("post-copy"), claims: c.claims || may("claims"), isolate: may("isolate"), skew: may("skew"),
 		plug: may("plug"),
+	}
+	o.lvs = dice(4, "listing") == 3 // drawn in any case, so that a seed gives the same schedule with each source
+	if *listingSource != "" {
+		require.Contains(t, []string{"direct", "lvs"}, *listingSource, "-sim.listing")
+		o.lvs = *listingSource == "lvs"
 	}
 	ungated := 0 // has a zero bit for each such host
 	if c.ungated {

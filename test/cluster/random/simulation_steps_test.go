@@ -704,6 +704,7 @@ func (s *sim) breakSomething() {
 		choice{when(s.o.net && len(s.cut) == 0, 8), func() { s.cutLink(h, s.other(h)) }},
 		choice{when(len(s.cut) > 0, 60), s.mend},
 		choice{when(s.o.tools, 15), s.tool},
+		choice{when(s.o.tools, 10), func() { s.disturbReads(h) }},
 		choice{when(s.o.tools && !dead && !s.lockd[h.Name], 3), func() { s.stopLockd(h) }},
 		choice{when(s.lockd[h.Name], 100), func() { s.startLockd(h) }},
 		choice{when(s.o.claims && dead && s.odd() == nil, 80), func() { s.declareFenced(s.other(h), h) }},

@@ -97,6 +97,8 @@ type swarm struct {
 	plug bool
 	// claims adds a guest with a disk in a VG without lvmlockd.
 	claims bool
+	// lvs makes the hosts list each new version of a VG with that program.
+	lvs bool
 	// ungated lists the hosts without the gate.
 	ungated []string
 }
@@ -133,7 +135,7 @@ func newSim(t cluster.TB, hosts []string, o swarm, dice dice, tally *tally, docs
 	s.Cluster = cluster.NewWith(t, cluster.Options{
 		Hosts: hosts, VGs: []san.VGSpec{{Name: "vg_san"}, {Name: "vg_two"}, {Name: "vg_old", LockType: san.LockNone}}, Memory: true,
 		Timeout: 20 * time.Second, Patience: time.Minute, Lock: s.lock, After: s.after, Changed: s.onChange,
-		Documents: docs,
+		Documents: docs, ListWithLVS: o.lvs,
 	})
 	s.SAN.Wait = s.program
 	s.At.Set(s.at)

@@ -182,7 +182,7 @@ func image(r *Rig) {
 func Unseen(t *testing.T, c *cluster.Cluster, host, vg string) {
 	t.Helper()
 	cluster.AddFault(t, c, san.Fault{
-		Kind: san.FaultExit, Host: host, Tool: "lvs", Match: vg,
+		Kind: san.FaultExit, Host: host, Tool: san.ToolListing, Match: vg,
 		Stderr: fmt.Sprintf("  Volume group %q not found\n  Cannot process volume group %s\n", vg, vg),
 	})
 }
