@@ -164,6 +164,7 @@ type Host struct {
 	FenceStatus Setting[func(host string) (bool, error)]
 	Programs    programs // what the daemon has run
 	Reads       counts   // its direct reads, by part, such as san.PartHeader
+	TracedReads counts   // those of commands
 	memory      *Memory  // the journal, with Options.Memory
 	mu          sync.Mutex
 	daemon      *Daemon       // nil while it is down

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/stretchr/testify/assert"
+
 	"virtlvm/internal/base/directio"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/san/vgread"
@@ -17,6 +19,14 @@ func ReadOf(part, vg string) string { return strings.TrimSpace(san.ToolRead + " 
 // IsRead reports whether a point is at a direct read.
 func (p Point) IsRead() bool { return p.Kind == "look" && strings.HasPrefix(p.What, san.ToolRead+" ") }
 
+// SeeVG is san.Host.SeeVG with the uevent of the LUNs.
+func (h *Host) SeeVG(vg string, sees bool) {
+	assert.NoError(h.Cluster.T, h.LVM.SeeVG(vg, sees))
+	if d := h.Daemon(); d != nil {
+		d.Node.Metadata.Rebind()
+	}
+}
+
 // readPV is the vgread.ReadAt of one daemon process.
 func (d *Daemon) readPV(ctx context.Context, device string, offset, length int64) (data []byte, err error) {
 	h := d.Host
@@ -26,6 +36,9 @@ func (d *Daemon) readPV(ctx context.Context, device string, offset, length int64
 	}
 	err = Around(ctx, d, "look", ReadOf(read.Part, read.VG), func() error {
 		h.Reads.note(read.Part)
+		if ctx.Value(TracedKey{}) != nil {
+			h.TracedReads.note(read.Part)
+		}
 		ctx, cancel := context.WithTimeout(ctx, min(vgread.ReadTimeout, h.LVMTimeout.Get()))
 		defer cancel()
 		data, err = h.LVM.ReadAt(ctx, device, offset, length)

@@ -18,6 +18,7 @@ func (h *hostState) clone() *hostState {
 	c := *h
 	c.Conf = maps.Clone(h.Conf)
 	c.LUNs = maps.Clone(h.LUNs)
+	c.Unseen = slices.Clone(h.Unseen)
 	c.Spaces = cloneMap(h.Spaces, plain[space])
 	c.Locks = cloneAll(h.Locks, plain[localLock])
 	c.Devs = cloneMap(h.Devs, plain[device])

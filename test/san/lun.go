@@ -131,7 +131,33 @@ func (vg *vgState) pvCount() int {
 
 func (h *hostState) missesLUN(vg *vgState) bool { return h.LUNs[vg.Name] != LUNWorks }
 
-func (h *hostState) seesLUN(vg *vgState, number int) bool { return number == 1 || !h.missesLUN(vg) }
+func (h *hostState) seesLUN(vg *vgState, number int) bool {
+	return !slices.Contains(h.Unseen, vg.Name) && (number == 1 || !h.missesLUN(vg))
+}
+
+// SeeVG lets the host find the LUNs of a VG, or none of them. Active volumes keep working, and the state outlasts a reboot.
+func (h *Host) SeeVG(vgName string, sees bool) error {
+	return h.change("switch the LUNs of "+vgName, func(_ *state, hs *hostState) error {
+		hs.Unseen = slices.DeleteFunc(hs.Unseen, func(name string) bool { return name == vgName })
+		if !sees {
+			hs.Unseen = append(hs.Unseen, vgName)
+		}
+		return nil
+	})
+}
+
+// seenVG returns a VG, or nil if a host does not find it.
+func (st *state) seenVG(hs *hostState, name string) *vgState {
+	if slices.Contains(hs.Unseen, name) {
+		return nil
+	}
+	return st.VGs[name]
+}
+
+// seenVGs returns the VGs that a host finds, by name.
+func (st *state) seenVGs(hs *hostState) []*vgState {
+	return slices.DeleteFunc(st.vgsByName(), func(vg *vgState) bool { return !hs.seesLUN(vg, 1) })
+}
 
 // frozen reports whether the flag MISSING is in effect. LVM ignores it on an unused PV.
 func (vg *vgState) frozen() bool {

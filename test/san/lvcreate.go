@@ -40,7 +40,7 @@ func (c *call) lvcreate() int {
 	c.awaitVGLock(n.vg, vgWrite)
 	code := exitOK
 	err := c.update(func(st *state, hs *hostState) error {
-		vg := st.VGs[n.vg]
+		vg := st.seenVG(hs, n.vg)
 		if vg == nil {
 			code = c.noVG(n.vg)
 			return nil

@@ -152,7 +152,7 @@ func (c *call) eachLV(args []string, access vgAccess, fn func(*lvCall) int) int 
 func (c *call) resolve(t target, access vgAccess) (names []string, unlocked bool, code int) {
 	c.awaitVGLock(t.vg, access)
 	err := c.view(func(st *state, hs *hostState) error {
-		vg := st.VGs[t.vg]
+		vg := st.seenVG(hs, t.vg)
 		if vg == nil {
 			code = c.noVG(t.vg)
 			return nil

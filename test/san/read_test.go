@@ -121,6 +121,7 @@ func TestOnlyLVMListsTheUnusual(t *testing.T) {
 		"pvmove":       add(LVSpec{Moving: true}),
 		"absent LUN":   func(l *lab) error { return l.a.SetLUN("vg_san", LUNAbsent) },
 		"failing LUN":  func(l *lab) error { return l.a.SetLUN("vg_san", LUNFails) },
+		"unseen":       func(l *lab) error { return l.a.SeeVG("vg_san", false) },
 		"no lockspace": func(l *lab) error { return l.a.LockStop("vg_san") },
 		"no leases":    func(l *lab) error { l.ok(l.a, "dmsetup wipe_table vg_san-lvmlock"); return nil },
 		"flagged PV": func(l *lab) error {

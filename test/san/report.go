@@ -143,13 +143,13 @@ func (c *call) rows(st *state, hs *hostState, kind string, o options) ([]row, in
 	code := exitOK
 	asked := targets(o.rest)
 	if len(asked) == 0 {
-		for _, vg := range st.vgsByName() {
+		for _, vg := range st.seenVGs(hs) {
 			asked = append(asked, target{vg: vg.Name})
 		}
 	}
 	var rows []row
 	for _, t := range asked {
-		vg := st.VGs[t.vg]
+		vg := st.seenVG(hs, t.vg)
 		c.log.about(vg, t.vg, "")
 		if vg == nil {
 			code = c.noVG(t.vg)

@@ -63,8 +63,8 @@ func (c *call) lvmconfig() int {
 }
 
 // disks returns the fields of one disk for each VG, with a name such as real hosts have.
-func (st *state) disks() (rows []map[string]string) {
-	for i, vg := range st.vgsByName() {
+func (st *state) disks(hs *hostState) (rows []map[string]string) {
+	for i, vg := range st.seenVGs(hs) {
 		rows = append(rows, map[string]string{
 			"pv_name": fmt.Sprintf("/dev/vd%c", 'b'+i%25), "vg_name": vg.Name, "vg_tags": strings.Join(vg.Tags, ","), "pv_uuid": vg.UUID,
 			"pv_attr": "a--", "pe_start": "0", "pv_size": fmt.Sprint(vg.Size), "pv_used": fmt.Sprint(vg.Size - vg.free()),
@@ -76,7 +76,7 @@ func (st *state) disks() (rows []map[string]string) {
 
 // luns returns the fields of the devices that a host can read directly, and of its missing PVs.
 func (c *call) luns(st *state, hs *hostState) (rows []map[string]string) {
-	for _, vg := range st.vgsByName() {
+	for _, vg := range st.seenVGs(hs) {
 		c.warnOfMissingPV(hs, vg)
 		for number := 1; number <= vg.pvCount(); number++ {
 			r := row{host: hs, vg: vg, lun: number}
@@ -98,7 +98,7 @@ func (c *call) pvs() int {
 	cols := strings.Split(orDefault(o.last("options"), "pv_name,vg_name"), ",")
 	var lines [][]string
 	err := c.view(func(st *state, hs *hostState) error {
-		rows := st.disks()
+		rows := st.disks(hs)
 		if o.has("all") {
 			rows = c.luns(st, hs)
 		}

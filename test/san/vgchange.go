@@ -49,8 +49,8 @@ func (c *call) vgNames(args []string) []string {
 		return args
 	}
 	var names []string
-	_ = c.view(func(st *state, _ *hostState) error {
-		for _, vg := range st.vgsByName() {
+	_ = c.view(func(st *state, hs *hostState) error {
+		for _, vg := range st.seenVGs(hs) {
 			names = append(names, vg.Name)
 		}
 		return nil
@@ -62,7 +62,7 @@ func (c *call) vgNames(args []string) []string {
 func (c *call) onVG(name string, fn func(*state, *hostState, *vgState) int) int {
 	code := exitOK
 	err := c.update(func(st *state, hs *hostState) error {
-		vg := st.VGs[name]
+		vg := st.seenVG(hs, name)
 		if vg == nil {
 			code = c.noVG(name)
 			return nil

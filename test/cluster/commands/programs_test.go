@@ -107,11 +107,22 @@ var budgets = map[string]cost{
 	"volume.template":         {3, 3, 22, 7},
 }
 
+// headerBudgets are the most headers of LUNs that some steps may read. Each lookup reads one for each PV, so one in a loop shows here.
+var headerBudgets = map[string]int{
+	"guest.create": 1, "guest.delete": 1, "guest.start": 1, "snapshot.create": 1, "volume.create": 1, "volume.delete": 1,
+}
+
 // Each LVM program takes cluster-wide locks, so their number decides how long a command takes. The hooks that libvirt calls
 // during a command have tests of their own.
 func TestProgramsOfCommands(t *testing.T) {
 	suite.Ordinary(t)
-	few, many := countPrograms(t, 1), countPrograms(t, 3)
+	few, fewHeaders := countPrograms(t, 1)
+	many, manyHeaders := countPrograms(t, 3)
+	for name, most := range headerBudgets {
+		assert.LessOrEqual(t, fewHeaders[name], most, "%s reads too many headers", name)
+		assert.Equal(t, fewHeaders[name], manyHeaders[name], "the reads of %s depend on the number of volumes or guests", name)
+	}
+	t.Log(fewHeaders, manyHeaders)
 	for _, name := range slices.Sorted(maps.Keys(few)) {
 		got, most := few[name], budgets[name]
 		assert.True(t, got.reports <= most.reports && got.changes <= most.changes && got.queries <= most.queries && got.peer <= most.peer,
@@ -127,13 +138,15 @@ type programRig struct {
 	*rig.Rig
 	manager *rig.Manager
 	costs   map[string]cost
+	headers map[string]int
 	// bystanders is also the number of snapshots of a guest that is deleted.
 	bystanders int
 }
 
 // countPrograms runs programStory among n bystanders of each sort.
-func countPrograms(t *testing.T, n int) map[string]cost {
-	costs := map[string]cost{}
+func countPrograms(t *testing.T, n int) (costs map[string]cost, headers map[string]int) {
+	costs = map[string]cost{}
+	headers = map[string]int{}
 	// qemu-storage-daemon needs the real clock, so its jobs run outside the bubble.
 	outside, done := make(chan func()), make(chan struct{})
 	defer close(outside)
@@ -144,7 +157,7 @@ func countPrograms(t *testing.T, n int) map[string]cost {
 		}
 	}()
 	synctest.Test(t, func(t *testing.T) {
-		r := &programRig{Rig: rig.New(t), costs: costs, bystanders: n}
+		r := &programRig{Rig: rig.New(t), costs: costs, headers: headers, bystanders: n}
 		r.Images = &rig.RealImages{Rig: r.Rig}
 		program := r.Program(r.A)
 		r.Jobs["kvm-a"].Run = func(ctx context.Context, argv []string, stdout, stderr io.Writer) (code int) {
@@ -165,7 +178,7 @@ func countPrograms(t *testing.T, n int) map[string]cost {
 		}
 		r.programStory()
 	})
-	return costs
+	return costs, headers
 }
 
 // addBystanders adds volumes and guests that no command of the story concerns.
@@ -210,9 +223,11 @@ func (r *programRig) count(name string, args any) {
 	synctest.Wait()
 	r.A.Programs.TakeTraced()
 	r.B.Programs.TakeTraced()
+	r.A.TracedReads.Take()
 	r.submit(strings.Fields(name)[0], args)
 	here, there := r.A.Programs.TakeTraced(), r.B.Programs.TakeTraced()
 	c := cost{peer: len(there)}
+	r.headers[name] = r.A.TracedReads.Take()[san.PartHeader]
 	for _, line := range here {
 		switch program := strings.Fields(line)[0]; {
 		case program == "lvs" || program == "vgs":

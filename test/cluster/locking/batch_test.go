@@ -37,6 +37,7 @@ func crowd(t *testing.T, n int, test func(t *testing.T, a, b *cluster.Host, all 
 		b.StartDaemon()
 		cluster.AddFault(t, c, san.Fault{Kind: san.FaultHang, Tool: "lvchange", For: 3 * time.Second})
 		cluster.AddFault(t, c, san.Fault{Kind: san.FaultHang, Tool: "lvs", For: 100 * time.Millisecond})
+		cluster.AddFault(t, c, san.Fault{Kind: san.FaultHang, Tool: san.ToolRead, For: time.Millisecond})
 		cluster.AddFault(t, c, san.Fault{Kind: san.FaultHang, Tool: "lvmlockctl", For: 30 * time.Millisecond})
 		test(t, a, b, func(do func(string) error) map[string]error {
 			a.Programs.Take()

@@ -119,22 +119,17 @@ func TestBootWhereAnotherRetains(t *testing.T) {
 // A guest is migrated back to a host as soon as libvirt answers there.
 func TestMigrateToAHostThatBoots(t *testing.T) {
 	suite.Ordinary(t)
-	slow := san.Fault{Kind: san.FaultHang, Tool: "vgchange", Match: "--lockstart", Times: 3} // sanlock lets it in late
-	late := []san.Fault{
-		{Kind: san.FaultGarbage, Host: "kvm-b", Tool: "vgs", Stdout: `{"report":[{"vg":[]}]}`, Times: 10},
-		{
-			Kind: san.FaultExit, Host: "kvm-b", Tool: "lvs", Match: "vg_san", Times: 4,
-			Stderr: "  Volume group \"vg_san\" not found\n  Cannot process volume group vg_san\n",
+	for name, delay := range map[string]func(*testing.T, *cluster.Host){
+		"its lockspace starts late": func(t *testing.T, b *cluster.Host) { // sanlock lets it in late
+			cluster.AddFault(t, b.Cluster, san.Fault{Kind: san.FaultHang, Tool: "vgchange", Match: "--lockstart", Times: 3})
 		},
-	}
-	for name, faults := range map[string][]san.Fault{"its lockspace starts late": {slow}, "its storage comes late": late} {
+		"its storage comes late": func(_ *testing.T, b *cluster.Host) { storageAfter(40 * time.Second)(b) },
+	} {
 		t.Run(name, func(t *testing.T) {
-			bootsBeside(t, func(c *cluster.Cluster, _, _ *cluster.Host) {
+			bootsBeside(t, func(c *cluster.Cluster, _, b *cluster.Host) {
 				vm1Runs(t, c)
 				time.Sleep(time.Minute)
-				for _, f := range faults {
-					cluster.AddFault(t, c, f)
-				}
+				delay(t, b)
 			}, func(c *cluster.Cluster, _, b *cluster.Host) {
 				require.NoError(t, migrate(c, "kvm-a", "kvm-b", fakevirt.MigrateOptions{}))
 				time.Sleep(2 * time.Minute)

@@ -42,6 +42,25 @@ func bootedAt(host string, at *time.Time) func(*cluster.Daemon, *engine.Deps) {
 // keeps it from that, so often.
 func booting(t *testing.T, ago time.Duration, fault san.Fault, times int, test func(h *cluster.Host)) {
 	t.Helper()
+	bootingWith(t, ago, func(h *cluster.Host) {
+		if fault.Times = times; times > 0 {
+			_, err := h.Cluster.SAN.AddFault(fault)
+			require.NoError(h.Cluster.T, err)
+		}
+	}, test)
+}
+
+// storageAfter lets a host find the LUNs of vg_san only after a delay.
+func storageAfter(delay time.Duration) func(*cluster.Host) {
+	return func(h *cluster.Host) {
+		h.SeeVG("vg_san", false)
+		time.AfterFunc(delay, func() { h.SeeVG("vg_san", true) })
+	}
+}
+
+// bootingWith is booting with any preparation, which precedes the start of the daemon.
+func bootingWith(t *testing.T, ago time.Duration, prepare, test func(h *cluster.Host)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		booted := time.Now().Add(-ago)
 		c := cluster.NewWith(t, cluster.Options{
@@ -51,10 +70,7 @@ func booting(t *testing.T, ago time.Duration, fault san.Fault, times int, test f
 		cluster.AddVolumes(t, c, vm1)
 		cluster.Define(t, h, vm1, 1, cluster.Disk{Path: vm1})
 		require.NoError(t, h.LVM.LockStop("vg_san"))
-		if fault.Times = times; times > 0 {
-			_, err := c.SAN.AddFault(fault)
-			require.NoError(t, err)
-		}
+		prepare(h)
 		h.Scope.Set(func(vg string) bool { return vg != "foreign" })
 		h.StartDaemon()
 		h.Daemon().StartLockspaces()
@@ -135,8 +151,7 @@ func TestLongAfterBoot(t *testing.T) {
 // lockspace is started all the same, but not again when somebody stops it.
 func TestBootWithLateStorage(t *testing.T) {
 	suite.Ordinary(t)
-	none := san.Fault{Kind: san.FaultGarbage, Tool: "vgs", Stdout: `{"report":[{"vg":[]}]}`}
-	booting(t, time.Minute, none, 10, func(h *cluster.Host) {
+	bootingWith(t, time.Minute, storageAfter(40*time.Second), func(h *cluster.Host) {
 		time.Sleep(2 * time.Minute)
 		require.Contains(t, lockspaces(t, h), "LS sanlock lvm_vg_san")
 		require.NoError(t, h.LVM.LockStop("vg_san"))
@@ -149,12 +164,7 @@ func TestBootWithLateStorage(t *testing.T) {
 // volume of ours, libvirt would find no disk, and not try again.
 func TestBootOfAGuestWithLateStorage(t *testing.T) {
 	suite.Ordinary(t)
-	none := san.Fault{Kind: san.FaultGarbage, Tool: "vgs", Stdout: `{"report":[{"vg":[]}]}`}
-	booting(t, time.Minute, none, 10, func(h *cluster.Host) {
-		cluster.AddFault(t, h.Cluster, san.Fault{
-			Kind: san.FaultExit, Tool: "lvs", Match: "vg_san", Times: 6,
-			Stderr: "  Volume group \"vg_san\" not found\n  Cannot process volume group vg_san\n",
-		})
+	bootingWith(t, time.Minute, storageAfter(40*time.Second), func(h *cluster.Host) {
 		require.NoError(t, h.Virt.Start(ctx, vm1))
 		assert.Equal(t, "ex", h.Mode(vm1))
 	})
@@ -186,8 +196,7 @@ func TestBootOfAGuestWithAnotherDevice(t *testing.T) {
 // The array returns an hour after the host. Neither that nor an administrator's stop is forgotten when the daemon restarts.
 func TestStorageAfterTheBootWindow(t *testing.T) {
 	suite.Ordinary(t)
-	none := san.Fault{Kind: san.FaultGarbage, Tool: "vgs", Stdout: `{"report":[{"vg":[]}]}`}
-	booting(t, time.Minute, none, 10_000, func(h *cluster.Host) {
+	bootingWith(t, time.Minute, func(h *cluster.Host) { h.SeeVG("vg_san", false) }, func(h *cluster.Host) {
 		restart := func() {
 			h.StopDaemon()
 			h.StartDaemon()
@@ -197,7 +206,7 @@ func TestStorageAfterTheBootWindow(t *testing.T) {
 		time.Sleep(time.Hour)
 		require.NotContains(t, lockspaces(t, h), "LS sanlock lvm_vg_san")
 		restart()
-		require.NoError(t, h.Cluster.SAN.ClearFaults())
+		h.SeeVG("vg_san", true)
 		time.Sleep(time.Minute)
 		require.Contains(t, lockspaces(t, h), "LS sanlock lvm_vg_san")
 		require.NoError(t, h.LVM.LockStop("vg_san"))

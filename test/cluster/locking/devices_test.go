@@ -85,6 +85,7 @@ func TestUnmanagedGuestStartsWithoutLVM(t *testing.T) {
 	suite.Ordinary(t)
 	c, a := one(t)
 	cluster.AddFault(t, c, san.Fault{Kind: san.FaultMissing, Tool: "lvs"})
+	cluster.AddFault(t, c, san.Fault{Kind: san.FaultExit, Tool: san.ToolRead})
 	assert.Empty(t, prepareWith(a, qcow2Drive("block", "dev='/dev/vg_plain/x'")).Message)
 }
 

@@ -41,11 +41,17 @@ func TestToolsMisbehave(t *testing.T) {
 		text string // "" : the start succeeds all the same
 		left string // lock mode afterwards, while the fault is there
 	}{
-		"lvs missing":      {san.Fault{Kind: san.FaultMissing, Tool: "lvs"}, "cannot run lvs", "un"},
-		"lvs garbage":      {san.Fault{Kind: san.FaultGarbage, Tool: "lvs"}, "cannot parse the output of lvs", "un"},
-		"lvs warns":        {san.Fault{Kind: san.FaultWarnings, Tool: "lvs"}, "", "ex"},
-		"lvs hangs":        {san.Fault{Kind: san.FaultHang, Tool: "lvs"}, "cannot read volume group vg_san", "un"},
-		"lvchange missing": {san.Fault{Kind: san.FaultMissing, Tool: "lvchange", Times: 1}, "cannot run lvchange", "un"},
+		"lvs missing":         {san.Fault{Kind: san.FaultMissing, Tool: "lvs"}, "cannot run lvs", "un"},
+		"lvs garbage":         {san.Fault{Kind: san.FaultGarbage, Tool: "lvs"}, "cannot parse the output of lvs", "un"},
+		"lvs warns":           {san.Fault{Kind: san.FaultWarnings, Tool: "lvs"}, "", "ex"},
+		"lvs hangs":           {san.Fault{Kind: san.FaultHang, Tool: "lvs"}, "cannot read volume group vg_san", "un"},
+		"the LUN hangs":       {san.Fault{Kind: san.FaultHang, Tool: san.ToolListing}, "cannot read volume group vg_san", "un"},
+		"the LUN fails":       {san.Fault{Kind: san.FaultExit, Tool: san.ToolListing}, "cannot read volume group vg_san", "un"},
+		"reads hang":          {san.Fault{Kind: san.FaultHang, Tool: san.ToolRead}, "", "ex"},
+		"reads fail":          {san.Fault{Kind: san.FaultExit, Tool: san.ToolRead}, "", "ex"},
+		"reads are torn":      {san.Fault{Kind: san.FaultTorn, Tool: san.ToolRead}, "", "ex"},
+		"the VG looks locked": {san.Fault{Kind: san.FaultVGLocked, Tool: san.ToolRead}, "", "ex"},
+		"lvchange missing":    {san.Fault{Kind: san.FaultMissing, Tool: "lvchange", Times: 1}, "cannot run lvchange", "un"},
 		"lvchange fails": {
 			san.Fault{Kind: san.FaultExit, Tool: "lvchange", Times: 1, Stderr: "  device-mapper: reload ioctl failed"},
 			"device-mapper: reload ioctl failed", "un",
@@ -65,6 +71,9 @@ func TestToolsMisbehave(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c, h := one(t)
 				id := cluster.AddFault(t, c, f.Fault)
+				if f.Tool == "lvs" { // it runs only if the headers cannot be read
+					cluster.AddFault(t, c, san.Fault{Kind: san.FaultExit, Tool: san.ToolRead})
+				}
 				if f.text == "" {
 					require.NoError(t, h.Virt.Start(ctx, "vm1"))
 					assert.Equal(t, f.left, h.Mode("vm1"))
@@ -146,6 +155,7 @@ func TestStuckByTwoCommands(t *testing.T) {
 		started := make(chan error, 1)
 		go func() { started <- h.Virt.Start(ctx, "vm1") }()
 		time.Sleep(time.Second)
+		cluster.AddFault(t, c, san.Fault{Kind: san.FaultExit, Tool: san.ToolRead})
 		reads := cluster.AddFault(t, c, san.Fault{Kind: san.FaultHang, Stuck: true, Tool: "lvs", Times: 1})
 		_, err := h.Engine().Lookup(ctx, "vg_san/vm1")
 		require.Equal(t, api.KindUnknown, api.KindOf(err), "%v", err)

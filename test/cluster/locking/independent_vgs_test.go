@@ -3,6 +3,7 @@ package locking
 import (
 	"context"
 	"regexp"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -13,12 +14,13 @@ import (
 	"virtlvm/internal/engine/hold"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/suite"
+	"virtlvm/test/san"
 )
 
 // Whichever LVM command blocks on one VG, repeated passes keep adopting and converting in another.
 func TestSlowVGDoesNotDelayOthers(t *testing.T) {
 	suite.Ordinary(t)
-	for _, slow := range []string{"^lvchange .*vg_san", "^lvs .*vg_san", "^vgs "} {
+	for _, slow := range []string{"^lvchange .*vg_san", "^read header vg_san", "^lvs .*vg_san", "^vgs "} {
 		t.Run(slow, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c, h := one(t)
@@ -33,6 +35,9 @@ func TestSlowVGDoesNotDelayOthers(t *testing.T) {
 					}
 				})
 				secondVG(t, c)
+				if strings.HasPrefix(slow, "^lvs") || strings.HasPrefix(slow, "^vgs") { // they run only if the headers cannot be read
+					cluster.AddFault(t, c, san.Fault{Kind: san.FaultExit, Tool: san.ToolRead, Match: "vg_san"})
+				}
 				h.StartDaemon()
 				cluster.Define(t, h, "vm2", 2, cluster.Disk{Path: "/dev/vg_two/data"})
 				require.NoError(t, h.Virt.Start(ctx, "vm1"))

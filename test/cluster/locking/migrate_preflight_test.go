@@ -259,25 +259,22 @@ func TestCannotMigrateMeanwhile(t *testing.T) {
 	})
 }
 
-// What LVM says is read again only when devices have come or gone.
-func TestPreflightAsksLVMOnce(t *testing.T) {
+// The preflight runs no lvs, and does not take an unreadable VG for one that can be shared.
+func TestPreflightRunsNoLVS(t *testing.T) {
 	suite.Ordinary(t)
 	c, a, _ := two(t)
 	cluster.AwaitSettled(t, a)
 	assert.True(t, guestOf(t, a).CanMigrate)
-	require.Eventually(t, func() bool { // a look in the background may run it meanwhile
-		a.Programs.Take()
-		for range 3 {
-			assert.True(t, guestOf(t, a).CanMigrate)
-		}
-		return a.Programs.Take()["lvs"] == 0
-	}, time.Minute, time.Millisecond)
-	id := cluster.AddFault(t, c, san.Fault{Kind: san.FaultMissing, Tool: "lvs"})
+	a.Programs.Take()
+	for range 3 {
+		assert.True(t, guestOf(t, a).CanMigrate)
+	}
+	assert.Zero(t, a.Programs.Take()["lvs"])
+	id := cluster.AddFault(t, c, san.Fault{Kind: san.FaultExit, Tool: san.ToolListing})
 	_, err := c.SAN.AddLV("vg_san", san.LVSpec{Name: "other"})
 	require.NoError(t, err)
 	_, err = a.Run("lvchange", "-aey", "vg_san/other")
 	require.NoError(t, err)
-	// A look in the background may have found that lvs is missing, too.
 	why := guestOf(t, a).CannotMigrate
 	require.NotEmpty(t, why, "unknown is not yes")
 	assert.Contains(t, strings.Join(why, "; "), "cannot determine whether LVM can share its volumes: cannot read volume group vg_san")

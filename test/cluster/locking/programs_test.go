@@ -75,7 +75,7 @@ func TestProgramsOfAStartAndAStop(t *testing.T) {
 				require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
 			}
 			// The fake SAN has no lease volume, so sanlock reads the lease.
-			atMost(t, a, "prepare", map[string]int{"lvs": 1, "lvmlockctl": 2, "lvchange": 1, "sanlock": 1})
+			atMost(t, a, "prepare", map[string]int{"lvmlockctl": 2, "lvchange": 1, "sanlock": 1})
 			atMost(t, a, "start", map[string]int{"lvmlockctl": 1})
 			atMost(t, a, "started", map[string]int{"lvmlockctl": 1})
 			atMost(t, a, "stopped", nil)
@@ -119,14 +119,10 @@ func TestProgramsOfAMigration(t *testing.T) {
 	for _, n := range []int{1, 8} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			a, b := many(t, n)
-			a.Programs.Take()
 			require.NoError(t, a.Virt.Start(ctx, "vm1"))
-			lvs := 0 // for the hook, and when the guest is looked at
-			require.Eventually(t, func() bool {
-				lvs += a.Programs.Take()["lvs"]
-				s := a.Engine().Status(ctx)
-				return lvs >= 2 && s.Holds == api.HoldCounts{Exclusive: n} && len(s.Pending) == 0
-			}, cluster.Patience, 10*time.Millisecond)
+			cluster.AwaitSettled(t, a)
+			require.Equal(t, api.HoldCounts{Exclusive: n}, a.Engine().Status(ctx).Holds)
+			a.Programs.Take()
 			b.Programs.Take()
 			require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
 			require.Eventually(t, func() bool { return b.Mode(fmt.Sprintf("lv%02d", n-1)) == "ex" }, cluster.Patience, 10*time.Millisecond)
@@ -136,12 +132,10 @@ func TestProgramsOfAMigration(t *testing.T) {
 			for _, h := range []*cluster.Host{a, b} {
 				ran := h.Programs.Take()
 				assert.Equal(t, 2, ran["lvchange"], "%s: %v", h.Name, ran)
-				assert.LessOrEqual(t, ran["lvs"]+ran["sanlock"], 12, "%s: %v", h.Name, ran)
-				// The source lists again only after a pass that has overlapped the start. The destination lists for the
-				// hook, and when the guest has arrived.
-				assert.LessOrEqual(t, ran["lvs"], map[*cluster.Host]int{a: 1, b: 2}[h], "%s: %v", h.Name, ran)
+				assert.LessOrEqual(t, ran["sanlock"], 12, "%s: %v", h.Name, ran)
+				assert.Zero(t, ran["lvs"], "%s: %v", h.Name, ran)
 			}
-			atMost(t, b, "migrate", map[string]int{"lvs": 1, "sanlock": 3, "lvmlockctl": 2, "lvchange": 1})
+			atMost(t, b, "migrate", map[string]int{"sanlock": 3, "lvmlockctl": 2, "lvchange": 1})
 			atMost(t, b, "prepare", nil)
 		})
 	}
@@ -188,7 +182,7 @@ func (w *onTheWay) at(ctx context.Context, d *cluster.Daemon, p cluster.Point) {
 func (w *onTheWay) count(ctx context.Context, host string, p cluster.Point) {
 	what, _, _ := strings.Cut(p.What, " ")
 	switch {
-	case p.After, p.Kind == "look" && (p.What == "locks" || p.What == "resumed"): // scheduling points, not programs
+	case p.After, p.IsRead(), p.Kind == "look" && (p.What == "locks" || p.What == "resumed"): // scheduling points, not programs
 		return
 	case p.Kind == "journal":
 		what = p.Kind
@@ -244,7 +238,7 @@ func TestProgramsOnTheWay(t *testing.T) {
 				c.At.Set(way.at)
 				hook, promoted := moveCounting(t, c, way, a, b)
 				assert.Equal(t, map[string]int{ // nothing is known on kvm-b
-					"kvm-b lvs": 1, "kvm-b sanlock": 3, "kvm-b lvchange": 1, "kvm-b lvmlockctl": 1, "kvm-b journal": 5,
+					"kvm-b sanlock": 3, "kvm-b lvchange": 1, "kvm-b lvmlockctl": 1, "kvm-b journal": 5,
 					"kvm-a lvmlockctl": 2, "kvm-a lvchange": 1, "kvm-a journal": 5,
 					"kvm-b beside: lvmlockctl": 1,
 				}, hook)
@@ -256,7 +250,7 @@ func TestProgramsOnTheWay(t *testing.T) {
 				assert.Equal(t, map[string]int{
 					"kvm-a sanlock": 1, "kvm-a lvchange": 1, "kvm-a lvmlockctl": 1, "kvm-a journal": 5,
 					"kvm-b lvmlockctl": 2, "kvm-b lvchange": 1, "kvm-b journal": 5,
-					"kvm-a beside: lvs": 1, "kvm-a beside: sanlock": 3, "kvm-a beside: lvmlockctl": 1,
+					"kvm-a beside: sanlock": 3, "kvm-a beside: lvmlockctl": 1,
 				}, hook)
 				assert.Equal(t, map[string]int{
 					"kvm-b lvmlockctl": 1, "kvm-b dmsetup": 1, "kvm-b lvchange": 1, "kvm-b journal": 4,
@@ -293,4 +287,31 @@ func moveCounting(t *testing.T, c *cluster.Cluster, way *onTheWay, from, to *clu
 	}}))
 	time.Sleep(10 * time.Second)
 	return hook, way.take()
+}
+
+// A start reads the header of its VG a few times, whatever the number of its disks, and needs neither the text nor lvs.
+func TestReadsOfAStart(t *testing.T) {
+	suite.Ordinary(t)
+	const budget = 1
+	for _, n := range []int{1, 8} {
+		t.Run(fmt.Sprint(n), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				a, _ := many(t, n)
+				require.NoError(t, a.Virt.Start(ctx, "vm1"))
+				require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
+				time.Sleep(5 * time.Second)
+				a.Reads.Take()
+				a.Programs.Take()
+
+				require.NoError(t, a.Virt.Start(ctx, "vm1"))
+				time.Sleep(5 * time.Second)
+				reads := a.Reads.Take()
+				assert.Positive(t, reads[san.PartHeader])
+				assert.LessOrEqual(t, reads[san.PartHeader], budget)
+				assert.Zero(t, reads[san.PartText]+reads[san.PartLease])
+				ran := a.Programs.Take()
+				assert.Zero(t, ran["lvs"]+ran["vgs"]+ran["pvs"], "%v", ran)
+			})
+		})
+	}
 }

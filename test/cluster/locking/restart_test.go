@@ -259,10 +259,7 @@ func TestOperatorsVolumeGroupIsRemoved(t *testing.T) {
 	require.NoError(t, err)
 	_, err = a.Run("vgchange", "--lockstop", "vg_san")
 	require.NoError(t, err)
-	cluster.AddFault(t, c, san.Fault{
-		Kind: san.FaultExit, Host: "kvm-a", Tool: "lvs", ExitCode: 5,
-		Stderr: "  Volume group \"vg_san\" not found\n  Cannot process volume group vg_san\n",
-	})
+	a.SeeVG("vg_san", false)
 	a.StartDaemon()
 	require.Eventually(t, func() bool {
 		a.Engine().Kick()

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -19,6 +20,7 @@ import (
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/journal"
+	"virtlvm/internal/san/vgread"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
@@ -79,7 +81,26 @@ func TestSafetyStartOverALivingQEMU(t *testing.T) {
 	require.ErrorContains(t, err, "already has a QEMU process on this host", "a second QEMU writes the volume beside the first")
 }
 
-// A pass goes on with the snapshot it made before it waited for lvs: a guest that stopped
+// startAndStallAdoption starts a guest, and pauses the pass that adopts it at its listing.
+func startAndStallAdoption(t *testing.T, h *cluster.Host, guest string) (resume func()) {
+	t.Helper()
+	var isStalled atomic.Bool
+	resumed := make(chan struct{})
+	resume = sync.OnceFunc(func() { close(resumed) })
+	t.Cleanup(resume)
+	h.Cluster.At.Set(func(ctx context.Context, d *cluster.Daemon, p cluster.Point) {
+		task := cluster.TaskOf(ctx)
+		isAdoption := d.Host == h && task != nil && strings.Contains(task.Name, env.WorkerLabel+"adopt")
+		if isAdoption && p.What == cluster.ReadOf(san.PartHeader, "vg_san") && !isStalled.Swap(true) {
+			<-resumed
+		}
+	})
+	require.NoError(t, h.Virt.Start(ctx, guest))
+	require.Eventually(t, isStalled.Load, cluster.Patience, 10*time.Millisecond)
+	return resume
+}
+
+// A pass goes on with the snapshot it made before it waited for a listing: a guest that stopped
 // meanwhile is adopted again, and its lock taken back.
 func TestSafetyStaleLookTakesALockBack(t *testing.T) {
 	suite.Ordinary(t)
@@ -89,19 +110,17 @@ func TestSafetyStaleLookTakesALockBack(t *testing.T) {
 		cluster.AddVolumes(t, c, "vm1")
 		cluster.Define(t, a, "vm1", 1, cluster.Disk{Path: "vm1"})
 		cluster.Define(t, b, "vm1", 1, cluster.Disk{Path: "vm1"})
-		hang := cluster.AddFault(t, c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvs", Nth: 2}) // 1: prepare, 2: adoption
-		require.NoError(t, a.Virt.Start(ctx, "vm1"))
-		cluster.AwaitFault(t, c, hang)
+		resume := startAndStallAdoption(t, a, "vm1")
 		require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
 		require.Equal(t, "un", a.Mode("vm1"))
 		before := len(commandsWith(t, a, "lvchange -aey"))
-		require.NoError(t, c.SAN.ClearFaults(hang))
+		resume()
 		time.Sleep(300 * time.Millisecond)
 		assert.Len(t, commandsWith(t, a, "lvchange -aey"), before, "nothing runs here, nothing may be locked again")
 	})
 }
 
-// The same with the snapshot older than a minute (a hung lvs takes 70 s): the hold of a
+// The same with the snapshot older than a minute (a hung listing takes 70 s): the hold of a
 // guest that started meanwhile is ended while the guest runs.
 func TestSafetyStaleLookEndsARunningGuest(t *testing.T) {
 	suite.Ordinary(t)
@@ -111,13 +130,10 @@ func TestSafetyStaleLookEndsARunningGuest(t *testing.T) {
 		cluster.AddVolumes(t, c, "vm1", "vm2")
 		cluster.Define(t, a, "vm1", 1, cluster.Disk{Path: "vm1"})
 		cluster.Define(t, a, "vm2", 2, cluster.Disk{Path: "vm2"})
-		hang := cluster.AddFault(t, c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvs", Nth: 2})
-		require.NoError(t, a.Virt.Start(ctx, "vm1"))
-		cluster.AwaitFault(t, c, hang)
-		// The start waits until that lvs has timed out, and is refused if it has not exited by then.
-		require.EventuallyWithT(t, func(t *assert.CollectT) { assert.NoError(t, a.Virt.Start(ctx, "vm2")) }, 5*time.Minute, 100*time.Millisecond)
+		resume := startAndStallAdoption(t, a, "vm1")
+		require.NoError(t, a.Virt.Start(ctx, "vm2"))
 		c.Advance(70 * time.Second)
-		require.NoError(t, c.SAN.ClearFaults(hang))
+		resume()
 		time.Sleep(300 * time.Millisecond)
 		assert.Empty(t, commandsWith(t, a, "lvchange -an"), "both guests run")
 	})
@@ -183,10 +199,7 @@ func TestSafetyVanishedVGIsTakenForUnmanaged(t *testing.T) {
 	require.NoError(t, err)
 	_, err = b.Run("lvchange", "-asy", "vg_san/disk")
 	require.NoError(t, err)
-	cluster.AddFault(t, c, san.Fault{
-		Kind: san.FaultExit, Host: "kvm-a", Tool: "lvs", ExitCode: 5,
-		Stderr: "  Volume group \"vg_san\" not found\n  Cannot process volume group vg_san\n",
-	})
+	require.NoError(t, a.LVM.SeeVG("vg_san", false))
 	require.ErrorContains(t, a.Virt.Start(ctx, "vm1"), "LVM cannot find volume group vg_san", "a writable disk, locked shared on two hosts")
 }
 
@@ -327,14 +340,14 @@ func TestSafetyReadsHaveTheConfiguredDeadline(t *testing.T) {
 		c := cluster.New(t, "kvm-a")
 		a := c.Hosts["kvm-a"]
 		cluster.AddVolumes(t, c, "disk")
-		hang := cluster.AddFault(t, c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvs"})
+		hang := cluster.AddFault(t, c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: san.ToolListing})
 		done := make(chan api.HookVerdict, 1)
 		go func() { done <- a.Engine().Hook(ctx, hookCall(a, "prepare", cluster.Disk{Path: "disk"})) }()
 		select {
 		case v := <-done:
 			assert.False(t, v.Allow)
 			require.NoError(t, c.SAN.ClearFaults(hang))
-		case <-time.After(21 * time.Second):
+		case <-time.After(2*vgread.ReadTimeout + 21*time.Second):
 			t.Error("CommandTimeout is 20 s and lvs still hangs")
 			require.NoError(t, c.SAN.ClearFaults(hang))
 			<-done
@@ -731,6 +744,7 @@ func TestSafetyListingThatHangs(t *testing.T) {
 		cluster.Define(t, a, "vm1", 1, cluster.Disk{Path: "vm1"})
 		require.NoError(t, a.Virt.Start(ctx, "vm1"))
 		hang := cluster.AddFault(t, c, san.Fault{Kind: san.FaultHang, Tool: "vgs", Host: "kvm-b", Stuck: true})
+		cluster.AddFault(t, c, san.Fault{Kind: san.FaultExit, Tool: san.ToolRead, Host: "kvm-b", Match: "vg_plain"})
 		for range 3 {
 			c.Advance(2 * time.Minute) // the next look is a full one
 			b.Engine().Kick()
@@ -740,7 +754,7 @@ func TestSafetyListingThatHangs(t *testing.T) {
 		require.Eventually(t, func() bool { return b.Mode("vm1") == "ex" }, cluster.Patience, 20*time.Millisecond)
 		faults, err := c.SAN.Faults()
 		require.NoError(t, err)
-		require.Len(t, faults, 1)
+		require.Equal(t, hang, faults[0].ID)
 		assert.Equal(t, 1, faults[0].Hit, "neither the passes nor the migration may start another listing and wait for it")
 		require.NoError(t, c.SAN.ClearFaults(hang))
 	})
