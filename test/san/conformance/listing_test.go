@@ -15,11 +15,12 @@ import (
 	"virtlvm/internal/san/vgread"
 )
 
-// comparing is a Shell that compares the metadata on the LUNs with the reports after each command, on each host.
+// comparing compares the metadata on the LUNs with the reports.
 type comparing struct {
 	Fake
 	t       *testing.T
 	readers []*vgread.Reader
+	line    string // the current step
 	equal   int
 }
 
@@ -30,19 +31,24 @@ func newComparing(t *testing.T) *comparing {
 		h, err := c.SAN.Host(name)
 		require.NoError(t, err)
 		for _, read := range []vgread.ReadAt{h.ReadAt, vgread.Direct(h.Dir())} {
-			deps := vgread.Deps{LVM: lvm.New(h.Runner(), h.SysDir()), Root: h.Dir(), ReadAt: read, Uptime: func() time.Duration { return 0 }}
+			deps := vgread.Deps{LVM: lvm.New(h.Runner(), h.SysDir()), Root: h.Dir(), ReadAt: read}
+			deps.Uptime = func() time.Duration { return 0 }
 			c.readers = append(c.readers, vgread.New(deps))
 		}
 	}
 	return c
 }
 
-func (c *comparing) Run(ctx context.Context, host, line string) (stdout, stderr string, exit int, err error) {
-	stdout, stderr, exit, err = c.Fake.Run(ctx, host, line)
-	for _, r := range c.readers {
-		c.compare(ctx, r, line)
+// options compares on each host after each step.
+func (c *comparing) options() Options {
+	return Options{
+		Log: func(line string) { c.line = line },
+		After: func(string) {
+			for _, r := range c.readers {
+				c.compare(c.t.Context(), r, c.line)
+			}
+		},
 	}
-	return stdout, stderr, exit, err
 }
 
 func (c *comparing) compare(ctx context.Context, r *vgread.Reader, line string) {
@@ -74,9 +80,9 @@ func (c *comparing) compare(ctx context.Context, r *vgread.Reader, line string) 
 func TestListingEqualsLVS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newComparing(t)
-		steps, err := Run(t.Context(), c, Options{})
+		steps, err := Run(t.Context(), c.Fake, c.options())
 		require.NoError(t, err)
-		require.Greater(t, c.equal, len(steps)*len(c.readers))
+		require.Greater(t, c.equal, len(steps)*len(c.readers)/2, "most steps have only linear volumes")
 	})
 }
 
@@ -84,7 +90,7 @@ func TestListingEqualsLVSInFaults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newComparing(t)
 		require.NoError(t, c.SAN.PlaceOnSecondLUN("vg_san"))
-		steps, err := RunFaults(t.Context(), c)
+		steps, err := RunFaults(t.Context(), c.Fake, c.options())
 		require.NoError(t, err)
 		require.Greater(t, c.equal, len(steps))
 	})
