@@ -28,7 +28,10 @@ func (mo *Monitor) checkSplitBrain(ctx context.Context) {
 	for h := range mo.Holds.All() {
 		v := mo.Health.Volume(h.Volume)
 		if v.Conflict.State == model.HostLive && model.IsGuest(h.Owner) && h.Phase == model.PhaseHeld {
-			since[pair{h.Owner, h.Guest, v.Conflict.Label()}] = v.Pending.Since
+			p := pair{h.Owner, h.Guest, v.Conflict.Label()}
+			if earliest, isKnown := since[p]; !isKnown || v.Pending.Since.Before(earliest) {
+				since[p] = v.Pending.Since
+			}
 		}
 	}
 	var all sync.WaitGroup
