@@ -168,14 +168,15 @@ func (ad *Adopter) updateHolds(tx *hold.Tx, a *adoption, record *guestRecord) er
 // needsOf returns the volumes that a running guest uses, and whether any of its paths could not be resolved.
 func (ad *Adopter) needsOf(ctx context.Context, doc Document) (needs []model.Need, unresolved bool, failed error) {
 	var placed []inventory.Image
-	for i, w := range ad.Resolver.Walks(doc.Domain) {
+	resolver := ad.Resolver.Once()
+	for i, w := range resolver.Walks(doc.Domain) {
 		disk := doc.Domain.Disks[i]
 		if disk.Job.Type == domain.JobBackup && len(ad.JobGuard.jobTargets(doc.Domain.UUID, disk)) == 0 {
 			continue // unmanaged, or a command holds the target and releases it
 		}
 		// libvirt lists the chains that it knows, and their headers may change, so only other chains are read.
 		for more := true; more; {
-			found, err := ad.Resolver.Next(ctx, []inventory.Walk{w})
+			found, err := resolver.Next(ctx, []inventory.Walk{w})
 			if err != nil {
 				failed = errors.Join(failed, err)
 				break

@@ -292,7 +292,7 @@ func moveCounting(t *testing.T, c *cluster.Cluster, way *onTheWay, from, to *clu
 // A start reads the header of its VG a few times, whatever the number of its disks, and needs neither the text nor lvs.
 func TestReadsOfAStart(t *testing.T) {
 	suite.Ordinary(t)
-	const budget = 1
+	const budget = 2 // for the hook, and for the adoption
 	for _, n := range []int{1, 8} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

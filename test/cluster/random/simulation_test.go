@@ -479,7 +479,8 @@ func (s *sim) story() string {
 		fmt.Fprintf(&b, "   %s: %s\n", e.who, e.what)
 	}
 	// The UUIDs of the fake SAN are random.
-	return regexp.MustCompile(`LVM-[0-9A-Za-z]{64}`).ReplaceAllString(b.String(), "LVM-...")
+	story := regexp.MustCompile(`LVM-[0-9A-Za-z]{64}`).ReplaceAllString(b.String(), "LVM-...")
+	return regexp.MustCompile(`\w{6}(-\w{4}){5}-\w{6}`).ReplaceAllString(story, "UUID")
 }
 
 // fail records the first violated invariant.
