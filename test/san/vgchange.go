@@ -49,8 +49,8 @@ func (c *call) vgNames(args []string) []string {
 		return args
 	}
 	var names []string
-	_ = c.view(func(st *state, _ *hostState) error {
-		for _, vg := range st.vgsByName() {
+	_ = c.view(func(st *state, hs *hostState) error {
+		for _, vg := range st.seenVGs(hs) {
 			names = append(names, vg.Name)
 		}
 		return nil
@@ -62,7 +62,7 @@ func (c *call) vgNames(args []string) []string {
 func (c *call) onVG(name string, fn func(*state, *hostState, *vgState) int) int {
 	code := exitOK
 	err := c.update(func(st *state, hs *hostState) error {
-		vg := st.VGs[name]
+		vg := st.seenVG(hs, name)
 		if vg == nil {
 			code = c.noVG(name)
 			return nil
@@ -192,7 +192,8 @@ func (c *call) changeVG(name string, o options) int {
 		}
 		vg.Tags = sortedTags(append(vg.Tags, o.values["addtag"]...))
 		vg.Tags = slices.DeleteFunc(vg.Tags, func(t string) bool { return slices.Contains(o.values["deltag"], t) })
-		vg.noteWrite(hs)
+		vg.commit()
+		vg.noteMissingPV(hs)
 		c.say("Volume group %q successfully changed.", name)
 		return exitOK
 	})
