@@ -29,7 +29,11 @@ func (k guestDetach) finish(ctx context.Context, r *detachRun) error {
 		return k.finishRebooted(ctx, r)
 	}
 	if p.Live { // a running guest has the lock itself
-		return k.detach(ctx, r)
+		outcome := k.detach(ctx, r)
+		if p.Spare && kind.OutcomeOf(outcome) == command.NotDone {
+			tolerate.Warn(ctx, "untag "+p.Volume+", so 'virtlvm guest delete' will keep it", k.untagIfAttached(ctx, r.Owner(), p))
+		}
+		return outcome
 	}
 
 	if err := k.Editor().Lock(ctx, r.Key, p.guest()); err != nil {
@@ -235,6 +239,16 @@ func (k guestDetach) tagSpare(ctx context.Context, w activation.Owner, p detachP
 	if err := k.Engine.Retag(ctx, w, v, []string{model.TagDetached + p.UUID}, nil); err != nil {
 		api.Warn(ctx, api.WarnLiveOnly, "", "'virtlvm guest delete' would delete %s with the guest: %v", p.Volume, err)
 	}
+}
+
+// untagIfAttached undoes tagSpare if the running guest still has the disk.
+func (k guestDetach) untagIfAttached(ctx context.Context, w activation.Owner, p detachPlan) error {
+	live, _, err := k.observe(p)
+	if err != nil || !live {
+		return err
+	}
+	v := managedlv.OfHold(model.Hold{Volume: p.ID, Name: p.Volume})
+	return k.Engine.Retag(ctx, w, v, nil, []string{model.TagDetached + p.UUID})
 }
 
 // attribute tags a disk or a copied medium that has left the definition, so that guest.delete accounts for it.

@@ -190,6 +190,23 @@ func TestGuestAttachImageAboveAFile(t *testing.T) {
 	refused("/dev/vg_two/mid", `vg_two/data has the backing image "/etc/shadow", which is not a plain image on a volume`)
 }
 
+func TestDiskThatTheGuestKeepsGoesWithIt(t *testing.T) {
+	suite.Ordinary(t)
+	r := rig.New(t)
+	r.StartVM1()
+	r.IgnoresDetach = true
+	w := r.MustAsk(r.A, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vda", Live: true})
+	w.Command.Created = r.A.Now()
+	w.Tries(1)
+	assert.Contains(t, r.AllTags("vg_san/vm1"), model.TagDetached+cluster.UUID(1))
+	w.Command.Created = r.A.Now().Add(-time.Hour)
+	assert.Contains(t, w.End().Reason, "did not release disk vda")
+
+	require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
+	r.Completes(api.KindGuestDelete, rig.DeleteVM1)
+	deleted(r)
+}
+
 // A guest that does not let go keeps the disk and its lock, and its definition.
 func TestGuestDetachClings(t *testing.T) {
 	suite.Ordinary(t)
