@@ -61,8 +61,10 @@ func (n *Node) UnwrappedDeps() deps.Deps {
 		Virt: n.Virt, Virsh: n.Runner, Guests: n.Guests, Definitions: n.Definitions, Resolver: n.Resolver,
 		Shortcuts: lookup.Shortcuts{Observe: n.Guests.ObserveGuest, Definitions: n.selectDefinitions},
 		Jobs:      n.Jobs, Files: n.Files(), LUNs: lun.Host{Runner: n.Runner, Root: paths.Root},
-		Images: qemuimg.Tool{Inspector: &domain.Inspector{Runner: n.Runner}, Runner: n.Runner, QEMUVersion: n.QEMUVersion},
-		Peers:  n.Peers, URI: n.URI, ForgetPeer: n.forgetPeer, Trust: n.Trust, TestPorts: n.Ports().Test, Types: all.Types,
+		Images: qemuimg.Tool{
+			Inspector: &domain.Inspector{Runner: n.Runner}, Runner: n.Runner, QEMUVersion: n.QEMUVersion, OpenVolume: qemuimg.OpenDevice,
+		},
+		Peers: n.Peers, URI: n.URI, ForgetPeer: n.forgetPeer, Trust: n.Trust, TestPorts: n.Ports().Test, Types: all.Types,
 		LUNWatch: n.LUNWatch, Scanned: n.scanned, Unable: func(ctx context.Context) error { return n.Supervisor.Unable(ctx) },
 		Uplinks: n.Uplinks, Parsed: &n.parsed, Unready: n.unready, GoingDown: n.GoingDown, BackupsChanged: func() { n.Backups().Wake() },
 		MemoryOvercommit: n.MemoryOvercommit, Needs: n.Needs,

@@ -28,7 +28,6 @@ func int63(b []byte) int64 { return int64(binary.BigEndian.Uint64(b) & math.MaxI
 
 // Open reads the header and the L1 table. file must deliver zeros beyond its end.
 func Open(file io.ReaderAt) (*Image, error) {
-	const maxL1 = 32 << 20
 	header := make([]byte, sector)
 	if _, err := file.ReadAt(header, 0); err != nil {
 		return nil, err

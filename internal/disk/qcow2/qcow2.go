@@ -1,6 +1,6 @@
 // Package qcow2 writes a new image from its start to its end, which QEMU cannot: only the header is written twice. A
-// backup can thus compute the checksums of its file in passing. It also merges such images without decompressing them.
-// See docs/interop/qcow2 in QEMU's source for the format.
+// backup can thus compute the checksums of its file in passing. It also merges such images without decompressing them,
+// and encodes empty ones. See docs/interop/qcow2 in QEMU's source for the format.
 package qcow2
 
 import (
@@ -8,8 +8,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
-	"math/bits"
-	"slices"
 )
 
 // DefaultCluster is the usual and largest cluster size, in bytes.
@@ -30,6 +28,7 @@ const (
 	magic = "QFI\xfb\x00\x00\x00\x03" // with the version
 	// featureCompression says that the header names a compression type.
 	featureCompression = 1 << 3
+	featureSubclusters = 1 << 4
 )
 
 // Spec describes an image.
@@ -168,35 +167,25 @@ func (w *Writer) Close() error {
 
 //nolint:gosec // the values fit their fields
 func (w *Writer) header(l1, refcounts int64) []byte {
-	const length, luks, backingFormat, cryptoHeader = 104, 2, 0xe2792aca, 0x0537be77
-	h, be, s := make([]byte, length), binary.BigEndian, w.spec
-	copy(h, magic)
-	be.PutUint32(h[20:], uint32(bits.TrailingZeros64(uint64(s.Cluster))))
-	be.PutUint64(h[24:], uint64(s.Size))
-	be.PutUint32(h[36:], uint32(len(w.l1)/entrySize))
-	be.PutUint64(h[40:], uint64(l1))
-	be.PutUint64(h[48:], uint64(refcounts))
-	be.PutUint32(h[56:], uint32((w.end-refcounts)/s.Cluster))
-	be.PutUint32(h[96:], 4) // 16 bits per reference count
+	const (
+		luks     = 2
+		zstdType = 1
+	)
+	be := binary.BigEndian
+	s := w.spec
+	h := newHeader(s.Size, s.Cluster)
+	h.setTables(int64(len(w.l1)/entrySize), l1, refcounts, (w.end-refcounts)/s.Cluster)
 	if s.Compressed {
-		const zstdType = 1
 		be.PutUint64(h[72:], featureCompression)
 		h = append(h, zstdType, 0, 0, 0, 0, 0, 0, 0)
 	}
-	be.PutUint32(h[100:], uint32(len(h)))
-	extend := func(kind uint32, data []byte) {
-		h = slices.Concat(be.AppendUint32(be.AppendUint32(h, kind), uint32(len(data))), data, make([]byte, -len(data)&7))
-	}
+	h = h.withLength()
 	if s.Backing != "" {
-		extend(backingFormat, []byte("qcow2"))
+		h = h.withBackingFormat("qcow2")
 	}
 	if s.Keys != nil {
 		be.PutUint32(h[32:], luks)
-		extend(cryptoHeader, be.AppendUint64(be.AppendUint64(nil, uint64(s.Cluster)), uint64(len(s.Keys))))
+		h = h.withExtension(extensionCryptoHeader, be.AppendUint64(be.AppendUint64(nil, uint64(s.Cluster)), uint64(len(s.Keys))))
 	}
-	if extend(0, nil); s.Backing != "" {
-		be.PutUint64(h[8:], uint64(len(h)))
-		be.PutUint32(h[16:], uint32(len(s.Backing)))
-	}
-	return append(h, s.Backing...)
+	return h.finish(s.Backing)
 }

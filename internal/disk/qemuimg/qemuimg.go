@@ -30,6 +30,8 @@ type Tool struct {
 	Runner run.Runner
 	// QEMUVersion asks libvirt. If it is nil, QEMU counts as recent.
 	QEMUVersion func(context.Context) (uint64, error)
+	// OpenVolume opens a volume for writing. If it is nil or fails, qemu-img also creates the images that need no program.
+	OpenVolume func(path string) (*os.File, error)
 }
 
 // Node is a block node in QEMU's json: notation.
@@ -89,6 +91,18 @@ func (q Tool) Create(ctx context.Context, path string, spec ImageSpec) error {
 	if spec.Backing != "" && q.CheckPull(ctx, options) != nil {
 		options = slices.DeleteFunc(options, func(o string) bool { return o == storage.OptionSubclusters })
 	}
+	err := q.writeEmpty(ctx, path, spec, options)
+	if errors.Is(err, errNeedsQEMU) {
+		return q.runCreate(ctx, path, spec, options)
+	}
+	if err != nil {
+		return api.Errorf(api.KindInternal, "cannot create an image on %s: %v", path, err)
+	}
+	return q.continueBitmaps(ctx, path, spec, nil)
+}
+
+// runCreate is Create with qemu-img.
+func (q Tool) runCreate(ctx context.Context, path string, spec ImageSpec, options []string) error {
 	key := spec.Passphrase
 	if spec.Encrypted {
 		options = append(options, "encrypt.format=luks", "encrypt.key-secret="+keyID)

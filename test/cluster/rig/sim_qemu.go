@@ -46,8 +46,16 @@ func (s *AdminSim) useQEMU(h *cluster.Host, d *deps.Deps) {
 	d.Virt = qemuVirt{d.Virt.(mortalVirt), q}
 	d.LUNs = pointLUNs{d.LUNs, q}
 	d.Virsh, d.Dirs.Selftest = observingVirsh{virtOf{h, s.Rig}, s}, s.Dir+"/selftest-"+h.Name
-	d.Images = qemuimg.Tool{Inspector: &domain.Inspector{Runner: q.tools()}, Runner: q.tools()}
+	d.Images = qemuimg.Tool{Inspector: &domain.Inspector{Runner: q.tools()}, Runner: q.tools(), OpenVolume: q.openVolume}
 	d.Files, d.FileDirs = q.files(), func() []string { return []string{s.Dir} }
+}
+
+// openVolume opens the file behind an active device.
+func (q qemuHost) openVolume(path string) (*os.File, error) {
+	if !strings.HasPrefix(path, "/dev/") {
+		return nil, os.ErrInvalid
+	}
+	return os.OpenFile(q.h.Dir+path, os.O_WRONLY, 0)
 }
 
 func (q qemuHost) tools() *RealImages { return &RealImages{Rig: &Rig{T: q.s.T, A: q.h}} }
