@@ -42,11 +42,7 @@ func (r *Reader) lease(ctx context.Context, vg string, offset int64, lvUUID stri
 	if offset <= 0 || lvUUID == "" {
 		return leaseRow{}, parseError("it has no lease of its own")
 	}
-	out, err := r.dump(ctx, vg, offset, leaseSize)
-	if err != nil {
-		return leaseRow{}, err
-	}
-	rows, err := parseDump(out, lockspacePrefix+vg)
+	rows, err := r.readPart(ctx, vg, part{offset, offset})
 	if err != nil {
 		return leaseRow{}, err
 	}
@@ -55,9 +51,6 @@ func (r *Reader) lease(ctx context.Context, vg string, offset int64, lvUUID stri
 	}
 	if row := rows[0]; row.delta || row.offset != offset || row.resource != lvUUID {
 		return leaseRow{}, parseError("the lease at offset %d belongs to %q at %d", offset, row.resource, row.offset)
-	}
-	if rows, err = r.settled(ctx, vg, rows); err != nil {
-		return leaseRow{}, err
 	}
 	return rows[0], nil
 }
@@ -123,11 +116,7 @@ func (r *Reader) HoldersKnown(ctx context.Context, vg string, offsets map[string
 func (r *Reader) leases(ctx context.Context, vg string, offsets map[string]int64) ([]leaseRow, error) {
 	var rows []leaseRow
 	for _, part := range together(offsets) {
-		out, err := r.dump(ctx, vg, part.first, part.last-part.first+leaseSize)
-		if err != nil {
-			return nil, wrapError(err, "cannot read the leases of %s", vg)
-		}
-		some, err := parseDump(out, lockspacePrefix+vg)
+		some, err := r.readPart(ctx, vg, part)
 		if err != nil {
 			return nil, wrapError(err, "cannot read the leases of %s", vg)
 		}
@@ -136,6 +125,28 @@ func (r *Reader) leases(ctx context.Context, vg string, offsets map[string]int64
 				rows = append(rows, row)
 			}
 		}
+	}
+	return rows, nil
+}
+
+// readPart reads all leases in a range.
+func (r *Reader) readPart(ctx context.Context, vg string, p part) ([]leaseRow, error) {
+	if p.first == p.last {
+		row, isRead, err := r.readSingle(ctx, vg, p.first)
+		if err != nil {
+			return nil, err
+		}
+		if isRead {
+			return []leaseRow{row}, nil
+		}
+	}
+	out, err := r.dump(ctx, vg, p.first, p.last-p.first+leaseSize)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := parseDump(out, lockspacePrefix+vg)
+	if err != nil {
+		return nil, err
 	}
 	return r.settled(ctx, vg, rows)
 }

@@ -73,6 +73,39 @@ func TestSectorsAgreeWithSanlock(t *testing.T) {
 	}
 }
 
+func TestSingleLeaseNeedsNoProgram(t *testing.T) {
+	for sector, size := range map[string]int{"512": 512, "4096": 4096} {
+		leases, rows := recorded(t, sector)
+		for i, want := range rows {
+			l, err := readLeader(blocksOf(leases[i], new(int)))
+			require.NoError(t, err)
+			lease := make([]byte, 2048*size)
+			copy(lease, leases[i])
+			lastHost := lease[(int(l.Hosts)+1)*size:]
+			lastHost[atMode] = modeShared
+			lastHost[atMode+8] = 9
+			want.shared = append(want.shared, sharedRow{int(l.Hosts), 9})
+
+			r := New(runtest.New(t), t.TempDir(), nil)
+			require.NoError(t, os.MkdirAll(filepath.Dir(r.lockVolume("vg_san")), 0o700))
+			volume, err := os.Create(r.lockVolume("vg_san"))
+			require.NoError(t, err)
+			_, err = volume.WriteAt(lease, want.offset)
+			require.NoError(t, err)
+			require.NoError(t, volume.Close())
+
+			got, err := r.lease(t.Context(), "vg_san", want.offset, want.resource)
+			require.NoError(t, err)
+			assert.Equal(t, want, got)
+			_, err = r.lease(t.Context(), "vg_san", want.offset, "another")
+			require.ErrorContains(t, err, "belongs to")
+			_, isRead, err := r.readSingle(t.Context(), "vg_san", 0)
+			require.NoError(t, err)
+			assert.False(t, isRead, "zeros are no free lease")
+		}
+	}
+}
+
 func TestSmallClusterNeedsOneRead(t *testing.T) {
 	leases, rows := recorded(t, "512")
 	for i, want := range rows {

@@ -99,6 +99,14 @@ func uninterrupted(call func() (int, error)) (int, error) {
 
 // OpenCounts returns the open count of each local device-mapper device, by UUID.
 func (l *LVM) OpenCounts(ctx context.Context) (map[string]int, error) {
+	counts, err := l.openCountsOfKernel()
+	if err != nil { // dmsetup explains a failure, and is not disturbed by a device that vanishes
+		return l.openCountsOfDMSetup(ctx)
+	}
+	return counts, nil
+}
+
+func (l *LVM) openCountsOfDMSetup(ctx context.Context) (map[string]int, error) {
 	// The number comes first: a UUID of another subsystem may contain the separator.
 	cmd := run.Cmd{Name: "dmsetup", Args: []string{"info", "-c", "--noheadings", "--separator", ":", "-o", "open,uuid"}}
 	res, err := l.runner.Run(ctx, cmd)

@@ -101,7 +101,7 @@ func TestOpenCounts(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := runtest.New(t)
 			f.ExpectLine(line).Stdout(tt.out)
-			counts, err := lvm.New(f, "/sys").OpenCounts(context.Background())
+			counts, err := lvm.New(f, t.TempDir()+"/sys").OpenCounts(context.Background())
 			if tt.err {
 				require.ErrorContains(t, err, "cannot parse the output of dmsetup info")
 				assert.Equal(t, api.KindInternal, api.KindOf(err))
@@ -113,8 +113,23 @@ func TestOpenCounts(t *testing.T) {
 	}
 	f := runtest.New(t)
 	f.ExpectLine(line).Exit(1).Stderr("Failure to communicate with kernel device-mapper driver.\nCommand failed.\n")
-	_, err := lvm.New(f, "/sys").OpenCounts(context.Background())
+	_, err := lvm.New(f, t.TempDir()+"/sys").OpenCounts(context.Background())
 	require.ErrorContains(t, err, "cannot run dmsetup")
+}
+
+// A device for which the kernel does not answer must not count as closed.
+func TestOpenCountsWithoutAnAnswerOfTheKernel(t *testing.T) {
+	root := t.TempDir()
+	files := map[string]string{"dev/mapper/control": "", "sys/block/dm-0/dm/uuid": lv1UUID, "sys/block/dm-0/dm/name": "vg_san-lv1"}
+	for path, content := range files {
+		require.NoError(t, os.MkdirAll(filepath.Dir(filepath.Join(root, path)), 0o700))
+		require.NoError(t, os.WriteFile(filepath.Join(root, path), []byte(content), 0o600))
+	}
+	f := runtest.New(t)
+	f.ExpectLine("dmsetup info -c --noheadings --separator : -o open,uuid").Stdout("1:" + lv1UUID + "\n")
+	counts, err := lvm.New(f, root+"/sys").OpenCounts(t.Context())
+	require.NoError(t, err)
+	assert.Equal(t, map[string]int{lv1UUID: 1}, counts)
 }
 
 func TestTable(t *testing.T) {
