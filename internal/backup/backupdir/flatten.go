@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/backup/nbdserver"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
@@ -116,15 +117,27 @@ func (r Reader) Measure(ctx context.Context, c Chain) (int64, error) {
 func (r Reader) CopyToDevice(ctx context.Context, from Source, device, format string) error {
 	c := from.Chain
 	qemuimg.Announce(r.Progress, "copying "+c.Target, c.VirtualSize)
-	return from.Serve(ctx, func(ctx context.Context, socket string) error {
+	// A salvage must see each error where it occurs.
+	joinsPieces := c.hasSmallPieces() && !from.Salvage
+	var flat nbdserver.File
+	flatten := func(images openImages) nbdserver.File {
+		if joinsPieces {
+			flat = from.flat(images)
+		}
+		return flat
+	}
+	return from.serve(ctx, flatten, func(ctx context.Context, socket string) error {
 		to := c.node(format, qemuimg.Node{"filename": device, "cache.direct": true}, nil)
 		plan := qemuimg.Copy{
 			From:  qemuimg.Image{Name: c.Served(socket), Format: storage.Qcow2},
 			To:    qemuimg.Image{Name: qemuimg.JSONName(to), Format: format},
 			Empty: format == storage.Qcow2, Salvage: from.Salvage,
 		}
-		// A salvage must see each error where it occurs.
-		if r.CanExport && plan.NeedsExport() && c.hasSmallPieces() && !from.Salvage {
+		if flat != nil {
+			raw := qemuimg.Node{"driver": storage.Raw, "file": nbdserver.Node(socket, len(c.Images))}
+			plan.From = qemuimg.Image{Name: qemuimg.JSONName(raw), Format: storage.Raw}
+		}
+		if joinsPieces && r.CanExport && plan.NeedsExport() {
 			return r.copyThroughExport(ctx, c, plan)
 		}
 		plan.Unordered = true

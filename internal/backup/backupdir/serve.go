@@ -30,6 +30,11 @@ type Source struct {
 // Serve calls use with the socket that exports the images of the chain, each under its index. Afterwards, it verifies the
 // blocks of local images that QEMU has not read.
 func (s Source) Serve(ctx context.Context, use func(ctx context.Context, socket string) error) error {
+	return s.serve(ctx, func(openImages) nbdserver.File { return nil }, use)
+}
+
+// serve is Serve with one more export after the images, unless further returns nil.
+func (s Source) serve(ctx context.Context, further func(openImages) nbdserver.File, use func(context.Context, string) error) error {
 	images, err := s.openAll(ctx)
 	if err != nil {
 		return err
@@ -44,6 +49,9 @@ func (s Source) Serve(ctx context.Context, use func(ctx context.Context, socket 
 	for _, image := range images {
 		files = append(files, withoutBacking{image})
 	}
+	if file := further(images); file != nil {
+		files = append(files, file)
+	}
 	if err := nbdserver.Serve(ctx, files, use); err != nil {
 		return err
 	}
@@ -51,7 +59,7 @@ func (s Source) Serve(ctx context.Context, use func(ctx context.Context, socket 
 	if s.Salvage {
 		return s.reportLost(images)
 	}
-	if s.Images != nil || s.Unverified || s.Partial {
+	if !s.verifiesAll() {
 		return nil
 	}
 	for _, image := range images {
@@ -61,6 +69,9 @@ func (s Source) Serve(ctx context.Context, use func(ctx context.Context, socket 
 	}
 	return nil
 }
+
+// verifiesAll reports whether Serve also reads the blocks that QEMU does not need.
+func (s Source) verifiesAll() bool { return s.Images == nil && !s.Unverified && !s.Partial }
 
 // openImages are those of a chain, newest first.
 type openImages []*verifiedImage

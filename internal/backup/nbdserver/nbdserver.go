@@ -4,6 +4,7 @@ package nbdserver
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -11,11 +12,11 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/sys/unix"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/disk/qemuimg"
@@ -24,6 +25,10 @@ import (
 
 const (
 	optionGo                              = 7
+	optionStructuredReply                 = 8
+	optionSetMetaContext                  = 10
+	replyMetaContext                      = 4
+	commandBlockStatus                    = 7
 	replyAck, replyInfo, replyUnsupported = 1, 3, 1<<31 + 1
 	commandRead                           = 0
 	optionReplyMagic, replyMagic          = 0x3e889045565a9, 0x67446698
@@ -40,6 +45,17 @@ type File interface {
 	Size() int64
 	// Read calls use with exactly length bytes, which are zeros beyond the end of the file.
 	Read(offset int64, length int, use func([]byte)) error
+}
+
+// Sparse is a File that knows where it has no data, so that QEMU need not read there.
+type Sparse interface {
+	// Status reports whether a range begins with such zeros, and for how many bytes that is so, or is not.
+	Status(offset, length int64) (same int64, isZero bool, _ error)
+}
+
+func isSparse(file File) bool {
+	_, implements := file.(Sparse)
+	return implements
 }
 
 // Node returns QEMU's block node for an export.
@@ -83,41 +99,27 @@ type server struct {
 	failed error
 }
 
-// serve ends when the client disconnects, or sends anything but a read request.
+// serve ends when the client disconnects, or asks for anything but data or its status.
 func (s *server) serve(ctx context.Context, conn net.Conn) {
 	defer conn.Close()
 	if err := conn.(*net.UnixConn).SetWriteBuffer(4 << 20); err != nil {
 		api.Warn(ctx, api.WarnOther, "", "the backup is read through a small buffer: %v", err)
 	}
 	in := bufio.NewReader(conn)
-	file := s.negotiate(in, conn)
+	out := &replier{conn: conn}
+	file := s.negotiate(in, out)
 	var requests errgroup.Group
-	var writing sync.Mutex
 	requests.SetLimit(parallel)
 	for file != nil {
-		var q struct {
-			Magic          uint32
-			Flags, Command uint16
-			Cookie         uint64
-			Offset         int64
-			Length         uint32
-		}
-		if binary.Read(in, be, &q) != nil || q.Command != commandRead || q.Length > maxRequest || q.Offset < 0 {
+		var q request
+		if binary.Read(in, be, &q) != nil || !q.isValidFor(file, out) {
 			break
 		}
-		reply := func(errno unix.Errno, data []byte) {
-			writing.Lock()
-			defer writing.Unlock()
-			header := be.AppendUint64(be.AppendUint32(be.AppendUint32(nil, replyMagic), uint32(errno)), q.Cookie) //nolint:gosec // 0 or EIO
-			if _, err := (&net.Buffers{header, data}).WriteTo(conn); err != nil {
-				conn.Close() // the client reports that
-			}
-		}
 		requests.Go(func() error {
-			if err := file.Read(q.Offset, int(q.Length), func(data []byte) { reply(0, data) }); err != nil {
+			if err := q.answer(file, out); err != nil {
 				s.once.Do(func() { s.failed = err })
 				s.stop() // first, so that use can discard whatever its client makes of the error
-				reply(unix.EIO, nil)
+				out.failure(q)
 			}
 			return nil
 		})
@@ -125,8 +127,36 @@ func (s *server) serve(ctx context.Context, conn net.Conn) {
 	requests.Wait() //nolint:errcheck // they return no error
 }
 
+// request is what a client sends after the negotiation.
+type request struct {
+	Magic          uint32
+	Flags, Command uint16
+	Cookie         uint64
+	Offset         int64
+	Length         uint32
+}
+
+func (q request) isValidFor(file File, out *replier) bool {
+	isRead := q.Command == commandRead && q.Length <= maxRequest
+	isStatus := q.Command == commandBlockStatus && isSparse(file) && out.isStructured
+	return q.Offset >= 0 && (isRead || isStatus)
+}
+
+func (q request) answer(file File, out *replier) error {
+	if q.Command == commandRead {
+		return file.Read(q.Offset, int(q.Length), func(data []byte) { out.data(q, data) })
+	}
+	same, isZero, err := file.(Sparse).Status(q.Offset, int64(q.Length))
+	if err != nil {
+		return err
+	}
+	out.status(q, same, isZero)
+	return nil
+}
+
 // negotiate returns the file that the client selects, or nil.
-func (s *server) negotiate(in io.Reader, out io.Writer) File {
+func (s *server) negotiate(in io.Reader, replies *replier) File {
+	out := replies.conn
 	const fixedNewstyle, readOnly = 1, 3
 	var clientFlags uint32
 	_, err := out.Write(be.AppendUint16([]byte("NBDMAGICIHAVEOPT"), fixedNewstyle))
@@ -146,7 +176,13 @@ func (s *server) negotiate(in io.Reader, out io.Writer) File {
 		if _, err := io.ReadFull(in, data); err != nil {
 			return nil
 		}
-		if option.Type != optionGo {
+		if option.Type == optionStructuredReply && slices.ContainsFunc(s.files, isSparse) {
+			replies.isStructured = true
+			reply(replyAck, nil)
+			continue
+		}
+		selectsContext := option.Type == optionSetMetaContext && replies.isStructured
+		if option.Type != optionGo && !selectsContext {
 			reply(replyUnsupported, nil)
 			continue
 		}
@@ -156,6 +192,13 @@ func (s *server) negotiate(in io.Reader, out io.Writer) File {
 		i, invalid := strconv.Atoi(string(data[4:][:be.Uint32(data)]))
 		if invalid != nil || i < 0 || i >= len(s.files) {
 			return nil
+		}
+		if selectsContext {
+			if isSparse(s.files[i]) && bytes.Contains(data, []byte(allocationContext)) {
+				reply(replyMetaContext, append(be.AppendUint32(nil, allocationID), allocationContext...))
+			}
+			reply(replyAck, nil)
+			continue
 		}
 		size := (s.files[i].Size() + sector - 1) / sector * sector
 		reply(replyInfo, be.AppendUint16(be.AppendUint64([]byte{0, 0}, uint64(size)), readOnly)) //nolint:gosec // never negative

@@ -3,7 +3,6 @@ package qcow2
 import (
 	"bytes"
 	"errors"
-	"io"
 	"maps"
 	"slices"
 
@@ -16,7 +15,7 @@ func Merge(out Output, chain []*Image, images int, backing string, progress func
 	if slices.ContainsFunc(chain, func(im *Image) bool { return im.encrypted }) {
 		return 0, errors.New("an encrypted image cannot be compressed")
 	}
-	decoder, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(packSize))
+	decoder, err := newDecoder()
 	if err != nil {
 		return 0, err
 	}
@@ -136,12 +135,5 @@ func (m merger) decompress(im *Image, entry, skip int64, data []byte) error {
 	if err != nil {
 		return err
 	}
-	if err := m.decoder.Reset(bytes.NewReader(frame)); err != nil {
-		return err
-	}
-	if _, err := io.CopyN(io.Discard, m.decoder, skip); err != nil {
-		return err
-	}
-	_, err = io.ReadFull(m.decoder, data)
-	return err
+	return decode(m.decoder, frame, skip, data)
 }
