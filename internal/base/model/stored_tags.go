@@ -150,6 +150,11 @@ var (
 		Meaning: "That command is still writing the volume, or has failed. It may remove the volume if it has also created it.",
 		AtStart: RefusesAnyUse,
 	})
+	TagNaming = declareTag(Tag{
+		Name: "virtlvm.naming=", Value: "HASH", On: OnVolume, Since: release0_7,
+		Meaning: "The command that has created the volume [claims the name](records.md#names) of a new guest. `HASH` is the first 32 " +
+			"hexadecimal digits of the name's SHA-256. Ignored unless the volume is locked, and has that command's `virtlvm.incomplete`.",
+	})
 	TagErased = declareTag(Tag{
 		Name: "virtlvm.erased=", Value: "KEY:BYTES", On: OnVolume, Since: dev595,
 		Meaning: "That command has zeroed the first `BYTES`. Ignored unless its `virtlvm.incomplete` is the only one.",

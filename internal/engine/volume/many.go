@@ -21,15 +21,15 @@ func byVG(vols []model.Volume) (groups [][]model.Volume) {
 	return groups
 }
 
-// RemoveAll removes volumes that the command holds exclusively and that have a tag, with one lvremove per VG. The caller
-// has verified that nothing depends on them. After an error, some of them may be gone.
-func (ed *Editor) RemoveAll(ctx context.Context, w activation.Owner, vols []model.Volume, tag string) error {
+// RemoveAll removes volumes that the command holds exclusively and that have some tags, with one lvremove per VG. The
+// caller has verified that nothing depends on them. After an error, some of them may be gone.
+func (ed *Editor) RemoveAll(ctx context.Context, w activation.Owner, vols []model.Volume, tags ...string) error {
 	ctx = w.Context(ctx)
 	stillTagged := func(planned, now model.Volume) (bool, error) {
 		if now.ID != planned.ID {
 			return false, noLongerExists(planned)
 		}
-		if !now.HasTag(tag) {
+		if slices.ContainsFunc(tags, func(tag string) bool { return !now.HasTag(tag) }) {
 			return false, changedMeanwhile(planned)
 		}
 		return true, nil

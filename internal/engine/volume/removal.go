@@ -132,6 +132,9 @@ func (r removalResult) errorFor(vols []model.Volume) error {
 		return r.notRun
 	}
 	err := cmp.Or(r.unread, r.failed, errors.New("LVM reported success, but the volume still exists"))
+	if strings.HasPrefix(err.Error(), "cannot remove ") { // lvm.Classify has named the volumes
+		return api.Errorf(executor.KindOf(err), "%v", err)
+	}
 	return api.Errorf(executor.KindOf(err), "cannot remove %s: %v", strings.Join(model.Names(left), ", "), err)
 }
 

@@ -78,6 +78,17 @@ func returnHost(r *rig.Rig, h *cluster.Host) {
 	r.Expire()
 }
 
+// discardVM1 is a deletion that marks the volumes.
+var discardVM1 = api.GuestDeleteArgs{Guest: "vm1", Discard: true}
+
+// started returns a deletion on kvm-a that has done only its Start.
+func started(r *rig.Rig, args api.GuestDeleteArgs) *rig.Work {
+	w := r.MustAsk(r.A, api.KindGuestDelete, args)
+	require.NoError(r.T, r.Kind(r.A, w.Kind).Start(command.WithPlanner(ctx, w), w.Command))
+	w.Begun = true
+	return w
+}
+
 func TestGuestDelete(t *testing.T) {
 	suite.Ordinary(t)
 	for name, before := range map[string]func(*rig.Rig){
@@ -333,9 +344,6 @@ func TestGuestDeleteChecksAgainUnderTheLocks(t *testing.T) {
 			require.NoError(r.T, err)
 			r.AddVolume("vg_san", "vm1", rig.Size)
 		},
-		"tagging fails": func(r *rig.Rig) {
-			cluster.AddFault(r.T, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "lvchange", Match: "--addtag", Stderr: "no"})
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -352,6 +360,53 @@ func TestGuestDeleteChecksAgainUnderTheLocks(t *testing.T) {
 			assert.Empty(t, r.A.Engine().Holding())
 		})
 	}
+}
+
+func TestGuestDeleteChangesNothingWithoutItsMark(t *testing.T) {
+	suite.Ordinary(t)
+	r := rig.New(t)
+	tags := r.Tags("vg_san/vm1")
+	cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "lvchange", Match: "--addtag", Stderr: "no"})
+	assert.Contains(t, r.MustAsk(r.A, api.KindGuestDelete, discardVM1).End().Reason, "was not deleted")
+	assert.Equal(t, tags, r.Tags("vg_san/vm1"))
+	assert.Equal(t, rig.Pattern(), r.Content("vg_san/vm1"))
+	assert.True(t, r.IsDefined(r.A) && r.IsDefined(r.B))
+	assert.Empty(t, r.A.Engine().Holding())
+}
+
+// lvremove may have damaged a volume before it fails.
+func TestGuestDeleteMarksWhatItCannotRemove(t *testing.T) {
+	suite.Ordinary(t)
+	r := rig.New(t)
+	cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "lvremove", ExitCode: 5, Stderr: "no"})
+	reason := r.MustAsk(r.A, api.KindGuestDelete, rig.DeleteVM1).End().Reason
+	assert.Contains(t, reason, "is incomplete")
+	assert.Equal(t, 1, strings.Count(reason, "cannot remove"), reason)
+	require.ErrorContains(t, r.B.Virt.Start(ctx, "vm1"), "incomplete")
+
+	require.NoError(t, r.Cluster.SAN.ClearFaults())
+	r.SucceedsOn(r.B, api.KindGuestDelete, rig.DeleteVM1)
+	deleted(r)
+}
+
+// Without a mark, only the locks keep the guest from starting.
+func TestUnmarkedDeletionEndsWithItsLocks(t *testing.T) {
+	suite.Ordinary(t)
+	r := rig.New(t)
+	w := started(r, rig.DeleteVM1)
+	require.Error(t, r.B.Virt.Start(ctx, "vm1"))
+	v, err := r.Kind(r.B, w.Kind).Investigate(ctx, w.Command)
+	require.NoError(t, err)
+	assert.Equal(t, command.NotYet, v.Outcome, v.Reason)
+
+	failHost(r, r.A)
+	v, err = r.Kind(r.B, w.Kind).Investigate(ctx, w.Command)
+	require.NoError(t, err)
+	assert.Contains(t, v.Reason, "before it had deleted anything")
+	r.RunOnce(r.B)
+	returnHost(r, r.A)
+	assert.Contains(t, w.End().Reason, "was not deleted")
+	r.RunOnce(r.A)
 }
 
 func TestGuestDeleteWhileAHostIsDown(t *testing.T) {
@@ -466,7 +521,7 @@ func TestGuestDeleteCrashes(t *testing.T) {
 		r.Completes(api.KindGuestRegister, rig.VM1Args)
 		rig.WithSnapshot(r)
 	}
-	for name, args := range map[string]api.GuestDeleteArgs{"volumes": rig.DeleteVM1, "no volumes": rig.KeepVM1} {
+	for name, args := range map[string]api.GuestDeleteArgs{"volumes": rig.DeleteVM1, "marked": discardVM1, "no volumes": rig.KeepVM1} {
 		for _, reboots := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, " reboot=", reboots), func(t *testing.T) {
 				t.Parallel()
@@ -521,9 +576,7 @@ func TestGuestDeleteIsRepeatedElsewhere(t *testing.T) {
 func TestGuestDeleteSparesARescuedGuest(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)
-	w := r.MustAsk(r.A, api.KindGuestDelete, rig.DeleteVM1)
-	require.NoError(t, r.Kind(r.A, w.Kind).Start(ctx, w.Command))
-	w.Begun = true
+	w := started(r, discardVM1)
 	failHost(r, r.A)
 	_, err := r.B.Run("lvchange", "--deltag", model.TagIncomplete+w.Command.Key, "vg_san/vm1")
 	require.NoError(t, err)
@@ -538,9 +591,7 @@ func TestGuestDeleteSparesARescuedGuest(t *testing.T) {
 func TestGuestDeleteSparesARestoredGuestDespiteAnLVMError(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)
-	w := r.MustAsk(r.A, api.KindGuestDelete, rig.DeleteVM1)
-	require.NoError(t, r.Kind(r.A, w.Kind).Start(ctx, w.Command))
-	w.Begun = true
+	w := started(r, discardVM1)
 	failHost(r, r.A)
 	returnHost(r, r.A)
 	r.AddVolume("vg_two", "restored", rig.Size)

@@ -72,7 +72,7 @@ func (k restorer) Publish(ctx context.Context, w activation.Owner, p plan) (newv
 	if hasItsName {
 		return notes, k.define(ctx, w.Key, p)
 	}
-	return notes, k.GuestNames().WithNames(ctx, w, func() error { return k.define(ctx, w.Key, p) })
+	return notes, k.GuestNames().WithName(ctx, w, p.Name, func() error { return k.define(ctx, w.Key, p) })
 }
 
 // define repeats the checks of the other hosts, and passes the commit point.

@@ -74,6 +74,9 @@ func (k restorer) Product(c command.Command, p plan) newvolumes.Product {
 		out.Outputs = append(out.Outputs, v)
 		out.Notes.Add("%s is %s", d.Target, d.To)
 	}
+	if p.New && p.restoresGuest() {
+		out.ClaimName(p.Name)
+	}
 	if len(p.Old) > 0 {
 		out.Notes.Add("previous volumes, kept and marked as superseded: %s", strings.Join(p.oldNames(), ", "))
 	}

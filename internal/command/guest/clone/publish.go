@@ -35,7 +35,7 @@ func (k guestClone) Publish(ctx context.Context, w activation.Owner, p plan) (no
 			return nil, err
 		}
 	}
-	return notes, k.GuestNames().WithNames(ctx, w, func() error { return k.define(ctx, w, p) })
+	return notes, k.GuestNames().WithName(ctx, w, p.Name, func() error { return k.define(ctx, w, p) })
 }
 
 func (k guestClone) define(ctx context.Context, w activation.Owner, p plan) error {

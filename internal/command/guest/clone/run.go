@@ -34,6 +34,7 @@ func (k guestClone) Product(c command.Command, p plan) newvolumes.Product {
 		out.Outputs = append(out.Outputs, dest.NewVolume(k.Deps, activation.Owner{Key: c.Key}, d.To, tags...))
 		out.Notes.Add("%s is %s (%s)", d.Target, d.To, d.method())
 	}
+	out.ClaimName(p.Name)
 	for _, i := range p.Interfaces {
 		if !i.Remove {
 			out.Notes.Add("it is connected to %s%s", i.Network, i.Segment())

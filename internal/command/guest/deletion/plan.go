@@ -72,6 +72,8 @@ type plan struct {
 	Planned time.Time `json:"planned"`
 	// KeptState is the directory that receives the TPM state, if that may unlock an image that stays.
 	KeptState string `json:"kept_state,omitempty"`
+	// Checked is set once the survey under the locks has confirmed a plan that removesAtOnce.
+	Checked bool `json:"checked,omitempty"`
 	scope
 
 	record    model.Volume     // zero if there is none
@@ -121,6 +123,15 @@ func (p *plan) discardDoomed() {
 
 func (p plan) zeroes() bool {
 	return slices.ContainsFunc(p.Images, func(im image) bool { return im.Zero })
+}
+
+// removesAtOnce reports whether one lvremove, and so one commit of LVM, deletes all that the plan destroys of the volumes.
+func (p plan) removesAtOnce() bool {
+	vgs := map[string]bool{}
+	for _, im := range p.doomed() {
+		vgs[im.ID.VG] = true
+	}
+	return len(vgs) == 1 && !p.zeroes()
 }
 
 // destroyed identifies the guest and the volumes that are deleted.

@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
@@ -97,6 +98,10 @@ func (k deleter) removeVolumes(ctx context.Context, c command.Command, p plan, r
 	if err != nil {
 		return err
 	}
+	isMarked := func(v model.Volume) bool { return v.HasTag(p.mark(c.Key)) }
+	if p.Checked && !slices.ContainsFunc(volumes, isMarked) {
+		return k.removeUnmarked(ctx, w, p, volumes)
+	}
 	if err := k.markAll(ctx, w, p, volumes); err != nil { // Start may have marked only some
 		return err
 	}
@@ -107,6 +112,20 @@ func (k deleter) removeVolumes(ctx context.Context, c command.Command, p plan, r
 		view.Refresh(ctx)
 	}
 	return k.Engine.RemoveAll(ctx, w, volumes, model.TagIncomplete+c.Key)
+}
+
+// removeUnmarked removes volumes that only the command's locks keep from being used. It marks those that remain, because an lvremove
+// that fails may have discarded their data or freed their leases.
+func (k deleter) removeUnmarked(ctx context.Context, w activation.Owner, p plan, volumes []model.Volume) error {
+	failure := k.Engine.RemoveAll(ctx, w, volumes)
+	if failure == nil {
+		return nil
+	}
+	isHeld := func(im image) bool { return isDoomed(im) && k.Locking().Holds(w, model.Volume{ID: im.ID}) }
+	remaining, err := k.existing(ctx, p, isHeld)
+	tolerate.Log(ctx, "list the volumes that were not removed", err)
+	tolerate.Log(ctx, "mark the volumes that were not removed", k.markAll(ctx, w, p, remaining))
+	return failure
 }
 
 // lockUnmodified returns the remaining volumes as read under their locks, and refuses one that may have new content.

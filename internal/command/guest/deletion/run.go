@@ -21,12 +21,14 @@ import (
 
 // Steps:
 //  1. Start locks the guest's own volumes and its record, and repeats the survey under these locks.
-//  2. It tags the volumes to be deleted as incomplete and with the command's mark. If there are none, it marks the record.
+//  2. It tags the volumes to be deleted as incomplete and with the command's mark. If there are none, it marks the record. If one
+//     lvremove deletes them all, it only notes in the plan that they are checked, and they are marked if that lvremove fails.
 //  3. Finish has a job zero the volumes if that is wanted, and removes them.
 //  4. It turns the volumes that stay into ordinary ones.
 //  5. It removes the definitions on all hosts, and last the record.
 //
-// Commit point: step 2. Before it, a failure leaves the guest as it was. Afterwards, the command only rolls forward.
+// Commit point: step 2. Before it, a failure leaves the guest as it was. Afterwards, the command only rolls forward. The note
+// counts only while the command holds the volumes. If its host fails first, the lvremove decides: it has removed all of them, or none.
 //
 // After a crash: the incomplete tag keeps the guest from starting on volumes that are being deleted. The executor continues when it
 // returns. It has lost its locks by then, so it first checks that nobody has started or restored the guest. The definitions and
@@ -77,7 +79,11 @@ func (k deleter) start(ctx context.Context, r *run) error {
 	if err := k.Engine.SoleUser(ctx, w, doomed...); err != nil {
 		return err
 	}
-	return k.markAll(ctx, w, p, doomed)
+	if !p.removesAtOnce() {
+		return k.markAll(ctx, w, p, doomed)
+	}
+	p.Checked = true
+	return command.Amend(ctx, p)
 }
 
 // lockAndCompare fails unless a survey under the locks would destroy the same as the plan.
@@ -140,9 +146,11 @@ type progress int
 const (
 	// uncommitted means that the command has changed nothing, except that it may have created an empty record.
 	uncommitted progress = iota
+	// checked means that the command has held the volumes since it has checked them, and has neither marked nor removed any.
+	checked
 	// marked means that a volume or the record has the command's mark.
 	marked
-	// markRemoved means that the mark is gone with what had it.
+	// markRemoved means that the mark is gone with what had it, or that volumes without a mark are gone.
 	markRemoved
 )
 
@@ -156,8 +164,14 @@ func (k deleter) progressOf(ctx context.Context, key string, p plan, remaining [
 		return marked, nil
 	}
 	someAreGone := len(remaining) < len(p.doomed())
-	if someAreGone && startErr == nil {
+	isReleased := func(v model.Volume) bool { return !k.Locking().Holds(activation.Owner{Key: key}, v) }
+	switch {
+	case startErr != nil:
+		return uncommitted, nil
+	case someAreGone:
 		return markRemoved, nil
+	case p.Checked && !slices.ContainsFunc(remaining, isReleased):
+		return checked, nil
 	}
 	return uncommitted, nil
 }
@@ -240,6 +254,11 @@ func (k deleter) judge(ctx context.Context, r *run) error {
 	reached, err := k.progressOf(ctx, r.Key, p, remaining, nil)
 	if err != nil {
 		return err
+	}
+	if reached == uncommitted && p.removesAtOnce() {
+		if err := k.Locking().LeftByExecutor(ctx, r.Command, remaining[0]); err != nil {
+			return kind.Undecided("the command may still be running: %v", err)
+		}
 	}
 	if reached == uncommitted {
 		return kind.Failed("%s became unavailable before it had deleted anything of guest %s; repeat the command", r.Executor, p.Guest)

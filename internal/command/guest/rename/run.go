@@ -18,7 +18,7 @@ import (
 	"virtlvm/internal/libvirt/domain/domainedit"
 )
 
-// Steps, while no other command in the cluster takes a name:
+// Steps, under the lock of the names (guestcheck.Names):
 //  1. Lock the record and the disks, and check the guest again.
 //  2. Store the new name in the record of a registered guest. Rename any other guest on this host, and then on the others.
 //  3. Rename the definitions in its snapshots.
@@ -31,7 +31,7 @@ import (
 
 func (k renamer) finish(ctx context.Context, r *run) error {
 	var missed map[string]error
-	err := k.GuestNames().WithNames(ctx, r.Owner(), func() (err error) {
+	err := k.GuestNames().WithLock(ctx, r.Owner(), func() (err error) {
 		missed, err = k.rename(ctx, r)
 		return err
 	})
@@ -118,6 +118,9 @@ func (k renamer) prepare(ctx context.Context, r *run) error {
 	}
 
 	// Nothing has changed, so the command need not wait for an error to pass.
+	if err := k.GuestNames().CheckUnclaimed(ctx, r.Owner(), r.Plan.To); err != nil {
+		return refuse.InUse("%v", err)
+	}
 	guest, err := k.identify(ctx, r.Plan)
 	if err != nil {
 		return refuse.InUse("%v", err)

@@ -70,7 +70,7 @@ type Engine interface {
 	AcquireAll(ctx context.Context, w activation.Owner, vols []model.Volume) error
 	SoleUser(ctx context.Context, w activation.Owner, vols ...model.Volume) error
 	RetagAll(ctx context.Context, w activation.Owner, vols []model.Volume, add, del []string) error
-	RemoveAll(ctx context.Context, w activation.Owner, vols []model.Volume, tag string) error
+	RemoveAll(ctx context.Context, w activation.Owner, vols []model.Volume, tags ...string) error
 	Needed(ctx context.Context, guest string, vols []model.Volume, overlays map[string][]string) (map[string]string, error)
 	SyncHolds(ctx context.Context, uuid string) error
 	guestdisk.Gate

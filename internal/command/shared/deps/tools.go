@@ -154,7 +154,10 @@ func (d Deps) Absences() guestcheck.Absences {
 
 // GuestNames keeps simultaneous commands from giving two guests the same name.
 func (d Deps) GuestNames() guestcheck.Names {
-	return guestcheck.Names{Turn: d.NamingTurn, Records: d.Records(), OpenVGs: d.SharedVGs().OpenVGs}
+	return guestcheck.Names{
+		Host: d.Host, Engine: d.Engine, Peers: d.Peers, Profiles: profile.In(d.Dirs.State),
+		Turn: d.NamingTurn, Records: d.Records(), OpenVGs: d.SharedVGs().OpenVGs,
+	}
 }
 
 // Restarts determines whether other hosts could restart the HA guests.

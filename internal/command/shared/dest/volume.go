@@ -29,6 +29,8 @@ type Volume struct {
 	Drop []string
 	// Guest is the UUID of the existing guest, if any, whose leftover it is until it is committed.
 	Guest string
+	// Claims are tags that it has from Create until Commit.
+	Claims []string
 	// KeepSize prevents Commit from trimming a thin volume.
 	KeepSize bool
 }
@@ -48,7 +50,8 @@ func (d Volume) Create(ctx context.Context, s Spec) (Target, error) {
 	if err != nil {
 		return Target{}, err
 	}
-	v, err := d.Engine.Create(ctx, d.Work, d.Name, copyplan.RoundUp(s.Size, extent), slices.Concat(s.Tags, model.LeftoverTags(d.Guest))...)
+	tags := slices.Concat(s.Tags, d.Claims, model.LeftoverTags(d.Guest))
+	v, err := d.Engine.Create(ctx, d.Work, d.Name, copyplan.RoundUp(s.Size, extent), tags...)
 	if err != nil {
 		return VolumeTarget(v), err
 	}
@@ -91,7 +94,7 @@ func (d Volume) Commit(ctx context.Context) (lost string, err error) {
 	if err != nil {
 		return "", err
 	}
-	return d.commit(ctx, state, v, slices.Concat(d.Drop, model.LeftoverTags(d.Guest)))
+	return d.commit(ctx, state, v, slices.Concat(d.Drop, d.Claims, model.LeftoverTags(d.Guest)))
 }
 
 func (d Volume) commit(ctx context.Context, state State, v model.Volume, stale []string) (lost string, err error) {

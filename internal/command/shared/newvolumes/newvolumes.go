@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/command/shared/guestcheck"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/jobrun"
 	"virtlvm/internal/engine/activation"
@@ -46,6 +47,21 @@ type Product struct {
 	Next []api.CommandRequest
 	// Optional are submitted before Next. Their failure is only a warning.
 	Optional []api.CommandRequest
+
+	claimed string // the name of ClaimName
+}
+
+// ClaimName makes the first output claim the name of a new guest, so that guestcheck.Names.WithName needs no lock. The UUID of the
+// guest must be new, because the claim does not keep others from taking that.
+func (p *Product) ClaimName(name string) {
+	if len(p.Outputs) == 0 {
+		return
+	}
+	if first, isVolume := p.Outputs[0].(dest.Volume); isVolume {
+		first.Claims = []string{guestcheck.NamingTag(name)}
+		p.Outputs[0] = first
+		p.claimed = name
+	}
 }
 
 // Publisher is a Producer whose commit point is the definition of a guest. Before that, a failure discards the outputs.
@@ -97,6 +113,11 @@ func (k sequence[A, P]) work(p P) kind.Work[P] {
 
 func (k sequence[A, P]) start(ctx context.Context, r *kind.Run[P]) error {
 	product := k.Product(r.Command, r.Plan)
+	if product.claimed != "" { // otherwise one of two rivals would fail only after its copy
+		if err := k.GuestNames().CheckUnclaimed(ctx, r.Owner(), product.claimed); err != nil {
+			return err
+		}
+	}
 	steps, err := k.Prepare(ctx, r.Owner(), r.Plan, product.Outputs)
 	if err != nil || product.NoJob {
 		return err

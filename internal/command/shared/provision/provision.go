@@ -95,6 +95,9 @@ func (k Base) Product(c command.Command, p Plan) newvolumes.Product {
 		out.Outputs = append(out.Outputs, v)
 		out.Notes.Add("%s is %s (%s, %s)", d.Target, d.Volume, api.FormatSize(d.Size), d.method())
 	}
+	if p.Import.KeptUUID == "" {
+		out.ClaimName(p.Name)
+	}
 	out.Notes.Add("%s", command.NoteOf(p.Note))
 	out.Next = p.followUp().Requests()
 	return out

@@ -41,7 +41,7 @@ func (k Base) defined(p Plan) (bool, error) {
 
 // Publish implements newvolumes.Publisher.
 func (k Base) Publish(ctx context.Context, w activation.Owner, p Plan) (newvolumes.Notes, error) {
-	if err := k.GuestNames().WithNames(ctx, w, func() error { return k.define(ctx, w, p) }); err != nil {
+	if err := k.GuestNames().WithName(ctx, w, p.Name, func() error { return k.define(ctx, w, p) }); err != nil {
 		return nil, err
 	}
 	if err := k.writeVariables(ctx, p); err != nil {
