@@ -2,6 +2,7 @@ package qcow2
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"slices"
@@ -9,10 +10,16 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 )
 
-// readsAtOnce limits the reads of a Disk from its files.
-const readsAtOnce = 32
+const (
+	// readsAtOnce limits the reads of a Disk from its files.
+	readsAtOnce = 32
+	// readUnit is the number of bytes for which a long read counts once more. A few of those keep the storage busy,
+	// and each needs memory.
+	readUnit = 512 << 10
+)
 
 // Fetch calls use with a range of the file of an image, given the image's index in its chain.
 type Fetch func(image int, at Extent, use func(data []byte)) error
@@ -23,9 +30,9 @@ type Disk struct {
 	size        int64
 	fetch       Fetch
 	readsHidden bool
-	reads       chan struct{} // has an element for each read in progress
-	chains      sync.Pool     // of *cursor
-	decoders    sync.Pool     // of *zstd.Decoder
+	reads       *semaphore.Weighted
+	chains      sync.Pool // of *cursor
+	decoders    sync.Pool // of *zstd.Decoder
 }
 
 // cursor is a chain whose images have their own L2 tables.
@@ -37,7 +44,7 @@ func NewDisk(chain []*Image, fetch Fetch, readsHidden bool) (*Disk, error) {
 	if slices.ContainsFunc(chain, func(im *Image) bool { return im.encrypted }) {
 		return nil, errors.New("only QEMU reads an encrypted image")
 	}
-	d := &Disk{size: chain[0].size, fetch: fetch, readsHidden: readsHidden, reads: make(chan struct{}, readsAtOnce)}
+	d := &Disk{size: chain[0].size, fetch: fetch, readsHidden: readsHidden, reads: semaphore.NewWeighted(readsAtOnce)}
 	d.chains.New = func() any {
 		c := &cursor{}
 		for _, im := range chain {
@@ -173,9 +180,10 @@ func (d *Disk) ReadAt(data []byte, offset int64) (int, error) {
 
 	var reads errgroup.Group
 	for _, r := range runs {
-		d.reads <- struct{}{}
+		weight := min(1+r.stored.Length/readUnit, readsAtOnce)
+		_ = d.reads.Acquire(context.Background(), weight) //nolint:errcheck // that context never ends
 		reads.Go(func() error {
-			defer func() { <-d.reads }()
+			defer d.reads.Release(weight)
 			return d.readRun(r, placeOf)
 		})
 	}
