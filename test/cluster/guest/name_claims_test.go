@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"strings"
 	"testing"
 	"time"
 
@@ -66,7 +65,9 @@ func TestClaimEndsWithItsHost(t *testing.T) {
 
 	failHost(r, r.B)
 	r.Completes(api.KindGuestCreate, blankWeb)
-	assert.NotContains(t, strings.Join(r.AllTags("vg_san/web-vda"), " "), model.TagNaming)
+	disk, err := r.A.Engine().Lookup(ctx, "vg_san/web-vda")
+	require.NoError(t, err)
+	assert.Empty(t, disk.TagsWith(model.TagNaming))
 }
 
 // The holder of the lock may have read the claims before this one was made.
@@ -107,6 +108,7 @@ func TestLockIsTakenWhileAHostMayMissAClaim(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := rig.New(t)
+			r.A.Node().Engine.Lockspaces.Survey(ctx) // vg_two is newer than the daemon
 			c.before(r)
 			w := claim(r, r.A, "kvm-a-1", "vg_two/one")
 			holds := 0
