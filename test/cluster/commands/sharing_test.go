@@ -109,13 +109,20 @@ func TestSimultaneousCreationsDoNotCompete(t *testing.T) {
 		})
 		defer s.sim.Cluster.At.Set(nil)
 
-		var all sync.WaitGroup
-		for i := range guests {
-			all.Go(func() {
-				s.typeOnly(fmt.Sprintf("guest create many%d --image vg_san/base --linked --memory 48M --network none", i))
-			})
+		createAll := func(prefix string) {
+			var all sync.WaitGroup
+			for i := range guests {
+				all.Go(func() {
+					s.typeOnly(fmt.Sprintf("guest create %s%d --image vg_san/base --linked --memory 48M --network none", prefix, i))
+				})
+			}
+			all.Wait()
 		}
-		all.Wait()
+		createAll("many")
+		assert.Zero(s, changes.Load(), "their claims need no lock")
+
+		s.sim.Cluster.Hosts["kvm-b"].Release.Set(cluster.PreviousRelease)
+		createAll("more")
 		assert.EqualValues(s, 2*guests, changes.Load(), "each creates and removes the record of the cluster once")
 	})
 }
