@@ -201,6 +201,16 @@ paths:
           in: query
           description: Also ask all hosts for the purpose, guest and target of each volume.
           schema: {type: boolean}
+        - name: brief
+          in: query
+          description: >-
+            Read no lease, device or image. `actual` and `known` are then `unknown`, `open` is false, and `holders`, `used` and
+            `reclaimable` are empty.
+          schema: {type: boolean}
+        - name: guest_uuid
+          in: query
+          description: Only the volumes whose tags name this guest, such as its own disks, layers and leftovers. Implies `brief`.
+          schema: {type: string}
       responses:
         "200":
           description: The volumes.
@@ -289,6 +299,8 @@ paths:
       tags: [guest]
       summary: List the guests that run or hold volumes on this host
       x-access: read
+      parameters:
+        - $ref: "#/components/parameters/GuestFilter"
       responses:
         "200":
           description: The guests.
@@ -301,6 +313,9 @@ paths:
       tags: [guest]
       summary: List the running and defined guests of all hosts
       x-access: read
+      parameters:
+        - $ref: "#/components/parameters/GuestFilter"
+        - $ref: "#/components/parameters/TagFilter"
       responses:
         "200":
           description: The guests.
@@ -313,11 +328,35 @@ paths:
       tags: [guest]
       summary: List each guest of the cluster once, with its host, registration and restart status
       x-access: read
+      parameters:
+        - $ref: "#/components/parameters/GuestFilter"
+        - $ref: "#/components/parameters/TagFilter"
       responses:
         "200":
           description: The guests.
           content:
             application/json: {schema: {$ref: "#/components/schemas/ClusterGuests"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/cluster/guests/show:
+    get:
+      operationId: getClusterGuest
+      tags: [guest]
+      summary: Show one guest of the cluster, with its host, registration and restart status
+      description: >-
+        Fails with `not_found` if no host has the guest, with `unknown` if a host that does not answer may have it, and with
+        `bad_request` if different guests have the name.
+      x-access: read
+      parameters:
+        - name: guest
+          in: query
+          required: true
+          description: Name or UUID of the guest.
+          schema: {type: string}
+      responses:
+        "200":
+          description: The guest.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/ClusterGuest"}}
         default: {$ref: "#/components/responses/Failure"}
   /v1/guests/addresses:
     get:
@@ -536,6 +575,7 @@ paths:
           in: query
           description: Name of a guest; all guests by default.
           schema: {type: string}
+        - $ref: "#/components/parameters/TagFilter"
       responses:
         "200":
           description: The guests of the hosts that answered, by name.
@@ -846,6 +886,8 @@ paths:
       tags: [guest]
       summary: List the state of the scheduled backups of all guests
       x-access: read
+      parameters:
+        - $ref: "#/components/parameters/GuestFilter"
       responses:
         "200":
           description: One entry for each guest and policy, and one for each guest without a policy.
@@ -1243,6 +1285,16 @@ components:
       in: query
       description: Maximum number of records.
       schema: {type: integer, minimum: 0, maximum: 10000, default: 100}
+    GuestFilter:
+      name: guest
+      in: query
+      description: Only the guests with this name or UUID. The hosts then read no other guest.
+      schema: {type: string}
+    TagFilter:
+      name: tag
+      in: query
+      description: Only the guests with this tag. If it is repeated, a guest needs all of them.
+      schema: {type: array, items: {type: string}}
     VGFilter:
       name: vg
       in: query

@@ -14,8 +14,10 @@ import (
 // catalog lists volumes: those of the cluster, or those of one disk.
 type catalog []api.Volume
 
+// catalog lists the volumes of the cluster. Only a refresh has their images read, which identifies those that virtlvm has not created.
 func (c *cluster) catalog(ctx context.Context) (catalog, error) {
-	return list(ctx, c, &c.survey.volumes, func(h host, ctx context.Context) ([]api.Volume, error) { return h.Volumes(ctx, "") })
+	filter := api.VolumeFilter{Brief: !c.survey.isShared()}
+	return list(ctx, c, &c.survey.volumes, func(h host, ctx context.Context) ([]api.Volume, error) { return h.SelectVolumes(ctx, filter) })
 }
 
 // lvName returns the second part of "VG/LV", or else the argument.

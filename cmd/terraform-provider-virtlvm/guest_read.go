@@ -28,7 +28,7 @@ type observed struct {
 
 // findGuest returns the guest with a UUID or, failing that, a name. It returns errGone only if all hosts have answered.
 func (c *cluster) findGuest(ctx context.Context, id string) (api.ClusterGuest, error) {
-	all, err := list(ctx, c, &c.survey.guests, host.ClusterGuests)
+	all, err := c.guests(ctx, id)
 	i := slices.IndexFunc(all.Guests, func(g api.ClusterGuest) bool { return g.UUID == id })
 	if i < 0 {
 		i = slices.IndexFunc(all.Guests, func(g api.ClusterGuest) bool { return g.Name == id })
@@ -40,6 +40,14 @@ func (c *cluster) findGuest(ctx context.Context, id string) (api.ClusterGuest, e
 		err = unlisted{id, all.Unreachable}
 	}
 	return api.ClusterGuest{}, cmp.Or(err, errGone)
+}
+
+// guests lists at least the guests with a UUID or a name.
+func (c *cluster) guests(ctx context.Context, id string) (api.ClusterGuests, error) {
+	if !c.survey.isShared() {
+		return askAbout(ctx, c, id, host.ClusterGuestsOf)
+	}
+	return list(ctx, c, &c.survey.guests, host.ClusterGuests)
 }
 
 // namesake returns the guest with a name, or the zero value. The daemon refuses a name that an unreachable host may have.

@@ -27,8 +27,8 @@ const (
 	RouteOpenAPI    = "/v1/openapi.yaml"       // GET -> the specification
 	RouteHook       = "/v1/hook"               // POST HookCall -> HookVerdict; root only
 	RouteStatus     = "/v1/status"             // GET -> Status
-	RouteVolumes    = "/v1/volumes"            // GET ?vg=NAME&purposes=true -> []Volume
-	RouteGuests     = "/v1/guests"             // GET -> []Guest
+	RouteVolumes    = "/v1/volumes"            // GET ?vg=NAME&purposes=true&brief=true&guest_uuid=UUID -> []Volume
+	RouteGuests     = "/v1/guests"             // GET ?guest=NAME|UUID -> []Guest
 	RouteCommands   = "/v1/commands"           // GET -> []Command; POST CommandRequest -> Command
 	RouteCommand    = "/v1/commands/{id}"      // GET -> Command
 	RouteHooks      = "/v1/hooks"              // GET ?limit=N&guest=NAME -> []HookRecord, newest first

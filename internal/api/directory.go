@@ -1,7 +1,7 @@
 package api
 
 // RouteGuestDirectory lists guests by name, whether they run or not.
-const RouteGuestDirectory = "/v1/guests/directory" // GET -> GuestDirectory
+const RouteGuestDirectory = "/v1/guests/directory" // GET ?guest=NAME|UUID&tag=TAG -> GuestDirectory
 
 // GuestDirectory lists the guests that run or are defined on the hosts of the cluster.
 type GuestDirectory struct {

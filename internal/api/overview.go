@@ -6,7 +6,7 @@ import "time"
 const (
 	RouteAlarms          = "/v1/alarms"            // GET -> []Alarm
 	RouteCheckAlarms     = "/v1/check/alarms"      // GET -> []Alarm
-	RouteGuestResources  = "/v1/cluster/resources" // GET ?guest=NAME -> []GuestResources
+	RouteGuestResources  = "/v1/cluster/resources" // GET ?guest=NAME&tag=TAG -> []GuestResources
 	RouteGuestDisk       = "/v1/cluster/disk"      // GET ?guest=NAME&target=TARGET -> GuestDrive
 	RouteCapacity        = "/v1/cluster/capacity"  // GET -> []HostCapacity
 	RouteNetworks        = "/v1/cluster/networks"  // GET -> []string

@@ -48,8 +48,8 @@ var (
 	CallCommandNotice = basicCall[PeerCommandNotice, PeerCommandNoticeAnswer]("/v1/peer/command/notice", MaxSmallRequest)
 )
 
-// The calls behind RouteGuestDirectory and RouteReport.
+// The calls behind RouteGuestDirectory and RouteReport. The zero GuestQuery selects all guests, as any does in release 0.6.0.
 var (
-	CallGuestDirectory = PeerCall[None, []GuestEntry]{Path: "/v1/peer/guest-directory"}
+	CallGuestDirectory = PeerCall[GuestQuery, []GuestEntry]{Path: "/v1/peer/guest-directory"}
 	CallReport         = PeerCall[ReportRequest, ReportPart]{Path: "/v1/peer/report", MaxBody: 4 << 10}
 )

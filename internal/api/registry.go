@@ -1,7 +1,7 @@
 package api
 
 // RouteClusterGuests lists the guests of the cluster.
-const RouteClusterGuests = "/v1/cluster/guests" // GET -> ClusterGuests
+const RouteClusterGuests = "/v1/cluster/guests" // GET ?guest=NAME|UUID&tag=TAG -> ClusterGuests
 
 // Command types of registered guests.
 const (

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"math"
 	"os"
 	"path/filepath"
@@ -107,7 +108,9 @@ func isDirectory(c *cli.Context, argument string) bool {
 	if err != nil || !info.IsDir() {
 		return false
 	}
-	all, err := askCluster(c, (*client.Client).ClusterGuests)
+	all, err := askCluster(c, func(d *client.Client, ctx context.Context) (api.ClusterGuests, error) {
+		return d.ClusterGuestsOf(ctx, argument)
+	})
 	return err == nil && !slices.ContainsFunc(all.Guests, func(g api.ClusterGuest) bool { return g.Name == argument })
 }
 

@@ -29,7 +29,7 @@ func (c completer) values(ctx context.Context, placeholder string) []string {
 	case "VOLUME":
 		return c.volumes(ctx)
 	case "IMAGE", "ISO":
-		templates := slices.DeleteFunc(ignoring(c.daemon.Volumes(ctx, "")), func(v api.Volume) bool { return !v.Template })
+		templates := slices.DeleteFunc(c.briefVolumes(ctx, false), func(v api.Volume) bool { return !v.Template })
 		return collect(templates, func(v api.Volume) string { return v.Name })
 	case "DISK":
 		return c.targets(ctx, c.guest(), true)
@@ -73,18 +73,20 @@ func (c completer) guests(ctx context.Context) []api.GuestEntry {
 	return ignoring(c.daemon.GuestDirectory(ctx)).Guests
 }
 
+// briefVolumes lists the volumes without reading any of them.
+func (c completer) briefVolumes(ctx context.Context, purposes bool) []api.Volume {
+	return ignoring(c.daemon.SelectVolumes(ctx, api.VolumeFilter{Brief: true, Purposes: purposes}))
+}
+
 // volumes offers VG/LV, and GUEST:TARGET once a letter has been typed.
 func (c completer) volumes(ctx context.Context) []string {
 	prefix := ""
 	if strings.HasPrefix(c.current, "/") {
 		prefix = "/dev/"
 	}
-	list := c.daemon.VolumesWithPurposes
-	if c.current == "" || strings.Contains(c.current, "/") {
-		list = c.daemon.Volumes
-	}
+	mayBeDisk := c.current != "" && !strings.Contains(c.current, "/")
 	var names []string
-	for _, v := range ignoring(list(ctx, "")) {
+	for _, v := range c.briefVolumes(ctx, mayBeDisk) {
 		if !isInternal(v) {
 			names = append(names, prefix+v.Name)
 		}
@@ -117,7 +119,13 @@ func (c completer) backups(ctx context.Context) (ids []string) {
 	if dir != "" {
 		dir = ignoring(filepath.Abs(dir))
 	}
-	for _, d := range ignoring(c.daemon.BackupsIn(ctx, "", dir)) {
+	var uuid string // a guest that no longer exists must be searched for among all
+	if c.guest() != "" {
+		if found := ignoring(c.daemon.DirectoryOf(ctx, api.GuestFilter{Guest: c.guest()})).Guests; len(found) > 0 {
+			uuid = found[0].UUID
+		}
+	}
+	for _, d := range ignoring(c.daemon.BackupsIn(ctx, uuid, dir)) {
 		for _, b := range d.Backups {
 			if b.Guest == c.guest() && (dir == "" || filepath.Clean(d.Dir) == dir) {
 				ids = append(ids, b.ID)

@@ -34,8 +34,16 @@ func (p *program) guestDeleteCommand() *cli.Command {
 
 // noteBackups adds to the plan of a deletion whether each guest has a backup.
 func noteBackups(c *cli.Context, conn *client.Client, plan *api.CommandPlan) {
-	all, _ := briefly(c.Context, conn.ClusterGuests)
-	backups := readBackupRecords(c.Context, conn)
+	var only string // the name of the only guest
+	if len(plan.Guests) == 1 {
+		only = plan.Guests[0].Guest
+	}
+	all, _ := briefly(c.Context, with(only, conn.ClusterGuestsOf))
+	var uuid string
+	if only != "" && len(all.Guests) == 1 {
+		uuid = all.Guests[0].UUID
+	}
+	backups := readBackupRecords(c.Context, conn, uuid)
 	var annotated []api.PlannedGuest
 	for _, g := range plan.Guests {
 		last := lastBackup{State: api.Unknown}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -49,11 +50,11 @@ type leftover struct {
 }
 
 func findGuest(ctx context.Context, d *client.Client, name string) (guestDetails, error) {
-	directory, err := d.GuestDirectory(ctx)
+	directory, err := d.DirectoryOf(ctx, api.GuestFilter{Guest: name})
 	if err != nil {
 		return guestDetails{}, err
 	}
-	local, err := d.Guests(ctx)
+	local, err := d.GuestsOf(ctx, name)
 	if err != nil {
 		return guestDetails{}, err
 	}
@@ -97,7 +98,7 @@ func (g *guestDetails) complete(ctx context.Context, d *client.Client) {
 	if g.State != api.GuestShutOff {
 		g.Addresses = tolerate(ctx, g, "addresses", with(g.Name, d.GuestAddresses))
 	}
-	for _, c := range tolerate(ctx, g, "HA", d.ClusterGuests).Guests {
+	for _, c := range tolerate(ctx, g, "HA", with(cmp.Or(g.UUID, g.Name), d.ClusterGuestsOf)).Guests {
 		if c.UUID == g.UUID {
 			g.Registered, g.HA, g.Problems = c.Registered, c.HA, append(g.Problems, c.Problem)
 			g.Rules = c.Rules
@@ -122,7 +123,9 @@ func (g *guestDetails) complete(ctx context.Context, d *client.Client) {
 
 // findLeftovers lists the volumes that the guest no longer uses.
 func (g *guestDetails) findLeftovers(ctx context.Context, d *client.Client) {
-	volumes := tolerate(ctx, g, "leftovers", with("", d.Volumes))
+	own := api.VolumeFilter{GuestUUID: g.UUID, Brief: true}
+	list := func(ctx context.Context) ([]api.Volume, error) { return d.SelectVolumes(ctx, own) }
+	volumes := tolerate(ctx, g, "leftovers", list)
 	for _, v := range volumes {
 		if reason := (model.Volume{Tags: v.Tags}).Leftover(g.UUID); reason != "" {
 			g.Leftovers = append(g.Leftovers, leftover{v.Name, v.Size, reason})
@@ -131,7 +134,8 @@ func (g *guestDetails) findLeftovers(ctx context.Context, d *client.Client) {
 	if !slices.ContainsFunc(volumes, g.wasDisk) {
 		return // and the other guests need not be read
 	}
-	for _, v := range tolerate(ctx, g, "former disks", with("", d.VolumesWithPurposes)) {
+	own.Purposes = true
+	for _, v := range tolerate(ctx, g, "former disks", list) {
 		if g.wasDisk(v) && v.Purpose == api.PurposeUnattached {
 			g.Leftovers = append(g.Leftovers, leftover{v.Name, v.Size, "former disk that a detach, revert or restore has left"})
 		}
@@ -157,7 +161,7 @@ func (g *guestDetails) findBackups(ctx context.Context, d *client.Client) {
 			}
 		}
 	}
-	for _, s := range tolerate(ctx, g, "policies", d.BackupStatus) {
+	for _, s := range tolerate(ctx, g, "policies", with(cmp.Or(g.UUID, g.Name), d.BackupStatusOf)) {
 		if s.UUID == g.UUID && s.Policy != "" {
 			if g.Backups = append(g.Backups, s); g.unknown["backup"] {
 				times = append(times, s.LastSuccess)

@@ -70,7 +70,7 @@ func (p *program) listGuests(c *cli.Context, patterns []string) error {
 	var details sync.WaitGroup
 	if !c.Bool("names") {
 		details.Go(func() { resources, _ = briefly(c.Context, with("", conn.GuestResources)) })
-		details.Go(func() { backups = readBackupRecords(c.Context, conn) })
+		details.Go(func() { backups = readBackupRecords(c.Context, conn, "") })
 	}
 	all, err := limited(c, slow, conn.ClusterGuests)
 	details.Wait()
@@ -230,10 +230,11 @@ type backupRecords struct {
 	status      []api.BackupStatus
 }
 
-func readBackupRecords(ctx context.Context, conn *client.Client) (r backupRecords) {
+// readBackupRecords reads those of the guest with a UUID, or of all if that is empty.
+func readBackupRecords(ctx context.Context, conn *client.Client, uuid string) (r backupRecords) {
 	var status sync.WaitGroup
-	status.Go(func() { r.status, _ = briefly(ctx, conn.BackupStatus) })
-	directories, ok := briefly(ctx, with("", conn.Backups))
+	status.Go(func() { r.status, _ = briefly(ctx, with(uuid, conn.BackupStatusOf)) })
+	directories, ok := briefly(ctx, with(uuid, conn.Backups))
 	status.Wait()
 	r.directories = directories
 	r.complete = ok && !slices.ContainsFunc(directories, func(d api.BackupDirectory) bool { return d.Problem != "" })

@@ -28,7 +28,7 @@ func resolveGuest(c *cli.Context, text string) (string, error) {
 	}
 	defer done()
 	return limited(c, quick, func(ctx context.Context) (string, error) {
-		directory, err := conn.GuestDirectory(ctx)
+		directory, err := directoryFor(ctx, conn, text, uuid)
 		if err != nil || slices.ContainsFunc(directory.Guests, func(g api.GuestEntry) bool { return g.Name == text }) {
 			return text, err
 		}
@@ -43,6 +43,20 @@ func resolveGuest(c *cli.Context, text string) (string, error) {
 		}
 		return text, nil
 	})
+}
+
+// directoryFor lists the guests that a word can mean, and their namesakes. For an ID, whose uuid is empty, it lists all.
+func directoryFor(ctx context.Context, conn *client.Client, text, uuid string) (api.GuestDirectory, error) {
+	if uuid == "" || text != uuid { // another spelling can be a name
+		return conn.GuestDirectory(ctx)
+	}
+	directory, err := conn.DirectoryOf(ctx, api.GuestFilter{Guest: uuid})
+	if err != nil || len(directory.Guests) == 0 {
+		return directory, err
+	}
+	namesakes, err := conn.DirectoryOf(ctx, api.GuestFilter{Guest: directory.Guests[0].Name})
+	directory.Guests = append(directory.Guests, namesakes.Guests...)
+	return directory, err
 }
 
 // checkNamesakes refuses a guest whose name could select a different guest on another host.

@@ -97,7 +97,7 @@ func volumeByID(c *cli.Context, id model.VolumeID) (string, error) {
 		}
 		var volumes []api.Volume
 		if i := slices.IndexFunc(status.VGs, func(vg api.VG) bool { return vg.UUID == id.VG }); i >= 0 {
-			if volumes, err = d.Volumes(ctx, status.VGs[i].Name); err != nil {
+			if volumes, err = d.SelectVolumes(ctx, api.VolumeFilter{VG: status.VGs[i].Name, Brief: true}); err != nil {
 				return "", err
 			}
 		}
@@ -111,7 +111,9 @@ func volumeByID(c *cli.Context, id model.VolumeID) (string, error) {
 // volumeByWord finds a volume by its LV UUID or device-mapper name. An LV name alone is only used for a
 // suggestion: it could be meant as a guest, or as a volume of a group that is not managed.
 func volumeByWord(c *cli.Context, word string) (string, error) {
-	volumes, err := askCluster(c, func(d *client.Client, ctx context.Context) ([]api.Volume, error) { return d.Volumes(ctx, "") })
+	volumes, err := askCluster(c, func(d *client.Client, ctx context.Context) ([]api.Volume, error) {
+		return d.SelectVolumes(ctx, api.VolumeFilter{Brief: true})
+	})
 	if err != nil && strings.Contains(word, "-") { // other words are invalid in any case
 		return "", fmt.Errorf("cannot look up volume %q: %w", word, err)
 	}

@@ -45,7 +45,14 @@ func warnOfGuestAsName(c *cli.Context) error {
 	if c.NArg() != 2 || c.Args().Get(1) != name {
 		return nil
 	}
-	directory, _ := askCluster(c, (*client.Client).GuestDirectory) //nolint:errcheck // it only serves the warning
+	var filter api.GuestFilter
+	if !isPattern(name) {
+		filter.Guest = name
+	}
+	//nolint:errcheck // it only serves the warning
+	directory, _ := askCluster(c, func(d *client.Client, ctx context.Context) (api.GuestDirectory, error) {
+		return d.DirectoryOf(ctx, filter)
+	})
 	isMeant := func(g api.GuestEntry) bool { return g.Name == name || (isPattern(name) && matchesName(name, g.Name)) }
 	if slices.ContainsFunc(directory.Guests, isMeant) {
 		warn(c, name+" is taken as the name of the snapshot; for a snapshot of both guests, add --name")

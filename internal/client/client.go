@@ -79,11 +79,7 @@ func (c *Client) Status(ctx context.Context) (api.Status, error) {
 
 // Volumes lists volumes, of one volume group where vg is not empty.
 func (c *Client) Volumes(ctx context.Context, vg string) ([]api.Volume, error) {
-	query := url.Values{}
-	if vg != "" {
-		query.Set("vg", vg)
-	}
-	return get[[]api.Volume](ctx, c, api.RouteVolumes, query)
+	return c.SelectVolumes(ctx, api.VolumeFilter{VG: vg})
 }
 
 // Volume is one volume, "vg/lv", with what is above and below it.

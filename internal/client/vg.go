@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"net/url"
 
 	"virtlvm/internal/api"
 )
@@ -24,9 +23,5 @@ func (c *Client) Space(ctx context.Context) ([]api.VGSpace, error) {
 
 // VolumesWithPurposes is Volumes with the purpose and the guest of each.
 func (c *Client) VolumesWithPurposes(ctx context.Context, vg string) ([]api.Volume, error) {
-	query := url.Values{"purposes": {"true"}}
-	if vg != "" {
-		query.Set("vg", vg)
-	}
-	return get[[]api.Volume](ctx, c, api.RouteVolumes, query)
+	return c.SelectVolumes(ctx, api.VolumeFilter{VG: vg, Purposes: true})
 }

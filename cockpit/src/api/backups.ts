@@ -37,9 +37,13 @@ export function byGuest<Entry extends { uuid?: string }>(entries: Entry[]): Map<
 
 export const latestOf = (...times: (string | undefined)[]) => times.sort((a, b) => timeOf(b) - timeOf(a))[0];
 
-/** Returns the last backup of a guest by its UUID, or that in the directory of one policy. Read-only users see only the scheduled ones. */
-export function useLastBackups(dir?: string): (uuid: string, policy?: string) => LastBackup {
-  const [statusQuery, directoryQuery] = [useLive("/v1/backup/status"), useLive("/v1/backups", dir ? { dir } : undefined)];
+/**
+ * Returns the last backup of a guest by its UUID, or that in the directory of one policy. Read-only users see only the scheduled ones.
+ * With the UUID `only`, it reads no other guest.
+ */
+export function useLastBackups(dir?: string, only?: string): (uuid: string, policy?: string) => LastBackup {
+  const statusQuery = useLive("/v1/backup/status", only ? { guest: only } : undefined);
+  const directoryQuery = useLive("/v1/backups", only || dir ? { uuid: only, dir } : undefined);
   const [status = [], directories] = [current(statusQuery), current(directoryQuery)];
   const [found, statusOf] = [byGuest(newestFirst(directories)), byGuest(status)];
   const complete = directories?.every(({ problem }) => !problem);

@@ -95,7 +95,7 @@ export function BackupTimeline({ uuid, current, dir }: Props) {
 /** The backups of a guest that need not exist. */
 export function BackupsOf({ uuid, dir }: Props) {
   return (
-    <Loaded query={useLive("/v1/cluster/guests")} what="the guests">
+    <Loaded query={useLive("/v1/cluster/guests", { guest: uuid })} what="the guests">
       {({ guests }) => <BackupTimeline uuid={uuid} dir={dir} current={guests.find((guest) => guest.uuid === uuid)?.name} />}
     </Loaded>
   );

@@ -33,8 +33,12 @@ function Source({ drive }: { drive: Drive }) {
   return <span className="message">{drive.source ?? (drive.device === "cdrom" ? "empty" : "not a volume or file")}</span>;
 }
 
+function HeldBy({ volume }: { volume: string }) {
+  const lock = current(useLive("/v1/locks/show", { volume }));
+  return lock && <Holders holders={lock.hosts} known={lock.known} />;
+}
+
 export function Disks({ guest, drives }: { guest: Guest; drives: Drive[] }) {
-  const locks = current(useLive("/v1/locks"));
   return (
     <Section title="Disks" actions={<ActionButtons of={[addDisk(guest), attach(guest, drives), moveDisks(guest)]} />}>
       <Rows
@@ -53,9 +57,9 @@ export function Disks({ guest, drives }: { guest: Guest; drives: Drive[] }) {
               describeUse([drive])
             ),
           Allocated: ({ allocated }) => allocated && formatSize(allocated),
-          "Held by": ({ source }) => {
-            const lock = locks?.find(({ volume }) => volume === source);
-            return lock && <Holders holders={lock.hosts} known={lock.known} />;
+          "Held by": (drive) => {
+            const volume = volumeOf(drive);
+            return volume && <HeldBy volume={volume} />;
           },
           Actions: (drive) => <ActionButtons inline of={actionsOf(guest, drive, drives)} />,
         }}

@@ -38,7 +38,7 @@ function actionsOf(guest: Guest) {
 function Summary({ guest, resources }: { guest: Guest; resources?: Resources }) {
   const { ha } = guest;
   const since = resources?.running_since;
-  const lastBackup = useLastBackups()(guest.uuid);
+  const lastBackup = useLastBackups(undefined, guest.uuid)(guest.uuid);
   return (
     <div className="tiles">
       <Facts
@@ -114,7 +114,7 @@ function Details({ guest }: { guest: Guest }) {
 export function GuestDetails({ name }: { name: string }) {
   const isShown = useIsShown();
   return (
-    <Loaded query={useLive("/v1/cluster/guests")} what="the guests">
+    <Loaded query={useLive("/v1/cluster/guests", { guest: name })} what="the guests">
       {(cluster) => {
         const found = cluster.guests.filter((guest) => guest.name === name);
         if (found[0] && !found.some(isShown))

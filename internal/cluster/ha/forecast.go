@@ -74,7 +74,7 @@ func Glance(ctx context.Context, r Records, survey Surveyor) Forecast {
 func (o outlook) forecast() Forecast {
 	byHost := map[string][]guest{}
 	for _, g := range o.tables.guests(o.entries) {
-		if run := g.Guest.Run; g.condition == registration.Protected && run.Wanted {
+		if run := g.Guest.Run; g.condition == registration.Protected && run.Wanted && o.concerns(run.Host.Name) {
 			byHost[run.Host.Name] = append(byHost[run.Host.Name], g)
 		}
 	}

@@ -61,15 +61,26 @@ type outlook struct {
 	silence map[string]string
 	loads   map[string]placement.Load // from which the answers have their memory
 	index   map[string]int            // of a guest's verdicts, by UUID
+	// failing are the only hosts whose failure matters, unless there are none.
+	failing []string
 }
 
-// ask has the live hosts judge the HA guests, as they would before a restart. absent are those that are known not to answer.
-func ask(ctx context.Context, entries []registration.Entry, t tables, survey Surveyor, absent []string) outlook {
+// concerns reports whether the failure of a host matters.
+func (o outlook) concerns(host string) bool {
+	return len(o.failing) == 0 || slices.Contains(o.failing, host)
+}
+
+// ask has the live hosts judge the HA guests, as they would before a restart. absent are those that are known not to answer. If only
+// the failure of some hosts matters, it omits the guests that would go on running.
+func ask(ctx context.Context, entries []registration.Entry, t tables, survey Surveyor, absent []string, failing ...string) outlook {
 	o := outlook{
 		entries: entries, tables: t, answers: map[string][]placement.Fit{}, silence: map[string]string{},
-		loads: map[string]placement.Load{}, index: map[string]int{},
+		loads: map[string]placement.Load{}, index: map[string]int{}, failing: failing,
 	}
-	guests := slices.DeleteFunc(t.guests(entries), func(g guest) bool { return g.stage() == down })
+	guests := slices.DeleteFunc(t.guests(entries), func(g guest) bool {
+		goesOn := g.stage() == up && !o.concerns(g.Guest.Run.Host.Name)
+		return g.stage() == down || goesOn
+	})
 	if len(guests) == 0 {
 		return o
 	}

@@ -53,12 +53,16 @@ func reportedGuests(directory api.GuestDirectory) guestViews {
 }
 
 // Overview combines what the hosts report with the records. The records tell about guests whose host does not answer.
-func Overview(ctx context.Context, r Registry, directory api.GuestDirectory, survey Surveyor) api.ClusterGuests {
+func Overview(ctx context.Context, r Registry, directory api.GuestDirectory, survey Surveyor, scope Scope) api.ClusterGuests {
 	guests := reportedGuests(directory)
-	tables := readTables(ctx, r, func(registration.Entry) bool { return true }, true)
+	selects := scope.selection(guests)
+	tables := scope.read(ctx, r, selects)
 	entries := r.Entries()
 	order := orders(tables.guests(entries), tables.layout(entries))
 	for _, e := range entries {
+		if !selects(e) {
+			continue
+		}
 		g := guests.of(e.UUID, e.Name)
 		g.Registered = true
 		g.Problem = r.Problem(e.UUID)
@@ -68,10 +72,15 @@ func Overview(ctx context.Context, r Registry, directory api.GuestDirectory, sur
 		if e.Guest != nil {
 			describe(g, e, tables[e.Volume.VG], order[e.UUID])
 		}
+		if scope.Brief {
+			g.HA = nil
+		}
 	}
-	addRules(guests, entries)
-	absent := slices.Concat(directory.Unreachable, directory.Down)
-	addForecast(guests, ask(placement.MayRepeat(ctx), entries, tables, survey, absent).forecast())
+	addRules(guests, entries, tables.layout(entries))
+	if failing := hostsOfProtected(guests, entries); len(failing) > 0 {
+		absent := slices.Concat(directory.Unreachable, directory.Down)
+		addForecast(guests, ask(placement.MayRepeat(ctx), entries, tables, survey, absent, failing...).forecast())
+	}
 	all := api.ClusterGuests{Host: directory.Host, Guests: []api.ClusterGuest{}, Unreachable: directory.Unreachable, Down: directory.Down}
 	for _, key := range slices.Sorted(maps.Keys(guests)) {
 		all.Guests = append(all.Guests, *guests[key])
@@ -84,6 +93,9 @@ func Overview(ctx context.Context, r Registry, directory api.GuestDirectory, sur
 func addForecast(guests map[string]*api.ClusterGuest, f Forecast) {
 	for host, fates := range f.Fates {
 		for _, fate := range fates {
+			if guests[fate.UUID] == nil {
+				continue
+			}
 			status := guests[fate.UUID].HA
 			if status == nil || status.State != string(registration.Protected) {
 				continue
@@ -97,9 +109,13 @@ func addForecast(guests map[string]*api.ClusterGuest, f Forecast) {
 	}
 }
 
-// addRules adds the placement rules to guests, which are keyed by UUID. It judges the rules by the hosts that report the guests.
-func addRules(guests map[string]*api.ClusterGuest, entries []registration.Entry) {
+// addRules adds the placement rules to guests, which are keyed by UUID. It judges the rules by the hosts that report the guests,
+// and takes the hosts of guests without a row from the records.
+func addRules(guests map[string]*api.ClusterGuest, entries []registration.Entry, recorded placement.Layout) {
 	layout := placement.LayoutOf(entries, func(e registration.Entry) string {
+		if guests[e.UUID] == nil {
+			return recorded.Host(e.UUID)
+		}
 		if guests[e.UUID].State == api.Unknown {
 			return ""
 		}
@@ -107,6 +123,9 @@ func addRules(guests map[string]*api.ClusterGuest, entries []registration.Entry)
 	})
 	for _, e := range entries {
 		g := guests[e.UUID]
+		if g == nil {
+			continue
+		}
 		g.Rules = e.Rules()
 		if host := layout.Host(e.UUID); host != "" {
 			g.BrokenRules = placement.Rules{Member: placement.MemberOf(e), Layout: layout}.Judge(host).Breaches()
@@ -127,7 +146,7 @@ func describe(g *api.ClusterGuest, e registration.Entry, table map[int]lease.Hos
 		g.HA = describeHA(e, g.State, table, order)
 	}
 
-	dom, err := domain.Parse([]byte(e.Guest.Definition.XML))
+	dom, err := domain.ParseCached([]byte(e.Guest.Definition.XML))
 	if err != nil {
 		return
 	}

@@ -26,7 +26,8 @@ type Query struct {
 
 func (q Query) all() bool { return q == Query{Brief: q.Brief} }
 
-func (q Query) selects(name, uuid string) bool {
+// Selects reports whether the query is for a guest.
+func (q Query) Selects(name, uuid string) bool {
 	hasName := q.Name != "" && name == q.Name
 	hasUUID := q.UUID != "" && uuid == q.UUID
 	return q.all() || hasName || hasUUID
@@ -77,14 +78,14 @@ func (h Host) Copies(q Query) ([]Copy, error) {
 		return nil, undetermined("cannot determine which guests are running on %s: %v", h.Name, err)
 	}
 	byName := map[string]Copy{}
-	defined, err := h.definitions(q)
+	defined, err := h.SelectDefinitions(q)
 	for _, d := range defined {
-		if q.selects(d.Name, d.UUID) {
+		if q.Selects(d.Name, d.UUID) {
 			byName[d.Name] = h.describe(d, !q.all() && snap.Liveness(d.UUID, d.Name) == running.Gone)
 		}
 	}
 	present := func(name, uuid, state string) {
-		if q.selects(name, uuid) {
+		if q.Selects(name, uuid) {
 			c := byName[name]
 			c.UUID = cmp.Or(c.UUID, uuid)
 			c.Host = h.Name

@@ -57,7 +57,7 @@ func (h Host) Find(name string) (dom *domain.Domain, running bool, err error) {
 		return nil, false, err
 	}
 	if running {
-		dom, err = domain.ParseStatus(g.XML)
+		dom, err = domain.ParseStatusCached(g.XML)
 		if err != nil {
 			return nil, false, undetermined("cannot read the disks of guest %s: %v", name, err)
 		}
@@ -203,7 +203,7 @@ func (h Host) Defined(name string) (*domain.Domain, error) { return h.Definition
 // Definition returns the definition with a UUID, or nil. name is its expected name, by which an unreadable definition
 // is recognised. Without a UUID, the name alone selects it.
 func (h Host) Definition(name, uuid string) (*domain.Domain, error) {
-	all, err := h.definitions(Query{Name: name, UUID: uuid})
+	all, err := h.SelectDefinitions(Query{Name: name, UUID: uuid})
 	i := slices.IndexFunc(all, func(d *domain.Domain) bool {
 		hasUUID := uuid != "" && d.UUID == uuid
 		goesByName := uuid == "" || d.Err != nil
@@ -218,8 +218,8 @@ func (h Host) Definition(name, uuid string) (*domain.Domain, error) {
 	return all[i], nil
 }
 
-// definitions returns at least those that a query selects, and the unreadable ones.
-func (h Host) definitions(q Query) ([]*domain.Domain, error) {
+// SelectDefinitions returns at least those that a query selects, and the unreadable ones.
+func (h Host) SelectDefinitions(q Query) ([]*domain.Domain, error) {
 	read := h.Definitions
 	if !q.all() && h.Shortcuts.Definitions != nil {
 		read = func() ([]*domain.Domain, error) { return h.Shortcuts.Definitions(q.Name, q.UUID) }

@@ -12,15 +12,20 @@ import (
 // DiskChanges describes how the disks of the guests that run here differ from their definitions, by guest name. It leaves
 // out removable media, and guests that cannot be read or are starting or migrating.
 func (h Host) DiskChanges() map[string][]string {
-	defined, _ := h.definitions(Query{}) //nolint:errcheck // the engine reports what is unreadable
-	now, _ := h.Guests.Observe()         //nolint:errcheck // the engine reports what is unreadable
+	defined, _ := h.Definitions() //nolint:errcheck // the engine reports what is unreadable
+	now, _ := h.Guests.Observe()  //nolint:errcheck // the engine reports what is unreadable
+	return h.DiskChangesOf(defined, now)
+}
+
+// DiskChangesOf is DiskChanges for guests that the caller has read.
+func (h Host) DiskChangesOf(defined []*domain.Domain, now running.Snapshot) map[string][]string {
 	all := map[string][]string{}
 	for _, dom := range defined {
 		g := now.ByUUID[dom.UUID]
 		if g.Alive != running.Alive || hasAsyncJob(g) || dom.Err != nil {
 			continue
 		}
-		live, err := domain.ParseStatus(g.XML)
+		live, err := domain.ParseStatusCached(g.XML)
 		if err != nil {
 			continue
 		}

@@ -93,20 +93,22 @@ func (k base) listOf(ctx context.Context, guest *subject) []api.GuestSnapshot {
 
 // loadFromAnyHost reads a guest without a lock, even if only other hosts know its name. Without a record, its tree is empty.
 func (k base) loadFromAnyHost(ctx context.Context, name string) (*subject, error) {
-	guest, localErr := k.load(ctx, name)
-	if !inventory.IsGone(localErr) {
-		return guest, localErr
+	_, _, err := k.Local().Find(name)
+	if _, isRegistered := k.Registry.Lookup(name); isRegistered || api.KindOf(err) != api.KindNotFound {
+		return k.load(ctx, name)
 	}
 
-	elsewhere, err := k.Lookup().Resolve(ctx, name)
-	if api.KindOf(err) == api.KindUnknown {
-		return nil, err
-	}
-	if err != nil {
-		return nil, localErr
+	// The hosts are asked first, because a search for the name reads every record.
+	elsewhere, unresolved := k.Lookup().Resolve(ctx, name)
+	if unresolved != nil {
+		guest, err := k.load(ctx, name)
+		if inventory.IsGone(err) && api.KindOf(unresolved) == api.KindUnknown {
+			return nil, unresolved
+		}
+		return guest, err
 	}
 
-	guest, err = k.load(ctx, elsewhere.UUID)
+	guest, err := k.load(ctx, elsewhere.UUID)
 	if inventory.IsGone(err) {
 		return &subject{Tree: chain.New(name, elsewhere.UUID)}, nil
 	}

@@ -19,7 +19,7 @@ func (n *Node) RenewBackups() {
 	clock.Now = d.Now // that of the backups
 	n.backups.Store(autobackup.New(autobackup.Options{
 		Env: &clock, Health: n.Engine.Health, Store: d.Policies(), Calendar: &calendar.Calendar{Runner: d.Files.Runner()},
-		Commands: n.Commands(), Lookup: d.Lookup(), Guests: n.ClusterGuests, Track: d.BackupStore().TrackPolicies,
+		Commands: n.Commands(), Lookup: d.Lookup(), Guests: n.ClusterGuests, Named: n.briefGuests, Track: d.BackupStore().TrackPolicies,
 		Sharing: &autobackup.Sharing{
 			Now:          d.Now,
 			Prove:        func(ctx context.Context, p backups.Place) map[string]error { return p.Prove(ctx, d).ByHost() },

@@ -103,16 +103,32 @@ func (n *Node) scanned(ctx context.Context) error {
 	return n.Engine.Signals.AwaitReady(ctx)
 }
 
-// ClusterGuests answers api.RouteClusterGuests.
+// selectGuests answers api.RouteClusterGuests.
+func (n *Node) selectGuests(ctx context.Context, f api.GuestFilter) (api.ClusterGuests, error) {
+	all, err := n.listGuests(ctx, ha.Scope{Guest: f.Guest})
+	return f.Guests(all), err
+}
+
+// briefGuests lists the guests with a name or a UUID, or all, for a caller that needs no restart status.
+func (n *Node) briefGuests(ctx context.Context, guest string) (api.ClusterGuests, error) {
+	all, err := n.listGuests(ctx, ha.Scope{Guest: guest, Brief: true})
+	return api.GuestFilter{Guest: guest}.Guests(all), err
+}
+
+// ClusterGuests lists each guest of the cluster once.
 func (n *Node) ClusterGuests(ctx context.Context) (api.ClusterGuests, error) {
-	directory, err := n.guestDirectory(ctx)
-	if err != nil {
-		return api.ClusterGuests{}, err
-	}
+	return n.listGuests(ctx, ha.Scope{})
+}
+
+func (n *Node) listGuests(ctx context.Context, scope ha.Scope) (api.ClusterGuests, error) {
 	if err := n.Registry.Discover(ctx); err != nil {
 		return api.ClusterGuests{}, err
 	}
-	return ha.Overview(ctx, n.Registry, directory, n.surveyHosts), nil
+	directory, err := n.relatedGuests(ctx, scope.Guest)
+	if err != nil {
+		return api.ClusterGuests{}, err
+	}
+	return ha.Overview(ctx, n.Registry, directory, n.surveyHosts, scope), nil
 }
 
 // AuditRegistered is check.Sources.Registered.

@@ -33,12 +33,12 @@ func (n *Node) ServerOptions() server.Options {
 		Version: n.version(), Log: n.Log, Journal: n.Store, Spool: n.CountSpool, Drained: n.drained,
 		Engine: surveyingEngine{serverAPI(n.Engine), n}, Commands: n.Commands(), Locks: drainedHosts{n.Locks, n},
 		Notifier:  checkingNotifier{n.Alarms, n},
-		Directory: n.guestDirectory, Cluster: n.ClusterGuests, Overview: n.Overview(), Backups: n.Backups(),
+		Directory: n.guestDirectory, Cluster: n.selectGuests, Overview: n.Overview(), Backups: n.Backups(),
 		Snapshots: snapshot.Lister(d), Settings: guestset.Settings(d), Addresses: guest.Addresses(d), VolumeGroups: vg.Lister(d),
 		Selftest: func() (api.SelftestResult, error) { return selftest.Last(d) }, Report: n.reportPart, HA: n.Failover.Status,
 		Audit: n.Audit.Log, Heard: n.heard, PeerRoutes: n.PeerRoutes(), VGRecovery: n.VGRecovery().Recover, BackupFiles: n.Browsing,
 		Delegation: n.delegation(d), ClusterSettings: n.Settings.Show, History: n.History,
-		HostHistory: n.HostHistory,
+		HostHistory: n.HostHistory, LocalGuest: n.localGuest,
 	}
 }
 
@@ -59,7 +59,7 @@ func (n *Node) version() api.Version {
 // Overview answers the queries that concern all hosts.
 func (n *Node) Overview() *overview.Cluster {
 	return &overview.Cluster{
-		Ports: overviewPorts(n.Deps()), Registry: n.Registry, Guests: n.ClusterGuests, Volumes: n.Engine.Reporter.Volumes,
+		Ports: overviewPorts(n.Deps()), Registry: n.Registry, Guests: n.ClusterGuests, Volumes: n.Engine.Reporter,
 		Groups: n.Engine.Reporter.Spaces, Meters: overview.Meters{Hosts: n.LiveHosts, Guests: n.GuestLoad},
 		Started: n.startOf,
 	}

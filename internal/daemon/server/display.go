@@ -16,7 +16,7 @@ var displayRoutes = []string{
 	api.RouteVolumes, api.RouteVolume, api.RouteGuests, api.RouteGuestDirectory, api.RouteClusterGuests, api.RouteGuestSettings,
 	api.RouteGuestAddresses, api.RouteGuestResources, api.RouteSnapshots, api.RouteBackups, api.RouteBackupStatus,
 	api.RouteBackupPolicies, api.RouteCapacity, api.RouteHA, api.RouteLock, api.RouteLocks, api.RouteAccess, api.RouteGrants,
-	api.RouteClusterSettings,
+	api.RouteClusterSettings, api.RouteClusterGuest,
 }
 
 // maxToken bounds the token of a batch, which is passed to other hosts, in bytes.

@@ -42,22 +42,9 @@ func (s *Server) CompleteStatus(ctx context.Context, st api.Status) api.Status {
 
 func (s *Server) drained() bool { return s.Drained != nil && s.Drained() }
 
-func (s *Server) volumes(r *http.Request) (any, error) {
-	purposes, err := boolean(r, "purposes")
-	if err != nil {
-		return nil, err
-	}
-	if purposes {
-		return s.Overview.VolumesWithPurposes(r.Context(), r.URL.Query().Get("vg"))
-	}
-	return s.Engine.Volumes(r.Context(), r.URL.Query().Get("vg"))
-}
-
 func (s *Server) volume(r *http.Request) (any, error) {
 	return s.Engine.ShowVolume(r.Context(), r.URL.Query().Get("volume"))
 }
-
-func (s *Server) guests(r *http.Request) (any, error) { return s.Engine.ListGuests(r.Context()) }
 
 func (s *Server) handoff(r *http.Request) (any, error) {
 	h, err := s.Engine.Handoff(r.Context(), r.URL.Query().Get("guest"))

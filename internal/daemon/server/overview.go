@@ -9,9 +9,9 @@ import (
 
 // Overview combines the answers of all hosts. by is the caller, as the cause of a command names it.
 type Overview interface {
-	Resources(ctx context.Context, guest string) ([]api.GuestResources, error)
+	Resources(ctx context.Context, guest string, tags ...string) ([]api.GuestResources, error)
 	Disk(ctx context.Context, guest, target string) (api.GuestDrive, error)
-	VolumesWithPurposes(ctx context.Context, vg string) ([]api.Volume, error)
+	SelectVolumes(context.Context, api.VolumeFilter) ([]api.Volume, error)
 	Space(context.Context) ([]api.VGSpace, error)
 	Capacity(context.Context) []api.HostCapacity
 	Load(context.Context) []api.HostLoad
@@ -31,9 +31,7 @@ func (s *Server) overviewRoutes() []route {
 		{"GET " + api.RouteCapacity, AccessRead, func(r *http.Request) (any, error) { return o.Capacity(r.Context()), nil }},
 		{"GET " + api.RouteLoad, AccessRead, func(r *http.Request) (any, error) { return o.Load(r.Context()), nil }},
 		{"GET " + api.RouteNetworks, AccessRead, func(r *http.Request) (any, error) { return o.Networks(r.Context()) }},
-		{"GET " + api.RouteGuestResources, AccessRead, func(r *http.Request) (any, error) {
-			return o.Resources(r.Context(), r.URL.Query().Get("guest"))
-		}},
+		{"GET " + api.RouteGuestResources, AccessRead, s.resources},
 		{"GET " + api.RouteGuestDisk, AccessRead, func(r *http.Request) (any, error) {
 			return o.Disk(r.Context(), r.URL.Query().Get("guest"), r.URL.Query().Get("target"))
 		}},

@@ -18,7 +18,12 @@ type parameters struct{ required, optional []string }
 
 // queryParameters lists the routes that accept any. A test compares it with docs/openapi.yaml.
 var queryParameters = map[string]parameters{
-	"GET " + api.RouteVolumes:         {optional: []string{"vg", "purposes"}},
+	"GET " + api.RouteVolumes:         {optional: []string{"vg", "purposes", "brief", "guest_uuid"}},
+	"GET " + api.RouteGuests:          {optional: []string{"guest"}},
+	"GET " + api.RouteGuestDirectory:  {optional: []string{"guest", "tag"}},
+	"GET " + api.RouteClusterGuests:   {optional: []string{"guest", "tag"}},
+	"GET " + api.RouteClusterGuest:    {required: []string{"guest"}},
+	"GET " + api.RouteBackupStatus:    {optional: []string{"guest"}},
 	"GET " + api.RouteVolume:          {required: []string{"volume"}},
 	"GET " + api.RouteHandoff:         {required: []string{"guest"}},
 	"GET " + api.RouteGuestAddresses:  {required: []string{"guest"}},
@@ -29,7 +34,7 @@ var queryParameters = map[string]parameters{
 	"GET " + api.RouteCommand:         {optional: []string{"wait", "fresh", "host"}},
 	"POST " + api.RouteCommandCancel:  {optional: []string{"host"}},
 	"GET " + api.RouteClusterCommands: {optional: []string{"limit", "submitted"}},
-	"GET " + api.RouteGuestResources:  {optional: []string{"guest"}},
+	"GET " + api.RouteGuestResources:  {optional: []string{"guest", "tag"}},
 	"GET " + api.RouteBackups:         {optional: []string{"uuid", "dir"}},
 	"GET " + api.RouteEvents:          {optional: []string{"after", "limit", "follow"}},
 	"GET " + api.RouteAudit:           {optional: []string{"guest", "user", "since", "until", "limit"}},
@@ -58,7 +63,7 @@ func checkQuery(r *http.Request) error {
 		if !slices.Contains(known, name) {
 			return badRequest("unknown query parameter %q: %s accepts %s", name, r.Pattern, cmp.Or(strings.Join(known, ", "), "none"))
 		}
-		if len(query[name]) > 1 && name != "state" {
+		if len(query[name]) > 1 && name != "state" && name != "tag" {
 			return badRequest("query parameter %q must not be repeated", name)
 		}
 	}

@@ -46,13 +46,15 @@ type Options struct {
 	// Drained reports whether this host is out of placement.
 	Drained func() bool
 	// Directory lists the guests of all hosts.
-	Directory func(context.Context) (api.GuestDirectory, error)
+	Directory func(context.Context, api.GuestFilter) (api.GuestDirectory, error)
 	// Cluster lists each guest of the cluster once.
-	Cluster func(context.Context) (api.ClusterGuests, error)
+	Cluster func(context.Context, api.GuestFilter) (api.ClusterGuests, error)
+	// LocalGuest is Engine.ListGuests for the guests with a name or a UUID.
+	LocalGuest func(ctx context.Context, guest string) ([]api.Guest, error)
 	// Backups describes the scheduled backups.
 	Backups interface {
 		Policies(context.Context) ([]api.BackupPolicy, error)
-		Status(context.Context) ([]api.BackupStatus, error)
+		StatusOf(ctx context.Context, guest string) ([]api.BackupStatus, error)
 	}
 	// BackupFiles reads the files in backups.
 	BackupFiles BackupFiles
@@ -151,15 +153,16 @@ func (s *Server) routes() []route {
 		{"GET " + api.RouteStatus, AccessRead, s.status},
 		{"GET " + api.RouteVolumes, AccessRead, s.volumes},
 		{"GET " + api.RouteVolume, AccessRead, s.volume},
-		{"GET " + api.RouteGuests, AccessRead, s.guests},
-		{"GET " + api.RouteGuestDirectory, AccessRead, func(r *http.Request) (any, error) { return s.Directory(r.Context()) }},
-		{"GET " + api.RouteClusterGuests, AccessRead, func(r *http.Request) (any, error) { return s.Cluster(r.Context()) }},
+		{"GET " + api.RouteGuests, AccessRead, filtered(s.guests)},
+		{"GET " + api.RouteGuestDirectory, AccessRead, filtered(s.Directory)},
+		{"GET " + api.RouteClusterGuests, AccessRead, filtered(s.Cluster)},
+		{"GET " + api.RouteClusterGuest, AccessRead, filtered(s.clusterGuest)},
 		{"GET " + api.RouteHA, AccessRead, func(r *http.Request) (any, error) { return s.HA(r.Context()) }},
 		{"GET " + api.RouteClusterSettings, AccessRead, func(r *http.Request) (any, error) { return s.ClusterSettings(r.Context()), nil }},
 		{"GET " + api.RouteSnapshots, AccessRead, func(r *http.Request) (any, error) { return s.Snapshots(r.Context(), r.URL.Query().Get("guest")) }},
 		{"GET " + api.RouteVolumeGroups, AccessRead, func(r *http.Request) (any, error) { return s.VolumeGroups(r.Context()) }},
 		{"GET " + api.RouteBackupPolicies, AccessRead, func(r *http.Request) (any, error) { return s.Backups.Policies(r.Context()) }},
-		{"GET " + api.RouteBackupStatus, AccessRead, func(r *http.Request) (any, error) { return s.Backups.Status(r.Context()) }},
+		{"GET " + api.RouteBackupStatus, AccessRead, filtered(s.backupStatus)},
 		{"GET " + api.RouteGuestAddresses, AccessRead, func(r *http.Request) (any, error) { return s.Addresses(r.Context(), r.URL.Query().Get("guest")) }},
 		{"GET " + api.RouteGuestSettings, AccessRead, func(r *http.Request) (any, error) { return s.Settings(r.Context(), r.URL.Query().Get("guest")) }},
 		{"POST " + api.RouteGuestConsole, AccessWrite, s.console},

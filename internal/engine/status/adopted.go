@@ -27,19 +27,27 @@ func (rp *Reporter) identify(ctx context.Context, inv *inventory.Listing) {
 	}
 	open := rp.Catalog.Readers(ctx, rp.Disks.Resolver.Root, inv.VG)
 	for _, v := range inv.ByName {
-		_, incomplete := v.HasTagOf(model.TagIncomplete)
 		unattached := implied[v.ID] == nil && v.Format() == storage.Qcow2
-		neverGrows := v.Retired() || v.Template() || incomplete
-		isTopImage := written[v.LV] || unattached
-		if v.Thin() || neverGrows || !isTopImage {
-			continue
-		}
-		start, _ := open(v.LV)(storage.Range{Length: 4096})                  //nolint:errcheck // an unreadable image counts as thick
-		if h, _ := storage.ParseHeader(start, storage.Qcow2); h.Exceeds(v) { //nolint:errcheck // an invalid image counts as thick
-			implied[v.ID] = append(implied[v.ID], model.ThinTags(h.Size)...)
+		if written[v.LV] || unattached {
+			implied[v.ID] = append(implied[v.ID], impliedThinTags(v, open(v.LV))...)
 		}
 	}
 	rp.Catalog.Imply(inv.VG, implied)
+}
+
+// impliedThinTags returns the tags that the top qcow2 image of a disk lacks if it is larger than its volume.
+func impliedThinTags(v model.Volume, read storage.Reader) []string {
+	_, incomplete := v.HasTagOf(model.TagIncomplete)
+	neverGrows := v.Retired() || v.Template() || incomplete
+	if v.Thin() || neverGrows {
+		return nil
+	}
+	start, _ := read(storage.Range{Length: 4096})          //nolint:errcheck // an unreadable image counts as thick
+	header, _ := storage.ParseHeader(start, storage.Qcow2) //nolint:errcheck // an invalid image counts as thick
+	if !header.Exceeds(v) {
+		return nil
+	}
+	return model.ThinTags(header.Size)
 }
 
 // localDisks returns the disks of the guests that are defined or running on this host, as far as they can be read.

@@ -15,9 +15,17 @@ func (rp *Reporter) ListGuests(ctx context.Context) ([]api.Guest, error) {
 	if err != nil {
 		return nil, api.Errorf(api.KindInternal, "cannot read the state of the guests: %v", err)
 	}
+	return rp.DescribeGuests(ctx, snap, api.GuestFilter{}), nil
+}
+
+// DescribeGuests is ListGuests for the guests that a filter names. snap must have at least those.
+func (rp *Reporter) DescribeGuests(ctx context.Context, snap running.Snapshot, f api.GuestFilter) []api.Guest {
 	now, observeErr := forDisplay(ctx, rp, "locks", rp.Observer.Observe)
 	byUUID := map[string]*api.Guest{}
 	for uuid, g := range snap.ByUUID {
+		if !f.Names(g.Name, uuid) {
+			continue
+		}
 		v := &api.Guest{Name: g.Name, UUID: uuid, State: g.State, PID: g.PID, Job: g.Job.Async, Volumes: []api.GuestDisk{}, Note: g.Note}
 		switch g.Alive {
 		case running.Gone:
@@ -34,7 +42,8 @@ func (rp *Reporter) ListGuests(ctx context.Context) ([]api.Guest, error) {
 		byUUID[uuid] = v
 	}
 	for h := range rp.Holds.All() {
-		if !model.IsGuest(h.Owner) {
+		isSelected := byUUID[h.Owner] != nil || f.Names(h.Guest, h.Owner)
+		if !model.IsGuest(h.Owner) || !isSelected {
 			continue
 		}
 		g := byUUID[h.Owner]
@@ -64,5 +73,5 @@ func (rp *Reporter) ListGuests(ctx context.Context) ([]api.Guest, error) {
 		all = append(all, *g)
 	}
 	sort.Slice(all, func(i, j int) bool { return all[i].Name < all[j].Name })
-	return all, nil
+	return all
 }

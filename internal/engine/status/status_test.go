@@ -37,8 +37,8 @@ func TestViewsOfHolds(t *testing.T) {
 	)}
 	assert.Equal(t, api.HoldCounts{Exclusive: 1, Shared: 1, Ending: 1, Retained: 1}, rp.Summary().Holds)
 	var held, foreign api.Volume
-	rp.addHolds(&held, enginetest.Volume("a"), model.Actual{Active: true})
+	rp.addHolds(&held, enginetest.Volume("a"), rp.holdsByVolume()[enginetest.Volume("a").ID], model.Actual{Active: true})
 	assert.Equal(t, api.Volume{Wanted: "sh", Guests: []string{"vm1", "vm2"}}, held)
-	rp.addHolds(&foreign, enginetest.Volume("c"), model.Actual{Active: true})
+	rp.addHolds(&foreign, enginetest.Volume("c"), rp.holdsByVolume()[enginetest.Volume("c").ID], model.Actual{Active: true})
 	assert.Contains(t, foreign.Note, "outside virtlvm")
 }

@@ -12,7 +12,6 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/executor"
-	"virtlvm/internal/engine/inventory"
 )
 
 // Volumes lists the volumes of one or all managed VGs with their holders.
@@ -74,15 +73,16 @@ func (rp *Reporter) readVolumes(ctx context.Context, vg string) ([]api.Volume, e
 	rp.measure(ctx, inv)
 	reclaimable := rp.reclaimable(ctx, inv)
 	known := rp.Locks.For(vg).Capabilities().Source
+	holds := rp.holdsByVolume()
 	for _, name := range slices.Sorted(maps.Keys(inv.ByName)) {
 		v := inv.ByName[name]
-		a, image := now.OfVolume(v), rp.Catalog.Identified(v)
-		view := api.Volume{
-			Name: v.Name(), UUID: v.ID.LV, Type: v.SegType, Size: v.Size, Wanted: string(model.ModeOff), Actual: a.String(),
-			Open: open[v.ID.DMUUID()] > 0, Holders: []api.Holder{}, Known: known, Guests: []string{},
-			Tags: v.Tags, Format: image.Format(), Backing: inventory.BackingOf(v),
-			Template: v.Template(), Thin: image.Thin(), VirtualSize: image.TaggedSize(), Used: rp.usedBy(v), Reclaimable: reclaimable[name],
-		}
+		a := now.OfVolume(v)
+		view := viewOf(v, rp.Catalog.Identified(v))
+		view.Actual = a.String()
+		view.Open = open[v.ID.DMUUID()] > 0
+		view.Known = known
+		view.Used = rp.usedBy(v)
+		view.Reclaimable = reclaimable[name]
 		held, ok := holders[v.LockLV]
 		if !ok {
 			view.Known = api.KnownUnknown
@@ -93,20 +93,24 @@ func (rp *Reporter) readVolumes(ctx context.Context, vg string) ([]api.Volume, e
 		for _, h := range held {
 			view.Holders = append(view.Holders, api.Holder{Host: h.Label(), HostID: h.HostID, Mode: string(h.Mode), State: string(h.State), FreeIn: h.FreeIn})
 		}
-		rp.addHolds(&view, v, a)
+		rp.addHolds(&view, v, holds[v.ID], a)
 		all = append(all, view)
 	}
 	return all, nil
 }
 
-// addHolds adds the wanted mode and the local owners to a view.
-func (rp *Reporter) addHolds(view *api.Volume, v model.Volume, a model.Actual) {
-	want, held := model.ModeOff, false
+func (rp *Reporter) holdsByVolume() map[model.VolumeID][]model.Hold {
+	all := map[model.VolumeID][]model.Hold{}
 	for h := range rp.Holds.All() {
-		if h.Volume != v.ID {
-			continue
-		}
-		held = true
+		all[h.Volume] = append(all[h.Volume], h)
+	}
+	return all
+}
+
+// addHolds adds the wanted mode and the local owners of a volume's holds to its view.
+func (rp *Reporter) addHolds(view *api.Volume, v model.Volume, holds []model.Hold, a model.Actual) {
+	want := model.ModeOff
+	for _, h := range holds {
 		want = want.Max(h.Wanted())
 		switch {
 		case h.Owner == model.OwnerOperator:
@@ -121,7 +125,7 @@ func (rp *Reporter) addHolds(view *api.Volume, v model.Volume, a model.Actual) {
 	}
 	sort.Strings(view.Guests)
 	view.Wanted = string(want)
-	if !held && a.Active {
+	if len(holds) == 0 && a.Active {
 		view.Note = "activated outside virtlvm"
 	}
 	if u := rp.Health.Volume(v.ID).Pending; u.Reason != "" {

@@ -48,6 +48,8 @@ type Options struct {
 	Track func(context.Context, policy.Document) error
 	// Guests lists the guests of the cluster.
 	Guests func(context.Context) (api.ClusterGuests, error)
+	// Named lists those with a name or a UUID, or all if that is empty, without their restart status.
+	Named func(ctx context.Context, guest string) (api.ClusterGuests, error)
 }
 
 // Scheduler runs the policies on one host. Only one goroutine may call Run or Pass.

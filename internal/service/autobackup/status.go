@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/cluster/policy"
 )
 
 func sortStatus(all []api.BackupStatus) {
@@ -32,16 +33,22 @@ func (s *Scheduler) Policies(ctx context.Context) ([]api.BackupPolicy, error) {
 	return all, err
 }
 
-// Status answers api.RouteBackupStatus.
+// Status is StatusOf for all guests.
 func (s *Scheduler) Status(ctx context.Context) ([]api.BackupStatus, error) {
+	return s.StatusOf(ctx, "")
+}
+
+// StatusOf answers api.RouteBackupStatus for the guests with a name or a UUID, or for all if that is empty.
+func (s *Scheduler) StatusOf(ctx context.Context, guest string) ([]api.BackupStatus, error) {
 	d, err := s.Store.Read(view.Ensure(ctx))
 	if err != nil {
 		return nil, err
 	}
-	cluster, err := s.Guests(ctx)
+	cluster, err := s.Named(ctx, guest)
 	if err != nil {
 		return nil, err
 	}
+	keepNamed(d, guest, cluster)
 	now, all := s.Now(), []api.BackupStatus{}
 	for uuid := range s.deleted(ctx, d, cluster) {
 		delete(d.Guests, uuid)
@@ -55,4 +62,12 @@ func (s *Scheduler) Status(ctx context.Context) ([]api.BackupStatus, error) {
 	all = append(all, markUnshared(d.Status(runs, now), s.Sharing.findings(ctx, d))...)
 	sortStatus(all)
 	return all, err
+}
+
+// keepNamed removes from a document the guests that neither have a name or UUID there, nor have been found by it.
+func keepNamed(d policy.Document, guest string, found api.ClusterGuests) {
+	filter := api.GuestFilter{Guest: guest}
+	maps.DeleteFunc(d.Guests, func(uuid string, g policy.Guest) bool {
+		return !filter.Names(g.Name, uuid) && !slices.ContainsFunc(found.Guests, func(c api.ClusterGuest) bool { return c.UUID == uuid })
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/memo"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/disk/capacity"
@@ -25,18 +26,27 @@ var (
 	peerTimeout = 15 * time.Second
 )
 
+// Volumes is the part of status.Reporter that lists volumes.
+type Volumes interface {
+	Volumes(ctx context.Context, vg string) ([]api.Volume, error)
+	BriefVolumes(ctx context.Context, vg, uuid string) ([]api.Volume, error)
+	DriveVolumes(ctx context.Context, drives []api.GuestDrive) (map[string]api.Volume, error)
+}
+
 // Cluster implements server.Overview. The functions answer the routes of the same names.
 type Cluster struct {
 	Ports
 	Registry Registry
 	Guests   func(context.Context) (api.ClusterGuests, error)
-	Volumes  func(ctx context.Context, vg string) ([]api.Volume, error)
+	Volumes  Volumes
 	Groups   func() []capacity.Group // as of the last listings
 	Meters   Meters
 	// Started, if set, returns when a guest that runs here was started on whichever host, or the zero time.
 	Started func(running.Guest) time.Time
 
 	failed sync.Map // has the time of the last query for the load of each host, if it has failed
+
+	comparisons memo.Cache[comparison] // by status file and definition
 }
 
 // PeerRoutes answers the same queries of other hosts.

@@ -24,15 +24,25 @@ type users struct {
 	missing string
 }
 
-// VolumesWithPurposes answers api.RouteVolumes with purposes=true.
-func (c *Cluster) VolumesWithPurposes(ctx context.Context, vg string) ([]api.Volume, error) {
-	all, _, err := c.withPurposes(view.Ensure(ctx), vg)
+// SelectVolumes answers api.RouteVolumes.
+func (c *Cluster) SelectVolumes(ctx context.Context, f api.VolumeFilter) ([]api.Volume, error) {
+	if !f.Purposes {
+		return c.volumes(ctx, f)
+	}
+	all, _, err := c.withPurposes(view.Ensure(ctx), f)
 	return all, err
 }
 
-// withPurposes lists the volumes of one VG or of all. It also returns why some purposes are unknown, if they may be.
-func (c *Cluster) withPurposes(ctx context.Context, vg string) (_ []api.Volume, missing string, _ error) {
-	all, err := c.Volumes(ctx, vg)
+func (c *Cluster) volumes(ctx context.Context, f api.VolumeFilter) ([]api.Volume, error) {
+	if f.Brief || f.GuestUUID != "" {
+		return c.Volumes.BriefVolumes(ctx, f.VG, f.GuestUUID)
+	}
+	return c.Volumes.Volumes(ctx, f.VG)
+}
+
+// withPurposes lists volumes. It also returns why some purposes are unknown, if they may be.
+func (c *Cluster) withPurposes(ctx context.Context, f api.VolumeFilter) (_ []api.Volume, missing string, _ error) {
+	all, err := c.volumes(ctx, f)
 	if err != nil {
 		return nil, "", err
 	}

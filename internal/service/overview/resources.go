@@ -34,18 +34,20 @@ type resourcesQuery struct {
 }
 
 // Resources answers api.RouteGuestResources. The host with the current copy of a guest describes it.
-func (c *Cluster) Resources(ctx context.Context, guest string) ([]api.GuestResources, error) {
+func (c *Cluster) Resources(ctx context.Context, guest string, tags ...string) ([]api.GuestResources, error) {
 	ctx = view.Ensure(ctx)
 	current, err := c.Lookup.CurrentCopies(ctx, guest)
 	if err != nil {
 		return nil, err
 	}
+	filter := api.GuestFilter{Tags: tags}
+	current = slices.DeleteFunc(current, func(g lookup.Copy) bool { return !filter.Admits(g.Name, g.UUID, g.Tags) })
 	all := c.describeAll(ctx, current, false)
-	listing, unlisted := c.Volumes(ctx, "")
-	volumes := map[string]api.Volume{}
-	for _, v := range listing {
-		volumes[v.Name] = v
+	var drives []api.GuestDrive
+	for _, r := range all {
+		drives = append(drives, r.Drives...)
 	}
+	volumes, unlisted := c.Volumes.DriveVolumes(ctx, drives)
 	for i, r := range all {
 		all[i].Problem = cmp.Or(r.Problem, problem(unlisted))
 		for j := range r.Drives {
@@ -111,8 +113,15 @@ func measure(d *api.GuestDrive, uuid string, volumes map[string]api.Volume) {
 func (c *Cluster) localResources(ctx context.Context, _ string, q resourcesQuery) (map[string]api.GuestResources, error) {
 	ctx, cancel := context.WithTimeout(ctx, addressTimeout)
 	defer cancel()
-	here, described := c.Lookup.Frozen(), make([]api.GuestResources, len(q.Names))
-	guests, err := c.Lookup.Guests.Observe()
+	described := make([]api.GuestResources, len(q.Names))
+	here := c.Lookup.Host
+	var selection lookup.Query
+	if len(q.Names) == 1 {
+		selection.Name = q.Names[0]
+	} else {
+		here = here.Frozen()
+	}
+	guests, err := here.Observe(selection)
 	if err != nil {
 		return nil, err
 	}
@@ -125,8 +134,9 @@ func (c *Cluster) localResources(ctx context.Context, _ string, q resourcesQuery
 			continue
 		}
 		if described[i] = c.describe(dom); running && !q.Brief {
-			described[i].MACs = c.macsOf(guests.ByUUID[dom.UUID].XML)
-			described[i].Pending = c.pendingOf(name, guests.ByUUID[dom.UUID].XML)
+			compared := c.compare(name, guests.ByUUID[dom.UUID].XML)
+			described[i].MACs = compared.macs
+			described[i].Pending = compared.pending
 			if c.Started != nil {
 				described[i].RunningSince = c.Started(guests.ByUUID[dom.UUID])
 			}
@@ -143,13 +153,25 @@ func (c *Cluster) localResources(ctx context.Context, _ string, q resourcesQuery
 	return all, err
 }
 
-// pendingOf compares the status file of a guest with its definition. A transient guest has none.
-func (c *Cluster) pendingOf(name string, status []byte) []string {
+// comparison is what the status file and the definition of a running guest tell. It must not be modified.
+type comparison struct{ macs, pending []string }
+
+// compare parses the files of a running guest if they have changed. A transient guest has no definition.
+func (c *Cluster) compare(name string, status []byte) comparison {
 	definition, err := c.Lookup.Document(name)
 	if err != nil {
 		c.Log.Debug("cannot read the definition of a guest", "err", err)
-		return nil
+		return comparison{macs: c.macsOf(status)}
 	}
+	//nolint:errcheck // the function returns none
+	compared, _ := c.comparisons.Parse(slices.Concat(status, definition), func([]byte) (comparison, error) {
+		return comparison{c.macsOf(status), c.pendingOf(status, definition)}, nil
+	})
+	return compared
+}
+
+// pendingOf returns the settings of a definition that the running guest lacks.
+func (c *Cluster) pendingOf(status, definition []byte) []string {
 	pending, err := domainedit.Differences(status, definition)
 	if err != nil {
 		c.Log.Debug("cannot compare a guest with its definition", "err", err)

@@ -15,7 +15,7 @@ import (
 // Space answers api.RouteSpace.
 func (c *Cluster) Space(ctx context.Context) ([]api.VGSpace, error) {
 	ctx = view.Ensure(ctx)
-	volumes, missing, err := c.withPurposes(ctx, "")
+	volumes, missing, err := c.withPurposes(ctx, api.VolumeFilter{})
 	if err != nil {
 		return nil, err
 	}

@@ -67,7 +67,7 @@ func rolesOfRoutes() map[string]string {
 			GET /v1/guests, GET /v1/guests/addresses, GET /v1/guests/directory, GET /v1/guests/settings, GET /v1/ha,
 			GET /v1/hosts, GET /v1/locks, GET /v1/locks/show, GET /v1/locks/stale, GET /v1/locks/where,
 			GET /v1/openapi.yaml, GET /v1/peers, GET /v1/selftest, GET /v1/snapshots, GET /v1/space, GET /v1/status,
-			GET /v1/version, GET /v1/vgs, GET /v1/volumes, GET /v1/volumes/show`,
+			GET /v1/version, GET /v1/vgs, GET /v1/volumes, GET /v1/volumes/show, GET /v1/cluster/guests/show`,
 		forNoDelegate: `GET /v1/backup/remotes, GET /v1/backups, GET /v1/check, GET /v1/check/alarms, GET /v1/cluster/commands,
 			GET /v1/handoff, GET /v1/hooks, GET /v1/hosts/history, GET /v1/notify, POST /v1/alarms/silence, POST /v1/alarms/unsilence,
 			POST /v1/backup/files/check, POST /v1/backup/files/close, POST /v1/backup/files/extract,

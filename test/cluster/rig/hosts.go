@@ -78,7 +78,7 @@ func (r *Rig) HAStatus(h *cluster.Host) api.ClusterGuest {
 	survey := func(ctx context.Context, hosts []string, guests ...placement.Guest) placement.Survey {
 		return h.Node().Deps().Placement().Survey(ctx, h.Node().Peers, hosts, guests...)
 	}
-	return ha.Overview(ctx, h.Node().Registry, api.GuestDirectory{}, survey).Guests[0]
+	return ha.Overview(ctx, h.Node().Registry, api.GuestDirectory{}, survey, ha.Scope{}).Guests[0]
 }
 
 // AddDeadHost adds kvm-x, which has joined the lockspaces, and left them again.
