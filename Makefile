@@ -13,6 +13,7 @@
 # make e2e-core   Run the scenarios of CI on container hosts with Debian 12 and 13 (as root)
 # make e2e-SUITE  Run one end-to-end suite, such as e2e-smoke; e2e-emulated runs those that need emulated hosts
 # make bench      Measure overhead, concurrent starts and memory on fakes; bench-io measures QEMU's block layer
+# make scale         Run a cluster of the largest supported size on simulated hosts
 # make bench-growth  Measure how the processor time of commands grows with the number of guests
 #
 # The files in tools/make define the targets for tests, checks, packages and the Cockpit page, and describe their variables.

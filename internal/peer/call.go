@@ -18,8 +18,8 @@ import (
 	"virtlvm/internal/peer/relay"
 )
 
-// maxAnswer limits a response. It is far larger than the volume list of any guest.
-const maxAnswer = 4 << 20
+// maxAnswer limits a response as a request is limited. Those that describe every guest of a host take about 1 KiB for each.
+const maxAnswer = api.MaxPeerRequest
 
 // RemoteError is an error returned by a remote daemon, with its original kind.
 type RemoteError struct {

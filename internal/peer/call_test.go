@@ -115,7 +115,7 @@ func TestCutConnections(t *testing.T) {
 		"by a huge answer": {func(conn net.Conn, r *bufio.Reader) {
 			readAll(r)
 			_, _ = fmt.Fprintf(conn, "HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n{", 1<<40)
-		}, "the response is larger than 4 MiB"},
+		}, "the response is larger than 32 MiB"},
 		"by an endless answer": {func(conn net.Conn, r *bufio.Reader) {
 			readAll(r)
 			_, _ = io.WriteString(conn, "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n")
@@ -125,7 +125,7 @@ func TestCutConnections(t *testing.T) {
 					return
 				}
 			}
-		}, "the response is larger than 4 MiB"},
+		}, "the response is larger than 32 MiB"},
 		"by endless headers": {func(conn net.Conn, r *bufio.Reader) {
 			readAll(r)
 			_, _ = io.WriteString(conn, "HTTP/1.1 200 OK\r\n")

@@ -58,6 +58,7 @@ func longSteps() []group {
 		step("hostile", "make hostile SEQUENCES=100"),
 		step("remedies", "make remedies SEQUENCES=100"),
 		step("disks", "go test -vet=off -count=1 ./test/cluster/random -run TestDiskProperty -disk.seed $SEED -disk.runs 20 -disk.steps 100"),
+		step("scale", "make scale"),
 		step("mutants", "make mutants"),
 		step("fuzz", "make fuzz FUZZTIME=20s"),
 	}

@@ -92,6 +92,11 @@ bench: setup
 bench-growth: test-tools
 	$(GO) test -count=1 -vet=off -timeout 3h -v -run '^TestGrowth$$' ./test/cluster/growth -growth $(GROWTHFLAGS)
 
+# SCALEFLAGS='-scale.hosts=4 -scale.guests=40' tries a smaller cluster.
+.PHONY: scale
+scale: test-tools
+	$(GO) test -count=1 -vet=off -timeout 12h -v -run '^TestScale$$' ./test/cluster/growth -scale $(SCALEFLAGS)
+
 # Needs 3 GiB in TMPDIR, on a file system with sparse files of 10 TiB.
 .PHONY: bench-io
 bench-io: test-tools

@@ -4,6 +4,7 @@ package alarm
 const (
 	SpaceRemedy    = "see what can be freed with 'virtlvm vg space {vg}', or add a LUN with 'virtlvm vg extend {vg} DEVICE'"
 	MetadataRemedy = "delete volumes or snapshots, or see 'Enlarge the metadata area' in /usr/share/doc/virtlvm/how-to/change-storage.md"
+	VolumesRemedy  = "move guests to another volume group; see 'Add a volume group' in /usr/share/doc/virtlvm/how-to/change-storage.md"
 )
 
 // The remedies for a VG that has vanished. A host that sees none cannot name it.
@@ -100,6 +101,10 @@ var (
 	MetadataFull = declare(Type{
 		Key: "metadata/{vg}", Cause: "metadata-full", Severity: critical, Shared: true,
 		Title: "the LVM metadata area of volume group {vg} is nearly full", Remedy: MetadataRemedy,
+	})
+	ManyVolumes = declare(Type{
+		Key: "volumes/{vg}", Cause: "many-volumes", Severity: warning, Shared: true,
+		Title: "volume group {vg} has too many volumes", Remedy: VolumesRemedy,
 	})
 	Records = declare(Type{
 		Key: "problem/{host}/records-of-{vg}", Cause: "records-unreadable", Severity: critical, Follows: true, Reboot: true,

@@ -3,11 +3,16 @@ package memo
 
 import (
 	"crypto/sha256"
+	"slices"
 	"sync"
 )
 
-// generationSize is the number of texts after which a Cache begins to forget those that were not used again.
-const generationSize = 512
+// generationSize is the number of texts after which a Cache begins to forget those that were not used again. If it is asked for one
+// that it has forgotten, as in a large cluster, that number doubles, up to maxGeneration.
+const (
+	generationSize = 512
+	maxGeneration  = 8192
+)
 
 type digest = [sha256.Size]byte
 
@@ -15,6 +20,9 @@ type digest = [sha256.Size]byte
 type Cache[T any] struct {
 	mu                sync.Mutex
 	current, previous map[digest]T
+	// forgotten has one text of each of the latest generations that were dropped, and extra is the growth of a generation.
+	forgotten []digest
+	extra     int
 }
 
 // Parse returns the result of parse for a text. Errors are not kept. Callers must not modify a result.
@@ -35,10 +43,26 @@ func (c *Cache[T]) Parse(text []byte, parse func([]byte) (T, error)) (T, error) 
 			return value, err
 		}
 	}
-	if c.current == nil || len(c.current) == generationSize {
+	if i := slices.Index(c.forgotten, key); i >= 0 {
+		c.forgotten = slices.Delete(c.forgotten, i, i+1)
+		c.extra = min(2*(generationSize+c.extra), maxGeneration) - generationSize
+	}
+	if c.current == nil || len(c.current) >= generationSize+c.extra {
+		c.noteForgotten()
 		c.previous = c.current
 		c.current = map[digest]T{}
 	}
 	c.current[key] = value
 	return value, nil
+}
+
+// noteForgotten keeps a sample of the generation that is about to be dropped.
+func (c *Cache[T]) noteForgotten() {
+	const samples = maxGeneration / generationSize
+	for key := range c.previous {
+		if _, isKept := c.current[key]; !isKept {
+			c.forgotten = append(c.forgotten[max(0, len(c.forgotten)-samples):], key)
+			return
+		}
+	}
 }

@@ -41,3 +41,20 @@ func TestNilCacheParsesEachTime(t *testing.T) {
 	assert.Equal(t, 1, *second)
 	assert.NotSame(t, first, second)
 }
+
+func TestCacheGrowsForTextsThatRecur(t *testing.T) {
+	const texts, rounds = 3000, 5
+	var c Cache[*int]
+	parses := 0
+	for range rounds {
+		parses = 0
+		for n := range texts {
+			_, err := c.Parse([]byte(strconv.Itoa(n)), func(text []byte) (*int, error) {
+				parses++
+				return parseNumber(text)
+			})
+			require.NoError(t, err)
+		}
+	}
+	assert.Zero(t, parses, "in the last round")
+}

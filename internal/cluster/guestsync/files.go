@@ -22,7 +22,7 @@ import (
 // files reads this host's copies of definitions and state.
 type files struct {
 	dir      string // of the definitions
-	all      func() ([]*domain.Domain, error)
+	defined  lookup.Host
 	saved    string // directory of managed-save images
 	resolver *domain.Resolver
 	host     string
@@ -81,8 +81,7 @@ func (f *files) watch(uuid string, paths []string) {
 
 // search looks for a guest among all definitions. Like readFile, it does not locate the state.
 func (f *files) search(uuid, name string) (localCopy, error) {
-	here := lookup.Host{Name: f.host, Definitions: f.all}
-	dom, err := here.Definition(name, uuid)
+	dom, err := f.defined.Definition(name, uuid)
 	if dom == nil {
 		return localCopy{}, err
 	}

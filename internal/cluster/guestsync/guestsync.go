@@ -46,6 +46,7 @@ import (
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/definition"
+	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/cluster/statesync"
@@ -77,9 +78,10 @@ type Options struct {
 	Definitions string // libvirt's directory
 	// Defined reads the definitions in that directory.
 	Defined func() ([]*domain.Domain, error)
-	Saved   string // libvirt's directory of managed-save images; by default the usual one
-	State   string // virtlvm's state directory
-	Dir     string // for this host's notes and copies of conflicting definitions
+	Select  func(name, uuid string) ([]*domain.Domain, error) // optional; see lookup.Shortcuts
+	Saved   string                                            // libvirt's directory of managed-save images; by default the usual one
+	State   string                                            // virtlvm's state directory
+	Dir     string                                            // for this host's notes and copies of conflicting definitions
 	// Watchdog returns an error unless this host is reset when it loses its leases.
 	Watchdog func(context.Context) error
 	// RequireWatchdog returns an error if this host must not run guests for lack of a watchdog.
@@ -165,7 +167,7 @@ func New(e *engine.Engine, o Options) *Registry {
 		former:      &notes{dir: filepath.Join(o.Dir, "former")},
 		files: &files{
 			dir:      o.Definitions,
-			all:      o.Defined,
+			defined:  lookup.Host{Name: e.Host, Definitions: o.Defined, Shortcuts: lookup.Shortcuts{Definitions: o.Select}},
 			saved:    cmp.Or(o.Saved, o.Resolver.Root+gueststate.LibvirtDir+"/qemu/save"),
 			resolver: o.Resolver,
 			host:     e.Host,

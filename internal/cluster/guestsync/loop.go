@@ -35,13 +35,19 @@ func (r *Registry) Run(ctx context.Context, interval time.Duration) {
 	var lastScan time.Duration // uptime; 0 requests a scan
 	var lastHandover time.Duration
 	var lastFingerprint string
+	var turn int
 	for ctx.Err() == nil {
 		pause := r.scanInterval(interval)
 		if lastScan == 0 || r.engine.Uptime()-lastScan >= pause {
+			selects := everyRecord
+			if lastScan != 0 && r.complete.Load() { // otherwise this host may have missed many changes
+				turn++
+				selects = inRotation(r.engine.Host, len(r.Entries()), turn)
+			}
 			lastScan = r.engine.Uptime()
 			workers.Go(ctx, "scan", func(ctx context.Context) {
 				defer task.Begin(ctx)()
-				r.Rescan(ctx)
+				r.rescan(ctx, selects)
 			})
 			lastHandover = 0
 		}

@@ -113,5 +113,5 @@ func (r *Registry) traceRecord(ctx context.Context, uuid, from string) error {
 		}
 	})
 	r.logFailure(uuid, err)
-	return r.scan(ctx, volume.VG, nil)
+	return r.scan(ctx, volume.VG, nil, everyRecord)
 }

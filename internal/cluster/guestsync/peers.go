@@ -68,7 +68,7 @@ func (r *Registry) answerSync(ctx context.Context, peer string, request syncRequ
 	listed, _ := r.engine.Catalog.CachedRecord(request.UUID)
 	peerOverruled := listed.HasTag(model.TagOverruled + peer) // its edits count again once it has removed the tag
 	if request.Scan || peerOverruled || r.memory(request.UUID).entry.Guest == nil {
-		r.Scan(ctx, request.VG)
+		r.scanFor(ctx, recordOf(request.UUID), request.VG)
 	} else {
 		r.reread(ctx, request.UUID)
 	}

@@ -63,7 +63,7 @@ func (r *Registry) spreadRegistration(ctx context.Context, uuid, vg string) erro
 		missed <- r.notify(notifyCtx, vg, syncRequest{UUID: uuid, Scan: true})
 	}()
 
-	r.Scan(ctx, vg)
+	r.scanFor(ctx, recordOf(uuid), vg)
 	err := r.Refresh(ctx, uuid)
 	warnHosts(ctx, <-missed, "does not have its definition yet")
 	return err

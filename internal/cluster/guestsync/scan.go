@@ -11,16 +11,22 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/inventory"
 )
 
 // Scan lists the records in VGs and reads those that have changed. It reports whether it could list them all.
 func (r *Registry) Scan(ctx context.Context, vgs ...string) (complete bool) {
+	return r.scanFor(ctx, everyRecord, vgs...)
+}
+
+// scanFor is Scan, but of the records that it has read before, it looks only at the selected ones.
+func (r *Registry) scanFor(ctx context.Context, selects selection, vgs ...string) (complete bool) {
 	ctx = view.ForDecision(ctx)
 	complete = true
 	for _, vg := range vgs {
 		known := r.knownIn(vg)
-		err := r.scan(view.Ensure(ctx), vg, known)
+		err := r.scan(view.Ensure(ctx), vg, known, selects)
 		if err != nil {
 			complete = false
 		}
@@ -54,7 +60,7 @@ func (r *Registry) knownIn(vg string) []string {
 }
 
 // scan lists and reads the records in a VG. Of the known guests, it traces those whose records have left the VG.
-func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
+func (r *Registry) scan(ctx context.Context, vg string, known []string, selects selection) error {
 	forgetsBefore := r.forgets.Load()
 	listing, err := r.listLocked(ctx, vg, known)
 	if err != nil {
@@ -75,7 +81,7 @@ func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
 		if err := r.rememberRecords(ctx, vg, found, forgetsBefore); err != nil {
 			return err
 		}
-		if err := r.Reread(ctx, vg); err != nil {
+		if err := r.rereadAll(ctx, r.selected(vg, selects)); err != nil {
 			return err
 		}
 	}
@@ -193,20 +199,19 @@ func (r *Registry) needsReview(run registration.Run, self registration.Host) boo
 // respond.
 func (r *Registry) Reread(ctx context.Context, vg string, uuids ...string) error {
 	if len(uuids) == 0 {
-		for _, entry := range r.Entries() {
-			if entry.Volume.VG == vg {
-				uuids = append(uuids, entry.UUID)
-			}
-		}
+		uuids = r.selected(vg, everyRecord)
 	}
+	return r.rereadAll(ctx, uuids)
+}
 
-	for _, uuid := range uuids {
-		r.reread(ctx, uuid)
-		if err := r.memory(uuid).entry.Err; errors.Is(err, context.DeadlineExceeded) {
+func (r *Registry) rereadAll(ctx context.Context, uuids []string) error {
+	return env.ReadEach(len(uuids), func(i int) error {
+		r.reread(ctx, uuids[i])
+		if err := r.memory(uuids[i]).entry.Err; errors.Is(err, context.DeadlineExceeded) {
 			return err
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // reread reads a listed record if it has changed, or if its last read has failed. An error becomes part of the guest's entry.
@@ -234,9 +239,14 @@ func (r *Registry) reread(ctx context.Context, uuid string) {
 }
 
 // Rescan reads all records again, and applies the notices and the ended registrations that this host has missed.
-func (r *Registry) Rescan(ctx context.Context) {
+func (r *Registry) Rescan(ctx context.Context) { r.rescan(ctx, everyRecord) }
+
+// RescanFor is Rescan for a caller that needs only the guests with a name or a UUID.
+func (r *Registry) RescanFor(ctx context.Context, guest string) { r.rescan(ctx, recordOf(guest)) }
+
+func (r *Registry) rescan(ctx context.Context, selects selection) {
 	ctx = view.ForDecision(ctx)
-	r.complete.Store(r.Scan(ctx, r.engine.Scope.KnownVGs()...))
+	r.complete.Store(r.scanFor(ctx, selects, r.engine.Scope.KnownVGs()...))
 	r.applyNotices(ctx)
 	r.applyEndings(ctx)
 }

@@ -98,8 +98,12 @@ func (r *Registry) askEnding(ctx context.Context, uuid, id string) string {
 
 // applyEndings catches up with registrations that have ended without this host being told.
 func (r *Registry) applyEndings(ctx context.Context) {
+	surveyed := r.engine.Scope.VGs() != nil
+	present := r.engine.Scope.KnownVGs()
 	for uuid, vg := range r.notes.all() {
-		r.forgetOrReportStranded(ctx, uuid, vg)
+		if surveyed && !slices.Contains(present, vg) {
+			r.forgetOrReportStranded(ctx, uuid, vg)
+		}
 	}
 	for _, uuid := range slices.Sorted(maps.Keys(r.former.all())) {
 		r.withdrawIfDue(ctx, uuid)
@@ -110,8 +114,7 @@ func (r *Registry) applyEndings(ctx context.Context) {
 // forgetOrReportStranded handles a guest if the VG of its record has disappeared. It forgets the guest if another host knows that
 // the registration has ended, and otherwise raises an alarm.
 func (r *Registry) forgetOrReportStranded(ctx context.Context, uuid, vg string) {
-	surveyed := r.engine.Scope.VGs() != nil
-	if !surveyed || slices.Contains(r.engine.Scope.KnownVGs(), vg) || r.Stranded(ctx, uuid) == "" {
+	if r.Stranded(ctx, uuid) == "" {
 		return
 	}
 	if r.askEnding(ctx, uuid, r.notes.get(uuid).ID) != endingUnknown {

@@ -22,9 +22,11 @@ type Query struct {
 	Refresh bool `json:"refresh,omitempty"`
 	// Brief lets other hosts omit their idle copies of registered guests, which every host has.
 	Brief bool `json:"brief,omitempty"`
+	// Bare lets each host omit what it must read further files for: the digest, the disks, the state and the runs.
+	Bare bool `json:"bare,omitempty"`
 }
 
-func (q Query) all() bool { return q == Query{Brief: q.Brief} }
+func (q Query) all() bool { return q == Query{Brief: q.Brief, Bare: q.Bare} }
 
 // Selects reports whether the query is for a guest.
 func (q Query) Selects(name, uuid string) bool {
@@ -80,7 +82,11 @@ func (h Host) Copies(q Query) ([]Copy, error) {
 	byName := map[string]Copy{}
 	defined, err := h.SelectDefinitions(q)
 	for _, d := range defined {
-		if q.Selects(d.Name, d.UUID) {
+		switch {
+		case !q.Selects(d.Name, d.UUID):
+		case q.Bare:
+			byName[d.Name] = h.bareCopy(d)
+		default:
 			byName[d.Name] = h.describe(d, !q.all() && snap.Liveness(d.UUID, d.Name) == running.Gone)
 		}
 	}
@@ -114,8 +120,12 @@ func (h Host) Copies(q Query) ([]Copy, error) {
 	return all, err
 }
 
+func (h Host) bareCopy(d *domain.Domain) Copy {
+	return Copy{Host: h.Name, Name: d.Name, UUID: d.UUID, Defined: true, Saved: d.Saved, Tags: d.Tags}
+}
+
 func (h Host) describe(d *domain.Domain, withState bool) Copy {
-	c := Copy{Host: h.Name, Name: d.Name, UUID: d.UUID, Defined: true, Saved: d.Saved, Tags: d.Tags}
+	c := h.bareCopy(d)
 	run := h.Runs.Read(d.UUID)
 	c.LastRun = run.Time
 	c.Started = run.Started

@@ -86,7 +86,7 @@ func (e surveyingEngine) Status(ctx context.Context) api.Status {
 // PruneRuns forgets the runs of guests that this host no longer has.
 func (n *Node) PruneRuns() error {
 	here := n.Deps().Local()
-	copies, err := here.Copies(lookup.Query{})
+	copies, err := here.Copies(lookup.Query{Bare: true})
 	if err != nil {
 		return err
 	}

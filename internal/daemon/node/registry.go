@@ -32,6 +32,7 @@ func (n *Node) newRegistry(guests env.Guests) *guestsync.Registry {
 		Resolver:    n.Resolver,
 		Definitions: paths.Definitions,
 		Defined:     n.Definitions,
+		Select:      n.selectDefinitions,
 		Saved:       paths.ManagedSave,
 		State:       paths.StateDir,
 		Dir:         model.DirRegistry.Path(paths.StateDir),

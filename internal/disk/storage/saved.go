@@ -24,7 +24,7 @@ func (v Volume) CheckLockable(host string) error {
 			"locked the volume; use it with --host %s, or run %s",
 			v.Name(), u.Guest, u.Host, host, u.Host, api.AdviseOn(u.Host, "virsh managedsave-remove %s", u.Guest))
 	}
-	if saved {
+	if saved || v.Template() { // no guest can have written a template, so its clones need not search the records
 		return nil
 	}
 	if u, saved = (Volume{Uses: v.records().Registered}).SavedUse(); saved {

@@ -91,18 +91,34 @@ func (t *Table) Where(match func(model.Hold) bool) (all []model.Hold) {
 			all = append(all, h)
 		}
 	}
+	return sorted(all)
+}
+
+func sorted(all []model.Hold) []model.Hold {
 	slices.SortFunc(all, func(a, b model.Hold) int { return strings.Compare(a.Owner+a.Name, b.Owner+b.Name) })
 	return all
 }
 
+// withKeys is Where for a condition on the keys. It does not copy the other holds, and passes call it for each guest.
+func (t *Table) withKeys(match func(Key) bool) (all []model.Hold) {
+	t.View(func(s Set) {
+		for key := range s.holds {
+			if match(key) {
+				all = append(all, s.holds[key])
+			}
+		}
+	})
+	return sorted(all)
+}
+
 // HoldsOf returns the holds on a volume.
 func (t *Table) HoldsOf(id model.VolumeID) []model.Hold {
-	return t.Where(func(h model.Hold) bool { return h.Volume == id })
+	return t.withKeys(func(k Key) bool { return k.Volume == id })
 }
 
 // HoldsBy returns the holds of an owner.
 func (t *Table) HoldsBy(owner string) []model.Hold {
-	return t.Where(func(h model.Hold) bool { return h.Owner == owner })
+	return t.withKeys(func(k Key) bool { return k.Owner == owner })
 }
 
 // VGs returns the sorted names of the VGs in which an owner has holds. An empty owner matches all.

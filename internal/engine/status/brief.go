@@ -21,7 +21,7 @@ type listed struct {
 
 func (rp *Reporter) list(ctx context.Context, vg string) (listed, error) {
 	all := listed{byVG: map[string]map[string]model.Volume{}, byUUID: map[string]string{}}
-	vgs, err := rp.listedVGs(ctx, vg)
+	vgs, err := rp.Catalog.ScopedVGs(ctx, vg)
 	if err != nil {
 		return all, err
 	}

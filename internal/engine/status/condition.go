@@ -27,6 +27,7 @@ type Condition struct {
 	Started  bool // its lockspace
 	Volumes  []VolumeCondition
 	Space    capacity.Group
+	Count    int // of all its volumes
 }
 
 // VolumeCondition is a volume with its local state.
@@ -62,6 +63,7 @@ func (rp *Reporter) Conditions(ctx context.Context) ([]Condition, error) {
 				rp.identify(ctx, inv)
 			}
 			c.Unlocked, c.Space = inv.Unlocked, rp.Catalog.KnownSpace(vg)
+			c.Count = len(inv.ByName)
 			c.Volumes = rp.conditionsOf(inv, now)
 		}
 		if c.Err == nil && c.Managed {

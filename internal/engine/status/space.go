@@ -23,14 +23,15 @@ func (rp *Reporter) Spaces() (all []capacity.Group) {
 	return all
 }
 
-// SpaceAlarms reports the VGs that are low on space, without any I/O.
+// SpaceAlarms reports the VGs that are low on space or have too many volumes, without any I/O.
 func (rp *Reporter) SpaceAlarms() (all []api.Alarm) {
 	for _, g := range rp.Spaces() {
 		problem := g.Problem()
 		if problem != nil {
 			problem = g.Problem(rp.gains(g)...)
 		}
-		all = append(all, alarm.Render(rp.Host, problem, g.Metadata.Problem(g.Name))...)
+		crowded := capacity.ManyVolumes(g.Name, len(rp.Catalog.LastListing(g.Name).ByName))
+		all = append(all, alarm.Render(rp.Host, problem, g.Metadata.Problem(g.Name), crowded)...)
 	}
 	return all
 }

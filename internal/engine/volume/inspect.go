@@ -44,7 +44,7 @@ type Inspector struct {
 	Reported func(host string) ([]ReportedGuest, error)
 }
 
-// RecordSearch is record.Search.
+// RecordSearch is record.Searcher.Search.
 type RecordSearch func(
 	ctx context.Context, c *inventory.Catalog, s *storage.Scanner, all, vols []model.Volume, owners []string, live func() []string,
 ) []storage.Records

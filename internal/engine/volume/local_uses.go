@@ -65,7 +65,7 @@ func (ins *Inspector) readLocalGuests() ([]localGuest, error) {
 	for _, uuid := range slices.Sorted(maps.Keys(observed.ByUUID)) {
 		g := observed.ByUUID[uuid]
 		// The locks of a guest protect its volumes even if its status file is unreadable.
-		if d, err := domain.ParseStatus(g.XML); err == nil && g.Alive != running.Gone {
+		if d, err := domain.ParseStatusCached(g.XML); err == nil && g.Alive != running.Gone {
 			all = append(all, localGuest{config: d, isRunning: true})
 		}
 	}

@@ -37,6 +37,10 @@ type fileVersion struct {
 
 // Read parses only the files that have changed. The images of the disks are shared, and must not be modified.
 func (c *Definitions) Read(dir string) ([]*Domain, error) {
+	return c.read(dir, func(*Domain) bool { return true })
+}
+
+func (c *Definitions) read(dir string, selects func(*Domain) bool) ([]*Domain, error) {
 	stamp := dirstamp.Take(dir)
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -49,16 +53,19 @@ func (c *Definitions) Read(dir string) ([]*Domain, error) {
 	next := &definitionListing{stamp: stamp, parsed: make(map[fileVersion]*Domain, len(entries)), files: map[string][]string{}}
 	earlier := cmp.Or(c.last.Load(), next)
 	settled := dirstamp.Settled()
+	prefix := filepath.Clean(dir) + "/"
 	for _, e := range entries {
 		if e.IsDir() || !strings.HasSuffix(e.Name(), ".xml") {
 			continue
 		}
-		d, version := earlier.load(filepath.Join(dir, e.Name()))
+		d, version := earlier.load(prefix + e.Name())
 		if d.Err == nil && version != (fileVersion{}) && version.changed < settled {
 			next.parsed[version] = d
 		}
 		next.note(e.Name(), d)
-		all = appendCopy(all, d)
+		if selects(d) {
+			all = appendCopy(all, d)
+		}
 	}
 	c.last.Store(next)
 	return all, nil
@@ -69,8 +76,7 @@ func (c *Definitions) Read(dir string) ([]*Domain, error) {
 func (c *Definitions) Select(dir, name, uuid string) ([]*Domain, error) {
 	last := c.last.Load()
 	if last == nil || !last.stamp.IsCurrent(dir) {
-		all, err := c.Read(dir)
-		return slices.DeleteFunc(all, func(d *Domain) bool { return d.Err == nil && d.Name != name && d.UUID != uuid }), err
+		return c.read(dir, func(d *Domain) bool { return d.Err != nil || d.Name == name || d.UUID == uuid })
 	}
 	files := slices.Concat(last.files[name], last.files[uuid], last.unreadable)
 	slices.Sort(files)

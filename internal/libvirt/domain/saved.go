@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 )
 
 // IsSaved reports whether a guest has a managed save image, NAME.save in libvirt's save directory
@@ -21,7 +22,7 @@ func IsSaved(dir, guest string) (bool, error) {
 
 // MarkSaved marks the guests that have a managed save image.
 func MarkSaved(guests []*Domain, dir string) (err error) {
-	for _, d := range guests {
+	for _, d := range possiblySaved(guests, dir) {
 		if d.Saved, err = IsSaved(dir, d.Name); err != nil {
 			return err
 		}
@@ -30,4 +31,21 @@ func MarkSaved(guests []*Domain, dir string) (err error) {
 		}
 	}
 	return nil
+}
+
+// possiblySaved omits the guests without an image, if listing the directory is faster than looking for each.
+func possiblySaved(guests []*Domain, dir string) []*Domain {
+	const few = 4
+	if len(guests) <= few {
+		return guests
+	}
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return guests
+	}
+	files := map[string]bool{}
+	for _, e := range entries {
+		files[e.Name()] = true
+	}
+	return slices.DeleteFunc(slices.Clone(guests), func(d *Domain) bool { return !d.Saved && !files[d.Name+".save"] })
 }

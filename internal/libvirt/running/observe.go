@@ -85,15 +85,12 @@ func (o *Observer) pass() (Snapshot, error) {
 		return Snapshot{}, err
 	}
 	o.forget(names)
+	settled := dirstamp.Settled()
 	for _, name := range names {
 		path := filepath.Join(o.dir, name+statusSuffix)
-		doc, err := readStatus(path)
+		g, err := o.load(name, path, settled)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
-		}
-		var g Guest
-		if err == nil {
-			g, err = o.parsed(name, doc)
 		}
 		if err == nil && g.Name != name {
 			err = fmt.Errorf("%w: the guest name does not match the file name", errShape)

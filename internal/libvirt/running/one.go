@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"path/filepath"
 	"slices"
+
+	"virtlvm/internal/base/dirstamp"
 )
 
 // ObserveGuest is Observe for a caller that asks only about the guests with a name or a UUID, either of which may be empty. The result
@@ -60,12 +62,8 @@ func (o *Observer) knowsAllFiles() bool {
 
 // stillRuns reports whether a guest has the same status file and the same live process as before.
 func (o *Observer) stillRuns(was Guest) bool {
-	doc, err := readStatus(filepath.Join(o.dir, was.Name+statusSuffix))
-	if err != nil || was.Alive != Alive || !bytes.Equal(doc, was.XML) {
-		return false
-	}
-	g, err := o.parsed(was.Name, doc)
-	if err != nil {
+	g, err := o.load(was.Name, filepath.Join(o.dir, was.Name+statusSuffix), dirstamp.Settled())
+	if err != nil || was.Alive != Alive || !bytes.Equal(g.XML, was.XML) {
 		return false
 	}
 	o.checkProcess(&g, was)

@@ -3,10 +3,10 @@ package running
 import (
 	"bytes"
 	"errors"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -162,13 +162,36 @@ func readStat(path string) (procStat, error) {
 	return s, errors.Join(errFlags, errStart, errUser, errSystem)
 }
 
-func readLimited(path string, limit int64) ([]byte, error) {
-	f, err := os.Open(path)
+// readLimited reads the beginning of a file. Each observation calls it for every guest, and package os needs twice the system calls.
+func readLimited(path string, limit int) ([]byte, error) {
+	fd, err := uninterrupted(func() (int, error) { return unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0) })
 	if err != nil {
-		return nil, err
+		return nil, &fs.PathError{Op: "open", Path: path, Err: err}
 	}
-	defer func() { _ = f.Close() }()
-	return io.ReadAll(io.LimitReader(f, limit))
+	defer func() { _ = unix.Close(fd) }()
+	var text []byte
+	for len(text) < limit {
+		text = slices.Grow(text, bytes.MinRead)
+		n, err := uninterrupted(func() (int, error) { return unix.Read(fd, text[len(text):min(cap(text), limit)]) })
+		if err != nil {
+			return nil, &fs.PathError{Op: "read", Path: path, Err: err}
+		}
+		if n == 0 {
+			break
+		}
+		text = text[:len(text)+n]
+	}
+	return text, nil
+}
+
+// uninterrupted repeats a system call that a signal has interrupted.
+func uninterrupted(call func() (int, error)) (int, error) {
+	for {
+		n, err := call()
+		if !errors.Is(err, unix.EINTR) {
+			return n, err
+		}
+	}
 }
 
 // noProcess reports whether an error under /proc means that the process does not exist.

@@ -53,3 +53,21 @@ func checkMetadata(f *Facts) Result {
 	}
 	return found.result("%s", join(fine, "; "))
 }
+
+func checkVolumeCount(f *Facts) Result {
+	var found findings
+	var fine []string
+	for _, c := range f.managed() {
+		switch problem := capacity.ManyVolumes(c.VG.Name, c.Count); {
+		case c.Err != nil, f.VGs.Err != nil:
+		case problem != nil:
+			found.warn(alarm.VolumesRemedy, "%s", problem.Condition())
+		default:
+			fine = append(fine, fmt.Sprintf("%s: %d of %d", c.VG.Name, c.Count, capacity.MaxVolumes))
+		}
+	}
+	if len(fine)+len(found.details) == 0 {
+		return skip("no managed volume group can be read")
+	}
+	return found.result("%s", join(fine, "; "))
+}

@@ -164,6 +164,9 @@ func rows() []row {
 		{"lvm.metadata", "reserved", metadata(mib, 45000), f, "are refused", "Enlarge the metadata area"},
 		{"lvm.metadata", "beyond the buffer", metadata(128*mib, 59*mib), w, "can process only 8.00 MiB", "io_memory_size"},
 		{"lvm.metadata", "unlisted", func(f *Facts) { f.VGs.Err = errBroken }, s, "", ""},
+		{"lvm.volumes", "at the limit", func(f *Facts) { f.san().Count = 2000 }, p, "vg_san: 2000 of 2000", ""},
+		{"lvm.volumes", "beyond it", func(f *Facts) { f.san().Count = 2001 }, w, "it has 2001", "Add a volume group"},
+		{"lvm.volumes", "unlisted", func(f *Facts) { f.VGs.Err = errBroken }, s, "", ""},
 		{"lvm.paths", "NVMe", func(f *Facts) { f.Paths.FailedNVMe = []string{"a path is connecting"} }, w, "is connecting", "nvme list-subsys"},
 
 		{"lvm.devices", "scan_lvs", func(f *Facts) { f.LVMConfig.Value["scan_lvs"] = "1" }, w, "LVM on this host scans guest volumes", "scan_lvs = 0"},

@@ -94,6 +94,10 @@ func All() []Check {
 				"90%, from which new volumes are refused. No volume can grow once the area is full.",
 			checkMetadata,
 		}, {
+			"lvm.volumes", groupLVM, "number of volumes",
+			"WARN if a volume group has more than 2,000 volumes. LVM rewrites all of their metadata for each change.",
+			checkVolumeCount,
+		}, {
 			"lvm.devices", groupLVM, "nested volume groups",
 			"If the host's LVM detects a volume group inside a guest disk, it keeps the volume open and can modify guest data.",
 			checkDevices,

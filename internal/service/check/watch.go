@@ -37,7 +37,7 @@ func coverages() map[string]coverage {
 		"lvm.lease_area": shared, "lvm.capacity": by(alarm.SpaceLow), "lvm.metadata": by(alarm.MetadataLow), "lvm.devices": full,
 		"lvm.paths": {repeated: true, by: alarm.PathFailed}, "lvm.queueing": full, "lvm.kill_command": full,
 		"lvm.drivers": full, "lvm.drbd": full, "lvm.rbd": full,
-		"lvm.missing_flag": by(alarm.Frozen), "lvm.sizes": by(alarm.LUNShort),
+		"lvm.missing_flag": by(alarm.Frozen), "lvm.sizes": by(alarm.LUNShort), "lvm.volumes": by(alarm.ManyVolumes),
 
 		"sanlock.daemon": quick, "sanlock.host_name": full, "sanlock.names": none,
 		"sanlock.watchdog": {repeated: true, quick: true, follows: "sanlock.renewal"},

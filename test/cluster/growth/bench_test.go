@@ -54,6 +54,7 @@ func lifeOfGuests(m meter) {
 	// Starts that wait for their turn in the CLI would stop the simulated clock.
 	m.changes("guest set --all --hosts kvm-a,kvm-b --cpu-weight 200", "ha enable --all", "access grant daemon --tag all --role operator",
 		"guest start --all --parallel 1")
+	m.idle()
 	m.queries("top --once", "guest stop --all --plan", "guest migrate --all kvm-b --plan",
 		"host drain kvm-a --plan", "cluster balance --plan")
 	m.changes("guest pause --all", "guest resume --all", "host drain kvm-a", "host restore kvm-a",
@@ -159,16 +160,31 @@ func (m meter) queries(lines ...string) {
 
 func (meter) skips(row string) bool { return regexp.MustCompile(*skipped).MatchString(row) }
 
+// idle measures the background tasks of both hosts.
+func (m meter) idle() {
+	const row = "idle for nine minutes"
+	if !m.skips(row) {
+		time.Sleep(15 * time.Minute) // after a boot, hosts look for late storage
+		m.note(row, m.costOf(row, func() { time.Sleep(9 * time.Minute) }))
+	}
+}
+
 func (m meter) measure(row, line string) cost {
+	return m.costOf(row, func() {
+		output, exitCode := m.run(strings.ReplaceAll(line, "DIR", m.sim.Dir))
+		assert.Zero(m, exitCode, "%s: %.500s", row, output)
+	})
+}
+
+func (m meter) costOf(row string, work func()) cost {
 	m.settle()
 	m.takePrograms()
 	runtime.GC()
 	defer m.profiler.record(fmt.Sprint(len(m.guests), " ", row))()
 
 	before := m.processorTime()
-	output, exitCode := m.run(strings.ReplaceAll(line, "DIR", m.sim.Dir))
+	work()
 	spent := m.processorTime() - before
-	assert.Zero(m, exitCode, "%s: %.500s", row, output)
 	return cost{spent, m.takePrograms()}
 }
 

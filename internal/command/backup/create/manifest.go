@@ -88,7 +88,7 @@ func (k backupCreate) describeCluster(ctx context.Context, stored policy.Documen
 	}
 	ctx, cancel := context.WithTimeout(ctx, censusTimeout)
 	defer cancel()
-	all, err := k.Lookup().Everywhere(ctx, lookup.Query{Brief: true})
+	all, err := k.Lookup().Everywhere(ctx, lookup.Query{Brief: true, Bare: true})
 	if err := cmp.Or(err, all.Err()); err != nil {
 		tolerate.Warn(ctx, "record the list of the cluster's guests in the backup", err)
 		return c

@@ -201,6 +201,7 @@ type Lockspaces interface {
 // Registry is the part of guestsync.Registry that commands use.
 type Registry interface {
 	MovingState(uuid string)
+	RescanFor(ctx context.Context, guest string)
 	definition.Registry
 	States() *guestsync.States
 	Registered(guest string) bool

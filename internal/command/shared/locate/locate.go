@@ -48,7 +48,7 @@ func (k Locator) SavedOn(ctx context.Context, name string, w lookup.Answers) []s
 	if len(hosts) == 0 && e.Guest.Run.SavedOn() == "" { // the hook reads the record again
 		return hosts
 	}
-	k.Registry.Rescan(ctx)
+	k.Registry.RescanFor(ctx, name)
 	e, _ = k.Registry.Lookup(name)
 	if e.Guest == nil || e.Guest.Run.Host.Name == "" {
 		return hosts

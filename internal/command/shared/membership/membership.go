@@ -67,7 +67,7 @@ func (p Plan) RecordVG() string {
 
 // FindRegistered returns a registered guest, whose record may be unreadable. For any other guest, the error is of kind not-found.
 func (k Base) FindRegistered(ctx context.Context, guest string) (registration.Entry, error) {
-	k.Registry.Rescan(ctx)
+	k.Registry.RescanFor(ctx, guest)
 	if entry, found := k.Registry.Lookup(guest); found {
 		return entry, nil
 	}
