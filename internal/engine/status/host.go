@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"virtlvm/internal/api"
@@ -50,8 +51,9 @@ type Reporter struct {
 	// Incidents, if set, reads the recent events from the log.
 	Incidents func(context.Context) ([]api.Incident, error)
 
-	used      sync.Map // by VG name: the used bytes of its thin volumes, by ID
-	estimates sync.Map // by VG name: the last result of reclaimable
+	used      sync.Map     // by VG name: the used bytes of its thin volumes, by ID
+	estimates sync.Map     // by VG name: the last result of reclaimable
+	surveys   atomic.Int64 // counts the calls of SurveySpace
 }
 
 // Status returns an overview of this host. It runs only lvmlockctl and, if guests are running, journalctl.

@@ -2,6 +2,7 @@ package status
 
 import (
 	"context"
+	"hash/crc32"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
@@ -9,6 +10,7 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/san/lvm"
 )
@@ -62,28 +64,59 @@ func (rp *Reporter) ThinVolumes(vg string) (all []api.Volume) {
 // SurveySpace rereads what Spaces and ThinVolumes report, which other hosts change too.
 func (rp *Reporter) SurveySpace(ctx context.Context) {
 	ctx = view.Ensure(ctx)
+	isDue := rp.dueForSurvey()
 	for _, g := range rp.Spaces() {
 		inv, err := rp.Catalog.List(ctx, g.Name)
 		if err != nil || inv == nil { // reconciliation reports an unreadable VG
 			continue
 		}
-		rp.measure(ctx, inv)
+		rp.measure(ctx, inv, isDue)
 		if rp.Catalog.KnownSpace(lvm.VG{Name: g.Name}).Problem() != nil { // only its alarm needs the estimates
 			rp.reclaimable(ctx, inv)
 		}
 	}
 }
 
-// measure records the used size of the thin volumes of a VG.
-func (rp *Reporter) measure(ctx context.Context, inv *inventory.Listing) {
+// measure records the used size of the thin volumes of a VG. Those that it has measured before and that are not due keep theirs.
+func (rp *Reporter) measure(ctx context.Context, inv *inventory.Listing, isDue func(model.Volume) bool) {
 	rp.identify(ctx, inv)
-	used, open := map[model.VolumeID]int64{}, rp.Catalog.Readers(ctx, rp.Disks.Resolver.Root, inv.VG)
+	var thin []model.Volume
 	for _, v := range inv.ByName {
 		if rp.Catalog.Identified(v).Thin() {
-			used[v.ID] = usedSize(open(v.LV))
+			thin = append(thin, v)
 		}
 	}
+
+	open := rp.Catalog.Readers(ctx, rp.Disks.Resolver.Root, inv.VG)
+	sizes := make([]int64, len(thin))
+	_ = env.ReadEach(len(thin), func(i int) error { //nolint:errcheck // an unreadable image has the size 0
+		sizes[i] = rp.usedBy(thin[i])
+		if sizes[i] == 0 || isDue(thin[i]) {
+			sizes[i] = usedSize(open(thin[i].LV))
+		}
+		return nil
+	})
+	used := map[model.VolumeID]int64{}
+	for i, v := range thin {
+		used[v.ID] = sizes[i]
+	}
 	rp.used.Store(inv.VG, used)
+}
+
+// dueForSurvey selects the volumes that the next survey measures: those that are held here, and a share of the others, which in a
+// cluster of the usual size is all of them.
+func (rp *Reporter) dueForSurvey() func(model.Volume) bool {
+	const volumesPerSurvey = 2000
+	total := 0
+	for _, g := range rp.Spaces() {
+		total += len(rp.Catalog.LastListing(g.Name).ByName)
+	}
+	shares := max(1, (total+volumesPerSurvey-1)/volumesPerSurvey)
+	turn := int(rp.surveys.Add(1)) % shares
+	holds := rp.holdsByVolume()
+	return func(v model.Volume) bool {
+		return len(holds[v.ID]) > 0 || int(crc32.ChecksumIEEE([]byte(v.ID.LV)))%shares == turn
+	}
 }
 
 // usedSize returns 0 for an unreadable image.

@@ -70,7 +70,7 @@ func (rp *Reporter) readVolumes(ctx context.Context, vg string) ([]api.Volume, e
 		return all, nil
 	}
 	holders, holdersErr := rp.Locks.HoldersAll(ctx, vg, slices.Collect(maps.Values(inv.ByName)))
-	rp.measure(ctx, inv)
+	rp.measure(ctx, inv, func(model.Volume) bool { return true })
 	reclaimable := rp.reclaimable(ctx, inv)
 	known := rp.Locks.For(vg).Capabilities().Source
 	holds := rp.holdsByVolume()

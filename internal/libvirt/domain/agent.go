@@ -3,6 +3,8 @@ package domain
 import (
 	"bytes"
 	"encoding/xml"
+
+	"virtlvm/internal/base/memo"
 )
 
 // HasAgent reports whether libvirt's status file shows a connected guest agent.
@@ -11,6 +13,14 @@ func HasAgent(doc []byte) bool {
 	if !bytes.Contains(doc, []byte(`'connected'`)) && !bytes.Contains(doc, []byte(`"connected"`)) {
 		return false
 	}
+	//nolint:errcheck // the function returns none
+	isConnected, _ := parsedAgents.Parse(doc, func(doc []byte) (bool, error) { return findAgent(doc), nil })
+	return isConnected
+}
+
+var parsedAgents memo.Cache[bool]
+
+func findAgent(doc []byte) bool {
 	dec := xml.NewDecoder(bytes.NewReader(doc))
 	for {
 		token, err := dec.Token()

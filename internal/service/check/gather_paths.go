@@ -37,7 +37,8 @@ func (s *Sources) gatherPaths(ctx context.Context, f *Facts) {
 			err = fmt.Errorf("multipathd does not manage %s", pvs[0].Name)
 		}
 		for _, d := range f.Devices.Value {
-			if paths, _ := fs.ReadDir(s.Sys, "block/"+d.Kernel+"/slaves"); d.UUID == "mpath-"+wwid { //nolint:errcheck // not every device has it
+			if d.UUID == "mpath-"+wwid {
+				paths, _ := fs.ReadDir(s.Sys, "block/"+d.Kernel+"/slaves") //nolint:errcheck // not every device has it
 				m.Total = len(paths)
 			}
 		}

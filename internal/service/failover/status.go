@@ -53,7 +53,7 @@ func (h Local) describe(ctx context.Context) api.HAHost {
 		if e.Guest == nil || e.Guest.HA == nil {
 			continue
 		}
-		if dom, err := domain.Parse([]byte(e.Guest.Definition.XML)); err == nil { // an alarm reports that
+		if dom, err := domain.ParseCached([]byte(e.Guest.Definition.XML)); err == nil { // an alarm reports that
 			for _, l := range dom.Links {
 				links[l] = true
 			}

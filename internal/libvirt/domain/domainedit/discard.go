@@ -2,10 +2,12 @@ package domainedit
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 
 	"github.com/beevik/etree"
 
+	"virtlvm/internal/base/memo"
 	"virtlvm/internal/libvirt/platform"
 )
 
@@ -15,6 +17,16 @@ func RiskyDiscards(document []byte, risk platform.DiscardRisk) (targets []string
 	if !MayBeRisky(document, risk) {
 		return nil, nil
 	}
+	targets, err := foundRisks.Parse(fmt.Appendf(nil, "%d %s", risk, document), func([]byte) ([]string, error) {
+		return findRisky(document, risk)
+	})
+	return slices.Clone(targets), err
+}
+
+// foundRisks is by document and risk. An idle host asks about each running guest twice a minute.
+var foundRisks memo.Cache[[]string]
+
+func findRisky(document []byte, risk platform.DiscardRisk) (targets []string, _ error) {
 	doc, err := read(document)
 	if err != nil {
 		return nil, err
