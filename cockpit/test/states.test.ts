@@ -397,6 +397,18 @@ test("a host that the others cannot replace says why, and the cluster is drained
   assert.deepEqual(submitted(), { kind: "cluster.start", args: {} });
 });
 
+test("the page of a guest asks only about that guest", async () => {
+  daemon.respond({
+    ...guests(guest("vm1")),
+    "/v1/cluster/resources": [{ name: "vm1", uuid: "vm1", drives: [{ target: "vda", device: "disk", source: "vg/a" }] }],
+  });
+  await visit(page, "Guests", "vm1");
+  await page.getByText("Backups of vm1").waitFor();
+  for (const path of ["cluster/guests?guest=vm1", "backup/status?guest=vm1", "backups?uuid=vm1", "locks/show?volume=vg%2Fa"]) {
+    while (!daemon.requested.includes(`/v1/${path}`)) await page.waitForTimeout(50);
+  }
+});
+
 test("a guest starts from a backup on the host that has it, after its name was typed", async () => {
   const backup = { guest: "old-name", uuid: "vm1", id: "20270101T020000Z", size: GiB };
   daemon.respond({

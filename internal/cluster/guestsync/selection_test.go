@@ -23,7 +23,8 @@ func TestPeriodicScansShareManyRecords(t *testing.T) {
 			}
 			assert.Less(t, count, recordsPerScan*11/10)
 
-			own := registration.Entry{UUID: "own", Guest: &registration.Guest{Run: registration.Run{Host: registration.Host{Name: "kvm-a"}}}}
+			own := registration.Entry{UUID: "own", Guest: &registration.Guest{}}
+			own.Guest.Run.Host.Name = "kvm-a"
 			assert.True(t, selects(own))
 		}
 		assert.Len(t, reads, records, "each record is read within %d scans", turns)

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"sync"
 
+	"virtlvm/internal/base/directio"
 	"virtlvm/internal/base/model"
 )
 
@@ -33,8 +35,32 @@ func (r *Reader) List(ctx context.Context, vg string, offsets map[string]int64) 
 	return dumped, nil
 }
 
-// holders returns the holders of the leases that it can interpret.
+// holders returns the holders of the leases that it can interpret. It reads many leases side by side.
 func (d leaseDisk) holders(ctx context.Context, vg string, offsets map[string]int64, hosts map[int]Host) map[string][]model.Holder {
+	const fewestPerReader, readers = 16, 16
+	var mu sync.Mutex
+	var reading sync.WaitGroup
+	found := map[string][]model.Holder{}
+	for uuids := range slices.Chunk(slices.Collect(maps.Keys(offsets)), max(fewestPerReader, len(offsets)/readers+1)) {
+		part := map[string]int64{}
+		for _, uuid := range uuids {
+			part[uuid] = offsets[uuid]
+		}
+		reading.Go(func() {
+			_ = directio.WithBuffer(block, func(buffer []byte) error { //nolint:errcheck // List leaves these leases to the tool
+				read := leaseDisk{d.file, buffer}.readEach(ctx, vg, part, hosts)
+				mu.Lock()
+				defer mu.Unlock()
+				maps.Copy(found, read)
+				return nil
+			})
+		})
+	}
+	reading.Wait()
+	return found
+}
+
+func (d leaseDisk) readEach(ctx context.Context, vg string, offsets map[string]int64, hosts map[int]Host) map[string][]model.Holder {
 	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(hosts)), func(id int) bool { return hosts[id].State == model.HostDead })
 	found := map[string][]model.Holder{}
 	for uuid, offset := range offsets {

@@ -81,6 +81,9 @@ func TestOpenAPIConformance(t *testing.T) {
 	s.run(api.KindHASet, api.HASetArgs{NetworkFailover: new(false)})
 	s.call(200, api.RouteHA, nil)
 	s.call(200, api.RouteGuestSettings+"?guest=brief", nil)
+	s.call(200, api.RouteClusterGuest+"?guest=brief", nil)
+	s.call(200, api.RouteClusterGuests+"?tag=a&tag=b", nil)
+	s.call(200, api.RouteVolumes+"?brief=true", nil)
 	s.call(400, api.RouteGuestConsole, api.ConsoleRequest{Guest: "brief"}) // without the upgrade
 	s.run(api.KindHostSync, api.HostSyncArgs{Host: "kvm-a"})
 	r.AddDeadHost()
