@@ -22,11 +22,14 @@ type Query struct {
 	Refresh bool `json:"refresh,omitempty"`
 	// Brief lets other hosts omit their idle copies of registered guests, which every host has.
 	Brief bool `json:"brief,omitempty"`
+	// Bare lets each host omit what it must read further files for: the digest, the disks, the state and the runs.
+	Bare bool `json:"bare,omitempty"`
 }
 
-func (q Query) all() bool { return q == Query{Brief: q.Brief} }
+func (q Query) all() bool { return q == Query{Brief: q.Brief, Bare: q.Bare} }
 
-func (q Query) selects(name, uuid string) bool {
+// Selects reports whether the query is for a guest.
+func (q Query) Selects(name, uuid string) bool {
 	hasName := q.Name != "" && name == q.Name
 	hasUUID := q.UUID != "" && uuid == q.UUID
 	return q.all() || hasName || hasUUID
@@ -77,14 +80,18 @@ func (h Host) Copies(q Query) ([]Copy, error) {
 		return nil, undetermined("cannot determine which guests are running on %s: %v", h.Name, err)
 	}
 	byName := map[string]Copy{}
-	defined, err := h.definitions(q)
+	defined, err := h.SelectDefinitions(q)
 	for _, d := range defined {
-		if q.selects(d.Name, d.UUID) {
+		switch {
+		case !q.Selects(d.Name, d.UUID):
+		case q.Bare:
+			byName[d.Name] = h.bareCopy(d)
+		default:
 			byName[d.Name] = h.describe(d, !q.all() && snap.Liveness(d.UUID, d.Name) == running.Gone)
 		}
 	}
 	present := func(name, uuid, state string) {
-		if q.selects(name, uuid) {
+		if q.Selects(name, uuid) {
 			c := byName[name]
 			c.UUID = cmp.Or(c.UUID, uuid)
 			c.Host = h.Name
@@ -113,8 +120,12 @@ func (h Host) Copies(q Query) ([]Copy, error) {
 	return all, err
 }
 
+func (h Host) bareCopy(d *domain.Domain) Copy {
+	return Copy{Host: h.Name, Name: d.Name, UUID: d.UUID, Defined: true, Saved: d.Saved, Tags: d.Tags}
+}
+
 func (h Host) describe(d *domain.Domain, withState bool) Copy {
-	c := Copy{Host: h.Name, Name: d.Name, UUID: d.UUID, Defined: true, Saved: d.Saved, Tags: d.Tags}
+	c := h.bareCopy(d)
 	run := h.Runs.Read(d.UUID)
 	c.LastRun = run.Time
 	c.Started = run.Started
