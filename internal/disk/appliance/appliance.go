@@ -36,6 +36,10 @@ type Guest struct {
 	// Cores per socket and Threads per core. Their product divides CPUs.
 	Cores, Threads int
 	Memory         int64
+	// MaxCPUs is 0 unless CPUs can be hot-plugged. The topology then describes that number.
+	MaxCPUs int
+	// CPUWeight is 0 for the default.
+	CPUWeight int
 
 	UEFI, SecureBoot, TPM bool
 	Q35                   bool // the chipset is Q35 rather than i440FX or similar
@@ -116,6 +120,8 @@ type Disk struct {
 	Backing []imagefile.Description
 	// Capacity is the size that the descriptor states, or 0.
 	Capacity int64
+	// Limit is for its reads and writes together.
+	Limit api.DiskLimit
 
 	ref reference
 }
@@ -145,6 +151,7 @@ type NIC struct {
 	VLAN      int
 	Trunk     []int
 	PortGroup string
+	Limit     int64 // bytes per second
 }
 
 const maxVLAN = 4094
@@ -235,7 +242,7 @@ func (g *Guest) complete() error {
 		return fmt.Errorf("has more than %d settings that cannot be imported, beginning with %s; remove some", maxDropped, g.Dropped[0])
 	}
 	g.Cores, g.Threads = max(g.Cores, 1), max(g.Threads, 1)
-	if g.Cores > g.CPUs || g.Threads > g.CPUs || g.CPUs%(g.Cores*g.Threads) != 0 {
+	if all := max(g.CPUs, g.MaxCPUs); g.Cores > all || g.Threads > all || all%(g.Cores*g.Threads) != 0 {
 		g.drop("the CPU topology, which does not fit %d CPUs", g.CPUs)
 		g.Cores, g.Threads = 1, 1
 	}

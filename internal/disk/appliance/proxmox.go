@@ -135,10 +135,10 @@ func (c proxmoxConfig) setSize() error {
 	if err := memory.numbers(map[string]*int{"": &megabytes, "current": &megabytes}); err != nil {
 		return err
 	}
-	if g.CPUs, g.Memory = g.Cores*sockets, int64(megabytes)<<20; plugged > 0 && plugged != g.CPUs {
-		g.drop(spareCPUs)
-		g.CPUs, g.Cores = plugged, min(g.Cores, plugged)
-	}
+	g.CPUs = g.Cores * sockets
+	g.Memory = int64(megabytes) << 20
+	c.setPlugged(plugged)
+	c.setCPUWeight()
 	memory.dropUnread()
 	cpu := c.options("cpu")
 	if model := cpu.first("", "cputype"); model != "" {
@@ -284,6 +284,7 @@ func (c proxmoxConfig) addInterface(key string, boot bool) (err error) {
 			nic.Model, nic.MAC = name, o.get(name)
 		}
 	}
+	nic.Limit = networkLimit(o)
 	o.dropUnread(harmless(`(firewall|rate|queues)=0`))
 	nic.Model = nicModel(nic.Model)
 	c.guest.NICs = append(c.guest.NICs, nic)
@@ -332,6 +333,7 @@ func (c proxmoxConfig) addDrive(key, bus string, index int, boot bool) error {
 	d.Layout.Sectors = layoutNumber(o.get("secs"))
 	d.Layout.Translation = o.oneOf("trans", "none lba auto")
 	o.oneOf("media", "disk")
+	d.Limit = diskLimit(o)
 	o.dropUnread(proxmoxDriveHarmless)
 	g.Disks = append(g.Disks, d)
 	return nil

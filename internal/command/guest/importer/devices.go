@@ -105,7 +105,7 @@ func (h *hardware) noteChipset() {
 
 func (h *hardware) setProcessorAndClock() {
 	g := h.source
-	h.Domain.CPU.Topology = &libvirtxml.DomainCPUTopology{Sockets: g.CPUs / g.Cores / g.Threads, Cores: g.Cores, Threads: g.Threads}
+	h.setProcessors()
 	h.Domain.Clock.Offset = "utc"
 	if g.LocalTime {
 		h.Domain.Clock.Offset = "localtime"
@@ -131,6 +131,7 @@ func (h *hardware) addInterfaces(networks map[string]string) error {
 			}
 		}
 		from := api.GuestInterface{MAC: nic.MAC, Model: model, VLAN: nic.VLAN, Trunk: nic.Trunk, PortGroup: nic.PortGroup, Down: nic.Down}
+		from.Limit = h.networkLimit(i)
 		if err := h.AddInterface(networks[nic.Network], from); err != nil {
 			return err
 		}

@@ -131,6 +131,9 @@ func (k guestImport) addDevices(ctx context.Context, d *provision.Draft, a api.G
 	}
 	hw.setProcessorAndClock()
 	hw.setIdentity()
+	if err := hw.setLimits(); err != nil {
+		return err
+	}
 	if err := hw.addInterfaces(networks); err != nil {
 		return err
 	}
