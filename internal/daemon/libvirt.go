@@ -7,7 +7,9 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/service/clocks"
 	"virtlvm/internal/service/overview"
 )
 
@@ -18,9 +20,22 @@ func (d *Daemon) watchLibvirt(ctx context.Context) {
 	d.virt.Watch(ctx, d.guestsRun, pause, d.Engine.Signals.Kick, d.Mishaps.Add)
 }
 
-// watchResumes renews the stamp of each guest that resumes.
-func (d *Daemon) watchResumes(ctx context.Context) {
-	d.virt.WatchResumes(ctx, d.guestsRun, time.Second, d.Memory.Renew, d.Memory.RenewAll)
+// watchResumes renews the stamp of each guest that resumes, and has its clock set.
+func (d *Daemon) watchResumes(setter *clocks.Setter) func(context.Context) {
+	resumed := func(uuid string) {
+		d.Memory.Renew(uuid)
+		setter.Resumed(uuid)
+	}
+	return func(ctx context.Context) {
+		d.virt.WatchResumes(ctx, d.guestsRun, time.Second, resumed, d.Memory.RenewAll)
+	}
+}
+
+// hasAgent reports whether the CPUs of a guest run, and its agent is connected.
+func (d *Daemon) hasAgent(uuid string) bool {
+	now, err := d.Guests.Recent()
+	guest := now.ByUUID[uuid]
+	return err == nil && guest.State == "running" && domain.HasAgent(guest.XML)
 }
 
 // watchGuests requests reconciliation when a status file changes or a QEMU exits.

@@ -7,6 +7,7 @@ import (
 	"virtlvm/internal/base/task"
 	"virtlvm/internal/cluster/profile"
 	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/service/clocks"
 	"virtlvm/internal/service/discards"
 	"virtlvm/internal/service/monitor"
 )
@@ -14,13 +15,15 @@ import (
 // tasks completes the node's list with the work that only a real host has.
 func (d *Daemon) tasks() []task.Task {
 	snapshots := &discards.Snapshots{Host: d.Discards(), Edit: d.virt.EditSnapshots}
+	guestClocks := &clocks.Setter{Agents: d.virt, HasAgent: d.hasAgent, Now: time.Now}
 	own := []task.Task{
 		{Name: "status-files", Deadline: task.Quick, Run: d.watchGuests},
 		{Name: "block-jobs", Deadline: task.Quick, Run: d.followSwitches},
 		{Name: "devices", Deadline: task.Slow, Run: d.watchDevices},
 		{Name: "routes", Deadline: task.Quick, Run: d.watchNetwork},
 		{Name: "libvirt-events", Deadline: task.Quick, Run: d.watchLibvirt},
-		{Name: "resumes", Deadline: task.Quick, Run: d.watchResumes},
+		{Name: "resumes", Deadline: task.Quick, Run: d.watchResumes(guestClocks)},
+		{Name: "guest-clocks", Deadline: task.Slow, Run: task.Every(clocks.Pause, guestClocks.Pass)},
 		{Name: "stamps", Deadline: task.Slow, Run: func(ctx context.Context) { d.Memory.Run(ctx, d.virt.Stamp) }},
 		{Name: "deadlocked-starts", Deadline: task.Quick, Run: task.Every(5*time.Second, d.breakDeadlocks())},
 		{Name: "pools", Deadline: task.Slow, Run: d.watchPools},
