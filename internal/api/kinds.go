@@ -21,7 +21,7 @@ type MigrationOptions struct {
 // MigrateArgs migrates a guest from the executor to another host.
 type MigrateArgs struct {
 	Guest          string `json:"guest"`                     // name
-	To             string `json:"to"`                        // destination host
+	To             string `json:"to,omitempty"`              // destination host; by default the most suitable one
 	URI            string `json:"uri,omitempty"`             // libvirt URI of the destination; qemu+ssh://HOST/system by default
 	Persistent     bool   `json:"persistent,omitempty"`      // define the guest on the destination
 	UndefineSource bool   `json:"undefine_source,omitempty"` // undefine the guest on the source

@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/client"
 	"virtlvm/internal/config/parse"
 )
 
@@ -29,7 +30,7 @@ func (p *program) guestMigrateCommand() *cli.Command {
 	}
 	job.needless = func(c *cli.Context, g api.ClusterGuest, named bool) string {
 		switch {
-		case g.State != api.Unknown && g.Host == c.String("to-host"):
+		case g.State != api.Unknown && g.Host != "" && g.Host == c.String("to-host"):
 			return "it is already on " + g.Host
 		case c.Bool("offline") && g.State == api.GuestShutOff && slices.Equal(g.DefinedOn, []string{c.String("to-host")}):
 			return "it is already on " + g.DefinedOn[0]
@@ -46,22 +47,27 @@ func (p *program) guestMigrateCommand() *cli.Command {
 			"log in to the destination as root over SSH without a password. The migration is refused if the destination " +
 			"lacks something that the guest requires. A busy guest is given a longer downtime, and is then throttled; if that does not " +
 			"suffice, the migration is aborted.\n\n" +
+			"Without --to-host, each guest goes to the most suitable other host, as in a drain. " +
 			"The destination must be one of the guest's allowed hosts. To migrate a member of a keep-together group, select all " +
 			"members that are running.\n\n" +
 			"Without --persistent, an unregistered guest is transient on the destination. To relocate a guest permanently, running " +
 			"or not, use `virtlvm guest move --to-host`.\n\n" +
 			"With --offline, transfers the definition, NVRAM, TPM state and retained locks of a guest that is shut off. " +
 			"This implies --persistent.",
-		example:     "virtlvm guest migrate vm1 --to-host kvm-b --persistent --undefine-source",
-		destination: "to-host",
+		example:       "virtlvm guest migrate vm1 --to-host kvm-b --persistent --undefine-source",
+		destination:   "to-host",
+		isDestination: isNoGuest,
 		flags: migrationFlags("the migration",
-			valueFlag("to-host", "Destination `HOST`; a libvirt URI also sets --uri", "", "to"),
+			valueFlag("to-host", "Destination `HOST`; a libvirt URI also sets --uri", "the most suitable one", "to"),
 			boolFlag("persistent", "Define the guest on the destination"),
 			boolFlag("undefine-source", "With --persistent, remove the definition from the source"),
 			boolFlag("offline", "Migrate a guest that is shut off"),
 			valueFlag("uri", "libvirt `URI` of the destination", "qemu+ssh://HOST/system"),
 		),
 		prepare: func(c *cli.Context) error {
+			if c.IsSet("to-host") && c.String("to-host") == "" { // as from an unset shell variable
+				return misuse(c, "--to-host must not be empty")
+			}
 			if ref, err := parse.Host(c.String("to-host")); err == nil && ref.Host != parse.Localhost {
 				return c.Set("uri", cmp.Or(c.String("uri"), ref.URI))
 			}
@@ -70,7 +76,18 @@ func (p *program) guestMigrateCommand() *cli.Command {
 	}, job)
 }
 
-// companions returns the other selected members of a guest's keep-together group that may follow it to a host.
+// isNoGuest reports whether the last argument of guest migrate is its destination. It is, unless it certainly selects guests and
+// names no host, so that a mistyped host sends no guest elsewhere.
+func isNoGuest(c *cli.Context, argument string) bool {
+	hosts, err := askCluster(c, (*client.Client).Peers)
+	if err != nil || slices.ContainsFunc(peerMembers(hosts), func(m parse.Member) bool { return m.Name == argument }) {
+		return true
+	}
+	all, err := askCluster(c, (*client.Client).ClusterGuests)
+	return err != nil || len(guestsNamed(all, argument))+len(matching(all, argument)) == 0
+}
+
+// companions returns the other selected members of a guest's keep-together group that may follow it to a host, or to any if to is "".
 func companions(selected []api.ClusterGuest, guest, to string) []string {
 	i := slices.IndexFunc(selected, func(g api.ClusterGuest) bool { return g.Name == guest })
 	if i < 0 || selected[i].Rules.Together == "" {
@@ -78,7 +95,8 @@ func companions(selected []api.ClusterGuest, guest, to string) []string {
 	}
 	var names []string
 	for _, other := range selected {
-		if other.Name != guest && other.Rules.Together == selected[i].Rules.Together && other.Rules.Allows(to) {
+		mayFollow := to == "" || other.Rules.Allows(to)
+		if other.Name != guest && other.Rules.Together == selected[i].Rules.Together && mayFollow {
 			names = append(names, other.Name)
 		}
 	}

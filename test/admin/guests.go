@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -248,7 +249,10 @@ func (a *administrator) migrateGuest() {
 		a.mustStart(g)
 	}
 	args := api.MigrateArgs{Guest: g.name, To: a.otherHost(g.home), Offline: !g.running, Persistent: true, UndefineSource: a.chance(20)}
-	command(a, api.KindGuestMigrate, args, func(api.MoveResult, api.Command) { a.moved(g, args.To) })
+	if g.running && len(a.spare)%2 == 1 { // without another draw that would change the fixed sequences
+		args.To = ""
+	}
+	command(a, api.KindGuestMigrate, args, func(r api.MoveResult, _ api.Command) { a.moved(g, cmp.Or(args.To, r.Host)) })
 }
 
 // moved notes that a guest is now on another host.

@@ -45,10 +45,8 @@ type migrationRun = kind.Run[MigrationPlan]
 
 func (k Migration) declare() command.Kind {
 	return kind.New(k.Engine, kind.Type[api.MigrateArgs, MigrationPlan]{
-		Place: func(ctx context.Context, args api.MigrateArgs) (string, error) {
-			return k.Lookup().Place(ctx, args.Guest)
-		},
-		Plan: k.Plan,
+		Place: k.place,
+		Plan:  k.planAnywhere,
 		Explain: func(ctx context.Context, d *command.Description, plan MigrationPlan) error {
 			plan.Explain(ctx, d)
 			return nil
@@ -276,6 +274,9 @@ func (k Migration) concludeNotArrived(
 
 // Judge determines the outcome while the source is unavailable. Without a plan, the guest is identified by name.
 func (k Migration) Judge(ctx context.Context, r *kind.Attempt, plan MigrationPlan) error {
+	if plan.To == "" {
+		return kind.NeverAcknowledged(r.Command, "where guest "+plan.Guest+" runs")
+	}
 	if !r.IsPlanned {
 		plan.From = r.Executor
 	}
