@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -26,7 +27,7 @@ func (p *program) checkCommand() *cli.Command {
 			"Requires root or membership in the virtlvm group. For root, it also works while virtlvmd is stopped.",
 		example: "virtlvm check --cluster --quiet",
 		flags: []cli.Flag{
-			boolFlag("cluster", "Check all hosts in parallel"),
+			boolFlag("cluster", "Check all hosts in parallel, and print a problem that several have once"),
 			boolFlag("quiet", "Show only warnings and failures"),
 			boolFlag("fix", "Apply safe repairs, asking before each one"),
 			yesFlag(),
@@ -142,10 +143,49 @@ func failed(reports []api.CheckReport) bool {
 	return false
 }
 
+// withSharedProblems moves each warning or failure that several hosts have in the same words to a report of its own, whose Host
+// lists them. Those reports come last.
+func withSharedProblems(reports []api.CheckReport) []api.CheckReport {
+	type problem struct{ id, title, state, detail, fix string }
+	problemOf := func(r api.CheckResult) problem { return problem{r.ID, r.Title, r.State, r.Detail, r.Fix} }
+	hostsWith := map[problem][]string{}
+	for _, report := range audible(reports, true) {
+		for _, result := range report.Results {
+			key := problemOf(result)
+			hostsWith[key] = api.SortedSet(append(hostsWith[key], report.Host))
+		}
+	}
+
+	var own, shared []api.CheckReport
+	for _, report := range reports {
+		remaining := api.CheckReport{Host: report.Host}
+		for _, result := range report.Results {
+			hosts := hostsWith[problemOf(result)]
+			if len(hosts) < 2 {
+				remaining.Results = append(remaining.Results, result)
+			} else if hosts[0] == report.Host {
+				shared = withResult(shared, strings.Join(hosts, ", "), result)
+			}
+		}
+		own = append(own, remaining)
+	}
+	return append(own, shared...)
+}
+
+// withResult adds a result to the report of some hosts.
+func withResult(reports []api.CheckReport, hosts string, result api.CheckResult) []api.CheckReport {
+	i := slices.IndexFunc(reports, func(r api.CheckReport) bool { return r.Host == hosts })
+	if i < 0 {
+		return append(reports, api.CheckReport{Host: hosts, Results: []api.CheckResult{result}})
+	}
+	reports[i].Results = append(reports[i].Results, result)
+	return reports
+}
+
 // checks prints reports, with a heading for each host if there are several.
 func (p *program) checks(reports []api.CheckReport) error {
 	first := true
-	for _, r := range reports {
+	for _, r := range withSharedProblems(reports) {
 		if len(reports) > 1 && len(r.Results) > 0 {
 			if !first {
 				p.printf("\n")

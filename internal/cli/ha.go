@@ -32,7 +32,7 @@ func (p *program) haEnableCommand() *cli.Command {
 		example: "virtlvm ha enable db1 --priority 10 --delay 30s --apart databases",
 		flags: backgroundFlags(
 			valueFlag("priority", "Restart guests with a higher `NUMBER` first", "0"),
-			valueFlag("hosts", "Run the guest only on the hosts in the comma-separated `LIST`; an empty one means all", "all"),
+			valueFlag("hosts", "The allowed hosts as a `LIST`; the same as in guest set", "all"),
 			valueFlag("apart", "Keep the guest on another host than the other members of `GROUP`, where possible; an empty name leaves the group", "none"),
 			valueFlag("delay", "After starting the guest, wait `DURATION` before starting lower priorities", "0s"),
 			valueFlag("max-restarts", "Give up after `NUMBER` restarts without ten minutes of uptime in between", "5"),

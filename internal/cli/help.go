@@ -17,12 +17,13 @@ const (
 )
 
 // subjectRepair heads the commands that daily work does not need. The help lists them last.
-const subjectRepair = "Locks and repair"
+const subjectRepair = "Rarely needed"
 
 func repairCommands() []string {
 	return []string{
 		"guest list", "guest handoff", "guest resolve", "guest reset-state", "volume activate", "volume deactivate", "vg recover", "run",
 		"lock list", "lock show", "lock transfer", "lock where", "host fenced", "hooks", "command resolve", "command run",
+		"volume snapshot", "ha set", "events", "host leave",
 	}
 }
 
@@ -96,6 +97,8 @@ func (p *program) printHelp(m Manual) {
 		entry("", 2, strings.TrimSpace(example))
 	}
 	m.Commands = repairLast(m.Commands)
+	var elsewhere string
+	m.Options, elsewhere = withoutCommonOptions(m)
 	column := 0
 	for _, c := range m.Commands {
 		column = max(column, len(c.Name)+2)
@@ -120,8 +123,28 @@ func (p *program) printHelp(m Manual) {
 		entry(o.String(), column, o.Text)
 	}
 	if m.Name != "" {
-		entry("", 0, "For --json, --host, --socket and --timeout, see `virtlvm help all`.")
+		entry("", 0, elsewhere)
+		return
 	}
+	p.printf("\nOPTIONS OF COMMANDS THAT RUN IN THE BACKGROUND:\n")
+	for _, o := range describeFlags(journalFlags()) {
+		entry(o.String(), column, o.Text)
+	}
+}
+
+// withoutCommonOptions returns the options that the help of a command describes, and the sentence that names the others.
+func withoutCommonOptions(m Manual) (own []Option, elsewhere string) {
+	common := describeFlags(journalFlags())
+	var names []string
+	for _, o := range m.Options {
+		if slices.ContainsFunc(common, func(c Option) bool { return c.Text == o.Text }) {
+			names = append(names, o.Names[0])
+			continue
+		}
+		own = append(own, o)
+	}
+	names = append(names, "--json", "--host", "--socket")
+	return own, "For " + strings.Join(names, ", ") + " and --timeout, see `virtlvm help all`."
 }
 
 func unknownCommand(commands []*cli.Command, words []string) error {

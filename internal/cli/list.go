@@ -27,8 +27,7 @@ func (p *program) listCommand() *cli.Command {
 		summary: "List the guests of the cluster",
 		text: "Lists each guest once, wherever it runs. A PATTERN selects the names that contain it, or that match it if it has " +
 			"wildcards such as `*`. DISK is the size of all disks, and BACKUP the age of the last backup. `?` means that a value " +
-			"cannot be determined. `virtlvm guest show` lists the changes that are pending until a reboot. For locks and volumes, see " +
-			"`virtlvm guest list`.",
+			"cannot be determined. `virtlvm guest show` lists the changes that are pending until a reboot.",
 		example: "virtlvm list --tag web --state running",
 		flags: []cli.Flag{
 			tagFilterFlag("List only"),

@@ -14,7 +14,7 @@ import (
 func commonCommands() [][2]string {
 	return [][2]string{
 		{"list", "List the guests of the cluster"},
-		{"status, alarm list", "Show what needs attention"},
+		{"status", "Show the cluster and its problems"},
 		{"guest create|show|console|set|delete", "Manage a guest"},
 		{"guest start|stop|reboot|migrate GUEST...", "Run guests; also with --tag"},
 		{"guest attach GUEST --size SIZE", "Add a disk"},
@@ -51,13 +51,8 @@ func (p *program) printOverview(commands []*cli.Command) {
 	p.printf("ALL COMMANDS:\n")
 	var subjects []string
 	names := map[string][]string{}
-	var repair []string
 	for _, c := range commands {
-		if c.Hidden || c.Category == subjectPrograms {
-			continue
-		}
-		if isForRepair(c) {
-			repair = append(repair, c.Name)
+		if c.Hidden || c.Category == subjectPrograms || isForRepair(c) {
 			continue
 		}
 		if names[c.Category] == nil {
@@ -68,7 +63,7 @@ func (p *program) printOverview(commands []*cli.Command) {
 	for _, subject := range subjects {
 		entry(subject+":", 18, strings.Join(names[subject], ", "))
 	}
-	entry(subjectRepair+":", 18, strings.Join(repair, ", ")+", and the end of `virtlvm help all`")
+	entry(subjectRepair+":", 18, "for locks and repairs, see the end of `virtlvm help all`")
 
 	p.printf("%s", layout.Paragraph("OPTIONS: ", "--json, --host HOST, --socket PATH, --timeout DURATION, --version", width))
 	p.printf("%s", layout.Paragraph("", "Run `virtlvm help COMMAND` for details, or `virtlvm help all` for every command.", width))

@@ -16,32 +16,36 @@ import (
 // recentEvents is the number of events that status shows without --verbose.
 const recentEvents = 5
 
-// clusterPatience is how long status waits for the alarms of the other hosts.
+// onOneScreen is the number of events, and that of other hosts' alarms, that status shows in a terminal.
+const onOneScreen = 3
+
+// clusterPatience is how long status waits for the other hosts.
 const clusterPatience = 3 * time.Second
 
 func (p *program) statusCommand() *cli.Command {
 	return spec{
 		name:    "status",
-		summary: "Show the state of this host",
-		text: "Shows what needs attention, followed by the state of the daemon and the volume groups. PENDING lists volumes " +
-			"that are not in the required lock mode, with the reason and the next attempt. Exits with status 9 if anything " +
-			"on this host needs attention. The other alarms of the cluster are shown too, but affect neither the exit code nor " +
-			"--json; see `virtlvm alarm list`.",
+		summary: "Show the state of the cluster, and what needs attention",
+		text: "Shows the problems of this host, the other alarms of the cluster, a summary of its hosts, guests, automatic restarts " +
+			"and backups, and the free space. PENDING lists volumes that are not in the required lock mode, with the reason and the " +
+			"next attempt. With --verbose, or if the output is redirected, it also shows the state of the daemon and the lockspaces.\n\n" +
+			"The exit code and --json concern only this host: the status is 9 if anything on it needs attention. For those of the " +
+			"cluster, use `virtlvm alarm list`.",
 		example: "virtlvm status --verbose",
-		flags:   []cli.Flag{boolFlag("verbose", "List all recent events, including volume changes made outside virtlvm")},
+		flags:   []cli.Flag{boolFlag("verbose", "Show the details of this host, and all alarms and recent events")},
 		run: func(c *cli.Context, _ []string) error {
-			var others []string
+			var cluster clusterSummary
 			status, err := ask(c, quick, func(d *client.Client, ctx context.Context) (api.Status, error) {
 				s, err := d.Status(ctx)
 				if err == nil && !c.Bool("json") {
-					others = otherAlarms(ctx, d, s)
+					cluster = summarizeCluster(ctx, d, s)
 				}
 				return s, err
 			})
 			if err != nil {
 				return err
 			}
-			err = show(p, c, status, func(s api.Status) error { return p.status(s, others, c.Bool("verbose")) })
+			err = show(p, c, status, func(s api.Status) error { return p.status(c, s, cluster) })
 			if err == nil && needsAttention(status) {
 				return problemsFound{}
 			}
@@ -52,8 +56,6 @@ func (p *program) statusCommand() *cli.Command {
 
 // otherAlarms describes the alarms of the cluster that a status does not contain.
 func otherAlarms(ctx context.Context, d *client.Client, s api.Status) (texts []string) {
-	ctx, cancel := context.WithTimeout(ctx, clusterPatience)
-	defer cancel()
 	alarms, err := d.Alarms(ctx)
 	switch {
 	case err == nil:
@@ -81,7 +83,7 @@ func statusProblems(s api.Status) (problems []string) {
 	return problems
 }
 
-func (p *program) status(s api.Status, otherAlarms []string, verbose bool) error {
+func (p *program) status(c *cli.Context, s api.Status, cluster clusterSummary) error {
 	if s.BreakGlass {
 		p.paragraph("", "BREAK GLASS IS ON: GUESTS START UNPROTECTED UNTIL "+api.BreakGlassPath+" IS REMOVED")
 		p.printf("\n")
@@ -98,20 +100,43 @@ func (p *program) status(s api.Status, otherAlarms []string, verbose bool) error
 		}
 		p.printf("\n")
 	}
-	if !needsAttention(s) && len(otherAlarms) == 0 {
+	if !needsAttention(s) && len(cluster.alarms) == 0 {
 		p.printf("No problems found on this host.\n\n")
 	}
-	p.bullets("CLUSTER ALARMS", otherAlarms)
-	var events []string
+	alarms := cluster.alarms
+	events := eventLines(s, c.Bool("verbose"))
+	if p.concise(c) {
+		events = events[:min(len(events), onOneScreen)]
+		if more := len(alarms) - onOneScreen; more > 1 {
+			alarms = append(alarms[:onOneScreen], fmt.Sprintf("%d more; see `virtlvm alarm list`", more))
+		}
+	}
+	p.bullets("CLUSTER ALARMS", alarms)
+	p.bullets("CLUSTER", cluster.lines)
+	p.bullets("RECENT EVENTS", events)
+	if !p.concise(c) {
+		return p.hostDetails(s, len(events))
+	}
+	if rows := capacityRows(s.VGs); len(rows) > 0 {
+		return p.table(capacityHeadings, rows)
+	}
+	return p.groups(s.VGs)
+}
+
+func eventLines(s api.Status, verbose bool) (events []string) {
 	for _, e := range s.Events {
 		routine := e.Kind == api.EventActivated || e.Kind == api.EventDeactivated || e.Kind == api.EventMode
-		if verbose || !routine && len(events) < recentEvents {
+		if verbose || (!routine && len(events) < recentEvents) {
 			events = append(events, stamp(e.At)+" "+line(e.Text))
 		}
 	}
-	p.bullets("RECENT EVENTS", events)
+	return events
+}
+
+// hostDetails prints the state of the daemon and the VGs.
+func (p *program) hostDetails(s api.Status, eventsShown int) error {
 	p.statusSummary(s)
-	if hidden := len(s.Events) - len(events); hidden > 0 {
+	if hidden := len(s.Events) - eventsShown; hidden > 0 {
 		p.field("events", fmt.Sprintf("%d not shown; see `virtlvm status --verbose`", hidden))
 	}
 	if s.EventsWithheld > 0 {
@@ -121,7 +146,12 @@ func (p *program) status(s api.Status, otherAlarms []string, verbose bool) error
 	if err := p.groups(s.VGs); err != nil {
 		return err
 	}
-	return p.capacity(s.VGs)
+	rows := capacityRows(s.VGs)
+	if len(rows) == 0 {
+		return nil
+	}
+	p.printf("\n")
+	return p.table(capacityHeadings, rows)
 }
 
 // bullets prints a list below a heading, unless it is empty.
@@ -167,19 +197,16 @@ func (p *program) groups(vgs []api.VG) error {
 	return p.table("VG|LOCK TYPE|IN SCOPE|LOCKSPACE|VOLUMES|HELD|STUCK", rows)
 }
 
-// capacity prints the space of the managed VGs.
-func (p *program) capacity(vgs []api.VG) error {
-	var rows [][]string
+const capacityHeadings = "VG|SIZE|FREE|RESERVE|OVERCOMMIT"
+
+// capacityRows describes the space of the managed VGs.
+func capacityRows(vgs []api.VG) (rows [][]string) {
 	for _, vg := range vgs {
 		if vg.InScope && vg.Size > 0 {
 			rows = append(rows, []string{vg.Name, api.FormatSize(vg.Size), api.FormatSize(vg.Free), api.FormatSize(vg.Reserve), fmt.Sprintf("%.2f", vg.Overcommit)})
 		}
 	}
-	if len(rows) == 0 {
-		return nil
-	}
-	p.printf("\n")
-	return p.table("VG|SIZE|FREE|RESERVE|OVERCOMMIT", rows)
+	return rows
 }
 
 func (p *program) pending(pending []api.Unwanted) error {

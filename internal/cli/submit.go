@@ -17,12 +17,16 @@ import (
 
 // backgroundFlags adds the options that all background commands have.
 func backgroundFlags(flags ...cli.Flag) []cli.Flag {
-	return append(flags,
-		planFlag(),
+	return append(append(flags, planFlag()), journalFlags()...)
+}
+
+// journalFlags are the options of background commands that the help describes only once.
+func journalFlags() []cli.Flag {
+	return []cli.Flag{
 		boolFlag("detach", "Print the command ID and return without waiting"),
 		valueFlag("deadline", "Treat the command as overdue after `DURATION`; it is investigated, not stopped", "24h"),
 		&cli.StringFlag{Name: "on-disconnect", Usage: "`ACTION` if the submitting host is lost or virtlvmd stops: continue or cancel", Value: "continue"},
-	)
+	}
 }
 
 // submit starts a background command and watches it, subject to --plan and --detach.
