@@ -89,9 +89,12 @@ func (all catalog) current() (api.Volume, error) {
 
 // named returns the disk that a configuration means by "VG/NAME", also after a move or restore.
 func (all catalog) named(name string) (catalog, error) {
+	if image := all.newestImage(name); image.Name != "" {
+		return all.disk(image.Disk.ID), nil
+	}
 	for _, selected := range []func(api.Volume) bool{
 		func(v api.Volume) bool {
-			return isValid(v) && (v.Name == name || v.Disk.Assigned && v.Disk.Label == name)
+			return isValid(v) && !v.Replaced && (v.Name == name || v.Disk.Assigned && v.Disk.Label == name)
 		},
 		func(v api.Volume) bool { return v.Name == name || v.Disk.Label == name },
 		func(v api.Volume) bool { // a release before 0.4.0 has moved it

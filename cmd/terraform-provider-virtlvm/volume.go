@@ -46,7 +46,8 @@ func (volumes) schema() schema.Schema {
 		"size": sizeAttribute("As a guest sees it; by default that of the source. It can only grow."),
 		"source": schema.StringAttribute{
 			Optional: true, Validators: matching("^/", "an absolute path"),
-			Description: "An image on the hosts to import. A change replaces the volume.",
+			Description: "An image on the hosts to import. A change replaces the volume, but gives a template a new image " +
+				"under its name, which only new guests get.",
 		},
 		"format": schema.StringAttribute{
 			Optional: true, Validators: oneOf("raw", "qcow2"), Description: "raw or qcow2. A change replaces the volume.",
@@ -70,6 +71,11 @@ func (m volume) find(ctx context.Context, c *cluster) (catalog, error) {
 	// The state of release 0.3.0 has only the UUID, and the moves of that release record only the original of a copy.
 	original := all.where(func(v api.Volume) bool { return v.UUID == uuid }).newest()
 	volumes := all.disk(cmp.Or(m.DiskID.ValueString(), original.Disk.ID, uuid))
+	if last := volumes.newest(); last.Replaced || (m.Template.ValueBool() && !volumes.has(isValid)) {
+		if image := all.newestImage(cmp.Or(last.TemplateName, name)); image.Name != "" {
+			return all.disk(image.Disk.ID), nil
+		}
+	}
 	if volumes.has(isValid) {
 		return volumes, nil
 	}
@@ -91,6 +97,9 @@ func (m volume) find(ctx context.Context, c *cluster) (catalog, error) {
 // holder returns the volume that has the name of a new one, or whose disk is known by it, or else the zero value.
 func (c *cluster) holder(ctx context.Context, name string) (api.Volume, error) {
 	all, err := c.catalog(ctx)
+	if image := all.newestImage(name); image.Name != "" {
+		return image, err
+	}
 	return all.where(func(v api.Volume) bool {
 		return v.Name == name || isValid(v) && v.Disk.Assigned && v.Disk.Label == name
 	}).newest(), err
@@ -135,6 +144,11 @@ func (m volume) observe(ctx context.Context, c *cluster) (catalog, api.Volume, e
 }
 
 func (k volumes) update(ctx context.Context, c *cluster, reached *volume, next volume) error {
+	if known(reached.DiskID) && next.DiskID.IsUnknown() { // see planNewImage
+		if err := importNewImage(ctx, c, reached, next); err != nil {
+			return err
+		}
+	}
 	all, v, err := reached.observe(ctx, c)
 	if err != nil {
 		return err
@@ -259,6 +273,9 @@ func (volumes) delete(ctx context.Context, c *cluster, m volume) error {
 	}
 	if len(v.Writers) > 0 {
 		return fmt.Errorf("%s is a disk of guest %s; remove it from that guest, and apply that first", v.Name, v.Writers[0])
+	}
+	if err := c.deleteReplacedImages(ctx, v); err != nil {
+		return err
 	}
 	if v.Template { // this refuses one that has linked clones
 		if err := c.run(ctx, api.KindVolumeTemplate, v.Name, api.TemplateArgs{Volume: v.Name, Undo: true}); err != nil {

@@ -49,7 +49,10 @@ func (volumes) remember(h *history, prior, config volume) {
 
 func (volumes) replacements(ctx context.Context, c *cluster, ch change[volume]) ([]string, error) {
 	wanted := ch.next.creationArgs()
-	names := ch.history.changed(ch.prior.creationArgs(), wanted, map[string]string{"thin": "false"})
+	names := changedArgs(ch)
+	if replacesImage(ch, names) {
+		return nil, nil
+	}
 	assumed := without(ch.history.assumed(ch.prior.creationArgs(), wanted, "format", "thin"), names)
 	if len(names)+len(assumed) == 0 {
 		return nil, nil
@@ -62,7 +65,9 @@ func (volumes) replacements(ctx context.Context, c *cluster, ch change[volume]) 
 	base := all.where(func(v api.Volume) bool {
 		return !all.has(func(below api.Volume) bool { return below.Name == v.Backing })
 	}).newest()
-	actual := map[string]string{"name": lvName(base.Name), "format": cmp.Or(base.Format, "raw"), "thin": fmt.Sprint(base.Thin)}
+	actual := map[string]string{
+		"name": lvName(cmp.Or(base.TemplateName, base.Name)), "format": cmp.Or(base.Format, "raw"), "thin": fmt.Sprint(base.Thin),
+	}
 	for _, name := range assumed { // a move or restore may have changed it since the configuration was written
 		if wanted[name].ValueString() != actual[name] {
 			warn(ctx, "the imported volume %s keeps %s = %s unless it is replaced", base.Name, name, actual[name])
@@ -117,6 +122,9 @@ func (volumes) trialName(ctx context.Context, c *cluster, ch change[volume]) (st
 }
 
 func (volumes) planUpdate(ctx context.Context, c *cluster, ch change[volume]) error {
+	if replacesImage(ch, changedArgs(ch)) {
+		return planNewImage(ctx, c, ch)
+	}
 	m, prior := ch.next, ch.prior
 	m.DiskID = prior.DiskID
 	m.Size = plannedSize(ch.config.Size, prior.Size, extentSize)

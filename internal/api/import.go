@@ -18,6 +18,9 @@ type ImportArgs struct {
 	Thin          bool  `json:"thin,omitempty"`      // create a qcow2 volume that grows on demand
 	// The UUID of a guest for which the volume is a CD medium, and with which it is deleted.
 	MediumOf string `json:"medium_of,omitempty"`
+	Template bool   `json:"template,omitempty"` // make the volume a template
+	// With template: if Volume names a template, create a volume with another name, which new guests then get under that one.
+	Replace bool `json:"replace,omitempty"`
 }
 
 // ExportArgs copies a volume, which a running guest may be using, to a new file.

@@ -42,8 +42,17 @@ type GuestDrive struct {
 	Shared    bool   `json:"shared,omitempty"`    // it is read-only or shareable
 
 	Disk DiskIdentity `json:"disk,omitzero"`
+	// Template is set if the disk is linked to one.
+	Template *DriveTemplate `json:"template,omitempty"`
 	// Copy is set for a disk whose guest has started before its import or restore was complete.
 	Copy *DiskCopy `json:"copy,omitempty"`
+}
+
+// DriveTemplate is the template that is a backing image of a disk.
+type DriveTemplate struct {
+	Name     string `json:"name"`               // "vg/name"
+	Volume   string `json:"volume"`             // "vg/lv" of the image that the disk has
+	Replaced bool   `json:"replaced,omitempty"` // new guests get a later image
 }
 
 // Values of HostCapacity.Takeover, besides Unknown.

@@ -14,7 +14,7 @@ const (
 	PurposeSnapshot   = "snapshot"   // a frozen layer
 	PurposeBacking    = "backing"    // any other backing image that is not a template
 	PurposeTemplate   = "template"   // also an installation medium
-	PurposeLeftover   = "leftover"   // of a move, restore or commit
+	PurposeLeftover   = "leftover"   // of a move, restore or commit, or a replaced template without users
 	PurposeUnattached = "unattached" // no guest has it
 	PurposeIncomplete = "incomplete" // a command is writing it, or has failed
 	PurposeInternal   = "internal"   // a record, or the scratch volume of a backup

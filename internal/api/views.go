@@ -102,6 +102,12 @@ type Volume struct {
 	Encrypted   bool     `json:"encrypted,omitempty"`    // omitted from listings
 	UsedBy      []string `json:"used_by,omitempty"`      // one sentence per dependent guest; omitted from listings
 
+	// For a template, the "vg/name" under which new guests get it, or got it until it was replaced.
+	TemplateName string `json:"template_name,omitempty"`
+	Replaced     bool   `json:"replaced,omitempty"` // a later image has taken the name of this template
+	// The names of the guests, on any host, that have this template as a backing image or in a drive; only with purposes=true.
+	Users []string `json:"users,omitempty"`
+
 	Disk    DiskIdentity `json:"disk,omitzero"`
 	Writers []string     `json:"writers,omitempty"` // names of the guests that have it as a writable disk; omitted from listings
 	// For an old layer or a leftover, a sentence that names the current disk. It is omitted from listings.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"path/filepath"
 	"slices"
@@ -30,7 +31,7 @@ func (c completer) values(ctx context.Context, placeholder string) []string {
 		return c.volumes(ctx)
 	case "IMAGE", "ISO":
 		templates := slices.DeleteFunc(ignoring(c.daemon.Volumes(ctx, "")), func(v api.Volume) bool { return !v.Template })
-		return collect(templates, func(v api.Volume) string { return v.Name })
+		return api.SortedSet(collect(templates, func(v api.Volume) string { return cmp.Or(v.TemplateName, v.Name) }))
 	case "DISK":
 		return c.targets(ctx, c.guest(), true)
 	case "TARGET":

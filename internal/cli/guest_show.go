@@ -57,6 +57,7 @@ func (p *program) guest(g guestDetails) error {
 	if g.Settings != nil {
 		p.settings(*g.Settings)
 	}
+	p.driveTemplates(g.Drives)
 	p.rules(g)
 	p.protection(g)
 	p.copies(g.Drives)

@@ -46,15 +46,20 @@ func (p *program) volumeListCommand(local bool) *cli.Command {
 			"also have a VIRTUAL and a USED size. In a terminal, PURPOSE says what each is for, and records are omitted.\n\n" +
 			"With --verbose, HOLDERS shows each host that holds the lock, its mode (ex or sh in a pipe) and, for a failed host, when its lease " +
 			"expires. It is `-` for a free volume and `unknown` if the lease cannot be read. STATE marks templates and incomplete or " +
-			"superseded volumes.",
+			"superseded volumes.\n\n" +
+			"With --templates, lists each image of each template with the guests that need it. New guests get the current one.",
 		example: "virtlvm volume list vg_san",
 		flags: []cli.Flag{
 			valueFlag("guest", "List only the volumes of `GUEST`", ""),
 			boolFlag("unattached", "List only the volumes that no guest has"),
+			boolFlag("templates", "List only the templates, with their guests"),
 			&cli.BoolFlag{Name: "local", Usage: "Show the wanted and actual state of each volume on this host", Value: local},
 			verboseFlag(),
 		},
 		run: func(c *cli.Context, args []string) error {
+			if c.Bool("templates") {
+				return p.listTemplates(c, optional(args))
+			}
 			table := p.volumeList
 			if c.Bool("local") {
 				table = p.localVolumes
@@ -192,6 +197,13 @@ func (p *program) showVolume(v api.Volume, concise bool) {
 	if v.Encrypted {
 		p.field("encrypted", "yes")
 	}
+	if v.Replaced || (v.TemplateName != "" && v.TemplateName != v.Name) {
+		p.field("template", v.TemplateName+replacedNote(v.Replaced))
+	}
+	if isLong := len(v.UsedBy) > usesShown; concise && v.Template && isLong {
+		p.field("use", "by several guests; see `virtlvm volume list --templates`, or add --verbose")
+		v.UsedBy = nil
+	}
 	for _, use := range v.UsedBy {
 		p.field("use", use)
 	}
@@ -248,6 +260,9 @@ func volumeState(v api.Volume) string {
 	}
 	if t.Template() {
 		text := "template"
+		if t.FormerTemplate() {
+			text = "replaced template"
+		}
 		if n := len(v.Children); n > 0 {
 			text += " (overlays: " + number(n) + ")"
 		}

@@ -18,12 +18,17 @@ func (p *program) volumeImportCommand() *cli.Command {
 		args:    "FILE VOLUME",
 		summary: "Copy a disk image to a new volume",
 		text: "Checks the image in a file or block device on the selected host, copies it and verifies the copy. The source " +
-			"is not modified. If the command fails, the incomplete volume is removed.\n\n" + filePolicy,
-		example: "virtlvm volume import /srv/debian.qcow2 vg_san/vm1",
+			"is not modified. If the command fails, the incomplete volume is removed.\n\n" +
+			"With --template --replace, an existing template keeps its volume, and the image goes to a new one with the date in its " +
+			"name. `guest create` and `volume create --backing` then take the newest image for VOLUME. Existing guests keep theirs, " +
+			"which `virtlvm volume prune` deletes once nothing needs it.\n\n" + filePolicy,
+		example: "virtlvm volume import /srv/debian.qcow2 vg_san/debian --template --replace",
 		flags: backgroundFlags(
 			valueFlag("format", "`FORMAT` of the source: raw, qcow2, vmdk or vhdx", "detected", "from-format"),
 			formatFlag("to-format", "the volume", "raw unless the source is qcow2"),
 			thinFlag(),
+			boolFlag("template", "Make the volume a template"),
+			boolFlag("replace", "With --template, give new guests this image if the template exists"),
 			boolFlag("allow-external", "Read the backing files, data files and extents that the image names (root only)"),
 			bandwidthFlag("the copy"),
 		),
@@ -35,6 +40,7 @@ func (p *program) volumeImportCommand() *cli.Command {
 			return p.submit(c, api.KindVolumeImport, api.ImportArgs{
 				Source: source, Volume: args[1], Format: c.String("format"), ToFormat: c.String("to-format"),
 				Thin: c.Bool("thin"), AllowExternal: c.Bool("allow-external"), Bandwidth: c.Int64("bandwidth"),
+				Template: c.Bool("template"), Replace: c.Bool("replace"),
 			})
 		},
 	}.command()

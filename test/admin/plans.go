@@ -254,7 +254,8 @@ func (c *comparison) compareVolumes() {
 	}
 	for _, volume := range keys(c.after.Volumes) {
 		isNew := c.before.Volumes[volume] == nil && !isInternal(volume)
-		if isNew && !c.plansCreation(volume) {
+		isPlannedImage := editionSuffix.MatchString(volume) && names(c.Plan.Changes, editionSuffix.ReplaceAllString(volume, ""))
+		if isNew && !isPlannedImage && !c.plansCreation(volume) {
 			c.surprise("it creates a volume: %s", volume)
 		}
 	}

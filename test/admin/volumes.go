@@ -183,6 +183,10 @@ func (a *administrator) importFile() {
 	}
 	f := pick(a, a.files)
 	args := api.ImportArgs{Source: f.path, Format: f.format, Volume: a.newVolume(), Thin: a.chance(30)}
+	if len(a.spare)%2 == 1 { // without another draw that would change the fixed sequences
+		a.refreshTemplate(args, f, a.files[0])
+		return
+	}
 	command(a, api.KindVolumeImport, args, func(r api.VolumeResult, _ api.Command) { a.addSpare(Layer{r.Volume, r.Format}, f.content) })
 }
 

@@ -46,6 +46,7 @@ func (v Volume) FormerGuest() string {
 }
 
 // LeftoverKind is Leftover for a volume of any guest, or of none. An incomplete volume counts only if it has never been complete.
+// A former template counts even while overlays need it.
 func (v Volume) LeftoverKind() string {
 	if _, isRecord := v.HasTagOf(TagRecord); isRecord {
 		return ""
@@ -53,6 +54,9 @@ func (v Volume) LeftoverKind() string {
 	kind := v.Leftover(v.FormerGuest())
 	if v.HasTag(TagSuperseded) {
 		return cmp.Or(kind, "outdated volume that a move or commit has kept")
+	}
+	if v.FormerTemplate() {
+		return "former image of the template " + v.TemplateName()
 	}
 	if key, _ := v.HasTagOf(TagIncomplete); v.HasTag(TagCommand + key) {
 		return kind

@@ -10,6 +10,16 @@ var (
 			"earlier releases leave them alone.",
 		AtStart: "Refused as a disk that one guest writes",
 	})
+	TagTemplate = declareTag(Tag{
+		Name: "virtlvm.template=", Value: "1:SERIES:NUMBER:NAME", On: OnVolume, Since: release0_7,
+		Meaning: "An image of the [template](images.md#names-of-templates) `NAME` in this VG. New guests get the complete one with the " +
+			"highest `NUMBER`. `SERIES` is the LV UUID of the first image.",
+	})
+	TagFormerTemplate = declareTag(Tag{
+		Name: "virtlvm.former-template", On: OnVolume, Since: release0_7,
+		Meaning: "A later image has taken the name of this template, which is a leftover once nothing refers to it. Ignored without " +
+			"`virtlvm.shared`.",
+	})
 	TagFormat = declareTag(Tag{
 		Name: "virtlvm.format=", Value: "FORMAT", On: OnVolume, Since: dev595,
 		Meaning: "The format of the image, `raw` or `qcow2`. It is never probed, because a guest controls the content.",

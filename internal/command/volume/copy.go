@@ -124,6 +124,9 @@ func (k volumeCopy) planNew(ctx context.Context, plan *copies.Plan) (command.Tar
 	if err != nil {
 		return command.Target{}, err
 	}
+	if err := managedlv.CheckNoAlias(ctx, k.Engine, plan.Destination); err != nil {
+		return command.Target{}, err
+	}
 	plan.Destination = vg + "/" + lv
 
 	extent, free, err := k.Engine.ExtentSize(ctx, vg)

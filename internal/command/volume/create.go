@@ -119,7 +119,7 @@ func (k volumeCreate) Plan(ctx context.Context, args api.CreateArgs) (command.Pl
 func (k volumeCreate) checkNameUnused(ctx context.Context, name string) error {
 	existing, err := k.Engine.Lookup(ctx, name)
 	if inventory.IsGone(err) {
-		return nil
+		return managedlv.CheckNoAlias(ctx, k.Engine, name)
 	}
 	if err != nil {
 		return err
@@ -154,7 +154,7 @@ func (p *createPlan) checkSizeAndFormat() error {
 
 // planTemplate finds and checks the template of an overlay, and stores its full name and its format in the plan.
 func (k volumeCreate) planTemplate(ctx context.Context, plan *createPlan) (model.Volume, error) {
-	template, err := k.Engine.Lookup(ctx, plan.Backing)
+	template, err := managedlv.ForNewGuest(ctx, k.Engine, plan.Backing)
 	if err != nil {
 		return model.Volume{}, err
 	}

@@ -151,7 +151,8 @@ func (k volumePrune) selectLeftovers(
 		isOfGuest := args.Guest == "" || v.Leftover(uuid) != ""
 		isNamed := args.Volumes == nil || slices.Contains(args.Volumes, v.Name())
 		isRequested := isInVG && isOfGuest && isNamed
-		isReported := args.Volumes != nil || v.LeftoverKind() != ""
+		isLeftover := v.LeftoverKind() != "" && !isLinkedTemplate(v, all)
+		isReported := args.Volumes != nil || isLeftover
 		if isRequested && isReported {
 			selected = append(selected, v)
 		}
@@ -160,6 +161,13 @@ func (k volumePrune) selectLeftovers(
 		return cmp.Or(cmp.Compare(disks.Depth(b), disks.Depth(a)), cmp.Compare(a.Name(), b.Name()))
 	})
 	return selected, nil
+}
+
+// isLinkedTemplate reports whether a volume is a former template with an overlay that is no leftover itself. That can last for years.
+func isLinkedTemplate(v model.Volume, all []model.Volume) bool {
+	return v.FormerTemplate() && slices.ContainsFunc(all, func(above model.Volume) bool {
+		return above.HasTag(model.TagBacking+v.ID.LV) && above.LeftoverKind() == ""
+	})
 }
 
 // reasonsToKeep returns why leftovers must stay, by name.

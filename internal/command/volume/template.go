@@ -53,12 +53,19 @@ func (p templatePlan) reached(volume model.Volume) bool {
 // tagChanges returns the tags to add to the volume and to remove from it.
 func (p templatePlan) tagChanges(volume model.Volume) (add, remove []string) {
 	if p.Undo {
-		return nil, []string{model.TagShared, model.TagFrozen, model.TagFormat + storage.Raw}
+		remove = []string{model.TagShared, model.TagFrozen, model.TagFormat + storage.Raw}
+		if volume.FormerTemplate() { // it must neither get its name back, nor be pruned
+			remove = append(remove, model.TagFormerTemplate, volume.Edition().Tag())
+		}
+		return nil, remove
 	}
 
 	add = []string{model.TagShared}
 	if p.Format != "" {
 		add = append(add, model.TagFormat+p.Format)
+	}
+	if !volume.Template() && volume.HasTag(model.TagFormerTemplate) { // release 0.6.0 has made it an ordinary volume
+		remove = append(remove, model.TagFormerTemplate, volume.Edition().Tag())
 	}
 	if volume.Frozen() {
 		remove = append(remove, model.TagFrozen)

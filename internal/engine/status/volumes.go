@@ -90,6 +90,10 @@ func (rp *Reporter) readVolumes(ctx context.Context, vg string) ([]api.Volume, e
 			Tags: v.Tags, Format: image.Format(), Backing: inventory.BackingOf(v),
 			Template: v.Template(), Thin: image.Thin(), VirtualSize: image.TaggedSize(), Used: rp.usedBy(v), Reclaimable: reclaimable[name],
 		}
+		if v.Template() {
+			view.TemplateName = v.TemplateName()
+			view.Replaced = v.FormerTemplate()
+		}
 		held, ok := holders[v.LockLV]
 		if !ok {
 			view.Known = api.KnownUnknown

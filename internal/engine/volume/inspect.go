@@ -284,6 +284,9 @@ func (ins *Inspector) Expendable(ctx context.Context, v model.Volume, removed bo
 	if err := ins.Signals.AwaitReady(ctx); err != nil {
 		return err
 	}
+	if v.Template() && !removed { // a former one can only be removed
+		return asTemplate(v).refusal(api.KindUnsupported, v)
+	}
 	switch why, err := ins.protected(ctx, v); {
 	case err != nil:
 		return err
@@ -326,13 +329,17 @@ func (o objection) refusal(kind api.Kind, v model.Volume) error {
 	return api.Errorf(kind, "%s %s; %s", v.Name(), o.property, o.advice)
 }
 
+func asTemplate(v model.Volume) objection {
+	return objection{
+		property: "is a template or cluster disk and may be in use on another host",
+		advice:   api.Textf("if it is unused, run %s", api.Advise("virtlvm volume template --undo %s", v.Name())),
+	}
+}
+
 // protected objects if the LVM metadata of a volume rules out its removal.
 func (ins *Inspector) protected(ctx context.Context, v model.Volume) (objection, error) {
-	if v.Template() {
-		return objection{
-			property: "is a template or cluster disk and may be in use on another host",
-			advice:   api.Textf("if it is unused, run %s", api.Advise("virtlvm volume template --undo %s", v.Name())),
-		}, nil
+	if v.Template() && !v.FormerTemplate() {
+		return asTemplate(v), nil
 	}
 	inv, err := ins.Catalog.List(view.ForDecision(ctx), v.VG)
 	switch {

@@ -52,6 +52,9 @@ func (ed *Editor) RemoveIdle(ctx context.Context, w activation.Owner, v model.Vo
 	if v.VGSequence == 0 || !ed.Commands.Locks.For(v.VG).Capabilities().Lockd || len(ed.Holds.HoldsOf(v.ID)) > 0 {
 		return false, nil
 	}
+	if v.Template() { // a new overlay is certain to be seen only under the exclusive lock
+		return false, nil
+	}
 	ctx = w.Context(ctx)
 	expendable := func() error { return ed.Inspector.Expendable(ctx, v, true) }
 	if ed.Scope.CheckMutable(v.VG) != nil || ed.Inspector.onceExpendable(ctx, v, expendable) != nil {

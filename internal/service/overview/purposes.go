@@ -20,6 +20,8 @@ type users struct {
 	names   map[string]string // of the guests, by UUID
 	tops    map[string]drive  // by volume
 	backing map[string]drive
+	// readers are the names of all guests that have a volume in a drive or below one.
+	readers map[string][]string
 	// missing says why there may be further guests.
 	missing string
 }
@@ -56,7 +58,35 @@ func (c *Cluster) withPurposes(ctx context.Context, vg string) (_ []api.Volume, 
 		all[i].Guest = cmp.Or(d.guest, u.names[attributedGuest(v)])
 		all[i].Target = d.target
 	}
+	u.addTemplateUsers(all)
 	return all, u.missing, nil
+}
+
+// addTemplateUsers combines the definitions with the tags, which also show the guests whose snapshots alone need a template.
+func (u users) addTemplateUsers(all []api.Volume) {
+	guestOf := map[string]string{}
+	for _, v := range all {
+		if v.Purpose == api.PurposeDisk || v.Purpose == api.PurposeSnapshot {
+			guestOf[v.Name] = v.Guest
+		}
+	}
+	for i, v := range all {
+		if !v.Template {
+			continue
+		}
+		names := slices.Clone(u.readers[v.Name])
+		for _, overlay := range v.Children {
+			if guest := guestOf[overlay]; guest != "" {
+				names = append(names, guest)
+			}
+		}
+		all[i].Users = api.SortedSet(names)
+	}
+}
+
+// mayNeed reports whether a guest or an overlay has a volume, or whether that is unknown.
+func (u users) mayNeed(v api.Volume) bool {
+	return u.missing != "" || len(u.readers[v.Name])+len(v.Children)+len(v.Guests) > 0
 }
 
 func tagsOf(v api.Volume) model.Volume {
@@ -77,7 +107,7 @@ func attributedGuest(v api.Volume) string {
 
 // findUsers combines the running guests with the definitions of all hosts.
 func (c *Cluster) findUsers(ctx context.Context) users {
-	u := users{names: map[string]string{}, tops: map[string]drive{}, backing: map[string]drive{}}
+	u := users{names: map[string]string{}, tops: map[string]drive{}, backing: map[string]drive{}, readers: map[string][]string{}}
 	answers, err := c.Lookup.Everywhere(ctx, lookup.Query{Brief: true})
 	u.missing = problem(cmp.Or(err, answers.Err()))
 	if len(answers.Down) > 0 {
@@ -87,6 +117,9 @@ func (c *Cluster) findUsers(ctx context.Context) users {
 		u.names[g.UUID] = g.Name
 		for _, d := range g.Disks {
 			u.tops[d.Top()] = drive{g.Name, d.Target}
+			for _, layer := range d.Layers {
+				u.readers[layer] = append(u.readers[layer], g.Name)
+			}
 			for _, below := range d.Layers[min(1, len(d.Layers)):] {
 				u.backing[below] = drive{g.Name, d.Target}
 			}
@@ -96,6 +129,7 @@ func (c *Cluster) findUsers(ctx context.Context) users {
 		u.missing = cmp.Or(u.missing, g.Problem)
 		for _, d := range g.Drives {
 			u.tops[d.Source] = drive{g.Name, d.Target}
+			u.readers[d.Source] = append(u.readers[d.Source], g.Name)
 		}
 	}
 	return u
@@ -110,6 +144,8 @@ func (u users) purposeOf(v api.Volume) string {
 	switch {
 	case isRecord, tags.HasTag(model.TagScratch):
 		return api.PurposeInternal
+	case tags.FormerTemplate() && u.mayNeed(v):
+		return api.PurposeTemplate
 	case tags.LeftoverKind() != "":
 		return api.PurposeLeftover
 	case tags.Frozen():

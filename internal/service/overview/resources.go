@@ -51,6 +51,7 @@ func (c *Cluster) Resources(ctx context.Context, guest string) ([]api.GuestResou
 		for j := range r.Drives {
 			measure(&r.Drives[j], r.UUID, volumes)
 			identify(&r.Drives[j], r.UUID, volumes)
+			r.Drives[j].Template = templateBelow(r.Drives[j].Source, volumes)
 		}
 	}
 	c.describeCopies(ctx, all, volumes)
@@ -92,6 +93,21 @@ func identify(d *api.GuestDrive, uuid string, volumes map[string]api.Volume) {
 	if d.Disk.ID != "" && !d.Disk.Assigned && !d.Shared {
 		d.Disk.Owner = uuid
 	}
+}
+
+// templateBelow returns the first template in the backing chain of a volume, or nil.
+func templateBelow(top string, volumes map[string]api.Volume) *api.DriveTemplate {
+	v := volumes[top]
+	for range len(volumes) { // tags can form a loop
+		v = volumes[v.Backing]
+		if v.Template {
+			return &api.DriveTemplate{Name: v.TemplateName, Volume: v.Name, Replaced: v.Replaced}
+		}
+		if v.Backing == "" {
+			break
+		}
+	}
+	return nil
 }
 
 // measure adds the sizes of a drive. A template does not count, because several guests share it.

@@ -145,8 +145,8 @@ func checkCreateArgs(a api.GuestCreateArgs) error {
 	case a.Image == "" && a.CDROM == "" && !a.PXE:
 		return refuse.BadRequest("specify the content of the disk with --image, or an installation medium with --cdrom, or --pxe")
 	case a.Linked && !isVolume(a.Image):
-		return refuse.BadRequest("--linked requires a template as --image; create one with %s and %s",
-			api.Advise("virtlvm volume import FILE VG/LV"), api.Advise("virtlvm volume template VG/LV"))
+		return refuse.BadRequest("--linked requires a template as --image; create one with %s",
+			api.Advise("virtlvm volume import FILE VG/LV --template"))
 	case !isVolume(a.Image) && strings.EqualFold(filepath.Ext(a.Image), ".iso"):
 		return refuse.BadRequest("%s is an installation medium; specify it with --cdrom", a.Image)
 	case !isVolume(a.Image) && slices.Contains([]string{".ova", ".ovf", ".vmx"}, strings.ToLower(filepath.Ext(a.Image))):
@@ -217,7 +217,7 @@ func (k guestCreate) planSystemDisk(ctx context.Context, a api.GuestCreateArgs, 
 	case !isVolume(a.Image):
 		return k.Ingest().File(ctx, api.ImportArgs{Source: a.Image, Volume: volume, Thin: true}, size)
 	}
-	template, err := k.Engine.Lookup(ctx, a.Image)
+	template, err := managedlv.ForNewGuest(ctx, k.Engine, a.Image)
 	if err != nil {
 		return imageimport.Plan{}, err
 	}
@@ -248,7 +248,7 @@ func (k guestCreate) addCDROM(ctx context.Context, d *provision.Draft, medium st
 }
 
 func (k guestCreate) addMediumOnVolume(ctx context.Context, d *provision.Draft, name string) (*libvirtxml.DomainDisk, error) {
-	v, err := k.Engine.Lookup(ctx, name)
+	v, err := managedlv.ForNewGuest(ctx, k.Engine, name)
 	if err != nil {
 		return nil, err
 	}

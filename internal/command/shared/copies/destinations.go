@@ -23,6 +23,7 @@ type Destinations struct {
 	Files  *hostfile.FS
 	Engine interface {
 		Lookup(ctx context.Context, name string) (model.Volume, error)
+		Inventory(ctx context.Context, vg string) ([]model.Volume, error)
 		ManagedVolumes(ctx context.Context) ([]model.Volume, error)
 		Space(ctx context.Context, vg string) (capacity.Group, error)
 		Resize(ctx context.Context, w activation.Owner, v model.Volume, size int64) error

@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/command/shared/managedlv"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/san/lvm"
 )
@@ -29,7 +30,7 @@ func (d Destinations) UnusedName(ctx context.Context, name string) (string, erro
 	case !inventory.IsGone(err):
 		return "", err
 	}
-	return name, nil
+	return name, managedlv.CheckNoAlias(ctx, d.Engine, name)
 }
 
 var notAlphanumeric = regexp.MustCompile(`[^A-Za-z0-9]+`)

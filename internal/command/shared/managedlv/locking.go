@@ -92,7 +92,8 @@ func (l Locking) UnlessRetained(ctx context.Context, v model.Volume, refusal err
 func (l Locking) ConfirmReference(ctx context.Context, w activation.Owner, name string, id model.VolumeID) error {
 	view.Refresh(ctx)
 	v, err := LookupPlanned(ctx, l.Engine, name, id)
-	if err != nil || v.Template() {
+	isUndeletable := v.Template() && !v.FormerTemplate()
+	if err != nil || isUndeletable {
 		return err
 	}
 	if record.Locked(l.Engine.Free(ctx, w, v, model.RoleReadOnly)) && !l.Holds(w, v) {

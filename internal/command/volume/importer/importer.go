@@ -32,26 +32,58 @@ func Types(d deps.Deps) []deps.Type {
 // volumeImport runs on the host that was asked, because the path is meaningful only there.
 type volumeImport struct{ deps.Deps }
 
-func (volumeImport) Unplanned(a api.ImportArgs) imageimport.Plan {
-	return imageimport.Plan{ImportArgs: a}
+// plan is the stored plan.
+type plan struct {
+	imageimport.Plan
+	// Replaces is set if the volume takes the name of a template.
+	Replaces *replacement `json:"replaces,omitempty"`
 }
 
-func (k volumeImport) Product(c command.Command, p imageimport.Plan) newvolumes.Product {
-	return newvolumes.Product{
-		Outputs: []dest.Dest{dest.NewVolume(k.Deps, activation.Owner{Key: c.Key}, p.Volume, p.Tags...)},
+func (volumeImport) Unplanned(a api.ImportArgs) plan {
+	return plan{Plan: imageimport.Plan{ImportArgs: a}}
+}
+
+func (k volumeImport) Product(c command.Command, p plan) newvolumes.Product {
+	volume := dest.NewVolume(k.Deps, activation.Owner{Key: c.Key}, p.Volume, p.Tags...)
+	product := newvolumes.Product{
+		Outputs: []dest.Dest{volume},
 		Action:  fmt.Sprintf("import %s to %s", p.Source, p.Volume),
 		Success: fmt.Sprintf("imported %s to %s, verified", p.Source, p.Volume),
 		Notes:   newvolumes.Notes{command.NoteOf(p.Note)},
 	}
+	switch {
+	case p.Replaces != nil:
+		product.Outputs = []dest.Dest{newEdition{volume, *p.Replaces}}
+		product.Notes.Add("it replaces the template %s for new guests, and existing ones keep their image", p.Replaces.Name)
+	case p.Replace && p.Size == 0: // without the plan, the name of the new volume is unknown
+		product.Outputs = nil
+	case p.Template:
+		product.Notes.Add("it is a template")
+	}
+	return product
 }
 
 func (k volumeImport) Plan(ctx context.Context, a api.ImportArgs) (command.Plan, error) {
 	if a.MediumOf != "" && !isCanonicalUUID(a.MediumOf) {
 		return command.Plan{}, refuse.BadRequest("invalid medium_of %.60q; specify the UUID of a guest", a.MediumOf)
 	}
-	p, err := imageimport.Planner(k).File(ctx, a, 0)
+	replaces, err := k.planReplacement(ctx, a)
 	if err != nil {
 		return command.Plan{}, err
+	}
+	if replaces != nil {
+		a.Volume = editionName(replaces.Name, k.Now())
+	}
+	copied, err := imageimport.Planner(k).File(ctx, a, 0)
+	if err != nil {
+		return command.Plan{}, err
+	}
+
+	p := plan{Plan: copied, Replaces: replaces}
+	if a.Template {
+		if err := p.makeTemplate(); err != nil {
+			return command.Plan{}, err
+		}
 	}
 	if a.MediumOf != "" {
 		p.Tags = append(p.Tags, model.TagMedium, model.TagGuest+a.MediumOf)
@@ -66,16 +98,26 @@ func isCanonicalUUID(text string) bool {
 	return err == nil && parsed.String() == text
 }
 
-func (volumeImport) Explain(_ context.Context, d *command.Description, p imageimport.Plan) error {
-	d.Change(command.NewVolumeObject(p.Volume), "content", "", "a copy of "+p.Source).Detail = api.FormatSize(p.Size)
+func (volumeImport) Explain(_ context.Context, d *command.Description, p plan) error {
+	if p.Replaces != nil { // the name of the volume differs in each plan
+		template := command.Object{Name: "template " + p.Replaces.Name}
+		change := d.Change(template, "image of new guests", p.Replaces.Image, "a copy of "+p.Source)
+		change.Detail = api.FormatSize(p.Size) + ", in a new volume; existing guests keep their image"
+		return nil
+	}
+	volume := command.NewVolumeObject(p.Volume)
+	d.Change(volume, "content", "", "a copy of "+p.Source).Detail = api.FormatSize(p.Size)
+	if p.Template {
+		d.Change(volume, "template", "", api.YesNo(true))
+	}
 	return nil
 }
 
-func (k volumeImport) Prepare(ctx context.Context, w activation.Owner, p imageimport.Plan, outputs []dest.Dest) ([]job.Step, error) {
-	return imageimport.Planner(k).Prepare(ctx, w, p, outputs[0])
+func (k volumeImport) Prepare(ctx context.Context, w activation.Owner, p plan, outputs []dest.Dest) ([]job.Step, error) {
+	return imageimport.Planner(k).Prepare(ctx, w, p.Plan, outputs[0])
 }
 
-func (k volumeImport) Result(ctx context.Context, _ command.Command, p imageimport.Plan) any {
+func (k volumeImport) Result(ctx context.Context, _ command.Command, p plan) any {
 	v, err := k.Engine.Lookup(ctx, p.Volume)
 	tolerate.Warn(ctx, "describe the volume in the result", err)
 	if p.ToFormat == storage.Raw {
