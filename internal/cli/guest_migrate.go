@@ -39,7 +39,7 @@ func (p *program) guestMigrateCommand() *cli.Command {
 		}
 		return unlessShutOff(c, g, named)
 	}
-	return p.forGuests(spec{
+	migrate := p.forGuests(spec{
 		name:    "guest migrate",
 		summary: "Migrate guests to another host",
 		text: "Runs `virsh migrate --live` in the background and verifies where the guest runs afterwards, even if virsh, a " +
@@ -74,6 +74,8 @@ func (p *program) guestMigrateCommand() *cli.Command {
 			return nil
 		},
 	}, job)
+	migrate.ArgsUsage += " [HOST]" // for the completion
+	return migrate
 }
 
 // isNoGuest reports whether the last argument of guest migrate is its destination. It is, unless it certainly selects guests and

@@ -44,11 +44,10 @@ func TestImportKeepsTheLimitsOfProxmox(t *testing.T) {
 	})
 	assert.Regexp(t, `(?s)current=.3.>8<.*<shares>250<.*sockets=.2. .*cores=.4.*total_iops_sec>800<`, r.DefinitionOf(r.B, "kept"))
 
-	setPlatform(r, nil, func(h *platform.Host) {
-		h.Cgroups = platform.CgroupsWithoutCPU
-		h.NoShaping = []string{"sch_htb"}
-		h.MaxCPUs = 4
-	}, "lan")
+	setPlatform(r, nil, func(h *platform.Host) { h.MaxCPUs = 4 }, "lan")
+	giveFile(t, r.B, "/sys/fs/cgroup", "cgroup.controllers", "memory pids\n")
+	giveFile(t, r.B, "/boot", "config-6.1", "\nCONFIG_NET_SCH_HTB=m\n")
+	giveFile(t, r.B, "/proc/sys/kernel", "osrelease", "6.1\n")
 	settings, notes = plan("iops=500,mbps=NaN", "mbps_rd=5,iops=-1")
 	assert.Equal(t, []int{3, 0, 0}, []int{settings.CPUs, settings.MaxCPUs, settings.CPUWeight})
 	assert.Zero(t, settings.DiskLimit)

@@ -12,9 +12,9 @@ import (
 func TestMigrationChoosesItsDestination(t *testing.T) {
 	suite.Sweep(t)
 	withRuled(t, func(t *testing.T, f ruled) {
+		f.ok("guest stop app --force")
 		f.refused("guest migrate app", "'virtlvm guest start app' chooses a host")
 		f.ok("guest start app --on kvm-a")
-		f.ok("guest start log --on kvm-a")
 		f.refused("guest migrate app --offline", "specify --to-host")
 		f.refused("guest migrate app kvm-x", "kvm-x")
 
@@ -30,7 +30,7 @@ func TestMigrationChoosesItsDestination(t *testing.T) {
 		f.refused("guest migrate log", "move them together")
 		f.ok("guest migrate log app")
 		assert.Equal(t, "kvm-c", f.together("app", "log"), "the only other host that both may use")
-		assert.Contains(t, f.ok("status"), "Hosts: 3 up - Guests: 2 running, 5 shut off")
+		assert.Contains(t, f.ok("status"), "Hosts: 3 up - Guests: 7 running")
 
 		f.ok("guest migrate app log --to-host kvm-a")
 		f.Hosts[0].Release.Set(cluster.PreviousRelease)
