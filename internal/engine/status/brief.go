@@ -49,12 +49,17 @@ func (l listed) find(name string) (v model.Volume, found bool) {
 
 // viewOf describes a volume as far as the listing can. image is the volume with the tags that it would have if virtlvm had created it.
 func viewOf(v, image model.Volume) api.Volume {
-	return api.Volume{
+	view := api.Volume{
 		Name: v.Name(), UUID: v.ID.LV, Type: v.SegType, Size: v.Size, Wanted: string(model.ModeOff), Actual: api.Unknown,
 		Holders: []api.Holder{}, Known: api.KnownUnknown, Guests: []string{},
 		Tags: v.Tags, Format: image.Format(), Backing: inventory.BackingOf(v),
 		Template: v.Template(), Thin: image.Thin(), VirtualSize: image.TaggedSize(),
 	}
+	if v.Template() {
+		view.TemplateName = v.TemplateName()
+		view.Replaced = v.FormerTemplate()
+	}
+	return view
 }
 
 // complete names the backing images of some volumes, and identifies their disks.
