@@ -844,8 +844,23 @@ paths:
     get:
       operationId: listBackupStatus
       tags: [guest]
-      summary: List the state of the scheduled backups of all guests
+      summary: List the state of the backups of all guests
       x-access: read
+      parameters:
+        - name: guest
+          in: query
+          description: Only the guests with this name.
+          schema: {type: string}
+        - name: proof
+          in: query
+          description: Add the `proof` of each guest. The hosts then read their backup directories, so do not poll this.
+          schema: {type: boolean, default: false}
+        - name: require
+          in: query
+          description: >-
+            Terms as for `virtlvm backup status --require`, such as `age=26h,encrypted`. This implies `proof`, whose `unmet` has the result.
+            The list lacks the unregistered guests without a policy of a host that does not answer.
+          schema: {type: string}
       responses:
         "200":
           description: One entry for each guest and policy, and one for each guest without a policy.

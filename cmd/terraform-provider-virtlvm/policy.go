@@ -45,6 +45,9 @@ type policy struct {
 	CopyBandwidth types.Int64  `tfsdk:"copy_bandwidth"`
 	ChainDays     types.Int64  `tfsdk:"chain_days"`
 
+	TestRemote      types.String `tfsdk:"test_remote"`
+	OperatorBackups types.Int64  `tfsdk:"operator_backups"`
+
 	Timeouts timeouts.Value `tfsdk:"timeouts"`
 }
 
@@ -81,6 +84,12 @@ func (policies) schema() schema.Schema {
 		},
 		"unencrypted":    schema.BoolAttribute{Optional: true, Description: "Allows a new remote that is neither a path nor of type crypt."},
 		"copy_bandwidth": schema.Int64Attribute{Optional: true, Validators: between(1, most), Description: "MiB/s for each upload."},
+		"test_remote": schema.StringAttribute{
+			Optional: true, Validators: checked(checkEvent), Description: "When it boots those in the remote; never by default.",
+		},
+		"operator_backups": schema.Int64Attribute{
+			Optional: true, Validators: between(0, 100), Description: "The backups that operators may take between two scheduled ones.",
+		},
 		"chain_days": schema.Int64Attribute{
 			Optional: true, Validators: between(1, 3650), Description: "The age at which a remote chain ends.",
 		},
@@ -109,12 +118,28 @@ func (m policy) args() api.BackupPolicySetArgs {
 		Monthly: new(intOf(m.KeepMonthly)), Yearly: new(intOf(m.KeepYearly)), Parallel: new(intOf(m.Parallel)),
 		Bandwidth: new(m.Bandwidth.ValueInt64()), CopyTo: new(m.CopyTo.ValueString()), Compress: m.Compress.ValueBoolPointer(),
 	}
+	a.TestRemote = m.TestRemote.ValueString()
+	if known(m.OperatorBackups) {
+		a.OperatorBackups = new(intOf(m.OperatorBackups))
+	}
 	if m.Guests.IsNull() && m.Tags.IsNull() {
 		a.Guests = []string{"*"}
 	}
 	if !m.CopyTo.IsNull() {
 		a.Unencrypted = m.Unencrypted.ValueBool()
 		a.CopyBandwidth, a.ChainDays = new(m.CopyBandwidth.ValueInt64()), new(cmp.Or(intOf(m.ChainDays), api.DefaultChainDays))
+	}
+	return a
+}
+
+// argsAfter also resets the settings that are no longer configured. They are sent only then, because release 0.6.0 refuses them.
+func (m policy) argsAfter(prior policy) api.BackupPolicySetArgs {
+	a := m.args()
+	if m.TestRemote.IsNull() && !prior.TestRemote.IsNull() {
+		a.TestRemote = api.Never
+	}
+	if m.OperatorBackups.IsNull() && !prior.OperatorBackups.IsNull() {
+		a.OperatorBackups = new(0)
 	}
 	return a
 }
@@ -207,7 +232,7 @@ func (m policy) matches(present policy) bool {
 }
 
 func (k policies) update(ctx context.Context, c *cluster, reached *policy, next policy) error {
-	if err := c.run(ctx, api.KindBackupPolicySet, next.Name.ValueString(), next.args()); err != nil {
+	if err := c.run(ctx, api.KindBackupPolicySet, next.Name.ValueString(), next.argsAfter(*reached)); err != nil {
 		return err
 	}
 	p, err := k.find(ctx, c, next.ID)
@@ -248,6 +273,12 @@ func (k policies) read(ctx context.Context, c *cluster, m *policy) error {
 	}
 	if len(p.Tags) > 1 && (p.AllTags || !m.AllTags.IsNull()) { // it makes no difference for one tag
 		m.AllTags = types.BoolValue(p.AllTags)
+	}
+	if !m.TestRemote.IsNull() || p.TestRemote != "" {
+		m.TestRemote = types.StringValue(cmp.Or(p.TestRemote, api.Never))
+	}
+	if !m.OperatorBackups.IsNull() || p.OperatorBackups != 0 {
+		m.OperatorBackups = types.Int64Value(int64(p.OperatorBackups))
 	}
 	if !m.Compress.IsNull() {
 		m.Compress = types.BoolValue(p.Compress)

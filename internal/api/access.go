@@ -15,7 +15,7 @@ const (
 // Roles of a grant.
 const (
 	RoleConsole  = "console"  // opens consoles, and reads the history
-	RoleOperator = "operator" // also starts, stops, reboots and pauses, and manages snapshots
+	RoleOperator = "operator" // also starts, stops, reboots and pauses, manages snapshots, and lists and takes backups
 )
 
 // DefaultMaxSnapshots is Grant.MaxSnapshots unless root sets another number.

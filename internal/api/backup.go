@@ -65,11 +65,13 @@ type Backup struct {
 	// Omitted lists all disks of the guest that it lacks, including those.
 	Omitted  []OmittedDisk `json:"omitted,omitempty"`
 	Running  bool          `json:"running,omitempty"` // the guest was running
-	Verified time.Time     `json:"verified,omitzero"` // when backup.verify last found it intact
+	Verified time.Time     `json:"verified,omitzero"` // when backup.verify last found it intact; absent with a problem
 	Test     *BootTest     `json:"test,omitempty"`    // the result of its last backup.test
 	// RetiredSize is the number of bytes in the images of pruned backups that it still depends on.
 	RetiredSize int64  `json:"retired_size,omitempty"`
 	Dir         string `json:"dir,omitempty"` // the backup directory, in a listing of directories
+	// OperatorPolicy is set if an operator has taken it, and names the policy that has allowed that.
+	OperatorPolicy string `json:"operator_policy,omitempty"`
 }
 
 // Reasons of an OmittedDisk.
@@ -261,6 +263,9 @@ type BackupTestArgs struct {
 	Backup string `json:"backup,omitempty"` // ID; the latest by default
 	// Timeout is the time for the boot in seconds; by default 600 for a guest that is known to have an agent.
 	Timeout int64 `json:"timeout,omitempty"`
+	// FromRemote downloads the disks to scratch volumes, and boots those.
+	FromRemote
+	Bandwidth int64 `json:"bandwidth,omitempty"` // MiB/s from the remote; 0 for no limit
 }
 
 // BackupTestResult is the result of backup.test, which fails if an expected guest agent does not connect.
@@ -268,5 +273,5 @@ type BackupTestResult struct {
 	Guest      string `json:"guest"`
 	Backup     string `json:"backup"`               // ID
 	Confirmed  bool   `json:"confirmed"`            // the guest agent has connected
-	Screenshot string `json:"screenshot,omitempty"` // absolute path
+	Screenshot string `json:"screenshot,omitempty"` // absolute path; for a remote, only on the executor
 }

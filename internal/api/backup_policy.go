@@ -8,7 +8,7 @@ import (
 // Routes for scheduled backups.
 const (
 	RouteBackupPolicies = "/v1/backup/policies" // GET -> []BackupPolicy
-	RouteBackupStatus   = "/v1/backup/status"   // GET -> []BackupStatus
+	RouteBackupStatus   = "/v1/backup/status"   // GET ?guest=NAME&proof=BOOL&require=TERMS -> []BackupStatus
 )
 
 // Command types for scheduled backups.
@@ -41,6 +41,9 @@ type BackupPolicy struct {
 	Bandwidth int64     `json:"bandwidth,omitempty"` // MiB/s to and from the directory; 0 for no limit
 	Created   time.Time `json:"created,omitzero"`    // it prunes no earlier backup
 	Compress  bool      `json:"compress,omitempty"`
+	// OperatorBackups is the number of backups that operators may take of a guest between two of the policy's own. A prune of the
+	// policy keeps that many of the latest.
+	OperatorBackups int `json:"operator_backups,omitempty"`
 	PolicyCopy
 	// Resume is set while a policy is suspended after cluster.restore.
 	Resume *Schedules `json:"resume,omitempty"`
@@ -68,6 +71,8 @@ type PolicyCopy struct {
 	CopySince     time.Time `json:"copy_since,omitzero"`      // when the remote was set
 	// CopyPrivate means that the remote was a path or encrypted at that time. Uploads fail while it is neither.
 	CopyPrivate bool `json:"copy_private,omitempty"`
+	// TestRemote is the schedule on which the latest backups in the remote are booted. It is absent for never.
+	TestRemote string `json:"test_remote,omitempty"`
 }
 
 // Schedules are the calendar events of a policy.
@@ -107,6 +112,9 @@ type BackupPolicySetArgs struct {
 	Unencrypted   bool      `json:"unencrypted,omitempty"`    // allow a copy_to that is neither a path nor encrypted
 	Resume        bool      `json:"resume,omitempty"`         // give a restored policy its schedules back
 	Compress      *bool     `json:"compress,omitempty"`       // for a new policy, true by default if all hosts support it
+
+	TestRemote      string `json:"test_remote,omitempty"`      // when the backups in the remote are booted; "never" by default
+	OperatorBackups *int   `json:"operator_backups,omitempty"` // that operators may take between two scheduled ones; 0 by default
 }
 
 // BackupPolicyRunArgs makes a policy due at once. The command ends when that is stored. It requires root.
@@ -175,4 +183,6 @@ type BackupStatus struct {
 	LastBooted time.Time `json:"last_booted,omitzero"`
 	// Requested is set while a run outside of the schedule is waiting or in progress.
 	Requested time.Time `json:"requested,omitzero"`
+	// Proof is present if the query asks for it. All entries of a guest have the same.
+	Proof *BackupProof `json:"proof,omitempty"`
 }

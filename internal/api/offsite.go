@@ -120,6 +120,9 @@ type ClusterRestoreResult struct {
 	Existing []string `json:"existing,omitempty"` // guests that the cluster already had
 	Started  []string `json:"started,omitempty"`  // guests
 	Policies []string `json:"policies,omitempty"` // that were added, suspended
+	Grants   []Grant  `json:"grants,omitempty"`   // that were added
+	Networks []string `json:"networks,omitempty"` // that were defined on the hosts that lacked them
+	Filters  []string `json:"filters,omitempty"`  // likewise for network filters
 	// Guests accounts for every guest that the backups know of, also if the command fails.
 	Guests []GuestAccount `json:"guests,omitempty"`
 }

@@ -40,6 +40,7 @@ type GuestDrive struct {
 	Used      int64  `json:"used,omitempty"`      // bytes of those that contain data; only for a thin volume
 	Seed      bool   `json:"seed,omitempty"`      // it contains the configuration for cloud-init
 	Shared    bool   `json:"shared,omitempty"`    // it is read-only or shareable
+	Encrypted bool   `json:"encrypted,omitempty"` // the definition gives it a secret
 
 	Disk DiskIdentity `json:"disk,omitzero"`
 	// Copy is set for a disk whose guest has started before its import or restore was complete.

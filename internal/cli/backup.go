@@ -79,7 +79,8 @@ func (p *program) backupCreateCommand() *cli.Command {
 		text: "Saves the disks, definition, NVRAM and TPM state in DIR/GUEST. The first backup is full, and later ones " +
 			"contain only the changed blocks. If a disk needs another full backup, the result states why.\n\n" +
 			"By default, DIR is that of the guest's policy, or else the one with its backups, or else the only one that the cluster " +
-			"has used. It must exist on the guest's host. " + filePolicy,
+			"has used. It must exist on the guest's host. " + filePolicy + "\n\n" +
+			"An operator specifies only the guest, whose policy must allow that with --operator-backups.",
 		example: "virtlvm backup create vm1 --to-dir /srv/backup",
 		flags: backgroundFlags(
 			valueFlag("to-dir", "Backup directory `DIR`", "that of its policy or backups", "dir"),
@@ -136,19 +137,26 @@ func (p *program) backupTestCommand() *cli.Command {
 		summary: "Check that a backup boots",
 		text: "Boots a backup, by default the latest, as a temporary guest without a network, and waits for its guest agent. " +
 			"Without an agent, the boot is unconfirmed. It runs on another host if this one lacks the memory. Only the result " +
-			"and a screenshot remain, next to the backup. Only root can test a backup.",
+			"and a screenshot remain, next to the backup. Only root can test a backup.\n\n" +
+			"With --remote, it downloads the off-site copy to scratch volumes, which need room for all its data. `virtlvm backup status` " +
+			"then has the result, and the screenshot stays on the host.",
 		example: "virtlvm backup test vm1",
 		flags: backgroundFlags(
 			valueFlag("dir", "Backup directory `DIR`", "the known one with the latest backup", "from-dir"),
 			valueFlag("boot-timeout", "Wait at most `DURATION` for the agent", "10m if the guest is known to have one"),
+			remoteFlag(),
+			bandwidthFlag("the download"),
 		),
-		prepare: optionalBackupDir,
+		prepare: prepareDirOrRemote,
 		run: func(c *cli.Context, args []string) error {
 			seconds := int64(math.Ceil(c.Duration("boot-timeout").Seconds()))
 			if c.IsSet("boot-timeout") && seconds < 1 {
 				return misuse(c, "--boot-timeout must be greater than zero")
 			}
-			return p.submit(c, api.KindBackupTest, api.BackupTestArgs{Guest: args[0], Dir: c.String("dir"), Backup: optional(args[1:]), Timeout: seconds})
+			return p.submit(c, api.KindBackupTest, api.BackupTestArgs{
+				Guest: args[0], Dir: c.String("dir"), Backup: optional(args[1:]), Timeout: seconds,
+				FromRemote: fromRemote(c), Bandwidth: c.Int64("bandwidth"),
+			})
 		},
 	}.command()
 }

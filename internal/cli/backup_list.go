@@ -19,7 +19,7 @@ func (p *program) backupListCommand() *cli.Command {
 		args:    "[GUEST]",
 		summary: "List backups",
 		text: "Lists backups, oldest first, with the results of `virtlvm backup verify` and `virtlvm backup test`. NOTE shows known " +
-			"damage, why a backup is full, and the disks that it lacks.",
+			"damage, why a backup is full, and the disks that it lacks. `virtlvm backup status` has the results for a remote.",
 		example: "virtlvm backup list vm1",
 		flags:   []cli.Flag{knownDirFlag(), remoteFlag()},
 		prepare: prepareDirOrRemote,
@@ -84,6 +84,9 @@ func backupNotes(b api.Backup, all []api.Backup) (notes []string) {
 		notes = append(notes, "unusable: "+b.Problem)
 	} else if i := slices.IndexFunc(b.Disks, isFull); i >= 0 {
 		notes = append(notes, b.Disks[i].Target+": "+b.Disks[i].Reason)
+	}
+	if b.OperatorPolicy != "" {
+		notes = append(notes, "taken by an operator")
 	}
 	if b.RetiredSize > 0 {
 		notes = append(notes, "with the data of pruned backups")

@@ -47,13 +47,15 @@ func (p *program) policySetCommand() *cli.Command {
 			valueFlag("copy-to", "Upload each backup to `REMOTE`; an empty one ends that", ""),
 			unencryptedFlag(),
 			valueFlag("copy-bandwidth", "Limit each upload to `RATE`", "as for --bandwidth"),
+			valueFlag("test-remote", "Download and boot the latest off-site backup of each guest at `CALENDAR`", api.Never),
+			valueFlag("operator-backups", "Let operators take `NUMBER` backups of a guest between two scheduled ones", "0"),
 			valueFlag("chain-days", "Begin a new chain in the remote after `NUMBER` days", strconv.Itoa(api.DefaultChainDays)),
 			boolFlag("resume", "Give the policy its schedules back after a cluster restore"),
 			valueFlag("time-zone", "`ZONE` of the schedules and rules, such as Europe/Berlin", "that of the host"),
 			valueFlag("parallel", "Run at most `NUMBER` backups at a time on each host", "2"),
 		}, retentionFlags()...)...),
 		prepare: func(c *cli.Context) error {
-			for _, name := range []string{"schedule", "verify", "test", "time-zone"} {
+			for _, name := range []string{"schedule", "verify", "test", "test-remote", "time-zone"} {
 				if c.IsSet(name) && strings.TrimSpace(c.String(name)) == "" {
 					return misuse(c, "--%s must not be empty", name)
 				}
@@ -83,6 +85,11 @@ func (p *program) setPolicy(c *cli.Context, args []string) error {
 		a.Compress = new(c.Bool("compress"))
 	case c.IsSet("no-compress"):
 		a.Compress = new(!c.Bool("no-compress"))
+	}
+	a.TestRemote = c.String("test-remote")
+	a.OperatorBackups, err = optionalNumber(c, "operator-backups")
+	if err != nil {
+		return err
 	}
 	a.Unencrypted = c.Bool("unencrypted")
 	if c.IsSet("copy-to") {
@@ -221,6 +228,10 @@ func (p *program) policy(b api.BackupPolicy) error {
 			text += fmt.Sprint(", at ", b.CopyBandwidth, " MiB/s")
 		}
 		p.field("copy to", cell(text))
+		p.field("test copy", cmp.Or(b.TestRemote, api.Never))
+	}
+	if b.OperatorBackups > 0 {
+		p.field("operators", fmt.Sprint("backups between two scheduled ones: ", b.OperatorBackups))
 	}
 	if b.Resume != nil {
 		p.field("suspended", cell("--resume restores the schedule "+b.Resume.Schedule))

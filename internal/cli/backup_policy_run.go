@@ -57,7 +57,7 @@ func (p *program) runPolicy(c *cli.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := show(p, c, after, p.backupStatus); err != nil {
+	if err := show(p, c, after, p.policyRuns); err != nil {
 		return err
 	}
 	failed := slices.DeleteFunc(run.Guests, func(guest string) bool {
@@ -138,4 +138,15 @@ func canBeBackedUp(cluster api.ClusterGuests, guest string) bool {
 	}
 	awaitsRestart := g.HA != nil && g.Wanted == "running" && g.HA.State != "failed"
 	return !awaitsRestart
+}
+
+// policyRuns prints the results of one policy.
+func (p *program) policyRuns(all []api.BackupStatus) error {
+	err := p.table("GUEST|POLICY|STATE|LAST SUCCESS|NEXT RUN?", collect(all, func(s api.BackupStatus) []string {
+		return []string{s.Guest, s.Policy, s.State, backupTime(s.LastSuccess), backupTime(s.NextRun)}
+	}))
+	for _, s := range all {
+		p.backupStatusNotes(backedUpGuest{name: s.Guest, entries: []api.BackupStatus{s}}.notes())
+	}
+	return err
 }

@@ -19,7 +19,8 @@ func (p *program) clusterRestoreCommand() *cli.Command {
 		summary: "Restore all guests from a backup directory or a remote",
 		text: "Shows its plan, with all that it cannot bring, and in a terminal asks for confirmation. It then restores the guests " +
 			"that the cluster lacks, with their settings: the highest priority first, and on all hosts at once. The backup policies " +
-			"come back suspended. Existing guests are not replaced, so you can repeat the command. Only root can restore a cluster.",
+			"come back suspended, and the grants if the cluster has lost its record. The hosts get the network filters and networks of " +
+			"those guests. Nothing that exists is replaced, so you can repeat the command. Only root can restore a cluster.",
 		example: "virtlvm cluster restore --from offsite: --as-of '2027-03-01 06:00' --map-network br0=br1 --start",
 		flags: backgroundFlags(
 			valueFlag("from", "The backup directory or the remote `SOURCE`", "", "dir", "remote"),

@@ -105,6 +105,9 @@ func (p *program) drives(drives []api.GuestDrive) error {
 	}
 	p.printf("\n")
 	return p.table("DISK|TYPE|SOURCE|FORMAT|SIZE|ALLOCATED|USED", collect(drives, func(d api.GuestDrive) []string {
+		if d.Encrypted {
+			d.Format += ", encrypted"
+		}
 		return []string{d.Target, d.Device, d.Source, d.Format, size(d.Size), size(d.Allocated), size(d.Used)}
 	}))
 }

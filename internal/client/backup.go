@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"net/url"
+	"strconv"
 
 	"virtlvm/internal/api"
 )
@@ -15,6 +16,18 @@ func (c *Client) BackupPolicies(ctx context.Context) ([]api.BackupPolicy, error)
 // BackupStatus lists each guest with the results of its policies.
 func (c *Client) BackupStatus(ctx context.Context) ([]api.BackupStatus, error) {
 	return get[[]api.BackupStatus](ctx, c, api.RouteBackupStatus, nil)
+}
+
+// QueryBackupStatus is BackupStatus with parameters, which release 0.6.0 refuses as a bad request.
+func (c *Client) QueryBackupStatus(ctx context.Context, q api.BackupStatusQuery) ([]api.BackupStatus, error) {
+	query := url.Values{"proof": {strconv.FormatBool(q.Proof)}}
+	if q.Guest != "" {
+		query.Set("guest", q.Guest)
+	}
+	if q.Require != "" {
+		query.Set("require", q.Require)
+	}
+	return get[[]api.BackupStatus](ctx, c, api.RouteBackupStatus, query)
 }
 
 // Backups lists the backups of a guest in the directories that the hosts know.

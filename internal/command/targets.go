@@ -50,9 +50,16 @@ func IsScheduledBackup(c Command) bool {
 	return c.Kind == api.KindBackupCreate && json.Unmarshal(c.Args, &args) == nil && args.Scheduled != nil
 }
 
+// IsYieldingBackup reports whether a command is a backup that gives way to its guest: that of a policy, or that of a delegate, who
+// must not keep a host from being drained.
+func IsYieldingBackup(c Command) bool {
+	isDelegated := c.Kind == api.KindBackupCreate && CallerIn(c.Cause).delegate != nil
+	return isDelegated || IsScheduledBackup(c)
+}
+
 // GivesWay reports, in the plan of a type that preempts backups, whether this host runs a scheduled backup of a guest that the command
 // would interrupt. That is false for a submission, which is planned after the interruption.
 func (m *Manager) GivesWay(ctx context.Context, uuid string) bool {
-	backsUpGuest := func(c Command) bool { return TargetsGuest(c, uuid) && IsScheduledBackup(c) }
+	backsUpGuest := func(c Command) bool { return TargetsGuest(c, uuid) && IsYieldingBackup(c) }
 	return !IsSubmitted(ctx) && slices.ContainsFunc(m.Executing(ctx), backsUpGuest)
 }

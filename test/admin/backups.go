@@ -47,7 +47,13 @@ const policyName = "admin"
 
 // setPolicy makes the daemons track all guests. The policy never runs, because the model could not follow its backups.
 func (a *administrator) setPolicy() {
-	a.neutral(api.KindBackupPolicySet, api.BackupPolicySetArgs{Name: policyName, Dir: a.Dir, Schedule: api.Never, Last: new(a.random.IntN(3))})
+	keep := a.random.IntN(3)
+	args := api.BackupPolicySetArgs{Name: policyName, Dir: a.Dir, Schedule: api.Never, Last: &keep}
+	if keep > 0 {
+		args.OperatorBackups = &keep
+		args.TestRemote = api.Never
+	}
+	a.neutral(api.KindBackupPolicySet, args)
 }
 
 func (a *administrator) deletePolicy() {
@@ -194,6 +200,9 @@ func (a *administrator) copyBackups(b *backup) {
 	if !copied || latest.contents == nil || a.hostile {
 		return
 	}
+	if args.NewChain {
+		a.testRemote(latest)
+	}
 	from := api.BackupRestoreArgs{Guest: b.of.uuid, Backup: latest.id, Name: a.newName("g"), FromRemote: api.FromRemote{Remote: a.remote()}}
 	command(a, api.KindBackupRestore, from, func(r api.BackupRestoreResult, _ api.Command) {
 		a.addCopy(r.UUID, r.Host, r.Registered, latest.contents)
@@ -255,6 +264,27 @@ func (a *administrator) testBackup(b *backup) {
 	a.neutral(api.KindBackupTest, api.BackupTestArgs{Guest: a.subject(b), Dir: a.Dir, Backup: b.id, Timeout: 1})
 	if left := a.scratch(); left != nil {
 		violated("a backup test left its overlays: %v", left)
+	}
+}
+
+// testRemote boots the latest backup in the remote, which the status of its guest must then show.
+func (a *administrator) testRemote(b *backup) {
+	args := api.BackupTestArgs{Guest: a.subject(b), Backup: b.id, Timeout: 1, FromRemote: api.FromRemote{Remote: a.remote()}}
+	var isRecorded bool
+	command(a, api.KindBackupTest, args, func(_ api.BackupTestResult, c api.Command) { isRecorded = len(c.Warnings) == 0 })
+	if left := a.scratch(); left != nil {
+		violated("the test of a remote left its volumes: %v", left)
+	}
+
+	var all []api.BackupStatus
+	if !isRecorded || a.driver.Request(a.anyHost(), api.RouteBackupStatus+"?proof=true", nil, &all) != nil {
+		return
+	}
+	isTested := func(c api.CopyProof) bool { return c.Remote == a.remote() && c.Test != nil }
+	for _, s := range all {
+		if s.UUID == b.of.uuid && !slices.ContainsFunc(s.Proof.Copies, isTested) {
+			violated("the status lacks the test of a remote: %+v", *s.Proof)
+		}
 	}
 }
 

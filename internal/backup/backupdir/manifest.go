@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/limit"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/objects"
 )
 
 const (
@@ -53,6 +54,10 @@ type Manifest struct {
 	// Policy and Due identify the scheduled run that created it.
 	Policy string    `json:"policy,omitempty"`
 	Due    time.Time `json:"due,omitzero"`
+	// OperatorPolicy is that of api.Backup. Release 0.6.0 lacks it and Network, and drops them when it merges the backup.
+	OperatorPolicy string `json:"operator_policy,omitempty"`
+	// Network has what the interfaces of the guest refer to.
+	Network objects.Set `json:"network,omitzero"`
 	// Agent is set if the guest agent was connected.
 	Agent bool `json:"agent,omitempty"`
 	// Registered and HA are the guest's settings in the cluster. Registered is nil in the backups of earlier releases.
@@ -106,10 +111,19 @@ type Cluster struct {
 	PoliciesUnknown bool `json:"policies_unknown,omitempty"`
 	// Settings has the values from `cluster set`, by name. It is absent before release 0.7.0.
 	Settings map[string]string `json:"settings,omitempty"`
+	// Access is absent if there were no grants, and before release 0.7.0.
+	Access Access `json:"access,omitzero"`
 	// Names has those of the Guests, by UUID. It is absent before release 0.4.0.
 	Names map[string]string `json:"names,omitempty"`
 	// Census takes the place of Hosts, Guests and Names in a large cluster. It is absent before release 0.6.0.
 	Census Census `json:"census,omitzero"`
+}
+
+// Access has the grants of a cluster.
+type Access struct {
+	Grants []api.Grant `json:"grants"`
+	// VG is the UUID of the volume group that had the record of the cluster.
+	VG string `json:"vg"`
 }
 
 // Lacks lists the disks that a backup does not contain.

@@ -220,6 +220,7 @@ func (r Repo) View(m Manifest) api.Backup { return m.View(r.Path) }
 func (m Manifest) View(dir string) api.Backup {
 	b := api.Backup{ID: m.ID, Guest: m.Guest, UUID: m.UUID, Created: m.Created, Host: m.Host, Type: api.BackupFull, Policy: m.Policy, Excluded: m.Excluded}
 	b.Omitted, b.Running = m.Lacks(), m.Running
+	b.OperatorPolicy = m.OperatorPolicy
 	for _, d := range m.Disks {
 		if b.Size += d.Size; d.Parent != "" {
 			b.Type = api.BackupIncremental

@@ -26,6 +26,8 @@ type Retention struct {
 	// Policy, if set, spares all backups but those of its runs from Since on.
 	Policy string    `json:"policy,omitempty"`
 	Since  time.Time `json:"since,omitzero"`
+	// OperatorBackups, if set, lets the prune of a Policy remove the backups of its operators, except for that many of the latest.
+	OperatorBackups int `json:"operator_backups,omitempty"`
 	// Disks contains the targets and sources of the guest's disks, each of which keeps its last intact backup.
 	// If it is nil, they are unknown, and all do.
 	Disks []string `json:"disks"`
@@ -147,7 +149,9 @@ func (s *selection) applyRules(ctx context.Context, policy Retention) error {
 			s.freeze(ctx, b.ID, fmt.Sprintf("backup %s, whose manifest is unreadable, may depend on it", unreadable))
 		}
 	}
-	s.spare(ctx, "policy "+policy.Policy+" has not created it", func(b Backup) bool { return !rules.Covers(b.Manifest) })
+	surplus := catalog.surplusOfOperators(policy)
+	isForeign := func(b Backup) bool { return !rules.Covers(b.Manifest) && !surplus.Has(b.ID) }
+	s.spare(ctx, "policy "+policy.Policy+" has not created it", isForeign)
 	last := catalog.LastCopies(policy.Disks)
 	s.spare(ctx, "it is the last backup of one of the guest's disks", func(b Backup) bool { return last.Has(b.ID) })
 	for _, c := range policy.Copies {

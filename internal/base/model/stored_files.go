@@ -110,7 +110,7 @@ var (
 	})
 	DirScreenshots = declare(Document{
 		Name: "screenshots/", In: InStateDir, Since: release0_3, Format: "Pictures",
-		Meaning: "The screens of hung guests.",
+		Meaning: "The screens of hung guests, and of the tests of off-site copies.",
 	})
 	DirReserve = declare(Document{
 		Name: "reserve/", In: InStateDir, Since: release0_4, Format: "Allocated empty files",

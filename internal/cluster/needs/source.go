@@ -72,7 +72,10 @@ func proofOf(salt string, sum [sha256.Size]byte) string {
 
 // PeerRoutes answer the other hosts.
 func (k *Keeper) PeerRoutes() []api.PeerRoute {
-	return []api.PeerRoute{callSurvey.Handle(k.answerSurvey), callFetch.Handle(k.answerFetch), callInventory.Handle(k.answerInventory)}
+	return []api.PeerRoute{
+		callSurvey.Handle(k.answerSurvey), callFetch.Handle(k.answerFetch), callInventory.Handle(k.answerInventory),
+		callSupply.Handle(k.answerSupply),
+	}
 }
 
 func (k *Keeper) answerSurvey(ctx context.Context, caller string, q query) (answer, error) {

@@ -20,6 +20,8 @@ type policyAdditions struct {
 	Test      string    `json:"test,omitempty"`
 	Bandwidth int64     `json:"bandwidth,omitempty"`
 	Created   time.Time `json:"created,omitzero"`
+	// OperatorBackups is absent before release 0.7.0.
+	OperatorBackups int `json:"operator_backups,omitempty"`
 }
 
 // GuestAdditions is a part of a Guest.
@@ -41,7 +43,7 @@ var additionsSection = record.Section[additions]{
 func additionsOf(d Document) *additions {
 	a := &additions{1, map[string]policyAdditions{}, map[string]GuestAdditions{}, map[string]Task{}}
 	for name, p := range d.Policies {
-		a.Policies[name] = policyAdditions{p.Test, p.Bandwidth, p.Created}
+		a.Policies[name] = policyAdditions{p.Test, p.Bandwidth, p.Created, p.OperatorBackups}
 	}
 	for uuid, g := range d.Guests {
 		a.Guests[uuid] = g.GuestAdditions
@@ -57,6 +59,7 @@ func additionsOf(d Document) *additions {
 func (a additions) addTo(d Document) {
 	for name, p := range d.Policies {
 		p.Test, p.Bandwidth, p.Created = a.Policies[name].Test, a.Policies[name].Bandwidth, a.Policies[name].Created
+		p.OperatorBackups = a.Policies[name].OperatorBackups
 		d.Policies[name] = p
 	}
 	for uuid, g := range d.Guests {

@@ -13,8 +13,11 @@ import (
 	"virtlvm/internal/cluster/record"
 )
 
-// KindVerifyCopy is the Run.Kind of the verification of an off-site copy.
-const KindVerifyCopy = api.KindBackupVerify + "-copy"
+// The Run.Kind of the verification of an off-site copy, and of its test.
+const (
+	KindVerifyCopy = api.KindBackupVerify + "-copy"
+	KindTestCopy   = api.KindBackupTest + "-copy"
+)
 
 // CopyRuns are the parts of Runs that release 0.2.0 would drop.
 type CopyRuns struct {
@@ -22,6 +25,7 @@ type CopyRuns struct {
 	Copy       Task       `json:"copy,omitzero"`
 	Copied     string     `json:"copied,omitempty"`
 	VerifyCopy Task       `json:"verify,omitzero"`
+	TestCopy   Task       `json:"test,omitzero"`
 	CopyDamage CopyDamage `json:"-"` // see remotes
 	// Omitted is that of api.BackupStatus.
 	Omitted []api.OmittedDisk `json:"omitted,omitempty"`
@@ -90,7 +94,9 @@ func (c copies) addTo(d Document) {
 }
 
 // Remote reports whether a run accesses a remote. It then runs beside the guest's other runs, so that it delays none.
-func (r Run) Remote() bool { return r.Kind == api.KindBackupCopy || r.Kind == KindVerifyCopy }
+func (r Run) Remote() bool { return r.Kind == api.KindBackupCopy || r.readsCopy() }
+
+func (r Run) readsCopy() bool { return r.Kind == KindVerifyCopy || r.Kind == KindTestCopy }
 
 // scheduleCopy makes an upload due from the first backup on that the remote lacks. It is overdue after one period of the
 // backups, but within limits.
@@ -124,6 +130,7 @@ func copyStatus(r Run, runs Runs, now time.Time) *api.BackupCopyStatus {
 		Remote: r.Policy.CopyTo, State: api.CopyOK, Latest: r.Covered, Waiting: r.Due, LastVerified: runs.VerifyCopy.Succeeded,
 	}
 	s.Behind, s.Problem = !r.Due.IsZero() && now.After(r.Overdue), cmp.Or(r.Error, runs.CopyDamage.Open(), runs.VerifyCopy.Error)
+	s.Problem = cmp.Or(s.Problem, runs.TestCopy.Error)
 	switch {
 	case s.Behind:
 		s.State = api.CopyBehind

@@ -59,7 +59,7 @@ func (d Document) Runs(ctx context.Context, c Calendar, now time.Time) (all []Ru
 					Damage: runs.CopyDamage,
 				}
 				if kind != api.KindBackupCreate && r.Latest.IsZero() || r.Remote() && r.Policy.CopyTo == "" ||
-					kind == KindVerifyCopy && r.Copied == "" {
+					r.readsCopy() && r.Copied == "" {
 					continue
 				}
 				scheduled := r.schedule(ctx, c, now)
@@ -83,7 +83,7 @@ func (d Document) Runs(ctx context.Context, c Calendar, now time.Time) (all []Ru
 func (r *Runs) tasks() map[string]*Task {
 	return map[string]*Task{
 		api.KindBackupCreate: &r.Backup, api.KindBackupVerify: &r.Verify, api.KindBackupTest: &r.Test,
-		api.KindBackupCopy: &r.Copy, KindVerifyCopy: &r.VerifyCopy,
+		api.KindBackupCopy: &r.Copy, KindVerifyCopy: &r.VerifyCopy, KindTestCopy: &r.TestCopy,
 	}
 }
 
@@ -96,6 +96,9 @@ func (r *Run) schedule(ctx context.Context, c Calendar, now time.Time) (err erro
 		event, longestPause = r.Policy.Verify, 24*time.Hour
 	case api.KindBackupTest:
 		event, longestPause = cmp.Or(r.Policy.Test, api.Never), 24*time.Hour
+	case KindTestCopy:
+		event = cmp.Or(r.Policy.TestRemote, api.Never)
+		longestPause = 24 * time.Hour
 	}
 	if r.Due, err = c.Next(ctx, event, r.Policy.TimeZone, cmp.Or(r.Covered, r.Policy.Since)); r.Due.IsZero() {
 		return err
@@ -107,6 +110,9 @@ func (r *Run) schedule(ctx context.Context, c Calendar, now time.Time) (err erro
 	}
 	r.Overdue = later(r.At, r.Policy.Since).Add(min(max(period, leastGrace), mostGrace))
 	r.pause(now, longestPause, period)
+	if r.Kind == KindTestCopy && r.Failures > 0 && !r.Failed.After(now) { // each attempt downloads the guest
+		r.At = later(r.At, r.Failed.Add(min(time.Hour<<min(r.Failures-1, 8), period)))
+	}
 	return err
 }
 

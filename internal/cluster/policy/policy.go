@@ -27,7 +27,7 @@ type Document struct {
 	Volume model.Volume `json:"-"`
 }
 
-// Guest is a guest that has a policy, excluded disks, a tested backup or a Finding.
+// Guest is a guest that has a policy, excluded disks, a tested backup, an off-site copy or a Finding.
 type Guest struct {
 	Name string `json:"name"`
 	// Host is one that has the guest. While it is unavailable, the guest does not count as deleted.
@@ -38,6 +38,8 @@ type Guest struct {
 	GuestAdditions `json:"-"`
 	// Missed has the findings of comparisons, by backup directory; see comparisons.
 	Missed map[string]Finding `json:"-"`
+	// Offsite is by remote; see offsite.
+	Offsite map[string]Offsite `json:"-"`
 	// Suspect is the time of the last backup with such a finding. Every chain that ends before it may lack the same writes.
 	Suspect time.Time `json:"suspect,omitzero"`
 }
@@ -152,7 +154,7 @@ func (d Document) Tracked(uuid, name string) Guest {
 // Put stores a guest, or forgets one about which there is nothing to remember.
 func (d Document) Put(uuid string, g Guest) {
 	d.Guests[uuid] = g
-	hasHistory := !g.Tested.IsZero() || !g.Suspect.IsZero()
+	hasHistory := !g.Tested.IsZero() || !g.Suspect.IsZero() || len(g.Offsite) > 0
 	if len(g.Runs)+len(g.Excluded)+len(g.Missed) == 0 && !hasHistory && !g.ByDisk {
 		delete(d.Guests, uuid)
 	}
@@ -169,6 +171,9 @@ func (d Document) Set(p api.BackupPolicy) {
 		}
 		if old.CopyTo != p.CopyTo {
 			r.CopyRuns = CopyRuns{Omitted: r.Omitted}
+		}
+		if old.TestRemote != "" && p.TestRemote == "" { // no run would end its alarm
+			r.TestCopy = Task{}
 		}
 		if old.Retention != p.Retention { // the next prune may free the space that a backup lacked
 			r.Backup.Failed = time.Time{}

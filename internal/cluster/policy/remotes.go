@@ -69,8 +69,9 @@ func (c CopyDamage) after(upload Run) CopyDamage {
 	return CopyDamage{}
 }
 
-// SetCopyDamage records damage for the policies that copy a guest to a remote.
+// SetCopyDamage records damage in the copy of a guest, also for the policies that copy it to that remote.
 func (d Document) SetCopyDamage(uuid, remote string, damage CopyDamage) {
+	d.setOffsiteDamage(uuid, remote, damage)
 	for name, runs := range d.Guests[uuid].Runs {
 		if d.Policies[name].CopyTo == remote {
 			runs.CopyDamage = damage
@@ -81,6 +82,7 @@ func (d Document) SetCopyDamage(uuid, remote string, damage CopyDamage) {
 
 // CopyAgain makes the uploads to a remote due at once.
 func (d Document) CopyAgain(remote string, now time.Time) {
+	d.ForgetOffsite(remote)
 	for _, g := range d.Guests {
 		for name, runs := range g.Runs {
 			if d.Policies[name].CopyTo == remote {

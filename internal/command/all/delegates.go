@@ -12,8 +12,9 @@ import (
 )
 
 // operatorTypes are the command types of the role operator. A delegate can submit no other. Each acts on the one guest in its
-// argument "guest", and has no argument that names a file, a volume or another guest.
+// argument "guest". It has no argument that names a file, a volume or another guest, or refuses a delegate all further arguments.
 var operatorTypes = []string{
+	api.KindBackupCreate, api.KindBackupList,
 	api.KindGuestPause, api.KindGuestReboot, api.KindGuestResume, api.KindGuestStart, api.KindGuestStop,
 	api.KindSnapshotCreate, api.KindSnapshotDelete, api.KindSnapshotRevert, api.KindSnapshotRollback,
 }

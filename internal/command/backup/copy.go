@@ -227,6 +227,7 @@ func (k copier) finish(ctx context.Context, r *directoryRun) error {
 		return kind.Failed("the copy is incomplete: %v", failure)
 	}
 
+	k.recordUpload(ctx, r, result.Latest)
 	if result.Expired > 0 {
 		r.Note("expired chains removed: %d", result.Expired)
 	}

@@ -26,6 +26,9 @@ func (k lister) declare() command.Kind {
 }
 
 func (k lister) plan(ctx context.Context, a api.BackupListArgs) (command.Plan, error) {
+	if delegate, isDelegated := command.DelegateOf(ctx); isDelegated {
+		return k.planForOperator(ctx, a, delegate)
+	}
 	if a.Remote != "" {
 		remote, err := backups.OpenRemote(ctx, k.Deps, a.Dir, a.FromRemote)
 		if err != nil {
@@ -111,8 +114,10 @@ func describe(ctx context.Context, r backupdir.Repo, ids []string) (all []api.Ba
 	for _, e := range catalog {
 		view := e.View(filepath.Base(r.Path))
 		view.Dir = filepath.Dir(r.Path)
-		if e.Readable() {
+		if e.Problem == nil {
 			view.Verified = r.Verified(ctx, e.ID)
+		}
+		if e.Readable() {
 			view.Test = r.Test(ctx, e.ID)
 		}
 		all = append(all, view)

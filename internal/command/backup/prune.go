@@ -64,10 +64,11 @@ func (k pruner) plan(ctx context.Context, a api.BackupPruneArgs) (command.Plan, 
 		Retention: a.Retention, TimeZone: a.TimeZone, NoMerge: a.NoMerge,
 		UUID: r.UUID, Policy: a.Policy, Since: a.Since, Disks: found.Disks,
 	}
+	keep.OperatorBackups = stored.Policies[a.Policy].OperatorBackups
 	keep.Copies = copiesOf(stored, r)
 	out, err := k.planRemoval(ctx, r, a.Guest, keep, a.Bandwidth)
 	for _, b := range out.Backups {
-		if !b.Keep && b.Policy != a.Policy {
+		if !b.Keep && b.Policy != a.Policy && b.Policy != "" {
 			api.Warn(ctx, api.WarnProtection, "", "the rules also remove backups of policy %s", b.Policy)
 		}
 	}

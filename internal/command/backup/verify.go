@@ -88,7 +88,7 @@ func (k verifier) planRemote(ctx context.Context, a api.BackupVerifyArgs) (comma
 func (k verifier) finish(ctx context.Context, r *directoryRun) error {
 	var result step.CopyReport
 	failure, err := backups.JobResult(ctx, k.Deps, r.Command, r.Status, &result)
-	k.reportCopies(ctx, r.Command, r.Plan.Remote, result)
+	k.reportCopies(ctx, r.Plan.Remote, result)
 	k.reportDamage(ctx, r.Plan, failure != nil)
 	if err != nil {
 		return err
@@ -100,21 +100,36 @@ func (k verifier) finish(ctx context.Context, r *directoryRun) error {
 	return kind.DoneWith(api.Textf("all checksums match"), api.Textf("backups verified: %d", result.Verified))
 }
 
-// reportCopies has the policies replace the damaged copies.
-func (k verifier) reportCopies(ctx context.Context, c command.Command, remote string, report step.CopyReport) {
+// reportCopies records the intact copies, and has the policies replace the damaged ones.
+func (k verifier) reportCopies(ctx context.Context, remote string, report step.CopyReport) {
 	if report.Note != "" {
 		api.Warn(ctx, api.WarnOther, "", "%s", report.Note)
 	}
-	if len(report.Damaged) == 0 {
+	if len(report.Damaged)+len(report.Intact) == 0 && report.Absent == "" {
 		return
 	}
-	backups.UpdateStatus(ctx, k.Deps, c, func(d policy.Document) {
+	backups.UpdateKnownGuests(ctx, k.Deps, func(d policy.Document) (changed bool) {
 		for uuid := range d.Guests {
-			if text, found := report.Damage(uuid); found {
-				d.SetCopyDamage(uuid, remote, policy.CopyDamage{
-					Text: text, Found: k.Now().UTC(), Unmarked: report.Unmarked, Unconfirmed: report.Unrecognized != "",
-				})
-			}
+			changed = k.recordCopy(d, uuid, remote, report) || changed
 		}
+		return changed
 	})
+}
+
+// recordCopy stores what a report says about a guest, and tells whether it says anything.
+func (k verifier) recordCopy(d policy.Document, uuid, remote string, report step.CopyReport) bool {
+	text, isDamaged := report.Damage(uuid)
+	damage := policy.CopyDamage{Text: text, Found: k.Now().UTC(), Unmarked: report.Unmarked, Unconfirmed: report.Unrecognized != ""}
+	switch {
+	case isDamaged:
+		d.SetCopyDamage(uuid, remote, damage)
+	case report.IsIntact(uuid):
+		d.SetCopyVerified(uuid, remote, k.Now().UTC())
+	case report.Absent == uuid && d.KnowsCopy(uuid, remote):
+		damage.Text = remote + " no longer has any backup of the guest"
+		d.SetCopyDamage(uuid, remote, damage)
+	default:
+		return false
+	}
+	return true
 }

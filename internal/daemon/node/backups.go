@@ -20,6 +20,9 @@ func (n *Node) RenewBackups() {
 	n.backups.Store(autobackup.New(autobackup.Options{
 		Env: &clock, Health: n.Engine.Health, Store: d.Policies(), Calendar: &calendar.Calendar{Runner: d.Files.Runner()},
 		Commands: n.Commands(), Lookup: d.Lookup(), Guests: n.ClusterGuests, Track: d.BackupStore().TrackPolicies,
+		Backups: func(ctx context.Context, uuid string) []api.BackupDirectory {
+			return n.Overview().AllBackups(ctx, uuid)
+		},
 		Sharing: &autobackup.Sharing{
 			Now:          d.Now,
 			Prove:        func(ctx context.Context, p backups.Place) map[string]error { return p.Prove(ctx, d).ByHost() },

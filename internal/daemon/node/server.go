@@ -74,6 +74,9 @@ func overviewPorts(d deps.Deps) overview.Ports {
 		Browse: func(ctx context.Context, dir, uuid string) ([]api.Backup, error) {
 			return backup.Browse(ctx, d, dir, uuid)
 		},
+		BrowseAll: func(ctx context.Context, dir, uuid string) ([]api.Backup, error) {
+			return backup.BrowseAll(ctx, d, dir, uuid)
+		},
 		HostLoads:  func(ctx context.Context) ([]placement.Load, map[string]error) { return locate.Loads(ctx, d) },
 		NetworksOn: func(ctx context.Context, hosts []string) ([]string, error) { return provision.Networks(ctx, d, hosts) },
 	}

@@ -31,6 +31,7 @@ var queryParameters = map[string]parameters{
 	"GET " + api.RouteClusterCommands: {optional: []string{"limit", "submitted"}},
 	"GET " + api.RouteGuestResources:  {optional: []string{"guest"}},
 	"GET " + api.RouteBackups:         {optional: []string{"uuid", "dir"}},
+	"GET " + api.RouteBackupStatus:    {optional: []string{"guest", "proof", "require"}},
 	"GET " + api.RouteEvents:          {optional: []string{"after", "limit", "follow"}},
 	"GET " + api.RouteAudit:           {optional: []string{"guest", "user", "since", "until", "limit"}},
 	"GET " + api.RouteLog:             {optional: []string{"guest", "on", "user", "text", "since", "until", "after", "limit"}},

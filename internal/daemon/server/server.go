@@ -52,7 +52,7 @@ type Options struct {
 	// Backups describes the scheduled backups.
 	Backups interface {
 		Policies(context.Context) ([]api.BackupPolicy, error)
-		Status(context.Context) ([]api.BackupStatus, error)
+		Query(context.Context, api.BackupStatusQuery) ([]api.BackupStatus, error)
 	}
 	// BackupFiles reads the files in backups.
 	BackupFiles BackupFiles
@@ -159,7 +159,7 @@ func (s *Server) routes() []route {
 		{"GET " + api.RouteSnapshots, AccessRead, func(r *http.Request) (any, error) { return s.Snapshots(r.Context(), r.URL.Query().Get("guest")) }},
 		{"GET " + api.RouteVolumeGroups, AccessRead, func(r *http.Request) (any, error) { return s.VolumeGroups(r.Context()) }},
 		{"GET " + api.RouteBackupPolicies, AccessRead, func(r *http.Request) (any, error) { return s.Backups.Policies(r.Context()) }},
-		{"GET " + api.RouteBackupStatus, AccessRead, func(r *http.Request) (any, error) { return s.Backups.Status(r.Context()) }},
+		{"GET " + api.RouteBackupStatus, AccessRead, s.backupStatus},
 		{"GET " + api.RouteGuestAddresses, AccessRead, func(r *http.Request) (any, error) { return s.Addresses(r.Context(), r.URL.Query().Get("guest")) }},
 		{"GET " + api.RouteGuestSettings, AccessRead, func(r *http.Request) (any, error) { return s.Settings(r.Context(), r.URL.Query().Get("guest")) }},
 		{"POST " + api.RouteGuestConsole, AccessWrite, s.console},

@@ -18,6 +18,9 @@ type Filter struct {
 	Refers []Ref
 }
 
+// builtinDigest is the Digest of each of the builtinFilters.
+const builtinDigest = "built-in"
+
 // builtinFilters are those in libvirt's src/nwfilter/xml.
 var builtinFilters = []string{
 	"allow-arp", "allow-dhcp", "allow-dhcp-server", "allow-dhcpv6", "allow-dhcpv6-server", "allow-incoming-ipv4", "allow-incoming-ipv6",
@@ -32,7 +35,7 @@ func ParseFilter(text string) (Filter, error) {
 	if err != nil {
 		return Filter{}, err
 	}
-	filter := Filter{Name: root.SelectAttrValue("name", ""), Digest: "built-in", Refers: filterRefs(root.SelectElements("filterref"))}
+	filter := Filter{Name: root.SelectAttrValue("name", ""), Digest: builtinDigest, Refers: filterRefs(root.SelectElements("filterref"))}
 	if !slices.Contains(builtinFilters, filter.Name) {
 		normalize(root)
 		filter.Digest = digest(root, "uuid")

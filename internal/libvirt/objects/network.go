@@ -47,12 +47,26 @@ func (f Files) network(name string) (Network, error) {
 	if err != nil {
 		return Network{}, err
 	}
+	network, err := ParseNetwork(text)
+	if err != nil {
+		return Network{}, err
+	}
+
+	network.Name = name
+	var autostartErr, activeErr error
+	network.Autostart, autostartErr = f.exists(NetworkDir + "/autostart/" + name + ".xml")
+	network.Active, activeErr = f.exists(ActiveNetworkDir + "/" + name + ".xml")
+	return network, errors.Join(autostartErr, activeErr)
+}
+
+// ParseNetwork reads a <network> document, which does not tell whether the network is active or starts with libvirt.
+func ParseNetwork(text string) (Network, error) {
 	root, err := parse(text, "network")
 	if err != nil {
 		return Network{}, err
 	}
 
-	network := Network{Name: name, XML: text}
+	network := Network{Name: childText(root, "name"), XML: text}
 	for _, link := range slices.Concat(root.FindElements("forward/interface[@dev]"), root.FindElements("forward/pf[@dev]")) {
 		network.Links = append(network.Links, link.SelectAttrValue("dev", ""))
 	}
@@ -67,11 +81,7 @@ func (f Files) network(name string) (Network, error) {
 		}
 	}
 	network.Digest = digest(root, "uuid", "mac")
-
-	var autostartErr, activeErr error
-	network.Autostart, autostartErr = f.exists(NetworkDir + "/autostart/" + name + ".xml")
-	network.Active, activeErr = f.exists(ActiveNetworkDir + "/" + name + ".xml")
-	return network, errors.Join(autostartErr, activeErr)
+	return network, nil
 }
 
 // Beside returns the XML with which a host that has other networks can define this one. If one of those has the generated name of

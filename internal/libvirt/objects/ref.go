@@ -16,6 +16,8 @@ type Kind string
 const (
 	KindSecret Kind = "secret"
 	KindFilter Kind = "network filter"
+	// KindNetwork only comes from a backup.
+	KindNetwork Kind = "network"
 )
 
 // UsageVolume is the usage type of a secret that encrypts a disk.

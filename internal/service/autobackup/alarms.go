@@ -87,7 +87,7 @@ func problemsOf(g api.BackupStatus, runs policy.Runs, slow func(uuid string) boo
 		add(alarm.BackupDirectory, runs.Verify.Error)
 	}
 	add(alarm.BackupVanished, runs.Loss.Text)
-	add(alarm.BackupTestFailed, runs.Test.Error)
+	add(alarm.BackupTestFailed, cmp.Or(runs.Test.Error, runs.TestCopy.Error))
 	add(alarm.BackupFlawed, runs.Flaw)
 	switch c := g.Copy; {
 	case c == nil:

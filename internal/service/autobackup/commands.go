@@ -88,6 +88,11 @@ func (s *Scheduler) execute(ctx context.Context, r policy.Run) (policy.Result, e
 			Guest: r.UUID, Backup: r.Copied, Bandwidth: cmp.Or(p.CopyBandwidth, p.Bandwidth), FromRemote: api.FromRemote{Remote: p.CopyTo},
 		}
 		_, err = s.submit(ctx, r, r.Kind, api.KindBackupVerify, args)
+	case policy.KindTestCopy:
+		args := api.BackupTestArgs{
+			Guest: r.Guest, Backup: r.Copied, Bandwidth: cmp.Or(p.CopyBandwidth, p.Bandwidth), FromRemote: api.FromRemote{Remote: p.CopyTo},
+		}
+		_, err = s.submit(ctx, r, r.Kind, api.KindBackupTest, args)
 	}
 	return policy.Result{At: s.Now().UTC()}, err
 }

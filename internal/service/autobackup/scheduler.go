@@ -46,6 +46,8 @@ type Options struct {
 	CheckDirectory func(context.Context, api.BackupPolicy) error
 	// Track notes the policies on this host, and fails if they have disappeared with their VG.
 	Track func(context.Context, policy.Document) error
+	// Backups lists all backups of the guest with a UUID, or of all guests, in the directories of all hosts.
+	Backups func(ctx context.Context, uuid string) []api.BackupDirectory
 	// Guests lists the guests of the cluster.
 	Guests func(context.Context) (api.ClusterGuests, error)
 }

@@ -3,12 +3,15 @@ package autobackup
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/cluster/policy"
+	"virtlvm/internal/config/parse"
 )
 
 func sortStatus(all []api.BackupStatus) {
@@ -32,8 +35,17 @@ func (s *Scheduler) Policies(ctx context.Context) ([]api.BackupPolicy, error) {
 	return all, err
 }
 
-// Status answers api.RouteBackupStatus.
+// Status returns that of all guests, without proofs.
 func (s *Scheduler) Status(ctx context.Context) ([]api.BackupStatus, error) {
+	return s.Query(ctx, api.BackupStatusQuery{})
+}
+
+// Query answers api.RouteBackupStatus.
+func (s *Scheduler) Query(ctx context.Context, q api.BackupStatusQuery) ([]api.BackupStatus, error) {
+	required, err := parse.Requirement(q.Require)
+	if err != nil && q.Require != "" {
+		return nil, api.NewError(api.KindBadRequest, err.Error())
+	}
 	d, err := s.Store.Read(view.Ensure(ctx))
 	if err != nil {
 		return nil, err
@@ -53,6 +65,39 @@ func (s *Scheduler) Status(ctx context.Context) ([]api.BackupStatus, error) {
 	}
 	runs, err := d.Runs(ctx, s.Calendar, now)
 	all = append(all, markUnshared(d.Status(runs, now), s.Sharing.findings(ctx, d))...)
+	all = slices.DeleteFunc(all, func(entry api.BackupStatus) bool { return q.Guest != "" && entry.Guest != q.Guest })
 	sortStatus(all)
+	if q.Proof || q.Require != "" {
+		s.addProofs(ctx, d, all, required)
+	}
 	return all, err
+}
+
+// addProofs reads the backup directories for some entries.
+func (s *Scheduler) addProofs(ctx context.Context, d policy.Document, all []api.BackupStatus, required parse.BackupRequirement) {
+	if len(all) == 0 {
+		return
+	}
+	only := all[0].UUID
+	if slices.ContainsFunc(all, func(entry api.BackupStatus) bool { return entry.UUID != only }) {
+		only = ""
+	}
+	var unknown []string
+	backups := map[string][]api.Backup{}
+	for _, dir := range s.Backups(ctx, only) {
+		if dir.Problem != "" {
+			unknown = append(unknown, fmt.Sprintf("%s cannot read %s: %s", dir.Host, cmp.Or(dir.Dir, "its backups"), dir.Problem))
+		}
+		for _, b := range dir.Backups {
+			backups[b.UUID] = append(backups[b.UUID], b)
+		}
+	}
+	delete(backups, "") // those of no known guest
+
+	for i, entry := range all {
+		proof := d.Proof(entry.UUID, backups[entry.UUID])
+		proof.Unknown = unknown
+		proof.Unmet = unmet(required, proof, s.Now())
+		all[i].Proof = &proof
+	}
 }

@@ -17,13 +17,24 @@ type backupsQuery struct {
 	By   string `json:"by"`
 	// Shared are the directories that the caller reads itself.
 	Shared []string `json:"shared,omitempty"`
+	// All asks for more than the latest backup of each guest. Release 0.6.0 ignores it, and its answer then proves less.
+	All bool `json:"all,omitempty"`
 }
 
 // Backups answers api.RouteBackups. This host reads dir and the directories of the policies, and every host reads
 // those of its manual backups. A backup that several hosts see is listed for the first.
 func (c *Cluster) Backups(ctx context.Context, uuid, dir, by string) []api.BackupDirectory {
+	return c.backups(ctx, backupsQuery{UUID: uuid, By: by}, dir)
+}
+
+// AllBackups is Backups with every backup of each guest. It reads as root, so that a proof is the same for every caller.
+func (c *Cluster) AllBackups(ctx context.Context, uuid string) []api.BackupDirectory {
+	return c.backups(ctx, backupsQuery{UUID: uuid, By: command.UserCause(0, ""), All: true}, "")
+}
+
+func (c *Cluster) backups(ctx context.Context, q backupsQuery, dir string) []api.BackupDirectory {
 	ctx = view.Ensure(ctx)
-	q, all := backupsQuery{UUID: uuid, By: by}, []api.BackupDirectory{}
+	all := []api.BackupDirectory{}
 	stored, err := c.Policies.Read(ctx)
 	if err != nil {
 		all = append(all, api.BackupDirectory{Host: c.Host, Problem: problem(err)})
@@ -65,8 +76,12 @@ func (c *Cluster) localBackups(ctx context.Context, _ string, q backupsQuery) ([
 }
 
 func (c *Cluster) read(ctx context.Context, q backupsQuery, dirs []string) []api.BackupDirectory {
+	browse := c.Browse
+	if q.All {
+		browse = c.BrowseAll
+	}
 	return env.Map(dirs, func(dir string) api.BackupDirectory {
-		backups, err := c.Browse(command.WithCause(ctx, q.By), dir, q.UUID)
+		backups, err := browse(command.WithCause(ctx, q.By), dir, q.UUID)
 		return api.BackupDirectory{Host: c.Host, Dir: dir, Backups: backups, Problem: problem(err)}
 	})
 }

@@ -52,6 +52,8 @@ type Ports struct {
 	Addresses func(ctx context.Context, uuid string) ([]api.GuestAddress, error)
 	// Browse is backup.Browse.
 	Browse func(ctx context.Context, dir, uuid string) ([]api.Backup, error)
+	// BrowseAll is backup.BrowseAll.
+	BrowseAll func(ctx context.Context, dir, uuid string) ([]api.Backup, error)
 	// HostLoads is locate.Loads.
 	HostLoads func(context.Context) (loads []placement.Load, missing map[string]error)
 	// NetworksOn is provision.Networks.

@@ -176,6 +176,7 @@ func (c *Cluster) describe(dom *domain.Domain) api.GuestResources {
 		if i := slices.IndexFunc(dom.Disks, func(disk domain.Disk) bool { return disk.Target == d.Target }); i >= 0 {
 			source := dom.Disks[i].Source
 			d.Source, d.Format = c.Lookup.ImageName(source), cmp.Or(source.Format, storage.Raw)
+			d.Encrypted = source.Encryption != nil
 			d.Seed = dom.Disks[i].Serial == seed.Serial
 			d.Shared = dom.Disks[i].Role != model.RoleWritable
 		}

@@ -32,6 +32,8 @@ func rolesOfTypes() (roles map[string]string, arguments map[string]string) {
 		"guest.stop": "force guest timeout", "guest.reboot": "force guest timeout",
 		"snapshot.create": "description guest name", "snapshot.delete": "guest name", "snapshot.revert": "guest name",
 		"snapshot.rollback": "force guest keep_as name start timeout",
+		// These refuse a delegate every argument but the guest; see TestOperatorTakesBackups.
+		"backup.create": "bandwidth compare compress dir exclude_disks full guest scheduled", "backup.list": "dir guest remote",
 	}
 	roles = map[string]string{}
 	for kind := range arguments {
@@ -39,7 +41,7 @@ func rolesOfTypes() (roles map[string]string, arguments map[string]string) {
 	}
 	for noun, verbs := range map[string]string{
 		"access":   "grant revoke",
-		"backup":   "copy create delete exclude list policy-delete policy-run policy-set prune remote-accept restore test undo verify",
+		"backup":   "copy delete exclude policy-delete policy-run policy-set prune remote-accept restore test undo verify",
 		"cluster":  "balance restore selftest set shutdown start",
 		"guest":    "add-disk attach clone create delete detach import insert migrate move register rename reset-state resolve set unregister",
 		"ha":       "disable enable set",

@@ -68,7 +68,7 @@ func TestSeveralTagsOfAPolicy(t *testing.T) {
 		s.ok("backup policy set either --tag web --tag prod")
 		status := s.ok("backup status")
 		assert.NotRegexp(s, `web1 +both`, status)
-		for _, row := range []string{`web2 +both`, `web1 +either`, `web2 +either`} {
+		for _, row := range []string{`web2 +both,either`, `web1 +either`} {
 			assert.Regexp(s, row, status)
 		}
 		assert.Regexp(s, `both +all of the tags prod, web.*\neither +any of the tags`, s.ok("backup policy list"))

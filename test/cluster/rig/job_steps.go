@@ -123,6 +123,9 @@ func (l *stepLibvirt) TryBoot(_ context.Context, doc string, _ time.Duration) (r
 		return rpc.Boot{}, err
 	}
 	for _, d := range dom.Disks { // the fake QEMU opens files below the host's root
+		if len(d.Layers) < 2 { // it was downloaded
+			continue
+		}
 		link := l.h.Dir + filepath.Dir(filepath.Dir(d.Layers[1].Path()))
 		_, _, _ = os.RemoveAll(link), os.MkdirAll(filepath.Dir(link), 0o755), os.Symlink(strings.TrimPrefix(link, l.h.Dir), link)
 	}

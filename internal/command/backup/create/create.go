@@ -48,6 +48,8 @@ type createPlan struct {
 	Agent   bool             `json:"agent,omitempty"` // is to freeze the guest
 	Volumes []model.VolumeID `json:"volumes,omitempty"`
 	Seed    string           `json:"seed,omitempty"` // the target of the cloud-init seed
+	// Operator is set for the backup of a delegate.
+	Operator allowance `json:"operator,omitzero"`
 }
 
 func (k backupCreate) repo(p createPlan) backupdir.Repo {
@@ -72,6 +74,9 @@ func (k backupCreate) declare() command.Kind {
 }
 
 func (k backupCreate) plan(ctx context.Context, a api.BackupCreateArgs) (command.Plan, error) {
+	if err := checkOperatorArgs(ctx, a); err != nil {
+		return command.Plan{}, err
+	}
 	if a.Full && a.Compare {
 		return command.Plan{}, refuse.BadRequest("a full backup is not compared with an earlier one; specify either --full or --compare")
 	}
@@ -89,16 +94,11 @@ func (k backupCreate) plan(ctx context.Context, a api.BackupCreateArgs) (command
 		return command.Plan{}, err
 	}
 	a.ExcludeDisks = src.excluded
-	place, err := k.selectPlace(ctx, a, src)
-	if err != nil {
+	p := createPlan{BackupCreateArgs: a, UUID: src.UUID}
+	if err := k.planDirectory(ctx, &p, src); err != nil {
 		return command.Plan{}, err
 	}
-	a.Dir = place.Dir
-	repo, err := k.selectDirectory(ctx, place, src)
-	if err != nil {
-		return command.Plan{}, err
-	}
-	p := createPlan{BackupCreateArgs: a, UUID: src.UUID, Path: repo.Path}
+	repo := k.repo(p)
 	p.Running = src.running
 	p.Push = src.push
 	p.Agent = src.agent && !guestcheck.NoFreeze(ctx, k.Records(), src.UUID)
@@ -176,6 +176,21 @@ func (k backupCreate) selectSource(ctx context.Context, a api.BackupCreateArgs, 
 	return src, nil
 }
 
+// planDirectory decides where the backup goes.
+func (k backupCreate) planDirectory(ctx context.Context, p *createPlan, src source) error {
+	if _, isDelegated := command.DelegateOf(ctx); isDelegated {
+		return k.planForOperator(ctx, p, src)
+	}
+	place, err := k.selectPlace(ctx, p.BackupCreateArgs, src)
+	if err != nil {
+		return err
+	}
+	repo, err := k.selectDirectory(ctx, place, src)
+	p.Dir = place.Dir
+	p.Path = repo.Path
+	return err
+}
+
 func (k backupCreate) selectPlace(ctx context.Context, a api.BackupCreateArgs, src source) (backups.Place, error) {
 	if a.Dir == "" {
 		return backups.Destination(ctx, k.Deps, src.Name, src.UUID, src.Tags)
@@ -215,6 +230,9 @@ func (k backupCreate) start(ctx context.Context, r *run) error {
 	if _, err := k.manifest(ctx, p); api.KindOf(err) != api.KindNotFound {
 		return err
 	}
+	if err := k.checkAllowance(ctx, p); err != nil {
+		return err
+	}
 	backups.ReviewHistory(ctx, k.Deps, k.repo(p), p.UUID) // the new backup would hide a loss
 	request := diskbackup.Request{
 		Dir: p.Path, Root: k.Resolver.Root, Full: p.Full, Compare: p.Compare, Push: p.Push,
@@ -229,6 +247,7 @@ func (k backupCreate) start(ctx context.Context, r *run) error {
 	if err != nil {
 		return err
 	}
+	request.Manifest.Network = k.networkOf(ctx, definition)
 	state := gueststate.Bundle{}
 	for _, l := range gueststate.Locations(src.Domain, k.Resolver) {
 		state[l.Name], err = gueststate.Capture(k.Resolver.Root + l.Path)

@@ -110,7 +110,7 @@ func (k backupCreate) conclude(daemon context.Context, r *run, report job.Report
 
 // remember lets listings find a backup that belongs to no policy.
 func (k backupCreate) remember(ctx context.Context, p createPlan) {
-	if p.Scheduled != nil || strings.HasPrefix(p.Guest, api.SelftestGuestPrefix) {
+	if p.Scheduled != nil || p.Operator.Policy != "" || strings.HasPrefix(p.Guest, api.SelftestGuestPrefix) {
 		return
 	}
 	tolerate.Warn(ctx, "record the backup directory", k.RecentBackupDirs().Add(filepath.Dir(p.Path)))

@@ -3,6 +3,8 @@ package create
 import (
 	"cmp"
 	"context"
+	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -12,9 +14,11 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/access"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/objects"
 )
 
 // censusTimeout is how long a backup waits for the lists of guests of the other hosts.
@@ -25,7 +29,7 @@ const censusTimeout = 5 * time.Second
 func (k backupCreate) newManifest(ctx context.Context, key string, p createPlan, src source) backupdir.Manifest {
 	m := backupdir.Manifest{
 		ID: p.ID, Guest: src.Name, UUID: p.UUID, Host: k.Host, Command: key, Created: k.Now().UTC(),
-		Running: p.Running, Agent: src.agent, Excluded: src.excluded, Omitted: src.omitted,
+		Running: p.Running, Agent: src.agent, Excluded: src.excluded, Omitted: src.omitted, OperatorPolicy: p.Operator.Policy,
 	}
 	if p.Scheduled != nil {
 		m.Policy = p.Scheduled.Policy
@@ -49,6 +53,7 @@ func (k backupCreate) newManifest(ctx context.Context, key string, p createPlan,
 	m.Cluster = k.describeCluster(ctx, stored)
 	m.Cluster.PoliciesUnknown = err != nil
 	m.Cluster.Settings = k.Settings.Own()
+	m.Cluster.Access = k.describeAccess(ctx, stored.Volume)
 	own, err := k.Records().Read(ctx, p.UUID, "")
 	tolerate.Warn(ctx, "record the delete protection and the freeze setting in the backup", err)
 	m.Settings = backupdir.Settings{
@@ -58,6 +63,41 @@ func (k backupCreate) newManifest(ctx context.Context, key string, p createPlan,
 		m.Settings.Rules = e.Guest.LastingRules()
 	}
 	return m
+}
+
+// describeAccess returns the grants in the record of the cluster, which is zero if there is none.
+func (k backupCreate) describeAccess(ctx context.Context, clusterRecord model.Volume) backupdir.Access {
+	if clusterRecord.ID.VG == "" {
+		return backupdir.Access{}
+	}
+	grants, err := access.Read(ctx, k.Records())
+	err = cmp.Or(err, checkFits(grants))
+	tolerate.Warn(ctx, "record the grants in the backup", err)
+	if err != nil || len(grants) == 0 {
+		return backupdir.Access{}
+	}
+	return backupdir.Access{Grants: grants, VG: clusterRecord.ID.VG}
+}
+
+// networkOf returns the filters and networks that a definition refers to.
+func (k backupCreate) networkOf(ctx context.Context, definition []byte) objects.Set {
+	set, err := objects.Files(k.Resolver.Root).SetOf(string(definition))
+	err = cmp.Or(err, checkFits(set))
+	if err != nil {
+		tolerate.Warn(ctx, "record the network filters and networks in the backup", err)
+		return objects.Set{}
+	}
+	return set
+}
+
+// checkFits refuses a part of a manifest that could make the manifest too large to be read.
+func checkFits(part any) error {
+	const most = backupdir.MaxManifest / 8
+	data, err := json.Marshal(part)
+	if len(data) > most {
+		return fmt.Errorf("they take more than %s", api.FormatSize(most))
+	}
+	return err
 }
 
 // excludedVolumes describes the plain disks on managed volumes that backup.exclude leaves out.

@@ -86,7 +86,7 @@ func (c Claim) selects(running command.Command) bool {
 		return c.Guest == ""
 	}
 	var p createPlan
-	if c.Tests || !command.IsScheduledBackup(running) || kind.DecodePlan(running, &p) != nil {
+	if c.Tests || !command.IsYieldingBackup(running) || kind.DecodePlan(running, &p) != nil {
 		return false
 	}
 	isNeedless := c.For == api.KindGuestStart && p.Running

@@ -45,6 +45,10 @@ func (k setter) explain(ctx context.Context, d *command.Description, p setPlan) 
 	if prunesSameBackups && keepsFewer(p.Old.Retention, p.New.Retention) {
 		d.Lose(o, "the backups that its new retention does not keep, at its next run")
 	}
+	keepsFewerOfOperators := p.New.OperatorBackups > 0 && p.New.OperatorBackups < p.Old.OperatorBackups
+	if prunesSameBackups && keepsFewerOfOperators {
+		d.Lose(o, "the backups of operators beyond the new number, at its next run")
+	}
 	if p.Old.Name != "" && !prunesSameBackups {
 		api.Warn(ctx, api.WarnOther, "", "its backups in %s remain there, and it no longer prunes or verifies them", p.Old.Dir)
 	}
@@ -146,6 +150,8 @@ func settingsOf(p api.BackupPolicy) []setting {
 		{"off-site copy", p.CopyTo},
 		{"off-site bandwidth", amount(p.CopyBandwidth, "MiB/s")},
 		{"off-site chain length", amount(p.ChainDays, "days")},
+		{"off-site boot test", p.TestRemote},
+		{"backups of operators", amount(p.OperatorBackups, "between two scheduled ones")},
 	}
 	if p.Name == "" {
 		for i := range all {

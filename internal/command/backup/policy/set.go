@@ -125,7 +125,8 @@ func (k setter) plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Pl
 
 // timing is what decides when a guest is due.
 func timing(p api.BackupPolicy) string {
-	return policyedit.AsJSON([]any{p.Guests, p.Tags, p.AllTags, p.Except, p.Schedule, p.Verify, cmp.Or(p.Test, api.Never), p.TimeZone})
+	schedules := []string{p.Schedule, p.Verify, cmp.Or(p.Test, api.Never), p.TestRemote}
+	return policyedit.AsJSON([]any{p.Guests, p.Tags, p.AllTags, p.Except, schedules, p.TimeZone})
 }
 
 // resuming adds the schedules that a policy had before cluster.restore, and has its directory checked.
@@ -154,13 +155,19 @@ func merged(p api.BackupPolicy, a api.BackupPolicySetArgs, now time.Time) (api.B
 	schedule, zone := calendar.Split(cmp.Or(a.Schedule, p.Schedule))
 	verify, verifyZone := calendar.Split(cmp.Or(a.Verify, p.Verify))
 	test, testZone := calendar.Split(cmp.Or(a.Test, p.Test, api.Never))
+	testRemote, remoteZone := calendar.Split(cmp.Or(a.TestRemote, p.TestRemote, api.Never))
+	p.TestRemote = testRemote
+	if testRemote == api.Never {
+		p.TestRemote = ""
+	}
+	p.OperatorBackups = *cmp.Or(a.OperatorBackups, &p.OperatorBackups)
 	p.Bandwidth = *cmp.Or(a.Bandwidth, &p.Bandwidth)
 	p.Test = test
 	p.Schedule = schedule
 	p.Verify = verify
 	p.TimeZone = cmp.Or(a.TimeZone, timezone.Resolve(zone, p.TimeZone, now), p.TimeZone)
 	isOtherZone := func(z string) bool { return z != "" && timezone.Resolve(z, p.TimeZone, now) != p.TimeZone }
-	if slices.ContainsFunc([]string{zone, verifyZone, testZone}, isOtherZone) {
+	if slices.ContainsFunc([]string{zone, verifyZone, testZone, remoteZone}, isOtherZone) {
 		return p, refuse.BadRequest("all schedules of a policy use its time zone, %s; specify another one only with --time-zone", p.TimeZone)
 	}
 	if a.AllTags && len(a.Tags) == 0 {
@@ -184,12 +191,17 @@ func merged(p api.BackupPolicy, a api.BackupPolicySetArgs, now time.Time) (api.B
 	return p, nil
 }
 
+// maxOperatorBackups is the largest value of --operator-backups.
+const maxOperatorBackups = 100
+
 func check(p api.BackupPolicy) error {
 	switch {
 	case len(p.Guests)+len(p.Tags) == 0:
 		return refuse.BadRequest("specify at least one guest, pattern or tag")
 	case p.Parallel < 1:
 		return refuse.BadRequest("invalid number of parallel backups: %d; specify at least 1", p.Parallel)
+	case p.OperatorBackups < 0 || p.OperatorBackups > maxOperatorBackups:
+		return refuse.BadRequest("invalid number of backups for operators: %d; specify 0 to %d", p.OperatorBackups, maxOperatorBackups)
 	case !timezone.Valid(p.TimeZone):
 		return refuse.BadRequest("unknown time zone %q; see %s", p.TimeZone, api.Advise("timedatectl list-timezones"))
 	}
@@ -199,7 +211,7 @@ func check(p api.BackupPolicy) error {
 
 func (k setter) planSchedules(ctx context.Context, p *setPlan) error {
 	c := calendar.Calendar{Runner: k.Files.Runner()}
-	for _, event := range []string{p.New.Test, p.New.Verify, p.New.Schedule} {
+	for _, event := range []string{cmp.Or(p.New.TestRemote, api.Never), p.New.Test, p.New.Verify, p.New.Schedule} {
 		p.Next = api.Never
 		if event == api.Never {
 			continue

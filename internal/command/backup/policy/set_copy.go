@@ -30,7 +30,11 @@ func (k setter) planCopy(ctx context.Context, p *setPlan, a api.BackupPolicySetA
 	}
 
 	namesRemote := a.CopyTo != nil && *a.CopyTo != ""
+	keepsRemote := a.CopyTo == nil && p.New.CopyTo != ""
+	testsRemote := a.TestRemote != "" && p.New.TestRemote != ""
 	switch {
+	case testsRemote && !namesRemote && !keepsRemote:
+		return refuse.BadRequest("policy %s has no off-site copy to test; specify --copy-to", a.Name)
 	case a.Unencrypted && !namesRemote:
 		return refuse.BadRequest("--unencrypted applies to a remote; specify that with --copy-to")
 	case a.CopyTo == nil:

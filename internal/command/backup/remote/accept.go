@@ -150,6 +150,7 @@ func (k accepter) forget(ctx context.Context, key, remote string) error {
 		refusal = checkUnused(d, remote)
 		if refusal == nil {
 			delete(d.Remotes, remote)
+			d.ForgetOffsite(remote)
 		}
 	})
 	return cmp.Or(err, refusal)

@@ -23,8 +23,12 @@ func overlaySpec(c backupdir.Chain, base string) qemuimg.ImageSpec {
 	return image
 }
 
-// scratchImage describes the overlay of a test, with room for the images that the job copies into it.
-func (k tester) scratchImage(ctx context.Context, c backupdir.Chain, base string) (scratchlv.Image, error) {
+// scratchImage describes a disk of a test, with room for the images that the job copies into it.
+func (k tester) scratchImage(ctx context.Context, p testPlan, c backupdir.Chain, base string) (scratchlv.Image, error) {
+	if p.Origin != nil {
+		content, err := restorer(k).mostData(ctx, c)
+		return scratchlv.Image{ImageSpec: c.Spec(), Content: content}, err
+	}
 	image := scratchlv.Image{ImageSpec: overlaySpec(c, base)}
 	above, _, err := c.Split(base)
 	if err != nil || len(above) == 0 {

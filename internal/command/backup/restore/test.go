@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
+	"virtlvm/internal/command/shared/backupstore"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/guestcheck"
 	"virtlvm/internal/command/shared/guestdisk"
@@ -29,7 +30,8 @@ import (
 	"virtlvm/internal/libvirt/gueststate"
 )
 
-// tester implements backup.test. It runs a transient guest on scratch overlays, which are based on the backup.
+// tester implements backup.test. It runs a transient guest on scratch overlays, which are based on the backup. From a remote,
+// it downloads the disks to the scratch volumes instead, so that the test reads and verifies all that a restore would.
 type tester struct{ deps.Deps }
 
 type testRun = kind.Run[testPlan]
@@ -66,6 +68,9 @@ func (k tester) place(ctx context.Context, a api.BackupTestArgs) (string, error)
 	if err != nil {
 		return "", ctx.Err()
 	}
+	if selected.Origin != nil {
+		defer backupstore.RemoveOutline(ctx, selected.Repo.Path)
+	}
 	definition, _, err := selected.Repo.Guest(ctx, selected.Backup.Manifest)
 	if err != nil || !command.ByRoot(ctx) {
 		return "", ctx.Err()
@@ -77,9 +82,7 @@ func (k tester) place(ctx context.Context, a api.BackupTestArgs) (string, error)
 	}
 
 	var best Readiness
-	manifest := filepath.Join(selected.Repo.Path, backupdir.ManifestName(selected.Backup.ID))
-	needs := Needs{Files: []string{manifest}, Secrets: SecretsOf(selected.Backup.Manifest)}
-	for _, h := range needs.Survey(ctx, k.Deps) {
+	for _, h := range needsOf(selected).Survey(ctx, k.Deps) {
 		if h.Problem == "" && len(h.Missing) == 0 && h.Memory.Free >= max(need, best.Memory.Free) {
 			best = h
 		}
@@ -87,23 +90,56 @@ func (k tester) place(ctx context.Context, a api.BackupTestArgs) (string, error)
 	return best.Host, nil
 }
 
+// needsOf returns what a host needs to test a backup.
+func needsOf(selected backups.Opened) Needs {
+	needs := Needs{Secrets: SecretsOf(selected.Backup.Manifest)}
+	if selected.Origin == nil {
+		needs.Files = []string{filepath.Join(selected.Repo.Path, backupdir.ManifestName(selected.Backup.ID))}
+		return needs
+	}
+	needs.Remote = selected.Origin.Remote.Path
+	needs.Chains = []string{selected.Origin.Chain}
+	return needs
+}
+
 func (k tester) plan(ctx context.Context, a api.BackupTestArgs) (command.Plan, error) {
 	if a.Timeout < 0 || a.Timeout > 24*60*60 {
 		return command.Plan{}, refuse.BadRequest("invalid boot timeout of %d seconds; specify at most 24 hours", a.Timeout)
+	}
+	if a.Bandwidth != 0 && a.Remote == "" {
+		return command.Plan{}, refuse.BadRequest("--bandwidth limits the download from a remote; specify that with --remote")
+	}
+	if err := refuse.InvalidBandwidth(a.Bandwidth); err != nil {
+		return command.Plan{}, err
 	}
 	selected, err := k.selectBackup(ctx, a)
 	if err != nil {
 		return command.Plan{}, refuse.TimeoutAsRefusal(err)
 	}
+	planned, err := k.planSelected(ctx, a, selected)
+	if err != nil && selected.Origin != nil {
+		backupstore.RemoveOutline(ctx, selected.Repo.Path)
+	}
+	return planned, err
+}
+
+func (k tester) planSelected(ctx context.Context, a api.BackupTestArgs, selected backups.Opened) (command.Plan, error) {
 	b := selected.Backup
 
-	// The same identity each time keeps libvirt's logs and profiles from piling up.
-	id := uuid.NewSHA1(uuid.Nil, []byte(k.Host+" "+b.UUID)).String()
+	// The same identity each time keeps libvirt's logs and profiles from piling up. The test of a remote can overlap with that of
+	// a directory.
+	identity := k.Host + " " + b.UUID
+	if selected.Origin != nil {
+		identity += " " + selected.Origin.Remote.Path
+	}
+	id := uuid.NewSHA1(uuid.Nil, []byte(identity)).String()
 	p := testPlan{
-		plan:     plan{Dir: selected.Repo.Path, Backup: b.ID, Name: api.TestGuestPrefix + id[:8], UUID: id, New: true, Start: true, Test: true},
+		plan:     plan{Dir: selected.Repo.Path, Backup: b.ID, Name: api.TestGuestPrefix + id[:8], UUID: id, New: true, Test: true},
 		Original: guestdisk.User{Guest: cmp.Or(selected.Guest, b.Guest), UUID: b.UUID},
 		Agent:    k.hasAgent(ctx, selected.Repo, b.Manifest),
 	}
+	p.Origin = selected.Origin
+	p.Start = selected.Origin == nil
 	untestable := func(err error) error {
 		return api.WrapError(api.KindOf(err), fmt.Sprintf("cannot test backup %s on %s: %v", b.ID, k.Host, err), err)
 	}
@@ -115,14 +151,19 @@ func (k tester) plan(ctx context.Context, a api.BackupTestArgs) (command.Plan, e
 	}
 
 	p.Timeout = cmp.Or(time.Duration(a.Timeout)*time.Second, p.Timeout)
+	source := "in " + p.Dir
+	if p.Origin != nil {
+		source = fmt.Sprintf("is downloaded from %s to scratch volumes, and", p.Origin.Remote.Path)
+	}
 	return command.Plan{
 		Targets: []command.Target{command.GuestTarget(id, "the test of "+p.Original.Guest)}, Record: p, Backend: true,
-		Notes: []string{fmt.Sprintf("backup %s in %s runs without a network for at most %s", b.ID, p.Dir, p.Timeout)},
+		Notes: []string{fmt.Sprintf("backup %s %s runs without a network for at most %s", b.ID, source, p.Timeout)},
 	}, nil
 }
 
 func (k tester) selectBackup(ctx context.Context, a api.BackupTestArgs) (backups.Opened, error) {
-	return backups.Open(ctx, k.Deps, backups.Request{Guest: a.Guest, Dir: a.Dir, Backup: a.Backup})
+	request := backups.Request{Guest: a.Guest, Dir: a.Dir, Backup: a.Backup, FromRemote: a.FromRemote, Bandwidth: a.Bandwidth}
+	return backups.Open(ctx, k.Deps, request)
 }
 
 // hasAgent reports whether the agent has connected in an earlier test, or during this or an earlier backup. A guest that no
@@ -132,8 +173,7 @@ func (k tester) hasAgent(ctx context.Context, r backupdir.Repo, m backupdir.Mani
 	tolerate.Warn(ctx, "determine whether the guest has had an agent", err)
 	ids, err := r.IDs(ctx)
 	tolerate.Warn(ctx, "list the backups", err)
-	hasBooted := !stored.Guests[m.UUID].Booted.IsZero()
-	if m.Agent || hasBooted {
+	if m.Agent || stored.Guests[m.UUID].HasBooted() {
 		return true
 	}
 	return slices.ContainsFunc(ids, func(id string) bool {
@@ -151,8 +191,11 @@ func (k tester) planOverlays(ctx context.Context, p *testPlan, b backupdir.Backu
 		if c.Target == gueststate.NVRAM {
 			return refuse.Unsupported("its NVRAM is on a volume, which cannot have an overlay; restore it with --name and --network none instead")
 		}
-		base := baseOf(c)
-		image, err := k.scratchImage(ctx, c, base)
+		var base string
+		if p.Origin == nil {
+			base = baseOf(c)
+		}
+		image, err := k.scratchImage(ctx, *p, c, base)
 		if err != nil {
 			return err
 		}

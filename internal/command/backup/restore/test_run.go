@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
 	"virtlvm/internal/command/shared/backups"
+	"virtlvm/internal/command/shared/backupstore"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
 	"virtlvm/internal/command/shared/jobrun"
@@ -37,18 +38,20 @@ func (k tester) start(ctx context.Context, r *testRun) error {
 	if status.State == command.Running || status.State == command.Ended {
 		return nil
 	}
-	b, err := restorer(k).repo(p.plan).Checker(backupdir.Headers).Open(ctx, p.Backup)
+	b, err := restorer(k).repo(p.plan).Checker(p.checkLevel()).Open(ctx, p.Backup)
 	if err != nil {
 		return err
 	}
 	w := activation.Owner{Key: r.Key, Guest: p.UUID}
 	var unfilled []step.BackupOverlay
+	download := step.RestoreBackup{Dir: p.Dir, ID: p.Backup, Origin: p.Origin}
 	for i, d := range p.Disks {
-		v, err := k.createOverlay(ctx, w, d, b.Chain(d.Target))
+		v, err := k.createScratch(ctx, w, p, d, b.Chain(d.Target))
 		if err != nil {
 			return err
 		}
 		p.Disks[i].To = v.Name()
+		download.Add(d.Target, d.Format, v)
 		if d.Base != "" {
 			unfilled = append(unfilled, step.NewBackupOverlay(d.Target, d.Base, v))
 		}
@@ -68,7 +71,19 @@ func (k tester) start(ctx context.Context, r *testRun) error {
 		Memory:     p.Memory,
 		Root:       k.Resolver.Root,
 	}
+	if p.Origin != nil {
+		boot.Download = &download
+		boot.Screenshot = filepath.Join(model.DirScreenshots.Path(k.Dirs.State), p.Name)
+	}
 	return jobrun.Start(ctx, k.Jobs, r.Key, "test backup "+p.Backup, job.Steps("booting", boot.Step()))
+}
+
+// checkLevel returns how far the files of the backup can be checked. An outline has no sums yet.
+func (p testPlan) checkLevel() backupdir.Level {
+	if p.Origin != nil {
+		return backupdir.Structure
+	}
+	return backupdir.Headers
 }
 
 // writeGuest writes the NVRAM and TPM state and the definition of the transient guest.
@@ -89,11 +104,11 @@ func (k tester) writeGuest(ctx context.Context, key string, p testPlan) error {
 	return os.WriteFile(k.definitionFile(p), xml, 0o600)
 }
 
-func (k tester) createOverlay(ctx context.Context, w activation.Owner, d disk, c backupdir.Chain) (model.Volume, error) {
+func (k tester) createScratch(ctx context.Context, w activation.Owner, p testPlan, d disk, c backupdir.Chain) (model.Volume, error) {
 	if len(c.Images) == 0 {
 		return model.Volume{}, refuse.InUse("the backup changed after the command was submitted; repeat the command")
 	}
-	image, err := k.scratchImage(ctx, c, d.Base)
+	image, err := k.scratchImage(ctx, p, c, d.Base)
 	if err != nil {
 		return model.Volume{}, err
 	}
@@ -118,24 +133,42 @@ func (k tester) finish(ctx context.Context, r *testRun) error {
 	if err := k.cleanUp(ctx, r); err != nil {
 		return err
 	}
+	if p.Origin != nil {
+		backupstore.RemoveOutline(ctx, p.Dir)
+	}
 	if failure != nil {
-		backups.Review(ctx, k.Deps, p.Dir)
+		k.reportDamage(ctx, r)
 		return kind.Failed("cannot test %s: %v", p.subject(), failure)
 	}
 
-	outcome := p.outcomeOf(seen)
+	outcome := p.outcomeOf(seen, k.Host)
 	k.record(ctx, r.Command, p, outcome, seen.Agent)
 	r.SetResult(api.BackupTestResult{Guest: p.Original.Guest, Backup: p.Backup, Confirmed: seen.Agent, Screenshot: seen.Screenshot})
 	return outcome
 }
 
+// reportDamage records the damage, if any, that has failed the job.
+func (k tester) reportDamage(ctx context.Context, r *testRun) {
+	if r.Plan.Origin != nil {
+		backups.ReportOrigin(ctx, k.Deps, r.Key, *r.Plan.Origin)
+		return
+	}
+	backups.Review(ctx, k.Deps, r.Plan.Dir)
+}
+
 func (p testPlan) subject() string {
+	if p.Origin != nil {
+		return fmt.Sprintf("backup %s of guest %s from %s", p.Backup, p.Original.Guest, p.Origin.Remote.Path)
+	}
 	return fmt.Sprintf("backup %s of guest %s", p.Backup, p.Original.Guest)
 }
 
 // outcomeOf returns kind.Done or kind.Failed for a guest that has run.
-func (p testPlan) outcomeOf(seen step.BootResult) error {
+func (p testPlan) outcomeOf(seen step.BootResult, host string) error {
 	screen := api.Textf("its screen is in %s", seen.Screenshot)
+	if p.Origin != nil {
+		screen = api.Textf("its screen is in %s on %s", seen.Screenshot, host)
+	}
 	if seen.Screenshot == "" {
 		screen = api.Textf("there is no screenshot: %s", seen.NoScreenshot)
 	}
@@ -163,6 +196,13 @@ func (k tester) record(ctx context.Context, c command.Command, p testPlan, outco
 		failure = outcome.Error()
 	} else if confirmed {
 		result.Result = api.TestBooted
+	}
+
+	if p.Origin != nil {
+		subject := policy.Subject{Guest: p.Original.Guest, UUID: p.Original.UUID, Host: k.Host}
+		remote := p.Origin.Remote.Path
+		backups.UpdateStatus(ctx, k.Deps, c, func(d policy.Document) { d.SetCopyTest(subject, remote, p.Backup, result, failure) })
+		return
 	}
 
 	r := restorer(k).repo(p.plan)

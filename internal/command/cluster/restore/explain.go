@@ -23,6 +23,8 @@ func (k restorer) explain(ctx context.Context, d *command.Description, p plan) e
 	}
 
 	explainSettings(d, p.Settings)
+	explainNetwork(d, p.Network)
+	explainGrants(d, p.Grants)
 
 	var names []string
 	for _, policy := range p.Policies {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -77,6 +78,42 @@ func survey(ctx context.Context, d deps.Deps, from source, guests []saved) *host
 		}
 	}
 	return h
+}
+
+// expectNetwork counts a network that a host gets before the restores begin.
+func (h *hosts) expectNetwork(host, name string) {
+	for i, r := range h.all {
+		if r.Host == host {
+			h.all[i].Networks = append(r.Networks, name)
+		}
+	}
+}
+
+// noteSecrets names each secret that the guests to be restored need, and the hosts that lack it.
+func (p *planner) noteSecrets(guests []saved) {
+	users := map[string][]string{}
+	for _, g := range guests {
+		isRestored := func(a api.GuestAccount) bool { return a.UUID == g.UUID && a.State == api.AccountRestored }
+		if p.exists(g) && !slices.ContainsFunc(p.plan.Guests, isRestored) {
+			continue
+		}
+		for _, id := range api.SortedSet(outsideOf(g).secrets) {
+			users[id] = append(users[id], g.name)
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(users)) {
+		var lacking []string
+		for _, r := range p.hosts.all {
+			if slices.Contains(r.Missing, id) {
+				lacking = append(lacking, r.Host)
+			}
+		}
+		text := fmt.Sprintf("secret %s is needed by %s", id, strings.Join(users[id], ", "))
+		if len(lacking) > 0 {
+			text += ", and is missing on " + strings.Join(lacking, ", ")
+		}
+		p.note("%s", text)
+	}
 }
 
 // choose selects the host that lacks the least for a guest, and then the one with the smallest share of its memory promised.

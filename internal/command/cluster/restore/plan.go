@@ -87,21 +87,24 @@ func (k restorer) plan(ctx context.Context, a api.ClusterRestoreArgs) (_ command
 		return command.Plan{}, err
 	}
 	p.hosts = survey(ctx, k.Deps, p.source, guests)
+	p.planNetwork(ctx, p.savedNetwork(guests, h))
 	for _, g := range guests {
 		p.addGuest(ctx, g)
 	}
+	p.noteSecrets(guests)
 	warnUnusedMaps(ctx, a, guests)
 	if len(a.Guests) == 0 {
 		p.plan.Policies = missingPolicies(h.policies(all), p.stored, k.Now())
 	}
 	p.planClusterRecord(ctx)
 	if len(a.Guests) == 0 {
-		p.plan.Settings = p.missingSettings(ctx, h.savedSettings(all))
+		p.plan.Settings = p.missingSettings(ctx, h.latestCluster(all).Settings)
+		p.planGrants(ctx, h.latestCluster(all).Access)
 	}
 	for _, policy := range p.plan.Policies {
 		p.out.Notes = append(p.out.Notes, "backup policy "+policy.Name+" is added, suspended")
 	}
-	p.out.Notes = append(p.out.Notes, "no backup contains networks, notification targets, templates or unattached volumes")
+	p.out.Notes = append(p.out.Notes, "no backup contains secrets, bridges, notification targets, templates or unattached volumes")
 	p.out.Targets = []command.Target{command.GuestTarget("cluster restore", "the restore of the cluster")}
 	p.out.Record = p.plan
 	p.out.Backend = true

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/kind"
@@ -16,6 +17,7 @@ import (
 	"virtlvm/internal/command/shared/loss"
 	"virtlvm/internal/command/shared/schedule"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/libvirt/objects"
 )
 
 // Types declares the command types of this package.
@@ -43,6 +45,10 @@ type plan struct {
 	Policies   []api.BackupPolicy `json:"policies,omitempty"`
 	// Settings are those of the cluster that are added.
 	Settings map[string]string `json:"settings,omitempty"`
+	// Network has the filters and networks that some host lacks.
+	Network objects.Set `json:"network,omitzero"`
+	// Grants are set only if the cluster has lost its record.
+	Grants []api.Grant `json:"grants,omitempty"`
 	// Superseding has the UUIDs of the guests that no host defines, and whose surviving volumes their restores replace.
 	Superseding []string `json:"superseding,omitempty"`
 	// Lost is set if the cluster gets a new record.
@@ -73,10 +79,21 @@ func (k restorer) declare() command.Kind {
 		Plan:    k.plan,
 		Explain: k.explain,
 		Work: kind.Always(kind.Work[plan]{
-			Start: k.renewRecord, Status: k.status, WhileRunning: k.submitDue, Finish: k.finish, Cancel: k.cancel,
+			Start: k.prepare, Status: k.status, WhileRunning: k.submitDue, Finish: k.finish, Cancel: k.cancel,
 		}),
 		Judge: k.judge,
 	})
+}
+
+// prepare adds what the guests need before their starts. Only a lost record stops the restores; finish reports the other failures.
+// The grants are added only here, because one that is missing hours later may have been revoked.
+func (k restorer) prepare(ctx context.Context, r *run) error {
+	if err := k.renewRecord(ctx, r); err != nil {
+		return err
+	}
+	tolerate.Warn(ctx, "restore the grants", k.addGrants(ctx, r.Key, r.Plan.Grants))
+	k.addNetwork(ctx, r.Plan.Network)
+	return nil
 }
 
 func (k restorer) finish(ctx context.Context, r *run) error {
@@ -108,6 +125,10 @@ func (k restorer) finish(ctx context.Context, r *run) error {
 	if err != nil {
 		failed = append(failed, api.Textf("the settings of the cluster (%v)", err))
 	}
+	added, failures := k.addNetwork(ctx, p.Network)
+	for _, failure := range failures {
+		failed = append(failed, api.Textf("%s", failure))
+	}
 	for _, guest := range slices.Sorted(maps.Keys(p.Impossible)) {
 		failed = append(failed, api.Textf("%s (%s)", guest, p.Impossible[guest]))
 	}
@@ -115,7 +136,8 @@ func (k restorer) finish(ctx context.Context, r *run) error {
 
 	result := api.ClusterRestoreResult{
 		Restored: t.restored, Existing: slices.Concat(p.Existing, t.spared), Started: t.started,
-		Policies: policies, Guests: t.correctAccounts(p.Guests),
+		Policies: policies, Guests: t.correctAccounts(p.Guests), Grants: k.presentGrants(ctx, p.Grants, "or was revoked meanwhile"),
+		Networks: slices.Sorted(maps.Keys(added.Networks)), Filters: slices.Sorted(maps.Keys(added.Filters)),
 	}
 	r.SetResult(result)
 	noteAccounts(r.Attempt, result.Guests)

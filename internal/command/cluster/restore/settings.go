@@ -6,21 +6,22 @@ import (
 	"maps"
 	"slices"
 
+	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/settings"
 	"virtlvm/internal/command"
 	"virtlvm/internal/config"
 )
 
-// savedSettings returns the settings of the cluster in the latest backup.
-func (h history) savedSettings(all []saved) config.Values {
+// latestCluster returns the description of the cluster in the latest backup.
+func (h history) latestCluster(all []saved) backupdir.Cluster {
 	var latest saved
 	for _, g := range all {
 		if h.compare(g, latest) > 0 {
 			latest = g
 		}
 	}
-	return latest.Cluster.Settings
+	return latest.Cluster
 }
 
 // missingSettings returns the settings of a backup that the cluster has not set, with the VGs to which the guests are restored.

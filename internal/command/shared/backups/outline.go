@@ -203,8 +203,7 @@ func ReportOrigin(ctx context.Context, k deps.Deps, key string, origin offsite.O
 		WarnStatus(ctx, err)
 		return
 	}
-	copiedByPolicy := stored.CopiedTo(origin.Remote.Path)[origin.UUID()] != ""
-	if !copiedByPolicy {
+	if !stored.KnowsCopy(origin.UUID(), origin.Remote.Path) {
 		return
 	}
 

@@ -88,6 +88,16 @@ func uuidOf(known policy.Document, subdirectory string) string {
 	return ""
 }
 
+// UpdateKnownGuests is UpdateStatus for a change that reports whether it is news. It creates no record.
+func UpdateKnownGuests(ctx context.Context, d deps.Deps, change func(policy.Document) bool) {
+	known, err := d.Policies().Read(ctx)
+	if err != nil {
+		WarnStatus(ctx, err)
+		return
+	}
+	update(ctx, d, known, change)
+}
+
 // update stores a change if it is news. It also works while a command is being planned: the key is that of no journalled command,
 // so a hold that a crash leaves behind is released as abandoned.
 func update(ctx context.Context, d deps.Deps, known policy.Document, change func(policy.Document) bool) {

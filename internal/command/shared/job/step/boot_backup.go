@@ -6,13 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/base/atomicfile"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/qemuimg"
+	"virtlvm/internal/libvirt/rpc"
 )
 
 // BootBackup is a step that boots a backup. Its last line of output is a BootResult.
@@ -21,6 +24,10 @@ type BootBackup struct {
 	ID  string `json:"id"`
 	// Overlays are the disks of the test guest that need the newest images of their chain.
 	Overlays []BackupOverlay `json:"overlays,omitempty"`
+	// Download, if set, first fills the disks of the test guest from a remote. Dir is then only an outline.
+	Download *RestoreBackup `json:"download,omitempty"`
+	// Screenshot is set with Download. It is the path for the picture, without its extension.
+	Screenshot string `json:"screenshot,omitempty"`
 	// Definition is the path of the test guest's XML.
 	Definition string        `json:"definition"`
 	Timeout    time.Duration `json:"timeout"`
@@ -47,12 +54,20 @@ func (s *BootBackup) Step() []string { return commandLine("test-backup", s) }
 
 func (s *BootBackup) run(ctx context.Context, h Host) error {
 	h.useShare(0)
+	if s.Download != nil { // before the turn, because it can take hours
+		if err := s.Download.run(ctx, h); err != nil {
+			return err
+		}
+	}
 	if s.Turn != "" {
 		end, err := s.awaitTurn(ctx, h)
 		if err != nil {
 			return err
 		}
 		defer end()
+	}
+	if s.Download != nil {
+		return s.bootDownloaded(ctx, h)
 	}
 	r := backupdir.Repo{FS: h.Files, Path: s.Dir}
 	unlock, err := h.share(ctx, r)
@@ -80,13 +95,46 @@ func (s *BootBackup) run(ctx context.Context, h Host) error {
 	if err != nil {
 		return err
 	}
+	result := resultOf(boot, func(picture []byte) (string, error) { return r.SaveScreenshot(ctx, s.ID, picture) })
+	return json.NewEncoder(h.Stdout).Encode(result)
+}
+
+// bootDownloaded boots disks that were verified while they were copied.
+func (s *BootBackup) bootDownloaded(ctx context.Context, h Host) error {
+	doc, err := os.ReadFile(s.Definition)
+	if err != nil {
+		return err
+	}
+	qemuimg.Announce(h.Stdout, "booting", 0)
+	boot, err := h.Libvirt.TryBoot(ctx, string(doc), s.Timeout)
+	if err != nil {
+		return err
+	}
+	return json.NewEncoder(h.Stdout).Encode(resultOf(boot, s.saveScreenshot))
+}
+
+func (s *BootBackup) saveScreenshot(picture []byte) (string, error) {
+	path := s.Screenshot + backupdir.ScreenshotSuffix(picture)
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return "", err
+	}
+	return path, atomicfile.Write(path, picture, 0o600)
+}
+
+// resultOf describes a boot. save stores its screen, and returns the path.
+func resultOf(boot rpc.Boot, save func(picture []byte) (string, error)) BootResult {
 	result := BootResult{Agent: boot.Agent, Stopped: boot.Stopped}
 	if boot.Screen == nil {
 		result.NoScreenshot = "libvirt could not capture the screen"
-	} else if result.Screenshot, err = r.SaveScreenshot(ctx, s.ID, boot.Screen); err != nil {
-		result.Screenshot, result.NoScreenshot = "", err.Error()
+		return result
 	}
-	return json.NewEncoder(h.Stdout).Encode(result)
+	path, err := save(boot.Screen)
+	if err != nil {
+		result.NoScreenshot = err.Error()
+		return result
+	}
+	result.Screenshot = path
+	return result
 }
 
 // awaitTurn waits for the other tests of this host, and then checks its memory.

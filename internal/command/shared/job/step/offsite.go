@@ -64,6 +64,10 @@ type CopyReport struct {
 	Damaged map[string]string `json:"damaged,omitempty"`
 	// Unmarked means that the remote does not record some of the damage, so an upload would not notice it.
 	Unmarked bool `json:"unmarked,omitempty"`
+	// Intact has the ends of the UUIDs of the first guests whose latest backup was verified.
+	Intact []string `json:"intact,omitempty"`
+	// Absent is the UUID of the selected guest if the remote has no backup of it.
+	Absent string `json:"absent,omitempty"`
 	// Note is the first note of the findings.
 	Note string `json:"note,omitempty"`
 	// Unrecognized tells why the remote is not the expected one, which explains all of Damaged.
@@ -96,6 +100,17 @@ func (r *CopyReport) addDamage(uuid, damage string) {
 	r.Damaged[endOf(uuid)] = damage
 }
 
+// addIntact records that the latest backup of a guest is intact.
+func (r *CopyReport) addIntact(uuid string) {
+	const most = 500
+	if len(r.Intact) < most {
+		r.Intact = append(r.Intact, endOf(uuid))
+	}
+}
+
+// IsIntact reports whether the latest backup of a guest was verified.
+func (r *CopyReport) IsIntact(uuid string) bool { return slices.Contains(r.Intact, endOf(uuid)) }
+
 // Damage describes what was found in the copy of a guest.
 func (r *CopyReport) Damage(uuid string) (text string, found bool) {
 	text, found = r.Damaged[endOf(uuid)]
@@ -120,6 +135,10 @@ func (s *VerifyCopies) verify(ctx context.Context, h Host, remote offsite.Remote
 		return err
 	}
 
+	if s.ID == "" && !slices.ContainsFunc(guests, func(g offsite.Guest) bool { return g.UUID == s.Guest.UUID }) {
+		report.Absent = s.Guest.UUID
+	}
+
 	var problems []string
 	lost := maps.Clone(s.Expected)
 	for _, guest := range guests {
@@ -128,6 +147,12 @@ func (s *VerifyCopies) verify(ctx context.Context, h Host, remote offsite.Remote
 		problems = append(problems, found.Damage...)
 		if err != nil {
 			problems = append(problems, err.Error())
+		}
+
+		latest, _ := guest.Listed().Find("")
+		hasPassed := err == nil && found.Verified > 0 && len(found.Damage) == 0
+		if hasPassed && cmp.Or(s.ID, latest.ID) == latest.ID {
+			report.addIntact(guest.UUID)
 		}
 
 		expectedOrLater := func(entry backupdir.Entry) bool { return entry.ID >= lost[guest.UUID] }
