@@ -1,4 +1,4 @@
-package parse_test
+package parse
 
 import (
 	"testing"
@@ -6,18 +6,16 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"virtlvm/internal/config/parse"
 )
 
 func TestRequirement(t *testing.T) {
-	got, err := parse.Requirement("age=26h, verified=7d,offsite-booted=30d,encrypted")
+	got, err := Requirement("age=26h, verified=7d,offsite-booted=30d,encrypted")
 	require.NoError(t, err)
 	const day = 24 * time.Hour
-	assert.Equal(t, parse.BackupRequirement{Age: 26 * time.Hour, Verified: 7 * day, OffsiteBooted: 30 * day, Encrypted: true}, got)
+	assert.Equal(t, BackupRequirement{Age: 26 * time.Hour, Verified: 7 * day, OffsiteBooted: 30 * day, Encrypted: true}, got)
 
 	for _, text := range []string{"", "age", "age=", "age=0", "age=-1h", "age=soon", "age=1h,age=2h", "age=1h,", "encrypted=no", "fresh=1h"} {
-		_, err := parse.Requirement(text)
+		_, err := Requirement(text)
 		assert.ErrorContains(t, err, "invalid requirement", text)
 	}
 }

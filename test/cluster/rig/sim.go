@@ -157,6 +157,8 @@ func (s *AdminSim) Request(host, route string, body, answer any) (err error) {
 		result, err = s.Cluster.Hosts[host].Node().History.Query(ctx, api.LogFilter{AuditFilter: api.AuditFilter{Limit: 100_000}}, nil)
 	case api.RouteGrants:
 		result, err = guestcheck.Grants(ctx, s.Cluster.Hosts[host].Node().Deps().Records(), s.Cluster.Hosts[host].Node().Deps().Engine)
+	case api.RouteBackupStatus + "?proof=true":
+		result, err = s.Cluster.Hosts[host].Node().Backups().Query(ctx, api.BackupStatusQuery{Proof: true})
 	case api.RouteClusterSettings:
 		result = s.Cluster.Hosts[host].Node().Settings.Show(ctx)
 	case api.RouteVGRecovery:
