@@ -219,6 +219,10 @@ func forBackups() []Guide {
 			Sections: []string{"Back up by hand", "Comparisons"},
 			Before:   map[string]string{"--exclude-disk": "data_disk"},
 		}},
+		Elsewhere: map[string]string{
+			"Prove that all guests are protected": "TestLinuxSite/site_loss TestManualWorkMeetsARequirement",
+			"Let operators take backups":          "TestOperatorTakesBackups",
+		},
 	}, {
 		Page: "restore-backups",
 		Parts: []Part{{
@@ -234,6 +238,7 @@ func forBackups() []Guide {
 			},
 		}},
 		Elsewhere: map[string]string{
+			"Test the off-site copy":  "TestLinuxSite/site_loss TestPolicyBootsTheOffsiteCopy",
 			"Restore single files":    "TestLinuxFiles/single_files TestFiles/encrypted",
 			"Restore without virtlvm": "TestOutagesOfASite/site_drill",
 		},

@@ -152,6 +152,8 @@ func siteLoss(first *env) {
 	}
 	e.awaitAll(func(s api.BackupStatus) bool { return s.Copy.State == api.CopyOK })
 	e.step(e.b, "virtlvm backup status && virtlvm backup verify --remote offsite:")
+	assert.Contains(e, e.step(e.b, "virtlvm backup test db --remote offsite:"), "has booted")
+	e.step(e.b, "virtlvm backup status db --require age=26h,verified=7d,booted=30d,offsite=26h,offsite-booted=1h,encrypted")
 	assert.Equal(e, "10", e.must(e.b, "virtlvm backup list db --remote offsite: | grep -c ^db"))
 	e.until(e.b, "test $(ls "+share+"/db/*.manifest.json | wc -l) = 3")
 
