@@ -6,6 +6,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/calendar"
 	"virtlvm/internal/command"
+	backupcreate "virtlvm/internal/command/backup/create"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/service/autobackup"
 )
@@ -22,6 +23,9 @@ func (n *Node) RenewBackups() {
 		Commands: n.Commands(), Lookup: d.Lookup(), Guests: n.ClusterGuests, Track: d.BackupStore().TrackPolicies,
 		Backups: func(ctx context.Context, uuid string) []api.BackupDirectory {
 			return n.Overview().AllBackups(ctx, uuid)
+		},
+		InterruptOperators: func(ctx context.Context, guest string) {
+			backupcreate.Yield(ctx, d, backupcreate.Claim{Guest: guest, For: "its scheduled backup", Operators: true})
 		},
 		Sharing: &autobackup.Sharing{
 			Now:          d.Now,

@@ -21,6 +21,9 @@ func (s *Scheduler) create(ctx context.Context, r policy.Run) (c command.Child, 
 		Guest: r.Guest, Dir: p.Dir, Bandwidth: p.Bandwidth, Compare: r.Compare, Compress: p.Compress,
 		Scheduled: &api.ScheduledBackup{Policy: p.Name, Due: r.Due, UUID: r.UUID, Mount: p.Mount},
 	}
+	if p.OperatorBackups > 0 { // theirs would keep this one from starting
+		s.InterruptOperators(ctx, r.Guest)
+	}
 	c, err = s.submit(ctx, r, r.Kind, r.Kind, args)
 	failed := err != nil && !errors.Is(err, errInterrupted) && c.Status != command.ChildAbsent && ctx.Err() == nil
 	if !r.Compare || !failed {

@@ -48,6 +48,8 @@ type Options struct {
 	Track func(context.Context, policy.Document) error
 	// Backups lists all backups of the guest with a UUID, or of all guests, in the directories of all hosts.
 	Backups func(ctx context.Context, uuid string) []api.BackupDirectory
+	// InterruptOperators ends the backup that an operator is taking of a guest.
+	InterruptOperators func(ctx context.Context, guest string)
 	// Guests lists the guests of the cluster.
 	Guests func(context.Context) (api.ClusterGuests, error)
 }

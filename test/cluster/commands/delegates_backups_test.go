@@ -1,8 +1,10 @@
 package commands
 
 import (
+	"context"
 	"encoding/json"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -61,5 +63,28 @@ func TestOperatorTakesBackups(t *testing.T) {
 		assert.Contains(s, s.operator.refused("backup status --require age=1h"), "other does not meet age: it has no usable backup")
 		s.ok("backup policy set nightly --except other")
 		assert.Contains(s, s.ok("backup status --require age=1h"), "1 of 1; left out: 1")
+	})
+}
+
+func TestBackupOfAnOperatorGivesWay(t *testing.T) {
+	suite.Ordinary(t)
+	withTeams(t, func(s teams) {
+		s.ok("backup policy set nightly --schedule never --guests own --operator-backups 1 --dir " + s.sim.Dir)
+		var hangs atomic.Bool
+		s.sim.DuringBackup = func(job context.Context) error {
+			if hangs.Swap(false) {
+				<-job.Done()
+			}
+			return job.Err()
+		}
+		for _, urgent := range []func(){s.runNightly, func() { s.ok("guest migrate own kvm-a") }} {
+			hangs.Store(true)
+			id := s.operator.submit(api.KindBackupCreate, api.BackupCreateArgs{Guest: "own"})
+			time.Sleep(10 * time.Second)
+			require.False(s, hangs.Load())
+			urgent()
+			assert.Contains(s, s.operator.refused("command wait "+id), "interrupted for a guest")
+			assert.Equal(s, "p", s.takers())
+		}
 	})
 }

@@ -23,13 +23,16 @@ var callYield = api.PeerCall[Claim, bool]{Path: "/v1/peer/backup/yield"}
 // yieldTimeout bounds the wait for the interrupted commands.
 const yieldTimeout = time.Minute
 
-// Claim selects the work that gives way: the scheduled backup of a guest, or else all scheduled backups and all tests.
+// Claim selects the work that gives way: the scheduled backup of a guest, or else all scheduled backups and all tests. The backups of
+// operators count as scheduled ones.
 type Claim struct {
 	Guest string `json:"guest,omitempty"` // name
 	Host  string `json:"host,omitempty"`  // all hosts by default
 	For   string `json:"for"`             // such as "guest.start"
 	// Tests restricts it to the tests, which take memory.
 	Tests bool `json:"tests,omitempty"`
+	// Operators restricts it to the backups of operators. A host with 0.6.0 ignores it, and its policy repeats what it interrupts.
+	Operators bool `json:"operators,omitempty"`
 	// Probe only asks whether there is such work. A host with 0.6.0 ignores it and interrupts at once, which its plans require.
 	Probe bool `json:"probe,omitempty"`
 }
@@ -87,6 +90,9 @@ func (c Claim) selects(running command.Command) bool {
 	}
 	var p createPlan
 	if c.Tests || !command.IsYieldingBackup(running) || kind.DecodePlan(running, &p) != nil {
+		return false
+	}
+	if c.Operators && p.Operator.Policy == "" {
 		return false
 	}
 	isNeedless := c.For == api.KindGuestStart && p.Running
