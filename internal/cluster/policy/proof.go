@@ -115,7 +115,8 @@ func (d Document) copyProofs(g Guest) (all []api.CopyProof) {
 		all = append(all, copyProof(remote, g.Offsite[remote], runs))
 	}
 	slices.SortFunc(all, func(a, b api.CopyProof) int {
-		return cmp.Or(cmp.Compare(min(len(a.Damage), 1), min(len(b.Damage), 1)), b.Latest.Compare(a.Latest), cmp.Compare(a.Remote, b.Remote))
+		intactFirst := cmp.Compare(min(len(a.Damage), 1), min(len(b.Damage), 1))
+		return cmp.Or(intactFirst, b.Latest.Compare(a.Latest), cmp.Compare(a.Remote, b.Remote))
 	})
 	return all
 }

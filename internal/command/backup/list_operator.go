@@ -12,7 +12,8 @@ import (
 // planForOperator lists the backups of the delegate's guest in the known directories, but none of an earlier guest with its name.
 func (k lister) planForOperator(ctx context.Context, a api.BackupListArgs, delegate api.Delegate) (command.Plan, error) {
 	if a != (api.BackupListArgs{Guest: a.Guest}) {
-		return command.Plan{}, access.Denied("an operator can specify only the guest; run %s", api.Advise("virtlvm backup list %s", a.Guest))
+		return command.Plan{}, access.Denied("an operator can specify only the guest; run %s",
+			api.Advise("virtlvm backup list %s", a.Guest))
 	}
 	searched, err := backups.Search(command.WithRoot(ctx, true), k.Deps, "", a.Guest, "") // the delegate has named no path
 	if err != nil && len(searched) == 0 {

@@ -14,7 +14,8 @@ func TestRequirement(t *testing.T) {
 	const day = 24 * time.Hour
 	assert.Equal(t, BackupRequirement{Age: 26 * time.Hour, Verified: 7 * day, OffsiteBooted: 30 * day, Encrypted: true}, got)
 
-	for _, text := range []string{"", "age", "age=", "age=0", "age=-1h", "age=soon", "age=1h,age=2h", "age=1h,", "encrypted=no", "fresh=1h"} {
+	invalid := []string{"", "age", "age=", "age=0", "age=-1h", "age=soon", "age=1h,age=2h", "age=1h,", "encrypted=no", "fresh=1h"}
+	for _, text := range invalid {
 		_, err := Requirement(text)
 		assert.ErrorContains(t, err, "invalid requirement", text)
 	}

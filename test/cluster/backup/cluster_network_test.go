@@ -60,7 +60,8 @@ func TestClusterRestoreBringsBackFiltersAndNetworks(t *testing.T) {
 
 		args, err := json.Marshal(api.ClusterRestoreArgs{From: s.Dir})
 		require.NoError(t, err)
-		plan, err := s.A.Node().Commands().Preview(ctx, api.CommandRequest{Kind: api.KindClusterRestore, Args: args, Cause: "operator uid 0"})
+		request := api.CommandRequest{Kind: api.KindClusterRestore, Args: args, Cause: "operator uid 0"}
+		plan, err := s.A.Node().Commands().Preview(ctx, request)
 		require.NoError(t, err)
 		shown, err := json.Marshal(plan)
 		require.NoError(t, err)
