@@ -121,6 +121,7 @@ func TestLeftOutDiffersFromForgotten(t *testing.T) {
 func TestUnreadableDirectoryProvesNothing(t *testing.T) {
 	suite.Ordinary(t)
 	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		s.SetClock(time.Now()) // that of the jobs
 		s.AddGuest(1)
 		s.SetPolicy(api.BackupPolicySetArgs{Verify: "daily"})
 		s.After(oneDay)
@@ -138,6 +139,9 @@ func TestPolicyBootsTheOffsiteCopy(t *testing.T) {
 		const terms = "booted=8d,offsite=26h,offsite-booted=8d"
 		remote := t.TempDir()
 		s.AddGuest(1)
+		const agent = "<channel type='unix'><target type='virtio' name='org.qemu.guest_agent.0'/></channel>"
+		_, err := s.A.Virt.Define(ctx, []byte(strings.Replace(s.DefinitionOf(s.A, "vm1"), "</devices>", agent+"</devices>", 1)))
+		require.NoError(t, err)
 		s.StartOn(s.A)
 		s.Write("kvm-a", "vm1", "vda", 0, 7)
 		var firstBytes []byte
@@ -154,7 +158,8 @@ func TestPolicyBootsTheOffsiteCopy(t *testing.T) {
 		requireUnmet(s, terms+",encrypted", "booted", "offsite-booted", "encrypted")
 
 		s.Write("kvm-a", "vm1", "vda", 0, 8)
-		s.After(2 * oneDay) // Monday
+		s.After(oneDay)
+		s.After(oneDay) // Monday
 		s.After(0)
 		requireUnmet(s, terms)
 		assert.Equal(t, []byte{8}, firstBytes, "it has booted once, with the data of the increment")

@@ -29,8 +29,8 @@ func (s teams) takers() string {
 func (s teams) runNightly() {
 	time.Sleep(2 * time.Second)
 	require.Empty(s, s.sim.Submit("kvm-a", api.KindBackupPolicyRun, api.BackupPolicyRunArgs{Name: "nightly"}).Error)
+	scheduler := s.sim.NewScheduler(s.sim.Cluster.Hosts["kvm-b"])
 	for range 2 {
-		scheduler := s.sim.Cluster.Hosts["kvm-b"].Node().Backups()
 		scheduler.Pass(ctx)
 		scheduler.Wait()
 	}
@@ -83,7 +83,7 @@ func TestBackupOfAnOperatorGivesWay(t *testing.T) {
 			time.Sleep(10 * time.Second)
 			require.False(s, hangs.Load())
 			urgent()
-			assert.Contains(s, s.operator.refused("command wait "+id), "interrupted for a guest")
+			assert.Contains(s, s.operator.refused("command watch "+id), "interrupted for a guest")
 			assert.Equal(s, "p", s.takers())
 		}
 	})
