@@ -6,6 +6,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/calendar"
 	"virtlvm/internal/command"
+	backupcreate "virtlvm/internal/command/backup/create"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/service/autobackup"
 )
@@ -20,6 +21,12 @@ func (n *Node) RenewBackups() {
 	n.backups.Store(autobackup.New(autobackup.Options{
 		Env: &clock, Health: n.Engine.Health, Store: d.Policies(), Calendar: &calendar.Calendar{Runner: d.Files.Runner()},
 		Commands: n.Commands(), Lookup: d.Lookup(), Guests: n.ClusterGuests, Named: n.briefGuests, Track: d.BackupStore().TrackPolicies,
+		Backups: func(ctx context.Context, uuid string) []api.BackupDirectory {
+			return n.Overview().AllBackups(ctx, uuid)
+		},
+		InterruptOperators: func(ctx context.Context, guest string) {
+			backupcreate.Yield(ctx, d, backupcreate.Claim{Guest: guest, For: "its scheduled backup", Operators: true})
+		},
 		Sharing: &autobackup.Sharing{
 			Now:          d.Now,
 			Prove:        func(ctx context.Context, p backups.Place) map[string]error { return p.Prove(ctx, d).ByHost() },

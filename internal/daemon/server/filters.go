@@ -38,11 +38,6 @@ func (s *Server) guests(ctx context.Context, f api.GuestFilter) ([]api.Guest, er
 	return s.LocalGuest(ctx, f.Guest)
 }
 
-// backupStatus answers api.RouteBackupStatus.
-func (s *Server) backupStatus(ctx context.Context, f api.GuestFilter) ([]api.BackupStatus, error) {
-	return s.Backups.StatusOf(ctx, f.Guest)
-}
-
 // clusterGuest answers api.RouteClusterGuest. A guest is not found only if all hosts that are up have answered.
 func (s *Server) clusterGuest(ctx context.Context, f api.GuestFilter) (api.ClusterGuest, error) {
 	found, err := s.Cluster(ctx, f)

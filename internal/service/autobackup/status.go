@@ -3,6 +3,7 @@ package autobackup
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/policy"
+	"virtlvm/internal/config/parse"
 )
 
 func sortStatus(all []api.BackupStatus) {
@@ -33,22 +35,26 @@ func (s *Scheduler) Policies(ctx context.Context) ([]api.BackupPolicy, error) {
 	return all, err
 }
 
-// Status is StatusOf for all guests.
+// Status returns that of all guests, without proofs.
 func (s *Scheduler) Status(ctx context.Context) ([]api.BackupStatus, error) {
-	return s.StatusOf(ctx, "")
+	return s.Query(ctx, api.BackupStatusQuery{})
 }
 
-// StatusOf answers api.RouteBackupStatus for the guests with a name or a UUID, or for all if that is empty.
-func (s *Scheduler) StatusOf(ctx context.Context, guest string) ([]api.BackupStatus, error) {
+// Query answers api.RouteBackupStatus.
+func (s *Scheduler) Query(ctx context.Context, q api.BackupStatusQuery) ([]api.BackupStatus, error) {
+	required, err := parse.Requirement(q.Require)
+	if err != nil && q.Require != "" {
+		return nil, api.NewError(api.KindBadRequest, err.Error())
+	}
 	d, err := s.Store.Read(view.Ensure(ctx))
 	if err != nil {
 		return nil, err
 	}
-	cluster, err := s.Named(ctx, guest)
+	cluster, err := s.Named(ctx, q.Guest)
 	if err != nil {
 		return nil, err
 	}
-	keepNamed(d, guest, cluster)
+	keepNamed(d, q.Guest, cluster)
 	now, all := s.Now(), []api.BackupStatus{}
 	for uuid := range s.deleted(ctx, d, cluster) {
 		delete(d.Guests, uuid)
@@ -61,6 +67,9 @@ func (s *Scheduler) StatusOf(ctx context.Context, guest string) ([]api.BackupSta
 	runs, err := d.Runs(ctx, s.Calendar, now)
 	all = append(all, markUnshared(d.Status(runs, now), s.Sharing.findings(ctx, d))...)
 	sortStatus(all)
+	if q.Proof || q.Require != "" {
+		s.addProofs(ctx, d, all, required)
+	}
 	return all, err
 }
 
@@ -70,4 +79,33 @@ func keepNamed(d policy.Document, guest string, found api.ClusterGuests) {
 	maps.DeleteFunc(d.Guests, func(uuid string, g policy.Guest) bool {
 		return !filter.Names(g.Name, uuid) && !slices.ContainsFunc(found.Guests, func(c api.ClusterGuest) bool { return c.UUID == uuid })
 	})
+}
+
+// addProofs reads the backup directories for some entries.
+func (s *Scheduler) addProofs(ctx context.Context, d policy.Document, all []api.BackupStatus, required parse.BackupRequirement) {
+	if len(all) == 0 {
+		return
+	}
+	only := all[0].UUID
+	if slices.ContainsFunc(all, func(entry api.BackupStatus) bool { return entry.UUID != only }) {
+		only = ""
+	}
+	var unknown []string
+	backups := map[string][]api.Backup{}
+	for _, dir := range s.Backups(ctx, only) {
+		if dir.Problem != "" {
+			unknown = append(unknown, fmt.Sprintf("%s cannot read %s: %s", dir.Host, cmp.Or(dir.Dir, "its backups"), dir.Problem))
+		}
+		for _, b := range dir.Backups {
+			backups[b.UUID] = append(backups[b.UUID], b)
+		}
+	}
+	delete(backups, "") // those of no known guest
+
+	for i, entry := range all {
+		proof := d.Proof(entry.UUID, backups[entry.UUID])
+		proof.Unknown = unknown
+		proof.Unmet = unmet(required, proof, s.Now())
+		all[i].Proof = &proof
+	}
 }
